@@ -47,7 +47,7 @@ func (a *Agent) host(id string, p *poll.Poller, machine *packages.Machine) (inst
 		AgentID:       id,
 		DeviceType:    install.DeviceType(a.cfg.Labels, runtime.GOOS+"-"+runtime.GOARCH),
 		ModulesDir:    a.cfg.ModulesDir,
-		Contents:      mirror.Socket(a.cfg.DataDir),
+		Contents:      mirror.CommandSocket(a.cfg.DataDir),
 		Machine:       machine,
 		Renew:         compose.Renew,
 		Labels: func() (map[string]string, error) {

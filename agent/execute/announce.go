@@ -120,6 +120,7 @@ func (e *Executor) Answered(req *api.PollRequest, resp *api.PollResponse) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	news := e.unreachable
+	e.answeredAt = time.Now()
 	e.unreachable, e.awaitsLink, e.nudge.open = false, time.Time{}, false
 	for _, p := range req.Progress {
 		if t := e.taskOf(p.CommandID); t != nil {

@@ -1,12 +1,11 @@
 package execute
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-
-	"github.com/hashicorp/go-hclog"
 
 	"redflag/agent/mirror"
 	"redflag/agent/versions"
@@ -18,24 +17,41 @@ import (
 
 // findDelta returns the signed delta from the installed version to target, if there is
 // one that is shorter than the whole payload.
-func (e *Executor) findDelta(ctx context.Context, log hclog.Logger, target trust.Target, cur *versions.Record) (trust.Target, bool) {
+func (e *Executor) findDelta(ctx context.Context, t *task, target trust.Target, cur *versions.Record) (trust.Target, bool) {
 	if cur == nil {
 		return trust.Target{}, false
 	}
 	name := api.DeltaPath(target.Custom.Name, target.Custom.Version, cur.SHA256)
 	d, err := e.targets.Target(ctx, name)
-	if errors.Is(err, trust.ErrUnknownTarget) {
+	if errors.Is(err, trust.ErrUnavailable) && !e.payloads.InSite(ctx, target.Custom.InfoHash) { // the whole payload needs the link too
+		d, err = e.awaitTarget(ctx, t, name)
+	}
+	if errors.Is(err, trust.ErrUnknownTarget) || ctx.Err() != nil {
 		return d, false
 	}
 	if err != nil {
-		log.Warn("delta lookup failed", telemetry.KeyError, err)
+		t.log.Warn("delta lookup failed", telemetry.KeyError, err)
 		return d, false
 	}
 	if !d.DeltaOf(&target, cur.SHA256) || d.Custom.Coding.From.Length != cur.Length || d.Length >= target.Length {
-		log.Warn("delta not used: it does not match the installed version", "path", name)
+		t.log.Warn("delta not used: it does not match the installed version", "path", name)
 		return d, false
 	}
 	return d, true
+}
+
+// awaitTarget repeats the look-up of a target until a node or a neighbour answers.
+func (e *Executor) awaitTarget(ctx context.Context, t *task, path string) (target trust.Target, err error) {
+	unanswered := e.withLink(ctx, t, func() error {
+		return e.retry(ctx, t, func() error {
+			target, err = e.targets.Target(ctx, path)
+			if errors.Is(err, trust.ErrUnavailable) {
+				return err
+			}
+			return nil
+		})
+	})
+	return target, cmp.Or(unanswered, err)
 }
 
 // downloadDelta downloads a delta and applies it to the installed version. After any

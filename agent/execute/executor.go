@@ -26,6 +26,7 @@ import (
 	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/meter"
+	"redflag/internal/waits"
 	"redflag/trust"
 )
 
@@ -117,6 +118,7 @@ type Executor struct {
 	changes     int           // counts the changes of the machine
 	failedAt    time.Time     // when the last command failed; zero if it did not
 	unreachable bool          // the last poll has failed
+	answeredAt  time.Time     // of the last poll that has not
 	nudge       nudge
 	awaitsLink  time.Time // until when no change begins without a node; zero once one has answered
 }
@@ -149,8 +151,7 @@ type Config struct {
 	NoOverrideHolds bool
 	// Windows are the machine's own maintenance windows. Without any, changes are allowed at all times.
 	Windows []api.Window
-	// NetworkTimeout is how long a command keeps trying without reaching a node or
-	// receiving a byte.
+	// NetworkTimeout is how long a command keeps trying without receiving a byte, although its polls are answered.
 	NetworkTimeout time.Duration
 	// Holds are the holds and hooks of the machine.
 	Holds *holds.Watch
@@ -305,6 +306,11 @@ func (e *Executor) Activity() (activity api.Activity, progress []api.Progress) {
 		activity = api.ActivityDownloading
 	case has(func(p api.Progress) bool { return isDiskWait(p.Waiting) }):
 		activity = api.ActivityDegraded
+	}
+	for i, t := range e.tasks {
+		if t.stalled { // it still counts as a download, so that polls stay frequent
+			progress[i].Waiting, progress[i].Code = waitsForLink, waits.NoNode
+		}
 	}
 	return activity, progress
 }

@@ -24,7 +24,11 @@ func (e *Executor) obtain(ctx context.Context, t *task, target trust.Target, cur
 		f.Target, f.Record.Install = target, target.Custom.Install
 		return f.Record, nil
 	}
-	record, err := e.downloadVersion(ctx, t, target, cur)
+	var record versions.Record
+	err := e.mirror.AgainIfImported(ctx, []api.Content{{SHA256: target.SHA256, Size: target.Length}}, func(ctx context.Context) (err error) {
+		record, err = e.downloadVersion(ctx, t, target, cur)
+		return err
+	})
 	if err != nil {
 		return record, err
 	}
@@ -41,7 +45,7 @@ func (e *Executor) downloadVersion(ctx context.Context, t *task, target trust.Ta
 		return record, err
 	}
 	record := recordOf(target)
-	if d, ok := e.findDelta(ctx, t.log, target, cur); ok && !e.comesWhole(ctx, t, target, d) {
+	if d, ok := e.findDelta(ctx, t, target, cur); ok && !e.comesWhole(ctx, t, target, d) {
 		err := e.downloadDelta(ctx, t, d, cur)
 		if err == nil {
 			record.InfoHash, record.Coding = d.Custom.InfoHash, d.Custom.Coding
@@ -49,6 +53,9 @@ func (e *Executor) downloadVersion(ctx context.Context, t *task, target trust.Ta
 		}
 		if ctx.Err() != nil {
 			return record, context.Cause(ctx)
+		}
+		if e.failedByOutage(t, err) {
+			return record, err
 		}
 		t.Transfer.Saved = 0
 		why, level := mirror.NoDelta(err), hclog.Warn
@@ -60,6 +67,9 @@ func (e *Executor) downloadVersion(ctx context.Context, t *task, target trust.Ta
 		if err := e.payloads.Remove(d.Custom.InfoHash); err != nil {
 			t.log.Warn("removing the delta failed", telemetry.KeyError, err)
 		}
+	}
+	if ctx.Err() != nil {
+		return record, context.Cause(ctx)
 	}
 	if err := e.follow(ctx, t, target, cur); err != nil {
 		return record, err
@@ -106,7 +116,7 @@ func (e *Executor) lookUp(ctx context.Context, t *task, path string) (target tru
 		return t.Fetched.Target, e.targets.CheckWithdrawn(path)
 	}
 	look := func() error {
-		return e.retry(ctx, t.log, func() (err error) {
+		return e.retry(ctx, t, func() (err error) {
 			if target, err = e.targets.Target(ctx, path); fetched && errors.Is(err, trust.ErrUnavailable) {
 				target, err = t.Fetched.Target, nil
 			}
@@ -156,7 +166,7 @@ func (e *Executor) download(ctx context.Context, t *task, target trust.Target) e
 	}
 	before := t.Transfer // by earlier attempts
 	began := time.Now()
-	err = e.retry(ctx, t.log, func() error {
+	err = e.retry(ctx, t, func() error {
 		got, err := e.fetch(ctx, t, target, before)
 		moved := got.Done > before.Done // count verified bytes only: corrupt data is no progress
 		before = addTransfers(before, got)

@@ -155,9 +155,10 @@ func (e *Executor) affordPackages(t *task) patchset.Afford {
 	}
 }
 
-// affordImages ends the attempt of a task with errLater if the images of its version do not fit.
+// affordImages ends the attempt of a task with errLater if the images of its version do not fit. That fetches their
+// manifests, which is of use without an allowance too: an engine soon gives up on a slow one, and goes to the registry.
 func (e *Executor) affordImages(ctx context.Context, t *task, pinned []string) error {
-	if !e.link.Limited() || t.cmd.Kind == api.KindRollback {
+	if t.cmd.Kind == api.KindRollback || !e.link.Limited() && (e.images == nil || !e.images.Serves() || e.offline()) {
 		return nil
 	}
 	return e.withLink(ctx, t, func() error { return e.images.Afford(ctx, pinned) })

@@ -73,7 +73,9 @@ func (e *Executor) useLink(attempt context.Context, t *task) (done func(), err e
 		}
 	}()
 	counted := e.countMirror(t)
+	stopWatch := e.watchLink(attempt, t)
 	return func() {
+		stopWatch()
 		counted()
 		if attempt.Err() != nil && e.stopFetches != nil { // the mirror would finish what apt or an engine has asked for
 			time.AfterFunc(hangUpTime, e.stopFetches)

@@ -11,6 +11,8 @@ type Images interface {
 	// Prefetch gets all parts of an image that this machine can run. It calls progress after
 	// each part.
 	Prefetch(ctx context.Context, manifest api.ImageObject, progress func(api.Transfer)) error
+	// Serves reports whether the machine's engines pull through the agent.
+	Serves() bool
 	// Afford returns an error if pinned images do not fit into the site's allowance.
 	Afford(ctx context.Context, pinned []string) error
 }

@@ -25,6 +25,10 @@ type Mirror interface {
 	FromStick(ctx context.Context, c api.Content, take func(io.Reader) error) bool
 	// OnStick reports whether the site has imported a file.
 	OnStick(context.Context, api.Content) bool
+	// AgainIfImported runs a download, and begins it again if the site imports one of files meanwhile.
+	AgainIfImported(ctx context.Context, files []api.Content, download func(context.Context) error) error
+	// WaitsForLink reports whether a command's file waits for the link. moved grows while any file makes progress.
+	WaitsForLink(meter.Purpose) (waits bool, moved int64)
 	// Follow waits while a neighbour that may use deltas fetches a version.
 	Follow(ctx context.Context, artifact, version string)
 	// FetchesWhole tells the neighbours whether this machine downloads a whole payload, and ComesWhole asks them.
@@ -51,6 +55,11 @@ func (noMirror) ComesWhole(context.Context, api.Content) bool                   
 func (noMirror) Transfer() api.Transfer                                             { return api.Transfer{} }
 func (noMirror) FromStick(context.Context, api.Content, func(io.Reader) error) bool { return false }
 func (noMirror) OnStick(context.Context, api.Content) bool                          { return false }
+func (noMirror) WaitsForLink(meter.Purpose) (bool, int64)                           { return false, 0 }
+func (noMirror) AgainIfImported(ctx context.Context, _ []api.Content, download func(context.Context) error) error {
+	return download(ctx)
+}
+
 func (noMirror) Borrow(context.Context, api.Content, func(io.Reader) error) error {
 	return errors.ErrUnsupported
 }

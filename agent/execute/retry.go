@@ -5,8 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-
 	"redflag/agent/install"
 	"redflag/api"
 	"redflag/internal/backoff"
@@ -20,9 +18,20 @@ type progressError struct{ err error }
 func (e *progressError) Error() string { return e.err.Error() }
 func (e *progressError) Unwrap() error { return e.err }
 
+// quickRetries is how long the pauses stay short, because most outages are.
+const quickRetries = 3 * time.Minute
+
+func (e *Executor) setRetrying(t *task, retrying bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	t.retrying = retrying
+}
+
 // retry repeats op while this may help: for networkTimeout after a network error, and for
 // staleNodeTimeout if the node may not have caught up.
-func (e *Executor) retry(ctx context.Context, log hclog.Logger, op func() error) error {
+func (e *Executor) retry(ctx context.Context, t *task, op func() error) error {
+	e.setRetrying(t, true)
+	defer e.setRetrying(t, false)
 	wait := backoff.Backoff{Base: e.retryBase, Limit: retryLimit}
 	since := time.Now()
 	for {
@@ -38,10 +47,13 @@ func (e *Executor) retry(ctx context.Context, log hclog.Logger, op func() error)
 			wait.Reset()
 		}
 		pauseFor := wait.Next()
+		if time.Since(since) < quickRetries {
+			pauseFor = min(pauseFor, 4*e.retryBase)
+		}
 		if time.Since(since)+pauseFor > e.retryTime(err) {
 			return err
 		}
-		log.Warn("command will be retried", "wait", pauseFor.Round(time.Millisecond).String(), telemetry.KeyError, err)
+		t.log.Warn("command will be retried", "wait", pauseFor.Round(time.Millisecond).String(), telemetry.KeyError, err)
 		if !backoff.Sleep(ctx, pauseFor) {
 			return context.Cause(ctx)
 		}

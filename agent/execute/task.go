@@ -60,6 +60,11 @@ type task struct {
 	irreversible  bool                     // the command is past the point of no return
 	restarts      bool                     // the agent has started while the command was at its restart
 	behind        *task                    // the only thing that the task waits for
+	clock         workClock                // of the running attempt
+	patient       bool                     // its downloads wait for a lost link
+	retrying      bool                     // it is fetching a payload or metadata
+	stalled       bool                     // the attempt waits for the link
+	metOutage     bool                     // the attempt has waited for the link
 	announcement
 
 	whole api.Content // the payload that it downloads, also as a delta; only its goroutine uses this
@@ -198,20 +203,29 @@ func (e *Executor) attempt(t *task) error {
 	ctx, pause := context.WithCancelCause(t.ctx)
 	defer pause(nil)
 	defer e.freeLocks(t)
-	if timeout := time.Duration(t.terms.Timeout); timeout > 0 && !t.Irreversible() {
-		var stop context.CancelFunc
-		ctx, stop = context.WithTimeoutCause(ctx, timeout-t.Worked, errDeadline)
-		defer stop()
+	clock := workClock{began: time.Now(), limit: time.Duration(t.terms.Timeout) - t.Worked}
+	if t.terms.Timeout > 0 && !t.Irreversible() {
+		clock.timeout = time.AfterFunc(clock.limit, func() { pause(errDeadline) })
+		defer clock.timeout.Stop()
+		if clock.limit <= 0 {
+			pause(errDeadline)
+		}
 	}
-	e.update(func() { t.pause = pause })
+	e.update(func() {
+		t.pause = pause
+		t.clock = clock
+		t.metOutage = false
+	})
 	e.soaks.awaitLook()
 	if !t.Install.Begun() {
 		t.Install = nil // what was staged before a restart is staged again
 	}
-	began, again := time.Now(), t.ready
+	again := t.ready
 	err := e.perform(ctx, t)
 	if !again { // to try the change in vain is a part of waiting
-		t.Worked += time.Since(began)
+		e.mu.Lock()
+		t.Worked += t.clock.worked()
+		e.mu.Unlock()
 	}
 	if cause := context.Cause(ctx); err != nil && cause != nil && !t.Install.Begun() {
 		return cause // the reason for stopping explains more than the error that stopping caused
@@ -233,12 +247,15 @@ func (e *Executor) perform(ctx context.Context, t *task) error {
 		return e.rollback(ctx, t)
 	case api.KindScan:
 		if e.fetchGate(t) == nil {
+			stop := e.watchLink(ctx, t)
 			e.refreshLists(ctx, t.log, 0, t.hurries())
+			stop()
 		}
 		fallthrough
 	case api.KindCollectSpecs:
 		return e.whileStill(t, func() error { return e.scan(ctx, t) })
 	case api.KindRehearsePatches:
+		defer e.watchLink(ctx, t)()
 		return e.whileStill(t, func() error { return e.rehearsePatches(ctx, t) })
 	case api.KindPrefetchPatches:
 		return e.prefetchPatches(ctx, t)

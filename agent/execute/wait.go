@@ -89,10 +89,9 @@ func (e *Executor) goesOnLater(t *task, err error) bool {
 		}
 		t.rest = &wait{Wait: waits.Because(waits.Disk, diskWait(err)), until: time.Now().Add(t.fullPause.Next())}
 		return time.Since(t.fullSince) <= e.networkTimeout
-	case t.terms.FetchAhead && e.offline():
+	case t.terms.FetchAhead && e.offline(), e.failedByOutage(t, err):
 		t.log.Info("command waits for a node", telemetry.KeyError, err)
-		t.Worked = max(0, t.Worked-2*e.networkTimeout) // noticing the loss of the link was no work
-		t.Prefetched, t.ready = false, false           // the mirror may have lost them
+		t.Prefetched, t.ready = false, false // the mirror may have lost them
 		_ = e.later(t, needsNode)
 		return true
 	}
@@ -153,7 +152,7 @@ func (e *Executor) obstacle(t *task) (w *wait) {
 			w = e.behindChanges(t)
 		}
 	case needs == needsNode && e.offline():
-		w = &wait{Wait: waits.For(waits.NoNode)}
+		w = &wait{Wait: waits.Because(waits.NoNode, waitsForLink)}
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()

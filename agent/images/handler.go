@@ -40,6 +40,10 @@ type Mesh interface {
 	Image(ctx context.Context, o api.ImageObject) (api.ImageDescriptor, error)
 	// Open returns content whose bytes are verified.
 	Open(ctx context.Context, c api.Content) (io.ReadSeekCloser, error)
+	// ForCommand returns a context in which Open turns to an origin if a command needs what no node delivers.
+	ForCommand(context.Context, meter.Purpose, *mirror.Origin) context.Context
+	// Patient reports whether a context is that of a command which waits for a lost link.
+	Patient(context.Context) bool
 	Has(c api.Content) bool
 	Add(ctx context.Context, c api.Content, from io.Reader) error
 	Afford(context.Context, meter.Purpose, []mirror.Needed) error

@@ -71,12 +71,13 @@ func (h *Handler) describe(ctx context.Context, o api.ImageObject) (d api.ImageD
 	// A node knows the images of published versions, even those that the registry has deleted. A false
 	// size from a node is harmless for a manifest, whose text is verified as a whole.
 	if ok || o.Kind == api.ImageManifests {
+		ctx := h.forCommand(ctx, o, known.Size)
 		answer, err := h.cfg.Mirror.Image(ctx, o)
 		if err == nil && answer.SHA256 == d.SHA256 {
 			d.Size = cmp.Or(known.Size, answer.Size)
 			return d, nil
 		}
-		if err != nil && !ok && !h.registries.HasLogin(o) && !h.promised(o) {
+		if err != nil && !ok && !h.registries.HasLogin(o) && !h.promised(o) && !h.cfg.Mirror.Patient(ctx) {
 			return d, err // the engine asks the registry itself
 		}
 	}
@@ -89,6 +90,7 @@ func (h *Handler) read(ctx context.Context, o api.ImageObject, c api.Content) ([
 	if c.Size > registry.MaxManifest {
 		return nil, api.Errorf(api.CodeTooLarge, "manifest %s has %s", o.URL(), api.Bytes(c.Size))
 	}
+	ctx = h.forCommand(ctx, o, c.Size)
 	b, meshErr := h.readMesh(ctx, c, meshWait)
 	if meshErr == nil {
 		return b, nil
@@ -121,8 +123,11 @@ func (h *Handler) readRegistry(ctx context.Context, o api.ImageObject, c api.Con
 }
 
 func (h *Handler) readMesh(ctx context.Context, c api.Content, wait time.Duration) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, wait)
-	defer cancel()
+	if !h.cfg.Mirror.Patient(ctx) {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, wait)
+		defer cancel()
+	}
 	file, err := h.cfg.Mirror.Open(ctx, c) // Open verifies the content
 	if err != nil {
 		return nil, err

@@ -126,7 +126,7 @@ func (b *object) await(p []byte) (int, error) {
 
 // start requests the object through the mesh.
 func (b *object) start() {
-	ctx, cancel := context.WithCancel(b.h.withBase(b.ctx, b.object))
+	ctx, cancel := context.WithCancel(b.h.withBase(b.h.forCommand(b.ctx, b.object, b.content.Size), b.object))
 	result := make(chan opened, 1)
 	b.result, b.cancel = result, cancel
 	go func() {

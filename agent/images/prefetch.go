@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"runtime"
 	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
 
 	"redflag/api"
 	"redflag/internal/registry"
-	"redflag/internal/telemetry"
 	"redflag/p2p/contentstore"
 )
 
@@ -27,13 +29,8 @@ func (h *Handler) Prefetch(ctx context.Context, image api.ImageObject, progress 
 	if err := h.afford(ctx, blobs); err != nil {
 		return err
 	}
-	done := api.Transfer{Total: size}
-	for _, b := range blobs {
-		if err := h.fetch(h.authorized(ctx, image), b); err != nil { // authorize each blob: a token lasts only minutes
-			return fmt.Errorf("get %s: %w", b.Object.URL(), classified(err))
-		}
-		done.Done += b.Size
-		progress(done)
+	if err := h.fetchAll(ctx, blobs, size, progress); err != nil {
+		return err
 	}
 	for _, b := range blobs {
 		if !h.cfg.Mirror.Has(b.Content()) {
@@ -42,6 +39,34 @@ func (h *Handler) Prefetch(ctx context.Context, image api.ImageObject, progress 
 	}
 	h.memory.flush() // the machine may lose its power as soon as it has reported success
 	return nil
+}
+
+// maxFetches is the number of blobs that Prefetch requests at a time, so that the link is not idle between two. The mirror
+// decides how many it downloads.
+const maxFetches = 6
+
+// fetchAll gets blobs that have a size in all.
+func (h *Handler) fetchAll(ctx context.Context, blobs []registry.Part, size int64, progress func(api.Transfer)) error {
+	var mu sync.Mutex
+	done := api.Transfer{Total: size}
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(maxFetches)
+	for _, b := range blobs {
+		group.Go(func() error {
+			if ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
+			if err := h.fetch(h.authorized(ctx, b.Object), b); err != nil { // authorize each blob: a token lasts only minutes
+				return fmt.Errorf("get %s: %w", b.Object.URL(), classified(err))
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			done.Done += b.Size
+			progress(done)
+			return nil
+		})
+	}
+	return group.Wait()
 }
 
 // blobs returns the blobs of an image that this machine can run, and their size in bytes.
@@ -86,22 +111,12 @@ func (h *Handler) fetch(ctx context.Context, b registry.Part) error {
 	if _, err := h.describe(ctx, b.Object); err != nil {
 		return err
 	}
-	file, err := h.cfg.Mirror.Open(h.withBase(ctx, b.Object), b.Content())
-	if err == nil {
-		h.memory.putPart(b.Object.URL(), part{Size: b.Size, Granted: true})
-		return file.Close()
-	}
-	if errors.Is(err, contentstore.ErrNoRoom) || errors.Is(err, contentstore.ErrHeld) || ctx.Err() != nil || b.Object.SHA256() == "" {
-		return err
-	}
-	telemetry.For(ctx, h.log).Info("fetching from the registry, because the mesh fails", "object", b.Object.URL(), telemetry.KeyError, err)
-	body := h.registries.Read(ctx, b.Object, 0, b.Size)
-	defer body.Close() //nolint:errcheck // it has nothing to lose
-	if err := h.cfg.Mirror.Add(ctx, b.Content(), body); err != nil {
+	file, err := h.cfg.Mirror.Open(h.withBase(h.forCommand(ctx, b.Object, b.Size), b.Object), b.Content())
+	if err != nil {
 		return err
 	}
 	h.memory.putPart(b.Object.URL(), part{Size: b.Size, Granted: true})
-	return nil
+	return file.Close()
 }
 
 // classified says whether the command is worth another try.

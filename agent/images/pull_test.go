@@ -46,6 +46,17 @@ func (*alone) Afford(context.Context, meter.Purpose, []mirror.Needed) error { re
 
 func (*alone) Quota() int64 { return 100_000 }
 
+type (
+	commandKey struct{}
+	originKey  struct{}
+)
+
+func (*alone) Patient(ctx context.Context) bool { return ctx.Value(commandKey{}) != nil }
+
+func (*alone) ForCommand(ctx context.Context, _ meter.Purpose, origin *mirror.Origin) context.Context {
+	return context.WithValue(ctx, originKey{}, origin)
+}
+
 func (*alone) Image(context.Context, api.ImageObject) (api.ImageDescriptor, error) {
 	return api.ImageDescriptor{}, errNoNode
 }
@@ -55,7 +66,17 @@ func (m *alone) Has(c api.Content) bool {
 	return ok
 }
 
-func (m *alone) Open(_ context.Context, c api.Content) (io.ReadSeekCloser, error) {
+func (m *alone) Open(ctx context.Context, c api.Content) (io.ReadSeekCloser, error) {
+	if m.Patient(ctx) && !m.Has(c) {
+		resp, err := ctx.Value(originKey{}).(*mirror.Origin).Open(ctx, 0)
+		if err != nil {
+			return nil, err
+		}
+		defer resp.Body.Close()
+		if err := m.Add(ctx, c, resp.Body); err != nil {
+			return nil, err
+		}
+	}
 	if b, ok := m.contents.Load(c.SHA256); ok {
 		return file{bytes.NewReader(b.([]byte))}, nil
 	}
@@ -100,6 +121,10 @@ func newSite(t *testing.T) *site {
 	s.tag = api.ImageObject{Registry: origin.Listener.Addr().String(), Repository: "app", Kind: api.ImageManifests, Reference: "1"}
 	s.agent = agent.Listener.Addr().String() + "/" + strings.ReplaceAll(s.tag.Registry, ":", "_")
 	return s
+}
+
+func (s *site) prefetch() error {
+	return s.Prefetch(context.WithValue(s.Context(), commandKey{}, true), s.tag, func(api.Transfer) {})
 }
 
 func (s *site) answer(status func(*http.Request) int) { s.status.Store(&status) }
@@ -153,7 +178,7 @@ func TestPullSurvivesAnOutage(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	want := s.push(1000)
-	require.NoError(t, s.Prefetch(t.Context(), s.tag, func(api.Transfer) {}))
+	require.NoError(t, s.prefetch())
 	down := func(*http.Request) int { return http.StatusBadGateway }
 	s.answer(down)
 	require.Equal(t, want, s.pull())
@@ -171,12 +196,12 @@ func TestImageIsRememberedAfterARestart(t *testing.T) {
 		},
 		"a prefetch while the disk fails, then a stop": func(s *site) {
 			require.NoError(s, os.MkdirAll(s.memory.path+"/in the way", 0o700))
-			require.NoError(s, s.Prefetch(s.Context(), s.tag, func(api.Transfer) {}))
+			require.NoError(s, s.prefetch())
 			require.NoError(s, os.RemoveAll(s.memory.path))
 			s.Close()
 		},
 		"a prefetch, then a power cut": func(s *site) {
-			require.NoError(s, s.Prefetch(s.Context(), s.tag, func(api.Transfer) {}))
+			require.NoError(s, s.prefetch())
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -225,7 +250,7 @@ func TestImageBeyondTheQuotaFailsBeforeItsFirstByte(t *testing.T) {
 		}
 		return 0
 	})
-	require.ErrorContains(t, s.Prefetch(t.Context(), s.tag, func(api.Transfer) {}), string(api.SettingAgentMirror))
+	require.ErrorContains(t, s.prefetch(), string(api.SettingAgentMirror))
 }
 
 func TestPrefetchTakesTheAttestationOfItsImage(t *testing.T) {
@@ -248,7 +273,7 @@ func TestPrefetchTakesTheAttestationOfItsImage(t *testing.T) {
 			}})
 	}
 	require.NoError(t, remote.WriteIndex(s.at(s.tag.Registry), index))
-	require.NoError(t, s.Prefetch(t.Context(), s.tag, func(api.Transfer) {}))
+	require.NoError(t, s.prefetch())
 	require.True(t, s.cfg.Mirror.Has(parts[runtime.GOARCH]))
 	require.False(t, s.cfg.Mirror.Has(parts["other"]))
 }

@@ -96,8 +96,11 @@ func (a *Agent) IndexPatch(ctx context.Context, r deltaproto.IndexRequest) (answ
 }
 
 func (a *Agent) post(ctx context.Context, path string, in, out any) error {
-	ctx, cancel := context.WithTimeout(ctx, IndexTime+patience)
-	defer cancel()
+	if !a.own { // the agent ends the programs of its own commands
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, IndexTime+patience)
+		defer cancel()
+	}
 	return a.client.Do(ctx, http.MethodPost, path, in, out)
 }
 

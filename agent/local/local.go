@@ -27,6 +27,9 @@ import (
 )
 
 const (
+	// CommandSocket is the file name of the socket for the agent's own commands, beside that for people. Requests to it wait
+	// while the link is lost.
+	CommandSocket = "own"
 	// PathLimit is the local route of the machine's download limit, an api.Rate.
 	PathLimit = "/v1/limit"
 	// PathDeltas is the local route that says whether the machine would rebuild a package from a delta, a bool.
@@ -47,6 +50,7 @@ const (
 type Agent struct {
 	client *api.Client
 	slots  chan struct{}
+	own    bool        // the caller works for a command
 	silent atomic.Bool // it does not respond
 }
 
@@ -56,6 +60,7 @@ func New(socket string) *Agent {
 		return (&net.Dialer{}).DialContext(ctx, "unix", socket)
 	}
 	return &Agent{
+		own:   filepath.Base(socket) == CommandSocket,
 		slots: make(chan struct{}, maxTransfers),
 		client: api.MemberClient(&http.Client{Transport: &http.Transport{
 			DialContext: dial, DisableCompression: true, MaxIdleConnsPerHost: maxTransfers,
@@ -105,6 +110,8 @@ type Request struct {
 	InstalledFile api.Content `json:"installed_file,omitzero"`
 	// List is set if the content is an unpacked list of packages. The agent then fetches at most a delta.
 	List *List `json:"list,omitempty"`
+	// Direct says that the origin needs no proxy or login of the package manager, so that the agent can go there for a command.
+	Direct bool `json:"direct,omitempty"`
 }
 
 // UsesDeltas reports whether Request.InstalledFile is worth looking up.

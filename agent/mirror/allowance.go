@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -26,6 +27,12 @@ type Commands interface {
 	// Pinned reports whether one of them needs a file to stay, and PinnedBytes the size of all such files.
 	Pinned(sha256 string) bool
 	PinnedBytes() int64
+	// Patient reports whether one of them is downloading, and waits if the link is lost.
+	Patient(meter.Purpose) bool
+	// LastAnswer returns when the cluster has answered the last poll, or zero if it has not.
+	LastAnswer() time.Time
+	// Imported tells them that a machine of the site has imported files.
+	Imported()
 	// Leads reports whether one of them is about to fetch a version, or fetches it, and may use deltas for that.
 	Leads(artifact, version string) bool
 }
@@ -82,10 +89,7 @@ func (m *Mirror) postpone(purpose meter.Purpose, held *link.OverAllowanceError) 
 // paid runs fetch, which gets content over the site's link, if that fits into the allowance.
 func (m *Mirror) paid(ctx context.Context, c api.Content, h hint, fetch func(context.Context) error) error {
 	purpose := h.purpose(c)
-	d := link.Download{Name: c.SHA256, Priority: m.priority(purpose), Missing: func() int64 {
-		item, _ := m.store.Get(c.SHA256)
-		return max(0, c.Size-m.cfg.Swarm.Stored(item.InfoHash))
-	}}
+	d := link.Download{Name: c.SHA256, Priority: m.priority(purpose), Missing: func() int64 { return max(0, c.Size-m.stored(c)) }}
 	if !h.secret {
 		d.Imported = func(ctx context.Context) bool { return m.stickHas(ctx, c) }
 		d.InSite = func(ctx context.Context) bool { // small content would have come from a neighbour
@@ -144,7 +148,7 @@ func (m *Mirror) Afford(ctx context.Context, purpose meter.Purpose, files []Need
 	asking.SetLimit(maxAsking)
 	for i, f := range files {
 		asking.Go(func() error {
-			sizes[i] = m.crossing(m.cfg.Meter.WithPurpose(ctx, purpose), f)
+			sizes[i] = m.crossing(m.ForCommand(m.cfg.Meter.WithPurpose(ctx, purpose), purpose, nil), f)
 			return context.Cause(ctx)
 		})
 	}

@@ -225,7 +225,10 @@ func (m *Mirror) offer(ctx context.Context, c api.Content, b *base) (req deltapr
 		req.Installed, err = b.installed.Check(ctx)
 	}
 	if err == nil {
-		node, a, err = m.askForDelta(ctx, &req)
+		err = m.overLink(ctx, func(ctx context.Context) (err error) {
+			node, a, err = m.askForDelta(ctx, &req)
+			return err
+		})
 	}
 	if err == nil {
 		err = m.canApply(c, a, c.Size-a.Delta.Size)
@@ -251,7 +254,7 @@ func (m *Mirror) canApply(c api.Content, a deltaproto.Answer, saving int64) erro
 // not hear of a delta to a layer.
 func (m *Mirror) fetchDelta(ctx context.Context, delta api.Content, secret bool) error {
 	for {
-		state, err := m.fetches.Obtain(context.WithValue(ctx, hintKey{}, hint{secret: secret, delta: true}), delta, time.Minute)
+		state, err := m.obtain(context.WithValue(ctx, hintKey{}, hint{secret: secret, delta: true}), delta)
 		if ctx.Err() != nil {
 			m.fetches.StopUnwanted()
 		}
@@ -316,7 +319,7 @@ func (m *Mirror) askForDelta(ctx context.Context, req *deltaproto.Request) (addr
 	for _, id := range plan.Ranked(req.Result.SHA256, slices.Collect(maps.Keys(addrs))) {
 		addr = addrs[id]
 		a, err = m.awaitDelta(ctx, addr, req)
-		if err == nil || ctx.Err() != nil || !m.paused(addr) {
+		if err == nil || ctx.Err() != nil || !interrupted(err) {
 			break
 		}
 	}
@@ -347,8 +350,13 @@ func (m *Mirror) awaitDelta(ctx context.Context, addr string, req *deltaproto.Re
 }
 
 func (m *Mirror) postDelta(ctx context.Context, addr string, req *deltaproto.Request) (a deltaproto.Answer, err error) {
-	ctx, cancel := context.WithTimeout(ctx, deltaproto.HoldTime+m.patience())
-	defer cancel()
-	err = api.MemberClient(m.http, "https://"+addr).Do(ctx, http.MethodPost, deltaproto.Path, req, &a)
+	done, err := m.requestTurn(meter.OfContent(req.Result.Restricted()), shortRequest)(ctx)
+	if err != nil {
+		return a, err
+	}
+	defer done()
+	ctx, watch := contentstore.WatchStall(ctx, func() time.Duration { return deltaproto.HoldTime + m.cfg.Swarm.Patience() })
+	defer watch.Stop()
+	err = m.node(addr).Do(ctx, http.MethodPost, deltaproto.Path, req, &a)
 	return a, err
 }

@@ -4,7 +4,10 @@
 //
 // Where it pays, one machine of a site fetches a delta instead, and rebuilds the file for all.
 //
-// It must never know a package manager, and never make one wait without progress: the
-// package manager can fetch everything by itself. Deltas are the exception to both: the mirror passes
+// The files of a command wait for a lost link, and come from their origin only if no node delivers them over a
+// link that works: wait.go decides that.
+//
+// It must never know a package manager, and never make that of a person wait without progress: it
+// can fetch everything by itself. Deltas are the exception to both: the mirror passes
 // an installed package on to pkgbase, and waits a limited time for a node or a neighbour that is at work.
 package mirror

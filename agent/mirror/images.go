@@ -14,16 +14,30 @@ import (
 
 // imageWait is how long nodes may take to describe an object: container engines wait ten
 // seconds at least.
-const imageWait = silence + 200*time.Millisecond
+const imageWait = 8200 * time.Millisecond
 
 // Image describes an object of a container registry, as a node of the region sees it. It
 // returns an error with CodeNotFound if the registry does not give the object to everybody.
 func (m *Mirror) Image(ctx context.Context, o api.ImageObject) (d api.ImageDescriptor, err error) {
-	ctx, cancel := context.WithTimeout(m.cfg.Meter.WithPurpose(ctx, meter.Images), imageWait)
-	defer cancel()
+	if !m.Patient(ctx) {
+		ctx, cancel := context.WithTimeoutCause(ctx, imageWait, contentstore.ErrStalled)
+		defer cancel()
+		return m.describeImage(ctx, o)
+	}
+	err = m.overLink(ctx, func(ctx context.Context) (err error) {
+		d, err = m.describeImage(ctx, o)
+		return err
+	})
+	return d, err
+}
+
+// describeImage asks the nodes once.
+func (m *Mirror) describeImage(ctx context.Context, o api.ImageObject) (d api.ImageDescriptor, err error) {
+	ctx, watch := contentstore.WatchStall(m.cfg.Meter.WithPurpose(ctx, meter.Images), m.cfg.Swarm.Patience)
+	defer watch.Stop()
 	err = m.errNoNode()
 	for _, addr := range m.usableNodes() {
-		client := api.MemberClient(m.http, "https://"+addr)
+		client := m.node(addr)
 		err = client.Do(ctx, http.MethodPost, contentstore.PathImages, o, &d)
 		if code := api.CodeOf(err); err == nil || ctx.Err() != nil || code == api.CodeDenied || code == api.CodeInvalid {
 			break // another node cannot help
@@ -36,7 +50,7 @@ func (m *Mirror) Image(ctx context.Context, o api.ImageObject) (d api.ImageDescr
 // verified.
 func (m *Mirror) Open(ctx context.Context, c api.Content) (io.ReadSeekCloser, error) {
 	for {
-		state, err := m.fetches.Obtain(ctx, c, time.Minute)
+		state, err := m.obtain(ctx, c)
 		if errors.Is(err, contentstore.ErrNoRoom) && c.Size > m.Quota() {
 			m.cfg.Link.NoteOversize(c.Size)
 		}

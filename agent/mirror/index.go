@@ -2,8 +2,10 @@ package mirror
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 
 	"redflag/agent/local"
@@ -17,9 +19,9 @@ import (
 // the package manager, so that the request is in the site's bill. Like a poll, it never waits for the allowance:
 // without it, nobody would know that a list is held back.
 
-// fromOrigin sends a request to the origin of an index. It refuses what only the package manager can do right, such as
+// currentIndex sends a request to the origin of an index. It refuses what only the package manager can do right, such as
 // passwords and redirects.
-func (m *Mirror) fromOrigin(ctx context.Context, r local.OriginRequest) (a local.OriginAnswer, err error) {
+func (m *Mirror) currentIndex(ctx context.Context, r local.OriginRequest) (a local.OriginAnswer, err error) {
 	ctx, cancel := context.WithTimeout(m.cfg.Meter.WithPurpose(ctx, meter.Packages), local.IndexTime)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, r.URL, nil)
@@ -81,9 +83,25 @@ func (m *Mirror) indexPatch(ctx context.Context, r deltaproto.IndexRequest) (a d
 	defer cancel()
 	err = m.errNoNode()
 	for _, addr := range m.usableNodes() {
-		if err = api.MemberClient(m.http, "https://"+addr).Do(ctx, http.MethodPost, deltaproto.PathIndex, r, &a); !m.paused(addr) {
+		if err = m.node(addr).Do(ctx, http.MethodPost, deltaproto.PathIndex, r, &a); !interrupted(err) {
 			break
 		}
 	}
 	return a, err
+}
+
+// acrossOutages repeats a command's request for an index that has failed because the link was lost.
+func acrossOutages[In, Out any](m *Mirror, request func(context.Context, In) (Out, error)) func(context.Context, In) (Out, error) {
+	return func(ctx context.Context, in In) (Out, error) {
+		for tries := 1; ; tries++ {
+			out, err := request(ctx, in)
+			_, unreached := errors.AsType[net.Error](err)
+			if !unreached && !interrupted(err) || !m.Patient(ctx) {
+				return out, err
+			}
+			if !m.outlastOutage(ctx) && tries >= originTries {
+				return out, err
+			}
+		}
+	}
 }

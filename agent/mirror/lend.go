@@ -43,8 +43,8 @@ type lending struct {
 
 // verdict says whether an object of a registry is public.
 type verdict struct {
-	public func() bool
-	until  time.Time
+	check func() error // nil if it is public
+	until time.Time
 }
 
 // handler returns the handler for requests of neighbours.
@@ -62,7 +62,7 @@ func (l *lending) handler() http.Handler {
 		switch {
 		case !ok:
 			l.payload(w, r.PathValue("sha256"))
-		case l.lendable(r.Context(), c), inNoSwarm(item) && (!item.Restricted || l.proves(r.URL.Query().Get(paramProof), item)):
+		case l.mayLend(r.Context(), c) == nil, item.Size > api.SmallContent && l.store.Ready(item) && (l.isOpen(item) || l.proves(r.URL.Query().Get(paramProof), item)):
 			l.data(w, r)
 		default:
 			answer(w, nil, errNotHere())
@@ -71,6 +71,12 @@ func (l *lending) handler() http.Handler {
 	mux.HandleFunc("GET "+pathLeads, l.answerLeads)
 	l.lendImports(mux)
 	return mux
+}
+
+// isOpen reports whether every neighbour may have a file, without the word of a node.
+func (l *lending) isOpen(item contentstore.Item) bool {
+	_, public := l.public.Load(item.SHA256)
+	return public || !item.Restricted
 }
 
 // inNoSwarm reports whether a file is large, and did not come from a swarm.
@@ -107,7 +113,7 @@ func (l *lending) holds(c api.Content) (holding, error) {
 	r, hasRole := l.roles.Load(c.SHA256)
 	_, coming := l.fromNodes.Load(c.SHA256)
 	if hasRole && (r != roleAsks || !coming) {
-		return holding{Role: r.(role)}, nil //nolint:forcetypeassert // roles has no other
+		return holding{Role: r.(role), Done: l.errandFor(c).done()}, nil //nolint:forcetypeassert // roles has no other
 	}
 	if l.cfg.Payloads.Rebuilds(c.SHA256) {
 		return holding{Role: roleRebuilds}, nil
@@ -141,30 +147,39 @@ func (l *lending) lend(r *http.Request) (_ any, err error) {
 	if r.URL.Query().Has("have") {
 		return l.holds(c)
 	}
-	if !l.lendable(r.Context(), c) {
-		return nil, errNotHere()
+	if err := l.mayLend(r.Context(), c); err != nil {
+		return nil, err
 	}
-	state, err := l.fetches.Obtain(r.Context(), c, answerWait)
-	if err == nil && !state.Ready {
-		state.Progress = time.Now().UnixNano() // a stalled fetch ends by itself
-	}
-	return state, err
+	return l.obtain(r.Context(), c)
 }
 
-// lendable reports whether neighbours may have content. They get a part of an image only if it is
+// mayLend returns nil if neighbours may have small content. They get a part of an image only if it is
 // public at its registry: a machine never sees another machine's credentials.
-func (l *lending) lendable(ctx context.Context, c api.Content) bool {
+func (l *lending) mayLend(ctx context.Context, c api.Content) error {
 	if c.Size > api.SmallContent {
-		return false
+		return errNotHere()
 	}
-	if item, _ := l.store.Get(c.SHA256); !item.Restricted && !c.Restricted() {
-		return true
+	item, _ := l.store.Get(c.SHA256)
+	if l.isOpen(contentstore.Item{SHA256: c.SHA256, Restricted: item.Restricted || c.Restricted()}) {
+		return nil
 	}
 	if len(c.Origins) == 0 {
-		return false
+		return errNotHere()
 	}
 	o, ok := api.ImageOrigin(c.Origins[0])
-	return ok && o.SHA256() == c.SHA256 && l.verdictOn(ctx, o).public()
+	if !ok || o.SHA256() != c.SHA256 {
+		return errNotHere()
+	}
+	switch err := l.verdictOn(ctx, o).check(); {
+	case interrupted(err): // that is no verdict
+		l.verdictsMu.Lock()
+		defer l.verdictsMu.Unlock()
+		delete(l.verdicts, o.URL())
+		return asNoLink(err)
+	case err != nil:
+		return errNotHere()
+	}
+	return nil
 }
 
 // verdictOn returns the verdict on an object. It asks a node once on behalf of all neighbours.
@@ -175,9 +190,9 @@ func (l *lending) verdictOn(ctx context.Context, o api.ImageObject) verdict {
 	maps.DeleteFunc(l.verdicts, func(_ string, v verdict) bool { return now.After(v.until) })
 	v, ok := l.verdicts[o.URL()]
 	if !ok {
-		v = verdict{until: now.Add(publicTime), public: sync.OnceValue(func() bool {
+		v = verdict{until: now.Add(publicTime), check: sync.OnceValue(func() error {
 			_, err := l.describe(context.WithoutCancel(ctx), o)
-			return err == nil
+			return err
 		})}
 		l.verdicts[o.URL()] = v
 	}

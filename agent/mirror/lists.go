@@ -75,11 +75,19 @@ func (m *Mirror) fetchList(ctx context.Context, c api.Content, l *local.List, p 
 // patchList adds a list to the store, which it makes from the base and a delta.
 func (m *Mirror) patchList(ctx context.Context, c api.Content, l *local.List, p *contentstore.Progress) error {
 	req := deltaproto.Request{Result: l.Packed, Base: l.BasePacked, Unpacked: true}
-	asking, stop := m.whileWorthIt(ctx, l.Packed.Size)
-	defer stop()
-	node, a, err := m.askForDelta(asking, &req)
+	var node string
+	var a deltaproto.Answer
+	err := m.overLink(ctx, func(ctx context.Context) (err error) {
+		asking, stop := m.whileWorthIt(ctx, l.Packed.Size)
+		defer stop()
+		node, a, err = m.askForDelta(asking, &req)
+		if err != nil {
+			return cmp.Or(context.Cause(asking), err)
+		}
+		return nil
+	})
 	if err != nil {
-		return cmp.Or(context.Cause(asking), err)
+		return err
 	}
 	if !a.Unpacked {
 		return errors.New("the node makes no deltas for lists; upgrade it")

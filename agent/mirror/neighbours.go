@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/backoff"
 	"redflag/p2p/contentstore"
 	"redflag/p2p/plan"
 )
@@ -24,8 +25,6 @@ const (
 	// neighbourPause is how long a neighbour is skipped after it took longer.
 	neighbourWait  = 3 * time.Second
 	neighbourPause = time.Minute
-	// lendTime is how long a neighbour may take to fetch and send content.
-	lendTime = 2 * time.Minute
 	// maxNeighbours is how many neighbours are asked for each file.
 	maxNeighbours = 16
 )
@@ -35,6 +34,8 @@ type holding struct {
 	Role role `json:"role,omitempty"`
 	// Seeds says that the whole file has arrived. Agents up to 0.4.0 never say so.
 	Seeds bool `json:"seeds,omitempty"`
+	// Done is how many bytes a machine with the role roleRebuilds has of the file, or of its delta.
+	Done int64 `json:"done,omitempty"`
 	// Modified is the origin's time of content that it lends.
 	Modified time.Time `json:"modified,omitzero"`
 }
@@ -59,13 +60,34 @@ func (m *Mirror) fromNeighbour(ctx context.Context, c api.Content, s survey, p *
 	if c.Size > api.SmallContent || id == m.cfg.ID {
 		return ""
 	}
-	ctx, cancel := context.WithTimeout(ctx, lendTime)
-	defer cancel()
-	if _, err := m.store.Pull(ctx, contentstore.Source{Client: m.neighbour(s.addrs[id]), Patience: patience}, c, p); err != nil {
+	err := m.overLink(ctx, func(ctx context.Context) error {
+		err := m.pullFrom(ctx, s.addrs[id], c, p)
+		if interrupted(err) && m.Patient(ctx) {
+			_ = m.checkLink(ctx) // the neighbour's word is not enough for a wait
+		}
+		return err
+	})
+	if err != nil {
 		return ""
 	}
 	m.count(api.MirrorUsage{Contents: 1, FromPeers: c.Size})
 	return id
+}
+
+// pullFrom gets small content from a neighbour, at which it may have to wait for its turn. The neighbour has failed
+// after siteTime in which this machine has got no file at all.
+func (m *Mirror) pullFrom(ctx context.Context, addr string, c api.Content, p *contentstore.Progress) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	go func() {
+		for got := int64(-1); got != m.Transfer().Done && ctx.Err() == nil; {
+			got = m.Transfer().Done
+			backoff.Sleep(ctx, siteTime)
+		}
+		cancel(errUndelivered)
+	}()
+	_, err := m.store.Pull(ctx, contentstore.Source{Client: m.neighbour(addr), Patience: m.cfg.Swarm.Patience}, c, p)
+	return err
 }
 
 func (m *Mirror) neighbour(addr string) *api.Client {
@@ -116,7 +138,26 @@ func (m *Mirror) seededInSite(ctx context.Context, c api.Content) bool {
 
 // survey asks the neighbours about content, except for those in skip.
 func (m *Mirror) survey(ctx context.Context, c api.Content, skip []string) survey {
+	return surveyOf(m.askAll(ctx, c, skip))
+}
+
+// surveyWithoutNodes is survey for content that no node delivers. A neighbour that has it must lend it, because there is
+// no swarm. One that still expects it from a node is no help.
+func (m *Mirror) surveyWithoutNodes(ctx context.Context, c api.Content, skip []string) survey {
 	addrs, replies := m.askAll(ctx, c, skip)
+	return surveyOf(addrs, func(yield func(reply) bool) {
+		for r := range replies {
+			if r.Seeds {
+				r.Role = roleLends
+			}
+			if r.Role != "" && !yield(r) {
+				return
+			}
+		}
+	})
+}
+
+func surveyOf(addrs map[string]string, replies iter.Seq[reply]) survey {
 	s := survey{addrs: addrs}
 	for a := range replies {
 		switch {

@@ -9,6 +9,8 @@ import (
 
 	"redflag/agent/link"
 	"redflag/api"
+	"redflag/internal/meter"
+	"redflag/p2p/contentstore"
 )
 
 // Each download from a swarm has several pieces on their way. With many downloads on a thin link, a piece
@@ -31,6 +33,7 @@ const (
 // work on the same files. It is safe for concurrent use.
 type queue struct {
 	speed func() api.Rate // 0 if unknown
+	extra int             // turns beside those that the speed allows
 
 	mu      sync.Mutex
 	running []*waiter
@@ -85,7 +88,7 @@ func (q *queue) leave(w *waiter) {
 }
 
 func (q *queue) admit() {
-	turns := 1 + int(q.speed()/ratePerTurn)
+	turns := 1 + q.extra + int(q.speed()/ratePerTurn)
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, w := range slices.Concat(q.running, q.waiting) {
@@ -114,4 +117,30 @@ func (q *queue) ahead(w *waiter) (n int) {
 		}
 	}
 	return n
+}
+
+// The sizes with which requests to nodes wait: those that bring no file go first.
+const (
+	shortRequest int64 = iota + 1
+	longRequest
+)
+
+// requestTurn returns the turn for a request to a node. Each further request at a time would cost a handshake.
+func (m *Mirror) requestTurn(purpose meter.Purpose, length int64) contentstore.Turn {
+	return func(ctx context.Context) (func(), error) {
+		done, err := m.requests.wait(ctx, length, m.ranking(purpose), func() bool { return false })
+		if err == nil && m.lost() { // a request ahead of this one has found that out
+			done()
+			return nil, m.errNoNode()
+		}
+		return done, err
+	}
+}
+
+// ranking returns the priority of a file in a queue.
+func (m *Mirror) ranking(purpose meter.Purpose) func() link.Priority {
+	return func() link.Priority {
+		p, _ := m.rank(purpose)
+		return p
+	}
 }

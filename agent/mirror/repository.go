@@ -3,8 +3,10 @@ package mirror
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"io"
 	"net/http"
+	"net/url"
 	"sync/atomic"
 
 	"redflag/agent/link"
@@ -35,7 +37,12 @@ func (m *Mirror) fromRepository(w http.ResponseWriter, r *http.Request) {
 	}
 	err = m.withTicket(m.cfg.Meter.WithPurpose(r.Context(), meter.Packages), meter.Packages, d, func(ctx context.Context) error {
 		body := outbound.NewReader(ctx, 0, f.Size, func(ctx context.Context, at int64) (*http.Response, error) {
-			return m.openInRepository(ctx, from, f.URL, at)
+			for {
+				resp, err := m.openInRepository(ctx, from, f.URL, at)
+				if _, unreached := errors.AsType[*url.Error](err); !unreached || !m.outlastOutage(ctx) {
+					return resp, err
+				}
+			}
 		})
 		defer body.Close() //nolint:errcheck // it has nothing to lose
 		body.Received = func(n int64) { received.Add(n) }
@@ -55,6 +62,11 @@ func (m *Mirror) openInRepository(ctx context.Context, from repomd.Address, file
 	if err != nil {
 		return nil, err
 	}
+	return m.openAt(req, at, from.String())
+}
+
+// openAt sends the request for a file from an offset on. server names its receiver in errors.
+func (m *Mirror) openAt(req *http.Request, at int64, server string) (*http.Response, error) {
 	outbound.SetRange(req, at)
 	resp, err := m.origins.Do(req)
 	if err != nil || resp.StatusCode == http.StatusOK || resp.StatusCode == http.StatusPartialContent {
@@ -65,5 +77,5 @@ func (m *Mirror) openInRepository(ctx context.Context, from repomd.Address, file
 	if resp.StatusCode >= http.StatusInternalServerError {
 		code = api.CodeUnavailable
 	}
-	return nil, api.Errorf(code, "%s answers %s", from, resp.Status)
+	return nil, api.Errorf(code, "%s answers %s", server, resp.Status)
 }

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -20,6 +21,7 @@ import (
 	"redflag/agent/local"
 	"redflag/api"
 	"redflag/internal/deltas/deltaproto"
+	"redflag/internal/meter"
 	"redflag/internal/secreturl"
 	"redflag/internal/sockets"
 	"redflag/internal/telemetry"
@@ -38,28 +40,35 @@ const (
 // the agent's user and root can open its directory.
 func Socket(dataDir string) string { return filepath.Join(dataDir, "mirror", "socket") }
 
-// Run serves package managers on the local socket until ctx ends. Without the socket they
-// fetch packages by themselves, so a failure to open it is logged and does not stop the
-// agent.
+// CommandSocket returns the path of the socket for the package managers that the agent itself runs. It has the same routes.
+func CommandSocket(dataDir string) string {
+	return filepath.Join(dataDir, "mirror", local.CommandSocket)
+}
+
+// Run serves package managers on the local sockets until ctx ends.
 func (m *Mirror) Run(ctx context.Context) error {
 	go m.store.Run(ctx)
 	go m.keepImports(ctx)
-	path := Socket(m.cfg.DataDir)
-	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) { // left by a crash; the agent holds the lock of the directory
-		m.log.Warn("old socket not removed", telemetry.KeyError, err)
-	}
-	ln, err := sockets.Listen(ctx, m.cfg.Sockets, &net.ListenConfig{}, "unix", path)
-	if err != nil {
-		m.log.Warn("package managers are not served: socket not opened", "path", path, telemetry.KeyError, err)
-		<-ctx.Done()
-		return nil
-	}
+	go m.report(ctx, m.sendUsage)
+	routes := m.routes()
+	forCommands := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		routes.ServeHTTP(w, r.WithContext(m.ForCommand(r.Context(), meter.Packages, nil)))
+	})
+	var servers sync.WaitGroup
+	servers.Go(func() { m.serve(ctx, m.forCommands, forCommands) })
+	servers.Go(func() { m.serve(ctx, m.listen(ctx, Socket(m.cfg.DataDir)), routes) })
+	servers.Wait()
+	<-ctx.Done()
+	return nil
+}
+
+func (m *Mirror) routes() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST "+contentstore.PathContents, m.request)
 	mux.HandleFunc("GET "+contentstore.PathContents+"/{sha256}", m.data)
 	mux.HandleFunc("PUT "+contentstore.PathContents+"/{sha256}", m.take)
-	mux.HandleFunc("POST "+local.PathOrigin, withBody(m.fromOrigin))
-	mux.HandleFunc("POST "+deltaproto.PathIndex, withBody(m.indexPatch))
+	mux.HandleFunc("POST "+local.PathOrigin, withBody(acrossOutages(m, m.currentIndex)))
+	mux.HandleFunc("POST "+deltaproto.PathIndex, withBody(acrossOutages(m, m.indexPatch)))
 	mux.HandleFunc("GET "+local.PathLimit, func(w http.ResponseWriter, _ *http.Request) { answer(w, m.cfg.Limits.Download(), nil) })
 	mux.HandleFunc("GET "+local.PathDeltas, func(w http.ResponseWriter, _ *http.Request) {
 		answer(w, m.Pays(1<<20, expectedSaving(1<<20), true) == nil, nil)
@@ -67,18 +76,37 @@ func (m *Mirror) Run(ctx context.Context) error {
 	mux.HandleFunc("POST "+local.PathLimit, m.slow)
 	mux.HandleFunc("POST "+local.PathRepository, m.fromRepository)
 	m.importRoutes(mux)
+	return mux
+}
+
+// listen opens a socket, or returns nil. Without the socket, package managers fetch by themselves, so a failure is
+// logged and does not stop the agent.
+func (m *Mirror) listen(ctx context.Context, path string) net.Listener {
+	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) { // left by a crash; the agent holds the lock of the directory
+		m.log.Warn("old socket not removed", telemetry.KeyError, err)
+	}
+	ln, err := sockets.Listen(ctx, m.cfg.Sockets, &net.ListenConfig{}, "unix", path)
+	if err != nil {
+		m.log.Warn("package managers are not served: socket not opened", "path", path, telemetry.KeyError, err)
+		return nil
+	}
+	return ln
+}
+
+// serve answers on a socket, if it is open, until ctx ends.
+func (m *Mirror) serve(ctx context.Context, ln net.Listener, routes http.Handler) {
+	if ln == nil {
+		return
+	}
 	srv := &http.Server{
-		Handler: mux, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: time.Minute,
+		Handler: routes, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: time.Minute,
 		ErrorLog: m.log.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
 	}
 	stop := context.AfterFunc(ctx, func() { _ = srv.Close() })
 	defer stop()
-	go m.report(ctx, m.sendUsage)
 	if err := srv.Serve(ln); !errors.Is(err, http.ErrServerClosed) {
 		m.log.Warn("package managers are no longer served", telemetry.KeyError, err)
-		<-ctx.Done()
 	}
-	return nil
 }
 
 // request makes content available to a local package manager.
@@ -100,11 +128,8 @@ func (m *Mirror) request(w http.ResponseWriter, r *http.Request) {
 	if c.List != nil {
 		ctx = context.WithValue(ctx, hintKey{}, hint{list: c.List})
 	}
-	state, err := m.fetches.Obtain(withInstalled(ctx, c), c.Content, answerWait)
-	if err == nil && !state.Ready {
-		// The agent watches the progress itself, and ends a fetch that makes none.
-		state.Progress = time.Now().UnixNano()
-	}
+	errandOf(ctx).origin.Store(m.webOrigin(c))
+	state, err := m.obtain(withInstalled(ctx, c), c.Content)
 	if err != nil && r.Context().Err() == nil && c.List == nil && !errors.Is(err, contentstore.ErrHeld) {
 		m.count(api.MirrorUsage{Refused: 1})
 	}

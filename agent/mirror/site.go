@@ -45,7 +45,7 @@ const (
 )
 
 // inSite gets content without a download of the whole file by this machine: from a neighbour, or as a delta.
-// from is "" if it has not. The only error is that even the delta does not fit into the allowance.
+// from is "" if it has not. An error means that the delta does not fit into the allowance, or that the link is lost.
 func (m *Mirror) inSite(ctx context.Context, c api.Content, b *base, p *contentstore.Progress) (from string, _ error) {
 	if m.FromStick(ctx, c, m.adding(ctx, c, p)) {
 		m.count(api.MirrorUsage{Contents: 1, FromPeers: c.Size})
@@ -72,11 +72,11 @@ func (m *Mirror) inSite(ctx context.Context, c api.Content, b *base, p *contents
 		}
 	}
 	if able {
-		whyWhole = m.despiteCongestion(ctx, func() error { return m.rebuild(ctx, c, b, p) })
+		whyWhole = m.rebuild(ctx, c, b, p)
 		if m.roles.Delete(c.SHA256); whyWhole == nil {
 			return "delta", nil
 		}
-		if errors.Is(whyWhole, contentstore.ErrHeld) {
+		if errors.Is(whyWhole, contentstore.ErrHeld) || interrupted(whyWhole) && m.lost() {
 			return "", whyWhole
 		}
 		if m.makeWay(ctx, s, whyWhole) {
@@ -103,7 +103,12 @@ func (m *Mirror) noDelta(ctx context.Context, c api.Content, why error) {
 // elect waits while a neighbour rebuilds content, and passes what one lends to take, which must verify it. It returns
 // the last survey, which has the role roleLends only if take has succeeded. If that has no holder, this machine
 // has the role roleRebuilds if it is able, and else may have roleAsks. The caller must delete the role.
-func (m *Mirror) elect(ctx context.Context, c api.Content, able bool, take func(io.Reader) error) (s survey) {
+func (m *Mirror) elect(ctx context.Context, c api.Content, able bool, take func(io.Reader) error) survey {
+	return m.electBy(ctx, m.survey, c, able, take)
+}
+
+// electBy is elect with another kind of survey.
+func (m *Mirror) electBy(ctx context.Context, ask func(context.Context, api.Content, []string) survey, c api.Content, able bool, take func(io.Reader) error) (s survey) {
 	var skip []string
 	offers, offersEnd := able, time.Now().Add(offerTime)
 	within := func() time.Time { return time.Now().Add(siteTime + siteTimePerMB*time.Duration(c.Size>>20)) }
@@ -115,7 +120,7 @@ func (m *Mirror) elect(ctx context.Context, c api.Content, able bool, take func(
 		} else if asks {
 			m.roles.Store(c.SHA256, roleAsks)
 		}
-		s = m.survey(ctx, c, skip)
+		s = ask(ctx, c, skip)
 		settled := s.holder == "" && (len(s.offering) == 0 && (!able || !s.asking) || time.Now().After(offersEnd))
 		if settled && !able && (asks == mustAsk || time.Now().After(offersEnd)) {
 			return s
@@ -133,7 +138,7 @@ func (m *Mirror) elect(ctx context.Context, c api.Content, able bool, take func(
 		case s.holder == "":
 			backoff.Sleep(ctx, offerPause)
 		case s.role == roleRebuilds && time.Now().Before(waitEnds):
-			m.awaitRebuild(ctx, s.addrs[s.holder], c, waitEnds)
+			waitEnds = m.awaitRebuild(ctx, s.addrs[s.holder], c, waitEnds)
 			offersEnd = time.Now().Add(offerTime)
 		case s.role == roleLends && m.copyFrom(ctx, s, c, copyEnds(), take) == nil:
 			return s
@@ -145,14 +150,30 @@ func (m *Mirror) elect(ctx context.Context, c api.Content, able bool, take func(
 	return survey{}
 }
 
-// awaitRebuild returns when a neighbour no longer rebuilds content, or at a time.
-func (m *Mirror) awaitRebuild(ctx context.Context, addr string, c api.Content, until time.Time) {
-	for began := time.Now(); ctx.Err() == nil && time.Now().Before(until); {
+// leastAdvance is the progress in bytes for which a neighbour gets another siteTime.
+const leastAdvance = 1 << 20
+
+// awaitRebuild returns when a neighbour no longer rebuilds content, or at a time. It puts that time off while the
+// neighbour's download advances or the link is lost, and returns it.
+func (m *Mirror) awaitRebuild(ctx context.Context, addr string, c api.Content, until time.Time) time.Time {
+	var credited int64
+	for began := time.Now(); ctx.Err() == nil; {
 		backoff.Sleep(ctx, min(offerPause+time.Since(began)/10, rebuildPause))
-		if h, err := m.ask(ctx, addr, c); err != nil || h.Role != roleRebuilds {
-			return
+		h, err := m.ask(ctx, addr, c)
+		if err != nil || h.Role != roleRebuilds {
+			break
 		}
+		if time.Now().Before(until) {
+			continue
+		}
+		done := min(h.Done, c.Size)
+		if (done < credited+leastAdvance || !m.Patient(ctx)) && !m.outlastOutage(ctx) {
+			break
+		}
+		credited = max(credited, done)
+		until = time.Now().Add(siteTime)
 	}
+	return until
 }
 
 // copyFrom passes the file that the holder of a survey lends to take, and gives up at a time.
@@ -161,11 +182,10 @@ func (m *Mirror) copyFrom(ctx context.Context, s survey, c api.Content, until ti
 	defer end()
 	path := contentstore.PathContents + "/" + c.SHA256
 	if c.Restricted() {
-		infoHash, err := m.infoHashOf(ctx, c)
-		if err != nil {
-			return err
+		// Without a node there is no proof. The neighbour then lends only what the registry gives to everybody.
+		if infoHash, err := m.infoHashOf(ctx, c); err == nil {
+			path += "?" + url.Values{paramProof: {proofFor(s.holder, infoHash)}}.Encode()
 		}
-		path += "?" + url.Values{paramProof: {proofFor(s.holder, infoHash)}}.Encode()
 	}
 	return m.download(ctx, s.addrs[s.holder], path, c.Size, take)
 }
@@ -195,14 +215,12 @@ func (r resets) Write(b []byte) (int, error) {
 
 // infoHashOf returns the info hash of a layer, which a node tells only those who may have the layer.
 func (m *Mirror) infoHashOf(ctx context.Context, c api.Content) (string, error) {
-	err := m.errNoNode()
-	for _, addr := range m.usableNodes() {
-		var state api.ContentState
-		if state, err = contentstore.Await(ctx, api.MemberClient(m.http, "https://"+addr), contentstore.Request{Content: c, StateOnly: true}, m.patience(), func(int64) {}); err == nil {
-			return state.InfoHash, nil
-		}
-	}
-	return "", err
+	var state api.ContentState
+	err := m.overLink(ctx, func(ctx context.Context) (err error) {
+		state, err = m.stateOf(ctx, contentstore.Request{Content: c, StateOnly: true})
+		return err
+	})
+	return state.InfoHash, err
 }
 
 // Payloads has the payloads that a machine has rebuilt from deltas. No swarm has these, because a swarm

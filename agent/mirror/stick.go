@@ -16,6 +16,7 @@ import (
 
 	"redflag/agent/local"
 	"redflag/api"
+	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
 	"redflag/p2p/contentstore"
 	"redflag/p2p/plan"
@@ -34,6 +35,9 @@ type importers struct {
 	ids    map[string]bool
 	asked  time.Time
 	asking chan struct{} // closed when the last question has its answers
+
+	news  backoff.Signal // reports an import, also one of this machine
+	count atomic.Int64   // of those imports
 }
 
 func (i *importers) set(id string, has bool) {
@@ -57,7 +61,7 @@ func (m *Mirror) lendImports(mux *http.ServeMux) {
 		caller, err := pki.IdentityOf(*r.TLS)
 		if err == nil {
 			m.importers.set(caller.ID, true)
-			m.cfg.Link.LookAgain()
+			m.noteImport()
 		}
 		answer(w, struct{}{}, err)
 	})
@@ -70,6 +74,39 @@ func (m *Mirror) lendImports(mux *http.ServeMux) {
 			panic(http.ErrAbortHandler)
 		}
 	})
+}
+
+// noteImport makes all that waits or downloads look at the site's imported files again.
+func (m *Mirror) noteImport() {
+	m.importers.count.Add(1)
+	m.importers.news.Notify()
+	m.cfg.Link.LookAgain()
+	if commands := m.commands.Load(); commands != nil {
+		(*commands).Imported()
+	}
+}
+
+var errImported = errors.New("a stick has brought the file")
+
+// AgainIfImported runs download, which looks at the imported files first. If the site imports one of files meanwhile, it
+// interrupts download and runs it again.
+func (m *Mirror) AgainIfImported(ctx context.Context, files []api.Content, download func(context.Context) error) error {
+	for {
+		attempt, stop := context.WithCancelCause(ctx)
+		before := m.importers.count.Load()
+		go func() {
+			for range backoff.Rounds(attempt, time.Second, &m.importers.news) {
+				if m.importers.count.Load() != before && slices.ContainsFunc(files, func(c api.Content) bool { return m.OnStick(attempt, c) }) {
+					stop(errImported)
+				}
+			}
+		}()
+		err := download(attempt)
+		stop(nil)
+		if err == nil || !errors.Is(context.Cause(attempt), errImported) {
+			return err
+		}
+	}
 }
 
 // tellOfImports tells all neighbours that this machine has imported files, and returns how many have answered.

@@ -35,6 +35,12 @@ type stolenMesh struct {
 	parts map[string][]byte // by SHA-256
 }
 
+func (*stolenMesh) Patient(context.Context) bool { return false }
+
+func (*stolenMesh) ForCommand(ctx context.Context, _ meter.Purpose, _ *mirror.Origin) context.Context {
+	return ctx
+}
+
 func newStolenMesh(t *testing.T, evil v1.Image) *stolenMesh {
 	t.Helper()
 	m := &stolenMesh{parts: map[string][]byte{}}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"redflag/agent/local"
 	"redflag/agent/mirror"
 	"redflag/agent/packages"
 	"redflag/agent/packages/lists"
@@ -90,7 +91,7 @@ func (m *manager) Packages(context.Context) (all []api.Package, _ error) {
 func (m *manager) Prepare(ctx context.Context, job *patchset.Job, _ io.Writer) (*patchset.Plan, error) {
 	for _, index := range job.Set.Indexes {
 		for _, list := range index.Lists {
-			if err := m.Fetch(ctx, list); err != nil {
+			if err := m.fetch(ctx, job.Socket, list); err != nil {
 				return nil, err
 			}
 		}
@@ -112,11 +113,15 @@ func (m *manager) Prepare(ctx context.Context, job *patchset.Job, _ io.Writer) (
 
 // Fetch asks the agent's mirror for a file, as a package manager does, and returns when the mirror has it.
 func (m *Machine) Fetch(ctx context.Context, c api.Content) error {
+	return m.fetch(ctx, mirror.Socket(m.Config.DataDir), c)
+}
+
+func (m *Machine) fetch(ctx context.Context, socket string, c api.Content) error {
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return m.Host.DialContext(ctx, "unix", mirror.Socket(m.Config.DataDir))
+		return m.Host.DialContext(ctx, "unix", socket)
 	}
 	agent := api.MemberClient(&http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}, "http://agent")
-	_, err := contentstore.Await(ctx, agent, c, time.Minute, func(int64) {})
+	_, err := contentstore.Await(ctx, agent, local.Request{Content: c, Direct: true}, time.Minute, func(int64) {})
 	return err
 }
 

@@ -26,6 +26,11 @@ func WithCertsOf(root string, base *http.Transport) http.RoundTripper {
 	return &certsTransport{root: root, base: base, hosts: map[string]expiring[*http.Transport]{}}
 }
 
+// HasClientCert reports whether the transport of WithCertsOf shows a certificate to a registry.
+func HasClientCert(root, host string) bool {
+	return len((&certsTransport{root: root}).files(host, "*.cert")) > 0
+}
+
 type certsTransport struct {
 	root string
 	base *http.Transport

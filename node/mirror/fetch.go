@@ -182,8 +182,9 @@ func (m *Mirror) fromNode(ctx context.Context, holder gossip.Member, c api.Conte
 	ctx = m.meter.WithPurpose(ctx, meter.OfContent(c.Restricted() || inRegion(ctx)))
 	busy, wasBusy := m.payloads.LinkBusy(), m.payloads.LinkBusy()
 	from := contentstore.Source{
-		Client: nodes.Client(m.capped, holder.MeshAddr), Announce: m.announce(holder), Patience: payloads.FetchPatience, InRegion: inRegion(ctx),
-		Awaits: func(string) bool { return busy() },
+		Client: nodes.Client(m.capped, holder.MeshAddr), Announce: m.announce(holder), InRegion: inRegion(ctx),
+		Patience: func() time.Duration { return payloads.FetchPatience },
+		Awaits:   func(string) bool { return busy() },
 	}
 	for try := 1; ; try++ {
 		got, err := m.store.Pull(ctx, from, c, p)

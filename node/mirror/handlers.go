@@ -1,9 +1,9 @@
 package mirror
 
 import (
-	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"time"
@@ -139,7 +139,7 @@ func (m *Mirror) Has(r *http.Request) (any, error) {
 // Here tells an agent whether this node has a complete file. It does not make the node fetch it.
 func (m *Mirror) Here(r *http.Request) (any, error) { return m.has(r.PathValue("sha256")), nil }
 
-// Data serves small content to an agent or another node, within the node's caps.
+// Data serves small content to an agent or another node, within the node's caps. A caller can continue from an offset.
 func (m *Mirror) Data(r *http.Request) (any, error) {
 	item, ok := m.store.Get(r.PathValue("sha256"))
 	if !ok || item.Size > api.SmallContent {
@@ -159,10 +159,16 @@ func (m *Mirror) Data(r *http.Request) (any, error) {
 		return nil, err
 	}
 	web.Limit(r.Context(), m.caps)
-	return web.Stream{
-		Name: item.SHA256, Size: item.Size, Close: func() error { return nil },
-		Write: func(w io.Writer) error { _, err := io.Copy(w, bytes.NewReader(b)); return err },
-	}, nil
+	stream := web.Stream{Name: item.SHA256, Close: func() error { return nil }}
+	var at int64
+	_, err = fmt.Sscanf(r.Header.Get("Range"), "bytes=%d-\n", &at)
+	if err == nil && at > 0 && at < item.Size { // any other range gets the whole file
+		b = b[at:]
+		stream.Part = fmt.Sprintf("bytes %d-%d/%d", at, item.Size-1, item.Size)
+	}
+	stream.Size = int64(len(b))
+	stream.Write = func(w io.Writer) error { _, err := w.Write(b); return err }
+	return stream, nil
 }
 
 // Report takes the counts of an agent since its last report.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -27,6 +28,12 @@ var ErrHeld = errors.New("held back by RedFlag")
 
 // ErrDeclined ends a fetch whose caller has another way to the same bytes. It is no failure.
 var ErrDeclined = errors.New("there is no cheaper way to the content")
+
+// ErrNoLink means that a request or its answer was lost on the way. It says nothing about the content.
+var ErrNoLink = errors.New("no node answers")
+
+// IsNoLink reports whether an error is ErrNoLink, also one that another process has sent as text.
+func IsNoLink(err error) bool { return err != nil && strings.Contains(err.Error(), ErrNoLink.Error()) }
 
 // Fetches runs at most one fetch of each content, whatever the number of callers that need
 // it. It is safe for concurrent use.
@@ -99,6 +106,12 @@ func (p *Progress) Add(n int64) {
 	p.all.moved.Add(n)
 	p.done.Add(n)
 }
+
+// Done returns how many bytes of the content have arrived.
+func (p *Progress) Done() int64 { return p.done.Load() }
+
+// Moved returns a number that grows with the progress of any fetch.
+func (f *Fetches) Moved() int64 { return f.moved.Load() }
 
 // Settle ends the wait of all callers: with an error, or because the content can be used.
 // Only the first call has an effect.
@@ -177,6 +190,19 @@ func (f *Fetches) StopUnwanted() {
 	}
 }
 
+// Forget lets the next caller start another fetch of content, if the last one has failed.
+func (f *Fetches) Forget(sha256 string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if p := f.running[sha256]; p != nil {
+		select {
+		case <-p.ended.known:
+			delete(f.running, sha256)
+		default:
+		}
+	}
+}
+
 // start returns the running fetch of content, or starts one.
 func (f *Fetches) start(ctx context.Context, c api.Content) (*Progress, error) {
 	f.mu.Lock()
@@ -217,5 +243,7 @@ func (f *Fetches) run(ctx context.Context, c api.Content, p *Progress) {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	delete(f.running, c.SHA256)
+	if f.running[c.SHA256] == p {
+		delete(f.running, c.SHA256)
+	}
 }

@@ -1,18 +1,19 @@
 package contentstore
 
 import (
+	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
-	"os"
+	"sync"
 	"time"
 
 	"redflag/api"
+	"redflag/internal/outbound"
 	"redflag/p2p"
 )
 
@@ -29,27 +30,57 @@ var ErrStalled = errors.New("no progress with the content")
 // Await repeats a request for content until that is ready. It returns ErrStalled if the
 // other member makes no progress for patience. The request is an api.Content, or embeds one.
 func Await(ctx context.Context, member *api.Client, request any, patience time.Duration, progress func(done int64)) (api.ContentState, error) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	watch := time.AfterFunc(patience, func() { cancel(ErrStalled) })
-	defer watch.Stop()
-	for last := int64(-1); ; {
-		var state api.ContentState
-		if err := member.Do(ctx, http.MethodPost, PathContents, request, &state); err != nil {
-			if cause := context.Cause(ctx); cause != nil {
-				return state, cause
-			}
-			return state, err
+	state, done, err := Source{Client: member, Patience: func() time.Duration { return patience }}.await(ctx, request, progress)
+	if err == nil {
+		done()
+	}
+	return state, err
+}
+
+// await is Await with a turn for each request. Unless it fails, the caller has the last turn until it calls done.
+func (from Source) await(ctx context.Context, request any, progress func(done int64)) (state api.ContentState, done func(), err error) {
+	last, moved := int64(-1), time.Now()
+	for {
+		done, err = from.RequestTurn.take(ctx)
+		if err != nil {
+			return state, nil, err
 		}
-		if state.Ready {
-			return state, nil
+		state, err = from.ask(ctx, request)
+		if err == nil && state.Ready {
+			return state, done, nil
 		}
-		if state.Progress != last {
-			last = state.Progress
-			watch.Reset(patience)
+		done()
+		switch {
+		case err != nil:
+			return state, nil, err
+		case state.Progress != last:
+			last, moved = state.Progress, time.Now()
 			progress(state.Done)
+		case time.Since(moved) >= from.Patience():
+			return state, nil, ErrStalled
 		}
 	}
+}
+
+// ask sends one request for content.
+func (from Source) ask(ctx context.Context, request any) (state api.ContentState, err error) {
+	ctx, watch := WatchStall(ctx, from.Patience)
+	defer watch.Stop()
+	err = from.Client.Do(ctx, http.MethodPost, PathContents, request, &state)
+	if err != nil {
+		return state, cmp.Or(context.Cause(ctx), err)
+	}
+	return state, nil
+}
+
+// Turn waits until the caller may use the link. Unless it fails, the caller must call done, at least once. A nil Turn never waits.
+type Turn func(context.Context) (done func(), err error)
+
+func (t Turn) take(ctx context.Context) (done func(), err error) {
+	if t == nil {
+		return func() {}, nil
+	}
+	return t(ctx)
 }
 
 // Request is the body of a request for content.
@@ -68,28 +99,42 @@ type Source struct {
 	Announce p2p.Announcer
 	// Fallback serves large content while the swarm is too slow; nil for none.
 	Fallback *p2p.Fallback
-	// Patience is how long the member may make no progress.
-	Patience time.Duration
+	// Patience returns how long the member may make no progress.
+	Patience func() time.Duration
 	// Awaits reports whether a piece of large content is on its way, which counts as progress. It is
 	// optional.
 	Awaits func(infoHash string) bool
-	// Turn waits until large content may be downloaded. It is optional.
-	Turn func(ctx context.Context) (done func(), err error)
+	// Stalled is called when the swarm has made no progress for Patience. The download goes on meanwhile, and also
+	// afterwards if the result is nil. It is optional.
+	Stalled func(context.Context) error
+	// RequestTurn is the turn for a request, with the download of small content. SwarmTurn is that for large content.
+	RequestTurn, SwarmTurn Turn
+	// Lead is how long before the expected end of a download its SwarmTurn ends, so that the next one can connect meanwhile.
+	Lead time.Duration
 	// InRegion is Request.InRegion.
 	InRegion bool
 }
 
 // Pull gets content from another member. Small content comes from the member itself, large
-// content from the swarm. The result counts the bytes by sender.
+// content from the swarm. The result counts the bytes by sender. After an interruption, the next call continues.
 func (s *Store) Pull(ctx context.Context, from Source, c api.Content, p *Progress) (api.Transfer, error) {
-	state, done, err := from.ready(ctx, c, p)
+	state, endRequest, err := from.await(ctx, Request{Content: c, InRegion: from.InRegion}, func(bytes int64) {
+		p.all.moved.Add(1)
+		p.done.Store(bytes / 2) // the other member's own download counts as the first half
+	})
 	if err != nil {
 		return api.Transfer{}, err
 	}
-	defer done()
 	if state.InfoHash == "" {
-		return api.Transfer{FromNodes: c.Size}, s.download(ctx, from.Client, c, state.Modified)
+		defer endRequest()
+		return api.Transfer{FromNodes: c.Size}, s.download(ctx, from, c, state.Modified, p)
 	}
+	endRequest()
+	endTurn, err := from.SwarmTurn.take(ctx)
+	if err != nil {
+		return api.Transfer{}, err
+	}
+	defer endTurn()
 	item := ItemOf(c)
 	item.InfoHash, item.PieceLength = state.InfoHash, state.PieceLength
 	if err := s.AddShared(item); err != nil {
@@ -99,8 +144,9 @@ func (s *Store) Pull(ctx context.Context, from Source, c api.Content, p *Progres
 	if p.all.early() {
 		p.Settle(nil)
 	}
-	got, err := s.join(ctx, from, item, p)
-	if err != nil && ctx.Err() != nil { // a download that has to wait keeps its pieces
+	got, err := s.join(ctx, from, item, p, sync.OnceFunc(endTurn))
+	// An interrupted download keeps its pieces, unless callers would take its record for content that is ready.
+	if err != nil && ctx.Err() != nil || errors.Is(err, ErrStalled) && !p.all.early() {
 		return got, err
 	}
 	if err != nil {
@@ -109,66 +155,68 @@ func (s *Store) Pull(ctx context.Context, from Source, c api.Content, p *Progres
 	return got, nil
 }
 
-// ready waits until the member has content, and then for its turn. Unless it fails, the caller must call done.
-func (from Source) ready(ctx context.Context, c api.Content, p *Progress) (state api.ContentState, done func(), err error) {
-	await := func() (api.ContentState, error) {
-		return Await(ctx, from.Client, Request{Content: c, InRegion: from.InRegion}, from.Patience, func(bytes int64) {
-			p.all.moved.Add(1)
-			p.done.Store(bytes / 2) // the other member's own download counts as the first half
-		})
+// download gets small content from another member.
+func (s *Store) download(ctx context.Context, from Source, c api.Content, modified time.Time, p *Progress) error {
+	address := from.Client.Server() + PathContents + "/" + c.SHA256
+	if c.Restricted() {
+		address += "?origin=" + url.QueryEscape(c.Origins[0])
 	}
-	if state, err = await(); err != nil || state.InfoHash == "" || from.Turn == nil {
-		return state, func() {}, err
+	ctx, watch := WatchStall(ctx, from.Patience)
+	defer watch.Stop()
+	err := s.Receive(ctx, c, p, from.Patience, func(ctx context.Context, at int64) (*http.Response, error) {
+		defer watch.Disarm() // Receive watches the body
+		return from.get(ctx, address, at)
+	})
+	if err == nil {
+		s.SetModified(c.SHA256, modified)
 	}
-	asked := time.Now()
-	if done, err = from.Turn(ctx); err != nil || time.Since(asked) < from.Patience {
-		return state, done, err
-	}
-	if state, err = await(); err != nil { // the member may have failed or evicted the content meanwhile
-		done()
-	}
-	return state, done, err
+	return err
 }
 
-// download gets small content from another member.
-func (s *Store) download(ctx context.Context, member *api.Client, c api.Content, modified time.Time) error {
-	path := PathContents + "/" + c.SHA256
-	if c.Restricted() {
-		path += "?origin=" + url.QueryEscape(c.Origins[0])
-	}
-	b, err := member.Raw(ctx, path, api.SmallContent)
+// get requests small content from an offset on. The caller closes the body.
+func (from Source) get(ctx context.Context, address string, at int64) (*http.Response, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if sum := sha256.Sum256(b); hex.EncodeToString(sum[:]) != c.SHA256 {
-		return fmt.Errorf("%w: %s", ErrCorrupt, c.SHA256)
+	outbound.SetRange(req, at)
+	api.SetTraceparent(ctx, req.Header)
+	resp, err := from.Client.HTTP.Do(req)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrStalled, err)
 	}
-	if err := os.WriteFile(s.Partial(c.SHA256), b, 0o600); err != nil {
-		return fmt.Errorf("write content: %w", err)
+	if resp.StatusCode == http.StatusOK || resp.StatusCode == http.StatusPartialContent {
+		return resp, nil
 	}
-	s.SetModified(c.SHA256, modified)
-	return s.AddFile(s.Partial(c.SHA256), ItemOf(c))
+	defer resp.Body.Close()
+	refusal := api.Errorf(api.CodeUnavailable, "the member answers %s", resp.Status)
+	_ = json.NewDecoder(io.LimitReader(resp.Body, api.MaxBody)).Decode(refusal) // or else the status is the reason
+	return nil, refusal
 }
 
 // join gets large content from the swarm, and reads it once: the other member may have
 // named the torrent of something else.
-func (s *Store) join(ctx context.Context, from Source, item Item, p *Progress) (api.Transfer, error) {
+func (s *Store) join(ctx context.Context, from Source, item Item, p *Progress, endTurn func()) (api.Transfer, error) {
 	spec := p2p.FetchSpec{
 		InfoHash: item.InfoHash, Length: item.Size, PieceLength: item.PieceLength, Announce: from.Announce, Fallback: from.Fallback,
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	done, watch := int64(0), time.AfterFunc(from.Patience, func() { cancel(ErrStalled) })
+	ctx, watch := watchStall(ctx, from.Patience, from.Stalled)
 	defer watch.Stop()
-	before := p.done.Load()
+	var done int64
+	began := time.Now()
+	before := min(p.done.Load(), item.Size/2)
 	got, err := s.cfg.Swarm.Fetch(ctx, spec, func(t api.Transfer) {
 		if t.Done > done {
 			p.all.moved.Add(t.Done - done)
 			p.done.Store(before + int64(float64(item.Size-before)*float64(t.Done)/float64(item.Size)))
 			done = t.Done
-			watch.Reset(from.Patience)
+			watch.Moved()
 		} else if from.Awaits != nil && from.Awaits(item.InfoHash) {
-			watch.Reset(from.Patience)
+			watch.Moved()
+		}
+		rate := float64(t.FromPeers+t.FromNodes+t.FromFallback) / time.Since(began).Seconds()
+		if float64(item.Size-done) < rate*from.Lead.Seconds() {
+			endTurn()
 		}
 	})
 	if err != nil {

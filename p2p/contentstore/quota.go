@@ -66,7 +66,7 @@ func (s *Store) trim() {
 	}
 }
 
-// removePartial removes partial files that were not written to for keepPartial, unless a fetch is about to continue them.
+// removePartial removes partial files that were not written to for keepPartial, unless a fetch can continue them.
 func (s *Store) removePartial() {
 	files, _ := os.ReadDir(s.cfg.Dir) // the next call tries again
 	for _, f := range files {
@@ -75,8 +75,11 @@ func (s *Store) removePartial() {
 		}
 		content, _, _ := strings.Cut(f.Name(), ".")
 		info, err := f.Info()
+		if err != nil || info.Size() > 0 && api.ValidSHA256(strings.TrimSuffix(f.Name(), partialSuffix)) {
+			continue
+		}
 		s.mu.Lock()
-		if err == nil && time.Since(info.ModTime()) > keepPartial && s.reserved[content] == 0 {
+		if time.Since(info.ModTime()) > keepPartial && s.reserved[content] == 0 {
 			_ = os.Remove(s.path(f.Name()))
 		}
 		s.mu.Unlock()

@@ -120,7 +120,8 @@ const (
 	// restrictedSuffix marks small content that is restricted.
 	restrictedSuffix = ".restricted"
 	maxRecord        = 4 << 10 // bytes
-	keepPartial      = 24 * time.Hour
+	// keepPartial is how long a partial file stays that no download can continue.
+	keepPartial = 24 * time.Hour
 	// useInterval is how precisely the time of the last use is stored.
 	useInterval = time.Minute
 )
@@ -192,8 +193,8 @@ func (s *Store) file(item *Item) string {
 }
 
 // Partial returns the path of a file for content that is being fetched. AddFile moves it
-// into the store. The caller may continue with it after a crash. Run deletes it if it was not
-// written to for a day.
+// into the store. The caller may continue with it after a crash. It stays until other
+// content needs its room.
 func (s *Store) Partial(sha256 string) string { return s.path(sha256 + partialSuffix) }
 
 // Get returns the item with a SHA-256.

@@ -26,7 +26,9 @@ func (m *method) serve(ctx context.Context, msg Message, c api.Content) {
 		return
 	}
 	t := &transfer{method: m, request: msg, size: c.Size}
-	err := m.agent.GetUpdate(ctx, m.bases.request(c, msg.Get("Filename")), msg.Get("Filename"), t.progress)
+	request := m.bases.request(c, msg.Get("Filename"))
+	request.Direct = m.isDirect(c)
+	err := m.agent.GetUpdate(ctx, request, msg.Get("Filename"), t.progress)
 	if t.shown != nil {
 		defer m.current.Unlock()
 		t.shown.Close()
@@ -41,6 +43,9 @@ func (m *method) serve(ctx context.Context, msg Message, c api.Content) {
 		t.done()
 	}
 }
+
+// isDirect returns local.Request.Direct for content.
+func (m *method) isDirect(c api.Content) bool { return m.ordinary && !m.private(c.Origins[0]) }
 
 // progress shows how much has arrived, unless apt shows another file.
 func (t *transfer) progress(done int64) {

@@ -83,7 +83,7 @@ func (m *method) getList(ctx context.Context, wanted list, versions []list, file
 		break
 	}
 	wanted.plain.Origins = wanted.packed.Origins // they name it in logs
-	return m.agent.GetUpdate(ctx, local.Request{Content: wanted.plain, List: &how}, file, func(int64) {})
+	return m.agent.GetUpdate(ctx, local.Request{Content: wanted.plain, List: &how, Direct: m.isDirect(wanted.packed)}, file, func(int64) {})
 }
 
 // getIndex saves the index of a patch set as file. It comes whole unless the machine has it, or another version.
@@ -91,9 +91,9 @@ func (m *method) getIndex(ctx context.Context, index api.Content, file string) e
 	kept := m.earlier.index(file, index)
 	if base := kept.content(); base.Size > 0 && m.agent.GiveFile(ctx, base, kept.path) == nil {
 		how := &local.List{Packed: index, Base: base, BasePacked: base}
-		if m.agent.GetUpdate(ctx, local.Request{Content: index, List: how}, file, func(int64) {}) == nil {
+		if m.agent.GetUpdate(ctx, local.Request{Content: index, List: how, Direct: m.isDirect(index)}, file, func(int64) {}) == nil {
 			return nil
 		}
 	}
-	return m.agent.Get(ctx, index, file, func(int64) {})
+	return m.agent.GetUpdate(ctx, local.Request{Content: index, Direct: m.isDirect(index)}, file, func(int64) {})
 }

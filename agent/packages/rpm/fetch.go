@@ -20,7 +20,9 @@ func (f *Frozen) fetch(ctx context.Context, file *frozenFile) (string, error) {
 		}
 	}
 	if c.SHA256 != "" {
-		name, err := f.fromMesh(ctx, f.bases.Request(api.PatchPackage{Name: file.Name, Version: file.Version, Arch: file.Arch, Content: c}), file.File)
+		request := f.bases.Request(api.PatchPackage{Name: file.Name, Version: file.Version, Arch: file.Arch, Content: c})
+		request.Direct = !file.from.HasSecret()
+		name, err := f.fromMesh(ctx, request, file.File)
 		if err == nil || local.IsHeld(err) || file.Name == "" || file.SHA512 == "" && !file.from.HasSecret() {
 			return name, err
 		}

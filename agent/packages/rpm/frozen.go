@@ -146,7 +146,7 @@ func (f *Frozen) addPackages(ctx context.Context, id string, primary *frozenFile
 }
 
 func (f *Frozen) index(ctx context.Context, c api.Content) (*repomd.Index, error) {
-	file, err := f.fromMesh(ctx, local.Request{Content: c}, repomd.File{SHA256: c.SHA256})
+	file, err := f.fromMesh(ctx, local.Request{Content: c, Direct: true}, repomd.File{SHA256: c.SHA256})
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,129 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"redflag/api"
+	"redflag/internal/durable"
+	"redflag/internal/secreturl"
+	"redflag/internal/telemetry"
+	"redflag/p2p/contentstore"
+)
+
+const (
+	// leadTrips is the number of round trips from the turn of a large file to its first piece, and maxLead their longest time.
+	leadTrips = 8
+	maxLead   = 15 * time.Second
+)
+
+// fetch is contentstore.FetchesConfig.Fetch. It begins again if a stick brings the file meanwhile.
+func (m *Mirror) fetch(ctx context.Context, c api.Content, p *contentstore.Progress) (from string, err error) {
+	h, _ := ctx.Value(hintKey{}).(hint)
+	release, err := m.reserve(c, h.base)
+	if err != nil {
+		return "", err
+	}
+	defer release()
+	ctx, end := m.beginErrand(m.cfg.Meter.WithPurpose(ctx, h.purpose(c)), c, h, p)
+	defer end()
+	var onStick []api.Content
+	if h.list != nil {
+		onStick = append(onStick, h.list.Packed)
+	} else if !h.delta {
+		onStick = append(onStick, c)
+	}
+	err = m.AgainIfImported(ctx, onStick, func(ctx context.Context) (err error) {
+		from, err = m.fromBestSource(ctx, c, h, p)
+		return err
+	})
+	return from, err
+}
+
+// fromBestSource gets content through the mesh or, for a command, from its origin if the mesh cannot deliver it.
+func (m *Mirror) fromBestSource(ctx context.Context, c api.Content, h hint, p *contentstore.Progress) (from string, err error) {
+	if h.list != nil {
+		return m.fetchList(ctx, c, h.list, p)
+	}
+	from, err = m.fromMesh(ctx, c, h, p)
+	switch origin := errandOf(ctx).origin.Load(); {
+	case err == nil, ctx.Err() != nil, errors.Is(err, contentstore.ErrHeld), durable.DiskFailed(err):
+	case !m.Patient(ctx):
+		err = hastyError{err}
+	case origin != nil && !h.delta:
+		telemetry.For(ctx, m.log).Info("fetching from the origin", "name", contentstore.ItemOf(c).Name, telemetry.KeyError, err)
+		ofMesh := err
+		from, err = m.fromOrigin(ctx, c, h, origin, p)
+		if err != nil && ctx.Err() == nil && !errors.Is(err, contentstore.ErrHeld) && !durable.DiskFailed(err) {
+			telemetry.For(ctx, m.log).Warn("content not received from origin", "name", contentstore.ItemOf(c).Name, telemetry.KeyError, secreturl.Error(err))
+			err = ofMesh // it says what operators can change
+		}
+	}
+	if err == nil && !h.delta {
+		m.cfg.Meter.Got(c.Size)
+	}
+	return from, err
+}
+
+// fromMesh gets content from a neighbour, as a delta, or whole with the help of a node.
+func (m *Mirror) fromMesh(ctx context.Context, c api.Content, h hint, p *contentstore.Progress) (from string, err error) {
+	defer m.roles.CompareAndDelete(c.SHA256, roleAsks)
+	if !h.secret {
+		from, err = m.inSite(ctx, c, h.base, p)
+	}
+	if from != "" || err != nil {
+		return from, err
+	}
+	err = m.paid(ctx, c, h, func(ctx context.Context) error {
+		m.fromNodes.Store(c.SHA256, h.purpose(c))
+		defer m.fromNodes.Delete(c.SHA256)
+		return m.overLink(ctx, func(ctx context.Context) (err error) {
+			from, err = m.fromNode(ctx, c, h, p)
+			return err
+		})
+	})
+	return from, err
+}
+
+// source returns a node as the source of content.
+func (m *Mirror) source(addr string, c api.Content, h hint) contentstore.Source {
+	length := longRequest
+	if c.Size > api.SmallContent {
+		length = shortRequest
+	}
+	return contentstore.Source{
+		Client: m.node(addr), InRegion: h.secret,
+		Patience: m.cfg.Swarm.Patience, Awaits: m.cfg.Swarm.Awaits,
+		Stalled:     m.whenStalled(contentstore.Request{Content: c, InRegion: h.secret}),
+		RequestTurn: m.requestTurn(h.purpose(c), length),
+		SwarmTurn: func(ctx context.Context) (func(), error) {
+			return m.queue.wait(ctx, c.Size, m.ranking(h.purpose(c)), func() bool { return !h.secret && m.seededInSite(ctx, c) })
+		},
+		Lead: min(leadTrips*m.cfg.Swarm.RoundTrip(), maxLead),
+	}
+}
+
+// fromNode gets content from a node of the region, or with its help from the swarm.
+func (m *Mirror) fromNode(ctx context.Context, c api.Content, h hint, p *contentstore.Progress) (from string, err error) {
+	err = m.errNoNode()
+	for id, addr := range m.usableNodes() {
+		var got api.Transfer
+		got, err = m.store.Pull(ctx, m.source(addr, c, h), c, p)
+		if earlier, ok := m.unfinished.LoadAndDelete(c.SHA256); ok {
+			got.Add(earlier.(api.Transfer)) //nolint:forcetypeassert // it has no other
+		}
+		if err != nil && got.Done > 0 && c.Size > api.SmallContent {
+			m.unfinished.Store(c.SHA256, got)
+		}
+		if err == nil {
+			m.count(api.MirrorUsage{Contents: 1, FromPeers: got.FromPeers, FromNodes: got.FromNodes + got.FromFallback})
+			return id, nil
+		}
+		// Another node may keep an image that its registry has deleted.
+		if code := api.CodeOf(err); ctx.Err() != nil || code == api.CodeDenied || code == api.CodeNotFound && !c.Restricted() || code == api.CodeTooLarge {
+			break // another node cannot help
+		}
+	}
+	return "", err
+}
