@@ -38,7 +38,7 @@ type Config struct {
 	RootFile string
 	// DataDir holds all of the agent's files. Only one agent can use it at a time.
 	DataDir string
-	// SwarmAddr is the address for swarm peers. The default ":0" means any free port.
+	// SwarmAddr is the address for swarm peers. The default is port 7424, or any free port if that is taken.
 	SwarmAddr string
 	// DownloadLimit and UploadLimit are this machine's own limits for swarm traffic,
 	// including protocol overhead. If the settings have limits too, the lower ones apply.
@@ -91,9 +91,6 @@ type Config struct {
 }
 
 func (c *Config) setDefaults() {
-	if c.SwarmAddr == "" {
-		c.SwarmAddr = ":0"
-	}
 	if c.KeepVersions == 0 {
 		c.KeepVersions = defaultKeepVersions
 	}

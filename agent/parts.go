@@ -156,6 +156,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 		OnListen: pollCfg.Requests.Poll, Metered: metered, Allowance: pollCfg.Link.Current, Meter: a.meter,
 	})
 	p.onClose(func() { _ = peers.Close() })
+	pollCfg.Sharing = peers.Sharing
 	targets.Neighbours, pollCfg.Signed = peers.MetadataSources, targets.Seen
 	if err := resumeSwarm(ctx, peers, store, commands); err != nil {
 		return err

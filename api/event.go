@@ -168,6 +168,10 @@ const (
 	// EventAllowanceWaiting (warning) opens when a download waits for the allowance of its site. It is resolved when
 	// no download waits.
 	EventAllowanceWaiting EventKind = "allowance_waiting"
+	// EventSiteCopies (warning) opens when a file has crossed the link of a site 1.5 times or more, for example because
+	// its machines cannot reach each other, or are not on at the same time. It is resolved when they reach each other again, when they
+	// have shared a later file, or after 45 days.
+	EventSiteCopies EventKind = "site_copies"
 
 	// EventNodeLost (critical) opens when a node has been unreachable for events.node_after, and its region is not cut
 	// off. It is resolved when the node is back, or removed.
@@ -192,7 +196,7 @@ var EventKinds = []EventKind{
 	EventRolloutHalted, EventRolloutFailing, EventRolloutWaiting, EventRolloutFailed, EventRolloutFinished, EventRolloutHarmed,
 	EventRegionSilent, EventAgentsSilent, EventAgentsDegraded, EventAgentsRestarting, EventAgentsCloned, EventAgentsWithdrawn,
 	EventAgentsHeld, EventAgentsDamaged, EventSecurityOverdue, EventNodeLost, EventNodeUnhealthy, EventExpiryNear, EventExpiryDue,
-	EventClusterRestored, EventSecurityUnknown, EventAllowanceLow, EventAllowanceWaiting,
+	EventClusterRestored, EventSecurityUnknown, EventAllowanceLow, EventAllowanceWaiting, EventSiteCopies,
 }
 
 // The settings for events.

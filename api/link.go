@@ -10,6 +10,10 @@ type Link struct {
 	FreeRouters []string `json:"free_routers,omitempty"`
 	// Oversize is the size of the largest recent layer that was too large for the machine's mirror.
 	Oversize int64 `json:"oversize,omitempty"`
+	// File is the largest file that the machine has got since its last poll, if any.
+	File LinkFile `json:"file,omitzero"`
+	// Unreachable has the IDs of some agents of the site that accept no connection from this machine.
+	Unreachable []string `json:"unreachable,omitempty"`
 	// Addrs are the machine's own IP addresses.
 	Addrs []string `json:"addrs,omitempty"`
 	// Downloads need or use the allowance of the site.
@@ -28,6 +32,15 @@ type LinkMeter struct {
 	Files int64 `json:"files"`
 	// Rate is how fast downloads have reached the site, in bits per second; 0 if unknown.
 	Rate int64 `json:"rate"`
+}
+
+// LinkFile is a file that a machine has got, and that its site should pay for once.
+type LinkFile struct {
+	// Key is the same on all machines that have got the file.
+	Key  string `json:"key"`
+	Size int64  `json:"size"`
+	// Crossed is how many of its bytes this machine has fetched over the link.
+	Crossed int64 `json:"crossed,omitempty"`
 }
 
 // LinkDownload is a download over a link with an allowance.

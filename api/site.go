@@ -26,6 +26,8 @@ type Site struct {
 	UploadLimit   Rate `json:"upload_limit"`
 	// Rate is how fast downloads have crossed the link; missing before the first one.
 	Rate Rate `json:"rate,omitempty"`
+	// Copies is how often a file that all machines need is expected to cross the link; missing while they share one copy.
+	Copies float64 `json:"copies,omitempty"`
 
 	Bill Bill `json:"bill"`
 	// Forecast is the expected Bill.Total at the end of the period.

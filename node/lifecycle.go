@@ -275,7 +275,8 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandar
 		},
 		Logger: n.log,
 	})
-	n.events.Own, n.events.Allowances = n.health.Findings, n.sites.Findings
+	n.events.Own = n.health.Findings
+	n.events.Sites = n.sites.Findings
 	n.settings, n.snapshots = settings.New(n.replica, n.log), snapshots.New(n.replica, n.audit)
 	n.leader = leader.New(leader.Config{
 		Replica: n.replica, Nodes: n.nodes, Members: n.members, Metadata: n.metadata, Rollouts: n.rollouts, Presence: n.presence, Events: n.events, Logger: n.log,

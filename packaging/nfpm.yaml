@@ -42,6 +42,10 @@ contents:
   - {dst: /etc/redflag/policies, type: dir}
   - {src: packaging/agent.yaml.example, dst: /etc/redflag/agent.yaml.example, type: config|noreplace}
   - {src: packaging/node.yaml.example, dst: /etc/redflag/node.yaml.example, type: config|noreplace}
+  # Profiles for firewalls. They open nothing until an administrator allows them.
+  - {src: packaging/redflag.ufw, dst: /etc/ufw/applications.d/redflag, type: config|noreplace}
+  - {src: packaging/redflag-agent.xml, dst: /usr/lib/firewalld/services/redflag-agent.xml}
+  - {src: packaging/redflag-node.xml, dst: /usr/lib/firewalld/services/redflag-node.xml}
   - {src: help/bash, dst: /usr/share/bash-completion/completions/redflag}
   - {src: help/fish, dst: /usr/share/fish/vendor_completions.d/redflag.fish}
   - {src: help/zsh, dst: /usr/share/zsh/vendor-completions/_redflag, packager: deb}

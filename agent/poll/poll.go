@@ -69,6 +69,8 @@ type Config struct {
 	OnAnswer func(*api.PollResponse)
 	// Signed returns the versions of the metadata that the agent trusts. It is optional.
 	Signed func() api.SignedVersions
+	// Sharing adds to the report of Link, which it requires. It is optional.
+	Sharing func(context.Context, *api.Link)
 	// Seeding is optional. It returns the info hashes each time.
 	Seeding func() *api.Seeding
 	// Windows are the machine's own maintenance windows, if it has any.
@@ -258,6 +260,9 @@ func (p *Poller) poll(ctx context.Context) (time.Duration, error) {
 		return 0, err
 	}
 	req.Link = p.cfg.Link.Report()
+	if p.cfg.Sharing != nil {
+		p.cfg.Sharing(ctx, req.Link)
+	}
 	if req.Seeding = p.seeding(); req.Seeding != nil && req.Seeding.Digest == p.seeded {
 		req.Seeding.InfoHashes = nil
 	}

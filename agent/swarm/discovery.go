@@ -15,6 +15,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/backoff"
+	"redflag/internal/copies"
 	"redflag/internal/lan"
 	"redflag/internal/telemetry"
 	"redflag/p2p"
@@ -26,8 +27,6 @@ import (
 // comes from its certificate, and its payloads are revealed only over encrypted connections.
 
 const (
-	// discoveryPort is the UDP port for questions.
-	discoveryPort = 7422
 	// searchInterval is the minimum time between two questions of one agent.
 	searchInterval = 3 * time.Second
 	// foundTTL is how long an agent is remembered after its last message. probePause is how long
@@ -76,7 +75,7 @@ type candidate struct {
 // newDiscovery listens for messages. If another program has the port, the agent still asks, but
 // finds only agents that answer.
 func newDiscovery(ctx context.Context, port int, identify func(context.Context, string) (p2p.Peer, error), log hclog.Logger) (*discovery, error) {
-	conn, err := (&net.ListenConfig{}).ListenPacket(ctx, "udp4", ":"+strconv.Itoa(discoveryPort))
+	conn, err := (&net.ListenConfig{}).ListenPacket(ctx, "udp4", ":"+strconv.Itoa(copies.DiscoveryPort))
 	if err != nil {
 		log.Debug("agents of the local network cannot ask this one", telemetry.KeyError, err)
 		if conn, err = (&net.ListenConfig{}).ListenPacket(ctx, "udp4", ":0"); err != nil {
@@ -149,7 +148,7 @@ func (d *discovery) probe(ctx context.Context, addr string) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	// An agent uses a different port after each start.
+	// An agent may have another port after a restart.
 	maps.DeleteFunc(d.found, func(_ string, c *candidate) bool { return c.id == peer.ID })
 	if c := d.found[addr]; c != nil {
 		c.id = peer.ID
@@ -168,7 +167,7 @@ func (d *discovery) search(now time.Time) {
 		return
 	}
 	for _, n := range lanNetworks() {
-		_, _ = d.conn.WriteTo(discoveryMessage(question, d.port), &net.UDPAddr{IP: broadcast(n), Port: discoveryPort})
+		_, _ = d.conn.WriteTo(discoveryMessage(question, d.port), &net.UDPAddr{IP: broadcast(n), Port: copies.DiscoveryPort})
 	}
 }
 

@@ -258,7 +258,8 @@ func (l *Limits) Run(ctx context.Context) error {
 		moved = l.transferred()
 		l.mu.Lock()
 		l.speed.observe(reading{now, down})
-		if rate := l.inflow.observe(now, down, site); rate >= busyRate {
+		rate := l.inflow.observe(now, down, site)
+		if rate > 0 {
 			l.meter.SetRate(rate)
 		}
 		all, leased := l.settings.Settings(), !now.After(l.shareEnds)

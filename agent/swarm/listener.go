@@ -5,13 +5,33 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+	"strconv"
 
+	"redflag/internal/copies"
+	"redflag/internal/meter"
 	"redflag/internal/outbound"
 	"redflag/internal/sockets"
+	"redflag/internal/telemetry"
 	"redflag/p2p"
 	"redflag/p2p/socket"
 	"redflag/trust/pki"
 )
+
+// listen opens the port for peers. Without an address that is the default port, or else any free one.
+func (s *Swarm) listen(ctx context.Context) (net.Listener, error) {
+	at := func(addr string) (net.Listener, error) {
+		return sockets.Listen(ctx, s.cfg.network(meter.Payloads), &net.ListenConfig{}, "tcp", addr)
+	}
+	if s.cfg.Addr != "" {
+		return at(s.cfg.Addr)
+	}
+	ln, err := at(":" + strconv.Itoa(copies.SwarmPort))
+	if err == nil {
+		return ln, nil
+	}
+	s.cfg.Logger.Info("the default port for peers is taken: behind a firewall, choose another with --swarm-listen", telemetry.KeyError, err)
+	return at(":0")
+}
 
 // swarmListener accepts TLS connections with certificates of the cluster. The swarm
 // performs the handshakes.

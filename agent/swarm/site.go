@@ -196,11 +196,17 @@ func (s *Swarm) Neighbours(ctx context.Context) map[string]string {
 	}
 	list := map[string]string{}
 	for _, p := range s.neighbours(ctx) {
-		if list[p.ID] = p.Addr; len(p.Local) > 0 {
-			list[p.ID] = p.Local[0]
-		}
+		list[p.ID] = addrInSite(p)
 	}
 	return list
+}
+
+// addrInSite returns the address at which its neighbours reach an agent.
+func addrInSite(p api.SwarmPeer) string {
+	if len(p.Local) > 0 {
+		return p.Local[0]
+	}
+	return p.Addr
 }
 
 // RoundTrip returns how long a recent small request to a node took, or 0 if unknown.

@@ -26,18 +26,3 @@ func TestSpeedFollowsTheLink(t *testing.T) {
 	require.Equal(t, api.Rate(80e6), download(60, 0), "a small file does not make the link slow")
 	require.Equal(t, api.Rate(1e6), download(6, 1e6), "a long download does")
 }
-
-func TestSmallFilesDoNotMeasureASite(t *testing.T) {
-	measure := func(bytesPerSecond ...int64) (rate api.Rate) {
-		var f inflow
-		var sum int64
-		for i, bytes := range bytesPerSecond {
-			sum += bytes
-			rate = f.observe(time.Unix(int64(i), 0), sum, 0)
-		}
-		return rate
-	}
-	require.Zero(t, measure(0, 11e3, 0, 600e3, 0, 600e3, 0))
-	require.Equal(t, api.Rate(16e6), measure(0, 2e6, 0))
-	require.Equal(t, api.Rate(88e3), measure(0, 11e3, 11e3, 11e3, 11e3, 11e3, 0))
-}

@@ -35,5 +35,6 @@ func (s *Swarm) Seeding(ctx context.Context) *api.Seeding {
 // Polled takes the answer to a poll. A node of an earlier version ignores Seeding, and needs announces.
 func (s *Swarm) Polled(resp *api.PollResponse) {
 	s.mustAnnounce.Store(resp.Repeat == "")
+	s.sample.confirm()
 	s.changed.Notify()
 }

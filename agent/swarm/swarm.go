@@ -35,7 +35,7 @@ import (
 // Config holds what the swarm needs.
 type Config struct {
 	DataDir string
-	// Addr is the address for peers; ":0" means any free port.
+	// Addr is the address for peers; ":0" means any free port, and "" the default port if that is free.
 	Addr        string
 	Credentials *pki.Credentials
 	Limits      *Limits
@@ -74,7 +74,11 @@ type Swarm struct {
 	addresses addresses
 	site      site
 	damages   damages
-	content   atomic.Pointer[http.Handler] // for neighbours; nil for none
+
+	sample      fileSample
+	unreachable unreachable
+
+	content atomic.Pointer[http.Handler] // for neighbours; nil for none
 
 	mustAnnounce atomic.Bool // the node does not take Seeding from polls
 	// changed reports that the swarm has opened, a poll was answered or the machine has moved.
@@ -118,10 +122,14 @@ func New(cfg Config) *Swarm {
 	if cfg.Metered == nil {
 		cfg.Metered = func() bool { return false }
 	}
-	return &Swarm{
+	s := &Swarm{
 		cfg:    cfg,
 		source: newSource(cfg.Nodes.Nodes, cappedClient(&cfg, 1), cfg.Limits),
 	}
+	if err := s.unreachable.load(filepath.Join(cfg.DataDir, UnreachableFile)); err != nil {
+		cfg.Logger.Warn("unreachable neighbours are not known until the next download", telemetry.KeyError, err)
+	}
+	return s
 }
 
 func (s *Swarm) join(ctx context.Context) (peers, error) {
@@ -130,7 +138,7 @@ func (s *Swarm) join(ctx context.Context) (peers, error) {
 	if s.opened != nil {
 		return s.opened, nil
 	}
-	ln, err := sockets.Listen(ctx, s.cfg.network(meter.Payloads), &net.ListenConfig{}, "tcp", s.cfg.Addr)
+	ln, err := s.listen(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("listen for swarm peers: %w", err)
 	}
@@ -275,7 +283,7 @@ func (s *Swarm) FetchShared(ctx context.Context, spec p2p.FetchSpec, progress fu
 		return api.Transfer{}, err
 	}
 	spec.Announce, spec.Fallback = (&announcer{swarm: s}).announce, s.source.fallback()
-	return sw.Fetch(ctx, spec, progress)
+	return s.fetchAndNote(ctx, sw, spec, progress)
 }
 
 // HTTPClient returns a client for nodes whose connections are within the agent's limits.
@@ -317,7 +325,7 @@ func (s *Swarm) Fetch(ctx context.Context, t trust.Target, progress func(api.Tra
 		InfoHash: t.Custom.InfoHash, Length: t.Length, PieceLength: t.Custom.PieceLength,
 		Announce: (&announcer{swarm: s}).announce, Fallback: s.source.fallback(),
 	}
-	return sw.Fetch(s.cfg.Meter.WithPurpose(ctx, meter.Payloads), spec, progress)
+	return s.fetchAndNote(s.cfg.Meter.WithPurpose(ctx, meter.Payloads), sw, spec, progress)
 }
 
 // Open opens a complete payload. The caller closes it.

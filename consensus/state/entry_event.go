@@ -35,7 +35,7 @@ type Finding struct {
 	Artifact string   `cbor:"9,keyasint,omitempty"`
 	Version  string   `cbor:"10,keyasint,omitempty"`
 	Wave     int      `cbor:"11,keyasint,omitempty"`
-	Part     string   `cbor:"12,keyasint,omitempty"` // the rollout, or its retry or follow-up, that failed last; for a region that is cut off, its nodes
+	Part     string   `cbor:"12,keyasint,omitempty"` // the rollout, or its retry or follow-up, that failed last; for a region that is cut off, its nodes; for a site, a cause
 }
 
 // Equal reports whether two findings are the same.

@@ -72,4 +72,5 @@ const (
 	MaxDownloads   = 256
 	MaxAddrs       = 16
 	MaxFreeRouters = 16
+	MaxUnreachable = 4
 )

@@ -38,9 +38,9 @@ type Events struct {
 	Own func() []state.Finding
 	// Lacking returns, by agent, the time since which the machine has lacked a security update.
 	Lacking func(context.Context) (map[string]time.Time, error)
-	// Allowances returns the findings about the allowances of sites.
-	Allowances func() ([]state.Finding, error)
-	results    results
+	// Sites returns the findings about sites.
+	Sites   func() ([]state.Finding, error)
+	results results
 }
 
 // Config configures Events. Every field is required.

@@ -55,8 +55,8 @@ func (ev *Events) Watch(ctx context.Context) {
 			rollouts.noteActivity(st, seen, ev.cfg.Clock())
 			rec.record(ctx, now, AgentKinds, agents.find(st, seen, ev.clonesAcross(ctx, seen), now))
 			rec.record(ctx, now, ownKinds, findOwn(st, seen))
-			if found, err := ev.Allowances(); ev.checked(ctx, err) {
-				rec.record(ctx, now, []api.EventKind{api.EventAllowanceLow, api.EventAllowanceWaiting}, found)
+			if found, err := ev.Sites(); ev.checked(ctx, err) {
+				rec.record(ctx, now, []api.EventKind{api.EventAllowanceLow, api.EventAllowanceWaiting, api.EventSiteCopies}, found)
 			}
 		}
 		if !now.Before(nextScan) {

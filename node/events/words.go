@@ -10,6 +10,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/copies"
 	"redflag/internal/text"
 )
 
@@ -49,6 +50,7 @@ var cutOffWords = wording{
 var siteWords = map[api.EventKind]wording{
 	api.EventAllowanceLow:     {"site {site} has used 80 % of its allowance; the next period begins on {day}", "see what for: redflag sites show {site}"},
 	api.EventAllowanceWaiting: {"a download waits for the allowance of site {site}, on {share}{names}", "it goes on by itself on {day} if it fits then, or when you raise the allowance: redflag sites show {site}"},
+	api.EventSiteCopies:       {"site {site} {problem}{names}", "{remedy}"},
 }
 
 var nodeWords = map[api.EventKind]wording{
@@ -146,6 +148,7 @@ func placeholders(f *state.Finding, agents []string) *strings.Replacer {
 		"{kind}", string(f.Kind), "{cause}", api.CaveatCause(name).Words(), "{subject}", subject, "{name}", name, "{is}", is, "{has}", has, "{first}", first, "{names}", names,
 		"{site}", f.Subject, "{agents}", countAgents(f.Count)+" in "+subject, "{share}", fmt.Sprintf("%d of %s", f.Count, countAgents(f.Of)),
 		"{rollout}", fmt.Sprintf("rollout %s (%s)", subject, what), "{part}", cmp.Or(f.Part, subject), "{wave}", strconv.Itoa(f.Wave),
+		"{problem}", copies.Cause(f.Part).Problem(), "{remedy}", copies.Cause(f.Part).Remedy(),
 		"{day}", f.Time.UTC().Format(time.DateOnly), "{time}", f.Time.UTC().Format("2006-01-02 15:04 MST"),
 	)
 }

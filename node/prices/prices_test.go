@@ -61,6 +61,23 @@ func TestASitePaysForEachDownloadOnce(t *testing.T) {
 	}
 }
 
+func TestASiteThatDoesNotSharePaysForEachCopy(t *testing.T) {
+	for name, tc := range map[string]struct {
+		machines fleet
+		copies   float64
+		want     int64
+	}{
+		"all apart":          {fleet{"a": with(""), "b": with(""), "c": with("")}, 3, 78 * mb},
+		"two groups":         {fleet{"a": with(""), "b": with(""), "c": with("")}, 2, 52 * mb},
+		"one is selected":    {fleet{"a": with(""), "b": {}, "c": {}}, 3, 26 * mb},
+		"delta and whole":    {fleet{"a": with(""), "b": with("2")}, 2, 27.3 * mb},
+		"a neighbour has it": {fleet{"a": with(""), "b": {online: true, version: "3"}}, 2, 26 * mb},
+	} {
+		tc.machines.needPayload(&app, "app.bin")
+		require.Equal(t, tc.want, tc.machines.in(api.Site{Machines: len(tc.machines), Copies: tc.copies}, install()).Bytes, name)
+	}
+}
+
 func TestSlowRebuildsAreForThinOrLimitedLinks(t *testing.T) {
 	all := fleet{"a": with("2")}
 	all.needPayload(&app, "app.tar.xz")

@@ -25,9 +25,13 @@ const (
 // price sums up what the machines of each site need.
 func (all fleet) price(o *order, sites []api.SiteDetail) api.Price {
 	out := api.Price{Sites: []api.SitePrice{}}
+	var wasting []api.SitePrice
 	for i := range sites {
 		if s := all.priceOf(o, &sites[i]); s.Machines > 0 {
 			out.Sites, out.Machines, out.Bytes = append(out.Sites, s), out.Machines+s.Machines, out.Bytes+s.Bytes
+			if sites[i].Copies > 1 {
+				wasting = append(wasting, s)
+			}
 		}
 	}
 	trouble := func(s api.SitePrice) int { return slices.Index([]string{unknown, passes, waits, never}, s.Allowance) }
@@ -35,6 +39,9 @@ func (all fleet) price(o *order, sites []api.SiteDetail) api.Price {
 		return cmp.Or(trouble(b)-trouble(a), cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(b.Seconds, a.Seconds), cmp.Compare(a.Site, b.Site))
 	})
 	out.Summary, out.Warnings, out.Notes = summary(&out), warnings(o, out.Sites), notes(o, all)
+	if len(wasting) > 0 && downloads(o.Kind) {
+		out.Notes = append(out.Notes, "counted with several copies: "+named(wasting)+", whose machines did not share their last download; redflag sites show NAME says why")
+	}
 	return out
 }
 
@@ -61,6 +68,9 @@ func (all fleet) priceOf(o *order, site *api.SiteDetail) api.SitePrice {
 	}
 	out.Rate = site.DownloadLimit.Lower(site.Rate).Lower(sumOfCaps(machines))
 	total, largest := crossing(machines, &site.Site, out.Rate)
+	if site.Copies > 1 {
+		total, largest = withCopies(total, machines, &site.Site, out.Rate)
+	}
 	out.Bytes += meter.Price(total)
 	if out.Rate > 0 {
 		out.Seconds = int64(math.Ceil(float64(out.Bytes) / out.Rate.BytesPerSecond()))
@@ -145,6 +155,19 @@ func crossing(machines []*machine, site *api.Site, rate api.Rate) (total, larges
 		total += d.size()
 	}
 	return total, largest
+}
+
+// withCopies is crossing for a site that pays for several copies. The total lies between shared, which is one copy, and a
+// copy for each machine.
+func withCopies(shared int64, machines []*machine, site *api.Site, rate api.Rate) (total, largest int64) {
+	var separate int64
+	for _, m := range machines {
+		own, _ := crossing([]*machine{m}, site, rate)
+		separate += own
+		largest = max(largest, own)
+	}
+	part := (site.Copies - 1) / float64(site.Machines-1)
+	return shared + int64(part*float64(separate-shared)), largest
 }
 
 // usesDelta predicts the choice of the agent's mirror.

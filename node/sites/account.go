@@ -33,6 +33,9 @@ type report struct {
 	// FreeRouters and Oversize are those of api.Link.
 	FreeRouters []string `json:"free_routers,omitempty" cbor:"7,keyasint,omitempty"`
 	Oversize    int64    `json:"oversize,omitempty" cbor:"8,keyasint,omitempty"`
+	// Samples has the oldest first. Unreachable is that of api.Link.
+	Samples     []sample `json:"samples,omitempty" cbor:"14,keyasint,omitempty"`
+	Unreachable []string `json:"unreachable,omitempty" cbor:"15,keyasint,omitempty"`
 }
 
 func (r *report) time() time.Time { return time.UnixMicro(r.At) }
@@ -55,6 +58,7 @@ type account struct {
 	Arrived int64   `cbor:"13,keyasint"` // when the present stay began, in Unix microseconds
 
 	saved report // as the store has it
+	on    uptime
 }
 
 // stay is the time that a machine has spent behind one router. Its traffic remains with that site.

@@ -89,22 +89,8 @@ func (s *Sites) waiting(st *site, b *balance, now time.Time) (agents []string) {
 	return agents
 }
 
-// Findings returns the sites whose allowance is low or keeps a download waiting. It returns a CodeBehind error
-// while this node may lack accounts.
-func (s *Sites) Findings() (found []state.Finding, _ error) {
-	if !s.cfg.Current() {
-		return nil, api.Errorf(api.CodeBehind, "node %s has not copied the bills yet", s.cfg.Replica.ID)
-	}
-	if !s.isSet(api.SettingSiteMonthlyLimit) {
-		return nil, nil
-	}
-	for _, st := range s.current().sites {
-		found = append(found, s.findings(st, s.cfg.Clock())...)
-	}
-	return found, nil
-}
-
-func (s *Sites) findings(st *site, now time.Time) (found []state.Finding) {
+// allowanceFindings says whether the allowance of a site is low, or keeps a download waiting.
+func (s *Sites) allowanceFindings(st *site, now time.Time) (found []state.Finding) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.termsOf(st).limit == 0 {

@@ -147,6 +147,15 @@ func (s *Sites) describe(st *site, now time.Time) api.Site {
 		out.Uncounted += web.Btoi(!m.counted)
 	}
 	out.Warnings = billWarnings(&out, &b)
+	if f := s.lastSpread(st, now); f != nil {
+		out.Rate = f.linkRate(out.Rate)
+	}
+	if w := s.wasteOf(st, now); w != nil {
+		out.Copies = w.expected
+		if w.certain {
+			out.Warnings = append(out.Warnings, w.warning())
+		}
+	}
 	return out
 }
 
@@ -162,7 +171,7 @@ func (s *Sites) rate(st *site) api.Rate {
 		return 0
 	}
 	slices.Sort(rates)
-	return api.Rate(rates[len(rates)/2])
+	return api.Rate(rates[(len(rates)-1)/2]) // the lower of two, because a machine that joins late measures too much
 }
 
 // forecast returns the total at the end of the period, if downloads go on as in the last weeks. The caller holds mu.

@@ -17,8 +17,8 @@ import (
 const (
 	pathNews = "/v1/mesh/sites"
 	// maxReports is the number of reports that fit into one answer, and maxRounds that of the answers for one survey.
-	maxReports = 5000
-	maxRounds  = 100
+	maxReports = 2500
+	maxRounds  = 200
 )
 
 // question asks for the reports of some accounts or, without any, about the whole fleet.

@@ -24,6 +24,8 @@ func ValidLink(l *api.Link) bool {
 		len(l.FreeRouters) <= meter.MaxFreeRouters && !slices.ContainsFunc(l.FreeRouters, noRouter) &&
 		!slices.ContainsFunc(l.Meter.Bytes[:], func(b [2]int64) bool { return !valid(b[:]...) }) &&
 		len(l.Addrs) <= meter.MaxAddrs && !slices.ContainsFunc(l.Addrs, func(a string) bool { return len(a) > maxText }) &&
+		len(l.File.Key) <= maxText && valid(l.File.Size, l.File.Crossed) && l.File.Crossed <= l.File.Size &&
+		len(l.Unreachable) <= meter.MaxUnreachable && !slices.ContainsFunc(l.Unreachable, func(id string) bool { return !api.ValidID(id) }) &&
 		len(l.Downloads) <= meter.MaxDownloads &&
 		!slices.ContainsFunc(l.Downloads, func(d api.LinkDownload) bool { return len(d.Key) > maxText || !valid(d.Bytes) })
 }
@@ -34,6 +36,7 @@ func (s *Sites) Polled(ctx context.Context, agent *api.Agent, addr string, link 
 	at := s.placeOf(agent, addr, link)
 	s.takePoll(agent, at, link)
 	st, grouped := s.siteOf(agent)
+	s.takeSharing(st, agent, link)
 	s.mu.Lock()
 	limit := s.termsOf(st).limit
 	s.mu.Unlock()
@@ -108,7 +111,8 @@ func (s *Sites) update(name string, opened time.Time, change func(*report)) {
 	next := last
 	change(&next)
 	next.At, next.Via = max(s.cfg.Clock().UnixMicro(), last.At+1), s.cfg.Replica.ID
-	if next.Via != last.Via || !next.placedLike(&last) || next.Oversize != last.Oversize || next.Meter != last.Meter || len(next.Downloads)+len(last.Downloads) > 0 {
+	if next.Via != last.Via || !next.placedLike(&last) || !next.sharesLike(&last) ||
+		next.Oversize != last.Oversize || next.Meter != last.Meter || len(next.Downloads)+len(last.Downloads) > 0 {
 		s.take(name, next)
 	}
 }

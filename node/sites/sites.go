@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
+	"redflag/consensus/state"
 	"redflag/internal/backoff"
 	"redflag/internal/lan"
 	"redflag/internal/meter"
@@ -185,6 +186,23 @@ func (s *Sites) Own(now time.Time) Own {
 
 // Changes reports that machines or nodes may be in other sites.
 func (s *Sites) Changes() *backoff.Signal { return &s.changes }
+
+// Findings returns the sites that pay for several copies, or whose allowance is low or keeps a download waiting.
+// It returns a CodeBehind error while this node may lack accounts.
+func (s *Sites) Findings() (found []state.Finding, _ error) {
+	if !s.cfg.Current() {
+		return nil, api.Errorf(api.CodeBehind, "node %s has not copied the bills yet", s.cfg.Replica.ID)
+	}
+	now := s.cfg.Clock()
+	limited := s.isSet(api.SettingSiteMonthlyLimit)
+	for _, st := range s.current().sites {
+		found = append(found, s.copiesFindings(st, now)...)
+		if limited {
+			found = append(found, s.allowanceFindings(st, now)...)
+		}
+	}
+	return found, nil
+}
 
 // take books a report. The caller holds mu.
 func (s *Sites) take(name string, r report) {

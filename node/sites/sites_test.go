@@ -175,7 +175,7 @@ func TestGrantIsWithdrawnForThatOfAnotherNode(t *testing.T) {
 	b.take("till2", other)
 	b.grant(st, "till1", asked, true)
 	require.Empty(t, b.allowance(st, "till1").Granted)
-	require.Equal(t, api.EventAllowanceWaiting, b.findings(st, b.now)[0].Kind)
+	require.Equal(t, api.EventAllowanceWaiting, b.allowanceFindings(st, b.now)[0].Kind)
 
 	b.now = b.now.Add(grantLife + time.Second)
 	b.grant(st, "till1", asked, false)
@@ -192,6 +192,8 @@ func TestClaimsAreBounded(t *testing.T) {
 		{Meter: api.LinkMeter{Bytes: meter.Counts{{0, -1}}}},
 		{Meter: api.LinkMeter{Files: math.MaxInt64}},
 		{Downloads: []api.LinkDownload{{Bytes: math.MaxInt64}}},
+		{File: api.LinkFile{Size: 1, Crossed: 2}},
+		{Unreachable: []string{"no\nID"}},
 		{Downloads: make([]api.LinkDownload, meter.MaxDownloads+1)},
 	} {
 		require.False(t, ValidLink(&l), "%+v", l)
@@ -218,7 +220,7 @@ func TestLargeFleetsComeInParts(t *testing.T) {
 		name := fmt.Sprintf("%05d", i)
 		all, n.Reports[name] = append(all, api.SiteDetail{Site: api.Site{Name: name}}), report{At: int64(i)}
 	}
-	last := pageOf(all, pageOf(all, pageOf(all, "").Next).Next)
+	last := pageOf(all, pageOf(all, "").Next)
 	require.Equal(t, []api.Site{all[maxReports].Site}, last.Items)
 	require.Empty(t, last.Next)
 	n.shorten()

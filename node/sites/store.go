@@ -55,6 +55,9 @@ func (s *Sites) merge(rec observed.Record) {
 	if own != nil && a.At <= own.saved.At {
 		return
 	}
+	if own != nil {
+		a.on = own.on
+	}
 	if a.saved = a.report; own != nil && own.At > a.At {
 		a.take(own.report)
 	}
@@ -90,7 +93,7 @@ func (a *account) saveAfter(limit int64) (wait time.Duration, needed bool) {
 	case !a.placedLike(was), a.Oversize != was.Oversize: // some carriers give each connection another address
 		return max(0, time.Hour-age), true
 	}
-	return settleTime, now.Downloads()-before.Downloads() >= leastSaved || age >= dayLength && now.Of(meter.Cluster) > 0
+	return settleTime, !a.sharesLike(was) || now.Downloads()-before.Downloads() >= leastSaved || age >= dayLength && now.Of(meter.Cluster) > 0
 }
 
 // busy says whether a machine has downloads that run, and whether it has some that wait.

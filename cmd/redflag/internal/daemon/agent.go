@@ -101,7 +101,7 @@ It listens on one port, for swarm peers only.`,
 	f.StringVar(&cfg.Token, "token", "", "registration token; required for enrolment only")
 	f.StringVar(&cfg.RootFile, "root", "", "root.json of the operator to trust, instead of the root hash in the token")
 	f.StringVar(&cfg.DataDir, "data-dir", "redflag-agent", "directory for identity, journal, payloads and installed versions")
-	f.StringVar(&cfg.SwarmAddr, "swarm-listen", ":0", "host:port for swarm peers; port 0 picks a free port")
+	f.StringVar(&cfg.SwarmAddr, "swarm-listen", "", "host:port for swarm peers; port 0 picks a free port (default: port 7424, or a free one if that is taken)")
 	f.StringVar(&down, "download-limit", "unlimited", "download cap of this machine, such as 8mbit; the stricter of this and the cluster's cap applies")
 	f.StringVar(&up, "upload-limit", "unlimited", "upload cap of this machine, such as 2mbit; the stricter of this and the cluster's cap applies")
 	f.StringVar(&cfg.ModulesDir, "modules-dir", install.DefaultModulesDir, "directory of update modules")

@@ -80,6 +80,9 @@ func printSiteFacts(w io.Writer, s *api.SiteDetail) {
 	fact("lacking", siteLacks(s.Lacks))
 	fact("caps", cmp.Or(siteCaps(&s.Site), "none"))
 	fact("rate", cli.RateOf(s.Rate))
+	if s.Copies > 0 {
+		fact("copies", fmt.Sprintf("%g of each download", s.Copies))
+	}
 	fact("period", daysOf(s.Bill)+" (UTC)")
 	fact("used", meter.Format(s.Bill.Total))
 	fact("forecast", meter.Format(s.Forecast)+" by the end of the period")
