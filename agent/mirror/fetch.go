@@ -72,6 +72,9 @@ func (m *Mirror) fromMesh(ctx context.Context, c api.Content, h hint, p *content
 	if !h.secret {
 		from, err = m.inSite(ctx, c, h.base, p)
 	}
+	if err == nil && from != "" && from != "delta" && from != "stick" { // from a neighbour
+		m.noteSmall(ctx, c, h, 0)
+	}
 	if from != "" || err != nil {
 		return from, err
 	}
@@ -83,7 +86,18 @@ func (m *Mirror) fromMesh(ctx context.Context, c api.Content, h hint, p *content
 			return err
 		})
 	})
+	if err == nil {
+		m.noteSmall(ctx, c, h, c.Size)
+	}
 	return from, err
+}
+
+// noteSmall records how much of small content has crossed the link, unless each machine has to fetch it. The swarm
+// records large content itself.
+func (m *Mirror) noteSmall(ctx context.Context, c api.Content, h hint, crossed int64) {
+	if c.Size <= api.SmallContent && !h.secret && !c.Restricted() {
+		m.cfg.Swarm.NoteFile(ctx, c.SHA256, c.Size, crossed)
+	}
 }
 
 // source returns a node as the source of content.
