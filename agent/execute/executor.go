@@ -119,6 +119,7 @@ type Executor struct {
 	failedAt    time.Time     // when the last command failed; zero if it did not
 	unreachable bool          // the last poll has failed
 	answeredAt  time.Time     // of the last poll that has not
+	prefetched  []string      // see notePrefetch
 	nudge       nudge
 	awaitsLink  time.Time // until when no change begins without a node; zero once one has answered
 }

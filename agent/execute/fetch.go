@@ -24,8 +24,17 @@ func (e *Executor) obtain(ctx context.Context, t *task, target trust.Target, cur
 		f.Target, f.Record.Install = target, target.Custom.Install
 		return f.Record, nil
 	}
+	t.Fetching = &target
+	e.save(t)
 	var record versions.Record
-	err := e.mirror.AgainIfImported(ctx, []api.Content{{SHA256: target.SHA256, Size: target.Length}}, func(ctx context.Context) (err error) {
+	helps := func(ctx context.Context) bool {
+		if e.mirror.OnStick(ctx, fileOf(target)) {
+			return true
+		}
+		_, _, isBase := e.stickBase(ctx, target, cur)
+		return isBase
+	}
+	err := e.mirror.AgainIfImported(ctx, helps, func(ctx context.Context) (err error) {
 		record, err = e.downloadVersion(ctx, t, target, cur)
 		return err
 	})
@@ -35,18 +44,20 @@ func (e *Executor) obtain(ctx context.Context, t *task, target trust.Target, cur
 	if x := t.Transfer; x.FromPeers+x.FromNodes+x.FromFallback > 0 {
 		e.meter.Got(target.Length)
 	}
+	t.Fetching = nil
 	t.Fetched = &journal.Fetched{Target: target, Record: record}
 	return record, e.journal.Save(t.Entry)
 }
 
-// downloadVersion downloads the payload of target, as a delta from cur if possible.
+// downloadVersion downloads the payload of target, as a delta if possible.
 func (e *Executor) downloadVersion(ctx context.Context, t *task, target trust.Target, cur *versions.Record) (versions.Record, error) {
 	if record, ok, err := e.fromStick(ctx, t, target); ok || err != nil {
 		return record, err
 	}
 	record := recordOf(target)
-	if d, ok := e.findDelta(ctx, t, target, cur); ok && !e.comesWhole(ctx, t, target, d) {
-		err := e.downloadDelta(ctx, t, d, cur)
+	d, base, ok := e.chooseDelta(ctx, t, target, cur)
+	if ok {
+		err := e.downloadDelta(ctx, t, d, base)
 		if err == nil {
 			record.InfoHash, record.Coding = d.Custom.InfoHash, d.Custom.Coding
 			return record, nil
@@ -63,7 +74,7 @@ func (e *Executor) downloadVersion(ctx context.Context, t *task, target trust.Ta
 			level = hclog.Info
 		}
 		t.Transfer.Add(api.Transfer{NoDelta: why})
-		t.log.Log(level, "delta not used, downloading the whole payload", "from_version", cur.Version, telemetry.KeyError, err)
+		t.log.Log(level, "delta not used, downloading the whole payload", "from_version", base.Version, telemetry.KeyError, err)
 		if err := e.payloads.Remove(d.Custom.InfoHash); err != nil {
 			t.log.Warn("removing the delta failed", telemetry.KeyError, err)
 		}
@@ -107,7 +118,7 @@ func (e *Executor) verify(ctx context.Context, t *task, version string) (trust.T
 	return target, nil
 }
 
-// lookUp returns the signed target at path. A command that has its payload looks again after a wait, because
+// lookUp returns the signed target at path. A command that has its payload, or a part, looks again after a wait, because
 // a key may have been revoked since. If it reaches no node then, the signatures that it has checked count,
 // unless the machine has seen the version's withdrawal.
 func (e *Executor) lookUp(ctx context.Context, t *task, path string) (target trust.Target, err error) {
@@ -117,6 +128,10 @@ func (e *Executor) lookUp(ctx context.Context, t *task, path string) (target tru
 	}
 	look := func() error {
 		return e.retry(ctx, t, func() (err error) {
+			if begun := t.Fetching; begun != nil && begun.Path == path && e.offline() {
+				target = *begun
+				return e.targets.CheckWithdrawn(path)
+			}
 			if target, err = e.targets.Target(ctx, path); fetched && errors.Is(err, trust.ErrUnavailable) {
 				target, err = t.Fetched.Target, nil
 			}

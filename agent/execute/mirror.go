@@ -23,10 +23,12 @@ type Mirror interface {
 	Borrow(ctx context.Context, payload api.Content, take func(io.Reader) error) error
 	// FromStick passes a file that the site has imported to take, and reports whether that has succeeded.
 	FromStick(ctx context.Context, c api.Content, take func(io.Reader) error) bool
+	// HasImports reports whether the site has imported any file.
+	HasImports(context.Context) bool
 	// OnStick reports whether the site has imported a file.
 	OnStick(context.Context, api.Content) bool
-	// AgainIfImported runs a download, and begins it again if the site imports one of files meanwhile.
-	AgainIfImported(ctx context.Context, files []api.Content, download func(context.Context) error) error
+	// AgainIfImported runs a download, and begins it again if the site imports files meanwhile, and helps approves.
+	AgainIfImported(ctx context.Context, helps func(context.Context) bool, download func(context.Context) error) error
 	// WaitsForLink reports whether a command's file waits for the link. moved grows while any file makes progress.
 	WaitsForLink(meter.Purpose) (waits bool, moved int64)
 	// Follow waits while a neighbour that may use deltas fetches a version.
@@ -55,8 +57,9 @@ func (noMirror) ComesWhole(context.Context, api.Content) bool                   
 func (noMirror) Transfer() api.Transfer                                             { return api.Transfer{} }
 func (noMirror) FromStick(context.Context, api.Content, func(io.Reader) error) bool { return false }
 func (noMirror) OnStick(context.Context, api.Content) bool                          { return false }
+func (noMirror) HasImports(context.Context) bool                                    { return false }
 func (noMirror) WaitsForLink(meter.Purpose) (bool, int64)                           { return false, 0 }
-func (noMirror) AgainIfImported(ctx context.Context, _ []api.Content, download func(context.Context) error) error {
+func (noMirror) AgainIfImported(ctx context.Context, _ func(context.Context) bool, download func(context.Context) error) error {
 	return download(ctx)
 }
 

@@ -157,14 +157,3 @@ func (e *Executor) LastAnswer() time.Time {
 	}
 	return e.answeredAt
 }
-
-// Imported implements mirror.Commands. The tasks that wait for the link try again.
-func (e *Executor) Imported() {
-	e.update(func() {
-		for _, t := range e.tasks {
-			if t.needs == needsNode {
-				t.needs = needsLink
-			}
-		}
-	})
-}

@@ -7,12 +7,10 @@ import (
 	"os"
 	"sync"
 
-	"redflag/agent/install"
 	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/durable"
 	"redflag/internal/telemetry"
-	"redflag/payload/pack"
 	"redflag/trust"
 )
 
@@ -94,35 +92,6 @@ func (e *Executor) borrow(ctx context.Context, t *task, target trust.Target) (r 
 	return copied(t, r), true
 }
 
-// fromStick gets the payload of target from the files that a machine of the site has imported. The only error is a full disk.
-func (e *Executor) fromStick(ctx context.Context, t *task, target trust.Target) (r versions.Record, ok bool, err error) {
-	r, t.whole = recordOf(target), api.Content{SHA256: target.SHA256, Size: target.Length}
-	if e.payloads.Stored(r.InfoHash) == target.Length {
-		return r, false, nil
-	}
-	ok = e.mirror.FromStick(ctx, t.whole, func(from io.Reader) error {
-		e.setPhase(t, api.PhaseDownloading)
-		if r.Coding != nil {
-			unpacked, err := pack.NewReader(from, r.Length)
-			if err != nil {
-				return err
-			}
-			defer unpacked.Close() //nolint:errcheck // it has nothing to lose
-			from = unpacked
-		}
-		err = e.storeCopy(t, target, from)
-		return err
-	})
-	switch {
-	case ok:
-		t.log.Info("payload copied from a stick", "length", r.Length)
-		return copied(t, r), true, nil
-	case err != nil && install.ClassOf(err) == api.ErrorDisk:
-		return r, false, err
-	}
-	return r, false, nil
-}
-
 // storeCopy verifies the decoded payload of target, and stores it like a rebuilt one.
 func (e *Executor) storeCopy(t *task, target trust.Target, from io.Reader) error {
 	length, sum := target.Content()
@@ -143,6 +112,11 @@ func (e *Executor) storeCopy(t *task, target trust.Target, from io.Reader) error
 func copied(t *task, r versions.Record) versions.Record {
 	t.Transfer.Add(api.Transfer{FromPeers: r.Length})
 	t.Transfer.Total, t.Transfer.Done = r.Length, r.Length
+	return asCopy(r)
+}
+
+// asCopy returns the record of a payload that storeCopy has stored.
+func asCopy(r versions.Record) versions.Record {
 	r.Coding = &api.Coding{Method: api.CodingDelta, Length: r.Length, SHA256: r.SHA256}
 	return r
 }

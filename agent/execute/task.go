@@ -65,6 +65,7 @@ type task struct {
 	retrying      bool                     // it is fetching a payload or metadata
 	stalled       bool                     // the attempt waits for the link
 	metOutage     bool                     // the attempt has waited for the link
+	stickBase     string                   // the imported version from which its delta leads
 	announcement
 
 	whole api.Content // the payload that it downloads, also as a delta; only its goroutine uses this
@@ -285,12 +286,15 @@ func (e *Executor) finish(t *task, err error) error {
 			t.log.Warn("download went beyond the site's allowance")
 			t.Log.Stdout += beyondAllowance
 		}
+		if state == api.StateSucceeded {
+			e.notePrefetch(&t.cmd)
+		}
 		if state.Failed() {
 			e.failedAt = time.Now()
 		}
 	})
 	e.cleanUp(t, state)
-	t.Fetched = nil
+	t.Fetched, t.Fetching = nil, nil
 	switch state {
 	case api.StateSucceeded:
 		t.log.Info("command succeeded", "from_peers", t.Transfer.FromPeers, "from_nodes", t.Transfer.FromNodes, "from_fallback", t.Transfer.FromFallback)

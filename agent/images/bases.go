@@ -92,7 +92,8 @@ func (h *Handler) withBase(ctx context.Context, o api.ImageObject) context.Conte
 	if o.Kind != api.ImageBlobs {
 		return ctx
 	}
-	return mirror.WithBase(ctx, h.baseOf(o))
+	own, _ := h.memory.images(o)
+	return mirror.WithBase(ctx, h.baseOf(o), own)
 }
 
 // baseOf returns the layer that o replaces, or zero. If the mirror has none of those that it may replace, it returns

@@ -48,6 +48,8 @@ type Entry struct {
 	// is done twice.
 	Reboot *Reboot `json:"reboot,omitempty"`
 	Ran    bool    `json:"ran,omitempty"`
+	// Fetching is the signed target of a download that has begun, so that a stick can finish it without a node.
+	Fetching *trust.Target `json:"fetching,omitempty"`
 	// Fetched is set once the payload is verified and on disk, and Prefetched once its packages or images are too.
 	Fetched    *Fetched `json:"fetched,omitempty"`
 	Prefetched bool     `json:"prefetched,omitempty"`

@@ -17,6 +17,24 @@ const PathImports = "/v1/imports"
 type Imported struct {
 	// Neighbours is the number of the site's other machines that have heard of the files.
 	Neighbours int `json:"neighbours"`
+	// Versions are those of the request, with their status.
+	Versions []Version `json:"versions,omitempty"`
+}
+
+// Carried is the request that ends an import.
+type Carried struct {
+	Versions []Version `json:"versions,omitempty"`
+}
+
+// Version is what some files are for, as their stick claims.
+type Version struct {
+	Artifact string `json:"artifact"`
+	Version  string `json:"version"`
+	// Files is how many of its files are imported, and Missing how many are not.
+	Files   int `json:"files"`
+	Missing int `json:"missing,omitempty"`
+	// Status says, for people, what the site does with it.
+	Status string `json:"status,omitempty"`
 }
 
 // Renew reports whether the agent has imported content before. It then keeps that as if it were imported now.
@@ -30,9 +48,9 @@ func (a *Agent) Import(ctx context.Context, c api.Content, r io.Reader) error {
 	return a.client.Upload(ctx, importPath(c), r, c.Size, &struct{}{})
 }
 
-// EndImport makes the commands of the site that wait for a download look again.
-func (a *Agent) EndImport(ctx context.Context) (done Imported, err error) {
-	err = a.client.Do(ctx, http.MethodPost, PathImports, struct{}{}, &done)
+// EndImport makes the commands of the site look at the imported files, and asks what they do with versions.
+func (a *Agent) EndImport(ctx context.Context, versions []Version) (done Imported, err error) {
+	err = a.client.Do(ctx, http.MethodPost, PathImports, Carried{versions}, &done)
 	return done, err
 }
 

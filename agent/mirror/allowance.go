@@ -31,6 +31,8 @@ type Commands interface {
 	Patient(meter.Purpose) bool
 	// LastAnswer returns when the cluster has answered the last poll, or zero if it has not.
 	LastAnswer() time.Time
+	// UseOf says what they do with a version, or returns "" if none asks for it.
+	UseOf(artifact, version string) string
 	// Imported tells them that a machine of the site has imported files.
 	Imported()
 	// Leads reports whether one of them is about to fetch a version, or fetches it, and may use deltas for that.
@@ -179,10 +181,14 @@ func (m *Mirror) crossing(ctx context.Context, f Needed) int64 {
 	}
 	ctx = f.Context(ctx)
 	h, _ := ctx.Value(hintKey{}).(hint)
-	if h.base == nil || m.mayRebuild(f.Content, h.base) != nil {
+	b := m.bestBase(ctx, f.Content, h.base)
+	if b == nil || m.mayRebuild(f.Content, b) != nil {
 		return f.Size
 	}
-	_, _, a, err := m.offer(ctx, f.Content, h.base)
+	_, _, a, err := m.offer(ctx, f.Content, b)
+	if err != nil && h.base != nil && h.base != b && m.mayRebuild(f.Content, h.base) == nil {
+		_, _, a, err = m.offer(ctx, f.Content, h.base)
+	}
 	if err == nil {
 		size := a.Delta.Size
 		for _, p := range a.Probes { // they come again with the delta

@@ -72,6 +72,11 @@ type base struct {
 	// file is a file of the store. With installed it is the package that was installed, and may be zero.
 	file      api.Content
 	installed *pkgbase.Installed
+	// onStick says that file is among the site's imported files. archive is the package that it is, or nil for a layer.
+	onStick bool
+	archive *pkgbase.Package
+	// images has the layers of the images that the machine knows in the repository of a layer.
+	images [][]api.Content
 }
 
 // hint is what the caller of a fetch knows besides the content. It travels in the context, which a fetch keeps.
@@ -89,9 +94,9 @@ func (h hint) purpose(c api.Content) meter.Purpose {
 type hintKey struct{}
 
 // WithBase returns a context in which Open may rebuild content from a delta to an earlier layer. That is zero for a
-// layer without a base, which is then counted.
-func WithBase(ctx context.Context, layer api.Content) context.Context {
-	return context.WithValue(ctx, hintKey{}, hint{base: &base{file: layer}})
+// layer without a base, which is then counted. images has the layers of each known image of the repository.
+func WithBase(ctx context.Context, layer api.Content, images [][]api.Content) context.Context {
+	return context.WithValue(ctx, hintKey{}, hint{base: &base{file: layer, images: images}})
 }
 
 // KeepBases makes the mirror keep the files for which isBase returns true longer than others.
@@ -133,8 +138,8 @@ func (m *Mirror) thrifty() bool { return m.cfg.Metered() || m.cfg.Nodes.OnDemand
 
 // mayRebuild returns nil if this machine should ask for a delta from b to content.
 func (m *Mirror) mayRebuild(c api.Content, b *base) error {
-	switch err := m.Pays(c.Size, expectedSaving(c.Size), b.installed != nil); {
-	case err != nil || b.installed != nil:
+	switch err := m.Pays(c.Size, expectedSaving(c.Size), b.installed != nil || b.archive != nil); {
+	case err != nil || b.installed != nil || b.onStick:
 		return err
 	case b.file.SHA256 == "":
 		return errNoLayer
@@ -223,6 +228,8 @@ func (m *Mirror) offer(ctx context.Context, c api.Content, b *base) (req deltapr
 	req = deltaproto.Request{Result: c, Base: b.file, Version: rebuild.Version}
 	if b.installed != nil {
 		req.Installed, err = b.installed.Check(ctx)
+	} else if b.onStick {
+		req.Installed, err = m.takeBase(ctx, b)
 	}
 	if err == nil {
 		err = m.overLink(ctx, func(ctx context.Context) (err error) {
@@ -273,10 +280,17 @@ func (m *Mirror) apply(ctx context.Context, req *deltaproto.Request, b *base, pa
 	}
 	if b.installed != nil {
 		err = from(rebuild.Unpacked(func(add func(*io.SectionReader) error) error { return b.installed.Each(ctx, req.Installed, add) }))
-	} else if opening := m.store.Section(b.file.SHA256, func(f *io.SectionReader) error { err = from(rebuild.File(f)); return nil }); durable.DiskFailed(opening) {
-		return opening
-	} else if opening != nil {
-		return fmt.Errorf("%w: %s", ErrBaseChanged, opening.Error()) // a damaged base says nothing about the delta
+	} else {
+		opening := m.store.Section(b.file.SHA256, func(file *io.SectionReader) error {
+			err = m.withFileAsBase(ctx, file, req.Installed, from)
+			return nil
+		})
+		if durable.DiskFailed(opening) {
+			return opening
+		}
+		if opening != nil {
+			return fmt.Errorf("%w: %s", ErrBaseChanged, opening.Error()) // a damaged base says nothing about the delta
+		}
 	}
 	if err != nil && !isWrong(err) {
 		return fmt.Errorf("%w: %w", errUnable, err)

@@ -18,7 +18,7 @@ const (
 	maxLead   = 15 * time.Second
 )
 
-// fetch is contentstore.FetchesConfig.Fetch. It begins again if a stick brings the file meanwhile.
+// fetch is contentstore.FetchesConfig.Fetch. It begins again if a stick brings the file or a base meanwhile.
 func (m *Mirror) fetch(ctx context.Context, c api.Content, p *contentstore.Progress) (from string, err error) {
 	h, _ := ctx.Value(hintKey{}).(hint)
 	release, err := m.reserve(c, h.base)
@@ -28,13 +28,16 @@ func (m *Mirror) fetch(ctx context.Context, c api.Content, p *contentstore.Progr
 	defer release()
 	ctx, end := m.beginErrand(m.cfg.Meter.WithPurpose(ctx, h.purpose(c)), c, h, p)
 	defer end()
-	var onStick []api.Content
-	if h.list != nil {
-		onStick = append(onStick, h.list.Packed)
-	} else if !h.delta {
-		onStick = append(onStick, c)
+	helps := func(ctx context.Context) bool {
+		switch {
+		case h.delta: // the fetch of its result looks
+			return false
+		case h.list != nil:
+			return m.OnStick(ctx, h.list.Packed)
+		}
+		return m.OnStick(ctx, c) || p.Done() < c.Size/2 && m.bestBase(ctx, c, h.base) != h.base
 	}
-	err = m.AgainIfImported(ctx, onStick, func(ctx context.Context) (err error) {
+	err = m.AgainIfImported(ctx, helps, func(ctx context.Context) (err error) {
 		from, err = m.fromBestSource(ctx, c, h, p)
 		return err
 	})

@@ -25,10 +25,7 @@ func (m *Mirror) importRoutes(mux *http.ServeMux) {
 	}
 	mux.HandleFunc("POST "+local.PathImports+"/{sha256}", withContent(func(_ *http.Request, c api.Content) (any, error) { return m.imported.Renew(c), nil }))
 	mux.HandleFunc("PUT "+local.PathImports+"/{sha256}", withContent(m.importFile))
-	mux.HandleFunc("POST "+local.PathImports, withBody(func(ctx context.Context, _ struct{}) (local.Imported, error) {
-		m.noteImport()
-		return local.Imported{Neighbours: m.tellOfImports(ctx)}, nil
-	}))
+	mux.HandleFunc("POST "+local.PathImports, withBody(m.endImport))
 }
 
 func (m *Mirror) importFile(r *http.Request, c api.Content) (any, error) {

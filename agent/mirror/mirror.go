@@ -127,6 +127,7 @@ func Open(ctx context.Context, cfg Config) (*Mirror, error) {
 		return nil, err
 	}
 	_ = os.Remove(m.scratch())     // left by a crash, if at all
+	_ = os.Remove(m.baseScratch()) // likewise
 	_ = m.imported.RemovePartial() // or else it expires
 	var kept []string
 	for _, item := range m.store.Items() {

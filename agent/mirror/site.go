@@ -54,6 +54,11 @@ func (m *Mirror) inSite(ctx context.Context, c api.Content, b *base, p *contents
 	if m.atNode(ctx, c) {
 		return "", nil
 	}
+	return m.rebuiltInSite(ctx, c, m.bestBase(ctx, c, b), b, p)
+}
+
+// rebuiltInSite is inSite for content that no stick has. own is the base to try if b is another one, and gives no delta.
+func (m *Mirror) rebuiltInSite(ctx context.Context, c api.Content, b, own *base, p *contentstore.Progress) (from string, _ error) {
 	var whyWhole error
 	if c.Size < deltaproto.LeastSize {
 		b = nil
@@ -73,6 +78,9 @@ func (m *Mirror) inSite(ctx context.Context, c api.Content, b *base, p *contents
 	}
 	if able {
 		whyWhole = m.rebuild(ctx, c, b, p)
+		if whyWhole != nil && !errors.Is(whyWhole, contentstore.ErrHeld) && own != nil && own != b && m.mayRebuild(c, own) == nil {
+			whyWhole = m.rebuild(ctx, c, own, p)
+		}
 		if m.roles.Delete(c.SHA256); whyWhole == nil {
 			return "delta", nil
 		}
@@ -80,7 +88,7 @@ func (m *Mirror) inSite(ctx context.Context, c api.Content, b *base, p *contents
 			return "", whyWhole
 		}
 		if m.makeWay(ctx, s, whyWhole) {
-			if from, _ = m.inSite(ctx, c, nil, p); from != "" {
+			if from, _ = m.rebuiltInSite(ctx, c, nil, nil, p); from != "" {
 				return from, nil
 			}
 		}

@@ -38,6 +38,8 @@ type importers struct {
 
 	news  backoff.Signal // reports an import, also one of this machine
 	count atomic.Int64   // of those imports
+
+	own, site knownBases
 }
 
 func (i *importers) set(id string, has bool) {
@@ -65,6 +67,8 @@ func (m *Mirror) lendImports(mux *http.ServeMux) {
 		}
 		answer(w, struct{}{}, err)
 	})
+	mux.HandleFunc("GET "+pathBases, func(w http.ResponseWriter, _ *http.Request) { answer(w, m.ownBases(), nil) })
+	mux.HandleFunc("POST "+pathUses, withBody(m.ownUses))
 	mux.HandleFunc("GET "+local.PathImports+"/{sha256}/size", func(w http.ResponseWriter, r *http.Request) {
 		answer(w, m.imported.Size(r.PathValue("sha256")), nil)
 	})
@@ -88,15 +92,15 @@ func (m *Mirror) noteImport() {
 
 var errImported = errors.New("a stick has brought the file")
 
-// AgainIfImported runs download, which looks at the imported files first. If the site imports one of files meanwhile, it
+// AgainIfImported runs download, which looks at the imported files first. If the site imports files meanwhile, and helps approves, it
 // interrupts download and runs it again.
-func (m *Mirror) AgainIfImported(ctx context.Context, files []api.Content, download func(context.Context) error) error {
+func (m *Mirror) AgainIfImported(ctx context.Context, helps func(context.Context) bool, download func(context.Context) error) error {
 	for {
 		attempt, stop := context.WithCancelCause(ctx)
 		before := m.importers.count.Load()
 		go func() {
 			for range backoff.Rounds(attempt, time.Second, &m.importers.news) {
-				if m.importers.count.Load() != before && slices.ContainsFunc(files, func(c api.Content) bool { return m.OnStick(attempt, c) }) {
+				if m.importers.count.Load() != before && helps(attempt) {
 					stop(errImported)
 				}
 			}
@@ -106,6 +110,7 @@ func (m *Mirror) AgainIfImported(ctx context.Context, files []api.Content, downl
 		if err == nil || !errors.Is(context.Cause(attempt), errImported) {
 			return err
 		}
+		backoff.Sleep(ctx, time.Second) // the neighbours stop too; otherwise this machine would join their download again
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 
 	"github.com/google/go-containerregistry/pkg/name"
 	server "github.com/google/go-containerregistry/pkg/registry"
+	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/random"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 	"github.com/stretchr/testify/require"
@@ -58,11 +59,12 @@ func (c countingWriter) Write(b []byte) (int, error) {
 	return c.ResponseWriter.Write(b)
 }
 
-// voyage is a site with a thin link, and one rollout.
+// voyage is a site with a thin link.
 type voyage struct {
 	*shop
-	origin *origin
-	line   *line // of the kiosk
+	origin  *origin
+	line    *line  // of the kiosk
+	rollout string // the ID of the latest one
 }
 
 // line can lose the bytes that are on their way. The simulated network takes a whole file from its sender at once, and
@@ -117,6 +119,7 @@ func simulateVoyage(t *testing.T, f func(*voyage)) {
 		node, err := url.Parse(s.Node.Operator.Servers[0])
 		require.NoError(s.T, err)
 		v := &voyage{shop: s, origin: &origin{ServeMux: http.NewServeMux(), node: node.Hostname()}}
+		v.origin.Handle("/v2/", server.New(server.Logger(log.New(io.Discard, "", 0))))
 		ln, err := s.Net.Host(originIP).Listen(s.T.Context(), &net.ListenConfig{}, "tcp", originIP+":80")
 		require.NoError(s.T, err)
 		srv := &http.Server{Handler: v.origin}
@@ -129,8 +132,9 @@ func simulateVoyage(t *testing.T, f func(*voyage)) {
 }
 
 func (v *voyage) create(kind api.Kind, artifact, version string) {
+	v.rollout += "r"
 	v.Node.Do(http.MethodPost, "/v1/rollouts", api.CreateRolloutRequest{
-		ID: "voyage", Kind: kind, Artifact: artifact, Version: version, Selector: api.Selector{All: true},
+		ID: v.rollout, Kind: kind, Artifact: artifact, Version: version, Selector: api.Selector{All: true},
 		Plan: api.Plan{Retries: api.RetryPolicy{api.ErrorNetwork: {Tries: 1}}},
 	}, nil)
 }
@@ -148,16 +152,19 @@ func (v *voyage) rollPatches(size int) int {
 }
 
 func (v *voyage) rollImage() int {
-	v.origin.Handle("/v2/", server.New(server.Logger(log.New(io.Discard, "", 0))))
 	image, err := random.Image(editionSize, 1)
 	require.NoError(v.T, err)
+	v.prefetch(image)
+	return editionSize
+}
+
+func (v *voyage) prefetch(image v1.Image) {
 	tag, err := name.NewTag(originIP+"/app:1", name.Insecure)
 	require.NoError(v.T, err)
 	require.NoError(v.T, remote.Write(tag, image, remote.WithTransport(&http.Transport{DialContext: v.Node.Host.DialContext})))
 	digest, err := image.Digest()
 	require.NoError(v.T, err)
 	v.create(api.KindPrefetchImage, originIP+"/app", digest.String())
-	return editionSize
 }
 
 func (v *voyage) rollPayload() int {
@@ -173,7 +180,7 @@ func (v *voyage) rollDelta() int {
 }
 
 func (v *voyage) command(agent string) (c api.Command) {
-	v.Node.Do(http.MethodGet, "/v1/commands/voyage:"+agent, nil, &c)
+	v.Node.Do(http.MethodGet, "/v1/commands/"+v.rollout+":"+agent, nil, &c)
 	return c
 }
 
@@ -300,5 +307,23 @@ func TestOriginFinishesWhatADeadNodeHasBegun(t *testing.T) {
 		require.InDelta(v.T, smallSize/3, v.origin.toMachines.Load(), smallSize/4)
 		v.Node.Host.Cut(false)
 		v.succeeds(20*time.Minute, "kiosk")
+	})
+}
+
+func TestOnlyCommandsWaitForTheLink(t *testing.T) {
+	simulateVoyage(t, func(v *voyage) {
+		kiosk := v.addKiosk()
+		v.carry(v.rollPatches(smallSize) / 2)
+		kiosk.Cut(true)
+		v.line.drop()
+		time.Sleep(2 * time.Minute)
+		began := time.Now()
+		require.Error(v.T, kiosk.Fetch(v.T.Context(), api.Content{SHA256: strings.Repeat("a", 64), Size: 1}))
+		require.Less(v.T, time.Since(began), 10*time.Second, "a person's apt goes to the origin")
+
+		kiosk.Cut(false)
+		began = time.Now()
+		v.carry(30_000)
+		require.Less(v.T, time.Since(began), 10*time.Second, "the command goes on")
 	})
 }

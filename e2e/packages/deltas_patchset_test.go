@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -124,4 +125,39 @@ func TestFullMirrorKeepsTheInstalledVersion(t *testing.T) {
 	}
 	m.AwaitLog("n1", "content evicted")
 	require.Contains(t, r.Approve("2026-12"), "region eu has deltas for 2 of 3 packages")
+}
+
+// The stick has version 2 of the package, which has nothing in common with the installed one.
+func TestPackageOnAStickIsABase(t *testing.T) {
+	t.Parallel()
+	harness.NeedPrivateRoots(t)
+	m := harness.NewMesh(t)
+	m.Found()
+	m.Run("settings", "set", "agent.deltas=always")
+	r := harness.NewPrivateRootOf(m)
+	s := harness.NewPatchSource(t, r)
+	s.Replace("shop", "1", map[string][]byte{"usr/bin/shop": []byte("small")})
+	s.Use(r)
+	r.Must("apt-get -q update && apt-get -qy install shop")
+	approve := func(set, version string) {
+		s.Replace("shop", version, map[string][]byte{"usr/bin/shop": harness.Edition(t, version, 300_000)})
+		s.Index()
+		r.Must("apt-get -q update")
+		m.Finish("rollout", "create", "--kind", "scan", "--to", "all")
+		r.Approve(set)
+	}
+	approve("2026-11", "2")
+	m.Run("settings", "set", "maintenance.windows="+time.Now().UTC().Add(72*time.Hour).Format("Mon")+" 02:00-03:00 UTC")
+	var first harness.Rollout
+	m.RunJSON(&first, "rollout", "create", "2026-11", "--to", "all")
+	m.Run("stick", r.Path("/tmp/stick/november"), "--to", "all")
+	m.Run("rollout", "abort", first.ID)
+	m.Run("settings", "unset", "maintenance.windows")
+	require.Regexp(t, `patches 2026-11 \(\d+ files\): no command asks for it`, r.Must("redflag agent import /tmp/stick"))
+	require.Contains(t, r.Must("echo cut >/tmp/stick/"+strings.Repeat("a", 64)+"; redflag agent import /tmp/stick/; echo code $?"), "code 1")
+
+	approve("2026-12", "3")
+	m.Finish("rollout", "create", "2026-12", "--to", "all")
+	require.Equal(t, "3 install ok installed", r.Dpkg("shop"))
+	require.Contains(t, r.Read("/var/log/agent.log"), "content rebuilt from a delta")
 }

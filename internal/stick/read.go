@@ -47,8 +47,29 @@ func parseName(name string) (sha256 string, part, of int, ok bool) {
 	return m[1], max(part, 1), max(of, 1), part <= of
 }
 
-// List returns the files of the folder, without reading them. It is silent about what systems put on every stick.
-func (f Folder) List() (files []File, ignored []Ignored, _ error) {
+// maxDepth is how many levels of subfolders List looks into.
+const maxDepth = 3
+
+// List returns the files of the folder and its subfolders, without reading them. It is silent about what systems put on every stick.
+func (f Folder) List() ([]File, []Ignored, error) { return f.list(maxDepth) }
+
+// listBelow lists a subfolder. One without updates is ignored as a whole.
+func (f Folder) listBelow(name string, depth int) ([]File, []Ignored) {
+	files, ignored, err := Folder{Dir: filepath.Join(f.Dir, name)}.list(depth)
+	name = text.Printable(name)
+	if err != nil {
+		return nil, []Ignored{{name, "it cannot be read", false}}
+	}
+	if len(files) == 0 && !slices.ContainsFunc(ignored, func(i Ignored) bool { return i.Damaged }) {
+		return nil, []Ignored{{name, "it has no updates", false}}
+	}
+	for i := range ignored {
+		ignored[i].Name = filepath.Join(name, ignored[i].Name)
+	}
+	return files, ignored
+}
+
+func (f Folder) list(depth int) (files []File, ignored []Ignored, _ error) {
 	entries, err := os.ReadDir(f.Dir)
 	if err != nil {
 		return nil, nil, err
@@ -63,6 +84,10 @@ func (f Folder) List() (files []File, ignored []Ignored, _ error) {
 		info, err := e.Info()
 		switch {
 		case strings.HasPrefix(e.Name(), ".") || slices.Contains([]string{"System Volume Information", "$RECYCLE.BIN", "lost+found"}, e.Name()):
+		case !ok && e.IsDir() && depth > 0:
+			below, unused := f.listBelow(e.Name(), depth-1)
+			files = append(files, below...)
+			ignored = append(ignored, unused...)
 		case !ok:
 			ignored = append(ignored, Ignored{text.Printable(e.Name()), "redflag stick has not written it", false})
 		case err != nil || !info.Mode().IsRegular():

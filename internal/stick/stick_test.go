@@ -78,3 +78,23 @@ func FuzzName(f *testing.F) {
 		}
 	})
 }
+
+func TestSubfoldersAndLabels(t *testing.T) {
+	root := Folder{Dir: t.TempDir()}
+	f := Folder{Dir: filepath.Join(root.Dir, "aurora", "march")}
+	require.NoError(t, os.MkdirAll(f.Dir, 0o700))
+	require.NoError(t, os.MkdirAll(filepath.Join(root.Dir, "photos", "beach"), 0o700))
+	c, b := content(10)
+	require.NoError(t, f.Write(c, bytes.NewReader(b)))
+	require.NoError(t, f.AddLabel(Label{"app", "1", []string{c.SHA256}}))
+	require.NoError(t, f.AddLabel(Label{"app", "1", []string{c.SHA256, "other"}}))
+	files, ignored, err := root.List()
+	require.NoError(t, err)
+	require.Len(t, files, 1)
+	require.NoError(t, trust.CopyVerified(io.Discard, files[0].Open(), c.Size, c.SHA256))
+	require.Equal(t, []Ignored{{"photos", "it has no updates", false}}, ignored)
+	require.Equal(t, []Label{{"app", "1", []string{c.SHA256, "other"}}}, LabelsOf(files))
+
+	require.NoError(t, os.WriteFile(filepath.Join(f.Dir, fileLabels), []byte("[{"), 0o600))
+	require.Empty(t, LabelsOf(files))
+}

@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -28,6 +30,9 @@ type importResult struct {
 	Bytes   int64           `json:"bytes"`
 	Ignored []stick.Ignored `json:"ignored"`
 	local.Imported
+
+	taken      map[string]bool // by SHA-256
+	unlabelled int
 }
 
 func newAgentImport() *cobra.Command {
@@ -37,10 +42,11 @@ func newAgentImport() *cobra.Command {
 		Short: "Give the machines of this site the updates on a stick",
 		Long: `Give the machines of this site the updates on a stick.
 
-DIR is a folder that redflag stick has written. The agent of this machine copies its files,
-keeps them for 90 days, and passes them on in the local network. They cost the link and the
-allowance nothing, and commands that wait for them go on. Remove the stick afterwards, and
-leave this machine on.
+DIR is a folder that redflag stick has written, or one up to three levels above it. The agent
+of this machine copies its files, keeps them for 90 days, and passes them on in the local
+network. They cost the link and the allowance nothing. Commands that wait for them or are
+downloading them go on with them, and deltas to later versions build on them. The output ends
+with what the site does with each version. Remove the stick afterwards, and leave this machine on.
 
 A stick cannot make a machine install anything: commands and signatures come from the
 cluster. A damaged or foreign file is named and ignored, and the rest is used. The exit code
@@ -60,14 +66,16 @@ is 1 if a file was damaged, or did not fit. The command can be repeated.`,
 			if _, err := agent.Limit(cmd.Context()); err != nil {
 				return noAgent(dataDir, err)
 			}
-			result := importResult{Ignored: append([]stick.Ignored{}, ignored...)}
+			result := importResult{Ignored: append([]stick.Ignored{}, ignored...), taken: map[string]bool{}}
 			bar := cli.NewBar(cmd.ErrOrStderr())
 			err = result.importAll(cmd.Context(), agent, files, bar)
 			bar.Done()
 			var ending error
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(cmd.Context()), time.Minute) // the site can use a part too
 			defer cancel()
-			result.Imported, ending = agent.EndImport(ctx)
+			var versions []local.Version
+			versions, result.unlabelled = versionsOf(stick.LabelsOf(files), result.taken)
+			result.Imported, ending = agent.EndImport(ctx, versions)
 			printIgnored(cmd, result.Ignored)
 			if err := cmp.Or(err, ending); err != nil {
 				return err
@@ -101,11 +109,47 @@ func (r *importResult) importAll(ctx context.Context, agent *local.Agent, files 
 			return err
 		case damage != "":
 			r.Ignored = append(r.Ignored, stick.Ignored{Name: f.Name(), Reason: damage, Damaged: true})
-		default:
+		case !r.taken[f.SHA256]: // two folders can have the same file
+			r.taken[f.SHA256] = true
 			r.Files, r.Bytes = r.Files+1, r.Bytes+f.Size
 		}
 	}
 	return nil
+}
+
+// versionsOf returns the versions to which imported files belong, and how many belong to none.
+func versionsOf(labels []stick.Label, taken map[string]bool) (versions []local.Version, unlabelled int) {
+	rest := maps.Clone(taken)
+	for _, l := range labels {
+		v := local.Version{Artifact: l.Artifact, Version: l.Version}
+		for _, sum := range l.Files {
+			delete(rest, sum)
+			if taken[sum] {
+				v.Files++
+			}
+		}
+		v.Missing = len(l.Files) - v.Files
+		if v.Files > 0 {
+			versions = append(versions, v)
+		}
+	}
+	return versions, len(rest)
+}
+
+// uses returns a line for each version, which says what its files are for.
+func (r *importResult) uses() string {
+	var b strings.Builder
+	for _, v := range r.Versions {
+		files := cli.Counted(v.Files, "file")
+		if v.Missing > 0 {
+			files += fmt.Sprintf(", %d missing", v.Missing)
+		}
+		fmt.Fprintf(&b, "%s %s (%s): %s\n", v.Artifact, v.Version, files, v.Status)
+	}
+	if r.unlabelled > 0 {
+		fmt.Fprintf(&b, "%s that the stick does not describe: used only if a command asks, and commands arrive over the link\n", cli.Counted(r.unlabelled, "file"))
+	}
+	return b.String()
 }
 
 // importOne returns what is wrong with a file, or an error that concerns the others too.
@@ -153,11 +197,11 @@ func printIgnored(cmd *cobra.Command, ignored []stick.Ignored) {
 
 func (r *importResult) print(cmd *cobra.Command) error {
 	err := cli.Print(cmd, r, func(r *importResult) error {
-		return cli.Printf(cmd, "imported %s, %s; told %s of this site\n", cli.Counted(r.Files, "file"), api.Bytes(r.Bytes), cli.Counted(r.Neighbours, "other machine"))
+		return cli.Printf(cmd, "imported %s, %s; told %s of this site\n%s", cli.Counted(r.Files, "file"), api.Bytes(r.Bytes), cli.Counted(r.Neighbours, "other machine"), r.uses())
 	})
 	if err == nil && slices.ContainsFunc(r.Ignored, func(i stick.Ignored) bool { return i.Damaged }) {
-		return api.Errorf(api.CodeInvalid, "not all files are imported: the rest comes over the link, if the allowance has room").
-			WithHint("redflag stick replaces damaged files; then import again, on a machine with enough disk")
+		return errors.New("not all files are imported: the rest comes over the link, if the allowance has room\n" +
+			"  next: redflag stick replaces damaged files; then import again, on a machine with enough disk")
 	}
 	return err
 }

@@ -8,7 +8,6 @@ import (
 	"io"
 	"io/fs"
 	"net/http"
-	"net/url"
 	"os"
 	"slices"
 
@@ -26,6 +25,9 @@ type stickResult struct {
 	Files    int      `json:"files"`
 	Bytes    int64    `json:"bytes"`
 	LeftOut  []string `json:"left_out"`
+
+	rollouts int
+	written  map[string]bool // by SHA-256
 }
 
 func newStickCommand() *cobra.Command {
@@ -38,15 +40,16 @@ func newStickCommand() *cobra.Command {
 lists and packages of a patch set, and the layers of public images. At the site, redflag agent
 import on any one machine gives the files to all, without the link and the allowance.
 
+Without --rollout, it writes what the machines lack for all unfinished rollouts. A machine
+uses the files only once it has its command, which comes over the link: a warning names the
+machines that have none yet.
+
 Repeat the command to add further rollouts, to go on after an interruption, or to replace
 damaged files. FAT32 will do. The stick has no key, and cannot make a machine install
 anything, but whoever finds it can read the payloads. The exit code is 1 if a file is left out.`,
-		Example: "  redflag stick /media/stick --rollout r-01K9 --to label:site=aurora",
+		Example: "  redflag stick /media/stick --to label:site=aurora\n  redflag stick /media/stick --rollout r-01K9 --to label:site=aurora",
 		Args:    cli.ExactArgs("DIR"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if rollout == "" {
-				return cli.Usagef("missing --rollout\n  next: redflag rollout list")
-			}
 			if _, err := selectTo(to); err != nil {
 				return err
 			}
@@ -55,36 +58,44 @@ anything, but whoever finds it can read the payloads. The exit code is 1 if a fi
 				return err
 			}
 			ctx := api.WithCorrelation(cmd.Context(), "")
-			var files api.Files
-			path := "/v1/rollouts/" + url.PathEscape(latestRolloutOf(cmd, client, rollout)) + "/files?" + url.Values{"select": to}.Encode()
-			if err := client.Do(ctx, http.MethodGet, path, nil, &files); err != nil {
+			loads, err := loadsFor(ctx, cmd, client, rollout, to)
+			if err != nil {
 				return err
 			}
-			bar := cli.NewBar(cmd.ErrOrStderr())
-			result, err := writeStick(ctx, client, stick.Folder{Dir: args[0]}, &files, bar)
-			if bar.Done(); err != nil {
-				return err
+			result := stickResult{LeftOut: []string{}, rollouts: len(loads), written: map[string]bool{}}
+			for _, l := range loads {
+				bar := cli.NewBar(cmd.ErrOrStderr())
+				err := result.write(ctx, client, stick.Folder{Dir: args[0]}, &l, bar)
+				bar.Done()
+				if err != nil {
+					return err
+				}
+				warnOfUnsent(ctx, cmd, client, &l, to)
 			}
 			return result.print(cmd, args[0])
 		},
 	}
-	cmd.Flags().StringVar(&rollout, "rollout", "", "ID of the rollout, or the name of an artifact for its latest one")
+	cmd.Flags().StringVar(&rollout, "rollout", "", "ID of the rollout, or the name of an artifact for its latest one (default: all unfinished ones)")
 	cmd.Flags().StringArrayVar(&to, "to", nil, cli.ToHelp)
 	cli.AddClientFlags(cmd)
 	cli.AddJSONFlag(cmd)
 	return cmd
 }
 
-func writeStick(ctx context.Context, client *api.Client, folder stick.Folder, files *api.Files, bar *cli.Bar) (stickResult, error) {
-	out := stickResult{Machines: files.Machines, LeftOut: append([]string{}, files.LeftOut...)}
+// write adds the files of one rollout to a folder.
+func (r *stickResult) write(ctx context.Context, client *api.Client, folder stick.Folder, l *stickLoad, bar *cli.Bar) error {
+	files := &l.files
+	r.Machines = max(r.Machines, files.Machines)
+	r.LeftOut = append(r.LeftOut, files.LeftOut...)
+	label := stick.Label{Artifact: l.rollout.Artifact, Version: l.rollout.Version}
 	if err := os.MkdirAll(folder.Dir, 0o755); err != nil {
-		return out, api.Errorf(api.CodeInvalid, "cannot write the stick: %v", err).WithHint("name a folder on a mounted stick")
+		return api.Errorf(api.CodeInvalid, "cannot write the stick: %v", err).WithHint("name a folder on a mounted stick")
 	}
 	var all []api.Content
 	var total int64
 	for _, c := range slices.Concat(files.Payloads, files.Contents) {
 		if err := c.Validate(); err != nil { // its SHA-256 becomes a path
-			return out, err
+			return err
 		}
 		if !slices.ContainsFunc(all, func(o api.Content) bool { return o.SHA256 == c.SHA256 }) {
 			all, total = append(all, c), total+c.Size
@@ -92,6 +103,7 @@ func writeStick(ctx context.Context, client *api.Client, folder stick.Folder, fi
 	}
 	progress := bar.Sum("write", total)
 	for i, c := range all {
+		label.Files = append(label.Files, c.SHA256)
 		var unwritten error
 		write := func(r io.Reader) error {
 			progress.Next(0)
@@ -107,19 +119,27 @@ func writeStick(ctx context.Context, client *api.Client, folder stick.Folder, fi
 			err = stick.Fetch(ctx, client, c, write)
 		}
 		if _, local := errors.AsType[*fs.PathError](unwritten); local {
-			return out, api.Errorf(api.CodeInvalid, "cannot write the stick: %v", unwritten).WithHint("the files need %s; with enough room, repeat the command", api.Bytes(total))
+			return api.Errorf(api.CodeInvalid, "cannot write the stick: %v", unwritten).WithHint("the files need %s; with enough room, repeat the command", api.Bytes(total))
 		}
 		switch code := api.CodeOf(err); {
+		case err == nil && r.written[c.SHA256]:
 		case err == nil:
-			out.Files, out.Bytes = out.Files+1, out.Bytes+c.Size
+			r.written[c.SHA256] = true
+			r.Files, r.Bytes = r.Files+1, r.Bytes+c.Size
 		case ctx.Err() == nil && (code == api.CodeNotFound || client.Do(ctx, http.MethodGet, "/v1/nodes", nil, nil) == nil): // the node can give the others
-			out.LeftOut = append(out.LeftOut, fmt.Sprintf("%s: %v", cmp.Or(contentstore.ItemOf(c).Name, c.SHA256), err))
+			r.LeftOut = append(r.LeftOut, fmt.Sprintf("%s: %v", cmp.Or(contentstore.ItemOf(c).Name, c.SHA256), err))
 		default:
-			return out, err
+			return err
 		}
 		progress.Next(c.Size)
 	}
-	return out, nil
+	if len(all) == 0 {
+		return nil
+	}
+	if err := folder.AddLabel(label); err != nil {
+		return api.Errorf(api.CodeInvalid, "cannot write the stick: %v", err).WithHint("with enough room, repeat the command")
+	}
+	return nil
 }
 
 func (r *stickResult) print(cmd *cobra.Command, dir string) error {
@@ -127,6 +147,9 @@ func (r *stickResult) print(cmd *cobra.Command, dir string) error {
 		cli.PrintWarning(cmd, "left out: "+why)
 	}
 	err := cli.Print(cmd, r, func(r *stickResult) error {
+		if r.rollouts == 0 {
+			return cli.Printf(cmd, "no unfinished rollout has files for these machines\n")
+		}
 		if r.Files == 0 && len(r.LeftOut) == 0 {
 			return cli.Printf(cmd, "these machines lack nothing for the rollout\n")
 		}
@@ -134,7 +157,7 @@ func (r *stickResult) print(cmd *cobra.Command, dir string) error {
 			dir, cli.Counted(r.Files, "file"), api.Bytes(r.Bytes), cli.Counted(r.Machines, "machine"))
 	})
 	if err == nil && len(r.LeftOut) > 0 {
-		return api.Errorf(api.CodeNotFound, "the stick is not complete").WithHint("what it lacks comes over the link, if the allowance has room")
+		return errors.New("the stick is not complete\n  next: what it lacks comes over the link, if the allowance has room")
 	}
 	return err
 }
