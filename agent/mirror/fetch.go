@@ -104,14 +104,17 @@ func (m *Mirror) noteSmall(ctx context.Context, c api.Content, h hint, crossed i
 }
 
 // source returns a node as the source of content.
-func (m *Mirror) source(addr string, c api.Content, h hint) contentstore.Source {
+func (m *Mirror) source(ctx context.Context, addr string, c api.Content, h hint) contentstore.Source {
 	length := longRequest
 	if c.Size > api.SmallContent {
 		length = shortRequest
 	}
 	return contentstore.Source{
 		Client: m.node(addr), InRegion: h.secret,
-		Patience: m.cfg.Swarm.Patience, Awaits: m.cfg.Swarm.Awaits,
+		Patience: m.cfg.Swarm.Patience,
+		Awaits: func(infoHash string) bool { // a piece that a neighbour has claimed must not hide an outage from a command
+			return m.cfg.Swarm.Awaits(infoHash) && (!m.Patient(ctx) || !m.pollsFail())
+		},
 		Stalled:     m.whenStalled(contentstore.Request{Content: c, InRegion: h.secret}),
 		RequestTurn: m.requestTurn(h.purpose(c), length),
 		SwarmTurn: func(ctx context.Context) (func(), error) {
@@ -126,7 +129,7 @@ func (m *Mirror) fromNode(ctx context.Context, c api.Content, h hint, p *content
 	err = m.errNoNode()
 	for id, addr := range m.usableNodes() {
 		var got api.Transfer
-		got, err = m.store.Pull(ctx, m.source(addr, c, h), c, p)
+		got, err = m.store.Pull(ctx, m.source(ctx, addr, c, h), c, p)
 		if earlier, ok := m.unfinished.LoadAndDelete(c.SHA256); ok {
 			got.Add(earlier.(api.Transfer)) //nolint:forcetypeassert // it has no other
 		}

@@ -11,6 +11,7 @@ import (
 	"redflag/agent/link"
 	"redflag/agent/local"
 	"redflag/api"
+	"redflag/internal/registry"
 	"redflag/internal/secreturl"
 	"redflag/p2p/contentstore"
 )
@@ -27,11 +28,15 @@ type Origin struct {
 	Authorize func(context.Context) context.Context
 }
 
-func (o *Origin) authorize(ctx context.Context) context.Context {
-	if o == nil || o.Authorize == nil {
+// authorize calls o.Authorize, but not without a link: the failure would be remembered. It keeps the last token if it gets no other.
+func (m *Mirror) authorize(ctx context.Context, o *Origin) context.Context {
+	if o == nil || o.Authorize == nil || m.lost() {
 		return ctx
 	}
-	return o.Authorize(ctx)
+	if renewed := o.Authorize(ctx); registry.TokenOf(renewed) != "" {
+		return renewed
+	}
+	return ctx
 }
 
 func (o *Origin) host() string {

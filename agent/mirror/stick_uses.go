@@ -38,7 +38,7 @@ func (m *Mirror) endImport(ctx context.Context, carried local.Carried) (local.Im
 		m.addUsesOfNeighbours(ctx, carried, statuses)
 	}
 	unasked := "no command asks for it yet; the files are used when one arrives"
-	if commands := m.commands.Load(); commands != nil && (*commands).LastAnswer().IsZero() {
+	if m.pollsFail() {
 		unasked = "no command asks for it, and none can arrive until the link is back; the files are used then"
 	}
 	for i, v := range carried.Versions {

@@ -42,7 +42,7 @@ func (m *Mirror) overLink(ctx context.Context, step func(context.Context) error)
 	e := errandOf(ctx)
 	most := e.done()
 	for tries := 1; ; tries++ {
-		err := step(e.origin.Load().authorize(ctx))
+		err := step(m.authorize(ctx, e.origin.Load()))
 		if ctx.Err() != nil || !interrupted(err) && !m.lostBehindNode(ctx, err) {
 			return err
 		}
@@ -84,9 +84,11 @@ func (m *Mirror) lostBehindNode(ctx context.Context, err error) bool {
 }
 
 // cutOff reports whether the agent's node is inside the site, and has no link to its cluster.
-func (m *Mirror) cutOff() bool {
+func (m *Mirror) cutOff() bool { return m.cfg.Nodes.OnDemand() && m.pollsFail() }
+
+func (m *Mirror) pollsFail() bool {
 	commands := m.commands.Load()
-	return commands != nil && m.cfg.Nodes.OnDemand() && (*commands).LastAnswer().IsZero()
+	return commands != nil && (*commands).LastAnswer().IsZero()
 }
 
 // awaitLink returns nil when a node answers. It returns an error once no command waits, or if only the nodes are down.
