@@ -96,7 +96,7 @@ func (m *Mirror) obtain(ctx context.Context, c api.Content) (api.ContentState, e
 	state, err := m.fetches.Obtain(ctx, c, answerWait)
 	if _, hasty := errors.AsType[hastyError](err); hasty && patient {
 		m.fetches.Forget(c.SHA256)
-		state, err = m.fetches.Obtain(ctx, c, answerWait)
+		err = nil // the caller asks again, and that starts a fetch for its command
 	}
 	if contentstore.IsNoLink(err) { // the link can return at any moment
 		m.fetches.Forget(c.SHA256)

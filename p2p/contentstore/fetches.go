@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
+	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
 )
 
@@ -232,18 +233,25 @@ func (f *Fetches) run(ctx context.Context, c api.Content, p *Progress) {
 	if err == nil { // before the callers look, so that they find it
 		log.Info("content fetched", "from", from, "ms", time.Since(began).Milliseconds())
 	}
-	p.Settle(err)
-	p.ended.give(err)
-	if err != nil && ctx.Err() == nil && !errors.Is(err, ErrHeld) && !errors.Is(err, ErrDeclined) { // a hold can end at any moment
-		log.Warn("content not fetched", "from", from, telemetry.KeyError, err)
-		select {
-		case <-time.After(failureTTL):
-		case <-ctx.Done():
-		}
+	// A hold can end at any moment, and a caller that is declined asks again at once in another way.
+	remember := err != nil && ctx.Err() == nil && !errors.Is(err, ErrHeld) && !errors.Is(err, ErrDeclined)
+	if !remember {
+		f.remove(c.SHA256, p)
 	}
+	p.ended.give(err) // first, because a caller that Settle wakes may call Forget
+	p.Settle(err)
+	if remember {
+		log.Warn("content not fetched", "from", from, telemetry.KeyError, err)
+		backoff.Sleep(ctx, failureTTL)
+		f.remove(c.SHA256, p)
+	}
+}
+
+// remove forgets a fetch, unless another has taken its place.
+func (f *Fetches) remove(sha256 string, p *Progress) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.running[c.SHA256] == p {
-		delete(f.running, c.SHA256)
+	if f.running[sha256] == p {
+		delete(f.running, sha256)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -55,4 +56,22 @@ func TestOnlyUnwantedFetchesStop(t *testing.T) {
 		synctest.Wait()
 		require.Equal(t, []bool{true, false}, []bool{f.Runs(wanted.SHA256), f.Runs(left.SHA256)})
 	})
+}
+
+func TestDeclinedFetchDoesNotAnswerTheNextCaller(t *testing.T) {
+	log := hclog.NewNullLogger()
+	store, err := Open(Config{Dir: t.TempDir(), Logger: log})
+	require.NoError(t, err)
+	var runs atomic.Int64
+	f := NewFetches(FetchesConfig{Store: store, Logger: log, Fetch: func(context.Context, api.Content, *Progress) (string, error) {
+		runs.Add(1)
+		return "", ErrDeclined
+	}})
+	defer f.Close()
+	const requests = 20_000
+	for range requests {
+		_, err := f.Obtain(t.Context(), api.Content{SHA256: "index", Size: 1}, time.Minute)
+		require.ErrorIs(t, err, ErrDeclined)
+	}
+	require.EqualValues(t, requests, runs.Load())
 }
