@@ -49,6 +49,7 @@ type conn struct {
 	exempt  bool // it stays inside the site, whatever the networks are
 	closed  bool
 	booked  [2]int64
+	timing  sockets.Timing // at the last call of Meter.Delay
 }
 
 // Read implements net.Conn.

@@ -1,5 +1,5 @@
 // Package meter counts the bytes that a process sends over the link of its site, as the site's router would:
-// whole IP packets in both directions, and none that stay inside the site.
+// whole IP packets in both directions, and none that stay inside the site. It also tells the delay of that link.
 //
 // It must never change, delay or refuse the bytes of a connection.
 package meter
@@ -13,6 +13,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"redflag/api"
 	"redflag/internal/backoff"
@@ -31,10 +32,11 @@ type Meter struct {
 
 	traffic backoff.Signal
 
-	mu       sync.Mutex
-	networks []netip.Prefix // see SetNetworks
-	open     map[ends]*conn
-	reading  api.LinkMeter
+	mu        sync.Mutex
+	networks  []netip.Prefix // see SetNetworks
+	open      map[ends]*conn
+	reading   api.LinkMeter
+	roundTrip time.Duration // the last result of RoundTrip
 }
 
 // New returns a Meter for the sockets of base, which may be nil. inside reports whether a host is reached

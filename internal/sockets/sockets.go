@@ -1,5 +1,6 @@
 // Package sockets lets a test run whole nodes and agents on a simulated clock, which stands still while
-// anything waits on a socket of the operating system.
+// anything waits on a socket of the operating system. It also reads the round trips of real sockets, and says how
+// time limits follow them.
 //
 // It must never decide how a connection is made: the caller's Dialer and ListenConfig say that.
 package sockets

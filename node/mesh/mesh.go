@@ -187,9 +187,10 @@ func (m *Port) handshakes(ctx context.Context, raw net.Conn, conf *tls.Config) {
 // admit passes a connection to the listener of its protocol, or answers its sealed poll. first is a buffer.
 func (m *Port) admit(ctx context.Context, raw net.Conn, conf *tls.Config, first []byte) {
 	tracked := m.live.track(raw)
+	timing, _ := sockets.TimingOf(raw)
 	// A deadline is cheaper than a context with a timeout, which needs a goroutine and a
 	// timer for each handshake.
-	_ = tracked.SetDeadline(time.Now().Add(handshakeTimeout))
+	_ = tracked.SetDeadline(time.Now().Add(sockets.Patience(handshakeTimeout, timing.Smoothed)))
 	stop := context.AfterFunc(ctx, func() { _ = tracked.Close() })
 	n, _ := raw.Read(first) // the handshake meets the same error
 	if n > 0 && first[0] == shortpoll.SealedMark {
