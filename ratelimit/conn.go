@@ -27,8 +27,8 @@ type Conn struct {
 	writeTimeout *deadline
 
 	readMu sync.Mutex
-	owed   float64  // bytes on the wire that were read and not charged yet; needs readMu
-	window api.Rate // the cap for which the kernel's buffer is sized; needs readMu
+	owed   float64 // bytes on the wire that were read and not charged yet; needs readMu
+	window window  // needs readMu
 }
 
 // NewConn wraps c. The connection is unlimited until Limit is called.
@@ -64,10 +64,7 @@ func (c *Conn) Read(p []byte) (int, error) {
 		return 0, err
 	}
 	c.owed -= float64(due)
-	if r := narrowest(chain); r != c.window {
-		c.window = r
-		setWindow(c.Conn, r)
-	}
+	c.window.follow(c.Conn, narrowest(chain), c.read.Load())
 	if size := quantum(chain); len(p) > size {
 		p = p[:size]
 	}

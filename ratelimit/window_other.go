@@ -8,4 +8,7 @@ import (
 	"redflag/api"
 )
 
-func setWindow(net.Conn, api.Rate) {}
+// window leaves the receive buffer to the kernel.
+type window struct{}
+
+func (*window) follow(net.Conn, api.Rate, int64) {}
