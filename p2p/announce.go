@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/binary"
-	"slices"
 	"time"
 
 	"github.com/anacrolix/torrent"
@@ -32,9 +31,6 @@ const (
 	// searchWait is how long it waits for a neighbour that only might have the payload.
 	neighbourWait = 3 * time.Second
 	searchWait    = 500 * time.Millisecond
-	// steadyInterval is the time between the announces of a machine that has its node and its
-	// neighbours, and needs no other peers: announces share the thin link with the payload.
-	steadyInterval = 8 * time.Second
 )
 
 // announceLoop announces one payload again and again. From the answers it adds
@@ -46,8 +42,7 @@ type announceLoop struct {
 	failures    int
 	rank, size  int // that the present priorities follow from
 	prioritized bool
-	conns       []*conn   // the connections at the last announce
-	steadyUntil time.Time // no announce is needed while conns stay the same
+	steady      steady
 	uploads     lastUploads
 }
 
@@ -75,6 +70,7 @@ func (a *announceLoop) run(ctx context.Context) {
 		case <-timer.C:
 		case <-complete:
 		case <-a.sh.entrance.stranger:
+			a.steady = steady{}
 		case <-gotInfo:
 			gotInfo = nil
 			a.prioritize(t)
@@ -103,10 +99,10 @@ func (a *announceLoop) rest(ctx context.Context) {
 // announceOnce announces and returns the time until the next announce.
 func (a *announceLoop) announceOnce(ctx context.Context, left int64) time.Duration {
 	asked, conns := time.Now(), a.sh.entrance.all()
-	if left > 0 && asked.Before(a.steadyUntil) && slices.Equal(conns, a.conns) {
+	if left > 0 && a.steady.holds(conns, asked) {
 		return time.Second
 	}
-	a.conns, a.steadyUntil = conns, time.Time{}
+	a.steady = steady{}
 	a.sh.entrance.visited.Store(false) // this announce is for that peer too
 	resp, err := a.announce(ctx, a.sh.hex, left)
 	if err != nil {
@@ -118,9 +114,7 @@ func (a *announceLoop) announceOnce(ctx context.Context, left int64) time.Durati
 		return jitter(delay)
 	}
 	a.failures = 0
-	if resp.SiteOnly && resp.Lease == nil && len(conns) > 1 && slices.ContainsFunc(conns, func(c *conn) bool { return c.peer.Node }) {
-		a.steadyUntil = asked.Add(steadyInterval)
-	}
+	a.steady = a.sh.steadyAfter(resp, conns, asked)
 	t := a.sh.torrent.Load()
 	found := a.learn(resp)
 	a.sh.stayInSite(resp.SiteOnly, asked)
@@ -139,6 +133,7 @@ func (a *announceLoop) learn(resp api.AnnounceResponse) []torrent.PeerInfo {
 		wait = neighbourWait
 	}
 	found := make([]torrent.PeerInfo, 0, min(len(listed), maxAnnounced))
+	var nodes []torrent.PeerInfo
 	for _, p := range listed[:min(len(listed), maxAnnounced)] {
 		if p.ID == "" || p.Addr == "" || p.ID == a.sh.s.cfg.Self.ID {
 			continue
@@ -156,6 +151,12 @@ func (a *announceLoop) learn(resp api.AnnounceResponse) []torrent.PeerInfo {
 			Addr:   a.sh.s.registry.Address(p.ID),
 			Source: torrent.PeerSourceTracker,
 		})
+		if p.Node {
+			nodes = append(nodes, found[len(found)-1])
+		}
+	}
+	if len(nodes) > 0 {
+		a.sh.redial.listed(nodes, time.Now())
 	}
 	return found
 }

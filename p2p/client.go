@@ -59,8 +59,8 @@ func (s *Swarm) clientConfig() *torrent.ClientConfig {
 	c.EstablishedConnsPerTorrent = maxPeers
 	c.HalfOpenConnsPerTorrent = maxPeers / 2
 	c.DialRateLimiter = rate.NewLimiter(maxPeers, maxPeers)
-	c.HandshakesTimeout = handshakeTimeout
-	c.NominalDialTimeout = handshakeTimeout
+	c.HandshakesTimeout = slowestHandshake
+	c.NominalDialTimeout = slowestHandshake
 	c.MaxAllocPeerRequestDataPerConn = uploadBuffer
 	c.Slogger = slog.New(libraryLog{s.log.Named("torrent")})
 	workaround.Configure(c)
@@ -97,12 +97,24 @@ func (s *Swarm) onExtendedHandshake(c *torrent.PeerConn, m *pp.ExtendedHandshake
 		sh.onSiteExtension(c, m.M[workaround.ExtensionSite])
 	}
 	limit := requests.MaxPerPeer
-	if peer, ok := s.registry.Identity(c.RemoteAddr.String()); ok && peer.Region == s.cfg.Self.Region && sh != nil {
-		limit = sh.window.Add(c, s.requestBudget())
+	if sh != nil {
+		limit = sh.firstWindow(c)
 	}
 	if m.Reqq <= 0 || m.Reqq > limit {
 		m.Reqq = limit
 	}
+}
+
+// firstWindow returns how many requests a new connection may have outstanding.
+func (sh *share) firstWindow(pc *torrent.PeerConn) int {
+	c := sh.connOf(&pc.Peer)
+	switch {
+	case c == nil, c.distantNode():
+		return minAhead
+	case c.peer.Region == sh.s.cfg.Self.Region:
+		return sh.window.Add(pc, sh.s.requestBudget())
+	}
+	return requests.MaxPerPeer
 }
 
 // requestBudget returns how many blocks may be requested from all peers of the
@@ -153,9 +165,26 @@ func (s *Swarm) onBlock(e torrent.ReceivedUsefulDataEvent) {
 		if d := sh.entrance.division; d != nil && peer.Near {
 			d.NeighbourSent()
 		}
+		if !peer.Near {
+			sh.onBlockFromOutside(e.Peer)
+		}
 	}
 	if sh != nil && known {
 		sh.ledger.received(e.Message.Index.Int(), peer, int64(len(e.Message.Piece)))
+	}
+}
+
+// onBlockFromOutside records that a block has crossed the link of the site.
+func (sh *share) onBlockFromOutside(from *torrent.Peer) {
+	c := sh.connOf(from)
+	if c == nil {
+		return
+	}
+	if d := sh.entrance.division; d != nil {
+		d.Delivers(c)
+	}
+	if pc, ok := from.TryAsPeerConn(); ok && c.distantNode() {
+		c.keepAhead(pc)
 	}
 }
 

@@ -14,14 +14,19 @@ import (
 	"github.com/anacrolix/torrent/metainfo"
 
 	"redflag/internal/caps"
+	"redflag/internal/sockets"
 	"redflag/p2p/peers"
+	"redflag/p2p/plan"
 	"redflag/p2p/uplink"
 	"redflag/p2p/workaround"
 	"redflag/ratelimit"
 )
 
-// handshakeTimeout bounds the TLS handshake and the identification of a peer.
+// handshakeTimeout bounds the TLS handshake and the identification of a peer, on a link without delay.
 const handshakeTimeout = 10 * time.Second
+
+// slowestHandshake bounds the steps of the library, whose limits cannot follow the link.
+const slowestHandshake = 40 * time.Second
 
 // handshakeSize is the size of a BitTorrent handshake, in bytes. Its last 20
 // bytes are the peer id.
@@ -44,8 +49,14 @@ type conn struct {
 	wire          *ratelimit.Conn
 	peer          peers.Peer
 	local, remote peers.Address
-	key           string    // the remote address as the library formats it
-	since         time.Time // when the peer was identified
+	key           string        // the remote address as the library formats it
+	since         time.Time     // when the peer was identified
+	dialled       bool          // by this machine
+	distance      time.Duration // the round trip if it is long, and otherwise 0
+
+	// For callbacks of the library, if the peer is a distant node.
+	blocks   plan.Transit
+	answered int // requests since they were last refilled
 
 	// For the reader only.
 	handshake []byte // received part of the peer's handshake; nil once it was checked
@@ -62,8 +73,9 @@ type conn struct {
 	spoke      atomic.Bool // the library has read past the handshake
 
 	writeMu       sync.Mutex
-	handshakeLeft int    // bytes of this side's handshake that are still to be written
-	heldHaves     []byte // have messages that wait in holdHaves; needs writeMu
+	handshakeLeft int       // bytes of this side's handshake that are still to be written
+	heldHaves     []byte    // have messages that wait in holdHaves; needs writeMu
+	wrote         lastWrite // needs writeMu
 
 	swarm     *Swarm
 	uploads   *uplink.Peer
@@ -147,6 +159,7 @@ func (c *conn) checkHandshake() error {
 		if !c.share.gives(c.peer) {
 			return fmt.Errorf("read handshake of %s: %w", c.peer.ID, errNoAccess)
 		}
+		c.share.replace(c)
 		c.share.entrance.enter(c)
 		c.entered.Store(c.share)
 		select {
@@ -168,9 +181,11 @@ func (c *conn) Write(p []byte) (int, error) {
 	if o := c.offers.Load(); o != nil && !o.hidden {
 		p = o.hidePieces(p, skip)
 	}
-	if c.handshakeLeft == 0 && skip == 0 && c.holdHaves(p) {
+	if c.handshakeLeft == 0 && skip == 0 && (c.needless(p) || c.holdHaves(p)) {
 		return len(p), nil
 	}
+	received, _ := c.wire.Bytes()
+	c.wrote = lastWrite{time.Now(), received}
 	held := len(c.heldHaves)
 	if held > 0 {
 		p = append(c.heldHaves, p...)
@@ -219,7 +234,9 @@ func (s *Swarm) identify(ctx context.Context, nc net.Conn) (*conn, error) {
 	if !ok {
 		return nil, errNotPeer
 	}
-	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	began := time.Now()
+	timing, _ := sockets.TimingOf(wire.Conn)
+	ctx, cancel := context.WithTimeout(ctx, sockets.Patience(handshakeTimeout, timing.Smoothed))
 	defer cancel()
 	if err := secure.HandshakeContext(ctx); err != nil {
 		return nil, fmt.Errorf("handshake: %w", err)
@@ -253,6 +270,8 @@ func (s *Swarm) identify(ctx context.Context, nc net.Conn) (*conn, error) {
 		swarm:         s,
 		closed:        make(chan struct{}),
 	}
+	c.distance = c.measureDistance(time.Since(began))
+	c.blocks.Delay = c.distance
 	if peer.Near {
 		c.uploads = s.toSite.Join(c)
 	} else {

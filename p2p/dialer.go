@@ -47,7 +47,9 @@ func (d dialer) dial(ctx context.Context, addr string) (*conn, error) {
 // connect connects to the peer id at an address. Another machine may have the same address in
 // another local network; the certificate reveals such a mix-up.
 func (d dialer) connect(ctx context.Context, id, at string) (*conn, error) {
-	nc, err := d.s.cfg.Dial(ctx, at)
+	dialling, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	defer cancel()
+	nc, err := d.s.cfg.Dial(dialling, at)
 	if err != nil {
 		return nil, fmt.Errorf("dial %s at %s: %w", id, at, err)
 	}
@@ -55,6 +57,7 @@ func (d dialer) connect(ctx context.Context, id, at string) (*conn, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.dialled = true
 	if c.peer.ID != id {
 		_ = c.Close()
 		return nil, fmt.Errorf("%s at %s is %s: %w", id, at, c.peer.ID, errWrongID)

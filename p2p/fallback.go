@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/anacrolix/torrent"
@@ -63,6 +64,9 @@ type fallbackRun struct {
 func (g *fallbackRun) run(ctx context.Context) {
 	for ctx.Err() == nil && !g.sh.payload.IsComplete() {
 		patience, least := g.fallback.Limits()
+		if g.sh.nodeDelivers(patience) {
+			g.throughput = throughput{}
+		}
 		slow := patience > 0 && g.throughput.below(time.Now(), g.sh.receivedBytes(), patience, least)
 		g.logChange(ctx, slow)
 		if !slow {
@@ -78,6 +82,12 @@ func (g *fallbackRun) run(ctx context.Context) {
 		}
 		g.failures = 0
 	}
+}
+
+// nodeDelivers reports whether a node has requests of this download, and has answered one within patience. Then the link
+// is what is slow, and a second connection to the node would only fetch pieces twice.
+func (sh *share) nodeDelivers(patience time.Duration) bool {
+	return slices.ContainsFunc(sh.entrance.all(), func(c *conn) bool { return c.peer.Node && sh.stalls.Delivers(c.key, patience) })
 }
 
 // logChange logs when the source comes into use and when the swarm is fast

@@ -14,22 +14,34 @@ const (
 	// Every agent announces every piece to every other, and alone in a TLS record
 	// and a packet the nine bytes become a hundred on the wire.
 	maxHaveDelay = 100 * time.Millisecond
+	// nodeHaveDelay is the same for a distant node that shows all its pieces.
+	nodeHaveDelay = 10 * time.Second
 	// maxHeldHaves bounds the have messages that wait, in bytes.
 	maxHeldHaves = 64 * haveSize
 )
 
 // holdHaves takes p if it consists of have messages only. They are written with
-// the next message, or after maxHaveDelay. Nodes get them at once, because they
-// offer pieces according to them. It needs writeMu.
+// the next message, or after maxHaveDelay. A node that offers single pieces gets them at once,
+// because its offers follow from them. It needs writeMu.
 func (c *conn) holdHaves(p []byte) bool {
-	if c.peer.Node || len(c.heldHaves)+len(p) > maxHeldHaves || !onlyHaves(p) {
+	delay := maxHaveDelay
+	if c.peer.Node {
+		delay = nodeHaveDelay
+	}
+	if c.peer.Node && !c.needsNoOffers() || len(c.heldHaves)+len(p) > maxHeldHaves || !onlyHaves(p) {
 		return false
 	}
 	if len(c.heldHaves) == 0 {
-		time.AfterFunc(maxHaveDelay, c.writeHaves)
+		time.AfterFunc(delay, c.writeHaves)
 	}
 	c.heldHaves = append(c.heldHaves, p...)
 	return true
+}
+
+// needsNoOffers reports whether a download has told a distant node that it divides the pieces with its neighbours.
+func (c *conn) needsNoOffers() bool {
+	sh := c.entered.Load()
+	return c.distantNode() && c.telling.Load() && sh != nil && !sh.payload.IsComplete()
 }
 
 // writeHaves writes the have messages that still wait.

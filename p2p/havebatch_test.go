@@ -59,7 +59,7 @@ func TestHavesWaitForCompany(t *testing.T) {
 		require.Len(t, wire.written, 1, "nor do many")
 		require.Len(t, wire.written[0], maxHeldHaves+haveSize)
 
-		node := &conn{Conn: wire, peer: peers.Peer{Node: true}}
+		node := &conn{Conn: wire, wire: ratelimit.NewConn(wire), peer: peers.Peer{Node: true}}
 		wire.written = nil
 		write(node, have(5))
 		require.Equal(t, [][]byte{have(5)}, wire.written, "a node plans by them")

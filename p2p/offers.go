@@ -13,6 +13,7 @@ import (
 
 	"redflag/p2p/peers"
 	"redflag/p2p/plan"
+	"redflag/p2p/workaround"
 )
 
 // offerConn is a node's connection to an agent that gets offers of single pieces
@@ -35,6 +36,7 @@ type offerConn struct {
 func newOfferConn(s *Swarm, c *conn, p *plan.Offers) *offerConn {
 	o := &offerConn{c: c, offers: p, wake: make(chan struct{}, 1)}
 	p.Join(c.peer.ID, o)
+	p.Distant(c.peer.ID, c.distance)
 	s.work.Go(func() {
 		defer p.Leave(c.peer.ID, o)
 		o.run(s.ctx)
@@ -166,6 +168,11 @@ func (s *Swarm) onMessage(c *torrent.PeerConn, m *pp.Message) {
 	}
 	if m.Type == pp.Reject {
 		sh.rejected.Store(true)
+	}
+	if !sh.payload.IsComplete() {
+		if from := sh.connOf(&c.Peer); from != nil && from.distantNode() {
+			workaround.OpenWindow(c)
+		}
 	}
 	if !s.cfg.Self.Node || !announcesPieces(m.Type) {
 		return

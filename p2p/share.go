@@ -33,6 +33,7 @@ type share struct {
 	torrent atomic.Pointer[torrent.Torrent] // set soon after the share is visible
 
 	entrance entrance
+	redial   redial
 	siteOnly atomic.Bool // exchange no pieces with agents of other sites
 
 	sent     atomic.Int64  // bytes of blocks, to all peers

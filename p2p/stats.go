@@ -44,6 +44,16 @@ func (s *Swarm) Shares() []string {
 	return found
 }
 
+// Neighbours returns the largest number of neighbours that one download is connected to.
+func (s *Swarm) Neighbours() (most int) {
+	for _, sh := range s.all() {
+		if d := sh.entrance.division; d != nil && !sh.payload.IsComplete() {
+			most = max(most, d.Neighbours())
+		}
+	}
+	return most
+}
+
 // Stats returns the statistics of an open payload.
 func (s *Swarm) Stats(infoHash string) (Stats, bool) {
 	hash, err := infodict.ParseHash(infoHash)

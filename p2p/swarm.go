@@ -73,6 +73,9 @@ type Config struct {
 	Listed func() bool
 	// Relisted reports that the result of Listed may have changed. It is nil if that never happens.
 	Relisted *backoff.Signal
+	// Pace, if not nil, is called with each announce. A download that has its node announces again only once
+	// tooSoon reports false. Neither may block.
+	Pace func() (tooSoon func() bool)
 	// Unchecked sends blocks without checking them, so that a test can have a peer that lies.
 	Unchecked bool
 	Logger    hclog.Logger

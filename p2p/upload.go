@@ -26,8 +26,8 @@ var (
 )
 
 // Busy implements workaround.Handler: have messages must not disturb a peer that has
-// requests to answer.
-func (c *conn) Busy() bool { return c.share != nil && c.share.stalls.Busy(c.key) }
+// requests to answer. The window of a distant node is kept open instead.
+func (c *conn) Busy() bool { return c.share != nil && !c.distantNode() && c.share.stalls.Busy(c.key) }
 
 // Request implements workaround.Handler.
 func (c *conn) Request(r workaround.Request) error {

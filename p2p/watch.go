@@ -9,6 +9,7 @@ import (
 	"github.com/anacrolix/torrent"
 
 	"redflag/internal/backoff"
+	"redflag/p2p/peers"
 	"redflag/p2p/requests"
 )
 
@@ -44,14 +45,15 @@ func (s *Swarm) while(ctx context.Context, busy func(*share) bool, period time.D
 	}
 }
 
-// watchStalls disconnects peers that accept requests and deliver nothing, and
+// watchStalls disconnects peers that accept requests and deliver nothing, dials lost nodes, and
 // reports banned peers, until ctx ends.
 func (s *Swarm) watchStalls(ctx context.Context) {
-	for range s.whileActive(ctx, requests.StallInterval) {
+	for now := range s.whileActive(ctx, requests.StallInterval) {
 		s.reportBans()
 		for _, sh := range s.all() {
 			if !sh.payload.IsComplete() {
 				sh.disconnectStalled(requests.StallInterval)
+				sh.reconnect(now)
 			}
 		}
 	}
@@ -60,12 +62,15 @@ func (s *Swarm) watchStalls(ctx context.Context) {
 func (sh *share) disconnectStalled(passed time.Duration) {
 	for _, addr := range sh.stalls.Tick(passed, time.Duration(sh.s.stallTimeout.Load())) {
 		sh.stalls.Forget(addr)
-		if peer, ok := sh.s.registry.Identity(addr); ok {
+		if peer, ok := sh.s.registry.Identity(addr); ok && !sh.behindLink(peer) {
 			sh.s.log.Warn("peer disconnected: it accepts requests and delivers nothing", keyInfoHash, sh.hex, keyPeer, peer.ID)
 			sh.disconnect(peer.ID, requests.StallPenalty)
 		}
 	}
 }
+
+// behindLink reports whether a peer is the node of a site. That neighbours are faster says nothing about it.
+func (sh *share) behindLink(peer peers.Peer) bool { return peer.Node && sh.siteOnly.Load() }
 
 // The callbacks below run with the library's lock held.
 

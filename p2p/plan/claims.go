@@ -10,6 +10,9 @@ import (
 // round trips of a local network.
 const settleTime = 80 * time.Millisecond
 
+// renewTime is the least time between two repeats of a claim.
+const renewTime = 2 * time.Second
+
 // ClaimState says what a machine does about a piece. The numbers are sent to neighbours.
 type ClaimState byte
 
@@ -24,7 +27,8 @@ const (
 type claim struct {
 	state ClaimState
 	since time.Time
-	from  Source // nil for the claim of a neighbour
+	moved time.Time // when its source has last delivered, or since
+	from  Source    // nil for the claim of a neighbour
 }
 
 // Next returns the pieces that may be requested from outside the site from now on, each from one
@@ -59,6 +63,20 @@ func (d *Division) Take(from Source) int {
 	return -1
 }
 
+// Delivers records that a block has arrived from a source. Its pieces are then not late, however slow the link is.
+// Neighbours learn that from a repeated claim.
+func (d *Division) Delivers(from Source) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	now := d.now()
+	for i, c := range d.claims {
+		if c.from == from && c.state == Fetching && now.Sub(c.moved) >= renewTime {
+			c.moved = now
+			d.tell(i, Fetching)
+		}
+	}
+}
+
 // intend claims pieces as far as the window allows. It needs mu.
 func (d *Division) intend() {
 	open, load, stuck := 0, map[Source]int{}, map[Source]bool{}
@@ -70,10 +88,7 @@ func (d *Division) intend() {
 		open++
 		load[c.from]++
 	}
-	window := d.window
-	if len(d.neighbours) >= manyNeighbours {
-		window /= minWindow
-	}
+	window := d.mayClaim()
 	for i := range d.unclaimed(open == 0) {
 		if open >= window {
 			return
@@ -84,6 +99,31 @@ func (d *Division) intend() {
 			load[from]++
 		}
 	}
+}
+
+// mayClaim returns how many pieces this machine may have claimed. It needs mu.
+func (d *Division) mayClaim() int {
+	switch {
+	case len(d.neighbours) >= manyNeighbours:
+		return d.window / minWindow
+	case d.pieceTime > slowPiece && d.nearlyClaimed():
+		return 1 // or else one machine ends with several pieces, while the others have none
+	case d.pieceTime > verySlowPiece:
+		return minWindow - 1
+	}
+	return d.window
+}
+
+// nearlyClaimed reports whether the neighbours could take all unclaimed pieces at once. It needs mu.
+func (d *Division) nearlyClaimed() bool {
+	left := 0
+	for range d.unclaimed(false) {
+		left++
+		if left > len(d.neighbours) {
+			return false
+		}
+	}
+	return true
 }
 
 // source returns the least loaded source that has the piece and is not stuck, or nil. It needs mu.
@@ -117,7 +157,7 @@ func (d *Division) unclaimed(idle bool) iter.Seq[int] {
 
 // claim sets this machine's claim to a piece. It needs mu.
 func (d *Division) claim(piece int, from Source, state ClaimState) {
-	d.claims[piece] = &claim{state: state, since: d.now(), from: from}
+	d.claims[piece] = &claim{state: state, since: d.now(), moved: d.now(), from: from}
 	d.tell(piece, state)
 }
 

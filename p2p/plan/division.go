@@ -17,10 +17,14 @@ const (
 	// While pieces take less than fastPiece, a machine fetches more of them at a time, and while
 	// they take more than slowPiece, fewer. Both thresholds grow with the round-trip time.
 	fastPiece, slowPiece = time.Second, 3 * time.Second
+	// Behind a piece that takes verySlowPiece, one more is enough for any round trip.
+	verySlowPiece = 10 * time.Second
 	// A piece is late after lateFactor times the usual time per piece, but no earlier than minLate. While
 	// the usual time is not known, it is late after firstLate.
 	lateFactor         = 4
 	minLate, firstLate = 10 * time.Second, time.Minute
+	// A piece whose source keeps delivering may take slowFactor times as long.
+	slowFactor = 6
 )
 
 // Source is where a machine gets pieces from outside its site, such as a connection to a node.
@@ -89,6 +93,9 @@ func (d *Division) Active() bool {
 func (d *Division) Add(from Source, pieces ...int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if len(d.sources) == 0 {
+		d.excuseNeighbours()
+	}
 	if d.sources[from] == nil {
 		d.sources[from] = make([]bool, len(d.have))
 	}
@@ -163,7 +170,7 @@ func (d *Division) late(c *claim) bool {
 	if d.pieceTime > 0 {
 		limit = max(minLate, lateFactor*d.pieceTime)
 	}
-	return d.now().Sub(c.since) > limit
+	return d.now().Sub(c.moved) > limit || d.now().Sub(c.since) > slowFactor*limit
 }
 
 // misses reports whether i is the index of a piece that this machine lacks. It needs mu.

@@ -57,6 +57,7 @@ func (s *shop) step(ticks int) {
 			for _, r := range d.Next() {
 				s.link = append(s.link, transit{id, r.Piece})
 			}
+			d.Delivers("node")
 		}
 		for id, d := range s.machines {
 			for other, o := range s.machines {
@@ -94,6 +95,8 @@ func TestEachPieceEntersTheSiteOnce(t *testing.T) {
 		"one piece":                 {8, 1, shopTick},
 		"more machines than pieces": {30, 20, shopTick},
 		"a link of 256 kbit/s":      {4, 30, 4 * time.Second},
+		"a link of 96 kbit/s":       {3, 24, 11 * time.Second},
+		"twenty at 256 kbit/s":      {20, 30, 4 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newShop(c.pieces)
@@ -122,6 +125,23 @@ func TestNeighboursTakeOverFromASilentMachine(t *testing.T) {
 	s.step(20)
 	delete(s.machines, "a")
 	s.finish(t, minLate)
+}
+
+func TestAnOutageMakesNoNeighbourLate(t *testing.T) {
+	s := newShop(1, "a")
+	s.perPiece = 1000 * time.Hour
+	s.step(1)
+	a, b := s.machines["a"], s.join("b")
+	s.step(2)
+	a.Remove("node")
+	b.Remove("node")
+	s.link = nil
+	s.elapsed += 24 * time.Hour
+	a.Add("node", 0)
+	s.step(3)
+	b.Add("node", 0)
+	s.step(10)
+	require.Equal(t, []transit{{"a", 0}}, s.link)
 }
 
 // Without a node in the region, only one machine may fetch from another region.
@@ -205,7 +225,7 @@ func FuzzNews(f *testing.F) {
 		s := newShop(2)
 		d := s.join("a")
 		d.Join("b")
-		for range 2 {
+		for range slowFactor + 1 {
 			d.TakeNews("b", message)
 			s.step(5)
 			s.elapsed += firstLate

@@ -160,6 +160,17 @@ func (d *Division) TakeNews(id string, message []byte) {
 			n.claims[i] = &claim{since: d.now()}
 		}
 		n.claims[i].state = state
+		n.claims[i].moved = d.now()
+	}
+}
+
+// excuseNeighbours starts the time of their claims again. While this machine had no source, the link was probably
+// lost for them too. It needs mu.
+func (d *Division) excuseNeighbours() {
+	for _, n := range d.neighbours {
+		for _, c := range n.claims {
+			c.since = d.now()
+		}
 	}
 }
 

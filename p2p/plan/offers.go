@@ -85,7 +85,11 @@ type agent struct {
 	unshared  map[int]bool // received from the node, and no other agent has it yet
 	isolated  bool         // no peer sends it anything
 	lastPiece time.Time    // when it last received a piece
+	transit   Transit      // of offered pieces
 }
+
+// open returns the offers that wait for the node's uplink. The others are on their way over a long link.
+func (a *agent) open() int { return max(0, len(a.offered)-a.transit.Count()) }
 
 // NewOffers returns the offers of a payload, without agents. pieceLength is in
 // bytes.
@@ -115,6 +119,16 @@ func (p *Offers) Join(id string, to Receiver) {
 	p.agents[id] = a
 	p.order = append(p.order, a)
 	p.missingAtRepeat += p.pieces
+}
+
+// Distant records the round trip to an agent. An offer takes two of them: the offer and the request, then the piece
+// and its confirmation. Offers for half a round trip more let the rate grow.
+func (p *Offers) Distant(id string, roundTrip time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if a := p.agents[id]; a != nil {
+		a.transit.Delay = roundTrip * 5 / 2
+	}
 }
 
 // Leave removes an agent unless it has joined again with another receiver.
@@ -198,6 +212,7 @@ func (p *Offers) addPiece(a *agent, piece int) {
 		a.isolated = false
 	} else {
 		delete(a.offered, piece)
+		a.transit.Arrived(a.lastPiece)
 		if p.owners[piece] == 1 {
 			a.unshared[piece] = true
 		}
@@ -215,7 +230,7 @@ func (p *Offers) addPiece(a *agent, piece int) {
 // fillSlots offers pieces until all slots are in use. It needs mu.
 func (p *Offers) fillSlots() {
 	for _, a := range p.order {
-		for a.isolated && len(a.offered) < isolatedOffers {
+		for a.isolated && a.open() < isolatedOffers {
 			piece, _ := p.nextPiece(a)
 			if piece < 0 {
 				break
@@ -224,14 +239,16 @@ func (p *Offers) fillSlots() {
 		}
 	}
 	open, known, slots := 0, 0, p.slots
+	inTransit := 0
 	for _, a := range p.order {
 		open += len(a.offered)
+		inTransit += min(a.transit.Count(), p.pieces-a.pieces)
 		known += a.pieces
 		if a.pieces == 0 { // its uplink is idle until it has a first piece
 			slots = max(minSlots, p.slots/startDivisor)
 		}
 	}
-	for ; open < slots; open++ {
+	for ; open < slots+inTransit; open++ {
 		a := p.leastLoaded()
 		if a == nil {
 			return
@@ -276,7 +293,7 @@ func (p *Offers) mayRepeat(known, open int) bool {
 // the more offers each may have: a fast link must not wait until one piece is
 // verified before it gets the next. It needs mu.
 func (p *Offers) canReceive(a *agent) bool {
-	return len(a.offered) < max(minOpenOffers, p.slots/max(1, len(p.agents))) && a.pieces+len(a.offered) < p.pieces
+	return a.open() < max(minOpenOffers, p.slots/max(1, len(p.agents))) && a.pieces+len(a.offered) < p.pieces
 }
 
 // slowestPeer returns the agent with the fewest pieces of those that may get

@@ -186,3 +186,22 @@ func lacked(offered []int) int {
 		}
 	}
 }
+
+// An offer takes two round trips, so a fixed number of them would leave a long link idle.
+func TestOffersGrowWithALongLink(t *testing.T) {
+	const roundTrip = 700 * time.Millisecond
+	now := time.Unix(1, 0)
+	p := NewOffers(1000, 128<<10)
+	p.Simulate(func() time.Time { return now }, func(int) int { return 0 })
+	var ship taker
+	p.Join("ship", &ship)
+	p.Distant("ship", roundTrip)
+	p.Has("ship")
+	for range 3 {
+		now = now.Add(2 * roundTrip)
+		arrived := ship.offered
+		ship.offered = nil
+		p.Has("ship", arrived...)
+		require.Greater(t, len(ship.offered), len(arrived)*3/2)
+	}
+}

@@ -85,6 +85,14 @@ func (s *Stalls) Idle(addr string) bool {
 	return a == nil || a.open == 0
 }
 
+// Delivers reports whether a peer has requests, and has been silent for less than patience.
+func (s *Stalls) Delivers(addr string, patience time.Duration) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	a := s.peers[addr]
+	return a != nil && a.open > 0 && a.waited < patience
+}
+
 // BlockReceived records that a peer has delivered a block.
 func (s *Stalls) BlockReceived(addr string) {
 	s.mu.Lock()

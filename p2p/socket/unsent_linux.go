@@ -13,6 +13,8 @@ const (
 	lowUnsent = 4 << 10
 	// minPoll is the least time between two looks at the socket.
 	minPoll = time.Millisecond
+	// From longWait on, that time grows only slowly.
+	longWait = 20 * time.Millisecond
 )
 
 // tellsUnsent says that the kernel tells how many bytes it holds.
@@ -36,10 +38,11 @@ func WaitSent(c net.Conn, closed <-chan struct{}) {
 	first, start := unsent(), time.Now()
 	for left := first; left > lowUnsent; left = unsent() {
 		// Look again when the rest should be sent, at the rate so far, and at the latest
-		// after twice the time.
-		wait := time.Since(start)
+		// after twice the time. A long wait is one for acknowledgements, which come all at once.
+		waited := time.Since(start)
+		wait := min(waited, longWait+waited/16)
 		if done := float64(first - left); done > 0 {
-			wait = min(wait, time.Duration(float64(wait)*float64(left-lowUnsent)/done))
+			wait = min(wait, time.Duration(float64(waited)*float64(left-lowUnsent)/done))
 		}
 		select {
 		case <-closed:

@@ -18,6 +18,8 @@
 //	pieces that no peer has use up the request budget    #897, #922    Configure
 //	peers are refused until pieces are wanted                          Configure
 //	a have message closes the window of requests                       Inbound
+//	requests go in batches, which leave a long link idle               OpenWindow, Refill
+//	a dead connection keeps out its successor                          p2p: share.replace
 //	after a reject a connection gets no more requests                  Wake
 //	an info dictionary is not checked against its hash                 piecestore: Store.OpenTorrent
 //	a false info dictionary keeps out the right one                    p2p: Swarm.reopen
