@@ -24,11 +24,12 @@ func (t *Tracker) lease(a *forwardedAnnounce, interval time.Duration) *api.Lease
 	if !ok || a.Site == "" {
 		return nil
 	}
-	d, now := interval*5/2, time.Now()
+	now := time.Now()
 	down, up := t.sites.Caps(&agent, now)
 	if down == api.Unlimited && up == api.Unlimited {
 		return nil
 	}
+	d := max(interval, renewalUnder(down)) * 5 / 2
 	budget, nodes := a.Site, api.Rate(max(1, len(t.nodes.Fellows())))
 	switch own := t.sites.Own(now); {
 	case own.Name != a.Site, own.Download == api.Unlimited && own.Upload == api.Unlimited:
@@ -45,6 +46,15 @@ func (t *Tracker) lease(a *forwardedAnnounce, interval time.Duration) *api.Lease
 		Upload:   t.siteUpload.Lease(budget, a.ID, up, d, now),
 		For:      api.Duration(d),
 	}
+}
+
+// renewalUnder returns how often machines renew their shares of a cap at most, so that little of it goes to that.
+func renewalUnder(limit api.Rate) time.Duration {
+	const bytes, longest = 160 << 10, 15 * time.Second
+	if limit == api.Unlimited {
+		return 0
+	}
+	return min(time.Duration(bytes/limit.BytesPerSecond()*float64(time.Second)), longest)
 }
 
 // takeShare gives this node its share of the caps of its site, and reports whether that is all of them.
