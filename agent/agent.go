@@ -112,6 +112,7 @@ func (a *Agent) newClient(creds *pki.Credentials, last nodes.LastPoll) *nodes.Cl
 	}
 	list := nodes.NewList(creds.Identity().Region, addrs, last.Nodes)
 	list.Sockets = a.meter.Network(meter.Polls)
+	list.Meter = a.meter
 	return nodes.NewClient(list, func(addr string) *tls.Config { return creds.PollingTLS(addr, pki.ALPNHTTP) }, a.log)
 }
 

@@ -18,6 +18,7 @@ import (
 	"redflag/api"
 	"redflag/internal/outbound"
 	"redflag/internal/shortpoll"
+	"redflag/internal/sockets"
 	"redflag/internal/telemetry"
 )
 
@@ -39,9 +40,9 @@ type Client struct {
 	instance string // random; names this process to the nodes
 
 	polled  chan struct{}             // signalled after each successful poll
-	pollRTT atomic.Pointer[roundTrip] // of the last poll, until PollRoundTrip takes it
+	pollRTT atomic.Pointer[roundTrip] // of the last poll
 
-	rttNode  string // ID of the node that RoundTrip uses
+	rttNode  string // ID of the node that Probe uses
 	rttSince time.Time
 }
 
@@ -136,8 +137,8 @@ func (m *Client) Call(ctx context.Context, n api.NodeAddr, call func(context.Con
 
 // attempt is Call, and reports whether it had a connection. With hurry it gives up if it has none after shortPatience.
 func (m *Client) attempt(ctx context.Context, n api.NodeAddr, hurry bool, call func(context.Context, api.NodeAddr, *api.Client) error) (bool, error) {
-	times := max(1, int(m.Nodes.Patience(n.Addr)/outbound.DefaultPatience))
-	ctx, cancel := context.WithTimeout(ctx, time.Duration(times)*m.Timeout)
+	times := max(1, int(m.Nodes.usualPatience(n.Addr)/outbound.DefaultPatience))
+	ctx, cancel := context.WithTimeout(ctx, sockets.Patience(time.Duration(times)*m.Timeout, m.Nodes.RoundTrip()))
 	defer cancel()
 	var connected atomic.Bool
 	var gaveUp, refused atomic.Bool

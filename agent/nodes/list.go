@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/meter"
 	"redflag/internal/sockets"
 	"redflag/regions"
 )
@@ -33,6 +34,7 @@ const (
 // and takes the one with less load. List is safe for concurrent use.
 type List struct {
 	Sockets sockets.Network // optional; it must be set before Dialer is called
+	Meter   *meter.Meter    // optional, likewise
 
 	region     string
 	configured []string // host:port from the configuration

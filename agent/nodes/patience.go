@@ -8,6 +8,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/outbound"
+	"redflag/internal/sockets"
 )
 
 const (
@@ -16,10 +17,23 @@ const (
 	maxPatience   = time.Minute
 )
 
-// Patience returns how long a new connection to addr may take, including its handshake. The time grows
-// with each failure, because some links are slow: the agent must not keep giving up on its only
-// node just before the node would answer.
+// Patience returns how long a new connection to addr may take, including its handshake.
 func (l *List) Patience(addr string) time.Duration {
+	return sockets.Patience(l.usualPatience(addr), l.RoundTrip())
+}
+
+// RoundTrip returns how long a round trip over the site's link takes; 0 if that is not known. Where the
+// kernel does not tell, polls do.
+func (l *List) RoundTrip() time.Duration {
+	if measured := l.Meter.RoundTrip(); measured > 0 {
+		return measured
+	}
+	return l.rtt.Snapshot()[l.inUse().ID]
+}
+
+// usualPatience is Patience without the measured link. The time grows with each failure, because a link may be too
+// slow to get measured: the agent must not keep giving up on its only node just before the node would answer.
+func (l *List) usualPatience(addr string) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if slices.ContainsFunc(l.allLocked(), func(n api.NodeAddr) bool { return n.Addr != addr && l.breakers[n.Addr] == nil }) {

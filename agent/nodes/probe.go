@@ -10,6 +10,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/backoff"
+	"redflag/internal/meter"
 )
 
 // Polled says that a poll has succeeded.
@@ -32,7 +33,7 @@ func (m *Client) RetryFailed(ctx context.Context) error {
 		for range trialsNeeded {
 			due := m.Nodes.onTrial()
 			for _, n := range due {
-				m.probe(ctx, n)
+				m.trial(ctx, n)
 			}
 			if len(due) == 0 || !backoff.Sleep(ctx, trialGap) {
 				break
@@ -41,7 +42,7 @@ func (m *Client) RetryFailed(ctx context.Context) error {
 	}
 }
 
-func (m *Client) probe(ctx context.Context, n api.NodeAddr) {
+func (m *Client) trial(ctx context.Context, n api.NodeAddr) {
 	err := m.Call(ctx, n, func(ctx context.Context, n api.NodeAddr, c *api.Client) error {
 		return m.Measure(ctx, n, func(ctx context.Context) error {
 			return c.Do(ctx, http.MethodGet, "/v1/health", nil, nil)
@@ -58,35 +59,39 @@ func (m *Client) probe(ctx context.Context, n api.NodeAddr) {
 // handshake.
 var errNewConnection = errors.New("the connection was not open yet")
 
-// rttNodeFor is how long RoundTrip stays with a node. After each change the agent has to
+// rttNodeFor is how long Probe stays with a node. After each change the agent has to
 // learn the round trip without load again, and under load the measured order of the nodes
 // is random.
 const rttNodeFor = 10 * time.Minute
 
-// RoundTrip measures the round trip to a near node under the current load of the link.
+// Probe measures the round trip to a near node under the current load of the link.
 // The result does not affect the choice of nodes. Only one goroutine may call it.
-func (m *Client) RoundTrip(ctx context.Context) (to string, took time.Duration, err error) {
+func (m *Client) Probe(ctx context.Context) (d meter.Delay, err error) {
 	n, ok := m.Nodes.healthy(m.rttNode)
 	if !ok || time.Since(m.rttSince) > rttNodeFor {
 		nodes := m.Nodes.Ranked()
 		if len(nodes) == 0 {
-			return "", 0, errNewConnection
+			return d, errNewConnection
 		}
 		n, m.rttSince = nodes[0], time.Now()
 	}
 	m.rttNode = n.ID
+	d.To = n.ID
+	if poll := m.pollRTT.Load(); poll != nil && poll.to == n.ID { // the first of a transfer has seen the empty link
+		d.Least = poll.took
+	}
 	reused := false
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(i httptrace.GotConnInfo) { reused = i.Reused }})
 	err = m.Call(ctx, n, func(ctx context.Context, _ api.NodeAddr, c *api.Client) error {
 		began := time.Now()
 		err := c.Do(ctx, http.MethodGet, "/v1/health", nil, nil)
-		took = time.Since(began)
+		d.Took = time.Since(began)
 		return err
 	})
 	if err == nil && !reused {
 		err = errNewConnection
 	}
-	return n.ID, took, err
+	return d, err
 }
 
 // roundTrip is a measurement with the ID of its node.
@@ -107,12 +112,4 @@ func (m *Client) Measure(ctx context.Context, n api.NodeAddr, request func(conte
 		}
 	}
 	return err
-}
-
-// PollRoundTrip returns what Measure has found for the agent's node since the last call, or 0.
-func (m *Client) PollRoundTrip() (to string, took time.Duration) {
-	if last := m.pollRTT.Swap(nil); last != nil {
-		return last.to, last.took
-	}
-	return "", 0
 }

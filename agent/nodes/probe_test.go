@@ -65,9 +65,9 @@ func TestNodesBeyondACutGetLittleTime(t *testing.T) {
 func TestProbeMeasuresOtherNodes(t *testing.T) {
 	server, n := testNode(t, "n1", "eu")
 	m := testClient(t, NewList("eu", nil, []api.NodeAddr{n}), server, hclog.NewNullLogger())
-	m.probe(t.Context(), n)
+	m.trial(t.Context(), n)
 	require.Positive(t, m.Nodes.rtt.Snapshot()["n1"])
 	server.Close()
-	m.probe(t.Context(), n)
+	m.trial(t.Context(), n)
 	require.NotContains(t, m.Nodes.rtt.Snapshot(), "n1")
 }

@@ -115,6 +115,7 @@ type Poller struct {
 	from       api.NodeAddr // the node that has answered last
 	answeredAt time.Time    // when any node has answered, or when the agent last doubted
 	doubtedAt  time.Time
+	loggedAt   time.Time // when the log was last sent
 }
 
 // New returns a Poller. Call Run to start it.
@@ -238,18 +239,25 @@ func (p *Poller) doubt(ctx context.Context, answered bool) {
 
 // waitForNext waits for the next poll. It reports whether ctx is still alive.
 func (p *Poller) waitForNext(ctx context.Context, d time.Duration, early <-chan struct{}) bool {
+	tooSoon := p.cfg.Limits.Pace()
 	if !backoff.Sleep(ctx, pollGap) {
 		return false
 	}
 	t := time.NewTimer(max(0, d-pollGap))
 	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-t.C:
-	case <-early:
+	for {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-early:
+			return true
+		case <-t.C:
+		}
+		if !tooSoon() || !p.mayRest() {
+			return true
+		}
+		t.Reset(time.Second)
 	}
-	return true
 }
 
 // poll sends one request to the best node that answers. It returns the time until the
@@ -293,7 +301,8 @@ func (p *Poller) poll(ctx context.Context) (time.Duration, error) {
 	} else if err != nil {
 		return 0, err
 	}
-	if !p.cfg.Link.Current().Low {
+	if !p.cfg.Link.Current().Low && !p.logsWait(req.Activity) {
+		p.loggedAt = time.Now()
 		p.cfg.Logs.wake()
 	}
 	if p.cfg.OnAnswer != nil {

@@ -49,15 +49,21 @@ func (a *announcer) announce(ctx context.Context, infoHash string, left int64) (
 		}(a.pending)
 	}
 	var unlisted []api.SwarmPeer
-	if a.rounds++; a.rounds <= searchRounds {
+	a.rounds++
+	if a.rounds == 1 {
 		unlisted = s.neighbours(ctx)
+	} else if a.rounds <= searchRounds {
+		unlisted = s.known()
 	}
-	got, ok := a.await(ctx)
+	got, ok := a.await()
 	if ok && got.err == nil {
 		a.siteOnly, got.Peers = got.SiteOnly, s.withLAN(addNeighbours(got.Peers, unlisted))
 		return got.AnnounceResponse, nil
 	}
-	near := s.neighbours(ctx)
+	if ok { // the node has failed, and its labels no longer decide
+		s.search(ctx, siteRefresh, siteStale)
+	}
+	near := s.known()
 	if ok && len(near) == 0 {
 		return got.AnnounceResponse, got.err
 	}
@@ -71,14 +77,14 @@ func (a *announcer) announce(ctx context.Context, infoHash string, left int64) (
 
 // await returns the node's answer if it comes in time. A slow request keeps running, and the next call
 // takes its answer: over a satellite link every answer is slow.
-func (a *announcer) await(ctx context.Context) (got answer, ok bool) {
+func (a *announcer) await() (got answer, ok bool) {
 	for {
 		select {
 		case got = <-a.pending:
 			a.pending = nil
 			return got, true
 		case <-time.After(nodePatience):
-			if len(a.swarm.neighbours(ctx)) > 0 && len(a.pending) == 0 {
+			if len(a.swarm.known()) > 0 && len(a.pending) == 0 {
 				return got, false
 			}
 		}

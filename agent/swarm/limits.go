@@ -9,7 +9,6 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"redflag/agent/nodes"
 	"redflag/agent/yield"
 	"redflag/api"
 	"redflag/internal/backoff"
@@ -43,6 +42,8 @@ type Limits struct {
 	crossed   time.Time // when that had last grown
 	// otherTraffic is the bandwidth that other traffic on the link leaves.
 	otherTraffic yield.Caps
+	// allowed is the download limit without the yielding that happens by default.
+	allowed api.Rate
 	// slowed has the download limits of the package managers that are running.
 	slowed []api.Rate
 	speed  speed
@@ -71,6 +72,7 @@ func NewLimits(cfg LimitsConfig) *Limits {
 		insideDownload: ratelimit.NewBucket(cfg.Download), insideUpload: ratelimit.NewBucket(cfg.Upload),
 		siteDownload: ratelimit.NewBucket(api.Unlimited), siteUpload: ratelimit.NewBucket(api.Unlimited),
 		ownDownload: cfg.Download,
+		allowed:     cfg.Download,
 		ownUpload:   cfg.Upload,
 		ownDebug:    cfg.Debug,
 		log:         cfg.Logger,
@@ -101,13 +103,18 @@ func (l *Limits) refresh(now time.Time) {
 	for _, rate := range l.slowed {
 		down = down.Lower(rate)
 	}
-	l.insideDownload.SetRate(l.ownDownload.Lower(l.settings.DownloadLimit).Lower(down).Lower(l.otherTraffic.Down))
-	l.insideUpload.SetRate(l.ownUpload.Lower(l.settings.UploadLimit).Lower(up).Lower(l.otherTraffic.Up))
+	var inside yield.Caps
+	if l.yieldMode(now) == yield.Strict {
+		inside = l.otherTraffic
+	}
+	l.insideDownload.SetRate(l.ownDownload.Lower(l.settings.DownloadLimit).Lower(down).Lower(inside.Down))
+	l.insideUpload.SetRate(l.ownUpload.Lower(l.settings.UploadLimit).Lower(up).Lower(inside.Up))
 	siteDown, siteUp := all.SiteCaps(now)
-	l.download.SetRate(l.insideDownload.Rate().Lower(l.siteShare(siteDown, l.share.Download, now)))
+	l.allowed = l.insideDownload.Rate().Lower(l.siteShare(siteDown, l.share.Download, now))
+	l.download.SetRate(l.allowed.Lower(l.otherTraffic.Down))
 	l.upload.SetRate(l.insideUpload.Rate().Lower(l.siteShare(siteUp, l.share.Upload, now)))
-	l.siteDownload.SetRate(all.Rate(api.SettingAgentSite).Lower(l.otherTraffic.Down))
-	l.siteUpload.SetRate(all.Rate(api.SettingAgentSite).Lower(l.otherTraffic.Up))
+	l.siteDownload.SetRate(all.Rate(api.SettingAgentSite).Lower(inside.Down))
+	l.siteUpload.SetRate(all.Rate(api.SettingAgentSite).Lower(inside.Up))
 }
 
 // limit applies the limits to a connection with a node, an origin or an agent of another site.
@@ -139,8 +146,12 @@ func (l *Limits) Slow(to api.Rate) (release func()) {
 	}
 }
 
-// Download returns the current download limit.
-func (l *Limits) Download() api.Rate { return l.download.Rate() }
+// Download returns the download limit that follows from the settings now.
+func (l *Limits) Download() api.Rate {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.allowed
+}
 
 // Settings returns the latest settings of the cluster for this machine.
 func (l *Limits) Settings() api.Settings {
@@ -152,34 +163,10 @@ func (l *Limits) Settings() api.Settings {
 // Applied reports each change of Settings.
 func (l *Limits) Applied() *backoff.Signal { return &l.applied }
 
-// setOtherTraffic sets the bandwidth that other traffic leaves.
-func (l *Limits) setOtherTraffic(caps yield.Caps) {
-	l.mu.Lock()
-	l.otherTraffic = caps
-	l.mu.Unlock()
-	l.refresh(l.now())
-}
-
-// yields reports whether this machine yields to other traffic.
-func (l *Limits) yields() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.settings.Settings().Bool(api.SettingAgentYield)
-}
-
 // transferred returns the swarm's traffic so far, including protocol overhead.
 func (l *Limits) transferred() yield.Bytes {
 	down, up := l.fetched()
 	return yield.Bytes{Down: down + l.siteDownload.Passed(), Up: up + l.siteUpload.Passed()}
-}
-
-// RunYield adapts the limits to other traffic on the interface of the default route,
-// until ctx ends.
-func (l *Limits) RunYield(ctx context.Context, client *nodes.Client) error {
-	return yield.Run(ctx, yield.Link{
-		On: l.yields, Switched: &l.applied, Own: l.transferred,
-		Interface: yield.DefaultInterface, RTT: client.RoundTrip, Idle: client.PollRoundTrip, Set: l.setOtherTraffic,
-	})
 }
 
 // siteShare returns this machine's share of a site limit. Without a valid lease the share
@@ -196,7 +183,7 @@ func (l *Limits) siteShare(budget, share api.Rate, now time.Time) api.Rate {
 	}
 }
 
-// leaseAhead is how long before the end of its lease a transfer asks for the next.
+// leaseAhead is how long before the end of its lease a transfer asks for the next, at the latest.
 const leaseAhead = 2 * time.Second
 
 // needsLease reports whether bytes have crossed the link of a site with caps since the last call, and this
@@ -208,7 +195,8 @@ func (l *Limits) needsLease(now time.Time) bool {
 	if l.passed = l.download.Passed() + l.upload.Passed(); l.passed == before {
 		return false
 	}
-	if l.crossed = now; now.Add(leaseAhead).Before(l.shareEnds) {
+	l.crossed = now
+	if now.Add(max(leaseAhead, time.Duration(l.share.For)/2)).Before(l.shareEnds) {
 		return false
 	}
 	down, up := l.settings.Settings().SiteCaps(now)

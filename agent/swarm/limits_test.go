@@ -1,7 +1,6 @@
 package swarm
 
 import (
-	"context"
 	"errors"
 	"net"
 	"strconv"
@@ -17,6 +16,7 @@ import (
 	"redflag/agent/yield"
 	"redflag/api"
 	"redflag/internal/backoff"
+	"redflag/internal/meter"
 	"redflag/ratelimit"
 )
 
@@ -146,16 +146,15 @@ func TestLimitsYield(t *testing.T) {
 		}
 		var queue atomic.Int64
 		set("true")
-		go func() {
-			_ = yield.Run(t.Context(), yield.Link{
-				On: l.yields, Switched: l.Applied(), Own: l.transferred, Set: l.setOtherTraffic,
-				Interface: func() (string, yield.Bytes, error) { return "", yield.Bytes{}, errors.ErrUnsupported },
-				RTT: func(context.Context) (string, time.Duration, error) {
-					return "n1", 5*time.Millisecond + time.Duration(queue.Load()), nil
-				},
-			})
-		}()
+		yielding := l.yielding()
+		yielding.Neighbours = func() int { return 0 }
+		yielding.Interface = func() (string, yield.Bytes, error) { return "", yield.Bytes{}, errors.ErrUnsupported }
+		yielding.Delay = func() (meter.Delay, bool) {
+			return meter.Delay{Took: 5*time.Millisecond + time.Duration(queue.Load())}, true
+		}
 		download(t, l, link)
+		time.Sleep(time.Second)
+		go func() { _ = yield.Run(t.Context(), yielding) }()
 		yieldsAfter := func(d time.Duration) bool {
 			time.Sleep(d)
 			return l.Download() != api.Unlimited && l.Download() < link/2

@@ -68,7 +68,7 @@ func (a *Reporter) member(hash string, last, next sample) api.SwarmMember {
 	m := api.SwarmMember{
 		InfoHash: hash, Transfer: s.Transfer, FromSite: s.FromSite, ToSite: s.ToSite, Neighbours: s.Neighbours, Wasted: s.Wasted, Corrupt: s.Corrupt,
 		Peers: s.Peers, Sources: s.Sources, Banned: s.Banned, Took: api.Duration(s.Took),
-		Download: api.SwarmRate{Cap: a.swarm.cfg.Limits.download.Rate()},
+		Download: api.SwarmRate{Cap: a.swarm.cfg.Limits.Download()},
 		Upload:   api.SwarmRate{Cap: a.swarm.cfg.Limits.upload.Rate()},
 	}
 	if d := next.at.Sub(last.at).Seconds(); !last.at.IsZero() && d > 0 {

@@ -82,7 +82,7 @@ func (s *Swarm) RunSeeding(ctx context.Context) error {
 		round.Within(s.rest())
 		switch {
 		case limits.needsLease(now):
-			s.search(ctx, siteRefresh, forever)
+			s.search(ctx, leaseAhead, forever)
 		case s.mustAnnounce.Load():
 			s.search(ctx, siteInterval, siteInterval)
 			round.Within(seedingRest)

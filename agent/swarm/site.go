@@ -16,8 +16,7 @@ import (
 // local network (discovery.go).
 
 const (
-	// siteRefresh is the minimum time between two searches for neighbours. It is shorter
-	// than the lease of a site's caps, which the same request renews.
+	// siteRefresh is the minimum time between two searches for neighbours.
 	siteRefresh = 5 * time.Second
 	// strangerPause is the same time for searches that an unknown caller causes.
 	strangerPause = time.Second
@@ -29,6 +28,8 @@ const (
 	replyTime = 200 * time.Millisecond
 	// neighbourTTL is how long a neighbour is remembered after a node last listed it.
 	neighbourTTL = 3 * siteInterval
+	// A first search that has taken slowSearch and found manyListed neighbours is not repeated.
+	slowSearch, manyListed = 500 * time.Millisecond, 4
 	// forever is the age of a search that never gets stale.
 	forever time.Duration = math.MaxInt64
 )
@@ -38,11 +39,11 @@ type site struct {
 	mu    sync.Mutex
 	peers map[string]neighbour // by ID
 	// labelled says that the "site" label defines the neighbours, and that a node is reachable.
-	labelled  bool
-	roundTrip time.Duration // duration of the last search at a node
-	running   chan struct{} // closed when the current search ends; nil if none is running
-	began     time.Time     // start of the current or last search
-	ended     time.Time     // end of the last search
+	labelled bool
+	running  chan struct{} // closed when the current search ends; nil if none is running
+	began    time.Time     // start of the current or last search
+	ended    time.Time     // end of the last search
+	tooSoon  func() bool   // see Limits.Pace; set when a search ends
 }
 
 type neighbour struct {
@@ -72,6 +73,14 @@ func (n *site) forget() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.peers, n.ended = nil, time.Time{}
+	n.tooSoon = nil
+}
+
+// searchedLately reports whether another search would only take from a slow download.
+func (n *site) searchedLately() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.tooSoon != nil && n.tooSoon()
 }
 
 // mayHaveMissed reports whether the last search began before an unknown agent called, and how soon the next may begin.
@@ -118,9 +127,14 @@ func (s *Swarm) withLAN(listed []api.SwarmPeer) []api.SwarmPeer {
 
 // neighbours returns the agents of this site. It waits for a search only if the last search is stale.
 func (s *Swarm) neighbours(ctx context.Context) []api.SwarmPeer {
-	s.search(ctx, siteRefresh, siteStale)
+	if !s.site.searchedLately() {
+		s.search(ctx, siteRefresh, siteStale)
+	}
 	return s.site.with(s.inLAN(false))
 }
+
+// known returns the agents of this site without asking a node, whose answers may be what a slow link is busy with.
+func (s *Swarm) known() []api.SwarmPeer { return s.site.with(s.inLAN(true)) }
 
 // search looks for neighbours, unless the last search is more recent than refresh. If the last search is
 // older than stale, it waits for the result, but not for a slow node.
@@ -156,15 +170,15 @@ func (s *Swarm) searchOnce(ctx context.Context) {
 	if first || s.discovery() != nil {
 		backoff.Sleep(ctx, replyTime-took)
 	}
-	if first && err == nil { // new machines often begin together, and the node has listed only those that came earlier
+	// New machines often begin together, and the node has listed only those that came earlier. Over a slow link
+	// a long list is not worth fetching twice.
+	if first && err == nil && (took < slowSearch || len(resp.Peers) < manyListed) {
 		_, _ = s.announce(ctx, api.SiteSwarm, 1) // without an answer, the first list counts
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if err == nil {
-		n.roundTrip = took
-	}
 	close(n.running)
+	n.tooSoon = s.cfg.Limits.Pace()
 	n.labelled, n.running, n.ended = resp.Labelled, nil, time.Now()
 }
 
@@ -207,14 +221,4 @@ func addrInSite(p api.SwarmPeer) string {
 		return p.Local[0]
 	}
 	return p.Addr
-}
-
-// RoundTrip returns how long a recent small request to a node took, or 0 if unknown.
-func (s *Swarm) RoundTrip() time.Duration {
-	s.site.mu.Lock()
-	defer s.site.mu.Unlock()
-	if s.site.running != nil && s.site.ended.IsZero() {
-		return min(time.Since(s.site.began), nodePatience)
-	}
-	return s.site.roundTrip
 }

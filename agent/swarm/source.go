@@ -12,6 +12,7 @@ import (
 	"redflag/api"
 	"redflag/internal/meter"
 	"redflag/internal/outbound"
+	"redflag/internal/sockets"
 	"redflag/p2p"
 	"redflag/p2p/socket"
 	"redflag/trust/pki"
@@ -36,8 +37,15 @@ func newSource(list *nodes.List, client *http.Client, limits *Limits) *source {
 	return &source{nodes: list, limits: limits, http: client}
 }
 
+// watchLink has the kernel check a silent connection. A machine that only receives would not notice for minutes that
+// its link is lost, or that its router has a new address.
+func watchLink(raw net.Conn) {
+	sockets.KeepAlive(raw, net.KeepAliveConfig{Enable: true, Idle: 10 * time.Second, Interval: 5 * time.Second, Count: 3})
+}
+
 // capped limits the traffic of a connection.
 func capped(raw net.Conn, limits *Limits) net.Conn {
+	watchLink(raw)
 	wire := socket.Wrap(raw)
 	limits.limit(wire)
 	return wire
@@ -46,7 +54,10 @@ func capped(raw net.Conn, limits *Limits) net.Conn {
 // cappedClient returns a client for nodes whose connections are within the limits, at most
 // conns to each node.
 func cappedClient(cfg *Config, conns int) *http.Client {
-	creds, limits, dialer := cfg.Credentials, cfg.Limits, &outbound.Dialer{Sockets: cfg.network(meter.Packages)}
+	creds, limits := cfg.Credentials, cfg.Limits
+	dialer := &outbound.Dialer{Sockets: cfg.network(meter.Packages), Patience: func(string) time.Duration {
+		return sockets.Patience(outbound.DefaultPatience, cfg.Nodes.Nodes.RoundTrip())
+	}}
 	dial := func(ctx context.Context, _, addr string) (conn net.Conn, err error) {
 		err = nodes.Secure(ctx, dialer, addr, func(ctx context.Context, raw net.Conn) error {
 			secure := tls.Client(capped(raw, limits), creds.NodeClientTLS(pki.ALPNHTTP))
@@ -58,10 +69,10 @@ func cappedClient(cfg *Config, conns int) *http.Client {
 		}
 		return conn, nil
 	}
-	return &http.Client{Transport: &http.Transport{
-		DialTLSContext: dial, MaxIdleConnsPerHost: conns, MaxConnsPerHost: conns, IdleConnTimeout: time.Minute,
-		ResponseHeaderTimeout: nodes.CallTimeout, DisableCompression: true,
-	}}
+	transport := &http.Transport{
+		DialTLSContext: dial, MaxIdleConnsPerHost: conns, MaxConnsPerHost: conns, IdleConnTimeout: time.Minute, DisableCompression: true,
+	}
+	return &http.Client{Transport: patient{transport, cfg.patience}}
 }
 
 // fallback returns the source in the form that a download needs.
@@ -117,5 +128,9 @@ func (l *Limits) fallbackLimits() (patience time.Duration, least api.Rate) {
 	if limit := l.download.Rate(); limit != api.Unlimited {
 		least = min(least, limit/2)
 	}
-	return all.Duration(api.SettingFallbackAfter), least
+	patience = all.Duration(api.SettingFallbackAfter)
+	if patience > 0 {
+		patience = sockets.Patience(patience, l.meter.RoundTrip())
+	}
+	return patience, least
 }

@@ -107,6 +107,7 @@ type peers interface {
 	LastUse(infoHash string) time.Time
 	Remove(infoHash string) error
 	Shares() []string
+	Neighbours() int
 	Stats(infoHash string) (p2p.Stats, bool)
 	Close() error
 }
@@ -155,7 +156,7 @@ func (s *Swarm) join(ctx context.Context) (peers, error) {
 		Limit:      s.cfg.Limits.limit,
 		SiteUpload: s.cfg.Limits.siteUpload, SiteDownload: s.cfg.Limits.siteDownload,
 		Connected: s.connected, Corrupt: s.reportCorrupt, Banned: s.reportBanned, Damaged: s.damages.found, Logger: s.cfg.Logger,
-		Listed: func() bool { return !s.mustAnnounce.Load() }, Relisted: &s.changed,
+		Listed: func() bool { return !s.mustAnnounce.Load() }, Relisted: &s.changed, Pace: s.cfg.Limits.Pace,
 	})
 	if err != nil {
 		_ = ln.Close()

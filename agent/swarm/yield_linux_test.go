@@ -13,6 +13,7 @@ import (
 	"redflag/agent/yield"
 	"redflag/api"
 	"redflag/bench/row"
+	"redflag/internal/meter"
 	"redflag/internal/netlab"
 	"redflag/internal/tier"
 )
@@ -48,18 +49,21 @@ func TestYieldOnTheWire(t *testing.T) {
 		l.Apply(api.NewAgentSettings(api.Settings{Values: map[api.SettingKey]string{api.SettingAgentYield: on}}))
 	}
 	l := NewLimits(LimitsConfig{Logger: hclog.NewNullLogger()})
-	set(l, "true")
-	go func() {
-		_ = yield.Run(t.Context(), yield.Link{
-			On: l.yields, Switched: l.Applied(), Own: l.transferred, RTT: echo, Set: l.setOtherTraffic,
-			Interface: func() (string, yield.Bytes, error) {
-				in, out, err := host.Counters()
-				return "eth0", yield.Bytes{Down: in, Up: out}, err
-			},
-		})
-	}()
-	// The controller learns the round trip of the idle link first.
-	time.Sleep(5 * time.Second)
+	idle, err := echo(t.Context())
+	require.NoError(t, err)
+	yielding := l.yielding()
+	yielding.Traffic = l.Applied() // these connections have no meter
+	yielding.Neighbours = func() int { return 0 }
+	yielding.Probe = func(ctx context.Context) (meter.Delay, error) {
+		d, err := echo(ctx)
+		d.Least = idle.Took
+		return d, err
+	}
+	yielding.Interface = func() (string, yield.Bytes, error) {
+		in, out, err := host.Counters()
+		return "eth0", yield.Bytes{Down: in, Up: out}, err
+	}
+	go func() { _ = yield.Run(t.Context(), yielding) }()
 	set(l, "false")
 	for range connections {
 		takeEndless(t, host, source, l)
@@ -107,7 +111,7 @@ func takeForeground(t *testing.T, on, from *netlab.Host) (stop func(), count fun
 }
 
 // roundTripper returns a function that measures the round trip between two hosts.
-func roundTripper(t *testing.T, on, to *netlab.Host) func(context.Context) (string, time.Duration, error) {
+func roundTripper(t *testing.T, on, to *netlab.Host) func(context.Context) (meter.Delay, error) {
 	t.Helper()
 	var l net.Listener
 	require.NoError(t, to.Do(func() (err error) {
@@ -127,13 +131,13 @@ func roundTripper(t *testing.T, on, to *netlab.Host) func(context.Context) (stri
 		return err
 	}))
 	t.Cleanup(func() { _ = c.Close() })
-	return func(context.Context) (string, time.Duration, error) {
+	return func(context.Context) (meter.Delay, error) {
 		began := time.Now()
 		b := []byte{1}
 		if _, err := c.Write(b); err != nil {
-			return "", 0, err
+			return meter.Delay{}, err
 		}
 		_, err := io.ReadFull(c, b)
-		return to.IP, time.Since(began), err
+		return meter.Delay{To: to.IP, Took: time.Since(began)}, err
 	}
 }

@@ -1,16 +1,14 @@
 package yield
 
 import (
-	"context"
-	"errors"
 	"math/rand/v2"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/meter"
 )
 
 // link simulates one direction of an access link that the transfer shares with a
@@ -76,12 +74,12 @@ func (l *link) second() {
 	if !l.elsewhere {
 		l.all += l.theirs
 	}
-	s := Sample{At: l.now, RTT: rtt, Own: Bytes{Down: int64(l.own)}, All: Bytes{Down: int64(l.all)}}
+	s := Sample{At: l.now, Mode: Strict, Delay: meter.Delay{Took: rtt}, Own: Bytes{Down: int64(l.own)}, All: Bytes{Down: int64(l.all)}}
 	if l.blind {
 		s.All = s.Own
 	}
 	if l.deaf {
-		s.RTT = 0
+		s.Delay.Took = 0
 	}
 	l.caps = l.c.Step(s)
 }
@@ -145,10 +143,10 @@ func TestTheFloorHolds(t *testing.T) {
 			s.Own.Down += rnd.Int64N(10_000_000)
 			s.All.Down += rnd.Int64N(20_000_000) - 1_000_000
 			s.All.Up += rnd.Int64N(1000)
-			s.RTT = time.Duration(rnd.Int64N(int64(2 * time.Second)))
+			s.Delay.Took = time.Duration(rnd.Int64N(int64(2 * time.Second)))
 			caps := c.Step(s)
 			for _, r := range []api.Rate{caps.Down, caps.Up} {
-				require.True(t, r == api.Unlimited || r >= minRate, "%s", r)
+				require.True(t, r == api.Unlimited || r >= siteFloor, "%s", r)
 			}
 		}
 	}
@@ -157,67 +155,30 @@ func TestTheFloorHolds(t *testing.T) {
 // A more distant node does not count as a queue.
 func TestAnotherNodeIsMeasuredAnew(t *testing.T) {
 	var c Controller
-	s := Sample{At: time.Unix(1_800_000_000, 0)}
+	s := Sample{At: time.Unix(1_800_000_000, 0), Mode: Strict}
 	for i := range 40 {
 		s.At = s.At.Add(time.Second)
 		s.Own.Up += 125_000
 		s.All = s.Own
-		s.To, s.RTT = "near", 5*time.Millisecond
+		s.Delay.To, s.Delay.Took = "near", 5*time.Millisecond
 		if i >= 20 {
-			s.To, s.RTT = "far", 80*time.Millisecond
+			s.Delay.To, s.Delay.Took = "far", 800*time.Millisecond
 		}
 		require.Equal(t, Caps{}, c.Step(s))
 	}
 }
 
-// A measurement that runs out of time means a long queue.
-func TestAQueueThatOutlastsTheProbe(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-		defer cancel()
-		began, probes, least, last := time.Now(), 0, Caps{}, Caps{}
-		require.NoError(t, Run(ctx, Link{
-			On: func() bool { return true },
-			Own: func() Bytes {
-				return Bytes{Up: int64(time.Since(began).Seconds() * 125_000)}
-			},
-			Interface: func() (string, Bytes, error) { return "", Bytes{}, errors.New("not told") },
-			RTT: func(ctx context.Context) (string, time.Duration, error) {
-				if probes++; probes <= recent {
-					return "n1", 50 * time.Millisecond, nil
-				}
-				<-ctx.Done()
-				return "n1", 0, ctx.Err()
-			},
-			Set: func(c Caps) {
-				last = c
-				if c.Up > 0 && (least.Up == 0 || c.Up < least.Up) {
-					least = c
-				}
-			},
-		}))
-		require.Positive(t, least.Up)
-		require.Less(t, least.Up, api.Rate(500_000))
-		require.Equal(t, Caps{}, last, "a node that never answers is no queue")
-	})
-}
-
 func TestBaseDelayIsForgotten(t *testing.T) {
 	var d delays
 	now := time.Unix(1_800_000_000, 0)
-	d.add(5*time.Millisecond, now)
+	d.add(meter.Delay{Took: 5 * time.Millisecond}, now)
 	for i := range 12 * 60 { // from now on the way is longer
 		now = now.Add(time.Second)
-		d.add(80*time.Millisecond, now)
+		d.add(meter.Delay{Took: 80 * time.Millisecond}, now)
 		if i == 60 {
-			queued, ok := d.queued(now)
-			require.True(t, ok)
-			require.Equal(t, 75*time.Millisecond, queued)
+			require.Equal(t, 75*time.Millisecond, d.queued(now))
+			require.Zero(t, d.queued(now.Add(time.Minute)), "old samples say nothing")
 		}
 	}
-	queued, ok := d.queued(now)
-	require.True(t, ok)
-	require.Zero(t, queued)
-	_, ok = d.queued(now.Add(time.Minute))
-	require.False(t, ok, "old samples say nothing")
+	require.Zero(t, d.queued(now))
 }

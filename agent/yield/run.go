@@ -5,89 +5,103 @@ import (
 	"time"
 
 	"redflag/internal/backoff"
+	"redflag/internal/meter"
 )
 
 const (
 	// interval is the time between two samples.
-	interval = time.Second
-	// activePeriod is how long after the last traffic of the transfer each sample
-	// measures a round trip.
+	interval = 500 * time.Millisecond
+	// activePeriod is how long the limits outlast the last traffic of the transfer.
 	activePeriod = 30 * time.Second
-	// maxTimeouts is how many timeouts in a row count as a long queue. After that many
-	// a queue would have drained, so the node does not answer.
-	maxTimeouts = 3 * recent
+	// A transfer that has given no round trip for probeTime and probeBytes gets a probe, which costs less than a
+	// hundredth of these bytes.
+	probeTime  = 1500 * time.Millisecond
+	probeBytes = 96 << 10
 )
 
 // Link connects the controller with a transfer and its link.
 type Link struct {
-	// On reports whether to yield. While it returns false there are no limits.
-	On func() bool
-	// Switched reports that the result of On may have changed. It is nil if that never happens.
-	Switched *backoff.Signal
-	// Own returns the traffic of the transfer so far, including protocol overhead.
-	Own func() Bytes
+	// Mode says what yields now.
+	Mode func() Mode
+	// Traffic reports that the result of Own may have changed.
+	Traffic *backoff.Signal
+	// Own returns the traffic so far that yields in a mode, including protocol overhead.
+	Own func(Mode) Bytes
+	// Neighbours returns Sample.Neighbours.
+	Neighbours func() int
 	// Interface returns the interface in use and its traffic so far. After an error the
 	// round trip alone decides.
 	Interface func() (name string, all Bytes, err error)
-	// RTT measures a round trip over the link, and names the machine at the other end.
-	// Errors are ignored, except for a timeout while the transfer is active.
-	RTT func(context.Context) (to string, took time.Duration, err error)
-	// Idle returns a round trip that other requests have measured since the last call, or 0. It shows the link
-	// without a queue, and costs no traffic. It is optional.
-	Idle func() (to string, took time.Duration)
+	// Delay returns a round trip that the connections of the transfer have measured since the last call.
+	Delay func() (meter.Delay, bool)
+	// Probe measures a round trip with a request of its own. It is for systems and proxies that hide the round trips
+	// of connections, and for long answers, during which the machine sends nothing.
+	Probe func(context.Context) (meter.Delay, error)
 	// Set applies new limits.
 	Set func(Caps)
 }
 
-// Run samples the link and sets limits until ctx ends. It sleeps while the transfer need not yield.
+// Run sets limits during each transfer, until ctx ends. It sleeps between transfers.
 func Run(ctx context.Context, l Link) error {
-	c, current := &Controller{}, Caps{}
-	set := func(caps Caps) {
-		if caps != current {
+	var known delays
+	var last Bytes
+	for range backoff.Rounds(ctx, interval, l.Traffic) {
+		mode := l.Mode()
+		if mode == Off || l.Own(mode) == last {
+			continue
+		}
+		c := Controller{delay: delays{least: known.least}}
+		l.follow(ctx, &c, mode)
+		l.Set(Caps{})
+		known = c.delay
+		last = l.Own(mode)
+	}
+	return nil
+}
+
+// follow sets limits until the transfer ends or the mode changes.
+func (l Link) follow(ctx context.Context, c *Controller, mode Mode) {
+	moved := l.sample(mode) // the last sample with new traffic
+	measured := moved       // and the last with a round trip
+	var current Caps
+	for l.Mode() == mode && time.Since(moved.At) < activePeriod && backoff.Sleep(ctx, interval) {
+		s := l.sample(mode)
+		unmeasured := s.Own.Down + s.Own.Up - measured.Own.Down - measured.Own.Up
+		if s.Delay.Took > 0 {
+			measured = s
+		} else if unmeasured >= probeBytes && s.At.Sub(measured.At) >= probeTime {
+			s = l.probe(ctx, mode)
+			measured = s
+		}
+		if s.Own != moved.Own {
+			moved = s
+		}
+		if caps := c.Step(s); caps != current {
 			current = caps
 			l.Set(caps)
 		}
 	}
-	timeouts := 0 // timeouts in a row
-	var active time.Time
-	var last Bytes
-	on := true
-	for round := range backoff.Rounds(ctx, interval/2, l.Switched) {
-		began := time.Now()
-		if !on {
-			c, active, last = &Controller{delay: c.delay, to: c.to}, time.Time{}, l.Own()
-		}
-		if on = l.On(); !on {
-			set(Caps{})
-			continue
-		}
-		s := Sample{Own: l.Own()}
-		if s.Own != last {
-			active, last = time.Now(), s.Own
-		}
-		if l.Idle != nil {
-			s.To, s.RTT = l.Idle()
-		}
-		if time.Since(active) < activePeriod && s.RTT == 0 {
-			probing, cancel := context.WithTimeout(ctx, interval)
-			to, rtt, err := l.RTT(probing)
-			switch {
-			case err == nil:
-				s.RTT, s.To, timeouts = rtt, to, 0
-			case probing.Err() != nil && time.Since(active) < 2*interval && timeouts < maxTimeouts:
-				s.RTT, s.To = interval, to // the queue is at least that long
-				timeouts++
-			}
-			cancel()
-		}
-		s.At, s.Own = time.Now(), l.Own()
-		name, all, err := l.Interface()
-		if err != nil {
-			all = s.Own
-		}
-		s.InterfaceName, s.All = name, all
-		set(c.Step(s))
-		round.Within(interval - time.Since(began))
+}
+
+// probe returns a sample after a probe. It prefers the kernel's time of that request, which leaves out the node's work.
+func (l Link) probe(ctx context.Context, mode Mode) Sample {
+	timed, err := l.Probe(ctx)
+	s := l.sample(mode)
+	if s.Delay.Took == 0 && err == nil {
+		s.Delay = timed
 	}
-	return nil
+	return s
+}
+
+func (l Link) sample(mode Mode) Sample {
+	own := l.Own(mode)
+	s := Sample{At: time.Now(), Mode: mode, Own: own, All: own, Neighbours: l.Neighbours()}
+	s.Delay, _ = l.Delay()
+	if mode != Strict {
+		return s
+	}
+	if name, all, err := l.Interface(); err == nil {
+		s.InterfaceName, s.All = name, all
+	}
+	return s
 }
