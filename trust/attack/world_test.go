@@ -352,7 +352,7 @@ func (l tlsListener) Accept() (net.Conn, error) {
 func (w *world) kill(stop func()) {
 	w.t.Helper()
 	image := filepath.Join(w.t.TempDir(), "agent")
-	for _, socket := range []string{mirror.Socket(w.dataDir), filepath.Join(w.dataDir, "images", "address.sock")} { // CopyFS refuses them
+	for _, socket := range []string{mirror.Socket(w.dataDir), mirror.CommandSocket(w.dataDir), filepath.Join(w.dataDir, "images", "address.sock")} { // CopyFS refuses them
 		require.NoError(w.t, os.RemoveAll(socket))
 	}
 	require.NoError(w.t, os.CopyFS(image, os.DirFS(w.dataDir)))
