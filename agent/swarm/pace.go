@@ -14,8 +14,8 @@ const (
 	paceBytes = 256 << 10
 	// longestPace is half the time for which a tracker remembers a silent machine.
 	longestPace = 45 * time.Second
-	// Below leastFlow, in bytes per second, no download is under way.
-	leastFlow = 500
+	// Below idleFlow, in bytes per second, no download is under way.
+	idleFlow = 500
 )
 
 // Pace notes that a routine request is sent now. tooSoon reports whether the next one should still leave the link
@@ -25,7 +25,7 @@ func (l *Limits) Pace() (tooSoon func() bool) {
 	start := sockets.Patience(0, l.meter.RoundTrip()) // a download takes that long to begin
 	return func() bool {
 		waited, got := l.now().Sub(sent), l.download.Passed()-before
-		underWay := waited < start || float64(got) > leastFlow*waited.Seconds()
+		underWay := waited < start || float64(got) > idleFlow*waited.Seconds()
 		return underWay && got < paceBytes && waited < longestPace
 	}
 }
