@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// leastFlow is the rate over the link from which a machine counts as downloading. It may be one of many on a thin link.
-	leastFlow api.Rate = 8_000
+	// leastInflow is the rate over the link from which a machine counts as downloading. It may be one of many on a thin link.
+	leastInflow api.Rate = 8_000
 	// A download measures a site from leastDownload bytes if it is long, and otherwise from largeDownload.
 	leastDownload = 50_000
 	largeDownload = 1_000_000
@@ -25,6 +25,7 @@ const (
 // directly, and the rest from its neighbours. Their pieces come in bursts, so only the mean of a whole download is true.
 type inflow struct {
 	neighbours    int64
+	lent          int64 // see Limits.NoteLent
 	last          flowReading
 	current, best flow
 }
@@ -56,9 +57,9 @@ func (d *flow) endedBy(now time.Time, rate api.Rate) bool {
 // while there were only small files, by which any link would look slow.
 func (f *inflow) observe(at time.Time, link, site int64) api.Rate {
 	before := f.last
-	f.last = flowReading{at, link, site}
+	f.last = flowReading{at, link, site - f.lent}
 	own := reading{at, link}.rateSince(reading{before.at, before.link})
-	if !before.at.IsZero() && own >= leastFlow {
+	if !before.at.IsZero() && own >= leastInflow {
 		f.extend(before, own)
 	}
 	return f.best.rate()
@@ -72,13 +73,13 @@ func (f *inflow) extend(before flowReading, rate api.Rate) {
 	}
 	d.to = f.last
 	d.busy += d.to.at.Sub(before.at)
-	own, shared := d.to.link-d.from.link, d.to.site-d.from.site
-	// What neighbours send beyond a part like this machine's, they had before, or have rebuilt from a delta.
+	own, shared := d.to.link-d.from.link, max(0, d.to.site-d.from.site)
+	// What neighbours send beyond a part like this machine's, they had before.
 	d.bytes = own + min(shared, f.neighbours*own)
 
 	long := d.busy >= longDownload && d.busy >= d.to.at.Sub(d.from.at)/2 && d.bytes >= leastDownload
 	measures := (long || d.bytes >= largeDownload) && shared <= mostSharing*own
-	if measures && (d.bytes >= f.best.bytes || d.to.at.Sub(f.best.to.at) >= rateLife) {
+	if measures && (d.from == f.best.from || d.bytes >= f.best.bytes || d.to.at.Sub(f.best.to.at) >= rateLife) {
 		f.best = *d
 	}
 }
@@ -88,4 +89,11 @@ func (l *Limits) setNeighbours(n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.inflow.neighbours = int64(n)
+}
+
+// NoteLent announces a copy of a file that a neighbour has rebuilt. Those bytes say nothing about the link.
+func (l *Limits) NoteLent(size int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.inflow.lent += size
 }

@@ -26,7 +26,7 @@ func TestSmallFilesDoNotMeasureASite(t *testing.T) {
 
 // Three machines divide a link of 96 kbit/s for four minutes.
 func TestBurstsFromNeighboursDoNotMakeASiteFast(t *testing.T) {
-	for name, burst := range map[string]int64{"pieces": 160_000, "packages that they have rebuilt": 1_500_000} {
+	for name, burst := range map[string]int64{"pieces": 160_000, "files that they had before": 1_500_000} {
 		f := inflow{neighbours: 2}
 		var rate api.Rate
 		for second := range int64(241) {
@@ -48,4 +48,18 @@ func TestAnOutageDoesNotMakeASiteSlow(t *testing.T) {
 		rate = f.observe(time.Unix(second, 0), bytes, 0)
 	}
 	require.Equal(t, api.Rate(512e3), rate)
+}
+
+func TestRebuiltFilesDoNotMakeASiteFast(t *testing.T) {
+	l := Limits{inflow: inflow{neighbours: 2}}
+	var site int64
+	var rate api.Rate
+	for second := range int64(30) {
+		if second == 10 {
+			site = 400_000
+			l.NoteLent(site)
+		}
+		rate = l.inflow.observe(time.Unix(second, 0), second*12_000, site)
+	}
+	require.Equal(t, api.Rate(96e3), rate)
 }
