@@ -109,8 +109,9 @@ func Open(ctx context.Context, cfg Config) (*Mirror, error) {
 	m.imported, m.importers.ids = imported.In(cfg.DataDir), map[string]bool{}
 	m.queue.speed = cfg.Limits.Speed
 	m.requests = queue{speed: cfg.Limits.Speed, extra: 1}
-	m.reach = reach{connect: m.connect, greet: m.greet, log: m.log, silent: map[string]*silentNode{}}
-	m.reach.ctx, m.stop = context.WithCancel(context.WithoutCancel(ctx))
+	lifetime, stop := context.WithCancel(context.WithoutCancel(ctx))
+	m.reach = reach{ctx: lifetime, connect: m.connect, greet: m.greet, log: m.log, silent: map[string]*silentNode{}}
+	m.stop = stop
 	m.neighbours = cfg.Swarm.NeighbourClient()
 	origins := cfg.Swarm.OriginTransport()
 	origins.ResponseHeaderTimeout = originPatience

@@ -88,7 +88,7 @@ func (r *reach) knock(ctx context.Context, addr string, n *silentNode) {
 				return
 			}
 			defer greeting.Unlock()
-			_ = r.greet(r.ctx, addr) // watched records the answer
+			_ = r.greet(r.ctx, addr) //nolint:contextcheck // the answer ends ctx, and its connection should stay open
 		}()
 		if !backoff.Sleep(ctx, min(max(quickKnock, time.Since(n.since)/knockShare), slowKnock)) {
 			return
@@ -119,8 +119,8 @@ func (w watched) RoundTrip(r *http.Request) (*http.Response, error) {
 	if cause := context.Cause(r.Context()); cause != nil && !errors.Is(cause, contentstore.ErrStalled) { // the caller has gone
 		return nil, err
 	}
-	w.CloseIdleConnections() // they have used the same link
-	w.reach.failed(r.URL.Host)
+	w.CloseIdleConnections()   // they have used the same link
+	w.reach.failed(r.URL.Host) //nolint:contextcheck // the calls outlive the request
 	return nil, api.Errorf(api.CodeUnavailable, "%v: %v", contentstore.ErrNoLink, err)
 }
 

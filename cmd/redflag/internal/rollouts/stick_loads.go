@@ -24,7 +24,7 @@ type stickLoad struct {
 func loadsFor(ctx context.Context, cmd *cobra.Command, client *api.Client, name string, to []string) (loads []stickLoad, err error) {
 	rollouts := make([]api.Rollout, 1)
 	if name != "" {
-		id := latestRolloutOf(cmd, client, name) //nolint:contextcheck // cmd has the context
+		id := latestRolloutOf(cmd, client, name)
 		err = client.Do(ctx, http.MethodGet, "/v1/rollouts/"+url.PathEscape(id), nil, &rollouts[0])
 	} else {
 		rollouts, err = api.List[api.Rollout](ctx, client, "/v1/rollouts", url.Values{}, 0)
