@@ -121,7 +121,7 @@ func (f *field) delay(rtt time.Duration) error {
 		return nil
 	}
 	for _, h := range append(slices.Clone(f.agents), f.node) {
-		if err := h.Delay(rtt / 4); err != nil { // there and back, at both ends
+		if _, err := h.Impair(netlab.Quality{Delay: rtt / 4}); err != nil { // there and back, at both ends
 			return err
 		}
 	}

@@ -87,7 +87,7 @@ func parse(args []string) (o options, err error) {
 	layouts := f.String("sites", "3x4,6x3,1x8", "sites of machines behind one router, as 3x4: 3 sites of 4 machines, "+
 		"32 MiB, links of 8 Mbit/s down and 2 up. With -links or -agents only if it is given too, and without them by itself")
 	f.Float64Var(&o.copies, "copies", plan.NodeCopies, "how often the node sends the payload at most; 0 is no limit")
-	f.DurationVar(&o.rtt, "rtt", 0, "round trip between two machines (needs vde_switch and wirefilter)")
+	f.DurationVar(&o.rtt, "rtt", 0, "round trip between two machines")
 	f.BoolVar(&o.http, "http", true, "also measure plain HTTP from one server")
 	f.BoolVar(&o.trace, "trace", false, "print each second how far the uplinks are used")
 	f.StringVar(&o.dir, "dir", "", "where to work; default a temporary directory")

@@ -20,6 +20,9 @@ var ErrUnavailable = errors.New("network namespaces need root and the ip and tc 
 // maxNumber is the highest number that a part of an address may have.
 const maxNumber = 254
 
+// outerBits is the prefix length of the network outside of routers.
+const outerBits = 16
+
 // Link is the rate of a cable in each direction, seen from its host or lower
 // switch. Rates count whole Ethernet frames.
 type Link struct{ Up, Down api.Rate }
@@ -30,7 +33,7 @@ type Lab struct {
 	hosts []*Host
 	ports int
 	sites int
-	wires []*wire
+	wires []*Wire
 }
 
 // made numbers the labs of this process.
@@ -129,7 +132,7 @@ func (s *Switch) Host(link Link) (*Host, error) {
 	if site > maxNumber || inSite > maxNumber {
 		return nil, fmt.Errorf("a lab has at most %d sites with as many hosts", maxNumber)
 	}
-	return s.connect(n, fmt.Sprintf("10.77.%d.%d", site, inSite), 16, link)
+	return s.connect(n, fmt.Sprintf("10.77.%d.%d", site, inSite), outerBits, link)
 }
 
 // connect adds host number n with the address ip, in a network whose prefix length is bits.

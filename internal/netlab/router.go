@@ -4,8 +4,10 @@ package netlab
 
 import (
 	"fmt"
+	"net/netip"
 	"os"
 	"os/exec"
+	"time"
 )
 
 // Every router gives its machines addresses in the same private network, as routers with factory
@@ -74,6 +76,27 @@ func (s *Switch) Isolate() error {
 		}
 	}
 	return nil
+}
+
+// ChangeAddress gives a router another outer address, as a mobile network does after an outage. That breaks all connections.
+func (s *Switch) ChangeAddress() error {
+	r := s.router
+	if err := run("ip", "-n", r.NS, "-4", "addr", "flush", "dev", "eth0"); err != nil {
+		return err
+	}
+	r.IP = netip.MustParseAddr(r.IP).Next().String()
+	return run("ip", "-n", r.NS, "addr", "add", fmt.Sprintf("%s/%d", r.IP, outerBits), "dev", "eth0")
+}
+
+// ForgetAfter makes a router forget connections that are silent for a time, in whole seconds. Their next packet gets another outer
+// port, so that the other end refuses it. By default Linux would choose the same port, and the connection would go on.
+func (s *Switch) ForgetAfter(silence time.Duration) error {
+	if err := run("ip", "netns", "exec", s.ns, "nft", `insert rule ip nat out oifname "eth0" masquerade fully-random`); err != nil {
+		return err
+	}
+	return s.router.Do(func() error {
+		return os.WriteFile("/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_established", fmt.Append(nil, int(silence.Seconds())), 0)
+	})
 }
 
 // Shape changes the rates of the cable between a router and the switch above it.

@@ -22,9 +22,9 @@ const (
 	patience = 30 * time.Second
 )
 
-// TestRouterHidesItsMachines has two sites with the same private addresses, as most real sites do.
-func TestRouterHidesItsMachines(t *testing.T) {
-	t.Parallel()
+// newInternet returns the first switch of a new lab, and a host on it.
+func newInternet(t *testing.T) (*netlab.Switch, *netlab.Host) {
+	t.Helper()
 	tier.Root(t)
 	tier.Programs(t, "ip", "tc", "nft")
 	lab, err := netlab.New()
@@ -36,6 +36,14 @@ func TestRouterHidesItsMachines(t *testing.T) {
 	require.NoError(t, err)
 	server, err := internet.Host(netlab.Link{})
 	require.NoError(t, err)
+	return internet, server
+}
+
+// TestRouterHidesItsMachines has two sites with the same private addresses, as most real sites do.
+func TestRouterHidesItsMachines(t *testing.T) {
+	t.Parallel()
+	internet, server := newInternet(t)
+	var err error
 	var sites [2]*netlab.Switch
 	var machines [2][2]*netlab.Host
 	for i := range sites {
