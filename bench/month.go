@@ -64,7 +64,8 @@ var idleBill = suite{
 --network wan, a node without a vote and one more shop. After 200 s without work, the IP bytes of both directions are
 counted for 780 s at each shop's router or on the node's link, and scaled to 30 days. Followers are counted for 120 s,
 and the one with more traffic is shown. All settings have their defaults, except that the daily scan is off: so short a
-count would either miss it or multiply it. The first minutes of the count overlap with the busy setup of the patch day.`,
+count would either miss it or multiply it. The first minutes of the count overlap with the busy setup of the patch day.
+The NAT that forgets gives the next packet another port, which breaks the connection.`,
 	rows: []string{
 		"an idle machine", "with one payload", "with five payloads", "behind a NAT that forgets after 30 s",
 		"while a command waits for its window", "a node without a vote", "a follower, --network lan", "a follower, --network wan",

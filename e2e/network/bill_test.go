@@ -36,9 +36,7 @@ func TestIdleBill(t *testing.T) {
 
 	idle, one, five := lan.shop("idle", 0), lan.shop("one", 1), lan.shop("five", 5)
 	nat := lan.shop("nat", 0)
-	require.NoError(t, nat.Do(func() error {
-		return os.WriteFile("/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_established", []byte("30"), 0)
-	}))
+	require.NoError(t, lan.sites["nat"].ForgetAfter(30*time.Second))
 	waiting := lan.shop("waiting", 0)
 	var later harness.Rollout
 	window := time.Now().AddDate(0, 0, 3).Format("Mon") + " 02:00-03:00"
