@@ -165,7 +165,7 @@ fmt: $(GOBIN)/golangci-lint ## Format every file
 reference: ## Write docs/reference from the code: commands, settings, metrics and events
 	REDFLAG_REFERENCE=write go test -vet=off -count=1 ./cmd/redflag ./api ./node ./node/events -run 'Documented$$|^TestMetrics$$/^documented$$'
 
-bench: ## Run every benchmark on a clean commit and write docs/benchmarks.md (root; 90 minutes; ARGS="-only polls,fleet")
+bench: ## Run every benchmark on a clean commit and write docs/benchmarks.md (root; two hours; ARGS="-only polls,fleet")
 	go run ./bench $(ARGS)
 
 bench-go: ## Run the benchmarks of the Go packages; compare ratios within one run

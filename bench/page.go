@@ -14,7 +14,7 @@ import (
 const preface = `# Benchmarks
 
 ` + "`make bench`" + ` writes this page from ` + "`benchmarks.json`" + `. Do not edit it. The command needs root
-on Debian 12, takes about an hour and a half, and measures only a checkout without changes. Each section names its commit.
+on Debian 12, takes almost two hours, and measures only a checkout without changes. Each section names its commit.
 Compare ratios within one run. Single times and rates depend on the machine, whose cores
 the agents, the nodes and the benchmark share.
 `

@@ -3,7 +3,6 @@
 package network
 
 import (
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -45,7 +44,7 @@ func newShop(t *testing.T, all updates, offered ...*update) *shop {
 			u.push(s.registry)
 			continue
 		}
-		s.source.Sh("for deb in " + strings.Join(slices.Concat(u.old, u.fresh), " ") + "; do ln $deb www/pool/$(basename $deb | sed 's/_[0-9]*%3a/_/'); done")
+		u.addTo(s.source)
 	}
 	s.source.Index()
 	return s

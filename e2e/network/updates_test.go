@@ -86,6 +86,11 @@ func (u *update) size() (bytes int64) {
 	return bytes
 }
 
+// addTo adds both versions of packages to the pool of a source.
+func (u *update) addTo(source *harness.AptSource) {
+	source.Sh("for deb in " + strings.Join(slices.Concat(u.old, u.fresh), " ") + "; do ln $deb www/pool/$(basename $deb | sed 's/_[0-9]*%3a/_/'); done")
+}
+
 // push adds the two versions of an image to a registry, as app:1 and app:2.
 func (u *update) push(to *harness.ImageRegistry) {
 	for ref, paths := range map[string][]string{"app:1": u.old, "app:2": u.fresh} {

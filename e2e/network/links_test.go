@@ -1,0 +1,68 @@
+//go:build linux
+
+package network
+
+import (
+	"fmt"
+	"net"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/e2e/harness"
+	"redflag/internal/netlab"
+	"redflag/internal/tier"
+)
+
+// randomPackages returns packages of some sizes, for which no delta helps.
+func randomPackages(t *testing.T, sizes ...int) *update {
+	t.Helper()
+	maker := harness.NewAptSource(t, harness.Must(net.Listen("tcp", "127.0.0.1:0")))
+	u := &update{}
+	old, fresh := map[string]int{}, map[string]int{}
+	for i, size := range sizes {
+		name := fmt.Sprint("package", i)
+		old[name] = 1
+		fresh[name] = size
+		u.old = append(u.old, maker.Pool(name, "1"))
+		u.fresh = append(u.fresh, maker.Pool(name, "2"))
+	}
+	maker.Publish("1", old)
+	maker.Publish("2", fresh)
+	return u
+}
+
+// patchOnce requires that a patch set is installed at the first try, through the mesh, with a true bill. It returns how many
+// copies have crossed the link.
+func (s *remoteSite) patchOnce(u *update) float64 {
+	s.T.Helper()
+	s.CommandTime = 5 * time.Minute
+	f := s.startAgents()
+	f.approve(u)
+	c, billError := f.patch(u)
+	for _, name := range u.names(s.T) {
+		require.Len(s.T, s.source.Requests(name, "2"), 1, "only the node fetches %s from its origin", name)
+	}
+	require.Less(s.T, billError, 10.0)
+	return c.bytes / float64(u.size())
+}
+
+// The site's own downloads fill the queue, and must not make the node look dead.
+func TestPatchSetCrossesASlowLinkOnce(t *testing.T) {
+	t.Parallel()
+	tier.CI(t, "waits for a slow link")
+	s := newRemoteSite(t, badLink{Quality: netlab.Quality{Rate: 128_000, Delay: 300 * time.Millisecond, Queue: 3 * time.Second}, machines: 3})
+	u := randomPackages(t, 50_000, 50_000, 50_000, 50_000, 50_000, 50_000, 50_000, 50_000, 50_000, 50_000)
+	require.Less(t, s.patchOnce(u), 1.9, "polls and handshakes weigh much beside so small a set")
+}
+
+func TestPatchSetContinuesAfterADropout(t *testing.T) {
+	t.Parallel()
+	tier.CI(t, "waits for a link to return")
+	s := newRemoteSite(t, badLink{
+		Quality: netlab.Quality{Rate: 1_000_000, Delay: 25 * time.Millisecond, Queue: 100 * time.Millisecond}, up: 25 * time.Second, down: 25 * time.Second, machines: 1,
+	})
+	require.Less(t, s.patchOnce(randomPackages(t, 3_200_000)), 1.3, "the package is too large for one period, and its first part is kept")
+	require.Positive(t, s.outages)
+}
