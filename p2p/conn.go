@@ -271,7 +271,7 @@ func (s *Swarm) identify(ctx context.Context, nc net.Conn) (*conn, error) {
 		closed:        make(chan struct{}),
 	}
 	c.distance = c.measureDistance(time.Since(began))
-	c.blocks.Delay = c.distance
+	c.blocks.Delay = max(c.distance, leastDelay)
 	if peer.Near {
 		c.uploads = s.toSite.Join(c)
 	} else {

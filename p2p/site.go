@@ -54,6 +54,9 @@ func (e *entrance) enter(c *conn) {
 	if e.division != nil && c.peer.Near {
 		e.division.Join(c.peer.ID)
 	}
+	if e.division != nil && c.distantNode() {
+		e.division.Distant(c.distance)
+	}
 }
 
 // exit removes a closed connection.

@@ -25,6 +25,9 @@ type steady struct {
 
 // steadyAfter returns the state after the answer to an announce that was sent with the connections conns.
 func (sh *share) steadyAfter(resp api.AnnounceResponse, conns []*conn, asked time.Time) steady {
+	if resp.Interval == 0 { // the tracker's own answer is still to come
+		return steady{}
+	}
 	now := time.Now()
 	s := steady{conns: conns, until: now.Add(min(connectFactor*now.Sub(asked), steadyInterval))}
 	if resp.Lease != nil {

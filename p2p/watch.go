@@ -61,10 +61,18 @@ func (s *Swarm) watchStalls(ctx context.Context) {
 
 func (sh *share) disconnectStalled(passed time.Duration) {
 	for _, addr := range sh.stalls.Tick(passed, time.Duration(sh.s.stallTimeout.Load())) {
+		peer, known := sh.s.registry.Identity(addr)
+		penalty := requests.StallPenalty
+		if sh.behindLink(peer) {
+			if sh.stalls.Delivers(addr, readTimeout) {
+				continue
+			}
+			penalty = 0 // the site has no other source
+		}
 		sh.stalls.Forget(addr)
-		if peer, ok := sh.s.registry.Identity(addr); ok && !sh.behindLink(peer) {
+		if known {
 			sh.s.log.Warn("peer disconnected: it accepts requests and delivers nothing", keyInfoHash, sh.hex, keyPeer, peer.ID)
-			sh.disconnect(peer.ID, requests.StallPenalty)
+			sh.disconnect(peer.ID, penalty)
 		}
 	}
 }

@@ -39,6 +39,7 @@ type Client struct {
 
 	instance string // random; names this process to the nodes
 
+	turn    chan struct{}             // held by the request that uses the open connection
 	polled  chan struct{}             // signalled after each successful poll
 	pollRTT atomic.Pointer[roundTrip] // of the last poll
 
@@ -52,7 +53,7 @@ func NewClient(list *List, conf func(addr string) *tls.Config, log hclog.Logger)
 	dialer := list.Dialer(log)
 	return &Client{
 		Nodes: list, dialer: dialer, http: &http.Client{Transport: newTransport(dialer, conf, log)}, log: log, Timeout: CallTimeout,
-		instance: rand.Text(), polled: make(chan struct{}, 1),
+		instance: rand.Text(), polled: make(chan struct{}, 1), turn: make(chan struct{}, 1),
 	}
 }
 
@@ -137,6 +138,7 @@ func (m *Client) Call(ctx context.Context, n api.NodeAddr, call func(context.Con
 
 // attempt is Call, and reports whether it had a connection. With hurry it gives up if it has none after shortPatience.
 func (m *Client) attempt(ctx context.Context, n api.NodeAddr, hurry bool, call func(context.Context, api.NodeAddr, *api.Client) error) (bool, error) {
+	defer m.takeTurn(ctx)()
 	times := max(1, int(m.Nodes.usualPatience(n.Addr)/outbound.DefaultPatience))
 	ctx, cancel := context.WithTimeout(ctx, sockets.Patience(time.Duration(times)*m.Timeout, m.Nodes.RoundTrip()))
 	defer cancel()
@@ -165,6 +167,19 @@ func (m *Client) attempt(ctx context.Context, n api.NodeAddr, hurry bool, call f
 	return connected.Load(), err
 }
 
+// takeTurn waits for the request that is using the open connection, but no longer than a second connection would
+// take. Its handshake costs more bytes than most requests. The caller must call done.
+func (m *Client) takeTurn(ctx context.Context) (done func()) {
+	const handshakeTrips = 3
+	select {
+	case m.turn <- struct{}{}:
+		return func() { <-m.turn }
+	case <-time.After(min(handshakeTrips*m.Nodes.RoundTrip(), CallTimeout)):
+	case <-ctx.Done():
+	}
+	return func() {}
+}
+
 // RevokedError says that a node refuses the agent's connections, as it does after a revocation.
 type RevokedError struct{ error }
 
@@ -175,7 +190,7 @@ func (e RevokedError) Unwrap() error { return e.error }
 func (m *Client) Announce(ctx context.Context, infoHash string, req api.AnnounceRequest) (resp api.AnnounceResponse, err error) {
 	err = m.Try(ctx, OtherNodeMayHelp, func(ctx context.Context, _ api.NodeAddr, c *api.Client) error {
 		resp = api.AnnounceResponse{}
-		return c.Do(ctx, http.MethodPost, "/v1/swarm/"+infoHash+"/announce", req, &resp)
+		return c.Do(m.sparing(ctx), http.MethodPost, "/v1/swarm/"+infoHash+"/announce", req, &resp)
 	})
 	return resp, err
 }

@@ -93,7 +93,7 @@ func (t *transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	if req.Host = "n"; req.URL.Path == shortpoll.Path {
 		req.Header.Del(api.HeaderInstance) // the node remembers it with the poll
 	}
-	resp, err := t.Transport.RoundTrip(req)
+	resp, err := t.send(req)
 	if err != nil {
 		dead()
 		if refused, ok := req.Context().Value(refusedKey{}).(*atomic.Bool); ok && isRefusal(err) {

@@ -253,7 +253,7 @@ func (p *Poller) waitForNext(ctx context.Context, d time.Duration, early <-chan 
 			return true
 		case <-t.C:
 		}
-		if !tooSoon() || !p.mayRest() {
+		if !tooSoon() || !p.mayRest(d) {
 			return true
 		}
 		t.Reset(time.Second)

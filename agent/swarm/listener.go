@@ -72,7 +72,7 @@ func dialPeers(n sockets.Network, creds *pki.Credentials, isNode func(addr strin
 		if err != nil {
 			return nil, err
 		}
-		watchLink(raw)
+		socket.WatchLink(raw)
 		return tls.Client(socket.Wrap(raw), creds.PeerClientTLS(pki.ALPNSwarm)), nil
 	}
 }

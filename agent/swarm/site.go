@@ -28,8 +28,8 @@ const (
 	replyTime = 200 * time.Millisecond
 	// neighbourTTL is how long a neighbour is remembered after a node last listed it.
 	neighbourTTL = 3 * siteInterval
-	// A first search that has taken slowSearch and found manyListed neighbours is not repeated.
-	slowSearch, manyListed = 500 * time.Millisecond, 4
+	// manyListed is the number of neighbours from which their searches add up on a slow link.
+	manyListed = 4
 	// forever is the age of a search that never gets stale.
 	forever time.Duration = math.MaxInt64
 )
@@ -73,6 +73,13 @@ func (n *site) forget() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.peers, n.ended = nil, time.Time{}
+	n.tooSoon = nil
+}
+
+// outdate lets the next caller that needs the neighbours search for them, also during a slow download.
+func (n *site) outdate() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	n.tooSoon = nil
 }
 
@@ -133,6 +140,11 @@ func (s *Swarm) neighbours(ctx context.Context) []api.SwarmPeer {
 	return s.site.with(s.inLAN(false))
 }
 
+// crowded reports whether many machines share a slow link.
+func (s *Swarm) crowded() bool {
+	return len(s.site.with(nil)) >= manyListed && s.cfg.Nodes.Nodes.SlowLink()
+}
+
 // known returns the agents of this site without asking a node, whose answers may be what a slow link is busy with.
 func (s *Swarm) known() []api.SwarmPeer { return s.site.with(s.inLAN(true)) }
 
@@ -172,7 +184,7 @@ func (s *Swarm) searchOnce(ctx context.Context) {
 	}
 	// New machines often begin together, and the node has listed only those that came earlier. Over a slow link
 	// a long list is not worth fetching twice.
-	if first && err == nil && (took < slowSearch || len(resp.Peers) < manyListed) {
+	if first && err == nil && !s.crowded() {
 		_, _ = s.announce(ctx, api.SiteSwarm, 1) // without an answer, the first list counts
 	}
 	n.mu.Lock()
@@ -199,7 +211,11 @@ func (s *Swarm) isNeighbour(ctx context.Context, id string) bool {
 		}
 		return known()
 	}
-	s.search(ctx, strangerPause, siteStale)
+	if s.crowded() {
+		s.site.outdate()
+	} else {
+		s.search(ctx, strangerPause, siteStale)
+	}
 	return true // the agent counts this machine as its neighbour, and is in the same network
 }
 

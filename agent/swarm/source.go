@@ -37,15 +37,9 @@ func newSource(list *nodes.List, client *http.Client, limits *Limits) *source {
 	return &source{nodes: list, limits: limits, http: client}
 }
 
-// watchLink has the kernel check a silent connection. A machine that only receives would not notice for minutes that
-// its link is lost, or that its router has a new address.
-func watchLink(raw net.Conn) {
-	sockets.KeepAlive(raw, net.KeepAliveConfig{Enable: true, Idle: 10 * time.Second, Interval: 5 * time.Second, Count: 3})
-}
-
 // capped limits the traffic of a connection.
 func capped(raw net.Conn, limits *Limits) net.Conn {
-	watchLink(raw)
+	socket.WatchLink(raw)
 	wire := socket.Wrap(raw)
 	limits.limit(wire)
 	return wire

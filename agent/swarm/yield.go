@@ -1,6 +1,7 @@
 package swarm
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -16,7 +17,8 @@ func (s *Swarm) RunYield(ctx context.Context) error {
 	return yield.Run(ctx, link)
 }
 
-// fellows returns the number of neighbours that take part in this machine's downloads.
+// fellows returns the number of neighbours that take part in this machine's downloads. Without a swarm
+// that tells, all are assumed to.
 func (s *Swarm) fellows() int {
 	s.mu.Lock()
 	sw := s.opened
@@ -24,7 +26,7 @@ func (s *Swarm) fellows() int {
 	if sw == nil {
 		return 0
 	}
-	return sw.Neighbours()
+	return cmp.Or(sw.Neighbours(), len(s.site.with(nil)))
 }
 
 // yielding returns the parts of a yield.Link that the limits know.

@@ -76,8 +76,9 @@ func (c *Controller) Step(s Sample) Caps {
 // condition is the state of the link at one step.
 type condition struct {
 	base, queued, target time.Duration
-	roundTrips           int     // measured so far
-	machines             float64 // that share the link
+	latest               time.Duration // the wait of the last round trip alone
+	roundTrips           int           // measured so far
+	machines             float64       // that share the link
 }
 
 func (c *Controller) condition(s Sample) condition {
@@ -89,6 +90,7 @@ func (c *Controller) condition(s Sample) condition {
 		base:       c.delay.base,
 		queued:     c.delay.queued(s.At),
 		target:     max(allowed, c.delay.base/2) + jitterFactor*c.delay.jitter,
+		latest:     c.delay.latest(s.At),
 		roundTrips: c.delay.count,
 		machines:   float64(1 + s.Neighbours),
 	}

@@ -70,3 +70,11 @@ func (d *delays) queued(now time.Time) time.Duration {
 	}
 	return slices.Min(d.waits[:])
 }
+
+// latest returns the wait of the last round trip, which may be the beginning of a queue.
+func (d *delays) latest(now time.Time) time.Duration {
+	if now.Sub(d.at) > fresh {
+		return 0
+	}
+	return d.waits[0]
+}

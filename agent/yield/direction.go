@@ -49,7 +49,7 @@ type direction struct {
 	// lately is the highest rate of the transfer in the last moments. Nothing can be read behind a lost packet, nor
 	// between two files, but the link is no narrower for that.
 	lately float64
-	// before is the share at the start of the last queue. Up to it the limit returns quickly.
+	// before is the rate before the last queue. Until it is near that, the limit returns quickly.
 	before float64
 
 	share float64       // 0 unless a queue drains
@@ -74,10 +74,12 @@ func (d *direction) step(own, all int64, took time.Duration, link condition) {
 	crowded := total-mine >= busyShare*d.peak
 	full := crowded && total >= fullShare*d.peak
 	short := d.cap == 0 || mine < starvedShare*d.cap
-	queueing := link.queued >= link.target && link.queued.Seconds()*d.peak*link.machines >= burst
+	long := func(wait time.Duration) bool {
+		return wait >= link.target && wait.Seconds()*d.peak*link.machines >= burst
+	}
 	switch {
-	case queueing && (d.cap > 0 || mine > floor):
-		d.drain(link)
+	case long(link.queued) && (d.cap > 0 || mine > floor):
+		d.drain(mine, link)
 	case d.share > 0:
 		d.cap = restShare * d.share
 		d.share = 0
@@ -86,6 +88,7 @@ func (d *direction) step(own, all int64, took time.Duration, link condition) {
 		d.cap = starvedKeep * mine
 		d.before = 0
 		d.since = 0
+	case long(link.latest): // the next round trips will tell
 	case !crowded || d.since >= growthDelay:
 		d.raise(took, link)
 	}
@@ -95,12 +98,12 @@ func (d *direction) step(own, all int64, took time.Duration, link condition) {
 }
 
 // drain sets a limit under which the queue empties.
-func (d *direction) drain(link condition) {
+func (d *direction) drain(mine float64, link condition) {
 	judged := d.since >= 2*(link.reaction()+link.queued) && link.roundTrips >= d.seen.roundTrips+recent
 	switch {
 	case d.share == 0:
 		d.before = min(d.lately, cmp.Or(d.cap, d.lately))
-		d.setShare(d.before, link)
+		d.setShare((d.before+min(mine, d.before))/2, link)
 	case judged && link.queued < d.seen.queued*3/4:
 		d.setShare(d.share, link)
 	case judged:

@@ -39,10 +39,20 @@ func (m *Meter) Delay() (best Delay, found bool) {
 	return best, found
 }
 
-// RoundTrip returns how long round trips over the link take at present, with its queue; 0 if the kernel does not
-// tell. Without a connection it returns the last result.
+// RoundTrip returns how long round trips to the polled nodes take at present, with the link's queue; 0 if the kernel
+// does not tell. Other hosts may have slow links of their own. Without a connection it returns the last result.
 func (m *Meter) RoundTrip() (longest time.Duration) {
-	m.eachTiming(func(_ *conn, t sockets.Timing) { longest = max(longest, t.Smoothed) })
+	var nodes []netip.AddrPort
+	took := map[netip.AddrPort]time.Duration{}
+	m.eachTiming(func(c *conn, t sockets.Timing) {
+		took[c.ends.remote] = max(took[c.ends.remote], t.Smoothed)
+		if c.polls {
+			nodes = append(nodes, c.ends.remote)
+		}
+	})
+	for _, node := range nodes {
+		longest = max(longest, took[node])
+	}
 	m.change(func() {
 		longest = cmp.Or(longest, m.roundTrip)
 		m.roundTrip = longest

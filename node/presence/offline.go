@@ -43,7 +43,12 @@ func (g *Registry) onlineSet() (OnlineSet, error) {
 	polls := g.last.all()
 	ids := make([]string, 0, len(polls))
 	for _, p := range polls {
-		if current && now.Sub(p.LastPoll) <= offlineAfter(after, time.Duration(cmp.Or(p.NextPoll, api.Duration(idle)))) {
+		next := time.Duration(cmp.Or(p.NextPoll, api.Duration(idle)))
+		limit := offlineAfter(after, next)
+		if p.Activity == api.ActivityDownloading { // over a slow link the agent leaves out polls
+			limit = max(limit, missedPolls*next)
+		}
+		if current && now.Sub(p.LastPoll) <= limit {
 			ids = append(ids, p.AgentID)
 		}
 	}

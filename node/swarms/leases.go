@@ -49,8 +49,9 @@ func (t *Tracker) lease(a *forwardedAnnounce, interval time.Duration) *api.Lease
 }
 
 // renewalUnder returns how often machines renew their shares of a cap at most, so that little of it goes to that.
+// A newcomer waits as long for its share.
 func renewalUnder(limit api.Rate) time.Duration {
-	const bytes, longest = 160 << 10, 15 * time.Second
+	const bytes, longest = 160 << 10, 8 * time.Second
 	if limit == api.Unlimited {
 		return 0
 	}

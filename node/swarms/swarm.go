@@ -106,7 +106,7 @@ func (t *Tracker) Announce(r *http.Request) (any, error) {
 		Local: localAddrs(req.Local, req.Port), Divides: len(req.Local) > 0, Neighbours: req.Neighbours, Crosses: req.Crosses,
 	}
 	if hash == api.SiteSwarm {
-		return t.listSite(r.Context(), a, now), nil
+		return compressed(r, t.listSite(r.Context(), a, now))
 	}
 	if req.Left > 0 {
 		t.payloads.RequestFor(id.Region, hash)
@@ -115,7 +115,7 @@ func (t *Tracker) Announce(r *http.Request) (any, error) {
 		s := t.replica.State().SettingsFor(agent.Target())
 		a.Exchange, a.Lasting = t.exchanges(s, req.Metered, now), req.Left == 0 && t.seedsRarely(hash, s, now)
 	}
-	return t.announce(r.Context(), hash, a, now), nil
+	return compressed(r, t.announce(r.Context(), hash, a, now))
 }
 
 // seedsRarely reports whether an agent with the settings s needs to announce a complete payload only

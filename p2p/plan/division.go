@@ -25,6 +25,8 @@ const (
 	minLate, firstLate = 10 * time.Second, time.Minute
 	// A piece whose source keeps delivering may take slowFactor times as long.
 	slowFactor = 6
+	// TCP pauses for about pauseTrips round trips when it loses one packet several times.
+	pauseTrips = 30
 )
 
 // Source is where a machine gets pieces from outside its site, such as a connection to a node.
@@ -57,6 +59,7 @@ type Division struct {
 	window     int           // maximum number of claims
 	pieceTime  time.Duration // usual time from the release of a piece to its arrival
 	fastest    time.Duration // shortest time from release to arrival
+	pause      time.Duration // for which a working connection over the link can be silent
 	active     bool          // this machine has, or had, neighbours
 	waitUntil  time.Time     // end of the wait for the first neighbour
 	waited     bool          // this machine has already waited for neighbours to return
@@ -87,6 +90,13 @@ func (d *Division) Active() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.active
+}
+
+// Distant records the round trip of the site's link.
+func (d *Division) Distant(roundTrip time.Duration) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.pause = min(pauseTrips*roundTrip, firstLate)
 }
 
 // Add records pieces that a source outside the site has.
@@ -168,7 +178,7 @@ func (d *Division) measure(took time.Duration) {
 func (d *Division) late(c *claim) bool {
 	limit := firstLate
 	if d.pieceTime > 0 {
-		limit = max(minLate, lateFactor*d.pieceTime)
+		limit = max(minLate, lateFactor*d.pieceTime) + d.pause
 	}
 	return d.now().Sub(c.moved) > limit || d.now().Sub(c.since) > slowFactor*limit
 }

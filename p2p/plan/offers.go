@@ -29,6 +29,8 @@ const (
 	// finalBytes is the same for small payloads, in bytes: sending them takes
 	// less time than finding peers.
 	finalBytes = 1 << 20
+	// maxTransit bounds the additional offers to a distant agent, in bytes: that pieces have arrived is only its claim.
+	maxTransit = 16 << 20
 	// startDivisor divides the number of slots while an agent has no piece to
 	// exchange yet.
 	startDivisor = 3
@@ -212,7 +214,9 @@ func (p *Offers) addPiece(a *agent, piece int) {
 		a.isolated = false
 	} else {
 		delete(a.offered, piece)
-		a.transit.Arrived(a.lastPiece)
+		if int64(a.transit.Count())*p.pieceLength < maxTransit {
+			a.transit.Arrived(a.lastPiece)
+		}
 		if p.owners[piece] == 1 {
 			a.unshared[piece] = true
 		}
@@ -242,7 +246,7 @@ func (p *Offers) fillSlots() {
 	inTransit := 0
 	for _, a := range p.order {
 		open += len(a.offered)
-		inTransit += min(a.transit.Count(), p.pieces-a.pieces)
+		inTransit += p.beyondSlots(a)
 		known += a.pieces
 		if a.pieces == 0 { // its uplink is idle until it has a first piece
 			slots = max(minSlots, p.slots/startDivisor)
@@ -267,6 +271,18 @@ func (p *Offers) fillSlots() {
 		p.offer(a, piece)
 	}
 }
+
+// beyondSlots returns how many offers to a distant agent take no slot. If its link fails, it holds no more slots than
+// another agent would. It needs mu.
+func (p *Offers) beyondSlots(a *agent) int {
+	if a.transit.Delay == 0 {
+		return 0
+	}
+	return max(min(a.transit.Count(), p.pieces-a.pieces), len(a.offered)-p.slotsOfEach())
+}
+
+// slotsOfEach returns how many slots one agent may use. It needs mu.
+func (p *Offers) slotsOfEach() int { return max(minOpenOffers, p.slots/max(1, len(p.agents))) }
 
 // mayRepeat reports whether a piece may be offered a second time. known is the
 // number of pieces that agents have, in sum, and open that of open offers.
@@ -293,7 +309,7 @@ func (p *Offers) mayRepeat(known, open int) bool {
 // the more offers each may have: a fast link must not wait until one piece is
 // verified before it gets the next. It needs mu.
 func (p *Offers) canReceive(a *agent) bool {
-	return a.open() < max(minOpenOffers, p.slots/max(1, len(p.agents))) && a.pieces+len(a.offered) < p.pieces
+	return a.open() < p.slotsOfEach() && a.pieces+len(a.offered) < p.pieces
 }
 
 // slowestPeer returns the agent with the fewest pieces of those that may get
@@ -377,6 +393,7 @@ func (p *Offers) Tick(now time.Time, sent int64) {
 	defer p.mu.Unlock()
 	p.updateSlots(now, sent)
 	for _, a := range p.order {
+		a.transit.Expire(now)
 		patience := isolationTimeout
 		if a.pieces == 0 {
 			patience += p.roundTime()

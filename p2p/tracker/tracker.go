@@ -34,6 +34,8 @@ const (
 	// minOtherSites is how many of them are from other sites even if the caller's
 	// site could fill the answer: otherwise the site would become an island.
 	minOtherSites = 5
+	// fewNeighbours is how many neighbours a member is told of that is connected to all. The answer crosses the site's link.
+	fewNeighbours = 4
 	// maxCandidates bounds the members that are considered for one answer.
 	maxCandidates = 4 * maxPeers
 )
@@ -117,6 +119,9 @@ func (t *Tracker) Announce(infoHash string, m Member, now time.Time) api.Announc
 	}
 	there := func(o *Member) bool { return o != self && !o.expired(now) }
 	near := t.draw(site, there)
+	if m.Neighbours >= len(near) {
+		near = near[:min(len(near), fewNeighbours)]
+	}
 	var far []*Member
 	if !resp.SiteOnly {
 		far = t.draw(region, func(o *Member) bool {
