@@ -106,7 +106,11 @@ func (w *linkWatch) look() {
 		t.log.Info("command waits", "reason", waitsForLink)
 		t.stalled, t.metOutage = true, true
 	}
-	if w.lost >= min(longOutage, e.networkTimeout/2) && e.unreachable {
+	limit := min(longOutage, e.networkTimeout/2)
+	if t.cmd.Kind == api.KindRehearsePatches { // no install can begin beside it
+		limit = min(limit, stillTime)
+	}
+	if w.lost >= limit && e.unreachable {
 		t.needs = needsNode
 		t.pause(errLater)
 	}

@@ -3,6 +3,7 @@ package mirror
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -63,18 +64,35 @@ func (m *Mirror) beginErrand(ctx context.Context, c api.Content, h hint, p *cont
 		e = &errand{purpose: h.purpose(c)}
 	}
 	before := e.progress.Swap(p)
-	m.errands.Store(c.SHA256, e)
+	m.errands.Store(c.SHA256, runningErrand{e, c})
 	return context.WithValue(ctx, errandKey{}, e), func() {
 		m.errands.Delete(c.SHA256)
 		e.progress.Store(before)
 	}
 }
 
+// runningErrand is the errand of a fetch, with the file as its first caller has described it.
+type runningErrand struct {
+	errand  *errand
+	content api.Content
+}
+
+// joinErrand makes the running fetch of a file that of the command in ctx, unless its first caller has described the
+// file in another way. That may be a neighbour, who would get a private file or a token with this machine's login.
+func (m *Mirror) joinErrand(ctx context.Context, c api.Content) {
+	running, _ := m.errands.Load(c.SHA256)
+	r, ok := running.(runningErrand)
+	if ok && r.content.Size == c.Size && slices.Equal(r.content.Origins, c.Origins) {
+		r.errand.origin.CompareAndSwap(nil, errandOf(ctx).origin.Load())
+		r.errand.commanded.Store(true)
+	}
+}
+
 // errandFor returns the errand of the running fetch of a file, or else an idle one.
 func (m *Mirror) errandFor(c api.Content) *errand {
 	running, _ := m.errands.Load(c.SHA256)
-	if e, ok := running.(*errand); ok {
-		return e
+	if r, ok := running.(runningErrand); ok {
+		return r.errand
 	}
 	return &errand{}
 }
@@ -86,11 +104,10 @@ func (e hastyError) Unwrap() error { return e.error }
 
 // obtain starts or joins the fetch of content. It returns when that is ready, or after answerWait.
 func (m *Mirror) obtain(ctx context.Context, c api.Content) (api.ContentState, error) {
-	running, patient := m.errandFor(c), m.Patient(ctx)
+	patient := m.Patient(ctx)
 	if patient {
-		running.origin.CompareAndSwap(nil, errandOf(ctx).origin.Load())
-		running.commanded.Store(true)
-	} else if running.waiting.Load() > 0 {
+		m.joinErrand(ctx, c)
+	} else if m.errandFor(c).waiting.Load() > 0 {
 		return api.ContentState{}, m.errNoNode()
 	}
 	state, err := m.fetches.Obtain(ctx, c, answerWait)

@@ -102,6 +102,7 @@ func (m *Mirror) fromOrigin(ctx context.Context, c api.Content, h hint, origin *
 		defer m.roles.Delete(c.SHA256)
 		if s.role == roleLends {
 			m.count(api.MirrorUsage{Contents: 1, FromPeers: c.Size})
+			m.cfg.Swarm.NoteFile(ctx, c.SHA256, c.Size, 0)
 			return s.holder, nil
 		}
 	}
@@ -112,6 +113,9 @@ func (m *Mirror) fromOrigin(ctx context.Context, c api.Content, h hint, origin *
 	if c.Restricted() && !origin.Private {
 		m.public.Store(c.SHA256, true)
 	}
+	if !origin.Private {
+		m.cfg.Swarm.NoteFile(ctx, c.SHA256, c.Size, c.Size)
+	}
 	m.count(api.MirrorUsage{Refused: 1})
 	m.fromRepositories.Add(c.Size)
 	return "origin", nil
@@ -120,10 +124,17 @@ func (m *Mirror) fromOrigin(ctx context.Context, c api.Content, h hint, origin *
 // receive downloads content from its origin, and waits while the link is lost.
 func (m *Mirror) receive(ctx context.Context, c api.Content, origin *Origin, p *contentstore.Progress) error {
 	most := int64(0)
+	repeats := 0
 	for tries := 1; ; tries++ {
 		err := m.store.Receive(ctx, c, p, m.cfg.Swarm.Patience, origin.Open)
 		_, unreached := errors.AsType[*url.Error](err)
 		if err == nil || ctx.Err() != nil || !unreached && !interrupted(err) && api.CodeOf(err) != api.CodeUnavailable {
+			return err
+		}
+		if errors.Is(err, contentstore.ErrNoResume) {
+			repeats++
+		}
+		if repeats == originTries { // each return of the link would carry the same bytes
 			return err
 		}
 		if p.Done() > most {

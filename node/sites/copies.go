@@ -119,6 +119,9 @@ func (s *Sites) wasteOf(st *site, now time.Time) *waste {
 	default:
 		w.cause = copies.Unknown
 	}
+	if w.cause != copies.Unreachable && 2*f.machines < len(st.machines) { // a few machines' bad luck says nothing about the others
+		return nil
+	}
 	w.certain = w.cause == copies.Unreachable || now.Unix()-f.at > s.termsOf(st).gap()
 	return w
 }

@@ -60,3 +60,16 @@ func TestAnUnknownCauseWaitsForTheNextPolls(t *testing.T) {
 	b.now = b.now.Add(5 * time.Minute)
 	require.Contains(t, b.shop(1).Warnings[0], "although its machines reach each other")
 }
+
+func TestTwoMachinesDoNotSpeakForALargeSite(t *testing.T) {
+	all := []string{"a", "b", "c", "d", "e"}
+	b := newBooks(t, all...)
+	for _, id := range all {
+		b.poll(id, 1, 0, 0)
+	}
+	b.got("a", "tool", mb)
+	b.got("b", "tool", mb)
+	b.now = b.now.Add(5 * time.Minute)
+	require.Zero(t, b.shop(1).Copies)
+	require.Empty(t, b.shop(1).Warnings)
+}

@@ -75,7 +75,7 @@ func (s *Store) removePartial() {
 		}
 		content, _, _ := strings.Cut(f.Name(), ".")
 		info, err := f.Info()
-		if err != nil || info.Size() > 0 && api.ValidSHA256(strings.TrimSuffix(f.Name(), partialSuffix)) {
+		if err != nil || info.Size() > 0 && s.lacks(strings.TrimSuffix(f.Name(), partialSuffix)) {
 			continue
 		}
 		s.mu.Lock()
@@ -84,6 +84,18 @@ func (s *Store) removePartial() {
 		}
 		s.mu.Unlock()
 	}
+}
+
+// lacks reports whether name is the SHA-256 of content that is not complete here.
+func (s *Store) lacks(name string) bool {
+	item, known := s.Get(name)
+	complete := known && s.Ready(item)
+	return api.ValidSHA256(name) && !complete
+}
+
+// isNeeded reports whether a fetch is using content, or a command waits for it.
+func (s *Store) isNeeded(sha256 string) bool {
+	return s.isReserved(sha256) || s.cfg.Pinned != nil && s.cfg.Pinned(sha256)
 }
 
 // countPartial records the sizes of the named partial files, which count against the quota. Without
@@ -116,7 +128,7 @@ func (s *Store) countPartial(names ...string) {
 	}
 }
 
-// dropPartial deletes partial files that no fetch is using, largest first, until enough space is
+// dropPartial deletes partial files that nobody needs, largest first, until enough space is
 // free: they are worth less than complete files.
 func (s *Store) dropPartial(missing func() int64) {
 	s.mu.Lock()
@@ -127,7 +139,7 @@ func (s *Store) dropPartial(missing func() int64) {
 		if missing() <= 0 {
 			return
 		}
-		if !s.isReserved(name) {
+		if !s.isNeeded(name) {
 			_ = os.Remove(s.Partial(name))
 			s.countPartial(name)
 		}
@@ -207,7 +219,7 @@ func (s *Store) evictable(quota int64) (loose, bases []Item) {
 	var idle []Item
 	for _, item := range items {
 		switch isBase := s.cfg.IsBase != nil && s.cfg.IsBase(item.SHA256); {
-		case s.isReserved(item.SHA256), s.cfg.Pinned != nil && s.cfg.Pinned(item.SHA256):
+		case s.isNeeded(item.SHA256):
 		case isBase && s.cfg.PinBases && item.Size <= room:
 			bases, room = append(bases, item), room-item.Size
 		case !isBase && time.Since(item.LastUse) > baseAge:

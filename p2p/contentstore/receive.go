@@ -15,6 +15,9 @@ import (
 	"redflag/api"
 )
 
+// ErrNoResume comes with ErrStalled if the server had started again from the first byte.
+var ErrNoResume = errors.New("the server cannot continue a download")
+
 // Opener requests a file from an offset on. It returns an error unless the answer has the status 206, or 200 with the whole file.
 type Opener func(ctx context.Context, at int64) (*http.Response, error)
 
@@ -75,6 +78,7 @@ func (f *partialFile) complete(ctx context.Context, size int64, patience func() 
 		}
 		repeated = f.size
 	}
+	anew := repeated > 0
 	moving, watch := WatchStall(ctx, patience)
 	defer watch.Stop()
 	context.AfterFunc(moving, hangUp)
@@ -87,6 +91,9 @@ func (f *partialFile) complete(ctx context.Context, size int64, patience func() 
 		repeated -= skip
 		if err := f.append(buffer[skip:n]); err != nil {
 			return err
+		}
+		if broken != nil && anew && f.size < size {
+			return fmt.Errorf("%w: %w", ErrStalled, ErrNoResume)
 		}
 		if broken != nil && f.size < size {
 			return fmt.Errorf("%w: the connection broke after %d bytes: %s", ErrStalled, f.size, broken.Error())

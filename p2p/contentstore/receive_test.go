@@ -27,6 +27,7 @@ func TestReceiveContinues(t *testing.T) {
 	}{
 		"from the offset":            {"0123", text, true, []int64{0, 4}, nil},
 		"at a server without ranges": {"0123", text, false, []int64{0, 4}, nil},
+		"not if that breaks again":   {"0123", "012", false, []int64{0, 4}, ErrNoResume},
 		"after a wrong beginning":    {"xxxx", text, true, []int64{0, 4, 0}, nil},
 		"not with a wrong file":      {"0123", "012345678x", true, []int64{0, 4, 0}, ErrCorrupt},
 	} {
