@@ -3,6 +3,7 @@ package plan
 import (
 	"hash/fnv"
 	"iter"
+	"slices"
 	"time"
 )
 
@@ -56,11 +57,13 @@ func (d *Division) Next() (list []Release) {
 func (d *Division) Take(from Source) int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for i := range d.unclaimed(len(d.claims) == 0) {
-		d.claim(i, from, Fetching)
-		return i
+	free := slices.Collect(d.unclaimed(len(d.claims) == 0))
+	if len(free) == 0 {
+		return -1
 	}
-	return -1
+	last := free[len(free)-1] // of the first ones, a lost connection may have brought some blocks
+	d.claim(last, from, Fetching)
+	return last
 }
 
 // Delivers records that a block has arrived from a source. Its pieces are then not late, however slow the link is.

@@ -208,6 +208,13 @@ func TestFallbackTakesOnlyLatePiecesFromTheSwarm(t *testing.T) {
 	require.Equal(t, 0, d.Take("https"))
 }
 
+func TestFallbackLeavesBegunPiecesToTheNextConnection(t *testing.T) {
+	d := newShop(10).join("a")
+	begun := d.Next()
+	d.Remove("node")
+	require.NotContains(t, begun, Release{"node", d.Take("https")})
+}
+
 func TestPiecesOfAClosedConnectionAreReleasedToAnother(t *testing.T) {
 	d := NewDivision("a", 2, func(i int) bool { return i == 1 })
 	d.Add("node-1", 0, 1, 2, -1)
