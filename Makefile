@@ -96,7 +96,7 @@ test-race: $(TESTERS) ## Run the tests of packages with concurrency, with the ra
 	@$(call RUN_TESTS,CGO_ENABLED=1 GORACE=atexit_sleep_ms=0,-race -tags=nosqlite$(comma)disable_libutp$(comma)pebblegozstd -p 4 $(call in-order,$(CONCURRENT)))
 
 test-full: package $(TESTERS) ## Run all tests of e2e and of the other packages that make test runs in part (root)
-	@$(call RUN_TESTS,,-p 4 $(call in-order,$(filter-out $(APART) $(CONCURRENT),$(filter $(TIERED),$(ALL_TESTED)))))
+	@$(call RUN_TESTS,,-p 3 $(call in-order,$(filter-out $(APART) $(CONCURRENT),$(filter $(TIERED),$(ALL_TESTED)))))
 
 test-e2e-%: package $(TESTERS)
 	@$(call RUN_TESTS,,./e2e/$*)
