@@ -30,6 +30,9 @@ func (b *browser) pausesAndResumes(m *harness.Mesh, first *harness.Proc) {
 	b.click("Every agent")
 	b.fill("Waves", "label:ring=canary, 50%")
 	b.see("6 agents in 3 regions")
+	b.see("Wave 3, 3 machines") // the forecast and the price arrive later, and move the button
+	b.see("6 machines in 1 site")
+	b.settled()
 	b.click("Create…")
 	b.confirm("Start on 6 agents")
 	b.see("Wave 1 of 3")
