@@ -1,6 +1,4 @@
 version: "2"
-run:
-  timeout: 30m # in CI the tests come first
 linters:
   default: none
   enable:

@@ -59,9 +59,10 @@ demo: build ## Run a whole mesh on this machine (ARGS="--once --json --chaos")
 # Tests have three tiers: make test, .ci/run and make test-release. See internal/tier.
 #
 # RUN_TESTS takes the flags of go test. The results of each target stay in .bin/results. The linters
-# include all checks of go vet.
+# include all checks of go vet. The time limit only ends a package that hangs: packages share the
+# processor, so on a slow one the first of them lasts as long as the whole target.
 RUN_TESTS = mkdir -p $(GOBIN)/results && REDFLAG_BINARY=$(CURDIR)/bin/redflag \
-  $(1) $(GOBIN)/gotestsum --format pkgname --format-hide-empty-pkg --jsonfile $(GOBIN)/results/$@.json $(SUMMARY) -- -vet=off -count=1 $(2) $(ARGS)
+  $(1) $(GOBIN)/gotestsum --format pkgname --format-hide-empty-pkg --jsonfile $(GOBIN)/results/$@.json $(SUMMARY) -- -vet=off -count=1 -timeout 30m $(2) $(ARGS)
 TESTERS  := build $(GOBIN)/gotestsum
 
 # Most tests wait more than they work, so more packages run at a time than there are cores. go test
@@ -105,7 +106,7 @@ $(GOBIN)/provider: $(wildcard e2e/provider/*)
 	go build -C e2e/provider -o $@ .
 
 test-dashboard: dashboard $(GOBIN)/provider $(TESTERS) ## Test the dashboard with chromium and a real cluster (PICTURES=1 saves pictures of all pages)
-	@$(call RUN_TESTS,REDFLAG_DASHBOARD=$(if $(PICTURES),pictures,1),$(if $(PICTURES),-timeout 25m) ./e2e/dashboard)
+	@$(call RUN_TESTS,REDFLAG_DASHBOARD=$(if $(PICTURES),pictures,1),./e2e/dashboard)
 
 test-manual: package $(GOBIN)/provider $(TESTERS) ## Type the manual on machines with the package (root)
 	@$(call RUN_TESTS,REDFLAG_MANUAL=1,-timeout 45m -parallel 4 ./e2e/manual)

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"os"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -18,6 +19,7 @@ import (
 func TestDemo(t *testing.T) {
 	t.Parallel()
 	m := harness.NewMesh(t)
+	m.CommandTime = 15 * time.Minute // the demo limits each of its steps, and names the one that hangs
 	var s struct {
 		Agents, Installed, Verified int
 		FromPeers                   int64              `json:"bytes_from_peers"`
