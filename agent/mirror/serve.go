@@ -75,6 +75,7 @@ func (m *Mirror) routes() http.Handler {
 	})
 	mux.HandleFunc("POST "+local.PathLimit, m.slow)
 	mux.HandleFunc("POST "+local.PathRepository, m.fromRepository)
+	mux.HandleFunc("POST "+local.PathFetched, withBody(m.countFetched))
 	m.importRoutes(mux)
 	return mux
 }

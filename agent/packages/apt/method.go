@@ -128,6 +128,9 @@ func (m *method) relay(ctx context.Context, from io.Reader) error {
 			// Otherwise apt starts a transport for each host, and each has the whole limit.
 			msg = msg.with("Single-Instance: true")
 		}
+		if download, ok := msg.fetched(); ok {
+			m.agent.ReportFetched(ctx, download)
+		}
 		if _, ok := m.unknown.Load(msg.Get("URI")); ok && msg.Code == codeDone {
 			m.work.Go(func() { m.compare(ctx, msg) })
 			continue

@@ -31,6 +31,8 @@ type File struct {
 	api.Content
 
 	Path string `json:"path"`
+
+	public bool // its first origin needs no secret
 }
 
 // Request is what the plugin writes to RunPlugin.
@@ -147,7 +149,9 @@ func (r *run) get(ctx context.Context, f File) error {
 		return err
 	}
 	told := time.Now()
-	if err := r.agent.GetUpdate(ctx, r.bases().RequestFile(f.Content, filepath.Base(f.Path)), f.Path, func(done int64) {
+	request := r.bases().RequestFile(f.Content, filepath.Base(f.Path))
+	request.Direct = f.public
+	if err := r.agent.GetUpdate(ctx, request, f.Path, func(done int64) {
 		if time.Since(told) > tellInterval {
 			told = time.Now()
 			r.tell(Event{Path: f.Path, Size: f.Size, Done: done})

@@ -51,9 +51,14 @@ func refresh(staging, cached string, origins []string) ([]File, error) {
 			Content: api.Content{SHA256: r.SHA256, Size: r.Size},
 		}
 		for _, origin := range origins {
-			if address, ok := repomd.ParseAddress(origin); ok {
-				f.Origins = append(f.Origins, address.Root()+r.Path)
+			address, ok := repomd.ParseAddress(origin)
+			if !ok {
+				continue
 			}
+			if len(f.Origins) == 0 {
+				f.public = !address.HasSecret()
+			}
+			f.Origins = append(f.Origins, address.Root()+r.Path)
 		}
 		files = append(files, f)
 	}

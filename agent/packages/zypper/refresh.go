@@ -88,7 +88,8 @@ func (m *Manager) fillCache(ctx context.Context, agent *local.Agent, r rpm.Repos
 		if f.SHA256 == "" || !slices.Contains(listKinds, f.Kind) || strings.HasPrefix(f.Name(), repomd.IndexName) || exists(path) {
 			continue
 		}
-		if err := agent.Get(ctx, f.At(strings.TrimSuffix(r.Indexes[0], repomd.IndexPath)), path, func(int64) {}); err != nil {
+		request := local.Request{Content: f.At(strings.TrimSuffix(r.Indexes[0], repomd.IndexPath)), Direct: true}
+		if err := agent.GetUpdate(ctx, request, path, func(int64) {}); err != nil {
 			return err
 		}
 	}
