@@ -225,7 +225,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	forEngines := &loopback.Listener{File: images.AddressFile(a.cfg.DataDir), Logger: a.log.Named("images"), Handler: engines, Sockets: a.cfg.Sockets, Awake: &polled}
 	p.loops = append(p.loops,
 		poller.Run, poller.Executor.Run, poller.Executor.RunSoaks, pollCfg.Link.Run,
-		client.RetryFailed, limits.Run, peers.RunSeeding, peers.RunYield, contents.Run, installed.Run, forEngines.Run,
+		client.RetryFailed, limits.Run, peers.RunSeeding, peers.RunYield, peers.RunRate, contents.Run, installed.Run, forEngines.Run,
 		func(ctx context.Context) error { return a.followPackages(ctx, machine, limits) },
 	)
 	if logs != nil {

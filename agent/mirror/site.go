@@ -195,7 +195,6 @@ func (m *Mirror) copyFrom(ctx context.Context, s survey, c api.Content, until ti
 			path += "?" + url.Values{paramProof: {proofFor(s.holder, infoHash)}}.Encode()
 		}
 	}
-	m.cfg.Limits.NoteLent(c.Size)
 	return m.download(ctx, s.addrs[s.holder], path, c.Size, take)
 }
 

@@ -122,6 +122,11 @@ func (s *Swarm) serveContent(p *portal) {
 			_ = json.NewEncoder(w).Encode(s.Has(hash))
 			return
 		}
+		if r.URL.Path == pathInflow {
+			w.Header().Set("Content-Type", "application/json")
+			_ = json.NewEncoder(w).Encode(s.cfg.Limits.inflow.history(time.Now()))
+			return
+		}
 		(*h).ServeHTTP(w, r)
 	})
 	srv := &http.Server{Handler: limited, ReadHeaderTimeout: handshakeTimeout, IdleTimeout: time.Minute}

@@ -1,99 +1,129 @@
 package swarm
 
 import (
+	"slices"
+	"sync"
 	"time"
 
 	"redflag/api"
+	"redflag/internal/backoff"
 )
 
 const (
-	// leastInflow is the rate over the link from which a machine counts as downloading. It may be one of many on a thin link.
-	leastInflow api.Rate = 8_000
-	// A download measures a site from leastDownload bytes if it is long, and otherwise from largeDownload.
-	leastDownload = 50_000
-	largeDownload = 1_000_000
-	// A download has ended after a pause in which it would have got pauseBytes, or after longestPause.
-	pauseBytes   = 256_000
-	longestPause = 15 * time.Second
-	// mostSharing is the largest number of machines among which a download is expected to be divided.
-	mostSharing = 32
-	// rateLife is how long the rate of a download is preferred to that of a smaller one.
-	rateLife = 10 * time.Minute
+	// historySeconds is how long a machine remembers what it has received.
+	historySeconds = 600
+	// longestStretch is the number of seconds that even out the bursts of any link.
+	longestStretch = 45
+	// busyBytes is the number of bytes from which a second counts as part of a download.
+	busyBytes = 2000
+	// A stretch measures a link from leastStretch bytes if it is long, and otherwise from largeStretch.
+	leastStretch = 50_000
+	largeStretch = 1_000_000
+	// A download fills a link only after rampTrips round trips, or after longestRamp.
+	rampTrips   = 15
+	longestRamp = 15 * time.Second
 )
 
-// inflow estimates how fast a site downloads. Each of its machines gets all that crosses the link: its own part
-// directly, and the rest from its neighbours. Their pieces come in bursts, so only the mean of a whole download is true.
+// history has the bytes that have come over the link in each of the last seconds, the latest first. So machines
+// can add theirs without a common clock.
+type history [historySeconds]uint32
+
+// stretch is a part of a history.
+type stretch struct{ bytes, seconds, busySeconds int64 }
+
+func (s stretch) rate() api.Rate { return api.Rate(8 * s.bytes / max(1, s.seconds)) }
+
+func (h *history) add(other *history) {
+	for i, bytes := range other {
+		h[i] += bytes
+	}
+}
+
+// stretchAt returns the stretch that begins at an index, and ends when it has enough bytes or is long enough.
+func (h *history) stretchAt(first int, enough int64) (s stretch) {
+	for i := first; s.seconds < longestStretch && s.bytes < enough; i++ {
+		s.seconds++
+		if i < len(h) && h[i] >= busyBytes {
+			s.bytes += int64(h[i])
+			s.busySeconds++
+		}
+	}
+	return s
+}
+
+// rate returns the rate of the link, from the fastest stretch that is long or has half of all bytes. That leaves
+// out slow starts and outages. It is 0 if there were only small files, by which any link would look slow.
+func (h *history) rate(roundTrip time.Duration) api.Rate {
+	var total int64
+	for _, bytes := range h {
+		total += int64(bytes)
+	}
+	var best stretch
+	for first := range h {
+		if s := h.stretchAt(first, total/2); s.rate() > best.rate() {
+			best = s
+		}
+	}
+	took := time.Duration(best.seconds) * time.Second
+	steady := 4*best.busySeconds >= 3*best.seconds && took >= min(rampTrips*roundTrip, longestRamp)
+	large := best.bytes >= largeStretch || best.bytes >= leastStretch && took >= longDownload
+	if !steady || !large {
+		return 0
+	}
+	return best.rate()
+}
+
+// inflow records what this machine receives over the link. It is safe for concurrent use.
 type inflow struct {
-	neighbours    int64
-	lent          int64 // see Limits.NoteLent
-	last          flowReading
-	current, best flow
+	// grew reports a change of progress.
+	grew backoff.Signal
+
+	mu       sync.Mutex
+	arrivals []arrival
+	bytes    int64
 }
 
-// flowReading has the bytes that have come over the link and from neighbours up to a time.
-type flowReading struct {
-	at         time.Time
-	link, site int64
+// arrival is the bytes of the time between two readings.
+type arrival struct {
+	from, to time.Time
+	bytes    int64
 }
 
-// flow is one download: a time in which this machine has used the link with only short pauses.
-type flow struct {
-	from, to flowReading
-	busy     time.Duration // without the pauses
-	bytes    int64         // that have crossed the link for the whole site
+// record adds an arrival to the history.
+func (f *inflow) record(a arrival) {
+	f.mu.Lock()
+	f.arrivals = slices.DeleteFunc(f.arrivals, func(old arrival) bool { return a.to.Sub(old.to) > historySeconds*time.Second })
+	f.arrivals = append(f.arrivals, a)
+	f.mu.Unlock()
+	f.advance(a.bytes)
 }
 
-func (d *flow) rate() api.Rate {
-	return reading{d.to.at, d.bytes}.rateSince(reading{at: d.from.at})
+// advance counts bytes that have reached this machine, perhaps through a neighbour.
+func (f *inflow) advance(bytes int64) {
+	f.mu.Lock()
+	f.bytes += bytes
+	f.mu.Unlock()
+	f.grew.Notify()
 }
 
-// endedBy reports whether bytes that begin to arrive now, at a rate, belong to another download.
-func (d *flow) endedBy(now time.Time, rate api.Rate) bool {
-	pause := now.Sub(d.to.at)
-	return pause >= longestPause || pause.Seconds()*float64(max(d.rate(), rate))/8 >= pauseBytes
+// progress returns a number that grows with the bytes that the site downloads.
+func (f *inflow) progress() int64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.bytes
 }
 
-// observe takes a reading, about every second, and returns the estimate. That is 0
-// while there were only small files, by which any link would look slow.
-func (f *inflow) observe(at time.Time, link, site int64) api.Rate {
-	before := f.last
-	f.last = flowReading{at, link, site - f.lent}
-	own := reading{at, link}.rateSince(reading{before.at, before.link})
-	if !before.at.IsZero() && own >= leastInflow {
-		f.extend(before, own)
+// history spreads each arrival evenly over its seconds.
+func (f *inflow) history(now time.Time) *history {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	var h history
+	for _, a := range f.arrivals {
+		newest := max(0, int(now.Sub(a.to)/time.Second))
+		seconds := max(1, int(a.to.Sub(a.from).Round(time.Second)/time.Second))
+		for i := newest; i < min(newest+seconds, len(h)); i++ {
+			h[i] += uint32(a.bytes / int64(seconds))
+		}
 	}
-	return f.best.rate()
-}
-
-// extend adds the time between a reading and the last one, in which this machine had a rate, to a download.
-func (f *inflow) extend(before flowReading, rate api.Rate) {
-	d := &f.current
-	if d.endedBy(before.at, rate) {
-		*d = flow{from: before}
-	}
-	d.to = f.last
-	d.busy += d.to.at.Sub(before.at)
-	own, shared := d.to.link-d.from.link, max(0, d.to.site-d.from.site)
-	// What neighbours send beyond a part like this machine's, they had before.
-	d.bytes = own + min(shared, f.neighbours*own)
-
-	long := d.busy >= longDownload && d.busy >= d.to.at.Sub(d.from.at)/2 && d.bytes >= leastDownload
-	measures := (long || d.bytes >= largeDownload) && shared <= mostSharing*own
-	if measures && (d.from == f.best.from || d.bytes >= f.best.bytes || d.to.at.Sub(f.best.to.at) >= rateLife) {
-		f.best = *d
-	}
-}
-
-// setNeighbours sets the number of machines with which this one may divide a download.
-func (l *Limits) setNeighbours(n int) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.inflow.neighbours = int64(n)
-}
-
-// NoteLent announces a copy of a file that a neighbour has rebuilt. Those bytes say nothing about the link.
-func (l *Limits) NoteLent(size int64) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.inflow.lent += size
+	return &h
 }

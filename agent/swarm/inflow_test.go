@@ -9,57 +9,56 @@ import (
 	"redflag/api"
 )
 
-func TestSmallFilesDoNotMeasureASite(t *testing.T) {
-	measure := func(bytesPerSecond ...int64) (rate api.Rate) {
-		var f inflow
-		var sum int64
-		for i, bytes := range bytesPerSecond {
-			sum += bytes
-			rate = f.observe(time.Unix(int64(i), 0), sum, 0)
-		}
-		return rate
+// received returns the history of a machine after some seconds.
+func received(seconds int64, bytesIn func(second int64) int64) *history {
+	var f inflow
+	for second := range seconds {
+		f.record(arrival{time.Unix(second, 0), time.Unix(second+1, 0), bytesIn(second)})
 	}
-	require.Zero(t, measure(0, 11e3, 0, 600e3, 0, 600e3, 0))
-	require.Equal(t, api.Rate(16e6), measure(0, 2e6, 0))
-	require.Equal(t, api.Rate(88e3), measure(0, 11e3, 11e3, 11e3, 11e3, 11e3, 0))
+	return f.history(time.Unix(seconds, 0))
 }
 
-// Three machines divide a link of 96 kbit/s for four minutes.
-func TestBurstsFromNeighboursDoNotMakeASiteFast(t *testing.T) {
-	for name, burst := range map[string]int64{"pieces": 160_000, "files that they had before": 1_500_000} {
-		f := inflow{neighbours: 2}
-		var rate api.Rate
-		for second := range int64(241) {
-			rate = f.observe(time.Unix(second, 0), second*4000, second/20*burst)
-			require.LessOrEqual(t, rate, api.Rate(96e3), name)
+func TestShortDownloadsDoNotMeasureASite(t *testing.T) {
+	require.Zero(t, (&history{}).rate(0))
+	require.Zero(t, (&history{11e3, 0, 600e3, 0, 600e3}).rate(0))
+	require.Equal(t, api.Rate(16e6), (&history{2e6}).rate(0))
+
+	slowStart := history{750e3, 600e3, 400e3, 200e3, 100e3, 50e3, 25e3}
+	require.Zero(t, slowStart.rate(700*time.Millisecond))
+}
+
+func TestUnequalSharesAddUpToTheLink(t *testing.T) {
+	share := func(second int64) int64 { return []int64{12_000, 1000, 0, 7000}[second/20%4] }
+	site := received(240, share)
+	site.add(received(240, func(second int64) int64 { return 12_000 - share(second) }))
+	require.Equal(t, api.Rate(96e3), site.rate(4*time.Second))
+}
+
+func TestBurstsAfterALossDoNotMakeASiteFast(t *testing.T) {
+	h := received(240, func(second int64) int64 {
+		switch second % 20 {
+		case 0, 1, 2:
+			return 0
+		case 3:
+			return 48_000
 		}
-		require.Equal(t, api.Rate(96e3), rate, name)
-	}
+		return 12_000
+	})
+	require.InEpsilon(t, 96e3, float64(h.rate(4*time.Second)), 0.1)
 }
 
 func TestAnOutageDoesNotMakeASiteSlow(t *testing.T) {
-	var f inflow
-	var bytes int64
-	var rate api.Rate
-	for second := range int64(400) {
+	h := received(1000, func(second int64) int64 {
 		if second%180 < 60 {
-			bytes += 64_000
+			return 64_000
 		}
-		rate = f.observe(time.Unix(second, 0), bytes, 0)
-	}
-	require.Equal(t, api.Rate(512e3), rate)
+		return 0
+	})
+	require.Equal(t, api.Rate(512e3), h.rate(time.Second))
 }
 
-func TestRebuiltFilesDoNotMakeASiteFast(t *testing.T) {
-	l := Limits{inflow: inflow{neighbours: 2}}
-	var site int64
-	var rate api.Rate
-	for second := range int64(30) {
-		if second == 10 {
-			site = 400_000
-			l.NoteLent(site)
-		}
-		rate = l.inflow.observe(time.Unix(second, 0), second*12_000, site)
-	}
-	require.Equal(t, api.Rate(96e3), rate)
+func TestALateReadingDoesNotMakeASiteFast(t *testing.T) {
+	var f inflow
+	f.record(arrival{time.Unix(0, 0), time.Unix(4, 0), 4e6})
+	require.Equal(t, api.Rate(8e6), f.history(time.Unix(9, 0)).rate(0))
 }

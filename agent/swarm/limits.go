@@ -31,6 +31,7 @@ type Limits struct {
 	meter                        *meter.Meter
 	now                          func() time.Time
 	applied, leased              backoff.Signal // report new settings, and a new share
+	inflow                       inflow
 
 	mu       sync.Mutex
 	settings api.AgentSettings // the latest settings
@@ -47,7 +48,6 @@ type Limits struct {
 	// slowed has the download limits of the package managers that are running.
 	slowed []api.Rate
 	speed  speed
-	inflow inflow
 }
 
 // scheduleTick is how often the limits are computed and the speed is measured during a transfer.
@@ -60,7 +60,7 @@ type LimitsConfig struct {
 	Debug bool
 	// Logger is the root logger of the process. Settings change its level.
 	Logger hclog.Logger
-	// Meter reports when a transfer begins, and is told how fast downloads reach the site. It is optional.
+	// Meter reports when a transfer begins. It is optional.
 	Meter *meter.Meter
 }
 
@@ -232,27 +232,29 @@ func (l *Limits) noLease() {
 // Run follows the schedule and the end of the lease, even without a reachable node, and measures the speed of
 // downloads, until ctx ends. Traffic wakes it, so a transfer has the right limits also after the machine was suspended.
 func (l *Limits) Run(ctx context.Context) error {
-	var down, site int64 // bytes at the last round
+	var down, up int64 // bytes at the last round
 	var moved yield.Bytes
 	var last time.Time
+	rested := true
 	for round := range backoff.Rounds(ctx, scheduleTick, &l.applied, &l.leased, l.meter.Traffic()) {
 		now, before := l.now(), moved
 		l.refresh(now)
-		rested := now.Sub(last) > 2*scheduleTick
-		if last = now; !rested { // after a rest, the old counts are the start of the measurement
-			down, _ = l.fetched()
-			site = l.siteDownload.Passed()
+		woken := rested && now.Sub(last) > 2*scheduleTick
+		if !woken { // after a rest, the old counts are the start of the measurement
+			downNow, upNow := l.fetched()
+			if downNow-down > upNow-up { // otherwise these are the requests of peers
+				l.inflow.record(arrival{last, now, downNow - down})
+			}
+			down, up = downNow, upNow
 		}
+		last = now
 		moved = l.transferred()
 		l.mu.Lock()
 		l.speed.observe(reading{now, down})
-		rate := l.inflow.observe(now, down, site)
-		if rate > 0 {
-			l.meter.SetRate(rate)
-		}
 		all, leased := l.settings.Settings(), !now.After(l.shareEnds)
 		l.mu.Unlock()
-		if rested || moved != before || leased {
+		rested = !woken && moved == before && !leased
+		if !rested {
 			round.Again()
 		} else if all.Get(api.SettingAgentSchedule) != "" || all.Get(api.SettingSiteSchedule) != "" {
 			round.Within(backoff.ToNextMinute(now))

@@ -53,7 +53,7 @@ func (s *Swarm) NoteFile(ctx context.Context, name string, size, crossed int64) 
 	}
 	sum := sha256.Sum256([]byte(name)) // the name of a private layer is a secret
 	s.sample.offer(api.LinkFile{Key: hex.EncodeToString(sum[:6]), Size: size, Crossed: min(crossed, size)})
-	s.countNeighbours()
+	s.cfg.Limits.inflow.advance(size)
 	if crossed > 0 {
 		s.checkNeighbours(context.WithoutCancel(ctx))
 	}
@@ -74,8 +74,5 @@ func (s *Swarm) fetchAndNote(ctx context.Context, sw peers, spec p2p.FetchSpec, 
 func (s *Swarm) Sharing(ctx context.Context, link *api.Link) {
 	link.File = s.sample.send()
 	link.Unreachable = s.unreachable.list()
-	s.countNeighbours()
 	s.recheckNeighbours(ctx)
 }
-
-func (s *Swarm) countNeighbours() { s.cfg.Limits.setNeighbours(len(s.site.with(s.inLAN(false)))) }

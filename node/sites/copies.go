@@ -89,9 +89,9 @@ func (f *spread) add(agent string, one sample) {
 }
 
 // linkRate returns the rate of a link over which each copy of the file has come at a rate. Copies that were under way at the same
-// time have divided the link.
+// time have divided the link, and machines that cannot reach each other know only their own.
 func (f *spread) linkRate(each api.Rate) api.Rate {
-	if each == 0 || f.percent < manyCopies {
+	if each == 0 || !f.blocked || f.percent < manyCopies {
 		return each
 	}
 	seconds := float64(f.at-f.first) + float64(f.size)/each.BytesPerSecond()

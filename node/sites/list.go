@@ -171,7 +171,7 @@ func (s *Sites) rate(st *site) api.Rate {
 		return 0
 	}
 	slices.Sort(rates)
-	return api.Rate(rates[(len(rates)-1)/2]) // the lower of two, because a machine that joins late measures too much
+	return api.Rate(rates[(len(rates)-1)/2])
 }
 
 // forecast returns the total at the end of the period, if downloads go on as in the last weeks. The caller holds mu.
