@@ -110,7 +110,7 @@ func (sh *share) firstWindow(pc *torrent.PeerConn) int {
 	c := sh.connOf(&pc.Peer)
 	switch {
 	case c == nil, c.distantNode():
-		return minAhead
+		return requests.MinAhead
 	case c.peer.Region == sh.s.cfg.Self.Region:
 		return sh.window.Add(pc, sh.s.requestBudget())
 	}

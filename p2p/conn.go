@@ -16,7 +16,6 @@ import (
 	"redflag/internal/caps"
 	"redflag/internal/sockets"
 	"redflag/p2p/peers"
-	"redflag/p2p/plan"
 	"redflag/p2p/uplink"
 	"redflag/p2p/workaround"
 	"redflag/ratelimit"
@@ -55,7 +54,6 @@ type conn struct {
 	distance      time.Duration // the round trip if it is long, and otherwise 0
 
 	// For callbacks of the library, if the peer is a distant node.
-	blocks   plan.Transit
 	answered int // requests since they were last refilled
 
 	// For the reader only.
@@ -271,7 +269,6 @@ func (s *Swarm) identify(ctx context.Context, nc net.Conn) (*conn, error) {
 		closed:        make(chan struct{}),
 	}
 	c.distance = c.measureDistance(time.Since(began))
-	c.blocks.Delay = max(c.distance, leastDelay)
 	if peer.Near {
 		c.uploads = s.toSite.Join(c)
 	} else {

@@ -11,18 +11,13 @@ import (
 	"redflag/p2p/workaround"
 )
 
-// A connection to a distant node keeps as many requests outstanding as the link holds, and half as many again, so that
-// its rate can grow. More would overflow the queue, and TCP takes minutes to recover from a loss on such a link.
-// Other connections share a small budget, see requests.Window.
+// The requests to a distant node follow the link, see requests.Streams. Other connections share a small budget, see
+// requests.Window.
 
 const (
 	// longRoundTrip is the round trip from which a peer is distant.
 	longRoundTrip = 20 * time.Millisecond
-	// Bounds of the requests to a distant node, in blocks. The upper one carries 90 Mbit/s over a satellite.
-	minAhead, maxAhead = 4, 512
-	// leastDelay replaces a shorter round trip in that count, because jitter and busy machines lengthen it many times.
-	leastDelay = 200 * time.Millisecond
-	// refillShare is the part of these requests that is replaced at once.
+	// refillShare is the part of the requests to a distant node that is replaced at once.
 	refillShare = 8
 	// A handshake that takes slowHandshake has crossed a long link, even if a proxy acknowledges at once.
 	slowHandshake = 400 * time.Millisecond
@@ -54,8 +49,8 @@ func (sh *share) connOf(p *torrent.Peer) *conn {
 
 // keepAhead requests more from a distant node after a block has arrived. It runs in a callback of the library.
 func (c *conn) keepAhead(pc *torrent.PeerConn) {
-	c.blocks.Arrived(time.Now())
-	pc.PeerMaxRequests = min(minAhead+c.blocks.Count()*3/2, maxAhead)
+	stream := requests.Stream{Node: c.peer.ID, Opened: c.since, RoundTrip: c.distance}
+	pc.PeerMaxRequests = c.swarm.streams.Arrived(stream, time.Now())
 	if c.peer.Region != c.swarm.cfg.Self.Region {
 		pc.PeerMaxRequests = max(pc.PeerMaxRequests, requests.MaxPerPeer)
 	}

@@ -93,6 +93,8 @@ type Swarm struct {
 	uplink uplink.Queue // to peers of other sites
 	toSite uplink.Queue // to peers of this site: over another link
 
+	streams requests.Streams // from distant nodes; for callbacks of the library
+
 	stallTimeout atomic.Int64            // requests.StallTimeout, or less in a test
 	copies       atomic.Pointer[float64] // see LimitCopies
 
