@@ -90,7 +90,7 @@ func (m *Mirror) webOrigin(r local.Request) *Origin {
 // fromOrigin gets content from its origin, once for the site: the machines elect one as they do for a rebuild.
 func (m *Mirror) fromOrigin(ctx context.Context, c api.Content, h hint, origin *Origin, p *contentstore.Progress) (from string, err error) {
 	d := link.Download{Name: c.SHA256, Priority: m.priority(h.purpose(c)), Missing: func() int64 {
-		if part, err := os.Stat(m.store.Partial(c.SHA256)); err == nil {
+		if part, err := os.Stat(m.store.PartOf(c)); err == nil {
 			return max(0, c.Size-part.Size())
 		}
 		return c.Size

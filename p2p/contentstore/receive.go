@@ -24,7 +24,7 @@ type Opener func(ctx context.Context, at int64) (*http.Response, error)
 // Receive downloads content over HTTP and adds it to the store. It continues the part that earlier calls have left,
 // from whichever server. The error is ErrStalled if the connection breaks, or brings nothing for patience.
 func (s *Store) Receive(ctx context.Context, c api.Content, p *Progress, patience func() time.Duration, open Opener) error {
-	path := s.Partial(c.SHA256)
+	path := s.PartOf(c)
 	file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return fmt.Errorf("create content: %w", err)
@@ -50,6 +50,16 @@ func (s *Store) Receive(ctx context.Context, c api.Content, p *Progress, patienc
 		return s.Receive(ctx, c, p, patience, open)
 	}
 	return fmt.Errorf("%w: %s", ErrCorrupt, c.SHA256)
+}
+
+// PartOf returns the file in which Receive keeps the beginning of content. That of small restricted content has a name
+// of its own: a neighbour could otherwise ask for it as public content, supply the end, and get the whole.
+func (s *Store) PartOf(c api.Content) string {
+	if !c.Restricted() || c.Size > api.SmallContent {
+		return s.Partial(c.SHA256)
+	}
+	name := sha256.Sum256([]byte("restricted " + c.SHA256))
+	return s.Partial(hex.EncodeToString(name[:]))
 }
 
 // partialFile is the beginning of content.

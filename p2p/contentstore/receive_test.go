@@ -55,3 +55,23 @@ func TestReceiveContinues(t *testing.T) {
 		})
 	}
 }
+
+func TestAPrivateBeginningIsNotContinuedAsPublic(t *testing.T) {
+	const text = "secret, and a known end"
+	public := api.Content{SHA256: fmt.Sprintf("%x", sha256.Sum256([]byte(text))), Size: int64(len(text))}
+	private := public
+	private.Origins = []string{"https://registry.example/v2/app/blobs/sha256:" + public.SHA256}
+	require.True(t, private.Restricted())
+	plenty := func() int64 { return 1 << 20 }
+	s, err := Open(Config{Dir: t.TempDir(), Quota: plenty, Free: plenty, Logger: hclog.NewNullLogger()})
+	require.NoError(t, err)
+	receive := func(c api.Content, part string) error {
+		patience := func() time.Duration { return time.Minute }
+		return s.Receive(t.Context(), c, &Progress{all: &Fetches{}}, patience, func(context.Context, int64) (*http.Response, error) {
+			return &http.Response{StatusCode: http.StatusPartialContent, Body: io.NopCloser(strings.NewReader(part))}, nil
+		})
+	}
+	require.ErrorIs(t, receive(private, text[:6]), ErrStalled)
+	require.ErrorIs(t, receive(public, text[6:]), ErrStalled)
+	require.NoError(t, receive(private, text[6:]))
+}
