@@ -44,14 +44,15 @@ func (s *Swarm) Shares() []string {
 	return found
 }
 
-// Neighbours returns the largest number of neighbours that one download is connected to.
-func (s *Swarm) Neighbours() (most int) {
+// Neighbours returns the largest number of neighbours that one download is connected to, and false without a download.
+func (s *Swarm) Neighbours() (most int, downloading bool) {
 	for _, sh := range s.all() {
 		if d := sh.entrance.division; d != nil && !sh.payload.IsComplete() {
 			most = max(most, d.Neighbours())
+			downloading = true
 		}
 	}
-	return most
+	return most, downloading
 }
 
 // Stats returns the statistics of an open payload.

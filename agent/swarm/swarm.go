@@ -107,7 +107,7 @@ type peers interface {
 	LastUse(infoHash string) time.Time
 	Remove(infoHash string) error
 	Shares() []string
-	Neighbours() int
+	Neighbours() (most int, downloading bool)
 	Stats(infoHash string) (p2p.Stats, bool)
 	Close() error
 }

@@ -1,7 +1,6 @@
 package swarm
 
 import (
-	"cmp"
 	"context"
 	"time"
 
@@ -26,7 +25,11 @@ func (s *Swarm) fellows() int {
 	if sw == nil {
 		return 0
 	}
-	return cmp.Or(sw.Neighbours(), len(s.site.with(nil)))
+	connected, downloading := sw.Neighbours()
+	if !downloading {
+		return len(s.site.with(nil))
+	}
+	return max(connected, len(s.unreachable.list()))
 }
 
 // yielding returns the parts of a yield.Link that the limits know.
