@@ -18,7 +18,8 @@ fi
 
 built=$(bin/redflag --version | awk '{ print $2 }')
 source=$(sh packaging/version.sh)
-[ "$built" = "$source" ] || echo "warning: bin/redflag is $built, and this source is $source. To install the source, run make build first." >&2
+[ "$built" = "$source" ] || [ "$built" = "$(sh packaging/version.sh --release)" ] ||
+  echo "warning: bin/redflag is $built, and this source is $source. To install the source, run make build first." >&2
 install -m 755 bin/redflag "$to/bin/redflag"
 bin/redflag manual >"$to/share/man/man1/redflag.1"
 for unit in packaging/*.service packaging/*.timer; do
