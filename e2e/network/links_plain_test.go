@@ -4,6 +4,7 @@ package network
 
 import (
 	"context"
+	"math"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -88,5 +89,17 @@ func (s *remoteSite) measurePlain(u *update, downloads []plainDownload) cost {
 	part := float64(arrived) / float64(u.size()) / float64(len(downloads))
 	s.T.Logf("%.0f %% after %.0f s", 100*part, took.Seconds())
 	require.Greater(s.T, part, 0.1, "too little has arrived for an estimate")
-	return cost{link.bytes() / part, took.Seconds() / part}
+	return cost{link.bytes() / part, s.link.timeForAll(took, part).Seconds()}
+}
+
+// timeForAll returns the time for a whole download, of which a part has arrived. Only the time with a link scales.
+func (l badLink) timeForAll(took time.Duration, part float64) time.Duration {
+	if l.down == 0 || part >= 1 {
+		return time.Duration(float64(took) / part)
+	}
+	period := l.up + l.down
+	connected := math.Floor(float64(took)/float64(period))*float64(l.up) + float64(min(took%period, l.up))
+	needed := connected / part
+	outages := math.Floor(needed / float64(l.up))
+	return time.Duration(needed + outages*float64(l.down))
 }
