@@ -22,11 +22,20 @@ func (m *Mirror) countFetched(ctx context.Context, f local.Fetched) (struct{}, e
 	go func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lookupTime)
 		defer cancel()
-		var server netip.Addr
-		if found, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", f.Host); len(found) > 0 {
-			server = found[0].Unmap()
-		}
-		m.cfg.Meter.CountForeign(meter.Packages, server, f.Bytes)
+		own, server := routeTo(ctx, f.Host)
+		m.cfg.Meter.CountForeign(meter.Packages, own, server, f.Bytes)
 	}()
 	return struct{}{}, nil
+}
+
+// routeTo returns both ends of a connection to a host, or zero addresses. It sends nothing to that host.
+func routeTo(ctx context.Context, host string) (own, server netip.Addr) {
+	conn, err := (&net.Dialer{}).DialContext(ctx, "udp", net.JoinHostPort(host, "80"))
+	if err != nil {
+		return own, server
+	}
+	defer conn.Close()
+	from, _ := conn.LocalAddr().(*net.UDPAddr)
+	to, _ := conn.RemoteAddr().(*net.UDPAddr)
+	return from.AddrPort().Addr().Unmap(), to.AddrPort().Addr().Unmap()
 }

@@ -1,6 +1,7 @@
 package swarm
 
 import (
+	"slices"
 	"context"
 	"net/http"
 	"sync"
@@ -53,6 +54,8 @@ func (s *Swarm) measureRate(ctx context.Context) {
 	defer client.CloseIdleConnections()
 	began := time.Now()
 	sum := s.cfg.Limits.inflow.history(began)
+	unreachable := s.unreachable.list()
+	var least api.Rate
 	var mu sync.Mutex
 	var asking errgroup.Group
 	asking.SetLimit(askedAtOnce)
@@ -64,14 +67,17 @@ func (s *Swarm) measureRate(ctx context.Context) {
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			sum.add(&h) // a machine that is off has received nothing
+			sum.add(&h)
+			if err != nil && !slices.Contains(unreachable, p.ID) { // it may have had a share, and be restarting
+				least = api.Rate(s.cfg.Meter.Read().Rate)
+			}
 			return nil
 		})
 	}
 	if asking.Wait() != nil {
 		return
 	}
-	if rate := sum.rate(s.RoundTrip()); rate > 0 {
+	if rate := sum.rate(s.RoundTrip()); rate > least {
 		s.cfg.Meter.SetRate(rate)
 	}
 }

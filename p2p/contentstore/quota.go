@@ -31,9 +31,10 @@ func (s *Store) Reserve(sha256 string, size int64) (release func(), err error) {
 		})
 	}
 	reserve(size)
+	s.countPartial(sha256 + restrictedPart) // the reservation includes it
 	release = sync.OnceFunc(func() {
 		reserve(-size)
-		s.countPartial(sha256)
+		s.countPartial(sha256, sha256+restrictedPart)
 	})
 	if err := s.makeRoom(size); err != nil {
 		release()
@@ -86,8 +87,9 @@ func (s *Store) removePartial() {
 	}
 }
 
-// lacks reports whether name is the SHA-256 of content that is not complete here.
+// lacks reports whether name is that of the partial file of content that is not complete here.
 func (s *Store) lacks(name string) bool {
+	name = strings.TrimSuffix(name, restrictedPart)
 	item, known := s.Get(name)
 	complete := known && s.Ready(item)
 	return api.ValidSHA256(name) && !complete
@@ -139,7 +141,7 @@ func (s *Store) dropPartial(missing func() int64) {
 		if missing() <= 0 {
 			return
 		}
-		if !s.isNeeded(name) {
+		if !s.isNeeded(strings.TrimSuffix(name, restrictedPart)) {
 			_ = os.Remove(s.Partial(name))
 			s.countPartial(name)
 		}

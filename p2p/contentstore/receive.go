@@ -52,14 +52,16 @@ func (s *Store) Receive(ctx context.Context, c api.Content, p *Progress, patienc
 	return fmt.Errorf("%w: %s", ErrCorrupt, c.SHA256)
 }
 
-// PartOf returns the file in which Receive keeps the beginning of content. That of small restricted content has a name
-// of its own: a neighbour could otherwise ask for it as public content, supply the end, and get the whole.
+// restrictedPart ends the name of the partial file of restricted content. With a common file, a neighbour could ask
+// for that content as public, supply its end, and get the whole.
+const restrictedPart = ".restricted"
+
+// PartOf returns the file in which Receive keeps the beginning of content.
 func (s *Store) PartOf(c api.Content) string {
-	if !c.Restricted() || c.Size > api.SmallContent {
-		return s.Partial(c.SHA256)
+	if c.Restricted() {
+		return s.Partial(c.SHA256 + restrictedPart)
 	}
-	name := sha256.Sum256([]byte("restricted " + c.SHA256))
-	return s.Partial(hex.EncodeToString(name[:]))
+	return s.Partial(c.SHA256)
 }
 
 // partialFile is the beginning of content.
