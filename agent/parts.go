@@ -199,6 +199,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	var polled backoff.Signal
 	pollCfg.Seeding = func() *api.Seeding { return peers.Seeding(ctx) }
 	pollCfg.OnAnswer = func(resp *api.PollResponse) { peers.Polled(resp); polled.Notify() }
+	pollCfg.StartedBy = startedBy(ctx)
 	poller = poll.New(pollCfg)
 	host, err := a.host(id.ID, poller, machine)
 	if err != nil {

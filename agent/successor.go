@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -26,6 +27,9 @@ func Restart(dataDir string, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
+	if err := os.Unsetenv(envBase); err != nil { // that binary may not hand over
+		return err
+	}
 	fmt.Fprintf(stderr, "agent restarts as %s\n", path)
 	return replaceProcess(path)
 }
@@ -41,12 +45,20 @@ func basePath() (string, error) {
 	return os.Executable()
 }
 
+// startedBy returns the version of the binary that has handed over to this process, or "" if none has.
+func startedBy(ctx context.Context) string {
+	if path := os.Getenv(envBase); path != "" {
+		return install.VersionOf(ctx, path)
+	}
+	return ""
+}
+
 const (
 	// dirArtifacts is the directory of the store of versions.
 	dirArtifacts = "artifacts"
 	// fileStarts counts the starts of an unproven agent since its last poll.
 	fileStarts = "starts"
-	// maxStarts is how many starts may fail. Then the service's own binary runs instead
+	// maxStarts is how many starts may fail. Then the agent before it runs instead
 	// and rolls the update back.
 	maxStarts = 5
 )
@@ -82,7 +94,7 @@ func resetStarts(dataDir string) error {
 
 // RunSuccessor replaces this process by the agent's binary that an update has made
 // current in dataDir. It returns nil if this process should run instead: because there is
-// no update, or because a new agent keeps failing before its first poll.
+// no update, or because the first update keeps failing before its first poll.
 func RunSuccessor(dataDir string) error {
 	exe, err := os.Executable()
 	if err != nil {
@@ -98,11 +110,38 @@ func RunSuccessor(dataDir string) error {
 	}
 	if err != nil { // with a full disk the agent can still report the problem
 		fmt.Fprintln(os.Stderr, "redflag: counting the starts of the new agent failed:", err)
-	} else if !may {
-		return nil
+	} else if !may { // this binary may not know all keys that the agent before the update did
+		if path = install.LastProven(filepath.Join(dataDir, dirArtifacts)); path == "" {
+			return nil
+		}
 	}
 	if err := os.Setenv(envBase, exe); err != nil {
 		return err
 	}
 	return replaceProcess(path)
+}
+
+// PassCommand is RunSuccessor for a command that does not start the agent. It returns nil unless
+// the update has succeeded, and no other user can have put it there.
+func PassCommand(dataDir string) error {
+	if path := provenSuccessor(dataDir); path != "" {
+		return replaceProcess(path)
+	}
+	return nil
+}
+
+// provenSuccessor returns the binary for PassCommand, or "". The command itself reports a directory that it cannot read.
+func provenSuccessor(dataDir string) string {
+	dir, err := filepath.EvalSymlinks(filepath.Join(dataDir, dirArtifacts))
+	if err != nil || !closedToOthers(dir) {
+		return ""
+	}
+	exe, err := os.Executable()
+	if err != nil {
+		return ""
+	}
+	if path, _ := install.Successor(dir, exe); path == install.LastProven(dir) {
+		return path
+	}
+	return ""
 }

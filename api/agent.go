@@ -59,6 +59,8 @@ type Presence struct {
 	Protocol int `json:"protocol,omitempty"`
 	// SettingsVersion is that of the settings that the agent had.
 	SettingsVersion uint64 `json:"settings_version,omitempty"`
+	// StartedBy is that of PollRequest.
+	StartedBy string `json:"started_by,omitempty"`
 	// Signed is TrustSeen.Signed.
 	Signed SignedVersions `json:"signed,omitzero"`
 }
@@ -197,6 +199,8 @@ type PollRequest struct {
 	Seeding *Seeding `json:"seeding,omitempty"`
 	// Link is nil for agents that do not count their traffic.
 	Link *Link `json:"link,omitempty"`
+	// StartedBy is the version of the binary that the machine's service starts, if that has handed over to an update.
+	StartedBy string `json:"started_by,omitempty"`
 }
 
 // Seeding takes the place of announces for complete payloads and for SiteSwarm.

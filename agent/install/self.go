@@ -7,7 +7,9 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
+	"redflag/agent/process"
 	"redflag/agent/versions"
 	"redflag/api"
 )
@@ -101,4 +103,31 @@ func Successor(artifactsDir, executable string) (string, error) {
 		return path, nil
 	}
 	return "", nil // the machine's own binary runs until the version is installed again
+}
+
+// LastProven returns the binary of the last successful update of the service's binary, or "".
+func LastProven(artifactsDir string) string {
+	s := &versions.Store{Dir: artifactsDir}
+	cur, err := s.Agent()
+	if err != nil || cur == nil {
+		return ""
+	}
+	for _, r := range s.Agents() {
+		if !r.Unproven && r.Replaces == cur.Replaces && s.Intact(r) == nil {
+			return s.Files(r, r.FileName)
+		}
+	}
+	return ""
+}
+
+// VersionOf asks a binary of the agent for its version. It returns "unknown" if the binary does not tell.
+func VersionOf(ctx context.Context, path string) string {
+	var out process.Tail
+	err := process.Run(ctx, process.Command{Argv: []string{path, "version"}, Timeout: time.Minute, Out: &out})
+	for line := range strings.Lines(out.String()) {
+		if words := strings.Fields(line); err == nil && len(words) > 1 && words[0] == "redflag" && api.ValidID(words[1]) {
+			return words[1]
+		}
+	}
+	return "unknown"
 }

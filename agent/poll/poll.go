@@ -69,6 +69,8 @@ type Config struct {
 	OnAnswer func(*api.PollResponse)
 	// Signed returns the versions of the metadata that the agent trusts. It is optional.
 	Signed func() api.SignedVersions
+	// StartedBy is that of api.PollRequest.
+	StartedBy string
 	// Sharing adds to the report of Link, which it requires. It is optional.
 	Sharing func(context.Context, *api.Link)
 	// Seeding is optional. It returns the info hashes each time.
@@ -433,7 +435,7 @@ func (p *Poller) Request() (req *api.PollRequest, more bool, err error) {
 	return &api.PollRequest{
 		Protocol: protocol.Current, AgentVersion: p.cfg.Version, Activity: activity, Installed: installed, Readiness: readiness, Machine: here,
 		Held: held, Reports: reports, Progress: progress,
-		LastIndex: p.lastIndex, SettingsVersion: p.settings.Version,
+		StartedBy: p.cfg.StartedBy, LastIndex: p.lastIndex, SettingsVersion: p.settings.Version,
 		Trust: seen, Incidents: p.membership.Incidents(), Swarms: p.cfg.Swarms(), Soaks: p.Executor.Soaks(),
 	}, waiting == api.MaxReports || len(reports) < waiting, nil
 }

@@ -12,6 +12,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"redflag/api"
@@ -219,6 +220,21 @@ func (s *Store) Agent() (last *Record, err error) {
 		}
 	}
 	return last, nil
+}
+
+// Agents returns the readable records of the agent's own binary, current or kept. The one that was installed last comes first.
+func (s *Store) Agents() (all []*Record) {
+	names, _ := os.ReadDir(s.Dir)
+	for _, name := range names {
+		folders, _ := os.ReadDir(s.Path(name.Name(), dirVersions))
+		for _, folder := range folders {
+			if r, err := s.Record(name.Name(), folder.Name()); err == nil && r.Install.Kind() == api.InstallSelf {
+				all = append(all, r)
+			}
+		}
+	}
+	slices.SortFunc(all, func(a, b *Record) int { return cmp.Compare(b.Order, a.Order) })
+	return all
 }
 
 // Payloads returns the info hashes of the current versions.

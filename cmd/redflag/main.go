@@ -15,6 +15,7 @@ import (
 	_ "golang.org/x/crypto/x509roots/fallback" // Mozilla's root certificates, for a system without any, such as the container image
 
 	"redflag/cmd/redflag/command"
+	"redflag/cmd/redflag/internal/daemon"
 	"redflag/internal/durable"
 )
 
@@ -25,7 +26,10 @@ func main() {
 	durable.Version = version
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	root := command.New(version)
-	_, err := command.Run(ctx, root, nil, os.Args[1:])
+	err := daemon.HandOver(root, os.Args[1:])
+	if err == nil {
+		_, err = command.Run(ctx, root, nil, os.Args[1:])
+	}
 	stop()
 	if err != nil {
 		os.Exit(command.Report(root, err))

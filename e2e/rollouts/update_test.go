@@ -32,6 +32,7 @@ func TestAgentUpdatesItself(t *testing.T) {
 	r.ID = "u1"
 	m.Eventually("the update ends", func() bool { return m.CommandOf(r, "a1").State == "succeeded" })
 	m.Eventually("the newer build polls", func() bool { return runs("9.9.9") })
+	require.Contains(t, m.Run("agents", "show", "a1"), "started by")
 
 	broken := "#!/bin/sh\ncase \"$*\" in *prove*) exec " + newer + " \"$@\" ;; esac\nexit 7\n"
 	require.NoError(t, os.WriteFile(m.Path("broken"), []byte(broken), 0o755))

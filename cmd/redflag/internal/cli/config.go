@@ -55,6 +55,22 @@ func ApplyConfig(cmd *cobra.Command) error {
 	return nil
 }
 
+// Configured returns the text of one flag from the environment or else from the --config file at path, or "".
+// It ignores all other keys, and leaves the errors to ApplyConfig.
+func Configured(path, flag string) string {
+	if value, ok := os.LookupEnv(envName(flag)); ok {
+		return value
+	}
+	path = cmp.Or(path, os.Getenv("REDFLAG_CONFIG"))
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() { // a pipe can be read only once
+		return ""
+	}
+	file, _ := readConfigFile(path)
+	entry, value := file[flag], ""
+	_ = entry.Decode(&value)
+	return value
+}
+
 func envName(flag string) string {
 	return "REDFLAG_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }

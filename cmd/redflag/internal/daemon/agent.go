@@ -77,7 +77,7 @@ It listens on one port, for swarm peers only.`,
 			}
 			cfg.RebootCommand = strings.Fields(reboot)
 			cfg.Version = cmd.Root().Version
-			if err := agent.RunSuccessor(cfg.DataDir); err != nil {
+			if err := agent.RunSuccessor(cfg.DataDir); err != nil { // HandOver does not read a configuration from a pipe
 				return err
 			}
 			a, err := agent.New(cfg)

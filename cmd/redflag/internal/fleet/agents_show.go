@@ -78,6 +78,7 @@ func showPresence(p *api.Presence, line func(name, value string)) {
 	}
 	line("activity", string(p.Activity)+", "+cli.Ago(p.LastPoll)+" via "+p.Node)
 	line("version", p.Version)
+	line("started by", p.StartedBy)
 	for _, i := range p.Installed {
 		text := installedText(i)
 		if strings.HasPrefix(i.Previous, "0.0.0-machine.") { // see agent/install

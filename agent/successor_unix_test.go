@@ -1,0 +1,46 @@
+//go:build unix
+
+package agent
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/agent/install"
+	"redflag/agent/versions"
+	"redflag/api"
+)
+
+func TestCommandsPassOnlyToAProvenAgentOfTheSameUser(t *testing.T) {
+	dir, err := filepath.EvalSymlinks(t.TempDir())
+	require.NoError(t, err)
+	if !closedToOthers(dir) {
+		t.Skip("other users can change the temporary directory")
+	}
+	store, err := versions.Open(filepath.Join(dir, dirArtifacts))
+	require.NoError(t, err)
+	exe, err := os.Executable()
+	require.NoError(t, err)
+	own, err := versions.HashFile(exe)
+	require.NoError(t, err)
+	update := func(r versions.Record) string {
+		r.Name, r.FileName, r.Replaces, r.Install = "redflag", "redflag", own, &api.Install{Type: api.InstallSelf}
+		require.NoError(t, store.Put(&r, func(dir string) error { return os.WriteFile(filepath.Join(dir, r.FileName), nil, 0o600) }))
+		require.NoError(t, os.Chmod(store.Files(&r, r.FileName), r.Mode()))
+		require.NoError(t, store.SwitchTo(r.Name, r.FolderName()))
+		return store.Files(&r, r.FileName)
+	}
+	proven := update(versions.Record{Version: "2.0", Order: 1})
+	require.Equal(t, proven, provenSuccessor(dir))
+
+	require.NoError(t, os.Chmod(dir, 0o777))
+	require.Empty(t, provenSuccessor(dir))
+	require.NoError(t, os.Chmod(dir, 0o700))
+
+	update(versions.Record{Version: "3.0", Order: 2, Unproven: true})
+	require.Empty(t, provenSuccessor(dir))
+	require.Equal(t, proven, install.LastProven(store.Dir), "it rolls back an update that does not start")
+}
