@@ -79,6 +79,8 @@ type Config struct {
 	Debug bool
 	// Version is the version of the agent's binary, shown to operators.
 	Version string
+	// Flags names the flags that the command line, the environment or the configuration file has set.
+	Flags []string
 	// LogOutput is the writer behind Logger, from which the log is also sent to the
 	// nodes. Without it the log stays on this machine.
 	LogOutput *telemetry.Output

@@ -54,7 +54,7 @@ func (a *Agent) host(id string, p *poll.Poller, machine *packages.Machine) (inst
 			m, err := identity.Machine(a.cfg.DataDir)
 			return m.Labels, err
 		},
-		Executable: exe, RebootCommand: a.cfg.RebootCommand, BootIDFile: a.cfg.BootIDFile,
+		Executable: exe, Flags: a.cfg.Flags, RebootCommand: a.cfg.RebootCommand, BootIDFile: a.cfg.BootIDFile,
 		Polled: p.WaitPolled,
 		Prove:  func(ctx context.Context, path string) error { return a.prove(ctx, path, p) },
 	}, nil

@@ -153,7 +153,7 @@ func (e *Executor) machineFor(artifact string) (trust.Machine, error) {
 		return trust.Machine{}, err
 	}
 	out := trust.Machine{OS: m.OS, Arch: m.Arch, Labels: m.Labels}
-	if cur, err := e.versions.Current(artifact); err == nil && cur != nil {
+	if cur, err := e.versions.Current(artifact); err == nil && cur != nil && !cur.FirstBinary() {
 		out.Installed = cur.Version
 	}
 	return out, nil

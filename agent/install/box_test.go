@@ -38,7 +38,7 @@ func (b box) engine(tb testing.TB) *Engine {
 		exe = next
 	}
 	return &Engine{Store: s, Host: Host{
-		DeviceType: "test-device", ModulesDir: b.Path("modules"), Executable: exe,
+		DeviceType: "test-device", ModulesDir: b.Path("modules"), Executable: exe, ServiceBinary: b.Path("base"),
 		Dpkg:       b.DpkgArgs(),
 		Machine:    packages.Of(&system.System{Dpkg: b.DpkgArgs()}),
 		BootIDFile: b.Path("boot_id"), RevertPause: 1,

@@ -42,6 +42,8 @@ type Host struct {
 	ServiceBinary string
 	// Executable is the file that this process runs.
 	Executable string
+	// Flags names the flags that are set for this agent. Another binary must know them to replace it.
+	Flags []string
 	// Contents is the socket at which the agent serves the contents of the mesh.
 	Contents string
 	// Machine provides the package manager that installs patch sets.

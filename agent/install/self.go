@@ -4,14 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
 	"redflag/agent/process"
 	"redflag/agent/versions"
 	"redflag/api"
+	"redflag/internal/telemetry"
+	"redflag/trust"
 )
 
 // selfInstaller replaces the agent. The new binary first runs beside the old one and must
@@ -39,10 +43,67 @@ func (s *selfInstaller) stage(ctx context.Context, job *Job) error {
 		return err
 	}
 	path := s.store.Files(&job.New, job.New.FileName)
+	if err := s.knowsFlags(ctx, path); err != nil {
+		return err
+	}
 	if err := s.host.Prove(ctx, path); err != nil {
 		return api.Failf(api.ErrorHealth, "the new binary does not poll: %w", err)
 	}
 	return nil
+}
+
+// knowsFlags refuses a binary that would not start with this agent's configuration, such as an earlier one.
+func (s *selfInstaller) knowsFlags(ctx context.Context, path string) error {
+	for _, name := range s.host.Flags {
+		var out process.Tail
+		err := process.Run(ctx, process.Command{Argv: []string{path, "agent", "--help", "--" + name + "=0"}, Timeout: time.Minute, Out: &out})
+		if err != nil && strings.Contains(out.String(), "unknown flag") {
+			return api.Failf(api.ErrorHealth, "that binary does not know %s, and would not start; remove it from the agent's configuration, and restart the agent", name)
+		}
+	}
+	return nil
+}
+
+// commit keeps the service's binary as the previous version, if the update has replaced it. The new
+// agent does that, because the one before may be of a version that does not.
+func (s *selfInstaller) commit(ctx context.Context, job *Job) error {
+	if job.Kept || job.Earlier || s.host.ServiceBinary == "" || s.followsUpdate(&job.New) {
+		return nil
+	}
+	old := versions.Record{
+		Name: job.New.Name, Version: adoptedVersion(VersionOf(ctx, s.host.ServiceBinary)), FileName: job.New.FileName,
+		SHA256: job.New.Replaces, Replaces: job.New.Replaces, Install: &api.Install{Type: api.InstallSelf},
+	}
+	if err := s.adopt(&old); err != nil {
+		job.Log.Warn("binary before the update not kept for a rollback", telemetry.KeyError, err)
+		return nil
+	}
+	job.New.Previous = old.FolderName()
+	return nil
+}
+
+// followsUpdate reports whether an earlier update ran before r, instead of the service's binary.
+func (s *selfInstaller) followsUpdate(r *versions.Record) bool {
+	return slices.ContainsFunc(s.store.Agents(), func(o *versions.Record) bool {
+		ran := o.Order > 0 && o.Order < r.Order && !o.Unproven
+		return ran && (o.Replaces == r.Replaces || o.SHA256 == r.Replaces)
+	})
+}
+
+// adopt copies the service's binary into the store as r.
+func (s *selfInstaller) adopt(r *versions.Record) error {
+	f, err := os.Open(s.host.ServiceBinary)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	r.Length = info.Size()
+	job := &Job{Progress: Progress{New: *r}, Fill: func(w io.Writer) error { return trust.CopyVerified(w, f, r.Length, r.SHA256) }}
+	return s.store.Restore(r, job.writeFile)
 }
 
 func (s *selfInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
@@ -65,6 +126,9 @@ func (s *selfInstaller) holds(ctx context.Context, job *Job) error {
 
 // base is the hash of the binary that the machine's service starts. last is the installed agent.
 func (s *selfInstaller) base(last *versions.Record) (string, error) {
+	if sum, err := versions.HashFile(s.host.ServiceBinary); err == nil {
+		return sum, nil
+	}
 	sum, err := versions.HashFile(s.host.Executable)
 	if err != nil {
 		return "", fmt.Errorf("read own binary: %w", err)

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"redflag/agent"
 	"redflag/agent/install"
@@ -77,6 +78,7 @@ It listens on one port, for swarm peers only.`,
 			}
 			cfg.RebootCommand = strings.Fields(reboot)
 			cfg.Version = cmd.Root().Version
+			cmd.Flags().Visit(func(f *pflag.Flag) { cfg.Flags = append(cfg.Flags, f.Name) })
 			if err := agent.RunSuccessor(cfg.DataDir); err != nil { // HandOver does not read a configuration from a pipe
 				return err
 			}
