@@ -69,7 +69,7 @@ func (e *Executor) downloadDelta(ctx context.Context, t *task, d trust.Target, c
 	e.rebuilt.coming.Store(how.SHA256, true)
 	defer e.rebuilt.coming.Delete(how.SHA256)
 	// Verify the installed payload before downloading anything: it may have been changed.
-	base, done, err := e.contents.openBase(cur)
+	base, done, err := e.openBase(cur)
 	if err != nil {
 		return fmt.Errorf("%w: read version %s: %w", mirror.ErrBaseChanged, cur.Version, err)
 	}

@@ -51,6 +51,9 @@ func (e *Executor) obtain(ctx context.Context, t *task, target trust.Target, cur
 
 // downloadVersion downloads the payload of target, as a delta if possible.
 func (e *Executor) downloadVersion(ctx context.Context, t *task, target trust.Target, cur *versions.Record) (versions.Record, error) {
+	if record, ok := e.fromOwnBinary(t, target); ok {
+		return record, nil
+	}
 	if record, ok, err := e.fromStick(ctx, t, target); ok || err != nil {
 		return record, err
 	}

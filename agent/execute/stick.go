@@ -95,7 +95,7 @@ func (e *Executor) missing(target trust.Target) int64 {
 
 // chooseDelta returns the delta to target that costs the link least, with its base: the installed version, or an imported one.
 func (e *Executor) chooseDelta(ctx context.Context, t *task, target trust.Target, cur *versions.Record) (trust.Target, *versions.Record, bool) {
-	own, found := e.findDelta(ctx, t, target, cur)
+	own, local, found := e.findLocalDelta(ctx, t, target, cur)
 	base, delta, imported := e.stickBase(ctx, target, cur)
 	if imported && (!found || e.missing(delta) < e.missing(own)) && !e.payloads.InSite(ctx, target.Custom.InfoHash) {
 		stored, _ := e.copyImported(ctx, t, base) // a disk without room for the base may have it for the payload
@@ -104,7 +104,7 @@ func (e *Executor) chooseDelta(ctx context.Context, t *task, target trust.Target
 			return delta, new(asCopy(recordOf(base))), true
 		}
 	}
-	return own, cur, found && !e.comesWhole(ctx, t, target, own)
+	return own, local, found && !e.comesWhole(ctx, t, target, own)
 }
 
 // UseOf implements mirror.Commands.
