@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"redflag/api"
@@ -73,17 +75,15 @@ func (ag *Agents) MeshOutdated(_ *http.Request, selector api.Selector) (any, err
 // outdatedHere is outdatedArtifacts for the online agents of this node.
 func (ag *Agents) outdatedHere(selector api.Selector) []api.OutdatedArtifact {
 	signed := ag.signedVersions()
+	agents := agentArtifacts(signed)
 	type pair struct{ name, installed, newest string }
 	found := map[pair]*api.OutdatedArtifact{}
 	ag.presence.EachOnline(selector, func(a *api.Agent, p *api.Presence) {
-		for _, in := range p.Installed {
-			newest := newerFor(signed[in.Name], p.Machine, in.Version)
-			if newest == "" {
-				continue
-			}
-			key := pair{in.Name, in.Version, newest}
+		for _, o := range outdatedOn(p, signed, agents) {
+			key := pair{o.Name, o.Installed, o.Newest}
 			if found[key] == nil {
-				found[key] = &api.OutdatedArtifact{Name: in.Name, Installed: in.Version, Newest: newest, Example: a.ID}
+				o.Example = a.ID
+				found[key] = &o
 			}
 			found[key].Agents++
 		}
@@ -91,6 +91,46 @@ func (ag *Agents) outdatedHere(selector api.Selector) []api.OutdatedArtifact {
 	out := make([]api.OutdatedArtifact, 0, len(found))
 	for _, o := range found {
 		out = append(out, *o)
+	}
+	return out
+}
+
+// agentArtifacts returns the sorted names of the artifacts that contain the agent.
+func agentArtifacts(signed map[string][]trust.Target) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(signed)), func(name string) bool {
+		return signed[name][0].Custom.Install.Kind() != api.InstallSelf
+	})
+}
+
+// agentNumber returns the version that an agent reports, or "0" if that has no order. Versions
+// before 1.0.0 report a commit, which may begin with any number.
+func agentNumber(version string) string {
+	if _, err := trust.CompareVersions(version, "0"); err != nil || !strings.Contains(version, ".") {
+		return "0"
+	}
+	return version
+}
+
+// outdatedOn returns what is outdated on one machine. If no artifact in agents has replaced its first binary, that counts.
+func outdatedOn(p *api.Presence, signed map[string][]trust.Target, agents []string) (out []api.OutdatedArtifact) {
+	updated := false
+	for _, in := range p.Installed {
+		isAgent := slices.Contains(agents, in.Name)
+		if isAgent && strings.HasPrefix(in.Version, "0.0.0-machine.") { // after a rollback, see agent/install
+			continue
+		}
+		updated = updated || isAgent
+		if newest := newerFor(signed[in.Name], p.Machine, in.Version); newest != "" {
+			out = append(out, api.OutdatedArtifact{Name: in.Name, Installed: in.Version, Newest: newest})
+		}
+	}
+	if updated {
+		return out
+	}
+	for _, name := range agents {
+		if newest := newerFor(signed[name], p.Machine, agentNumber(p.Version)); newest != "" {
+			return append(out, api.OutdatedArtifact{Name: name, Installed: p.Version, Newest: newest})
+		}
 	}
 	return out
 }

@@ -32,6 +32,10 @@ func (ro *Rollouts) RollBack(r *http.Request, req api.RollbackRequest) (any, err
 	if err != nil {
 		return nil, err
 	}
+	if of.Kind == api.KindUpdateAgent {
+		return nil, api.Errorf(api.CodeConflict, "rollout %s has the kind %s, which has no assignment to roll back", of.ID, of.Kind).
+			WithHint("roll back its machines: redflag rollout create %s --rollback --to SELECTOR", of.Artifact)
+	}
 	if of.Kind != api.KindInstall {
 		return nil, api.Errorf(api.CodeConflict, "rollout %s has the kind %s: only the kind %s can be rolled back", of.ID, of.Kind, api.KindInstall).
 			WithHint("to install a version again: redflag rollout create ARTIFACT --version VERSION")
