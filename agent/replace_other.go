@@ -20,6 +20,3 @@ func replaceProcess(path string) error {
 	os.Exit(cmd.ProcessState.ExitCode())
 	return nil
 }
-
-// closedToOthers is false, because the mode of a directory does not say here who can change it.
-func closedToOthers(string) bool { return false }

@@ -120,28 +120,3 @@ func RunSuccessor(dataDir string) error {
 	}
 	return replaceProcess(path)
 }
-
-// PassCommand is RunSuccessor for a command that does not start the agent. It returns nil unless
-// the update has succeeded, and no other user can have put it there.
-func PassCommand(dataDir string) error {
-	if path := provenSuccessor(dataDir); path != "" {
-		return replaceProcess(path)
-	}
-	return nil
-}
-
-// provenSuccessor returns the binary for PassCommand, or "". The command itself reports a directory that it cannot read.
-func provenSuccessor(dataDir string) string {
-	dir, err := filepath.EvalSymlinks(filepath.Join(dataDir, dirArtifacts))
-	if err != nil || !closedToOthers(dir) {
-		return ""
-	}
-	exe, err := os.Executable()
-	if err != nil {
-		return ""
-	}
-	if path, _ := install.Successor(dir, exe); path == install.LastProven(dir) {
-		return path
-	}
-	return ""
-}

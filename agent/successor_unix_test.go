@@ -14,12 +14,8 @@ import (
 	"redflag/api"
 )
 
-func TestCommandsPassOnlyToAProvenAgentOfTheSameUser(t *testing.T) {
-	dir, err := filepath.EvalSymlinks(t.TempDir())
-	require.NoError(t, err)
-	if !closedToOthers(dir) {
-		t.Skip("other users can change the temporary directory")
-	}
+func TestTheLastProvenAgentReplacesOneThatDoesNotStart(t *testing.T) {
+	dir := t.TempDir()
 	store, err := versions.Open(filepath.Join(dir, dirArtifacts))
 	require.NoError(t, err)
 	exe, err := os.Executable()
@@ -34,13 +30,6 @@ func TestCommandsPassOnlyToAProvenAgentOfTheSameUser(t *testing.T) {
 		return store.Files(&r, r.FileName)
 	}
 	proven := update(versions.Record{Version: "2.0", Order: 1})
-	require.Equal(t, proven, provenSuccessor(dir))
-
-	require.NoError(t, os.Chmod(dir, 0o777))
-	require.Empty(t, provenSuccessor(dir))
-	require.NoError(t, os.Chmod(dir, 0o700))
-
 	update(versions.Record{Version: "3.0", Order: 2, Unproven: true})
-	require.Empty(t, provenSuccessor(dir))
 	require.Equal(t, proven, install.LastProven(store.Dir), "it rolls back an update that does not start")
 }

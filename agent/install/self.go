@@ -67,7 +67,10 @@ func (s *selfInstaller) knowsFlags(ctx context.Context, path string) error {
 // commit keeps the service's binary as the previous version, if the update has replaced it. The new
 // agent does that, because the one before may be of a version that does not.
 func (s *selfInstaller) commit(ctx context.Context, job *Job) error {
-	if job.Kept || job.Earlier || s.host.ServiceBinary == "" || s.followsUpdate(&job.New) {
+	if s.host.ServiceBinary == "" || job.New.SHA256 == job.New.Replaces { // a rollback would change nothing
+		return nil
+	}
+	if job.Kept || job.Earlier || s.followsUpdate(&job.New) {
 		return nil
 	}
 	old := versions.Record{
