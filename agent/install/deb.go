@@ -1,6 +1,7 @@
 package install
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -99,15 +100,47 @@ func (d *debInstaller) mayReplace(ctx context.Context, job *Job, now dpkg.Packag
 	return err
 }
 
+func (d *debInstaller) configuration(job *Job) configuration {
+	return configuration{store: d.store, db: d.database(), job: job, immediate: job.Stage == StageReverting}
+}
+
+// changeTo returns the change that installs r, or that removes the job's package if r is nil.
+func (d *debInstaller) changeTo(ctx context.Context, job *Job, r *versions.Record) ([]api.PackageChange, error) {
+	control, err := dpkg.ReadControl(ctx, d.file(*cmp.Or(r, &job.New)))
+	if r == nil {
+		control.Version = ""
+	}
+	return []api.PackageChange{{Name: control.Package, Arch: control.Architecture, Version: control.Version}}, err
+}
+
+// begun implements beginner. It saves the configuration.
+func (d *debInstaller) begun(ctx context.Context, job *Job) error {
+	changes, err := d.changeTo(ctx, job, &job.New)
+	if err != nil {
+		return err
+	}
+	return d.configuration(job).save(ctx, changes, []string{d.file(job.New)})
+}
+
 func (d *debInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
-	done, err := d.finishedAlone(ctx, job)
+	install := func() error {
+		done, err := d.finishedAlone(ctx, job)
+		if err != nil || done {
+			return err
+		}
+		return d.install(ctx, job, job.New)
+	}
+	changes, err := d.changeTo(ctx, job, &job.New)
 	if err != nil {
 		return RestartNone, err
 	}
-	if !done {
-		if err := d.install(ctx, job, job.New); err != nil {
-			return RestartNone, err
-		}
+	if job.Kept && job.Old != nil {
+		err = d.configuration(job).rollBack(ctx, job.Old, changes, install)
+	} else {
+		err = install()
+	}
+	if err != nil {
+		return RestartNone, err
 	}
 	return d.fileInstaller.apply(ctx, job)
 }
@@ -153,6 +186,18 @@ func (d *debInstaller) revert(ctx context.Context, job *Job) error {
 	if err != nil {
 		return err
 	}
+	changes, err := d.changeTo(ctx, job, job.Old)
+	if err != nil {
+		return err
+	}
+	err = d.configuration(job).rollBack(ctx, &job.New, changes, func() error { return d.revertPackage(ctx, job, b) })
+	if err != nil {
+		return err
+	}
+	return d.fileInstaller.revert(ctx, job)
+}
+
+func (d *debInstaller) revertPackage(ctx context.Context, job *Job, b *debBefore) (err error) {
 	switch {
 	case job.Old != nil:
 		err = d.install(ctx, job, *job.Old)
@@ -169,18 +214,17 @@ func (d *debInstaller) revert(ctx context.Context, job *Job) error {
 	if finishErr := d.finish(ctx, job); errors.Is(finishErr, transaction.ErrDetached) {
 		return finishErr
 	}
-	if restoreErr := d.restoreFiles(job, b); restoreErr != nil {
-		return errors.Join(err, restoreErr)
+	for _, f := range b.Files {
+		if restoreErr := f.restore(d.store.Path(job.New.Name, dirBefore)); restoreErr != nil {
+			return errors.Join(err, restoreErr)
+		}
 	}
 	if job.Old != nil {
 		// dpkg may report a failure of a script and have the package in place, or the
 		// other way round.
 		err = d.has(ctx, *job.Old)
 	}
-	if err != nil {
-		return err
-	}
-	return d.fileInstaller.revert(ctx, job)
+	return err
 }
 
 // remove removes a package that the install has brought. Its purge script does not
@@ -259,7 +303,7 @@ func (d *debInstaller) cleanup(_ context.Context, job *Job) error {
 }
 
 func (d *debInstaller) clear(job *Job) error {
-	return errors.Join(os.RemoveAll(d.store.Path(job.New.Name, dirBefore)), os.RemoveAll(d.transactionDir(job)))
+	return errors.Join(os.RemoveAll(d.store.Path(job.New.Name, dirBefore)), os.RemoveAll(d.store.Path(job.New.Name, fileRestoring)), os.RemoveAll(d.transactionDir(job)))
 }
 
 func (d *debInstaller) install(ctx context.Context, job *Job, r versions.Record) error {

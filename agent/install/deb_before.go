@@ -36,7 +36,7 @@ type debBefore struct {
 	Package dpkg.Package `json:"package"`
 	// Unfinished are the packages that were half-way before.
 	Unfinished []dpkg.Package `json:"unfinished,omitempty"`
-	// Files are the configuration files of the package, before and after.
+	// Files is only written by agents up to 1.0.0.
 	Files []savedFile `json:"files,omitempty"`
 	// Lost is why the package cannot be brought back, "" if it can.
 	Lost string `json:"lost,omitempty"`
@@ -46,8 +46,7 @@ func (b *debBefore) unfinished(p dpkg.Package) bool {
 	return slices.ContainsFunc(b.Unfinished, func(u dpkg.Package) bool { return u.Name == p.Name && u.Arch == p.Arch })
 }
 
-// keepBefore keeps the package that is installed now, from wherever it can be had, and
-// its configuration.
+// keepBefore keeps the package that is installed now, from wherever it can be had.
 func (d *debInstaller) keepBefore(ctx context.Context, job *Job, now dpkg.Package) error {
 	dir := d.store.Path(job.New.Name, dirBefore)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -63,9 +62,6 @@ func (d *debInstaller) keepBefore(ctx context.Context, job *Job, now dpkg.Packag
 		return api.Failf(api.ErrorNoPrevious, "%s cannot be kept for a rollback, so nothing was changed: %w; repair the package on the machine, or publish with --no-rollback", now, err)
 	}
 	if b.Unfinished, err = d.database().Unfinished(ctx); err != nil {
-		return err
-	}
-	if b.Files, err = d.saveConffiles(ctx, job, now, dir); err != nil {
 		return err
 	}
 	return durable.WriteJSON(filepath.Join(dir, fileBefore), b)

@@ -141,6 +141,33 @@ func prepare(ctx context.Context, manager packages.Manager, work *patchset.Job, 
 	return nil, api.Failf(api.ErrorRefused, "another program keeps changing the packages of the machine")
 }
 
+func (p *patchInstaller) configuration(job *Job, manager packages.Manager) configuration {
+	if m, ok := manager.(packages.DpkgUser); ok {
+		return configuration{store: p.store, db: m.Database(), job: job}
+	}
+	return configuration{}
+}
+
+// begun implements beginner. It records the services and the configuration as the owner's hooks have left them.
+func (p *patchInstaller) begun(ctx context.Context, job *Job) error {
+	if err := p.recordDrained(ctx, job); err != nil {
+		return err
+	}
+	manager, work, err := p.current(job)
+	m, ok := manager.(packages.DpkgUser)
+	if err != nil || !ok {
+		return err
+	}
+	plan, err := work.Plan()
+	if errors.Is(err, fs.ErrNotExist) { // see replan
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return p.configuration(job, manager).save(ctx, slices.Concat(plan.Changes, plan.Unneeded), m.Fetched(work))
+}
+
 func (p *patchInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
 	if err := p.replan(ctx, job); err != nil {
 		return RestartNone, err
@@ -204,7 +231,15 @@ func (p *patchInstaller) upgrade(ctx context.Context, job *Job) error {
 	if err != nil {
 		return err
 	}
-	return p.because(manager, job, p.run(ctx, job, command))
+	run := func() error { return p.because(manager, job, p.run(ctx, job, command)) }
+	if !job.Kept || job.Old == nil {
+		return run()
+	}
+	plan, err := work.Plan()
+	if err != nil {
+		return err
+	}
+	return p.configuration(job, manager).rollBack(ctx, job.Old, plan.Changes, run)
 }
 
 // because replaces the package manager's output with the reason for the failure, if the output has one.
@@ -321,7 +356,7 @@ func (p *patchInstaller) failed(ctx context.Context, job *Job) error {
 }
 
 func (p *patchInstaller) cleanup(_ context.Context, job *Job) error {
-	err := errors.Join(os.RemoveAll(p.store.Path(job.New.Name, dirPatches)), os.RemoveAll(p.transactionDir(job)))
+	err := errors.Join(os.RemoveAll(p.store.Path(job.New.Name, dirPatches)), os.RemoveAll(p.store.Path(job.New.Name, fileRestoring)), os.RemoveAll(p.transactionDir(job)))
 	if job.Stage == StageCleaning { // a change that is put off keeps its copies
 		err = errors.Join(err, p.pruneSaved(job.New.Name))
 	}

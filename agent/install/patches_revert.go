@@ -311,17 +311,29 @@ func (p *patchInstaller) back(ctx context.Context, job *Job, manager packages.Ma
 		if err := work.Clear(); err != nil {
 			return err
 		}
-		plan, err := manager.Prepare(ctx, work, out)
-		if err != nil {
+		if _, err := manager.Prepare(ctx, work, out); err != nil {
 			return fmt.Errorf("%w: %s", err, out.String())
 		}
-		if len(plan.Changes) == 0 && whole && p.observe(ctx, job) != nil {
+	}
+	plan, err := work.Plan()
+	if err != nil {
+		return err
+	}
+	return p.configuration(job, manager).rollBack(ctx, &job.New, plan.Changes, func() error {
+		switch {
+		case len(plan.Changes) > 0:
+			return p.runBack(ctx, job, manager, work)
+		case whole && p.observe(ctx, job) != nil:
 			return nil // an earlier run of the agent has returned to them
-		}
-		if len(plan.Changes) == 0 {
+		default:
 			return errors.New("the versions before were not saved, and the machine's package sources no longer have them")
 		}
-	}
+	})
+}
+
+// runBack carries out the plan of back.
+func (p *patchInstaller) runBack(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job) error {
+	out := &process.Tail{}
 	command, err := manager.Command(work, job.timeout())
 	if err != nil {
 		return err

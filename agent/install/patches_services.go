@@ -82,8 +82,8 @@ func (p *patchInstaller) recordServices(ctx context.Context, job *Job) error {
 	)
 }
 
-// begun records which services have stopped since recordServices, while the owner's hooks ran.
-func (p *patchInstaller) begun(ctx context.Context, job *Job) error {
+// recordDrained records which services have stopped since recordServices, while the owner's hooks ran.
+func (p *patchInstaller) recordDrained(ctx context.Context, job *Job) error {
 	file := p.store.Files(&job.New, fileRunning)
 	before, _, err := p.recorded(file, p.store.Files(&job.New, fileStopped))
 	if err != nil || len(before.Daemons) == 0 {

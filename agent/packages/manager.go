@@ -14,6 +14,7 @@ import (
 
 	"redflag/agent/packages/apt"
 	"redflag/agent/packages/dnf"
+	"redflag/agent/packages/dpkg"
 	"redflag/agent/packages/lists"
 	"redflag/agent/packages/patchset"
 	"redflag/agent/packages/transaction"
@@ -117,4 +118,11 @@ type Patcher interface {
 	// Cause derives the class of a failure and a one-line reason from the manager's output. The reason
 	// is empty if the output gives none.
 	Cause(output string) (class api.ErrorClass, reason string)
+}
+
+// DpkgUser is a manager that installs with dpkg.
+type DpkgUser interface {
+	Database() dpkg.Database
+	// Fetched returns the files of the packages that Prepare has downloaded.
+	Fetched(job *patchset.Job) []string
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"redflag/agent/packages/dpkg"
+	"redflag/agent/packages/patchset"
 	"redflag/api"
 	"redflag/internal/durable"
 )
@@ -133,4 +134,19 @@ func (j *job) writeSavedConfig(b *strings.Builder) {
 			fmt.Fprintf(b, "APT::Sources::With:: %q;\n", filepath.Join(j.Saved, f.Name()))
 		}
 	}
+}
+
+// Database implements packages.DpkgUser.
+func (m *Manager) Database() dpkg.Database { return m.database() }
+
+// Fetched implements packages.DpkgUser.
+func (m *Manager) Fetched(of *patchset.Job) (debs []string) {
+	dir := filepath.Join(of.Dir, dirArchives)
+	files, _ := os.ReadDir(dir) // a job may have fetched nothing
+	for _, f := range files {
+		if strings.HasSuffix(f.Name(), ".deb") {
+			debs = append(debs, filepath.Join(dir, f.Name()))
+		}
+	}
+	return debs
 }

@@ -27,20 +27,20 @@ func (d Database) Conffiles(ctx context.Context, p Package) ([]Conffile, error) 
 	if err != nil {
 		return nil, err
 	}
-	return parseConffiles(text), nil
+	return ParseConffiles(text), nil
 }
 
-// parseConffiles reads lines of the form " PATH MD5 [FLAG]".
-func parseConffiles(text string) (out []Conffile) {
+// ParseConffiles reads lines of the form " PATH MD5 [FLAG]".
+func ParseConffiles(text string) (out []Conffile) {
 	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(line)
-		rest, obsolete := strings.CutSuffix(line, " obsolete")
-		rest, _ = strings.CutSuffix(rest, " remove-on-upgrade")
+		rest, removed := strings.CutSuffix(line, " remove-on-upgrade")
+		rest, obsolete := strings.CutSuffix(rest, " obsolete")
 		at := strings.LastIndexByte(rest, ' ') // a path may hold blanks
 		if at <= 0 || !strings.HasPrefix(rest, "/") {
 			continue
 		}
-		out = append(out, Conffile{Path: rest[:at], MD5: rest[at+1:], Obsolete: obsolete})
+		out = append(out, Conffile{Path: rest[:at], MD5: rest[at+1:], Obsolete: obsolete || removed})
 	}
 	return out
 }

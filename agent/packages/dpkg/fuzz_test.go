@@ -10,7 +10,7 @@ import (
 func FuzzParseConffiles(f *testing.F) {
 	f.Add(" /etc/a b.conf 89269e1298235f1b12b4c16e4065ad0d\n /etc/old 22bfb8c1dd94b5f3813a2b25da67463f obsolete\n /etc/new newconffile\n")
 	f.Fuzz(func(t *testing.T, text string) {
-		for _, c := range parseConffiles(text) {
+		for _, c := range ParseConffiles(text) {
 			require.True(t, strings.HasPrefix(c.Path, "/"))
 		}
 	})
@@ -34,7 +34,7 @@ func FuzzFileInTar(f *testing.F) {
 }
 
 func TestParse(t *testing.T) {
-	require.Equal(t, []Conffile{{"/etc/a b.conf", "89", false}, {"/etc/old", "22", true}}, parseConffiles(" /etc/a b.conf 89\n /etc/old 22 obsolete\n\n"))
+	require.Equal(t, []Conffile{{"/etc/a b.conf", "89", false}, {"/etc/old", "22", true}}, ParseConffiles(" /etc/a b.conf 89\n /etc/old 22 obsolete\n\n"))
 	require.Equal(t, []string{"/usr/share/v/a", "/usr/share/v/b"}, parseVerify("??5?????? c /etc/v.conf\n??5??????   /usr/share/v/a\nmissing     /usr/share/v/b\n"))
 }
 

@@ -20,7 +20,7 @@ import (
 )
 
 // placeholder stands in a rebuilt package for a configuration file that an
-// administrator has changed. What the package once brought is not known any more. The
+// administrator has changed or deleted. What the package once brought is not known any more. The
 // changed content in its place would make the next upgrade take it for the package's
 // own, and overwrite it.
 const placeholder = "# The original of this file is not known: the package was rebuilt from an installed one.\n"
@@ -184,9 +184,10 @@ func (d Database) dataPart(ctx context.Context, p Package, conffiles []Conffile,
 	if err != nil {
 		return err
 	}
-	pack := &packer{out: tar.NewWriter(packed), links: map[inode]string{}, original: map[string]string{}}
+	pack := &packer{out: tar.NewWriter(packed), links: map[inode]string{}}
+	records := map[string]Conffile{}
 	for _, c := range conffiles {
-		pack.original[c.Path] = c.MD5
+		records[c.Path] = c
 	}
 	var paths []string
 	for path := range strings.Lines(text) {
@@ -207,7 +208,13 @@ func (d Database) dataPart(ctx context.Context, p Package, conffiles []Conffile,
 		// What the package has below it, or at the root, is a directory of the package also
 		// where this system has a link in its place, as for /bin.
 		folder := parents[path] || filepath.Dir(path) == "/"
-		if err := pack.add(path, filepath.Join(d.Root(), source), folder); err != nil {
+		source = filepath.Join(d.Root(), source)
+		if record, ok := records[path]; ok {
+			err = pack.conffile(record, source)
+		} else {
+			err = pack.add(path, source, folder)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -218,9 +225,8 @@ type inode struct{ device, number uint64 }
 
 // packer writes files of the system into the archive of a package.
 type packer struct {
-	out      *tar.Writer
-	links    map[inode]string  // the first name of files with several
-	original map[string]string // MD5 of configuration files, as the package brought them
+	out   *tar.Writer
+	links map[inode]string // the first name of files with several
 }
 
 func (k *packer) add(name, source string, folder bool) error {
@@ -258,32 +264,48 @@ func (k *packer) add(name, source string, folder bool) error {
 		}
 		k.links[id] = h.Name
 	}
-	return k.content(name, source, h)
+	return k.content(source, h)
 }
 
-func (k *packer) content(name, source string, h *tar.Header) error {
+// conffile packs the default of a configuration file, or the placeholder. It leaves an obsolete one out, because dpkg
+// would overwrite that like an ordinary file.
+func (k *packer) conffile(c Conffile, source string) error {
+	if c.Obsolete {
+		return nil
+	}
+	h := &tar.Header{Typeflag: tar.TypeReg, Mode: 0o644}
+	var content []byte
+	if info, err := os.Stat(source); err == nil && info.Mode().IsRegular() {
+		if h, err = tar.FileInfoHeader(info, ""); err != nil {
+			return err
+		}
+		if content, err = durable.ReadFile(source, maxFile); err != nil {
+			return err
+		}
+	}
+	if sum := md5.Sum(content); hex.EncodeToString(sum[:]) != c.MD5 { //nolint:gosec // dpkg's own record
+		content = []byte(placeholder)
+	}
+	h.Name = "." + c.Path
+	h.Format = tar.FormatGNU
+	h.Size = int64(len(content))
+	if err := k.out.WriteHeader(h); err != nil {
+		return err
+	}
+	_, err := k.out.Write(content)
+	return err
+}
+
+func (k *packer) content(source string, h *tar.Header) error {
 	f, err := os.Open(source)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	var r io.Reader = f
-	if original, ok := k.original[name]; ok {
-		sum := md5.New() //nolint:gosec // dpkg's own record
-		if _, err := io.Copy(sum, f); err != nil {
-			return err
-		}
-		if _, err := f.Seek(0, io.SeekStart); err != nil {
-			return err
-		}
-		if hex.EncodeToString(sum.Sum(nil)) != original {
-			r, h.Size = strings.NewReader(placeholder), int64(len(placeholder))
-		}
-	}
 	if err := k.out.WriteHeader(h); err != nil {
 		return err
 	}
-	if _, err := io.Copy(k.out, r); err != nil {
+	if _, err := io.Copy(k.out, f); err != nil {
 		return fmt.Errorf("%s: %w", source, err)
 	}
 	return nil

@@ -18,11 +18,16 @@ const lockEvery = 250 * time.Millisecond
 
 // AwaitLock returns once no package manager holds the lock of path.
 func AwaitLock(ctx context.Context, path string) error {
-	release, err := lockFile(ctx, path)
+	release, err := lockFile(ctx, path, unix.F_SETLK)
 	if err == nil {
 		release()
 	}
 	return err
+}
+
+// Lock takes a package manager's lock for the agent's own process.
+func Lock(ctx context.Context, path string) (unlock func(), err error) {
+	return lockFile(ctx, path, setOwnLock)
 }
 
 // takeLocks takes the lock that the command wants to be held, once nobody holds the
@@ -30,7 +35,7 @@ func AwaitLock(ctx context.Context, path string) error {
 func takeLocks(ctx context.Context, c Command) (unlock func(), err error) {
 	unlock = func() {}
 	if c.HoldLock != "" {
-		if unlock, err = lockFile(ctx, c.HoldLock); err != nil {
+		if unlock, err = lockFile(ctx, c.HoldLock, unix.F_SETLK); err != nil {
 			return nil, err
 		}
 	}
@@ -44,13 +49,13 @@ func takeLocks(ctx context.Context, c Command) (unlock func(), err error) {
 }
 
 // lockFile takes the kind of lock that package managers take on path.
-func lockFile(ctx context.Context, path string) (unlock func(), err error) {
+func lockFile(ctx context.Context, path string, command int) (unlock func(), err error) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o640)
 	if err != nil {
 		return nil, fmt.Errorf("open lock: %w", err)
 	}
 	for range backoff.NowAndEvery(ctx, lockEvery) {
-		if err := unix.FcntlFlock(f.Fd(), unix.F_SETLK, &unix.Flock_t{Type: unix.F_WRLCK}); err == nil {
+		if err := unix.FcntlFlock(f.Fd(), command, &unix.Flock_t{Type: unix.F_WRLCK}); err == nil {
 			return func() { _ = f.Close() }, nil
 		}
 	}

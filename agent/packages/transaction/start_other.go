@@ -16,6 +16,9 @@ func Help(string) error { return errUnsupported }
 // AwaitLock has nothing to wait for.
 func AwaitLock(context.Context, string) error { return errUnsupported }
 
+// Lock has nothing to lock.
+func Lock(context.Context, string) (func(), error) { return nil, errUnsupported }
+
 func start(string, bool) error { return errUnsupported }
 
 func running(string) bool { return false }

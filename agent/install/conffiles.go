@@ -1,0 +1,110 @@
+package install
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+
+	"redflag/agent/packages/conffiles"
+	"redflag/agent/packages/dpkg"
+	"redflag/agent/packages/transaction"
+	"redflag/agent/versions"
+	"redflag/api"
+	"redflag/internal/durable"
+)
+
+const (
+	// fileConffiles is in a version's directory, and has the configuration from before its install.
+	fileConffiles = ".conffiles"
+	// fileRestoring has the conffiles.Rollback that is under way.
+	fileRestoring = "restoring.json"
+	maxConffiles  = 1 << 30 // bytes
+)
+
+// configuration keeps the configuration files of Debian packages for a job. The zero value is for machines
+// without dpkg, and keeps nothing.
+type configuration struct {
+	store *versions.Store
+	db    dpkg.Database
+	job   *Job
+	// immediate is passed to conffiles.Plan.
+	immediate bool
+}
+
+// saved returns the configuration from before the install of r. Agents up to 1.0.0 have saved none.
+func (c configuration) saved(r *versions.Record) (all []conffiles.Package, err error) {
+	err = durable.ReadJSON(c.store.Files(r, fileConffiles), maxConffiles, &all)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return all, err
+}
+
+// save adds the configuration of the packages that will change to what earlier tries of the version have saved.
+func (c configuration) save(ctx context.Context, changes []api.PackageChange, debs []string) error {
+	all, err := conffiles.Read(ctx, c.db, changes, debs)
+	if err != nil {
+		return fmt.Errorf("keep configuration: %w", err)
+	}
+	last, err := c.store.Current(c.job.New.Name)
+	if err != nil {
+		return err
+	}
+	if last == nil || last.Version != c.job.New.Version {
+		last = &c.job.New
+	}
+	earlier, err := c.saved(last)
+	if err != nil {
+		return err
+	}
+	for _, e := range earlier {
+		if !slices.ContainsFunc(all, func(p conffiles.Package) bool { return p.Is(e.Name, e.Arch, e.Version) }) {
+			all = append(all, e)
+		}
+	}
+	return durable.WriteJSON(c.store.Files(&c.job.New, fileConffiles), all)
+}
+
+// rollBack calls run, which undoes the install of a version with the given changes, and restores the configuration.
+// After a restart of the agent it continues with the decisions of the first call.
+func (c configuration) rollBack(ctx context.Context, undone *versions.Record, changes []api.PackageChange, run func() error) error {
+	if c.store == nil {
+		return run()
+	}
+	file := c.store.Path(c.job.New.Name, fileRestoring)
+	r := &conffiles.Rollback{}
+	err := durable.ReadJSON(file, maxConffiles, r)
+	if errors.Is(err, fs.ErrNotExist) {
+		r, err = c.begin(ctx, undone, changes, file)
+	}
+	if err != nil {
+		return fmt.Errorf("restore configuration: %w", err)
+	}
+	err = run()
+	if errors.Is(err, transaction.ErrDetached) {
+		return err
+	}
+	if endErr := r.End(ctx, c.db); endErr != nil {
+		return errors.Join(err, fmt.Errorf("restore configuration: %w", endErr))
+	}
+	return errors.Join(err, os.Remove(file))
+}
+
+func (c configuration) begin(ctx context.Context, undone *versions.Record, changes []api.PackageChange, file string) (*conffiles.Rollback, error) {
+	saved, err := c.saved(undone)
+	if err != nil {
+		return nil, err
+	}
+	r, err := conffiles.Plan(ctx, c.db, changes, saved, c.immediate)
+	if err != nil {
+		return nil, err
+	}
+	if err := durable.WriteJSON(file, r); err != nil {
+		return nil, err
+	}
+	_ = r.Begin(ctx, c.db) // End tries again, and reports a failure
+	return r, nil
+}
