@@ -141,7 +141,7 @@ func (e *Engine) advance(ctx context.Context, how installer, job *Job) (done boo
 	case StageProving:
 		return false, e.prove(ctx, job)
 	case StageVerifying:
-		return false, e.try(job, StageChecking, how.verify(steady, job))
+		return false, e.try(job, StageChecking, e.verify(ctx, how, job))
 	case StageChecking:
 		err := e.check(ctx, job)
 		if err != nil && ctx.Err() != nil {

@@ -2,10 +2,14 @@ package install
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"redflag/agent/install/checks"
+	"redflag/agent/packages/transaction"
 	"redflag/agent/process"
 	"redflag/api"
 	"redflag/internal/backoff"
@@ -18,6 +22,27 @@ const (
 	// gateEvery is the pause between two rounds.
 	gateEvery = time.Second
 )
+
+// verify has the installer look at the machine. If it finds stopped services, the health checks still
+// run: only their failure rolls a patch set back.
+func (e *Engine) verify(ctx context.Context, how installer, job *Job) error {
+	err := how.verify(context.WithoutCancel(ctx), job)
+	down, ok := errors.AsType[servicesError](err)
+	if !ok {
+		return err
+	}
+	if slices.ContainsFunc(job.how().Checks, down.fails) { // a service that keeps crashing could pass one round
+		return api.Failf(api.ErrorHealth, "%w", err)
+	}
+	unhealthy := e.check(ctx, job)
+	if ctx.Err() != nil {
+		return transaction.ErrDetached // the agent's next start looks again
+	}
+	if unhealthy != nil {
+		return fmt.Errorf("%w; %w", err, unhealthy)
+	}
+	return err
+}
 
 // check is the health gate: it returns nil once all checks pass in one round.
 func (e *Engine) check(ctx context.Context, job *Job) error {

@@ -167,3 +167,25 @@ func TestDependentPackageStaysUpgraded(t *testing.T) {
 		require.Equal(t, version == "1.0", strings.Contains(err.Error(), "undone: fragile 2.0, solid 2.0"), err)
 	}
 }
+
+// stopsWeb is an installer after which web.service is down.
+type stopsWeb struct{ installer }
+
+func (stopsWeb) verify(context.Context, *Job) error { return servicesError{"web.service"} }
+
+func TestHealthChecksJudgeAStoppedService(t *testing.T) {
+	for check, want := range map[api.HealthCheck]api.ErrorClass{
+		{Kind: api.CheckUnit, Target: "web"}:      api.ErrorHealth,
+		{Kind: api.CheckCommand, Target: "false"}: api.ErrorHealth,
+		{Kind: api.CheckCommand, Target: "true"}:  api.ErrorInstall,
+	} {
+		job := &Job{Progress: Progress{New: recordFor(api.InstallPatches, "1", nil)}}
+		job.New.Install.Checks = []api.HealthCheck{check}
+		if want == api.ErrorHealth {
+			job.New.Install.CheckWithin = 1
+		}
+		err := newBox(t).engine(t).verify(t.Context(), stopsWeb{}, job)
+		require.ErrorContains(t, err, "web.service")
+		require.Equal(t, want, ClassOf(err), check)
+	}
+}

@@ -13,6 +13,7 @@ import (
 
 	"redflag/agent/packages/transaction"
 	"redflag/agent/system"
+	"redflag/api"
 	"redflag/internal/backoff"
 	"redflag/internal/durable"
 )
@@ -202,5 +203,17 @@ func (w *serviceWait) look(now map[string]system.Service, failed []string) (fina
 		return final, nil
 	}
 	slices.Sort(down)
-	return time.Since(w.since) >= patience, fmt.Errorf("services have failed since the install: %s", strings.Join(down, ", "))
+	return time.Since(w.since) >= patience, servicesError(down)
+}
+
+// servicesError names the services that an install has stopped.
+type servicesError []string
+
+func (e servicesError) Error() string {
+	return "services have failed since the install: " + strings.Join(e, ", ")
+}
+
+// fails reports whether a health check asks for one of the services.
+func (e servicesError) fails(c api.HealthCheck) bool {
+	return c.Kind == api.CheckUnit && (slices.Contains(e, c.Target) || slices.Contains(e, c.Target+".service"))
 }
