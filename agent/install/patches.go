@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"slices"
@@ -96,7 +95,7 @@ func (p *patchInstaller) stage(ctx context.Context, job *Job) error {
 		return err
 	}
 	work.BeforeRepair = job.Begin
-	plan, err := prepare(ctx, manager, work, &job.out)
+	plan, err := p.prepare(ctx, job, manager, work)
 	if err != nil && api.ClassOf(err) != "" {
 		job.out.Reset() // the error already has all the details
 	}
@@ -113,7 +112,21 @@ func (p *patchInstaller) stage(ctx context.Context, job *Job) error {
 	if !job.Kept {
 		return p.recordBefore(job, work.Set, plan)
 	}
-	if missing := len(work.Set.Packages) - len(changes); missing > 0 {
+	return explainStaying(job, work, plan)
+}
+
+// explainStaying says why a rollback by command leaves packages out. It returns an error if that leaves nothing to do.
+func explainStaying(job *Job, work *patchset.Job, plan *patchset.Plan) error {
+	changes := plan.Changes
+	if missing := len(work.Set.Packages) - plan.Result.Installed; missing > 0 {
+		if kept := plan.Result.Kept; len(work.Undo) > 0 && len(kept) > 0 {
+			why := fmt.Sprintf("apt cannot roll back %s (%s: %s)", names(kept), kept[0].Name, kept[0].Reason)
+			if len(changes) == 0 {
+				return api.Failf(api.ErrorNoPrevious, "%s", why)
+			}
+			fmt.Fprintln(&job.out, why)
+			return nil
+		}
 		fmt.Fprintf(&job.out, "%d of %d packages stay: the versions before were not saved, and the sources no longer have them\n", missing, len(work.Set.Packages))
 		if len(changes) == 0 {
 			return api.Failf(api.ErrorNoPrevious, "the machine has saved none of the versions before the patch set, and its package sources have none")
@@ -124,13 +137,18 @@ func (p *patchInstaller) stage(ctx context.Context, job *Job) error {
 
 // prepare plans and fetches, and repeats both if the installed packages have changed meanwhile. A
 // download can take hours, and the package manager resolves dependencies again when it installs.
-func prepare(ctx context.Context, manager packages.Manager, work *patchset.Job, out io.Writer) (*patchset.Plan, error) {
+func (p *patchInstaller) prepare(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job) (*patchset.Plan, error) {
 	for range maxTries {
 		before, err := manager.Packages(ctx)
 		if err != nil {
 			return nil, err
 		}
-		plan, err := manager.Prepare(ctx, work, out)
+		if job.Kept {
+			if err := p.invert(ctx, job, manager, work); err != nil {
+				return nil, err
+			}
+		}
+		plan, err := manager.Prepare(ctx, work, &job.out)
 		if err != nil {
 			return nil, err
 		}
@@ -216,7 +234,7 @@ func (p *patchInstaller) resume(ctx context.Context, job *Job) error {
 		return err
 	}
 	work.Begun = plan.All()
-	_, err = prepare(ctx, manager, work, &job.out)
+	_, err = p.prepare(ctx, job, manager, work)
 	return err
 }
 
@@ -279,6 +297,9 @@ func (p *patchInstaller) verify(ctx context.Context, job *Job) error {
 	if err := p.observe(ctx, job); err != nil {
 		return err
 	}
+	if err := p.verifyRollback(ctx, job); err != nil {
+		return err
+	}
 	if err := p.verifyKernel(ctx, job); err != nil {
 		return err
 	}
@@ -326,7 +347,7 @@ func (p *patchInstaller) observe(ctx context.Context, job *Job) error {
 
 // holds returns nil if there is nothing to do for the set. Packages that were kept back may be installable now.
 func (p *patchInstaller) holds(ctx context.Context, job *Job) error {
-	if strings.HasPrefix(job.New.Version, adoptedVersion("before.")) {
+	if isBefore(&job.New) {
 		return nil
 	}
 	err := p.observe(ctx, job)

@@ -31,6 +31,7 @@ func (p *patchInstaller) recordBefore(job *Job, set *api.PatchSet, plan *patchse
 			before.Packages = append(before.Packages, api.PatchPackage{Name: c.Name, Arch: c.Arch, Version: c.Installed})
 		}
 	}
+	undo := plan.Undo
 	last, again := job.Old, job.Old != nil && job.Old.Version == job.New.Version
 	if again {
 		var err error
@@ -45,6 +46,11 @@ func (p *patchInstaller) recordBefore(job *Job, set *api.PatchSet, plan *patchse
 				return slices.ContainsFunc(old.Set.Indexes, func(o api.FrozenIndex) bool { return o.Origins[0] == i.Origins[0] })
 			}))
 			if again {
+				first, err := p.undoOf(job, job.Old, last)
+				if err != nil {
+					return err
+				}
+				undo = mergeUndo(first, undo)
 				saved = slices.Concat(saved, p.savedFor(last))
 				before.Packages = append(before.Packages, slices.DeleteFunc(old.Set.Packages, func(x api.PatchPackage) bool {
 					return slices.ContainsFunc(before.Packages, func(b api.PatchPackage) bool { return b.Name == x.Name && b.Arch == x.Arch })
@@ -61,7 +67,11 @@ func (p *patchInstaller) recordBefore(job *Job, set *api.PatchSet, plan *patchse
 		Install: &api.Install{Type: api.InstallPatches, Confined: confined},
 	}
 	err = p.store.Put(&old, func(dir string) error {
-		return errors.Join(durable.WriteFile(filepath.Join(dir, old.FileName), b, versions.ModePrivate), durable.WriteJSON(filepath.Join(dir, fileSaved), saved))
+		return errors.Join(
+			durable.WriteFile(filepath.Join(dir, old.FileName), b, versions.ModePrivate),
+			durable.WriteJSON(filepath.Join(dir, fileSaved), saved),
+			durable.WriteJSON(filepath.Join(dir, fileUndo), undo),
+		)
 	})
 	if err != nil {
 		return err
@@ -242,24 +252,32 @@ func (p *patchInstaller) undone(ctx context.Context, job *Job, manager packages.
 
 // restored returns an error unless the machine has all versions from before the install.
 func (p *patchInstaller) restored(ctx context.Context, job *Job, manager packages.Manager) error {
+	missing, err := p.unrestored(ctx, job, manager)
+	if len(missing) > 0 {
+		return fmt.Errorf("%s; the other packages were rolled back", patchset.Names(missing))
+	}
+	return err
+}
+
+// unrestored returns the versions from before the install that the machine lacks.
+func (p *patchInstaller) unrestored(ctx context.Context, job *Job, manager packages.Manager) (missing []api.PackageChange, err error) {
+	if m, ok := manager.(packages.DpkgUser); ok {
+		return p.inverted(ctx, job, m.Database())
+	}
 	before, err := p.patchJob(job, *job.Old, true)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	installed, err := manager.Packages(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	var missing []api.PackageChange
 	for _, x := range before.Set.Packages {
 		if !slices.ContainsFunc(installed, func(have api.Package) bool { return have.Name == x.Name && have.Version == x.Version }) {
 			missing = append(missing, api.PackageChange{Name: x.Name, Version: x.Version})
 		}
 	}
-	if len(missing) > 0 {
-		return fmt.Errorf("%s; the other packages were rolled back", patchset.Names(missing))
-	}
-	return nil
+	return missing, nil
 }
 
 // unfinished returns the plan's changes that stopped half-way. The patch set must not remove
@@ -301,6 +319,11 @@ func (p *patchInstaller) back(ctx context.Context, job *Job, manager packages.Ma
 	if whole && len(work.Set.Packages) == 0 {
 		return nil // the set has replaced nothing on this machine
 	}
+	if whole && !job.Kept {
+		if err := p.invert(ctx, job, manager, work); err != nil {
+			return err
+		}
+	}
 	if !whole {
 		work.Set.Packages = slices.DeleteFunc(work.Set.Packages, func(x api.PatchPackage) bool {
 			return !slices.ContainsFunc(only, func(c api.PackageChange) bool { return c.Name == x.Name }) // all architectures share one version
@@ -323,8 +346,8 @@ func (p *patchInstaller) back(ctx context.Context, job *Job, manager packages.Ma
 		switch {
 		case len(plan.Changes) > 0:
 			return p.runBack(ctx, job, manager, work)
-		case whole && p.observe(ctx, job) != nil:
-			return nil // an earlier run of the agent has returned to them
+		case whole && (len(work.Set.Packages) == 0 || p.observe(ctx, job) != nil):
+			return nil //nolint:nilerr // an earlier run of the agent has returned to them
 		default:
 			return errors.New("the versions before were not saved, and the machine's package sources no longer have them")
 		}

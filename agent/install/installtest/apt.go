@@ -46,7 +46,7 @@ func UseApt(tb testing.TB) {
 	dir, temp := tb.TempDir(), filepath.Clean(os.TempDir())
 	server := httptest.NewServer(http.FileServer(http.Dir(temp)))
 	tb.Cleanup(server.Close)
-	for _, name := range []string{"apt-get", "apt-cache"} {
+	for _, name := range []string{"apt-get", "apt-cache", "apt-mark"} {
 		program, err := exec.LookPath(name)
 		if err != nil {
 			return // NeedApt skips the test

@@ -50,7 +50,7 @@ func (m *Manager) Prepare(ctx context.Context, of *patchset.Job, out io.Writer) 
 		}
 	}
 	j := &job{Manager: m, Job: of, plan: &patchset.Plan{}}
-	for _, step := range []func(context.Context) error{j.configure, j.update, j.solve, j.planUnused} {
+	for _, step := range []func(context.Context) error{j.configure, j.update, j.solve, j.planUnused, j.noteUndo} {
 		if err := step(ctx); err != nil {
 			return nil, j.unrepaired(ctx, err)
 		}
@@ -148,6 +148,9 @@ func (m *Manager) Command(of *patchset.Job, scriptTime time.Duration) (transacti
 		options = options[:2]
 	}
 	c := transaction.Command{Argv: j.argv(j.upgrade(plan.Changes, options...)...), Env: env, Timeout: scriptTime}
+	if of.Back {
+		c.After = j.restoreMarks()
+	}
 	if len(plan.Kernels) > 0 {
 		c.Before = append(j.argv(quiet, "--yes", "--no-download", "remove"), qualified(plan.Kernels)...)
 	}
@@ -246,7 +249,13 @@ func (j *job) upgrade(changes []api.PackageChange, args ...string) []string {
 		args = append(args, "--no-remove")
 	}
 	if j.Back {
-		return append(append(args, "dist-upgrade"), removals...)
+		args = append(args, "dist-upgrade")
+		for _, c := range changes {
+			if c.Installed == "" && c.Version != "" {
+				args = append(args, c.Name+":"+c.Arch+"="+c.Version)
+			}
+		}
+		return append(args, removals...)
 	}
 	return append(append(args, "--with-new-pkgs", "upgrade"), removals...)
 }

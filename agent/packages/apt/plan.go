@@ -22,9 +22,17 @@ func (j *job) solve(ctx context.Context) error {
 		j.plan.Options = []string{"--fix-broken"} // their dependencies may not be unpacked yet
 	}
 	take, err := j.choose(ctx)
+	if err == nil && len(j.Undo) > 0 {
+		return j.solveUndo(ctx, take)
+	}
 	if err != nil || len(take) == 0 && (j.Back || len(j.unfinished) == 0) {
 		return err
 	}
+	return j.settle(ctx, take)
+}
+
+// settle plans the choices that are possible within the set.
+func (j *job) settle(ctx context.Context, take []choice) error {
 	for { // each round drops a choice, or adds its removals once
 		if err := j.pin(take); err != nil {
 			return err

@@ -33,6 +33,8 @@ type Job struct {
 	Confined bool
 	// Back says that the versions are older than the installed ones.
 	Back bool
+	// Undo is what remains to be done of a whole rollback. Set allows exactly these changes.
+	Undo []Undo
 	// Rehearsal says that the job only plans, and fetches no packages.
 	Rehearsal bool
 	// Ahead says that the job fetches packages for a later job, and changes nothing.

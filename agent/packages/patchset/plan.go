@@ -23,6 +23,9 @@ type Plan struct {
 	Unneeded []api.PackageChange `json:"unneeded,omitempty"`
 	// Saved are the files in Job.Saved that a rollback of the plan needs.
 	Saved []string `json:"saved,omitempty"`
+	// Undo is the inverse of Changes and Unneeded, if the package manager can carry that out. In the plan of a
+	// rollback it is copied from the Job.
+	Undo []Undo `json:"undo,omitempty"`
 	// Result has what is left out, and why.
 	Result api.PatchResult `json:"result"`
 	// Used are the URLs of the sources that apt has read. Only the planning needs them.

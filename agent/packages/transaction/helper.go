@@ -63,8 +63,10 @@ func (r *result) run(dir string, c Command) error {
 	if len(c.Before) > 0 {
 		_ = r.watch(c, c.Before, output)
 	}
-	if err := r.watch(c, c.Argv, output); err != nil {
-		return fmt.Errorf("%s: %w", name, err)
+	for _, argv := range append([][]string{c.Argv}, c.After...) {
+		if err := r.watch(c, argv, output); err != nil {
+			return fmt.Errorf("%s: %w", filepath.Base(argv[0]), err)
+		}
 	}
 	return nil
 }

@@ -33,6 +33,8 @@ type Command struct {
 	Env  []string `json:"env,omitempty"` // besides the basic variables
 	// Before is another command of the package manager that runs first. Its result is ignored.
 	Before []string `json:"before,omitempty"`
+	// After are commands that run last, if Argv has succeeded.
+	After [][]string `json:"after,omitempty"`
 	// HoldLock is a file whose lock the helper holds while the package manager runs,
 	// and AwaitLock one whose lock nobody may hold when it starts. Both may be empty.
 	HoldLock  string `json:"hold_lock,omitempty"`

@@ -1,0 +1,170 @@
+package install
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/agent/install/installtest"
+	"redflag/api"
+	"redflag/internal/tier"
+)
+
+// apt runs a program of apt as an administrator does.
+func (b box) apt(t *testing.T, program string, args ...string) string {
+	t.Helper()
+	dir := b.Path("by", "hand", "apt") // UseApt finds the machine three levels up
+	require.NoError(t, os.MkdirAll(filepath.Join(dir, "lists", "partial"), 0o755))
+	config := filepath.Join(dir, "apt.conf")
+	require.NoError(t, os.WriteFile(config, fmt.Appendf(nil, `Dir::State::Lists "%s/lists"; Dir::Cache %[1]q; Dpkg::Options:: "--force-confold";`, dir), 0o600))
+	out, err := exec.Command(program, append([]string{"--config-file", config}, args...)...).CombinedOutput()
+	require.NoError(t, err, string(out))
+	return string(out)
+}
+
+// drawn is a random history of packages. debs has them by version and name; the patch set has version 2.
+type drawn struct {
+	debs [4]map[string][]byte
+	auto []string
+	set  []byte
+}
+
+func draw(t *testing.T, seed int) (d drawn) {
+	t.Helper()
+	random := rand.New(rand.NewPCG(uint64(seed), 0))
+	approved := map[string]string{}
+	add := func(name string, first, last int, oldFields, newFields string) {
+		names := slices.DeleteFunc(everyConffile(), func(string) bool { return random.IntN(8) > 0 })
+		for version := first; version <= last; version++ {
+			fields := oldFields
+			if version >= 2 {
+				fields = newFields
+				approved[name] = "2"
+			}
+			files := configured(name, version, names)
+			files["DEBIAN/control"] = fmt.Sprintf("Package: %s\nVersion: %d\nArchitecture: all\nMaintainer: m\nDescription: d\n%s\n", name, version, fields)
+			if d.debs[version] == nil {
+				d.debs[version] = map[string][]byte{}
+			}
+			d.debs[version][name] = installtest.DebNamed(t, name, strconv.Itoa(version), files)
+		}
+		if first == 0 && random.IntN(2) == 0 {
+			d.auto = append(d.auto, name)
+		}
+	}
+	fates := []func(){
+		func() {
+			add("grows", 0, 3, "", "Depends: added")
+			add("added", 2, 3, "", "")
+		},
+		func() {
+			add("breaks", 0, 3, "", "Conflicts: removed")
+			add("removed", 0, 1, "", "")
+		},
+		func() {
+			add("user", 0, 3, "Depends: oldname", "Depends: newname")
+			add("oldname", 0, 1, "", "")
+			add("newname", 2, 3, "", "Conflicts: oldname\nReplaces: oldname")
+		},
+		func() { add("plain", 0, 3, "", "") },
+	}
+	for _, i := range random.Perm(len(fates))[1:] {
+		fates[i]()
+	}
+	d.set = append([]byte(`{"removals":["removed","oldname"],`), installtest.PatchSet(t, approved)[1:]...)
+	return d
+}
+
+// offer leaves only one version of the packages in the machine's source.
+func (d drawn) offer(t *testing.T, b box, version int) {
+	t.Helper()
+	require.NoError(t, os.RemoveAll(b.Path("pool")))
+	for name, deb := range d.debs[version] {
+		b.Offer(t, name, strconv.Itoa(version), deb)
+	}
+}
+
+// machine returns a machine that is due for the patch set.
+func (d drawn) machine(t *testing.T) box {
+	t.Helper()
+	b := newBox(t)
+	b.NeedApt(t)
+	for version := range 2 {
+		d.offer(t, b, version)
+		b.Dpkg(t, "--install", "--recursive", b.Path("pool"))
+	}
+	if len(d.auto) > 0 {
+		b.apt(t, "apt-mark", append([]string{"auto"}, d.auto...)...)
+	}
+	b.administer(t)
+	d.offer(t, b, 2)
+	return b
+}
+
+// TestRollbackIsTheInverse compares a machine that has rolled a set back with one that never had it.
+func TestRollbackIsTheInverse(t *testing.T) {
+	installtest.UseApt(t)
+	for seed := range tier.Size(2, 2, 12) {
+		t.Run(strconv.Itoa(seed), func(t *testing.T) {
+			d := draw(t, seed)
+			b := d.machine(t)
+			twin := d.machine(t)
+			same := func(when string) {
+				require.Equal(t, twin.state(t), b.state(t), when)
+				require.Equal(t, twin.apt(t, "apt-mark", "showauto"), b.apt(t, "apt-mark", "showauto"), when)
+			}
+			b.installAndUndo(t, recordFor(api.InstallPatches, "2", d.set), d.set, seed%2 == 0)
+			for name := range d.debs[2] {
+				require.Contains(t, read(t, b.Path("term.log")), "Setting up "+name+" (2)")
+			}
+			same("after the rollback")
+			for _, m := range []box{b, twin} {
+				d.offer(t, m, 3)
+				m.apt(t, "apt-get", "update")
+				m.apt(t, "apt-get", "-y", "--with-new-pkgs", "upgrade")
+			}
+			same("after the next upgrade")
+		})
+	}
+}
+
+func TestRollbackLeavesLaterChanges(t *testing.T) {
+	for _, agent := range []string{"current", "1.0.0"} {
+		t.Run(agent, func(t *testing.T) {
+			b := patchBox(t)
+			b.Offer(t, "solid", "2.0", needing(t, "solid", "2.0", "shared, spare"))
+			for _, name := range []string{"shared", "spare"} {
+				b.Offer(t, name, "2.0", installtest.DebNamed(t, name, "2.0", nil))
+			}
+			r, set := patchSet(t)
+			require.NoError(t, b.install(t, r, set))
+			if agent == "1.0.0" {
+				store := b.engine(t).Store
+				before, err := store.Previous("app")
+				require.NoError(t, err)
+				require.NoError(t, os.Remove(store.Files(before, fileUndo)))
+			}
+			b.byHand(t, needing(t, "fragile", "13", "shared"))
+			require.NoError(t, b.rollBack(t))
+			require.Equal(t, "fragile 13 installed\nshared 2.0 installed\nsolid 1.0 installed", b.packages(t))
+		})
+	}
+}
+
+func TestSecondRollbackChangesNothing(t *testing.T) {
+	b := patchBox(t)
+	first := installtest.PatchSet(t, map[string]string{"fragile": "2.0"})
+	require.NoError(t, b.install(t, recordFor(api.InstallPatches, "2025.1", first), first))
+	r, set := patchSet(t)
+	require.NoError(t, b.install(t, r, set))
+	require.NoError(t, b.rollBack(t))
+	require.Equal(t, api.ErrorNoPrevious, ClassOf(b.rollBack(t)))
+	require.Equal(t, "fragile 2.0 installed\nsolid 1.0 installed", b.packages(t))
+}
