@@ -101,6 +101,9 @@ func (p *patchInstaller) invert(ctx context.Context, job *Job, manager packages.
 	if work.Undo, _, err = p.remaining(ctx, job, m.Database()); err != nil {
 		return err
 	}
+	if !p.host.Machine.HasOlderKernel() {
+		work.Undo = slices.DeleteFunc(work.Undo, func(u patchset.Undo) bool { return p.removesRunningKernel(u.PackageChange) })
+	}
 	work.Set.Packages = nil
 	work.Set.Removals = nil
 	for _, u := range work.Undo {

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
 	"redflag/agent/install/installtest"
@@ -167,4 +168,44 @@ func TestSecondRollbackChangesNothing(t *testing.T) {
 	require.NoError(t, b.rollBack(t))
 	require.Equal(t, api.ErrorNoPrevious, ClassOf(b.rollBack(t)))
 	require.Equal(t, "fragile 2.0 installed\nsolid 1.0 installed", b.packages(t))
+}
+
+func TestRollbackOfTheRunningKernel(t *testing.T) {
+	const image = "linux-image-6.1.0-40-amd64"
+	for name, tc := range map[string]struct {
+		boots string // empty if the old kernel is gone
+		class api.ErrorClass
+	}{
+		"returns":        {boots: "6.1.0-9-amd64"},
+		"boots the same": {boots: "6.1.0-40-amd64", class: api.ErrorBoot},
+		"is the last":    {},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newBootBox(t, reboots+"; echo 6.1.0-40-amd64 >system/proc/sys/kernel/osrelease")
+			b.Offer(t, "solid", "2.0", needing(t, "solid", "2.0", image))
+			b.Offer(t, image, "2.0", installtest.DebNamed(t, image, "2.0", nil))
+			e, _, err := b.patchDay(t, "2026.1")
+			require.NoError(t, err)
+			if tc.boots == "" {
+				require.NoError(t, os.Remove(b.Path("system/boot/vmlinuz-6.1.0-9-amd64")))
+			}
+			e.Host.RebootCommand[2] += "; echo " + tc.boots + " >system/proc/sys/kernel/osrelease"
+			set, err := e.Store.Current(api.PatchesArtifact)
+			require.NoError(t, err)
+			before, err := e.Store.Previous(api.PatchesArtifact)
+			require.NoError(t, err)
+
+			err = e.Run(t.Context(), &Job{Progress: Progress{New: *before, Old: set, Kept: true}, Save: b.save, Log: hclog.NewNullLogger()})
+			if tc.class == "" {
+				require.NoError(t, err)
+			}
+			require.Equal(t, tc.class, api.ClassOf(err))
+			if tc.boots == "" {
+				require.Contains(t, b.packages(t), image+" 2.0 installed")
+				return
+			}
+			require.Equal(t, allOld, b.packages(t))
+			require.Equal(t, tc.boots, e.Host.Machine.RunningKernel())
+		})
+	}
 }

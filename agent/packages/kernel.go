@@ -4,6 +4,7 @@ import (
 	"context"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"redflag/internal/sources/pkgversion"
@@ -18,7 +19,7 @@ type kernelReplacer interface {
 // PendingKernel says which kernel is installed and newer than the running one, or "". A reboot ends
 // this only if the boot loader starts that kernel.
 func (m *Machine) PendingKernel(ctx context.Context) string {
-	running, _ := m.Fact("proc/sys/kernel/osrelease")
+	running := m.RunningKernel()
 	if newer := newestKernel(running, m.kernels()); newer != running {
 		return "kernel " + newer + " is installed, and " + running + " is running"
 	}
@@ -27,6 +28,21 @@ func (m *Machine) PendingKernel(ctx context.Context) string {
 		return ""
 	}
 	return *m.kernel.GetFor(m.PackagesChanged(), restartLife, func() *string { return new(manager.ReplacedKernel(ctx)) })
+}
+
+// RunningKernel returns the release of the running kernel, or "" if it is not known.
+func (m *Machine) RunningKernel() string {
+	release, _ := m.Fact("proc/sys/kernel/osrelease")
+	return release
+}
+
+// HasOlderKernel reports whether /boot has an older kernel of the running one's flavour.
+func (m *Machine) HasOlderKernel() bool {
+	running := parseKernel(m.RunningKernel())
+	return slices.ContainsFunc(m.kernels(), func(release string) bool {
+		other := parseKernel(release)
+		return other.flavour == running.flavour && other.older(other.version, running.version)
+	})
 }
 
 // kernels returns the releases of the kernels in /boot.
