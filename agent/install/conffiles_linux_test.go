@@ -171,3 +171,34 @@ func TestRollbackOfWhatAReleasedAgentSaved(t *testing.T) {
 	require.Equal(t, "mine", read(t, b.Path("root/etc/web/a---.edited")))
 	require.NoFileExists(t, b.Path("root/etc/web/aaaa.edited.dpkg-dist"))
 }
+
+func TestRollbackOfDroppedConffiles(t *testing.T) {
+	installtest.UseApt(t)
+	for _, agent := range []string{"current", "1.0.0"} {
+		b, _ := webBox(t)
+		dir := b.Path("root/etc/web") + "/"
+		files := configured("web", 2, everyConffile())
+		files["DEBIAN/conffiles"] += "remove-on-upgrade /etc/web/aa--.untouched\n"
+		files["DEBIAN/preinst"] = "#!/bin/sh\ncd " + dir + " && rm aa--.edited aa-a.edited a---.untouched\n"
+		files["DEBIAN/postinst"] = "#!/bin/sh\ncd " + dir + " && printf generated >aa--.edited && ln -s aaaa.untouched aa-a.edited\n"
+		b.Offer(t, "web", "2", installtest.DebNamed(t, "web", "2", files))
+		set := installtest.PatchSet(t, map[string]string{"web": "2"})
+		r := recordFor(api.InstallPatches, "2", set)
+		require.NoError(t, b.install(t, r, set))
+		require.NoFileExists(t, dir+"aa--.untouched")
+		require.NoError(t, os.Remove(dir+"a---.edited"))
+		want := map[string]string{
+			"aa--.untouched": "a", "a---.untouched": "a", "aaaa.untouched": "a", "aa--.edited": "mine", "aa-a.edited": "mine",
+			"aa--.edited.rollback.dpkg-old": "generated", "aa-a.edited.rollback.dpkg-old": "a",
+		}
+		if agent == "1.0.0" {
+			require.NoError(t, os.Remove(b.engine(t).Store.Files(&r, fileConffiles)))
+			want = map[string]string{"aa--.untouched": "a"}
+		}
+		require.NoError(t, b.rollBack(t))
+		require.NoFileExists(t, dir+"a---.edited", agent)
+		for name, content := range want {
+			require.Equal(t, content, read(t, dir+name), "%s: %s", agent, name)
+		}
+	}
+}

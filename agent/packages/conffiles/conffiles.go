@@ -40,6 +40,7 @@ type conffile struct {
 	Path     string `json:"path"`
 	Sum      string `json:"sum"`
 	Obsolete bool   `json:"obsolete,omitempty"`
+	Dropped  bool   `json:"dropped,omitempty"`
 	// Link is set if Path is a link. dpkg follows it, so File is then its target.
 	Link File `json:"link,omitzero"`
 	File File `json:"file"`
@@ -47,6 +48,8 @@ type conffile struct {
 	Dist File `json:"dist"`
 	// New is the default that dpkg has unpacked, and not put in place.
 	New File `json:"new"`
+	// Aside is a copy of the content that a rollback has decided against.
+	Aside File `json:"aside,omitzero"`
 }
 
 // isDefault reports whether the file has the content that its package has brought.
@@ -56,7 +59,7 @@ func (c conffile) isDefault() bool {
 }
 
 func readConffile(db dpkg.Database, record dpkg.Conffile) (c conffile, err error) {
-	c = conffile{Path: record.Path, Sum: record.MD5, Obsolete: record.Obsolete}
+	c = conffile{Path: record.Path, Sum: record.MD5, Obsolete: record.Obsolete, Dropped: record.Dropped}
 	path := filepath.Join(db.Root(), c.Path)
 	if c.File, err = readFile(path); err != nil {
 		return c, err
@@ -76,6 +79,9 @@ func readConffile(db dpkg.Database, record dpkg.Conffile) (c conffile, err error
 }
 
 func (c conffile) restore() error {
+	if err := c.Aside.Restore(); err != nil {
+		return err
+	}
 	return errors.Join(c.File.Restore(), c.Link.Restore(), c.Dist.Restore(), c.New.Restore())
 }
 

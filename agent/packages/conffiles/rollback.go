@@ -3,6 +3,7 @@ package conffiles
 import (
 	"context"
 	"errors"
+	"reflect"
 	"slices"
 
 	"redflag/agent/packages/dpkg"
@@ -45,6 +46,7 @@ func Plan(ctx context.Context, db dpkg.Database, changes []api.PackageChange, sa
 				to.Files = append(to.Files, was)
 			case known:
 				to.Files = append(to.Files, withLaterEdits(was, now))
+			case now.Dropped && now.File.Missing: // dpkg restores it
 			case now.Obsolete || !now.isDefault(): // dpkg handles an unchanged default
 				to.Files = append(to.Files, now)
 			}
@@ -73,13 +75,22 @@ func (c conffile) shipped() bool { return c.Sum != noSum && !c.Obsolete }
 // withLaterEdits returns a file as it was before the install, unless an administrator has changed it since.
 func withLaterEdits(was, now conffile) conffile {
 	added := was.Sum == noSum && was.File.Missing
+	dropped := now.Sum == noSum || now.Dropped
 	switch {
+	case now.File.Missing && was.Obsolete && now.Obsolete && !dropped: // deleted by an administrator, or by a script's plain rm
+		if !was.isDefault() {
+			now.Aside = was.aside()
+		}
+		return now
 	case now.File.Missing && !now.shipped(): // the install has removed it
 		return was
 	case added && now.isDefault() && now.Link.Path == "":
 		return was
 	case added:
 		return now
+	case dropped && was.Sum != noSum && !was.Dropped && !reflect.DeepEqual(was.entry(), now.entry()): // the install has replaced it
+		was.Aside = now.aside()
+		return was
 	case was.isDefault() && now.isDefault():
 		now.File.Content = was.File.Content
 	}
@@ -90,6 +101,24 @@ func withLaterEdits(was, now conffile) conffile {
 		now.Dist = was.Dist
 	}
 	return now
+}
+
+// entry returns the file or the link at the path itself.
+func (c conffile) entry() File {
+	if c.Link.Path != "" {
+		return c.Link
+	}
+	return c.File
+}
+
+// aside returns a copy of the entry, with a suffix that the readers of configuration directories commonly ignore.
+func (c conffile) aside() File {
+	f := c.entry()
+	if f.Path == "" || f.Missing {
+		return File{}
+	}
+	f.Path += ".rollback.dpkg-old"
+	return f
 }
 
 // Begin is called before dpkg runs, because the scripts of a package start its service. A package that

@@ -19,6 +19,8 @@ type Conffile struct {
 	MD5 string
 	// Obsolete says that the installed version of the package does not bring it any more.
 	Obsolete bool
+	// Dropped says that the package has told dpkg to delete the file, with remove-on-upgrade.
+	Dropped bool
 }
 
 // Conffiles lists the configuration files of a package that is or was installed.
@@ -40,7 +42,7 @@ func ParseConffiles(text string) (out []Conffile) {
 		if at <= 0 || !strings.HasPrefix(rest, "/") {
 			continue
 		}
-		out = append(out, Conffile{Path: rest[:at], MD5: rest[at+1:], Obsolete: obsolete || removed})
+		out = append(out, Conffile{Path: rest[:at], MD5: rest[at+1:], Obsolete: obsolete || removed, Dropped: removed})
 	}
 	return out
 }
