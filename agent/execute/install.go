@@ -128,7 +128,8 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 			}
 			return err
 		},
-		Stop: t.agent.Done(),
+		Stop:     t.agent.Done(),
+		NoReboot: !e.allowReboot,
 		Watch: func(s install.Stage) {
 			t.log.Debug("install stage", "stage", string(s))
 			e.setPhase(t, phaseOf(s))

@@ -107,6 +107,8 @@ type Job struct {
 	// true in a rollback, which ignores the result. Otherwise a StayUpError skips the restart, and any other error ends Run:
 	// the next Run continues here.
 	BeforeRestart func(ctx context.Context, undo bool) error
+	// NoReboot says that the machine's owner allows no restart for a patch set.
+	NoReboot bool
 	// Afford is called before a patch set fetches its packages; it may be nil.
 	Afford patchset.Afford
 	// Watch is called with each stage; it may be nil.
@@ -215,6 +217,11 @@ type rebooter interface {
 type postponer interface {
 	// postpone records that the restart is pending, and why.
 	postpone(job *Job, why error)
+}
+
+// revertRestarter is an installer whose rollback can need a restart of the machine, even if it has failed.
+type revertRestarter interface {
+	revertNeedsRestart(ctx context.Context, job *Job) bool
 }
 
 // revertVerifier is an installer that checks the machine after the restart of a rollback.

@@ -118,7 +118,13 @@ func (p *patchInstaller) stage(ctx context.Context, job *Job) error {
 // explainStaying says why a rollback by command leaves packages out. It returns an error if that leaves nothing to do.
 func explainStaying(job *Job, work *patchset.Job, plan *patchset.Plan) error {
 	changes := plan.Changes
-	if missing := len(work.Set.Packages) - plan.Result.Installed; missing > 0 {
+	missing := len(work.Set.Packages) - plan.Result.Installed
+	for _, u := range work.Undo {
+		if u.Unfinished() && !patchset.Has(changes, u.PackageChange) {
+			missing--
+		}
+	}
+	if missing > 0 {
 		if kept := plan.Result.Kept; len(work.Undo) > 0 && len(kept) > 0 {
 			why := fmt.Sprintf("apt cannot roll back %s (%s: %s)", names(kept), kept[0].Name, kept[0].Reason)
 			if len(changes) == 0 {
@@ -195,6 +201,9 @@ func (p *patchInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
 	}
 	if err := p.upgrade(ctx, job); err != nil {
 		return RestartNone, err
+	}
+	if err := p.recordMarks(ctx, job); err != nil {
+		job.Log.Warn("marks of added packages not recorded", telemetry.KeyError, err)
 	}
 	if _, err := p.fileInstaller.apply(ctx, job); err != nil {
 		return RestartNone, err

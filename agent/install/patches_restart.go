@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"slices"
-	"strings"
 
 	"redflag/api"
 	"redflag/internal/durable"
@@ -44,7 +42,7 @@ func (p *patchInstaller) restarts(artifact string) (r restarts, err error) {
 // boot is no reason. The same set tries again, because an operator has asked for that.
 func (p *patchInstaller) restart(ctx context.Context, job *Job) (Restart, error) {
 	if job.Kept {
-		return p.restartBack(job)
+		return p.restartBack(ctx, job)
 	}
 	policy := job.how().Reboot
 	if policy != api.RebootIfNeeded && policy != api.RebootAlways {
@@ -64,48 +62,6 @@ func (p *patchInstaller) restart(ctx context.Context, job *Job) (Restart, error)
 		fmt.Fprintln(&job.out, "The package manager has not said whether the machine needs a restart; dnf needs the package dnf-utils for that.")
 	}
 	return RestartNone, nil
-}
-
-// restartBack decides whether the machine restarts after a rollback by command. It does so to leave a
-// removed kernel, if the set itself was allowed to restart it.
-func (p *patchInstaller) restartBack(job *Job) (Restart, error) {
-	if !p.runsRemovedKernel(job) {
-		return RestartNone, nil
-	}
-	if policy := job.Old.Install.Reboot; policy == api.RebootIfNeeded || policy == api.RebootAlways {
-		return RestartSystem, nil
-	}
-	job.BootID, _ = p.host.BootID() // the note lasts until it changes
-	p.postpone(job, errors.New("the rollback has removed the running kernel, and the patch set allows no restart"))
-	return RestartNone, nil
-}
-
-// removesRunningKernel goes by the name: Debian's packages of a kernel's image and modules have its release in theirs.
-func (p *patchInstaller) removesRunningKernel(c api.PackageChange) bool {
-	release := p.host.Machine.RunningKernel()
-	return c.Version == "" && release != "" && strings.Contains(c.Name, "-"+release)
-}
-
-// runsRemovedKernel reports whether the job's rollback has removed the running kernel.
-func (p *patchInstaller) runsRemovedKernel(job *Job) bool {
-	_, before := job.setAndBefore()
-	if before == nil {
-		return false
-	}
-	work, err := p.patchJob(job, *before, true)
-	if err != nil {
-		return false
-	}
-	plan, err := work.Plan() // there is none if the set has changed nothing
-	return err == nil && slices.ContainsFunc(plan.All(), p.removesRunningKernel)
-}
-
-// verifyRevert implements revertVerifier.
-func (p *patchInstaller) verifyRevert(_ context.Context, job *Job) error {
-	if job.Restart == RestartSystem && p.runsRemovedKernel(job) {
-		return api.Failf(api.ErrorBoot, "the machine has restarted, and still runs the kernel %s of the patch set; check its boot loader", p.host.Machine.RunningKernel())
-	}
-	return nil
 }
 
 // verifyKernel returns an error if the machine has restarted for a kernel, and runs an older one.

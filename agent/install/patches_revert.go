@@ -31,7 +31,7 @@ func (p *patchInstaller) recordBefore(job *Job, set *api.PatchSet, plan *patchse
 			before.Packages = append(before.Packages, api.PatchPackage{Name: c.Name, Arch: c.Arch, Version: c.Installed})
 		}
 	}
-	undo := plan.Undo
+	undo, kernel := plan.Undo, p.host.Machine.RunningKernel()
 	last, again := job.Old, job.Old != nil && job.Old.Version == job.New.Version
 	if again {
 		var err error
@@ -50,7 +50,7 @@ func (p *patchInstaller) recordBefore(job *Job, set *api.PatchSet, plan *patchse
 				if err != nil {
 					return err
 				}
-				undo = mergeUndo(first, undo)
+				undo, kernel = mergeUndo(first, undo), p.kernelBefore(last)
 				saved = slices.Concat(saved, p.savedFor(last))
 				before.Packages = append(before.Packages, slices.DeleteFunc(old.Set.Packages, func(x api.PatchPackage) bool {
 					return slices.ContainsFunc(before.Packages, func(b api.PatchPackage) bool { return b.Name == x.Name && b.Arch == x.Arch })
@@ -71,6 +71,7 @@ func (p *patchInstaller) recordBefore(job *Job, set *api.PatchSet, plan *patchse
 			durable.WriteFile(filepath.Join(dir, old.FileName), b, versions.ModePrivate),
 			durable.WriteJSON(filepath.Join(dir, fileSaved), saved),
 			durable.WriteJSON(filepath.Join(dir, fileUndo), undo),
+			durable.WriteJSON(filepath.Join(dir, fileKernel), kernel),
 		)
 	})
 	if err != nil {
@@ -137,6 +138,9 @@ func (p *patchInstaller) restore(ctx context.Context, job *Job) error {
 	}
 	if err := p.findBroken(ctx, job, manager, work); err != nil {
 		return err
+	}
+	if job.failedToBootBack() {
+		return partialError("the other changes of the rollback stay")
 	}
 	whole := job.Cause != nil && job.Cause.Class == api.ErrorHealth
 	if job.Old == nil || (len(job.Broken) == 0 && !whole) {
@@ -253,8 +257,11 @@ func (p *patchInstaller) undone(ctx context.Context, job *Job, manager packages.
 // restored returns an error unless the machine has all versions from before the install.
 func (p *patchInstaller) restored(ctx context.Context, job *Job, manager packages.Manager) error {
 	missing, err := p.unrestored(ctx, job, manager)
+	if err == nil {
+		err = p.leftKernel(ctx, job, job.mayRestartBack())
+	}
 	if len(missing) > 0 {
-		return fmt.Errorf("%s; the other packages were rolled back", patchset.Names(missing))
+		return errors.Join(fmt.Errorf("%s; the other packages were rolled back", patchset.Names(missing)), err)
 	}
 	return err
 }

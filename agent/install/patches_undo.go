@@ -31,6 +31,43 @@ func (p *patchInstaller) undoOf(job *Job, set, before *versions.Record) (undo []
 	return undo, nil
 }
 
+// marker is a package manager that tells requested packages from dependencies.
+type marker interface {
+	Manual(ctx context.Context, of *patchset.Job) (func(api.PackageChange) bool, error)
+}
+
+// recordMarks notes which added packages the install itself has marked as manual, as apt does with the successor of a
+// transitional package. A rollback must not take that for an administrator's wish.
+func (p *patchInstaller) recordMarks(ctx context.Context, job *Job) error {
+	manager, work, err := p.current(job)
+	m, ok := manager.(marker)
+	if err != nil || !ok || job.Kept || job.Old == nil {
+		return err
+	}
+	plan, err := work.Plan()
+	if err != nil {
+		return err
+	}
+	added := slices.DeleteFunc(plan.All(), func(c api.PackageChange) bool { return c.Installed != "" })
+	if len(added) == 0 {
+		return nil
+	}
+	manual, err := m.Manual(ctx, work)
+	if err != nil {
+		return err
+	}
+	undo, err := p.undoOf(job, &job.New, job.Old)
+	if err != nil {
+		return err
+	}
+	for i, u := range undo {
+		if u.Version == "" && patchset.Has(added, u.PackageChange) {
+			undo[i].Manual = manual(u.PackageChange)
+		}
+	}
+	return durable.WriteJSON(p.store.Files(job.Old, fileUndo), undo)
+}
+
 // mergeUndo returns the inverse of two tries of one patch set.
 func mergeUndo(first, second []patchset.Undo) []patchset.Undo {
 	all := slices.Clone(second)
@@ -65,7 +102,10 @@ func (p *patchInstaller) remaining(ctx context.Context, job *Job, db dpkg.Databa
 			}
 		}
 		switch {
+		case have.Version == u.Version && (u.Version == "" || have.Status == dpkg.Installed):
 		case have.Version == u.Version:
+			u.Installed = u.Version
+			todo = append(todo, u)
 		case have.Version == u.Installed && !have.Hold:
 			todo = append(todo, u)
 		default:
@@ -98,12 +138,11 @@ func (p *patchInstaller) invert(ctx context.Context, job *Job, manager packages.
 	if set, _ := job.setAndBefore(); isBefore(set) {
 		return api.Failf(api.ErrorNoPrevious, "the machine has rolled back its last patch set already")
 	}
-	if work.Undo, _, err = p.remaining(ctx, job, m.Database()); err != nil {
+	todo, foreign, err := p.remaining(ctx, job, m.Database())
+	if err != nil {
 		return err
 	}
-	if !p.host.Machine.HasOlderKernel() {
-		work.Undo = slices.DeleteFunc(work.Undo, func(u patchset.Undo) bool { return p.removesRunningKernel(u.PackageChange) })
-	}
+	work.Undo = p.spareKernels(job, todo, foreign)
 	work.Set.Packages = nil
 	work.Set.Removals = nil
 	for _, u := range work.Undo {
@@ -134,7 +173,7 @@ func (p *patchInstaller) inverted(ctx context.Context, job *Job, db dpkg.Databas
 		}
 	}
 	note("changed or put on hold since the patch set, and left alone", foreign)
-	note("added by the patch set, and still needed", needed)
+	note("added by the patch set, and left installed", needed)
 	note("not restored", missing)
 	return missing, err
 }

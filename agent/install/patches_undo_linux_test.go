@@ -171,41 +171,100 @@ func TestSecondRollbackChangesNothing(t *testing.T) {
 }
 
 func TestRollbackOfTheRunningKernel(t *testing.T) {
-	const image = "linux-image-6.1.0-40-amd64"
-	for name, tc := range map[string]struct {
-		boots string // empty if the old kernel is gone
-		class api.ErrorClass
+	const (
+		old, bad       = "6.1.0-9-amd64", "6.1.0-40-amd64"
+		image, modules = "linux-image-" + bad, "linux-modules-extra-" + bad
+	)
+	for name, want := range map[string]struct {
+		runs, says string
+		stays      bool
 	}{
-		"returns":        {boots: "6.1.0-9-amd64"},
-		"boots the same": {boots: "6.1.0-40-amd64", class: api.ErrorBoot},
-		"is the last":    {},
+		"returns":        {runs: old},
+		"partial":        {runs: old, says: "could not be restored: fragile"},
+		"boots the same": {runs: bad, says: "check its boot loader"},
+		"refuses":        {runs: bad, says: "restart it"},
+		"is the last":    {bad, "no longer installed", true},
+		"no initrd":      {bad, "no older kernel", true},
+		"no restart":     {bad, "allows no restart", true},
+		"held":           {bad, "on hold", true},
+		"needed":         {bad, "is needed", true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := newBootBox(t, reboots+"; echo 6.1.0-40-amd64 >system/proc/sys/kernel/osrelease")
-			b.Offer(t, "solid", "2.0", needing(t, "solid", "2.0", image))
+			b := newBootBox(t, reboots+"; echo "+bad+" >system/proc/sys/kernel/osrelease")
+			b.Offer(t, "solid", "2.0", needing(t, "solid", "2.0", image+", "+modules))
 			b.Offer(t, image, "2.0", installtest.DebNamed(t, image, "2.0", nil))
+			b.Offer(t, modules, "2.0", needing(t, modules, "2.0", image))
+			if name == "partial" {
+				b.cannotReturn(t, "fragile")
+			}
 			e, _, err := b.patchDay(t, "2026.1")
 			require.NoError(t, err)
-			if tc.boots == "" {
-				require.NoError(t, os.Remove(b.Path("system/boot/vmlinuz-6.1.0-9-amd64")))
-			}
-			e.Host.RebootCommand[2] += "; echo " + tc.boots + " >system/proc/sys/kernel/osrelease"
+			e.Host.RebootCommand[2] += "; echo " + want.runs + " >system/proc/sys/kernel/osrelease"
 			set, err := e.Store.Current(api.PatchesArtifact)
 			require.NoError(t, err)
 			before, err := e.Store.Previous(api.PatchesArtifact)
 			require.NoError(t, err)
+			start := Progress{New: *before, Old: set, Kept: true}
+			unhealthy := Progress{New: *set, Old: before, Stage: StageReverting, Cause: &api.Failure{Class: api.ErrorHealth}}
+			run := func() error {
+				return e.Run(t.Context(), &Job{Progress: start, NoReboot: name == "no restart", Save: b.save, Log: hclog.NewNullLogger()})
+			}
+			switch name {
+			case "partial", "no restart":
+				start = unhealthy
+			case "refuses":
+				start, e.Host.RebootCommand[2] = unhealthy, "exit 1"
+			case "boots the same": // a retry has nothing left to remove
+				require.Equal(t, api.ErrorBoot, ClassOf(run()))
+			case "is the last":
+				require.NoError(t, os.Remove(b.Path("system/boot/vmlinuz-"+old)))
+			case "no initrd":
+				require.NoError(t, os.Remove(e.Store.Files(before, fileKernel)))
+			case "held":
+				b.apt(t, "apt-mark", "hold", image)
+			case "needed":
+				b.byHand(t, needing(t, "driver", "1", image))
+			}
+			if want.says == "" {
+				require.NoError(t, run())
+			} else {
+				require.ErrorContains(t, run(), want.says)
+			}
+			require.Equal(t, want.runs, e.Host.Machine.RunningKernel())
+			require.Contains(t, b.packages(t), "solid 1.0 installed")
+			if want.stays {
+				require.Contains(t, b.packages(t), image+" 2.0 installed\n"+modules+" 2.0 installed")
+			} else {
+				require.NotContains(t, b.packages(t), bad)
+			}
+		})
+	}
+}
 
-			err = e.Run(t.Context(), &Job{Progress: Progress{New: *before, Old: set, Kept: true}, Save: b.save, Log: hclog.NewNullLogger()})
-			if tc.class == "" {
-				require.NoError(t, err)
+func TestRollbackOfAnAddedPackage(t *testing.T) {
+	for name, want := range map[string]string{
+		"manual":   "added 2.0 installed\n" + allOld,
+		"partial":  "added 2.0 installed\nfragile 2.0 installed\nsolid 1.0 installed",
+		"unpacked": allOld,
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := patchBox(t)
+			b.Offer(t, "solid", "2.0", needing(t, "solid", "2.0", "added"))
+			b.Offer(t, "added", "2.0", installtest.DebNamed(t, "added", "2.0", nil))
+			if name == "partial" {
+				b.cannotReturn(t, "fragile")
 			}
-			require.Equal(t, tc.class, api.ClassOf(err))
-			if tc.boots == "" {
-				require.Contains(t, b.packages(t), image+" 2.0 installed")
-				return
+			r, set := patchSet(t)
+			require.NoError(t, b.install(t, r, set))
+			switch name {
+			case "manual":
+				b.apt(t, "apt-mark", "manual", "added")
+			case "unpacked": // the old version needs one that is not unpacked yet
+				b.set(t, "old.deb", string(needing(t, "solid", "1.0", "fragile (= 1.0)")))
+				b.Dpkg(t, "--unpack", b.Path("old.deb"))
 			}
-			require.Equal(t, allOld, b.packages(t))
-			require.Equal(t, tc.boots, e.Host.Machine.RunningKernel())
+			require.NoError(t, b.rollBack(t))
+			require.Equal(t, want, b.packages(t))
 		})
 	}
 }

@@ -32,8 +32,12 @@ func (e *Engine) revertStage(ctx context.Context, how installer, job *Job) error
 			return e.to(job, StageFailing)
 		}
 		job.Log.Warn("old version does not run after the reboot", telemetry.KeyError, err)
+		if job.Restart == RestartNone { // the machine has refused to restart
+			job.addStuck(err.Error())
+			return e.to(job, StageFailing)
+		}
 		if job.Tries >= maxTries {
-			job.Stuck = clip(fmt.Sprintf("after %d reboots: %v", job.Tries, e.explain(job, err)))
+			job.addStuck(fmt.Sprintf("after %d reboots: %v", job.Tries, e.explain(job, err)))
 			return e.to(job, StageFailing)
 		}
 		tries := job.Tries
@@ -66,10 +70,14 @@ func (e *Engine) revert(ctx context.Context, how installer, job *Job) error {
 		if job.Kept && job.Old != nil {
 			e.staysAt(job, *job.Old)
 		}
-		return e.to(job, StageFailing)
-	}
-	if job.Old != nil {
+	} else if job.Old != nil {
 		job.Log.Info("previous version restored", "version", job.Old.Version)
+	}
+	if r, ok := how.(revertRestarter); ok && r.revertNeedsRestart(ctx, job) {
+		job.Restart = RestartSystem
+		job.BootID, _ = e.Host.BootID() // reboot reports the error
+	} else if err != nil {
+		return e.to(job, StageFailing)
 	}
 	switch job.Restart {
 	case RestartSystem, RestartModule:
@@ -82,6 +90,14 @@ func (e *Engine) revert(ctx context.Context, how installer, job *Job) error {
 	default:
 		return e.to(job, StageFailing)
 	}
+}
+
+// addStuck adds a reason why the rollback has failed.
+func (j *Job) addStuck(why string) {
+	if j.Stuck != "" {
+		why = j.Stuck + "; " + why
+	}
+	j.Stuck = clip(why)
 }
 
 // staysAt makes the version before a failed rollback by command the current one again, although
@@ -132,7 +148,7 @@ func (e *Engine) reboot(ctx context.Context, how installer, job *Job) error {
 	}
 	boot, err := e.Host.BootID()
 	if err != nil && returning { // a rollback cannot be rolled back
-		job.Stuck = clip(err.Error())
+		job.addStuck(err.Error())
 		return e.to(job, StageFailing)
 	}
 	if err != nil {

@@ -2,6 +2,7 @@ package packages
 
 import (
 	"context"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -36,12 +37,17 @@ func (m *Machine) RunningKernel() string {
 	return release
 }
 
-// HasOlderKernel reports whether /boot has an older kernel of the running one's flavour.
+// HasKernel reports whether /boot has the kernel of a release.
+func (m *Machine) HasKernel(release string) bool { return slices.Contains(m.kernels(), release) }
+
+// HasOlderKernel reports whether a Debian machine has an older kernel of the running one's flavour, with its initrd and modules.
 func (m *Machine) HasOlderKernel() bool {
 	running := parseKernel(m.RunningKernel())
 	return slices.ContainsFunc(m.kernels(), func(release string) bool {
 		other := parseKernel(release)
-		return other.flavour == running.flavour && other.older(other.version, running.version)
+		_, initrdErr := os.Stat(m.Path("boot", "initrd.img-"+release))
+		_, modulesErr := os.Stat(m.Path("lib", "modules", release, "kernel"))
+		return initrdErr == nil && modulesErr == nil && other.flavour == running.flavour && other.older(other.version, running.version)
 	})
 }
 

@@ -44,7 +44,7 @@ func (m *Manager) Prepare(ctx context.Context, of *patchset.Job, out io.Writer) 
 	if err := patchset.Writable(m.database().Dir()); err != nil && !of.Ahead {
 		return nil, err
 	}
-	if !of.Rehearsal && !of.Ahead && (!of.Back || m.database().Interrupted()) {
+	if !of.Rehearsal && !of.Ahead && (!of.Back || m.database().Interrupted() || slices.ContainsFunc(of.Undo, patchset.Undo.Unfinished)) {
 		if err := m.repair(ctx, of); err != nil {
 			return nil, err
 		}

@@ -15,46 +15,107 @@ func (j *job) noteUndo(ctx context.Context) error {
 	if j.Back || j.Ahead || j.Rehearsal || len(j.plan.Changes) == 0 {
 		return nil
 	}
-	text, err := process.Ask(ctx, process.Question{Argv: append(j.program("apt-mark"), "showmanual"), Env: env})
+	manual, err := j.manual(ctx)
 	if err != nil {
-		return wrap("read apt's marks", err)
+		return err
 	}
-	manual := strings.Fields(text)
 	for _, c := range slices.Concat(j.plan.Changes, j.plan.Unneeded) {
 		u := patchset.Inverse(c)
-		u.Manual = slices.Contains(manual, j.key(c.Name, c.Arch))
+		u.Manual = manual(c)
 		j.plan.Undo = append(j.plan.Undo, u)
 	}
 	return nil
+}
+
+// Manual returns a function that reports whether a package is marked as manual. The job must have been prepared.
+func (m *Manager) Manual(ctx context.Context, of *patchset.Job) (func(api.PackageChange) bool, error) {
+	j := &job{Manager: m, Job: of}
+	if err := j.readInstalled(ctx); err != nil {
+		return nil, err
+	}
+	return j.manual(ctx)
+}
+
+func (j *job) manual(ctx context.Context) (func(api.PackageChange) bool, error) {
+	text, err := process.Ask(ctx, process.Question{Argv: append(j.program("apt-mark"), "showmanual"), Env: env})
+	keys := strings.Fields(text)
+	return func(c api.PackageChange) bool { return slices.Contains(keys, j.key(c.Name, c.Arch)) }, wrap("read apt's marks", err)
 }
 
 // solveUndo plans a whole rollback. If apt cannot make all changes, for example because a package that was installed
 // since needs one of the set, it plans the downgrades and then adds each other change that is possible.
 func (j *job) solveUndo(ctx context.Context, take []choice) error {
 	j.plan.Undo = j.Undo
-	var all []api.PackageChange
-	for _, u := range j.Undo {
-		all = append(all, u.PackageChange)
+	manual, err := j.manual(ctx)
+	if err != nil {
+		return err
 	}
-	if err := j.pin(take); err != nil || j.tryPlan(ctx, all) {
+	var restores, removals []api.PackageChange
+	for _, u := range j.Undo {
+		switch {
+		case u.Unfinished(): // apt finishes it without listing a change
+		case u.Version != "":
+			restores = append(restores, u.PackageChange)
+		case manual(u.PackageChange) && !u.Manual: // an administrator has asked for it since
+			j.Set.Removals = slices.DeleteFunc(j.Set.Removals, func(name string) bool { return name == u.Name })
+		default:
+			removals = append(removals, u.PackageChange)
+		}
+	}
+	if err := j.pin(take); err != nil || j.tryPlan(ctx, slices.Concat(restores, removals)) {
 		return err
 	}
 	if err := j.settle(ctx, take); err != nil {
 		return err
 	}
-	for _, c := range all {
-		if (c.Installed == "" || c.Version == "") && !patchset.Has(j.plan.Changes, c) {
+	j.extendPlan(ctx, restores, removals)
+	return context.Cause(ctx)
+}
+
+// extendPlan adds each change that is possible. If a package cannot be restored, it adds only the removals of kernels:
+// any other added package may be the replacement.
+func (j *job) extendPlan(ctx context.Context, restores, removals []api.PackageChange) {
+	unplanned := func(c api.PackageChange) bool { return !patchset.Has(j.plan.Changes, c) }
+	for _, c := range restores {
+		if c.Installed == "" && unplanned(c) {
 			j.tryPlan(ctx, append(slices.Clone(j.plan.Changes), c))
 		}
 	}
-	return context.Cause(ctx)
+	partial := slices.ContainsFunc(restores, unplanned)
+	for _, c := range removals {
+		unit := []api.PackageChange{c}
+		if release := patchset.KernelOf(c.Name); release != "" {
+			unit = slices.DeleteFunc(slices.Clone(removals), func(r api.PackageChange) bool { return patchset.KernelOf(r.Name) != release })
+		} else if partial {
+			continue
+		}
+		if unplanned(c) {
+			j.tryPlan(ctx, slices.Concat(j.plan.Changes, unit))
+		}
+	}
+}
+
+// splitsKernel reports whether the changes remove a package of a kernel, and leave its image or another added package of it.
+func (j *job) splitsKernel(changes []api.PackageChange) bool {
+	for _, p := range j.installed {
+		release := patchset.KernelOf(p.Name)
+		if release == "" || patchset.Has(changes, api.PackageChange{Name: p.Name, Arch: p.Arch}) {
+			continue
+		}
+		added := slices.ContainsFunc(j.Undo, func(u patchset.Undo) bool { return u.Name == p.Name && u.Version == "" })
+		loses := slices.ContainsFunc(changes, func(c api.PackageChange) bool { return c.Version == "" && patchset.KernelOf(c.Name) == release })
+		if loses && (added || patchset.IsKernelImage(p.Name)) {
+			return true
+		}
+	}
+	return false
 }
 
 // tryPlan replaces the plan if apt can make all wanted changes within the set.
 func (j *job) tryPlan(ctx context.Context, wanted []api.PackageChange) bool {
-	changes, _, err := j.simulate(ctx, j.upgrade(wanted)...)
+	changes, _, err := j.simulate(ctx, append(j.upgrade(wanted), "--remove")...) // a package may conflict with its replacement
 	needs, removes := j.Beyond(changes)
-	if err != nil || len(needs)+len(removes) > 0 {
+	if err != nil || len(needs)+len(removes) > 0 || j.splitsKernel(changes) {
 		return false
 	}
 	if slices.ContainsFunc(wanted, func(c api.PackageChange) bool { return !patchset.Has(changes, c) }) {

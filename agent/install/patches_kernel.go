@@ -1,0 +1,132 @@
+package install
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"redflag/agent/packages"
+	"redflag/agent/packages/dpkg"
+	"redflag/agent/packages/patchset"
+	"redflag/agent/versions"
+	"redflag/api"
+	"redflag/internal/durable"
+)
+
+// fileKernel is in the record of the versions before a patch set, and has the release of the kernel that ran then.
+const fileKernel = "kernel.json"
+
+// kernelBefore returns the content of fileKernel, or "".
+func (p *patchInstaller) kernelBefore(before *versions.Record) (release string) {
+	_ = durable.ReadJSON(p.store.Files(before, fileKernel), api.MaxPatchSet, &release) // agents up to 1.0.0 have written none
+	return release
+}
+
+// mayRestartBack reports whether both the patch set and the agent allow a rollback to restart the machine.
+func (j *Job) mayRestartBack() bool {
+	set, _ := j.setAndBefore()
+	return !j.NoReboot && set.Install != nil && (set.Install.Reboot == api.RebootIfNeeded || set.Install.Reboot == api.RebootAlways)
+}
+
+// whyKernelStays says why a rollback must not remove the running kernel, or "".
+func (p *patchInstaller) whyKernelStays(job *Job) string {
+	_, before := job.setAndBefore()
+	m := p.host.Machine
+	switch old := p.kernelBefore(before); {
+	case !job.mayRestartBack():
+		return "the patch set or the agent allows no restart"
+	case old == "" || old == m.RunningKernel():
+		if !m.HasOlderKernel() {
+			return "the machine has no older kernel with its initrd and modules"
+		}
+	case !m.HasKernel(old):
+		return "the previous kernel " + old + " is no longer installed"
+	}
+	return ""
+}
+
+// removesRunningKernel goes by the name: Debian's packages of a kernel's image and modules have its release in theirs.
+func (p *patchInstaller) removesRunningKernel(u patchset.Undo) bool {
+	release := p.host.Machine.RunningKernel()
+	return u.Version == "" && release != "" && strings.Contains(u.Name, "-"+release)
+}
+
+// spareKernels returns todo without the removals of the kernels that stay. foreign is from remaining.
+func (p *patchInstaller) spareKernels(job *Job, todo []patchset.Undo, foreign []api.PackageChange) []patchset.Undo {
+	stays := map[string]bool{}
+	for _, c := range foreign {
+		stays[patchset.KernelOf(c.Name)] = true
+	}
+	if p.whyKernelStays(job) != "" {
+		stays[patchset.KernelOf("linux-image-"+p.host.Machine.RunningKernel())] = true
+		todo = slices.DeleteFunc(todo, p.removesRunningKernel)
+	}
+	delete(stays, "")
+	return slices.DeleteFunc(todo, func(u patchset.Undo) bool { return u.Version == "" && stays[patchset.KernelOf(u.Name)] })
+}
+
+// runningKernel reports whether the job's patch set has added the running kernel, and whether that has been removed since.
+// It asks dpkg, because a plan has only the work of the last try.
+func (p *patchInstaller) runningKernel(ctx context.Context, job *Job) (added, removed bool, err error) {
+	set, before := job.setAndBefore()
+	m, ok := p.host.Machine.Manager().(packages.DpkgUser)
+	if !ok || set == nil || before == nil {
+		return false, false, nil
+	}
+	undo, err := p.undoOf(job, set, before)
+	undo = slices.DeleteFunc(undo, func(u patchset.Undo) bool { return !p.removesRunningKernel(u) || !patchset.IsKernelImage(u.Name) })
+	if err != nil || len(undo) == 0 {
+		return false, false, err
+	}
+	installed, err := m.Database().Packages(ctx)
+	if err != nil {
+		return false, false, err
+	}
+	return true, slices.ContainsFunc(undo, func(u patchset.Undo) bool {
+		return !slices.ContainsFunc(installed, func(x dpkg.Package) bool { return x.Name == u.Name && x.Status.Complete() })
+	}), nil
+}
+
+// restartBack restarts the machine after a rollback that has removed the running kernel.
+func (p *patchInstaller) restartBack(ctx context.Context, job *Job) (Restart, error) {
+	if _, removed, err := p.runningKernel(ctx, job); !removed || !job.mayRestartBack() {
+		return RestartNone, err
+	}
+	return RestartSystem, nil
+}
+
+// revertNeedsRestart implements revertRestarter.
+func (p *patchInstaller) revertNeedsRestart(ctx context.Context, job *Job) bool {
+	if job.failedToBootBack() {
+		return false
+	}
+	restart, _ := p.restartBack(ctx, job) // the rollback reads the same state, and reports the error
+	return restart == RestartSystem
+}
+
+// failedToBootBack reports whether a rollback by command has done its work, and failed to leave the set's kernel.
+func (j *Job) failedToBootBack() bool {
+	return j.Kept && j.Cause != nil && j.Cause.Class == api.ErrorBoot
+}
+
+// verifyRevert implements revertVerifier.
+func (p *patchInstaller) verifyRevert(ctx context.Context, job *Job) error {
+	return p.leftKernel(ctx, job, false)
+}
+
+// leftKernel returns an error if the machine runs a kernel that the set has added. It accepts a removed one if a restart follows.
+func (p *patchInstaller) leftKernel(ctx context.Context, job *Job, restartFollows bool) error {
+	added, removed, err := p.runningKernel(ctx, job)
+	switch release := p.host.Machine.RunningKernel(); {
+	case !added || removed && restartFollows:
+		return err
+	case !removed:
+		why := cmp.Or(p.whyKernelStays(job), "one of its packages is needed, on hold, marked as manual or changed")
+		return api.Failf(api.ErrorBoot, "the running kernel %s of the patch set stays, because %s", release, why)
+	case job.Restart == RestartSystem:
+		return api.Failf(api.ErrorBoot, "the machine has restarted, and still runs the kernel %s of the patch set; check its boot loader", release)
+	default:
+		return api.Failf(api.ErrorBoot, "the machine still runs the removed kernel %s, and cannot load modules; restart it", release)
+	}
+}
