@@ -34,7 +34,7 @@ func FuzzFileInTar(f *testing.F) {
 }
 
 func TestParse(t *testing.T) {
-	require.Equal(t, []Conffile{{"/etc/a b.conf", "89", false}, {"/etc/old", "22", true}}, ParseConffiles(" /etc/a b.conf 89\n /etc/old 22 obsolete\n\n"))
+	require.Equal(t, []Conffile{{"/etc/a b.conf", "89", false, false}, {"/etc/old", "22", true, false}}, ParseConffiles(" /etc/a b.conf 89\n /etc/old 22 obsolete\n\n"))
 	require.Equal(t, []string{"/usr/share/v/a", "/usr/share/v/b"}, parseVerify("??5?????? c /etc/v.conf\n??5??????   /usr/share/v/a\nmissing     /usr/share/v/b\n"))
 }
 
