@@ -12,8 +12,11 @@ import (
 const (
 	// historySeconds is how long a machine remembers what it has received.
 	historySeconds = 600
-	// longestStretch is the number of seconds that even out the bursts of any link.
-	longestStretch = 45
+	// A stretch has evened out the bursts after lost packets when it has evenSeconds and evenBytes.
+	evenSeconds = 45
+	evenBytes   = 2_000_000
+	// outageSeconds is the shortest pause that is no part of a download.
+	outageSeconds = 20
 	// busyBytes is the number of bytes from which a second counts as part of a download.
 	busyBytes = 2000
 	// A stretch measures a link from leastStretch bytes if it is long, and otherwise from largeStretch.
@@ -39,15 +42,22 @@ func (h *history) add(other *history) {
 	}
 }
 
-// stretchAt returns the stretch that begins at an index, and ends when it has enough bytes or is long enough.
+// stretchAt returns the stretch from an index back in time, until it has enough bytes, is even, or reaches an outage.
 func (h *history) stretchAt(first int, enough int64) (s stretch) {
-	for i := first; s.seconds < longestStretch && s.bytes < enough; i++ {
-		s.seconds++
-		if i < len(h) && h[i] >= busyBytes {
-			s.bytes += int64(h[i])
+	for i, bytes := range h[first:] {
+		if int64(i)-s.seconds >= outageSeconds {
+			break
+		}
+		if bytes >= busyBytes {
+			s.bytes += int64(bytes)
+			s.seconds = int64(i) + 1
 			s.busySeconds++
 		}
+		if s.bytes >= enough || s.seconds >= evenSeconds && s.bytes >= evenBytes {
+			return s
+		}
 	}
+	s.seconds = max(s.seconds, evenSeconds) // a short burst must not count as the fastest
 	return s
 }
 

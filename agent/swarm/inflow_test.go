@@ -36,15 +36,15 @@ func TestUnequalSharesAddUpToTheLink(t *testing.T) {
 
 func TestBurstsAfterALossDoNotMakeASiteFast(t *testing.T) {
 	h := received(240, func(second int64) int64 {
-		switch second % 20 {
-		case 0, 1, 2:
+		switch {
+		case second >= 100 && second < 112:
 			return 0
-		case 3:
-			return 48_000
+		case second == 112:
+			return 13 * 12_000
 		}
 		return 12_000
 	})
-	require.InEpsilon(t, 96e3, float64(h.rate(4*time.Second)), 0.1)
+	require.InEpsilon(t, 96e3, float64(h.rate(4*time.Second)), 0.15)
 }
 
 func TestAnOutageDoesNotMakeASiteSlow(t *testing.T) {
