@@ -1,9 +1,9 @@
 package swarm
 
 import (
-	"slices"
 	"context"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
