@@ -65,8 +65,7 @@ var idleBill = suite{
 counted for 780 s at each shop's router or on the node's link, and scaled to 30 days. Followers are counted for 120 s,
 and the one with more traffic is shown. All settings have their defaults, except that the daily scan is off: so short a
 count would either miss it or multiply it. The first minutes of the count overlap with the busy setup of the patch day.
-The NAT that forgets gives the next packet another port, which breaks the connection. A figure of commit 74f0ee2a is that of
-a NAT that keeps the port, and is too low for one that does not.`,
+The NAT that forgets gives the next packet another port, which breaks the connection.`,
 	rows: []string{
 		"an idle machine", "with one payload", "with five payloads", "behind a NAT that forgets after 30 s",
 		"while a command waits for its window", "a node without a vote", "a follower, --network lan", "a follower, --network wan",
