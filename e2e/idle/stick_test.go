@@ -114,9 +114,10 @@ func TestStickIsTheBaseOfALaterVersion(t *testing.T) {
 				release(v, "2")
 				copies := v.copies(func() {
 					require.Contains(v.T, v.importStick(v.Machine("bridge"), dir), "until the link is back")
-					for _, m := range v.Machines {
-						m.Cut(false)
-					}
+					// The simulation has no broadcasts, so cabin finds bridge only once the node lists it.
+					v.Machine("bridge").Cut(false)
+					time.Sleep(10 * time.Second)
+					v.Machine("cabin").Cut(false)
 					v.succeeds(20*time.Minute, "bridge", "cabin")
 				})
 				require.Less(v.T, copies, 0.6)

@@ -65,7 +65,7 @@ func TestPatchSetContinuesAfterADropout(t *testing.T) {
 	t.Parallel()
 	tier.CI(t, "waits for a link to return")
 	s := newRemoteSite(t, badLink{
-		Quality: netlab.Quality{Rate: 1_000_000, Delay: 25 * time.Millisecond, Queue: 100 * time.Millisecond}, up: 25 * time.Second, down: 25 * time.Second, machines: 1,
+		Quality: netlab.Quality{Rate: 1_000_000, Delay: 25 * time.Millisecond, Queue: 100 * time.Millisecond}, up: 20 * time.Second, down: 25 * time.Second, machines: 1,
 	})
 	require.Less(t, s.patchOnce(randomPackages(t, 3_200_000)), 1.3, "the package is too large for one period, and its first part is kept")
 	require.Positive(t, s.outages)
