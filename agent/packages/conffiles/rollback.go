@@ -43,6 +43,9 @@ func Plan(ctx context.Context, db dpkg.Database, changes []api.PackageChange, sa
 			was, known := old[f.Path]
 			switch {
 			case known && immediate:
+				if !now.File.Missing && !now.isDefault() && !reflect.DeepEqual(was.entry(), now.entry()) { // by a script, or by somebody who tries a repair
+					was.Aside = now.aside()
+				}
 				to.Files = append(to.Files, was)
 			case known:
 				to.Files = append(to.Files, withLaterEdits(was, now))
