@@ -1,11 +1,14 @@
 package agent
 
 import (
+	"context"
 	"net"
+	"net/netip"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
+	"redflag/agent/contact"
 	"redflag/agent/execute"
 	"redflag/agent/nodes"
 	"redflag/agent/packages"
@@ -84,8 +87,9 @@ type Config struct {
 	// LogOutput is the writer behind Logger, from which the log is also sent to the
 	// nodes. Without it the log stays on this machine.
 	LogOutput *telemetry.Output
-	// Sockets, Machine and Programs replace the sockets, packages and programs of the operating system, for tests.
+	// Sockets, Route, Machine and Programs replace the sockets, routes, packages and programs of the operating system, for tests.
 	Sockets  sockets.Network
+	Route    func(context.Context, netip.AddrPort) contact.Route
 	Machine  *packages.Machine
 	Programs process.Runner
 	// Logger is the root logger of the process. Settings change its level.
@@ -101,6 +105,9 @@ func (c *Config) setDefaults() {
 	}
 	if c.Machine == nil {
 		c.Machine = packages.Of(&system.System{Metered: c.Metered})
+	}
+	if c.Route == nil {
+		c.Route = contact.RouteTo
 	}
 	if c.Logger == nil {
 		c.Logger = hclog.NewNullLogger()

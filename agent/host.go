@@ -3,12 +3,14 @@ package agent
 import (
 	"context"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
 	"time"
 
+	"redflag/agent/contact"
 	"redflag/agent/identity"
 	"redflag/agent/install"
 	"redflag/agent/mirror"
@@ -18,6 +20,7 @@ import (
 	"redflag/api"
 	"redflag/internal/compose"
 	"redflag/internal/durable"
+	"redflag/internal/sockets"
 )
 
 const (
@@ -58,6 +61,16 @@ func (a *Agent) host(id string, p *poll.Poller, machine *packages.Machine) (inst
 		Polled: p.WaitPolled,
 		Prove:  func(ctx context.Context, path string) error { return a.prove(ctx, path, p) },
 	}, nil
+}
+
+// probe returns what looks at the network of this machine.
+func (a *Agent) probe(client contact.Nodes, site contact.Neighbours) *contact.Probe {
+	return &contact.Probe{
+		Nodes: client, Neighbours: site, Route: a.cfg.Route, Lookup: net.DefaultResolver.LookupNetIP,
+		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
+			return sockets.Dial(ctx, a.cfg.Sockets, &net.Dialer{}, "tcp", addr)
+		},
+	}
 }
 
 // prove runs another binary of the agent for one poll.

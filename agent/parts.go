@@ -216,7 +216,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	// reports what the executor does.
 	poller.Executor = execute.New(execute.Config{
 		Journal: commands, Versions: store, Payloads: peers, Images: engines, Mirror: contents, Rebuilt: rebuilt, Logger: a.log,
-		Targets: targets, Link: pollCfg.Link, Meter: a.meter,
+		Targets: targets, Link: pollCfg.Link, Meter: a.meter, Network: a.probe(client, peers),
 		Host: host, Machine: pollCfg.Machine, System: machine, Readiness: pollCfg.Readiness,
 		AllowReboot: a.cfg.AllowReboot, NoOverrideHolds: a.cfg.NoOverrideHolds, Windows: a.cfg.Windows, NetworkTimeout: a.cfg.NetworkTimeout,
 		Settings: limits.Settings, Holds: held, StopFetches: contents.StopUnwanted, RequestPoll: poller.RequestPoll, OnIncident: member.AddIncident, OnScan: installed.Scanned, OnAnswer: installed.Polled,

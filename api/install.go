@@ -71,6 +71,9 @@ type Install struct {
 	// rolls back to the previous version.
 	Checks      []HealthCheck `json:"checks,omitempty"`
 	CheckWithin Duration      `json:"check_within,omitempty"`
+	// ContactWithin is the time after the install within which a machine that was online must reach a node. Otherwise
+	// it rolls back, unless its own network works as before. Zero means no such check. Agents up to 1.0.0 ignore it.
+	ContactWithin Duration `json:"contact_within,omitempty"`
 	// StepTimeout limits each run of a script, a package manager or a module.
 	StepTimeout Duration `json:"step_timeout,omitempty"`
 	// NoRollback lets an InstallDeb go ahead where the installed package cannot be kept
@@ -231,7 +234,7 @@ func (i *Install) validateBounds() error {
 	switch {
 	case i.UnpackedSize < 0 || i.UnpackedSize > maxUnpackedSize || i.UnpackedFiles < 0 || i.UnpackedFiles > maxUnpacked:
 		return Errorf(CodeInvalid, "an unpacked size of %d bytes in %d entries is out of range", i.UnpackedSize, i.UnpackedFiles)
-	case i.CheckWithin < 0 || i.CheckWithin > maxInstallTime || i.StepTimeout < 0 || i.StepTimeout > maxInstallTime:
+	case min(i.CheckWithin, i.ContactWithin, i.StepTimeout) < 0 || max(i.CheckWithin, i.ContactWithin, i.StepTimeout) > maxInstallTime:
 		return Errorf(CodeInvalid, "a timeout of the install is out of range").WithHint("use at most 24h")
 	case len(i.Checks) > maxChecks || len(i.Params) > maxParams:
 		return Errorf(CodeInvalid, "an install has at most %d checks and %d parameters", maxChecks, maxParams)

@@ -68,7 +68,7 @@ func (e *Executor) needsLeave(t *task) bool {
 	expired := t.cmd.Terms != nil && time.Now().After(t.terms.AloneUntil)
 	provesByPoll := t.terms.FetchAhead && (t.payload == api.InstallSelf || t.payload.UsesSlots())
 	asks := t.cmd.Announce == api.AnnounceAsk && !t.leave.Alone
-	return t.cmd.Announce != "" && (asks || t.terms.Turn || t.leave.Refusal != "" || expired || provesByPoll || starting)
+	return t.cmd.Announce != "" && (asks || t.terms.Turn || t.leave.Refusal != "" || expired || provesByPoll || starting || t.Contact.Repeats())
 }
 
 // askForLeave makes the polls ask whether a task that waits may begin. It returns nil once the task may.
@@ -107,7 +107,8 @@ func firstStep(kind api.Kind) api.Phase {
 // turn. The caller holds e.mu.
 func (t *task) announceWait(phase api.Phase) {
 	if t.cmd.Terms != nil && t.told != phase {
-		t.progress.Change, t.told, t.granted = &api.Change{Phase: phase, Asks: !t.irreversible}, phase, time.Time{}
+		untouched := !t.irreversible && !t.Contact.Repeats() // a change that is under suspicion keeps its place and its turn
+		t.progress.Change, t.told, t.granted = &api.Change{Phase: phase, Asks: untouched}, phase, time.Time{}
 	}
 }
 

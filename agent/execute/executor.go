@@ -18,6 +18,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sync/errgroup"
 
+	"redflag/agent/contact"
 	"redflag/agent/holds"
 	"redflag/agent/install"
 	"redflag/agent/journal"
@@ -84,6 +85,7 @@ type Executor struct {
 	mirror          Mirror
 	rebuilt         *Rebuilt
 	link            *link.Link
+	network         *contact.Probe
 	meter           *meter.Meter
 	mirrored        mirrored
 	holds           *holds.Watch
@@ -136,6 +138,8 @@ type Config struct {
 	Link     *link.Link
 	Meter    *meter.Meter
 	Logger   hclog.Logger
+	// Network looks at the network around a change that a node must confirm.
+	Network *contact.Probe
 	// Host describes this machine to the installers.
 	Host install.Host
 	// Machine returns the facts that signed constraints are checked against.
@@ -179,7 +183,7 @@ func New(cfg Config) *Executor {
 		cfg.Mirror = noMirror{}
 	}
 	return &Executor{
-		mirror: cfg.Mirror, pins: loadPins(cfg.Journal), link: cfg.Link, meter: cfg.Meter, rebuilt: cmp.Or(cfg.Rebuilt, NewRebuilt(cfg.Versions)),
+		mirror: cfg.Mirror, pins: loadPins(cfg.Journal), link: cfg.Link, network: cfg.Network, meter: cfg.Meter, rebuilt: cmp.Or(cfg.Rebuilt, NewRebuilt(cfg.Versions)),
 		journal: cfg.Journal, versions: cfg.Versions, engine: &install.Engine{Store: cfg.Versions, Host: cfg.Host},
 		targets: cfg.Targets, payloads: cfg.Payloads, contents: &contentStore{versions: cfg.Versions, payloads: cfg.Payloads}, images: cfg.Images, onScan: cfg.OnScan, onAnswer: cfg.OnAnswer,
 		log: cfg.Logger, wake: make(chan struct{}, 1), news: make(chan struct{}), onIncident: cfg.OnIncident,

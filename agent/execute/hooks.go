@@ -18,31 +18,37 @@ const longestHookPause = 5 * time.Minute
 // beforeHooks calls the owner's hooks before a change. An install and a restart that follows at once are one change.
 // A hook that fails stops a command that has changed nothing, and makes the restart of any other wait.
 func (e *Executor) beforeHooks(ctx context.Context, t *task) error {
+	hold, err := e.askHooks(ctx, t)
+	if hold == nil {
+		return err
+	}
+	t.rest = &wait{Wait: e.heldBy(t, hold), until: time.Now().Add(t.hookPause.Next())}
+	return e.changeLater(t)
+}
+
+// askHooks does the work of beforeHooks, and returns the hold if the change is put off.
+func (e *Executor) askHooks(ctx context.Context, t *task) (hold *holds.Hold, err error) {
 	hooks, err := e.holds.Hooks()
 	if t.prepared || ctx.Err() != nil || (len(hooks) == 0 && err == nil) {
-		return context.Cause(ctx)
+		return nil, context.Cause(ctx)
 	}
-	var hold *holds.Hold
 	if err == nil {
 		t.Hooked = true
 		if err := e.journal.Save(t.Entry); err != nil {
-			return err
+			return nil, err
 		}
 		hold, err = holds.Before(ctx, hooks, &t.cmd, e.overridesHolds(t))
 	}
 	switch {
 	case ctx.Err() != nil:
-		return context.Cause(ctx)
+		return nil, context.Cause(ctx)
 	case err != nil && !t.Irreversible():
-		return api.Failf(api.ErrorRefused, "%w", err)
+		return nil, api.Failf(api.ErrorRefused, "%w", err)
 	case err != nil:
 		hold = &holds.Hold{By: "its hooks", Reason: err.Error()}
-	case hold == nil:
-		t.prepared = true
-		return nil
 	}
-	t.rest = &wait{Wait: e.heldBy(t, hold), until: time.Now().Add(t.hookPause.Next())}
-	return e.changeLater(t)
+	t.prepared = hold == nil
+	return hold, nil
 }
 
 // withoutChange ends a command that finds nothing to change. If the hooks have failed after the last change, the
@@ -81,6 +87,8 @@ func (e *Executor) afterPutOff(t *task) error {
 	failed := e.afterHooks(t, holds.ResultLater)
 	switch {
 	case failed == nil:
+	case t.Contact.MetOutage(): // the hook may need the link, so it is called again
+		t.Hooked = true
 	case t.Irreversible():
 		t.HookFailure = install.Clip(failed.Error(), maxWaiting)
 	default:

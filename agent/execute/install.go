@@ -150,7 +150,8 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 			return e.beforeChange(ctx, t, api.PhaseRebooting)
 		},
 	}
-	err := e.runJob(ctx, t, job)
+	job.Confirm = func(ctx context.Context, patient bool) error { return e.confirm(ctx, t, job, patient) }
+	err := e.blame(t, e.runJob(ctx, t, job))
 	if out := job.Output(); out != "" {
 		t.Log = &api.ExecutionLog{Stdout: secreturl.Redact(out)}
 		if failed, ok := errors.AsType[*exec.ExitError](err); ok {
@@ -168,7 +169,7 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 	}
 	stopped := err != nil && ctx.Err() != nil
 	held := err != nil && t.agent.Err() != nil
-	if errors.Is(err, install.ErrRestart) || errors.Is(err, errNotJournalled) || errors.Is(err, errLater) || held {
+	if errors.Is(err, install.ErrRestart) || errors.Is(err, errNotJournalled) || errors.Is(err, errLater) || errors.Is(err, errLinkAtFault) || held {
 		return err
 	}
 	if r.Install.Kind() == api.InstallPatches && t.Install.Begun() {
@@ -200,6 +201,8 @@ func (e *Executor) runJob(ctx context.Context, t *task, job *install.Job) error 
 		if job.Stage != install.StageStaged { // for a repair, after which the command can still be stopped
 			e.update(func() { t.irreversible = false })
 			e.freeLocks(t) // a download of hours may follow
+		} else if err == nil {
+			e.noteNetwork(context.WithoutCancel(ctx), t, how)
 		}
 		return err
 	}

@@ -279,6 +279,7 @@ func (e *Executor) finish(t *task, err error) error {
 	if t.Log == nil {
 		t.Log = &api.ExecutionLog{}
 	}
+	noteOutage(t)
 	e.update(func() {
 		t.irreversible = true // it is too late to cancel
 		t.Log.Steps, e.failedAt = t.steps.stop(), time.Time{}

@@ -80,6 +80,10 @@ func (e *Executor) goesOnLater(t *task, err error) bool {
 	switch {
 	case errors.Is(err, errLater):
 		return true
+	case errors.Is(err, errLinkAtFault):
+		t.log.Warn("change undone, and tried again when a node answers", telemetry.KeyError, err)
+		e.beginAgain(t)
+		return true
 	case err == nil || t.Irreversible() || t.ctx.Err() != nil || errors.Is(err, errNotJournalled):
 		return false
 	case e.waitsForDisk(err): // somebody may fix the disk, and the download is kept

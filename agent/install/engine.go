@@ -137,22 +137,13 @@ func (e *Engine) advance(ctx context.Context, how installer, job *Job) (done boo
 	case StageApplying:
 		return false, e.apply(steady, how, job)
 	case StageRebooting:
-		return false, e.reboot(ctx, how, job)
+		return false, e.confirmBeforeWait(ctx, job, e.reboot(ctx, how, job))
 	case StageProving:
 		return false, e.prove(ctx, job)
 	case StageVerifying:
 		return false, e.try(job, StageChecking, e.verify(ctx, how, job))
 	case StageChecking:
-		err := e.check(ctx, job)
-		if err != nil && ctx.Err() != nil {
-			return false, context.Cause(ctx)
-		}
-		if err != nil {
-			job.Log.Warn("health gate failed", telemetry.KeyError, err)
-		} else if checks := len(job.how().Checks); checks > 0 {
-			job.Log.Info("health gate passed", "checks", checks)
-		}
-		return false, e.try(job, StageCommitting, err)
+		return false, e.checkAndConfirm(ctx, job)
 	case StageCommitting:
 		if job.resumed && !how.repeatable() {
 			return false, e.back(job, errInterrupted)
@@ -172,6 +163,11 @@ func (e *Engine) advance(ctx context.Context, how installer, job *Job) (done boo
 			job.Log.Warn("leftovers of the install not removed", telemetry.KeyError, err)
 		}
 		return true, job.outcome()
+	case StageReverting:
+		if err := e.confirmRest(ctx, job); err != nil {
+			return false, err
+		}
+		return false, e.revertStage(ctx, how, job)
 	default:
 		return false, e.revertStage(ctx, how, job)
 	}
@@ -241,6 +237,7 @@ func (e *Engine) back(job *Job, cause error) error {
 // to journals the next stage.
 func (e *Engine) to(job *Job, next Stage) error {
 	job.Stage, job.resumed, job.Tries = next, false, 0
+	job.Healthy = false
 	return e.save(job)
 }
 

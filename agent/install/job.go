@@ -53,8 +53,10 @@ type Progress struct {
 	Tries   int     `json:"tries,omitempty"`   // reboots or starts requested in this stage
 	// Awaits says that the module has not been called for its restart yet.
 	Awaits bool `json:"awaits,omitempty"`
-	// Late says that a restart was given up after a wait, so that the machine must not change any more.
+	// Late says that the job has waited for a restart that was given up, or for a node, so that the machine must not change any more.
 	Late bool `json:"late,omitempty"`
+	// Healthy says that the health checks have passed, and only the contact with a node is missing.
+	Healthy bool `json:"healthy,omitempty"`
 	// Cause is why the install is rolled back, and Stuck why that failed.
 	Cause *api.Failure `json:"cause,omitempty"`
 	Stuck string       `json:"stuck,omitempty"`
@@ -109,6 +111,9 @@ type Job struct {
 	BeforeRestart func(ctx context.Context, undo bool) error
 	// NoReboot says that the machine's owner allows no restart for a patch set.
 	NoReboot bool
+	// Confirm returns an api.ErrorHealth if the change has cut the machine off from the nodes; it may be nil. With patient
+	// it waits out an outage. Any other error ends Run, and the next Run continues here.
+	Confirm func(ctx context.Context, patient bool) error
 	// Afford is called before a patch set fetches its packages; it may be nil.
 	Afford patchset.Afford
 	// Watch is called with each stage; it may be nil.

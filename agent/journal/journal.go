@@ -68,6 +68,8 @@ type Entry struct {
 	HookFailure string `json:"hook_failure,omitempty"`
 	// Soak is set before a change that may be followed by a soak.
 	Soak *soak.Record `json:"soak,omitempty"`
+	// Contact is set before a change that a node must confirm.
+	Contact *Contact `json:"contact,omitempty"`
 	// Final is the report of the terminal state.
 	Final *api.Report `json:"final,omitempty"`
 	// Refused is the report that the command continues although an operator cancelled it.

@@ -37,7 +37,8 @@ type Client struct {
 	log     hclog.Logger
 	Timeout time.Duration // of one request to one node
 
-	instance string // random; names this process to the nodes
+	transport *transport
+	instance  string // random; names this process to the nodes
 
 	turn    chan struct{}             // held by the request that uses the open connection
 	polled  chan struct{}             // signalled after each successful poll
@@ -51,8 +52,9 @@ type Client struct {
 // connection.
 func NewClient(list *List, conf func(addr string) *tls.Config, log hclog.Logger) *Client {
 	dialer := list.Dialer(log)
+	transport := newTransport(dialer, conf, log)
 	return &Client{
-		Nodes: list, dialer: dialer, http: &http.Client{Transport: newTransport(dialer, conf, log)}, log: log, Timeout: CallTimeout,
+		Nodes: list, dialer: dialer, transport: transport, http: &http.Client{Transport: transport}, log: log, Timeout: CallTimeout,
 		instance: rand.Text(), polled: make(chan struct{}, 1), turn: make(chan struct{}, 1),
 	}
 }

@@ -118,22 +118,28 @@ func (s *Swarm) serveContent(p *portal) {
 			return
 		}
 		if hash, ok := strings.CutPrefix(r.URL.Path, pathPayloads); ok {
-			w.Header().Set("Content-Type", "application/json")
-			_ = json.NewEncoder(w).Encode(s.Has(hash))
+			writeJSON(w, s.Has(hash))
 			return
 		}
-		if r.URL.Path == pathInflow {
-			w.Header().Set("Content-Type", "application/json")
-			_ = json.NewEncoder(w).Encode(s.cfg.Limits.inflow.history(time.Now()))
-			return
+		switch r.URL.Path {
+		case pathInflow:
+			writeJSON(w, s.cfg.Limits.inflow.history(time.Now()))
+		case pathContact:
+			writeJSON(w, s.cfg.Nodes.Reach(r.Context()))
+		default:
+			(*h).ServeHTTP(w, r)
 		}
-		(*h).ServeHTTP(w, r)
 	})
 	srv := &http.Server{Handler: limited, ReadHeaderTimeout: handshakeTimeout, IdleTimeout: time.Minute}
 	srv.ConnState = func(c net.Conn, _ http.ConnState) { s.cfg.Meter.Exempt(c) } // others are refused
 	if err := srv.Serve(contentListener{p}); err != nil {
 		s.cfg.Logger.Debug("neighbours no longer served", telemetry.KeyError, err)
 	}
+}
+
+func writeJSON(w http.ResponseWriter, value any) {
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(w).Encode(value) // the neighbour has gone
 }
 
 // NeighbourClient returns a client for the content of neighbours, within the limits of the site.

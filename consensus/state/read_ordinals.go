@@ -82,3 +82,10 @@ func (m *Machine) Withdrawn(agentID string, installed api.Installed) (withdrawn,
 			(r.waiting.Contains(ordinal) || r.pending.Contains(ordinal) || r.retries.Contains(ordinal) || r.open.Contains(ordinal))
 	})
 }
+
+// Ordinals returns the set of some agents.
+func (m *Machine) Ordinals(agentIDs []string) *roaring.Bitmap {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return roaring.BitmapOf(m.index.ordinalsOf(agentIDs)...)
+}

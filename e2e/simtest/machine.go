@@ -5,13 +5,16 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"net/netip"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"redflag/agent"
+	"redflag/agent/contact"
 	"redflag/agent/holds"
 	"redflag/agent/packages"
 	"redflag/agent/system"
@@ -50,6 +53,7 @@ func (f *Fleet) NewMachine(name, site string) *Machine {
 	m.record = Record{Name: name, Received: map[time.Time]int64{}}
 	m.Config = agent.Config{
 		ID: name, Region: f.Node.Config.Region, Nodes: []string{f.Node.Config.MeshListen}, SwarmAddr: ip + ":0", DataDir: f.T.TempDir(), Logger: logger(name),
+		AllowReboot: true, RebootCommand: []string{rebootProgram}, BootIDFile: filepath.Join(f.T.TempDir(), "boot_id"), Route: m.route,
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -94,9 +98,13 @@ func (m *Machine) SetUp(labels map[string]string) {
 func (m *Machine) On() {
 	m.power <- struct{}{}
 	defer func() { <-m.power }()
-	if m.boot != nil {
-		return
+	if m.boot == nil {
+		m.start()
 	}
+}
+
+func (m *Machine) start() {
+	require.NoError(m.fleet.T, os.WriteFile(m.Config.BootIDFile, fmt.Append(nil, len(m.Record().Starts)), 0o600))
 	b, cfg := &boot{Machine: m, dead: make(chan struct{})}, m.Config
 	cfg.Programs = b.run
 	if cfg.Sockets == nil {
@@ -119,9 +127,27 @@ func (m *Machine) On() {
 func (m *Machine) Off() {
 	m.power <- struct{}{}
 	defer func() { <-m.power }()
-	if m.boot == nil {
+	if m.boot != nil {
+		m.cutPower()
+	}
+}
+
+// BootTime is how long a reboot takes.
+const BootTime = time.Minute
+
+// reboot restarts the machine, unless its power is cut first.
+func (b *boot) reboot() {
+	b.power <- struct{}{}
+	defer func() { <-b.power }()
+	if b.boot != b {
 		return
 	}
+	b.cutPower()
+	time.Sleep(BootTime)
+	b.start()
+}
+
+func (m *Machine) cutPower() {
 	time.Sleep(time.Nanosecond) // time passes only when all goroutines wait, so no file is being written
 	dir, t := m.Config.DataDir, m.fleet.T
 	if err := copyTree(dir, dir+".cut"); err != nil {
@@ -150,12 +176,40 @@ func (m *Machine) end() {
 	m.boot = nil
 }
 
-// Cut cuts the machine's link, or restores it.
+// Cut cuts the machine's link beyond its gateway, or restores all of it.
 func (m *Machine) Cut(cut bool) {
 	m.note(func(r *Record) {
-		r.Cut.Set(cut)
-		m.Host.Cut(cut || r.Off.Has(time.Now()))
+		r.Unplugged = false
+		m.setLink(r, cut || r.Isolated)
 	})
+}
+
+// Unplug cuts the link so that the machine sees it, as it does with a modem of its own.
+func (m *Machine) Unplug() {
+	m.note(func(r *Record) {
+		r.Unplugged = true
+		m.setLink(r, true)
+	})
+}
+
+// isolate is what a release does that breaks the machine's network, or its rollback.
+func (m *Machine) isolate(r *Record, isolated bool) {
+	if r.Isolated != isolated {
+		r.Isolated = isolated
+		m.setLink(r, isolated || r.Unplugged)
+	}
+}
+
+func (m *Machine) setLink(r *Record, cut bool) {
+	r.Cut.Set(cut)
+	m.Host.Cut(cut || r.Off.Has(time.Now()))
+}
+
+func (m *Machine) route(context.Context, netip.AddrPort) contact.Route {
+	if r := m.Record(); r.Unplugged || r.Isolated {
+		return contact.Route{}
+	}
+	return contact.Route{Device: "eth0", Open: true, Gateway: true}
 }
 
 // Hold does what redflag agent hold does on the machine.

@@ -53,7 +53,6 @@ type manager struct {
 func (*manager) Name() string                             { return "apt" }
 func (*manager) Present() bool                            { return true }
 func (*manager) SelfUpgrades(context.Context) string      { return "" }
-func (*manager) RebootReason(context.Context) *string     { return new("") }
 func (*manager) Cause(string) (api.ErrorClass, string)    { return "", "" }
 func (*manager) Finish(time.Duration) transaction.Command { return transaction.Command{} }
 
@@ -63,6 +62,15 @@ func (*manager) Unfinished(context.Context) (broken, waiting []api.PackageChange
 
 func (*manager) Lists(context.Context) ([]lists.Source, error) {
 	return []lists.Source{{Name: "main", URLs: []string{sourceURL}, Checked: time.Now(), Security: true}}, nil
+}
+
+func (m *manager) RebootReason(context.Context) *string {
+	r := m.Record()
+	booted := r.Starts[len(r.Starts)-1]
+	if c := r.last(api.PatchesArtifact, anyChange); c != nil && c.Release.Reboots && c.Ended.After(booted) {
+		return new(c.Release.String() + " needs it")
+	}
+	return new("")
 }
 
 func (m *manager) Locked() (locked *bool) {
@@ -154,7 +162,7 @@ func (m *manager) Command(job *patchset.Job, _ time.Duration) (none transaction.
 	case !job.Back:
 		set := m.fleet.find(func(r *Release) bool { return r.index == job.Set.Indexes[0].SHA256 })
 		return none, m.change(Change{Release: set}, apply)
-	case last.Worked.IsZero():
+	case last.Worked.IsZero() || r.Unplugged || r.Isolated:
 		return none, m.undo(api.PatchesArtifact, apply)
 	}
 	undone := r.last(api.PatchesArtifact, func(c *Change) bool {

@@ -18,8 +18,9 @@ const (
 	// InstallTime is how long each change of a machine takes.
 	InstallTime = 2 * time.Minute
 
-	stepInstall  = "install"
-	stepRollback = "rollback"
+	stepInstall   = "install"
+	stepRollback  = "rollback"
+	rebootProgram = "reboot"
 	// checkProgram is the start of a health check. The name of the artifact follows.
 	checkProgram = "works "
 )
@@ -34,6 +35,9 @@ func (b *boot) run(_ context.Context, c process.Command) error {
 		return c.Env[i][len(name)+1:]
 	}
 	switch filepath.Base(c.Argv[0]) {
+	case rebootProgram:
+		go b.reboot()
+		return nil
 	case stepInstall:
 		return b.install(env("REDFLAG_NAME"), env("REDFLAG_VERSION"))
 	case stepRollback:
@@ -69,6 +73,7 @@ func (b *boot) change(c Change, apply func(*Record)) error {
 	b.Machine.note(func(r *Record) { r.Changes[i].Ended = time.Now() })
 	return errors.Join(err, b.note(func(r *Record) {
 		apply(r)
+		b.isolate(r, !c.Rollback && c.Release.FaultOn(b.Name) == Isolates)
 		if c.Rollback && c.Release.Artifact == api.PatchesArtifact { // no health check follows
 			r.Changes[i].Worked = time.Now()
 		}
@@ -82,6 +87,7 @@ func (b *boot) undo(artifact string, apply func(*Record)) error {
 			c.Undone = time.Now()
 		}
 		apply(r)
+		b.isolate(r, false)
 	})
 }
 

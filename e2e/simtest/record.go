@@ -15,6 +15,8 @@ type Record struct {
 	// Off, Cut, Held and Locked say when it had no power, no link, a hold, and a locked package manager.
 	Off, Cut, Held, Locked Spans
 	Changes                []Change
+	// Unplugged says that the machine has no gateway either, and Isolated that a release is the cause.
+	Unplugged, Isolated bool
 	// Received has the bytes that came from outside the site, by minute.
 	Received map[time.Time]int64
 

@@ -22,9 +22,10 @@ type Fault string
 
 // The faults.
 const (
-	Fails  Fault = "fails"  // its health check does not pass
-	Breaks Fault = "breaks" // the check passes, but only for BreaksAfter
-	Kills  Fault = "kills"  // the machine goes off during the install, until somebody switches it on
+	Fails    Fault = "fails"    // its health check does not pass
+	Breaks   Fault = "breaks"   // the check passes, but only for BreaksAfter
+	Isolates Fault = "isolates" // the machine has no network until the release is undone
+	Kills    Fault = "kills"    // the machine goes off during the install, until somebody switches it on
 )
 
 // BreaksAfter is how long a release with the fault Breaks works.
@@ -38,6 +39,7 @@ type Release struct {
 	Size              int64             // of a bundle's data, in bytes
 	Lists             []api.Content     // of a patch set: the files that a machine fetches through its mirror
 	Packages          map[string]string // of a patch set: versions by name
+	Reboots           bool              // of a patch set: its packages ask for a reboot
 
 	index string // of a patch set: the SHA-256 of its index
 }
@@ -72,6 +74,8 @@ func (f *Fleet) Publish(r *Release) (err error) {
 	how := &api.Install{Checks: []api.HealthCheck{{Kind: api.CheckCommand, Target: checkProgram + r.Artifact}}, CheckWithin: api.Duration(10 * time.Second)}
 	if r.Artifact == api.PatchesArtifact {
 		how.Type = api.InstallPatches
+		how.Reboot = api.RebootIfNeeded
+		how.ContactWithin = api.Duration(10 * time.Minute)
 		err = f.publishSet(r, how)
 	} else {
 		how.Type = api.InstallExec

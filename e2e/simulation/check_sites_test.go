@@ -53,7 +53,8 @@ func (j *judge) checkTurn(c *change) {
 func (j *judge) brokeAt(c *change, certain bool) time.Time {
 	switch broke := c.Ended.Add(simtest.BreaksAfter); {
 	case c.Ended.IsZero():
-	case c.Worked.IsZero():
+	case certain && c.Release.Reboots && c.Checked.IsZero(): // its reboot waits
+	case c.Worked.IsZero(), c.Release.FaultOn(c.on.Name) == simtest.Isolates:
 		return c.Ended
 	case !certain && c.breaksIn(time.Hour):
 		return broke

@@ -108,11 +108,15 @@ func (j *judge) checkStart(c *change) {
 	}
 }
 
-// checkOnce allows a second install only after an interrupted one, after a rollback, or if the operator has asked for it.
+// checkOnce allows a second install only after an interrupted one, after a rollback, after one that an outage has undone, or
+// if the operator has asked for it.
 func (j *judge) checkOnce(c *change) {
 	for _, earlier := range slices.Backward(c.on.before(c.Release.Artifact, c.Began)) {
 		if earlier.Release != c.Release {
 			continue
+		}
+		if earlier.Release.FaultOn(c.on.Name) == "" && c.on.Cut.Has(earlier.Undone) {
+			return
 		}
 		whole := earlier.Ended.Sub(earlier.Began) >= simtest.InstallTime
 		if whole && earlier.order == c.order && earlier.Rollback == c.Rollback && !j.retried(c.order, c.on, earlier.Began, c.Began) &&

@@ -14,6 +14,7 @@ import (
 // drawing draws a scenario from a seed. It knows nothing about what its steps cause, so some commands are refused.
 type drawing struct {
 	*rand.Rand
+	reboots  *rand.Rand // has numbers of its own, so that it changes nothing else about a seed
 	steps    []string
 	now      time.Time // roughly
 	machines []string
@@ -81,6 +82,7 @@ var windowFlags = []string{`--window "02:00-04:00"`, `--window "02:00-04:00"`, `
 // draw returns the scenario of a seed.
 func draw(seed uint64) []string {
 	d := &drawing{Rand: rand.New(rand.NewPCG(seed, 0)), now: simtest.Start, features: map[string]bool{"": true}}
+	d.reboots = rand.New(rand.NewPCG(seed, 1))
 	for _, f := range happenings {
 		d.features[f.name] = f.name == "" || d.chance(40)
 	}
@@ -179,7 +181,11 @@ func (d *drawing) rollOutSet() {
 	if d.chance(50) {
 		d.add("pin", name, pick(d, d.canary, d.machine()))
 	}
-	version := d.publish(api.PatchesArtifact, fmt.Sprint(name, "=", d.versions+1))
+	content := []string{fmt.Sprint(name, "=", d.versions+1)}
+	if d.reboots.IntN(2) == 0 {
+		content = append(content, "reboot=yes")
+	}
+	version := d.publish(api.PatchesArtifact, content...)
 	d.rollOut(version, "set"+version)
 }
 

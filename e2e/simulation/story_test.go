@@ -39,6 +39,7 @@ var steps = map[string]func(*story, []string) (string, error){
 	"on":       power(true),
 	"restart":  power(false, true),
 	"cut":      each(func(_ *story, m *simtest.Machine) error { m.Cut(true); return nil }),
+	"unplug":   each(func(_ *story, m *simtest.Machine) error { m.Unplug(); return nil }),
 	"connect":  each(func(_ *story, m *simtest.Machine) error { m.Cut(false); return nil }),
 	"wipe":     each(func(s *story, m *simtest.Machine) error { return s.setUp(m, m.Config.Labels) }),
 	"hold":     lasting((*simtest.Machine).Hold),
@@ -137,7 +138,7 @@ func (s *story) setUp(m *simtest.Machine, labels map[string]string) error {
 func (s *story) publish(args []string) (string, error) {
 	plain, values := split(args)
 	if len(plain) < 2 || len(plain) > 3 {
-		return "", errors.New("write: publish ARTIFACT VERSION [FAULT] [on=MACHINES] [size=BYTES] [PACKAGE=VERSION…]")
+		return "", errors.New("write: publish ARTIFACT VERSION [FAULT] [on=MACHINES] [size=BYTES] [reboot=yes] [PACKAGE=VERSION…]")
 	}
 	r := &simtest.Release{Artifact: plain[0], Version: plain[1], Packages: values}
 	if len(plain) == 3 {
@@ -154,12 +155,14 @@ func (s *story) publish(args []string) (string, error) {
 			return "", err
 		}
 	}
+	r.Reboots = values["reboot"] == "yes"
+	delete(values, "reboot")
 	delete(values, "on")
 	delete(values, "size")
 	return "", s.Publish(r)
 }
 
-var faults = []simtest.Fault{simtest.Fails, simtest.Breaks, simtest.Kills}
+var faults = []simtest.Fault{simtest.Fails, simtest.Breaks, simtest.Kills, simtest.Isolates}
 
 // wait lets time pass.
 func (s *story) wait(args []string) (string, error) {

@@ -50,7 +50,7 @@ func Direct(*http.Request) (*url.URL, error) { return nil, nil } //nolint:nilnil
 // DialContext opens a connection to addr, a host:port. If the proxy fails, it tries a direct connection:
 // the host may be inside the site although no_proxy does not list it.
 func (d *Dialer) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
-	proxy, err := d.proxyFor(addr)
+	proxy, err := d.ProxyFor(addr)
 	if err != nil {
 		return nil, err
 	}
@@ -137,7 +137,8 @@ func (d *Dialer) connect(ctx context.Context, network, via, addr string) (net.Co
 	return conn, nil
 }
 
-func (d *Dialer) proxyFor(addr string) (*url.URL, error) {
+// ProxyFor returns the proxy for a host:port, or nil.
+func (d *Dialer) ProxyFor(addr string) (*url.URL, error) {
 	find := d.Proxy
 	if find == nil {
 		find = http.ProxyFromEnvironment

@@ -29,6 +29,7 @@ type Leader struct {
 	metadata *metadata.Metadata
 	rollouts *rollouts.Rollouts
 	presence *presence.Registry
+	siteOf   presence.SiteOf
 	events   *events.Events
 	log      hclog.Logger
 }
@@ -41,13 +42,14 @@ type Config struct {
 	Metadata *metadata.Metadata
 	Rollouts *rollouts.Rollouts
 	Presence *presence.Registry
+	SiteOf   presence.SiteOf
 	Events   *events.Events
 	Logger   hclog.Logger
 }
 
 // New returns a Leader.
 func New(cfg Config) *Leader {
-	return &Leader{replica: cfg.Replica, nodes: cfg.Nodes, members: cfg.Members, metadata: cfg.Metadata, rollouts: cfg.Rollouts, presence: cfg.Presence, events: cfg.Events, log: cfg.Logger}
+	return &Leader{replica: cfg.Replica, nodes: cfg.Nodes, members: cfg.Members, metadata: cfg.Metadata, rollouts: cfg.Rollouts, presence: cfg.Presence, siteOf: cfg.SiteOf, events: cfg.Events, log: cfg.Logger}
 }
 
 // Lead runs all tasks of the leader until ctx ends. The caller must cancel ctx when this
@@ -58,7 +60,7 @@ func (l *Leader) Lead(ctx context.Context) error {
 	supervision.Go(func() { l.replica.Cluster.Supervise(ctx, l.supervision(ctx)) })
 	supervision.Go(func() { l.rollouts.KeepPool(ctx) })
 	supervision.Go(func() { l.nodes.KeepCoordinators(ctx) })
-	supervision.Go(func() { l.presence.TellOffline(ctx) })
+	supervision.Go(func() { l.presence.TellOffline(ctx, l.siteOf) })
 	supervision.Go(func() { l.events.Watch(ctx) })
 	defer supervision.Wait()
 	nextRefresh := time.Now()

@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/RoaringBitmap/roaring/v2"
+
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/internal/backoff"
@@ -71,7 +73,8 @@ func (g *Registry) MeshOnlineSet(*http.Request) (any, error) { return g.onlineSe
 
 // TellOffline tells rollouts which of their agents are offline, until ctx ends. They do not
 // wait for those that have not begun to change, and hold the places of the others. Only the leader may run it.
-func (g *Registry) TellOffline(ctx context.Context) {
+func (g *Registry) TellOffline(ctx context.Context, siteOf SiteOf) {
+	links := &outages{siteOf: siteOf}
 	steady := steadyNodes{since: time.Now()}
 	var others *nodes.Watched[OnlineSet] // nil while no rollout needs them
 	stop := func() {
@@ -95,7 +98,7 @@ func (g *Registry) TellOffline(ctx context.Context) {
 		if !complete {
 			continue // the agents of the missing node would look offline, and steady may date from an earlier rollout
 		}
-		if err := g.tellOffline(ctx, &steady, answers); err != nil && ctx.Err() == nil {
+		if err := g.tellOffline(ctx, &steady, links, answers); err != nil && ctx.Err() == nil {
 			g.log.Warn("looking for offline agents failed", telemetry.KeyError, err)
 		}
 	}
@@ -115,7 +118,7 @@ func (s *steadyNodes) note(nodes string, now time.Time) time.Duration {
 	return now.Sub(s.since)
 }
 
-func (g *Registry) tellOffline(ctx context.Context, steady *steadyNodes, others []nodes.Answer[OnlineSet]) error {
+func (g *Registry) tellOffline(ctx context.Context, steady *steadyNodes, links *outages, others []nodes.Answer[OnlineSet]) error {
 	own, err := g.onlineSet()
 	if err != nil {
 		return err
@@ -129,7 +132,7 @@ func (g *Registry) tellOffline(ctx context.Context, steady *steadyNodes, others 
 	if steady.note(answered, time.Now()) < after {
 		return nil
 	}
-	if err := g.tellSilent(ctx, sets); err != nil {
+	if err := g.tellSilent(ctx, sets, links, after); err != nil {
 		return err
 	}
 	missing, err := g.replica.State().Missing(sets...)
@@ -148,12 +151,20 @@ func (g *Registry) tellOffline(ctx context.Context, steady *steadyNodes, others 
 }
 
 // tellSilent tells rollouts which agents have fallen silent after they began to change, or are back.
-func (g *Registry) tellSilent(ctx context.Context, online [][]byte) error {
+func (g *Registry) tellSilent(ctx context.Context, online [][]byte, links *outages, polls time.Duration) error {
 	entries, err := g.replica.State().Silences(time.Now(), online...)
 	if err != nil {
 		return err
 	}
-	for _, e := range entries {
+	heard := roaring.New()
+	for _, encoded := range online {
+		agents, err := state.DecodeAgents(encoded)
+		if err != nil {
+			return err
+		}
+		heard.Or(agents)
+	}
+	for _, e := range links.excuse(g.replica.State(), entries, heard, polls) {
 		if _, err := g.replica.Propose(ctx, state.TypeSetSilent, e); err != nil {
 			return err
 		}

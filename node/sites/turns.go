@@ -27,3 +27,13 @@ func (s *Sites) ForTurns(agent *api.Agent) (site state.Site, located bool) {
 	site.Name = m.site
 	return site, m.label() != "" || m.Network != ""
 }
+
+// BehindLinkOf implements presence.SiteOf.
+func (s *Sites) BehindLinkOf(agent string) []string {
+	l := s.current()
+	m := l.machines[agent]
+	if m == nil || (m.label() == "" && m.Network == "") {
+		return nil
+	}
+	return l.sites[m.site].agents
+}

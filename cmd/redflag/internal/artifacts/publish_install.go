@@ -1,6 +1,7 @@
 package artifacts
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"path/filepath"
@@ -39,8 +40,8 @@ func (i *InstallFlags) add(f *pflag.FlagSet) {
 	f.StringToStringVar(&i.params, "param", nil, "parameter for scripts and modules, KEY=VALUE; may be repeated")
 	f.StringVar(&i.metaData, "meta-data", "", "file with a JSON object that replaces the parameters in the meta-data of the module, for --type module")
 	f.BoolVar(&i.preserve, "preserve", false, "preserve owners, setuid, setgid and sticky bits, extended attributes and capabilities of an archive; the owners must exist on the machines")
-	f.StringArrayVar(&i.Checks, "check", nil, "health check after the install: command:LINE, http:URL, tcp:HOST:PORT or unit:NAME; a command runs in /, and a file or an archive is in /var/lib/redflag-agent/artifacts/NAME/current by then; may be repeated")
-	f.DurationVar(&i.Within, "check-within", 0, "time within which every check must pass (default 1m)")
+	f.StringArrayVar(&i.Checks, "check", nil, "health check after the install: command:LINE, http:URL, tcp:HOST:PORT, unit:NAME, or contact (the machine still reaches a node); a command runs in /, and a file or an archive is in /var/lib/redflag-agent/artifacts/NAME/current by then; may be repeated")
+	f.DurationVar(&i.Within, "check-within", 0, "time within which every check must pass (default 1m; 10m for contact)")
 	f.DurationVar(&i.StepTimeout, "step-timeout", 0, "timeout of each script and each call of a package manager; dpkg may take twelve times as long while it makes progress (default 10m; 1h for --type compose)")
 	f.BoolVar(&i.noRollback, "no-rollback", false, "install a package even if the previous one cannot be kept for a rollback, for --type deb")
 	i.platform.add(f)
@@ -72,6 +73,15 @@ func (i *InstallFlags) bundle(ctx context.Context, artifact, source string) (dir
 	return dir, clean, nil
 }
 
+// checkContact is the --check that sets api.Install.ContactWithin. Released agents would refuse a new kind of health check.
+const checkContact = "contact"
+
+// ContactTime returns the default of api.Install.ContactWithin. The wait is a step, so a shorter step timeout limits it.
+func (i *InstallFlags) ContactTime() time.Duration {
+	const usual = 10 * time.Minute
+	return min(usual, cmp.Or(i.StepTimeout, usual))
+}
+
 // Install returns the install options that the flags describe, or nil for a plain file with default options.
 func (i *InstallFlags) Install() (*api.Install, error) {
 	how := &api.Install{
@@ -90,6 +100,10 @@ func (i *InstallFlags) Install() (*api.Install, error) {
 		how.UnpackedFiles = 1 // measured when it is published
 	}
 	for _, s := range i.Checks {
+		if s == checkContact {
+			how.ContactWithin = api.Duration(cmp.Or(i.Within, i.ContactTime()))
+			continue
+		}
 		c, err := api.ParseHealthCheck(s)
 		if err != nil {
 			return nil, cli.WrongUsage(err)

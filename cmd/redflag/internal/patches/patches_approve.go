@@ -2,6 +2,7 @@ package patches
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -39,7 +40,8 @@ type approval struct {
 	how                           artifacts.InstallFlags
 	yes, dryRun, noWait           bool
 	keepUnused, confirmedOnly     bool
-	within                        time.Duration
+	within, contact               time.Duration
+	given                         func(flag string) bool
 }
 
 func newPatchesApprove() *cobra.Command { return new(approval).command() }
@@ -72,6 +74,7 @@ first saw a version. Packages on hold stay as they are.`,
 		RunE: func(cmd *cobra.Command, args []string) error { return a.run(cmd, args[0]) },
 	}
 	f := cmd.Flags()
+	a.given = f.Changed
 	f.StringArrayVar(&a.to, "to", []string{"all"}, "machines whose updates you approve: "+strings.TrimPrefix(cli.ToHelp, "agents to include: "))
 	f.BoolVar(&a.rule.Security, "security", false, "only security updates")
 	f.StringVar(&a.olderThan, "older-than", "", "only versions that the mesh has known for this long, such as 3d or 12h")
@@ -82,6 +85,7 @@ first saw a version. Packages on hold stay as they are.`,
 	f.StringVar(&a.reboot, "reboot", string(api.RebootIfNeeded), fmt.Sprintf("whether machines restart after the install, one of %v", api.RebootPolicies))
 	f.StringArrayVar(&a.how.Checks, "check", nil, "health check after the install, such as unit:nginx.service; if it fails, the machine rolls back to the previous versions: with apt to those that it has saved, otherwise as far as its sources have them; may be repeated")
 	f.DurationVar(&a.how.Within, "check-within", 0, "time within which every check must pass (default 1m)")
+	f.DurationVar(&a.contact, "contact-within", 0, "a machine that the set cuts off from the nodes rolls back after this time; 0 switches that off (default 10m, or a shorter --step-timeout)")
 	f.DurationVar(&a.how.StepTimeout, "step-timeout", 0, "time after which a package's script is ended if it makes no progress; one that does may take twelve times as long (default 10m)")
 	f.StringArrayVar(&a.remove, "allow-remove", nil, "package that machines may remove if an update requires it; may be repeated")
 	f.BoolVar(&a.keepUnused, "keep-unused", false, "keep old kernels, and automatically installed packages that only the replaced versions needed")
@@ -189,6 +193,10 @@ func (a *approval) install() (*api.Install, error) {
 		return nil, err
 	}
 	how.Reboot = api.RebootPolicy(a.reboot)
+	how.ContactWithin = cmp.Or(how.ContactWithin, api.Duration(a.how.ContactTime()))
+	if a.given("contact-within") {
+		how.ContactWithin = api.Duration(a.contact)
+	}
 	return how, how.Validate()
 }
 

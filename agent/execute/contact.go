@@ -1,0 +1,200 @@
+package execute
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"redflag/agent/contact"
+	"redflag/agent/install"
+	"redflag/agent/journal"
+	"redflag/api"
+	"redflag/internal/waits"
+)
+
+// A change is confirmed by contact with a node. Without it, the change is undone only if the machine's own network works
+// worse than before. If the rollback brings no contact either, the link was at fault, and the command begins again.
+
+const (
+	// recentAnswer is how old the answer to a poll may be that shows a machine to be online.
+	recentAnswer = 2 * time.Minute
+	// networkStart is how long a network that works takes to come up.
+	networkStart = time.Minute
+	// longLoss outlasts the outages of a link that comes and goes. A loss that lasts so long waits for no window either.
+	longLoss = 24 * time.Hour
+	// doubtFactor multiplies the signed time if the link may have returned by chance after a rollback.
+	doubtFactor = 6
+	// maxUndone is how often one command is undone.
+	maxUndone = 3
+
+	waitsForContact = "installed; it counts as done once a node can be reached"
+)
+
+// errLinkAtFault ends an attempt whose change was undone in an outage.
+var errLinkAtFault = errors.New("the link may have been at fault")
+
+// noteNetwork records what works right before a change. A machine that is offline needs no confirmation.
+func (e *Executor) noteNetwork(ctx context.Context, t *task, how *api.Install) {
+	if how == nil || how.ContactWithin == 0 || t.cmd.Kind == api.KindRollback {
+		return
+	}
+	online := time.Since(e.LastAnswer()) < recentAnswer || e.network.Reach(ctx)
+	switch {
+	case online && t.Contact.Repeats():
+		t.Contact.Before = e.network.Look(ctx)
+	case online:
+		t.Contact = &journal.Contact{Before: e.network.Look(ctx)}
+	case !t.Contact.Repeats():
+		t.Contact = nil
+	}
+}
+
+// contactWithin returns the signed time, which must leave a machine that has restarted the time to bring up its network.
+func (t *task) contactWithin() time.Duration {
+	within := time.Duration(t.Install.New.Install.ContactWithin)
+	if t.Install.Restart == install.RestartSystem {
+		return max(within, networkStart)
+	}
+	return within
+}
+
+// confirm implements install.Job.Confirm.
+func (e *Executor) confirm(ctx context.Context, t *task, job *install.Job, patient bool) error {
+	c := t.Contact
+	if c == nil {
+		return nil
+	}
+	c.Cause = nil
+	if c.Since.IsZero() {
+		c.Since = time.Now()
+		e.save(t)
+	}
+	defer e.update(func() { t.progress.Waiting, t.progress.Code = "", "" })
+	if err := e.awaitContact(ctx, t, patient); err != nil {
+		return err
+	}
+	c.Since = time.Time{} // a restart may follow
+	job.Late = job.Late || c.Overdue
+	return nil
+}
+
+func (e *Executor) awaitContact(ctx context.Context, t *task, patient bool) error {
+	c, within := t.Contact, t.contactWithin()
+	rest := min(within, max(2*networkStart, within-time.Since(c.Since))) // a watchdog may restart the machine again and again
+	for ; !e.network.Await(ctx, rest); rest = within {
+		loss := e.network.Lost(ctx, c.Before)
+		if loss != nil && e.network.Reach(ctx) {
+			return nil
+		}
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		c.Note(loss)
+		if loss != nil && e.mayUndo(ctx, t, loss) {
+			c.Cause = loss
+			return api.Failf(api.ErrorHealth, "the machine has not reached a node within %s of the change, and %s", api.Duration(within), loss.What)
+		}
+		asBefore := loss == nil || loss.Faint
+		if asBefore && (!patient || e.holdsUpAChange(t)) {
+			t.log.Warn("going on without contact: the machine's network works as before")
+			return nil
+		}
+		if err := e.waitOn(t); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// mayUndo reports whether a change is undone now. A machine that is back in service waits for its window, and asks its hooks.
+func (e *Executor) mayUndo(ctx context.Context, t *task, loss *contact.Loss) bool {
+	switch lasts := time.Since(t.Contact.LostAt); {
+	case lasts >= longLoss:
+		return true
+	case lasts < t.Contact.Patience || loss.Faint:
+		return false
+	case !t.Contact.Overdue:
+		return true
+	case e.changeGate(t) != nil:
+		return false
+	}
+	hold, err := e.askHooks(ctx, t)
+	return hold == nil && err == nil
+}
+
+// holdsUpAChange reports whether another change waits for a task, such as one from a stick.
+func (e *Executor) holdsUpAChange(t *task) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return slices.ContainsFunc(e.tasks, func(o *task) bool { return o.behind == t && o.cmd.Kind.ChangesMachine() })
+}
+
+// waitOn puts the machine back into service, because the outage may last for days.
+func (e *Executor) waitOn(t *task) error {
+	if !t.Contact.Overdue {
+		t.log.Info("command waits", "reason", waitsForContact)
+	}
+	t.Contact.Overdue = true
+	err := e.afterPutOff(t)
+	e.save(t)
+	e.update(func() { t.progress.Waiting, t.progress.Code = waitsForContact, waits.NoNode })
+	return err
+}
+
+// blame returns the result of an install that has ended with err. If it was undone for lack of contact, that is
+// errLinkAtFault unless the rollback shows that the change was.
+func (e *Executor) blame(t *task, err error) error {
+	c := t.Contact
+	if err == nil || c == nil || c.Cause == nil || t.Install.Stage != install.StageCleaning {
+		return err
+	}
+	if t.Install.Stuck != "" && !c.Cause.Doubtful { // somebody may repair the machine, and a second try would hide that
+		return err
+	}
+	if c.UndoneAt.IsZero() {
+		c.UndoneAt = time.Now()
+		e.save(t)
+	}
+	back := e.network.Await(t.agent, t.contactWithin())
+	plain := time.Since(c.UndoneAt) < 2*networkStart && !c.Cause.Doubtful
+	switch {
+	case t.agent.Err() != nil:
+		return context.Cause(t.agent)
+	case back && (plain || c.Repeats()):
+		return err
+	case c.Undone+1 >= maxUndone:
+		return fmt.Errorf("%w; the rollback brought no contact either, and this was try %d: check the link", err, maxUndone)
+	case back:
+		c.Patience = min(doubtFactor*t.contactWithin(), longLoss)
+	default:
+		c.Patience = longLoss
+	}
+	return fmt.Errorf("%w: %w", errLinkAtFault, err)
+}
+
+// beginAgain makes a task forget the change that it has undone. needsLeave lets it begin only once a node has answered.
+func (e *Executor) beginAgain(t *task) {
+	last := t.Contact
+	t.Contact = &journal.Contact{Before: last.Before, Undone: last.Undone + 1, Patience: last.Patience, Earlier: last.Cause.What}
+	t.Install = &install.Progress{}
+	t.Log = nil
+	t.HookFailure = ""
+	t.Worked = 0
+	t.Prefetched = false // the mirror may lose them meanwhile
+	t.ready, t.restartWaits = false, false
+	e.update(func() {
+		e.changes++
+		t.needs = needsNode
+		t.granted = time.Time{}
+		t.restarts = false
+	})
+}
+
+// noteOutage tells the operator of an earlier try, which the nodes have not seen.
+func noteOutage(t *task) {
+	if t.Contact.Repeats() {
+		t.Log.Stdout += fmt.Sprintf("an earlier try was undone: the machine reached no node, and %s; %v\n", t.Contact.Earlier, errLinkAtFault)
+	}
+}

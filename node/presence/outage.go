@@ -1,0 +1,95 @@
+package presence
+
+import (
+	"time"
+
+	"github.com/RoaringBitmap/roaring/v2"
+
+	"redflag/api"
+	"redflag/consensus/state"
+)
+
+// A machine that a patch set has cut off undoes the set by itself. So if the machines that stay silent are all in one site,
+// and nobody of that site is heard, its link is the likelier cause. They keep their places, and are not lost yet.
+// A second such site is no chance, unless no agent at all is heard.
+
+const (
+	// longestOutage is how long an outage puts off the loss of machines.
+	longestOutage = 12 * time.Hour
+	// outageGrace is how long after the end of an outage the last agent may notice it, besides its polls.
+	outageGrace = 2 * time.Minute
+)
+
+// SiteOf returns the agents that share a link with one, itself included, or nil if nothing says where it is.
+type SiteOf func(agent string) []string
+
+// outage is a time in which none of some agents is heard.
+type outage struct {
+	agents      *roaring.Bitmap
+	first, last time.Time
+}
+
+// outages is the leader's memory of the outages that hold up rollouts.
+type outages struct {
+	siteOf    SiteOf
+	byRollout map[string]outage
+}
+
+// excuse returns the entries without the losses that an outage explains. online has the agents that are heard,
+// and polls is how long an agent may take for its next poll.
+func (o *outages) excuse(st *state.Machine, entries []state.SetSilent, online *roaring.Bitmap, polls time.Duration) (rest []state.SetSilent) {
+	earlier := o.byRollout
+	o.byRollout = map[string]outage{}
+	for _, e := range entries {
+		if len(e.Lost) > 0 && waitsForOutages(st, e.Rollout) {
+			overdue := roaring.BitmapOf(e.Lost...)
+			out := earlier[e.Rollout].with(o.cutOff(st, overdue, online))
+			o.byRollout[e.Rollout] = out
+			if out.covers(overdue, polls+outageGrace) {
+				e.Lost = nil
+			}
+		}
+		if len(e.Silent)+len(e.Lost)+len(e.Back) > 0 {
+			rest = append(rest, e)
+		}
+	}
+	return rest
+}
+
+// waitsForOutages reports whether a rollout installs a patch set, and no operator has asked for a quicker verdict.
+func waitsForOutages(st *state.Machine, rollout string) bool {
+	r, _ := st.Rollout(rollout)
+	usual := api.Settings{}.Duration(api.SettingLostAfter)
+	return r.Kind == api.KindInstall && r.Artifact == api.PatchesArtifact && st.Settings().Duration(api.SettingLostAfter) >= usual
+}
+
+// cutOff returns the agents behind the one link whose failure would explain the overdue ones, or nil.
+func (o *outages) cutOff(st *state.Machine, overdue, online *roaring.Bitmap) *roaring.Bitmap {
+	if online.IsEmpty() {
+		return st.Enrolled()
+	}
+	agents := roaring.New()
+	for _, first := range st.AgentsOf(roaring.BitmapOf(overdue.Minimum())) {
+		agents = st.Ordinals(o.siteOf(first.ID))
+	}
+	if agents.Intersects(online) || !roaring.AndNot(overdue, agents).IsEmpty() {
+		return nil
+	}
+	return agents
+}
+
+// with returns the outage after a look that has found some agents cut off, or nil.
+func (o outage) with(cutOff *roaring.Bitmap) outage {
+	if cutOff == nil {
+		return o
+	}
+	if o.first.IsZero() {
+		o.first = time.Now()
+	}
+	return outage{agents: cutOff, first: o.first, last: time.Now()}
+}
+
+func (o outage) covers(overdue *roaring.Bitmap, grace time.Duration) bool {
+	current := time.Since(o.last) < grace && time.Since(o.first) < longestOutage
+	return current && roaring.AndNot(overdue, o.agents).IsEmpty()
+}
