@@ -4,6 +4,22 @@
 # another root directory, there are no services to stop. Package managers must not depend on
 # a program that is gone.
 set -e
+
+# Without the agent nothing would confirm a new kernel, so GRUB follows its own default again. See agent/boot.
+end_trial() {
+  grub=$DPKG_ROOT/boot/grub
+  test -d "$grub/redflag" || return 0
+  echo "RedFlag no longer holds GRUB on the previous kernel. Check GRUB's default before you restart." >&2
+  test -n "$DPKG_ROOT" || systemctl stop redflag-trial.timer 2>/dev/null || true
+  rm -f "$grub/redflag/trial.cfg" "$DPKG_ROOT/etc/systemd/system/redflag-trial.timer"
+  if test -f "$grub/custom.cfg"; then
+    sed -i '\|/redflag/trial.cfg|d' "$grub/custom.cfg"
+    test -s "$grub/custom.cfg" || rm "$grub/custom.cfg"
+  fi
+  sync -f "$grub"
+  rm -r "$grub/redflag"
+}
+
 case "$1" in
   remove|0)
     if test -z "$DPKG_ROOT"; then
@@ -14,6 +30,7 @@ case "$1" in
     if test -z "$DPKG_ROOT" && command -v systemctl >/dev/null && test -d /run/systemd/system; then
       systemctl disable --now redflag-agent.service redflag-node.service redflag-notify.service redflag-patches.timer || true
     fi
+    end_trial || true
     ;;
 esac
 exit 0

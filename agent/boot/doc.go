@@ -1,0 +1,7 @@
+// Package boot makes GRUB boot a new kernel once, and the previous one from then on, until the new one is confirmed.
+// It also says why a machine would not come back from a restart by itself.
+//
+// It owns the directory /boot/grub/redflag, one line in /boot/grub/custom.cfg, and a timer of systemd. GRUB reads
+// custom.cfg after its generated menu, so update-grub is not needed, and does not disturb a trial. The package must
+// never write grub.cfg, grubenv or /etc/default/grub, and never choose a new kernel that GRUB would not have chosen.
+package boot

@@ -1,0 +1,63 @@
+package boot
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+
+	"redflag/agent/versions"
+	"redflag/internal/durable"
+)
+
+// RestoreInitramfs gives the held kernel the initramfs that it had at Hold. A rollback of packages does not rebuild
+// that reliably. It does nothing if another build has replaced the kernel itself.
+func (g GRUB) RestoreInitramfs() error {
+	h, err := g.hold()
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	files := h.Previous.files()
+	then, err := versions.HashFile(g.sys.Path(dirOwn, files[0]))
+	if err != nil {
+		return err
+	}
+	now, err := versions.HashFile(g.sys.Path("boot", files[0]))
+	if err != nil || now != then {
+		return err
+	}
+	for _, name := range files[1:] {
+		if err := g.link(g.sys.Path(dirOwn, name), g.sys.Path("boot", name)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// link atomically makes to a hard link to from.
+func (g GRUB) link(from, to string) error {
+	if sameFile(from, to) {
+		return nil
+	}
+	temporary := g.sys.Path(dirOwn, "link")
+	if err := os.RemoveAll(temporary); err != nil {
+		return err
+	}
+	if err := os.Link(from, temporary); err != nil {
+		return err
+	}
+	return durable.Rename(temporary, to)
+}
+
+// replaced reports whether a file in /boot is another one than at Hold.
+func (g GRUB) replaced(name string) bool {
+	return !sameFile(g.sys.Path("boot", name), g.sys.Path(dirOwn, name))
+}
+
+func sameFile(a, b string) bool {
+	first, firstErr := os.Stat(a)
+	second, secondErr := os.Stat(b)
+	return firstErr == nil && secondErr == nil && os.SameFile(first, second)
+}

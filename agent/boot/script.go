@@ -1,0 +1,86 @@
+package boot
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+const (
+	// hook is the line in fileCustom. packaging/preremove.sh knows it too.
+	hook = `if [ -f "$prefix/redflag/trial.cfg" ]; then source "$prefix/redflag/trial.cfg"; fi` + "\n"
+
+	// marker is the kernel argument that says which of the two entries has booted.
+	marker = "redflag.boot"
+	// trialArguments restart a machine that would otherwise wait for a person: after a panic, in the shell of
+	// initramfs-tools (which obeys panic=) or dracut, and in systemd.
+	trialArguments = marker + "=trial panic=10 rd.shell=0 rd.emergency=reboot systemd.wants=" + timer
+
+	// chooseTrial boots the new kernel only if GRUB has recorded that it does, so never twice.
+	chooseTrial = `  load_env -f "$prefix/redflag/env" redflag_trial
+  if [ "$redflag_trial" = due ]; then
+    set redflag_trial=spent
+    if save_env -f "$prefix/redflag/env" redflag_trial; then
+      set default=redflag-trial
+    fi
+  fi
+`
+)
+
+// holdScript makes the previous kernel the default, for as long as /boot has the kernels of that entry and of others.
+// An administrator's grub-reboot, which sets boot_once, still wins. then has further commands.
+func holdScript(previous entry, then string, others ...entry) string {
+	conditions := []string{`-z "$boot_once"`}
+	for _, e := range append([]entry{previous}, others...) {
+		conditions = append(conditions, `-f "$prefix/../`+e.files()[0]+`"`)
+	}
+	commands := previous.with(marker + "=previous")
+	for _, name := range previous.files() {
+		commands = strings.ReplaceAll(commands, "/"+name, "/grub/redflag/"+name)
+	}
+	return previous.define("previous", commands) +
+		fmt.Sprintf("if [ %s ]; then\n  set default=redflag-previous\n%sfi\n", strings.Join(conditions, " -a "), then)
+}
+
+// trialScript is holdScript with one boot of next. GRUB gets past "boot" only if it cannot load that kernel.
+func trialScript(previous, next entry) string {
+	return next.define("trial", next.with(trialArguments)+"  boot\n  reboot\n") + holdScript(previous, chooseTrial)
+}
+
+func (e entry) define(name, commands string) string {
+	options := "--id redflag-" + name
+	if e.Unrestricted {
+		options += " --unrestricted"
+	}
+	return fmt.Sprintf("menuentry 'Linux %s (RedFlag, %s)' %s {\n%s}\n", e.release(), name, options, commands)
+}
+
+// with returns the entry's commands with more arguments for the kernel, and without the commands that write grubenv.
+func (e entry) with(arguments string) string {
+	var out strings.Builder
+	for _, line := range e.Commands {
+		if line == "savedefault" || line == "recordfail" {
+			continue
+		}
+		if slices.Index(strings.Fields(line), "linux") == 0 {
+			line = addArguments(line, arguments)
+		}
+		fmt.Fprintf(&out, "  %s\n", line)
+	}
+	return out.String()
+}
+
+// addArguments adds to the end of the kernel's own arguments. Those after "--" are for init.
+func addArguments(line, arguments string) string {
+	end := strings.Index(line+" ", " -- ")
+	if end < 0 {
+		end = len(line)
+	}
+	return line[:end] + " " + arguments + line[end:]
+}
+
+// dueBlock returns the environment block that asks for a trial. GRUB overwrites it in place, so its size is fixed.
+func dueBlock() string {
+	const text = "# GRUB Environment Block\nredflag_trial=due\n"
+	return text + strings.Repeat("#", 1024-len(text))
+}

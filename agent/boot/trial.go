@@ -1,0 +1,182 @@
+package boot
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"redflag/agent/process"
+	"redflag/internal/durable"
+)
+
+const (
+	// dirOwn also has hard links to the previous kernel and its initramfs, because an install can replace both.
+	dirOwn     = "boot/grub/redflag"
+	fileScript = dirOwn + "/trial.cfg"
+	fileBlock  = dirOwn + "/env"
+	fileHold   = dirOwn + "/hold.json"
+
+	programTime = 5 * time.Minute
+)
+
+// hold is the content of fileHold.
+type hold struct {
+	Previous entry `json:"previous"`
+	// Rejected is the release of a kernel that has failed, and could not be removed.
+	Rejected string `json:"rejected,omitempty"`
+}
+
+func (g GRUB) hold() (h hold, err error) {
+	err = durable.ReadJSON(g.sys.Path(fileHold), maxConfig, &h)
+	if err == nil && h.Previous.release() == "" {
+		err = errors.New("/" + fileHold + " names no kernel")
+	}
+	return h, err
+}
+
+// CanHold reports whether the machine is set up so that Hold works for a kernel.
+func (g GRUB) CanHold(release string) bool {
+	_, err := g.entryOf(release)
+	return err == nil && !g.inContainer() && !g.rootForgets()
+}
+
+// Hold makes GRUB boot a kernel, with the initramfs and the arguments that it has now, until Release.
+func (g GRUB) Hold(ctx context.Context, release string) error {
+	previous, err := g.entryOf(release)
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(g.sys.Path(dirOwn), 0o700); err != nil {
+		return err
+	}
+	for _, name := range previous.files() {
+		if err := g.link(g.sys.Path("boot", name), g.sys.Path(dirOwn, name)); err != nil {
+			return err
+		}
+	}
+	h, _ := g.hold() // usually there is none
+	h.Previous = previous
+	if err := durable.WriteJSON(g.sys.Path(fileHold), h); err != nil {
+		return err
+	}
+	if err := g.setHook(hook); err != nil {
+		return err
+	}
+	return g.setScript(ctx, holdScript(previous, ""))
+}
+
+// Try makes GRUB boot its own default once, after Hold, and returns the release of that kernel. That boot ends with a
+// restart unless StopTimer is called within the given time. Try returns "" and does nothing if the default is what is held,
+// or if nothing is held.
+func (g GRUB) Try(ctx context.Context, within time.Duration) (string, error) {
+	if !g.sys.Exists(fileScript) {
+		return "", nil
+	}
+	h, err := g.hold()
+	if err != nil {
+		return "", err
+	}
+	_, next, err := g.read()
+	if err != nil {
+		return "", err
+	}
+	if next.release() == h.Previous.release() && !slices.ContainsFunc(next.files(), g.replaced) {
+		return "", nil
+	}
+	if err := g.writeTimer(ctx, within); err != nil {
+		return "", err
+	}
+	if err := durable.WriteFile(g.sys.Path(fileBlock), []byte(dueBlock()), 0o600); err != nil {
+		return "", err
+	}
+	return next.release(), g.setScript(ctx, trialScript(h.Previous, next))
+}
+
+// FellBack reports whether GRUB has made the boot that Try asked for, and has booted the held kernel since.
+func (g GRUB) FellBack() bool {
+	return g.argument(marker) == "previous" && g.variable(fileBlock, "redflag_trial") == "spent"
+}
+
+// Release leaves the boot configuration as Hold has found it. rejected is the release of a kernel that has failed, or "".
+// While GRUB's own default is that kernel, or one that was rejected earlier and does not run now, the hold stays.
+func (g GRUB) Release(ctx context.Context, rejected string) error {
+	if !g.sys.Exists(dirOwn) {
+		return nil
+	}
+	timerErr := g.removeTimer(ctx)
+	h, holdErr := g.hold()
+	if h.Rejected == g.running() {
+		h.Rejected = ""
+	}
+	h.Rejected = cmp.Or(rejected, h.Rejected)
+	_, next, menuErr := g.read()
+	if holdErr != nil || menuErr != nil || next.release() != h.Rejected || h.Rejected == h.Previous.release() {
+		return errors.Join(timerErr, g.remove(ctx))
+	}
+	holdErr = durable.WriteJSON(g.sys.Path(fileHold), h)
+	return errors.Join(timerErr, holdErr, g.setScript(ctx, holdScript(h.Previous, "", next)))
+}
+
+// remove deletes the script first: it names the other files, and a full disk does not prevent that.
+func (g GRUB) remove(ctx context.Context) error {
+	if err := g.flush(ctx); err != nil { // the menu that takes over
+		return err
+	}
+	if err := os.RemoveAll(g.sys.Path(fileScript)); err != nil {
+		return err
+	}
+	if err := g.setHook(""); err != nil {
+		return err
+	}
+	if err := g.flush(ctx); err != nil {
+		return err
+	}
+	return os.RemoveAll(g.sys.Path(dirOwn))
+}
+
+// setHook puts a line, or nothing, before the administrator's part of fileCustom.
+func (g GRUB) setHook(line string) error {
+	old, mode, err := g.custom()
+	text := line + strings.ReplaceAll(old, hook, "")
+	switch {
+	case err != nil || text == old:
+		return err
+	case text == "":
+		return os.Remove(g.sys.Path(fileCustom))
+	default:
+		return durable.WriteFile(g.sys.Path(fileCustom), []byte(text), mode)
+	}
+}
+
+func (g GRUB) setScript(ctx context.Context, script string) error {
+	if err := g.flush(ctx); err != nil { // the files that the script names
+		return err
+	}
+	if err := durable.WriteFile(g.sys.Path(fileScript), []byte(script), 0o600); err != nil {
+		return err
+	}
+	return g.flush(ctx)
+}
+
+// flush writes out the file system of /boot. fsync only reaches its journal, which GRUB does not read.
+func (g GRUB) flush(ctx context.Context) error {
+	return g.run(ctx, "sync", "-f", g.sys.Path("boot"))
+}
+
+// run runs a program, if the machine has it.
+func (g GRUB) run(ctx context.Context, name string, args ...string) error {
+	program := g.sys.Program(name)
+	if program == "" {
+		return nil
+	}
+	out := &process.Tail{}
+	if err := process.Run(ctx, process.Command{Argv: append([]string{program}, args...), Timeout: programTime, Out: out}); err != nil {
+		return fmt.Errorf("%w: %s", err, out.String())
+	}
+	return nil
+}
