@@ -220,6 +220,9 @@ func (e *Engine) try(job *Job, next Stage, err error) error {
 	if errors.Is(err, transaction.ErrDetached) {
 		return err
 	}
+	if errors.Is(err, errRestartAgain) {
+		return e.to(job, StageRebooting)
+	}
 	if err != nil {
 		return e.back(job, err)
 	}

@@ -66,6 +66,8 @@ type Progress struct {
 	Broken []api.PackageChange `json:"broken,omitempty"`
 	// ForKernel says that a patch set restarts the machine for a newer kernel.
 	ForKernel bool `json:"for_kernel,omitempty"`
+	// Trial is what a patch set has asked of the boot loader.
+	Trial Trial `json:"trial,omitzero"`
 	// Origin is the device's boot state before a system image was written.
 	Origin *slots.Origin `json:"origin,omitempty"`
 	// Found is the state of a Windows installer's product before the install.
@@ -227,6 +229,17 @@ type postponer interface {
 // revertRestarter is an installer whose rollback can need a restart of the machine, even if it has failed.
 type revertRestarter interface {
 	revertNeedsRestart(ctx context.Context, job *Job) bool
+}
+
+// restartPreparer is an installer that sets up the boot which follows its install.
+type restartPreparer interface {
+	prepareRestart(ctx context.Context, job *Job) error
+}
+
+// returner is an installer whose rollback can have a second part, after its restart.
+type returner interface {
+	// returned reports whether that part is due.
+	returned(job *Job) bool
 }
 
 // revertVerifier is an installer that checks the machine after the restart of a rollback.

@@ -95,6 +95,11 @@ func (p *patchInstaller) stage(ctx context.Context, job *Job) error {
 		return err
 	}
 	work.BeforeRepair = job.Begin
+	if job.Kept {
+		if err := p.planReturn(ctx, job); err != nil {
+			return err
+		}
+	}
 	plan, err := p.prepare(ctx, job, manager, work)
 	if err != nil && api.ClassOf(err) != "" {
 		job.out.Reset() // the error already has all the details
@@ -193,6 +198,9 @@ func (p *patchInstaller) begun(ctx context.Context, job *Job) error {
 }
 
 func (p *patchInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
+	if err := p.holdKernel(ctx, job); err != nil {
+		return RestartNone, err
+	}
 	if err := p.replan(ctx, job); err != nil {
 		return RestartNone, err
 	}
@@ -231,7 +239,15 @@ func (p *patchInstaller) replan(ctx context.Context, job *Job) error {
 // resume plans the rest of an install whose package manager died together with the agent, as in a power
 // cut. The machine is no longer in the state for which the plan was made.
 func (p *patchInstaller) resume(ctx context.Context, job *Job) error {
-	if !job.resumed || transaction.Pending(p.transactionDir(job)) {
+	if !job.resumed {
+		return nil
+	}
+	return p.planRest(ctx, job)
+}
+
+// planRest plans what is left to do, unless the package manager is at work.
+func (p *patchInstaller) planRest(ctx context.Context, job *Job) error {
+	if transaction.Pending(p.transactionDir(job)) {
 		return nil
 	}
 	manager, work, err := p.current(job)
@@ -300,6 +316,12 @@ func (p *patchInstaller) run(ctx context.Context, job *Job, command transaction.
 // verify compares the versions, the kernel and the services with what the set should have left:
 // canaries would otherwise pass on a set that breaks them.
 func (p *patchInstaller) verify(ctx context.Context, job *Job) error {
+	if err := p.verifyTrial(ctx, job); err != nil {
+		return err
+	}
+	if err := p.finishReturn(ctx, job); err != nil {
+		return err
+	}
 	if err := p.replan(ctx, job); err != nil {
 		return err
 	}
@@ -315,9 +337,12 @@ func (p *patchInstaller) verify(ctx context.Context, job *Job) error {
 	return p.verifyServices(ctx, job)
 }
 
-// commit removes the packages that only the replaced versions needed. They are kept until now because a
+// commit confirms the kernel, and removes the packages that only the replaced versions needed. They are kept until now because a
 // failed check could have rolled back to those versions.
 func (p *patchInstaller) commit(ctx context.Context, job *Job) error {
+	if err := p.confirmKernel(ctx, job); err != nil {
+		return err
+	}
 	manager, work, err := p.current(job)
 	if err != nil {
 		return err
@@ -385,10 +410,10 @@ func (p *patchInstaller) failed(ctx context.Context, job *Job) error {
 	return err
 }
 
-func (p *patchInstaller) cleanup(_ context.Context, job *Job) error {
+func (p *patchInstaller) cleanup(ctx context.Context, job *Job) error {
 	err := errors.Join(os.RemoveAll(p.store.Path(job.New.Name, dirPatches)), os.RemoveAll(p.store.Path(job.New.Name, fileRestoring)), os.RemoveAll(p.transactionDir(job)))
 	if job.Stage == StageCleaning { // a change that is put off keeps its copies
-		err = errors.Join(err, p.pruneSaved(job.New.Name))
+		err = errors.Join(err, p.releaseKernel(ctx, job), p.pruneSaved(job.New.Name))
 	}
 	return err
 }

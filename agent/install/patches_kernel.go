@@ -17,6 +17,9 @@ import (
 // fileKernel is in the record of the versions before a patch set, and has the release of the kernel that ran then.
 const fileKernel = "kernel.json"
 
+// kernelInUse is why the package manager does not remove a kernel.
+const kernelInUse = "one of its packages is needed, on hold, marked as manual or changed"
+
 // kernelBefore returns the content of fileKernel, or "".
 func (p *patchInstaller) kernelBefore(before *versions.Record) (release string) {
 	_ = durable.ReadJSON(p.store.Files(before, fileKernel), api.MaxPatchSet, &release) // agents up to 1.0.0 have written none
@@ -58,7 +61,7 @@ func (p *patchInstaller) spareKernels(job *Job, todo []patchset.Undo, foreign []
 	for _, c := range foreign {
 		stays[patchset.KernelOf(c.Name)] = true
 	}
-	if p.whyKernelStays(job) != "" {
+	if p.leavesKernel(job) || p.whyKernelStays(job) != "" {
 		stays[patchset.KernelOf("linux-image-"+p.host.Machine.RunningKernel())] = true
 		todo = slices.DeleteFunc(todo, p.removesRunningKernel)
 	}
@@ -88,8 +91,11 @@ func (p *patchInstaller) runningKernel(ctx context.Context, job *Job) (added, re
 	}), nil
 }
 
-// restartBack restarts the machine after a rollback that has removed the running kernel.
+// restartBack restarts the machine after a rollback that leaves the running kernel, or has removed it.
 func (p *patchInstaller) restartBack(ctx context.Context, job *Job) (Restart, error) {
+	if p.leavesKernel(job) {
+		return RestartSystem, nil
+	}
 	if _, removed, err := p.runningKernel(ctx, job); !removed || !job.mayRestartBack() {
 		return RestartNone, err
 	}
@@ -98,11 +104,11 @@ func (p *patchInstaller) restartBack(ctx context.Context, job *Job) (Restart, er
 
 // revertNeedsRestart implements revertRestarter.
 func (p *patchInstaller) revertNeedsRestart(ctx context.Context, job *Job) bool {
-	if job.failedToBootBack() {
+	if job.failedToBootBack() || (job.Kept && job.Trial.Returns) {
 		return false
 	}
 	restart, _ := p.restartBack(ctx, job) // the rollback reads the same state, and reports the error
-	return restart == RestartSystem
+	return restart == RestartSystem || p.offlineAfterFallback(ctx, job)
 }
 
 // failedToBootBack reports whether a rollback by command has done its work, and failed to leave the set's kernel.
@@ -115,18 +121,46 @@ func (p *patchInstaller) verifyRevert(ctx context.Context, job *Job) error {
 	return p.leftKernel(ctx, job, false)
 }
 
-// leftKernel returns an error if the machine runs a kernel that the set has added. It accepts a removed one if a restart follows.
+// leftKernel returns an error if the machine runs or has a kernel that the set has added. It accepts one that the machine
+// leaves with a restart, if that follows.
 func (p *patchInstaller) leftKernel(ctx context.Context, job *Job, restartFollows bool) error {
 	added, removed, err := p.runningKernel(ctx, job)
 	switch release := p.host.Machine.RunningKernel(); {
-	case !added || removed && restartFollows:
+	case err != nil || (restartFollows && (removed || p.leavesKernel(job))):
 		return err
-	case !removed:
-		why := cmp.Or(p.whyKernelStays(job), "one of its packages is needed, on hold, marked as manual or changed")
+	case p.leavesKernel(job) && job.Restart != RestartSystem:
+		return api.Failf(api.ErrorBoot, "the machine still runs the kernel %s, which stays installed; restart it to return to %s", release, job.Trial.Previous)
+	case !added && !p.leavesKernel(job):
+		return p.idleKernel(ctx, job)
+	case !removed && !p.leavesKernel(job):
+		why := cmp.Or(p.whyKernelStays(job), kernelInUse)
 		return api.Failf(api.ErrorBoot, "the running kernel %s of the patch set stays, because %s", release, why)
 	case job.Restart == RestartSystem:
 		return api.Failf(api.ErrorBoot, "the machine has restarted, and still runs the kernel %s of the patch set; check its boot loader", release)
 	default:
 		return api.Failf(api.ErrorBoot, "the machine still runs the removed kernel %s, and cannot load modules; restart it", release)
 	}
+}
+
+// idleKernel returns an error if a kernel that the set has added is still installed: a later boot could start it.
+func (p *patchInstaller) idleKernel(ctx context.Context, job *Job) error {
+	set, before := job.setAndBefore()
+	m, ok := p.host.Machine.Manager().(packages.DpkgUser)
+	if !ok || set == nil || before == nil {
+		return nil
+	}
+	undo, err := p.undoOf(job, set, before)
+	undo = slices.DeleteFunc(undo, func(u patchset.Undo) bool {
+		return u.Version != "" || !patchset.IsKernelImage(u.Name) || patchset.KernelOf(u.Name) == ""
+	})
+	if err != nil || len(undo) == 0 {
+		return err
+	}
+	installed, err := m.Database().Packages(ctx)
+	for _, x := range installed {
+		if x.Status.Complete() && slices.ContainsFunc(undo, func(u patchset.Undo) bool { return u.Name == x.Name }) {
+			return api.Failf(api.ErrorBoot, "the kernel %s of the patch set stays installed, because %s", x.Name, kernelInUse)
+		}
+	}
+	return err
 }

@@ -111,7 +111,7 @@ func (p *patchInstaller) pruneSaved(name string) error {
 	return err
 }
 
-// revert returns to the versions before after a failed health check. After another failure
+// revert returns to the versions before after a failed health check or trial boot. After another failure
 // it only repairs what dpkg has left half-way. The set is then current, although some of its
 // packages are missing: the next try and an operator's rollback continue from there.
 func (p *patchInstaller) revert(ctx context.Context, job *Job) error {
@@ -142,9 +142,14 @@ func (p *patchInstaller) restore(ctx context.Context, job *Job) error {
 	if job.failedToBootBack() {
 		return partialError("the other changes of the rollback stay")
 	}
-	whole := job.Cause != nil && job.Cause.Class == api.ErrorHealth
+	whole := job.undoesAll()
 	if job.Old == nil || (len(job.Broken) == 0 && !whole) {
 		return partialError("the packages that were upgraded stay")
+	}
+	if whole && !job.Kept {
+		if err := p.beginReturn(ctx, job); err != nil {
+			return err
+		}
 	}
 	err = p.back(ctx, job, manager, job.Broken, whole)
 	if err == nil && whole && !job.Kept {

@@ -24,6 +24,12 @@ func (e *Engine) revertStage(ctx context.Context, how installer, job *Job) error
 	case StageRevertRebooting:
 		return e.reboot(ctx, how, job)
 	case StageRevertVerifying:
+		if r, ok := how.(returner); ok && r.returned(job) {
+			job.Trial.Returns = false
+			job.Restart = RestartNone
+			job.Stuck = "" // the second part finds out what is left
+			return e.to(job, StageReverting)
+		}
 		var err error
 		if v, ok := how.(revertVerifier); ok {
 			err = v.verifyRevert(steady, job)
@@ -164,6 +170,11 @@ func (e *Engine) reboot(ctx context.Context, how installer, job *Job) error {
 		return e.stayedUp(how, job, next, job.notRebooted())
 	}
 	if job.BootID != boot && !returning { // so that a restart by somebody else counts, if this one has to wait
+		if p, ok := how.(restartPreparer); ok {
+			if err := p.prepareRestart(context.WithoutCancel(ctx), job); err != nil {
+				return e.back(job, err)
+			}
+		}
 		job.BootID = boot
 		if err := e.save(job); err != nil {
 			return err

@@ -1,0 +1,247 @@
+package install
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/require"
+
+	"redflag/agent/install/installtest"
+	"redflag/agent/packages"
+	"redflag/agent/system"
+	"redflag/api"
+)
+
+const (
+	oldKernel = "6.1.0-9-amd64"
+	newKernel = "6.1.0-40-amd64"
+	newImage  = "linux-image-" + newKernel
+)
+
+// grubBox is a patchBox with testdata/grub.sh, whose patch set brings a kernel and breaks the old kernel's initramfs.
+type grubBox struct {
+	box
+	e      *Engine
+	script string
+}
+
+func newGrubBox(t *testing.T, initramfs string) grubBox {
+	t.Helper()
+	script, err := filepath.Abs("testdata/grub.sh")
+	require.NoError(t, err)
+	b := grubBox{box: patchBox(t)}
+	b.script = "sh " + script + " " + b.Path("system") + " "
+	for _, dir := range []string{"boot/grub", "proc/sys/kernel"} {
+		require.NoError(t, os.MkdirAll(b.Path("system", dir), 0o700))
+	}
+	b.grub(t, "add "+oldKernel+" works")
+	b.grub(t, "boot")
+	b.Offer(t, "solid", "2.0", needing(t, "solid", "2.0", newImage))
+	b.Offer(t, newImage, "2.0", installtest.DebNamed(t, newImage, "2.0", map[string]string{
+		"DEBIAN/postinst": "#!/bin/sh\n" + b.script + "add " + newKernel + " " + initramfs + "\n" + b.script + "add " + oldKernel + " rebuilt-" + initramfs + "\n",
+		"DEBIAN/postrm":   "#!/bin/sh\n" + b.script + "remove " + newKernel + "\n",
+	}))
+	b.e = b.engine(t)
+	b.e.Host.Machine = packages.With(&system.System{Root: b.Path("system")}, b.e.Host.Machine.Manager())
+	b.e.Host.RebootCommand = []string{"sh", "-c", "test ! -e " + b.Path("inhibited") + " && " + b.script + "boot"}
+	b.e.Host.DownWithin = time.Millisecond
+	return b
+}
+
+func (b grubBox) grub(t *testing.T, command string) {
+	t.Helper()
+	out, err := exec.Command("sh", "-c", b.script+command).CombinedOutput()
+	require.NoError(t, err, "%s", out)
+}
+
+var errPowerCut = errors.New("power cut")
+
+// at calls f when the engine first reaches a step.
+func (b grubBox) at(step string, f func() error) {
+	b.e.OnStep(func(name string) error {
+		if name != step {
+			return nil
+		}
+		b.e.OnStep(nil)
+		return f()
+	})
+}
+
+// run runs a job to its outcome, and boots the machine after errPowerCut.
+func (b grubBox) run(t *testing.T, p Progress, set []byte) error {
+	t.Helper()
+	fill := func(w io.Writer) error { _, err := w.Write(set); return err }
+	err := b.e.Run(t.Context(), &Job{Progress: p, Save: b.save, Log: hclog.NewNullLogger(), Fill: fill})
+	if !errors.Is(err, errPowerCut) {
+		return err
+	}
+	b.grub(t, "boot")
+	var journalled Progress
+	require.NoError(t, json.Unmarshal([]byte(read(t, b.Path("job.json"))), &journalled))
+	return b.run(t, journalled, set)
+}
+
+func (b grubBox) patch(t *testing.T, checks ...api.HealthCheck) error {
+	t.Helper()
+	r, set := patchSet(t)
+	r.Install.Reboot = api.RebootIfNeeded
+	r.Install.Checks = checks
+	r.Install.CheckWithin = 1
+	return b.run(t, Progress{New: r}, set)
+}
+
+func (b grubBox) undo(t *testing.T) error {
+	t.Helper()
+	set, err := b.e.Store.Current("app")
+	require.NoError(t, err)
+	before, err := b.e.Store.Previous("app")
+	require.NoError(t, err)
+	return b.run(t, Progress{New: *before, Old: set, Kept: true}, nil)
+}
+
+// requireBoots compares the boots since the first, and then requires that another boot starts the kernel next.
+func (b grubBox) requireBoots(t *testing.T, want, next string) {
+	t.Helper()
+	b.grub(t, "boot")
+	boots := strings.NewReplacer(oldKernel, "old", newKernel, "new").Replace(read(t, b.Path("boots")))
+	require.Equal(t, strings.Fields(want+" "+next), strings.Fields(boots)[1:])
+}
+
+func (b grubBox) requireReleased(t *testing.T) {
+	t.Helper()
+	require.NoDirExists(t, b.Path("system/boot/grub/redflag"))
+	require.NoFileExists(t, b.Path("system/boot/grub/custom.cfg"))
+}
+
+func (b grubBox) requireAsBefore(t *testing.T) {
+	t.Helper()
+	require.Equal(t, allOld, strings.Replace(b.packages(t), newImage+" 2.0 config-files\n", "", 1))
+	b.requireReleased(t)
+}
+
+var failingCheck = api.HealthCheck{Kind: api.CheckCommand, Target: "false"}
+
+func TestTrialOfAKernelThatPanics(t *testing.T) {
+	for cut, boots := range map[string]string{
+		"never":                          "new old",
+		"before rebooting is journalled": "old new old",
+		"before failing is journalled":   "new old old",
+	} {
+		t.Run(cut, func(t *testing.T) {
+			b := newGrubBox(t, "panic")
+			b.at(cut, func() error { return errPowerCut })
+			err := b.patch(t)
+			requireRolledBack(t, err)
+			require.Equal(t, api.ErrorBoot, ClassOf(err))
+			require.ErrorContains(t, err, newKernel+" has failed its trial boot")
+			b.requireAsBefore(t)
+			b.requireBoots(t, boots, "old")
+		})
+	}
+}
+
+func TestTrialOfAGoodKernel(t *testing.T) {
+	for cut, boots := range map[string]string{"rebooting journalled": "old new", "checking journalled": "new old new", "before cleaning is journalled": "new new"} {
+		t.Run(cut, func(t *testing.T) {
+			b := newGrubBox(t, "works")
+			b.at(cut, func() error { return errPowerCut })
+			require.NoError(t, b.patch(t))
+			b.requireReleased(t)
+			b.requireBoots(t, boots, "new")
+		})
+	}
+}
+
+func TestTrialIsRepeatedOnlyTwice(t *testing.T) {
+	b := newGrubBox(t, "works")
+	b.e.OnStep(func(name string) error {
+		if name == "checking journalled" {
+			return errPowerCut
+		}
+		return nil
+	})
+	b.e.Host.Polled = func(context.Context) error { return os.ErrDeadlineExceeded }
+	requireRolledBack(t, b.patch(t))
+	b.requireAsBefore(t)
+	b.requireBoots(t, "new old new old new old old", "old") // offline, so it restarts with the old packages
+}
+
+func TestTrialThatCannotBeRepeatedFails(t *testing.T) {
+	b := newGrubBox(t, "works")
+	b.at("checking journalled", func() error {
+		b.set(t, "inhibited", "")
+		return errPowerCut
+	})
+	requireRolledBack(t, b.patch(t))
+	b.requireBoots(t, "new old", "old")
+}
+
+func TestTrialWithAFailedCheck(t *testing.T) {
+	b := newGrubBox(t, "works")
+	b.at("revert_rebooting journalled", func() error {
+		require.Equal(t, "fragile 1.0 installed\n"+newImage+" 2.0 installed\nsolid 1.0 installed", b.packages(t))
+		return nil
+	})
+	err := b.patch(t, failingCheck)
+	requireRolledBack(t, err)
+	require.ErrorContains(t, err, "with the kernel "+newKernel)
+	b.requireAsBefore(t)
+	b.requireBoots(t, "new old", "old")
+}
+
+func TestTrialWithoutItsRestart(t *testing.T) {
+	b := newGrubBox(t, "works")
+	b.set(t, "inhibited", "")
+	require.NoError(t, b.patch(t))
+	b.requireReleased(t)
+}
+
+func TestTrialKeepsTheRunningKernelIfTheReturnIsRefused(t *testing.T) {
+	b := newGrubBox(t, "works")
+	b.at("reverting journalled", func() error { return os.WriteFile(b.Path("inhibited"), nil, 0o600) })
+	require.ErrorContains(t, b.patch(t, failingCheck), "restart it to return to "+oldKernel)
+	require.Contains(t, b.packages(t), newImage+" 2.0 installed")
+	b.requireBoots(t, "new", "old")
+}
+
+func TestTrialOfAKernelThatCannotBeRemoved(t *testing.T) {
+	b := newGrubBox(t, "panic")
+	b.at("reverting journalled", func() error {
+		b.apt(t, "apt-mark", "hold", newImage)
+		return nil
+	})
+	err := b.patch(t)
+	require.NotErrorAs(t, err, new(*RolledBackError))
+	require.ErrorContains(t, err, newImage+" of the patch set stays installed")
+	b.requireBoots(t, "new old", "old")
+}
+
+func TestRollbackByCommandBootsTheOldKernelFirst(t *testing.T) {
+	b := newGrubBox(t, "works")
+	require.NoError(t, b.patch(t))
+	b.set(t, "inhibited", "")
+	require.ErrorContains(t, b.undo(t), "restart it to return to "+oldKernel)
+	require.Contains(t, b.packages(t), newImage+" 2.0 installed")
+
+	require.NoError(t, os.Remove(b.Path("inhibited")))
+	require.NoError(t, b.undo(t))
+	b.requireAsBefore(t)
+	b.requireBoots(t, "new old", "old")
+}
+
+func TestBrokenDpkgIsNoSafetyNet(t *testing.T) {
+	b := newGrubBox(t, "works")
+	require.Empty(t, b.e.Host.Machine.NoSafetyNet(t.Context()))
+	b.Dpkg(t, "--unpack", b.Path("pool", "fragile_2.0.deb"))
+	b.e.Host.Machine = packages.With(b.e.Host.Machine.System, b.e.Host.Machine.Manager()) // its cache does not watch a private root
+	require.Equal(t, []string{"dpkg has half-installed packages, which dpkg --audit lists"}, b.e.Host.Machine.NoSafetyNet(t.Context()))
+}
