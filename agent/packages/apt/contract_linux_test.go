@@ -82,6 +82,10 @@ var situations = map[string]situation{
 		installed: list{"app 1", "linux-image-5.1.0-1-amd64 1; Auto: yes", "linux-image-5.1.0-2-amd64 2; Auto: yes", "linux-image-5.1.0-3-amd64 3; Auto: yes"},
 		stable:    list{"app 2"}, approved: list{"app 2"}, want: list{"app 2", "unused linux-image-5.1.0-1-amd64"},
 	},
+	"the running kernel stays without apt's protection": {
+		installed: list{"app 1; Depends: linux-image-5.2.0-1-amd64", "linux-image-5.2.0-1-amd64 1; Auto: yes"}, config: `APT::Protect-Kernels "false";`,
+		stable: list{"app 2"}, approved: list{"app 2"}, want: list{"app 2"},
+	},
 	"a source has parentheses in its label": {
 		installed: list{"app 1"}, other: list{"app 2"}, otherRelease: "\nLabel: Tools (stable) [new]", approved: list{"app 2"}, want: list{"app 2"},
 	},
@@ -107,6 +111,7 @@ func TestPlanIsTheContract(t *testing.T) {
 			m := apttest.NewMachine(t, list{apttest.Source(t, "Suite: stable", s.stable...), apttest.Source(t, "Suite: other"+s.otherRelease, s.other...)}, s.installed...)
 			m.Append("etc/apt/preferences.d/own", s.pins)
 			m.Append(apttest.Config, s.config)
+			m.Append("proc/sys/kernel/osrelease", "5.2.0-1-amd64")
 			set := &api.PatchSet{Removals: s.removals, Closed: !s.earlier, RemoveUnused: !s.earlier}
 			for _, spec := range s.approved {
 				set.Packages = append(set.Packages, apttest.Parse(spec))

@@ -109,6 +109,7 @@ func (j *job) planUnused(ctx context.Context) error {
 	}
 	after, _, err := j.simulate(ctx, append(j.upgrade(j.plan.Changes), "--remove", "--auto-remove")...)
 	after = slices.DeleteFunc(after, func(c api.PackageChange) bool { return c.Version != "" || patchset.Has(j.plan.Changes, c) })
+	after = j.withoutRunningKernel(after)
 	if err != nil || len(after) == 0 {
 		return err
 	}
@@ -122,4 +123,11 @@ func (j *job) planUnused(ctx context.Context) error {
 	}
 	j.plan.Unneeded = slices.DeleteFunc(after, func(c api.PackageChange) bool { return patchset.Has(before, c) })
 	return err
+}
+
+// withoutRunningKernel keeps the last kernel that is known to work. apt's own protection can be switched off.
+func (j *job) withoutRunningKernel(removals []api.PackageChange) []api.PackageChange {
+	release, _ := j.Fact("proc/sys/kernel/osrelease")
+	running := patchset.KernelOf("linux-image-" + release)
+	return slices.DeleteFunc(removals, func(c api.PackageChange) bool { return running != "" && patchset.KernelOf(c.Name) == running })
 }
