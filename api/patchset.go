@@ -180,6 +180,8 @@ type PatchDraft struct {
 	SelfUpgrading []string `json:"self_upgrading,omitempty"`
 	// Blind lists some of the machines that may lack updates which their scans do not show, each with the cause.
 	Blind []string `json:"blind,omitempty"`
+	// NoSafetyNet lists some of the online machines for each reason in their Readiness.NoSafetyNet.
+	NoSafetyNet map[string][]string `json:"no_safety_net,omitempty"`
 	// Superseded lists updates that the package sources no longer have: newer ones have
 	// replaced them since the machines were scanned.
 	Superseded []string `json:"superseded,omitempty"`

@@ -26,6 +26,9 @@ type Readiness struct {
 	// Damage says that stored payloads have gone bad within the last day, and what the agent has done. It
 	// keeps no command from the machine.
 	Damage string `json:"damage,omitempty"`
+	// NoSafetyNet says why a bad patch set might not undo itself on the machine, such as a boot loader that cannot
+	// try a kernel. It keeps no command from the machine.
+	NoSafetyNet []string `json:"no_safety_net,omitempty"`
 }
 
 // MaxBlocked is the largest length of Readiness.Blocked.

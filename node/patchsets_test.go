@@ -168,3 +168,13 @@ func TestDraftHasSHA512OnlyOnRequest(t *testing.T) {
 	require.Len(t, released.Indexes, 1)
 	require.Contains(t, fmt.Sprint(released.Skipped), "upgrade the CLI")
 }
+
+func TestNoSafetyNetIsKnownForEachMachine(t *testing.T) {
+	t.Parallel()
+	r := start(t)
+	for id, reasons := range map[string][]string{"a1": {"LVM"}, "a2": nil, "a3": {"LVM", "passphrase"}, "other": {"LVM"}} {
+		r.member(id).poll(api.PollRequest{Readiness: &api.Readiness{NoSafetyNet: reasons}})
+	}
+	got := r.node.presence.NoSafetyNet(t.Context(), api.Selector{Agents: []string{"a1", "a2", "a3"}})
+	require.Equal(t, map[string][]string{"LVM": {"a1", "a3"}, "passphrase": {"a3"}}, got)
+}

@@ -22,6 +22,9 @@ type Machine struct {
 	refreshing chan struct{}         // has an element during a refresh
 	restart    system.Cached[string] // why replaced packages need a reboot
 	kernel     system.Cached[string] // how the package of the running kernel has changed
+
+	risks  system.Cached[[]string] // of a boot
+	broken system.Cached[bool]     // whether dpkg has half-installed packages
 }
 
 // Of returns the machine with its package managers.

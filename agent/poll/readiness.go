@@ -25,6 +25,7 @@ func Readiness(ctx context.Context, dir string, seeded int64, m *packages.Machin
 		LoadPercent: loadPercent(), PackageLock: m.PackageLocked(), RebootPending: m.RebootPending(ctx), Metered: m.LinkMetered(ctx),
 	}
 	r.OnBattery, r.Battery = m.Power()
+	r.NoSafetyNet = m.NoSafetyNet(ctx)
 	if len(windows) > 0 {
 		r.WindowOpen = new(api.WindowsOpen(waits.InZone(windows, m.Zone()), time.Now()))
 		if !*r.WindowOpen {

@@ -15,6 +15,7 @@ func (g *Registry) Routes() []web.Route {
 		web.On("GET /v1/mesh/online-ids", web.Nodes, g.MeshOnlineIDs),
 		web.On("POST "+pathSightings, web.Nodes, web.WithBody(g.MeshSightings)),
 		web.On("GET "+pathNewestSigned, web.Nodes, g.MeshNewestSigned),
+		web.On("POST "+pathNoSafetyNet, web.Nodes, web.WithBody(g.MeshNoSafetyNet)),
 		web.On("POST /v1/mesh/holders", web.Nodes, web.WithBody(g.MeshHolders)),
 	}
 }

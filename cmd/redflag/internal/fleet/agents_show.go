@@ -133,6 +133,9 @@ func showReadiness(r *api.Readiness, line func(name, value string)) {
 	}
 	line("degraded", r.Degraded)
 	line("damage", r.Damage)
+	for _, reason := range r.NoSafetyNet {
+		line("no safety net", reason)
+	}
 }
 
 // either renders a fact that may be unknown.

@@ -3,6 +3,7 @@ package patches
 import (
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -63,6 +64,9 @@ func (p *preview) printNotes(cmd *cobra.Command) {
 	}
 	if p.Rehearsal != nil {
 		p.printRehearsal(cmd)
+	}
+	for _, reason := range slices.Sorted(maps.Keys(p.NoSafetyNet)) {
+		fmt.Fprintf(cmd.ErrOrStderr(), "no safety net on %s: %s\n", someOf(p.NoSafetyNet[reason]), cli.Plain(reason))
 	}
 	all := func(names []string) string { return cli.Plain(strings.Join(names, ", ")) }
 	for _, w := range []struct{ names, text, next string }{

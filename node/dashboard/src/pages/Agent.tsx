@@ -190,6 +190,7 @@ function ReadinessFacts({ agent: a }: { agent: Agent }) {
     ...(r.blocked ?? []).map((b): [string, ReactNode] => [`Blocked by ${b.gate}`, b.reason]),
     ...(r.degraded ? [['Degraded', <span key="d" className="rf-bad">{r.degraded}</span>] as [string, ReactNode]] : []),
     ...(r.damage ? [['Damage', r.damage] as [string, ReactNode]] : []),
+    ...(r.no_safety_net ? [['No safety net', r.no_safety_net.join('; ')] as [string, ReactNode]] : []),
     ['Disk', r.disk_free === undefined || r.disk_total === undefined
       ? 'not reported'
       : <div key="k" style={{ maxWidth: 320 }}><Text size="xs" mb={2}>{bytes(r.disk_free)} free of {bytes(r.disk_total)}</Text><PartBar part={r.disk_total - r.disk_free} whole={r.disk_total} label="Disk used" /></div>],
