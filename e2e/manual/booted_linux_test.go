@@ -27,10 +27,14 @@ func TestBooted(t *testing.T) {
 			path(r)
 		}
 	}
-	// The patch day takes about as long as the others together, and each keeps one processor busy.
+	// Each of the three keeps one processor busy.
 	t.Run("patch day with a held lock and a power cut", func(t *testing.T) {
 		t.Parallel()
 		read(patchesBootedMachines)(t)
+	})
+	t.Run("trial boots", func(t *testing.T) {
+		t.Parallel()
+		read(triesKernels)(t)
 	})
 	t.Run("failures", func(t *testing.T) {
 		t.Parallel()
@@ -126,13 +130,14 @@ DPkg::Pre-Invoke { "touch /run/upgrading; until test -e /run/go-on; do sleep 2; 
 	f.reportAndBackUp()
 }
 
-// losesTheCanary gives the canary a kernel that cannot find its disk.
+// losesTheCanary gives the canary a kernel that cannot find its disk. The disk's own menu for GRUB allows no trial boot.
 func losesTheCanary(r *reader) {
 	f, canary, other := scannedFleet(r)
 	oldKernel := canary.kernel()
 	canary.run("sed -i /virtio/d /etc/initramfs-tools/modules")
 	f.with("--security", "--only 'linux-image*'")
-	f.approve()
+	require.Contains(r.t, f.through("patches approve", f.you), "no safety net on till-1, till-2: a new kernel gets no trial boot")
+	require.Regexp(r.t, "no safety net:? +a new kernel", f.you.run("redflag agents show till-1"))
 	f.rollOut("20s")
 	f.openWindow()
 

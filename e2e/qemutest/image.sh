@@ -4,6 +4,7 @@
 #
 #   disk.raw   Debian 13 with GRUB, Docker, needrestart and unattended-upgrades, which lacks updates
 #   www/       a signed package source with these updates, and with the versions before
+#   kernel/    the newer kernel with few modules and a ready initramfs, from which tests make packages
 #   ssh-key    for root
 #
 # If the same script has filled the folder today, it does nothing.
@@ -89,6 +90,35 @@ publish_updates() {
   gpgconf --kill gpg-agent
 }
 
+# small_kernel spares an emulated processor the minutes that the kernel's real package takes.
+small_kernel() {
+  local release modules module
+  dpkg-deb --extract www/pool/trixie-security/linux-image-[0-9]* unpacked
+  release=$(ls unpacked/usr/lib/modules)
+  modules=usr/lib/modules/$release
+  mv "unpacked/$modules" "root/$modules"
+  cp unpacked/boot/config-* root/boot
+  chroot root depmod "$release"
+  mkdir -p kernel/files/boot
+  cp -L unpacked/boot/vmlinuz-* kernel/files/boot
+  for module in $(chroot root modprobe -S "$release" --show-depends -a virtio_{pci,blk,net} autofs4 binfmt_misc | awk '$1 == "insmod" { print $2 }'); do
+    install -D -m 644 "root$module" "kernel/files/usr${module#/usr}"
+  done
+  cp "root/$modules"/modules.* "kernel/files/$modules"
+  initramfs "$release" "kernel/files/boot/initrd.img-$release"
+  find "root/$modules" -name 'virtio_blk.*' -delete
+  chroot root depmod "$release"
+  initramfs "$release" kernel/initrd-without-disk
+  rm -r unpacked "root/$modules" "root/boot/config-$release"
+}
+
+# initramfs RELEASE FILE
+initramfs() {
+  unshare --mount sh -ec 'mount -t proc proc root/proc; TMPDIR=/tmp chroot root mkinitramfs -o /tmp/initrd "$0"' "$1"
+  install -m 644 root/tmp/initrd "$2"
+  rm root/tmp/initrd
+}
+
 configure() {
   ssh-keygen -q -t ed25519 -N '' -C test -f ssh-key
   install -D -m 600 ssh-key.pub root/root/.ssh/authorized_keys
@@ -138,6 +168,7 @@ touch .stamp
 use_suites "$main trixie" "$security trixie-security"
 install_debian
 publish_updates
+small_kernel
 configure
 write_disk
 rm -rf --one-file-system root apt gnupg initramfs-tools pins

@@ -111,6 +111,12 @@ func (m *Machine) AwaitConsole(text string) {
 	})
 }
 
+// SkipConsole makes AwaitConsole ignore what the console has shown so far.
+func (m *Machine) SkipConsole() { m.seen = len(m.console()) }
+
+// Boots counts the kernels that GRUB's generated menu has begun to load since PowerOn.
+func (m *Machine) Boots() int { return strings.Count(m.console(), "Loading Linux ") }
+
 // AwaitSSH waits until Command works.
 func (m *Machine) AwaitSSH() {
 	m.t.Helper()
