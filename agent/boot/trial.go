@@ -97,6 +97,18 @@ func (g GRUB) Try(ctx context.Context, within time.Duration) (string, error) {
 	return next.release(), g.setScript(ctx, trialScript(h.Previous, next))
 }
 
+// Cancel takes back a boot that Try has asked for, if GRUB has not made it yet. The hold stays.
+func (g GRUB) Cancel(ctx context.Context) error {
+	if g.variable(fileBlock, "redflag_trial") != "due" {
+		return nil
+	}
+	h, err := g.hold()
+	if err != nil {
+		return err
+	}
+	return g.setScript(ctx, holdScript(h.Previous, ""))
+}
+
 // FellBack reports whether GRUB has made the boot that Try asked for, and has booted the held kernel since.
 func (g GRUB) FellBack() bool {
 	return g.argument(marker) == "previous" && g.variable(fileBlock, "redflag_trial") == "spent"

@@ -44,7 +44,7 @@ func (e *Engine) confirm(ctx context.Context, job *Job) error {
 // confirmRest is for a failed patch set, of which most packages would stay. If the network is lost as well, it makes
 // that the cause, which undoes them all.
 func (e *Engine) confirmRest(ctx context.Context, job *Job) error {
-	partial := job.how().Kind() == api.InstallPatches && job.Cause != nil && job.Cause.Class != api.ErrorHealth
+	partial := job.how().Kind() == api.InstallPatches && job.Cause != nil && !job.undoesAll()
 	repairing := len(job.Broken) > 0
 	if !job.needsContact() || !partial || repairing {
 		return nil

@@ -143,6 +143,11 @@ func (p *patchInstaller) planReturn(ctx context.Context, job *Job) error {
 
 // beginReturn is planReturn for the rollback of a failed install, which usually holds the right kernel already.
 func (p *patchInstaller) beginReturn(ctx context.Context, job *Job) error {
+	if job.Trial.Previous != "" {
+		if err := p.grub().Cancel(ctx); err != nil {
+			job.Log.Warn("trial boot not cancelled", telemetry.KeyError, err)
+		}
+	}
 	was := job.Trial
 	if err := p.planReturn(ctx, job); err != nil || job.Trial == was {
 		return err

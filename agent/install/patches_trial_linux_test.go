@@ -179,10 +179,11 @@ func TestTrialThatCannotBeRepeatedFails(t *testing.T) {
 	b := newGrubBox(t, "works")
 	b.at("checking journalled", func() error {
 		b.set(t, "inhibited", "")
+		b.at("before failing is journalled", func() error { return errPowerCut }) // the second trial must be cancelled by then
 		return errPowerCut
 	})
 	requireRolledBack(t, b.patch(t))
-	b.requireBoots(t, "new old", "old")
+	b.requireBoots(t, "new old old", "old")
 }
 
 func TestTrialWithAFailedCheck(t *testing.T) {
