@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/agent/system"
+	"redflag/internal/durable"
 )
 
 // testdata/grub.cfg is from Debian 13 with these kernels.
@@ -125,6 +126,17 @@ func TestRebuiltInitramfsIsTriedAndRestored(t *testing.T) {
 	require.Equal(t, "for that build", m.files()[initrd])
 }
 
+func TestSmallBootPartitionGetsNoLinks(t *testing.T) {
+	m := newMachine(t)
+	_, size, err := durable.DiskSpace(m.sys.Root)
+	require.NoError(t, err)
+	require.NoError(t, os.Truncate(m.sys.Path("boot", "initrd.img-"+older), size/2)) // a hole takes no room
+	require.Equal(t, newer, m.try())
+	require.NoFileExists(t, m.sys.Path(dirOwn, "initrd.img-"+older))
+	script, _ := m.sys.Fact(fileScript)
+	require.Contains(t, script, "/boot/initrd.img-"+older)
+}
+
 func TestConfigurationIsLeftAsFound(t *testing.T) {
 	for name, end := range map[string]func(machine) error{
 		"release": func(m machine) error { return m.Release(t.Context(), "") },
@@ -184,6 +196,9 @@ func TestRisks(t *testing.T) {
 		{"etc/crypttab", "# a b\nswap /dev/sda2 /dev/urandom swap\nroot UUID=1 - tpm2-device=auto\nusb UUID=2 none luks,noauto", ""},
 		{"proc/mounts", "rootfs / rootfs rw 0 0\n/dev/vda1 / ext4 rw 0 0\ntmpfs /run tmpfs rw 0 0", ""},
 		{"proc/mounts", "tmpfs-root /media/root-rw tmpfs rw 0 0\n" + overlay, "forgets"},
+		{"etc/fstab", "UUID=1 /boot ext4 errors=remount-ro 0 2", ""},
+		{"etc/fstab", "UUID=1 /boot ext4 nodev,ro 0 2", "read-only"},
+		{"proc/mounts", "/dev/sda1 /boot/grub vfat rw 0 0", "of its own"},
 		{"proc/mounts", overlay, "forgets"},
 		{"proc/mounts", "/dev/vda2 /media/root-rw ext4 rw 0 0\n" + overlay, ""},
 	} {
@@ -195,7 +210,7 @@ func TestRisks(t *testing.T) {
 		}
 		require.Len(t, m.Risks(), 1, i)
 		require.Contains(t, m.Risks()[0], tc.want)
-		require.Equal(t, tc.want == "passphrase", m.CanHold(m.running()), tc.want)
+		require.Equal(t, strings.HasPrefix(tc.file, "etc/"), m.CanHold(m.running()), tc.want)
 		m.write("run/systemd/container", "podman")
 		require.Empty(t, m.Risks(), tc.want)
 	}

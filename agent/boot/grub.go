@@ -50,6 +50,9 @@ func (g GRUB) read() (entries []entry, chosen entry, err error) {
 	if !m.readsCustom {
 		return nil, entry{}, errors.New("GRUB's menu does not read custom.cfg")
 	}
+	if strings.Contains(g.mounts(), " /boot/grub ") {
+		return nil, entry{}, errors.New("/boot/grub is a file system of its own")
+	}
 	chosen, err = g.defaultOf(m)
 	return m.entries, chosen, err
 }
@@ -68,6 +71,9 @@ func (g GRUB) defaultOf(m menu) (entry, error) {
 		if place := unwritable[module]; place != "" {
 			return entry{}, errors.New("GRUB is on " + place)
 		}
+	}
+	if slices.Contains(chosen.Commands, "initrdfail") && chosen.release() == "" {
+		return entry{}, errors.New("GRUB_FORCE_PARTUUID is set")
 	}
 	if chosen.release() == "" || strings.Contains(m.choice, "$") || custom.choice != "" || (!known && len(custom.entries) > 0) {
 		return entry{}, errOwnDefault

@@ -16,7 +16,7 @@ func (g GRUB) RestoreInitramfs() error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	if err != nil {
+	if err != nil || !h.Previous.Linked {
 		return err
 	}
 	files := h.Previous.files()
@@ -34,6 +34,25 @@ func (g GRUB) RestoreInitramfs() error {
 		}
 	}
 	return nil
+}
+
+// links returns the names of the entry's files in dirOwn.
+func (e entry) links() []string {
+	if !e.Linked {
+		return nil
+	}
+	return e.files()
+}
+
+// hasRoomToLink reports whether /boot can keep an entry's files beside a new kernel, a rebuilt initramfs and a temporary one.
+func (g GRUB) hasRoomToLink(e entry) bool {
+	free, _, err := durable.DiskSpace(g.sys.Path("boot"))
+	for _, name := range e.files() {
+		if info, err := os.Stat(g.sys.Path("boot", name)); err == nil {
+			free -= 3 * info.Size()
+		}
+	}
+	return err == nil && free > 0
 }
 
 // link atomically makes to a hard link to from.

@@ -20,6 +20,8 @@ type entry struct {
 	// Unrestricted says that the entry boots without GRUB's password.
 	Unrestricted bool     `json:"unrestricted,omitempty"`
 	Commands     []string `json:"commands"`
+	// Linked says that dirOwn has links to the entry's files.
+	Linked bool `json:"linked,omitempty"`
 
 	children []entry // of a submenu
 }

@@ -10,6 +10,9 @@ import (
 
 const maxMounts = 4 << 20 // bytes
 
+// readOnlyBoot matches in an fstab. The mounts would not tell: all are read-only in the agent's sandbox.
+var readOnlyBoot = regexp.MustCompile(`(?m)^[^#\s]+\s+/boot\s+\S+\s+(\S+,)?ro\b`)
+
 // Risks says why a restart after an update could need a person at the machine. A container has no such risk.
 func (g GRUB) Risks() (risks []string) {
 	if g.inContainer() || !g.sys.Exists("proc/cmdline") {
@@ -17,6 +20,9 @@ func (g GRUB) Risks() (risks []string) {
 	}
 	if _, err := g.entryOf(g.running()); err != nil {
 		risks = append(risks, "a new kernel gets no trial boot: "+err.Error())
+	}
+	if fstab, _ := g.sys.Fact("etc/fstab"); readOnlyBoot.MatchString(fstab) {
+		risks = append(risks, "a new kernel gets no trial boot: /boot is read-only")
 	}
 	if h, err := g.hold(); err == nil && h.Rejected != "" && g.sys.Exists("boot/vmlinuz-"+h.Rejected) {
 		risks = append(risks, "the kernel "+h.Rejected+" has failed and is still installed: only /"+dirOwn+" keeps GRUB from booting it")
@@ -56,9 +62,11 @@ func asksForPassphrase(crypttab string) bool {
 	return false
 }
 
-func (g GRUB) rootForgets() bool {
+func (g GRUB) rootForgets() bool { return forgets(g.mounts()) }
+
+func (g GRUB) mounts() string {
 	mounts, _ := durable.ReadFile(g.sys.Path("proc/mounts"), maxMounts) // without it nothing is known
-	return forgets(string(mounts))
+	return string(mounts)
 }
 
 // forgets reports whether the root is in memory, or is an overlay whose changes go to no mounted disk.

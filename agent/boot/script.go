@@ -35,7 +35,7 @@ func holdScript(previous entry, then string, others ...entry) string {
 		conditions = append(conditions, `-f "$prefix/../`+e.files()[0]+`"`)
 	}
 	commands := previous.with(marker + "=previous")
-	for _, name := range previous.files() {
+	for _, name := range previous.links() {
 		commands = strings.ReplaceAll(commands, "/"+name, "/grub/redflag/"+name)
 	}
 	return previous.define("previous", commands) +

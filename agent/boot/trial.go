@@ -54,7 +54,8 @@ func (g GRUB) Hold(ctx context.Context, release string) error {
 	if err := os.MkdirAll(g.sys.Path(dirOwn), 0o700); err != nil {
 		return err
 	}
-	for _, name := range previous.files() {
+	previous.Linked = g.hasRoomToLink(previous)
+	for _, name := range previous.links() {
 		if err := g.link(g.sys.Path("boot", name), g.sys.Path(dirOwn, name)); err != nil {
 			return err
 		}
@@ -85,7 +86,7 @@ func (g GRUB) Try(ctx context.Context, within time.Duration) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if next.release() == h.Previous.release() && !slices.ContainsFunc(next.files(), g.replaced) {
+	if next.release() == h.Previous.release() && !slices.ContainsFunc(h.Previous.links(), g.replaced) {
 		return "", nil
 	}
 	if err := g.writeTimer(ctx, within); err != nil {
@@ -97,9 +98,22 @@ func (g GRUB) Try(ctx context.Context, within time.Duration) (string, error) {
 	return next.release(), g.setScript(ctx, trialScript(h.Previous, next))
 }
 
+// Due reports whether GRUB has yet to make the boot that Try has asked for.
+func (g GRUB) Due() bool { return g.variable(fileBlock, "redflag_trial") == "due" }
+
+// Rejects reports whether GRUB is held because its own default has failed earlier.
+func (g GRUB) Rejects() bool {
+	h, err := g.hold()
+	if err != nil {
+		return false
+	}
+	_, next, err := g.read()
+	return err == nil && next.release() == h.Rejected && h.Rejected != g.running()
+}
+
 // Cancel takes back a boot that Try has asked for, if GRUB has not made it yet. The hold stays.
 func (g GRUB) Cancel(ctx context.Context) error {
-	if g.variable(fileBlock, "redflag_trial") != "due" {
+	if !g.Due() {
 		return nil
 	}
 	h, err := g.hold()
@@ -109,9 +123,9 @@ func (g GRUB) Cancel(ctx context.Context) error {
 	return g.setScript(ctx, holdScript(h.Previous, ""))
 }
 
-// FellBack reports whether GRUB has made the boot that Try asked for, and has booted the held kernel since.
+// FellBack reports whether GRUB has made the boot that Try asked for, and another one since, perhaps from its menu.
 func (g GRUB) FellBack() bool {
-	return g.argument(marker) == "previous" && g.variable(fileBlock, "redflag_trial") == "spent"
+	return g.argument(marker) != "trial" && g.variable(fileBlock, "redflag_trial") == "spent"
 }
 
 // Release leaves the boot configuration as Hold has found it. rejected is the release of a kernel that has failed, or "".
@@ -175,7 +189,7 @@ func (g GRUB) setScript(ctx context.Context, script string) error {
 	return g.flush(ctx)
 }
 
-// flush writes out the file system of /boot. fsync only reaches its journal, which GRUB does not read.
+// flush writes out the file system of /boot. With ext4, fsync only reaches the journal, which GRUB does not read.
 func (g GRUB) flush(ctx context.Context) error {
 	return g.run(ctx, "sync", "-f", g.sys.Path("boot"))
 }

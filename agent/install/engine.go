@@ -143,6 +143,9 @@ func (e *Engine) advance(ctx context.Context, how installer, job *Job) (done boo
 	case StageVerifying:
 		return false, e.try(job, StageChecking, e.verify(ctx, how, job))
 	case StageChecking:
+		if job.resumed && job.Trial.Started && !job.Healthy { // the machine may be on its previous kernel again
+			return false, e.to(job, StageVerifying)
+		}
 		return false, e.checkAndConfirm(ctx, job)
 	case StageCommitting:
 		if job.resumed && !how.repeatable() {

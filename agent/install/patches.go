@@ -334,7 +334,7 @@ func (p *patchInstaller) verify(ctx context.Context, job *Job) error {
 	if err := p.verifyKernel(ctx, job); err != nil {
 		return err
 	}
-	return p.verifyServices(ctx, job)
+	return p.blameKernel(job, p.verifyServices(ctx, job))
 }
 
 // commit confirms the kernel, and removes the packages that only the replaced versions needed. They are kept until now because a

@@ -22,6 +22,8 @@ type restarts struct {
 	// Unbooted is the pending kernel that the machine did not start when it restarted for the patch set Set.
 	Unbooted string `json:"unbooted,omitempty"`
 	Set      string `json:"set,omitempty"`
+	// RejectedBy is the last patch set whose kernel was rolled back with GRUB.
+	RejectedBy string `json:"rejected_by,omitempty"`
 	// Refused says why the machine did not restart in the boot BootID.
 	Refused string `json:"refused,omitempty"`
 	BootID  string `json:"boot_id,omitempty"`
@@ -54,6 +56,9 @@ func (p *patchInstaller) restart(ctx context.Context, job *Job) (Restart, error)
 	}
 	kernel := p.host.Machine.PendingKernel(ctx)
 	job.ForKernel = kernel != "" && (kernel != last.Unbooted || job.New.Version == last.Set)
+	if p.grub().Rejects() {
+		job.ForKernel = job.New.Version == last.RejectedBy
+	}
 	why := p.host.Machine.PackagesNeedReboot(ctx)
 	if policy == api.RebootAlways || job.ForKernel || last.Refused != "" || (why != nil && *why != "") {
 		return RestartSystem, nil

@@ -8,6 +8,7 @@ import (
 
 	"redflag/agent/boot"
 	"redflag/api"
+	"redflag/internal/durable"
 	"redflag/internal/telemetry"
 )
 
@@ -26,10 +27,10 @@ type Trial struct {
 	// Previous is the release of the kernel on which GRUB is held, and New that of the kernel that is tried or rolled back.
 	Previous string `json:"previous,omitempty"`
 	New      string `json:"new,omitempty"`
-	// Started says that the agent has run in the last trial boot. Repeats counts the trials that ended after that, and were repeated.
+	// Started says that the agent has run in the last trial boot. Repeats counts the trials after the first.
 	Started bool `json:"started,omitempty"`
 	Repeats int  `json:"repeats,omitempty"`
-	// Failed says that the trial could not begin, or that the machine has fallen back to Previous by itself.
+	// Failed says that the trial has failed, so that the whole set is rolled back.
 	Failed bool `json:"failed,omitempty"`
 	// Returns says that a rollback leaves the running kernel installed until the machine has restarted into Previous.
 	Returns bool `json:"returns,omitempty"`
@@ -54,7 +55,8 @@ func (p *patchInstaller) holdKernel(ctx context.Context, job *Job) error {
 	if err := p.grub().Hold(ctx, running); err != nil { // /boot may be writable only while apt runs
 		job.Log.Warn("a new kernel gets no trial boot", telemetry.KeyError, err)
 		fmt.Fprintf(&job.out.all, "a new kernel gets no trial boot: %v\n", err)
-		return p.grub().Release(ctx, "")
+		p.endHold(ctx, job)
+		return nil
 	}
 	job.Trial.Previous = running
 	return job.Save(&job.Progress)
@@ -62,7 +64,7 @@ func (p *patchInstaller) holdKernel(ctx context.Context, job *Job) error {
 
 // prepareRestart implements restartPreparer. The next boot is the trial, whoever causes it.
 func (p *patchInstaller) prepareRestart(ctx context.Context, job *Job) (err error) {
-	if job.Kept || job.Trial.Previous == "" {
+	if job.Kept || job.Trial.Previous == "" || (p.grub().Rejects() && !job.ForKernel) {
 		return nil
 	}
 	job.Trial.New, err = p.grub().Try(ctx, bootTime+job.timeout())
@@ -71,9 +73,30 @@ func (p *patchInstaller) prepareRestart(ctx context.Context, job *Job) (err erro
 	}
 	if job.Trial.New == "" {
 		job.Trial = Trial{}
-		return p.grub().Release(ctx, "")
+		p.endHold(ctx, job)
 	}
 	return nil
+}
+
+// endHold does not fail a good set: releaseKernel tries again.
+func (p *patchInstaller) endHold(ctx context.Context, job *Job) {
+	if err := p.grub().Release(ctx, ""); err != nil {
+		job.Log.Warn("boot configuration not restored", telemetry.KeyError, err)
+	}
+}
+
+// runsNewKernel reports whether the kernel on trial runs, even if somebody has chosen it by hand.
+func (p *patchInstaller) runsNewKernel(job *Job) bool {
+	return !job.Kept && job.Trial.New != job.Trial.Previous && job.Trial.New == p.host.Machine.RunningKernel()
+}
+
+// blameKernel fails the trial if services are down with the new kernel, which would otherwise become the default.
+func (p *patchInstaller) blameKernel(job *Job, err error) error {
+	if _, down := errors.AsType[servicesError](err); !down || !p.runsNewKernel(job) {
+		return err
+	}
+	job.Trial.Failed = true
+	return api.Failf(api.ErrorBoot, "%w", err)
 }
 
 // verifyTrial returns an error if the machine has fallen back to its previous kernel.
@@ -81,17 +104,23 @@ func (p *patchInstaller) verifyTrial(ctx context.Context, job *Job) error {
 	if job.Kept || job.Trial.New == "" {
 		return nil
 	}
-	switch fellBack := p.grub().FellBack(); {
-	case fellBack && job.Trial.Started && job.Trial.Repeats < maxTries-1: // many machines are switched off at night
+	fellBack := p.grub().FellBack() && !p.runsNewKernel(job)
+	interrupted := fellBack && job.Trial.Started // many machines are switched off at night
+	missed := p.grub().Due() && job.Restart == RestartSystem && job.Trial.New != p.host.Machine.RunningKernel()
+	switch {
+	case (interrupted || missed) && job.Trial.Repeats < maxTries-1:
 		job.Trial.Started = false
 		job.Trial.Repeats++
 		job.Restart = RestartSystem
 		return errRestartAgain
 	case job.Trial.Repeats > 0 && job.Restart != RestartSystem:
 		return job.failTrial("the trial boot of the kernel " + job.Trial.New + " was interrupted, and the machine has not restarted for another")
+	case missed:
+		return job.failTrial("GRUB has not tried the kernel " + job.Trial.New + ", probably because it cannot write to its disk; " +
+			"to do without a trial, approve with --reboot never")
 	case fellBack:
 		return job.failTrial(fmt.Sprintf("the kernel %s has failed its trial boot (a panic, no root file system, a hang or a power cut), "+
-			"and the machine has returned to %s", job.Trial.New, job.Trial.Previous))
+			"and the machine has returned to %s", job.Trial.New, p.host.Machine.RunningKernel()))
 	}
 	if err := p.grub().StopTimer(ctx); err != nil {
 		job.Log.Warn("timer of the trial boot not stopped", telemetry.KeyError, err)
@@ -115,7 +144,8 @@ func (p *patchInstaller) confirmKernel(ctx context.Context, job *Job) error {
 	if err := p.verifyTrial(ctx, job); err != nil {
 		return err
 	}
-	return p.grub().Release(ctx, "")
+	p.endHold(ctx, job)
+	return nil
 }
 
 // undoesAll reports whether the failure of a patch set rolls all its packages back.
@@ -200,11 +230,25 @@ func (p *patchInstaller) releaseKernel(ctx context.Context, job *Job) error {
 	case !p.ownsBoot():
 		return nil
 	case job.Kept:
-		return p.grub().Release(ctx, job.Trial.New)
+		return p.rejectKernel(ctx, job)
 	case job.undoesAll() && job.Trial.Previous != "":
 		err := p.grub().RestoreInitramfs()
-		return errors.Join(err, p.grub().Release(ctx, job.Trial.New))
+		return errors.Join(err, p.rejectKernel(ctx, job))
 	default:
 		return p.grub().Release(ctx, "")
 	}
+}
+
+// rejectKernel ends the hold after a rollback, unless GRUB would then boot the kernel that was rolled back.
+func (p *patchInstaller) rejectKernel(ctx context.Context, job *Job) error {
+	if err := p.grub().Release(ctx, job.Trial.New); err != nil || job.Trial.New == "" {
+		return err
+	}
+	r, err := p.restarts(job.New.Name)
+	if err != nil {
+		return err
+	}
+	set, _ := job.setAndBefore()
+	r.RejectedBy = set.Version
+	return durable.WriteJSON(p.store.Path(job.New.Name, fileRestarts), r)
 }

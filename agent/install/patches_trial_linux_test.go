@@ -223,7 +223,35 @@ func TestTrialOfAKernelThatCannotBeRemoved(t *testing.T) {
 	err := b.patch(t)
 	require.NotErrorAs(t, err, new(*RolledBackError))
 	require.ErrorContains(t, err, newImage+" of the patch set stays installed")
-	b.requireBoots(t, "new old", "old")
+
+	later := installtest.PatchSet(t, map[string]string{"fragile": "2.0"})
+	r := recordFor(api.InstallPatches, "2026.2", later)
+	r.Install.Reboot = api.RebootAlways
+	require.NoError(t, b.run(t, Progress{New: r}, later))
+	b.requireBoots(t, "new old old", "old")
+}
+
+func TestTrialWithAnotherBootThanPlanned(t *testing.T) {
+	for want, instead := range map[string]string{
+		"has failed its trial": "sed -i s/=due/=spent/ boot/grub/redflag/env", // somebody chooses the old kernel after a hang
+		"GRUB has not tried":   "true",
+	} {
+		b := newGrubBox(t, "works")
+		b.e.Host.RebootCommand[2] = "cd " + b.Path("system") + "; echo 1 >>../boot_id; " + instead
+		err := b.patch(t)
+		requireRolledBack(t, err)
+		require.ErrorContains(t, err, want)
+		b.requireAsBefore(t)
+	}
+}
+
+func TestTrialFailsWithAStoppedService(t *testing.T) {
+	p := &patchInstaller{host: &newGrubBox(t, "works").e.Host}
+	for trial, want := range map[Trial]bool{{Previous: "5.10.0-1-amd64", New: oldKernel}: true, {Previous: oldKernel, New: oldKernel}: false, {}: false} {
+		job := &Job{Progress: Progress{Trial: trial}}
+		require.ErrorAs(t, p.blameKernel(job, servicesError{"docker.service"}), new(servicesError))
+		require.Equal(t, want, job.undoesAll())
+	}
 }
 
 func TestRollbackByCommandBootsTheOldKernelFirst(t *testing.T) {

@@ -44,8 +44,8 @@ func triesKernels(r *reader) {
 		return func() {
 			boots := f.canary.vm.Boots()
 			f.send(fault, "")
-			f.canary.vm.AwaitConsole(console)
 			f.requireRolledBack(cause)
+			f.canary.vm.AwaitConsole(console)
 			require.Equal(r.t, boots+2, f.canary.vm.Boots(), "one restart for the update, and one to return")
 		}
 	}
@@ -74,10 +74,11 @@ func newTrials(r *reader) *trials {
 	f.source.fetch(".", "testdata/distribution.sh", "testdata/board.sh")
 	f.source.run("sh board.sh 1; busybox httpd -h www")
 	f.canary.run("rm /etc/apt/apt.conf.d/*needrestart /etc/dpkg/dpkg.cfg.d/needrestart") // too slow for so many installs
-	f.canary.run("sed -i /DISABLE/d /etc/default/grub.d/serial.cfg; grub-editenv - create; update-grub; cat /boot/grub/grub.cfg")
+	f.canary.run("sed -i /DISABLE/d /etc/default/grub.d/serial.cfg; grub-editenv - create; update-grub")
 	f.canary.installFromSource("board")
 	f.other.installFromSource("board")
 	f.fleet = enrolledFleet(r, r.bareMachine("eu1"), f.canary.machine, f.other)
+	f.you.run("redflag agents label till-1 ring=canary")
 	f.scan(f.source)
 	require.NotContains(r.t, f.you.run("redflag agents show till-1; redflag agents show till-2"), "safety net")
 	f.oldKernel = f.canary.kernel()
@@ -100,7 +101,7 @@ func (f *trials) send(fault, flags string) {
 	if fault == "good" { // a container cannot follow
 		soak = "1h"
 	}
-	f.rollout = rolloutIn(f.you.run(fmt.Sprintf("redflag rollout create %d --to all --wave agent:till-1 --soak %s", f.version, soak)))
+	f.rollout = rolloutIn(f.you.run(fmt.Sprintf("redflag rollout create %d --to all --wave label:ring=canary --soak %s", f.version, soak)))
 }
 
 func (f *trials) requireRolledBack(cause string) {
