@@ -27,7 +27,7 @@ var layers = [][]string{
 	{"internal/caps", "internal/issuer", "internal/meter", "internal/telemetry", "internal/textfile"},
 	{"internal/configfile", "internal/shortpoll"},
 	{"trust"},
-	{"internal/stick", "payload"},
+	{"internal/ownversion", "internal/stick", "payload"},
 	{"consensus/state", "internal/deltas/rebuild"},
 	{"consensus", "internal/registry", "internal/sources", "p2p", "regions"},
 	{"internal/compose", "internal/deltas/pkgbase"},

@@ -15,6 +15,7 @@ import (
 	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/durable"
+	"redflag/internal/ownversion"
 	"redflag/internal/telemetry"
 )
 
@@ -105,7 +106,7 @@ func (d *debInstaller) keepPackage(ctx context.Context, job *Job, now dpkg.Packa
 // apt still has, or one that is rebuilt from what is installed.
 func (d *debInstaller) adopt(ctx context.Context, job *Job, now dpkg.Package) error {
 	old := versions.Record{
-		Name: job.New.Name, Version: adoptedVersion(now.Version), FileName: "package.deb",
+		Name: job.New.Name, Version: ownversion.Adopted(now.Version), FileName: "package.deb",
 		Install: &api.Install{Type: api.InstallDeb},
 	}
 	err := d.store.Put(&old, func(dir string) error {
@@ -124,15 +125,4 @@ func (d *debInstaller) adopt(ctx context.Context, job *Job, now dpkg.Package) er
 	job.Log.Info("package before the install is kept", "package", now.String())
 	job.Old, job.New.Previous = &old, old.FolderName()
 	return d.store.SaveRecord(job.New)
-}
-
-// adoptedVersion names a package that was not signed here. It is older than every
-// release: after a rollback to it, any of them may follow.
-func adoptedVersion(version string) string {
-	return "0.0.0-machine." + strings.Map(func(r rune) rune {
-		if r == '.' || (r >= '0' && r <= '9') || (r >= 'a' && r <= 'z') || (r >= 'A' && r <= 'Z') {
-			return r
-		}
-		return '-'
-	}, version)
 }

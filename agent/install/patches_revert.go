@@ -18,6 +18,7 @@ import (
 	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/durable"
+	"redflag/internal/ownversion"
 )
 
 // recordBefore makes job.Old a patch set of the versions that the install will replace. If the
@@ -63,7 +64,7 @@ func (p *patchInstaller) recordBefore(job *Job, set *api.PatchSet, plan *patchse
 		return err
 	}
 	old := versions.Record{
-		Name: job.New.Name, Version: adoptedVersion("before." + job.New.Version), FileName: "before.json",
+		Name: job.New.Name, Version: ownversion.Before(job.New.Version), FileName: "before.json",
 		Install: &api.Install{Type: api.InstallPatches, Confined: confined},
 	}
 	err = p.store.Put(&old, func(dir string) error {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
-	"strings"
 
 	"redflag/agent/packages"
 	"redflag/agent/packages/dpkg"
@@ -14,6 +13,7 @@ import (
 	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/durable"
+	"redflag/internal/ownversion"
 )
 
 // fileUndo is in the record of the versions before a patch set, and has the changes that lead back to them.
@@ -125,7 +125,8 @@ func (j *Job) setAndBefore() (set, before *versions.Record) {
 
 // isBefore reports whether a record has the versions before a patch set.
 func isBefore(r *versions.Record) bool {
-	return strings.HasPrefix(r.Version, adoptedVersion("before."))
+	_, ok := ownversion.SetAfter(r.Version)
+	return ok
 }
 
 // invert makes work the inverse of the job's patch set, as far as the machine still is as the set has left it.

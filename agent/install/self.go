@@ -14,6 +14,7 @@ import (
 	"redflag/agent/process"
 	"redflag/agent/versions"
 	"redflag/api"
+	"redflag/internal/ownversion"
 	"redflag/internal/telemetry"
 	"redflag/trust"
 )
@@ -74,7 +75,7 @@ func (s *selfInstaller) commit(ctx context.Context, job *Job) error {
 		return nil
 	}
 	old := versions.Record{
-		Name: job.New.Name, Version: adoptedVersion(VersionOf(ctx, s.host.ServiceBinary)), FileName: job.New.FileName,
+		Name: job.New.Name, Version: ownversion.Adopted(VersionOf(ctx, s.host.ServiceBinary)), FileName: job.New.FileName,
 		SHA256: job.New.Replaces, Replaces: job.New.Replaces, Install: &api.Install{Type: api.InstallSelf},
 	}
 	if err := s.adopt(&old); err != nil {

@@ -7,11 +7,11 @@ import (
 	"maps"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/ownversion"
 	"redflag/node/nodes"
 	"redflag/node/web"
 	"redflag/trust"
@@ -102,21 +102,12 @@ func agentArtifacts(signed map[string][]trust.Target) []string {
 	})
 }
 
-// agentNumber returns the version that an agent reports, or "0" if that has no order. Versions
-// before 1.0.0 report a commit, which may begin with any number.
-func agentNumber(version string) string {
-	if _, err := trust.CompareVersions(version, "0"); err != nil || !strings.Contains(version, ".") {
-		return "0"
-	}
-	return version
-}
-
 // outdatedOn returns what is outdated on one machine. If no artifact in agents has replaced its first binary, that counts.
 func outdatedOn(p *api.Presence, signed map[string][]trust.Target, agents []string) (out []api.OutdatedArtifact) {
 	updated := false
 	for _, in := range p.Installed {
 		isAgent := slices.Contains(agents, in.Name)
-		if isAgent && strings.HasPrefix(in.Version, "0.0.0-machine.") { // after a rollback, see agent/install
+		if isAgent && ownversion.IsAdopted(in.Version) { // after a rollback
 			continue
 		}
 		updated = updated || isAgent
@@ -128,7 +119,7 @@ func outdatedOn(p *api.Presence, signed map[string][]trust.Target, agents []stri
 		return out
 	}
 	for _, name := range agents {
-		if newest := newerFor(signed[name], p.Machine, agentNumber(p.Version)); newest != "" {
+		if newest := newerFor(signed[name], p.Machine, ownversion.AgentNumber(p.Version)); newest != "" {
 			return append(out, api.OutdatedArtifact{Name: name, Installed: p.Version, Newest: newest})
 		}
 	}

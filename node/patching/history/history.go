@@ -13,17 +13,14 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/ownversion"
 	"redflag/node/patching/inventory"
 	"redflag/node/replica"
 	"redflag/node/view"
 	"redflag/node/web"
 )
 
-const (
-	maxPackages = 500 // of one entry
-	// adoptedPrefix begins the versions that agents give to what a machine had before an install.
-	adoptedPrefix = "0.0.0-machine."
-)
+const maxPackages = 500 // of one entry
 
 // History answers requests for the history of a machine. Every field is required.
 type History struct {
@@ -119,10 +116,10 @@ func withPackages(entry api.MachineChange, packages []inventory.Changed) api.Mac
 
 // versionText returns the version of a payload for people.
 func versionText(version string) string {
-	if set, ok := strings.CutPrefix(version, adoptedPrefix+"before."); ok {
+	if set, ok := ownversion.SetAfter(version); ok {
 		return "the state before " + set
 	}
-	if strings.HasPrefix(version, adoptedPrefix) {
+	if ownversion.IsAdopted(version) {
 		return "the state before"
 	}
 	return version

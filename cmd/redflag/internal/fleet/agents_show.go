@@ -15,6 +15,7 @@ import (
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/cmd/redflag/internal/patches"
+	"redflag/internal/ownversion"
 )
 
 func newAgentsShow() *cobra.Command {
@@ -81,7 +82,7 @@ func showPresence(p *api.Presence, line func(name, value string)) {
 	line("started by", p.StartedBy)
 	for _, i := range p.Installed {
 		text := installedText(i)
-		if strings.HasPrefix(i.Previous, "0.0.0-machine.") { // see agent/install
+		if ownversion.IsAdopted(i.Previous) {
 			text += " (previous: what the machine had before)"
 		} else if i.Previous != "" {
 			text += " (previous: " + i.Previous + ")"

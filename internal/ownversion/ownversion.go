@@ -1,0 +1,53 @@
+// Package ownversion names and orders the versions that a machine has without a rollout: what it had before
+// an install, and the agent with which it was set up.
+//
+// Nobody has signed these versions, so they must never permit an install.
+package ownversion
+
+import (
+	"strings"
+
+	"redflag/trust"
+)
+
+// prefix sorts before every release: after a rollback to such a version, any release may follow.
+const prefix = "0.0.0-machine."
+
+// beforeSet is followed by the version of a patch set.
+const beforeSet = "before."
+
+// Adopted returns the version under which an agent keeps what the machine had before an install.
+func Adopted(version string) string {
+	return prefix + strings.Map(func(r rune) rune {
+		if r == '.' || (r >= '0' && r <= '9') || (r >= 'a' && r <= 'z') || (r >= 'A' && r <= 'Z') {
+			return r
+		}
+		return '-'
+	}, version)
+}
+
+// IsAdopted reports whether a version is a result of Adopted or Before.
+func IsAdopted(version string) bool { return strings.HasPrefix(version, prefix) }
+
+// Before returns the version under which an agent keeps the state before a patch set.
+func Before(set string) string { return Adopted(beforeSet + set) }
+
+// SetAfter returns the patch set that a result of Before names. ok is false for any other version.
+func SetAfter(version string) (set string, ok bool) {
+	return strings.CutPrefix(version, prefix+beforeSet)
+}
+
+// AgentNumber returns the version that an agent prints, or "0" if that has no order. Versions
+// before 1.0.0 print a commit, which may begin with any number.
+func AgentNumber(printed string) string {
+	if trust.CheckVersion(printed) != nil || !strings.Contains(printed, ".") {
+		return "0"
+	}
+	return printed
+}
+
+// AgentAtLeast reports whether an agent prints the given version or a later one.
+func AgentAtLeast(printed, version string) bool {
+	order, err := trust.CompareVersions(AgentNumber(printed), version)
+	return err == nil && order >= 0
+}
