@@ -296,6 +296,8 @@ type Command struct {
 	Phase   Phase  `json:"phase,omitempty"`
 	Wait    *Wait  `json:"wait,omitempty"`
 	Waiting string `json:"waiting,omitempty"`
+	// OnlyNewer says that an update of the agent is a follow-up, and must not replace the same or a later version.
+	OnlyNewer bool `json:"only_newer,omitempty"`
 	// Repeated reports whether the command failed and was retried.
 	Repeated bool `json:"repeated,omitempty"`
 	// Archived reports whether the command was read from a node's archive.

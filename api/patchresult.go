@@ -34,6 +34,7 @@ type PatchResult struct {
 	Tried *bool `json:"tried,omitempty" cbor:"9,keyasint,omitempty"`
 	// Saves says that the machine saves the packages that it replaces, for a rollback. Unsaved are those that it
 	// cannot save; their Version is the installed one. Other packages return only if a source still has them.
+	// Without Saves, a rehearsal lists in Unsaved what a rollback would not undo, added packages too.
 	Saves   bool          `json:"saves,omitempty" cbor:"10,keyasint,omitempty"`
 	Unsaved []KeptPackage `json:"unsaved,omitempty" cbor:"11,keyasint,omitempty"`
 }

@@ -217,8 +217,9 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandar
 		Replica: n.replica, Gossip: g, HTTP: n.http, FirstNodes: n.identity.FirstNodes, Audit: n.audit, Logger: n.log,
 	})
 	n.presence = presence.New(n.replica, n.nodes, n.log)
+	n.metadata = metadata.New(n.replica, n.identity.SealingKeys().Sealer, n.presence, n.log)
 	n.sites = sites.New(sites.Config{
-		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Meter: n.meter, NonVoter: n.cfg.NonVoter,
+		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Metadata: n.metadata, Meter: n.meter, NonVoter: n.cfg.NonVoter,
 		Current: n.hasObservations, Clock: n.cfg.Clock, Logger: n.log,
 	})
 	n.nodes.Behind = n.sites.Behind
@@ -232,7 +233,6 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandar
 		Replica: n.replica, Nodes: n.nodes, Guard: n.guard, Audit: n.audit, Guesses: guesses, Port: n.port, Identity: n.identity, Logger: n.log,
 		Binaries: members.Binaries{Dir: filepath.Join(n.cfg.DataDir, "binaries"), Caps: n.caps},
 	})
-	n.metadata = metadata.New(n.replica, n.identity.SealingKeys().Sealer, n.presence, n.log)
 	n.port.OfferRoots(n.metadata.RootForStrangers)
 	n.payloads = payloads.New(payloads.Config{
 		Replica: n.replica, Nodes: n.nodes, Metadata: n.metadata, Audit: n.audit, Tracker: n.tracker,

@@ -113,7 +113,7 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 	r, freeing := t.Install.New, time.AfterFunc(math.MaxInt64, e.holds.Free)
 	defer freeing.Stop()
 	job := &install.Job{
-		Progress: *t.Install, Log: t.log, Afford: e.affordPackages(t),
+		Progress: *t.Install, OnlyNewer: t.cmd.OnlyNewer, Log: t.log, Afford: e.affordPackages(t),
 		Fill: func(w io.Writer) error { return e.copyPayload(w, &r) },
 		Save: func(p *install.Progress) error {
 			progress, before := *p, t.Install

@@ -4,10 +4,27 @@ import (
 	"context"
 	"os"
 
+	"redflag/agent/install"
 	"redflag/agent/versions"
 	"redflag/api"
+	"redflag/internal/ownversion"
 	"redflag/trust"
 )
+
+// isUpToDate reports whether a follow-up brings the version of the agent that runs, or an earlier one. A package
+// may have upgraded the agent while the command waited.
+func (e *Executor) isUpToDate(ctx context.Context, t *task) bool {
+	if !t.cmd.OnlyNewer || t.Install.Begun() {
+		return false
+	}
+	return ownversion.AgentAtLeast(install.VersionOf(ctx, e.engine.Host.Executable), t.cmd.Version)
+}
+
+// skipUpdate finishes a command for which isUpToDate is true.
+func (e *Executor) skipUpdate(ctx context.Context, t *task) error {
+	t.Log = &api.ExecutionLog{Stdout: "nothing to do: the machine runs this version of the agent, or a later one\n"}
+	return e.withoutChange(ctx, t)
+}
 
 // ownBinary describes the binary that runs, if target is a version of the agent. Otherwise it returns nil.
 func (e *Executor) ownBinary(target trust.Target) *versions.Record {

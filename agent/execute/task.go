@@ -235,6 +235,9 @@ func (e *Executor) attempt(t *task) error {
 }
 
 func (e *Executor) perform(ctx context.Context, t *task) error {
+	if e.isUpToDate(ctx, t) {
+		return e.skipUpdate(ctx, t)
+	}
 	if t.Install != nil {
 		return e.continueInstall(ctx, t)
 	}

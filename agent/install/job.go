@@ -116,6 +116,8 @@ type Job struct {
 	// Confirm returns an api.ErrorHealth if the change has cut the machine off from the nodes; it may be nil. With patient
 	// it waits out an outage. Any other error ends Run, and the next Run continues here.
 	Confirm func(ctx context.Context, patient bool) error
+	// OnlyNewer refuses a binary of the agent that is older than the running one.
+	OnlyNewer bool
 	// Afford is called before a patch set fetches its packages; it may be nil.
 	Afford patchset.Afford
 	// Watch is called with each stage; it may be nil.

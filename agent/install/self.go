@@ -44,11 +44,26 @@ func (s *selfInstaller) stage(ctx context.Context, job *Job) error {
 		return err
 	}
 	path := s.store.Files(&job.New, job.New.FileName)
+	if err := s.refuseOlder(ctx, job, path); err != nil {
+		return err
+	}
 	if err := s.knowsFlags(ctx, path); err != nil {
 		return err
 	}
 	if err := s.host.Prove(ctx, path); err != nil {
 		return api.Failf(api.ErrorHealth, "the new binary does not poll: %w", err)
+	}
+	return nil
+}
+
+// refuseOlder implements Job.OnlyNewer. It asks the binaries, because one can be published under any number.
+func (s *selfInstaller) refuseOlder(ctx context.Context, job *Job, path string) error {
+	if !job.OnlyNewer {
+		return nil
+	}
+	running := VersionOf(ctx, s.host.Executable)
+	if next := VersionOf(ctx, path); !ownversion.AgentAtLeast(next, ownversion.AgentNumber(running)) {
+		return api.Failf(api.ErrorDowngrade, "the machine runs the agent %s, and the version of the assigned binary is %s; to install it anyway, use redflag agents update", running, next)
 	}
 	return nil
 }

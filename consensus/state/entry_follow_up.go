@@ -65,7 +65,7 @@ func (e FollowUp) follow(t *tx) *api.Error {
 		return api.Errorf(api.CodeConflict, "agent %s already has a command for %s", e.AgentID, e.Artifact)
 	}
 	r := x.byID[a.row.FollowUp]
-	if r == nil || r.row.Kind != kind || r.state != api.RolloutRunning || !r.row.closedAt().IsZero() || t.isMemberOf(r, ordinal) {
+	if r == nil || r.row.installs() != (kind == api.KindInstall) || r.state != api.RolloutRunning || !r.row.closedAt().IsZero() || t.isMemberOf(r, ordinal) {
 		r = t.createFollowUp(a, kind)
 	}
 	if a.row.Stops && kind == api.KindInstall && a.reached.CheckedAdd(ordinal) {
@@ -96,7 +96,7 @@ func (x *index) commanded(ordinal uint32, a *assignment) *activeRollout {
 			continue
 		}
 		passes := a.row.Stops && r.row.Version != a.row.Version && (a.addsUp() || x.decidedAt(&r.row) < a.row.Index)
-		if r.row.Kind == api.KindRollback || (r.row.Kind == api.KindInstall && !passes) {
+		if r.row.Kind == api.KindRollback || (r.row.installs() && !passes) {
 			return r
 		}
 	}
@@ -123,6 +123,11 @@ func (t *tx) createFollowUp(a *assignment, kind api.Kind) *activeRollout {
 	}
 	if kind == api.KindInstall { // the tally of the assignment has the limit
 		row.Plan.MaxFailurePercent = 0
+	}
+	if kind == api.KindInstall && a.row.OfAgent {
+		row.Kind = api.KindUpdateAgent
+		row.Assigns = true
+		row.OnlyNewer = true
 	}
 	row.ExpiresAt = t.now.Add(row.Plan.RolloutExpiry())
 	t.addRollout(row, roaring.New())

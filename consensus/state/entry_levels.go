@@ -15,7 +15,7 @@ package state
 
 // Level is the level of this version. It is raised once for each released version, by the
 // first change that needs it.
-const Level = 11
+const Level = 12
 
 // The levels at which features take effect. Each feature has a name, so that the code shows what it checks.
 const (
@@ -45,6 +45,9 @@ const (
 	levelFounder    = 11 // the founder's key can be renewed
 	levelLasting    = 11 // a setting that expires gives way to the value that it has covered
 	levelCompressor = 11 // transfers count the files whose compression cannot be reproduced
+
+	// LevelAgentUpdates is the level from which an update of the agent leaves an assignment, and can be rolled back.
+	LevelAgentUpdates = 12
 
 	// LevelAccess is the level from which people sign in at providers, operators with a scope steer their rollouts,
 	// rollouts have a reason, and the audit log is kept by age.

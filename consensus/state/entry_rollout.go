@@ -228,6 +228,7 @@ func (e CreateRollout) follows(t *tx, row *rolloutRow) {
 	if id == "" || !t.get(idKey(keyRollout, id), &of) {
 		return
 	}
+	row.OnlyNewer = of.OnlyNewer
 	if a := t.machine.index.assignmentOf(&of); a != nil {
 		row.FollowUpOf = a.row.Rollout
 	}
@@ -246,7 +247,7 @@ func (e CreateRollout) members(t *tx) (*roaring.Bitmap, *api.Error) {
 	if !t.get(idKey(keyRollout, id), &of) {
 		return nil, api.Errorf(api.CodeNotFound, "rollout %.128q is not known", id)
 	}
-	if e.RollbackOf != "" && (of.Kind != api.KindInstall || of.Artifact != e.Artifact) {
+	if e.RollbackOf != "" && (!t.machine.CanRollBack(of.Kind) || of.Artifact != e.Artifact) {
 		return nil, api.Errorf(api.CodeConflict, "rollout %s did not install %s", of.ID, e.Artifact)
 	}
 	named, err := decodeBitmap(e.Members)
@@ -276,6 +277,7 @@ func (e CreateRollout) row(t *tx, agents int) rolloutRow {
 		CreatedAt: t.now, Index: t.index, Agents: agents,
 		Plan: e.plan(), RollbackOf: e.RollbackOf, RetryOf: e.RetryOf, Stops: t.uses(LevelStops), Renews: e.Renews, Because: e.Reason,
 	}
+	row.Assigns = row.Kind == api.KindUpdateAgent && row.hasVersions() && t.uses(LevelAgentUpdates)
 	row.ExpiresAt = t.now.Add(row.Plan.RolloutExpiry())
 	return row
 }

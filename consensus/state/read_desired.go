@@ -152,3 +152,34 @@ func (m *Machine) Steers(rolloutID string) bool {
 	a := m.index.switchOf(&rolloutRow{ID: rolloutID, Kind: api.KindInstall})
 	return a != nil && !m.index.superseded(a) && !a.rolledBack()
 }
+
+// AssignsAgent reports whether a rollout has assigned a version of the agent.
+func (m *Machine) AssignsAgent(rolloutID string) bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	a := m.index.assignmentOf(&rolloutRow{ID: rolloutID})
+	return a != nil && a.row.OfAgent
+}
+
+// OnlyOtherArchitectures reports whether the machines that a rollout's assignment has reached without a failure
+// are all of other architectures than arch. It returns false if there are none.
+func (m *Machine) OnlyOtherArchitectures(rolloutID, arch string) bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	a := m.index.assignmentOf(&rolloutRow{ID: rolloutID})
+	if a == nil {
+		return false
+	}
+	same := m.index.selected(api.Selector{Labels: map[string]string{api.LabelArch: arch}})
+	reached := roaring.AndNot(a.reached, a.failed)
+	if reached.Intersects(same) {
+		return false
+	}
+	reached.And(m.index.all)
+	for it := reached.Iterator(); it.HasNext(); {
+		if m.index.rows[it.Next()].Agent.Labels[api.LabelArch] != "" { // the first agents have enrolled without it
+			return true
+		}
+	}
+	return false
+}

@@ -57,6 +57,8 @@ type assignmentRow struct {
 	Overlaid []byte `cbor:"23,keyasint,omitempty"`
 	// Withdrawn means that the version was withdrawn. The assignment is aborted, and remains only for rollbacks.
 	Withdrawn bool `cbor:"24,keyasint,omitempty"`
+	// OfAgent means that the rollout is an update of the agent, and so are its follow-ups.
+	OfAgent bool `cbor:"25,keyasint,omitempty"`
 }
 
 // assignment is an assignmentRow with decoded bitmaps.
@@ -200,7 +202,7 @@ func (t *tx) putAssignments() {
 
 // assign assigns the version of a rollout to the agents of a wave that opens.
 func (t *tx) assign(r *activeRollout, wave *roaring.Bitmap) {
-	if r.row.Kind != api.KindInstall || r.row.FollowUpOf != "" || !t.uses(levelAssignments) || (r.row.Stops && r.row.RetryOf != "") {
+	if !r.row.installs() || r.row.FollowUpOf != "" || !t.uses(levelAssignments) || (r.row.Stops && r.row.RetryOf != "") {
 		return
 	}
 	x := t.machine.index
@@ -238,7 +240,7 @@ func newAssignment(r *rolloutRow) *assignment {
 	_ = a.decode() // there is nothing to decode yet
 	a.row = assignmentRow{
 		Artifact: r.Artifact, Version: r.Version, Rollout: r.ID, Index: r.Index, Selector: r.Selector,
-		CorrelationID: r.CorrelationID, CreatedBy: r.CreatedBy,
+		CorrelationID: r.CorrelationID, CreatedBy: r.CreatedBy, OfAgent: r.Assigns,
 		Plan: api.Plan{
 			Windows: r.Plan.Windows, Gates: r.Plan.Gates, Retries: r.Plan.Retries, Timeout: r.Plan.Timeout,
 			FetchAhead: r.Plan.FetchAhead, FetchWindows: r.Plan.FetchWindows, PerSite: r.Plan.PerSite, PerLabel: r.Plan.PerLabel,
@@ -371,5 +373,5 @@ func (t *tx) noteDone(r *rolloutRow, agents *roaring.Bitmap) {
 }
 
 func (a *assignment) installedBy(r *rolloutRow) bool {
-	return r.Kind == api.KindInstall && r.Artifact == a.row.Artifact && r.Version == a.row.Version
+	return r.installs() && r.Artifact == a.row.Artifact && r.Version == a.row.Version
 }

@@ -55,7 +55,7 @@ func (t *tx) limitToSucceeded(a *assignment, r *activeRollout) {
 // abortFollowUps stops follow-ups that would bring the version of a rollout to more agents.
 func (t *tx) abortFollowUps(of string) {
 	for _, a := range slices.Clone(t.machine.index.active) {
-		if of != "" && a.row.FollowUpOf == of && a.row.Kind == api.KindInstall && !a.state.Ended() {
+		if of != "" && a.row.FollowUpOf == of && a.row.installs() && !a.state.Ended() {
 			t.abort(a, a.row)
 		}
 	}

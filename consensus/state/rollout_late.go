@@ -98,7 +98,7 @@ func (t *tx) lateReport(c *command, r *api.Report, known *KnownParts) *api.Error
 	t.put(executionKey(c.rollout.ID, c.ordinal), row)
 	t.putLog(c, r)
 	t.putScan(c.agentID, r, known)
-	if timedOut := as.Failure != nil && as.Failure.Class == api.ErrorDeadline; as.final() && !timedOut && c.rollout.Kind == api.KindInstall {
+	if timedOut := as.Failure != nil && as.Failure.Class == api.ErrorDeadline; as.final() && !timedOut && c.rollout.installs() {
 		t.settle(c, &as) // no follow-up may install the version again
 	}
 	if succeeded(as.State) && t.uses(LevelStops) {

@@ -16,6 +16,11 @@ import (
 // as the first agent has rolled back. If an agent turns up that still has the rolled-back version,
 // because it was off or finished an install late, it gets a follow-up.
 
+// CanRollBack reports whether a rollback can undo the rollouts of a kind.
+func (m *Machine) CanRollBack(kind api.Kind) bool {
+	return kind == api.KindInstall || kind == api.KindUpdateAgent && m.Level() >= LevelAgentUpdates
+}
+
 // left reports whether a rollback has taken an agent off the assignment's version.
 func (a *assignment) left(ordinal uint32, agent *api.Agent) bool {
 	return !a.kept.Contains(ordinal) && slices.ContainsFunc(a.row.Without, func(s api.Selector) bool { return s.Matches(agent) })
@@ -140,7 +145,7 @@ func (m *Machine) installsOf(rolloutID string) (ids []string, busy bool) {
 	defer m.mu.RUnlock()
 	for _, id := range m.rolloutIDsLocked() {
 		var row rolloutRow
-		if !m.readLocked(idKey(keyRollout, id), &row) || row.Kind != api.KindInstall || (id != rolloutID && row.FollowUpOf != rolloutID) {
+		if !m.readLocked(idKey(keyRollout, id), &row) || !m.CanRollBack(row.Kind) || (id != rolloutID && row.FollowUpOf != rolloutID) {
 			continue
 		}
 		ids = append(ids, id)

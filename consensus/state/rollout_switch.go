@@ -41,7 +41,7 @@ func (x *index) switchOf(r *rolloutRow) *assignment {
 
 // decisionOf returns the assignment under which a rollout installs its version, or nil.
 func (x *index) decisionOf(r *rolloutRow) *assignment {
-	if a := x.assignmentOf(r); a != nil && a.row.Stops && r.Kind == api.KindInstall {
+	if a := x.assignmentOf(r); a != nil && a.row.Stops && r.installs() {
 		return a
 	}
 	return nil

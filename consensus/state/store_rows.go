@@ -122,7 +122,15 @@ type rolloutRow struct {
 	ExpiredStopped bool `cbor:"25,keyasint,omitempty"`
 	// Because is the reason that the operator has given.
 	Because string `cbor:"26,keyasint,omitempty"`
+	// Assigns means that an update of the agent follows the rules of an install. One that was created below
+	// LevelAgentUpdates never does.
+	Assigns bool `cbor:"27,keyasint,omitempty"`
+	// OnlyNewer is that of api.Command.
+	OnlyNewer bool `cbor:"28,keyasint,omitempty"`
 }
+
+// installs reports whether the rollout is one whose version stays assigned.
+func (r *rolloutRow) installs() bool { return r.Kind == api.KindInstall || r.Assigns }
 
 // limited reports whether the rollout is only for its members, and not for others that match its
 // selector.
@@ -366,6 +374,7 @@ func (r *rolloutRow) newCommand(agentID, region string, try int) api.Command {
 		Artifact:      r.Artifact,
 		Version:       r.Version,
 		Undoes:        r.Undoes,
+		OnlyNewer:     r.OnlyNewer,
 		CorrelationID: r.CorrelationID,
 		CreatedAt:     r.CreatedAt,
 	}

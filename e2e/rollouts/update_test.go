@@ -2,6 +2,7 @@ package rollouts
 
 import (
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -52,4 +53,66 @@ func TestAgentUpdatesItself(t *testing.T) {
 	require.Positive(t, starts, "the broken build was started")
 	m.Eventually("the build before polls again", func() bool { return runs("9.9.9") })
 	require.Contains(t, m.CommandOf(r, "a1").Failure.Message, "not started")
+}
+
+// TestAgentUpdateStaysAssigned enrols machines after an update. Only those that run an earlier binary change.
+func TestAgentUpdateStaysAssigned(t *testing.T) {
+	t.Parallel()
+	tier.CI(t, "links another binary")
+	m := harness.NewMesh(t)
+	own := m.Bin
+	newer := harness.Build(t, "redflag/cmd/redflag", "-X main.version=9.9.9")
+	n1 := m.Found()
+	enrol := func(id, binary string, flags ...string) *harness.Proc {
+		m.Bin = binary
+		agent := m.Agent(id, "eu", n1, flags...)
+		m.Bin = own
+		m.Retry(id+" is enrolled", "agents", "show", id)
+		return agent
+	}
+	awaitDesired := func(id, want string) {
+		m.Eventually(id+": "+want, func() bool { return strings.Contains(m.Run("desired", "--agent", id), want) })
+	}
+	awaitFollowUp := func(id, want string) {
+		m.Eventually("the follow-up of "+id+" ends", func() bool {
+			return strings.Contains(m.Run("commands", "--agent", id, "--state", want, "--json"), `"kind": "update_agent"`)
+		})
+	}
+	const pc = "--label=hardware=pc"
+	enrol("first", own, pc)
+	m.Run("publish", own, "--name", "redflag", "--version", "9.0.0", "--type", "self", "--zstd", "0", "--hardware", "pc")
+	update := m.Finish("agents", "update", "--version", "9.0.0", "--to", "all")
+	require.Equal(t, 1, update.Counts["succeeded"], m.Log("first"))
+
+	enrol("older", own, pc)
+	enrol("newer", newer, pc)
+	enrol("other", own)
+	awaitFollowUp("older", "succeeded")
+	awaitDesired("newer", "not needed: the machine runs the agent 9.9.9")
+	awaitDesired("other", "not needed: the binary is for other machines")
+	for _, id := range []string{"newer", "other"} {
+		require.NotContains(t, m.Run("commands", "--agent", id, "--json"), "update_agent")
+	}
+
+	t.Log("a package upgrades the agent while its follow-up waits")
+	require.NoError(t, os.MkdirAll(m.Path("held", "holds"), 0o700))
+	m.Run("agent", "hold", "--for", "1h", "--data-dir", m.Path("held"))
+	held := enrol("held", own, pc)
+	m.AwaitLog("held", "signature verified")
+	held.Stop()
+	m.Run("agent", "hold", "--release", "--data-dir", m.Path("held"))
+	held.Bin = newer
+	held.Start()
+	awaitFollowUp("held", "succeeded")
+	awaitDesired("held", "not needed: the machine runs the agent 9.9.9")
+
+	require.Equal(t, map[string]int{"succeeded": 2}, m.Finish("rollout", "rollback", update.ID).Counts)
+	require.NotContains(t, m.Run("desired"), "9.0.0")
+
+	t.Log("an earlier binary is published under a higher number")
+	m.Run("publish", own, "--name", "renamed", "--version", "10.0.0", "--type", "self", "--zstd", "0")
+	m.Run("agents", "label", "first", "ring=canary")
+	m.Finish("agents", "update", "--artifact", "renamed", "--version", "10.0.0", "--to", "label:ring=canary")
+	m.Run("agents", "label", "newer", "ring=canary")
+	awaitDesired("newer", "to install it anyway")
 }

@@ -38,7 +38,7 @@ func (ag *Agents) desiredHere(selector api.Selector) DesiredHere {
 		differs := false
 		for _, d := range ag.replica.State().Desired(a.ID, p.Installed, false) {
 			c := out.Counts[d.Rollout]
-			if d.Differs() {
+			if d.Differs() && ag.metadata.WhyExempt(&d, p) == "" {
 				c.Differing++
 				differs = true
 			} else {
@@ -108,6 +108,10 @@ func (ag *Agents) ShowDesired(r *http.Request) (any, error) {
 // explain adds why an agent does not have its assigned version.
 func (ag *Agents) explain(d *api.Desired, agentID string, seen *api.Presence, unfinished []api.Command) {
 	if !d.Differs() {
+		return
+	}
+	if why := ag.metadata.WhyExempt(d, seen); why != "" {
+		d.Due, d.Reason = false, why
 		return
 	}
 	drift := presence.DriftOf(seen.Drift, d)

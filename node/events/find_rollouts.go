@@ -78,7 +78,7 @@ func (w *rolloutWatch) find(st *state.Machine, now time.Time) ([]state.Finding, 
 			out = append(out, f)
 		}
 		switch {
-		case r.State == api.RolloutHalted && (r.FollowUpOf == "" || r.Kind != api.KindInstall):
+		case r.State == api.RolloutHalted && (r.FollowUpOf == "" || r.Kind == api.KindRollback):
 			out = append(out, findHalt(r, all))
 		case r.State == api.RolloutHalted: // its original has the event
 		case r.State == api.RolloutPaused && r.Unfinished()+r.Soaking == 0 && r.FollowUpOf == "": // it looks finished, and keeps its version from new machines

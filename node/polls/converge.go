@@ -26,7 +26,7 @@ func (pl *Polls) converge(ctx context.Context, seen *api.Presence, follow bool) 
 	if last := pl.presence.Last(seen.AgentID); last != nil {
 		before = last.Drift
 	}
-	for _, d := range pl.replica.State().Desired(seen.AgentID, seen.Installed, true) {
+	for _, d := range pl.metadata.Lacks(seen.AgentID, seen) {
 		drift := presence.DriftOf(before, &d)
 		if drift.Since.IsZero() {
 			drift.Since = seen.LastPoll

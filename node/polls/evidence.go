@@ -7,6 +7,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/ownversion"
 	"redflag/internal/telemetry"
 	"redflag/internal/text"
 	"redflag/node/presence"
@@ -53,10 +54,11 @@ func judge(soak *state.Soak, seen *api.Presence, reports []api.SoakReport) (prob
 	c := &soak.Command
 	has := func(in api.Installed) bool { return in.Name == c.Artifact && in.Version == c.Version }
 	installs := (c.Kind == api.KindInstall || c.Kind == api.KindUpdateAgent) && c.Artifact != api.PatchesArtifact // patch sets add up
+	spared := c.OnlyNewer && ownversion.AgentAtLeast(seen.Version, c.Version)
 	switch {
 	case presence.RestartsInALoop(seen) && seen.Process.Since.After(c.EndedAt):
 		return "the agent restarts in a loop", true
-	case installs && !slices.ContainsFunc(seen.Installed, has):
+	case installs && !spared && !slices.ContainsFunc(seen.Installed, has):
 		return "the machine no longer has " + c.Artifact + " " + c.Version, true
 	case !soak.Checked:
 		return "", true

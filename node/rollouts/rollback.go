@@ -32,12 +32,13 @@ func (ro *Rollouts) RollBack(r *http.Request, req api.RollbackRequest) (any, err
 	if err != nil {
 		return nil, err
 	}
-	if of.Kind == api.KindUpdateAgent {
-		return nil, api.Errorf(api.CodeConflict, "rollout %s has the kind %s, which has no assignment to roll back", of.ID, of.Kind).
+	possible := ro.replica.State().CanRollBack(of.Kind)
+	if !possible && of.Kind == api.KindUpdateAgent {
+		return nil, api.Errorf(api.CodeConflict, "rollout %s has the kind %s, which can be rolled back once all nodes are upgraded", of.ID, of.Kind).
 			WithHint("roll back its machines: redflag rollout create %s --rollback --to SELECTOR", of.Artifact)
 	}
-	if of.Kind != api.KindInstall {
-		return nil, api.Errorf(api.CodeConflict, "rollout %s has the kind %s: only the kind %s can be rolled back", of.ID, of.Kind, api.KindInstall).
+	if !possible {
+		return nil, api.Errorf(api.CodeConflict, "rollout %s has the kind %s: only the kinds %s and %s can be rolled back", of.ID, of.Kind, api.KindInstall, api.KindUpdateAgent).
 			WithHint("to install a version again: redflag rollout create ARTIFACT --version VERSION")
 	}
 	if of, err = ro.replica.Rollout(ro.replica.State().UndoneWith(of.ID)); err != nil {
@@ -93,7 +94,7 @@ func (ro *Rollouts) stillInstalling(ctx context.Context, of api.Rollout, verb st
 	for _, r := range st.Rollouts() {
 		goesOn := r.State == api.RolloutRunning || (verb == "abort" && !r.State.Ended())
 		assigns := r.State == api.RolloutDone && st.Steers(r.ID)
-		same := r.Kind == api.KindInstall && of.Kind == r.Kind && r.Artifact == of.Artifact && r.Version == of.Version
+		same := st.CanRollBack(r.Kind) && of.Kind == r.Kind && r.Artifact == of.Artifact && r.Version == of.Version
 		if same && r.ID != of.ID && r.FollowUpOf == "" && (goesOn || assigns) && len(warnings) < maxWarnings && v.Narrow(&r) {
 			warnings = append(warnings, fmt.Sprintf("another rollout still installs %s %s; to stop it: redflag rollout %s %s", r.Artifact, r.Version, verb, r.ID))
 		}

@@ -131,7 +131,7 @@ func (ro *Rollouts) tooLate(e *state.CreateRollout, s *schedule, waves int, now 
 
 // lowersAssignment warns that an install takes the place of higher versions. Patch sets have no order.
 func (ro *Rollouts) lowersAssignment(e *state.CreateRollout, members *roaring.Bitmap) string {
-	if e.Kind != api.KindInstall || e.Artifact == api.PatchesArtifact {
+	if (e.Kind != api.KindInstall && e.Kind != api.KindUpdateAgent) || e.Artifact == api.PatchesArtifact {
 		return ""
 	}
 	var versions []string

@@ -89,7 +89,7 @@ func (s *Sites) census() (out news) {
 	st := s.cfg.Replica.State()
 	s.cfg.Presence.EachOnline(api.Selector{All: true}, func(a *api.Agent, _ *api.Presence) { online = append(online, a.ID) })
 	for id, p := range s.cfg.Presence.Here() {
-		if s.pollsHere(id) && len(st.Desired(id, p.Installed, true)) > 0 {
+		if s.pollsHere(id) && len(s.cfg.Metadata.Lacks(id, p)) > 0 {
 			differing = append(differing, id)
 		}
 	}

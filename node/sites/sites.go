@@ -18,6 +18,7 @@ import (
 	"redflag/internal/backoff"
 	"redflag/internal/lan"
 	"redflag/internal/meter"
+	"redflag/node/metadata"
 	"redflag/node/nodes"
 	"redflag/node/observed"
 	"redflag/node/presence"
@@ -30,6 +31,7 @@ type Config struct {
 	Replica  *replica.Replica
 	Nodes    *nodes.Nodes
 	Presence *presence.Registry
+	Metadata *metadata.Metadata
 	// Meter counts the traffic of this node.
 	Meter    *meter.Meter
 	NonVoter bool

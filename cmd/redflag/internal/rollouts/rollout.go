@@ -295,7 +295,7 @@ func nextStep(r api.Rollout, failures []api.ErrorClass) string {
 	switch {
 	case stopped && r.Partial:
 		return "ask an operator without a scope"
-	case stopped && r.Kind != api.KindInstall:
+	case stopped && r.Kind != api.KindInstall && r.Kind != api.KindUpdateAgent:
 		return "redflag rollout resume " + r.ID + ", or abort instead of resume"
 	case stopped:
 		return "redflag rollout resume " + r.ID + ", or abort or rollback instead of resume"

@@ -12,9 +12,12 @@ import { changed, failedCommands, failures, finished, goesOn, isStopped, rollout
 
 const regionsOf = (r: Rollout) => (r.regions ?? []).map((g) => g.region).join(', ');
 
+/** assigns tells whether the version of a rollout stays assigned. */
+const assigns = (r: Rollout) => r.kind === 'install' || r.kind === 'update_agent';
+
 /** reachOf says what a pause and a resume change. A retry for fewer machines than its original has stands alone. */
 function reachOf(r: Rollout, original: Rollout | undefined): { pause: string; resume: string } {
-  if (r.kind !== 'install') return { pause: 'No further machine begins until you resume.', resume: 'The rollout goes on.' };
+  if (!assigns(r)) return { pause: 'No further machine begins until you resume.', resume: 'The rollout goes on.' };
   const name = rolloutName(r);
   const first = r.follow_up_of;
   const together = first === undefined ? 'its follow-ups and retries' : `rollout ${first} and its other follow-ups`;
@@ -33,7 +36,7 @@ function reachOf(r: Rollout, original: Rollout | undefined): { pause: string; re
 
 /** Actions steers a rollout. An install can be steered for as long as its version is assigned, also after it has finished. */
 export function Actions({ rollout: r }: { rollout: Rollout }) {
-  const installs = r.kind === 'install';
+  const installs = assigns(r);
   const desired = useQuery({ ...queries.desired(), enabled: installs && r.state === 'done' });
   const assigned = r.state === 'done' && (desired.data ?? []).some((a) => a.rollout === r.id);
   const live = r.state === 'running' || assigned;

@@ -1,0 +1,71 @@
+package state
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+)
+
+func agentUpdate(id string) CreateRollout {
+	e := version(id, "2.0.0")
+	e.Kind = api.KindUpdateAgent
+	return e
+}
+
+func TestAgentUpdateStaysAssigned(t *testing.T) {
+	r := held(t, 1)
+	r.must(agentUpdate("r1"))
+	require.False(t, r.Pending(agentName(0), nil, 0)[0].OnlyNewer, "an operator may ask for an earlier binary")
+	r.refuses(api.CodeConflict, FollowUp{AgentID: agentName(0), Artifact: "app"})
+	r.finishes("r1", 0, api.StateSucceeded, "")
+	r.reopened()
+	require.True(t, r.AssignsAgent("r1"))
+
+	for _, late := range []string{agentName(1), agentName(2)} {
+		r.must(enrol(late, "eu", "t1", nil), FollowUp{AgentID: late, Artifact: "app"})
+		c := r.Pending(late, nil, 0)[0]
+		require.Equal(t, "r1.1", c.RolloutID)
+		require.Equal(t, api.KindUpdateAgent, c.Kind)
+		require.True(t, c.OnlyNewer)
+	}
+	r.finishes("r1.1", 1, api.StateFailed, api.ErrorDowngrade)
+	require.Equal(t, "2.0.0 by r1: the install failed", r.desired(1, ""))
+	followUp, _ := r.Rollout("r1.1")
+	r.must(NewRetry(api.RetryRequest{ID: "again"}, followUp, bitmapOf(1)))
+	require.True(t, r.Pending(agentName(1), nil, 0)[0].OnlyNewer)
+
+	r.must(ChangeRollout{ID: "r1", Action: api.RolloutPause})
+	require.Empty(t, r.Pending(agentName(2), nil, 0), "a pause stops the follow-ups")
+}
+
+func TestAgentUpdateOfAnEarlierLevelAssignsNothing(t *testing.T) {
+	r := heldAt(t, LevelAgentUpdates-1, 2)
+	r.must(planned(agentUpdate("r1"), api.Plan{Waves: []api.Wave{{Agents: 1}}}))
+	of, _ := r.Rollout("r1")
+	back := NewRollback(api.RollbackRequest{ID: "back"}, of, bitmapOf(0, 1))
+	r.refuses(api.CodeConflict, back)
+
+	r.must(announce("n1", Level))
+	for range 2 {
+		r.finishes("r1", r.due(2)[0], api.StateSucceeded, "")
+	}
+	require.Equal(t, api.RolloutDone, r.rolloutState("r1"))
+	require.Empty(t, r.Assignments())
+	r.must(back)
+}
+
+func TestArchitecturesOfAnAgentUpdate(t *testing.T) {
+	r := held(t, 1)
+	r.must(agentUpdate("r1"))
+	require.False(t, r.OnlyOtherArchitectures("r1", "arm64"), "the only machine has no label")
+	for i, arch := range []string{"amd64", "arm64"} {
+		r.must(enrol(agentName(i+1), "eu", "t1", map[string]string{api.LabelArch: arch}))
+	}
+	r.must(agentUpdate("r2"))
+	r.finishes("r2", 2, api.StateFailed, api.ErrorHealth)
+	for arch, want := range map[string]bool{"amd64": false, "arm64": true, "riscv64": true} {
+		require.Equal(t, want, r.OnlyOtherArchitectures("r2", arch), arch)
+	}
+}
