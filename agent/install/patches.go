@@ -117,33 +117,7 @@ func (p *patchInstaller) stage(ctx context.Context, job *Job) error {
 	if !job.Kept {
 		return p.recordBefore(job, work.Set, plan)
 	}
-	return explainStaying(job, work, plan)
-}
-
-// explainStaying says why a rollback by command leaves packages out. It returns an error if that leaves nothing to do.
-func explainStaying(job *Job, work *patchset.Job, plan *patchset.Plan) error {
-	changes := plan.Changes
-	missing := len(work.Set.Packages) - plan.Result.Installed
-	for _, u := range work.Undo {
-		if u.Unfinished() && !patchset.Has(changes, u.PackageChange) {
-			missing--
-		}
-	}
-	if missing > 0 {
-		if kept := plan.Result.Kept; len(work.Undo) > 0 && len(kept) > 0 {
-			why := fmt.Sprintf("apt cannot roll back %s (%s: %s)", names(kept), kept[0].Name, kept[0].Reason)
-			if len(changes) == 0 {
-				return api.Failf(api.ErrorNoPrevious, "%s", why)
-			}
-			fmt.Fprintln(&job.out, why)
-			return nil
-		}
-		fmt.Fprintf(&job.out, "%d of %d packages stay: the versions before were not saved, and the sources no longer have them\n", missing, len(work.Set.Packages))
-		if len(changes) == 0 {
-			return api.Failf(api.ErrorNoPrevious, "the machine has saved none of the versions before the patch set, and its package sources have none")
-		}
-	}
-	return nil
+	return p.explainStaying(ctx, job, work, plan)
 }
 
 // prepare plans and fetches, and repeats both if the installed packages have changed meanwhile. A
@@ -282,7 +256,8 @@ func (p *patchInstaller) upgrade(ctx context.Context, job *Job) error {
 	if err != nil {
 		return err
 	}
-	return p.configuration(job, manager).rollBack(ctx, job.Old, plan.Changes, run)
+	err = p.configuration(job, manager).rollBack(ctx, job.Old, plan.Changes, run)
+	return p.eraseKernels(ctx, job, err)
 }
 
 // because replaces the package manager's output with the reason for the failure, if the output has one.

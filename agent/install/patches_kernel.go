@@ -74,7 +74,10 @@ func (p *patchInstaller) spareKernels(job *Job, todo []patchset.Undo, foreign []
 func (p *patchInstaller) runningKernel(ctx context.Context, job *Job) (added, removed bool, err error) {
 	set, before := job.setAndBefore()
 	m, ok := p.host.Machine.Manager().(packages.DpkgUser)
-	if !ok || set == nil || before == nil {
+	if !ok {
+		return p.runningKernelRPM(ctx, job)
+	}
+	if set == nil || before == nil {
 		return false, false, nil
 	}
 	undo, err := p.undoOf(job, set, before)

@@ -153,6 +153,9 @@ func (p *patchInstaller) restore(ctx context.Context, job *Job) error {
 		}
 	}
 	err = p.back(ctx, job, manager, job.Broken, whole)
+	if whole && !job.Kept {
+		err = p.eraseKernels(ctx, job, err)
+	}
 	if err == nil && whole && !job.Kept {
 		err = p.restored(ctx, job, manager)
 	}
@@ -277,20 +280,7 @@ func (p *patchInstaller) unrestored(ctx context.Context, job *Job, manager packa
 	if m, ok := manager.(packages.DpkgUser); ok {
 		return p.inverted(ctx, job, m.Database())
 	}
-	before, err := p.patchJob(job, *job.Old, true)
-	if err != nil {
-		return nil, err
-	}
-	installed, err := manager.Packages(ctx)
-	if err != nil {
-		return nil, err
-	}
-	for _, x := range before.Set.Packages {
-		if !slices.ContainsFunc(installed, func(have api.Package) bool { return have.Name == x.Name && have.Version == x.Version }) {
-			missing = append(missing, api.PackageChange{Name: x.Name, Version: x.Version})
-		}
-	}
-	return missing, nil
+	return p.invertedRPM(ctx, job)
 }
 
 // unfinished returns the plan's changes that stopped half-way. The patch set must not remove

@@ -130,14 +130,13 @@ func isBefore(r *versions.Record) bool {
 }
 
 // invert makes work the inverse of the job's patch set, as far as the machine still is as the set has left it.
-// Without dpkg, work stays a list of downgrades.
 func (p *patchInstaller) invert(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job) (err error) {
-	m, ok := manager.(packages.DpkgUser)
-	if !ok {
-		return nil
-	}
 	if set, _ := job.setAndBefore(); isBefore(set) {
 		return api.Failf(api.ErrorNoPrevious, "the machine has rolled back its last patch set already")
+	}
+	m, ok := manager.(packages.DpkgUser)
+	if !ok {
+		return p.invertRPM(ctx, job, work)
 	}
 	todo, foreign, err := p.remaining(ctx, job, m.Database())
 	if err != nil {
@@ -156,6 +155,32 @@ func (p *patchInstaller) invert(ctx context.Context, job *Job, manager packages.
 	return nil
 }
 
+// explainStaying says why a rollback by command leaves packages out. It returns an error if that leaves nothing to do.
+func (p *patchInstaller) explainStaying(ctx context.Context, job *Job, work *patchset.Job, plan *patchset.Plan) error {
+	missing := len(work.Set.Packages) - plan.Result.Installed
+	for _, u := range work.Undo {
+		if u.Unfinished() && !patchset.Has(plan.Changes, u.PackageChange) {
+			missing--
+		}
+	}
+	if missing <= 0 {
+		return nil
+	}
+	why := fmt.Sprintf("%d of %d packages stay: the versions before were not saved, and the sources no longer have them", missing, len(work.Set.Packages))
+	if kept := plan.Result.Kept; len(kept) > 0 {
+		why = fmt.Sprintf("%s cannot roll back %s (%s: %s)", p.host.Machine.Manager().Name(), names(kept), kept[0].Name, kept[0].Reason)
+	}
+	rest, err := p.remainingRPM(ctx, job)
+	if err != nil {
+		return err
+	}
+	if len(plan.Changes)+len(rest.Kernels) == 0 {
+		return api.Failf(api.ErrorNoPrevious, "%s", why)
+	}
+	fmt.Fprintln(&job.out, why)
+	return nil
+}
+
 // inverted looks at the machine after a rollback, and names the packages that stay in the job's output. It returns
 // those that lack their previous version although nobody else has changed them.
 func (p *patchInstaller) inverted(ctx context.Context, job *Job, db dpkg.Database) (missing []api.PackageChange, err error) {
@@ -168,22 +193,27 @@ func (p *patchInstaller) inverted(ctx context.Context, job *Job, db dpkg.Databas
 			missing = append(missing, u.PackageChange)
 		}
 	}
-	note := func(what string, list []api.PackageChange) {
-		if len(list) > 0 {
-			fmt.Fprintf(&job.out.all, "%s: %s\n", what, patchset.Names(list))
-		}
-	}
-	note("changed or put on hold since the patch set, and left alone", foreign)
-	note("added by the patch set, and left installed", needed)
-	note("not restored", missing)
+	job.noteStaying(foreign, needed, missing)
 	return missing, err
+}
+
+// noteStaying names the packages that a rollback has left in the job's output.
+func (j *Job) noteStaying(foreign, added, missing []api.PackageChange) {
+	j.notePackages("changed or put on hold since the patch set, and left alone", foreign)
+	j.notePackages("added by the patch set, and left installed", added)
+	j.notePackages("not restored", missing)
+}
+
+func (j *Job) notePackages(what string, list []api.PackageChange) {
+	if len(list) > 0 {
+		fmt.Fprintf(&j.out.all, "%s: %s\n", what, patchset.Names(list))
+	}
 }
 
 // verifyRollback returns an error unless the machine has all changes that a rollback by command has planned.
 func (p *patchInstaller) verifyRollback(ctx context.Context, job *Job) error {
 	manager, work, err := p.current(job)
-	m, ok := manager.(packages.DpkgUser)
-	if err != nil || !ok || !job.Kept {
+	if err != nil || !job.Kept {
 		return err
 	}
 	result, err := manager.Observe(ctx, work)
@@ -193,6 +223,6 @@ func (p *patchInstaller) verifyRollback(ctx context.Context, job *Job) error {
 	if len(result.Failed) > 0 {
 		return fmt.Errorf("%d packages were not rolled back: %s", len(result.Failed), names(result.Failed))
 	}
-	_, err = p.inverted(ctx, job, m.Database())
+	_, err = p.unrestored(ctx, job, manager)
 	return err
 }

@@ -40,14 +40,14 @@ func (m *Machine) RunningKernel() string {
 // HasKernel reports whether /boot has the kernel of a release.
 func (m *Machine) HasKernel(release string) bool { return slices.Contains(m.kernels(), release) }
 
-// HasOlderKernel reports whether a Debian machine has an older kernel of the running one's flavour, with its initrd and modules.
+// HasOlderKernel reports whether the machine has an older kernel of the running one's flavour, with its initrd and modules.
 func (m *Machine) HasOlderKernel() bool {
 	running := parseKernel(m.RunningKernel())
 	return slices.ContainsFunc(m.kernels(), func(release string) bool {
 		other := parseKernel(release)
-		_, initrdErr := os.Stat(m.Path("boot", "initrd.img-"+release))
+		initrd := m.Exists("boot/initrd.img-"+release) || m.Exists("boot/initramfs-"+release+".img") || m.Exists("boot/initrd-"+release)
 		_, modulesErr := os.Stat(m.Path("lib", "modules", release, "kernel"))
-		return initrdErr == nil && modulesErr == nil && other.flavour == running.flavour && other.older(other.version, running.version)
+		return initrd && modulesErr == nil && other.flavour == running.flavour && other.older(other.version, running.version)
 	})
 }
 

@@ -193,7 +193,7 @@ func TestPackageManagers(t *testing.T) {
 			require.Regexp(t, `(?m)^shop +2\.0`, m.Run("packages", "--agent", m.Agent), "the inventory follows")
 
 			rollBackPatches(m.PrivateRoot)
-			require.Contains(t, versions(), " later-1.0 locked-1.0 rival-1.0 shop-1.0 tool-1.0")
+			require.Contains(t, versions(), " kernel-1.0 later-1.0 locked-1.0 rival-1.0 shop-1.0 tool-1.0")
 			m.Must("redflag agent packages disable")
 
 			m.checkWithoutDropIn(t, m.checkKeptBack(t))

@@ -23,8 +23,7 @@ type Plan struct {
 	Unneeded []api.PackageChange `json:"unneeded,omitempty"`
 	// Saved are the files in Job.Saved that a rollback of the plan needs.
 	Saved []string `json:"saved,omitempty"`
-	// Undo is the inverse of Changes and Unneeded, if the package manager can carry that out. In the plan of a
-	// rollback it is copied from the Job.
+	// Undo is the inverse of Changes and Unneeded. In the plan of a rollback with apt it is copied from the Job.
 	Undo []Undo `json:"undo,omitempty"`
 	// Result has what is left out, and why.
 	Result api.PatchResult `json:"result"`

@@ -45,6 +45,9 @@ func Prepare(ctx context.Context, of *patchset.Job, plan *patchset.Plan, solver 
 	if err := patchset.Writable("/usr"); err != nil && !of.Ahead {
 		return err
 	}
+	if of.Back && len(of.Set.Packages) == 0 { // it needs no repository, and so no link
+		return of.Keep(plan)
+	}
 	j := &job{Job: of, solver: solver, plan: plan}
 	if j.installed, err = Installed(ctx, "rpm"); err != nil {
 		return err
@@ -64,6 +67,9 @@ func Prepare(ctx context.Context, of *patchset.Job, plan *patchset.Plan, solver 
 		return patchset.Missing("a file", missing)
 	}
 	if err != nil {
+		return err
+	}
+	if err := j.noteUndo(ctx); err != nil {
 		return err
 	}
 	return of.Keep(plan)

@@ -195,7 +195,11 @@ func (p *preview) planLines(r *api.PatchResult) []string {
 			lines = append(lines, "to remove "+c.Name+" for "+c.For+": --allow-remove "+c.Name)
 		}
 	}
-	lines = append(lines, rollouts.KeptLines("cannot save for a rollback: ", r.Unsaved)...)
+	lasting := "a rollback cannot undo the change of "
+	if r.Saves {
+		lasting = "cannot save for a rollback: "
+	}
+	lines = append(lines, rollouts.KeptLines(lasting, r.Unsaved)...)
 	if !r.Saves && r.Installed > 0 {
 		lines = append(lines, "cannot save any package for a rollback, which takes apt and a current agent: only versions that the sources still have can return")
 	}
