@@ -107,16 +107,11 @@ func (p *patchInstaller) restartBack(ctx context.Context, job *Job) (Restart, er
 
 // revertNeedsRestart implements revertRestarter.
 func (p *patchInstaller) revertNeedsRestart(ctx context.Context, job *Job) bool {
-	if job.failedToBootBack() || (job.Kept && job.Trial.Returns) {
+	if job.rolledBackInPart() || (job.Kept && job.Trial.Returns) {
 		return false
 	}
 	restart, _ := p.restartBack(ctx, job) // the rollback reads the same state, and reports the error
 	return restart == RestartSystem || p.offlineAfterFallback(ctx, job)
-}
-
-// failedToBootBack reports whether a rollback by command has done its work, and failed to leave the set's kernel.
-func (j *Job) failedToBootBack() bool {
-	return j.Kept && j.Cause != nil && j.Cause.Class == api.ErrorBoot
 }
 
 // verifyRevert implements revertVerifier.

@@ -140,7 +140,7 @@ func (p *patchInstaller) restore(ctx context.Context, job *Job) error {
 	if err := p.findBroken(ctx, job, manager, work); err != nil {
 		return err
 	}
-	if job.failedToBootBack() {
+	if job.rolledBackInPart() {
 		return partialError("the other changes of the rollback stay")
 	}
 	whole := job.undoesAll()

@@ -210,7 +210,8 @@ func (j *Job) notePackages(what string, list []api.PackageChange) {
 	}
 }
 
-// verifyRollback returns an error unless the machine has all changes that a rollback by command has planned.
+// verifyRollback returns an error unless the machine has all changes that a rollback by command has planned, and
+// the previous version of each package that nobody else has changed.
 func (p *patchInstaller) verifyRollback(ctx context.Context, job *Job) error {
 	manager, work, err := p.current(job)
 	if err != nil || !job.Kept {
@@ -223,6 +224,18 @@ func (p *patchInstaller) verifyRollback(ctx context.Context, job *Job) error {
 	if len(result.Failed) > 0 {
 		return fmt.Errorf("%d packages were not rolled back: %s", len(result.Failed), names(result.Failed))
 	}
-	_, err = p.unrestored(ctx, job, manager)
-	return err
+	missing, err := p.unrestored(ctx, job, manager)
+	if err != nil || len(missing) == 0 {
+		return err
+	}
+	incomplete := api.Failf(api.ErrorNoPrevious, "the versions before could not be restored: %s", patchset.Names(missing))
+	return errors.Join(incomplete, p.verifyRevert(ctx, job))
+}
+
+// rolledBackInPart reports whether a rollback by command has done what it could, and has left packages or the kernel of a patch set.
+func (j *Job) rolledBackInPart() bool {
+	if !j.Kept || j.Cause == nil || !isBefore(&j.New) {
+		return false
+	}
+	return j.Cause.Class == api.ErrorBoot || j.Cause.Class == api.ErrorNoPrevious
 }

@@ -263,8 +263,31 @@ func TestRollbackOfAnAddedPackage(t *testing.T) {
 				b.set(t, "old.deb", string(needing(t, "solid", "1.0", "fragile (= 1.0)")))
 				b.Dpkg(t, "--unpack", b.Path("old.deb"))
 			}
-			require.NoError(t, b.rollBack(t))
+			if name == "partial" {
+				require.ErrorContains(t, b.rollBack(t), "could not be restored: fragile 1.0")
+			} else {
+				require.NoError(t, b.rollBack(t))
+			}
 			require.Equal(t, want, b.packages(t))
 		})
 	}
+}
+
+func TestIncompleteRollbackFails(t *testing.T) {
+	b := patchBox(t)
+	b.cannotReturn(t, "fragile")
+	r, set := patchSet(t)
+	require.NoError(t, b.install(t, r, set))
+	for range 2 {
+		require.Equal(t, api.ErrorNoPrevious, ClassOf(b.rollBack(t)))
+		require.Equal(t, "fragile 2.0 installed\nsolid 1.0 installed", b.packages(t))
+	}
+	e := b.engine(t)
+	cur, err := e.Store.Current("app")
+	require.NoError(t, err)
+	require.False(t, cur.Unproven, "no follow-up installs the set again")
+	require.Error(t, e.Holds(t.Context(), *cur, hclog.NewNullLogger()), "an operator's rollout does")
+
+	b.byHand(t, installtest.DebNamed(t, "fragile", "1.0", nil))
+	require.NoError(t, b.rollBack(t))
 }

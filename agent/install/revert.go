@@ -110,7 +110,9 @@ func (j *Job) addStuck(why string) {
 // the machine may have neither version whole. Otherwise the next try would return to an even
 // older version.
 func (e *Engine) staysAt(job *Job, old versions.Record) {
-	old.Unproven = true
+	if !job.rolledBackInPart() { // or a follow-up would install the set again
+		old.Unproven = true
+	}
 	if err := errors.Join(e.Store.SaveRecord(old), e.Store.SwitchTo(old.Name, old.FolderName())); err != nil {
 		job.Log.Warn("version before the rollback not recorded as current", telemetry.KeyError, err)
 	}
