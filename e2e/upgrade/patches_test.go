@@ -1,0 +1,55 @@
+//go:build linux
+
+package upgrade
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/e2e/harness"
+)
+
+// lastWithoutContact is 1.0.0, whose agents neither confirm a patch set by contact nor record its inverse.
+const lastWithoutContact = "df8abc3d"
+
+// TestReleasedAgentInstallsAPatchSet approves the set with this version. After its upgrade, the agent rolls the set back
+// from the records of the released one.
+func TestReleasedAgentInstallsAPatchSet(t *testing.T) {
+	t.Parallel()
+	harness.NeedPrivateRoots(t)
+	binary := harness.ReleasedBinary(t, lastWithoutContact)
+	m := harness.NewMesh(t)
+	m.Found()
+	old := *m
+	old.Bin = binary
+	r := harness.NewPrivateRootOf(&old)
+	r.Mesh = m
+	s := harness.NewPatchSource(t, r)
+	s.Release("1.0", harness.Deb{Name: "shop"})
+	s.Use(r)
+	r.Must("apt-get -q update && apt-get -qy install shop")
+	require.NoError(t, os.Remove(s.Pool("shop", "1.0")))
+	s.Release("2.0", harness.Deb{Name: "shop", Depends: "added"}, harness.Deb{Name: "added"})
+	r.Must("apt-get -q update")
+	r.Scan()
+	s.Approve("2027.1", "--to", "all")
+	require.Contains(t, string(harness.Must(os.ReadFile(m.Path("keys", "targets.json")))), `"contact_within"`)
+	runs := func() string {
+		var a harness.AgentView
+		m.RunJSON(&a, "agents", "show", r.Agent)
+		return a.Presence.Version
+	}
+	const installed = `dpkg-query --show --showformat='${Package}=${Version} '`
+	r.Succeeds("patches", "2027.1")
+	require.Equal(t, "added=2.0 shop=2.0", r.Must(installed))
+	require.Equal(t, strings.Fields(old.Run("version"))[1], runs())
+
+	m.Run("publish", m.Bin, "--name", "redflag", "--version", "9.0.0", "--type", "self", "--zstd", "0")
+	r.WantState("succeeded", m.CommandOf(m.Finish("agents", "update", "--version", "9.0.0", "--to", "all"), r.Agent))
+	require.Equal(t, strings.Fields(m.Run("version"))[1], runs())
+	r.WantState("succeeded", m.CommandOf(m.Finish("rollout", "create", "patches", "--rollback", "--to", "all", "--no-retry"), r.Agent))
+	require.Equal(t, "shop=1.0", r.Must(installed))
+}
