@@ -39,6 +39,8 @@ type Desired struct {
 	Failed  bool   `json:"failed,omitempty"`
 	Command string `json:"command,omitempty"`
 	Reason  string `json:"reason,omitempty"`
+	// Exempt means that the machine does not need an assigned version of the agent, and Reason says why.
+	Exempt bool `json:"exempt,omitempty"`
 	// Wait is that of Command.
 	Wait *Wait `json:"wait,omitempty"`
 }
@@ -55,5 +57,5 @@ type Drift struct {
 	Next  time.Time `json:"next,omitzero"`
 }
 
-// Differs reports whether the agent does not have the assigned version.
-func (d *Desired) Differs() bool { return d.Installed != d.Version || d.Damaged }
+// Differs reports whether the agent needs the assigned version, and does not have it.
+func (d *Desired) Differs() bool { return !d.Exempt && (d.Installed != d.Version || d.Damaged) }

@@ -111,6 +111,7 @@ func (ag *Agents) explain(d *api.Desired, agentID string, seen *api.Presence, un
 		return
 	}
 	if why := ag.metadata.WhyExempt(d, seen); why != "" {
+		d.Exempt = true
 		d.Due, d.Reason = false, why
 		return
 	}

@@ -90,7 +90,7 @@ func desiredRow(d api.Desired) []string {
 	if d.Damaged {
 		installed += ", files are missing"
 	}
-	if d.Differs() {
+	if d.Differs() || d.Exempt {
 		why = cmp.Or(d.Wait.In(time.Local), d.Reason)
 		if d.Due {
 			why = "it gets a command with its next poll"

@@ -125,7 +125,7 @@ export interface Assignment {
   artifact: string; version: string; selector: Selector; rollout: string; since: string; agents: number; current: number; differing: number;
 }
 export interface Desired extends Assignment {
-  installed?: string; damaged?: boolean; differs_since?: string; due?: boolean; command?: string; reason?: string; wait?: Wait;
+  installed?: string; damaged?: boolean; exempt?: boolean; differs_since?: string; due?: boolean; command?: string; reason?: string; wait?: Wait;
 }
 export interface Price {
   machines: number; bytes: number; sites: SitePrice[]; summary: string; warnings?: string[]; notes?: string[];

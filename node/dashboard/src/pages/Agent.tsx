@@ -74,7 +74,7 @@ export function AgentPage() {
 /** Differing lists the assigned versions that the agent does not have, and why. */
 function Differing({ id }: { id: string }) {
   const desired = useQuery(queries.desiredOf(id));
-  const rows = (desired.data ?? []).filter((d: Desired) => d.damaged || d.installed !== d.version);
+  const rows = (desired.data ?? []).filter((d: Desired) => !d.exempt && (d.damaged || d.installed !== d.version));
   if (rows.length === 0) return null;
   return (
     <Card title="Does not have its assigned version" flush>
