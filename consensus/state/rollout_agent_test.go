@@ -69,3 +69,19 @@ func TestArchitecturesOfAnAgentUpdate(t *testing.T) {
 		require.Equal(t, want, r.OnlyOtherArchitectures("r2", arch), arch)
 	}
 }
+
+func TestRollbackEndsARepeatedAgentUpdate(t *testing.T) {
+	r := held(t, 2)
+	back := version("back", "")
+	back.Kind = api.KindRollback
+	for _, e := range []CreateRollout{agentUpdate("r1"), agentUpdate("r2"), back} {
+		r.must(e)
+		r.finishes(e.ID, 0, api.StateSucceeded, "")
+		r.finishes(e.ID, 1, api.StateSucceeded, "")
+	}
+	r.must(enrol(agentName(2), "eu", "t1", nil))
+	r.reopened()
+	for i := range 3 {
+		require.Equal(t, "nothing", r.desired(i, ""))
+	}
+}

@@ -228,6 +228,9 @@ func (t *tx) leave(r *rolloutRow, agents *roaring.Bitmap) {
 // newest version failed is running an older version, and leaves that version's assignment as well.
 func (t *tx) leaveLatest(r *rolloutRow, ordinal uint32) {
 	x := t.machine.index
+	if a := x.assigned(ordinal, r.Artifact); a != nil && a.row.OfAgent && a.row.Index < r.Index {
+		t.leaveRepeated(a, r, ordinal)
+	}
 	latest := true
 	for _, a := range x.assignments {
 		if a.row.Artifact != r.Artifact || a.row.Index > r.Index || !a.covers(ordinal, &x.rows[ordinal].Agent) {
@@ -245,6 +248,23 @@ func (t *tx) leaveLatest(r *rolloutRow, ordinal uint32) {
 			return
 		}
 		latest = false
+	}
+}
+
+// leaveRepeated takes an agent off the earlier assignments of the version of latest, such as that for the canaries.
+// They would install the version again.
+func (t *tx) leaveRepeated(latest *assignment, r *rolloutRow, ordinal uint32) {
+	x := t.machine.index
+	agent := &x.rows[ordinal].Agent
+	for _, a := range x.assignments {
+		if a == latest || a.row.Artifact != r.Artifact || a.row.Version != latest.row.Version || !a.covers(ordinal, agent) {
+			continue
+		}
+		t.unassign(a, r)
+		a.kept.Remove(ordinal)
+		if a.covers(ordinal, agent) {
+			a.excluded.Add(ordinal)
+		}
 	}
 }
 
