@@ -33,6 +33,9 @@ func (e *Executor) rollback(ctx context.Context, t *task) error {
 		t.log.Info("nothing to roll back: the machine does not have the version", "version", undoes)
 		return e.withoutChange(ctx, t)
 	}
+	if t.cmd.Undoes != "" && e.replacedSince(cur) {
+		return api.Failf(api.ErrorDowngrade, "the machine runs an agent that something else has installed since %s, and keeps it", cur.Version)
+	}
 	if cur != nil && (cur.AwaitsHooks || t.OnlyHooks) && t.cmd.Undoes == "" && cmp.Or(t.cmd.Version, cur.Version) == cur.Version {
 		t.OnlyHooks = true
 		if err := e.journal.Save(t.Entry); err != nil {

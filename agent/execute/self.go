@@ -26,6 +26,15 @@ func (e *Executor) skipUpdate(ctx context.Context, t *task) error {
 	return e.withoutChange(ctx, t)
 }
 
+// replacedSince reports whether cur is a version of the agent that a package has replaced.
+func (e *Executor) replacedSince(cur *versions.Record) bool {
+	if cur.Install.Kind() != api.InstallSelf {
+		return false
+	}
+	sum, err := versions.HashFile(e.engine.Host.Executable)
+	return err == nil && sum != cur.SHA256 && sum != cur.Replaces
+}
+
 // ownBinary describes the binary that runs, if target is a version of the agent. Otherwise it returns nil.
 func (e *Executor) ownBinary(target trust.Target) *versions.Record {
 	if target.Custom.Install.Kind() != api.InstallSelf {

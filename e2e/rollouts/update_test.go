@@ -80,11 +80,12 @@ func TestAgentUpdateStaysAssigned(t *testing.T) {
 	}
 	const pc = "--label=hardware=pc"
 	enrol("first", own, pc)
-	m.Run("publish", own, "--name", "redflag", "--version", "9.0.0", "--type", "self", "--zstd", "0", "--hardware", "pc")
+	require.NoError(t, os.WriteFile(m.Path("next"), append(harness.Must(os.ReadFile(own)), 0), 0o755))
+	m.Run("publish", m.Path("next"), "--name", "redflag", "--version", "9.0.0", "--type", "self", "--zstd", "0", "--hardware", "pc")
 	update := m.Finish("agents", "update", "--version", "9.0.0", "--to", "all")
 	require.Equal(t, 1, update.Counts["succeeded"], m.Log("first"))
 
-	enrol("older", own, pc)
+	older := enrol("older", own, pc)
 	enrol("newer", newer, pc)
 	enrol("other", own)
 	awaitFollowUp("older", "succeeded")
@@ -106,8 +107,14 @@ func TestAgentUpdateStaysAssigned(t *testing.T) {
 	awaitFollowUp("held", "succeeded")
 	awaitDesired("held", "not needed: the machine runs the agent 9.9.9")
 
-	require.Equal(t, map[string]int{"succeeded": 2}, m.Finish("rollout", "rollback", update.ID).Counts)
-	require.NotContains(t, m.Run("desired"), "9.0.0")
+	t.Log("a rollback leaves an agent that a package has brought since")
+	older.Stop()
+	older.Bin = newer
+	older.Start()
+	back := m.Finish("rollout", "rollback", update.ID)
+	require.Equal(t, map[string]int{"succeeded": 1, "failed": 1}, back.Counts)
+	require.Contains(t, m.CommandOf(back, "older").Failure.Message, "something else has installed")
+	require.NotContains(t, m.Run("desired", "--agent", "first"), "9.0.0")
 
 	t.Log("an earlier binary is published under a higher number")
 	m.Run("publish", own, "--name", "renamed", "--version", "10.0.0", "--type", "self", "--zstd", "0")
