@@ -33,7 +33,7 @@ func Remaining(undo []patchset.Undo, installed Packages, kernels Kernels) (r Rol
 			r.Removed = append(r.Removed, c)
 		case c.Version == "" && !kernels.cameWithImage(c, undo):
 			r.Added = append(r.Added, c)
-		case c.Version == "", slices.Contains(kernels.Parts, c.Name) && installed.Has(c.Name, c.Arch, c.Version):
+		case c.Version == "", slices.Contains(kernels.Parts, c.Name) && len(installed[c.Name+"."+c.Arch]) > 1:
 			r.Kernels = append(r.Kernels, c)
 		default:
 			r.Downgrades = append(r.Downgrades, c)
@@ -71,7 +71,7 @@ func (j *job) noteLasting(ctx context.Context) error {
 		switch {
 		case c.Installed == "":
 			k.Version = c.Version
-			k.Reason = "it is added, and would stay installed"
+			k.Reason = "it is added, and would stay installed unless it belongs to a new kernel"
 		case c.Version == "":
 			k.Reason = "it is removed, and would return only if another package needs it"
 		case slices.Contains(kernels.Parts, c.Name), j.offers[Spec(patchset.Inverse(c).PackageChange)] != "":

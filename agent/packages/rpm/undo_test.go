@@ -39,7 +39,7 @@ func TestRemaining(t *testing.T) {
 	change("by-hand", "1", "2", "3")
 	want := Rollback{
 		Downgrades: []api.PackageChange{change("kernel-tools", "1", "2", "2"), change("interrupted", "1", "2", "1", "2")},
-		Kernels:    []api.PackageChange{change("kernel-core", "1", "2", "1", "2"), change("kernel-modules-core", "", "2", "2")},
+		Kernels:    []api.PackageChange{change("kernel-core", "1.5", "2", "1", "2"), change("kernel-modules-core", "", "2", "2")},
 		Added:      []api.PackageChange{change("added", "", "2", "2")},
 		Removed:    []api.PackageChange{change("removed", "1", "")},
 		Foreign:    []api.PackageChange{{Name: "by-hand", Version: "3"}},

@@ -201,7 +201,7 @@ func (p *preview) planLines(r *api.PatchResult) []string {
 	}
 	lines = append(lines, rollouts.KeptLines(lasting, r.Unsaved)...)
 	if !r.Saves && r.Installed > 0 {
-		lines = append(lines, "cannot save any package for a rollback, which takes apt and a current agent: only versions that the sources still have can return")
+		lines = append(lines, "cannot save any package for a rollback, which takes apt and a current agent: only versions that the sources still have can return, and only while the machine has a link")
 	}
 	return append(lines, rollouts.RemovedLines("would remove unused ", r.Unused)...)
 }
