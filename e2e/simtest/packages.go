@@ -112,6 +112,7 @@ func (m *manager) Prepare(ctx context.Context, job *patchset.Job, _ io.Writer) (
 			plan.KeepBack(c, api.KeptHold, "it is on hold")
 		case job.Back || Older(c.Installed, c.Version):
 			plan.Changes = append(plan.Changes, c)
+			plan.Undo = append(plan.Undo, patchset.Inverse(c))
 		default:
 			plan.KeepNewer(c)
 		}

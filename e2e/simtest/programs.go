@@ -38,12 +38,24 @@ func (b *boot) run(_ context.Context, c process.Command) error {
 	case rebootProgram:
 		go b.reboot()
 		return nil
+	case "rpm":
+		b.query(c)
+		return nil
 	case stepInstall:
 		return b.install(env("REDFLAG_NAME"), env("REDFLAG_VERSION"))
 	case stepRollback:
 		return b.undo(env("REDFLAG_NAME"), func(r *Record) { r.Running[env("REDFLAG_NAME")] = env("REDFLAG_PREVIOUS") })
 	}
 	return fmt.Errorf("a simulated machine has no program %s", c.Argv[0])
+}
+
+// query answers the rollback of a patch set, which asks rpm on any machine without dpkg. There are no kernels.
+func (b *boot) query(c process.Command) {
+	if slices.Contains(c.Argv, "--all") {
+		for name, version := range b.Record().Packages {
+			fmt.Fprintf(c.Out, "%s.%s %s\n", name, arch, version)
+		}
+	}
 }
 
 // install installs a version of a bundle. A lower one than the machine runs is a rollback.
