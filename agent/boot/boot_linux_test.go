@@ -17,9 +17,9 @@ import (
 
 // testdata/grub.cfg is from Debian 13 with these kernels.
 const (
-	older = "OLDER"
-	newer = "NEWER"
-	disk  = "DISK"
+	older = "6.12.117+deb13-cloud-amd64"
+	newer = "6.12.122+deb13-cloud-amd64"
+	disk  = "5e68471c-541e-41a1-af24-d0052dade148"
 
 	olderID = "gnulinux-advanced-" + disk + ">gnulinux-" + older + "-advanced-" + disk
 )

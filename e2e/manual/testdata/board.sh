@@ -3,7 +3,7 @@
 set -e
 version=$1 fault=$2 kernel=$3
 
-# build FOLDER NAME DEPENDS
+# build FOLDER NAME [DEPENDS]
 build() {
   printf 'Package: %s\nVersion: %s\nArchitecture: all\nDepends: %s\nMaintainer: nobody <nobody@example.invalid>\nDescription: a test\n' \
     "$2" "$version" "$3" >"$1/DEBIAN/control"
@@ -35,7 +35,7 @@ END
       ln -s ../data-disk.service image/$units/local-fs.target.requires
       ;;
   esac
-  build image "linux-image-$release" dpkg
+  build image "linux-image-$release"
 }
 
 test -d www || sh distribution.sh
@@ -43,11 +43,11 @@ rm -rf board image www/pool/*
 mkdir -p board/DEBIAN image/DEBIAN
 units=usr/lib/systemd/system
 case $fault in
-  '') build board board dpkg ;;
+  '') build board board ;;
   network)
     mkdir -p board/$units/identity.service.d
     printf '[Service]\nExecStartPost=ip address flush dev eth0\n' >board/$units/identity.service.d/board.conf
-    build board board dpkg
+    build board board
     ;;
   *)
     release=$(ls "$kernel/files/usr/lib/modules")
