@@ -21,7 +21,6 @@ const (
 	probeTimeout = 5 * time.Second
 	// reachTimeout limits one try to reach the nodes. A handshake by satellite takes seconds.
 	reachTimeout = 30 * time.Second
-	longestPause = 15 * time.Second
 )
 
 // Nodes are the nodes of the cluster.
@@ -74,13 +73,12 @@ func (p *Probe) Reach(ctx context.Context) bool {
 	return p.Nodes.Reach(ctx)
 }
 
-// Await reports whether a node is reached within a time.
-func (p *Probe) Await(ctx context.Context, within time.Duration) bool {
+// Await reports whether a node is reached within a time, with a pause after each try.
+func (p *Probe) Await(ctx context.Context, within, pause time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	pause := backoff.Backoff{Base: time.Second, Limit: longestPause}
 	for !p.Reach(ctx) {
-		if !backoff.Sleep(ctx, pause.Next()) {
+		if !backoff.Sleep(ctx, pause) {
 			return false
 		}
 	}

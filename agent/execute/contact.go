@@ -22,6 +22,9 @@ const (
 	recentAnswer = 2 * time.Minute
 	// networkStart is how long a network that works takes to come up.
 	networkStart = time.Minute
+	// The pauses between tries to reach a node: at first, and in an outage, whose link may be metered.
+	reachPause  = 3 * time.Second
+	outagePause = time.Minute
 	// longLoss outlasts the outages of a link that comes and goes. A loss that lasts so long waits for no window either.
 	longLoss = 24 * time.Hour
 	// doubtFactor multiplies the signed time if the link may have returned by chance after a rollback.
@@ -83,7 +86,7 @@ func (e *Executor) confirm(ctx context.Context, t *task, job *install.Job, patie
 func (e *Executor) awaitContact(ctx context.Context, t *task, patient bool) error {
 	c, within := t.Contact, t.contactWithin()
 	rest := min(within, max(2*networkStart, within-time.Since(c.Since))) // a watchdog may restart the machine again and again
-	for ; !e.network.Await(ctx, rest); rest = within {
+	for pause := reachPause; !e.network.Await(ctx, rest, pause); rest, pause = within, outagePause {
 		loss := e.network.Lost(ctx, c.Before)
 		if loss != nil && e.network.Reach(ctx) {
 			return nil
@@ -157,7 +160,7 @@ func (e *Executor) blame(t *task, err error) error {
 		c.UndoneAt = time.Now()
 		e.save(t)
 	}
-	back := e.network.Await(t.agent, t.contactWithin())
+	back := e.network.Await(t.agent, t.contactWithin(), reachPause)
 	plain := time.Since(c.UndoneAt) < 2*networkStart && !c.Cause.Doubtful
 	switch {
 	case t.agent.Err() != nil:
