@@ -16,19 +16,24 @@ import (
 	"redflag/internal/tier"
 )
 
+// upgradeTime limits one run of dpkg over all updates.
+const upgradeTime = 10 * time.Minute
+
 // editConffiles appends an empty line, which every format accepts, to each configuration file, and counts them.
 const editConffiles = `dpkg-query --show --showformat='${Conffiles}\n' | while read -r file rest; do
   test ! -f "$file" || { echo >> "$file"; echo "$file"; }
 done | wc -l`
 
-// listState prints the versions, marks, configuration files and other files of all packages.
+// listState prints the versions, marks, configuration files and other files of all packages, and the copies beside
+// configuration files. It leaves out what scripts generate, such as the bundle of ca-certificates.
 const listState = `set -e
 dpkg-query --show --showformat='${binary:Package} ${Version} ${Status}\n${Conffiles}\n'
 apt-mark showauto | sed 's/^/automatic /'
-{ cat /var/lib/dpkg/info/*.list; find /etc -name '*.dpkg-*'; } | sort -u | grep -Ev '^/(proc|sys|dev|run)(/|$)' > /tmp/paths
+copies() { for file in $(grep -h ^/etc/ /var/lib/dpkg/info/*.list); do printf '%s\n' "$file".dpkg-* "$file".rollback.*; done | grep -vF '*'; }
+{ cat /var/lib/dpkg/info/*.list; copies; } | sort -u | grep -Ev '^/(proc|sys|dev|run)(/|$)' > /tmp/paths
 cat /tmp/paths
 xargs -d '\n' stat -c '%N %A %U:%G' < /tmp/paths 2>&1 || :
-xargs -d '\n' md5sum < /tmp/paths 2>/dev/null || :`
+while read -r file; do test -L "$file" || printf '%s\n' "$file"; done < /tmp/paths | xargs -d '\n' md5sum 2>/dev/null || :`
 
 // stateOf returns the sorted lines of listState.
 func stateOf(r *harness.PrivateRoot) []string {
@@ -48,6 +53,15 @@ func differences(want, got []string) (lines []string) {
 	add("- ", want, got)
 	add("+ ", got, want)
 	return lines
+}
+
+// upgradeByHand installs all updates with apt, and returns the configuration files about which dpkg would have asked.
+func upgradeByHand(r *harness.PrivateRoot) string {
+	r.T.Helper()
+	r.Must(`{ DEBIAN_FRONTEND=noninteractive apt-get -qy --with-new-pkgs -o Dpkg::Options::=--force-confold upgrade; echo "apt ends with $?"; } > /tmp/log 2>&1 &`)
+	r.Within(upgradeTime, "apt ends", func() bool { return strings.Contains(r.Read("/tmp/log"), "apt ends with") })
+	require.Contains(r.T, r.Read("/tmp/log"), "apt ends with 0")
+	return r.Must("grep '^Configuration file' /tmp/log | sort")
 }
 
 // TestRollbackOfRealUpdates is TestRollbackIsTheInverse of agent/install with the pending updates of a Debian server whose
@@ -81,7 +95,7 @@ func TestRollbackOfRealUpdates(t *testing.T) {
 	succeeds := func(args ...string) harness.Command {
 		var made harness.Rollout
 		m.RunJSON(&made, append([]string{"rollout", "create", "patches", "--to", "agent:server", "--no-retry"}, args...)...)
-		m.Within(15*time.Minute, "the rollout ends", func() bool {
+		m.Within(upgradeTime, "the rollout ends", func() bool {
 			m.RunJSON(&made, "rollout", "show", made.ID)
 			return made.State == "done"
 		})
@@ -95,11 +109,8 @@ func TestRollbackOfRealUpdates(t *testing.T) {
 	succeeds("--rollback")
 	require.Empty(t, differences(before, stateOf(r)), "after the rollback")
 
-	// dpkg prints each question that the option answers.
-	const upgrade = `DEBIAN_FRONTEND=noninteractive apt-get -qy --with-new-pkgs -o Dpkg::Options::=--force-confold upgrade > /tmp/log 2>&1 || { cat /tmp/log; exit 1; }
-grep '^Configuration file' /tmp/log | sort`
-	questions := twin.Must(upgrade)
+	questions := upgradeByHand(twin)
 	t.Logf("the next upgrade asks about:\n%s", questions)
-	require.Equal(t, questions, r.Must(upgrade))
+	require.Equal(t, questions, upgradeByHand(r))
 	require.Empty(t, differences(stateOf(twin), stateOf(r)), "after the next upgrade")
 }
