@@ -78,15 +78,15 @@ func TestAgentUpdateStaysAssigned(t *testing.T) {
 			return strings.Contains(m.Run("commands", "--agent", id, "--state", want, "--json"), `"kind": "update_agent"`)
 		})
 	}
-	const pc = "--label=hardware=pc"
-	enrol("first", own, pc)
+	pc := []string{"--label", "hardware=pc"}
+	enrol("first", own, pc...)
 	require.NoError(t, os.WriteFile(m.Path("next"), append(harness.Must(os.ReadFile(own)), 0), 0o755))
 	m.Run("publish", m.Path("next"), "--name", "redflag", "--version", "9.0.0", "--type", "self", "--zstd", "0", "--hardware", "pc")
 	update := m.Finish("agents", "update", "--version", "9.0.0", "--to", "all")
 	require.Equal(t, 1, update.Counts["succeeded"], m.Log("first"))
 
-	older := enrol("older", own, pc)
-	enrol("newer", newer, pc)
+	older := enrol("older", own, pc...)
+	enrol("newer", newer, pc...)
 	enrol("other", own)
 	awaitFollowUp("older", "succeeded")
 	awaitDesired("newer", "not needed: the machine runs the agent 9.9.9")
@@ -98,7 +98,7 @@ func TestAgentUpdateStaysAssigned(t *testing.T) {
 	t.Log("a package upgrades the agent while its follow-up waits")
 	require.NoError(t, os.MkdirAll(m.Path("held", "holds"), 0o700))
 	m.Run("agent", "hold", "--for", "1h", "--data-dir", m.Path("held"))
-	held := enrol("held", own, pc)
+	held := enrol("held", own, pc...)
 	m.AwaitLog("held", "signature verified")
 	held.Stop()
 	m.Run("agent", "hold", "--release", "--data-dir", m.Path("held"))
