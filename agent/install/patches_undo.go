@@ -174,7 +174,7 @@ func (p *patchInstaller) explainStaying(ctx context.Context, job *Job, work *pat
 	if err != nil {
 		return err
 	}
-	if len(plan.Changes)+len(rest.Kernels) == 0 {
+	if len(plan.Changes)+len(rest.Kernels) == 0 && !job.Trial.Returns {
 		return api.Failf(api.ErrorNoPrevious, "%s", why)
 	}
 	fmt.Fprintln(&job.out, why)
