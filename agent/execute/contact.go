@@ -88,7 +88,7 @@ func (e *Executor) awaitContact(ctx context.Context, t *task, patient bool) erro
 	rest := min(within, max(2*networkStart, within-time.Since(c.Since))) // a watchdog may restart the machine again and again
 	for pause := reachPause; !e.network.Await(ctx, rest, pause); rest, pause = within, outagePause {
 		loss := e.network.Lost(ctx, c.Before)
-		if loss != nil && e.network.Reach(ctx) {
+		if e.network.Reach(ctx) { // the link may be back by now, or too slow for the signed time
 			return nil
 		}
 		if ctx.Err() != nil {
