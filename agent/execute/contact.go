@@ -74,11 +74,15 @@ func (e *Executor) confirm(ctx context.Context, t *task, job *install.Job, patie
 		c.Since = time.Now()
 		e.save(t)
 	}
+	e.freeLocks(t) // the applications need not wait too
+	if job.Stage == install.StageReverting {
+		defer e.takeLocks(t)
+	}
 	defer e.update(func() { t.progress.Waiting, t.progress.Code = "", "" })
 	if err := e.awaitContact(ctx, t, patient); err != nil {
 		return err
 	}
-	c.Since = time.Time{} // a restart may follow
+	c.Since, c.LostAt = time.Time{}, time.Time{} // a restart may follow
 	job.Late = job.Late || c.Overdue
 	return nil
 }
@@ -160,8 +164,8 @@ func (e *Executor) blame(t *task, err error) error {
 		c.UndoneAt = time.Now()
 		e.save(t)
 	}
-	back := e.network.Await(t.agent, t.contactWithin(), reachPause)
-	plain := time.Since(c.UndoneAt) < 2*networkStart && !c.Cause.Doubtful
+	back := e.network.Await(t.agent, max(t.contactWithin(), 2*networkStart), reachPause)
+	plain := time.Since(c.UndoneAt) < min(t.contactWithin(), 2*networkStart) && !c.Cause.Doubtful
 	switch {
 	case t.agent.Err() != nil:
 		return context.Cause(t.agent)

@@ -147,7 +147,11 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 				e.announce(ctx, t, api.Change{Phase: api.PhaseRebooting})
 				return nil
 			}
-			return e.beforeChange(ctx, t, api.PhaseRebooting)
+			err := e.beforeChange(ctx, t, api.PhaseRebooting)
+			if err == nil && t.Install.Confirmed { // the machine may be in another network by now, or in none
+				e.noteNetwork(context.WithoutCancel(ctx), t, r.Install)
+			}
+			return err
 		},
 	}
 	job.Confirm = func(ctx context.Context, patient bool) error { return e.confirm(ctx, t, job, patient) }

@@ -1,6 +1,7 @@
 package install
 
 import (
+	"cmp"
 	"context"
 
 	"redflag/api"
@@ -61,12 +62,14 @@ func (e *Engine) confirmRest(ctx context.Context, job *Job) error {
 // of a patch set must not have cut the machine off already.
 func (e *Engine) confirmBeforeWait(ctx context.Context, job *Job, result error) error {
 	waits := result != nil && ctx.Err() == nil && job.Stage == StageRebooting
-	if !waits || !job.needsContact() || job.how().Kind() != api.InstallPatches {
+	if !waits || job.Confirmed || !job.needsContact() || job.how().Kind() != api.InstallPatches {
 		return result
 	}
-	if err := job.Confirm(ctx, false); api.ClassOf(err) == api.ErrorHealth {
+	err := job.Confirm(ctx, false)
+	if api.ClassOf(err) == api.ErrorHealth {
 		job.Restart = RestartNone
 		return e.back(job, err)
 	}
-	return result
+	job.Confirmed = err == nil
+	return cmp.Or(e.save(job), result)
 }

@@ -57,6 +57,8 @@ type Progress struct {
 	Late bool `json:"late,omitempty"`
 	// Healthy says that the health checks have passed, and only the contact with a node is missing.
 	Healthy bool `json:"healthy,omitempty"`
+	// Confirmed says that the packages have left the network intact, and their restart has had to wait.
+	Confirmed bool `json:"confirmed,omitempty"`
 	// Cause is why the install is rolled back, and Stuck why that failed.
 	Cause *api.Failure `json:"cause,omitempty"`
 	Stuck string       `json:"stuck,omitempty"`
