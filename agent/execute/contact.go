@@ -108,7 +108,7 @@ func (e *Executor) awaitContact(ctx context.Context, t *task, patient bool) erro
 			t.log.Warn("going on without contact: the machine's network works as before")
 			return nil
 		}
-		if err := e.waitOn(t); err != nil {
+		if err := e.waitOn(t); err != nil { //nolint:contextcheck // hooks are not interrupted
 			return err
 		}
 	}

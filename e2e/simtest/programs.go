@@ -36,7 +36,7 @@ func (b *boot) run(_ context.Context, c process.Command) error {
 	}
 	switch filepath.Base(c.Argv[0]) {
 	case rebootProgram:
-		go b.reboot()
+		go b.reboot() //nolint:contextcheck // it outlives the agent
 		return nil
 	case "rpm":
 		b.query(c)
