@@ -169,12 +169,29 @@ func TestHoldOutlastsARejectedDefault(t *testing.T) {
 	require.NoError(t, m.Release(t.Context(), newer))
 	m.try() // a later set, whose restart is refused
 	require.NoError(t, m.Release(t.Context(), ""))
+	require.NoError(t, m.Release(t.Context(), "7.0.0-amd64")) // a later kernel has failed too, and is gone
 	require.Contains(t, m.files()[fileScript], `-f "$prefix/../vmlinuz-`+newer)
 	require.NotContains(t, m.files()[fileScript], "redflag-trial")
 	require.Contains(t, m.Risks()[0], newer+" has failed")
 
 	m.write("proc/sys/kernel/osrelease", newer)
 	require.NoError(t, m.Release(t.Context(), ""))
+	require.NoDirExists(t, m.sys.Path(dirOwn))
+}
+
+func TestHoldOutlastsARejectedBuildOfTheSameRelease(t *testing.T) {
+	const image = "vmlinuz-" + older
+	m := newMachine(t, `default="0"`, `default="1>2"`)
+	require.NoError(t, m.Hold(t.Context(), older))
+	m.write("boot/"+image, "panics")
+	m.write("proc/cmdline", "BOOT_IMAGE=/any redflag.boot=previous")
+	require.NoError(t, m.Release(t.Context(), older))
+	require.Equal(t, older, m.try())
+	require.NoError(t, m.Release(t.Context(), ""))
+	require.Equal(t, "boot/"+image, m.files()[dirOwn+"/"+image])
+
+	m.write("boot/"+image, "boot/"+image)
+	require.NoError(t, m.Release(t.Context(), older))
 	require.NoDirExists(t, m.sys.Path(dirOwn))
 }
 

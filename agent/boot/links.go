@@ -16,24 +16,23 @@ func (g GRUB) RestoreInitramfs() error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	if err != nil || !h.Previous.Linked {
+	if err != nil || !h.Previous.Linked || g.otherBuild(h.Previous) {
 		return err
 	}
-	files := h.Previous.files()
-	then, err := versions.HashFile(g.sys.Path(dirOwn, files[0]))
-	if err != nil {
-		return err
-	}
-	now, err := versions.HashFile(g.sys.Path("boot", files[0]))
-	if err != nil || now != then {
-		return err
-	}
-	for _, name := range files[1:] {
+	for _, name := range h.Previous.files()[1:] {
 		if err := g.link(g.sys.Path(dirOwn, name), g.sys.Path("boot", name)); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// otherBuild reports whether /boot no longer has the build of a held kernel that its link has.
+func (g GRUB) otherBuild(held entry) bool {
+	name := held.files()[0]
+	then, err := versions.HashFile(g.sys.Path(dirOwn, name))
+	now, _ := versions.HashFile(g.sys.Path("boot", name)) // a missing one differs
+	return held.Linked && err == nil && now != then
 }
 
 // links returns the names of the entry's files in dirOwn.

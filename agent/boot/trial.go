@@ -1,7 +1,6 @@
 package boot
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,6 +38,8 @@ func (g GRUB) hold() (h hold, err error) {
 	return h, err
 }
 
+func (g GRUB) runsHeld() bool { return g.argument(marker) == "previous" }
+
 // CanHold reports whether the machine is set up so that Hold works for a kernel.
 func (g GRUB) CanHold(release string) bool {
 	_, err := g.entryOf(release)
@@ -47,6 +48,10 @@ func (g GRUB) CanHold(release string) bool {
 
 // Hold makes GRUB boot a kernel, with the initramfs and the arguments that it has now, until Release.
 func (g GRUB) Hold(ctx context.Context, release string) error {
+	h, err := g.hold() // usually there is none
+	if err == nil && h.Rejected == release && h.Previous.release() == release && g.runsHeld() {
+		return g.setScript(ctx, holdScript(h.Previous, "")) // only the links have the build that works
+	}
 	previous, err := g.entryOf(release)
 	if err != nil {
 		return err
@@ -60,7 +65,6 @@ func (g GRUB) Hold(ctx context.Context, release string) error {
 			return err
 		}
 	}
-	h, _ := g.hold() // usually there is none
 	h.Previous = previous
 	if err := durable.WriteJSON(g.sys.Path(fileHold), h); err != nil {
 		return err
@@ -136,12 +140,14 @@ func (g GRUB) Release(ctx context.Context, rejected string) error {
 	}
 	timerErr := g.removeTimer(ctx)
 	h, holdErr := g.hold()
-	if h.Rejected == g.running() {
+	if h.Rejected == g.running() && !g.runsHeld() {
 		h.Rejected = ""
 	}
-	h.Rejected = cmp.Or(rejected, h.Rejected)
 	_, next, menuErr := g.read()
-	if holdErr != nil || menuErr != nil || next.release() != h.Rejected || h.Rejected == h.Previous.release() {
+	if next.release() == rejected {
+		h.Rejected = rejected
+	}
+	if holdErr != nil || menuErr != nil || next.release() != h.Rejected || (h.Rejected == h.Previous.release() && !g.otherBuild(h.Previous)) {
 		return errors.Join(timerErr, g.remove(ctx))
 	}
 	holdErr = durable.WriteJSON(g.sys.Path(fileHold), h)

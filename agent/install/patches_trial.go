@@ -46,7 +46,7 @@ func (p *patchInstaller) ownsBoot() bool {
 // holdKernel keeps GRUB on the kernel that works, before the package manager can make another one the default.
 func (p *patchInstaller) holdKernel(ctx context.Context, job *Job) error {
 	if job.Trial.Returns {
-		return p.grub().Hold(ctx, job.Trial.Previous)
+		return p.holdForReturn(ctx, job)
 	}
 	running := p.host.Machine.RunningKernel()
 	if job.Kept || job.Trial.Previous != "" || !job.mayRestartBack() || !p.ownsBoot() || !p.grub().CanHold(running) {
@@ -60,6 +60,18 @@ func (p *patchInstaller) holdKernel(ctx context.Context, job *Job) error {
 	}
 	job.Trial.Previous = running
 	return job.Save(&job.Progress)
+}
+
+// holdForReturn is holdKernel for a rollback by command. If /boot cannot be written, that removes the kernel before the restart.
+func (p *patchInstaller) holdForReturn(ctx context.Context, job *Job) error {
+	err := p.grub().Hold(ctx, job.Trial.Previous)
+	if err == nil {
+		return nil
+	}
+	job.Log.Warn("boot loader not set to the previous kernel", telemetry.KeyError, err)
+	p.endHold(ctx, job)
+	job.Trial = Trial{}
+	return p.planRest(ctx, job)
 }
 
 // prepareRestart implements restartPreparer. The next boot is the trial, whoever causes it.

@@ -113,7 +113,7 @@ func (b grubBox) requireBoots(t *testing.T, want, next string) {
 	t.Helper()
 	b.grub(t, "boot")
 	boots := strings.NewReplacer(oldKernel, "old", newKernel, "new").Replace(read(t, b.Path("boots")))
-	require.Equal(t, strings.Fields(want+" "+next), strings.Fields(boots)[1:])
+	require.Equal(t, strings.Split(want+","+next, ","), strings.Fields(boots)[1:])
 }
 
 func (b grubBox) requireReleased(t *testing.T) {
@@ -132,9 +132,9 @@ var failingCheck = api.HealthCheck{Kind: api.CheckCommand, Target: "false"}
 
 func TestTrialOfAKernelThatPanics(t *testing.T) {
 	for cut, boots := range map[string]string{
-		"never":                          "new old",
-		"before rebooting is journalled": "old new old",
-		"before failing is journalled":   "new old old",
+		"never":                          "new,old",
+		"before rebooting is journalled": "old,new,old",
+		"before failing is journalled":   "new,old,old",
 	} {
 		t.Run(cut, func(t *testing.T) {
 			b := newGrubBox(t, "panic")
@@ -150,7 +150,7 @@ func TestTrialOfAKernelThatPanics(t *testing.T) {
 }
 
 func TestTrialOfAGoodKernel(t *testing.T) {
-	for cut, boots := range map[string]string{"rebooting journalled": "old new", "checking journalled": "new old new", "before cleaning is journalled": "new new"} {
+	for cut, boots := range map[string]string{"rebooting journalled": "old,new", "checking journalled": "new,old,new", "before cleaning is journalled": "new,new"} {
 		t.Run(cut, func(t *testing.T) {
 			b := newGrubBox(t, "works")
 			b.at(cut, func() error { return errPowerCut })
@@ -172,7 +172,7 @@ func TestTrialIsRepeatedOnlyTwice(t *testing.T) {
 	b.e.Host.Polled = func(context.Context) error { return os.ErrDeadlineExceeded }
 	requireRolledBack(t, b.patch(t))
 	b.requireAsBefore(t)
-	b.requireBoots(t, "new old new old new old old", "old") // offline, so it restarts with the old packages
+	b.requireBoots(t, "new,old,new,old,new,old,old", "old") // offline, so it restarts with the old packages
 }
 
 func TestTrialThatCannotBeRepeatedFails(t *testing.T) {
@@ -183,7 +183,7 @@ func TestTrialThatCannotBeRepeatedFails(t *testing.T) {
 		return errPowerCut
 	})
 	requireRolledBack(t, b.patch(t))
-	b.requireBoots(t, "new old old", "old")
+	b.requireBoots(t, "new,old,old", "old")
 }
 
 func TestTrialWithAFailedCheck(t *testing.T) {
@@ -196,7 +196,7 @@ func TestTrialWithAFailedCheck(t *testing.T) {
 	requireRolledBack(t, err)
 	require.ErrorContains(t, err, "with the kernel "+newKernel)
 	b.requireAsBefore(t)
-	b.requireBoots(t, "new old", "old")
+	b.requireBoots(t, "new,old", "old")
 }
 
 func TestTrialWithoutItsRestart(t *testing.T) {
@@ -228,7 +228,7 @@ func TestTrialOfAKernelThatCannotBeRemoved(t *testing.T) {
 	r := recordFor(api.InstallPatches, "2026.2", later)
 	r.Install.Reboot = api.RebootAlways
 	require.NoError(t, b.run(t, Progress{New: r}, later))
-	b.requireBoots(t, "new old old", "old")
+	b.requireBoots(t, "new,old,old", "old")
 }
 
 func TestTrialWithAnotherBootThanPlanned(t *testing.T) {
@@ -264,7 +264,30 @@ func TestRollbackByCommandBootsTheOldKernelFirst(t *testing.T) {
 	require.NoError(t, os.Remove(b.Path("inhibited")))
 	require.NoError(t, b.undo(t))
 	b.requireAsBefore(t)
-	b.requireBoots(t, "new old", "old")
+	b.requireBoots(t, "new,old", "old")
+}
+
+func TestRollbackByCommandWithoutAWritableBoot(t *testing.T) {
+	b := newGrubBox(t, "works")
+	require.NoError(t, b.patch(t))
+	require.NoError(t, os.Symlink("nowhere", b.Path("system/boot/grub/redflag"))) // also stops root
+	require.NoError(t, b.undo(t))
+	b.requireBoots(t, "new,old", "old")
+}
+
+func TestTrialIsOfTheKernelThatCameWhileTheRestartWaited(t *testing.T) {
+	b := newGrubBox(t, "works")
+	r, set := patchSet(t)
+	r.Install.Reboot = api.RebootIfNeeded
+	job := &Job{
+		Progress: Progress{New: r}, Save: b.save, Log: hclog.NewNullLogger(),
+		Fill:          func(w io.Writer) error { _, err := w.Write(set); return err },
+		BeforeRestart: func(context.Context, bool) error { return os.ErrDeadlineExceeded },
+	}
+	require.ErrorIs(t, b.e.Run(t.Context(), job), os.ErrDeadlineExceeded)
+	b.grub(t, "add 6.1.0-41-amd64 panic")
+	requireRolledBack(t, b.run(t, job.Progress, set))
+	b.requireBoots(t, "6.1.0-41-amd64,old", "old")
 }
 
 func TestBrokenDpkgIsNoSafetyNet(t *testing.T) {

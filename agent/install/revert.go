@@ -172,10 +172,8 @@ func (e *Engine) reboot(ctx context.Context, how installer, job *Job) error {
 		return e.stayedUp(how, job, next, job.notRebooted())
 	}
 	if job.BootID != boot && !returning { // so that a restart by somebody else counts, if this one has to wait
-		if p, ok := how.(restartPreparer); ok {
-			if err := p.prepareRestart(context.WithoutCancel(ctx), job); err != nil {
-				return e.back(job, err)
-			}
+		if err := prepareRestart(ctx, how, job); err != nil {
+			return e.back(job, err)
 		}
 		job.BootID = boot
 		if err := e.save(job); err != nil {
@@ -188,6 +186,11 @@ func (e *Engine) reboot(ctx context.Context, how installer, job *Job) error {
 			return e.stayedUp(how, job, next, why)
 		}
 		return err
+	}
+	if job.resumed && job.Tries == 0 && !returning { // the machine may have changed during the wait
+		if err := prepareRestart(ctx, how, job); err != nil {
+			return e.back(job, err)
+		}
 	}
 	job.BootID, job.Tries = boot, job.Tries+1
 	if err := e.save(job); err != nil {
@@ -216,6 +219,13 @@ func (e *Engine) reboot(ctx context.Context, how installer, job *Job) error {
 		return e.stayedUp(how, job, next, err)
 	}
 	return nil // tried again, or given up
+}
+
+func prepareRestart(ctx context.Context, how installer, job *Job) error {
+	if p, ok := how.(restartPreparer); ok {
+		return p.prepareRestart(context.WithoutCancel(ctx), job)
+	}
+	return nil
 }
 
 // leavePending continues without the restart that a Windows installer has asked for, and reports it as pending.
