@@ -35,7 +35,7 @@ END
       ln -s ../data-disk.service image/$units/local-fs.target.requires
       ;;
   esac
-  build image "linux-image-$release"
+  build image "$package"
 }
 
 test -d www || sh distribution.sh
@@ -51,8 +51,9 @@ case $fault in
     ;;
   *)
     release=$(ls "$kernel/files/usr/lib/modules")
+    package=linux-image-$release-unsigned # the signed one would need the version that the kernel itself reports
     build_kernel
-    build board board "linux-image-$release"
+    build board board "$package"
     ;;
 esac
 sh distribution.sh
