@@ -75,7 +75,7 @@ func newTrials(r *reader) *trials {
 	f.source.run("sh board.sh 1; busybox httpd -h www")
 	f.canary.run("rm /etc/apt/apt.conf.d/*needrestart /etc/dpkg/dpkg.cfg.d/needrestart") // too slow for so many installs
 	f.canary.run("sed -i /DISABLE/d /etc/default/grub.d/serial.cfg; grub-editenv - create; update-grub")
-	f.canary.run("systemctl mask --no-reload apparmor unattended-upgrades")
+	f.canary.run("systemctl stop unattended-upgrades; systemctl mask --no-reload apparmor unattended-upgrades")
 	f.canary.installFromSource("board")
 	f.other.installFromSource("board")
 	f.fleet = enrolledFleet(r, r.bareMachine("eu1"), f.canary.machine, f.other)
