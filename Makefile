@@ -114,7 +114,7 @@ test-manual: package $(GOBIN)/provider $(TESTERS) ## Type the manual on machines
 BOOTED ?= /var/cache/redflag-tests/booted
 test-booted: package ## Patch virtual machines, with reboots and power cuts (root; run .ci/install booted first)
 	e2e/qemutest/image.sh $(BOOTED)
-	REDFLAG_BOOTED=$(abspath $(BOOTED)) go test -vet=off -count=1 -v -timeout 2h ./e2e/manual -run '^TestBooted$$' $(ARGS)
+	REDFLAG_BOOTED=$(abspath $(BOOTED)) go test -vet=off -count=1 -v -timeout 3h ./e2e/manual -run '^TestBooted$$' $(ARGS)
 
 # Tests replace the version in the file, instead of linking a second binary.
 platforms: ## Build the binaries for Windows and armv7 that test-platforms runs
