@@ -70,6 +70,7 @@ func (e *Executor) confirm(ctx context.Context, t *task, job *install.Job, patie
 		return nil
 	}
 	c.Cause = nil
+	c.Skipped = false
 	if c.Since.IsZero() {
 		c.Since = time.Now()
 		e.save(t)
@@ -106,6 +107,7 @@ func (e *Executor) awaitContact(ctx context.Context, t *task, patient bool) erro
 		asBefore := loss == nil || loss.Faint
 		if asBefore && (!patient || e.holdsUpAChange(t)) {
 			t.log.Warn("going on without contact: the machine's network works as before")
+			c.Skipped = true
 			return nil
 		}
 		if err := e.waitOn(t); err != nil { //nolint:contextcheck // hooks are not interrupted
@@ -199,8 +201,11 @@ func (e *Executor) beginAgain(t *task) {
 	})
 }
 
-// noteOutage tells the operator of an earlier try, which the nodes have not seen.
+// noteOutage tells the operator what the nodes have not seen.
 func noteOutage(t *task) {
+	if t.Contact != nil && t.Contact.Skipped {
+		t.Log.Stdout += "went on without contact: the machine reached no node, and its network worked as before\n"
+	}
 	if t.Contact.Repeats() {
 		t.Log.Stdout += fmt.Sprintf("an earlier try was undone: the machine reached no node, and %s; %v\n", t.Contact.Earlier, errLinkAtFault)
 	}

@@ -12,6 +12,8 @@ type Contact struct {
 	// Since is when the wait for a node began. Overdue says that it has lasted for the signed time.
 	Since   time.Time `json:"since,omitzero"`
 	Overdue bool      `json:"overdue,omitempty"`
+	// Skipped says that the command has gone on without a node.
+	Skipped bool `json:"skipped,omitempty"`
 	// LostAt is since when the network has been worse than before, and Cause why the change is undone.
 	LostAt time.Time     `json:"lost_at,omitzero"`
 	Cause  *contact.Loss `json:"cause,omitempty"`
