@@ -202,3 +202,35 @@ func TestRollbackOfDroppedConffiles(t *testing.T) {
 		}
 	}
 }
+
+// authorities returns a ca-certificates whose script treats the list as Debian's does.
+func (b box) authorities(t *testing.T, version string, names ...string) []byte {
+	t.Helper()
+	files := map[string]string{"etc/ssl/certs/README": "", "DEBIAN/postinst": `#!/bin/sh
+cd ` + b.Path("root/usr/share/ca-certificates") + `
+list=../../../etc/ca-certificates.conf
+for name in mozilla/*; do grep -qs $name $list || echo $name >>$list; done
+for name in $(grep -v ! $list); do test -f $name || sed -i "s,^$name,!&," $list; done
+grep -v ! $list >../../../etc/ssl/certs/bundle
+`}
+	for _, name := range names {
+		files["usr/share/ca-certificates/mozilla/"+name] = name
+	}
+	return installtest.DebNamed(t, "ca-certificates", version, files)
+}
+
+func TestRollbackKeepsTheTrustedAuthorities(t *testing.T) {
+	const list = "root/etc/ca-certificates.conf"
+	const bundle = "root/etc/ssl/certs/bundle"
+	b := newBox(t)
+	b.NeedApt(t)
+	b.byHand(t, b.authorities(t, "1", "both", "old", "unwanted"))
+	update := b.authorities(t, "2", "both", "new", "unwanted")
+	require.NoError(t, b.install(t, recordFor(api.InstallDeb, "2", update), update))
+	b.set(t, list, strings.Replace(read(t, b.Path(list)), "mozilla/unwanted", "!mozilla/unwanted", 1))
+
+	require.NoError(t, b.rollBack(t))
+	require.Equal(t, []string{"mozilla/both", "mozilla/old"}, strings.Fields(read(t, b.Path(bundle))))
+	b.byHand(t, update)
+	require.Equal(t, []string{"mozilla/both", "mozilla/new"}, strings.Fields(read(t, b.Path(bundle))))
+}

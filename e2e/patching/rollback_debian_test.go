@@ -25,9 +25,10 @@ const editConffiles = `dpkg-query --show --showformat='${Conffiles}\n' | while r
 done | wc -l`
 
 // listState prints the versions, marks, configuration files and other files of all packages, and the copies beside
-// configuration files. It leaves out what scripts generate, such as the bundle of ca-certificates.
+// configuration files. Of what scripts generate, it has only the authorities that the machine trusts.
 const listState = `set -e
 dpkg-query --show --showformat='${binary:Package} ${Version} ${Status}\n${Conffiles}\n'
+cat /etc/ca-certificates.conf; md5sum /etc/ssl/certs/ca-certificates.crt
 apt-mark showauto | sed 's/^/automatic /'
 copies() { for file in $(grep -h ^/etc/ /var/lib/dpkg/info/*.list); do printf '%s\n' "$file".dpkg-* "$file".rollback.*; done | grep -vF '*'; }
 { cat /var/lib/dpkg/info/*.list; copies; } | sort -u | grep -Ev '^/(proc|sys|dev|run)(/|$)' > /tmp/paths

@@ -28,6 +28,8 @@ type Package struct {
 	// Version is empty if the package is not installed.
 	Version string     `json:"version,omitempty"`
 	Files   []conffile `json:"files,omitempty"`
+	// Authorities is set only for ca-certificates.
+	Authorities File `json:"authorities,omitzero"`
 }
 
 // Is reports whether p is the given version of a package.
@@ -115,6 +117,9 @@ func read(ctx context.Context, db dpkg.Database, changes []api.PackageChange, mo
 	for _, change := range changes {
 		have := find(known, change.Name, change.Arch)
 		p := Package{Name: change.Name, Arch: change.Arch, Version: have.Version}
+		if p.Authorities, err = readAuthorities(db, p.Name); err != nil {
+			return nil, err
+		}
 		var records []dpkg.Conffile
 		if have.Name != "" {
 			if records, err = db.Conffiles(ctx, have); err != nil {

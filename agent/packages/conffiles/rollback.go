@@ -20,10 +20,12 @@ type Rollback struct {
 // and may be empty. immediate says that the install has only just run, so that all differences are its work.
 func Plan(ctx context.Context, db dpkg.Database, changes []api.PackageChange, saved []Package, immediate bool) (*Rollback, error) {
 	var before []Package
+	authorities := map[string]File{}
 	paths := map[string][]string{}
 	for _, c := range changes {
 		if i := slices.IndexFunc(saved, func(p Package) bool { return p.Is(c.Name, c.Arch, c.Version) }); i >= 0 {
 			before = append(before, saved[i])
+			authorities[c.Name] = saved[i].Authorities
 			for _, f := range saved[i].Files {
 				paths[c.Name] = append(paths[c.Name], f.Path)
 			}
@@ -38,6 +40,7 @@ func Plan(ctx context.Context, db dpkg.Database, changes []api.PackageChange, sa
 	current := byPath(from)
 	for i, c := range changes {
 		to := Package{Name: c.Name, Arch: c.Arch, Version: c.Version}
+		to.Authorities = authoritiesBefore(db, authorities[c.Name], from[i].Authorities)
 		for _, f := range from[i].Files {
 			now := current[f.Path]
 			was, known := old[f.Path]
@@ -151,6 +154,7 @@ func restore(ctx context.Context, db dpkg.Database, packages []Package) (err err
 		for _, c := range p.Files {
 			err = errors.Join(err, c.restore())
 		}
+		err = errors.Join(err, p.Authorities.Restore())
 	}
 	return errors.Join(err, restoreSums(ctx, db, packages))
 }
