@@ -139,7 +139,7 @@ func TestSmallBootPartitionGetsNoLinks(t *testing.T) {
 
 func TestConfigurationIsLeftAsFound(t *testing.T) {
 	for name, end := range map[string]func(machine) error{
-		"release": func(m machine) error { return m.Release(t.Context(), "") },
+		"release": func(m machine) error { return m.Release(t.Context()) },
 		"release of an interrupted hold": func(m machine) error {
 			require.NoError(t, os.Remove(m.sys.Path(fileHold)))
 			return m.Release(t.Context(), newer)
@@ -168,15 +168,29 @@ func TestHoldOutlastsARejectedDefault(t *testing.T) {
 	m.try()
 	require.NoError(t, m.Release(t.Context(), newer))
 	m.try() // a later set, whose restart is refused
-	require.NoError(t, m.Release(t.Context(), ""))
+	require.NoError(t, m.Release(t.Context()))
 	require.NoError(t, m.Release(t.Context(), "7.0.0-amd64")) // a later kernel has failed too, and is gone
 	require.Contains(t, m.files()[fileScript], `-f "$prefix/../vmlinuz-`+newer)
 	require.NotContains(t, m.files()[fileScript], "redflag-trial")
 	require.Contains(t, m.Risks()[0], newer+" has failed")
 
 	m.write("proc/sys/kernel/osrelease", newer)
-	require.NoError(t, m.Release(t.Context(), ""))
+	require.NoError(t, m.Release(t.Context()))
 	require.NoDirExists(t, m.sys.Path(dirOwn))
+}
+
+func TestHoldOutlastsEachRejectedKernel(t *testing.T) {
+	const newest = "6.12.130+deb13-cloud-amd64"
+	m := newMachine(t)
+	m.try()
+	require.NoError(t, m.Release(t.Context(), newer))
+	m.write(fileMenu, strings.ReplaceAll(sample(t, "grub.cfg"), newer, newest))
+	m.write("boot/vmlinuz-"+newest, "panics too")
+	require.NoError(t, m.Release(t.Context(), newest))
+	for i, release := range []string{newer, newest} {
+		require.Contains(t, m.files()[fileScript], older+`" -a -f "$prefix/../vmlinuz-`+release+`" ]`)
+		require.Contains(t, m.Risks()[i], release+" has failed")
+	}
 }
 
 func TestHoldOutlastsARejectedBuildOfTheSameRelease(t *testing.T) {
@@ -186,8 +200,11 @@ func TestHoldOutlastsARejectedBuildOfTheSameRelease(t *testing.T) {
 	m.write("boot/"+image, "panics")
 	m.write("proc/cmdline", "BOOT_IMAGE=/any redflag.boot=previous")
 	require.NoError(t, m.Release(t.Context(), older))
+	require.True(t, m.Rejects())
+	m.write("boot/"+image, "a later build")
+	require.False(t, m.Rejects())
 	require.Equal(t, older, m.try())
-	require.NoError(t, m.Release(t.Context(), ""))
+	require.NoError(t, m.Release(t.Context()))
 	require.Equal(t, "boot/"+image, m.files()[dirOwn+"/"+image])
 
 	m.write("boot/"+image, "boot/"+image)

@@ -24,8 +24,11 @@ func (g GRUB) Risks() (risks []string) {
 	if fstab, _ := g.sys.Fact("etc/fstab"); readOnlyBoot.MatchString(fstab) {
 		risks = append(risks, "a new kernel gets no trial boot: /boot is read-only")
 	}
-	if h, err := g.hold(); err == nil && h.Rejected != "" && g.sys.Exists("boot/vmlinuz-"+h.Rejected) {
-		risks = append(risks, "the kernel "+h.Rejected+" has failed and is still installed: only /"+dirOwn+" keeps GRUB from booting it")
+	h, _ := g.hold() // usually there is none
+	for _, release := range h.rejected() {
+		if g.sys.Exists("boot/vmlinuz-" + release) {
+			risks = append(risks, "the kernel "+release+" has failed and is still installed: only /"+dirOwn+" keeps GRUB from booting it")
+		}
 	}
 	if crypttab, _ := g.sys.Fact("etc/crypttab"); asksForPassphrase(crypttab) {
 		risks = append(risks, "a disk in /etc/crypttab asks for a passphrase at each boot")

@@ -27,19 +27,35 @@ const (
 `
 )
 
-// holdScript makes the previous kernel the default, for as long as /boot has the kernels of that entry and of others.
-// An administrator's grub-reboot, which sets boot_once, still wins. then has further commands.
-func holdScript(previous entry, then string, others ...entry) string {
-	conditions := []string{`-z "$boot_once"`}
-	for _, e := range append([]entry{previous}, others...) {
-		conditions = append(conditions, `-f "$prefix/../`+e.files()[0]+`"`)
+// holdScript makes the previous kernel the default. then has further commands.
+func holdScript(previous entry, then string) string {
+	return definePrevious(previous) + choosePrevious(then, previous.release())
+}
+
+// rejectScript makes the previous kernel the default for as long as /boot has any of the rejected releases.
+func rejectScript(previous entry, rejected []string) string {
+	parts := []string{definePrevious(previous)}
+	for _, release := range rejected {
+		parts = append(parts, choosePrevious("", previous.release(), release))
 	}
+	return strings.Join(parts, "")
+}
+
+func definePrevious(previous entry) string {
 	commands := previous.with(marker + "=previous")
 	for _, name := range previous.links() {
 		commands = strings.ReplaceAll(commands, "/"+name, "/grub/redflag/"+name)
 	}
-	return previous.define("previous", commands) +
-		fmt.Sprintf("if [ %s ]; then\n  set default=redflag-previous\n%sfi\n", strings.Join(conditions, " -a "), then)
+	return previous.define("previous", commands)
+}
+
+// choosePrevious sets the default if /boot has all the releases. An administrator's grub-reboot, which sets boot_once, still wins.
+func choosePrevious(then string, releases ...string) string {
+	conditions := []string{`-z "$boot_once"`}
+	for _, release := range releases {
+		conditions = append(conditions, `-f "$prefix/../vmlinuz-`+release+`"`)
+	}
+	return fmt.Sprintf("if [ %s ]; then\n  set default=redflag-previous\n%sfi\n", strings.Join(conditions, " -a "), then)
 }
 
 // trialScript is holdScript with one boot of next. GRUB gets past "boot" only if it cannot load that kernel.

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"redflag/agent/process"
+	"redflag/agent/versions"
 	"redflag/internal/durable"
 )
 
@@ -26,8 +28,21 @@ const (
 // hold is the content of fileHold.
 type hold struct {
 	Previous entry `json:"previous"`
-	// Rejected is the release of a kernel that has failed, and could not be removed.
-	Rejected string `json:"rejected,omitempty"`
+	// Rejected has the SHA-256 of each kernel that has failed and could not be removed, by its release.
+	Rejected map[string]string `json:"rejected,omitempty"`
+}
+
+func (h hold) rejects(release string) bool {
+	_, ok := h.Rejected[release]
+	return ok
+}
+
+func (h hold) rejected() []string { return slices.Sorted(maps.Keys(h.Rejected)) }
+
+// build returns the SHA-256 of a kernel in /boot, or "" if it is not there.
+func (g GRUB) build(release string) string {
+	sum, _ := versions.HashFile(g.sys.Path("boot", "vmlinuz-"+release))
+	return sum
 }
 
 func (g GRUB) hold() (h hold, err error) {
@@ -48,8 +63,8 @@ func (g GRUB) CanHold(release string) bool {
 
 // Hold makes GRUB boot a kernel, with the initramfs and the arguments that it has now, until Release.
 func (g GRUB) Hold(ctx context.Context, release string) error {
-	h, err := g.hold() // usually there is none
-	if err == nil && h.Rejected == release && h.Previous.release() == release && g.runsHeld() {
+	h, _ := g.hold() // usually there is none
+	if h.rejects(release) && h.Previous.release() == release && g.runsHeld() {
 		return g.setScript(ctx, holdScript(h.Previous, "")) // only the links have the build that works
 	}
 	previous, err := g.entryOf(release)
@@ -112,8 +127,14 @@ func (g GRUB) Rejects() bool {
 		return false
 	}
 	_, next, err := g.read()
-	return err == nil && next.release() == h.Rejected && h.Rejected != g.running()
+	if err != nil || !h.rejects(next.release()) || g.runsInstalled(next.release()) {
+		return false
+	}
+	return h.Rejected[next.release()] == g.build(next.release()) // a new build deserves a trial
 }
+
+// runsInstalled reports whether the machine has booted a release from /boot, and not from the links of a hold.
+func (g GRUB) runsInstalled(release string) bool { return release == g.running() && !g.runsHeld() }
 
 // Cancel takes back a boot that Try has asked for, if GRUB has not made it yet. The hold stays.
 func (g GRUB) Cancel(ctx context.Context) error {
@@ -132,26 +153,42 @@ func (g GRUB) FellBack() bool {
 	return g.argument(marker) != "trial" && g.variable(fileBlock, "redflag_trial") == "spent"
 }
 
-// Release leaves the boot configuration as Hold has found it. rejected is the release of a kernel that has failed, or "".
-// While GRUB's own default is that kernel, or one that was rejected earlier and does not run now, the hold stays.
-func (g GRUB) Release(ctx context.Context, rejected string) error {
+// Release leaves the boot configuration as Hold has found it. failed are the releases of kernels that have failed.
+// While GRUB's own default is one of them, or one that was rejected earlier and does not run now, the hold stays.
+func (g GRUB) Release(ctx context.Context, failed ...string) error {
 	if !g.sys.Exists(dirOwn) {
 		return nil
 	}
 	timerErr := g.removeTimer(ctx)
 	h, holdErr := g.hold()
-	if h.Rejected == g.running() && !g.runsHeld() {
-		h.Rejected = ""
-	}
 	_, next, menuErr := g.read()
-	if next.release() == rejected {
-		h.Rejected = rejected
+	if holdErr != nil || menuErr != nil {
+		return errors.Join(timerErr, g.remove(ctx))
 	}
-	if holdErr != nil || menuErr != nil || next.release() != h.Rejected || (h.Rejected == h.Previous.release() && !g.otherBuild(h.Previous)) {
+	h.Rejected = g.stillRejected(h, failed)
+	if !h.rejects(next.release()) {
 		return errors.Join(timerErr, g.remove(ctx))
 	}
 	holdErr = durable.WriteJSON(g.sys.Path(fileHold), h)
-	return errors.Join(timerErr, holdErr, g.setScript(ctx, holdScript(h.Previous, "", next)))
+	return errors.Join(timerErr, holdErr, g.setScript(ctx, rejectScript(h.Previous, h.rejected())))
+}
+
+// stillRejected returns h.Rejected with the failed kernels, and without those that are gone or have worked.
+func (g GRUB) stillRejected(h hold, failed []string) map[string]string {
+	all := map[string]string{}
+	for release, sum := range h.Rejected {
+		if !g.runsInstalled(release) {
+			all[release] = sum
+		}
+	}
+	for _, release := range failed {
+		all[release] = g.build(release)
+	}
+	maps.DeleteFunc(all, func(release, _ string) bool {
+		restored := release == h.Previous.release() && !g.otherBuild(h.Previous)
+		return restored || !g.sys.Exists("boot/vmlinuz-"+release)
+	})
+	return all
 }
 
 // remove deletes the script first: it names the other files, and a full disk does not prevent that.

@@ -54,6 +54,23 @@ func (e *Executor) noteNetwork(ctx context.Context, t *task, how *api.Install) {
 	}
 }
 
+// noteNetworkAgain is noteNetwork for a restart that has waited: the machine may be in another network by now, or in none.
+// If only the nodes are away, the new kernel must still keep the machine's own network working.
+func (e *Executor) noteNetworkAgain(ctx context.Context, t *task, how *api.Install) {
+	if t.Install.Trial.Repeats > 0 { // what is broken now may be the work of the first restart
+		return
+	}
+	earlier := t.Contact
+	e.noteNetwork(ctx, t, how)
+	if earlier == nil || t.Contact != nil {
+		return
+	}
+	hop := earlier.Before.Hop
+	if route := e.network.Route(ctx, hop); route.Device != "" {
+		t.Contact = &journal.Contact{Before: contact.Network{Hop: hop, Route: route}}
+	}
+}
+
 // contactWithin returns the signed time, which must leave a machine that has restarted the time to bring up its network.
 func (t *task) contactWithin() time.Duration {
 	within := time.Duration(t.Install.New.Install.ContactWithin)

@@ -148,8 +148,8 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 				return nil
 			}
 			err := e.beforeChange(ctx, t, api.PhaseRebooting)
-			if err == nil && t.Install.Confirmed { // the machine may be in another network by now, or in none
-				e.noteNetwork(context.WithoutCancel(ctx), t, r.Install)
+			if err == nil && t.Install.Confirmed {
+				e.noteNetworkAgain(context.WithoutCancel(ctx), t, r.Install)
 			}
 			return err
 		},

@@ -27,7 +27,8 @@ func (e *Engine) checkAndConfirm(ctx context.Context, job *Job) error {
 	if checks := len(job.how().Checks); checks > 0 {
 		job.Log.Info("health gate passed", "checks", checks)
 	}
-	if !job.needsContact() {
+	unchangedSinceContact := job.Confirmed && job.Restart == RestartNone
+	if !job.needsContact() || unchangedSinceContact {
 		return e.to(job, StageCommitting)
 	}
 	job.Healthy = true

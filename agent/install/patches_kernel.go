@@ -94,9 +94,29 @@ func (p *patchInstaller) runningKernel(ctx context.Context, job *Job) (added, re
 	}), nil
 }
 
+// runsUndoneBuild reports whether the job's patch set has upgraded the running kernel under its old name, and the machine
+// still runs that build although the package is back at its previous version.
+func (p *patchInstaller) runsUndoneBuild(ctx context.Context, job *Job) bool {
+	set, before := job.setAndBefore()
+	m, ok := p.host.Machine.Manager().(packages.DpkgUser)
+	if !ok || set == nil || before == nil {
+		return false
+	}
+	image := "linux-image-" + p.host.Machine.RunningKernel()
+	undo, _ := p.undoOf(job, set, before) // runningKernel reports the errors
+	for _, u := range undo {
+		upgraded := u.Name == image && u.Version != "" && u.Version != u.Installed
+		if upgraded && u.Installed == p.host.Machine.KernelBuild() {
+			now, err := m.Database().Package(ctx, image, "")
+			return err == nil && now.Version == u.Version
+		}
+	}
+	return false
+}
+
 // restartBack restarts the machine after a rollback that leaves the running kernel, or has removed it.
 func (p *patchInstaller) restartBack(ctx context.Context, job *Job) (Restart, error) {
-	if p.leavesKernel(job) {
+	if p.leavesKernel(job) || (job.mayRestartBack() && p.runsUndoneBuild(ctx, job)) {
 		return RestartSystem, nil
 	}
 	if _, removed, err := p.runningKernel(ctx, job); !removed || !job.mayRestartBack() {
@@ -128,6 +148,8 @@ func (p *patchInstaller) leftKernel(ctx context.Context, job *Job, restartFollow
 		return err
 	case p.leavesKernel(job) && job.Restart != RestartSystem:
 		return api.Failf(api.ErrorBoot, "the machine still runs the kernel %s, which stays installed; restart it to return to %s", release, job.Trial.Previous)
+	case !restartFollows && p.runsUndoneBuild(ctx, job):
+		return api.Failf(api.ErrorBoot, "the machine still runs the patch set's build of the kernel %s; restart it", release)
 	case !added && !p.leavesKernel(job):
 		return p.idleKernel(ctx, job)
 	case !removed && !p.leavesKernel(job):

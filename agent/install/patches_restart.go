@@ -24,6 +24,8 @@ type restarts struct {
 	Set      string `json:"set,omitempty"`
 	// RejectedBy is the last patch set whose kernel was rolled back with GRUB.
 	RejectedBy string `json:"rejected_by,omitempty"`
+	// Rejected has the releases of such kernels that are still installed. The rollback of a newer one can uncover them.
+	Rejected []string `json:"rejected,omitempty"`
 	// Refused says why the machine did not restart in the boot BootID.
 	Refused string `json:"refused,omitempty"`
 	BootID  string `json:"boot_id,omitempty"`
@@ -81,7 +83,10 @@ func (p *patchInstaller) verifyKernel(ctx context.Context, job *Job) error {
 	if kernel == "" {
 		return nil
 	}
-	if err := durable.WriteJSON(p.store.Path(job.New.Name, fileRestarts), restarts{Unbooted: kernel, Set: job.New.Version}); err != nil {
+	r, _ := p.restarts(job.New.Name) // a damaged file is replaced
+	r.Unbooted = kernel
+	r.Set = job.New.Version
+	if err := durable.WriteJSON(p.store.Path(job.New.Name, fileRestarts), r); err != nil {
 		return err
 	}
 	return api.Failf(api.ErrorBoot, "the machine has restarted, and did not boot the new kernel: %s; check the default of its boot loader, then retry", kernel)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"redflag/agent/boot"
@@ -76,6 +77,11 @@ func (p *patchInstaller) holdForReturn(ctx context.Context, job *Job) error {
 
 // prepareRestart implements restartPreparer. The next boot is the trial, whoever causes it.
 func (p *patchInstaller) prepareRestart(ctx context.Context, job *Job) (err error) {
+	if waited := job.BootID != ""; waited && !job.Kept { // a kernel may have come from elsewhere
+		if err := p.holdKernel(ctx, job); err != nil {
+			return err
+		}
+	}
 	if job.Kept || job.Trial.Previous == "" || (p.grub().Rejects() && !job.ForKernel) {
 		return nil
 	}
@@ -92,7 +98,7 @@ func (p *patchInstaller) prepareRestart(ctx context.Context, job *Job) (err erro
 
 // endHold does not fail a good set: releaseKernel tries again.
 func (p *patchInstaller) endHold(ctx context.Context, job *Job) {
-	if err := p.grub().Release(ctx, ""); err != nil {
+	if err := p.grub().Release(ctx); err != nil {
 		job.Log.Warn("boot configuration not restored", telemetry.KeyError, err)
 	}
 }
@@ -247,19 +253,23 @@ func (p *patchInstaller) releaseKernel(ctx context.Context, job *Job) error {
 		err := p.grub().RestoreInitramfs()
 		return errors.Join(err, p.rejectKernel(ctx, job))
 	default:
-		return p.grub().Release(ctx, "")
+		return p.grub().Release(ctx)
 	}
 }
 
 // rejectKernel ends the hold after a rollback, unless GRUB would then boot the kernel that was rolled back.
 func (p *patchInstaller) rejectKernel(ctx context.Context, job *Job) error {
-	if err := p.grub().Release(ctx, job.Trial.New); err != nil || job.Trial.New == "" {
+	if job.Trial.New == "" {
+		return p.grub().Release(ctx)
+	}
+	r, readErr := p.restarts(job.New.Name)
+	r.Rejected = append(r.Rejected, job.Trial.New)
+	if err := errors.Join(readErr, p.grub().Release(ctx, r.Rejected...)); err != nil {
 		return err
 	}
-	r, err := p.restarts(job.New.Name)
-	if err != nil {
-		return err
-	}
+	r.Rejected = slices.DeleteFunc(slices.Compact(r.Rejected), func(release string) bool {
+		return release == job.Trial.Previous || !p.host.Machine.HasKernel(release)
+	})
 	set, _ := job.setAndBefore()
 	r.RejectedBy = set.Version
 	return durable.WriteJSON(p.store.Path(job.New.Name, fileRestarts), r)

@@ -275,19 +275,60 @@ func TestRollbackByCommandWithoutAWritableBoot(t *testing.T) {
 	b.requireBoots(t, "new,old", "old")
 }
 
-func TestTrialIsOfTheKernelThatCameWhileTheRestartWaited(t *testing.T) {
-	b := newGrubBox(t, "works")
-	r, set := patchSet(t)
-	r.Install.Reboot = api.RebootIfNeeded
+// waitingJob installs a set up to its restart, which has to wait.
+func (b grubBox) waitingJob(t *testing.T, versions map[string]string) *Job {
+	t.Helper()
+	set := installtest.PatchSet(t, versions)
+	r := recordFor(api.InstallPatches, "2026.1", set)
+	r.Install.Reboot = api.RebootAlways
+	r.Install.ContactWithin = 1
 	job := &Job{
 		Progress: Progress{New: r}, Save: b.save, Log: hclog.NewNullLogger(),
 		Fill:          func(w io.Writer) error { _, err := w.Write(set); return err },
 		BeforeRestart: func(context.Context, bool) error { return os.ErrDeadlineExceeded },
+		Confirm:       func(context.Context, bool) error { return nil },
 	}
 	require.ErrorIs(t, b.e.Run(t.Context(), job), os.ErrDeadlineExceeded)
-	b.grub(t, "add 6.1.0-41-amd64 panic")
-	requireRolledBack(t, b.run(t, job.Progress, set))
-	b.requireBoots(t, "6.1.0-41-amd64,old", "old")
+	return job
+}
+
+func TestTrialIsOfTheKernelThatCameWhileTheRestartWaited(t *testing.T) {
+	for _, name := range []string{"solid", "fragile"} { // only the first brings a kernel
+		b := newGrubBox(t, "works")
+		job := b.waitingJob(t, map[string]string{name: "2.0"})
+		b.grub(t, "add 6.1.0-41-amd64 panic")
+		requireRolledBack(t, b.run(t, job.Progress, nil))
+		b.requireBoots(t, "6.1.0-41-amd64,old", "old")
+	}
+}
+
+func TestConfirmedSetOutlastsALaterOutage(t *testing.T) {
+	b := newGrubBox(t, "works")
+	job := b.waitingJob(t, map[string]string{"fragile": "2.0"})
+	job.BeforeRestart = func(context.Context, bool) error { return StayUpError("the rollout has ended") }
+	job.Confirm = func(context.Context, bool) error { return api.Failf(api.ErrorHealth, "the ship has sailed") }
+	require.NoError(t, b.e.Run(t.Context(), job))
+}
+
+func TestRollbackLeavesAKernelThatWasUpgradedInPlace(t *testing.T) {
+	const image = "linux-image-" + oldKernel
+	for _, refused := range []bool{false, true} {
+		b := newGrubBox(t, "works")
+		build := func(version string) []byte {
+			return installtest.DebNamed(t, image, version, map[string]string{"version": "Linux #1 SMP Debian " + version + " (2026-01-01)"})
+		}
+		b.byHand(t, build("1.0"))
+		b.Offer(t, image, "2.0", build("2.0"))
+		b.e.Host.RebootCommand[2] += " && cp " + b.Path("root/version") + " " + b.Path("system/proc")
+		require.NoError(t, b.run(t, b.waitingJob(t, map[string]string{image: "2.0"}).Progress, nil))
+		if refused {
+			b.set(t, "inhibited", "")
+			require.ErrorContains(t, b.undo(t), "still runs the patch set's build")
+		} else {
+			require.NoError(t, b.undo(t))
+			require.Equal(t, "1.0", b.e.Host.Machine.KernelBuild())
+		}
+	}
 }
 
 func TestBrokenDpkgIsNoSafetyNet(t *testing.T) {

@@ -2,7 +2,6 @@ package apt
 
 import (
 	"context"
-	"strings"
 )
 
 // RebootReason implements packages.Scanner. apt itself records nothing: packages create the file
@@ -13,13 +12,10 @@ func (m *Manager) RebootReason(context.Context) *string { return new("") }
 // can upgrade it without any change to the kernel's name.
 func (m *Manager) ReplacedKernel(ctx context.Context) string {
 	release, _ := m.Fact("proc/sys/kernel/osrelease")
-	build, _ := m.Fact("proc/version")     // ends with: Debian 6.1.153-1 (2025-09-20)
-	_, build, _ = strings.Cut(build, " #") // the compiler and the linker come first, and may be Debian's
-	_, build, ok := strings.Cut(build, " Debian ")
-	if !ok {
+	running := m.KernelBuild()
+	if running == "" {
 		return ""
 	}
-	running, _, _ := strings.Cut(build, " ")
 	p, err := m.database().Package(ctx, "linux-image-"+release, "")
 	if err != nil || !p.Status.Complete() || p.Version == running {
 		return ""
