@@ -170,6 +170,11 @@ func (e entry) release() string {
 	return ""
 }
 
+// imageOf returns the name in /boot of any release's kernel. It begins with vmlinuz or vmlinux, as the entry's does.
+func (e entry) imageOf(release string) string {
+	return strings.TrimSuffix(e.files()[0], e.release()) + release
+}
+
 // files returns the names in /boot of the kernel, and then of its initramfs if it has one. The entry must have a release.
 func (e entry) files() []string {
 	names := []string{path.Base(e.arguments("linux")[0][0])}

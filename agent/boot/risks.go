@@ -26,7 +26,7 @@ func (g GRUB) Risks() (risks []string) {
 	}
 	h, _ := g.hold() // usually there is none
 	for _, release := range h.rejected() {
-		if g.sys.Exists("boot/vmlinuz-" + release) {
+		if g.sys.Exists("boot/" + h.Previous.imageOf(release)) {
 			risks = append(risks, "the kernel "+release+" has failed and is still installed: only /"+dirOwn+" keeps GRUB from booting it")
 		}
 	}

@@ -29,14 +29,14 @@ const (
 
 // holdScript makes the previous kernel the default. then has further commands.
 func holdScript(previous entry, then string) string {
-	return definePrevious(previous) + choosePrevious(then, previous.release())
+	return definePrevious(previous) + choosePrevious(then, previous.files()[0])
 }
 
 // rejectScript makes the previous kernel the default for as long as /boot has any of the rejected releases.
 func rejectScript(previous entry, rejected []string) string {
 	parts := []string{definePrevious(previous)}
 	for _, release := range rejected {
-		parts = append(parts, choosePrevious("", previous.release(), release))
+		parts = append(parts, choosePrevious("", previous.files()[0], previous.imageOf(release)))
 	}
 	return strings.Join(parts, "")
 }
@@ -49,11 +49,11 @@ func definePrevious(previous entry) string {
 	return previous.define("previous", commands)
 }
 
-// choosePrevious sets the default if /boot has all the releases. An administrator's grub-reboot, which sets boot_once, still wins.
-func choosePrevious(then string, releases ...string) string {
+// choosePrevious sets the default if /boot has all the images. An administrator's grub-reboot, which sets boot_once, still wins.
+func choosePrevious(then string, images ...string) string {
 	conditions := []string{`-z "$boot_once"`}
-	for _, release := range releases {
-		conditions = append(conditions, `-f "$prefix/../vmlinuz-`+release+`"`)
+	for _, image := range images {
+		conditions = append(conditions, `-f "$prefix/../`+image+`"`)
 	}
 	return fmt.Sprintf("if [ %s ]; then\n  set default=redflag-previous\n%sfi\n", strings.Join(conditions, " -a "), then)
 }

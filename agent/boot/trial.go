@@ -40,8 +40,8 @@ func (h hold) rejects(release string) bool {
 func (h hold) rejected() []string { return slices.Sorted(maps.Keys(h.Rejected)) }
 
 // build returns the SHA-256 of a kernel in /boot, or "" if it is not there.
-func (g GRUB) build(release string) string {
-	sum, _ := versions.HashFile(g.sys.Path("boot", "vmlinuz-"+release))
+func (g GRUB) build(image string) string {
+	sum, _ := versions.HashFile(g.sys.Path("boot", image))
 	return sum
 }
 
@@ -50,7 +50,10 @@ func (g GRUB) hold() (h hold, err error) {
 	if err == nil && h.Previous.release() == "" {
 		err = errors.New("/" + fileHold + " names no kernel")
 	}
-	return h, err
+	if err != nil {
+		return hold{}, err
+	}
+	return h, nil
 }
 
 func (g GRUB) runsHeld() bool { return g.argument(marker) == "previous" }
@@ -130,7 +133,7 @@ func (g GRUB) Rejects() bool {
 	if err != nil || !h.rejects(next.release()) || g.runsInstalled(next.release()) {
 		return false
 	}
-	return h.Rejected[next.release()] == g.build(next.release()) // a new build deserves a trial
+	return h.Rejected[next.release()] == g.build(next.files()[0]) // a new build deserves a trial
 }
 
 // runsInstalled reports whether the machine has booted a release from /boot, and not from the links of a hold.
@@ -182,11 +185,11 @@ func (g GRUB) stillRejected(h hold, failed []string) map[string]string {
 		}
 	}
 	for _, release := range failed {
-		all[release] = g.build(release)
+		all[release] = g.build(h.Previous.imageOf(release))
 	}
 	maps.DeleteFunc(all, func(release, _ string) bool {
 		restored := release == h.Previous.release() && !g.otherBuild(h.Previous)
-		return restored || !g.sys.Exists("boot/vmlinuz-"+release)
+		return restored || !g.sys.Exists("boot/"+h.Previous.imageOf(release))
 	})
 	return all
 }
