@@ -140,7 +140,8 @@ func (f *trials) keepsAGoodKernel() {
 		require.NotRegexp(t, "redflag|panic", f.canary.run("cat /proc/cmdline"))
 	}
 
-	f.you.run("redflag rollout rollback --watch " + f.rollout)
+	f.rollout = rolloutIn(f.you.run("redflag rollout rollback " + f.rollout)) // --watch does not wait for an agent that is still starting
+	require.Contains(t, f.awaitRollout("(?m)^(done|halted)"), "1 succeeded")
 	f.canary.awaitBoot()
 	require.Equal(t, f.oldKernel, f.canary.kernel())
 	require.Equal(t, f.before, f.canary.run(bootState+"; "+packageState))
