@@ -163,7 +163,21 @@ func (p *patchInstaller) confirmKernel(ctx context.Context, job *Job) error {
 		return err
 	}
 	p.endHold(ctx, job)
+	p.forgetRejection(job)
 	return nil
+}
+
+// forgetRejection takes the running kernel off the list of rejected ones, because it has worked now.
+func (p *patchInstaller) forgetRejection(job *Job) {
+	running := p.host.Machine.RunningKernel()
+	r, err := p.restarts(job.New.Name)
+	if err != nil || !slices.Contains(r.Rejected, running) {
+		return
+	}
+	r.Rejected = slices.DeleteFunc(r.Rejected, func(release string) bool { return release == running })
+	if err := durable.WriteJSON(p.store.Path(job.New.Name, fileRestarts), r); err != nil {
+		job.Log.Warn("working kernel not recorded", telemetry.KeyError, err)
+	}
 }
 
 // undoesAll reports whether the failure of a patch set rolls all its packages back.

@@ -212,6 +212,12 @@ func TestTrialKeepsTheRunningKernelIfTheReturnIsRefused(t *testing.T) {
 	require.ErrorContains(t, b.patch(t, failingCheck), "restart it to return to "+oldKernel)
 	require.Contains(t, b.packages(t), newImage+" 2.0 installed")
 	b.requireBoots(t, "new", "old")
+
+	const record = `"rejected":`
+	require.Contains(t, read(t, b.e.Store.Path("app", fileRestarts)), record)
+	require.NoError(t, os.Remove(b.Path("inhibited")))
+	require.NoError(t, b.patch(t))
+	require.NotContains(t, read(t, b.e.Store.Path("app", fileRestarts)), record, "the kernel has worked in the retry")
 }
 
 func TestTrialOfAKernelThatCannotBeRemoved(t *testing.T) {
