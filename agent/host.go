@@ -118,6 +118,7 @@ func Prove(ctx context.Context, cfg Config) error {
 	id := creds.Identity()
 	m := a.newClient(creds, known)
 	defer m.Close()
+	m.OmitInstance()
 	var resp api.PollResponse
 	return poll.New(poll.Config{ID: id.ID, Client: m}).Exchange(api.WithCorrelation(ctx, ""), &req, &resp)
 }

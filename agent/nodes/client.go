@@ -59,6 +59,10 @@ func NewClient(list *List, conf func(addr string) *tls.Config, log hclog.Logger)
 	}
 }
 
+// OmitInstance is for a process that polls once beside the running agent. If it named itself, the nodes would take
+// it for a copy of the machine. It must be called before the first request.
+func (m *Client) OmitInstance() { m.instance = "" }
+
 // Close closes the idle connections.
 func (m *Client) Close() { m.http.CloseIdleConnections() }
 

@@ -34,6 +34,7 @@ func TestAgentUpdatesItself(t *testing.T) {
 	m.Eventually("the update ends", func() bool { return m.CommandOf(r, "a1").State == "succeeded" })
 	m.Eventually("the newer build polls", func() bool { return runs("9.9.9") })
 	require.Contains(t, m.Run("agents", "show", "a1"), "started by")
+	require.NotContains(t, m.Run("agents"), "identity was copied", "the new binary has polled beside the old one")
 
 	broken := "#!/bin/sh\ncase \"$*\" in *prove*) exec " + newer + " \"$@\" ;; esac\nexit 7\n"
 	require.NoError(t, os.WriteFile(m.Path("broken"), []byte(broken), 0o755))
