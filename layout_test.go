@@ -27,7 +27,7 @@ var layers = [][]string{
 	{"internal/caps", "internal/issuer", "internal/meter", "internal/telemetry", "internal/textfile"},
 	{"internal/configfile", "internal/shortpoll"},
 	{"trust"},
-	{"internal/ownversion", "internal/stick", "payload"},
+	{"internal/ownversion", "payload", "stick"},
 	{"consensus/state", "internal/deltas/rebuild"},
 	{"consensus", "internal/registry", "internal/sources", "p2p", "regions"},
 	{"internal/compose", "internal/deltas/pkgbase"},
@@ -35,7 +35,7 @@ var layers = [][]string{
 	{"agent", "node"},
 	{"internal/notify", "publish"},
 	{"publish/ceremony"},
-	{"internal/policy"},
+	{"policy"},
 	{"cmd"},
 }
 

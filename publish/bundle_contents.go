@@ -14,8 +14,8 @@ import (
 
 	"redflag/api"
 	"redflag/internal/registry"
-	"redflag/internal/stick"
 	"redflag/payload/pack"
+	"redflag/stick"
 	"redflag/trust"
 )
 

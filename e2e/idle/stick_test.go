@@ -21,7 +21,7 @@ import (
 	"redflag/agent/mirror"
 	"redflag/api"
 	"redflag/e2e/simtest"
-	"redflag/internal/stick"
+	"redflag/stick"
 )
 
 // writeStick returns a stick for all unfinished rollouts, and the output of the command.

@@ -21,7 +21,7 @@ import (
 	"redflag/agent/service"
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/stick"
+	"redflag/stick"
 )
 
 // importResult is what redflag agent import prints.

@@ -8,7 +8,7 @@ import (
 
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/cmd/redflag/internal/keys"
-	"redflag/internal/policy"
+	"redflag/policy"
 	"redflag/publish/ceremony"
 )
 

@@ -15,7 +15,7 @@ import (
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/cmd/redflag/internal/rollouts"
-	"redflag/internal/policy"
+	"redflag/policy"
 )
 
 // policyFlags are the flags of "patches approve" that are keys of a policy too.

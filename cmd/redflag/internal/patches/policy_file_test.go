@@ -13,7 +13,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/policy"
+	"redflag/policy"
 )
 
 const samplePolicy = `# Patch day

@@ -15,8 +15,8 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/stick"
 	"redflag/p2p/contentstore"
+	"redflag/stick"
 )
 
 // stickResult is what redflag stick prints.
