@@ -291,11 +291,14 @@ func printRollout(cmd *cobra.Command, r api.Rollout) error {
 
 // nextStep returns what an operator can do about a rollout, or "". failures has the classes of its errors.
 func nextStep(r api.Rollout, failures []api.ErrorClass) string {
-	failed, stopped := "redflag commands --failed --rollout "+r.ID, r.State == api.RolloutHalted || r.State == api.RolloutPaused
+	failed := "redflag commands --failed --rollout " + r.ID
+	stopped := r.State == api.RolloutHalted || r.State == api.RolloutPaused
 	switch {
 	case stopped && r.Partial:
 		return "ask an operator without a scope"
-	case stopped && r.Kind != api.KindInstall && r.Kind != api.KindUpdateAgent:
+	case r.State == api.RolloutHalted:
+		return afterHalt(r)
+	case stopped && !canRollBack(r):
 		return "redflag rollout resume " + r.ID + ", or abort instead of resume"
 	case stopped:
 		return "redflag rollout resume " + r.ID + ", or abort or rollback instead of resume"
@@ -311,6 +314,28 @@ func nextStep(r api.Rollout, failures []api.ErrorClass) string {
 		return "redflag rollout show " + r.ID + " --watch"
 	}
 	return ""
+}
+
+func canRollBack(r api.Rollout) bool {
+	return r.Kind == api.KindInstall || r.Kind == api.KindUpdateAgent
+}
+
+// afterHalt returns what to do about a halted rollout. Resume comes last, because it sends the change to further machines.
+func afterHalt(r api.Rollout) string {
+	look := "redflag commands --rollout " + r.ID
+	switch {
+	case r.Lost+r.Unwell > 0 && len(r.Concerns) > 0:
+		look = "redflag agents show " + r.Concerns[0].AgentID
+	case r.Failures() > 0:
+		look = "redflag commands --failed --rollout " + r.ID
+	case r.Wave == r.Waves && r.Artifact != "": // late machines have failed, in its follow-ups
+		look = "redflag commands --failed --artifact " + r.Artifact
+	}
+	undo := "abort"
+	if canRollBack(r) {
+		undo = "rollback"
+	}
+	return fmt.Sprintf("see why: %s; then redflag rollout %s %s, or resume it if the change is safe", look, undo, r.ID)
 }
 
 // remainingText says which agents still have the version that a rollback undoes.
