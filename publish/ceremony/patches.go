@@ -66,6 +66,8 @@ type Draft struct {
 	NoFix []string `json:"no_fix,omitempty"`
 	// ByChangelog lists the updates that are selected as security updates only because of what the nodes have read.
 	ByChangelog []string `json:"by_changelog,omitempty"`
+	// Unmatched lists the patterns of the rule that match no package of the machines.
+	Unmatched []string `json:"unmatched,omitempty"`
 }
 
 // Draft freezes the package sources and returns the updates that the rule selects. It takes
@@ -104,6 +106,7 @@ func (a *Approval) Draft(ctx context.Context) (*Draft, error) {
 	a.dropStopped(out)
 	a.complete(&out.PatchDraft)
 	a.account(out)
+	out.Unmatched = a.unmatched(ctx)
 	out.Unsure = slices.DeleteFunc(out.Unsure, func(name string) bool { // only those that the rule may have missed
 		return !a.Rule.Security || a.Rule.Excludes(name) || slices.ContainsFunc(out.Set.Packages, func(p api.PatchPackage) bool { return p.Name == name })
 	})

@@ -63,7 +63,7 @@ func accept(cmd *cobra.Command, packages, to []string, reason, until string) err
 		return cli.WrongUsage(err)
 	}
 	cli.PrintWarning(cmd, warning)
-	req := api.AcceptRequest{Packages: packages, Reason: reason, Until: last.Add(cli.Day - time.Second)}
+	req := api.AcceptRequest{Packages: splitLists(packages), Reason: reason, Until: last.Add(cli.Day - time.Second)}
 	if req.Selector, err = api.ParseSelector(to...); err == nil {
 		err = req.Validate()
 	}

@@ -78,16 +78,16 @@ first saw a version. Packages on hold stay as they are.`,
 	f.StringArrayVar(&a.to, "to", []string{"all"}, "machines whose updates you approve: "+strings.TrimPrefix(cli.ToHelp, "agents to include: "))
 	f.BoolVar(&a.rule.Security, "security", false, "only security updates")
 	f.StringVar(&a.olderThan, "older-than", "", "only versions that the mesh has known for this long, such as 3d or 12h")
-	f.StringArrayVar(&a.rule.Only, "only", nil, "only packages with a matching name, such as 'libssl*'; may be repeated")
+	f.StringArrayVar(&a.rule.Only, "only", nil, "only packages with a matching name, such as 'libssl*'; may be a list, or repeated")
 	f.StringSliceVar(&a.cves, "cve", nil, "only updates that fix this CVE; may be repeated")
-	f.StringArrayVar(&a.rule.Except, "except", nil, "leave out packages with a matching name, such as 'linux-image*'; may be repeated")
+	f.StringArrayVar(&a.rule.Except, "except", nil, "leave out packages with a matching name, such as 'linux-image*'; may be a list, or repeated")
 	f.StringArrayVar(&a.from, "from", nil, "leave out what these machines still lack, such as label:ring=canary: you approve what they have installed")
 	f.StringVar(&a.reboot, "reboot", string(api.RebootIfNeeded), fmt.Sprintf("whether machines restart after the install, one of %v", api.RebootPolicies))
 	f.StringArrayVar(&a.how.Checks, "check", nil, "health check after the install, such as unit:nginx.service; if it fails, the machine rolls back to the previous versions: with apt to those that it has saved, otherwise as far as its sources have them; may be repeated")
 	f.DurationVar(&a.how.Within, "check-within", 0, "time within which every check must pass (default 1m)")
 	f.DurationVar(&a.contact, "contact-within", 0, "a machine that the set cuts off from the nodes rolls back after this time; 0 switches that off (default 10m, or a shorter --step-timeout)")
 	f.DurationVar(&a.how.StepTimeout, "step-timeout", 0, "time after which a package's script is ended if it makes no progress; one that does may take twelve times as long (default 10m)")
-	f.StringArrayVar(&a.remove, "allow-remove", nil, "package that machines may remove if an update requires it; may be repeated")
+	f.StringArrayVar(&a.remove, "allow-remove", nil, "package that machines may remove if an update requires it; may be a list, or repeated")
 	f.BoolVar(&a.keepUnused, "keep-unused", false, "keep old kernels, and automatically installed packages that only the replaced versions needed")
 	f.StringArrayVar(&a.keyrings, "keyring", nil, "file with the OpenPGP keys of a package source, besides those of this computer; may be repeated")
 	f.StringVar(&a.sourceURLs, "source-urls", "", "file with the URLs of RPM repositories that have a token or a password; this computer fetches their lists for the nodes")
@@ -206,7 +206,7 @@ func (a *approval) ceremony(client *api.Client, bar *cli.Bar) (*ceremony.Approva
 	if err != nil {
 		cache = os.TempDir()
 	}
-	of := &ceremony.Approval{Client: client, Progress: bar.Count, Remove: a.remove, Within: a.within, Cache: filepath.Join(cache, "redflag", "package-lists")}
+	of := &ceremony.Approval{Client: client, Progress: bar.Count, Remove: splitLists(a.remove), Within: a.within, Cache: filepath.Join(cache, "redflag", "package-lists")}
 	if of.Machines, err = api.ParseSelector(a.to...); err != nil {
 		return nil, err
 	}
@@ -222,7 +222,11 @@ func (a *approval) ceremony(client *api.Client, bar *cli.Bar) (*ceremony.Approva
 			return nil, cli.WrongUsage(err)
 		}
 	}
-	of.Rule, of.CVEs, of.KeepUnused = a.rule, a.cves, a.keepUnused
+	of.Rule = a.rule
+	of.Rule.Only = splitLists(a.rule.Only)
+	of.Rule.Except = splitLists(a.rule.Except)
+	of.CVEs = a.cves
+	of.KeepUnused = a.keepUnused
 	of.Keyrings, of.Origins, of.ConfirmedOnly = a.keyrings, http.DefaultClient, a.confirmedOnly
 	if a.sourceURLs != "" {
 		of.Private, err = readSourceURLs(a.sourceURLs)
