@@ -126,6 +126,10 @@ const (
 	// EventRolloutHarmed (critical) opens when agents are lost or unwell after their change. It is resolved when the
 	// agents are back or the rollout is aborted; after its end, by "redflag events resolve".
 	EventRolloutHarmed EventKind = "rollout_harmed"
+	// EventUpdatesBlocked (critical if security updates are missing, else warning) opens when a stopped patch set
+	// blocks versions that machines lack, or for which another set waits. It is resolved when the stopped rollout is
+	// resumed, when a set that passes the block has proved the versions, or when nothing needs them any more.
+	EventUpdatesBlocked EventKind = "updates_blocked"
 
 	// EventRegionSilent (critical) opens when more than half of a region's agents are silent, and at least five; or
 	// when the region is cut off: for three polls and events.node_after, none of its nodes has answered and most of
@@ -196,7 +200,7 @@ var EventKinds = []EventKind{
 	EventRolloutHalted, EventRolloutFailing, EventRolloutWaiting, EventRolloutFailed, EventRolloutFinished, EventRolloutHarmed,
 	EventRegionSilent, EventAgentsSilent, EventAgentsDegraded, EventAgentsRestarting, EventAgentsCloned, EventAgentsWithdrawn,
 	EventAgentsHeld, EventAgentsDamaged, EventSecurityOverdue, EventNodeLost, EventNodeUnhealthy, EventExpiryNear, EventExpiryDue,
-	EventClusterRestored, EventSecurityUnknown, EventAllowanceLow, EventAllowanceWaiting, EventSiteCopies,
+	EventClusterRestored, EventSecurityUnknown, EventAllowanceLow, EventAllowanceWaiting, EventSiteCopies, EventUpdatesBlocked,
 }
 
 // The settings for events.

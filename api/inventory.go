@@ -13,6 +13,9 @@ type OSFacts struct {
 	Name    string `json:"name,omitempty" cbor:"3,keyasint,omitempty"`    // for display
 	Kernel  string `json:"kernel,omitempty" cbor:"4,keyasint,omitempty"`
 	Arch    string `json:"arch" cbor:"5,keyasint"`
+	// Codename is that of the release of Debian or Ubuntu which the system is or is derived from, such as bookworm.
+	// Nodes of entry level 12 and higher keep it.
+	Codename string `json:"codename,omitempty" cbor:"6,keyasint,omitempty"`
 }
 
 // PackageUpdate is an available update of a package of the operating system.
@@ -145,7 +148,7 @@ func (i *Inventory) Trim() *Inventory {
 		return nil
 	}
 	out := *i
-	for _, s := range []*string{&out.OS.ID, &out.OS.Version, &out.OS.Name, &out.OS.Kernel, &out.OS.Arch, &out.Manager, &out.SelfUpgrades, &out.Fingerprint} {
+	for _, s := range []*string{&out.OS.ID, &out.OS.Version, &out.OS.Name, &out.OS.Kernel, &out.OS.Arch, &out.OS.Codename, &out.Manager, &out.SelfUpgrades, &out.Fingerprint} {
 		*s = head(*s)
 	}
 	for _, s := range []*string{&out.Problem, &out.Reboot, &out.Blind.Reason} {

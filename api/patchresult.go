@@ -37,6 +37,11 @@ type PatchResult struct {
 	// Without Saves, a rehearsal lists in Unsaved what a rollback would not undo, added packages too.
 	Saves   bool          `json:"saves,omitempty" cbor:"10,keyasint,omitempty"`
 	Unsaved []KeptPackage `json:"unsaved,omitempty" cbor:"11,keyasint,omitempty"`
+	// Versions is nil for a rehearsal, for a rollback, and from agents of earlier versions.
+	Versions *PatchVersions `json:"versions,omitempty" cbor:"12,keyasint,omitempty"`
+	// Unhealthy names a service or a health check that an earlier change has broken, and that still fails. Such a
+	// machine proves nothing.
+	Unhealthy string `json:"unhealthy,omitempty" cbor:"13,keyasint,omitempty"`
 }
 
 // KeptPackage is an update that a machine did not install.
@@ -119,6 +124,8 @@ func (p *PatchResult) Trim() *PatchResult {
 	out.Cut = p.Cut || max(len(p.Kept), len(p.Failed), len(p.Companions), len(p.Removals), len(p.Unused), len(p.Unsaved), len(p.Sources)) > MaxPatchNotes
 	out.Kept, out.Failed, out.Unsaved = trimKept(p.Kept), trimKept(p.Failed), trimKept(p.Unsaved)
 	out.Companions, out.Removals, out.Unused = trimChanges(p.Companions), trimChanges(p.Removals), trimChanges(p.Unused)
+	out.Versions = p.Versions.trim()
+	out.Unhealthy = clean(p.Unhealthy, maxPatchText)
 	out.Sources = nil
 	for _, s := range p.Sources[:min(len(p.Sources), MaxPatchNotes)] {
 		out.Sources = append(out.Sources, SkippedSource{URL: clean(s.URL, maxPatchText), Reason: clean(s.Reason, maxPatchText)})

@@ -28,6 +28,15 @@ type PatchSet struct {
 	Closed bool `json:"closed,omitempty"`
 	// Skipped are package sources of the machines that are not in Indexes.
 	Skipped []SkippedSource `json:"skipped,omitempty"`
+	// Policy is the name of the policy that has approved the set; empty for a person.
+	Policy string `json:"policy,omitempty"`
+	// Base is the earlier set of Policy from which Indexes are taken, for a set between two dates. With CatchUp, the
+	// set brings late machines to that patch day. Otherwise it is the remainder of Base, without the blocked versions.
+	Base    string `json:"base,omitempty"`
+	CatchUp bool   `json:"catch_up,omitempty"`
+	// Passes has the IDs of the blocks in spite of which the set is approved. It is nil, not empty, if the approver
+	// has not looked for blocks: a person's set then passes all that are older than its publication.
+	Passes []string `json:"passes,omitzero"`
 }
 
 // FrozenIndex is the signed index of a package source at one time. Its origin is the URL
@@ -40,6 +49,8 @@ type FrozenIndex struct {
 	Signature *Content `json:"signature,omitempty"`
 	// Lists are the lists of packages that the index names.
 	Lists []Content `json:"lists"`
+	// Releases has the OSFacts.Release of the machines that may use the index; empty for all.
+	Releases []string `json:"releases,omitempty"`
 }
 
 // PatchPackage is a version of a package, and the file that has it.
@@ -85,7 +96,7 @@ func (p *PatchSet) Validate() error {
 	if len(p.Indexes) == 0 || len(p.Indexes) > MaxPatchIndexes || len(p.Packages) > maxPatchPackages {
 		return Errorf(CodeInvalid, "a patch set has 1 to %d indexes and at most %d packages", MaxPatchIndexes, maxPatchPackages)
 	}
-	var problems []error
+	problems := []error{p.validateApproval()}
 	for _, i := range p.Indexes {
 		if len(i.Origins) != 1 {
 			return Errorf(CodeInvalid, "index %s has %d addresses", i.SHA256, len(i.Origins))
@@ -106,6 +117,16 @@ func (p *PatchSet) Validate() error {
 		}
 	}
 	return errors.Join(problems...)
+}
+
+func (p *PatchSet) validateApproval() error {
+	switch {
+	case p.Policy != "" && !ValidID(p.Policy), p.Base != "" && !ValidID(p.Base):
+		return Errorf(CodeInvalid, "the policy or the base of the patch set is not a name")
+	case p.CatchUp && (p.Policy == "" || p.Base == ""):
+		return Errorf(CodeInvalid, "a catch-up needs a policy and a base")
+	}
+	return nil
 }
 
 func allPackages(names []string) bool {
@@ -158,6 +179,8 @@ type PatchDraftRequest struct {
 	// Supplied are files of package sources that the nodes cannot fetch, each with its one origin. The caller has
 	// uploaded them to the same node.
 	Supplied []Content `json:"supplied,omitempty"`
+	// Base is an approved set whose indexes the draft uses, instead of freezing the sources again.
+	Base string `json:"base,omitempty"`
 }
 
 // PatchDraft is what an operator can approve: the frozen indexes, and all updates that the
@@ -222,6 +245,8 @@ type PatchPending struct {
 	FixesCVE bool `json:"fixes_cve,omitempty"`
 	// For is the update that needs this package, if the package is in the set only for that reason.
 	For string `json:"for,omitempty"`
+	// BroughtBy lists the rollouts that together already bring the version to all of these machines, if there are such.
+	BroughtBy []string `json:"brought_by,omitempty"`
 }
 
 // PatchSetStatus says how far the regions have the files of an approved patch set.

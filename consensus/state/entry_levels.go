@@ -1,5 +1,7 @@
 package state
 
+import "redflag/internal/protocol"
+
 // Every node applies the same log, so all nodes must change the state in the same way, even while
 // their versions differ. Levels ensure this: each version knows one level, each node
 // announces its level, and the cluster uses a level once all of its nodes know it. The level is part
@@ -48,6 +50,10 @@ const (
 
 	// LevelAgentUpdates is the level from which an update of the agent leaves an assignment, and can be rolled back.
 	LevelAgentUpdates = 12
+
+	// LevelBlocks is the level from which the state knows the contents of patch sets, so that harm and proof belong to
+	// package versions.
+	LevelBlocks = protocol.LevelBlocks
 
 	// LevelAccess is the level from which people sign in at providers, operators with a scope steer their rollouts,
 	// rollouts have a reason, and the audit log is kept by age.

@@ -124,6 +124,12 @@ func (t *tx) putLog(c *command, r *api.Report) {
 		known := *log.Patches
 		known.Tried, known.Saves, known.Unsaved, log.Patches = nil, false, nil, &known
 	}
+	if log.Patches != nil && !t.uses(LevelBlocks) {
+		known := *log.Patches
+		known.Versions = nil
+		known.Unhealthy = ""
+		log.Patches = &known
+	}
 	t.put(logKey(c.rollout.ID, c.ordinal, c.try), log)
 }
 

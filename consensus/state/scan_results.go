@@ -34,6 +34,9 @@ func (t *tx) putScan(agentID string, r *api.Report, known *KnownParts) {
 	if !t.uses(levelLongReasons) {
 		inv.Problem, inv.Reboot = truncate(inv.Problem, maxOldScanReason), truncate(inv.Reboot, maxOldScanReason)
 	}
+	if !t.uses(LevelBlocks) {
+		inv.OS.Codename = ""
+	}
 	if !t.uses(LevelStops) {
 		inv.ImagesUnknown, inv.ServicesUnknown = false, false
 	}

@@ -15,14 +15,20 @@ const (
 	// windows. It knows windows on a date, after a monthly day, and in its own zone. It applies deltas that look
 	// into zip files. It enforces the limit of a role that signs only patch sets, and knows withdrawals.
 	Calendars = 3
+	// Releases is the number from which an agent skips the indexes of a patch set that are for other releases, and
+	// reports api.PatchVersions.
+	Releases = 4
 
 	// Current is the number of this version.
-	Current = Calendars
+	Current = Releases
 )
 
 // LevelWithdrawals is the level of the log from which nodes follow withdrawals, and the limit of a role that signs only
 // patch sets. Signers ask for it, because earlier nodes accept such metadata and ignore both.
 const LevelWithdrawals = 11
+
+// LevelBlocks is the level of the log from which nodes know the contents of patch sets, block versions, and list late machines.
+const LevelBlocks = 12
 
 // Of returns the number of the other side: the one that it has sent, or else by whether it knows the features of Terms.
 func Of(sent int, terms bool) int {

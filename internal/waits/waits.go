@@ -22,6 +22,7 @@ const (
 	Allowance     api.WaitCode = "allowance"
 	Retry         api.WaitCode = "retry"
 	NextPoll      api.WaitCode = "next_poll"
+	CatchUp       api.WaitCode = "catch_up"
 
 	Wave    api.WaitCode = "wave"
 	Turn    api.WaitCode = "turn"
@@ -32,8 +33,11 @@ const (
 	NoNode  api.WaitCode = "no_node"
 	Offline api.WaitCode = "offline"
 	Other   api.WaitCode = "other"
+	Release api.WaitCode = "release"
+	Unread  api.WaitCode = "unread"
 
 	Stopped     api.WaitCode = "stopped"
+	Blocked     api.WaitCode = "blocked"
 	Broken      api.WaitCode = "broken"
 	Disk        api.WaitCode = "disk"
 	Degraded    api.WaitCode = "degraded"
@@ -54,6 +58,7 @@ var table = map[api.WaitCode]struct {
 	Allowance:     {api.EndsByTime, "the download does not fit into the site's allowance"},
 	Retry:         {api.EndsByTime, "it failed and will be retried"},
 	NextPoll:      {api.EndsByTime, "it goes on with the agent's next poll"},
+	CatchUp:       {api.EndsByTime, "the machine is late, and its policy's next run can replace its sets by one"},
 
 	Wave:    {api.EndsByMachines, "the agent is in a later wave"},
 	Turn:    {api.EndsByMachines, "another machine has the turn"},
@@ -64,8 +69,11 @@ var table = map[api.WaitCode]struct {
 	NoNode:  {api.EndsByMachines, "no node can be reached"},
 	Offline: {api.EndsByMachines, "the agent is offline"},
 	Other:   {api.EndsByMachines, "the agent has a reason that this version does not know"},
+	Release: {api.EndsByMachines, "the patch set is for another release of the operating system"},
+	Unread:  {api.EndsByMachines, "versions are blocked, and no node has read yet whether the patch set has one"},
 
 	Stopped:     {api.EndsByPerson, "the rollout is stopped"},
+	Blocked:     {api.EndsByPerson, "the patch set has a blocked version"},
 	Broken:      {api.EndsByPerson, "another machine of its group is broken"},
 	Disk:        {api.EndsByPerson, "the disk has no room"},
 	Degraded:    {api.EndsByPerson, "the machine is degraded"},
