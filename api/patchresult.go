@@ -42,6 +42,8 @@ type PatchResult struct {
 	// Unhealthy names a service or a health check that an earlier change has broken, and that still fails. Such a
 	// machine proves nothing.
 	Unhealthy string `json:"unhealthy,omitempty" cbor:"13,keyasint,omitempty"`
+	// Unchanged means that the command had nothing to do: the machine has neither installed nor restarted.
+	Unchanged bool `json:"unchanged,omitempty" cbor:"14,keyasint,omitempty"`
 }
 
 // KeptPackage is an update that a machine did not install.

@@ -20,6 +20,9 @@ type Terms struct {
 	HoldsEnd time.Time `json:"holds_end,omitzero"`
 	// End is when the command times out, however long it has waited.
 	End time.Time `json:"end"`
+	// SkipsEmpty means that the cluster remembers on which machines a patch set has succeeded. So an agent with
+	// nothing to install need not record the set as its installed one.
+	SkipsEmpty bool `json:"skips_empty,omitempty"`
 }
 
 // TakesTurns reports whether the plan limits how many machines of a site or a label change at a time.

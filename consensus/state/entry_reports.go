@@ -128,6 +128,7 @@ func (t *tx) putLog(c *command, r *api.Report) {
 		known := *log.Patches
 		known.Versions = nil
 		known.Unhealthy = ""
+		known.Unchanged = false
 		log.Patches = &known
 	}
 	t.put(logKey(c.rollout.ID, c.ordinal, c.try), log)
