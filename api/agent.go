@@ -111,6 +111,8 @@ type Waiting struct {
 	Reason    string `json:"reason"`
 	// Code is empty if the node is of an earlier version.
 	Code WaitCode `json:"code,omitempty"`
+	// Machine is that of Wait.
+	Machine string `json:"machine,omitempty"`
 }
 
 // Activity is what an agent is doing. It decides how soon the agent polls again.
@@ -256,7 +258,8 @@ type PollResponse struct {
 	// out of date.
 	Trust *TrustNews `json:"trust,omitempty"`
 	// CutOff says that the node cannot reach the leader. The agent prefers any node that can. The response then
-	// has no commands and answers no report, announcement or soak, and Index is the agent's own.
+	// has no commands and answers no report, announcement or soak, and Index is the agent's own. Waiting has the stops
+	// that the node knows, and ends none.
 	CutOff bool `json:"cut_off,omitempty"`
 	// Repeat names the poll and this answer. While the poll stays the same, the agent can send only that name
 	// to this node. It may end with a secret for doing so, and must not be logged.

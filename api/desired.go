@@ -41,7 +41,7 @@ type Desired struct {
 	Reason  string `json:"reason,omitempty"`
 	// Exempt means that the machine does not need an assigned version of the agent, and Reason says why.
 	Exempt bool `json:"exempt,omitempty"`
-	// Wait is that of Command.
+	// Wait is that of Command, or says why the agent gets none.
 	Wait *Wait `json:"wait,omitempty"`
 }
 

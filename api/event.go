@@ -113,8 +113,9 @@ const (
 	// health.queue.max_failing_percent. It is resolved when the rollout ends or recovers.
 	EventRolloutFailing EventKind = "rollout_failing"
 	// EventRolloutWaiting (warning) opens when nothing has started, finished or been downloaded for
-	// health.queue.max_pending, and no agent waits for a window, a freeze or a hold; or when a rollout is paused and
-	// has no command left. It is resolved when the rollout makes progress, or is aborted.
+	// health.queue.max_pending, and no agent waits for a window, a freeze or a hold; or when a rollout needs a person:
+	// it stays paused, a broken machine stops its site, or a machine has no room or no window for it. It is resolved
+	// when the rollout goes on, or is aborted.
 	EventRolloutWaiting EventKind = "rollout_waiting"
 	// EventRolloutFailed (critical if a change succeeded nowhere, else warning) opens when a rollout has finished with
 	// failures on the agents that are online; its retries and follow-ups count as part of it. It is resolved when a

@@ -24,6 +24,18 @@ const (
 // Ended reports whether the rollout is finished and will lease no more commands.
 func (s RolloutState) Ended() bool { return s == RolloutDone || s == RolloutCancelled }
 
+// RolloutCause says what has paused or halted a rollout. Later versions may add causes.
+type RolloutCause string
+
+// The causes of a pause or a halt.
+const (
+	RolloutByOperator RolloutCause = "operator"
+	RolloutByFailures RolloutCause = "failures" // too many machines have failed, or too few have succeeded
+	RolloutUnproved   RolloutCause = "unproved" // no canary has proved the change
+	RolloutReplaced   RolloutCause = "replaced" // a newer version came before this one was proved
+	RolloutRestored   RolloutCause = "restored" // the cluster was restored from a backup
+)
+
 // Rollout makes a set of agents carry out one action, usually with an artifact.
 type Rollout struct {
 	ID            string       `json:"id"`
@@ -44,8 +56,9 @@ type Rollout struct {
 	Partial bool `json:"partial,omitempty"`
 	// Renews means that ExpiresAt moves on for as long as a wave is unopened or an agent that is online has not finished.
 	Renews bool `json:"renews,omitempty"`
-	// Reason says why the rollout is paused or halted.
-	Reason string `json:"reason,omitempty"`
+	// Reason says why the rollout is paused or halted, and Cause says the same to programs. Nodes up to 1.0.0 send no Cause.
+	Reason string       `json:"reason,omitempty"`
+	Cause  RolloutCause `json:"cause,omitempty"`
 	// RollbackOf is the rollout that this one undoes. RetryOf is the failed command
 	// that it repeats.
 	RollbackOf string `json:"rollback_of,omitempty"`
@@ -67,6 +80,10 @@ type Rollout struct {
 	// Offline is the number of released agents that have not finished and are offline.
 	// They follow when they are back.
 	Offline int `json:"offline,omitempty"`
+	// Absent is the number of commands that timed out only because their agents were offline. They are no failures.
+	Absent int `json:"absent,omitempty"`
+	// StandIns are the agents that have gone first, to prove what the canaries of a policy could not.
+	StandIns []string `json:"stand_ins,omitempty"`
 	// Lost is the number of agents that count as failed because they fell silent during their change.
 	// Unwell is the number of those whose command succeeded, and that failed or fell silent in their soak.
 	Lost   int `json:"lost,omitempty"`
@@ -97,9 +114,9 @@ type Remaining struct {
 }
 
 // Failures returns the number of agents on which the rollout failed, including those that are lost or
-// unwell.
+// unwell, but not those that were absent.
 func (r *Rollout) Failures() int {
-	n := r.Lost + r.Unwell
+	n := r.Lost + r.Unwell - r.Absent
 	for s, c := range r.Counts {
 		if s.Failed() {
 			n += c

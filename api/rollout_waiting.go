@@ -3,7 +3,6 @@ package api
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -38,9 +37,9 @@ func (r *Rollout) WaitingFor(now time.Time) string {
 	switch {
 	case r.State.Ended():
 		return ""
-	case r.State == RolloutPaused && strings.HasPrefix(r.Reason, "replaced by "): // it has paused by itself
+	case r.State == RolloutPaused && r.Cause == RolloutReplaced:
 		return "an operator, because it was " + r.Reason
-	case r.State == RolloutPaused && strings.HasPrefix(r.Reason, "the cluster was restored"):
+	case r.State == RolloutPaused && r.Cause == RolloutRestored:
 		return "an operator, because " + r.Reason
 	case r.State == RolloutPaused:
 		return "an operator, who paused it"

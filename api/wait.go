@@ -20,6 +20,8 @@ type Wait struct {
 	Code   WaitCode `json:"code"`
 	Reason string   `json:"reason"`
 	EndsBy WaitEnd  `json:"ends_by"`
+	// Machine is the other machine that Reason names: it has the turn, or is broken.
+	Machine string `json:"machine,omitempty"`
 	// NotBefore is the earliest time at which the command can change its machine, if that is known and still to come.
 	NotBefore time.Time `json:"not_before,omitzero"`
 }

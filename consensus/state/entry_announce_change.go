@@ -40,29 +40,56 @@ func (e AnnounceChange) announce(t *tx) *api.Error {
 	if s := c.state(); !t.uses(LevelEvidence) || (s != api.StateLeased && s != api.StateRunning) {
 		return api.Errorf(api.CodeConflict, "command %s is %s", e.CommandID, s)
 	}
-	a, row := c.active, *c.row
-	if e.Asks && a.cancelRequested(c.ordinal) {
+	a := c.active
+	if e.Asks && a.cancelRequested(c.ordinal) { // its report ends the command
 		return api.Errorf(api.CodeConflict, "command %s is to be cancelled", e.CommandID)
 	}
+	row := *c.row
 	t.seen(&row)
-	open, halted := a.row.closedAt().IsZero(), a.state == api.RolloutHalted
-	switch refused := e.Asks && ((open && t.displaced(c)) || (halted && (open || row.Waited || a.row.Stops))); {
-	case refused && open && row.mayGiveBack():
+	machine := t.candidateOf(c)
+	machine.site = &Site{Name: e.Site}
+	ends := e.Asks && machine.losesCommand(&row)
+	switch {
+	case ends && a.row.closedAt().IsZero() && row.mayGiveBack():
 		row = t.nextTry(c, &row, tryRow{GivenBack: true})
-	case refused:
-		row.State, row.EndedAt, row.Failure = api.StateTimedOut, t.now, &api.Failure{Class: api.ErrorDeadline}
+	case ends:
+		row.State = api.StateTimedOut
+		row.EndedAt = t.now
+		row.Failure = &api.Failure{Class: api.ErrorDeadline}
 	case e.Phase == api.PhaseQueued || e.Phase == api.PhaseWaiting:
 		e.wait(a, &row)
-	case e.Asks && a.row.Stops && t.machine.index.mayChange(nil, a, c.ordinal).Reason != "":
-		return mustWait(e.CommandID, t.machine.index.mayChange(nil, a, c.ordinal).Reason)
-	case e.Asks && !t.takeTurn(c, &row, e.Site):
-		return noTurn(e.CommandID)
+	case e.Asks:
+		why := t.machine.index.verdict(machine)
+		if !a.row.Stops { // only the node has checked the other reasons
+			why = t.machine.index.waitForTurn(machine)
+		}
+		if why.Code != "" {
+			return mustWait(e.CommandID, why)
+		}
+		t.takeTurn(c, &row, e.Site)
+		e.begin(&row.Evidence)
 	default:
-		v := &row.Evidence
-		v.Began, v.Ready, v.Phase = true, false, api.Phase(truncate(string(e.Phase), maxPhase))
+		e.begin(&row.Evidence)
 	}
 	t.putExecution(c, row)
 	return nil
+}
+
+// losesCommand reports whether a machine that asks to begin must drop its command instead of waiting with it.
+func (c candidate) losesCommand(row *executionRow) bool {
+	r := c.rollout
+	halted := r.state == api.RolloutHalted
+	if r.row.closedAt().IsZero() {
+		return halted || c.displaced
+	}
+	return halted && (r.row.Stops || row.Waited)
+}
+
+// begin records that a step changes the machine.
+func (e AnnounceChange) begin(v *evidence) {
+	v.Began = true
+	v.Ready = false
+	v.Phase = api.Phase(truncate(string(e.Phase), maxPhase))
 }
 
 // wait records that a command waits. One that has changed nothing gives back the turn that it may have.
@@ -89,7 +116,8 @@ func (e AnnounceChange) wait(a *activeRollout, row *executionRow) {
 
 // stopClock leaves the timeout of a command to its agent, which knows how long the command waits.
 func (x *executionRow) stopClock(r *rolloutRow) {
-	if x.Waited = true; x.Deadline.Before(r.end()) {
+	x.Waited = true
+	if x.Deadline.Before(r.end()) {
 		x.Deadline = r.end()
 	}
 }

@@ -57,10 +57,10 @@ func (e FollowUp) follow(t *tx) *api.Error {
 		return api.Errorf(api.CodeConflict, "no version of %.128s is assigned to agent %s", e.Artifact, e.AgentID)
 	case kind == api.KindInstall && a.failed.Contains(ordinal):
 		return api.Errorf(api.CodeConflict, "%s %s failed on agent %s", e.Artifact, a.row.Version, e.AgentID)
-	case kind == api.KindInstall && x.mayChange(a, nil, ordinal).Reason != "":
-		return api.Errorf(api.CodeConflict, "%s", x.mayChange(a, nil, ordinal).Reason)
-	case kind == api.KindRollback && x.undoWaits(a) != "":
-		return api.Errorf(api.CodeConflict, "%s", x.undoWaits(a))
+	}
+	switch why := x.verdict(candidate{ordinal: ordinal, assignment: a, undoes: kind == api.KindRollback}); {
+	case why.Code != "":
+		return api.Errorf(api.CodeConflict, "%s", why.Reason)
 	case x.commanded(ordinal, a) != nil:
 		return api.Errorf(api.CodeConflict, "agent %s already has a command for %s", e.AgentID, e.Artifact)
 	}

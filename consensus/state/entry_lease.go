@@ -48,15 +48,22 @@ func (e Lease) lease(t *tx, commandID string) *api.Error {
 	if err != nil {
 		return err
 	}
-	if err := t.leasable(c, commandID); err != nil {
-		return err
+	if from := c.state(); from != api.StatePending && from != api.StateLeased {
+		return api.Errorf(api.CodeConflict, "command %s is %s", commandID, from)
 	}
 	row := executionRow{}
 	if c.row != nil {
 		row = *c.row
 	}
-	if !e.Announces && !t.takeTurn(c, &row, e.Site) {
-		return noTurn(commandID)
+	machine := t.candidateOf(c).sentAt(t.now, &row)
+	if !e.Announces {
+		machine.site = &Site{Name: e.Site}
+	}
+	if why := t.machine.index.verdict(machine); why.Code != "" {
+		return mustWait(commandID, why)
+	}
+	if !e.Announces {
+		t.takeTurn(c, &row, e.Site)
 	}
 	row.State = api.StateLeased
 	row.Attempt++
@@ -73,31 +80,4 @@ func (e Lease) lease(t *tx, commandID string) *api.Error {
 	}
 	t.putExecution(c, row)
 	return nil
-}
-
-// leasable refuses a command that must not be leased now.
-func (t *tx) leasable(c *command, commandID string) *api.Error {
-	from := c.state()
-	if from != api.StatePending && from != api.StateLeased {
-		return api.Errorf(api.CodeConflict, "command %s is %s", commandID, from)
-	}
-	switch why := t.machine.index.mayChange(nil, c.active, c.ordinal).Reason; {
-	case why != "":
-		return mustWait(commandID, why)
-	case t.displaced(c):
-		return api.Errorf(api.CodeConflict, "command %s is waiting for the next wave: another agent has its place", commandID)
-	case c.active.cancelRequested(c.ordinal):
-		return api.Errorf(api.CodeConflict, "command %s is to be cancelled", commandID)
-	case c.row != nil && t.now.Before(c.row.NotBefore):
-		return api.Errorf(api.CodeConflict, "command %s is waiting for its retry", commandID)
-	case c.row != nil && !c.row.Deadline.IsZero() && !t.now.Before(c.row.Deadline):
-		return api.Errorf(api.CodeConflict, "the deadline of command %s has passed", commandID)
-	case !t.now.Before(c.rollout.ExpiresAt) && from == api.StatePending:
-		return api.Errorf(api.CodeConflict, "rollout %s has expired", c.rollout.ID)
-	}
-	return nil
-}
-
-func mustWait(commandID, why string) *api.Error {
-	return api.Errorf(api.CodeConflict, "command %s has to wait: %s", commandID, why)
 }

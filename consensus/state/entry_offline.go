@@ -2,13 +2,11 @@ package state
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"github.com/RoaringBitmap/roaring/v2"
 
 	"redflag/api"
-	"redflag/internal/waits"
 )
 
 // SetOffline tells a rollout which of its agents are offline. The open wave does not wait for
@@ -93,11 +91,6 @@ func (a *activeRollout) isFull(p *progressRow) bool {
 // while it was offline. Otherwise more machines would try the version than the wave has.
 func (a *activeRollout) displaced(ordinal uint32, p *progressRow) bool {
 	return a.row.Kind.ChangesMachine() && a.offline.Contains(ordinal) && a.inOpenWave(ordinal) && a.isFull(p)
-}
-
-// placeTaken is the wait of a displaced agent.
-func (a *activeRollout) placeTaken() api.Wait {
-	return waits.Because(waits.Wave, fmt.Sprintf("another agent took its place in wave %d while it was offline; it follows with the next wave", a.wave))
 }
 
 // displaced is activeRollout.displaced for a command. It does not count as progress of the rollout.

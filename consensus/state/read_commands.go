@@ -131,11 +131,14 @@ func (m *Machine) payloadLocked(r *activeRollout, c *api.Command) int64 {
 // dueLocked returns an agent's command in one rollout if it is due, or the reason
 // why it has to wait.
 func (m *Machine) dueLocked(r *activeRollout, ordinal uint32, agentID, region string, held []string, now time.Time) (c api.Command, wait api.Wait, ok bool) {
+	if !r.unfinished(ordinal) {
+		return c, wait, false
+	}
+	var row executionRow
 	switch {
 	case r.pending.Contains(ordinal), r.waiting.Contains(ordinal):
 		c = r.row.command(agentID, region, nil)
 	case r.retries.Contains(ordinal), r.open.Contains(ordinal) && !r.cancelRequested(ordinal):
-		var row executionRow
 		if !m.readLocked(executionKey(r.row.ID, ordinal), &row) || row.State == api.StateRunning {
 			return c, wait, false
 		}
@@ -146,15 +149,7 @@ func (m *Machine) dueLocked(r *activeRollout, ordinal uint32, agentID, region st
 	default:
 		return c, wait, false
 	}
-	switch why := m.index.mayChange(nil, r, ordinal); {
-	case why.Code != "":
-		return c, why, true
-	case m.displacedLocked(r, ordinal):
-		return c, r.placeTaken(), true
-	case now.Before(c.NotBefore):
-		return c, waits.For(waits.Retry), true
-	}
-	return c, wait, true
+	return c, m.index.verdict(m.candidateLocked(r, ordinal).sentAt(now, &row)), true
 }
 
 func (m *Machine) displacedLocked(r *activeRollout, ordinal uint32) bool {

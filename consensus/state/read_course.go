@@ -6,7 +6,6 @@ import (
 	"github.com/RoaringBitmap/roaring/v2"
 
 	"redflag/api"
-	"redflag/internal/waits"
 )
 
 // maxRowsRead bounds the soaks, and the retries, whose times a Course has.
@@ -20,15 +19,14 @@ type Course struct {
 	Plan                      api.Plan
 	// Expires is zero if the rollout renews itself.
 	Expires time.Time
-	// Stopped is set while the rollout is paused or halted, and InLaterWave is the wait of the agents in Later.
-	Stopped, InLaterWave api.Wait
+	// Verdict returns why a member must not begin, apart from its turn.
+	Verdict func(ordinal uint32, now time.Time) api.Wait
+	// InLaterWave is the wait of the agents in Later while nothing stops them.
+	InLaterWave api.Wait
 
 	// Released have not finished their commands. Sent are those of them that have got them, and Restarting those that
 	// only have their restart left.
 	Released, Sent, Restarting *roaring.Bitmap
-	// Displaced are those of Released whose places others have taken while they were offline. Their wait is ForPlace.
-	Displaced *roaring.Bitmap
-	ForPlace  api.Wait
 	// Retries has the earliest time of the next try, for the first of those that wait for one.
 	Retries map[uint32]time.Time
 	// Refills is that of the open wave, and Later are the waves after it.
@@ -56,7 +54,6 @@ func (m *Machine) courseLocked(a *activeRollout) Course {
 		ID: r.ID, Kind: r.Kind, Artifact: r.Artifact, Version: r.Version, Undoes: r.Undoes, Plan: r.Plan,
 		Released: roaring.And(a.unfinishedSet(), m.index.all), Sent: a.open.Clone(), Restarting: a.paused.Clone(),
 	}
-	c.Displaced, c.ForPlace = m.displacedOfLocked(a), a.placeTaken()
 	c.Retries = map[uint32]time.Time{}
 	for it := a.retries.Iterator(); it.HasNext() && len(c.Retries) < maxRowsRead; {
 		var x executionRow
@@ -67,11 +64,20 @@ func (m *Machine) courseLocked(a *activeRollout) Course {
 	if !r.Renews {
 		c.Expires = r.ExpiresAt
 	}
-	if reason := a.stopped(); reason != "" {
-		c.Stopped = waits.Because(waits.Stopped, reason)
+	displaced := m.displacedOfLocked(a)
+	c.Verdict = func(ordinal uint32, now time.Time) api.Wait {
+		m.mu.RLock()
+		defer m.mu.RUnlock()
+		current := m.index.byID[c.ID]
+		if current == nil || !current.unfinished(ordinal) { // it has finished meanwhile
+			return api.Wait{}
+		}
+		return m.index.verdict(candidate{ordinal: ordinal, rollout: current, displaced: displaced.Contains(ordinal), now: now, notBefore: c.Retries[ordinal]})
 	}
 	if a.wave < len(a.waves) {
-		c.InLaterWave, c.Refills, c.Proof = waits.Because(waits.Wave, a.laterWave()), !a.named(), m.proofLocked(a)
+		c.InLaterWave = a.laterWave()
+		c.Refills = !a.named()
+		c.Proof = m.proofLocked(a)
 		c.Later = m.index.plannedWaves(r, a.waves[a.wave:], a.waves[a.wave-1], roaring.And(a.waiting, m.index.all))
 	}
 	return c

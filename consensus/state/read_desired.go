@@ -110,10 +110,18 @@ func (x *index) undo(d *api.Desired, ordinal uint32) bool {
 	}
 	if r := x.commanded(ordinal, a); r != nil {
 		d.Due, d.Command, d.Reason = false, api.CommandID(r.row.ID, x.agents[ordinal].id), "its command is not finished"
-	} else if why := x.undoWaits(a); why != "" {
-		d.Due, d.Reason = false, why
+	} else {
+		noteVerdict(d, x.verdict(candidate{ordinal: ordinal, assignment: a, undoes: true}))
 	}
 	return true
+}
+
+// noteVerdict records whether an agent may get a follow-up.
+func noteVerdict(d *api.Desired, why api.Wait) {
+	d.Due = why.Code == ""
+	if !d.Due {
+		d.Wait, d.Reason = &why, why.Reason
+	}
 }
 
 // explain says why an agent does not have its assigned version.
@@ -127,8 +135,7 @@ func (x *index) explain(d *api.Desired, a *assignment, ordinal uint32) {
 	case a.failed.Contains(ordinal):
 		d.Failed, d.Reason = true, "the install failed"
 	default:
-		d.Reason = x.mayChange(a, nil, ordinal).Reason
-		d.Due = d.Reason == ""
+		noteVerdict(d, x.verdict(candidate{ordinal: ordinal, assignment: a}))
 	}
 }
 

@@ -11,11 +11,10 @@ import (
 type Standing struct {
 	// Over means that the command has finished, or is not known.
 	Over bool
-	// Stopped is set if the rollout is paused or halted, or no longer selects the agent, and says so.
-	Stopped api.Wait
-	Halted  bool
-	// NoTurn is set if the agent cannot take its turn, and says why.
-	NoTurn api.Wait
+	// The verdict is in NoTurn if the agent lacks only its turn, and otherwise in Stopped.
+	Stopped, NoTurn api.Wait
+	// Ends means that the agent loses the command when it asks to begin.
+	Ends bool
 	// Ready is what the agent has announced so far.
 	Ready bool
 }
@@ -30,10 +29,11 @@ func (s Standing) Answer(change *api.Change) (replicate *api.Change, reason api.
 		return nil, reason
 	}
 	reason = s.Stopped
-	if change == nil || change.Phase == api.PhaseQueued || change.Phase == api.PhaseWaiting || s.Halted {
+	if change == nil || change.Phase == api.PhaseQueued || change.Phase == api.PhaseWaiting || s.Ends {
 		return change, reason
 	}
-	switch reason = cmp.Or(reason, s.NoTurn); {
+	reason = cmp.Or(reason, s.NoTurn)
+	switch {
 	case reason.Code == "":
 		return change, reason
 	case s.Ready:
@@ -50,54 +50,53 @@ func (m *Machine) StandingOf(commandID string, site Site) Standing {
 	if m.closed {
 		return Standing{}
 	}
-	var s Standing
 	a := m.index.byID[rolloutID]
 	ordinal, known := m.index.ordinals[agentID]
-	if a == nil || !known || try > 1 || !a.pending.Contains(ordinal) || a.row.stateOf(nil).Terminal() { // a pending one has no row, and to find that out takes longest
+	if a == nil || !known {
+		return Standing{Over: true}
+	}
+	row := &executionRow{}
+	if try > 1 || !a.pending.Contains(ordinal) { // a pending command has no row, and to find that out takes longest
 		c, err := m.index.command(m.db, rolloutID, agentID, try)
 		m.fail(err)
-		if c == nil || c.active == nil || c.state().Terminal() {
+		if c == nil || c.state().Terminal() {
 			return Standing{Over: err == nil}
 		}
-		s.Ready = c.row != nil && c.row.Evidence.Ready
+		row = cmp.Or(c.row, row)
 	}
-	s.Stopped, s.Halted, s.NoTurn = m.index.mayChange(nil, a, ordinal), a.state == api.RolloutHalted, m.index.waitForTurn(a, ordinal, site)
+	machine := m.candidateLocked(a, ordinal)
+	machine.site = &site
+	s := Standing{Ready: row.Evidence.Ready, Ends: machine.losesCommand(row)}
+	if why := m.index.verdict(machine); why.Code == waits.Turn || why.Code == waits.Broken {
+		s.NoTurn = why
+	} else {
+		s.Stopped = why
+	}
 	return s
 }
 
-// Blocked names the broken machine that keeps a command of an agent in a site from its turn, if there is one. It only
-// reads memory.
-func (m *Machine) Blocked(commandID string, site Site) api.Wait {
+// Verdict returns why an agent must not begin a command, or no wait. Without a site, turns do not count. It reads the
+// store only for an agent that was offline.
+func (m *Machine) Verdict(commandID string, site *Site) api.Wait {
 	rolloutID, agentID, _ := api.SplitCommandID(commandID)
 	m.mu.RLock()
 	defer m.mu.RUnlock()
+	a := m.index.byID[rolloutID]
 	ordinal, known := m.index.ordinals[agentID]
-	if a := m.index.byID[rolloutID]; a != nil && known && m.index.mayChange(nil, a, ordinal).Code == "" {
-		if w := m.index.waitForTurn(a, ordinal, site); w.Code == waits.Broken {
-			return w
-		}
+	if a == nil || !known {
+		return api.Wait{}
 	}
-	return api.Wait{}
+	machine := m.candidateLocked(a, ordinal)
+	machine.site = site
+	return m.index.verdict(machine)
 }
 
-// waitForTurn is turnWait with a code.
-func (x *index) waitForTurn(a *activeRollout, ordinal uint32, site Site) api.Wait {
-	switch reason, stuck := x.turnWait(a, ordinal, site); {
-	case stuck:
-		return waits.Because(waits.Broken, reason)
-	case reason != "":
-		return waits.Because(waits.Turn, reason)
-	}
-	return api.Wait{}
-}
-
-// Stopped says that the rollout of a command is paused or halted, if it is. It only reads memory.
-func (m *Machine) Stopped(commandID string) api.Wait {
-	rolloutID, _, _ := api.SplitCommandID(commandID)
+// StopOf says that an unfinished rollout is paused or halted, if it is.
+func (m *Machine) StopOf(rolloutID string) api.Wait {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if a := m.index.byID[rolloutID]; a != nil && a.stopped() != "" {
-		return waits.Because(waits.Stopped, a.stopped())
+	if a := m.index.byID[rolloutID]; a != nil {
+		return stoppedFor(a.stopped())
 	}
 	return api.Wait{}
 }

@@ -136,7 +136,7 @@ func TestReplacedAgentFollowsWithTheNextWave(t *testing.T) {
 	_, waiting := r.Due(agentName(wave[0]), nil, r.now, nil, 0)
 	require.Contains(t, waiting[0].Reason, "another agent took its place")
 	course := r.Courses("")[0]
-	require.Equal(t, []any{uint64(1), waiting[0].Reason}, []any{course.Displaced.GetCardinality(), course.ForPlace.Reason})
+	require.Equal(t, waiting[0].Reason, course.Verdict(uint32(wave[0]), r.now).Reason)
 	r.refuses(api.CodeConflict, lease(agentName(wave[0]), id+":2"))
 	r.reopened()
 

@@ -2,6 +2,7 @@ package state
 
 import (
 	"fmt"
+	"strings"
 
 	"redflag/api"
 )
@@ -32,7 +33,7 @@ const (
 	textFailedOld    = "wave %d: %d of %d ended agents failed, more than %d %%" // below levelHaltWords
 	textUnsuccessful = "wave %d ended with %d of %d agents succeeded, %d %% are needed"
 	textLate         = "%d of %d late machines failed within a week, more than %d %%"
-	textUntried      = "wave %d has proved nothing, because none of its machines runs the change; resume to go on without proof, or start again with other canaries"
+	textUntried      = "wave %d has proved nothing, because none of its machines runs the change; start again with other canaries, or resume to go on without proof"
 	textReplaced     = "replaced by %s before it was proved; to resume would go on without proof"
 )
 
@@ -57,6 +58,23 @@ func (p *progressRow) reason() string {
 		return p.Halt.format(textFailed)
 	}
 	return p.Reason
+}
+
+// causeOf returns what has paused or halted a rollout, or "" in any other state.
+func causeOf(state api.RolloutState, reason string, halt *haltRow) api.RolloutCause {
+	switch {
+	case state == api.RolloutHalted && halt != nil && halt.Cause == haltUntried:
+		return api.RolloutUnproved
+	case state == api.RolloutHalted:
+		return api.RolloutByFailures
+	case state != api.RolloutPaused:
+		return ""
+	case halt != nil, strings.HasSuffix(reason, replacedWave): // rows below LevelStops have only the text
+		return api.RolloutReplaced
+	case reason == restoreReason:
+		return api.RolloutRestored
+	}
+	return api.RolloutByOperator
 }
 
 // halt halts a rollout. Nodes of earlier versions store the reason as text.

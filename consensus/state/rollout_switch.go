@@ -2,14 +2,12 @@ package state
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/RoaringBitmap/roaring/v2"
 
 	"redflag/api"
-	"redflag/internal/waits"
 )
 
 // An operator decides once that some machines shall get a version, and how carefully. The assignment holds that
@@ -101,34 +99,6 @@ func (t *tx) abortAll(a *assignment, rolledBack bool) {
 	t.setSwitch(a, &stopRow{State: api.RolloutCancelled, RolledBack: rolledBack})
 }
 
-// mayChange returns why an agent must not begin its command of a rollout, or "". For a follow-up that the agent has
-// yet to join, r is nil and a is its assignment; otherwise a is nil. It only reads memory.
-//
-// A retry passes a stop that is older than itself: setSwitch has not stopped it.
-func (x *index) mayChange(a *assignment, r *activeRollout, ordinal uint32) api.Wait {
-	agent, code, reason := &x.rows[ordinal].Agent, waits.Stopped, ""
-	switch {
-	case r == nil && a.row.Stop != nil:
-		reason = a.stopped()
-	case r == nil:
-		reason = x.withheld(a, agent)
-	case r.waiting.Contains(ordinal):
-		code, reason = waits.Wave, r.laterWave()
-	case r.stopped() != "":
-		reason = r.stopped()
-	case r.row.followsSelector() && !r.row.Selector.Matches(agent):
-		reason = "the machine no longer matches " + r.row.Selector.String()
-	}
-	if reason == "" {
-		return api.Wait{}
-	}
-	return waits.Because(code, reason)
-}
-
-func (a *activeRollout) laterWave() string {
-	return fmt.Sprintf("wave %d of %d is open, this agent is in a later one", a.wave, len(a.waves))
-}
-
 // stopped says that the switch of an assignment is off.
 func (a *assignment) stopped() string {
 	if a.row.Stop.final() {
@@ -168,6 +138,7 @@ func (x *index) showStop(row *rolloutRow, out *api.Rollout) {
 		out.Reason = "it was rolled back"
 	case stop.final() || !x.superseded(a):
 		out.State, out.Reason = stop.State, stop.reason()
+		out.Cause = causeOf(stop.State, stop.Reason, stop.Halt)
 	case stop.State == api.RolloutPaused:
 		out.Reason = ""
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"redflag/api"
+	"redflag/internal/waits"
 )
 
 // A plan can limit how many machines of a group change at a time. A group is a site, or the machines
@@ -85,37 +86,55 @@ func (x *index) limitsOf(r *rolloutRow, ordinal uint32, site string) map[string]
 	return limits
 }
 
-// turnWait returns why an agent cannot take its turn now, or "". stuck is true if that needs an operator.
-func (x *index) turnWait(a *activeRollout, ordinal uint32, site Site) (reason string, stuck bool) {
+// waitForTurn returns why a machine cannot take its turn now, if it needs one.
+func (x *index) waitForTurn(c candidate) (why api.Wait) {
+	a := c.rollout
 	switch {
+	case c.site == nil:
+		return why
 	case !a.row.Stops:
-		return x.oldTurnWait(a, ordinal, site.Name)
-	case !a.row.Plan.TakesTurns() || !a.row.Kind.ChangesMachine() || a.turns[ordinal].changing:
-		return "", false
-	case a.row.Plan.PerSite > 0 && site.Name == "":
-		return "its site is not known yet", false
+		return x.oldTurnWait(a, c.ordinal, c.site.Name)
+	case !a.row.takesTurns() || a.turns[c.ordinal].changing:
+		return why
+	case a.row.Plan.PerSite > 0 && c.site.Name == "":
+		return waits.Because(waits.Turn, "its site is not known yet")
 	}
-	limits := x.limitsOf(&a.row, ordinal, site.Name)
+	limits := x.limitsOf(&a.row, c.ordinal, c.site.Name)
 	for _, group := range slices.Sorted(maps.Keys(limits)) {
 		var neighbours []uint32
-		if group == siteGroup+site.Name {
-			neighbours = x.ordinalsOf(site.Machines)
+		if group == siteGroup+c.site.Name {
+			neighbours = x.ordinalsOf(c.site.Machines)
 		}
-		switch in := x.lookAt(a, ordinal, group, neighbours); {
+		switch in := x.lookAt(a, c.ordinal, group, neighbours); {
 		case len(in.broken) > 0:
-			return slices.Min(in.broken) + "; to go on without it: redflag rollout resume " + a.row.ID, true
+			return behindBroken(a, group, in.broken)
 		case len(in.silent) > 0:
-			reason = fmt.Sprintf("%s of %s has the turn, and is silent", slices.Min(in.silent), group)
+			why = behind(waits.Turn, slices.Min(in.silent), group, "has the turn, and is silent")
 		case len(in.busy) >= limits[group]:
-			reason = cmp.Or(reason, fmt.Sprintf("%s of %s has the turn", slices.Min(slices.Collect(maps.Keys(in.busy))), group))
+			why = cmp.Or(why, behind(waits.Turn, slices.Min(slices.Collect(maps.Keys(in.busy))), group, "has the turn"))
 		}
 	}
-	return reason, false
+	return why
+}
+
+func (r *rolloutRow) takesTurns() bool { return r.Plan.TakesTurns() && r.Kind.ChangesMachine() }
+
+// behind returns the wait for another machine of a group.
+func behind(code api.WaitCode, machine, group, what string) api.Wait {
+	why := waits.Because(code, fmt.Sprintf("%s of %s %s", machine, group, what))
+	why.Machine = machine
+	return why
+}
+
+// behindBroken returns the wait for the first of a group's broken machines. broken says what has happened to each.
+func behindBroken(a *activeRollout, group string, broken map[string]string) api.Wait {
+	first := slices.Min(slices.Collect(maps.Keys(broken)))
+	return behind(waits.Broken, first, group, broken[first]+"; to go on without it: redflag rollout resume "+a.row.ID)
 }
 
 // groupState has the other machines of a group that an agent waits for.
 type groupState struct {
-	broken []string // with what has happened to each
+	broken map[string]string // with what has happened to each
 	silent []string
 	busy   map[string]bool
 }
@@ -125,7 +144,8 @@ type groupState struct {
 // A machine that is changing counts in all rollouts, and one in its soak only for its own version. An agent that is
 // down itself does not wait for others that are, and a rollback only for those that it is meant to repair.
 func (x *index) lookAt(a *activeRollout, ordinal uint32, group string, neighbours []uint32) groupState {
-	in, artifact := groupState{busy: map[string]bool{}}, a.row.Artifact
+	in := groupState{broken: map[string]string{}, busy: map[string]bool{}}
+	artifact := a.row.Artifact
 	_, repairs := x.down.rows[artifact][ordinal]
 	inGroup := func(groups []string) bool {
 		return slices.ContainsFunc(groups, func(g string) bool {
@@ -134,7 +154,7 @@ func (x *index) lookAt(a *activeRollout, ordinal uint32, group string, neighbour
 	}
 	broken := func(other uint32, d downRow) {
 		if !repairs && (a.row.Kind != api.KindRollback || d.Rollback || a.unfinished(other)) {
-			in.broken = append(in.broken, fmt.Sprintf("%s of %s %s", x.agents[other].id, group, x.wordsFor(other, d)))
+			in.broken[x.agents[other].id] = x.wordsFor(other, d)
 		}
 	}
 	for _, other := range slices.Concat(x.down.inGroup(artifact, group), neighbours) {
@@ -173,20 +193,11 @@ func (r *rolloutRow) sameWork(o *rolloutRow) bool {
 	return r.Kind == o.Kind && r.Artifact == o.Artifact && r.Version == o.Version
 }
 
-// takeTurn gives the agent of a command its turn, in row. It reports whether the agent may begin.
-func (t *tx) takeTurn(c *command, row *executionRow, site string) bool {
-	x := t.machine.index
-	if reason, _ := x.turnWait(c.active, c.ordinal, Site{Name: site}); reason != "" {
-		return false
+// takeTurn gives the agent of a command its turn, in row.
+func (t *tx) takeTurn(c *command, row *executionRow, site string) {
+	if len(row.Groups) == 0 && c.rollout.takesTurns() {
+		row.Groups = slices.Sorted(maps.Keys(t.machine.index.limitsOf(&c.rollout, c.ordinal, site)))
 	}
-	if len(row.Groups) == 0 && c.rollout.Plan.TakesTurns() && c.rollout.Kind.ChangesMachine() {
-		row.Groups = slices.Sorted(maps.Keys(x.limitsOf(&c.rollout, c.ordinal, site)))
-	}
-	return true
-}
-
-func noTurn(commandID string) *api.Error {
-	return api.Errorf(api.CodeConflict, "command %s is waiting for its turn", commandID)
 }
 
 func (t *tx) freeTurn(a *activeRollout, ordinal uint32) {

@@ -2,32 +2,33 @@ package state
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/RoaringBitmap/roaring/v2"
 
 	"redflag/api"
+	"redflag/internal/waits"
 )
 
 // Below LevelStops, a machine that has failed keeps its turn for as long as its rollout lasts. Logs of released
 // versions are applied with these rules.
 
-// oldTurnWait is turnWait below LevelStops. Machines that are changing count in all rollouts; a failure stops the rollouts of its own version.
-func (x *index) oldTurnWait(a *activeRollout, ordinal uint32, site string) (reason string, stuck bool) {
+// oldTurnWait is waitForTurn below LevelStops. Machines that are changing count in all rollouts; a failure stops the rollouts of its own version.
+func (x *index) oldTurnWait(a *activeRollout, ordinal uint32, site string) (why api.Wait) {
 	if _, has := a.turns[ordinal]; has || !a.row.Plan.TakesTurns() || !a.row.Kind.ChangesMachine() {
-		return "", false
+		return why
 	}
 	limits, repairs := x.limitsOf(&a.row, ordinal, site), x.hasFailed(a, ordinal)
 	for _, group := range slices.Sorted(maps.Keys(limits)) {
-		var changing, silent, failed []string
+		var changing, silent []string
+		failed := map[string]string{}
 		for _, r := range x.active {
 			for _, other := range r.holders[group] {
 				switch held, id := r.turns[other], x.agents[other].id; {
 				case other == ordinal || !r.affects(held, a):
 				case held.stuck != "" && !repairs:
-					failed = append(failed, fmt.Sprintf("%s of %s %s", id, group, held.stuck))
+					failed[id] = held.stuck
 				case held.silent:
 					silent = append(silent, id)
 				case held.changing:
@@ -38,14 +39,14 @@ func (x *index) oldTurnWait(a *activeRollout, ordinal uint32, site string) (reas
 		slices.Sort(changing)
 		switch changing = slices.Compact(changing); {
 		case len(failed) > 0:
-			return slices.Min(failed) + "; to go on without it: redflag rollout resume " + a.row.ID, true
+			return behindBroken(a, group, failed)
 		case len(silent) > 0:
-			reason = fmt.Sprintf("%s of %s has the turn, and is silent", slices.Min(silent), group)
+			why = behind(waits.Turn, slices.Min(silent), group, "has the turn, and is silent")
 		case len(changing) >= limits[group]:
-			reason = cmp.Or(reason, fmt.Sprintf("%s of %s has the turn", changing[0], group))
+			why = cmp.Or(why, behind(waits.Turn, changing[0], group, "has the turn"))
 		}
 	}
-	return reason, false
+	return why
 }
 
 // affects reports whether a turn that is held in rollout a counts for another rollout, or for a itself.

@@ -98,13 +98,16 @@ func Because(code api.WaitCode, reason string) api.Wait {
 
 // Of returns a wait as a node tells it about a command.
 func Of(commandID string, w api.Wait) api.Waiting {
-	return api.Waiting{CommandID: commandID, Reason: w.Reason, Code: w.Code}
+	return api.Waiting{CommandID: commandID, Reason: w.Reason, Code: w.Code, Machine: w.Machine}
 }
 
 // IsCalendar reports whether a Calendar gives a code.
 func IsCalendar(code api.WaitCode) bool {
 	return code == RolloutWindow || code == Window || code == OwnWindow || code == Freeze
 }
+
+// IsVerdict reports whether the replicated state alone decides a code, so that it knows better than an agent's last poll.
+func IsVerdict(code api.WaitCode) bool { return code == Stopped || code == Wave }
 
 // AtGates returns why a machine does not pass gates with a payload of some bytes, if it does not. r may be nil.
 func AtGates(g api.Gates, r *api.Readiness, payload int64) api.Wait {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"redflag/api"
@@ -96,11 +95,15 @@ func (ag *Agents) ShowDesired(r *http.Request) (any, error) {
 	all := append([]api.Desired{}, ag.replica.State().Desired(id, seen.Installed, false)...)
 	commands := ag.Unfinished(r.Context(), id)
 	for i := range all {
-		if d := &all[i]; d.Version != "" && !v.Inside(d.Selector) {
+		d := &all[i]
+		if d.Version != "" && !v.Inside(d.Selector) {
 			d.Selector = v.Selector(d.Selector)
-			d.Reason, _, _ = strings.Cut(d.Reason, ": ") // what follows is why its rollout has stopped
 		}
-		ag.explain(&all[i], id, seen, commands)
+		if d.Wait != nil {
+			d.Wait = new(v.Wait(*d.Wait, d.Rollout))
+			d.Reason = d.Wait.Reason
+		}
+		ag.explain(d, id, seen, commands)
 	}
 	return all, nil
 }
@@ -121,8 +124,9 @@ func (ag *Agents) explain(d *api.Desired, agentID string, seen *api.Presence, un
 	case d.Failed:
 		ag.explainFailure(d, agentID)
 	case d.Command != "":
-		for _, c := range unfinished {
-			if c.ID == d.Command && c.Wait != nil {
+		rollout, _, _ := api.SplitCommandID(d.Command)
+		for _, c := range unfinished { // a later try has another ID
+			if c.RolloutID == rollout && c.Wait != nil {
 				d.Wait, d.Reason = c.Wait, c.Wait.In(time.UTC)
 			}
 		}

@@ -36,7 +36,7 @@ func (pl *Polls) takeChanges(ctx context.Context, g *gate, site state.Site, prog
 	for _, p := range progress {
 		outside := pl.outside(g, p.CommandID)
 		if p.Change == nil && p.Waiting == "" { // one that is downloading must know of a stop before it loses its link
-			if why := cmp.Or(pl.replica.State().Stopped(p.CommandID), outside); why.Code != "" {
+			if why := cmp.Or(pl.replica.State().Verdict(p.CommandID, nil), outside); why.Code != "" {
 				resp.Waiting = append(resp.Waiting, waits.Of(p.CommandID, why))
 			}
 			continue
@@ -53,13 +53,16 @@ func (pl *Polls) takeChanges(ctx context.Context, g *gate, site state.Site, prog
 			}
 			// After a refusal the same response cancels the command, or leases it again after a restore of the
 			// cluster. If another agent was quicker to take the turn, this one hears that below.
-			if s = pl.replica.State().StandingOf(p.CommandID, site); !change.Asks || (res.Err() == nil && change == p.Change && !s.Over) {
+			s = pl.replica.State().StandingOf(p.CommandID, site)
+			granted := res.Err() == nil && change == p.Change && !s.Over
+			if granted || !change.Asks {
 				resp.Proceed = append(resp.Proceed, p.CommandID)
 			} else if reason.Code == "" {
 				reason = cmp.Or(s.Stopped, s.NoTurn)
 			}
 		}
-		if soon = soon || reason.Code == waits.Turn; s.Over {
+		soon = soon || reason.Code == waits.Turn
+		if s.Over {
 			resp.GiveBack = append(resp.GiveBack, p.CommandID)
 		} else if reason.Code != "" {
 			resp.Waiting = append(resp.Waiting, waits.Of(p.CommandID, reason))
@@ -71,7 +74,7 @@ func (pl *Polls) takeChanges(ctx context.Context, g *gate, site state.Site, prog
 // holdForTurns removes the commands whose turn has not come, for an agent that does not ask before it changes.
 func (pl *Polls) holdForTurns(due []api.Command, site state.Site) (sent []api.Command, waiting []api.Waiting) {
 	for _, c := range due {
-		if reason := pl.replica.State().StandingOf(c.ID, site).NoTurn; reason.Code != "" {
+		if reason := pl.replica.State().Verdict(c.ID, &site); reason.Code != "" {
 			waiting = append(waiting, waits.Of(c.ID, reason))
 		} else {
 			sent = append(sent, c)
@@ -84,13 +87,18 @@ func (pl *Polls) holdForTurns(due []api.Command, site state.Site) (sent []api.Co
 // stop and a broken neighbour come before those and before the agent's own, because a window opens by itself.
 func (pl *Polls) explainWaits(waiting []api.Waiting, progress []api.Progress, site state.Site) []api.Waiting {
 	for i, w := range waiting {
-		if broken := pl.replica.State().Blocked(w.CommandID, site); broken.Code != "" {
-			waiting[i] = waits.Of(w.CommandID, broken)
+		if why := pl.replica.State().Verdict(w.CommandID, &site); why.EndsBy == api.EndsByPerson {
+			waiting[i] = waits.Of(w.CommandID, why)
 		}
 	}
 	for _, p := range progress {
-		if reason := cmp.Or(pl.replica.State().Stopped(p.CommandID), pl.replica.State().Blocked(p.CommandID, site)); p.Waiting != "" && reason.Code != "" {
-			waiting = append(waiting, waits.Of(p.CommandID, reason))
+		if p.Waiting == "" {
+			continue
+		}
+		why := pl.replica.State().Verdict(p.CommandID, &site)
+		repeated := why.Code == waits.Told(p.Code, p.Waiting).Code // the agent has only the words
+		if repeated || why.EndsBy == api.EndsByPerson {
+			waiting = append(waiting, waits.Of(p.CommandID, why))
 		}
 	}
 	return waiting

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"redflag/api"
+	"redflag/consensus/state"
 	"redflag/internal/protocol"
 	"redflag/internal/waits"
 )
@@ -33,7 +34,8 @@ func (pl *Polls) outOfDate() error {
 
 // answerCutOff completes the answer of a node that is cut off. It has only what stays true whatever the
 // cluster has decided since: no commands, no acknowledgements, no answer to an announcement, and nothing
-// that is older than what the agent has. The reports stay in the agent's journal.
+// that is older than what the agent has. The reports stay in the agent's journal. A stop may have ended since, but
+// it is safe to obey.
 func (pl *Polls) answerCutOff(seen *api.Presence, self *api.Agent, req *api.PollRequest, resp *api.PollResponse) {
 	st := pl.replica.State()
 	resp.CutOff, resp.Index, resp.Trust = true, req.LastIndex, newerTrust(resp.Trust, &req.Trust)
@@ -47,7 +49,25 @@ func (pl *Polls) answerCutOff(seen *api.Presence, self *api.Agent, req *api.Poll
 		return !slices.Contains(req.Held, id) || slices.ContainsFunc(req.Reports, refused)
 	})
 	pl.schedule(seen, settings, delays{}, resp)
-	seen.Waiting = pl.waitingForLink(seen, req)
+	resp.Waiting = knownStops(st, seen.AgentID, req)
+	seen.Waiting = append(pl.waitingForLink(seen, req), resp.Waiting...)
+}
+
+// knownStops returns the stops of the commands that an agent holds. It returns none if the agent has seen a newer state
+// than this node's.
+func knownStops(st *state.Machine, agentID string, req *api.PollRequest) (stops []api.Waiting) {
+	if req.LastIndex > st.Applied() {
+		return nil
+	}
+	for _, id := range req.Held {
+		if _, addressee, _ := api.SplitCommandID(id); addressee != agentID {
+			continue
+		}
+		if why := st.Verdict(id, nil); why.EndsBy == api.EndsByPerson {
+			stops = append(stops, waits.Of(id, why))
+		}
+	}
+	return stops
 }
 
 // waitingForLink says for each unfinished command that the agent does not hold why it stays unfinished.

@@ -51,6 +51,7 @@ func StepOf(p *api.Presence, commandID string) (s Step, ok bool) {
 	}
 	if i := slices.IndexFunc(p.Waiting, func(w api.Waiting) bool { return w.CommandID == commandID }); i >= 0 {
 		s.Wait, ok = waits.Told(p.Waiting[i].Code, p.Waiting[i].Reason), true
+		s.Wait.Machine = p.Waiting[i].Machine
 	}
 	return s, ok
 }

@@ -106,24 +106,23 @@ func (f *forecast) waitOf(m member) api.Wait {
 
 // reasonOf prefers what the state and the calendar say now to what they said at the last poll.
 func (f *forecast) reasonOf(m member) api.Wait {
-	told, sent := m.step.Wait, f.Sent.Contains(m.ordinal)
-	stops := f.Stopped.Code != "" && !f.Restarting.Contains(m.ordinal)
+	told := m.step.Wait
+	var verdict api.Wait
+	if !f.Restarting.Contains(m.ordinal) { // nothing stops a change that has begun
+		verdict = f.Verdict(m.ordinal, f.now)
+	}
+	stops := verdict.EndsBy == api.EndsByPerson
+	unheard := stops && f.Sent.Contains(m.ordinal) && told.Code != verdict.Code
 	switch {
-	case !m.Online && sent && stops && told.Code != waits.Stopped:
-		return waits.Because(waits.Offline, "the agent is offline, and has not heard that "+f.Stopped.Reason)
+	case !m.Online && unheard:
+		return waits.Because(waits.Offline, "the agent is offline, and has not heard that "+verdict.Reason)
 	case m.Online && m.told && told.Code == "":
 		return told
-	case stops:
-		return f.Stopped
-	case !f.Released.Contains(m.ordinal):
-		return f.InLaterWave
-	case !m.Online:
+	case !m.Online && !stops && f.Released.Contains(m.ordinal):
 		return waits.For(waits.Offline)
-	case f.Displaced.Contains(m.ordinal):
-		return f.ForPlace
-	case f.Retries[m.ordinal].After(f.now):
-		return waits.For(waits.Retry)
-	case m.told && !waits.IsCalendar(told.Code) && told.Code != waits.Stopped && told.Code != waits.Wave:
+	case verdict.Code != "":
+		return verdict
+	case m.told && !waits.IsCalendar(told.Code) && !waits.IsVerdict(told.Code):
 		return told
 	}
 	if c := f.calendars.of[m.ordinal]; c != nil {

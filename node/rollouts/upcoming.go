@@ -102,7 +102,7 @@ func (ro *Rollouts) upcoming(v *view.View, selector api.Selector, within time.Du
 		if !course.Kind.ChangesMachine() || !members.Intersects(selected) {
 			continue
 		}
-		course.Stopped = v.Wait(course.Stopped, course.ID)
+		v.NarrowCourse(&course)
 		f := newForecast(&course, calendarsOf(st, course.Kind, &course.Plan, members, course.Sent, seen.sighting), now)
 		for _, c := range ro.changesOf(v, f, roaring.And(members, selected), seen) {
 			switch {

@@ -70,7 +70,7 @@ func (ro *Rollouts) addWaits(v *view.View, rolloutID string, commands []*api.Com
 		}
 		return presence.Sighting{Zone: waits.AnyZone}
 	})
-	course.Stopped = v.Wait(course.Stopped, rolloutID)
+	v.NarrowCourse(course)
 	f := newForecast(course, calendars, time.Now())
 	for i, c := range commands {
 		if w := f.waitOf(members[i]); w.Code != "" {
@@ -109,7 +109,7 @@ func (ro *Rollouts) WaitOf(ctx context.Context, rolloutID string) *api.Wait {
 // explainWaiting adds to a rollout what most of the agents in question are doing, or why they wait.
 func (ro *Rollouts) explainWaiting(ctx context.Context, r *api.Rollout) {
 	v := view.Of(ctx, ro.replica)
-	if stop := ro.replica.State().Stopped(api.CommandID(r.ID, "-")); stop.Code != "" {
+	if stop := ro.replica.State().StopOf(r.ID); stop.Code != "" {
 		r.Wait = new(v.Wait(stop, r.ID))
 	}
 	if r.State != api.RolloutRunning || r.Working() == 0 {

@@ -3,12 +3,12 @@ package view
 import (
 	"encoding/json"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/RoaringBitmap/roaring/v2"
 
 	"redflag/api"
+	"redflag/consensus/state"
 	"redflag/internal/waits"
 	"redflag/node/replica"
 )
@@ -41,10 +41,12 @@ func (v *View) Narrow(r *api.Rollout) bool {
 		return false
 	}
 	st.Recount(r, own)
-	if r.Partial = true; !inside {
+	r.Partial = true
+	r.StandIns = slices.DeleteFunc(slices.Clone(r.StandIns), func(id string) bool { return !v.Has(id) })
+	if !inside {
 		r.Selector, r.Plan.Waves, r.Plan.RegionOrder, r.CreatedBecause = v.Selector(r.Selector), nil, nil, ""
 		if r.Reason != "" {
-			r.Reason = Withheld
+			r.Reason, r.Cause = Withheld, ""
 		}
 	}
 	r.Describe(time.Now())
@@ -57,9 +59,9 @@ func (v *View) Wait(w api.Wait, rolloutID string) api.Wait {
 		return w
 	}
 	switch w.Code {
-	case waits.Turn, waits.Broken: // these begin with the other machine
-		if other, _, _ := strings.Cut(w.Reason, " "); !v.Has(other) {
-			w.Reason = waits.For(w.Code).Reason
+	case waits.Turn, waits.Broken:
+		if !v.Has(w.Machine) { // also if it is not known which machine the words name
+			w.Reason, w.Machine = waits.For(w.Code).Reason, ""
 		}
 	case waits.Stopped:
 		if !v.replica.State().Steerable(rolloutID, v.scope) {
@@ -69,13 +71,30 @@ func (v *View) Wait(w api.Wait, rolloutID string) api.Wait {
 	return w
 }
 
-// told applies Wait to a reason that an agent has repeated. Old agents and log lines have no code.
-func (v *View) told(commandID string, code api.WaitCode, reason string) string {
-	if reason == "" {
-		return ""
+// NarrowCourse applies Wait to the verdicts of a course, which only one goroutine may then use.
+func (v *View) NarrowCourse(c *state.Course) {
+	verdict := c.Verdict
+	shown := map[api.Wait]api.Wait{} // most members have the same
+	c.Verdict = func(ordinal uint32, now time.Time) api.Wait {
+		w := verdict(ordinal, now)
+		if _, ok := shown[w]; !ok {
+			shown[w] = v.Wait(w, c.ID)
+		}
+		return shown[w]
 	}
-	rollout, _, _ := api.SplitCommandID(commandID)
-	return v.Wait(waits.Told(code, reason), rollout).Reason
+}
+
+// told applies Wait to what a node has told, or an agent has repeated. Old agents and log lines have no code.
+func (v *View) told(w api.Waiting) api.Waiting {
+	if w.Reason == "" {
+		return w
+	}
+	rollout, _, _ := api.SplitCommandID(w.CommandID)
+	why := waits.Told(w.Code, w.Reason)
+	why.Machine = w.Machine
+	why = v.Wait(why, rollout)
+	w.Reason, w.Machine = why.Reason, why.Machine
+	return w
 }
 
 // Hides reports whether the reader must not see a log line: one of another source, or with a reason that Wait withholds.
@@ -85,7 +104,7 @@ func (v *View) Hides(l api.LogLine) bool {
 	}
 	var line struct{ Command, Reason string }
 	_ = json.Unmarshal(l.Line, &line) // other lines have no such reason
-	return !v.Has(l.Source) || v.told(line.Command, "", line.Reason) != line.Reason
+	return !v.Has(l.Source) || v.told(api.Waiting{CommandID: line.Command, Reason: line.Reason}).Reason != line.Reason
 }
 
 // Presence applies Wait to the reasons in an agent's last poll, which may be nil. It does not change p.
@@ -96,10 +115,10 @@ func (v *View) Presence(p *api.Presence) *api.Presence {
 	out := *p
 	out.Waiting, out.Progress = slices.Clone(p.Waiting), slices.Clone(p.Progress)
 	for i, w := range out.Waiting {
-		out.Waiting[i].Reason = v.told(w.CommandID, w.Code, w.Reason)
+		out.Waiting[i] = v.told(w)
 	}
 	for i, g := range out.Progress {
-		out.Progress[i].Waiting = v.told(g.CommandID, g.Code, g.Waiting)
+		out.Progress[i].Waiting = v.told(api.Waiting{CommandID: g.CommandID, Code: g.Code, Reason: g.Waiting}).Reason
 	}
 	return &out
 }
