@@ -181,6 +181,8 @@ type PatchDraftRequest struct {
 	Supplied []Content `json:"supplied,omitempty"`
 	// Base is an approved set whose indexes the draft uses, instead of freezing the sources again.
 	Base string `json:"base,omitempty"`
+	// SameRelease keeps machines from the sources of another release of their distribution.
+	SameRelease bool `json:"same_release,omitempty"`
 }
 
 // PatchDraft is what an operator can approve: the frozen indexes, and all updates that the
@@ -210,6 +212,9 @@ type PatchDraft struct {
 	Superseded []string `json:"superseded,omitempty"`
 	// NoFile lists updates for which no frozen source has a file: theirs is in Set.Skipped, or on a machine's own disk.
 	NoFile []string `json:"no_file,omitempty"`
+	// OtherRelease lists the sources in Set that are for another release than that of some machines. With
+	// PatchDraftRequest.SameRelease they are in Set.Skipped instead.
+	OtherRelease []SkippedSource `json:"other_release,omitempty"`
 	// Unsure lists the updates that are not known to be security updates, but whose changelog is not fully known.
 	Unsure []string `json:"unsure,omitempty"`
 	// Groups divides the selected machines into groups, largest first.

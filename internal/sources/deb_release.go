@@ -25,16 +25,22 @@ const (
 // Release is the index of a package source for apt.
 type Release struct {
 	Origin, Label, Suite, Codename string
+	Version                        string
 	Date                           time.Time
 
 	byHash bool
 	files  map[string]api.Content // without origins, by name
 }
 
+// ForOtherRelease reports whether the source is one of Debian or Ubuntu for another release than the one with a codename.
+func (r *Release) ForOtherRelease(codename string) bool {
+	return (r.Origin == "Debian" || r.Origin == "Ubuntu") && !strings.HasPrefix(r.Codename, codename)
+}
+
 // ReadRelease reads an InRelease or a Release.
 func ReadRelease(r io.Reader) (*Release, error) {
 	out := &Release{files: map[string]api.Content{}}
-	fields := map[string]*string{"Origin": &out.Origin, "Label": &out.Label, "Suite": &out.Suite, "Codename": &out.Codename}
+	fields := map[string]*string{"Origin": &out.Origin, "Label": &out.Label, "Suite": &out.Suite, "Codename": &out.Codename, "Version": &out.Version}
 	inSums := false
 	err := bounded.Lines(bounded.Reader(r, "the file", maxRelease), maxLine, func(line string) error {
 		if !strings.HasPrefix(line, " ") {
