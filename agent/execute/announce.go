@@ -74,7 +74,7 @@ func (e *Executor) needsLeave(t *task) bool {
 // askForLeave makes the polls ask whether a task that waits may begin. It returns nil once the task may.
 // The caller holds e.mu.
 func (e *Executor) askForLeave(t *task) *wait {
-	if t.irreversible || !e.needsLeave(t) || time.Since(t.granted) < grantLasts {
+	if t.has(noReturn) || !e.needsLeave(t) || time.Since(t.granted) < grantLasts {
 		return nil
 	}
 	if t.progress.Change == nil || t.told != "" {
@@ -107,7 +107,7 @@ func firstStep(kind api.Kind) api.Phase {
 // turn. The caller holds e.mu.
 func (t *task) announceWait(phase api.Phase) {
 	if t.cmd.Terms != nil && t.told != phase {
-		untouched := !t.irreversible && !t.Contact.Repeats() // a change that is under suspicion keeps its place and its turn
+		untouched := !t.has(noReturn) && !t.Contact.Repeats() // a change that is under suspicion keeps its place and its turn
 		t.progress.Change, t.told, t.granted = &api.Change{Phase: phase, Asks: untouched}, phase, time.Time{}
 	}
 }
@@ -137,14 +137,13 @@ func (e *Executor) Answered(req *api.PollRequest, resp *api.PollResponse) {
 // caller holds e.mu.
 func (t *task) takeAnswer(sent *api.Change, resp *api.PollResponse) bool {
 	id, before := t.cmd.ID, t.leave
-	if slices.Contains(resp.GiveBack, id) && !t.irreversible {
+	if slices.Contains(resp.GiveBack, id) && !t.has(noReturn) {
 		t.cancel(errAbandoned)
 		return false
 	}
 	t.leave.Refusal, t.leave.Code = "", ""
 	if i := slices.IndexFunc(resp.Waiting, func(w api.Waiting) bool { return w.CommandID == id }); i >= 0 {
-		why := waits.Told(resp.Waiting[i].Code, resp.Waiting[i].Reason)
-		t.leave.Refusal, t.leave.Code = install.Clip(why.Reason, maxWaiting), why.Code
+		t.refuse(resp.Waiting[i])
 	}
 	proceeds := slices.Contains(resp.Proceed, id)
 	if sent == nil || sent != t.progress.Change || (!proceeds && t.leave.Refusal == "") { // no answer to the latest announcement
@@ -159,6 +158,28 @@ func (t *task) takeAnswer(sent *api.Change, resp *api.PollResponse) bool {
 		}
 	}
 	return proceeds || t.leave != before
+}
+
+// refuse records why a node does not let a task begin. The caller holds e.mu.
+func (t *task) refuse(w api.Waiting) {
+	why := waits.Told(w.Code, w.Reason)
+	t.leave.Refusal = install.Clip(why.Reason, maxWaiting)
+	t.leave.Code = why.Code
+}
+
+// Refused takes the refusals of a node that is cut off. Only an answer of the cluster ends them.
+func (e *Executor) Refused(refusals []api.Waiting) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, w := range refusals {
+		t := e.taskOf(w.CommandID)
+		if t == nil || t.has(noReturn) || t.leave.Code == waits.Stopped { // another reason would let its download go on
+			continue
+		}
+		t.refuse(w)
+		t.granted = time.Time{}
+		e.tellTasks()
+	}
 }
 
 // Unanswered says that a poll has reached no node, or one that is cut off. A change that needs no answer then goes ahead.

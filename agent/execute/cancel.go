@@ -36,7 +36,7 @@ func (e *Executor) Cancel(commandID string) error {
 	if t == nil {
 		return e.journal.Cancel(commandID)
 	}
-	if !t.irreversible {
+	if !t.has(noReturn) {
 		t.cancel(errCancelled)
 		return nil
 	}

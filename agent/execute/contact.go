@@ -214,7 +214,6 @@ func (e *Executor) beginAgain(t *task) {
 		e.changes++
 		t.needs = needsNode
 		t.granted = time.Time{}
-		t.restarts = false
 	})
 }
 

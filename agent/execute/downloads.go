@@ -49,7 +49,7 @@ func (e *Executor) cleanUp(t *task, state api.State) {
 // pruneVersions removes staged and old versions of a task's artifact, if the task owns its files.
 func (e *Executor) pruneVersions(t *task) {
 	e.mu.Lock()
-	owns := t.running
+	owns := t.has(useOfFiles)
 	e.mu.Unlock()
 	if !owns {
 		return

@@ -1,5 +1,6 @@
 // Package execute carries out the commands in the journal. A command has two halves: it fetches, and then
 // it changes the machine. Each half has a gate, behind which the command waits without holding up others.
+// states.go has the table of the states that a command passes.
 //
 // The package must never install anything that an operator has not signed, never run a command twice, and
 // never let two commands change the machine at a time.

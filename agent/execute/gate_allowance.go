@@ -25,7 +25,7 @@ const beyondAllowance = "The download did not fit into the site's allowance. It 
 // priority returns how the downloads of a task compete for the allowance. The caller holds e.mu.
 func (t *task) priority() link.Priority {
 	switch {
-	case t.hurries(), t.irreversible:
+	case t.hurries(), t.has(noReturn):
 		return link.Urgent
 	case t.cmd.Kind == api.KindPrefetchPatches, t.cmd.Kind == api.KindPrefetchImage:
 		return link.Prefetch
@@ -36,10 +36,10 @@ func (t *task) priority() link.Priority {
 // uses reports whether a task may be getting packages or images from the mirror. The caller holds e.mu.
 func (t *task) uses(purpose meter.Purpose) bool {
 	if purpose == meter.Images {
-		return t.running && (t.cmd.Kind == api.KindPrefetchImage || t.pulls)
+		return t.has(useOfFiles) && (t.cmd.Kind == api.KindPrefetchImage || t.pulls)
 	}
 	kinds := []api.Kind{api.KindPrefetchPatches, api.KindRehearsePatches, api.KindScan}
-	return t.running && (slices.Contains(kinds, t.cmd.Kind) || t.payload == api.InstallPatches)
+	return t.has(useOfFiles) && (slices.Contains(kinds, t.cmd.Kind) || t.payload == api.InstallPatches)
 }
 
 // Priority implements mirror.Commands.

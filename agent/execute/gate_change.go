@@ -46,7 +46,7 @@ func (e *Executor) beforeChange(ctx context.Context, t *task, step api.Phase) er
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	t.irreversible = true
+	t.on(changeBegins)
 	return nil
 }
 
@@ -71,7 +71,7 @@ const errNoReboot = install.StayUpError("its agent runs without --allow-reboot")
 func (e *Executor) stayUp(t *task) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	patches := t.payload == api.InstallPatches && t.irreversible
+	patches := t.payload == api.InstallPatches && t.has(noReturn)
 	switch {
 	case !e.allowReboot && (patches || t.cmd.Kind == api.KindReboot):
 		return errNoReboot
@@ -88,8 +88,10 @@ func (e *Executor) stayUp(t *task) error {
 func (e *Executor) takeMachine(t *task) error {
 	open := e.changeGate(t) == nil
 	e.update(func() {
-		open = open && (t.changing || e.changer(t) == nil)
-		t.changing = t.changing || open
+		open = open && (t.has(useOfMachine) || e.changer(t) == nil)
+		if open {
+			t.on(machineTaken)
+		}
 	})
 	if !open {
 		return e.changeLater(t)
@@ -141,7 +143,9 @@ func (e *Executor) calendar(t *task) *waits.Calendar {
 // or would interrupt its holder. The load and the disk space that the command itself causes do not count.
 func (e *Executor) closedByReadiness(t *task) api.Wait {
 	e.mu.Lock()
-	payload, working, begun := t.payload, t.changing, t.irreversible
+	payload := t.payload
+	working := t.has(useOfMachine)
+	begun := t.has(noReturn)
 	e.mu.Unlock()
 	r, gates := e.measured(), t.terms.Gates
 	gates.Unmetered = false

@@ -30,20 +30,20 @@ func (e *Executor) fetchGate(t *task) *wait {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	// A command without terms could not tell the nodes that it waits, and would time out.
-	if t.leave.Code == waits.Stopped && t.cmd.Terms != nil && !t.irreversible && !t.cmd.Kind.OnlyReads() {
+	if t.leave.Code == waits.Stopped && t.cmd.Terms != nil && !t.has(noReturn) && !t.cmd.Kind.OnlyReads() {
 		return &wait{Wait: waits.Because(waits.Stopped, t.leave.Refusal)}
 	}
 	downloads := 0
 	for _, o := range e.tasks {
-		urgent := o.terms.Urgent && o.running && !o.changing && !o.cmd.Kind.OnlyReads() && !t.hurries()
+		urgent := o.terms.Urgent && o.has(useOfFiles) && !o.has(useOfMachine) && !o.cmd.Kind.OnlyReads() && !t.hurries()
 		if urgent || (o.behind == t && passes(o, t)) {
 			return behind(o)
 		}
-		if o.fetching {
+		if o.has(useOfLink) {
 			downloads++
 		}
 	}
-	if downloads >= maxDownloads && !t.fetching && !t.hurries() {
+	if downloads >= maxDownloads && !t.has(useOfLink) && !t.hurries() {
 		return &wait{Wait: waits.Because(waits.Behind, fmt.Sprintf("behind %d other downloads", downloads))}
 	}
 	return nil
@@ -55,12 +55,12 @@ func (e *Executor) useLink(attempt context.Context, t *task) (done func(), err e
 	if e.fetchGate(t) != nil {
 		return nil, e.later(t, needsLink)
 	}
-	e.update(func() { t.fetching, t.changing = true, false }) // a download needs no machine
+	e.update(func() { t.on(fetchBegins) })
 	ctx, stop := context.WithCancel(attempt)
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		defer e.update(func() { t.fetching = false })
+		defer e.update(func() { t.on(fetchEnds) })
 		for ctx.Err() == nil {
 			news, until := e.nextNews(), time.Time{}
 			if e.fetchGate(t) != nil {

@@ -203,7 +203,7 @@ func (e *Executor) runJob(ctx context.Context, t *task, job *install.Job) error 
 		}
 		err := e.beforeChange(ctx, t, api.PhaseInstalling)
 		if job.Stage != install.StageStaged { // for a repair, after which the command can still be stopped
-			e.update(func() { t.irreversible = false })
+			e.update(func() { t.on(repairBegins) })
 			e.freeLocks(t) // a download of hours may follow
 		} else if err == nil {
 			e.noteNetwork(context.WithoutCancel(ctx), t, how)

@@ -39,7 +39,7 @@ func (e *Executor) Leads(artifact, version string) bool {
 	defer e.mu.Unlock()
 	if i := slices.IndexFunc(e.tasks, func(t *task) bool { return wanted(&t.cmd) }); i >= 0 {
 		t := e.tasks[i]
-		return !t.follows && t.progress.Waiting == "" && !t.changing && !t.irreversible
+		return !t.follows && t.progress.Waiting == "" && !t.has(useOfMachine) && !t.has(noReturn)
 	}
 	ids, _ := e.journal.Held() // a poll stores its commands before they have tasks
 	if len(ids) <= maxTasks && slices.ContainsFunc(ids, func(id string) bool { en, _ := e.journal.Get(id); return en != nil && wanted(&en.Command) }) {

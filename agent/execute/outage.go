@@ -131,7 +131,7 @@ func (e *Executor) blocked(t *task) (blocked bool, bytes int64) {
 // mayTakeTimeout reports whether a task has told the nodes nothing that the announcement of a wait would take back.
 // The caller holds e.mu.
 func (t *task) mayTakeTimeout() bool {
-	return t.told == "" && t.progress.Change == nil && t.granted.IsZero() && !t.changing && !t.irreversible
+	return t.told == "" && t.progress.Change == nil && t.granted.IsZero() && !t.has(useOfMachine) && !t.has(noReturn)
 }
 
 // failedByOutage reports whether a lost link explains the error of an attempt. A container engine has time limits

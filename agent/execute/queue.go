@@ -15,12 +15,12 @@ import (
 // A task that must finish first is preferred to one that is using the files: that one would interrupt its download
 // for t, although t cannot begin.
 func (e *Executor) ahead(t *task) *task {
-	if t.irreversible || t.needs == needsChange || t.needs == needsStill {
+	if t.has(noReturn) || t.needs == needsChange || t.needs == needsStill {
 		if o := e.changer(t); o != nil {
 			return o
 		}
 	}
-	if t.irreversible {
+	if t.has(noReturn) {
 		return nil
 	}
 	var hasFiles *task
@@ -34,7 +34,7 @@ func (e *Executor) ahead(t *task) *task {
 		case !sameFiles(o, t):
 		case earlier && mustPrecede(o, t):
 			return o
-		case o.running || o.irreversible:
+		case o.has(useOfFiles) || o.has(noReturn):
 			hasFiles = cmp.Or(hasFiles, o)
 		case earlier && !waits && !t.hurries():
 			return cmp.Or(hasFiles, o)
@@ -50,8 +50,7 @@ func passes(t, other *task) bool {
 
 // makesWayFor reports whether a task would give up its attempt for another. The caller holds e.mu.
 func (t *task) makesWayFor(other *task) bool {
-	onlyChanges := t.changing && !t.fetching // the repair of dpkg does both
-	return passes(other, t) && !t.irreversible && !onlyChanges
+	return passes(other, t) && !t.has(noReturn) && t.state != stateBeginning
 }
 
 // waits reports whether a task waits for more than the work of other tasks. The caller holds e.mu.
@@ -86,10 +85,10 @@ func (e *Executor) behindChanges(reboot *task) *wait {
 // caller holds e.mu.
 func (e *Executor) changer(t *task) *task {
 	for _, o := range e.tasks {
-		unfinished := o.irreversible && o.needs == needsNothing && o.cmd.Kind.ChangesMachine()
-		image := o.irreversible && o.payload.UsesSlots() && t != nil && t.cmd.Kind.ChangesMachine() && t.cmd.Kind != api.KindReboot
-		first := t == nil || !t.irreversible || (t.restarts && !o.restarts)
-		if o != t && (o.changing || (unfinished && first) || (image && !t.irreversible)) {
+		unfinished := (o.state == stateInterrupted || o.state == stateAtRestart) && o.cmd.Kind.ChangesMachine()
+		image := o.has(noReturn) && o.payload.UsesSlots() && t != nil && t.cmd.Kind.ChangesMachine() && t.cmd.Kind != api.KindReboot
+		first := t == nil || !t.has(noReturn) || (t.state == stateAtRestart && o.state == stateInterrupted)
+		if o != t && (o.has(useOfMachine) || (unfinished && first) || (image && !t.has(noReturn))) {
 			return o
 		}
 	}

@@ -170,7 +170,7 @@ func (e *Executor) look(ctx context.Context, s *activeSoak) bool {
 	defer e.soaks.looking.Unlock()
 	e.mu.Lock()
 	busy := e.changer(nil) != nil || slices.ContainsFunc(e.tasks, func(t *task) bool {
-		return (t.running || t.irreversible) && t.usesFiles() && t.cmd.Artifact == s.entry.Command.Artifact
+		return (t.has(useOfFiles) || t.has(noReturn)) && t.usesFiles() && t.cmd.Artifact == s.entry.Command.Artifact
 	})
 	e.mu.Unlock()
 	id, looked, restarted, had := s.entry.Command.ID, s.Looked, s.Restarted, s.Problem

@@ -45,6 +45,7 @@ type task struct {
 	ticketEnds   time.Time
 
 	// Executor.mu guards these.
+	state         taskState
 	progress      api.Progress
 	steps         stopwatch
 	needs         need                     // what the last attempt has lacked
@@ -54,11 +55,6 @@ type task struct {
 	overAllowance *link.OverAllowanceError // why the last attempt has ended, until there is a ticket
 	follows       bool                     // it uses no delta, so no neighbour should wait for it
 	overdrawn     bool                     // a download has not waited for the allowance
-	running       bool                     // an attempt is running, and owns the files of the artifact
-	fetching      bool                     // the attempt uses the link
-	changing      bool                     // the attempt has the machine to itself
-	irreversible  bool                     // the command is past the point of no return
-	restarts      bool                     // the agent has started while the command was at its restart
 	behind        *task                    // the only thing that the task waits for
 	clock         workClock                // of the running attempt
 	patient       bool                     // its downloads wait for a lost link
@@ -75,15 +71,15 @@ type task struct {
 func (e *Executor) addTask(ctx context.Context, en *journal.Entry) *task {
 	ctx = api.WithCorrelation(ctx, en.Command.CorrelationID)
 	t := &task{
-		cmd: en.Command, Entry: en, agent: ctx, irreversible: en.Irreversible(), announcement: announcement{leave: en.Leave},
+		cmd: en.Command, Entry: en, agent: ctx, state: stateAtStart(en), announcement: announcement{leave: en.Leave},
 		progress:  api.Progress{CommandID: en.Command.ID, Phase: api.PhaseVerifying, Transfer: en.Transfer},
 		hookPause: backoff.Backoff{Base: 15 * e.retryBase, Limit: longestHookPause},
 		fullPause: backoff.Backoff{Base: e.retryBase, Limit: longestFullPause},
 	}
 	t.log = telemetry.For(ctx, e.log).With(telemetry.KeyCommand, t.cmd.ID, "kind", t.cmd.Kind, "artifact", t.cmd.Artifact, "version", t.cmd.Version)
 	if en.Install != nil {
-		t.payload, t.restarts = en.Install.New.Install.Kind(), en.Install.Stage == install.StageRebooting
-		t.restartWaits = t.restarts && en.Install.Tries == 0
+		t.payload = en.Install.New.Install.Kind()
+		t.restartWaits = t.state == stateAtRestart && en.Install.Tries == 0
 	}
 	deadline := en.Deadline
 	if t.cmd.Terms != nil {
@@ -117,7 +113,7 @@ func (e *Executor) run(t *task) error {
 		if t.Entry, err = e.journal.Get(t.cmd.ID); err != nil || t.Entry == nil {
 			return fmt.Errorf("read command %s again: %w", t.cmd.ID, errors.Join(err, errNotJournalled))
 		}
-		e.update(func() { t.irreversible, t.running, t.changing = t.Irreversible(), false, false })
+		e.update(func() { t.state = stateAtStart(t.Entry) })
 	}
 }
 
@@ -151,7 +147,9 @@ func (e *Executor) execute(t *task) error {
 
 func (e *Executor) removeTask(t *task) {
 	e.update(func() {
-		e.release(t)
+		if t.has(useOfMachine) {
+			e.changes++
+		}
 		e.tasks = slices.DeleteFunc(e.tasks, func(o *task) bool { return o == t })
 	})
 	e.pins.set(t.cmd.ID, nil)
@@ -159,12 +157,14 @@ func (e *Executor) removeTask(t *task) {
 	e.Wake()
 }
 
-// release gives up what an attempt has had to itself. The caller holds e.mu.
-func (e *Executor) release(t *task) {
-	if t.changing && t.irreversible {
-		e.changes++
+// putOff gives up what an attempt has had to itself. The caller holds e.mu.
+func (e *Executor) putOff(t *task) {
+	if !t.Irreversible() {
+		t.on(changePutOff)
+		return
 	}
-	t.running, t.changing = false, false
+	e.changes++
+	t.on(restartPutOff)
 }
 
 // work makes attempts until one has a result.
@@ -185,10 +185,7 @@ func (e *Executor) work(t *task) error {
 			e.pruneVersions(t)
 		}
 		e.save(t)
-		e.update(func() {
-			t.irreversible = t.Irreversible()
-			e.release(t)
-		})
+		e.update(func() { e.putOff(t) })
 	}
 }
 
@@ -284,7 +281,6 @@ func (e *Executor) finish(t *task, err error) error {
 	}
 	noteOutage(t)
 	e.update(func() {
-		t.irreversible = true // it is too late to cancel
 		t.Log.Steps, e.failedAt = t.steps.stop(), time.Time{}
 		if t.overdrawn {
 			t.log.Warn("download went beyond the site's allowance")

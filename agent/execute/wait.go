@@ -178,14 +178,17 @@ func (e *Executor) obstacle(t *task) (w *wait) {
 	if ahead != nil {
 		w = behind(ahead)
 		w.asks = asks
-		if asks && e.needsLeave(t) && !t.irreversible {
+		if asks && e.needsLeave(t) && !t.has(noReturn) {
 			w.until = t.granted.Add(grantLasts) // to ask again
 		}
 	}
 	if w != nil {
 		return w
 	}
-	t.running, t.changing = true, needs == needsChange || t.irreversible
+	t.on(attemptBegins)
+	if needs == needsChange {
+		t.on(machineTaken)
+	}
 	t.needs, t.overAllowance, t.progress.Waiting, t.progress.Code = needsNothing, nil, "", ""
 	return nil
 }
@@ -198,10 +201,11 @@ func (e *Executor) setWait(t *task, w *wait) {
 	}
 	e.mu.Lock()
 	first := t.progress.Waiting == ""
-	if !w.asks && (t.needs != needsNothing || !t.irreversible) {
+	if !w.asks && (t.needs != needsNothing || !t.has(noReturn)) {
 		t.announceWait(phase)
 	}
-	if t.progress.Phase = phase; w.Code == waits.Hold {
+	t.progress.Phase = phase
+	if w.Code == waits.Hold {
 		t.progress.Phase = api.PhaseHeld
 	}
 	t.progress.Waiting, t.progress.Code = install.Clip(w.Reason, maxWaiting), w.Code

@@ -1,0 +1,85 @@
+package execute
+
+import (
+	"redflag/agent/install"
+	"redflag/agent/journal"
+)
+
+// taskState says what a task is doing, and so what it keeps from other tasks. It is not journalled: stateAtStart derives it.
+type taskState int
+
+const (
+	stateWaiting      taskState = iota // between two attempts; task.needs says for what
+	stateWorking                       // an attempt verifies, plans or scans
+	stateFetching                      // an attempt downloads
+	stateRepairing                     // an attempt downloads, and has had to finish the work of an interrupted dpkg for that
+	stateBeginning                     // an attempt stages its change, and asks the nodes and the hooks
+	stateChanging                      // an attempt installs, restarts, checks or undoes
+	stateRestartWaits                  // the install is done, and the machine is in service until it may restart
+	stateInterrupted                   // the agent has stopped during the change
+	stateAtRestart                     // the agent has stopped at the change's restart, which may have happened
+)
+
+// event moves a task to another state.
+type event int
+
+const (
+	attemptBegins event = iota
+	fetchBegins
+	fetchEnds
+	machineTaken
+	changeBegins
+	repairBegins // the change is only a repair, after which the command can still be stopped
+	changePutOff // nothing has changed, or all is undone
+	restartPutOff
+)
+
+// right is something that a task has in some states.
+type right int
+
+const (
+	useOfFiles   right = 1 << iota // of its artifact
+	useOfLink                      // as one of maxDownloads
+	useOfMachine                   // no other task changes or scans it
+	noReturn                       // nothing cancels the command
+)
+
+type moves map[event]taskState
+
+// states has the rights of a task in each state, and the events that end the state. Other events change nothing. A
+// command can finish in any state.
+var states = [...]struct {
+	rights right
+	next   moves
+}{
+	stateWaiting:      {0, moves{attemptBegins: stateWorking}},
+	stateWorking:      {useOfFiles, moves{fetchBegins: stateFetching, machineTaken: stateBeginning, changePutOff: stateWaiting}},
+	stateFetching:     {useOfFiles | useOfLink, moves{fetchEnds: stateWorking, machineTaken: stateRepairing}},
+	stateRepairing:    {useOfFiles | useOfLink | useOfMachine, moves{fetchEnds: stateBeginning}},
+	stateBeginning:    {useOfFiles | useOfMachine, moves{fetchBegins: stateFetching, changeBegins: stateChanging, changePutOff: stateWaiting}},
+	stateChanging:     {useOfFiles | useOfMachine | noReturn, moves{repairBegins: stateBeginning, changePutOff: stateWaiting, restartPutOff: stateRestartWaits}},
+	stateRestartWaits: {noReturn, moves{attemptBegins: stateChanging}},
+	stateInterrupted:  {noReturn, moves{attemptBegins: stateChanging}},
+	stateAtRestart:    {noReturn, moves{attemptBegins: stateChanging}},
+}
+
+// stateAtStart returns the state of a task that begins with what the journal has.
+func stateAtStart(en *journal.Entry) taskState {
+	switch {
+	case !en.Irreversible():
+		return stateWaiting
+	case en.Install != nil && en.Install.Stage == install.StageRebooting:
+		return stateAtRestart
+	}
+	return stateInterrupted
+}
+
+// on applies an event. The caller holds Executor.mu.
+func (t *task) on(ev event) {
+	if next, ok := states[t.state].next[ev]; ok {
+		t.state = next
+	}
+}
+
+// has reports whether the task has a right now. The caller holds Executor.mu.
+func (t *task) has(r right) bool { return states[t.state].rights&r != 0 }
