@@ -45,7 +45,9 @@ func (p *Poller) handleReply(ctx context.Context, req *api.PollRequest, resp *ap
 		}
 		p.RequestPoll()
 	}
-	if !resp.CutOff { // otherwise the cluster's last answer about changes and soaks still holds
+	if resp.CutOff { // the cluster's last answer about changes and soaks still holds
+		p.Executor.Refused(resp.Waiting)
+	} else {
 		p.Executor.Answered(req, resp)
 	}
 	if accepted.New > 0 {
