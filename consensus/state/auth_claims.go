@@ -24,6 +24,7 @@ var claims = map[EntryType]claim{
 	TypeBatch:           {}, // of these five
 	TypeConfirmTrust:    {},
 	TypeFollowUp:        {}, // installs what an operator has assigned
+	TypeMakeWay:         {}, // changes the order of machines beside a broken one
 	TypeRecoverOperator: {}, // proves the root keys
 	TypeEnrolAgent:      {}, // proves a registration token
 	TypePutNode: {from: func(e body, node string) bool { // the same, or changes the node itself

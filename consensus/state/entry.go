@@ -80,6 +80,7 @@ const (
 	TypeEndSoak          EntryType = 104
 	TypeSetSilent        EntryType = 105
 	TypeReplaceCommand   EntryType = 106
+	TypeMakeWay          EntryType = 109
 
 	TypeRecordEvent EntryType = 110
 	TypeHandleEvent EntryType = 111
@@ -147,6 +148,7 @@ var bodies = map[EntryType]func([]byte) (body, error){
 	TypeSetOffline:       decodeAs[SetOffline],
 	TypeAnnounceChange:   decodeAs[AnnounceChange],
 	TypeReplaceCommand:   decodeAs[ReplaceCommand],
+	TypeMakeWay:          decodeAs[MakeWay],
 	TypeEndSoak:          decodeAs[EndSoak],
 	TypeSetSilent:        decodeAs[SetSilent],
 

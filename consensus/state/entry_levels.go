@@ -48,6 +48,10 @@ const (
 	levelLasting    = 11 // a setting that expires gives way to the value that it has covered
 	levelCompressor = 11 // transfers count the files whose compression cannot be reproduced
 
+	levelCorrections = 12 // broken machines go first, and no wave waits for them in vain
+	levelUndone      = 12 // a rollback holds back all earlier rollouts of its version
+	levelAbsent      = 12 // a command that times out while its machine is off is no failure
+
 	// LevelAgentUpdates is the level from which an update of the agent leaves an assignment, and can be rolled back.
 	LevelAgentUpdates = 12
 
@@ -101,6 +105,7 @@ var levels = map[EntryType]int{
 	TypeFollowUp: levelAssignments, TypeUnassign: levelAssignments, TypeSetOffline: levelAssignments, TypeMoveAgent: levelMoves,
 	TypeRecordEvent: levelEvents, TypeHandleEvent: levelEvents,
 	TypeAnnounceChange: LevelEvidence, TypeEndSoak: LevelEvidence, TypeSetSilent: LevelEvidence, TypeReplaceCommand: LevelEvidence,
+	TypeMakeWay:       levelCorrections,
 	TypeRecordRestore: levelRestores, TypeRecordBackup: levelRestores, TypeAdmitAgent: levelRestores,
 	TypeAccept: LevelCaveats, TypeWithdrawAcceptance: LevelCaveats,
 	TypePutProvider: LevelAccess, TypeRemoveProvider: LevelAccess, TypeWitnessKeys: LevelAccess, TypeSignIn: LevelAccess, TypeSignOut: LevelAccess,

@@ -36,7 +36,7 @@ func (e SetOffline) set(t *tx) *api.Error {
 		return nil //nolint:nilerr // Apply returns it
 	}
 	if t.uses(LevelEvidence) {
-		offline.AndNot(a.begun)
+		offline.AndNot(roaring.Or(a.begun, a.yielded))
 	}
 	released := a.unfinishedSet()
 	counted := a.working()
@@ -76,10 +76,16 @@ func (t *tx) replaceOffline(a *activeRollout, p *progressRow) {
 	t.release(a, next)
 }
 
-// vacancies returns the number of places in the open wave that offline or revoked agents have left, and that no
+// vacancies returns the number of places in the open wave that offline, revoked or yielding agents have left, and that no
 // others have taken.
 func (a *activeRollout) vacancies(p *progressRow) int {
-	return a.waves[p.Wave-1] - p.Released + a.setAside() + p.Revoked
+	n := a.waves[p.Wave-1] - p.Released + a.setAside() + p.Revoked
+	for _, ordinal := range p.Yielded {
+		if a.unfinished(ordinal) { // otherwise Revoked counts it
+			n++
+		}
+	}
+	return n
 }
 
 // isFull reports whether other agents have taken all places of the open wave's offline agents.
@@ -89,11 +95,17 @@ func (a *activeRollout) isFull(p *progressRow) bool {
 
 // displaced reports whether an agent must wait for the next wave, because another one took its place
 // while it was offline. Otherwise more machines would try the version than the wave has.
-func (a *activeRollout) displaced(ordinal uint32, p *progressRow) bool {
-	return a.row.Kind.ChangesMachine() && a.offline.Contains(ordinal) && a.inOpenWave(ordinal) && a.isFull(p)
+func (m *Machine) displaced(a *activeRollout, ordinal uint32, p *progressRow) bool {
+	switch {
+	case !a.row.Kind.ChangesMachine(), !a.offline.Contains(ordinal), !a.inOpenWave(ordinal):
+		return false
+	case m.Level() >= levelCorrections && m.index.repairs(a, ordinal): // the other agent may be waiting for this one
+		return false
+	}
+	return a.isFull(p)
 }
 
-// displaced is activeRollout.displaced for a command. It does not count as progress of the rollout.
+// displaced is Machine.displaced for a command. It does not count as progress of the rollout.
 func (t *tx) displaced(c *command) bool {
 	if !t.uses(LevelEvidence) || !c.active.offline.Contains(c.ordinal) {
 		return false
@@ -102,7 +114,7 @@ func (t *tx) displaced(c *command) bool {
 	if !changed {
 		p = &progressRow{}
 	}
-	return (changed || t.get(idKey(keyProgress, c.rollout.ID), p)) && c.active.displaced(c.ordinal, p)
+	return (changed || t.get(idKey(keyProgress, c.rollout.ID), p)) && t.machine.displaced(c.active, c.ordinal, p)
 }
 
 // updateOffline decides whether the wave counts an offline agent whose command changes to row. A lost
@@ -119,7 +131,7 @@ func (t *tx) updateOffline(c *command, p *progressRow, row *executionRow) {
 		p.Offline, p.Failed = max(0, p.Offline-1), p.Failed+1
 	case row.lostLink() && row.CancelAt.IsZero() && row.mayGiveBack():
 		*row = t.nextTry(c, row, tryRow{GivenBack: true})
-	case row.State.Terminal() || row.Evidence.Began || !a.displaced(c.ordinal, p):
+	case row.State.Terminal() || row.Evidence.Began || !t.machine.displaced(a, c.ordinal, p):
 		t.countAgain(a, p, c.ordinal)
 	}
 }
@@ -206,7 +218,7 @@ func (m *Machine) Missing(online ...[]byte) ([]SetOffline, error) {
 		released := a.unfinishedSet()
 		offline := roaring.AndNot(roaring.Or(released, a.waiting), here)
 		if m.Level() >= LevelEvidence {
-			offline.AndNot(a.begun)
+			offline.AndNot(roaring.Or(a.begun, a.yielded))
 		}
 		left := !roaring.AndNot(roaring.And(released, offline), a.offline).IsEmpty()
 		// A waiting agent that is back can take the place of one that is not.

@@ -157,7 +157,7 @@ func (m *Machine) displacedLocked(r *activeRollout, ordinal uint32) bool {
 		return false
 	}
 	var p progressRow
-	return m.readLocked(idKey(keyProgress, r.row.ID), &p) && r.displaced(ordinal, &p)
+	return m.readLocked(idKey(keyProgress, r.row.ID), &p) && m.displaced(r, ordinal, &p)
 }
 
 // Cancels returns the commands that the agent should be asked to cancel.

@@ -76,7 +76,7 @@ func (m *Machine) courseLocked(a *activeRollout) Course {
 	}
 	if a.wave < len(a.waves) {
 		c.InLaterWave = a.laterWave()
-		c.Refills = !a.named()
+		c.Refills = !a.named() || a.waiting.Intersects(m.index.brokenFor(r))
 		c.Proof = m.proofLocked(a)
 		c.Later = m.index.plannedWaves(r, a.waves[a.wave:], a.waves[a.wave-1], roaring.And(a.waiting, m.index.all))
 	}
@@ -85,10 +85,10 @@ func (m *Machine) courseLocked(a *activeRollout) Course {
 
 func (m *Machine) displacedOfLocked(a *activeRollout) *roaring.Bitmap {
 	set, p := roaring.New(), progressRow{}
-	if !a.offline.IsEmpty() && m.Level() >= LevelEvidence && m.readLocked(idKey(keyProgress, a.row.ID), &p) && a.isFull(&p) {
+	if !a.offline.IsEmpty() && m.Level() >= LevelEvidence && m.readLocked(idKey(keyProgress, a.row.ID), &p) {
 		for it := roaring.And(a.offline, a.unfinishedSet()).Iterator(); it.HasNext(); {
 			ordinal := it.Next()
-			include(set, ordinal, a.displaced(ordinal, &p))
+			include(set, ordinal, m.displaced(a, ordinal, &p))
 		}
 	}
 	return set

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/RoaringBitmap/roaring/v2"
 	"github.com/cockroachdb/pebble/v2"
 
 	"redflag/api"
@@ -26,10 +27,27 @@ func (x *index) wordsFor(ordinal uint32, d downRow) string {
 	switch {
 	case !d.Lost:
 		return "has failed"
-	case slices.ContainsFunc(x.active, func(r *activeRollout) bool { return r.lost.Contains(ordinal) }):
+	case x.isLost(ordinal):
 		return "is lost"
 	}
 	return "was lost during its turn"
+}
+
+func (x *index) isLost(ordinal uint32) bool {
+	return slices.ContainsFunc(x.active, func(r *activeRollout) bool { return r.lost.Contains(ordinal) })
+}
+
+// brokenFor returns the machines that are down, and that a rollout may repair.
+func (x *index) brokenFor(r *rolloutRow) *roaring.Bitmap {
+	if !r.Kind.ChangesMachine() {
+		return roaring.New()
+	}
+	return roaring.BitmapOf(slices.Collect(maps.Keys(x.down.rows[r.Artifact]))...)
+}
+
+// repairs reports whether a machine stops its groups until a rollout has succeeded on it.
+func (x *index) repairs(a *activeRollout, ordinal uint32) bool {
+	return len(x.down.rows[a.row.Artifact][ordinal].Groups) > 0
 }
 
 func downKey(artifact string, ordinal uint32) []byte {

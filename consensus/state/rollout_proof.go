@@ -37,7 +37,8 @@ func (a *activeRollout) discount(p *progressRow) {
 // command without a change.
 func (a *activeRollout) unproven(p *progressRow) bool {
 	left := p.Size == 0 && a.current != nil && !a.current.IsEmpty()
-	return a.row.Stops && left && p.Accepted != p.Wave && (!a.waiting.IsEmpty() || a.succeeded.IsEmpty())
+	needsProof := !a.waiting.IsEmpty() || !a.yielded.IsEmpty() || a.succeeded.IsEmpty()
+	return a.row.Stops && left && needsProof && p.Accepted != p.Wave
 }
 
 // drawAgain gives an unproven wave other agents, and reports whether it has found any that are online. A wave

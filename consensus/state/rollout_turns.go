@@ -146,7 +146,7 @@ type groupState struct {
 func (x *index) lookAt(a *activeRollout, ordinal uint32, group string, neighbours []uint32) groupState {
 	in := groupState{broken: map[string]string{}, busy: map[string]bool{}}
 	artifact := a.row.Artifact
-	_, repairs := x.down.rows[artifact][ordinal]
+	repairs := x.repairs(a, ordinal)
 	inGroup := func(groups []string) bool {
 		return slices.ContainsFunc(groups, func(g string) bool {
 			return g == group || (len(neighbours) > 0 && strings.HasPrefix(g, siteGroup))

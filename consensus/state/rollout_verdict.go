@@ -84,11 +84,13 @@ func stoppedFor(reason string) api.Wait {
 	return waits.Because(waits.Stopped, reason)
 }
 
-func (*index) waitForWave(c candidate) api.Wait {
+func (x *index) waitForWave(c candidate) api.Wait {
 	switch r := c.rollout; {
 	case r == nil:
 	case r.waiting.Contains(c.ordinal):
 		return r.laterWave()
+	case r.yielded.Contains(c.ordinal) && !x.repairs(r, c.ordinal):
+		return waits.Because(waits.Wave, fmt.Sprintf("another agent took its place in wave %d, because its neighbour is broken; it follows with the next wave", r.wave))
 	case c.displaced:
 		return waits.Because(waits.Wave, fmt.Sprintf("another agent took its place in wave %d while it was offline; it follows with the next wave", r.wave))
 	}

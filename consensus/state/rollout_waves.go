@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"slices"
+	"time"
 
 	"github.com/RoaringBitmap/roaring/v2"
 
@@ -84,29 +85,52 @@ func (x *index) labelSteps(plan *api.Plan, members *roaring.Bitmap) (steps []int
 
 // openNextWave opens the next wave, so that its agents can get their commands.
 func (t *tx) openNextWave(a *activeRollout, p *progressRow) {
-	target := a.waves[p.Wave]
 	p.Wave++
 	a.wave = p.Wave
-	next := a.waiting
-	if last := p.Wave == len(a.waves); !last {
-		from, n := a.waiting, target-p.Released
-		if !a.named() { // those that are offline come last, because they cannot show whether the version works
-			from, n = roaring.AndNot(a.waiting, a.offline), n+a.setAside()+p.Revoked
-		}
-		next = t.pick(a, from, n)
-		if missing := n - int(next.GetCardinality()); missing > 0 {
-			next.Or(t.pick(a, roaring.AndNot(a.waiting, next), missing))
-		}
-	}
+	next := t.membersOfWave(a, p)
+	a.yielded.Clear()
+	p.Yielded = nil
+	p.CanariesDue = time.Time{}
 	p.Offline = int(next.AndCardinality(a.offline))
 	p.Size = int(next.GetCardinality()) - p.Offline
 	p.Released += p.Size + p.Offline
 	p.Succeeded = p.good()
 	t.forgetFailures(p)
-	if a.current = nil; p.Wave < len(a.waves) && t.uses(LevelEvidence) {
+	a.current = nil
+	if p.Wave < len(a.waves) && t.uses(LevelEvidence) {
 		a.current = roaring.New()
 	}
 	t.release(a, next)
+}
+
+// membersOfWave returns the agents for the wave that opens.
+func (t *tx) membersOfWave(a *activeRollout, p *progressRow) *roaring.Bitmap {
+	if p.Wave == len(a.waves) {
+		return a.waiting
+	}
+	if a.named() { // its agents are the same, whoever has gone early
+		early := roaring.BitmapOf(p.Early...)
+		next := t.pick(a, roaring.Or(a.waiting, early), a.waves[p.Wave-1]-p.Released+len(p.Early))
+		p.Early = slices.DeleteFunc(p.Early, next.Contains)
+		return roaring.AndNot(next, early)
+	}
+	n := a.vacancies(p)
+	next := t.pick(a, roaring.AndNot(a.waiting, a.offline), n)
+	if missing := n - int(next.GetCardinality()); missing > 0 { // offline agents come last, because they cannot show whether the version works
+		next.Or(t.pick(a, roaring.AndNot(a.waiting, next), missing))
+	}
+	return next
+}
+
+// releaseEarly adds an agent of a later wave to the open one. If the agent is still offline, the leader will say so again.
+func (t *tx) releaseEarly(a *activeRollout, p *progressRow, ordinal uint32) {
+	agent := roaring.BitmapOf(ordinal)
+	a.offline = roaring.AndNot(a.offline, agent)
+	p.Early = append(p.Early, ordinal)
+	p.Released++
+	p.Size++
+	t.release(a, agent)
+	t.putOffline(a)
 }
 
 // forgetFailures restarts the count of the open wave's failures.
@@ -151,7 +175,8 @@ func (t *tx) putReleased(a *activeRollout) {
 }
 
 // pick returns up to n agents of a set. Agents with the labels of the plan's waves come
-// first, then the regions in their order. Among equals it draws by a hash of the
+// first, then in a drawn wave the broken machines, then the regions in their order.
+// Among equals it draws by a hash of the
 // rollout's ID, so that it is not always the same machine that tries a new version.
 func (t *tx) pick(a *activeRollout, from *roaring.Bitmap, n int) *roaring.Bitmap {
 	x, plan := t.machine.index, &a.row.Plan
@@ -175,6 +200,11 @@ func (t *tx) pick(a *activeRollout, from *roaring.Bitmap, n int) *roaring.Bitmap
 			take(roaring.And(rest, canaries))
 			rest.AndNot(canaries)
 		}
+	}
+	if t.uses(levelCorrections) && !a.named() {
+		broken := x.brokenFor(&a.row)
+		take(roaring.And(rest, broken))
+		rest.AndNot(broken)
 	}
 	for _, name := range plan.RegionOrder {
 		if agents := x.byRegion[name]; agents != nil {

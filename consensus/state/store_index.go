@@ -62,6 +62,9 @@ type activeRollout struct {
 	// current has the members of the open wave, including the offline ones. It is nil in the last wave, and in a
 	// wave that opened below LevelEvidence.
 	current *roaring.Bitmap
+	// yielded and standIns are those of progressRow.
+	yielded  *roaring.Bitmap
+	standIns []uint32
 	watched
 }
 
@@ -69,7 +72,7 @@ func newActive(row *rolloutRow) *activeRollout {
 	return &activeRollout{
 		row: *row, pending: roaring.New(), waiting: roaring.New(), retries: roaring.New(),
 		open: roaring.New(), cancels: roaring.New(), refused: roaring.New(), offline: roaring.New(),
-		watched: newWatched(),
+		yielded: roaring.New(), watched: newWatched(),
 	}
 }
 
@@ -79,17 +82,17 @@ func (a *activeRollout) unfinishedSet() *roaring.Bitmap {
 }
 
 // nobodyWorks reports whether all released members have finished, except for those that are
-// offline or lost. It is called for every report.
+// offline or lost, or have yielded. It is called for every report.
 func (a *activeRollout) nobodyWorks() bool {
-	if a.offline.IsEmpty() && a.lost.IsEmpty() {
+	if a.offline.IsEmpty() && a.lost.IsEmpty() && a.yielded.IsEmpty() {
 		return a.pending.IsEmpty() && a.open.IsEmpty() && a.retries.IsEmpty()
 	}
 	return a.working().IsEmpty()
 }
 
-// working returns the released members that have not finished, and are neither offline nor lost.
+// working returns the released members that have not finished or yielded, and are neither offline nor lost.
 func (a *activeRollout) working() *roaring.Bitmap {
-	return roaring.AndNot(a.unfinishedSet(), roaring.Or(a.offline, a.lost))
+	return roaring.AndNot(a.unfinishedSet(), roaring.FastOr(a.offline, a.lost, a.yielded))
 }
 
 // setAside returns the number of released members that are offline.
@@ -341,6 +344,8 @@ func (x *index) loadRollout(r pebble.Reader, id string) error {
 	}
 	a := newActive(&row)
 	a.state, a.reason, a.wave, a.waves = p.State, p.reason(), p.Wave, waves(&row)
+	a.yielded.AddMany(p.Yielded)
+	a.standIns = p.StandIns
 	err := a.loadMembers(r)
 	if err == nil {
 		a.offline, err = getBitmap(r, idKey(keyOffline, id))

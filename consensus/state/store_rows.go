@@ -179,6 +179,18 @@ type progressRow struct {
 	FailedAt uint64 `cbor:"16,keyasint,omitempty"`
 	// Accepted is the last wave that an operator has resumed after it had stopped by itself.
 	Accepted int `cbor:"17,keyasint,omitempty"`
+	// Early are the agents that were released ahead of their own wave, and Yielded those that have given up their place
+	// in the open one; see MakeWay.
+	Early   []uint32 `cbor:"18,keyasint,omitempty"`
+	Yielded []uint32 `cbor:"19,keyasint,omitempty"`
+	// Absent is a bitmap of the agents whose commands have timed out only because they were offline.
+	Absent []byte `cbor:"20,keyasint,omitempty"`
+	// Proved has the versions of a patch set that healthy machines have run through their soak.
+	Proved api.PackageBits `cbor:"21,keyasint,omitempty"`
+	// StandIns are the agents that were released to prove what the canaries could not, and CanariesDue is when the
+	// open wave stops waiting for canaries that are offline; see rollout_stand_ins.go.
+	StandIns    []uint32  `cbor:"22,keyasint,omitempty"`
+	CanariesDue time.Time `cbor:"23,keyasint,omitzero"`
 }
 
 // wave returns the progress of the open wave.

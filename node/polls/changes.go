@@ -103,3 +103,21 @@ func (pl *Polls) explainWaits(waiting []api.Waiting, progress []api.Progress, si
 	}
 	return waiting
 }
+
+// makeWay keeps the waves of an agent from waiting for ever for its broken neighbours.
+func (pl *Polls) makeWay(ctx context.Context, seen *api.Presence) error {
+	for _, w := range seen.Waiting {
+		if w.Code != waits.Broken {
+			continue
+		}
+		rollout, _, _ := api.SplitCommandID(w.CommandID)
+		entry := state.MakeWay{Rollout: rollout, AgentID: seen.AgentID, Neighbour: w.Machine}
+		if !pl.replica.State().Helps(entry) {
+			continue
+		}
+		if _, err := pl.replica.Cluster.Propose(ctx, state.TypeMakeWay, entry); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -188,6 +188,9 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 		return nil, errNeedsTLS
 	}
 	seen.Waiting = pl.explainWaits(slices.Concat(waiting, heldBack), req.Progress, site)
+	if err := pl.makeWay(ctx, seen); err != nil {
+		return nil, err
+	}
 	if err := pl.lease(ctx, state.Lease{AgentID: id.ID, Announces: announces, Site: site.Name}, due, &resp); err != nil {
 		return nil, err
 	}

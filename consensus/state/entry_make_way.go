@@ -1,0 +1,106 @@
+package state
+
+import (
+	"slices"
+
+	"github.com/RoaringBitmap/roaring/v2"
+	"github.com/cockroachdb/pebble/v2"
+
+	"redflag/api"
+)
+
+// MakeWay keeps a wave from waiting for ever for an agent whose neighbour is broken. If the neighbour waits for a
+// later wave, it joins the open one, because the rollout may be its repair. If the rollout cannot repair it, a drawn
+// agent yields its place to another one, and follows with the next wave.
+//
+// A node proposes it, because only the node knows an agent's site.
+type MakeWay struct {
+	Rollout   string `cbor:"1,keyasint"`
+	AgentID   string `cbor:"2,keyasint"`
+	Neighbour string `cbor:"3,keyasint"`
+}
+
+func (MakeWay) entryType() EntryType { return TypeMakeWay }
+
+// way is what a MakeWay does.
+type way int
+
+const (
+	noWay way = iota
+	pullNeighbour
+	yieldPlace
+)
+
+func (e MakeWay) apply(t *tx) []*api.Error {
+	x := t.machine.index
+	chosen, err := e.choose(x, t.batch)
+	t.fail(err)
+	if chosen == noWay || !t.uses(levelCorrections) {
+		return single(api.Errorf(api.CodeConflict, "rollout %.128q cannot make way for agent %.128q", e.Rollout, e.AgentID))
+	}
+	a := x.byID[e.Rollout]
+	p := t.progressOf(e.Rollout)
+	if chosen == pullNeighbour {
+		t.releaseEarly(a, p, x.ordinals[e.Neighbour])
+	} else {
+		t.yield(a, p, x.ordinals[e.AgentID])
+	}
+	return single(nil)
+}
+
+// Helps reports whether a MakeWay would change anything.
+func (m *Machine) Helps(e MakeWay) bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if m.closed || m.Level() < levelCorrections {
+		return false
+	}
+	chosen, err := e.choose(m.index, m.db)
+	m.fail(err)
+	return chosen != noWay
+}
+
+func (e MakeWay) choose(x *index, r pebble.Reader) (way, error) {
+	a := x.byID[e.Rollout]
+	both := x.ordinalsOf([]string{e.AgentID, e.Neighbour})
+	if a == nil || a.current == nil || len(both) != 2 {
+		return noWay, nil
+	}
+	agent, neighbour := both[0], both[1]
+	released := a.unfinished(agent) && !a.waiting.Contains(agent)
+	switch {
+	case a.state != api.RolloutRunning, !a.row.takesTurns(), !released:
+		return noWay, nil
+	case !x.repairs(a, neighbour) && !x.isLost(neighbour):
+		return noWay, nil
+	case a.waiting.Contains(neighbour):
+		return pullNeighbour, nil
+	case a.unfinished(neighbour) && !a.offline.Contains(neighbour): // its repair is under way
+		return noWay, nil
+	case !a.mayYield(agent):
+		return noWay, nil
+	}
+	var row executionRow
+	_, err := getRow(r, executionKey(a.row.ID, neighbour), &row)
+	if err != nil || row.bad() { // this rollout has failed there, so a person decides
+		return noWay, err
+	}
+	return yieldPlace, nil
+}
+
+// mayYield reports whether an agent was drawn for the open wave, has changed nothing, and can be replaced.
+func (a *activeRollout) mayYield(ordinal uint32) bool {
+	drawn := !a.named() && a.current.Contains(ordinal) && !slices.Contains(a.standIns, ordinal)
+	untouched := !a.begun.Contains(ordinal) && !a.offline.Contains(ordinal)
+	return drawn && untouched && !roaring.AndNot(a.waiting, a.offline).IsEmpty()
+}
+
+// yield takes an agent out of the open wave until the next one opens, and draws another.
+func (t *tx) yield(a *activeRollout, p *progressRow, ordinal uint32) {
+	a.current.Remove(ordinal)
+	a.yielded.Add(ordinal)
+	p.Yielded = a.yielded.ToArray()
+	p.Size--
+	t.putBitmap(idKey(keyWave, a.row.ID), a.current)
+	t.replaceOffline(a, p)
+}
