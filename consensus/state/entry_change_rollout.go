@@ -74,7 +74,9 @@ func (e ChangeRollout) meansAll(r *rolloutRow, a *assignment) bool {
 func (e ChangeRollout) changeSwitch(t *tx, a *assignment) *api.Error {
 	stop, batches := a.row.Stop, t.machine.index.batches(a)
 	running := slices.ContainsFunc(batches, func(r *activeRollout) bool { return r.state == api.RolloutRunning })
+	redone := e.Action == api.RolloutResume && t.redo(a)
 	switch {
+	case redone && stop == nil: // to go on without broken machines is another decision
 	case e.Action == api.RolloutResume && stop == nil:
 		t.reopenSites(a.row.Artifact, a.row.Selector, &a.row.Plan, batches...)
 	case e.Action == api.RolloutResume:

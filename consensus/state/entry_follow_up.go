@@ -95,6 +95,9 @@ func (x *index) commanded(ordinal uint32, a *assignment) *activeRollout {
 		if r.row.Artifact != a.row.Artifact || (!r.pending.Contains(ordinal) && !r.retries.Contains(ordinal) && !r.open.Contains(ordinal)) {
 			continue
 		}
+		if x.isUndone(r, ordinal) && !r.begun.Contains(ordinal) {
+			continue
+		}
 		passes := a.row.Stops && r.row.Version != a.row.Version && (a.addsUp() || x.decidedAt(&r.row) < a.row.Index)
 		if r.row.Kind == api.KindRollback || (r.row.installs() && !passes) {
 			return r

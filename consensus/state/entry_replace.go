@@ -76,15 +76,17 @@ func (r *rolloutRow) hasVersions() bool {
 }
 
 // reaches reports whether an agent has its command of a rollout, or may get it.
-func (a *activeRollout) reaches(ordinal uint32) bool {
-	return a.state == api.RolloutRunning && a.unfinished(ordinal) && !a.waiting.Contains(ordinal) && !a.cancelRequested(ordinal)
+func (x *index) reaches(a *activeRollout, ordinal uint32) bool {
+	released := a.unfinished(ordinal) && !a.waiting.Contains(ordinal) && !a.yielded.Contains(ordinal)
+	wanted := a.state == api.RolloutRunning && !a.cancelRequested(ordinal) && !x.isUndone(a, ordinal)
+	return released && wanted
 }
 
 // replaces reports whether a rollout may replace an agent's command of an earlier one.
 func (x *index) replaces(a *activeRollout, earlier *rolloutRow, ordinal uint32) bool {
 	r := &a.row
 	return r.hasVersions() && earlier.hasVersions() && r.Artifact == earlier.Artifact && x.decidedAt(r) > x.decidedAt(earlier) &&
-		!r.Plan.KeepEarlier && a.reaches(ordinal)
+		!r.Plan.KeepEarlier && x.reaches(a, ordinal)
 }
 
 // decidedAt returns the log index at which an operator chose the version of a rollout. For follow-ups and
@@ -135,7 +137,7 @@ func (m *Machine) Rivals(agentID string) (byArtifact [][]Rival) {
 			}
 			rivals = append(rivals, Rival{
 				Command: a.row.command(agentID, m.index.agents[ordinal].region, row),
-				Reaches: a.reaches(ordinal) && !m.displacedLocked(a, ordinal), Replaceable: replaceable(row), KeepEarlier: a.row.Plan.KeepEarlier,
+				Reaches: m.index.reaches(a, ordinal) && !m.displacedLocked(a, ordinal), Replaceable: replaceable(row), KeepEarlier: a.row.Plan.KeepEarlier,
 			})
 		}
 		byArtifact = append(byArtifact, rivals)

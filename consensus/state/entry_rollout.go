@@ -143,6 +143,7 @@ func (e CreateRollout) create(t *tx) *api.Error {
 		t.abortFollowUps(row.RollbackOf)
 	}
 	t.addRollout(row, members)
+	t.noteRollback(&row)
 	if members.IsEmpty() && row.PerAgent { // an agent that is still installing the version gets a follow-up
 		t.leave(&row, members)
 	}

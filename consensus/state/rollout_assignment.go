@@ -55,6 +55,10 @@ type assignmentRow struct {
 	Done []byte `cbor:"22,keyasint,omitempty"`
 	// Overlaid is a bitmap of the agents that have a patch set, and have since installed an earlier one or rolled one back.
 	Overlaid []byte `cbor:"23,keyasint,omitempty"`
+	// UndoneAt is the log index of the latest rollback of the version, and RedoneAt that of the latest resume that has
+	// overruled one; see rollout_undone.go.
+	UndoneAt uint64 `cbor:"35,keyasint,omitempty"`
+	RedoneAt uint64 `cbor:"36,keyasint,omitempty"`
 	// Withdrawn means that the version was withdrawn. The assignment is aborted, and remains only for rollbacks.
 	Withdrawn bool `cbor:"24,keyasint,omitempty"`
 	// OfAgent means that the rollout is an update of the agent, and so are its follow-ups.

@@ -228,13 +228,16 @@ func (t *tx) leave(r *rolloutRow, agents *roaring.Bitmap) {
 // newest version failed is running an older version, and leaves that version's assignment as well.
 func (t *tx) leaveLatest(r *rolloutRow, ordinal uint32) {
 	x := t.machine.index
-	if a := x.assigned(ordinal, r.Artifact); a != nil && a.row.OfAgent && a.row.Index < r.Index {
-		t.leaveRepeated(a, r, ordinal)
-	}
 	latest := true
 	for _, a := range x.assignments {
 		if a.row.Artifact != r.Artifact || a.row.Index > r.Index || !a.covers(ordinal, &x.rows[ordinal].Agent) {
 			continue
+		}
+		if !a.precedes(r) { // it was resumed meanwhile
+			return
+		}
+		if !a.failed.Contains(ordinal) || a.row.OfAgent {
+			t.leaveRepeated(a, r, ordinal, latest)
 		}
 		if latest {
 			t.unassign(a, r)
@@ -251,32 +254,16 @@ func (t *tx) leaveLatest(r *rolloutRow, ordinal uint32) {
 	}
 }
 
-// leaveRepeated takes an agent off the earlier assignments of the version of latest, such as that for the canaries.
-// They would install the version again.
-func (t *tx) leaveRepeated(latest *assignment, r *rolloutRow, ordinal uint32) {
-	x := t.machine.index
-	agent := &x.rows[ordinal].Agent
-	for _, a := range x.assignments {
-		if a == latest || a.row.Artifact != r.Artifact || a.row.Version != latest.row.Version || !a.covers(ordinal, agent) {
-			continue
-		}
-		t.unassign(a, r)
-		a.kept.Remove(ordinal)
-		if a.covers(ordinal, agent) {
-			a.excluded.Add(ordinal)
-		}
-	}
-}
-
 // assigns reports whether an assignment is for the version that a rollback undoes.
 func (a *assignment) assigns(r *rolloutRow) bool {
-	return a.row.Artifact == r.Artifact && a.row.Version == r.Undoes && a.row.Index < r.Index
+	return a.row.Artifact == r.Artifact && a.row.Version == r.Undoes && a.precedes(r)
 }
 
 // unassign ends an assignment for the agents of a rollback, except for those that have not
 // rolled back yet.
 func (t *tx) unassign(a *assignment, r *rolloutRow) {
 	t.putAssignment(a)
+	t.noteUndone(a, r)
 	if a.row.Stops && r.RetryOf == "" {
 		a.row.UndoPlan = undoPlan(r)
 	}
@@ -319,6 +306,9 @@ func (x *index) undone(ordinal uint32, artifact, version string) *assignment {
 		case a.covers(ordinal, agent) && !a.failed.Contains(ordinal):
 			return nil
 		case a.row.Version == version && a.mayHaveReached(ordinal, agent) && !a.excluded.Contains(ordinal) && a.left(ordinal, agent):
+			if x.isRedone(a, ordinal) {
+				return nil
+			}
 			return a
 		}
 	}

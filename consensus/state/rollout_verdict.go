@@ -35,6 +35,7 @@ func (x *index) verdict(c candidate) api.Wait {
 		(*index).waitIfCancelled,
 		(*index).waitIfUnselected,
 		(*index).waitIfStopped,
+		(*index).waitIfUndone,
 		(*index).waitForWave,
 		(*index).waitIfExpired,
 		(*index).waitForRetry,
