@@ -85,7 +85,7 @@ func (m *Machine) rolloutLocked(id string) (api.Rollout, bool) {
 		Plan: row.Plan, RollbackOf: row.RollbackOf, Undoes: row.Undoes, RetryOf: row.RetryOf, FollowUpOf: row.FollowUpOf,
 		Agents: row.Agents + p.Joined, Wave: p.Wave, Waves: len(waves(&row)), Released: p.Released, OpenWave: p.wave(),
 		Counts: map[api.State]int{}, MovedAt: p.MovedAt, Cause: causeOf(p.State, p.Reason, p.Halt),
-		Lost: p.Evidence.Lost, Unwell: p.Evidence.Unwell, Ready: p.Evidence.Ready,
+		Lost: p.Evidence.Lost, Unwell: p.Evidence.Unwell, Ready: p.Evidence.Ready, Absent: int(p.absent().GetCardinality()),
 	}
 	if p.Evidence.Soaking > 0 && row.closedAt().IsZero() {
 		out.Soaking, out.SoakUntil = p.Evidence.Soaking, p.SoakUntil

@@ -41,6 +41,7 @@ func (m *Machine) Recount(r *api.Rollout, members *roaring.Bitmap) {
 	r.Regions, r.Concerns, r.MovedAt, r.SoakUntil = nil, nil, r.CreatedAt, time.Time{}
 	released, wave, offline := m.wavesOf(r.ID, members)
 	r.Released, r.Offline = int(released.GetCardinality()), int(offline.GetCardinality())
+	r.Absent = int(m.AbsentOf(r.ID).AndCardinality(members))
 	v, ok := m.openView(r.ID, "", "")
 	if !ok {
 		return

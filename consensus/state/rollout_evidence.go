@@ -40,6 +40,8 @@ type evidence struct {
 	Unchanged bool `cbor:"12,keyasint,omitempty"`
 	// Wiped means that the success was that of a machine whose agent has enrolled again since.
 	Wiped bool `cbor:"13,keyasint,omitempty"`
+	// Offline means that the agent was offline when its rollout expired, and has not been heard since.
+	Offline bool `cbor:"14,keyasint,omitempty"`
 }
 
 func (e *evidence) silent() bool {
@@ -162,6 +164,7 @@ func (a *activeRollout) hasSoak() bool {
 // seen records that an agent polls again. The time of its silence does not count towards its soak.
 func (t *tx) seen(row *executionRow) {
 	e := &row.Evidence
+	e.Offline = false
 	if !e.silent() {
 		return
 	}

@@ -127,6 +127,7 @@ func (t *tx) putExecution(c *command, row executionRow) {
 	if t.err != nil {
 		return
 	}
+	t.noteAbsent(c, p, &row)
 	if c.active.offline.Contains(c.ordinal) {
 		t.updateOffline(c, p, &row)
 	} else if c.outlivedByRenewal(&row) {

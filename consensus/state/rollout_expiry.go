@@ -80,6 +80,7 @@ func (t *tx) expireRollout(a *activeRollout) {
 	if !row.Stops {
 		rest.AndNot(t.preventFollowUps(a))
 	}
+	t.noteAbsentAtExpiry(a, p)
 	p.endPending(api.StateTimedOut)
 	switch {
 	case !row.PerAgent:

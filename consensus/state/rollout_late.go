@@ -25,16 +25,22 @@ func (r *rolloutRow) result(x *executionRow) api.State {
 	return r.stateOf(x)
 }
 
-// countLateSuccess adds a late success to the progress of its rollout. The waves have gone on without it.
+// countLateSuccess adds a late success to the progress of its rollout.
 func (t *tx) countLateSuccess(rollout, region string, state api.State) {
-	p, changed := t.progress[rollout]
-	if !changed {
-		if p = new(progressRow); !t.get(idKey(keyProgress, rollout), p) {
-			return
-		}
-		defer t.put(idKey(keyProgress, rollout), p)
+	t.amendProgress(rollout, func(p *progressRow) { p.countLate(region, state) })
+}
+
+// amendProgress changes the counts of a rollout without evaluating its waves, which have gone on meanwhile.
+func (t *tx) amendProgress(rollout string, amend func(*progressRow)) {
+	if p, loaded := t.progress[rollout]; loaded {
+		amend(p)
+		return
 	}
-	p.countLate(region, state)
+	var p progressRow
+	if t.get(idKey(keyProgress, rollout), &p) {
+		amend(&p)
+		t.put(idKey(keyProgress, rollout), &p)
+	}
 }
 
 // countLate books a late success in the agent's region. If the agent has moved since its timeout, that is another one.
@@ -100,6 +106,9 @@ func (t *tx) lateReport(c *command, r *api.Report, known *KnownParts) *api.Error
 	t.putScan(c.agentID, r, known)
 	if timedOut := as.Failure != nil && as.Failure.Class == api.ErrorDeadline; as.final() && !timedOut && c.rollout.installs() {
 		t.settle(c, &as) // no follow-up may install the version again
+	}
+	if t.uses(levelAbsent) && !as.lostLink() {
+		t.forgetAbsence(c)
 	}
 	if succeeded(as.State) && t.uses(LevelStops) {
 		t.countLateSuccess(c.rollout.ID, c.region, as.State)

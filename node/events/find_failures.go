@@ -36,7 +36,7 @@ func (rs *results) of(st *state.Machine, r *api.Rollout) (result, error) {
 		if err != nil {
 			return res, err
 		}
-		res = result{Finished(r), r.Failures(), decode(failed), decode(good)}
+		res = result{Finished(r), r.Failures(), roaring.AndNot(decode(failed), st.AbsentOf(r.ID)), decode(good)}
 	}
 	rs.this[r.ID] = res
 	return res, nil
