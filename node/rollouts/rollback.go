@@ -73,7 +73,7 @@ func (ro *Rollouts) RollBack(r *http.Request, req api.RollbackRequest) (any, err
 		return nil, err
 	}
 	entry := state.NewRollback(req, of, members)
-	warnings := ro.foresee(entry, holders, time.Now())
+	warnings := append(ro.foresee(entry, holders, time.Now()), withoutFailureLimit(entry)...)
 	if n := ro.replica.State().KeepersOf(of.ID, holders); n > 0 {
 		warnings = append(warnings, fmt.Sprintf("%d of the machines with the set %s keep its packages: they have installed another set since, and only the last one can be rolled back", n, of.Version))
 	}

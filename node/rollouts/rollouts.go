@@ -114,6 +114,7 @@ func (ro *Rollouts) Create(r *http.Request, req api.CreateRolloutRequest) (any, 
 	entry.Renews = ro.renews(entry)
 	warnings := ro.planForAllowances(r.Context(), entry)
 	warnings = append(warnings, ro.foresee(entry, ro.replica.State().Selected(entry.Selector), time.Now())...)
+	warnings = append(warnings, withoutFailureLimit(entry)...)
 	created, err := ro.addRollout(r.Context(), entry)
 	if err == nil {
 		web.Warn(r.Context(), append(ro.replica.Unknown(r.Context(), entry.Selector), warnings...)...)

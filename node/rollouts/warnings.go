@@ -43,6 +43,7 @@ func (ro *Rollouts) Preview(ctx context.Context, req api.CreateRolloutRequest, l
 	}
 	now := time.Now()
 	price.Warnings = append(price.Warnings, ro.foresee(e, members, now)...)
+	price.Warnings = append(price.Warnings, withoutFailureLimit(e)...)
 	calendars := calendarsOf(ro.replica.State(), e.Kind, e.Plan, members, roaring.New(), ro.survey(ctx).sighting)
 	price.Waves, price.End = forecastOfPlan(e.Plan, waves, calendars, now)
 	return nil
@@ -70,6 +71,17 @@ func (ro *Rollouts) foresee(e state.CreateRollout, members *roaring.Bitmap, now 
 		warnings = append(warnings, ro.withoutLabel(key, members))
 	}
 	return slices.DeleteFunc(warnings, func(w string) bool { return w == "" })
+}
+
+// withoutFailureLimit warns of waves that no number of failures halts. The node cannot add the CLI's default: the plan
+// is signed, and released clients leave the limit out when they mean "none".
+func withoutFailureLimit(e state.CreateRollout) []string {
+	inWaves := len(e.Plan.Waves)+len(e.Plan.RegionOrder) > 0
+	if !inWaves || e.Plan.MaxFailurePercent > 0 || !e.Kind.ChangesMachine() {
+		return nil
+	}
+	return []string{"the waves have no failure limit, so the last wave and later machines go on however many fail; " +
+		"set plan.max_failure_percent (--max-failure-ratio) to 10 as the CLI does, or to 100 if you want no limit"}
 }
 
 // emptyWaves warns of each wave that the rollout leaves out, because earlier waves have reached its total.
