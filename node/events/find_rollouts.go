@@ -32,6 +32,7 @@ const (
 type rolloutWatch struct {
 	activities map[string]activity // by rollout
 	results    *results
+	stuck      stuckWatch
 	all        replica.Memo[uint64, []api.Rollout] // by the applied index
 }
 
@@ -47,6 +48,7 @@ type activity struct {
 }
 
 func (w *rolloutWatch) noteActivity(st *state.Machine, seen observations, now time.Time) {
+	w.stuck.notePolls(seen)
 	downloaded := map[string]int64{}
 	for _, o := range seen {
 		for id, n := range o.Downloaded {
@@ -72,17 +74,15 @@ func (w *rolloutWatch) noteActivity(st *state.Machine, seen observations, now ti
 func (w *rolloutWatch) find(st *state.Machine, now time.Time) ([]state.Finding, error) {
 	all, _ := w.all.Get(st.Applied(), now, func() ([]api.Rollout, error) { return allRollouts(st), nil })
 	out, err := w.results.findFailed(st, all, now)
+	out = append(out, w.stuck.find(st, all, now)...) // these come first, because the first finding of a kind counts
 	for i := range all {
 		r := &all[i]
 		if f, ok := findHarm(st, r, now); ok {
 			out = append(out, f)
 		}
 		switch {
-		case r.State == api.RolloutHalted && (r.FollowUpOf == "" || r.Kind == api.KindRollback):
+		case r.State == api.RolloutHalted && !stoppedWithOriginal(r, all):
 			out = append(out, findHalt(r, all))
-		case r.State == api.RolloutHalted: // its original has the event
-		case r.State == api.RolloutPaused && r.Unfinished()+r.Soaking == 0 && r.FollowUpOf == "": // it looks finished, and keeps its version from new machines
-			out = append(out, ofRollout(api.EventRolloutWaiting, api.SeverityWarning, r, r.Agents, r.Agents))
 		case Failing(st, r) && now.Sub(r.CreatedAt) >= failingAfter:
 			out = append(out, ofRollout(api.EventRolloutFailing, api.SeverityWarning, r, r.Failures(), Finished(r)))
 		case Stalled(st, r, now) && now.Sub(w.activities[r.ID].moved) > patience(st):

@@ -39,6 +39,8 @@ type Observation struct {
 	Downloaded map[string]int64 `json:"downloaded"`
 	// Scheduled has the rollouts with a command that is waiting for its calendar, or for a hold.
 	Scheduled map[string]bool `json:"scheduled"`
+	// Stuck has the rollouts with a command that waits for a person, and why.
+	Stuck map[string]api.WaitCode `json:"stuck,omitempty"`
 	// Own is what the node's health checks have found.
 	Own []state.Finding `json:"own"`
 }
@@ -62,7 +64,7 @@ func (ev *Events) observation() Observation {
 
 // observe summarizes the last polls of agents.
 func observe(st *state.Machine, polls []*api.Presence, now time.Time) Observation {
-	o := Observation{Problems: map[api.EventKind][]byte{}, Downloaded: map[string]int64{}, Scheduled: map[string]bool{}}
+	o := Observation{Problems: map[api.EventKind][]byte{}, Downloaded: map[string]int64{}, Scheduled: map[string]bool{}, Stuck: map[string]api.WaitCode{}}
 	idle := st.Settings().Duration(api.SettingPollIdle)
 	punctual, returning := make([]string, 0, len(polls)), []string(nil)
 	problems := map[api.EventKind][]string{}
@@ -96,8 +98,12 @@ func (o *Observation) noteCommands(st *state.Machine, p *api.Presence) {
 	}
 	presence.EachStep(p, func(commandID string, s presence.Step) {
 		code := s.Wait.Code
+		rollout, _, _ := api.SplitCommandID(commandID)
+		if _, stuck := stuckWords[code]; stuck && st.Correlation(rollout) != "" {
+			o.Stuck[rollout] = max(o.Stuck[rollout], code)
+		}
 		if waits.IsCalendar(code) || code == waits.FetchWindow || code == waits.Hold { // a hold has its own event
-			if rollout, _, _ := api.SplitCommandID(commandID); !o.Scheduled[rollout] && st.RolloutSize(rollout) > 0 {
+			if !o.Scheduled[rollout] && st.RolloutSize(rollout) > 0 {
 				o.Scheduled[rollout] = true
 			}
 		}

@@ -12,7 +12,7 @@ import (
 
 // scopedWords replace the words that count or name what a reader with a scope does not see.
 var scopedWords = map[api.EventKind]wording{
-	api.EventRolloutHalted:   {"{rollout} has halted in wave {wave}", "see why: redflag rollout show {subject}"},
+	api.EventRolloutHalted:   {"{rollout} has halted in wave {wave}", seeRollout},
 	api.EventRegionSilent:    regionWords[api.EventRegionSilent], // without the names of nodes
 	api.EventSecurityOverdue: {"{agents} {has} overdue security updates{names}", regionWords[api.EventSecurityOverdue].advice},
 }
@@ -49,7 +49,7 @@ func (ev *Events) describeFor(v *view.View, e *state.Event, limit int) (_ api.Fl
 // affected agents already, and count is that of the whole event.
 func (ev *Events) narrowToRollout(v *view.View, own *state.Event, count int) bool {
 	r, err := v.Rollout(own.Subject)
-	if _, err := v.Rollout(own.Part); err != nil {
+	if _, err := v.Rollout(own.Part); err != nil && own.Kind != api.EventRolloutWaiting {
 		own.Part = ""
 	}
 	switch {

@@ -53,6 +53,7 @@ func (ev *Events) Watch(ctx context.Context) {
 			nextFleet = now.Add(ev.fleetRound())
 			seen := ev.gather(ctx, others)
 			rollouts.noteActivity(st, seen, ev.cfg.Clock())
+			rollouts.stuck.noteForecasts(ctx, seen, ev.cfg.WaitOf, ev.cfg.Clock())
 			rec.record(ctx, now, AgentKinds, agents.find(st, seen, ev.clonesAcross(ctx, seen), now))
 			rec.record(ctx, now, ownKinds, findOwn(st, seen))
 			if found, err := ev.Sites(); ev.checked(ctx, err) {

@@ -19,8 +19,11 @@ type wording struct{ summary, advice string }
 
 const whyFailed = "see why: redflag commands --failed --rollout {part}"
 
+// afterHalt names the resume last, because that sends the version to further machines.
+const afterHalt = seeRollout + "; then: redflag rollout {undo} {subject}; or, if the change is not to blame: redflag rollout resume {subject}"
+
 var rolloutWords = map[api.EventKind]wording{
-	api.EventRolloutHalted:   {"{rollout} has halted in wave {wave}: it failed on {share}", "see why: redflag rollout show {subject}; then resume, abort or roll back the rollout"},
+	api.EventRolloutHalted:   {"{rollout} has halted in wave {wave}: it failed on {share}", afterHalt},
 	api.EventRolloutFailing:  {"{rollout} has failed on {share} so far, and continues", whyFailed + "; to stop it: redflag rollout pause {subject}"},
 	api.EventRolloutWaiting:  {"{rollout} has been waiting in wave {wave} since {time}", "see what it is waiting for: redflag rollout show {subject}"},
 	api.EventRolloutFailed:   {"{rollout} failed on {share}{names}", whyFailed + "; then: redflag rollout retry {part}"},
@@ -86,6 +89,9 @@ func describeWith(st *state.Machine, e *state.Event, limit int, other map[api.Ev
 	if e.Kind == api.EventRegionSilent && e.Part != "" {
 		words = cutOffWords
 	}
+	if e.Kind == api.EventRolloutWaiting {
+		words = cmp.Or(stuckWords[api.WaitCode(e.Part)], words)
+	}
 	words = cmp.Or(other[e.Kind], words)
 	fill := placeholders(&e.Finding, slices.Sorted(slices.Values(out.Agents[:min(len(out.Agents), listedAgents)])))
 	out.Summary = text.OneLine(fill.Replace(words.summary)) // the values of an event are only the leader's claims
@@ -100,12 +106,12 @@ func describeWith(st *state.Machine, e *state.Event, limit int, other map[api.Ev
 func wordsFor(e *api.FleetEvent) wording {
 	subject, _, _ := strings.Cut(e.Subject, "/")
 	if words, ok := rolloutWords[e.Kind]; ok {
-		const decide = "see why: redflag rollout show {subject}; then resume or abort the rollout"
-		switch e.Rollout = subject; {
+		e.Rollout = subject
+		switch {
 		case e.Kind == api.EventRolloutHalted && e.Count == 0:
-			return wording{"{rollout} has halted in wave {wave}: no machine has proved it", decide}
+			return wording{"{rollout} has halted in wave {wave}: no machine has proved it", seeRollout + abortRollout + "; to go on without proof: redflag rollout resume {subject}"}
 		case e.Kind == api.EventRolloutWaiting && e.Count > 0: // only a paused one has a count
-			return wording{"{rollout} is paused, so no further machine gets its version", decide}
+			return stuckWords[stuckPaused]
 		}
 		return words
 	}
@@ -144,7 +150,12 @@ func placeholders(f *state.Finding, agents []string) *strings.Replacer {
 		first, names = agents[0], ": "+text.Some(agents, f.Count, len(agents))
 	}
 	what := strings.TrimSpace(string(f.Action) + " " + f.Artifact + " " + f.Version)
+	undo := "abort"
+	if f.Action == api.KindInstall || f.Action == api.KindUpdateAgent {
+		undo = "rollback"
+	}
 	return strings.NewReplacer(
+		"{undo}", undo,
 		"{kind}", string(f.Kind), "{cause}", api.CaveatCause(name).Words(), "{subject}", subject, "{name}", name, "{is}", is, "{has}", has, "{first}", first, "{names}", names,
 		"{site}", f.Subject, "{agents}", countAgents(f.Count)+" in "+subject, "{share}", fmt.Sprintf("%d of %s", f.Count, countAgents(f.Of)),
 		"{rollout}", fmt.Sprintf("rollout %s (%s)", subject, what), "{part}", cmp.Or(f.Part, subject), "{wave}", strconv.Itoa(f.Wave),

@@ -39,7 +39,7 @@ func checkQueue(mon *Monitor, v *healthView) Finding {
 		switch r := &v.rollouts[i]; {
 		case r.State == api.RolloutHalted:
 			halted = append(halted, Warn(fmt.Sprintf("rollout %s has halted: %s", r.ID, r.Reason),
-				fmt.Sprintf("see why: redflag rollout show %s; then resume, abort or roll back the rollout", r.ID)))
+				fmt.Sprintf("see why: redflag rollout show %s; then roll it back or abort it, or resume it if the change is not to blame", r.ID)))
 		case events.Failing(st, r):
 			others = append(others, Warn(fmt.Sprintf("rollout %s fails: %d of %d finished commands", r.ID, r.Failures(), events.Finished(r)),
 				"see why, and cancel it if necessary: redflag commands --failed --rollout "+r.ID))
