@@ -25,6 +25,7 @@ import (
 const (
 	// indexTime limits the request for a repository's index.
 	indexTime = time.Minute
+	maxHeader = 64 << 10 // bytes
 	// dirIndexes has the last index from each address, with the source's time of modification.
 	dirIndexes = "indexes"
 )
@@ -59,7 +60,7 @@ func (m *Manager) prepareRefresh(ctx context.Context, agent *local.Agent, r rpm.
 	if len(r.Addresses) == 0 || r.Addresses[0].HasSecret() {
 		return false
 	}
-	index, err := fetchIndex(ctx, r.Indexes[0], m.cached(dirIndexes, fmt.Sprintf("%x", sha256.Sum256([]byte(r.Indexes[0])))))
+	index, err := fetchIndex(ctx, agent, r.Indexes[0], m.cached(dirIndexes, fmt.Sprintf("%x", sha256.Sum256([]byte(r.Indexes[0])))))
 	if err != nil {
 		return false
 	}
@@ -96,20 +97,23 @@ func (m *Manager) fillCache(ctx context.Context, agent *local.Agent, r rpm.Repos
 	return nil
 }
 
-// fetchIndex asks the source, or the proxy of the environment. It opens no tunnel, which proxies refuse for port 80.
-// It keeps a copy in the file saved, and downloads the index only if the source has another.
-func fetchIndex(ctx context.Context, address, saved string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, indexTime)
-	defer cancel()
+// indexClient asks a source, or the proxy of the environment. It opens no tunnel, which proxies refuse for port 80.
+var indexClient = &http.Client{
+	Timeout:   indexTime,
+	Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true, MaxResponseHeaderBytes: maxHeader},
+}
+
+// fetchIndex returns the present index of a source, and puts the download into the site's bill. It keeps a copy in the
+// file saved, and downloads the index only if the source has another.
+func fetchIndex(ctx context.Context, agent *local.Agent, address, saved string) ([]byte, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
 	if err != nil {
 		return nil, err
 	}
-	req.Close = true
 	if info, err := os.Stat(saved); err == nil {
 		req.Header.Set("If-Modified-Since", info.ModTime().UTC().Format(http.TimeFormat))
 	}
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := indexClient.Do(req)
 	if err != nil {
 		return nil, err
 	}
@@ -124,6 +128,7 @@ func fetchIndex(ctx context.Context, address, saved string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	agent.ReportFetched(ctx, local.Fetched{Host: resp.Request.URL.Hostname(), Bytes: int64(len(b))})
 	// A time in the future, or of this second, would hide the next change.
 	modified, err := http.ParseTime(resp.Header.Get("Last-Modified"))
 	if err != nil || time.Since(modified) < time.Minute {
