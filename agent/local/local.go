@@ -6,7 +6,6 @@
 package local
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,7 +16,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -137,7 +135,7 @@ func (a *Agent) GetUpdate(ctx context.Context, r Request, path string, progress 
 			progress(min(done, c.Size-1))
 		}
 	})
-	if err != nil && strings.Contains(err.Error(), contentstore.ErrNoRoom.Error()) { // the agent sends the error as text
+	if is(err, contentstore.ErrNoRoom) {
 		return api.Failf(api.ErrorDisk, "%w", err)
 	}
 	if err != nil {
@@ -165,23 +163,6 @@ func (a *Agent) GetUpdate(ctx context.Context, r Request, path string, progress 
 		}
 		return setModified(path, state.Modified)
 	})
-}
-
-// IsHeld reports whether an error of Get forbids the caller to fetch the file from its origin.
-func IsHeld(err error) bool {
-	return err != nil && strings.Contains(err.Error(), contentstore.ErrHeld.Error()) // the agent sends the error as text
-}
-
-// WhyHeld returns the first part of the agent's reason for such an error, also from the output of a package manager; "" for
-// other errors. The rest of the reason is about commands that wait.
-func WhyHeld(err error) string {
-	if !IsHeld(err) {
-		return ""
-	}
-	_, reason, _ := strings.Cut(err.Error(), contentstore.ErrHeld.Error()+": ")
-	reason, _, _ = strings.Cut(reason, "\n")
-	reason, _, _ = strings.Cut(reason, ": ")
-	return cmp.Or(reason, contentstore.ErrHeld.Error())
 }
 
 // save writes exactly size bytes to a file that replaces the one at path once it is complete. It

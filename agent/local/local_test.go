@@ -11,6 +11,9 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+	"redflag/p2p/contentstore"
 )
 
 func TestSilentAgentCostsSeconds(t *testing.T) {
@@ -32,4 +35,11 @@ func TestStoppedAgentIsSilent(t *testing.T) {
 	_, err := a.Limit(t.Context())
 	require.Error(t, err)
 	require.True(t, a.Silent())
+}
+
+func TestRefusalsGoByTheirCode(t *testing.T) {
+	require.True(t, IsHeld(api.Errorf(RefusalCode(contentstore.ErrHeld), "other words")))
+	require.False(t, IsHeld(api.Errorf(RefusalCode(contentstore.ErrNoRoom), "%v", contentstore.ErrHeld)))
+	require.True(t, IsHeld(api.Errorf(api.CodeUnavailable, "held back by RedFlag: no allowance")), "an agent of 1.0.0")
+	require.False(t, IsHeld(nil))
 }

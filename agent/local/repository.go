@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -18,6 +17,8 @@ const (
 	PathRepository = "/v1/repository"
 	// TrailerError is the trailer of that answer which says why the file is incomplete.
 	TrailerError = "Redflag-Error"
+	// TrailerCode has the RefusalCode of that error.
+	TrailerCode = "Redflag-Error-Code"
 )
 
 // RepositoryFile is a file that the mesh cannot have, so that the machine's own repository has to provide it.
@@ -53,7 +54,7 @@ func (a *Agent) GetFromRepository(ctx context.Context, f RepositoryFile, path st
 	err = save(path, resp.Body, f.Size, func(int64) {})
 	_, _ = io.Copy(io.Discard, resp.Body) // the agent has counted the file when its answer ends
 	if why := resp.Trailer.Get(TrailerError); err != nil && why != "" {
-		return errors.New(why)
+		return &api.Error{Code: cmp.Or(api.Code(resp.Trailer.Get(TrailerCode)), api.CodeUnavailable), Message: why}
 	}
 	return err
 }

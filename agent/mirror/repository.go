@@ -29,7 +29,7 @@ func (m *Mirror) fromRepository(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	_, _ = io.Copy(io.Discard, r.Body) // only then does the server notice a caller that has gone
-	w.Header().Set("Trailer", local.TrailerError)
+	w.Header().Set("Trailer", local.TrailerError+", "+local.TrailerCode)
 	var received atomic.Int64
 	d := link.Download{
 		Name:     m.cfg.ID + " " + f.URL, // the site pays for each machine
@@ -51,6 +51,7 @@ func (m *Mirror) fromRepository(w http.ResponseWriter, r *http.Request) {
 	})
 	if err != nil {
 		w.Header().Set(local.TrailerError, secreturl.Redact(err.Error()))
+		w.Header().Set(local.TrailerCode, string(local.RefusalCode(err)))
 		return
 	}
 	m.cfg.Meter.Got(f.Size)

@@ -190,7 +190,11 @@ func answer(w http.ResponseWriter, value any, err error) {
 		if !ok {
 			e = api.Errorf(api.CodeUnavailable, "%v", err)
 		}
-		status, value = e.Code.HTTPStatus(), e
+		status = e.Code.HTTPStatus()
+		if code := local.RefusalCode(err); code != "" {
+			e = api.Errorf(code, "%v", err) // programs up to 1.0.0 go by the text
+		}
+		value = e
 	}
 	b, err := json.Marshal(value)
 	if err != nil {

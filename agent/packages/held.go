@@ -1,7 +1,6 @@
 package packages
 
 import (
-	"errors"
 	"maps"
 	"os"
 	"path/filepath"
@@ -31,13 +30,16 @@ func (m *Machine) noteHeld(result error, sources []lists.Source, open missed, be
 	if len(open) == 0 {
 		return os.RemoveAll(path)
 	}
-	h := held{At: began, Reason: local.WhyHeld(result)}
+	if result == nil {
+		return nil
+	}
+	h := held{At: began, Reason: local.WhyHeld(result.Error())}
 	if h.Reason == "" {
 		return nil
 	}
 	for line := range strings.Lines(result.Error()) {
 		for _, s := range sources {
-			if local.IsHeld(errors.New(line)) && slices.ContainsFunc(s.URLs, func(url string) bool { return strings.Contains(line, url) }) {
+			if local.WhyHeld(line) != "" && slices.ContainsFunc(s.URLs, func(url string) bool { return strings.Contains(line, url) }) {
 				h.Sources = append(h.Sources, s.Name)
 			}
 		}

@@ -48,7 +48,7 @@ func (a Action) RunPlugin(ctx context.Context, socket string, from io.Reader, to
 	dnf := &session{in: json.NewDecoder(io.LimitReader(from, maxRequest)), out: json.NewEncoder(to)}
 	switch err := a.fill(ctx, dnf, local.New(socket)); {
 	case local.IsHeld(err):
-		return dnf.out.Encode(question{Op: "stop", Args: args{"message": "RedFlag: " + local.WhyHeld(err)}})
+		return dnf.out.Encode(question{Op: "stop", Args: args{"message": "RedFlag: " + local.WhyHeld(err.Error())}})
 	case err != nil:
 		dnf.ask(question{Op: "log", Args: args{"level": "INFO", "message": "redflag: " + err.Error()}})
 	}
