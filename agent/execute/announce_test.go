@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/waits"
 )
 
 // TestAnnounce installs version 2.0 while a node answers in each possible way.
@@ -34,6 +35,14 @@ func TestAnnounce(t *testing.T) {
 		"tells and may not":       {api.AnnounceTell, giveBack, "1.0"},
 		"tells without a node":    {api.AnnounceTell, func(m *machine) { m.Unanswered() }, "2.0"},
 		"tells a node that hangs": {api.AnnounceTell, func(*machine) { time.Sleep(announceWait) }, "2.0"},
+		"tells a cut-off node that refuses": {api.AnnounceTell, func(m *machine) {
+			m.Refused([]api.Waiting{{CommandID: command(1).ID, Code: waits.Stopped, Reason: "paused"}})
+			m.Refused(nil)
+			m.Unanswered()
+			time.Sleep(time.Hour)
+			require.Equal(m.t, waits.Stopped, next(m.t, m.journal).Leave.Code)
+			giveBack(m)
+		}, "1.0"},
 		"asks without a node": {api.AnnounceAsk, func(m *machine) {
 			m.Unanswered()
 			time.Sleep(time.Hour)

@@ -359,3 +359,24 @@ func TestHookFailsAfterAChangeWasPutOff(t *testing.T) {
 	require.Equal(t, "ended: failed", m.agent(), "the machine is out of service")
 	require.Equal(t, "1.0", m.read("artifacts/app/current/app.bin"))
 }
+
+func TestEmptyPlanNeedsNoWindowAndNoTurn(t *testing.T) {
+	t.Parallel()
+	for _, fetched := range []bool{false, true} {
+		m := newTill(t, api.InstallPatches)
+		m.write("closed", closedWindow())
+		m.write("reboot-policy", "always")
+		m.send(api.Command{Kind: api.KindInstall, Artifact: "app", Version: "2.0", Announce: api.AnnounceAsk, Terms: &api.Terms{Turn: true, SkipsEmpty: true}})
+		if fetched {
+			require.Equal(t, closedByWindow, m.agent())
+		}
+		m.Dpkg(t, "--install", m.Path("pool", "redflag-probe_2.0.deb"))
+		before := m.state()
+		require.Equal(t, "ended: succeeded", m.agent())
+		require.Equal(t, before, m.state())
+		en, err := testJournal(t, m.Path("journal.db")).Get("r:a")
+		require.NoError(t, err)
+		require.True(t, en.Final.Log.Patches.Unchanged)
+		require.True(t, en.Final.Log.Patches.Versions.Had.Has(0))
+	}
+}

@@ -53,7 +53,7 @@ func (e *Executor) install(ctx context.Context, t *task) error {
 		case err != nil:
 			return err
 		case ok:
-			e.noteTried(ctx, t, *cur, true)
+			t.Install = &install.Progress{New: *cur}
 			return e.withoutChange(ctx, t)
 		}
 	}
@@ -128,8 +128,9 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 			}
 			return err
 		},
-		Stop:     t.agent.Done(),
-		NoReboot: !e.allowReboot,
+		Stop:       t.agent.Done(),
+		NoReboot:   !e.allowReboot,
+		SkipsEmpty: t.terms.SkipsEmpty,
 		Watch: func(s install.Stage) {
 			t.log.Debug("install stage", "stage", string(s))
 			e.setPhase(t, phaseOf(s))
@@ -156,6 +157,9 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 	}
 	job.Confirm = func(ctx context.Context, patient bool) error { return e.confirm(ctx, t, job, patient) }
 	err := e.blame(t, e.runJob(ctx, t, job))
+	if errors.Is(err, install.ErrUnchanged) {
+		return e.skipSet(ctx, t, job, err)
+	}
 	if out := job.Output(); out != "" {
 		t.Log = &api.ExecutionLog{Stdout: secreturl.Redact(out)}
 		if failed, ok := errors.AsType[*exec.ExitError](err); ok {
@@ -168,19 +172,13 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 		}
 		t.Log.Patches = t.Install.Patches
 	}
-	if err == nil && t.cmd.Kind == api.KindInstall {
-		e.noteTried(ctx, t, r, t.Install.ForKernel)
-	}
 	stopped := err != nil && ctx.Err() != nil
 	held := err != nil && t.agent.Err() != nil
 	if errors.Is(err, install.ErrRestart) || errors.Is(err, errNotJournalled) || errors.Is(err, errLater) || errors.Is(err, errLinkAtFault) || held {
 		return err
 	}
 	if r.Install.Kind() == api.InstallPatches && t.Install.Begun() {
-		// Scan after a patch set or its rollback, so that the operator does not have to request a scan.
-		if inv := e.inventory(ctx, t.log); ctx.Err() == nil {
-			t.Inventory = inv
-		}
+		e.scanAfterSet(ctx, t)
 	}
 	if err != nil && !stopped && (install.ClassOf(err) == api.ErrorVerify || errors.Is(err, p2p.ErrDisk)) {
 		// Do not serve a payload that differs from the signed one.
@@ -213,6 +211,9 @@ func (e *Executor) runJob(ctx context.Context, t *task, job *install.Job) error 
 	if job.Begun() {
 		return e.engine.Run(ctx, job)
 	}
+	if err := e.planAgain(ctx, t, job); err != nil {
+		return err
+	}
 	t.lacksParts = !t.Prefetched && how != nil && (how.Kind() == api.InstallPatches || len(how.Images) > 0)
 	if t.lacksParts && len(how.Images) > 0 {
 		if err := e.affordImages(ctx, t, how.Images); err != nil {
@@ -220,7 +221,7 @@ func (e *Executor) runJob(ctx context.Context, t *task, job *install.Job) error 
 		}
 	}
 	if t.lacksParts && (t.terms.Turn || e.changeGate(t) != nil) {
-		err := e.stageAhead(ctx, t, job.Progress)
+		err := e.stageAhead(ctx, t, job)
 		if err != nil && (ctx.Err() != nil || !errors.Is(err, patchset.ErrUnfinished)) { // else the change repairs, and fetches then
 			return err
 		}
@@ -236,14 +237,23 @@ func (e *Executor) runJob(ctx context.Context, t *task, job *install.Job) error 
 }
 
 // stageAhead downloads what the staging of an install would, and changes nothing.
-func (e *Executor) stageAhead(ctx context.Context, t *task, p install.Progress) error {
+func (e *Executor) stageAhead(ctx context.Context, t *task, job *install.Job) error {
 	e.setPhase(t, api.PhaseDownloading)
 	return e.withLink(ctx, t, func() error {
-		job := &install.Job{Progress: p, Log: t.log, Afford: e.affordPackages(t), Fill: func(w io.Writer) error { return e.copyPayload(w, &p.New) }}
-		err := e.engine.Prefetch(ctx, job)
-		t.Skipped = job.Skipped
+		skipped, err := e.prefetch(ctx, job, job.Afford)
+		t.Skipped = skipped
 		return err
 	})
+}
+
+// prefetch stages a copy of a job, and returns its Skipped. The job takes the copy's progress only if nothing is left to do.
+func (e *Executor) prefetch(ctx context.Context, job *install.Job, afford patchset.Afford) (skipped int, err error) {
+	ahead := &install.Job{Progress: job.Progress, Log: job.Log, Afford: afford, Fill: job.Fill, NoReboot: job.NoReboot, SkipsEmpty: job.SkipsEmpty}
+	err = e.engine.Prefetch(ctx, ahead)
+	if errors.Is(err, install.ErrUnchanged) {
+		job.Progress = ahead.Progress
+	}
+	return ahead.Skipped, err
 }
 
 // stageAndRun runs a job that uses the link until it has staged, and takes the machine only then.

@@ -3,10 +3,13 @@ package execute
 import (
 	"cmp"
 	"context"
+	"errors"
+	"io"
 
 	"redflag/agent/install"
+	"redflag/agent/journal"
+	"redflag/agent/local"
 	"redflag/agent/process"
-	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/telemetry"
 )
@@ -24,7 +27,14 @@ func (e *Executor) prefetchPatches(ctx context.Context, t *task) error {
 	if err != nil {
 		return err
 	}
-	return e.stageAhead(ctx, t, install.Progress{New: record})
+	err = e.stageAhead(ctx, t, &install.Job{
+		Progress: install.Progress{New: record}, Log: t.log, Afford: e.affordPackages(t), SkipsEmpty: true,
+		Fill: func(w io.Writer) error { return e.copyPayload(w, &record) },
+	})
+	if errors.Is(err, install.ErrUnchanged) {
+		return nil
+	}
+	return err
 }
 
 // rehearsePatches reports what the machine would do with a proposed patch set.
@@ -43,18 +53,68 @@ func (e *Executor) rehearsePatches(ctx context.Context, t *task) error {
 	return err
 }
 
-// noteTried adds to the result of a patch set whether the machine runs it, so that its wave knows whether it is proof.
-// kernel says whether a pending kernel may be that of the set.
-func (e *Executor) noteTried(ctx context.Context, t *task, r versions.Record, kernel bool) {
-	if r.Install.Kind() != api.InstallPatches {
+// skipSet ends the install of a patch set that has nothing to do. It scans, because the nodes have expected otherwise.
+func (e *Executor) skipSet(ctx context.Context, t *task, job *install.Job, why error) error {
+	t.Install = &job.Progress
+	t.lacksParts = false
+	t.Log = &api.ExecutionLog{Stdout: why.Error() + "\n"}
+	e.ifStill(t, func() { e.scanAfterSet(ctx, t) })
+	return e.withoutChange(ctx, t)
+}
+
+// scanAfterSet adds a scan to the report of a patch set or its rollback, so that the operator does not have to request one.
+func (e *Executor) scanAfterSet(ctx context.Context, t *task) {
+	inv := e.inventory(ctx, t.log)
+	if ctx.Err() == nil {
+		t.Inventory = inv
+	}
+}
+
+// planAgain returns install.ErrUnchanged if a patch set that has fetched its packages would wait at its gate, although
+// the machine has got them since. It downloads no package, and leaves other errors to the install.
+func (e *Executor) planAgain(ctx context.Context, t *task, job *install.Job) error {
+	maySkip := job.SkipsEmpty && t.Prefetched && installsSet(t.Entry)
+	if !maySkip || e.changeGate(t) == nil {
+		return nil
+	}
+	noPackages := func(context.Context, *api.PatchSet, []api.PackageChange, func(api.PatchPackage) local.Request) error {
+		return errLater
+	}
+	if _, err := e.prefetch(ctx, job, noPackages); errors.Is(err, install.ErrUnchanged) {
+		return err
+	}
+	return nil
+}
+
+// wakeSets gives the patch sets that wait for their change another attempt after that of done, which may have left
+// them nothing to do. The caller holds e.mu.
+func (e *Executor) wakeSets(done *task) {
+	for _, t := range e.tasks {
+		ready := t.state == stateWaiting && t.needs == needsChange
+		maySkip := t.payload == api.InstallPatches && t.terms.SkipsEmpty
+		if ready && maySkip && sameFiles(t, done) {
+			t.needs = needsNothing
+		}
+	}
+}
+
+func installsSet(en *journal.Entry) bool {
+	return en.Command.Kind == api.KindInstall && en.Install != nil && en.Install.New.Install.Kind() == api.InstallPatches
+}
+
+// noteProof completes the result of a patch set whose command has ended with outcome. It follows the hooks, which may
+// start services again.
+func (e *Executor) noteProof(t *task, outcome error) {
+	if !installsSet(t.Entry) || (outcome != nil && !t.Install.Begun()) {
 		return
 	}
+	result, err := e.engine.PatchResult(t.agent, *t.Install)
+	if err != nil {
+		t.log.Warn("machine not compared with the patch set", telemetry.KeyError, err)
+	}
+	e.mu.Lock()
+	result.Unchanged = !t.has(noReturn)
+	e.mu.Unlock()
 	t.Log = cmp.Or(t.Log, &api.ExecutionLog{})
-	t.Log.Patches = cmp.Or(t.Log.Patches, &api.PatchResult{})
-	tried, err := e.engine.RunsSet(ctx, r, kernel)
-	if err != nil { // then the nodes go by the number of installed packages
-		t.log.Warn("packages not compared with the patch set", telemetry.KeyError, err)
-		return
-	}
-	t.Log.Patches.Tried = &tried
+	t.Log.Patches = result
 }

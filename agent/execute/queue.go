@@ -119,19 +119,28 @@ func (t *task) hurries() bool { return t.terms.Urgent || t.cmd.Kind == api.KindR
 
 // whileStill runs f, which reads the machine's packages, while no command changes them. t is nil for a
 // scheduled scan. The error is errLater if the machine is changing.
-func (e *Executor) whileStill(t *task, f func() error) error {
-	e.scanning.Lock()
-	defer e.scanning.Unlock()
-	e.mu.Lock()
-	changing := e.changer(t) != nil
-	e.mu.Unlock()
+func (e *Executor) whileStill(t *task, f func() error) (err error) {
+	ran := e.ifStill(t, func() { err = f() })
 	switch {
-	case !changing:
-		return f()
+	case ran:
+		return err
 	case t == nil:
 		return errLater
 	}
 	return e.later(t, needsStill)
+}
+
+// ifStill runs f unless another task than t is changing the machine, and reports whether it has.
+func (e *Executor) ifStill(t *task, f func()) bool {
+	e.scanning.Lock()
+	defer e.scanning.Unlock()
+	e.mu.Lock()
+	still := e.changer(t) == nil
+	e.mu.Unlock()
+	if still {
+		f()
+	}
+	return still
 }
 
 // awaitStill returns when no scan and no look of a soak is in progress.

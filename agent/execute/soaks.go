@@ -11,6 +11,7 @@ import (
 	"redflag/agent/install"
 	"redflag/agent/journal"
 	"redflag/agent/soak"
+	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/telemetry"
 )
@@ -98,8 +99,9 @@ func (e *Executor) Soaks() (reports []api.SoakReport) {
 // activeSoak is a soak with the journal entry of its command.
 type activeSoak struct {
 	soak.Soak
-	entry *journal.Entry
-	began time.Time
+	entry   *journal.Entry
+	version *versions.Record // nil for a command without one
+	began   time.Time
 }
 
 // RunSoaks checks the machine for as long as the nodes list soaks, until ctx ends. Without any it does nothing.
@@ -147,10 +149,11 @@ func (e *Executor) openSoak(ctx context.Context, id string, started time.Time) *
 	s.Record = *en.Soak
 	within := bootTime
 	if cmd := en.Command; cmd.Artifact != "" && cmd.Kind != api.KindRunModule {
-		switch r, err := e.versions.Current(cmd.Artifact); {
+		switch r, err := e.soakedVersion(en); {
 		case err != nil:
 			s.Problem = cmp.Or(s.Problem, "the agent cannot read which health checks to run: "+err.Error())
 		case r != nil:
+			s.version = r
 			s.Check = e.engine.Checker(*r, e.log)
 			if r.Install != nil {
 				within = max(within, time.Duration(r.Install.CheckWithin))
@@ -161,6 +164,14 @@ func (e *Executor) openSoak(ctx context.Context, id string, started time.Time) *
 		s.Starting = started.Add(within)
 	}
 	return s
+}
+
+// soakedVersion returns the version whose checks the soak of a command runs, or nil. A patch set need not be the current one.
+func (e *Executor) soakedVersion(en *journal.Entry) (*versions.Record, error) {
+	if installsSet(en) {
+		return &en.Install.New, nil
+	}
+	return e.versions.Current(en.Command.Artifact)
 }
 
 // look looks at the machine for a soak, and reports whether the result is known. It is not while another
@@ -177,6 +188,9 @@ func (e *Executor) look(ctx context.Context, s *activeSoak) bool {
 	well := !busy && s.Look(ctx)
 	if s.Problem != had {
 		e.log.Warn("machine failed its soak", telemetry.KeyCommand, id, "problem", s.Problem)
+		if err := e.engine.SoakFailed(context.WithoutCancel(ctx), s.version, s.Broken()); err != nil {
+			e.log.Warn("harm of the patch set not recorded", telemetry.KeyCommand, id, telemetry.KeyError, err)
+		}
 	}
 	if s.entry.Final != nil && (s.Problem != had || s.Looked != looked || !s.Restarted.Equal(restarted)) {
 		s.entry.Soak = &s.Record

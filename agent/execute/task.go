@@ -136,7 +136,9 @@ func (e *Executor) execute(t *task) error {
 		t.log.Info("command continues at the next start", telemetry.KeyError, err)
 		return nil //nolint:nilerr // the end was asked for; the journal has the command
 	}
-	if err := e.finish(t, e.afterChange(t, err)); err != nil {
+	err = e.afterChange(t, err)
+	e.noteProof(t, err)
+	if err := e.finish(t, err); err != nil {
 		return err
 	}
 	e.removeTask(t)
@@ -149,6 +151,7 @@ func (e *Executor) removeTask(t *task) {
 	e.update(func() {
 		if t.has(useOfMachine) {
 			e.changes++
+			e.wakeSets(t)
 		}
 		e.tasks = slices.DeleteFunc(e.tasks, func(o *task) bool { return o == t })
 	})

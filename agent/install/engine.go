@@ -94,7 +94,7 @@ func (e *Engine) Holds(ctx context.Context, r versions.Record, log hclog.Logger)
 	}
 	err = how.holds(ctx, job)
 	if err == nil {
-		err = checks.Run(ctx, job.how().Checks, &job.out)
+		err = checks.Run(ctx, e.checksOf(job), &job.out)
 	}
 	return e.explain(job, err)
 }

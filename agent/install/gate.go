@@ -1,6 +1,7 @@
 package install
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -49,15 +50,15 @@ func (e *Engine) check(ctx context.Context, job *Job) error {
 	if err := e.reachesNode(ctx, job); err != nil {
 		return err
 	}
-	wanted := job.how().Checks
+	wanted := e.checksOf(job)
 	if len(wanted) == 0 {
 		return nil
 	}
-	within := time.Duration(job.how().CheckWithin)
-	if within == 0 {
-		within = gateWithin
-	}
-	return gate(ctx, within, &job.out.Tail, func(ctx context.Context, out io.Writer) error { return checks.Run(ctx, wanted, out) })
+	return gate(ctx, job.checkWithin(), &job.out.Tail, func(ctx context.Context, out io.Writer) error { return checks.Run(ctx, wanted, out) })
+}
+
+func (j *Job) checkWithin() time.Duration {
+	return cmp.Or(time.Duration(j.how().CheckWithin), gateWithin)
 }
 
 // gate repeats a round of checks until it passes or the time is over. out gets the output of the

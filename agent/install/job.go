@@ -64,6 +64,11 @@ type Progress struct {
 	Stuck string       `json:"stuck,omitempty"`
 	// Patches is what a patch set has changed, observed afterwards.
 	Patches *api.PatchResult `json:"patches,omitempty"`
+	// Release is that of the operating system before a patch set, which may change it. Agents up to 1.0.0 have noted none.
+	Release string `json:"release,omitempty"`
+	// Empty says that a patch set changes no package. Stays is then the directory of the set that remains current, if any.
+	Empty bool   `json:"empty,omitempty"`
+	Stays string `json:"stays,omitempty"`
 	// Broken lists the packages of a patch set that could not be configured, and are undone.
 	Broken []api.PackageChange `json:"broken,omitempty"`
 	// ForKernel says that a patch set restarts the machine for a newer kernel.
@@ -115,6 +120,8 @@ type Job struct {
 	BeforeRestart func(ctx context.Context, undo bool) error
 	// NoReboot says that the machine's owner allows no restart for a patch set.
 	NoReboot bool
+	// SkipsEmpty allows ErrUnchanged; see api.Terms.
+	SkipsEmpty bool
 	// Confirm returns an api.ErrorHealth if the change has cut the machine off from the nodes; it may be nil. With patient
 	// it waits out an outage. Any other error ends Run, and the next Run continues here.
 	Confirm func(ctx context.Context, patient bool) error

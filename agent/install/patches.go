@@ -38,6 +38,8 @@ type patchInstaller struct {
 	host *Host
 }
 
+func (e *Engine) patches() *patchInstaller { return &patchInstaller{fileInstaller{e.Store}, &e.Host} }
+
 // manager returns the package manager of the machine.
 func (p *patchInstaller) manager() (packages.Manager, error) {
 	if err := p.host.mayChangePackages(); err != nil {
@@ -70,6 +72,9 @@ func (p *patchInstaller) current(job *Job) (packages.Manager, *patchset.Job, err
 		return nil, nil, err
 	}
 	work, err := p.patchJob(job, job.New, job.Kept)
+	if err == nil && job.Release != "" {
+		work.LimitTo(job.Release)
+	}
 	return manager, work, err
 }
 
@@ -90,11 +95,24 @@ func (p *patchInstaller) stage(ctx context.Context, job *Job) error {
 	if err := p.fileInstaller.stage(ctx, job); err != nil {
 		return err
 	}
+	if !job.Kept {
+		job.Release = p.host.Machine.Facts().Release()
+	}
 	manager, work, err := p.current(job)
 	if err != nil {
 		return err
 	}
-	work.BeforeRepair = job.Begin
+	if err := p.deriveHarm(ctx, job); err != nil {
+		return err
+	}
+	if work.OtherRelease() {
+		return skipOtherRelease(job, work)
+	}
+	repaired := false
+	work.BeforeRepair = func() error {
+		repaired = true
+		return job.begin()
+	}
 	if job.Kept {
 		if err := p.planReturn(ctx, job); err != nil {
 			return err
@@ -111,6 +129,16 @@ func (p *patchInstaller) stage(ctx context.Context, job *Job) error {
 	changes := plan.Changes
 	job.Skipped = len(plan.Result.Sources)
 	job.Log.Info("patch set prepared", "packages", len(changes), "kept_back", len(plan.Result.Kept))
+	finishesEarlier := repaired || (job.how().Reboot == api.RebootAlways && p.missedRestart(job))
+	job.Empty = !job.Kept && plan.Empty() && !finishesEarlier
+	if job.Empty && job.SkipsEmpty {
+		if err := p.skipEmpty(ctx, job, plan); err != nil {
+			return err
+		}
+	}
+	if job.ahead {
+		return nil
+	}
 	if err := p.recordServices(ctx, job); err != nil {
 		return err
 	}
@@ -153,6 +181,9 @@ func (p *patchInstaller) configuration(job *Job, manager packages.Manager) confi
 
 // begun implements beginner. It records the services and the configuration as the owner's hooks have left them.
 func (p *patchInstaller) begun(ctx context.Context, job *Job) error {
+	if err := p.noteChange(job); err != nil {
+		return err
+	}
 	if err := p.recordDrained(ctx, job); err != nil {
 		return err
 	}
@@ -359,7 +390,14 @@ func (p *patchInstaller) holds(ctx context.Context, job *Job) error {
 	if isBefore(&job.New) {
 		return nil
 	}
-	err := p.observe(ctx, job)
+	broken, err := p.ownHarm(ctx, job)
+	if err != nil {
+		return err
+	}
+	if len(broken) > 0 {
+		return errors.New(broken[0].symptom)
+	}
+	err = p.observe(ctx, job)
 	if err == nil && job.Patches != nil && len(job.Patches.Kept) > 0 {
 		err = fmt.Errorf("%d packages were kept back: %s", len(job.Patches.Kept), names(job.Patches.Kept))
 	}
@@ -376,19 +414,22 @@ func names(all []api.KeptPackage) string {
 	return text.Some(out, len(all), most)
 }
 
-// failed records the state of the machine's packages after a failure.
+// failed records the state of the machine's packages after a failure, and what the set has left broken.
 func (p *patchInstaller) failed(ctx context.Context, job *Job) error {
 	err := p.observe(ctx, job)
 	if job.Patches != nil { // the cause of the failure is known
-		return nil
+		err = nil
 	}
-	return err
+	if job.Kept {
+		return err
+	}
+	return errors.Join(err, p.noteHarm(ctx, &job.New))
 }
 
 func (p *patchInstaller) cleanup(ctx context.Context, job *Job) error {
 	err := errors.Join(os.RemoveAll(p.store.Path(job.New.Name, dirPatches)), os.RemoveAll(p.store.Path(job.New.Name, fileRestoring)), os.RemoveAll(p.transactionDir(job)))
 	if job.Stage == StageCleaning { // a change that is put off keeps its copies
-		err = errors.Join(err, p.releaseKernel(ctx, job), p.pruneSaved(job.New.Name))
+		err = errors.Join(err, p.releaseKernel(ctx, job), p.keepEarlier(job), p.pruneSaved(job.New.Name))
 	}
 	return err
 }

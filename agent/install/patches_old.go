@@ -1,6 +1,10 @@
 package install
 
 import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
 	"slices"
 
 	"redflag/agent/packages/patchset"
@@ -37,4 +41,15 @@ func (p *patchInstaller) deriveUndo(job *Job, set, before *versions.Record) (und
 		}
 	}
 	return undo, nil
+}
+
+// deriveHarm stands in for fileHarm, which agents up to 1.0.0 have not written. If their last set has failed, its
+// record says what ran before.
+func (p *patchInstaller) deriveHarm(ctx context.Context, job *Job) error {
+	_, err := os.Stat(p.store.Path(job.New.Name, fileHarm))
+	failed := job.Old != nil && job.Old.Unproven
+	if failed && errors.Is(err, fs.ErrNotExist) {
+		return p.noteHarm(ctx, job.Old)
+	}
+	return nil
 }

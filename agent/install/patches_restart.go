@@ -26,6 +26,8 @@ type restarts struct {
 	RejectedBy string `json:"rejected_by,omitempty"`
 	// Rejected has the releases of such kernels that are still installed. The rollback of a newer one can uncover them.
 	Rejected []string `json:"rejected,omitempty"`
+	// ChangedIn is the boot in which a set that always restarts has last begun to install packages.
+	ChangedIn string `json:"changed_in,omitempty"`
 	// Refused says why the machine did not restart in the boot BootID.
 	Refused string `json:"refused,omitempty"`
 	BootID  string `json:"boot_id,omitempty"`
@@ -62,13 +64,33 @@ func (p *patchInstaller) restart(ctx context.Context, job *Job) (Restart, error)
 		job.ForKernel = job.New.Version == last.RejectedBy
 	}
 	why := p.host.Machine.PackagesNeedReboot(ctx)
-	if policy == api.RebootAlways || job.ForKernel || last.Refused != "" || (why != nil && *why != "") {
+	requested := why != nil && *why != ""
+	owed := job.ForKernel || last.Refused != "" || requested
+	if owed || (policy == api.RebootAlways && !job.Empty) {
 		return RestartSystem, nil
 	}
 	if why == nil {
 		fmt.Fprintln(&job.out, "The package manager has not said whether the machine needs a restart; dnf needs the package dnf-utils for that.")
 	}
 	return RestartNone, nil
+}
+
+// noteChange records that a set which always restarts begins to install packages.
+func (p *patchInstaller) noteChange(job *Job) error {
+	if job.Empty || job.how().Reboot != api.RebootAlways {
+		return nil
+	}
+	r, _ := p.restarts(job.New.Name) // a damaged file is replaced
+	r.ChangedIn, _ = p.host.BootID() // without one the machine does not restart either
+	return durable.WriteJSON(p.store.Path(job.New.Name, fileRestarts), r)
+}
+
+// missedRestart reports whether the current set has left its packages, and has failed before its restart.
+func (p *patchInstaller) missedRestart(job *Job) bool {
+	r, _ := p.restarts(job.New.Name) // restart reports the error
+	boot, err := p.host.BootID()
+	failed := job.Old != nil && job.Old.Unproven
+	return failed && err == nil && r.ChangedIn == boot
 }
 
 // verifyKernel returns an error if the machine has restarted for a kernel, and runs an older one.
@@ -107,6 +129,6 @@ func (p *patchInstaller) postpone(job *Job, why error) {
 
 // RefusedReboot says why the machine has not restarted for a patch set since it booted, or "".
 func (e *Engine) RefusedReboot() string {
-	r, _ := (&patchInstaller{fileInstaller{e.Store}, &e.Host}).restarts(api.PatchesArtifact) // without the file none is known
+	r, _ := e.patches().restarts(api.PatchesArtifact) // without the file none is known
 	return r.Refused
 }

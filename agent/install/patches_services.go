@@ -1,7 +1,6 @@
 package install
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +12,7 @@ import (
 
 	"redflag/agent/packages/transaction"
 	"redflag/agent/system"
+	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/backoff"
 	"redflag/internal/durable"
@@ -41,11 +41,17 @@ type running struct {
 	Daemons map[string]system.Service `json:"daemons"`
 	// Drained lists the daemons that the hooks have stopped. Only a restart starts them before the checks.
 	Drained []string `json:"drained,omitempty"`
+	// Checks has the health checks of the set that passed.
+	Checks []api.HealthCheck `json:"checks,omitempty"`
 }
 
-// recordServices records which services run before the install. If the last install has failed, its
-// record still counts: it may be that install which stopped them.
+// recordServices records which services run and which checks pass before the install. A service that the same
+// set has broken earlier counts as running, and one that another set has broken does not.
 func (p *patchInstaller) recordServices(ctx context.Context, job *Job) error {
+	broken, err := p.reviewHarm(ctx, job)
+	if err != nil && !job.Kept { // a rollback does without
+		return err
+	}
 	services, stopped, err := p.services(ctx)
 	if err != nil {
 		return err
@@ -59,22 +65,22 @@ func (p *patchInstaller) recordServices(ctx context.Context, job *Job) error {
 			now.Daemons[s.Name] = s
 		}
 	}
-	if !job.Kept && job.Old != nil && job.Old.Unproven {
-		before, wasStopped, err := p.recorded(p.store.Files(job.Old, fileRunning), p.store.Files(job.Old, fileStopped))
-		if err != nil {
-			return err
+	for _, h := range broken {
+		s, loaded := services[h.Service]
+		if h.Set != job.New.Version {
+			delete(now.Daemons, h.Service)
+			stopped = append(stopped, h.Service)
+			continue
 		}
-		if wasStopped != nil {
-			stopped = slices.DeleteFunc(stopped, func(name string) bool { return !slices.Contains(wasStopped, name) })
+		stopped = slices.DeleteFunc(stopped, func(name string) bool { return name == h.Service })
+		if loaded {
+			s.Restarts = 0 // they are no habit of the service
+			now.Daemons[h.Service] = s
 		}
-		for name, s := range before.Daemons {
-			switch {
-			case s.Enabled && !services[name].Enabled: // an administrator has given it up
-				stopped = append(stopped, name)
-			case job.Old.Version == job.New.Version && (s.Enabled || before.BootID == now.BootID):
-				s.Running = services[name].Running
-				now.Daemons[name] = s
-			}
+	}
+	for _, c := range job.how().Checks {
+		if runCheck(ctx, c) == nil {
+			now.Checks = append(now.Checks, c)
 		}
 	}
 	return errors.Join(
@@ -86,7 +92,7 @@ func (p *patchInstaller) recordServices(ctx context.Context, job *Job) error {
 // recordDrained records which services have stopped since recordServices, while the owner's hooks ran.
 func (p *patchInstaller) recordDrained(ctx context.Context, job *Job) error {
 	file := p.store.Files(&job.New, fileRunning)
-	before, _, err := p.recorded(file, p.store.Files(&job.New, fileStopped))
+	before, _, err := p.recorded(&job.New)
 	if err != nil || len(before.Daemons) == 0 {
 		return err
 	}
@@ -106,11 +112,11 @@ func (p *patchInstaller) recordDrained(ctx context.Context, job *Job) error {
 }
 
 // recorded reads the files of recordServices. One that is missing gives a zero value.
-func (p *patchInstaller) recorded(runningFile, stoppedFile string) (before running, stopped []string, err error) {
-	if err := durable.ReadJSON(runningFile, maxServices, &before); err != nil && !errors.Is(err, fs.ErrNotExist) {
+func (p *patchInstaller) recorded(set *versions.Record) (before running, stopped []string, err error) {
+	if err := durable.ReadJSON(p.store.Files(set, fileRunning), maxServices, &before); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return before, nil, err
 	}
-	b, err := durable.ReadFile(stoppedFile, maxServices)
+	b, err := durable.ReadFile(p.store.Files(set, fileStopped), maxServices)
 	if errors.Is(err, fs.ErrNotExist) {
 		return before, nil, nil
 	}
@@ -131,23 +137,16 @@ func (p *patchInstaller) services(ctx context.Context, named ...string) (all map
 // verifyServices returns an error if a service that ran before the install does not run now, or a new one
 // has failed. It waits for services that are still starting, as they are after a reboot.
 func (p *patchInstaller) verifyServices(ctx context.Context, job *Job) error {
-	before, stopped, err := p.recorded(p.store.Files(&job.New, fileRunning), p.store.Files(&job.New, fileStopped))
+	before, stopped, err := p.recorded(&job.New)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := transaction.UntilStop(ctx, job.Stop)
 	defer cancel()
-	boot, _ := p.host.BootID()
-	w := serviceWait{
-		before: before.Daemons, stopped: stopped, rebooted: before.BootID != "" && boot != before.BootID,
-		within: cmp.Or(time.Duration(job.how().CheckWithin), gateWithin), since: time.Now(),
-	}
-	if !w.rebooted {
-		maps.DeleteFunc(w.before, func(name string, _ system.Service) bool { return slices.Contains(before.Drained, name) })
-		w.stopped = append(w.stopped, before.Drained...)
-	}
+	w := p.newServiceWait(before, stopped)
+	w.within = job.checkWithin()
 	for deadline := time.Now().Add(job.timeout()); ; backoff.Sleep(ctx, servicesPause) {
-		now, failed, err := p.services(ctx, slices.Collect(maps.Keys(before.Daemons))...)
+		now, failed, err := p.services(ctx, w.daemons()...)
 		final := false
 		if err == nil {
 			final, err = w.look(now, failed)
@@ -172,6 +171,19 @@ type serviceWait struct {
 	last  map[string]system.Service // the previous look
 	fine  bool                      // it has found nothing
 }
+
+// newServiceWait takes what recordServices has recorded.
+func (p *patchInstaller) newServiceWait(before running, stopped []string) *serviceWait {
+	boot, _ := p.host.BootID()
+	w := &serviceWait{before: before.Daemons, stopped: stopped, rebooted: before.BootID != "" && boot != before.BootID, since: time.Now()}
+	if !w.rebooted {
+		maps.DeleteFunc(w.before, func(name string, _ system.Service) bool { return slices.Contains(before.Drained, name) })
+		w.stopped = append(w.stopped, before.Drained...)
+	}
+	return w
+}
+
+func (w *serviceWait) daemons() []string { return slices.Collect(maps.Keys(w.before)) }
 
 // look returns an error that names the services which the install may have stopped. final is true if
 // another look is not needed.

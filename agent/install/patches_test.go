@@ -92,9 +92,9 @@ func TestMachineRunsASetIfItHasOneOfItsPackages(t *testing.T) {
 		require.NoError(t, b.install(t, r, set))
 		current, err := b.engine(t).Store.Current("app")
 		require.NoError(t, err)
-		runs, err := b.engine(t).RunsSet(t.Context(), *current, true)
+		result, err := b.engine(t).PatchResult(t.Context(), Progress{New: *current})
 		require.NoError(t, err)
-		require.Equal(t, want, runs, name)
+		require.Equal(t, want, *result.Tried, name)
 	}
 }
 

@@ -25,8 +25,7 @@ func (e *Engine) Rehearse(ctx context.Context, proposal api.Content, out io.Writ
 		return nil, fmt.Errorf("make a directory for the rehearsal: %w", err)
 	}
 	defer os.RemoveAll(dir) //nolint:errcheck // the next rehearsal removes it
-	p := &patchInstaller{fileInstaller{e.Store}, &e.Host}
-	manager, err := p.manager()
+	manager, err := e.patches().manager()
 	if err != nil {
 		return nil, err
 	}
@@ -37,6 +36,10 @@ func (e *Engine) Rehearse(ctx context.Context, proposal api.Content, out io.Writ
 	}
 	if job.Set, err = readSet(job.File); err != nil {
 		return nil, err
+	}
+	job.LimitTo(e.Host.Machine.Facts().Release())
+	if job.OtherRelease() {
+		return &api.PatchResult{Sources: job.Foreign}, nil
 	}
 	plan, err := manager.Prepare(ctx, job, out)
 	if err != nil {

@@ -18,9 +18,10 @@ const verifyTime = time.Minute
 func (e *Engine) Checker(r versions.Record, log hclog.Logger) func(context.Context) error {
 	job := &Job{Progress: Progress{New: r}, Log: log}
 	how, _ := e.installer(job) // a type that is not known has only its checks
+	wanted := e.checksOf(job)
 	return func(ctx context.Context) error {
 		job.out.Reset()
-		err := checks.Run(ctx, job.how().Checks, &job.out)
+		err := checks.Run(ctx, wanted, &job.out)
 		if bundle, ok := how.(*execInstaller); ok && err == nil {
 			ctx, cancel := context.WithTimeout(ctx, verifyTime)
 			defer cancel()

@@ -95,6 +95,7 @@ type Soak struct {
 
 	wasWell bool                // since this process began to look
 	last    map[string]workload // at the previous look
+	down    []string            // the services that had stopped then
 	failed  int                 // looks in a row
 }
 
@@ -119,6 +120,17 @@ func (s *Soak) Look(ctx context.Context) (well bool) {
 	return err == nil && s.Problem == "" && time.Since(s.Restarted) >= restartDoubt
 }
 
+// Broken returns the names of the services, and the IDs of the containers, that have stopped or keep restarting.
+func (s *Soak) Broken() []string {
+	broken := slices.Clone(s.down)
+	for id, n := range s.Restarts {
+		if n >= loopRestarts {
+			broken = append(broken, id)
+		}
+	}
+	return broken
+}
+
 func (s *Soak) lookAtWorkloads(ctx context.Context) error {
 	services, err := s.Machine.Services(ctx, s.Daemons...)
 	if err != nil {
@@ -137,14 +149,14 @@ func (s *Soak) lookAtWorkloads(ctx context.Context) error {
 		}
 	}
 	s.countRestarts(now)
-	var down []string
+	s.down = nil
 	for name, service := range services {
 		if name == service.Name && s.stopped(service) {
-			down = append(down, name)
+			s.down = append(s.down, name)
 		}
 	}
-	if len(down) > 0 {
-		return fmt.Errorf("services have stopped: %s", strings.Join(slices.Sorted(slices.Values(down)), ", "))
+	if len(s.down) > 0 {
+		return fmt.Errorf("services have stopped: %s", strings.Join(slices.Sorted(slices.Values(s.down)), ", "))
 	}
 	return nil
 }

@@ -2,6 +2,7 @@ package system
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,6 +21,7 @@ func (s *System) Facts() api.OSFacts {
 			f.ID = clip(id)
 		}
 		f.Version, f.Name = clip(release["VERSION_ID"]), clip(release["PRETTY_NAME"])
+		f.Codename = clip(baseCodename(release))
 	}
 	return f
 }
@@ -34,6 +36,17 @@ func (s *System) SupportEnd() time.Time {
 func (s *System) Codename() string {
 	release := s.release()
 	return cmp.Or(release["UBUNTU_CODENAME"], release["DEBIAN_CODENAME"], release["VERSION_CODENAME"])
+}
+
+// baseCodename is Codename without the names that derived distributions give to their own releases. Testing and
+// unstable have none: they carry the name of the next release, whichever sources they follow.
+func baseCodename(release map[string]string) string {
+	name := cmp.Or(release["UBUNTU_CODENAME"], release["DEBIAN_CODENAME"])
+	original := slices.Contains([]string{"debian", "raspbian", "ubuntu"}, release["ID"])
+	if original && release["VERSION_ID"] != "" {
+		return cmp.Or(name, release["VERSION_CODENAME"])
+	}
+	return name
 }
 
 // release returns the machine's os-release, or nil if it has none.

@@ -97,3 +97,14 @@ func TestFacts(t *testing.T) {
 	require.Equal(t, []string{"debian", "12", "6.1.0-18-amd64"}, []string{f.ID, f.Version, f.Kernel})
 	require.NotEmpty(t, f.Arch)
 }
+
+func TestBaseCodename(t *testing.T) {
+	for release, want := range map[string]string{
+		"ID=debian\nVERSION_ID=12\nVERSION_CODENAME=bookworm":         "bookworm",
+		"ID=debian\nVERSION_CODENAME=forky":                           "",
+		"ID=devuan\nVERSION_ID=5\nVERSION_CODENAME=daedalus":          "",
+		"ID=linuxmint\nVERSION_CODENAME=wilma\nUBUNTU_CODENAME=noble": "noble",
+	} {
+		require.Equal(t, want, baseCodename(parseRelease(release)), release)
+	}
+}

@@ -24,6 +24,7 @@ const (
 	dirMethods   = "methods"
 	filePins     = "preferences" // apt reads it before the directory with the administrators' preferences
 	fileOpenPins = "preferences.open"
+	fileFrozen   = "frozen.json"
 	fileCache    = "lists.bin"
 )
 
@@ -56,7 +57,10 @@ func (j *job) configure(ctx context.Context) (err error) {
 			return fmt.Errorf("copy apt's package sources: %w", err)
 		}
 	}
-	transport := Transport{Binary: j.Binary, Socket: j.Socket, PatchSet: j.File, Own: j.own.methods}
+	transport := Transport{Binary: j.Binary, Socket: j.Socket, PatchSet: filepath.Join(j.Dir, fileFrozen), Own: j.own.methods}
+	if err := durable.WriteJSON(transport.PatchSet, j.Frozen()); err != nil {
+		return err
+	}
 	if err := transport.Write(filepath.Join(j.Dir, dirMethods)); err != nil {
 		return err
 	}

@@ -29,6 +29,8 @@ type Job struct {
 	// Set is what to install, and File where it is on the disk.
 	Set  *api.PatchSet
 	File string
+	// Foreign has the indexes that LimitTo has taken out of Set.
+	Foreign []api.SkippedSource
 	// Confined says that only packages count that the machine verifies with its own keys; see api.Install.
 	Confined bool
 	// Back says that the versions are older than the installed ones.

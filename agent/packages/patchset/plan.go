@@ -46,6 +46,11 @@ func (p *Plan) All() []api.PackageChange {
 	return slices.Concat(p.Begun, rest)
 }
 
+// Empty reports whether the plan changes nothing, and has found no package of the set broken.
+func (p *Plan) Empty() bool {
+	return len(p.Changes)+len(p.Begun)+len(p.Kernels)+len(p.Unneeded)+len(p.Result.Failed) == 0
+}
+
 // Keep completes the result of a plan, and stores the plan beside the patch set.
 func (j *Job) Keep(p *Plan) error {
 	p.Begun = j.Begun

@@ -11,14 +11,17 @@ import (
 // NotFrozen returns why the set lacks a package source of the machine. url is the URL of the source's index,
 // or of the index's directory.
 func (j *Job) NotFrozen(url string) string {
-	if i := j.leftOut(url); i >= 0 {
+	if i := indexOf(j.Foreign, url); i >= 0 {
+		return j.Foreign[i].Reason
+	}
+	if i := indexOf(j.Set.Skipped, url); i >= 0 {
 		return "left out at the approval: " + j.Set.Skipped[i].Reason
 	}
 	return "it is not in the patch set; scan the machine and approve a new set"
 }
 
-func (j *Job) leftOut(url string) int {
-	return slices.IndexFunc(j.Set.Skipped, func(s api.SkippedSource) bool {
+func indexOf(skipped []api.SkippedSource, url string) int {
+	return slices.IndexFunc(skipped, func(s api.SkippedSource) bool {
 		return s.URL == url || s.URL == url+"InRelease" || s.URL == url+"Release"
 	})
 }
@@ -48,7 +51,10 @@ func (j *Job) KeepSkipped(plan *Plan, p api.PatchPackage, installed string) bool
 // A source left out at approval is usually a dead vendor source, and has none either. The exception is
 // the machine's only source of a suite: the set may have another mirror of that suite.
 func (j *Job) misses(plan *Plan, url string) bool {
-	if j.leftOut(url) < 0 {
+	if indexOf(j.Foreign, url) >= 0 { // its updates are for other machines
+		return false
+	}
+	if indexOf(j.Set.Skipped, url) < 0 {
 		return strings.HasPrefix(url, "http") || !strings.Contains(url, ":") // no colon: the ID of a repository whose mirrors are unknown
 	}
 	_, suite, ok := strings.Cut(url, "/dists")

@@ -1,0 +1,194 @@
+package install
+
+import (
+	"bytes"
+	"encoding/json"
+	"io"
+	"os"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/require"
+
+	"redflag/agent/install/installtest"
+	"redflag/agent/packages"
+	"redflag/agent/system"
+	"redflag/api"
+)
+
+// shopBox is a patchBox with Debian 12 that can reboot. Its sets have the given checks, and are for the given releases.
+type shopBox struct {
+	box
+	e        *Engine
+	checks   []api.HealthCheck
+	releases []string
+}
+
+func newShopBox(t *testing.T) *shopBox {
+	t.Helper()
+	b := &shopBox{box: patchBox(t)}
+	require.NoError(t, os.MkdirAll(b.Path("system/etc"), 0o700))
+	b.set(t, "system/etc/os-release", "ID=debian\nVERSION_ID=12\n")
+	b.set(t, "boot_id", "0")
+	b.e = b.engine(t)
+	b.e.Host.Machine = packages.With(&system.System{Root: b.Path("system")}, b.e.Host.Machine.Manager())
+	b.e.Host.RebootCommand = []string{"/bin/sh", "-c", "cd " + b.Dir + "; rm -f system/run/reboot-required; " + reboots}
+	b.e.Host.DownWithin = time.Millisecond
+	return b
+}
+
+// service gives the machine a systemd whose only service has these properties.
+func (b *shopBox) service(t *testing.T, properties string) {
+	t.Helper()
+	require.NoError(t, os.MkdirAll(b.Path("system/run/systemd/system"), 0o700))
+	b.set(t, "shop", "Id=shop.service\n"+strings.ReplaceAll(properties, " ", "\n")+"\n")
+	require.NoError(t, os.WriteFile(b.Path("systemctl"), []byte("#!/bin/sh\ntest $2 != show || cat "+b.Path("shop")+"\n"), 0o700))
+	t.Setenv("PATH", b.Dir+":"+os.Getenv("PATH"))
+}
+
+// patch installs a set that always restarts, with version 2.0 of some packages.
+func (b *shopBox) patch(t *testing.T, version string, names ...string) (*api.PatchResult, error) {
+	t.Helper()
+	set, err := api.ReadPatchSet(bytes.NewReader(installtest.PatchSet(t, nil)))
+	require.NoError(t, err)
+	set.Indexes[0].Releases = b.releases
+	for _, name := range names {
+		set.Packages = append(set.Packages, api.PatchPackage{Name: name, Arch: "all", Version: "2.0"})
+	}
+	payload, err := json.Marshal(set)
+	require.NoError(t, err)
+	r := recordFor(api.InstallPatches, version, payload)
+	r.Install = &api.Install{Type: api.InstallPatches, Reboot: api.RebootAlways, Checks: b.checks, CheckWithin: api.Duration(time.Second)}
+	old, err := b.e.Store.Current(r.Name)
+	require.NoError(t, err)
+	job := &Job{
+		Progress: Progress{New: r, Old: old}, Save: b.save, Log: hclog.NewNullLogger(), SkipsEmpty: true,
+		Fill: func(w io.Writer) error { _, err := w.Write(payload); return err },
+	}
+	outcome := b.e.Run(t.Context(), job)
+	result, err := b.e.PatchResult(t.Context(), job.Progress)
+	require.NoError(t, err)
+	require.NoError(t, b.e.Store.Prune(r.Name))
+	return result, outcome
+}
+
+func (b *shopBox) reboots() int {
+	lines, _ := os.ReadFile(b.Path("reboots"))
+	return len(lines)
+}
+
+func TestEmptyPlanRestartsOnlyIfOwedAndKeepsTheRollback(t *testing.T) {
+	b := newShopBox(t)
+	_, err := b.patch(t, "1", "solid")
+	require.NoError(t, err)
+	result, err := b.patch(t, "2", "absent", "solid")
+	require.ErrorIs(t, err, ErrUnchanged)
+	require.Equal(t, &api.PatchVersions{Had: api.PackageBits{0b10}}, result.Versions)
+	require.True(t, *result.Tried)
+	require.Equal(t, 1, b.reboots())
+
+	require.NoError(t, os.MkdirAll(b.Path("system/run"), 0o700))
+	b.set(t, "system/run/reboot-required", "")
+	_, err = b.patch(t, "3", "solid")
+	require.NoError(t, err)
+	require.Equal(t, 2, b.reboots())
+	require.NoError(t, b.rollBack(t))
+	require.Equal(t, allOld, b.packages(t))
+}
+
+func TestRetryMakesUpForTheRestartThatAFailureLeftOut(t *testing.T) {
+	b := newShopBox(t)
+	b.Offer(t, "fragile", "2.0", namedDeb(t, "fragile", "2.0", "test -e "+b.Path("died")+" || { : >"+b.Path("died")+"; kill -9 $PPID; }"))
+	_, err := b.patch(t, "1", "fragile")
+	require.ErrorContains(t, err, "the packages that were upgraded stay")
+	_, err = b.patch(t, "1", "fragile")
+	require.NoError(t, err)
+	require.Equal(t, 1, b.reboots())
+}
+
+func TestSetForAnotherReleaseChangesNothing(t *testing.T) {
+	b := newShopBox(t)
+	b.releases = []string{"debian 11"}
+	result, err := b.patch(t, "1", "solid")
+	require.ErrorIs(t, err, ErrUnchanged)
+	require.Equal(t, allOld, b.packages(t))
+	require.False(t, *result.Tried)
+	require.Empty(t, result.Kept)
+
+	b.releases = []string{"debian 12"}
+	b.Offer(t, "solid", "2.0", namedDeb(t, "solid", "2.0", "echo VERSION_ID=13 >>"+b.Path("system/etc/os-release")))
+	result, err = b.patch(t, "2", "solid")
+	require.NoError(t, err)
+	require.True(t, *result.Tried, "a set may itself change the release")
+}
+
+func TestMachineWithABrokenServiceProvesNothing(t *testing.T) {
+	b := newShopBox(t)
+	b.service(t, "WantedBy=multi-user.target ActiveState=active")
+	b.Offer(t, "fragile", "2.0", namedDeb(t, "fragile", "2.0", "echo ActiveState=failed >>"+b.Path("shop")))
+	for range 2 {
+		result, err := b.patch(t, "1", "fragile")
+		require.ErrorContains(t, err, "services have failed since the install: shop.service")
+		require.Equal(t, &api.PatchVersions{Changed: api.PackageBits{1}}, result.Versions)
+		require.Equal(t, 1, b.reboots())
+	}
+	const unhealthy = "since patch set 1, shop.service is down"
+	require.NoError(t, os.Remove(b.e.Store.Path("app", fileHarm))) // as an agent of 1.0.0 leaves the machine
+	result, err := b.patch(t, "2", "fragile", "solid")
+	require.NoError(t, err)
+	require.Equal(t, allNew, b.packages(t))
+	require.Equal(t, unhealthy, result.Unhealthy)
+	require.False(t, *result.Tried)
+	result, _ = b.patch(t, "3", "solid")
+	require.Equal(t, unhealthy, result.Unhealthy)
+
+	b.service(t, "ActiveState=failed")
+	result, _ = b.patch(t, "4", "solid")
+	require.True(t, *result.Tried, "the service is disabled")
+}
+
+func TestMachineWithABrokenCheckProvesNothing(t *testing.T) {
+	b := newShopBox(t)
+	broken := api.HealthCheck{Kind: api.CheckCommand, Target: "test ! -e " + b.Path("broken")}
+	b.checks = []api.HealthCheck{broken, {Kind: api.CheckCommand, Target: "false"}}
+	b.Offer(t, "fragile", "2.0", namedDeb(t, "fragile", "2.0", ": >"+b.Path("broken")))
+	result, err := b.patch(t, "1", "fragile")
+	requireRolledBack(t, err)
+	require.Equal(t, &api.PatchVersions{Changed: api.PackageBits{1}}, result.Versions)
+	require.Empty(t, result.Failed)
+
+	b.checks = []api.HealthCheck{broken}
+	result, err = b.patch(t, "2", "solid")
+	require.NoError(t, err, "the check is not this set's fault")
+	require.Contains(t, result.Unhealthy, "since patch set 1, a health check fails")
+
+	require.NoError(t, os.Remove(b.Path("broken")))
+	result, _ = b.patch(t, "3", "solid")
+	require.True(t, *result.Tried, "the other check had never passed")
+}
+
+func TestFailedSoakCountsUntilTheServiceRecovers(t *testing.T) {
+	b := newShopBox(t)
+	_, err := b.patch(t, "1", "solid")
+	require.NoError(t, err)
+	set, err := b.e.Store.Current("app")
+	require.NoError(t, err)
+	b.service(t, "ActiveState=active NRestarts=4")
+	require.NoError(t, b.e.SoakFailed(t.Context(), set, []string{"shop.service"}))
+	require.EqualError(t, b.e.Holds(t.Context(), *set, hclog.NewNullLogger()), "shop.service keeps restarting")
+	b.service(t, "ActiveState=active")
+	require.NoError(t, b.e.Holds(t.Context(), *set, hclog.NewNullLogger()))
+}
+
+func TestLoopEndsAfterACalm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := harm{Restarts: 4, At: time.Now()}
+		time.Sleep(calmAfterInstall)
+		require.True(t, h.loops(5))
+		time.Sleep(calmAfterInstall)
+		require.False(t, h.loops(5))
+	})
+}
