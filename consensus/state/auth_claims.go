@@ -25,6 +25,8 @@ var claims = map[EntryType]claim{
 	TypeConfirmTrust:    {},
 	TypeFollowUp:        {}, // installs what an operator has assigned
 	TypeMakeWay:         {}, // changes the order of machines beside a broken one
+	TypeDescribeSet:     {}, // proves the signed hash
+	TypeNoteLate:        {}, // delays a late machine once, for hours
 	TypeRecoverOperator: {}, // proves the root keys
 	TypeEnrolAgent:      {}, // proves a registration token
 	TypePutNode: {from: func(e body, node string) bool { // the same, or changes the node itself

@@ -73,6 +73,9 @@ var requests = []request{
 		id, err := strconv.Atoi(r.id)
 		return WithdrawAcceptance{id, r.by.ID}, err == nil
 	})),
+	operators("POST /v1/patchsets/days/{id}/seen", derive(func(r requested[api.SeenLateRequest], _ SeeLate) (SeeLate, bool) {
+		return SeeLate{Rollout: r.id, Agents: r.body.Agents}, true
+	})),
 	operators("PUT /v1/uploads/{sha256}"),
 	operators("POST /v1/mirror/fetch"),
 	operators("POST /v1/mirror/contents"),

@@ -37,6 +37,9 @@ func (x *index) steerable(get getter, id string, scope *api.Selector) bool {
 	if a := x.assignmentOf(&row); a != nil { // it outlives its rollout
 		return x.inside(a.row.Selector, scope)
 	}
+	if b := x.blockNamed(id); b != nil && !known { // it outlives both
+		return x.inside(b.Selector, scope)
+	}
 	return known && (!get(idKey(keyRollout, cmp.Or(row.FollowUpOf, id)), &original) || x.inside(original.Selector, scope))
 }
 

@@ -16,6 +16,7 @@
 //   - entry_: the entry types and what each changes; their levels, limits and results
 //   - auth_: who may propose an entry, and the entries derived from operators' requests
 //   - rollout_: assignments with their switch, waves, turns, commands, rollbacks and history, which several entry types change
+//   - patch_: the contents of patch sets, blocked versions, releases, and catch-ups for late machines
 //   - scan_: the results of scans, and the parts that many machines share
 //   - read_: queries
 //   - store_: the Machine with its transactions, keys, rows and indexes in memory

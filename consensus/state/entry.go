@@ -14,7 +14,7 @@ const (
 	// MaxEntry is the limit of an ordinary entry.
 	MaxEntry = 256 << 10
 	// MaxMetadataEntry is the limit of an entry with signed metadata, which an operator's
-	// request contains again in base64.
+	// request contains again in base64, and of one with a patch set.
 	MaxMetadataEntry = 5 << 19
 )
 
@@ -97,6 +97,10 @@ const (
 	TypeWitnessKeys    EntryType = 152
 	TypeSignIn         EntryType = 153
 	TypeSignOut        EntryType = 154
+
+	TypeDescribeSet EntryType = 160
+	TypeNoteLate    EntryType = 161
+	TypeSeeLate     EntryType = 162
 )
 
 // body is the content of an entry. apply validates each record before it changes
@@ -167,6 +171,10 @@ var bodies = map[EntryType]func([]byte) (body, error){
 	TypeWitnessKeys:    decodeAs[WitnessKeys],
 	TypeSignIn:         decodeAs[SignIn],
 	TypeSignOut:        decodeAs[SignOut],
+
+	TypeDescribeSet: decodeAs[DescribeSet],
+	TypeNoteLate:    decodeAs[NoteLate],
+	TypeSeeLate:     decodeAs[SeeLate],
 }
 
 // These contain bodies of other types. Entries for them in the initialiser of bodies
@@ -247,7 +255,7 @@ func decodeEntry(entry []byte) (time.Time, body, error) {
 func checkSize(typ EntryType, size int) error {
 	limit := MaxEntry
 	switch typ {
-	case TypePublishArtifact, TypePutTrust, TypeSigned:
+	case TypePublishArtifact, TypePutTrust, TypeSigned, TypeDescribeSet:
 		limit = MaxMetadataEntry
 	default:
 	}

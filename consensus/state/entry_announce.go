@@ -113,6 +113,9 @@ func (t *tx) putLevels(row levelsRow) {
 	if before < LevelStops && row.Level >= LevelStops {
 		t.migrateStops()
 	}
+	if before < LevelBlocks && row.Level >= LevelBlocks {
+		t.migrateBlocks()
+	}
 }
 
 // Level returns the entry level that the cluster uses. It is kept in memory,

@@ -87,6 +87,7 @@ func (t *tx) withdrawVersion(a api.Artifact) {
 	for _, assigned := range slices.Clone(x.assignments) {
 		if assigned.row.Artifact == a.Name && assigned.row.Version == a.Version {
 			assigned.row.Withdrawn = true
+			t.blockEnded(assigned, api.BlockWithdrawn, nil, t.index)
 			t.abortAll(assigned, false)
 		}
 	}

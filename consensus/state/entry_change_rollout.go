@@ -10,7 +10,7 @@ import (
 const maxReason = 512
 
 // ChangeRollout pauses or resumes a rollout, and with it all others of its assignment. Resuming one that is running lets the sites go on
-// that a failed or lost machine has stopped.
+// that a failed or lost machine has stopped. A resume also ends the blocks of a patch set.
 type ChangeRollout struct {
 	ID     string            `cbor:"1,keyasint"`
 	Action api.RolloutAction `cbor:"2,keyasint"`
@@ -19,7 +19,17 @@ type ChangeRollout struct {
 
 func (ChangeRollout) entryType() EntryType { return TypeChangeRollout }
 
-func (e ChangeRollout) apply(t *tx) []*api.Error { return single(e.change(t)) }
+func (e ChangeRollout) apply(t *tx) []*api.Error {
+	err := e.change(t)
+	if e.Action != api.RolloutResume {
+		return single(err)
+	}
+	released := t.releaseBlocks(e.ID)
+	if released { // even if the rollout cannot go on
+		return single(nil)
+	}
+	return single(err)
+}
 
 func (e ChangeRollout) change(t *tx) *api.Error {
 	if e.Action != api.RolloutPause && e.Action != api.RolloutResume {

@@ -109,6 +109,7 @@ var levels = map[EntryType]int{
 	TypeRecordRestore: levelRestores, TypeRecordBackup: levelRestores, TypeAdmitAgent: levelRestores,
 	TypeAccept: LevelCaveats, TypeWithdrawAcceptance: LevelCaveats,
 	TypePutProvider: LevelAccess, TypeRemoveProvider: LevelAccess, TypeWitnessKeys: LevelAccess, TypeSignIn: LevelAccess, TypeSignOut: LevelAccess,
+	TypeDescribeSet: LevelBlocks, TypeNoteLate: LevelBlocks, TypeSeeLate: LevelBlocks,
 }
 
 // uses reports whether the cluster uses a level, which means that all of its nodes know it.

@@ -16,6 +16,10 @@ const (
 	maxDeltas       = 32      // deltas that lead to one version
 	maxUpdates      = 512     // package updates in one inventory
 
+	maxSetBytes    = 16 << 20
+	maxSetPackages = 20_000
+	maxSetIndexes  = 256
+
 	maxSeats     = 100_000
 	minTokenLife = time.Minute
 	maxTokenLife = 366 * 24 * time.Hour

@@ -54,6 +54,7 @@ func (e Reports) apply(t *tx) []*api.Error {
 			}
 			errs = append(errs, t.report(a.AgentID, &a.Reports[i], known))
 		}
+		t.leaveOtherReleases(a.AgentID)
 	}
 	return errs
 }

@@ -109,6 +109,9 @@ func (e CreateRollout) create(t *tx) *api.Error {
 	if err != nil {
 		return err
 	}
+	if err := e.dropForeign(t, members); err != nil {
+		return err
+	}
 	if t.uses(LevelStops) && e.retriesRollout() && !t.narrowRetry(e.RetryOf, members) {
 		return api.Errorf(api.CodeConflict, "rollout %s has failed on no agent that a retry may change: the others never began, or no longer match", e.RetryOf).
 			WithHint("resume it, or create a new rollout, which has waves again")
@@ -138,12 +141,14 @@ func (e CreateRollout) create(t *tx) *api.Error {
 		t.inherit(&row, members)
 	}
 	if undone := t.machine.index.decisionOf(&rolloutRow{ID: row.RollbackOf, Kind: api.KindInstall}); undone != nil && (members.IsEmpty() || !t.machine.index.onlyVersion(undone)) {
+		t.blockEnded(undone, api.BlockRolledBack, t.by.Scope, t.index)
 		t.abortAll(undone, true)
 	} else if row.PerAgent {
 		t.abortFollowUps(row.RollbackOf)
 	}
 	t.addRollout(row, members)
 	t.noteRollback(&row)
+	t.replaceMissed(&row)
 	if members.IsEmpty() && row.PerAgent { // an agent that is still installing the version gets a follow-up
 		t.leave(&row, members)
 	}
@@ -361,6 +366,7 @@ func (e CancelRollout) cancel(t *tx) *api.Error {
 		return api.Errorf(api.CodeNotFound, "rollout %q is not known", e.ID)
 	}
 	if a := t.machine.index.decisionOf(&row); a != nil && row.FollowUpOf == "" {
+		t.blockEnded(a, api.BlockAborted, t.by.Scope, t.index)
 		t.abortAll(a, false)
 		return nil
 	}

@@ -79,8 +79,10 @@ func (m *Machine) Desired(agentID string, installed []api.Installed, differing b
 		}
 		if a.addsUp() && m.index.undone(ordinal, d.Artifact, d.Installed) == nil {
 			out = append(out, m.desiredSets(a, ordinal, d.Installed, differing)...)
-			if !has && i >= 0 && !d.Damaged && a.overlaid.Contains(ordinal) {
-				has, d.Installed = true, d.Version
+			if !has && m.keepsSet(a, ordinal, &d) {
+				has = true
+				d.Installed = d.Version
+				d.Damaged = false
 			}
 		}
 		if !has {

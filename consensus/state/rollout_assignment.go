@@ -54,6 +54,7 @@ type assignmentRow struct {
 	// Done is a bitmap of the agents on which a finished batch has installed the version.
 	Done []byte `cbor:"22,keyasint,omitempty"`
 	// Overlaid is a bitmap of the agents that have a patch set, and have since installed an earlier one or rolled one back.
+	// It is empty from LevelBlocks on.
 	Overlaid []byte `cbor:"23,keyasint,omitempty"`
 	// UndoneAt is the log index of the latest rollback of the version, and RedoneAt that of the latest resume that has
 	// overruled one; see rollout_undone.go.
@@ -63,6 +64,14 @@ type assignmentRow struct {
 	Withdrawn bool `cbor:"24,keyasint,omitempty"`
 	// OfAgent means that the rollout is an update of the agent, and so are its follow-ups.
 	OfAgent bool `cbor:"25,keyasint,omitempty"`
+
+	// The fields below are for patch sets. Scope is that of the operator who has created the rollout.
+	Scope *api.Selector `cbor:"40,keyasint,omitempty"`
+	// Noted is a bitmap of the machines that have missed this patch day, and Unseen of those whose scan no run of the
+	// policy has seen since. Awaited has those that wait for a run, by their deadline.
+	Noted   []byte        `cbor:"41,keyasint,omitempty"`
+	Unseen  []byte        `cbor:"42,keyasint,omitempty"`
+	Awaited []*awaitedRun `cbor:"43,keyasint,omitempty"`
 }
 
 // assignment is an assignmentRow with decoded bitmaps.
@@ -70,14 +79,21 @@ type assignment struct {
 	row                             assignmentRow
 	reached, excluded, failed, kept *roaring.Bitmap
 	done, overlaid, lateFailed      *roaring.Bitmap
+	noted, unseen                   *roaring.Bitmap
+	set                             *patchSet // nil unless the version is a described patch set
 }
 
 // bitmaps returns where an assignment has each of its sets: decoded, and in its row.
 func (a *assignment) bitmaps() map[**roaring.Bitmap]*[]byte {
-	return map[**roaring.Bitmap]*[]byte{
+	all := map[**roaring.Bitmap]*[]byte{
 		&a.reached: &a.row.Reached, &a.excluded: &a.row.Excluded, &a.failed: &a.row.Failed, &a.kept: &a.row.Kept,
 		&a.done: &a.row.Done, &a.overlaid: &a.row.Overlaid, &a.lateFailed: &a.row.Late.Failed,
+		&a.noted: &a.row.Noted, &a.unseen: &a.row.Unseen,
 	}
+	for _, run := range a.row.Awaited {
+		all[&run.agents] = &run.Agents
+	}
+	return all
 }
 
 // decode sets the bitmaps from the row.
@@ -98,7 +114,8 @@ func (a *assignment) key() []byte {
 
 // covers reports whether the assignment is for an agent.
 func (a *assignment) covers(ordinal uint32, agent *api.Agent) bool {
-	return a.reaches(ordinal, agent) && !a.excluded.Contains(ordinal) && !a.left(ordinal, agent)
+	leftOut := a.excluded.Contains(ordinal) || a.set.leavesOut(ordinal)
+	return a.reaches(ordinal, agent) && !leftOut && !a.left(ordinal, agent)
 }
 
 // reaches reports whether the rollout of the assignment has reached an agent.
@@ -124,6 +141,9 @@ func (x *index) covered(a *assignment) *roaring.Bitmap {
 		out.And(x.selected(a.row.Selector))
 	}
 	out.AndNot(a.excluded)
+	if a.set != nil {
+		out.AndNot(a.set.foreign)
+	}
 	for _, s := range a.row.Without {
 		out.AndNot(roaring.AndNot(x.selected(s), a.kept))
 	}
@@ -219,6 +239,10 @@ func (t *tx) assign(r *activeRollout, wave *roaring.Bitmap) {
 		} else if t.uses(LevelEvidence) && r.row.Plan.Expiry > api.DefaultExpiry { // a follow-up may wait for an allowance too
 			a.row.Plan.Expiry = r.row.Plan.Expiry
 		}
+		if a.addsUp() && t.uses(LevelBlocks) {
+			a.set = x.setOf(&r.row)
+			a.row.Scope = t.by.Scope
+		}
 		x.assignments = append(x.assignments, a)
 		slices.SortFunc(x.assignments, compareAssignments)
 	}
@@ -262,7 +286,7 @@ func (t *tx) dropReplaced(by *assignment) {
 		if a.row.Artifact != by.row.Artifact || a.row.Index >= by.row.Index || !by.row.Selector.Contains(a.row.Selector) {
 			continue
 		}
-		if a.addsUp() && t.now.Sub(a.row.Since) > setsAddUpFor || !a.addsUp() && kept >= keptAssignments {
+		if a.addsUp() && t.isOldSet(a, by) || !a.addsUp() && kept >= keptAssignments {
 			t.deleteAssignment(a)
 		} else if !a.row.Stops || (a.row.Stop == nil && !a.rolledBack()) {
 			kept++
@@ -296,7 +320,7 @@ func (t *tx) stopAssigning(r *activeRollout) {
 // settle updates the assignment of an agent whose command has finished.
 func (t *tx) settle(c *command, row *executionRow) {
 	if succeeded(row.State) {
-		t.overlaySets(&c.rollout, c.ordinal)
+		t.settleSets(&c.rollout, c.ordinal)
 	}
 	if c.rollout.Kind == api.KindRollback {
 		t.settleRollback(c, row)
@@ -344,26 +368,36 @@ func (x *executionRow) final() bool {
 // on its old machine does not count.
 func (t *tx) forgetResults(ordinal uint32) {
 	for _, a := range t.machine.index.assignments {
-		excluded, failed, kept := a.excluded.CheckedRemove(ordinal), a.failed.CheckedRemove(ordinal), a.kept.CheckedRemove(ordinal)
-		reached, done := a.row.Stops && a.reached.CheckedRemove(ordinal), a.done.CheckedRemove(ordinal)
-		if a.overlaid.CheckedRemove(ordinal) || excluded || failed || kept || reached || done {
-			t.putAssignment(a)
+		results := []*roaring.Bitmap{a.excluded, a.failed, a.kept, a.done, a.overlaid, a.noted}
+		if a.row.Stops {
+			results = append(results, a.reached)
+		}
+		for _, agents := range results {
+			if agents.Contains(ordinal) {
+				agents.Remove(ordinal)
+				t.putAssignment(a)
+			}
 		}
 	}
 	for _, r := range t.machine.index.active {
-		if !r.row.Stops || !r.succeeded.Contains(ordinal) {
-			continue
-		}
-		if r.soaking.Contains(ordinal) {
-			t.endSoakUntried(r, ordinal)
-		}
-		if c := t.commandAt(r, ordinal); c.row != nil {
-			row := *c.row
-			row.Evidence.Wiped = true
-			t.putEvidence(c, row)
-		}
+		t.wipeSuccess(r, ordinal)
 	}
 	t.clearDown(ordinal)
+}
+
+// wipeSuccess notes that a machine no longer has what a rollout has installed, if the rollout has succeeded on it.
+func (t *tx) wipeSuccess(r *activeRollout, ordinal uint32) {
+	if !r.row.Stops || !r.succeeded.Contains(ordinal) {
+		return
+	}
+	if r.soaking.Contains(ordinal) {
+		t.endSoakUntried(r, ordinal)
+	}
+	if c := t.commandAt(r, ordinal); c.row != nil {
+		row := *c.row
+		row.Evidence.Wiped = true
+		t.putEvidence(c, row)
+	}
 }
 
 // noteDone records the agents on which a rollout has installed its version, in all assignments of that version.

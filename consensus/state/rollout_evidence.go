@@ -38,7 +38,8 @@ type evidence struct {
 	// to soak either.
 	Untried   bool `cbor:"11,keyasint,omitempty"`
 	Unchanged bool `cbor:"12,keyasint,omitempty"`
-	// Wiped means that the success was that of a machine whose agent has enrolled again since.
+	// Wiped means that the success was that of a machine whose agent has enrolled again since, or that has rolled the
+	// packages back.
 	Wiped bool `cbor:"13,keyasint,omitempty"`
 	// Offline means that the agent was offline when its rollout expired, and has not been heard since.
 	Offline bool `cbor:"14,keyasint,omitempty"`
@@ -232,6 +233,7 @@ func (t *tx) putEvidence(c *command, row executionRow) {
 	t.countEvidence(c, t.progressOf(c.rollout.ID), &row)
 	t.put(executionKey(c.rollout.ID, c.ordinal), row)
 	c.active.watch(c.ordinal, &row)
+	t.addFailure(c, &row)
 }
 
 // concernOrder sorts the concerns of a rollout, the worst first. Keys contain the positions, so

@@ -149,6 +149,7 @@ func (t *tx) putExecution(c *command, row executionRow) {
 	}
 	t.put(executionKey(c.rollout.ID, c.ordinal), row)
 	c.active.update(c.ordinal, &row)
+	t.addFailure(c, &row)
 	t.endSoaksBefore(c, &row)
 }
 

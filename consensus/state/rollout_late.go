@@ -114,6 +114,7 @@ func (t *tx) lateReport(c *command, r *api.Report, known *KnownParts) *api.Error
 		t.countLateSuccess(c.rollout.ID, c.region, as.State)
 		t.setDown(c.rollout.Artifact, c.ordinal, nil)
 		t.noteDone(&c.rollout, roaring.BitmapOf(c.ordinal))
+		t.caughtUp(&c.rollout, c.ordinal)
 	}
 	return nil
 }

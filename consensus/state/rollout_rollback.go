@@ -275,6 +275,9 @@ func (t *tx) unassign(a *assignment, r *rolloutRow) {
 		t.fail(err)
 		return
 	}
+	if r.Undoes == "" { // no rollout is undone, so the set goes on elsewhere
+		t.blockEnded(a, api.BlockRolledBack, new(r.Selector), r.Index)
+	}
 	a.row.Without = append(slices.Clip(a.row.Without), r.Selector)
 	a.kept = roaring.Or(a.kept, members)
 }

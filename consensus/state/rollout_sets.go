@@ -1,7 +1,6 @@
 package state
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -16,6 +15,9 @@ import (
 // setsAddUpFor is the age from which a newer set for the same machines deletes the assignment of a set. What a
 // machine still lacks then, the next approval finds.
 const setsAddUpFor = 90 * 24 * time.Hour
+
+// patchDayKeptFor replaces it for the last patch day of another policy, which late machines need until its next date.
+const patchDayKeptFor = 400 * 24 * time.Hour
 
 func (a *assignment) addsUp() bool { return a.row.Stops && a.row.Artifact == api.PatchesArtifact }
 
@@ -52,20 +54,56 @@ func (x *index) hasSet(a *assignment, ordinal uint32) bool {
 	})
 }
 
-// overlaySets notes the sets that an agent keeps although it now reports another one. To install them again would
-// change nothing, and so would the rollback of that install.
-func (t *tx) overlaySets(r *rolloutRow, ordinal uint32) {
+// keepsSet reports whether an agent has its newest set although it does not report that one as installed: it had
+// nothing to install, or has installed another set since.
+func (m *Machine) keepsSet(a *assignment, ordinal uint32, d *api.Desired) bool {
+	if m.Level() < LevelBlocks {
+		return a.keepsOverlaid(ordinal, d)
+	}
+	return d.Installed != d.Version && m.index.hasSet(a, ordinal)
+}
+
+// settleSets updates which sets an agent has when its command of a rollout succeeds.
+func (t *tx) settleSets(r *rolloutRow, ordinal uint32) {
+	switch {
+	case !t.uses(LevelBlocks):
+		t.overlaySets(r, ordinal)
+	case r.Kind == api.KindRollback:
+		t.undoSets(r, ordinal)
+	default:
+		t.caughtUp(r, ordinal)
+	}
+}
+
+// undoSets forgets that an agent has the set that it has rolled back. That was the last set to change the machine,
+// so later sets with the same versions have relied on it, and are missing again too.
+func (t *tx) undoSets(rollback *rolloutRow, ordinal uint32) {
 	x := t.machine.index
-	for _, a := range x.assignments {
-		if !a.addsUp() || r.Artifact != a.row.Artifact || !r.Kind.ChangesMachine() {
+	var undone *patchSet
+	for _, a := range slices.Backward(x.assignments) {
+		own := a.addsUp() && a.assigns(rollback)
+		if own {
+			undone = a.set
+		}
+		relied := undone != nil && a.set != nil && slices.ContainsFunc(undone.row.Versions, a.set.has)
+		if !own && !relied {
 			continue
 		}
-		other := a.row.Version != cmp.Or(r.Version, r.Undoes)
-		overlays := other && (r.Kind == api.KindRollback || x.decidedAt(r) < a.row.Index) && x.hasSet(a, ordinal)
-		if (overlays && a.overlaid.CheckedAdd(ordinal)) || (!other && a.overlaid.CheckedRemove(ordinal)) {
-			t.putAssignment(a)
+		a.done.Remove(ordinal)
+		t.putAssignment(a)
+		for _, r := range x.batches(a) {
+			t.wipeSuccess(r, ordinal)
 		}
 	}
+}
+
+// isOldSet reports whether a newer set for the same machines deletes the assignment of a set.
+func (t *tx) isOldSet(a, newer *assignment) bool {
+	age := t.now.Sub(a.row.Since)
+	if newer.policy() != a.policy() && a == t.machine.index.patchDay(a.policy()) {
+		return age > patchDayKeptFor
+	}
+	return age > setsAddUpFor
 }
 
 // desiredSets is Desired for the sets before an agent's newest one. installed is the set that it has installed last.

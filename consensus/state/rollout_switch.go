@@ -57,6 +57,11 @@ func (t *tx) setSwitch(a *assignment, stop *stopRow) {
 		stop.Index = cmp.Or(stop.Index, t.index)
 	}
 	t.putAssignment(a)
+	if stop == nil {
+		t.releaseBlocks(a.row.Rollout)
+	} else if stop.Index == t.index && t.uses(LevelBlocks) {
+		t.blockStopped(a, t.by.Scope)
+	}
 	for _, r := range t.machine.index.batches(a) {
 		switch {
 		case r.state == api.RolloutCancelled:

@@ -8,7 +8,7 @@ import (
 	"redflag/api"
 )
 
-// Late machines get their version from a follow-up or a retry. They come one by one, so no wave judges them: the
+// Late machines get their version from a follow-up, a retry or a catch-up. They come one by one, so no wave judges them: the
 // assignment counts their results, and halts when too many fail.
 
 const (
@@ -27,8 +27,8 @@ type lateTally struct {
 
 // countLate counts the result of a command, if it is that of a late machine and the plan has a limit.
 func (t *tx) countLate(c *command, failed bool) {
-	a := t.machine.index.switchOf(&c.rollout)
-	if a == nil || c.rollout.FollowUpOf == "" || a.row.Plan.MaxFailurePercent == 0 {
+	a := t.machine.index.judgeOf(&c.rollout)
+	if a == nil || c.rollout.ID == a.row.Rollout || a.row.Plan.MaxFailurePercent == 0 {
 		return
 	}
 	tally := &a.row.Late

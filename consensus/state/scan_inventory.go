@@ -38,6 +38,7 @@ func (t *tx) putInventory(agentID string, inv *api.Inventory, known *KnownParts)
 		old = *old.Trim()
 		old.Updates = old.Updates[:min(len(old.Updates), maxOldUpdates)]
 		t.put(key, old)
+		t.machine.index.setSystem(agentID, factsOf(&old))
 		return
 	}
 	var before inventoryRow
@@ -71,6 +72,7 @@ func (t *tx) putInventory(agentID string, inv *api.Inventory, known *KnownParts)
 		}
 	}
 	t.put(key, row)
+	t.machine.index.setSystem(agentID, t.machine.index.systemOf(&row))
 	t.unshare(&before) // last, so that rows which both inventories need are not deleted
 }
 
@@ -79,6 +81,7 @@ func (t *tx) deleteInventory(agentID string) {
 	var row inventoryRow
 	if t.uses(levelShared) && t.get(idKey(keyInventory, agentID), &row) {
 		t.delete(idKey(keyInventory, agentID))
+		t.machine.index.setSystem(agentID, nil)
 		t.unshare(&row)
 	}
 }

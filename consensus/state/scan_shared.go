@@ -39,8 +39,8 @@ func factsOf(inv *api.Inventory) *systemFacts {
 // each. That number is in no row: otherwise every scan would change hundreds of rows.
 type sharedIndex struct {
 	values   map[uint32]*sharedValue
-	numbers  map[string]uint32               // by the encoded row without its time
-	versions map[packageVersion]*seenVersion // the candidates of all updates
+	numbers  map[string]uint32                   // by the encoded row without its time
+	versions map[api.PackageVersion]*seenVersion // the candidates of all updates
 }
 
 // sharedValue is a shared row. Only uses changes.
@@ -52,16 +52,13 @@ type sharedValue struct {
 	uses   int
 }
 
-// packageVersion is a version of a package, whatever version of it machines have installed.
-type packageVersion struct{ name, arch, version string }
-
 type seenVersion struct {
 	since time.Time
 	rows  int
 }
 
 func newSharedIndex() *sharedIndex {
-	return &sharedIndex{values: map[uint32]*sharedValue{}, numbers: map[string]uint32{}, versions: map[packageVersion]*seenVersion{}}
+	return &sharedIndex{values: map[uint32]*sharedValue{}, numbers: map[string]uint32{}, versions: map[api.PackageVersion]*seenVersion{}}
 }
 
 func (x *sharedIndex) load(r pebble.Reader) error {
@@ -111,8 +108,8 @@ func (x *sharedIndex) add(number uint32, key string, row sharedRow) *sharedValue
 	return v
 }
 
-func versionOf(u *api.PackageUpdate) packageVersion {
-	return packageVersion{u.Name, u.Arch, u.Candidate}
+func versionOf(u *api.PackageUpdate) api.PackageVersion {
+	return api.PackageVersion{Name: u.Name, Arch: u.Arch, Version: u.Candidate}
 }
 
 func (x *sharedIndex) remove(number uint32) {

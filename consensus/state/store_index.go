@@ -33,6 +33,11 @@ type index struct {
 	down         *downIndex
 	shared       *sharedIndex
 
+	sets     map[string]*patchSet    // the described ones, by name
+	blocks   []*block                // the oldest first
+	systems  map[uint32]*systemFacts // of each agent's last scan
+	bySystem map[*systemFacts]*roaring.Bitmap
+
 	active []*activeRollout // in order of creation
 	byID   map[string]*activeRollout
 }
@@ -145,6 +150,9 @@ func newIndex() *index {
 		settings:     newSettingsIndex(),
 		down:         newDownIndex(),
 		shared:       newSharedIndex(),
+		sets:         map[string]*patchSet{},
+		systems:      map[uint32]*systemFacts{},
+		bySystem:     map[*systemFacts]*roaring.Bitmap{},
 		all:          roaring.New(),
 		byRegion:     map[string]*roaring.Bitmap{},
 		byLabel:      map[string]*roaring.Bitmap{},
@@ -210,6 +218,9 @@ func loadIndex(r pebble.Reader) (*index, error) {
 	if err := x.shared.load(r); err != nil {
 		return nil, err
 	}
+	if err := x.loadPatches(r); err != nil {
+		return nil, err
+	}
 	from, to = kindSpan(keyOrder)
 	err = scanRows(r, from, to, func(_, value []byte) (bool, error) {
 		return true, x.loadRollout(r, string(value))
@@ -265,7 +276,7 @@ func (x *index) removeAgent(a *api.Agent, ordinal uint32) {
 	}
 }
 
-func add(sets map[string]*roaring.Bitmap, name string, ordinal uint32) {
+func add[K comparable](sets map[K]*roaring.Bitmap, name K, ordinal uint32) {
 	if sets[name] == nil {
 		sets[name] = roaring.New()
 	}

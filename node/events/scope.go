@@ -30,6 +30,8 @@ func (ev *Events) describeFor(v *view.View, e *state.Event, limit int) (_ api.Fl
 	switch {
 	case rolloutWords[e.Kind] != wording{}:
 		ok = ev.narrowToRollout(v, &own, e.Count)
+	case e.Kind == api.EventUpdatesBlocked:
+		return describeBlock(st, v, e)
 	case regionWords[e.Kind] != wording{}:
 		if inRegion := st.EnrolledByRegion()[subject]; inRegion != nil {
 			own.Of = int(inRegion.AndCardinality(v.Agents()))

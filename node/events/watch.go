@@ -56,6 +56,7 @@ func (ev *Events) Watch(ctx context.Context) {
 			rollouts.stuck.noteForecasts(ctx, seen, ev.cfg.WaitOf, ev.cfg.Clock())
 			rec.record(ctx, now, AgentKinds, agents.find(st, seen, ev.clonesAcross(ctx, seen), now))
 			rec.record(ctx, now, ownKinds, findOwn(st, seen))
+			rec.record(ctx, now, []api.EventKind{api.EventUpdatesBlocked}, findBlocks(st))
 			if found, err := ev.Sites(); ev.checked(ctx, err) {
 				rec.record(ctx, now, []api.EventKind{api.EventAllowanceLow, api.EventAllowanceWaiting, api.EventSiteCopies}, found)
 			}

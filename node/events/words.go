@@ -130,6 +130,10 @@ func wordsFor(e *api.FleetEvent) wording {
 		e.Node = subject
 		return words
 	}
+	if e.Kind == api.EventUpdatesBlocked {
+		e.Rollout = subject
+		return blockWords
+	}
 	if e.Kind == api.EventClusterRestored {
 		return wording{restoreWords.summary, strings.Replace(restoreWords.advice, "{id}", strconv.FormatUint(e.ID, 10), 1)}
 	}

@@ -26,7 +26,12 @@ func (pl *Polls) converge(ctx context.Context, seen *api.Presence, follow bool) 
 	if last := pl.presence.Last(seen.AgentID); last != nil {
 		before = last.Drift
 	}
-	for _, d := range pl.metadata.Lacks(seen.AgentID, seen) {
+	lacks := pl.metadata.Lacks(seen.AgentID, seen)
+	if missed := pl.missedDays(seen.AgentID, lacks); follow && len(missed) > 0 {
+		follow = pl.noteLate(ctx, missed)
+		lacks = pl.metadata.Lacks(seen.AgentID, seen)
+	}
+	for _, d := range lacks {
 		drift := presence.DriftOf(before, &d)
 		if drift.Since.IsZero() {
 			drift.Since = seen.LastPoll
@@ -42,6 +47,27 @@ func (pl *Polls) converge(ctx context.Context, seen *api.Presence, follow bool) 
 			seen.Drift = append(seen.Drift, b)
 		}
 	}
+}
+
+// missedDays returns an entry for each patch day for which an agent is late, unless the state knows that.
+func (pl *Polls) missedDays(agentID string, lacks []api.Desired) (missed []state.NoteLate) {
+	for _, d := range lacks {
+		if d.Artifact == api.PatchesArtifact && pl.replica.State().HasMissed(agentID, d.Rollout) {
+			missed = append(missed, state.NoteLate{AgentID: agentID, Rollout: d.Rollout})
+		}
+	}
+	return missed
+}
+
+// noteLate replicates such entries, and reports whether it has. Otherwise the next poll tries again.
+func (pl *Polls) noteLate(ctx context.Context, missed []state.NoteLate) bool {
+	for _, entry := range missed {
+		if _, err := pl.replica.Propose(ctx, state.TypeNoteLate, entry); err != nil {
+			telemetry.For(ctx, pl.log).Warn("late machine not noted", telemetry.KeyAgent, entry.AgentID, telemetry.KeyError, err)
+			return false
+		}
+	}
+	return true
 }
 
 func (pl *Polls) followUp(ctx context.Context, seen *api.Presence, d *api.Desired, drift *api.Drift) {

@@ -227,7 +227,7 @@ func (ro *Rollouts) Pause(r *http.Request) (any, error) {
 	return ro.changeRollout(r, api.RolloutPause)
 }
 
-// Resume resumes a paused or halted rollout.
+// Resume resumes a paused or halted rollout. It also releases the versions that a stopped patch set blocks.
 func (ro *Rollouts) Resume(r *http.Request) (any, error) {
 	return ro.changeRollout(r, api.RolloutResume)
 }
@@ -238,7 +238,10 @@ func (ro *Rollouts) changeRollout(r *http.Request, action api.RolloutAction) (an
 		return nil, err
 	}
 	id := r.PathValue("id")
-	if access.OperatorOf(r.Context()).Scope != nil { // for others the leader decides, which may know more than this node
+	scope := access.OperatorOf(r.Context()).Scope
+	ofBlock, blocks := ro.replica.State().BlockingRollout(id)
+	releases := blocks && ro.replica.State().Steerable(id, scope)
+	if scope != nil && !releases { // for others the leader decides, which may know more than this node
 		if _, err := ro.steered(r.Context(), id); err != nil {
 			return nil, err
 		}
@@ -249,6 +252,9 @@ func (ro *Rollouts) changeRollout(r *http.Request, action api.RolloutAction) (an
 	}
 	telemetry.For(r.Context(), ro.log).Info("rollout changed", "rollout", id, "action", string(action), "reason", req.Reason)
 	changed, err := view.Of(r.Context(), ro.replica).Rollout(id)
+	if releases && api.CodeOf(err) == api.CodeNotFound {
+		return ofBlock, nil
+	}
 	if err == nil && action == api.RolloutPause {
 		web.Warn(r.Context(), ro.stillInstalling(r.Context(), changed, "pause")...)
 	}

@@ -6,6 +6,7 @@
 package patchsets
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -100,6 +101,10 @@ func (p *PatchSets) Run(ctx context.Context) error {
 	slots, active := make(chan struct{}, maxWorkers), &sync.Map{}
 	var retries nodes.Retries
 	for round := range p.Replica.Rounds(ctx, lookInterval) {
+		undescribed := p.describe(ctx, &retries)
+		if undescribed {
+			round.Again()
+		}
 		if unread := p.refresh(); unread && !p.Mirror.OnDemand() {
 			round.Again()
 		}
@@ -224,6 +229,19 @@ func (p *PatchSets) approved() []api.Artifact {
 
 // read reads a set from its payload.
 func (p *PatchSets) read(a api.Artifact) (*keptSet, error) {
+	payload, err := p.payload(a)
+	if err != nil {
+		return nil, err
+	}
+	set, err := api.ReadPatchSet(bytes.NewReader(payload))
+	if err != nil {
+		return nil, err
+	}
+	return &keptSet{artifact: a, set: set, contents: set.Contents()}, nil
+}
+
+// payload returns the JSON of a set, and of one that is too large only enough to tell that.
+func (p *PatchSets) payload(a api.Artifact) ([]byte, error) {
 	if !p.Payloads.Swarm.Has(a.InfoHash) {
 		return nil, errors.New("the payload is not here yet")
 	}
@@ -241,11 +259,7 @@ func (p *PatchSets) read(a api.Artifact) (*keptSet, error) {
 		defer z.Close() //nolint:errcheck // it has nothing to lose
 		in = z
 	}
-	set, err := api.ReadPatchSet(in)
-	if err != nil {
-		return nil, err
-	}
-	return &keptSet{artifact: a, set: set, contents: set.Contents()}, nil
+	return io.ReadAll(io.LimitReader(in, api.MaxPatchSet+1))
 }
 
 // List returns the approved sets that the nodes keep, and how far each region has their

@@ -13,6 +13,18 @@ func (p *PatchSets) Routes() []web.Route {
 			ID: "listPatchSets", Summary: "The newest approved patch sets, and how far each region has their files",
 			Out: []api.PatchSetStatus{},
 		}},
+		{Pattern: "GET /v1/patchsets/blocks", Caller: web.Operators, Sight: web.Scoped, Handler: p.Blocks, Doc: web.Doc{
+			ID: "listPatchBlocks", Summary: "The package versions that stopped patch sets block, with the failures. A resume of the stopped rollout releases them.",
+			Out: []api.PatchBlock{}, Query: []string{"select"},
+		}},
+		{Pattern: "GET /v1/patchsets/days", Caller: web.Operators, Handler: p.Days, Doc: web.Doc{
+			ID: "listPatchDays", Summary: "The last proved patch day of each policy, and the machines that have enrolled or returned since",
+			Out: []api.PatchDay{},
+		}},
+		{Pattern: "POST /v1/patchsets/days/{id}/seen", Caller: web.Runners, Handler: web.WithBody(p.SeeLate), Doc: web.Doc{
+			ID: "seeLateMachines", Summary: "Say that a run of a policy has seen the scans of late machines, so that they no longer wait for one",
+			In: api.SeenLateRequest{}, Out: api.SeenLateRequest{},
+		}},
 		{Pattern: "POST /v1/patchsets/draft", Caller: web.Operators, Handler: web.WithBody(p.Draft), Doc: web.Doc{
 			ID: "draftPatchSet", Summary: "Freeze the package sources of machines, and list the updates that they lack. Repeat the request until the answer is ready.",
 			In: api.PatchDraftRequest{}, Out: api.PatchDraft{}, Query: []string{querySHA512},

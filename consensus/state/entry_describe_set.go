@@ -1,0 +1,103 @@
+package state
+
+import (
+	"bytes"
+	"compress/flate"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"io"
+	"slices"
+
+	"redflag/api"
+)
+
+// DescribeSet tells the state what a patch set contains. Any node may propose it, because the state checks the
+// signed hash. Repeating it is accepted.
+type DescribeSet struct {
+	Version string `cbor:"1,keyasint"`
+	Payload []byte `cbor:"2,keyasint"` // compressed with DEFLATE
+}
+
+// NewDescription returns the entry for the payload of a patch set.
+func NewDescription(version string, payload []byte) (DescribeSet, error) {
+	var packed bytes.Buffer
+	w, err := flate.NewWriter(&packed, flate.DefaultCompression)
+	if err != nil {
+		return DescribeSet{}, err
+	}
+	_, err = w.Write(payload)
+	err = errors.Join(err, w.Close())
+	return DescribeSet{Version: version, Payload: packed.Bytes()}, err
+}
+
+func (DescribeSet) entryType() EntryType { return TypeDescribeSet }
+
+func (e DescribeSet) apply(t *tx) []*api.Error { return single(e.describe(t)) }
+
+func (e DescribeSet) describe(t *tx) *api.Error {
+	if !t.uses(LevelBlocks) {
+		return api.Errorf(api.CodeUnavailable, "not all nodes know the contents of patch sets yet")
+	}
+	x := t.machine.index
+	if x.sets[e.Version] != nil {
+		return nil
+	}
+	var signed api.Artifact
+	if !t.get(artifactKey(api.PatchesArtifact, e.Version), &signed) && !t.get(withdrawnKey(api.PatchesArtifact, e.Version), &signed) {
+		return api.Errorf(api.CodeNotFound, "there is no patch set %.128q", e.Version)
+	}
+	payload, ok := e.unpack(&signed)
+	if !ok {
+		return api.Errorf(api.CodeInvalid, "this is not the payload that was signed as patch set %s", e.Version)
+	}
+	t.forgetSets()
+	var row setRow
+	t.get(idKey(keySet, e.Version), &row)
+	row.describe(payload)
+	t.put(idKey(keySet, e.Version), row)
+	x.addSet(e.Version, row)
+	t.completeBlocks(e.Version)
+	for _, r := range slices.Clone(x.active) {
+		if r.row.addsUp() && r.row.Version == e.Version {
+			t.dismiss(r, x.sets[e.Version].foreign)
+			t.replaceMissed(&r.row)
+		}
+	}
+	return nil
+}
+
+// unpack returns the payload, and whether it is the signed one.
+func (e DescribeSet) unpack(signed *api.Artifact) (payload []byte, ok bool) {
+	length, want := signed.Content()
+	payload, err := io.ReadAll(io.LimitReader(flate.NewReader(bytes.NewReader(e.Payload)), min(length, maxSetBytes)+1))
+	sum := sha256.Sum256(payload)
+	return payload, err == nil && hex.EncodeToString(sum[:]) == want
+}
+
+// describe adds the contents of a signed payload. One that agents cannot read has no versions.
+func (r *setRow) describe(payload []byte) {
+	r.Described = true
+	var set api.PatchSet
+	if json.Unmarshal(payload, &set) != nil || len(set.Packages) > maxSetPackages || len(set.Indexes) > maxSetIndexes {
+		return
+	}
+	if year := set.Frozen.UTC().Year(); year > 0 && year <= 9999 { // no other can be decoded again
+		r.Frozen = set.Frozen.UTC()
+	}
+	r.Policy = truncate(set.Policy, maxID)
+	r.Base = truncate(set.Base, maxID)
+	r.CatchUp = set.CatchUp
+	r.Passes = set.Passes[:min(len(set.Passes), maxElements)]
+	r.KnowsBlocks = set.Passes != nil || set.Policy != ""
+	for i := range set.Packages {
+		r.Versions = append(r.Versions, set.Packages[i].PackageVersion())
+	}
+	r.Releases = map[string][]string{}
+	for _, index := range set.Indexes {
+		if len(index.Origins) > 0 {
+			r.Releases[index.Origins[0]] = index.Releases[:min(len(index.Releases), maxElements)]
+		}
+	}
+}

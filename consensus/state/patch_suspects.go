@@ -1,0 +1,184 @@
+package state
+
+import (
+	"cmp"
+	"slices"
+
+	"redflag/api"
+)
+
+// maxBlockAgents is how many failed machines a block names.
+const maxBlockAgents = 20
+
+// findSuspects adds the failed machines of an assignment to its block, and the suspect versions. After a halt these are
+// what the machines report. If they report nothing, or an operator has stopped the set, all are suspect.
+func (t *tx) findSuspects(b *block, a *assignment) {
+	var reported []api.PackageVersion
+	known := map[api.PackageVersion]bool{}
+	t.eachFailure(a, func(r *rolloutRow, ordinal uint32, row *executionRow) {
+		b.name(ordinal, row)
+		if b.Cause != api.BlockHalted {
+			return
+		}
+		for _, v := range t.suspectsOf(r, ordinal, row) {
+			if !known[v] {
+				known[v] = true
+				reported = append(reported, v)
+			}
+		}
+	})
+	switch {
+	case a.set == nil:
+	case len(reported) > 0:
+		b.add(reported)
+	case b.Cause == api.BlockAborted && a.row.Stop.forFailures():
+		b.add(t.machine.index.notTakenOver(a))
+	default:
+		b.add(a.set.row.Versions)
+	}
+}
+
+// notTakenOver returns the versions of a halted set that no set has taken over since. To abort the halted one must
+// not stop its remainder.
+func (x *index) notTakenOver(halted *assignment) []api.PackageVersion {
+	versions := slices.Clone(halted.set.row.Versions)
+	for _, a := range x.assignments {
+		if a.set == nil || a.row.Stop != nil || a.row.Index < halted.row.Stop.Index {
+			continue
+		}
+		if !slices.ContainsFunc(x.blocks, func(b *block) bool { return b.stops(a.delivery()) }) {
+			versions = slices.DeleteFunc(versions, a.set.has)
+		}
+	}
+	return versions
+}
+
+// addFailure adds a machine that fails after the halt of its set to the block.
+func (t *tx) addFailure(c *command, row *executionRow) {
+	if !c.rollout.addsUp() || !row.bad() {
+		return
+	}
+	x := t.machine.index
+	a := x.judgeOf(&c.rollout)
+	if a == nil || !a.row.Stop.forFailures() {
+		return
+	}
+	b := x.blockOf(a, a.row.Scope)
+	if b == nil {
+		return
+	}
+	before := len(b.Failed) + len(b.Versions)
+	b.name(c.ordinal, row)
+	b.add(t.suspectsOf(&c.rollout, c.ordinal, row))
+	if len(b.Failed)+len(b.Versions) > before {
+		t.putBlock(b)
+	}
+}
+
+// name adds a failed machine.
+func (b *block) name(ordinal uint32, row *executionRow) {
+	if len(b.Failed) == maxBlockAgents || slices.Contains(b.Failed, ordinal) || row.timedOutUnchanged() {
+		return
+	}
+	if len(b.Failed) == 0 {
+		b.Failure = truncate(cmp.Or(row.Evidence.Problem, cmp.Or(row.Failure, &api.Failure{}).Message), maxProblem)
+	}
+	b.Failed = append(b.Failed, ordinal)
+}
+
+// timedOutUnchanged reports whether the time of a command was over before its machine began.
+func (x *executionRow) timedOutUnchanged() bool {
+	return x.State == api.StateTimedOut && x.Late == nil && !x.Evidence.Began && x.Evidence.Concern == ""
+}
+
+// eachFailure calls f with the failed commands that count for an assignment: those of its first rollout, unless late
+// machines have halted it, and those of the machines in its late tally. f must not write.
+func (t *tx) eachFailure(a *assignment, f func(r *rolloutRow, ordinal uint32, row *executionRow)) {
+	stop := a.row.Stop
+	byLate := stop != nil && stop.Halt != nil && stop.Halt.Cause == haltLate
+	var first rolloutRow
+	if !byLate && t.get(idKey(keyRollout, a.row.Rollout), &first) {
+		t.eachExecution(first.ID, func(ordinal uint32, row *executionRow) {
+			if row.bad() {
+				f(&first, ordinal, row)
+			}
+		})
+	}
+	for _, ordinal := range a.lateFailed.ToArray() {
+		for _, id := range t.rolloutsOf(ordinal) {
+			var r rolloutRow
+			var row executionRow
+			counts := t.get(idKey(keyRollout, id), &r) && t.machine.index.judgeOf(&r) == a
+			if counts && t.get(executionKey(id, ordinal), &row) && row.bad() {
+				f(&r, ordinal, &row)
+			}
+		}
+	}
+}
+
+// rolloutsOf returns the IDs of the rollouts in an agent's history, and of those in which it is lost.
+func (t *tx) rolloutsOf(ordinal uint32) (ids []string) {
+	prefix := historyCountKey(ordinal)
+	head := pastKey(ordinal, 0, "")
+	t.fail(scanRows(t.batch, head, prefixEnd(prefix), func(key, _ []byte) (bool, error) {
+		ids = append(ids, string(key[len(head):]))
+		return true, nil
+	}))
+	for _, r := range t.machine.index.active {
+		if r.lost.Contains(ordinal) {
+			ids = append(ids, r.row.ID)
+		}
+	}
+	return ids
+}
+
+// suspectsOf returns the versions that may have caused the failure of a command: those that failed to install,
+// otherwise those that any of its tries has changed, and without a report all.
+func (t *tx) suspectsOf(r *rolloutRow, ordinal uint32, row *executionRow) []api.PackageVersion {
+	s := t.machine.index.setOf(r)
+	if s == nil || row.timedOutUnchanged() {
+		return nil
+	}
+	last := t.resultOf(r, ordinal, row.try())
+	failed := s.selectVersions(func(_ int, v api.PackageVersion) bool {
+		return slices.ContainsFunc(last.Failed, func(p api.KeptPackage) bool { return p.Name == v.Name && p.Version == v.Version })
+	})
+	neverBegan := row.Failure != nil && leavesUnchanged(row.Failure) && !row.triedBefore()
+	switch {
+	case len(failed) > 0 && !last.Cut:
+		return failed
+	case last.Versions == nil && neverBegan:
+		return nil
+	case last.Versions == nil:
+		return s.row.Versions
+	}
+	for try := 1; try <= row.try(); try++ {
+		if versions := t.resultOf(r, ordinal, try).Versions; versions != nil {
+			failed = append(failed, s.selectVersions(func(i int, _ api.PackageVersion) bool { return versions.Changed.Has(i) })...)
+		}
+	}
+	return failed
+}
+
+// resultOf returns the result that an agent has reported for a try, or an empty one.
+func (t *tx) resultOf(r *rolloutRow, ordinal uint32, try int) *api.PatchResult {
+	var log api.ExecutionLog
+	t.get(logKey(r.ID, ordinal, try), &log)
+	return cmp.Or(log.Patches, &api.PatchResult{})
+}
+
+// selectVersions returns the versions for which want returns true, each for all of the set's architectures.
+func (s *patchSet) selectVersions(want func(position int, v api.PackageVersion) bool) (versions []api.PackageVersion) {
+	wanted := map[[2]string]bool{}
+	for i, v := range s.row.Versions {
+		if want(i, v) {
+			wanted[[2]string{v.Name, v.Version}] = true
+		}
+	}
+	for _, v := range s.row.Versions {
+		if wanted[[2]string{v.Name, v.Version}] {
+			versions = append(versions, v)
+		}
+	}
+	return versions
+}

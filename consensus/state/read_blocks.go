@@ -1,0 +1,130 @@
+package state
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/RoaringBitmap/roaring/v2"
+
+	"redflag/api"
+	"redflag/internal/waits"
+)
+
+// Blocks returns the blocks that hold for some of the selected agents, or with nil all blocks. The oldest comes first.
+func (m *Machine) Blocks(among *api.Selector) []api.PatchBlock {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	x := m.index
+	all := []api.PatchBlock{}
+	if len(x.blocks) == 0 {
+		return all
+	}
+	missing := x.shared.missing()
+	for _, b := range x.blocks {
+		agents := x.heldBy(b)
+		if among != nil {
+			agents.And(x.selected(*among))
+			if agents.IsEmpty() {
+				continue
+			}
+		}
+		one := x.publicBlock(b)
+		one.Waiting = x.waitingFor(b, agents)
+		for _, v := range b.Versions {
+			security, lacked := missing[v]
+			one.Missing = one.Missing || lacked
+			one.Security = one.Security || security
+		}
+		all = append(all, one)
+	}
+	return all
+}
+
+func (x *index) publicBlock(b *block) api.PatchBlock {
+	out := api.PatchBlock{
+		ID: b.id(), Rollout: b.Rollout, Set: b.Set, Policy: b.Policy, Cause: b.Cause, Since: b.Since,
+		Versions: append([]api.PackageVersion{}, b.Versions...), Scope: b.Scope, Released: slices.Clone(b.Released),
+		Advice: waits.BlockAdvice(b.Rollout),
+	}
+	if b.Stop != nil {
+		out.Reason = b.Stop.reason()
+	}
+	for _, ordinal := range b.Failed {
+		out.Agents = append(out.Agents, x.agents[ordinal].id)
+	}
+	if len(b.Failed) > 0 {
+		out.Failure = cmp.Or(b.Failure, "there is no report of how its change has ended")
+	}
+	return out
+}
+
+// heldBy returns all agents for which holdsFor returns true.
+func (x *index) heldBy(b *block) *roaring.Bitmap {
+	agents := x.selected(*cmp.Or(b.Scope, &api.Selector{All: true}))
+	for _, s := range b.Released {
+		agents.AndNot(x.selected(s))
+	}
+	return agents
+}
+
+// waitingFor returns the rollouts that a block keeps from some of the agents, sorted.
+func (x *index) waitingFor(b *block, agents *roaring.Bitmap) (ids []string) {
+	for _, r := range x.active {
+		if !r.row.addsUp() || r.state != api.RolloutRunning {
+			continue
+		}
+		if d := x.deliveryOf(&r.row); b.stops(d) && roaring.Or(r.unfinishedSet(), r.waiting).Intersects(agents) {
+			ids = append(ids, d.rollout)
+		}
+	}
+	for _, a := range x.assignments { // for the machines that would get a follow-up
+		if !a.addsUp() || a.row.Stop != nil || !b.stops(a.delivery()) {
+			continue
+		}
+		lacking := roaring.AndNot(x.covered(a), roaring.Or(a.done, a.failed))
+		for _, r := range x.batches(a) {
+			lacking.AndNot(r.succeeded)
+		}
+		if lacking.Intersects(agents) {
+			ids = append(ids, a.row.Rollout)
+		}
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+// missing returns the versions that scans list as updates, and for each whether it is a security update.
+func (x *sharedIndex) missing() map[api.PackageVersion]bool {
+	all := make(map[api.PackageVersion]bool, len(x.versions))
+	for _, shared := range x.values {
+		if shared.patch != nil {
+			v := versionOf(&shared.patch.PackageUpdate)
+			all[v] = all[v] || shared.patch.Security
+		}
+	}
+	return all
+}
+
+// BlockingRollout returns what a block still knows of its rollout, which it outlives.
+func (m *Machine) BlockingRollout(id string) (api.Rollout, bool) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	b := m.index.blockNamed(id)
+	if b == nil {
+		return api.Rollout{}, false
+	}
+	return api.Rollout{
+		ID: id, Kind: api.KindInstall, Artifact: api.PatchesArtifact, Version: b.Set, Selector: b.Selector,
+		State: api.RolloutCancelled, Counts: map[api.State]int{},
+	}, true
+}
+
+// blockNamed returns a block of a rollout, or nil.
+func (x *index) blockNamed(rolloutID string) *block {
+	for _, b := range x.blocks {
+		if b.Rollout == rolloutID {
+			return b
+		}
+	}
+	return nil
+}
