@@ -80,9 +80,20 @@ func (x *index) blocking(d delivery, ordinal uint32) *block {
 	return nil
 }
 
-// blockWait returns the wait of an agent from which a block keeps a delivery. It only reads memory.
-func (x *index) blockWait(d delivery, ordinal uint32) api.Wait {
-	b := x.blocking(d, ordinal)
+// waitIfBlocked lets a set with a blocked version wait whole, because nodes must not edit sets.
+func (x *index) waitIfBlocked(c candidate) api.Wait {
+	var d delivery
+	switch {
+	case len(x.blocks) == 0 || c.undoes:
+		return api.Wait{}
+	case c.rollout != nil && c.rollout.row.addsUp():
+		d = x.deliveryOf(&c.rollout.row)
+	case c.rollout == nil && c.assignment.addsUp():
+		d = c.assignment.delivery()
+	default:
+		return api.Wait{}
+	}
+	b := x.blocking(d, c.ordinal)
 	switch {
 	case b == nil:
 		return api.Wait{}

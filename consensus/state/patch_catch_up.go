@@ -120,11 +120,22 @@ func (x *index) judgeOf(r *rolloutRow) *assignment {
 	return x.switchOf(r)
 }
 
-// catchUpWait returns the wait of an agent on which a catch-up may replace the set of an assignment. It only reads memory.
-func (x *index) catchUpWait(a *assignment, ordinal uint32) api.Wait {
-	if a.policy() == "" {
+// waitForCatchUp lets a set wait that a catch-up may replace, unless an operator retries it or the machine has begun.
+func (x *index) waitForCatchUp(c candidate) api.Wait {
+	a := c.assignment
+	if r := c.rollout; r != nil {
+		if !r.row.addsUp() || r.row.RetryOf != "" || r.begun.Contains(c.ordinal) {
+			return api.Wait{}
+		}
+		a = x.assignmentOf(&r.row)
+	}
+	if a == nil || a.policy() == "" || c.undoes {
 		return api.Wait{}
 	}
+	return x.catchUpWait(a, c.ordinal)
+}
+
+func (x *index) catchUpWait(a *assignment, ordinal uint32) api.Wait {
 	for _, other := range x.assignments {
 		if other.policy() != a.policy() || other.row.Index < a.row.Index {
 			continue

@@ -7,6 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"redflag/api"
+	"redflag/internal/waits"
 )
 
 // A patch set applies only to the releases that its indexes name. A machine whose last scan shows another release is
@@ -33,6 +34,14 @@ func (s *patchSet) forbids(system *systemFacts, url string) bool {
 
 // leavesOut reports whether an agent has another release. s may be nil.
 func (s *patchSet) leavesOut(ordinal uint32) bool { return s != nil && s.foreign.Contains(ordinal) }
+
+// waitIfOtherRelease is for the commands that dismiss could not cancel. Such a machine gets no follow-up anyway.
+func (x *index) waitIfOtherRelease(c candidate) api.Wait {
+	if c.rollout != nil && x.setOf(&c.rollout.row).leavesOut(c.ordinal) {
+		return waits.For(waits.Release)
+	}
+	return api.Wait{}
+}
 
 func (x *index) foreignTo(s *patchSet) *roaring.Bitmap {
 	foreign := roaring.New()

@@ -34,11 +34,14 @@ func (x *index) verdict(c candidate) api.Wait {
 	rules := [...]func(*index, candidate) api.Wait{
 		(*index).waitIfCancelled,
 		(*index).waitIfUnselected,
+		(*index).waitIfOtherRelease,
 		(*index).waitIfStopped,
 		(*index).waitIfUndone,
+		(*index).waitIfBlocked,
 		(*index).waitForWave,
 		(*index).waitIfExpired,
 		(*index).waitForRetry,
+		(*index).waitForCatchUp,
 		(*index).waitForTurn,
 	}
 	for _, rule := range rules {

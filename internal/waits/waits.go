@@ -107,7 +107,9 @@ func IsCalendar(code api.WaitCode) bool {
 }
 
 // IsVerdict reports whether the replicated state alone decides a code, so that it knows better than an agent's last poll.
-func IsVerdict(code api.WaitCode) bool { return code == Stopped || code == Wave }
+func IsVerdict(code api.WaitCode) bool {
+	return slices.Contains([]api.WaitCode{Stopped, Wave, Blocked, Unread, Release, CatchUp}, code)
+}
 
 // AtGates returns why a machine does not pass gates with a payload of some bytes, if it does not. r may be nil.
 func AtGates(g api.Gates, r *api.Readiness, payload int64) api.Wait {

@@ -15,6 +15,7 @@ var phrases = []struct {
 	{"policy: hold", Hold},
 	{"the rollout is paused", Stopped},
 	{"the rollout is halted", Stopped},
+	{"is blocked, because", Blocked},
 	{"to go on without it", Broken},
 	{"degraded", Degraded},
 	{"disk: ", Disk},

@@ -21,7 +21,9 @@ type gate struct {
 	// hasOldForms says that the settings of the agent are those of waits.OldSettings.
 	hasOldForms bool
 	restarts    func(kind api.Kind, artifact, version string) api.RebootPolicy
-	timed       openings
+	// hasForeignSource is that of state.Machine.
+	hasForeignSource func(agentID, set string) bool
+	timed            openings
 }
 
 // closed is a state.Gate. A command waits until the machine is ready and its calendar is open.
@@ -35,6 +37,9 @@ func (g *gate) closed(c *api.Command, plan *api.Plan, payload int64) api.Wait {
 		g.timed[c.ID] = func(time.Time) bool { return false } // the agent polls when its own window opens
 	}
 	switch blind := g.isBlind(plan); {
+	case g.wouldCrossRelease(c):
+		g.timed[c.ID] = func(time.Time) bool { return false }
+		return waits.Because(waits.Unsupported, crossesRelease)
 	case blind && g.needsCalendar(c, plan):
 		g.timed[c.ID] = func(time.Time) bool { return false } // an upgraded agent polls at once
 		return waits.For(waits.Unsupported)

@@ -68,6 +68,14 @@ func (pl *Polls) mustAsk(g *gate, sent []api.Command) {
 	}
 }
 
+const crossesRelease = "a package source of the machine is for another release, and its agent cannot skip it; correct the source, or upgrade the agent"
+
+// wouldCrossRelease reports whether an agent below protocol.Releases would use an index that is not for its machine.
+func (g *gate) wouldCrossRelease(c *api.Command) bool {
+	installsSet := c.Kind == api.KindInstall && c.Artifact == api.PatchesArtifact
+	return installsSet && g.seen.Protocol < protocol.Releases && g.hasForeignSource(g.seen.AgentID, c.Version)
+}
+
 // oldForms are the bits of a version of settings that say for which year waits.OldSettings has made them. No log index has
 // these. So an agent gets its settings again each year, and when it is upgraded.
 const (

@@ -63,6 +63,8 @@ func (v *View) Wait(w api.Wait, rolloutID string) api.Wait {
 		if !v.Has(w.Machine) { // also if it is not known which machine the words name
 			w.Reason, w.Machine = waits.For(w.Code).Reason, ""
 		}
+	case waits.Blocked: // its words name another rollout
+		w.Reason = waits.For(w.Code).Reason
 	case waits.Stopped:
 		if !v.replica.State().Steerable(rolloutID, v.scope) {
 			w.Reason = waits.For(w.Code).Reason
