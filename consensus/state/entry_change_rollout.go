@@ -91,6 +91,7 @@ func (e ChangeRollout) changeSwitch(t *tx, a *assignment) *api.Error {
 		t.reopenSites(a.row.Artifact, a.row.Selector, &a.row.Plan, batches...)
 	case e.Action == api.RolloutResume:
 		a.restartTally()
+		t.presumeHealthy(a)
 		t.setSwitch(a, nil)
 		if first := (rolloutRow{}); t.get(idKey(keyRollout, a.row.Rollout), &first) && first.Index == a.row.Index {
 			p := t.progressOf(first.ID) // a finished rollout has kept its reason

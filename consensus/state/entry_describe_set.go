@@ -61,6 +61,7 @@ func (e DescribeSet) describe(t *tx) *api.Error {
 	t.completeBlocks(e.Version)
 	for _, r := range slices.Clone(x.active) {
 		if r.row.addsUp() && r.row.Version == e.Version {
+			t.progressOf(r.row.ID) // finish evaluates its wave, which may take stand-ins now
 			t.dismiss(r, x.sets[e.Version].foreign)
 			t.replaceMissed(&r.row)
 		}

@@ -51,6 +51,7 @@ func (e SetOffline) set(t *tx) *api.Error {
 	p.Size, p.Offline = p.Size-n, p.Offline+n
 	a.offline = roaring.Or(roaring.And(a.offline, released), roaring.And(offline, roaring.Or(released, a.waiting)))
 	t.offline[a.row.ID] = a
+	t.looked = a
 	t.replaceOffline(a, p)
 	return nil
 }
@@ -65,6 +66,9 @@ func (a *activeRollout) notesOffline() bool {
 // that somebody tries the version before the next wave gets it.
 func (t *tx) replaceOffline(a *activeRollout, p *progressRow) {
 	if p.Wave >= len(a.waves) || a.named() {
+		return
+	}
+	if a.current != nil && !a.standInsOfWave().IsEmpty() { // they go one at a time
 		return
 	}
 	next := t.pick(a, roaring.AndNot(a.waiting, a.offline), a.vacancies(p))
@@ -101,6 +105,8 @@ func (m *Machine) displaced(a *activeRollout, ordinal uint32, p *progressRow) bo
 		return false
 	case m.Level() >= levelCorrections && m.index.repairs(a, ordinal): // the other agent may be waiting for this one
 		return false
+	case a.current != nil && slices.Contains(a.standIns, ordinal): // they go one at a time
+		return p.wave().Succeeded < p.Size
 	}
 	return a.isFull(p)
 }
@@ -222,7 +228,8 @@ func (m *Machine) Missing(online ...[]byte) ([]SetOffline, error) {
 		}
 		left := !roaring.AndNot(roaring.And(released, offline), a.offline).IsEmpty()
 		// A waiting agent that is back can take the place of one that is not.
-		stuck := a.wave < len(a.waves) && !a.named() && roaring.AndNot(released, a.offline).IsEmpty()
+		draws := a.wave < len(a.waves) && (!a.named() || m.index.takesStandIns(a))
+		stuck := draws && roaring.AndNot(released, roaring.Or(a.offline, a.yielded)).IsEmpty()
 		back := stuck && !roaring.AndNot(roaring.And(a.waiting, a.offline), offline).IsEmpty()
 		if !left && !back {
 			continue

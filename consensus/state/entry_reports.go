@@ -224,7 +224,7 @@ func (t *tx) withReport(c *command, r *api.Report) executionRow {
 	if r.State == api.StateSucceeded && r.Log.KeptBack() && c.rollout.Kind != api.KindRehearsePatches && t.uses(levelPatches) {
 		row.State = api.StateKeptBack
 	}
-	noteProof(&c.rollout, &row, r.Log)
+	t.noteProof(c, &row, r.Log)
 	if row.Waited && r.State == api.StateFailed && r.Failure != nil && r.Failure.Class == api.ErrorDeadline {
 		row.State = api.StateTimedOut
 	}

@@ -76,7 +76,7 @@ func (m *Machine) courseLocked(a *activeRollout) Course {
 	}
 	if a.wave < len(a.waves) {
 		c.InLaterWave = a.laterWave()
-		c.Refills = !a.named() || a.waiting.Intersects(m.index.brokenFor(r))
+		c.Refills = !a.named() || m.index.takesStandIns(a) || a.waiting.Intersects(m.index.brokenFor(r))
 		c.Proof = m.proofLocked(a)
 		c.Later = m.index.plannedWaves(r, a.waves[a.wave:], a.waves[a.wave-1], roaring.And(a.waiting, m.index.all))
 	}

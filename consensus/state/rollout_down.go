@@ -13,13 +13,15 @@ import (
 
 // A machine that fails, is lost or is unwell while it has a turn is down. That outlasts its rollout, and stops its
 // groups for the artifact, in all rollouts that take turns. A later success on the machine ends it, and so do its
-// revocation and a resume.
+// revocation and a resume. A machine that is left unhealthy without a turn is down too, but stops nobody.
 
 // downRow is a machine that is down.
 type downRow struct {
 	Groups   []string `cbor:"1,keyasint"`
 	Lost     bool     `cbor:"2,keyasint,omitempty"`
 	Rollback bool     `cbor:"3,keyasint,omitempty"` // the change was one
+	// Unhealthy means that a service or a health check fails, which the success of another patch set need not change.
+	Unhealthy bool `cbor:"4,keyasint,omitempty"`
 }
 
 // wordsFor says what has happened to a machine that is down.
@@ -82,7 +84,8 @@ func (x *downIndex) set(artifact string, ordinal uint32, row *downRow) {
 			delete(x.byGroup, key)
 		}
 	}
-	if delete(x.rows[artifact], ordinal); row == nil {
+	delete(x.rows[artifact], ordinal)
+	if row == nil {
 		return
 	}
 	if x.rows[artifact] == nil {
@@ -119,17 +122,69 @@ func (t *tx) clearDown(ordinal uint32) {
 
 // watchDown notes whether a machine is down when its command changes from before to row.
 func (t *tx) watchDown(c *command, before, row *executionRow) {
-	retried := row.try() > before.try() && !leavesUnchanged(row.Earlier[len(row.Earlier)-1].Failure)
-	lost := t.machine.index.down.rows[c.rollout.Artifact][c.ordinal].Lost // a soak undoes no failure of a later patch set
-	well := (succeeded(row.State) && !succeeded(before.State)) || (lost && row.good() && !before.good() && !row.Evidence.Untried)
-	switch {
-	case !c.rollout.Kind.ChangesMachine():
-	case well:
-		t.setDown(c.rollout.Artifact, c.ordinal, nil)
-	case len(before.Groups) == 0 || !t.machine.index.all.Contains(c.ordinal):
-	case retried || (row.bad() && (!before.bad() || row.State != before.State || row.Evidence.Concern != before.Evidence.Concern)):
-		d := downRow{Groups: before.Groups, Lost: row.Evidence.Concern == api.ConcernLost, Rollback: c.rollout.Kind == api.KindRollback}
+	if !c.rollout.Kind.ChangesMachine() {
+		return
+	}
+	x := t.machine.index
+	d := x.down.rows[c.rollout.Artifact][c.ordinal]
+	succeeds := succeeded(row.State) && !succeeded(before.State)
+	soaked := row.good() && !before.good() && !row.Evidence.Untried
+	if succeeds || (d.Lost && soaked) { // a soak undoes no failure of a later patch set
+		t.noteRecovery(c, row)
+		return
+	}
+	if !row.failsAfter(before) || !x.all.Contains(c.ordinal) {
+		return
+	}
+	if len(before.Groups) > 0 {
+		d.Groups = before.Groups
+		d.Lost = row.Evidence.Concern == api.ConcernLost
+		d.Rollback = c.rollout.Kind == api.KindRollback
+	}
+	if t.uses(LevelBlocks) && c.rollout.installs() && row.leavesUnhealthy() {
+		d.Unhealthy = true
+	}
+	if len(d.Groups) > 0 || d.Unhealthy {
 		t.setDown(c.rollout.Artifact, c.ordinal, &d)
+	}
+}
+
+// failsAfter reports whether a command has a failure that its row before did not have.
+func (x *executionRow) failsAfter(before *executionRow) bool {
+	retried := x.try() > before.try() && !leavesUnchanged(x.Earlier[len(x.Earlier)-1].Failure)
+	known := before.bad() && x.State == before.State && x.Evidence.Concern == before.Evidence.Concern
+	return retried || (x.bad() && !known)
+}
+
+// leavesUnhealthy reports whether a machine keeps a change with which it has failed a health check or its soak.
+func (x *executionRow) leavesUnhealthy() bool {
+	failsCheck := x.State == api.StateFailed && x.Failure != nil && x.Failure.Class == api.ErrorHealth
+	return failsCheck || x.Evidence.Concern == api.ConcernUnwell
+}
+
+// noteRecovery records that a machine is no longer down after a success, unless it is still unhealthy.
+func (t *tx) noteRecovery(c *command, row *executionRow) {
+	if !row.Evidence.Unhealthy {
+		t.setDown(c.rollout.Artifact, c.ordinal, nil)
+		return
+	}
+	d := t.machine.index.down.rows[c.rollout.Artifact][c.ordinal]
+	d.Unhealthy = true
+	t.setDown(c.rollout.Artifact, c.ordinal, &d)
+}
+
+// presumeHealthy takes a resume to mean that the machines which an assignment has reached are healthy, until their
+// agents say otherwise. They still stop their groups.
+func (t *tx) presumeHealthy(a *assignment) {
+	for ordinal, d := range t.machine.index.down.rows[a.row.Artifact] {
+		switch {
+		case !d.Unhealthy || !a.reached.Contains(ordinal):
+		case len(d.Groups) == 0:
+			t.setDown(a.row.Artifact, ordinal, nil)
+		default:
+			d.Unhealthy = false
+			t.setDown(a.row.Artifact, ordinal, &d)
+		}
 	}
 }
 

@@ -43,6 +43,10 @@ type evidence struct {
 	Wiped bool `cbor:"13,keyasint,omitempty"`
 	// Offline means that the agent was offline when its rollout expired, and has not been heard since.
 	Offline bool `cbor:"14,keyasint,omitempty"`
+	// Unhealthy means that the command has succeeded, and something that an earlier one has broken still fails.
+	Unhealthy bool `cbor:"15,keyasint,omitempty"`
+	// Runs has the versions of a patch set that the machine will have proved after its soak.
+	Runs api.PackageBits `cbor:"16,keyasint,omitempty"`
 }
 
 func (e *evidence) silent() bool {
@@ -199,6 +203,7 @@ func (t *tx) countEvidence(c *command, p *progressRow, row *executionRow) {
 	if before == nil {
 		before = &executionRow{}
 	}
+	t.countProof(c, p, before, row)
 	p.Evidence.add(before, -1)
 	p.Evidence.add(row, 1)
 	if row.Evidence.soaks() && row.Evidence.SoakUntil.After(p.SoakUntil) {

@@ -34,6 +34,10 @@ func (t *tx) expirePosition(p position) {
 	if a == nil || t.err != nil {
 		return
 	}
+	if p.whole && t.uses(LevelBlocks) && t.now.Before(a.row.ExpiresAt) {
+		t.progressOf(p.rollout) // its canaries are due, so finish evaluates the wave
+		return
+	}
 	if p.whole {
 		t.expireRollout(a)
 		return

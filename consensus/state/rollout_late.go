@@ -112,7 +112,7 @@ func (t *tx) lateReport(c *command, r *api.Report, known *KnownParts) *api.Error
 	}
 	if succeeded(as.State) && t.uses(LevelStops) {
 		t.countLateSuccess(c.rollout.ID, c.region, as.State)
-		t.setDown(c.rollout.Artifact, c.ordinal, nil)
+		t.noteRecovery(c, &as)
 		t.noteDone(&c.rollout, roaring.BitmapOf(c.ordinal))
 		t.caughtUp(&c.rollout, c.ordinal)
 	}

@@ -7,29 +7,98 @@ import (
 )
 
 // A wave opens the next only if one of its machines runs the change. A command can succeed and prove nothing: the
-// machine lacks the packages of a patch set, or gets another version during its soak. Such a machine is untried,
-// and leaves its wave.
+// machine lacks the packages of a patch set, is still unhealthy from an earlier one, or gets another version during
+// its soak. Such a machine is untried, and leaves its wave.
 
-// noteProof records in the row of a succeeded patch set whether the machine runs the set. Of an agent that does not
-// say so, only a package that it has installed is proof.
-func noteProof(r *rolloutRow, row *executionRow, log *api.ExecutionLog) {
-	if !r.Stops || !r.addsUp() || !succeeded(row.State) {
+// noteProof records what a succeeded patch set proves. Of an agent that does not say whether it runs the set, only a
+// package that it has installed is proof.
+func (t *tx) noteProof(c *command, row *executionRow, log *api.ExecutionLog) {
+	if !c.rollout.Stops || c.rollout.Artifact != api.PatchesArtifact || !succeeded(row.State) {
 		return
 	}
-	result := api.PatchResult{}
+	result := &api.PatchResult{}
 	if log != nil && log.Patches != nil {
-		result = *log.Patches
+		result = log.Patches.Trim()
 	}
-	if row.Evidence.Untried = result.Installed == 0; result.Tried != nil {
-		row.Evidence.Untried = !*result.Tried
+	v := &row.Evidence
+	v.Unhealthy = t.uses(LevelBlocks) && t.machine.index.staysUnhealthy(c, result)
+	if !c.rollout.addsUp() {
+		return
 	}
-	row.Evidence.Unchanged = row.Evidence.Untried && result.Installed == 0
+	tried := result.Installed > 0
+	if result.Tried != nil {
+		tried = *result.Tried
+	}
+	v.Untried = !tried || v.Unhealthy
+	v.Unchanged = v.Untried && result.Installed == 0
+	if !t.uses(LevelBlocks) {
+		return
+	}
+	if result.Unchanged { // its neighbours need not wait for its soak
+		row.Groups = nil
+	}
+	if !v.Untried {
+		v.Runs = versionsRun(t.machine.index.setOf(&c.rollout), result)
+	}
+}
+
+// staysUnhealthy reports whether a machine is still unhealthy after a success. Agents up to 1.0.0 do not say, so
+// theirs stay unhealthy until a retry, a rollback or a resume.
+func (x *index) staysUnhealthy(c *command, result *api.PatchResult) bool {
+	if result.Versions != nil || result.Unhealthy != "" {
+		return result.Unhealthy != ""
+	}
+	repairs := !c.rollout.addsUp() || c.rollout.RetryOf != "" || c.row.triedBefore()
+	return !repairs && x.isUnhealthy(c)
+}
+
+func (x *index) isUnhealthy(c *command) bool {
+	return x.down.rows[c.rollout.Artifact][c.ordinal].Unhealthy
+}
+
+// versionsRun returns the versions of a set that a machine runs. An agent up to 1.0.0 speaks for all. s may be nil.
+func versionsRun(s *patchSet, result *api.PatchResult) (runs api.PackageBits) {
+	switch {
+	case result.Versions != nil:
+		return unionOfBits(result.Versions.Changed, result.Versions.Had)
+	case s != nil:
+		for i := range s.row.Versions {
+			runs.Add(i)
+		}
+	}
+	return runs
+}
+
+func unionOfBits(a, b api.PackageBits) api.PackageBits {
+	all := make(api.PackageBits, max(len(a), len(b)))
+	copy(all, a)
+	for i, bits := range b {
+		all[i] |= bits
+	}
+	return all
+}
+
+// countProof moves the versions that a machine runs to the proof of its rollout, once it has passed its soak.
+func (t *tx) countProof(c *command, p *progressRow, before, row *executionRow) {
+	v := &row.Evidence
+	if len(v.Runs) == 0 || !row.good() {
+		return
+	}
+	if succeeded(before.State) && t.machine.index.isUnhealthy(c) { // another set has broken it during the soak
+		v.Untried = true
+	}
+	if !v.Untried {
+		p.Proved = unionOfBits(p.Proved, v.Runs)
+	}
+	v.Runs = nil
 }
 
 // discount takes an untried agent out of the open wave, unless that is the last. Another one can take its place.
 func (a *activeRollout) discount(p *progressRow) {
 	if a.wave < len(a.waves) {
-		p.Size, p.Succeeded, p.Revoked = p.Size-1, p.Succeeded+1, p.Revoked+1
+		p.Size--
+		p.Succeeded++
+		p.Revoked++
 	}
 }
 
@@ -63,7 +132,8 @@ func (t *tx) endSoaksBefore(c *command, row *executionRow) {
 	}
 	for _, a := range t.machine.index.active {
 		if a != c.active && a.row.Artifact == later.Artifact && a.soaking.Contains(c.ordinal) && !a.row.sameWork(later) {
-			if t.endSoakUntried(a, c.ordinal); later.hasVersions() {
+			t.endSoakUntried(a, c.ordinal)
+			if later.hasVersions() {
 				t.pauseIfReplaced(a, later.Version)
 			}
 		}

@@ -294,14 +294,22 @@ func (t *tx) evaluateWave(a *activeRollout, p *progressRow) bool {
 	if p.Wave >= len(a.waves) {
 		return false
 	}
-	if p.Size == 0 && p.Offline > 0 {
+	if p.Size > 0 {
+		p.CanariesDue = time.Time{}
+	} else if p.Offline > 0 && t.awaitsCanaries(a, p) {
 		return false // nobody has tried the version yet
 	}
-	if a.unproven(p) {
+	ofPolicy := t.machine.index.takesStandIns(a)
+	if !ofPolicy && a.unproven(p) {
 		return t.drawAgain(a, p)
 	}
 	ended := func() bool { return p.Evidence.Soaking == 0 && a.nobodyWorks() }
-	if p.Size == 0 || (good > 0 && good*100 >= plan.SuccessNeeded()*p.Size) || (p.Accepted == p.Wave && bad == 0 && ended()) {
+	enough := good > 0 && good*100 >= plan.SuccessNeeded()*p.Size
+	accepted := p.Accepted == p.Wave && bad == 0 && ended()
+	if p.Size == 0 || enough || accepted {
+		if ofPolicy && t.holdsForProof(a, p) {
+			return false
+		}
 		size := p.Size
 		if !a.outdated.IsEmpty() && p.Accepted != p.Wave { // their places are only refilled when that matters
 			t.replaceOffline(a, p)

@@ -22,6 +22,7 @@ type tx struct {
 	progress map[string]*progressRow   // loaded once per entry, written at its end
 	offline  map[string]*activeRollout // whose offline agents change; written at the end, because a Batch changes them often
 	assigned map[*assignment]bool      // assignments that change; written at the end as well
+	looked   *activeRollout            // the rollout that has just been told which of its agents are offline
 	parts    []int                     // for a Batch: the number of results of each record
 	level    int                       // the new entry level of the cluster, if it changes
 	by       Operator                  // who has signed the entry; zero if nobody has

@@ -1,0 +1,106 @@
+package state
+
+import (
+	"cmp"
+
+	"github.com/RoaringBitmap/roaring/v2"
+
+	"redflag/api"
+)
+
+// lacker is a machine of a later wave that could be a stand-in.
+type lacker struct {
+	ordinal  uint32
+	offline  bool
+	hindered bool // it is down, or its neighbour is
+	lacks    int  // the number of unproved versions that it would install; 0 if it has no scan
+	late     bool // the next named wave does not have it
+	alone    bool // no other machine has its label "site"
+}
+
+// compareLackers sorts the better stand-in first.
+func compareLackers(a, b lacker) int {
+	return cmp.Or(
+		falseFirst(a.offline, b.offline),
+		falseFirst(a.hindered, b.hindered),
+		cmp.Compare(b.lacks, a.lacks),
+		falseFirst(a.late, b.late),
+		falseFirst(a.alone, b.alone),
+	)
+}
+
+func falseFirst(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return 1
+	}
+	return -1
+}
+
+// lackers returns the machines of later waves whose scans lack some of the wanted versions, and with unscanned those
+// that have no scan too. It reads a row for each machine.
+func (t *tx) lackers(a *activeRollout, wanted map[api.PackageVersion]bool, unscanned bool) (all []lacker) {
+	x := t.machine.index
+	brings := x.setOf(&a.row).bringsOneOf(wanted)
+	next := x.nextNamedWave(a)
+	var updates []*Patch
+	for _, ordinal := range roaring.And(a.waiting, x.all).ToArray() {
+		agent := &x.rows[ordinal].Agent
+		var scan inventoryRow
+		t.get(idKey(keyInventory, agent.ID), &scan)
+		updates = x.shared.complete(&scan, updates[:0])
+		l := lacker{ordinal: ordinal, offline: a.offline.Contains(ordinal), late: !next.Contains(ordinal)}
+		for _, u := range updates {
+			if brings(&u.PackageUpdate) {
+				l.lacks++
+			}
+		}
+		unknown := unscanned && scan.At.IsZero()
+		if l.lacks == 0 && !unknown {
+			continue
+		}
+		site := x.byLabel["site="+agent.Labels["site"]]
+		l.alone = site == nil || site.GetCardinality() < 2
+		l.hindered = x.isHindered(a, ordinal)
+		all = append(all, l)
+	}
+	return all
+}
+
+// bringsOneOf returns a function that reports whether the set would install one of the wanted versions on a machine
+// that lacks an update. A scan that is older or newer than the set offers another version, so then the name decides.
+func (s *patchSet) bringsOneOf(wanted map[api.PackageVersion]bool) func(*api.PackageUpdate) bool {
+	names := map[[2]string]bool{}
+	for v := range wanted {
+		names[[2]string{v.Name, v.Arch}] = true
+	}
+	return func(u *api.PackageUpdate) bool {
+		switch {
+		case !names[[2]string{u.Name, u.Arch}], u.Held, u.Kept == api.KeptPin:
+			return false
+		case s.has(versionOf(u)):
+			return wanted[versionOf(u)]
+		}
+		return !s.has(api.PackageVersion{Name: u.Name, Arch: u.Arch, Version: u.Installed})
+	}
+}
+
+// nextNamedWave returns the machines that the plan prefers for the next wave: by a label or a region, or else all.
+func (x *index) nextNamedWave(a *activeRollout) *roaring.Bitmap {
+	return x.plannedWaves(&a.row, a.waves[a.wave:], a.waves[a.wave-1], a.waiting)[0].Candidates
+}
+
+// isHindered reports whether a machine is down, or has the labels of a group that a broken machine stops.
+func (x *index) isHindered(a *activeRollout, ordinal uint32) bool {
+	if _, down := x.down.rows[a.row.Artifact][ordinal]; down {
+		return true
+	}
+	for group := range x.limitsOf(&a.row, ordinal, "") {
+		if len(x.down.inGroup(a.row.Artifact, group)) > 0 {
+			return true
+		}
+	}
+	return false
+}
