@@ -3,16 +3,13 @@ package policy
 import (
 	"context"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 	"time"
 
 	"redflag/api"
 	"redflag/internal/backoff"
-	"redflag/payload/pack"
 	"redflag/publish"
 	"redflag/publish/ceremony"
 )
@@ -29,40 +26,54 @@ const (
 // approve signs the set of the last date, if the machines lack anything. Otherwise it sets the result.
 func (r *run) approve(ctx context.Context, set string) (approved bool, err error) {
 	if r.Scan {
-		if err := r.scan(ctx, "scan-"+set); err != nil {
+		if err := r.scan(ctx, "scan-"+set, r.Approval.Machines); err != nil {
 			return false, err
 		}
 	}
-	draft, err := r.draft(ctx)
+	approval := r.approvalFrom(nil)
+	draft, err := r.draft(ctx, approval)
 	if err != nil {
 		return false, err
 	}
 	if draft == nil || len(wanted(draft)) == 0 {
 		r.out.Result = Quiet
+		if draft != nil && len(draft.Blocked) > 0 {
+			r.out.Result = Blocked
+		}
 		return false, nil
 	}
-	if r.repeats(ctx, draft) {
-		r.out.Result, r.out.Set = Unchanged, r.rollouts[0].Version
+	running, err := r.repeated(ctx, draft)
+	if err != nil {
+		return false, err
+	}
+	if running != "" {
+		r.out.Result, r.out.Set = Unchanged, running
 		return false, nil
 	}
+	return true, r.sign(ctx, approval, draft, set)
+}
+
+// sign has machines rehearse a draft, and publishes it.
+func (r *run) sign(ctx context.Context, approval *ceremony.Approval, draft *ceremony.Draft, set string) (err error) {
 	var rehearsal *ceremony.Rehearsal
-	if r.Approval.Within > 0 {
-		if rehearsal, err = r.Approval.Rehearse(ctx, draft); err != nil {
-			return false, err
+	if approval.Within > 0 {
+		rehearsal, err = approval.Rehearse(ctx, draft)
+		if err != nil {
+			return err
 		}
 	}
 	r.Show(draft, rehearsal)
 	p := &publish.Publisher{Client: r.Client, Keys: r.Keys.Repo, Dir: r.Keys.Dir, Role: r.role.Role, Level: r.Level, Warn: r.Warn}
 	_, err = p.PatchSet(ctx, &draft.Set, set, r.Install)
-	return err == nil, err
+	return err
 }
 
-// scan has the machines scan once for each date, and waits for those that are online.
-func (r *run) scan(ctx context.Context, id string) error {
+// scan has machines scan once for each ID, and waits for those that are online.
+func (r *run) scan(ctx context.Context, id string, machines api.Selector) error {
 	scan, err := get[api.Rollout](ctx, r.Client, "/v1/rollouts/"+id)
 	if api.CodeOf(err) == api.CodeNotFound {
 		plan := api.Plan{Expiry: api.Duration(scanLife), Retries: api.RetryPolicy{"none": {Tries: 1}}} // agents repeat a failed scan by themselves
-		scan, err = r.Client.CreateRollout(ctx, api.CreateRolloutRequest{ID: id, Kind: api.KindScan, Selector: r.Approval.Machines, Plan: plan})
+		scan, err = r.Client.CreateRollout(ctx, api.CreateRolloutRequest{ID: id, Kind: api.KindScan, Selector: machines, Plan: plan})
 	}
 	began := time.Now()
 	for pause := (backoff.Backoff{Base: time.Second, Limit: 15 * time.Second}); err == nil && !scan.State.Ended(); {
@@ -84,8 +95,8 @@ func (r *run) scan(ctx context.Context, id string) error {
 
 // draft returns what the policy would approve. It is nil if the scans show that nothing is missing, so that an hourly
 // run need not fetch the package sources.
-func (r *run) draft(ctx context.Context) (*ceremony.Draft, error) {
-	list, err := get[api.PatchList](ctx, r.Client, "/v1/patches?"+url.Values{"select": strings.Fields(r.Approval.Machines.String()), "limit": {"1"}}.Encode())
+func (r *run) draft(ctx context.Context, approval *ceremony.Approval) (*ceremony.Draft, error) {
+	list, err := get[api.PatchList](ctx, r.Client, "/v1/patches?"+url.Values{"select": r.terms(), "limit": {"1"}}.Encode())
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +109,7 @@ func (r *run) draft(ctx context.Context) (*ceremony.Draft, error) {
 	if len(list.Items) == 0 {
 		return nil, nil //nolint:nilnil // documented
 	}
-	draft, err := r.Approval.Draft(ctx)
+	draft, err := approval.Draft(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -114,64 +125,14 @@ func (r *run) draft(ctx context.Context) (*ceremony.Draft, error) {
 	return draft, nil
 }
 
-// wanted returns the updates of a draft that a machine would install.
-func wanted(d *ceremony.Draft) (updates []api.PatchPackage) {
-	for i, p := range d.Set.Packages {
-		if pending := d.Pending[i]; pending.For == "" && pending.Agents > pending.OnHold {
-			updates = append(updates, p)
+// wanted returns the positions of the updates in a draft that a machine would install.
+func wanted(d *ceremony.Draft) (positions []int) {
+	partial := len(d.Blocked) > 0 || d.Set.Base != "" // it may have a new package without the update that needs it
+	for i, pending := range d.Pending {
+		companion := pending.For != "" || partial && len(pending.Installed) == 0
+		if !companion && pending.Agents > pending.OnHold {
+			positions = append(positions, i)
 		}
 	}
-	return updates
-}
-
-// repeats reports whether a draft adds nothing to the policy's last set. That set may wait for a window, or for machines
-// that are off, or a person has taken it back. If it has failed or was kept back, a new one is another try.
-func (r *run) repeats(ctx context.Context, draft *ceremony.Draft) bool {
-	if len(r.rollouts) == 0 || r.rollouts[0].Selector.String() != r.Approval.Machines.String() {
-		return false
-	}
-	last := &r.rollouts[0]
-	set, err := r.readSet(ctx, last.Version)
-	if err != nil || !within(wanted(draft), set.Packages) {
-		return false
-	}
-	if last.State == api.RolloutCancelled || last.State == api.RolloutDone && last.Reason != "" { // it was aborted or rolled back
-		excluded := slices.ContainsFunc(set.Packages, func(p api.PatchPackage) bool { return r.Approval.Rule.Excludes(p.Name) })
-		if !excluded {
-			r.Warn("the missing updates are those of "+last.Version+", which was aborted or rolled back",
-				"leave out the bad package with except:, or roll out that set again")
-		}
-		return !excluded
-	}
-	return !last.State.Ended() || last.Failures()+last.Counts[api.StateKeptBack] == 0
-}
-
-// within reports whether all has every version of some.
-func within(some, all []api.PatchPackage) bool {
-	has := map[[3]string]bool{}
-	for _, p := range all {
-		has[[3]string{p.Name, p.Arch, p.Version}] = true
-	}
-	return !slices.ContainsFunc(some, func(p api.PatchPackage) bool { return !has[[3]string{p.Name, p.Arch, p.Version}] })
-}
-
-// readSet downloads a set that the role has signed. Nothing is signed because of its content.
-func (r *run) readSet(ctx context.Context, version string) (set *api.PatchSet, err error) {
-	t, ok := r.signed.Targets[api.TargetPath(api.PatchesArtifact, version)]
-	if !ok {
-		return nil, api.Errorf(api.CodeNotFound, "%s is not signed", version)
-	}
-	err = r.Client.Download(ctx, "/v1/payloads/"+t.SHA256, func(body io.Reader, _ int64) error {
-		if c := t.Custom.Coding; c != nil {
-			z, err := pack.NewReader(body, c.Length)
-			if err != nil {
-				return err
-			}
-			defer z.Close() //nolint:errcheck // it has nothing to lose
-			body = z
-		}
-		set, err = api.ReadPatchSet(body)
-		return err
-	})
-	return set, err
+	return positions
 }

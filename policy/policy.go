@@ -57,13 +57,27 @@ func (p *Policy) Validate() error {
 // setOf returns the name of the patch set of a date, which is also the ID of its rollout.
 func (p *Policy) setOf(date string) string { return date + "-" + p.Name }
 
-// dateOf returns the date of one of the policy's sets. ok is false for any other version.
+// extraMark matches what the name of an extra set has after its date.
+var extraMark = regexp.MustCompile(`\.[a-z]+-[0-9a-f]{8}$`)
+
+// dateOf returns the date of one of the policy's sets, or of the base of an extra set. ok is false for any other version.
 func (p *Policy) dateOf(set string) (date time.Time, ok bool) {
 	text, found := strings.CutSuffix(set, "-"+p.Name)
-	date, err := time.Parse(time.DateOnly, text)
+	date, err := time.Parse(time.DateOnly, extraMark.ReplaceAllString(text, ""))
 	return date, found && err == nil
 }
 
 func (p *Policy) rollout(set string) api.CreateRolloutRequest {
 	return api.CreateRolloutRequest{ID: set, Kind: api.KindInstall, Artifact: api.PatchesArtifact, Version: set, Selector: p.Approval.Machines, Plan: p.Plan}
+}
+
+// terms returns the policy's selector as the API takes it in a query.
+func (p *Policy) terms() []string { return strings.Fields(p.Approval.Machines.String()) }
+
+// approvalFrom returns the approval for one draft of the policy. base is nil for the set of a date.
+func (p *Policy) approvalFrom(base *ceremony.Base) *ceremony.Approval {
+	approval := *p.Approval
+	approval.Policy = p.Name
+	approval.Base = base
+	return &approval
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/theupdateframework/go-tuf/v2/metadata"
 
 	"redflag/api"
+	"redflag/internal/protocol"
 	"redflag/trust"
 	"redflag/trust/signing"
 )
@@ -64,6 +65,7 @@ func (r *run) prepare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	r.hasBlocks = status.Level >= protocol.LevelBlocks
 	if err := r.readRole(ctx, status, r.Keys.Repo.Targets()); err != nil {
 		return err
 	}

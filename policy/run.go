@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/protocol"
 	"redflag/publish/ceremony"
 	"redflag/trust"
 	"redflag/trust/signing"
@@ -21,9 +22,10 @@ const (
 	NotDue    Result = "not_due"    // an earlier run has dealt with the date
 	Due       Result = "due"        // only of a preview: the next run deals with the date
 	Quiet     Result = "quiet"      // no update is missing
-	Unchanged Result = "unchanged"  // the last set has the updates that are missing
+	Unchanged Result = "unchanged"  // running sets bring the updates that are missing
+	Blocked   Result = "blocked"    // only blocked updates are missing
 	RolledOut Result = "rolled_out" // the rollout was created
-	Stopped   Result = "stopped"    // a rollout of the policy is paused or halted
+	Stopped   Result = "stopped"    // a rollout of the policy is paused
 )
 
 // Outcome describes a run of one policy.
@@ -36,10 +38,17 @@ type Outcome struct {
 	Next []time.Time `json:"next"`
 	// Set names the patch set and the rollout that the result is about.
 	Set string `json:"set,omitempty"`
+	// Remainder and CatchUp name the extra sets that the run has rolled out: the rest of a blocked set, and the set for
+	// machines that have enrolled or returned since the last patch day.
+	Remainder string `json:"remainder,omitempty"`
+	CatchUp   string `json:"catch_up,omitempty"`
 	// Renewed is the role whose signature the run has renewed, and Withdrawn has the old sets that it has withdrawn.
 	Renewed   string   `json:"renewed,omitempty"`
 	Withdrawn []string `json:"withdrawn,omitempty"`
 }
+
+// mostNamed is the number of packages that a warning names.
+const mostNamed = 10
 
 // nextDates is the length of Outcome.Next.
 const nextDates = 3
@@ -68,6 +77,8 @@ type run struct {
 	signed   trust.TargetsSummary // by the role; empty if it has no file
 	signers  []string             // the IDs of the keys that have signed that file
 	rollouts []api.Rollout        // of the policy's sets, without follow-ups, the newest first
+	// hasBlocks is false until all nodes are upgraded to protocol.LevelBlocks.
+	hasBlocks bool
 }
 
 func (r *Runner) newRun(p *Policy) *run {
@@ -90,6 +101,7 @@ func (r *Runner) Preview(ctx context.Context, p *Policy) (Outcome, *ceremony.Dra
 	if err != nil {
 		return one.out, nil, err
 	}
+	one.hasBlocks = status.Level >= protocol.LevelBlocks
 	targets, err := currentFile(ctx, r.Client, status, trust.RoleTargets)
 	if err == nil {
 		err = one.readRole(ctx, status, targets)
@@ -100,13 +112,14 @@ func (r *Runner) Preview(ctx context.Context, p *Policy) (Outcome, *ceremony.Dra
 	if err := one.readRollouts(ctx); err != nil {
 		return one.out, nil, err
 	}
-	if one.out.Result = Due; one.isDone() {
+	one.out.Result = Due
+	if one.isDone() {
 		one.out.Result = NotDue
 	}
 	if err := one.checkStops(); err != nil {
 		r.Warn(warning(err))
 	}
-	draft, err := p.Approval.Draft(ctx)
+	draft, err := p.approvalFrom(nil).Draft(ctx)
 	return one.out, draft, err
 }
 
@@ -120,6 +133,18 @@ func (r *run) run(ctx context.Context) error {
 	if err := r.checkStops(); err != nil {
 		return err
 	}
+	if !r.hasBlocks {
+		return r.dealOnce(ctx)
+	}
+	// A step that fails must not keep back the updates of the others.
+	errLate := r.catchUp(ctx)
+	errDate := r.dealOnce(ctx)
+	errRest := r.sendRemainder(ctx)
+	return cmp.Or(errDate, errLate, errRest)
+}
+
+// dealOnce deals with the last date, unless an earlier run has finished that.
+func (r *run) dealOnce(ctx context.Context) error {
 	if r.isDone() {
 		r.out.Result = NotDue
 		return nil
@@ -127,7 +152,7 @@ func (r *run) run(ctx context.Context) error {
 	if err := r.deal(ctx); err != nil {
 		return err
 	}
-	if found := r.out.Result != Quiet && r.out.Result != Unchanged; !found && time.Now().Before(r.due.end) {
+	if found := r.out.Result == RolledOut || r.out.Result == NotDue; !found && time.Now().Before(r.due.end) {
 		return nil
 	}
 	return r.finish(ctx)
@@ -149,10 +174,10 @@ func (r *run) readRollouts(ctx context.Context) error {
 	return err
 }
 
-// checkStops returns an error while a rollout of the policy waits for a person. Late machines can halt an earlier one too.
+// checkStops returns an error while a rollout of the policy is paused. A halt only blocks versions, if the cluster can do that.
 func (r *run) checkStops() error {
 	for _, o := range r.rollouts {
-		if o.State == api.RolloutHalted || o.State == api.RolloutPaused {
+		if o.State == api.RolloutPaused || o.State == api.RolloutHalted && !r.hasBlocks {
 			r.out.Result, r.out.Set = Stopped, o.Version
 			return api.Errorf(api.CodeConflict, "nothing starts while rollout %s is %s", o.ID, o.State).
 				WithHint("redflag rollout show %s; then resume it, or leave out the bad package with except: and abort it or roll it back", o.ID)
@@ -164,27 +189,44 @@ func (r *run) checkStops() error {
 // deal does the steps for the last date that no earlier run has done.
 func (r *run) deal(ctx context.Context) error {
 	set := r.setOf(r.due.date)
-	path := api.TargetPath(api.PatchesArtifact, set)
-	if slices.Contains(r.signed.Withdrawn, path) || slices.ContainsFunc(r.rollouts, func(o api.Rollout) bool { return o.Version == set }) {
+	if r.isUsed(set) {
 		r.out.Result = NotDue
 		return nil
 	}
-	if _, approved := r.signed.Targets[path]; !approved {
-		if approved, err := r.approve(ctx, set); err != nil || !approved {
-			return err
+	sent, err := r.send(ctx, r.rollout(set), func() (bool, error) { return r.approve(ctx, set) })
+	if sent {
+		r.out.Result, r.out.Set = RolledOut, set
+	}
+	return err
+}
+
+func (r *run) isSigned(set string) bool {
+	_, ok := r.signed.Targets[api.TargetPath(api.PatchesArtifact, set)]
+	return ok
+}
+
+// isUsed reports whether a set has been rolled out or withdrawn.
+func (r *run) isUsed(set string) bool {
+	return slices.Contains(r.signed.Withdrawn, api.TargetPath(api.PatchesArtifact, set)) ||
+		slices.ContainsFunc(r.rollouts, func(o api.Rollout) bool { return o.Version == set })
+}
+
+// send creates a rollout. Unless an earlier run has signed its set, it first calls approve, which may find it needless.
+func (r *run) send(ctx context.Context, req api.CreateRolloutRequest, approve func() (bool, error)) (sent bool, err error) {
+	if !r.isSigned(req.Version) {
+		approved, err := approve()
+		if err != nil || !approved {
+			return false, err
 		}
 	}
-	if err := r.awaitRegions(ctx, set); err != nil {
-		return err
+	if err := r.awaitRegions(ctx, req.Version); err != nil {
+		return false, err
 	}
 	if err := cmp.Or(r.readRollouts(ctx), r.checkStops()); err != nil { // the steps above can take an hour
-		return err
+		return false, err
 	}
-	if _, err := r.Client.CreateRollout(ctx, r.rollout(set)); err != nil {
-		return err
-	}
-	r.out.Result, r.out.Set = RolledOut, set
-	return nil
+	_, err = r.Client.CreateRollout(ctx, req)
+	return err == nil, err
 }
 
 // regionTime is how long a rollout waits until all regions have the files of its set. Machines can wait for the rest.

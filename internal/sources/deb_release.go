@@ -32,9 +32,9 @@ type Release struct {
 	files  map[string]api.Content // without origins, by name
 }
 
-// ForOtherRelease reports whether the source is one of Debian or Ubuntu for another release than the one with a codename.
-func (r *Release) ForOtherRelease(codename string) bool {
-	return (r.Origin == "Debian" || r.Origin == "Ubuntu") && !strings.HasPrefix(r.Codename, codename)
+// OtherRelease reports whether a source is one of Debian or Ubuntu for another release than the one with a machine's codename.
+func OtherRelease(origin, codename, machine string) bool {
+	return (origin == "Debian" || origin == "Ubuntu") && machine != "" && !strings.HasPrefix(codename, machine)
 }
 
 // ReadRelease reads an InRelease or a Release.

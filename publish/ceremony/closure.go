@@ -41,10 +41,11 @@ func (a *Approval) fileOf(x offer, hint api.Content) api.Content {
 }
 
 // grow adds to a draft the updates that belong to one of its packages, including packages that grow
-// has just added, and returns the added updates. The operator's exceptions and canaries still apply.
+// has just added, and returns the added updates. The operator's exceptions, canaries and blocks still apply.
 func (a *Approval) grow(d *api.PatchDraft, updates []update, belongs func(u update, x, to offer) bool) (added []update) {
 	updates = slices.DeleteFunc(slices.Clone(updates), func(u update) bool {
-		return a.Rule.Excludes(u.Name) || u.pending.Untested || len(a.offered.find(u.PatchPackage)) == 0
+		withheld := a.Rule.Excludes(u.Name) || u.pending.Untested || a.barredBy(u.PatchPackage) != ""
+		return withheld || len(a.offered.find(u.PatchPackage)) == 0
 	})
 	for i := 0; i < len(d.Set.Packages); i++ {
 		to := a.offered.find(d.Set.Packages[i])[0]
@@ -86,7 +87,7 @@ func (a *Approval) join(d *api.PatchDraft, from Answer) (added []api.PackageChan
 	return added
 }
 
-// account names the updates that machines lack and a draft does not have, and those of the draft that are phased.
+// account names the updates that machines lack and a draft does not have, and those of the draft that are phased or blocked.
 func (a *Approval) account(d *Draft) {
 	d.LeftOut, d.Phased = nil, nil
 	for _, u := range a.updates {
@@ -96,6 +97,7 @@ func (a *Approval) account(d *Draft) {
 			d.Phased = append(d.Phased, fmt.Sprintf("%s %s (%d %%)", u.Name, u.Version, *percent))
 		}
 	}
+	a.notePasses(d)
 	d.Left = len(d.LeftOut)
 	d.Stopped = slices.DeleteFunc(slices.Compact(d.Stopped), func(name string) bool { return !slices.Contains(d.LeftOut, name) })
 }
@@ -105,17 +107,4 @@ func (a *Approval) account(d *Draft) {
 func (a *Approval) stopped(p api.PatchPackage) bool {
 	percent := a.offered.find(p)[0].Phased
 	return percent != nil && *percent == 0 && !p.Security && !slices.Contains(a.Rule.Only, p.Name)
-}
-
-// dropStopped removes the stopped updates from a draft.
-func (a *Approval) dropStopped(d *Draft) {
-	packages, pending := d.Set.Packages, d.Pending
-	d.Set.Packages, d.Pending = []api.PatchPackage{}, []api.PatchPending{}
-	for i, p := range packages {
-		if a.stopped(p) {
-			d.Stopped = append(d.Stopped, p.Name+" "+p.Version)
-		} else {
-			d.Set.Packages, d.Pending = append(d.Set.Packages, p), append(d.Pending, pending[i])
-		}
-	}
 }

@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"redflag/api"
@@ -35,12 +36,18 @@ func (a *Approval) readSources(ctx context.Context, set *api.PatchSet) (all []So
 		}
 		a.Progress("package lists", int64(i+1), int64(len(files)))
 	}
-	if all, err = a.checkSources(ctx, set); err != nil {
+	packages := set.Packages
+	if a.Base == nil {
+		all, err = a.checkSources(ctx, set)
+	} else { // its sources were checked when it was signed, and have moved on since
+		packages = slices.Concat(packages, a.Base.Set.Packages)
+	}
+	if err != nil {
 		return nil, err
 	}
 	a.offered = newOffered(set.Indexes, a.open)
 	names := map[string]bool{}
-	for _, p := range set.Packages {
+	for _, p := range packages {
 		names[p.Name] = true
 	}
 	return all, a.offered.load(names)

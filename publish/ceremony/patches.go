@@ -42,8 +42,14 @@ type Approval struct {
 	Cache string
 	// Progress is called with the number of files that are fetched in a step.
 	Progress func(step string, done, total int64)
+	// Policy is the name of the policy that approves; empty for a person. A policy leaves out blocked versions.
+	Policy string
+	// Base is nil unless the policy approves from the indexes of an earlier set.
+	Base *Base
 
-	supplied []api.Content // the metadata of Private
+	blocks   []api.PatchBlock
+	barred   map[suspect]string // the ID of the block
+	supplied []api.Content      // the metadata of Private
 	offered  *offered
 	updates  []update // all updates that the machines lack
 }
@@ -68,6 +74,25 @@ type Draft struct {
 	ByChangelog []string `json:"by_changelog,omitempty"`
 	// Unmatched lists the patterns of the rule that match no package of the machines.
 	Unmatched []string `json:"unmatched,omitempty"`
+	// Blocked has the blocks for which updates are left out, and Passed those in spite of which they are approved. The
+	// Versions of each are these updates.
+	Blocked []api.PatchBlock `json:"blocked,omitempty"`
+	Passed  []api.PatchBlock `json:"passed,omitempty"`
+}
+
+// drop removes packages from a draft, and returns them.
+func (d *Draft) drop(unwanted func(api.PatchPackage) bool) (dropped []api.PatchPackage) {
+	packages, pending := []api.PatchPackage{}, []api.PatchPending{}
+	for i, p := range d.Set.Packages {
+		if unwanted(p) {
+			dropped = append(dropped, p)
+			continue
+		}
+		packages = append(packages, p)
+		pending = append(pending, d.Pending[i])
+	}
+	d.Set.Packages, d.Pending = packages, pending
+	return dropped
 }
 
 // Draft freezes the package sources and returns the updates that the rule selects. It takes
@@ -88,11 +113,10 @@ func (a *Approval) Draft(ctx context.Context) (*Draft, error) {
 		// A changelog can make a security update. If some stay unread, the draft names them in Unsure.
 		_, _ = a.awaitChangelogs(ctx, url.Values{"security": {"true"}})
 	}
-	if err := a.supply(ctx); err != nil {
+	if err := a.readBlocks(ctx); err != nil {
 		return nil, err
 	}
-	req := api.PatchDraftRequest{Selector: a.Machines, Tested: a.Tested, Supplied: a.supplied}
-	d, err := publish.RequestPatchDraft(ctx, a.Client, req, func(done, total int64) { a.Progress("indexes", done, total) })
+	d, err := a.request(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -100,13 +124,23 @@ func (a *Approval) Draft(ctx context.Context) (*Draft, error) {
 	if out.Sources, err = a.readSources(ctx, &out.Set); err != nil {
 		return nil, err
 	}
+	if err := a.bar(); err != nil {
+		return nil, err
+	}
 	a.lookUp(out)
 	out.Set.Removals, out.Set.RemoveUnused, out.Set.Closed = a.Remove, !a.KeepUnused, true
-	a.Rule.Select(&out.PatchDraft, time.Now())
-	a.dropStopped(out)
+	if a.Base == nil {
+		a.Rule.Select(&out.PatchDraft, time.Now())
+		out.Unmatched = a.unmatched(ctx)
+	} else {
+		a.selectFromBase(out)
+	}
+	for _, p := range out.drop(a.stopped) {
+		out.Stopped = append(out.Stopped, p.Name+" "+p.Version)
+	}
+	a.dropBlocked(out)
 	a.complete(&out.PatchDraft)
 	a.account(out)
-	out.Unmatched = a.unmatched(ctx)
 	out.Unsure = slices.DeleteFunc(out.Unsure, func(name string) bool { // only those that the rule may have missed
 		return !a.Rule.Security || a.Rule.Excludes(name) || slices.ContainsFunc(out.Set.Packages, func(p api.PatchPackage) bool { return p.Name == name })
 	})
@@ -114,6 +148,35 @@ func (a *Approval) Draft(ctx context.Context) (*Draft, error) {
 		return !a.Rule.Security || !slices.ContainsFunc(out.Set.Packages, func(p api.PatchPackage) bool { return p.Name == name })
 	})
 	return out, nil
+}
+
+// request asks a node for a draft. The node has no say in who approves it, nor in the indexes of a base.
+func (a *Approval) request(ctx context.Context) (api.PatchDraft, error) {
+	req := api.PatchDraftRequest{Selector: a.Machines, Tested: a.Tested}
+	if a.blocks != nil { // an earlier node would refuse the field
+		req.SameRelease = a.Policy != "" || a.Rule.Security
+	}
+	if a.Base.catchesUp() {
+		req.Selector.Agents = a.Base.Late
+	}
+	if a.Base == nil {
+		if err := a.supply(ctx); err != nil {
+			return api.PatchDraft{}, err
+		}
+		req.Supplied = a.supplied
+	} else {
+		req.Base = a.Base.Name
+	}
+	d, err := publish.RequestPatchDraft(ctx, a.Client, req, func(done, total int64) { a.Progress("indexes", done, total) })
+	d.Set.Policy = a.Policy
+	d.Set.Base = req.Base
+	d.Set.CatchUp = a.Base.catchesUp()
+	if a.Base != nil {
+		d.Set.Frozen = a.Base.Set.Frozen
+		d.Set.Indexes = a.Base.Set.Indexes
+		d.Set.Skipped = a.Base.Set.Skipped
+	}
+	return d, err
 }
 
 // lookUp replaces the node's packages in a draft by those of the package sources.

@@ -53,11 +53,6 @@ func nameOf(address, suite, entry string) string {
 	return address
 }
 
-// otherRelease reports whether a source is one of Debian or Ubuntu for another release than the machine's.
-func otherRelease(origin, codename, machine string) bool {
-	return (origin == "Debian" || origin == "Ubuntu") && machine != "" && !strings.HasPrefix(codename, machine)
-}
-
 // findList returns the paths of the list that apt calls file, which may be compressed, and of its index.
 // Each is empty if it is missing.
 func findList(file string) (list, index string) {
@@ -100,7 +95,7 @@ func readList(name, file, codename string) (s lists.Source) {
 	if err != nil { // apt uses a trusted source without an index
 		return lists.Source{Checked: checked(list)}
 	}
-	if !otherRelease(release.Origin, release.Codename, codename) {
+	if !sources.OtherRelease(release.Origin, release.Codename, codename) {
 		s.Security = strings.Contains(strings.ToLower(release.Label+" "+release.Suite), "security")
 		s.NeedsSecurity = release.Origin == "Ubuntu" || (release.Origin == "Debian" && strings.HasSuffix(release.Suite, "stable") && release.Suite != "unstable")
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"redflag/agent/process"
+	"redflag/internal/sources"
 )
 
 // namesPerCall limits the length of a command line.
@@ -108,7 +109,7 @@ func securityLists(text, codename string) map[string]bool {
 				key, value, _ := strings.Cut(field, "=")
 				fields[key] = value
 			}
-			found[list] = !otherRelease(fields["o"], fields["n"], codename)
+			found[list] = !sources.OtherRelease(fields["o"], fields["n"], codename)
 		}
 		list = rest
 	}

@@ -95,38 +95,31 @@ func (p *PatchSets) forgetDrafts() bool {
 
 // make fetches the indexes that the selected machines use, and lists their updates.
 func (p *PatchSets) make(ctx context.Context, req api.PatchDraftRequest, sha512 bool, progress func(done, total int)) (api.PatchDraft, error) {
-	lacks := p.lacking(req.Selector)
-	out := api.PatchDraft{
-		Ready: true, Agents: lacks.agents, Unscanned: lacks.agents - lacks.scanned, Pending: []api.PatchPending{},
-		Failed: lacks.failed, Blind: lacks.blind, SelfUpgrading: lacks.selfUpgrading,
+	out := api.PatchDraft{Ready: true, Pending: []api.PatchPending{}, Set: api.PatchSet{Packages: []api.PatchPackage{}}}
+	var lacks *lacking
+	var err error
+	if req.Base == "" {
+		lacks, err = p.fromSources(ctx, req, &out, sha512, progress)
+	} else {
+		lacks, err = p.fromBase(ctx, req, &out)
+	}
+	if err := cmp.Or(ctx.Err(), err); err != nil {
+		return out, err
 	}
 	if req.Tested != nil {
 		if err := p.markUntested(lacks, *req.Tested); err != nil {
 			return out, err
 		}
 	}
-	if len(lacks.sources) == 0 {
-		return out, api.Errorf(api.CodeConflict, "the package sources of these machines are not known").
-			WithHint("scan the machines first: redflag rollout create --kind scan --to all")
-	}
-	out.Set = api.PatchSet{Frozen: time.Now().UTC(), Packages: []api.PatchPackage{}}
-	files, err := p.filesWith(req.Supplied)
-	if err != nil {
-		return out, err
-	}
-	out.Set.Indexes, out.Set.Skipped = p.freezeAll(ctx, files, lacks, sha512, progress)
-	files.identify(ctx, lacks, telemetry.For(ctx, p.Logger))
-	if ctx.Err() != nil {
-		return out, ctx.Err()
-	}
-	if len(out.Set.Indexes) == 0 {
-		first := out.Set.Skipped[0]
-		return out, api.Errorf(api.CodeUnavailable, "none of %d package sources can be fetched, such as %s: %s", len(out.Set.Skipped), first.URL, first.Reason)
-	}
+	out.Agents = lacks.agents
+	out.Unscanned = lacks.agents - lacks.scanned
+	out.Failed = lacks.failed
+	out.Blind = lacks.blind
+	out.SelfUpgrading = lacks.selfUpgrading
 	lacks.judge(ctx, p.Advisories)
 	for _, u := range lacks.sorted() {
-		if len(u.suppliers) == 0 {
-			if u.local || fromSkipped(u, out.Set.Skipped) {
+		if len(u.suppliers) == 0 || u.gone {
+			if u.gone || u.local || fromSkipped(u, out.Set.Skipped) {
 				out.NoFile = append(out.NoFile, u.Name+" "+u.Candidate)
 			} else {
 				out.Superseded = append(out.Superseded, u.Name+" "+u.Candidate)
@@ -145,6 +138,35 @@ func (p *PatchSets) make(ctx context.Context, req api.PatchDraftRequest, sha512 
 	out.Groups = lacks.groupsOf(p.Presence.OnlineIDs(ctx))
 	out.NoSafetyNet = p.Presence.NoSafetyNet(ctx, req.Selector)
 	return out, out.Set.Validate()
+}
+
+// fromSources gives a draft the indexes that the machines' sources have now, and returns what the machines lack of them.
+func (p *PatchSets) fromSources(ctx context.Context, req api.PatchDraftRequest, out *api.PatchDraft, sha512 bool, progress func(done, total int)) (*lacking, error) {
+	lacks := p.lacking(req.Selector, nil)
+	if len(lacks.sources) == 0 {
+		return nil, api.Errorf(api.CodeConflict, "the package sources of these machines are not known").
+			WithHint("scan the machines first: redflag rollout create --kind scan --to all")
+	}
+	files, err := p.filesWith(req.Supplied)
+	if err != nil {
+		return nil, err
+	}
+	out.Set.Frozen = time.Now().UTC()
+	out.Set.Indexes, out.Set.Skipped = p.freezeAll(ctx, files, lacks, sha512, progress)
+	if len(out.Set.Indexes) == 0 {
+		first := out.Set.Skipped[0]
+		return nil, api.Errorf(api.CodeUnavailable, "none of %d package sources can be fetched, such as %s: %s", len(out.Set.Skipped), first.URL, first.Reason)
+	}
+	frozen := out.Set.Indexes
+	leftOut := nameReleases(out, lacks, p.Mirror.Content, req.SameRelease)
+	if leftOut {
+		lacks, err = p.withinReleases(req.Selector, lacks, frozen, &out.Set)
+		if err != nil {
+			return nil, err
+		}
+	}
+	files.identify(ctx, lacks, telemetry.For(ctx, p.Logger))
+	return lacks, nil
 }
 
 // fromSkipped reports whether a source without an index may have the update.

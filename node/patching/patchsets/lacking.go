@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"path"
 	"slices"
 	"time"
 
@@ -42,7 +43,25 @@ type source struct {
 	users []string            // the agents that have the source
 	named []string            // examples of these agents
 	lists map[string][]string // some agents, by the name of the list that they use
+	// systems has some agents of each operating system, without its kernel.
+	systems map[api.OSFacts][]string
 }
+
+// sourceOf returns the source of a frozen index. It has no users if no machine has it.
+func (l *lacking) sourceOf(index *api.FrozenIndex) *source {
+	if s := l.sources[index.Origins[0]]; s != nil {
+		return s
+	}
+	for url, s := range l.sources {
+		if sameSource(url, index.Origins[0]) {
+			return s
+		}
+	}
+	return &source{}
+}
+
+// sameSource compares the URLs of two indexes. A source without an InRelease is frozen by its Release.
+func sameSource(a, b string) bool { return path.Dir(a) == path.Dir(b) }
 
 // maxNamed is the number of agents that are named as examples.
 const maxNamed = 20
@@ -63,6 +82,9 @@ type update struct {
 	variants map[string]api.Content
 	local    bool // a scan names no file for it, as for one on the machine's own disk
 	unsure   bool // its changelog is not fully known
+	gone     bool // its source has dropped the file, and no node has it
+	// unserved means that no running set brings it to one of the machines.
+	unserved bool
 
 	from      map[string]bool    // all installed versions; true if the changelog or an advisory makes a security update
 	suppliers []api.PackageIndex // the indexes that offer file
@@ -112,14 +134,20 @@ func (p *PatchSets) selected(selector api.Selector) map[string]string {
 	return region
 }
 
-// lacking reads the scans of the selected machines.
-func (p *PatchSets) lacking(selector api.Selector) *lacking {
+// lacking reads the scans of the selected machines. revise, unless it is nil, changes the updates of each scan.
+func (p *PatchSets) lacking(selector api.Selector, revise func(*api.Inventory, []*state.Patch) []*state.Patch) *lacking {
 	region := p.selected(selector)
 	out := &lacking{agents: len(region), sources: map[string]*source{}, updates: map[string]*update{}, groups: map[string]*group{}}
-	p.Replica.State().EachScan(func(id string, inv *api.Inventory, patches []*state.Patch) {
-		if region[id] != "" {
-			out.add(id, region[id], inv, patches)
+	p.Replica.State().EachScan(func(id string, inv *api.Inventory, scanned []*state.Patch) {
+		if region[id] == "" {
+			return
 		}
+		patches := scanned
+		if revise != nil {
+			patches = revise(inv, scanned)
+		}
+		out.add(id, region[id], inv, patches)
+		out.noteComing(patches, scanned, p.Replica.State().ComingSets(id))
 	})
 	return out
 }
@@ -142,7 +170,7 @@ func (l *lacking) add(id, region string, inv *api.Inventory, patches []*state.Pa
 		if inv.Manager == "zypper" {
 			i.Lists = []string{sources.ZypperLists}
 		}
-		l.addSource(id, i)
+		l.addSource(id, inv.OS, i)
 	}
 	var more addition
 	for _, u := range patches {
@@ -187,14 +215,16 @@ func (l *lacking) judge(ctx context.Context, known *advisories.Advisories) {
 	}
 }
 
-func (l *lacking) addSource(agent string, index api.PackageIndex) {
+func (l *lacking) addSource(agent string, system api.OSFacts, index api.PackageIndex) {
 	index.URL = sources.WithoutQuery(index.URL) // the scan may be from before the upgrade of the nodes
 	s := l.sources[index.URL]
 	if s == nil {
-		s = &source{lists: map[string][]string{}}
+		s = &source{lists: map[string][]string{}, systems: map[api.OSFacts][]string{}}
 		l.sources[index.URL] = s
 	}
 	s.users, s.named = append(s.users, agent), some(s.named, agent)
+	system.Kernel = ""
+	s.systems[system] = some(s.systems[system], agent)
 	for _, name := range index.Lists {
 		s.lists[name] = some(s.lists[name], agent)
 	}

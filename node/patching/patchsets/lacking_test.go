@@ -34,7 +34,7 @@ func TestDraftKnowsWhatChangelogsSay(t *testing.T) {
 	own := api.PackageUpdate{Name: "b-again", Installed: "1", Candidate: "2", URL: "http://a-lab/b", SHA256: strings.Repeat("a", 64), Size: 1}
 	r.Scan("lab", api.Inventory{Manager: "apt", Indexes: []api.PackageIndex{{URL: lab}, {URL: index}}, Updates: []api.PackageUpdate{own}})
 	p := &PatchSets{Config: Config{Replica: r.Replica, Advisories: advisories.New(r.Replica, store)}}
-	lacks := p.lacking(api.Selector{All: true})
+	lacks := p.lacking(api.Selector{All: true}, nil)
 	lacks.offer(lab, sources.Offer{Name: own.Name, Version: "2", File: api.Content{SHA256: own.SHA256}})
 	for _, u := range inv.Updates {
 		lacks.offer(index, sources.Offer{Name: u.Name, Version: "2", File: api.Content{SHA256: u.SHA256}})

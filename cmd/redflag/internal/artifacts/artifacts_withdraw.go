@@ -2,6 +2,7 @@ package artifacts
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -30,6 +31,9 @@ refuses the version from any node, and does not roll back to a copy that it has 
 
 Machines that have the version keep it: roll it back, or roll out a later one. Publish that
 one first if it should come as a delta.
+
+Withdrawing a patch set that is still assigned blocks its package versions in other sets, as
+redflag rollout abort does.
 
 The targets keys can withdraw every version, and the key of a delegated role its own. If
 several people must sign, the change is staged for redflag keys sign.`,
@@ -62,8 +66,21 @@ func withdraw(cmd *cobra.Command, name string, versions []string) error {
 	case cli.WantsJSON(cmd):
 		return cli.PrintJSON(cmd.OutOrStdout(), withdrawal{name, versions})
 	}
+	err = cli.Printf(cmd, "withdrew %s %s; machines that have it keep it\n  next: redflag rollout rollback ID, or roll out a later version\n", name, strings.Join(versions, ", "))
 	if name == api.PatchesArtifact {
-		cli.Warn(cmd, "a later patch set can have the same packages", "leave out a bad one with --except, or with except: in a policy")
+		sayBlocked(cmd, versions)
 	}
-	return cli.Printf(cmd, "withdrew %s %s; machines that have it keep it\n  next: redflag rollout rollback ID, or roll out a later version\n", name, strings.Join(versions, ", "))
+	return err
+}
+
+// sayBlocked says what the withdrawal of patch sets has blocked.
+func sayBlocked(cmd *cobra.Command, sets []string) {
+	all := cli.Blocks(cmd)
+	for _, set := range sets {
+		blocks := slices.DeleteFunc(slices.Clone(all), func(b api.PatchBlock) bool { return b.Set != set })
+		cli.PrintBlocks(cmd, blocks, cli.SomeVersions)
+		if len(blocks) == 0 {
+			cli.Warn(cmd, set+" blocks nothing, so a later patch set can have the same packages", "leave out a bad one with --except, or with except: in a policy")
+		}
+	}
 }

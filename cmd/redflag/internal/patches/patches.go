@@ -52,6 +52,8 @@ whether a machine is vulnerable.
 A security update comes from a security source, has a security advisory, or fixes a CVE.
 A CVE that the installed version names already is "named again", and does not count.
 
+Updates that a halted or stopped patch set blocks are listed below the table, with the failure.
+
 --below compares versions as the package manager does. To find the machines that lack
 openssl 3.0.17, see the examples.`,
 		Example: `  redflag patches --security
@@ -144,13 +146,34 @@ func listPatches(cmd *cobra.Command, client *api.Client, flags patchesFlags) err
 		q.Set("after", page.Next)
 	}
 	all.Next = ""
-	if cli.WantsJSON(cmd) {
-		return cli.PrintJSON(cmd.OutOrStdout(), all)
-	}
-	if cli.WantsCSV(cmd) {
+	if cli.WantsCSV(cmd) && !cli.WantsJSON(cmd) {
 		return printPatchesCSV(cmd, all)
 	}
-	return printPatches(cmd, all)
+	blocks := blocksOf(cli.Blocks(cmd, q["select"]...), all.Items)
+	if cli.WantsJSON(cmd) {
+		return cli.PrintJSON(cmd.OutOrStdout(), struct {
+			api.PatchList
+			Blocks []api.PatchBlock `json:"blocks,omitempty"`
+		}{all, blocks})
+	}
+	err := printPatches(cmd, all)
+	cli.PrintBlocks(cmd, blocks, cli.SomeVersions)
+	return err
+}
+
+// blocksOf returns the blocks that have any of the updates, each with only these.
+func blocksOf(all []api.PatchBlock, updates []api.Patch) (blocks []api.PatchBlock) {
+	listed := map[[2]string]bool{}
+	for _, p := range updates {
+		listed[[2]string{p.Package, p.Candidate}] = true
+	}
+	for _, b := range all {
+		b.Versions = slices.DeleteFunc(b.Versions, func(v api.PackageVersion) bool { return !listed[[2]string{v.Name, v.Version}] })
+		if len(b.Versions) > 0 {
+			blocks = append(blocks, b)
+		}
+	}
+	return blocks
 }
 
 func printPatches(cmd *cobra.Command, list api.PatchList) error {

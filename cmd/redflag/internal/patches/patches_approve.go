@@ -10,7 +10,6 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"time"
 
@@ -66,7 +65,11 @@ An update that would need more is kept back, and the rest is installed. The pack
 the machine still checks the signatures of the distribution.
 
 Updates are known from the last scans. "Older than" counts from the time at which the mesh
-first saw a version. Packages on hold stay as they are.`,
+first saw a version. Packages on hold stay as they are.
+
+A version that a halted or stopped set has blocked gets a warning with the failure. If you sign,
+this set passes that block. With --security, sources for another release of Debian or Ubuntu
+than a machine's own are left out; without it they get a warning.`,
 		Example: `  redflag patches approve 2026-12 --security
   redflag patches approve 2026-12 --security --older-than 3d --except 'linux-image*' --from label:ring=canary
   redflag patches approve 2026-12.1 --only openssl --only libssl3 --reboot never`,
@@ -305,24 +308,3 @@ func waitForRegions(ctx context.Context, cmd *cobra.Command, of *ceremony.Approv
 // patchSetLevel is the zstd level of patch sets: they are small, and agents on thin links
 // fetch them.
 const patchSetLevel = 11
-
-func newPatchesSets() *cobra.Command {
-	return cli.WithLimit(&cobra.Command{
-		Use:     "sets",
-		Short:   "List the approved patch sets, and how far the regions have their files",
-		Example: "  redflag patches sets --json",
-		Args:    cli.ExactArgs(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return cli.ShowList(cmd, "/v1/patchsets", func(all []api.PatchSetStatus) error {
-				var rows [][]string
-				for _, s := range all {
-					for _, r := range s.Regions {
-						rows = append(rows, []string{s.Version, strconv.Itoa(s.Packages), api.Bytes(s.Bytes).String(), cli.Ago(s.Approved), r.Region, fmt.Sprintf("%d of %d", r.Here, r.Total), cli.OrDash(r.Problem), cli.OrDash(s.By)})
-					}
-				}
-				return cli.PrintTable(cmd.OutOrStdout(), "No patch sets. Approve one with: redflag patches approve",
-					[]string{"SET", "PACKAGES", "SIZE", "APPROVED", "REGION", "FILES", "PROBLEM", "BY"}, rows)
-			})
-		},
-	})
-}

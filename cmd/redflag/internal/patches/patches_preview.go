@@ -13,6 +13,7 @@ import (
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/cmd/redflag/internal/rollouts"
+	"redflag/internal/blocked"
 	"redflag/internal/meter"
 	"redflag/publish/ceremony"
 )
@@ -90,6 +91,21 @@ func (p *preview) printNotes(cmd *cobra.Command) {
 	if p.Unscanned > 0 {
 		cli.Warn(cmd, "never scanned: "+machines(p.Unscanned), "redflag rollout create --kind scan --to all")
 	}
+	p.printBlocks(cmd)
+}
+
+// printBlocks names each blocked version that the set leaves out or passes. It comes last, next to the question.
+func (p *preview) printBlocks(cmd *cobra.Command) {
+	for _, b := range p.Blocked {
+		cli.Warn(cmd, "left out as blocked: "+blocked.Versions(b, len(b.Versions))+", because "+blocked.Why(b), b.Advice)
+	}
+	for _, b := range p.Passed {
+		next := "if you sign, machines install them with this set; to leave one out, use --except"
+		if p.Set.Policy != "" {
+			next = "the policy's except: names the bad package, so the others are tried again"
+		}
+		cli.Warn(cmd, "this set has blocked versions: "+blocked.Versions(b, len(b.Versions))+"; "+blocked.Why(b), next)
+	}
 }
 
 // printRemovals shows the removals that the signature allows, even on machines that have not rehearsed.
@@ -155,6 +171,10 @@ func (p *preview) printSources(cmd *cobra.Command) {
 		if !s.Confirmed {
 			cli.Warn(cmd, "this computer cannot reach that source, so only the node vouches for it", "name its key with --keyring, or leave it out with --confirmed-only")
 		}
+	}
+	for _, s := range p.OtherRelease {
+		cli.Warn(cmd, cli.Plain("this set can begin an upgrade of the distribution on "+someOf(s.Agents)+", from "+s.URL+": "+s.Reason),
+			"to keep them on their release, use --security, or name that release in their sources")
 	}
 	for _, s := range p.Set.Skipped {
 		if len(s.Agents) > 0 {

@@ -39,7 +39,16 @@ While the window of a date is open, each run looks for missing updates until it 
 run has dealt with the last date, the next one does, however late. A run keeps no state on this
 machine, and can be repeated or killed at any point. It renews the signature of its role.
 
-A run fails if something needs a person: a rollout of the policy is paused or halted, and then
+If a set halts for failures, or you stop it, its suspect versions are blocked: policies leave them
+out, and go on with the other updates. Name the bad package with except: in the stopped policy, and
+its next run sends the other suspects to the canaries again. A run signs nothing that running sets
+already bring, unless it would be a day faster, and never upgrades a machine to another release.
+
+Between dates, a run may sign two more sets from the package lists of an earlier date:
+DATE.rest-ID-NAME is a blocked set without the blocked versions, and DATE.late-ID-NAME brings
+new and returning machines to the last patch day with one install.
+
+A run fails if something needs a person: a rollout of the policy is paused, and then
 nothing new starts; or root, targets or the credential expire soon, and then it does its work first.`
 
 func newPatchesRun() *cobra.Command {
@@ -156,11 +165,19 @@ func (r *policyReport) print(cmd *cobra.Command, runner *policy.Runner) {
 		say(r.Date + " is due: the next run deals with it")
 	case policy.Quiet:
 		say("no update is missing for " + r.Date)
+	case policy.Blocked:
+		say("only blocked updates are missing for " + r.Date)
 	case policy.Unchanged:
 		say("nothing new is missing for " + r.Date + ": " + r.Set + " has it all")
 	case policy.RolledOut:
 		say("approved " + r.Set + ", and created its rollout: redflag rollout show " + r.Set)
 	case policy.Stopped: // an error or a warning says so
+	}
+	if r.CatchUp != "" {
+		say("approved a catch-up for late machines, and created its rollout: redflag rollout show " + r.CatchUp)
+	}
+	if r.Remainder != "" {
+		say("approved the rest of a blocked set, and created its rollout: redflag rollout show " + r.Remainder)
 	}
 	if len(r.Withdrawn) > 0 {
 		say("withdrew " + strings.Join(r.Withdrawn, ", "))

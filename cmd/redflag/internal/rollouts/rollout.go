@@ -248,8 +248,9 @@ func watchRollout(cmd *cobra.Command, client *api.Client, id string) error {
 }
 
 func printRollout(cmd *cobra.Command, r api.Rollout) error {
+	blocks := blocksOf(cmd, r)
 	if cli.WantsJSON(cmd) {
-		return cli.PrintJSON(cmd.OutOrStdout(), r)
+		return cli.PrintJSON(cmd.OutOrStdout(), shownRollout{r, blocks})
 	}
 	out := cmd.OutOrStdout()
 	what := strings.TrimSpace(string(r.Kind) + " " + artifactText(r.Artifact, cmp.Or(r.Version, r.Undoes)))
@@ -274,6 +275,12 @@ func printRollout(cmd *cobra.Command, r api.Rollout) error {
 		fmt.Fprintf(out, "files fetched without a delta: %s\n", why)
 	}
 	printPlan(cmd, r)
+	if len(r.StandIns) > 0 {
+		fmt.Fprintf(out, "stand-ins for the canaries: %s\n", cli.Plain(strings.Join(r.StandIns, ", ")))
+	}
+	if r.Absent > 0 {
+		fmt.Fprintf(out, "offline until the end, which is no failure: %s\n", cli.Counted(r.Absent, "machine"))
+	}
 	if r.Remaining != nil {
 		fmt.Fprintln(out, remainingText(r))
 	}
@@ -286,6 +293,7 @@ func printRollout(cmd *cobra.Command, r api.Rollout) error {
 	if r.Counts[api.StateKeptBack] > 0 {
 		fmt.Fprintf(out, "  what was kept back, and why: redflag commands --state kept_back --rollout %s\n", r.ID)
 	}
+	cli.PrintBlocks(cmd, blocks, cli.SomeVersions)
 	return nil
 }
 

@@ -23,6 +23,13 @@ func newRolloutSteer() []*cobra.Command {
 	abort := rolloutAction("abort ID", "Abort a rollout for good, also a finished one: machines keep what they have, and no further one gets its version",
 		"  redflag rollout abort r-01K9", "cancel", func(string) any { return nil })
 	abort.Aliases = []string{"cancel"}
+	abort.Long = abort.Short + "." + blocksHelp
+	pause.Long = pause.Short + "." + blocksHelp
+	resume.Long = resume.Short + `.
+
+For a patch set, this releases the package versions that its stop has blocked, for all sets and policies.
+That also works after an abort, a rollback or a withdrawal; the rollout itself then stays aborted.`
+	sayReleased(resume)
 
 	back := api.RollbackRequest{}
 	var plan planFlags
@@ -38,7 +45,7 @@ earlier version is known, agents keep what they have. "redflag rollout show" lis
 still have the version.
 
 The rollback keeps the rollout's --per-site and --per-label, unless you give others or --per-site 0.
-It keeps nothing else of its plan, such as its windows.`
+It keeps nothing else of its plan, such as its windows.` + blocksHelp
 	rollback.Flags().StringVar(&back.ID, "rollout-id", "", rolloutIDHelp)
 	rollback.Flags().Bool("watch", false, watchHelp)
 	rollback.PreRunE = func(*cobra.Command, []string) (err error) {

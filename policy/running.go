@@ -1,0 +1,88 @@
+package policy
+
+import (
+	"context"
+	"encoding/json"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"redflag/api"
+	"redflag/internal/waits"
+	"redflag/publish/ceremony"
+)
+
+// isComing reports whether running sets bring all that a draft would install.
+func isComing(d *ceremony.Draft) bool {
+	return !slices.ContainsFunc(wanted(d), func(i int) bool { return len(d.Pending[i].BroughtBy) == 0 })
+}
+
+// repeated returns a rollout that makes a draft needless, or "". A policy repeats running sets only to be a day faster.
+func (r *run) repeated(ctx context.Context, d *ceremony.Draft) (rollout string, err error) {
+	if !r.hasBlocks {
+		return r.repeatedWithoutBlocks(ctx, d), nil
+	}
+	if !isComing(d) {
+		return "", nil
+	}
+	upcoming, err := get[api.Upcoming](ctx, r.Client, "/v1/upcoming?"+url.Values{"select": r.terms(), "within": {waits.Horizon.String()}}.Encode())
+	if err != nil {
+		return "", err
+	}
+	rollout = d.Pending[wanted(d)[0]].BroughtBy[0]
+	theirs := arrival(d, &upcoming)
+	if time.Until(theirs.At) < day {
+		return rollout, nil
+	}
+	ours, err := r.forecast(ctx, theirs.Version)
+	if err != nil || !ours.IsZero() && theirs.At.Sub(ours) >= day {
+		return "", err
+	}
+	return rollout, nil
+}
+
+// arrival returns the change with which running sets bring the last update of a draft to the last machine.
+func arrival(d *ceremony.Draft, upcoming *api.Upcoming) (last api.UpcomingChange) {
+	changes := slices.Clone(upcoming.Changes) // the earliest first
+	for _, c := range upcoming.Stopped {
+		if c.Wait != nil && c.Wait.Code == waits.Never {
+			c.At = upcoming.Until
+			changes = append(changes, c)
+		}
+	}
+	var groups [][]string
+	for _, i := range wanted(d) {
+		groups = append(groups, d.Pending[i].BroughtBy)
+	}
+	slices.SortFunc(groups, slices.Compare)
+	for _, rollouts := range slices.CompactFunc(groups, slices.Equal) {
+		served := map[string]bool{}
+		for _, c := range changes {
+			if !slices.ContainsFunc(rollouts, func(id string) bool { return isBatchOf(c.Rollout, id) }) {
+				continue
+			}
+			for _, agent := range c.Agents {
+				if !served[agent] && c.At.After(last.At) {
+					last = c
+				}
+				served[agent] = true
+			}
+		}
+	}
+	return last
+}
+
+// isBatchOf reports whether a rollout is another one, or one of its follow-ups.
+func isBatchOf(rollout, of string) bool { return strings.HasPrefix(rollout+".", of+".") }
+
+// forecast returns when the policy's plan would have brought a set to the last machine; zero for never.
+func (r *run) forecast(ctx context.Context, set string) (time.Time, error) {
+	plan, err := json.Marshal(r.Plan)
+	if err != nil {
+		return time.Time{}, err
+	}
+	query := url.Values{"select": r.terms(), "kind": {string(api.KindInstall)}, "artifact": {api.PatchesArtifact}, "version": {set}, "plan": {string(plan)}}
+	price, err := get[api.Price](ctx, r.Client, "/v1/price?"+query.Encode())
+	return price.End, err
+}
