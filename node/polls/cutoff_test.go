@@ -8,6 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/consensus/state"
+	"redflag/internal/waits"
+	"redflag/node/replica/replicatest"
 )
 
 func TestCutOffNodeTakesNoTrustBack(t *testing.T) {
@@ -30,4 +33,20 @@ func TestEarlierAgentSearchesNowAndThen(t *testing.T) {
 	}
 	require.Equal(t, []int{1, 59, 119}, searches)
 	require.False(t, mustSearch(cut, cut.Add(time.Minute), math.MaxInt64), "the node has restarted")
+}
+
+func TestCutOffNodePassesOnItsStops(t *testing.T) {
+	t.Parallel()
+	r := replicatest.New(t)
+	r.Enrol("m1")
+	r.Enrol("m2")
+	r.Must(state.TypeCreateRollout, state.CreateRollout{ID: "r1", Kind: api.KindReboot, Selector: api.Selector{All: true}})
+	req := &api.PollRequest{Held: []string{"r1:m1", "r1:m2", "unknown:m1"}}
+	require.Empty(t, knownStops(r.State(), "m1", req))
+
+	r.Must(state.TypeChangeRollout, state.ChangeRollout{ID: "r1", Action: api.RolloutPause})
+	req.LastIndex = r.State().Applied()
+	require.Equal(t, []api.Waiting{{CommandID: "r1:m1", Code: waits.Stopped, Reason: "the rollout is paused"}}, knownStops(r.State(), "m1", req))
+	req.LastIndex += 100
+	require.Empty(t, knownStops(r.State(), "m1", req), "the agent may have heard of a resume")
 }

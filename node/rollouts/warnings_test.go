@@ -165,3 +165,12 @@ func TestWaveThatAddsNoMachine(t *testing.T) {
 	require.Empty(t, s.warnings(install, `"waves": [{"labels": {"ring": "canary"}}, {"agents": 2}]`, ""))
 	require.Empty(t, s.warnings(install, `"waves": [{"agents": 5}, {"percent": 25}]`, ""), "no machine is left")
 }
+
+func TestWavesWithoutAFailureLimit(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	for plan, warnings := range map[string]int{canaries: 1, `"region_order": ["eu"]`: 1, canaries + `, "max_failure_percent": 100`: 0, "": 0} {
+		require.Len(t, withoutFailureLimit(s.entry(install, plan, "")), warnings, plan)
+	}
+	require.Empty(t, withoutFailureLimit(s.entry("scan", canaries, "")))
+}

@@ -1,0 +1,75 @@
+package state
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+	"redflag/internal/waits"
+)
+
+// brokenShop returns six agents, of which an aborted rollout has broken one in the site berlin.
+func brokenShop(t *testing.T, broken int) *rig {
+	t.Helper()
+	r := held(t, 6)
+	r.must(planned(version("bad", "1.0.0"), api.Plan{PerSite: 1}))
+	id := r.downloads(broken)
+	r.must(begins(id))
+	r.reports(id, api.StateFailed, api.ErrorInstall)
+	r.must(CancelRollout{"bad"})
+	return r
+}
+
+func (r *rig) changesInBerlin(i int) {
+	r.Helper()
+	id := r.downloads(i)
+	r.must(begins(id))
+	r.reports(id, api.StateSucceeded, "")
+	r.reopened()
+}
+
+func TestCorrectionDrawsTheBrokenMachine(t *testing.T) {
+	for broken := range 6 {
+		r := brokenShop(t, broken)
+		r.must(planned(version("r1", "2.0.0"), api.Plan{PerSite: 1, Waves: []api.Wave{{Agents: 1}}}))
+		require.Equal(t, []int{broken}, r.due(6))
+		r.after(0, 6, broken)
+		require.Len(t, r.due(6), 2, "whoever has taken its place does not keep it waiting")
+	}
+}
+
+func TestCanaryPullsItsBrokenNeighbourIn(t *testing.T) {
+	r := brokenShop(t, 5)
+	r.inRing("canary", 0)
+	r.inRing("early", 1, 2)
+	r.must(planned(version("r1", "2.0.0"), api.Plan{PerSite: 1, Waves: ringWaves("canary", "early")}))
+	r.refuses(api.CodeConflict, MakeWay{"r1", agentName(0), agentName(4)})
+	r.refuses(api.CodeConflict, MakeWay{"r1", agentName(1), agentName(5)})
+
+	pull := MakeWay{"r1", agentName(0), r.Verdict("r1:"+agentName(0), &Site{Name: "berlin"}).Machine}
+	r.must(pull)
+	require.False(t, r.Helps(pull))
+	r.changesInBerlin(5)
+	r.changesInBerlin(0)
+	require.Equal(t, []int{1, 2}, r.due(6))
+}
+
+func TestDrawnCanaryYieldsIfItsNeighbourCannotBeRepaired(t *testing.T) {
+	r := brokenShop(t, 5)
+	r.must(planned(rollout("r1", api.Selector{Regions: []string{"eu"}}), api.Plan{PerSite: 1, Waves: []api.Wave{{Agents: 1}}}))
+	first := r.due(6)[0]
+	id := r.downloads(first)
+	r.must(MakeWay{"r1", agentName(first), agentName(5)})
+	r.after(0, 6, first)
+	require.Equal(t, waits.Wave, r.Verdict(id, nil).Code)
+	require.Len(t, r.due(6), 1)
+
+	other := begins(r.downloads(r.due(6)[0]))
+	other.Site = "paris"
+	r.must(other)
+	r.reopened()
+	r.reports(other.CommandID, api.StateSucceeded, "")
+	require.Equal(t, waits.Broken, r.Verdict(id, &Site{Name: "berlin"}).Code)
+	require.Len(t, r.due(6), 1)
+}

@@ -1,0 +1,59 @@
+package events
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+	"redflag/consensus/state"
+	"redflag/internal/waits"
+)
+
+func TestEveryWaitForAPersonIsAnEvent(t *testing.T) {
+	f := newFleet(t, 2)
+	f.start(state.CreateRollout{ID: "r1"})
+	f.polls["a1"].Waiting = []api.Waiting{waits.Of("r1:a1", waits.For(waits.Window))} // the rollout as a whole is not stalled
+	for _, code := range waits.Codes() {
+		if waits.For(code).EndsBy != api.EndsByPerson || waits.IsVerdict(code) { // the state says these
+			continue
+		}
+		f.polls["a0"].Waiting = []api.Waiting{waits.Of("r1:a0", waits.For(code))}
+		f.tells(time.Minute)
+		require.Len(t, f.after(time.Hour), 1, code)
+		require.Regexp(t, "redflag rollout (abort|resume) r1$", Unresolved(f.State())[0].Advice)
+		f.newLeader()
+		f.tells(time.Minute)
+		f.on("a0")
+		require.Len(t, f.after(0), 1, code)
+	}
+}
+
+func TestLongPauseIsAnEvent(t *testing.T) {
+	const paused = "rollout r1 (reboot) is paused, so no further machine gets its version"
+	f := newFleet(t, 1)
+	f.start(state.CreateRollout{ID: "r1"})
+	f.Must(state.TypeChangeRollout, state.ChangeRollout{ID: "r1", Action: api.RolloutPause})
+	f.tells(time.Minute)
+	f.tells(time.Hour, "warning: "+paused)
+	f.Must(state.TypeCancelRollout, state.CancelRollout{ID: "r1"})
+	f.tells(0, "resolved: "+paused)
+}
+
+func TestWindowThatNeverOpensIsAnEvent(t *testing.T) {
+	f := newFleet(t, 1)
+	f.start(state.CreateRollout{ID: "r1"})
+	never := func(context.Context, string) *api.Wait { return new(waits.For(waits.Never)) }
+	f.rollouts.stuck.noteForecasts(t.Context(), observations{f.ID: {Scheduled: map[string]bool{"r1": true}}}, never, f.now)
+	f.tells(2*time.Hour, "warning: rollout r1 (reboot) waits for machines that have no window left")
+}
+
+func TestAdviceAfterAHaltNamesTheResumeLast(t *testing.T) {
+	f := newFleet(t, 1)
+	for kind, undo := range map[api.Kind]string{api.KindInstall: "rollback", api.KindReboot: "abort"} {
+		halt := state.Event{Finding: ofRollout(api.EventRolloutHalted, api.SeverityCritical, &api.Rollout{ID: "r1", Kind: kind}, 1, 1)}
+		require.Regexp(t, "rollout show r1.*rollout "+undo+" r1.*rollout resume r1$", describe(f.State(), &halt, 0).Advice)
+	}
+}
