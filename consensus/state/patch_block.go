@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/RoaringBitmap/roaring/v2"
 	"github.com/cockroachdb/pebble/v2"
 
 	"redflag/api"
@@ -144,9 +145,9 @@ func (s *stopRow) forFailures() bool {
 }
 
 // blockEnded blocks all versions of a set that an operator is about to abort, roll back or withdraw. Only a rollback
-// is news after an abort, so the withdrawal of an old set blocks nothing.
+// is news after one of these, so the withdrawal of an old set blocks nothing.
 func (t *tx) blockEnded(a *assignment, cause api.BlockCause, scope *api.Selector, index uint64) {
-	known := a.row.Stop.final() && cause != api.BlockRolledBack
+	known := (a.row.Stop.final() || a.rolledBack()) && cause != api.BlockRolledBack
 	if !t.uses(LevelBlocks) || !a.addsUp() || known {
 		return
 	}
@@ -183,7 +184,7 @@ func (t *tx) releaseBlocks(rolloutID string) (found bool) {
 			continue
 		}
 		switch {
-		case scope == nil || (b.Scope != nil && x.inside(*b.Scope, scope)):
+		case x.liesInside(b, scope):
 			t.deleteBlock(b)
 		case slices.ContainsFunc(b.Released, func(s api.Selector) bool { return s.Contains(*scope) }):
 			continue
@@ -194,4 +195,45 @@ func (t *tx) releaseBlocks(rolloutID string) (found bool) {
 		found = true
 	}
 	return found
+}
+
+// releaseProved takes the versions that a rollout has proved out of the blocks that it passes, once it is through
+// with all online machines of the stopped rollout.
+func (t *tx) releaseProved(r *activeRollout, p *progressRow) {
+	x := t.machine.index
+	s := x.setOf(&r.row)
+	if s == nil || len(s.blocked) == 0 || r.row.FollowUpOf != "" {
+		return
+	}
+	a := x.decisionOf(&r.row)
+	if a == nil || !a.inForce() || !r.wentWell(p) {
+		return
+	}
+	proved := map[api.PackageVersion]bool{}
+	for i, v := range s.row.Versions {
+		proved[v] = proved[v] || p.Proved.Has(i)
+	}
+	for _, b := range slices.Clone(x.blocks) {
+		if _, shares := s.blocked[b]; !shares || !a.delivery().passes(b) {
+			continue
+		}
+		others := roaring.AndNot(x.selected(b.Selector), x.selected(a.row.Selector))
+		if others.IsEmpty() && x.liesInside(b, a.row.Scope) {
+			b.Versions = slices.DeleteFunc(b.Versions, func(v api.PackageVersion) bool { return proved[v] })
+			t.putBlock(b)
+		}
+	}
+}
+
+// wentWell reports whether the released machines that are online have finished, within the plan's limit of failures.
+// Without a limit nothing has judged the failures, so there must be none.
+func (a *activeRollout) wentWell(p *progressRow) bool {
+	tolerated := a.row.Plan.MaxFailurePercent > 0 || p.bad() == 0
+	through := p.Evidence.Soaking == 0 && a.nobodyWorks()
+	return tolerated && through && a.row.closedAt().IsZero()
+}
+
+// liesInside reports whether a block holds for no machine outside of a scope, which is nil for all.
+func (x *index) liesInside(b *block, scope *api.Selector) bool {
+	return scope == nil || (b.Scope != nil && x.inside(*b.Scope, scope))
 }

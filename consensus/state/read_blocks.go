@@ -128,3 +128,28 @@ func (x *index) blockNamed(rolloutID string) *block {
 	}
 	return nil
 }
+
+// BlocksAhead returns the blocks with versions of a described set that a new rollout to some agents would wait
+// for, and those that it would pass. Their Versions are those of the set.
+func (m *Machine) BlocksAhead(rolloutID, set string, members *roaring.Bitmap) (stopping, passed []api.PatchBlock) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	x := m.index
+	d := delivery{rollout: rolloutID, name: set, set: x.sets[set], decided: m.Applied() + 1}
+	if d.set == nil {
+		return nil, nil
+	}
+	for _, b := range x.blocks {
+		if _, shares := d.set.blocked[b]; !shares || !x.heldBy(b).Intersects(members) {
+			continue
+		}
+		one := x.publicBlock(b)
+		one.Versions = slices.DeleteFunc(one.Versions, func(v api.PackageVersion) bool { return !d.set.has(v) })
+		if d.passes(b) {
+			passed = append(passed, one)
+		} else {
+			stopping = append(stopping, one)
+		}
+	}
+	return stopping, passed
+}

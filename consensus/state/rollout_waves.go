@@ -256,6 +256,7 @@ func (t *tx) updateRollout(id string, p *progressRow) {
 	for p.State == api.RolloutRunning && a.row.closedAt().IsZero() && t.err == nil && t.evaluateWave(a, p) {
 		continue
 	}
+	t.releaseProved(a, p)
 	if !finished(&a.row, p) {
 		return
 	}

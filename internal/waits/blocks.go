@@ -1,5 +1,31 @@
 package waits
 
+import (
+	"slices"
+
+	"redflag/api"
+	"redflag/internal/text"
+)
+
+// Limits of NameVersions.
+const (
+	namedVersions   = 3
+	maxVersionsText = 400 // bytes
+)
+
+// NameVersions names the first versions of a block. One whose set no node has read has none, and blocks all.
+func NameVersions(versions []api.PackageVersion) string {
+	if len(versions) == 0 {
+		return "all versions"
+	}
+	var names []string
+	for _, v := range versions {
+		names = append(names, v.Name+" "+v.Version)
+	}
+	names = slices.Compact(names)
+	return text.Head(text.Some(names, len(names), namedVersions), maxVersionsText)
+}
+
 // BlockAdvice says what an operator can do about the versions that a stopped rollout blocks.
 func BlockAdvice(rolloutID string) string {
 	return "see why: redflag patches sets; newer versions pass by themselves; if a policy has approved the set, name the bad package " +

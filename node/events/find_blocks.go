@@ -1,19 +1,10 @@
 package events
 
 import (
-	"slices"
-
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/text"
 	"redflag/internal/waits"
 	"redflag/node/view"
-)
-
-// An event names the first blocked versions, in a limited number of bytes.
-const (
-	namedVersions   = 3
-	maxVersionsText = 400
 )
 
 var blockWords = wording{"{rollout} was stopped, and blocks {part} in other patch sets", waits.BlockAdvice("{subject}")}
@@ -29,22 +20,10 @@ func findBlocks(st *state.Machine) (found []state.Finding) {
 			f = finding(api.EventUpdatesBlocked, b.Rollout+"/security", api.SeverityCritical)
 		}
 		f.Action, f.Artifact, f.Version = api.KindInstall, api.PatchesArtifact, b.Set
-		f.Part = nameVersions(b.Versions)
+		f.Part = waits.NameVersions(b.Versions)
 		found = append(found, f)
 	}
 	return found
-}
-
-func nameVersions(versions []api.PackageVersion) string {
-	if len(versions) == 0 {
-		return "all versions"
-	}
-	var names []string
-	for _, v := range versions {
-		names = append(names, v.Name+" "+v.Version)
-	}
-	names = slices.Compact(names)
-	return text.Head(text.Some(names, len(names), namedVersions), maxVersionsText)
 }
 
 // describeBlock is describeFor for the event of a block and a reader with a scope.

@@ -113,7 +113,9 @@ func (ro *Rollouts) Create(r *http.Request, req api.CreateRolloutRequest) (any, 
 	}
 	entry.Renews = ro.renews(entry)
 	warnings := ro.planForAllowances(r.Context(), entry)
-	warnings = append(warnings, ro.foresee(entry, ro.replica.State().Selected(entry.Selector), time.Now())...)
+	members, ofSet := ro.membersOf(r.Context(), &entry)
+	warnings = append(warnings, ofSet...)
+	warnings = append(warnings, ro.foresee(entry, members, time.Now())...)
 	warnings = append(warnings, withoutFailureLimit(entry)...)
 	created, err := ro.addRollout(r.Context(), entry)
 	if err == nil {

@@ -33,7 +33,8 @@ func (ro *Rollouts) Preview(ctx context.Context, req api.CreateRolloutRequest, l
 	if err := ro.checkPlan(ctx, e); err != nil {
 		return err
 	}
-	members := ro.replica.State().Selected(e.Selector)
+	members, ofSet := ro.membersOf(ctx, &e)
+	price.Warnings = append(price.Warnings, ofSet...)
 	waves, err := ro.replica.State().PlannedWaves(e.Plan, members)
 	if err != nil || members.IsEmpty() {
 		return err

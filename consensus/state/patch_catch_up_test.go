@@ -1,0 +1,115 @@
+package state
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+	"redflag/internal/waits"
+)
+
+func ofPolicy(packages ...string) api.PatchSet {
+	s := setWith(packages...)
+	s.Policy = "monthly"
+	return s
+}
+
+// lateShop has had two patch days of a policy, and a person's set. Agent 0 has all three. Agent 1 was off, agent 2
+// is new, and both have just polled.
+func lateShop(t *testing.T) *rig {
+	t.Helper()
+	r := held(t, 2)
+	r.rollsOutSet("january", ofPolicy("openssl 2"))
+	r.rollsOutSet("own", setWith("vim 2"))
+	r.rollsOutSet("february", ofPolicy("core 2"))
+	require.Empty(t, r.PatchDays(), "nothing is proved")
+	for _, name := range []string{"january", "own", "february"} {
+		r.installsSet(name, 0, api.StateSucceeded, changing(0))
+		require.False(t, r.HasMissed(agentName(1), name), "it is online")
+		r.must(SetOffline{name, bitmapOf(1)})
+	}
+	r.must(enrol(agentName(2), "eu", "t1", nil))
+	for i := range 3 {
+		require.Equal(t, i > 0, r.HasMissed(agentName(i), "february"))
+		r.must(NoteLate{AgentID: agentName(i), Rollout: "february"})
+	}
+	r = fromSnapshot(t, r)
+	require.Equal(t, waits.CatchUp, r.waitCode("january", 1))
+	require.Equal(t, map[string]bool{"january": false, "february": false, "own": true}, r.lackedSets(2))
+	return r
+}
+
+func (r *rig) catchesUp() {
+	r.Helper()
+	s := ofPolicy("bash 2", "core 2", "openssl 2")
+	s.Base = "february"
+	s.CatchUp = true
+	late := []string{agentName(1), agentName(2)}
+	r.must(r.publishesSet("late", s), planned(setRollout("late", "late", api.Selector{Agents: late}), api.Plan{}))
+	require.Empty(r, r.PatchDays()[0].Late, "a run that is killed here must not sign again")
+	r.must(SeeLate{Rollout: "february", Agents: late})
+}
+
+func TestCatchUpReplacesThePolicysSets(t *testing.T) {
+	r := lateShop(t)
+	r.scansDebian(2, "12")
+	want := api.PatchDay{Policy: "monthly", Set: "february", Rollout: "february", Late: []string{agentName(2)}, Unscanned: []string{agentName(1)}}
+	require.Equal(t, []api.PatchDay{want}, r.PatchDays())
+	r.catchesUp()
+	r.wait(2 * day)
+	require.Equal(t, api.StateCancelled, r.state("january:"+agentName(1)))
+	require.Equal(t, map[string]bool{"january": false, "february": false, "own": true, "late": false}, r.lackedSets(2))
+
+	r.installsSet("late", 2, api.StateSucceeded, changing(0, 1, 2))
+	require.Equal(t, map[string]bool{"own": true}, r.lackedSets(2))
+	r.installsSet("late", 1, api.StateFailed, changing(0))
+	require.True(t, r.lackedSets(1)["january"], "after a failure the sets add up")
+	require.Empty(t, r.Blocks(nil), "one late machine halts nothing")
+}
+
+func TestLateMachineWaitsOnceForARun(t *testing.T) {
+	r := lateShop(t)
+	r.must(SeeLate{Rollout: "february", Agents: []string{agentName(2)}})
+	require.True(t, r.lackedSets(2)["january"])
+	r.wait(2 * time.Hour)
+	require.Equal(t, waits.CatchUp, r.waitCode("january", 1))
+	require.True(t, r.TickDue(r.now.Add(time.Hour)))
+	r.wait(time.Hour)
+	r.must(NoteLate{AgentID: agentName(1), Rollout: "february"})
+	require.Empty(t, r.waitCode("january", 1))
+	require.Equal(t, []string{agentName(1)}, r.PatchDays()[0].Unscanned, "a later run can still bring the rest")
+}
+
+func TestFailedCatchUpsHaltTheirBase(t *testing.T) {
+	r := lateShop(t)
+	r.catchesUp()
+	r.installsSet("late", 1, api.StateFailed, changing(0))
+	r.installsSet("late", 2, api.StateFailed, changing(2))
+	require.Equal(t, api.RolloutHalted, r.rolloutState("february"))
+	require.Equal(t, []string{"bash 2", "openssl 2"}, r.blockedVersions())
+	require.Equal(t, []string{agentName(1), agentName(2)}, r.Blocks(nil)[0].Agents)
+}
+
+func TestOtherSetsKeepThePolicysLastPatchDay(t *testing.T) {
+	r := lateShop(t)
+	r.wait(setsAddUpFor + day)
+	r.rollsOutSet("may", setWith("vim 3"))
+	require.Equal(t, []string{"may", "february"}, r.AssignedVersions(api.PatchesArtifact))
+}
+
+func TestRollbackAlsoUndoesASetThatHadNothingToDo(t *testing.T) {
+	r := held(t, 2)
+	r.rollsOutSet("a", setWith("openssl 2"))
+	r.rollsOutSet("b", setWith("openssl 2"))
+	r.installsSet("a", 0, api.StateSucceeded, changing(0))
+	r.installsSet("b", 0, api.StateSucceeded, &api.PatchResult{Unchanged: true})
+	require.Empty(t, r.Desired(agentName(0), []api.Installed{{Name: api.PatchesArtifact, Version: "a", SHA256: "ab"}}, true))
+
+	r.must(CreateRollout{ID: "back", Kind: api.KindRollback, Artifact: api.PatchesArtifact, Selector: everybody, RollbackOf: "a", Members: bitmapOf(0)})
+	r.installsSet("back", 0, api.StateSucceeded, nil)
+	require.Equal(t, map[string]bool{"b": false}, r.lackedSets(0))
+	r.must(resumeOf("a"))
+	require.Equal(t, map[string]bool{"b": true}, r.lackedSets(0))
+}

@@ -1,0 +1,51 @@
+package state
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+)
+
+func (r *rig) scansDebian(i int, version string) {
+	r.Helper()
+	r.must(scheduled(agentName(i), api.Inventory{
+		At: r.now, Manager: "apt", OS: api.OSFacts{ID: "debian", Version: version}, Indexes: []api.PackageIndex{{URL: debianIndex}},
+	}))
+}
+
+func TestSetLeavesOutOtherReleases(t *testing.T) {
+	r := held(t, 3)
+	r.scansDebian(0, "13")
+	r.scansDebian(1, "12")
+	s := setWith("libc6 2.41")
+	s.Indexes[0].Releases = []string{"debian 13"}
+	r.rollsOutSet("a", s)
+	r.refuses(api.CodeInvalid, setRollout("none", "a", api.Selector{Agents: []string{agentName(1)}}))
+	r = fromSnapshot(t, r)
+	require.Equal(t, []uint32{0, 2}, r.MembersOf("a").ToArray(), "a machine without a scan is a member")
+	require.Empty(t, r.lackedSets(1))
+	require.True(t, r.HasForeignSource(agentName(1), "a"))
+	require.False(t, r.HasForeignSource(agentName(0), "a"))
+
+	r.scansDebian(2, "12")
+	r.installsSet("a", 0, api.StateSucceeded, changing(0))
+	got, _ := r.Rollout("a")
+	require.Equal(t, "done", got.Outcome())
+	require.Equal(t, 1, r.Assignments()[0].Agents)
+
+	r.scansDebian(2, "13")
+	require.Equal(t, map[string]bool{"a": true}, r.lackedSets(2))
+}
+
+func TestLateDescriptionLeavesOutOtherReleases(t *testing.T) {
+	r := held(t, 2)
+	r.scansDebian(1, "12")
+	s := setWith("libc6 2.41")
+	s.Indexes[0].Releases = []string{"debian 13"}
+	description := r.publishesSet("a", s)
+	r.must(setRollout("a", "a", everybody), description)
+	require.Equal(t, api.StateCancelled, r.state("a:"+agentName(1)))
+	require.Empty(t, r.waitCode("a", 0))
+}

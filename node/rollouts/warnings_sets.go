@@ -1,0 +1,47 @@
+package rollouts
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/RoaringBitmap/roaring/v2"
+
+	"redflag/api"
+	"redflag/consensus/state"
+	"redflag/internal/waits"
+	"redflag/node/view"
+)
+
+// membersOf returns the machines that a new rollout will have. For a patch set it warns of those that it leaves out,
+// and of the blocks that it meets.
+func (ro *Rollouts) membersOf(ctx context.Context, e *state.CreateRollout) (members *roaring.Bitmap, warnings []string) {
+	st := ro.replica.State()
+	members = st.Selected(e.Selector)
+	if e.Kind != api.KindInstall || e.Artifact != api.PatchesArtifact {
+		return members, nil
+	}
+	if foreign := roaring.And(members, st.OfOtherReleases(e.Version)); !foreign.IsEmpty() {
+		members.AndNot(foreign)
+		warnings = append(warnings, fmt.Sprintf("the set is for other releases than that of %s, so the rollout leaves out these; "+
+			"to update them, approve another set: redflag patches approve", ro.machines(foreign)))
+	}
+	v := view.Of(ctx, ro.replica)
+	stopping, passed := st.BlocksAhead(e.ID, e.Version, members)
+	for _, b := range stopping {
+		warning := "the rollout waits, because " + waits.NameVersions(b.Versions) + " cannot pass a block"
+		if seen, ok := v.Block(b); ok {
+			warning += ": " + whyBlocked(&seen) + "; " + seen.Advice
+		}
+		warnings = append(warnings, warning)
+	}
+	for _, b := range passed {
+		warning := "the rollout installs " + waits.NameVersions(b.Versions) + " in spite of a block"
+		if seen, ok := v.Block(b); ok {
+			warning += ": " + whyBlocked(&seen)
+		}
+		warnings = append(warnings, warning)
+	}
+	return members, warnings
+}
+
+func whyBlocked(b *api.PatchBlock) string { return "rollout " + b.Rollout + " " + b.Cause.Words() }
