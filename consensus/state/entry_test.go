@@ -164,6 +164,16 @@ func samplesOfLevel11(t *testing.T, index uint64) []body {
 	}
 }
 
+// samplesOfLevel12 returns entries that are only encoded.
+func samplesOfLevel12() []body {
+	return []body{
+		MakeWay{"r1", "a1", "a2"},
+		DescribeSet{Version: "2026.1", Payload: []byte("deflated")},
+		NoteLate{AgentID: "a1", Rollout: "r1"},
+		SeeLate{Rollout: "r1", Agents: []string{"a1"}},
+	}
+}
+
 // bob is the key of an operator, always the same one.
 var bob, _ = api.TokenKey("c1", "rfo.bob.secret")
 
@@ -206,7 +216,7 @@ func planned(e CreateRollout, p api.Plan) CreateRollout {
 func TestGoldenEntries(t *testing.T) {
 	r := newRig(t)
 	seen := map[EntryType]int{}
-	for i, b := range slices.Concat(samples(), samplesOfLevel10(), samplesOfLevel11(t, 1)) {
+	for i, b := range slices.Concat(samples(), samplesOfLevel10(), samplesOfLevel11(t, 1), samplesOfLevel12()) {
 		entry, err := EncodeEntry(b.entryType(), epoch.Add(time.Duration(i)*time.Second), b)
 		require.NoError(t, err)
 		name := fmt.Sprintf("%02d.hex", b.entryType())

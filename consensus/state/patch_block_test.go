@@ -330,5 +330,5 @@ func TestBlockCostsNothingForEachMachine(t *testing.T) {
 		}
 		return rows
 	}
-	require.Equal(t, written(4), written(tier.Size(1000, 100_000)))
+	require.Equal(t, written(4), written(tier.Size(100, 1000, 100_000)))
 }

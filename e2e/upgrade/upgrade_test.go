@@ -49,6 +49,7 @@ func TestUpgradeNodeByNode(t *testing.T) {
 			r.First.Runtime.Mesh = r.nodes[0].mesh
 			r.rollOutTwice(1, old)
 			r.leaveUnderWay()
+			r.leaveSets()
 			r.patchMachine("new agent with old nodes", "2026.1", today, old)
 			for i, n := range nodes {
 				n.Stop()
@@ -69,6 +70,7 @@ func TestUpgradeNodeByNode(t *testing.T) {
 			}
 			r.rollOutTwice(9, today)
 			r.checkUnderWay()
+			r.checkSets()
 			r.checkEqualStates()
 		})
 	}
