@@ -173,7 +173,7 @@ func (e *Executor) Refused(refusals []api.Waiting) {
 	defer e.mu.Unlock()
 	for _, w := range refusals {
 		t := e.taskOf(w.CommandID)
-		if t == nil || t.has(noReturn) || t.leave.Code == waits.Stopped { // another reason would let its download go on
+		if t == nil || t.has(noReturn) || stopsDownload(t.leave.Code) { // another reason would let its download go on
 			continue
 		}
 		t.refuse(w)

@@ -88,3 +88,16 @@ func TestAgentWaitsForItsLinkAfterItsStart(t *testing.T) {
 		require.Equal(t, "payload 2.0", running(t, m.versions.Dir))
 	})
 }
+
+func TestOnlyALastingRefusalStopsADownload(t *testing.T) {
+	for code, stops := range map[api.WaitCode]bool{waits.Stopped: true, waits.Blocked: true, waits.CatchUp: true, waits.Wave: false} {
+		m := newMachine(t)
+		cmd := command(1)
+		cmd.Kind = api.KindInstall
+		cmd.Terms = &api.Terms{}
+		accept(t, m.journal, cmd)
+		waiting := m.addTask(t.Context(), next(t, m.journal))
+		m.Refused([]api.Waiting{waits.Of(cmd.ID, waits.For(code))})
+		require.Equal(t, stops, m.fetchGate(waiting) != nil, code)
+	}
+}

@@ -3,6 +3,7 @@ package execute
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"redflag/api"
@@ -30,8 +31,9 @@ func (e *Executor) fetchGate(t *task) *wait {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	// A command without terms could not tell the nodes that it waits, and would time out.
-	if t.leave.Code == waits.Stopped && t.cmd.Terms != nil && !t.has(noReturn) && !t.cmd.Kind.OnlyReads() {
-		return &wait{Wait: waits.Because(waits.Stopped, t.leave.Refusal)}
+	mayWait := t.cmd.Terms != nil && !t.has(noReturn) && !t.cmd.Kind.OnlyReads()
+	if mayWait && stopsDownload(t.leave.Code) {
+		return &wait{Wait: waits.Because(t.leave.Code, t.leave.Refusal)}
 	}
 	downloads := 0
 	for _, o := range e.tasks {
@@ -47,6 +49,11 @@ func (e *Executor) fetchGate(t *task) *wait {
 		return &wait{Wait: waits.Because(waits.Behind, fmt.Sprintf("behind %d other downloads", downloads))}
 	}
 	return nil
+}
+
+// stopsDownload reports whether a node's refusal means that the command's files may never be needed.
+func stopsDownload(code api.WaitCode) bool {
+	return slices.Contains([]api.WaitCode{waits.Stopped, waits.Blocked, waits.Release, waits.CatchUp}, code)
 }
 
 // useLink lets a task download until it calls done, which it may do more than once. If the gate is closed, or
