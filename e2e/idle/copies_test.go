@@ -148,7 +148,7 @@ func TestPauseStopsADownload(t *testing.T) {
 				t := s.T
 				s.Set("", api.SettingAgentDownload, "64kbit")
 				require.NoError(t, s.Publish(&simtest.Release{
-					Artifact: artifact, Version: "1", Size: editionSize, Lists: []api.Content{s.serve(editionSize)}, Packages: map[string]string{"curl": "2"},
+					Artifact: artifact, Version: "1", Size: editionSize, Lists: []api.Content{s.serve(editionSize)}, Packages: []simtest.Package{{Name: "curl", Version: "2"}},
 				}))
 				s.add("till")
 				s.Node.Do(http.MethodPost, "/v1/rollouts", api.CreateRolloutRequest{

@@ -146,7 +146,7 @@ func (v *voyage) rollPatches(size int) int {
 		http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(file))
 	})
 	list := api.Content{SHA256: fmt.Sprintf("%x", sha256.Sum256(file)), Size: int64(size), Origins: []string{"http://" + originIP + "/debian/Packages.xz"}}
-	require.NoError(v.T, v.Publish(&simtest.Release{Artifact: api.PatchesArtifact, Version: "1", Packages: map[string]string{"curl": "2"}, Lists: []api.Content{list}}))
+	require.NoError(v.T, v.Publish(&simtest.Release{Artifact: api.PatchesArtifact, Version: "1", Packages: []simtest.Package{{Name: "curl", Version: "2"}}, Lists: []api.Content{list}}))
 	v.create(api.KindInstall, api.PatchesArtifact, "1")
 	return size
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
@@ -24,23 +25,30 @@ import (
 	"redflag/trust/signing"
 )
 
-// Fleet is one node with machines, each behind a link of its own.
+// Fleet is a node with machines, each behind a link of its own.
 type Fleet struct {
 	*Cluster
 	Node      *Node
 	Publisher *publish.Publisher
 	Machines  []*Machine
+	// PackageNames are those of a new machine and of the source.
+	PackageNames []string
+
+	aboard *Node   // nil without a ship
+	voters []*Node // that FailOver has added
 
 	mu       sync.Mutex // for releases, and for the records and states of all machines
 	releases []*Release
-	source   *Source // nil until Serve
+	origins  map[Package]*Release // where each version first appeared
+	source   *Source              // nil until Serve
 }
 
 // RunFleet calls f on the simulated clock, with a node that has signing keys and no machines yet.
 func RunFleet(t *testing.T, f func(*Fleet)) {
 	t.Helper()
+	t.Setenv("XDG_CACHE_HOME", t.TempDir()) // for approvals
 	RunCluster(t, node.NetworkWAN, func(c *Cluster) {
-		fleet := &Fleet{Cluster: c, Node: c.AddNode(false)}
+		fleet := &Fleet{Cluster: c, Node: c.AddNode(false), PackageNames: PackageNames, origins: map[Package]*Release{}}
 		defer func() {
 			for _, m := range fleet.Machines {
 				m.shutDown()
@@ -70,7 +78,7 @@ func (f *Fleet) Set(agentID string, key api.SettingKey, value string) {
 // operator sees, and whether the exit code is 0.
 func (f *Fleet) Type(args ...string) (cmd *cobra.Command, output string, ok bool) {
 	args = append(args[:len(args):len(args)], "--credential", f.Credential())
-	if args[0] == "keys" || slices.Contains(args, "withdraw") {
+	if args[0] == "keys" || slices.Contains(args, "withdraw") || slices.Contains(args, "approve") {
 		args = append(args, "--keys", f.Publisher.Dir)
 	}
 	return f.Run(f.T.Context(), f.Node.Host, args...)
@@ -80,6 +88,7 @@ func (f *Fleet) Type(args ...string) (cmd *cobra.Command, output string, ok bool
 func (f *Fleet) Run(ctx context.Context, network sockets.Network, args ...string) (cmd *cobra.Command, output string, ok bool) {
 	var out bytes.Buffer
 	root := command.New("simulated") //nolint:contextcheck // Run passes it
+	f.T.Cleanup(func() { dropFlags(root) })
 	root.SetOut(&out)
 	root.SetErr(&out)
 	cmd, err := command.Run(ctx, root, network, append(args[:len(args):len(args)], "--server", f.Node.Operator.Servers[0]))
@@ -87,6 +96,14 @@ func (f *Fleet) Run(ctx context.Context, network sockets.Network, args ...string
 		fmt.Fprintln(&out, "exit code", command.Report(root, err))
 	}
 	return cmd, out.String(), err == nil
+}
+
+// dropFlags frees a tree of commands. Cobra keeps each flag that has a completion for as long as the process runs.
+func dropFlags(cmd *cobra.Command) {
+	cmd.Flags().VisitAll(func(f *pflag.Flag) { f.Value = nil })
+	for _, sub := range cmd.Commands() {
+		dropFlags(sub)
+	}
 }
 
 // Quickly prepares a test that simulates days. That is many short wake-ups and thousands of synced writes,

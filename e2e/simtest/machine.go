@@ -51,8 +51,9 @@ func (f *Fleet) NewMachine(name, site string) *Machine {
 	ip := fmt.Sprint("127.72.1.", len(f.Machines)+1)
 	m := &Machine{Name: name, Site: site, Host: f.Net.Host(ip), fleet: f, ip: ip, power: make(chan struct{}, 1)}
 	m.record = Record{Name: name, Received: map[time.Time]int64{}}
+	home := f.nodeOf(site).Config
 	m.Config = agent.Config{
-		ID: name, Region: f.Node.Config.Region, Nodes: []string{f.Node.Config.MeshListen}, SwarmAddr: ip + ":0", DataDir: f.T.TempDir(), Logger: logger(name),
+		ID: name, Region: home.Region, Nodes: []string{home.MeshListen}, SwarmAddr: ip + ":0", DataDir: f.T.TempDir(), Logger: logger(name),
 		AllowReboot: true, RebootCommand: []string{rebootProgram}, BootIDFile: filepath.Join(f.T.TempDir(), "boot_id"), Route: m.route,
 	}
 	f.mu.Lock()
@@ -86,7 +87,8 @@ func (m *Machine) SetUp(labels map[string]string) {
 	require.NoError(f.T, err)
 	m.Config.Token, m.Config.Labels = token, labels
 	m.note(func(r *Record) {
-		r.Set, r.Running, r.Packages, r.Pinned = append(r.Set, time.Now()), map[string]string{}, baseSystem(), nil
+		r.Set, r.Running, r.Packages, r.Pinned = append(r.Set, time.Now()), map[string]string{}, f.baseSystem(), nil
+		r.OS, r.Source = Bookworm, Bookworm
 		r.Held.Set(false)
 	})
 	m.Cut(false)
@@ -111,7 +113,7 @@ func (m *Machine) start() {
 		cfg.Sockets = port{m.Host, m}
 	}
 	if cfg.Machine == nil {
-		cfg.Machine = packages.With(&system.System{Root: m.fleet.T.TempDir(), Metered: new(false)}, &manager{boot: b})
+		cfg.Machine = packages.With(&system.System{Root: m.newRoot(), Metered: new(false)}, &manager{boot: b})
 	}
 	running, err := agent.New(cfg)
 	require.NoError(m.fleet.T, err)
@@ -142,6 +144,7 @@ func (b *boot) reboot() {
 	if b.boot != b {
 		return
 	}
+	b.Machine.note(func(r *Record) { r.Reboots = append(r.Reboots, time.Now()) })
 	b.cutPower()
 	time.Sleep(BootTime)
 	b.start()

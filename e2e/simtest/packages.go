@@ -6,7 +6,9 @@ import (
 	"maps"
 	"net"
 	"net/http"
+	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"redflag/agent/local"
@@ -16,6 +18,7 @@ import (
 	"redflag/agent/packages/patchset"
 	"redflag/agent/packages/transaction"
 	"redflag/api"
+	"redflag/internal/ownversion"
 	"redflag/p2p/contentstore"
 	"redflag/trust"
 )
@@ -25,14 +28,18 @@ const (
 	// sourceURL is the package source of all machines. Nothing answers there before Fleet.Serve.
 	sourceURL = "http://" + sourceIP + "/debian"
 	sourceIP  = "127.72.9.1"
+	// commonIndex is that of the sets of Fleet.Publish. Machines of all releases have it.
+	commonIndex = sourceURL + "/InRelease"
+	// byCommand is the option of a plan that a command has asked for. Any other plan undoes a failed install.
+	byCommand = "by-command"
 )
 
 // PackageNames are the packages that each machine has, at first in version 1.
 var PackageNames = []string{"curl", "openssl", "sudo", "tzdata"}
 
-func baseSystem() map[string]string {
+func (f *Fleet) baseSystem() map[string]string {
 	all := map[string]string{}
-	for _, name := range PackageNames {
+	for _, name := range f.PackageNames {
 		all[name] = "1"
 	}
 	return all
@@ -67,7 +74,7 @@ func (*manager) Lists(context.Context) ([]lists.Source, error) {
 func (m *manager) RebootReason(context.Context) *string {
 	r := m.Record()
 	booted := r.Starts[len(r.Starts)-1]
-	if c := r.last(api.PatchesArtifact, anyChange); c != nil && c.Release.Reboots && c.Ended.After(booted) {
+	if c := r.last(api.PatchesArtifact, anyChange); c != nil && c.Reboots && c.Ended.After(booted) {
 		return new(c.Release.String() + " needs it")
 	}
 	return new("")
@@ -80,10 +87,11 @@ func (m *manager) Locked() (locked *bool) {
 
 func (m *manager) PackagesChanged() (at time.Time) {
 	m.Machine.note(func(r *Record) {
-		if at = r.Set[len(r.Set)-1]; r.last(api.PatchesArtifact, anyChange) != nil {
-			c := r.last(api.PatchesArtifact, anyChange)
-			at = slices.MaxFunc([]time.Time{c.Began, c.Ended, c.Undone}, time.Time.Compare)
+		times := []time.Time{r.Set[len(r.Set)-1], r.Edited}
+		if c := r.last(api.PatchesArtifact, anyChange); c != nil {
+			times = append(times, c.Began, c.Ended, c.Undone)
 		}
+		at = slices.MaxFunc(times, time.Time.Compare)
 	})
 	return at
 }
@@ -97,17 +105,27 @@ func (m *manager) Packages(context.Context) (all []api.Package, _ error) {
 }
 
 func (m *manager) Prepare(ctx context.Context, job *patchset.Job, _ io.Writer) (*patchset.Plan, error) {
+	r := m.Record()
+	offered := false
 	for _, index := range job.Set.Indexes {
+		if url := index.Origins[0]; url != commonIndex && url != indexURL(r.Source) {
+			continue
+		}
+		offered = true
 		for _, list := range index.Lists {
 			if err := m.fetch(ctx, job.Socket, list); err != nil {
 				return nil, err
 			}
 		}
 	}
-	r, plan := m.Record(), &patchset.Plan{}
+	plan := &patchset.Plan{}
+	if job.BeforeRepair != nil {
+		plan.Options = []string{byCommand}
+	}
 	for _, p := range job.Set.Packages {
+		available := job.Back || (offered && Package{p.Name, p.Version}.OS() == r.Source)
 		switch c := (api.PackageChange{Name: p.Name, Arch: arch, Installed: r.Packages[p.Name], Version: p.Version}); {
-		case c.Installed == c.Version || c.Installed == "":
+		case c.Installed == c.Version || c.Installed == "" || !available:
 		case slices.Contains(r.Pinned, c.Name):
 			plan.KeepBack(c, api.KeptHold, "it is on hold")
 		case job.Back || Older(c.Installed, c.Version):
@@ -154,20 +172,22 @@ func (m *manager) Command(job *patchset.Job, _ time.Duration) (none transaction.
 			r.Packages[c.Name] = c.Version
 		}
 	}
+	version, _, _ := strings.Cut(filepath.Base(filepath.Dir(job.File)), "~")
+	version, _ = ownversion.SetAfter(version)
+	set := m.fleet.adopt(version, job.Set)
 	r := m.Record()
 	last := r.last(api.PatchesArtifact, anyChange)
+	c := Change{Release: set, Rollback: true}
+	if job.Back {
+		c.Reboots = r.last(api.PatchesArtifact, func(c *Change) bool { return c.Release == set && c.Reboots }) != nil
+	} else {
+		c = m.fleet.install(set, r.Name, plan.Changes)
+	}
+	c.OS = r.OS
 	interrupted := last != nil && last.Ended.Sub(last.Began) < InstallTime
-	switch {
-	case interrupted:
-		return none, m.change(Change{Release: last.Release, Rollback: last.Rollback, Resumed: true}, apply)
-	case !job.Back:
-		set := m.fleet.find(func(r *Release) bool { return r.index == job.Set.Indexes[0].SHA256 })
-		return none, m.change(Change{Release: set}, apply)
-	case last.Worked.IsZero() || r.Unplugged || r.Isolated:
+	c.Resumed = interrupted && last.Release == set && last.Rollback == c.Rollback
+	if job.Back && !c.Resumed && !slices.Contains(plan.Options, byCommand) {
 		return none, m.undo(api.PatchesArtifact, apply)
 	}
-	undone := r.last(api.PatchesArtifact, func(c *Change) bool {
-		return !c.Rollback && c.Release.Packages[plan.Changes[0].Name] == plan.Changes[0].Installed
-	})
-	return none, m.change(Change{Release: undone.Release, Rollback: true}, apply)
+	return none, m.change(c, apply)
 }

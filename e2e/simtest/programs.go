@@ -38,6 +38,8 @@ func (b *boot) run(_ context.Context, c process.Command) error {
 	case rebootProgram:
 		go b.reboot() //nolint:contextcheck // it outlives the agent
 		return nil
+	case "systemctl":
+		return b.systemctl(c)
 	case "rpm":
 		b.query(c)
 		return nil
@@ -61,6 +63,7 @@ func (b *boot) query(c process.Command) {
 // install installs a version of a bundle. A lower one than the machine runs is a rollback.
 func (b *boot) install(artifact, version string) error {
 	c, running := Change{Release: b.fleet.Release(artifact, version)}, b.Record().Running[artifact]
+	c.Fault = c.Release.faultOn(b.Name)
 	if order, err := trust.CompareVersions(version, running); err == nil && order < 0 {
 		c = Change{Release: b.fleet.Release(artifact, running), Rollback: true}
 	}
@@ -74,7 +77,7 @@ func (b *boot) change(c Change, apply func(*Record)) error {
 	if err := b.note(func(r *Record) { i, r.Changes = len(r.Changes), append(r.Changes, c) }); err != nil {
 		return err
 	}
-	if !c.Rollback && !c.Resumed && c.Release.FaultOn(b.Name) == Kills {
+	if !c.Resumed && c.Fault == Kills {
 		go func() {
 			if b.sleep(InstallTime/2) == nil {
 				b.Off()
@@ -85,7 +88,7 @@ func (b *boot) change(c Change, apply func(*Record)) error {
 	b.Machine.note(func(r *Record) { r.Changes[i].Ended = time.Now() })
 	return errors.Join(err, b.note(func(r *Record) {
 		apply(r)
-		b.isolate(r, !c.Rollback && c.Release.FaultOn(b.Name) == Isolates)
+		b.isolate(r, c.Fault == Isolates)
 		if c.Rollback && c.Release.Artifact == api.PatchesArtifact { // no health check follows
 			r.Changes[i].Worked = time.Now()
 		}
@@ -101,22 +104,4 @@ func (b *boot) undo(artifact string, apply func(*Record)) error {
 		apply(r)
 		b.isolate(r, false)
 	})
-}
-
-// check is the health check of an artifact.
-func (b *boot) check(artifact string) (problem error) {
-	err := b.note(func(r *Record) {
-		c := r.last(artifact, func(c *Change) bool { return c.Undone.IsZero() })
-		if c == nil {
-			return
-		}
-		c.Checked = time.Now()
-		fault := c.Release.FaultOn(b.Name)
-		if !c.Rollback && (fault == Fails || (fault == Breaks && time.Since(c.Ended) >= BreaksAfter)) {
-			problem = fmt.Errorf("%s does not work", c.Release)
-		} else if c.Worked.IsZero() {
-			c.Worked = time.Now()
-		}
-	})
-	return errors.Join(err, problem)
 }

@@ -10,11 +10,13 @@ import (
 type Record struct {
 	Name string
 	// Set has the times at which the machine was set up: first, and after each wipe. Starts has those at which
-	// its agent started.
-	Set, Starts []time.Time
+	// its agent started, and Reboots those at which the agent restarted the machine.
+	Set, Starts, Reboots []time.Time
 	// Off, Cut, Held and Locked say when it had no power, no link, a hold, and a locked package manager.
 	Off, Cut, Held, Locked Spans
-	Changes                []Change
+	// AtSea says when it could reach only its ship.
+	AtSea   Spans
+	Changes []Change
 	// Unplugged says that the machine has no gateway either, and Isolated that a release is the cause.
 	Unplugged, Isolated bool
 	// Received has the bytes that came from outside the site, by minute.
@@ -23,18 +25,33 @@ type Record struct {
 	// Running has the version of each bundle, and Packages that of each package. Pinned packages stay as they are.
 	Running, Packages map[string]string
 	Pinned            []string
+	// OS is the machine's release, and Source that of its package source.
+	OS, Source OS
+	// Edited is when a person last changed its packages.
+	Edited time.Time
+	// Earlier means that its agent speaks an earlier protocol.
+	Earlier bool
 }
 
 // Change is one install on a machine, or one rollback by command.
 type Change struct {
 	Release  *Release
 	Rollback bool // the change removes Release
+	// Packages are those that the install of a patch set has changed, on a machine that then had OS.
+	Packages []Package
+	OS       OS
+	Reboots  bool // one of them asks for a reboot
+	// Fault is what the change does to this machine, and Culprit the package that causes it.
+	Fault   Fault
+	Culprit Package
+	// Unhealthy means that an earlier change still did harm at the time Worked.
+	Unhealthy bool
 	// Resumed means that the change completes a patch set which a power cut has interrupted.
 	Resumed bool
 	// Ended is when the install has ended or was interrupted, and zero until then.
 	Began, Ended time.Time
-	// Worked is the first health check that has passed, and Checked the last one that was run. Undone is when
-	// the agent restored the version before, because the install had failed.
+	// Worked is the first health check that has found no fault of this change, and Checked the last one that was run.
+	// Undone is when the agent restored the version before, because the install had failed.
 	Worked, Checked, Undone time.Time
 }
 
@@ -79,6 +96,7 @@ func (m *Machine) Record() *Record {
 	r := m.record
 	r.Off, r.Cut, r.Held, r.Locked = slices.Clone(r.Off), slices.Clone(r.Cut), slices.Clone(r.Held), slices.Clone(r.Locked)
 	r.Changes, r.Received, r.Running, r.Packages = slices.Clone(r.Changes), maps.Clone(r.Received), maps.Clone(r.Running), maps.Clone(r.Packages)
+	r.AtSea = slices.Clone(r.AtSea)
 	return &r
 }
 
@@ -100,3 +118,5 @@ func (r *Record) last(artifact string, is func(*Change) bool) *Change {
 }
 
 func anyChange(*Change) bool { return true }
+
+func kept(c *Change) bool { return c.Undone.IsZero() }

@@ -3,10 +3,10 @@ package simtest
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -24,6 +24,7 @@ type Fault string
 const (
 	Fails    Fault = "fails"    // its health check does not pass
 	Breaks   Fault = "breaks"   // the check passes, but only for BreaksAfter
+	Crashes  Fault = "crashes"  // the service of a package stops, which no health check covers
 	Isolates Fault = "isolates" // the machine has no network until the release is undone
 	Kills    Fault = "kills"    // the machine goes off during the install, until somebody switches it on
 )
@@ -35,17 +36,15 @@ const BreaksAfter = 20 * time.Minute
 type Release struct {
 	Artifact, Version string
 	Fault             Fault
-	On                []string          // the machines on which the fault shows; empty for all
-	Size              int64             // of a bundle's data, in bytes
-	Lists             []api.Content     // of a patch set: the files that a machine fetches through its mirror
-	Packages          map[string]string // of a patch set: versions by name
-	Reboots           bool              // of a patch set: its packages ask for a reboot
-
-	index string // of a patch set: the SHA-256 of its index
+	On                []string      // the machines on which the fault shows; empty for all
+	Size              int64         // of a bundle's data, in bytes
+	Lists             []api.Content // of a patch set: the files that a machine fetches through its mirror
+	Packages          []Package     // of a patch set
+	Reboots           bool          // of a patch set: its packages ask for a reboot
 }
 
-// FaultOn returns the fault that the release shows on a machine, or "".
-func (r *Release) FaultOn(machine string) Fault {
+// faultOn returns the fault that the release shows on a machine, or "".
+func (r *Release) faultOn(machine string) Fault {
 	if r == nil || (len(r.On) > 0 && !slices.Contains(r.On, machine)) {
 		return ""
 	}
@@ -57,10 +56,7 @@ func (r *Release) String() string { return r.Artifact + " " + r.Version }
 
 // Release returns a published release, or nil.
 func (f *Fleet) Release(artifact, version string) *Release {
-	return f.find(func(r *Release) bool { return r.Artifact == artifact && r.Version == version })
-}
-
-func (f *Fleet) find(is func(*Release) bool) *Release {
+	is := func(r *Release) bool { return r.Artifact == artifact && r.Version == version }
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if i := slices.IndexFunc(f.releases, is); i >= 0 {
@@ -85,6 +81,9 @@ func (f *Fleet) Publish(r *Release) (err error) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		f.releases = append(f.releases, r)
+		for _, p := range r.Packages {
+			f.origins[p] = cmp.Or(f.origins[p], r)
+		}
 	}
 	return err
 }
@@ -109,14 +108,14 @@ func (f *Fleet) bundle(r *Release) (path string) {
 // publishSet uploads the index of a patch set, so that the node has nothing to fetch, and signs the set.
 func (f *Fleet) publishSet(r *Release, how *api.Install) error {
 	index := []byte(r.String())
-	r.index = fmt.Sprintf("%x", sha256.Sum256(index))
-	if err := f.Node.Operator.Upload(f.T.Context(), api.PathUploads+r.index, bytes.NewReader(index), int64(len(index)), &api.Upload{}); err != nil {
+	sum := fmt.Sprintf("%x", sha256.Sum256(index))
+	if err := f.Node.Operator.Upload(f.T.Context(), api.PathUploads+sum, bytes.NewReader(index), int64(len(index)), &api.Upload{}); err != nil {
 		return err
 	}
-	content := api.Content{SHA256: r.index, Size: int64(len(index)), Origins: []string{sourceURL + "/InRelease"}}
+	content := api.Content{SHA256: sum, Size: int64(len(index)), Origins: []string{commonIndex}}
 	set := &api.PatchSet{Frozen: time.Now(), Closed: true, Indexes: []api.FrozenIndex{{Content: content, Lists: r.Lists}}}
-	for _, name := range slices.Sorted(maps.Keys(r.Packages)) {
-		set.Packages = append(set.Packages, api.PatchPackage{Name: name, Arch: arch, Version: r.Packages[name]})
+	for _, p := range r.Packages {
+		set.Packages = append(set.Packages, api.PatchPackage{Name: p.Name, Arch: arch, Version: p.Version})
 	}
 	_, err := f.Publisher.PatchSet(f.T.Context(), set, r.Version, how)
 	return err

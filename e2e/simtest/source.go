@@ -22,10 +22,9 @@ import (
 	"redflag/api"
 )
 
-const (
-	suite    = "/dists/stable/"
-	listName = "main/binary-" + arch + "/Packages"
-)
+const listName = "main/binary-" + arch + "/Packages"
+
+func indexURL(of OS) string { return sourceURL + of.suite() + "InRelease" }
 
 // Source is a signed source of security updates, which the scans of all machines see.
 type Source struct {
@@ -45,11 +44,15 @@ func (f *Fleet) Serve() *Source {
 	t.Helper()
 	key, err := openpgp.NewEntity("distribution", "", "", &packet.Config{Algorithm: packet.PubKeyAlgoEdDSA})
 	require.NoError(t, err)
-	s := &Source{Keyring: filepath.Join(t.TempDir(), "key.gpg"), fleet: f, key: key, versions: map[string]string{}, files: map[string][]byte{}}
+	s := &Source{Keyring: filepath.Join(t.TempDir(), "key.gpg"), fleet: f, key: key, versions: f.baseSystem(), files: map[string][]byte{}}
 	var public bytes.Buffer
 	require.NoError(t, key.Serialize(&public))
 	require.NoError(t, os.WriteFile(s.Keyring, public.Bytes(), 0o600))
-	s.Release("base", "", baseSystem())
+	base := &Release{}
+	for name, version := range s.versions {
+		base.Packages = append(base.Packages, Package{name, version})
+	}
+	s.Release(base)
 	ln, err := f.Net.Host(sourceIP).Listen(t.Context(), &net.ListenConfig{}, "tcp", sourceIP+":80")
 	require.NoError(t, err)
 	server := &http.Server{Handler: s, ReadHeaderTimeout: time.Minute}
@@ -62,28 +65,39 @@ func (f *Fleet) Serve() *Source {
 	return s
 }
 
-// Release replaces versions of packages. A machine records the install of a patch set under the name of the release that
-// the set has frozen, and shows its fault.
-func (s *Source) Release(name string, fault Fault, versions map[string]string) {
+// Release replaces versions of packages in both releases of the distribution, with the fault of r. The files of the
+// versions before vanish.
+func (s *Source) Release(r *Release) {
+	s.fleet.mu.Lock()
+	defer s.fleet.mu.Unlock()
+	clear(s.files)
+	for _, release := range []OS{Bookworm, Trixie} {
+		for _, p := range r.Packages {
+			s.versions[p.Name] = p.Version
+			s.fleet.origins[Package{p.Name, release.Version(p.Version)}] = r
+		}
+		s.write(release)
+	}
+}
+
+// write writes the files of a release. The caller holds the lock.
+func (s *Source) write(release OS) {
 	f := s.fleet
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	maps.Copy(s.versions, versions)
 	var list []byte
-	for _, p := range slices.Sorted(maps.Keys(s.versions)) {
-		file, content := fmt.Sprintf("pool/%s_%s.deb", p, s.versions[p]), []byte(p+" "+s.versions[p])
+	for _, name := range slices.Sorted(maps.Keys(s.versions)) {
+		version := release.Version(s.versions[name])
+		file := fmt.Sprintf("pool/%s_%s.deb", name, version)
+		content := []byte(file)
 		s.files["/"+file] = content
-		list = fmt.Appendf(list, "Package: %s\nVersion: %s\nArchitecture: %s\nFilename: %s\nSize: %d\nSHA256: %x\n\n", p, s.versions[p], arch, file, len(content), sha256.Sum256(content))
+		list = fmt.Appendf(list, "Package: %s\nVersion: %s\nArchitecture: %s\nFilename: %s\nSize: %d\nSHA256: %x\n\n", name, version, arch, file, len(content), sha256.Sum256(content))
 	}
 	var index bytes.Buffer
 	w, err := clearsign.Encode(&index, s.key.PrivateKey, nil)
 	require.NoError(f.T, err)
-	fmt.Fprintf(w, "Origin: Example\nLabel: Example-Security\nSuite: stable-security\nSHA256:\n %x %d %s\n", sha256.Sum256(list), len(list), listName)
+	fmt.Fprintf(w, "Origin: Debian\nLabel: Debian-Security\nSuite: stable-security\nCodename: %s-security\nSHA256:\n %x %d %s\n", release, sha256.Sum256(list), len(list), listName)
 	require.NoError(f.T, w.Close())
-	s.files[suite+listName], s.files[suite+"InRelease"] = list, index.Bytes()
-	f.releases = append(f.releases, &Release{
-		Artifact: api.PatchesArtifact, Version: name, Fault: fault, Packages: versions, index: fmt.Sprintf("%x", sha256.Sum256(index.Bytes())),
-	})
+	s.files[release.suite()+listName] = list
+	s.files[release.suite()+"InRelease"] = index.Bytes()
 }
 
 // ServeHTTP implements http.Handler.
@@ -112,15 +126,16 @@ func (m *manager) Indexes(context.Context) ([]api.PackageIndex, error) {
 	if m.fleet.offered() == nil {
 		return nil, nil
 	}
-	return []api.PackageIndex{{URL: sourceURL + suite + "InRelease", Lists: []string{listName}}}, nil
+	return []api.PackageIndex{{URL: indexURL(m.Record().Source), Lists: []string{listName}}}, nil
 }
 
 func (m *manager) Updates(context.Context) (all []api.PackageUpdate, _ error) {
 	r, offered := m.Record(), m.fleet.offered()
 	for _, name := range slices.Sorted(maps.Keys(offered)) {
-		if Older(r.Packages[name], offered[name]) {
+		candidate := r.Source.Version(offered[name])
+		if r.Packages[name] != "" && Older(r.Packages[name], candidate) {
 			all = append(all, api.PackageUpdate{
-				Name: name, Arch: arch, Installed: r.Packages[name], Candidate: offered[name], Security: true, Held: slices.Contains(r.Pinned, name),
+				Name: name, Arch: arch, Installed: r.Packages[name], Candidate: candidate, Security: true, Held: slices.Contains(r.Pinned, name),
 			})
 		}
 	}

@@ -55,6 +55,9 @@ func (j *judge) machine(name string) *machine {
 // version or a reason. It gives up once nothing has changed for longer than any window, freeze or soak explains.
 func (s *story) settle([]string) (string, error) {
 	s.switchNode(true)
+	s.FailBack()
+	s.Sail(false)
+	s.timerOff.Set(false)
 	for _, set := range s.settings {
 		if set.key == api.SettingSiteMonthlyLimit && set.value != "" {
 			_, _ = s.redflag([]string{"settings", "unset", string(set.key), "--label", strings.TrimPrefix(set.layer.String(), "label:")})
@@ -126,6 +129,8 @@ func (j *judge) checkEnd() []breach {
 		}
 		j.checkDue(m, shown)
 	}
+	j.checkCycles()
+	j.checkEvents()
 	return j.breaches
 }
 
@@ -190,6 +195,9 @@ func (j *judge) checkDue(m *machine, shown []api.Desired) {
 		}
 		s, sets := o.stoppedAt(now), artifact == api.PatchesArtifact
 		decided[artifact] = !sets && (s == nil || !m.setUpBetween(s.From, now))
+		if j.tookBack(o, m) {
+			continue
+		}
 		by, _ := j.replaced(o, m, now)
 		explained := slices.ContainsFunc(shown, func(d api.Desired) bool {
 			return d.Artifact == artifact && d.Differs() && (d.Version == o.release.Version || (sets && !d.Failed))
@@ -201,6 +209,14 @@ func (j *judge) checkDue(m *machine, shown []api.Desired) {
 			later[artifact] = ruleAddUp
 		}
 	}
+}
+
+// tookBack reports whether the operator has rolled back the version of an order on a machine, and not resumed the order since.
+func (j *judge) tookBack(o *order, m *machine) bool {
+	return slices.ContainsFunc(j.orders, func(back *order) bool {
+		later := !back.at.Before(o.at) && !between(o.resumes, back.at, time.Now())
+		return back.undoes != nil && back.release == o.release && later && j.matches(back.to, m.Name, back.at)
+	})
 }
 
 // blameLack returns the rule by which a machine should have the version of an order. later is the rule that applies
@@ -216,7 +232,10 @@ func (j *judge) blameLack(o *order, later rule) rule {
 }
 
 func (j *judge) rollout(o *order) api.Rollout {
-	return j.rollouts[slices.IndexFunc(j.rollouts, func(r api.Rollout) bool { return r.ID == o.id })]
+	if i := slices.IndexFunc(j.rollouts, func(r api.Rollout) bool { return r.ID == o.id }); i >= 0 {
+		return j.rollouts[i]
+	}
+	return api.Rollout{State: api.RolloutDone} // the cluster has forgotten it
 }
 
 // awaitsWave reports whether the last wave of an order is closed for a true reason.
@@ -232,10 +251,11 @@ func (j *judge) awaitsWave(o *order) bool {
 	})
 }
 
-// has reports whether a machine has a release or something newer, as far as its pins allow.
+// has reports whether a machine has a release or something newer, as far as its packages, pins and source allow.
 func (m *machine) has(r *simtest.Release) bool {
-	for name, version := range r.Packages {
-		if simtest.Older(m.Packages[name], version) && !slices.Contains(m.Pinned, name) {
+	for _, p := range r.Packages {
+		applies := m.Packages[p.Name] != "" && p.OS() == m.OS && p.OS() == m.Source
+		if applies && simtest.Older(m.Packages[p.Name], p.Version) && !slices.Contains(m.Pinned, p.Name) {
 			return false
 		}
 	}

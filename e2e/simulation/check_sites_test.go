@@ -53,8 +53,8 @@ func (j *judge) checkTurn(c *change) {
 func (j *judge) brokeAt(c *change, certain bool) time.Time {
 	switch broke := c.Ended.Add(simtest.BreaksAfter); {
 	case c.Ended.IsZero():
-	case certain && c.Release.Reboots && c.Checked.IsZero(): // its reboot waits
-	case c.Worked.IsZero(), c.Release.FaultOn(c.on.Name) == simtest.Isolates:
+	case certain && c.Reboots && c.Checked.IsZero(): // its reboot waits
+	case c.Worked.IsZero(), c.Fault == simtest.Isolates:
 		return c.Ended
 	case !certain && c.breaksIn(time.Hour):
 		return broke

@@ -115,7 +115,7 @@ func (j *judge) checkOnce(c *change) {
 		if earlier.Release != c.Release {
 			continue
 		}
-		if earlier.Release.FaultOn(c.on.Name) == "" && c.on.Cut.Has(earlier.Undone) {
+		if earlier.Fault == "" && c.on.Cut.Has(earlier.Undone) {
 			return
 		}
 		whole := earlier.Ended.Sub(earlier.Began) >= simtest.InstallTime

@@ -1,7 +1,6 @@
 package simulation
 
 import (
-	"maps"
 	"slices"
 	"time"
 
@@ -13,8 +12,33 @@ import (
 
 func (j *judge) checkStop(c *change) {
 	for _, s := range c.order.stops {
-		if !c.Rollback && (simtest.Spans{s.Span}).Has(c.Began) && j.heard(c.on, s.From, c.Began) && !j.retried(c.order, c.on, s.From, c.Began) {
+		if c.Rollback || !(simtest.Spans{s.Span}).Has(c.Began) || j.retried(c.order, c.on, s.From, c.Began) {
+			continue
+		}
+		if j.heard(c.on, s.From, c.Began) {
 			j.began(ruleStop, c, "although %s was %s", c.order.id, s.kind)
+			return
+		}
+		if j.heardOfStop(c.on, s.From, c.Began) {
+			j.began(ruleCutOff, c, "although its node knew that %s was %s", c.order.id, s.kind)
+			return
+		}
+	}
+}
+
+// checkReturn requires that a machine gets a version again only if the operator has asked for it since its rollback.
+func (j *judge) checkReturn(c *change) {
+	o := c.order
+	if c.Rollback {
+		return
+	}
+	for _, back := range c.on.before(c.Release.Artifact, c.Began) {
+		if !back.Rollback || back.Release != c.Release || back.order == nil {
+			continue
+		}
+		since := back.order.at
+		if o.at.Before(since) && !between(o.resumes, since, c.Began) && !j.retried(o, c.on, since, c.Began) {
+			j.began(ruleReturn, c, "from %s, although %s had rolled it back", o.id, back.order.id)
 			return
 		}
 	}
@@ -55,6 +79,9 @@ func (j *judge) checkWave(c *change) {
 	if size == 0 || c.Rollback || between(o.resumes, o.at, c.Began) {
 		return
 	}
+	if o.policy != "" && size == 1 { // see checkStandIn
+		return
+	}
 	begun := map[*machine]bool{c.on: true}
 	for _, m := range j.machines {
 		for _, other := range m.changes {
@@ -62,7 +89,8 @@ func (j *judge) checkWave(c *change) {
 				return
 			}
 			left := other.Succeeded() && o.release.Artifact != api.PatchesArtifact && m.latest(o.release.Artifact, c.Began.Add(time.Second)) != other // for another version
-			if other.order == o && !other.Began.After(c.Began) && !m.setUpBetween(other.Began, c.Began) && !left {
+			counts := !left && !other.Unhealthy && !m.setUpBetween(other.Began, c.Began)
+			if other.order == o && !other.Began.After(c.Began) && counts {
 				begun[m] = true
 			}
 		}
@@ -74,15 +102,19 @@ func (j *judge) checkWave(c *change) {
 
 // proves reports whether a change has shown by a time that the release of an order works.
 func (c *change) proves(o *order, at time.Time) bool {
-	same := c.Release == o.release || slices.ContainsFunc(slices.Collect(maps.Keys(o.release.Packages)), func(name string) bool {
-		return c.Release.Packages[name] == o.release.Packages[name]
-	})
-	return same && !c.Rollback && !c.Worked.IsZero() && !c.Worked.Add(o.soak-grace).After(at) && (c.Release != o.release || !c.breaksIn(o.soak))
+	same := c.Release == o.release || slices.ContainsFunc(c.Packages, func(p simtest.Package) bool { return slices.Contains(o.release.Packages, p) })
+	if !same || c.Rollback || c.Worked.IsZero() {
+		return false
+	}
+	if c.Release == o.release && (c.Unhealthy || c.breaksIn(o.soak)) {
+		return false
+	}
+	return !c.Worked.Add(o.soak - grace).After(at)
 }
 
 // breaksIn reports whether a release breaks on its machine so early that a soak must notice.
 func (c *change) breaksIn(soak time.Duration) bool {
-	return !c.Rollback && c.Release.FaultOn(c.on.Name) == simtest.Breaks && soak >= simtest.BreaksAfter+noticing
+	return !c.Rollback && c.Fault == simtest.Breaks && soak >= simtest.BreaksAfter+noticing
 }
 
 // noticing is how long an agent may take to find that a version has broken, and to report that.
@@ -105,7 +137,7 @@ func (j *judge) checkLateFailures(c *change) {
 		systems += len(m.Set)
 		if slices.ContainsFunc(m.changes, func(f *change) bool {
 			reported := f.Undone.Add(grace)
-			return f.order == o && j.late(f) && f.Release.FaultOn(m.Name) == simtest.Fails && !f.Undone.IsZero() && reported.Before(week) &&
+			return f.order == o && j.late(f) && f.Fault == simtest.Fails && !f.Undone.IsZero() && reported.Before(week) &&
 				j.online(m, f.Began.Add(-j.pollGap(m, f.Began)), reported) && j.heard(c.on, reported, c.Began)
 		}) {
 			failed++

@@ -21,6 +21,8 @@ type drawing struct {
 	canary   string
 	rollouts []string
 	versions int
+	offered  string // the package that the source has updated last
+	plain    bool
 	// Each scenario has only some of the features, and so more of each.
 	features map[string]bool
 }
@@ -79,9 +81,12 @@ var planFlags = []struct {
 // windowFlags all overlap the window that a setting can give a machine.
 var windowFlags = []string{`--window "02:00-04:00"`, `--window "02:00-04:00"`, `--window "23:00-00:30"`, `--window "mon-fri 02:00-02:30"`}
 
+// plainSeeds is the number of seeds that draw neither episodes nor policies, so that new ones leave their scenarios alone.
+const plainSeeds = 10_000
+
 // draw returns the scenario of a seed.
 func draw(seed uint64) []string {
-	d := &drawing{Rand: rand.New(rand.NewPCG(seed, 0)), now: simtest.Start, features: map[string]bool{"": true}}
+	d := &drawing{Rand: rand.New(rand.NewPCG(seed, 0)), now: simtest.Start, versions: 1, plain: seed < plainSeeds, features: map[string]bool{"": true}}
 	d.reboots = rand.New(rand.NewPCG(seed, 1))
 	for _, f := range happenings {
 		d.features[f.name] = f.name == "" || d.chance(40)
@@ -91,26 +96,50 @@ func draw(seed uint64) []string {
 	}
 	d.features["slow link"] = d.chance(40)
 	d.features["faults"], d.features["allowance"], d.features["weeks"] = d.chance(65), d.chance(15), d.chance(12)
-	d.begin()
-	var bag []feature
-	for _, f := range happenings {
-		if d.features[f.name] {
-			bag = append(bag, slices.Repeat([]feature{f}, f.weight)...)
-		}
+	if d.plain {
+		d.rollOuts(3 + d.IntN(7))
+		d.add("settle")
+		return d.steps
 	}
+	for _, f := range episodes {
+		d.features[f.name] = d.chance(30)
+	}
+	d.features["weeks"] = d.sometimes("weeks", 40) && !d.features["ship"] // days are what a scenario costs
+	if d.chance(45) {
+		d.patchDays()
+	} else {
+		d.rollOuts(2 + d.IntN(5))
+	}
+	d.add("attend", pick(d, "first", "last"))
+	return d.steps
+}
+
+// rollOuts draws a first version, a rollout, and n things that happen afterwards.
+func (d *drawing) rollOuts(n int) {
+	d.enrol()
+	d.begin()
 	if d.sometimes("patch sets", 50) {
 		d.rollOutSet()
 	} else {
 		d.rollOutBundle()
 	}
-	for range 3 + d.IntN(7) {
+	bag := d.bag(slices.Concat(happenings, episodes))
+	for range n {
 		pick(d, bag...).draw(d)
 	}
 	if d.chance(60) {
 		d.newMachines()
 	}
-	d.add("settle")
-	return d.steps
+}
+
+// bag returns the features that the scenario has, each as often as its weight says.
+func (d *drawing) bag(all []feature) (bag []feature) {
+	for _, f := range all {
+		if d.features[f.name] {
+			bag = append(bag, slices.Repeat([]feature{f}, f.weight)...)
+		}
+	}
+	return bag
 }
 
 func pick[T any](d *drawing, of ...T) T { return of[d.IntN(len(of))] }
@@ -135,7 +164,7 @@ func (d *drawing) pass(duration string) {
 
 func (d *drawing) wait() { d.pass(pick(d, "1m", "5m", "20m", "1h", "1h", "3h", "3h", "8h", "1d")) }
 
-func (d *drawing) begin() {
+func (d *drawing) enrol() {
 	idle := pick(d, "10m", "30m")
 	if d.features["weeks"] {
 		idle = "1h"
@@ -145,10 +174,15 @@ func (d *drawing) begin() {
 	d.canary = d.machine()
 	d.add("machines", d.canary, "ring=canary")
 	d.add("machines", strings.Join(slices.DeleteFunc(slices.Clone(d.machines), func(m string) bool { return m == d.canary }), " "), "ring=beta")
+	if !d.plain {
+		d.varyFleet()
+	}
+}
+
+func (d *drawing) begin() {
 	if d.features["allowance"] {
 		d.add("redflag settings set --label site=shop site.monthly_limit=5MB")
 	}
-	d.versions++
 	d.add("publish app 1")
 	d.add("redflag rollout create app@1 --to all --rollout-id v1")
 	d.pass(pick(d, "1h", "1h", "9h"))

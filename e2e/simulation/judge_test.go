@@ -12,6 +12,9 @@ import (
 // grace is how long after an operator's command a machine may still begin on an earlier answer of its node.
 const grace = 90 * time.Second
 
+// rejoin is how long the node of a ship may take to catch up once its link is back.
+const rejoin = 5 * time.Minute
+
 // judge compares the records of the machines with what the operator has typed and was told.
 type judge struct {
 	*operator
@@ -50,19 +53,30 @@ func (s *story) newJudge() *judge {
 	return j
 }
 
-// causeOf returns the latest order for a change, and prefers one that has selected its machine. Of two rollbacks,
-// the first whose command the machine has at that time does the work.
+// causeOf returns the latest order for a change. It prefers one whose command the machine was running, then one whose
+// command it held, and then one that has selected it. Of two commands that it holds, the first does the work.
 func (j *judge) causeOf(c *change) (cause *order) {
-	selects := func(o *order) bool { return j.matches(o.to, c.on.Name, o.at) || j.matches(o.to, c.on.Name, c.Began) }
-	held := func(x api.Command) bool {
-		return !x.LeasedAt.IsZero() && !x.LeasedAt.After(c.Began) && (x.EndedAt.IsZero() || x.EndedAt.After(c.Began))
-	}
+	const selected, held, running = 1, 2, 3
+	best := 0
 	for _, o := range j.orders {
-		if o.release == c.Release && (o.undoes != nil) == c.Rollback && !o.at.After(c.Began) && (cause == nil || selects(o) || !selects(cause)) {
-			cause = o
-			if c.Rollback && slices.ContainsFunc(j.commandsOf(o, c.on), held) {
-				break
+		if o.release != c.Release || (o.undoes != nil) != c.Rollback || o.at.After(c.Began) {
+			continue
+		}
+		rank := 0
+		if j.matches(o.to, c.on.Name, o.at) || j.matches(o.to, c.on.Name, c.Began) {
+			rank = selected
+		}
+		for _, x := range j.commandsOf(o, c.on) {
+			if x.LeasedAt.IsZero() || !(simtest.Spans{{From: x.LeasedAt, To: x.EndedAt}}).Has(c.Began) {
+				continue
 			}
+			rank = max(rank, held)
+			if x.State != api.StateCancelled && between([]time.Time{x.EndedAt}, c.Ended, c.Ended.Add(noticing)) {
+				rank = running
+			}
+		}
+		if rank > best || (rank == best && rank < held) {
+			cause, best = o, rank
 		}
 	}
 	return cause
@@ -84,6 +98,10 @@ func (j *judge) check() []breach {
 		}
 		j.checkRollbacksCome(m)
 		j.checkPromptness(m)
+		j.checkRestarts(m)
+	}
+	for _, o := range j.orders {
+		j.checkRepeats(o)
 	}
 	j.breaches = append(j.breaches, j.uncoded...)
 	j.checkAllowances()
@@ -95,7 +113,8 @@ func (j *judge) check() []breach {
 var checksOfAChange = []func(*judge, *change){
 	(*judge).checkWindows, (*judge).checkFreezes, (*judge).checkHolds, (*judge).checkGates, (*judge).checkStart, (*judge).checkOnce,
 	(*judge).checkStop, (*judge).checkWave, (*judge).checkLateFailures, (*judge).checkSelector, (*judge).checkLateSoak,
-	(*judge).checkTurn, (*judge).checkBrokenNeighbour, (*judge).checkForecast,
+	(*judge).checkTurn, (*judge).checkBrokenNeighbour, (*judge).checkForecast, (*judge).checkReturn,
+	(*judge).checkBlocks, (*judge).checkStandIn, (*judge).checkCatchUp, (*judge).checkRelease,
 }
 
 func (j *judge) breach(r rule, format string, args ...any) {
@@ -125,7 +144,7 @@ func (j *judge) pollIdle(m *machine, at time.Time) time.Duration {
 
 // linked reports whether a machine had a way to its node throughout a period.
 func (j *judge) linked(m *machine, from, to time.Time) bool {
-	return !m.Cut.Touch(from, to) && !j.outages.Touch(from, to)
+	return !m.Cut.Touch(from, to) && !m.AtSea.Touch(from.Add(-rejoin), to) && !j.outages.Touch(from, to)
 }
 
 // online is linked for a machine that was also on.
@@ -146,6 +165,19 @@ func (j *judge) heard(m *machine, since, at time.Time) bool {
 		}
 	}
 	return j.linked(m, at.Add(-gap), at)
+}
+
+// heardOfStop is heard for a stop, which a node passes on even while it is cut off. Earlier agents ignore that.
+func (j *judge) heardOfStop(m *machine, since, at time.Time) bool {
+	if j.heard(m, since, at) {
+		return true
+	}
+	if m.site != simtest.Ship || m.Earlier {
+		return false
+	}
+	from, to := since.Add(-rejoin), since.Add(grace)
+	nodeKnows := at.After(to) && !m.AtSea.Touch(from, to) && !j.outages.Touch(from, to)
+	return nodeKnows && !m.Cut.Touch(at.Add(-j.pollGap(m, at)), at)
 }
 
 // setUpBetween reports whether a machine was set up or wiped in a period.

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -23,16 +24,22 @@ type operator struct {
 	labels   map[string][]labelled // by machine, the oldest first
 	outages  simtest.Spans         // of the node
 	rollouts []api.Rollout         // at the last look
+	looked   time.Time             // the time of that look
+
+	policies map[string]*policyFile
+	timerOff simtest.Spans
+	approved map[string]time.Time // by version: when a person has approved a patch set
 	foresight
 }
 
-// order is an install or a rollback as the operator has typed it.
+// order is an install or a rollback as the operator has typed it, or as a policy has created it.
 type order struct {
 	id      string
 	at      time.Time
 	release *simtest.Release
 	undoes  *order // set for a rollback
 	to      api.Selector
+	policy  string // empty for a person
 
 	waves                  []api.Wave
 	windows                []api.Window
@@ -50,9 +57,14 @@ type order struct {
 type stop struct {
 	simtest.Span
 	kind string
+	// earliest is when it may have begun: the operator sees a halt only with the next look.
+	earliest time.Time
 }
 
-const aborted = "aborted"
+const (
+	aborted = "aborted"
+	halted  = string(api.RolloutHalted)
+)
 
 type setting struct {
 	at    time.Time
@@ -88,6 +100,16 @@ func (op *operator) typed(cmd *cobra.Command) {
 			o.perSite = undone.perSite
 		}
 		undone.stop(aborted)
+	case "patches approve":
+		if op.fleet.PatchSet(args[0]) != nil {
+			op.approved[args[0]] = now
+		}
+	case "artifacts withdraw":
+		for _, o := range op.orders {
+			if o.undoes == nil && o.release == op.fleet.Release(args[0], args[1]) && !o.abortedBy(now) {
+				o.stop(aborted)
+			}
+		}
 	case "rollout pause":
 		op.orderOf(args[0]).stop("paused")
 	case "rollout abort":
@@ -139,6 +161,28 @@ func (op *operator) newOrder(cmd *cobra.Command) *order {
 	}
 	op.orders = append(op.orders, o)
 	return o
+}
+
+// adopt notes a rollout if the timer has created it.
+func (op *operator) adopt(r *api.Rollout) {
+	known := op.orderOf(r.ID).id == r.ID
+	if known || r.CreatedBy != "timer" || r.Kind != api.KindInstall || r.FollowUpOf != "" {
+		return
+	}
+	o := &order{
+		id: r.ID, at: r.CreatedAt, release: op.fleet.PatchSet(r.Version), to: r.Selector, retries: map[string]time.Time{},
+		waves: r.Plan.Waves, failures: r.Plan.MaxFailurePercent,
+	}
+	for name, file := range op.policies {
+		if strings.Contains(r.ID, name) {
+			o.policy = name
+			o.windows = must(api.ParseWindows(file.keys["window"]))
+			o.soak = must(api.ParseDuration(cmp.Or(file.keys["soak"], "0s")))
+			o.perSite = must(strconv.Atoi(cmp.Or(file.keys["per-site"], "0")))
+		}
+	}
+	op.orders = append(op.orders, o)
+	op.acts = append(op.acts, o.at)
 }
 
 func (op *operator) noteSettings(cmd *cobra.Command, args []string) {
@@ -212,6 +256,9 @@ func (op *operator) watch() {
 		return
 	}
 	op.rollouts = must(api.List[api.Rollout](op.fleet.T.Context(), op.fleet.Node.Operator, "/v1/rollouts", nil, 0))
+	for _, r := range slices.Backward(op.rollouts) {
+		op.adopt(&r)
+	}
 	if slices.ContainsFunc(op.rollouts, func(r api.Rollout) bool { return !r.State.Ended() }) {
 		op.lookAhead()
 	}
@@ -224,11 +271,12 @@ func (op *operator) watch() {
 			o.ended = time.Now()
 		}
 		if r.State == api.RolloutPaused || r.State == api.RolloutHalted {
-			o.stopOnce(string(r.State))
+			o.stopOnce(string(r.State), op.looked)
 		} else if strings.HasPrefix(r.Reason, "wave ") { // it has halted and finished between two looks
-			o.stopOnce(string(api.RolloutHalted))
+			o.stopOnce(halted, op.looked)
 		}
 	}
+	op.looked = time.Now()
 }
 
 // get reads something from the node.
@@ -238,12 +286,12 @@ func get[T any](op *operator, path string) (out T) {
 }
 
 func (o *order) stop(kind string) {
-	o.stops = append(o.stops, stop{simtest.Span{From: time.Now()}, kind})
+	o.stops = append(o.stops, stop{simtest.Span{From: time.Now()}, kind, time.Now()})
 }
 
-func (o *order) stopOnce(kind string) {
+func (o *order) stopOnce(kind string, earliest time.Time) {
 	if o.stoppedAt(time.Now()) == nil {
-		o.stop(kind)
+		o.stops = append(o.stops, stop{simtest.Span{From: time.Now()}, kind, earliest})
 	}
 }
 

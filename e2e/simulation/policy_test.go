@@ -23,58 +23,21 @@ import (
 	"redflag/trust/signing"
 )
 
-// timer is the machine that runs standing policies, with a key for patch sets and the credential of an operator.
-type timer struct {
-	*simtest.Fleet
-	source *simtest.Source
-	dir    string
-}
-
 // withTimer calls f with a canary, two other machines, and a timer that has no policy yet.
 func withTimer(t *testing.T, f func(*timer)) {
 	t.Helper()
-	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	simtest.RunFleet(t, func(fleet *simtest.Fleet) {
-		r := &timer{Fleet: fleet, source: fleet.Serve(), dir: fleet.T.TempDir()}
+		r := newTimer(fleet)
 		fleet.Set("", api.SettingPollIdle, "15m") // polls take most of the time of a simulation
 		fleet.NewMachine("lab-1", "lab").SetUp(map[string]string{"ring": "canary"})
 		fleet.NewMachine("shop-1", "shop").SetUp(nil)
 		fleet.NewMachine("shop-2", "shop").SetUp(nil)
-		_, output, ok := fleet.Run(fleet.T.Context(), fleet.Node.Host, "keys", "new", "timer", "--keys", r.dir, "--plain-keys")
-		require.True(fleet.T, ok, output)
-		r.person("keys", "delegate", "patches", "--patch-sets-only", "--public-key", filepath.Join(r.dir, "keys", "timer.pub"))
-		for _, name := range []string{"1.root.json", "root.json", "targets.json"} {
-			require.NoError(fleet.T, os.WriteFile(filepath.Join(r.dir, name), must(os.ReadFile(filepath.Join(fleet.Publisher.Dir, name))), 0o600))
-		}
-		r.person("operator", "create", "timer", "--role", "operator", "--ttl", "1y", "--out", filepath.Join(r.dir, "operator.json"))
 		f(r)
 	})
 }
 
-// person types a command that must succeed.
-func (r *timer) person(args ...string) string {
-	r.T.Helper()
-	_, output, ok := r.Type(args...)
-	require.True(r.T, ok, output)
-	return output
-}
-
-// policy writes a policy. A simulated machine cannot rehearse.
-func (r *timer) policy(name, text string) {
-	r.T.Helper()
-	text += "\nrehearse-within: 0s\nkeyring: " + r.source.Keyring + "\n"
-	require.NoError(r.T, os.WriteFile(filepath.Join(r.dir, name+".yaml"), []byte(text), 0o600))
-}
-
-func (r *timer) args(more ...string) []string {
-	return append([]string{"patches", "run", "-f", r.dir, "--keys", r.dir, "--credential", filepath.Join(r.dir, "operator.json")}, more...)
-}
-
-// fire is one run.
-func (r *timer) fire(flags ...string) (output string, ok bool) {
-	_, output, ok = r.Run(r.T.Context(), r.Node.Host, r.args(flags...)...)
-	return output, ok
-}
+// offer is the step of that name.
+func (r *timer) offer(args string) { r.source.Release(must(parseRelease(words(args)))) }
 
 // says requires a run to succeed with a text.
 func (r *timer) says(text string, flags ...string) string {
@@ -102,7 +65,7 @@ func (r *timer) sets() (sets, rollouts []string) {
 // changes lists what a machine has begun to install, and when.
 func (r *timer) changes(machine, layout string) (all []string) {
 	for _, c := range r.Machine(machine).Record().Changes {
-		all = append(all, c.Release.Version+" "+c.Began.UTC().Format(layout))
+		all = append(all, fmt.Sprint(c.Packages, " ", c.Began.UTC().Format(layout)))
 	}
 	return all
 }
@@ -154,23 +117,23 @@ func TestFiveMonthsOfAPolicy(t *testing.T) {
 				}
 			}
 		}
-		release := func(when, name string, fault simtest.Fault, pkg, version string) {
+		release := func(when, update string) {
 			runUntil(when)
-			r.source.Release(name, fault, map[string]string{pkg: version})
+			r.offer(update)
 		}
-		release("Jan 5 12:00", "january", "", "openssl", "2")
-		release("Feb 20 12:00", "march", "", "curl", "2") // a week after the quiet date
+		release("Jan 5 12:00", "openssl=2")
+		release("Feb 20 12:00", "curl=2") // a week after the quiet date
 		runUntil("Mar 10 12:00")
 		sleepUntil("Mar 17 12:00") // the timer's machine is off
-		release("Apr 9 18:00", "april", "", "openssl", "3")
-		release("May 1 12:00", "may", simtest.Kills, "sudo", "2")
+		release("Apr 9 18:00", "openssl=3")
+		release("May 1 12:00", "sudo=2 kills")
 		require.Zero(t, stopped)
-		release("Jun 1 12:00", "june", "", "tzdata", "2")
+		release("Jun 1 12:00", "tzdata=2")
 		runUntil("Jun 14 12:00")
 
 		const layout = "Jan 2 15h"
-		require.Equal(t, []string{"january Jan 10 02h", "march Mar 18 02h", "april Apr 11 02h", "may May 9 02h"}, r.changes("lab-1", layout))
-		others := []string{"january Jan 11 02h", "march Mar 19 02h", "april Apr 12 02h"}
+		require.Equal(t, []string{"[openssl 2] Jan 10 02h", "[curl 2] Mar 18 02h", "[openssl 3] Apr 11 02h", "[sudo 2] May 9 02h"}, r.changes("lab-1", layout))
+		others := []string{"[openssl 2] Jan 11 02h", "[curl 2] Mar 19 02h", "[openssl 3] Apr 12 02h"}
 		for _, name := range []string{"shop-1", "shop-2"} {
 			require.Equal(t, others, r.changes(name, layout))
 			require.Equal(t, map[string]string{"curl": "2", "openssl": "3", "sudo": "1", "tzdata": "1"}, r.Machine(name).Record().Packages)
@@ -185,7 +148,7 @@ func TestFiveMonthsOfAPolicy(t *testing.T) {
 		r.person("rollout", "abort", "2035-05-08-monthly")
 		r.Machine("lab-1").On()
 		runUntil("Jun 18 12:00")
-		require.Equal(t, append(others, "june Jun 16 02h"), r.changes("shop-1", layout))
+		require.Equal(t, append(others, "[tzdata 2] Jun 16 02h"), r.changes("shop-1", layout))
 		require.Equal(t, map[string]string{"curl": "2", "openssl": "3", "sudo": "1", "tzdata": "2"}, r.Machine("shop-2").Record().Packages)
 	})
 }
@@ -198,7 +161,7 @@ func TestPoliciesSideBySide(t *testing.T) {
 		r.policy("critical", "when: daily 06:00-07:00\nonly: openssl\nwindow: wed 02:00-05:00")
 		r.policy("monthly", "when: every first thursday")
 		r.says("monthly: no update is missing for 2034-12-07")
-		r.source.Release("first", "", map[string]string{"openssl": "2", "curl": "2"})
+		r.offer("openssl=2 curl=2")
 		r.says("monthly: nothing is due")
 
 		sleepUntil("Jan 1 06:00")
@@ -229,7 +192,7 @@ func TestPoliciesSideBySide(t *testing.T) {
 		sleepUntil("Jan 4 00:00") // the scan and the install wait for a poll each
 		r.says("approved 2035-01-04-monthly")
 		time.Sleep(time.Hour)
-		require.Equal(t, []string{"first Wed 02h", "first Thu 00h"}, r.changes("shop-1", "Mon 15h"))
+		require.Equal(t, []string{"[openssl 2] Wed 02h", "[curl 2] Thu 00h"}, r.changes("shop-1", "Mon 15h"))
 		require.Equal(t, map[string]string{"curl": "2", "openssl": "2", "sudo": "1", "tzdata": "1"}, r.Machine("shop-2").Record().Packages)
 	})
 }
@@ -241,7 +204,7 @@ func TestPolicyAfterAPersonHasActed(t *testing.T) {
 		t := r.T
 		r.person("settings", "set", "events.security_after=36h")
 		r.policy("daily", "when: daily 00:00-01:00\nwindow: sun 02:00-05:00")
-		r.source.Release("bad", "", map[string]string{"sudo": "2"})
+		r.offer("sudo=2")
 		r.says("approved 2035-01-01-daily")
 		r.person("rollout", "abort", "2035-01-01-daily")
 		sleepUntil("Jan 2 02:00")
@@ -267,7 +230,7 @@ func TestPolicyKeepsItsSetsWithANewKey(t *testing.T) {
 	withTimer(t, func(r *timer) {
 		t := r.T
 		r.policy("daily", "when: daily 00:00-01:00")
-		r.source.Release("first", "", map[string]string{"sudo": "2"})
+		r.offer("sudo=2")
 		r.says("approved 2035-01-01-daily")
 		replace := func(old, name string, between func()) {
 			keys := must(must(signing.Open(r.dir, signing.Options{})).Keys())
@@ -328,7 +291,7 @@ func TestPolicyCanBeKilled(t *testing.T) {
 		for n, finished := 0, false; !finished; n++ {
 			name, version := fmt.Sprintf("p%03d", n), fmt.Sprint(n+2)
 			r.policy("only", "when: monday\nname: "+name)
-			r.source.Release(name, "", map[string]string{"curl": version})
+			r.offer("curl=" + version)
 			ctx, kill := context.WithCancel(t.Context())
 			network := &dying{Host: r.Node.Host, kill: kill}
 			network.answers.Store(int64(n))

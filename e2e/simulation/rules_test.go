@@ -17,6 +17,16 @@ const (
 	ruleAddUp     rule = "rule 9"
 	ruleStart     rule = "rule 10"
 
+	ruleBlocked rule = "blocks"
+	ruleProof   rule = "proof"
+	ruleNothing rule = "nothing to do"
+	ruleCatchUp rule = "catching up"
+	ruleRelease rule = "releases"
+	ruleCutOff  rule = "cut-off nodes"
+	ruleReturn  rule = "no return"
+	ruleCycle   rule = "cycles"
+	rulePerson  rule = "remedies"
+
 	ruleWindow    rule = "windows"
 	ruleFreeze    rule = "freezes"
 	ruleHold      rule = "holds"
@@ -43,6 +53,16 @@ var rules = map[rule]string{
 	ruleRollback:  "A rollback keeps the turns, and otherwise has its own plan, also for late machines.",
 	ruleAddUp:     "The freezes of all layers add up, and so do the patch sets of 90 days.",
 	ruleStart:     "After its start, an agent tries for two minutes to reach a node before it begins a change alone.",
+
+	ruleBlocked: "No set brings a suspect version of a stopped set to a machine that has heard of the stop, unless a person has passed or released it.",
+	ruleProof:   "A policy's version goes to one machine at a time until a healthy one has proved it.",
+	ruleNothing: "A machine with nothing to install does not restart, and a policy repeats a running set only to be faster.",
+	ruleCatchUp: "A late machine restarts once for each policy.",
+	ruleRelease: "No machine gets a package of another release.",
+	ruleCutOff:  "A node that is cut off passes on every stop that it knows.",
+	ruleReturn:  "A machine gets a version that it has rolled back only from a rollout that was created or resumed after that.",
+	ruleCycle:   "Waits form no cycle.",
+	rulePerson:  "Each wait for a person has an open event, which names a command that ends it.",
 
 	ruleWindow:    "No change begins outside a window.",
 	ruleFreeze:    "Only rollbacks and urgent installs begin during a freeze.",

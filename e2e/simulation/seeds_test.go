@@ -65,7 +65,7 @@ func playSeed(t *testing.T, seed uint64) bool {
 				t.Logf("the scenario of seed %d:\n\n%s\n----\n", seed, strings.Join(steps, "\n"))
 			}
 		}()
-		all, err := playSteps(t, steps)
+		all, account, err := playSteps(t, steps)
 		require.NoError(t, err)
 		found := firstOf(all, counts)
 		if found == nil {
@@ -77,14 +77,14 @@ func playSeed(t *testing.T, seed uint64) bool {
 			if time.Now().After(end) {
 				return false
 			}
-			all, _ := playSteps(t, steps) // a step may have lost its machine
+			all, shorter, _ := playSteps(t, steps) // a step may have lost its machine
 			b := firstOf(all, func(b breach) bool { return b.rule == found.rule })
 			if b != nil {
-				found = b
+				found, account = b, shorter
 			}
 			return b != nil
 		})
-		t.Errorf("%s\n%s", found, rules[found.rule])
+		t.Errorf("%s\n%s\n\n%s", found, rules[found.rule], account)
 	})
 }
 
@@ -95,8 +95,8 @@ func firstOf(all []breach, is func(breach) bool) *breach {
 	return nil
 }
 
-// playSteps plays a scenario, and returns its breaches. An error means that a step makes no sense.
-func playSteps(t *testing.T, steps []string) (all []breach, err error) {
+// playSteps plays a scenario, and returns its breaches and an account of it. An error means that a step makes no sense.
+func playSteps(t *testing.T, steps []string) (all []breach, account string, err error) {
 	t.Helper()
 	defer time.AfterFunc(stuckAfter, func() {
 		debug.SetTraceback("all")
@@ -112,6 +112,7 @@ func playSteps(t *testing.T, steps []string) (all []breach, err error) {
 		}
 		s.switchNode(true)
 		all = s.breaches()
+		account = s.account()
 	})
-	return all, err
+	return all, account, err
 }

@@ -17,37 +17,62 @@ import (
 type story struct {
 	*simtest.Fleet
 	operator
+	timer     *timer         // nil before the step of that name
 	listed    map[string]int // by machine: how many of its changes the step "changes" has listed
 	unsettled []breach       // what the step "settle" has found
 }
 
 func newStory(f *simtest.Fleet) *story {
-	return &story{Fleet: f, operator: operator{fleet: f, labels: map[string][]labelled{}}, listed: map[string]int{}}
+	op := operator{fleet: f, labels: map[string][]labelled{}, policies: map[string]*policyFile{}, approved: map[string]time.Time{}}
+	return &story{Fleet: f, operator: op, listed: map[string]int{}}
 }
 
-// steps has the steps by their first word. Each returns its output.
-var steps = map[string]func(*story, []string) (string, error){
+// action plays a step with its arguments, and returns its output.
+type action func(*story, []string) (string, error)
+
+// steps has the steps by their first word.
+var steps = map[string]action{
 	"redflag":  (*story).redflag,
 	"machines": (*story).addMachines,
 	"publish":  (*story).publish,
+	"timer":    (*story).addTimer,
+	"policy":   (*story).writePolicy,
+	"offer":    (*story).offer,
+	"approve":  (*story).approve,
 	"wait":     (*story).wait,
 	"at":       (*story).at,
 	"settle":   (*story).settle,
+	"attend":   (*story).attend,
 	"look":     (*story).look,
 	"changes":  (*story).changes,
 	"off":      power(false),
 	"on":       power(true),
 	"restart":  power(false, true),
-	"cut":      each(func(_ *story, m *simtest.Machine) error { m.Cut(true); return nil }),
-	"unplug":   each(func(_ *story, m *simtest.Machine) error { m.Unplug(); return nil }),
-	"connect":  each(func(_ *story, m *simtest.Machine) error { m.Cut(false); return nil }),
+	"sail":     ofCluster(func(s *story) { s.Sail(true) }),
+	"dock":     ofCluster(func(s *story) { s.Sail(false) }),
+	"failover": ofCluster(func(s *story) { s.elect(s.FailOver) }),
+	"failback": ofCluster(func(s *story) { s.elect(s.FailBack) }),
+	"cut":      simply(func(m *simtest.Machine) { m.Cut(true) }),
+	"unplug":   simply((*simtest.Machine).Unplug),
+	"connect":  simply(func(m *simtest.Machine) { m.Cut(false) }),
+	"age":      simply((*simtest.Machine).Age),
+	"drift":    simply((*simtest.Machine).Drift),
+	"upgrade":  simply((*simtest.Machine).Upgrade),
 	"wipe":     each(func(s *story, m *simtest.Machine) error { return s.setUp(m, m.Config.Labels) }),
 	"hold":     lasting((*simtest.Machine).Hold),
 	"lock":     lasting(func(m *simtest.Machine, d time.Duration) error { m.Lock(d); return nil }),
-	"pin": func(s *story, args []string) (string, error) {
-		return each(func(_ *story, m *simtest.Machine) error { m.Pin(args[0]); return nil })(s, args[1:])
-	},
+	"pin":      ofPackage((*simtest.Machine).Pin),
+	"remove":   ofPackage((*simtest.Machine).Remove),
 }
+
+// bare lists the steps that need no argument.
+var bare = []string{"settle", "look", "changes", "timer", "sail", "dock", "failover", "failback"}
+
+// In a command, these words stand for the ID and the version of the latest rollout that installs something.
+const (
+	lastRollout = "LAST"
+	lastVersion = "LAST-VERSION"
+)
 
 var word = regexp.MustCompile(`"[^"]*"|\S+`)
 
@@ -67,9 +92,10 @@ func (s *story) play(step string) (string, error) {
 	if do == nil {
 		return "", fmt.Errorf("%q is no step: use one of %v", args[0], slices.Sorted(maps.Keys(steps)))
 	}
-	if len(args) == 1 && !slices.Contains([]string{"settle", "look", "changes"}, args[0]) {
+	if len(args) == 1 && !slices.Contains(bare, args[0]) {
 		return "", fmt.Errorf("%s needs an argument", args[0])
 	}
+	s.trace(step, "")
 	return do(s, args[1:])
 }
 
@@ -84,7 +110,17 @@ func (s *story) breaches() []breach {
 // redflag types a command.
 func (s *story) redflag(args []string) (string, error) {
 	s.watch()
+	for _, o := range slices.Backward(s.orders) {
+		if o.undoes == nil {
+			last := strings.NewReplacer(lastVersion, o.release.Version, lastRollout, o.id)
+			for i := range args {
+				args[i] = last.Replace(args[i])
+			}
+			break
+		}
+	}
 	cmd, output, ok := s.Type(args...)
+	s.trace(strings.Join(args, " "), output)
 	if ok {
 		s.typed(cmd)
 		s.noteAct(cmd.Name())
@@ -125,6 +161,10 @@ func (s *story) setUp(m *simtest.Machine, labels map[string]string) error {
 	if !s.Node.Running() {
 		return errors.New("no machine can enrol while the node is off")
 	}
+	if m.Site == simtest.Ship { // enrolment needs the leader
+		s.Sail(false)
+		time.Sleep(5 * time.Minute)
+	}
 	s.watch()
 	all := map[string]string{"site": m.Site}
 	maps.Copy(all, labels)
@@ -136,33 +176,47 @@ func (s *story) setUp(m *simtest.Machine, labels map[string]string) error {
 
 // publish publishes a version of a bundle, or a patch set.
 func (s *story) publish(args []string) (string, error) {
-	plain, values := split(args)
-	if len(plain) < 2 || len(plain) > 3 {
+	if len(args) < 2 {
 		return "", errors.New("write: publish ARTIFACT VERSION [FAULT] [on=MACHINES] [size=BYTES] [reboot=yes] [PACKAGE=VERSION…]")
 	}
-	r := &simtest.Release{Artifact: plain[0], Version: plain[1], Packages: values}
-	if len(plain) == 3 {
-		if r.Fault = simtest.Fault(plain[2]); !slices.Contains(faults, r.Fault) {
-			return "", fmt.Errorf("%q is no fault: use one of %v", r.Fault, faults)
-		}
+	r, err := parseRelease(args[2:])
+	if err != nil {
+		return "", err
 	}
-	if on := values["on"]; on != "" {
-		r.On = strings.Split(on, ",")
+	r.Artifact, r.Version = args[0], args[1]
+	if r.Artifact == api.PatchesArtifact {
+		s.approved[r.Version] = time.Now()
 	}
-	if values["size"] != "" {
-		size, err := api.ParseBytes(values["size"])
-		if r.Size = int64(size); err != nil {
-			return "", err
-		}
-	}
-	r.Reboots = values["reboot"] == "yes"
-	delete(values, "reboot")
-	delete(values, "on")
-	delete(values, "size")
 	return "", s.Publish(r)
 }
 
-var faults = []simtest.Fault{simtest.Fails, simtest.Breaks, simtest.Kills, simtest.Isolates}
+// parseRelease reads the fault, the traits and the packages of a release.
+func parseRelease(args []string) (*simtest.Release, error) {
+	plain, values := split(args)
+	r := &simtest.Release{Fault: simtest.Fault(strings.Join(plain, " "))}
+	if r.Fault != "" && !slices.Contains(faults, r.Fault) {
+		return nil, fmt.Errorf("%q is no fault: use one of %v", r.Fault, faults)
+	}
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		switch value := values[key]; key {
+		case "on":
+			r.On = strings.Split(value, ",")
+		case "reboot":
+			r.Reboots = value == "yes"
+		case "size":
+			size, err := api.ParseBytes(value)
+			if err != nil {
+				return nil, err
+			}
+			r.Size = int64(size)
+		default:
+			r.Packages = append(r.Packages, simtest.Package{Name: key, Version: value})
+		}
+	}
+	return r, nil
+}
+
+var faults = []simtest.Fault{simtest.Fails, simtest.Breaks, simtest.Kills, simtest.Isolates, simtest.Crashes}
 
 // wait lets time pass.
 func (s *story) wait(args []string) (string, error) {
@@ -190,7 +244,11 @@ func (s *story) pass(d time.Duration) {
 		if time.Since(s.lastChange()) < time.Hour || time.Until(end) > d-time.Hour {
 			pause = 10 * time.Minute
 		}
+		if s.timerRuns() {
+			pause = min(pause, time.Until(s.timer.next))
+		}
 		time.Sleep(min(pause, time.Until(end)))
+		s.tick()
 		s.watch()
 	}
 }
@@ -206,7 +264,7 @@ func (s *story) lastChange() (last time.Time) {
 }
 
 // each returns a step that does something to each machine that it names.
-func each(do func(*story, *simtest.Machine) error) func(*story, []string) (string, error) {
+func each(do func(*story, *simtest.Machine) error) action {
 	return func(s *story, names []string) (string, error) {
 		for _, name := range names {
 			m := s.Machine(name)
@@ -221,8 +279,40 @@ func each(do func(*story, *simtest.Machine) error) func(*story, []string) (strin
 	}
 }
 
+// simply is each for something that cannot fail.
+func simply(do func(*simtest.Machine)) action {
+	return each(func(_ *story, m *simtest.Machine) error { do(m); return nil })
+}
+
+// ofPackage is simply for a step whose first argument is a package.
+func ofPackage(do func(*simtest.Machine, string)) action {
+	return func(s *story, args []string) (string, error) {
+		return simply(func(m *simtest.Machine) { do(m, args[0]) })(s, args[1:])
+	}
+}
+
+// ofCluster returns a step that changes the nodes.
+func ofCluster(do func(*story)) action {
+	return func(s *story, _ []string) (string, error) {
+		if !s.Node.Running() {
+			return "", errors.New("the node is off")
+		}
+		do(s)
+		return "", nil
+	}
+}
+
+// elect changes the leader. Meanwhile machines may get no answer.
+func (s *story) elect(change func()) {
+	s.watch()
+	s.outages.Set(true)
+	change()
+	time.Sleep(election)
+	s.outages.Set(false)
+}
+
 // lasting is each for a step whose first argument is a duration.
-func lasting(do func(*simtest.Machine, time.Duration) error) func(*story, []string) (string, error) {
+func lasting(do func(*simtest.Machine, time.Duration) error) action {
 	return func(s *story, args []string) (string, error) {
 		d, err := api.ParseDuration(args[0])
 		if err != nil {
@@ -232,19 +322,23 @@ func lasting(do func(*simtest.Machine, time.Duration) error) func(*story, []stri
 	}
 }
 
-// power returns a step that switches machines, or the node, to one state after the other.
-func power(states ...bool) func(*story, []string) (string, error) {
+// power returns a step that switches machines, the node or the timer to one state after the other.
+func power(states ...bool) action {
 	return func(s *story, names []string) (string, error) {
 		for _, on := range states {
 			if names[0] == "node" {
 				s.switchNode(on)
 				continue
 			}
+			if names[0] == "timer" {
+				s.timerOff.Set(!on)
+				continue
+			}
 			do := (*simtest.Machine).Off
 			if on {
 				do = (*simtest.Machine).On
 			}
-			if _, err := each(func(_ *story, m *simtest.Machine) error { do(m); return nil })(s, names); err != nil {
+			if _, err := simply(do)(s, names); err != nil {
 				return "", err
 			}
 		}

@@ -34,6 +34,7 @@ type Host struct {
 	forgets time.Duration
 	delay   time.Duration
 	cut     bool
+	apart   bool
 }
 
 // Usage is what has crossed the link of a host.
@@ -87,6 +88,13 @@ func (h *Host) Cut(cut bool) {
 	h.cut = cut
 }
 
+// Partition moves the host to the far side of a partition, or back. Hosts on different sides are cut from each other.
+func (h *Host) Partition(apart bool) {
+	h.net.mu.Lock()
+	defer h.net.mu.Unlock()
+	h.apart = apart
+}
+
 // connectTimeout is how long Linux tries to open a connection.
 const connectTimeout = 127 * time.Second
 
@@ -112,7 +120,7 @@ func (h *Host) reach(ctx context.Context, d *net.Dialer, addr string) error {
 }
 
 // separated reports whether packets between two hosts get lost. The caller holds mu.
-func separated(a, b *Host) bool { return a != b && (a.cut || b.cut) }
+func separated(a, b *Host) bool { return a != b && (a.cut || b.cut || a.apart != b.apart) }
 
 // addr returns the address that the host means, with a free port for port 0. The caller holds mu.
 func (h *Host) addr(network, addr string) (net.Addr, error) {
