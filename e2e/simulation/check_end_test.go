@@ -55,6 +55,9 @@ func (j *judge) machine(name string) *machine {
 // version or a reason. It gives up once nothing has changed for longer than any window, freeze or soak explains.
 func (s *story) settle([]string) (string, error) {
 	s.switchNode(true)
+	if slices.ContainsFunc(s.breaches(), breach.counts) {
+		return "", nil
+	}
 	s.FailBack()
 	s.Sail(false)
 	s.timerOff.Set(false)
@@ -78,7 +81,8 @@ func (s *story) settle([]string) (string, error) {
 			continue // a change that should not come needs its window too
 		}
 		quiet := time.Since(slices.MaxFunc([]time.Time{began, thaw, s.lastChange()}, time.Time.Compare))
-		if s.unsettled = s.newJudge().checkEnd(); len(s.unsettled) == 0 || quiet > 2*period+simtest.Day+step {
+		s.unsettled = s.newJudge().checkEnd()
+		if len(s.unsettled) == 0 || quiet > 2*period+simtest.Day+step {
 			return "", nil
 		}
 	}

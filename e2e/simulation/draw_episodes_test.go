@@ -15,7 +15,7 @@ import (
 var episodes = []feature{
 	{"corrections", 6, (*drawing).correct},
 	{"twins", 5, (*drawing).rollOutTwice},
-	{"ship", 8, (*drawing).voyage},
+	{"ship", 2, (*drawing).voyage},
 	{"leaders", 2, (*drawing).changeLeader},
 	{"unplug", 2, func(d *drawing) { d.absence("unplug", "connect") }},
 }
@@ -75,7 +75,11 @@ func (d *drawing) correct() {
 		d.stop(lastRollout)
 	}
 	d.create(d.next(artifact), "--to all --per-site 1", pick(d, "--wave 1", "--wave 1 --soak 30m", "--wave label:ring=canary", "--wave 2"))
-	d.wait()
+	if d.chance(50) {
+		d.add("settle")
+	} else {
+		d.wait()
+	}
 }
 
 // rollOutTwice creates two rollouts of one version, and stops one of them.
@@ -112,7 +116,7 @@ func (d *drawing) voyage() {
 	d.add("sail")
 	d.pass(pick(d, "5m", "20m", "1h"))
 	d.add("on", m)
-	d.pass("3h")
+	d.pass("2h")
 	if d.chance(70) {
 		d.add("dock")
 	}

@@ -104,10 +104,23 @@ func draw(seed uint64) []string {
 	for _, f := range episodes {
 		d.features[f.name] = d.chance(30)
 	}
-	d.features["weeks"] = d.sometimes("weeks", 40) && !d.features["ship"] // days are what a scenario costs
-	if d.chance(45) {
+	d.features["weeks"] = d.sometimes("weeks", 25)
+	if d.features["ship"] { // an hour with two nodes costs as much as ten with one
+		for _, slow := range []string{"weeks", "windows", "own windows", "freezes"} {
+			d.features[slow] = false
+		}
+	}
+	switch {
+	case d.chance(45):
+		d.features["ship"] = d.features["ship"] && d.chance(25)
 		d.patchDays()
-	} else {
+	case d.features["ship"]:
+		d.enrol()
+		d.begin()
+		d.rollouts = []string{"v1"}
+		d.voyage()
+		pick(d, d.bag(slices.Concat(happenings, episodes))...).draw(d)
+	default:
 		d.rollOuts(2 + d.IntN(5))
 	}
 	d.add("attend", pick(d, "first", "last"))
@@ -158,6 +171,9 @@ func (d *drawing) machine() string { return pick(d, d.machines...) }
 func (d *drawing) id(kind string) string { return fmt.Sprint(kind, "-", len(d.steps)) }
 
 func (d *drawing) pass(duration string) {
+	if d.features["ship"] && must(api.ParseDuration(duration)) > 2*time.Hour {
+		duration = "2h"
+	}
 	d.add("wait", duration)
 	d.now = d.now.Add(must(api.ParseDuration(duration)))
 }

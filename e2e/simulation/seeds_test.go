@@ -58,7 +58,6 @@ func TestNewSeeds(t *testing.T) {
 func playSeed(t *testing.T, seed uint64) bool {
 	t.Helper()
 	return t.Run(fmt.Sprint(seed), func(t *testing.T) {
-		counts := func(b breach) bool { return string(b.rule) == *wanted || (*wanted == "" && !b.known()) }
 		steps := draw(seed)
 		defer func() {
 			if t.Failed() {
@@ -67,7 +66,7 @@ func playSeed(t *testing.T, seed uint64) bool {
 		}()
 		all, account, err := playSteps(t, steps)
 		require.NoError(t, err)
-		found := firstOf(all, counts)
+		found := firstOf(all, breach.counts)
 		if found == nil {
 			return
 		}
@@ -87,6 +86,9 @@ func playSeed(t *testing.T, seed uint64) bool {
 		t.Errorf("%s\n%s\n\n%s", found, rules[found.rule], account)
 	})
 }
+
+// counts reports whether this run looks for a breach.
+func (b breach) counts() bool { return string(b.rule) == *wanted || (*wanted == "" && !b.known()) }
 
 func firstOf(all []breach, is func(breach) bool) *breach {
 	if i := slices.IndexFunc(all, is); i >= 0 {
