@@ -38,8 +38,12 @@ func (r *Record) noteCheck(artifact string) {
 		return
 	}
 	c.Checked = time.Now()
+	if artifact == api.PatchesArtifact && c.Ended.Sub(c.Began) < InstallTime { // it has changed nothing
+		return
+	}
 	harm := r.harm(artifact, Fails, Breaks, Crashes)
-	if harm != c && c.Worked.IsZero() {
+	faulty := harm == c || c.Fault == Fails || c.Fault == Crashes
+	if !faulty && c.Worked.IsZero() {
 		c.Worked = time.Now()
 		c.Unhealthy = harm != nil
 	}

@@ -148,6 +148,7 @@ func (j *judge) reasonOf(d api.Desired) string {
 
 var (
 	namesBrokenMachine = regexp.MustCompile(`([\w-]+) of site \S+ (?:has failed|is lost|was lost)`)
+	namesBlock         = regexp.MustCompile(`(\S+) (\S+) is blocked, because rollout (\S+)`)
 	namesStop          = regexp.MustCompile(`rollout (?:\S+ )?(?:is|was) (?:paused|halted|aborted|cancelled)`)
 )
 
@@ -162,6 +163,14 @@ func (j *judge) isTrue(m *machine, d *api.Desired, reason string) bool {
 	switch named := namesBrokenMachine.FindStringSubmatch(reason); {
 	case named != nil:
 		return broke(j.machine(named[1]))
+	case namesBlock.MatchString(reason):
+		block := namesBlock.FindStringSubmatch(reason)
+		o := j.orderOf(block[3])
+		return o.stoppedAt(now) != nil && slices.Contains(o.release.Packages, simtest.Package{Name: block[1], Version: block[2]})
+	case strings.Contains(reason, "rolled") && j.tookBack(j.orderOf(d.Rollout), m):
+		return true
+	case strings.Contains(reason, "another release"):
+		return m.Earlier && m.Source != m.OS
 	case strings.Contains(reason, placeTaken):
 		return slices.ContainsFunc(j.commands, func(c api.Command) bool {
 			other := c.Artifact == d.Artifact && c.Version == d.Version && c.Waiting != "" && !strings.Contains(c.Waiting, placeTaken)
@@ -170,7 +179,7 @@ func (j *judge) isTrue(m *machine, d *api.Desired, reason string) bool {
 	case strings.Contains(reason, "behind "): // with --keep-earlier
 		return slices.ContainsFunc(j.commands, func(c api.Command) bool {
 			ahead := c.AgentID == m.Name && c.Waiting != "" && !strings.Contains(c.Waiting, "behind ") && strings.HasSuffix(reason, "behind "+c.What())
-			return ahead && j.isTrue(m, &api.Desired{Assignment: api.Assignment{Artifact: c.Artifact, Version: c.Version}}, c.Waiting)
+			return ahead && j.isTrue(m, &api.Desired{Assignment: api.Assignment{Artifact: c.Artifact, Version: c.Version, Rollout: c.RolloutID}}, c.Waiting)
 		})
 	case namesStop.MatchString(reason):
 		return slices.ContainsFunc(j.orders, func(o *order) bool { return o.release.Artifact == d.Artifact && o.stoppedAt(now) != nil })
@@ -250,7 +259,7 @@ func (j *judge) awaitsWave(o *order) bool {
 	}
 	return slices.ContainsFunc(j.machines, func(m *machine) bool {
 		return slices.ContainsFunc(j.commandsOf(o, m), func(c api.Command) bool {
-			return c.Waiting != "" && j.isTrue(m, &api.Desired{Assignment: api.Assignment{Artifact: c.Artifact, Version: c.Version}}, c.Waiting)
+			return c.Waiting != "" && j.isTrue(m, &api.Desired{Assignment: api.Assignment{Artifact: c.Artifact, Version: c.Version, Rollout: c.RolloutID}}, c.Waiting)
 		})
 	})
 }

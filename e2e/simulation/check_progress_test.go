@@ -75,8 +75,8 @@ func (op *operator) remedies(c *api.Command, events []api.FleetEvent) (found []s
 		advised := remedy.FindAllString(e.Advice, -1)
 		switch {
 		case len(advised) == 0:
-		case c.Wait.Code == "blocked":
-			if e.Kind == "updates_blocked" && names(c.Wait.Reason, e.Rollout) {
+		case c.Wait.Code == waits.Blocked:
+			if e.Kind == api.EventUpdatesBlocked && names(c.Wait.Reason, e.Rollout) {
 				return advised
 			}
 		case op.orderOf(e.Rollout) != op.orderOf(c.RolloutID):

@@ -67,6 +67,8 @@ func (j *judge) released(o *order, s stop, p simtest.Package, c *change) bool {
 func (j *judge) passes(later, stopped *order, s stop, p simtest.Package) bool {
 	since := cmp.Or(stopped.stoppedAt(s.From), &s).earliest // an abort after a halt is the same stop
 	switch {
+	case j.sentSinceHalt(later, stopped, s, p):
+		return true
 	case later.release == stopped.release:
 		return !later.at.Before(since)
 	case later.policy == "":
@@ -74,8 +76,20 @@ func (j *judge) passes(later, stopped *order, s stop, p simtest.Package) bool {
 	case stopped.policy == "":
 		return false
 	}
-	file := j.policies[stopped.policy]
-	return between(file.excepted, stopped.at, later.at) && file.keys["except"] != p.Name
+	return slices.ContainsFunc(stopped.release.Packages, func(culprit simtest.Package) bool {
+		at, named := j.policies[stopped.policy].excepted[culprit.Name]
+		return named && !at.After(later.at) && culprit.Name != p.Name
+	})
+}
+
+// sentSinceHalt reports whether an order has brought a version that was not suspect between a halt and its abort. To tidy
+// up does not stop the remainder of a set.
+func (j *judge) sentSinceHalt(later, stopped *order, abort stop, p simtest.Package) bool {
+	halt := stopped.stoppedAt(abort.From)
+	if halt == nil || halt.kind != halted || abort.kind != aborted {
+		return false
+	}
+	return between([]time.Time{later.at}, halt.earliest, abort.From) && !j.suspects(stopped, *halt, p)
 }
 
 // checkStandIn requires that a version of a policy is on one machine at a time until a healthy one has proved it.

@@ -174,7 +174,7 @@ func (op *operator) adopt(r *api.Rollout) {
 		waves: r.Plan.Waves, failures: r.Plan.MaxFailurePercent,
 	}
 	for name, file := range op.policies {
-		if strings.Contains(r.ID, name) {
+		if strings.HasSuffix(r.ID, "-"+name) {
 			o.policy = name
 			o.windows = must(api.ParseWindows(file.keys["window"]))
 			o.soak = must(api.ParseDuration(cmp.Or(file.keys["soak"], "0s")))
@@ -241,9 +241,8 @@ func (op *operator) matches(s api.Selector, machine string, at time.Time) bool {
 
 // orderOf returns the order of a rollout, of its retry or of its follow-up.
 func (op *operator) orderOf(id string) *order {
-	original, _, _ := strings.Cut(id, ".")
 	for _, o := range op.orders {
-		if _, retry := o.retries[id]; o.id == original || retry {
+		if _, retry := o.retries[id]; o.id == id || strings.HasPrefix(id, o.id+".") || retry {
 			return o
 		}
 	}

@@ -13,7 +13,7 @@ func TestPolicySendsTheRestOfAStoppedSet(t *testing.T) {
 		t := r.T
 		const weekly = "when: monday 00:00-01:00\nwindow: daily 03:00-05:00\n"
 		r.policy("weekly", weekly)
-		r.source.Release("first", "", map[string]string{"sudo": "2", "curl": "2"})
+		r.offer("sudo=2 curl=2")
 		r.says("approved 2035-01-01-weekly")
 		const block = "blocked: curl 2, sudo 2\n  because rollout 2035-01-01-weekly was aborted"
 		require.Contains(t, r.person("rollout", "abort", "2035-01-01-weekly"), block)
@@ -23,7 +23,7 @@ func TestPolicySendsTheRestOfAStoppedSet(t *testing.T) {
 		}
 		require.NotContains(t, r.says("blocked: curl 2, sudo 2"), "approved")
 
-		r.source.Release("second", "", map[string]string{"curl": "3", "tzdata": "2"})
+		r.offer("curl=3 tzdata=2")
 		r.person("rollout", "create", "--kind", "scan", "--to", "all", "--watch")
 		r.policy("weekly", weekly+"except: sudo")
 		r.says("approved the rest of a blocked set")
@@ -37,7 +37,7 @@ func TestPolicySendsTheRestOfAStoppedSet(t *testing.T) {
 
 func TestPolicyRepeatsARunningSetOnlyToBeFaster(t *testing.T) {
 	withTimer(t, func(r *timer) {
-		r.source.Release("first", "", map[string]string{"curl": "2"})
+		r.offer("curl=2")
 		r.policy("a", "when: monday\nwindow: sat 12:00-14:00")
 		r.policy("b", "when: monday\nwindow: sat 02:00-05:00")
 		r.policy("c", "when: monday\nwindow: thu 02:00-05:00")
@@ -53,13 +53,13 @@ func TestPolicyCatchesUpWithOneInstall(t *testing.T) {
 	withTimer(t, func(r *timer) {
 		t := r.T
 		r.policy("daily", "when: daily 00:00-01:00")
-		r.source.Release("first", "", map[string]string{"sudo": "2"})
+		r.offer("sudo=2")
 		r.says("approved 2035-01-01-daily")
 		sleepUntil("Jan 2 00:00")
-		r.source.Release("second", "", map[string]string{"curl": "2"})
+		r.offer("curl=2")
 		r.says("approved 2035-01-02-daily")
 		time.Sleep(time.Hour)
-		r.source.Release("third", "", map[string]string{"sudo": "3", "tzdata": "2"})
+		r.offer("sudo=3 tzdata=2")
 		r.NewMachine("spare", "shop").SetUp(nil)
 		time.Sleep(30 * time.Minute)
 		r.says("approved a catch-up")

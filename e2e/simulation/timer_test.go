@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -64,7 +65,7 @@ func (r *timer) fire(flags ...string) (output string, ok bool) {
 // policyFile is a policy as the operator has written it.
 type policyFile struct {
 	keys     map[string]string
-	excepted []time.Time // when the operator has changed its key "except"
+	excepted map[string]time.Time // by package: since when its key "except" has named it
 }
 
 var errNoTimer = errors.New(`the step "timer" must come first`)
@@ -81,13 +82,14 @@ func (s *story) writePolicy(args []string) (string, error) {
 	}
 	name := args[0]
 	if s.policies[name] == nil {
-		s.policies[name] = &policyFile{keys: map[string]string{"security": "true", "check": unitCheck, "check-within": "10s"}}
+		s.policies[name] = &policyFile{keys: map[string]string{"security": "true", "check": unitCheck, "check-within": "10s"}, excepted: map[string]time.Time{}}
 	}
 	p := s.policies[name]
 	_, keys := split(args[1:])
 	maps.Copy(p.keys, keys)
-	if keys["except"] != "" {
-		p.excepted = append(p.excepted, time.Now())
+	maps.DeleteFunc(p.keys, func(_, value string) bool { return value == "" })
+	if culprit := keys["except"]; culprit != "" {
+		p.excepted[culprit] = cmp.Or(p.excepted[culprit], time.Now())
 	}
 	var text strings.Builder
 	for _, key := range slices.Sorted(maps.Keys(p.keys)) {
