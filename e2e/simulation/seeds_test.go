@@ -32,6 +32,24 @@ const (
 // a node ignores a turn. After a change of draw, break each of these on purpose and choose the seeds again.
 var fixedSeeds = []uint64{1145, 2011, 2932, 1878}
 
+// findingSeeds show faults of 1.0.0: a second set that ships a halted version, a cut-off node that hides a pause, and,
+// depending on which machine breaks, a correction that never ends. Each must keep the steps that matter for that.
+var findingSeeds = []struct {
+	seed  uint64
+	steps string
+}{
+	{10377, `(?s)policy daily .* only=openssl.*policy monthly.*offer openssl=3 crashes`},
+	{10523, `--fetch-ahead\nwait 1h\noff ship-1\nredflag rollout pause LAST\nwait 5m\nsail`},
+	{12943, `(?s)publish app 4 fails.*--per-site 1 --wave 1\nsettle`},
+}
+
+func TestFindingSeeds(t *testing.T) {
+	for _, f := range findingSeeds {
+		require.Regexp(t, f.steps, strings.Join(draw(f.seed), "\n"), "draw has changed: choose another seed")
+		playSeed(t, f.seed)
+	}
+}
+
 func TestFixedSeeds(t *testing.T) {
 	for _, seed := range fixedSeeds {
 		playSeed(t, seed)

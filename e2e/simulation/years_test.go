@@ -247,18 +247,21 @@ func (y *years) oneBadOfTwenty() {
 	y.fix(bad.Name) // for the next patch day
 }
 
-// correction breaks one till, a different one each time. The next day's version repairs it, and no person acts.
+// correction breaks one till, a different one each time. The next day's version repairs it before a person acts.
 func (y *years) correction() {
 	y.playAll("at 03:10")
 	y.requireFixes(2)
 	y.skipTo(time.Now().Truncate(simtest.Day).Add(simtest.Day))
 	y.update(fmt.Sprint("crashes on=shop-", 1+y.month%2), "openssl")
-	y.awaitAdvice(api.EventRolloutHalted)
+	rollback := remedy.FindString(y.awaitAdvice(api.EventRolloutHalted))
 	y.pass(time.Hour)
 	y.requireRules()
 	y.skipTo(time.Now().Truncate(simtest.Day).Add(simtest.Day))
 	y.fix("openssl")
 	y.requireFixes(2)
+	require.NotContains(y.T, y.follow(rollback), "exit code")
+	y.pass(30 * time.Minute)
+	require.Empty(y.T, y.missing(), "a late rollback leaves the correction alone")
 }
 
 func (y *years) spareReturns() {
