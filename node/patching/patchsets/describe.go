@@ -14,14 +14,17 @@ import (
 const describeTime = 30 * time.Second
 
 // describe tells the state what the sets contain that it does not know yet, and reports whether any is left. The leader
-// does that: a proposal of each node would send the same set over every link again.
+// does that: a proposal of each node would send the same set over every link again. The node that got the upload
+// steps in after a while, because the leader may have no room for the payload.
 func (p *PatchSets) describe(ctx context.Context, retries *nodes.Retries) (left bool) {
-	if !p.Replica.Cluster.IsLeader() {
-		return false
-	}
+	leads := p.Replica.Cluster.IsLeader()
 	for _, a := range p.Replica.State().Undescribed(time.Now()) {
+		if !leads && a.OriginNode != p.Replica.ID {
+			continue
+		}
 		left = true
-		if !retries.Due(a.SHA256) {
+		tooEarly := !leads && time.Since(a.PublishedAt) < describeTime
+		if tooEarly || !retries.Due(a.SHA256) {
 			continue
 		}
 		if !p.Payloads.Swarm.Has(a.InfoHash) {
