@@ -173,6 +173,17 @@ func (t *tx) noteRecovery(c *command, row *executionRow) {
 	t.setDown(c.rollout.Artifact, c.ordinal, &d)
 }
 
+// Unhealthy returns the machines on which something that a version of an artifact has broken is not known to work again.
+func (m *Machine) Unhealthy(artifact string) *roaring.Bitmap {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	machines := roaring.New()
+	for ordinal, d := range m.index.down.rows[artifact] {
+		include(machines, ordinal, d.Unhealthy)
+	}
+	return machines
+}
+
 // presumeHealthy takes a resume to mean that the machines which an assignment has reached are healthy, until their
 // agents say otherwise. They still stop their groups.
 func (t *tx) presumeHealthy(a *assignment) {

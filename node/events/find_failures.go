@@ -122,13 +122,14 @@ func dismissed(st *state.Machine, origin string, r *api.Rollout, failed *roaring
 }
 
 // unfixed returns the agents on which r has failed and no later rollout of the same thing has
-// succeeded. A rollback of r fixes all of them.
+// succeeded, or that are still unhealthy. A rollback of r fixes all of them.
 func (rs *results) unfixed(st *state.Machine, r *api.Rollout, origin string, later []api.Rollout) (*roaring.Bitmap, error) {
 	res, err := rs.of(st, r)
 	if err != nil {
 		return nil, err
 	}
 	left := roaring.And(res.failed, st.Enrolled())
+	unhealthy := st.Unhealthy(r.Artifact)
 	for i := 0; i < len(later) && !left.IsEmpty(); i++ {
 		next := &later[i]
 		if next.RollbackOf == origin {
@@ -141,7 +142,7 @@ func (rs *results) unfixed(st *state.Machine, r *api.Rollout, origin string, lat
 		if res, err = rs.of(st, next); err != nil {
 			return nil, err
 		}
-		left.AndNot(res.succeeded)
+		left.AndNot(roaring.AndNot(res.succeeded, unhealthy))
 	}
 	return left, nil
 }

@@ -1,6 +1,7 @@
 package events
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -135,4 +136,25 @@ func TestWithdrawnVersion(t *testing.T) {
 		"warning: 1 agent in eu still has a version that was withdrawn by a rollback: a1")
 	f.on("a1")
 	f.tells(0, "resolved: 1 agent in eu still has a version that was withdrawn by a rollback: a1")
+}
+
+func TestLaterSetFixesNoUnhealthyMachine(t *testing.T) {
+	const failed = "rollout r1 (install patches 1) failed on 1 of 1 agent: a0"
+	f := newFleet(t, 1)
+	installs := func(set int64, r api.Report, unhealthy string) {
+		version := strconv.FormatInt(set, 10)
+		meta := state.Metadata{Version: set, Bytes: []byte("{}")}
+		f.Must(state.TypePublishArtifact, state.PublishArtifact{Targets: meta, Snapshot: meta, Timestamp: meta, Artifact: api.Artifact{
+			Name: api.PatchesArtifact, Version: version, Length: 1, SHA256: strings.Repeat(version, 64), InfoHash: strings.Repeat(version, 40), PieceLength: 1 << 18, OriginNode: f.ID,
+		}})
+		f.start(state.CreateRollout{ID: "r" + version, Kind: api.KindInstall, Artifact: api.PatchesArtifact, Version: version})
+		r.Log = &api.ExecutionLog{Patches: &api.PatchResult{Installed: 1, Versions: &api.PatchVersions{}, Unhealthy: unhealthy}}
+		f.reports("r"+version, "a0", r)
+	}
+	installs(1, failure, "")
+	f.tells(0, "critical: "+failed)
+	installs(2, success, "till.service")
+	require.NotContains(t, f.after(0), "resolved: "+failed)
+	installs(3, success, "")
+	require.Contains(t, f.after(0), "resolved: "+failed)
 }
