@@ -208,7 +208,7 @@ func (j *judge) checkDue(m *machine, shown []api.Desired) {
 		}
 		s, sets := o.stoppedAt(now), artifact == api.PatchesArtifact
 		decided[artifact] = !sets && (s == nil || !m.setUpBetween(s.From, now))
-		if j.tookBack(o, m) {
+		if j.tookBack(o, m) || m.Edited.After(o.at) {
 			continue
 		}
 		by, _ := j.replaced(o, m, now)
@@ -224,11 +224,18 @@ func (j *judge) checkDue(m *machine, shown []api.Desired) {
 	}
 }
 
-// tookBack reports whether the operator has rolled back the version of an order on a machine, and not resumed the order since.
+// tookBack reports whether the operator has rolled back the version of an order on a machine, and not resumed the order
+// since; or another set that had brought one of its packages.
 func (j *judge) tookBack(o *order, m *machine) bool {
 	return slices.ContainsFunc(j.orders, func(back *order) bool {
-		later := !back.at.Before(o.at) && !between(o.resumes, back.at, time.Now())
-		return back.undoes != nil && back.release == o.release && later && j.matches(back.to, m.Name, back.at)
+		if back.undoes == nil || !j.matches(back.to, m.Name, back.at) {
+			return false
+		}
+		if back.release == o.release {
+			return !back.at.Before(o.at) && !between(o.resumes, back.at, time.Now())
+		}
+		shares := slices.ContainsFunc(back.release.Packages, func(p simtest.Package) bool { return slices.Contains(o.release.Packages, p) })
+		return shares && slices.ContainsFunc(m.changes, func(c *change) bool { return c.order == back && c.Began.After(o.at) })
 	})
 }
 

@@ -104,7 +104,7 @@ func (j *judge) checkEvents() {
 func (s *story) attend(args []string) (string, error) {
 	const rounds = 4 // each resume of a bad version can break one more machine
 	for range rounds {
-		if _, err := s.settle(nil); err != nil || len(s.unsettled) > 0 {
+		if _, err := s.settle(nil); err != nil || len(s.breaches()) > 0 {
 			return "", err
 		}
 		waiting := s.newJudge().needPerson()

@@ -101,6 +101,9 @@ func (j *judge) checkStandIn(c *change) {
 	if len(o.waves[0].Labels) > 0 && j.canary(o, c.on) {
 		return
 	}
+	if j.repairs(c) || j.provedByEarlier(o, c.Began) {
+		return
+	}
 	for _, p := range c.Packages {
 		all := j.installs(p, c.Began)
 		if slices.ContainsFunc(all, func(other *change) bool { return other.proves(o, c.Began) }) {
@@ -114,6 +117,13 @@ func (j *judge) checkStandIn(c *change) {
 			}
 		}
 	}
+}
+
+// provedByEarlier reports whether an earlier agent has proved an order by a time. It cannot say which versions, so all count.
+func (j *judge) provedByEarlier(o *order, at time.Time) bool {
+	return slices.ContainsFunc(j.machines, func(m *machine) bool {
+		return m.Earlier && slices.ContainsFunc(m.changes, func(c *change) bool { return c.proves(o, at) })
+	})
 }
 
 // checkRestarts requires a change of packages before each restart.

@@ -82,6 +82,9 @@ func (j *judge) checkWave(c *change) {
 	if o.policy != "" && size == 1 { // see checkStandIn
 		return
 	}
+	if j.repairs(c) {
+		return
+	}
 	begun := map[*machine]bool{c.on: true}
 	for _, m := range j.machines {
 		for _, other := range m.changes {
@@ -89,8 +92,9 @@ func (j *judge) checkWave(c *change) {
 				return
 			}
 			left := other.Succeeded() && o.release.Artifact != api.PatchesArtifact && m.latest(o.release.Artifact, c.Began.Add(time.Second)) != other // for another version
+			earlier := other.order == o && !other.Began.After(c.Began)
 			counts := !left && !other.Unhealthy && !m.setUpBetween(other.Began, c.Began)
-			if other.order == o && !other.Began.After(c.Began) && counts {
+			if earlier && counts && !j.repairs(other) {
 				begun[m] = true
 			}
 		}
@@ -98,6 +102,18 @@ func (j *judge) checkWave(c *change) {
 	if named := len(o.waves[0].Labels) > 0; (named && !j.canary(o, c.on)) || (!named && len(begun) > size) {
 		j.began(ruleWaves, c, "before a machine of the first wave of %s had proved it", o.id)
 	}
+}
+
+// repairs reports whether a change in turns goes to a machine that another version has left broken. Such a machine may
+// join any wave, because its neighbours wait for it.
+func (j *judge) repairs(c *change) bool {
+	for _, last := range slices.Backward(c.on.before(c.Release.Artifact, c.Began)) {
+		if last.order != c.order {
+			broken := last.Unhealthy || j.wasSilent(last) || !j.brokeAt(last, false).IsZero()
+			return broken && c.takesTurns()
+		}
+	}
+	return false
 }
 
 // proves reports whether a change has shown by a time that the release of an order works.

@@ -113,7 +113,7 @@ func (op *operator) typed(cmd *cobra.Command) {
 	case "rollout pause":
 		op.orderOf(args[0]).stop("paused")
 	case "rollout abort":
-		if o := op.orderOf(args[0]); o.id == args[0] {
+		if o := op.orderOf(args[0]); o.id == args[0] && !o.abortedBy(now) {
 			o.stop(aborted)
 		}
 	case "rollout resume":
