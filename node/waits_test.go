@@ -27,7 +27,7 @@ func TestEveryWaitOfAnAgentShowsWithItsCommand(t *testing.T) {
 		want := waits.Because(code, "because of "+string(code))
 		time.Sleep(pollPause)
 		a.poll(api.PollRequest{Held: []string{"r1:a1"}, Progress: []api.Progress{{CommandID: "r1:a1", Phase: api.PhaseQueued, Waiting: want.Reason, Code: code}}})
-		if (waits.IsCalendar(code) && code != waits.OwnWindow) || code == waits.Stopped || code == waits.Wave {
+		if (waits.IsCalendar(code) && code != waits.OwnWindow) || waits.IsVerdict(code) {
 			want = waits.For(waits.NextPoll) // the node knows that it is over
 		}
 		var listed web.Page[api.Command]
