@@ -94,7 +94,7 @@ func (j *judge) checkEvents() {
 	events := j.openEvents()
 	for _, c := range j.needPerson() {
 		if len(j.remedies(&c, events)) == 0 {
-			j.breach(rulePerson, "%s waits for a person (%s), and no open event names a command for that", c.ID, c.Waiting)
+			j.breach(rulePerson, "%s waits for a person (%s), and no open event names a command for that", c.ID, c.Wait.Reason)
 		}
 	}
 }
@@ -117,7 +117,7 @@ func (s *story) attend(args []string) (string, error) {
 			slices.Reverse(advised)
 		}
 		if problem := s.endWait(c, advised[0]); problem != "" {
-			s.unsettled = append(s.unsettled, breach{rulePerson, fmt.Sprintf("%s waits (%s), and after %s %s", c.ID, c.Waiting, advised[0], problem)})
+			s.unsettled = append(s.unsettled, breach{rulePerson, fmt.Sprintf("%s waits (%s), and after %s %s", c.ID, c.Wait.Reason, advised[0], problem)})
 			break
 		}
 	}
@@ -140,7 +140,7 @@ func (s *story) endWait(c *api.Command, advice string) (problem string) {
 	}
 	for time.Since(typed) < 2*time.Hour { // an agent tells its wait with its next poll
 		now := get[api.Command](&s.operator, "/v1/commands/"+c.ID)
-		if now.Waiting != c.Waiting {
+		if now.Wait == nil || now.Wait.Reason != c.Wait.Reason {
 			return ""
 		}
 		s.pass(time.Minute)
