@@ -52,7 +52,7 @@ func (m *Machine) courseLocked(a *activeRollout) Course {
 	r := &a.row
 	c := Course{
 		ID: r.ID, Kind: r.Kind, Artifact: r.Artifact, Version: r.Version, Undoes: r.Undoes, Plan: r.Plan,
-		Released: roaring.And(a.unfinishedSet(), m.index.all), Sent: a.open.Clone(), Restarting: a.paused.Clone(),
+		Released: roaring.And(a.unfinishedSet(), m.index.all), Sent: a.open.Clone(), Restarting: a.halfway.Clone(),
 	}
 	c.Retries = map[uint32]time.Time{}
 	for it := a.retries.Iterator(); it.HasNext() && len(c.Retries) < maxRowsRead; {

@@ -105,6 +105,7 @@ func (x *executionRow) bad() bool {
 type watched struct {
 	begun     *roaring.Bitmap      // unfinished, and the machine may have begun to change
 	paused    *roaring.Bitmap      // begun, and the next step waits for a window
+	halfway   *roaring.Bitmap      // paused after a step that has changed the machine
 	soaking   *roaring.Bitmap      // succeeded, and the soak has not ended
 	lost      *roaring.Bitmap      // silent for too long
 	silent    map[uint32]time.Time // since when; includes the lost
@@ -117,7 +118,7 @@ type watched struct {
 func newWatched() watched {
 	return watched{
 		begun: roaring.New(), paused: roaring.New(), soaking: roaring.New(), lost: roaring.New(), outdated: roaring.New(), succeeded: roaring.New(),
-		silent: map[uint32]time.Time{}, turns: map[uint32]turn{}, holders: map[string][]uint32{},
+		halfway: roaring.New(), silent: map[uint32]time.Time{}, turns: map[uint32]turn{}, holders: map[string][]uint32{},
 	}
 }
 
@@ -128,6 +129,8 @@ func (a *activeRollout) watch(ordinal uint32, x *executionRow) {
 	begun := a.row.Kind.ChangesMachine() && !x.State.Terminal() && (e.Began || e.Alone || unannounced)
 	include(a.begun, ordinal, begun)
 	include(a.paused, ordinal, begun && e.Phase == api.PhaseWaiting)
+	repeats := e.Ready && x.triedBefore() // Began is then that of an earlier try
+	include(a.halfway, ordinal, a.paused.Contains(ordinal) && e.Began && !repeats)
 	include(a.soaking, ordinal, e.soaks())
 	include(a.lost, ordinal, e.Concern == api.ConcernLost)
 	include(a.outdated, ordinal, x.State == api.StateCancelled && x.ReplacedBy != "")

@@ -200,3 +200,15 @@ func TestFailedHookDoesNotBringTheBadVersionBack(t *testing.T) {
 	r.must(CancelRollout{"b1"})
 	require.Equal(t, "1.0.0 by r1", r.desired(0, "1.0.0"))
 }
+
+func TestReadyCanaryHasMoreThanItsRestartLeft(t *testing.T) {
+	r := held(t, 4)
+	r.must(planned(version("r1", "1.0.0"), api.Plan{Waves: []api.Wave{{Agents: 1}}, FetchAhead: true}))
+	waiting := waitsAgain(r.downloads(r.due(4)[0]))
+	restarts := func() bool { return !r.courseLocked(r.Machine.index.byID["r1"]).Restarting.IsEmpty() }
+	r.must(waiting)
+	require.False(t, restarts(), "a pause still stops it")
+	waiting.Asks = false // it has installed without a node
+	r.must(waiting)
+	require.True(t, restarts())
+}
