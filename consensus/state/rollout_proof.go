@@ -25,7 +25,7 @@ func (t *tx) noteProof(c *command, row *executionRow, log *api.ExecutionLog) {
 	if !c.rollout.addsUp() {
 		return
 	}
-	tried := result.Installed > 0
+	tried := result.Installed != 0
 	if result.Tried != nil {
 		tried = *result.Tried
 	}

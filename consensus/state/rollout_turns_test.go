@@ -212,3 +212,13 @@ func TestReadyCanaryHasMoreThanItsRestartLeft(t *testing.T) {
 	r.must(waiting)
 	require.True(t, restarts())
 }
+
+func TestSentCommandWaitsForNoWaveAfterTheExpiry(t *testing.T) {
+	r, _ := shop(t, 1, api.Plan{})
+	x := r.Machine.index
+	batch := *x.byID["r1"]
+	machine := candidate{ordinal: x.ordinals[agentName(0)], rollout: &batch, displaced: true}
+	require.Contains(t, x.verdict(machine).Reason, "took its place")
+	batch.row.ExpiredAt = r.now
+	require.Empty(t, x.verdict(machine))
+}

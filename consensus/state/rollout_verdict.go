@@ -95,7 +95,7 @@ func (x *index) waitForWave(c candidate) api.Wait {
 		return r.laterWave()
 	case r.yielded.Contains(c.ordinal) && !x.repairs(r, c.ordinal):
 		return waits.Because(waits.Wave, fmt.Sprintf("another agent took its place in wave %d, because its neighbour is broken; it follows with the next wave", r.wave))
-	case c.displaced:
+	case c.displaced && (r.row.closedAt().IsZero() || !c.now.IsZero()): // a command that was sent cannot wait for a wave that never opens
 		return waits.Because(waits.Wave, fmt.Sprintf("another agent took its place in wave %d while it was offline; it follows with the next wave", r.wave))
 	}
 	return api.Wait{}
