@@ -16,7 +16,7 @@ const (
 	// into zip files. It enforces the limit of a role that signs only patch sets, and knows withdrawals.
 	Calendars = 3
 	// Releases is the number from which an agent skips the indexes of a patch set that are for other releases, and
-	// reports api.PatchVersions.
+	// reports api.PatchVersions. It obeys the stops of a node that is cut off.
 	Releases = 4
 
 	// Current is the number of this version.

@@ -12,10 +12,11 @@ import (
 )
 
 // withoutLeader answers a poll while this node's state is out of date. Even if it refuses, the node shows the
-// machine as it is.
+// machine as it is. A node that is only behind answers as one that is cut off if it knows a stop: after a refusal, an
+// agent that reaches no other node would begin.
 func (pl *Polls) withoutLeader(ctx context.Context, seen *api.Presence, self *api.Agent, req *request, resp *api.PollResponse) error {
 	pl.converge(ctx, seen, false)
-	if !pl.nodes.CutOff() {
+	if !pl.nodes.CutOff() && !mustHearOfStop(pl.replica.State(), seen, &req.PollRequest) {
 		return pl.outOfDate()
 	}
 	pl.keep(ctx, seen.AgentID, req)
@@ -53,6 +54,11 @@ func (pl *Polls) answerCutOff(seen *api.Presence, self *api.Agent, req *api.Poll
 	seen.Waiting = append(pl.waitingForLink(seen, req), resp.Waiting...)
 }
 
+// mustHearOfStop reports whether an agent holds a stopped command, and would obey a node without a leader.
+func mustHearOfStop(st *state.Machine, seen *api.Presence, req *api.PollRequest) bool {
+	return seen.Protocol >= protocol.Releases && len(knownStops(st, seen.AgentID, req)) > 0
+}
+
 // knownStops returns the stops of the commands that an agent holds. It returns none if the agent has seen a newer state
 // than this node's.
 func knownStops(st *state.Machine, agentID string, req *api.PollRequest) (stops []api.Waiting) {
@@ -63,7 +69,7 @@ func knownStops(st *state.Machine, agentID string, req *api.PollRequest) (stops 
 		if _, addressee, _ := api.SplitCommandID(id); addressee != agentID {
 			continue
 		}
-		if why := st.Verdict(id, nil); why.EndsBy == api.EndsByPerson {
+		if why := st.Verdict(id, nil); why.EndsBy == api.EndsByPerson || why.Code == waits.Unread {
 			stops = append(stops, waits.Of(id, why))
 		}
 	}

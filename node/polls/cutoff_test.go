@@ -9,6 +9,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/protocol"
 	"redflag/internal/waits"
 	"redflag/node/replica/replicatest"
 )
@@ -43,10 +44,15 @@ func TestCutOffNodePassesOnItsStops(t *testing.T) {
 	r.Must(state.TypeCreateRollout, state.CreateRollout{ID: "r1", Kind: api.KindReboot, Selector: api.Selector{All: true}})
 	req := &api.PollRequest{Held: []string{"r1:m1", "r1:m2", "unknown:m1"}}
 	require.Empty(t, knownStops(r.State(), "m1", req))
+	seen := &api.Presence{AgentID: "m1", Protocol: protocol.Current}
+	require.False(t, mustHearOfStop(r.State(), seen, req))
 
 	r.Must(state.TypeChangeRollout, state.ChangeRollout{ID: "r1", Action: api.RolloutPause})
 	req.LastIndex = r.State().Applied()
 	require.Equal(t, []api.Waiting{{CommandID: "r1:m1", Code: waits.Stopped, Reason: "the rollout is paused"}}, knownStops(r.State(), "m1", req))
+	require.True(t, mustHearOfStop(r.State(), seen, req))
+	seen.Protocol = protocol.Calendars
+	require.False(t, mustHearOfStop(r.State(), seen, req), "it would ignore the answer")
 	req.LastIndex += 100
 	require.Empty(t, knownStops(r.State(), "m1", req), "the agent may have heard of a resume")
 }
