@@ -180,6 +180,9 @@ func (t *tx) caughtUp(r *rolloutRow, ordinal uint32) {
 	}
 	for _, a := range x.assignments {
 		if a.leadsTo(day) && x.blocking(a.delivery(), ordinal) == nil {
+			if !x.hasSet(a, ordinal) {
+				a.skipped.Add(ordinal)
+			}
 			a.done.Add(ordinal)
 			t.putAssignment(a)
 		}

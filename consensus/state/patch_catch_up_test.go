@@ -113,3 +113,25 @@ func TestRollbackAlsoUndoesASetThatHadNothingToDo(t *testing.T) {
 	r.must(resumeOf("a"))
 	require.Equal(t, map[string]bool{"b": true}, r.lackedSets(0))
 }
+
+func TestRollbackWithoutARolloutBlocksTheSetThatChangedTheMachine(t *testing.T) {
+	r := held(t, 2)
+	r.rollsOutSet("a", setWith("openssl 2"))
+	r.rollsOutSet("b", setWith("vim 2"))
+	r.installsSet("a", 0, api.StateSucceeded, changing(0))
+	r.installsSet("b", 0, api.StateSucceeded, &api.PatchResult{Unchanged: true})
+	r = fromSnapshot(t, r)
+	r.must(CreateRollout{ID: "back", Kind: api.KindRollback, Artifact: api.PatchesArtifact, Selector: api.Selector{Agents: []string{agentName(0)}}})
+	r.installsSet("back", 0, api.StateSucceeded, nil)
+	require.Equal(t, []string{"openssl 2"}, r.blockedVersions())
+}
+
+func TestRollbackOfACatchUpLeavesItsSetsMissing(t *testing.T) {
+	r := lateShop(t)
+	r.catchesUp()
+	r.installsSet("late", 2, api.StateSucceeded, changing(0, 1, 2))
+	late, _ := r.Rollout("late")
+	r.must(CreateRollout{ID: "back", Kind: api.KindRollback, Artifact: api.PatchesArtifact, Selector: late.Selector, RollbackOf: "late", Members: bitmapOf(2)})
+	r.installsSet("back", 2, api.StateSucceeded, nil)
+	require.Equal(t, map[string]bool{"january": false, "february": false, "own": true}, r.lackedSets(2))
+}

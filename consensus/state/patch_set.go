@@ -42,6 +42,11 @@ type patchSet struct {
 
 func (s *patchSet) has(v api.PackageVersion) bool { return s.versions[v] }
 
+// overlaps reports whether two sets have a version in common. Either may be nil.
+func (s *patchSet) overlaps(other *patchSet) bool {
+	return s != nil && other != nil && slices.ContainsFunc(s.row.Versions, other.has)
+}
+
 // setOf returns the described set that a rollout installs, or nil.
 func (x *index) setOf(r *rolloutRow) *patchSet {
 	if !r.addsUp() {

@@ -72,6 +72,8 @@ type assignmentRow struct {
 	Noted   []byte        `cbor:"41,keyasint,omitempty"`
 	Unseen  []byte        `cbor:"42,keyasint,omitempty"`
 	Awaited []*awaitedRun `cbor:"43,keyasint,omitempty"`
+	// Skipped is a bitmap of the machines that have the set without an install: they had nothing to do, or a catch-up.
+	Skipped []byte `cbor:"44,keyasint,omitempty"`
 }
 
 // assignment is an assignmentRow with decoded bitmaps.
@@ -79,7 +81,7 @@ type assignment struct {
 	row                             assignmentRow
 	reached, excluded, failed, kept *roaring.Bitmap
 	done, overlaid, lateFailed      *roaring.Bitmap
-	noted, unseen                   *roaring.Bitmap
+	noted, unseen, skipped          *roaring.Bitmap
 	set                             *patchSet // nil unless the version is a described patch set
 }
 
@@ -88,7 +90,7 @@ func (a *assignment) bitmaps() map[**roaring.Bitmap]*[]byte {
 	all := map[**roaring.Bitmap]*[]byte{
 		&a.reached: &a.row.Reached, &a.excluded: &a.row.Excluded, &a.failed: &a.row.Failed, &a.kept: &a.row.Kept,
 		&a.done: &a.row.Done, &a.overlaid: &a.row.Overlaid, &a.lateFailed: &a.row.Late.Failed,
-		&a.noted: &a.row.Noted, &a.unseen: &a.row.Unseen,
+		&a.noted: &a.row.Noted, &a.unseen: &a.row.Unseen, &a.skipped: &a.row.Skipped,
 	}
 	for _, run := range a.row.Awaited {
 		all[&run.agents] = &run.Agents
@@ -320,7 +322,7 @@ func (t *tx) stopAssigning(r *activeRollout) {
 // settle updates the assignment of an agent whose command has finished.
 func (t *tx) settle(c *command, row *executionRow) {
 	if succeeded(row.State) {
-		t.settleSets(&c.rollout, c.ordinal)
+		t.settleSets(c, row)
 	}
 	if c.rollout.Kind == api.KindRollback {
 		t.settleRollback(c, row)
@@ -368,7 +370,7 @@ func (x *executionRow) final() bool {
 // on its old machine does not count.
 func (t *tx) forgetResults(ordinal uint32) {
 	for _, a := range t.machine.index.assignments {
-		results := []*roaring.Bitmap{a.excluded, a.failed, a.kept, a.done, a.overlaid, a.noted}
+		results := []*roaring.Bitmap{a.excluded, a.failed, a.kept, a.done, a.overlaid, a.noted, a.skipped}
 		if a.row.Stops {
 			results = append(results, a.reached)
 		}

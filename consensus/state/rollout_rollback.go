@@ -233,6 +233,9 @@ func (t *tx) leaveLatest(r *rolloutRow, ordinal uint32) {
 		if a.row.Artifact != r.Artifact || a.row.Index > r.Index || !a.covers(ordinal, &x.rows[ordinal].Agent) {
 			continue
 		}
+		if a.skipped.Contains(ordinal) { // the agent undoes the last set that has changed its machine
+			continue
+		}
 		if !a.precedes(r) { // it was resumed meanwhile
 			return
 		}

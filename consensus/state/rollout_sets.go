@@ -63,29 +63,46 @@ func (m *Machine) keepsSet(a *assignment, ordinal uint32, d *api.Desired) bool {
 	return d.Installed != d.Version && m.index.hasSet(a, ordinal)
 }
 
-// settleSets updates which sets an agent has when its command of a rollout succeeds.
-func (t *tx) settleSets(r *rolloutRow, ordinal uint32) {
-	switch {
+// settleSets updates which sets an agent has when its command succeeds with row.
+func (t *tx) settleSets(c *command, row *executionRow) {
+	switch r := &c.rollout; {
 	case !t.uses(LevelBlocks):
-		t.overlaySets(r, ordinal)
+		t.overlaySets(r, c.ordinal)
 	case r.Kind == api.KindRollback:
-		t.undoSets(r, ordinal)
-	default:
-		t.caughtUp(r, ordinal)
+		t.undoSets(r, c.ordinal)
+	case r.addsUp():
+		t.noteSkipped(c, row)
+		t.caughtUp(r, c.ordinal)
+	}
+}
+
+// noteSkipped records whether a set has succeeded without an install. A repeat finds nothing to do after its own.
+func (t *tx) noteSkipped(c *command, row *executionRow) {
+	a := t.machine.index.decisionOf(&c.rollout)
+	if a == nil {
+		return
+	}
+	repeat := c.rollout.RetryOf != "" || row.triedBefore()
+	skipped := !repeat && t.resultOf(&c.rollout, c.ordinal, row.try()).Unchanged
+	if skipped != a.skipped.Contains(c.ordinal) {
+		include(a.skipped, c.ordinal, skipped)
+		t.putAssignment(a)
 	}
 }
 
 // undoSets forgets that an agent has the set that it has rolled back. That was the last set to change the machine,
-// so later sets with the same versions have relied on it, and are missing again too.
+// so later and skipped sets with the same versions have relied on it, and are missing again too.
 func (t *tx) undoSets(rollback *rolloutRow, ordinal uint32) {
 	x := t.machine.index
-	var undone *patchSet
+	undone := x.sets[rollback.Undoes]
+	later := false
 	for _, a := range slices.Backward(x.assignments) {
-		own := a.addsUp() && a.assigns(rollback)
-		if own {
-			undone = a.set
+		if !a.addsUp() || a.row.Artifact != rollback.Artifact {
+			continue
 		}
-		relied := undone != nil && a.set != nil && slices.ContainsFunc(undone.row.Versions, a.set.has)
+		own := a.assigns(rollback)
+		later = later || own
+		relied := (later || a.skipped.Contains(ordinal)) && undone.overlaps(a.set)
 		if !own && !relied {
 			continue
 		}
