@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/RoaringBitmap/roaring/v2"
-	"github.com/cockroachdb/pebble/v2"
 
 	"redflag/api"
 	"redflag/internal/waits"
@@ -53,16 +52,6 @@ func (x *index) foreignTo(s *patchSet) *roaring.Bitmap {
 	return foreign
 }
 
-func (x *index) loadSystems(r pebble.Reader) error {
-	from, to := kindSpan(keyInventory)
-	return scanRows(r, from, to, func(key, value []byte) (bool, error) {
-		var row inventoryRow
-		err := unmarshal(value, &row)
-		x.setSystem(string(key[1:]), x.systemOf(&row))
-		return true, err
-	})
-}
-
 // systemOf returns the facts of a stored inventory. Machines that share them get the same pointer.
 func (x *index) systemOf(row *inventoryRow) *systemFacts {
 	if shared := x.shared.values[row.System]; shared != nil {
@@ -72,10 +61,9 @@ func (x *index) systemOf(row *inventoryRow) *systemFacts {
 }
 
 // setSystem notes the facts of an agent's last scan, or with nil that it has none.
-func (x *index) setSystem(agentID string, system *systemFacts) {
-	ordinal, known := x.ordinals[agentID]
+func (x *index) setSystem(ordinal uint32, system *systemFacts) {
 	before := x.systems[ordinal]
-	if !known || before == system {
+	if before == system {
 		return
 	}
 	if agents := x.bySystem[before]; agents != nil {

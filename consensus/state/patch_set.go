@@ -75,7 +75,7 @@ func (x *index) addSet(name string, row setRow) {
 
 // loadPatches needs the agents, the assignments and the shared rows of the index.
 func (x *index) loadPatches(r pebble.Reader) error {
-	if err := x.loadSystems(r); err != nil {
+	if err := x.loadScans(r); err != nil {
 		return err
 	}
 	if err := x.loadBlocks(r); err != nil {

@@ -55,6 +55,7 @@ func (r *rig) reopened() {
 	require.Equal(r, r.Machine.index.clusterSettings(), x.clusterSettings())
 	require.Equal(r, r.Machine.index.agents, x.agents)
 	require.Equal(r, r.Machine.index.rows, x.rows)
+	require.Equal(r, r.Machine.index.updates, x.updates)
 	require.Equal(r, r.Machine.index.coordinators, x.coordinators)
 	require.Equal(r, r.Machine.index.revoked, x.revoked)
 	require.Len(r, x.assignments, len(r.Machine.index.assignments))

@@ -40,24 +40,19 @@ func falseFirst(a, b bool) int {
 }
 
 // lackers returns the machines of later waves whose scans lack some of the wanted versions, and with unscanned those
-// that have no scan too. It reads a row for each machine.
+// that have no scan too.
 func (t *tx) lackers(a *activeRollout, wanted map[api.PackageVersion]bool, unscanned bool) (all []lacker) {
 	x := t.machine.index
-	brings := x.setOf(&a.row).bringsOneOf(wanted)
+	count := t.updateCounter(x.setOf(&a.row).bringsOneOf(wanted))
 	next := x.nextNamedWave(a)
-	var updates []*Patch
 	for _, ordinal := range roaring.And(a.waiting, x.all).ToArray() {
 		agent := &x.rows[ordinal].Agent
-		var scan inventoryRow
-		t.get(idKey(keyInventory, agent.ID), &scan)
-		updates = x.shared.complete(&scan, updates[:0])
 		l := lacker{ordinal: ordinal, offline: a.offline.Contains(ordinal), late: !next.Contains(ordinal)}
-		for _, u := range updates {
-			if brings(&u.PackageUpdate) {
-				l.lacks++
-			}
+		listed, scanned := x.updates[ordinal]
+		if scanned {
+			l.lacks = count(agent.ID, listed)
 		}
-		unknown := unscanned && scan.At.IsZero()
+		unknown := unscanned && !scanned
 		if l.lacks == 0 && !unknown {
 			continue
 		}
@@ -67,6 +62,40 @@ func (t *tx) lackers(a *activeRollout, wanted map[api.PackageVersion]bool, unsca
 		all = append(all, l)
 	}
 	return all
+}
+
+// updateCounter returns a function that counts the updates of a machine for which match returns true. It reads the
+// store only for updates that are not shared.
+func (t *tx) updateCounter(match func(*api.PackageUpdate) bool) func(agentID string, listed listedUpdates) int {
+	matching := map[uint32]bool{}
+	for number, shared := range t.machine.index.shared.values {
+		if shared.patch != nil && match(&shared.patch.PackageUpdate) {
+			matching[number] = true
+		}
+	}
+	counted := map[listedUpdates]int{}
+	return func(agentID string, listed listedUpdates) int {
+		if n, known := counted[listed]; known && !listed.partial {
+			return n
+		}
+		scan := inventoryRow{Patches: []byte(listed.patches.Value())}
+		if listed.partial {
+			t.get(idKey(keyInventory, agentID), &scan)
+		}
+		n := 0
+		scan.patches(func(number uint32) {
+			if matching[number] {
+				n++
+			}
+		})
+		for i := range scan.Updates {
+			if match(&scan.Updates[i]) {
+				n++
+			}
+		}
+		counted[listed] = n
+		return n
+	}
 }
 
 // bringsOneOf returns a function that reports whether the set would install one of the wanted versions on a machine

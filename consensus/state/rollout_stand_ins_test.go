@@ -229,3 +229,15 @@ func TestAnyCountOfPackagesIsProofAtLevel11(t *testing.T) {
 	r.installsSet("a", 0, api.StateSucceeded, &api.PatchResult{Installed: -1})
 	require.Equal(t, api.RolloutRunning, r.rolloutState("a"))
 }
+
+func TestChoiceOfAStandInReadsNoScan(t *testing.T) {
+	f := newProving(t, "", "ab", "", "ab", "c", "?")
+	f.rollsOut("r1", "monthly", api.Plan{})
+	x := f.Machine.index
+	withoutStore := &tx{machine: f.Machine} // a read panics
+	var lacks []int
+	for _, l := range withoutStore.lackers(x.byID["r1"], x.sets["r1"].unproved(nil), true) {
+		lacks = append(lacks, l.lacks)
+	}
+	require.Equal(t, []int{2, 2, 1, 0}, lacks)
+}

@@ -4,6 +4,9 @@ import (
 	"encoding/binary"
 	"slices"
 	"time"
+	"unique"
+
+	"github.com/cockroachdb/pebble/v2"
 
 	"redflag/api"
 )
@@ -38,7 +41,7 @@ func (t *tx) putInventory(agentID string, inv *api.Inventory, known *KnownParts)
 		old = *old.Trim()
 		old.Updates = old.Updates[:min(len(old.Updates), maxOldUpdates)]
 		t.put(key, old)
-		t.machine.index.setSystem(agentID, factsOf(&old))
+		t.machine.index.noteScan(agentID, &inventoryRow{Inventory: old})
 		return
 	}
 	var before inventoryRow
@@ -72,7 +75,7 @@ func (t *tx) putInventory(agentID string, inv *api.Inventory, known *KnownParts)
 		}
 	}
 	t.put(key, row)
-	t.machine.index.setSystem(agentID, t.machine.index.systemOf(&row))
+	t.machine.index.noteScan(agentID, &row)
 	t.unshare(&before) // last, so that rows which both inventories need are not deleted
 }
 
@@ -81,8 +84,41 @@ func (t *tx) deleteInventory(agentID string) {
 	var row inventoryRow
 	if t.uses(levelShared) && t.get(idKey(keyInventory, agentID), &row) {
 		t.delete(idKey(keyInventory, agentID))
-		t.machine.index.setSystem(agentID, nil)
+		t.machine.index.noteScan(agentID, nil)
 		t.unshare(&row)
+	}
+}
+
+// listedUpdates stands for the updates of a successful scan in memory. Machines that lack the same have equal ones.
+type listedUpdates struct {
+	patches unique.Handle[string] // those of inventoryRow
+	partial bool                  // the row has further updates, which are not shared
+}
+
+func (x *index) loadScans(r pebble.Reader) error {
+	from, to := kindSpan(keyInventory)
+	return scanRows(r, from, to, func(key, value []byte) (bool, error) {
+		var row inventoryRow
+		err := unmarshal(value, &row)
+		x.noteScan(string(key[1:]), &row)
+		return true, err
+	})
+}
+
+// noteScan keeps in memory what rules need of an agent's last scan. row is nil if it has none.
+func (x *index) noteScan(agentID string, row *inventoryRow) {
+	ordinal, known := x.ordinals[agentID]
+	if !known {
+		return
+	}
+	delete(x.updates, ordinal)
+	if row == nil {
+		x.setSystem(ordinal, nil)
+		return
+	}
+	x.setSystem(ordinal, x.systemOf(row))
+	if !row.At.IsZero() {
+		x.updates[ordinal] = listedUpdates{patches: unique.Make(string(row.Patches)), partial: len(row.Updates) > 0}
 	}
 }
 

@@ -37,6 +37,7 @@ type index struct {
 	blocks   []*block                // the oldest first
 	systems  map[uint32]*systemFacts // of each agent's last scan
 	bySystem map[*systemFacts]*roaring.Bitmap
+	updates  map[uint32]listedUpdates // of the agents that have had a successful scan
 
 	active []*activeRollout // in order of creation
 	byID   map[string]*activeRollout
@@ -152,6 +153,7 @@ func newIndex() *index {
 		shared:       newSharedIndex(),
 		sets:         map[string]*patchSet{},
 		systems:      map[uint32]*systemFacts{},
+		updates:      map[uint32]listedUpdates{},
 		bySystem:     map[*systemFacts]*roaring.Bitmap{},
 		all:          roaring.New(),
 		byRegion:     map[string]*roaring.Bitmap{},
