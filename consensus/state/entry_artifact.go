@@ -62,7 +62,7 @@ func (e PublishArtifact) publish(t *tx) *api.Error {
 	a := e.Artifact
 	a.PublishedAt = t.now
 	t.put(key, a)
-	t.notePublishedSet(&a, e.Targets.Bytes)
+	t.notePublishedSet(&a)
 	return nil
 }
 

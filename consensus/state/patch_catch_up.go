@@ -85,7 +85,7 @@ func (x *index) missedDay(rolloutID string, ordinal uint32) *assignment {
 }
 
 // gainsByWaiting reports whether a catch-up would save a late machine an install or a restart. A single set is worth
-// a wait only if it restarts, and was approved without the machine.
+// a wait only if it was approved without the machine, which may lack more.
 func (x *index) gainsByWaiting(day *assignment, ordinal uint32) bool {
 	missed := 0
 	for _, a := range x.assignments {
@@ -93,7 +93,7 @@ func (x *index) gainsByWaiting(day *assignment, ordinal uint32) bool {
 			missed++
 		}
 	}
-	return missed > 1 || (day.set.row.Restarts && x.commanded(ordinal, day) == nil)
+	return missed > 1 || x.commanded(ordinal, day) == nil
 }
 
 // leadsTo reports whether a set is that of a patch day or an earlier one of its policy, and is for all its machines.

@@ -135,3 +135,13 @@ func TestRollbackOfACatchUpLeavesItsSetsMissing(t *testing.T) {
 	r.installsSet("back", 2, api.StateSucceeded, nil)
 	require.Equal(t, map[string]bool{"january": false, "february": false, "own": true}, r.lackedSets(2))
 }
+
+func TestSingleSetWaitsOnlyOnAMachineThatItsApprovalDidNotKnow(t *testing.T) {
+	r := held(t, 2)
+	r.rollsOutSet("may", ofPolicy("core 2"))
+	r.installsSet("may", 0, api.StateSucceeded, changing(0))
+	r.must(SetOffline{"may", bitmapOf(1)}, enrol(agentName(2), "eu", "t1", nil))
+	r.must(NoteLate{AgentID: agentName(1), Rollout: "may"}, NoteLate{AgentID: agentName(2), Rollout: "may"})
+	require.Empty(t, r.waitCode("may", 1))
+	require.Equal(t, map[string]bool{"may": false}, r.lackedSets(2))
+}

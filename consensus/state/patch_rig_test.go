@@ -24,7 +24,7 @@ func setWith(packages ...string) api.PatchSet {
 	return s
 }
 
-// publishesSet publishes a set that restarts machines, and returns its description.
+// publishesSet publishes a set, and returns its description.
 func (r *rig) publishesSet(name string, s api.PatchSet) DescribeSet {
 	r.Helper()
 	payload, err := json.Marshal(s)
@@ -32,7 +32,7 @@ func (r *rig) publishesSet(name string, s api.PatchSet) DescribeSet {
 	e := artifact(api.PatchesArtifact, name, r.TrustVersions()[RoleSnapshot]+1)
 	e.Artifact.Length = int64(len(payload))
 	e.Artifact.SHA256 = hexDigest(string(payload))
-	e.Targets = Metadata{r.TrustVersions()[RoleTargets] + 1, fmt.Appendf(nil, `{"signed":{"targets":{"patches/%s":{"custom":{"install":{"reboot":"always"}}}}}}`, name)}
+	e.Targets = Metadata{r.TrustVersions()[RoleTargets] + 1, fmt.Appendf(nil, `{"signed":{"targets":{"patches/%s":{"custom":{"install":{}}}}}}`, name)}
 	r.must(e)
 	description, err := NewDescription(name, payload)
 	require.NoError(r, err)

@@ -1,7 +1,6 @@
 package state
 
 import (
-	"encoding/json"
 	"slices"
 	"time"
 
@@ -17,7 +16,6 @@ const describedFor = 30 * 24 * time.Hour
 // setRow is what the state knows of a patch set.
 type setRow struct {
 	Published uint64 `cbor:"1,keyasint,omitempty"` // log index; 0 if it is not known
-	Restarts  bool   `cbor:"2,keyasint,omitempty"` // its install can restart the machine
 
 	// Described means that a DescribeSet has added the fields below, which are those of api.PatchSet.
 	Described bool                 `cbor:"3,keyasint,omitempty"`
@@ -92,18 +90,11 @@ func (x *index) loadPatches(r pebble.Reader) error {
 	})
 }
 
-// notePublishedSet creates the row of a new version, if that is a patch set. targets is the metadata that lists it.
-func (t *tx) notePublishedSet(a *api.Artifact, targets []byte) {
-	if a.Name != api.PatchesArtifact || !t.uses(LevelBlocks) {
-		return
+// notePublishedSet creates the row of a new version, if that is a patch set.
+func (t *tx) notePublishedSet(a *api.Artifact) {
+	if a.Name == api.PatchesArtifact && t.uses(LevelBlocks) {
+		t.put(idKey(keySet, a.Version), setRow{Published: t.index})
 	}
-	var all signedTargets
-	_ = json.Unmarshal(targets, &all) // no machine installs a set without valid metadata
-	row := setRow{Published: t.index}
-	if signed := all.Signed.Targets[api.TargetPath(a.Name, a.Version)].Custom; signed != nil && signed.Install != nil {
-		row.Restarts = signed.Install.Reboot == api.RebootAlways || signed.Install.Reboot == api.RebootIfNeeded
-	}
-	t.put(idKey(keySet, a.Version), row)
 }
 
 // setsInUse returns the names of the sets whose contents a rule may need, sorted.
@@ -139,7 +130,7 @@ func (t *tx) forgetSets() {
 			t.delete(idKey(keySet, name))
 			delete(x.sets, name)
 		case t.now.Sub(a.PublishedAt) > describedFor:
-			t.put(idKey(keySet, name), setRow{Published: s.row.Published, Restarts: s.row.Restarts})
+			t.put(idKey(keySet, name), setRow{Published: s.row.Published})
 			delete(x.sets, name)
 		}
 	}
