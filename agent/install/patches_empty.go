@@ -48,9 +48,10 @@ func (p *patchInstaller) skipEmpty(ctx context.Context, job *Job, plan *patchset
 	return nil
 }
 
-// keepEarlier makes the earlier set the current one again after a success without packages, so that it keeps its rollback.
+// keepEarlier makes the earlier set the current one again after a set without packages, so that it keeps its rollback.
+// That matters most after a failure: the restart has then started what the earlier set installed.
 func (p *patchInstaller) keepEarlier(job *Job) error {
-	if job.Stays == "" || job.Cause != nil {
+	if job.Stays == "" {
 		return nil
 	}
 	return p.store.SwitchTo(job.New.Name, job.Stays)

@@ -99,6 +99,22 @@ func TestEmptyPlanRestartsOnlyIfOwedAndKeepsTheRollback(t *testing.T) {
 	require.Equal(t, allOld, b.packages(t))
 }
 
+func TestFailureAfterAnOwedRestartKeepsTheRollback(t *testing.T) {
+	b := newShopBox(t)
+	_, err := b.patch(t, "1", "solid")
+	require.NoError(t, err)
+	require.NoError(t, os.MkdirAll(b.Path("system/run"), 0o700))
+	b.set(t, "system/run/reboot-required", "")
+	b.checks = []api.HealthCheck{{Kind: api.CheckCommand, Target: "test -e " + b.Path("system/run/reboot-required")}}
+	for range 2 {
+		_, err = b.patch(t, "2", "solid")
+		require.Error(t, err)
+		require.NotErrorIs(t, err, ErrUnchanged)
+	}
+	require.NoError(t, b.rollBack(t))
+	require.Equal(t, allOld, b.packages(t))
+}
+
 func TestRetryMakesUpForTheRestartThatAFailureLeftOut(t *testing.T) {
 	b := newShopBox(t)
 	b.Offer(t, "fragile", "2.0", namedDeb(t, "fragile", "2.0", "test -e "+b.Path("died")+" || { : >"+b.Path("died")+"; kill -9 $PPID; }"))
