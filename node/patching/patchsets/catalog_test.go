@@ -77,6 +77,11 @@ func TestIndexNamesItsReleases(t *testing.T) {
 	require.Equal(t, []string{"old"}, d.OtherRelease[0].Agents)
 
 	require.Empty(t, named("forky", true).Set.Indexes, "without releases it would apply to all")
+
+	lacks.add("second", "eu", machineWith(trixie), nil)
+	lacks.add("odd", "eu", machineWith(api.OSFacts{ID: "debian", Version: "13", Codename: "forky"}), nil)
+	require.Equal(t, []string{"debian 13"}, named("trixie-security", true).Set.Indexes[0].Releases, "one scan takes no source away")
+	require.Empty(t, named("forky", true).Set.Indexes, "and adds none")
 }
 
 func TestCrossingARelease(t *testing.T) {

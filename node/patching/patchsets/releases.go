@@ -62,19 +62,26 @@ func (p *PatchSets) withinReleases(machines api.Selector, lacks *lacking, frozen
 	return lacks, nil
 }
 
-// releasesOf divides the releases of a source's users into those that its index is for, and the others.
+// releasesOf divides the releases of a source's users into those that its index is for, and the others. If the
+// machines of one release disagree, most decide: a single scan must not take a source away from all of them.
 func releasesOf(index *api.FrozenIndex, s *source, open sources.Open) (own []string, others map[string]api.SkippedSource) {
 	others = map[string]api.SkippedSource{}
 	header := headerOf(index, open)
+	votes := map[string]int{} // for the index, by release
 	for system, agents := range s.systems {
 		release := system.Release()
 		if !crosses(header, system) {
 			own = append(own, release)
+			if canTell(header, system) {
+				votes[release] += len(agents)
+			}
 			continue
 		}
+		votes[release] -= len(agents)
 		reason := fmt.Sprintf("it is for another release, %s %.40s, and the machines run %s", header.Origin, header.Codename, release)
 		others[release] = api.SkippedSource{URL: index.Origins[0], Reason: reason, Agents: agents}
 	}
+	maps.DeleteFunc(others, func(release string, _ api.SkippedSource) bool { return votes[release] > 0 })
 	return slices.DeleteFunc(own, func(release string) bool { return others[release].URL != "" }), others
 }
 
@@ -92,15 +99,18 @@ func headerOf(index *api.FrozenIndex, open sources.Open) *sources.Release {
 	return header
 }
 
+// canTell reports whether a system says enough about itself to be compared with a source.
+func canTell(header *sources.Release, system api.OSFacts) bool {
+	return system.Codename != "" || strings.EqualFold(header.Origin, system.ID)
+}
+
 // crosses reports whether a source is for another release than that of a system. A rolling system has none.
 func crosses(header *sources.Release, system api.OSFacts) bool {
 	switch {
-	case system.Release() == system.ID || header.Codename == "":
+	case system.Release() == system.ID || header.Codename == "" || !canTell(header, system):
 		return false
 	case system.Codename != "":
 		return sources.OtherRelease(header.Origin, header.Codename, system.Codename)
-	case !strings.EqualFold(header.Origin, system.ID):
-		return false
 	case system.ID == "ubuntu": // earlier agents report no codename
 		return cmp.Or(header.Version, system.Version) != system.Version
 	}
