@@ -40,6 +40,13 @@ func (r *run) sendRemainder(ctx context.Context) error {
 		if len(free) == 0 || stopped || r.isUsed(req.Version) {
 			continue
 		}
+		forgotten, err := r.isForgotten(ctx, req.Version)
+		if err != nil {
+			return err
+		}
+		if forgotten {
+			continue
+		}
 		sent, err := r.send(ctx, req, func() (bool, error) {
 			return r.approveRemainder(ctx, req.Version, &ceremony.Base{Name: name, Set: base}, free)
 		})
@@ -51,6 +58,16 @@ func (r *run) sendRemainder(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// isForgotten reports whether a set has no rollout because the cluster has deleted that from its history. A run that
+// is killed leaves a set without one too, but only until the next run.
+func (r *run) isForgotten(ctx context.Context, set string) (bool, error) {
+	if !r.isSigned(set) {
+		return false, nil
+	}
+	sets, err := get[[]api.PatchSetStatus](ctx, r.Client, "/v1/patchsets")
+	return slices.ContainsFunc(sets, func(s api.PatchSetStatus) bool { return s.Version == set && time.Since(s.Approved) > day }), err
 }
 
 // blockedSets returns the sets of the dates on which one of the policy's rollouts has caused a block or waits for one,

@@ -1,0 +1,73 @@
+package policy
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+	"redflag/publish/ceremony"
+	"redflag/trust"
+)
+
+// rig is a run of the policy "daily" with a node that gives fixed answers. Any other request fails the test.
+type rig struct {
+	*run
+
+	answers  map[string]any // by path
+	today    string         // the name of a signed set with curl and sudo
+	packages []api.PatchPackage
+}
+
+func newRig(t *testing.T) *rig {
+	t.Helper()
+	r := &rig{answers: map[string]any{"/v1/patchsets/blocks": []api.PatchBlock{}}}
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+		answer, ok := r.answers[req.URL.Path]
+		if !ok {
+			t.Errorf("unexpected request %s %s", req.Method, req.URL)
+			http.NotFound(w, req)
+			return
+		}
+		body, _ := json.Marshal(answer)
+		w.Write(body)
+	}))
+	t.Cleanup(node.Close)
+	client := &api.Client{HTTP: node.Client(), Servers: []string{node.URL}}
+	approval := &ceremony.Approval{Client: client, Machines: api.Selector{All: true}}
+	r.run = &run{Runner: &Runner{Client: client}, Policy: &Policy{Name: "daily", Approval: approval}, hasBlocks: true}
+	r.today = r.setOf(time.Now().Format(time.DateOnly))
+	r.packages = []api.PatchPackage{{Name: "curl", Arch: "all", Version: "2"}, {Name: "sudo", Arch: "all", Version: "2"}}
+
+	index := api.FrozenIndex{Content: api.Content{SHA256: strings.Repeat("a", 64), Size: 1, Origins: []string{"http://deb/InRelease"}}}
+	set := api.PatchSet{Policy: r.Name, Indexes: []api.FrozenIndex{index}, Packages: r.packages}
+	payload, err := json.Marshal(set)
+	require.NoError(t, err)
+	target := trust.Target{Length: int64(len(payload)), SHA256: fmt.Sprintf("%x", sha256.Sum256(payload))}
+	r.signed.Targets = map[string]trust.Target{api.TargetPath(api.PatchesArtifact, r.today): target}
+	r.answers["/v1/payloads/"+target.SHA256] = set
+	return r
+}
+
+// signRemainder blocks sudo, and returns the name of a remainder that is signed, and has no rollout.
+func (r *rig) signRemainder(age time.Duration) string {
+	r.answers["/v1/patchsets/blocks"] = []api.PatchBlock{{Set: r.today, Versions: []api.PackageVersion{r.packages[1].PackageVersion()}}}
+	rest := r.extraSetOf(r.today, "rest", "[{curl all 2}] []")
+	r.signed.Targets[api.TargetPath(api.PatchesArtifact, rest)] = trust.Target{}
+	r.answers["/v1/patchsets"] = []api.PatchSetStatus{{Version: rest, Approved: time.Now().Add(-age)}}
+	return rest
+}
+
+func TestRemainderIsNotRepeatedOnceItsRolloutIsForgotten(t *testing.T) {
+	r := newRig(t)
+	r.signRemainder(31 * day)
+	require.NoError(t, r.sendRemainder(t.Context()))
+	require.Empty(t, r.out.Remainder)
+}
