@@ -71,3 +71,21 @@ func TestRemainderIsNotRepeatedOnceItsRolloutIsForgotten(t *testing.T) {
 	require.NoError(t, r.sendRemainder(t.Context()))
 	require.Empty(t, r.out.Remainder)
 }
+
+func TestKeptBackPackageDoesNotRepeatARunningSet(t *testing.T) {
+	r := newRig(t)
+	repeated := func(state api.RolloutState, version string) string {
+		r.rollouts = []api.Rollout{{ID: r.today, Version: r.today, Selector: r.Approval.Machines, State: state, Counts: map[api.State]int{api.StateKeptBack: 1}}}
+		d := &ceremony.Draft{}
+		d.Set.Packages = []api.PatchPackage{{Name: "curl", Arch: "all", Version: version}}
+		d.Pending = []api.PatchPending{{Agents: 1}}
+		rollout, err := r.repeated(t.Context(), d)
+		require.NoError(t, err)
+		return rollout
+	}
+	require.Equal(t, r.today, repeated(api.RolloutRunning, "2"))
+	require.Empty(t, repeated(api.RolloutRunning, "3"))
+	require.Empty(t, repeated(api.RolloutDone, "2"))
+	r.answers["/v1/patchsets/blocks"] = []api.PatchBlock{{Waiting: []string{r.today}}}
+	require.Empty(t, repeated(api.RolloutRunning, "2"))
+}

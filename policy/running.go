@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/blocked"
 	"redflag/internal/waits"
 	"redflag/publish/ceremony"
 )
@@ -24,7 +25,7 @@ func (r *run) repeated(ctx context.Context, d *ceremony.Draft) (rollout string, 
 		return r.repeatedWithoutBlocks(ctx, d), nil
 	}
 	if !isComing(d) {
-		return "", nil
+		return r.keptBackIn(ctx, d)
 	}
 	upcoming, err := get[api.Upcoming](ctx, r.Client, "/v1/upcoming?"+url.Values{"select": r.terms(), "within": {waits.Horizon.String()}}.Encode())
 	if err != nil {
@@ -40,6 +41,38 @@ func (r *run) repeated(ctx context.Context, d *ceremony.Draft) (rollout string, 
 		return "", err
 	}
 	return rollout, nil
+}
+
+// keptBackIn returns a running rollout of the policy that has all of a draft, and of which machines have kept something
+// back, or "". These machines get their next try when it has ended, or one pinned package would repeat it on each date.
+func (r *run) keptBackIn(ctx context.Context, d *ceremony.Draft) (rollout string, err error) {
+	for _, o := range r.rollouts {
+		onlyKeptBack := o.Counts[api.StateKeptBack] > 0 && o.Failures() == 0
+		if o.State != api.RolloutRunning || !onlyKeptBack || o.Selector.String() != r.Approval.Machines.String() {
+			continue
+		}
+		set, err := r.readSet(ctx, o.Version)
+		if err != nil || !hasAll(set, d) {
+			continue
+		}
+		blocks, err := blocked.List(ctx, r.Client, r.terms()...)
+		if err != nil {
+			return "", err
+		}
+		if !slices.ContainsFunc(blocks, func(b api.PatchBlock) bool { return slices.Contains(b.Waiting, o.ID) }) {
+			return o.ID, nil
+		}
+	}
+	return "", nil
+}
+
+// hasAll reports whether a set has all that a draft would install.
+func hasAll(set *api.PatchSet, d *ceremony.Draft) bool {
+	has := map[api.PackageVersion]bool{}
+	for _, p := range set.Packages {
+		has[p.PackageVersion()] = true
+	}
+	return !slices.ContainsFunc(wanted(d), func(i int) bool { return !has[d.Set.Packages[i].PackageVersion()] })
 }
 
 // arrival returns the change with which running sets bring the last update of a draft to the last machine.

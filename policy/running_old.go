@@ -17,14 +17,7 @@ func (r *run) repeatedWithoutBlocks(ctx context.Context, draft *ceremony.Draft) 
 	}
 	last := &r.rollouts[0]
 	set, err := r.readSet(ctx, last.Version)
-	if err != nil {
-		return ""
-	}
-	has := map[api.PackageVersion]bool{}
-	for _, p := range set.Packages {
-		has[p.PackageVersion()] = true
-	}
-	if slices.ContainsFunc(wanted(draft), func(i int) bool { return !has[draft.Set.Packages[i].PackageVersion()] }) {
+	if err != nil || !hasAll(set, draft) {
 		return ""
 	}
 	takenBack := last.State == api.RolloutCancelled || last.State == api.RolloutDone && last.Reason != ""
