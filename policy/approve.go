@@ -53,8 +53,12 @@ func (r *run) approve(ctx context.Context, set string) (approved bool, err error
 	return true, r.sign(ctx, approval, draft, set)
 }
 
-// sign has machines rehearse a draft, and publishes it.
+// sign has machines rehearse a draft, and publishes it. A preview only shows it.
 func (r *run) sign(ctx context.Context, approval *ceremony.Approval, draft *ceremony.Draft, set string) (err error) {
+	if r.dry {
+		r.Show(draft, nil)
+		return nil
+	}
 	var rehearsal *ceremony.Rehearsal
 	if approval.Within > 0 {
 		rehearsal, err = approval.Rehearse(ctx, draft)

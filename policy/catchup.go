@@ -14,7 +14,8 @@ import (
 // catchUp brings the machines that have enrolled or returned to the policy's last patch day, with one set.
 func (r *run) catchUp(ctx context.Context) error {
 	last, err := r.patchDay(ctx)
-	if err == nil && r.Scan && len(last.Unscanned) > 0 {
+	scans := r.Scan && !r.dry
+	if err == nil && scans && len(last.Unscanned) > 0 {
 		id := "scan-" + r.extraSetOf(last.Set, "late", fmt.Sprint(last.Unscanned))
 		if err := r.scan(ctx, id, api.Selector{Agents: last.Unscanned}); err != nil {
 			return err
@@ -28,6 +29,9 @@ func (r *run) catchUp(ctx context.Context) error {
 		if err := r.sendCatchUp(ctx, last.Set, late); err != nil {
 			return err
 		}
+	}
+	if r.dry {
+		return nil
 	}
 	return r.Client.Do(ctx, http.MethodPost, "/v1/patchsets/days/"+url.PathEscape(last.Rollout)+"/seen", api.SeenLateRequest{Agents: last.Late}, nil)
 }

@@ -39,7 +39,7 @@ type Outcome struct {
 	// Set names the patch set and the rollout that the result is about.
 	Set string `json:"set,omitempty"`
 	// Remainder and CatchUp name the extra sets that the run has rolled out: the rest of a blocked set, and the set for
-	// machines that have enrolled or returned since the last patch day.
+	// machines that have enrolled or returned since the last patch day. A preview names those that a run would roll out.
 	Remainder string `json:"remainder,omitempty"`
 	CatchUp   string `json:"catch_up,omitempty"`
 	// Renewed is the role whose signature the run has renewed, and Withdrawn has the old sets that it has withdrawn.
@@ -79,6 +79,8 @@ type run struct {
 	rollouts []api.Rollout        // of the policy's sets, without follow-ups, the newest first
 	// hasBlocks is false until all nodes are upgraded to protocol.LevelBlocks.
 	hasBlocks bool
+	// dry is set for a preview.
+	dry bool
 }
 
 func (r *Runner) newRun(p *Policy) *run {
@@ -97,6 +99,7 @@ func (r *Runner) Run(ctx context.Context, p *Policy) (Outcome, error) {
 // Preview returns where a valid policy stands, and what it would approve now. It signs nothing, and commands no machine.
 func (r *Runner) Preview(ctx context.Context, p *Policy) (Outcome, *ceremony.Draft, error) {
 	one := r.newRun(p)
+	one.dry = true
 	status, err := trustStatus(ctx, r.Client)
 	if err != nil {
 		return one.out, nil, err
@@ -106,9 +109,7 @@ func (r *Runner) Preview(ctx context.Context, p *Policy) (Outcome, *ceremony.Dra
 	if err == nil {
 		err = one.readRole(ctx, status, targets)
 	}
-	if err != nil {
-		r.Warn(warning(err))
-	}
+	one.warnOf(err)
 	if err := one.readRollouts(ctx); err != nil {
 		return one.out, nil, err
 	}
@@ -116,11 +117,27 @@ func (r *Runner) Preview(ctx context.Context, p *Policy) (Outcome, *ceremony.Dra
 	if one.isDone() {
 		one.out.Result = NotDue
 	}
-	if err := one.checkStops(); err != nil {
+	one.warnOf(one.checkStops())
+	draft, err := p.approvalFrom(nil).Draft(ctx)
+	if err == nil && one.hasBlocks && one.out.Result != Stopped {
+		one.previewExtras(ctx, draft)
+	}
+	return one.out, draft, err
+}
+
+// previewExtras shows the extra sets of the next run. draft is what that would approve if a date is due.
+func (r *run) previewExtras(ctx context.Context, draft *ceremony.Draft) {
+	r.warnOf(r.catchUp(ctx))
+	if r.out.Result == NotDue || isComing(draft) {
+		r.warnOf(r.sendRemainder(ctx))
+	}
+}
+
+// warnOf warns of an error, unless it is nil.
+func (r *run) warnOf(err error) {
+	if err != nil {
 		r.Warn(warning(err))
 	}
-	draft, err := p.approvalFrom(nil).Draft(ctx)
-	return one.out, draft, err
 }
 
 func (r *run) run(ctx context.Context) error {
@@ -218,6 +235,9 @@ func (r *run) send(ctx context.Context, req api.CreateRolloutRequest, approve fu
 		if err != nil || !approved {
 			return false, err
 		}
+	}
+	if r.dry {
+		return true, nil
 	}
 	if err := r.awaitRegions(ctx, req.Version); err != nil {
 		return false, err

@@ -89,3 +89,21 @@ func TestKeptBackPackageDoesNotRepeatARunningSet(t *testing.T) {
 	r.answers["/v1/patchsets/blocks"] = []api.PatchBlock{{Waiting: []string{r.today}}}
 	require.Empty(t, repeated(api.RolloutRunning, "2"))
 }
+
+func TestPreviewNamesExtraSetsAndChangesNothing(t *testing.T) {
+	r := newRig(t)
+	r.dry = true
+	r.Scan = true
+	r.Warn = func(message, _ string) { t.Error(message) }
+	rest := r.signRemainder(time.Hour)
+	late := r.extraSetOf(r.today, "late", r.today+"[spare]")
+	r.signed.Targets[api.TargetPath(api.PatchesArtifact, late)] = trust.Target{}
+	r.answers["/v1/patchsets/days"] = []api.PatchDay{{Set: r.today, Rollout: r.today, Late: []string{"spare"}, Unscanned: []string{"laptop"}}}
+	r.previewExtras(t.Context(), &ceremony.Draft{})
+	require.Equal(t, Outcome{Remainder: rest, CatchUp: late}, r.out)
+
+	shown := 0
+	r.Show = func(*ceremony.Draft, *ceremony.Rehearsal) { shown++ }
+	require.NoError(t, r.sign(t.Context(), r.Approval, &ceremony.Draft{}, late), "it needs no key")
+	require.Equal(t, 1, shown)
+}

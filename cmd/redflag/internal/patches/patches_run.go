@@ -173,12 +173,17 @@ func (r *policyReport) print(cmd *cobra.Command, runner *policy.Runner) {
 		say("approved " + r.Set + ", and created its rollout: redflag rollout show " + r.Set)
 	case policy.Stopped: // an error or a warning says so
 	}
-	if r.CatchUp != "" {
-		say("approved a catch-up for late machines, and created its rollout: redflag rollout show " + r.CatchUp)
+	sayExtra := func(what, set string) {
+		switch {
+		case set == "":
+		case r.Draft != nil:
+			say("the next run would approve " + what + ": " + set)
+		default:
+			say("approved " + what + ", and created its rollout: redflag rollout show " + set)
+		}
 	}
-	if r.Remainder != "" {
-		say("approved the rest of a blocked set, and created its rollout: redflag rollout show " + r.Remainder)
-	}
+	sayExtra("a catch-up for late machines", r.CatchUp)
+	sayExtra("the rest of a blocked set", r.Remainder)
 	if len(r.Withdrawn) > 0 {
 		say("withdrew " + strings.Join(r.Withdrawn, ", "))
 	}
