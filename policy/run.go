@@ -157,7 +157,19 @@ func (r *run) run(ctx context.Context) error {
 	errLate := r.catchUp(ctx)
 	errDate := r.dealOnce(ctx)
 	errRest := r.sendRemainder(ctx)
-	return cmp.Or(errDate, errLate, errRest)
+	return r.firstOf(errDate, errLate, errRest)
+}
+
+// firstOf returns the first error that is not nil, and warns of the others.
+func (r *run) firstOf(errs ...error) (first error) {
+	for _, err := range errs {
+		if first == nil {
+			first = err
+		} else {
+			r.warnOf(err)
+		}
+	}
+	return first
 }
 
 // dealOnce deals with the last date, unless an earlier run has finished that.
@@ -191,13 +203,15 @@ func (r *run) readRollouts(ctx context.Context) error {
 	return err
 }
 
+// afterStop is the hint for a stopped rollout. Resume comes last, because it sends the set to further machines.
+const afterStop = "redflag rollout show %s; then name the bad package with except: and roll the set back or abort it, or resume it if it is safe"
+
 // checkStops returns an error while a rollout of the policy is paused. A halt only blocks versions, if the cluster can do that.
 func (r *run) checkStops() error {
 	for _, o := range r.rollouts {
 		if o.State == api.RolloutPaused || o.State == api.RolloutHalted && !r.hasBlocks {
 			r.out.Result, r.out.Set = Stopped, o.Version
-			return api.Errorf(api.CodeConflict, "nothing starts while rollout %s is %s", o.ID, o.State).
-				WithHint("redflag rollout show %s; then resume it, or leave out the bad package with except: and abort it or roll it back", o.ID)
+			return api.Errorf(api.CodeConflict, "nothing starts while rollout %s is %s", o.ID, o.State).WithHint(afterStop, o.ID)
 		}
 	}
 	return nil
