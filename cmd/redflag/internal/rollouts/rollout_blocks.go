@@ -3,6 +3,7 @@ package rollouts
 import (
 	"cmp"
 	"fmt"
+	"io"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -45,11 +46,37 @@ func sayReleased(resume *cobra.Command) {
 		if err := run(cmd, args); err != nil || cli.WantsJSON(cmd) {
 			return err
 		}
-		for _, b := range before {
-			if b.Rollout == args[0] {
-				fmt.Fprintf(cmd.OutOrStdout(), "released, so that any set may install them: %s\n", blocked.Versions(b, cli.SomeVersions))
-			}
+		before = slices.DeleteFunc(before, func(b api.PatchBlock) bool { return b.Rollout != args[0] })
+		if len(before) > 0 {
+			printReleased(cmd.OutOrStdout(), before, cli.Blocks(cmd))
 		}
 		return nil
 	})
+}
+
+// printReleased says what has become of the versions of resumed blocks. Another stop may block them too, and an operator
+// with a scope releases them only there.
+func printReleased(out io.Writer, resumed, remaining []api.PatchBlock) {
+	held := map[api.PackageVersion]bool{}
+	for _, b := range remaining {
+		for _, v := range b.Versions {
+			held[v] = true
+		}
+	}
+	var free, still api.PatchBlock
+	for _, b := range resumed {
+		for _, v := range b.Versions {
+			if held[v] {
+				still.Versions = append(still.Versions, v)
+			} else {
+				free.Versions = append(free.Versions, v)
+			}
+		}
+	}
+	if len(free.Versions) > 0 {
+		fmt.Fprintf(out, "released, so that any set may install them: %s\n", blocked.Versions(free, cli.SomeVersions))
+	}
+	if len(still.Versions) > 0 {
+		fmt.Fprintf(out, "still blocked, by another stop or for other machines: %s\n  see why: redflag patches sets\n", blocked.Versions(still, cli.SomeVersions))
+	}
 }

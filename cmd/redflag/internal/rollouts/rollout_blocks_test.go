@@ -1,0 +1,17 @@
+package rollouts
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+)
+
+func TestResumeNamesWhatStaysBlocked(t *testing.T) {
+	versions := []api.PackageVersion{{Name: "curl", Version: "2"}, {Name: "sudo", Version: "2"}}
+	var out strings.Builder
+	printReleased(&out, []api.PatchBlock{{Versions: versions}}, []api.PatchBlock{{Versions: versions[1:]}})
+	require.Regexp(t, `^released, .*: curl 2\nstill blocked, .*: sudo 2\n`, out.String())
+}
