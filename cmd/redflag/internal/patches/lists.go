@@ -1,6 +1,13 @@
 package patches
 
-import "regexp"
+import (
+	"fmt"
+	"regexp"
+
+	"github.com/spf13/cobra"
+
+	"redflag/cmd/redflag/internal/cli"
+)
 
 // listItem matches a name or a pattern. A comma between brackets is part of the pattern.
 var listItem = regexp.MustCompile(`(\[[^\]\s]*\]|[^,\s\pZ])+`)
@@ -16,4 +23,10 @@ func splitLists(values []string) (names []string) {
 		names = append(names, items...)
 	}
 	return names
+}
+
+func warnUnmatched(cmd *cobra.Command, patterns []string) {
+	for _, pattern := range patterns {
+		cli.Warn(cmd, fmt.Sprintf("%.130q matches no package of these machines", pattern), "check the spelling with redflag packages; a pattern matches whole names, as in 'linux-image*'")
+	}
 }

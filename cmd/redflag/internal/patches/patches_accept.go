@@ -1,7 +1,9 @@
 package patches
 
 import (
+	"context"
 	"net/http"
+	"net/url"
 	"strconv"
 	"strings"
 	"time"
@@ -70,7 +72,29 @@ func accept(cmd *cobra.Command, packages, to []string, reason, until string) err
 	if err != nil {
 		return cli.WrongUsage(err)
 	}
-	return cli.Send(cmd, http.MethodPost, "/v1/acceptances", req, func(a api.Acceptance) error { return printAcceptances(cmd, a) })
+	client, err := cli.Connect(cmd)
+	if err != nil {
+		return err
+	}
+	var made api.Acceptance
+	if err := client.Do(api.WithCorrelation(cmd.Context(), ""), http.MethodPost, "/v1/acceptances", req, &made); err != nil {
+		return err
+	}
+	warnUnmatched(cmd, notInstalled(cmd.Context(), client, req.Selector, req.Packages))
+	return cli.Print(cmd, made, func(a api.Acceptance) error { return printAcceptances(cmd, a) })
+}
+
+// notInstalled returns the patterns of which the node knows that they match no package of the machines.
+func notInstalled(ctx context.Context, client *api.Client, machines api.Selector, patterns []string) (unmatched []string) {
+	for _, pattern := range patterns {
+		var list api.PackageList
+		query := url.Values{"select": strings.Fields(machines.String()), "name": {pattern}}
+		err := client.Do(ctx, http.MethodGet, "/v1/packages?"+query.Encode(), nil, &list)
+		if err == nil && list.Reported > 0 && len(list.Items) == 0 {
+			unmatched = append(unmatched, pattern)
+		}
+	}
+	return unmatched
 }
 
 func printAcceptances(cmd *cobra.Command, all ...api.Acceptance) error {

@@ -85,9 +85,7 @@ func (p *preview) printNotes(cmd *cobra.Command) {
 			cli.Warn(cmd, fmt.Sprintf(w.text, w.names), w.next)
 		}
 	}
-	for _, pattern := range p.Unmatched {
-		cli.Warn(cmd, fmt.Sprintf("%.130q matches no package of these machines", pattern), "check the spelling with redflag packages; a pattern matches whole names, as in 'linux-image*'")
-	}
+	warnUnmatched(cmd, p.Unmatched)
 	if p.Unscanned > 0 {
 		cli.Warn(cmd, "never scanned: "+machines(p.Unscanned), "redflag rollout create --kind scan --to all")
 	}

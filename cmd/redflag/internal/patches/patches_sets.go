@@ -11,6 +11,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/blocked"
 )
 
 // listedSet is a patch set with the blocks that its stops have caused.
@@ -46,10 +47,20 @@ func listSets(cmd *cobra.Command) error {
 		}
 	}
 	if cli.WantsJSON(cmd) {
+		warnOfUnlisted(cmd, sets, blocks)
 		return cli.PrintJSON(cmd.OutOrStdout(), sets)
 	}
 	err := cli.PrintTable(cmd.OutOrStdout(), "No patch sets. Approve one with: redflag patches approve",
 		[]string{"SET", "PACKAGES", "SIZE", "APPROVED", "REGION", "FILES", "PROBLEM", "BY"}, rows)
 	cli.PrintBlocks(cmd, blocks, math.MaxInt)
 	return err
+}
+
+// warnOfUnlisted names the blocks for which the JSON has no place: scripts take each of its elements for an approved set.
+func warnOfUnlisted(cmd *cobra.Command, sets []listedSet, blocks []api.PatchBlock) {
+	for _, b := range blocks {
+		if !slices.ContainsFunc(sets, func(s listedSet) bool { return s.Version == b.Set }) {
+			cli.Warn(cmd, b.Set+" is not listed, and blocks "+blocked.Versions(b, cli.SomeVersions), "redflag patches --json has all blocks of missing updates")
+		}
+	}
 }
