@@ -41,6 +41,9 @@ func TestDashboard(t *testing.T) {
 	b.fill("Spare disk space", "1500")
 	b.see("--to all --wave 1000 ")
 	b.see("--gate disk=1500GiB")
+	b.see("--success-threshold 100 --max-failure-ratio 10 ")
+	b.refill("Open the next wave at", "75")
+	b.see("--success-threshold 75 --max-failure-ratio 25 ")
 
 	b.installs(m)
 	b.pausesAndResumes(m, procs["kiosk-1"])

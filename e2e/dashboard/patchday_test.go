@@ -33,7 +33,7 @@ func TestPatchDay(t *testing.T) {
 	b.open("/")
 	b.fill("Credential", operatorKey(m)+kb.Enter)
 
-	b.scansAndAllows(source)
+	b.scansAndAllows(source.Host)
 	b.labelsCanary(canary)
 	b.setsWindow(till, day.Format(time.DateOnly), opens)
 	b.approvesAndRollsOut(opens)
@@ -44,16 +44,18 @@ func TestPatchDay(t *testing.T) {
 	b.acceptsAndReports(m)
 	b.restarts(canary)
 	b.plansForManySites()
+	b.haltsAndReleases(m, canary, source)
+	b.readsStandInsAndAbsence(m)
 	b.requireQuiet()
 }
 
-// shopMachines returns two machines that lack two security updates, and the host of their source, which is not
+// shopMachines returns two machines that lack two security updates, and their source, which is not
 // allowed yet. The machine till has one of the packages on hold.
-func shopMachines(m *harness.Mesh) (canary, till *harness.PrivateRoot, host string) {
+func shopMachines(m *harness.Mesh) (canary, till *harness.PrivateRoot, s harness.PatchSource) {
 	canary, till = harness.NewPrivateRootOf(m), harness.NewPrivateRootOf(m)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(m.T, err)
-	s := harness.PatchSource{AptSource: harness.NewAptSource(m.T, ln)}
+	s = harness.PatchSource{AptSource: harness.NewAptSource(m.T, ln)}
 	release := func(version string) {
 		for _, name := range []string{"shop", "scale"} {
 			log := name + " (1.0) stable; urgency=low\n"
@@ -74,7 +76,7 @@ func shopMachines(m *harness.Mesh) (canary, till *harness.PrivateRoot, host stri
 	release("2.0")
 	canary.Must("apt-get -q update")
 	till.Must("apt-get -q update && apt-mark hold scale")
-	return canary, till, s.Host
+	return canary, till, s
 }
 
 func (b *browser) scansAndAllows(source string) {

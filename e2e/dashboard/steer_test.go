@@ -18,6 +18,13 @@ import (
 // here is the last part of the page's path: the id of what it shows.
 func (b *browser) here() string { return b.eval(`location.pathname.split("/").pop()`) }
 
+// seePrimary waits until the page has one primary button, with this name.
+func (b *browser) seePrimary(name string) {
+	b.t.Helper()
+	const names = `[...document.querySelectorAll('main .mantine-Button-root[data-variant="filled"]')].map(e => e.innerText.trim()).join()`
+	b.until("the primary button is "+name, names+` === "`+name+`"`)
+}
+
 // pausesAndResumes rolls out in waves, of which the first one waits for a
 // machine that is off, and steers that in the browser.
 func (b *browser) pausesAndResumes(m *harness.Mesh, first *harness.Proc) {
@@ -39,6 +46,7 @@ func (b *browser) pausesAndResumes(m *harness.Mesh, first *harness.Proc) {
 	b.click("Pause…")
 	b.confirm("Pause")
 	b.see("The rollout is paused")
+	b.seePrimary("Resume…")
 	paused := harness.Rollout{ID: b.here()}
 
 	first.Start()
@@ -82,6 +90,8 @@ func (b *browser) failsAndRetries(m *harness.Mesh) {
 
 	m.Run("rollout", "create", "guarded@1.0.0", "--to", "agent:kiosk-3,kiosk-4", "--wave", "1", "--no-retry", "--rollout-id", "halts")
 	b.open("/rollouts/halts")
+	b.see("First look at the failure, then roll back")
+	b.seePrimary("See why")
 	b.see("Resume…")
 	b.see("Retry failed…") // although a wave is left
 	b.click("Abort…")

@@ -107,6 +107,7 @@ export interface Rollout {
   regions?: RegionCounts[]; transfer: Transfer;
   plan: Plan; expires_at?: string; renews?: boolean; reason?: string; rollback_of?: string; retry_of?: string; follow_up_of?: string;
   offline?: number; waiting?: string; wait?: Wait; lost?: number; unwell?: number; soaking?: number; soak_until?: string; ready?: number; concerns?: Concern[];
+  cause?: string; absent?: number; stand_ins?: string[];
   wave: number; waves: number; released: number; open_wave: WaveCounts;
 }
 export interface Concern { agent_id: string; kind: string; since: string; summary: string }
@@ -215,6 +216,12 @@ export interface PatchResult { installed: number; kept?: KeptPackage[]; failed?:
 export interface PatchSetStatus {
   version: string; packages: number; bytes: number; approved: string; by?: string;
   regions: { region: string; here: number; total: number; problem?: string }[];
+}
+export interface PackageVersion { name: string; arch: string; version: string }
+/** PatchBlock has the suspect versions of a stopped patch set. Its failure is that of the first agent, and waiting lists rollouts. */
+export interface PatchBlock {
+  id: string; rollout: string; set: string; policy?: string; cause: string; since: string; reason?: string; agents?: string[]; failure?: string;
+  versions: PackageVersion[]; scope?: Selector; released?: Selector[]; waiting?: string[]; missing: boolean; security: boolean;
 }
 
 export interface Package { kind: string; name: string; version: string; arch?: string; source?: string }

@@ -1,4 +1,4 @@
-import { Button, Group, SimpleGrid, Text } from '@mantine/core';
+import { Button, Group, SimpleGrid, Stack, Text } from '@mantine/core';
 import { useQuery } from '@tanstack/react-query';
 import { Link, useNavigate } from '@tanstack/react-router';
 import type { ReactNode } from 'react';
@@ -10,6 +10,7 @@ import { agentRoute } from '../router';
 import { agentState } from '../ui/agents';
 import { Ago } from '../ui/Ago';
 import { PartBar } from '../ui/Bar';
+import { WillBlock } from '../ui/Blocks';
 import { Card, Facts } from '../ui/Card';
 import { CopyCli, CopyIcon } from '../ui/Cli';
 import { useNow } from '../ui/clock';
@@ -168,7 +169,12 @@ function RollBack({ agent, installed: i }: { agent: Agent; installed: Installed 
     <ConfirmButton
       bounded size="compact-xs" title={`Roll back ${i.name} on ${agent.id}?`} action="Roll back 1 agent" danger
       cli={`redflag rollout create ${i.name} --rollback --to agent:${agent.id}`}
-      body={<Text size="sm">This affects one machine: {agent.id} in {agent.region} returns from {plain(i.version)} to “{plain(i.previous ?? '')}” after its next poll.</Text>}
+      body={(
+        <Stack gap="xs">
+          <Text size="sm">This affects one machine: {agent.id} in {agent.region} returns from {plain(i.version)} to “{plain(i.previous ?? '')}” after its next poll.</Text>
+          {i.name === 'patches' && <WillBlock where="on this machine" />}
+        </Stack>
+      )}
       onConfirm={async (id) => {
         await call('POST', '/v1/rollouts', { id, kind: 'rollback', artifact: i.name, selector: { agents: [agent.id] } });
         await navigate({ to: '/rollouts/$id', params: { id } });

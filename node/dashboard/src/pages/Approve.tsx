@@ -9,6 +9,7 @@ import { approveRoute } from '../router';
 import { Card } from '../ui/Card';
 import { Command } from '../ui/Cli';
 import { Denied } from '../ui/Denied';
+import { splitList } from '../ui/format';
 import { Page } from '../ui/Page';
 import { parseTerms } from '../ui/Selectors';
 import { ProblemNote } from '../ui/Settled';
@@ -21,8 +22,6 @@ function nextVersion(taken: string[]): string {
   const numbers = taken.filter((v) => v === month || v.startsWith(`${month}.`)).map((v) => Number.parseInt(v.slice(month.length + 1), 10) || 0);
   return numbers.length === 0 ? month : `${month}.${Math.max(...numbers) + 1}`;
 }
-
-const split = (text: string) => text.split(/[\s,]+/).filter((t) => t !== '');
 
 /** Approve selects updates by a rule, and has "redflag dashboard" rehearse and sign them. */
 export function Approve() {
@@ -38,8 +37,8 @@ export function Approve() {
     version: text.version.trim() || nextVersion(taken),
     flags: {
       ...Object.fromEntries(on.map((name) => [name, ['true']])),
-      to: parseTerms(text.to), from: parseTerms(text.from), only: split(text.only), except: split(text.except),
-      cve: split(text.cve), 'older-than': text.older.trim() ? [text.older.trim()] : [], 'allow-remove': split(text.remove), reboot: [reboot], check: checks,
+      to: parseTerms(text.to), from: parseTerms(text.from), only: splitList(text.only), except: splitList(text.except),
+      cve: splitList(text.cve), 'older-than': text.older.trim() ? [text.older.trim()] : [], 'allow-remove': splitList(text.remove), reboot: [reboot], check: checks,
     },
   };
   const show = (preview?: string) => navigate({ search: (s) => ({ ...s, preview }) });

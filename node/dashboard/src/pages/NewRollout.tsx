@@ -7,6 +7,7 @@ import { call } from '../api/client';
 import { queries } from '../api/queries';
 import { useMay, useOperator } from '../auth/session';
 import { newRolloutRoute } from '../router';
+import { WillBlock } from '../ui/Blocks';
 import { Card } from '../ui/Card';
 import { Command } from '../ui/Cli';
 import { ConfirmButton } from '../ui/Confirm';
@@ -108,6 +109,7 @@ export function NewRollout() {
                       {req.kind === 'rollback' && !plan.no_turns && ' It keeps the turns of the install, unless it has its own.'}
                       {plan.expiry && ` It expires after ${plan.expiry}.`}
                     </Text>
+                    {req.kind === 'rollback' && req.artifact === 'patches' && <WillBlock where="on these machines" />}
                     {price.data && (priced ? <PriceSummary price={price.data} /> : <Warnings price={price.data} />)}
                     {price.data && <Forecast price={price.data} />}
                   </Stack>

@@ -6,6 +6,7 @@ import { queries } from '../api/queries';
 import type { PatchList } from '../api/types';
 import { useMay } from '../auth/session';
 import { Ago } from '../ui/Ago';
+import { Blocks } from '../ui/Blocks';
 import { Stat } from '../ui/Card';
 import { CopyCli } from '../ui/Cli';
 import { Filter } from '../ui/Filter';
@@ -47,6 +48,8 @@ export function Patches() {
         <Tabs.Panel value={tab}>
           <Stack gap="sm">
             {(tab !== 'sets' || select !== undefined) && <Filters />}
+            {tab === 'missing' && <Blocks select={terms} only={(b) => b.missing || b.waiting !== undefined} />}
+            {tab === 'sets' && <Blocks select={terms} only={() => true} />}
             {tab === 'missing' && (!view.machines || view.named) && <Updates />}
             {tab === 'missing' && view.machines && <Machines />}
             {tab === 'installed' && <Installed />}

@@ -1,19 +1,20 @@
-import { Alert, Group, Select, SimpleGrid, Stack, Text } from '@mantine/core';
-import { IconAlertTriangle } from '@tabler/icons-react';
+import { Group, Select, SimpleGrid, Stack, Text } from '@mantine/core';
 import { useQueries, useQuery } from '@tanstack/react-query';
 import { Link, useNavigate } from '@tanstack/react-router';
 import type { ReactNode } from 'react';
 import { queries } from '../api/queries';
 import type { Command, Rollout } from '../api/types';
 import { rolloutRoute } from '../router';
+import { AgentLink } from '../ui/AgentLink';
 import { Ago } from '../ui/Ago';
 import { countText, CountsBar, PartBar } from '../ui/Bar';
+import { Blocks } from '../ui/Blocks';
 import { Card, Facts, Stat } from '../ui/Card';
 import { CopyCli } from '../ui/Cli';
 import { CommandTable } from '../ui/CommandTable';
 import { Correlation } from '../ui/Correlation';
 import { Empty } from '../ui/Empty';
-import { bytes, count, fromNodes, isTime, percent, plain, plural, sentence, words } from '../ui/format';
+import { bytes, count, fromNodes, isTime, percent, plain, plural, words } from '../ui/format';
 import { Page } from '../ui/Page';
 import { Pager } from '../ui/Pager';
 import { gateTerms, termTexts, thresholds, WaveTable } from '../ui/Plan';
@@ -26,6 +27,7 @@ import { Table } from '../ui/Table';
 import { windowText } from '../ui/window';
 import { Actions } from './rollout/Actions';
 import { Concerns } from './rollout/Concerns';
+import { Stopped } from './rollout/Stopped';
 
 const states = ['pending', 'leased', 'running', 'succeeded', 'failed', 'timed_out', 'cancelled', 'rolled_back', 'kept_back'];
 
@@ -73,19 +75,13 @@ function Progress({ rollout: r }: { rollout: Rollout }) {
   const t = r.transfer;
   const counts = judged(r);
   const got = t.from_peers + fromNodes(t);
+  const original = r.rollback_of ?? r.follow_up_of ?? r.id;
   return (
     <Stack gap="md">
-      {isStopped(r) && (
-        <Alert color={r.state === 'halted' ? 'red' : 'yellow'} variant="outline" icon={<IconAlertTriangle size={18} />} title={r.state === 'halted' ? 'The rollout has halted' : 'The rollout is paused'} role="alert">
-          <Text size="sm">
-            {r.reason !== undefined && `${sentence(r.reason)} `}
-            {works(r) ? 'No further machine begins its change.' : 'Its commands have finished, and no new or returning machine gets its version.'}
-            {r.state === 'halted' ? ' Find out why, then resume it, abort it or roll it back.' : ' Resume it to go on.'}
-          </Text>
-        </Alert>
-      )}
+      {isStopped(r) && <Stopped rollout={r} />}
       {r.concerns && <Concerns concerns={r.concerns} />}
-      {failedCommands(r) > 0 && <Failures id={r.id} />}
+      {failedCommands(r) > (r.absent ?? 0) && <Failures id={r.id} timeouts={(counts.timed_out ?? 0) > 0} />}
+      {r.artifact === 'patches' && <Blocks select={[]} only={(b) => b.rollout === original || (b.waiting ?? []).includes(original)} readOnly={r.partial} />}
       <Card label="Progress">
         <Group justify="space-between" mb={6} gap="xs">
           <Text size="sm" fw={600}>{count(finished(r))} of {plural(r.agents, 'agent')} finished</Text>
@@ -93,6 +89,12 @@ function Progress({ rollout: r }: { rollout: Rollout }) {
         </Group>
         <CountsBar counts={counts} total={r.agents} />
         {r.waiting && r.state === 'running' && <Text size="sm" mt={6}>Waiting for {plain(r.waiting)}</Text>}
+        {r.stand_ins && (
+          <Text size="sm" mt={6} className="rf-break">
+            Stand-ins, which go first with what the canaries could not prove: {r.stand_ins.map((id, i) => <span key={id}>{i > 0 && ', '}<AgentLink id={id} /></span>)}
+          </Text>
+        )}
+        {r.absent !== undefined && <Text size="sm" mt={6}>{plural(r.absent, 'agent')} stayed offline until the command timed out, which is no failure.</Text>}
       </Card>
       <SimpleGrid cols={{ base: 2, md: 4 }} spacing="sm">
         <Stat label="Succeeded" value={count(counts.succeeded ?? 0)} note={percent(counts.succeeded ?? 0, r.agents)} />
@@ -150,9 +152,9 @@ function useFailed(rollout: string): Command[] {
   });
 }
 
-/** Failures groups the failed commands by error class, most frequent first. */
-function Failures({ id }: { id: string }) {
-  const failed = useFailed(id);
+/** Failures groups the failed commands by error class, most frequent first. It leaves out the timeouts if none of them is a failure. */
+function Failures({ id, timeouts }: { id: string; timeouts: boolean }) {
+  const failed = useFailed(id).filter((c) => timeouts || c.state !== 'timed_out');
   const groups = new Map<string, Command[]>();
   for (const c of failed) {
     const key = c.failure?.class ?? 'unknown';

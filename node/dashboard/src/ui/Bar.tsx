@@ -1,21 +1,24 @@
 import { Tooltip } from '@mantine/core';
-import type { CommandState, Counts } from '../api/types';
+import type { CommandState } from '../api/types';
 import { count, percent, words } from './format';
 import { toneOf } from './Status';
 
-const order: CommandState[] = [
-  'succeeded', 'kept_back', 'rolled_back', 'failed', 'timed_out', 'running', 'leased', 'cancelled', 'pending',
+/** ShownCounts can also have the commands that have timed out only because their machines were offline. */
+export type ShownCounts = Partial<Record<CommandState | 'offline', number>>;
+
+const order: (keyof ShownCounts)[] = [
+  'succeeded', 'kept_back', 'rolled_back', 'failed', 'timed_out', 'running', 'leased', 'offline', 'cancelled', 'pending',
 ];
 const fills = { ok: 'rf-fill-ok', warn: 'rf-fill-bad', bad: 'rf-fill-bad', busy: 'rf-fill-busy', calm: 'rf-fill-calm' };
 
 /** countText names the counts. Running commands count as sent: they may be waiting on their machines. */
-export function countText({ running = 0, leased = 0, ...others }: Counts): string {
-  const counts: Counts = { ...others, leased: leased + running };
+export function countText({ running = 0, leased = 0, ...others }: ShownCounts): string {
+  const counts: ShownCounts = { ...others, leased: leased + running };
   return order.filter((s) => (counts[s] ?? 0) > 0).map((s) => `${count(counts[s] ?? 0)} ${words(s)}`).join(', ');
 }
 
 /** CountsBar draws the states of commands as a stacked bar. */
-export function CountsBar({ counts, total }: { counts: Counts; total: number }) {
+export function CountsBar({ counts, total }: { counts: ShownCounts; total: number }) {
   const text = countText(counts) || 'no agents';
   return (
     <Tooltip label={text}>

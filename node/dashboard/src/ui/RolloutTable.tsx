@@ -1,7 +1,7 @@
 import { Link } from '@tanstack/react-router';
-import type { Counts, Rollout } from '../api/types';
+import type { Rollout } from '../api/types';
 import { Ago } from './Ago';
-import { CountsBar } from './Bar';
+import { CountsBar, type ShownCounts } from './Bar';
 import { count, plain, proposal, shortID, words } from './format';
 import { Target } from './Selectors';
 import { Status } from './Status';
@@ -16,6 +16,9 @@ export function rolloutName(r: Pick<Rollout, 'kind' | 'artifact' | 'version'>): 
 export const finished = (r: Rollout) =>
   (r.counts.succeeded ?? 0) + (r.counts.kept_back ?? 0) + (r.counts.failed ?? 0) + (r.counts.cancelled ?? 0) + (r.counts.rolled_back ?? 0) + (r.counts.timed_out ?? 0);
 
+/** assigns tells whether the version of a rollout stays assigned. */
+export const assigns = (r: Pick<Rollout, 'kind'>) => r.kind === 'install' || r.kind === 'update_agent';
+
 export const isStopped = (r: Pick<Rollout, 'state'>) => r.state === 'paused' || r.state === 'halted';
 
 /** goesOn reports whether a rollout runs, or waits for an operator. */
@@ -27,20 +30,21 @@ export const works = (r: Rollout) => goesOn(r) && (r.counts.pending ?? 0) + (r.c
 /** failedCommands counts the agents that a retry would be for. */
 export const failedCommands = (r: Pick<Rollout, 'counts'>) => (r.counts.failed ?? 0) + (r.counts.timed_out ?? 0) + (r.counts.rolled_back ?? 0);
 
-/** failures also counts the agents that are lost, or have failed their soak. */
-export const failures = (r: Pick<Rollout, 'counts' | 'lost' | 'unwell'>) => failedCommands(r) + (r.lost ?? 0) + (r.unwell ?? 0);
+/** failures also counts the agents that are lost, or have failed their soak, but not those that were merely offline. */
+export const failures = (r: Pick<Rollout, 'counts' | 'lost' | 'unwell' | 'absent'>) => failedCommands(r) + (r.lost ?? 0) + (r.unwell ?? 0) - (r.absent ?? 0);
 
-/** judged returns the counts of a rollout with its unwell agents as failed, although their commands have succeeded. */
-export function judged({ counts, unwell = 0 }: Pick<Rollout, 'counts' | 'unwell'>): Counts {
-  const moved = Math.min(unwell, counts.succeeded ?? 0);
-  return moved === 0 ? counts : { ...counts, succeeded: (counts.succeeded ?? 0) - moved, failed: (counts.failed ?? 0) + moved };
+/** judged returns the counts of a rollout with its unwell agents as failed, although their commands have succeeded, and its absent ones as offline. */
+export function judged({ counts, unwell = 0, absent = 0 }: Pick<Rollout, 'counts' | 'unwell' | 'absent'>): ShownCounts {
+  const { succeeded = 0, failed = 0, timed_out: timedOut = 0 } = counts;
+  const moved = Math.min(unwell, succeeded);
+  return { ...counts, succeeded: succeeded - moved, failed: failed + moved, timed_out: timedOut - absent, offline: absent };
 }
 
 /** changed counts the agents that have installed all or a part. */
 export const changed = (r: Pick<Rollout, 'counts'>) => (r.counts.succeeded ?? 0) + (r.counts.kept_back ?? 0);
 
 /** outcome is the state of a rollout, that it waits, or how it failed if it is done. */
-export function outcome(r: Pick<Rollout, 'state' | 'counts' | 'lost' | 'unwell' | 'wait'>): string {
+export function outcome(r: Pick<Rollout, 'state' | 'counts' | 'lost' | 'unwell' | 'absent' | 'wait'>): string {
   if (r.state === 'running' && r.wait) return 'waiting';
   if (r.state !== 'done' || failures(r) === 0) return r.state;
   return changed(r) === (r.unwell ?? 0) ? 'failed' : 'partly_failed';

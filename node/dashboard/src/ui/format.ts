@@ -76,6 +76,9 @@ export const isTime = (t: string | undefined): t is string => t !== undefined &&
 /** shellQuote quotes an argument for a shell. */
 export const shellQuote = (s: string) => (/^[\w@%+=:,./-]+$/.test(s) ? s : `'${s.replaceAll("'", `'\\''`)}'`);
 
+/** splitList splits a list of packages at commas and spaces, as the command line does. A comma between brackets is part of a pattern. */
+export const splitList = (text: string): string[] => text.match(/(?:\[[^\]\s]*\]|[^,\s])+/g) ?? [];
+
 /** spoken has the names of the API that operators know by another word. */
 const spoken = new Map([['leased', 'sent'], ['rehearse_patches', 'rehearsal of updates']]);
 

@@ -53,6 +53,7 @@ const rank = (c: Concern) => (c.event?.state === 'acknowledged' ? 3 : 0) + ['cri
 const ofEvent = (e: FleetEvent): Concern => ({ key: String(e.id), severity: e.severity, what: e.rollout ? e.summary.replace(e.rollout, shortID(e.rollout)) : e.summary, next: nextStep(e), event: e });
 
 function nextStep(e: FleetEvent): ReactNode {
+  if (e.kind === 'updates_blocked' && e.state !== 'resolved') return <Link to="/patches" search={{ tab: 'sets' }} className="rf-link">Show blocked versions</Link>;
   if (e.rollout) return <Link to="/rollouts/$id" params={{ id: e.rollout }} className="rf-link">Show rollout</Link>;
   if (e.site) return <Link to="/sites/$name" params={{ name: e.site }} className="rf-link">Show site</Link>;
   if (e.state === 'resolved') return undefined;

@@ -6,7 +6,7 @@ import { queries } from '../../api/queries';
 import type { Acceptance } from '../../api/types';
 import { Card } from '../../ui/Card';
 import { ConfirmButton } from '../../ui/Confirm';
-import { shellQuote } from '../../ui/format';
+import { shellQuote, splitList } from '../../ui/format';
 import { flags, parseSelector, parseTerms, terms } from '../../ui/Selectors';
 import { Table } from '../../ui/Table';
 
@@ -17,7 +17,7 @@ export function Accept({ name = '', select, ...button }: { name?: string; select
   const [until] = useState(() => inDays(90));
   const [typed, setTyped] = useState<Partial<Record<'packages' | 'to' | 'until' | 'reason', string>>>({});
   const text = { packages: name, to: select.join(' ') || 'all', until, reason: '', ...typed };
-  const packages = text.packages.split(/[\s,]+/).filter((p) => p !== '');
+  const packages = splitList(text.packages);
   const to = parseTerms(text.to);
   const selector = parseSelector(to);
   // parseSelector drops what it cannot read, which would select more machines.

@@ -9,7 +9,7 @@ import { Card } from '../../ui/Card';
 import { Empty } from '../../ui/Empty';
 import { count } from '../../ui/format';
 import { RollOut } from '../../ui/RollOut';
-import { ListedStatus } from '../../ui/RolloutTable';
+import { judged, ListedStatus } from '../../ui/RolloutTable';
 import { Settled } from '../../ui/Settled';
 import { Status } from '../../ui/Status';
 import { Table } from '../../ui/Table';
@@ -55,8 +55,8 @@ function Progress({ rollouts }: { rollouts: Rollout[] }) {
     <Stack gap={6}>
       {rollouts.map((r) => (
         <Link key={r.id} to="/rollouts/$id" params={{ id: r.id }} className="rf-link">
-          <ListedStatus rollout={r} />: {countText(r.counts)}
-          <CountsBar counts={r.counts} total={r.agents} />
+          <ListedStatus rollout={r} />: {countText(judged(r))}
+          <CountsBar counts={judged(r)} total={r.agents} />
         </Link>
       ))}
     </Stack>

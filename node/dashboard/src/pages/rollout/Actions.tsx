@@ -5,25 +5,28 @@ import { useState, type ReactNode } from 'react';
 import { call } from '../../api/client';
 import { queries } from '../../api/queries';
 import type { Rollout } from '../../api/types';
+import { WillBlock } from '../../ui/Blocks';
 import { ConfirmButton } from '../../ui/Confirm';
 import { plural } from '../../ui/format';
 import { turnTexts } from '../../ui/Plan';
-import { changed, failedCommands, failures, finished, goesOn, isStopped, rolloutName, works } from '../../ui/RolloutTable';
+import { assigns, changed, failedCommands, failures, finished, goesOn, isStopped, rolloutName, works } from '../../ui/RolloutTable';
+import { SeeWhy } from './Stopped';
 
 const regionsOf = (r: Rollout) => (r.regions ?? []).map((g) => g.region).join(', ');
 
-/** assigns tells whether the version of a rollout stays assigned. */
-const assigns = (r: Rollout) => r.kind === 'install' || r.kind === 'update_agent';
+const installsSet = (r: Rollout) => r.kind === 'install' && r.artifact === 'patches';
 
 /** reachOf says what a pause and a resume change. A retry for fewer machines than its original has stands alone. */
-function reachOf(r: Rollout, original: Rollout | undefined): { pause: string; resume: string } {
+function reachOf(r: Rollout, original: Rollout | undefined): { pause: string; resume: string; blocks?: boolean } {
   if (!assigns(r)) return { pause: 'No further machine begins until you resume.', resume: 'The rollout goes on.' };
   const name = rolloutName(r);
   const first = r.follow_up_of;
+  const blocks = installsSet(r);
   const together = first === undefined ? 'its follow-ups and retries' : `rollout ${first} and its other follow-ups`;
   const pause = `No further machine begins to install ${name} until you resume, and new machines get the version before. This also pauses ${together}.`;
   if (first === undefined || r.retry_of === undefined) {
-    return { pause, resume: `Once all waves have opened, new machines and those that were off get ${name} too. This also resumes ${together}.` };
+    const releases = blocks ? ' It releases the package versions that the stop has blocked, for all sets and policies.' : '';
+    return { pause, blocks, resume: `Once all waves have opened, new machines and those that were off get ${name} too. This also resumes ${together}.${releases}` };
   }
   if (JSON.stringify(r.selector) !== JSON.stringify(original?.selector)) {
     return {
@@ -31,7 +34,7 @@ function reachOf(r: Rollout, original: Rollout | undefined): { pause: string; re
       resume: `The retry goes on. To release ${name} to all machines, resume rollout ${first}.`,
     };
   }
-  return { pause, resume: `The retry goes on. So does rollout ${first} if it was paused after the retry, but not if it was paused before or has halted.` };
+  return { pause, blocks, resume: `The retry goes on. So does rollout ${first} if it was paused after the retry, but not if it was paused before or has halted.` };
 }
 
 /** Actions steers a rollout. An install can be steered for as long as its version is assigned, also after it has finished. */
@@ -47,13 +50,16 @@ export function Actions({ rollout: r }: { rollout: Rollout }) {
   const change = (action: string) => call('POST', `/v1/rollouts/${r.id}/${action}`, action === 'cancel' ? undefined : {});
   const repeated = useQuery({ ...queries.rollout(r.follow_up_of ?? r.id), enabled: goesOn(r) && r.follow_up_of !== undefined && r.retry_of !== undefined });
   const reach = reachOf(r, repeated.data);
+  const halted = r.state === 'halted';
   return (
     <>
+      {halted && <SeeWhy rollout={r} />}
+      {original && (changed(r) > 0 || assigned || isStopped(r) || r.state === 'cancelled') && <RollBack rollout={r} />}
       {live && (
         <ConfirmButton
           bounded title={`Pause ${name}?`} action="Pause" cli={`redflag rollout pause ${r.id}`} onConfirm={() => change('pause')}
           body={(
-            <Fates fates={[[open, 'waiting: no command'], [busy, 'with a command: only a change that has begun goes on'], [finished(r), 'finished: not affected']]}>
+            <Fates blocks={reach.blocks} fates={[[open, 'waiting: no command'], [busy, 'with a command: only a change that has begun goes on'], [finished(r), 'finished: not affected']]}>
               {reach.pause}
             </Fates>
           )}
@@ -63,10 +69,10 @@ export function Actions({ rollout: r }: { rollout: Rollout }) {
       )}
       {isStopped(r) && (
         <ConfirmButton
-          bounded variant="filled" title={`Resume ${name}?`} action="Resume" cli={`redflag rollout resume ${r.id}`} onConfirm={() => change('resume')}
+          bounded variant={halted ? 'default' : 'filled'} danger={halted} title={`Resume ${name}?`} action="Resume" cli={`redflag rollout resume ${r.id}`} onConfirm={() => change('resume')}
           body={(
             <Fates fates={[[open, `waiting in ${regionsOf(r)}: get their commands, wave by wave`], [busy, 'with a command: may begin'], [failures(r), 'failed: not retried']]}>
-              {r.state === 'halted' && 'You accept the open wave as it is, and the count of failures restarts. '}
+              {halted && 'You accept the open wave as it is, and the count of failures restarts. '}
               {reach.resume}
             </Fates>
           )}
@@ -86,10 +92,10 @@ export function Actions({ rollout: r }: { rollout: Rollout }) {
         <ConfirmButton
           bounded title={`Abort ${name}?`} action={open + busy > 0 ? `Abort for ${plural(open + busy, 'agent')}` : 'Abort'} danger cli={`redflag rollout abort ${r.id}`} onConfirm={() => change('cancel')}
           body={(
-            <Fates fates={[[open, `waiting in ${regionsOf(r)}: commands are cancelled`], [busy, 'with a command: requested to stop, but can still finish'], [finished(r), 'finished: keep what they have']]}>
+            <Fates blocks={original && installsSet(r)} fates={[[open, `waiting in ${regionsOf(r)}: commands are cancelled`], [busy, 'with a command: requested to stop, but can still finish'], [finished(r), 'finished: keep what they have']]}>
               {original && `No further machine gets ${name} from this rollout, its follow-ups or its retries, and new machines get the version before. `}
               {installs && !original && `This only ends the commands on this page. To stop ${name} for all machines, abort rollout ${r.follow_up_of}. `}
-              An aborted rollout cannot be resumed.
+              An aborted rollout cannot go on later.
             </Fates>
           )}
         >
@@ -97,16 +103,16 @@ export function Actions({ rollout: r }: { rollout: Rollout }) {
         </ConfirmButton>
       )}
       {failedCommands(r) > 0 && (isStopped(r) || !works(r)) && <RetryFailed rollout={r} />}
-      {original && (changed(r) > 0 || assigned || isStopped(r) || r.state === 'cancelled') && <RollBack rollout={r} />}
     </>
   );
 }
 
 /** Fates says what happens, and lists what that means for the agents in each state. */
-function Fates({ fates, children }: { fates: [number, string][]; children: ReactNode }) {
+function Fates({ fates, blocks = false, children }: { fates: [number, string][]; blocks?: boolean; children: ReactNode }) {
   return (
     <Stack gap="xs">
       <Text size="sm">{children}</Text>
+      {blocks && <WillBlock />}
       <Text size="sm" component="ul" my={0} pl="md">
         {fates.filter(([n]) => n > 0).map(([n, what]) => <li key={what}>{plural(n, 'agent')} {what}</li>)}
       </Text>
@@ -142,6 +148,7 @@ function RollBack({ rollout: r }: { rollout: Rollout }) {
             {' '}On agents without a previous version the rollback fails, and the current version stays.
             {r.plan.windows && ' The rollback does not wait for the windows of this rollout.'}
           </Text>
+          {installsSet(r) && <WillBlock />}
           {turns.length > 0 && <Text size="sm">The rollback keeps the turns: {turns.join(', ')}.</Text>}
           {turns.length > 0 && <Checkbox label="Drop the turns" description="All machines of a site roll back at once." checked={atOnce} onChange={() => setAtOnce(!atOnce)} />}
         </Stack>

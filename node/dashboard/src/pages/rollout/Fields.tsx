@@ -2,7 +2,7 @@ import { Checkbox, Group, MultiSelect, NumberInput, SegmentedControl, Stack, Tag
 import { Card } from '../../ui/Card';
 import { browserZone as zone } from '../../ui/format';
 import { parseWaves } from '../../ui/Plan';
-import { badDuration, badWindows, inWaves, planOf, type Fields } from './draft';
+import { badDuration, badWindows, failureLimit, inWaves, planOf, type Fields } from './draft';
 
 /** AgentFields chooses the machines. */
 export function AgentFields({ draft, set, regions }: Fields & { regions: string[] }) {
@@ -66,7 +66,7 @@ export function PlanFields({ draft, set, regions }: Fields & { regions: string[]
         {inWaves(planOf(draft)) && (
           <Group grow align="flex-end">
             <NumberInput label="Open the next wave at" suffix=" %" min={1} max={100} value={draft.success} onChange={(v) => set({ success: Number(v) || 100 })} hideControls />
-            <NumberInput label="Halt if more fail than" description="0: no limit" suffix=" %" min={0} max={100} value={draft.halt} onChange={(v) => set({ halt: v === '' ? '' : Number(v) })} error={draft.halt === '' && 'Enter a number'} hideControls />
+            <NumberInput label="Halt if more fail than" description="100: no limit" suffix=" %" min={0} max={100} value={failureLimit(draft)} onChange={(v) => set({ halt: v === '' ? '' : Number(v) })} error={draft.halt === '' && 'Enter a number'} hideControls />
           </Group>
         )}
         {inWaves(planOf(draft)) && (

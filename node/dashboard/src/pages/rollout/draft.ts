@@ -7,7 +7,7 @@ import { maxWindows, parseWindow, windowText } from '../../ui/window';
 /** Draft is the content of the form of a new rollout. */
 export interface Draft {
   kind: string; artifact: string | null; version: string | null; everyone: boolean; regions: string[]; sites: string[]; labels: string[]; agents: string[];
-  waves: string; order: string[]; windows: string[]; success: number; halt: number | ''; soak: string; gates: Gates; retry: boolean;
+  waves: string; order: string[]; windows: string[]; success: number; halt?: number | ''; soak: string; gates: Gates; retry: boolean;
   fetchAhead: boolean; fetchWindows: string[]; urgent: boolean; keepEarlier: boolean; perSite: number; perLabel: string[]; overrideHolds: string;
   noTurns: boolean; expiry: string; reason: string;
 }
@@ -25,7 +25,7 @@ export function start(given: { kind?: string; artifact?: string; version?: strin
   return {
     kind: kinds.find((k) => k.value === given.kind)?.value ?? 'install', artifact: given.artifact ?? null, version: given.version ?? null,
     everyone: all, regions, sites: site?.split(',') ?? [], labels: Object.entries(labels).map(([k, v]) => `${k}=${v}`), agents,
-    waves: '', order: [], windows: [], success: 100, halt: 10, soak: '', gates: {}, retry: true,
+    waves: '', order: [], windows: [], success: 100, soak: '', gates: {}, retry: true,
     fetchAhead: false, fetchWindows: [], urgent: false, keepEarlier: false, perSite: 0, perLabel: [], overrideHolds: '', noTurns: false, expiry: '', reason: '',
   };
 }
@@ -62,6 +62,9 @@ function termsOf(d: Draft): Plan {
   };
 }
 
+/** failureLimit is the percentage that the operator has typed, or else the default of the command line. */
+export const failureLimit = (d: Draft) => d.halt ?? Math.max(10, 100 - d.success);
+
 /** planOf returns the plan of a draft. */
 export function planOf(d: Draft): Plan {
   const waves = parseWaves(d.waves) ?? [];
@@ -69,7 +72,7 @@ export function planOf(d: Draft): Plan {
   return {
     ...(waves.length > 0 && { waves }),
     ...(d.order.length > 0 && { region_order: d.order }),
-    ...(waves.length + d.order.length > 0 && { success_percent: d.success, max_failure_percent: Number(d.halt), soak: inHours(d.soak) || undefined }),
+    ...(waves.length + d.order.length > 0 && { success_percent: d.success, max_failure_percent: Number(failureLimit(d)), soak: inHours(d.soak) || undefined }),
     ...(windows.length > 0 && { windows }),
     ...(changesMachines(d) && termsOf(d)),
     ...(d.expiry !== '' && { expiry: inHours(d.expiry) }), // an install only renews itself without one

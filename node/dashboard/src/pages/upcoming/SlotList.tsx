@@ -13,7 +13,7 @@ const step = 30;
 const named = 5;
 
 const causes: Record<string, string | undefined> = {
-  download: 'the download', gate: 'the gates', hold: 'a hold', link: 'the link', turn: 'the turns', wave: 'earlier waves',
+  download: 'the download', gate: 'the gates', hold: 'a hold', link: 'the link', setting: 'a setting that expires', turn: 'the turns', wave: 'earlier waves',
 };
 
 const dayOf = (c: UpcomingChange | undefined) => c?.at && local(c.at).day;
