@@ -1,15 +1,20 @@
 package manual
 
-import "github.com/stretchr/testify/require"
+import (
+	"regexp"
+	"strings"
 
-// patchesMachines moves a machine to RedFlag, and holds three patch days.
+	"github.com/stretchr/testify/require"
+)
+
+// patchesMachines moves a machine to RedFlag, and holds four patch days, one of which halts.
 func patchesMachines(r *reader) {
 	r.needs("apt-ftparchive", "gpg", "busybox")
 	you, kiosk, source := r.machine("eu1"), r.machine("kiosk-17"), r.bareMachine("deb")
 	you.cluster()
 	source.fetch(".", "testdata/distribution.sh")
-	source.run("sh distribution.sh openssl=3.0.15-1 libssl3=3.0.15-1 xz-utils=5.6.1-1 linux-image-generic=1; busybox httpd -h www")
-	kiosk.installFromSource("openssl libssl3 xz-utils linux-image-generic")
+	source.run("sh distribution.sh openssl=3.0.15-1 libssl3=3.0.15-1 xz-utils=5.6.1-1 linux-image-generic=1 shop=2.3-1; busybox httpd -h www")
+	kiosk.installFromSource("openssl libssl3 xz-utils linux-image-generic shop")
 	release := func(packages string) {
 		source.run("sh distribution.sh " + packages)
 		kiosk.run("rm /var/lib/apt/lists/*Release; apt-get -qq update")
@@ -41,13 +46,16 @@ func patchesMachines(r *reader) {
 	r.open("inventory.md").with("2026-12.1", "2026-12.2").rest(you)
 	require.Equal(r.t, "3.0.22-1", version("libssl3"))
 
+	release("openssl=3.0.23-1 shop=2.4-1")
+	actsAfterAHalt(you, kiosk)
+
 	release("xz-utils=5.6.3-1 linux-image-generic=2")
 	p = r.open("patching.md").skipTo("--kind scan").with(`"sat`, `"`+closedDay())
 	p.with("ID", rolloutIn(p.through("ring=canary --watch", you)))
 	require.Equal(r.t, []string{"5.6.3-1", "1"}, []string{version("xz-utils"), version("linux-image-generic")})
 	p.through("--success-threshold", you)
 	you.run("redflag patches prefetch 2026-12 --to all --window '" + closedDay() + " 20:00-22:00'")
-	you.awaitRollout(p.skipTo("rollout rollback").rest(you))
+	you.awaitRollout(p.skipTo("rollout rollback ID").rest(you))
 	require.Equal(r.t, "5.6.1-1", version("xz-utils"))
 
 	you.run("export REDFLAG_TOKEN=$(redflag token create --kind node)")
@@ -56,6 +64,37 @@ func patchesMachines(r *reader) {
 	you.await("redflag mirror fetch http://deb.example.org/pool/linux-image-generic_2_all.deb --region ap-south", ".")
 	you.run("redflag mirror verify; redflag patches sets")
 	you.await("redflag logs --agent kiosk-17 --grep content", "name=xz-utils_5.6.3-1_all.deb")
+}
+
+// actsAfterAHalt rolls out a set whose version of shop fails the health check, and then follows the page.
+func actsAfterAHalt(you, kiosk *machine) {
+	kiosk.write("/usr/bin/shop-selftest", "#!/bin/sh\ndpkg-query --show shop | grep -F 2.3-1")
+	kiosk.run("chmod +x /usr/bin/shop-selftest")
+	you.run(`redflag rollout create --kind scan --to all --watch
+redflag patches approve 2027-01 --security --check command:shop-selftest --check-within 2s --yes
+redflag rollout create 2027-01 --to all --wave label:ring=canary --rollout-id r-01K9`)
+	you.await("redflag patches sets", "^blocked: ")
+
+	p := you.open("patching.md").skipTo("rollout show r-01K9")
+	p.requireExcerpt("has halted on", p.through("rollout show", you))
+	require.Contains(you.t, p.through("approve 2027-01.1", you), "this set has blocked versions: openssl 3.0.23-1")
+	p.through("create 2027-01.1", you)
+	require.Equal(you.t, []string{"3.0.23-1", "2.3-1"}, []string{kiosk.version("openssl"), kiosk.version("shop")})
+	you.await("redflag patches sets", "^blocked: shop 2.4-1$")
+	p.requireExcerpt("released, so that", p.through("rollout resume", you))
+}
+
+// variable matches what an excerpt leaves out, and its dates.
+var variable = regexp.MustCompile(`…|\d{4}-\d\d-\d\d`)
+
+// requireExcerpt fails unless a command has printed all parts of the page's block that contains a text.
+func (b *bookmark) requireExcerpt(containing, output string) {
+	b.t.Helper()
+	excerpt := b.file(containing)
+	require.NotEmpty(b.t, excerpt, containing)
+	for _, part := range variable.Split(excerpt, -1) {
+		require.Contains(b.t, output, strings.TrimSpace(part), b.path)
+	}
 }
 
 // installFromSource installs packages from the source that testdata/distribution.sh has made on the machine deb.
