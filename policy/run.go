@@ -117,7 +117,7 @@ func (r *Runner) Preview(ctx context.Context, p *Policy) (Outcome, *ceremony.Dra
 	if one.isDone() {
 		one.out.Result = NotDue
 	}
-	one.warnOf(one.checkStops())
+	one.warnOf(cmp.Or(one.checkStops(), one.checkHalts()))
 	draft, err := p.approvalFrom(nil).Draft(ctx)
 	if err == nil && one.hasBlocks && one.out.Result != Stopped {
 		one.previewExtras(ctx, draft)
@@ -157,7 +157,7 @@ func (r *run) run(ctx context.Context) error {
 	errLate := r.catchUp(ctx)
 	errDate := r.dealOnce(ctx)
 	errRest := r.sendRemainder(ctx)
-	return r.firstOf(errDate, errLate, errRest)
+	return r.firstOf(errDate, errLate, errRest, r.checkHalts())
 }
 
 // firstOf returns the first error that is not nil, and warns of the others.
@@ -212,6 +212,17 @@ func (r *run) checkStops() error {
 		if o.State == api.RolloutPaused || o.State == api.RolloutHalted && !r.hasBlocks {
 			r.out.Result, r.out.Set = Stopped, o.Version
 			return api.Errorf(api.CodeConflict, "nothing starts while rollout %s is %s", o.ID, o.State).WithHint(afterStop, o.ID)
+		}
+	}
+	return nil
+}
+
+// checkHalts returns an error while a rollout of the policy is halted. That stops no other update, but the machines
+// that have failed need a person, who may watch only the timer.
+func (r *run) checkHalts() error {
+	for _, o := range r.rollouts {
+		if o.State == api.RolloutHalted {
+			return api.Errorf(api.CodeConflict, "rollout %s is halted; the policy goes on with the updates that are not blocked", o.ID).WithHint(afterStop, o.ID)
 		}
 	}
 	return nil

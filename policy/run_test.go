@@ -107,3 +107,15 @@ func TestPreviewNamesExtraSetsAndChangesNothing(t *testing.T) {
 	require.NoError(t, r.sign(t.Context(), r.Approval, &ceremony.Draft{}, late), "it needs no key")
 	require.Equal(t, 1, shown)
 }
+
+func TestHaltFailsARunWithoutStoppingIt(t *testing.T) {
+	r := newRig(t)
+	r.rollouts = []api.Rollout{{ID: r.today, State: api.RolloutHalted}}
+	require.NoError(t, r.checkStops())
+	require.Equal(t, api.CodeConflict, api.CodeOf(r.firstOf(nil, r.checkHalts())))
+
+	var warned string
+	r.Warn = func(message, _ string) { warned = message }
+	require.ErrorIs(t, r.firstOf(trust.ErrHash, r.checkHalts()), trust.ErrHash)
+	require.Contains(t, warned, "is halted")
+}

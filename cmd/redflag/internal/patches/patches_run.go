@@ -48,8 +48,8 @@ Between dates, a run may sign two more sets from the package lists of an earlier
 DATE.rest-ID-NAME is a blocked set without the blocked versions, and DATE.late-ID-NAME brings
 new and returning machines to the last patch day with one install.
 
-A run fails if something needs a person: a rollout of the policy is paused, and then
-nothing new starts; or root, targets or the credential expire soon, and then it does its work first.`
+A run fails if something needs a person: a rollout of the policy is paused, and then nothing new starts;
+or one is halted, or root, targets or the credential expire soon, and then it does its work first.`
 
 func newPatchesRun() *cobra.Command {
 	var paths []string
