@@ -109,12 +109,12 @@ func TestFiveMonthsOfAPolicy(t *testing.T) {
 			for end := simulated(when); time.Now().Before(end); time.Sleep(time.Until(time.Now().Truncate(pause).Add(pause))) {
 				switch output, ok := r.fire(); {
 				case ok:
-					if strings.Contains(output, "blocked: sudo 2, because rollout 2035-05-08-monthly has halted") {
-						warned++
-					}
 				case strings.Contains(output, "redflag keys renew targets"):
 					renewals = append(renewals, time.Now().UTC().Format("Jan 2"))
 					r.person("keys", "renew", "targets")
+				case strings.Contains(output, "rollout 2035-05-08-monthly is halted"):
+					require.Contains(t, output, "blocked: sudo 2, because rollout 2035-05-08-monthly has halted")
+					warned++
 				default:
 					t.Fatal(output)
 				}
