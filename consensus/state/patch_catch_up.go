@@ -38,19 +38,24 @@ func (a *assignment) policy() string {
 }
 
 // patchDay returns the assignment of a policy's last proved patch day, or nil. A policy names its rollout as its set:
-// any other is a person's, and may be for other machines.
-func (x *index) patchDay(policy string) *assignment {
+// any other is a person's, and may be for other machines. The newest indexes count, because the remainder of one date
+// can follow the set of the next.
+func (x *index) patchDay(policy string) (day *assignment) {
 	for _, a := range x.assignments {
 		if policy == "" || a.policy() != policy {
 			continue
 		}
 		regular := !a.set.row.CatchUp && a.row.Rollout == a.row.Version
-		if regular && a.inForce() && x.hasSucceeded(a) {
-			return a
+		proved := regular && a.inForce() && x.hasSucceeded(a)
+		if proved && (day == nil || a.frozenAfter(day)) {
+			day = a
 		}
 	}
-	return nil
+	return day
 }
+
+// frozenAfter reports whether a described set has newer indexes than another.
+func (a *assignment) frozenAfter(b *assignment) bool { return a.set.row.Frozen.After(b.set.row.Frozen) }
 
 // hasSucceeded reports whether a machine has the version of an assignment, and is no longer in its soak.
 func (x *index) hasSucceeded(a *assignment) bool {
@@ -98,7 +103,8 @@ func (x *index) gainsByWaiting(day *assignment, ordinal uint32) bool {
 
 // leadsTo reports whether a set is that of a patch day or an earlier one of its policy, and is for all its machines.
 func (a *assignment) leadsTo(day *assignment) bool {
-	return a.policy() == day.policy() && a.row.Index <= day.row.Index && a.inForce()
+	upToDay := a.policy() == day.policy() && a.row.Index <= day.row.Index && !a.frozenAfter(day)
+	return upToDay && a.inForce()
 }
 
 // baseOf returns the patch day to which a catch-up brings its machines. It is nil for any other set, also for nil.
@@ -171,22 +177,48 @@ func (t *tx) replaceMissed(catchUp *rolloutRow) {
 }
 
 // caughtUp notes the sets that a machine no longer needs after the success of a rollout, if that is a catch-up.
-// A catch-up omits blocked versions, so their sets remain.
+// A set remains if it is blocked, or may still update a package that the catch-up has left out.
 func (t *tx) caughtUp(r *rolloutRow, ordinal uint32) {
 	x := t.machine.index
-	day := x.baseOf(x.setOf(r))
+	catchUp := x.setOf(r)
+	day := x.baseOf(catchUp)
 	if day == nil {
 		return
 	}
+	var scan inventoryRow
+	t.get(idKey(keyInventory, x.agents[ordinal].id), &scan)
+	updates := x.shared.complete(&scan, nil)
 	for _, a := range x.assignments {
-		if a.leadsTo(day) && x.blocking(a.delivery(), ordinal) == nil {
-			if !x.hasSet(a, ordinal) {
-				a.skipped.Add(ordinal)
-			}
-			a.done.Add(ordinal)
-			t.putAssignment(a)
+		if !a.leadsTo(day) || x.blocking(a.delivery(), ordinal) != nil {
+			continue
+		}
+		omitted := a.set.omittedBy(catchUp)
+		brings := a.set.bringsOneOf(omitted)
+		mayLack := scan.At.IsZero() || slices.ContainsFunc(updates, func(u *Patch) bool { return brings(&u.PackageUpdate) })
+		if len(omitted) > 0 && mayLack {
+			continue
+		}
+		if !x.hasSet(a, ordinal) {
+			a.skipped.Add(ordinal)
+		}
+		a.done.Add(ordinal)
+		t.putAssignment(a)
+	}
+}
+
+// omittedBy returns the set's versions of the packages that another set does not have in any version.
+func (s *patchSet) omittedBy(other *patchSet) map[api.PackageVersion]bool {
+	names := map[[2]string]bool{}
+	for _, v := range other.row.Versions {
+		names[[2]string{v.Name, v.Arch}] = true
+	}
+	omitted := map[api.PackageVersion]bool{}
+	for _, v := range s.row.Versions {
+		if !names[[2]string{v.Name, v.Arch}] {
+			omitted[v] = true
 		}
 	}
+	return omitted
 }
 
 // awaitedInVain reports whether some late machines have waited long enough for a run.

@@ -43,7 +43,12 @@ func lateShop(t *testing.T) *rig {
 
 func (r *rig) catchesUp() {
 	r.Helper()
-	s := ofPolicy("bash 2", "core 2", "openssl 2")
+	r.catchesUpWith("bash 2", "core 2", "openssl 2")
+}
+
+func (r *rig) catchesUpWith(packages ...string) {
+	r.Helper()
+	s := ofPolicy(packages...)
 	s.Base = "february"
 	s.CatchUp = true
 	late := []string{agentName(1), agentName(2)}
@@ -144,4 +149,36 @@ func TestSingleSetWaitsOnlyOnAMachineThatItsApprovalDidNotKnow(t *testing.T) {
 	r.must(NoteLate{AgentID: agentName(1), Rollout: "may"}, NoteLate{AgentID: agentName(2), Rollout: "may"})
 	require.Empty(t, r.waitCode("may", 1))
 	require.Equal(t, map[string]bool{"may": false}, r.lackedSets(2))
+}
+
+func TestRemainderOfAnEarlierDateIsNotTheLastPatchDay(t *testing.T) {
+	r := held(t, 2)
+	january := ofPolicy("core 2")
+	january.Frozen = epoch.Add(-30 * day)
+	r.rollsOutSet("february", ofPolicy("core 3"))
+	r.rollsOutSet("rest", january)
+	r.installsSet("rest", 0, api.StateSucceeded, changing(0))
+	require.Equal(t, "rest", r.PatchDays()[0].Set)
+	r.installsSet("february", 0, api.StateSucceeded, changing(0))
+	require.Equal(t, "february", r.PatchDays()[0].Set)
+
+	january.Base = "rest"
+	january.CatchUp = true
+	r.must(enrol(agentName(2), "eu", "t1", nil))
+	r.must(r.publishesSet("late", january), setRollout("late", "late", api.Selector{Agents: []string{agentName(2)}}))
+	r.installsSet("late", 2, api.StateSucceeded, changing(0))
+	require.Equal(t, map[string]bool{"february": true}, r.lackedSets(2))
+}
+
+func TestSetRemainsForAPackageThatTheCatchUpOmits(t *testing.T) {
+	for installed, remains := range map[string]bool{"1": true, "2": false, "": true} {
+		r := lateShop(t)
+		if installed != "" {
+			r.scansOpenSSL(2, installed, "3")
+		}
+		r.catchesUpWith("core 2")
+		r.installsSet("late", 2, api.StateSucceeded, changing(0))
+		require.Equal(t, remains, r.lackedSets(2)["january"], "openssl %q", installed)
+		require.NotContains(t, r.lackedSets(2), "february")
+	}
 }

@@ -116,3 +116,10 @@ func fromSnapshot(t *testing.T, r *rig) *rig {
 	require.Equal(t, r.PatchDays(), next.PatchDays())
 	return next
 }
+
+// scansOpenSSL reports a scan in which agent i lacks a security update of openssl.
+func (r *rig) scansOpenSSL(i int, installed, candidate string) {
+	r.Helper()
+	update := api.PackageUpdate{Name: "openssl", Arch: "amd64", Installed: installed, Candidate: candidate, Security: true}
+	r.must(scheduled(agentName(i), api.Inventory{At: r.now, Manager: "apt", Updates: []api.PackageUpdate{update}}))
+}
