@@ -44,6 +44,9 @@ type PatchResult struct {
 	Unhealthy string `json:"unhealthy,omitempty" cbor:"13,keyasint,omitempty"`
 	// Unchanged means that the command had nothing to do: the machine has neither installed nor restarted.
 	Unchanged bool `json:"unchanged,omitempty" cbor:"14,keyasint,omitempty"`
+	// Skipped means that the set has succeeded without becoming the machine's current one, so a rollback undoes an
+	// earlier set. The machine may have made a restart that it owed.
+	Skipped bool `json:"skipped,omitempty" cbor:"15,keyasint,omitempty"`
 }
 
 // KeptPackage is an update that a machine did not install.

@@ -31,6 +31,11 @@ func (e *Engine) PatchResult(ctx context.Context, done Progress) (*api.PatchResu
 	if err != nil || job.Cause != nil {
 		return &result, err
 	}
+	current, err := e.Store.Current(job.New.Name)
+	if err != nil {
+		return &result, err
+	}
+	result.Skipped = current == nil || current.Version != job.New.Version
 	result.Unhealthy, err = e.patches().unhealthy(ctx, job)
 	hasVersions := len(result.Versions.Changed)+len(result.Versions.Had) > 0
 	if err != nil || result.Unhealthy != "" || !hasVersions {

@@ -88,12 +88,14 @@ func TestEmptyPlanRestartsOnlyIfOwedAndKeepsTheRollback(t *testing.T) {
 	require.ErrorIs(t, err, ErrUnchanged)
 	require.Equal(t, &api.PatchVersions{Had: api.PackageBits{0b10}}, result.Versions)
 	require.True(t, *result.Tried)
+	require.True(t, result.Skipped)
 	require.Equal(t, 1, b.reboots())
 
 	require.NoError(t, os.MkdirAll(b.Path("system/run"), 0o700))
 	b.set(t, "system/run/reboot-required", "")
-	_, err = b.patch(t, "3", "solid")
+	result, err = b.patch(t, "3", "solid")
 	require.NoError(t, err)
+	require.True(t, result.Skipped)
 	require.Equal(t, 2, b.reboots())
 	require.NoError(t, b.rollBack(t))
 	require.Equal(t, allOld, b.packages(t))
@@ -207,4 +209,15 @@ func TestLoopEndsAfterACalm(t *testing.T) {
 		time.Sleep(calmAfterInstall)
 		require.False(t, h.loops(5))
 	})
+}
+
+func TestCurrentSetIsNotSkippedWhenItComesAgain(t *testing.T) {
+	b := newShopBox(t)
+	_, err := b.patch(t, "1", "solid")
+	require.NoError(t, err)
+	current, err := b.e.Store.Current("app")
+	require.NoError(t, err)
+	result, err := b.e.PatchResult(t.Context(), Progress{New: *current})
+	require.NoError(t, err)
+	require.False(t, result.Skipped)
 }

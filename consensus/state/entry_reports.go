@@ -130,6 +130,7 @@ func (t *tx) putLog(c *command, r *api.Report) {
 		known.Versions = nil
 		known.Unhealthy = ""
 		known.Unchanged = false
+		known.Skipped = false
 		log.Patches = &known
 	}
 	t.put(logKey(c.rollout.ID, c.ordinal, c.try), log)

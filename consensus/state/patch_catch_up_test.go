@@ -109,7 +109,7 @@ func TestRollbackAlsoUndoesASetThatHadNothingToDo(t *testing.T) {
 	r.rollsOutSet("a", setWith("openssl 2"))
 	r.rollsOutSet("b", setWith("openssl 2"))
 	r.installsSet("a", 0, api.StateSucceeded, changing(0))
-	r.installsSet("b", 0, api.StateSucceeded, &api.PatchResult{Unchanged: true})
+	r.installsSet("b", 0, api.StateSucceeded, &api.PatchResult{Unchanged: true, Skipped: true})
 	require.Empty(t, r.Desired(agentName(0), []api.Installed{{Name: api.PatchesArtifact, Version: "a", SHA256: "ab"}}, true))
 
 	r.must(CreateRollout{ID: "back", Kind: api.KindRollback, Artifact: api.PatchesArtifact, Selector: everybody, RollbackOf: "a", Members: bitmapOf(0)})
@@ -120,15 +120,24 @@ func TestRollbackAlsoUndoesASetThatHadNothingToDo(t *testing.T) {
 }
 
 func TestRollbackWithoutARolloutBlocksTheSetThatChangedTheMachine(t *testing.T) {
-	r := held(t, 2)
-	r.rollsOutSet("a", setWith("openssl 2"))
-	r.rollsOutSet("b", setWith("vim 2"))
-	r.installsSet("a", 0, api.StateSucceeded, changing(0))
-	r.installsSet("b", 0, api.StateSucceeded, &api.PatchResult{Unchanged: true})
-	r = fromSnapshot(t, r)
-	r.must(CreateRollout{ID: "back", Kind: api.KindRollback, Artifact: api.PatchesArtifact, Selector: api.Selector{Agents: []string{agentName(0)}}})
-	r.installsSet("back", 0, api.StateSucceeded, nil)
-	require.Equal(t, []string{"openssl 2"}, r.blockedVersions())
+	for name, c := range map[string]struct {
+		result api.PatchResult
+		want   string
+	}{
+		"nothing to do":         {api.PatchResult{Unchanged: true, Skipped: true}, "openssl 2"},
+		"an owed restart":       {api.PatchResult{Skipped: true}, "openssl 2"},
+		"the current set again": {api.PatchResult{Unchanged: true}, "vim 2"},
+	} {
+		r := held(t, 2)
+		r.rollsOutSet("a", setWith("openssl 2"))
+		r.rollsOutSet("b", setWith("vim 2"))
+		r.installsSet("a", 0, api.StateSucceeded, changing(0))
+		r.installsSet("b", 0, api.StateSucceeded, &c.result)
+		r = fromSnapshot(t, r)
+		r.must(CreateRollout{ID: "back", Kind: api.KindRollback, Artifact: api.PatchesArtifact, Selector: api.Selector{Agents: []string{agentName(0)}}})
+		r.installsSet("back", 0, api.StateSucceeded, nil)
+		require.Equal(t, []string{c.want}, r.blockedVersions(), name)
+	}
 }
 
 func TestRollbackOfACatchUpLeavesItsSetsMissing(t *testing.T) {

@@ -76,17 +76,14 @@ func (t *tx) settleSets(c *command, row *executionRow) {
 	}
 }
 
-// noteSkipped records whether a set has succeeded without an install. A repeat finds nothing to do after its own.
+// noteSkipped records whether a set has succeeded without an install, in all its assignments.
 func (t *tx) noteSkipped(c *command, row *executionRow) {
-	a := t.machine.index.decisionOf(&c.rollout)
-	if a == nil {
-		return
-	}
-	repeat := c.rollout.RetryOf != "" || row.triedBefore()
-	skipped := !repeat && t.resultOf(&c.rollout, c.ordinal, row.try()).Unchanged
-	if skipped != a.skipped.Contains(c.ordinal) {
-		include(a.skipped, c.ordinal, skipped)
-		t.putAssignment(a)
+	skipped := t.resultOf(&c.rollout, c.ordinal, row.try()).Skipped
+	for _, a := range t.machine.index.assignments {
+		if a.installedBy(&c.rollout) && skipped != a.skipped.Contains(c.ordinal) {
+			include(a.skipped, c.ordinal, skipped)
+			t.putAssignment(a)
+		}
 	}
 }
 

@@ -23,6 +23,7 @@ func (m *Machine) aroundPoll(req *api.PollRequest, resp *api.PollResponse, send 
 			r.Log.Patches.Versions = nil
 			r.Log.Patches.Unhealthy = ""
 			r.Log.Patches.Unchanged = false
+			r.Log.Patches.Skipped = false
 		}
 	}
 	err := send()
