@@ -17,7 +17,7 @@ func (p *PatchPackage) PackageVersion() PackageVersion {
 // PatchBlock lists the suspect versions of a patch set that was stopped. Any other set that has one of them waits,
 // unless it passes the block. A resume of Rollout ends the block, also after an abort.
 type PatchBlock struct {
-	// ID names the stop, for PatchSet.Passes. After a resume, the next stop has another ID.
+	// ID names the stop, for PatchSet.Passes. A rollback has another ID, and so has the next stop after a resume.
 	ID      string `json:"id"`
 	Rollout string `json:"rollout"`
 	Set     string `json:"set"`

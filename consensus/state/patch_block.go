@@ -33,6 +33,7 @@ type block struct {
 	Unread   bool                 `cbor:"13,keyasint,omitempty"` // the set is not described, so Versions is not known
 	Scope    *api.Selector        `cbor:"14,keyasint,omitempty"`
 	Released []api.Selector       `cbor:"15,keyasint,omitempty"`
+	Spared   []string             `cbor:"16,keyasint,omitempty"` // the sets that pass a rollback although they are older
 }
 
 func (b *block) id() string { return fmt.Sprintf("%s@%d", b.Rollout, b.Index) }
@@ -144,15 +145,48 @@ func (s *stopRow) forFailures() bool {
 	return s != nil && s.State == api.RolloutHalted && (s.Halt == nil || s.Halt.Cause != haltUntried)
 }
 
-// blockEnded blocks all versions of a set that an operator is about to abort, roll back or withdraw. Only a rollback
+// blockEnded blocks the versions of a set that an operator is about to abort, roll back or withdraw. Only a rollback
 // is news after one of these, so the withdrawal of an old set blocks nothing.
 func (t *tx) blockEnded(a *assignment, cause api.BlockCause, scope *api.Selector, index uint64) {
 	known := (a.row.Stop.final() || a.rolledBack()) && cause != api.BlockRolledBack
 	if !t.uses(LevelBlocks) || !a.addsUp() || known {
 		return
 	}
+	if cause == api.BlockRolledBack {
+		t.blockRolledBack(a, scope, index)
+		return
+	}
+	var spared []*assignment
+	if cause == api.BlockAborted && a.row.Stop.forFailures() {
+		spared = t.machine.index.sentSince(a.row.Stop)
+	}
 	b := t.beginBlock(a, cause, scope, index)
-	t.findSuspects(b, a)
+	t.findSuspects(b, a, spared...)
+	t.putBlock(b)
+}
+
+// blockRolledBack makes a rollback a stop of its own, so that no earlier pass brings back what it undoes. It spares only
+// the sets that have gone out since a halt and leave out a suspect: their approvers have taken that for the culprit.
+func (t *tx) blockRolledBack(a *assignment, scope *api.Selector, index uint64) {
+	x := t.machine.index
+	var suspects []api.PackageVersion
+	var spared []*assignment
+	if halt := x.blockOf(a, a.row.Scope); halt != nil && halt.Stop.forFailures() {
+		suspects = t.remainingSuspects(halt, a)
+		spared = slices.DeleteFunc(x.sentSince(halt.Stop), func(later *assignment) bool { return later.set.hasAll(suspects) })
+	}
+	b := t.beginBlock(a, api.BlockRolledBack, scope, index)
+	if b.Index < index {
+		t.deleteBlock(b) // its key changes
+		b.Index = index
+		b.Since = t.now
+	}
+	b.Spared = nil
+	for _, later := range spared {
+		b.Spared = append(b.Spared, later.row.Version)
+	}
+	b.add(suspects)
+	t.findSuspects(b, a, spared...)
 	t.putBlock(b)
 }
 

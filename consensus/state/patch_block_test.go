@@ -187,6 +187,63 @@ func TestAbortOfAHaltedSetLetsItsRemainderGoOn(t *testing.T) {
 	require.Empty(t, r.waitCode("remainder", 1))
 }
 
+// passing returns a set that passes the oldest block.
+func (r *rig) passing(packages ...string) api.PatchSet {
+	s := setWith(packages...)
+	s.Passes = []string{r.Blocks(nil)[0].ID}
+	return s
+}
+
+func TestNoEarlierPassBringsBackWhatIsRolledBack(t *testing.T) {
+	for name, stop := range map[string]func(*rig){
+		"pause": func(r *rig) { r.must(pauseOf("a")) },
+		"halt":  func(r *rig) { r.installsSet("a", 0, api.StateFailed, changing(1)) },
+		"halt and abort": func(r *rig) {
+			r.installsSet("a", 0, api.StateFailed, changing(1))
+			r.must(CancelRollout{"a"})
+		},
+	} {
+		r := held(t, 2)
+		r.rollsOutSet("a", setWith("core 2", "openssl 2"))
+		stop(r)
+		r.rollsOutSet("between", r.passing("openssl 2"))
+		require.Empty(t, r.waitCode("between", 0), name)
+		r.must(CreateRollout{ID: "back", Kind: api.KindRollback, Artifact: api.PatchesArtifact, Selector: everybody, RollbackOf: "a", Members: bitmapOf(0)})
+		r.installsSet("back", 0, api.StateSucceeded, nil)
+		r = fromSnapshot(t, r)
+		require.Equal(t, waits.Blocked, r.waitCode("between", 0), name)
+		r.rollsOutSet("after", r.passing("openssl 2"))
+		require.Empty(t, r.waitCode("after", 0), name)
+	}
+}
+
+func TestRollbackOfTheCanarySparesSetsWithoutTheCulprit(t *testing.T) {
+	for name, back := range map[string]CreateRollout{
+		"of the rollout": {Selector: everybody, RollbackOf: "a", Members: bitmapOf(0)},
+		"of the machine": {Selector: api.Selector{Agents: []string{agentName(0)}}},
+	} {
+		r := held(t, 2)
+		r.rollsOutSet("a", setWith("core 2", "openssl 2", "shop 2"))
+		r.installsSet("a", 0, api.StateFailed, changing(1, 2))
+		r.rollsOutSet("remainder", setWith("core 2"))
+		r.rollsOutSet("except", r.passing("openssl 2"))
+		for _, id := range []string{"remainder", "except"} {
+			r.installsSet(id, 0, api.StateSucceeded, &api.PatchResult{Unchanged: true, Skipped: true})
+		}
+		back.ID = "back"
+		back.Kind = api.KindRollback
+		back.Artifact = api.PatchesArtifact
+		r.must(back)
+		r.installsSet("back", 0, api.StateSucceeded, nil)
+		r = fromSnapshot(t, r)
+		require.Equal(t, map[string]bool{"remainder": true, "except": true}, r.lackedSets(0), name)
+		require.Empty(t, r.waitCode("remainder", 1), name)
+		require.Empty(t, r.waitCode("except", 1), name)
+		r.rollsOutSet("unaware", setWith("openssl 2"))
+		require.Equal(t, waits.Blocked, r.waitCode("unaware", 1), name)
+	}
+}
+
 func TestProvedVersionsLeaveAPassedBlock(t *testing.T) {
 	r := held(t, 2)
 	all := []string{"bash 2", "core 2", "openssl 2"}

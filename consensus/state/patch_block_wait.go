@@ -44,6 +44,8 @@ func (d delivery) passes(b *block) bool {
 		return max(d.decided, d.retried) > b.Index
 	case d.set == nil:
 		return false
+	case slices.Contains(b.Spared, d.name):
+		return true
 	case d.set.row.CatchUp && d.set.row.Base == b.Set && d.retried > b.Index:
 		return true
 	case d.set.row.Published < b.Index:

@@ -40,6 +40,15 @@ type patchSet struct {
 
 func (s *patchSet) has(v api.PackageVersion) bool { return s.versions[v] }
 
+// hasAll reports whether a set has each of some versions, for any architecture.
+func (s *patchSet) hasAll(versions []api.PackageVersion) bool {
+	own := map[[2]string]bool{}
+	for _, v := range s.row.Versions {
+		own[[2]string{v.Name, v.Version}] = true
+	}
+	return !slices.ContainsFunc(versions, func(v api.PackageVersion) bool { return !own[[2]string{v.Name, v.Version}] })
+}
+
 // overlaps reports whether two sets have a version in common. Either may be nil.
 func (s *patchSet) overlaps(other *patchSet) bool {
 	return s != nil && other != nil && slices.ContainsFunc(s.row.Versions, other.has)

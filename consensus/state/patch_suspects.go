@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"redflag/api"
@@ -11,46 +12,57 @@ import (
 const maxBlockAgents = 20
 
 // findSuspects adds the failed machines of an assignment to its block, and the suspect versions. After a halt these are
-// what the machines report. If they report nothing, or an operator has stopped the set, all are suspect.
-func (t *tx) findSuspects(b *block, a *assignment) {
-	var reported []api.PackageVersion
-	known := map[api.PackageVersion]bool{}
-	t.eachFailure(a, func(r *rolloutRow, ordinal uint32, row *executionRow) {
-		b.name(ordinal, row)
-		if b.Cause != api.BlockHalted {
-			return
-		}
-		for _, v := range t.suspectsOf(r, ordinal, row) {
-			if !known[v] {
-				known[v] = true
-				reported = append(reported, v)
-			}
-		}
-	})
-	switch {
-	case a.set == nil:
-	case len(reported) > 0:
-		b.add(reported)
-	case b.Cause == api.BlockAborted && a.row.Stop.forFailures():
-		b.add(t.machine.index.notTakenOver(a))
-	default:
-		b.add(a.set.row.Versions)
+// what the machines report. If they report nothing, or an operator has stopped the set, all are suspect that no spared
+// set has taken over.
+func (t *tx) findSuspects(b *block, a *assignment, spared ...*assignment) {
+	t.eachFailure(a, func(_ *rolloutRow, ordinal uint32, row *executionRow) { b.name(ordinal, row) })
+	if a.set == nil {
+		return
 	}
+	var versions []api.PackageVersion
+	if b.Cause == api.BlockHalted {
+		versions = slices.Collect(maps.Keys(t.reportedSuspects(a)))
+	}
+	if len(versions) == 0 {
+		versions = slices.Clone(a.set.row.Versions)
+	}
+	for _, later := range spared {
+		versions = slices.DeleteFunc(versions, later.set.has)
+	}
+	b.add(versions)
 }
 
-// notTakenOver returns the versions of a halted set that no set has taken over since. To abort the halted one must
-// not stop its remainder.
-func (x *index) notTakenOver(halted *assignment) []api.PackageVersion {
-	versions := slices.Clone(halted.set.row.Versions)
+// reportedSuspects returns the suspects of all failed machines of an assignment.
+func (t *tx) reportedSuspects(a *assignment) map[api.PackageVersion]bool {
+	reported := map[api.PackageVersion]bool{}
+	t.eachFailure(a, func(r *rolloutRow, ordinal uint32, row *executionRow) {
+		for _, v := range t.suspectsOf(r, ordinal, row) {
+			reported[v] = true
+		}
+	})
+	return reported
+}
+
+// remainingSuspects returns the versions in the block of a halt, without those that a later abort has added.
+func (t *tx) remainingSuspects(halt *block, a *assignment) []api.PackageVersion {
+	reported := t.reportedSuspects(a)
+	return slices.DeleteFunc(slices.Clone(halt.Versions), func(v api.PackageVersion) bool { return len(reported) > 0 && !reported[v] })
+}
+
+// sentSince returns the sets that were rolled out after a halt, such as its remainder, unless they are stopped or
+// blocked. A halt for lack of proof does not count: the broken canary causes that.
+func (x *index) sentSince(halt *stopRow) (sets []*assignment) {
 	for _, a := range x.assignments {
-		if a.set == nil || a.row.Stop != nil || a.row.Index < halted.row.Stop.Index {
+		stop := a.row.Stop
+		goesOn := stop == nil || (stop.Halt != nil && stop.Halt.Cause == haltUntried)
+		if a.set == nil || !goesOn || a.row.Index < halt.Index {
 			continue
 		}
 		if !slices.ContainsFunc(x.blocks, func(b *block) bool { return b.stops(a.delivery()) }) {
-			versions = slices.DeleteFunc(versions, a.set.has)
+			sets = append(sets, a)
 		}
 	}
-	return versions
+	return sets
 }
 
 // addFailure adds a machine that fails after the halt of its set to the block.

@@ -245,6 +245,7 @@ func (t *tx) leaveLatest(r *rolloutRow, ordinal uint32) {
 		if latest {
 			t.unassign(a, r)
 			a.kept.Remove(ordinal)
+			t.undoSkipped(a, ordinal)
 		}
 		if a.covers(ordinal, &x.rows[ordinal].Agent) {
 			a.excluded.Add(ordinal)

@@ -100,14 +100,27 @@ func (t *tx) undoSets(rollback *rolloutRow, ordinal uint32) {
 		own := a.assigns(rollback)
 		later = later || own
 		relied := (later || a.skipped.Contains(ordinal)) && undone.overlaps(a.set)
-		if !own && !relied {
-			continue
+		if own || relied {
+			t.loseSet(a, ordinal)
 		}
-		a.done.Remove(ordinal)
-		t.putAssignment(a)
-		for _, r := range x.batches(a) {
-			t.wipeSuccess(r, ordinal)
+	}
+}
+
+// undoSkipped is undoSets for a rollback that names no set, once that is known.
+func (t *tx) undoSkipped(undone *assignment, ordinal uint32) {
+	for _, a := range t.machine.index.assignments {
+		if a.skipped.Contains(ordinal) && undone.set.overlaps(a.set) {
+			t.loseSet(a, ordinal)
 		}
+	}
+}
+
+// loseSet forgets that an agent has a set.
+func (t *tx) loseSet(a *assignment, ordinal uint32) {
+	a.done.Remove(ordinal)
+	t.putAssignment(a)
+	for _, r := range t.machine.index.batches(a) {
+		t.wipeSuccess(r, ordinal)
 	}
 }
 
