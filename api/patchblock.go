@@ -38,6 +38,7 @@ type PatchBlock struct {
 	// Waiting lists the rollouts of other sets that the block keeps from a machine.
 	Waiting []string `json:"waiting,omitempty"`
 	// Missing means that a scan still lists one of Versions as an update, and Security as a security update.
+	// Only the selected machines for which the block holds count.
 	Missing  bool `json:"missing"`
 	Security bool `json:"security"`
 	// Advice says what an operator can do, with the commands.

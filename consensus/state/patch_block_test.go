@@ -389,3 +389,25 @@ func TestBlockCostsNothingForEachMachine(t *testing.T) {
 	}
 	require.Equal(t, written(4), written(tier.Size(100, 1000, 100_000)))
 }
+
+func TestBlockIsMissedOnlyByItsOwnMachines(t *testing.T) {
+	r := held(t, 2)
+	first := api.Selector{Agents: []string{agentName(0)}}
+	r.scansOpenSSL(1, "1", "2")
+	r.rollsOutSet("a", setWith("openssl 2"))
+	r.installsSet("a", 0, api.StateSucceeded, changing(0))
+	r.must(CreateRollout{ID: "back", Kind: api.KindRollback, Artifact: api.PatchesArtifact, Selector: first})
+	r.installsSet("back", 0, api.StateSucceeded, nil)
+	r.must(pauseOf("a"))
+	missed := func(among *api.Selector) (byBlock []bool) {
+		for _, b := range r.Blocks(among) {
+			require.Equal(t, b.Missing, b.Security)
+			byBlock = append(byBlock, b.Missing)
+		}
+		return byBlock
+	}
+	require.Equal(t, []bool{false, true}, missed(nil))
+	require.Equal(t, []bool{false, false}, missed(&first))
+	r.scansOpenSSL(0, "1", "2")
+	require.Equal(t, []bool{true, true}, missed(&first))
+}

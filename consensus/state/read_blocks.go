@@ -19,7 +19,7 @@ func (m *Machine) Blocks(among *api.Selector) []api.PatchBlock {
 	if len(x.blocks) == 0 {
 		return all
 	}
-	missing := x.shared.missing()
+	anywhere := missingIn(x.shared.values)
 	for _, b := range x.blocks {
 		agents := x.heldBy(b)
 		if among != nil {
@@ -30,6 +30,10 @@ func (m *Machine) Blocks(among *api.Selector) []api.PatchBlock {
 		}
 		one := x.publicBlock(b)
 		one.Waiting = x.waitingFor(b, agents)
+		missing := anywhere
+		if !agents.Equals(x.all) {
+			missing = missingIn(x.listedBy(agents))
+		}
 		for _, v := range b.Versions {
 			security, lacked := missing[v]
 			one.Missing = one.Missing || lacked
@@ -93,10 +97,30 @@ func (x *index) waitingFor(b *block, agents *roaring.Bitmap) (ids []string) {
 	return slices.Compact(ids)
 }
 
-// missing returns the versions that scans list as updates, and for each whether it is a security update.
-func (x *sharedIndex) missing() map[api.PackageVersion]bool {
-	all := make(map[api.PackageVersion]bool, len(x.versions))
-	for _, shared := range x.values {
+// listedBy returns the shared updates in the scans of some agents.
+func (x *index) listedBy(agents *roaring.Bitmap) sharedView {
+	scans := map[listedUpdates]bool{}
+	for it := agents.Iterator(); it.HasNext(); {
+		if listed, scanned := x.updates[it.Next()]; scanned {
+			scans[listed] = true
+		}
+	}
+	rows := sharedView{}
+	for listed := range scans {
+		scan := inventoryRow{Patches: []byte(listed.patches.Value())}
+		scan.patches(func(number uint32) {
+			if shared := x.shared.values[number]; shared != nil {
+				rows[number] = shared
+			}
+		})
+	}
+	return rows
+}
+
+// missingIn returns the versions that shared rows list as updates, and for each whether it is a security update.
+func missingIn(rows sharedView) map[api.PackageVersion]bool {
+	all := map[api.PackageVersion]bool{}
+	for _, shared := range rows {
 		if shared.patch != nil {
 			v := versionOf(&shared.patch.PackageUpdate)
 			all[v] = all[v] || shared.patch.Security
