@@ -29,3 +29,12 @@ func TestWaitingFor(t *testing.T) {
 		require.Equal(t, want, rollout(change))
 	}
 }
+
+func TestWaitingForWithoutACause(t *testing.T) {
+	for _, reason := range []string{"replaced by 3", "the cluster was restored"} {
+		r := Rollout{State: RolloutPaused, Reason: reason}
+		require.Contains(t, r.WaitingFor(time.Time{}), reason)
+		r.Cause = RolloutByOperator
+		require.Equal(t, "an operator, who paused it", r.WaitingFor(time.Time{}))
+	}
+}
