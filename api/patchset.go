@@ -37,6 +37,9 @@ type PatchSet struct {
 	// Passes has the IDs of the blocks in spite of which the set is approved. It is nil, not empty, if the approver
 	// has not looked for blocks: a person's set then passes all that are older than its publication.
 	Passes []string `json:"passes,omitzero"`
+	// TooNew lists the updates that were not old enough for Policy when Indexes were frozen. A catch-up needs it,
+	// because the mesh forgets the age of a version that its source has replaced.
+	TooNew []PackageVersion `json:"too_new,omitempty"`
 }
 
 // FrozenIndex is the signed index of a package source at one time. Its origin is the URL

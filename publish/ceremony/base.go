@@ -18,6 +18,19 @@ type Base struct {
 
 func (b *Base) catchesUp() bool { return b != nil && len(b.Late) > 0 }
 
+// tooNew returns the updates of a policy's draft that are not old enough for its rule.
+func (a *Approval) tooNew(d *Draft, now time.Time) (versions []api.PackageVersion) {
+	if a.Policy == "" || a.Rule.OlderThan == 0 {
+		return nil
+	}
+	for i, p := range d.Set.Packages {
+		if now.Sub(d.Pending[i].Since) < a.Rule.OlderThan {
+			versions = append(versions, p.PackageVersion())
+		}
+	}
+	return versions
+}
+
 // selectFromBase applies the rule as of the base's date, and then adds the base's own packages: the new set takes its
 // place, also on machines whose scans are incomplete.
 func (a *Approval) selectFromBase(d *Draft) {
@@ -26,8 +39,11 @@ func (a *Approval) selectFromBase(d *Draft) {
 	for _, p := range base.Packages {
 		approved[p.PackageVersion()] = true
 	}
-	for i := range d.Pending {
-		if d.Pending[i].Since.After(base.Frozen) { // the mesh forgets a version that nobody lacks, and has found it again
+	for i, p := range d.Set.Packages {
+		switch {
+		case slices.Contains(base.TooNew, p.PackageVersion()):
+			d.Pending[i].Since = base.Frozen
+		case d.Pending[i].Since.After(base.Frozen): // the mesh forgets a version that nobody lacks, and has found it again
 			d.Pending[i].Since = time.Time{}
 		}
 	}

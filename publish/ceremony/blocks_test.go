@@ -109,3 +109,25 @@ func TestPatternThatMatchesNothing(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []string{"opensl"}, d.Unmatched)
 }
+
+func TestCatchUpLeavesOutWhatWasTooNewOnPatchDay(t *testing.T) {
+	t.Parallel()
+	n := nodeWithUpdates(t)
+	n.draft.Set.Frozen = time.Now()
+	draft := func(base *Base) *api.PatchSet {
+		a := n.approval(t)
+		a.Policy = "monthly"
+		a.Rule.OlderThan = 72 * time.Hour
+		a.Base = base
+		d, err := a.Draft(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, "libssl openssl sudo", packagesOf(d))
+		return &d.Set
+	}
+	n.draft.Pending[0].Since = time.Now().Add(-time.Hour)
+	january := draft(nil)
+	n.draft.Pending[0].Since = time.Time{} // the source has replaced this curl
+	remainder := draft(&Base{Name: "january", Set: january})
+	draft(&Base{Name: "january", Set: january, Late: []string{"spare"}})
+	draft(&Base{Name: "remainder", Set: remainder, Late: []string{"spare"}})
+}

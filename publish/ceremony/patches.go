@@ -130,7 +130,9 @@ func (a *Approval) Draft(ctx context.Context) (*Draft, error) {
 	a.lookUp(out)
 	out.Set.Removals, out.Set.RemoveUnused, out.Set.Closed = a.Remove, !a.KeepUnused, true
 	if a.Base == nil {
-		a.Rule.Select(&out.PatchDraft, time.Now())
+		now := time.Now()
+		out.Set.TooNew = a.tooNew(out, now)
+		a.Rule.Select(&out.PatchDraft, now)
 		out.Unmatched = a.unmatched(ctx)
 	} else {
 		a.selectFromBase(out)
@@ -175,6 +177,7 @@ func (a *Approval) request(ctx context.Context) (api.PatchDraft, error) {
 		d.Set.Frozen = a.Base.Set.Frozen
 		d.Set.Indexes = a.Base.Set.Indexes
 		d.Set.Skipped = a.Base.Set.Skipped
+		d.Set.TooNew = a.Base.Set.TooNew
 	}
 	return d, err
 }
