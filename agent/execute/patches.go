@@ -10,6 +10,7 @@ import (
 	"redflag/agent/journal"
 	"redflag/agent/local"
 	"redflag/agent/process"
+	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/telemetry"
 )
@@ -117,4 +118,21 @@ func (e *Executor) noteProof(t *task, outcome error) {
 	e.mu.Unlock()
 	t.Log = cmp.Or(t.Log, &api.ExecutionLog{})
 	t.Log.Patches = result
+}
+
+// noteStillBroken adds to the result of a successful rollback what it has not repaired of a patch set's harm.
+func (e *Executor) noteStillBroken(t *task, outcome error) {
+	if t.cmd.Kind != api.KindRollback || t.cmd.Artifact != api.PatchesArtifact || outcome != nil {
+		return
+	}
+	nothingToUndo := &install.Progress{New: versions.Record{Name: t.cmd.Artifact}}
+	broken, err := e.engine.StillBroken(t.agent, *cmp.Or(t.Install, nothingToUndo))
+	if err != nil {
+		t.log.Warn("health not checked after the rollback", telemetry.KeyError, err)
+	}
+	if broken != "" {
+		t.Log = cmp.Or(t.Log, &api.ExecutionLog{})
+		t.Log.Patches = cmp.Or(t.Log.Patches, &api.PatchResult{})
+		t.Log.Patches.Unhealthy = broken
+	}
 }

@@ -138,6 +138,7 @@ func (e *Executor) execute(t *task) error {
 	}
 	err = e.afterChange(t, err)
 	e.noteProof(t, err)
+	e.noteStillBroken(t, err)
 	if err := e.finish(t, err); err != nil {
 		return err
 	}

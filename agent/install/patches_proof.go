@@ -50,6 +50,11 @@ func (e *Engine) PatchResult(ctx context.Context, done Progress) (*api.PatchResu
 	return &result, nil
 }
 
+// StillBroken names something that a patch set has broken and that a finished rollback has not repaired, or returns "".
+func (e *Engine) StillBroken(ctx context.Context, rollback Progress) (string, error) {
+	return e.patches().unhealthy(ctx, &Job{Progress: rollback})
+}
+
 // awaitsKernel reports whether the machine has left out a restart for a kernel that may be the set's.
 func (e *Engine) awaitsKernel(ctx context.Context, job *Job) bool {
 	policy := job.how().Reboot

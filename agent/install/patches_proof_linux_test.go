@@ -221,3 +221,24 @@ func TestCurrentSetIsNotSkippedWhenItComesAgain(t *testing.T) {
 	require.NoError(t, err)
 	require.False(t, result.Skipped)
 }
+
+func TestRollbackSaysWhatIsStillBroken(t *testing.T) {
+	b := newShopBox(t)
+	_, err := b.patch(t, "1", "solid")
+	require.NoError(t, err)
+	set, err := b.e.Store.Current("app")
+	require.NoError(t, err)
+	b.service(t, "WantedBy=multi-user.target ActiveState=failed")
+	require.NoError(t, b.e.SoakFailed(t.Context(), set, []string{"shop.service"}))
+	before, err := b.e.Store.Previous("app")
+	require.NoError(t, err)
+	rollback := Progress{New: *before, Old: set, Kept: true}
+	broken, err := b.e.StillBroken(t.Context(), rollback)
+	require.NoError(t, err)
+	require.Equal(t, "since patch set 1, shop.service is down", broken)
+
+	b.service(t, "WantedBy=multi-user.target ActiveState=active")
+	broken, err = b.e.StillBroken(t.Context(), rollback)
+	require.NoError(t, err)
+	require.Empty(t, broken)
+}

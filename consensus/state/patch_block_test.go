@@ -411,3 +411,14 @@ func TestBlockIsMissedOnlyByItsOwnMachines(t *testing.T) {
 	r.scansOpenSSL(0, "1", "2")
 	require.Equal(t, []bool{true, true}, missed(&first))
 }
+
+func TestRollbackThatRepairsNothingLeavesTheMachineDown(t *testing.T) {
+	for _, result := range []*api.PatchResult{nil, {Unhealthy: "shop.service is down"}} {
+		r := held(t, 2)
+		r.rollsOutSet("a", setWith("openssl 2"))
+		r.installsSet("a", 0, api.StateFailed, changing(0))
+		r.must(CreateRollout{ID: "back", Kind: api.KindRollback, Artifact: api.PatchesArtifact, Selector: everybody, RollbackOf: "a", Members: bitmapOf(0)})
+		r.installsSet("back", 0, api.StateSucceeded, result)
+		require.Equal(t, result != nil, r.Unhealthy(api.PatchesArtifact).Contains(0))
+	}
+}
