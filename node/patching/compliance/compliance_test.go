@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/RoaringBitmap/roaring/v2"
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
@@ -128,4 +129,28 @@ func TestScansWithoutAnAnswerDoNotPileUp(t *testing.T) {
 	_, packages, since := m.at(on(5), 1)
 	require.Equal(t, maxOpen, packages)
 	require.Equal(t, on(1), since)
+}
+
+// absentByRollout is a state whose agents have their ordinals as IDs.
+type absentByRollout map[string][]uint32
+
+func (a absentByRollout) AbsentOf(id string) *roaring.Bitmap { return roaring.BitmapOf(a[id]...) }
+
+func (absentByRollout) Ordinal(id string) (uint32, bool) {
+	n, err := strconv.ParseUint(id, 10, 32)
+	return uint32(n), err == nil
+}
+
+func TestOnlyTheTimeoutOfAnAbsentMachineIsNoFailedInstall(t *testing.T) {
+	t.Parallel()
+	absent := absences(absentByRollout{"may": {0}})
+	require.True(t, absent(&api.Command{RolloutID: "may", AgentID: "0", State: api.StateTimedOut}))
+	for _, failed := range []api.Command{
+		{RolloutID: "may", AgentID: "0", State: api.StateFailed}, // an earlier try
+		{RolloutID: "may", AgentID: "1", State: api.StateTimedOut},
+		{RolloutID: "may", AgentID: "unknown", State: api.StateTimedOut},
+		{RolloutID: "june", AgentID: "0", State: api.StateTimedOut},
+	} {
+		require.False(t, absent(&failed), "%+v", failed)
+	}
 }

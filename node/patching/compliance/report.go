@@ -10,6 +10,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/RoaringBitmap/roaring/v2"
+
 	"redflag/api"
 	"redflag/node/web"
 )
@@ -170,9 +172,13 @@ func (rep *report) findings() iter.Seq[finding] {
 
 // failures returns the failed installs of a period, oldest first, including those that were retried.
 func (c *Compliance) failures(ctx context.Context, q query) (all []failure, err error) {
+	absent := absences(c.Replica.State())
 	add := func(cmd *api.Command) {
 		a, _, _ := c.Replica.State().Member(cmd.AgentID)
 		if !q.has(cmd.EndedAt.Unix()) || !q.selector.Matches(&a) || cmd.Kind != api.KindInstall || (cmd.Late != nil && !cmd.Late.State.Failed()) {
+			return
+		}
+		if absent(cmd) {
 			return
 		}
 		f := failure{Agent: cmd.AgentID, Region: a.Region, Set: cmd.Version, Command: cmd.ID, State: cmd.State, At: cmd.EndedAt.Unix()}
@@ -188,4 +194,25 @@ func (c *Compliance) failures(ctx context.Context, q query) (all []failure, err 
 	}
 	slices.SortFunc(all, func(a, b failure) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.Command, b.Command)) })
 	return slices.Compact(all), err
+}
+
+// absenceSource is the part of the state that knows which machines a rollout has found absent.
+type absenceSource interface {
+	Ordinal(agentID string) (uint32, bool)
+	AbsentOf(rolloutID string) *roaring.Bitmap
+}
+
+// absences returns a function that reports whether a command has timed out only because its machine was off.
+func absences(st absenceSource) func(*api.Command) bool {
+	byRollout := map[string]*roaring.Bitmap{}
+	return func(cmd *api.Command) bool {
+		ordinal, known := st.Ordinal(cmd.AgentID)
+		if !known || cmd.State != api.StateTimedOut {
+			return false
+		}
+		if byRollout[cmd.RolloutID] == nil {
+			byRollout[cmd.RolloutID] = st.AbsentOf(cmd.RolloutID)
+		}
+		return byRollout[cmd.RolloutID].Contains(ordinal)
+	}
 }
