@@ -85,9 +85,9 @@ func TestEveryFieldOfAPatchSetIsConsidered(t *testing.T) {
 	for want, value := range map[string]any{
 		"Name Version FileName InfoHash PieceLength Install Coding For":                                  api.TargetCustom{},
 		"Frozen Indexes Packages Removals RemoveUnused Closed Skipped Policy Base CatchUp Passes TooNew": api.PatchSet{},
-		"Content Signature Lists":            api.FrozenIndex{},
-		"Name Arch Version Security Content": api.PatchPackage{},
-		"SHA256 Size Origins":                api.Content{},
+		"Content Signature Lists Releases":                                                               api.FrozenIndex{},
+		"Name Arch Version Security Content":                                                             api.PatchPackage{},
+		"SHA256 Size Origins":                                                                            api.Content{},
 	} {
 		var names []string
 		for field := range reflect.TypeOf(value).Fields() {
