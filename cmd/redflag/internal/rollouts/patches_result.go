@@ -15,6 +15,12 @@ func printPatchResult(out io.Writer, r *api.PatchResult) {
 	if r == nil {
 		return
 	}
+	if r.Unhealthy != "" {
+		cli.PrintIndented(out, []string{"still unhealthy: " + r.Unhealthy})
+		if r.Versions == nil { // a rollback reports nothing else
+			return
+		}
+	}
 	lines := slices.Concat(
 		[]string{fmt.Sprintf("packages installed: %d", r.Installed)}, KeptLines("kept back ", r.Kept), KeptLines("failed ", r.Failed),
 		RemovedLines("removed ", r.Removals), RemovedLines("removed unused ", r.Unused), KeptLines("not saved for a rollback: ", r.Unsaved),

@@ -15,3 +15,9 @@ func TestResumeNamesWhatStaysBlocked(t *testing.T) {
 	printReleased(&out, []api.PatchBlock{{Versions: versions}}, []api.PatchBlock{{Versions: versions[1:]}})
 	require.Regexp(t, `^released, .*: curl 2\nstill blocked, .*: sudo 2\n`, out.String())
 }
+
+func TestResultOfARollbackNamesWhatIsStillBroken(t *testing.T) {
+	var out strings.Builder
+	printPatchResult(&out, &api.PatchResult{Unhealthy: "shop.service is down"})
+	require.Equal(t, "still unhealthy: shop.service is down", strings.TrimSpace(out.String()))
+}
