@@ -9,6 +9,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/protocol"
+	"redflag/internal/waits"
 	"redflag/publish/ceremony"
 	"redflag/trust"
 	"redflag/trust/signing"
@@ -221,6 +222,9 @@ func (r *run) checkStops() error {
 // that have failed need a person, who may watch only the timer.
 func (r *run) checkHalts() error {
 	for _, o := range r.rollouts {
+		if o.Cause == api.RolloutUnproved {
+			return api.Errorf(api.CodeConflict, "rollout %s is halted, because no machine has proved it", o.ID).WithHint("%s", waits.UnprovedAdvice(o.ID))
+		}
 		if o.State == api.RolloutHalted {
 			return api.Errorf(api.CodeConflict, "rollout %s is halted; the policy goes on with the updates that are not blocked", o.ID).WithHint(afterStop, o.ID)
 		}

@@ -119,3 +119,10 @@ func TestHaltFailsARunWithoutStoppingIt(t *testing.T) {
 	require.ErrorIs(t, r.firstOf(trust.ErrHash, r.checkHalts()), trust.ErrHash)
 	require.Contains(t, warned, "is halted")
 }
+
+func TestHaltForLackOfProofBlamesNoPackage(t *testing.T) {
+	r := newRig(t)
+	r.rollouts = []api.Rollout{{ID: r.today, State: api.RolloutHalted, Cause: api.RolloutUnproved}}
+	_, next := warning(r.checkHalts())
+	require.Contains(t, next, "other canaries")
+}

@@ -28,6 +28,14 @@ func NameVersions(versions []api.PackageVersion) string {
 
 // BlockAdvice says what an operator can do about the versions that a stopped rollout blocks.
 func BlockAdvice(rolloutID string) string {
-	return "see why: redflag patches sets; newer versions pass by themselves; if a policy has approved the set, name the bad package " +
-		"in its except:, and the others go on; if all are good, release them: redflag rollout resume " + rolloutID
+	return "see why: redflag patches sets; newer versions are not blocked; if a policy has approved the set, name the bad package " +
+		"in its except:, and the others go on, but remove that line when a fix is out, because it keeps out every version; " +
+		"if all are good, release them: redflag rollout resume " + rolloutID
+}
+
+// UnprovedAdvice says what an operator can do about a rollout that has halted for lack of proof. It names neither abort
+// nor rollback: nothing has failed, and both would block all versions of a patch set.
+func UnprovedAdvice(rolloutID string) string {
+	return "see why: redflag commands --rollout " + rolloutID + "; then try the change on other canaries, with a new rollout; " +
+		"to go on after that, or without proof: redflag rollout resume " + rolloutID
 }

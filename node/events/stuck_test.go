@@ -57,3 +57,9 @@ func TestAdviceAfterAHaltNamesTheResumeLast(t *testing.T) {
 		require.Regexp(t, "rollout show r1.*rollout "+undo+" r1.*rollout resume r1$", describe(f.State(), &halt, 0).Advice)
 	}
 }
+
+func TestAdviceAfterAnUnprovedWaveIsThatOfTheCLI(t *testing.T) {
+	f := newFleet(t, 1)
+	halt := state.Event{Finding: ofRollout(api.EventRolloutHalted, api.SeverityCritical, &api.Rollout{ID: "r1", Kind: api.KindInstall}, 0, 1)}
+	require.Equal(t, waits.UnprovedAdvice("r1"), describe(f.State(), &halt, 0).Advice)
+}

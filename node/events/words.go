@@ -12,6 +12,7 @@ import (
 	"redflag/consensus/state"
 	"redflag/internal/copies"
 	"redflag/internal/text"
+	"redflag/internal/waits"
 )
 
 // wording holds the summary of a kind of event, and advice on what to do next. See placeholders.
@@ -109,7 +110,7 @@ func wordsFor(e *api.FleetEvent) wording {
 		e.Rollout = subject
 		switch {
 		case e.Kind == api.EventRolloutHalted && e.Count == 0:
-			return wording{"{rollout} has halted in wave {wave}: no machine has proved it", seeRollout + abortRollout + "; to go on without proof: redflag rollout resume {subject}"}
+			return wording{"{rollout} has halted in wave {wave}: no machine has proved it", waits.UnprovedAdvice("{subject}")}
 		case e.Kind == api.EventRolloutWaiting && e.Count > 0: // only a paused one has a count
 			return stuckWords[stuckPaused]
 		}

@@ -20,6 +20,7 @@ import (
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/internal/text"
+	"redflag/internal/waits"
 )
 
 // Descriptions of flags that several commands have.
@@ -304,6 +305,8 @@ func nextStep(r api.Rollout, failures []api.ErrorClass) string {
 	switch {
 	case stopped && r.Partial:
 		return "ask an operator without a scope"
+	case r.Cause == api.RolloutUnproved:
+		return waits.UnprovedAdvice(r.ID)
 	case r.State == api.RolloutHalted:
 		return afterHalt(r)
 	case stopped && !canRollBack(r):

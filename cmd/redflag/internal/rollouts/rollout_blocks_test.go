@@ -21,3 +21,9 @@ func TestResultOfARollbackNamesWhatIsStillBroken(t *testing.T) {
 	printPatchResult(&out, &api.PatchResult{Unhealthy: "shop.service is down"})
 	require.Equal(t, "still unhealthy: shop.service is down", strings.TrimSpace(out.String()))
 }
+
+func TestAdviceAfterAnUnprovedWaveBlocksNothing(t *testing.T) {
+	next := nextStep(api.Rollout{ID: "r1", Kind: api.KindInstall, State: api.RolloutHalted, Cause: api.RolloutUnproved}, nil)
+	require.Regexp(t, "other canaries.*rollout resume r1$", next)
+	require.NotRegexp(t, "abort|rollback", next)
+}

@@ -66,7 +66,10 @@ function Block({ block: b }: { block: PatchBlock }) {
       {b.released && <Text size="sm">Released for {b.released.map((s) => terms(s).join(' ')).join('; ')}.</Text>}
       {b.waiting && <Text size="sm">Rollouts that wait: {b.waiting.map((id, i) => <span key={id}>{i > 0 && ', '}<RolloutLink id={id} /></span>)}</Text>}
       {b.policy && b.cause !== 'paused' && total > 1 && (
-        <Text size="sm" c="dimmed">Name the bad package under <span className="rf-mono">except:</span> in the policy {b.policy}, and it tries the others again.</Text>
+        <Text size="sm" c="dimmed">
+          Name the bad package under <span className="rf-mono">except:</span> in the policy {b.policy}, and it tries the others again.
+          Remove that line when a fix is out, because it keeps out every version.
+        </Text>
       )}
     </Stack>
   );

@@ -10,7 +10,7 @@ import { assigns, failures, works } from '../../ui/RolloutTable';
 function adviceFor(r: Rollout): string {
   if (r.partial) return 'An operator without a scope decides how it goes on.';
   if (r.state === 'paused') return 'Resume it to go on.';
-  if (r.cause === 'unproved') return 'First look at the commands of the canaries.';
+  if (r.cause === 'unproved') return 'First look at the commands of the canaries. Then try the change on other canaries, with a new rollout. Resume after that, or to go on without proof.';
   return `First look at the failure, then ${assigns(r) ? 'roll back' : 'abort'}. Resume only if the change is not to blame.`;
 }
 
