@@ -25,7 +25,7 @@ var (
 const (
 	shrinkFor = 5 * time.Minute
 	// stuckAfter is the real time after which a scenario counts as stuck. A busy loop stops the simulated clock.
-	stuckAfter = 15 * time.Minute
+	stuckAfter = 5 * time.Minute
 )
 
 // fixedSeeds are those of make test. In this order they notice if an agent ignores a hold, a freeze or a window, and if
