@@ -104,7 +104,11 @@ func findHalt(r *api.Rollout, all []api.Rollout) state.Finding {
 			failed, finished = failed+late.Failures(), finished+Finished(late)
 		}
 	}
-	return ofRollout(api.EventRolloutHalted, api.SeverityCritical, r, failed, finished)
+	f := ofRollout(api.EventRolloutHalted, api.SeverityCritical, r, failed, finished)
+	if failed == 0 && r.Cause == api.RolloutByFailures { // such as those of a catch-up, which is another rollout
+		f.Part = string(r.Cause)
+	}
+	return f
 }
 
 // findHarm returns the finding about agents that a rollout has lost, or that have failed their soak. The

@@ -60,6 +60,10 @@ func TestAdviceAfterAHaltNamesTheResumeLast(t *testing.T) {
 
 func TestAdviceAfterAnUnprovedWaveIsThatOfTheCLI(t *testing.T) {
 	f := newFleet(t, 1)
-	halt := state.Event{Finding: ofRollout(api.EventRolloutHalted, api.SeverityCritical, &api.Rollout{ID: "r1", Kind: api.KindInstall}, 0, 1)}
-	require.Equal(t, waits.UnprovedAdvice("r1"), describe(f.State(), &halt, 0).Advice)
+	advice := func(cause api.RolloutCause) string {
+		halt := state.Event{Finding: findHalt(&api.Rollout{ID: "r1", Kind: api.KindInstall, Cause: cause}, nil)}
+		return describe(f.State(), &halt, 0).Advice
+	}
+	require.Equal(t, waits.UnprovedAdvice("r1"), advice(api.RolloutUnproved))
+	require.Contains(t, advice(api.RolloutByFailures), "rollout rollback r1", "its catch-ups have failed")
 }

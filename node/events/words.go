@@ -90,6 +90,9 @@ func describeWith(st *state.Machine, e *state.Event, limit int, other map[api.Ev
 	if e.Kind == api.EventRegionSilent && e.Part != "" {
 		words = cutOffWords
 	}
+	if e.Kind == api.EventRolloutHalted && e.Part == string(api.RolloutByFailures) {
+		words = wording{"{rollout} has halted in wave {wave}: too few machines have succeeded", afterHalt}
+	}
 	if e.Kind == api.EventRolloutWaiting {
 		words = cmp.Or(stuckWords[api.WaitCode(e.Part)], words)
 	}
