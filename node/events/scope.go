@@ -51,7 +51,8 @@ func (ev *Events) describeFor(v *view.View, e *state.Event, limit int) (_ api.Fl
 // affected agents already, and count is that of the whole event.
 func (ev *Events) narrowToRollout(v *view.View, own *state.Event, count int) bool {
 	r, err := v.Rollout(own.Subject)
-	if _, err := v.Rollout(own.Part); err != nil && own.Kind != api.EventRolloutWaiting {
+	namesCause := own.Kind == api.EventRolloutWaiting || own.Kind == api.EventRolloutHalted
+	if _, err := v.Rollout(own.Part); err != nil && !namesCause {
 		own.Part = ""
 	}
 	switch {
