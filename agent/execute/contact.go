@@ -25,6 +25,8 @@ const (
 	// The pauses between tries to reach a node: at first, and in an outage, whose link may be metered.
 	reachPause  = 3 * time.Second
 	outagePause = time.Minute
+	// routePause is the time between two looks at the route while a restart waits.
+	routePause = 10 * time.Minute
 	// longLoss outlasts the outages of a link that comes and goes. A loss that lasts so long waits for no window either.
 	longLoss = 24 * time.Hour
 	// doubtFactor multiplies the signed time if the link may have returned by chance after a rollback.
@@ -69,6 +71,33 @@ func (e *Executor) noteNetworkAgain(ctx context.Context, t *task, how *api.Insta
 	if route := e.network.Route(ctx, hop); route.Device != "" {
 		t.Contact = &journal.Contact{Before: contact.Network{Hop: hop, Route: route}}
 	}
+}
+
+// followNetwork keeps the record of the network current while a restart waits, because anybody may restart the machine.
+// It returns when to call it again, at the latest at until, which may be zero.
+func (e *Executor) followNetwork(ctx context.Context, t *task, until time.Time) time.Time {
+	if t.routeDue.IsZero() {
+		return until
+	}
+	if !time.Now().Before(t.routeDue) {
+		t.routeDue = time.Now().Add(routePause)
+		if e.hasMoved(ctx, t.Contact) {
+			e.noteNetworkAgain(ctx, t, t.Install.New.Install)
+			e.save(t)
+		}
+	}
+	if until.IsZero() || t.routeDue.Before(until) {
+		return t.routeDue
+	}
+	return until
+}
+
+// hasMoved reports whether a machine has another route than in c, which is nil if it had none.
+func (e *Executor) hasMoved(ctx context.Context, c *journal.Contact) bool {
+	if c == nil {
+		return !e.offline()
+	}
+	return e.network.Route(ctx, c.Before.Hop) != c.Before.Route
 }
 
 // contactWithin returns the signed time, which must leave a machine that has restarted the time to bring up its network.

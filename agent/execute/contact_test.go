@@ -3,13 +3,17 @@ package execute
 import (
 	"context"
 	"net/netip"
+	"path/filepath"
 	"testing"
+	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
 	"redflag/agent/contact"
 	"redflag/agent/install"
 	"redflag/agent/journal"
+	"redflag/agent/versions"
 	"redflag/api"
 )
 
@@ -38,4 +42,28 @@ func TestRestartThatHasWaitedWhileNoNodeAnswers(t *testing.T) {
 		e.noteNetworkAgain(t.Context(), &task{Entry: entry}, &api.Install{ContactWithin: 1})
 		require.Equal(t, tc.want, entry.Contact, name)
 	}
+}
+
+// A crew may restart a ship's machine long before its window. The route of the port must not count then.
+func TestWaitingRestartFollowsTheNetwork(t *testing.T) {
+	route := contact.Route{Device: "eth0"}
+	look := func(context.Context, netip.AddrPort) contact.Route { return route }
+	j, err := journal.Open(filepath.Join(t.TempDir(), "journal"))
+	require.NoError(t, err)
+	defer j.Close()
+	e := &Executor{journal: j, network: &contact.Probe{Nodes: silentNodes{}, Route: look}}
+	set := &versions.Record{Install: &api.Install{ContactWithin: 1}}
+	waiting := &task{log: hclog.NewNullLogger(), routeDue: time.Now(), Entry: &journal.Entry{
+		Contact: &journal.Contact{Before: contact.Network{Route: route}},
+		Install: &install.Progress{New: set},
+	}}
+
+	next := e.followNetwork(t.Context(), waiting, time.Now().Add(24*time.Hour))
+	require.WithinDuration(t, time.Now().Add(routePause), next, time.Minute)
+	require.NotNil(t, waiting.Contact)
+
+	route = contact.Route{}
+	waiting.routeDue = time.Now()
+	e.followNetwork(t.Context(), waiting, time.Time{})
+	require.Nil(t, waiting.Contact)
 }

@@ -157,6 +157,10 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 	}
 	job.Confirm = func(ctx context.Context, patient bool) error { return e.confirm(ctx, t, job, patient) }
 	err := e.blame(t, e.runJob(ctx, t, job))
+	t.routeDue = time.Time{}
+	if errors.Is(err, errLater) && t.Install.Confirmed && t.Install.Trial.Repeats == 0 {
+		t.routeDue = time.Now().Add(routePause)
+	}
 	if errors.Is(err, install.ErrUnchanged) {
 		return e.skipSet(ctx, t, job, err)
 	}

@@ -35,6 +35,7 @@ type task struct {
 	rest         *wait           // a wait that only time ends
 	ready        bool            // the task has all that it needs, and its change has had to wait
 	restartWaits bool            // the install is done, and the restart has had to wait
+	routeDue     time.Time       // of the next look at the route; zero unless a restart has had to wait in this boot
 	lacksParts   bool            // packages or images are still to be fetched
 	prepared     bool            // the hooks have agreed to the change
 	hasLocks     bool            // the task has taken the locks of the applications

@@ -122,7 +122,7 @@ func (e *Executor) await(t *task) error {
 			return nil
 		}
 		e.setWait(t, w)
-		sleep(ctx, news, w.until)
+		sleep(ctx, news, e.followNetwork(context.WithoutCancel(ctx), t, w.until))
 	}
 	return context.Cause(ctx)
 }
