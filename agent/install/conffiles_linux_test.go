@@ -225,6 +225,8 @@ func TestRollbackKeepsTheTrustedAuthorities(t *testing.T) {
 	b := newBox(t)
 	b.NeedApt(t)
 	b.byHand(t, b.authorities(t, "1", "both", "old", "unwanted"))
+	require.NoError(t, os.Rename(b.Path(list), b.Path(list+".managed")))
+	require.NoError(t, os.Symlink("ca-certificates.conf.managed", b.Path(list)))
 	update := b.authorities(t, "2", "both", "new", "unwanted")
 	require.NoError(t, b.install(t, recordFor(api.InstallDeb, "2", update), update))
 	b.set(t, list, strings.Replace(read(t, b.Path(list)), "mozilla/unwanted", "!mozilla/unwanted", 1))

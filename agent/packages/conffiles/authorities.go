@@ -23,7 +23,11 @@ func readAuthorities(db dpkg.Database, name string) (File, error) {
 	if name != authoritiesPackage {
 		return File{}, nil
 	}
-	return readFile(filepath.Join(db.Root(), authoritiesList))
+	path := filepath.Join(db.Root(), authoritiesList)
+	if target, err := filepath.EvalSymlinks(path); err == nil { // the script reads through a link, and then replaces it
+		path = target
+	}
+	return readFile(path)
 }
 
 // authoritiesBefore returns the present list without the changes that an upgrade has made to the list was.
