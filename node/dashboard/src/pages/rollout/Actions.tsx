@@ -51,6 +51,7 @@ export function Actions({ rollout: r }: { rollout: Rollout }) {
   const repeated = useQuery({ ...queries.rollout(r.follow_up_of ?? r.id), enabled: goesOn(r) && r.follow_up_of !== undefined && r.retry_of !== undefined });
   const reach = reachOf(r, repeated.data);
   const halted = r.state === 'halted';
+  const heldBack = installs && r.state === 'running' && r.wait?.code === 'stopped'; // by the rollback of another rollout
   return (
     <>
       {halted && <SeeWhy rollout={r} />}
@@ -80,7 +81,15 @@ export function Actions({ rollout: r }: { rollout: Rollout }) {
           Resume…
         </ConfirmButton>
       )}
-      {live && turnTexts(r.plan).length > 0 && (
+      {heldBack && (
+        <ConfirmButton
+          bounded danger title={`Resume ${name}?`} action="Resume" cli={`redflag rollout resume ${r.id}`} onConfirm={() => change('resume')}
+          body={<Text size="sm">The machines of this rollout get {name}, also those for which it was rolled back.</Text>}
+        >
+          Resume…
+        </ConfirmButton>
+      )}
+      {live && !heldBack && turnTexts(r.plan).length > 0 && (
         <ConfirmButton
           bounded title={`Resume the stopped sites of ${name}?`} action="Resume sites" cli={`redflag rollout resume ${r.id}`} onConfirm={() => change('resume')}
           body={<Text size="sm">A machine that fails or falls silent in its turn stops its site, or the machines with its label. The others then change again, although that machine may still be broken.</Text>}
