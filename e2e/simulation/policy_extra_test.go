@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"redflag/internal/tier"
 )
 
 // TestPolicySendsTheRestOfAStoppedSet names the bad package between two dates, while the source has moved on.
@@ -50,6 +52,7 @@ func TestPolicyRepeatsARunningSetOnlyToBeFaster(t *testing.T) {
 
 // TestPolicyCatchesUpWithOneInstall enrols a machine after two dates. It gets nothing that is newer than the second.
 func TestPolicyCatchesUpWithOneInstall(t *testing.T) {
+	tier.CI(t, "simulates days")
 	withTimer(t, func(r *timer) {
 		t := r.T
 		r.policy("daily", "when: daily 00:00-01:00")

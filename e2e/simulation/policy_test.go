@@ -200,6 +200,7 @@ func TestPoliciesSideBySide(t *testing.T) {
 // TestPolicyAfterAPersonHasActed does not repeat an aborted set, which the targets key can then withdraw. Once the
 // timer stops, the machines become overdue.
 func TestPolicyAfterAPersonHasActed(t *testing.T) {
+	tier.CI(t, "simulates days")
 	withTimer(t, func(r *timer) {
 		t := r.T
 		r.person("settings", "set", "events.security_after=36h")

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/simtest"
+	"redflag/internal/tier"
 )
 
 var (
@@ -44,6 +45,7 @@ var findingSeeds = []struct {
 }
 
 func TestFindingSeeds(t *testing.T) {
+	tier.CI(t, "simulates days")
 	for _, f := range findingSeeds {
 		require.Regexp(t, f.steps, strings.Join(draw(f.seed), "\n"), "draw has changed: choose another seed")
 		playSeed(t, f.seed)

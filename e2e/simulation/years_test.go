@@ -43,6 +43,7 @@ func twenty() (all []string) {
 }
 
 func TestFiveMonths(t *testing.T) {
+	tier.CI(t, "simulates five patch days")
 	playMonths(t, (*years).usual, (*years).rarePackage, (*years).oneBadOfTwenty, (*years).correction, (*years).spareReturns)
 }
 
