@@ -17,12 +17,6 @@ import (
 	"redflag/trust/internal/tufsign"
 )
 
-// Lifetimes of metadata signed by the offline keys.
-const (
-	RootLifetime    = 365 * 24 * time.Hour
-	TargetsLifetime = 90 * 24 * time.Hour
-)
-
 // Quorum is the number of keys of a role, and how many of them must sign.
 type Quorum struct{ Keys, Threshold int }
 
@@ -178,9 +172,4 @@ func (r *Repository) store() error {
 		return fmt.Errorf("store root: %w", err)
 	}
 	return nil
-}
-
-// expiry returns the end of a lifetime in whole seconds of UTC, as TUF requires.
-func expiry(now time.Time, lifetime time.Duration) time.Time {
-	return now.UTC().Truncate(time.Second).Add(lifetime)
 }

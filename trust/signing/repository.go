@@ -147,7 +147,9 @@ func (r *Repository) addTargets(role string, current []byte, ts []trust.Target, 
 // signNext signs m as the next version of a role's metadata.
 func (r *Repository) signNext(d signingRole, m *targetsMetadata, now time.Time) ([]byte, error) {
 	m.Signed.Version++
-	m.Signed.Expires = expiry(now, TargetsLifetime)
+	if err := setExpiry(d.role, &m.Signed, r.root, now); err != nil {
+		return nil, err
+	}
 	m.ClearSignatures()
 	signed, err := r.signAs(d, m)
 	if err != nil {

@@ -32,12 +32,17 @@ type RootChange struct {
 // effect when Standings reports enough signatures and the cluster has accepted it.
 // Agents that missed versions follow them one by one.
 func (r *Repository) ChangeRoot(c RootChange, now time.Time) ([]byte, error) {
+	return r.nextRoot(c, now, RootLifetime)
+}
+
+// nextRoot is ChangeRoot with a lifetime. The next root does not expire before the current one.
+func (r *Repository) nextRoot(c RootChange, now time.Time, lifetime time.Duration) ([]byte, error) {
 	m, err := trust.Parse[metadata.RootType](r.root)
 	if err != nil {
 		return nil, fmt.Errorf("change root: %w", err)
 	}
 	m.Signed.Version++
-	m.Signed.Expires = expiry(now, RootLifetime)
+	m.Signed.Expires = expiryNotBefore(m.Signed.Expires, now, lifetime)
 	before := rootGrants(&m.Signed)
 	if err := c.apply(&m.Signed); err != nil {
 		return nil, fmt.Errorf("change root: %w", err)

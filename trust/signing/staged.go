@@ -327,12 +327,14 @@ func (r *Repository) renew(s Staged, now time.Time, change func(*metadata.Target
 	if !next {
 		m.Signed.Version = r.versionAfter(m.Signed.Version)
 	}
-	m.Signed.Expires = expiry(now, TargetsLifetime)
 	before := delegatedGrants(&m.Signed)
 	if change != nil {
 		if err := change(&m.Signed); err != nil {
 			return s, err
 		}
+	}
+	if err := setExpiry(metadata.TARGETS, &m.Signed, r.rootFor(s), now); err != nil {
+		return s, err
 	}
 	m.Signed.UnrecognizedFields = r.recordGrants(m.Signed.UnrecognizedFields, m.Signed.Version, before, delegatedGrants(&m.Signed))
 	m.ClearSignatures()
