@@ -135,6 +135,7 @@ var auditWords = map[string]func(auditedRequest) string{
 		}
 		return "created the " + r.text("role", "operator") + " " + r.text("id", "")
 	},
+	"POST /v1/operators/{id}/extend":  about("extended the credential of {}"),
 	"DELETE /v1/operators/{id}":       about("revoked the operator {}"),
 	"POST /v1/operators/self/upgrade": about("replaced an API token by a key"),
 	"POST /v1/operators/recover":      about("recovered an operator with the root keys"),

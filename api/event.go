@@ -185,10 +185,10 @@ const (
 	// resolved when the check is no longer critical.
 	EventNodeUnhealthy EventKind = "node_unhealthy"
 	// EventExpiryNear (warning) opens when the CA, signed metadata, a key or a node's certificate is near its end. It
-	// is resolved when that is renewed.
+	// is resolved when that is renewed, or the key is revoked.
 	EventExpiryNear EventKind = "expiry_near"
 	// EventExpiryDue (critical) opens when the CA, signed metadata, a key or a node's certificate has expired, or the
-	// cluster depends on it and less than a day is left. It is resolved when that is renewed.
+	// cluster depends on it and less than a day is left. It is resolved when that is renewed, or the key is revoked.
 	EventExpiryDue EventKind = "expiry_due"
 
 	// EventClusterRestored (warning) opens when a backup or a snapshot was restored. It is resolved by "redflag events

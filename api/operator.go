@@ -29,7 +29,7 @@ func (r OperatorRole) Rank() int {
 	return -1
 }
 
-// MaxOperatorLife is the longest lifetime of an operator's key or token.
+// MaxOperatorLife is the longest lifetime with which an operator's key or token can be created.
 const MaxOperatorLife = 366 * 24 * time.Hour
 
 // Founder is the operator whose credential the first node writes when it creates
@@ -137,6 +137,12 @@ func checkAccess(role OperatorRole, scope *Selector) error {
 		return Errorf(CodeInvalid, "an admin has no scope: an admin could widen it").WithHint("use the role %s", OperatorRuns)
 	}
 	return scope.Validate()
+}
+
+// ExtendOperatorRequest postpones the end of a key or API token that was created for a year, also if it has expired.
+// The key stays the same.
+type ExtendOperatorRequest struct {
+	ExpiresAt time.Time `json:"expires_at"` // within the next 400 days; a credential that lasts longer keeps its end
 }
 
 // UpgradeOperatorRequest replaces the caller's API token, which a version without keys has

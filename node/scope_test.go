@@ -28,7 +28,7 @@ var closedRoutes = []string{
 	"GET /v1/cluster/health", "POST /v1/deltas/forecast", "POST /v1/events/{id}/acknowledge", "POST /v1/events/{id}/resolve",
 	"GET /v1/metrics/updates", "GET /v1/mirror", "GET /v1/mirror/check", "POST /v1/mirror/check", "POST /v1/mirror/contents",
 	"GET /v1/mirror/contents/{sha256}", "POST /v1/mirror/fetch", "GET /v1/mirror/origins", "GET /v1/nodes", "DELETE /v1/nodes/{id}",
-	"GET /v1/nodes/{id}/theft", "GET /v1/operators", "POST /v1/operators", "DELETE /v1/operators/{id}", "POST /v1/patchsets/draft",
+	"GET /v1/nodes/{id}/theft", "GET /v1/operators", "POST /v1/operators", "POST /v1/operators/{id}/extend", "DELETE /v1/operators/{id}", "POST /v1/patchsets/draft",
 	"GET /v1/patchsets/files/{sha256}", "PUT /v1/patchsets/proposal", "GET /v1/payloads/{sha256}", "GET /v1/pool", "GET /v1/pool/tasks",
 	"POST /v1/pool/tasks", "GET /v1/providers", "DELETE /v1/providers/{name}", "PUT /v1/providers/{name}", "GET /v1/regions",
 	"GET /v1/rollouts/{id}/files", "GET /v1/rollouts/{id}/swarm", "POST /v1/sealing-key/rotate", "PATCH /v1/settings",

@@ -152,6 +152,9 @@ var requests = []request{
 		}
 		return NewOperator(r.body, r.by.ID, expires), !expires.IsZero() && expires.Before(latest) && len(r.body.PublicKey) > 0
 	})),
+	admins("POST /v1/operators/{id}/extend", derive(func(r requested[api.ExtendOperatorRequest], _ ExtendOperator) (ExtendOperator, bool) {
+		return NewExtension(r.id, r.body), true
+	})),
 	admins("DELETE /v1/operators/{id}", derive(func(r requested[none], _ RevokeOperator) (RevokeOperator, bool) { return RevokeOperator{r.id}, true })),
 	admins("PUT /v1/providers/{name}", derive(func(r requested[api.Provider], _ PutProvider) (PutProvider, bool) {
 		return PutProvider{r.body}, r.body.Name == r.id

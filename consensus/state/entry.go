@@ -101,6 +101,8 @@ const (
 	TypeDescribeSet EntryType = 160
 	TypeNoteLate    EntryType = 161
 	TypeSeeLate     EntryType = 162
+
+	TypeExtendOperator EntryType = 178
 )
 
 // body is the content of an entry. apply validates each record before it changes
@@ -137,6 +139,7 @@ var bodies = map[EntryType]func([]byte) (body, error){
 	TypeAudit:          decodeAs[Audit],
 	TypePutOperator:    decodeAs[PutOperator],
 	TypeRevokeOperator: decodeAs[RevokeOperator],
+	TypeExtendOperator: decodeAs[ExtendOperator],
 	TypeWithdrawAgent:  decodeAs[WithdrawAgent],
 
 	TypeLabelAgent: decodeAs[LabelAgent],

@@ -49,6 +49,7 @@ const (
 	levelCompressor = 11 // transfers count the files whose compression cannot be reproduced
 
 	levelCorrections = 12 // broken machines go first, and no wave waits for them in vain
+	levelExtensions  = 12 // a yearly credential can be extended without a new key
 	levelUndone      = 12 // a rollback holds back all earlier rollouts of its version
 	levelAbsent      = 12 // a command that times out while its machine is off is no failure
 
@@ -105,7 +106,7 @@ var levels = map[EntryType]int{
 	TypeFollowUp: levelAssignments, TypeUnassign: levelAssignments, TypeSetOffline: levelAssignments, TypeMoveAgent: levelMoves,
 	TypeRecordEvent: levelEvents, TypeHandleEvent: levelEvents,
 	TypeAnnounceChange: LevelEvidence, TypeEndSoak: LevelEvidence, TypeSetSilent: LevelEvidence, TypeReplaceCommand: LevelEvidence,
-	TypeMakeWay:       levelCorrections,
+	TypeMakeWay: levelCorrections, TypeExtendOperator: levelExtensions,
 	TypeRecordRestore: levelRestores, TypeRecordBackup: levelRestores, TypeAdmitAgent: levelRestores,
 	TypeAccept: LevelCaveats, TypeWithdrawAcceptance: LevelCaveats,
 	TypePutProvider: LevelAccess, TypeRemoveProvider: LevelAccess, TypeWitnessKeys: LevelAccess, TypeSignIn: LevelAccess, TypeSignOut: LevelAccess,

@@ -171,6 +171,7 @@ func samplesOfLevel12() []body {
 		DescribeSet{Version: "2026.1", Payload: []byte("deflated")},
 		NoteLate{AgentID: "a1", Rollout: "r1"},
 		SeeLate{Rollout: "r1", Agents: []string{"a1"}},
+		ExtendOperator{ID: "bob", Until: 1 << 31},
 	}
 }
 

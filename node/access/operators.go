@@ -51,6 +51,17 @@ func (g *Guard) CreateOperator(r *http.Request, req api.CreateOperatorRequest) (
 	return op.Operator, nil
 }
 
+// ExtendOperator postpones the end of a yearly credential.
+func (g *Guard) ExtendOperator(r *http.Request, req api.ExtendOperatorRequest) (any, error) {
+	entry := state.NewExtension(r.PathValue("id"), req)
+	if _, err := g.replica.Propose(r.Context(), state.TypeExtendOperator, entry); err != nil {
+		return nil, err
+	}
+	op, _ := g.replica.State().Operator(entry.ID)
+	telemetry.For(r.Context(), g.log).Info("credential extended", "operator", op.ID)
+	return op.Operator, nil
+}
+
 // RecoverOperator creates an admin that the offline root keys have signed. The caller needs no
 // credential: this is for a cluster whose operators are all revoked or have expired.
 func (g *Guard) RecoverOperator(r *http.Request, req api.RecoverOperatorRequest) (any, error) {

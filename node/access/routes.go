@@ -24,6 +24,10 @@ func (g *Guard) Routes() []web.Route {
 			ID: "createOperator", Summary: "Create an operator with the public half of its key",
 			In: api.CreateOperatorRequest{}, Out: api.Operator{},
 		}},
+		{Pattern: "POST /v1/operators/{id}/extend", Caller: web.Operators, Handler: web.WithBody(g.ExtendOperator), Doc: web.Doc{
+			ID: "extendOperator", Summary: "Extend a key or token that was created for a year, without replacing it",
+			In: api.ExtendOperatorRequest{}, Out: api.Operator{},
+		}},
 		{Pattern: "DELETE /v1/operators/{id}", Caller: web.Operators, Handler: g.RevokeOperator, Doc: web.Doc{
 			ID: "revokeOperator", Summary: "Revoke an operator's key or token",
 		}},

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/consensus/state"
 	"redflag/node/replica"
 	"redflag/trust/pki"
 )
@@ -33,8 +34,7 @@ func (g *Guard) checkToken(r *http.Request, cluster string) (api.Operator, *repl
 			WithHint("is the credential file from this cluster? Without any admin: redflag operator recover")
 	}
 	if !op.Live(time.Now()) {
-		return api.Operator{}, nil, api.Errorf(api.CodeUnauthenticated, "the API token of %s has expired", op.ID).
-			WithHint("ask an admin for a new one: %s; without any admin: redflag operator recover", op.RenewCommand())
+		return api.Operator{}, nil, api.Errorf(api.CodeUnauthenticated, "the API token of %s has expired", op.ID).WithHint("%s", state.ExpiredHint(&op.Operator))
 	}
 	if isRead(r) || !withKey {
 		return op.Operator, nil, nil

@@ -1,0 +1,70 @@
+package state
+
+import (
+	"time"
+
+	"redflag/api"
+)
+
+const (
+	// yearlyLife is the shortest lifetime of a yearly credential. A shorter one is meant to end.
+	yearlyLife = 360 * 24 * time.Hour
+	// maxExtension is how far ahead an extended credential may end: the 400 days of a yearly renewal, and one for clocks that differ.
+	maxExtension = 401 * 24 * time.Hour
+)
+
+// IsYearly reports whether op has a key or API token that was created for a year and is not revoked. Only such a
+// credential can be extended, also after it has expired.
+func IsYearly(op *api.Operator) bool {
+	return op.Provider == "" && op.RevokedAt.IsZero() && op.ExpiresAt.Sub(op.CreatedAt) >= yearlyLife
+}
+
+// ExpiredHint tells the holder of a key or API token that is no longer valid what to do.
+func ExpiredHint(op *api.Operator) string {
+	ask := "ask an admin for a new one: "
+	if IsYearly(op) {
+		ask = "ask an admin for the yearly renewal: redflag keys renew; or for a new one: "
+	}
+	return ask + op.RenewCommand() + "; without any admin: redflag operator recover"
+}
+
+// ExtendOperator postpones the end of a yearly credential, and keeps its key. It never shortens one.
+type ExtendOperator struct {
+	ID    string `cbor:"1,keyasint"`
+	Until int64  `cbor:"2,keyasint"` // Unix time in seconds
+}
+
+// NewExtension returns the entry for an admin's request.
+func NewExtension(id string, req api.ExtendOperatorRequest) ExtendOperator {
+	return ExtendOperator{ID: id, Until: req.ExpiresAt.Unix()}
+}
+
+func (ExtendOperator) entryType() EntryType { return TypeExtendOperator }
+
+func (e ExtendOperator) apply(t *tx) []*api.Error { return single(e.extend(t)) }
+
+func (e ExtendOperator) extend(t *tx) *api.Error {
+	row, ok := t.operator(e.ID)
+	until := time.Unix(e.Until, 0).UTC()
+	switch {
+	case !ok:
+		return api.Errorf(api.CodeNotFound, "operator %.128q is not known", e.ID).WithHint("list them: redflag operator list")
+	case !IsYearly(&row.Operator):
+		return api.Errorf(api.CodeConflict, "the credential of %s is revoked, or was not created for a year", row.ID).
+			WithHint("replace it: %s", row.RenewCommand())
+	case len(row.PublicKey) == 0 && row.Role != api.OperatorViewer: // while it is valid, changes need no signature
+		return api.Errorf(api.CodeConflict, "%s has an API token of a version without keys", row.ID).
+			WithHint("replace it: %s", row.RenewCommand())
+	case !until.After(t.now) || until.Sub(t.now) > maxExtension:
+		return api.Errorf(api.CodeInvalid, "the credential of %s cannot end on %s", row.ID, until.Format(time.DateOnly)).
+			WithHint("choose a time within the next 400 days, and check the clock of this machine")
+	}
+	if err := t.checkBesideSessions(&row.Operator); err != nil {
+		return err
+	}
+	if until.After(row.ExpiresAt) {
+		row.ExpiresAt = until
+		t.put(idKey(keyOperator, row.ID), row)
+	}
+	return nil
+}
