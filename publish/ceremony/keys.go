@@ -196,6 +196,20 @@ func (k *Keys) Renew(ctx context.Context, role string) (Result, error) {
 	return k.submit(ctx, staged)
 }
 
+// RenewTopLevel extends the expiry of root and targets in one change. It also returns when the new root expires.
+func (k *Keys) RenewTopLevel(ctx context.Context) (r Result, until time.Time, err error) {
+	staged, err := k.Repo.RenewTopLevel(time.Now())
+	if err != nil {
+		return r, until, err
+	}
+	until, err = trust.ExpiryOf(roleRoot, staged.Root)
+	if err != nil {
+		return r, until, err
+	}
+	r, err = k.submit(ctx, staged)
+	return r, until, err
+}
+
 // renewRole adds the next metadata of a delegated role to staged.
 func (k *Keys) renewRole(ctx context.Context, staged signing.Staged, role string) (signing.Staged, error) {
 	files, err := publish.Delegated(ctx, k.Client, k.Repo)

@@ -104,30 +104,6 @@ raised them.`,
 	return cmd
 }
 
-func newKeysRenew() *cobra.Command {
-	var force bool
-	cmd := &cobra.Command{
-		Use:   "renew ROLE",
-		Short: "Extend the expiry of root, targets or a delegated role",
-		Long: `Extend the expiry of root, targets or a delegated role.
-
-After a restore, this also returns to the cluster what you have signed since its backup. Use
-the copy of the keys that was used last: one that is older than what agents have seen is refused.`,
-		Example: `  redflag keys renew targets
-  redflag keys renew root
-  redflag keys renew app`,
-		Args: cli.ExactArgs("ROLE"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return changeKeys(cmd, func(ctx context.Context, k *ceremony.Keys) (ceremony.Result, error) {
-				k.Force = force
-				return k.Renew(ctx, args[0])
-			})
-		},
-	}
-	cmd.Flags().BoolVar(&force, "force", false, "after a restore, sign with an old copy of the keys because the newest is lost")
-	return cmd
-}
-
 // Ceremony opens the keys of this machine, and updates their metadata from the cluster.
 func Ceremony(cmd *cobra.Command) (*ceremony.Keys, error) {
 	repo, err := signing.Open(Dir(cmd), Options(cmd))

@@ -1,13 +1,12 @@
 package keys
 
 import (
-	"context"
 	"crypto"
 
 	"github.com/spf13/cobra"
 
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/publish/ceremony"
+	"redflag/consensus/state"
 	"redflag/trust/signing"
 )
 
@@ -27,7 +26,8 @@ roles match a path, the role that was created first is responsible for it.
 
 With --patch-sets-only the role can only choose among packages that machines verify with the
 keys of their own package sources. Its sets can have checks of the kinds unit and tcp, and
-its paths are patches/* by default. Give such a key to redflag patches run.
+its paths are patches/* by default. Give such a key to redflag patches run. While there is such
+a role, targets last as long as the root, so that redflag keys renew is due only once a year.
 
 Run the command again to add keys, change the threshold or replace the patterns. Remove
 a key with redflag keys revoke, and the whole role with --remove.`,
@@ -48,12 +48,7 @@ a key with redflag keys revoke, and the whole role with --remove.`,
 			if change.Threshold < 0 {
 				return cli.Usagef("--threshold %d is not positive", change.Threshold)
 			}
-			return changeKeys(cmd, func(ctx context.Context, k *ceremony.Keys) (r ceremony.Result, err error) {
-				if change.Grant, err = delegatedKeys(cmd, files, names); err != nil {
-					return r, err
-				}
-				return k.Delegate(ctx, change)
-			})
+			return delegate(cmd, change, files, names)
 		},
 	}
 	f := cmd.Flags()
@@ -65,6 +60,29 @@ a key with redflag keys revoke, and the whole role with --remove.`,
 	f.BoolVar(&change.Remove, "remove", false, "remove the role: agents reject everything that it has signed")
 	addPlainKeysFlag(cmd)
 	return cmd
+}
+
+// delegate makes a change that also grants the keys in files, and new keys with names.
+func delegate(cmd *cobra.Command, change signing.DelegationChange, files, names []string) error {
+	k, err := Ceremony(cmd)
+	if err != nil {
+		return err
+	}
+	change.Grant, err = delegatedKeys(cmd, files, names)
+	if err != nil {
+		return err
+	}
+	r, err := k.Delegate(cmd.Context(), change)
+	if err != nil {
+		return err
+	}
+	if err := printResult(cmd, r); err != nil {
+		return err
+	}
+	if change.PatchSetsOnly == nil || !*change.PatchSetsOnly {
+		return nil
+	}
+	return printNextRenewal(cmd, state.RoleRoot, k.Repo.Root()) // targets last as long, also those that are still staged
 }
 
 func delegatedKeys(cmd *cobra.Command, files, names []string) ([]crypto.PublicKey, error) {

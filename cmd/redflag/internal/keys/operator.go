@@ -2,6 +2,7 @@ package keys
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 	"os"
@@ -188,28 +189,30 @@ func writeNewCredential(cmd *cobra.Command, out string, key api.OperatorKey) err
 }
 
 func operatorList(cmd *cobra.Command, _ []string) error {
-	return cli.ShowList(cmd, "/v1/operators", func(ops []api.Operator) error {
-		var rows [][]string
-		for _, o := range ops {
-			state := "valid"
-			switch {
-			case !o.RevokedAt.IsZero():
-				state = "revoked"
-			case o.Provider != "":
-				state = "signs in at " + o.Provider
-			case !o.Live(time.Now()):
-				state = "expired"
-			}
-			scope := "all"
-			if o.Scope != nil {
-				scope = o.Scope.String()
-			}
-			if o.Scope != nil && o.Sight() == nil {
-				scope += " (reads all)"
-			}
-			rows = append(rows, []string{o.ID, string(o.Role), state, scope, cli.Stamp(o.ExpiresAt), cli.OrDash(o.CreatedBy)})
+	return cli.ShowList(cmd, "/v1/operators", func(ops []api.Operator) error { return printOperators(cmd.OutOrStdout(), ops) })
+}
+
+func printOperators(out io.Writer, ops []api.Operator) error {
+	var rows [][]string
+	for _, o := range ops {
+		state := "valid"
+		switch {
+		case !o.RevokedAt.IsZero():
+			state = "revoked"
+		case o.Provider != "":
+			state = "signs in at " + o.Provider
+		case !o.Live(time.Now()):
+			state = "expired"
 		}
-		return cli.PrintTable(cmd.OutOrStdout(), "There are no operators.",
-			[]string{"OPERATOR", "ROLE", "STATE", "SCOPE", "EXPIRES", "CREATED BY"}, rows)
-	})
+		scope := "all"
+		if o.Scope != nil {
+			scope = o.Scope.String()
+		}
+		if o.Scope != nil && o.Sight() == nil {
+			scope += " (reads all)"
+		}
+		rows = append(rows, []string{o.ID, string(o.Role), state, scope, cli.Stamp(o.ExpiresAt), cli.OrDash(o.CreatedBy)})
+	}
+	return cli.PrintTable(out, "There are no operators.",
+		[]string{"OPERATOR", "ROLE", "STATE", "SCOPE", "EXPIRES", "CREATED BY"}, rows)
 }

@@ -26,7 +26,9 @@ func newOperatorRenew() *cobra.Command {
 The old one becomes invalid at once. Role and scope stay, and so does the lifetime, unless
 --ttl changes it. Without NAME the command renews the caller's own key, in the credential
 file: replace all copies of it. Only admins can renew keys, so that an operator's access
-ends at the time that an admin chose.`,
+ends at the time that an admin chose.
+
+To extend the credentials that last a year without replacing them, use redflag keys renew.`,
 		Example: `  redflag operator renew
   redflag operator renew alice --out alice.json
   redflag operator renew prometheus`,

@@ -1,0 +1,158 @@
+package keys
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/consensus/state"
+	"redflag/publish/ceremony"
+	"redflag/trust"
+	"redflag/trust/signing"
+)
+
+func newKeysRenew() *cobra.Command {
+	var force, yes bool
+	cmd := &cobra.Command{
+		Use:   "renew [ROLE]",
+		Short: "Extend root, targets and the yearly credentials, or the expiry of one role",
+		Long: `Extend root, targets and the yearly credentials, or the expiry of one role.
+
+Without ROLE, an admin renews all that a standing policy needs for another year. The command
+signs root and targets for 400 days, or for 365 and 90 days if no role signs only patch sets.
+It then lists the credentials and API tokens that were created for a year, including expired
+ones, and extends them to the end of the root once you confirm. Their keys stay the same, so
+you replace no file. Revoke those that must end first: redflag operator revoke NAME.
+
+With ROLE, it renews only root, targets or that delegated role.
+
+After a restore, this also returns to the cluster what you have signed since its backup. Use
+the copy of the keys that was used last: one that is older than what agents have seen is refused.`,
+		Example: `  redflag keys renew
+  redflag keys renew targets
+  redflag keys renew app`,
+		Args: cli.AtMostOneArg,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			k, err := Ceremony(cmd)
+			if err != nil {
+				return err
+			}
+			k.Force = force
+			if len(args) == 0 {
+				return renewAll(cmd, k, yes)
+			}
+			r, err := k.Renew(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			return printResult(cmd, r)
+		},
+	}
+	cmd.Flags().BoolVar(&force, "force", false, "after a restore, sign with an old copy of the keys because the newest is lost")
+	cmd.Flags().BoolVar(&yes, "yes", false, "extend the yearly credentials without asking for confirmation")
+	return cmd
+}
+
+// renewAll renews root, targets and the yearly credentials. It can be repeated after a failure at any point.
+func renewAll(cmd *cobra.Command, k *ceremony.Keys, yes bool) error {
+	self, err := cli.Whoami(cmd, k.Client)
+	if err != nil {
+		return err
+	}
+	if self.Role != api.OperatorAdmin {
+		return api.Errorf(api.CodeDenied, "%s is not an admin", self.ID).
+			WithHint("pass an admin's credential with --credential, or name the role that you want to renew")
+	}
+	r, until, err := k.RenewTopLevel(cmd.Context())
+	if err != nil {
+		return err
+	}
+	if err := printResult(cmd, r); err != nil {
+		return err
+	}
+	var operators []api.Operator
+	if err := k.Client.Do(cmd.Context(), http.MethodGet, "/v1/operators", nil, &operators); err != nil {
+		return err
+	}
+	warnOfEarlierEnds(cmd, operators)
+	yearly := slices.DeleteFunc(operators, func(op api.Operator) bool { return !state.IsYearly(&op) })
+	if err := extendCredentials(cmd, k.Client, yearly, until, yes); err != nil {
+		return err
+	}
+	if !r.Sent {
+		return fmt.Errorf("root and targets are not renewed yet: %w", signing.ErrIncomplete)
+	}
+	return printNextRenewal(cmd, state.RoleTargets, k.Repo.Targets()) // the new root lasts at least as long
+}
+
+// warnOfEarlierEnds names the valid credentials that a renewal leaves out, because a timer may use one of them.
+func warnOfEarlierEnds(cmd *cobra.Command, operators []api.Operator) {
+	for _, op := range operators {
+		ends := op.Provider == "" && !op.ExpiresAt.IsZero()
+		if ends && op.Live(time.Now()) && !state.IsYearly(&op) {
+			cli.Warn(cmd, fmt.Sprintf("the credential of %s was created for less than a year, and still ends on %s", op.ID, date(op.ExpiresAt)),
+				"if it is meant to last, replace it once: "+op.RenewCommand()+" --ttl 1y")
+		}
+	}
+}
+
+// extendCredentials extends the credentials of operators after a confirmation. One refusal does not hold back the others.
+func extendCredentials(cmd *cobra.Command, client *api.Client, operators []api.Operator, until time.Time, yes bool) error {
+	if len(operators) == 0 {
+		return nil
+	}
+	if err := checkExtensions(cmd.Context(), client); err != nil {
+		return err
+	}
+	if err := printOperators(cmd.ErrOrStderr(), operators); err != nil {
+		return err
+	}
+	question := "Extend these credentials, and every copy of them, until " + date(until) + "?"
+	if err := cli.Confirm(cmd, yes, question, "no credential was extended"); err != nil {
+		return err
+	}
+	var failure error
+	for _, op := range operators {
+		var extended api.Operator
+		path := "/v1/operators/" + url.PathEscape(op.ID) + "/extend"
+		if err := client.Do(cmd.Context(), http.MethodPost, path, api.ExtendOperatorRequest{ExpiresAt: until}, &extended); err != nil {
+			cli.PrintWarning(cmd, "the credential of "+op.ID+" was not extended")
+			cli.Report(cmd.ErrOrStderr(), err)
+			failure = cli.ExitWith(cli.ExitCode(err))
+			continue
+		}
+		fmt.Fprintf(cmd.OutOrStdout(), "the credential of %s is valid until %s\n", cli.Plain(op.ID), date(extended.ExpiresAt))
+	}
+	return failure
+}
+
+// checkExtensions returns an error unless all nodes can extend a credential.
+func checkExtensions(ctx context.Context, client *api.Client) error {
+	var status api.TrustStatus
+	if err := client.Do(ctx, http.MethodGet, "/v1/trust", nil, &status); err != nil {
+		return err
+	}
+	if status.Level < state.LevelOf(state.TypeExtendOperator) {
+		return api.Errorf(api.CodeConflict, "no credential was extended, because some nodes are too old for that").
+			WithHint("upgrade all nodes and repeat this, or replace each credential: redflag operator renew NAME --out FILE")
+	}
+	return nil
+}
+
+// printNextRenewal says when the metadata of a role expires.
+func printNextRenewal(cmd *cobra.Command, role string, file []byte) error {
+	due, err := trust.ExpiryOf(role, file)
+	if err != nil {
+		return err
+	}
+	return cli.Printf(cmd, "the next renewal is due before %s, or updates stop on that day: redflag keys renew\n", date(due))
+}
+
+func date(t time.Time) string { return t.UTC().Format(time.DateOnly) }
