@@ -70,8 +70,8 @@ var restoreWords = wording{
 var expiryWords = map[Expiring]wording{
 	ExpiringCA:       {"the cluster's CA {name} is valid only until {time}", "redflag ca rotate"},
 	ExpiringNode:     {"the certificate of node {name} was not renewed, and is valid only until {time}", "see why: redflag logs --node {name}"},
-	ExpiringOperator: {"the key or API token of {name} is valid only until {time}", "redflag health shows the command that renews it"},
-	ExpiringMetadata: {"the signed {name} metadata is valid only until {time}", "redflag health shows the command that renews it"},
+	ExpiringOperator: {"the key or API token of {name} is valid only until {time}", "redflag operator list"},
+	ExpiringMetadata: {"the signed {name} metadata is valid only until {time}", yearlyRenewal},
 }
 
 // describe returns an event with readable text and up to limit of its agents.
@@ -95,6 +95,9 @@ func describeWith(st *state.Machine, e *state.Event, limit int, other map[api.Ev
 	}
 	if e.Kind == api.EventRolloutWaiting {
 		words = cmp.Or(stuckWords[api.WaitCode(e.Part)], words)
+	}
+	if isExpiry := e.Kind == api.EventExpiryNear || e.Kind == api.EventExpiryDue; isExpiry && out.State != api.EventResolved {
+		words.advice = cmp.Or(renewalAdvice(st, e.Subject), words.advice)
 	}
 	words = cmp.Or(other[e.Kind], words)
 	fill := placeholders(&e.Finding, slices.Sorted(slices.Values(out.Agents[:min(len(out.Agents), listedAgents)])))

@@ -12,6 +12,7 @@ import (
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/node/events"
+	"redflag/trust"
 	"redflag/trust/pki"
 )
 
@@ -31,9 +32,16 @@ func (e expiry) urgent(now time.Time) bool {
 }
 
 // harmless reports whether the end leaves the cluster itself working.
-func (e expiry) harmless() bool {
-	return e.what == ownCertificate || strings.HasPrefix(e.what, tokenOf) || strings.HasPrefix(e.what, keyOf)
+func (e expiry) harmless() bool { return e.what == ownCertificate || e.isCredential() }
+
+// isCredential reports whether e is a key or API token other than the last admin's.
+func (e expiry) isCredential() bool {
+	return strings.HasPrefix(e.what, tokenOf) || strings.HasPrefix(e.what, keyOf)
 }
+
+// critical reports whether e makes the node's check critical. A credential that has expired is a critical event, but
+// does not harm the node.
+func (e expiry) critical(now time.Time) bool { return e.urgent(now) && !e.isCredential() }
 
 const (
 	tokenOf        = "the API token of "
@@ -70,6 +78,7 @@ func checkCertificates(mon *Monitor, v *healthView) Finding {
 		}
 	}
 	first := ends[0]
+	critical := slices.IndexFunc(ends, func(e expiry) bool { return e.critical(v.now) })
 	_, lacking := mon.replica.State().SignedOnly(v.now)
 	detail := strings.Join(due, "; ")
 	switch {
@@ -87,8 +96,8 @@ func checkCertificates(mon *Monitor, v *healthView) Finding {
 			return Warn(problem, "repeat redflag provider set, with nodes that can reach the issuer as --witness")
 		}
 		return OK(fmt.Sprintf("%s expires first, on %s", first.what, first.at.Format(time.DateOnly)))
-	case first.urgent(v.now):
-		return Critical(detail, first.advice)
+	case critical >= 0:
+		return Critical(detail, ends[critical].advice)
 	default:
 		return Warn(detail, first.advice)
 	}
@@ -214,8 +223,8 @@ func (mon *Monitor) readExpiries(own []byte, now time.Time) ([]expiry, error) {
 }
 
 // operatorEnds returns when the last admin's key expires, if that is soon, and the ends of
-// long-lived keys and API tokens that have a week left. Programs such as Prometheus and
-// scheduled backups use these, and fail on the day. Those that live for less than four weeks are
+// long-lived keys and API tokens, from their last week until they are renewed or revoked. Programs such as
+// timers and Prometheus use these, and fail from that day on. Those that live for less than four weeks are
 // meant to end.
 func (mon *Monitor) operatorEnds(now time.Time) (ends []expiry) {
 	last, soon := mon.lastAdmin(now)
@@ -228,14 +237,15 @@ func (mon *Monitor) operatorEnds(now time.Time) (ends []expiry) {
 	}
 	for _, op := range mon.replica.State().Operators() {
 		longLived := op.ExpiresAt.Sub(op.CreatedAt) >= 28*day
-		if (soon && op.ID == last.ID) || !longLived || !op.Live(now) || op.ExpiresAt.Sub(now) >= 7*day {
+		due := longLived && op.RevokedAt.IsZero() && op.ExpiresAt.Sub(now) < 7*day
+		if !due || (soon && op.ID == last.ID) {
 			continue
 		}
 		what := keyOf
 		if op.Token {
 			what = tokenOf
 		}
-		ends = append(ends, expiry{what + op.ID, op.RenewCommand() + ", and replace the old one wherever it is used", op.ExpiresAt, events.ExpiringOperator, op.ID})
+		ends = append(ends, expiry{what + op.ID, events.CredentialAdvice(&op.Operator), op.ExpiresAt, events.ExpiringOperator, op.ID})
 	}
 	return ends
 }
@@ -255,27 +265,15 @@ func (mon *Monitor) lastAdmin(now time.Time) (last api.Operator, soon bool) {
 }
 
 func (mon *Monitor) metadataEnds(now time.Time) (ends []expiry) {
-	delegated := mon.metadata.Delegated()
+	delegations := events.Delegations(mon.replica.State())
 	for role := range mon.replica.State().TrustVersions() {
-		advice := "the leader should have renewed it; read why in its log"
-		switch role {
-		case state.RoleSnapshot, state.RoleTimestamp:
-		case state.RoleRoot:
-			advice = adviceFor(StateExpiredKeys)
-		case state.RoleTargets:
-			advice = "publish anything, or: redflag keys renew targets"
-			if at, found := mon.metadata.Expiry(role); found && at.Before(now) {
-				advice = adviceFor(StateExpiredKeys) // it renews both
-			}
-		default:
-			if !slices.Contains(delegated, role) {
-				continue // the role was removed: agents no longer use its file
-			}
-			advice = "publish anything of it, or: redflag keys renew " + role
-		}
 		online := role == state.RoleSnapshot || role == state.RoleTimestamp
+		topLevel := online || role == state.RoleRoot || role == state.RoleTargets
+		if !topLevel && !slices.ContainsFunc(delegations, func(d trust.Delegation) bool { return d.Role == role }) {
+			continue // the role was removed: agents no longer use its file
+		}
 		if at, found := mon.metadata.Expiry(role); found && (!online || at.Before(now)) {
-			ends = append(ends, expiry{"the signed " + role + " metadata", advice, at, events.ExpiringMetadata, role})
+			ends = append(ends, expiry{"the signed " + role + " metadata", events.MetadataAdvice(role, delegations), at, events.ExpiringMetadata, role})
 		}
 	}
 	return ends

@@ -104,13 +104,18 @@ func checkEvents(all []api.FleetEvent, fine string, kinds ...api.EventKind) Find
 // was cut off gets time to catch up, and does not report expiries that the
 // cluster may have postponed meanwhile.
 func (mon *Monitor) Findings() []state.Finding {
-	var out []state.Finding
+	var out, credentials []state.Finding
 	now, settings := mon.cfg.Clock(), mon.replica.Settings()
 	ends, _ := mon.expiries() // an error makes the check critical
 	current := mon.replica.Cluster.IsLeader() || time.Since(mon.replica.State().LastTick()) <= replica.MaxStale
 	for _, e := range ends {
 		if e.at.Sub(now) < settings.Duration(api.SettingHealthExpiry) && (current || e.kind == events.ExpiringNode) {
-			out = append(out, events.Expiry(e.kind, e.name, e.at, e.urgent(now))...)
+			found := events.Expiry(e.kind, e.name, e.at, e.urgent(now))
+			if e.isCredential() {
+				credentials = append(credentials, found...)
+			} else {
+				out = append(out, found...)
+			}
 		}
 	}
 	mon.mu.Lock()
@@ -121,11 +126,11 @@ func (mon *Monitor) Findings() []state.Finding {
 			continue
 		}
 		f := events.Unhealthy(mon.replica.ID, c.Name)
-		explained := c.Name == "certificates" && slices.ContainsFunc(ends, func(e expiry) bool { return e.urgent(now) })
+		explained := c.Name == "certificates" && slices.ContainsFunc(ends, func(e expiry) bool { return e.critical(now) })
 		if c.Status == api.StatusCritical && !explained &&
 			(now.Sub(c.Since) >= settings.Duration(api.SettingNodeLostAfter) || events.IsUnresolved(mon.replica.State(), f.Kind, f.Subject)) {
 			out = append(out, f)
 		}
 	}
-	return out
+	return append(out, credentials...) // last, because there can be more of them than the leader accepts
 }

@@ -1,5 +1,10 @@
 package health
 
+import (
+	"redflag/consensus/state"
+	"redflag/node/events"
+)
+
 // Recovery is a state that a cluster does not leave by itself, and the command that helps.
 type Recovery struct {
 	State  string
@@ -18,7 +23,7 @@ const (
 // Recoveries lists all of them. The health checks take their advice from here. A test puts
 // clusters into each state, runs the command and checks that it helps (e2e, TestRecoveries).
 var Recoveries = []Recovery{
-	{StateExpiredKeys, "redflag keys renew root"},
+	{StateExpiredKeys, events.MetadataAdvice(state.RoleRoot, nil)},
 	{StateNoAdmin, "redflag operator recover NAME --out FILE"},
 	{StateNoMajority, "redflag node recover --data-dir DIR"},
 	{StateNodeStolen, "redflag nodes remove NODE --stolen"},
@@ -26,9 +31,9 @@ var Recoveries = []Recovery{
 }
 
 // adviceFor returns the command for a state.
-func adviceFor(state string) string {
+func adviceFor(name string) string {
 	for _, r := range Recoveries {
-		if r.State == state {
+		if r.State == name {
 			return r.Advice
 		}
 	}

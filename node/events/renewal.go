@@ -1,0 +1,65 @@
+package events
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"redflag/api"
+	"redflag/consensus/state"
+	"redflag/trust"
+)
+
+// yearlyRenewal extends all that a standing policy needs.
+const yearlyRenewal = "on the computer with the signing keys: redflag keys renew"
+
+// CredentialAdvice says what to do about a key or API token that expires.
+func CredentialAdvice(op *api.Operator) string {
+	renew := op.RenewCommand() + ", and replace the old one wherever it is used"
+	if state.IsYearly(op) {
+		renew = yearlyRenewal + "; or " + renew
+	}
+	if op.Role == api.OperatorAdmin {
+		renew += "; without any admin: redflag operator recover"
+	}
+	return renew + "; if nobody needs it any more: redflag operator revoke " + op.ID
+}
+
+// MetadataAdvice says what to do about the metadata of a role that expires.
+func MetadataAdvice(role string, delegations []trust.Delegation) string {
+	hasPolicy := slices.ContainsFunc(delegations, func(d trust.Delegation) bool { return d.PatchSetsOnly })
+	onTimer := slices.ContainsFunc(delegations, func(d trust.Delegation) bool { return d.PatchSetsOnly && d.Role == role })
+	switch {
+	case role == state.RoleSnapshot || role == state.RoleTimestamp:
+		return "the leader should have renewed it; read why in its log"
+	case hasPolicy && (role == state.RoleRoot || role == state.RoleTargets):
+		return yearlyRenewal
+	case role == state.RoleRoot:
+		return "redflag keys renew root"
+	case role == state.RoleTargets:
+		return "redflag keys renew targets" // and the root with it, if that has expired
+	case onTimer:
+		return "the runs of its policy renew it, so see why they have stopped: systemctl status redflag-patches.timer redflag-patches; " +
+			"without a timer: redflag keys renew " + role
+	}
+	return "publish anything of it, or: redflag keys renew " + role
+}
+
+// Delegations returns the delegated roles of the current targets metadata.
+func Delegations(st *state.Machine) []trust.Delegation {
+	targets, _ := st.TrustFile(fmt.Sprintf("%d.%s.json", st.TrustVersions()[state.RoleTargets], state.RoleTargets))
+	all, _ := trust.Delegations(targets) // it fails only while there is no such metadata
+	return all
+}
+
+// renewalAdvice returns the advice for the subject of an expiry, or "" if its wording has it.
+func renewalAdvice(st *state.Machine, subject string) string {
+	what, name, _ := strings.Cut(subject, "/")
+	if Expiring(what) == ExpiringMetadata {
+		return MetadataAdvice(name, Delegations(st))
+	}
+	if op, known := st.Operator(name); known && Expiring(what) == ExpiringOperator {
+		return CredentialAdvice(&op.Operator)
+	}
+	return ""
+}
