@@ -107,6 +107,7 @@ var auditWords = map[string]func(auditedRequest) string{
 	"GET /v1/targets/{name}/{file}":            about("downloaded a payload of {} with a TUF client"),
 	"POST /v1/deltas/forecast":                 about("had deltas made for a patch set"),
 	"POST /v1/patchsets/draft":                 about("drafted a patch set"),
+	"PUT /v1/policies/{name}/report":           about("reported a run of the policy {}"),
 	"POST /v1/patchsets/days/{id}/seen":        about("looked at the late machines of rollout {}"),
 	"PUT /v1/patchsets/proposal":               about("gave the nodes a patch set to rehearse"),
 	"POST /v1/mirror/fetch":                    func(r auditedRequest) string { return "fetched " + r.text("url", "a package") + " into a region" },

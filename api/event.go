@@ -132,6 +132,17 @@ const (
 	// resumed, when a set that passes the block has proved the versions, or when nothing needs them any more.
 	EventUpdatesBlocked EventKind = "updates_blocked"
 
+	// EventPolicyFailed (critical) opens when a run of a policy could not do its work. It is resolved when a run
+	// succeeds; for a policy that you have removed, by "redflag events resolve".
+	EventPolicyFailed EventKind = "policy_failed"
+	// EventPolicyMissed (critical for a date, else warning) opens when no run has reported six hours after the start of
+	// a policy's date, or for a week. It is resolved when a run reports; for a policy that you have removed, by "redflag
+	// events resolve".
+	EventPolicyMissed EventKind = "policy_missed"
+	// EventPolicyIncomplete (warning) opens when a run of a policy has left out a package source of its machines. It is
+	// resolved when a run finds that it can approve all sources.
+	EventPolicyIncomplete EventKind = "policy_incomplete"
+
 	// EventRegionSilent (critical) opens when more than half of a region's agents are silent, and at least five; or
 	// when the region is cut off: for three polls and events.node_after, none of its nodes has answered and most of
 	// its agents have polled no other. It is resolved when at most a quarter are silent; if the region was cut off,
@@ -199,6 +210,7 @@ const (
 // EventKinds lists the kinds that nodes of this version record.
 var EventKinds = []EventKind{
 	EventRolloutHalted, EventRolloutFailing, EventRolloutWaiting, EventRolloutFailed, EventRolloutFinished, EventRolloutHarmed,
+	EventPolicyFailed, EventPolicyMissed, EventPolicyIncomplete,
 	EventRegionSilent, EventAgentsSilent, EventAgentsDegraded, EventAgentsRestarting, EventAgentsCloned, EventAgentsWithdrawn,
 	EventAgentsHeld, EventAgentsDamaged, EventSecurityOverdue, EventNodeLost, EventNodeUnhealthy, EventExpiryNear, EventExpiryDue,
 	EventClusterRestored, EventSecurityUnknown, EventAllowanceLow, EventAllowanceWaiting, EventSiteCopies, EventUpdatesBlocked,

@@ -11,6 +11,8 @@ type Upcoming struct {
 	Later   int              `json:"later"`
 	// Stopped are those that wait for a person.
 	Stopped []UpcomingChange `json:"stopped"`
+	// Policies are the standing policies for these machines, however far away their next dates are.
+	Policies []PolicyStatus `json:"policies,omitempty"`
 }
 
 // UpcomingChange is what one rollout does to those machines of a site that wait for the same.

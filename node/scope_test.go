@@ -35,7 +35,7 @@ var closedRoutes = []string{
 	"GET /v1/settings/history", "POST /v1/settings/history/{change}/undo", "GET /v1/snapshot", "GET /v1/swarm/{hash}/data",
 	"GET /v1/targets/{name}/{file}", "GET /v1/tokens", "POST /v1/tokens", "DELETE /v1/tokens/{id}", "GET /v1/trust", "PUT /v1/trust", "PUT /v1/trust/roles/{role}",
 	"POST /v1/trust/online-key", "GET /v1/tuf/{file}", "GET /v1/unknown-agents", "PUT /v1/uploads/{sha256}",
-	"GET /v1/patchsets/days", "POST /v1/patchsets/days/{id}/seen",
+	"GET /v1/patchsets/days", "POST /v1/patchsets/days/{id}/seen", "PUT /v1/policies/{name}/report",
 }
 
 // samples has the requests for each route that is open. @ stands for the name of a customer.
@@ -56,6 +56,7 @@ var samples = map[string][]string{
 	"GET /v1/acceptances":             {""},
 	"GET /v1/patchsets":               {""},
 	"GET /v1/patchsets/blocks":        {"", "?select=customer%3D@"},
+	"GET /v1/policies":                {"", "?select=customer%3D@"},
 	"GET /v1/packages":                {"", "?name=lib@"},
 	"GET /v1/packages/agents":         {"?name=lib@", "?name=openssl"},
 	"GET /v1/patches":                 {"", "?package=lib@"},

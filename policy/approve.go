@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"slices"
 	"time"
 
 	"redflag/api"
@@ -18,9 +17,6 @@ const (
 	// scanTime is how long a run waits for scans, and scanLife how long machines may take to begin one.
 	scanTime = 30 * time.Minute
 	scanLife = time.Hour
-	// sourceTime is how long after a date's start runs fail rather than approve without a package source that has updates.
-	// It may be down for a moment, and the next date may be a month away.
-	sourceTime = 2 * time.Hour
 )
 
 // approve signs the set of the last date, if the machines lack anything. Otherwise it sets the result.
@@ -67,7 +63,7 @@ func (r *run) sign(ctx context.Context, approval *ceremony.Approval, draft *cere
 		}
 	}
 	r.Show(draft, rehearsal)
-	p := &publish.Publisher{Client: r.Client, Keys: r.Keys.Repo, Dir: r.Keys.Dir, Role: r.role.Role, Level: r.Level, Warn: r.Warn}
+	p := &publish.Publisher{Client: r.Client, Keys: r.Keys.Repo, Dir: r.Keys.Dir, Role: r.role.Role, Level: r.Level, Warn: r.warn}
 	_, err = p.PatchSet(ctx, &draft.Set, set, r.Install)
 	return err
 }
@@ -86,7 +82,7 @@ func (r *run) scan(ctx context.Context, id string, machines api.Selector) error 
 			return nil
 		}
 		if time.Since(began) > scanTime {
-			r.Warn(fmt.Sprintf("%d machines have not scanned yet, so their last scans count", scan.Unfinished()), "redflag rollout show "+id)
+			r.warn(fmt.Sprintf("%d machines have not scanned yet, so their last scans count", scan.Unfinished()), "redflag rollout show "+id)
 			return nil
 		}
 		if !backoff.Sleep(ctx, pause.Next()) {
@@ -108,7 +104,7 @@ func (r *run) draft(ctx context.Context, approval *ceremony.Approval) (*ceremony
 		return nil, api.Errorf(api.CodeConflict, "none of the %d machines of %s has a successful scan", list.Agents, r.Approval.Machines).WithHint("redflag patches --by machine says why")
 	}
 	if unknown := list.Agents - list.Scanned + list.Blind; unknown > 0 {
-		r.Warn(fmt.Sprintf("%d machines may lack updates that no scan shows", unknown), "redflag patches --by machine says why")
+		r.warn(fmt.Sprintf("%d machines may lack updates that no scan shows", unknown), "redflag patches --by machine says why")
 	}
 	if len(list.Items) == 0 {
 		return nil, nil //nolint:nilnil // documented
@@ -117,12 +113,10 @@ func (r *run) draft(ctx context.Context, approval *ceremony.Approval) (*ceremony
 	if err != nil {
 		return nil, err
 	}
-	lacking := slices.Concat(draft.NoFile, draft.Unknown)
-	if len(draft.Set.Skipped) > 0 && len(lacking) > 0 && (len(wanted(draft)) == 0 || time.Since(r.due.start) < sourceTime) { // such a date is not quiet
-		source := draft.Set.Skipped[0]
-		return nil, api.Errorf(api.CodeUnavailable, "no package source that can be approved has %s; %s is left out: %s", lacking[0], source.URL, source.Reason).
-			WithHint("repair the source, or leave the package out with except:; runs after %s approve any other updates", r.due.start.Add(sourceTime).Format("15:04 MST"))
+	if err := r.checkSources(draft); err != nil {
+		return nil, err
 	}
+	r.noteSources(draft.Set.Skipped)
 	if len(wanted(draft)) == 0 { // its warnings say what is left out
 		r.Show(draft, nil)
 	}

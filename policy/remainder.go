@@ -23,7 +23,7 @@ func (r *run) sendRemainder(ctx context.Context) error {
 	}
 	for _, b := range blocks {
 		if b.Policy == r.Name && b.Missing {
-			r.Warn("blocked: "+blocked.Versions(b, mostNamed)+", because "+blocked.Why(b), b.Advice)
+			r.warn("blocked: "+blocked.Versions(b, mostNamed)+", because "+blocked.Why(b), b.Advice)
 		}
 	}
 	if r.out.Result == RolledOut { // that set has it all

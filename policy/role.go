@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"path"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/theupdateframework/go-tuf/v2/metadata"
@@ -23,41 +24,7 @@ const (
 	day = 24 * time.Hour
 	// renewBefore is how long before its expiry a run renews its role. Nodes warn 30 days before.
 	renewBefore = 45 * day
-	// signatureNotice and credentialNotice are how long before their expiry runs begin to fail. Nodes warn as early.
-	signatureNotice  = 30 * day
-	credentialNotice = 7 * day
 )
-
-// Expiring returns an error for each signature and credential that only a person can renew, and that expires soon.
-// expired is true if no policy can work any more.
-func (r *Runner) Expiring(ctx context.Context) (problems []error, expired bool) {
-	note := func(what string, at time.Time, notice time.Duration, next string) {
-		if left := time.Until(at); !at.IsZero() && left < notice {
-			verb := "expires"
-			if left <= 0 {
-				verb, expired = "has expired", true
-			}
-			problems = append(problems, fmt.Errorf("%s %s on %s, and no policy works without it\n  next: %s", what, verb, at.UTC().Format(time.DateOnly), next))
-		}
-	}
-	roles, err := trust.Roles(r.Keys.Repo.Root(), r.Keys.Repo.Targets())
-	if err != nil {
-		return []error{err}, true
-	}
-	for _, role := range roles { // only root and targets have an expiry here
-		note("the signed "+role.Role+" metadata", role.Expires, signatureNotice, "on the computer with the "+role.Role+" key: redflag keys renew "+role.Role)
-	}
-	self, err := get[api.Whoami](ctx, r.Client, "/v1/operators/self")
-	if err != nil {
-		return append(problems, err), true
-	}
-	if self.Role.Rank() < api.OperatorRuns.Rank() || self.Scope != nil {
-		denied := api.Errorf(api.CodeDenied, "the credential of %s may not publish", self.ID).WithHint("use one with the role operator, and without a scope")
-		return append(problems, denied), true
-	}
-	note("the credential of "+self.ID, self.ExpiresAt, credentialNotice, self.RenewCommand()+", and replace the file on this machine")
-	return problems, expired
-}
 
 // prepare makes sure that this machine can sign for the policy, and renews its role if that is due.
 func (r *run) prepare(ctx context.Context) error {
@@ -69,19 +36,29 @@ func (r *run) prepare(ctx context.Context) error {
 	if err := r.readRole(ctx, status, r.Keys.Repo.Targets()); err != nil {
 		return err
 	}
-	mine, err := r.Keys.Repo.Keys()
+	mine, err := r.ownKeys()
 	if err != nil {
 		return err
-	}
-	if mine = slices.DeleteFunc(mine, func(k signing.Key) bool { return !slices.Contains(r.role.Keys, k.ID) }); len(mine) < r.role.Threshold {
-		return api.Errorf(api.CodeDenied, "%s has %d of the %d keys that must sign for the role %s", r.Keys.Dir, len(mine), r.role.Threshold, r.role.Role).
-			WithHint("pass their directory with --keys; redflag keys status lists the keys")
 	}
 	isNew := func(k signing.Key) bool { return !slices.Contains(r.signers, k.ID) } // so that the old one can be revoked
 	if slices.ContainsFunc(mine, isNew) || time.Until(r.signed.Expires) < renewBefore || r.signed.Version < status.MinVersion {
 		err = r.renew(ctx)
 	}
 	return cmp.Or(r.checkRestore(ctx, status), err) // a restore also explains why the renewal has failed
+}
+
+// ownKeys returns this machine's keys of the role, or an error if they are too few to sign.
+func (r *run) ownKeys() ([]signing.Key, error) {
+	all, err := r.Keys.Repo.Keys()
+	if err != nil {
+		return nil, err
+	}
+	mine := slices.DeleteFunc(all, func(k signing.Key) bool { return !slices.Contains(r.role.Keys, k.ID) })
+	if len(mine) < r.role.Threshold {
+		return nil, api.Errorf(api.CodeDenied, "%s has %d of the %d keys that must sign for the role %s", r.Keys.Dir, len(mine), r.role.Threshold, r.role.Role).
+			WithHint("pass their directory with --keys; redflag keys status lists the keys")
+	}
+	return mine, nil
 }
 
 // renew renews the role, and reads it again: a restored cluster then has all that the role has signed since the backup.
@@ -136,7 +113,7 @@ func (r *run) readRole(ctx context.Context, status api.TrustStatus, targets []by
 		r.signers = append(r.signers, s.KeyID)
 	}
 	if crowded := trust.CheckRoom(r.role.Role, len(file)); crowded != nil {
-		r.Warn(crowded.Message, "add withdraw-after: 180d to the policy")
+		r.warn(crowded.Message, "add withdraw-after: 180d to the policy")
 	}
 	return nil
 }
@@ -173,10 +150,11 @@ func get[T any](ctx context.Context, client *api.Client, path string) (out T, er
 	return out, err
 }
 
-// warning returns the arguments of Runner.Warn for an error.
+// warning returns the arguments of Runner.warn for an error.
 func warning(err error) (message, next string) {
 	if e, ok := errors.AsType[*api.Error](err); ok {
 		return e.Message, e.Hint
 	}
-	return err.Error(), ""
+	message, next, _ = strings.Cut(err.Error(), "\n  next: ")
+	return message, next
 }

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/protocol"
 	"redflag/internal/waits"
 	"redflag/publish/ceremony"
 	"redflag/trust"
@@ -37,7 +36,7 @@ type Outcome struct {
 	// Date is the last one that was due, and Next has the starts of the following ones.
 	Date string      `json:"date,omitempty"`
 	Next []time.Time `json:"next"`
-	// Set names the patch set and the rollout that the result is about.
+	// Set names the patch set and the rollout that the result is about. With Due, that is a running set which has it all.
 	Set string `json:"set,omitempty"`
 	// Remainder and CatchUp name the extra sets that the run has rolled out: the rest of a blocked set, and the set for
 	// machines that have enrolled or returned since the last patch day. A preview names those that a run would roll out.
@@ -57,7 +56,7 @@ const nextDates = 3
 // Runner runs policies against one cluster.
 type Runner struct {
 	Client *api.Client
-	// Keys signs. Preview does without it.
+	// Keys signs. Preview does without it, and otherwise only checks it.
 	Keys *ceremony.Keys
 	// Level is the zstd level of patch sets.
 	Level int
@@ -82,6 +81,10 @@ type run struct {
 	hasBlocks bool
 	// dry is set for a preview.
 	dry bool
+
+	// warnings and leftOut are for the report. leftOut is nil unless the run has looked at the package sources.
+	warnings []api.PolicyProblem
+	leftOut  *api.PolicyProblem
 }
 
 func (r *Runner) newRun(p *Policy) *run {
@@ -90,54 +93,23 @@ func (r *Runner) newRun(p *Policy) *run {
 	return &run{Runner: r, Policy: p, due: due, out: Outcome{Policy: p.Name, Date: due.date, Next: nextStarts(p.When, now, nextDates)}}
 }
 
-// Run does what is due for a valid policy.
+// Run does what is due for a valid policy, and reports the result to the cluster.
 func (r *Runner) Run(ctx context.Context, p *Policy) (Outcome, error) {
+	ctx = api.WithCorrelation(ctx, "")
 	one := r.newRun(p)
-	err := one.run(api.WithCorrelation(ctx, ""))
-	return one.out, err
-}
-
-// Preview returns where a valid policy stands, and what it would approve now. It signs nothing, and commands no machine.
-func (r *Runner) Preview(ctx context.Context, p *Policy) (Outcome, *ceremony.Draft, error) {
-	one := r.newRun(p)
-	one.dry = true
-	status, err := trustStatus(ctx, r.Client)
-	if err != nil {
-		return one.out, nil, err
+	failure := one.run(ctx)
+	halt := one.checkHalts()
+	if halt != nil { // it has its own event, and has not stopped the run
+		one.note(warning(halt))
 	}
-	one.hasBlocks = status.Level >= protocol.LevelBlocks
-	targets, err := currentFile(ctx, r.Client, status, trust.RoleTargets)
-	if err == nil {
-		err = one.readRole(ctx, status, targets)
-	}
-	one.warnOf(err)
-	if err := one.readRollouts(ctx); err != nil {
-		return one.out, nil, err
-	}
-	one.out.Result = Due
-	if one.isDone() {
-		one.out.Result = NotDue
-	}
-	one.warnOf(cmp.Or(one.checkStops(), one.checkHalts()))
-	draft, err := p.approvalFrom(nil).Draft(ctx)
-	if err == nil && one.hasBlocks && one.out.Result != Stopped {
-		one.previewExtras(ctx, draft)
-	}
-	return one.out, draft, err
-}
-
-// previewExtras shows the extra sets of the next run. draft is what that would approve if a date is due.
-func (r *run) previewExtras(ctx context.Context, draft *ceremony.Draft) {
-	r.warnOf(r.catchUp(ctx))
-	if r.out.Result == NotDue || isComing(draft) {
-		r.warnOf(r.sendRemainder(ctx))
-	}
+	one.report(ctx, failure)
+	return one.out, one.firstOf(failure, halt)
 }
 
 // warnOf warns of an error, unless it is nil.
 func (r *run) warnOf(err error) {
 	if err != nil {
-		r.Warn(warning(err))
+		r.warn(warning(err))
 	}
 }
 
@@ -158,7 +130,7 @@ func (r *run) run(ctx context.Context) error {
 	errLate := r.catchUp(ctx)
 	errDate := r.dealOnce(ctx)
 	errRest := r.sendRemainder(ctx)
-	return r.firstOf(errDate, errLate, errRest, r.checkHalts())
+	return r.firstOf(errDate, errLate, errRest)
 }
 
 // firstOf returns the first error that is not nil, and warns of the others.
@@ -221,6 +193,9 @@ func (r *run) checkStops() error {
 // checkHalts returns an error while a rollout of the policy is halted. That stops no other update, but the machines
 // that have failed need a person, who may watch only the timer.
 func (r *run) checkHalts() error {
+	if r.out.Result == Stopped {
+		return nil
+	}
 	for _, o := range r.rollouts {
 		if o.Cause == api.RolloutUnproved {
 			return api.Errorf(api.CodeConflict, "rollout %s is halted, because no machine has proved it", o.ID).WithHint("%s", waits.UnprovedAdvice(o.ID))
@@ -285,7 +260,7 @@ func (r *run) awaitRegions(ctx context.Context, set string) error {
 	limited, cancel := context.WithTimeout(ctx, regionTime)
 	defer cancel()
 	if status, err := r.Approval.Wait(limited, set); ctx.Err() == nil && (err != nil || !status.Complete()) {
-		r.Warn("not all regions have the files of "+set+" yet", "the nodes try again; redflag patches sets shows the progress")
+		r.warn("not all regions have the files of "+set+" yet", "the nodes try again; redflag patches sets shows the progress")
 	}
 	return ctx.Err()
 }

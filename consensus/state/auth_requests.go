@@ -76,6 +76,9 @@ var requests = []request{
 	operators("POST /v1/patchsets/days/{id}/seen", derive(func(r requested[api.SeenLateRequest], _ SeeLate) (SeeLate, bool) {
 		return SeeLate{Rollout: r.id, Agents: r.body.Agents}, true
 	})),
+	operators("PUT /v1/policies/{name}/report", derive(func(r requested[api.PolicyReport], _ ReportPolicy) (ReportPolicy, bool) {
+		return ReportPolicy{Name: r.id, By: r.by.ID, Report: r.body}, true
+	})),
 	operators("PUT /v1/uploads/{sha256}"),
 	operators("POST /v1/mirror/fetch"),
 	operators("POST /v1/mirror/contents"),

@@ -102,6 +102,8 @@ const (
 	TypeNoteLate    EntryType = 161
 	TypeSeeLate     EntryType = 162
 
+	TypeReportPolicy EntryType = 163
+
 	TypeExtendOperator EntryType = 178
 )
 
@@ -178,6 +180,8 @@ var bodies = map[EntryType]func([]byte) (body, error){
 	TypeDescribeSet: decodeAs[DescribeSet],
 	TypeNoteLate:    decodeAs[NoteLate],
 	TypeSeeLate:     decodeAs[SeeLate],
+
+	TypeReportPolicy: decodeAs[ReportPolicy],
 }
 
 // These contain bodies of other types. Entries for them in the initialiser of bodies

@@ -25,6 +25,9 @@ func (h HandleEvent) handle(t *tx) *api.Error {
 	case !h.Resolve:
 		e.Known, e.AcknowledgedAt, e.AcknowledgedBy = e.Agents, t.now, h.By
 		t.put(eventKey(e.Seq), e)
+	case t.forgetsPolicy(e.Kind):
+		t.forgetPolicy(&e)
+		t.resolveEvent(&e, h.By)
 	case e.Kind != api.EventRolloutFailed && (e.Kind != api.EventClusterRestored || !t.uses(levelRestores)): // the leader would reopen the event
 		return api.Errorf(api.CodeConflict, "event %d is resolved automatically when its cause has gone", h.ID).
 			WithHint("to say that you know of it: redflag events ack %d", h.ID)

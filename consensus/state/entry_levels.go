@@ -60,6 +60,9 @@ const (
 	// package versions.
 	LevelBlocks = protocol.LevelBlocks
 
+	// levelPolicies is the level from which runs report their policies.
+	levelPolicies = protocol.LevelPolicies
+
 	// LevelAccess is the level from which people sign in at providers, operators with a scope steer their rollouts,
 	// rollouts have a reason, and the audit log is kept by age.
 	LevelAccess = 11
@@ -111,6 +114,7 @@ var levels = map[EntryType]int{
 	TypeAccept: LevelCaveats, TypeWithdrawAcceptance: LevelCaveats,
 	TypePutProvider: LevelAccess, TypeRemoveProvider: LevelAccess, TypeWitnessKeys: LevelAccess, TypeSignIn: LevelAccess, TypeSignOut: LevelAccess,
 	TypeDescribeSet: LevelBlocks, TypeNoteLate: LevelBlocks, TypeSeeLate: LevelBlocks,
+	TypeReportPolicy: levelPolicies,
 }
 
 // uses reports whether the cluster uses a level, which means that all of its nodes know it.

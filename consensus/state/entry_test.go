@@ -172,6 +172,7 @@ func samplesOfLevel12() []body {
 		NoteLate{AgentID: "a1", Rollout: "r1"},
 		SeeLate{Rollout: "r1", Agents: []string{"a1"}},
 		ExtendOperator{ID: "bob", Until: 1 << 31},
+		ReportPolicy{Name: "p", By: "bob", Report: api.PolicyReport{Selector: api.Selector{All: true}, Failure: api.PolicyProblem{Message: "m", Hint: "h"}}},
 	}
 }
 

@@ -35,6 +35,7 @@ const (
 	keyWave            = 0x67 // rollout id: bitmap of the members of the open wave
 	keyConcern         = 0x68 // rollout id, rank of the concern, agent ordinal
 	keyDown            = 0x69 // artifact, agent ordinal: a machine that a change has broken
+	keyPolicy          = 0x6B // name of a policy
 	keySet             = 0x6C // name of a patch set
 	keyBlock           = 0x6D // id of a block
 	keyEvent           = 0x6E // position in the feed

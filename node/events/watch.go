@@ -57,6 +57,7 @@ func (ev *Events) Watch(ctx context.Context) {
 			rec.record(ctx, now, AgentKinds, agents.find(st, seen, ev.clonesAcross(ctx, seen), now))
 			rec.record(ctx, now, ownKinds, findOwn(st, seen))
 			rec.record(ctx, now, []api.EventKind{api.EventUpdatesBlocked}, findBlocks(st))
+			rec.record(ctx, now, PolicyKinds, findPolicies(st, ev.cfg.Clock()))
 			if found, err := ev.Sites(); ev.checked(ctx, err) {
 				rec.record(ctx, now, []api.EventKind{api.EventAllowanceLow, api.EventAllowanceWaiting, api.EventSiteCopies}, found)
 			}
@@ -137,6 +138,9 @@ func stepFor(last *state.Event, f state.Finding, calm time.Time) (state.EventSte
 	}
 	news := !roaring.AndNot(decode(f.Agents), decode(last.Known)).IsEmpty()
 	if news && (last.State() == api.EventAcknowledged || last.ChangedAt.Before(calm)) {
+		return state.StepAnnounce, true
+	}
+	if hasNewCause(last, &f, calm) {
 		return state.StepAnnounce, true
 	}
 	f.Severity = last.Severity

@@ -99,6 +99,9 @@ func describeWith(st *state.Machine, e *state.Event, limit int, other map[api.Ev
 	if isExpiry := e.Kind == api.EventExpiryNear || e.Kind == api.EventExpiryDue; isExpiry && out.State != api.EventResolved {
 		words.advice = cmp.Or(renewalAdvice(st, e.Subject), words.advice)
 	}
+	if slices.Contains(PolicyKinds, e.Kind) {
+		words = policyWords(st, e)
+	}
 	words = cmp.Or(other[e.Kind], words)
 	fill := placeholders(&e.Finding, slices.Sorted(slices.Values(out.Agents[:min(len(out.Agents), listedAgents)])))
 	out.Summary = text.OneLine(fill.Replace(words.summary)) // the values of an event are only the leader's claims

@@ -68,7 +68,8 @@ func checkAgents(mon *Monitor, v *healthView) Finding {
 }
 
 func checkPatches(mon *Monitor, v *healthView) Finding {
-	return checkEvents(v.events, mon.ifRecorded("no scanned machine has overdue security updates"), api.EventSecurityOverdue, api.EventSecurityUnknown)
+	kinds := slices.Concat(events.PolicyKinds, []api.EventKind{api.EventSecurityOverdue, api.EventSecurityUnknown})
+	return checkEvents(v.events, mon.ifRecorded("no scanned machine has overdue security updates"), kinds...)
 }
 
 func (mon *Monitor) ifRecorded(fine string) string {
@@ -86,7 +87,8 @@ func checkEvents(all []api.FleetEvent, fine string, kinds ...api.EventKind) Find
 		into := &first
 		for _, e := range all {
 			switch problem := Warn(e.Summary, e.Advice); {
-			case e.Kind != kind || e.Count == 0:
+			case e.Kind != kind:
+			case e.Count == 0 && slices.Contains(events.AgentKinds, kind): // it comes and goes
 			case e.State == api.EventAcknowledged:
 				known = append(known, problem)
 			default:

@@ -96,6 +96,7 @@ func membersOf(c *state.Course) *roaring.Bitmap {
 func (ro *Rollouts) upcoming(v *view.View, selector api.Selector, within time.Duration, seen *survey) api.Upcoming {
 	st, now := ro.replica.State(), time.Now().UTC()
 	out := api.Upcoming{From: now, Until: now.Add(within), Changes: []api.UpcomingChange{}, Stopped: []api.UpcomingChange{}}
+	out.Policies = v.Policies(selector)
 	selected := st.Selected(selector)
 	for _, course := range st.Courses("") {
 		members := membersOf(&course)

@@ -25,6 +25,14 @@ func (p *PatchSets) Routes() []web.Route {
 			ID: "seeLateMachines", Summary: "Say that a run of a policy has seen the scans of late machines, so that they no longer wait for one",
 			In: api.SeenLateRequest{}, Out: api.SeenLateRequest{},
 		}},
+		{Pattern: "GET /v1/policies", Caller: web.Operators, Sight: web.Scoped, Handler: web.With(web.SelectorOf, p.Policies), Doc: web.Doc{
+			ID: "listPolicies", Summary: "The standing policies that runs have reported, with their last results and next dates",
+			Out: []api.PolicyStatus{}, Query: []string{"select"},
+		}},
+		{Pattern: "PUT /v1/policies/{name}/report", Caller: web.Runners, Handler: web.WithBody(p.ReportPolicy), Doc: web.Doc{
+			ID: "reportPolicy", Summary: "Say how a run of a policy has ended, and when its next dates are. Nodes never start a run.",
+			In: api.PolicyReport{}, Out: api.PolicyReport{},
+		}},
 		{Pattern: "POST /v1/patchsets/draft", Caller: web.Operators, Handler: web.WithBody(p.Draft), Doc: web.Doc{
 			ID: "draftPatchSet", Summary: "Freeze the package sources of machines, and list the updates that they lack. Repeat the request until the answer is ready.",
 			In: api.PatchDraftRequest{}, Out: api.PatchDraft{}, Query: []string{querySHA512},

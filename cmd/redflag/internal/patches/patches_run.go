@@ -10,6 +10,7 @@ import (
 	"redflag/cmd/redflag/internal/keys"
 	"redflag/policy"
 	"redflag/publish/ceremony"
+	"redflag/trust/signing"
 )
 
 const runLong = `Do what is due under standing policies: approve updates, and roll them out.
@@ -49,7 +50,10 @@ DATE.rest-ID-NAME is a blocked set without the blocked versions, and DATE.late-I
 new and returning machines to the last patch day with one install.
 
 A run fails if something needs a person: a rollout of the policy is paused, and then nothing new starts;
-or one is halted, or root, targets or the credential expire soon, and then it does its work first.`
+or one is halted, or root, targets or the credential expire soon, and then it does its work first.
+
+Runs report to the cluster: redflag upcoming shows each policy, and an event opens if a run fails,
+is missing, or leaves out a package source.`
 
 func newPatchesRun() *cobra.Command {
 	var paths []string
@@ -65,7 +69,7 @@ func newPatchesRun() *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.StringArrayVarP(&paths, "file", "f", []string{"/etc/redflag/policies"}, "policy, or directory whose .yaml files are policies; may be repeated")
-	f.BoolVar(&dry, "dry-run", false, "print the next dates and what would be approved today; this needs no key, and commands no machine")
+	f.BoolVar(&dry, "dry-run", false, "print the next dates, what would be approved today, and what would fail; this needs no key, and commands no machine")
 	f.String("keys", keys.DefaultDir(), "directory of the signing keys")
 	keys.AddPassphraseFlags(cmd)
 	return cmd
@@ -95,14 +99,25 @@ func runPolicies(cmd *cobra.Command, paths []string, dry bool) error {
 	if err != nil {
 		return err
 	}
-	policies, problems := readPolicies(files, client, cmd.ErrOrStderr())
+	policies, invalid := readPolicies(files, client, cmd.ErrOrStderr())
 	runner := &policy.Runner{
 		Client: client, Level: patchSetLevel, Warn: func(message, next string) { cli.Warn(cmd, message, next) },
 		Show: func(d *ceremony.Draft, r *ceremony.Rehearsal) { _ = (&preview{Draft: d, Rehearsal: r}).print(cmd) }, // it is only for the log
 	}
-	if !dry && len(policies) > 0 {
-		expiring, expired := openRunner(cmd, runner)
-		if problems = append(problems, expiring...); expired {
+	var problems []error
+	for _, file := range invalid {
+		problems = append(problems, file.err)
+		if !dry {
+			runner.ReportInvalid(cmd.Context(), file.path, file.err, policies)
+		}
+	}
+	if dry {
+		runner.Keys = keysToCheck(cmd)
+	} else if len(policies) > 0 {
+		expiring, fatal := openRunner(cmd, runner)
+		problems = append(problems, expiring...)
+		if fatal != nil {
+			runner.ReportFailure(cmd.Context(), policies, fatal)
 			policies = nil
 		}
 	}
@@ -128,12 +143,25 @@ func runPolicies(cmd *cobra.Command, paths []string, dry bool) error {
 }
 
 // openRunner gives a runner its keys. The results are those of policy.Runner.Expiring.
-func openRunner(cmd *cobra.Command, runner *policy.Runner) (problems []error, expired bool) {
+func openRunner(cmd *cobra.Command, runner *policy.Runner) (problems []error, fatal error) {
 	var err error
 	if runner.Keys, err = keys.Ceremony(cmd); err != nil {
-		return []error{err}, true
+		return []error{err}, err
 	}
 	return runner.Expiring(cmd.Context())
+}
+
+// keysToCheck returns the keys that a dry run was given, or nil. It leaves their directory as it is.
+func keysToCheck(cmd *cobra.Command) *ceremony.Keys {
+	if !cmd.Flags().Changed("keys") {
+		return nil
+	}
+	repo, err := signing.Open(keys.Dir(cmd), keys.Options(cmd))
+	if err != nil {
+		cli.Warn(cmd, "a run could not sign: "+err.Error(), "pass the directory of the timer's key with --keys")
+		return nil
+	}
+	return &ceremony.Keys{Repo: repo, Dir: keys.Dir(cmd)}
 }
 
 // finish prints the problems, and returns the exit code of the first.
@@ -163,6 +191,9 @@ func (r *policyReport) print(cmd *cobra.Command, runner *policy.Runner) {
 		say("nothing is due")
 	case policy.Due:
 		say(r.Date + " is due: the next run deals with it")
+		if r.Set != "" {
+			say("it would sign nothing, because " + r.Set + " has it all")
+		}
 	case policy.Quiet:
 		say("no update is missing for " + r.Date)
 	case policy.Blocked:

@@ -53,7 +53,7 @@ func policyFiles(paths []string) (files []string, err error) {
 
 // readPolicy reads a policy with the flags of the commands that it stands for, so that both take the same values.
 func readPolicy(file string, client *api.Client, warnings io.Writer) (*policy.Policy, error) {
-	a, p, when := &approval{}, &policy.Policy{}, ""
+	a, p, when := &approval{}, &policy.Policy{File: file}, ""
 	approve, keys := a.command(), &cobra.Command{Use: "redflag patches run"}
 	keys.SetErr(warnings)
 	f := keys.Flags()
@@ -99,20 +99,26 @@ func (a *approval) relativeTo(dir string) {
 	}
 }
 
-// readPolicies returns the valid policies in files, and an error for each other file.
-func readPolicies(files []string, client *api.Client, warnings io.Writer) (all []*policy.Policy, problems []error) {
+// invalidFile is a file that is no valid policy.
+type invalidFile struct {
+	path string
+	err  error
+}
+
+// readPolicies returns the valid policies in files, and the other files.
+func readPolicies(files []string, client *api.Client, warnings io.Writer) (all []*policy.Policy, invalid []invalidFile) {
 	for _, file := range files {
 		p, err := readPolicy(file, client, warnings)
 		if err == nil && slices.ContainsFunc(all, func(o *policy.Policy) bool { return strings.EqualFold(o.Name, p.Name) }) {
 			err = cli.Usagef("%s: another policy has the name %s\n  next: give each its own, with name:", file, p.Name)
 		}
 		if err != nil {
-			problems = append(problems, err)
+			invalid = append(invalid, invalidFile{file, err})
 		} else {
 			all = append(all, p)
 		}
 	}
-	return all, problems
+	return all, invalid
 }
 
 // about says which policy an error belongs to. Of an api.Error only the message and the hint are printed.

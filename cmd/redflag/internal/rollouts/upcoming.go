@@ -30,7 +30,10 @@ func newUpcomingCommand() *cobra.Command {
 
 Times are in this computer's zone, or that of TZ. No machine changes before its time unless
 an operator acts. "not before" means that a download, a hold, a turn, an earlier wave, a gate
-or the machine's link can make it later.`,
+or the machine's link can make it later.
+
+Standing policies follow, with their last run, its result and their next date. Runs that have
+no news report once a day.`,
 		Example: "  redflag upcoming\n  redflag upcoming --within 7d --to label:site=berlin\n  redflag upcoming --within 7d --csv >week.csv",
 		Args:    cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -38,7 +41,10 @@ or the machine's link can make it later.`,
 				if cli.WantsCSV(cmd) {
 					return printUpcomingCSV(cmd.OutOrStdout(), &u)
 				}
-				return printUpcoming(cmd.OutOrStdout(), &u)
+				if err := printUpcoming(cmd.OutOrStdout(), &u); err != nil {
+					return err
+				}
+				return printPolicies(cmd.OutOrStdout(), u.Policies, u.From)
 			})
 		},
 	}

@@ -1,0 +1,96 @@
+package state
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"redflag/api"
+	"redflag/internal/protocol"
+)
+
+// maxPolicies limits the policies that the cluster knows, because one response has them all.
+const maxPolicies = 500
+
+// ReportPolicy replaces the last report of a standing policy.
+type ReportPolicy struct {
+	Name   string           `cbor:"1,keyasint"`
+	By     string           `cbor:"2,keyasint"`
+	Report api.PolicyReport `cbor:"3,keyasint"`
+}
+
+// policyRow is the last report of a policy.
+type policyRow struct {
+	ReportPolicy
+	At time.Time `cbor:"30,keyasint"`
+}
+
+func (ReportPolicy) entryType() EntryType { return TypeReportPolicy }
+
+func (e ReportPolicy) apply(t *tx) []*api.Error { return single(e.record(t)) }
+
+func (e ReportPolicy) record(t *tx) *api.Error {
+	if err := e.check(); err != nil {
+		return refusal(err)
+	}
+	others, err := policyRows(t.batch)
+	t.fail(err)
+	others = slices.DeleteFunc(others, func(p policyRow) bool { return p.Name == e.Name })
+	if len(others) >= maxPolicies {
+		return api.Errorf(api.CodeConflict, "the cluster knows %d policies already", maxPolicies).
+			WithHint("resolve the events of those that you have removed: redflag events")
+	}
+	for _, p := range others {
+		namedByFile := p.Report.Selector.IsEmpty() // no run could read its real name
+		if namedByFile && p.Report.File == e.Report.File && p.By == e.By {
+			t.delete(idKey(keyPolicy, p.Name))
+		}
+	}
+	t.put(idKey(keyPolicy, e.Name), policyRow{ReportPolicy: e, At: t.now})
+	return nil
+}
+
+func (e ReportPolicy) check() error {
+	r := &e.Report
+	if max(len(r.Next), len(r.Warnings)) > protocol.MaxPolicyList {
+		return outOfRange("the number of the policy's dates or warnings")
+	}
+	texts := []string{r.File, r.Date, r.Result, r.Set}
+	for _, p := range append([]api.PolicyProblem{r.Failure, r.LeftOut}, r.Warnings...) {
+		texts = append(texts, p.Message, p.Hint)
+	}
+	if slices.ContainsFunc(texts, func(s string) bool { return len(s) > protocol.MaxPolicyText }) {
+		return outOfRange("the length of a text in the policy's report")
+	}
+	if err := checkID("name of the policy", e.Name); err != nil {
+		return err
+	}
+	if r.Selector.IsEmpty() && r.Failure.Message != "" {
+		return nil
+	}
+	return r.Selector.Validate()
+}
+
+func policyRows(db pebble.Reader) (all []policyRow, err error) {
+	from, to := kindSpan(keyPolicy)
+	err = scanRows(db, from, to, func(_, value []byte) (bool, error) {
+		var row policyRow
+		err := unmarshal(value, &row)
+		all = append(all, row)
+		return true, err
+	})
+	return all, err
+}
+
+// forgetsPolicy reports whether an operator who resolves an event of a kind says that its policy is removed.
+func (t *tx) forgetsPolicy(kind api.EventKind) bool {
+	return t.uses(levelPolicies) && (kind == api.EventPolicyMissed || kind == api.EventPolicyFailed)
+}
+
+// forgetPolicy deletes the policy of an event. If it still exists, its next run reports it again.
+func (t *tx) forgetPolicy(e *Event) {
+	name, _, _ := strings.Cut(e.Subject, "/")
+	t.delete(idKey(keyPolicy, name))
+}

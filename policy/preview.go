@@ -1,0 +1,115 @@
+package policy
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"net/url"
+
+	"github.com/theupdateframework/go-tuf/v2/metadata"
+
+	"redflag/api"
+	"redflag/internal/protocol"
+	"redflag/internal/waits"
+	"redflag/publish/ceremony"
+	"redflag/trust"
+)
+
+// Preview returns where a valid policy stands, and what it would approve now. It signs nothing, commands no machine, and
+// sends no report. It returns an error if a run could not approve the draft or roll it out, and warns of all else that
+// would fail a run.
+func (r *Runner) Preview(ctx context.Context, p *Policy) (Outcome, *ceremony.Draft, error) {
+	one := r.newRun(p)
+	one.dry = true
+	draft, err := one.preview(ctx)
+	return one.out, draft, err
+}
+
+func (r *run) preview(ctx context.Context) (*ceremony.Draft, error) {
+	status, err := trustStatus(ctx, r.Client)
+	if err != nil {
+		return nil, err
+	}
+	r.hasBlocks = status.Level >= protocol.LevelBlocks
+	r.warnOf(r.previewSigning(ctx, status))
+	r.warnOf(r.checkRestore(ctx, status))
+	if err := r.readRollouts(ctx); err != nil {
+		return nil, err
+	}
+	r.out.Result = Due
+	if r.isDone() || r.isUsed(r.setOf(r.due.date)) {
+		r.out.Result = NotDue
+	}
+	r.warnOf(cmp.Or(r.checkStops(), r.checkHalts()))
+	errPlan := r.checkPlan(ctx)
+	draft, err := r.approvalFrom(nil).Draft(ctx)
+	if err != nil {
+		return nil, r.firstOf(err, errPlan)
+	}
+	if r.out.Result == Due {
+		err = r.previewDate(ctx, draft)
+	}
+	if r.hasBlocks && r.out.Result != Stopped {
+		r.previewExtras(ctx, draft)
+	}
+	return draft, r.firstOf(err, errPlan)
+}
+
+// previewSigning reads the policy's role, and checks what a run needs to sign for it.
+func (r *run) previewSigning(ctx context.Context, status api.TrustStatus) error {
+	root, err := currentFile(ctx, r.Client, status, metadata.ROOT)
+	if err != nil {
+		return err
+	}
+	if root == nil {
+		return api.Errorf(api.CodeConflict, "the cluster has no signing keys").WithHint("redflag keys init")
+	}
+	targets, err := currentFile(ctx, r.Client, status, trust.RoleTargets)
+	if err != nil {
+		return err
+	}
+	problems, _ := r.expiring(ctx, root, targets)
+	for _, problem := range problems {
+		r.warnOf(problem)
+	}
+	if err := r.readRole(ctx, status, targets); err != nil || r.Keys == nil {
+		return err
+	}
+	_, err = r.ownKeys()
+	return err
+}
+
+// checkPlan returns the error with which the cluster would refuse the policy's rollout, and passes on its warnings. It
+// asks about a reboot, which follows the same rules and needs no published set.
+func (r *run) checkPlan(ctx context.Context) error {
+	plan := r.Plan
+	plan.Expiry = cmp.Or(plan.Expiry, api.Duration(waits.Horizon)) // unlike a reboot, an install waits for as long as it has work
+	encoded, err := json.Marshal(plan)
+	if err != nil {
+		return err
+	}
+	query := url.Values{"select": r.terms(), "kind": {string(api.KindReboot)}, "plan": {string(encoded)}}
+	price, err := get[api.Price](ctx, r.Client, "/v1/price?"+query.Encode())
+	for _, w := range price.Warnings {
+		r.warn(w, "")
+	}
+	return err
+}
+
+// previewDate checks the draft for a date that is due, and names the running set that makes it needless, if any.
+func (r *run) previewDate(ctx context.Context, draft *ceremony.Draft) error {
+	err := r.checkSources(draft)
+	if err != nil || len(wanted(draft)) == 0 {
+		return err
+	}
+	r.out.Set, err = r.repeated(ctx, draft)
+	return err
+}
+
+// previewExtras shows the extra sets of the next run. draft is what that would approve if a date is due.
+func (r *run) previewExtras(ctx context.Context, draft *ceremony.Draft) {
+	r.warnOf(r.catchUp(ctx))
+	if r.out.Result == NotDue || isComing(draft) {
+		r.warnOf(r.sendRemainder(ctx))
+	}
+}

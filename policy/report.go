@@ -1,0 +1,170 @@
+package policy
+
+import (
+	"context"
+	"net/http"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"redflag/api"
+	"redflag/internal/protocol"
+	"redflag/internal/secreturl"
+	"redflag/internal/text"
+)
+
+// reportEvery is the age from which a run repeats a report without news. Each report is an entry of the audit log.
+const reportEvery = 23 * time.Hour
+
+// ReportFailure tells the cluster why valid policies cannot be run.
+func (r *Runner) ReportFailure(ctx context.Context, policies []*Policy, cause error) {
+	for _, p := range policies {
+		r.newRun(p).report(ctx, cause)
+	}
+}
+
+// ReportInvalid tells the cluster why a file is no valid policy. valid has the policies of the other files.
+func (r *Runner) ReportInvalid(ctx context.Context, file string, cause error, valid []*Policy) {
+	known, ok := r.reported(ctx)
+	if !ok {
+		return
+	}
+	last := lastReport(known, nameOfInvalid(file, known, valid))
+	report := last.PolicyReport
+	report.File = reportedPath(file)
+	report.Failure = newProblem(warning(cause))
+	report.Next = nil
+	r.sendReport(ctx, &last, &report)
+}
+
+var notInName = regexp.MustCompile(`[^A-Za-z0-9]+`)
+
+// nameOfInvalid returns the name that a file's policy last had, or makes one from that of the file.
+func nameOfInvalid(file string, known []api.PolicyStatus, valid []*Policy) string {
+	stem := strings.TrimSuffix(filepath.Base(file), filepath.Ext(file))
+	name := strings.Trim(notInName.ReplaceAllString(stem, "-"), "-")
+	if !validName.MatchString(name) {
+		name = "unnamed"
+	}
+	var newest time.Time
+	for _, p := range known {
+		if p.File == reportedPath(file) && p.LastRun.After(newest) {
+			name = p.Name
+			newest = p.LastRun
+		}
+	}
+	for slices.ContainsFunc(valid, func(p *Policy) bool { return p.Name == name }) {
+		name += "-2"
+	}
+	return name
+}
+
+// report tells the cluster how the run has ended. failure is nil if it has done its work.
+func (r *run) report(ctx context.Context, failure error) {
+	known, ok := r.reported(ctx)
+	if !ok {
+		return
+	}
+	last := lastReport(known, r.Name)
+	report := api.PolicyReport{File: reportedPath(r.File), Selector: r.Approval.Machines, Date: r.due.date, LeftOut: last.LeftOut}
+	for _, at := range r.out.Next {
+		report.Next = append(report.Next, at.UTC())
+	}
+	report.Result, report.Set = r.resultOfDate(&last.PolicyReport)
+	unheard := report.Set != "" && report.Set != last.Set // the run that signed it may have been killed
+	if failure != nil {
+		report.Failure = newProblem(warning(failure))
+	} else if unheard || last.LeftOut.Message != "" {
+		r.recheckSources(ctx)
+	}
+	if r.leftOut != nil {
+		report.LeftOut = *r.leftOut
+	}
+	report.Warnings = r.warnings
+	r.sendReport(ctx, &last, &report)
+}
+
+// resultOfDate returns what this run or an earlier one has done about the last date.
+func (r *run) resultOfDate(last *api.PolicyReport) (result, set string) {
+	own := r.setOf(r.due.date)
+	switch {
+	case !slices.Contains([]Result{"", NotDue, Stopped}, r.out.Result):
+		return string(r.out.Result), r.out.Set
+	case slices.ContainsFunc(r.rollouts, func(o api.Rollout) bool { return o.Version == own }):
+		return string(RolledOut), own
+	case last.Date == r.due.date && last.Result != "":
+		return last.Result, last.Set
+	case r.out.Result == NotDue:
+		return string(NotDue), ""
+	}
+	return "", ""
+}
+
+// warn reports a problem that does not stop the run, also to the cluster.
+func (r *run) warn(message, next string) {
+	r.Warn(message, next)
+	r.note(message, next)
+}
+
+// note adds a warning to the report.
+func (r *run) note(message, next string) {
+	p := newProblem(message, next)
+	if len(r.warnings) < protocol.MaxPolicyList && !slices.Contains(r.warnings, p) {
+		r.warnings = append(r.warnings, p)
+	}
+}
+
+// reported returns the policies that the cluster knows. ok is false if it takes no reports yet, or does not answer.
+func (r *Runner) reported(ctx context.Context) (known []api.PolicyStatus, ok bool) {
+	status, err := trustStatus(ctx, r.Client)
+	if err != nil || status.Level < protocol.LevelPolicies {
+		r.warnUnreported(ctx, err)
+		return nil, false
+	}
+	known, err = get[[]api.PolicyStatus](ctx, r.Client, "/v1/policies")
+	r.warnUnreported(ctx, err)
+	return known, err == nil
+}
+
+func lastReport(known []api.PolicyStatus, name string) api.PolicyStatus {
+	if i := slices.IndexFunc(known, func(p api.PolicyStatus) bool { return p.Name == name }); i >= 0 {
+		return known[i]
+	}
+	return api.PolicyStatus{Name: name}
+}
+
+// sendReport sends a report, unless it only repeats a recent one.
+func (r *Runner) sendReport(ctx context.Context, last *api.PolicyStatus, report *api.PolicyReport) {
+	if time.Since(last.LastRun).Abs() < reportEvery && reflect.DeepEqual(&last.PolicyReport, report) {
+		return
+	}
+	err := r.Client.Do(ctx, http.MethodPut, "/v1/policies/"+last.Name+"/report", report, nil)
+	r.warnUnreported(ctx, err)
+}
+
+// warnUnreported warns of an error that keeps a report from the cluster, unless it is nil.
+func (r *Runner) warnUnreported(ctx context.Context, err error) {
+	if err != nil && ctx.Err() == nil {
+		message, next := warning(err)
+		r.Warn("the cluster has not heard of this run: "+message, next)
+	}
+}
+
+func newProblem(message, next string) api.PolicyProblem {
+	return api.PolicyProblem{Message: reportedText(message), Hint: reportedText(next)}
+}
+
+// reportedText makes a text fit into a report, which every viewer can read.
+func reportedText(s string) string {
+	return text.Head(text.OneLine(secreturl.Redact(s)), protocol.MaxPolicyText)
+}
+
+func reportedPath(file string) string {
+	if whole, err := filepath.Abs(file); err == nil {
+		file = whole
+	}
+	return reportedText(file)
+}

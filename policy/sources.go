@@ -1,0 +1,53 @@
+package policy
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"redflag/api"
+	"redflag/publish/ceremony"
+)
+
+// sourceTime is how long after a date's start runs fail rather than approve without a package source that has updates.
+// It may be down for a moment, and the next date may be a month away.
+const sourceTime = 2 * time.Hour
+
+// checkSources returns an error if the draft of a date must not be approved because it leaves out a source with updates.
+func (r *run) checkSources(draft *ceremony.Draft) error {
+	lacking := slices.Concat(draft.NoFile, draft.Unknown)
+	waits := len(wanted(draft)) == 0 || time.Since(r.due.start) < sourceTime // such a date is not quiet
+	if len(draft.Set.Skipped) == 0 || len(lacking) == 0 || !waits {
+		return nil
+	}
+	source := draft.Set.Skipped[0]
+	return api.Errorf(api.CodeUnavailable, "no package source that can be approved has %s; %s is left out: %s", lacking[0], source.URL, source.Reason).
+		WithHint("repair the source, or leave the package out with except:; runs after %s approve any other updates", r.due.start.Add(sourceTime).Format("15:04 MST"))
+}
+
+// noteSources keeps for the report which sources a draft from today's indexes leaves out.
+func (r *run) noteSources(skipped []api.SkippedSource) {
+	r.leftOut = &api.PolicyProblem{}
+	if len(skipped) == 0 {
+		return
+	}
+	message := fmt.Sprintf("the source %s is left out: %s", skipped[0].URL, skipped[0].Reason)
+	if len(skipped) > 1 {
+		message = fmt.Sprintf("%d sources are left out, such as %s: %s", len(skipped), skipped[0].URL, skipped[0].Reason)
+	}
+	*r.leftOut = newProblem(message, "repair the source, or remove it from the machines; its updates then come on the next date. To check: redflag patches run --dry-run")
+}
+
+// recheckSources finds out which sources the policy would leave out now, unless the run knows that already.
+func (r *run) recheckSources(ctx context.Context) {
+	if r.leftOut != nil {
+		return
+	}
+	draft, err := r.approvalFrom(nil).Draft(ctx)
+	if err != nil {
+		r.warnOf(err)
+		return
+	}
+	r.noteSources(draft.Set.Skipped)
+}
