@@ -123,6 +123,7 @@ export const queries = {
   unresolved: () => all<T.FleetEvent>('/v1/events', 4000, { state: 'unresolved' }),
   resolved: (limit: number) => query<T.Page<T.FleetEvent>>(`/v1/events${search({ state: 'resolved', limit })}`, 10_000),
   patchSets: () => query<T.PatchSetStatus[]>('/v1/patchsets', 10_000),
+  policies: (select: string[]) => list<T.PolicyStatus[]>(`/v1/policies${search({ select })}`, 30_000),
   blocks: (select: string[]) => list<T.PatchBlock[]>(`/v1/patchsets/blocks${search({ select })}`),
   mirror: () => query<T.MirrorNode[]>('/v1/mirror', 5000),
   origins: () => query<T.OriginUse[]>('/v1/mirror/origins', 15_000),

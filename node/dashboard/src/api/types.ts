@@ -139,7 +139,14 @@ export interface WaveForecast { machines: number; not_before?: string }
 export interface UpcomingChange {
   at?: string; depends_on?: string[]; wait?: Wait; site: string; rollout: string; kind: string; artifact?: string; version?: string; restarts: string; agents: string[];
 }
-export interface Upcoming { from: string; until: string; changes: UpcomingChange[] | null; later: number; stopped: UpcomingChange[] | null }
+export interface Upcoming { from: string; until: string; changes: UpcomingChange[] | null; later: number; stopped: UpcomingChange[] | null; policies?: PolicyStatus[] }
+
+export interface PolicyProblem { message: string; hint?: string }
+/** The last report of a standing policy. missed is the start of a date for which no run has come. */
+export interface PolicyStatus {
+  name: string; file?: string; selector: Selector; next?: string[]; result?: string; set?: string; last_run: string; missed?: string; silent?: boolean;
+  failure?: PolicyProblem; left_out?: PolicyProblem; warnings?: PolicyProblem[];
+}
 
 export interface SitePrice {
   site: string; bytes: number; incomplete?: boolean; seconds?: number; measured?: boolean; allowance?: string; until?: string; left?: number;

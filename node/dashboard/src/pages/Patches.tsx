@@ -12,8 +12,10 @@ import { CopyCli } from '../ui/Cli';
 import { Filter } from '../ui/Filter';
 import { count, percent } from '../ui/format';
 import { Page } from '../ui/Page';
+import { Policies } from '../ui/Policies';
 import { Insecure, ScanButton } from '../ui/Scan';
 import { parseSelector } from '../ui/Selectors';
+import { Settled } from '../ui/Settled';
 import { ComplianceTab } from './patches/Compliance';
 import { Installed } from './patches/Installed';
 import { Machines, Updates } from './patches/Missing';
@@ -22,7 +24,7 @@ import { Sets } from './patches/Sets';
 import { ForbiddenSources } from './patches/Sources';
 import { commandOf, tabs, useView } from './patches/view';
 
-/** Patches shows which packages of the operating system machines lack and have, and the approved sets. */
+/** Patches shows which packages of the operating system machines lack and have, the approved sets, and the policies. */
 export function Patches() {
   const view = useView();
   const { tab, select, security, cve, terms } = view;
@@ -55,11 +57,17 @@ export function Patches() {
             {tab === 'installed' && <Installed />}
             {tab === 'compliance' && <ComplianceTab />}
             {tab === 'sets' && <Sets select={select ?? ''} />}
+            {tab === 'policies' && <PoliciesTab select={terms} />}
           </Stack>
         </Tabs.Panel>
       </Tabs>
     </Page>
   );
+}
+
+function PoliciesTab({ select }: { select: string[] }) {
+  const policies = useQuery(queries.policies(select));
+  return <Settled query={policies} what="policies">{(all) => <Policies policies={all} />}</Settled>;
 }
 
 function Figures({ list: l, select }: { list: PatchList; select: string[] }) {

@@ -13,6 +13,7 @@ import { Empty } from '../ui/Empty';
 import { Filter } from '../ui/Filter';
 import { browserZone, count, localTime, plural } from '../ui/format';
 import { Page } from '../ui/Page';
+import { Policies } from '../ui/Policies';
 import { flags, parseTerms } from '../ui/Selectors';
 import { Settled } from '../ui/Settled';
 import { cluster } from './settings/layers';
@@ -76,6 +77,7 @@ function Timeline({ upcoming: u, find }: { upcoming: Upcoming; find: string }) {
           ? <Empty title={find ? 'No site or machine with this name changes in this period' : 'No change can begin in this period'}>New rollouts, and those that an operator resumes, can add changes.</Empty>
           : <><Strip changes={changes} from={u.from} until={u.until} /><SlotList slots={slotsOf(changes)} /></>}
       </Card>
+      {u.policies && <Policies policies={u.policies} />}
     </>
   );
 }

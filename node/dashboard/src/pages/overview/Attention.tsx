@@ -57,6 +57,7 @@ function nextStep(e: FleetEvent): ReactNode {
   if (e.rollout) return <Link to="/rollouts/$id" params={{ id: e.rollout }} className="rf-link">Show rollout</Link>;
   if (e.site) return <Link to="/sites/$name" params={{ name: e.site }} className="rf-link">Show site</Link>;
   if (e.state === 'resolved') return undefined;
+  if (e.kind.startsWith('policy_')) return <Link to="/patches" search={{ tab: 'policies' }} className="rf-link">Show policies</Link>;
   const select = e.region && `region:${e.region}`;
   if (e.kind === 'security_overdue') return <Link to="/patches" search={{ tab: 'compliance', select }} className="rf-link">Show machines</Link>;
   if (e.kind.endsWith('_silent')) return <Link to="/agents" search={{ select, silent: 'true' }} className="rf-link">Show agents</Link>;

@@ -2,7 +2,7 @@ import { useNavigate } from '@tanstack/react-router';
 import { patchesRoute } from '../../router';
 import { flags, parseTerms } from '../../ui/Selectors';
 
-export const tabs = { missing: 'Missing', installed: 'Installed', compliance: 'Compliance', sets: 'Sets' };
+export const tabs = { missing: 'Missing', installed: 'Installed', compliance: 'Compliance', sets: 'Sets', policies: 'Policies' };
 
 /** useView returns what the address of the page Patches asks for, and a function that changes it. */
 export function useView() {
@@ -24,6 +24,7 @@ export function commandOf(v: ReturnType<typeof useView>): string {
   const common = flags('select', v.terms) + flags('by', [v.machines ? 'machine' : v.by]);
   switch (v.tab) {
     case 'sets': return 'redflag patches sets';
+    case 'policies': return `redflag upcoming${flags('to', v.terms)}`;
     case 'compliance': return `redflag compliance${common}`;
     case 'installed': return `redflag packages${flags('name', [v.package])}${flags('version', [v.version])}${common}`;
     default: return `redflag patches${v.security ? ' --security' : ''}${flags('package', [v.package])}${flags('cve', [v.cve])}${common}`;

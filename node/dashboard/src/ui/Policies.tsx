@@ -1,0 +1,77 @@
+import { Text } from '@mantine/core';
+import { Link } from '@tanstack/react-router';
+import type { PolicyProblem, PolicyStatus } from '../api/types';
+import { Ago } from './Ago';
+import { Card } from './Card';
+import { useNow } from './clock';
+import { Empty } from './Empty';
+import { localTime, words } from './format';
+import { Target, terms } from './Selectors';
+import { Status } from './Status';
+import { Table, type Column } from './Table';
+
+const columns: Column<PolicyStatus>[] = [
+  { name: 'Policy', cell: (p) => <span title={p.file}>{p.name}</span> },
+  { name: 'Machines', cell: (p) => (terms(p.selector).length > 0 ? <Target selector={p.selector} /> : 'unknown') },
+  { name: 'Last run', cell: (p) => <Ago at={p.last_run} /> },
+  { name: 'Result', cell: (p) => <Result policy={p} /> },
+  { name: 'Rollout', cell: (p) => p.set && <Link to="/rollouts/$id" params={{ id: p.set }} className="rf-link">{p.set}</Link> },
+  { name: 'Next date', cell: (p) => <NextDate policy={p} /> },
+];
+
+/** Policies lists standing policies as their runs have reported them, and then their problems. */
+export function Policies({ policies }: { policies: PolicyStatus[] }) {
+  if (policies.length === 0) {
+    return (
+      <Card title="Policies" flush>
+        <Empty title="No policy has reported for these machines" command="redflag patches run --help">
+          A policy approves and rolls out updates on its dates. It appears here after its first run.
+        </Empty>
+      </Card>
+    );
+  }
+  return (
+    <Card title="Policies" flush actions={<Text size="xs" c="dimmed">Runs without news report once a day.</Text>}>
+      <Table label="Standing policies" columns={columns} rows={policies} rowKey={(p) => p.name} />
+      <ul className="rf-concerns">
+        {policies.flatMap((p) => problemsOf(p).map(({ severity, message, hint }) => (
+          <li key={`${p.name} ${severity} ${message} ${hint}`}>
+            <div className="rf-break">
+              <Status state={severity} label={`${p.name}:`} /> {message}
+              {hint && <div className="rf-calm">Next: {hint}</div>}
+            </div>
+          </li>
+        )))}
+      </ul>
+    </Card>
+  );
+}
+
+const results = new Map([
+  ['quiet', 'no update was missing'], ['blocked', 'only blocked updates were missing'], ['unchanged', 'running sets had it all'], ['not_due', 'nothing is due'],
+]);
+
+function Result({ policy: p }: { policy: PolicyStatus }) {
+  if (p.missed) return <Status state="timed_out" label={`missed ${localTime(p.missed)}`} />;
+  if (p.silent) return <Status state="warning" label="no run for over a week" />;
+  if (p.failure) return <Status state="failed" />;
+  if (!p.result) return <Status state="unknown" />;
+  return <Status state={p.left_out || p.warnings || p.result === 'blocked' ? 'warning' : 'ok'} label={results.get(p.result) ?? words(p.result)} />;
+}
+
+function NextDate({ policy }: { policy: PolicyStatus }) {
+  const now = useNow();
+  const next = policy.next?.find((at) => Date.parse(at) > now);
+  return next ? <time dateTime={next}>{localTime(next)}</time> : <span className="rf-calm">none known</span>;
+}
+
+const missing: PolicyProblem = { message: 'its timer does not report', hint: 'on the timer’s machine, check redflag-patches.timer and its credential' };
+
+function problemsOf(p: PolicyStatus): (PolicyProblem & { severity: string })[] {
+  const all = [];
+  if (p.missed || p.silent) all.push({ ...missing, severity: p.missed ? 'critical' : 'warning' });
+  if (p.failure) all.push({ ...p.failure, severity: 'critical' });
+  if (p.left_out) all.push({ ...p.left_out, severity: 'warning' });
+  for (const warning of p.warnings ?? []) all.push({ ...warning, severity: 'warning' });
+  return all;
+}
