@@ -28,6 +28,8 @@ import (
 type AptSource struct {
 	// Label is that of the next index. Without one, it is a source of security updates.
 	Label string
+	// Date is that of the next index, for a test with a Calendar. Without one, it is the present.
+	Date time.Time
 
 	t    *testing.T
 	Host string // with the port
@@ -129,6 +131,7 @@ func (s *AptSource) Replace(name, version string, files map[string][]byte) int64
 // Index signs new indexes of the packages in the pool.
 func (s *AptSource) Index() {
 	s.t.Helper()
+	date := cmp.Or(s.Date, time.Now()).UTC().Format(time.RFC1123)
 	s.Sh(`cd www
 d=dists/stable/main/binary-all
 apt-ftparchive packages pool > $d/Packages
@@ -136,7 +139,7 @@ gzip -kf $d/Packages
 for f in $d/Packages*; do cp $f $d/by-hash/SHA256/$(sha256sum $f | cut -d' ' -f1); done
 o="-o APT::FTPArchive::Release"
 apt-ftparchive $o::Label=` + cmp.Or(s.Label, "Test-Security") + ` $o::Suite=stable $o::Codename=stable $o::Architectures=all $o::Components=main $o::Acquire-By-Hash=yes \
-  -o APT::FTPArchive::MD5=false -o APT::FTPArchive::SHA1=false -o APT::FTPArchive::SHA512=false release dists/stable > ../Release
+  $o::Date='` + date + `' -o APT::FTPArchive::MD5=false -o APT::FTPArchive::SHA1=false -o APT::FTPArchive::SHA512=false release dists/stable > ../Release
 gpg --homedir $gpg --batch --yes --clearsign -o ../InRelease ../Release
 mv ../InRelease dists/stable/InRelease`)
 	// apt asks for a newer index by its time in seconds, and a test can make two in one second.

@@ -103,6 +103,7 @@ func sharesKeys(r *reader) {
 		`gone=$(redflag keys status --keys ./carol | awk '$1 == "targets" && $6 == "here" { print $5 }')
 redflag keys revoke $gone --keys ./alice`,
 		"redflag keys rotate targets --keys ./alice",
+		"redflag keys renew --keys ./alice || true",
 		"redflag keys renew root --keys ./alice",
 		"redflag keys renew targets --keys ./alice || true",
 	} {

@@ -94,7 +94,7 @@ window: daily 02:00-05:00
 withdraw-after: 60d
 `
 
-// TestFiveMonthsOfAPolicy has a person who does nothing but follow the timer's warnings. After a set has killed
+// TestFiveMonthsOfAPolicy has nobody who types anything. After a set has killed
 // the canary, the next one goes on without its package.
 func TestFiveMonthsOfAPolicy(t *testing.T) {
 	tier.Release(t, "simulates months")
@@ -103,15 +103,11 @@ func TestFiveMonthsOfAPolicy(t *testing.T) {
 		r.policy("monthly", monthly)
 		const pause = 6 * time.Hour // cobra keeps half a megabyte of each run in this process
 		defer debug.SetMemoryLimit(debug.SetMemoryLimit(1 << 30))
-		var renewals []string
 		warned := 0
 		runUntil := func(when string) {
 			for end := simulated(when); time.Now().Before(end); time.Sleep(time.Until(time.Now().Truncate(pause).Add(pause))) {
 				switch output, ok := r.fire(); {
 				case ok:
-				case strings.Contains(output, "redflag keys renew targets"):
-					renewals = append(renewals, time.Now().UTC().Format("Jan 2"))
-					r.person("keys", "renew", "targets")
 				case strings.Contains(output, "rollout 2035-05-08-monthly is halted"):
 					require.Contains(t, output, "blocked: sudo 2, because rollout 2035-05-08-monthly has halted")
 					warned++
@@ -143,7 +139,6 @@ func TestFiveMonthsOfAPolicy(t *testing.T) {
 		}
 		sets, _ := r.sets()
 		require.Equal(t, []string{"2035-03-13-monthly", "2035-04-10-monthly", "2035-05-08-monthly"}, sets, "that of January is withdrawn")
-		require.Equal(t, []string{"Mar 2", "May 1"}, renewals)
 		require.Greater(t, warned, 32*4)
 		require.Subset(t, r.unresolved(), []string{"rollout_halted 2035-05-08-monthly", "security_overdue r1"})
 

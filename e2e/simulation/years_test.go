@@ -3,8 +3,6 @@ package simulation
 import (
 	"fmt"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -109,16 +107,10 @@ func (y *years) skipTo(day time.Time) {
 	y.playAll("at 01:55")
 }
 
-// renew renews the targets every second month, and root and the timer's credential every tenth.
+// renew is the yearly renewal.
 func (y *years) renew() {
-	if y.month%10 == 9 {
-		file := filepath.Join(y.timer.dir, "operator.json")
-		require.NoError(y.T, os.Remove(file))
-		y.timer.person("operator", "renew", "timer", "--out", file)
-		y.timer.person("keys", "renew", "root")
-	}
-	if y.month%2 == 1 {
-		y.timer.person("keys", "renew", "targets")
+	if y.month%12 == 11 {
+		y.timer.person("keys", "renew", "--yes")
 	}
 }
 
