@@ -220,6 +220,7 @@ func (b *browser) everyPage() {
 		{"settings-history", "/settings?tab=history", "debug"},
 		{"settings-layer", "/settings?layer=region:eu", "the nodes and agents of eu"},
 		{"trust", "/trust", "Required signatures"},
+		{"policies", "/patches?tab=policies", "No policy has reported"},
 		{"tokens", "/trust?tab=tokens", "Enrolment tokens"},
 		{"operators", "/trust?tab=operators", "founder"},
 		{"certificates", "/trust?tab=ca", "Certificates"},

@@ -1,0 +1,59 @@
+package events
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+	"redflag/consensus/state"
+)
+
+func (f *fleet) policyReports(report api.PolicyReport) {
+	report.Selector.All = true
+	f.Must(state.TypeReportPolicy, state.ReportPolicy{Name: "monthly", By: "timer", Report: report})
+}
+
+// policyNews returns what a reader of the feed gets about policies, some time after the start of the test.
+func (f *fleet) policyNews(after time.Duration) []string {
+	now := f.now.Add(after)
+	f.rec.record(f.t.Context(), now, PolicyKinds, findPolicies(f.State(), now))
+	return f.news()
+}
+
+func TestFailedPolicyIsToldWithItsCause(t *testing.T) {
+	f := newFleet(t, 1)
+	fails := func(why string) {
+		f.policyReports(api.PolicyReport{Failure: api.PolicyProblem{Message: why, Hint: "repair it"}})
+	}
+	fails("no canary")
+	require.Equal(t, []string{"critical: policy monthly has failed: no canary"}, f.policyNews(0))
+	require.Equal(t, "repair it; if you have removed the policy: redflag events resolve 1", Unresolved(f.State())[0].Advice)
+	fails("no source")
+	require.Empty(t, f.policyNews(2*time.Hour))
+	fails("no key")
+	require.Equal(t, []string{"critical: policy monthly has failed: no key"}, f.policyNews(48*time.Hour))
+
+	f.policyReports(api.PolicyReport{LeftOut: api.PolicyProblem{Message: "a source is left out"}})
+	require.Equal(t, []string{"warning: policy monthly is incomplete: a source is left out", "resolved: policy monthly has failed: no key"}, f.policyNews(0))
+	_, err := f.Propose(t.Context(), state.TypeHandleEvent, state.HandleEvent{ID: 2, By: "bob", Resolve: true})
+	require.Equal(t, api.CodeConflict, api.CodeOf(err))
+}
+
+func TestMissingPolicyIsToldUntilItIsForgotten(t *testing.T) {
+	const day = 24 * time.Hour
+	f := newFleet(t, 1)
+	f.policyReports(api.PolicyReport{Next: []time.Time{f.now.Add(20 * day)}})
+	require.Empty(t, f.policyNews(6*day))
+	require.Regexp(t, `^\[warning: policy monthly has not run since`, f.policyNews(8*day))
+	require.Empty(t, f.policyNews(20*day+5*time.Hour))
+	require.Regexp(t, `^\[critical: policy monthly has not run for its date .* the credential of timer`, f.policyNews(20*day+7*time.Hour))
+	require.Empty(t, f.policyNews(1000*day))
+	require.Len(t, Unresolved(f.State()), 2)
+
+	f.Must(state.TypeHandleEvent, state.HandleEvent{ID: 2, By: "bob", Resolve: true})
+	require.Len(t, f.policyNews(1000*day), 2)
+	require.Empty(t, Unresolved(f.State()))
+	require.Empty(t, f.State().Policies(f.now))
+}

@@ -1,0 +1,34 @@
+package policy
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+	"redflag/internal/protocol"
+)
+
+func TestReportHasNoSecretAndFits(t *testing.T) {
+	p := newProblem(warning(errors.New("https://bob:secret@deb.example/x\nis down\n  next: " + strings.Repeat("€", 500))))
+	require.Equal(t, "https://deb.example/x is down", p.Message)
+	require.Equal(t, strings.Repeat("€", protocol.MaxPolicyText/len("€")), p.Hint)
+}
+
+func TestNameOfAnInvalidFile(t *testing.T) {
+	known := []api.PolicyStatus{{Name: "monthly", LastRun: time.Now(), PolicyReport: api.PolicyReport{File: reportedPath("a.yaml")}}}
+	for file, want := range map[string]string{"a.yaml": "monthly", "my shops_.yml": "my-shops", "ü.yaml": "unnamed", "daily.yml": "daily-2"} {
+		require.Equal(t, want, nameOfInvalid(file, known, []*Policy{{Name: "daily"}}))
+	}
+}
+
+func TestEarlierClusterGetsNoReport(t *testing.T) {
+	r := newRig(t)
+	r.answers["/v1/trust"] = api.TrustStatus{Level: protocol.LevelPolicies - 1}
+	r.Warn = func(message, _ string) { t.Error(message) }
+	_, ok := r.reported(t.Context())
+	require.False(t, ok)
+}
