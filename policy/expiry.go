@@ -16,6 +16,8 @@ const (
 	credentialNotice = 7 * day
 )
 
+const yearlyRenewal = "on the computer with the signing keys: redflag keys renew"
+
 // Expiring returns an error for each signature and credential that only a person can renew, and that expires soon.
 // fatal is the one of them because of which no policy can work any more, or nil.
 func (r *Runner) Expiring(ctx context.Context) (problems []error, fatal error) {
@@ -43,7 +45,7 @@ func (r *Runner) expiring(ctx context.Context, root, targets []byte) (problems [
 		return []error{err}, err
 	}
 	for _, role := range roles { // only root and targets have an expiry here
-		note("the signed "+role.Role+" metadata", role.Expires, signatureNotice, "on the computer with the "+role.Role+" key: redflag keys renew "+role.Role)
+		note("the signed "+role.Role+" metadata", role.Expires, signatureNotice, yearlyRenewal)
 	}
 	self, err := get[api.Whoami](ctx, r.Client, "/v1/operators/self")
 	if err != nil {
@@ -53,6 +55,7 @@ func (r *Runner) expiring(ctx context.Context, root, targets []byte) (problems [
 		denied := api.Errorf(api.CodeDenied, "the credential of %s may not publish", self.ID).WithHint("use one with the role operator, and without a scope")
 		return append(problems, denied), denied
 	}
-	note("the credential of "+self.ID, self.ExpiresAt, credentialNotice, self.RenewCommand()+", and replace the file on this machine")
+	next := "if it was created for a year, " + yearlyRenewal + "; otherwise " + self.RenewCommand() + " --ttl 1y, and replace the file on this machine"
+	note("the credential of "+self.ID, self.ExpiresAt, credentialNotice, next)
 	return problems, fatal
 }
