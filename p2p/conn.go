@@ -145,6 +145,7 @@ func (c *conn) checkHandshake() error {
 	if !c.swarm.serves(c.peer, hash) {
 		return fmt.Errorf("read handshake of %s: %w", c.peer.ID, errNoAccess)
 	}
+	c.swarm.wake(hash) // the library looks for the torrent after this read
 	if p := c.swarm.offersFor(c.peer, hash); p != nil {
 		c.offers.Store(newOfferConn(c.swarm, c, p))
 	}

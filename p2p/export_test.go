@@ -26,6 +26,9 @@ func (s *Swarm) BreakDisk(infoHash string) error {
 // RecheckChanged looks at once for payloads that have changed on disk.
 func (s *Swarm) RecheckChanged() { s.recheckChanged() }
 
+// CloseIdle looks at once for payloads that nobody fetches.
+func (s *Swarm) CloseIdle() { s.closeIdle() }
+
 // SetPatience sets how long a peer may hold requests without delivering a block.
 func (s *Swarm) SetPatience(d time.Duration) { s.stallTimeout.Store(int64(d)) }
 

@@ -18,6 +18,7 @@ import (
 const changeInterval = time.Minute
 
 // watchChanges looks for payloads that have changed on disk until ctx ends: regularly, and after a bad read.
+// It also closes idle ones.
 func (s *Swarm) watchChanges(ctx context.Context) {
 	ticker := time.NewTicker(changeInterval)
 	defer ticker.Stop()
@@ -26,6 +27,7 @@ func (s *Swarm) watchChanges(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-ticker.C:
+			s.closeIdle()
 		case <-s.badRead:
 		}
 		s.recheckChanged()
@@ -53,6 +55,7 @@ func (s *Swarm) Read(infoHash string, at int64, b []byte) error {
 	if err != nil {
 		return fmt.Errorf("read payload: %w", err)
 	}
+	s.wake(hash)
 	sh := s.share(hash)
 	if sh == nil || !sh.payload.IsComplete() || at < 0 || at+int64(len(b)) > sh.payload.Length {
 		return fmt.Errorf("read payload %s: %w", infoHash, ErrNotComplete)
@@ -99,7 +102,15 @@ func (s *Swarm) recheckChanged() {
 		return
 	}
 	var changed []*recheck
-	for _, sh := range s.all() {
+	open, closed := s.holdings()
+	for h, d := range closed {
+		if s.store.Changed(h, d.stamp) {
+			s.log.Warn("payload has changed on disk", keyInfoHash, h.HexString())
+			s.dropDormant(h)
+			changed = append(changed, s.newRecheck(h, nil))
+		}
+	}
+	for _, sh := range open {
 		if sh.waiters == 0 && sh.payload.Changed() {
 			s.log.Warn("payload has changed on disk", keyInfoHash, sh.hex)
 			s.drop(sh)
@@ -169,13 +180,10 @@ func (s *Swarm) recheck(c *recheck) {
 		return
 	}
 	log.Info("payload verified again, because its stamp did not fit", "read", read)
-	sh := s.open(c.hash, p)
 	if c.announce == nil {
 		c.announce = s.seedAll
 	}
-	if c.announce != nil {
-		s.startAnnouncing(s.ctx, sh, c.announce)
-	}
+	s.addComplete(c.hash, p, c.announce)
 }
 
 // waitForRecheck waits until a payload is not being verified any more. end

@@ -50,6 +50,9 @@ type share struct {
 	offersMu  sync.Mutex   // a leaf lock
 	offers    *plan.Offers // nil until an agent connects to a node
 
+	earlier *Stats // from before the payload was dormant; nil if it never was
+	used    bool   // since the last closeIdle; needs Swarm.mu
+
 	// The fields below need Swarm.ops.
 	waiters          int           // calls of Fetch
 	announce         Announcer     // nil if the payload was never announced
@@ -73,6 +76,7 @@ func (s *Swarm) open(h metainfo.Hash, p *piecestore.Payload) *share {
 		infoSize:  infodict.Size(p.Length, p.PieceLength),
 		dropped:   make(chan struct{}),
 		falseInfo: make(chan struct{}, 1),
+		used:      true,
 		entrance:  entrance{stranger: make(chan struct{}, 1)},
 	}
 	if !s.cfg.Self.Node {
@@ -80,7 +84,11 @@ func (s *Swarm) open(h metainfo.Hash, p *piecestore.Payload) *share {
 	}
 	sh.guard = workaround.NewGuard(p.Length, p.PieceLength, sh.infoSize)
 	p.Watcher = sh
+	if _, d := s.find(h); d != nil && p.IsComplete() {
+		sh.earlier = &d.stats
+	}
 	s.mu.Lock()
+	delete(s.dormant, h)
 	s.shares[h] = sh // callbacks of the library look here
 	s.mu.Unlock()
 	s.stirred.Notify()
@@ -115,8 +123,14 @@ func (s *Swarm) reopen(sh *share) {
 	sh.resumeAnnouncing()
 }
 
-// drop removes a payload from the library and leaves it on disk. It needs ops.
+// drop stops sharing a payload and leaves it on disk. It needs ops.
 func (s *Swarm) drop(sh *share) {
+	s.release(sh)
+	s.cfg.Dropped.Notify()
+}
+
+// release removes a payload from the library and closes its file. It needs ops.
+func (s *Swarm) release(sh *share) {
 	sh.stopAnnouncing()
 	sh.torrent.Load().Drop()
 	s.mu.Lock()
@@ -124,7 +138,6 @@ func (s *Swarm) drop(sh *share) {
 	s.mu.Unlock()
 	s.store.Release(sh.hash)
 	close(sh.dropped)
-	s.cfg.Dropped.Notify()
 }
 
 // Audience is the set of peers that may fetch a complete payload from this machine.

@@ -55,13 +55,16 @@ func (s *Swarm) Neighbours() (most int, downloading bool) {
 	return most, downloading
 }
 
-// Stats returns the statistics of an open payload.
+// Stats returns the statistics of an open or dormant payload.
 func (s *Swarm) Stats(infoHash string) (Stats, bool) {
 	hash, err := infodict.ParseHash(infoHash)
 	if err != nil {
 		return Stats{}, false
 	}
-	sh := s.share(hash)
+	sh, d := s.find(hash)
+	if d != nil {
+		return d.stats, true
+	}
 	if sh == nil {
 		return Stats{}, false
 	}
@@ -70,16 +73,20 @@ func (s *Swarm) Stats(infoHash string) (Stats, bool) {
 
 func (sh *share) stats() Stats {
 	sums := sh.ledger.totals(sh.payload.IsComplete())
+	if sh.earlier != nil { // nothing has been received since
+		sums = *sh.earlier
+	}
 	sums.Total = sh.payload.Length
 	sums.Done = sh.payload.Done()
-	sums.ToPeers, sums.ToSite = sh.sent.Load(), sh.sentNear.Load()
+	sums.ToPeers += sh.sent.Load()
+	sums.ToSite += sh.sentNear.Load()
 	sums.SiteOnly = sh.siteOnly.Load()
 	if d := sh.entrance.division; d != nil {
 		sums.Neighbours = d.Neighbours()
 	}
 	if t := sh.torrent.Load(); t != nil {
 		lib := t.Stats()
-		sums.Wasted = max(0, lib.BytesReadData.Int64()-lib.BytesReadUsefulData.Int64())
+		sums.Wasted += max(0, lib.BytesReadData.Int64()-lib.BytesReadUsefulData.Int64())
 		sums.Peers = lib.ActivePeers
 	}
 	return sums
@@ -102,7 +109,16 @@ func (s *Swarm) Info(infoHash string) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read info dictionary: %w", err)
 	}
-	if sh := s.share(hash); sh != nil && sh.payload.IsComplete() {
+	sh, d := s.find(hash)
+	if d != nil {
+		layout, err := s.store.Layout(hash)
+		if err != nil {
+			s.wake(hash) // it fails too, and has the payload verified
+			return nil, err
+		}
+		return layout.Encode(), nil
+	}
+	if sh != nil && sh.payload.IsComplete() {
 		return sh.payload.Info(), nil
 	}
 	return nil, fmt.Errorf("info dictionary of %s: %w", infoHash, ErrNotComplete)

@@ -76,6 +76,9 @@ type Config struct {
 	// Pace, if not nil, is called with each announce. A download that has its node announces again only once
 	// tooSoon reports false. Neither may block.
 	Pace func() (tooSoon func() bool)
+	// CloseIdle keeps a complete payload open only while somebody fetches it. It is for nodes, whose payloads need no
+	// announces: Seed and SeedAll skip closed payloads, and Give and Offered do not know them.
+	CloseIdle bool
 	// Unchecked sends blocks without checking them, so that a test can have a peer that lies.
 	Unchecked bool
 	Logger    hclog.Logger
@@ -116,6 +119,7 @@ type Swarm struct {
 
 	mu       sync.Mutex // a leaf
 	shares   map[metainfo.Hash]*share
+	dormant  map[metainfo.Hash]*dormant
 	rechecks map[metainfo.Hash]*recheck // that have not ended
 }
 
@@ -128,6 +132,7 @@ func New(cfg Config) (*Swarm, error) {
 		log:      cfg.Logger.Named("p2p"),
 		registry: peers.NewRegistry(),
 		shares:   make(map[metainfo.Hash]*share),
+		dormant:  make(map[metainfo.Hash]*dormant),
 		rechecks: make(map[metainfo.Hash]*recheck),
 		arrived:  make(chan struct{}, 1),
 		badRead:  make(chan struct{}, 1),
@@ -136,18 +141,17 @@ func New(cfg Config) (*Swarm, error) {
 	if s.store, err = piecestore.Open(cfg.Dir, s.onBadInfo); err != nil {
 		return nil, err
 	}
-	whole, doubtful, err := s.store.LoadComplete()
-	if err != nil {
-		return nil, err
-	}
 	if s.client, err = torrent.NewClient(s.clientConfig()); err != nil {
 		_ = s.store.Close()
 		return nil, fmt.Errorf("open swarm: %w", err)
 	}
 	workaround.StopWebseedTimer(s.client)
 	s.ctx, s.stop = context.WithCancel(context.Background())
-	for _, h := range whole {
-		s.open(h, s.store.Get(h))
+	doubtful, err := s.store.LoadComplete(func(h metainfo.Hash, p *piecestore.Payload) { s.addComplete(h, p, nil) })
+	if err != nil {
+		s.stop()
+		s.client.Close()
+		return nil, err
 	}
 	var rechecks []*recheck
 	for _, h := range doubtful {
@@ -231,17 +235,17 @@ func (s *Swarm) Import(t infodict.Torrent, path string) error {
 	if s.ctx.Err() != nil {
 		return ErrClosed
 	}
-	if sh := s.share(hash); sh != nil {
-		if !sh.payload.IsComplete() {
-			return fmt.Errorf("import %s: %w", t.InfoHash, ErrBusy)
-		}
+	if s.Has(t.InfoHash) {
 		return os.Remove(path)
+	}
+	if s.share(hash) != nil {
+		return fmt.Errorf("import %s: %w", t.InfoHash, ErrBusy)
 	}
 	p, err := s.store.Import(hash, t, path)
 	if err != nil {
 		return err
 	}
-	s.open(hash, p)
+	s.addComplete(hash, p, nil)
 	s.log.Info("payload imported", keyInfoHash, t.InfoHash, "bytes", t.Length)
 	return nil
 }
@@ -258,7 +262,10 @@ func (s *Swarm) Seed(infoHash string, announce Announcer) error {
 	if s.ctx.Err() != nil {
 		return ErrClosed
 	}
-	sh := s.share(hash)
+	sh, d := s.find(hash)
+	if d != nil {
+		return nil
+	}
 	if sh == nil || !sh.payload.IsComplete() {
 		return fmt.Errorf("seed %s: %w", infoHash, ErrNotComplete)
 	}
@@ -291,14 +298,18 @@ func (s *Swarm) Has(infoHash string) bool {
 	if err != nil {
 		return false
 	}
-	sh := s.share(hash)
-	return sh != nil && sh.payload.IsComplete()
+	sh, d := s.find(hash)
+	return d != nil || sh != nil && sh.payload.IsComplete()
 }
 
 // Complete returns the info hashes of the complete payloads, in no order.
 func (s *Swarm) Complete() []string {
 	var found []string
-	for _, sh := range s.all() {
+	open, closed := s.holdings()
+	for h := range closed {
+		found = append(found, h.HexString())
+	}
+	for _, sh := range open {
 		if sh.payload.IsComplete() {
 			found = append(found, sh.hex)
 		}
@@ -320,7 +331,10 @@ func (s *Swarm) Offered() []string {
 // Unfinished returns the info hashes of stored payloads that are neither complete
 // nor being fetched, and were last written before a time.
 func (s *Swarm) Unfinished(before time.Time) []string {
-	return s.store.Unfinished(before, func(h metainfo.Hash) bool { return s.share(h) != nil })
+	return s.store.Unfinished(before, func(h metainfo.Hash) bool {
+		sh, d := s.find(h)
+		return sh != nil || d != nil
+	})
 }
 
 // Stored returns how many bytes of a payload are verified and on disk.
@@ -389,8 +403,11 @@ func (s *Swarm) Remove(infoHash string) error {
 	if s.ctx.Err() != nil {
 		return ErrClosed
 	}
-	if sh := s.share(hash); sh != nil {
+	switch sh, d := s.find(hash); {
+	case sh != nil:
 		s.drop(sh)
+	case d != nil:
+		s.dropDormant(hash)
 	}
 	return s.store.Remove(hash)
 }

@@ -137,6 +137,7 @@ func (p *Store) Open(cfg p2p.Config) error {
 	cfg.Dir, cfg.Upload, cfg.Download = p.replica.Path("swarm"), p.caps.Upload, p.caps.Download
 	cfg.Limit = p.caps.Limit
 	cfg.Listed = func() bool { return true } // a node is the tracker, and needs no peers for a complete payload
+	cfg.CloseIdle = true
 	cfg.Dropped = &p.dropped
 	var err error
 	if p.Swarm, err = p2p.New(cfg); err != nil {

@@ -46,6 +46,7 @@ type Options struct {
 	Logger           hclog.Logger
 	Banned           func(peerID string)
 	Damaged          func(p2p.Damage)
+	CloseIdle        bool
 	// Lies makes the machine send false data instead of noticing it.
 	Lies bool
 	// HoldAfter, if not zero, is how many bytes the machine sends before Release. It applies to
@@ -90,7 +91,7 @@ func (w *World) Join(peer peers.Peer, o Options) *Machine {
 		Identify: identify,
 		Upload:   upload,
 		Download: ratelimit.NewBucket(o.Download),
-		Banned:   o.Banned, Damaged: o.Damaged, Unchecked: o.Lies,
+		Banned:   o.Banned, Damaged: o.Damaged, Unchecked: o.Lies, CloseIdle: o.CloseIdle,
 		Logger: o.Logger,
 	})
 	require.NoError(w.tb, err)

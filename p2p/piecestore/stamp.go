@@ -3,6 +3,7 @@ package piecestore
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -67,6 +68,27 @@ func (p *Payload) Changed() bool {
 	}
 	text, err := p.stampText()
 	return p.err != nil || err != nil || !bytes.Equal(p.stampedAs, text)
+}
+
+// Stamp is the little that must stay in memory to notice a change of a released payload.
+type Stamp struct {
+	pieces      int
+	pieceLength int64
+	sum         [sha256.Size]byte // of the text
+}
+
+// Stamp returns the stamp of a complete payload.
+func (p *Payload) Stamp() Stamp {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return Stamp{pieces: p.Pieces, pieceLength: p.PieceLength, sum: sha256.Sum256(p.stampedAs)}
+}
+
+// Changed is Payload.Changed for a released payload.
+func (s *Store) Changed(h metainfo.Hash, since Stamp) bool {
+	p := Payload{dir: s.dir(h), Pieces: since.pieces, PieceLength: since.pieceLength}
+	text, err := p.stampText()
+	return err != nil || sha256.Sum256(text) != since.sum
 }
 
 // Recheck hashes a payload that is marked as complete but has no fitting stamp.

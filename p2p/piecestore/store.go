@@ -73,26 +73,27 @@ func (s *Store) Release(h metainfo.Hash) {
 	}
 }
 
-// LoadComplete opens all complete payloads. doubtful lists those that are marked
+// LoadComplete opens each complete payload and passes it to take. doubtful lists those that are marked
 // as complete but have no fitting stamp; they need a Recheck.
-func (s *Store) LoadComplete() (whole, doubtful []metainfo.Hash, err error) {
+func (s *Store) LoadComplete(take func(metainfo.Hash, *Payload)) (doubtful []metainfo.Hash, err error) {
 	dirs, err := os.ReadDir(s.root)
 	if err != nil {
-		return nil, nil, diskError("list piece store", err)
+		return nil, diskError("list piece store", err)
 	}
 	for _, d := range dirs {
 		h, err := infodict.ParseHash(d.Name())
 		if err != nil || !d.IsDir() {
 			continue
 		}
-		switch _, err := s.Load(h); {
+		p, err := s.Load(h)
+		switch {
 		case err == nil:
-			whole = append(whole, h)
+			take(h, p)
 		case errors.Is(err, errNoStamp):
 			doubtful = append(doubtful, h)
 		}
 	}
-	return whole, doubtful, nil
+	return doubtful, nil
 }
 
 // Load opens a complete payload for reading.

@@ -1,0 +1,139 @@
+package p2p
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/anacrolix/torrent"
+	"github.com/anacrolix/torrent/metainfo"
+
+	"redflag/internal/telemetry"
+	"redflag/p2p/piecestore"
+)
+
+// A node keeps every version, and few of them are still fetched. With Config.CloseIdle the others are dormant: they have
+// no torrent, goroutine or open file. A payload moves between Swarm.shares and Swarm.dormant in one step, so it never
+// seems to be missing.
+
+// dormant is what a swarm remembers of a complete payload that is closed. It never changes.
+type dormant struct {
+	stamp piecestore.Stamp
+	stats Stats
+}
+
+// find returns a payload in the form that it has now. At least one of the results is nil.
+func (s *Swarm) find(h metainfo.Hash) (*share, *dormant) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.shares[h], s.dormant[h]
+}
+
+// holdings returns all open and all dormant payloads.
+func (s *Swarm) holdings() ([]*share, map[metainfo.Hash]*dormant) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Values(s.shares)), maps.Clone(s.dormant)
+}
+
+// addComplete shares a payload that the store has just loaded. announce may be nil. It needs ops.
+func (s *Swarm) addComplete(h metainfo.Hash, p *piecestore.Payload, announce Announcer) {
+	if !s.cfg.CloseIdle {
+		sh := s.open(h, p)
+		if announce != nil {
+			s.startAnnouncing(s.ctx, sh, announce)
+		}
+		return
+	}
+	d := &dormant{stamp: p.Stamp()}
+	d.stats.Total = p.Length
+	d.stats.Done = p.Length
+	s.store.Release(h)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.dormant[h] = d
+}
+
+// wake opens a payload if it is dormant, and keeps it open for at least changeInterval. Callbacks of the library
+// must not call it.
+func (s *Swarm) wake(h metainfo.Hash) {
+	if !s.cfg.CloseIdle {
+		return
+	}
+	s.markUsed(h)
+	sh, d := s.find(h)
+	opening := sh != nil && sh.torrent.Load() == nil
+	if d == nil && !opening {
+		return
+	}
+	s.ops.Lock()
+	defer s.ops.Unlock()
+	if _, d := s.find(h); d == nil || s.ctx.Err() != nil {
+		return
+	}
+	p, err := s.store.Load(h)
+	if err != nil {
+		s.log.Warn("payload cannot be opened, and is verified again", keyInfoHash, h.HexString(), telemetry.KeyError, err)
+		s.dropDormant(h)
+		s.recheckLater([]*recheck{s.newRecheck(h, nil)})
+		return
+	}
+	s.open(h, p)
+}
+
+func (s *Swarm) markUsed(h metainfo.Hash) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if sh := s.shares[h]; sh != nil {
+		sh.used = true
+	}
+}
+
+// dropDormant forgets a dormant payload and leaves it on disk. It needs ops.
+func (s *Swarm) dropDormant(h metainfo.Hash) {
+	s.mu.Lock()
+	delete(s.dormant, h)
+	s.mu.Unlock()
+	s.cfg.Dropped.Notify()
+}
+
+// closeIdle makes the payloads dormant that nobody has used since the last call.
+func (s *Swarm) closeIdle() {
+	if !s.cfg.CloseIdle {
+		return
+	}
+	if !s.ops.TryLock() { // Close holds it while it waits for the caller
+		return
+	}
+	defer s.ops.Unlock()
+	for _, sh := range s.all() {
+		if !sh.busy() {
+			s.closeUnlessUsed(sh)
+		}
+	}
+}
+
+// busy reports whether this machine or a connected peer still fetches the payload, or a check of it is due. It needs ops.
+func (sh *share) busy() bool {
+	if sh.waiters > 0 || !sh.payload.IsComplete() || sh.payload.Err() != nil {
+		return true
+	}
+	return slices.ContainsFunc(sh.torrent.Load().PeerConns(), func(c *torrent.PeerConn) bool {
+		return c.Stats().RemotePieceCount < sh.payload.Pieces
+	})
+}
+
+// closeUnlessUsed makes a payload dormant, or else clears its mark of use. It needs ops.
+func (s *Swarm) closeUnlessUsed(sh *share) {
+	d := &dormant{stamp: sh.payload.Stamp(), stats: sh.stats()}
+	d.stats.Peers = 0
+	s.mu.Lock()
+	if sh.used {
+		sh.used = false
+		s.mu.Unlock()
+		return
+	}
+	delete(s.shares, sh.hash)
+	s.dormant[sh.hash] = d
+	s.mu.Unlock()
+	s.release(sh)
+}
