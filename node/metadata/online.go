@@ -27,6 +27,7 @@ const signTries = 5
 // concurrent use.
 type Metadata struct {
 	constraints constraints
+	outlined    replica.Memo[string, outline] // by the versions of all roles
 
 	replica *replica.Replica
 	sealer  func(keyID string) (*pki.Sealer, error) // encrypts the online key
