@@ -70,6 +70,7 @@ func (m *Machine) Scan(ctx context.Context) *api.Inventory {
 		inv.Reboot = *why
 	}
 	if manager := m.Manager(); manager != nil {
+		defer m.holdCache()()
 		var err error
 		manager = m.withNewerLists(ctx, manager)
 		sources, listsErr := manager.Lists(ctx) // first, because lists that are refreshed meanwhile must not vouch for this scan

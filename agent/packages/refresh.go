@@ -103,6 +103,7 @@ func (m *Machine) fetchLists(ctx context.Context, binary, socket string, sources
 	if err := os.MkdirAll(m.AgentLists, 0o700); err != nil {
 		return err
 	}
+	defer m.holdCache()()
 	began := time.Now()
 	open := m.readMissed().all(sources, began)
 	if err := errors.Join(m.writeMissed(open), m.setLastRefresh(began)); err != nil {

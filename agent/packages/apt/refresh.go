@@ -21,7 +21,7 @@ func (m *Manager) options() []string {
 	}
 	return slices.Concat(m.Apt, []string{
 		"-o", "Dir::State::Lists=" + filepath.Join(m.ListsDir, dirLists),
-		"-o", "Dir::Cache::pkgcache=" + filepath.Join(m.ListsDir, fileCache), "-o", "Dir::Cache::srcpkgcache=",
+		"-o", "Dir::Cache::pkgcache=" + m.memory.file(), "-o", "Dir::Cache::srcpkgcache=",
 	}, m.more)
 }
 

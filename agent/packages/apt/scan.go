@@ -17,7 +17,8 @@ import (
 type Manager struct {
 	*system.System
 
-	more []string // further options of a scan
+	more   []string // further options of a scan
+	memory memoryCache
 }
 
 // New returns the apt of a machine.

@@ -1,0 +1,96 @@
+package apt
+
+import (
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"redflag/internal/durable"
+)
+
+// apt writes its whole cache again when any list has changed: 36 MB for Debian, which would wear out an SD card. So the cache
+// of the agent's own lists exists only in memory, while a scan or a refresh runs. Without it each call of apt reads all lists.
+
+const (
+	// dirMemory is a file system in memory. /run is often too small.
+	dirMemory   = "dev/shm"
+	cachePrefix = "redflag-apt-"
+	// cacheRoom is the free memory that a cache needs, in bytes. apt builds it in its own memory first.
+	cacheRoom = 160 << 20
+	// staleCache is the age from which a cache must be that of an agent that was killed.
+	staleCache = 6 * time.Hour
+)
+
+// memoryCache is the directory of a cache that concurrent users share.
+type memoryCache struct {
+	mu    sync.Mutex
+	users int
+	dir   string // "" for none
+}
+
+// file returns the path of the cache, or "", with which apt writes none.
+func (c *memoryCache) file() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.dir == "" {
+		return ""
+	}
+	return filepath.Join(c.dir, fileCache)
+}
+
+// HoldCache lets the calls of apt share a cache of the agent's own lists until release is called.
+func (m *Manager) HoldCache() (release func()) {
+	c := &m.memory
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.users++
+	if c.users == 1 {
+		_ = os.Remove(filepath.Join(m.ListsDir, fileCache)) // agents up to 1.0.0 kept it there
+		c.dir = m.makeCacheDir()
+	}
+	return c.release
+}
+
+func (c *memoryCache) release() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.users--
+	if c.users == 0 {
+		_ = os.RemoveAll(c.dir) // removeStale tries again
+		c.dir = ""
+	}
+}
+
+// makeCacheDir returns a new directory in memory, or "" if the machine cannot spare one.
+func (m *Manager) makeCacheDir() string {
+	dir, err := os.MkdirTemp(m.Path(dirMemory), cachePrefix)
+	if err != nil {
+		return ""
+	}
+	removeStale(dir)
+	room, _, err := durable.DiskSpace(dir)
+	if free, known := m.FreeMemory(); known {
+		room = min(room, free)
+	}
+	if err != nil || room < cacheRoom {
+		_ = os.Remove(dir)
+		return ""
+	}
+	return dir
+}
+
+// removeStale removes the caches that are much older than a new one. Younger ones may belong to another agent.
+func removeStale(dir string) {
+	own, err := os.Stat(dir)
+	if err != nil {
+		return
+	}
+	others, _ := filepath.Glob(filepath.Join(filepath.Dir(dir), cachePrefix+"*")) // a malformed pattern matches nothing
+	for _, other := range others {
+		info, err := os.Lstat(other)
+		if err == nil && own.ModTime().Sub(info.ModTime()) > staleCache {
+			_ = os.RemoveAll(other)
+		}
+	}
+}
