@@ -11,8 +11,9 @@ import (
 	"redflag/internal/durable"
 )
 
-// clockInterval is how far time moves on before the lower bound is written again.
-const clockInterval = time.Minute
+// clockInterval is how far time moves on before the lower bound is written again. Each write costs an SD card
+// about 20 kB.
+const clockInterval = time.Hour
 
 // Clock is the machine's clock with a lower bound: the time of an earlier poll, kept
 // across restarts. Setting the machine's clock back therefore cannot make expired
@@ -58,7 +59,7 @@ func (c *Clock) Now() time.Time {
 }
 
 // RaiseFloor raises the lower bound after a poll; theirs is the node's time. The file is
-// at most a minute behind.
+// at most clockInterval behind.
 func (c *Clock) RaiseFloor(theirs time.Time) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -73,9 +74,24 @@ func (c *Clock) RaiseFloor(theirs time.Time) error {
 	if now.Sub(c.written) < clockInterval {
 		return nil
 	}
-	if err := durable.WriteJSON(c.path, clockFile{NotBefore: now}); err != nil {
+	return c.write()
+}
+
+// Save writes the lower bound now, so that the next start has all of it.
+func (c *Clock) Save() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.floor.Equal(c.written) {
+		return nil
+	}
+	return c.write()
+}
+
+// write needs mu.
+func (c *Clock) write() error {
+	if err := durable.WriteJSON(c.path, clockFile{NotBefore: c.floor}); err != nil {
 		return fmt.Errorf("write clock: %w", err)
 	}
-	c.written = now
+	c.written = c.floor
 	return nil
 }
