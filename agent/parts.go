@@ -71,6 +71,7 @@ func (a *Agent) polling(creds *pki.Credentials, p *parts) (cfg poll.Config, err 
 	if err != nil {
 		return cfg, err
 	}
+	p.onClose(func() { _ = clk.Save() }) // polls report a disk that takes no writes
 	creds.UseClock(clk.Now)
 	member, err := identity.OpenMembership(a.cfg.DataDir, creds, identity.MachineID(), clk, a.log)
 	if err != nil {
@@ -131,7 +132,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 		return err
 	}
 	store.Keep, store.Budget = a.cfg.KeepVersions, a.cfg.VersionsBudget
-	targets := identity.NewTargets(a.cfg.DataDir, client.Metadata, pollCfg.Clock.Now)
+	targets := identity.NewTargetsFrom(a.cfg.DataDir, client, pollCfg.Clock.Now)
 	var (
 		poller *poll.Poller
 		peers  *swarm.Swarm

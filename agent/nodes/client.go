@@ -201,15 +201,6 @@ func (m *Client) Announce(ctx context.Context, infoHash string, req api.Announce
 	return resp, err
 }
 
-// Metadata fetches a file of the TUF repository.
-func (m *Client) Metadata(ctx context.Context, name string, maxLength int64) (b []byte, err error) {
-	err = m.Try(ctx, OtherNodeMayHelp, func(ctx context.Context, _ api.NodeAddr, c *api.Client) error {
-		b, err = c.Raw(ctx, "/v1/tuf/"+name, maxLength)
-		return err
-	})
-	return b, err
-}
-
 // RetryAfter returns how long the node that answered with err accepts no requests, or 0.
 func RetryAfter(err error) time.Duration {
 	if e, ok := errors.AsType[*api.Error](err); ok {

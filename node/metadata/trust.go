@@ -14,7 +14,6 @@ import (
 	"redflag/consensus/state"
 	"redflag/internal/telemetry"
 	"redflag/node/replica"
-	"redflag/node/web"
 	"redflag/trust"
 	"redflag/trust/online"
 	"redflag/trust/pki"
@@ -192,15 +191,6 @@ func (md *Metadata) signerFor(next []byte) (crypto.Signer, error) {
 // NoRoot returns the error for operations that need a TUF root when there is none.
 func NoRoot() error {
 	return api.Errorf(api.CodeConflict, "the cluster has no TUF root yet").WithHint("create keys with: redflag keys init")
-}
-
-// File returns a metadata file by its name, such as 1.root.json.
-func (md *Metadata) File(r *http.Request) (any, error) {
-	b, ok := md.replica.State().TrustFile(r.PathValue("file"))
-	if !ok {
-		return nil, api.Errorf(api.CodeNotFound, "there is no metadata file %q", r.PathValue("file"))
-	}
-	return web.Raw{ContentType: "application/json", Body: b}, nil
 }
 
 // RootForStrangers returns a file such as 2.root.json if the cluster was restored. An agent that trusts
