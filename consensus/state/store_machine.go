@@ -14,10 +14,12 @@ import (
 	"redflag/api"
 )
 
-// Memory limits of the store, in bytes. The cache only grows with use.
+// Memory limits of the store, in bytes. The cache only grows with use. Two tables stay in memory for good once
+// enough was written, so they are small, and a burst of writes may fill more of them.
 const (
 	cacheSize    = 32 << 20
-	memTableSize = 8 << 20
+	memTableSize = 2 << 20
+	memTables    = 8
 )
 
 // ErrClosed means that the machine was closed.
@@ -77,13 +79,14 @@ func OpenFS(fs vfs.FS, dir string) (*Machine, error) {
 
 func (m *Machine) options() *pebble.Options {
 	opts := &pebble.Options{
-		FS:                 m.fs,
-		DisableWAL:         true, // the Raft log is the write-ahead log
-		CacheSize:          cacheSize,
-		MemTableSize:       memTableSize,
-		FormatMajorVersion: pebble.FormatColumnarBlocks,
-		Logger:             discardLogger{},
-		EventListener:      &pebble.EventListener{BackgroundError: m.fail},
+		FS:                          m.fs,
+		DisableWAL:                  true, // the Raft log is the write-ahead log
+		CacheSize:                   cacheSize,
+		MemTableSize:                memTableSize,
+		MemTableStopWritesThreshold: memTables,
+		FormatMajorVersion:          pebble.FormatColumnarBlocks,
+		Logger:                      discardLogger{},
+		EventListener:               &pebble.EventListener{BackgroundError: m.fail},
 	}
 	// The default scheduler looks ten times a second whether the limit of concurrent compactions has risen.
 	// Ours is constant, and this one is the same scheduler without that timer.
