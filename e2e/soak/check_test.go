@@ -229,33 +229,35 @@ func (s *soak) footprintsNow() map[string]footprint {
 	}
 	for region, p := range s.Nodes {
 		f := take(p)
-		f.goroutines = s.goroutines(region)
+		goroutines, err := s.metric(s.T.Context(), region, "go_goroutines")
+		require.NoError(s.T, err)
+		f.goroutines = int(goroutines)
 		all[p.ID] = f
 	}
 	return all
 }
 
-func (s *soak) goroutines(region string) (n int) {
-	s.T.Helper()
-	ctx, cancel := context.WithTimeout(s.T.Context(), harness.Patience)
+// metric returns a metric without labels of the node of a region.
+func (s *soak) metric(ctx context.Context, region, name string) (value float64, err error) {
+	ctx, cancel := context.WithTimeout(ctx, harness.Patience)
 	defer cancel()
 	page, err := s.at(region).Raw(ctx, "/metrics", 4<<20)
-	require.NoError(s.T, err)
-	_, rest, found := bytes.Cut(page, []byte("\ngo_goroutines "))
-	require.True(s.T, found, "the metrics of a node count its goroutines")
-	_, err = fmt.Sscan(string(rest), &n)
-	require.NoError(s.T, err)
-	return n
+	if err != nil {
+		return 0, err
+	}
+	_, rest, _ := bytes.Cut(page, []byte("\n"+name+" "))
+	if _, err := fmt.Sscan(string(rest), &value); err != nil {
+		return 0, fmt.Errorf("read metric %s: %w", name, err)
+	}
+	return value, nil
 }
 
 // What may come on top of what a process took after the warm-up: connections of
 // agents whose own node was gone, and tables and segments of a store that has more in it.
-// A node's store fills a cache of 32 MiB and a table of 8, and the node remembers hundreds
-// of rollouts in 8 more. All that is on Go's heap, which grows to twice what is in use.
+// checkHeap judges the memory of nodes.
 const (
 	moreFiles      = 40
 	moreGoroutines = 80
-	moreOfNode     = 2 * (32 + 8 + 8) << 20
 	moreOfAgent    = 8 << 20
 )
 
@@ -269,11 +271,8 @@ func (s *soak) checkGrowth(before map[string]footprint) {
 		grown, now = nil, s.footprintsNow()
 		for id, f := range now {
 			b := before[id]
-			memory := int64(moreOfAgent)
-			if b.goroutines > 0 {
-				memory = moreOfNode
-			}
-			if f.files > b.files+moreFiles || f.goroutines > b.goroutines+moreGoroutines || f.memory > b.memory+memory {
+			agentGrew := s.Procs[id] != nil && f.memory > b.memory+moreOfAgent
+			if f.files > b.files+moreFiles || f.goroutines > b.goroutines+moreGoroutines || agentGrew {
 				grown = append(grown, fmt.Sprintf("%s: %+v, before %+v", id, f, b))
 			}
 		}

@@ -67,6 +67,7 @@ type soak struct {
 	faults   []fault
 
 	commands map[string]api.Command // every one, once all have ended
+	heap     []int64                // samples of the second half, in bytes
 	results  []result
 	last     []string // what a failed run prints after all else
 }
@@ -81,12 +82,17 @@ func TestSoak(t *testing.T) {
 	s.say("warming up")
 	s.load(lasts/6, nil)
 	s.settle()
-	before, stored := s.footprints(), s.versions
+	before := s.footprints()
 
 	s.say("faults begin")
 	s.load(lasts-lasts/6, func(ctx context.Context, g *errgroup.Group) {
 		g.Go(func() error { return s.injure(ctx, nodeFaults, rand.New(rand.NewPCG(seed, 1))) })
 		g.Go(func() error { return s.injure(ctx, agentFaults, rand.New(rand.NewPCG(seed, 2))) })
+		g.Go(func() error {
+			end, _ := ctx.Deadline()
+			s.watchHeap(ctx, end.Add(-lasts/2))
+			return nil
+		})
 	})
 
 	s.say("faults are over; the last version goes out")
@@ -96,7 +102,7 @@ func TestSoak(t *testing.T) {
 	s.checkExecutions()
 	s.checkVersions()
 	s.checkAudit()
-	s.withdrawAllBut(stored)
+	s.checkHeap()
 	s.checkGrowth(before)
 	s.report()
 }
@@ -273,15 +279,6 @@ func (s *soak) publishNext(ctx context.Context) (version string, err error) {
 		s.say("publish %s through %s: %s", version, region, strings.ReplaceAll(strings.TrimSpace(out), "\n", "; "))
 	}
 	return "", nil
-}
-
-// withdrawAllBut withdraws the oldest versions. A node seeds each that it stores, which takes an open file and memory.
-func (s *soak) withdrawAllBut(kept int) {
-	s.T.Helper()
-	for n := 1; n <= s.versions-max(kept, 2); n++ {
-		out, err := s.cli(s.T.Context(), "eu", "artifacts", "withdraw", "app", fmt.Sprintf("1.0.%d", n))
-		require.NoError(s.T, err, out)
-	}
 }
 
 // cli runs the operator's tool against the node of one region.
