@@ -45,7 +45,7 @@ func OnCalendar(sec int64) int64 {
 `
 
 // NewCalendar builds redflag with a package time that follows the calendar. The first build takes minutes, because
-// nearly every package imports that one.
+// nearly every package imports that one. compat.BuildAsRecorded is quicker, but has one date, and leaves the times of files.
 func NewCalendar(t *testing.T) *Calendar {
 	t.Helper()
 	jumps, err := os.CreateTemp("/dev/shm", "redflag-calendar-") // private roots share /dev
