@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"redflag/api"
+	"redflag/internal/sources/pkgversion"
 	"redflag/node/observed"
 )
 
@@ -25,6 +26,44 @@ func (s standing) following(a *api.Agent) (_ standing, changed bool) {
 		s.Enrolled, s.Revoked, changed = a.EnrolledAt.UnixMicro(), revoked, true
 	}
 	return s, changed
+}
+
+// lackedBefore returns the fix that a machine has lacked before it enrolled again and still lacks, and since when. The
+// search ends at the last machine with a scan that could see all updates.
+func (s *standing) lackedBefore(o offer, older pkgversion.Order) (_ fix, since int64, ok bool) {
+	if s.Seen != 0 {
+		return fix{}, 0, false
+	}
+	for _, former := range slices.Backward(s.Former) {
+		for _, g := range former.Open {
+			i := slices.IndexFunc(g.fixes, func(f fix) bool { return f.Name == o.Name && f.Arch == o.Arch })
+			if i >= 0 && older(o.Installed, g.fixes[i].Needed) {
+				return o.neededAtMost(g.fixes[i].Needed, older), g.Since, true
+			}
+		}
+		if former.Seen != 0 {
+			break
+		}
+	}
+	return fix{}, 0, false
+}
+
+// neededAtMost lowers Needed to a version. It never raises it, because the sources of a new machine may never offer that.
+func (f fix) neededAtMost(version string, older pkgversion.Order) fix {
+	if older(version, f.Needed) {
+		f.Needed = version
+	}
+	return f
+}
+
+// formerRestart returns Restart of the last scan before the machine enrolled again.
+func (s *standing) formerRestart() int64 {
+	for _, former := range slices.Backward(s.Former) {
+		if former.Scan != 0 {
+			return former.Restart
+		}
+	}
+	return 0
 }
 
 // predates reports whether the standing is that of an earlier machine with the agent's ID.

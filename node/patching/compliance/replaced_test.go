@@ -84,3 +84,44 @@ func TestStandingWithoutTimesIsTheMachinesOwn(t *testing.T) {
 	_, changed := standing{Scan: 1}.following(&api.Agent{EnrolledAt: utc(on(1))})
 	require.False(t, changed)
 }
+
+func TestEnrollingAgainKeepsTheOverdueDays(t *testing.T) {
+	t.Parallel()
+	unrestarted := func(date int) *scan {
+		sc := found(date, "2", "")
+		sc.restart = true
+		sc.caveat = api.Caveat{Cause: api.CaveatRestart}
+		return sc
+	}
+	for name, tc := range map[string]struct {
+		before, after *scan
+		since         int64
+	}{
+		"lacks the same":    {found(3, "1", "2"), found(20, "1", "2"), on(2)},
+		"is offered more":   {found(3, "1", "2"), found(20, "1", "3"), on(2)},
+		"lacks a later one": {found(3, "1", "2"), found(20, "2", "3"), on(20)},
+		"has it":            {found(3, "1", "2"), found(20, "2", ""), 0},
+		"had it":            {found(3, "2", ""), found(20, "1", "2"), on(20)},
+		"has not restarted": {unrestarted(3), unrestarted(20), on(2)},
+		"has restarted":     {unrestarted(3), found(20, "2", ""), 0},
+	} {
+		h := &history{sets: map[string][]fix{}, standings: map[string]standing{}, closed: map[string][]gap{}}
+		a := &api.Agent{ID: "till"}
+		enrol := func(date int, scans ...*scan) {
+			a.EnrolledAt = utc(on(date))
+			h.standings[a.ID], _ = h.standings[a.ID].following(a)
+			for _, sc := range scans {
+				next, closed := h.standings[a.ID].advance(sc, sc.at)
+				h.put(a.ID, next, closed)
+			}
+		}
+		enrol(1, found(2, "1", "2"), tc.before)
+		enrol(18)
+		enrol(19, tc.after, found(25, "3", ""))
+		m := h.machine(a, nil)
+		_, _, since := m.at(on(21), 14)
+		require.Equal(t, tc.since, since, name)
+		later, _, _ := m.at(on(26), 14)
+		require.Equal(t, compliant, later, name)
+	}
+}

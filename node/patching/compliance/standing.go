@@ -161,6 +161,9 @@ type offer struct {
 func (s standing) advance(sc *scan, now int64) (next standing, closed []gap) {
 	next = standing{Scan: sc.stamp, Seen: s.Seen, Known: s.Known, Spells: s.Spells, Strict: s.Strict, Restart: s.Restart}
 	next.Enrolled, next.Former = cmp.Or(sc.enrolled, s.Enrolled), s.formerAt(now)
+	if s.Scan == 0 {
+		next.Restart = s.formerRestart()
+	}
 	offers := map[[2]string]offer{}
 	for _, o := range sc.offers {
 		offers[[2]string{o.Name, o.Arch}] = o
@@ -186,7 +189,9 @@ func (s standing) advance(sc *scan, now int64) (next standing, closed []gap) {
 		}
 	}
 	for _, o := range offers {
-		if o.security { // the update was not missing at the previous scan
+		if f, since, ok := s.lackedBefore(o, sc.older); ok {
+			next.Open = addFix(next.Open, f, since, 0)
+		} else if o.security { // the update was not missing at the previous scan
 			next.Open = addFix(next.Open, o.fix, min(now, max(o.since, s.Seen)), 0)
 		}
 	}

@@ -53,7 +53,7 @@ func (h *history) machines(a *api.Agent, acceptances []api.Acceptance) (all []ma
 		was.RevokedAt, gone = utc(former.Revoked), utc(former.Revoked)
 		var own, later []gap
 		for _, g := range closed {
-			if g.Since < former.Revoked {
+			if g.Since < former.Revoked && g.Until <= former.Revoked {
 				own = append(own, g)
 			} else {
 				later = append(later, g)
@@ -64,16 +64,23 @@ func (h *history) machines(a *api.Agent, acceptances []api.Acceptance) (all []ma
 	if len(all) > 0 {
 		a = from(a.EnrolledAt)
 	}
-	return append(all, newMachine(a, s, closed, acceptances))
+	all = append(all, newMachine(a, s, closed, acceptances))
+	all[0].beginAtEnrolment()
+	return all
+}
+
+// beginAtEnrolment shortens the gaps of a machine without a known predecessor. Earlier versions let a machine inherit
+// all gaps of the one that it replaced, even those that it never had.
+func (m *machine) beginAtEnrolment() {
+	for i := range m.gaps {
+		if g := &m.gaps[i]; g.covers(m.EnrolledAt.Unix()) {
+			g.Since = m.EnrolledAt.Unix()
+		}
+	}
 }
 
 func newMachine(a *api.Agent, s standing, closed []gap, acceptances []api.Acceptance) machine {
 	m := machine{Agent: a, standing: s, gaps: slices.Concat(closed, s.Open)}
-	for i := range m.gaps { // earlier versions let a machine inherit the gaps of the one that it replaced
-		if g := &m.gaps[i]; g.covers(a.EnrolledAt.Unix()) {
-			g.Since = a.EnrolledAt.Unix()
-		}
-	}
 	for i := range acceptances {
 		if acceptances[i].Selector.Matches(a) {
 			m.acceptances = append(m.acceptances, &acceptances[i])
