@@ -196,12 +196,13 @@ const (
 	ErrorDeadline    ErrorClass = "deadline"    // the command's deadline passed
 	ErrorBoot        ErrorClass = "boot"        // the machine restarted for a new kernel, and runs the old one
 	ErrorHook        ErrorClass = "hook"        // the machine has changed, and a hook failed afterwards
+	ErrorJournal     ErrorClass = "journal"     // the agent has lost its journal while the command ran
 )
 
 // ErrorClasses lists the known classes.
 var ErrorClasses = []ErrorClass{
 	ErrorNetwork, ErrorVerify, ErrorDowngrade, ErrorInstall, ErrorHealth,
-	ErrorDisk, ErrorNoPrevious, ErrorUnsupported, ErrorRefused, ErrorDeadline, ErrorBoot, ErrorHook,
+	ErrorDisk, ErrorNoPrevious, ErrorUnsupported, ErrorRefused, ErrorDeadline, ErrorBoot, ErrorHook, ErrorJournal,
 }
 
 // Failure says why a command failed.

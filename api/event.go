@@ -202,6 +202,10 @@ const (
 	// cluster depends on it and less than a day is left. It is resolved when that is renewed, or the key is revoked.
 	EventExpiryDue EventKind = "expiry_due"
 
+	// EventNotifierSilent (critical) opens when "redflag notify" has not read the events for 26 hours, or has failed to
+	// pass them on for as long. It is resolved when it works again, or by "redflag events resolve" if it is gone for good.
+	EventNotifierSilent EventKind = "notifier_silent"
+
 	// EventClusterRestored (warning) opens when a backup or a snapshot was restored. It is resolved by "redflag events
 	// resolve"; until then no follow-up replaces an installed version.
 	EventClusterRestored EventKind = "cluster_restored"
@@ -212,7 +216,7 @@ var EventKinds = []EventKind{
 	EventRolloutHalted, EventRolloutFailing, EventRolloutWaiting, EventRolloutFailed, EventRolloutFinished, EventRolloutHarmed,
 	EventPolicyFailed, EventPolicyMissed, EventPolicyIncomplete,
 	EventRegionSilent, EventAgentsSilent, EventAgentsDegraded, EventAgentsRestarting, EventAgentsCloned, EventAgentsWithdrawn,
-	EventAgentsHeld, EventAgentsDamaged, EventSecurityOverdue, EventNodeLost, EventNodeUnhealthy, EventExpiryNear, EventExpiryDue,
+	EventAgentsHeld, EventAgentsDamaged, EventSecurityOverdue, EventNodeLost, EventNodeUnhealthy, EventExpiryNear, EventExpiryDue, EventNotifierSilent,
 	EventClusterRestored, EventSecurityUnknown, EventAllowanceLow, EventAllowanceWaiting, EventSiteCopies, EventUpdatesBlocked,
 }
 

@@ -136,7 +136,7 @@ var logSpecs = []SettingSpec{
 
 // HealthChecks lists the health checks of a node in display order. HealthSwitch is
 // the setting that turns one off.
-var HealthChecks = []string{"raft", "gossip", "disk", "files", "clock", "certificates", "version", "config", "swarm", "queue", "rollouts", "agents", "patches", "regions", "logs", "address", "origins", "backup"}
+var HealthChecks = []string{"raft", "gossip", "disk", "files", "clock", "certificates", "version", "config", "swarm", "queue", "rollouts", "agents", "patches", "regions", "logs", "address", "origins", "backup", "notifiers"}
 
 // HealthSwitch returns the setting that turns a health check on or off.
 func HealthSwitch(check string) SettingKey { return SettingKey("health." + check + ".enabled") }

@@ -54,6 +54,7 @@ var parameters = map[string]string{
 	"since":       "only items since this time",
 	"state":       "state of commands; for events: open, acknowledged, unresolved or resolved",
 	"severity":    "lowest severity: info, warning or critical",
+	"notifier":    "ok or failing: the reader passes events on, and has or has not succeeded; after 26 hours without ok, the event notifier_silent opens",
 	"oldest":      "true for the oldest events first",
 	"step":        "interval of the counts: 5m or 1h",
 	"stolen":      "true to remove a node that is still running",

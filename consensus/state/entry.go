@@ -85,6 +85,8 @@ const (
 	TypeRecordEvent EntryType = 110
 	TypeHandleEvent EntryType = 111
 
+	TypeNoteNotifier EntryType = 112
+
 	TypeRecordRestore EntryType = 130
 	TypeRecordBackup  EntryType = 131
 	TypeAdmitAgent    EntryType = 132
@@ -163,6 +165,8 @@ var bodies = map[EntryType]func([]byte) (body, error){
 
 	TypeRecordEvent: decodeAs[RecordEvent],
 	TypeHandleEvent: decodeAs[HandleEvent],
+
+	TypeNoteNotifier: decodeAs[NoteNotifier],
 
 	TypeRecordRestore: decodeAs[RecordRestore],
 	TypeRecordBackup:  decodeAs[RecordBackup],

@@ -28,13 +28,30 @@ func (h HandleEvent) handle(t *tx) *api.Error {
 	case t.forgetsPolicy(e.Kind):
 		t.forgetPolicy(&e)
 		t.resolveEvent(&e, h.By)
-	case e.Kind != api.EventRolloutFailed && (e.Kind != api.EventClusterRestored || !t.uses(levelRestores)): // the leader would reopen the event
+	case e.Kind == api.EventNotifierSilent && t.uses(LevelSilence):
+		t.forgetNotifier(e.Subject)
+		t.resolveEvent(&e, h.By)
+	case !t.staysResolved(&e):
 		return api.Errorf(api.CodeConflict, "event %d is resolved automatically when its cause has gone", h.ID).
 			WithHint("to say that you know of it: redflag events ack %d", h.ID)
 	default:
 		t.resolveEvent(&e, h.By)
 	}
 	return nil
+}
+
+// staysResolved reports whether the leader would leave an event alone that an operator has resolved.
+func (t *tx) staysResolved(e *Event) bool {
+	switch e.Kind {
+	case api.EventRolloutFailed:
+		return true
+	case api.EventClusterRestored:
+		return t.uses(levelRestores)
+	case api.EventRolloutHarmed:
+		return t.uses(LevelSilence) && t.machine.index.byID[e.Subject] == nil
+	default:
+		return false
+	}
 }
 
 // handlesEvent derives the entry for a request to acknowledge or to resolve an event.

@@ -63,6 +63,10 @@ const (
 	// levelPolicies is the level from which runs report their policies.
 	levelPolicies = protocol.LevelPolicies
 
+	// LevelSilence is the level from which the cluster watches its notifiers, ends the commands that an agent has
+	// forgotten, and keeps the event of a rollout's failures for longer than the rollout.
+	LevelSilence = 12
+
 	// LevelAccess is the level from which people sign in at providers, operators with a scope steer their rollouts,
 	// rollouts have a reason, and the audit log is kept by age.
 	LevelAccess = 11
@@ -107,7 +111,7 @@ var levels = map[EntryType]int{
 	TypeBatch: 2, TypeLabelAgent: 4, TypeAssignCoordinators: 4, TypeWithdrawAgent: 5, TypeRotateSealingKey: 6,
 	TypeSigned: levelSigned, TypeUpgradeOperator: levelSigned, TypeRecoverOperator: levelSigned,
 	TypeFollowUp: levelAssignments, TypeUnassign: levelAssignments, TypeSetOffline: levelAssignments, TypeMoveAgent: levelMoves,
-	TypeRecordEvent: levelEvents, TypeHandleEvent: levelEvents,
+	TypeRecordEvent: levelEvents, TypeHandleEvent: levelEvents, TypeNoteNotifier: LevelSilence,
 	TypeAnnounceChange: LevelEvidence, TypeEndSoak: LevelEvidence, TypeSetSilent: LevelEvidence, TypeReplaceCommand: LevelEvidence,
 	TypeMakeWay: levelCorrections, TypeExtendOperator: levelExtensions,
 	TypeRecordRestore: levelRestores, TypeRecordBackup: levelRestores, TypeAdmitAgent: levelRestores,

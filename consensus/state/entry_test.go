@@ -173,6 +173,7 @@ func samplesOfLevel12() []body {
 		SeeLate{Rollout: "r1", Agents: []string{"a1"}},
 		ExtendOperator{ID: "bob", Until: 1 << 31},
 		ReportPolicy{Name: "p", By: "bob", Report: api.PolicyReport{Selector: api.Selector{All: true}, Failure: api.PolicyProblem{Message: "m", Hint: "h"}}},
+		NoteNotifier{Operator: "bob", Failing: true},
 	}
 }
 

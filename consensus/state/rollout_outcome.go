@@ -26,7 +26,9 @@ func (t *tx) outcomeOf(c *command, row *executionRow) Outcome {
 		Region: c.region, State: row.State, Transfer: t.counted(row),
 	}
 	if row.Failure != nil && row.State.Failed() {
-		if o.Class = row.Failure.Class; !slices.Contains(api.ErrorClasses, o.Class) {
+		o.Class = row.Failure.Class
+		tooNew := o.Class == api.ErrorJournal && !t.uses(LevelSilence)
+		if tooNew || !slices.Contains(api.ErrorClasses, o.Class) {
 			o.Class = api.MetricOther
 		}
 	}

@@ -68,6 +68,7 @@ var (
 	keyEventHead   = metaKey("event_head")
 	keyFirstLevel  = metaKey("first_level")
 	keyLevels      = metaKey("levels")
+	keyNotifiers   = metaKey("notifiers")
 	keyOrdinal     = metaKey("next_ordinal")
 	keyNextShared  = metaKey("next_shared")
 	keyRequestHead = metaKey("request_head")

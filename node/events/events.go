@@ -72,6 +72,20 @@ func Unresolved(st *state.Machine) []api.FleetEvent {
 	return out
 }
 
+// describeFindings returns findings as events. One that the leader has not recorded yet has the ID 0.
+func describeFindings(st *state.Machine, found []state.Finding) []api.FleetEvent {
+	out := make([]api.FleetEvent, len(found))
+	for i, f := range found {
+		e, _ := st.LastEvent(f.EventKey)
+		if e.State() == api.EventResolved {
+			e = state.Event{}
+		}
+		e.Finding = f
+		out[i] = describe(st, &e, listedAgents)
+	}
+	return out
+}
+
 // query selects a page of events.
 type query struct {
 	state    api.EventState // empty for all
@@ -128,6 +142,11 @@ func (ev *Events) List(r *http.Request) (any, error) {
 	}
 	if !Recorded(ev.cfg.Replica.State()) {
 		web.Warn(r.Context(), "no events are recorded until all nodes run this version: see redflag nodes")
+	}
+	if says := r.URL.Query().Get("notifier"); says != "" {
+		if err := ev.noteNotifier(r.Context(), access.OperatorOf(r.Context()), says); err != nil {
+			return nil, err
+		}
 	}
 	return ev.list(r)
 }

@@ -245,7 +245,7 @@ func TestNodeSpeaksOnlyOfItself(t *testing.T) {
 
 const eventsIntro = `# Kinds of event
 
-[Events](../operations/events.md) says how to be told of these events, and names the two that the notifier
+[Events](../operations/events.md) says how to be told of these events, and names those that the notifier
 itself sends. Names with a dot are [settings](settings.md).
 
 `

@@ -46,6 +46,10 @@ func (w *agentWatch) find(st *state.Machine, seen observations, cloned *roaring.
 	silent := w.overdue.exceeded(st, roaring.AndNot(absent, behind), now, silentAfter)
 	held := roaring.AndNot(with(api.EventAgentsHeld), silent)
 	held.And(roaring.Or(recorded[api.EventAgentsHeld], w.held.exceeded(st, held, now, func(api.Settings) time.Duration { return patience(st) })))
+	// A silent agent gets no second event, but its silence does not end one either.
+	lasting := func(kind api.EventKind) *roaring.Bitmap {
+		return roaring.AndNot(with(kind), roaring.AndNot(silent, recorded[kind]))
+	}
 
 	regions := st.EnrolledByRegion()
 	return slices.Concat(
@@ -53,11 +57,11 @@ func (w *agentWatch) find(st *state.Machine, seen observations, cloned *roaring.
 		outages(st, regions, silent),
 		byRegion(regions, api.EventAgentsSilent, silent),
 		byRegion(regions, api.EventAgentsDegraded, with(api.EventAgentsDegraded)),
-		byRegion(regions, api.EventAgentsRestarting, roaring.AndNot(with(api.EventAgentsRestarting), silent)),
+		byRegion(regions, api.EventAgentsRestarting, lasting(api.EventAgentsRestarting)),
 		byRegion(regions, api.EventAgentsCloned, roaring.AndNot(roaring.Or(with(api.EventAgentsCloned), cloned), silent)),
 		byRegion(regions, api.EventAgentsWithdrawn, withdrawn),
 		byRegion(regions, api.EventAgentsHeld, held),
-		byRegion(regions, api.EventAgentsDamaged, roaring.AndNot(with(api.EventAgentsDamaged), silent)),
+		byRegion(regions, api.EventAgentsDamaged, lasting(api.EventAgentsDamaged)),
 	)
 }
 

@@ -47,16 +47,7 @@ func (rs *results) of(st *state.Machine, r *api.Rollout) (result, error) {
 func (ev *Events) Failures(rollouts []api.Rollout) ([]api.FleetEvent, error) {
 	st := ev.cfg.Replica.State()
 	found, err := ev.results.findFailed(st, rollouts, ev.cfg.Clock())
-	out := make([]api.FleetEvent, len(found))
-	for i, f := range found {
-		e, _ := st.LastEvent(f.EventKey)
-		if e.State() == api.EventResolved {
-			e = state.Event{}
-		}
-		e.Finding = f
-		out[i] = describe(st, &e, listedAgents)
-	}
-	return out, err
+	return describeFindings(st, found), err
 }
 
 // findFailed returns one finding for each rollout with unfixed failures. Follow-ups and retries count
@@ -66,6 +57,13 @@ func (rs *results) findFailed(st *state.Machine, all []api.Rollout, now time.Tim
 	defer rs.mu.Unlock()
 	rs.last, rs.this = rs.this, map[string]result{}
 	found, origins := map[string]state.Finding{}, map[string]string{}
+	old, err := rs.outliving(st, api.EventRolloutFailed, all)
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range old {
+		found[f.Subject] = f
+	}
 	for i := range slices.Backward(all) {
 		r := &all[i]
 		origin := originOf(r, origins)
@@ -128,7 +126,12 @@ func (rs *results) unfixed(st *state.Machine, r *api.Rollout, origin string, lat
 	if err != nil {
 		return nil, err
 	}
-	left := roaring.And(res.failed, st.Enrolled())
+	return rs.withoutFixed(st, res.failed, r, origin, later)
+}
+
+// withoutFixed is unfixed for known agents. It needs only the kind and the artifact of r.
+func (rs *results) withoutFixed(st *state.Machine, failed *roaring.Bitmap, r *api.Rollout, origin string, later []api.Rollout) (*roaring.Bitmap, error) {
+	left := roaring.And(failed, st.Enrolled())
 	unhealthy := st.Unhealthy(r.Artifact)
 	for i := 0; i < len(later) && !left.IsEmpty(); i++ {
 		next := &later[i]
@@ -139,7 +142,8 @@ func (rs *results) unfixed(st *state.Machine, r *api.Rollout, origin string, lat
 		if !same || next.State == api.RolloutRunning && next.Working() > maxWorking {
 			continue
 		}
-		if res, err = rs.of(st, next); err != nil {
+		res, err := rs.of(st, next)
+		if err != nil {
 			return nil, err
 		}
 		left.AndNot(roaring.AndNot(res.succeeded, unhealthy))

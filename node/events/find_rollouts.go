@@ -74,6 +74,11 @@ func (w *rolloutWatch) noteActivity(st *state.Machine, seen observations, now ti
 func (w *rolloutWatch) find(st *state.Machine, now time.Time) ([]state.Finding, error) {
 	all, _ := w.all.Get(st.Applied(), now, func() ([]api.Rollout, error) { return allRollouts(st), nil })
 	out, err := w.results.findFailed(st, all, now)
+	if err != nil {
+		return nil, err
+	}
+	harm, err := w.results.findOldHarm(st, all)
+	out = append(out, harm...)
 	out = append(out, w.stuck.find(st, all, now)...) // these come first, because the first finding of a kind counts
 	for i := range all {
 		r := &all[i]

@@ -38,6 +38,7 @@ func (ev *Events) Watch(ctx context.Context) {
 		rollouts            = newRolloutWatch(&ev.results)
 		agents              agentWatch
 		lost                nodeWatch
+		notifiers           notifierWatch
 		nextFleet, nextScan time.Time
 		blind               replica.Memo[uint64, []state.Finding]
 	)
@@ -56,6 +57,7 @@ func (ev *Events) Watch(ctx context.Context) {
 			rollouts.stuck.noteForecasts(ctx, seen, ev.cfg.WaitOf, ev.cfg.Clock())
 			rec.record(ctx, now, AgentKinds, agents.find(st, seen, ev.clonesAcross(ctx, seen), now))
 			rec.record(ctx, now, ownKinds, findOwn(st, seen))
+			rec.record(ctx, now, []api.EventKind{api.EventNotifierSilent}, notifiers.find(st, ev.cfg.Clock()))
 			rec.record(ctx, now, []api.EventKind{api.EventUpdatesBlocked}, findBlocks(st))
 			rec.record(ctx, now, PolicyKinds, findPolicies(st, ev.cfg.Clock()))
 			if found, err := ev.Sites(); ev.checked(ctx, err) {
@@ -67,7 +69,9 @@ func (ev *Events) Watch(ctx context.Context) {
 			if lacking, err := ev.Lacking(ctx); ev.checked(ctx, err) {
 				rec.record(ctx, now, []api.EventKind{api.EventSecurityOverdue}, findOverdue(st, lacking, ev.cfg.Clock()))
 			}
-			found, _ := blind.Get(st.Applied(), now, func() ([]state.Finding, error) { return findBlind(st, ev.cfg.Clock()), nil })
+			found, _ := blind.Get(st.Applied(), now, func() ([]state.Finding, error) {
+				return stillBlind(st, findBlind(st, ev.cfg.Clock()), ev.cfg.Clock()), nil
+			})
 			rec.record(ctx, now, []api.EventKind{api.EventSecurityUnknown}, found)
 		}
 		rec.record(ctx, now, []api.EventKind{api.EventNodeLost}, lost.find(st, ev.cfg.Nodes.All(), agents.cutOff, now))

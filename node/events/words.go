@@ -102,7 +102,14 @@ func describeWith(st *state.Machine, e *state.Event, limit int, other map[api.Ev
 	if slices.Contains(PolicyKinds, e.Kind) {
 		words = policyWords(st, e)
 	}
+	if e.Kind == api.EventNotifierSilent {
+		words = cmp.Or(notifierWords[e.Part], words)
+	}
+	if out.State != api.EventResolved && outlivesRollout(st, e) {
+		words.advice = outlivedAdvice
+	}
 	words = cmp.Or(other[e.Kind], words)
+	words.advice = strings.ReplaceAll(words.advice, "{id}", idOf(e))
 	fill := placeholders(&e.Finding, slices.Sorted(slices.Values(out.Agents[:min(len(out.Agents), listedAgents)])))
 	out.Summary = text.OneLine(fill.Replace(words.summary)) // the values of an event are only the leader's claims
 	if out.State != api.EventResolved {
@@ -110,6 +117,14 @@ func describeWith(st *state.Machine, e *state.Event, limit int, other map[api.Ev
 	}
 	slices.Sort(out.Agents)
 	return out
+}
+
+// idOf returns the ID of an event for a command, or a placeholder if the event is not recorded yet.
+func idOf(e *state.Event) string {
+	if e.ID == 0 {
+		return "ID"
+	}
+	return strconv.FormatUint(e.ID, 10)
 }
 
 // wordsFor returns the wording of an event, and sets the rollout, region or node that it is about.
@@ -145,7 +160,7 @@ func wordsFor(e *api.FleetEvent) wording {
 		return blockWords
 	}
 	if e.Kind == api.EventClusterRestored {
-		return wording{restoreWords.summary, strings.Replace(restoreWords.advice, "{id}", strconv.FormatUint(e.ID, 10), 1)}
+		return restoreWords
 	}
 	if words, ok := expiryWords[Expiring(subject)]; ok && (e.Kind == api.EventExpiryNear || e.Kind == api.EventExpiryDue) {
 		return words

@@ -108,7 +108,10 @@ func checkEvents(all []api.FleetEvent, fine string, kinds ...api.EventKind) Find
 func (mon *Monitor) Findings() []state.Finding {
 	var out, credentials []state.Finding
 	now, settings := mon.cfg.Clock(), mon.replica.Settings()
-	ends, _ := mon.expiries() // an error makes the check critical
+	ends, err := mon.expiries()
+	if err != nil { // it also makes the check critical
+		out = events.Unchanged(mon.replica.State(), api.EventExpiryNear, api.EventExpiryDue)
+	}
 	current := mon.replica.Cluster.IsLeader() || time.Since(mon.replica.State().LastTick()) <= replica.MaxStale
 	for _, e := range ends {
 		if e.at.Sub(now) < settings.Duration(api.SettingHealthExpiry) && (current || e.kind == events.ExpiringNode) {
@@ -123,6 +126,9 @@ func (mon *Monitor) Findings() []state.Finding {
 	mon.mu.Lock()
 	checks, returned := mon.checks, now.Sub(mon.cutOffAt) < max(settings.Duration(api.SettingNodeLostAfter), catchUpTime)
 	mon.mu.Unlock()
+	if checks == nil { // the node has just started
+		out = append(out, events.Unchanged(mon.replica.State(), api.EventNodeUnhealthy)...)
+	}
 	for _, c := range checks {
 		if c.Name == "raft" && returned {
 			continue

@@ -106,6 +106,7 @@ var healthChecks = []healthCheck{
 	{"address", false, checkAddress},
 	{"origins", false, checkOrigins},
 	{"backup", false, checkBackup},
+	{"notifiers", false, checkNotifiers},
 }
 
 // Monitor runs the health checks and keeps the last results. It is safe for concurrent use.

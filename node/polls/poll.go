@@ -67,6 +67,7 @@ type Polls struct {
 
 	repeatable repeatable
 	kept       kept
+	unheld     unheld
 }
 
 // Config configures Polls. Every field is required.
@@ -107,6 +108,7 @@ func New(cfg Config) *Polls {
 func (pl *Polls) Sweep(now time.Time) {
 	pl.pace.sweep(now)
 	pl.repeatable.sweep(pl.pace.knows)
+	pl.unheld.sweep(pl.pace.knows)
 }
 
 // Load returns the share of this node's poll budget that its agents need, in percent.
@@ -155,6 +157,9 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 		return &resp, pl.withoutLeader(ctx, seen, &self, req, &resp)
 	}
 	if err := pl.takeReports(ctx, id.ID, req, &resp); err != nil {
+		return nil, err
+	}
+	if err := pl.endForgotten(ctx, seen, req); err != nil {
 		return nil, err
 	}
 	if err := pl.replaceEarlier(ctx, seen); err != nil {

@@ -63,7 +63,7 @@ func newEventsAck() *cobra.Command {
 		Long: `Acknowledge events.
 
 redflag health no longer warns about the agents and the failed rollout of an acknowledged event.
-The event reopens as soon as it affects another agent.`,
+redflag notify no longer repeats it. The event reopens as soon as it affects another agent.`,
 		Example: "  redflag events ack 1",
 	})
 }

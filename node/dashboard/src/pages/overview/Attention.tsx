@@ -107,12 +107,15 @@ function Concerns({ list }: { list: Concern[] }) {
   );
 }
 
-/** Answer acknowledges an event. It can then resolve a failed rollout or a restore; other events end with their cause. */
+/** The kinds that an operator can resolve. Other events end with their cause. */
+const resolvable = new Set<string>(['rollout_failed', 'rollout_harmed', 'cluster_restored', 'notifier_silent']);
+
+/** Answer acknowledges an event, and can then resolve it. */
 function Answer({ event: e }: { event: FleetEvent }) {
   const client = useQueryClient();
   const open = e.state === 'open';
   const run = useMutation({ mutationFn: () => call('POST', `/v1/events/${e.id}/${open ? 'acknowledge' : 'resolve'}`), onSuccess: () => client.invalidateQueries({ queryKey: ['events'] }) });
-  if (!useMay('operator') || e.state === 'resolved' || (!open && e.kind !== 'rollout_failed' && e.kind !== 'cluster_restored')) return null;
+  if (!useMay('operator') || e.state === 'resolved' || (!open && !resolvable.has(e.kind))) return null;
   return (
     <>
       <Button variant="default" size="compact-xs" ml="auto" data-changes loading={run.isPending} onClick={() => run.mutate()}>{open ? 'Acknowledge' : 'Resolve'}</Button>

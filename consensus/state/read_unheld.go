@@ -1,0 +1,35 @@
+package state
+
+import (
+	"slices"
+
+	"redflag/api"
+)
+
+// Unheld returns the running commands of an agent that are not among those that it holds. While the agent holds all
+// of its commands, it does not access the store.
+func (m *Machine) Unheld(agentID string, held []string) (ids []string) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	ordinal, ok := m.index.ordinals[agentID]
+	if !ok {
+		return nil
+	}
+	for _, r := range m.index.active {
+		if !r.open.Contains(ordinal) || holdsCommandOf(held, r.row.ID) {
+			continue
+		}
+		var row executionRow
+		if m.readLocked(executionKey(r.row.ID, ordinal), &row) && row.State == api.StateRunning {
+			ids = append(ids, api.TryID(r.row.ID, agentID, row.try()))
+		}
+	}
+	return ids
+}
+
+func holdsCommandOf(held []string, rolloutID string) bool {
+	return slices.ContainsFunc(held, func(id string) bool {
+		rollout, _, _ := api.SplitCommandID(id)
+		return rollout == rolloutID
+	})
+}
