@@ -10,7 +10,6 @@ import (
 	"mime"
 	"mime/quotedprintable"
 	"net/mail"
-	"os/exec"
 	"slices"
 	"strings"
 	"time"
@@ -19,17 +18,20 @@ import (
 	"redflag/internal/text"
 )
 
-// Mail sends the events of each poll as one email, through a sendmail-compatible program.
+// Mail sends the events of each poll as one email.
 type Mail struct {
-	program []string
-	from    *mail.Address // nil lets the program choose the sender
-	to      []string
+	via  transport
+	from *mail.Address // nil lets the transport choose the sender
+	to   []string
 }
 
-// NewMail returns a Mail. sendmail is a program, which may be followed by options. from may be
-// empty.
-func NewMail(sendmail, from string, to []string) (*Mail, error) {
-	m := &Mail{program: strings.Fields(cmp.Or(strings.TrimSpace(sendmail), "sendmail"))}
+// transport sends a message that has local line endings.
+type transport interface {
+	send(ctx context.Context, from string, to []string, message []byte) error
+}
+
+func newMail(via transport, from string, to []string) (*Mail, error) {
+	m := &Mail{via: via}
 	for _, s := range to {
 		a, err := parseAddress(s)
 		if err != nil {
@@ -43,10 +45,6 @@ func NewMail(sendmail, from string, to []string) (*Mail, error) {
 		if m.from, err = parseAddress(from); err != nil {
 			return nil, err
 		}
-	}
-	if _, err := exec.LookPath(m.program[0]); err != nil {
-		return nil, api.Errorf(api.CodeInvalid, "cannot send mail: %v", err).
-			WithHint("install a mail transfer agent such as msmtp-mta or postfix, or name the program with --sendmail")
 	}
 	return m, nil
 }
@@ -75,11 +73,7 @@ func (m *Mail) Deliver(ctx context.Context, notices []Notice) error {
 	if err != nil {
 		return err
 	}
-	args := append(slices.Clone(m.program[1:]), "-i")
-	if m.from != nil {
-		args = append(args, "-f", m.from.Address)
-	}
-	return run(exec.CommandContext(ctx, m.program[0], append(args, m.to...)...), message)
+	return m.via.send(ctx, cmp.Or(m.from, &mail.Address{}).Address, m.to, message)
 }
 
 // compose returns the message. The most urgent event comes first and is also the subject. The message has
@@ -109,7 +103,13 @@ func (m *Mail) compose(notices []Notice) ([]byte, error) {
 }
 
 func writeNotice(w io.Writer, n *Notice) {
-	fmt.Fprintf(w, "%s\n  since:    %s\n", text.OneLine(n.Title()), n.OpenedAt.Format(time.RFC3339))
+	fmt.Fprintln(w, text.OneLine(n.Title()))
+	for _, line := range n.Details {
+		fmt.Fprintf(w, "  %s\n", text.OneLine(line))
+	}
+	if n.Kind != KindSummary {
+		fmt.Fprintf(w, "  since:    %s\n", n.OpenedAt.Format(time.RFC3339))
+	}
 	if n.State == api.EventResolved && n.Severity != api.SeverityInfo {
 		fmt.Fprintf(w, "  resolved: %s\n", n.ResolvedAt.Format(time.RFC3339))
 	}
@@ -118,6 +118,11 @@ func writeNotice(w io.Writer, n *Notice) {
 	}
 	if n.ID != 0 {
 		fmt.Fprintf(w, "  details:  redflag events show %d\n", n.ID)
+	}
+	if n.Reminder && n.ID != 0 {
+		fmt.Fprintf(w, "  reminder: weekly while it is open; to stop that: redflag events ack %d\n", n.ID)
+	} else if n.Reminder {
+		fmt.Fprintln(w, "  reminder: weekly while it is open")
 	}
 	fmt.Fprintln(w)
 }

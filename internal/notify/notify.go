@@ -18,15 +18,20 @@ import (
 type Notice struct {
 	api.FleetEvent
 	Cluster string `json:"cluster"`
-	// Update means that the destination has received this event before, and the event is now resolved or
-	// affects more agents.
+	// Update means that the destination has received this event before, and the event is now resolved,
+	// affects more agents, or is repeated.
 	Update bool `json:"update"`
+	// Reminder means that the event is repeated, because it is critical and still open.
+	Reminder bool `json:"reminder,omitempty"`
+	// Details has the lines of KindSummary.
+	Details []string `json:"details,omitempty"`
 }
 
 // The kinds of event that come from this package and not from the cluster. Their ID is 0.
 const (
 	KindUnreachable api.EventKind = "cluster_unreachable"
 	KindRefused     api.EventKind = "events_refused"
+	KindSummary     api.EventKind = "summary"
 	KindTest        api.EventKind = "test"
 )
 
@@ -80,6 +85,9 @@ func (c *Config) Validate() error {
 type Notifier struct {
 	cfg    Config
 	relays []*relay
+	// said and saidAt describe the last check-in.
+	said   string
+	saidAt time.Time
 }
 
 // Open reads and locks the records of the destinations. The caller must call Close.
@@ -133,17 +141,19 @@ func (n *Notifier) Poll(ctx context.Context) error {
 	var group sync.WaitGroup
 	for i, r := range n.relays {
 		group.Go(func() {
-			r.down, r.alarms = false, 0
+			r.pollState = pollState{}
 			if err != nil {
 				errs[i] = r.unreachable(ctx, err)
 			} else {
 				errs[i] = r.poll(ctx, client)
 			}
-			errs[i] = errors.Join(errs[i], r.retryRefused(ctx), r.remind(ctx), r.record.save())
+			errs[i] = errors.Join(errs[i], r.retryRefused(ctx), r.remind(ctx), r.summarize(ctx, client), r.record.save())
 		})
 	}
 	group.Wait()
-	return errors.Join(errs...)
+	err = errors.Join(errs...)
+	n.checkIn(ctx, client, err)
+	return err
 }
 
 // Test checks that events can be read, and sends a test event to each destination. It uses no

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -30,6 +31,10 @@ type record struct {
 	Seq   uint64 `json:"seq"`
 	// Unresolved holds the delivered events whose resolution has not been delivered yet, keyed by keyOf.
 	Unresolved map[string]api.FleetEvent `json:"unresolved"`
+	// Told says when each of these was last delivered.
+	Told map[string]time.Time `json:"told,omitempty"`
+	// Month is that of the last summary, or of the first poll.
+	Month string `json:"month,omitempty"`
 	// Refused holds the events that later ones have passed, each in its latest version, until the destination
 	// accepts them. The first is the next to be tried.
 	Refused []Notice `json:"refused,omitempty"`
@@ -94,6 +99,14 @@ func (r *record) note(e *api.FleetEvent) {
 	}
 }
 
+// noteTold records the time of an event's delivery.
+func (r *record) noteTold(e *api.FleetEvent) {
+	if r.Told == nil {
+		r.Told = map[string]time.Time{}
+	}
+	r.Told[keyOf(e)] = time.Now().UTC()
+}
+
 // refusedAt returns the position of an event of the current cluster in Refused, or -1.
 func (r *record) refusedAt(e *api.FleetEvent) int {
 	return slices.IndexFunc(r.Refused, func(n Notice) bool {
@@ -122,6 +135,10 @@ func (r *record) setAside(notices []Notice) {
 
 // save writes the record durably if it has changed.
 func (r *record) save() error {
+	maps.DeleteFunc(r.Told, func(key string, _ time.Time) bool {
+		_, unresolved := r.Unresolved[key]
+		return !unresolved
+	})
 	b, err := json.MarshalIndent(r, "", "  ")
 	if err != nil || bytes.Equal(b, r.saved) {
 		return err

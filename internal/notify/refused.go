@@ -170,7 +170,7 @@ func (r *relay) retryRefused(ctx context.Context) (err error) {
 		if n.State != api.EventResolved {
 			rec.Unresolved[keyOf(&n.FleetEvent)] = n.FleetEvent
 		}
-		r.logDelivery(&n.FleetEvent)
+		r.told(&n.FleetEvent)
 	}
 	return errors.Join(err, r.tellRefused(ctx, rec.Refused))
 }

@@ -3,7 +3,6 @@ package notify
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -19,11 +18,18 @@ var errBehind = errors.New("the node's events end before those that were passed 
 
 // relay passes events on to one destination.
 type relay struct {
-	cfg    *Config
-	to     Destination
-	record *record
-	down   bool // a delivery has failed in this poll
-	alarms int  // how often pass has delivered KindRefused in this poll
+	cfg     *Config
+	to      Destination
+	record  *record
+	summary *Notice // not yet accepted
+	pollState
+}
+
+// pollState is what has happened in the current poll.
+type pollState struct {
+	read   *api.EventList // the cluster's unresolved events; nil if they could not be read
+	down   bool           // a delivery has failed
+	alarms int            // how often pass has delivered KindRefused
 }
 
 func (r *relay) poll(ctx context.Context, c *api.Client) error {
@@ -48,6 +54,7 @@ func (r *relay) poll(ctx context.Context, c *api.Client) error {
 	if err != nil {
 		return r.unreachable(ctx, err)
 	}
+	r.read = &unresolved
 	rec.FailingSince = time.Time{}
 	r.dropExpired(news.Items)
 	// Send nothing if the record cannot be written: otherwise every run would send the same events again.
@@ -143,11 +150,13 @@ func (r *relay) deliver(ctx context.Context, events []api.FleetEvent) error {
 func (r *relay) delivered(events ...api.FleetEvent) {
 	for i := range events {
 		r.record.note(&events[i])
-		r.logDelivery(&events[i])
+		r.told(&events[i])
 	}
 }
 
-func (r *relay) logDelivery(e *api.FleetEvent) {
+// told logs a delivery, and notes its time.
+func (r *relay) told(e *api.FleetEvent) {
+	r.record.noteTold(e)
 	r.cfg.Logger.Info("event passed on", "to", r.to.Name(), "event", e.ID, "kind", string(e.Kind), "state", string(e.State))
 }
 
@@ -183,36 +192,6 @@ func (r *relay) endExcept(ctx context.Context, unresolved []api.FleetEvent) erro
 		due = append(due, resolved(gone[key]))
 	}
 	return r.deliver(ctx, due)
-}
-
-// unreachable tells the destination when polls have failed for too long: a cluster without a
-// majority cannot record such an event itself. It returns cause.
-func (r *relay) unreachable(ctx context.Context, cause error) error {
-	rec := r.record
-	if ctx.Err() != nil {
-		return cause
-	}
-	if rec.FailingSince.IsZero() {
-		rec.FailingSince = time.Now().UTC()
-	}
-	e := ownEvent(KindUnreachable, api.SeverityCritical, rec.FailingSince, fmt.Sprintf("the events of the cluster cannot be read: %.300s", cause.Error()))
-	e.Advice = "check the nodes, and the credential of redflag notify: redflag health"
-	if _, told := rec.Unresolved[keyOf(&e)]; told || r.cfg.UnreachableAfter <= 0 || time.Since(rec.FailingSince) < r.cfg.UnreachableAfter {
-		return cause
-	}
-	return errors.Join(cause, r.deliver(ctx, []api.FleetEvent{e}))
-}
-
-// remind sends the unresolved events again to a destination that may have forgotten them.
-func (r *relay) remind(ctx context.Context) error {
-	to, ok := r.to.(forgetful)
-	if !ok || len(r.record.Unresolved) == 0 {
-		return nil
-	}
-	if err := to.Remind(ctx, r.notices(slices.Collect(maps.Values(r.record.Unresolved)))); err != nil {
-		return fmt.Errorf("%s: %w", r.to.Name(), err)
-	}
-	return nil
 }
 
 func ownEvent(kind api.EventKind, severity api.Severity, since time.Time, summary string) api.FleetEvent {

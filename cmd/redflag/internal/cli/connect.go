@@ -47,6 +47,12 @@ func WithSockets(ctx context.Context, network sockets.Network) context.Context {
 	return context.WithValue(ctx, socketsKey{}, network)
 }
 
+// Sockets returns the network of WithSockets, or nil.
+func Sockets(cmd *cobra.Command) sockets.Network {
+	network, _ := cmd.Context().Value(socketsKey{}).(sockets.Network)
+	return network
+}
+
 // Connect returns a client for the cluster that the flags name.
 func Connect(cmd *cobra.Command) (*api.Client, error) {
 	path, _ := cmd.Flags().GetString("credential")
@@ -89,8 +95,7 @@ func ClientFor(cmd *cobra.Command, cred identity.Credential) (*api.Client, error
 				WithHint("use https://HOST:7421, or http://127.0.0.1:7421 on the node itself")
 		}
 	}
-	network, _ := cmd.Context().Value(socketsKey{}).(sockets.Network)
-	client, err := newClient(cred, network)
+	client, err := newClient(cred, Sockets(cmd))
 	if err != nil {
 		return nil, err
 	}

@@ -25,6 +25,13 @@ passed on when it opens, when it affects more agents, and when it is resolved. A
 that is down gets its events later, in order. If it refuses one event and accepts others, later
 events pass, the refused one is tried again, and the destination gets the event events_refused.
 
+An open critical event is repeated weekly until you acknowledge it, and a summary is mailed each
+month. If this command stops or fails for 26 hours, redflag health and an event say so.
+
+Mail goes to the server of --smtp, or else to sendmail. smtp:// needs STARTTLS (port 587), smtps://
+is TLS (port 465), and smtp+insecure:// is for a relay without TLS or password (port 25). Put
+USER:PASSWORD@ before the host, in the configuration file or in REDFLAG_SMTP.
+
 The command of --exec runs once for each event. It gets the event as JSON on its standard input,
 and in REDFLAG_EVENT_ID, _KIND, _SEVERITY, _STATE, _SUMMARY and _ADVICE. It must exit with 0
 within a minute, or it gets the same event again.
@@ -35,7 +42,7 @@ redflag-notify.service: see docs/operations/events.md.`
 // notifyFlags are the flags of notify that name destinations.
 type notifyFlags struct {
 	mail, alertmanagers, commands []string
-	from, sendmail                string
+	from, sendmail, smtp          string
 }
 
 func newNotifyCommand() *cobra.Command {
@@ -47,12 +54,12 @@ func newNotifyCommand() *cobra.Command {
 		GroupID: "operate",
 		Short:   "Pass events on: by mail, to Alertmanager, or to a command",
 		Long:    notifyLong,
-		Example: `  redflag notify --mail ops@example.org --test
+		Example: `  redflag notify --mail ops@example.org --mail-from redflag@example.org --smtp smtp://mail.example.org --test
   redflag notify --alertmanager http://127.0.0.1:9093 --severity warning
-  redflag notify --once --exec 'logger "$REDFLAG_EVENT_STATE: $REDFLAG_EVENT_SUMMARY"'`,
+  redflag notify --once --exec 'jq "{text: ([.state, .summary] | join(\": \"))}" | curl -fsS --json @- "$CHAT_WEBHOOK"'`,
 		Args: cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			if cfg.Destinations, err = to.destinations(); err != nil {
+			if cfg.Destinations, err = to.destinations(cmd); err != nil {
 				return err
 			}
 			cfg.Connect = func() (*api.Client, error) { return reconnect(cmd) }
@@ -71,7 +78,8 @@ func newNotifyCommand() *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.StringSliceVar(&to.mail, "mail", nil, "address that gets one mail with the events of each poll; may be repeated")
-	f.StringVar(&to.from, "mail-from", "", "sender of the mails (default: chosen by the sendmail program)")
+	f.StringVar(&to.from, "mail-from", "", "sender of the mails (default: the user of --smtp, or chosen by the sendmail program)")
+	f.StringVar(&to.smtp, "smtp", "", "URL of the mail server to use instead of sendmail, which may contain a user and a password")
 	f.StringVar(&to.sendmail, "sendmail", "/usr/sbin/sendmail", "program that sends the mails, with its options")
 	f.StringSliceVar(&to.alertmanagers, "alertmanager", nil, "URL of an Alertmanager, which may contain a user and a password; repeat it for each member of its cluster")
 	f.StringArrayVar(&to.commands, "exec", nil, "shell command to run for each event; may be repeated")
@@ -85,9 +93,12 @@ func newNotifyCommand() *cobra.Command {
 	return cmd
 }
 
-func (f *notifyFlags) destinations() (all []notify.Destination, err error) {
+func (f *notifyFlags) destinations(cmd *cobra.Command) (all []notify.Destination, err error) {
+	if f.smtp != "" && len(f.mail) == 0 {
+		return nil, cli.WrongUsage(errors.New("--smtp needs a recipient: add --mail ADDRESS"))
+	}
 	if len(f.mail) > 0 {
-		m, err := notify.NewMail(f.sendmail, f.from, f.mail)
+		m, err := f.newMail(cmd)
 		if err != nil {
 			return nil, err
 		}
@@ -107,6 +118,13 @@ func (f *notifyFlags) destinations() (all []notify.Destination, err error) {
 		all = append(all, notify.Command(command))
 	}
 	return all, nil
+}
+
+func (f *notifyFlags) newMail(cmd *cobra.Command) (*notify.Mail, error) {
+	if f.smtp != "" {
+		return notify.NewSMTP(cli.Sockets(cmd), f.smtp, f.from, f.mail)
+	}
+	return notify.NewMail(f.sendmail, f.from, f.mail)
 }
 
 func runNotify(cmd *cobra.Command, cfg notify.Config, once bool) error {

@@ -1,0 +1,138 @@
+package notify
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"io"
+	"log"
+	"net"
+	"net/http/httptest"
+	"net/mail"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/emersion/go-sasl"
+	"github.com/emersion/go-smtp"
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+)
+
+// inbox is a session of a mail server, which has no mailbox for gone@example.org.
+type inbox chan string
+
+func (inbox) Reset()                               {}
+func (inbox) Logout() error                        { return nil }
+func (inbox) Mail(string, *smtp.MailOptions) error { return nil }
+func (inbox) AuthMechanisms() []string             { return []string{sasl.Plain} }
+
+func (inbox) Auth(string) (sasl.Server, error) {
+	return sasl.NewPlainServer(func(_, user, password string) error {
+		if user != "me@example.org" || password != "secret" {
+			return smtp.ErrAuthFailed
+		}
+		return nil
+	}), nil
+}
+
+func (inbox) Rcpt(to string, _ *smtp.RcptOptions) error {
+	if to == "gone@example.org" {
+		return &smtp.SMTPError{Code: 550, Message: "no such mailbox"}
+	}
+	return nil
+}
+
+func (in inbox) Data(r io.Reader) error {
+	b, err := io.ReadAll(r)
+	in <- string(b)
+	return err
+}
+
+func listen(t *testing.T) net.Listener {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	t.Cleanup(func() { l.Close() })
+	return l
+}
+
+func TestSMTP(t *testing.T) {
+	https := httptest.NewTLSServer(nil) // for its certificate
+	defer https.Close()
+	certified := &tls.Config{Certificates: https.TLS.Certificates}
+	const login, ops, gone = "me%40example.org:secret@", "ops@example.org", "gone@example.org"
+	for name, tc := range map[string]struct {
+		server, prefix, to string
+		untrusted          bool
+		problem, says      string
+	}{
+		"STARTTLS":            {server: schemeStartTLS, prefix: "smtp://" + login, to: ops},
+		"TLS":                 {server: schemeTLS, prefix: "smtps://" + login, to: ops},
+		"relay":               {prefix: "smtp+insecure://", to: ops},
+		"one mailbox is gone": {prefix: "smtp://", to: ops + " " + gone, says: "refused the recipient " + gone},
+		"all are gone":        {prefix: "smtp://", to: gone, problem: "no such mailbox"},
+		"no STARTTLS":         {prefix: "smtp://" + login, to: ops, problem: "STARTTLS"},
+		"wrong password":      {server: schemeStartTLS, prefix: "smtp://me:secret2@", to: ops, problem: "log in"},
+		"unknown certificate": {server: schemeStartTLS, prefix: "smtp://" + login, to: ops, untrusted: true, problem: "certificate"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			got := make(inbox, 1)
+			server := smtp.NewServer(smtp.BackendFunc(func(*smtp.Conn) (smtp.Session, error) { return got, nil }))
+			server.ErrorLog = log.New(io.Discard, "", 0)
+			l := listen(t)
+			switch tc.server {
+			case schemeStartTLS:
+				server.TLSConfig = certified
+			case schemeTLS:
+				l = tls.NewListener(l, certified)
+			}
+			go server.Serve(l)
+			m, err := NewSMTP(nil, tc.prefix+l.Addr().String(), "redflag@example.org", strings.Fields(tc.to))
+			require.NoError(t, err)
+			roots := x509.NewCertPool()
+			if !tc.untrusted {
+				roots.AddCert(https.Certificate())
+			}
+			m.via.(*smtpServer).tls.RootCAs = roots
+
+			err = send(t.Context(), m, []Notice{{FleetEvent: ownEvent(KindTest, api.SeverityInfo, time.Now(), "hello")}})
+			if tc.problem != "" {
+				require.ErrorContains(t, err, tc.problem)
+				require.NotContains(t, err.Error(), "secret")
+				require.Empty(t, got)
+				return
+			}
+			require.NoError(t, err)
+			whole := <-got
+			message, err := mail.ReadMessage(strings.NewReader(whole))
+			require.NoError(t, err)
+			require.Equal(t, "[RedFlag] info: hello", message.Header.Get("Subject"))
+			require.Regexp(t, `^<\w+@example.org>$`, message.Header.Get("Message-ID"))
+			require.Contains(t, whole, tc.says)
+		})
+	}
+}
+
+func TestSilentMailServerEndsWithTheContext(t *testing.T) {
+	m, err := NewSMTP(nil, "smtp://"+listen(t).Addr().String(), "redflag@example.org", []string{"ops@example.org"})
+	require.NoError(t, err)
+	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	defer cancel()
+	require.Regexp(t, "deadline|timeout", m.Deliver(ctx, []Notice{{}}))
+}
+
+func TestAddressesOfMailServers(t *testing.T) {
+	for _, address := range []string{"mail.example.org:25", "https://mail.example.org", "smtp+insecure://me:secret@mail.example.org", "smtp://me:12/secret@mail.example.org"} {
+		_, err := parseServer(address)
+		require.Equal(t, api.CodeInvalid, api.CodeOf(err), address)
+		require.NotContains(t, err.Error(), "secret")
+	}
+	s, err := parseServer("smtp://mail.example.org")
+	require.NoError(t, err)
+	require.Equal(t, schemeStartTLS, s.scheme)
+	require.Equal(t, "mail.example.org:587", s.addr)
+	_, err = NewSMTP(nil, "smtp://mail.example.org", "", []string{"ops@example.org"})
+	require.ErrorContains(t, err, "sender")
+}

@@ -1,0 +1,49 @@
+package notify
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"redflag/api"
+)
+
+// newCauseAfter is the least time before KindUnreachable is sent again because its cause has changed.
+const newCauseAfter = time.Hour
+
+var unreachableKey = keyOf(&api.FleetEvent{Kind: KindUnreachable})
+
+// unreachable tells the destination when polls have failed for too long: a cluster without a
+// majority cannot record such an event itself. It returns cause.
+func (r *relay) unreachable(ctx context.Context, cause error) error {
+	rec := r.record
+	if ctx.Err() != nil {
+		return cause
+	}
+	if rec.FailingSince.IsZero() {
+		rec.FailingSince = time.Now().UTC()
+	}
+	if r.cfg.UnreachableAfter <= 0 || time.Since(rec.FailingSince) < r.cfg.UnreachableAfter {
+		return cause
+	}
+	e := ownEvent(KindUnreachable, api.SeverityCritical, rec.FailingSince, fmt.Sprintf("the events of the cluster cannot be read: %.300s", cause.Error()))
+	e.Advice = remedyFor(cause)
+	told, open := rec.Unresolved[unreachableKey]
+	if open && (told.Advice == e.Advice || time.Since(rec.Told[unreachableKey]) < newCauseAfter) {
+		return cause
+	}
+	return errors.Join(cause, r.deliver(ctx, []api.FleetEvent{e}))
+}
+
+// remedyFor says what to do about a poll that has failed.
+func remedyFor(cause error) string {
+	switch api.CodeOf(cause) {
+	case api.CodeUnauthenticated, api.CodeDenied:
+		return "the nodes refuse the credential of redflag notify; if it has expired, renew it: redflag keys renew, or redflag operator renew NAME --out FILE"
+	case api.CodeUnavailable:
+		return "check the network, and start the nodes that are down: systemctl start redflag-node; then: redflag health"
+	default:
+		return "check the nodes, and the credential of redflag notify: redflag health"
+	}
+}
