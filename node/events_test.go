@@ -150,3 +150,14 @@ func TestBlindAndAccepted(t *testing.T) {
 	_, metrics := r.ask(http.MethodGet, "/metrics", nil)
 	require.Contains(t, string(metrics), `redflag_compliance_machines{cause="no_longer_supported",status="lacking"} 1`)
 }
+
+func TestStoppedNotifierIsInHealth(t *testing.T) {
+	t.Parallel()
+	clock := &skewedClock{}
+	r := startWith(t, func(c *Config) { c.Clock = clock.now })
+	r.says("notifiers", api.StatusOK, "no redflag notify")
+	require.NoError(t, r.operator.Do(t.Context(), http.MethodGet, "/v1/events?notifier=ok", nil, &api.EventList{}))
+	r.says("notifiers", api.StatusOK, "pass events on: 1")
+	clock.by.Store(int64(2 * day))
+	require.Contains(t, r.says("notifiers", api.StatusWarn, "has not read the events").Advice, "systemctl restart redflag-notify")
+}

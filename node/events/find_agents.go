@@ -44,12 +44,12 @@ func (w *agentWatch) find(st *state.Machine, seen observations, cloned *roaring.
 	}
 	cuts, behind := w.cutOff.find(st, seen, absent, recorded[api.EventAgentsSilent], now)
 	silent := w.overdue.exceeded(st, roaring.AndNot(absent, behind), now, silentAfter)
-	held := roaring.AndNot(with(api.EventAgentsHeld), silent)
-	held.And(roaring.Or(recorded[api.EventAgentsHeld], w.held.exceeded(st, held, now, func(api.Settings) time.Duration { return patience(st) })))
 	// A silent agent gets no second event, but its silence does not end one either.
 	lasting := func(kind api.EventKind) *roaring.Bitmap {
 		return roaring.AndNot(with(kind), roaring.AndNot(silent, recorded[kind]))
 	}
+	held := lasting(api.EventAgentsHeld)
+	held.And(roaring.Or(recorded[api.EventAgentsHeld], w.held.exceeded(st, held, now, func(api.Settings) time.Duration { return patience(st) })))
 
 	regions := st.EnrolledByRegion()
 	return slices.Concat(

@@ -44,7 +44,7 @@ func (rs *results) findOldHarm(st *state.Machine, all []api.Rollout) ([]state.Fi
 }
 
 // outlivedAdvice replaces advice that names a deleted rollout.
-const outlivedAdvice = "the rollout is too old to be repeated; check the machines: redflag agents show {first}; " +
+const outlivedAdvice = "the history no longer has all of this rollout; check the machines: redflag agents show {first}; " +
 	"then start a new rollout, or: redflag events resolve {id}"
 
 // outlivesRollout reports whether an event is about the failures of a rollout that the history no longer has.

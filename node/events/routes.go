@@ -25,7 +25,7 @@ func (ev *Events) Routes() []web.Route {
 			ID: "acknowledgeEvent", Summary: "Say that an operator knows of an event", Out: api.FleetEvent{},
 		}},
 		{Pattern: "POST /v1/events/{id}/resolve", Caller: web.Operators, Handler: ev.Resolve, Doc: web.Doc{
-			ID: "resolveEvent", Summary: "Close the event of a failed rollout, a restore or a removed policy. Other events are resolved when their cause has gone.", Out: api.FleetEvent{},
+			ID: "resolveEvent", Summary: "Close the event of a failed rollout, a restore, or a removed policy or notifier. Other events are resolved when their cause has gone.", Out: api.FleetEvent{},
 		}},
 	}
 }

@@ -70,7 +70,7 @@ redflag notify no longer repeats it. The event reopens as soon as it affects ano
 
 func newEventsResolve() *cobra.Command {
 	return eventAction("resolve", &cobra.Command{
-		Use: "resolve ID…", Short: "Close the event of a restore, a removed policy, or a failed rollout that you will not repeat",
+		Use: "resolve ID…", Short: "Close the event of a restore, a removed policy or notifier, or a rollout that you will not repeat",
 		Example: "  redflag events resolve 1",
 	})
 }
