@@ -86,6 +86,11 @@ func (r *record) load() error {
 	if err == nil && r.Unresolved == nil {
 		err = errors.New("the unresolved events are missing")
 	}
+	if r.Told == nil { // versions up to 1.0.0 kept no times
+		for _, e := range r.Unresolved {
+			r.noteTold(&e)
+		}
+	}
 	return err
 }
 

@@ -48,7 +48,9 @@ func (o *office) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	w := httptest.NewRecorder()
 	err := json.NewEncoder(w).Encode(answer)
-	return w.Result(), err
+	resp := w.Result()
+	resp.Request = r
+	return resp, err
 }
 
 func (o *office) send(_ context.Context, _ string, _ []string, message []byte) error {
