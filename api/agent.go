@@ -293,7 +293,10 @@ func NewAgentSettings(s Settings) AgentSettings {
 		Values: map[SettingKey]string{},
 	}
 	for k, v := range s.Values {
-		if spec, ok := Spec(k); ok && (spec.Scope == ScopeAgent || spec.Scope == ScopeEvery || k == SettingMirrorOrigins) {
+		spec, ok := Spec(k)
+		ofAgents := spec.Scope == ScopeAgent || spec.Scope == ScopeEvery
+		forScans := k == SettingMirrorOrigins || k == SettingSecuritySources
+		if ok && (ofAgents || forScans) {
 			out.Values[k] = spec.Portable(v)
 		}
 	}

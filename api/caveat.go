@@ -19,11 +19,12 @@ const (
 	CaveatScanFailed  CaveatCause = "scan_failed"
 	CaveatNoManager   CaveatCause = "no_package_manager"
 	CaveatNoSource    CaveatCause = "no_package_source"
-	CaveatOldLists    CaveatCause = "old_package_lists" // or none, of at least one source
+	CaveatOldLists    CaveatCause = "old_package_lists" // or none, or an error, of at least one source
 	CaveatHeldLists   CaveatCause = "lists_held_back"   // by the allowance of its site
 	CaveatFixed       CaveatCause = "fixed_to_one_release"
 	CaveatUnsupported CaveatCause = "no_longer_supported"
 	CaveatUnread      CaveatCause = "changelog_not_read"
+	CaveatUnjudged    CaveatCause = "updates_not_judged" // see PackageUpdate.Vendor
 
 	// With these, it lacks them.
 	CaveatKeptBack CaveatCause = "kept_back"
@@ -42,11 +43,12 @@ var caveatMeanings = map[CaveatCause]string{
 	CaveatScanFailed:  "Its package manager could not say which updates it lacks.",
 	CaveatNoManager:   "RedFlag cannot read the updates of this kind of system.",
 	CaveatNoSource:    "It has no place from which to get security updates.",
-	CaveatOldLists:    "Its list of available updates is old or missing, so it may lack newer ones.",
+	CaveatOldLists:    "Its list of available updates is old, missing or could not be refreshed, so it may lack newer ones.",
 	CaveatHeldLists:   "A newer list of available updates exists, and did not fit into the data allowance of its site.",
 	CaveatFixed:       "It is tied to a past state of its distribution, which gets no updates.",
 	CaveatUnsupported: "Security updates are no longer published for it.",
 	CaveatUnread:      "It lacks an update, and it is not known yet whether that is a security update.",
+	CaveatUnjudged:    "It lacks an update from a source that does not say which of its updates are security updates.",
 	CaveatKeptBack:    "A security update exists, and a setting or a dependency prevents its installation.",
 	CaveatAccepted:    "It lacks only updates that are kept back, and an operator has accepted that until a date.",
 	CaveatRestart:     "Updates are installed, but the old code runs until the machine or a service restarts.",

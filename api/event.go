@@ -174,7 +174,8 @@ const (
 	// is accepted.
 	EventSecurityOverdue EventKind = "security_overdue"
 	// EventSecurityUnknown (warning) opens when a scan fails, is over 8 days old, or shows that machines cannot see
-	// all security updates because of their sources, their release or their allowance; there is one event for each
+	// all security updates because of their sources, their release or their allowance, or have lacked an update that
+	// nobody can judge for a day; there is one event for each
 	// region and cause. It is resolved when a scan shows that they can see them.
 	EventSecurityUnknown EventKind = "security_unknown"
 

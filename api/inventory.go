@@ -35,6 +35,9 @@ type PackageUpdate struct {
 	Size   int64  `json:"size,omitempty" cbor:"10,keyasint,omitempty"`
 	// Kept says why the package manager would not install the update. Nodes of entry level 10 and higher keep it.
 	Kept KeptCause `json:"kept_back,omitempty" cbor:"11,keyasint,omitempty"`
+	// Vendor names the package source, in the form of SettingSecuritySources, if that source does not say which of its
+	// updates are security updates. Nodes of entry level 12 and higher keep it.
+	Vendor string `json:"vendor,omitempty" cbor:"12,keyasint,omitempty"`
 }
 
 // New reports whether the package is not installed: another update needs it, such as a new
@@ -56,6 +59,13 @@ type PackageIndex struct {
 	// Lists are the names of the lists of packages in that file, such as
 	// main/binary-amd64/Packages. dnf has none.
 	Lists []string `json:"lists,omitempty" cbor:"2,keyasint,omitempty"`
+}
+
+// SourceStatus says whether a scan had recent lists of one package source.
+type SourceStatus struct {
+	Name string `json:"name" cbor:"1,keyasint"`
+	// Error is empty for a source that is refreshed. Otherwise it says why not, if possible in the package manager's words.
+	Error string `json:"error,omitempty" cbor:"2,keyasint,omitempty"`
 }
 
 // Inventory is the result of a scan of a machine.
@@ -103,6 +113,8 @@ type Inventory struct {
 	// the agent may not examine all services, so Services may lack some. Nodes of entry level 11 and higher keep both.
 	ImagesUnknown   bool `json:"images_unknown,omitempty" cbor:"24,keyasint,omitempty"`
 	ServicesUnknown bool `json:"services_unknown,omitempty" cbor:"25,keyasint,omitempty"`
+	// SourceStatus has each package source, those with an error first. Nodes of entry level 12 and higher keep it.
+	SourceStatus []SourceStatus `json:"source_status,omitempty" cbor:"26,keyasint,omitempty"`
 }
 
 // Unknown reports whether the machine may lack updates that i does not list, because its
@@ -135,6 +147,7 @@ const (
 	maxServices      = 64
 	maxInventoryText = 128
 	maxFileURL       = 512
+	maxSourceError   = 400
 	// maxInventoryReason limits Problem and Reboot, in bytes.
 	maxInventoryReason = 1024
 	// maxUpdatesText is the limit of all texts of Updates together, in bytes. An inventory
@@ -166,6 +179,10 @@ func (i *Inventory) Trim() *Inventory {
 		a.Name, a.Version, a.SHA256, a.Previous = head(a.Name), head(a.Version), head(a.SHA256), head(a.Previous)
 		out.Artifacts = append(out.Artifacts, a)
 	}
+	out.SourceStatus = nil
+	for _, s := range i.SourceStatus[:min(len(i.SourceStatus), maxIndexes)] {
+		out.SourceStatus = append(out.SourceStatus, SourceStatus{Name: clean(s.Name, maxInventoryText), Error: clean(s.Error, maxSourceError)})
+	}
 	out.Images = nil
 	for _, image := range i.Images[:min(len(i.Images), maxImages)] {
 		out.Images = append(out.Images, MachineImage{Name: head(image.Name), Digest: head(image.Digest)})
@@ -178,7 +195,8 @@ func (i *Inventory) Trim() *Inventory {
 				continue
 			}
 			u = u.trim()
-			if left -= len(u.Name) + len(u.Installed) + len(u.Candidate) + len(u.Arch) + len(u.URL) + len(u.SHA256) + len(u.Kept); left < 0 {
+			left -= len(u.Name) + len(u.Installed) + len(u.Candidate) + len(u.Arch) + len(u.URL) + len(u.SHA256) + len(u.Kept) + len(u.Vendor)
+			if left < 0 {
 				return &out
 			}
 			out.Updates = append(out.Updates, u)
@@ -191,6 +209,7 @@ func (i *Inventory) Trim() *Inventory {
 func (u PackageUpdate) trim() PackageUpdate {
 	u.Name, u.Installed, u.Candidate, u.Arch = head(u.Name), head(u.Installed), head(u.Candidate), head(u.Arch)
 	u.Kept = KeptCause(head(string(u.Kept)))
+	u.Vendor = head(u.Vendor)
 	if len(u.URL) > maxFileURL || !utf8.ValidString(u.URL) {
 		u.URL = ""
 	}

@@ -218,7 +218,8 @@ type PatchDraft struct {
 	// OtherRelease lists the sources in Set that are for another release than that of some machines. With
 	// PatchDraftRequest.SameRelease they are in Set.Skipped instead.
 	OtherRelease []SkippedSource `json:"other_release,omitempty"`
-	// Unsure lists the updates that are not known to be security updates, but whose changelog is not fully known.
+	// Unsure lists the updates that are not known to be security updates, but whose source marks none, or whose
+	// changelog is not fully known.
 	Unsure []string `json:"unsure,omitempty"`
 	// Groups divides the selected machines into groups, largest first.
 	Groups []PatchGroup `json:"groups,omitempty"`
@@ -251,6 +252,8 @@ type PatchPending struct {
 	Untested bool `json:"untested,omitempty"`
 	// FixesCVE says that the nodes have read that the update fixes a CVE on one of the machines.
 	FixesCVE bool `json:"fixes_cve,omitempty"`
+	// SecuritySource says that a source in SettingSecuritySources offers the update.
+	SecuritySource bool `json:"security_source,omitempty"`
 	// For is the update that needs this package, if the package is in the set only for that reason.
 	For string `json:"for,omitempty"`
 	// BroughtBy lists the rollouts that together already bring the version to all of these machines, if there are such.

@@ -79,6 +79,7 @@ const (
 	SettingMirrorOrigins   SettingKey = "mirror.origins"
 	SettingMirrorRegions   SettingKey = "mirror.other_regions"
 	SettingChangelogs      SettingKey = "mirror.changelogs"
+	SettingSecuritySources SettingKey = "patches.security_sources"
 	SettingNodeMirror      SettingKey = "node.mirror_quota"
 	SettingAgentMirror     SettingKey = "agent.mirror_quota"
 	SettingAgentPackages   SettingKey = "agent.packages"
@@ -235,6 +236,7 @@ var SettingSpecs = withUnits(append([]SettingSpec{
 	{Key: SettingMirrorOrigins, Type: SettingText, Unit: "hosts, such as deb.example.org, packages.example.org:8080 or 10.20.0.0/16", Check: checkOrigins, Scope: ScopeRegion, Description: "package sources and registries from which nodes fetch packages and images for their region, and private networks in which these hosts may be; empty for none"},
 	{Key: SettingMirrorRegions, Type: SettingBool, Default: "false", Scope: ScopeRegion, Description: "whether a region's node looks for a package in the other regions before it uses the origin"},
 	{Key: SettingChangelogs, Type: SettingBool, Default: "true", Scope: ScopeRegion, Description: "whether a region's nodes fetch updates before they are approved, to read which CVEs they fix"},
+	{Key: SettingSecuritySources, Type: SettingText, Unit: "hosts with an optional path, such as dl.google.com/linux/chrome, archive.raspberrypi.com", Check: checkSecuritySources, Scope: ScopeCluster, Description: "package sources of which every update counts as a security update, from each machine's next scan; empty for none"},
 	{Key: SettingNodeMirror, Type: SettingBytes, Default: "20GiB", Min: "1MiB", Max: "1024TiB", Scope: ScopeNode, Description: "disk for packages and image layers on a node; beyond it the least recently used are deleted"},
 	{Key: SettingAgentPackages, Type: SettingText, Unit: "on or off", Check: checkPackages, Scope: ScopeAgent, Description: "whether apt and dnf on a machine fetch packages through the mesh, where the agent runs with --os-updates; empty to leave the machine as it is"},
 	{Key: SettingAgentScan, Type: SettingDuration, Default: "24h", Max: "8784h", Scope: ScopeAgent, Description: "how often an agent scans its machine for missing updates; 0s to scan on command only"},

@@ -9,6 +9,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net/http"
+	"slices"
 	"strings"
 
 	"redflag/api"
@@ -136,3 +138,9 @@ func readLists(url string, lists []api.Content, named map[string]bool, open Open
 }
 
 func isSecurity(name string) bool { return strings.Contains(strings.ToLower(name), "security") }
+
+// Refuses reports whether the HTTP status of a source denies a file to its caller, as after the end of a subscription.
+// A retry would get the same answer.
+func Refuses(status int) bool {
+	return slices.Contains([]int{http.StatusUnauthorized, http.StatusPaymentRequired, http.StatusForbidden, http.StatusUnavailableForLegalReasons}, status)
+}
