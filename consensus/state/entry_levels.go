@@ -48,10 +48,12 @@ const (
 	levelLasting    = 11 // a setting that expires gives way to the value that it has covered
 	levelCompressor = 11 // transfers count the files whose compression cannot be reproduced
 
-	levelCorrections = 12 // broken machines go first, and no wave waits for them in vain
-	levelExtensions  = 12 // a yearly credential can be extended without a new key
-	levelUndone      = 12 // a rollback holds back all earlier rollouts of its version
-	levelAbsent      = 12 // a command that times out while its machine is off is no failure
+	levelCorrections  = 12 // broken machines go first, and no wave waits for them in vain
+	levelExtensions   = 12 // a yearly credential can be extended without a new key
+	levelUndone       = 12 // a rollback holds back all earlier rollouts of its version
+	levelSourceStatus = 12 // scans keep the status of each source, and which updates their source does not judge
+	levelLostSets     = 12 // a scan can show that a machine has lost a patch set
+	levelAbsent       = 12 // a command that times out while its machine is off is no failure
 
 	// LevelAgentUpdates is the level from which an update of the agent leaves an assignment, and can be rolled back.
 	LevelAgentUpdates = 12

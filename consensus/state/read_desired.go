@@ -79,6 +79,10 @@ func (m *Machine) Desired(agentID string, installed []api.Installed, differing b
 		}
 		if a.addsUp() && m.index.undone(ordinal, d.Artifact, d.Installed) == nil {
 			out = append(out, m.desiredSets(a, ordinal, d.Installed, differing)...)
+			if has && m.index.hasLost(a, ordinal) {
+				has = false
+				d.Damaged = true
+			}
 			if !has && m.keepsSet(a, ordinal, &d) {
 				has = true
 				d.Installed = d.Version

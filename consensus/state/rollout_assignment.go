@@ -74,6 +74,8 @@ type assignmentRow struct {
 	Awaited []*awaitedRun `cbor:"43,keyasint,omitempty"`
 	// Skipped is a bitmap of the machines that have the set without an install: they had nothing to do, or a catch-up.
 	Skipped []byte `cbor:"44,keyasint,omitempty"`
+	// Lost is a bitmap of the machines that have lost the set at some time; see patch_lost.go.
+	Lost []byte `cbor:"45,keyasint,omitempty"`
 }
 
 // assignment is an assignmentRow with decoded bitmaps.
@@ -81,7 +83,7 @@ type assignment struct {
 	row                             assignmentRow
 	reached, excluded, failed, kept *roaring.Bitmap
 	done, overlaid, lateFailed      *roaring.Bitmap
-	noted, unseen, skipped          *roaring.Bitmap
+	noted, unseen, skipped, lost    *roaring.Bitmap
 	set                             *patchSet // nil unless the version is a described patch set
 }
 
@@ -90,7 +92,7 @@ func (a *assignment) bitmaps() map[**roaring.Bitmap]*[]byte {
 	all := map[**roaring.Bitmap]*[]byte{
 		&a.reached: &a.row.Reached, &a.excluded: &a.row.Excluded, &a.failed: &a.row.Failed, &a.kept: &a.row.Kept,
 		&a.done: &a.row.Done, &a.overlaid: &a.row.Overlaid, &a.lateFailed: &a.row.Late.Failed,
-		&a.noted: &a.row.Noted, &a.unseen: &a.row.Unseen, &a.skipped: &a.row.Skipped,
+		&a.noted: &a.row.Noted, &a.unseen: &a.row.Unseen, &a.skipped: &a.row.Skipped, &a.lost: &a.row.Lost,
 	}
 	for _, run := range a.row.Awaited {
 		all[&run.agents] = &run.Agents
@@ -370,7 +372,7 @@ func (x *executionRow) final() bool {
 // on its old machine does not count.
 func (t *tx) forgetResults(ordinal uint32) {
 	for _, a := range t.machine.index.assignments {
-		results := []*roaring.Bitmap{a.excluded, a.failed, a.kept, a.done, a.overlaid, a.noted, a.skipped}
+		results := []*roaring.Bitmap{a.excluded, a.failed, a.kept, a.done, a.overlaid, a.noted, a.skipped, a.lost}
 		if a.row.Stops {
 			results = append(results, a.reached)
 		}

@@ -55,7 +55,7 @@ func (t *tx) putInventory(agentID string, inv *api.Inventory, known *KnownParts)
 		row.System = t.share(sharedRow{System: factsOf(&row.Inventory)})
 	}
 	if row.System != 0 {
-		row.OS, row.Manager, row.Sources, row.Indexes = api.OSFacts{}, "", nil, nil
+		setFacts(&row.Inventory, &systemFacts{})
 	}
 	if !t.uses(levelImages) {
 		row.Images = nil

@@ -26,7 +26,7 @@ func (m *Machine) Abbreviate(agentID string, reports []api.Report) AgentReports 
 	defer m.mu.RUnlock()
 	x, row := m.index.shared, inventoryRow{}
 	if row.System = x.number(sharedRow{System: factsOf(inv)}); row.System != 0 {
-		inv.OS, inv.Manager, inv.Sources, inv.Indexes = api.OSFacts{}, "", nil, nil
+		setFacts(inv, &systemFacts{})
 	}
 	inv.Updates = slices.DeleteFunc(inv.Updates, func(u api.PackageUpdate) bool {
 		number := x.number(sharedRow{Update: &u})

@@ -37,6 +37,13 @@ func (t *tx) putScan(agentID string, r *api.Report, known *KnownParts) {
 	if !t.uses(LevelBlocks) {
 		inv.OS.Codename = ""
 	}
+	if !t.uses(levelSourceStatus) {
+		inv.SourceStatus = nil
+		inv.Updates = slices.Clone(inv.Updates)
+		for i := range inv.Updates {
+			inv.Updates[i].Vendor = ""
+		}
+	}
 	if !t.uses(LevelStops) {
 		inv.ImagesUnknown, inv.ServicesUnknown = false, false
 	}
@@ -54,7 +61,11 @@ func (t *tx) putScan(agentID string, r *api.Report, known *KnownParts) {
 	case inv.Unknown() && inv.Pending == 0: // earlier agents report this as a success
 		t.putFailedScan(agentID, &inv, known)
 	default:
+		before := t.outdatedBefore(agentID, &inv)
 		t.putInventory(agentID, &inv, known)
+		if before != nil {
+			t.noteLostSets(agentID, before)
+		}
 	}
 }
 

@@ -29,10 +29,20 @@ type systemFacts struct {
 	Manager string             `cbor:"2,keyasint,omitempty"`
 	Sources []string           `cbor:"3,keyasint,omitempty"`
 	Indexes []api.PackageIndex `cbor:"4,keyasint,omitempty"`
+	Status  []api.SourceStatus `cbor:"5,keyasint,omitempty"`
 }
 
 func factsOf(inv *api.Inventory) *systemFacts {
-	return &systemFacts{OS: inv.OS, Manager: inv.Manager, Sources: inv.Sources, Indexes: inv.Indexes}
+	return &systemFacts{OS: inv.OS, Manager: inv.Manager, Sources: inv.Sources, Indexes: inv.Indexes, Status: inv.SourceStatus}
+}
+
+// setFacts is the inverse of factsOf.
+func setFacts(inv *api.Inventory, f *systemFacts) {
+	inv.OS = f.OS
+	inv.Manager = f.Manager
+	inv.Sources = f.Sources
+	inv.Indexes = f.Indexes
+	inv.SourceStatus = f.Status
 }
 
 // sharedIndex is the content of all shared rows, with the number of inventories that refer to
@@ -190,7 +200,7 @@ func (x *sharedIndex) complete(row *inventoryRow, patches []*Patch) []*Patch {
 // complete fills in the shared facts of an inventory, and appends its updates to patches.
 func (s sharedView) complete(row *inventoryRow, patches []*Patch) []*Patch {
 	if v := s[row.System]; v != nil && v.system != nil {
-		row.OS, row.Manager, row.Sources, row.Indexes = v.system.OS, v.system.Manager, v.system.Sources, v.system.Indexes
+		setFacts(&row.Inventory, v.system)
 	}
 	if v := s[row.ImageSet]; v != nil {
 		row.Images = v.images
