@@ -15,6 +15,7 @@ import (
 	"redflag/internal/meter"
 	"redflag/internal/outbound"
 	"redflag/internal/secreturl"
+	"redflag/internal/sources"
 	"redflag/internal/sources/repomd"
 )
 
@@ -51,7 +52,11 @@ func (m *Mirror) fromRepository(w http.ResponseWriter, r *http.Request) {
 	})
 	if err != nil {
 		w.Header().Set(local.TrailerError, secreturl.Redact(err.Error()))
-		w.Header().Set(local.TrailerCode, string(local.RefusalCode(err)))
+		code := local.RefusalCode(err)
+		if api.CodeOf(err) == api.CodeDenied {
+			code = api.CodeDenied
+		}
+		w.Header().Set(local.TrailerCode, string(code))
 		return
 	}
 	m.cfg.Meter.Got(f.Size)
@@ -77,6 +82,8 @@ func (m *Mirror) openAt(req *http.Request, at int64, server string) (*http.Respo
 	code := api.CodeNotFound
 	if resp.StatusCode >= http.StatusInternalServerError {
 		code = api.CodeUnavailable
+	} else if sources.Refuses(resp.StatusCode) {
+		code = api.CodeDenied
 	}
 	return nil, api.Errorf(code, "%s answers %s", server, resp.Status)
 }

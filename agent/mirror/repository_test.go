@@ -71,7 +71,9 @@ func TestFileOfARepositoryIsBilledAndNeedsRoom(t *testing.T) {
 	require.True(t, local.IsHeld(get(token, "/curl.rpm", size)))
 	require.EqualValues(t, 2, requests.Load())
 
-	require.ErrorContains(t, get("wrong", "/curl.rpm", 10), "403")
+	err = get("wrong", "/curl.rpm", 10)
+	require.ErrorContains(t, err, "403")
+	require.Equal(t, api.CodeDenied, api.CodeOf(err))
 	err = get(token, "/broken.rpm", 10)
 	require.ErrorContains(t, err, "broken.rpm")
 	require.NotContains(t, err.Error(), token)

@@ -7,10 +7,8 @@ import (
 	"io"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
-	"redflag/agent/local"
 	"redflag/agent/packages/dpkg"
 	"redflag/agent/packages/patchset"
 	"redflag/agent/packages/transaction"
@@ -35,6 +33,8 @@ type job struct {
 	installed   map[string]dpkg.Package // by key
 	newPackages map[string]string       // versions of the set's packages that are not installed, by key
 	unfinished  []api.PackageChange     // see halfWay
+	taken       []choice                // those of the plan
+	refused     []api.PackageChange     // their source does not give them to this machine
 	plan        *patchset.Plan
 	explained   int // calls of explain
 }
@@ -55,18 +55,14 @@ func (m *Manager) Prepare(ctx context.Context, of *patchset.Job, out io.Writer) 
 			return nil, j.unrepaired(ctx, err)
 		}
 	}
+	if !of.Rehearsal {
+		if err := j.fetch(ctx, out); err != nil {
+			return nil, err
+		}
+	}
 	if len(j.plan.Changes) == 0 && !of.Rehearsal { // with changes, apt either finishes the unfinished packages or fails
 		for _, c := range j.unfinished {
 			j.plan.Fail(c, "it is installed half-way: dpkg --configure -a on the machine says why")
-		}
-	}
-	if len(j.plan.Changes) > 0 && !of.Rehearsal {
-		j.plan.Files = j.chosenFiles(ctx)
-		if err := j.MayFetch(ctx, j.plan, basesIn(ctx, j.database(), local.New(j.Socket)).requestFor); err != nil {
-			return nil, err
-		}
-		if err := j.download(ctx, out); err != nil {
-			return nil, j.unrepaired(ctx, err)
 		}
 	}
 	if err := j.save(ctx); err != nil {
@@ -75,42 +71,12 @@ func (m *Manager) Prepare(ctx context.Context, of *patchset.Job, out io.Writer) 
 	return j.plan, of.Keep(j.plan)
 }
 
-// chosenFiles returns Plan.Files. It asks apt only if the set has several files of a version.
-func (j *job) chosenFiles(ctx context.Context) (sums []string) {
-	versions := map[aptVersion]bool{}
-	for _, p := range j.Set.Packages {
-		versions[aptVersion{p.Name, p.Arch, p.Version}] = true
-	}
-	if len(versions) == len(j.Set.Packages) {
-		return nil
-	}
-	argv := j.argv(j.upgrade(j.plan.Changes, quiet, "--print-uris", "-o", "Debug::NoLocking=true", "-o", "Acquire::ForceHash=sha256", "-o", "Dir::Cache::archives=/nonexistent/")...)
-	out, _ := process.Ask(ctx, process.Question{Argv: argv, Env: env}) // the download reports an error
-	files, _ := parseFiles(strings.NewReader(out))
-	for _, f := range files {
-		sums = append(sums, f.SHA256)
-	}
-	return sums
-}
-
 // unrepaired adds patchset.ErrUnfinished to the error of a job that has had to leave a repair out.
 func (j *job) unrepaired(ctx context.Context, err error) error {
 	if j.Ahead && j.database().Problem(ctx) != "" {
 		return fmt.Errorf("%w; %w", err, patchset.ErrUnfinished)
 	}
 	return err
-}
-
-// download fetches the packages of the plan into the job's own directory. It needs no lock: apt would wait for
-// that of dpkg, and then hold it for all the hours of a download.
-func (j *job) download(ctx context.Context, out io.Writer) error {
-	output := &process.Tail{Keep: maxOutput}
-	err := j.apt(ctx, io.MultiWriter(out, output), j.upgrade(j.plan.Changes, "--download-only", "-o", "Debug::NoLocking=true")...)
-	if err == nil {
-		return nil
-	}
-	_, reason := j.Cause(output.String())
-	return api.Failf(classOf(output.String(), api.ErrorNetwork), "fetch packages: %s (%w)", reason, err)
 }
 
 // repair finishes the work of an interrupted dpkg: apt installs nothing until then. A package that

@@ -34,6 +34,9 @@ func (j *job) pin(take []choice) error {
 		priority = priorityBack
 	}
 	var chosen, rest []byte
+	for _, c := range j.refused {
+		chosen = appendPin(chosen, j.key(c.Name, c.Arch), "version "+c.Version, priorityNever)
+	}
 	for _, c := range take {
 		chosen = appendPin(chosen, j.key(c.Name, c.Arch), "version "+c.Version, priority)
 	}

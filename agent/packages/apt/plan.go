@@ -48,6 +48,7 @@ func (j *job) settle(ctx context.Context, take []choice) error {
 		}
 		if settled {
 			j.plan.Changes = changes
+			j.taken = take
 			return nil
 		}
 		take = next

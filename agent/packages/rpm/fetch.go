@@ -2,6 +2,8 @@ package rpm
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"path/filepath"
 	"strconv"
 
@@ -9,6 +11,9 @@ import (
 	"redflag/api"
 	"redflag/internal/sources/repomd"
 )
+
+// errRefused means that a repository does not give a package to this machine.
+var errRefused = errors.New("the repository refuses the package")
 
 // fetch returns the path of a new, verified copy of a file. The machine's own repository provides the packages
 // that the mesh cannot have: nodes lack its secrets, and know only approved packages by their SHA-512.
@@ -28,7 +33,11 @@ func (f *Frozen) fetch(ctx context.Context, file *frozenFile) (string, error) {
 		}
 	}
 	name := f.newName()
-	if err := f.agent.GetFromRepository(ctx, local.RepositoryFile{BaseURL: file.from.Reveal().String(), URL: c.Origins[0], Size: c.Size}, name); err != nil {
+	err := f.agent.GetFromRepository(ctx, local.RepositoryFile{BaseURL: file.from.Reveal().String(), URL: c.Origins[0], Size: c.Size}, name)
+	if file.Name != "" && api.CodeOf(err) == api.CodeDenied {
+		return "", fmt.Errorf("%w: %w", errRefused, err)
+	}
+	if err != nil {
 		return "", err
 	}
 	return name, verify(name, file.File)

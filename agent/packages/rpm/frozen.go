@@ -3,6 +3,7 @@ package rpm
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -49,6 +50,7 @@ type Frozen struct {
 
 	mu      sync.Mutex
 	problem error
+	refused map[string]string // the text of errRefused, by the spec of the package
 	ahead   map[string]string // the results of FetchAhead, by checksum; "" once the package manager has had it
 }
 
@@ -67,6 +69,7 @@ func NewFrozen(job *patchset.Job, installed Packages) (*Frozen, error) {
 	f := &Frozen{
 		job: job, agent: local.New(job.Socket), bases: NewBases(installed), dir: filepath.Join(job.Dir, "files"),
 		approved: map[string][]api.PatchPackage{}, files: map[string]*frozenFile{}, packages: map[string][]*frozenFile{}, ahead: map[string]string{},
+		refused: map[string]string{},
 	}
 	for _, p := range job.Set.Packages {
 		f.approved[p.Name] = append(f.approved[p.Name], p)
@@ -201,7 +204,9 @@ func (f *Frozen) take(ctx context.Context, file *frozenFile) (name string, err e
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if err != nil && f.problem == nil { // the other requests are cancelled then
+	if errors.Is(err, errRefused) {
+		f.refused[file.Spec()] = err.Error()
+	} else if err != nil && f.problem == nil { // the other requests are cancelled then
 		f.problem = fmt.Errorf("%s: %w", path.Base(file.Path), err)
 	}
 	return name, err
@@ -229,6 +234,9 @@ func (f *Frozen) FetchAhead(ctx context.Context, changes []api.PackageChange) er
 		if !fetched {
 			group.Go(func() error {
 				name, err := f.take(ctx, found[0])
+				if errors.Is(err, errRefused) { // see whyRefused
+					return nil
+				}
 				f.mu.Lock()
 				defer f.mu.Unlock()
 				f.ahead[found[0].checksum()] = name
@@ -244,6 +252,18 @@ func (f *Frozen) Problem() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.problem
+}
+
+// whyRefused says which of some packages its repository has refused, and why. It returns "" if there is none.
+func (f *Frozen) whyRefused(changes ...api.PackageChange) string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, c := range changes {
+		if reason := f.refused[Spec(c)]; reason != "" {
+			return c.Name + ": " + reason
+		}
+	}
+	return ""
 }
 
 // offers returns the file names of all packages in the given repositories, keyed by spec.

@@ -18,7 +18,7 @@ import (
 const maxOutput = 256 << 10
 
 // solve plans the upgrade and fetches its packages. Updates whose signature the machine refuses
-// are kept back, unless there are no others.
+// are kept back, unless there are no others. So are, in any case, those that their repository refuses.
 func (j *job) solve(ctx context.Context) error {
 	offered := j.offered()
 	if len(offered) == 0 {
@@ -50,7 +50,12 @@ func (j *job) fetch(ctx context.Context) (others []api.PackageChange, err error)
 		}
 	}
 	out := &process.Tail{Keep: maxOutput}
-	err = j.solver.Fetch(ctx, out)
+	if j.frozen.whyRefused(j.plan.Changes...) == "" {
+		err = j.solver.Fetch(ctx, out)
+	}
+	if j.frozen.whyRefused(j.plan.Changes...) != "" { // the next plan leaves it out
+		return j.plan.Wanted, nil
+	}
 	if err = because(err, out.String()); api.ClassOf(err) != api.ErrorVerify {
 		return nil, err
 	}
@@ -134,13 +139,17 @@ func (j *job) fit(ctx context.Context, some []api.PackageChange) error {
 		}
 		return j.fit(ctx, some[half:])
 	}
+	if t.refused != "" {
+		j.plan.KeepBack(some[0], api.KeptSource, t.refused)
+		return nil
+	}
 	problem := t.problem
 	if problem != "" && !j.plan.Erase {
 		if t, err = j.try(ctx, some, true); err != nil || t.fits() {
 			return err
 		}
 	}
-	if t.problem != "" {
+	if t.problem != "" || t.refused != "" {
 		j.plan.KeepBack(some[0], api.KeptOther, problem)
 	} else {
 		j.plan.KeepBeyond(some[0], t.needs, t.removes)
@@ -151,10 +160,13 @@ func (j *job) fit(ctx context.Context, some []api.PackageChange) error {
 // trial says why updates do not fit into the set.
 type trial struct {
 	problem        string // why the solver cannot install the updates
+	refused        string // see Frozen.whyRefused
 	needs, removes []api.PackageChange
 }
 
-func (t trial) fits() bool { return t.problem == "" && len(t.needs)+len(t.removes) == 0 }
+func (t trial) fits() bool {
+	return t.problem == "" && t.refused == "" && len(t.needs)+len(t.removes) == 0
+}
 
 // try has the solver plan additional updates, and adopts the result as the plan if it fits the set.
 func (j *job) try(ctx context.Context, more []api.PackageChange, erase bool) (t trial, err error) {
@@ -167,7 +179,9 @@ func (j *job) try(ctx context.Context, more []api.PackageChange, erase bool) (t 
 	if slices.ContainsFunc(wanted, func(c api.PackageChange) bool { return !patchset.Has(changes, c) }) {
 		t.problem = cmp.Or(problem, "the package manager skips it")
 	}
-	if t.needs, t.removes = j.Beyond(changes); t.fits() {
+	t.refused = j.frozen.whyRefused(changes...)
+	t.needs, t.removes = j.Beyond(changes)
+	if t.fits() {
 		j.plan.Wanted, j.plan.Erase, j.plan.Changes, j.plan.Kernels = wanted, erase, changes, kernels
 	}
 	return t, nil
