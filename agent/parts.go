@@ -212,7 +212,10 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	})
 	p.onClose(engines.Close)
 	contents.KeepBases(engines.IsBase)
-	installed := inventory.New(inventory.Config{DataDir: a.cfg.DataDir, Machine: machine, Payloads: store.Installed, Send: client.ReportPackages, Logger: a.log})
+	installed := inventory.New(inventory.Config{
+		DataDir: a.cfg.DataDir, Machine: machine, Payloads: store.Installed, Send: client.ReportPackages, Logger: a.log,
+		OnDowngrade: func() { poller.Executor.ScanSoon() },
+	})
 	// The two need each other: installers test a new binary with a poll, and a poll
 	// reports what the executor does.
 	poller.Executor = execute.New(execute.Config{

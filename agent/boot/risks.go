@@ -2,7 +2,6 @@ package boot
 
 import (
 	"regexp"
-	"slices"
 	"strings"
 
 	"redflag/internal/durable"
@@ -15,7 +14,7 @@ var readOnlyBoot = regexp.MustCompile(`(?m)^[^#\s]+\s+/boot\s+\S+\s+(\S+,)?ro\b`
 
 // Risks says why a restart after an update could need a person at the machine. A container has no such risk.
 func (g GRUB) Risks() (risks []string) {
-	if g.inContainer() || !g.sys.Exists("proc/cmdline") {
+	if g.sys.InContainer() || !g.sys.Exists("proc/cmdline") {
 		return nil
 	}
 	if _, err := g.entryOf(g.running()); err != nil {
@@ -37,10 +36,6 @@ func (g GRUB) Risks() (risks []string) {
 		risks = append(risks, "the root file system forgets all changes at a restart")
 	}
 	return risks
-}
-
-func (g GRUB) inContainer() bool {
-	return slices.ContainsFunc([]string{"run/systemd/container", "run/.containerenv", ".dockerenv"}, g.sys.Exists)
 }
 
 // unattended matches the options of a disk that gets its key elsewhere, or for which the boot does not wait.

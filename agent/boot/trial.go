@@ -61,7 +61,7 @@ func (g GRUB) runsHeld() bool { return g.argument(marker) == "previous" }
 // CanHold reports whether the machine is set up so that Hold works for a kernel.
 func (g GRUB) CanHold(release string) bool {
 	_, err := g.entryOf(release)
-	return err == nil && !g.inContainer() && !g.rootForgets()
+	return err == nil && !g.sys.InContainer() && !g.rootForgets()
 }
 
 // Hold makes GRUB boot a kernel, with the initramfs and the arguments that it has now, until Release.

@@ -98,6 +98,7 @@ type Executor struct {
 	onScan          func(context.Context, *api.Inventory)
 	onAnswer        func()
 	lastScan        atomic.Pointer[outcome] // of the last scan that was reported since the start
+	scanOutdated    atomic.Bool             // see ScanSoon
 	machine         func() (api.Machine, error)
 	system          *packages.Machine
 	allowReboot     bool

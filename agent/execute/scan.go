@@ -32,8 +32,8 @@ func (e *Executor) scan(ctx context.Context, t *task) error {
 }
 
 // refreshLists fetches package lists for the next scan, if those of the machine are old. It can take long on a thin
-// link, so it runs outside of whileStill. The scan reports the sources whose lists are still old.
-func (e *Executor) refreshLists(ctx context.Context, log hclog.Logger, pause time.Duration, urgent bool) {
+// link, so it runs outside of whileStill. The scan reports the sources that have failed.
+func (e *Executor) refreshLists(ctx context.Context, log hclog.Logger, pause time.Duration, urgent bool) (failed bool) {
 	origins, err := api.ParseOrigins(e.settings().Get(api.SettingMirrorOrigins))
 	if err == nil {
 		err = e.system.Refresh(ctx, packages.Refresh{
@@ -44,6 +44,7 @@ func (e *Executor) refreshLists(ctx context.Context, log hclog.Logger, pause tim
 	if err != nil && ctx.Err() == nil {
 		log.Warn("package lists not refreshed through the mesh", telemetry.KeyError, err)
 	}
+	return err != nil
 }
 
 func logScan(log hclog.Logger, inv *api.Inventory) {
@@ -86,7 +87,8 @@ func outcomeOf(inv *api.Inventory) outcome {
 }
 
 func (e *Executor) survey(ctx context.Context, log hclog.Logger) *api.Inventory {
-	inv := e.system.Scan(ctx)
+	e.scanOutdated.Store(false)
+	inv := e.system.Scan(ctx, e.settings().SecuritySources()...)
 	installed, err := e.versions.Installed()
 	if err != nil {
 		log.Warn("reading installed artifacts failed", telemetry.KeyError, err)

@@ -18,6 +18,8 @@ const (
 	// scanRetry is the time after which a scheduled scan that got no result is repeated. The agent
 	// also reads the clock this often, because timers stop while a machine sleeps.
 	scanRetry = time.Hour
+	// scanSoonPause is the least time between a scheduled scan and one that ScanSoon has asked for.
+	scanSoonPause = time.Minute
 	// prunePause is the time between two removals of expired downloads.
 	prunePause = 24 * time.Hour
 )
@@ -27,6 +29,8 @@ type schedule struct {
 	since     time.Time     // the agent's start, or its last scheduled scan
 	pause     time.Duration // minimum time until the next scan
 	refreshed bool          // the lists are ready for the next scan
+	offline   bool          // the last refresh has failed while no node answered either
+	tried     bool          // since is the time of a scan
 }
 
 func newSchedule() schedule { return schedule{since: time.Now(), pause: scanDelay + rand.N(scanDelay)} }
@@ -46,25 +50,60 @@ func (e *Executor) runRoutine(ctx context.Context) {
 	for pruned := time.Now(); ctx.Err() == nil; {
 		news, wait := e.nextNews(), scanRetry
 		if interval := e.settings().Duration(api.SettingAgentScan); interval > 0 {
-			last, _ := e.journal.LastScan() // an unreadable time counts as never scanned
-			wait = min(wait, e.scans.wait(time.Now(), last, max(interval, time.Second)))
+			wait = min(wait, e.untilScan(max(interval, time.Second)))
 		}
 		if time.Since(pruned) >= prunePause {
 			pruned = time.Now()
 			e.prunePayloads()
 		}
 		if wait <= 0 && !e.scans.refreshed {
-			e.refreshLists(ctx, e.log, e.refreshPause(ctx), false)
-			e.scans.refreshed = true
+			e.scheduledRefresh(ctx)
 		}
 		if wait > 0 {
 			sleep(ctx, news, time.Now().Add(wait))
 		} else if e.whileStill(nil, func() error { e.scheduledScan(ctx); return nil }) == nil {
-			e.scans = schedule{since: time.Now(), pause: scanRetry}
+			e.scans = schedule{since: time.Now(), pause: scanRetry, offline: e.scans.offline, tried: true}
 		} else {
 			sleep(ctx, news, time.Time{})
 		}
 	}
+}
+
+// ScanSoon brings the next scheduled scan forward, because the last one no longer describes the machine.
+func (e *Executor) ScanSoon() {
+	e.update(func() { e.scanOutdated.Store(true) })
+}
+
+// untilScan returns the time until the next scheduled scan.
+func (e *Executor) untilScan(interval time.Duration) time.Duration {
+	switch outdated := e.scanOutdated.Load(); {
+	case outdated && e.scans.tried:
+		return min(scanSoonPause, interval) - time.Since(e.scans.since)
+	case outdated:
+		return 0
+	case e.scans.offline && !e.isUnreachable():
+		return e.scans.wait(time.Now(), time.Time{}, interval)
+	}
+	last, _ := e.journal.LastScan() // an unreadable time counts as never scanned
+	return e.scans.wait(time.Now(), last, interval)
+}
+
+// scheduledRefresh prepares the lists for a scheduled scan. A refresh that an outage has spoiled is repeated once the
+// link is back, or the machine would be unknown for days.
+func (e *Executor) scheduledRefresh(ctx context.Context) {
+	pause := e.refreshPause(ctx)
+	if e.scans.offline {
+		pause = 0
+	}
+	failed := e.refreshLists(ctx, e.log, pause, e.scanOutdated.Load()) // the machine's lists may have gone back too
+	e.scans.offline = failed && e.isUnreachable()
+	e.scans.refreshed = true
+}
+
+func (e *Executor) isUnreachable() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.unreachable
 }
 
 // refreshPause returns the least time between two refreshes of package lists without a command. On a metered

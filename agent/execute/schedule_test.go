@@ -59,6 +59,9 @@ func TestIdleAgentScansOncePerInterval(t *testing.T) {
 		require.Equal(t, 1, after(scanDelay+time.Second))
 		require.Equal(t, 1, after(23*time.Hour))
 		require.Equal(t, 2, after(time.Hour))
+		m.ScanSoon()
+		require.Equal(t, 3, after(scanSoonPause))
+		require.Equal(t, 3, after(23*time.Hour))
 		stop()
 		require.NoError(t, running.Wait())
 		require.Equal(t, "bash", outbox(t, m.journal)[0].Inventory.Updates[0].Name)
@@ -99,4 +102,14 @@ func TestOnlyNewsOfAScanIsLoggedAndGetsAPoll(t *testing.T) {
 		setApt("")
 		require.Equal(t, []int{1, 1, 1}, scans(1, scanRetry), "it was repaired")
 	})
+}
+
+func TestScanIsRepeatedAfterAnOutageHasSpoiledItsRefresh(t *testing.T) {
+	m := newMachine(t)
+	require.NoError(t, m.journal.ReportScan(&api.Inventory{}))
+	m.scans = schedule{since: time.Now(), pause: scanRetry, offline: true}
+	m.unreachable = true
+	require.Greater(t, m.untilScan(24*time.Hour), scanRetry)
+	m.unreachable = false
+	require.LessOrEqual(t, m.untilScan(24*time.Hour), scanRetry)
 }

@@ -31,7 +31,7 @@ const (
 	maxSaved     = 16 << 20 // bytes
 )
 
-// Config configures a Reporter. Every field is required.
+// Config configures a Reporter. Every field is required, except OnDowngrade.
 type Config struct {
 	DataDir  string
 	Machine  packages.Lister
@@ -39,6 +39,8 @@ type Config struct {
 	// Send sends a report to a node.
 	Send   func(context.Context, api.PackageReport) (api.PackageReceipt, error)
 	Logger hclog.Logger
+	// OnDowngrade is called when a package has an older version than the nodes know.
+	OnDowngrade func()
 }
 
 // Reporter reports the packages of one machine. It is safe for concurrent use.
@@ -53,6 +55,7 @@ type Reporter struct {
 	images   []api.Package
 	payloads []api.Installed // at the last report
 	changed  time.Time       // modification time of the package database at the last report
+	compared time.Time       // the same at the last search for a downgrade, or the last scan
 	stored   bool            // a node has accepted the last report
 	due      time.Time       // the first poll after this time is followed by a report, even if nothing changes
 	retry    backoff.Backoff
@@ -79,6 +82,9 @@ func (r *Reporter) lock() (unlock func()) {
 
 // Run reports changes until ctx ends.
 func (r *Reporter) Run(ctx context.Context) error {
+	unlock := r.lock()
+	r.noteDowngrade(ctx) // a restart may have dropped updates
+	unlock()
 	if !backoff.Sleep(ctx, lookEvery+rand.N(lookEvery)) {
 		return nil
 	}
@@ -122,12 +128,14 @@ func (r *Reporter) Scanned(ctx context.Context, scan *api.Inventory) {
 		r.images = append(r.images, api.Package{Kind: api.PackageImage, Name: image.Name, Version: image.Digest})
 	}
 	r.readMachine()
+	r.compared = r.changed
 	r.send(ctx, time.Now(), false)
 }
 
 // look sends a report if something has changed, or after a poll if a report is due.
 func (r *Reporter) look(ctx context.Context, now time.Time, polled bool) {
 	defer r.lock()()
+	r.noteDowngrade(ctx)
 	due := polled && !now.Before(r.due)
 	if r.readMachine() || due {
 		r.send(ctx, now, due)

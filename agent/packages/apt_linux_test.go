@@ -94,7 +94,9 @@ func TestScanNamesFiles(t *testing.T) {
 			URL: source.URL + "/pool/" + name + ".deb", SHA256: strings.Repeat("a", 64), Size: 7,
 		}
 	}
-	require.ElementsMatch(t, []api.PackageUpdate{update("redflag-probe", "1.0"), update("redflag-new", "")}, inv.Updates)
+	probe := update("redflag-probe", "1.0")
+	probe.Vendor = strings.TrimPrefix(source.URL, "http://")
+	require.ElementsMatch(t, []api.PackageUpdate{probe, update("redflag-new", "")}, inv.Updates)
 	require.Equal(t, 1, inv.Pending)
 	require.Equal(t, []api.PackageIndex{{URL: source.URL + "/./InRelease", Lists: []string{"Packages"}}}, inv.Indexes)
 	require.Equal(t, []string{strings.TrimPrefix(source.URL, "http://")}, inv.Sources)

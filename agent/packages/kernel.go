@@ -17,12 +17,12 @@ type kernelReplacer interface {
 	ReplacedKernel(ctx context.Context) string
 }
 
-// PendingKernel says which kernel is installed and newer than the running one, or "". A reboot ends
+// PendingKernel says which kernel is newer than the running one or has replaced it, or "". A reboot ends
 // this only if the boot loader starts that kernel.
 func (m *Machine) PendingKernel(ctx context.Context) string {
 	running := m.RunningKernel()
-	if newer := newestKernel(running, m.kernels()); newer != running {
-		return "kernel " + newer + " is installed, and " + running + " is running"
+	if next := m.nextKernel(running); next != running {
+		return "kernel " + next + " is installed, and " + running + " is running"
 	}
 	manager, ok := m.Manager().(kernelReplacer)
 	if !ok {
@@ -62,18 +62,45 @@ func (m *Machine) kernels() (releases []string) {
 	return releases
 }
 
-// newestKernel returns the newest installed kernel of the running one's flavour. If the running one is
-// not installed, as in a container, it returns that one.
-func newestKernel(running string, installed []string) string {
-	newest, own := running, false
-	for _, release := range installed {
-		own = own || release == running
-		if best, other := parseKernel(newest), parseKernel(release); best.flavour == other.flavour && best.older(best.version, other.version) {
-			newest = release
-		}
+// nextKernel returns the kernel that the machine should run. The running one is missing in a container, and where an
+// upgrade deletes it, as on Armbian. An image that was built in a container may still claim to be one, so it counts
+// more that the kernel was there.
+func (m *Machine) nextKernel(running string) string {
+	images := m.kernels()
+	if slices.Contains(images, running) {
+		m.ownsKernel.Store(true)
+		return newestKernel(running, images)
 	}
-	if !own {
+	modules := m.kernelModules()
+	if slices.Contains(modules, running) { // its image has no release in its name, as on an older Raspberry Pi OS
+		m.ownsKernel.Store(true)
 		return running
+	}
+	if running == "" || (m.InContainer() && !m.ownsKernel.Load()) {
+		return running
+	}
+	return newestKernel(running, slices.Concat(images, modules))
+}
+
+// kernelModules returns the releases of the kernels whose modules are installed.
+func (m *Machine) kernelModules() (releases []string) {
+	dirs, _ := filepath.Glob(m.Path("lib", "modules", "*", "kernel")) // the pattern is valid
+	for _, dir := range dirs {
+		releases = append(releases, filepath.Base(filepath.Dir(dir)))
+	}
+	return releases
+}
+
+// newestKernel returns the newest installed kernel of the running one's flavour, or without any the running one.
+func newestKernel(running string, installed []string) string {
+	newest := running
+	found := slices.Contains(installed, running)
+	for _, release := range installed {
+		best, other := parseKernel(newest), parseKernel(release)
+		if best.flavour == other.flavour && (!found || best.older(best.version, other.version)) {
+			newest = release
+			found = true
+		}
 	}
 	return newest
 }

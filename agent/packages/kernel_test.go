@@ -1,6 +1,7 @@
 package packages
 
 import (
+	"os"
 	"slices"
 	"testing"
 
@@ -45,5 +46,25 @@ func TestNewestKernel(t *testing.T) {
 			}
 		}
 	}
-	require.Equal(t, "6.1.0-1-amd64", newestKernel("6.1.0-1-amd64", all), "a container runs the kernel of its host")
+}
+
+func TestKernelThatIsReplacedInPlace(t *testing.T) {
+	const running, next = "6.12.44-current-rockchip64", "6.12.58-current-rockchip64"
+	with := func(paths ...string) *Machine {
+		files := map[string]string{"proc/sys/kernel/osrelease": running}
+		for _, path := range paths {
+			files[path] = ""
+		}
+		return root(t, files)
+	}
+	require.Contains(t, with("boot/vmlinuz-"+next).PendingKernel(t.Context()), next)
+	require.Contains(t, with("lib/modules/"+next+"/kernel/a.ko").PendingKernel(t.Context()), next)
+	require.NotEmpty(t, with("boot/vmlinuz-6.6.1-current-rockchip64").PendingKernel(t.Context()), "after a rollback")
+	require.Empty(t, with("boot/vmlinuz-6.13.0-1-arm64").PendingKernel(t.Context()), "the hoster provides the kernel")
+	require.Empty(t, with("boot/vmlinuz-"+next, ".dockerenv").PendingKernel(t.Context()), "a container runs the kernel of its host")
+
+	m := with("boot/vmlinuz-"+running, ".dockerenv")
+	require.Empty(t, m.PendingKernel(t.Context()))
+	require.NoError(t, os.Rename(m.Path("boot/vmlinuz-"+running), m.Path("boot/vmlinuz-"+next)))
+	require.Contains(t, m.PendingKernel(t.Context()), next, "its image was only built in a container")
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/url"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"redflag/agent/packages/apt"
@@ -22,6 +23,7 @@ type Machine struct {
 	refreshing chan struct{}         // has an element during a refresh
 	restart    system.Cached[string] // why replaced packages need a reboot
 	kernel     system.Cached[string] // how the package of the running kernel has changed
+	ownsKernel atomic.Bool           // the running kernel has been seen among the installed ones
 
 	risks  system.Cached[[]string] // of a boot
 	broken system.Cached[bool]     // whether dpkg has half-installed packages
@@ -61,8 +63,8 @@ func (m *Machine) Names() (names []string) {
 
 // Scan says what the machine is, what is outdated on it, and what has to restart. It changes
 // nothing, does not wait long for a lock, and fetches nothing: it knows what the machine's last refresh of
-// its lists knew.
-func (m *Machine) Scan(ctx context.Context) *api.Inventory {
+// its lists knew. All updates of securitySources count as security updates.
+func (m *Machine) Scan(ctx context.Context, securitySources ...string) *api.Inventory {
 	inv := &api.Inventory{At: time.Now().UTC(), OS: m.Facts()}
 	inv.Services, inv.ServicesUnknown = m.OutdatedServices()
 	inv.Images, inv.ImagesUnknown = m.Images(ctx)
@@ -73,7 +75,7 @@ func (m *Machine) Scan(ctx context.Context) *api.Inventory {
 		defer m.holdCache()()
 		var err error
 		manager = m.withNewerLists(ctx, manager)
-		sources, listsErr := manager.Lists(ctx) // first, because lists that are refreshed meanwhile must not vouch for this scan
+		sources, listsErr := m.sourcesOf(ctx, manager) // first, because lists that are refreshed meanwhile must not vouch for this scan
 		inv.Manager, inv.SelfUpgrades = manager.Name(), manager.SelfUpgrades(ctx)
 		if inv.Updates, err = manager.Updates(ctx); err != nil {
 			inv.SetProblem(secreturl.Error(err))
@@ -82,7 +84,9 @@ func (m *Machine) Scan(ctx context.Context) *api.Inventory {
 			inv.SetProblem(secreturl.Error(err))
 		}
 		inv.Sources = hosts(inv.Indexes)
+		lists.Judge(inv.Updates, sources, securitySources)
 		if listsErr == nil {
+			inv.SourceStatus = lists.Status(sources, inv.At)
 			inv.Refreshed, inv.Blind = lists.Oldest(sources), m.blind(sources, inv.At)
 		} else if inv.Problem == "" {
 			inv.SetProblem(secreturl.Error(listsErr))

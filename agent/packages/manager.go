@@ -52,7 +52,8 @@ type Manager interface {
 type Scanner interface {
 	// Lists describes the machine's lists of each enabled source.
 	Lists(ctx context.Context) ([]lists.Source, error)
-	// Updates lists what the manager would upgrade, according to these lists, and what it keeps back.
+	// Updates lists what the manager would upgrade, according to these lists, and what it keeps back. It names
+	// the source of each as lists.Judge needs it.
 	Updates(ctx context.Context) ([]api.PackageUpdate, error)
 	// Indexes returns the indexes of the machine's package sources.
 	Indexes(ctx context.Context) ([]api.PackageIndex, error)

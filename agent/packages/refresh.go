@@ -65,7 +65,7 @@ func (m *Machine) KeepListsIn(dir string) {
 	m.AgentLists, m.refreshing = dir, make(chan struct{}, 1)
 }
 
-// Refresh fetches the agent's own lists if those of the machine are old, missing or left to the agent, and the last refresh is
+// Refresh fetches the agent's own lists if those of the machine are old, missing, refused or left to the agent, and the last refresh is
 // longer ago than the pause, or has failed. It does so only if the agent may change the system, and the nodes may fetch from one of the sources:
 // else each machine would pay for a copy.
 func (m *Machine) Refresh(ctx context.Context, how Refresh) error {
@@ -84,7 +84,11 @@ func (m *Machine) Refresh(ctx context.Context, how Refresh) error {
 	if timer, ok := manager.(thrifty); how.Eager || ok && timer.TimerOff(ctx) {
 		fresh = 0
 	}
-	if !slices.ContainsFunc(sources, func(s lists.Source) bool { return time.Since(s.Checked) > max(fresh, how.Pause) }) {
+	failed := m.readErrors()
+	needsHelp := func(s lists.Source) bool {
+		return s.Refused || failed.of(s) != "" || time.Since(s.Checked) > max(fresh, how.Pause)
+	}
+	if !slices.ContainsFunc(sources, needsHelp) {
 		if time.Since(last) > unusedLists {
 			return os.RemoveAll(m.AgentLists)
 		}
@@ -118,7 +122,11 @@ func (m *Machine) fetchLists(ctx context.Context, binary, socket string, sources
 		}
 	}
 	err = secreturl.Error(err)
-	return errors.Join(err, m.writeMissed(open), m.noteHeld(err, sources, open, began))
+	noted := errors.Join(m.writeMissed(open), m.noteHeld(err, sources, open, began))
+	if ctx.Err() != nil { // no source is at fault
+		return errors.Join(err, noted)
+	}
+	return errors.Join(err, noted, m.noteErrors(err, sources, open))
 }
 
 // ownLists describes the agent's own lists, if it has any.
@@ -147,7 +155,10 @@ func (m *Machine) lastRefresh() time.Time {
 	return info.ModTime()
 }
 
-func (m *Machine) mayChange() bool { return !m.Untouched && patchset.Writable(m.Path("usr")) == nil }
+// mayChange reports whether the agent may install packages. With dpkg, a hook can make /usr writable for that.
+func (m *Machine) mayChange() bool {
+	return !m.Untouched && (patchset.Writable(m.Path("usr")) == nil || patchset.Writable(m.Path("var/lib/dpkg")) == nil)
+}
 
 func allowed(s lists.Source, origins api.Origins) bool {
 	return slices.ContainsFunc(s.URLs, func(address string) bool {

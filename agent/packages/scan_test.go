@@ -232,3 +232,15 @@ func TestScanOfThisMachine(t *testing.T) {
 		require.Positive(t, u.Size, u.Name)
 	}
 }
+
+func TestScanNamesTheRepositoryThatDnfSkips(t *testing.T) {
+	inv := root(t, map[string]string{
+		"usr/bin/dnf":            "#!/bin/sh\ncase \"$*\" in *unavailable=0*--repo=fixes*) echo 'Error: no cache' >&2; exit 1 ;; *repoquery*) echo x86_64; esac\n",
+		"etc/yum.repos.d/a.repo": "[base]\nbaseurl=https://rpm.example.org/base\n[fixes]\nbaseurl=https://rpm.example.org/fixes\n",
+		"var/cache/dnf/base-0123456789abcdef/repodata/primary.xml.gz":  "",
+		"var/cache/dnf/fixes-0123456789abcdef/repodata/primary.xml.gz": "",
+	}).Scan(t.Context())
+	require.Equal(t, api.CaveatOldLists, inv.Caveat().Cause)
+	require.Regexp(t, "^fixes: .*Error: no cache", inv.Caveat().Reason)
+	require.Equal(t, api.SourceStatus{Name: "base"}, inv.SourceStatus[1])
+}

@@ -50,3 +50,8 @@ func (s *System) Containers(ctx context.Context, expected ...string) (map[string
 	}
 	return all, nil
 }
+
+// InContainer reports whether the machine says that it is a container itself.
+func (s *System) InContainer() bool {
+	return slices.ContainsFunc([]string{"run/systemd/container", "run/.containerenv", ".dockerenv"}, s.Exists)
+}

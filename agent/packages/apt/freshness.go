@@ -30,6 +30,9 @@ func (m *Manager) Lists(ctx context.Context) (all []lists.Source, err error) {
 		}
 		s, address := readList(f[1], f[2], codename), secreturl.Redact(resolve(f[0]))
 		s.Name, s.URLs, s.Fixed = nameOf(address, f[3], f[4]), []string{address}, lists.Snapshot.MatchString(address)
+		s.Root = rootOf(address, f[3])
+		configured := secreturl.Redact(f[0])
+		s.Mentions = []string{configured, rootOf(configured, f[3]) + " " + f[3] + " "}
 		i := slices.IndexFunc(all, func(o lists.Source) bool { return o.URLs[0] == address })
 		if i < 0 {
 			all = append(all, s)
@@ -43,6 +46,14 @@ func (m *Manager) Lists(ctx context.Context) (all []lists.Source, err error) {
 		}
 	}
 	return all, err
+}
+
+// rootOf returns the address in a source's line, from the directory of its index. The suite of a flat source is a path.
+func rootOf(address, suite string) string {
+	if root, _, ok := strings.Cut(address, "/dists/"); ok {
+		return root
+	}
+	return strings.TrimSuffix(strings.TrimSuffix(address, suite), "/")
 }
 
 // nameOf names a source by its host, its suite and the line that configures it. Its path may contain a token.
@@ -95,6 +106,8 @@ func readList(name, file, codename string) (s lists.Source) {
 	if err != nil { // apt uses a trusted source without an index
 		return lists.Source{Checked: checked(list)}
 	}
+	s.Publisher = release.Origin
+	s.Refused = hasRefused(index)
 	if !sources.OtherRelease(release.Origin, release.Codename, codename) {
 		s.Security = strings.Contains(strings.ToLower(release.Label+" "+release.Suite), "security")
 		s.NeedsSecurity = release.Origin == "Ubuntu" || (release.Origin == "Debian" && strings.HasSuffix(release.Suite, "stable") && release.Suite != "unstable")
@@ -110,6 +123,12 @@ func readList(name, file, codename string) (s lists.Source) {
 		s.Checked = checked(index)
 	}
 	return s
+}
+
+// hasRefused reports whether apt has left a successor of an index among its unfinished downloads.
+func hasRefused(index string) bool {
+	next := filepath.Join(filepath.Dir(index), "partial", filepath.Base(index))
+	return statusChanged(next).After(statusChanged(index))
 }
 
 func readRelease(path string) (*sources.Release, error) {

@@ -13,7 +13,12 @@ import (
 // Whatever a package manager prints, the parsed result can be sent, shown and approved.
 func FuzzParseApt(f *testing.F) {
 	f.Add("Inst libssl3:i386 [3.0.15-1~deb12u1] (3.0.17-1~deb12u2 Debian-Security:12/oldstable-security [i386]) []\nInst ../evil [1] (2 Debian:12 [amd64])\n")
+	f.Add("E: Failed to fetch http://deb.example.org/a_1%2b_all.deb  401  Unauthorized\n")
 	f.Fuzz(func(t *testing.T, output string) {
+		for _, reason := range refusedFiles(output) {
+			require.NotContains(t, reason, "\n")
+			require.Error(t, updateError(output))
+		}
 		known := map[string]policy{}
 		parsePolicy(output, known)
 		for _, p := range known {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -52,20 +53,36 @@ func (m *Manager) Refresh(ctx context.Context, binary, socket string) error {
 	if err := (Transport{Binary: binary, Socket: socket, Own: own.methods}).Write(filepath.Join(m.ListsDir, dirMethods)); err != nil {
 		return err
 	}
+	if err := followRenamed(own.lists[0], filepath.Join(m.ListsDir, dirLists)); err != nil {
+		return fmt.Errorf("take over a renamed source: %w", err)
+	}
 	var b strings.Builder
 	own.writeListsConfig(&b, m.ListsDir)
 	config := filepath.Join(m.ListsDir, fileConfig)
 	if err := durable.WriteFile(config, []byte(b.String()), 0o644); err != nil {
 		return err
 	}
-	output, problem := &process.Tail{Keep: maxOutput}, &process.Tail{}
+	output, problem := &process.Tail{Keep: maxOutput}, &process.Tail{Keep: maxOutput}
 	err = process.Run(ctx, process.Command{
 		Argv: m.call("--config-file", config, "-o", "quiet=1", "update"), Env: env, Timeout: patchset.FetchTime, Out: output, Err: problem,
 	})
-	if err != nil {
-		err = fmt.Errorf("%w: %s", err, strings.TrimSpace(problem.String()))
+	return errors.Join(err, updateError(problem.String()), m.markConfirmed(ctx, hits(output.String()), err == nil))
+}
+
+// failure matches the lines in which an update says what has failed. Of a source that does not answer, or whose key has
+// expired, apt only warns.
+var failure = regexp.MustCompile(`(?m)^(E: |W: (Failed to fetch|GPG error|OpenPGP signature verification failed|An error occurred)).*`)
+
+// preamble matches the sentences before the cause of a wrong signature.
+var preamble = regexp.MustCompile(`An error occurred during .* will be used\. `)
+
+// updateError returns the failures in the standard error of an update, or nil.
+func updateError(output string) error {
+	lines := failure.FindAllString(output, -1)
+	if len(lines) == 0 {
+		return nil
 	}
-	return errors.Join(err, m.markConfirmed(ctx, hits(output.String()), err == nil))
+	return errors.New(preamble.ReplaceAllString(strings.Join(lines, "\n"), ""))
 }
 
 // hits returns the files that their sources have called unchanged, as the output of an update describes them.

@@ -2,8 +2,10 @@ package dnf
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 
 	"redflag/agent/packages/patchset"
@@ -18,6 +20,9 @@ func (m *Manager) Refresh(ctx context.Context, binary, socket string) error {
 			return err
 		}
 	}
+	if err := m.dropUnreadable(ctx); err != nil {
+		return err
+	}
 	options, err := m.pluginOptions(ctx, binary, socket)
 	if err != nil {
 		return err
@@ -25,9 +30,16 @@ func (m *Manager) Refresh(ctx context.Context, binary, socket string) error {
 	if m.isDnf5(ctx) {
 		options = append(options, "--setopt=persistdir="+filepath.Join(m.ListsDir, dirState))
 	}
-	_, err = process.Ask(ctx, process.Question{Argv: m.call(append(options, "--quiet", "--assumeno", "--refresh", "makecache")...), Timeout: patchset.FetchTime})
+	warnings := &process.Tail{}
+	_, err = process.Ask(ctx, process.Question{Argv: m.call(append(options, "--assumeno", "--refresh", "makecache")...), Timeout: patchset.FetchTime, Err: warnings})
+	if lines := failure.FindAllString(warnings.String(), -1); err == nil && len(lines) > 0 {
+		return errors.New(strings.Join(lines, "\n"))
+	}
 	return err
 }
+
+// failure matches the lines in which dnf 4 and dnf 5 say why they skip a repository. They succeed all the same.
+var failure = regexp.MustCompile(`(?m)^(Error: |Errors during |  - |>>> ).*`)
 
 // copyLists starts the agent's lists of a repository with those of the machine. The plugin fetches the kinds of
 // files that it finds there, and the copy has the keys that the machine trusts.

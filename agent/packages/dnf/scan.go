@@ -259,7 +259,7 @@ func parseDnf(r io.Reader) ([]api.PackageUpdate, error) {
 			return
 		}
 		out = append(out, api.PackageUpdate{
-			Name: fields[0][:dot], Candidate: fields[1], Arch: fields[0][dot+1:],
+			Name: fields[0][:dot], Candidate: fields[1], Arch: fields[0][dot+1:], Vendor: fields[2],
 			Security: strings.Contains(strings.ToLower(fields[2]), "security"),
 		})
 	})

@@ -4,6 +4,7 @@
 package lists
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -29,7 +30,21 @@ type Source struct {
 	NeedsSecurity bool
 	// Fixed says that it stays at one release or date, whatever the distribution publishes later.
 	Fixed bool
+
+	// Root is the address below which it has its packages, and Publisher the name that it shares with related sources.
+	Root, Publisher string
+	// Advisories says that it names the security updates among its packages.
+	Advisories bool
+
+	// Mentions are the words by which the package manager's errors refer to it.
+	Mentions []string
+	// Refused says that the package manager has fetched a newer index, and has not taken it.
+	Refused bool
+	// Error is why the package manager could not refresh or read the lists, in its own words.
+	Error string
 }
+
+func (s *Source) old(now time.Time) bool { return now.Sub(s.Checked) > api.EvidenceLife }
 
 // Snapshot matches the addresses at which distributions keep their past states.
 var Snapshot = regexp.MustCompile(`://(snapshots?|vault)\.|/vault/`)
@@ -47,8 +62,26 @@ func Oldest(all []Source) (at time.Time) {
 // Blind returns why a machine with these sources cannot see all security updates. supportEnd is zero
 // if its release names no end.
 func Blind(all []Source, supportEnd, now time.Time) api.Caveat {
+	c := outdated(all, supportEnd, now)
+	var reasons []string
+	for _, s := range all {
+		if s.Error != "" {
+			reasons = append(reasons, s.Name+": "+s.Error)
+		}
+	}
+	if len(reasons) == 0 {
+		return c
+	}
+	if c.Cause != "" {
+		reasons = slices.Insert(reasons, 0, c.Reason)
+	}
+	return api.Caveat{Cause: cmp.Or(c.Cause, api.CaveatOldLists), Reason: strings.Join(reasons, "; ")}
+}
+
+// outdated is Blind without the errors.
+func outdated(all []Source, supportEnd, now time.Time) api.Caveat {
 	missing := names(all, func(s Source) bool { return s.Checked.IsZero() })
-	old := names(all, func(s Source) bool { return now.Sub(s.Checked) > api.EvidenceLife })
+	old := names(all, func(s Source) bool { return s.old(now) })
 	fixed := names(all, func(s Source) bool { return s.Fixed })
 	security := slices.DeleteFunc(slices.Clone(all), func(s Source) bool { return !s.Security })
 	switch {

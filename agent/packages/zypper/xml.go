@@ -32,6 +32,9 @@ type solvable struct {
 	Arch    string `xml:"arch,attr"`
 	Edition string `xml:"edition,attr"`
 	Old     string `xml:"edition-old,attr"`
+	Source  struct {
+		Alias string `xml:"alias,attr"`
+	} `xml:"source"`
 }
 
 func parse(text string) (*answer, error) {
@@ -69,7 +72,7 @@ func (a *answer) changes() (out []api.PackageChange) {
 func (a *answer) updates() (out []api.PackageUpdate) {
 	for _, u := range a.Updates {
 		if u.Kind == kindPackage && valid(u.Name, u.Arch, u.Edition) {
-			out = append(out, api.PackageUpdate{Name: u.Name, Arch: u.Arch, Installed: u.Old, Candidate: u.Edition})
+			out = append(out, api.PackageUpdate{Name: u.Name, Arch: u.Arch, Installed: u.Old, Candidate: u.Edition, Vendor: u.Source.Alias})
 		}
 	}
 	return out
