@@ -148,7 +148,9 @@ func findOverdue(st *state.Machine, lacking map[string]time.Time, now time.Time)
 // scan counts only where the machine should scan by itself.
 func findBlind(st *state.Machine, now time.Time) (all []state.Finding) {
 	causes := map[string]api.CaveatCause{}
-	st.EachScan(func(id string, inv *api.Inventory, _ []*state.Patch) { causes[id] = inv.BlindAt(now).Cause })
+	st.EachScan(func(id string, inv *api.Inventory, patches []*state.Patch) {
+		causes[id] = blindCause(st, id, inv, patches, now)
+	})
 	var unscanned []*api.Agent
 	ids := map[api.CaveatCause][]string{}
 	for _, a := range st.AgentsOf(st.Selected(api.Selector{All: true})) {

@@ -108,6 +108,9 @@ func describeWith(st *state.Machine, e *state.Event, limit int, other map[api.Ev
 	if out.State != api.EventResolved && outlivesRollout(st, e) {
 		words.advice = outlivedAdvice
 	}
+	if e.Kind == api.EventSecurityUnknown {
+		words = withSource(st, &out, words)
+	}
 	words = cmp.Or(other[e.Kind], words)
 	words.advice = strings.ReplaceAll(words.advice, "{id}", idOf(e))
 	fill := placeholders(&e.Finding, slices.Sorted(slices.Values(out.Agents[:min(len(out.Agents), listedAgents)])))

@@ -196,8 +196,8 @@ func (a *Approval) lookUp(d *Draft) {
 		if len(a.updates) > 0 && a.updates[len(a.updates)-1].is(hint) { // for another variant of the architecture
 			continue
 		}
-		// Only the nodes read changelogs. As with CVEs, their answer selects a package but not its file.
-		u.Security = a.offered.security(found[0], hint.Security, u.pending.Installed)
+		// Only the nodes read changelogs and settings. As with CVEs, their answer selects a package but not its file.
+		u.Security = u.pending.SecuritySource || a.offered.security(found[0], hint.Security, u.pending.Installed)
 		if u.pending.FixesCVE && !u.Security {
 			u.Security, d.ByChangelog = true, append(d.ByChangelog, hint.Name)
 		}

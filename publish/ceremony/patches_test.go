@@ -288,6 +288,12 @@ func TestSecuritySelectsTheFixOfACVE(t *testing.T) {
 	require.Equal(t, []string{"claimed"}, d.NoFix)
 	require.Equal(t, []string{"unread"}, d.Unsure)
 	require.Equal(t, []string{"fetch"}, d.ByChangelog)
+
+	n.draft.Pending[4].SecuritySource = true
+	d, err = a.Draft(t.Context())
+	require.NoError(t, err)
+	require.Len(t, d.Set.Packages, len(names)+1)
+	require.Empty(t, d.Unsure)
 }
 
 func TestApprovalKeepsLittleOfALargeSource(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/consensus/state"
 	"redflag/internal/sources"
 	"redflag/internal/sources/changelog"
 	"redflag/node/observed"
@@ -183,4 +184,16 @@ func TestFailedOffersExpireEarly(t *testing.T) {
 		require.Len(t, known, 2-i)
 		require.Contains(t, known, "vendor")
 	}
+}
+
+func TestVendorsChangelogWithoutACVEProvesNothing(t *testing.T) {
+	f := newFleet(t, map[string]*changelog.Log{"silent": logOf(api.PackageRPM), "frank": logOf(api.PackageRPM, cve)})
+	silent, frank := f.dnf("berlin", "silent"), f.dnf("paris", "frank")
+	f.readAll()
+	pending := []*state.Patch{{PackageUpdate: libone}}
+	require.Zero(t, f.Caveat(t.Context(), silent, pending))
+	pending[0].Vendor = "rpm.example.org"
+	want := api.Caveat{Cause: api.CaveatUnjudged, Reason: "these may be security updates: libone from rpm.example.org"}
+	require.Equal(t, want, f.Caveat(t.Context(), silent, pending))
+	require.Zero(t, f.Caveat(t.Context(), frank, pending), "it is known to be one")
 }

@@ -3,9 +3,13 @@ package advisories
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
+	"strings"
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/text"
 )
 
 // Caveat is inv.Caveat, and also reports pending updates that may be security updates without anybody knowing.
@@ -13,6 +17,9 @@ func (a *Advisories) Caveat(ctx context.Context, inv *api.Inventory, patches []*
 	c := inv.Caveat()
 	if c.Cause != "" {
 		return c
+	}
+	if names := a.unjudged(ctx, inv, patches); names != "" {
+		return api.Caveat{Cause: api.CaveatUnjudged, Reason: "these may be security updates: " + names}
 	}
 	listed := 0
 	for _, p := range patches {
@@ -30,6 +37,30 @@ func (a *Advisories) Caveat(ctx context.Context, inv *api.Inventory, patches []*
 		return api.Caveat{Cause: api.CaveatUnread, Reason: fmt.Sprintf("the scan lists only %d of %d pending updates", listed, inv.Pending)}
 	}
 	return c
+}
+
+// maxNamed is the number of packages that a reason names for one source.
+const maxNamed = 3
+
+// unjudged names, by source, the updates that only a changelog could mark as security updates, and that it does not mark.
+// That proves nothing: most vendors name no CVEs there.
+func (a *Advisories) unjudged(ctx context.Context, inv *api.Inventory, patches []*state.Patch) string {
+	byVendor := map[string][]string{}
+	for _, p := range patches {
+		if p.Vendor == "" {
+			continue
+		}
+		if security, _ := a.Security(ctx, inv, &p.PackageUpdate); !security {
+			byVendor[p.Vendor] = append(byVendor[p.Vendor], p.Name)
+		}
+	}
+	var parts []string
+	for _, vendor := range slices.Sorted(maps.Keys(byVendor)) {
+		names := byVendor[vendor]
+		slices.Sort(names)
+		parts = append(parts, text.Some(names, len(names), maxNamed)+" from "+vendor)
+	}
+	return strings.Join(parts, "; ")
 }
 
 // Changes returns a number that grows whenever the nodes have read an update, or have failed to.

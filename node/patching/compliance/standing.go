@@ -132,7 +132,8 @@ func (s *standing) restartAt(at int64) int64 {
 // outdatedBy reports whether a scan has to be noted: it is new, or the nodes have read its changelogs since.
 func (s *standing) outdatedBy(sc *scan, now int64) bool {
 	sp := s.spellAt(now)
-	return sc.stamp != s.Scan || (sp.Cause == api.CaveatUnread && sc.caveat != sp.Caveat)
+	changelogsDecide := sp.Cause == api.CaveatUnread || sp.Cause == api.CaveatUnjudged
+	return sc.stamp != s.Scan || (changelogsDecide && sc.caveat != sp.Caveat)
 }
 
 // scan holds the relevant parts of a machine's last scan.

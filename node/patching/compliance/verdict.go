@@ -151,7 +151,7 @@ func (m *machine) caveat(at int64) api.Caveat {
 		return sp.Caveat
 	case len(kept) > 0:
 		return api.Caveat{Cause: api.CaveatKeptBack, Reason: someOf(kept)}
-	case sp.Cause == api.CaveatRestart:
+	case sp.Cause == api.CaveatRestart, sp.Cause == api.CaveatUnjudged:
 		return sp.Caveat
 	case packages > len(accepted):
 	case sp.Cause != "":

@@ -116,7 +116,7 @@ func (p *PatchSets) make(ctx context.Context, req api.PatchDraftRequest, sha512 
 	out.Failed = lacks.failed
 	out.Blind = lacks.blind
 	out.SelfUpgrading = lacks.selfUpgrading
-	lacks.judge(ctx, p.Advisories)
+	lacks.judge(ctx, p.Advisories, p.Replica.State().Settings().SecuritySources())
 	for _, u := range lacks.sorted() {
 		if len(u.suppliers) == 0 || u.gone {
 			if u.gone || u.local || fromSkipped(u, out.Set.Skipped) {

@@ -81,7 +81,7 @@ type update struct {
 	// variants has the files for other variants of the architecture.
 	variants map[string]api.Content
 	local    bool // a scan names no file for it, as for one on the machine's own disk
-	unsure   bool // its changelog is not fully known
+	unsure   bool // its source marks no security updates, or its changelog is not fully known
 	gone     bool // its source has dropped the file, and no node has it
 	// unserved means that no running set brings it to one of the machines.
 	unserved bool
@@ -194,16 +194,22 @@ func (l *lacking) add(id, region string, inv *api.Inventory, patches []*state.Pa
 // judge marks the security updates by the files that the sources offer, and not by those that scans name. If the
 // package lists do not say what an update needs, a machine's new packages count too, as they do in a scan that
 // finds a security update.
-func (l *lacking) judge(ctx context.Context, known *advisories.Advisories) {
+// securitySources is api.SettingSecuritySources.
+func (l *lacking) judge(ctx context.Context, known *advisories.Advisories, securitySources []string) {
 	for _, u := range l.updates {
 		if len(u.suppliers) == 0 {
 			continue
 		}
+		bySource := slices.ContainsFunc(u.suppliers, func(i api.PackageIndex) bool { return sources.Below(i.URL, securitySources...) })
 		offered := api.PackageUpdate{Name: u.Name, Arch: u.Arch, Candidate: u.Candidate, SHA256: u.file.SHA256}
 		for offered.Installed = range u.from {
 			found, security := known.FindOffered(ctx, u.suppliers, &offered)
+			u.SecuritySource = bySource // a new package comes only with an update that needs it
+			security = security || bySource
 			u.from[offered.Installed] = security
-			u.Security, u.FixesCVE, u.unsure = u.Security || security, u.FixesCVE || found.FixesCVE(), u.unsure || found.Incomplete != ""
+			u.Security = u.Security || security
+			u.FixesCVE = u.FixesCVE || found.FixesCVE()
+			u.unsure = u.unsure || found.Incomplete != ""
 		}
 	}
 	for _, more := range l.additions {
@@ -251,6 +257,7 @@ func (l *lacking) byUse(a, b string) int {
 func (u *update) count(region, system string, lacks *state.Patch) {
 	u.systems = some(u.systems, system)
 	u.Security = u.Security || lacks.Security
+	u.unsure = u.unsure || lacks.Vendor != ""
 	if !lacks.New() {
 		u.from[lacks.Installed] = false
 		u.PatchPending.Installed = some(u.PatchPending.Installed, lacks.Installed)

@@ -39,12 +39,18 @@ func TestDraftKnowsWhatChangelogsSay(t *testing.T) {
 	for _, u := range inv.Updates {
 		lacks.offer(index, sources.Offer{Name: u.Name, Version: "2", File: api.Content{SHA256: u.SHA256}})
 	}
-	lacks.judge(t.Context(), p.Advisories)
+	lacks.judge(t.Context(), p.Advisories, nil)
 	var got [][3]bool
 	for _, u := range lacks.sorted() {
 		got = append(got, [3]bool{u.Security, u.FixesCVE, u.unsure})
 	}
 	require.Equal(t, [][3]bool{{true, true, false}, {false, false, true}, {false, false, true}}, got)
+
+	blank := lacks.sorted()[2]
+	lacks.judge(t.Context(), p.Advisories, []string{"a-lab"})
+	require.False(t, blank.Security || blank.SecuritySource)
+	lacks.judge(t.Context(), p.Advisories, []string{"deb"})
+	require.True(t, blank.Security && blank.SecuritySource)
 }
 
 func TestEachVariantKeepsItsFile(t *testing.T) {

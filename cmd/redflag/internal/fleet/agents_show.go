@@ -185,6 +185,9 @@ func showInventory(id string, inv *api.Inventory, line func(name, value string))
 		text = "unknown, because no scan has succeeded"
 	}
 	line("packages", text)
+	for _, s := range inv.SourceStatus {
+		line("source", s.Name+": "+cmp.Or(s.Error, "refreshed"))
+	}
 	line("upgraded by", inv.SelfUpgrades)
 	line("problem", inv.Problem)
 	if c := inv.Blind; c.Cause != "" {

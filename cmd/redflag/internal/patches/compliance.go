@@ -91,11 +91,12 @@ var remedies = map[api.CaveatCause]string{
 	api.CaveatNoScan:      "redflag rollout create --kind scan --to all",
 	api.CaveatScanFailed:  "repair the package manager, and scan again",
 	api.CaveatNoSource:    "add the package source, and scan again",
-	api.CaveatOldLists:    "repair or remove a source that does not answer; agents refresh the others after: redflag mirror origins --allow-all",
+	api.CaveatOldLists:    "repair or remove a source with an error (apt-get update --allow-releaseinfo-change accepts a new name), and scan again; agents refresh the others after: redflag mirror origins --allow-all",
 	api.CaveatHeldLists:   "raise site.monthly_limit, or pass it once: redflag rollout create --kind scan --urgent --to agent:NAME",
 	api.CaveatFixed:       "point the machine at the current release",
 	api.CaveatUnsupported: "upgrade to a supported release",
 	api.CaveatUnread:      "install the update, or let the nodes read it: redflag mirror origins",
+	api.CaveatUnjudged:    "install them, or count all updates of these sources as security updates, and scan again: redflag settings set patches.security_sources=SOURCE,SOURCE",
 	api.CaveatKeptBack:    "remove the obstacle, or see redflag patches accept --help",
 	api.CaveatRestart:     "restart, and scan again",
 }

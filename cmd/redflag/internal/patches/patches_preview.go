@@ -76,7 +76,7 @@ func (p *preview) printNotes(cmd *cobra.Command) {
 		{all(p.NoFile), "left out, because its package source is left out or on a machine's own disk: %s", "repair that source, or serve it over HTTP"},
 		{all(p.Unknown), "left out, because no package source of the set has it: %s", "if no source is left out, ask another node with --server, and check this one"},
 		{someOf(p.NoFix), "a scan calls it a security update, and no package source of the set does: %s", "to approve it anyway, use --only without --security"},
-		{someOf(p.Unsure), "left out, but may be a security update, because its changelog is not fully known: %s", "redflag patches says why; to approve it, use --only without --security"},
+		{someOf(p.Unsure), "left out, but may be a security update, because its source marks none or its changelog is not fully known: %s", "to approve it, add its source to the setting patches.security_sources, or use --only without --security"},
 		{someOf(p.Failed), "the last scan failed on %s, which may lack other updates", "redflag patches --by machine says why"},
 		{someOf(p.Blind), "these machines may lack updates that their scans do not show: %s", "redflag patches --by machine says why"},
 		{someOf(p.SelfUpgrading), "automatic updates install versions other than the approved ones on %s", "switch them off there; redflag agents show names the program"},

@@ -102,6 +102,7 @@ function Scan({ agent }: { agent: Agent }) {
       <Facts rows={[
         ['System', `${i.os.name ?? 'unknown'}${i.os.kernel === undefined ? '' : `, kernel ${i.os.kernel}`}`],
         ['Updates', <span key="u"><Missing agent={agent} />{i.problem && `: ${i.problem}`}</span>],
+        ...(i.source_status ? [['Package sources', i.source_status.map((s) => <div key={s.name}>{s.name}: {s.error ?? 'refreshed'}</div>)] as [string, ReactNode]] : []),
         ...(i.reboot ? [['Should restart', i.reboot] as [string, ReactNode]] : []),
         ...(i.services?.length ? [['Services with replaced code', i.services.join(', ')] as [string, ReactNode]] : []),
         ...(i.services_unknown ? [['Not examined', 'whether services run replaced code; that takes an agent with --system'] as [string, ReactNode]] : []),

@@ -1,0 +1,51 @@
+package events
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"redflag/api"
+	"redflag/consensus/state"
+)
+
+// unjudgedGrace lets a daily policy install an update that nobody can judge before it becomes an event.
+const unjudgedGrace = 24 * time.Hour
+
+// blindCause returns why a machine may lack security updates without anybody knowing, or "".
+func blindCause(st *state.Machine, agent string, inv *api.Inventory, patches []*state.Patch, now time.Time) api.CaveatCause {
+	cause := inv.BlindAt(now).Cause
+	if cause != "" || !slices.ContainsFunc(patches, func(p *state.Patch) bool { return p.Vendor != "" }) {
+		return cause
+	}
+	a, _, _ := st.Member(agent)
+	old := slices.ContainsFunc(patches, func(p *state.Patch) bool { return p.Vendor != "" && now.Sub(p.Since) > unjudgedGrace })
+	if old || IsUnresolved(st, api.EventSecurityUnknown, a.Region+"/"+string(api.CaveatUnjudged)) { // a newer version resolves nothing
+		return api.CaveatUnjudged
+	}
+	return ""
+}
+
+// withSource adds to the words of an api.EventSecurityUnknown the source that is at fault on one of its machines, and
+// the remedy. The advice quotes nothing from the scan, because people paste it into a shell.
+func withSource(st *state.Machine, e *api.FleetEvent, words wording) wording {
+	if e.State == api.EventResolved || len(e.Agents) == 0 {
+		return words
+	}
+	inv, _ := st.Inventory(e.Agents[0])
+	_, cause, _ := strings.Cut(e.Subject, "/")
+	failed := slices.IndexFunc(inv.SourceStatus, func(s api.SourceStatus) bool { return s.Error != "" })
+	unjudged := slices.IndexFunc(inv.Updates, func(u api.PackageUpdate) bool { return u.Vendor != "" })
+	switch {
+	case cause == string(api.CaveatOldLists) && failed >= 0:
+		s := inv.SourceStatus[failed]
+		words.summary += "; on " + e.Agents[0] + ", the source " + s.Name + ": " + s.Error
+		words.advice = "repair or remove the source on the machines (install its new key, or accept its new name with " +
+			"apt-get update --allow-releaseinfo-change), and scan again; " + words.advice
+	case cause == string(api.CaveatUnjudged) && unjudged >= 0:
+		u := inv.Updates[unjudged]
+		words.summary += "; " + u.Vendor + " does not say whether its update of " + u.Name + " is one"
+		words.advice = "install the updates, or add the source to the setting " + string(api.SettingSecuritySources) + "; " + words.advice
+	}
+	return words
+}
