@@ -65,7 +65,7 @@ func (m *Machine) KeepListsIn(dir string) {
 	m.AgentLists, m.refreshing = dir, make(chan struct{}, 1)
 }
 
-// Refresh fetches the agent's own lists if those of the machine are old, missing, refused or left to the agent, and the last refresh is
+// Refresh fetches the agent's own lists if those of the machine are old, missing, failing or left to the agent, and the last refresh is
 // longer ago than the pause, or has failed. It does so only if the agent may change the system, and the nodes may fetch from one of the sources:
 // else each machine would pay for a copy.
 func (m *Machine) Refresh(ctx context.Context, how Refresh) error {
@@ -86,7 +86,7 @@ func (m *Machine) Refresh(ctx context.Context, how Refresh) error {
 	}
 	failed := m.readErrors()
 	needsHelp := func(s lists.Source) bool {
-		return s.Refused || failed.of(s) != "" || time.Since(s.Checked) > max(fresh, how.Pause)
+		return s.Missed || failed.of(s) != "" || time.Since(s.Checked) > max(fresh, how.Pause)
 	}
 	if !slices.ContainsFunc(sources, needsHelp) {
 		if time.Since(last) > unusedLists {

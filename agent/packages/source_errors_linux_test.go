@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"os/exec"
 	"path"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -56,4 +58,20 @@ func TestRenamedSourceFailsUntilTheMachineAcceptsIt(t *testing.T) {
 	inv = m.Scan(t.Context())
 	require.Empty(t, inv.SourceStatus[0].Error)
 	require.Equal(t, "3", inv.Updates[0].Candidate)
+}
+
+func TestListsShowWhatTheMachinesTimerHasMissed(t *testing.T) {
+	t.Parallel()
+	source := apttest.Source(t, "Origin: Test", "tool 1")
+	box := apttest.NewMachine(t, []string{source}, "tool 1")
+	box.Update()
+	sources, err := Of(box.System).Manager().Lists(t.Context())
+	require.NoError(t, err)
+	require.False(t, sources[0].Missed)
+
+	nextDay := time.Now().Add(24 * time.Hour)
+	require.NoError(t, os.Chtimes(box.Path("var/lib/apt/lists/partial"), nextDay, nextDay))
+	sources, err = Of(box.System).Manager().Lists(t.Context())
+	require.NoError(t, err)
+	require.True(t, sources[0].Missed)
 }

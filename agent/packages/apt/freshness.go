@@ -107,7 +107,7 @@ func readList(name, file, codename string) (s lists.Source) {
 		return lists.Source{Checked: checked(list)}
 	}
 	s.Publisher = release.Origin
-	s.Refused = hasRefused(index)
+	s.Missed = missed(index)
 	if !sources.OtherRelease(release.Origin, release.Codename, codename) {
 		s.Security = strings.Contains(strings.ToLower(release.Label+" "+release.Suite), "security")
 		s.NeedsSecurity = release.Origin == "Ubuntu" || (release.Origin == "Debian" && strings.HasSuffix(release.Suite, "stable") && release.Suite != "unstable")
@@ -123,12 +123,6 @@ func readList(name, file, codename string) (s lists.Source) {
 		s.Checked = checked(index)
 	}
 	return s
-}
-
-// hasRefused reports whether apt has left a successor of an index among its unfinished downloads.
-func hasRefused(index string) bool {
-	next := filepath.Join(filepath.Dir(index), "partial", filepath.Base(index))
-	return statusChanged(next).After(statusChanged(index))
 }
 
 func readRelease(path string) (*sources.Release, error) {
@@ -149,4 +143,10 @@ func checked(path string) time.Time {
 		return partial.ModTime()
 	}
 	return at
+}
+
+// missed reports whether the last update has not confirmed an index. See checked.
+func missed(index string) bool {
+	partial, err := os.Stat(filepath.Join(filepath.Dir(index), "partial"))
+	return err == nil && partial.ModTime().Sub(statusChanged(index)) > longestUpdate
 }

@@ -38,8 +38,8 @@ type Source struct {
 
 	// Mentions are the words by which the package manager's errors refer to it.
 	Mentions []string
-	// Refused says that the package manager has fetched a newer index, and has not taken it.
-	Refused bool
+	// Missed says that the package manager has run a refresh since Checked, so that has failed for this source.
+	Missed bool
 	// Error is why the package manager could not refresh or read the lists, in its own words.
 	Error string
 }
