@@ -26,8 +26,11 @@ import (
 const (
 	arch = "amd64"
 	// sourceURL is the package source of all machines. Nothing answers there before Fleet.Serve.
-	sourceURL = "http://" + sourceIP + "/debian"
-	sourceIP  = "127.72.9.1"
+	sourceURL = "http://" + SourceIP + "/debian"
+	// SourceIP is the host of that source.
+	SourceIP = "127.72.9.1"
+	// VendorIP is the host of a second source, from which the node may not fetch. See Source.UseVendor.
+	VendorIP = "127.72.9.2"
 	// commonIndex is that of the sets of Fleet.Publish. Machines of all releases have it.
 	commonIndex = sourceURL + "/InRelease"
 	// byCommand is the option of a plan that a command has asked for. Any other plan undoes a failed install.
@@ -67,8 +70,8 @@ func (*manager) Unfinished(context.Context) (broken, waiting []api.PackageChange
 	return nil, nil, nil
 }
 
-func (*manager) Lists(context.Context) ([]lists.Source, error) {
-	return []lists.Source{{Name: "main", URLs: []string{sourceURL}, Checked: time.Now(), Security: true}}, nil
+func (m *manager) Lists(context.Context) ([]lists.Source, error) {
+	return []lists.Source{{Name: "main", URLs: []string{sourceURL}, Checked: time.Now(), Security: true, Error: m.fleet.sourceTrouble().rejected}}, nil
 }
 
 func (m *manager) RebootReason(context.Context) *string {

@@ -36,6 +36,13 @@ type Source struct {
 	// The lock of the fleet guards these.
 	versions map[string]string // by package
 	files    map[string][]byte // by the path below sourceURL
+	trouble  sourceTrouble
+}
+
+// sourceTrouble is what Reject and UseVendor have set.
+type sourceTrouble struct {
+	rejected string
+	vendor   bool
 }
 
 // Serve starts the package source, with the packages that machines have at first, and lets the node fetch from it.
@@ -53,12 +60,12 @@ func (f *Fleet) Serve() *Source {
 		base.Packages = append(base.Packages, Package{name, version})
 	}
 	s.Release(base)
-	ln, err := f.Net.Host(sourceIP).Listen(t.Context(), &net.ListenConfig{}, "tcp", sourceIP+":80")
+	ln, err := f.Net.Host(SourceIP).Listen(t.Context(), &net.ListenConfig{}, "tcp", SourceIP+":80")
 	require.NoError(t, err)
 	server := &http.Server{Handler: s, ReadHeaderTimeout: time.Minute}
 	go func() { _ = server.Serve(ln) }()
 	t.Cleanup(func() { _ = server.Close() })
-	f.Set("", api.SettingMirrorOrigins, sourceIP)
+	f.Set("", api.SettingMirrorOrigins, SourceIP)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.source = s
@@ -78,6 +85,29 @@ func (s *Source) Release(r *Release) {
 		}
 		s.write(release)
 	}
+}
+
+// Reject makes the package managers refuse the source's index with an error, so that they find no updates. "" ends that.
+func (s *Source) Reject(why string) {
+	s.fleet.mu.Lock()
+	defer s.fleet.mu.Unlock()
+	s.trouble.rejected = why
+}
+
+// UseVendor gives all machines a second source at VendorIP, or takes it away.
+func (s *Source) UseVendor(use bool) {
+	s.fleet.mu.Lock()
+	defer s.fleet.mu.Unlock()
+	s.trouble.vendor = use
+}
+
+func (f *Fleet) sourceTrouble() sourceTrouble {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.source == nil {
+		return sourceTrouble{}
+	}
+	return f.source.trouble
 }
 
 // write writes the files of a release. The caller holds the lock.
@@ -126,10 +156,17 @@ func (m *manager) Indexes(context.Context) ([]api.PackageIndex, error) {
 	if m.fleet.offered() == nil {
 		return nil, nil
 	}
-	return []api.PackageIndex{{URL: indexURL(m.Record().Source), Lists: []string{listName}}}, nil
+	all := []api.PackageIndex{{URL: indexURL(m.Record().Source), Lists: []string{listName}}}
+	if m.fleet.sourceTrouble().vendor {
+		all = append(all, api.PackageIndex{URL: "http://" + VendorIP + "/dists/stable/InRelease", Lists: []string{listName}})
+	}
+	return all, nil
 }
 
 func (m *manager) Updates(context.Context) (all []api.PackageUpdate, _ error) {
+	if m.fleet.sourceTrouble().rejected != "" {
+		return nil, nil
+	}
 	r, offered := m.Record(), m.fleet.offered()
 	for _, name := range slices.Sorted(maps.Keys(offered)) {
 		candidate := r.Source.Version(offered[name])

@@ -74,12 +74,16 @@ func policyWords(st *state.Machine, e *state.Event) wording {
 		summary = "policy {subject} has not run for its date {time}"
 	}
 	if e.Part != "" {
-		return wording{summary + ": the credential of {part} has expired or is revoked", credentialAdvice + forget}
+		return wording{summary + ": the credential of {part} has expired or is revoked", lockedOutAdvice(st, e.Part) + forget}
 	}
 	return wording{summary + ": its timer is off, or does not reach the cluster", timerAdvice + forget}
 }
 
-const (
-	timerAdvice      = "on the timer's machine: systemctl enable --now redflag-patches.timer, and read journalctl -u redflag-patches"
-	credentialAdvice = "extend a yearly credential with redflag keys renew, or give the timer a new one"
-)
+const timerAdvice = "on the timer's machine: systemctl enable --now redflag-patches.timer, and read journalctl -u redflag-patches"
+
+func lockedOutAdvice(st *state.Machine, id string) string {
+	if o, ok := st.Operator(id); ok && o.RevokedAt.IsZero() {
+		return CredentialAdvice(&o.Operator)
+	}
+	return "give the timer a new credential: redflag operator create NAME --role operator --ttl 1y --out FILE"
+}

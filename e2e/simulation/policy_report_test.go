@@ -1,0 +1,67 @@
+package simulation
+
+import (
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+	"redflag/e2e/simtest"
+)
+
+func (r *timer) reported() (all []api.PolicyStatus) {
+	r.Node.Do(http.MethodGet, "/v1/policies", nil, &all)
+	return all
+}
+
+// fails requires a run to fail with a text.
+func (r *timer) fails(text string, flags ...string) {
+	r.T.Helper()
+	output, ok := r.fire(flags...)
+	require.False(r.T, ok, output)
+	require.Contains(r.T, output, text)
+}
+
+// TestClusterKnowsAPolicy follows a policy through a mistyped label, a mistyped key, and a source that is left out.
+func TestClusterKnowsAPolicy(t *testing.T) {
+	withTimer(t, func(r *timer) {
+		t := r.T
+		scan := func() { r.person("rollout", "create", "--kind", "scan", "--to", "all", "--watch") }
+		health := func() string {
+			time.Sleep(10 * time.Minute)
+			_, output, _ := r.Type("health")
+			return output
+		}
+		const when = "name: monthly\nwhen: second tuesday\nscan: false\n"
+		r.source.UseVendor(true)
+		r.offer("openssl=2")
+		scan()
+
+		r.policy("shops", when+"wave: label:ring=canery")
+		r.fails("label:ring=canery", "--dry-run")
+		require.Empty(t, r.reported())
+		r.fails("label:ring=canery")
+		require.Contains(t, health(), "policy monthly has failed: no agent of the rollout has label:ring=canery")
+
+		r.policy("shops", when+"wav: label:ring=canary")
+		r.fails("this key is not known")
+		require.Regexp(t, `monthly: .*wav: this key is not known`, r.person("upcoming"))
+
+		r.policy("shops", when+"wave: label:ring=canary")
+		r.says("approved 2034-12-12-monthly")
+		r.says("nothing is due")
+		before := r.reported()
+		require.Contains(t, health(), "policy monthly is incomplete: the source http://"+simtest.VendorIP)
+		require.NotContains(t, r.unresolved(), "policy_failed monthly")
+		r.says("nothing is due")
+		require.Equal(t, before, r.reported(), "a run without news sends no report")
+		require.Regexp(t, `monthly +all .* rolled out 2034-12-12-monthly +\w+ 2035-01-0`, r.person("upcoming"))
+
+		r.source.UseVendor(false)
+		scan()
+		r.says("nothing is due")
+		require.NotContains(t, health(), "policy monthly")
+	})
+}
