@@ -79,11 +79,12 @@ func TestPatchDayOnSUSE(t *testing.T) {
 	paid.RequireToken("another")
 	r.Must("touch -d '90 days ago' /var/cache/zypp/raw/*/repodata/*")
 	r.Scan() // its refresh fails
-	failed := r.RollOut("patches", "2029.7")
-	r.WantState("failed", failed)
-	require.Contains(t, failed.Failure.Message, "403")
+	kept := r.RollOut("patches", "2029.7")
+	r.WantState("kept_back", kept)
+	reason := kept.Log.Patches.Kept[0].Reason
+	require.Contains(t, reason, "403")
 
-	for _, text := range []string{shown, approved, failed.Failure.Message, r.Read("/var/log/agent.log"), r.Run("agents", "show", r.Agent, "--json"), r.Run("logs", "--json")} {
+	for _, text := range []string{shown, approved, reason, r.Read("/var/log/agent.log"), r.Run("agents", "show", r.Agent, "--json"), r.Run("logs", "--json")} {
 		require.NotContains(t, text, token)
 	}
 	onNode := func(text string) string { return r.Mesh.Sh("grep -rlsF " + text + " " + r.Dir + " || :") }
