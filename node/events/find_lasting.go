@@ -73,6 +73,9 @@ func stillBlind(st *state.Machine, found []state.Finding, now time.Time) []state
 			current = decode(found[i].Agents)
 		}
 		unproved := withoutGoodScan(st, roaring.AndNot(decode(e.Agents), current), now)
+		if api.CaveatCause(cause) == api.CaveatUnjudged { // any other cause hides it
+			unproved.Or(withUnjudged(st, roaring.AndNot(decode(e.Agents), current)))
+		}
 		switch {
 		case unproved.IsEmpty():
 		case i >= 0:

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/RoaringBitmap/roaring/v2"
+
 	"redflag/api"
 	"redflag/consensus/state"
 )
@@ -26,6 +28,19 @@ func blindCause(st *state.Machine, agent string, inv *api.Inventory, patches []*
 	return ""
 }
 
+func isUnjudged(u api.PackageUpdate) bool { return u.Vendor != "" }
+
+// withUnjudged returns those of some agents that lack an update which its source does not judge.
+func withUnjudged(st *state.Machine, agents *roaring.Bitmap) *roaring.Bitmap {
+	out := roaring.New()
+	for ordinal, a := range st.AgentsOf(agents) {
+		if inv, _ := st.Inventory(a.ID); slices.ContainsFunc(inv.Updates, isUnjudged) {
+			out.Add(ordinal)
+		}
+	}
+	return out
+}
+
 // withSource adds to the words of an api.EventSecurityUnknown the source that is at fault on one of its machines, and
 // the remedy. The advice quotes nothing from the scan, because people paste it into a shell.
 func withSource(st *state.Machine, e *api.FleetEvent, words wording) wording {
@@ -35,7 +50,7 @@ func withSource(st *state.Machine, e *api.FleetEvent, words wording) wording {
 	inv, _ := st.Inventory(e.Agents[0])
 	_, cause, _ := strings.Cut(e.Subject, "/")
 	failed := slices.IndexFunc(inv.SourceStatus, func(s api.SourceStatus) bool { return s.Error != "" })
-	unjudged := slices.IndexFunc(inv.Updates, func(u api.PackageUpdate) bool { return u.Vendor != "" })
+	unjudged := slices.IndexFunc(inv.Updates, isUnjudged)
 	switch {
 	case cause == string(api.CaveatOldLists) && failed >= 0:
 		s := inv.SourceStatus[failed]
