@@ -2,7 +2,7 @@ package events
 
 import (
 	"cmp"
-	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -51,23 +51,27 @@ func lockedOut(st *state.Machine, id string, now time.Time) string {
 	return ""
 }
 
-// hasNewCause reports whether the event of a policy is announced again for another cause. That happens at most daily,
-// because the text of one error can differ in each run.
-func hasNewCause(last *state.Event, f *state.Finding, calm time.Time) bool {
-	return slices.Contains(PolicyKinds, f.Kind) && f.Part != last.Part && last.ChangedAt.Before(calm.Add(-24*time.Hour))
+// varying matches what can differ in each run that has the same error: times, counts, ports and IDs.
+var varying = regexp.MustCompile(`\w*\d\w*`)
+
+// hasNewCause reports whether the event of a policy is announced again, because it now has another cause.
+func hasNewCause(last *state.Event, f *state.Finding) bool {
+	if !slices.Contains(PolicyKinds, f.Kind) || f.Part == "" { // a renewed credential only waits for the next run
+		return false
+	}
+	return varying.ReplaceAllString(f.Part, "0") != varying.ReplaceAllString(last.Part, "0")
 }
 
 // policyWords returns the wording of a policy's event. The remedy of a run's problem is in the last report.
 func policyWords(st *state.Machine, e *state.Event) wording {
 	const readLog = "see why on the timer's machine: journalctl -u redflag-patches"
-	forget := fmt.Sprint("; if you have removed the policy: redflag events resolve ", e.ID)
+	const forget = "; if you have removed the policy: redflag events resolve {id}"
 	name, missed := strings.CutSuffix(e.Subject, missedDate)
-	switch e.Kind {
-	case api.EventPolicyFailed:
+	if e.Kind == api.EventPolicyFailed {
 		return wording{"policy {subject} has failed: {part}", cmp.Or(st.PolicyReport(name).Failure.Hint, readLog) + forget}
-	case api.EventPolicyIncomplete:
+	}
+	if e.Kind == api.EventPolicyIncomplete {
 		return wording{"policy {subject} is incomplete: {part}", cmp.Or(st.PolicyReport(name).LeftOut.Hint, readLog)}
-	default:
 	}
 	summary := "policy {subject} has not run since {time}"
 	if missed {

@@ -30,8 +30,10 @@ func TestFailedPolicyIsToldWithItsCause(t *testing.T) {
 	fails("no canary")
 	require.Equal(t, []string{"critical: policy monthly has failed: no canary"}, f.policyNews(0))
 	require.Equal(t, "repair it; if you have removed the policy: redflag events resolve 1", Unresolved(f.State())[0].Advice)
-	fails("no source")
-	require.Empty(t, f.policyNews(2*time.Hour))
+	fails("no answer on port 40001")
+	require.Equal(t, []string{"critical: policy monthly has failed: no answer on port 40001"}, f.policyNews(0))
+	fails("no answer on port 40002")
+	require.Empty(t, f.policyNews(48*time.Hour))
 	fails("no key")
 	require.Equal(t, []string{"critical: policy monthly has failed: no key"}, f.policyNews(48*time.Hour))
 

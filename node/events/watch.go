@@ -144,7 +144,7 @@ func stepFor(last *state.Event, f state.Finding, calm time.Time) (state.EventSte
 	if news && (last.State() == api.EventAcknowledged || last.ChangedAt.Before(calm)) {
 		return state.StepAnnounce, true
 	}
-	if hasNewCause(last, &f, calm) {
+	if hasNewCause(last, &f) {
 		return state.StepAnnounce, true
 	}
 	f.Severity = last.Severity
