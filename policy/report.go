@@ -51,6 +51,9 @@ func nameOfInvalid(file string, known []api.PolicyStatus, valid []*Policy) strin
 	}
 	var newest time.Time
 	for _, p := range known {
+		if !validName.MatchString(p.Name) { // a node has sent it, and it would be in the path of a signed request
+			continue
+		}
 		if p.File == reportedPath(file) && p.LastRun.After(newest) {
 			name = p.Name
 			newest = p.LastRun

@@ -19,7 +19,10 @@ func TestReportHasNoSecretAndFits(t *testing.T) {
 }
 
 func TestNameOfAnInvalidFile(t *testing.T) {
-	known := []api.PolicyStatus{{Name: "monthly", LastRun: time.Now(), PolicyReport: api.PolicyReport{File: reportedPath("a.yaml")}}}
+	known := []api.PolicyStatus{
+		{Name: "monthly", LastRun: time.Now(), PolicyReport: api.PolicyReport{File: reportedPath("a.yaml")}},
+		{Name: "../trust?", LastRun: time.Now(), PolicyReport: api.PolicyReport{File: reportedPath("ü.yaml")}},
+	}
 	for file, want := range map[string]string{"a.yaml": "monthly", "my shops_.yml": "my-shops", "ü.yaml": "unnamed", "daily.yml": "daily-2"} {
 		require.Equal(t, want, nameOfInvalid(file, known, []*Policy{{Name: "daily"}}))
 	}
