@@ -47,6 +47,9 @@ func (r *Runner) expiring(ctx context.Context, root, targets []byte) (problems [
 	for _, role := range roles { // only root and targets have an expiry here
 		note("the signed "+role.Role+" metadata", role.Expires, signatureNotice, yearlyRenewal)
 	}
+	if r.Keys == nil { // a preview without the timer's key has a person's credential, which no run needs
+		return problems, fatal
+	}
 	self, err := get[api.Whoami](ctx, r.Client, "/v1/operators/self")
 	if err != nil {
 		return append(problems, err), err

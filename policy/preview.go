@@ -16,8 +16,7 @@ import (
 )
 
 // Preview returns where a valid policy stands, and what it would approve now. It signs nothing, commands no machine, and
-// sends no report. It returns an error if a run could not approve the draft or roll it out, and warns of all else that
-// would fail a run.
+// sends no report. It fails only if it cannot make a draft, and warns of all else that would fail a run.
 func (r *Runner) Preview(ctx context.Context, p *Policy) (Outcome, *ceremony.Draft, error) {
 	one := r.newRun(p)
 	one.dry = true
@@ -41,18 +40,26 @@ func (r *run) preview(ctx context.Context) (*ceremony.Draft, error) {
 		r.out.Result = NotDue
 	}
 	r.warnOf(cmp.Or(r.checkStops(), r.checkHalts()))
-	errPlan := r.checkPlan(ctx)
+	r.warnOfFailure(r.checkPlan(ctx))
 	draft, err := r.approvalFrom(nil).Draft(ctx)
 	if err != nil {
-		return nil, r.firstOf(err, errPlan)
+		return nil, err
 	}
 	if r.out.Result == Due {
-		err = r.previewDate(ctx, draft)
+		r.warnOfFailure(r.previewDate(ctx, draft))
 	}
 	if r.hasBlocks && r.out.Result != Stopped {
 		r.previewExtras(ctx, draft)
 	}
-	return draft, r.firstOf(err, errPlan)
+	return draft, nil
+}
+
+// warnOfFailure warns of an error that would keep a run from rolling out updates, unless it is nil.
+func (r *run) warnOfFailure(err error) {
+	if err != nil {
+		message, next := warning(err)
+		r.warn("a run of "+r.Name+" would fail: "+message, next)
+	}
 }
 
 // previewSigning reads the policy's role, and checks what a run needs to sign for it.

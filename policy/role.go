@@ -150,7 +150,7 @@ func get[T any](ctx context.Context, client *api.Client, path string) (out T, er
 	return out, err
 }
 
-// warning returns the arguments of Runner.warn for an error.
+// warning returns the arguments of Runner.Warn for an error.
 func warning(err error) (message, next string) {
 	if e, ok := errors.AsType[*api.Error](err); ok {
 		return e.Message, e.Hint

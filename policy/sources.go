@@ -17,8 +17,8 @@ const sourceTime = 2 * time.Hour
 // checkSources returns an error if the draft of a date must not be approved because it leaves out a source with updates.
 func (r *run) checkSources(draft *ceremony.Draft) error {
 	lacking := slices.Concat(draft.NoFile, draft.Unknown)
-	waits := len(wanted(draft)) == 0 || time.Since(r.due.start) < sourceTime // such a date is not quiet
-	if len(draft.Set.Skipped) == 0 || len(lacking) == 0 || !waits {
+	othersGoOn := len(wanted(draft)) > 0 && time.Since(r.due.start) >= sourceTime // without others, the date would pass for quiet
+	if len(draft.Set.Skipped) == 0 || len(lacking) == 0 || othersGoOn {
 		return nil
 	}
 	source := draft.Set.Skipped[0]

@@ -17,9 +17,9 @@ func (r *timer) reported() (all []api.PolicyStatus) {
 }
 
 // fails requires a run to fail with a text.
-func (r *timer) fails(text string, flags ...string) {
+func (r *timer) fails(text string) {
 	r.T.Helper()
-	output, ok := r.fire(flags...)
+	output, ok := r.fire()
 	require.False(r.T, ok, output)
 	require.Contains(r.T, output, text)
 }
@@ -40,7 +40,7 @@ func TestClusterKnowsAPolicy(t *testing.T) {
 		scan()
 
 		r.policy("shops", when+"wave: label:ring=canery")
-		r.fails("label:ring=canery", "--dry-run")
+		r.says("a run of monthly would fail: no agent of the rollout has label:ring=canery", "--dry-run")
 		require.Empty(t, r.reported())
 		r.fails("label:ring=canery")
 		require.Contains(t, health(), "policy monthly has failed: no agent of the rollout has label:ring=canery")
