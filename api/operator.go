@@ -139,8 +139,8 @@ func checkAccess(role OperatorRole, scope *Selector) error {
 	return scope.Validate()
 }
 
-// ExtendOperatorRequest postpones the end of a key or API token that was created for a year, also if it has expired.
-// The key stays the same.
+// ExtendOperatorRequest postpones the end of a key or API token that was created for a year, up to 30 days after it
+// has expired. The key stays the same.
 type ExtendOperatorRequest struct {
 	ExpiresAt time.Time `json:"expires_at"` // within the next 400 days; a credential that lasts longer keeps its end
 }

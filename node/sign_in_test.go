@@ -102,6 +102,19 @@ func reads(t *testing.T, as *api.Client) api.Code {
 	return ""
 }
 
+func TestSessionExtendsNoKeyThatMakesChanges(t *testing.T) {
+	t.Parallel()
+	r := start(t)
+	r.create(api.CreateOperatorRequest{ID: "timer", Role: api.OperatorRuns, TTL: api.Duration(365 * day)})
+	c := r.letIn()
+	anna := c.signIn(c.ticket("anna@example.org"))
+	req := api.ExtendOperatorRequest{ExpiresAt: time.Now().Add(400 * day)}
+	require.ErrorContains(t, anna.Do(t.Context(), http.MethodPost, "/v1/operators/timer/extend", req, nil), "has signed in, and so cannot")
+	var extended api.Operator
+	require.NoError(t, r.operator.Do(t.Context(), http.MethodPost, "/v1/operators/timer/extend", req, &extended))
+	require.WithinDuration(t, req.ExpiresAt, extended.ExpiresAt, time.Second)
+}
+
 // Whoever is revoked keeps nothing that was made while signed in.
 func TestRevokedPersonKeepsNothing(t *testing.T) {
 	t.Parallel()

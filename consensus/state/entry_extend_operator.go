@@ -11,18 +11,21 @@ const (
 	yearlyLife = 360 * 24 * time.Hour
 	// maxExtension is how far ahead an extended credential may end: the 400 days of a yearly renewal, and one for clocks that differ.
 	maxExtension = 401 * 24 * time.Hour
+	// extensionGrace is how late a renewal may come. A credential that nobody has missed for longer may be in anybody's hands.
+	extensionGrace = 30 * 24 * time.Hour
 )
 
-// IsYearly reports whether op has a key or API token that was created for a year and is not revoked. Only such a
-// credential can be extended, also after it has expired.
-func IsYearly(op *api.Operator) bool {
-	return op.Provider == "" && op.RevokedAt.IsZero() && op.ExpiresAt.Sub(op.CreatedAt) >= yearlyLife
+// CanExtend reports whether op has a key or API token that was created for a year, is not revoked, and is valid at now
+// or has expired less than 30 days before.
+func CanExtend(op *api.Operator, now time.Time) bool {
+	yearly := op.Provider == "" && op.ExpiresAt.Sub(op.CreatedAt) >= yearlyLife
+	return yearly && op.Live(now.Add(-extensionGrace))
 }
 
 // ExpiredHint tells the holder of a key or API token that is no longer valid what to do.
-func ExpiredHint(op *api.Operator) string {
+func ExpiredHint(op *api.Operator, now time.Time) string {
 	ask := "ask an admin for a new one: "
-	if IsYearly(op) {
+	if CanExtend(op, now) {
 		ask = "ask an admin for the yearly renewal: redflag keys renew; or for a new one: "
 	}
 	return ask + op.RenewCommand() + "; without any admin: redflag operator recover"
@@ -49,8 +52,8 @@ func (e ExtendOperator) extend(t *tx) *api.Error {
 	switch {
 	case !ok:
 		return api.Errorf(api.CodeNotFound, "operator %.128q is not known", e.ID).WithHint("list them: redflag operator list")
-	case !IsYearly(&row.Operator):
-		return api.Errorf(api.CodeConflict, "the credential of %s is revoked, or was not created for a year", row.ID).
+	case !CanExtend(&row.Operator, t.now):
+		return api.Errorf(api.CodeConflict, "the credential of %s is revoked, expired over 30 days ago, or was not created for a year", row.ID).
 			WithHint("replace it: %s", row.RenewCommand())
 	case len(row.PublicKey) == 0 && row.Role != api.OperatorViewer: // while it is valid, changes need no signature
 		return api.Errorf(api.CodeConflict, "%s has an API token of a version without keys", row.ID).

@@ -137,7 +137,7 @@ func CheckRequest(r *api.SignedRequest, cluster string, op api.Operator, public 
 		return api.Errorf(api.CodeUnauthenticated, "the session %s has ended", op.ID).WithHint("redflag login")
 	}
 	if !op.Live(now) {
-		return api.Errorf(api.CodeUnauthenticated, "the key of operator %s is revoked or has expired", op.ID).WithHint("%s", ExpiredHint(&op))
+		return api.Errorf(api.CodeUnauthenticated, "the key of operator %s is revoked or has expired", op.ID).WithHint("%s", ExpiredHint(&op, now))
 	}
 	if off := now.Sub(time.Unix(r.Time, 0)); off.Abs() > requestLife {
 		return api.Errorf(api.CodeUnauthenticated, "the request was signed at %s, and here it is %s",

@@ -12,7 +12,7 @@ import (
 	"redflag/e2e/simtest"
 )
 
-// One command brings a timer back after everything has expired, and lasts for a year without a warning.
+// One command brings a timer back two weeks after everything has expired, and lasts for a year without a warning.
 func TestYearlyRenewal(t *testing.T) {
 	simtest.RunFleet(t, func(f *simtest.Fleet) {
 		t := f.T
@@ -39,7 +39,7 @@ func TestYearlyRenewal(t *testing.T) {
 		require.False(t, ok)
 		require.Contains(t, output, "timer is not an admin")
 
-		skip(500)
+		skip(380)
 		require.Subset(t, expiries(), []string{"expiry_due operator/timer", "expiry_due metadata/root", "expiry_due metadata/targets"})
 		for _, e := range s.openEvents() {
 			if e.Subject == "operator/timer" {

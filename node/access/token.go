@@ -34,7 +34,8 @@ func (g *Guard) checkToken(r *http.Request, cluster string) (api.Operator, *repl
 			WithHint("is the credential file from this cluster? Without any admin: redflag operator recover")
 	}
 	if !op.Live(time.Now()) {
-		return api.Operator{}, nil, api.Errorf(api.CodeUnauthenticated, "the API token of %s has expired", op.ID).WithHint("%s", state.ExpiredHint(&op.Operator))
+		return api.Operator{}, nil, api.Errorf(api.CodeUnauthenticated, "the API token of %s has expired", op.ID).
+			WithHint("%s", state.ExpiredHint(&op.Operator, time.Now()))
 	}
 	if isRead(r) || !withKey {
 		return op.Operator, nil, nil

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"redflag/api"
 	"redflag/consensus/state"
@@ -16,7 +17,7 @@ const yearlyRenewal = "on the computer with the signing keys: redflag keys renew
 // CredentialAdvice says what to do about a key or API token that expires.
 func CredentialAdvice(op *api.Operator) string {
 	renew := op.RenewCommand() + ", and replace the old one wherever it is used"
-	if state.IsYearly(op) {
+	if state.CanExtend(op, time.Now()) {
 		renew = yearlyRenewal + "; or " + renew
 	}
 	if op.Role == api.OperatorAdmin {

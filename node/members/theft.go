@@ -43,7 +43,7 @@ func (m *Members) theftChanges(theft *api.Theft, now time.Time) []api.TheftChang
 		switch {
 		case recent(op.RevokedAt):
 			add("operator", op.ID, op.RevokedAt, "revoked since", op.RenewCommand())
-		case !op.Live(now) && !state.IsYearly(&op.Operator): // a yearly one would return with the next renewal
+		case !op.Live(now) && !state.CanExtend(&op.Operator, now): // no renewal brings it back
 		case state.HasFirstKey(&op.Operator) && len(op.PublicKey) > 0:
 			add("operator", op.ID, op.CreatedAt, "the thief knows the key if operator.json was on "+theft.Node, revoke)
 		case recent(op.CreatedAt):

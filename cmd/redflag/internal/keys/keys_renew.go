@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -27,9 +26,10 @@ func newKeysRenew() *cobra.Command {
 
 Without ROLE, an admin renews all that a standing policy needs for another year. The command
 signs root and targets for 400 days, or for 365 and 90 days if no role signs only patch sets.
-It then lists the credentials and API tokens that were created for a year, including expired
-ones, and extends them to the end of the root once you confirm. Their keys stay the same, so
-you replace no file. Revoke those that must end first: redflag operator revoke NAME.
+It then lists the credentials and API tokens that were created for a year, and extends them to
+the end of the root once you confirm. Their keys stay the same, so you replace no file. First
+revoke those that must end: redflag operator revoke NAME. One that expired over 30 days ago
+stays expired: replace it with redflag operator renew.
 
 With ROLE, it renews only root, targets or that delegated role.
 
@@ -81,8 +81,7 @@ func renewAll(cmd *cobra.Command, k *ceremony.Keys, yes bool) error {
 	if err := k.Client.Do(cmd.Context(), http.MethodGet, "/v1/operators", nil, &operators); err != nil {
 		return err
 	}
-	warnOfEarlierEnds(cmd, operators)
-	yearly := slices.DeleteFunc(operators, func(op api.Operator) bool { return !state.IsYearly(&op) })
+	yearly := chooseCredentials(cmd, operators, time.Now())
 	if err := extendCredentials(cmd, k.Client, yearly, until, yes); err != nil {
 		return err
 	}
@@ -92,15 +91,32 @@ func renewAll(cmd *cobra.Command, k *ceremony.Keys, yes bool) error {
 	return printNextRenewal(cmd, state.RoleTargets, k.Repo.Targets()) // the new root lasts at least as long
 }
 
-// warnOfEarlierEnds names the valid credentials that a renewal leaves out, because a timer may use one of them.
-func warnOfEarlierEnds(cmd *cobra.Command, operators []api.Operator) {
+// chooseCredentials returns the credentials that a renewal extends. It warns of those that become valid again, and of
+// those that it leaves out, because a timer may use one of them.
+func chooseCredentials(cmd *cobra.Command, operators []api.Operator, now time.Time) (yearly []api.Operator) {
 	for _, op := range operators {
-		ends := op.Provider == "" && !op.ExpiresAt.IsZero()
-		if ends && op.Live(time.Now()) && !state.IsYearly(&op) {
-			cli.Warn(cmd, fmt.Sprintf("the credential of %s was created for less than a year, and still ends on %s", op.ID, date(op.ExpiresAt)),
-				"if it is meant to last, replace it once: "+op.RenewCommand()+" --ttl 1y")
+		if op.Provider != "" || op.ExpiresAt.IsZero() || !op.RevokedAt.IsZero() {
+			continue
+		}
+		warn := func(what, next string) {
+			cli.Warn(cmd, "the credential of "+op.ID+" "+what, next)
+		}
+		end := date(op.ExpiresAt)
+		replace := "if it is meant to last, replace it once: " + op.RenewCommand() + " --ttl 1y"
+		revoke := "if nobody needs it any more: redflag operator revoke " + op.ID
+		switch {
+		case state.CanExtend(&op, now):
+			yearly = append(yearly, op)
+			if !op.Live(now) {
+				warn("expired on "+end+", and this makes it valid again", revoke)
+			}
+		case op.Live(now):
+			warn("was created for less than a year, and still ends on "+end, replace)
+		default:
+			warn("expired on "+end+", and stays expired", replace+"; "+revoke)
 		}
 	}
+	return yearly
 }
 
 // extendCredentials extends the credentials of operators after a confirmation. One refusal does not hold back the others.
