@@ -185,6 +185,18 @@ func TestExpiryOfAnAPIToken(t *testing.T) {
 	require.Contains(t, r.check("certificates").Detail, "the API token of prometheus expires")
 }
 
+func TestExpiredCredentialHidesNoOtherAdvice(t *testing.T) {
+	t.Parallel()
+	clock := &skewedClock{}
+	r := startWith(t, func(c *Config) { c.Clock = clock.now })
+	r.create(api.CreateOperatorRequest{ID: "former", Role: api.OperatorViewer, TTL: api.Duration(29 * day)})
+	r.create(api.CreateOperatorRequest{ID: "timer", Role: api.OperatorRuns, TTL: api.Duration(33 * day)})
+	clock.by.Store(int64(30 * day))
+	f := r.check("certificates")
+	require.Contains(t, f.Detail, "the key of former expired")
+	require.NotContains(t, f.Advice, "former")
+}
+
 // Scheduled backups need an admin's key, which expires like every other. The health check warns
 // before that, also while there are other admins.
 func TestExpiryOfAKey(t *testing.T) {

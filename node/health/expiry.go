@@ -39,6 +39,9 @@ func (e expiry) isCredential() bool {
 	return strings.HasPrefix(e.what, tokenOf) || strings.HasPrefix(e.what, keyOf)
 }
 
+// lapsed reports whether e is a credential that has expired.
+func (e expiry) lapsed(now time.Time) bool { return e.isCredential() && !e.at.After(now) }
+
 // critical reports whether e makes the node's check critical. A credential that has expired is a critical event, but
 // does not harm the node.
 func (e expiry) critical(now time.Time) bool { return e.urgent(now) && !e.isCredential() }
@@ -77,27 +80,31 @@ func checkCertificates(mon *Monitor, v *healthView) Finding {
 			due = append(due, fmt.Sprintf("%s expires in %s, on %s", e.what, leftText(left), e.at.Format(time.DateOnly)))
 		}
 	}
+	// An expired credential can stay for years, and must hide neither another warning nor its advice.
+	pressing := slices.IndexFunc(ends, func(e expiry) bool { return e.at.Sub(v.now) < near && !e.lapsed(v.now) })
+	signIn := mon.signInProblem()
 	first := ends[0]
 	critical := slices.IndexFunc(ends, func(e expiry) bool { return e.critical(v.now) })
 	_, lacking := mon.replica.State().SignedOnly(v.now)
 	detail := strings.Join(due, "; ")
 	switch {
-	case len(due) == 0 && len(mon.cfg.Presence.Copied()) > 0:
+	case critical >= 0 && len(due) > 0:
+		return Critical(detail, ends[critical].advice)
+	case pressing >= 0:
+		return Warn(detail, ends[pressing].advice)
+	case len(mon.cfg.Presence.Copied()) > 0:
 		p := mon.cfg.Presence.Copied()[0]
 		return Warn(fmt.Sprintf("several processes poll as agent %s, from %s: its data directory was copied", p.AgentID, strings.Join(p.Copies, " and ")),
 			"give the copy an identity of its own: stop its agent, run redflag agent reset-identity there, and start it with a token and another ID")
-	case len(due) == 0 && len(lacking) > 0:
+	case len(lacking) > 0:
 		return Warn("these operators have an API token of an earlier version: "+strings.Join(lacking, ", ")+". Until they have keys, one stolen node can change everything",
 			"redflag operator upgrade --credential FILE, with the file of each; or revoke them: redflag operator revoke "+lacking[0])
-	case len(due) == 0 && mon.signed(v).crowded != Finding{}:
+	case mon.signed(v).crowded != Finding{}:
 		return mon.signed(v).crowded
+	case signIn != "":
+		return Warn(signIn, "repeat redflag provider set, with nodes that can reach the issuer as --witness")
 	case len(due) == 0:
-		if problem := mon.signInProblem(); problem != "" {
-			return Warn(problem, "repeat redflag provider set, with nodes that can reach the issuer as --witness")
-		}
 		return OK(fmt.Sprintf("%s expires first, on %s", first.what, first.at.Format(time.DateOnly)))
-	case critical >= 0:
-		return Critical(detail, ends[critical].advice)
 	default:
 		return Warn(detail, first.advice)
 	}
