@@ -17,40 +17,61 @@ import (
 // returns its path. Its clock is ahead by shift, because recorded data ages: tokens and signatures
 // expire, and history is trimmed. Its agents report machine as their api.Agent.Machine,
 // because nodes refuse an agent's data on any other machine.
-//
-// Linux has no namespace for the wall clock, and the product must have no switch for it. So the binary
-// is linked with a modified package time. Its exports match the original's, so all other packages can
-// come from the build cache; go build would recompile them, which takes minutes.
 func BuildAsRecorded(ctx context.Context, dir string, shift time.Duration, machine string) (string, error) {
-	clock, err := insertCode(ctx, dir, "time", "time.go", "sec, nsec, mono := runtimeNow()", fmt.Sprintf("; sec += %d", shift/time.Second))
+	identity, err := insertCode(ctx, dir, Edit{"redflag/agent/identity", "machine.go", "func MachineID() string {", fmt.Sprintf("return %q", machine)})
 	if err != nil {
 		return "", err
 	}
-	shifted, err := goCommand(ctx, "list", "-overlay", clock, "-export", "-f", "{{.Export}}", "time")
-	if err != nil {
-		return "", err
-	}
-	identity, err := insertCode(ctx, dir, "redflag/agent/identity", "machine.go", "func MachineID() string {", fmt.Sprintf("return %q", machine))
-	if err != nil {
-		return "", err
-	}
-	packages, err := goCommand(ctx, "list", "-overlay", identity, "-deps", "-export", "-f", "{{if .Export}}packagefile {{.ImportPath}}={{.Export}}{{end}}", "redflag/cmd/redflag")
+	return link(ctx, dir, identity, ClockEdit(fmt.Sprintf("sec += %d", shift/time.Second)))
+}
+
+// Edit inserts Code after the text After in one file of a package.
+type Edit struct{ Package, File, After, Code string }
+
+// ClockEdit makes time.Now run statements that change its variable sec. Linux has no namespace for the wall clock, and
+// the product must have no switch for it.
+func ClockEdit(statements string) Edit {
+	return Edit{"time", "time.go", "sec, nsec, mono := runtimeNow()", "; " + statements}
+}
+
+// BuildEdited builds today's binary in dir with one edit for each of some packages, and returns its path. All other
+// packages come from the build cache; go build would recompile them, which takes minutes. The linker accepts that only
+// if the exports stay the same: add no line, import or function, and edit no function that is inlined.
+func BuildEdited(ctx context.Context, dir string, edits ...Edit) (string, error) {
+	return link(ctx, dir, "", edits...)
+}
+
+// link is BuildEdited with an optional overlay, whose importers are recompiled.
+func link(ctx context.Context, dir, overlay string, edits ...Edit) (string, error) {
+	const packageFile = "{{if .Export}}packagefile {{.ImportPath}}={{.Export}}{{end}}"
+	packages, err := goCommand(ctx, "list", "-overlay="+overlay, "-deps", "-export", "-f", packageFile, "redflag/cmd/redflag")
 	if err != nil {
 		return "", err
 	}
 	_, main, _ := strings.Cut(packages, "/cmd/redflag=") // the last line
+	lines := []string{packages}                          // the last line for a package counts
+	for _, edit := range edits {
+		edited, err := insertCode(ctx, dir, edit)
+		if err != nil {
+			return "", err
+		}
+		line, err := goCommand(ctx, "list", "-overlay", edited, "-export", "-f", packageFile, edit.Package)
+		if err != nil {
+			return "", err
+		}
+		lines = append(lines, line)
+	}
 	config, binary := filepath.Join(dir, "importcfg"), filepath.Join(dir, "redflag")
-	if err := os.WriteFile(config, []byte(packages+"\npackagefile time="+shifted+"\n"), 0o600); err != nil {
+	if err := os.WriteFile(config, []byte(strings.Join(lines, "\n")+"\n"), 0o600); err != nil {
 		return "", err
 	}
 	_, err = goCommand(ctx, "tool", "link", "-s", "-w", "-importcfg", config, "-o", binary, main)
 	return binary, err
 }
 
-// insertCode writes a file for go's -overlay flag to dir, and returns its path. The overlay appends code
-// to a line in one file of a package.
-func insertCode(ctx context.Context, dir, pkg, file, line, code string) (string, error) {
-	original, err := goCommand(ctx, "list", "-f", "{{.Dir}}/"+file, pkg)
+// insertCode writes a file for go's -overlay flag to dir, and returns its path.
+func insertCode(ctx context.Context, dir string, edit Edit) (string, error) {
+	original, err := goCommand(ctx, "list", "-f", "{{.Dir}}/"+edit.File, edit.Package)
 	if err != nil {
 		return "", err
 	}
@@ -58,14 +79,14 @@ func insertCode(ctx context.Context, dir, pkg, file, line, code string) (string,
 	if err != nil {
 		return "", err
 	}
-	before, after, ok := strings.Cut(string(source), line)
+	before, after, ok := strings.Cut(string(source), edit.After)
 	if !ok {
-		return "", fmt.Errorf("%s lacks the line %q", original, line)
+		return "", fmt.Errorf("%s lacks the line %q", original, edit.After)
 	}
-	changed := filepath.Join(dir, file)
+	changed := filepath.Join(dir, edit.File)
 	overlay := changed + ".json"
 	replace, err := json.Marshal(map[string]any{"Replace": map[string]string{original: changed}})
-	return overlay, errors.Join(err, os.WriteFile(changed, []byte(before+line+code+after), 0o600), os.WriteFile(overlay, replace, 0o600))
+	return overlay, errors.Join(err, os.WriteFile(changed, []byte(before+edit.After+edit.Code+after), 0o600), os.WriteFile(overlay, replace, 0o600))
 }
 
 func goCommand(ctx context.Context, args ...string) (string, error) {

@@ -4,18 +4,19 @@ package harness
 
 import (
 	"encoding/binary"
-	"encoding/json"
+	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"redflag/e2e/compat"
 )
 
-// Calendar is the date that the processes of one build of redflag see. The machine's clock stays as it is. A process
-// reads the calendar when it starts, so stop all of them before a jump.
+// Calendar is the date that the processes of one build of redflag see. The machine's clock stays as it is. Timers do
+// not follow a jump, so stop all processes before it.
 type Calendar struct {
 	// Binary is the build that follows the calendar.
 	Binary string
@@ -24,28 +25,18 @@ type Calendar struct {
 	jumps *os.File // pairs of numbers: from which real second on the calendar is how many seconds ahead
 }
 
-// calendarCode is added to package time.
-const calendarCode = `
-var calendarFile string
+// convertCode converts the variable %[1]s, a second of the real clock, with the bytes in jumps. A second from %[2]d on is
+// on the calendar already.
+const convertCode = `for actual := %[1]s; actual < %[2]d && len(jumps) >= 8; jumps = jumps[8:] {
+	var pair uint64;
+	for _, b := range jumps[:8] { pair = pair<<8 | uint64(b) };
+	if int64(pair>>32) <= actual { %[1]s = actual + int64(uint32(pair)) }
+}`
 
-var calendarJumps, _ = readFile(calendarFile)
+// readCode reads the file %[2]q into jumps, with the system calls of the package %[1]s.
+const readCode = `; var buf [1024]byte; fd, _ := %[1]s.Open(%[2]q, %[1]s.O_CLOEXEC, 0); n, _ := %[1]s.Read(fd, buf[:]); %[1]s.Close(fd); jumps := buf[:max(n, 0)]; `
 
-// OnCalendar converts a second of the real clock. A second in the future is on the calendar already.
-func OnCalendar(sec int64) int64 {
-	if present, _, _ := runtimeNow(); sec > present+60 {
-		return sec
-	}
-	var ahead uint64
-	jumps := dataIO{p: calendarJumps}
-	for from, ok := jumps.big8(); ok && int64(from) <= sec; from, ok = jumps.big8() {
-		ahead, _ = jumps.big8()
-	}
-	return sec + int64(ahead)
-}
-`
-
-// NewCalendar builds redflag with a package time that follows the calendar. The first build takes minutes, because
-// nearly every package imports that one. compat.BuildAsRecorded is quicker, but has one date, and leaves the times of files.
+// NewCalendar builds a redflag in which the present and the times of files follow the calendar, for up to 128 jumps.
 func NewCalendar(t *testing.T) *Calendar {
 	t.Helper()
 	jumps, err := os.CreateTemp("/dev/shm", "redflag-calendar-") // private roots share /dev
@@ -55,36 +46,30 @@ func NewCalendar(t *testing.T) *Calendar {
 		os.Remove(jumps.Name())
 	})
 	require.NoError(t, jumps.Chmod(0o644))
-	c := &Calendar{Binary: filepath.Join(t.TempDir(), "redflag"), t: t, jumps: jumps}
-	goCommand(t, "build", "-overlay", calendarOverlay(t), "-ldflags=-s -w -X time.calendarFile="+jumps.Name(), "-o", c.Binary, "redflag/cmd/redflag")
-	return c
+	path, err := compat.BuildEdited(t.Context(), t.TempDir(), calendarEdits(jumps.Name())...)
+	require.NoError(t, err)
+	return &Calendar{Binary: path, t: t, jumps: jumps}
 }
 
-// calendarOverlay returns a file for go build -overlay that changes each place where a time comes from the kernel.
-func calendarOverlay(t *testing.T) string {
-	t.Helper()
-	dir := t.TempDir()
-	replace := map[string]string{}
-	for _, edit := range []struct{ pkg, file, from, to, added string }{
-		{"time", "time.go", "sec, nsec, mono := runtimeNow()", "sec, nsec, mono := runtimeNow(); sec = OnCalendar(sec)", calendarCode},
-		{"os", "stat_linux.go", "fs.sys.Mtim.Unix()", "time.OnCalendar(fs.sys.Mtim.Sec), fs.sys.Mtim.Nsec", ""},
-		{"redflag/agent/packages/apt", "ctime_unix.go", "st.Ctim.Unix()", "time.OnCalendar(st.Ctim.Sec), st.Ctim.Nsec", ""},
-	} {
-		path := filepath.Join(strings.TrimSpace(goCommand(t, "list", "-f", "{{.Dir}}", edit.pkg)), edit.file)
-		source := string(Must(os.ReadFile(path)))
-		require.Equal(t, 1, strings.Count(source, edit.from), "%s has changed: adapt this edit", path)
-		replace[path] = filepath.Join(dir, edit.file)
-		require.NoError(t, os.WriteFile(replace[path], []byte(strings.Replace(source, edit.from, edit.to, 1)+edit.added), 0o600))
+// calendarEdits changes each place where a time comes from the kernel, to follow the jumps in a file.
+func calendarEdits(file string) []compat.Edit {
+	horizon := time.Now().Add(12 * time.Hour).Unix()
+	convert := func(variable string) string {
+		return strings.ReplaceAll(fmt.Sprintf(convertCode, variable, horizon), "\n", " ")
 	}
-	overlay := filepath.Join(dir, "overlay.json")
-	require.NoError(t, os.WriteFile(overlay, Must(json.Marshal(map[string]any{"Replace": replace})), 0o600))
-	return overlay
+	modified := fmt.Sprintf(readCode, "syscall", file) + convert("fs.sys.Mtim.Sec")
+	changed := fmt.Sprintf(readCode, "unix", file) + convert("st.Ctim.Sec")
+	return []compat.Edit{
+		compat.ClockEdit(fmt.Sprintf("jumps, _ := readFile(%q); %s", file, convert("sec"))),
+		{Package: "os", File: "stat_linux.go", After: "fs.size = fs.sys.Size", Code: modified},
+		{Package: "redflag/agent/packages/apt", File: "ctime_unix.go", After: "return time.Time{}\n\t}", Code: changed},
+	}
 }
 
 // Jump moves the calendar to a time that is at least a day ahead of the real one.
 func (c *Calendar) Jump(to time.Time) {
 	c.t.Helper()
 	from := time.Now().Truncate(time.Second).Add(time.Second) // files of this second keep their date
-	require.NoError(c.t, binary.Write(c.jumps, binary.BigEndian, []int64{from.Unix(), to.Unix() - from.Unix()}))
+	require.NoError(c.t, binary.Write(c.jumps, binary.BigEndian, []uint32{uint32(from.Unix()), uint32(to.Unix() - from.Unix())}))
 	time.Sleep(time.Until(from))
 }

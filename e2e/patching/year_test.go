@@ -19,7 +19,7 @@ import (
 // TestFourteenPatchDays sets up the timer and the notifier's credential as the tutorial does. Afterwards a person types
 // one command, when an event asks for it. Everything is off between two patch days.
 func TestFourteenPatchDays(t *testing.T) {
-	tier.Release(t, "builds redflag with a movable calendar")
+	tier.Release(t, "runs fourteen rollouts with real apt")
 	harness.NeedPrivateRoots(t)
 	setUp := time.Date(time.Now().Year()+2, time.January, 5, 10, 0, 0, 0, time.UTC)
 	f := newDatedFleet(t, setUp)
