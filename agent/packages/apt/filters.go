@@ -78,7 +78,7 @@ func (m *Manager) hidden(ctx context.Context, seen offers, known []api.PackageUp
 		return nil, nil, err
 	}
 	defer remove()
-	open := &Manager{System: m.System, more: options}
+	open := &Manager{System: m.System, more: options, memory: m.memory}
 	all, err := open.readOffers(ctx)
 	all.markSecurity(known)
 	var updates []api.PackageUpdate

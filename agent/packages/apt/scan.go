@@ -18,11 +18,11 @@ type Manager struct {
 	*system.System
 
 	more   []string // further options of a scan
-	memory memoryCache
+	memory *memoryCache
 }
 
 // New returns the apt of a machine.
-func New(s *system.System) *Manager { return &Manager{System: s} }
+func New(s *system.System) *Manager { return &Manager{System: s, memory: &memoryCache{}} }
 
 // Locks that apt and dpkg hold while they change something.
 const (

@@ -1,5 +1,3 @@
-//go:build unix
-
 package apt_test
 
 import (
@@ -39,7 +37,11 @@ func TestCacheOfOwnListsStaysOffTheDisk(t *testing.T) {
 
 	release := manager.HoldCache()
 	manager.HoldCache()() // another user comes and goes
-	require.Len(t, cachesAfterScan(), 1)
+	caches := cachesAfterScan()
+	require.Len(t, caches, 1)
+	require.NoError(t, os.Chtimes(filepath.Dir(caches[0]), time.Time{}, time.Now().Add(-24*time.Hour)))
+	apt.New(m.System).HoldCache()()
+	require.FileExists(t, caches[0], "another agent leaves it alone, even after a jump of the clock")
 	release()
 	left, err := os.ReadDir(m.Path("dev/shm"))
 	require.NoError(t, err)
