@@ -108,6 +108,7 @@ func (s *Swarm) join(ctx context.Context, spec FetchSpec) (*share, error) {
 	if err := infodict.Check(spec.Length, spec.PieceLength); err != nil {
 		return nil, err
 	}
+	s.wake(hash)
 	if err := s.waitForRecheck(ctx, hash, false); err != nil {
 		return nil, err
 	}
