@@ -39,7 +39,7 @@ type List struct {
 
 // Give adds a file of this machine to the agent's mirror, which verifies it. modified is its time at the origin.
 func (a *Agent) Give(ctx context.Context, c api.Content, from io.Reader, modified time.Time) error {
-	ctx, cancel := context.WithTimeout(ctx, patience+time.Second*time.Duration(c.Size>>20))
+	ctx, cancel := context.WithTimeout(ctx, timeToVerify(c))
 	defer cancel()
 	query := url.Values{ParamSize: {strconv.FormatInt(c.Size, 10)}, ParamModified: {modified.UTC().Format(time.RFC3339)}}
 	return a.client.Upload(ctx, contentstore.PathContents+"/"+c.SHA256+"?"+query.Encode(), from, c.Size, nil)

@@ -129,21 +129,31 @@ func (a *Agent) Get(ctx context.Context, c api.Content, path string, progress fu
 
 // GetUpdate is Get for a package or a list that the agent may rebuild from a delta.
 func (a *Agent) GetUpdate(ctx context.Context, r Request, path string, progress func(done int64)) error {
-	c := r.Content
+	state, err := a.await(ctx, r, progress)
+	if err != nil {
+		return err
+	}
+	return a.download(ctx, r.Content, path, state.Modified)
+}
+
+// await waits until the agent has the content.
+func (a *Agent) await(ctx context.Context, r Request, progress func(done int64)) (api.ContentState, error) {
 	state, err := contentstore.Await(ctx, a.client, r, patience, func(done int64) {
 		if done > 0 {
-			progress(min(done, c.Size-1))
+			progress(min(done, r.Size-1))
 		}
 	})
 	if is(err, contentstore.ErrNoRoom) {
-		return api.Failf(api.ErrorDisk, "%w", err)
+		return state, api.Failf(api.ErrorDisk, "%w", err)
 	}
-	if err != nil {
-		if errors.Is(err, contentstore.ErrStalled) {
-			a.silent.Store(true)
-		}
-		return err
+	if errors.Is(err, contentstore.ErrStalled) {
+		a.silent.Store(true)
 	}
+	return state, err
+}
+
+// download copies content that the agent has to a file.
+func (a *Agent) download(ctx context.Context, c api.Content, path string, modified time.Time) error {
 	select {
 	case a.slots <- struct{}{}:
 		defer func() { <-a.slots }()
@@ -161,7 +171,7 @@ func (a *Agent) GetUpdate(ctx context.Context, r Request, path string, progress 
 		if err := save(path, body, size, func(int64) { watch.Reset(patience) }); err != nil {
 			return err
 		}
-		return setModified(path, state.Modified)
+		return setModified(path, modified)
 	})
 }
 

@@ -67,6 +67,8 @@ func (m *Mirror) routes() http.Handler {
 	mux.HandleFunc("POST "+contentstore.PathContents, m.request)
 	mux.HandleFunc("GET "+contentstore.PathContents+"/{sha256}", m.data)
 	mux.HandleFunc("PUT "+contentstore.PathContents+"/{sha256}", m.take)
+	mux.HandleFunc("POST "+local.PathLinkIn, withBody(m.linkIn))
+	mux.HandleFunc("POST "+local.PathLinkOut, withBody(m.linkOut))
 	mux.HandleFunc("POST "+local.PathOrigin, withBody(acrossOutages(m, m.currentIndex)))
 	mux.HandleFunc("POST "+deltaproto.PathIndex, withBody(acrossOutages(m, m.indexPatch)))
 	mux.HandleFunc("GET "+local.PathLimit, func(w http.ResponseWriter, _ *http.Request) { answer(w, m.cfg.Limits.Download(), nil) })

@@ -32,6 +32,7 @@ func TestListsCrossToASiteOnce(t *testing.T) {
 	s.Release("1.0", harness.Deb{Name: "shop", Fields: filler(15_000)}) // compressed, about as much as the list of Debian's security source
 	for _, r := range site {
 		s.Use(r)
+		r.Must(`echo 'Acquire::GzipIndexes "false";' > /etc/apt/apt.conf.d/zz-plain-lists`) // as outside containers
 		m.Run("agents", "label", r.Agent, "site=shop")
 		time.Sleep(time.Second) // an agent asks its node about new neighbours once a second at most
 		r.Scan()
@@ -56,6 +57,7 @@ func TestListsCrossToASiteOnce(t *testing.T) {
 	for _, r := range site {
 		r.Scan()
 		r.Must("/usr/lib/apt/apt-helper cat-file /var/lib/redflag-agent/lists/lists/*Packages* | grep 'Package: till'")
+		r.Must("find /var/lib/redflag-agent/lists/lists -name '*_Packages' -links 2 | grep .") // written once, for apt and the mirror
 	}
 	deltas := 0
 	for _, r := range site {

@@ -251,7 +251,9 @@ func (s *Store) Use(sha256 string) {
 	item.LastUse = now
 	file := s.file(item)
 	s.mu.Unlock()
-	_ = os.Chtimes(file, now, now) // only the order of eviction depends on it
+	if !isLinked(file) {
+		_ = os.Chtimes(file, now, now) // only the order of eviction depends on it
+	}
 }
 
 // AddFile moves a file with verified content into the store. The path is one of Partial.

@@ -118,6 +118,9 @@ func (e earlier) lists(file, form string, wanted api.Content) (all []list) {
 
 // give passes the machine's list to the agent, which refuses it unless it is what its index says.
 func (l *list) give(ctx context.Context, agent *local.Agent) error {
+	if err := agent.GiveLink(ctx, l.plain, l.file); err == nil {
+		return nil
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, helper, "cat-file", l.file)

@@ -83,7 +83,7 @@ func (m *method) getList(ctx context.Context, wanted list, versions []list, file
 		break
 	}
 	wanted.plain.Origins = wanted.packed.Origins // they name it in logs
-	return m.agent.GetUpdate(ctx, local.Request{Content: wanted.plain, List: &how, Direct: m.isDirect(wanted.packed)}, file, func(int64) {})
+	return m.agent.GetLink(ctx, local.Request{Content: wanted.plain, List: &how, Direct: m.isDirect(wanted.packed)}, file)
 }
 
 // getIndex saves the index of a patch set as file. It comes whole unless the machine has it, or another version.

@@ -1,0 +1,9 @@
+package contentstore
+
+import "syscall"
+
+// isLinked reports whether a file has another name.
+func isLinked(path string) bool {
+	var st syscall.Stat_t
+	return syscall.Stat(path, &st) == nil && st.Nlink > 1
+}
