@@ -63,9 +63,14 @@ func (x *index) hasSucceeded(a *assignment) bool {
 	return !a.done.IsEmpty() || (r != nil && r.succeeded.GetCardinality() > r.soaking.GetCardinality())
 }
 
+// hasTriedSet reports whether a set has failed or succeeded on an agent, even if the machine has lost it since.
+func (x *index) hasTriedSet(a *assignment, ordinal uint32) bool {
+	return a.failed.Contains(ordinal) || a.lost.Contains(ordinal) || x.hasSet(a, ordinal)
+}
+
 // isComing reports whether a set will reach an agent without a person's help, now or in a later wave.
 func (x *index) isComing(a *assignment, ordinal uint32) bool {
-	if a.row.Stop != nil || a.failed.Contains(ordinal) || x.hasSet(a, ordinal) {
+	if a.row.Stop != nil || x.hasTriedSet(a, ordinal) {
 		return false
 	}
 	first := x.byID[a.row.Rollout]
@@ -82,8 +87,7 @@ func (x *index) missedDay(rolloutID string, ordinal uint32) *assignment {
 	}
 	r := x.commanded(ordinal, day)
 	onTime := r != nil && !r.offline.Contains(ordinal)
-	tried := day.failed.Contains(ordinal) || x.hasSet(day, ordinal)
-	if onTime || tried || !day.covers(ordinal, &x.rows[ordinal].Agent) {
+	if onTime || x.hasTriedSet(day, ordinal) || !day.covers(ordinal, &x.rows[ordinal].Agent) {
 		return nil
 	}
 	return day

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"fmt"
 	"slices"
 
 	"redflag/api"
@@ -57,4 +58,15 @@ func (t *tx) noteLostSets(agentID string, before map[string]bool) {
 // hasLost reports whether an agent has lost a set, and has not installed it again.
 func (x *index) hasLost(a *assignment, ordinal uint32) bool {
 	return a.lost.Contains(ordinal) && !x.hasSet(a, ordinal)
+}
+
+// waitIfLost leaves a lost set to an operator. A follow-up would undo an administrator's downgrade, and would install
+// the set on an overlay root after every boot.
+func (x *index) waitIfLost(c candidate) api.Wait {
+	followsUp := c.assignment != nil && !c.undoes
+	if !followsUp || !x.hasLost(c.assignment, c.ordinal) {
+		return api.Wait{}
+	}
+	return stoppedFor(fmt.Sprintf("it lacks updates of this set again, as after a downgrade or with an overlay root; "+
+		"to install them: redflag rollout create %s --to agent:%s", c.assignment.row.Version, x.agents[c.ordinal].id))
 }

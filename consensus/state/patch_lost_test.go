@@ -29,9 +29,10 @@ func TestMachineLacksASetAgainWhenItsPackagesGoBack(t *testing.T) {
 	scans("old", "web", "refused")
 	r = fromSnapshot(t, r)
 	require.Len(t, lacks(), 1)
-	require.True(t, lacks()[0].Due)
+	require.False(t, lacks()[0].Due, "somebody may have downgraded it on purpose")
+	require.Contains(t, lacks()[0].Reason, "redflag rollout create a --to agent:"+agentName(0))
 
-	r.must(FollowUp{AgentID: agentName(0), Artifact: api.PatchesArtifact})
-	r.installsSet("a.1", 0, api.StateSucceeded, changing(0))
+	r.must(setRollout("again", "a", everybody))
+	r.installsSet("again", 0, api.StateSucceeded, changing(0))
 	require.Empty(t, lacks())
 }

@@ -85,7 +85,7 @@ func (x *index) waitingFor(b *block, agents *roaring.Bitmap) (ids []string) {
 		if !a.addsUp() || a.row.Stop != nil || !b.stops(a.delivery()) {
 			continue
 		}
-		lacking := roaring.AndNot(x.covered(a), roaring.Or(a.done, a.failed))
+		lacking := roaring.AndNot(x.covered(a), roaring.FastOr(a.done, a.failed, a.lost))
 		for _, r := range x.batches(a) {
 			lacking.AndNot(r.succeeded)
 		}

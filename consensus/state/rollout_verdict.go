@@ -38,6 +38,7 @@ func (x *index) verdict(c candidate) api.Wait {
 		(*index).waitIfStopped,
 		(*index).waitIfUndone,
 		(*index).waitIfBlocked,
+		(*index).waitIfLost,
 		(*index).waitForWave,
 		(*index).waitIfExpired,
 		(*index).waitForRetry,
