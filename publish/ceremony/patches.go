@@ -72,6 +72,8 @@ type Draft struct {
 	NoFix []string `json:"no_fix,omitempty"`
 	// ByChangelog lists the updates that are selected as security updates only because of what the nodes have read.
 	ByChangelog []string `json:"by_changelog,omitempty"`
+	// BySource lists those that are selected only because the nodes say that api.SettingSecuritySources has their source.
+	BySource []string `json:"by_source,omitempty"`
 	// Unmatched lists the patterns of the rule that match no package of the machines.
 	Unmatched []string `json:"unmatched,omitempty"`
 	// Blocked has the blocks for which updates are left out, and Passed those in spite of which they are approved. The
@@ -146,9 +148,11 @@ func (a *Approval) Draft(ctx context.Context) (*Draft, error) {
 	out.Unsure = slices.DeleteFunc(out.Unsure, func(name string) bool { // only those that the rule may have missed
 		return !a.Rule.Security || a.Rule.Excludes(name) || slices.ContainsFunc(out.Set.Packages, func(p api.PatchPackage) bool { return p.Name == name })
 	})
-	out.ByChangelog = slices.DeleteFunc(slices.Compact(out.ByChangelog), func(name string) bool {
+	irrelevant := func(name string) bool {
 		return !a.Rule.Security || !slices.ContainsFunc(out.Set.Packages, func(p api.PatchPackage) bool { return p.Name == name })
-	})
+	}
+	out.ByChangelog = slices.DeleteFunc(slices.Compact(out.ByChangelog), irrelevant)
+	out.BySource = slices.DeleteFunc(slices.Compact(out.BySource), irrelevant)
 	return out, nil
 }
 
@@ -197,9 +201,13 @@ func (a *Approval) lookUp(d *Draft) {
 			continue
 		}
 		// Only the nodes read changelogs and settings. As with CVEs, their answer selects a package but not its file.
-		u.Security = u.pending.SecuritySource || a.offered.security(found[0], hint.Security, u.pending.Installed)
+		u.Security = a.offered.security(found[0], hint.Security, u.pending.Installed)
 		if u.pending.FixesCVE && !u.Security {
 			u.Security, d.ByChangelog = true, append(d.ByChangelog, hint.Name)
+		}
+		if u.pending.SecuritySource && !u.Security {
+			u.Security = true
+			d.BySource = append(d.BySource, hint.Name)
 		}
 		if hint.Security && !u.Security {
 			d.NoFix = append(d.NoFix, hint.Name)

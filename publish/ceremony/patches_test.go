@@ -294,6 +294,7 @@ func TestSecuritySelectsTheFixOfACVE(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, d.Set.Packages, len(names)+1)
 	require.Empty(t, d.Unsure)
+	require.Equal(t, []string{"unread"}, d.BySource)
 }
 
 func TestApprovalKeepsLittleOfALargeSource(t *testing.T) {

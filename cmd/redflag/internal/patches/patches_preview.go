@@ -47,6 +47,9 @@ func (p *preview) printNotes(cmd *cobra.Command) {
 	if len(p.ByChangelog) > 0 {
 		fmt.Fprintln(cmd.ErrOrStderr(), cli.Plain("selected because its changelog fixes a CVE, as the nodes have read it: "+someOf(p.ByChangelog)))
 	}
+	if len(p.BySource) > 0 {
+		fmt.Fprintln(cmd.ErrOrStderr(), cli.Plain("selected because its source is in patches.security_sources, according to the nodes: "+someOf(p.BySource)))
+	}
 	if len(p.LeftOut) > 0 {
 		fmt.Fprintln(cmd.ErrOrStderr(), cli.Plain("not selected: "+strings.Join(p.LeftOut, ", ")))
 	}
