@@ -175,8 +175,8 @@ const (
 	EventSecurityOverdue EventKind = "security_overdue"
 	// EventSecurityUnknown (warning) opens when a scan fails, is over 8 days old, or shows that machines cannot see
 	// all security updates because of their sources, their release or their allowance, or have lacked an update that
-	// nobody can judge for a day; there is one event for each
-	// region and cause. It is resolved when a scan shows that they can see them.
+	// nobody can judge for a day; there is one event for each region and cause. It is resolved when a scan shows that
+	// they can see them.
 	EventSecurityUnknown EventKind = "security_unknown"
 
 	// EventAllowanceLow (warning) opens when a site has used 80 % of its allowance. It is resolved when the next

@@ -209,7 +209,7 @@ func (i *Inventory) Trim() *Inventory {
 func (u PackageUpdate) trim() PackageUpdate {
 	u.Name, u.Installed, u.Candidate, u.Arch = head(u.Name), head(u.Installed), head(u.Candidate), head(u.Arch)
 	u.Kept = KeptCause(head(string(u.Kept)))
-	u.Vendor = head(u.Vendor)
+	u.Vendor = clean(u.Vendor, maxInventoryText)
 	if len(u.URL) > maxFileURL || !utf8.ValidString(u.URL) {
 		u.URL = ""
 	}

@@ -2,6 +2,7 @@ package events
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -59,7 +60,7 @@ func withSource(st *state.Machine, e *api.FleetEvent, words wording) wording {
 			"apt-get update --allow-releaseinfo-change), and scan again; " + words.advice
 	case cause == string(api.CaveatUnjudged) && unjudged >= 0:
 		u := inv.Updates[unjudged]
-		words.summary += "; " + u.Vendor + " does not say whether its update of " + u.Name + " is one"
+		words.summary += "; " + u.Vendor + " does not say whether its update of " + strconv.Quote(u.Name) + " is one"
 		words.advice = "install the updates, or add the source to the setting " + string(api.SettingSecuritySources) + "; " + words.advice
 	}
 	return words

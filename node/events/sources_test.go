@@ -23,5 +23,5 @@ func TestEventNamesTheSourceAndTheRemedy(t *testing.T) {
 		told = append(told, e.Summary+e.Advice)
 	}
 	require.Regexp(t, "main: changed its 'Origin'.*--allow-releaseinfo-change", told[0])
-	require.Regexp(t, "deb.example.org .* browser .*patches.security_sources", told[1])
+	require.Regexp(t, "deb.example.org .*browser.*patches.security_sources", told[1])
 }
