@@ -78,6 +78,9 @@ func (m *Machine) sourcesOf(ctx context.Context, manager Manager) ([]lists.Sourc
 	for i := range sources {
 		s := &sources[i]
 		s.Error = cmp.Or(s.Error, last.of(*s), brief(unreadable[s.Name]))
+		if s.Missed && s.Error == "" {
+			s.Error = "the last refresh has missed it; apt-get update on the machine says why"
+		}
 	}
 	return sources, nil
 }

@@ -8,6 +8,8 @@ import (
 	"os"
 	"os/exec"
 	"path"
+	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -60,18 +62,24 @@ func TestRenamedSourceFailsUntilTheMachineAcceptsIt(t *testing.T) {
 	require.Equal(t, "3", inv.Updates[0].Candidate)
 }
 
-func TestListsShowWhatTheMachinesTimerHasMissed(t *testing.T) {
+func TestScanShowsWhatTheMachinesTimerHasMissed(t *testing.T) {
 	t.Parallel()
 	source := apttest.Source(t, "Origin: Test", "tool 1")
 	box := apttest.NewMachine(t, []string{source}, "tool 1")
 	box.Update()
-	sources, err := Of(box.System).Manager().Lists(t.Context())
-	require.NoError(t, err)
-	require.False(t, sources[0].Missed)
-
+	reported := func() string { return Of(box.System).Scan(t.Context()).SourceStatus[0].Error }
+	dir := box.Path("var/lib/apt/lists")
 	nextDay := time.Now().Add(24 * time.Hour)
-	require.NoError(t, os.Chtimes(box.Path("var/lib/apt/lists/partial"), nextDay, nextDay))
-	sources, err = Of(box.System).Manager().Lists(t.Context())
+	require.NoError(t, os.Chtimes(dir+"/partial", nextDay, nextDay))
+	require.Empty(t, reported(), "an index called Release shows no confirmation")
+
+	indexes, err := filepath.Glob(dir + "/*_Release")
 	require.NoError(t, err)
-	require.True(t, sources[0].Missed)
+	require.Len(t, indexes, 1)
+	require.NoError(t, os.Rename(indexes[0], strings.TrimSuffix(indexes[0], "Release")+"InRelease"))
+	require.Contains(t, reported(), "has missed it")
+
+	before := time.Now().Add(-10 * time.Minute)
+	require.NoError(t, os.Chtimes(dir+"/partial", before, before))
+	require.Empty(t, reported())
 }

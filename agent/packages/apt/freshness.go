@@ -145,8 +145,13 @@ func checked(path string) time.Time {
 	return at
 }
 
-// missed reports whether the last update has not confirmed an index. See checked.
+// missed reports whether the last update has not confirmed an index. See checked. apt leaves no trace when it confirms
+// one that is called Release.
 func missed(index string) bool {
 	partial, err := os.Stat(filepath.Join(filepath.Dir(index), "partial"))
-	return err == nil && partial.ModTime().Sub(statusChanged(index)) > longestUpdate
+	if err != nil || !strings.HasSuffix(index, "InRelease") {
+		return false
+	}
+	mayBeRunning := time.Since(partial.ModTime()).Abs() < time.Minute
+	return !mayBeRunning && partial.ModTime().Sub(statusChanged(index)) > longestUpdate
 }
