@@ -154,12 +154,13 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 		}
 	}()
 	if stale {
+		pl.unheld.forget(id.ID)
 		return &resp, pl.withoutLeader(ctx, seen, &self, req, &resp)
 	}
 	if err := pl.takeReports(ctx, id.ID, req, &resp); err != nil {
 		return nil, err
 	}
-	if err := pl.endForgotten(ctx, seen, req); err != nil {
+	if err := pl.endForgotten(ctx, seen, req, settings); err != nil {
 		return nil, err
 	}
 	if err := pl.replaceEarlier(ctx, seen); err != nil {

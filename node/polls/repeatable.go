@@ -31,6 +31,7 @@ func (r *repeatable) get(agentID string) (*request, *pass) {
 func (r *repeatable) put(agentID string, req request, resp *api.PollResponse) {
 	req.PollRequest = shortpoll.Repeatable(&req.PollRequest)
 	req.LastIndex, req.admitted = resp.Index, false
+	req.repeated = true
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.by == nil {

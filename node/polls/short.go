@@ -36,6 +36,7 @@ type request struct {
 
 	issuer   unique.Handle[string] // of the agent's certificate
 	admitted bool                  // a sealed poll has just passed admit and holdBack
+	repeated bool                  // a short poll, which an agent sends only after an answer from this node
 	sealed   bool                  // the answer cannot carry news
 }
 

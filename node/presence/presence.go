@@ -79,10 +79,28 @@ func (g *Registry) Everywhere(ctx context.Context, q Query) map[string]*api.Pres
 	if q.Rollout == "" && len(q.Agents) == 0 {
 		return merged
 	}
-	for _, a := range nodes.Ask[map[string]*api.Presence](ctx, g.nodes, nodes.Request{Path: "/v1/mesh/presence", Body: q}) {
-		mergeNewer(merged, a.Value)
+	for _, there := range g.ask(ctx, q) {
+		mergeNewer(merged, there)
 	}
 	return merged
+}
+
+// Elsewhere returns the last polls of an agent at the other nodes that answer.
+func (g *Registry) Elsewhere(ctx context.Context, agentID string) (polls []*api.Presence) {
+	for _, there := range g.ask(ctx, Query{Agents: []string{agentID}}) {
+		if p := there[agentID]; p != nil {
+			polls = append(polls, p)
+		}
+	}
+	return polls
+}
+
+// ask returns the results of find at the other nodes.
+func (g *Registry) ask(ctx context.Context, q Query) (found []map[string]*api.Presence) {
+	for _, a := range nodes.Ask[map[string]*api.Presence](ctx, g.nodes, nodes.Request{Path: "/v1/mesh/presence", Body: q}) {
+		found = append(found, a.Value)
+	}
+	return found
 }
 
 // Version names a version of an artifact.
