@@ -118,7 +118,8 @@ const (
 	// when the rollout goes on, or is aborted.
 	EventRolloutWaiting EventKind = "rollout_waiting"
 	// EventRolloutFailed (critical if a change succeeded nowhere, else warning) opens when a rollout has finished with
-	// failures on the agents that are online; its retries and follow-ups count as part of it. It is resolved when a
+	// failures on the agents that are online, or at once when an agent has lost its journal;
+	// its retries and follow-ups count as part of it. It is resolved when a
 	// later rollout has succeeded on these agents, when the rollout is rolled back, or by "redflag events resolve".
 	EventRolloutFailed EventKind = "rollout_failed"
 	// EventRolloutFinished (info) opens when a change has succeeded on all agents that are online. It is resolved at
@@ -155,13 +156,13 @@ const (
 	// is resolved when they can work again.
 	EventAgentsDegraded EventKind = "agents_degraded"
 	// EventAgentsDamaged (warning) opens when a stored payload has gone bad on a machine's disk. It is resolved when a
-	// day has passed without more damage, or the agent has restarted.
+	// day has passed without more damage.
 	EventAgentsDamaged EventKind = "agents_damaged"
 	// EventAgentsRestarting (warning) opens when an agent has restarted four times, each within ten minutes of the
 	// last. It is resolved when the agent has run for ten minutes.
 	EventAgentsRestarting EventKind = "agents_restarting"
 	// EventAgentsCloned (warning) opens when two processes poll with one identity. It is resolved when one of them has
-	// been gone for ten minutes.
+	// polled alone for ten minutes.
 	EventAgentsCloned EventKind = "agents_cloned"
 	// EventAgentsWithdrawn (warning) opens when machines have a version that was rolled back, because they are off or
 	// their rollback failed. It is resolved when they have another version.
@@ -186,8 +187,8 @@ const (
 	// no download waits.
 	EventAllowanceWaiting EventKind = "allowance_waiting"
 	// EventSiteCopies (warning) opens when a file has crossed the link of a site 1.5 times or more, for example because
-	// its machines cannot reach each other, or are not on at the same time. It is resolved when they reach each other again, when they
-	// have shared a later file, or after 45 days.
+	// its machines cannot reach each other, or are not on at the same time. It is resolved when they reach each other again, or
+	// have shared a later file.
 	EventSiteCopies EventKind = "site_copies"
 
 	// EventNodeLost (critical) opens when a node has been unreachable for events.node_after, and its region is not cut

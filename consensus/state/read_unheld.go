@@ -33,3 +33,22 @@ func holdsCommandOf(held []string, rolloutID string) bool {
 		return rollout == rolloutID
 	})
 }
+
+// HasLostJournal reports whether a command of a rollout has failed with api.ErrorJournal. It reads one row per agent.
+func (m *Machine) HasLostJournal(rolloutID string) (bool, error) {
+	it, _, _, err := m.executions(rolloutID)
+	if err != nil {
+		return false, err
+	}
+	defer func() { m.fail(it.Close()) }()
+	for ok := it.First(); ok; ok = it.Next() {
+		var row executionRow
+		if err := unmarshal(it.Value(), &row); err != nil {
+			return false, err
+		}
+		if row.State.Failed() && row.Failure != nil && row.Failure.Class == api.ErrorJournal {
+			return true, nil
+		}
+	}
+	return false, nil
+}

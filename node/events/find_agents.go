@@ -9,6 +9,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/node/presence"
 )
 
 // AgentKinds lists the kinds of events that are derived from the polls of agents.
@@ -24,6 +25,7 @@ const minOutage = 5
 type agentWatch struct {
 	overdue, withdrawn, held stopwatch
 	cutOff                   regionWatch
+	probation                probation
 }
 
 // find returns one finding for each region and problem. cloned holds the clones that no single node
@@ -46,7 +48,8 @@ func (w *agentWatch) find(st *state.Machine, seen observations, cloned *roaring.
 	silent := w.overdue.exceeded(st, roaring.AndNot(absent, behind), now, silentAfter)
 	// A silent agent gets no second event, but its silence does not end one either.
 	lasting := func(kind api.EventKind) *roaring.Bitmap {
-		return roaring.AndNot(with(kind), roaring.AndNot(silent, recorded[kind]))
+		affected := roaring.Or(with(kind), w.probation.find(st, seen, kind, recorded[kind], now))
+		return roaring.AndNot(affected, roaring.AndNot(silent, recorded[kind]))
 	}
 	held := lasting(api.EventAgentsHeld)
 	held.And(roaring.Or(recorded[api.EventAgentsHeld], w.held.exceeded(st, held, now, func(api.Settings) time.Duration { return patience(st) })))
@@ -58,7 +61,7 @@ func (w *agentWatch) find(st *state.Machine, seen observations, cloned *roaring.
 		byRegion(regions, api.EventAgentsSilent, silent),
 		byRegion(regions, api.EventAgentsDegraded, with(api.EventAgentsDegraded)),
 		byRegion(regions, api.EventAgentsRestarting, lasting(api.EventAgentsRestarting)),
-		byRegion(regions, api.EventAgentsCloned, roaring.AndNot(roaring.Or(with(api.EventAgentsCloned), cloned), silent)),
+		byRegion(regions, api.EventAgentsCloned, roaring.Or(lasting(api.EventAgentsCloned), cloned)),
 		byRegion(regions, api.EventAgentsWithdrawn, withdrawn),
 		byRegion(regions, api.EventAgentsHeld, held),
 		byRegion(regions, api.EventAgentsDamaged, lasting(api.EventAgentsDamaged)),
@@ -92,7 +95,9 @@ func (s *stopwatch) exceeded(st *state.Machine, set *roaring.Bitmap, now time.Ti
 }
 
 // twoPolls returns enough time for an agent to poll a node that has restarted, or to find another node.
-func twoPolls(s api.Settings) time.Duration { return 2*s.Duration(api.SettingPollIdle) + pollGrace }
+func twoPolls(s api.Settings) time.Duration {
+	return 2*s.Duration(api.SettingPollIdle) + presence.PollGrace
+}
 
 func silentAfter(s api.Settings) time.Duration {
 	return max(twoPolls(s), s.Duration(api.SettingSilentAfter))

@@ -18,6 +18,8 @@ import (
 type results struct {
 	mu         sync.Mutex
 	last, this map[string]result // the results used in the last round and in this round, by rollout
+
+	lastJournals, journals map[string]journalCheck // likewise
 }
 
 type result struct {
@@ -56,6 +58,7 @@ func (rs *results) findFailed(st *state.Machine, all []api.Rollout, now time.Tim
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	rs.last, rs.this = rs.this, map[string]result{}
+	rs.lastJournals, rs.journals = rs.journals, map[string]journalCheck{}
 	found, origins := map[string]state.Finding{}, map[string]string{}
 	old, err := rs.outliving(st, api.EventRolloutFailed, all)
 	if err != nil {
@@ -67,7 +70,7 @@ func (rs *results) findFailed(st *state.Machine, all []api.Rollout, now time.Tim
 	for i := range slices.Backward(all) {
 		r := &all[i]
 		origin := originOf(r, origins)
-		if !needsAttention(st, r, origin, now) {
+		if !rs.needsAttention(st, r, origin, now) {
 			continue
 		}
 		left, err := rs.unfixed(st, r, origin, all[:i])
@@ -101,7 +104,7 @@ func originOf(r *api.Rollout, origins map[string]string) string {
 
 // needsAttention reports whether a rollout has failures that no resolved event covers. Aborted rollouts
 // and rehearsals do not count, because their operator already knows of the failures.
-func needsAttention(st *state.Machine, r *api.Rollout, origin string, now time.Time) bool {
+func (rs *results) needsAttention(st *state.Machine, r *api.Rollout, origin string, now time.Time) bool {
 	if r.Failures() == 0 || r.State == api.RolloutCancelled || r.Kind == api.KindRehearsePatches {
 		return false
 	}
@@ -109,7 +112,32 @@ func needsAttention(st *state.Machine, r *api.Rollout, origin string, now time.T
 	if ok && last.State() != api.EventResolved {
 		return true
 	}
-	return settled(r) && now.Sub(r.MovedAt) <= recent && r.MovedAt.After(last.ResolvedAt)
+	isNews := now.Sub(r.MovedAt) <= recent && r.MovedAt.After(last.ResolvedAt)
+	return isNews && (settled(r) || rs.lostJournal(st, r))
+}
+
+// journalCheck says whether a lost journal is among some number of a rollout's failures.
+type journalCheck struct {
+	failures int
+	lost     bool
+}
+
+// lostJournal reports whether a rollout has left a machine in an unknown state, which must not wait for the
+// rollout's end. A halt has its own event.
+func (rs *results) lostJournal(st *state.Machine, r *api.Rollout) bool {
+	if r.State == api.RolloutHalted {
+		return false
+	}
+	check := rs.lastJournals[r.ID]
+	if check.failures != r.Failures() {
+		lost, err := st.HasLostJournal(r.ID)
+		if err != nil {
+			return false // the next round reads it again
+		}
+		check = journalCheck{failures: r.Failures(), lost: lost}
+	}
+	rs.journals[r.ID] = check
+	return check.lost
 }
 
 // dismissed reports whether an operator has resolved the event about these same failures. The

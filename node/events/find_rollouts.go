@@ -78,6 +78,9 @@ func (w *rolloutWatch) find(st *state.Machine, now time.Time) ([]state.Finding, 
 		return nil, err
 	}
 	harm, err := w.results.findOldHarm(st, all)
+	if err != nil {
+		return nil, err
+	}
 	out = append(out, harm...)
 	out = append(out, w.stuck.find(st, all, now)...) // these come first, because the first finding of a kind counts
 	for i := range all {
@@ -98,7 +101,7 @@ func (w *rolloutWatch) find(st *state.Machine, now time.Time) ([]state.Finding, 
 			out = append(out, ofRollout(api.EventRolloutFinished, api.SeverityInfo, r, succeeded(r), r.Agents))
 		}
 	}
-	return out, err
+	return out, nil
 }
 
 // findHalt returns the finding about a halted rollout. It counts the machines of its follow-ups too, which can halt it.

@@ -56,3 +56,38 @@ func TestOnlyAScanEndsBlindness(t *testing.T) {
 	f.Scan("till", api.Inventory{Manager: "apt"})
 	require.False(t, blindAfter(0))
 }
+
+func TestRestartProvesNothing(t *testing.T) {
+	f := newFleet(t, 3)
+	f.polls["a0"].Process.Restarts = 4
+	f.polls["a1"].Copies = []string{"192.0.2.1", "192.0.2.2"}
+	f.polls["a2"].Readiness = &api.Readiness{Damage: "1 MB"}
+	require.Len(t, f.after(0), 3)
+	restart := func() {
+		for id := range f.polls {
+			f.on(id)
+			f.polls[id].Process.Since = f.now
+		}
+	}
+	restart()
+	f.tells(9 * time.Minute)
+	f.tells(time.Minute, "resolved: 1 agent in eu is restarting in a loop: a0", "resolved: 1 agent in eu has been cloned: a1")
+	f.tells(12 * time.Hour)
+	restart()
+	f.tells(12*time.Hour, "resolved: 1 agent in eu has found payloads that had gone bad on disk: a2")
+}
+
+func TestSilenceEndsNoClone(t *testing.T) {
+	f := newFleet(t, 1)
+	f.polls["a0"].Copies = []string{"192.0.2.1", "192.0.2.2"}
+	f.tells(0, "warning: 1 agent in eu has been cloned: a0")
+	clear(f.polls)
+	f.tells(threePolls, "warning: 1 agent in eu is silent: a0")
+}
+
+func TestLostJournalIsAnEventAtOnce(t *testing.T) {
+	f := newFleet(t, 2)
+	f.start(state.CreateRollout{ID: "r1"})
+	f.reports("r1", "a0", api.Report{State: api.StateFailed, Failure: &api.Failure{Class: api.ErrorJournal, Message: "lost"}})
+	f.tells(0, "critical: rollout r1 (reboot) failed on 1 of 2 agents: a0")
+}

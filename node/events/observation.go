@@ -1,7 +1,6 @@
 package events
 
 import (
-	"cmp"
 	"context"
 	"net/http"
 	"slices"
@@ -18,10 +17,6 @@ import (
 
 const (
 	pathObservation = "/v1/mesh/observation"
-	// pollGrace is how late a poll may be, in addition to a quarter of its interval.
-	pollGrace = 5 * time.Second
-	// rebootGrace is how long a machine may take for a reboot that a command has asked for.
-	rebootGrace = 15 * time.Minute
 	// maxCompared limits the agents whose polls at different nodes are compared in one round.
 	maxCompared = 500
 )
@@ -33,6 +28,9 @@ type Observation struct {
 	Punctual []byte `json:"punctual"`
 	// Problems has the agents that had a problem at their last poll.
 	Problems map[api.EventKind][]byte `json:"problems"`
+	// Unproved has the agents whose process this node has not known for long enough to rule a problem out. It has
+	// only the kinds of unresolved events.
+	Unproved map[api.EventKind][]byte `json:"unproved,omitempty"`
 	// Returning has the punctual agents whose withdrawn version a rollback is about to replace.
 	Returning []byte `json:"returning"`
 	// Downloaded has the bytes that running commands have downloaded, by rollout.
@@ -74,7 +72,7 @@ func observe(st *state.Machine, polls []*api.Presence, now time.Time) Observatio
 		for _, kind := range kinds {
 			problems[kind] = append(problems[kind], id)
 		}
-		if now.Sub(p.LastPoll) > dueWithin(p, idle) {
+		if now.Sub(p.LastPoll) > presence.DueWithin(p, idle) {
 			continue
 		}
 		punctual = append(punctual, id)
@@ -84,6 +82,7 @@ func observe(st *state.Machine, polls []*api.Presence, now time.Time) Observatio
 		o.noteCommands(st, p)
 	}
 	o.Punctual, o.Returning = encode(st, punctual), encode(st, returning)
+	o.Unproved = unprovedAgents(st, polls)
 	for kind, ids := range problems {
 		o.Problems[kind] = encode(st, ids)
 	}
@@ -108,17 +107,6 @@ func (o *Observation) noteCommands(st *state.Machine, p *api.Presence) {
 			}
 		}
 	})
-}
-
-// dueWithin returns how soon after a poll the next poll must arrive.
-func dueWithin(p *api.Presence, idle time.Duration) time.Duration {
-	next := cmp.Or(time.Duration(p.NextPoll), idle)
-	for _, progress := range p.Progress {
-		if progress.Phase == api.PhaseRebooting {
-			return next + rebootGrace
-		}
-	}
-	return next + next/4 + pollGrace
 }
 
 func problemsOf(st *state.Machine, p *api.Presence) (kinds []api.EventKind, returning bool) {

@@ -143,18 +143,27 @@ func (w *waste) warning() string {
 	return "the site " + w.cause.Problem() + " (" + some(w.agents) + "): " + w.cause.Remedy()
 }
 
+// cured reports whether a site without known waste has shown that a cause has gone. Samples that have expired show
+// nothing. The caller holds mu.
+func (s *Sites) cured(st *site, cause copies.Cause, now time.Time) bool {
+	if !st.sharesFiles() || s.lastSpread(st, now) != nil {
+		return true
+	}
+	return cause == copies.Unreachable && len(s.unreachable(st, st.agents)) == 0
+}
+
 // copiesFindings returns the finding about a site that pays for several copies, if it does.
 func (s *Sites) copiesFindings(st *site, now time.Time) []state.Finding {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	w := s.wasteOf(st, now)
-	if w == nil {
-		return nil
-	}
 	key := state.EventKey{Kind: api.EventSiteCopies, Subject: st.name}
-	if !w.certain { // an open event keeps its words, and a new one waits for the right ones
+	if w == nil || !w.certain { // an open event keeps its words, and a new one waits for the right ones
 		last, ok := s.cfg.Replica.State().LastEvent(key)
 		if !ok || last.State() == api.EventResolved {
+			return nil
+		}
+		if w == nil && s.cured(st, copies.Cause(last.Part), now) {
 			return nil
 		}
 		return []state.Finding{last.Finding}

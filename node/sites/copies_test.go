@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/consensus/state"
 )
 
 // got reports from the first shop that a machine has got a file of 1 MB at 1 Mbit/s, with some bytes over the link.
@@ -40,6 +41,25 @@ func TestCopiesOutlastARestartAndExpire(t *testing.T) {
 
 	b.now = b.now.Add(sampleLife + time.Hour)
 	require.Zero(t, b.shop(1).Copies)
+}
+
+func TestTimeResolvesNoCopies(t *testing.T) {
+	b := newShopOfThree(t)
+	findings := func() []state.Finding {
+		b.shop(1)
+		found, err := b.Findings()
+		require.NoError(t, err)
+		return found
+	}
+	b.got("a", "app", mb, "b", "c")
+	b.got("b", "app", mb, "a", "c")
+	require.Len(t, findings(), 1)
+	b.replica.Must(state.TypeRecordEvent, state.RecordEvent{Step: state.StepOpen, Finding: findings()[0]})
+	b.now = b.now.Add(sampleLife + time.Hour)
+	require.Len(t, findings(), 1)
+	b.got("a", "next", mb)
+	b.got("b", "next", 0)
+	require.Empty(t, findings())
 }
 
 func TestOnlyTheSameFileCountsAsACopy(t *testing.T) {
