@@ -114,6 +114,7 @@ func (p *planted) useAddresses() {
 	for _, addr := range []string{p.open, p.closed} {
 		p.try("notify", "--test", "--state-dir", p.Path("notify"), "--alertmanager", secretURL("alerts", addr))
 	}
+	p.try("notify", "--test", "--mail", "ops@example.org", "--smtp", "smtp://me%40example.org:hunter2smtp@"+p.closed)
 	p.try("mirror", "fetch", secretURL(strings.Repeat("long", 150), p.open)) // the audit log cuts it within the password
 	p.try("mirror", "fetch", secretURL("fetch", p.open))
 	p.try("notify", "--test", "--state-dir", p.Path("notify"), "--exec", "echo '"+secretURL("exec", p.closed)+"'; false")

@@ -60,7 +60,7 @@ function nextStep(e: FleetEvent): ReactNode {
   if (e.kind.startsWith('policy_')) return <Link to="/patches" search={{ tab: 'policies' }} className="rf-link">Show policies</Link>;
   const select = e.region && `region:${e.region}`;
   if (e.kind === 'security_overdue') return <Link to="/patches" search={{ tab: 'compliance', select }} className="rf-link">Show machines</Link>;
-  if (e.kind.endsWith('_silent')) return <Link to="/agents" search={{ select, silent: 'true' }} className="rf-link">Show agents</Link>;
+  if (e.kind === 'agents_silent' || e.kind === 'region_silent') return <Link to="/agents" search={{ select, silent: 'true' }} className="rf-link">Show agents</Link>;
   if (e.agents) {
     const text = e.agents.length < (e.count ?? 0) ? `Show the first ${e.agents.length}` : 'Show agents';
     return <Link to="/agents" search={{ select: `agent:${e.agents.join(',')}` }} className="rf-link">{text}</Link>;
@@ -70,7 +70,7 @@ function nextStep(e: FleetEvent): ReactNode {
 
 /** ofChecks returns the failing checks of nodes, each once. They work without a leader, which events do not. */
 function ofChecks(health: Health[], events: FleetEvent[]): Concern[] {
-  const repeats = (name: string, detail: string) => (['rollouts', 'agents', 'patches'].includes(name) && events.some((e) => detail.includes(e.summary)))
+  const repeats = (name: string, detail: string) => (['rollouts', 'agents', 'patches', 'notifiers'].includes(name) && events.some((e) => detail.includes(e.summary)))
     || events.some((e) => (['node_lost', 'region_silent'].includes(e.kind) && ['gossip', 'reachable'].includes(name)) || (name === 'queue' && e.rollout !== undefined && detail.includes(e.rollout)));
   const failing = health.flatMap((h) => h.checks.filter((c) => c.status !== 'ok' && !repeats(c.name, c.detail)).map((c) => ({
     key: c.detail, severity: c.status === 'warn' ? 'warning' : c.status, what: `Node ${h.node}, ${c.name}: ${c.detail}`, next: c.advice,
