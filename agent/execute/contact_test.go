@@ -52,7 +52,7 @@ func TestWaitingRestartFollowsTheNetwork(t *testing.T) {
 	require.NoError(t, err)
 	defer j.Close()
 	e := &Executor{journal: j, network: &contact.Probe{Nodes: silentNodes{}, Route: look}}
-	set := &versions.Record{Install: &api.Install{ContactWithin: 1}}
+	set := versions.Record{Install: &api.Install{ContactWithin: 1}}
 	waiting := &task{log: hclog.NewNullLogger(), routeDue: time.Now(), Entry: &journal.Entry{
 		Contact: &journal.Contact{Before: contact.Network{Route: route}},
 		Install: &install.Progress{New: set},
