@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"maps"
 	"regexp"
 	"slices"
@@ -225,17 +226,27 @@ func (j *judge) checkDue(m *machine, shown []api.Desired) {
 }
 
 // tookBack reports whether the operator has rolled back the version of an order on a machine, and not resumed the order
-// since; or another set that had brought one of its packages.
+// since; or another set that had brought one of its packages. A rollback is also for machines that match it later.
 func (j *judge) tookBack(o *order, m *machine) bool {
 	return slices.ContainsFunc(j.orders, func(back *order) bool {
-		if back.undoes == nil || !j.matches(back.to, m.Name, back.at) {
+		selected := j.matches(back.to, m.Name, back.at) || j.matches(back.to, m.Name, time.Now())
+		if back.undoes == nil || !selected {
 			return false
 		}
 		if back.release == o.release {
-			return !back.at.Before(o.at) && !between(o.resumes, back.at, time.Now())
+			return !back.at.Before(o.at) && !j.redone(o, back)
 		}
 		shares := slices.ContainsFunc(back.release.Packages, func(p simtest.Package) bool { return slices.Contains(o.release.Packages, p) })
 		return shares && slices.ContainsFunc(m.changes, func(c *change) bool { return c.order == back && c.Began.After(o.at) })
+	})
+}
+
+// redone reports whether the operator has resumed an order while a rollback held back one of its commands.
+func (j *judge) redone(o, back *order) bool {
+	now := time.Now()
+	return slices.ContainsFunc(j.commands, func(c api.Command) bool {
+		held := j.orderOf(c.RolloutID) == o && c.Kind == api.KindInstall && j.matches(back.to, c.AgentID, now)
+		return held && between(o.resumes, back.at, cmp.Or(c.EndedAt, now))
 	})
 }
 
