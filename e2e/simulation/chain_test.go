@@ -202,9 +202,9 @@ func (c *chain) notices() []string {
 // skipAYear lets all expire that lasts a year, except for the notifier's credential and what renew extends. Everything is
 // off meanwhile, because idle days take most of the time of a simulation.
 func (c *chain) skipAYear(renew func()) {
-	skip := func(days time.Duration) {
+	skip := func(days int) {
 		c.Node.Stop()
-		time.Sleep(days * simtest.Day)
+		time.Sleep(time.Duration(days) * simtest.Day)
 		c.Node.Start()
 		time.Sleep(election)
 	}

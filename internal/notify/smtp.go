@@ -89,7 +89,7 @@ func (s *smtpServer) send(ctx context.Context, from string, to []string, message
 		return fmt.Errorf("connect to the mail server: %w", err)
 	}
 	defer conn.Close()
-	stop := context.AfterFunc(ctx, func() { conn.Close() })
+	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer stop()
 	c, err := s.open(limitedConn{conn, io.LimitReader(conn, maxAnswers)})
 	if err == nil {
