@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	raftwal "github.com/hashicorp/raft-wal"
 
@@ -50,7 +51,7 @@ func openStorage(cfg Config) (_ *storage, err error) {
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return nil, fmt.Errorf("open log: %w", err)
 	}
-	log, err := raftwal.Open(dir, raftwal.WithSegmentSize(segmentSize), raftwal.WithLogger(cfg.Logger.Named("log")))
+	log, err := openLog(dir, segmentSize, cfg.Logger.Named("log"))
 	if err != nil {
 		return nil, fmt.Errorf("open log: %w", err)
 	}
@@ -66,6 +67,10 @@ func openStorage(cfg Config) (_ *storage, err error) {
 		return nil, err
 	}
 	return s, s.catchUp()
+}
+
+func openLog(dir string, segmentBytes int, logger hclog.Logger) (*raftwal.WAL, error) {
+	return raftwal.Open(dir, raftwal.WithSegmentSize(segmentBytes), raftwal.WithSegmentFiler(newSegmentFiler(dir)), raftwal.WithLogger(logger))
 }
 
 // syncDirs syncs directories, so that files just created in them survive a loss of
