@@ -46,8 +46,8 @@ func MetadataAdvice(role string, delegations []trust.Delegation) string {
 	return "publish anything of it, or: redflag keys renew " + role
 }
 
-// Delegations returns the delegated roles of the current targets metadata.
-func Delegations(st *state.Machine) []trust.Delegation {
+// delegations returns the delegated roles of the current targets metadata.
+func delegations(st *state.Machine) []trust.Delegation {
 	targets, _ := st.TrustFile(fmt.Sprintf("%d.%s.json", st.TrustVersions()[state.RoleTargets], state.RoleTargets))
 	all, _ := trust.Delegations(targets) // it fails only while there is no such metadata
 	return all
@@ -57,7 +57,7 @@ func Delegations(st *state.Machine) []trust.Delegation {
 func renewalAdvice(st *state.Machine, subject string) string {
 	what, name, _ := strings.Cut(subject, "/")
 	if Expiring(what) == ExpiringMetadata {
-		return MetadataAdvice(name, Delegations(st))
+		return MetadataAdvice(name, delegations(st))
 	}
 	if op, known := st.Operator(name); known && Expiring(what) == ExpiringOperator {
 		return CredentialAdvice(&op.Operator)

@@ -272,7 +272,7 @@ func (mon *Monitor) lastAdmin(now time.Time) (last api.Operator, soon bool) {
 }
 
 func (mon *Monitor) metadataEnds(now time.Time) (ends []expiry) {
-	delegations := events.Delegations(mon.replica.State())
+	delegations := mon.metadata.Delegations()
 	for role := range mon.replica.State().TrustVersions() {
 		online := role == state.RoleSnapshot || role == state.RoleTimestamp
 		topLevel := online || role == state.RoleRoot || role == state.RoleTargets

@@ -12,12 +12,20 @@ import (
 
 // outline is what periodic checks ask about the metadata, whose files grow with each published version.
 type outline struct {
-	delegated []string
-	expires   map[string]time.Time // by role
+	delegations []trust.Delegation
+	expires     map[string]time.Time // by role
 }
 
 // Delegated returns the names of the delegated roles in the current targets metadata.
-func (md *Metadata) Delegated() []string { return slices.Clone(md.outline().delegated) }
+func (md *Metadata) Delegated() (roles []string) {
+	for _, d := range md.outline().delegations {
+		roles = append(roles, d.Role)
+	}
+	return roles
+}
+
+// Delegations returns the delegated roles of the current targets metadata.
+func (md *Metadata) Delegations() []trust.Delegation { return slices.Clone(md.outline().delegations) }
 
 // Expiry returns when the current metadata of a role expires; ok is false if there is
 // none.
@@ -38,10 +46,7 @@ func (md *Metadata) outline() outline {
 			}
 		}
 		targets, _ := md.Current(state.RoleTargets)
-		delegations, _ := trust.Delegations(targets) // there are none before the first keys
-		for _, d := range delegations {
-			o.delegated = append(o.delegated, d.Role)
-		}
+		o.delegations, _ = trust.Delegations(targets) // there are none before the first keys
 		return o, nil
 	})
 	return found

@@ -57,3 +57,15 @@ func FuzzParseInfo(f *testing.F) {
 		}
 	})
 }
+
+func TestParseHashIsStrictAndDoesNotAllocate(t *testing.T) {
+	good := strings.Repeat("0a", HashSize)
+	h, err := ParseHash(good)
+	require.NoError(t, err)
+	require.Equal(t, good, h.HexString())
+	require.Zero(t, testing.AllocsPerRun(10, func() { _, _ = ParseHash(good) }))
+	for _, bad := range []string{"", good[2:], good + "0", good + "00", strings.ToUpper(good), "x" + good[1:]} {
+		_, err := ParseHash(bad)
+		require.ErrorIs(t, err, ErrInvalid, bad)
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"crypto/sha1" //nolint:gosec // BEP 3 names it; what is installed is checked by SHA-256
 	"encoding/hex"
 	"fmt"
+	"strings"
 
 	"github.com/anacrolix/torrent/metainfo"
 )
@@ -126,15 +127,14 @@ func FromLibrary(info *metainfo.Info) (Layout, error) {
 	return l, nil
 }
 
-// ParseHash reads an info hash in lower-case hex.
+// ParseHash reads an info hash in lower-case hex. It does not allocate: a node calls it for each payload in its periodic checks.
 func ParseHash(s string) (metainfo.Hash, error) {
 	var h metainfo.Hash
-	b, err := hex.DecodeString(s)
-	if err != nil || len(b) != len(h) || hex.EncodeToString(b) != s {
-		return h, fmt.Errorf("%w: info hash %q", ErrInvalid, s)
+	b, err := hex.AppendDecode(h[:0], []byte(s))
+	if err != nil || len(b) != len(h) || strings.ToLower(s) != s {
+		return metainfo.Hash{}, fmt.Errorf("%w: info hash %q", ErrInvalid, s)
 	}
-	copy(h[:], b)
-	return h, nil
+	return metainfo.Hash(b), nil
 }
 
 // Matches reports whether b has the hash of piece i.
