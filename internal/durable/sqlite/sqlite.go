@@ -43,9 +43,10 @@ func codeOf(err error) int {
 const MaxLog = 4 << 20
 
 // settings apply to each connection. Committed transactions survive a loss of power,
-// and readers do not block the writer.
+// and readers do not block the writer. The cache, in KiB, is small: each connection has its own, takes
+// about twice that, and never returns it. The system caches the file anyway.
 var settings = []string{
-	"journal_mode(WAL)", "synchronous(FULL)", "busy_timeout(5000)", "cache_size(-4096)",
+	"journal_mode(WAL)", "synchronous(FULL)", "busy_timeout(5000)", "cache_size(-512)",
 	fmt.Sprintf("journal_size_limit(%d)", MaxLog),
 }
 
