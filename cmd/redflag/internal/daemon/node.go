@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"context"
 	"os"
 
 	"github.com/spf13/cobra"
@@ -41,6 +42,7 @@ can download. redflag artifacts torrent writes the .torrent file that clients ne
 		Args:        cli.ExactArgs(),
 		Annotations: map[string]string{cli.HasLog: ""},
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			avoidHugePages()
 			cfg.Version = cmd.Root().Version
 			cfg.LogOutput = telemetry.NewOutput(os.Stderr)
 			cfg.Logger = telemetry.NewLogger("node", cfg.LogOutput, cfg.Debug, telemetry.KeyNode, cfg.ID, telemetry.KeyRegion, cfg.Region)
@@ -49,7 +51,10 @@ can download. redflag artifacts torrent writes the .torrent file that clients ne
 			if err != nil {
 				return err
 			}
-			return n.Run(cmd.Context())
+			ctx, stop := context.WithCancel(cmd.Context())
+			defer stop()
+			go afterBursts(ctx, allocatedBytes, returnMemory)
+			return n.Run(ctx)
 		},
 	}
 	cmd.AddCommand(newNodeValidate(&cfg), newNodeRecoverCommand())
