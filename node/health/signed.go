@@ -19,9 +19,7 @@ type signedView struct {
 // signed reads the files again only after one has changed, which also changes the snapshot.
 func (mon *Monitor) signed(v *healthView) signedView {
 	view, _ := mon.signedFiles.Get(mon.replica.State().TrustVersions()[state.RoleSnapshot], v.now, func() (view signedView, _ error) {
-		targets, _ := mon.metadata.Current(state.RoleTargets)
-		roles, _ := trust.Delegations(targets) // there are none before the first keys
-		for _, d := range append(roles, trust.Delegation{Role: state.RoleTargets}) {
+		for _, d := range append(mon.metadata.Delegations(), trust.Delegation{Role: state.RoleTargets}) {
 			file, _ := mon.metadata.Current(d.Role)
 			if crowded := trust.CheckRoom(d.Role, len(file)); crowded != nil {
 				view.crowded = Warn(crowded.Message, crowded.Hint)

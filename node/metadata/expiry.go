@@ -36,7 +36,8 @@ func (md *Metadata) Expiry(role string) (at time.Time, ok bool) {
 
 func (md *Metadata) outline() outline {
 	versions := md.replica.State().TrustVersions()
-	found, _ := md.outlined.Get(fmt.Sprint(versions), time.Now(), func() (outline, error) {
+	anyTime := time.Unix(0, 0) // the result does not age
+	found, _ := md.outlined.Get(fmt.Sprint(versions), anyTime, func() (outline, error) {
 		o := outline{expires: map[string]time.Time{}}
 		for role := range versions {
 			file, _ := md.Current(role)
