@@ -34,7 +34,7 @@ export function Blocks({ select, only, readOnly = false }: { select: string[]; o
   const blocks = data.filter((b) => only(b));
   if (blocks.length === 0) return null;
   return (
-    <Card title="Blocked versions" flush actions={<Text size="xs" c="dimmed">Other sets that have one wait, and policies leave them out. Newer versions pass.</Text>}>
+    <Card title="Blocked versions" flush actions={<Text size="xs" c="dimmed">Sets with these versions wait, and policies leave them out. Newer versions pass.</Text>}>
       <ul className="rf-concerns">
         {blocks.map((b) => (
           <li key={b.id}>
