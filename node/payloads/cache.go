@@ -152,7 +152,7 @@ func (p *Store) keepQuota(ctx context.Context, quota int64, needed map[string]bo
 		switch {
 		case needed[hash] && !busy && !p.Swarm.Has(hash):
 			over += a.Length
-		case !needed[hash] && !busy && p.Swarm.Has(hash):
+		case quota > 0 && !needed[hash] && !busy && p.Swarm.Has(hash):
 			spare = append(spare, hash)
 		}
 	}

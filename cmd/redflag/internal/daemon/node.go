@@ -53,7 +53,7 @@ can download. redflag artifacts torrent writes the .torrent file that clients ne
 			}
 			ctx, stop := context.WithCancel(cmd.Context())
 			defer stop()
-			go afterBursts(ctx, allocatedBytes, returnMemory)
+			go whenQuiet(ctx, heapBytes, returnMemory)
 			return n.Run(ctx)
 		},
 	}

@@ -11,31 +11,34 @@ import (
 )
 
 const (
-	burstInterval = 10 * time.Second
-	// burstBytes is what a process allocates at least in a burstInterval of work.
-	burstBytes = 8 << 20
+	quietInterval = 10 * time.Second
+	// busyBytes is what a process allocates at least in a quietInterval of work.
+	busyBytes = 8 << 20
+	// A collection is worth its time for leastGarbage bytes, and for a fifth of a large heap.
+	leastGarbage = 3 << 20
+	garbageShare = 5
 )
 
-// afterBursts calls f whenever a quiet interval follows a busy one, until ctx ends. Under steady load it never does.
-func afterBursts(ctx context.Context, allocated func() uint64, f func()) {
-	before := allocated()
-	wasBusy := false
-	for backoff.Sleep(ctx, burstInterval) {
-		now := allocated()
-		busy := now-before >= burstBytes
-		if wasBusy && !busy {
-			f()
+// whenQuiet calls collect after each quiet interval that ends with enough garbage, until ctx ends. Under steady
+// load it never does.
+func whenQuiet(ctx context.Context, heap func() (allocated, live uint64), collect func()) {
+	before, _ := heap()
+	collected := before
+	for backoff.Sleep(ctx, quietInterval) {
+		now, live := heap()
+		if now-before < busyBytes && now-collected >= max(leastGarbage, live/garbageShare) {
+			collect()
+			collected = now
 		}
 		before = now
-		wasBusy = busy
 	}
 }
 
-// allocatedBytes returns the sum of all allocations of this process.
-func allocatedBytes() uint64 {
-	samples := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
+// heapBytes returns the sum of all allocations of this process, and what was in use at the last collection.
+func heapBytes() (allocated, live uint64) {
+	samples := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/live:bytes"}}
 	metrics.Read(samples)
-	return samples[0].Value.Uint64()
+	return samples[0].Value.Uint64(), samples[1].Value.Uint64()
 }
 
 // returnMemory gives free memory back to the system. By itself, the runtime keeps as much again as is in use.

@@ -8,18 +8,18 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestMemoryIsReturnedOnceAfterEachBurst(t *testing.T) {
+func TestMemoryIsReturnedOnlyWhenQuiet(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		totalMiB := []uint64{50, 51, 100, 200, 201, 202, 300, 301}
-		ctx, cancel := context.WithTimeout(t.Context(), 7*burstInterval+1)
+		totalMiB := []uint64{50, 51, 100, 200, 201, 204, 207, 208}
+		ctx, cancel := context.WithTimeout(t.Context(), 7*quietInterval+1)
 		defer cancel()
 		look := -1
-		allocated := func() uint64 {
+		heap := func() (allocated, live uint64) {
 			look++
-			return totalMiB[look] << 20
+			return totalMiB[look] << 20, 25 << 20
 		}
 		var returnedAt []uint64
-		afterBursts(ctx, allocated, func() { returnedAt = append(returnedAt, totalMiB[look]) })
-		require.Equal(t, []uint64{201, 301}, returnedAt)
+		whenQuiet(ctx, heap, func() { returnedAt = append(returnedAt, totalMiB[look]) })
+		require.Equal(t, []uint64{201, 207}, returnedAt)
 	})
 }
