@@ -46,6 +46,7 @@ func TestRenamedSourceFailsUntilTheMachineAcceptsIt(t *testing.T) {
 	how := Refresh{Binary: m.Path("redflag"), Origins: origins, Eager: true}
 	require.NoError(t, m.Refresh(t.Context(), how))
 
+	time.Sleep(clockStep) // the other source must be confirmed by the refresh that fails
 	version.Store(2)
 	require.Error(t, m.Refresh(t.Context(), how))
 	inv := m.Scan(t.Context())

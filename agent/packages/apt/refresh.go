@@ -66,7 +66,11 @@ func (m *Manager) Refresh(ctx context.Context, binary, socket string) error {
 	err = process.Run(ctx, process.Command{
 		Argv: m.call("--config-file", config, "-o", "quiet=1", "update"), Env: env, Timeout: patchset.FetchTime, Out: output, Err: problem,
 	})
-	return errors.Join(err, updateError(problem.String()), m.markConfirmed(ctx, hits(output.String()), err == nil))
+	failures := failure.FindAllString(problem.String(), -1)
+	if err != nil && len(failures) == 0 { // apt prints them last
+		failures = append(failures, "apt has not finished")
+	}
+	return errors.Join(err, updateError(problem.String()), m.markConfirmed(ctx, hits(output.String()), failures))
 }
 
 // failure matches the lines in which an update says what has failed. Of a source that does not answer, or whose key has
@@ -85,13 +89,15 @@ func updateError(output string) error {
 	return errors.New(preamble.ReplaceAllString(strings.Join(lines, "\n"), ""))
 }
 
-// hits returns the files that their sources have called unchanged, as the output of an update describes them.
+// hits returns the files that their sources have called unchanged, and the indexes that they have sent, which may be
+// unchanged too. It names them as the output of an update does.
 func hits(output string) map[string]bool {
 	found := map[string]bool{}
 	for line := range strings.Lines(output) {
 		word, file, _ := strings.Cut(strings.TrimSpace(line), " ")
+		file, _, _ = strings.Cut(file, " [") // its size
 		switch {
-		case strings.HasPrefix(word, "Hit:"):
+		case strings.HasPrefix(word, "Hit:"), strings.HasPrefix(word, "Get:") && strings.HasSuffix(file, " Release"):
 			found[file] = true
 		case strings.HasPrefix(word, "Err:"): // a wrong signature spoils its index
 			delete(found, strings.TrimSuffix(file, ".gpg"))
@@ -101,21 +107,34 @@ func hits(output string) map[string]bool {
 }
 
 // markConfirmed leaves the trace that checked reads on lists without an index, and on indexes called Release. apt
-// does not when their sources confirm them. An index counts only if the update has succeeded: it may have expired.
-func (m *Manager) markConfirmed(ctx context.Context, hit map[string]bool, succeeded bool) error {
+// does not when their sources confirm them. An index counts only if all failures are of other sources: it may have expired.
+func (m *Manager) markConfirmed(ctx context.Context, hit map[string]bool, failures []string) error {
 	const format = "$(DESCRIPTION)\t$(SITE) $(RELEASE) Release\t$(FILENAME)"
 	out, err := process.Ask(ctx, process.Question{Argv: m.call("indextargets", "--no-release-info", "--format", format, "Created-By: Packages")})
+	var targets [][]string
+	var sites []string
 	for line := range strings.Lines(out) {
-		f := strings.Split(strings.TrimSuffix(line, "\n"), "\t")
-		if len(f) != 3 {
-			continue
+		if f := strings.Split(strings.TrimSuffix(line, "\n"), "\t"); len(f) == 3 {
+			site, _, _ := strings.Cut(f[1], " ")
+			sites = append(sites, site)
+			targets = append(targets, f)
 		}
+	}
+	for i, f := range targets {
 		switch list, index := findList(f[2]); {
 		case index == "" && list != "" && hit[f[0]]:
 			err = errors.Join(err, os.Chmod(list, 0o644))
-		case index != "" && succeeded && hit[f[1]]:
+		case index != "" && hit[f[1]] && !mayConcern(failures, sites[i], sites):
 			err = errors.Join(err, os.Chmod(index, 0o644))
 		}
 	}
 	return err
+}
+
+// mayConcern reports whether a failure names a site, or none of all sites, as after a redirect.
+func mayConcern(failures []string, site string, all []string) bool {
+	return slices.ContainsFunc(failures, func(line string) bool {
+		names := func(site string) bool { return strings.Contains(line, site) }
+		return names(site) || !slices.ContainsFunc(all, names)
+	})
 }
