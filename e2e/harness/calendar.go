@@ -15,8 +15,8 @@ import (
 	"redflag/e2e/compat"
 )
 
-// Calendar is the date that the processes of one build of redflag see. The machine's clock stays as it is. Timers do
-// not follow a jump, so stop all processes before it.
+// Calendar is the date that the processes of one build of redflag see. The machine's clock stays as it is. A running
+// process does not follow a jump, so stop all before it.
 type Calendar struct {
 	// Binary is the build that follows the calendar.
 	Binary string
@@ -29,12 +29,16 @@ type Calendar struct {
 // on the calendar already.
 const convertCode = `for actual := %[1]s; actual < %[2]d && len(jumps) >= 8; jumps = jumps[8:] {
 	var pair uint64;
-	for _, b := range jumps[:8] { pair = pair<<8 | uint64(b) };
+	for _, b := range []byte(jumps[:8]) { pair = pair<<8 | uint64(b) };
 	if int64(pair>>32) <= actual { %[1]s = actual + int64(uint32(pair)) }
 }`
 
 // readCode reads the file %[2]q into jumps, with the system calls of the package %[1]s.
 const readCode = `; var buf [1024]byte; fd, _ := %[1]s.Open(%[2]q, %[1]s.O_CLOEXEC, 0); n, _ := %[1]s.Read(fd, buf[:]); %[1]s.Close(fd); jumps := buf[:max(n, 0)]; `
+
+// readOnceCode is readCode for time.Now, which timers call where no system call is allowed. An edit cannot add a variable,
+// so it uses a field that UTC leaves empty.
+const readOnceCode = `if utcLoc.extend == "" { b, _ := readFile(%q); utcLoc.extend = string(b) }; jumps := utcLoc.extend; `
 
 // NewCalendar builds a redflag in which the present and the times of files follow the calendar, for up to 128 jumps.
 func NewCalendar(t *testing.T) *Calendar {
@@ -60,7 +64,7 @@ func calendarEdits(file string) []compat.Edit {
 	modified := fmt.Sprintf(readCode, "syscall", file) + convert("fs.sys.Mtim.Sec")
 	changed := fmt.Sprintf(readCode, "unix", file) + convert("st.Ctim.Sec")
 	return []compat.Edit{
-		compat.ClockEdit(fmt.Sprintf("jumps, _ := readFile(%q); %s", file, convert("sec"))),
+		compat.ClockEdit(fmt.Sprintf(readOnceCode, file) + convert("sec")),
 		{Package: "os", File: "stat_linux.go", After: "fs.size = fs.sys.Size", Code: modified},
 		{Package: "redflag/agent/packages/apt", File: "ctime_unix.go", After: "return time.Time{}\n\t}", Code: changed},
 	}
