@@ -24,7 +24,10 @@ func TestReleasedAgentKeepsNewKindsOfWindows(t *testing.T) {
 	agent.Start()
 	m.Publish("1.0.0", harness.Random(1, 1000))
 	show := func() (a api.Agent) { m.RunJSON(&a, "agents", "show", "a1"); return a }
-	m.Eventually("the released agent polls", func() bool { return show().Presence.Protocol == 2 })
+	m.Eventually("the released agent polls", func() bool {
+		p := show().Presence
+		return p != nil && p.Protocol == 2
+	})
 
 	// staysPut requires that the command waits with a code for some polls.
 	staysPut := func(code api.WaitCode, why string) {
