@@ -25,6 +25,15 @@ type Agent struct {
 	Inventory *Inventory `json:"inventory,omitempty" cbor:"-"`
 	// Commands are the unfinished ones. Listings omit them.
 	Commands []Command `json:"commands,omitempty" cbor:"-"`
+	// Caps is set only in a listing that asks for it.
+	Caps *AgentCaps `json:"caps,omitempty" cbor:"-"`
+}
+
+// AgentCaps has the values of the settings that limit an agent's bandwidth. The machine's own limits can be stricter.
+type AgentCaps struct {
+	Download string `json:"download"`
+	Upload   string `json:"upload"`
+	Schedule string `json:"schedule,omitempty"`
 }
 
 // MoveRequest moves an agent to another region.

@@ -27,6 +27,9 @@ func (ag *Agents) ListAgents(r *http.Request, limit int) (any, error) {
 	if q.Get("scan") == "true" {
 		ag.addScans(page.Items)
 	}
+	if q.Get("caps") == "true" {
+		ag.addCaps(page.Items)
+	}
 	return page, nil
 }
 
@@ -57,6 +60,18 @@ func setOf(ids []string) map[string]bool {
 		set[id] = true
 	}
 	return set
+}
+
+// addCaps adds to each agent the caps that its polls get.
+func (ag *Agents) addCaps(agents []api.Agent) {
+	for i := range agents {
+		settings := ag.replica.State().SettingsFor(agents[i].Target())
+		agents[i].Caps = &api.AgentCaps{
+			Download: settings.Get(api.SettingAgentDownload),
+			Upload:   settings.Get(api.SettingAgentUpload),
+			Schedule: settings.Get(api.SettingAgentSchedule),
+		}
+	}
 }
 
 // addScans adds the last scan to each agent, without the scan's lists, which can be long. One service is enough

@@ -20,6 +20,10 @@ func (st *Settings) Routes() []web.Route {
 			ID: "listSettingChanges", Summary: "A page of changes of settings, newest first",
 			Out: web.Page[api.SettingsRecord]{}, Query: web.Paged(),
 		}},
+		{Pattern: "GET /v1/windows", Caller: web.Operators, Sight: web.Scoped, Handler: explainWindows, Doc: web.Doc{
+			ID: "explainWindows", Summary: "What a text of maintenance windows means, and when each next opens",
+			Out: []WindowExplained{}, Query: []string{"windows", "zone"},
+		}},
 		{Pattern: "PATCH /v1/settings", Caller: web.Operators, Handler: web.WithBody(st.Change), Doc: web.Doc{
 			ID: "changeSettings", Summary: "Change settings on one layer",
 			In: api.SettingsChange{}, Out: api.SettingsView{}, ETag: true,
