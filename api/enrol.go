@@ -128,6 +128,8 @@ type EnrolContact struct {
 	Region      string   `json:"region"`      // the token's region, or else the answering node's
 	Nodes       []string `json:"nodes"`       // mesh addresses, the nearest first
 	Certificate string   `json:"certificate"` // the cluster's CA certificate, in PEM
+	// Version is that of the answering node. Nodes up to 1.0.0 leave it out.
+	Version string `json:"version,omitempty"`
 }
 
 // EnrolLines are shell commands that enrol a Linux machine and start its agent. They contain the

@@ -29,6 +29,8 @@ type Readiness struct {
 	// NoSafetyNet says why a bad patch set might not undo itself on the machine, such as a boot loader that cannot
 	// try a kernel. It keeps no command from the machine.
 	NoSafetyNet []string `json:"no_safety_net,omitempty"`
+	// MayNotPatch reports that the agent lacks the permission to install packages. Agents up to 1.0.0 do not report it.
+	MayNotPatch bool `json:"may_not_patch,omitempty"`
 }
 
 // MaxBlocked is the largest length of Readiness.Blocked.
@@ -101,7 +103,7 @@ func (g Gates) Closed(r *Readiness, payload int64) string {
 }
 
 // Conditions lists the keys of ReadinessCounts.Counts in display order.
-var Conditions = []string{"reporting", "on_battery", "package_locked", "reboot_pending", "metered", "window_shut", "busy", "low_disk", "degraded"}
+var Conditions = []string{"reporting", "on_battery", "package_locked", "reboot_pending", "metered", "window_shut", "busy", "low_disk", "degraded", "may_not_patch"}
 
 // Conditions returns the conditions that apply to the machine.
 func (r *Readiness) Conditions() []string {
@@ -122,6 +124,7 @@ func (r *Readiness) Conditions() []string {
 		{"busy", r.LoadPercent != nil && *r.LoadPercent > 100},
 		{"low_disk", r.DiskFree != nil && r.DiskTotal != nil && *r.DiskFree < *r.DiskTotal/20},
 		{"degraded", r.Degraded != ""},
+		{"may_not_patch", r.MayNotPatch},
 	} {
 		if c.met {
 			out = append(out, c.name)

@@ -178,3 +178,12 @@ func TestNoSafetyNetIsKnownForEachMachine(t *testing.T) {
 	got := r.node.presence.NoSafetyNet(t.Context(), api.Selector{Agents: []string{"a1", "a2", "a3"}})
 	require.Equal(t, map[string][]string{"LVM": {"a1", "a3"}, "passphrase": {"a3"}}, got)
 }
+
+func TestNodeKnowsWhichMachinesMayNotPatch(t *testing.T) {
+	t.Parallel()
+	r := start(t)
+	for id, mayNot := range map[string]bool{"a1": false, "a2": true, "other": true} {
+		r.member(id).poll(api.PollRequest{Readiness: &api.Readiness{MayNotPatch: mayNot}})
+	}
+	require.Equal(t, []string{"a2"}, r.node.presence.MayNotPatch(t.Context(), api.Selector{Agents: []string{"a1", "a2"}}))
+}

@@ -26,6 +26,7 @@ func Readiness(ctx context.Context, dir string, seeded int64, m *packages.Machin
 	}
 	r.OnBattery, r.Battery = m.Power()
 	r.NoSafetyNet = m.NoSafetyNet(ctx)
+	r.MayNotPatch = m.MayNotPatch()
 	if len(windows) > 0 {
 		r.WindowOpen = new(api.WindowsOpen(waits.InZone(windows, m.Zone()), time.Now()))
 		if !*r.WindowOpen {

@@ -16,6 +16,7 @@ func (g *Registry) Routes() []web.Route {
 		web.On("POST "+pathSightings, web.Nodes, web.WithBody(g.MeshSightings)),
 		web.On("GET "+pathNewestSigned, web.Nodes, g.MeshNewestSigned),
 		web.On("POST "+pathNoSafetyNet, web.Nodes, web.WithBody(g.MeshNoSafetyNet)),
+		web.On("POST "+pathMayNotPatch, web.Nodes, web.WithBody(g.MeshMayNotPatch)),
 		web.On("POST /v1/mesh/holders", web.Nodes, web.WithBody(g.MeshHolders)),
 	}
 }

@@ -8,12 +8,13 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/text"
 	"redflag/internal/waits"
 	"redflag/node/view"
 )
 
 // membersOf returns the machines that a new rollout will have. For a patch set it warns of those that it leaves out,
-// and of the blocks that it meets.
+// of those that may not patch, and of the blocks that it meets.
 func (ro *Rollouts) membersOf(ctx context.Context, e *state.CreateRollout) (members *roaring.Bitmap, warnings []string) {
 	st := ro.replica.State()
 	members = st.Selected(e.Selector)
@@ -24,6 +25,10 @@ func (ro *Rollouts) membersOf(ctx context.Context, e *state.CreateRollout) (memb
 		members.AndNot(foreign)
 		warnings = append(warnings, fmt.Sprintf("the set is for other releases than that of %s, so the rollout leaves out these; "+
 			"to update them, approve another set: redflag patches approve", ro.machines(foreign)))
+	}
+	if ids := ro.presence.MayNotPatch(ctx, e.Selector); len(ids) > 0 {
+		warnings = append(warnings, fmt.Sprintf("%s (%s) may not change the system, so the install fails there; %s",
+			counted(len(ids), "machine"), text.Some(ids, len(ids), namedMachines), waits.AllowPatching))
 	}
 	v := view.Of(ctx, ro.replica)
 	stopping, passed := st.BlocksAhead(e.ID, e.Version, members)

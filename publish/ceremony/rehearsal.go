@@ -46,6 +46,8 @@ type Answer struct {
 	// Problem explains why there is no result.
 	Problem string           `json:"problem,omitempty"`
 	Result  *api.PatchResult `json:"result,omitempty"`
+
+	refused []string // the agents that have left the group, see noteRefusals
 }
 
 // Rehearse has one machine of each group plan the installation of a draft, without changing the machine.
@@ -72,10 +74,19 @@ func (a *Approval) Rehearse(ctx context.Context, d *Draft) (*Rehearsal, error) {
 		}
 	}
 	for i, g := range d.Groups {
-		if i >= maxAsked || out.Answers[i].Result == nil {
+		if i >= maxAsked {
 			out.Unasked += g.Agents
+			continue
+		}
+		answer := &out.Answers[i]
+		d.MayNotPatch = append(d.MayNotPatch, answer.refused...)
+		if answer.Result == nil {
+			out.Unasked += answer.Agents
 		}
 	}
+	slices.Sort(d.MayNotPatch)
+	d.MayNotPatch = slices.Compact(d.MayNotPatch)
+	out.Answers = slices.DeleteFunc(out.Answers, func(answer Answer) bool { return answer.Agents == 0 })
 	return out, nil
 }
 
@@ -125,10 +136,25 @@ func (a *Approval) ask(ctx context.Context, set *api.PatchSet, answers []*Answer
 			return ctx.Err()
 		}
 		commands, _ := api.List[api.Command](ctx, a.Client, "/v1/commands", url.Values{"rollout": {id}}, len(agents)) // the next poll tries again
+		for _, answer := range answers {
+			answer.noteRefusals(commands)
+		}
 		waiting = slices.DeleteFunc(waiting, func(answer *Answer) bool { return a.look(ctx, commands, answer) })
 		a.Progress("rehearsal", int64(len(answers)-len(waiting)), int64(len(answers)))
 	}
 	return nil
+}
+
+// noteRefusals takes the machines that may not patch out of the group. Agents up to 1.0.0 say so only when asked.
+func (a *Answer) noteRefusals(commands []api.Command) {
+	for _, c := range commands {
+		refused := c.Failure != nil && strings.Contains(c.Failure.Message, waits.MayNotChange)
+		if refused && slices.Contains(a.Online, c.AgentID) && !slices.Contains(a.refused, c.AgentID) {
+			a.refused = append(a.refused, c.AgentID)
+			a.Members = slices.DeleteFunc(slices.Clone(a.Members), func(id string) bool { return id == c.AgentID })
+			a.Agents--
+		}
+	}
 }
 
 // start creates the rollout of a rehearsal, and returns its ID.

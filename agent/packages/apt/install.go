@@ -41,7 +41,7 @@ type job struct {
 
 // Prepare implements packages.Patcher.
 func (m *Manager) Prepare(ctx context.Context, of *patchset.Job, out io.Writer) (*patchset.Plan, error) {
-	if err := patchset.Writable(m.database().Dir()); err != nil && !of.Ahead {
+	if err := m.Writable(); err != nil && !of.Ahead {
 		return nil, err
 	}
 	if !of.Rehearsal && !of.Ahead && (!of.Back || m.database().Interrupted() || slices.ContainsFunc(of.Undo, patchset.Undo.Unfinished)) {
@@ -235,3 +235,6 @@ func wrap(what string, err error) error {
 	}
 	return fmt.Errorf("%s: %w", what, err)
 }
+
+// Writable returns an error if this process may not install packages.
+func (m *Manager) Writable() error { return patchset.Writable(m.database().Dir()) }

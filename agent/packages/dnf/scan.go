@@ -137,6 +137,9 @@ func (m *Manager) hasLists(ctx context.Context) error {
 	return errors.New("dnf has no lists of packages; run on the machine: dnf makecache")
 }
 
+// Writable returns an error if this process may not install packages.
+func (m *Manager) Writable() error { return rpm.Writable() }
+
 // SelfUpgrades implements packages.Scanner.
 func (m *Manager) SelfUpgrades(context.Context) string {
 	timers := []string{"dnf-automatic-install.timer"}

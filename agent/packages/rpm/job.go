@@ -42,7 +42,7 @@ type job struct {
 // Prepare does the work of packages.Patcher.Prepare: it serves the frozen repositories to the
 // solver, which plans and then downloads what it would install. The solver shares plan with Prepare.
 func Prepare(ctx context.Context, of *patchset.Job, plan *patchset.Plan, solver Solver, all []Repository) (err error) {
-	if err := patchset.Writable("/usr"); err != nil && !of.Ahead {
+	if err := Writable(); err != nil && !of.Ahead {
 		return err
 	}
 	if of.Back && len(of.Set.Packages) == 0 { // it needs no repository, and so no link
@@ -132,3 +132,6 @@ func because(err error, output string) error {
 	class, reason := Patcher{}.Cause(output)
 	return api.Failf(class, "%s (%w)", cmp.Or(reason, strings.TrimSpace(output)), err)
 }
+
+// Writable returns an error if this process may not install packages.
+func Writable() error { return patchset.Writable("/usr") }

@@ -190,6 +190,9 @@ func (m *Manager) hasLists(ctx context.Context) error {
 	return errors.New("zypper has no lists of packages; run on the machine: zypper refresh")
 }
 
+// Writable returns an error if this process may not install packages.
+func (m *Manager) Writable() error { return rpm.Writable() }
+
 // SelfUpgrades implements packages.Scanner.
 func (m *Manager) SelfUpgrades(context.Context) string {
 	return rpm.EnabledTimer(m.System, "os-update.timer", "transactional-update.timer")

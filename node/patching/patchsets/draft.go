@@ -135,6 +135,8 @@ func (p *PatchSets) make(ctx context.Context, req api.PatchDraftRequest, sha512 
 		}
 	}
 	out.Unsure = slices.Compact(out.Unsure)
+	out.MayNotPatch = p.Presence.MayNotPatch(ctx, req.Selector)
+	lacks.ungroup(out.MayNotPatch)
 	out.Groups = lacks.groupsOf(p.Presence.OnlineIDs(ctx))
 	out.NoSafetyNet = p.Presence.NoSafetyNet(ctx, req.Selector)
 	return out, out.Set.Validate()

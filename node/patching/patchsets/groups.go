@@ -51,6 +51,19 @@ func (l *lacking) join(id string, inv *api.Inventory, patches []*state.Patch) {
 	l.groups[k].agents = append(l.groups[k].agents, id)
 }
 
+// ungroup takes agents out of their groups, so that no other machine rehearses for them.
+func (l *lacking) ungroup(sorted []string) {
+	for key, g := range l.groups {
+		g.agents = slices.DeleteFunc(g.agents, func(id string) bool {
+			_, found := slices.BinarySearch(sorted, id)
+			return found
+		})
+		if len(g.agents) == 0 {
+			delete(l.groups, key)
+		}
+	}
+}
+
 // groupsOf returns the groups, largest first. online lists the agents that are currently polling.
 func (l *lacking) groupsOf(online []string) []api.PatchGroup {
 	polls := map[string]bool{}

@@ -16,6 +16,7 @@ import (
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/cmd/redflag/internal/patches"
 	"redflag/internal/ownversion"
+	"redflag/internal/waits"
 )
 
 func newAgentsShow() *cobra.Command {
@@ -133,6 +134,9 @@ func showReadiness(r *api.Readiness, line func(name, value string)) {
 		line("blocked", b.Gate+": "+b.Reason)
 	}
 	line("degraded", r.Degraded)
+	if r.MayNotPatch {
+		line("may not patch", waits.AllowPatching)
+	}
 	line("damage", r.Damage)
 	for _, reason := range r.NoSafetyNet {
 		line("no safety net", reason)

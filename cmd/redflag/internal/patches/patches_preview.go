@@ -15,6 +15,7 @@ import (
 	"redflag/cmd/redflag/internal/rollouts"
 	"redflag/internal/blocked"
 	"redflag/internal/meter"
+	"redflag/internal/waits"
 	"redflag/publish/ceremony"
 )
 
@@ -80,9 +81,10 @@ func (p *preview) printNotes(cmd *cobra.Command) {
 		{all(p.Unknown), "left out, because no package source of the set has it: %s", "if no source is left out, ask another node with --server, and check this one"},
 		{someOf(p.NoFix), "a scan calls it a security update, and no package source of the set does: %s", "to approve it anyway, use --only without --security"},
 		{someOf(p.Unsure), "left out, but may be a security update, because its source marks none or its changelog is not fully known: %s", "to approve it, add its source to the setting patches.security_sources, or use --only without --security"},
+		{someOf(p.MayNotPatch), "the install will fail on %s, where the agent may not change the system", waits.AllowPatching},
 		{someOf(p.Failed), "the last scan failed on %s, which may lack other updates", "redflag patches --by machine says why"},
 		{someOf(p.Blind), "these machines may lack updates that their scans do not show: %s", "redflag patches --by machine says why"},
-		{someOf(p.SelfUpgrading), "automatic updates install versions other than the approved ones on %s", "switch them off there; redflag agents show names the program"},
+		{someOf(p.SelfUpgrading), "automatic updates install versions other than the approved ones on %s", "switch them off there with the line of redflag token create --no-auto-updates; redflag agents show names the program"},
 	} {
 		if w.names != "" {
 			cli.Warn(cmd, fmt.Sprintf(w.text, w.names), w.next)
@@ -196,8 +198,12 @@ func (p *preview) printRehearsal(cmd *cobra.Command) {
 			fits += a.Agents
 		}
 	}
-	fmt.Fprintf(out, "rehearsal: %d of %d machines would install all that they lack of the set, %d would keep something back, %d are not known\n",
-		fits, all, all-fits-p.Rehearsal.Unasked, p.Rehearsal.Unasked)
+	unable := ""
+	if len(p.MayNotPatch) > 0 {
+		unable = fmt.Sprintf(", %d may not patch", len(p.MayNotPatch))
+	}
+	fmt.Fprintf(out, "rehearsal: %d of %d machines would install all that they lack of the set, %d would keep something back, %d are not known%s\n",
+		fits, all+len(p.MayNotPatch), all-fits-p.Rehearsal.Unasked, p.Rehearsal.Unasked, unable)
 	for _, a := range p.Rehearsal.Answers {
 		who := machines(a.Agents) + " (" + someOf(a.Members) + ")"
 		if a.Result == nil {

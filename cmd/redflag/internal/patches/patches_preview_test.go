@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/require"
 
+	"redflag/api"
 	"redflag/publish/ceremony"
 )
 
@@ -18,4 +19,16 @@ func TestPreviewSaysWhereThereIsNoSafetyNet(t *testing.T) {
 	cmd.SetErr(&out)
 	p.printNotes(cmd)
 	require.Contains(t, out.String(), "no safety net on till-7, till-9: GRUB is on LVM\n")
+}
+
+func TestPreviewNamesMachinesThatMayNotPatch(t *testing.T) {
+	fits := ceremony.Answer{PatchGroup: api.PatchGroup{Agents: 1}, Result: &api.PatchResult{}}
+	p := preview{Draft: &ceremony.Draft{}, Rehearsal: &ceremony.Rehearsal{Answers: []ceremony.Answer{fits}}}
+	p.MayNotPatch = []string{"till-2"}
+	var out strings.Builder
+	cmd := &cobra.Command{}
+	cmd.SetErr(&out)
+	p.printNotes(cmd)
+	require.Regexp(t, "1 of 2 machines would install .* 0 would keep .* 1 may not patch", out.String())
+	require.Regexp(t, "(?s)will fail on till-2.*--system", out.String())
 }

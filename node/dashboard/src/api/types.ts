@@ -68,6 +68,7 @@ export interface Readiness {
   disk_free?: number; disk_total?: number; load_percent?: number; on_battery?: boolean; battery?: number; package_lock?: boolean;
   reboot_pending?: boolean; metered?: boolean; window_open?: boolean; blocked?: { gate: string; reason: string }[]; degraded?: string; damage?: string;
   no_safety_net?: string[];
+  may_not_patch?: boolean;
 }
 export interface Machine { os?: string; arch?: string; labels?: Record<string, string> }
 export interface Agent {

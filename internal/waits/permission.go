@@ -1,0 +1,7 @@
+package waits
+
+// MayNotChange is in the failure of each agent, also a released one, that lacks the permission to install packages.
+const MayNotChange = "the service of the agent may not change the system"
+
+// AllowPatching says how such an agent gets the permission.
+const AllowPatching = "on the machine, repeat the enrolment line with --system; redflag token create --allow-reboot prints one"
