@@ -43,7 +43,7 @@ var layers = [][]string{
 // directory itself is above them.
 var rooms = map[string][][]string{
 	"agent": {
-		{"contact", "imported", "link", "local"},
+		{"contact", "imported", "link", "local", "status"},
 		{"loopback", "nodes", "packages/lists", "packages/patchset", "process", "service", "yield"},
 		{"holds", "identity", "packages/dpkg", "packages/transaction", "swarm", "system", "versions"},
 		{"boot", "packages/conffiles", "packages/rpm", "soak"},

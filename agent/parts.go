@@ -21,6 +21,7 @@ import (
 	"redflag/agent/mirror"
 	"redflag/agent/nodes"
 	"redflag/agent/poll"
+	"redflag/agent/status"
 	"redflag/agent/swarm"
 	"redflag/agent/versions"
 	"redflag/api"
@@ -232,9 +233,18 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 		poller.Run, poller.Executor.Run, poller.Executor.RunSoaks, pollCfg.Link.Run,
 		client.RetryFailed, limits.Run, peers.RunSeeding, peers.RunYield, peers.RunRate, contents.Run, installed.Run, forEngines.Run,
 		func(ctx context.Context) error { return a.followPackages(ctx, machine, limits) },
+		func(ctx context.Context) error { return a.serveStatus(ctx, poller) },
 	)
 	if logs != nil {
 		p.loops = append(p.loops, logs.Run)
+	}
+	return nil
+}
+
+// serveStatus answers redflag agent status. The agent goes on without that.
+func (a *Agent) serveStatus(ctx context.Context, poller *poll.Poller) error {
+	if err := status.Serve(ctx, a.cfg.Sockets, a.cfg.DataDir, poller.Status); err != nil {
+		a.log.Warn("redflag agent status is not served: socket not opened", telemetry.KeyError, err)
 	}
 	return nil
 }

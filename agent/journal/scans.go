@@ -56,7 +56,10 @@ func (j *Journal) ReportScan(inv *api.Inventory) error {
 
 // enqueueScan enqueues a report. If the report has a scan with a result, it records the time of that scan.
 func enqueueScan(tx *bolt.Tx, r api.Report) error {
-	if err := enqueue(tx, r); err != nil || r.Inventory == nil || r.Inventory.Unknown() {
+	if err := enqueue(tx, r); err != nil || r.Inventory == nil {
+		return err
+	}
+	if err := putScanSummary(tx, r.Inventory); err != nil || r.Inventory.Unknown() {
 		return err
 	}
 	b, err := tx.CreateBucketIfNotExists(bucketScans)

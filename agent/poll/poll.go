@@ -17,6 +17,7 @@ import (
 	"redflag/agent/journal"
 	"redflag/agent/link"
 	"redflag/agent/nodes"
+	"redflag/agent/status"
 	"redflag/agent/swarm"
 	"redflag/agent/versions"
 	"redflag/api"
@@ -107,6 +108,7 @@ type Poller struct {
 	firstPoll  sync.Once
 
 	mu        sync.Mutex // for the fields of a request, which the test of a new binary also builds
+	contact   status.Contact
 	lastIndex uint64
 	cutOff    bool // what the last answer said
 	settings  api.AgentSettings
@@ -163,6 +165,7 @@ func (p *Poller) Run(ctx context.Context) error {
 	p.answeredAt, p.doubtedAt = time.Now(), time.Now()
 	for {
 		wait, err := p.poll(ctx)
+		p.noteContact(err)
 		p.doubt(ctx, err == nil)
 		if p.cfg.Rejoiner != nil && p.cfg.Rejoiner.AfterPoll(ctx, err) {
 			p.client.Close()

@@ -1,0 +1,35 @@
+package agent
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/agent/status"
+	"redflag/api"
+)
+
+func TestStatusWithoutALink(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	node := c.node("n1", "eu")
+	c.publish("app", "1.0", payload(1, 1<<10))
+	cfg := c.config()
+	stop := start(t, cfg)
+	c.await(c.order(api.KindInstall, "app", "1.0"))
+	node.stop()
+
+	var s *status.Status
+	require.Eventually(t, func() bool {
+		s, _ = status.Read(t.Context(), cfg.DataDir)
+		return s != nil && s.Contact.Error != ""
+	}, 30*time.Second, 20*time.Millisecond)
+	require.Equal(t, "n1", s.Contact.Node)
+	require.Equal(t, "install app 1.0", s.LastChange.What)
+	require.Equal(t, api.StateSucceeded, s.LastChange.State)
+
+	stop()
+	_, err := status.Read(t.Context(), cfg.DataDir)
+	require.Error(t, err)
+}
