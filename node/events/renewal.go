@@ -29,7 +29,6 @@ func CredentialAdvice(op *api.Operator) string {
 // MetadataAdvice says what to do about the metadata of a role that expires.
 func MetadataAdvice(role string, delegations []trust.Delegation) string {
 	hasPolicy := slices.ContainsFunc(delegations, func(d trust.Delegation) bool { return d.PatchSetsOnly })
-	onTimer := slices.ContainsFunc(delegations, func(d trust.Delegation) bool { return d.PatchSetsOnly && d.Role == role })
 	switch {
 	case role == state.RoleSnapshot || role == state.RoleTimestamp:
 		return "the leader should have renewed it; read why in its log"
@@ -39,11 +38,16 @@ func MetadataAdvice(role string, delegations []trust.Delegation) string {
 		return "redflag keys renew root"
 	case role == state.RoleTargets:
 		return "redflag keys renew targets" // and the root with it, if that has expired
-	case onTimer:
+	case RenewedByPolicy(role, delegations):
 		return "the runs of its policy renew it, so see why they have stopped: systemctl status redflag-patches.timer redflag-patches; " +
 			"without a timer: redflag keys renew " + role
 	}
 	return "publish anything of it, or: redflag keys renew " + role
+}
+
+// RenewedByPolicy reports whether the runs of a policy renew the metadata of a role.
+func RenewedByPolicy(role string, delegations []trust.Delegation) bool {
+	return slices.ContainsFunc(delegations, func(d trust.Delegation) bool { return d.PatchSetsOnly && d.Role == role })
 }
 
 // delegations returns the delegated roles of the current targets metadata.

@@ -9,12 +9,15 @@ import (
 	"redflag/internal/text"
 )
 
+// NoBackup is the detail of the check before the first backup. redflag status recognizes it, also from earlier nodes.
+const NoBackup = "redflag backup has not been used in this cluster"
+
 // checkBackup says what is left to do after a restore, and whether the last backup is still of use.
 func checkBackup(mon *Monitor, v *healthView) Finding {
 	problems := mon.afterRestore(v)
 	last, ok := mon.replica.State().LastBackup()
 	if !ok {
-		return summarize(problems, "redflag backup has not been used in this cluster")
+		return summarize(problems, NoBackup)
 	}
 	made := fmt.Sprintf("the last backup was made on %s at %s", last.Node, last.At.UTC().Format(time.RFC3339))
 	const advice = "make a new one on the host of a node: redflag backup FILE"

@@ -23,6 +23,8 @@ type expiry struct {
 	// kind and name identify the expiry in events.
 	kind events.Expiring
 	name string
+	// automatic says that the runs of a policy renew it.
+	automatic bool
 }
 
 // urgent reports whether an operator must act now.
@@ -104,7 +106,7 @@ func checkCertificates(mon *Monitor, v *healthView) Finding {
 	case signIn != "":
 		return Warn(signIn, "repeat redflag provider set, with nodes that can reach the issuer as --witness")
 	case len(due) == 0:
-		return OK(fmt.Sprintf("%s expires first, on %s", first.what, first.at.Format(time.DateOnly)))
+		return OK(nextRenewal(ends, mon.operators()))
 	default:
 		return Warn(detail, first.advice)
 	}
@@ -212,7 +214,10 @@ func (mon *Monitor) readExpiries(own []byte, now time.Time) ([]expiry, error) {
 	}
 	var ends []expiry
 	if at.Sub(now) <= mon.replica.CertificateLife()/6 {
-		ends = append(ends, expiry{ownCertificate, "its automatic renewal is late; read why in the log of the node, and check that there is a leader: redflag nodes", at, events.ExpiringNode, mon.replica.ID})
+		ends = append(ends, expiry{
+			what: ownCertificate, at: at, kind: events.ExpiringNode, name: mon.replica.ID,
+			advice: "its automatic renewal is late; read why in the log of the node, and check that there is a leader: redflag nodes",
+		})
 	}
 	authorities, err := pki.Bundle(mon.creds.Authorities())
 	if err != nil {
@@ -223,7 +228,10 @@ func (mon *Monitor) readExpiries(own []byte, now time.Time) ([]expiry, error) {
 		if i > 0 {
 			what = "the CA " + a.ID[:8]
 		}
-		ends = append(ends, expiry{what, "redflag ca rotate", a.NotAfter, events.ExpiringCA, a.ID[:8]})
+		ends = append(ends, expiry{
+			what: what, at: a.NotAfter, kind: events.ExpiringCA, name: a.ID[:8],
+			advice: "redflag ca rotate",
+		})
 	}
 	ends = append(ends, mon.operatorEnds(now)...)
 	return append(ends, mon.metadataEnds(now)...), nil
@@ -236,15 +244,17 @@ func (mon *Monitor) readExpiries(own []byte, now time.Time) ([]expiry, error) {
 func (mon *Monitor) operatorEnds(now time.Time) (ends []expiry) {
 	last, soon := mon.lastAdmin(now)
 	if soon {
-		e := expiry{"the last admin's key (" + last.ID + ")", last.RenewCommand(), last.ExpiresAt, events.ExpiringOperator, last.ID}
+		e := expiry{
+			what: "the last admin's key (" + last.ID + ")", at: last.ExpiresAt, kind: events.ExpiringOperator, name: last.ID,
+			advice: last.RenewCommand(),
+		}
 		if !last.Live(now) {
 			e.advice = adviceFor(StateNoAdmin)
 		}
 		ends = append(ends, e)
 	}
 	for _, op := range mon.replica.State().Operators() {
-		longLived := op.ExpiresAt.Sub(op.CreatedAt) >= 28*day
-		due := longLived && op.RevokedAt.IsZero() && op.ExpiresAt.Sub(now) < 7*day
+		due := needsRenewing(&op.Operator) && op.ExpiresAt.Sub(now) < 7*day
 		if !due || (soon && op.ID == last.ID) {
 			continue
 		}
@@ -252,7 +262,10 @@ func (mon *Monitor) operatorEnds(now time.Time) (ends []expiry) {
 		if op.Token {
 			what = tokenOf
 		}
-		ends = append(ends, expiry{what + op.ID, events.CredentialAdvice(&op.Operator), op.ExpiresAt, events.ExpiringOperator, op.ID})
+		ends = append(ends, expiry{
+			what: what + op.ID, at: op.ExpiresAt, kind: events.ExpiringOperator, name: op.ID,
+			advice: events.CredentialAdvice(&op.Operator),
+		})
 	}
 	return ends
 }
@@ -280,7 +293,10 @@ func (mon *Monitor) metadataEnds(now time.Time) (ends []expiry) {
 			continue // the role was removed: agents no longer use its file
 		}
 		if at, found := mon.metadata.Expiry(role); found && (!online || at.Before(now)) {
-			ends = append(ends, expiry{"the signed " + role + " metadata", events.MetadataAdvice(role, delegations), at, events.ExpiringMetadata, role})
+			ends = append(ends, expiry{
+				what: "the signed " + role + " metadata", at: at, kind: events.ExpiringMetadata, name: role,
+				advice: events.MetadataAdvice(role, delegations), automatic: events.RenewedByPolicy(role, delegations),
+			})
 		}
 	}
 	return ends
