@@ -6,6 +6,7 @@ package command
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -90,10 +91,19 @@ func Run(ctx context.Context, root *cobra.Command, network sockets.Network, args
 	if err == nil {
 		return cmd, nil
 	}
+	if word, ok := unknownWord(err); ok && cmd == root {
+		return cmd, cli.UnknownAtRoot(root, word)
+	}
 	if strings.HasPrefix(err.Error(), "unknown command") || strings.HasPrefix(err.Error(), "required flag") {
 		err = cli.WrongUsage(err) // cobra has no type for these
 	}
 	return cmd, cli.WithNextStep(cmd, err)
+}
+
+// unknownWord returns the word that cobra has not found among the commands.
+func unknownWord(err error) (word string, ok bool) {
+	_, err = fmt.Sscanf(err.Error(), "unknown command %q", &word)
+	return word, err == nil
 }
 
 // Report prints an error of Run with its next step, and returns the exit code.

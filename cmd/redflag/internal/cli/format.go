@@ -24,6 +24,9 @@ func Stamp(t time.Time) string {
 	return t.UTC().Format(time.RFC3339)
 }
 
+// LocalTime renders a planned time in the zone of this computer.
+func LocalTime(t time.Time) string { return t.Local().Format("Mon 2006-01-02 15:04 MST") }
+
 // FineStamp is Stamp with milliseconds, for logs and timelines.
 func FineStamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z07:00") }
 

@@ -6,8 +6,6 @@ import (
 	"io"
 	"os"
 	"slices"
-	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
@@ -73,32 +71,6 @@ func PrintJSON(w io.Writer, v any) error {
 
 // PrintJSONLine prints one JSON value on one line.
 func PrintJSONLine(w io.Writer, v any) error { return json.NewEncoder(w).Encode(v) }
-
-// PrintTable prints aligned columns, or the message in empty if there are no rows. It
-// replaces control characters.
-func PrintTable(w io.Writer, empty string, header []string, rows [][]string) error {
-	clean := make([][]string, len(rows))
-	for i, row := range rows {
-		for _, cell := range row {
-			clean[i] = append(clean[i], Plain(cell))
-		}
-	}
-	return PrintColoured(w, empty, header, clean)
-}
-
-// PrintColoured is PrintTable for cells that may contain escape sequences.
-func PrintColoured(w io.Writer, empty string, header []string, rows [][]string) error {
-	if len(rows) == 0 {
-		_, err := fmt.Fprintln(w, empty)
-		return err
-	}
-	tw := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-	fmt.Fprintln(tw, strings.Join(header, "\t"))
-	for _, row := range rows {
-		fmt.Fprintln(tw, strings.Join(row, "\t"))
-	}
-	return tw.Flush()
-}
 
 // IsTerminal reports whether f is a terminal.
 func IsTerminal(f *os.File) bool { return term.IsTerminal(int(f.Fd())) }

@@ -62,13 +62,9 @@ func ShowHealth(cmd *cobra.Command, nodes []api.Health, all bool) error {
 			rows = append(rows, []string{cli.Plain(h.Node), cli.Plain(h.Region), cli.Plain(c.Name), statusText(c.Status, colour), since, cli.Plain(c.Detail), cli.OrDash(cli.Plain(c.Advice))})
 		}
 	}
-	status := "STATUS"
-	if colour { // tabwriter counts escape sequences as width: the heading needs them too
-		status = "\x1b[39m" + status + "\x1b[0m"
-	}
 	if len(rows) > 0 || len(nodes) == 0 {
 		if err := cli.PrintColoured(cli.Raw(cmd.OutOrStdout()), "No node answered.",
-			[]string{"NODE", "REGION", "CHECK", status, "SINCE", "DETAIL", "NEXT"}, rows); err != nil || all || passed == 0 {
+			[]string{"NODE", "REGION", "CHECK", "STATUS", "SINCE", "DETAIL", "NEXT"}, rows); err != nil || all || passed == 0 {
 			return err
 		}
 	}

@@ -19,7 +19,7 @@ func commandRow(c api.Command) []string {
 	if steps := c.Timeline(); len(steps) > 0 {
 		since = steps[len(steps)-1].At.Local().Format("2006-01-02 15:04 MST")
 	}
-	return []string{c.ID, c.Region, string(c.Kind), cli.OrDash(artifactText(c.Artifact, c.Version)), state, peers, nodes, since, cli.OrDash(commandReason(c))}
+	return []string{c.ID, c.Region, string(c.Kind), artifactCell(c.Kind, c.Artifact, c.Version), state, peers, nodes, since, cli.OrDash(commandReason(c))}
 }
 
 // commandCSV writes states as JSON has them, because programs read both.

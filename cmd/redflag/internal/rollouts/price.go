@@ -63,7 +63,7 @@ func printForecast(out io.Writer, price *api.Price) {
 		if t.IsZero() {
 			return "never"
 		}
-		return "not before " + localTime(t)
+		return "not before " + cli.LocalTime(t)
 	}
 	for i, wave := range price.Waves {
 		fmt.Fprintf(out, "wave %d, %s: %s\n", i+1, cli.Counted(wave.Machines, "machine"), when(wave.NotBefore))

@@ -173,10 +173,9 @@ func newRolloutList() *cobra.Command {
 			return cli.ShowPages(cmd, "/v1/rollouts", nil, func(rollouts []api.Rollout) error {
 				var rows [][]string
 				for _, r := range rollouts {
-					rows = append(rows, []string{r.ID, string(r.Kind), cli.OrDash(artifactText(r.Artifact, r.Version)), cli.Clipped(r.Selector.String()), r.Outcome(), countText(r), cli.Ago(r.CreatedAt)})
+					rows = append(rows, rolloutRow(r))
 				}
-				return cli.PrintTable(cmd.OutOrStdout(), "No rollouts. Create one with: redflag rollout create",
-					[]string{"ROLLOUT", "KIND", "ARTIFACT", "TO", "STATE", "AGENTS", "CREATED"}, rows)
+				return cli.PrintTable(cmd.OutOrStdout(), "No rollouts. Create one with: redflag rollout create", rolloutColumns, rows)
 			})
 		},
 	})

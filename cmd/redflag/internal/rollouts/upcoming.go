@@ -56,8 +56,6 @@ no news report once a day.`,
 	return cmd
 }
 
-func localTime(t time.Time) string { return t.Local().Format("Mon 2006-01-02 15:04 MST") }
-
 // waitingText returns what a rollout waits for, with its time in the operator's zone.
 func waitingText(r *api.Rollout) string {
 	return strings.Replace(r.Waiting, r.Wait.In(time.UTC), r.Wait.In(time.Local), 1)
@@ -69,11 +67,11 @@ func printUpcoming(out io.Writer, u *api.Upcoming) error {
 		rows = append(rows, append([]string{whenText(&c, u.From)}, changeCells(&c)...))
 	}
 	header := []string{"WHEN", "SITE", "MACHINES", "CHANGE", "RESTART", "ROLLOUT", "WAITS FOR"}
-	if err := cli.PrintTable(out, "No machine changes until "+localTime(u.Until)+".", header, rows); err != nil {
+	if err := cli.PrintTable(out, "No machine changes until "+cli.LocalTime(u.Until)+".", header, rows); err != nil {
 		return err
 	}
 	if u.Later > 0 {
-		fmt.Fprintf(out, "%s cannot begin before %s; to see further: --within\n", cli.Counted(u.Later, "change"), localTime(u.Until))
+		fmt.Fprintf(out, "%s cannot begin before %s; to see further: --within\n", cli.Counted(u.Later, "change"), cli.LocalTime(u.Until))
 	}
 	if len(u.Stopped) == 0 {
 		return nil
@@ -95,9 +93,9 @@ func whenText(c *api.UpcomingChange, now time.Time) string {
 	case !c.At.After(now):
 		return "now"
 	case len(c.DependsOn) > 0:
-		return "not before " + localTime(c.At)
+		return "not before " + cli.LocalTime(c.At)
 	}
-	return localTime(c.At)
+	return cli.LocalTime(c.At)
 }
 
 func changeCells(c *api.UpcomingChange) []string {

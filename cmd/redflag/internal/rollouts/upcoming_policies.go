@@ -21,9 +21,9 @@ func printPolicies(out io.Writer, policies []api.PolicyStatus, now time.Time) er
 	for _, p := range policies {
 		next := "-"
 		if i := slices.IndexFunc(p.Next, now.Before); i >= 0 {
-			next = localTime(p.Next[i])
+			next = cli.LocalTime(p.Next[i])
 		}
-		rows = append(rows, []string{p.Name, cli.OrDash(p.Selector.String()), localTime(p.LastRun), policyResult(&p), next})
+		rows = append(rows, []string{p.Name, cli.OrDash(p.Selector.String()), cli.LocalTime(p.LastRun), policyResult(&p), next})
 	}
 	fmt.Fprintln(out)
 	if err := cli.PrintTable(out, "", []string{"POLICY", "MACHINES", "LAST RUN", "RESULT", "NEXT DATE"}, rows); err != nil {
@@ -45,7 +45,7 @@ var dateResults = map[string]string{
 func policyResult(p *api.PolicyStatus) string {
 	switch {
 	case !p.Missed.IsZero():
-		return "missed " + localTime(p.Missed)
+		return "missed " + cli.LocalTime(p.Missed)
 	case p.Silent:
 		return "no run for over a week"
 	case p.Failure.Message != "":
