@@ -122,7 +122,7 @@ It listens on one port, for swarm peers only.`,
 	f.StringVar(&demoDir, "demo-dir", "", "for redflag demo: leave this machine's packages alone, and let scans write only to this directory")
 	_ = f.MarkHidden("demo-dir") // the flag exists
 	cmd.AddCommand(newAgentEnrol(), newAgentRunService())
-	cmd.AddCommand(newAgentProve(), newAgentRunTransaction(), newAgentService(), newAgentLabel(), newAgentHold(), newAgentImport(), newAgentReset(), newAgentPackages(), newAgentImages())
+	cmd.AddCommand(newAgentProve(), newAgentRunTransaction(), newAgentService(), newAgentLabel(), newAgentStatus(), newAgentHold(), newAgentImport(), newAgentReset(), newAgentPackages(), newAgentImages())
 	return cmd
 }
 

@@ -1,5 +1,5 @@
 // Package fleet has the commands that show and configure a running cluster: agents, sites, nodes, regions,
-// settings, health, events, logs, metrics and the dashboard.
+// settings, status, health, events, logs, metrics and the dashboard.
 package fleet
 
 import "github.com/spf13/cobra"
@@ -8,6 +8,6 @@ import "github.com/spf13/cobra"
 func Commands() []*cobra.Command {
 	return []*cobra.Command{
 		newAgentsCommand(), newSitesCommand(), newNodesCommand(), newRegionsCommand(), newSettingsCommand(), newHealthCommand(),
-		newEventsCommand(), newLogsCommand(), newMetricsCommand(), newDashboardCommand(),
+		newEventsCommand(), newLogsCommand(), newMetricsCommand(), newDashboardCommand(), newStatusCommand(),
 	}
 }

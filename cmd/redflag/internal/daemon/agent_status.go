@@ -1,0 +1,142 @@
+package daemon
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"redflag/agent/poll"
+	"redflag/agent/service"
+	"redflag/agent/status"
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/durable"
+	"redflag/internal/waits"
+)
+
+func newAgentStatus() *cobra.Command {
+	var dataDir string
+	cmd := &cobra.Command{
+		Use:   "status",
+		Short: "Show whether all is well on this machine, also without a link",
+		Long: `Show whether all is well on this machine, also without a link.
+
+The running agent says when a node has last answered, how many security updates are missing,
+when the machine may change, and what it is doing. No credential is needed.
+
+The exit code is 0 whenever the agent has answered. Scripts read "problems" of --json.`,
+		Example: "  sudo redflag agent status",
+		Args:    cli.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			s, err := status.Read(cmd.Context(), dataDir)
+			if err != nil {
+				return explainNoStatus(dataDir, err)
+			}
+			return cli.Print(cmd, machineStatus{s, machineProblems(s, time.Now())}, func(m machineStatus) error {
+				return cli.PrintOverview(cmd.OutOrStdout(), machineFacts(s), m.Problems)
+			})
+		},
+	}
+	cmd.Flags().StringVar(&dataDir, "data-dir", service.DefaultDataDir, "data directory of the agent")
+	cli.AddJSONFlag(cmd)
+	return cmd
+}
+
+type machineStatus struct {
+	*status.Status
+	Problems []cli.Problem `json:"problems"`
+}
+
+func explainNoStatus(dataDir string, err error) error {
+	_, errDir := os.Stat(dataDir)
+	switch {
+	case errors.Is(err, fs.ErrPermission):
+		return api.Errorf(api.CodeDenied, "only an administrator may ask the agent").WithHint("sudo redflag agent status")
+	case errors.Is(errDir, fs.ErrNotExist):
+		return api.Errorf(api.CodeNotFound, "no agent has run on %s", dataDir).
+			WithHint("enrol this machine, or give the agent's --data-dir; for the whole fleet: redflag status")
+	case durable.ReadOnly(dataDir):
+		return api.Errorf(api.CodeUnavailable, "%s", poll.ReadOnly)
+	}
+	return api.Errorf(api.CodeUnavailable, "the agent is stopped, not yet enrolled, or of an earlier version: %v", err).
+		WithHint("look at its service: systemctl status %s", service.Name)
+}
+
+func machineProblems(s *status.Status, now time.Time) []cli.Problem {
+	problems := []cli.Problem{}
+	add := func(summary, advice string) {
+		problems = append(problems, cli.Problem{Summary: summary, Advice: advice})
+	}
+	const checkDisk = "check the disk of this machine"
+	if s.Error != "" {
+		add("the agent cannot read its journal: "+s.Error, checkDisk)
+	}
+	ready := cmp.Or(s.Readiness, &api.Readiness{})
+	if trouble := cmp.Or(ready.Degraded, ready.Damage); trouble != "" {
+		add(trouble, checkDisk)
+	}
+	switch {
+	case s.Contact.Error != "":
+		add("no contact with the cluster: "+s.Contact.Error, "check the network, or tell the operator; the agent keeps trying, and keeps its results")
+	case s.Contact.At.IsZero():
+		add("no node has answered since the agent started", "ask again in a few minutes")
+	}
+	if c := s.LastChange; c != nil && c.State != api.StateSucceeded {
+		add(c.What+" has not succeeded: "+c.Detail, "for the operator: redflag commands show "+c.ID)
+	}
+	if ready.MayNotPatch && s.Scan != nil && s.Scan.Security > 0 {
+		add("security updates are missing, and the agent may not patch this machine", waits.AllowPatching)
+	}
+	if s.Scan == nil {
+		add("no scan shows which updates are missing", "for the operator: redflag rollout create --kind scan --to agent:"+s.Agent)
+	} else if blind := s.Scan.BlindAt(now); blind.Cause != "" {
+		add("more security updates may be missing: "+blind.Reason, "for the operator: redflag compliance --select agent:"+s.Agent)
+	}
+	return problems
+}
+
+func machineFacts(s *status.Status) []cli.Fact {
+	var facts []cli.Fact
+	add := func(name, text string) { facts = append(facts, cli.Fact{Name: name, Text: text}) }
+	add("Machine", fmt.Sprintf("%s in %s, agent %s", s.Agent, s.Region, s.Version))
+	if s.Contact.At.IsZero() {
+		add("Last contact", "none since the agent started")
+	} else {
+		add("Last contact", cli.Ago(s.Contact.At)+", with node "+s.Contact.Node)
+	}
+	add("Security updates", scanSummaryText(s.Scan))
+	if s.Scan != nil && s.Scan.Restart() != "" {
+		add("Needs a restart", s.Scan.Restart())
+	}
+	add("Window", cmp.Or(s.Closed.In(time.Local), "open"))
+	for _, b := range cmp.Or(s.Readiness, &api.Readiness{}).Blocked {
+		if b.Gate == api.GateHold {
+			add("Held by", b.Reason)
+		}
+	}
+	if len(s.Commands) == 0 {
+		add("Now", "idle")
+	}
+	for _, c := range s.Commands {
+		add("Now", c.What+": "+cmp.Or(c.Detail, "waiting"))
+	}
+	if c := s.LastChange; c != nil {
+		add("Last change", fmt.Sprintf("%s: %s %s", c.What, c.State, cli.Ago(c.FinishedAt)))
+	}
+	return facts
+}
+
+func scanSummaryText(scan *api.Inventory) string {
+	switch {
+	case scan == nil || scan.Unknown():
+		return "unknown"
+	case scan.Manager == "":
+		return "unknown: " + scan.Caveat().Reason
+	}
+	return fmt.Sprintf("%d missing, scanned %s", scan.Security, cli.Ago(scan.At))
+}

@@ -1,0 +1,109 @@
+package fleet
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+)
+
+func newStatusCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "status",
+		GroupID: "operate",
+		Short:   "Show on one screen whether all is well",
+		Long: `Show on one screen whether all is well: the machines, missing security updates, the next
+patch day, the last backup, the next renewal, and what needs a person.
+
+The exit code is 0 whenever a node has answered. Scripts read "problems" of --json.
+On a machine, use redflag agent status.`,
+		Example: "  redflag status",
+		Args:    cli.ExactArgs(),
+		RunE: cli.Connected(func(cmd *cobra.Command, client *api.Client, _ []string) error {
+			s, err := readStatus(cmd.Context(), client)
+			if err != nil {
+				return err
+			}
+			return cli.Print(cmd, s, func(s *fleetStatus) error { return cli.PrintOverview(cmd.OutOrStdout(), s.facts(), s.Problems) })
+		}),
+	}
+	cli.AddClientFlags(cmd)
+	cli.AddJSONFlag(cmd)
+	return cmd
+}
+
+// fleetStatus is what the nodes say about the fleet. A part that they have not told is nil or empty.
+type fleetStatus struct {
+	Problems   []cli.Problem         `json:"problems"`
+	Machines   api.AgentSummary      `json:"machines"`
+	Compliance *api.ComplianceCounts `json:"compliance,omitempty"`
+	Upcoming   *api.Upcoming         `json:"upcoming,omitempty"`
+	Backup     string                `json:"backup,omitempty"`
+	Renewal    string                `json:"renewal,omitempty"`
+	Notifiers  string                `json:"notifiers,omitempty"`
+
+	events    []api.FleetEvent
+	nodes     []api.Health
+	readiness []api.ReadinessCounts
+	caveats   []api.CaveatGroup
+}
+
+// readStatus fails if the first request does. Later failures become problems, so that the rest is still shown.
+func readStatus(ctx context.Context, client *api.Client) (*fleetStatus, error) {
+	s := &fleetStatus{Problems: []cli.Problem{}}
+	get := func(path string, into any) error { return client.Do(ctx, http.MethodGet, path, nil, into) }
+	err := get("/v1/agent-counts", &s.Machines)
+	if err != nil {
+		return nil, err
+	}
+	s.events, err = api.List[api.FleetEvent](ctx, client, "/v1/events", url.Values{"state": {string(api.EventUnresolved)}}, 0)
+	s.noteUnread("events", err)
+
+	var compliance api.Compliance
+	err = get("/v1/compliance?days=1", &compliance)
+	s.noteUnread("compliance", err)
+	if err == nil {
+		s.Compliance = &compliance.Total.ComplianceCounts
+		s.caveats = compliance.Caveats
+	}
+
+	err = get("/v1/agent-readiness", &s.readiness)
+	s.noteUnread("agents readiness", err)
+
+	err = get("/v1/upcoming?within=24h", &s.Upcoming)
+	s.noteUnread("upcoming", err)
+
+	err = get("/v1/cluster/health", &s.nodes)
+	if api.CodeOf(err) != api.CodeDenied { // the nodes are not the concern of an operator who sees only some machines
+		s.noteUnread("health", err)
+	}
+	s.Backup = s.worstCheck("backup").Detail
+	s.Notifiers = s.worstCheck("notifiers").Detail
+	s.Renewal = s.renewalText()
+	s.findProblems()
+	return s, ctx.Err()
+}
+
+// noteUnread adds a problem if what a command shows could not be read.
+func (s *fleetStatus) noteUnread(command string, err error) {
+	if err != nil {
+		s.addProblem("this overview is incomplete: "+err.Error(), "redflag "+command)
+	}
+}
+
+// worstCheck returns the worst result of a health check on any node.
+func (s *fleetStatus) worstCheck(name string) (worst api.Check) {
+	for _, node := range s.nodes {
+		for _, c := range node.Checks {
+			isWorse := worst.Name == "" || worst.Status.Worse(c.Status) != worst.Status
+			if c.Name == name && isWorse {
+				worst = c
+			}
+		}
+	}
+	return worst
+}

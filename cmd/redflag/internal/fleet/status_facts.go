@@ -1,0 +1,87 @@
+package fleet
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+)
+
+const notKnown = "unknown"
+
+func (s *fleetStatus) facts() []cli.Fact {
+	return []cli.Fact{
+		{Name: "Machines", Text: fmt.Sprintf("%d of %d online", s.Machines.Online, s.Machines.Agents)},
+		{Name: "Security updates", Text: complianceText(s.Compliance)},
+		{Name: "Next 24 hours", Text: upcomingText(s.Upcoming)},
+		{Name: "Next patch day", Text: patchDayText(s.Upcoming)},
+		{Name: "Last backup", Text: cmp.Or(s.Backup, notKnown)},
+		{Name: "Next renewal", Text: cmp.Or(s.Renewal, notKnown)},
+		{Name: "Notifications", Text: cmp.Or(s.Notifiers, notKnown)},
+	}
+}
+
+func complianceText(c *api.ComplianceCounts) string {
+	if c == nil {
+		return notKnown
+	}
+	text := fmt.Sprintf("complete on %d of %s", c.Compliant, cli.Counted(c.Agents, "machine"))
+	if c.Lacking > 0 {
+		text += fmt.Sprintf(", missing on %d (%d overdue)", c.Lacking, c.Overdue)
+	}
+	if c.Unknown > 0 {
+		text += fmt.Sprintf(", unknown on %d", c.Unknown)
+	}
+	return text
+}
+
+func upcomingText(u *api.Upcoming) string {
+	if u == nil {
+		return notKnown
+	}
+	machines := map[string]bool{}
+	for _, c := range u.Changes {
+		for _, id := range c.Agents {
+			machines[id] = true
+		}
+	}
+	if len(machines) == 0 {
+		return "no rollout changes a machine"
+	}
+	return cli.Counted(len(machines), "machine") + " can change; see redflag upcoming"
+}
+
+// patchDayText names the earliest date of any policy.
+func patchDayText(u *api.Upcoming) string {
+	if u == nil {
+		return notKnown
+	}
+	if len(u.Policies) == 0 {
+		return "no policy has reported; redflag patches setup creates one"
+	}
+	text := "no policy has reported a date; see redflag upcoming"
+	var first time.Time
+	for _, p := range u.Policies {
+		for _, at := range p.Next {
+			if at.After(u.From) && (first.IsZero() || at.Before(first)) {
+				first = at
+				text = fmt.Sprintf("%s (policy %s, last run %s)", cli.LocalTime(at), p.Name, cli.Ago(p.LastRun))
+			}
+		}
+	}
+	return text
+}
+
+func (s *fleetStatus) renewalText() string {
+	if c := s.worstCheck("certificates"); c.Status == api.StatusOK {
+		return c.Detail
+	}
+	for _, node := range s.nodes { // a check that fails may be about something else
+		if len(node.Expiries) > 0 {
+			return node.Expiries[0].What + " is valid until " + node.Expiries[0].At.Format(time.DateOnly)
+		}
+	}
+	return ""
+}

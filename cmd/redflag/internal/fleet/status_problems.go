@@ -1,0 +1,110 @@
+package fleet
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/waits"
+	"redflag/node/health"
+)
+
+func (s *fleetStatus) addProblem(summary, advice string) {
+	s.Problems = append(s.Problems, cli.Problem{Summary: summary, Advice: advice})
+}
+
+// findProblems collects what the nodes have found, the most urgent first, and then what they do not warn about.
+func (s *fleetStatus) findProblems() {
+	s.addChecks(api.StatusCritical)
+	slices.SortStableFunc(s.events, func(a, b api.FleetEvent) int { return b.Urgency() - a.Urgency() })
+	for _, e := range s.events {
+		s.addProblem(e.Title(), fmt.Sprintf("redflag events show %d", e.ID))
+	}
+	s.addChecks(api.StatusWarn)
+	if s.Upcoming != nil {
+		s.addStopped()
+	}
+	if s.Machines.Agents == 0 {
+		s.addProblem("no machine is enrolled", "redflag token create --allow-reboot")
+	}
+	if s.Compliance != nil {
+		s.addUnpatched()
+	}
+	if s.Backup == health.NoBackup {
+		s.addProblem("the cluster has no backup", "on the server: sudo redflag backup /var/backups/redflag.backup")
+	}
+}
+
+// addChecks adds the health checks with a status. It leaves out what an event or another node has said.
+func (s *fleetStatus) addChecks(status api.Status) {
+	seen := map[string]bool{}
+	for _, node := range s.nodes {
+		for _, c := range node.Checks {
+			if c.Status != status || seen[c.Detail] || s.repeatsEvents(c.Detail) {
+				continue
+			}
+			seen[c.Detail] = true
+			s.addProblem("node "+node.Node+": "+c.Detail, c.Advice)
+		}
+	}
+}
+
+// repeatsEvents reports whether each part of a check's detail has an event.
+func (s *fleetStatus) repeatsEvents(detail string) bool {
+	for part := range strings.SplitSeq(detail, "; ") {
+		tells := func(e api.FleetEvent) bool {
+			return strings.Contains(e.Summary, part) || (e.Rollout != "" && strings.Contains(part, e.Rollout))
+		}
+		if !slices.ContainsFunc(s.events, tells) {
+			return false
+		}
+	}
+	return true
+}
+
+// addStopped adds the rollouts that wait for a person, and have no event yet.
+func (s *fleetStatus) addStopped() {
+	seen := map[string]bool{}
+	for _, e := range s.events {
+		seen[e.Rollout] = true
+	}
+	for _, c := range s.Upcoming.Stopped {
+		if c.Wait != nil && !seen[c.Rollout] {
+			seen[c.Rollout] = true
+			s.addProblem("rollout "+c.Rollout+" waits: "+c.Wait.Reason, "redflag rollout show "+c.Rollout)
+		}
+	}
+}
+
+// addUnpatched adds the machines that may stay without security updates. Those that wait for patch day need nobody.
+func (s *fleetStatus) addUnpatched() {
+	unplanned := s.Upcoming != nil && len(s.Upcoming.Policies)+len(s.Upcoming.Changes)+s.Upcoming.Later == 0
+	if s.Compliance.Lacking > 0 && unplanned {
+		s.addProblem("security updates are missing, and nothing is planned to install them", "redflag patches setup")
+	}
+	mayNotPatch := 0
+	for _, region := range s.readiness {
+		mayNotPatch += region.Counts["may_not_patch"]
+	}
+	if s.Compliance.Lacking > 0 && mayNotPatch > 0 {
+		s.addProblem(cli.Counted(mayNotPatch, "machine")+" may not patch; see redflag agents", waits.AllowPatching)
+	}
+	if s.Compliance.Overdue > 0 && !s.hasEvent(api.EventSecurityOverdue) {
+		s.addProblem("security updates are overdue on "+cli.Counted(s.Compliance.Overdue, "machine"), "redflag compliance")
+	}
+	unknown := s.Compliance.Unknown
+	for _, group := range s.caveats {
+		if group.Cause == api.CaveatNoManager { // such as Windows, where nobody can change that
+			unknown -= group.Agents
+		}
+	}
+	if unknown > 0 && !s.hasEvent(api.EventSecurityUnknown) {
+		s.addProblem("no scan shows what is missing on "+cli.Counted(unknown, "machine"), "redflag compliance")
+	}
+}
+
+func (s *fleetStatus) hasEvent(kind api.EventKind) bool {
+	return slices.ContainsFunc(s.events, func(e api.FleetEvent) bool { return e.Kind == kind })
+}

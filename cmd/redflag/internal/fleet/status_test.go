@@ -1,0 +1,72 @@
+package fleet
+
+import (
+	"encoding/json"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+	"redflag/node/health"
+)
+
+func TestStatusNamesEachProblemOnce(t *testing.T) {
+	type answers = map[string]any
+	checked := func(name string, status api.Status, detail string) []api.Health {
+		checks := []api.Check{{Name: name, Status: status, Detail: detail}}
+		return []api.Health{{Node: "n1", Checks: checks}, {Node: "n2", Checks: checks}}
+	}
+	counted := func(c api.ComplianceCounts) api.Compliance {
+		return api.Compliance{Total: api.ComplianceGroup{ComplianceCounts: c}}
+	}
+	stopped := api.Upcoming{Later: 1, Stopped: []api.UpcomingChange{{Rollout: "r-1", Wait: &api.Wait{Reason: "paused"}}}}
+	for want, changed := range map[string]answers{
+		"":                   nil,
+		"no machine":         {"/v1/agent-counts": api.AgentSummary{}},
+		"incomplete":         {"/v1/compliance": "not an object"},
+		"no scan":            {"/v1/compliance": counted(api.ComplianceCounts{Unknown: 1})},
+		"overdue":            {"/v1/compliance": counted(api.ComplianceCounts{Lacking: 1, Overdue: 1})},
+		"nothing is planned": {"/v1/upcoming": api.Upcoming{}},
+		"r-1 waits: paused":  {"/v1/upcoming": stopped},
+		"may not patch":      {"/v1/agent-readiness": []api.ReadinessCounts{{Counts: map[string]int{"may_not_patch": 1}}}},
+		"no backup":          {"/v1/cluster/health": checked("backup", api.StatusOK, health.NoBackup)},
+		"no leader":          {"/v1/cluster/health": checked("raft", api.StatusCritical, "no leader")},
+		"the canary failed": {
+			"/v1/events":         api.EventList{Items: []api.FleetEvent{{Rollout: "r-1", Summary: "the canary failed"}}},
+			"/v1/cluster/health": checked("queue", api.StatusWarn, "rollout r-1 has halted"),
+			"/v1/upcoming":       stopped,
+		},
+	} {
+		all := answers{
+			"/v1/agent-counts":   api.AgentSummary{Agents: 1, Online: 1},
+			"/v1/events":         api.EventList{},
+			"/v1/compliance":     counted(api.ComplianceCounts{Agents: 1, Lacking: 1}),
+			"/v1/upcoming":       api.Upcoming{Policies: []api.PolicyStatus{{Name: "monthly"}}},
+			"/v1/cluster/health": checked("backup", api.StatusOK, "made today"),
+		}
+		maps.Copy(all, changed)
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { json.NewEncoder(w).Encode(all[r.URL.Path]) }))
+		t.Cleanup(node.Close)
+		s, err := readStatus(t.Context(), &api.Client{Servers: []string{node.URL}, HTTP: node.Client()})
+		require.NoError(t, err)
+		if want == "" {
+			require.Empty(t, s.Problems, "updates that wait for patch day need nobody")
+			continue
+		}
+		require.Len(t, s.Problems, 1, want)
+		require.Contains(t, s.Problems[0].Summary, want)
+	}
+}
+
+func TestNextPatchDayIsTheEarliestToCome(t *testing.T) {
+	now := time.Now()
+	policy := func(name string, days int) api.PolicyStatus {
+		return api.PolicyStatus{Name: name, PolicyReport: api.PolicyReport{Next: []time.Time{now.AddDate(0, 0, days)}}}
+	}
+	u := api.Upcoming{From: now, Policies: []api.PolicyStatus{policy("monthly", 20), policy("weekly", 3), policy("dead", -9)}}
+	require.Contains(t, patchDayText(&u), "policy weekly")
+}
