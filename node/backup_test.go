@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/node/replica"
 	"redflag/node/snapshots"
 	"redflag/trust/pki"
 )
@@ -19,7 +20,29 @@ func TestOnlyTheHostOfANodeBacksItUp(t *testing.T) {
 	other := n1.meshClient(n2.node.identity.Credentials().NodeClientTLS(pki.ALPNHTTP))
 	require.Equal(t, api.CodeDenied, api.CodeOf(other.Do(t.Context(), http.MethodGet, "/v1/mesh/snapshot", nil, nil)))
 	require.Equal(t, api.CodeDenied, api.CodeOf(other.Do(t.Context(), http.MethodPost, "/v1/mesh/backup", nil, nil)))
+	require.Equal(t, api.CodeDenied, api.CodeOf(other.Do(t.Context(), http.MethodPut, "/v1/mesh/backup/daily", nil, nil)))
 	require.Equal(t, api.CodeUnauthenticated, api.CodeOf(n1.stranger().Do(t.Context(), http.MethodGet, "/v1/mesh/snapshot", nil, nil)))
+}
+
+func TestHealthFollowsTheDailyBackup(t *testing.T) {
+	t.Parallel()
+	clock := &skewedClock{}
+	r := startWith(t, func(c *Config) { c.Clock = clock.now })
+	report := func(daily replica.DailyBackup) {
+		_, err := snapshots.ReportDaily(t.Context(), r.node.cfg.DataDir, daily)
+		require.NoError(t, err)
+	}
+	report(replica.DailyBackup{})
+	r.says("backup", api.StatusOK, "none yet")
+	clock.by.Store(int64(49 * time.Hour))
+	r.says("backup", api.StatusWarn, "never been made")
+	clock.by.Store(0)
+	report(replica.DailyBackup{Error: "no room"})
+	report(replica.DailyBackup{})
+	r.says("backup", api.StatusWarn, "no room")
+	require.NoError(t, snapshots.RecordBackup(t.Context(), r.node.cfg.DataDir))
+	report(replica.DailyBackup{File: "a.backup"})
+	r.says("backup", api.StatusOK, "only local")
 }
 
 func TestHealthWarnsOfAnOldBackup(t *testing.T) {

@@ -200,7 +200,7 @@ func (n *Node) openGossip() (*gossip.Gossip, error) {
 		Listener: n.port.Listener(pki.ALPNGossip), Dial: n.port.Dialer(pki.ALPNGossip), Logger: n.log.Named("gossip"),
 	})
 	if err != nil {
-		return nil, fmt.Errorf("start gossip: %w", err)
+		return nil, err
 	}
 	n.gossip.Store(g)
 	return g, nil

@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -39,6 +41,9 @@ func ValidateConfig(ctx context.Context, cfg Config) []api.Check {
 		checkOf("configuration", health.OK("flags are well formed")),
 		checkOf("data directory", c.validateDir()),
 		checkOf("identity", c.validateIdentity()),
+	}
+	if c.MeshAdvertise != "" {
+		checks = append(checks, checkOf("mesh address", validateName(ctx, c.MeshAdvertise)))
 	}
 	for _, l := range []struct{ name, addr string }{{"mesh port", cfg.MeshListen}, {"api port", cfg.APIListen}, {"plain port", cfg.PlainListen}} {
 		if l.addr != "" {
@@ -119,6 +124,21 @@ func (c Config) certificateEnd() (time.Time, error) {
 		return time.Time{}, err
 	}
 	return health.CertificateEnd(b)
+}
+
+// validateName checks that the advertised host resolves, without which gossip does not start.
+func validateName(ctx context.Context, addr string) health.Finding {
+	host, port, _ := net.SplitHostPort(addr)
+	if _, err := strconv.ParseUint(port, 10, 16); err != nil {
+		return health.Critical(addr+" has no valid port", "correct --mesh-advertise")
+	}
+	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
+	defer cancel()
+	found, err := net.DefaultResolver.LookupHost(ctx, host)
+	if err != nil {
+		return health.Critical(host+" does not resolve: "+err.Error(), "correct --mesh-advertise, add the name to DNS, or use an IP address of this host")
+	}
+	return health.OK(host + " is " + strings.Join(found, ", "))
 }
 
 func validatePort(ctx context.Context, addr string) health.Finding {

@@ -15,3 +15,10 @@ func TestNodeWithATokenCreatesNoSecondCluster(t *testing.T) {
 	cfg.MeshListen = "127.0.0.1:7420"
 	require.Equal(t, api.StatusOK, cfg.validateIdentity().Status, "a trial")
 }
+
+func TestAdvertisedNameMustResolve(t *testing.T) {
+	t.Parallel()
+	for addr, want := range map[string]bool{"127.0.0.1:7420": true, "127.0.0.1:74200": false, "no..name:7420": false} {
+		require.Equal(t, want, validateName(t.Context(), addr).Status == api.StatusOK, addr)
+	}
+}

@@ -31,6 +31,10 @@ contents:
     dst: /usr/lib/systemd/system/redflag-agent.service
   - src: packaging/redflag-node.service
     dst: /usr/lib/systemd/system/redflag-node.service
+  - src: packaging/redflag-backup.service
+    dst: /usr/lib/systemd/system/redflag-backup.service
+  - src: packaging/redflag-backup.timer
+    dst: /usr/lib/systemd/system/redflag-backup.timer
   - src: packaging/redflag-notify.service
     dst: /usr/lib/systemd/system/redflag-notify.service
   - src: packaging/redflag-patches.service

@@ -18,6 +18,8 @@ var files embed.FS
 const (
 	AgentUnit    = "redflag-agent.service"
 	NodeUnit     = "redflag-node.service"
+	BackupUnit   = "redflag-backup.service"
+	BackupTimer  = "redflag-backup.timer"
 	NotifyUnit   = "redflag-notify.service"
 	PatchesUnit  = "redflag-patches.service"
 	PatchesTimer = "redflag-patches.timer"

@@ -28,7 +28,8 @@ case "$1" in
       redflag agent images disable >/dev/null || true # without the agent, engines ask the registries
     fi
     if test -z "$DPKG_ROOT" && command -v systemctl >/dev/null && test -d /run/systemd/system; then
-      systemctl disable --now redflag-agent.service redflag-node.service redflag-notify.service redflag-patches.timer || true
+      systemctl disable --now redflag-agent.service redflag-node.service redflag-notify.service redflag-patches.timer \
+        redflag-backup.timer redflag-backup.service || true
     fi
     end_trial || true
     ;;

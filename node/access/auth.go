@@ -219,7 +219,8 @@ func (g *Guard) authenticate(r *http.Request) (api.Operator, *replica.Request, e
 	if err := state.CheckRequest(&request, cluster.ID, op.Operator, op.PublicKey, time.Now()); err != nil {
 		if api.CodeOf(err) == api.CodeUnauthenticated && op.ID == api.Founder && op.CreatedBy != "" && op.Live(time.Now()) {
 			err = api.Errorf(api.CodeUnauthenticated, "%s", err.Message).
-				WithHint("operator.json of the first node works only until redflag keys init; use the file of the computer that ran it")
+				WithHint("operator.json of the first node works only until redflag keys init; use the file of the computer that ran it. " +
+					"If that file is lost or overwritten: redflag operator recover NAME --out FILE")
 		}
 		return api.Operator{}, nil, err
 	}

@@ -12,20 +12,44 @@ import (
 // NoBackup is the detail of the check before the first backup. redflag status recognizes it, also from earlier nodes.
 const NoBackup = "redflag backup has not been used in this cluster"
 
+const retryDaily = "on the node's host, read journalctl -u redflag-backup, and then: sudo systemctl restart redflag-backup"
+
 // checkBackup says what is left to do after a restore, and whether the last backup is still of use.
 func checkBackup(mon *Monitor, v *healthView) Finding {
 	problems := mon.afterRestore(v)
 	last, ok := mon.replica.State().LastBackup()
-	if !ok {
+	daily, err := mon.replica.DailyBackup()
+	if err != nil {
+		problems = append(problems, Warn("the report of the daily backup cannot be read: "+err.Error(), retryDaily))
+	}
+	maxAge := v.settings.Duration(api.SettingHealthBackup)
+	current := v.now.Sub(daily.At) <= maxAge // an older report is of a timer that no longer runs
+	if current && daily.Error != "" {
+		problems = append(problems, Warn("the daily backup has failed: "+daily.Error, retryDaily))
+	}
+	switch {
+	case ok:
+	case daily.At.IsZero():
 		return summarize(problems, NoBackup)
+	case current:
+		return summarize(problems, "none yet: the daily backup begins after redflag keys init, and is only local")
+	default:
+		return summarize(append(problems, Warn("the daily backup has never been made",
+			"it waits until redflag keys init or redflag operator renew has replaced the first credential; otherwise, "+retryDaily)), "")
 	}
 	made := fmt.Sprintf("the last backup was made on %s at %s", last.Node, last.At.UTC().Format(time.RFC3339))
 	const advice = "make a new one on the host of a node: redflag backup FILE"
 	switch {
 	case last.LacksKeys:
 		problems = append(problems, Warn(made+", before keys of the cluster were replaced", advice))
-	case v.now.Sub(last.At) > v.settings.Duration(api.SettingHealthBackup):
+	case v.now.Sub(last.At) > maxAge:
 		problems = append(problems, Warn(made+", longer ago than "+string(api.SettingHealthBackup), advice))
+	}
+	if current && daily.File != "" {
+		made += "; the daily one is only local, so copy " + daily.File + " elsewhere"
+		if daily.NoPayloads {
+			made += "; the disk had no room for its payloads"
+		}
 	}
 	return summarize(problems, made)
 }

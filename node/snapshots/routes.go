@@ -6,6 +6,7 @@ import "redflag/node/web"
 const (
 	pathOwnSnapshot = "/v1/mesh/snapshot"
 	pathBackupDone  = "/v1/mesh/backup"
+	pathDailyBackup = "/v1/mesh/backup/daily"
 )
 
 // Routes returns the routes of this package.
@@ -13,6 +14,7 @@ func (sn *Snapshots) Routes() []web.Route {
 	return []web.Route{
 		web.On("GET "+pathOwnSnapshot, web.Nodes, sn.saveOwn),
 		web.On("POST "+pathBackupDone, web.Nodes, sn.recordBackup),
+		web.On("PUT "+pathDailyBackup, web.Nodes, sn.recordDaily),
 		{Pattern: "GET /v1/snapshot", Caller: web.Admins, Handler: sn.Save, Doc: web.Doc{
 			ID: "downloadSnapshot", Summary: "The replicated state, for a backup",
 			Media: "application/octet-stream",

@@ -22,10 +22,14 @@ func ReadCredential(path string) (cred identity.Credential, err error) {
 	b, err := textfile.Read(path, textfile.MaxSize)
 	if errors.Is(err, fs.ErrNotExist) {
 		return cred, api.Errorf(api.CodeUnauthenticated, "credential file %s does not exist", path).
-			WithHint("copy operator.json from the first node's data directory to that path, or pass --credential FILE")
+			WithHint("for a new cluster, run redflag keys init --credential -; otherwise copy operator.json to that path, or pass --credential FILE")
 	}
 	if err != nil {
 		return cred, fmt.Errorf("read credential: %w\n  next: pass --credential with a copy of operator.json that you can read", err)
+	}
+	if len(b) == 0 {
+		return cred, api.Errorf(api.CodeInvalid, "%s is not a credential file: it is empty", path).
+			WithHint("copy it again; for a new cluster, this needs no root login on the server: redflag keys init --credential -")
 	}
 	if err := json.Unmarshal(b, &cred); err != nil {
 		return cred, api.Errorf(api.CodeInvalid, "%s is not a credential file: %v", path, err).

@@ -54,7 +54,7 @@ Once a cluster has a backup, redflag health warns when the last one is too old.`
 	cmd.Flags().BoolVar(&noPayloads, "no-payloads", false, "leave out payloads, packages and images")
 	keys.AddPassphraseFlagFor(cmd, theBackup)
 	cli.AddJSONFlag(cmd)
-	cmd.AddCommand(newBackupVerify())
+	cmd.AddCommand(newBackupVerify(), newBackupRunService())
 	return cmd
 }
 

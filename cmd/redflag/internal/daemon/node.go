@@ -15,7 +15,6 @@ import (
 )
 
 func newNodeCommand() *cobra.Command {
-	d := node.Defaults()
 	var cfg node.Config
 	cmd := &cobra.Command{
 		Use:     "node",
@@ -57,7 +56,13 @@ can download. redflag artifacts torrent writes the .torrent file that clients ne
 			return n.Run(ctx)
 		},
 	}
-	cmd.AddCommand(newNodeValidate(&cfg), newNodeRecoverCommand())
+	cmd.AddCommand(newNodeService(&cfg), newNodeValidate(&cfg), newNodeRecoverCommand())
+	addNodeFlags(cmd, &cfg)
+	return cmd
+}
+
+func addNodeFlags(cmd *cobra.Command, cfg *node.Config) {
+	d := node.Defaults()
 	f := cmd.PersistentFlags()
 	f.StringVar(&cfg.ID, "id", d.ID, "ID of this node in the cluster")
 	f.StringVar(&cfg.Region, "region", d.Region, "region that this node serves")
@@ -77,7 +82,6 @@ can download. redflag artifacts torrent writes the .torrent file that clients ne
 	f.StringVar(&cfg.OTLPHeaders, "otlp-headers", "", "file with headers for the collector at otlp.endpoint, one per line; only its owner may have access")
 	f.StringVar(&cfg.OTLPCA, "otlp-ca", "", "PEM file with the CAs of that collector (default: the system's CAs)")
 	f.BoolVar(&cfg.Debug, "debug", false, "write debug logs, regardless of the cluster's debug setting")
-	return cmd
 }
 
 func newNodeValidate(cfg *node.Config) *cobra.Command {

@@ -6,13 +6,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"redflag/cmd/redflag/internal/cli"
 	"redflag/node"
 )
 
 // The data directory of redflag-node.service, and the file without which it does not start.
 const (
 	serviceDataDir = "/var/lib/redflag-node"
-	serviceConfig  = "/etc/redflag/node.yaml"
+	serviceConfig  = cli.NodeConfig
 )
 
 // addNodeDirFlag adds --data-dir to a command that works on the files of this host's node. The result returns the

@@ -3,7 +3,6 @@ package keys
 import (
 	"fmt"
 	"net/http"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -47,67 +46,6 @@ redflag keys sign, and run redflag keys push when enough keys have signed.`,
 func Dir(cmd *cobra.Command) string {
 	dir, _ := cmd.Flags().GetString("keys")
 	return dir
-}
-
-// recoverable is the default for root keys: either of two can sign, and one is kept offline.
-var recoverable = signing.Quorum{Keys: 2, Threshold: 1}
-
-func newKeysInit() *cobra.Command {
-	var plan signing.Plan
-	cmd := &cobra.Command{
-		Use:   "init",
-		Short: "Create the root and targets keys, and the cluster's root of trust",
-		Long: `Create the root and targets keys, and the cluster's root of trust.
-
-The keys stay in --keys, encrypted with a passphrase. Nodes receive signed metadata
-only, so a stolen node cannot make an agent install anything that you have not signed.
-By default there is a second root key, the recovery key, in KEYS/recovery. Keep that
-directory offline: with it you can replace lost keys, and create an admin if none is left.
-
-With several keys, move each file of KEYS/keys to the machine of the person who will
-hold it, together with 1.root.json, root.json and targets.json. Keep backups: with
-fewer keys than the threshold nothing can be published any more.
-
-If you have copied operator.json of the first node to its default place, that copy gets a
-new key. The node's own file then no longer works, so a thief of the node is no admin.`,
-		Example: `  redflag keys init
-  redflag keys init --root-keys 3 --root-threshold 2 --targets-keys 3 --targets-threshold 2`,
-		Args: cli.ExactArgs(),
-		RunE: cli.Connected(func(cmd *cobra.Command, client *api.Client, _ []string) error {
-			repo, err := publish.InitTrust(api.WithCorrelation(cmd.Context(), ""), client, Dir(cmd), plan, newKeyOptions(cmd))
-			if err != nil {
-				return err
-			}
-			keep := "each key of " + filepath.Join(Dir(cmd), "keys") + " on the machine of its holder, with a backup"
-			mine, err := repo.Keys()
-			if err != nil {
-				return err
-			}
-			if plan.Root == recoverable && slices.ContainsFunc(mine, func(k signing.Key) bool { return k.Name == "root-2" }) {
-				recovery, err := repo.SetAside("root-2")
-				if err != nil {
-					return err
-				}
-				keep = "a backup of " + Dir(cmd) + ", and the passphrase: you need both to publish\n" +
-					"  keep offline, and delete here: " + recovery + ", which replaces lost keys and lost admins"
-			}
-			if err := takeFirstKey(cmd, client); err != nil {
-				if _, missing := os.Stat(cli.DefaultCredential() + ".new"); missing == nil { // the old key may no longer work
-					return fmt.Errorf("the signing keys are in %s, but your credential is not replaced: %w", Dir(cmd), err)
-				}
-				cli.Warn(cmd, "the first node still has your admin's key: "+cli.Plain(err), "redflag operator renew")
-			}
-			return cli.Printf(cmd, "the signing keys are in %s; the cluster trusts root %s\n  keep: %s\n  next: redflag token create\n",
-				Dir(cmd), trust.RootHash(repo.First()), keep)
-		}),
-	}
-	f := cmd.Flags()
-	f.IntVar(&plan.Root.Keys, "root-keys", recoverable.Keys, "number of root keys to create")
-	f.IntVar(&plan.Root.Threshold, "root-threshold", 1, "number of root keys that must sign")
-	f.IntVar(&plan.Targets.Keys, "targets-keys", 1, "number of targets keys to create")
-	f.IntVar(&plan.Targets.Threshold, "targets-threshold", 1, "number of targets keys that must sign a publication")
-	addPlainKeysFlag(cmd)
-	return cmd
 }
 
 // Open opens the directory of keys and updates its metadata from the cluster.

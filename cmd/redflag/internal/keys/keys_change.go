@@ -44,6 +44,7 @@ func addedKey(cmd *cobra.Command, file, name string) (crypto.PublicKey, error) {
 	case (file == "") == (name == ""):
 		return nil, cli.Usagef("pass either --public-key or --name")
 	case name != "":
+		WarnOnNodeHost(cmd)
 		key, err := signing.NewKey(Dir(cmd), name, newKeyOptions(cmd))
 		return key.Public, err
 	}

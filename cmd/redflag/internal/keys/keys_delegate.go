@@ -95,6 +95,7 @@ func delegatedKeys(cmd *cobra.Command, files, names []string) ([]crypto.PublicKe
 		keys = append(keys, key)
 	}
 	for _, name := range names {
+		WarnOnNodeHost(cmd)
 		key, err := signing.NewKey(Dir(cmd), name, newKeyOptions(cmd))
 		if err != nil {
 			return nil, err

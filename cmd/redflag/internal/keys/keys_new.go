@@ -39,13 +39,19 @@ test. Each signature is verified with --public-key.`,
 			case command != "":
 				key, err = newCommandKey(Dir(cmd), args[0], file, command)
 			default:
+				WarnOnNodeHost(cmd)
 				key, err = signing.NewKey(Dir(cmd), args[0], newKeyOptions(cmd))
 			}
 			if err != nil {
 				return err
 			}
-			return cli.Printf(cmd, "created key %s; its public key is in %s\n  next, on a machine with a root key: redflag keys add targets --public-key %s.pub\n",
-				key.ID, signing.PublicKeyPath(Dir(cmd), args[0]), args[0])
+			public := signing.PublicKeyPath(Dir(cmd), args[0])
+			grant := "redflag keys add targets"
+			if plain, _ := cmd.Flags().GetBool("plain-keys"); plain { // a key without a passphrase should not sign everything
+				grant = "redflag keys delegate patches --patch-sets-only"
+			}
+			return cli.Printf(cmd, "created key %s; its public key is in %s\n  next, on a machine with a root key: %s --public-key %s\n",
+				key.ID, public, grant, public)
 		},
 	}
 	cmd.Flags().StringVar(&command, "command", "", "program that signs, with its arguments; quotes group words, and no shell is started")

@@ -1,0 +1,191 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/node"
+	"redflag/node/identity"
+	"redflag/node/snapshots"
+	"redflag/packaging"
+)
+
+const readNodeLog = "read why: sudo journalctl -u redflag-node"
+
+func newNodeService(cfg *node.Config) *cobra.Command {
+	return &cobra.Command{
+		Use:   "install-service",
+		Short: "Run a node as a service on this server, with a daily backup",
+		Long: `Run a node as a service on this server, with a daily backup.
+
+Give the name under which machines reach this server in --mesh-advertise; the port is optional.
+The command checks the name and the ports, writes its flags to /etc/redflag/node.yaml, and starts
+the node with systemd. A new node listens on all addresses, on ports 7420 and 7421.
+
+The first node prints a line for redflag keys init --credential - on standard output. Treat that
+line as a password until you have used it. The daily backup in /var/backups/redflag begins then.
+
+You can repeat the command. It keeps the other values of the file, and restarts the node only if
+the file changes.`,
+		Example: `  redflag node install-service --mesh-advertise eu1.example.org
+  REDFLAG_TOKEN=rf1.… redflag node install-service --mesh-advertise us1.example.org --region us-east --join eu1.example.org:7420`,
+		Args: cli.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error { return installNode(cmd, cfg) },
+	}
+}
+
+func installNode(cmd *cobra.Command, cfg *node.Config) error {
+	switch {
+	case cmd.Flags().Changed("data-dir") && cfg.DataDir != serviceDataDir:
+		return cli.Usagef("the service keeps its data in %s\n  next: leave out --data-dir", serviceDataDir)
+	case !exists("/run/systemd/system"):
+		return api.Errorf(api.CodeInvalid, "this computer does not run systemd").
+			WithHint("run this on a Linux server that does, or have your own service manager run: redflag node")
+	case os.Geteuid() != 0:
+		return api.Errorf(api.CodeDenied, "only root can install a service").WithHint("repeat the command with sudo")
+	}
+	values, err := nodeValues(cmd, cfg, serviceConfig, !exists(filepath.Join(serviceDataDir, "runtime.json")))
+	if err != nil {
+		return err
+	}
+	cfg.DataDir = serviceDataDir
+	cfg.Version = cmd.Root().Version
+	if err := checkNode(cmd, cfg); err != nil {
+		return err
+	}
+	if err := startNode(cmd.Context(), values, cfg.JoinToken); err != nil {
+		return err
+	}
+	line, err := awaitStart(cmd.Context(), cfg)
+	if err != nil {
+		return err
+	}
+	if err := startDailyBackup(cmd.Context()); err != nil {
+		return err
+	}
+	out := cmd.ErrOrStderr()
+	fmt.Fprintf(out, nodeRunning, cfg.ID, serviceConfig, portOf(cfg.MeshAdvertise), portOf(cfg.APIListen), backupDir, backupPassphrase)
+	if line == "" {
+		fmt.Fprintln(out, "  next, on the computer with your keys: redflag status")
+		return nil
+	}
+	fmt.Fprint(out, pasteHelp)
+	_, err = fmt.Fprintln(cmd.OutOrStdout(), line)
+	return err
+}
+
+const nodeRunning = `Node %s is running, with %s.
+In your firewall, open port %s/tcp for the machines, and %s/tcp for your own computer.
+Once you have keys, a daily backup goes to %s. Keep a copy of %s.
+`
+
+const pasteHelp = `  next, on your own computer and not here: redflag keys init --credential -
+Paste this line when it asks. Until then, the line is the admin's password:
+
+`
+
+// nodeValues completes cfg from the service's file and with the defaults of a server, and returns the values to write to that
+// file. Only a new node gets the defaults, so that no port of an existing one is opened unasked.
+func nodeValues(cmd *cobra.Command, cfg *node.Config, file string, isNew bool) (map[string]any, error) {
+	flags := cmd.Flags()
+	var names []string
+	flags.Visit(func(f *pflag.Flag) { names = append(names, f.Name) })
+	if exists(file) {
+		if err := flags.Set("config", file); err != nil {
+			return nil, err
+		}
+		if err := cli.ApplyConfig(cmd); err != nil {
+			return nil, err
+		}
+	}
+	if cfg.MeshAdvertise == "" || strings.Contains(cfg.MeshAdvertise, "/") {
+		return nil, cli.Usagef("the node needs the name under which machines reach this server\n  next: pass it as in --mesh-advertise eu1.example.org")
+	}
+	if portOf(cfg.MeshAdvertise) == "" {
+		cfg.MeshAdvertise = net.JoinHostPort(strings.Trim(cfg.MeshAdvertise, "[]"), portOf(cfg.MeshListen))
+	}
+	if isNew && !flags.Changed("mesh-listen") {
+		cfg.MeshListen = net.JoinHostPort("0.0.0.0", portOf(cfg.MeshAdvertise))
+	}
+	if isNew && !flags.Changed("api-listen") {
+		cfg.APIListen = net.JoinHostPort("0.0.0.0", portOf(cfg.APIListen))
+	}
+	if isNew { // with its ID in the file, the node survives a change of the host name
+		names = append(names, "id", "region", "mesh-advertise", "mesh-listen", "api-listen")
+	}
+	values := map[string]any{}
+	for _, name := range names {
+		if slices.Contains([]string{"config", "data-dir", "token"}, name) {
+			continue
+		}
+		value := flags.Lookup(name).Value
+		values[name] = value.String()
+		if list, ok := value.(pflag.SliceValue); ok {
+			values[name] = list.GetSlice()
+		}
+	}
+	return values, nil
+}
+
+// portOf returns the port of host:port, or "".
+func portOf(addr string) string {
+	_, port, _ := net.SplitHostPort(addr)
+	return port
+}
+
+// checkNode refuses a configuration with which the service could not start.
+func checkNode(cmd *cobra.Command, cfg *node.Config) error {
+	running := systemctl(cmd.Context(), "is-active", packaging.NodeUnit) == nil
+	for _, c := range node.ValidateConfig(cmd.Context(), *cfg) {
+		portInUse := c.Status == api.StatusWarn && strings.HasSuffix(c.Name, " port") && !running
+		if c.Status == api.StatusCritical || portInUse {
+			return api.Errorf(api.CodeInvalid, "%s: %s", c.Name, c.Detail).WithHint("%s", c.Advice)
+		}
+	}
+	host, _, _ := net.SplitHostPort(cfg.MeshAdvertise)
+	const correct = "repeat this command with the right name in --mesh-advertise"
+	switch {
+	case strings.EqualFold(host, "localhost") || net.ParseIP(host).IsLoopback():
+		cli.Warn(cmd, "other computers cannot reach "+host, correct)
+	case !cli.IsThisHost(cmd.Context(), host):
+		cli.Warn(cmd, host+" is not an address of this server, which is fine behind NAT and in most clouds", "otherwise, "+correct)
+	}
+	return nil
+}
+
+// awaitStart waits for the node, and returns the line with the first credential if that still works.
+func awaitStart(ctx context.Context, cfg *node.Config) (line string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, nodePatience)
+	defer cancel()
+	var cred identity.Credential
+	_, err = awaitNode(ctx, cfg.DataDir, 250*time.Millisecond, func(stage snapshots.Stage) bool {
+		here, err := identity.ReadRuntime(cfg.DataDir)
+		if err != nil || here.Mesh != cfg.MeshAdvertise { // the file is from the start before
+			return false
+		}
+		if stage.FirstKey {
+			cred, _ = cli.ReadCredential(filepath.Join(cfg.DataDir, "operator.json")) // only the first node has one
+			cred.Servers = []string{here.API}
+		}
+		return true
+	})
+	if errors.Is(err, context.DeadlineExceeded) {
+		return "", api.Errorf(api.CodeUnavailable, "the node has not started within %s", nodePatience).WithHint(readNodeLog)
+	}
+	if err != nil || cred.Key == nil {
+		return "", err
+	}
+	return cli.CredentialLine(cred)
+}

@@ -1,0 +1,116 @@
+package daemon
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"redflag/api"
+	"redflag/internal/configfile"
+	"redflag/internal/durable"
+	"redflag/packaging"
+)
+
+// The paths that the units of the node and its backup name.
+const (
+	serviceEnv       = "/etc/redflag/node.env"
+	backupDir        = "/var/backups/redflag"
+	backupPassphrase = "/etc/redflag/backup.passphrase" //nolint:gosec // the name of a file
+)
+
+// serviceBinary matches the paths that the units' sandbox shows, and that need no quoting.
+var serviceBinary = regexp.MustCompile(`^/(usr|opt|bin|sbin)/[\w./+-]+$`)
+
+// startNode writes the files of the node's service, and has it run with them. token may be empty.
+func startNode(ctx context.Context, values map[string]any, token string) error {
+	for _, name := range []string{packaging.NodeUnit, packaging.BackupUnit, packaging.BackupTimer} {
+		if err := ensureUnit(ctx, name); err != nil {
+			return err
+		}
+	}
+	changed, err := writeNodeConfig(serviceConfig, values)
+	if err != nil {
+		return err
+	}
+	verb := "start"
+	if changed {
+		verb = "restart"
+	}
+	if token != "" && !exists(filepath.Join(serviceDataDir, "runtime.json")) {
+		verb = "restart"
+		env, _ := os.ReadFile(serviceEnv) // there may be none; the last value of a variable counts
+		if err := durable.WriteFile(serviceEnv, fmt.Appendf(env, "\nREDFLAG_TOKEN=%q\n", token), 0o600); err != nil {
+			return err
+		}
+	}
+	if err := systemctl(ctx, "enable", packaging.NodeUnit); err != nil { // this reloads the units too
+		return err
+	}
+	return systemctl(ctx, verb, packaging.NodeUnit)
+}
+
+// ensureUnit writes a unit for this binary, unless the package or an admin has installed one.
+func ensureUnit(ctx context.Context, name string) error {
+	if systemctl(ctx, "cat", name) == nil {
+		return nil
+	}
+	binary, err := os.Executable()
+	if err != nil {
+		return fmt.Errorf("find own binary: %w", err)
+	}
+	if !serviceBinary.MatchString(binary) {
+		return api.Errorf(api.CodeInvalid, "the service cannot run %s", binary).
+			WithHint("copy the binary, and run this command with the copy: sudo install %s /usr/local/bin/redflag", binary)
+	}
+	unit, err := packaging.Unit(name, binary)
+	if err != nil {
+		return err
+	}
+	return durable.WriteFile(filepath.Join("/etc/systemd/system", name), []byte(unit), 0o644)
+}
+
+// writeNodeConfig sets values in the file. The node's user can read a new file, whatever the umask is.
+func writeNodeConfig(file string, values map[string]any) (changed bool, err error) {
+	before, errBefore := configfile.With(file, nil)
+	after, errAfter := configfile.With(file, values)
+	if err := errors.Join(errBefore, errAfter); err != nil || bytes.Equal(before, after) {
+		return false, err
+	}
+	if exists(file) {
+		return true, os.WriteFile(file, after, 0o644) // in place, which keeps its owner and mode
+	}
+	if dir := filepath.Dir(file); !exists(dir) {
+		if err := errors.Join(os.Mkdir(dir, 0o755), os.Chmod(dir, 0o755)); err != nil {
+			return false, err
+		}
+	}
+	if err := durable.WriteFile(file, after, 0o644); err != nil {
+		return false, err
+	}
+	return true, os.Chmod(file, 0o644)
+}
+
+// startDailyBackup starts the timer. It keeps an existing passphrase, which earlier backups need.
+func startDailyBackup(ctx context.Context) error {
+	if !exists(backupPassphrase) {
+		if err := durable.WriteFile(backupPassphrase, []byte(rand.Text()+"\n"), 0o600); err != nil {
+			return err
+		}
+	}
+	return systemctl(ctx, "enable", "--now", packaging.BackupTimer)
+}
+
+func systemctl(ctx context.Context, args ...string) error {
+	output, err := exec.CommandContext(ctx, "systemctl", args...).CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("systemctl %s: %w: %s", strings.Join(args, " "), err, bytes.TrimSpace(output))
+	}
+	return nil
+}
