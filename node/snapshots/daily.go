@@ -2,9 +2,7 @@ package snapshots
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -15,10 +13,8 @@ import (
 	"redflag/consensus/state"
 	"redflag/internal/durable"
 	"redflag/node/replica"
+	"redflag/node/web"
 )
-
-// maxDailyReport is the limit of a replica.DailyBackup in bytes.
-const maxDailyReport = 16 << 10
 
 // Stage says how far the setup of a cluster has come.
 type Stage struct {
@@ -57,8 +53,8 @@ func (sn *Snapshots) recordDaily(r *http.Request) (any, error) {
 		return nil, err
 	}
 	var report replica.DailyBackup
-	if err := json.NewDecoder(io.LimitReader(r.Body, maxDailyReport)).Decode(&report); err != nil {
-		return nil, api.Errorf(api.CodeInvalid, "read the report: %v", err)
+	if err := web.Body(r, &report); err != nil {
+		return nil, err
 	}
 	last, _ := sn.replica.DailyBackup() // a damaged one is replaced
 	hasResult := report != replica.DailyBackup{}
