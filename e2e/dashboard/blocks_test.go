@@ -80,6 +80,7 @@ func (b *browser) haltsAndReleases(m *harness.Mesh, canary *harness.PrivateRoot,
 func (b *browser) approvesWithLists(name, machines string) {
 	b.open("/patches/approve?select=" + machines)
 	b.fill("Name", name)
+	b.click("More options")
 	b.fill("Except these packages", "scale,sclae python[2,3]*")
 	b.see("--except scale --except sclae --except 'python[2,3]*'")
 	b.click("Preview")

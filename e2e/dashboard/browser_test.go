@@ -332,7 +332,7 @@ func (b *browser) accessible(name, options string) {
 		chromedp.EvalAwaitPromise))
 	require.NoError(b.t, err, "axe runs on %s", name)
 	for _, v := range found {
-		if v.Impact == "serious" || v.Impact == "critical" {
+		if v.Impact == "serious" || v.Impact == "critical" || v.ID == "landmark-unique" {
 			b.t.Errorf("%s: axe finds %s (%s): %v", name, v.ID, v.Help, v.HTML)
 		}
 	}

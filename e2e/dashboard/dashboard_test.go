@@ -25,6 +25,7 @@ func TestDashboard(t *testing.T) {
 
 	b.signIn(m)
 	b.shoot("first-run")
+	b.addsMachines()
 
 	token := m.Run("token", "create", "--seats", "6", "--label", "role=kiosk", "--label", "site=station")
 	for i, region := range []string{"eu", "us", "ap", "eu", "us", "ap"} {
@@ -58,6 +59,7 @@ func TestDashboard(t *testing.T) {
 	b.outlivesItsSession(m)
 	b.keyboard()
 	b.everyPage()
+	b.readsDelegatedKey(m)
 	b.readsBills(m)
 	b.viewer(m)
 	b.requireQuiet()
@@ -103,10 +105,11 @@ func (b *browser) installs(m *harness.Mesh) {
 	b.run("leave the field", chromedp.KeyEvent(kb.Escape))
 	b.fill("Order of regions", "us"+kb.ArrowDown+kb.Enter)
 	b.see("the rest")
+	b.excuse("status of 400")
 	b.fill("Maintenance windows", "mon-fri 26:00-04:00"+kb.Enter)
-	b.see("is not a window")
+	b.see(`"mon-fri 26:00-04:00" is not understood`)
 	b.fill("Maintenance windows", kb.Backspace+"mon-wed-fri 22:00-04:00"+kb.Enter)
-	b.see("“mon-wed-fri 22:00-04:00” is not a window")
+	b.see(`"mon-wed-fri 22:00-04:00" is not understood`)
 	b.fill("Maintenance windows", kb.Backspace+"weekdays, Saturday-Sunday 00:00-24:00"+kb.Enter)
 	b.see("within daily 00:00-24:00 UTC: open now")
 	b.see("redflag rollout create app --version 1.0.0 --to region:eu,us --region-order us --success-threshold 100 --max-failure-ratio 10 --window 'daily 00:00-24:00 UTC' --watch")
@@ -164,9 +167,8 @@ func (b *browser) makesToken(m *harness.Mesh, via *harness.Proc) {
 	b.click("Create token")
 	b.see("The token is shown only once")
 	token := b.eval(`document.querySelector('[role="dialog"] pre').innerText`)
-	b.see("On a machine that has only curl")
-	require.Equal(b.t, 3, strings.Count(b.eval("document.body.innerText"), token), "both lines have the token")
-	b.see("--token - <<< " + token)
+	b.see("Paste this on each machine")
+	require.Equal(b.t, 2, strings.Count(b.eval("document.body.innerText"), token), "the line has the token")
 	b.shoot("new-token-lines")
 	m.Start("fresh", "agent", "--id", "fresh", "--region", "eu", "--data-dir", m.Path("fresh"),
 		"--node", via.Runtime.Mesh, "--swarm-listen", "127.0.0.1:0", "--token", token)
@@ -196,6 +198,8 @@ func (b *browser) keyboard() {
 	press("g")
 	press("r")
 	b.until("g r goes to the rollouts", `location.pathname === "/rollouts"`)
+	b.click("Patches")
+	b.until("the focus is on the new page", `location.pathname === "/patches" && document.activeElement.id === "main"`)
 }
 
 // everyPage looks at what was not looked at on the way.

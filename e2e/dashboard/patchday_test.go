@@ -124,17 +124,21 @@ func (b *browser) setsWindow(till *harness.PrivateRoot, date, opens string) {
 }
 
 func (b *browser) approvesAndRollsOut(opens string) {
-	b.open("/patches")
+	b.open("/")
+	b.see("See which updates are missing (done)")
+	b.shoot("day-first-steps")
 	b.click("Approve…")
 	b.fill("Name", "2027.01")
+	b.ticksPackages()
 	b.click("Preview")
 	b.see("Sign patch set")
 	b.shoot("day-preview")
 	b.fill("Passphrase", keysPassphrase+kb.Enter)
 	b.click("Install…")
 	b.see("2 agents in 1 region")
-	b.fill("Waves", "ring=canary")
 	b.see("--wave label:ring=canary")
+	b.see("--soak 30m")
+	b.refill("Soak", kb.Backspace)
 	b.see("Wave 2, 1 machine")
 	b.see("not before " + opens)
 	b.shoot("day-new-rollout")

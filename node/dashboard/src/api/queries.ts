@@ -54,7 +54,7 @@ const emptyPages = 20;
 
 export interface CommandFilter { rollout?: string; agent?: string; state?: string; artifact?: string; class?: string; since?: string; after?: string; limit?: number }
 
-export interface PatchFilter { select: string[]; security?: string; package?: string; cve?: string }
+export interface PatchFilter { select: string[]; security?: string; package?: string; cve?: string | string[] }
 export interface PackageFilter { select: string[]; name?: string; version?: string }
 export interface AuditFilter { who?: string; action?: string; since?: string }
 
@@ -63,7 +63,7 @@ export const anyFailure = 'any failure';
 
 const stateOf = ({ state, ...f }: CommandFilter) => ({ ...f, ...(state === anyFailure ? { failed: 'true' } : { state }) });
 
-export interface AgentFilter { search?: string; differing?: string; silent?: string; sort?: string; scan?: string }
+export interface AgentFilter { search?: string; differing?: string; silent?: string; sort?: string; scan?: string; caps?: string }
 
 export const queries = {
   health: () => query<T.Health[]>('/v1/cluster/health'),
@@ -130,6 +130,11 @@ export const queries = {
   updates: (by: string, from: string, step: string) => list<T.UpdateMetrics>(`/v1/metrics/updates${search({ by, from, step })}`, 10_000),
   command: (id: string) => query<T.Command>(`/v1/commands/${enc(id)}`, 2000),
   settings: () => query<T.Settings>('/v1/settings', 10_000),
+  /** The node reads windows, which semicolons separate. zone is what local stands for. */
+  windows: (windows: string, zone?: string) => ({
+    ...query<T.WindowExplained[]>(`/v1/windows${search({ windows, zone })}`, 30_000, windows !== ''),
+    ...(windows === '' && { initialData: [] }),
+  }),
   settingsHistory: (after = '') => list<T.Page<T.SettingsRecord>>(`/v1/settings/history${search({ after, limit: 50 })}`, 10_000),
   explain: (kind: 'agent' | 'node', id: string) => query<T.SettingExplained[]>(`/v1/settings/explain${search({ [kind]: id })}`, 10_000),
   audit: (f: AuditFilter, after = '') => list<T.Page<T.AuditRecord>>(`/v1/audit${search({ ...f, newest: 'true', after, limit: 50 })}`, 10_000),
@@ -137,14 +142,14 @@ export const queries = {
   ca: () => query<T.CAStatus>('/v1/ca', 15_000),
   tokens: () => all<T.Token>('/v1/tokens', 10_000),
   tuf: (file: string) => ({ ...query<T.TufMetadata>(`/v1/tuf/${file}`, 60_000, !file.startsWith('0.')) }),
-  /** The targets of all roles, by path. */
-  targets: () => queryOptions({
-    queryKey: ['tuf', 'targets'],
+  /** The metadata of the role targets and of all delegated roles, by role. */
+  signers: () => queryOptions({
+    queryKey: ['tuf', 'signers'],
     queryFn: async ({ signal }) => {
-      const file = async (name: string, version?: number) => (await get<T.TufMetadata>(`/v1/tuf/${version}.${enc(name)}`, signal)).signed;
+      const file = (name: string, version?: number) => get<T.TufMetadata>(`/v1/tuf/${version}.${enc(name)}`, signal);
       const snapshot = await file('snapshot.json', (await get<T.TrustStatus>('/v1/trust', signal)).versions?.snapshot);
-      const roles = await Promise.all(Object.entries(snapshot.meta ?? {}).map(([name, m]) => file(name, m.version)));
-      return Object.fromEntries(roles.flatMap((r) => Object.entries(r.targets ?? {})));
+      const roles = Object.entries(snapshot.signed.meta ?? {}).map(async ([name, m]) => [name.replace(/\.json$/, ''), await file(name, m.version)] as const);
+      return Object.fromEntries(await Promise.all(roles));
     },
     meta: { still: true },
   }),

@@ -1,7 +1,7 @@
 // The shapes of the operator API. Times are RFC 3339, durations "1m30s".
 
 export type Status = 'ok' | 'warn' | 'critical';
-export type Activity = 'idle' | 'downloading' | 'installing' | 'failing' | 'degraded';
+export type Activity = 'idle' | 'downloading' | 'installing' | 'failing' | 'degraded' | 'silent';
 export type CommandState =
   | 'pending' | 'leased' | 'running' | 'succeeded' | 'failed' | 'timed_out' | 'cancelled' | 'rolled_back' | 'kept_back';
 
@@ -73,8 +73,9 @@ export interface Readiness {
 export interface Machine { os?: string; arch?: string; labels?: Record<string, string> }
 export interface Agent {
   id: string; region: string; labels?: Record<string, string>; enrolled_at: string; key_id: string; presence?: Presence;
-  inventory?: Inventory; commands?: Command[];
+  inventory?: Inventory; commands?: Command[]; caps?: AgentCaps;
 }
+export interface AgentCaps { download: string; upload: string; schedule?: string }
 /** The fields of a scan that pages use. */
 export interface Inventory {
   at: string; os: { name?: string; kernel?: string }; manager?: string; refreshed?: string; pending: number; security: number;
@@ -116,6 +117,7 @@ export interface Concern { agent_id: string; kind: string; since: string; summar
 export interface WaveCounts { agents: number; succeeded: number; failed: number; offline?: number }
 export interface Wave { agents?: number; percent?: number; labels?: Record<string, string> }
 export interface Window { days: number[]; from: number; to: number; zone: string; week?: number; after?: number; date?: string }
+export interface WindowExplained { window: Window; open?: boolean; opens?: string }
 export interface Gates { disk_free?: number; load_percent?: number; power?: boolean; battery?: number; package_lock?: boolean; unmetered?: boolean }
 export interface RetryRule { tries: number }
 export interface Plan {
@@ -258,6 +260,7 @@ export interface FleetEvent {
 export interface TufMetadata {
   signed: {
     version: number; expires: string; meta?: Record<string, { version: number }>;
+    delegations?: { keys: Record<string, { keytype: string }>; roles?: { name: string; keyids: string[]; threshold: number; paths?: string[] }[] };
     targets?: Record<string, { custom?: { install?: { reboot?: string; checks?: { kind: string; target: string }[] } } }>;
   };
 }

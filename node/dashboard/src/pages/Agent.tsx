@@ -5,7 +5,6 @@ import type { ReactNode } from 'react';
 import { call } from '../api/client';
 import { queries } from '../api/queries';
 import type { Agent, Desired, Installed } from '../api/types';
-import { useSilence } from '../api/useSettingOf';
 import { agentRoute } from '../router';
 import { agentState } from '../ui/agents';
 import { Ago } from '../ui/Ago';
@@ -13,7 +12,6 @@ import { PartBar } from '../ui/Bar';
 import { WillBlock } from '../ui/Blocks';
 import { Card, Facts } from '../ui/Card';
 import { CopyCli, CopyIcon } from '../ui/Cli';
-import { useNow } from '../ui/clock';
 import { CommandTable } from '../ui/CommandTable';
 import { ConfirmButton } from '../ui/Confirm';
 import { Empty } from '../ui/Empty';
@@ -127,9 +125,7 @@ function AgentActions({ id }: { id: string }) {
 }
 
 function Identity({ agent: a }: { agent: Agent }) {
-  const now = useNow();
-  const silence = useSilence();
-  const state = agentState(a, now, silence(a));
+  const state = agentState(a);
   return (
     <Card title="Machine">
       <Facts rows={[

@@ -17,6 +17,7 @@ import { flags, isTerm, parseTerms } from '../ui/Selectors';
 import { Settled } from '../ui/Settled';
 import { Actions } from './agents/Actions';
 import { AgentTable } from './agents/AgentTable';
+import { AddMachines } from './tokens/NewToken';
 
 export function Agents() {
   const given = agentsRoute.useSearch();
@@ -29,7 +30,7 @@ export function Agents() {
   // A selector cannot express these filters, so neither counts nor rollouts can use them.
   const narrowed = (search ?? differing ?? silent) !== undefined;
   const filtered = narrowed || terms.length > 0;
-  const agents = useQuery(queries.agents(terms, after, 50, { search, differing, silent, sort, scan: 'true' }));
+  const agents = useQuery(queries.agents(terms, after, 50, { search, differing, silent, sort, scan: 'true', caps: 'true' }));
   const summary = useQuery(queries.agentSummary(terms)).data;
   const regions = useQuery(queries.agentSummary([])).data?.regions.map((r) => r.region) ?? [];
   const [chosen, setChosen] = useState<string[]>([]);
@@ -37,7 +38,7 @@ export function Agents() {
   return (
     <Page
       title="Agents" name="Agents"
-      actions={<><CopyCli command={cli} />{!narrowed && chosen.length === 0 && <RollOut variant="filled" select={terms.join(' ') || 'all'}>Roll out to these…</RollOut>}</>}
+      actions={<><CopyCli command={cli} /><AddMachines variant="default" />{!narrowed && chosen.length === 0 && <RollOut variant="filled" select={terms.join(' ') || 'all'}>Roll out to these…</RollOut>}</>}
     >
       <Group gap={8}>
         <Filter aria-label="Filter agents" placeholder="Name, or role=kiosk" value={select} apply={(v) => change({ select: v })} />
@@ -75,5 +76,5 @@ export function Agents() {
 function Nothing({ filtered }: { filtered: boolean }) {
   return filtered
     ? <Empty title="No agent matches this filter">An agent must match all terms: a part of its name, <span className="rf-mono">region:NAME</span> or <span className="rf-mono">KEY=VALUE</span>.</Empty>
-    : <Empty title="No agent has enrolled yet" command="redflag token create --seats 10 --ttl 72h">Create a token, then paste the line that it prints on a machine:</Empty>;
+    : <Empty title="No agent has enrolled yet">With <b>Add machines</b>, an admin gets a line to paste on each machine.</Empty>;
 }

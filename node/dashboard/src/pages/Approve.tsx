@@ -1,4 +1,5 @@
 import { Alert, Button, Checkbox, Group, Select, SimpleGrid, Stack, TagsInput, Text, TextInput } from '@mantine/core';
+import { useDebouncedValue } from '@mantine/hooks';
 import { useMutation, useQuery } from '@tanstack/react-query';
 import { useNavigate } from '@tanstack/react-router';
 import { useState } from 'react';
@@ -13,6 +14,7 @@ import { splitList } from '../ui/format';
 import { Page } from '../ui/Page';
 import { parseTerms } from '../ui/Selectors';
 import { ProblemNote } from '../ui/Settled';
+import { Choice, type Ticks } from './patches/Choice';
 import { approveCommand, Preview } from './patches/Preview';
 import { ForbiddenSources } from './patches/Sources';
 
@@ -23,13 +25,17 @@ function nextVersion(taken: string[]): string {
   return numbers.length === 0 ? month : `${month}.${Math.max(...numbers) + 1}`;
 }
 
-/** Approve selects updates by a rule, and has "redflag dashboard" rehearse and sign them. */
+/** Approve selects updates by ticks and rules, and has "redflag dashboard" rehearse and sign them. */
 export function Approve() {
   const given = approveRoute.useSearch();
   const navigate = useNavigate({ from: '/patches/approve' });
   const offered = useQuery(approvals.offered()).data;
   const taken = useQuery(queries.patchSets()).data?.map((s) => s.version) ?? [];
-  const [text, setText] = useState({ version: '', to: given.select ?? '', from: '', only: given.package ?? '', cve: given.cve ?? '', except: '', older: '', remove: '' });
+  const patterned = /[*?[]/.test(given.package ?? '');
+  const named = patterned ? [] : splitList(given.package ?? '');
+  const [ticks, setTicks] = useState<Ticks>({ only: named.length > 0, names: named });
+  const [more, setMore] = useState(patterned || given.cve !== undefined);
+  const [text, setText] = useState({ version: '', to: given.select ?? '', from: '', only: patterned ? given.package ?? '' : '', cve: given.cve ?? '', except: '', older: '', remove: '' });
   const [on, setOn] = useState(given.security === undefined ? [] : ['security']);
   const [reboot, setReboot] = useState('if-needed');
   const [checks, setChecks] = useState<string[]>([]);
@@ -37,7 +43,8 @@ export function Approve() {
     version: text.version.trim() || nextVersion(taken),
     flags: {
       ...Object.fromEntries(on.map((name) => [name, ['true']])),
-      to: parseTerms(text.to), from: parseTerms(text.from), only: splitList(text.only), except: splitList(text.except),
+      to: parseTerms(text.to), from: parseTerms(text.from),
+      only: ticks.only ? ticks.names : splitList(text.only), except: [...(ticks.only ? [] : ticks.names), ...splitList(text.except)],
       cve: splitList(text.cve), 'older-than': text.older.trim() ? [text.older.trim()] : [], 'allow-remove': splitList(text.remove), reboot: [reboot], check: checks,
     },
   };
@@ -50,6 +57,9 @@ export function Approve() {
     <Checkbox label={label} checked={on.includes(name)} onChange={() => setOn(on.includes(name) ? on.filter((other) => other !== name) : [...on, name])} />
   );
   const exists = taken.includes(request.version);
+  const nothing = ticks.only && ticks.names.length === 0; // a request without names would approve everything
+  const [typed] = useDebouncedValue(text, 500);
+  const filter = { select: parseTerms(typed.to), cve: splitList(typed.cve), security: on.includes('security') ? 'true' : undefined };
   if (!useMay('operator')) return <Denied what="Approve updates" needs="operator" />;
   return (
     <Page title="Approve updates" name="Approve updates">
@@ -57,37 +67,44 @@ export function Approve() {
       <ForbiddenSources />
       {offered && given.preview !== undefined ? <Preview id={given.preview} back={() => void show()} /> : (
         <>
-          <SimpleGrid cols={{ base: 1, md: 2 }} spacing="md">
-            <Card title="Updates">
-              <Stack gap="sm">
-                {box('security', 'Security updates only')}
-                {box('confirmed-only', 'Only from sources that this computer can verify or reach')}
-                {field('to', 'Missing on these machines', 'All; or region:eu-west role=kiosk')}
-                {field('only', 'Only these packages', 'All; or openssl libssl*')}
-                {field('cve', 'Only fixes of these CVEs', 'Any; or CVE-2024-3094')}
-                {field('except', 'Except these packages', 'None; or linux-image*')}
-                {field('older', 'Known for at least', 'Any time; or 3d')}
-                {field('from', 'Already installed on these machines', 'Not required; or ring=canary')}
-              </Stack>
-            </Card>
-            <Card title="Patch set">
-              <Stack gap="sm">
-                {field('version', 'Name', nextVersion(taken), exists && 'A set with this name exists')}
-                <Select label="Reboot after the install" data={['if-needed', 'never', 'always']} value={reboot} onChange={(v) => setReboot(v ?? reboot)} allowDeselect={false} />
-                <TagsInput
-                  label="Health checks" description="unit:NAME, http:URL, tcp:HOST:PORT or command:LINE. If one fails, the machine rolls back."
-                  value={checks} onChange={setChecks} splitChars={[]}
-                />
-                {box('keep-unused', 'Keep old kernels and packages that become unused')}
-                {field('remove', 'Other packages that may be removed', 'None')}
-              </Stack>
-            </Card>
+          <SimpleGrid cols={{ base: 1, sm: 2 }} spacing="md">
+            {field('version', 'Name', nextVersion(taken), exists && 'A set with this name exists')}
+            {field('to', 'Missing on these machines', 'All; or region:eu-west role=kiosk')}
           </SimpleGrid>
-          <Command>{approveCommand(request)}</Command>
+          <Card title="Updates" flush actions={box('security', 'Security updates only')}>
+            <Choice key={JSON.stringify(filter)} filter={filter} ticks={ticks} set={setTicks} />
+          </Card>
+          <Group><Button variant="default" aria-expanded={more} onClick={() => setMore(!more)}>More options</Button></Group>
+          {more && (
+            <SimpleGrid cols={{ base: 1, md: 2 }} spacing="md">
+              <Card title="Narrow the ticked updates">
+                <Stack gap="sm">
+                  {box('confirmed-only', 'Only from sources that this computer can verify or reach')}
+                  {!ticks.only && field('only', 'Only these packages', 'All; or openssl libssl*')}
+                  {field('cve', 'Only fixes of these CVEs', 'Any; or CVE-2024-3094')}
+                  {field('except', 'Except these packages', 'None; or linux-image*')}
+                  {field('older', 'Known for at least', 'Any time; or 3d')}
+                  {field('from', 'Already installed on these machines', 'Not required; or ring=canary')}
+                </Stack>
+              </Card>
+              <Card title="Install">
+                <Stack gap="sm">
+                  <Select label="Reboot after the install" data={['if-needed', 'never', 'always']} value={reboot} onChange={(v) => setReboot(v ?? reboot)} allowDeselect={false} />
+                  <TagsInput
+                    label="Health checks" description="unit:NAME, http:URL, tcp:HOST:PORT or command:LINE. If one fails, the machine rolls back."
+                    value={checks} onChange={setChecks} splitChars={[]}
+                  />
+                  {box('keep-unused', 'Keep old kernels and packages that become unused')}
+                  {field('remove', 'Other packages that may be removed', 'None')}
+                </Stack>
+              </Card>
+            </SimpleGrid>
+          )}
+          {nothing ? <Text size="sm">Tick at least one package.</Text> : <Command>{approveCommand(request)}</Command>}
           {start.isError && <ProblemNote error={start.error} />}
           <Group justify="flex-end">
             <Text size="sm" c="dimmed">A preview signs and installs nothing.</Text>
-            <Button data-changes disabled={!offered || exists} loading={start.isPending} onClick={() => start.mutate()}>Preview</Button>
+            <Button data-changes disabled={!offered || exists || nothing} loading={start.isPending} onClick={() => start.mutate()}>Preview</Button>
           </Group>
         </>
       )}

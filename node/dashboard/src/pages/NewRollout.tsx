@@ -18,26 +18,26 @@ import { Page } from '../ui/Page';
 import { termTexts, thresholds, waveRows } from '../ui/Plan';
 import { PriceSummary, SitePrices, Warnings } from '../ui/Price';
 import { parseTerms, terms } from '../ui/Selectors';
-import { Settled } from '../ui/Settled';
+import { ProblemNote, Settled } from '../ui/Settled';
 import { windowText } from '../ui/window';
 import { Affected, inRegion } from './rollout/Affected';
-import { changesMachines, commandOf, isComplete, kinds, requestOf, start, type Draft } from './rollout/draft';
+import { changesMachines, commandOf, isComplete, kinds, requestOf, start } from './rollout/draft';
 import { AgentFields, PlanFields } from './rollout/Fields';
 import { Forecast } from './rollout/Forecast';
 import { GateFields } from './rollout/Gates';
 import { Operation } from './rollout/Operation';
 import { TimingFields } from './rollout/Timing';
+import { useDraft } from './rollout/useDraft';
 
 export function NewRollout() {
   const given = newRolloutRoute.useSearch();
-  const [draft, setDraft] = useState(() => start(given));
   const [id] = useState(newRolloutID);
   const navigate = useNavigate();
   const may = useMay('operator', true);
   const scope = useOperator()?.scope;
   const artifacts = useQuery(queries.artifacts());
   const everywhere = useQuery(queries.agentSummary([]));
-  const set = (change: Partial<Draft>) => setDraft((d) => ({ ...d, ...change }));
+  const { draft, set, canaries } = useDraft(start(given), scope);
 
   const req = requestOf(draft, id, scope);
   const { selector, plan } = req;
@@ -47,7 +47,8 @@ export function NewRollout() {
   const settledHit = chosen !== '' && chosen === terms(selector).join(' ') && !hit.isPlaceholderData ? hit.data : undefined;
 
   const artifact = artifacts.data?.find((a) => a.name === req.artifact && a.version === req.version);
-  const ready = isComplete(draft) && (draft.kind !== 'install' || artifact !== undefined) && (settledHit?.agents ?? 0) > 0;
+  const complete = isComplete(draft) && canaries.known;
+  const ready = complete && (draft.kind !== 'install' || artifact !== undefined) && (settledHit?.agents ?? 0) > 0;
   const priced = ready && artifact !== undefined;
   const [planned] = useDebouncedValue(JSON.stringify(plan), 500);
   const asked = ready && planned === JSON.stringify(plan);
@@ -93,6 +94,7 @@ export function NewRollout() {
                 )}
               </Settled>
             )}
+            {canaries.error && <ProblemNote title="The canaries are not known" error={canaries.error} />}
             <Command>{cli}</Command>
             <Group justify="flex-end">
               <Button variant="subtle" color="gray" onClick={() => window.history.back()}>Cancel</Button>

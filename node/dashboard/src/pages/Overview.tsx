@@ -1,11 +1,10 @@
-import { SimpleGrid, Stack, Text } from '@mantine/core';
+import { SimpleGrid, Text } from '@mantine/core';
 import { useQuery } from '@tanstack/react-query';
 import { Link } from '@tanstack/react-router';
 import { anyFailure, queries } from '../api/queries';
 import type { Activity, AgentSummary, Health, Node, Rollout } from '../api/types';
 import { useMay, useSeesAll } from '../auth/session';
 import { Card, Stat } from '../ui/Card';
-import { Command } from '../ui/Cli';
 import { Empty } from '../ui/Empty';
 import { count } from '../ui/format';
 import { Page } from '../ui/Page';
@@ -15,6 +14,7 @@ import { Settled } from '../ui/Settled';
 import { Status } from '../ui/Status';
 import { Table } from '../ui/Table';
 import { Attention, Resolved } from './overview/Attention';
+import { FirstSteps } from './overview/FirstSteps';
 
 export function Overview() {
   const seesAll = useSeesAll();
@@ -22,16 +22,14 @@ export function Overview() {
   const nodes = useQuery({ ...queries.nodes(), enabled: seesAll });
   const agents = useQuery(queries.agentSummary([]));
   const rollouts = useQuery(queries.rollouts());
-  const artifacts = useQuery(queries.artifacts());
-  const trust = useQuery({ ...queries.trust(), meta: { every: 30_000, still: true }, enabled: useMay('admin') });
+  const admin = useMay('admin');
   const all = rollouts.data ?? [];
   const running = all.filter(goesOn);
-  const fresh = trust.data !== undefined && (agents.data?.agents === 0 || artifacts.data?.length === 0); // the steps need an admin
   return (
     <Page title="Overview" name="Overview">
       <Figures nodes={nodes.data} agents={agents.data} active={rollouts.data && running} />
       <Attention />
-      {fresh && <FirstSteps signed={trust.data.versions?.root !== undefined} agents={agents.data?.agents ?? 0} published={(artifacts.data ?? []).length} />}
+      {admin && agents.data && rollouts.data && <FirstSteps agents={agents.data.agents} rollouts={rollouts.data} />}
       <Card title="Active rollouts" flush actions={<Link to="/rollouts" className="rf-link"><Text size="xs">All rollouts</Text></Link>}>
         <Settled query={rollouts} what="rollouts">
           {() => (running.length > 0
@@ -78,29 +76,6 @@ function Figures({ nodes, agents, active }: { nodes: Node[] | undefined; agents:
         />
       )}
     </SimpleGrid>
-  );
-}
-
-/** FirstSteps shows the next command on the way to the first rollout. */
-function FirstSteps({ signed, agents, published }: { signed: boolean; agents: number; published: number }) {
-  const steps: [string, boolean, string][] = [
-    ['Create your signing keys, on your own machine', signed, 'redflag keys init'],
-    ['Publish a version, signed on your own machine', published > 0, 'redflag publish ./app.bin --name app --version 1.0.0'],
-    ['Create a token, and paste the line that it prints on each machine', agents > 0, 'redflag token create --seats 10 --ttl 72h'],
-    ['Roll it out', false, 'redflag rollout create app --version 1.0.0 --to all --watch'],
-  ];
-  const next = steps.findIndex(([, done]) => !done);
-  return (
-    <Card title="First steps">
-      <Stack gap="sm">
-        {steps.map(([what, done, command], i) => (
-          <div key={what} className={i > next ? 'rf-dimmed' : undefined}>
-            <Text size="sm" mb={i === next ? 6 : 0} fw={i === next ? 600 : 400}><Status state={done ? 'ok' : 'pending'} label="" /> {what}{done ? ' (done)' : ''}</Text>
-            {i === next && <Command>{command}</Command>}
-          </div>
-        ))}
-      </Stack>
-    </Card>
   );
 }
 

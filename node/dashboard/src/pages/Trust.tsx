@@ -12,7 +12,7 @@ import { useNow } from '../ui/clock';
 import { Denied } from '../ui/Denied';
 import { Empty } from '../ui/Empty';
 import { Page } from '../ui/Page';
-import { Settled } from '../ui/Settled';
+import { ProblemNote, Settled } from '../ui/Settled';
 import { Status } from '../ui/Status';
 import { Table } from '../ui/Table';
 import { Operators } from './Operators';
@@ -41,7 +41,6 @@ export function Trust() {
   );
 }
 
-const roles = ['root', 'targets', 'snapshot', 'timestamp'] as const;
 const about: Record<string, string> = {
   root: 'offline: lists the keys of all roles', targets: 'offline: lists what may be installed',
   snapshot: 'online: lists the current versions of the metadata', timestamp: 'online: proves that the snapshot is current',
@@ -60,43 +59,52 @@ function Keys() {
 
 function Repository({ trust, root }: { trust: TrustStatus; root: number }) {
   const metadata = useQuery(queries.tufRoot(root));
-  const v = trust.versions ?? {};
-  const files = {
-    root: useQuery(queries.tuf(`${root}.root.json`)).data,
-    targets: useQuery(queries.tuf(`${v.targets ?? 0}.targets.json`)).data,
-    snapshot: useQuery(queries.tuf(`${v.snapshot ?? 0}.snapshot.json`)).data,
-    timestamp: useQuery(queries.tuf('timestamp.json')).data,
-  };
+  const signers = useQuery({ ...queries.signers(), meta: { every: 60_000 } });
+  const snapshot = useQuery(queries.tuf(`${trust.versions?.snapshot ?? 0}.snapshot.json`)).data;
+  const timestamp = useQuery(queries.tuf('timestamp.json')).data;
   return (
-    <Settled query={metadata} what="the root metadata">
-      {(r: TufRoot) => (
-        <Stack gap="md">
-          <Card title="Roles" flush>
-            <Table
-              label="Roles" rows={[...roles]} rowKey={(role) => role}
-              columns={[
-                { name: 'Role', cell: (role) => <b>{role}</b> },
-                { name: 'Purpose', wide: true, cell: (role) => about[role] },
-                { name: 'Version', right: true, cell: (role) => v[role] ?? '' },
-                { name: 'Required signatures', right: true, cell: (role) => `${r.signed.roles[role]?.threshold ?? '?'} of ${r.signed.roles[role]?.keyids.length ?? '?'}` },
-                { name: 'Expires', right: true, cell: (role) => <Expiry at={files[role]} /> },
-              ]}
-            />
-          </Card>
-          <Card title="Keys" flush>
-            <Table
-              label="Keys" rows={Object.entries(r.signed.keys)} rowKey={([id]) => id}
-              columns={[
-                { name: 'Key', cell: ([id]) => <span className="rf-mono" title={id}>{id.slice(0, 16)}…</span> },
-                { name: 'Kind', cell: ([, k]) => k.keytype },
-                { name: 'Signs for', cell: ([id]) => roles.filter((role) => r.signed.roles[role]?.keyids.includes(id)).join(', ') || 'no role' },
-              ]}
-            />
-          </Card>
-          <Card title="Cluster"><Facts rows={[['Cluster ID', <span key="c" className="rf-mono">{trust.cluster_id}</span>]]} /></Card>
-        </Stack>
-      )}
-    </Settled>
+    <Stack gap="md">
+      {signers.isError && <ProblemNote title="Delegated roles and their keys may be missing here" error={signers.error} />}
+      <Settled query={metadata} what="the root metadata">
+        {(r) => <RolesAndKeys root={r} files={{ ...signers.data, root: r, snapshot, timestamp }} />}
+      </Settled>
+      <Card title="Cluster"><Facts rows={[['Cluster ID', <span key="c" className="rf-mono">{trust.cluster_id}</span>]]} /></Card>
+    </Stack>
+  );
+}
+
+/** RolesAndKeys lists the roles of the root, the delegated ones, and the keys of both. files has the metadata by role. */
+function RolesAndKeys({ root, files }: { root: TufRoot; files: Record<string, TufMetadata | undefined> }) {
+  const delegations = files.targets?.signed.delegations;
+  const roles = [
+    ...Object.entries(about).map(([name, purpose]) => ({ name, purpose, ...root.signed.roles[name] })),
+    ...(delegations?.roles ?? []).map((role) => ({ ...role, purpose: `delegated: signs only ${role.paths?.join(', ')}` })),
+  ];
+  return (
+    <>
+      <Card title="Roles" flush>
+        <Table
+          label="Roles" rows={roles} rowKey={(role) => role.name}
+          columns={[
+            { name: 'Role', cell: (role) => <b>{role.name}</b> },
+            { name: 'Purpose', wide: true, cell: (role) => role.purpose },
+            { name: 'Version', right: true, cell: (role) => files[role.name]?.signed.version },
+            { name: 'Required signatures', right: true, cell: (role) => `${role.threshold ?? '?'} of ${role.keyids?.length ?? '?'}` },
+            { name: 'Expires', right: true, cell: (role) => <Expiry at={files[role.name]} /> },
+          ]}
+        />
+      </Card>
+      <Card title="Keys" flush>
+        <Table
+          label="Keys" rows={Object.entries({ ...root.signed.keys, ...delegations?.keys })} rowKey={([id]) => id}
+          columns={[
+            { name: 'Key', cell: ([id]) => <span className="rf-mono" title={id}>{id.slice(0, 16)}…</span> },
+            { name: 'Kind', cell: ([, k]) => k.keytype },
+            { name: 'Signs for', cell: ([id]) => roles.filter((role) => role.keyids?.includes(id)).map((role) => role.name).join(', ') || 'no role' },
+          ]}
+        />
+      </Card>
+    </>
   );
 }
 

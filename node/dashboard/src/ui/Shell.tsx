@@ -6,7 +6,7 @@ import {
   IconTerminal2, type Icon,
 } from '@tabler/icons-react';
 import { useQueryClient } from '@tanstack/react-query';
-import { Link, Outlet, useRouterState } from '@tanstack/react-router';
+import { Link, Outlet, useRouter, useRouterState } from '@tanstack/react-router';
 import { useEffect } from 'react';
 import { session, useMay, useOperator, useSeesAll, type Role } from '../auth/session';
 import flag from '../flag.svg';
@@ -36,6 +36,15 @@ const places: Place[] = [
   { to: '/audit', name: 'Audit', icon: IconTerminal2, whole: true },
 ];
 
+/** useFocusOnPage moves the focus to the content after a change of page, or of a view that has removed the focused element. */
+function useFocusOnPage() {
+  const router = useRouter();
+  useEffect(() => router.subscribe('onResolved', ({ fromLocation, pathChanged }) => {
+    const lost = document.activeElement === document.body;
+    if (fromLocation && (pathChanged || lost)) document.querySelector<HTMLElement>('#main')?.focus({ preventScroll: true });
+  }), [router]);
+}
+
 /** Shell is the frame around every page: header and navigation. */
 export function Shell() {
   const [menu, { toggle, close }] = useDisclosure(false);
@@ -46,6 +55,7 @@ export function Shell() {
   const seesAll = useSeesAll();
   const closed = signedIn && !seesAll && places.find((p) => p.whole && p.to === path.replace(/\/$/, ''));
   useKeys(helpModal.toggle);
+  useFocusOnPage();
   useEffect(close, [path, close]);
   return (
     <AppShell header={{ height: 46 }} navbar={{ width: 190, breakpoint: 'sm', collapsed: { mobile: !menu } }} padding="md" transitionDuration={0}>

@@ -37,9 +37,9 @@ export function Table<T>({ label, columns, rows, rowKey, faded, order, lines = f
 }) {
   const classOf = (c: Column<T>) => [c.wide && 'rf-wide', c.extra && 'rf-extra', c.fill && 'rf-fill', c.wraps && 'rf-wraps', c.right && 'rf-right'].filter(Boolean).join(' ') || undefined;
   return (
-    // A region that scrolls must be reachable with the keyboard.
+    // A region that scrolls must be reachable with the keyboard. It is no landmark, because its card is one.
     // oxlint-disable-next-line jsx-a11y/no-noninteractive-tabindex
-    <section className={`rf-table${stack ? ' rf-stack' : ''}${lines ? ' rf-fixed' : ''}`} aria-label={label} tabIndex={0}>
+    <section className={`rf-table${stack ? ' rf-stack' : ''}${lines ? ' rf-fixed' : ''}`} role="group" aria-label={label} tabIndex={0}>
       <table>
         <thead>
           <tr>{columns.map((c) => <Heading key={c.name} column={c} order={order} className={classOf(c)} />)}</tr>

@@ -1,11 +1,9 @@
 import { Checkbox } from '@mantine/core';
 import type { Agent } from '../../api/types';
-import { useSettingOf, useSilence } from '../../api/useSettingOf';
 import { useMay } from '../../auth/session';
 import { AgentLink } from '../../ui/AgentLink';
 import { agentState, obstacles } from '../../ui/agents';
 import { Ago } from '../../ui/Ago';
-import { useNow } from '../../ui/clock';
 import { plain } from '../../ui/format';
 import { Missing } from '../../ui/Scan';
 import { Status } from '../../ui/Status';
@@ -45,7 +43,7 @@ const columns: Column<Agent>[] = [
 
 /** State shows what an agent does. For an idle one it shows what needs an operator; load, for example, does not. */
 function State({ agent: a }: { agent: Agent }) {
-  const state = agentState(a, useNow(), useSilence()(a));
+  const state = agentState(a);
   if (a.presence?.copies) return <Status state="warn" label="copied identity" />;
   const all = obstacles(a.presence?.readiness ?? {});
   const shown = obstacles({ ...a.presence?.readiness, load_percent: undefined, window_open: undefined })[0];
@@ -54,8 +52,8 @@ function State({ agent: a }: { agent: Agent }) {
 
 /** Cap shows the download cap that the cluster sets for an agent; the machine's own caps can be stricter. */
 function Cap({ agent }: { agent: Agent }) {
-  const of = useSettingOf();
-  const [down = '', up, schedule] = ['agent.download_limit', 'agent.upload_limit', 'agent.schedule'].map((key) => of(key, agent));
+  if (!agent.caps) return <span className="rf-calm">unknown</span>;
+  const { download: down, upload: up, schedule } = agent.caps;
   if (schedule) return <span title={schedule}>varies</span>;
   return <span title={`${down} down, ${up} up`}>{down === 'unlimited' ? <span className="rf-calm">none</span> : down}</span>;
 }

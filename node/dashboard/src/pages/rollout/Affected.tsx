@@ -6,11 +6,10 @@ import type { AgentSummary, Artifact, Plan } from '../../api/types';
 import { useSeesAll } from '../../auth/session';
 import { Ago } from '../../ui/Ago';
 import { Facts } from '../../ui/Card';
-import { useNow } from '../../ui/clock';
 import { bytes, count, plural } from '../../ui/format';
 import { waveRows } from '../../ui/Plan';
 import { Table } from '../../ui/Table';
-import { opens, windowText } from '../../ui/window';
+import { ownZone, windowText } from '../../ui/window';
 
 export const inRegion = (hit: AgentSummary | undefined) => (region: string) => hit?.regions.find((r) => r.region === region)?.agents ?? 0;
 
@@ -64,14 +63,15 @@ export function Affected({ hit, artifact: chosen, plan }: { hit: AgentSummary; a
 
 /** When shows the windows of a rollout, and the maintenance windows in the settings. */
 function When({ plan }: { plan: Plan }) {
-  const now = useNow();
   const settings = useQuery(queries.settings()).data;
   const windows = plan.windows ?? [];
-  const next = opens(windows, now);
+  const explained = useQuery(queries.windows(windows.map(windowText).join(';'))).data ?? [];
+  const open = explained.some((w) => w.open);
+  const next = windows.some((w) => w.zone === ownZone) ? undefined : explained.flatMap((w) => w.opens ?? []).toSorted()[0];
   const own = (settings?.layers ?? []).filter((v) => v.key === 'maintenance.windows' && v.value !== '');
   return (
     <>
-      {windows.length === 0 ? 'at any time' : <>within {windows.map(windowText).join(' or ')}{next !== undefined && (next <= now ? ': open now' : <>: opens <Ago at={next} /></>)}</>}
+      {windows.length === 0 ? 'at any time' : <>within {windows.map(windowText).join(' or ')}{open ? ': open now' : next && <>: opens <Ago at={next} /></>}</>}
       {own.length > 0 && `; maintenance windows in the settings: ${own.map((v) => `${v.layer} ${v.value}`).join('; ')}`}
     </>
   );

@@ -2,7 +2,7 @@ import { Checkbox, Group, MultiSelect, NumberInput, SegmentedControl, Stack, Tag
 import { Card } from '../../ui/Card';
 import { browserZone as zone } from '../../ui/format';
 import { parseWaves } from '../../ui/Plan';
-import { badDuration, badWindows, failureLimit, inWaves, planOf, type Fields } from './draft';
+import { badDuration, failureLimit, inWaves, planOf, type Fields } from './draft';
 
 /** AgentFields chooses the machines. */
 export function AgentFields({ draft, set, regions }: Fields & { regions: string[] }) {
@@ -54,7 +54,7 @@ export function PlanFields({ draft, set, regions }: Fields & { regions: string[]
         />
         <TagsInput
           label="Maintenance windows" description="Empty: at any time. If an agent has windows of its own, both must be open." placeholder={draft.windows.length > 0 ? '' : `mon-fri 22:00-04:00 ${zone}`}
-          data={[`mon-fri 22:00-04:00 ${zone}`, `sat,sun 00:00-24:00 ${zone}`, `daily 01:00-05:00 ${zone}`, `second tue +3 02:00-05:00 ${zone}`, 'daily 01:00-05:00 local']} value={draft.windows} error={badWindows(draft.windows)}
+          data={[`mon-fri 22:00-04:00 ${zone}`, `sat,sun 00:00-24:00 ${zone}`, `daily 01:00-05:00 ${zone}`, `second tue +3 02:00-05:00 ${zone}`, 'daily 01:00-05:00 local']} value={draft.windows} error={draft.read.windows.error}
           onChange={(windows) => set({ windows })} splitChars={[';']} clearable clearButtonProps={{ 'aria-label': 'Clear windows' }} comboboxProps={{ keepMounted: false }}
         />
         <TextInput

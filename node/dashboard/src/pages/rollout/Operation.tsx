@@ -54,9 +54,9 @@ function Subject({ draft, set, list }: Fields & { list: Artifact[] }) {
 /** Signed shows the checks and the reboot policy of a version. A rollout cannot set them: a check can run any command, so it needs the signing keys. */
 function Signed({ artifact }: { artifact: Artifact | undefined }) {
   const seesAll = useSeesAll();
-  const targets = useQuery({ ...queries.targets(), enabled: seesAll }).data;
+  const signers = useQuery({ ...queries.signers(), enabled: seesAll }).data;
   if (artifact === undefined || !seesAll) return <Text size="xs" c="dimmed">Health checks and the reboot policy are signed with each version, when it is published or approved.</Text>;
-  const custom = targets?.[`${artifact.name}/${artifact.version}`]?.custom;
+  const custom = Object.values(signers ?? {}).map((role) => role.signed.targets?.[`${artifact.name}/${artifact.version}`]).findLast(Boolean)?.custom;
   const checks = custom?.install?.checks?.map((c) => `${c.kind}:${c.target}`).join(', ') ?? 'none';
   const patches = artifact.name === 'patches';
   return (

@@ -1,6 +1,6 @@
 import { Checkbox, NumberInput, SimpleGrid, Stack, TagsInput, TextInput } from '@mantine/core';
 import { Card } from '../../ui/Card';
-import { badDuration, badPerLabel, badWindows, needsArtifact, type Fields } from './draft';
+import { badDuration, badPerLabel, needsArtifact, type Fields } from './draft';
 
 /** TimingFields chooses when machines fetch, and how many change together. */
 export function TimingFields({ draft, set }: Fields) {
@@ -16,7 +16,7 @@ export function TimingFields({ draft, set }: Fields) {
         {needsArtifact(draft) && draft.fetchAhead && (
           <TagsInput
             label="Fetch windows" description="Empty: at any time." placeholder={draft.fetchWindows.length > 0 ? '' : 'daily 00:00-06:00'}
-            value={draft.fetchWindows} onChange={(fetchWindows) => set({ fetchWindows })} error={badWindows(draft.fetchWindows)}
+            value={draft.fetchWindows} onChange={(fetchWindows) => set({ fetchWindows })} error={draft.read.fetchWindows.error}
             splitChars={[';']} clearable clearButtonProps={{ 'aria-label': 'Clear fetch windows' }}
           />
         )}

@@ -1,37 +1,43 @@
-import type { CreateRollout, Gates, Plan, Selector } from '../../api/types';
+import type { CreateRollout, Gates, Plan, Selector, Window } from '../../api/types';
 import { shellQuote } from '../../ui/format';
 import { gateTerms, parseWaves, waveText } from '../../ui/Plan';
 import { flags, parseSelector, parseTerms, terms, withinScope } from '../../ui/Selectors';
-import { maxWindows, parseWindow, windowText } from '../../ui/window';
+import { windowText } from '../../ui/window';
 
-/** Draft is the content of the form of a new rollout. */
-export interface Draft {
+/** Entered is what the operator has put into the form of a new rollout. Waves and soak are undefined until they are edited. */
+export interface Entered {
   kind: string; artifact: string | null; version: string | null; everyone: boolean; regions: string[]; sites: string[]; labels: string[]; agents: string[];
-  waves: string; order: string[]; windows: string[]; success: number; halt?: number | ''; soak: string; gates: Gates; retry: boolean;
+  waves?: string; order: string[]; windows: string[]; success: number; halt?: number | ''; soak?: string; gates: Gates; retry: boolean;
   fetchAhead: boolean; fetchWindows: string[]; urgent: boolean; keepEarlier: boolean; perSite: number; perLabel: string[]; overrideHolds: string;
   noTurns: boolean; expiry: string; reason: string;
 }
 
+/** ReadWindows is the node's answer about the windows of a field. Until it arrives, there is neither a list nor an error. */
+export interface ReadWindows { list?: Window[]; error?: string }
+
+/** Draft is the content of the form, with its defaults and the node's answers. */
+export interface Draft extends Entered { waves: string; soak: string; read: { windows: ReadWindows; fetchWindows: ReadWindows } }
+
 /** Fields are the properties of a part of the form. */
-export interface Fields { draft: Draft; set: (change: Partial<Draft>) => void }
+export interface Fields { draft: Draft; set: (change: Partial<Entered>) => void }
 
 export const kinds = [{ value: 'install', label: 'Install' }, { value: 'rollback', label: 'Roll back' }, { value: 'scan', label: 'Scan' }, { value: 'reboot', label: 'Reboot' }];
 
-export const needsArtifact = (d: Draft) => d.kind === 'install' || d.kind === 'rollback';
+export const needsArtifact = (d: Entered) => d.kind === 'install' || d.kind === 'rollback';
 
 /** start returns the draft for the parameters of a link. */
-export function start(given: { kind?: string; artifact?: string; version?: string; select?: string }): Draft {
+export function start(given: { kind?: string; artifact?: string; version?: string; select?: string }): Entered {
   const { all = false, regions = [], agents = [], labels: { site, ...labels } = {} } = parseSelector(parseTerms(given.select ?? ''));
   return {
     kind: kinds.find((k) => k.value === given.kind)?.value ?? 'install', artifact: given.artifact ?? null, version: given.version ?? null,
     everyone: all, regions, sites: site?.split(',') ?? [], labels: Object.entries(labels).map(([k, v]) => `${k}=${v}`), agents,
-    waves: '', order: [], windows: [], success: 100, soak: '', gates: {}, retry: true,
+    order: [], windows: [], success: 100, gates: {}, retry: true,
     fetchAhead: false, fetchWindows: [], urgent: false, keepEarlier: false, perSite: 0, perLabel: [], overrideHolds: '', noTurns: false, expiry: '', reason: '',
   };
 }
 
 /** selectorOf returns the selector of a draft, which is empty until the operator has chosen agents. */
-function selectorOf(d: Draft, scope: Selector | undefined): Selector {
+export function selectorOf(d: Entered, scope: Selector | undefined): Selector {
   const chosen = d.everyone ? ['all'] : [
     ...d.regions.map((r) => `region:${r}`), ...d.sites.map((s) => `label:site=${s}`), ...d.labels.map((l) => `label:${l}`), ...d.agents.map((a) => `agent:${a}`),
   ];
@@ -48,7 +54,7 @@ const perLabelForm = /^([^=\s]+)=([1-9]\d*)$/;
 /** termsOf returns the part of a plan that says when machines fetch and change. */
 function termsOf(d: Draft): Plan {
   const ahead = d.fetchAhead && needsArtifact(d);
-  const fetchWindows = d.fetchWindows.map(parseWindow).filter((w) => w !== undefined);
+  const fetchWindows = d.read.fetchWindows.list ?? [];
   const perLabel = d.perLabel.map((text) => perLabelForm.exec(text)).filter((m) => m !== null);
   return {
     ...(ahead && { fetch_ahead: true }),
@@ -68,7 +74,7 @@ export const failureLimit = (d: Draft) => d.halt ?? Math.max(10, 100 - d.success
 /** planOf returns the plan of a draft. */
 export function planOf(d: Draft): Plan {
   const waves = parseWaves(d.waves) ?? [];
-  const windows = d.windows.map(parseWindow).filter((w) => w !== undefined);
+  const windows = d.read.windows.list ?? [];
   return {
     ...(waves.length > 0 && { waves }),
     ...(d.order.length > 0 && { region_order: d.order }),
@@ -109,13 +115,6 @@ export const badDuration = (text: string) => (/^(\d+[dhms])*$/.test(text) ? unde
 /** badPerLabel returns an error message for limits that are not KEY=N. */
 export const badPerLabel = (limits: string[]) => (limits.every((text) => perLabelForm.test(text)) ? undefined : 'Use the key of a label and a number, such as pair=1');
 
-/** badWindows returns an error message for invalid windows. */
-export function badWindows(windows: string[]): string | undefined {
-  const bad = windows.find((w) => parseWindow(w) === undefined);
-  if (bad !== undefined) return `“${bad}” is not a window: use times in UTC, or days, times and a time zone: mon-fri 22:00-04:00 Europe/Berlin`;
-  return windows.length > maxWindows ? `At most ${maxWindows} windows are allowed` : undefined;
-}
-
 /** requestOf returns the request that creates the rollout. */
 export function requestOf(d: Draft, id: string, scope: Selector | undefined): CreateRollout & { plan: Plan } {
   return {
@@ -131,6 +130,10 @@ export function commandOf(r: CreateRollout & { plan: Plan }): string {
 }
 
 /** isComplete reports whether all fields of a draft are filled in and valid. */
-export const isComplete = (d: Draft) => (d.artifact !== null || !needsArtifact(d))
-  && parseWaves(d.waves) !== undefined && badDuration(d.expiry) === undefined && badWindows(d.windows) === undefined && !(inWaves(planOf(d)) && (d.halt === '' || badDuration(d.soak) !== undefined))
-  && (!changesMachines(d) || (badPerLabel(d.perLabel) ?? badDuration(d.overrideHolds) ?? badWindows(d.fetchAhead && needsArtifact(d) ? d.fetchWindows : [])) === undefined);
+export function isComplete(d: Draft): boolean {
+  if (needsArtifact(d) && d.artifact === null) return false;
+  if (!d.read.windows.list || !d.read.fetchWindows.list) return false;
+  if (parseWaves(d.waves) === undefined || badDuration(d.expiry)) return false;
+  if (inWaves(planOf(d)) && (d.halt === '' || badDuration(d.soak))) return false;
+  return !changesMachines(d) || (badPerLabel(d.perLabel) ?? badDuration(d.overrideHolds)) === undefined;
+}

@@ -1,8 +1,11 @@
-import { Alert, Button, Group, Modal, SegmentedControl, Select, Stack, Text, TextInput } from '@mantine/core';
+import { Alert, Button, Group, Loader, Modal, SegmentedControl, Select, Stack, Text, TextInput } from '@mantine/core';
 import { useDisclosure } from '@mantine/hooks';
 import { IconBrush } from '@tabler/icons-react';
+import { useQuery } from '@tanstack/react-query';
 import { useState, type KeyboardEvent, type PointerEvent } from 'react';
-import { caps, emptyWeek, hoursOfWeek, isRate, maxParts, paint, parseWeek, parts, rateOf, type Week } from './week';
+import { queries } from '../../api/queries';
+import { ProblemNote } from '../../ui/Settled';
+import { caps, emptyWeek, hoursOfWeek, isRate, maxParts, paint, parts, rateOf, splitSchedule, weekOf, type Week } from './week';
 
 const days = ['Monday', 'Tuesday', 'Wednesday', 'Thursday', 'Friday', 'Saturday', 'Sunday'];
 const tones = 6;
@@ -10,11 +13,15 @@ const tones = 6;
 /** PaintButton opens an editor in which the user draws the schedule of a week. */
 export function PaintButton({ name, value, take }: { name: string; value: string; take: (v: string) => void }) {
   const [opened, { open, close }] = useDisclosure(false);
+  const query = queries.windows(splitSchedule(value).map((part) => part.window).join(';'));
+  const read = useQuery({ ...query, enabled: opened && query.enabled, meta: { still: true } });
+  const drawn = read.data && weekOf(value, read.data.map((w) => w.window));
   return (
     <>
       <Button size="compact-xs" mt={4} variant="default" onClick={open} leftSection={<IconBrush size={13} aria-hidden />}>Draw {name}…</Button>
       <Modal opened={opened} onClose={close} title={`Caps per hour: ${name}`} size={820}>
-        <Painter value={value} leave={close} take={(v) => { take(v); close(); }} />
+        {read.isError && <ProblemNote error={read.error} />}
+        {read.isPending ? <Loader size="sm" /> : <Painter drawn={drawn} leave={close} take={(v) => { take(v); close(); }} />}
       </Modal>
     </>
   );
@@ -22,8 +29,7 @@ export function PaintButton({ name, value, take }: { name: string; value: string
 
 const bad = (rate: string) => rate.trim() !== '' && !isRate(rate) && 'Use a rate such as 2mbit or 640kbit, or unlimited';
 
-function Painter({ value, take, leave }: { value: string; take: (v: string) => void; leave: () => void }) {
-  const [drawn] = useState(() => parseWeek(value));
+function Painter({ drawn, take, leave }: { drawn: Week | undefined; take: (v: string) => void; leave: () => void }) {
   const [week, setWeek] = useState<Week>(() => drawn ?? emptyWeek());
   const [down, setDown] = useState(() => rateOf(week.hours.find((h) => h !== '') ?? '', 'down') || '2mbit');
   const [up, setUp] = useState(() => rateOf(week.hours.find((h) => h !== '') ?? '', 'up') || '1mbit');
@@ -36,7 +42,7 @@ function Painter({ value, take, leave }: { value: string; take: (v: string) => v
     <Stack gap="sm">
       {drawn === undefined && (
         <Alert color="yellow" variant="outline" title="This editor cannot show the current schedule">
-          <Text size="sm">It has times that are not full hours, or more than one time zone. Here you start with an empty week, which replaces it.</Text>
+          <Text size="sm">It shows only full hours of a week, in one time zone. Here you start with an empty week, which replaces it.</Text>
         </Alert>
       )}
       <Group gap="sm" align="flex-end">

@@ -1,4 +1,4 @@
-import { ActionIcon, Alert, Autocomplete, Button, Group, Modal, Stack, Text, TextInput, type ButtonProps } from '@mantine/core';
+import { ActionIcon, Alert, Autocomplete, Button, Group, Loader, Modal, Stack, Text, TextInput, type ButtonProps } from '@mantine/core';
 import { useDisclosure } from '@mantine/hooks';
 import { IconCircleCheck, IconTrash } from '@tabler/icons-react';
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query';
@@ -6,22 +6,22 @@ import { useState } from 'react';
 import { exchange } from '../../api/client';
 import { asProblem } from '../../api/problem';
 import { queries } from '../../api/queries';
-import type { Settings } from '../../api/types';
+import type { Settings, WindowExplained } from '../../api/types';
 import { useMay } from '../../auth/session';
 import { Command } from '../../ui/Cli';
 import { browserZone, localTime, sentence } from '../../ui/format';
 import { ProblemNote, Settled } from '../../ui/Settled';
-import { maxWindows, opens, ownZone, parseWindow, windowText } from '../../ui/window';
+import { ownZone, windowText } from '../../ui/window';
 import { cluster, freeze, reach, valuesOf, windows } from './layers';
 import { commands } from './Pending';
 
 /** Row is a window as it is typed. */
 interface Row { id: number; days: string; hours: string; zone: string }
 
-/** rowsOf splits the value of the setting into fields. */
-function rowsOf(value: string): Row[] {
+/** rowsOf splits the value of the setting into fields. A window that the node has not read stays whole, in the first field. */
+function rowsOf(value: string, read: WindowExplained[] | undefined): Row[] {
   return value.split(';').filter((text) => text.trim() !== '').map((text, id) => {
-    const known = parseWindow(text);
+    const known = read?.[id]?.window;
     const [, days = text, hours = '', zone = ''] = /^(.*) (\S+) (\S+)$/.exec(known ? windowText(known) : '') ?? [];
     return { id, days, hours, zone };
   });
@@ -30,13 +30,9 @@ function rowsOf(value: string): Row[] {
 const valueOf = (rows: Row[]) => rows.map((r) => `${r.days} ${r.hours} ${r.zone}`.trim()).join('; ');
 
 /** nextOf says when a window next opens, in the browser's zone. */
-function nextOf(text: string, now: number): string {
-  const w = parseWindow(text);
-  if (w === undefined) return `window ${text}`;
-  const own = w.zone === ownZone;
-  const next = opens([own ? { ...w, zone: browserZone } : w], now);
-  const when = next === undefined ? 'does not open again' : next <= now ? 'is open now' : `next opens on ${localTime(next)}`;
-  return `window ${text} ${when}${own ? `, on a machine in ${browserZone}` : ''}`;
+function nextOf({ window: w, open, opens }: WindowExplained): string {
+  const next = opens ? `next opens on ${localTime(opens)}` : 'does not open again';
+  return `window ${windowText(w)} ${open ? 'is open now' : next}${w.zone === ownZone ? `, on a machine in ${browserZone}` : ''}`;
 }
 
 const keyOf = (term: string) => term.slice(0, term.indexOf('='));
@@ -86,7 +82,8 @@ function Form({ settings, layer, close }: { settings: Settings; layer: string; c
   const now = valuesOf(settings, layer);
   const [rows, setRows] = useState<Row[]>(); // undefined until they are edited, as is frozen
   const [frozen, setFrozen] = useState<string>();
-  const shown = rows ?? rowsOf(now[windows] ?? '');
+  const read = useQuery(queries.windows(now[windows] ?? '', browserZone));
+  const shown = rows ?? rowsOf(now[windows] ?? '', read.data);
   const values = { ...(rows && { [windows]: valueOf(rows) }), ...(frozen !== undefined && { [freeze]: frozen.trim() }) };
   const edited = Object.keys(values).length > 0;
   // The version that the edits are based on: the node refuses them if another operator has saved meanwhile. A change
@@ -106,6 +103,7 @@ function Form({ settings, layer, close }: { settings: Settings; layer: string; c
   });
   if (save.isError && asProblem(save.error).status === 412 && edited && base.stored !== stored) dropEdits();
   const add = () => setRows([...shown, { id: (shown.at(-1)?.id ?? 0) + 1, days: 'daily', hours: '02:00-05:00', zone: browserZone }]);
+  if (read.isPending && !read.isFetched && !edited) return <Loader size="sm" />;
   return (
     <>
       {shown.map((row) => <Fields key={row.id} row={row} set={(to) => setRows(shown.flatMap((r) => (r === row ? to ?? [] : r)))} />)}
@@ -114,7 +112,7 @@ function Form({ settings, layer, close }: { settings: Settings; layer: string; c
           ? 'Days can be mon-fri, a date, or second tuesday +3 for three days after it. The zone local is that of each machine.'
           : layer === cluster ? 'Without a window, machines may change at any time.' : 'Without a window here, those of less specific layers apply.'}
       </Text>
-      <Group><Button variant="default" disabled={shown.length >= maxWindows} onClick={add}>Add a window</Button></Group>
+      <Group><Button variant="default" onClick={add}>Add a window</Button></Group>
       <TextInput
         label="Freezes" description="Days on which only rollbacks and urgent rollouts change machines. A semicolon separates them." placeholder={`None; or 2026-12-15..2027-01-06 ${browserZone}`}
         value={frozen ?? now[freeze] ?? ''} onChange={(e) => setFrozen(e.currentTarget.value)} spellCheck={false}
@@ -124,7 +122,7 @@ function Form({ settings, layer, close }: { settings: Settings; layer: string; c
       {save.isError && <ProblemNote error={save.error} />}
       {save.isSuccess && !edited && (
         <Alert color="blue" variant="outline" icon={<IconCircleCheck size={18} />} title={`Saved for ${layer === cluster ? 'all machines' : reach(layer)}`} role="status">
-          {shown.map((row) => <Text key={row.id} size="sm">{sentence(nextOf(valueOf([row]), save.submittedAt))}</Text>)}
+          {[...new Set(read.data?.map(nextOf))].map((text) => <Text key={text} size="sm">{sentence(text)}</Text>)}
           {save.data.warning && <Text size="sm" className="rf-break">{sentence(save.data.warning)}</Text>}
         </Alert>
       )}

@@ -1,5 +1,5 @@
+import type { Window } from '../../api/types';
 import { browserZone } from '../../ui/format';
-import { daysOf } from '../../ui/window';
 
 // A schedule of caps as people paint it: whole hours of a week in one zone.
 
@@ -23,19 +23,24 @@ export const rateOf = (text: string, way: 'down' | 'up') => new RegExp(`(?:^| )$
 /** isRate tells what the cluster takes for a rate. */
 export const isRate = (text: string) => /^(?:unlimited|\d+(?:\.\d+)? ?[kKmMgG]?(?:bit(?:\/s)?|bps|i?B\/s))$/.test(text.trim());
 
-/** parseWeek reads a schedule, and gives up on one that whole hours in one zone cannot show. */
-export function parseWeek(text: string): Week | undefined {
-  const week = emptyWeek('');
-  for (const part of text.split(';').filter((p) => p.trim() !== '')) {
-    const fields = part.trim().split(/\s+/);
-    const [days = '', clock = '', zone = 'UTC', ...rest] = fields.filter((f) => !f.includes('='));
-    const rates = fields.filter((f) => f.includes('=')).join(' ');
-    const on = daysOf(days)?.map((d) => (d + 6) % 7); // from Monday
-    const at = /^(\d{1,2}):00-(\d{1,2}):00$/.exec(clock);
-    if (!on || !at || rest.length > 0 || (week.zone !== '' && week.zone !== zone)) return undefined;
-    week.zone = zone;
-    const from = Number(at[1]);
-    const to = Number(at[2]);
+const namedRate = /\S+=(?:[\d.,]+ +(?=[kmg]i?b))?\S+/gi;
+
+/** splitSchedule separates the window of each part of a schedule from its rates. */
+export const splitSchedule = (text: string) => text.split(';').filter((part) => part.trim() !== '').map((part) => ({
+  window: part.replace(namedRate, '').trim(),
+  rates: (part.match(namedRate) ?? []).map((rate) => rate.replaceAll(' ', '')).join(' '),
+}));
+
+/** weekOf draws a schedule whose windows the node has read. It gives up on one that whole hours of a week in one zone cannot show. */
+export function weekOf(text: string, windows: Window[]): Week | undefined {
+  const week = emptyWeek(windows[0]?.zone);
+  for (const [part, { rates }] of splitSchedule(text).entries()) {
+    const w = windows[part];
+    if (w?.zone !== week.zone || w.week || w.date) return undefined;
+    if (w.from % 60 !== 0 || w.to % 60 !== 0) return undefined;
+    const on = w.days.map((d) => (d + 6) % 7); // from Monday
+    const from = w.from / 60;
+    const to = w.to / 60;
     const length = from < to ? to - from : 24 - from + to; // past midnight
     for (const d of on) {
       for (let i = 0; i < length; i++) {
@@ -44,7 +49,7 @@ export function parseWeek(text: string): Week | undefined {
       }
     }
   }
-  return { ...week, zone: week.zone || browserZone };
+  return week;
 }
 
 function dayNames(days: number[]): string {

@@ -1,0 +1,104 @@
+import { Alert, Autocomplete, Button, Checkbox, Group, Modal, NumberInput, Select, Stack, TagsInput, Text, type ButtonProps } from '@mantine/core';
+import { useDisclosure } from '@mantine/hooks';
+import { IconPlus } from '@tabler/icons-react';
+import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query';
+import { useState } from 'react';
+import { call } from '../../api/client';
+import { queries } from '../../api/queries';
+import type { CreatedToken } from '../../api/types';
+import { useMay } from '../../auth/session';
+import { Command } from '../../ui/Cli';
+import { plural } from '../../ui/format';
+import { ProblemNote } from '../../ui/Settled';
+
+/** decode reads the base64 of a JSON byte string. */
+const decode = (b64: string) => Uint8Array.from(atob(b64), (c) => c.codePointAt(0) ?? 0);
+
+/** encodeToken writes a registration token as redflag agent reads it. */
+function encodeToken(c: CreatedToken): string {
+  const authority = c.authority.replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '');
+  const root = c.root_hash ? Array.from(decode(c.root_hash), (b) => b.toString(16).padStart(2, '0')).join('') : '';
+  return `rf1.${[c.token.id, c.secret, authority, root].join('.')}`;
+}
+
+/** consents are the flags of "redflag agent enrol" that the form offers; the others need the first. Only the line can carry them, because no node may grant them. */
+const consents = [
+  { flag: '--system', label: 'May install patches, packages and scripts' },
+  { flag: '--allow-reboot', label: 'May reboot' },
+  { flag: '--no-auto-updates', label: 'Switches off its own automatic updates' },
+];
+
+/** withFlags adds flags to an enrolment line. */
+const withFlags = (line: string, flags: string[]) => line.replace(' --node ', ` ${[...flags, '--node'].join(' ')} `);
+
+/** AddMachines gives an admin the line that enrols machines. */
+export function AddMachines(button: ButtonProps) {
+  return useMay('admin') && <NewToken machines {...button} />;
+}
+
+/** NewToken creates an enrolment token. With machines it offers none for nodes. */
+export function NewToken({ machines = false, ...button }: { machines?: boolean } & ButtonProps) {
+  const [opened, { open, close }] = useDisclosure(false);
+  const [kind, setKind] = useState('agent');
+  const [seats, setSeats] = useState<number | string>(10);
+  const [ttl, setTTL] = useState('72h');
+  const [labels, setLabels] = useState<string[]>([]);
+  const [region, setRegion] = useState('');
+  const [flags, setFlags] = useState(['--system', '--allow-reboot']);
+  const regions = new Set(useQuery({ ...queries.nodes(), enabled: opened }).data?.map((n) => n.region));
+  const [key, setKey] = useState('');
+  const client = useQueryClient();
+  const create = useMutation({
+    mutationFn: () => call<CreatedToken>('POST', '/v1/tokens', {
+      kind, seats: Number(seats), ttl, ...(kind === 'agent' && region !== '' && { region }),
+      ...(labels.length > 0 && { labels: Object.fromEntries(labels.map((l) => [l.slice(0, l.indexOf('=')), l.slice(l.indexOf('=') + 1)])) }),
+    }, undefined, key),
+    onSuccess: () => client.invalidateQueries({ queryKey: ['tokens'] }),
+  });
+  const commands = create.data?.paste ?? create.data?.lines; // a node before 1.0.0 has only lines
+  return (
+    <>
+      <Button {...button} data-changes leftSection={<IconPlus size={13} aria-hidden />} onClick={() => { create.reset(); setKey(crypto.randomUUID()); open(); }}>{machines ? 'Add machines' : 'New token'}</Button>
+      <Modal opened={opened} onClose={close} title={machines ? 'Add machines' : 'New enrolment token'} size="lg">
+        {create.data ? (
+          <Stack gap="sm">
+            <Alert color="yellow" variant="outline" title="The token is shown only once"><Text size="sm">Anyone who has it can enrol {plural(Number(seats), kind)}. Treat it like a password.</Text></Alert>
+            {!machines && <Command>{encodeToken(create.data)}</Command>}
+            {kind === 'agent' && !commands && <Text size="sm">The node has no line for this token. Machines can enrol only after <span className="rf-mono">redflag keys init</span>, which prints one.</Text>}
+            {commands && (
+              <>
+                <Text size="sm" fw={600}>Paste this on each machine, as root or after sudo:</Text>
+                <Command>{withFlags(commands.curl, flags)}</Command>
+                <Text size="sm" className="rf-warn">On a machine without the package, this line trusts the program that the node sends. The line of <span className="rf-mono">redflag token create</span> checks it against your own copy.</Text>
+              </>
+            )}
+            <Text size="sm" c="dimmed">All of this comes from the node, including the certificate authority and the signing root that the token pins. <span className="rf-mono">redflag token create</span> pins the root of your own keys instead.</Text>
+            <Group justify="flex-end"><Button onClick={close}>Done</Button></Group>
+          </Stack>
+        ) : (
+          <form onSubmit={(e) => { e.preventDefault(); create.mutate(); }}>
+            <Stack gap="sm">
+              <Group grow>
+                {!machines && <Select label="For" data={[{ value: 'agent', label: 'agents' }, { value: 'node', label: 'nodes' }]} value={kind} onChange={(v) => setKind(v ?? 'agent')} allowDeselect={false} />}
+                <NumberInput label={machines ? 'Number of machines' : 'Seats'} min={1} max={100_000} value={seats} onChange={setSeats} hideControls />
+                <Select label="Valid for" data={[{ value: '1h', label: '1 hour' }, { value: '24h', label: '1 day' }, { value: '72h', label: '3 days' }, { value: '720h', label: '30 days' }]} value={ttl} onChange={(v) => setTTL(v ?? '72h')} allowDeselect={false} />
+              </Group>
+              {kind === 'agent' && <Autocomplete label="Region" description="Empty: the token is valid in every region, and the line names that of the node" data={[...regions]} value={region} onChange={(v) => setRegion(v.trim())} />}
+              {kind === 'agent' && <TagsInput label="Labels" description="KEY=VALUE, for all agents that enrol with it" value={labels} onChange={(l) => setLabels(l.filter((one) => one.indexOf('=') > 0))} splitChars={[',', ' ']} />}
+              {kind === 'agent' && (
+                <Checkbox.Group label="Each machine" value={flags} onChange={(to) => setFlags(to.includes('--system') ? to : [])}>
+                  <Stack gap="xs" mt={6}>{consents.map((c) => <Checkbox key={c.flag} value={c.flag} label={c.label} disabled={c.flag !== '--system' && flags.length === 0} />)}</Stack>
+                </Checkbox.Group>
+              )}
+              {create.isError && <ProblemNote error={create.error} />}
+              <Group justify="flex-end" gap="xs">
+                <Button variant="default" onClick={close}>Cancel</Button>
+                <Button type="submit" loading={create.isPending}>{machines ? 'Show the line' : 'Create token'}</Button>
+              </Group>
+            </Stack>
+          </form>
+        )}
+      </Modal>
+    </>
+  );
+}
