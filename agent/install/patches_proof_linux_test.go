@@ -25,11 +25,12 @@ type shopBox struct {
 	e        *Engine
 	checks   []api.HealthCheck
 	releases []string
+	reboot   api.RebootPolicy
 }
 
 func newShopBox(t *testing.T) *shopBox {
 	t.Helper()
-	b := &shopBox{box: patchBox(t)}
+	b := &shopBox{box: patchBox(t), reboot: api.RebootAlways}
 	require.NoError(t, os.MkdirAll(b.Path("system/etc"), 0o700))
 	b.set(t, "system/etc/os-release", "ID=debian\nVERSION_ID=12\n")
 	b.set(t, "boot_id", "0")
@@ -49,7 +50,7 @@ func (b *shopBox) service(t *testing.T, properties string) {
 	t.Setenv("PATH", b.Dir+":"+os.Getenv("PATH"))
 }
 
-// patch installs a set that always restarts, with version 2.0 of some packages.
+// patch installs a set with version 2.0 of some packages.
 func (b *shopBox) patch(t *testing.T, version string, names ...string) (*api.PatchResult, error) {
 	t.Helper()
 	set, err := api.ReadPatchSet(bytes.NewReader(installtest.PatchSet(t, nil)))
@@ -61,7 +62,7 @@ func (b *shopBox) patch(t *testing.T, version string, names ...string) (*api.Pat
 	payload, err := json.Marshal(set)
 	require.NoError(t, err)
 	r := recordFor(api.InstallPatches, version, payload)
-	r.Install = &api.Install{Type: api.InstallPatches, Reboot: api.RebootAlways, Checks: b.checks, CheckWithin: api.Duration(time.Second)}
+	r.Install = &api.Install{Type: api.InstallPatches, Reboot: b.reboot, Checks: b.checks, CheckWithin: api.Duration(time.Second)}
 	old, err := b.e.Store.Current(r.Name)
 	require.NoError(t, err)
 	job := &Job{
@@ -99,6 +100,24 @@ func TestEmptyPlanRestartsOnlyIfOwedAndKeepsTheRollback(t *testing.T) {
 	require.Equal(t, 2, b.reboots())
 	require.NoError(t, b.rollBack(t))
 	require.Equal(t, allOld, b.packages(t))
+}
+
+func TestReplacedCodeInAServiceNeedsARestart(t *testing.T) {
+	b := newShopBox(t)
+	b.reboot = api.RebootIfNeeded
+	require.NoError(t, os.MkdirAll(b.Path("system/proc/20"), 0o700))
+	b.set(t, "system/proc/20/maps", "7f00-7f01 r-xp 00000000 08:01 7 /usr/lib/libc.so.6 (deleted)\n")
+	b.set(t, "system/proc/20/cgroup", "0::/system.slice/redflag-agent.service\n")
+	_, err := b.patch(t, "1", "solid")
+	require.NoError(t, err)
+	require.Zero(t, b.reboots())
+
+	b.set(t, "system/proc/20/cgroup", "0::/system.slice/dbus.service\n")
+	_, err = b.patch(t, "2", "solid")
+	require.ErrorIs(t, err, ErrUnchanged)
+	_, err = b.patch(t, "3", "fragile")
+	require.NoError(t, err)
+	require.Equal(t, 1, b.reboots())
 }
 
 func TestFailureAfterAnOwedRestartKeepsTheRollback(t *testing.T) {

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
+	"strings"
 
 	"redflag/api"
 	"redflag/internal/durable"
@@ -69,10 +71,24 @@ func (p *patchInstaller) restart(ctx context.Context, job *Job) (Restart, error)
 	if owed || (policy == api.RebootAlways && !job.Empty) {
 		return RestartSystem, nil
 	}
+	if outdated := p.outdatedServices(job); len(outdated) > 0 {
+		fmt.Fprintln(&job.out, "The machine needs a restart, because services still run replaced code:", strings.Join(outdated, ", "))
+		return RestartSystem, nil
+	}
 	if why == nil {
 		fmt.Fprintln(&job.out, "The package manager has not said whether the machine needs a restart; dnf needs the package dnf-utils for that.")
 	}
 	return RestartNone, nil
+}
+
+// outdatedServices returns the services that keep a machine from being fixed after an install. The agent is not among
+// them, because its own package restarts it.
+func (p *patchInstaller) outdatedServices(job *Job) []string {
+	if job.Empty {
+		return nil
+	}
+	services, _ := p.host.Machine.OutdatedServices() // the next scan reports if some were not examined
+	return slices.DeleteFunc(services, func(name string) bool { return name == "redflag-agent.service" })
 }
 
 // noteChange records that a set which always restarts begins to install packages.
