@@ -71,7 +71,8 @@ func (m *Mirror) checkOrigins(c api.Content) error {
 
 func refusal(u *url.URL) error {
 	host := api.OriginOf(u)
-	return api.Errorf(api.CodeDenied, "nodes may not fetch from %s", host).WithHint("allow it: add it to the setting %s", api.SettingMirrorOrigins)
+	return api.Errorf(api.CodeDenied, "nodes may not fetch from %s", host).
+		WithHint("add it to the setting %s: redflag mirror origins --allow %s, with its address if that is private; redflag patches setup finds both", api.SettingMirrorOrigins, host)
 }
 
 // open requests a file from an offset on. The caller closes the body.

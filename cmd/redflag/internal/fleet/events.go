@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -73,7 +74,19 @@ func newEventsCommand() *cobra.Command {
 
 // AddSeverityFlag adds --severity.
 func AddSeverityFlag(cmd *cobra.Command, into *api.Severity) {
-	cmd.Flags().StringVar((*string)(into), "severity", string(api.SeverityInfo), "lowest severity: info, warning or critical")
+	*into = api.SeverityInfo
+	cmd.Flags().Var((*lowerCase)(into), "severity", "lowest severity: info, warning or critical")
+}
+
+// lowerCase is the value of a flag that takes a word in any case.
+type lowerCase string
+
+func (w *lowerCase) String() string { return string(*w) }
+func (*lowerCase) Type() string     { return "string" }
+
+func (w *lowerCase) Set(text string) error {
+	*w = lowerCase(strings.ToLower(text))
+	return nil
 }
 
 func listEvents(cmd *cobra.Command, client *api.Client, q url.Values) error {

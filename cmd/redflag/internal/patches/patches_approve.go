@@ -195,7 +195,7 @@ func (a *approval) install() (*api.Install, error) {
 	if err != nil {
 		return nil, err
 	}
-	how.Reboot = api.RebootPolicy(a.reboot)
+	how.Reboot = api.RebootPolicy(strings.ToLower(a.reboot))
 	how.ContactWithin = cmp.Or(how.ContactWithin, api.Duration(a.how.ContactTime()))
 	if a.given("contact-within") {
 		how.ContactWithin = api.Duration(a.contact)
