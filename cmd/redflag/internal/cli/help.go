@@ -36,6 +36,11 @@ var GroupsOf = map[string][]FlagNames{
 	"agents update":       withPlan("to version artifact watch"),
 	"images prefetch":     prefetchFlags,
 	"patches prefetch":    prefetchFlags,
+	"patches setup": {
+		{commonFlags, "sources canary window metered when mail start yes"},
+		{"Mail", "smtp mail-from"},
+		{"Signing", "keys passphrase-file"},
+	},
 	"patches approve": {
 		{commonFlags, "security to reboot dry-run yes"},
 		{"Which updates", "older-than from only except cve"},

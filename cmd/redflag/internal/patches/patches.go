@@ -106,7 +106,7 @@ openssl 3.0.17, see the examples.`,
 	cli.AddClientFlags(cmd)
 	cli.AddCSVFlag(cmd)
 	cmd.PersistentFlags().Bool("json", false, "print JSON instead of a table")
-	cmd.AddCommand(newPatchesAccept(), newPatchesApprove(), newPatchesPrefetch(), newPatchesRun(), newPatchesSets())
+	cmd.AddCommand(newPatchesAccept(), newPatchesApprove(), newPatchesPrefetch(), newPatchesRun(), newPatchesSets(), newPatchesSetup())
 	return cmd
 }
 

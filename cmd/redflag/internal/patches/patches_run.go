@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/cmd/redflag/internal/keys"
 	"redflag/policy"
@@ -100,10 +101,7 @@ func runPolicies(cmd *cobra.Command, paths []string, dry bool) error {
 		return err
 	}
 	policies, invalid := readPolicies(files, client, cmd.ErrOrStderr())
-	runner := &policy.Runner{
-		Client: client, Level: patchSetLevel, Warn: func(message, next string) { cli.Warn(cmd, message, next) },
-		Show: func(d *ceremony.Draft, r *ceremony.Rehearsal) { _ = (&preview{Draft: d, Rehearsal: r}).print(cmd) }, // it is only for the log
-	}
+	runner := newRunner(cmd, client)
 	var problems []error
 	for _, file := range invalid {
 		problems = append(problems, file.err)
@@ -140,6 +138,14 @@ func runPolicies(cmd *cobra.Command, paths []string, dry bool) error {
 		}
 	}
 	return report.finish(cmd, problems)
+}
+
+// newRunner returns a runner that prints through cmd, and has no keys yet.
+func newRunner(cmd *cobra.Command, client *api.Client) *policy.Runner {
+	return &policy.Runner{
+		Client: client, Level: patchSetLevel, Warn: func(message, next string) { cli.Warn(cmd, message, next) },
+		Show: func(d *ceremony.Draft, r *ceremony.Rehearsal) { _ = (&preview{Draft: d, Rehearsal: r}).print(cmd) }, // it is only for the log
+	}
 }
 
 // openRunner gives a runner its keys. The results are those of policy.Runner.Expiring.

@@ -46,7 +46,7 @@ func policyFiles(paths []string) (files []string, err error) {
 		}
 	}
 	if len(files) == 0 {
-		return nil, cli.Usagef("there is no policy in %s\n  next: write one, such as monthly.yaml; redflag patches run --help shows how", strings.Join(paths, ", "))
+		return nil, cli.Usagef("there is no policy in %s\n  next: redflag patches setup writes one; redflag patches run --help shows how to write your own", strings.Join(paths, ", "))
 	}
 	return files, nil
 }

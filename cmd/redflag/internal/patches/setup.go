@@ -1,0 +1,185 @@
+package patches
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"redflag/agent/system"
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/cmd/redflag/internal/keys"
+)
+
+const setupLong = `Make the enrolled machines patch themselves: a canary first, the others at night, every month.
+
+Run this on your own computer, without sudo. It asks for the package sources, the canary, the
+maintenance window, metered sites, the patch day and your mail address. Enter takes the default,
+a flag answers its question, and --yes takes all other defaults.
+
+It then changes the settings, writes the policy monthly.yaml, gives a timer a key that signs only
+patch sets, and uses sudo to install the timer and the notifier. Without systemd, or with --out,
+it prepares a directory that installs them on another computer.
+
+You can interrupt it, and repeat it: what is set up becomes the default.`
+
+// setupStep is one subject of patches setup. All steps ask before the first one applies its answer.
+type setupStep interface {
+	// flags adds a flag for each question.
+	flags(f *pflag.FlagSet)
+	// ask finds and checks the answers. It changes nothing in the cluster.
+	ask(ctx context.Context, s *setup) error
+	// apply makes the change and prints it. It must be safe to repeat, also after an interruption.
+	apply(ctx context.Context, s *setup) error
+}
+
+// setupSteps returns the steps in their order. A step is a file setup_SUBJECT.go and an entry here.
+func setupSteps() []setupStep {
+	return []setupStep{&sourcesStep{}, &canaryStep{}, &windowStep{}, &meteredStep{}, &policyStep{}, &mailStep{}}
+}
+
+// setup is what the steps share.
+type setup struct {
+	*dialogue
+
+	client   *api.Client
+	agents   []api.Agent      // without the revoked ones
+	settings api.SettingsView // from before the first change
+	zone     string           // of this computer
+	stage    stage
+}
+
+func newPatchesSetup() *cobra.Command {
+	s := &setup{dialogue: &dialogue{}}
+	steps := setupSteps()
+	var out string
+	var start bool
+	cmd := &cobra.Command{
+		Use:   "setup",
+		Short: "Make the enrolled machines patch themselves",
+		Long:  setupLong,
+		Example: `  redflag patches setup
+  redflag patches setup --canary till-1 --mail ops@example.org --smtp smtp://mail.example.org --yes`,
+		Args: cli.ExactArgs(),
+		RunE: cli.Connected(func(cmd *cobra.Command, client *api.Client, _ []string) error {
+			if cli.WantsJSON(cmd) {
+				return cli.Usagef("setup prints no JSON\n  next: leave out --json, and afterwards use redflag status --json")
+			}
+			s.cmd = cmd
+			s.client = client
+			s.stage = newStage(out)
+			ctx := api.WithCorrelation(cmd.Context(), "")
+			if err := s.look(ctx); err != nil {
+				return err
+			}
+			if err := s.stage.open(ctx, cmd); err != nil {
+				return err
+			}
+			if err := s.run(ctx, steps); err != nil {
+				return err
+			}
+			return s.finish(ctx, start)
+		}),
+	}
+	f := cmd.Flags()
+	for _, step := range steps {
+		step.flags(f)
+	}
+	f.BoolVar(&start, "start", true, "enable the timer, whose first run patches the canary at once")
+	f.BoolVar(&s.yes, "yes", false, "take the default for each question that no flag answers")
+	f.StringVar(&out, "out", "", "prepare the timer and the notifier in this directory, for another computer")
+	f.String("keys", keys.DefaultDir(), "directory of the signing keys")
+	keys.AddPassphraseFlags(cmd)
+	return cmd
+}
+
+// look reads what the defaults come from.
+func (s *setup) look(ctx context.Context) error {
+	self, err := cli.Whoami(s.cmd, s.client)
+	if err != nil {
+		return err
+	}
+	if self.Role != api.OperatorAdmin {
+		return api.Errorf(api.CodeDenied, "%s is not an admin", self.ID).WithHint("pass an admin's credential with --credential")
+	}
+	agents, err := api.List[api.Agent](ctx, s.client, "/v1/agents", nil, 0)
+	if err != nil {
+		return err
+	}
+	s.agents = slices.DeleteFunc(agents, func(a api.Agent) bool { return !a.RevokedAt.IsZero() })
+	if len(s.agents) == 0 {
+		return api.Errorf(api.CodeConflict, "no machine is enrolled yet").WithHint("redflag token create --allow-reboot prints the line that enrols one")
+	}
+	s.zone = cmp.Or(new(system.System).Zone(), "UTC")
+	return s.get(ctx, "/v1/settings", &s.settings)
+}
+
+func (s *setup) run(ctx context.Context, steps []setupStep) error {
+	for _, step := range steps {
+		if err := step.ask(ctx, s); err != nil {
+			return err
+		}
+	}
+	for _, step := range steps {
+		if err := step.apply(ctx, s); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *setup) get(ctx context.Context, path string, into any) error {
+	return s.client.Do(ctx, http.MethodGet, path, nil, into)
+}
+
+// sayf prints a line of the result.
+func (s *setup) sayf(format string, args ...any) {
+	fmt.Fprintln(s.cmd.OutOrStdout(), cli.Plain(fmt.Sprintf(format, args...)))
+}
+
+var clusterLayer = api.SettingsLayer{Kind: api.LayerCluster}
+
+func labelLayer(key, value string) api.SettingsLayer {
+	return api.SettingsLayer{Kind: api.LayerLabel, Labels: map[string]string{key: value}}
+}
+
+// setting returns the lasting value of a setting on one layer, or "".
+func (s *setup) setting(layer api.SettingsLayer, key api.SettingKey) string {
+	for _, v := range s.settings.Layers {
+		if v.Key == key && v.Layer.String() == layer.String() && v.Expires.IsZero() {
+			return v.Value
+		}
+	}
+	return ""
+}
+
+// set changes a setting, unless it has that value.
+func (s *setup) set(ctx context.Context, layer api.SettingsLayer, key api.SettingKey, value string) error {
+	for _, spec := range api.SettingSpecs {
+		if spec.Key == key {
+			value = spec.Portable(value)
+		}
+	}
+	if s.setting(layer, key) == value {
+		return nil
+	}
+	change := api.SettingsChange{Layer: layer, Values: map[api.SettingKey]string{key: value}}
+	if err := s.client.Do(ctx, http.MethodPatch, "/v1/settings", change, nil); err != nil {
+		return err
+	}
+	s.sayf("set %s=%s for %s", key, cli.SettingText(key, value), layer)
+	return nil
+}
+
+// setIfUnset is set for a value that no question covers, so that the operator's own stays.
+func (s *setup) setIfUnset(ctx context.Context, layer api.SettingsLayer, key api.SettingKey, value string) error {
+	if s.setting(layer, key) != "" {
+		return nil
+	}
+	return s.set(ctx, layer, key, value)
+}

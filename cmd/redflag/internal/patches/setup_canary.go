@@ -1,0 +1,106 @@
+package patches
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+)
+
+// The label of canaries.
+const (
+	ringLabel  = "ring"
+	canaryRing = "canary"
+)
+
+// recentPoll is the age of a poll up to which a machine is suggested as the canary.
+const recentPoll = 10 * time.Minute
+
+// canaryStep chooses the machines that get updates first, at any time of day.
+type canaryStep struct{ given, chosen []string }
+
+func (c *canaryStep) flags(f *pflag.FlagSet) {
+	f.StringSliceVar(&c.given, "canary", nil, "machines that get updates first, and may restart at any time (default: those with ring=canary, or one that is online)")
+}
+
+func (c *canaryStep) ask(ctx context.Context, s *setup) error {
+	return s.ask(ctx, question{
+		text: "Which machine is the canary? It gets updates first, and may restart at any time.",
+		flag: "canary", given: strings.Join(c.given, ","), fallback: answerOf(defaultCanaries(s.agents)),
+		take: func(answer string) error {
+			c.chosen = itemsOf(answer)
+			return checkCanaries(c.chosen, s.agents)
+		},
+	})
+}
+
+func isCanary(a *api.Agent) bool { return a.Labels[ringLabel] == canaryRing }
+
+func mayNotPatch(a *api.Agent) bool {
+	return a.Presence != nil && a.Presence.Readiness != nil && a.Presence.Readiness.MayNotPatch
+}
+
+func defaultCanaries(agents []api.Agent) (ids []string) {
+	for _, a := range agents {
+		if isCanary(&a) {
+			ids = append(ids, a.ID)
+		}
+	}
+	if len(ids) > 0 {
+		return ids
+	}
+	for _, a := range agents {
+		online := a.Presence != nil && time.Since(a.Presence.LastPoll) < recentPoll
+		isServer := a.Presence != nil && a.ID == a.Presence.Node+"-host" // its restart would take the node away
+		isFree := a.Labels[ringLabel] == "" && !isServer
+		if online && !mayNotPatch(&a) && isFree {
+			return []string{a.ID}
+		}
+	}
+	return nil
+}
+
+func checkCanaries(ids []string, agents []api.Agent) error {
+	const hint = "name a machine that redflag agents lists"
+	if len(ids) == 0 {
+		return api.Errorf(api.CodeInvalid, "the policy needs a canary").WithHint(hint)
+	}
+	for _, id := range ids {
+		i := slices.IndexFunc(agents, func(a api.Agent) bool { return a.ID == id })
+		if i < 0 {
+			known := cli.NamesOf(agents, func(a api.Agent) string { return a.ID })
+			return api.Errorf(api.CodeNotFound, "there is no machine %s%s", id, cli.DidYouMean(id, "", known)).WithHint(hint)
+		}
+		if mayNotPatch(&agents[i]) {
+			return api.Errorf(api.CodeConflict, "%s may not patch", id).WithHint("choose another canary, or repeat its enrolment with --system --allow-reboot")
+		}
+	}
+	return nil
+}
+
+func (c *canaryStep) apply(ctx context.Context, s *setup) error {
+	for _, a := range s.agents {
+		chosen := slices.Contains(c.chosen, a.ID)
+		if chosen == isCanary(&a) {
+			continue
+		}
+		change := api.LabelRequest{Remove: []string{ringLabel}}
+		result := "no longer has"
+		if chosen {
+			change = api.LabelRequest{Set: map[string]string{ringLabel: canaryRing}}
+			result = "now has"
+		}
+		if err := s.client.Do(ctx, http.MethodPatch, "/v1/agents/"+url.PathEscape(a.ID)+"/labels", change, nil); err != nil {
+			return err
+		}
+		s.sayf("%s %s the label %s=%s", a.ID, result, ringLabel, canaryRing)
+	}
+	return s.setIfUnset(ctx, labelLayer(ringLabel, canaryRing), api.SettingWindows, "daily 00:00-24:00")
+}

@@ -1,0 +1,133 @@
+package patches
+
+import (
+	"context"
+	_ "embed" // for installScript
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/packaging"
+)
+
+//go:embed setup_install.sh
+var installScript []byte
+
+// writeInstaller adds the script, and the units for a computer that has redflag without its package.
+func (st stage) writeInstaller() error {
+	if err := st.write(stagedScript, installScript); err != nil {
+		return err
+	}
+	for _, name := range []string{packaging.PatchesUnit, packaging.PatchesTimer, packaging.NotifyUnit} {
+		unit, err := packaging.Unit(name, "@REDFLAG@")
+		if err != nil {
+			return err
+		}
+		if err := st.write(name, []byte(unit)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// finish installs the stage, shows what the first run will do, and starts the timer. If that is for another
+// computer, it says how to get it there.
+func (s *setup) finish(ctx context.Context, start bool) error {
+	if !s.stage.local {
+		if err := s.preview(ctx, s.stage.path(stagedPolicy)); err != nil {
+			return err
+		}
+		s.explainStage()
+		return nil
+	}
+	if err := s.runAsRoot(ctx, "sh", s.stage.path(stagedScript), "--no-start"); err != nil {
+		return err
+	}
+	if err := os.RemoveAll(s.stage.dir); err != nil {
+		return err
+	}
+	if err := s.preview(ctx, installedAt[stagedPolicy]); err != nil {
+		return err
+	}
+	if start && !s.cmd.Flags().Changed("start") {
+		err := s.ask(ctx, question{
+			text: "Start now? The canary installs what is due at once, and may restart.", flag: "start", fallback: "yes",
+			take: func(answer string) error {
+				start = answer == "yes"
+				return nil
+			},
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if !start {
+		s.sayf("This has not started the timer. While that is off, nothing is patched.")
+		s.sayf("  next: sudo systemctl enable --now %s", packaging.PatchesTimer)
+		return nil
+	}
+	return s.startTimer(ctx)
+}
+
+func (s *setup) startTimer(ctx context.Context) error {
+	if err := s.runAsRoot(ctx, "systemctl", "enable", "--quiet", "--now", packaging.PatchesTimer); err != nil {
+		return err
+	}
+	if err := s.runAsRoot(ctx, "systemctl", "start", "--no-block", packaging.PatchesUnit); err != nil {
+		return err
+	}
+	s.sayf("The timer has started. Leave this computer on for its run, which takes a few minutes, and on patch days.")
+	s.sayf("  its log: sudo journalctl -u redflag-patches")
+	s.sayf("  next: redflag status")
+	return nil
+}
+
+func (s *setup) runAsRoot(ctx context.Context, argv ...string) error {
+	c := asRoot(ctx, s.cmd, argv...)
+	c.Stdout = s.cmd.OutOrStdout()
+	if err := c.Run(); err != nil {
+		return fmt.Errorf("%s: %w\n  next: fix the cause above, and repeat redflag patches setup", strings.Join(argv, " "), err)
+	}
+	return nil
+}
+
+// preview prints the policy and its dry run. Sources that the nodes cannot reach end the setup. Other errors are
+// warnings, because a run scans first.
+func (s *setup) preview(ctx context.Context, file string) error {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return err
+	}
+	s.sayf("the policy in %s:", file)
+	cli.PrintIndented(s.cmd.OutOrStdout(), strings.Split(strings.TrimSpace(string(text)), "\n"))
+	p, err := readPolicy(file, s.client, s.cmd.ErrOrStderr())
+	if err != nil {
+		return err
+	}
+	runner := newRunner(s.cmd, s.client)
+	var report policyReport
+	report.Outcome, report.Draft, err = runner.Preview(ctx, p)
+	switch {
+	case err == nil:
+		report.print(s.cmd, runner)
+	case api.CodeOf(err) == api.CodeUnavailable || ctx.Err() != nil:
+		return err
+	default:
+		cli.Warn(s.cmd, "there is no preview: "+err.Error(), "check redflag status after the first run")
+	}
+	return nil
+}
+
+func (s *setup) explainStage() {
+	st := s.stage
+	s.sayf("Nothing is patched yet. The timer needs a Linux computer with systemd and redflag that is on most days,")
+	s.sayf("and that is no node. Its files, with its key, are in %s.", st.dir)
+	s.sayf(`  next: scp -r "%s" HOST:`, filepath.Clean(st.dir))
+	s.sayf(`        ssh -t HOST "sudo sh '%[1]s/%[2]s' && rm -r '%[1]s'"`, filepath.Base(st.dir), stagedScript)
+	s.sayf("        redflag status")
+	s.sayf("Or let a scheduler of this computer run this every hour, which sends no mail:")
+	s.sayf(`  redflag patches run -f "%s" --keys "%s" --credential "%s"`, st.path(stagedPolicy), st.path(timerName), st.path(stagedTimerCredential))
+}

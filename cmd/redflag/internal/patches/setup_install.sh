@@ -1,0 +1,67 @@
+#!/bin/sh
+# Installs the timer and the notifier that "redflag patches setup" has prepared in this directory, and starts them.
+# Run it as root, on a computer that is no node. It can be repeated. With --no-start it does not start the timer.
+# DESTDIR is put before each path.
+set -eu
+cd "$(dirname "$0")"
+etc=${DESTDIR:-}/etc
+state=${DESTDIR:-}/var/lib/redflag-patches
+
+fail() {
+	printf 'error: %s\n  next: %s\n' "$1" "$2" >&2
+	exit 1
+}
+
+# put FILE TARGET MODE OWNER replaces a file in one step, if it differs.
+put() {
+	cmp -s "$1" "$2" && return
+	install -m "$3" "$1" "$2.new"
+	chown "$4" "$2.new"
+	sync "$2.new"
+	mv "$2.new" "$2"
+	echo "wrote $2"
+}
+
+[ -e timer/operator.json ] || fail "the setup has not finished" "repeat redflag patches setup"
+if [ -e "$state/1.root.json" ] && ! cmp -s timer/1.root.json "$state/1.root.json"; then
+	fail "this computer has the timer of another cluster" "if that cluster is gone, delete all files in $state/"
+fi
+if [ -e "$etc/redflag/node.yaml" ]; then
+	echo "warning: this computer is a node: with the timer's key here, whoever breaks into it can sign patch sets" >&2
+fi
+
+umask 022
+for unit in redflag-patches.service redflag-patches.timer redflag-notify.service; do
+	systemctl cat "$unit" >/dev/null 2>&1 && continue
+	binary=$(PATH=$PATH:/usr/local/bin command -v redflag) ||
+		fail "redflag is not installed" "install its package, or copy it to /usr/local/bin"
+	sed "s|@REDFLAG@|$binary|" "$unit" >"$etc/systemd/system/$unit"
+	echo "wrote $etc/systemd/system/$unit"
+done
+systemctl daemon-reload
+
+mkdir -p "$etc/redflag/policies"
+[ -d "$state" ] || install -d -m 700 "$state"
+owner=$(stat -L -c %u:%g "$state") # systemd chooses it at the first run
+if [ ! -e "$state/1.root.json" ]; then
+	cp -R timer/keys timer/root.json timer/targets.json "$state/"
+	chmod -R go= "$state/."
+	chown -R "$owner" "$state/."
+	sync "$state"/keys/* "$state"/*.json
+	put timer/1.root.json "$state/1.root.json" 600 "$owner" >/dev/null
+	echo "wrote $state/keys"
+fi
+put timer/operator.json "$state/operator.json" 600 "$owner"
+put monthly.yaml "$etc/redflag/policies/monthly.yaml" 644 root
+
+if [ -e notify.yaml ]; then
+	[ ! -e notify.json ] || put notify.json "$etc/redflag/notify.json" 400 daemon
+	put notify.yaml "$etc/redflag/notify.yaml" 400 daemon
+	systemctl enable --quiet redflag-notify.service
+	systemctl restart redflag-notify.service
+fi
+
+if [ "${1:-}" != --no-start ]; then
+	systemctl enable --quiet --now redflag-patches.timer
+	echo "The timer has started, and its first run begins within two minutes."
+fi

@@ -1,0 +1,50 @@
+package patches
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestInstallScriptCanBeRepeated(t *testing.T) {
+	s, _ := testSetup(t, "")
+	_, err := s.stage.timerKey()
+	require.NoError(t, err)
+	for name := range installedAt {
+		require.NoError(t, s.stage.write(name, []byte(name)))
+	}
+	require.NoError(t, s.stage.write("timer/root.json", nil))
+	require.NoError(t, s.stage.write("timer/targets.json", nil))
+	root := t.TempDir()
+	for _, program := range []string{"systemctl", "chown"} {
+		require.NoError(t, os.WriteFile(filepath.Join(root, program), []byte("#!/bin/sh\necho \"$*\"\n"), 0o700))
+	}
+	install := func(arg string) (string, error) {
+		script := exec.CommandContext(t.Context(), "sh", s.stage.path(stagedScript), arg)
+		script.Env = []string{"DESTDIR=" + root, "PATH=" + root + ":" + os.Getenv("PATH")}
+		out, err := script.CombinedOutput()
+		return string(out), err
+	}
+
+	out, err := install("--no-start")
+	require.NoError(t, err, out)
+	require.NotContains(t, out, "--now")
+	for name, path := range installedAt {
+		info, err := os.Stat(root + path)
+		require.NoError(t, err)
+		require.Equal(t, name == stagedPolicy, info.Mode()&0o077 != 0, "others may read only the policy: %s", path)
+	}
+
+	out, err = install("")
+	require.NoError(t, err, out)
+	require.NotContains(t, out, "wrote")
+	require.Contains(t, out, "--now redflag-patches.timer")
+
+	require.NoError(t, s.stage.write(stagedFirstRoot, []byte("other")))
+	out, err = install("")
+	require.Error(t, err)
+	require.Contains(t, out, "another cluster")
+}

@@ -1,0 +1,151 @@
+package patches
+
+import (
+	"cmp"
+	"context"
+	"net/mail"
+	"net/url"
+	"os/exec"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/notify"
+)
+
+const defaultSendmail = "/usr/sbin/sendmail"
+
+// mailStep configures the notifier, once a test mail has been accepted.
+type mailStep struct {
+	given      []string
+	smtp, from string
+
+	current config
+	to      []string
+	values  map[string]any // to write
+}
+
+func (m *mailStep) flags(f *pflag.FlagSet) {
+	f.StringSliceVar(&m.given, "mail", nil, "address that is told when something needs a person, or none; may be repeated")
+	f.StringVar(&m.smtp, "smtp", "", "URL of the mail server to use instead of sendmail, as for redflag notify; with a password, set REDFLAG_SMTP")
+	f.StringVar(&m.from, "mail-from", "", "sender of the mails (default: the user of --smtp, or the first recipient)")
+}
+
+func (m *mailStep) ask(ctx context.Context, s *setup) (err error) {
+	m.current, err = s.stage.readConfig(stagedNotify)
+	if err != nil {
+		return err
+	}
+	err = s.ask(ctx, question{
+		text: "Mail problems to which address?", flag: "mail", given: strings.Join(m.given, ","),
+		fallback: cmp.Or(m.current.text("mail"), none), take: m.takeRecipients,
+	})
+	if err != nil || len(m.to) == 0 {
+		return err
+	}
+	m.values = map[string]any{"mail": m.to}
+	m.from = cmp.Or(m.from, m.current.text("mail-from"))
+	server := cmp.Or(m.smtp, m.current.text("smtp"))
+	_, missing := exec.LookPath(defaultSendmail)
+	hasSendmail := m.current.text("sendmail") != "" || missing == nil
+	if server == "" && s.stage.local && hasSendmail {
+		return m.test(ctx, s, "", m.from)
+	}
+	return s.ask(ctx, question{
+		text: "Through which mail server, such as smtp://USER@mail.example.org?", flag: "smtp", given: server,
+		take: func(answer string) error { return m.takeServer(ctx, s, answer) },
+	})
+}
+
+func (m *mailStep) takeRecipients(answer string) error {
+	m.to = itemsOf(answer)
+	for _, address := range m.to {
+		if _, err := mail.ParseAddress(address); err != nil {
+			return api.Errorf(api.CodeInvalid, "%.80q is not a mail address", address).WithHint("write you@example.org, or none")
+		}
+	}
+	return nil
+}
+
+func (m *mailStep) takeServer(ctx context.Context, s *setup, answer string) error {
+	if isOneOf(answer, none) {
+		m.to = nil
+		return nil
+	}
+	if !strings.Contains(answer, "://") {
+		answer = "smtp://" + answer
+	}
+	server, err := url.Parse(answer)
+	if err != nil || server.Host == "" { // err would show the password
+		return api.Errorf(api.CodeInvalid, "mail needs the address of a mail server").
+			WithHint("write smtp://USER@mail.example.org, smtp+insecure://HOST for a relay without TLS, or none to do without mail")
+	}
+	user := server.User.Username()
+	_, hasPassword := server.User.Password()
+	if user != "" && !hasPassword && s.terminal() != nil {
+		password, err := s.askSecret(ctx, "Password of "+user+": ")
+		if err != nil {
+			return err
+		}
+		server.User = url.UserPassword(user, password)
+	}
+	sender := m.to[0]
+	if strings.Contains(user, "@") {
+		sender = user
+	}
+	return m.test(ctx, s, server.String(), cmp.Or(m.from, sender))
+}
+
+// test sends a test mail through a server, or through sendmail if that is "".
+func (m *mailStep) test(ctx context.Context, s *setup, server, from string) (err error) {
+	var to *notify.Mail
+	if server == "" {
+		to, err = notify.NewMail(cmp.Or(m.current.text("sendmail"), defaultSendmail), from, m.to)
+	} else {
+		m.values["smtp"] = server
+		to, err = notify.NewSMTP(cli.Sockets(s.cmd), server, from, m.to)
+	}
+	if err != nil {
+		return err
+	}
+	if from != "" {
+		m.values["mail-from"] = from
+	}
+	err = notify.Test(ctx, notify.Config{
+		Destinations: []notify.Destination{to}, Severity: api.SeverityWarning, Interval: time.Minute,
+		Connect: func() (*api.Client, error) { return s.client, nil },
+	})
+	if err != nil {
+		return api.Errorf(api.CodeUnavailable, "the test mail was not sent: %v", err).
+			WithHint("name another server (--smtp), smtp+insecure://HOST for a relay without TLS, or none to do without mail")
+	}
+	s.sayf("sent a test mail to %s: check that it arrives", strings.Join(m.to, ", "))
+	return nil
+}
+
+func (m *mailStep) apply(ctx context.Context, s *setup) error {
+	if err := s.setIfUnset(ctx, clusterLayer, api.SettingSecurityAfter, "40d"); err != nil {
+		return err
+	}
+	switch {
+	case len(m.to) == 0 && len(m.current) == 0:
+		cli.Warn(s.cmd, "without mail, nobody is told when patching fails", "redflag patches setup --mail ADDRESS")
+		return nil
+	case len(m.to) == 0:
+		s.sayf("the notifier stays as it is; to stop it: sudo systemctl disable --now redflag-notify")
+		return nil
+	case len(m.current) == 0:
+		m.values["severity"] = string(api.SeverityWarning)
+	}
+	usual := installedAt[stagedNotifyCredential]
+	if cmp.Or(m.current.text("credential"), usual) == usual {
+		m.values["credential"] = usual
+		if err := s.ensureCredential(ctx, stagedNotifyCredential, "notify", api.OperatorViewer); err != nil {
+			return err
+		}
+	}
+	return s.stage.writeConfig(stagedNotify, m.values)
+}

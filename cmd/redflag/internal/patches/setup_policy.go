@@ -1,0 +1,84 @@
+package patches
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/keys"
+	"redflag/policy"
+	"redflag/publish/ceremony"
+)
+
+// patchHours are the hours of a patch day for which the operator names none.
+const patchHours = "06:00-09:00"
+
+// policyStep writes the policy, and gives its timer a key and a credential.
+type policyStep struct {
+	given  string
+	soak   time.Duration
+	values map[string]any // to write; all else in an existing policy stays
+	keys   *ceremony.Keys
+}
+
+func (p *policyStep) flags(f *pflag.FlagSet) {
+	f.StringVar(&p.given, "when", "", "the patch day (default: second tuesday "+patchHours+" in your time zone)")
+	f.DurationVar(&p.soak, "soak", 30*time.Minute, "how long the canary must stay well before the others follow")
+}
+
+func (p *policyStep) ask(ctx context.Context, s *setup) error {
+	current, err := s.stage.readConfig(stagedPolicy)
+	if err != nil {
+		return err
+	}
+	p.values = map[string]any{}
+	if len(current) == 0 {
+		p.values["security"] = true
+		p.values["wave"] = "label:" + ringLabel + "=" + canaryRing
+	}
+	if len(current) == 0 || s.cmd.Flags().Changed("soak") {
+		p.values["soak"] = api.Duration(p.soak).String()
+	}
+	p.keys, err = keys.Ceremony(s.cmd)
+	if err != nil {
+		return err
+	}
+	if err := s.stage.checkCluster(p.keys.Repo); err != nil {
+		return err
+	}
+	fallback := cmp.Or(current.text("when"), "second tuesday "+patchHours+" "+s.zone)
+	return s.ask(ctx, question{
+		text: "Patch day?", flag: "when", given: p.given, fallback: fallback,
+		take: func(answer string) error {
+			if answer != fallback {
+				answer = completeDay(answer, s.zone)
+			}
+			p.values["when"] = answer
+			_, err := policy.ParseWhen(answer)
+			return err
+		},
+	})
+}
+
+// completeDay adds the hours and the zone that a patch day lacks. It returns any other text as it is.
+func completeDay(day, zone string) string {
+	for _, text := range []string{day, day + " " + patchHours} {
+		if whole, err := inZone(text, zone); err == nil {
+			return whole
+		}
+	}
+	return day
+}
+
+func (p *policyStep) apply(ctx context.Context, s *setup) error {
+	if err := s.stage.writeConfig(stagedPolicy, p.values); err != nil {
+		return err
+	}
+	if err := s.ensureTimerKey(ctx, p.keys); err != nil {
+		return err
+	}
+	return s.ensureCredential(ctx, stagedTimerCredential, timerName, api.OperatorRuns)
+}

@@ -1,0 +1,154 @@
+package patches
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/configfile"
+	"redflag/internal/durable"
+)
+
+// The files of a stage. setup_install.sh has these names too.
+const (
+	stagedPolicy           = "monthly.yaml"
+	stagedNotify           = "notify.yaml"
+	stagedNotifyCredential = "notify.json"
+	stagedTimerCredential  = "timer/operator.json" //nolint:gosec // the name of a file
+	stagedFirstRoot        = "timer/1.root.json"
+	stagedKeyID            = "timer/key-id"
+	stagedScript           = "install.sh"
+)
+
+const timerDir = "/var/lib/redflag-patches"
+
+// installedAt has the places of the files that a repeated setup reads back. The timer's signing key is not among them.
+var installedAt = map[string]string{
+	stagedPolicy:           "/etc/redflag/policies/monthly.yaml",
+	stagedNotify:           "/etc/redflag/notify.yaml",
+	stagedNotifyCredential: "/etc/redflag/notify.json",
+	stagedTimerCredential:  timerDir + "/operator.json",
+	stagedFirstRoot:        timerDir + "/1.root.json",
+}
+
+// stage is the directory in which setup collects the files of the timer and the notifier. It outlasts an
+// interruption, so that no key is lost which the cluster already knows.
+type stage struct {
+	dir string
+	// local says that this computer runs the timer. The directory is then removed once it is installed.
+	local bool
+}
+
+func newStage(out string) stage {
+	if out != "" {
+		return stage{dir: out}
+	}
+	_, err := os.Stat("/run/systemd/system")
+	return stage{dir: filepath.Join(cli.ConfigDir(), "redflag-timer"), local: err == nil}
+}
+
+// open creates the directory, with a copy of what this computer has installed.
+func (st stage) open(ctx context.Context, cmd *cobra.Command) error {
+	entries, _ := os.ReadDir(st.dir) // it need not exist
+	if len(entries) > 0 && !st.has(stagedScript) {
+		return api.Errorf(api.CodeConflict, "%s has other files", st.dir).WithHint("pass --out with a new directory")
+	}
+	if err := os.MkdirAll(st.dir, 0o700); err != nil {
+		return err
+	}
+	if err := st.writeInstaller(); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(st.path(timerName), 0o700); err != nil || !st.local {
+		return err
+	}
+	return st.readBack(ctx, cmd)
+}
+
+// readBack copies the installed files into the stage.
+func (st stage) readBack(ctx context.Context, cmd *cobra.Command) error {
+	if !st.has(stagedKeyID) { // it is then the copy of an installation that may be gone
+		if err := os.RemoveAll(st.path(stagedFirstRoot)); err != nil {
+			return err
+		}
+	}
+	for name, path := range installedAt {
+		content, err := asRoot(ctx, cmd, "sh", "-c", `test ! -e "$0" || cat "$0"`, path).Output()
+		if err != nil {
+			return api.Errorf(api.CodeDenied, "cannot read %s as root: %v", path, err).
+				WithHint("the timer needs sudo on this computer; or prepare it with --out DIR, and install that as root")
+		}
+		if len(content) == 0 {
+			continue
+		}
+		if err := st.write(name, content); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func asRoot(ctx context.Context, cmd *cobra.Command, argv ...string) *exec.Cmd {
+	if os.Geteuid() != 0 {
+		argv = append([]string{"sudo", "-p", "[sudo] password for %p, to install the timer: "}, argv...)
+	}
+	c := exec.CommandContext(ctx, argv[0], argv[1:]...)
+	c.Stderr = cmd.ErrOrStderr()
+	return c
+}
+
+func (st stage) path(name string) string { return filepath.Join(st.dir, filepath.FromSlash(name)) }
+
+func (st stage) has(name string) bool {
+	_, err := os.Stat(st.path(name))
+	return err == nil
+}
+
+func (st stage) write(name string, content []byte) error {
+	return durable.WriteFile(st.path(name), content, 0o600)
+}
+
+// config is the content of a YAML file.
+type config map[string]any
+
+// text returns a value as an operator would answer it, or "".
+func (c config) text(key string) string {
+	switch value := c[key].(type) {
+	case nil:
+		return ""
+	case []any:
+		items := make([]string, len(value))
+		for i, item := range value {
+			items[i] = fmt.Sprint(item)
+		}
+		return strings.Join(items, ",")
+	default:
+		return fmt.Sprint(value)
+	}
+}
+
+// readConfig reads a YAML file, which need not exist.
+func (st stage) readConfig(name string) (config, error) {
+	c := config{}
+	if !st.has(name) {
+		return c, nil
+	}
+	err := configfile.Read(st.path(name), &c)
+	return c, about(name, err)
+}
+
+// writeConfig sets values in a YAML file, and keeps its other entries.
+func (st stage) writeConfig(name string, values map[string]any) error {
+	text, err := configfile.With(st.path(name), values)
+	if err != nil {
+		return about(name, err)
+	}
+	return st.write(name, text)
+}

@@ -1,0 +1,147 @@
+package patches
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+)
+
+// testSetup returns a setup that reads typed, and a function that returns the changes which it has sent.
+func testSetup(t *testing.T, typed string) (s *setup, sent func() string) {
+	t.Helper()
+	changes := make(chan string, 100)
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method != http.MethodGet {
+			body, _ := io.ReadAll(r.Body)
+			changes <- r.URL.Path + " " + string(body)
+		}
+		answer := "{}"
+		if r.URL.Path == "/v1/mirror/origins" {
+			answer = `[{"host":"10.0.0.7"},{"host":"127.0.0.1:8080"}]`
+		}
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = io.WriteString(w, answer)
+	}))
+	t.Cleanup(node.Close)
+	cmd := &cobra.Command{}
+	cmd.SetContext(t.Context())
+	cmd.SetIn(strings.NewReader(typed))
+	cmd.SetOut(io.Discard)
+	cmd.SetErr(io.Discard)
+	s = &setup{
+		dialogue: &dialogue{cmd: cmd}, zone: "Europe/Berlin", stage: newStage(t.TempDir()),
+		client: &api.Client{Servers: []string{node.URL}, HTTP: node.Client()},
+		agents: []api.Agent{
+			{ID: "off"},
+			{ID: "locked", Presence: &api.Presence{LastPoll: time.Now(), Readiness: &api.Readiness{MayNotPatch: true}}},
+			{ID: "eu1-host", Presence: &api.Presence{LastPoll: time.Now(), Node: "eu1"}},
+			{ID: "till", Labels: map[string]string{"site": "ship"}, Presence: &api.Presence{LastPoll: time.Now()}},
+		},
+	}
+	require.NoError(t, s.stage.open(t.Context(), cmd))
+	return s, func() string {
+		var all bytes.Buffer
+		for len(changes) > 0 {
+			all.WriteString(<-changes)
+		}
+		return all.String()
+	}
+}
+
+func clusterSteps() []setupStep {
+	return []setupStep{&sourcesStep{}, &canaryStep{}, &windowStep{}, &meteredStep{}}
+}
+
+func TestSetupAppliesAnswersAndDefaults(t *testing.T) {
+	s, sent := testSetup(t, "yes\n\nsat 01:00-03:00\nship=2GB\n")
+	require.NoError(t, s.run(t.Context(), clusterSteps()))
+	changes := sent()
+	for _, want := range []string{`"10.0.0.7"`, "/v1/agents/till/labels", "00:00-24:00", "sat 01:00-03:00 Europe/Berlin", "site=ship"} {
+		require.Contains(t, changes, want)
+	}
+}
+
+func TestSetupChangesNothingAfterABadAnswer(t *testing.T) {
+	for typed, want := range map[string]string{
+		"":                           "pass --sources",
+		"none\n":                     "need a package source",
+		"\ntil\n":                    "there is no machine til",
+		"\nlocked\n":                 "may not patch",
+		"\n\nat night\n":             "not understood",
+		"\n\n\nship=2\n":             "not an allowance",
+		"\n\n\n\nme\n":               "not a mail address",
+		"\n\n\n\nme@example.org\n\n": "address of a mail server",
+	} {
+		s, sent := testSetup(t, typed)
+		require.ErrorContains(t, s.run(t.Context(), append(clusterSteps(), &mailStep{})), want)
+		require.Empty(t, sent())
+	}
+}
+
+func TestRepeatedSetupKeepsWhatIsSet(t *testing.T) {
+	s, sent := testSetup(t, "")
+	s.yes = true
+	s.agents[0].Labels = map[string]string{ringLabel: canaryRing}
+	s.settings.Layers = []api.SettingValue{
+		{Layer: clusterLayer, Key: api.SettingWindows, Value: "sun 01:00-02:00"},
+		{Layer: labelLayer(ringLabel, canaryRing), Key: api.SettingWindows, Value: "mon 09:00-17:00"},
+	}
+	require.NoError(t, s.run(t.Context(), clusterSteps()[1:]))
+	require.Empty(t, sent())
+}
+
+func TestUnattendedSetupOpensNoPrivateAddress(t *testing.T) {
+	s, _ := testSetup(t, "")
+	s.yes = true
+	hosts, err := new(sourcesStep).suggest(t.Context(), s)
+	require.NoError(t, err)
+	require.Empty(t, hosts)
+}
+
+func TestInterruptEndsAQuestion(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	_, err := untilInterrupt(ctx, func() (string, error) {
+		cancel()
+		<-t.Context().Done()
+		return "", nil
+	})
+	require.ErrorIs(t, err, context.Canceled)
+}
+
+func TestInterruptedSetupKeepsTheTimersKey(t *testing.T) {
+	s, _ := testSetup(t, "")
+	first, err := s.stage.timerKey()
+	require.NoError(t, err)
+	again, err := s.stage.timerKey()
+	require.NoError(t, err)
+	require.Equal(t, first.ID, again.ID)
+	require.Equal(t, first.Public, again.Public)
+}
+
+func TestPatchDayGetsHoursAndZone(t *testing.T) {
+	for typed, want := range map[string]string{
+		"first monday":          "first monday 06:00-09:00 Asia/Tokyo",
+		"daily 01:00-02:00":     "daily 01:00-02:00 Asia/Tokyo",
+		"daily 01:00-02:00 UTC": "daily 01:00-02:00 UTC",
+	} {
+		require.Equal(t, want, completeDay(typed, "Asia/Tokyo"))
+	}
+}
+
+func TestPolicyTakesRebootInAnyCase(t *testing.T) {
+	s, _ := testSetup(t, "")
+	require.NoError(t, s.stage.writeConfig(stagedPolicy, map[string]any{"when": "daily", "reboot": "Always"}))
+	p, err := readPolicy(s.stage.path(stagedPolicy), s.client, io.Discard)
+	require.NoError(t, err)
+	require.Equal(t, api.RebootAlways, p.Install.Reboot)
+}

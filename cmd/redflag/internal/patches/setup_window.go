@@ -1,0 +1,64 @@
+package patches
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"redflag/api"
+)
+
+// windowStep sets when the machines other than the canaries may change.
+type windowStep struct{ given, chosen string }
+
+func (w *windowStep) flags(f *pflag.FlagSet) {
+	f.StringVar(&w.given, "window", "", "when the other machines may install and restart (default: daily 02:00-05:00 in your time zone, or each in its own if theirs differ)")
+}
+
+func (w *windowStep) ask(ctx context.Context, s *setup) error {
+	zone := fleetZone(s.agents, s.zone)
+	fallback := cmp.Or(s.setting(clusterLayer, api.SettingWindows), "daily 02:00-05:00 "+zone)
+	return s.ask(ctx, question{
+		text: "When may the others install and restart?", flag: "window", given: w.given, fallback: fallback,
+		take: func(answer string) (err error) {
+			w.chosen = answer
+			if answer != fallback {
+				w.chosen, err = inZone(answer, zone)
+			}
+			return err
+		},
+	})
+}
+
+func (w *windowStep) apply(ctx context.Context, s *setup) error {
+	return s.set(ctx, clusterLayer, api.SettingWindows, w.chosen)
+}
+
+// fleetZone returns the zone in which it is night for the machines. UTC says nothing about where a machine stands.
+func fleetZone(agents []api.Agent, own string) string {
+	for _, a := range agents {
+		if a.Presence != nil && !isOneOf(a.Presence.Machine.Zone, "", "utc", "etc/utc", strings.ToLower(own)) {
+			return api.ZoneLocal
+		}
+	}
+	return own
+}
+
+// inZone checks windows, and adds zone to those that name none, which would mean UTC.
+func inZone(windows, zone string) (string, error) {
+	var all []string
+	for text := range strings.SplitSeq(windows, ";") {
+		text = strings.TrimSpace(text)
+		w, err := api.ParseWindow(text)
+		if err != nil {
+			return "", err
+		}
+		if w.Zone == "UTC" && !strings.HasSuffix(text, "UTC") {
+			text += " " + zone
+		}
+		all = append(all, text)
+	}
+	return strings.Join(all, "; "), nil
+}
