@@ -35,7 +35,9 @@ func (b *browser) pausesAndResumes(m *harness.Mesh, first *harness.Proc) {
 	b.choose("Artifact", "app")
 	b.choose("Version", "1.1.0")
 	b.click("Every agent")
-	b.fill("Waves", "label:ring=canary, 50%")
+	b.see("--wave label:ring=canary")
+	b.refill("Waves", "label:ring=canary, 50%")
+	b.refill("Soak", kb.Backspace)
 	b.see("6 agents in 3 regions")
 	b.see("Wave 3, 3 machines") // the forecast and the price arrive later, and move the button
 	b.see("6 machines in 1 site")

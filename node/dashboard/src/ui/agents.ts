@@ -11,6 +11,7 @@ export function agentState(a: Agent): string {
 /** conditions lists what can prevent an update of a machine, by the same rules as the cluster. */
 function conditions(r: Readiness): string[] {
   return Object.entries({
+    'may not patch': r.may_not_patch,
     degraded: (r.degraded ?? '') !== '',
     'low disk': r.disk_free !== undefined && r.disk_total !== undefined && r.disk_free < r.disk_total / 20,
     'window closed': r.window_open === false,
