@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 
 	"golang.org/x/sync/errgroup"
 
@@ -200,7 +201,12 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	}
 	var polled backoff.Signal
 	pollCfg.Seeding = func() *api.Seeding { return peers.Seeding(ctx) }
-	pollCfg.OnAnswer = func(resp *api.PollResponse) { peers.Polled(resp); polled.Notify() }
+	firstScan := sync.OnceFunc(func() { scanIfRequested(a.cfg.DataDir, poller.Executor.ScanSoon) })
+	pollCfg.OnAnswer = func(resp *api.PollResponse) {
+		peers.Polled(resp)
+		polled.Notify()
+		firstScan() // only now does the agent know the sources that it may refresh
+	}
 	pollCfg.StartedBy = startedBy(ctx)
 	poller = poll.New(pollCfg)
 	host, err := a.host(id.ID, poller, machine)

@@ -35,6 +35,9 @@ const (
 	enrolRetryLimit = time.Minute
 )
 
+// Retrying is the log message of each attempt to enrol that no node has answered.
+const Retrying = "no node answered, enrolment will be retried"
+
 // Config describes a machine and how it joins the cluster. After the first start DataDir
 // is enough.
 type Config struct {
@@ -250,7 +253,7 @@ func (c *Config) requestEnrolment(ctx context.Context, token pki.RegistrationTok
 			return resp, err
 		}
 		pauseFor := wait.Next()
-		telemetry.For(ctx, c.Logger).Warn("no node answered, enrolment will be retried", telemetry.KeyError, err, "wait", pauseFor.Round(time.Millisecond).String())
+		telemetry.For(ctx, c.Logger).Warn(Retrying, telemetry.KeyError, err, "wait", pauseFor.Round(time.Millisecond).String())
 		if !backoff.Sleep(ctx, pauseFor) {
 			return nil, ctx.Err()
 		}

@@ -26,19 +26,15 @@ import (
 	"redflag/internal/tier"
 )
 
-// enrolLines creates a token, and returns the lines that the command prints.
+// enrolLines creates a token, and returns the line that the command prints, and the manual's for the package.
 func enrolLines(m *harness.Mesh, flags ...string) api.EnrolLines {
 	m.T.Helper()
 	token, text, err := m.Try(append([]string{"token", "create"}, flags...)...)
 	require.NoError(m.T, err, text)
 	require.Regexp(m.T, `^rf1\.\S+\n$`, token, "scripts read the bare token")
-	lines := api.EnrolLines{
-		Package: regexp.MustCompile(`(?m)^redflag agent enrol .*`).FindString(text),
-		Curl:    regexp.MustCompile(`(?ms)^sh -es .*^END$`).FindString(text),
-	}
-	require.NotEmpty(m.T, lines.Package, text)
-	require.NotEmpty(m.T, lines.Curl, text)
-	return lines
+	line := regexp.MustCompile(`(?ms)^sh -es -- ([^\n]*) <<'END'$.*^END$`).FindStringSubmatch(text)
+	require.NotEmpty(m.T, line, text)
+	return api.EnrolLines{Curl: line[0], Package: "redflag agent enrol " + line[1] + " --token - <<'END'\n" + token + "END"}
 }
 
 // withFlags appends flags to the first line of a command.
@@ -59,7 +55,11 @@ func TestOneLineEnrols(t *testing.T) {
 	r.Must("echo 127.0.1.1 " + r.Agent + " >>/etc/hosts") // sudo looks the name up
 	lines := enrolLines(r.Mesh, "--seats", "2")
 	paste := func(line, id, unit string) {
-		require.Contains(t, r.Must(inBash("sudo "+withFlags(line, "--system --id "+id))), "enrolled as "+id)
+		out := r.Must("sudo " + withFlags(line, "--system --id "+id))
+		require.Contains(t, out, "enrolled as "+id)
+		require.Contains(t, out, "may install patches, but not reboot")
+		require.NotContains(t, out, "trusts the node")
+		r.Eventually(id+" scans by itself", func() bool { return !strings.Contains(r.Run("agents", "show", id), "none yet; start one") })
 		r.Eventually(id+" polls", func() bool { return strings.Contains(r.Run("agents", "--select", "agent:"+id), " idle ") })
 		require.Contains(t, r.Must("systemctl show --property=FragmentPath redflag-agent"), unit)
 		require.NotContains(t, r.Must("cat /etc/redflag/*"), "rf1.")
@@ -69,7 +69,7 @@ func TestOneLineEnrols(t *testing.T) {
 		require.Error(t, err, out)
 		require.Contains(t, out, why)
 	}
-	refused(lines.Package+" --id other", "agent.yaml has "+r.Agent)
+	refused(withFlags(lines.Package, "--id other"), "agent.yaml has "+r.Agent)
 	refused("redflag agent enrol --token - </dev/null", "standard input has no token")
 	refused("redflag agent enrol --token - </dev/zero", "is longer than")
 	r.Must("systemctl stop redflag-agent && rm -r /etc/redflag /var/lib/redflag-agent")
@@ -121,7 +121,8 @@ func TestEnrolmentLineRefusesAnotherServer(t *testing.T) {
 		middle.TLS = &tls.Config{Certificates: []tls.Certificate{certificate}}
 		middle.Config.ErrorLog = log.New(io.Discard, "", 0)
 		middle.StartTLS()
-		cmd := exec.CommandContext(t.Context(), "sh", "-c", strings.ReplaceAll(enrolLines(m).Curl, m.First.Runtime.Mesh, middle.Listener.Addr().String()))
+		line := strings.Replace(enrolLines(m).Curl, "command -v redflag", "false", 1) // this computer may have the package
+		cmd := exec.CommandContext(t.Context(), "sh", "-c", strings.ReplaceAll(line, m.First.Runtime.Mesh, middle.Listener.Addr().String()))
 		cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "TMPDIR=" + t.TempDir(), "CURL_CA_BUNDLE=" + otherCA}
 		out, err := cmd.CombinedOutput()
 		middle.Close()

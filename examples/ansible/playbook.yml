@@ -1,9 +1,10 @@
 ---
-- name: Install RedFlag agents, and let apt and dnf fetch packages through the mesh
+- name: Install RedFlag, and enrol the machines
   hosts: all
   become: true
   vars:
-    redflag_package: "{{ redflag_packages[ansible_facts.pkg_mgr] }}"
+    redflag_package: "{{ redflag_packages['deb' if ansible_facts.pkg_mgr == 'apt' else 'rpm'] }}"
+    redflag_token: "{{ lookup('ansible.builtin.env', 'REDFLAG_TOKEN') }}"
   tasks:
     - name: Copy the package
       ansible.builtin.copy:
@@ -16,47 +17,62 @@
         deb: "/var/cache/{{ redflag_package | basename }}"
       when: ansible_facts.pkg_mgr == "apt"
 
-    - name: Install the package with dnf
-      ansible.builtin.dnf:
-        name: "/var/cache/{{ redflag_package | basename }}"
-        disable_gpg_check: true # it comes from the machine that runs Ansible
-      when: ansible_facts.pkg_mgr == "dnf"
+    # The package depends on no other, so rpm does for dnf, dnf5 and zypper.
+    - name: Install the package with rpm
+      ansible.builtin.command:
+        argv: [rpm, --upgrade, "/var/cache/{{ redflag_package | basename }}"]
+      environment: {LC_ALL: C}
+      register: rpm
+      changed_when: rpm.rc == 0
+      failed_when: rpm.rc != 0 and "is already installed" not in rpm.stderr
+      when: ansible_facts.pkg_mgr != "apt"
 
-    - name: Create the folder for the configuration
-      ansible.builtin.file:
-        path: /etc/redflag
-        state: directory
-        mode: "0755"
-
-    - name: Configure the agent
-      ansible.builtin.template:
-        src: agent.yaml.j2
-        dest: /etc/redflag/agent.yaml
-        mode: "0644"
-      register: configuration
-
-    - name: Look whether the agent is enrolled
+    - name: Look whether the machine is enrolled
       ansible.builtin.stat:
         path: /var/lib/redflag-agent/identity/cert.pem
       register: certificate
 
-    # A machine that could not enrol in time gets the token of the next run.
-    - name: Write the token for the enrolment
-      ansible.builtin.copy:
-        content: "REDFLAG_TOKEN={{ lookup('ansible.builtin.env', 'REDFLAG_TOKEN') }}\n"
-        dest: /etc/redflag/agent.env
-        mode: "0600"
-      no_log: true
-      when:
-        - not certificate.stat.exists
-        - lookup('ansible.builtin.env', 'REDFLAG_TOKEN') != ''
-      register: token
+    - name: Compare the flags with those of the last enrolment
+      ansible.builtin.copy: &flags
+        content: "{{ redflag_flags }}\n"
+        dest: /etc/redflag/ansible-flags
+        mode: "0644"
+      check_mode: true
+      register: flags
 
-    - name: Start the agent
-      ansible.builtin.systemd_service:
+    - name: Enrol the machine
+      when:
+        - flags is changed or not certificate.stat.exists
+        - not ansible_check_mode
+      block:
+        - name: Require a token
+          ansible.builtin.assert:
+            that: redflag_token != ""
+            fail_msg: "Run first: export REDFLAG_TOKEN=$(redflag token create --seats N)"
+            quiet: true
+
+        - name: Run redflag agent enrol
+          ansible.builtin.command:
+            cmd: redflag agent enrol --node {{ redflag_node }} --region {{ redflag_region }} {{ redflag_flags }} --token -
+            stdin: "{{ redflag_token }}"
+          no_log: true # hides the token, but also an error, which the next task shows
+          failed_when: false
+          changed_when: true
+          register: enrolment
+
+        - name: Say what the machine may do
+          ansible.builtin.debug:
+            msg: "{{ enrolment.stdout_lines + enrolment.stderr_lines }}"
+          failed_when: enrolment.rc != 0
+
+        - name: Remember the flags
+          ansible.builtin.copy: *flags
+
+    - name: Keep the agent running
+      ansible.builtin.service:
         name: redflag-agent
         enabled: true
-        state: "{{ 'restarted' if configuration is changed or token is changed else 'started' }}"
+        state: started
 
     - name: Let the package manager fetch packages through the agent
       ansible.builtin.command:

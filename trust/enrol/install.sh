@@ -3,6 +3,7 @@
 # install.sh NODE FLAG..., with the flags of `redflag agent enrol` and REDFLAG_TOKEN.
 # It runs in a temporary directory with the file ca, whose hash the caller has checked.
 # The lines of all released versions call it in this way.
+# RELEASE has the hashes of the operator's own binaries, as words ARCHITECTURE=SHA256.
 set -eu
 node=$1
 shift
@@ -41,12 +42,28 @@ architecture() {
 # A gzip file that lacks its last bytes unpacks to the whole binary, but with an error.
 complete() { test -f "$part" && { $unpack <"$part" 2>/dev/null || echo cut; } | sha256sum | grep -q "^$sum "; }
 
+# compare stops unless the node offers the binary that the operator has.
+compare() {
+  case " ${RELEASE:-} " in
+    "  ") ;; # the line has warned
+    *" $(architecture)="*)
+      own=" $RELEASE"
+      own=${own#*" $(architecture)="}
+      test "$sum" = "${own%% *}" || fail "the node's binary differs from your copy of the release" \
+        "install the same package on the node and on your computer, restart the node, and get a new line: redflag token create"
+      ;;
+    *) printf 'warning: %s\n  next: %s\n' "this line has no SHA-256 for $(architecture), so it trusts the node" \
+      "for further machines, use redflag token create --release DIR" >&2 ;;
+  esac
+}
+
 # download continues where an earlier attempt has stopped: on a thin link it can take an hour.
 download() {
   from=binaries/linux-$(architecture)
   status=$(get "$from/sha256" --silent --show-error --output answer --write-out '%{http_code}')
   test "$status" = 200 || fail "$(field message)" "$(field hint)"
   sum=$(cat answer)
+  compare
   new=$binary.$sum.part
   part=$new unpack=cat
   if command -v gzip >/dev/null; then

@@ -20,21 +20,43 @@ import (
 //go:embed install.sh
 var Script string
 
-// installed needs a shell with here-strings, such as bash. An echo and a pipe would be two commands, and
-// sudo or ssh in front of the line would apply to the echo.
-const installed = `redflag agent enrol %s --token - <<< %s`
+// installed has a here-document, because an echo and a pipe would be two commands, and sudo or ssh in front of the
+// line would apply to the echo.
+const installed = `redflag agent enrol %s --token - <<'END'
+%s
+END`
 
-// download gets the CA's certificate from the first node that answers, compares its hash, and trusts
-// nothing else from then on: --capath replaces the system's CAs. The token is sent only after this check.
-// The node may run an earlier version, so the last line must call Script as all versions expect.
+// download uses the machine's own binary if it has one, and otherwise runs the steps of fetch.
 const download = `sh -es -- %s <<'END'
 export REDFLAG_TOKEN=%s
-cd "$(mktemp -d)"
-for node in %s; do curl -fsSk -m 30 -o ca https://$node/v1/enrol/ca && break; done
-echo "%x  ca" | sha256sum -c
-curl -fsSO --cacert ca --capath . --connect-to ::$node https://` + pki.NodeServerName + `/v1/enrol/install.sh
-sh install.sh $node "$@"
+command -v redflag >/dev/null && exec redflag agent enrol "$@"
+%s
 END`
+
+// fetch returns shell commands without single quotes. They get the CA's certificate from the first node that answers,
+// compare its hash, and trust nothing else from then on: --capath replaces the system's CAs. The token is sent only after
+// this check. The node may run an earlier version, so the last command must call Script as all versions expect.
+//
+// Script checks the binary, but comes from the node too. So a release pins both.
+func fetch(at api.EnrolContact, release Release) []string {
+	const run = `sh install.sh $node "$@"`
+	steps := []string{
+		`cd "$(mktemp -d)"; stop() { echo "redflag: $1" >&2; exit 1; }`,
+		`command -v curl >/dev/null || stop "install curl, and paste the line again"`,
+		fmt.Sprintf(`for node in %s; do curl -fsSk -m 30 -o ca https://$node/v1/enrol/ca && break; done`, strings.Join(at.Nodes, " ")),
+		`test -s ca || stop "cannot reach $node: open that port, and paste the line again"`,
+		fmt.Sprintf(`echo "%x  ca" | sha256sum -c`, sha256.Sum256([]byte(at.Certificate))),
+		`curl -fsSO --cacert ca --capath . --connect-to ::$node https://` + pki.NodeServerName + `/v1/enrol/install.sh`,
+	}
+	if len(release) == 0 {
+		return append(steps, `echo "warning: this line has no SHA-256 of the release, so it trusts the node" >&2`, run)
+	}
+	return append(steps,
+		fmt.Sprintf(`script="%x  install.sh"`, sha256.Sum256([]byte(Script))),
+		`echo "$script" | sha256sum -c || stop "the node has another release: get a new line from redflag token create"`,
+		fmt.Sprintf(`RELEASE="%s" %s`, release.pins(), run),
+	)
+}
 
 var address = regexp.MustCompile(`^(\w[\w.-]*|\[[0-9A-Fa-f:.]+\]):\d+$`)
 
@@ -43,14 +65,14 @@ var address = regexp.MustCompile(`^(\w[\w.-]*|\[[0-9A-Fa-f:.]+\]):\d+$`)
 //
 // Each is one simple command with the token on its standard input. So it means the same after sudo, ssh HOST and
 // chroot DIR, and neither ps nor the log of sudo shows the token.
-func Paste(token string, at api.EnrolContact, more ...string) (api.EnrolLines, error) {
+func Paste(token string, at api.EnrolContact, release Release, more ...string) (api.EnrolLines, error) {
 	if err := check(token, at); err != nil {
 		return api.EnrolLines{}, err
 	}
 	flags := strings.Join(append([]string{flagsOf(at)}, more...), " ")
 	return api.EnrolLines{
 		Package: fmt.Sprintf(installed, flags, token),
-		Curl:    fmt.Sprintf(download, flags, token, strings.Join(at.Nodes, " "), sha256.Sum256([]byte(at.Certificate))),
+		Curl:    fmt.Sprintf(download, flags, token, strings.Join(fetch(at, release), "\n")),
 	}, nil
 }
 

@@ -1,20 +1,11 @@
 package enrol
 
 import (
-	"crypto/sha256"
 	"fmt"
 	"strings"
 
 	"redflag/api"
-	"redflag/trust/pki"
 )
-
-// fetch is the script of download in one line.
-const fetch = `cd "$(mktemp -d)"; ` +
-	`for n in %s; do curl -fsSk -m 30 -o ca https://$n/v1/enrol/ca && break; done; ` +
-	`echo "%x  ca" | sha256sum -c; ` +
-	`curl -fsSO --cacert ca --capath . --connect-to ::$n https://` + pki.NodeServerName + `/v1/enrol/install.sh; ` +
-	`sh install.sh $n "$@"`
 
 // withToken runs a script with the token in its environment, and never among the arguments of sudo, which ps and the
 // system log show. Whatever is put in front of the line applies only to the first shell. That one reports its user and
@@ -27,11 +18,11 @@ const withToken = `sh -c 'id -u; export -p' | REDFLAG_TOKEN=%s sh -ec '` +
 // Lines returns the commands for scripts, which read them from JSON. Unlike those of Paste, each is one line that
 // any shell runs, with any version of the package, and takes more flags at its end. They are pipelines, so ssh and
 // chroot need a whole line as the argument of a shell.
-func Lines(token string, at api.EnrolContact) (api.EnrolLines, error) {
+func Lines(token string, at api.EnrolContact, release Release) (api.EnrolLines, error) {
 	if err := check(token, at); err != nil {
 		return api.EnrolLines{}, err
 	}
-	script := fmt.Sprintf(fetch, strings.Join(at.Nodes, " "), sha256.Sum256([]byte(at.Certificate)))
+	script := strings.Join(fetch(at, release), "; ")
 	return api.EnrolLines{
 		Package: fmt.Sprintf(withToken, token, `"$@"`, "redflag agent enrol "+flagsOf(at)),
 		Curl:    fmt.Sprintf(withToken, token, script, flagsOf(at)),

@@ -21,12 +21,12 @@ func TestLinesHaveOnlyCheckedText(t *testing.T) {
 	require.NoError(t, err)
 	token := pki.RegistrationToken{ID: "t-1", Secret: "S", CA: ca.PublicKey(), RootHash: strings.Repeat("0", 64)}.Encode()
 	good := api.EnrolContact{Region: "eu", Nodes: []string{"eu1.example.org:7420", "[::1]:7420"}, Certificate: string(ca.CertificatePEM())}
-	lines, err := Lines(token, good)
+	lines, err := Lines(token, good, nil)
 	require.NoError(t, err)
 	require.Contains(t, lines.Package, " redflag agent enrol --node 'eu1.example.org:7420,[::1]:7420' --region eu")
-	lines, err = Paste(token, good, "--system")
+	lines, err = Paste(token, good, nil, "--system")
 	require.NoError(t, err)
-	require.Equal(t, "redflag agent enrol --node 'eu1.example.org:7420,[::1]:7420' --region eu --system --token - <<< "+token, lines.Package)
+	require.Equal(t, "redflag agent enrol --node 'eu1.example.org:7420,[::1]:7420' --region eu --system --token - <<'END'\n"+token+"\nEND", lines.Package)
 
 	for name, change := range map[string]func(*api.EnrolContact){
 		"a command in an address": func(c *api.EnrolContact) { c.Nodes = []string{"$(id):7420"} },
@@ -37,24 +37,24 @@ func TestLinesHaveOnlyCheckedText(t *testing.T) {
 	} {
 		bad := good
 		change(&bad)
-		_, err := Lines(token, bad)
+		_, err := Lines(token, bad, nil)
 		require.Error(t, err, name)
-		_, err = Paste(token, bad)
+		_, err = Paste(token, bad, nil)
 		require.Error(t, err, name)
 	}
-	_, err = Lines(strings.Replace(token, ".S.", ".S;id.", 1), good)
+	_, err = Lines(strings.Replace(token, ".S.", ".S;id.", 1), good, nil)
 	require.Error(t, err)
 }
 
 // A program in front of a command gets all of it, and the token only on its standard input.
 func TestPastedCommandsAreOneCommand(t *testing.T) {
-	tier.Programs(t, "bash")
+	tier.Programs(t, "sh")
 	for command, arguments := range map[string]string{
-		fmt.Sprintf(installed, "--id a", "SECRET"):               "redflag agent enrol --id a --token - --system",
-		fmt.Sprintf(download, "--id a", "SECRET", "n:1", "hash"): "sh -es -- --id a --system",
+		fmt.Sprintf(installed, "--id a", "SECRET"):        "redflag agent enrol --id a --token - --system",
+		fmt.Sprintf(download, "--id a", "SECRET", "true"): "sh -es -- --id a --system",
 	} {
 		command = strings.Replace(command+"\n", "\n", " --system\n", 1)
-		out, err := exec.CommandContext(t.Context(), "bash", "-c", `front() { echo "$*"; cat; }; front `+command).CombinedOutput()
+		out, err := exec.CommandContext(t.Context(), "sh", "-c", `front() { echo "$*"; cat; }; front `+command).CombinedOutput()
 		require.NoError(t, err, "%s", out)
 		got, input, _ := strings.Cut(string(out), "\n")
 		require.Equal(t, arguments, got)

@@ -8,10 +8,10 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,18 +20,21 @@ import (
 	"golang.org/x/term"
 
 	"redflag/agent"
+	"redflag/agent/identity"
 	"redflag/agent/service"
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/internal/configfile"
 	"redflag/internal/durable"
+	"redflag/internal/telemetry"
 	"redflag/internal/textfile"
 	"redflag/packaging"
+	"redflag/trust/pki"
 )
 
 func newAgentEnrol() *cobra.Command {
 	cfg := agent.Config{DataDir: service.DefaultDataDir}
-	var system bool
+	var system, noAutoUpdates bool
 	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use:     "enrol",
@@ -41,12 +44,12 @@ func newAgentEnrol() *cobra.Command {
 
 redflag token create prints this command, ready to paste. It needs root on Linux. It writes
 /etc/redflag/agent.yaml unless that exists, and does not store the token. On a machine that is
-already enrolled, it only starts the service, and applies --system, --allow-reboot and
---no-override-holds.
+already enrolled, it only starts the service, and applies --system, --allow-reboot,
+--no-auto-updates and --no-override-holds. It ends by saying what the machine may do.
 
 After chroot DIR, it enrols the system in DIR under the name in its /etc/hostname. With
 systemd, the service then starts when that system boots.`,
-		Example: "  redflag agent enrol --node eu1.example.org:7420 --region eu-west --system --token - <<< rf1.…",
+		Example: "  redflag agent enrol --node eu1.example.org:7420 --region eu-west --system --token -",
 		Args:    cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if runtime.GOOS != "linux" || os.Geteuid() != 0 {
@@ -63,7 +66,8 @@ systemd, the service then starts when that system boots.`,
 			if err := enrolMachine(cmd, cfg, timeout); err != nil {
 				return err
 			}
-			return startEnrolled(cmd, service.Options{System: system || cfg.AllowReboot, Restart: cfg.NoOverrideHolds, KeepUnit: true})
+			o := service.Options{System: system || cfg.AllowReboot || noAutoUpdates, Restart: cfg.NoOverrideHolds, KeepUnit: true}
+			return finishEnrolment(cmd, o, noAutoUpdates)
 		},
 	}
 	f := cmd.Flags()
@@ -74,6 +78,7 @@ systemd, the service then starts when that system boots.`,
 	f.StringToStringVar(&cfg.Labels, "label", nil, "label to enrol with, KEY=VALUE, if the token allows it; may be repeated")
 	f.BoolVar(&system, "system", false, "allow the agent to change the whole system, which patches, packages and scripts require")
 	f.BoolVar(&cfg.AllowReboot, "allow-reboot", false, "allow commands and patch sets to restart this machine; implies --system")
+	f.BoolVar(&noAutoUpdates, "no-auto-updates", false, "switch off this machine's own automatic updates, such as unattended-upgrades; implies --system")
 	f.BoolVar(&cfg.NoOverrideHolds, "no-override-holds", false, noOverrideHelp)
 	f.DurationVar(&timeout, "timeout", time.Minute, "how long to wait for a node")
 	return cmd
@@ -98,7 +103,7 @@ func readToken(cmd *cobra.Command) (string, error) {
 	case token := <-read:
 		if token == "" {
 			return "", api.Errorf(api.CodeInvalid, "standard input has no token").
-				WithHint("end the command with <<< TOKEN; docker exec passes that on only with -i, and ssh only without -n")
+				WithHint("pipe the token into the command; docker exec passes that on only with -i, and ssh only without -n")
 		}
 		return token, nil
 	}
@@ -119,18 +124,14 @@ func enrolMachine(cmd *cobra.Command, cfg agent.Config, timeout time.Duration) e
 				"  next: if that is wrong, run redflag agent reset, and enrol with --id\n", outside)
 		}
 	}
-	cfg.Logger = hclog.New(&hclog.LoggerOptions{Output: cmd.ErrOrStderr(), Level: hclog.Warn, DisableTime: true})
-	a, err := agent.New(cfg)
-	if err != nil {
-		return err
+	id, fresh, err := enrolWithin(cmd, cfg, timeout)
+	if cfg.ID == "" && isNameOfNode(err) {
+		host, _ := os.Hostname() // the first attempt has read it
+		cfg.ID = host + "-host"
+		fmt.Fprintf(cmd.OutOrStdout(), "%s is the name of a node, so this machine is called %s\n", host, cfg.ID)
+		id, fresh, err = enrolWithin(cmd, cfg, timeout)
 	}
-	ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
-	defer cancel()
-	id, fresh, err := a.Enrol(ctx)
 	switch {
-	case errors.Is(err, context.DeadlineExceeded):
-		return api.Errorf(api.CodeUnavailable, "no node has answered within %s", timeout).
-			WithHint("check this machine's clock, and that it can connect to %v; then repeat the command", cfg.Nodes)
 	case err != nil:
 		return err
 	case fresh:
@@ -150,6 +151,40 @@ func enrolMachine(cmd *cobra.Command, cfg agent.Config, timeout time.Duration) e
 		err = switchOn(service.ConfigFile(), "no-override-holds")
 	}
 	return err
+}
+
+// isNameOfNode reports whether the cluster has refused an ID because a node has it, as on that node's own host.
+func isNameOfNode(err error) bool {
+	return err != nil && api.CodeOf(err) == api.CodeConflict && strings.Contains(err.Error(), "is the name of a node")
+}
+
+// enrolWithin tries to enrol until the timeout. Of the attempts that fail, it shows only the first.
+func enrolWithin(cmd *cobra.Command, cfg agent.Config, timeout time.Duration) (id pki.Identity, fresh bool, err error) {
+	advice := "open the port of " + strings.Join(cfg.Nodes, " or ") + " for this machine; if it is open, check this machine's clock"
+	told := false
+	hideAttempt := func(_ hclog.Level, message string, args ...any) bool {
+		if message != identity.Retrying {
+			return false
+		}
+		if !told {
+			cause := args[slices.Index(args, any(telemetry.KeyError))+1]
+			cli.Warn(cmd, cli.Plain(fmt.Sprintf("no node answers, trying for %s: %v", timeout, cause)), advice)
+		}
+		told = true
+		return true
+	}
+	cfg.Logger = hclog.New(&hclog.LoggerOptions{Output: cmd.ErrOrStderr(), Level: hclog.Warn, DisableTime: true, Exclude: hideAttempt})
+	a, err := agent.New(cfg)
+	if err != nil {
+		return id, false, err
+	}
+	ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
+	defer cancel()
+	id, fresh, err = a.Enrol(ctx)
+	if errors.Is(err, context.DeadlineExceeded) {
+		err = api.Errorf(api.CodeUnavailable, "no node has answered within %s", timeout).WithHint("%s; then repeat the command", advice)
+	}
+	return id, fresh, err
 }
 
 // configuredHostName returns the name that a system takes from a file when it boots, or "" if there is none.
@@ -216,15 +251,4 @@ func adoptAgentConfig(cfg *agent.Config) (bool, error) {
 		}
 	}
 	return true, nil
-}
-
-// startEnrolled starts the agent's service. If the package installed a unit, that unit is kept.
-func startEnrolled(cmd *cobra.Command, o service.Options) error {
-	if _, err := exec.LookPath("systemctl"); err == nil && service.InChroot() {
-		o.Init, o.Offline = "systemd", true
-	} else if _, err := os.Stat("/run/systemd/system"); errors.Is(err, fs.ErrNotExist) {
-		fmt.Fprintf(cmd.OutOrStdout(), "systemd is not running, so the agent was not started\n  next: redflag agent install-service, or in a container: redflag agent --config %s --data-dir %s\n", service.ConfigFile(), service.DefaultDataDir)
-		return nil
-	}
-	return installService(cmd, o)
 }

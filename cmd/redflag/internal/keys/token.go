@@ -3,7 +3,6 @@ package keys
 import (
 	"fmt"
 	"net/http"
-	"net/netip"
 	"net/url"
 	"time"
 
@@ -43,8 +42,9 @@ func newTokenCommand() *cobra.Command {
 }
 
 func newTokenCreate() *cobra.Command {
-	var keys string
-	var quiet, allowReboot bool
+	var keys, release string
+	var quiet bool
+	var how enrolment
 	var ttl time.Duration
 	var req api.CreateTokenRequest
 	cmd := &cobra.Command{
@@ -52,9 +52,12 @@ func newTokenCreate() *cobra.Command {
 		Short: "Create a token that agents or nodes enrol with; it is shown only once",
 		Long: `Create a token that agents or nodes enrol with; it is shown only once.
 
-The token goes to standard output. For agents, standard error has two commands that enrol a
-machine: one for machines with the package, and one that fetches the binary from a node.
-For scripts, --json has both as "lines" that any shell runs, also one without <<<.
+The token goes to standard output. For agents, standard error has the command that enrols a
+machine. For scripts, --json has it as "lines", each without a line break.
+
+A machine without the package fetches the binary from a node, and compares its SHA-256 with
+that of this program. For other architectures, and on macOS and Windows, name the release's
+archives with --release. Otherwise the command warns that it trusts the node.
 
 The token contains the public key of the cluster's CA and, for agents, the hash of the
 operator's root metadata. With these an agent or node verifies the cluster when it
@@ -69,15 +72,22 @@ names, machines can enrol.`,
   redflag token create --kind node`,
 		Args: cli.ExactArgs(),
 		RunE: cli.Connected(func(cmd *cobra.Command, client *api.Client, _ []string) error {
-			if allowReboot && req.Kind != api.TokenAgent {
-				return cli.Usagef("--allow-reboot is for the tokens of agents")
+			if len(how.flags()) > 0 && req.Kind != api.TokenAgent {
+				return cli.Usagef("--allow-reboot and --no-auto-updates are for the tokens of agents")
+			}
+			if release != "" {
+				var err error
+				how.release, err = enrol.ReadRelease(release, cmd.Root().Version)
+				if err != nil {
+					return err
+				}
 			}
 			req.TTL = api.Duration(ttl)
 			token, resp, err := publish.Token(api.WithCorrelation(cmd.Context(), ""), client, req, keys)
 			if err != nil {
 				return err
 			}
-			return printToken(cmd, token, resp, quiet, allowReboot)
+			return printToken(cmd, token, resp, quiet, how)
 		}),
 	}
 	f := cmd.Flags()
@@ -89,59 +99,32 @@ names, machines can enrol.`,
 	f.StringVar(&req.Region, "region", "", "the only region in which members can enrol (default any)")
 	f.StringVar(&req.IDPrefix, "id-prefix", "", "text with which their ids must start (default any)")
 	f.StringVar(&keys, "keys", DefaultDir(), "directory of the signing keys whose root the agents will trust")
-	f.BoolVar(&allowReboot, "allow-reboot", false, "print lines that let RedFlag change the whole system and restart it, as patch sets with a kernel need")
+	f.BoolVar(&how.allowReboot, "allow-reboot", false, "print lines that let RedFlag change the whole system and restart it, as patch sets with a kernel need")
+	f.BoolVar(&how.noAutoUpdates, "no-auto-updates", false, "print lines that let RedFlag patch the machine, and switch off its own automatic updates")
+	f.StringVar(&release, "release", "", "directory with this version's archives for Linux, from which the lines take their SHA-256 (default: this program)")
 	f.BoolVar(&quiet, "quiet", false, "print only the token, without the lines that contain it: for scripts whose errors are logged")
 	cli.AddJSONFlag(cmd)
 	return cmd
 }
 
-// printToken prints a new token. It builds the enrolment lines itself, so that no text from a
-// node is pasted into a root shell.
-func printToken(cmd *cobra.Command, token string, resp api.CreateTokenResponse, quiet, allowReboot bool) error {
-	var flags []string
-	more := "--system to allow patches and scripts, --allow-reboot to allow restarts too,\nor "
-	if allowReboot {
-		flags, more = []string{"--system", "--allow-reboot"}, ""
-	}
+// printToken prints a new token, and for agents the line that enrols them.
+func printToken(cmd *cobra.Command, token string, resp api.CreateTokenResponse, quiet bool, how enrolment) error {
 	if cli.WantsJSON(cmd) {
 		out := map[string]any{"token": token, "id": resp.Token.ID, "expires_at": resp.Token.ExpiresAt}
-		if lines, err := enrol.Lines(token, resp.Contact); err == nil {
-			for _, flag := range flags {
-				lines.Package, lines.Curl = lines.Package+" "+flag, lines.Curl+" "+flag
-			}
+		if lines, err := how.forScripts(cmd, token, resp.Contact); err == nil {
 			out["lines"] = lines
 		}
 		return cli.PrintJSON(cmd.OutOrStdout(), out)
 	}
-	lines, noLines := enrol.Paste(token, resp.Contact, flags...)
 	_, err := fmt.Fprintln(cmd.OutOrStdout(), token)
-	switch out := cmd.ErrOrStderr(); {
-	case quiet || resp.Token.Kind != api.TokenAgent:
-	case noLines != nil:
-		fmt.Fprintln(out, "warning: there is no enrolment line:", cli.Plain(noLines.Error()))
-	default:
-		fmt.Fprintf(out, enrolmentHelp, resp.Contact.Region, lines.Package, lines.Curl, more, resp.Token.Seats, cli.Stamp(resp.Token.ExpiresAt))
-		if addr, err := netip.ParseAddrPort(resp.Contact.Nodes[0]); err == nil && addr.Addr().IsLoopback() {
-			fmt.Fprintf(out, "Other machines cannot reach %s: for them, start the node with --mesh-listen.\n", addr)
-		}
+	if err != nil || quiet || resp.Token.Kind != api.TokenAgent {
+		return err
 	}
-	return err
+	if err := how.print(cmd, cmd.ErrOrStderr(), token, resp); err != nil {
+		cli.PrintWarning(cmd, "there is no enrolment line: "+cli.Plain(err.Error()))
+	}
+	return nil
 }
-
-// enrolmentHelp does not indent the commands: a shell would not find the end of the here-document.
-const enrolmentHelp = `
-To enrol a machine in region %s, paste one of these commands as root, or after sudo, ssh HOST or chroot DIR.
-If it has the package:
-
-%s
-
-If it has only curl, or an older package, or no bash:
-
-%s
-
-To the first line, append %s--id NAME for a name other than the host name.
-Seats: %d. Valid until %s.
-`
 
 func newTokenList() *cobra.Command {
 	cmd := &cobra.Command{

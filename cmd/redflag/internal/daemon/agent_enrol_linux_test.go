@@ -1,0 +1,58 @@
+package daemon
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/agent/packages"
+	"redflag/agent/packages/zypper"
+	"redflag/agent/system"
+)
+
+func layOut(t *testing.T, s *system.System, path, content string) {
+	t.Helper()
+	require.NoError(t, os.MkdirAll(filepath.Dir(s.Path(path)), 0o700))
+	require.NoError(t, os.WriteFile(s.Path(path), []byte(content), 0o700))
+}
+
+func TestEnrolmentSaysWhatTheFilesAllow(t *testing.T) {
+	s := &system.System{Root: t.TempDir()}
+	for _, step := range []struct{ path, content, want string }{
+		{"etc/redflag/agent.yaml", "region: eu", "but not reboot"},
+		{"etc/systemd/system/multi-user.target.wants/redflag-agent.service", "", "may not install"},
+		{"etc/redflag/agent.yaml", "allow-reboot: true", "may not install"},
+		{"etc/systemd/system/redflag-agent.service.d/any.conf", "[Service]\nProtectSystem=no\n", "patches and reboot"},
+	} {
+		layOut(t, s, step.path, step.content)
+		got, err := describePermissions(s)
+		require.NoError(t, err)
+		require.Contains(t, got, step.want)
+	}
+}
+
+func TestSwitchingOffAptIsChecked(t *testing.T) {
+	m := packages.Of(&system.System{Root: t.TempDir()})
+	layOut(t, m.System, "usr/bin/apt-get", "")
+	require.NoError(t, switchOffAutoUpdates(t.Context(), m))
+	require.FileExists(t, m.Path(aptOffFile))
+
+	layOut(t, m.System, "usr/bin/unattended-upgrade", "")
+	layOut(t, m.System, "usr/bin/apt-config", "#!/bin/sh\necho \"DAYS='1'\"")
+	require.ErrorContains(t, switchOffAutoUpdates(t.Context(), m), "still on")
+}
+
+func TestEachUpdateTimerIsSwitchedOff(t *testing.T) {
+	const wants = "etc/systemd/system/timers.target.wants/"
+	s := &system.System{Root: t.TempDir()}
+	m := packages.With(s, zypper.New(s))
+	for _, path := range []string{"usr/bin/zypper", "usr/bin/rpm", wants + "os-update.timer", wants + "transactional-update.timer"} {
+		layOut(t, s, path, "")
+	}
+	layOut(t, s, "usr/bin/systemctl", "#!/bin/sh\nrm "+s.Path(wants)+"/$2")
+	require.Contains(t, describeAutoUpdates(t.Context(), m), "are on")
+	require.NoError(t, switchOffAutoUpdates(t.Context(), m))
+	require.Contains(t, describeAutoUpdates(t.Context(), m), "are off")
+}

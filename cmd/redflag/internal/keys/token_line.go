@@ -1,0 +1,100 @@
+package keys
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"net/netip"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/trust/enrol"
+)
+
+// enrolment has the operator's choices for the line that enrols a machine. The CLI builds that line itself, so that
+// no text from a node is pasted into a root shell.
+type enrolment struct {
+	allowReboot, noAutoUpdates bool
+	release                    enrol.Release // nil for this program
+}
+
+// flags returns the choices as flags of "redflag agent enrol".
+func (e enrolment) flags() (flags []string) {
+	if e.allowReboot {
+		flags = append(flags, "--system", "--allow-reboot")
+	}
+	if e.noAutoUpdates {
+		flags = append(flags, "--no-auto-updates")
+	}
+	return flags
+}
+
+// pinned returns the operator's copy of the node's release, or why there is none. A release that the operator has named
+// counts whatever version the node claims.
+func (e enrolment) pinned(cmd *cobra.Command, at api.EnrolContact) (enrol.Release, error) {
+	if e.release != nil {
+		return e.release, nil
+	}
+	if own := cmd.Root().Version; at.Version != own {
+		return nil, fmt.Errorf("this computer has version %s, and the node %.60s", own, cmp.Or(at.Version, "an earlier one"))
+	}
+	release, err := enrol.OwnRelease()
+	if err == nil && len(release) == 0 {
+		return nil, errors.New("this program is not the one for Linux")
+	}
+	return release, err
+}
+
+func (e enrolment) forScripts(cmd *cobra.Command, token string, at api.EnrolContact) (api.EnrolLines, error) {
+	release, _ := e.pinned(cmd, at) // without one, the line warns when it runs
+	lines, err := enrol.Lines(token, at, release)
+	for _, flag := range e.flags() {
+		lines.Package += " " + flag
+		lines.Curl += " " + flag
+	}
+	return lines, err
+}
+
+// print shows the line, and what an operator agrees to by pasting it.
+func (e enrolment) print(cmd *cobra.Command, out io.Writer, token string, resp api.CreateTokenResponse) error {
+	release, noRelease := e.pinned(cmd, resp.Contact)
+	lines, err := enrol.Paste(token, resp.Contact, release, e.flags()...)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(out, enrolmentHelp, resp.Contact.Region, lines.Curl, e.effects(), resp.Token.Seats, cli.Stamp(resp.Token.ExpiresAt))
+	if addr, err := netip.ParseAddrPort(resp.Contact.Nodes[0]); err == nil && addr.Addr().IsLoopback() {
+		fmt.Fprintf(out, "Other machines cannot reach %s: for them, start the node with --mesh-listen.\n", addr)
+	}
+	if noRelease != nil {
+		cli.Warn(cmd, "a machine without the package trusts the node's binary: "+cli.Plain(noRelease.Error()),
+			"to check it, use the node's version here, and name its archives: redflag token create --release DIR")
+	}
+	return nil
+}
+
+func (e enrolment) effects() string {
+	text := "To let RedFlag patch the machine, append --system to the first line, or --allow-reboot for restarts too."
+	if e.allowReboot {
+		text = "It lets RedFlag patch and restart the machine."
+	} else if e.noAutoUpdates {
+		text = "It lets RedFlag patch the machine. For restarts too, append --allow-reboot to the first line."
+	}
+	if e.noAutoUpdates {
+		text += "\nIt switches off the machine's own automatic updates. To keep them, leave out --no-auto-updates."
+	}
+	return text
+}
+
+// enrolmentHelp does not indent the command: a shell would not find the end of the here-document.
+const enrolmentHelp = `
+To enrol a machine in region %s, type "sudo " there or "ssh HOST sudo " here, and paste all of this:
+
+%s
+
+%s
+Seats: %d. Valid until %s.
+`

@@ -1,0 +1,74 @@
+package enrol
+
+import (
+	"encoding/hex"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+)
+
+// fakeCurl answers with the file in $PATH that has the last name of the URL.
+const fakeCurl = `#!/bin/sh
+to=install.sh
+for arg; do
+  case $before in -o | --output) to=$arg ;; --write-out) printf 200 ;; esac
+  before=$arg
+done
+cat "$PATH/${arg##*/}" >"$to"
+`
+
+func TestLineRunsOnlyTheOperatorsRelease(t *testing.T) {
+	const binary, other = "#!/bin/sh\necho ran $*\n", "#!/bin/sh\necho ran another\n"
+	type files = map[string]string
+	pinned := Release{"arm": sumOf(other), "arm64": sumOf(binary)}
+	script := Script
+	t.Cleanup(func() { Script = script })
+	for name, c := range map[string]struct {
+		release Release
+		changed files
+		says    string
+		runs    bool
+	}{
+		"the same release":     {pinned, nil, "ran agent enrol --system", true},
+		"the package":          {pinned, files{"redflag": binary, "ca": ""}, "ran agent enrol --system", true},
+		"no release":           {nil, nil, "trusts the node", true},
+		"another architecture": {Release{"arm": sumOf(other)}, nil, "for arm64, so it trusts the node", true},
+		"another binary":       {pinned, files{"linux-arm64": other, "sha256": hex.EncodeToString(sumOf(other))}, "differs from your copy", false},
+		"a wrong hash":         {pinned, files{"linux-arm64": other}, "damaged", false},
+		"another script":       {pinned, files{"install.sh": other}, "another release", false},
+		"a closed port":        {pinned, files{"curl": "#!/bin/sh\nexit 7"}, "open that port", false},
+	} {
+		dir := t.TempDir()
+		Script = strings.ReplaceAll(script, "/usr/local/bin", dir)
+		all := files{
+			"ca": "CA", "install.sh": Script, "linux-arm64": binary, "sha256": hex.EncodeToString(sumOf(binary)), "curl": fakeCurl,
+			"id": "#!/bin/sh\necho 0", "uname": "#!/bin/sh\ntest $1 = -s && echo Linux || echo aarch64",
+		}
+		maps.Copy(all, c.changed)
+		for file, content := range all {
+			require.NoError(t, os.WriteFile(filepath.Join(dir, file), []byte(content), 0o700))
+		}
+		for program := range strings.FieldsSeq("sh mktemp sha256sum cat grep mkdir chmod sync mv rm rmdir") {
+			path, err := exec.LookPath(program)
+			require.NoError(t, err)
+			require.NoError(t, os.Symlink(path, filepath.Join(dir, program)))
+		}
+		steps := strings.Join(fetch(api.EnrolContact{Nodes: []string{"node.invalid:7420"}, Certificate: "CA"}, c.release), "\n")
+		require.NotContains(t, steps, "'", "Lines puts the steps in single quotes")
+		shell := exec.CommandContext(t.Context(), "sh", "-c", fmt.Sprintf(download, "--system", "SECRET", steps))
+		shell.Env = []string{"PATH=" + dir, "TMPDIR=" + dir}
+		out, err := shell.CombinedOutput()
+		require.Contains(t, string(out), c.says, name)
+		require.Equal(t, c.runs, err == nil, name)
+		require.Equal(t, c.runs, strings.Contains(string(out), "ran "), name)
+		require.Equal(t, strings.Contains(c.says, "trusts"), strings.Contains(string(out), "warning"), name)
+	}
+}
