@@ -42,6 +42,9 @@ func (p *policyStep) ask(ctx context.Context, s *setup) error {
 	if len(current) == 0 || s.cmd.Flags().Changed("soak") {
 		p.values["soak"] = api.Duration(p.soak).String()
 	}
+	if s.stage.local {
+		keys.WarnOnNodeHost(s.cmd)
+	}
 	p.keys, err = keys.Ceremony(s.cmd)
 	if err != nil {
 		return err
