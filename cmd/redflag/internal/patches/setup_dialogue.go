@@ -123,7 +123,7 @@ func isOneOf(answer string, words ...string) bool {
 
 // itemsOf splits an answer that is a list.
 func itemsOf(answer string) []string {
-	if isOneOf(answer, none, "no", "n") {
+	if isOneOf(answer, "", none, "no", "n") {
 		return nil
 	}
 	return splitLists([]string{answer})
