@@ -210,7 +210,7 @@ type PatchDraft struct {
 	Blind []string `json:"blind,omitempty"`
 	// NoSafetyNet lists some of the online machines for each reason in their Readiness.NoSafetyNet.
 	NoSafetyNet map[string][]string `json:"no_safety_net,omitempty"`
-	// MayNotPatch lists the online machines that lack the permission to install packages. They are in none of Groups.
+	// MayNotPatch lists the machines that lack the permission to install packages. They are in none of Groups.
 	MayNotPatch []string `json:"may_not_patch,omitempty"`
 	// Superseded lists updates that the package sources no longer have: newer ones have
 	// replaced them since the machines were scanned.

@@ -185,5 +185,8 @@ func TestNodeKnowsWhichMachinesMayNotPatch(t *testing.T) {
 	for id, mayNot := range map[string]bool{"a1": false, "a2": true, "other": true} {
 		r.member(id).poll(api.PollRequest{Readiness: &api.Readiness{MayNotPatch: mayNot}})
 	}
+	offline := *r.node.presence.Last("a2")
+	offline.LastPoll = offline.LastPoll.AddDate(0, 0, -3)
+	r.node.presence.Put(&offline)
 	require.Equal(t, []string{"a2"}, r.node.presence.MayNotPatch(t.Context(), api.Selector{Agents: []string{"a1", "a2"}}))
 }

@@ -11,9 +11,17 @@ import (
 
 const pathMayNotPatch = "/v1/mesh/may-not-patch"
 
+// maxConfirmed is the number of agents whose last polls MayNotPatch fetches from all nodes.
+const maxConfirmed = 1000
+
+func mayNotPatch(p *api.Presence) bool {
+	return p != nil && p.Readiness != nil && p.Readiness.MayNotPatch
+}
+
 func (g *Registry) mayNotPatchHere(selector api.Selector) (agents []string) {
-	g.EachOnline(selector, func(a *api.Agent, p *api.Presence) {
-		if p.Readiness != nil && p.Readiness.MayNotPatch {
+	polled := g.Here()
+	g.replica.State().EachAgent(func(a *api.Agent) {
+		if mayNotPatch(polled[a.ID]) && a.RevokedAt.IsZero() && selector.Matches(a) {
 			agents = append(agents, a.ID)
 		}
 	})
@@ -25,7 +33,7 @@ func (g *Registry) MeshMayNotPatch(_ *http.Request, selector api.Selector) (any,
 	return g.mayNotPatchHere(selector), nil
 }
 
-// MayNotPatch returns the selected online agents that lack the permission to install packages, sorted.
+// MayNotPatch returns the selected agents that lacked the permission to install packages at their last poll, sorted.
 // Nodes up to 1.0.0 do not answer.
 func (g *Registry) MayNotPatch(ctx context.Context, selector api.Selector) []string {
 	all := g.mayNotPatchHere(selector)
@@ -33,5 +41,8 @@ func (g *Registry) MayNotPatch(ctx context.Context, selector api.Selector) []str
 		all = append(all, a.Value...)
 	}
 	slices.Sort(all)
-	return slices.Compact(all)
+	all = slices.Compact(all)
+	// An agent may have got the permission since, and poll another node.
+	newest := g.Everywhere(ctx, Query{Agents: all[:min(len(all), maxConfirmed)]})
+	return slices.DeleteFunc(all, func(id string) bool { return newest[id] != nil && !mayNotPatch(newest[id]) })
 }

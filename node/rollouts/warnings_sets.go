@@ -3,6 +3,7 @@ package rollouts
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/RoaringBitmap/roaring/v2"
 
@@ -26,7 +27,7 @@ func (ro *Rollouts) membersOf(ctx context.Context, e *state.CreateRollout) (memb
 		warnings = append(warnings, fmt.Sprintf("the set is for other releases than that of %s, so the rollout leaves out these; "+
 			"to update them, approve another set: redflag patches approve", ro.machines(foreign)))
 	}
-	if ids := ro.presence.MayNotPatch(ctx, e.Selector); len(ids) > 0 {
+	if ids := ro.mayNotPatch(ctx, e.Selector, members); len(ids) > 0 {
 		warnings = append(warnings, fmt.Sprintf("%s (%s) may not change the system, so the install fails there; %s",
 			counted(len(ids), "machine"), text.Some(ids, len(ids), namedMachines), waits.AllowPatching))
 	}
@@ -50,3 +51,17 @@ func (ro *Rollouts) membersOf(ctx context.Context, e *state.CreateRollout) (memb
 }
 
 func whyBlocked(b *api.PatchBlock) string { return "rollout " + b.Rollout + " " + b.Cause.Words() }
+
+// mayNotPatch returns the members that lack the permission to install packages.
+func (ro *Rollouts) mayNotPatch(ctx context.Context, selector api.Selector, members *roaring.Bitmap) (ids []string) {
+	selected := ro.presence.MayNotPatch(ctx, selector)
+	if len(selected) == 0 {
+		return nil
+	}
+	for _, agent := range ro.replica.State().AgentsOf(members) {
+		if _, found := slices.BinarySearch(selected, agent.ID); found {
+			ids = append(ids, agent.ID)
+		}
+	}
+	return ids
+}

@@ -13,7 +13,6 @@ function conditions(r: Readiness): string[] {
   return Object.entries({
     'may not patch': r.may_not_patch,
     degraded: (r.degraded ?? '') !== '',
-    'may not patch': r.may_not_patch,
     'low disk': r.disk_free !== undefined && r.disk_total !== undefined && r.disk_free < r.disk_total / 20,
     'window closed': r.window_open === false,
     'on battery': r.on_battery,
