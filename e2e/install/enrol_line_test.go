@@ -121,7 +121,7 @@ func TestEnrolmentLineRefusesAnotherServer(t *testing.T) {
 		middle.TLS = &tls.Config{Certificates: []tls.Certificate{certificate}}
 		middle.Config.ErrorLog = log.New(io.Discard, "", 0)
 		middle.StartTLS()
-		line := strings.Replace(enrolLines(m).Curl, "command -v redflag", "false", 1) // this computer may have the package
+		line := strings.Replace(enrolLines(m).Curl, "redflag agent enrol --help", "false", 1) // this computer may have the package
 		cmd := exec.CommandContext(t.Context(), "sh", "-c", strings.ReplaceAll(line, m.First.Runtime.Mesh, middle.Listener.Addr().String()))
 		cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "TMPDIR=" + t.TempDir(), "CURL_CA_BUNDLE=" + otherCA}
 		out, err := cmd.CombinedOutput()

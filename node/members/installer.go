@@ -49,8 +49,8 @@ func (m *Members) addLines(resp *api.CreateTokenResponse) {
 	}
 	token := pki.RegistrationToken{ID: resp.Token.ID, Secret: resp.Secret, CA: resp.Authority, RootHash: hex.EncodeToString(resp.RootHash)}
 	resp.Contact = at
-	resp.Paste, _ = enrol.Paste(token.Encode(), at, nil) // there are no lines until the cluster has a root
-	resp.Lines, _ = enrol.Lines(token.Encode(), at, nil)
+	resp.Paste, _ = enrol.Paste(token.Encode(), at) // there are no lines until the cluster has a root
+	resp.Lines, _ = enrol.Lines(token.Encode(), at)
 }
 
 // authority returns the certificate of the signing CA, in PEM.

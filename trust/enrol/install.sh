@@ -61,7 +61,10 @@ compare() {
 download() {
   from=binaries/linux-$(architecture)
   status=$(get "$from/sha256" --silent --show-error --output answer --write-out '%{http_code}')
-  test "$status" = 200 || fail "$(field message)" "$(field hint)"
+  if test "$status" != 200; then
+    hint=$(field hint)
+    fail "$(field message)" "${hint:-get a new line: redflag token create}"
+  fi
   sum=$(cat answer)
   compare
   new=$binary.$sum.part
@@ -94,6 +97,12 @@ if installed=$(command -v redflag || command -v $binary); then
   binary=$installed
   "$binary" agent enrol --help | grep -q 'agent enrol ' ||
     fail "$binary is an earlier version" "upgrade or remove it, and paste the line again"
+  case " $* " in
+    *" --no-auto-updates "*)
+      "$binary" agent enrol --help | grep -q no-auto-updates ||
+        fail "$binary is too old for --no-auto-updates" "upgrade it, or leave that flag out of the line"
+      ;;
+  esac
 else
   download
 fi

@@ -38,7 +38,11 @@ func TestLineRunsOnlyTheOperatorsRelease(t *testing.T) {
 		runs    bool
 	}{
 		"the same release":     {pinned, nil, "ran agent enrol --system", true},
-		"the package":          {pinned, files{"redflag": binary, "ca": ""}, "ran agent enrol --system", true},
+		"the package":          {pinned, files{"redflag": binary + "echo no-auto-updates", "ca": ""}, "ran agent enrol --system", true},
+		"an older package":     {pinned, files{"redflag": binary}, "too old for", false},
+		"no curl":              {pinned, files{"curl": "", "new": fakeCurl, "dnf": "#!/bin/sh\ncat; mv $PATH/new $PATH/curl"}, "ran agent", true},
+		"no source for curl":   {pinned, files{"curl": "", "apt-get": "#!/bin/sh\nexit 100"}, "install curl", false},
+		"another CA":           {pinned, files{"ca": "new"}, "get a new line", false},
 		"no release":           {nil, nil, "trusts the node", true},
 		"another architecture": {Release{"arm": sumOf(other)}, nil, "for arm64, so it trusts the node", true},
 		"another binary":       {pinned, files{"linux-arm64": other, "sha256": hex.EncodeToString(sumOf(other))}, "differs from your copy", false},
@@ -53,6 +57,7 @@ func TestLineRunsOnlyTheOperatorsRelease(t *testing.T) {
 			"id": "#!/bin/sh\necho 0", "uname": "#!/bin/sh\ntest $1 = -s && echo Linux || echo aarch64",
 		}
 		maps.Copy(all, c.changed)
+		maps.DeleteFunc(all, func(_, content string) bool { return content == "" })
 		for file, content := range all {
 			require.NoError(t, os.WriteFile(filepath.Join(dir, file), []byte(content), 0o700))
 		}
@@ -63,7 +68,7 @@ func TestLineRunsOnlyTheOperatorsRelease(t *testing.T) {
 		}
 		steps := strings.Join(fetch(api.EnrolContact{Nodes: []string{"node.invalid:7420"}, Certificate: "CA"}, c.release), "\n")
 		require.NotContains(t, steps, "'", "Lines puts the steps in single quotes")
-		shell := exec.CommandContext(t.Context(), "sh", "-c", fmt.Sprintf(download, "--system", "SECRET", steps))
+		shell := exec.CommandContext(t.Context(), "sh", "-c", fmt.Sprintf(download, "--system --no-auto-updates", "SECRET", steps))
 		shell.Env = []string{"PATH=" + dir, "TMPDIR=" + dir}
 		out, err := shell.CombinedOutput()
 		require.Contains(t, string(out), c.says, name)

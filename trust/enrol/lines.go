@@ -26,26 +26,29 @@ const installed = `redflag agent enrol %s --token - <<'END'
 %s
 END`
 
-// download uses the machine's own binary if it has one, and otherwise runs the steps of fetch.
+// download uses the machine's own binary if that knows the newest flag, and otherwise runs the steps of fetch.
 const download = `sh -es -- %s <<'END'
 export REDFLAG_TOKEN=%s
-command -v redflag >/dev/null && exec redflag agent enrol "$@"
+redflag agent enrol --help 2>/dev/null | grep -q no-auto-updates && exec redflag agent enrol "$@"
 %s
 END`
 
-// fetch returns shell commands without single quotes. They get the CA's certificate from the first node that answers,
-// compare its hash, and trust nothing else from then on: --capath replaces the system's CAs. The token is sent only after
-// this check. The node may run an earlier version, so the last command must call Script as all versions expect.
+// fetch returns shell commands without single quotes. They install curl if it is missing, get the CA's certificate from
+// the first node that answers, compare its hash, and trust nothing else from then on: --capath replaces the system's CAs.
+// The token is sent only after this check. The node may run an earlier version, so the last command must call Script as
+// all versions expect.
 //
 // Script checks the binary, but comes from the node too. So a release pins both.
 func fetch(at api.EnrolContact, release Release) []string {
 	const run = `sh install.sh $node "$@"`
 	steps := []string{
-		`cd "$(mktemp -d)"; stop() { echo "redflag: $1" >&2; exit 1; }`,
-		`command -v curl >/dev/null || stop "install curl, and paste the line again"`,
+		`cd "$(mktemp -d)"; stop() { echo "redflag: $1" >&2; exit 1; }; has() { command -v $1 >/dev/null; }`,
+		`try() { has curl || ! has $1 || DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 "$@" </dev/null || true; }`,
+		`try apt-get -q update; try apt-get install -qy --no-remove curl; try dnf install -y curl; try zypper -n install curl`,
+		`has curl || stop "install curl, and repeat the line"`,
 		fmt.Sprintf(`for node in %s; do curl -fsSk -m 30 -o ca https://$node/v1/enrol/ca && break; done`, strings.Join(at.Nodes, " ")),
-		`test -s ca || stop "cannot reach $node: open that port, and paste the line again"`,
-		fmt.Sprintf(`echo "%x  ca" | sha256sum -c`, sha256.Sum256([]byte(at.Certificate))),
+		`test -s ca || stop "cannot reach $node: open that port, and repeat the line"`,
+		fmt.Sprintf(`echo "%x  ca" | sha256sum -c || stop "another CA: get a new line"`, sha256.Sum256([]byte(at.Certificate))),
 		`curl -fsSO --cacert ca --capath . --connect-to ::$node https://` + pki.NodeServerName + `/v1/enrol/install.sh`,
 	}
 	if len(release) == 0 {
@@ -65,15 +68,20 @@ var address = regexp.MustCompile(`^(\w[\w.-]*|\[[0-9A-Fa-f:.]+\]):\d+$`)
 //
 // Each is one simple command with the token on its standard input. So it means the same after sudo, ssh HOST and
 // chroot DIR, and neither ps nor the log of sudo shows the token.
-func Paste(token string, at api.EnrolContact, release Release, more ...string) (api.EnrolLines, error) {
+func (r Release) Paste(token string, at api.EnrolContact, more ...string) (api.EnrolLines, error) {
 	if err := check(token, at); err != nil {
 		return api.EnrolLines{}, err
 	}
 	flags := strings.Join(append([]string{flagsOf(at)}, more...), " ")
 	return api.EnrolLines{
 		Package: fmt.Sprintf(installed, flags, token),
-		Curl:    fmt.Sprintf(download, flags, token, strings.Join(fetch(at, release), "\n")),
+		Curl:    fmt.Sprintf(download, flags, token, strings.Join(fetch(at, r), "\n")),
 	}, nil
+}
+
+// Paste is [Release.Paste] for commands that trust the node's binary.
+func Paste(token string, at api.EnrolContact, more ...string) (api.EnrolLines, error) {
+	return Release{}.Paste(token, at, more...)
 }
 
 // flagsOf returns the flags of "redflag agent enrol" that say where to enrol.

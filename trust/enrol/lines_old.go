@@ -18,13 +18,18 @@ const withToken = `sh -c 'id -u; export -p' | REDFLAG_TOKEN=%s sh -ec '` +
 // Lines returns the commands for scripts, which read them from JSON. Unlike those of Paste, each is one line that
 // any shell runs, with any version of the package, and takes more flags at its end. They are pipelines, so ssh and
 // chroot need a whole line as the argument of a shell.
-func Lines(token string, at api.EnrolContact, release Release) (api.EnrolLines, error) {
+func (r Release) Lines(token string, at api.EnrolContact) (api.EnrolLines, error) {
 	if err := check(token, at); err != nil {
 		return api.EnrolLines{}, err
 	}
-	script := strings.Join(fetch(at, release), "; ")
+	script := strings.Join(fetch(at, r), "; ")
 	return api.EnrolLines{
 		Package: fmt.Sprintf(withToken, token, `"$@"`, "redflag agent enrol "+flagsOf(at)),
 		Curl:    fmt.Sprintf(withToken, token, script, flagsOf(at)),
 	}, nil
+}
+
+// Lines is [Release.Lines] for commands that trust the node's binary.
+func Lines(token string, at api.EnrolContact) (api.EnrolLines, error) {
+	return Release{}.Lines(token, at)
 }

@@ -21,10 +21,10 @@ func TestLinesHaveOnlyCheckedText(t *testing.T) {
 	require.NoError(t, err)
 	token := pki.RegistrationToken{ID: "t-1", Secret: "S", CA: ca.PublicKey(), RootHash: strings.Repeat("0", 64)}.Encode()
 	good := api.EnrolContact{Region: "eu", Nodes: []string{"eu1.example.org:7420", "[::1]:7420"}, Certificate: string(ca.CertificatePEM())}
-	lines, err := Lines(token, good, nil)
+	lines, err := Lines(token, good)
 	require.NoError(t, err)
 	require.Contains(t, lines.Package, " redflag agent enrol --node 'eu1.example.org:7420,[::1]:7420' --region eu")
-	lines, err = Paste(token, good, nil, "--system")
+	lines, err = Paste(token, good, "--system")
 	require.NoError(t, err)
 	require.Equal(t, "redflag agent enrol --node 'eu1.example.org:7420,[::1]:7420' --region eu --system --token - <<'END'\n"+token+"\nEND", lines.Package)
 
@@ -37,12 +37,12 @@ func TestLinesHaveOnlyCheckedText(t *testing.T) {
 	} {
 		bad := good
 		change(&bad)
-		_, err := Lines(token, bad, nil)
+		_, err := Lines(token, bad)
 		require.Error(t, err, name)
-		_, err = Paste(token, bad, nil)
+		_, err = Paste(token, bad)
 		require.Error(t, err, name)
 	}
-	_, err = Lines(strings.Replace(token, ".S.", ".S;id.", 1), good, nil)
+	_, err = Lines(strings.Replace(token, ".S.", ".S;id.", 1), good)
 	require.Error(t, err)
 }
 

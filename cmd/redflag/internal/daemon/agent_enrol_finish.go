@@ -14,6 +14,7 @@ import (
 	"redflag/agent/packages"
 	"redflag/agent/service"
 	"redflag/agent/system"
+	"redflag/cmd/redflag/internal/cli"
 	"redflag/internal/configfile"
 	"redflag/internal/textfile"
 )
@@ -30,6 +31,9 @@ func finishEnrolment(cmd *cobra.Command, o service.Options, noAutoUpdates bool) 
 	}
 	result, err := startEnrolled(cmd, machine.System, o)
 	if err != nil {
+		if noAutoUpdates && stillOn == nil {
+			cli.Warn(cmd, "this machine gets no updates now: its own are off, and the agent has not started", "correct the error, and repeat the line")
+		}
 		return errors.Join(err, stillOn)
 	}
 	may, err := describePermissions(machine.System)

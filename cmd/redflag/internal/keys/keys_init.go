@@ -116,7 +116,7 @@ func inviteMachines(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	if err := printToken(cmd, token, resp, false, enrolment{allowReboot: true, noAutoUpdates: true}); err != nil {
+	if err := printToken(cmd, token, resp, false, enrolment{allowReboot: true, noAutoUpdates: true, file: defaultLineFile()}); err != nil {
 		return err
 	}
 	return cli.Printf(cmd, "  next, when the machines have enrolled: redflag patches setup\n")

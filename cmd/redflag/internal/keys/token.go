@@ -11,7 +11,6 @@ import (
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/publish"
-	"redflag/trust/enrol"
 	"redflag/trust/pki"
 )
 
@@ -72,12 +71,13 @@ names, machines can enrol.`,
   redflag token create --kind node`,
 		Args: cli.ExactArgs(),
 		RunE: cli.Connected(func(cmd *cobra.Command, client *api.Client, _ []string) error {
-			if len(how.flags()) > 0 && req.Kind != api.TokenAgent {
-				return cli.Usagef("--allow-reboot and --no-auto-updates are for the tokens of agents")
+			shapesLine := len(how.flags()) > 0 || how.file != "" || release != ""
+			if shapesLine && req.Kind != api.TokenAgent {
+				return cli.Usagef("--allow-reboot, --no-auto-updates, --out and --release are for the tokens of agents")
 			}
 			if release != "" {
 				var err error
-				how.release, err = enrol.ReadRelease(release, cmd.Root().Version)
+				how.release, err = namedRelease(cmd, release)
 				if err != nil {
 					return err
 				}
@@ -101,7 +101,8 @@ names, machines can enrol.`,
 	f.StringVar(&keys, "keys", DefaultDir(), "directory of the signing keys whose root the agents will trust")
 	f.BoolVar(&how.allowReboot, "allow-reboot", false, "print lines that let RedFlag change the whole system and restart it, as patch sets with a kernel need")
 	f.BoolVar(&how.noAutoUpdates, "no-auto-updates", false, "print lines that let RedFlag patch the machine, and switch off its own automatic updates")
-	f.StringVar(&release, "release", "", "directory with this version's archives for Linux, from which the lines take their SHA-256 (default: this program)")
+	f.StringVar(&release, "release", "", "directory with this version's archives for Linux, from which the lines take their SHA-256, or none to trust the node (default: this program)")
+	f.StringVar(&how.file, "out", "", "also save the line in this private file, for: ssh HOST sudo sh < FILE")
 	f.BoolVar(&quiet, "quiet", false, "print only the token, without the lines that contain it: for scripts whose errors are logged")
 	cli.AddJSONFlag(cmd)
 	return cmd
@@ -109,6 +110,11 @@ names, machines can enrol.`,
 
 // printToken prints a new token, and for agents the line that enrols them.
 func printToken(cmd *cobra.Command, token string, resp api.CreateTokenResponse, quiet bool, how enrolment) error {
+	if how.file != "" {
+		if err := how.save(cmd, token, resp); err != nil {
+			return fmt.Errorf("save the enrolment line: %w", err)
+		}
+	}
 	if cli.WantsJSON(cmd) {
 		out := map[string]any{"token": token, "id": resp.Token.ID, "expires_at": resp.Token.ExpiresAt}
 		if lines, err := how.forScripts(cmd, token, resp.Contact); err == nil {

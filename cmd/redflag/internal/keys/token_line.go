@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -18,7 +19,19 @@ import (
 // no text from a node is pasted into a root shell.
 type enrolment struct {
 	allowReboot, noAutoUpdates bool
-	release                    enrol.Release // nil for this program
+	release                    enrol.Release // nil for this program, empty for none
+	file                       string        // where the line is saved, if anywhere
+}
+
+// longLived is the lifetime from which a line is likely to see an upgrade of the nodes.
+const longLived = 7 * 24 * time.Hour
+
+// namedRelease reads the value of --release.
+func namedRelease(cmd *cobra.Command, dir string) (enrol.Release, error) {
+	if dir == "none" {
+		return enrol.Release{}, nil
+	}
+	return enrol.ReadRelease(dir, cmd.Root().Version)
 }
 
 // flags returns the choices as flags of "redflag agent enrol".
@@ -50,7 +63,7 @@ func (e enrolment) pinned(cmd *cobra.Command, at api.EnrolContact) (enrol.Releas
 
 func (e enrolment) forScripts(cmd *cobra.Command, token string, at api.EnrolContact) (api.EnrolLines, error) {
 	release, _ := e.pinned(cmd, at) // without one, the line warns when it runs
-	lines, err := enrol.Lines(token, at, release)
+	lines, err := release.Lines(token, at)
 	for _, flag := range e.flags() {
 		lines.Package += " " + flag
 		lines.Curl += " " + flag
@@ -61,11 +74,18 @@ func (e enrolment) forScripts(cmd *cobra.Command, token string, at api.EnrolCont
 // print shows the line, and what an operator agrees to by pasting it.
 func (e enrolment) print(cmd *cobra.Command, out io.Writer, token string, resp api.CreateTokenResponse) error {
 	release, noRelease := e.pinned(cmd, resp.Contact)
-	lines, err := enrol.Paste(token, resp.Contact, release, e.flags()...)
+	lines, err := release.Paste(token, resp.Contact, e.flags()...)
 	if err != nil {
 		return err
 	}
 	fmt.Fprintf(out, enrolmentHelp, resp.Contact.Region, lines.Curl, e.effects(), resp.Token.Seats, cli.Stamp(resp.Token.ExpiresAt))
+	if e.file != "" {
+		fmt.Fprint(out, describeLineFile(e.file))
+	}
+	if len(release) > 0 && time.Until(resp.Token.ExpiresAt) > longLived {
+		cli.Warn(cmd, "once the nodes are upgraded, this line fails on machines without the package",
+			"create a new line after each upgrade, or one that trusts the node with --release none")
+	}
 	if addr, err := netip.ParseAddrPort(resp.Contact.Nodes[0]); err == nil && addr.Addr().IsLoopback() {
 		fmt.Fprintf(out, "Other machines cannot reach %s: for them, start the node with --mesh-listen.\n", addr)
 	}
@@ -91,7 +111,7 @@ func (e enrolment) effects() string {
 
 // enrolmentHelp does not indent the command: a shell would not find the end of the here-document.
 const enrolmentHelp = `
-To enrol a machine in region %s, type "sudo " there or "ssh HOST sudo " here, and paste all of this:
+To enrol a machine in region %s, type "sudo " there, and paste all of this. It installs curl if it needs it.
 
 %s
 
