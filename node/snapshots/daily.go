@@ -65,6 +65,10 @@ func (sn *Snapshots) recordDaily(r *http.Request) (any, error) {
 		}
 	}
 	founder, _ := sn.replica.State().Operator(api.Founder)
+	// Only here, because scripts for a node that was set up by hand read the API's address and CA from this file.
+	if err := removeReplacedKey(sn.replica.Path("operator.json"), cluster.ID, founder.PublicKey, founder.CreatedAt); err != nil {
+		return nil, err
+	}
 	_, hasRoot := sn.replica.State().TrustVersions()["root"]
 	return Stage{Cluster: cluster.ID, HasRoot: hasRoot, FirstKey: state.HasFirstKey(&founder.Operator)}, nil
 }

@@ -85,5 +85,6 @@ func TestFromTheNodesLineToTheFirstBackup(t *testing.T) {
 	require.NoError(t, err)
 	require.Empty(t, line, "the node's own key no longer works")
 	require.NoError(t, backUp(time.Minute))
+	require.NoFileExists(t, filepath.Join(n.Dir, "operator.json"))
 	require.FileExists(t, filepath.Join(dir, n.Operator.Key.Cluster+".backup"))
 }
