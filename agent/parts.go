@@ -247,6 +247,19 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	return nil
 }
 
+// ReadStatus asks the agent of dataDir, or reads its journal if it is stopped.
+func ReadStatus(ctx context.Context, dataDir string) (*status.Status, error) {
+	s, errAgent := status.Read(ctx, dataDir)
+	if errAgent == nil {
+		return s, nil
+	}
+	s, errJournal := poll.StoppedStatus(filepath.Join(dataDir, fileJournal))
+	if errJournal != nil {
+		return nil, fmt.Errorf("%w; read its journal: %w", errAgent, errJournal)
+	}
+	return s, nil
+}
+
 // serveStatus answers redflag agent status. The agent goes on without that.
 func (a *Agent) serveStatus(ctx context.Context, poller *poll.Poller) error {
 	if err := status.Serve(ctx, a.cfg.Sockets, a.cfg.DataDir, poller.Status); err != nil {

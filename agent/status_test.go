@@ -30,6 +30,8 @@ func TestStatusWithoutALink(t *testing.T) {
 	require.Equal(t, api.StateSucceeded, s.LastChange.State)
 
 	stop()
-	_, err := status.Read(t.Context(), cfg.DataDir)
-	require.Error(t, err)
+	s, err := ReadStatus(t.Context(), cfg.DataDir)
+	require.NoError(t, err)
+	require.True(t, s.Stopped)
+	require.Equal(t, "install app 1.0", s.LastChange.What)
 }

@@ -134,3 +134,20 @@ func readAll(tx *bolt.Tx) error {
 	}
 	return walkOutbox(tx, func([]byte, api.Report) error { return nil })
 }
+
+// Inspect lets read look at the journal of a stopped agent. It changes no file, and fails while the agent runs.
+func Inspect(path string, read func(*Journal)) (err error) {
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("%w: %v", errCorrupt, p)
+		}
+	}()
+	db, err := bolt.Open(path, 0o600, &bolt.Options{Timeout: 100 * time.Millisecond, ReadOnly: true})
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	read(&Journal{db: db})
+	return nil
+}

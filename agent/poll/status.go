@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"redflag/agent/journal"
 	"redflag/agent/status"
 	"redflag/api"
 	"redflag/internal/waits"
@@ -31,14 +32,31 @@ func (p *Poller) Status() status.Status {
 	s.Contact = p.contact
 	p.mu.Unlock()
 	s.Closed = p.closed(time.Now())
+	details := map[string]string{}
+	_, progress := p.Executor.Activity()
+	for _, step := range progress {
+		details[step.CommandID] = cmp.Or(step.Waiting, string(step.Phase))
+	}
+	addJournal(&s, p.journal, details)
+	return s
+}
+
+// StoppedStatus returns what the journal of a stopped agent says.
+func StoppedStatus(journalFile string) (*status.Status, error) {
+	s := &status.Status{Stopped: true}
+	err := journal.Inspect(journalFile, func(j *journal.Journal) { addJournal(s, j, nil) })
+	return s, err
+}
+
+// addJournal adds what j knows to s. details says, by ID, what the unfinished commands are doing.
+func addJournal(s *status.Status, j *journal.Journal, details map[string]string) {
 	var errScan, errCommands, errChange error
-	s.Scan, errScan = p.journal.ScanSummary()
-	s.Commands, errCommands = p.unfinished()
-	s.LastChange, errChange = p.lastChange()
+	s.Scan, errScan = j.ScanSummary()
+	s.Commands, errCommands = unfinished(j, details)
+	s.LastChange, errChange = lastChange(j)
 	if err := errors.Join(errScan, errCommands, errChange); err != nil {
 		s.Error = err.Error()
 	}
-	return s
 }
 
 // closed returns why no install may begin, or nil.
@@ -53,18 +71,13 @@ func (p *Poller) closed(now time.Time) *api.Wait {
 	return &wait
 }
 
-func (p *Poller) unfinished() (all []status.Command, err error) {
-	held, err := p.journal.Held()
+func unfinished(j *journal.Journal, details map[string]string) (all []status.Command, err error) {
+	held, err := j.Held()
 	if err != nil {
 		return nil, err
 	}
-	details := map[string]string{}
-	_, progress := p.Executor.Activity()
-	for _, step := range progress {
-		details[step.CommandID] = cmp.Or(step.Waiting, string(step.Phase))
-	}
 	for _, id := range held {
-		e, err := p.journal.Get(id)
+		e, err := j.Get(id)
 		if err != nil {
 			return all, err
 		}
@@ -75,8 +88,8 @@ func (p *Poller) unfinished() (all []status.Command, err error) {
 	return all, nil
 }
 
-func (p *Poller) lastChange() (*status.Command, error) {
-	e, err := p.journal.LastChange()
+func lastChange(j *journal.Journal) (*status.Command, error) {
+	e, err := j.LastChange()
 	if e == nil {
 		return nil, err
 	}

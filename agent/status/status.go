@@ -24,8 +24,10 @@ const (
 	maxAnswer  = 1 << 20
 )
 
-// Status is what a running agent knows.
+// Status is what an agent knows.
 type Status struct {
+	// Stopped says that the agent does not run. Only Scan, Commands, LastChange and Error are then known.
+	Stopped   bool           `json:"stopped,omitempty"`
 	Agent     string         `json:"agent"`
 	Region    string         `json:"region"`
 	Version   string         `json:"version"`

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"redflag/agent"
 	"redflag/agent/poll"
 	"redflag/agent/service"
 	"redflag/agent/status"
@@ -27,13 +28,14 @@ func newAgentStatus() *cobra.Command {
 		Long: `Show whether all is well on this machine, also without a link.
 
 The running agent says when a node has last answered, how many security updates are missing,
-when the machine may change, and what it is doing. No credential is needed.
+when the machine may change, and what it is doing. No credential is needed. If the agent is stopped,
+the command says so, and shows what it last knew.
 
-The exit code is 0 whenever the agent has answered. Scripts read "problems" of --json.`,
+The exit code is 0 whenever there is a status to show. Scripts read "problems" of --json.`,
 		Example: "  sudo redflag agent status",
 		Args:    cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			s, err := status.Read(cmd.Context(), dataDir)
+			s, err := agent.ReadStatus(cmd.Context(), dataDir)
 			if err != nil {
 				return explainNoStatus(dataDir, err)
 			}
@@ -63,7 +65,7 @@ func explainNoStatus(dataDir string, err error) error {
 	case durable.ReadOnly(dataDir):
 		return api.Errorf(api.CodeUnavailable, "%s", poll.ReadOnly)
 	}
-	return api.Errorf(api.CodeUnavailable, "the agent is stopped, not yet enrolled, or of an earlier version: %v", err).
+	return api.Errorf(api.CodeUnavailable, "the agent does not answer; it may be starting, not yet enrolled, or of an earlier version: %v", err).
 		WithHint("look at its service: systemctl status %s", service.Name)
 }
 
@@ -75,6 +77,11 @@ func machineProblems(s *status.Status, now time.Time) []cli.Problem {
 	const checkDisk = "check the disk of this machine"
 	if s.Error != "" {
 		add("the agent cannot read its journal: "+s.Error, checkDisk)
+	}
+	if s.Stopped {
+		add("the agent is not running, so this machine gets no updates",
+			"sudo systemctl start "+service.Name+"; if it stops again, read why: sudo journalctl -u "+service.Name)
+		return problems
 	}
 	ready := cmp.Or(s.Readiness, &api.Readiness{})
 	if trouble := cmp.Or(ready.Degraded, ready.Damage); trouble != "" {
@@ -103,32 +110,41 @@ func machineProblems(s *status.Status, now time.Time) []cli.Problem {
 func machineFacts(s *status.Status) []cli.Fact {
 	var facts []cli.Fact
 	add := func(name, text string) { facts = append(facts, cli.Fact{Name: name, Text: text}) }
-	add("Machine", fmt.Sprintf("%s in %s, agent %s", s.Agent, s.Region, s.Version))
-	if s.Contact.At.IsZero() {
-		add("Last contact", "none since the agent started")
+	if s.Stopped {
+		add("Agent", "not running")
 	} else {
-		add("Last contact", cli.Ago(s.Contact.At)+", with node "+s.Contact.Node)
+		add("Machine", fmt.Sprintf("%s in %s, agent %s", s.Agent, s.Region, s.Version))
+		add("Last contact", contactText(s.Contact))
 	}
 	add("Security updates", scanSummaryText(s.Scan))
 	if s.Scan != nil && s.Scan.Restart() != "" {
 		add("Needs a restart", s.Scan.Restart())
 	}
-	add("Window", cmp.Or(s.Closed.In(time.Local), "open"))
+	if !s.Stopped {
+		add("Window", cmp.Or(s.Closed.In(time.Local), "open"))
+	}
 	for _, b := range cmp.Or(s.Readiness, &api.Readiness{}).Blocked {
 		if b.Gate == api.GateHold {
 			add("Held by", b.Reason)
 		}
 	}
-	if len(s.Commands) == 0 {
+	if len(s.Commands) == 0 && !s.Stopped {
 		add("Now", "idle")
 	}
 	for _, c := range s.Commands {
-		add("Now", c.What+": "+cmp.Or(c.Detail, "waiting"))
+		add("Now", c.What+": "+cmp.Or(c.Detail, "not finished"))
 	}
 	if c := s.LastChange; c != nil {
-		add("Last change", fmt.Sprintf("%s: %s %s", c.What, c.State, cli.Ago(c.FinishedAt)))
+		add("Last change", fmt.Sprintf("%s: %s %s", c.What, cli.StateText(c.State), cli.Ago(c.FinishedAt)))
 	}
 	return facts
+}
+
+func contactText(c status.Contact) string {
+	if c.At.IsZero() {
+		return "none since the agent started"
+	}
+	return cli.Ago(c.At) + ", with node " + c.Node
 }
 
 func scanSummaryText(scan *api.Inventory) string {

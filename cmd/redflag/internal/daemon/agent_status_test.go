@@ -15,6 +15,7 @@ func TestMachineProblems(t *testing.T) {
 	for want, change := range map[string]func(*status.Status){
 		"no route":             func(s *status.Status) { s.Contact.Error = "no route" },
 		"no node has answered": func(s *status.Status) { s.Contact = status.Contact{} },
+		"is not running":       func(s *status.Status) { *s = status.Status{Stopped: true} },
 		"no scan":              func(s *status.Status) { s.Scan = nil },
 		"the last scan was":    func(s *status.Status) { s.Scan.At = now.AddDate(-1, 0, 0) },
 		"apt is broken":        func(s *status.Status) { s.Scan.Problem = "apt is broken" },

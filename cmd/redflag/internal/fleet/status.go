@@ -100,7 +100,8 @@ func (s *fleetStatus) worstCheck(name string) (worst api.Check) {
 	for _, node := range s.nodes {
 		for _, c := range node.Checks {
 			isWorse := worst.Name == "" || worst.Status.Worse(c.Status) != worst.Status
-			if c.Name == name && isWorse {
+			saysMore := c.Status == worst.Status && len(c.Detail) > len(worst.Detail) // only one node may know of the daily backup
+			if c.Name == name && (isWorse || saysMore) {
 				worst = c
 			}
 		}

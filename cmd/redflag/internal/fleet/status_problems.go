@@ -28,6 +28,8 @@ func (s *fleetStatus) findProblems() {
 	}
 	if s.Machines.Agents == 0 {
 		s.addProblem("no machine is enrolled", "redflag token create --allow-reboot")
+	} else if s.Machines.Online == 0 {
+		s.addProblem("no machine is online", "on one of them: sudo redflag agent status")
 	}
 	if s.Compliance != nil {
 		s.addUnpatched()

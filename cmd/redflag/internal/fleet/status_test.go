@@ -27,6 +27,7 @@ func TestStatusNamesEachProblemOnce(t *testing.T) {
 	for want, changed := range map[string]answers{
 		"":                   nil,
 		"no machine":         {"/v1/agent-counts": api.AgentSummary{}},
+		"is online":          {"/v1/agent-counts": api.AgentSummary{Agents: 30}},
 		"incomplete":         {"/v1/compliance": "not an object"},
 		"no scan":            {"/v1/compliance": counted(api.ComplianceCounts{Unknown: 1})},
 		"overdue":            {"/v1/compliance": counted(api.ComplianceCounts{Lacking: 1, Overdue: 1})},
@@ -69,4 +70,12 @@ func TestNextPatchDayIsTheEarliestToCome(t *testing.T) {
 	}
 	u := api.Upcoming{From: now, Policies: []api.PolicyStatus{policy("monthly", 20), policy("weekly", 3), policy("dead", -9)}}
 	require.Contains(t, patchDayText(&u), "policy weekly")
+}
+
+func TestAnyNodeCanSayThatTheBackupIsLocal(t *testing.T) {
+	var s fleetStatus
+	for _, detail := range []string{"made today", "made today; only local", "made today"} {
+		s.nodes = append(s.nodes, api.Health{Checks: []api.Check{{Name: "backup", Status: api.StatusOK, Detail: detail}}})
+	}
+	require.Contains(t, s.worstCheck("backup").Detail, "only local")
 }
