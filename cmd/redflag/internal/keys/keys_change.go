@@ -98,6 +98,9 @@ raised them.`,
 			case trust.CheckRole(role) != nil:
 				return cli.Usagef("unknown role %q\n  next: use root, targets, online or a delegated role", role)
 			}
+			if args[0] != ceremony.RoleOnline {
+				WarnOnNodeHost(cmd)
+			}
 			return changeKeys(cmd, func(ctx context.Context, k *ceremony.Keys) (ceremony.Result, error) { return k.Rotate(ctx, args[0]) })
 		},
 	}

@@ -83,6 +83,9 @@ func createKeys(cmd *cobra.Command, plan signing.Plan) error {
 		return err
 	}
 	keep := "each key of " + filepath.Join(Dir(cmd), "keys") + " on the machine of its holder, with a backup"
+	if plan.Root == recoverable {
+		keep = "a backup of " + Dir(cmd) + ", and the passphrase: you need both to publish"
+	}
 	mine, err := repo.Keys()
 	if err != nil {
 		return err
@@ -92,8 +95,7 @@ func createKeys(cmd *cobra.Command, plan signing.Plan) error {
 		if err != nil {
 			return err
 		}
-		keep = "a backup of " + Dir(cmd) + ", and the passphrase: you need both to publish\n" +
-			"  keep offline, and delete here: " + recovery + ", which replaces lost keys and lost admins"
+		keep += "\n  keep offline, and delete here: " + recovery + ", which replaces lost keys and lost admins"
 	}
 	if err := takeFirstKey(cmd, client); err != nil {
 		if _, missing := os.Stat(cli.DefaultCredential() + ".new"); missing == nil { // the old key may no longer work
