@@ -2,9 +2,12 @@ package simulation
 
 import (
 	"net/http"
+	"strings"
 	"testing"
 	"time"
+	"unicode/utf8"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
@@ -22,6 +25,21 @@ func (r *timer) fails(text string) {
 	output, ok := r.fire()
 	require.False(r.T, ok, output)
 	require.Contains(r.T, output, text)
+}
+
+// listingsFit checks the width of the tables in a pipe.
+func (r *timer) listingsFit() {
+	r.T.Helper()
+	for _, listing := range []string{
+		"status", "agents", "nodes", "regions", "sites", "rollout list", "commands", "upcoming", "desired",
+		"artifacts", "patches", "patches sets", "compliance", "keys status", "operator list", "token list",
+	} {
+		for line := range strings.SplitSeq(r.person(strings.Fields(listing)...), "\n") {
+			if strings.Contains(strings.TrimSpace(line), "  ") { // a row, and not a sentence
+				assert.LessOrEqual(r.T, utf8.RuneCountInString(line), 120, "redflag %s:\n%s", listing, line)
+			}
+		}
+	}
 }
 
 // TestClusterKnowsAPolicy follows a policy through a mistyped label, a mistyped key, and a source that is left out.
@@ -51,6 +69,7 @@ func TestClusterKnowsAPolicy(t *testing.T) {
 
 		r.policy("shops", when+"wave: label:ring=canary")
 		r.says("approved 2034-12-12-monthly")
+		r.listingsFit()
 		r.says("nothing is due")
 		before := r.reported()
 		require.Contains(t, health(), "policy monthly is incomplete: the source http://"+simtest.VendorIP)
@@ -63,5 +82,6 @@ func TestClusterKnowsAPolicy(t *testing.T) {
 		scan()
 		r.says("nothing is due")
 		require.NotContains(t, health(), "policy monthly")
+		r.listingsFit()
 	})
 }

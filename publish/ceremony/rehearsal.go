@@ -168,7 +168,7 @@ func (a *Approval) start(ctx context.Context, set *api.PatchSet, agents []string
 		return "", err
 	}
 	req := api.CreateRolloutRequest{
-		ID: "rehearsal-" + ulid.Make().String(), Kind: api.KindRehearsePatches, Artifact: api.ProposalArtifact, Version: api.ProposalVersion(proposal),
+		ID: "try-" + ulid.Make().String(), Kind: api.KindRehearsePatches, Artifact: api.ProposalArtifact, Version: api.ProposalVersion(proposal),
 		Selector: api.Selector{Agents: agents},
 		// A failure is an answer: the operator does not wait for retries.
 		Plan: api.Plan{Expiry: api.Duration(max(a.Within, time.Minute)), Retries: api.RetryPolicy{"none": {Tries: 1}}},

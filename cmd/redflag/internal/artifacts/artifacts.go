@@ -41,7 +41,7 @@ func listArtifacts(cmd *cobra.Command, _ []string) error {
 			if len(a.Deltas) > 0 {
 				deltas = strconv.Itoa(len(a.Deltas))
 			}
-			rows = append(rows, []string{a.Name, a.Version, api.Bytes(length).String(), api.Bytes(a.Length).String(), deltas, cli.Ago(a.PublishedAt), a.OriginNode, sum, cli.OrDash(a.PublishedBy)})
+			rows = append(rows, []string{a.Name, a.Version, api.Bytes(length).String(), api.Bytes(a.Length).String(), deltas, cli.Ago(a.PublishedAt), a.OriginNode, cli.ClippedTo(13, sum), cli.OrDash(a.PublishedBy)})
 		}
 		return cli.PrintTable(cmd.OutOrStdout(), "No artifacts are published. Publish one with: redflag publish FILE --name NAME --version VERSION",
 			[]string{"ARTIFACT", "VERSION", "SIZE", "DOWNLOAD", "DELTAS", "PUBLISHED", "VIA", "SHA256", "BY"}, rows)

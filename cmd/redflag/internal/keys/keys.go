@@ -159,11 +159,11 @@ func printKeys(cmd *cobra.Command, repo *signing.Repository, status api.TrustSta
 			if slices.Contains(r.Here, id) {
 				where = "here"
 			}
-			rows = append(rows, []string{r.Role, fmt.Sprintf("%d of %d", r.Threshold, len(r.Keys)), id, where, cli.Stamp(r.Expires), cli.OrDash(fmt.Sprint(r.Cluster))})
+			rows = append(rows, []string{r.Role, fmt.Sprintf("%d of %d", r.Threshold, len(r.Keys)), id, where, r.Expires.UTC().Format(time.DateOnly), cli.OrDash(fmt.Sprint(r.Cluster))})
 		}
 	}
 	fmt.Fprintf(cmd.OutOrStdout(), "root %s\n\n", report.Root)
-	if err := cli.PrintTable(cmd.OutOrStdout(), "", []string{"ROLE", "NEEDS", "KEY", "HELD", "EXPIRES", "VERSION IN CLUSTER"}, rows); err != nil {
+	if err := cli.PrintTable(cmd.OutOrStdout(), "", []string{"ROLE", "NEEDS", "KEY", "HELD", "EXPIRES", "IN CLUSTER"}, rows); err != nil {
 		return err
 	}
 	if err := printDelegations(cmd, report.Roles); err != nil {

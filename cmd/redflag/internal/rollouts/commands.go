@@ -107,16 +107,18 @@ func (f *commandFilter) list(cmd *cobra.Command) error {
 	if cli.WantsCSV(cmd) {
 		return cli.PrintCSV(cmd.OutOrStdout(), commands, commandCSV)
 	}
+	var notes cli.Footnotes
 	rows := make([][]string, 0, len(commands))
 	for _, c := range commands {
-		rows = append(rows, commandRow(c))
+		rows = append(rows, commandRow(c, &notes))
 	}
 	none := "No commands match. A rollout creates commands: redflag rollout create"
 	if f.failed {
 		none = "No failed commands match. To see all: redflag commands"
 	}
-	return cli.PrintTable(cmd.OutOrStdout(), none,
-		[]string{"COMMAND", "REGION", "KIND", "ARTIFACT", "STATE", "PEERS", "NODES", "SINCE", "REASON"}, rows)
+	err = cli.PrintTable(cmd.OutOrStdout(), none, commandColumns, rows)
+	notes.Print(cmd.OutOrStdout())
+	return err
 }
 
 func newCommandsList() *cobra.Command {

@@ -6,20 +6,26 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/waits"
 )
 
-func commandRow(c api.Command) []string {
-	state, peers, nodes, since := cli.StateText(c.State), "-", "-", "-"
+var commandColumns = []string{"COMMAND", "WHAT", "STATE", "SINCE", "REASON"}
+
+// commandRow puts a wait into notes. A result stays in its row, where grep finds it with the machine.
+func commandRow(c api.Command, notes *cli.Footnotes) []string {
+	state := cli.StateText(c.State)
 	if c.State == api.StateRunning && c.Phase != "" {
 		state = string(c.Phase)
 	}
-	if c.Transfer != nil {
-		peers, nodes = api.Bytes(c.Transfer.FromPeers).String(), cli.FromNodes(*c.Transfer).String()
-	}
+	since := "-"
 	if steps := c.Timeline(); len(steps) > 0 {
 		since = steps[len(steps)-1].At.Local().Format("2006-01-02 15:04 MST")
 	}
-	return []string{c.ID, c.Region, string(c.Kind), artifactCell(c.Kind, c.Artifact, c.Version), state, peers, nodes, since, cli.OrDash(commandReason(c))}
+	reason := commandReason(c)
+	if c.Wait != nil && c.Wait.Code != waits.NoNode && !c.State.Terminal() { // a node that is cut off tells results as waits
+		reason = notes.Mark(reason)
+	}
+	return []string{c.ID, whatCell(c.Kind, c.Artifact, c.Version), state, since, cli.OrDash(reason)}
 }
 
 // commandCSV writes states as JSON has them, because programs read both.

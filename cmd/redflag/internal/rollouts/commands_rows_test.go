@@ -17,7 +17,10 @@ func TestCommandsShowTheirTimeAndWait(t *testing.T) {
 		ID: "r:a", Version: "=1+1", State: api.StateLeased, CreatedAt: at.Add(-2 * time.Hour), LeasedAt: at.Add(-time.Hour), Waiting: "in UTC",
 		Wait: &api.Wait{Code: "window", Reason: "closed", EndsBy: api.EndsByTime, NotBefore: at},
 	}
-	require.Equal(t, []string{"sent", "-", "-", c.LeasedAt.Local().Format("2006-01-02 15:04 MST"), c.Wait.In(time.Local)}, commandRow(c)[4:])
+	var notes cli.Footnotes
+	require.Equal(t, []string{"sent", c.LeasedAt.Local().Format("2006-01-02 15:04 MST"), "[1]"}, commandRow(c, &notes)[2:])
+	commandRow(c, &notes)
+	require.Equal(t, cli.Footnotes{c.Wait.In(time.Local)}, notes)
 
 	var out strings.Builder
 	require.NoError(t, cli.PrintCSV(&out, []api.Command{c, {Waiting: "an earlier node"}}, commandCSV))

@@ -1,24 +1,38 @@
 package rollouts
 
 import (
+	"fmt"
+	"maps"
+
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
 )
 
-var rolloutColumns = []string{"ROLLOUT", "KIND", "ARTIFACT", "TO", "STATE", "AGENTS", "CREATED"}
+var rolloutColumns = []string{"ROLLOUT", "WHAT", "TO", "STATE", "AGENTS", "CREATED"}
 
 func rolloutRow(r api.Rollout) []string {
-	to := cli.Clipped(r.Selector.String())
+	to := cli.ClippedTo(24, r.Selector.String())
 	if r.Kind == api.KindRehearsePatches { // nobody has typed its selector
-		to = cli.Counted(r.Agents, "agent")
+		to = "-"
 	}
-	return []string{r.ID, string(r.Kind), artifactCell(r.Kind, r.Artifact, r.Version), to, r.Outcome(), countText(r), cli.Ago(r.CreatedAt)}
+	return []string{r.ID, whatCell(r.Kind, r.Artifact, r.Version), to, r.Outcome(), resultsCell(r), cli.Ago(r.CreatedAt)}
 }
 
-// artifactCell leaves out the subject of a rehearsal, which is only the hash of a draft.
-func artifactCell(kind api.Kind, name, version string) string {
-	if kind == api.KindRehearsePatches {
-		return "-"
+// resultsCell counts only the commands that have ended.
+func resultsCell(r api.Rollout) string {
+	r.Counts = maps.Clone(r.Counts)
+	maps.DeleteFunc(r.Counts, func(s api.State, n int) bool { return n == 0 || !s.Terminal() })
+	if r.Agents > 0 && len(r.Counts) == 0 {
+		return fmt.Sprintf("0 ended of %d", r.Agents)
 	}
-	return cli.OrDash(artifactText(name, version))
+	return countText(r)
+}
+
+// whatCell leaves out the subject of a rehearsal, which is only the hash of a draft.
+func whatCell(kind api.Kind, artifact, version string) string {
+	if kind == api.KindRehearsePatches {
+		return string(kind)
+	}
+	c := api.Command{Kind: kind, Artifact: artifact, Version: version}
+	return c.What()
 }

@@ -17,7 +17,7 @@ import (
 )
 
 // namedInRow is the number of machines that a row names.
-const namedInRow = 3
+const namedInRow = 2
 
 func newUpcomingCommand() *cobra.Command {
 	var to []string
@@ -29,7 +29,7 @@ func newUpcomingCommand() *cobra.Command {
 		Long: `Show which machines will change or restart, and what waits for a person.
 
 Times are in this computer's zone, or that of TZ. No machine changes before its time unless
-an operator acts. "not before" means that a download, a hold, a turn, an earlier wave, a gate
+an operator acts. "after" means that a download, a hold, a turn, an earlier wave, a gate
 or the machine's link can make it later.
 
 Standing policies follow, with their last run, its result and their next date. Runs that have
@@ -62,11 +62,13 @@ func waitingText(r *api.Rollout) string {
 }
 
 func printUpcoming(out io.Writer, u *api.Upcoming) error {
+	var notes cli.Footnotes
+	defer notes.Print(out)
 	var rows [][]string
 	for _, c := range u.Changes {
-		rows = append(rows, append([]string{whenText(&c, u.From)}, changeCells(&c)...))
+		rows = append(rows, append([]string{whenText(&c, u.From)}, changeCells(&c, &notes)...))
 	}
-	header := []string{"WHEN", "SITE", "MACHINES", "CHANGE", "RESTART", "ROLLOUT", "WAITS FOR"}
+	header := []string{"WHEN", "SITE", "MACHINES", "CHANGE", "RESTART", "NOTE"}
 	if err := cli.PrintTable(out, "No machine changes until "+cli.LocalTime(u.Until)+".", header, rows); err != nil {
 		return err
 	}
@@ -78,7 +80,7 @@ func printUpcoming(out io.Writer, u *api.Upcoming) error {
 	}
 	rows = nil
 	for _, c := range u.Stopped {
-		rows = append(rows, changeCells(&c))
+		rows = append(rows, changeCells(&c, &notes))
 	}
 	fmt.Fprintln(out, "\nWaiting for a person:")
 	return cli.PrintTable(out, "", header[1:], rows)
@@ -93,16 +95,20 @@ func whenText(c *api.UpcomingChange, now time.Time) string {
 	case !c.At.After(now):
 		return "now"
 	case len(c.DependsOn) > 0:
-		return "not before " + cli.LocalTime(c.At)
+		return "after " + cli.LocalTime(c.At)
 	}
 	return cli.LocalTime(c.At)
 }
 
-func changeCells(c *api.UpcomingChange) []string {
+func changeCells(c *api.UpcomingChange, notes *cli.Footnotes) []string {
 	machines := text.Some(c.Agents, len(c.Agents), namedInRow)
 	restart := map[api.RebootPolicy]string{api.RebootAlways: "yes", api.RebootIfNeeded: "if needed"}[c.Restarts]
-	what := api.Command{Kind: c.Kind, Artifact: c.Artifact, Version: c.Version}
-	return []string{cli.OrDash(c.Site), machines, what.What(), cli.OrDash(restart), c.Rollout, cli.OrDash(cmp.Or(c.Wait, &api.Wait{}).Reason)}
+	what := strings.TrimPrefix(whatCell(c.Kind, c.Artifact, c.Version), "install ")
+	note := "rollout " + c.Rollout
+	if c.Wait != nil {
+		note += ": " + c.Wait.Reason
+	}
+	return []string{cli.OrDash(c.Site), machines, what, cli.OrDash(restart), notes.Mark(note)}
 }
 
 // printUpcomingCSV prints a row for each machine and change.
