@@ -26,6 +26,8 @@ type shopBox struct {
 	checks   []api.HealthCheck
 	releases []string
 	reboot   api.RebootPolicy
+
+	forServices, noReboot bool
 }
 
 func newShopBox(t *testing.T) *shopBox {
@@ -56,6 +58,7 @@ func (b *shopBox) patch(t *testing.T, version string, names ...string) (*api.Pat
 	set, err := api.ReadPatchSet(bytes.NewReader(installtest.PatchSet(t, nil)))
 	require.NoError(t, err)
 	set.Indexes[0].Releases = b.releases
+	set.RebootForServices = b.forServices
 	for _, name := range names {
 		set.Packages = append(set.Packages, api.PatchPackage{Name: name, Arch: "all", Version: "2.0"})
 	}
@@ -66,7 +69,7 @@ func (b *shopBox) patch(t *testing.T, version string, names ...string) (*api.Pat
 	old, err := b.e.Store.Current(r.Name)
 	require.NoError(t, err)
 	job := &Job{
-		Progress: Progress{New: r, Old: old}, Save: b.save, Log: hclog.NewNullLogger(), SkipsEmpty: true,
+		Progress: Progress{New: r, Old: old}, Save: b.save, Log: hclog.NewNullLogger(), SkipsEmpty: true, NoReboot: b.noReboot,
 		Fill: func(w io.Writer) error { _, err := w.Write(payload); return err },
 	}
 	outcome := b.e.Run(t.Context(), job)
@@ -102,22 +105,33 @@ func TestEmptyPlanRestartsOnlyIfOwedAndKeepsTheRollback(t *testing.T) {
 	require.Equal(t, allOld, b.packages(t))
 }
 
-func TestReplacedCodeInAServiceNeedsARestart(t *testing.T) {
-	b := newShopBox(t)
-	b.reboot = api.RebootIfNeeded
-	require.NoError(t, os.MkdirAll(b.Path("system/proc/20"), 0o700))
-	b.set(t, "system/proc/20/maps", "7f00-7f01 r-xp 00000000 08:01 7 /usr/lib/libc.so.6 (deleted)\n")
-	b.set(t, "system/proc/20/cgroup", "0::/system.slice/redflag-agent.service\n")
-	_, err := b.patch(t, "1", "solid")
-	require.NoError(t, err)
-	require.Zero(t, b.reboots())
-
-	b.set(t, "system/proc/20/cgroup", "0::/system.slice/dbus.service\n")
-	_, err = b.patch(t, "2", "solid")
-	require.ErrorIs(t, err, ErrUnchanged)
-	_, err = b.patch(t, "3", "fragile")
-	require.NoError(t, err)
-	require.Equal(t, 1, b.reboots())
+func TestReplacedCodeRestartsOnlyOnRequest(t *testing.T) {
+	for name, c := range map[string]struct {
+		service               string
+		forServices, noReboot bool
+		reboots               int
+	}{
+		"requested":      {service: "dbus", forServices: true, reboots: 1},
+		"not requested":  {service: "dbus"},
+		"not allowed":    {service: "dbus", forServices: true, noReboot: true},
+		"only the agent": {service: "redflag-agent", forServices: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newShopBox(t)
+			b.reboot = api.RebootIfNeeded
+			b.forServices = c.forServices
+			b.noReboot = c.noReboot
+			require.NoError(t, os.MkdirAll(b.Path("system/proc/20"), 0o700))
+			b.set(t, "system/proc/20/maps", "7f00-7f01 r-xp 00000000 08:01 7 /usr/lib/libc.so.6 (deleted)\n")
+			b.set(t, "system/proc/20/cgroup", "0::/system.slice/"+c.service+".service\n")
+			_, err := b.patch(t, "1", "solid")
+			require.NoError(t, err)
+			_, err = b.patch(t, "2", "solid")
+			require.ErrorIs(t, err, ErrUnchanged, "a restart that has not helped is not repeated")
+			require.Equal(t, c.reboots, b.reboots())
+			require.Empty(t, b.e.RefusedReboot())
+		})
+	}
 }
 
 func TestFailureAfterAnOwedRestartKeepsTheRollback(t *testing.T) {

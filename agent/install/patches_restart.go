@@ -71,7 +71,11 @@ func (p *patchInstaller) restart(ctx context.Context, job *Job) (Restart, error)
 	if owed || (policy == api.RebootAlways && !job.Empty) {
 		return RestartSystem, nil
 	}
-	if outdated := p.outdatedServices(job); len(outdated) > 0 {
+	outdated, err := p.outdatedServices(job)
+	if err != nil {
+		return RestartNone, err
+	}
+	if len(outdated) > 0 {
 		fmt.Fprintln(&job.out, "The machine needs a restart, because services still run replaced code:", strings.Join(outdated, ", "))
 		return RestartSystem, nil
 	}
@@ -81,14 +85,18 @@ func (p *patchInstaller) restart(ctx context.Context, job *Job) (Restart, error)
 	return RestartNone, nil
 }
 
-// outdatedServices returns the services that keep a machine from being fixed after an install. The agent is not among
-// them, because its own package restarts it.
-func (p *patchInstaller) outdatedServices(job *Job) []string {
-	if job.Empty {
-		return nil
+// outdatedServices returns the services for which the set wants a restart. The agent is not among them, because its own
+// package restarts it. A machine that may not restart owes none: its scans name the services until someone restarts them.
+func (p *patchInstaller) outdatedServices(job *Job) ([]string, error) {
+	if job.Empty || job.NoReboot {
+		return nil, nil
+	}
+	set, err := readSet(p.store.Files(&job.New, job.New.FileName))
+	if err != nil || !set.RebootForServices {
+		return nil, err
 	}
 	services, _ := p.host.Machine.OutdatedServices() // the next scan reports if some were not examined
-	return slices.DeleteFunc(services, func(name string) bool { return name == "redflag-agent.service" })
+	return slices.DeleteFunc(services, func(name string) bool { return name == "redflag-agent.service" }), nil
 }
 
 // noteChange records that a set which always restarts begins to install packages.

@@ -27,6 +27,8 @@ type Approval struct {
 	Remove []string
 	// KeepUnused keeps old kernels, and packages that only the replaced versions needed.
 	KeepUnused bool
+	// RebootForServices is that of api.PatchSet.
+	RebootForServices bool
 	// Keyrings are files with keys of package sources, in addition to this machine's keys. Origins fetches
 	// the index directly from sources whose key is unknown; nil disables this. ConfirmedOnly leaves out
 	// the sources for which, after these checks, only a node vouches.
@@ -131,6 +133,7 @@ func (a *Approval) Draft(ctx context.Context) (*Draft, error) {
 	}
 	a.lookUp(out)
 	out.Set.Removals, out.Set.RemoveUnused, out.Set.Closed = a.Remove, !a.KeepUnused, true
+	out.Set.RebootForServices = a.RebootForServices
 	if a.Base == nil {
 		now := time.Now()
 		out.Set.TooNew = a.tooNew(out, now)

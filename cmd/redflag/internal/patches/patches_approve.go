@@ -39,6 +39,7 @@ type approval struct {
 	how                           artifacts.InstallFlags
 	yes, dryRun, noWait           bool
 	keepUnused, confirmedOnly     bool
+	rebootForServices             bool
 	within, contact               time.Duration
 	given                         func(flag string) bool
 }
@@ -86,6 +87,7 @@ than a machine's own are left out; without it they get a warning.`,
 	f.StringArrayVar(&a.rule.Except, "except", nil, "leave out packages with a matching name, such as 'linux-image*'; may be a list, or repeated")
 	f.StringArrayVar(&a.from, "from", nil, "leave out what these machines still lack, such as label:ring=canary: you approve what they have installed")
 	f.StringVar(&a.reboot, "reboot", string(api.RebootIfNeeded), fmt.Sprintf("whether machines restart after the install, one of %v", api.RebootPolicies))
+	f.BoolVar(&a.rebootForServices, "reboot-for-services", false, "with --reboot if-needed, also restart a machine whose services still run replaced code after the install")
 	f.StringArrayVar(&a.how.Checks, "check", nil, "health check after the install, such as unit:nginx.service; if it fails, the machine rolls back to the previous versions: with apt to those that it has saved, otherwise as far as its sources have them; may be repeated")
 	f.DurationVar(&a.how.Within, "check-within", 0, "time within which every check must pass (default 1m)")
 	f.DurationVar(&a.contact, "contact-within", 0, "a machine that the set cuts off from the nodes rolls back after this time; 0 switches that off (default 10m, or a shorter --step-timeout)")
@@ -230,6 +232,7 @@ func (a *approval) ceremony(client *api.Client, bar *cli.Bar) (*ceremony.Approva
 	of.Rule.Except = splitLists(a.rule.Except)
 	of.CVEs = a.cves
 	of.KeepUnused = a.keepUnused
+	of.RebootForServices = a.rebootForServices && strings.EqualFold(a.reboot, string(api.RebootIfNeeded))
 	of.Keyrings, of.Origins, of.ConfirmedOnly = a.keyrings, http.DefaultClient, a.confirmedOnly
 	if a.sourceURLs != "" {
 		of.Private, err = readSourceURLs(a.sourceURLs)

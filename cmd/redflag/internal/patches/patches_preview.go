@@ -116,6 +116,9 @@ func (p *preview) printRemovals(out io.Writer) {
 	if len(p.Set.Removals) > 0 {
 		fmt.Fprintf(out, "machines may remove, if an update requires it: %s\n", strings.Join(p.Set.Removals, ", "))
 	}
+	if p.Set.RebootForServices {
+		fmt.Fprintln(out, "a machine also restarts if a service still runs replaced code after the install")
+	}
 	if p.Set.RemoveUnused {
 		fmt.Fprintln(out, "old kernels and packages that only the replaced versions needed will be removed; --keep-unused keeps them")
 	}

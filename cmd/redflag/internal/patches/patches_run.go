@@ -31,7 +31,7 @@ is no node, with the key of a role that signs only patch sets (redflag keys dele
   withdraw-after  the age from which it withdraws its sets that are no longer assigned (default: never)
 
 The other keys are flags of patches approve:
-  to, security, older-than, only, except, from, reboot, check, check-within, contact-within,
+  to, security, older-than, only, except, from, reboot, reboot-for-services, check, check-within, contact-within,
   step-timeout, allow-remove, keep-unused, keyring, source-urls, confirmed-only (default true), rehearse-within
 and of rollout create:
   wave, region-order, soak, success-threshold, max-failure-ratio, window, gate, per-site,

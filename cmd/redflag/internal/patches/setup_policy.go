@@ -37,6 +37,7 @@ func (p *policyStep) ask(ctx context.Context, s *setup) error {
 	p.values = map[string]any{}
 	if len(current) == 0 {
 		p.values["security"] = true
+		p.values["reboot-for-services"] = true
 		p.values["wave"] = "label:" + ringLabel + "=" + canaryRing
 	}
 	if len(current) == 0 || s.cmd.Flags().Changed("soak") {

@@ -145,3 +145,17 @@ func TestPolicyTakesRebootInAnyCase(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, api.RebootAlways, p.Install.Reboot)
 }
+
+func TestPolicyRebootsForServicesOnlyIfItSaysSo(t *testing.T) {
+	for text, want := range map[string]bool{
+		"":                          false,
+		"reboot-for-services: true": true,
+		"reboot-for-services: true\nreboot: never": false,
+	} {
+		s, _ := testSetup(t, "")
+		require.NoError(t, s.stage.write(stagedPolicy, []byte("when: daily\n"+text)))
+		p, err := readPolicy(s.stage.path(stagedPolicy), s.client, io.Discard)
+		require.NoError(t, err)
+		require.Equal(t, want, p.Approval.RebootForServices, text)
+	}
+}
