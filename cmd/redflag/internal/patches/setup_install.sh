@@ -22,7 +22,9 @@ put() {
 	echo "wrote $2"
 }
 
-[ -e timer/operator.json ] || fail "the setup has not finished" "repeat redflag patches setup"
+if [ ! -e timer/operator.json ] || [ -e pending.pub ]; then
+	fail "the setup has not finished" "repeat redflag patches setup"
+fi
 if [ -e "$state/1.root.json" ] && ! cmp -s timer/1.root.json "$state/1.root.json"; then
 	fail "this computer has the timer of another cluster" "if that cluster is gone, delete all files in $state/"
 fi
@@ -43,14 +45,16 @@ systemctl daemon-reload
 mkdir -p "$etc/redflag/policies"
 [ -d "$state" ] || install -d -m 700 "$state"
 owner=$(stat -L -c %u:%g "$state") # systemd chooses it at the first run
-if [ ! -e "$state/1.root.json" ]; then
-	cp -R timer/keys timer/root.json timer/targets.json "$state/"
-	chmod -R go= "$state/."
-	chown -R "$owner" "$state/."
-	sync "$state"/keys/* "$state"/*.json
-	put timer/1.root.json "$state/1.root.json" 600 "$owner" >/dev/null
-	echo "wrote $state/keys"
+if [ -d timer/keys ]; then
+	install -d -m 700 "$state/keys"
+	chown "$owner" "$state/keys"
+	for key in timer/keys/*; do
+		put "$key" "$state/${key#timer/}" 600 "$owner"
+	done
 fi
+for file in root.json targets.json 1.root.json; do # the timer keeps them up to date
+	[ -e "$state/$file" ] || put "timer/$file" "$state/$file" 600 "$owner" >/dev/null
+done
 put timer/operator.json "$state/operator.json" 600 "$owner"
 put monthly.yaml "$etc/redflag/policies/monthly.yaml" 644 root
 

@@ -11,8 +11,7 @@ import (
 
 func TestInstallScriptCanBeRepeated(t *testing.T) {
 	s, _ := testSetup(t, "")
-	_, err := s.stage.timerKey()
-	require.NoError(t, err)
+	stageKey(t, s.stage)
 	for name := range installedAt {
 		require.NoError(t, s.stage.write(name, []byte(name)))
 	}
@@ -42,6 +41,13 @@ func TestInstallScriptCanBeRepeated(t *testing.T) {
 	require.NoError(t, err, out)
 	require.NotContains(t, out, "wrote")
 	require.Contains(t, out, "--now redflag-patches.timer")
+
+	stageKey(t, s.stage)
+	out, err = install("")
+	require.NoError(t, err, out)
+	installed, err := filepath.Glob(root + timerDir + "/keys/*.pem")
+	require.NoError(t, err)
+	require.Len(t, installed, 2, "a successor is installed, and replaces no key")
 
 	require.NoError(t, s.stage.write(stagedFirstRoot, []byte("other")))
 	out, err = install("")

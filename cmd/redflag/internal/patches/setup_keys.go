@@ -2,16 +2,23 @@ package patches
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto"
-	"fmt"
-	"net/http"
+	"crypto/rand"
+	"encoding/pem"
+	"errors"
+	"io/fs"
 	"os"
 	"slices"
+	"strings"
+	"time"
+
+	"github.com/theupdateframework/go-tuf/v2/metadata"
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/cmd/redflag/internal/keys"
+	"redflag/publish"
 	"redflag/publish/ceremony"
 	"redflag/trust"
 	"redflag/trust/signing"
@@ -39,13 +46,9 @@ func (st stage) checkCluster(repo *signing.Repository) error {
 		WithHint("pass --out with a new directory, or, if that cluster is gone, delete %s", old)
 }
 
-// ensureTimerKey gives the timer a key that signs only patch sets. The first root is written last, and marks that as
-// done: a key that was revoked since must not get its role back.
+// ensureTimerKey gives the timer a key that signs only patch sets, unless it has one. A revoked key gets a successor,
+// and never its role back.
 func (s *setup) ensureTimerKey(ctx context.Context, k *ceremony.Keys) error {
-	if s.stage.has(stagedFirstRoot) {
-		s.sayf("the timer keeps its key")
-		return nil
-	}
 	roles, err := trust.Delegations(k.Repo.Targets())
 	if err != nil {
 		return err
@@ -54,104 +57,138 @@ func (s *setup) ensureTimerKey(ctx context.Context, k *ceremony.Keys) error {
 		return api.Errorf(api.CodeConflict, "the role %s may sign more than patch sets, so its key must not be on a timer", timerRole).
 			WithHint("redflag keys delegate %s --patch-sets-only, then repeat the setup", timerRole)
 	}
-	key, err := s.stage.timerKey()
+	held, err := s.stage.heldKeys()
 	if err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(roles, func(d trust.Delegation) bool { return slices.Contains(d.Keys, key.ID) }) {
-		if err := delegateToTimer(ctx, k, key.Public); err != nil {
-			return err
+	canSign := slices.ContainsFunc(held, func(key crypto.PublicKey) bool { return hasRole(roles, key) })
+	pending := s.stage.has(stagedPendingKey)
+	if canSign && !pending {
+		s.sayf("the timer keeps its key")
+		return s.stage.writeMetadata(k.Repo)
+	}
+	if len(held) > 0 && !pending {
+		cli.Warn(s.cmd, "the timer's key is revoked, so it gets a new one",
+			"if it was stolen, revoke the timer's credential too (redflag operator list), and repeat the setup")
+	}
+	return s.addTimerKey(ctx, k, roles)
+}
+
+func hasRole(roles []trust.Delegation, public crypto.PublicKey) bool {
+	key, err := metadata.KeyFromPublicKey(public)
+	if err != nil {
+		return false
+	}
+	id, err := key.ID()
+	return err == nil && slices.ContainsFunc(roles, func(d trust.Delegation) bool { return slices.Contains(d.Keys, id) })
+}
+
+func (s *setup) addTimerKey(ctx context.Context, k *ceremony.Keys, roles []trust.Delegation) error {
+	key, err := s.stage.pendingKey()
+	if err != nil {
+		return err
+	}
+	if !hasRole(roles, key) {
+		r, err := k.Delegate(ctx, signing.DelegationChange{Role: timerRole, Grant: []crypto.PublicKey{key}, PatchSetsOnly: new(true)})
+		if err != nil || !r.Sent {
+			return cmp.Or(err, needsSigners(r))
 		}
 	}
 	s.sayf("gave the timer a key that signs only patch sets (role %s)", timerRole)
-	if err := s.stage.write("timer/root.json", k.Repo.Root()); err != nil {
+	if err := s.stage.writeMetadata(k.Repo); err != nil {
 		return err
 	}
-	if err := s.stage.write("timer/targets.json", k.Repo.Targets()); err != nil {
+	if err := s.dropRevokedSets(ctx); err != nil {
 		return err
 	}
-	return s.stage.write(stagedFirstRoot, k.Repo.First())
+	return os.Remove(s.stage.path(stagedPendingKey))
 }
 
-// timerKey returns the key that an interrupted setup has created, or a new one.
-func (st stage) timerKey() (key signing.Key, err error) {
-	if st.has(stagedKeyID) {
-		return st.readTimerKey()
-	}
-	if err := os.RemoveAll(st.path("timer/keys")); err != nil { // it may have half a key
-		return key, err
-	}
-	key, err = signing.NewKey(st.path(timerName), timerName, signing.Options{})
+// dropRevokedSets signs the role anew if a revoked key has signed it last. A run leaves that to a person.
+func (s *setup) dropRevokedSets(ctx context.Context) error {
+	dir := s.stage.path(timerName)
+	repo, err := signing.Open(dir, signing.Options{})
 	if err != nil {
-		return key, err
-	}
-	return key, st.write(stagedKeyID, []byte(key.ID))
-}
-
-func (st stage) readTimerKey() (signing.Key, error) {
-	id, err := os.ReadFile(st.path(stagedKeyID))
-	if err != nil {
-		return signing.Key{}, err
-	}
-	text, err := os.ReadFile(signing.PublicKeyPath(st.path(timerName), timerName))
-	if err != nil {
-		return signing.Key{}, err
-	}
-	public, err := signing.ParsePublicKey(text)
-	return signing.Key{ID: string(id), Public: public}, err
-}
-
-func delegateToTimer(ctx context.Context, k *ceremony.Keys, key crypto.PublicKey) error {
-	r, err := k.Delegate(ctx, signing.DelegationChange{Role: timerRole, Grant: []crypto.PublicKey{key}, PatchSetsOnly: new(true)})
-	if err != nil || r.Sent {
 		return err
 	}
+	files, err := publish.Delegated(ctx, s.client, repo)
+	if err != nil || files[timerRole] == nil {
+		return err
+	}
+	_, err = trust.CheckDelegated(repo.Targets(), timerRole, files[timerRole], time.Time{})
+	if err == nil {
+		return nil
+	}
+	timer := &ceremony.Keys{Client: s.client, Repo: repo, Dir: dir}
+	if err := timer.Sync(ctx); err != nil {
+		return err
+	}
+	r, err := timer.Renew(ctx, timerRole)
+	if err != nil || !r.Sent {
+		return cmp.Or(err, needsSigners(r))
+	}
+	cli.Warn(s.cmd, "the patch sets that the revoked key has signed stay invalid", "abort their unfinished rollouts, which redflag rollout list shows")
+	return nil
+}
+
+func needsSigners(r ceremony.Result) error {
 	return api.Errorf(api.CodeConflict, "the timer's key needs further signatures").
 		WithHint("pass %s to the next signer, for redflag keys sign --staged; repeat the setup after redflag keys push", r.Dir)
 }
 
-// ensureCredential keeps a staged credential that the cluster accepts, and otherwise creates one. It never takes over an
-// existing operator, which another computer may use.
-func (s *setup) ensureCredential(ctx context.Context, file, name string, role api.OperatorRole) error {
-	path := s.stage.path(file)
-	accepted, err := s.accepts(ctx, path)
-	if err != nil || accepted {
+func (st stage) writeMetadata(repo *signing.Repository) error {
+	if err := st.write("timer/root.json", repo.Root()); err != nil {
 		return err
 	}
-	var operators []api.Operator
-	if err := s.get(ctx, "/v1/operators", &operators); err != nil {
+	if err := st.write("timer/targets.json", repo.Targets()); err != nil {
 		return err
 	}
-	taken := cli.NamesOf(operators, func(o api.Operator) string { return o.ID })
-	id := name
-	for n := 2; slices.Contains(taken, id); n++ {
-		id = fmt.Sprintf("%s-%d", name, n)
-	}
-	if id != name {
-		cli.Warn(s.cmd, "the operator "+name+" exists already, so this one is "+id, "if no other computer uses it: redflag operator revoke "+name)
-	}
-	if err := os.RemoveAll(path); err != nil {
-		return err
-	}
-	if err := keys.CreateYearlyCredential(s.cmd, s.client, id, role, path); err != nil {
-		return err
-	}
-	s.sayf("created the credential %s (role %s); once a year, run redflag keys renew", id, role)
-	return nil
+	return st.write(stagedFirstRoot, repo.First())
 }
 
-// accepts reports whether a file has a credential that the cluster accepts.
-func (s *setup) accepts(ctx context.Context, path string) (bool, error) {
-	var client *api.Client
-	cred, err := cli.ReadCredential(path)
+// heldKeys returns the timer's public keys, both the installed and the staged ones.
+func (st stage) heldKeys() (held []crypto.PublicKey, err error) {
+	names, _ := fs.Glob(os.DirFS(st.dir), stagedKeys+"/*.pub") // the pattern is valid
+	if st.local {
+		names = append(names, stagedInstalledKeys)
+	}
+	for _, name := range names {
+		text, err := os.ReadFile(st.path(name))
+		if err != nil {
+			return nil, err
+		}
+		for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+			key, err := signing.ParsePublicKey(pem.EncodeToMemory(block))
+			if err != nil {
+				return nil, about("a key of the timer", err)
+			}
+			held = append(held, key)
+		}
+	}
+	return held, nil
+}
+
+// pendingKey returns the key that an interrupted setup has created, or a new one. Each has a name of its own, so
+// that it replaces none when it is installed.
+func (st stage) pendingKey() (crypto.PublicKey, error) {
+	text, err := os.ReadFile(st.path(stagedPendingKey))
 	if err == nil {
-		client, err = cli.ClientFor(s.cmd, cred)
+		return signing.ParsePublicKey(text)
 	}
-	if err == nil {
-		err = client.Do(ctx, http.MethodGet, "/v1/operators/self", nil, nil)
+	if !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
 	}
-	if code := api.CodeOf(err); code == api.CodeUnauthenticated || code == api.CodeInvalid {
-		return false, nil
+	if err := os.RemoveAll(st.path(stagedKeys)); err != nil { // it may have half a key, or a revoked one
+		return nil, err
 	}
-	return err == nil, err
+	name := timerName + "-" + strings.ToLower(rand.Text()[:8])
+	key, err := signing.NewKey(st.path(timerName), name, signing.Options{})
+	if err != nil {
+		return nil, err
+	}
+	text, err = signing.MarshalPublicKey(key.Public)
+	if err != nil {
+		return nil, err
+	}
+	return key.Public, st.write(stagedPendingKey, text)
 }

@@ -23,7 +23,9 @@ const (
 	stagedNotifyCredential = "notify.json"
 	stagedTimerCredential  = "timer/operator.json" //nolint:gosec // the name of a file
 	stagedFirstRoot        = "timer/1.root.json"
-	stagedKeyID            = "timer/key-id"
+	stagedKeys             = "timer/keys"
+	stagedPendingKey       = "pending.pub" // a new key, until it can sign
+	stagedInstalledKeys    = "installed.pub"
 	stagedScript           = "install.sh"
 )
 
@@ -74,16 +76,15 @@ func (st stage) open(ctx context.Context, cmd *cobra.Command) error {
 
 // readBack copies the installed files into the stage.
 func (st stage) readBack(ctx context.Context, cmd *cobra.Command) error {
-	if !st.has(stagedKeyID) { // it is then the copy of an installation that may be gone
+	if !st.has(stagedKeys) { // it is then the copy of an installation that may be gone
 		if err := os.RemoveAll(st.path(stagedFirstRoot)); err != nil {
 			return err
 		}
 	}
 	for name, path := range installedAt {
-		content, err := asRoot(ctx, cmd, "sh", "-c", `test ! -e "$0" || cat "$0"`, path).Output()
+		content, err := readAsRoot(ctx, cmd, path)
 		if err != nil {
-			return api.Errorf(api.CodeDenied, "cannot read %s as root: %v", path, err).
-				WithHint("the timer needs sudo on this computer; or prepare it with --out DIR, and install that as root")
+			return err
 		}
 		if len(content) == 0 {
 			continue
@@ -92,7 +93,21 @@ func (st stage) readBack(ctx context.Context, cmd *cobra.Command) error {
 			return err
 		}
 	}
-	return nil
+	public, err := readAsRoot(ctx, cmd, timerDir+"/keys/*.pub")
+	if err != nil {
+		return err
+	}
+	return st.write(stagedInstalledKeys, public)
+}
+
+// readAsRoot returns the content of all files that match a pattern of the shell.
+func readAsRoot(ctx context.Context, cmd *cobra.Command, pattern string) ([]byte, error) {
+	content, err := asRoot(ctx, cmd, "sh", "-ec", `for file in $0; do test ! -e "$file" || cat "$file"; done`, pattern).Output()
+	if err != nil {
+		return nil, api.Errorf(api.CodeDenied, "cannot read %s as root: %v", pattern, err).
+			WithHint("the timer needs sudo on this computer; or prepare it with --out DIR, and install that as root")
+	}
+	return content, nil
 }
 
 func asRoot(ctx context.Context, cmd *cobra.Command, argv ...string) *exec.Cmd {

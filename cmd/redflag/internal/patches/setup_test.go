@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/trust"
+	"redflag/trust/signing"
 )
 
 // testSetup returns a setup that reads typed, and a function that returns the changes which it has sent.
@@ -120,12 +123,45 @@ func TestInterruptEndsAQuestion(t *testing.T) {
 
 func TestInterruptedSetupKeepsTheTimersKey(t *testing.T) {
 	s, _ := testSetup(t, "")
-	first, err := s.stage.timerKey()
+	first, err := s.stage.pendingKey()
 	require.NoError(t, err)
-	again, err := s.stage.timerKey()
+	again, err := s.stage.pendingKey()
 	require.NoError(t, err)
-	require.Equal(t, first.ID, again.ID)
-	require.Equal(t, first.Public, again.Public)
+	require.Equal(t, first, again)
+}
+
+// stageKey leaves a new key in the stage, as a finished setup does.
+func stageKey(t *testing.T, st stage) {
+	t.Helper()
+	_, err := st.pendingKey()
+	require.NoError(t, err)
+	require.NoError(t, os.Remove(st.path(stagedPendingKey)))
+}
+
+func TestSetupTellsARevokedKeyFromItsSuccessor(t *testing.T) {
+	s, _ := testSetup(t, "")
+	s.stage.local = true
+	stageKey(t, s.stage)
+	var installed []byte
+	var roles []trust.Delegation
+	for _, name := range []string{"revoked", "successor"} {
+		key, err := signing.NewKey(t.TempDir(), name, signing.Options{})
+		require.NoError(t, err)
+		text, err := signing.MarshalPublicKey(key.Public)
+		require.NoError(t, err)
+		installed = append(installed, text...)
+		roles = []trust.Delegation{{Role: timerRole, Keys: []string{key.ID}}}
+	}
+	require.NoError(t, s.stage.write(stagedInstalledKeys, installed))
+	held, err := s.stage.heldKeys()
+	require.NoError(t, err)
+	require.Len(t, held, 3)
+	require.False(t, hasRole(roles, held[1]))
+	require.True(t, hasRole(roles, held[2]))
+
+	next, err := s.stage.pendingKey()
+	require.NoError(t, err)
+	require.NotContains(t, held, next)
 }
 
 func TestPatchDayGetsHoursAndZone(t *testing.T) {

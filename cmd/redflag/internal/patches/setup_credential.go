@@ -1,0 +1,59 @@
+package patches
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"os"
+	"slices"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/cmd/redflag/internal/keys"
+)
+
+// ensureCredential keeps a staged credential that the cluster accepts, and otherwise creates one. It never takes over an
+// existing operator, which another computer may use.
+func (s *setup) ensureCredential(ctx context.Context, file, name string, role api.OperatorRole) error {
+	path := s.stage.path(file)
+	accepted, err := s.accepts(ctx, path)
+	if err != nil || accepted {
+		return err
+	}
+	var operators []api.Operator
+	if err := s.get(ctx, "/v1/operators", &operators); err != nil {
+		return err
+	}
+	taken := cli.NamesOf(operators, func(o api.Operator) string { return o.ID })
+	id := name
+	for n := 2; slices.Contains(taken, id); n++ {
+		id = fmt.Sprintf("%s-%d", name, n)
+	}
+	if id != name {
+		cli.Warn(s.cmd, "the operator "+name+" exists already, so this one is "+id, "if no other computer uses it: redflag operator revoke "+name)
+	}
+	if err := os.RemoveAll(path); err != nil {
+		return err
+	}
+	if err := keys.CreateYearlyCredential(s.cmd, s.client, id, role, path); err != nil {
+		return err
+	}
+	s.sayf("created the credential %s (role %s); once a year, run redflag keys renew", id, role)
+	return nil
+}
+
+// accepts reports whether a file has a credential that the cluster accepts.
+func (s *setup) accepts(ctx context.Context, path string) (bool, error) {
+	var client *api.Client
+	cred, err := cli.ReadCredential(path)
+	if err == nil {
+		client, err = cli.ClientFor(s.cmd, cred)
+	}
+	if err == nil {
+		err = client.Do(ctx, http.MethodGet, "/v1/operators/self", nil, nil)
+	}
+	if code := api.CodeOf(err); code == api.CodeUnauthenticated || code == api.CodeInvalid {
+		return false, nil
+	}
+	return err == nil, err
+}
