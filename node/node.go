@@ -83,6 +83,7 @@ type Node struct {
 	audit     *access.Audit
 	guard     *access.Guard
 	signIn    *signin.SignIn
+	apiCert   apiCertificate
 	members   *members.Members
 	metadata  *metadata.Metadata
 	payloads  *payloads.Store

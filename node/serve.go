@@ -22,11 +22,10 @@ func (n *Node) serveAPI(ctx context.Context, ln net.Listener) error {
 	routes := n.apiRoutes()
 	switch {
 	case n.cfg.APICert != "":
-		cert, err := tls.LoadX509KeyPair(n.cfg.APICert, n.cfg.APIKey)
-		if err != nil {
+		if err := n.apiCert.open(n.cfg.APICert, n.cfg.APIKey); err != nil {
 			return fmt.Errorf("load the API certificate: %w", err)
 		}
-		ln = tls.NewListener(ln, &tls.Config{Certificates: []tls.Certificate{cert}, MinVersion: tls.VersionTLS13, NextProtos: []string{pki.ALPNHTTP}})
+		ln = tls.NewListener(ln, n.apiCert.beside(n.identity.Credentials().ServerTLS(pki.ALPNHTTP)))
 	case !n.cfg.apiIsLoopback():
 		ln = tls.NewListener(ln, n.identity.Credentials().ServerTLS(pki.ALPNHTTP))
 	default:

@@ -118,8 +118,9 @@ func isServer(s string) bool {
 func NewClient(cred identity.Credential) (*api.Client, error) { return newClient(cred, nil) }
 
 func newClient(cred identity.Credential, network sockets.Network) (*api.Client, error) {
-	conf := &tls.Config{MinVersion: tls.VersionTLS13}
+	conf := &tls.Config{MinVersion: tls.VersionTLS12} // a reverse proxy may offer no more
 	if cred.Authorities != "" {
+		conf.MinVersion = tls.VersionTLS13
 		conf.RootCAs, conf.ServerName = x509.NewCertPool(), pki.NodeServerName
 		if !conf.RootCAs.AppendCertsFromPEM([]byte(cred.Authorities)) {
 			return nil, api.Errorf(api.CodeInvalid, "the credential has no certificate in authorities")
