@@ -45,6 +45,10 @@ type Provider struct {
 	Keys          []IssuerKey `json:"keys" cbor:"10,keyasint"`
 	Witnesses     []string    `json:"witnesses,omitempty" cbor:"11,keyasint,omitempty"`
 	SingleWitness bool        `json:"single_witness,omitempty" cbor:"12,keyasint,omitempty"`
+	// IssuerCA has the PEM certificates that are trusted for the issuer's HTTPS, besides those of the system.
+	IssuerCA string `json:"issuer_ca,omitempty" cbor:"20,keyasint,omitempty"`
+	// TokenURL is where the nodes' pages exchange a code for an ID token. Without it they use the implicit flow.
+	TokenURL string `json:"token_url,omitempty" cbor:"21,keyasint,omitempty"`
 }
 
 // ProviderRule gives a role and a scope to the holder of a token that has all of some claims.
@@ -90,8 +94,9 @@ const (
 	maxRuleClaims  = 16
 	maxWitnesses   = 7
 	maxIssuerKeys  = 32
-	maxIssuerKey   = 2 << 10 // bytes
-	maxProviderURL = 512     // bytes, also of client IDs and claims
+	maxIssuerKey   = 2 << 10  // bytes
+	maxIssuerCA    = 32 << 10 // bytes
+	maxProviderURL = 512      // bytes, also of client IDs and claims
 )
 
 // Validate returns a CodeInvalid error for a provider that cannot be used, or that would admit more than its admin can mean.
@@ -102,7 +107,7 @@ func (p *Provider) Validate() error {
 	if err := CheckIssuerURL(p.Issuer); err != nil {
 		return err
 	}
-	for _, check := range []func() error{p.validateKind, p.validateWitnesses, p.validateRules} {
+	for _, check := range []func() error{p.validateKind, p.validateConnection, p.validateWitnesses, p.validateRules} {
 		if err := check(); err != nil {
 			return err
 		}
@@ -118,7 +123,8 @@ func (p *Provider) validateKind() error {
 	switch p.Kind {
 	case ProviderPeople:
 		longest = maxSession
-		if p.ClientID == "" || len(p.ClientID) > maxProviderURL || len(p.ViewerClientID) > maxProviderURL || len(strings.Join(p.Scopes, " ")) > maxProviderURL {
+		tooLong := max(len(p.ClientID), len(p.ViewerClientID), len(strings.Join(p.Scopes, " "))) > maxProviderURL
+		if tooLong || (p.ClientID == "" && p.ViewerClientID == "") {
 			return Errorf(CodeInvalid, "a provider for people needs a client ID, of up to %d bytes", maxProviderURL).WithHint("pass --client-id; for a pipeline, --jobs")
 		}
 		if p.ClientID == p.ViewerClientID {
@@ -138,6 +144,16 @@ func (p *Provider) validateKind() error {
 		return CheckIssuerURL(p.AuthURL)
 	}
 	return nil
+}
+
+func (p *Provider) validateConnection() error {
+	if len(p.IssuerCA) > maxIssuerCA {
+		return Errorf(CodeInvalid, "the issuer's CA has more than %d bytes", maxIssuerCA).WithHint("pass only the certificate of your company's CA, not the system's bundle")
+	}
+	if p.TokenURL == "" {
+		return nil
+	}
+	return CheckIssuerURL(p.TokenURL)
 }
 
 func (p *Provider) validateWitnesses() error {

@@ -192,7 +192,7 @@ func (n *Node) aliveAt(id string) string {
 
 func (n *Node) openGossip() (*gossip.Gossip, error) {
 	self := gossip.Member{ID: n.cfg.ID, Region: n.cfg.Region, MeshAddr: n.self.MeshAddr, Version: n.cfg.Version, Started: n.startedAt.UnixMilli(), Alive: true}
-	if n.cfg.apiHasOwnCA() {
+	if !n.cfg.apiIsLoopback() {
 		self.API = strings.TrimPrefix(n.apiURL, "https://")
 	}
 	g, err := gossip.Start(gossip.Config{
@@ -268,7 +268,7 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandar
 	n.health = health.New(health.Config{
 		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Guard: n.guard, Metadata: n.metadata, Payloads: n.payloads, Logs: n.logs, Events: n.events,
 		Credentials: n.identity.Credentials(), RaftTimeout: n.cfg.RaftTimeout, StartedAt: n.startedAt, Clock: n.cfg.Clock, Unreachable: n.mirror.Unreachable,
-		UnknownAgents: n.members.UnknownHere, ImagesLeftOut: n.images.LeftOut,
+		UnknownAgents: n.members.UnknownHere, ImagesLeftOut: n.images.LeftOut, IssuerProblem: n.signIn.Problem, APICertProblem: n.apiCert.problem,
 		SaveVotingTerms: func() {
 			others := n.nodes.KnownAddresses(func(id string) bool { return id != n.cfg.ID })
 			n.identity.SaveVotingTerms(n.replica.Settings().Duration(api.SettingClusterRaftTimeout), others)

@@ -50,7 +50,7 @@ func (n *Node) apiRoutes() http.Handler {
 		}
 	}
 	mux.Handle("/v1/", n.web.Serve(web.MaxSmallBody, notFound))
-	mux.Handle("/", web.Bounded(dashboard.Handler()))
+	mux.Handle("/", web.Bounded(dashboard.Reaching(n.signIn.TokenOrigins)))
 	return mux
 }
 

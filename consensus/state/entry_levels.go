@@ -50,6 +50,7 @@ const (
 
 	levelCorrections  = 12 // broken machines go first, and no wave waits for them in vain
 	levelExtensions   = 12 // a yearly credential can be extended without a new key
+	levelIssuers      = 12 // a provider can have a private CA, serve only viewers, and give them the code flow
 	levelUndone       = 12 // a rollback holds back all earlier rollouts of its version
 	levelSourceStatus = 12 // scans keep the status of each source, and which updates their source does not judge
 	levelLostSets     = 12 // a scan can show that a machine has lost a patch set
@@ -148,7 +149,7 @@ func LevelOfBody(value any) int {
 // LevelOfEntry is LevelOfBody for an encoded entry.
 func LevelOfEntry(entry []byte) int {
 	switch typ := TypeOfEntry(entry); typ {
-	case TypePutTrust, TypePublishArtifact, TypeCreateToken, TypeRemoveNode, TypePutOperator, TypeCreateRollout, TypeFollowUp, TypeSigned: // these types are rare, and some of their fields need a higher level
+	case TypePutTrust, TypePublishArtifact, TypeCreateToken, TypeRemoveNode, TypePutOperator, TypePutProvider, TypeCreateRollout, TypeFollowUp, TypeSigned: // these types are rare, and some of their fields need a higher level
 		_, b, err := decodeEntry(entry)
 		if err != nil {
 			return LevelOf(typ) // it is in no log: nodes only propose what they can decode

@@ -77,6 +77,15 @@ type PutProvider struct {
 
 func (PutProvider) entryType() EntryType { return TypePutProvider }
 
+func (e PutProvider) level() int {
+	p := &e.Provider
+	viewersOnly := p.ClientID == "" && p.ViewerClientID != ""
+	if viewersOnly || p.IssuerCA != "" || p.TokenURL != "" {
+		return levelIssuers
+	}
+	return LevelAccess
+}
+
 func (e PutProvider) apply(t *tx) []*api.Error { return single(e.put(t)) }
 
 func (e PutProvider) put(t *tx) *api.Error {
@@ -113,12 +122,17 @@ func (e PutProvider) checkOthers(all []Provider) *api.Error {
 		return api.Errorf(api.CodeConflict, "the cluster has %d providers", maxProviders).WithHint("remove one: redflag provider list")
 	}
 	for _, o := range others {
-		if o.Issuer == p.Issuer && p.ClientID != "" && o.ClientID != "" && (o.ViewerClientID == p.ClientID || o.ClientID == p.ViewerClientID) {
+		if o.Issuer == p.Issuer && (sharesClient(p, &o.Provider) || sharesClient(&o.Provider, p)) {
 			return api.Errorf(api.CodeConflict, "the provider %s uses one of these client IDs for the other purpose", o.Name).
 				WithHint("register one client for the CLI, and another for the nodes' pages")
 		}
 	}
 	return nil
+}
+
+// sharesClient reports whether the CLI's client of one provider is the viewers' client of another.
+func sharesClient(cli, viewers *api.Provider) bool {
+	return cli.ClientID != "" && cli.ClientID == viewers.ViewerClientID
 }
 
 // RemoveProvider removes a provider, and ends its sessions.

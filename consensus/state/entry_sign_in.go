@@ -7,7 +7,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"redflag/api"
@@ -123,7 +122,8 @@ func (p *Provider) verify(text string, now time.Time) (*idtoken.Token, *api.Erro
 		return nil, badToken("%v", err).WithHint("let the provider sign with RS256 or ES256, and send only the groups that the rules need")
 	}
 	if issuer := token.Text("iss"); issuer != p.Issuer {
-		return nil, badToken("the token is of the issuer %.200q, which is not that of the provider %s", issuer, p.Name)
+		return nil, badToken("the token is of the issuer %.200q, which is not that of the provider %s", issuer, p.Name).
+			WithHint("if each client has its own issuer, an admin sets a second provider with only --viewer-client-id")
 	}
 	switch err := token.Verify(p.Accepted()); {
 	case errors.Is(err, idtoken.ErrUnknownKey):
@@ -170,7 +170,7 @@ func (p *Provider) checkBinding(token *idtoken.Token, cluster string, key []byte
 	return false, badToken("the token was issued for another key or another cluster")
 }
 
-// ruleFor returns the first rule that fits a token. Its refusal shows the claims that the rules look at.
+// ruleFor returns the first rule that fits a token. Its refusal shows the claims of the token.
 func (p *Provider) ruleFor(token *idtoken.Token) (api.ProviderRule, *api.Error) {
 	received := map[string]bool{"sub": true}
 	for _, rule := range p.Rules {
@@ -182,15 +182,11 @@ func (p *Provider) ruleFor(token *idtoken.Token) (api.ProviderRule, *api.Error) 
 			return rule, nil
 		}
 	}
-	var claims []string
-	for _, claim := range slices.Sorted(maps.Keys(received)) {
-		claims = append(claims, claim+"="+cmp.Or(strings.Join(token.Values(claim), ","), "(missing)"))
-	}
 	hint := "show this to an admin, who adds you to a group or adds a rule"
 	if received["email"] && token.Text("email_verified") != "true" {
 		hint += "; the provider has not verified the email address, so it does not count"
 	}
-	return api.ProviderRule{}, api.Errorf(api.CodeDenied, "no rule of the provider %s fits these claims: %.2000s", p.Name, strings.Join(claims, " ")).WithHint("%s", hint)
+	return api.ProviderRule{}, api.Errorf(api.CodeDenied, "no rule of the provider %s fits these claims: %s", p.Name, token.Describe(slices.Sorted(maps.Keys(received)))).WithHint("%s", hint)
 }
 
 // SignOut ends a session.

@@ -6,8 +6,10 @@ package issuer
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -26,58 +28,88 @@ const (
 	patience  = 20 * time.Second
 )
 
-// Client sends the requests to issuers.
-var Client = &http.Client{Timeout: patience, Transport: careful{}}
+// newClient returns a client for issuers that trusts the CAs of the system, and the PEM certificates in ca.
+func newClient(ca string) (*http.Client, error) {
+	if ca == "" {
+		return public, nil
+	}
+	roots, err := x509.SystemCertPool()
+	if err != nil {
+		roots = x509.NewCertPool()
+	}
+	if !roots.AppendCertsFromPEM([]byte(ca)) {
+		return nil, api.Errorf(api.CodeInvalid, "the issuer's CA has no certificate").WithHint("repeat redflag provider set with a PEM file as --issuer-ca")
+	}
+	transport := &http.Transport{
+		Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12},
+	}
+	return &http.Client{Timeout: patience, Transport: careful{transport}}, nil
+}
+
+// public is the client for issuers without a CA of their own.
+var public = &http.Client{Timeout: patience, Transport: careful{http.DefaultTransport}}
 
 // careful refuses unsafe addresses, also after a redirect, and limits the answers.
-type careful struct{}
+type careful struct{ next http.RoundTripper }
 
 // RoundTrip implements http.RoundTripper.
-func (careful) RoundTrip(r *http.Request) (*http.Response, error) {
+func (c careful) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err := api.CheckIssuerURL(r.URL.Scheme + "://" + r.URL.Host); err != nil {
 		return nil, err
 	}
-	resp, err := http.DefaultTransport.RoundTrip(r)
+	resp, err := c.next.RoundTrip(r)
 	if err == nil {
 		resp.Body = http.MaxBytesReader(nil, resp.Body, maxAnswer)
 	}
 	return resp, err
 }
 
-// Context returns a context with which the libraries for OAuth and OpenID Connect use Client.
-func Context(ctx context.Context) context.Context { return oidc.ClientContext(ctx, Client) }
+// Issuer is an issuer whose description has been read.
+type Issuer struct {
+	*oidc.Provider
+	offers offers
+	client *http.Client
+}
 
-// Discover reads the description of an issuer.
-func Discover(ctx context.Context, address string) (*oidc.Provider, error) {
+// Context returns a context with which the libraries for OAuth and OpenID Connect reach the issuer.
+func (i *Issuer) Context(ctx context.Context) context.Context {
+	return oidc.ClientContext(ctx, i.client)
+}
+
+// Discover reads the description of an issuer. ca is the IssuerCA of api.Provider.
+func Discover(ctx context.Context, address, ca string) (*Issuer, error) {
 	if err := api.CheckIssuerURL(address); err != nil {
 		return nil, err
 	}
-	p, err := oidc.NewProvider(Context(ctx), address)
+	client, err := newClient(ca)
 	if err != nil {
-		return nil, api.Errorf(api.CodeUnavailable, "cannot read the description of the issuer %s: %.300v", address, err).
-			WithHint("check the address, and that this machine reaches it; an admin's credential file works without the provider")
+		return nil, err
 	}
-	if page := p.Endpoint().AuthURL; page != "" { // a browser is sent there; issuers for jobs have none
-		return p, api.CheckIssuerURL(page)
+	i := &Issuer{client: client}
+	i.Provider, err = oidc.NewProvider(i.Context(ctx), address)
+	if err != nil {
+		hint := "check the address, and that this machine reaches it; an admin's credential file works without the provider"
+		if _, untrusted := errors.AsType[x509.UnknownAuthorityError](err); untrusted {
+			hint = "an admin names the issuer's CA with redflag provider set --issuer-ca FILE, and hands out the new file of --out"
+		}
+		return nil, api.Errorf(api.CodeUnavailable, "cannot read the description of the issuer %s: %.300v", address, err).WithHint("%s", hint)
 	}
-	return p, nil
+	_ = i.Claims(&i.offers)                       // the JSON is valid, and a field of another type counts as missing
+	if page := i.Endpoint().AuthURL; page != "" { // a browser is sent there; issuers for jobs have none
+		return i, api.CheckIssuerURL(page)
+	}
+	return i, nil
 }
 
 // Keys returns the keys of an issuer that can verify ID tokens, sorted by ID.
-func Keys(ctx context.Context, p *oidc.Provider) ([]api.IssuerKey, error) {
-	var described struct {
-		Keys string `json:"jwks_uri"`
-	}
-	if err := p.Claims(&described); err != nil {
-		return nil, fmt.Errorf("read the description of the issuer: %w", err)
-	}
+func (i *Issuer) Keys(ctx context.Context) ([]api.IssuerKey, error) {
 	var set struct{ Keys []json.RawMessage }
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, described.Keys, nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, i.offers.Keys, nil)
 	if err == nil {
-		err = Fetch(req, &set)
+		err = fetch(i.client, req, &set)
 	}
 	if err != nil {
-		return nil, api.Errorf(api.CodeUnavailable, "cannot fetch the keys of the issuer: %.300v", err).WithHint("check that this machine reaches %.200s", described.Keys)
+		return nil, api.Errorf(api.CodeUnavailable, "cannot fetch the keys of the issuer: %.300v", err).WithHint("check that this machine reaches %.200s", i.offers.Keys)
 	}
 	var keys []api.IssuerKey
 	for _, raw := range set.Keys {
@@ -95,9 +127,11 @@ func Keys(ctx context.Context, p *oidc.Provider) ([]api.IssuerKey, error) {
 	return keys, api.CheckIssuerKeys(keys)
 }
 
-// Fetch sends a request with Client, and decodes the JSON of its answer.
-func Fetch(req *http.Request, into any) error {
-	resp, err := Client.Do(req) //nolint:gosec // an admin has named the issuer, and Client checks each address
+// Fetch sends a request to a safe address, and decodes the JSON of its answer.
+func Fetch(req *http.Request, into any) error { return fetch(public, req, into) }
+
+func fetch(client *http.Client, req *http.Request, into any) error {
+	resp, err := client.Do(req) //nolint:gosec // an admin has named the issuer, and the client checks each address
 	if err != nil {
 		return err
 	}

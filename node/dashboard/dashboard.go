@@ -41,6 +41,11 @@ func Handler() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { embedded().ServeHTTP(w, r) })
 }
 
+// Reaching is Handler for pages that may also send requests to some other origins.
+func Reaching(origins func() []string) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { embedded().serve(w, r, origins()) })
+}
+
 // site is one build, ready to be sent.
 type site struct {
 	index  []byte
@@ -49,9 +54,11 @@ type site struct {
 
 // ServeHTTP implements http.Handler. A path that names no file is a place in
 // the pages, so that every place has a link.
-func (s *site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (s *site) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.serve(w, r, nil) }
+
+func (s *site) serve(w http.ResponseWriter, r *http.Request, origins []string) {
 	nonce := rand.Text()
-	setHeaders(w.Header(), nonce)
+	setHeaders(w.Header(), nonce, origins)
 	name := strings.TrimPrefix(path.Clean(r.URL.Path), "/")
 	a, isAsset := s.assets[name]
 	switch {
@@ -73,12 +80,12 @@ func (s *site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// setHeaders keeps the page to this host. Styles need a nonce because the
+// setHeaders keeps the page to this host and origins. Styles need a nonce because the
 // component library writes a few of its own; scripts need none.
-func setHeaders(h http.Header, nonce string) {
+func setHeaders(h http.Header, nonce string, origins []string) {
 	h.Set("Content-Security-Policy", strings.Join([]string{
 		"default-src 'none'", "script-src 'self'", "worker-src 'none'", "style-src 'self' 'nonce-" + nonce + "'",
-		"img-src 'self' data:", "font-src 'self'", "connect-src 'self'",
+		"img-src 'self' data:", "font-src 'self'", strings.Join(append([]string{"connect-src 'self'"}, origins...), " "),
 		"base-uri 'none'", "form-action 'none'", "frame-ancestors 'none'",
 	}, "; "))
 	h.Set("Cross-Origin-Opener-Policy", "same-origin")

@@ -84,7 +84,7 @@ func checkCertificates(mon *Monitor, v *healthView) Finding {
 	}
 	// An expired credential can stay for years, and must hide neither another warning nor its advice.
 	pressing := slices.IndexFunc(ends, func(e expiry) bool { return e.at.Sub(v.now) < near && !e.lapsed(v.now) })
-	signIn := mon.signInProblem()
+	access, urgent := mon.accessProblem(v.now)
 	first := ends[0]
 	critical := slices.IndexFunc(ends, func(e expiry) bool { return e.critical(v.now) })
 	_, lacking := mon.replica.State().SignedOnly(v.now)
@@ -92,6 +92,8 @@ func checkCertificates(mon *Monitor, v *healthView) Finding {
 	switch {
 	case critical >= 0 && len(due) > 0:
 		return Critical(detail, ends[critical].advice)
+	case urgent:
+		return access
 	case pressing >= 0:
 		return Warn(detail, ends[pressing].advice)
 	case len(mon.cfg.Presence.Copied()) > 0:
@@ -103,27 +105,13 @@ func checkCertificates(mon *Monitor, v *healthView) Finding {
 			"redflag operator upgrade --credential FILE, with the file of each; or revoke them: redflag operator revoke "+lacking[0])
 	case mon.signed(v).crowded != Finding{}:
 		return mon.signed(v).crowded
-	case signIn != "":
-		return Warn(signIn, "repeat redflag provider set, with nodes that can reach the issuer as --witness")
+	case access != Finding{}:
+		return access
 	case len(due) == 0:
 		return OK(nextRenewal(ends, mon.operators()))
 	default:
 		return Warn(detail, first.advice)
 	}
-}
-
-// signInProblem says which provider admits nobody, or will not once its issuer has other keys.
-func (mon *Monitor) signInProblem() string {
-	st := mon.replica.State()
-	for _, p := range st.Providers() {
-		if len(p.Accepted()) == 0 {
-			return "nobody can sign in at " + p.Name + ": its witnesses agree on no key"
-		}
-		if lost := st.LostWitnesses(&p); len(lost) > 0 {
-			return fmt.Sprintf("the witness %s of the provider %s is no longer a node", lost[0], p.Name)
-		}
-	}
-	return ""
 }
 
 func joined(keys []api.TheftKey) string {

@@ -165,6 +165,10 @@ type Config struct {
 	Clock func() time.Time
 	// Unreachable returns the origins of packages and images that this node cannot reach.
 	Unreachable func() []mirror.Outage
+	// IssuerProblem says which provider's keys this node fails to follow, or "".
+	IssuerProblem func() (text string, urgent bool)
+	// APICertProblem says what is wrong with --api-cert, or "".
+	APICertProblem func(now time.Time) (text string, expired bool)
 	// ImagesLeftOut returns the number of images that this node should keep, and has no room for.
 	ImagesLeftOut func() int
 	// UnknownAgents returns the machines that poll this node in vain.

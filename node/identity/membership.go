@@ -68,6 +68,10 @@ type SignIn struct {
 	// ClientSecret is for providers that demand one even of programs that cannot keep it.
 	ClientSecret string   `json:"client_secret,omitempty"`
 	Scopes       []string `json:"scopes,omitempty"`
+	// Claims are requested for the ID token.
+	Claims []string `json:"claims,omitempty"`
+	// IssuerCA is that of api.Provider.
+	IssuerCA string `json:"issuer_ca,omitempty"`
 }
 
 // Config is the part of a node's configuration that its identity needs.

@@ -6,12 +6,14 @@ package signin
 import (
 	"cmp"
 	"net/http"
+	"net/url"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/issuer"
 	"redflag/internal/telemetry"
 	"redflag/node/access"
 	"redflag/node/nodes"
@@ -51,12 +53,17 @@ type offeredProvider struct {
 	AuthURL  string   `json:"auth_url"`
 	ClientID string   `json:"client_id"`
 	Scopes   []string `json:"scopes"`
+	// TokenURL is where the page exchanges a code for an ID token. Without it, the page uses the implicit flow.
+	TokenURL string `json:"token_url,omitempty"`
+	// Claims is the value of the parameter "claims" in the code flow.
+	Claims string `json:"claims,omitempty"`
 }
 
 // Routes returns the routes of this package.
 func (s *SignIn) Routes() []web.Route {
 	return []web.Route{
 		web.On("POST "+pathLook, web.Nodes, web.WithBody(s.meshLook)),
+		web.On("POST "+pathTrial, web.Nodes, web.WithBody(s.meshTrial)),
 		{Pattern: "GET /v1/sign-in", Caller: web.Anybody, Handler: s.offer, Doc: web.Doc{
 			ID: "getSignIn", Summary: "The providers at which viewers sign in on a node's page", Out: offer{},
 		}},
@@ -82,11 +89,26 @@ func (s *SignIn) offer(*http.Request) (any, error) {
 	cluster, err := s.cfg.Replica.Founded()
 	out := offer{Cluster: cluster.ID, Providers: []offeredProvider{}}
 	for _, p := range s.cfg.Replica.State().Providers() {
-		if p.ViewerClientID != "" {
-			out.Providers = append(out.Providers, offeredProvider{p.Name, p.AuthURL, p.ViewerClientID, append([]string{}, p.Scopes...)})
+		if p.ViewerClientID == "" {
+			continue
 		}
+		offered := offeredProvider{Name: p.Name, AuthURL: p.AuthURL, ClientID: p.ViewerClientID, Scopes: append([]string{}, p.Scopes...), TokenURL: p.TokenURL}
+		if p.TokenURL != "" {
+			offered.Claims = issuer.ClaimsParameter(issuer.ClaimsOf(p.Rules))
+		}
+		out.Providers = append(out.Providers, offered)
 	}
 	return out, err
+}
+
+// TokenOrigins returns the origins at which this node's page exchanges codes.
+func (s *SignIn) TokenOrigins() (origins []string) {
+	for _, p := range s.cfg.Replica.State().Providers() {
+		if u, err := url.Parse(p.TokenURL); err == nil && u.Host != "" {
+			origins = append(origins, u.Scheme+"://"+u.Host)
+		}
+	}
+	return origins
 }
 
 func (s *SignIn) signIn(r *http.Request, req api.SignInRequest) (any, error) {
@@ -96,7 +118,7 @@ func (s *SignIn) signIn(r *http.Request, req api.SignInRequest) (any, error) {
 		return nil, err
 	}
 	session, refused := rp.State().CheckSignIn(&req, time.Now())
-	if refused != nil && refused.Code == api.CodeStale && !s.cfg.Guesses.Spent(r) { // the issuer may have a new key
+	if refused != nil && !s.cfg.Guesses.Spent(r) && s.lacksKey(&req) {
 		s.askWitnesses(ctx, req.Provider)
 		session, refused = rp.State().CheckSignIn(&req, time.Now())
 	}
@@ -148,7 +170,7 @@ func (s *SignIn) put(r *http.Request, p api.Provider) (any, error) {
 	if p.Name != r.PathValue("name") {
 		return nil, api.Errorf(api.CodeInvalid, "the path and the body name different providers")
 	}
-	if err := p.Validate(); err != nil {
+	if err := cmp.Or(p.Validate(), checkIssuerCA(s.cfg.Replica.State(), p.IssuerCA)); err != nil {
 		return nil, err
 	}
 	ctx, rp := r.Context(), s.cfg.Replica
@@ -160,6 +182,7 @@ func (s *SignIn) put(r *http.Request, p api.Provider) (any, error) {
 			web.Warn(ctx, append(rp.Unknown(ctx, *rule.Scope), access.OpenLabels(rp.State().Tokens(), rule.Scope)...)...)
 		}
 	}
+	web.Warn(ctx, s.tryWitnesses(ctx, p.Name)...)
 	stored, _ := rp.State().Provider(p.Name)
 	return s.statusOf(&stored), nil
 }

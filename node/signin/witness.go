@@ -2,6 +2,7 @@ package signin
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -12,6 +13,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/idtoken"
 	"redflag/internal/issuer"
 	"redflag/internal/telemetry"
 	"redflag/node/nodes"
@@ -32,9 +34,10 @@ const (
 
 // looks keeps this node from fetching keys too often.
 type looks struct {
-	running singleflight.Group // by provider
-	stating sync.Mutex         // held during a look, so that older keys never get the higher number
-	asked   sync.Map           // when a token has last caused a look, by provider
+	running  singleflight.Group // by provider
+	stating  sync.Mutex         // held during a look, so that older keys never get the higher number
+	asked    sync.Map           // when a token has last caused a look, by provider
+	outcomes sync.Map           // of the last look, by provider
 }
 
 // mayAsk reports whether a token may cause a look now, and counts it. Call it within running.
@@ -48,55 +51,81 @@ func (l *looks) mayAsk(provider string) bool {
 
 // Witness follows the keys of the issuers whose witness this node is, until ctx ends.
 func (s *SignIn) Witness(ctx context.Context) error {
-	rp, next := s.cfg.Replica, map[uint64]time.Time{}
+	rp := s.cfg.Replica
 	for round := range rp.Rounds(ctx, roundPause) {
-		due := map[uint64]time.Time{}
 		for _, p := range rp.State().Providers() {
-			if !slices.Contains(p.Witnesses, rp.ID) {
-				continue
+			if slices.Contains(p.Witnesses, rp.ID) || s.looks.last(&p).err != nil {
+				s.look(ctx, p.Name, lookEvery, lookAgain)
+				round.Within(lookAgain)
 			}
-			if due[p.Index] = next[p.Index]; !time.Now().Before(due[p.Index]) {
-				due[p.Index] = time.Now().Add(lookEvery)
-				if s.look(ctx, p.Name) != nil {
-					due[p.Index] = time.Now().Add(lookAgain)
-				}
-			}
-			round.Within(time.Until(due[p.Index]))
 		}
-		next = due
 	}
 	return nil
 }
 
-// look fetches the keys of a provider, and states them if they are new.
-func (s *SignIn) look(ctx context.Context, name string) error {
+// look fetches the keys of a provider, and states them if they are new. It does nothing during the pause after the last look.
+func (s *SignIn) look(ctx context.Context, name string, afterSuccess, afterFailure time.Duration) {
 	s.looks.stating.Lock()
 	defer s.looks.stating.Unlock()
-	err := s.state(ctx, name)
+	p, exists := s.cfg.Replica.State().Provider(name)
+	last := s.looks.last(&p)
+	pause := afterSuccess
+	if last.err != nil {
+		pause = afterFailure
+	}
+	if !exists || time.Since(last.at) < pause {
+		return
+	}
+	err := s.follow(ctx, &p)
 	if err != nil && ctx.Err() == nil {
 		s.cfg.Logger.Warn("keys of an issuer not stated", "provider", name, telemetry.KeyError, err)
 	}
-	return err
+	s.looks.outcomes.Store(name, last.next(err, time.Now()))
 }
 
-func (s *SignIn) state(ctx context.Context, name string) error {
+// errOtherKeys means that the issuer has a key that will not count until an admin acts.
+var errOtherKeys = errors.New("the issuer has a new key, and the provider has too few witnesses to accept it")
+
+func (s *SignIn) follow(ctx context.Context, p *state.Provider) error {
+	keys, err := fetchKeys(ctx, p)
+	if slices.Contains(p.Witnesses, s.cfg.Replica.ID) { // other nodes need not reach the issuer
+		if err == nil {
+			err = s.state(ctx, p, keys)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if len(p.Witnesses) >= 2 || p.SingleWitness {
+		return nil
+	}
+	for _, key := range keys {
+		if !slices.ContainsFunc(p.Keys, func(known api.IssuerKey) bool { return sameKey(key, known) }) {
+			return errOtherKeys
+		}
+	}
+	return nil
+}
+
+func fetchKeys(ctx context.Context, p *state.Provider) ([]api.IssuerKey, error) {
+	described, err := issuer.Discover(ctx, p.Issuer, p.IssuerCA)
+	if err != nil {
+		return nil, err
+	}
+	return described.Keys(ctx)
+}
+
+func sameKey(a, b api.IssuerKey) bool { return a.ID == b.ID && slices.Equal(a.Key, b.Key) }
+
+func (s *SignIn) state(ctx context.Context, p *state.Provider, keys []api.IssuerKey) error {
 	rp := s.cfg.Replica
-	p, _ := rp.State().Provider(name)
-	described, err := issuer.Discover(ctx, p.Issuer)
-	if err != nil {
-		return err
-	}
-	keys, err := issuer.Keys(ctx, described)
-	if err != nil {
-		return err
-	}
 	last := p.Statements[rp.ID]
-	if last.Number > 0 && slices.EqualFunc(keys, last.Keys, func(a, b api.IssuerKey) bool { return a.ID == b.ID && slices.Equal(a.Key, b.Key) }) {
+	if last.Number > 0 && slices.EqualFunc(keys, last.Keys, sameKey) {
 		return nil
 	}
 	// By the clock, the number also rises beyond the statements that a restore has lost.
-	e := state.WitnessKeys{Provider: name, NodeID: rp.ID, Number: max(last.Number+1, uint64(time.Now().Unix())), Keys: keys}
-	e.PublicKey, e.Signature = s.cfg.Sign(e.Claim(&p))
+	e := state.WitnessKeys{Provider: p.Name, NodeID: rp.ID, Number: max(last.Number+1, uint64(time.Now().Unix())), Keys: keys}
+	e.PublicKey, e.Signature = s.cfg.Sign(e.Claim(p))
 	if _, err := rp.Propose(ctx, state.TypeWitnessKeys, e); err != nil {
 		return fmt.Errorf("state the keys: %w", err)
 	}
@@ -113,23 +142,39 @@ func (s *SignIn) meshLook(r *http.Request, req lookRequest) (any, error) {
 }
 
 // lookNow is look for a token with an unknown key, which anybody can send. It returns the applied index.
+// Without witnesses any node looks, so that its health can say why sign-ins fail.
 func (s *SignIn) lookNow(ctx context.Context, name string) uint64 {
 	rp := s.cfg.Replica
-	if p, _ := rp.State().Provider(name); slices.Contains(p.Witnesses, rp.ID) {
-		done := s.looks.running.DoChan(name, func() (any, error) { // sign-ins at the same time wait for one look
-			if !s.looks.mayAsk(name) {
-				return nil, nil //nolint:nilnil // nobody reads the result
+	p, exists := rp.State().Provider(name)
+	if exists && (len(p.Witnesses) == 0 || slices.Contains(p.Witnesses, rp.ID)) {
+		s.looks.share(ctx, name, func(ctx context.Context) {
+			if s.looks.mayAsk(name) {
+				s.look(ctx, name, 0, 0)
 			}
-			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute) // a caller that leaves must not waste the look
-			defer cancel()
-			return nil, s.look(ctx, name)
 		})
-		select {
-		case <-done:
-		case <-ctx.Done():
-		}
 	}
 	return rp.State().Applied()
+}
+
+// share runs look once for all callers that have the same key at the same time, and waits for it until ctx ends.
+func (l *looks) share(ctx context.Context, key string, look func(context.Context)) {
+	done := l.running.DoChan(key, func() (any, error) {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute) // a caller that leaves must not waste the look
+		defer cancel()
+		look(ctx)
+		return nil, nil //nolint:nilnil // nobody reads the result
+	})
+	select {
+	case <-done:
+	case <-ctx.Done():
+	}
+}
+
+// lacksKey reports whether a token may be signed with a new key of its issuer. Some issuers reuse the old key's ID.
+func (s *SignIn) lacksKey(req *api.SignInRequest) bool {
+	p, _ := s.cfg.Replica.State().Provider(req.Provider)
+	token, err := idtoken.Parse(req.Token)
+	return err == nil && token.Text("iss") == p.Issuer && token.Verify(p.Accepted()) != nil
 }
 
 // askWitnesses has the witnesses of a provider fetch its keys, and waits until this node has their statements.
@@ -139,6 +184,7 @@ func (s *SignIn) askWitnesses(ctx context.Context, name string) {
 	rp := s.cfg.Replica
 	p, _ := rp.State().Provider(name)
 	if len(p.Witnesses) == 0 {
+		s.lookNow(ctx, name)
 		return
 	}
 	var own sync.WaitGroup

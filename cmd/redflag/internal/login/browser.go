@@ -25,8 +25,16 @@ func Ask(cmd *cobra.Command, client *api.Client, at *identity.SignIn, browse boo
 	if err != nil {
 		return api.Whoami{}, err
 	}
-	listens := flow.Listen(ctx) == nil // also without a browser, for a port that SSH forwards
-	if browse && listens && openBrowser(ctx, flow.URL) {
+	opened := false
+	if program := browserProgram(); browse && program != nil {
+		opened = flow.Listen(ctx) == nil && openBrowser(ctx, program, flow.URL)
+	} else {
+		_ = flow.listenAt(ctx, returnPort) // for a port that SSH forwards; pasting needs none
+	}
+	if flow.oauth.RedirectURL == spareURL {
+		fmt.Fprintf(out, "Port %s is taken, so the browser returns to %s. If the provider refuses that, use redflag login --no-browser.\n", returnPort, spareURL)
+	}
+	if opened {
 		fmt.Fprintf(out, "Sign in at %s in your browser. If that has not opened, open this address:\n\n  %s\n\n", at.Provider, flow.URL)
 	} else {
 		fmt.Fprintf(out, "To sign in at %s, open this address in a browser:\n\n  %s\n\n", at.Provider, flow.URL)
@@ -56,8 +64,8 @@ func lines(ctx context.Context, r io.Reader) <-chan string {
 	return out
 }
 
-// openBrowser starts the user's browser with an HTTP address, and reports whether it could.
-func openBrowser(ctx context.Context, address string) bool {
+// browserProgram returns the command that starts the user's browser, or nil.
+func browserProgram() []string {
 	program := strings.Fields(os.Getenv("BROWSER"))
 	switch {
 	case len(program) > 0:
@@ -66,10 +74,15 @@ func openBrowser(ctx context.Context, address string) bool {
 	case runtime.GOOS == "darwin":
 		program = []string{"open"}
 	case os.Getenv("DISPLAY") == "" && os.Getenv("WAYLAND_DISPLAY") == "":
-		return false
+		return nil
 	default:
 		program = []string{"xdg-open"}
 	}
+	return program
+}
+
+// openBrowser starts a browser with an HTTP address, and reports whether it could.
+func openBrowser(ctx context.Context, program []string, address string) bool {
 	browser := exec.CommandContext(context.WithoutCancel(ctx), program[0], append(program[1:], address)...) //nolint:gosec // the user has chosen the program
 	if browser.Start() != nil {
 		return false

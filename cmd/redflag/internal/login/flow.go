@@ -24,13 +24,6 @@ import (
 	"redflag/node/identity"
 )
 
-// The provider sends the browser back to this address. The port is fixed, because not every provider allows any.
-const (
-	returnPort = "7423"
-	returnPath = "/signed-in"
-	returnURL  = "http://localhost:" + returnPort + returnPath
-)
-
 // flowTime is how long a person has to sign in.
 const flowTime = 15 * time.Minute
 
@@ -43,7 +36,7 @@ type Flow struct {
 	at       *identity.SignIn
 	subject  string
 	key      api.OperatorKey
-	provider *oidc.Provider
+	provider *issuer.Issuer
 	oauth    oauth2.Config
 	state    string
 	verifier string
@@ -53,7 +46,7 @@ type Flow struct {
 
 // Begin starts a sign-in. Unless subject is empty, only that person can finish it, and must prove to be there.
 func Begin(ctx context.Context, client *api.Client, at *identity.SignIn, subject string) (*Flow, error) {
-	provider, err := issuer.Discover(ctx, at.Issuer)
+	provider, err := issuer.Discover(ctx, at.Issuer, at.IssuerCA)
 	if err != nil {
 		return nil, err
 	}
@@ -64,27 +57,14 @@ func Begin(ctx context.Context, client *api.Client, at *identity.SignIn, subject
 		client: client, at: at, subject: subject, key: api.NewOperatorKey(at.Cluster, ""), provider: provider, state: rand.Text(), verifier: oauth2.GenerateVerifier(),
 		oauth: oauth2.Config{ClientID: at.ClientID, ClientSecret: at.ClientSecret, Endpoint: provider.Endpoint(), RedirectURL: returnURL, Scopes: at.Scopes},
 	}
-	f.oauth.Endpoint.AuthStyle = oauth2.AuthStyleInParams // a first try in another style could use up the code
+	f.oauth.Endpoint.AuthStyle = provider.AuthStyle(at.ClientSecret)
 	options := []oauth2.AuthCodeOption{oauth2.S256ChallengeOption(f.verifier), oidc.Nonce(api.KeyBinding(at.Cluster, f.key.Public()))}
 	if subject != "" {
 		options = append(options, oauth2.SetAuthURLParam("prompt", "login"))
 	}
+	options = append(options, provider.Request(at.Claims)...)
 	f.URL = f.oauth.AuthCodeURL(f.state, options...)
 	return f, nil
-}
-
-// Listen opens the port to which the browser returns. Await closes it.
-func (f *Flow) Listen(ctx context.Context) error {
-	var lc net.ListenConfig
-	l, err := lc.Listen(ctx, "tcp", "127.0.0.1:"+returnPort)
-	if err != nil {
-		return api.Errorf(api.CodeConflict, "the browser cannot return to this program: %v", err).WithHint("end the other sign-in, or use redflag login --no-browser")
-	}
-	f.listeners = append(f.listeners, l)
-	if l, err := lc.Listen(ctx, "tcp", "[::1]:"+returnPort); err == nil { // not every machine has IPv6
-		f.listeners = append(f.listeners, l)
-	}
-	return nil
 }
 
 // errForeign means that an answer is not that of this sign-in, which goes on.
@@ -177,14 +157,14 @@ func (f *Flow) finish(ctx context.Context, answer url.Values) (api.Whoami, error
 	if answer.Has("error") {
 		return refused("the provider has refused: %.100s %.500s", answer.Get("error"), answer.Get("error_description"))
 	}
-	tokens, err := f.oauth.Exchange(issuer.Context(ctx), answer.Get("code"), oauth2.VerifierOption(f.verifier))
+	tokens, err := f.oauth.Exchange(f.provider.Context(ctx), answer.Get("code"), oauth2.VerifierOption(f.verifier))
 	if err != nil {
 		return refused("the provider gives no token: %.500v", err)
 	}
 	text, _ := tokens.Extra("id_token").(string)
 	token, err := idtoken.Parse(text)
 	if err == nil {
-		_, err = f.provider.Verifier(&oidc.Config{ClientID: f.at.ClientID}).Verify(issuer.Context(ctx), text)
+		_, err = f.provider.Verifier(&oidc.Config{ClientID: f.at.ClientID}).Verify(f.provider.Context(ctx), text)
 	}
 	if err != nil {
 		return refused("the provider's ID token cannot be used: %.500v", err)

@@ -2,7 +2,6 @@ package login
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -55,6 +54,8 @@ type providerFlags struct {
 	session       time.Duration
 	jobs, unbound bool
 	secret, out   string
+	caFile        string
+	defaultScopes bool
 }
 
 func newProviderSet() *cobra.Command {
@@ -64,13 +65,15 @@ func newProviderSet() *cobra.Command {
 		Short: "Create or replace a provider (admins with a key only)",
 		Long: `Create or replace a provider. Each call needs all flags, so keep them in a file for --config.
 
-At the provider, register a client without a secret for the address ` + returnURL + `.
+At the provider, register a client without a secret for the addresses
+` + returnURL + ` and ` + spareURL + `.
 The command fetches the issuer's keys, and writes a credential file that has no secret: give it
 to everybody who runs redflag login.
 
 The first --rule that fits a token gives the role and the scope. Other rules end all sessions.
-Two or more --witness nodes follow the issuer when it changes its keys. Without them, repeat
-this command after each change.`,
+The --witness nodes follow the issuer when it changes its keys. Two must agree, so name three.
+A cluster of one node needs --single-witness. The command waits for the witnesses, and warns of
+each that cannot fetch the keys. Without witnesses, repeat it after each change of the keys.`,
 		Example: `  redflag provider set company --issuer https://login.example.org --client-id redflag --witness eu1 --witness us1 \
       --rule "admin if groups=it-admins" --rule "operator in region:eu-west if groups=it-europe" --out company.json
   redflag provider set github --issuer https://token.actions.githubusercontent.com --jobs --witness eu1 --witness us1 \
@@ -83,13 +86,14 @@ this command after each change.`,
 	}
 	f := cmd.Flags()
 	f.StringVar(&p.Issuer, "issuer", "", "address of the issuer, exactly as its tokens have it")
+	f.StringVar(&p.caFile, "issuer-ca", "", "PEM file with the private CA of the issuer's HTTPS certificate")
 	f.StringVar(&p.ClientID, "client-id", "", "client for redflag login; it must serve nothing else")
 	f.StringArrayVar(&p.rules, "rule", nil, `"ROLE [in SCOPE] if CLAIM=VALUE [and CLAIM=VALUE]"; may be repeated`)
 	f.StringSliceVar(&p.Witnesses, "witness", nil, "node that can reach the issuer; may be repeated")
 	f.StringVar(&p.out, "out", "", "write the credential file for signing in")
 	f.DurationVar(&p.session, "session", 0, "how long a sign-in lasts (default 8h, at most 24h; for jobs 1h)")
 	f.StringVar(&p.ViewerClientID, "viewer-client-id", "", "second client, for the nodes' own pages; its tokens give only reading")
-	f.StringSliceVar(&p.Scopes, "oauth-scope", nil, "what to request besides openid (default profile,email)")
+	f.StringSliceVar(&p.Scopes, "oauth-scope", nil, "what to request besides openid (default profile, email, and the issuer's scopes that are named after a rule's claim)")
 	f.StringVar(&p.secret, "client-secret", "", "for a provider that demands one, as Google does; it is in the --out file, and so no secret")
 	f.BoolVar(&p.SingleWitness, "single-witness", false, "trust the only --witness alone: whoever steals that node can sign in as anybody")
 	f.BoolVar(&p.jobs, "jobs", false, "for the jobs of GitHub Actions instead of people")
@@ -99,7 +103,7 @@ this command after each change.`,
 }
 
 func (p *providerFlags) set(cmd *cobra.Command) error {
-	if err := cmp.Or(p.complete(), p.checkOut()); err != nil {
+	if err := cmp.Or(p.complete(), p.readCA(), p.checkOut()); err != nil {
 		return err
 	}
 	client, err := cli.Connect(cmd)
@@ -113,7 +117,7 @@ func (p *providerFlags) set(cmd *cobra.Command) error {
 	if client.Key == nil {
 		return api.Errorf(api.CodeDenied, "this needs an admin with a key").WithHint("redflag operator upgrade")
 	}
-	if err := p.fetch(cmd.Context()); err != nil {
+	if err := p.fetch(cmd); err != nil {
 		return err
 	}
 	var set api.ProviderStatus
@@ -121,11 +125,12 @@ func (p *providerFlags) set(cmd *cobra.Command) error {
 		return err
 	}
 	if len(p.Witnesses) < 2 && !p.SingleWitness {
-		cli.Warn(cmd, "sign-ins will fail once the issuer has changed its keys, until you repeat this command", "name two nodes that can reach the issuer, with --witness")
+		cli.Warn(cmd, "sign-ins will fail once the issuer has changed its keys, until you repeat this command", witnessAdvice(cmd.Context(), client))
 	}
 	if p.out != "" {
 		cred.SignIn = &identity.SignIn{
 			Cluster: client.Key.Cluster, Provider: p.Name, Kind: p.Kind, Issuer: p.Issuer, ClientID: p.ClientID, ClientSecret: p.secret, Scopes: p.Scopes,
+			Claims: issuer.ClaimsOf(p.Rules), IssuerCA: p.IssuerCA,
 		}
 		if err := cli.WriteCredential(p.out, cred); err != nil {
 			return fmt.Errorf("the provider is set, but %s is not written: %w\n  next: repeat the command with another --out", p.out, err)
@@ -145,7 +150,8 @@ func (p *providerFlags) complete() error {
 		p.Kind = api.ProviderUnbound
 	case !p.jobs:
 		p.Kind, p.Session = api.ProviderPeople, api.Duration(cmp.Or(p.session, 8*time.Hour))
-		if len(p.Scopes) == 0 {
+		p.defaultScopes = len(p.Scopes) == 0
+		if p.defaultScopes {
 			p.Scopes = []string{"profile", "email"}
 		}
 		p.Scopes = append([]string{"openid"}, slices.DeleteFunc(p.Scopes, func(s string) bool { return s == "openid" })...)
@@ -166,6 +172,9 @@ func (p *providerFlags) complete() error {
 
 // checkOut refuses to replace any file but an earlier one for signing in.
 func (p *providerFlags) checkOut() error {
+	if p.out != "" && p.ClientID == "" && p.ViewerClientID != "" {
+		return cli.Usagef("viewers sign in on a node's page, and need no file\n  next: leave out --out, or add --client-id")
+	}
 	if _, err := os.Lstat(p.out); p.out == "" || errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -175,25 +184,16 @@ func (p *providerFlags) checkOut() error {
 	return nil
 }
 
-// fetch adds what the issuer says of itself.
-func (p *providerFlags) fetch(ctx context.Context) error {
-	described, err := issuer.Discover(ctx, p.Issuer)
-	if err != nil {
-		return err
-	}
-	if p.ViewerClientID != "" {
-		p.AuthURL = described.Endpoint().AuthURL
-	}
-	if p.Keys, err = issuer.Keys(ctx, described); err != nil {
-		return err
-	}
-	return p.Validate()
-}
-
 func (p *providerFlags) printSet(cmd *cobra.Command, cluster string) error {
 	text := fmt.Sprintf("%s is set, with %s and %s of the issuer\n", p.Name, cli.Counted(len(p.Rules), "rule"), cli.Counted(len(p.Keys), "key"))
 	if p.Kind == api.ProviderUnbound {
 		text += "the audience of the jobs' tokens must be " + cluster + "\n"
+	}
+	switch {
+	case p.TokenURL != "":
+		text += "the client " + p.ViewerClientID + " must allow the code flow with PKCE, without a secret, from the nodes' pages (CORS)\n"
+	case p.ViewerClientID != "":
+		text += "the client " + p.ViewerClientID + " must allow the implicit flow\n"
 	}
 	if p.out != "" {
 		text += fmt.Sprintf("wrote %s, which has no secret\n  next: redflag login --credential %[1]s\n", p.out)

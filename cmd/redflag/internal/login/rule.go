@@ -13,6 +13,8 @@ var (
 	ruleForm = regexp.MustCompile(`^(\S+)(?:\s+in\s+(.+?))?\s+if\s+(.+)$`)
 	// nextClaim matches only where a claim follows, because groups have names such as "Research and Development".
 	nextClaim = regexp.MustCompile(`\s+and\s+([^\s=]+\s*=)`)
+	// otherJoint matches conditions that are joined by anything but "and". They would be read as one value.
+	otherJoint = regexp.MustCompile(`(?i)(\s(or|and)\s|\|\||&&)\s*(not\s+)?[^\s=,]+\s*[!~<>]?=`)
 )
 
 // parseRule reads "ROLE [in SCOPE] if CLAIM=VALUE [and CLAIM=VALUE…]".
@@ -34,6 +36,10 @@ func parseRule(text string) (rule api.ProviderRule, _ error) {
 	for condition := range strings.SplitSeq(nextClaim.ReplaceAllString(m[3], "\n$1"), "\n") {
 		claim, value, _ := strings.Cut(condition, "=")
 		claim, value = strings.TrimSpace(claim), strings.Trim(strings.TrimSpace(value), `"'`)
+		if hasOtherOperator(condition) {
+			return rule, api.Errorf(api.CodeInvalid, `the rule %.200q would never fit: rules know only "=" and "and"`, text).
+				WithHint(`for "or", write two rules; to leave people out, name a group that they are not in`)
+		}
 		if claim == "" || value == "" || strings.ContainsAny(claim, " \t") {
 			return rule, bad
 		}
@@ -43,6 +49,13 @@ func parseRule(text string) (rule api.ProviderRule, _ error) {
 		rule.Claims[claim] = value
 	}
 	return rule, nil
+}
+
+// hasOtherOperator reports whether a condition has an operator that rules lack, such as "or", "!=" or "==".
+func hasOtherOperator(condition string) bool {
+	claim, value, _ := strings.Cut(condition, "=")
+	compares := strings.ContainsAny(claim, "!<>(") || strings.HasSuffix(claim, "~") || strings.IndexAny(value, "=~") == 0
+	return compares || otherJoint.MatchString(value)
 }
 
 // ruleText is the inverse of parseRule.

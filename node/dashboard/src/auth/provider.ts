@@ -7,8 +7,10 @@ import { encode, hex, newKey } from './key';
 /** Provider is one at which the operator can sign in. begin sends the browser there. */
 export interface Provider { name: string; viewer: boolean; begin: () => Promise<void> }
 
-interface Offered { name: string; auth_url: string; client_id: string; scopes: string[] }
-interface Begun { cluster: string; provider: string; secret: string; publicKey: string; state: string; place: string }
+interface Offered { name: string; auth_url: string; client_id: string; scopes: string[]; token_url?: string; claims?: string }
+interface Begun { cluster: string; provider: string; secret: string; publicKey: string; state: string; place: string; exchange?: Exchange }
+/** Exchange is what the code flow needs to get the ID token. */
+interface Exchange { url: string; client: string; verifier: string }
 
 const item = 'redflag-sign-in';
 const place = () => window.location.pathname + window.location.search;
@@ -42,11 +44,34 @@ async function beginAtNode(cluster: string, p: Offered) {
   const nonce = hex(await crypto.subtle.digest('SHA-256', encode(`redflag sign-in\n${cluster}\n${hex(key.buffer)}`))); // as api.KeyBinding
   const state = crypto.randomUUID();
   const again = localStorage.getItem(lockedItem) !== null;
-  sessionStorage.setItem(item, JSON.stringify({ cluster, provider: p.name, secret, publicKey, state, place: place() } satisfies Begun));
+  const verifier = crypto.randomUUID() + crypto.randomUUID();
+  const exchange = p.token_url === undefined ? undefined : { url: p.token_url, client: p.client_id, verifier };
+  const codeFlow = exchange && { response_type: 'code', code_challenge: await challenge(verifier), code_challenge_method: 'S256', claims: p.claims ?? '{}' };
+  sessionStorage.setItem(item, JSON.stringify({ cluster, exchange, provider: p.name, secret, publicKey, state, place: place() } satisfies Begun));
   const url = new URL(p.auth_url);
   const query = { client_id: p.client_id, response_type: 'id_token', scope: p.scopes.join(' '), redirect_uri: `${window.location.origin}/`, state, nonce, ...(again && { prompt: 'login' }) };
-  for (const [name, value] of Object.entries(query)) url.searchParams.set(name, value);
+  for (const [name, value] of Object.entries({ ...query, ...codeFlow })) url.searchParams.set(name, value);
   window.location.assign(url);
+}
+
+/** challenge returns the PKCE challenge for a verifier. */
+async function challenge(verifier: string): Promise<string> {
+  const digest = new Uint8Array(await crypto.subtle.digest('SHA-256', encode(verifier)));
+  return btoa(String.fromCharCode(...digest)).replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '');
+}
+
+/** tokenOf returns the ID token that the provider's answer has, or that its code stands for. */
+async function tokenOf(answer: URLSearchParams, exchange?: Exchange): Promise<string> {
+  if (exchange === undefined) return answer.get('id_token') ?? '';
+  const refused = (why: string) => new Problem('unauthenticated', `The provider gives no token: ${why}`, `The client ${exchange.client} must have no secret, and allow requests from ${window.location.origin}.`, 0, '');
+  const body = new URLSearchParams({
+    grant_type: 'authorization_code', code: answer.get('code') ?? '', client_id: exchange.client, code_verifier: exchange.verifier, redirect_uri: `${window.location.origin}/`,
+  });
+  const tokens = await fetch(exchange.url, { method: 'POST', body, signal: AbortSignal.timeout(30_000) })
+    .then((res) => res.json() as Promise<{ id_token?: string; error?: string; error_description?: string }>)
+    .catch((e: unknown) => { throw refused(String(e)); });
+  if (tokens.id_token === undefined) throw refused(tokens.error_description ?? tokens.error ?? 'its answer has none');
+  return tokens.id_token;
 }
 
 /** lockedItem is set after a lock or a sign-out. The provider must then ask for the password, or anybody could unlock them. */
@@ -54,11 +79,13 @@ export const lockedItem = 'redflag-locked';
 
 /** takeAnswer removes a code or a provider's answer from the address, and returns to the page at which the sign-in began. */
 function takeAnswer(): { answer: URLSearchParams; begun: Partial<Begun> } | undefined {
-  const answer = new URLSearchParams(window.location.hash.slice(1));
+  const query = new URLSearchParams(window.location.search);
+  const inQuery = window.location.pathname === '/' && query.has('state'); // as the code flow answers; other pages filter by state
+  const answer = inQuery ? query : new URLSearchParams(window.location.hash.slice(1));
   if (!answer.has('code') && !answer.has('state')) return undefined;
   const begun = JSON.parse(sessionStorage.getItem(item) ?? '{}') as Partial<Begun>;
   sessionStorage.removeItem(item);
-  window.history.replaceState(null, '', window.location.origin + (begun.place ?? place()));
+  window.history.replaceState(null, '', window.location.origin + (begun.place ?? (inQuery ? '/' : place())));
   return { answer, begun };
 }
 
@@ -72,6 +99,6 @@ export async function returnedKey(): Promise<string | undefined> {
   if (!answer.has('state')) return (await ask<{ key: string }>('/local/session', { code: answer.get('code') })).key;
   if (answer.get('state') !== begun.state) throw new Problem('unauthenticated', 'This sign-in did not begin in this tab.', '', 0, '');
   if (answer.has('error')) throw new Problem('unauthenticated', `The provider has refused: ${answer.get('error_description') ?? answer.get('error')}`, '', 0, '');
-  const { id } = await ask<{ id: string }>('/v1/sign-in', { provider: begun.provider, token: answer.get('id_token'), public_key: begun.publicKey });
+  const { id } = await ask<{ id: string }>('/v1/sign-in', { provider: begun.provider, token: await tokenOf(answer, begun.exchange), public_key: begun.publicKey });
   return `rfk.${begun.cluster}.${id}.${begun.secret}`;
 }
