@@ -104,6 +104,9 @@ type TargetCustom struct {
 	// For restricts the machines that may install the payload; nil for no
 	// restriction.
 	For *TargetFor `json:"for,omitempty"`
+	// ApprovedFor has the machines whose updates a patch set approves; nil for all. It decides which scopes see the
+	// set, and restricts no install.
+	ApprovedFor *Selector `json:"approved_for,omitempty"`
 }
 
 // TargetFor is the operator's signed restriction of the machines that may install a

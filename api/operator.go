@@ -49,7 +49,7 @@ type Operator struct {
 	CreatedBy string    `json:"created_by,omitempty" cbor:"7,keyasint,omitempty"`
 	// Token says that the operator is a program with an API token instead of a key.
 	Token bool `json:"token,omitempty" cbor:"8,keyasint,omitempty"`
-	// ScopeOnly limits reading to the scope too. That of a viewer is always limited.
+	// ScopeOnly limits reading to the scope too. That of a viewer or an admin is always limited.
 	ScopeOnly bool `json:"scope_only,omitempty" cbor:"9,keyasint,omitempty"`
 	// Provider is where the operator has signed in, and Subject what identifies the person or the job there.
 	Provider string `json:"provider,omitempty" cbor:"10,keyasint,omitempty"`
@@ -58,7 +58,7 @@ type Operator struct {
 
 // Sight returns the agents that the operator may read about, or nil for all.
 func (o *Operator) Sight() *Selector {
-	if o.ScopeOnly || o.Role == OperatorViewer {
+	if o.ScopeOnly || o.Role != OperatorRuns {
 		return o.Scope
 	}
 	return nil
@@ -133,8 +133,6 @@ func checkAccess(role OperatorRole, scope *Selector) error {
 		return Errorf(CodeInvalid, "role %.40q is not known", role).WithHint("use %s, %s or %s", OperatorViewer, OperatorRuns, OperatorAdmin)
 	case scope == nil:
 		return nil
-	case role == OperatorAdmin:
-		return Errorf(CodeInvalid, "an admin has no scope: an admin could widen it").WithHint("use the role %s", OperatorRuns)
 	}
 	return scope.Validate()
 }

@@ -64,6 +64,7 @@ func (r *run) sign(ctx context.Context, approval *ceremony.Approval, draft *cere
 	}
 	r.Show(draft, rehearsal)
 	p := &publish.Publisher{Client: r.Client, Keys: r.Keys.Repo, Dir: r.Keys.Dir, Role: r.role.Role, Level: r.Level, Warn: r.warn}
+	p.ApprovedFor = &r.Approval.Machines
 	_, err = p.PatchSet(ctx, &draft.Set, set, r.Install)
 	return err
 }

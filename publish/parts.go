@@ -45,6 +45,10 @@ func (p *Publisher) parts(ctx context.Context, work, path, name, version string,
 		return nil, err
 	}
 	plain.Custom.Install, plain.Custom.For = how, p.For
+	plain.Custom.ApprovedFor, err = p.approvedFor(ctx)
+	if err != nil {
+		return nil, err
+	}
 	if plain.Custom.FileName = filepath.Base(path); !api.ValidFileName(plain.Custom.FileName) {
 		plain.Custom.FileName = name
 	}
@@ -91,6 +95,7 @@ func (p *Publisher) shorter(plain part, path string, length, most int64, how *ap
 		return part{}, err
 	}
 	t.Custom.FileName, t.Custom.Install, t.Custom.For = plain.target.Custom.FileName, plain.target.Custom.Install, plain.target.Custom.For
+	t.Custom.ApprovedFor = plain.target.Custom.ApprovedFor
 	t.Custom.Coding = how
 	if how.From != nil { // the target of the version itself says how to install it
 		t.Path, t.Custom.Install = api.DeltaPath(t.Custom.Name, t.Custom.Version, how.From.SHA256), nil

@@ -145,3 +145,19 @@ func WaitPatchSet(ctx context.Context, client *api.Client, version string, progr
 		}
 	}
 }
+
+// approvedFor returns the machines to sign with a patch set, or nil for all.
+func (p *Publisher) approvedFor(ctx context.Context) (*api.Selector, error) {
+	if p.ApprovedFor == nil {
+		return nil, nil //nolint:nilnil // documented
+	}
+	var self api.Whoami
+	if err := p.Client.Do(ctx, http.MethodGet, "/v1/operators/self", nil, &self); err != nil {
+		return nil, err
+	}
+	machines, err := p.ApprovedFor.Within(self.Scope)
+	if err != nil || machines.Contains(api.Selector{All: true}) {
+		return nil, err
+	}
+	return &machines, nil
+}

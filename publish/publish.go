@@ -70,6 +70,8 @@ type Publisher struct {
 	Warn func(message, next string)
 	// Progress is called with the progress of a step, in bytes. It may be nil.
 	Progress func(step Step, done, total int64)
+	// ApprovedFor is that of api.TargetCustom. It is narrowed to the scope of the client's operator.
+	ApprovedFor *api.Selector
 }
 
 // InitTrust creates the operator's keys in dir and sends the first root to the cluster.

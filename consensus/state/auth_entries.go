@@ -1,6 +1,8 @@
 package state
 
 import (
+	"slices"
+	"strings"
 	"time"
 
 	"redflag/api"
@@ -103,4 +105,29 @@ func NewOperator(req api.CreateOperatorRequest, by string, expires time.Time) Pu
 // NewAdmission returns the entry that enrols an agent which the cluster has lost in a restore.
 func NewAdmission(agentID string, req api.AdmitRequest) AdmitAgent {
 	return AdmitAgent{api.Agent{ID: agentID, Region: req.Region, Labels: req.Labels, KeyID: req.KeyID, Machine: req.Machine}}
+}
+
+// NewAcceptance returns the acceptance that an operator has requested, narrowed to the operator's scope.
+func NewAcceptance(req api.AcceptRequest, by api.Operator) (Accept, error) {
+	var err error
+	req.Selector, err = req.Selector.Within(by.Scope)
+	return Accept{Request: req, By: by.ID}, err
+}
+
+// TokenWithin completes the request for a token with the labels and the region for which a scope leaves no choice.
+func TokenWithin(req api.CreateTokenRequest, scope *api.Selector) api.CreateTokenRequest {
+	if scope == nil {
+		return req
+	}
+	if req.Region == "" && len(scope.Regions) == 1 {
+		req.Region = scope.Regions[0]
+	}
+	for key, value := range scope.Labels {
+		_, given := req.Labels[key]
+		if !given && !strings.Contains(value, ",") && !slices.Contains(req.AllowLabels, key) {
+			req.Labels = cloneMap(req.Labels)
+			req.Labels[key] = value
+		}
+	}
+	return req
 }

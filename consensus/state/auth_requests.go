@@ -24,7 +24,7 @@ var requests = []request{
 	operators("POST /v1/rollouts", derive(func(r requested[api.CreateRolloutRequest], got CreateRollout) (CreateRollout, bool) {
 		want, err := NewRollout(r.body, r.by.Scope)
 		return r.complete(want, got), err == nil
-	})).withScope(1),
+	})).withScope(1).within(byBody(border.rollout)),
 	operators("POST /v1/rollouts/{id}/cancel", derive(func(r requested[none], _ CancelRollout) (CancelRollout, bool) {
 		var of rolloutRow
 		if !r.tx.get(idKey(keyRollout, r.id), &of) {
@@ -48,7 +48,7 @@ var requests = []request{
 	operators("POST /v1/rollouts/{id}/retry", derive(func(r requested[api.RetryRequest], got CreateRollout) (CreateRollout, bool) {
 		of, ok := r.tx.original(r.id)
 		return r.complete(NewRetry(r.body, of, got.Members), got), ok && r.tx.allIn(r.id, got.Members, api.State.Failed) && r.steers(r.id) && r.reaches(got.Members)
-	})).withScope(LevelAccess),
+	})).withScope(LevelAccess).within(byID(border.retry)),
 	operators("DELETE /v1/desired/{id}", derive(func(r requested[none], _ Unassign) (Unassign, bool) { return Unassign{r.id}, r.steers(r.id) })).withScope(LevelAccess),
 	operators("POST /v1/commands/{id}/cancel", derive(func(r requested[none], _ CancelCommand) (CancelCommand, bool) {
 		return CancelCommand{r.id}, r.steers(r.id)
@@ -60,19 +60,20 @@ var requests = []request{
 			return got, r.by.Scope == nil && (got.RetryOf == r.id || !r.tx.uses(LevelAccess)) // apply reports that the command does not exist
 		}
 		return r.complete(NewCommandRetry(r.body, of, r.id), got), r.steers(r.id)
-	})).withScope(LevelAccess),
+	})).withScope(LevelAccess).within(byID(border.retry)),
 	operators("POST /v1/pool/tasks", derive(func(r requested[api.PoolTaskRequest], got CreateRollout) (CreateRollout, bool) {
 		return r.complete(NewPoolTask(r.body, 1, got.Selector), got), r.tx.inPool(got)
 	})),
-	operators("POST /v1/events/{id}/acknowledge", handlesEvent(false)),
-	operators("POST /v1/events/{id}/resolve", handlesEvent(true)),
+	operators("POST /v1/events/{id}/acknowledge", handlesEvent(false)).withScope(levelScopes),
+	operators("POST /v1/events/{id}/resolve", handlesEvent(true)).withScope(levelScopes),
 	operators("POST /v1/acceptances", derive(func(r requested[api.AcceptRequest], _ Accept) (Accept, bool) {
-		return Accept{r.body, r.by.ID}, true
-	})),
+		want, err := NewAcceptance(r.body, r.by)
+		return want, err == nil
+	})).within(byBody(border.accept)),
 	operators("DELETE /v1/acceptances/{id}", derive(func(r requested[none], _ WithdrawAcceptance) (WithdrawAcceptance, bool) {
 		id, err := strconv.Atoi(r.id)
 		return WithdrawAcceptance{id, r.by.ID}, err == nil
-	})),
+	})).within(byID(border.withdrawAcceptance)),
 	operators("POST /v1/patchsets/days/{id}/seen", derive(func(r requested[api.SeenLateRequest], _ SeeLate) (SeeLate, bool) {
 		return SeeLate{Rollout: r.id, Agents: r.body.Agents}, true
 	})),
@@ -83,8 +84,8 @@ var requests = []request{
 	operators("POST /v1/mirror/fetch"),
 	operators("POST /v1/mirror/contents"),
 	operators("POST /v1/mirror/check"),
-	operators("POST /v1/patchsets/draft"),
-	operators("PUT /v1/patchsets/proposal"),
+	operators("POST /v1/patchsets/draft").withScope(levelScopes),
+	operators("PUT /v1/patchsets/proposal").withScope(levelScopes),
 	operators("POST /v1/deltas/forecast"),
 	operators("POST /v1/artifacts", derive(func(r requested[api.PublishRequest], got PublishArtifact) (PublishArtifact, bool) {
 		want, err := NewPublication(r.body, r.by.ID, r.node, got.Artifact.PublishedAt)
@@ -114,28 +115,28 @@ var requests = []request{
 		derive(func(r requested[none], got RevokeAgent) (RevokeAgent, bool) {
 			return RevokeAgent{r.id, got.Until}, true
 		}),
-		derive(func(r requested[none], _ WithdrawAgent) (WithdrawAgent, bool) { return WithdrawAgent{r.id}, true })),
+		derive(func(r requested[none], _ WithdrawAgent) (WithdrawAgent, bool) { return WithdrawAgent{r.id}, true })).within(byID(border.agent)),
 	admins("POST /v1/agents/{id}/admit", derive(func(r requested[api.AdmitRequest], _ AdmitAgent) (AdmitAgent, bool) {
 		return NewAdmission(r.id, r.body), true
 	})),
 	admins("PATCH /v1/agents/{id}/labels", derive(func(r requested[api.LabelRequest], _ LabelAgent) (LabelAgent, bool) {
 		return LabelAgent{AgentID: r.id, Set: r.body.Set, Remove: r.body.Remove}, true
-	})),
+	})).within(byBody(border.label)),
 	admins("PUT /v1/agents/{id}/region", derive(func(r requested[api.MoveRequest], _ MoveAgent) (MoveAgent, bool) {
 		return MoveAgent{AgentID: r.id, Region: r.body.Region}, true
-	})),
+	})).within(byBody(border.move)),
 	admins("PATCH /v1/settings", derive(func(r requested[api.SettingsChange], got EditSettings) (EditSettings, bool) {
 		r.body.IfVersion = cmp.Or(r.body.IfVersion, got.IfVersion) // from the If-Match header
 		return NewSettings(r.body, r.by.ID, got.CorrelationID), true
-	})),
+	})).within(byBody(border.settings)),
 	admins("POST /v1/settings/history/{change}/undo", derive(func(r requested[none], got EditSettings) (EditSettings, bool) {
 		change, err := strconv.ParseUint(r.id, 10, 64)
 		return EditSettings{Undoes: change, By: r.by.ID, IfVersion: got.IfVersion, CorrelationID: got.CorrelationID}, err == nil
-	})),
+	})).within(byID(border.undoSettings)),
 	admins("POST /v1/tokens", derive(func(r requested[api.CreateTokenRequest], got CreateToken) (CreateToken, bool) {
-		return NewToken(r.body, got.Token.ID, got.SecretHash), true
-	})),
-	admins("DELETE /v1/tokens/{id}", derive(func(r requested[none], _ RevokeToken) (RevokeToken, bool) { return RevokeToken{r.id}, true })),
+		return NewToken(TokenWithin(r.body, r.by.Scope), got.Token.ID, got.SecretHash), true
+	})).within(byBody(border.createToken)),
+	admins("DELETE /v1/tokens/{id}", derive(func(r requested[none], _ RevokeToken) (RevokeToken, bool) { return RevokeToken{r.id}, true })).within(byID(border.revokeToken)),
 	admins("PUT /v1/trust", derive(func(r requested[api.TrustUpdate], got PutTrust) (PutTrust, bool) {
 		want := NewTrust(r.body)
 		want.Snapshot, want.Timestamp, want.OnlineKey = got.Snapshot, got.Timestamp, got.OnlineKey
@@ -169,8 +170,9 @@ var requests = []request{
 type request struct {
 	pattern string // method and path, with one wildcard at most
 	role    api.OperatorRole
-	// scopedFrom is the level from which operators with a scope may send it too, or 0. Its entries check the scope.
+	// scopedFrom is the level from which operators with a scope may send it too, or 0. Its bound or its entries check the scope.
 	scopedFrom int
+	bound      bound
 	entries    map[EntryType]check
 }
 
@@ -197,6 +199,13 @@ func viewers(pattern string, entries ...allowed) request {
 // withScope admits operators with a scope, from a level on.
 func (r request) withScope(level int) request {
 	r.scopedFrom = level
+	return r
+}
+
+// within admits operators with a scope as far as a bound lets them. Bounds apply from levelScopes on.
+func (r request) within(b bound) request {
+	r.scopedFrom = cmp.Or(r.scopedFrom, levelScopes)
+	r.bound = b
 	return r
 }
 
@@ -270,7 +279,7 @@ func (t *tx) authorize(by api.Operator, signed *Signed, change body) *api.Error 
 		return api.Errorf(api.CodeDenied, "the change is not what %s has requested with %.300s %.300s", by.ID, r.Method, r.Path).
 			WithHint("the node that proposed it has changed it, or runs another version")
 	}
-	return nil
+	return t.machine.checkScope(t.get, by.Scope, r, t.now)
 }
 
 // RequestRule returns which operators can make the request of a route, by its pattern. ok is

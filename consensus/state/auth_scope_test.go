@@ -30,7 +30,9 @@ func TestOperatorsSteerWithinTheirScope(t *testing.T) {
 			require.Equal(t, may, err == nil, "%s %s: %v", action, id, err)
 		}
 		err := g.proposes(g.request(sam, "POST", "/v1/commands/"+id+":a2/cancel", nil), CancelCommand{id + ":a2"})
-		require.Equal(t, may, err == nil, "cancel a command of %s: %v", id, err)
+		require.Equal(t, id != "mixed", err == nil, "cancel the command that a2 has of %s: %v", id, err)
+		err = g.proposes(g.request(sam, "POST", "/v1/commands/"+id+":a4/cancel", nil), CancelCommand{id + ":a4"})
+		require.Equal(t, api.CodeDenied, api.CodeOf(err), id)
 	}
 }
 

@@ -42,12 +42,16 @@ func (e EnrolAgent) enrol(t *tx) *api.Error {
 	}
 	maps.Copy(labels, token.Token.Labels)
 	var have agentRow
-	if t.get(idKey(keyAgent, e.Agent.ID), &have) && !have.Agent.RevokedAt.IsZero() {
+	known := t.get(idKey(keyAgent, e.Agent.ID), &have)
+	if known && token.Scope != nil && !token.Scope.Matches(&have.Agent) { // it would inherit that agent's history
+		return nameTaken(e.Agent.ID, "another machine")
+	}
+	if known && !have.Agent.RevokedAt.IsZero() {
 		if limited { // the labels of the revoked agent are not for whoever takes its ID
 			if err := checkLabels(labels); err != nil {
 				return refusal(err)
 			}
-			have.Agent.Labels = labels
+			t.setLabels(&have, labels)
 		}
 		return e.enrolAgain(t, &have)
 	}

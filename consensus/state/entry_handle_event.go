@@ -58,6 +58,6 @@ func (t *tx) staysResolved(e *Event) bool {
 func handlesEvent(resolve bool) allowed {
 	return derive(func(r requested[none], _ HandleEvent) (HandleEvent, bool) {
 		id, err := strconv.ParseUint(r.id, 10, 64)
-		return HandleEvent{ID: id, By: r.by.ID, Resolve: resolve}, err == nil
+		return HandleEvent{ID: id, By: r.by.ID, Resolve: resolve}, err == nil && r.tx.machine.eventInside(r.tx.get, id, r.by.Scope)
 	})
 }

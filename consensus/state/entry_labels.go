@@ -2,6 +2,7 @@ package state
 
 import (
 	"maps"
+	"time"
 
 	"redflag/api"
 )
@@ -26,24 +27,44 @@ func (e LabelAgent) label(t *tx) *api.Error {
 	if !row.Agent.RevokedAt.IsZero() {
 		return api.Errorf(api.CodeConflict, "agent %s is revoked", e.AgentID)
 	}
-	labels := maps.Clone(row.Agent.Labels)
-	if labels == nil {
-		labels = map[string]string{}
-	}
-	for _, k := range e.Remove {
-		delete(labels, k)
-	}
-	maps.Copy(labels, e.Set)
+	labels := relabelled(row.Agent.Labels, e.Set, e.Remove)
 	if err := checkLabels(labels); err != nil {
 		return refusal(err)
 	}
 	x := t.machine.index
 	x.removeAgent(&row.Agent, row.Ordinal)
-	row.Agent.Labels = labels
+	t.setLabels(&row, labels)
 	x.addAgent(&row.Agent, row.Ordinal)
 	t.renewSettings(&row)
 	t.putAgent(row)
 	t.join(&row.Agent, row.Ordinal)
 	t.leaveSelectors(&row.Agent, row.Ordinal)
 	return nil
+}
+
+// relabelled returns a changed copy of labels.
+func relabelled(labels, set map[string]string, remove []string) map[string]string {
+	labels = cloneMap(labels)
+	for _, key := range remove {
+		delete(labels, key)
+	}
+	maps.Copy(labels, set)
+	return labels
+}
+
+// maxRelabelled limits agentRow.Relabelled. Beyond it, api.AnyLabel stands for all keys.
+const maxRelabelled = 64
+
+// setLabels replaces the labels in an agent's row, and notes which have lost their value.
+func (t *tx) setLabels(row *agentRow, labels map[string]string) {
+	for key, old := range row.Agent.Labels {
+		if labels[key] != old && t.uses(levelScopes) {
+			row.Relabelled = cloneMap(row.Relabelled)
+			row.Relabelled[key] = t.now
+		}
+	}
+	if len(row.Relabelled) > maxRelabelled {
+		row.Relabelled = map[string]time.Time{api.AnyLabel: t.now}
+	}
+	row.Agent.Labels = labels
 }

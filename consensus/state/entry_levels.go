@@ -54,6 +54,7 @@ const (
 	levelUndone       = 12 // a rollback holds back all earlier rollouts of its version
 	levelSourceStatus = 12 // scans keep the status of each source, and which updates their source does not judge
 	levelLostSets     = 12 // a scan can show that a machine has lost a patch set
+	levelScopes       = 12 // a scope allows every change that concerns only its machines, also to an admin
 	levelAbsent       = 12 // a command that times out while its machine is off is no failure
 
 	// LevelAgentUpdates is the level from which an update of the agent leaves an assignment, and can be rolled back.

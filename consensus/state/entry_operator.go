@@ -35,6 +35,9 @@ type Operator struct {
 func (PutOperator) entryType() EntryType { return TypePutOperator }
 
 func (e PutOperator) level() int {
+	if e.Operator.Role == api.OperatorAdmin && e.Operator.Scope != nil {
+		return levelScopes
+	}
 	if e.Operator.ID == api.Founder && e.Renew {
 		return levelFounder
 	}
@@ -72,7 +75,8 @@ func (e PutOperator) put(t *tx) *api.Error {
 		if subtle.ConstantTimeCompare(have.SecretHash, e.SecretHash) == 1 && bytes.Equal(have.PublicKey, e.PublicKey) {
 			return nil
 		}
-		if !e.Renew || have.Role != e.Operator.Role { // the last admin must stay one
+		narrowed := t.uses(levelScopes) && Governs(&have.Operator) && !Governs(&e.Operator)
+		if !e.Renew || have.Role != e.Operator.Role || narrowed { // the last admin must stay one
 			return api.Errorf(api.CodeConflict, "operator %s has a key already", e.Operator.ID).
 				WithHint("renew it: %s; to change its role or scope, revoke it first: redflag operator revoke %s", have.RenewCommand(), have.ID)
 		}
@@ -179,7 +183,7 @@ func (e RevokeOperator) revoke(t *tx) *api.Error {
 	if !row.RevokedAt.IsZero() {
 		return nil
 	}
-	if row.Role == api.OperatorAdmin && row.Live(t.now) && t.admins() == 1 {
+	if Governs(&row.Operator) && row.Live(t.now) && t.admins() == 1 {
 		return api.Errorf(api.CodeConflict, "no other admin is left").
 			WithHint("make one first: redflag operator create NAME --role admin --out FILE")
 	}
@@ -192,11 +196,14 @@ func (e RevokeOperator) revoke(t *tx) *api.Error {
 	return nil
 }
 
-// admins counts the admins with a valid key or token.
+// Governs reports whether op is an admin of the whole cluster, who can create and renew operators.
+func Governs(op *api.Operator) bool { return op.Role == api.OperatorAdmin && op.Scope == nil }
+
+// admins counts the admins of the whole cluster with a valid key or token.
 func (t *tx) admins() int {
 	admins := 0
 	for _, op := range t.operators() {
-		if op.Role == api.OperatorAdmin && op.Live(t.now) {
+		if Governs(&op.Operator) && op.Live(t.now) {
 			admins++
 		}
 	}

@@ -78,6 +78,10 @@ type PutProvider struct {
 func (PutProvider) entryType() EntryType { return TypePutProvider }
 
 func (e PutProvider) level() int {
+	scopedAdmin := func(r api.ProviderRule) bool { return r.Role == api.OperatorAdmin && r.Scope != nil }
+	if slices.ContainsFunc(e.Provider.Rules, scopedAdmin) {
+		return levelScopes
+	}
 	p := &e.Provider
 	viewersOnly := p.ClientID == "" && p.ViewerClientID != ""
 	if viewersOnly || p.IssuerCA != "" || p.TokenURL != "" {

@@ -58,7 +58,7 @@ func (e CreateToken) create(t *tx) *api.Error {
 	token := e.Token
 	token.CreatedAt, token.ExpiresAt = t.now, t.now.Add(e.TTL)
 	token.Used, token.Revoked = 0, false
-	t.put(key, tokenRow{Token: token, SecretHash: e.SecretHash, Person: t.by.Person})
+	t.put(key, tokenRow{Token: token, SecretHash: e.SecretHash, Person: t.by.Person, Scope: t.by.Scope})
 	return nil
 }
 

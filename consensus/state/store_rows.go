@@ -31,6 +31,8 @@ type tokenRow struct {
 	Token      api.Token `cbor:"1,keyasint"`
 	SecretHash []byte    `cbor:"2,keyasint"`
 	Person     string    `cbor:"3,keyasint,omitempty"` // who has created it in a session
+	// Scope is that of the admin who has created it.
+	Scope *api.Selector `cbor:"20,keyasint,omitempty"`
 }
 
 type agentRow struct {
@@ -43,6 +45,8 @@ type agentRow struct {
 	Issuer    string `cbor:"41,keyasint,omitempty"`
 	// Settings is the lowest version of the agent's settings: the log index at which its labels or its region changed.
 	Settings uint64 `cbor:"42,keyasint,omitempty"`
+	// Relabelled says when each label last lost a value, so that a new owner does not read what was written for the old one.
+	Relabelled map[string]time.Time `cbor:"30,keyasint,omitempty"`
 }
 
 type settingsRow struct {

@@ -277,7 +277,7 @@ func allFreezes(layers []layerRow) string {
 	slices.SortFunc(values, narrower)
 	var all []string
 	for _, v := range values {
-		if strings.Trim(v.Value, "; \t") == "" {
+		if namesNoDay(v.Value) {
 			all = nil
 		} else {
 			all = append(all, v.Value)
@@ -285,6 +285,8 @@ func allFreezes(layers []layerRow) string {
 	}
 	return strings.Join(all, "; ")
 }
+
+func namesNoDay(freeze string) bool { return strings.Trim(freeze, "; \t") == "" }
 
 // ExplainSettings returns all values that apply to the target, by key. The last
 // value of each key wins, but freezes add up.

@@ -165,7 +165,7 @@ func (g *Guard) AsRole(least api.OperatorRole, h web.Handler) web.Handler {
 		if isRead(r) {
 			return h(r.WithContext(ctx))
 		}
-		if err := g.checkScoped(&op, r.Pattern); err != nil {
+		if err := g.checkScoped(&op, r); err != nil {
 			g.audit.Event(r, op.ID, "denied: "+r.Pattern, r.URL.Path, "the operator has a scope")
 			return nil, err
 		}

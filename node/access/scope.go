@@ -32,15 +32,22 @@ func (g *Guard) InSight(sight web.Sight, h web.Handler) web.Handler {
 
 const whoami = "redflag operator whoami shows the scope"
 
-// checkScoped refuses a change that operators with a scope cannot request.
-func (g *Guard) checkScoped(op *api.Operator, pattern string) error {
-	switch _, from, _ := state.RequestRule(pattern); {
+// checkScoped refuses a change that is closed to scopes, or that crosses the border of the operator's.
+func (g *Guard) checkScoped(op *api.Operator, r *http.Request) error {
+	switch _, from, _ := state.RequestRule(r.Pattern); {
 	case op.Scope == nil:
 		return nil
 	case from == 0:
-		return api.Errorf(api.CodeDenied, "%s may act on some agents only, and this is about all", op.ID).WithHint(whoami)
+		return api.Errorf(api.CodeDenied, "%s may act on some agents only, and this is about the whole cluster", op.ID).WithHint(whoami)
 	case g.replica.State().Level() < from:
 		return api.Errorf(api.CodeDenied, "nodes of an earlier version refuse this to an operator with a scope").WithHint("ask an admin to upgrade all nodes")
+	}
+	body, err := readBody(r)
+	if err != nil {
+		return err
+	}
+	if refused := g.replica.State().CheckScope(op.Scope, r.Method, r.URL.RequestURI(), body, time.Now()); refused != nil {
+		return refused
 	}
 	return nil
 }

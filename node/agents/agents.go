@@ -80,7 +80,9 @@ func (ag *Agents) MoveAgent(r *http.Request) (any, error) {
 	}
 	agent, _ := ag.replica.State().Agent(id)
 	telemetry.For(r.Context(), ag.log).Info("agent moved", telemetry.KeyAgent, id, telemetry.KeyRegion, req.Region)
-	web.Warn(r.Context(), ag.replica.UnknownRegion(req.Region, id)...)
+	if web.ScopeOf(r.Context()) == nil { // the warning names the regions of others
+		web.Warn(r.Context(), ag.replica.UnknownRegion(req.Region, id)...)
+	}
 	return agent, nil
 }
 

@@ -43,11 +43,11 @@ func (ag *Agents) Routes() []web.Route {
 		{Pattern: "DELETE /v1/desired/{id}", Caller: web.Operators, Sight: web.Scoped, Handler: ag.Unassign, Doc: web.Doc{
 			ID: "removeDesired", Summary: "Remove what a rollout has assigned. Agents keep the version that they have.",
 		}},
-		{Pattern: "PATCH /v1/agents/{id}/labels", Caller: web.Operators, Handler: ag.LabelAgent, Doc: web.Doc{
+		{Pattern: "PATCH /v1/agents/{id}/labels", Caller: web.Operators, Sight: web.Scoped, Handler: ag.LabelAgent, Doc: web.Doc{
 			ID: "changeLabels", Summary: "Change the labels of an agent",
 			In: api.LabelRequest{}, Out: api.Agent{},
 		}},
-		{Pattern: "PUT /v1/agents/{id}/region", Caller: web.Operators, Handler: ag.MoveAgent, Doc: web.Doc{
+		{Pattern: "PUT /v1/agents/{id}/region", Caller: web.Operators, Sight: web.Scoped, Handler: ag.MoveAgent, Doc: web.Doc{
 			ID: "moveAgent", Summary: "Move an agent to another region",
 			In: api.MoveRequest{}, Out: api.Agent{},
 		}},

@@ -223,11 +223,22 @@ func (ev *Events) Acknowledge(r *http.Request) (any, error) { return ev.handle(r
 func (ev *Events) Resolve(r *http.Request) (any, error) { return ev.handle(r, true) }
 
 func (ev *Events) handle(r *http.Request, resolve bool) (any, error) {
-	e, err := ev.find(r.PathValue("id"))
-	if err == nil && e.State() != api.EventResolved {
-		_, err = ev.cfg.Replica.Propose(r.Context(), state.TypeHandleEvent, state.HandleEvent{ID: e.ID, By: access.OperatorID(r), Resolve: resolve})
-	}
+	shown, err := ev.Show(r)
 	if err != nil {
+		return nil, err
+	}
+	e, err := ev.find(r.PathValue("id"))
+	if err != nil {
+		return nil, err
+	}
+	if e.State() == api.EventResolved {
+		return shown, nil
+	}
+	by := access.OperatorOf(r.Context())
+	if !ev.cfg.Replica.State().EventInside(e.ID, by.Scope) {
+		return nil, api.Errorf(api.CodeDenied, "event %d concerns more than the machines of your scope", e.ID).WithHint("ask an operator without a scope")
+	}
+	if _, err := ev.cfg.Replica.Propose(r.Context(), state.TypeHandleEvent, state.HandleEvent{ID: e.ID, By: by.ID, Resolve: resolve}); err != nil {
 		return nil, err
 	}
 	return ev.Show(r)

@@ -20,7 +20,7 @@ func CredentialAdvice(op *api.Operator) string {
 	if state.CanExtend(op, time.Now()) {
 		renew = yearlyRenewal + "; or " + renew
 	}
-	if op.Role == api.OperatorAdmin {
+	if op.Role == api.OperatorAdmin && op.Scope == nil {
 		renew += "; without any admin: redflag operator recover"
 	}
 	return renew + "; if nobody needs it any more: redflag operator revoke " + op.ID

@@ -21,10 +21,10 @@ func (ev *Events) Routes() []web.Route {
 		{Pattern: "GET /v1/events/{id}", Caller: web.Operators, Sight: web.Scoped, Handler: ev.Show, Doc: web.Doc{
 			ID: "getEvent", Summary: "One event, with up to 10,000 of its agents", Out: api.FleetEvent{},
 		}},
-		{Pattern: "POST /v1/events/{id}/acknowledge", Caller: web.Operators, Handler: ev.Acknowledge, Doc: web.Doc{
+		{Pattern: "POST /v1/events/{id}/acknowledge", Caller: web.Operators, Sight: web.Scoped, Handler: ev.Acknowledge, Doc: web.Doc{
 			ID: "acknowledgeEvent", Summary: "Say that an operator knows of an event", Out: api.FleetEvent{},
 		}},
-		{Pattern: "POST /v1/events/{id}/resolve", Caller: web.Operators, Handler: ev.Resolve, Doc: web.Doc{
+		{Pattern: "POST /v1/events/{id}/resolve", Caller: web.Operators, Sight: web.Scoped, Handler: ev.Resolve, Doc: web.Doc{
 			ID: "resolveEvent", Summary: "Close the event of a failed rollout, a restore, or a removed policy or notifier. Other events are resolved when their cause has gone.", Out: api.FleetEvent{},
 		}},
 	}

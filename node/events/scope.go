@@ -29,7 +29,7 @@ func (ev *Events) describeFor(v *view.View, e *state.Event, limit int) (_ api.Fl
 	subject, _, _ := strings.Cut(e.Subject, "/")
 	switch {
 	case rolloutWords[e.Kind] != wording{}:
-		ok = ev.narrowToRollout(v, &own, e.Count)
+		ok = !v.Foreign(e.Subject) && ev.narrowToRollout(v, &own, e.Count)
 	case e.Kind == api.EventUpdatesBlocked:
 		return describeBlock(st, v, e)
 	case regionWords[e.Kind] != wording{}:
@@ -44,6 +44,8 @@ func (ev *Events) describeFor(v *view.View, e *state.Event, limit int) (_ api.Fl
 	if !ok {
 		return api.FleetEvent{}, false
 	}
+	own.AcknowledgedBy = v.Author(own.AcknowledgedBy)
+	own.ResolvedBy = v.Author(own.ResolvedBy)
 	return describeWith(st, &own, limit, scopedWords), true
 }
 

@@ -265,7 +265,7 @@ func (mon *Monitor) lastAdmin(now time.Time) (last api.Operator, soon bool) {
 		return last, false
 	}
 	for _, op := range mon.replica.State().Operators() {
-		if op.Role == api.OperatorAdmin && op.RevokedAt.IsZero() && op.ExpiresAt.After(last.ExpiresAt) {
+		if state.Governs(&op.Operator) && op.RevokedAt.IsZero() && op.ExpiresAt.After(last.ExpiresAt) {
 			last = op.Operator
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -269,11 +270,27 @@ func (m *Members) Certify(csr []byte, role pki.Role, id, region string) ([]byte,
 
 // ListTokens answers a page of registration tokens, without their secrets.
 func (m *Members) ListTokens(r *http.Request, limit int) (any, error) {
-	return web.NewPage(m.replica.State().TokensAfter(r.URL.Query().Get("after"), limit), limit, func(t api.Token) string { return t.ID }), nil
+	op := access.OperatorOf(r.Context())
+	if op.Sight() != nil && op.Role != api.OperatorAdmin {
+		return nil, api.Errorf(api.CodeDenied, "within a scope, only admins see registration tokens")
+	}
+	st := m.replica.State()
+	var tokens []api.Token
+	for after := r.URL.Query().Get("after"); len(tokens) < limit; {
+		page := st.TokensAfter(after, limit-len(tokens))
+		if len(page) == 0 {
+			break
+		}
+		after = page[len(page)-1].ID
+		tokens = append(tokens, slices.DeleteFunc(page, func(t api.Token) bool { return !state.TokenInside(t, op.Sight()) })...)
+	}
+	return web.NewPage(tokens, limit, func(t api.Token) string { return t.ID }), nil
 }
 
 // CreateToken creates a registration token and answers its secret, which is shown once.
 func (m *Members) CreateToken(r *http.Request, req api.CreateTokenRequest) (any, error) {
+	scope := access.OperatorOf(r.Context()).Scope
+	req = state.TokenWithin(req, scope)
 	if err := req.Validate(); err != nil {
 		return nil, err
 	}
@@ -310,6 +327,9 @@ func (m *Members) CreateToken(r *http.Request, req api.CreateTokenRequest) (any,
 		return resp, nil
 	}
 	m.addLines(&resp)
+	if scope != nil { // the warnings tell of other scopes and regions
+		return resp, nil
+	}
 	web.Warn(r.Context(), access.OpenLabels([]api.Token{token}, access.Scopes(m.replica.State())...)...)
 	web.Warn(r.Context(), m.replica.UnknownRegion(req.Region, "")...)
 	return resp, nil

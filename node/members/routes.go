@@ -25,7 +25,7 @@ func (m *Members) Routes() []web.Route {
 		{Pattern: "POST /v1/sealing-key/rotate", Caller: web.Operators, Handler: m.RotateSealingKey, Doc: web.Doc{
 			ID: "rotateSealingKey", Summary: "Replace the key that encrypts the cluster's secrets.",
 		}},
-		{Pattern: "POST /v1/agents/{id}/revoke", Caller: web.Operators, Handler: m.RevokeAgent, Doc: web.Doc{
+		{Pattern: "POST /v1/agents/{id}/revoke", Caller: web.Operators, Sight: web.Scoped, Handler: m.RevokeAgent, Doc: web.Doc{
 			ID: "revokeAgent", Summary: "Revoke an agent: nodes and peers refuse its certificate",
 			In: api.RevokeRequest{},
 		}},
@@ -38,15 +38,15 @@ func (m *Members) Routes() []web.Route {
 			ID: "admitAgent", Summary: "Enrol a machine that the cluster has lost in a restore",
 			In: api.AdmitRequest{}, Out: api.Agent{},
 		}},
-		{Pattern: "GET /v1/tokens", Caller: web.Operators, Handler: web.With(web.PageLimit, m.ListTokens), Doc: web.Doc{
+		{Pattern: "GET /v1/tokens", Caller: web.Operators, Sight: web.Scoped, Handler: web.With(web.PageLimit, m.ListTokens), Doc: web.Doc{
 			ID: "listTokens", Summary: "A page of registration tokens, without their secrets",
 			Out: web.Page[api.Token]{}, Query: web.Paged(),
 		}},
-		{Pattern: "POST /v1/tokens", Caller: web.Operators, Handler: web.WithBody(m.CreateToken), Doc: web.Doc{
+		{Pattern: "POST /v1/tokens", Caller: web.Operators, Sight: web.Scoped, Handler: web.WithBody(m.CreateToken), Doc: web.Doc{
 			ID: "createToken", Summary: "Create a registration token",
 			In: api.CreateTokenRequest{}, Out: api.CreateTokenResponse{}, Once: true,
 		}},
-		{Pattern: "DELETE /v1/tokens/{id}", Caller: web.Operators, Handler: m.RevokeToken, Doc: web.Doc{
+		{Pattern: "DELETE /v1/tokens/{id}", Caller: web.Operators, Sight: web.Scoped, Handler: m.RevokeToken, Doc: web.Doc{
 			ID: "revokeToken", Summary: "Revoke a registration token",
 		}},
 		{Pattern: "GET /v1/ca", Caller: web.Operators, Handler: m.ShowCA, Doc: web.Doc{

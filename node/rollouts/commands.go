@@ -33,10 +33,10 @@ func (ro *Rollouts) ListCommands(r *http.Request) (any, error) {
 			return nil, err
 		}
 		items, next, err := ro.archived(r.Context(), commandarchive.Query{Filter: filter, Before: before, Limit: limit})
-		items = slices.DeleteFunc(items, func(c api.Command) bool { return !v.Has(c.AgentID) })
+		items = slices.DeleteFunc(items, func(c api.Command) bool { return !v.Has(c.AgentID) || v.Foreign(c.RolloutID) })
 		return web.Page[api.Command]{Items: append([]api.Command{}, items...), Next: next}, err
 	}
-	items := ro.replica.State().CommandsAmong(v.Agents(), filter, after, limit)
+	items := ro.commandsInSight(v, filter, after, limit)
 	ro.addProgress(r.Context(), items)
 	ro.addKept(items)
 	p := web.NewPage(items, limit, func(c api.Command) string { return c.ID })
@@ -44,6 +44,24 @@ func (ro *Rollouts) ListCommands(r *http.Request) (any, error) {
 		p.Next = archivePrefix + "0" // continue in the archive
 	}
 	return p, nil
+}
+
+// commandsInSight returns up to limit commands of the reader's agents, without those from an earlier owner.
+func (ro *Rollouts) commandsInSight(v *view.View, filter api.CommandList, after string, limit int) (items []api.Command) {
+	for len(items) < limit {
+		wanted := limit - len(items)
+		page := ro.replica.State().CommandsAmong(v.Agents(), filter, after, wanted)
+		for _, c := range page {
+			after = c.ID
+			if !v.Foreign(c.RolloutID) {
+				items = append(items, c)
+			}
+		}
+		if len(page) < wanted {
+			break
+		}
+	}
+	return items
 }
 
 // addKept adds to each command the first of the updates that it has kept back, just as a failed command
@@ -117,7 +135,8 @@ func noCommand(id string) error {
 
 // checkOwn refuses the command of an agent that the reader does not see.
 func (ro *Rollouts) checkOwn(ctx context.Context, id string) error {
-	if _, agent, _ := api.SplitCommandID(id); !view.Of(ctx, ro.replica).Has(agent) {
+	v := view.Of(ctx, ro.replica)
+	if rollout, agent, _ := api.SplitCommandID(id); !v.Has(agent) || v.Foreign(rollout) {
 		return noCommand(id)
 	}
 	return nil

@@ -58,6 +58,14 @@ func narrow(s *api.SettingsView, v *view.View) {
 		}
 		return !applies[layer] || !isForAgents(value.Key)
 	})
+	hideAuthors(s.Layers, v)
+}
+
+// hideAuthors drops the names of other customers' admins, whose values stay with a machine that changes hands.
+func hideAuthors(values []api.SettingValue, v *view.View) {
+	for i := range values {
+		values[i].By = v.Author(values[i].By)
+	}
 }
 
 // isForAgents reports whether a setting is about single agents. Others can name any machine or package source.
@@ -174,7 +182,7 @@ func ignoredByEarlierNodes(key api.SettingKey, value string) bool {
 
 // unknown returns a warning if a layer applies to no member. The cluster refuses unknown agents and nodes.
 func (st *Settings) unknown(ctx context.Context, l api.SettingsLayer) []string {
-	if l.Kind == api.LayerRegion {
+	if l.Kind == api.LayerRegion && web.ScopeOf(ctx) == nil {
 		return st.replica.UnknownRegion(l.Name, "")
 	}
 	return st.replica.Unknown(ctx, api.Selector{Labels: l.Labels})

@@ -2,12 +2,14 @@ package settings
 
 import (
 	"net/http"
+	"slices"
 	"strconv"
 
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/internal/telemetry"
 	"redflag/node/access"
+	"redflag/node/view"
 	"redflag/node/web"
 )
 
@@ -37,6 +39,7 @@ func (st *Settings) Explain(r *http.Request) (any, error) {
 		} else {
 			e.Layers = []api.SettingValue{}
 		}
+		hideAuthors(e.Layers, view.Of(r.Context(), st.replica))
 		out = append(out, e)
 	}
 	return out, nil
@@ -54,8 +57,30 @@ func (st *Settings) History(r *http.Request) (any, error) {
 			return nil, err
 		}
 	}
-	items := st.replica.State().SettingsHistory(before, limit)
+	v := view.Of(r.Context(), st.replica)
+	if !v.Whole() && access.OperatorOf(r.Context()).Role != api.OperatorAdmin {
+		return nil, api.Errorf(api.CodeDenied, "within a scope, only admins see the history of settings")
+	}
+	var items []api.SettingsRecord
+	for len(items) < limit {
+		page := st.replica.State().SettingsHistory(before, limit-len(items))
+		if len(page) == 0 {
+			break
+		}
+		before = page[len(page)-1].Change
+		items = append(items, slices.DeleteFunc(page, func(c api.SettingsRecord) bool { return !sees(v, c) })...)
+	}
 	return web.NewPage(items, limit, func(c api.SettingsRecord) string { return strconv.FormatUint(c.Change, 10) }), nil
+}
+
+// sees reports whether a change is only about the reader's agents.
+func sees(v *view.View, c api.SettingsRecord) bool {
+	if v.Whole() {
+		return true
+	}
+	agents, err := api.ParseSelector(c.Layer) // the layers of the cluster and of nodes are no selectors
+	forOthers := slices.ContainsFunc(c.Edits, func(e api.SettingEdit) bool { return !isForAgents(e.Key) })
+	return err == nil && !forOthers && v.Owned(agents, c.At)
 }
 
 // Undo restores the values that a change has replaced. The undo is a new change.
@@ -74,6 +99,7 @@ func (st *Settings) Undo(r *http.Request) (any, error) {
 	}
 	telemetry.For(r.Context(), st.log).Info("settings change undone", "change", change, "index", res.Index)
 	record, _ := st.replica.State().SettingsRecordAt(change)
+	record.By = view.Of(r.Context(), st.replica).Author(record.By)
 	return record, nil
 }
 

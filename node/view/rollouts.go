@@ -30,10 +30,13 @@ func (v *View) Narrow(r *api.Rollout) bool {
 	if v.Whole() {
 		return true
 	}
+	if v.Foreign(r.ID) {
+		return false
+	}
 	st := v.replica.State()
 	members := st.MembersOf(r.ID)
 	own := roaring.And(members, v.Agents())
-	inside := st.Steerable(r.ID, v.scope)
+	inside := st.Steerable(r.ID, v.scope) && v.Owned(r.Selector, r.CreatedAt)
 	switch {
 	case inside && own.Equals(members):
 		return true
@@ -44,6 +47,7 @@ func (v *View) Narrow(r *api.Rollout) bool {
 	r.Partial = true
 	r.StandIns = slices.DeleteFunc(slices.Clone(r.StandIns), func(id string) bool { return !v.Has(id) })
 	if !inside {
+		r.CreatedBy = v.Author(r.CreatedBy)
 		r.Selector, r.Plan.Waves, r.Plan.RegionOrder, r.CreatedBecause = v.Selector(r.Selector), nil, nil, ""
 		if r.Reason != "" {
 			r.Reason, r.Cause = Withheld, ""
@@ -128,6 +132,7 @@ func (v *View) Presence(p *api.Presence) *api.Presence {
 // Assignments returns the assignments of the reader's agents.
 func (v *View) Assignments() []api.Assignment {
 	all := append([]api.Assignment{}, v.replica.State().AssignmentsIn(v.scope)...)
+	all = slices.DeleteFunc(all, func(a api.Assignment) bool { return v.Foreign(a.Rollout) })
 	for i := range all {
 		all[i].Selector = v.Selector(all[i].Selector)
 	}

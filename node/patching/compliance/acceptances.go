@@ -22,7 +22,9 @@ func (c *Compliance) acceptances(ctx context.Context) []api.Acceptance {
 	v := view.Of(ctx, c.Replica)
 	all := slices.DeleteFunc(c.Replica.State().Acceptances(), func(a api.Acceptance) bool { return !v.Any(a.Selector.Matches) })
 	for i := range all {
-		if a := &all[i]; !v.Inside(a.Selector) {
+		if a := &all[i]; !v.Owned(a.Selector, a.From) {
+			a.By = v.Author(a.By)
+			a.WithdrawnBy = v.Author(a.WithdrawnBy)
 			a.Selector, a.Reason = v.Selector(a.Selector), view.Withheld
 		}
 	}
@@ -34,12 +36,15 @@ func (c *Compliance) Accept(r *http.Request, req api.AcceptRequest) (any, error)
 	if err := req.Validate(); err != nil {
 		return nil, err
 	}
-	by := access.OperatorID(r)
-	if _, err := c.Replica.Propose(r.Context(), state.TypeAccept, state.Accept{Request: req, By: by}); err != nil {
+	entry, err := state.NewAcceptance(req, access.OperatorOf(r.Context()))
+	if err != nil {
+		return nil, err
+	}
+	if _, err := c.Replica.Propose(r.Context(), state.TypeAccept, entry); err != nil {
 		return nil, err
 	}
 	for _, a := range slices.Backward(c.Replica.State().Acceptances()) {
-		if a.By == by && a.Reason == req.Reason && slices.Equal(a.Packages, req.Packages) {
+		if a.By == entry.By && a.Reason == req.Reason && slices.Equal(a.Packages, req.Packages) {
 			return a, nil
 		}
 	}

@@ -98,11 +98,11 @@ func (c *Compliance) Routes() []web.Route {
 			ID: "listAcceptances", Summary: "The decisions to live without updates that machines keep back, also those that have ended",
 			Out: []api.Acceptance{},
 		}},
-		{Pattern: "POST /v1/acceptances", Caller: web.Operators, Handler: web.WithBody(c.Accept), Doc: web.Doc{
+		{Pattern: "POST /v1/acceptances", Caller: web.Operators, Sight: web.Scoped, Handler: web.WithBody(c.Accept), Doc: web.Doc{
 			ID: "createAcceptance", Summary: "Accept until a date that machines keep security updates back",
 			In: api.AcceptRequest{}, Out: api.Acceptance{},
 		}},
-		{Pattern: "DELETE /v1/acceptances/{id}", Caller: web.Operators, Handler: c.WithdrawAcceptance, Doc: web.Doc{
+		{Pattern: "DELETE /v1/acceptances/{id}", Caller: web.Operators, Sight: web.Scoped, Handler: c.WithdrawAcceptance, Doc: web.Doc{
 			ID: "withdrawAcceptance", Summary: "End an acceptance now",
 		}},
 	}

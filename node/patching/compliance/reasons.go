@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"redflag/api"
 	"redflag/node/observed"
@@ -79,7 +80,7 @@ func (c *Compliance) reasons(ctx context.Context, rep *report) (all []reason, er
 	})
 	v := view.Of(ctx, c.Replica)
 	all = slices.DeleteFunc(stored, func(r reason) bool {
-		return !v.Inside(r.Selector) || !slices.ContainsFunc(rep.machines, func(m machine) bool { return r.Selector.Matches(m.Agent) })
+		return !v.Owned(r.Selector, time.Unix(r.At, 0)) || !slices.ContainsFunc(rep.machines, func(m machine) bool { return r.Selector.Matches(m.Agent) })
 	})
 	slices.SortStableFunc(all, func(a, b reason) int { return cmp.Compare(a.At, b.At) })
 	return all, err

@@ -56,7 +56,8 @@ type doubt struct {
 // Show returns the latest entries of a machine's history, and warns about what they may lack.
 func (h *History) Show(r *http.Request, limit int) (any, error) {
 	ctx, agent := r.Context(), r.PathValue("id")
-	if _, err := view.Of(ctx, h.Replica).Agent(agent); err != nil {
+	v := view.Of(ctx, h.Replica)
+	if _, err := v.Agent(agent); err != nil {
 		return nil, err
 	}
 	m := &machine{history: h, sets: map[string]patchSet{}}
@@ -67,7 +68,10 @@ func (h *History) Show(r *http.Request, limit int) (any, error) {
 	all := m.join(changes)
 	slices.SortStableFunc(all, func(a, b api.MachineChange) int { return b.At.Compare(a.At) })
 	oldest := time.Now().Add(-h.Replica.Settings().Duration(api.SettingHistoryAge))
-	all = slices.DeleteFunc(all, func(c api.MachineChange) bool { return c.At.Before(oldest) })
+	all = slices.DeleteFunc(all, func(c api.MachineChange) bool {
+		rollout, _, _ := api.SplitCommandID(c.Command)
+		return c.At.Before(oldest) || v.Foreign(rollout)
+	})
 	if len(all) > limit {
 		all, oldest = all[:limit], all[limit-1].At
 	}

@@ -13,8 +13,11 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"redflag/api"
+	"redflag/consensus/state"
 	"redflag/internal/sources"
 	"redflag/internal/telemetry"
+	"redflag/node/access"
+	"redflag/node/web"
 )
 
 const (
@@ -28,6 +31,7 @@ const (
 
 // draft is a draft that is being made.
 type draft struct {
+	by       string // the operator who has requested it
 	out      api.PatchDraft
 	err      error
 	finished time.Time // zero while it is being made
@@ -46,15 +50,21 @@ func (p *PatchSets) Draft(r *http.Request, req api.PatchDraftRequest) (any, erro
 	if err != nil {
 		return nil, api.Errorf(api.CodeInvalid, "%s must be true or false", querySHA512)
 	}
+	req, err = p.withinScope(r.Context(), req)
+	if err != nil {
+		return nil, err
+	}
+	by := access.OperatorID(r)
+	key := by + "/" + req.ID
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	d := p.drafts[req.ID]
+	d := p.drafts[key]
 	if d == nil {
 		if !p.forgetDrafts() {
 			return nil, api.Errorf(api.CodeRateLimited, "node %s prepares %d patch sets already", p.Replica.ID, maxDrafts).WithHint("try again when one of them is ready")
 		}
-		d = &draft{}
-		p.drafts[req.ID] = d
+		d = &draft{by: by}
+		p.drafts[key] = d
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), draftTime) // it keeps the correlation ID
 		go func() {
 			defer cancel()
@@ -72,6 +82,26 @@ func (p *PatchSets) Draft(r *http.Request, req api.PatchDraftRequest) (any, erro
 		}()
 	}
 	return d.out, d.err
+}
+
+// withinScope narrows a request to the machines of the operator's scope.
+func (p *PatchSets) withinScope(ctx context.Context, req api.PatchDraftRequest) (_ api.PatchDraftRequest, err error) {
+	scope := access.OperatorOf(ctx).Scope
+	if scope == nil {
+		return req, nil
+	}
+	if req.Base != "" && !p.Visible(ctx)(api.PatchesArtifact, req.Base) {
+		return req, state.NotPublished(api.PatchesArtifact, req.Base)
+	}
+	if req.Tested != nil {
+		tested, err := req.Tested.Within(web.ScopeOf(ctx)) // these are only read
+		if err != nil {
+			return req, err
+		}
+		req.Tested = &tested
+	}
+	req.Selector, err = req.Selector.Within(scope)
+	return req, err
 }
 
 // forgetDrafts removes finished drafts that are old, and the oldest one if there are too many. It

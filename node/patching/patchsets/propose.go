@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"redflag/api"
+	"redflag/node/access"
 	"redflag/node/web"
 )
 
@@ -26,7 +27,7 @@ func (p *PatchSets) Propose(r *http.Request) (any, error) {
 // approved. It serves no other files of the mirror, because some of them are private.
 func (p *PatchSets) File(r *http.Request) (any, error) {
 	sum := r.PathValue("sha256")
-	c, ok := p.frozen(sum)
+	c, ok := p.frozen(sum, access.OperatorOf(r.Context()))
 	if !ok {
 		return nil, api.Errorf(api.CodeNotFound, "node %s has no frozen file %.64q", p.Replica.ID, sum).WithHint("freeze the package sources again: redflag patches approve")
 	}
@@ -40,11 +41,14 @@ func (p *PatchSets) File(r *http.Request) (any, error) {
 	}, nil
 }
 
-// frozen returns a file that belongs to the indexes of a draft.
-func (p *PatchSets) frozen(sha256 string) (api.Content, bool) {
+// frozen returns a file that belongs to the indexes of a draft: within a scope, of one of the reader's own.
+func (p *PatchSets) frozen(sha256 string, reader api.Operator) (api.Content, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, d := range p.drafts {
+		if reader.Sight() != nil && d.by != reader.ID {
+			continue
+		}
 		for _, c := range d.out.Set.IndexFiles() {
 			if c.SHA256 == sha256 {
 				return c, true

@@ -33,14 +33,14 @@ func (p *PatchSets) Routes() []web.Route {
 			ID: "reportPolicy", Summary: "Say how a run of a policy has ended, and when its next dates are. Nodes never start a run.",
 			In: api.PolicyReport{}, Out: api.PolicyReport{},
 		}},
-		{Pattern: "POST /v1/patchsets/draft", Caller: web.Operators, Handler: web.WithBody(p.Draft), Doc: web.Doc{
+		{Pattern: "POST /v1/patchsets/draft", Caller: web.Operators, Sight: web.Scoped, Handler: web.WithBody(p.Draft), Doc: web.Doc{
 			ID: "draftPatchSet", Summary: "Freeze the package sources of machines, and list the updates that they lack. Repeat the request until the answer is ready.",
 			In: api.PatchDraftRequest{}, Out: api.PatchDraft{}, Query: []string{querySHA512},
 		}},
-		{Pattern: "GET /v1/patchsets/files/{sha256}", Caller: web.Operators, Handler: p.File, Doc: web.Doc{
+		{Pattern: "GET /v1/patchsets/files/{sha256}", Caller: web.Operators, Sight: web.Scoped, Handler: p.File, Doc: web.Doc{
 			ID: "getFrozenFile", Summary: "An index or a list of packages from a draft",
 		}},
-		{Pattern: "PUT /v1/patchsets/proposal", Caller: web.Runners, Handler: p.Propose, MaxBody: api.MaxPatchSet, Doc: web.Doc{
+		{Pattern: "PUT /v1/patchsets/proposal", Caller: web.Runners, Sight: web.Common, Handler: p.Propose, MaxBody: api.MaxPatchSet, Doc: web.Doc{
 			ID: "proposePatchSet", Summary: "Give the nodes a patch set that is not signed yet, for machines to rehearse. The answer names it.",
 			Out: api.Content{},
 		}},

@@ -66,8 +66,8 @@ func renewAll(cmd *cobra.Command, k *ceremony.Keys, yes bool) error {
 	if err != nil {
 		return err
 	}
-	if self.Role != api.OperatorAdmin {
-		return api.Errorf(api.CodeDenied, "%s is not an admin", self.ID).
+	if self.Role != api.OperatorAdmin || self.Scope != nil {
+		return api.Errorf(api.CodeDenied, "%s is not an admin of the whole cluster", self.ID).
 			WithHint("pass an admin's credential with --credential, or name the role that you want to renew")
 	}
 	r, until, err := k.RenewTopLevel(cmd.Context())

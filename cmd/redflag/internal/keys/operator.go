@@ -121,7 +121,7 @@ a program. The key is created by this command; the cluster only gets its public 
 	}
 	f := cmd.Flags()
 	f.StringVar(&role, "role", string(api.OperatorViewer), "viewer, operator or admin")
-	f.StringSliceVar(&scope, "scope", nil, "agents that a viewer can read about, or an operator act on (default: all): "+cli.TermsHelp)
+	f.StringSliceVar(&scope, "scope", nil, "agents that a viewer can read about, or an operator or admin act on (default: all): "+cli.TermsHelp)
 	f.BoolVar(&scopeOnly, "scope-only", false, scopeOnlyHelp)
 	f.DurationVar(&ttl, "ttl", 90*24*time.Hour, "lifetime of the key or token")
 	f.StringVar(&out, "out", "", "write a credential file with a key instead of printing an API token")

@@ -42,8 +42,8 @@ To extend the credentials that last a year without replacing them, use redflag k
 			if len(args) > 0 {
 				name = args[0]
 			}
-			if self.Role != api.OperatorAdmin {
-				return api.Errorf(api.CodeDenied, "%s is not an admin", self.ID).WithHint("ask an admin for: redflag operator renew %s --out FILE", name)
+			if self.Role != api.OperatorAdmin || self.Scope != nil {
+				return api.Errorf(api.CodeDenied, "%s is not an admin of the whole cluster", self.ID).WithHint("ask an admin for: redflag operator renew %s --out FILE", name)
 			}
 			if self.Provider != "" && name == self.ID {
 				return api.Errorf(api.CodeConflict, "a session cannot be renewed").WithHint("redflag login")

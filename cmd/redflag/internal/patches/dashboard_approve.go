@@ -68,6 +68,7 @@ func (p pageApprover) prepare(ctx context.Context, req approvals.Request, progre
 			return nil, err
 		}
 		publisher.Warn = func(message, next string) { warnings = append(warnings, strings.TrimSuffix(message+": "+next, ": ")) }
+		publisher.ApprovedFor = &of.Machines
 		_, err = publisher.PatchSet(api.WithCorrelation(ctx, ""), &shown.Set, req.Version, how)
 		return warnings, err
 	}

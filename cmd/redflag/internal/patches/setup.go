@@ -104,8 +104,8 @@ func (s *setup) look(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if self.Role != api.OperatorAdmin {
-		return api.Errorf(api.CodeDenied, "%s is not an admin", self.ID).WithHint("pass an admin's credential with --credential")
+	if self.Role != api.OperatorAdmin || self.Scope != nil {
+		return api.Errorf(api.CodeDenied, "%s is not an admin of the whole cluster", self.ID).WithHint("pass an admin's credential with --credential")
 	}
 	agents, err := api.List[api.Agent](ctx, s.client, "/v1/agents", nil, 0)
 	if err != nil {

@@ -120,5 +120,5 @@ export function useMay(role: Role, bounded = false): boolean {
 /** useSeesAll reports whether the operator may read about the whole cluster. Otherwise pages leave out what the node would refuse. */
 export function useSeesAll(): boolean {
   const operator = useOperator();
-  return Boolean(operator) && (operator?.scope === undefined || (operator.role !== 'viewer' && operator.scope_only !== true));
+  return Boolean(operator) && (operator?.scope === undefined || (operator.role === 'operator' && operator.scope_only !== true));
 }

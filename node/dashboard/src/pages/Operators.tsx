@@ -43,7 +43,7 @@ export function Operators() {
               { name: 'Operator', cell: (o) => <><b className="rf-break">{o.id}</b>{o.provider && <span className="rf-calm"> at {o.provider}</span>}</> },
               { name: 'State', cell: (o) => <Status state={stateOf(o, now)} /> },
               { name: 'Role', cell: (o) => o.role },
-              { name: 'Can', wide: true, cell: (o) => (o.scope && o.role !== 'viewer' ? 'read, and manage rollouts' : may[o.role]) },
+              { name: 'Can', wide: true, cell: (o) => (o.scope && o.role !== 'viewer' ? (o.role === 'admin' ? 'manage rollouts, machines and their settings' : 'read, and manage rollouts') : may[o.role]) },
               { name: 'Scope', wide: true, cell: (o) => (o.scope ? <Target selector={o.scope} /> : <span className="rf-calm">every agent</span>) },
               { name: 'Created', wide: true, right: true, cell: (o) => <Ago at={o.created_at} /> },
               { name: 'Expires', right: true, cell: (o) => <Ago at={o.expires_at} /> },

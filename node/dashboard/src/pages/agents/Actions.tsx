@@ -43,7 +43,7 @@ export function Label({ ids, ...button }: { ids: string[] } & ButtonProps) {
   };
   return (
     <ConfirmButton
-      {...button} needs="admin" title={`Change the labels of ${some(ids)}?`} action={`Label ${plural(ids.length, 'agent')}`} onConfirm={label}
+      {...button} bounded needs="admin" title={`Change the labels of ${some(ids)}?`} action={`Label ${plural(ids.length, 'agent')}`} onConfirm={label}
       ready={changes.length > 0 && changes.every((t) => /^[^=]+(=[^=]+|-)$/.test(t))}
       body={(
         <TextInput

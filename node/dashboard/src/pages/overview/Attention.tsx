@@ -115,7 +115,7 @@ function Answer({ event: e }: { event: FleetEvent }) {
   const client = useQueryClient();
   const open = e.state === 'open';
   const run = useMutation({ mutationFn: () => call('POST', `/v1/events/${e.id}/${open ? 'acknowledge' : 'resolve'}`), onSuccess: () => client.invalidateQueries({ queryKey: ['events'] }) });
-  if (!useMay('operator') || e.state === 'resolved' || (!open && !resolvable.has(e.kind))) return null;
+  if (!useMay('operator', true) || e.state === 'resolved' || (!open && !resolvable.has(e.kind))) return null;
   return (
     <>
       <Button variant="default" size="compact-xs" ml="auto" data-changes loading={run.isPending} onClick={() => run.mutate()}>{open ? 'Acknowledge' : 'Resolve'}</Button>

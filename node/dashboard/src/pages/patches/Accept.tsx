@@ -26,7 +26,7 @@ export function Accept({ name = '', select, ...button }: { name?: string; select
   const field = (key: keyof typeof text) => ({ value: text[key], onChange: (e: { currentTarget: HTMLInputElement }) => setTyped({ ...typed, [key]: e.currentTarget.value }) });
   return (
     <ConfirmButton
-      {...button} title="Accept that machines keep updates back?" action="Accept" ready={packages.length > 0 && to.length > 0 && readable && text.until !== '' && reason !== ''}
+      bounded {...button} title="Accept that machines keep updates back?" action="Accept" ready={packages.length > 0 && to.length > 0 && readable && text.until !== '' && reason !== ''}
       cli={`redflag patches accept ${packages.map(shellQuote).join(' ') || 'PACKAGE'}${flags('to', to)}${flags('until', [text.until])}${flags('reason', [reason || 'REASON'])}`}
       onConfirm={async () => {
         await call('POST', '/v1/acceptances', { packages, selector, reason, until: `${text.until}T23:59:59Z` });
@@ -73,7 +73,7 @@ export function Acceptances({ select }: { select: string[] }) {
 function Withdraw({ acceptance: a }: { acceptance: Acceptance }) {
   return (
     <ConfirmButton
-      size="compact-xs" title={`Withdraw the acceptance of ${a.packages.join(' ')}?`} action="Withdraw" cli={`redflag patches accept --withdraw ${a.id}`}
+      bounded size="compact-xs" title={`Withdraw the acceptance of ${a.packages.join(' ')}?`} action="Withdraw" cli={`redflag patches accept --withdraw ${a.id}`}
       onConfirm={() => call('DELETE', `/v1/acceptances/${a.id}`)} body={<Text size="sm">Machines that keep these updates back can then be overdue again.</Text>}
     >
       Withdraw…

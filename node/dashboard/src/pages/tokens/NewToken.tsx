@@ -6,7 +6,7 @@ import { useState } from 'react';
 import { call } from '../../api/client';
 import { queries } from '../../api/queries';
 import type { CreatedToken } from '../../api/types';
-import { useMay } from '../../auth/session';
+import { useMay, useSeesAll } from '../../auth/session';
 import { Command } from '../../ui/Cli';
 import { plural } from '../../ui/format';
 import { ProblemNote } from '../../ui/Settled';
@@ -33,7 +33,7 @@ const withFlags = (line: string, flags: string[]) => line.replace(' --node ', ` 
 
 /** AddMachines gives an admin the line that enrols machines. */
 export function AddMachines(button: ButtonProps) {
-  return useMay('admin') && <NewToken machines {...button} />;
+  return useMay('admin', true) && <NewToken machines {...button} />;
 }
 
 /** NewToken creates an enrolment token. With machines it offers none for nodes. */
@@ -45,7 +45,8 @@ export function NewToken({ machines = false, ...button }: { machines?: boolean }
   const [labels, setLabels] = useState<string[]>([]);
   const [region, setRegion] = useState('');
   const [flags, setFlags] = useState(['--system', '--allow-reboot']);
-  const regions = new Set(useQuery({ ...queries.nodes(), enabled: opened }).data?.map((n) => n.region));
+  const seesAll = useSeesAll();
+  const regions = new Set(useQuery({ ...queries.nodes(), enabled: opened && seesAll }).data?.map((n) => n.region));
   const [key, setKey] = useState('');
   const client = useQueryClient();
   const create = useMutation({

@@ -1,0 +1,63 @@
+package state
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+)
+
+// The state checks the border itself, so an admin with a scope gains nothing by a stolen node.
+func TestAdminsStayWithinTheirScope(t *testing.T) {
+	g := govern(t)
+	kiosks := &api.Selector{Labels: map[string]string{"role": "kiosk"}}
+	sam := g.operator("sam", api.OperatorAdmin, kiosks)
+	refused := func(code api.Code, err error) {
+		t.Helper()
+		require.Equal(t, code, api.CodeOf(err), "%v", err)
+	}
+	label := func(agent, key, value string) error {
+		set := map[string]string{key: value}
+		return g.proposes(g.request(sam, "PATCH", "/v1/agents/"+agent+"/labels", api.LabelRequest{Set: set}), LabelAgent{AgentID: agent, Set: set})
+	}
+	freeze := func(by api.OperatorKey, on, days string) error {
+		layer, err := api.ParseSettingsLayer(on)
+		require.NoError(t, err)
+		ask := api.SettingsChange{Layer: layer, Values: map[api.SettingKey]string{api.SettingFreeze: days}}
+		return g.proposes(g.request(by, "PATCH", "/v1/settings", ask), NewSettings(ask, by.Operator, ""))
+	}
+	urgent := func(id string) error {
+		ask := api.CreateRolloutRequest{ID: id, Kind: api.KindInstall, Artifact: "app", Version: "1.0.0", Selector: *kiosks, Plan: api.Plan{Urgent: true}}
+		e, err := NewRollout(ask, kiosks)
+		require.NoError(t, err)
+		e.CreatedBy = "sam"
+		return g.proposes(g.request(sam, "POST", "/v1/rollouts", ask), e)
+	}
+
+	require.NoError(t, label("a1", "ring", "late"))
+	refused(api.CodeDenied, label("a1", "role", "till"))
+	refused(api.CodeNotFound, label("a2", "role", "kiosk"))
+	refused(api.CodeDenied, label("a1", "pool", "server"))
+
+	today := g.now.UTC().Format(time.DateOnly)
+	require.NoError(t, freeze(sam, "label:role=kiosk", today))
+	require.NoError(t, urgent("own-freeze"))
+	require.NoError(t, freeze(g.founder, "label:ring=late", today))
+	refused(api.CodeDenied, urgent("wider-freeze"))
+	refused(api.CodeDenied, freeze(sam, "label:ring=late", ""))
+	refused(api.CodeDenied, freeze(sam, "agent:a1", ";"))
+	refused(api.CodeDenied, label("a1", "ring", "early"))
+	require.NoError(t, freeze(g.founder, "label:ring=late", "2001-01-01"))
+	require.NoError(t, label("a1", "ring", "early"), "the freeze is over")
+
+	ask := api.CreateTokenRequest{Kind: api.TokenAgent, Seats: 5, TTL: api.Duration(time.Hour)}
+	refused(api.CodeDenied, g.proposes(g.request(sam, "POST", "/v1/tokens", ask), NewToken(ask, "ts", digest("ts"))))
+	require.NoError(t, g.proposes(g.request(sam, "POST", "/v1/tokens", ask), NewToken(TokenWithin(ask, kiosks), "ts", digest("ts"))))
+	require.NoError(t, g.proposes(g.request(g.founder, "POST", "/v1/agents/a2/revoke", nil), RevokeAgent{ID: "a2"}))
+	g.must(enrol("a9", "eu", "ts", nil))
+	g.refuses(api.CodeConflict, enrol("a2", "eu", "ts", nil))
+
+	refused(api.CodeConflict, g.proposes(g.request(g.founder, "DELETE", "/v1/operators/"+api.Founder, nil), RevokeOperator{api.Founder}))
+}
