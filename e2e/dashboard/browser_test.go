@@ -78,6 +78,7 @@ func newBrowser(m *harness.Mesh, chromium, base string) *browser {
 		chromedp.Flag("disable-component-update", true), chromedp.Flag("disable-quic", true),
 		chromedp.Flag("force-color-profile", "srgb"),
 		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost"),
+		chromedp.Flag("ignore-certificate-errors", strings.HasPrefix(base, "https:")), // a test's own CA
 		chromedp.UserDataDir(t.TempDir()),
 	)
 	ctx, stop := chromedp.NewExecAllocator(context.Background(), opts...)

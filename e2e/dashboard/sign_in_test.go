@@ -1,9 +1,6 @@
 package dashboard
 
 import (
-	"bufio"
-	"net/http"
-	"os/exec"
 	"regexp"
 	"testing"
 
@@ -15,35 +12,32 @@ import (
 	"redflag/e2e/harness"
 )
 
-// startProvider runs e2e/provider, and returns its issuer.
-func startProvider(t *testing.T, page string) string {
-	t.Helper()
-	cmd := exec.CommandContext(t.Context(), harness.Repository+"/.bin/provider", "-page", page)
-	out, err := cmd.StdoutPipe()
-	require.NoError(t, err)
-	require.NoError(t, cmd.Start(), "make test-dashboard builds it")
-	t.Cleanup(func() { _ = cmd.Wait() })
-	line := bufio.NewScanner(out)
-	require.True(t, line.Scan())
-	return line.Text()
-}
-
 // A customer's operator signs in, rolls out, and is revoked. Meanwhile the provider changes its key.
 func TestSignIn(t *testing.T) {
 	t.Parallel()
+	// One after the other, because both need the port to which the browser returns.
+	t.Run("zitadel", func(t *testing.T) { signsIn(t, withZitadel) })
+	t.Run("oidc-provider", func(t *testing.T) { signsIn(t, withOIDCProvider) })
+}
+
+func signsIn(t *testing.T, start func(*testing.T, *harness.Mesh) (*harness.Proc, provider)) {
+	t.Helper()
 	chromium := needDashboard(t)
 	m := harness.NewMesh(t)
 	m.Env = []string{"XDG_CACHE_HOME=" + m.Path("cache"), "BROWSER=true"}
-	n1 := m.Cluster()["n1"]
+	n1, at := start(t, m)
 	for id, customer := range map[string]string{"acme-1": "acme", "acme-2": "acme", "rival-1": "rival"} {
 		m.Agent(id, "eu", n1, "--label", "customer="+customer, "--label", "site="+customer+"-shop")
 	}
 	m.Publish("1.0.0", harness.Random(1, 1<<16))
 	m.Publish("0.9.0", harness.Random(2, 1<<16))
 	m.Run("rollout", "create", "app@0.9.0", "--watch", "--to", "customer=acme,rival", "--rollout-id", "both")
-	issuer, company := startProvider(t, n1.Runtime.API+"/"), m.Path("company.json")
-	m.Run("provider", "set", "company", "--issuer", issuer, "--client-id", "redflag", "--viewer-client-id", "redflag-viewer", "--witness", "n2", "--witness", "n3",
-		"--rule", "admin if groups=it", "--rule", "operator in customer=acme if groups=acme", "--out", company)
+	issuer := at.issuer
+	company := m.Path("company.json")
+	m.Run(append([]string{
+		"provider", "set", "company", "--issuer", issuer, "--client-id", "redflag", "--viewer-client-id", "redflag-viewer",
+		"--rule", "admin if groups=it", "--rule", "operator in customer=acme if groups=acme", "--out", company,
+	}, at.flags...)...)
 
 	m.Start("dashboard", "dashboard", "--listen", "127.0.0.1:0", "--credential", company)
 	printed := func(pattern string) (found string) {
@@ -54,7 +48,7 @@ func TestSignIn(t *testing.T) {
 		return found
 	}
 	b := newBrowser(m, chromium, issuer)
-	b.excuse("another host: http://127.0.0.1:", "another host: http://localhost:7423/")
+	b.excuse("another host: "+issuer, "another host: http://127.0.0.1:", "another host: http://localhost:7423/")
 	b.run("open the provider", chromedp.Navigate(printed(issuer+`/auth\S+`)))
 	b.logIn("anna@acme")
 	b.see("anna (operator)")
@@ -66,7 +60,7 @@ func TestSignIn(t *testing.T) {
 	}
 	require.NotContains(t, m.Run("audit", "--who", "anna"), "denied")
 
-	resp, err := http.Post(issuer+"/rotate", "", nil)
+	resp, err := at.client.Post(issuer+"/rotate", "", nil)
 	require.NoError(t, err)
 	require.NoError(t, resp.Body.Close())
 	b.open("/agents")

@@ -11,8 +11,8 @@ scrape_configs:
     authorization:
       credentials_file: /etc/prometheus/redflag.token
     tls_config:
-      # The authority of the API's certificate. Unless nodes have --api-cert it is the
-      # cluster's, "authorities" in a credential file, and the name is this.
+      # The authority of the API's certificate. For this server name it is the
+      # cluster's, "authorities" in a credential file.
       ca_file: /etc/prometheus/redflag-api-ca.pem
       server_name: node.redflag.internal
     static_configs:

@@ -54,7 +54,11 @@ func (p *providerFlags) fetch(cmd *cobra.Command) error {
 			p.Scopes = append(p.Scopes, scope)
 		}
 	}
-	for _, obstacle := range described.Obstacles(&p.Provider) {
+	obstacles := described.Obstacles(&p.Provider)
+	for _, rule := range p.Rules {
+		obstacles = append(obstacles, doubtfulValues(rule)...)
+	}
+	for _, obstacle := range obstacles {
 		cli.PrintWarning(cmd, obstacle)
 	}
 	p.Keys, err = described.Keys(cmd.Context())

@@ -1,6 +1,7 @@
 package login
 
 import (
+	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -12,7 +13,7 @@ import (
 var (
 	ruleForm = regexp.MustCompile(`^(\S+)(?:\s+in\s+(.+?))?\s+if\s+(.+)$`)
 	// nextClaim matches only where a claim follows, because groups have names such as "Research and Development".
-	nextClaim = regexp.MustCompile(`\s+and\s+([^\s=]+\s*=)`)
+	nextClaim = regexp.MustCompile(`\s+and\s+([^\s=,]+\s*=)`)
 	// otherJoint matches conditions that are joined by anything but "and". They would be read as one value.
 	otherJoint = regexp.MustCompile(`(?i)(\s(or|and)\s|\|\||&&)\s*(not\s+)?[^\s=,]+\s*[!~<>]?=`)
 )
@@ -56,6 +57,17 @@ func hasOtherOperator(condition string) bool {
 	claim, value, _ := strings.Cut(condition, "=")
 	compares := strings.ContainsAny(claim, "!<>(") || strings.HasSuffix(claim, "~") || strings.IndexAny(value, "=~") == 0
 	return compares || otherJoint.MatchString(value)
+}
+
+// doubtfulValues returns a warning for each value that looks like several, though a group can have such a name.
+func doubtfulValues(rule api.ProviderRule) (warnings []string) {
+	for _, value := range slices.Sorted(maps.Values(rule.Claims)) {
+		isList := strings.Contains(value, ",") && !strings.Contains(value, "=") // names in LDAP have both
+		if isList || strings.Contains(strings.ToLower(value), " or ") {
+			warnings = append(warnings, fmt.Sprintf("%q counts as one value: for several, write a rule for each", value))
+		}
+	}
+	return warnings
 }
 
 // ruleText is the inverse of parseRule.

@@ -8,7 +8,7 @@ import { encode, hex, newKey } from './key';
 export interface Provider { name: string; viewer: boolean; begin: () => Promise<void> }
 
 interface Offered { name: string; auth_url: string; client_id: string; scopes: string[]; token_url?: string; claims?: string }
-interface Begun { cluster: string; provider: string; secret: string; publicKey: string; state: string; place: string; exchange?: Exchange }
+interface Begun { cluster: string; provider: string; secret: string; publicKey: string; state: string; place: string; exchange?: Exchange; unlockedAt?: number }
 /** Exchange is what the code flow needs to get the ID token. */
 interface Exchange { url: string; client: string; verifier: string }
 
@@ -47,9 +47,9 @@ async function beginAtNode(cluster: string, p: Offered) {
   const verifier = crypto.randomUUID() + crypto.randomUUID();
   const exchange = p.token_url === undefined ? undefined : { url: p.token_url, client: p.client_id, verifier };
   const codeFlow = exchange && { response_type: 'code', code_challenge: await challenge(verifier), code_challenge_method: 'S256', claims: p.claims ?? '{}' };
-  sessionStorage.setItem(item, JSON.stringify({ cluster, exchange, provider: p.name, secret, publicKey, state, place: place() } satisfies Begun));
+  sessionStorage.setItem(item, JSON.stringify({ cluster, exchange, unlockedAt: again ? Date.now() : undefined, provider: p.name, secret, publicKey, state, place: place() } satisfies Begun));
   const url = new URL(p.auth_url);
-  const query = { client_id: p.client_id, response_type: 'id_token', scope: p.scopes.join(' '), redirect_uri: `${window.location.origin}/`, state, nonce, ...(again && { prompt: 'login' }) };
+  const query = { client_id: p.client_id, response_type: 'id_token', scope: p.scopes.join(' '), redirect_uri: `${window.location.origin}/`, state, nonce, ...(again && { prompt: 'login', max_age: '0' }) };
   for (const [name, value] of Object.entries({ ...query, ...codeFlow })) url.searchParams.set(name, value);
   window.location.assign(url);
 }
@@ -72,6 +72,15 @@ async function tokenOf(answer: URLSearchParams, exchange?: Exchange): Promise<st
     .catch((e: unknown) => { throw refused(String(e)); });
   if (tokens.id_token === undefined) throw refused(tokens.error_description ?? tokens.error ?? 'its answer has none');
   return tokens.id_token;
+}
+
+/** requireFresh refuses a token whose holder has not signed in since a time. It compares durations, because the provider's clock may differ. */
+function requireFresh(token: string, since: number) {
+  const payload = (token.split('.')[1] ?? '').replaceAll('-', '+').replaceAll('_', '/');
+  const claims = JSON.parse(atob(payload)) as { iat: number; auth_time?: number };
+  const allowed = (Date.now() - since) / 1000 + 60;
+  if (claims.auth_time !== undefined && claims.iat - claims.auth_time <= allowed) return;
+  throw new Problem('unauthenticated', 'The provider has not confirmed that you have just signed in.', 'Sign out at the provider, and try again. Its ID tokens must have the claim auth_time.', 0, '');
 }
 
 /** lockedItem is set after a lock or a sign-out. The provider must then ask for the password, or anybody could unlock them. */
@@ -99,6 +108,8 @@ export async function returnedKey(): Promise<string | undefined> {
   if (!answer.has('state')) return (await ask<{ key: string }>('/local/session', { code: answer.get('code') })).key;
   if (answer.get('state') !== begun.state) throw new Problem('unauthenticated', 'This sign-in did not begin in this tab.', '', 0, '');
   if (answer.has('error')) throw new Problem('unauthenticated', `The provider has refused: ${answer.get('error_description') ?? answer.get('error')}`, '', 0, '');
-  const { id } = await ask<{ id: string }>('/v1/sign-in', { provider: begun.provider, token: await tokenOf(answer, begun.exchange), public_key: begun.publicKey });
+  const token = await tokenOf(answer, begun.exchange);
+  if (begun.unlockedAt !== undefined) requireFresh(token, begun.unlockedAt);
+  const { id } = await ask<{ id: string }>('/v1/sign-in', { provider: begun.provider, token, public_key: begun.publicKey });
   return `rfk.${begun.cluster}.${id}.${begun.secret}`;
 }
