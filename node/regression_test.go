@@ -102,7 +102,15 @@ func (r *running) publishes(a api.Artifact, meta state.Metadata) {
 // publishesFor is publishes for some machines only.
 func (r *running) publishesFor(a api.Artifact, meta state.Metadata, only *api.TargetFor) {
 	r.t.Helper()
-	custom, err := json.Marshal(api.TargetCustom{Name: a.Name, Version: a.Version, InfoHash: a.InfoHash, PieceLength: a.PieceLength, Coding: a.Coding, For: only})
+	r.publishesAs(a, meta, api.TargetCustom{For: only})
+}
+
+// publishesAs is publishes with the For and ApprovedFor of limits.
+func (r *running) publishesAs(a api.Artifact, meta state.Metadata, limits api.TargetCustom) {
+	r.t.Helper()
+	custom, err := json.Marshal(api.TargetCustom{
+		Name: a.Name, Version: a.Version, InfoHash: a.InfoHash, PieceLength: a.PieceLength, Coding: a.Coding, For: limits.For, ApprovedFor: limits.ApprovedFor,
+	})
 	require.NoError(r.t, err)
 	r.targets = append(r.targets, fmt.Sprintf(`%q:{"length":%d,"hashes":{"sha256":%q},"custom":%s}`, api.TargetPath(a.Name, a.Version), a.Length, a.SHA256, custom))
 	meta.Bytes = fmt.Appendf(nil, `{"signed":{"version":%d,"targets":{%s}}}`, meta.Version, strings.Join(r.targets, ","))

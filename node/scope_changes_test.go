@@ -34,12 +34,12 @@ var scopedChanges = []scopedChange{
 	{api.OperatorRuns, "POST /v1/rollouts", "", `{"id":"@-new","kind":"scan","selector":{"labels":{"customer":"@"}}}`},
 	{api.OperatorRuns, "POST /v1/commands/{id}/cancel", "both:@-2", ""},
 	{api.OperatorRuns, "POST /v1/rollouts/{id}/retry", "@-failed", `{"id":"again"}`},
-	{api.OperatorRuns, "POST /v1/commands/{id}/retry", "both:@-2", `{"id":"once-more"}`},
 	{api.OperatorRuns, "POST /v1/rollouts/{id}/pause", "@-install", "{}"},
 	{api.OperatorRuns, "POST /v1/rollouts/{id}/resume", "@-install", "{}"},
 	{api.OperatorRuns, "POST /v1/rollouts/{id}/rollback", "@-install", `{"id":"back"}`},
 	{api.OperatorRuns, "POST /v1/rollouts/{id}/cancel", "@-spare", ""},
-	{api.OperatorRuns, "DELETE /v1/desired/{id}", "@-install", ""},
+	{api.OperatorRuns, "POST /v1/commands/{id}/retry", "@-spare:@-3", `{"id":"once-more"}`},
+	{api.OperatorRuns, "DELETE /v1/desired/{id}", "@-done", ""},
 	{api.OperatorAdmin, "POST /v1/settings/history/{change}/undo", "#change", ""},
 	{api.OperatorAdmin, "PATCH /v1/settings", "", `{"layer":"label:customer=@","values":{"maintenance.windows":"daily 02:00-05:00"}}`},
 	{api.OperatorAdmin, "POST /v1/tokens", "", `{"kind":"agent","seats":1,"ttl":"1h","labels":{"customer":"@"}}`},
@@ -62,7 +62,15 @@ func openToScopes(pattern string) bool {
 // objectsOf creates the nth customer, and returns what fills in a scopedChange for it.
 func (r *running) objectsOf(t *testing.T, name string, n int64) *strings.Replacer {
 	t.Helper()
-	_, event := r.customer(t, name, n)
+	machines, event := r.customer(t, name, 2*n-1)
+	r.publishes(sampleArtifact(name+"-tool", "1", 2*n), state.Metadata{Version: 2 * n})
+	m := machines[0]
+	done := name + "-done"
+	r.do("/v1/rollouts", api.CreateRolloutRequest{ID: done, Kind: api.KindInstall, Artifact: name + "-tool", Version: "1", Selector: api.Selector{Agents: []string{m.id}}}, nil)
+	command := api.CommandID(done, m.id)
+	_, err := r.node.replica.Propose(t.Context(), state.TypeLease, state.Lease{AgentID: m.id, CommandIDs: []string{command}, NodeID: "n1", Duration: time.Minute})
+	require.NoError(t, err)
+	require.Nil(t, m.sends(api.Report{ID: done, CommandID: command, State: api.StateSucceeded, At: time.Now()}))
 	r.order(name+"-spare", api.Plan{}, name+"-3")
 	st := r.node.replica.State()
 	tokens := slices.DeleteFunc(st.Tokens(), func(token api.Token) bool { return token.Labels["customer"] != name })
@@ -116,6 +124,7 @@ func TestEveryChangeRespectsScopes(t *testing.T) {
 				}
 				assert.Regexp(t, want, c.send(t, sam, own), "inside: %s", c.pattern)
 			}
+			assert.Regexp(t, "^403 ", answerTo(t, sam, http.MethodPost, "/v1/commands/both:acme-2/retry", "{}"), "a retry would pass the waves of others")
 		})
 	}
 }
@@ -139,4 +148,23 @@ func TestNewOwnerReadsNothingOfTheOld(t *testing.T) {
 		assert.Regexp(t, "^200 ", answer, path)
 		assert.NotRegexp(t, `secret|"rival"|rival-app`, answer, path)
 	}
+}
+
+func sampleArtifact(name, version string, n int64) api.Artifact {
+	return api.Artifact{Name: name, Version: version, Length: 1000, SHA256: strings.Repeat("a", 64), InfoHash: fmt.Sprintf("%040d", n), PieceLength: 1 << 16}
+}
+
+func TestVersionsApprovedForOthersAreHidden(t *testing.T) {
+	t.Parallel()
+	r := start(t)
+	r.customer(t, "acme", 1)
+	acme := api.Selector{Labels: map[string]string{"customer": "acme"}}
+	r.publishesAs(sampleArtifact("ours", "1", 2), state.Metadata{Version: 2}, api.TargetCustom{ApprovedFor: &acme})
+	r.publishesAs(sampleArtifact("theirs", "1", 3), state.Metadata{Version: 3}, api.TargetCustom{ApprovedFor: &api.Selector{Regions: []string{"far"}}})
+	viewer := r.as(api.OperatorViewer, "vera", &acme)
+	listed := func() string { return answerTo(t, viewer, http.MethodGet, "/v1/artifacts", "") }
+	require.Contains(t, listed(), "ours")
+	require.NotContains(t, listed(), "theirs")
+	r.do("/v1/rollouts", api.CreateRolloutRequest{ID: "anyway", Kind: api.KindInstall, Artifact: "theirs", Version: "1", Selector: acme}, nil)
+	require.Contains(t, listed(), "theirs")
 }

@@ -59,7 +59,7 @@ var requests = []request{
 		if !ok {
 			return got, r.by.Scope == nil && (got.RetryOf == r.id || !r.tx.uses(LevelAccess)) // apply reports that the command does not exist
 		}
-		return r.complete(NewCommandRetry(r.body, of, r.id), got), r.steers(r.id)
+		return r.complete(NewCommandRetry(r.body, of, r.id), got), r.steers(r.id) && r.steers(id) // a retry counts for the rollout, and passes its waves
 	})).withScope(LevelAccess).within(byID(border.retry)),
 	operators("POST /v1/pool/tasks", derive(func(r requested[api.PoolTaskRequest], got CreateRollout) (CreateRollout, bool) {
 		return r.complete(NewPoolTask(r.body, 1, got.Selector), got), r.tx.inPool(got)

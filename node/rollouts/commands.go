@@ -168,6 +168,9 @@ func (ro *Rollouts) RetryCommand(r *http.Request, req api.RetryRequest) (any, er
 	if err != nil {
 		return nil, err
 	}
+	if err := access.MaySteer(r.Context(), ro.replica.State(), c.RolloutID); err != nil {
+		return nil, err
+	}
 	of, err := ro.replica.Rollout(c.RolloutID)
 	if err != nil {
 		return nil, err
