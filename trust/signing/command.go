@@ -34,6 +34,8 @@ const (
 // NewCommandKey adds a key to dir whose private half is elsewhere, such as in a hardware token. argv is a program
 // with its arguments. It gets a SHA-256 on its standard input, and prints the signature in DER. It inherits the
 // environment, the terminal and standard error. public must be an ECDSA P-256 key. The program signs once as a test.
+// The terminal asks for a PIN before each signature if argv has "--pin env:NAME" and NAME is not set, or if it is
+// pkcs11-tool without a PIN.
 func NewCommandKey(dir, name string, public crypto.PublicKey, argv []string) (Key, error) {
 	ring := newKeyring(dir, Options{})
 	if err := ring.checkNew(name); err != nil {
@@ -118,10 +120,15 @@ func (s *commandSigner) Public() crypto.PublicKey { return s.public }
 
 // Sign implements crypto.Signer. Its errors leave out the arguments, which may have a PIN.
 func (s *commandSigner) Sign(_ io.Reader, digest []byte, _ crypto.SignerOpts) ([]byte, error) {
+	args, env, err := withPIN(s.argv, s.askPIN)
+	if err != nil {
+		return nil, err
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), commandTime)
 	defer cancel()
 	var signature firstBytes
-	cmd := exec.CommandContext(ctx, s.argv[0], s.argv[1:]...)
+	cmd := exec.CommandContext(ctx, s.argv[0], args...)
+	cmd.Env = env
 	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = bytes.NewReader(digest), &signature, os.Stderr, time.Second
 	if err := cmd.Run(); err != nil {
 		return nil, api.Errorf(api.CodeInvalid, "key %s: %s has not signed: %v", s.name, s.argv[0], err).WithHint("check that the program is installed, and that it has its token and its PIN")

@@ -25,8 +25,11 @@ root.json and targets.json: put these into the --keys directory.
 
 With --command the key is in a hardware token or a key service, and a program signs. The
 program gets the 32 bytes of a SHA-256 on its input, and prints their ECDSA P-256 signature
-in DER. It has your environment, and can ask for a PIN on /dev/tty. It signs once now, as a
-test. Each signature is verified with --public-key.`,
+in DER. It has your environment. It signs once now, as a test. Each signature is verified with
+--public-key.
+
+You are asked for the PIN before each signature if the command has --pin env:NAME and that
+variable is not set, or if it is pkcs11-tool without --pin. Other programs can ask on /dev/tty.`,
 		Example: `  redflag keys new alice --keys ./alice
   redflag keys new token --public-key token.der --command \
       "pkcs11-tool --id 01 --pin env:PIN --sign --mechanism ECDSA --signature-format openssl"`,
