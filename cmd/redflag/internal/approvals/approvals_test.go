@@ -2,6 +2,7 @@ package approvals
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"net/http"
 	"net/http/httptest"
@@ -30,7 +31,7 @@ func TestOnlyTheOperatorApproves(t *testing.T) {
 			method, path, _ := strings.Cut(route, " ")
 			r, w := httptest.NewRequest(method, path, strings.NewReader(string(body))), httptest.NewRecorder()
 			sign(r)
-			Handler(t.Context(), srv, key, prepare).ServeHTTP(w, r)
+			Handler(t.Context(), srv, func() *api.OperatorKey { return key }, prepare).ServeHTTP(w, r)
 			return w.Code
 		}
 		right := func(r *http.Request) { own.Authorize(r, body, time.Now()) }
@@ -50,6 +51,27 @@ func TestOnlyTheOperatorApproves(t *testing.T) {
 			require.Equal(t, http.StatusForbidden, status(&own, sign), "%s: %s", route, name)
 		}
 	}
+}
+
+func TestPreviewOutlastsASignIn(t *testing.T) {
+	t.Parallel()
+	old := api.NewOperatorKey("c", "anna+1")
+	present := old
+	srv := web.NewServer("", hclog.NewNullLogger(), func(string, int, time.Duration) {})
+	prepare := func(context.Context, Request, func(string, int64, int64)) (*Proposal, error) { return &Proposal{}, nil }
+	h := Handler(t.Context(), srv, func() *api.OperatorKey { return &present }, prepare)
+	send := func(key api.OperatorKey, method, path string) *httptest.ResponseRecorder {
+		r := httptest.NewRequest(method, path, strings.NewReader("{}"))
+		key.Authorize(r, []byte("{}"), time.Now())
+		w := httptest.NewRecorder()
+		h.ServeHTTP(w, r)
+		return w
+	}
+	var preview approval
+	require.NoError(t, json.Unmarshal(send(old, http.MethodPost, "/local/approvals").Body.Bytes(), &preview))
+	present = api.NewOperatorKey("c", "anna+2")
+	require.Equal(t, http.StatusOK, send(present, http.MethodGet, "/local/approvals/"+preview.ID).Code)
+	require.Equal(t, http.StatusForbidden, send(old, http.MethodGet, "/local/approvals/"+preview.ID).Code)
 }
 
 func TestOnlyThePreviewIsSigned(t *testing.T) {

@@ -18,9 +18,9 @@ const Prefix = "/local/"
 // requestLife is how far the time of a signed request may differ from this machine's clock.
 const requestLife = 5 * time.Minute
 
-// Handler serves approvals to the holder of an operator's key, and to nobody if key is nil. Work
-// in progress continues after the page is closed, until ctx ends.
-func Handler(ctx context.Context, srv *web.Server, key *api.OperatorKey, prepare Prepare) http.Handler {
+// Handler serves approvals to the holder of the key that key returns at the time of a request, and to nobody if
+// that is nil. A preview therefore outlasts a new sign-in. Work in progress continues after the page is closed, until ctx ends.
+func Handler(ctx context.Context, srv *web.Server, key func() *api.OperatorKey, prepare Prepare) http.Handler {
 	s := &server{prepare: prepare}
 	mux := http.NewServeMux()
 	// This route tells the page that "redflag dashboard" serves it, not a node.
@@ -51,10 +51,11 @@ func Handler(ctx context.Context, srv *web.Server, key *api.OperatorKey, prepare
 	return mux
 }
 
-// signedBy admits only requests signed with key, because every user of this machine can reach the port.
+// signedBy admits only requests signed with the present key, because every user of this machine can reach the port.
 // It does not ask a node who the caller is: a stolen node could vouch for anybody.
-func signedBy(key *api.OperatorKey, h web.Handler) web.Handler {
+func signedBy(present func() *api.OperatorKey, h web.Handler) web.Handler {
 	return func(r *http.Request) (any, error) {
+		key := present()
 		if key == nil {
 			return nil, api.Errorf(api.CodeDenied, "an API token cannot approve patches in the dashboard").
 				WithHint("start redflag dashboard with a credential file that has a key, or use redflag patches approve")

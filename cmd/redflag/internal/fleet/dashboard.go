@@ -52,7 +52,7 @@ time. The keys reach neither the browser nor a node.`,
 			}
 			defer l.Close()
 			d := &localDashboard{cmd: cmd, address: "http://" + l.Addr().String() + "/", at: at, stranger: stranger}
-			d.prepare = func(client *api.Client) approvals.Prepare { return patches.Approver(client, keysAt, role, keyrings) }
+			d.prepare = patches.Approver(d.client.Load, keysAt, role, keyrings)
 			if err := d.start(); err != nil {
 				return err
 			}
@@ -87,12 +87,12 @@ func listenLocally(cmd *cobra.Command, address string) (net.Listener, error) {
 type localDashboard struct {
 	cmd     *cobra.Command
 	address string
-	prepare func(*api.Client) approvals.Prepare
+	prepare approvals.Prepare
 	// at and stranger, a client without a key, are nil unless the operator signs in at a provider.
 	at       *identity.SignIn
 	stranger *api.Client
 
-	routes atomic.Pointer[http.ServeMux] // those that need the operator's key, which a sign-in replaces
+	client atomic.Pointer[api.Client] // has the operator's key, which a sign-in replaces
 	signIn signInState
 }
 
@@ -111,7 +111,7 @@ func (d *localDashboard) start() error {
 	return cli.Printf(d.cmd, "open %s and sign in as %s with %s\n", d.address, self.ID, d.cmd.Flag("credential").Value)
 }
 
-// connect makes the routes for the present key of the credential.
+// connect makes the client for the present key of the credential.
 func (d *localDashboard) connect() (self api.Whoami, _ error) {
 	client, err := cli.Connect(d.cmd)
 	if err != nil {
@@ -126,19 +126,15 @@ func (d *localDashboard) connect() (self api.Whoami, _ error) {
 			return self, err
 		}
 	}
-	mux := http.NewServeMux()
-	mux.Handle("/v1/", nodeProxy{client})
-	mux.Handle(approvals.Prefix, approvals.Handler(d.cmd.Context(), localAPI, client.Key, d.prepare(client)))
-	d.routes.Store(mux)
+	d.client.Store(client)
 	return self, nil
 }
 
 // serve serves on l until ctx ends.
 func (d *localDashboard) serve(ctx context.Context, l net.Listener) error {
 	mux := http.NewServeMux()
-	keyed := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { d.routes.Load().ServeHTTP(w, r) })
-	mux.Handle("/v1/", keyed)
-	mux.Handle(approvals.Prefix, keyed)
+	mux.HandleFunc("/v1/", func(w http.ResponseWriter, r *http.Request) { nodeProxy{d.client.Load()}.ServeHTTP(w, r) })
+	mux.Handle(approvals.Prefix, approvals.Handler(ctx, localAPI, func() *api.OperatorKey { return d.client.Load().Key }, d.prepare))
 	mux.Handle("/", dashboard.Handler())
 	d.addSignInRoutes(ctx, mux)
 	server := &http.Server{Handler: localAPI.OnlyHosts(nil, mux), ReadHeaderTimeout: 10 * time.Second}

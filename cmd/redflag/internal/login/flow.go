@@ -40,6 +40,7 @@ type Flow struct {
 	oauth    oauth2.Config
 	state    string
 	verifier string
+	begun    time.Time
 
 	listeners []net.Listener
 }
@@ -60,7 +61,8 @@ func Begin(ctx context.Context, client *api.Client, at *identity.SignIn, subject
 	f.oauth.Endpoint.AuthStyle = provider.AuthStyle(at.ClientSecret)
 	options := []oauth2.AuthCodeOption{oauth2.S256ChallengeOption(f.verifier), oidc.Nonce(api.KeyBinding(at.Cluster, f.key.Public()))}
 	if subject != "" {
-		options = append(options, oauth2.SetAuthURLParam("prompt", "login"))
+		f.begun = time.Now()
+		options = append(options, oauth2.SetAuthURLParam("prompt", "login"), oauth2.SetAuthURLParam("max_age", "0"))
 	}
 	options = append(options, provider.Request(at.Claims)...)
 	f.URL = f.oauth.AuthCodeURL(f.state, options...)
@@ -169,8 +171,10 @@ func (f *Flow) finish(ctx context.Context, answer url.Values) (api.Whoami, error
 	if err != nil {
 		return refused("the provider's ID token cannot be used: %.500v", err)
 	}
-	if f.subject != "" && token.Subject() != f.subject {
-		return api.Whoami{}, api.Errorf(api.CodeDenied, "somebody else has started this dashboard").WithHint("start your own: redflag dashboard")
+	if f.subject != "" {
+		if err := checkUnlock(token, f.subject, time.Since(f.begun)); err != nil {
+			return api.Whoami{}, err
+		}
 	}
 	return register(ctx, f.client, f.at, f.key, text)
 }

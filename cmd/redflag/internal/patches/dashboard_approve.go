@@ -20,14 +20,14 @@ var pageFlags = []string{"to", "from", "security", "cve", "older-than", "only", 
 // pageApprover approves patch sets for the dashboard with the steps of "patches approve", so that
 // both run the same checks and show the same messages.
 type pageApprover struct {
-	client     *api.Client
+	client     func() *api.Client
 	keys, role string
 	keyrings   []string
 }
 
 // Approver returns the function with which the dashboard prepares an approval. keys is the directory
-// of the signing keys.
-func Approver(client *api.Client, keys, role string, keyrings []string) approvals.Prepare {
+// of the signing keys. client is called for each step, because a sign-in may lie between preview and signature.
+func Approver(client func() *api.Client, keys, role string, keyrings []string) approvals.Prepare {
 	return pageApprover{client, keys, role, keyrings}.prepare
 }
 
@@ -49,7 +49,7 @@ func (p pageApprover) prepare(ctx context.Context, req approvals.Request, progre
 	if err != nil {
 		return nil, err
 	}
-	of, err := a.ceremony(p.client, cli.NewBar(io.Discard))
+	of, err := a.ceremony(p.client(), cli.NewBar(io.Discard))
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +63,7 @@ func (p pageApprover) prepare(ctx context.Context, req approvals.Request, progre
 	warnUnsure(cmd, of.Unsure)
 	shown.printNotes(cmd)
 	sign := func(ctx context.Context, passphrase string) (warnings []string, err error) {
-		publisher, err := a.publisher(p.client, signing.Options{Passphrase: func() (string, error) { return passphrase, nil }})
+		publisher, err := a.publisher(p.client(), signing.Options{Passphrase: func() (string, error) { return passphrase, nil }})
 		if err != nil {
 			return nil, err
 		}

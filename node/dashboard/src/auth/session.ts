@@ -37,6 +37,18 @@ async function open(credential: Credential): Promise<Opened> {
   return { operator: JSON.parse(text) as Operator, credential };
 }
 
+/** endSession ends a session in the cluster, and reports whether its key is now useless. */
+async function endSession(credential: Credential): Promise<boolean> {
+  const path = '/v1/sign-in';
+  try {
+    const headers = { Authorization: await authorization(credential, 'DELETE', path) };
+    const res = await fetch(path, { method: 'DELETE', headers, keepalive: true, signal: AbortSignal.timeout(20_000) });
+    return res.ok || res.status === 401; // 401: it had ended before
+  } catch {
+    return false;
+  }
+}
+
 /** Other tabs sign out together. */
 const tabs = new BroadcastChannel('redflag');
 tabs.addEventListener('message', () => { if (opened) become(null); });
@@ -84,12 +96,16 @@ export const session = {
     return become(next);
   },
   isOpen: () => Boolean(opened),
+  /** Forgets the key at once. After a sign-in at a provider it also ends the session, which the CLI may share. */
   async close() {
+    const ending = opened?.operator.provider === undefined ? Promise.resolve(true) : endSession(opened.credential);
     localStorage.setItem(lockedItem, ''); // the next person at this browser must not come in without a password
     become(null);
     // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a BroadcastChannel has one origin
     tabs.postMessage('signed out');
     await saved.forget();
+    const over = await ending;
+    if (!over && !opened) become(null, 'this browser has forgotten the key, but no node has ended its session; run redflag logout, or ask an admin to revoke it');
   },
   /** Ends the session after the node has refused the credential. */
   refused(problem: Problem) {

@@ -1,0 +1,28 @@
+package login
+
+import (
+	"time"
+
+	"redflag/api"
+	"redflag/internal/idtoken"
+)
+
+// providerSkew is how far the clocks of a provider's servers may differ from each other.
+const providerSkew = 10 * time.Second
+
+// checkUnlock refuses a token unless the person with this subject has authenticated during the sign-in, which has lasted
+// for elapsed. It compares two times of the provider, so this computer's clock may be wrong.
+func checkUnlock(token *idtoken.Token, subject string, elapsed time.Duration) error {
+	authenticated := token.Time("auth_time")
+	switch {
+	case token.Subject() != subject:
+		return api.Errorf(api.CodeDenied, "somebody else has started this dashboard").WithHint("start your own: redflag dashboard")
+	case authenticated.IsZero():
+		return api.Errorf(api.CodeDenied, "the provider does not say whether it has asked for your password").
+			WithHint("start redflag dashboard again, and ask the provider's admin to add the claim auth_time to ID tokens")
+	case token.Time("iat").Sub(authenticated) > elapsed+providerSkew:
+		return api.Errorf(api.CodeDenied, "the provider has not asked for your password again").
+			WithHint("sign out at the provider and try again, or start redflag dashboard again")
+	}
+	return nil
+}
