@@ -67,6 +67,14 @@ func (r auditedRequest) text(field, other string) string {
 	return fmt.Sprint(v)
 }
 
+// phrase returns a field of the body after the words that introduce it, or "" if the log does not have it.
+func (r auditedRequest) phrase(words, field string) string {
+	if value := r.text(field, ""); value != "" {
+		return words + value
+	}
+	return ""
+}
+
 // agents says which agents the request selects.
 func (r auditedRequest) agents(field, preposition string) string {
 	b, err := json.Marshal(r.body[field])
@@ -84,7 +92,7 @@ func about(text string) func(auditedRequest) string {
 // auditWords has the words for each action in the audit log.
 var auditWords = map[string]func(auditedRequest) string{
 	"POST /v1/rollouts": func(r auditedRequest) string {
-		return strings.TrimSuffix(rolloutWords(r)+": "+r.text("reason", ""), ": ")
+		return strings.TrimSuffix(rolloutWords(r)+r.phrase(" within ", "within")+": "+r.text("reason", ""), ": ")
 	},
 	"POST /v1/rollouts/{id}/pause":    about("paused the rollout {}"),
 	"POST /v1/rollouts/{id}/resume":   about("resumed the rollout {}"),
@@ -144,11 +152,9 @@ var auditWords = map[string]func(auditedRequest) string{
 	"DELETE /v1/providers/{name}":     about("removed the provider {}"),
 	"POST /v1/sign-in":                about("tried to sign in"),
 	"DELETE /v1/sign-in":              about("signed out"),
-	"signed in": func(r auditedRequest) string {
-		return "signed in at " + r.id + " as " + r.text("role", "") + " for " + r.text("scope", "all") + "; the subject is " + r.text("sub", "")
-	},
-	"issuer keys":        func(r auditedRequest) string { return "stated the keys of the provider " + r.id + ": " + r.detail },
-	"operator recovered": about("recovered the operator {}"),
+	"signed in":                       signInWords,
+	"issuer keys":                     func(r auditedRequest) string { return "stated the keys of the provider " + r.id + ": " + r.detail },
+	"operator recovered":              about("recovered the operator {}"),
 
 	"POST /v1/acceptances":        func(r auditedRequest) string { return "accepted updates that are kept back: " + r.text("reason", "") },
 	"DELETE /v1/acceptances/{id}": about("withdrew the acceptance {}"),
@@ -167,6 +173,13 @@ var auditWords = map[string]func(auditedRequest) string{
 	"POST /v1/enrol/agent": about("tried to enrol an agent"),
 	"POST /v1/enrol/node":  about("tried to enrol a node"),
 	"POST /v1/enrol/renew": about("tried to renew a certificate"),
+}
+
+func signInWords(r auditedRequest) string {
+	return "signed in at " + r.id + " as " + r.text("role", "") + " for " + r.text("scope", "all") +
+		r.phrase(", run ", "run") + r.phrase(", attempt ", "attempt") + r.phrase(", job ", "job") +
+		r.phrase(", started by ", "actor") + r.phrase(", commit ", "commit") + r.phrase(", with the address ", "email") +
+		"; the subject is " + r.text("sub", "")
 }
 
 func rolloutWords(r auditedRequest) string {

@@ -54,6 +54,10 @@ type Operator struct {
 	// Provider is where the operator has signed in, and Subject what identifies the person or the job there.
 	Provider string `json:"provider,omitempty" cbor:"10,keyasint,omitempty"`
 	Subject  string `json:"subject,omitempty" cbor:"11,keyasint,omitempty"`
+	// Name is what the provider called a person at the last sign-in. A session has none.
+	Name string `json:"name,omitempty" cbor:"-"`
+	// Email is the person's last known address, which the provider may not have verified. A session has none.
+	Email string `json:"email,omitempty" cbor:"-"`
 }
 
 // Sight returns the agents that the operator may read about, or nil for all.
@@ -147,6 +151,18 @@ type ExtendOperatorRequest struct {
 // made, by a key.
 type UpgradeOperatorRequest struct {
 	PublicKey []byte `json:"public_key"`
+}
+
+// RevokeOperatorResponse says what a revocation has ended. The warnings of the response say what is left.
+type RevokeOperatorResponse struct {
+	// Revoked is the operator or the person, as it was before the request.
+	Revoked Operator `json:"revoked"`
+	// Sessions is the number of the person's sessions that were still valid.
+	Sessions int `json:"sessions,omitempty"`
+	// Operators are the IDs of the keys and API tokens that have ended.
+	Operators []string `json:"operators,omitempty"`
+	// Tokens are the IDs of the registration tokens that have ended.
+	Tokens []string `json:"tokens,omitempty"`
 }
 
 // Whoami describes the caller of a request.

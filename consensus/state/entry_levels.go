@@ -75,6 +75,10 @@ const (
 	// rollouts have a reason, and the audit log is kept by age.
 	LevelAccess = 11
 
+	// levelPeople is the level from which the state has a person's present name and address, and the audit log has the
+	// run of a job and the scope of a rollout's creator.
+	levelPeople = 12
+
 	// LevelStops is the level from which an assignment owns the switch, the plan and the tally of its rollouts, and
 	// the freezes of all layers add up; see rollout_switch.go. Rows that follow its rules have the field Stops.
 	LevelStops = 11

@@ -30,6 +30,8 @@ type Operator struct {
 	PublicKey    []byte `cbor:"3,keyasint,omitempty"`
 	// Person is the person whose session this is, or who has created the operator in a session.
 	Person string `cbor:"4,keyasint,omitempty"`
+	// TakenOver says that Person has only renewed the credential, so others may rely on it. Revoking it by name clears this.
+	TakenOver bool `cbor:"9,keyasint,omitempty"`
 }
 
 func (PutOperator) entryType() EntryType { return TypePutOperator }
@@ -81,7 +83,7 @@ func (e PutOperator) put(t *tx) *api.Error {
 				WithHint("renew it: %s; to change its role or scope, revoke it first: redflag operator revoke %s", have.RenewCommand(), have.ID)
 		}
 	}
-	row := Operator{Operator: e.Operator, SecretHash: e.SecretHash, PublicKey: e.PublicKey, Person: t.by.Person}
+	row := Operator{Operator: e.Operator, SecretHash: e.SecretHash, PublicKey: e.PublicKey, Person: t.by.Person, TakenOver: t.takesOver(&have)}
 	row.CreatedAt, row.RevokedAt = t.now, time.Time{}
 	row.ScopeOnly = row.ScopeOnly && t.uses(LevelAccess)
 	if row.ID == api.Founder {
@@ -162,12 +164,22 @@ func (t *tx) dropFounderToken() {
 // RevokeOperator revokes an operator's key or token, or a person, whom the ID of a session names too. The last admin
 // with a key cannot be revoked, because nobody could create another one.
 type RevokeOperator struct {
+	// ID can also be a person's present name or address, from levelPeople.
 	ID string `cbor:"1,keyasint"`
 }
 
 func (RevokeOperator) entryType() EntryType { return TypeRevokeOperator }
 
-func (e RevokeOperator) apply(t *tx) []*api.Error { return single(e.revoke(t)) }
+func (e RevokeOperator) apply(t *tx) []*api.Error {
+	if t.uses(levelPeople) {
+		id, err := idCalled(t.get, allRows[personRow](t, keyPerson), e.ID)
+		if err != nil {
+			return single(err)
+		}
+		e.ID = id
+	}
+	return single(e.revoke(t))
+}
 
 func (e RevokeOperator) revoke(t *tx) *api.Error {
 	row, ok := t.operator(e.ID)
@@ -180,7 +192,7 @@ func (e RevokeOperator) revoke(t *tx) *api.Error {
 		}
 		return api.Errorf(api.CodeNotFound, "operator %q is not known", e.ID)
 	}
-	if !row.RevokedAt.IsZero() {
+	if !row.RevokedAt.IsZero() && !row.TakenOver {
 		return nil
 	}
 	if Governs(&row.Operator) && row.Live(t.now) && t.admins() == 1 {
@@ -192,6 +204,7 @@ func (e RevokeOperator) revoke(t *tx) *api.Error {
 		return nil
 	}
 	row.RevokedAt = t.now
+	row.TakenOver = false
 	t.put(idKey(keyOperator, e.ID), row)
 	return nil
 }

@@ -40,13 +40,9 @@ func (e SignIn) apply(t *tx) []*api.Error {
 		return single(nil)
 	}
 	t.addSession(&a)
-	s, scope := &a.session, "all"
-	if s.Scope != nil {
-		scope = s.Scope.String()
-	}
-	detail := `{"role":` + quoted(string(s.Role)) + `,"sub":` + quoted(s.Subject) + `,"name":` + quoted(truncate(a.claimedName, maxID)) + `,"scope":` + quoted(scope) + "}"
+	s := &a.session
 	return single(t.audit(api.AuditRecord{
-		Who: s.ID, Action: "signed in", Target: s.Provider, Detail: truncate(detail, maxDetail), From: cut(e.From), Node: cut(e.Node), Signed: true,
+		Who: s.ID, Action: "signed in", Target: s.Provider, Detail: t.signInDetail(&a), From: cut(e.From), Node: cut(e.Node), Signed: true,
 	}))
 }
 
@@ -66,6 +62,7 @@ type admission struct {
 	known       bool // the session exists already
 	issuer      string
 	claimedName string
+	token       *idtoken.Token
 }
 
 // admit decides a sign-in. It changes nothing.
@@ -92,6 +89,7 @@ func admit(get getter, r *api.SignInRequest, now time.Time) (a admission, _ *api
 	}
 	issued := token.Time("iat")
 	a.issuer, a.claimedName = p.Issuer, cmp.Or(token.Text("preferred_username"), token.Text("email"), token.Text("sub"))
+	a.token = token
 	who := personOf(get, p.Issuer, token.Subject(), a.claimedName)
 	a.session = Operator{PublicKey: r.PublicKey, Person: who.ID, Operator: api.Operator{
 		ID: who.ID + "+" + token.ID(), Role: rule.Role, Scope: rule.Scope, ScopeOnly: rule.Scope != nil,

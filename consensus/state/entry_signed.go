@@ -154,20 +154,16 @@ func (e signed) record(t *tx) {
 	if n := len(e.Request.Body); n > 8*maxDetail {
 		detail = fmt.Sprintf("%d bytes", n)
 	}
-	if rollout, ok := e.change.(CreateRollout); ok && rollout.Reason != "" && t.uses(LevelAccess) {
-		detail = withReasonFirst(rollout.Reason, string(e.Request.Body))
+	if rollout, ok := e.change.(CreateRollout); ok {
+		if fields := t.rolloutFields(&rollout); len(fields) > 0 {
+			detail = withFieldsFirst(fields, string(e.Request.Body))
+		}
 	}
 	_ = t.audit(api.AuditRecord{ // only refuses texts that are too long
 		Who: e.Request.Operator, Action: r.pattern, Target: cut(strings.TrimSuffix(e.Request.Path, "?")), Detail: detail,
 		From: cut(e.From), Node: cut(e.Node), CorrelationID: cut(e.CorrelationID), Signed: true,
 	})
 	t.expireAudit()
-}
-
-// withReasonFirst returns the beginning of a request's JSON object. The reason comes first, so that it is not cut off.
-func withReasonFirst(reason, object string) string {
-	detail := `{"reason":` + quoted(reason) + "," + strings.TrimPrefix(strings.TrimSpace(object), "{")
-	return strings.ToValidUTF8(detail[:min(len(detail), maxDetail)], "")
 }
 
 // quoted returns a text as a string of JSON. Unlike encoding/json, it is the same in every version of Go.

@@ -26,6 +26,9 @@ type personRow struct {
 	api.Operator `cbor:"1,keyasint"`
 	// NotBefore is the time of the last revocation. Tokens from before are refused.
 	NotBefore time.Time `cbor:"2,keyasint,omitzero"`
+	// PresentName and PresentEmail are from the newest token that had them. They decide nothing.
+	PresentName  string `cbor:"3,keyasint,omitempty"`
+	PresentEmail string `cbor:"4,keyasint,omitempty"`
 }
 
 type sessionHead struct {
@@ -80,6 +83,10 @@ func (t *tx) addSession(a *admission) {
 	p.Operator = s.Operator
 	if p.ID, p.CreatedAt = s.Person, first; last.After(p.ExpiresAt) {
 		p.ExpiresAt = last
+	}
+	if t.uses(levelPeople) {
+		p.PresentName = truncate(cmp.Or(a.token.Text("preferred_username"), a.token.Text("name"), p.PresentName), maxSubject)
+		p.PresentEmail = truncate(cmp.Or(a.token.Text("email"), p.PresentEmail), maxSubject)
 	}
 	t.put(idKey(keyPerson, p.ID), p)
 
@@ -169,7 +176,49 @@ func (t *tx) checkBesideSessions(op *api.Operator) *api.Error {
 // People returns all who have signed in, each with the role and the end of the last session.
 func (m *Machine) People() (all []api.Operator) {
 	for _, p := range readAll[personRow](m, keyPerson) {
+		p.Name, p.Email = p.PresentName, p.PresentEmail
 		all = append(all, p.Operator)
 	}
 	return all
+}
+
+// LiveSessions returns the sessions that are valid at the time now, by person.
+func (m *Machine) LiveSessions(now time.Time) map[string][]api.Operator {
+	live := map[string][]api.Operator{}
+	for _, s := range readAll[Operator](m, keySession) {
+		if s.Live(now) {
+			live[s.Person] = append(live[s.Person], s.Operator)
+		}
+	}
+	return live
+}
+
+// OpenTokensOf returns the IDs of the registration tokens that a person has created, and that can enrol at the time now.
+// The person "" stands for all operators with a key.
+func (m *Machine) OpenTokensOf(person string, now time.Time) (ids []string) {
+	for _, row := range readAll[tokenRow](m, keyToken) {
+		open := !row.Token.Revoked && row.Token.Used < row.Token.Seats && now.Before(row.Token.ExpiresAt)
+		if open && row.Person == person {
+			ids = append(ids, row.Token.ID)
+		}
+	}
+	return ids
+}
+
+// takesOver reports whether the request renews, in a session, a credential that somebody else has created.
+func (t *tx) takesOver(have *Operator) bool {
+	renews := have.ID != "" && have.RevokedAt.IsZero()
+	foreign := have.TakenOver || have.Person != t.by.Person
+	inSession := t.by.Provider != "" && t.uses(levelPeople)
+	return renews && foreign && inSession
+}
+
+// EndedWithRenewer returns the IDs of the credentials that were revoked only because the person who renewed them was.
+func (m *Machine) EndedWithRenewer() (ids []string) {
+	for _, op := range m.Operators() {
+		if op.TakenOver && !op.RevokedAt.IsZero() {
+			ids = append(ids, op.ID)
+		}
+	}
+	return ids
 }

@@ -60,7 +60,7 @@ func NewAudit(r *replica.Replica, log hclog.Logger) *Audit {
 func (a *Audit) record(who string, r *http.Request, h web.Handler) (any, error) {
 	rec := api.AuditRecord{
 		Who: who, Action: cut(r.Pattern, maxAuditText), Target: cut(strings.TrimSuffix(r.URL.RequestURI(), "?"), maxAuditText), Detail: requestDetail(r),
-		From: r.RemoteAddr, Node: a.replica.ID, CorrelationID: api.Correlation(r.Context()),
+		From: AuditedAddress(r), Node: a.replica.ID, CorrelationID: api.Correlation(r.Context()),
 	}
 	signed := replica.RequestOf(r.Context())
 	if signed == nil || !a.replica.Cluster.Knows(state.TypeSigned) {
@@ -188,7 +188,7 @@ func (q *auditQueue) unlogged() []api.AuditRecord {
 func (a *Audit) Later(r *http.Request, who, action, target, detail string) {
 	a.queue.put(api.AuditRecord{
 		Who: cut(who, maxAuditText), Action: cut(action, maxAuditText), Target: cut(target, maxAuditText), Detail: cut(detail, maxAuditDetail),
-		From: r.RemoteAddr, Node: a.replica.ID, CorrelationID: api.Correlation(r.Context()),
+		From: AuditedAddress(r), Node: a.replica.ID, CorrelationID: api.Correlation(r.Context()),
 	})
 }
 
@@ -197,11 +197,16 @@ func (a *Audit) Later(r *http.Request, who, action, target, detail string) {
 // the operators' changes out of the log. Callers without an identity are told apart
 // by address.
 func (a *Audit) Event(r *http.Request, who, action, target, detail string) {
+	a.event(r, who != Stranger, who, action, target, detail)
+}
+
+// event is Event for a caller that may have a name and yet cannot be revoked, because its credential has ended.
+func (a *Audit) event(r *http.Request, revocable bool, who, action, target, detail string) {
 	source := who
 	if who == Stranger {
 		source = web.SourceOf(r.RemoteAddr)
 	}
-	if now := time.Now(); !a.events.allow(source, now) || (who == Stranger && !a.events.strangers.AllowN(now, 1)) {
+	if now := time.Now(); !a.events.allow(source, now) || (!revocable && !a.events.strangers.AllowN(now, 1)) {
 		a.queue.drop()
 		return
 	}

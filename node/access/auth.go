@@ -2,6 +2,7 @@ package access
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -184,7 +185,7 @@ func (g *Guard) caller(r *http.Request) (api.Operator, *replica.Request, error) 
 			WithHint("pass --credential FILE; the first node wrote operator.json in its data directory")
 	}
 	op, request, err := g.authenticate(r)
-	return op, request, g.Failed(r, err, "denied: "+r.Pattern, r.URL.Path)
+	return op, request, g.failedAs(r, cmp.Or(op.ID, Stranger), err, "denied: "+r.Pattern, r.URL.Path)
 }
 
 func isRead(r *http.Request) bool { return r.Method == http.MethodGet || r.Method == http.MethodHead }
@@ -192,17 +193,22 @@ func isRead(r *http.Request) bool { return r.Method == http.MethodGet || r.Metho
 // Failed counts and audits err if it says that a caller is not an operator. It returns the
 // error for the caller.
 func (g *Guard) Failed(r *http.Request, err error, action, target string) error {
+	return g.failedAs(r, Stranger, err, action, target)
+}
+
+func (g *Guard) failedAs(r *http.Request, who string, err error, action, target string) error {
 	if api.CodeOf(err) != api.CodeUnauthenticated {
 		return err
 	}
-	g.audit.Event(r, Stranger, action, target, err.Error())
+	g.audit.event(r, false, who, action, target, err.Error())
 	if limited := g.guesses.Failed(r); limited != nil {
 		return limited
 	}
 	return err
 }
 
-// authenticate verifies the Authorization header of a request.
+// authenticate verifies the Authorization header of a request. If the credential is genuine but has ended, the error
+// comes with an operator that has only its ID.
 func (g *Guard) authenticate(r *http.Request) (api.Operator, *replica.Request, error) {
 	cluster, err := g.replica.Founded()
 	if err != nil {
@@ -217,6 +223,9 @@ func (g *Guard) authenticate(r *http.Request) (api.Operator, *replica.Request, e
 	}
 	op, _ := g.replica.State().Operator(request.Operator)
 	if err := state.CheckRequest(&request, cluster.ID, op.Operator, op.PublicKey, time.Now()); err != nil {
+		if !op.Live(time.Now()) && request.Verify(cluster.ID, op.PublicKey) {
+			return api.Operator{ID: op.ID}, nil, err
+		}
 		if api.CodeOf(err) == api.CodeUnauthenticated && op.ID == api.Founder && op.CreatedBy != "" && op.Live(time.Now()) {
 			err = api.Errorf(api.CodeUnauthenticated, "%s", err.Message).
 				WithHint("operator.json of the first node works only until redflag keys init; use the file of the computer that ran it. " +
@@ -233,7 +242,7 @@ func (g *Guard) authenticate(r *http.Request) (api.Operator, *replica.Request, e
 	if !request.Covers(request.Body) {
 		return api.Operator{}, nil, api.Errorf(api.CodeUnauthenticated, "the body is not the one that %s has signed", op.ID)
 	}
-	return op.Operator, &replica.Request{SignedRequest: request, From: r.RemoteAddr}, nil
+	return op.Operator, &replica.Request{SignedRequest: request, From: AuditedAddress(r)}, nil
 }
 
 // readBody returns the body as far as a signature covers it. The handler can read it again.

@@ -1,11 +1,10 @@
 package access
 
 import (
+	"cmp"
 	"encoding/json"
-	"fmt"
 	"net/http"
-	"strconv"
-	"strings"
+	"slices"
 	"time"
 
 	"redflag/api"
@@ -15,13 +14,24 @@ import (
 	"redflag/node/web"
 )
 
-// ListOperators answers all operators, and after them all who have signed in.
+// ListOperators answers all operators, and after them all who have signed in, each with the highest role of
+// the sessions that are still valid.
 func (g *Guard) ListOperators(*http.Request) (any, error) {
 	out := []api.Operator{}
 	for _, op := range g.replica.State().Operators() {
 		out = append(out, op.Operator)
 	}
-	return append(out, g.replica.State().People()...), nil
+	live := g.replica.State().LiveSessions(time.Now())
+	for _, p := range g.replica.State().People() {
+		if sessions := live[p.ID]; len(sessions) > 0 {
+			highest := slices.MaxFunc(sessions, func(a, b api.Operator) int {
+				return cmp.Or(cmp.Compare(a.Role.Rank(), b.Role.Rank()), a.ExpiresAt.Compare(b.ExpiresAt))
+			})
+			p.Role, p.Scope, p.ScopeOnly = highest.Role, highest.Scope, highest.ScopeOnly
+		}
+		out = append(out, p)
+	}
+	return out, nil
 }
 
 // Whoami answers the caller of the request.
@@ -42,6 +52,9 @@ func (g *Guard) CreateOperator(r *http.Request, req api.CreateOperatorRequest) (
 	}
 	op, _ := g.replica.State().Operator(req.ID)
 	telemetry.For(r.Context(), g.log).Info("operator created", "operator", op.ID, "role", string(op.Role))
+	if op.TakenOver {
+		web.Warn(r.Context(), op.ID+" now ends when "+op.Person+" is revoked; to avoid that, let an admin with a key file renew it")
+	}
 	if key != nil {
 		return api.CreateOperatorResponse{Operator: op.Operator, Token: key.APIToken()}, nil
 	}
@@ -97,16 +110,4 @@ func (g *Guard) UpgradeOperator(r *http.Request, req api.UpgradeOperatorRequest)
 	}
 	telemetry.For(r.Context(), g.log).Info("API token replaced by a key", "operator", id)
 	return nil, nil
-}
-
-// RevokeOperator makes an operator's key or token invalid, or ends a person's sessions.
-func (g *Guard) RevokeOperator(r *http.Request) (any, error) {
-	_, err := g.replica.Propose(r.Context(), state.TypeRevokeOperator, state.RevokeOperator{ID: r.PathValue("id")})
-	for _, p := range g.replica.State().People() { // whoever has had a key signs in under its name and a number
-		number, namesake := strings.CutPrefix(p.ID, r.PathValue("id")+"-")
-		if _, notNumber := strconv.Atoi(number); namesake && notNumber == nil && p.RevokedAt.IsZero() {
-			web.Warn(r.Context(), fmt.Sprintf("somebody with this name also signs in at %s; if that is the same person: redflag operator revoke %s", p.Provider, p.ID))
-		}
-	}
-	return nil, err
 }

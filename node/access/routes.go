@@ -29,7 +29,8 @@ func (g *Guard) Routes() []web.Route {
 			In: api.ExtendOperatorRequest{}, Out: api.Operator{},
 		}},
 		{Pattern: "DELETE /v1/operators/{id}", Caller: web.Operators, Handler: g.RevokeOperator, Doc: web.Doc{
-			ID: "revokeOperator", Summary: "Revoke an operator's key or token",
+			ID: "revokeOperator", Summary: "Revoke an operator's key or token, or end a person's sessions. Warnings name what is left.",
+			Out: api.RevokeOperatorResponse{},
 		}},
 		{Pattern: "POST /v1/operators/self/upgrade", Caller: web.Operators, Sight: web.Common, Handler: web.WithBody(g.UpgradeOperator), Doc: web.Doc{
 			ID: "upgradeSelf", Summary: "Replace an API token from a version without keys by a key",

@@ -34,7 +34,7 @@ func (g *Guard) checkToken(r *http.Request, cluster string) (api.Operator, *repl
 			WithHint("is the credential file from this cluster? Without any admin: redflag operator recover")
 	}
 	if !op.Live(time.Now()) {
-		return api.Operator{}, nil, api.Errorf(api.CodeUnauthenticated, "the API token of %s has expired", op.ID).
+		return api.Operator{ID: op.ID}, nil, api.Errorf(api.CodeUnauthenticated, "the API token of %s has expired", op.ID).
 			WithHint("%s", state.ExpiredHint(&op.Operator, time.Now()))
 	}
 	if isRead(r) || !withKey {
@@ -44,5 +44,5 @@ func (g *Guard) checkToken(r *http.Request, cluster string) (api.Operator, *repl
 	if err != nil {
 		return api.Operator{}, nil, err
 	}
-	return op.Operator, &replica.Request{SignedRequest: key.Request(r.Method, r.URL.RequestURI(), body, time.Now()), From: r.RemoteAddr}, nil
+	return op.Operator, &replica.Request{SignedRequest: key.Request(r.Method, r.URL.RequestURI(), body, time.Now()), From: AuditedAddress(r)}, nil
 }

@@ -86,6 +86,7 @@ func checkCertificates(mon *Monitor, v *healthView) Finding {
 	pressing := slices.IndexFunc(ends, func(e expiry) bool { return e.at.Sub(v.now) < near && !e.lapsed(v.now) })
 	access, urgent := mon.accessProblem(v.now)
 	first := ends[0]
+	ended := mon.replica.State().EndedWithRenewer()
 	critical := slices.IndexFunc(ends, func(e expiry) bool { return e.critical(v.now) })
 	_, lacking := mon.replica.State().SignedOnly(v.now)
 	detail := strings.Join(due, "; ")
@@ -107,6 +108,9 @@ func checkCertificates(mon *Monitor, v *healthView) Finding {
 		return mon.signed(v).crowded
 	case access != Finding{}:
 		return access
+	case len(ended) > 0:
+		return Warn("these credentials were revoked with the person who had renewed them: "+strings.Join(ended, ", "),
+			"create each again with redflag operator create, and give it to its program; if nothing needs it: redflag operator revoke "+ended[0])
 	case len(due) == 0:
 		return OK(nextRenewal(ends, mon.operators()))
 	default:

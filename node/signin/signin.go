@@ -131,7 +131,7 @@ func (s *SignIn) signIn(r *http.Request, req api.SignInRequest) (any, error) {
 		refused.Code = api.CodeUnauthenticated
 		return nil, s.cfg.Guard.Failed(r, refused, "denied: "+r.Pattern, r.URL.Path)
 	}
-	if _, err := rp.Propose(ctx, state.TypeSignIn, state.SignIn{Request: req, Node: rp.ID, From: r.RemoteAddr}); err != nil {
+	if _, err := rp.Propose(ctx, state.TypeSignIn, state.SignIn{Request: req, Node: rp.ID, From: access.AuditedAddress(r)}); err != nil {
 		return nil, err
 	}
 	session, refused = rp.State().CheckSignIn(&req, session.CreatedAt) // another sign-in may have taken the name

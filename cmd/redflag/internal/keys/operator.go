@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/url"
 	"os"
 	"strings"
 	"time"
@@ -13,7 +12,6 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/consensus/state"
 )
 
 func newOperatorCommand() *cobra.Command {
@@ -62,24 +60,7 @@ operator who can make changes has a key, the cluster accepts only signed changes
 			return cli.UpgradeCredential(cmd, path)
 		},
 	}
-	cmd.AddCommand(newOperatorCreate(), newOperatorRenew(), newOperatorRecover(), list, self, upgrade, &cobra.Command{
-		Use: "revoke NAME", Short: "Revoke an operator's key or token, or end the sessions of a person",
-		Long: `Revoke an operator's key or token, or end the sessions of a person.
-
-For somebody who has signed in, this also revokes the viewers and the registration tokens that
-the person has created. Disable the account at the provider first, or its owner can sign in again.`,
-		Example: "  redflag operator revoke alice", Args: cli.ExactArgs("NAME"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			name := args[0]
-			if strings.Contains(name, "@") {
-				name = state.PersonName(name)
-			}
-			if err := cli.Do(cmd, http.MethodDelete, "/v1/operators/"+url.PathEscape(name), nil, nil); err != nil {
-				return err
-			}
-			return cli.Printf(cmd, "%s is revoked\n", name)
-		},
-	})
+	cmd.AddCommand(newOperatorCreate(), newOperatorRenew(), newOperatorRecover(), list, self, upgrade, newOperatorRevoke())
 	return cmd
 }
 
@@ -212,8 +193,16 @@ func printOperators(out io.Writer, ops []api.Operator) error {
 		if o.Scope != nil && o.Sight() == nil {
 			scope += " (reads all)"
 		}
-		rows = append(rows, []string{o.ID, string(o.Role), state, scope, cli.Stamp(o.ExpiresAt), cli.OrDash(o.CreatedBy)})
+		rows = append(rows, []string{o.ID, string(o.Role), state, scope, cli.Stamp(o.ExpiresAt), cli.OrDash(o.CreatedBy), cli.OrDash(nameAndAddress(&o))})
 	}
 	return cli.PrintTable(out, "There are no operators.",
-		[]string{"OPERATOR", "ROLE", "STATE", "SCOPE", "EXPIRES", "CREATED BY"}, rows)
+		[]string{"OPERATOR", "ROLE", "STATE", "SCOPE", "EXPIRES", "CREATED BY", "PERSON"}, rows)
+}
+
+// nameAndAddress returns what the provider calls a person, or "" for other operators.
+func nameAndAddress(o *api.Operator) string {
+	if o.Email == "" || o.Email == o.Name {
+		return o.Name
+	}
+	return strings.TrimSpace(o.Name + " <" + o.Email + ">")
 }

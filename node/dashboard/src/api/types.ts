@@ -188,8 +188,9 @@ export interface AuditRecord {
 }
 export interface OperatorInfo {
   id: string; role: 'viewer' | 'operator' | 'admin'; scope?: Selector; created_at: string; expires_at?: string; revoked_at?: string; created_by?: string;
-  provider?: string;
+  provider?: string; name?: string; email?: string;
 }
+export interface RevokeOperatorResponse { sessions?: number; operators?: string[]; tokens?: string[] }
 export interface CAStatus { stage: string; since?: string; bundle: string; authorities: { id: string; not_after: string }[]; waiting?: string[] }
 
 export interface Token {

@@ -1,11 +1,12 @@
 import { Alert, Button, Group, Modal, Select, Stack, Text, TextInput } from '@mantine/core';
 import { useDisclosure } from '@mantine/hooks';
+import { notifications } from '@mantine/notifications';
 import { IconDownload, IconPlus } from '@tabler/icons-react';
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query';
 import { useState } from 'react';
 import { call, get } from '../api/client';
 import { queries } from '../api/queries';
-import type { CAStatus, Node, OperatorInfo } from '../api/types';
+import type { CAStatus, Node, OperatorInfo, RevokeOperatorResponse } from '../api/types';
 import { newKey } from '../auth/key';
 import { useOperator } from '../auth/session';
 import { Ago } from '../ui/Ago';
@@ -30,6 +31,9 @@ function stateOf(o: OperatorInfo, now: number): string {
   return isTime(o.expires_at) && new Date(o.expires_at).getTime() < now ? 'expired' : 'active';
 }
 
+/** personOf returns the present name and address of somebody who signs in, as far as the ID does not say them. */
+const personOf = (o: OperatorInfo) => [...new Set([o.name, o.email])].filter((text) => text !== undefined && text !== o.id).join(', ');
+
 export function Operators() {
   const operators = useQuery(queries.operators());
   const now = useNow();
@@ -40,7 +44,7 @@ export function Operators() {
           <Table
             label="Operators" rows={list ?? []} rowKey={(o) => o.id} faded={(o) => stateOf(o, now) !== 'active'}
             columns={[
-              { name: 'Operator', cell: (o) => <><b className="rf-break">{o.id}</b>{o.provider && <span className="rf-calm"> at {o.provider}</span>}</> },
+              { name: 'Operator', cell: (o) => <><b className="rf-break">{o.id}</b>{o.provider && <span className="rf-calm"> at {o.provider}</span>}<div className="rf-calm rf-break">{personOf(o)}</div></> },
               { name: 'State', cell: (o) => <Status state={stateOf(o, now)} /> },
               { name: 'Role', cell: (o) => o.role },
               { name: 'Can', wide: true, cell: (o) => (o.scope && o.role !== 'viewer' ? (o.role === 'admin' ? 'manage rollouts, machines and their settings' : 'read, and manage rollouts') : may[o.role]) },
@@ -56,15 +60,24 @@ export function Operators() {
   );
 }
 
+/** revoke says what has ended with an operator. The node's warnings say what is left. */
+async function revoke(id: string) {
+  const { sessions = 0, operators = [], tokens = [] } = await call<RevokeOperatorResponse>('DELETE', `/v1/operators/${encodeURIComponent(id)}`);
+  const others = [...operators.filter((o) => o !== id).map((o) => `the credential ${o}`), ...tokens.map((t) => `the registration token ${t}`)];
+  if (sessions === 0 && others.length === 0) return;
+  const ended = [sessions === 1 ? '1 session' : `${sessions} sessions`, ...others];
+  notifications.show({ title: `${id} is revoked`, message: `This has ended ${ended.join(', ')}.`, autoClose: others.length === 0 ? undefined : false });
+}
+
 function Revoke({ operator: o }: { operator: OperatorInfo }) {
   return (
     <ConfirmButton
       needs="admin" size="compact-xs" danger title={`Revoke ${o.id}?`} action="Revoke 1 operator" cli={`redflag operator revoke ${o.id}`}
-      onConfirm={() => call('DELETE', `/v1/operators/${encodeURIComponent(o.id)}`)}
+      onConfirm={() => revoke(o.id)}
       body={(
         <Text size="sm">
           {o.provider
-            ? `The sessions of ${o.id} end at once, with the viewers and the tokens that they have created. Disable the account at ${o.provider} too, or its owner can sign in again.`
+            ? `The sessions of ${o.id} end at once, with the viewers and the tokens that they have created or renewed. Disable the account at ${o.provider} too, or its owner can sign in again.`
             : `The key or token of ${o.id} becomes invalid at once.`}
           {' '}The changes that {o.id} made, and their records in the audit log, stay.
         </Text>

@@ -1,0 +1,77 @@
+package keys
+
+import (
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/consensus/state"
+)
+
+func newOperatorRevoke() *cobra.Command {
+	return &cobra.Command{
+		Use:   "revoke NAME",
+		Short: "Revoke an operator's key or token, or end the sessions of a person",
+		Long: `Revoke an operator's key or token, or end the sessions of a person.
+
+NAME is an operator, or a person's present name or address, as redflag operator list shows them.
+For somebody who has signed in, this also revokes the viewers and the registration tokens that
+the person has created or renewed. Disable the account at the provider first, or its owner can
+sign in again.
+
+The command prints what it has ended. It warns of what is left: operators with a similar name,
+and the credentials and rollouts that NAME has created.`,
+		Example: "  redflag operator revoke alice\n  redflag operator revoke anna@example.org",
+		Args:    cli.ExactArgs("NAME"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ended, err := revokeOperator(cmd, args[0])
+			if api.CodeOf(err) == api.CodeNotFound && strings.Contains(args[0], "@") { // nodes up to 1.0.0 know only IDs
+				ended, err = revokeOperator(cmd, state.PersonName(args[0]))
+			}
+			if err != nil {
+				return err
+			}
+			for _, line := range revocationLines(&ended) {
+				fmt.Fprintln(cmd.OutOrStdout(), cli.Plain(line))
+			}
+			return nil
+		},
+	}
+}
+
+// revokeOperator signs the name as it was typed. If it looked up an ID first, a stolen node could choose who is revoked.
+func revokeOperator(cmd *cobra.Command, name string) (api.RevokeOperatorResponse, error) {
+	ended := api.RevokeOperatorResponse{Revoked: api.Operator{ID: name}} // nodes up to 1.0.0 answer an empty object
+	err := cli.Do(cmd, http.MethodDelete, "/v1/operators/"+url.PathEscape(name), nil, &ended)
+	return ended, err
+}
+
+func revocationLines(ended *api.RevokeOperatorResponse) []string {
+	op := &ended.Revoked
+	lines := []string{op.ID + " is revoked"}
+	if person := nameAndAddress(op); person != "" && person != op.ID {
+		lines = append(lines, "  person: "+person)
+	}
+	if ended.Sessions > 0 {
+		lines = append(lines, fmt.Sprintf("  sessions ended: %d", ended.Sessions))
+	}
+	for _, id := range ended.Operators {
+		line := "  credential ended: " + id
+		if id != op.ID {
+			line += "; if a program uses it, create it again with redflag operator create"
+		}
+		lines = append(lines, line)
+	}
+	for _, id := range ended.Tokens {
+		lines = append(lines, "  registration token ended: "+id)
+	}
+	if op.Provider != "" {
+		lines = append(lines, "  next: disable the account at "+op.Provider+", or its owner can sign in again")
+	}
+	return lines
+}
