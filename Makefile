@@ -102,10 +102,13 @@ test-full: package $(TESTERS) ## Run all tests of e2e and of the other packages 
 test-e2e-%: package $(TESTERS)
 	@$(call RUN_TESTS,,./e2e/$*)
 
-$(GOBIN)/provider: $(wildcard e2e/provider/*)
+$(GOBIN)/provider: $(wildcard e2e/provider/*.*)
 	go build -C e2e/provider -o $@ .
 
-test-dashboard: dashboard $(GOBIN)/provider $(TESTERS) ## Test the dashboard with chromium and a real cluster (PICTURES=1 saves pictures of all pages)
+e2e/provider/npm/node_modules: e2e/provider/npm/package-lock.json
+	cd $(@D) && npm ci --ignore-scripts --no-audit --no-fund --loglevel=error
+
+test-dashboard: dashboard $(GOBIN)/provider e2e/provider/npm/node_modules $(TESTERS) ## Test the dashboard with chromium and a real cluster (PICTURES=1 saves pictures of all pages)
 	@$(call RUN_TESTS,REDFLAG_DASHBOARD=$(if $(PICTURES),pictures,1),./e2e/dashboard)
 
 test-manual: package $(GOBIN)/provider $(TESTERS) ## Type the manual on machines with the package (root)
