@@ -213,6 +213,16 @@ type TrustStatus struct {
 	Level int `json:"level,omitempty"`
 }
 
+// RoleStatus is what the next publication of a delegated role builds on.
+type RoleStatus struct {
+	// Targets is the role's current metadata; empty if it has none.
+	Targets []byte `json:"targets,omitempty"`
+	// Keys has the IDs of the keys that may sign it.
+	Keys []string `json:"keys"`
+	// MinVersion is the lowest version that the next metadata may have, after a restore from a backup.
+	MinVersion int64 `json:"min_version,omitempty"`
+}
+
 // RoleUpdate is the next metadata of the targets role or of a delegated role. It renews the role, or withdraws
 // versions.
 type RoleUpdate struct {

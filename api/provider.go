@@ -36,9 +36,9 @@ type Provider struct {
 	// AuthURL is where the nodes' pages send a browser, and Scopes what they request there.
 	AuthURL string   `json:"auth_url,omitempty" cbor:"6,keyasint,omitempty"`
 	Scopes  []string `json:"scopes,omitempty" cbor:"7,keyasint,omitempty"`
-	// Rules are in order: the first that fits a token decides.
+	// Rules are in order: the first that fits a token gives the role, and later ones with that role add their scopes.
 	Rules []ProviderRule `json:"rules" cbor:"8,keyasint"`
-	// Session is how long a sign-in lasts, from the time at which its token was issued.
+	// Session is how long a sign-in lasts, from the time at which its token was issued; for an unbound token, from its use.
 	Session Duration `json:"session" cbor:"9,keyasint"`
 	// Keys are the issuer's, as the admin has fetched them. They count until two of the Witnesses, which are nodes,
 	// have stated theirs. With SingleWitness one is enough.
@@ -53,7 +53,7 @@ type Provider struct {
 
 // ProviderRule gives a role and a scope to the holder of a token that has all of some claims.
 type ProviderRule struct {
-	// Claims has the value that each claim must have, or contain if it is a list.
+	// Claims has the value that each claim must have, or contain if it is a list. A final * stands for any rest.
 	Claims map[string]string `json:"claims" cbor:"1,keyasint"`
 	Role   OperatorRole      `json:"role" cbor:"2,keyasint"`
 	Scope  *Selector         `json:"scope,omitempty" cbor:"3,keyasint,omitempty"`

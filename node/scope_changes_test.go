@@ -49,8 +49,9 @@ var scopedChanges = []scopedChange{
 	{api.OperatorAdmin, "POST /v1/agents/{id}/revoke", "@-3", ""},
 }
 
-// machineless are the changing routes that are open to a scope and change no machine.
-var machineless = []string{"POST /v1/operators/self/upgrade", "DELETE /v1/sign-in", "PUT /v1/patchsets/proposal"}
+// machineless are the changing routes that are open to a scope and change no machine. A publication needs signing keys:
+// e2e/signing tries it inside and outside of a scope.
+var machineless = []string{"POST /v1/operators/self/upgrade", "DELETE /v1/sign-in", "PUT /v1/patchsets/proposal", "PUT /v1/uploads/{sha256}", "POST /v1/artifacts"}
 
 var routeWildcard = regexp.MustCompile(`{[^}]*}`)
 

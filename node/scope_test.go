@@ -23,18 +23,18 @@ import (
 // closedRoutes are closed to an operator who reads within a scope. A new route belongs here or in samples.
 var closedRoutes = []string{
 	"GET /metrics", "POST /v1/agents/{id}/admit",
-	"POST /v1/artifacts", "GET /v1/artifacts/{name}/{version}/files",
+	"GET /v1/artifacts/{name}/{version}/files",
 	"GET /v1/artifacts/{name}/{version}/torrent", "GET /v1/audit", "GET /v1/ca", "POST /v1/ca/advance", "POST /v1/ca/rotate",
 	"GET /v1/cluster/health", "POST /v1/deltas/forecast",
 	"GET /v1/metrics/updates", "GET /v1/mirror", "GET /v1/mirror/check", "POST /v1/mirror/check", "POST /v1/mirror/contents",
 	"GET /v1/mirror/contents/{sha256}", "POST /v1/mirror/fetch", "GET /v1/mirror/origins", "GET /v1/nodes", "DELETE /v1/nodes/{id}",
 	"GET /v1/nodes/{id}/theft", "GET /v1/operators", "POST /v1/operators", "POST /v1/operators/{id}/extend", "DELETE /v1/operators/{id}",
-	"GET /v1/payloads/{sha256}", "GET /v1/pool", "GET /v1/pool/tasks",
+	"GET /v1/pool", "GET /v1/pool/tasks",
 	"POST /v1/pool/tasks", "GET /v1/providers", "DELETE /v1/providers/{name}", "PUT /v1/providers/{name}", "GET /v1/regions",
 	"GET /v1/rollouts/{id}/files", "GET /v1/rollouts/{id}/swarm", "POST /v1/sealing-key/rotate",
 	"GET /v1/snapshot", "GET /v1/swarm/{hash}/data",
 	"GET /v1/targets/{name}/{file}", "GET /v1/trust", "PUT /v1/trust", "PUT /v1/trust/roles/{role}",
-	"POST /v1/trust/online-key", "GET /v1/tuf/{file}", "GET /v1/unknown-agents", "PUT /v1/uploads/{sha256}",
+	"POST /v1/trust/online-key", "GET /v1/tuf/{file}", "GET /v1/unknown-agents",
 	"GET /v1/patchsets/days", "POST /v1/patchsets/days/{id}/seen", "PUT /v1/policies/{name}/report",
 }
 
@@ -80,6 +80,10 @@ var samples = map[string][]string{
 	"GET /v1/settings/history":         {""},
 	"GET /v1/patchsets/files/{sha256}": {"/v1/patchsets/files/unknown"},
 	"GET /v1/images":                   {"", "?image=example.org/@"},
+	"POST /v1/artifacts":               {`/v1/artifacts {"name":"@-app","version":"1","role":"@"}`},
+	"PUT /v1/uploads/{sha256}":         {"/v1/uploads/@ x"},
+	"GET /v1/payloads/{sha256}":        {"/v1/payloads/unpublished"},
+	"GET /v1/trust/roles/{role}":       {"/v1/trust/roles/unpublished"},
 	"GET /v1/artifacts":                {""},
 	"POST /v1/rollouts":                {`/v1/rollouts {"id":"new","kind":"scan","selector":{"agents":["@-1"]}}`},
 	"POST /v1/rollouts/{id}/cancel":    {"/v1/rollouts/@-install/cancel"},
@@ -198,7 +202,7 @@ func TestCustomersSeeOnlyTheirOwn(t *testing.T) {
 	own, event := r.customer(t, "acme", 1)
 	alone := walk(t, acme, "acme", event, true)
 	for request, answer := range alone {
-		if !regexp.MustCompile(`both|hq|files/unknown|acme-11|node=n1`).MatchString(request) {
+		if !regexp.MustCompile(`both|hq|unpublished|files/unknown|acme-11|node=n1`).MatchString(request) {
 			assert.Regexp(t, "^200 ", answer, request)
 		}
 	}

@@ -82,7 +82,7 @@ func (p *Publisher) warnDropped(file string, size archive.Size) {
 
 // checkOrder warns of a version that machines with the newest one will refuse.
 func (p *Publisher) checkOrder(ctx context.Context, name, version string) error {
-	current, err := currentFile(ctx, p.Client, p.role())
+	current, err := p.current(ctx)
 	if err != nil || current == nil {
 		return err
 	}

@@ -40,6 +40,10 @@ func (p *Publisher) deltas(ctx context.Context, work, path string, to trust.Targ
 			continue // a delta is named by the content of its base
 		}
 		d, err := p.delta(ctx, filepath.Join(work, fmt.Sprint(i)), path, old, to, length)
+		if p.scoped && api.CodeOf(err) == api.CodeNotFound {
+			p.warn("a delta from "+old.Custom.Version+" is left out: that version is not published for your scope alone", "")
+			continue
+		}
 		if err != nil {
 			return nil, fmt.Errorf("delta from %s: %w", old.Custom.Version, err)
 		}
@@ -80,7 +84,7 @@ func (p *Publisher) origins(earlier []trust.Target, to trust.Target) ([]trust.Ta
 
 // signedTargets returns what the publisher's role has signed.
 func (p *Publisher) signedTargets(ctx context.Context) ([]trust.Target, error) {
-	current, err := currentFile(ctx, p.Client, p.role())
+	current, err := p.current(ctx)
 	if err != nil || current == nil {
 		return nil, err
 	}

@@ -72,6 +72,8 @@ type Publisher struct {
 	Progress func(step Step, done, total int64)
 	// ApprovedFor is that of api.TargetCustom. It is narrowed to the scope of the client's operator.
 	ApprovedFor *api.Selector
+
+	scoped bool // the client reads only a scope
 }
 
 // InitTrust creates the operator's keys in dir and sends the first root to the cluster.
@@ -109,13 +111,12 @@ func (p *Publisher) File(ctx context.Context, path, name, version string, how *a
 	if err := errors.Join(api.CheckID("artifact", name), api.CheckID("version", version), trust.CheckVersion(version)); err != nil {
 		return api.Artifact{}, err
 	}
-	if err := Sync(ctx, p.Client, p.Keys); err != nil {
-		if api.CodeOf(err) == api.CodeNotFound {
-			return api.Artifact{}, api.Errorf(api.CodeConflict, "the cluster has no TUF root yet").WithHint("create your signing keys first: redflag keys init")
-		}
-		return api.Artifact{}, err
+	if readsScope(ctx, p.Client) {
+		inScope := *p
+		inScope.scoped = true
+		p = &inScope
 	}
-	if err := p.syncRole(ctx); err != nil {
+	if err := p.sync(ctx); err != nil {
 		return api.Artifact{}, err
 	}
 	how, err := p.measured(path, p.confined(how))
@@ -143,6 +144,20 @@ func (p *Publisher) File(ctx context.Context, path, name, version string, how *a
 }
 
 func (p *Publisher) role() string { return cmp.Or(p.Role, trust.RoleTargets) }
+
+// sync updates the local metadata, as far as the publisher may read that of the cluster.
+func (p *Publisher) sync(ctx context.Context) error {
+	if p.scoped {
+		return p.syncInScope(ctx)
+	}
+	if err := Sync(ctx, p.Client, p.Keys); err != nil {
+		if api.CodeOf(err) == api.CodeNotFound {
+			return api.Errorf(api.CodeConflict, "the cluster has no TUF root yet").WithHint("create your signing keys first: redflag keys init")
+		}
+		return err
+	}
+	return p.syncRole(ctx)
+}
 
 // syncRole makes this machine and the cluster agree on the keys of the role. Those of delegated
 // roles are in the targets metadata.
@@ -253,13 +268,13 @@ func (p *Publisher) send(ctx context.Context, r io.Reader, t trust.Target) error
 func (p *Publisher) sign(ctx context.Context, ts []trust.Target) (api.Artifact, error) {
 	for try := 1; ; try++ {
 		p.progress(StepSign, 0, 1)
-		current, err := currentFile(ctx, p.Client, p.role())
+		current, err := p.current(ctx)
 		if err != nil {
 			return api.Artifact{}, err
 		}
 		targets, err := p.signed(current, ts)
 		if try == 1 && (err == nil || errors.Is(err, signing.ErrIncomplete)) {
-			p.warnOfType(current, ts[0], func() bool { return p.mayHaveOldCLIs(ctx) })
+			p.warnOfType(current, ts[0], func() bool { return !p.scoped && p.mayHaveOldCLIs(ctx) })
 			if crowded := trust.CheckRoom(p.role(), len(targets)); crowded != nil {
 				p.warn(crowded.Message, crowded.Hint)
 			}

@@ -20,8 +20,12 @@ const (
 // WaitSeeded waits until every live node has the whole payload. It calls tell, if
 // not nil, with the number of nodes that have it. After a minute without progress
 // it returns the nodes that lack it: they continue on their own. It waits only five seconds for
-// nodes that do not answer, and not at all for those that fetch on demand.
+// nodes that do not answer, and not at all for those that fetch on demand. A caller who reads only a scope sees no
+// nodes, and does not wait.
 func WaitSeeded(ctx context.Context, client *api.Client, a api.Artifact, tell func(done, total int64)) (missing []string, err error) {
+	if readsScope(ctx, client) {
+		return nil, nil
+	}
 	most, progressed, answered := -1, time.Now(), time.Now()
 	for {
 		var all []api.Health

@@ -80,7 +80,7 @@ var requests = []request{
 	operators("PUT /v1/policies/{name}/report", derive(func(r requested[api.PolicyReport], _ ReportPolicy) (ReportPolicy, bool) {
 		return ReportPolicy{Name: r.id, By: r.by.ID, Report: r.body}, true
 	})),
-	operators("PUT /v1/uploads/{sha256}"),
+	operators("PUT /v1/uploads/{sha256}").withScope(levelJobs),
 	operators("POST /v1/mirror/fetch"),
 	operators("POST /v1/mirror/contents"),
 	operators("POST /v1/mirror/check"),
@@ -93,8 +93,8 @@ var requests = []request{
 			want.Artifact.PublishedBy = ""
 		}
 		want.Snapshot, want.Timestamp = got.Snapshot, got.Timestamp
-		return want, err == nil
-	})),
+		return want, err == nil && r.tx.publishesInside(&r.body, r.by.Scope)
+	})).withScope(levelJobs),
 	operators("PUT /v1/trust/roles/{role}", derive(func(r requested[api.RoleUpdate], got PutTrust) (PutTrust, bool) {
 		want := NewRoleUpdate(r.id, r.body)
 		want.Snapshot, want.Timestamp = got.Snapshot, got.Timestamp

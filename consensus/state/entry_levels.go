@@ -51,6 +51,7 @@ const (
 	levelCorrections  = 12 // broken machines go first, and no wave waits for them in vain
 	levelExtensions   = 12 // a yearly credential can be extended without a new key
 	levelIssuers      = 12 // a provider can have a private CA, serve only viewers, and give them the code flow
+	levelJobs         = 12 // providers are Extended, and an operator with a scope can publish
 	levelUndone       = 12 // a rollback holds back all earlier rollouts of its version
 	levelSourceStatus = 12 // scans keep the status of each source, and which updates their source does not judge
 	levelLostSets     = 12 // a scan can show that a machine has lost a patch set

@@ -30,6 +30,8 @@ type Operator struct {
 	PublicKey    []byte `cbor:"3,keyasint,omitempty"`
 	// Person is the person whose session this is, or who has created the operator in a session.
 	Person string `cbor:"4,keyasint,omitempty"`
+	// IDClaims is the ID token of a session, without its signature; see keptClaims.
+	IDClaims string `json:"-" cbor:"20,keyasint,omitempty"`
 	// TakenOver says that Person has only renewed the credential, so others may rely on it. Revoking it by name clears this.
 	TakenOver bool `cbor:"9,keyasint,omitempty"`
 }

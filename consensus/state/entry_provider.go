@@ -25,6 +25,11 @@ type Provider struct {
 	// Index is the log index at which an admin has set it. Statements name it, so that none outlives the admin's keys.
 	Index      uint64               `cbor:"2,keyasint"`
 	Statements map[string]Statement `cbor:"3,keyasint,omitempty"` // by witness
+	// Extended says that it was set at levelJobs or later. Only then do rules have patterns and unite their scopes, and does
+	// an unbound token count until it expires: an upgrade alone admits nobody to more.
+	Extended bool `cbor:"10,keyasint,omitempty"`
+	// TheftAt is when a node was last removed as stolen. Its thief may hold unbound tokens from before.
+	TheftAt time.Time `cbor:"11,keyasint,omitzero"`
 }
 
 // Statement is what a witness has last stated.
@@ -64,13 +69,13 @@ func (p *Provider) Accepted() (keys []api.IssuerKey) {
 	return keys
 }
 
-// admitsAs reports whether two providers give the same sessions to the same tokens.
-func (p *Provider) admitsAs(o *api.Provider) bool {
+// takesTokensAs reports whether o accepts the same tokens, for sessions that are no shorter.
+func (p *Provider) takesTokensAs(o *api.Provider) bool {
 	return p.Kind == o.Kind && p.Issuer == o.Issuer && p.ClientID == o.ClientID && p.ViewerClientID == o.ViewerClientID &&
-		p.Session <= o.Session && equal(p.Rules, o.Rules)
+		p.Session <= o.Session
 }
 
-// PutProvider creates or replaces a provider. If that changes who gets what, the provider's sessions end.
+// PutProvider creates or replaces a provider. The sessions end whose access that changes.
 type PutProvider struct {
 	Provider api.Provider `cbor:"1,keyasint"`
 }
@@ -102,7 +107,12 @@ func (e PutProvider) put(t *tx) *api.Error {
 	if err := e.checkOthers(allRows[Provider](t, keyProvider)); err != nil {
 		return err
 	}
-	row := Provider{Provider: e.Provider, Index: t.index, Statements: map[string]Statement{}}
+	row := Provider{Provider: e.Provider, Index: t.index, Statements: map[string]Statement{}, Extended: t.uses(levelJobs)}
+	if row.Extended {
+		if err := checkPatterns(row.Rules); err != nil {
+			return err
+		}
+	}
 	for _, id := range row.Witnesses {
 		var n api.Node
 		if !t.get(idKey(keyNode, id), &n) {
@@ -111,8 +121,9 @@ func (e PutProvider) put(t *tx) *api.Error {
 		row.Statements[id] = Statement{KeyID: n.KeyID}
 	}
 	var before Provider
-	if t.get(idKey(keyProvider, row.Name), &before) && !before.admitsAs(&row.Provider) {
-		t.endSessionsAt(row.Name)
+	if t.get(idKey(keyProvider, row.Name), &before) {
+		row.TheftAt = before.TheftAt
+		t.endChangedSessions(&before, &row)
 	}
 	t.put(idKey(keyProvider, row.Name), row)
 	return nil
@@ -221,6 +232,10 @@ func KeyIDs(keys []api.IssuerKey) []string {
 // witness that happens at every removal, because nobody can say afterwards that it was stolen.
 func (t *tx) distrust(node string, stolen bool) {
 	for _, p := range allRows[Provider](t, keyProvider) {
+		if stolen && p.Kind == api.ProviderUnbound && t.uses(levelJobs) {
+			p.TheftAt = t.now
+			t.put(idKey(keyProvider, p.Name), p)
+		}
 		last, named := p.Statements[node]
 		alone := named && p.SingleWitness
 		if alone || (named && stolen) {

@@ -40,6 +40,7 @@ func (e SignIn) apply(t *tx) []*api.Error {
 		return single(nil)
 	}
 	t.addSession(&a)
+	t.forgetOldClaims()
 	s := &a.session
 	return single(t.audit(api.AuditRecord{
 		Who: s.ID, Action: "signed in", Target: s.Provider, Detail: t.signInDetail(&a), From: cut(e.From), Node: cut(e.Node), Signed: true,
@@ -93,8 +94,11 @@ func admit(get getter, r *api.SignInRequest, now time.Time) (a admission, _ *api
 	who := personOf(get, p.Issuer, token.Subject(), a.claimedName)
 	a.session = Operator{PublicKey: r.PublicKey, Person: who.ID, Operator: api.Operator{
 		ID: who.ID + "+" + token.ID(), Role: rule.Role, Scope: rule.Scope, ScopeOnly: rule.Scope != nil,
-		CreatedAt: issued, ExpiresAt: issued.Add(time.Duration(p.Session)), Provider: p.Name, Subject: token.Subject(),
+		CreatedAt: issued, ExpiresAt: p.sessionEnd(token, now), Provider: p.Name, Subject: token.Subject(),
 	}}
+	if p.Extended {
+		a.session.IDClaims = withoutSignature(r.Token)
+	}
 	var head sessionHead
 	get(keySessionHead, &head)
 	have := signer(get, a.session.ID)
@@ -130,14 +134,52 @@ func (p *Provider) verify(text string, now time.Time) (*idtoken.Token, *api.Erro
 	case err != nil:
 		return nil, badToken("%v", err)
 	}
-	if issued := token.Time("iat"); !now.Before(token.Time("exp")) || now.Sub(issued).Abs() > tokenAge {
-		return nil, badToken("the token has expired or is not fresh: it was issued at %s, and here it is %s", issued.Format(time.RFC3339), now.UTC().Format(time.RFC3339)).
-			WithHint("sign in again, and check the clocks of the nodes")
+	if err := p.checkAge(token, now); err != nil {
+		return nil, err
 	}
 	if subject := token.Subject(); subject == "" || len(subject) > maxSubject {
 		return nil, badToken("the token has no subject of up to %d bytes", maxSubject)
 	}
 	return token, nil
+}
+
+// admitsLate reports whether a token counts until it expires. An unbound one is issued when its job starts, and the job
+// cannot get another.
+func (p *Provider) admitsLate(token *idtoken.Token) bool {
+	return p.Extended && p.Kind == api.ProviderUnbound && token.Time("iat").After(p.TheftAt)
+}
+
+// checkAge refuses a token that has expired, or that is not fresh.
+func (p *Provider) checkAge(token *idtoken.Token, now time.Time) *api.Error {
+	issued := token.Time("iat")
+	age := now.Sub(issued)
+	fresh := age.Abs() <= tokenAge || (age > 0 && p.admitsLate(token))
+	if fresh && now.Before(token.Time("exp")) {
+		return nil
+	}
+	err := badToken("the token has expired or is not fresh: it was issued at %s, and here it is %s", issued.Format(time.RFC3339), now.UTC().Format(time.RFC3339))
+	switch {
+	case p.Kind != api.ProviderUnbound || age < 0:
+		return err.WithHint("sign in again, and check the clocks of the nodes")
+	case p.Extended:
+		return err.WithHint("run the job again; its token lasts as long as its timeout")
+	}
+	return err.WithHint("sign in at the start of the job, or ask an admin to repeat redflag provider set")
+}
+
+// sessionEnd returns when a session ends that begins now. A late one has its full time, as far as its token lasts.
+func (p *Provider) sessionEnd(token *idtoken.Token, now time.Time) time.Time {
+	end := token.Time("iat").Add(time.Duration(p.Session))
+	if !p.admitsLate(token) {
+		return end
+	}
+	if expires := token.Time("exp"); expires.After(end) {
+		end = expires
+	}
+	if full := now.Add(time.Duration(p.Session)); full.Before(end) {
+		return full
+	}
+	return end
 }
 
 // checkBinding refuses a token that was not issued for this cluster and this key. viewer is true for one of the nodes' pages.
@@ -168,16 +210,15 @@ func (p *Provider) checkBinding(token *idtoken.Token, cluster string, key []byte
 	return false, badToken("the token was issued for another key or another cluster")
 }
 
-// ruleFor returns the first rule that fits a token. Its refusal shows the claims of the token.
+// ruleFor returns what the rules grant to a token. Its refusal shows the claims of the token.
 func (p *Provider) ruleFor(token *idtoken.Token) (api.ProviderRule, *api.Error) {
+	if rule, _, ok := p.grant(token); ok {
+		return rule, nil
+	}
 	received := map[string]bool{"sub": true}
 	for _, rule := range p.Rules {
-		fits := true
-		for claim, value := range rule.Claims {
-			fits, received[claim] = fits && token.Has(claim, value), true
-		}
-		if fits {
-			return rule, nil
+		for claim := range rule.Claims {
+			received[claim] = true
 		}
 	}
 	hint := "show this to an admin, who adds you to a group or adds a rule"

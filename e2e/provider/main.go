@@ -66,6 +66,7 @@ func (c *company) jobToken(w http.ResponseWriter, r *http.Request) {
 		token, err = crypto.Sign(map[string]any{
 			"iss": "http://" + r.Host, "aud": r.FormValue("audience"), "iat": time.Now().Unix(), "exp": time.Now().Add(5 * time.Minute).Unix(), "jti": rand.Text(),
 			"sub": "repo:example/shop:ref:refs/heads/main", "repository_id": "1234", "ref": "refs/heads/main", "project_id": "1234", "ref_path": "refs/heads/main",
+			"event_name": "push",
 		}, signer)
 	}
 	if err != nil {

@@ -132,14 +132,7 @@ func Usable(key any) bool {
 // Values returns a claim as texts: each element of a list, or its only value. A name with dots that is no claim itself
 // names a part of one, such as realm_access.roles.
 func (t *Token) Values(claim string) (values []string) {
-	v, ok := t.claims[claim]
-	if !ok {
-		v = t.claims
-		for name := range strings.SplitSeq(claim, ".") {
-			object, _ := v.(map[string]any)
-			v = object[name]
-		}
-	}
+	v := t.claim(claim)
 	list, ok := v.([]any)
 	if !ok {
 		list = []any{v}
@@ -155,6 +148,18 @@ func (t *Token) Values(claim string) (values []string) {
 		}
 	}
 	return values
+}
+
+func (t *Token) claim(claim string) any {
+	v, ok := t.claims[claim]
+	if !ok {
+		v = t.claims
+		for name := range strings.SplitSeq(claim, ".") {
+			object, _ := v.(map[string]any)
+			v = object[name]
+		}
+	}
+	return v
 }
 
 // Text returns a claim that has one value, and otherwise "".
@@ -199,4 +204,23 @@ func (t *Token) Subject() string {
 // Has reports whether a claim has a value. An address counts only if the issuer has verified it: at some, people choose theirs.
 func (t *Token) Has(claim, value string) bool {
 	return slices.Contains(t.Values(claim), value) && (claim != "email" || t.Text("email_verified") == "true")
+}
+
+// Matches is Has for a pattern, in which a final * stands for any rest. The names in an object count as its values:
+// Zitadel sends roles so.
+func (t *Token) Matches(claim, pattern string) bool {
+	if claim == "email" {
+		return t.Has(claim, pattern)
+	}
+	values := t.Values(claim)
+	object, _ := t.claim(claim).(map[string]any)
+	for name, value := range object {
+		if _, isRole := value.(map[string]any); isRole { // {"admin": false} makes no admin
+			values = append(values, name)
+		}
+	}
+	if prefix, open := strings.CutSuffix(pattern, "*"); open {
+		return slices.ContainsFunc(values, func(v string) bool { return strings.HasPrefix(v, prefix) })
+	}
+	return slices.Contains(values, pattern)
 }

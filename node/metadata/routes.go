@@ -21,6 +21,10 @@ func (m *Metadata) Routes() []web.Route {
 			ID: "updateTrust", Summary: "Replace signed metadata with newer versions",
 			In: api.TrustUpdate{},
 		}},
+		{Pattern: "GET /v1/trust/roles/{role}", Caller: web.Runners, Sight: web.Scoped, Handler: m.Role, Doc: web.Doc{
+			ID: "getRole", Summary: "The metadata of a delegated role, on which its next publication builds",
+			Out: api.RoleStatus{},
+		}},
 		{Pattern: "PUT /v1/trust/roles/{role}", Caller: web.Operators, Handler: web.WithBody(m.UpdateRole), Doc: web.Doc{
 			ID: "updateRole", Summary: "Replace the metadata of targets or of a delegated role: renew it, or withdraw versions",
 			In: api.RoleUpdate{},

@@ -177,6 +177,9 @@ func (p *Store) Publish(r *http.Request, req api.PublishRequest) (any, error) {
 	}
 	p.publishing.RLock()
 	defer p.publishing.RUnlock()
+	if err := p.checkScope(r.Context(), &req); err != nil {
+		return nil, err
+	}
 	if p.replica.State().IsWithdrawn(req.Name, req.Version) {
 		return nil, state.StaysUsed(req.Name, req.Version)
 	}
@@ -228,6 +231,23 @@ func (p *Store) Publish(r *http.Request, req api.PublishRequest) (any, error) {
 	telemetry.For(r.Context(), p.log).Info("artifact published", "artifact", req.Name, "version", req.Version,
 		"length", target.Length, "sha256", target.SHA256, "info_hash", target.Custom.InfoHash, "role", req.Role)
 	return artifact, nil
+}
+
+// checkScope refuses a publication that reaches beyond the operator's scope. Without the role's key, the answer tells
+// nothing about roles or versions.
+func (p *Store) checkScope(ctx context.Context, req *api.PublishRequest) error {
+	scope := access.OperatorOf(ctx).Scope
+	if scope == nil {
+		return nil
+	}
+	if _, _, err := p.checkTargets(req.Role, req.Targets); err != nil {
+		return api.Errorf(api.CodeDenied, "an operator with a scope publishes only what a delegated key may sign").
+			WithHint("ask an admin which keys and names the role has: redflag keys status")
+	}
+	if err := p.replica.State().CheckPublication(req, scope); err != nil {
+		return err
+	}
+	return nil
 }
 
 // addsDeltas reports whether next has a delta that known does not have.

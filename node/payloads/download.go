@@ -40,7 +40,7 @@ func (p *Store) Target(r *http.Request) (any, error) {
 
 func (p *Store) stream(r *http.Request, sum string) (any, error) {
 	for _, a := range p.replica.State().Artifacts() {
-		if a.SHA256 != sum {
+		if a.SHA256 != sum || !p.metadata.SignedInside(r.Context(), a.Name, a.Version) {
 			continue
 		}
 		p.Request(a.InfoHash)

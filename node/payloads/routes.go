@@ -16,11 +16,11 @@ func (p *Store) Routes() []web.Route {
 			ID: "getTorrent", Summary: "A .torrent file for standard BitTorrent clients",
 			Media: "application/x-bittorrent", Query: []string{"tracker"},
 		}},
-		{Pattern: "POST /v1/artifacts", Caller: web.Operators, Handler: web.WithBody(p.Publish), Doc: web.Doc{
+		{Pattern: "POST /v1/artifacts", Caller: web.Operators, Sight: web.Scoped, Handler: web.WithBody(p.Publish), Doc: web.Doc{
 			ID: "publishArtifact", Summary: "Publish an uploaded payload with its signed metadata",
 			In: api.PublishRequest{}, Out: api.Artifact{},
 		}},
-		{Pattern: "GET /v1/payloads/{sha256}", Caller: web.Runners, Handler: p.Download, Doc: web.Doc{
+		{Pattern: "GET /v1/payloads/{sha256}", Caller: web.Runners, Sight: web.Scoped, Handler: p.Download, Doc: web.Doc{
 			ID: "downloadPayload", Summary: "A whole payload, by its SHA-256",
 			Media: "application/octet-stream",
 		}},
@@ -32,7 +32,7 @@ func (p *Store) Routes() []web.Route {
 			ID: "downloadTarget", Summary: "A whole payload, at the path where standard TUF clients look for it: SHA256.VERSION",
 			Media: "application/octet-stream",
 		}},
-		{Pattern: "PUT /v1/uploads/{sha256}", Caller: web.Operators, Handler: p.Upload, Streams: true, Doc: web.Doc{
+		{Pattern: "PUT /v1/uploads/{sha256}", Caller: web.Operators, Sight: web.Common, Handler: p.Upload, Streams: true, Doc: web.Doc{
 			ID: "uploadPayload", Summary: "Upload a payload",
 			Upload: true, Out: api.Upload{},
 		}},

@@ -77,7 +77,7 @@ func (s *SignIn) Routes() []web.Route {
 			ID: "listProviders", Summary: "The providers at which people and jobs sign in", Out: []api.ProviderStatus{},
 		}},
 		{Pattern: "PUT /v1/providers/{name}", Caller: web.Operators, Handler: web.WithBody(s.put), MaxBody: state.MaxEntry, Doc: web.Doc{
-			ID: "setProvider", Summary: "Create or replace a provider. Other rules end its sessions.", In: api.Provider{}, Out: api.ProviderStatus{},
+			ID: "setProvider", Summary: "Create or replace a provider. The sessions end whose access changes.", In: api.Provider{}, Out: api.ProviderStatus{},
 		}},
 		{Pattern: "DELETE /v1/providers/{name}", Caller: web.Operators, Handler: s.remove, Doc: web.Doc{
 			ID: "removeProvider", Summary: "Remove a provider, and end its sessions",
@@ -138,6 +138,7 @@ func (s *SignIn) signIn(r *http.Request, req api.SignInRequest) (any, error) {
 	if refused != nil {
 		return nil, refused
 	}
+	s.warnOfScopes(ctx, &req)
 	telemetry.For(ctx, s.cfg.Logger).Info("signed in", "operator", session.ID, "role", string(session.Role))
 	return api.Whoami{Operator: session, ClusterID: cluster.ID}, nil
 }
@@ -184,6 +185,7 @@ func (s *SignIn) put(r *http.Request, p api.Provider) (any, error) {
 	}
 	web.Warn(ctx, s.tryWitnesses(ctx, p.Name)...)
 	stored, _ := rp.State().Provider(p.Name)
+	warnOfPatterns(ctx, &stored)
 	return s.statusOf(&stored), nil
 }
 

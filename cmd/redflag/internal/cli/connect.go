@@ -60,14 +60,19 @@ func Connect(cmd *cobra.Command) (*api.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	if cred.SignIn != nil {
-		session, err := ReadSession(cred.SignIn)
-		if err != nil {
-			return nil, err
-		}
-		cred.Key = session.Key
+	if cred.SignIn == nil {
+		return ConnectWith(cmd, cred)
 	}
-	return ConnectWith(cmd, cred)
+	session, err := ReadSession(cred.SignIn)
+	if err != nil {
+		return nil, err
+	}
+	cred.Key = session.Key
+	client, err := ConnectWith(cmd, cred)
+	if err == nil && renewable(cred.SignIn) {
+		keepSignedIn(client, cred.SignIn, session)
+	}
+	return client, err
 }
 
 // ConnectWith is ClientFor with the nodes that earlier commands have learned of.

@@ -1,16 +1,20 @@
 package cli
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"redflag/api"
 	"redflag/internal/durable"
+	"redflag/internal/idtoken"
 	"redflag/node/identity"
 )
 
@@ -19,9 +23,13 @@ import (
 type Session struct {
 	Key     *api.OperatorKey `json:"key"`
 	Expires time.Time        `json:"expires"`
+	// RenewAt is when a job signs in again, by the clock of this machine.
+	RenewAt time.Time `json:"renew_at,omitzero"`
 	// Subject identifies the person at the provider.
 	Subject string `json:"subject"`
 }
+
+func (s *Session) ended() bool { return time.Now().After(s.Expires) }
 
 func sessionFile(at *identity.SignIn) (string, error) {
 	if !api.ValidID(at.Cluster) || !api.ValidID(at.Provider) {
@@ -34,7 +42,8 @@ func sessionFile(at *identity.SignIn) (string, error) {
 	return filepath.Join(dir, "redflag", "session-"+at.Cluster+"-"+at.Provider+".json"), nil
 }
 
-// ReadSession returns the session at a provider, or an error with CodeUnauthenticated if there is none or it has ended.
+// ReadSession returns the session at a provider, or an error with CodeUnauthenticated if there is none or it has ended
+// and cannot be renewed.
 func ReadSession(at *identity.SignIn) (s Session, err error) {
 	path, err := sessionFile(at)
 	if err != nil {
@@ -46,7 +55,10 @@ func ReadSession(at *identity.SignIn) (s Session, err error) {
 		return s, fmt.Errorf("read session: %w", err)
 	case json.Unmarshal(b, &s) != nil || s.Key == nil:
 		return s, api.Errorf(api.CodeUnauthenticated, "you are not signed in at %s", at.Provider).WithHint("redflag login")
-	case time.Now().After(s.Expires):
+	case s.ended() && at.Kind == api.ProviderUnbound:
+		return s, api.Errorf(api.CodeUnauthenticated, "the job's session at %s ended at %s", at.Provider, Stamp(s.Expires)).
+			WithHint("a token signs in once: run redflag login after the build, or again with a second token")
+	case s.ended() && !renewable(at):
 		return s, api.Errorf(api.CodeUnauthenticated, "your session at %s ended at %s", at.Provider, Stamp(s.Expires)).WithHint("redflag login")
 	}
 	return s, nil
@@ -74,4 +86,23 @@ func ForgetSession(at *identity.SignIn) error {
 		return nil
 	}
 	return err
+}
+
+// RegisterSession sends an ID token with the key that it was issued for, and saves the session.
+func RegisterSession(ctx context.Context, client *api.Client, at *identity.SignIn, key api.OperatorKey, text string) (self api.Whoami, _ error) {
+	token, err := idtoken.Parse(text)
+	if err != nil {
+		return self, api.Errorf(api.CodeUnauthenticated, "%v", err).WithHint("show this to the admin of the provider %s", at.Provider)
+	}
+	req := api.SignInRequest{Provider: at.Provider, Token: text, PublicKey: key.Public()}
+	if err := client.Do(api.WithCorrelation(ctx, ""), http.MethodPost, "/v1/sign-in", req, &self); err != nil {
+		return self, err
+	}
+	if !api.ValidID(self.ID) || !strings.HasSuffix(self.ID, "+"+token.ID()) {
+		return self, api.Errorf(api.CodeDenied, "the node has answered with the session %.200q, which is not that of your token", self.ID).
+			WithHint("tell an admin, and use another node: --server")
+	}
+	key.Operator = self.ID
+	renewAt := time.Now().Add(self.ExpiresAt.Sub(self.CreatedAt) * 3 / 4)
+	return self, WriteSession(at, Session{Key: &key, Expires: self.ExpiresAt, RenewAt: renewAt, Subject: token.Subject()})
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
 )
 
 // nodeProxy forwards the requests of the dashboard's pages to a node. The browser holds the
@@ -79,7 +80,7 @@ func (p nodeProxy) send(r *http.Request) (*http.Response, error) {
 			req.Header.Set(name, v)
 		}
 	}
-	transport := p.client.HTTP.Transport
+	transport := cli.PlainTransport(p.client)
 	if transport == nil {
 		transport = http.DefaultTransport
 	}

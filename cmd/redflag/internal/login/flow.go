@@ -19,6 +19,7 @@ import (
 	"golang.org/x/oauth2"
 
 	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
 	"redflag/internal/idtoken"
 	"redflag/internal/issuer"
 	"redflag/node/identity"
@@ -176,5 +177,5 @@ func (f *Flow) finish(ctx context.Context, answer url.Values) (api.Whoami, error
 			return api.Whoami{}, err
 		}
 	}
-	return register(ctx, f.client, f.at, f.key, text)
+	return cli.RegisterSession(ctx, f.client, f.at, f.key, text)
 }

@@ -1,16 +1,13 @@
 package login
 
 import (
-	"context"
 	"fmt"
 	"net/http"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/idtoken"
 	"redflag/node/identity"
 )
 
@@ -27,8 +24,8 @@ opens the provider's page in your browser, and registers a key that the other co
 the session ends. Without a browser, as over SSH, open the printed address on any computer, and
 paste back the address at which the browser ends.
 
-In a job of GitHub Actions the command fetches the job's token. In one of GitLab it reads the
-token from REDFLAG_ID_TOKEN.`,
+In a job of GitHub Actions the command fetches the job's token, and later commands renew the
+session by themselves. In one of GitLab it reads the token from REDFLAG_ID_TOKEN.`,
 		Example: "  redflag login\n  redflag login --no-browser --credential company.json",
 		Args:    cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -40,7 +37,7 @@ token from REDFLAG_ID_TOKEN.`,
 			if at.Kind == api.ProviderPeople {
 				self, err = Ask(cmd, client, at, !noBrowser, func() string { return "" })
 			} else {
-				self, err = asJob(cmd.Context(), client, at)
+				self, err = cli.SignInAsJob(cmd.Context(), client, at)
 			}
 			if err != nil {
 				return err
@@ -108,22 +105,4 @@ func Connect(cmd *cobra.Command) (*identity.SignIn, *api.Client, error) {
 	}
 	client, err := cli.ConnectWith(cmd, cred)
 	return cred.SignIn, client, err
-}
-
-// register sends an ID token with the key that it was issued for, and saves the session.
-func register(ctx context.Context, client *api.Client, at *identity.SignIn, key api.OperatorKey, text string) (self api.Whoami, _ error) {
-	token, err := idtoken.Parse(text)
-	if err != nil {
-		return self, api.Errorf(api.CodeUnauthenticated, "%v", err).WithHint("show this to the admin of the provider %s", at.Provider)
-	}
-	req := api.SignInRequest{Provider: at.Provider, Token: text, PublicKey: key.Public()}
-	if err := client.Do(api.WithCorrelation(ctx, ""), http.MethodPost, "/v1/sign-in", req, &self); err != nil {
-		return self, err
-	}
-	if !api.ValidID(self.ID) || !strings.HasSuffix(self.ID, "+"+token.ID()) {
-		return self, api.Errorf(api.CodeDenied, "the node has answered with the session %.200q, which is not that of your token", self.ID).
-			WithHint("tell an admin, and use another node: --server")
-	}
-	key.Operator = self.ID
-	return self, cli.WriteSession(at, cli.Session{Key: &key, Expires: self.ExpiresAt, Subject: token.Subject()})
 }

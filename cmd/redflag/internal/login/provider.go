@@ -70,14 +70,15 @@ At the provider, register a client without a secret for the addresses
 The command fetches the issuer's keys, and writes a credential file that has no secret: give it
 to everybody who runs redflag login.
 
-The first --rule that fits a token gives the role and the scope. Other rules end all sessions.
+The first --rule that fits a token gives the role, and later ones with that role add their scopes.
+A value can end with *. A change of the rules ends the sessions whose access it changes.
 The --witness nodes follow the issuer when it changes its keys. Two must agree, so name three.
 A cluster of one node needs --single-witness. The command waits for the witnesses, and warns of
 each that cannot fetch the keys. Without witnesses, repeat it after each change of the keys.`,
 		Example: `  redflag provider set company --issuer https://login.example.org --client-id redflag --witness eu1 --witness us1 \
       --rule "admin if groups=it-admins" --rule "operator in region:eu-west if groups=it-europe" --out company.json
   redflag provider set github --issuer https://token.actions.githubusercontent.com --jobs --witness eu1 --witness us1 \
-      --rule "operator if repository_id=1234 and ref=refs/heads/main" --out github.json`,
+      --rule "operator if repository_id=1234 and ref=refs/heads/main and event_name=push" --out github.json`,
 		Args: cli.ExactArgs("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			p.Name = args[0]

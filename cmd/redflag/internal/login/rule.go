@@ -45,7 +45,7 @@ func parseRule(text string) (rule api.ProviderRule, _ error) {
 			return rule, bad
 		}
 		if _, twice := rule.Claims[claim]; twice {
-			return rule, api.Errorf(api.CodeInvalid, "the rule %.200q names the claim %s twice", text, claim).WithHint("for either value, write two rules")
+			return rule, api.Errorf(api.CodeInvalid, "the rule %.200q names the claim %s twice", text, claim).WithHint("write a rule for each value: whoever fits both gets both scopes")
 		}
 		rule.Claims[claim] = value
 	}

@@ -1,4 +1,4 @@
-package login
+package cli
 
 import (
 	"context"
@@ -13,8 +13,11 @@ import (
 	"redflag/node/identity"
 )
 
-// asJob signs in with the token of the job that runs this process.
-func asJob(ctx context.Context, client *api.Client, at *identity.SignIn) (api.Whoami, error) {
+// runnerAddress is the variable in which the runner of GitHub Actions says where a job gets tokens.
+const runnerAddress = "ACTIONS_ID_TOKEN_REQUEST_URL"
+
+// SignInAsJob signs in with the token of the job that runs this process.
+func SignInAsJob(ctx context.Context, client *api.Client, at *identity.SignIn) (api.Whoami, error) {
 	key := api.NewOperatorKey(at.Cluster, "")
 	if at.Kind == api.ProviderUnbound {
 		token := strings.TrimSpace(os.Getenv("REDFLAG_ID_TOKEN"))
@@ -22,18 +25,18 @@ func asJob(ctx context.Context, client *api.Client, at *identity.SignIn) (api.Wh
 			return api.Whoami{}, api.Errorf(api.CodeUnauthenticated, "REDFLAG_ID_TOKEN is not set").
 				WithHint("give the job an ID token of that name, with the audience %s", at.Cluster)
 		}
-		return register(ctx, client, at, key, token)
+		return RegisterSession(ctx, client, at, key, token)
 	}
 	token, err := jobToken(ctx, api.KeyBinding(at.Cluster, key.Public()))
 	if err != nil {
 		return api.Whoami{}, err
 	}
-	return register(ctx, client, at, key, token)
+	return RegisterSession(ctx, client, at, key, token)
 }
 
 // jobToken requests a token for an audience from the runner of GitHub Actions.
 func jobToken(ctx context.Context, audience string) (string, error) {
-	address, err := url.Parse(os.Getenv("ACTIONS_ID_TOKEN_REQUEST_URL"))
+	address, err := url.Parse(os.Getenv(runnerAddress))
 	if err != nil || address.Host == "" {
 		return "", api.Errorf(api.CodeUnauthenticated, "this is no job of GitHub Actions that may have a token").WithHint(`give the job "permissions: id-token: write"`)
 	}

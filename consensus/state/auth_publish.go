@@ -1,0 +1,118 @@
+package state
+
+import (
+	"encoding/json"
+	"maps"
+	"reflect"
+	"slices"
+
+	"redflag/api"
+)
+
+// An operator with a scope publishes with a delegated key, for machines of the scope. A publication replaces the whole
+// file of its role, so everything that differs in that file must be inside.
+
+// signedInside reports whether the signed labels of a version keep it inside a scope. Regions and names of agents cannot
+// be signed, so for those the agents count that have the labels now.
+func (x *index) signedInside(version *api.TargetCustom, scope *api.Selector) bool {
+	if version == nil || version.For == nil || len(version.For.Labels) == 0 {
+		return false
+	}
+	signed := api.Selector{Labels: version.For.Labels}
+	if scope.Contains(signed) {
+		return true
+	}
+	labels := api.Selector{All: true, Labels: scope.Labels}
+	agents := x.selected(signed)
+	return labels.Contains(signed) && !agents.IsEmpty() && agents.AndCardinality(x.selected(*scope)) == agents.GetCardinality()
+}
+
+// checkPublication refuses a publication that concerns machines outside of a scope. current is the file that it replaces.
+func (x *index) checkPublication(req *api.PublishRequest, current []byte, scope *api.Selector) *api.Error {
+	if req.Role == "" || req.Name == api.PatchesArtifact {
+		return api.Errorf(api.CodeDenied, "an operator with a scope publishes only with a delegated key, and no patch sets").
+			WithHint("pass --role; an admin creates one with redflag keys delegate")
+	}
+	var before, after signedTargets
+	_ = json.Unmarshal(current, &before) // a role without a file has no versions
+	err := json.Unmarshal(req.Targets, &after)
+	if err != nil || !x.signedInside(after.versionAt(api.TargetPath(req.Name, req.Version)), scope) {
+		return api.Errorf(api.CodeDenied, "%s %s is not signed only for machines of your scope, %s", req.Name, req.Version, scope).
+			WithHint("publish it with --label KEY=VALUE for each label of the scope, so that no other machine fits")
+	}
+	beyond := api.Errorf(api.CodeDenied, "the metadata of the role %s also withdraws versions, or changes some outside of your scope", req.Role).
+		WithHint("ask an operator without a scope")
+	if !slices.Equal(distinctValues(withdrawnPaths(current)), distinctValues(withdrawnPaths(req.Targets))) {
+		return beyond
+	}
+	for _, path := range changedTargets(current, req.Targets) {
+		for _, file := range []*signedTargets{&before, &after} {
+			if _, listed := file.Signed.Targets[path]; listed && !x.signedInside(file.versionAt(path), scope) {
+				return beyond
+			}
+		}
+	}
+	return nil
+}
+
+// versionAt returns the version that a path names, or to which the delta at that path leads. It is nil for any other path.
+func (s *signedTargets) versionAt(path string) *api.TargetCustom {
+	c := s.Signed.Targets[path].Custom
+	if c == nil {
+		return nil
+	}
+	version := api.TargetPath(c.Name, c.Version)
+	isDelta := c.Coding != nil && c.Coding.From != nil && path == api.DeltaPath(c.Name, c.Version, c.Coding.From.SHA256)
+	if path != version && !isDelta {
+		return nil
+	}
+	return s.Signed.Targets[version].Custom
+}
+
+// changedTargets returns the paths that differ between two files of a role, also in fields that this version does not know.
+func changedTargets(before, after []byte) []string {
+	read := func(file []byte) map[string]any {
+		var all struct {
+			Signed struct {
+				Targets map[string]any `json:"targets"`
+			} `json:"signed"`
+		}
+		_ = json.Unmarshal(file, &all) // a role without a file has no versions
+		return all.Signed.Targets
+	}
+	a, b := read(before), read(after)
+	paths := distinctValues(slices.AppendSeq(slices.Collect(maps.Keys(a)), maps.Keys(b)))
+	return slices.DeleteFunc(paths, func(path string) bool { return reflect.DeepEqual(a[path], b[path]) })
+}
+
+// publishesInside reports whether a publication concerns only machines of a scope, which is nil for all.
+func (t *tx) publishesInside(req *api.PublishRequest, scope *api.Selector) bool {
+	if scope == nil {
+		return true
+	}
+	name := roleFile{role: req.Role}.name(t.trustVersions()[req.Role])
+	var current []byte
+	t.fail(viewRow(t.batch, idKey(keyTrustFile, name), func(file []byte) error {
+		current = slices.Clone(file)
+		return nil
+	}))
+	return t.machine.index.checkPublication(req, current, scope) == nil
+}
+
+// CheckPublication refuses a publication that concerns machines outside of a scope, which is nil for all.
+func (m *Machine) CheckPublication(req *api.PublishRequest, scope *api.Selector) *api.Error {
+	if scope == nil {
+		return nil
+	}
+	current, _ := m.TrustFile(roleFile{role: req.Role}.name(m.TrustVersions()[req.Role]))
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.index.checkPublication(req, current, scope)
+}
+
+// SignedInside reports whether the signed labels of a version keep it inside a scope, which is nil for all agents.
+func (m *Machine) SignedInside(version *api.TargetCustom, scope *api.Selector) bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return scope == nil || m.index.signedInside(version, scope)
+}

@@ -1,0 +1,125 @@
+package state
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"redflag/api"
+	"redflag/internal/idtoken"
+)
+
+// The rules of a provider give a role and a scope to the holder of a token. This file decides which.
+
+// fits reports whether a token has all claims of a rule.
+func (p *Provider) fits(rule api.ProviderRule, token *idtoken.Token) bool {
+	has := token.Has
+	if p.Extended {
+		has = token.Matches
+	}
+	for claim, value := range rule.Claims {
+		if !has(claim, value) {
+			return false
+		}
+	}
+	return true
+}
+
+// grant returns the first rule that fits a token, with the scopes of later ones that fit and give the same role. A later
+// rule without a scope adds nothing, so that a narrow rule can be an exception from a wide one. leftOut has the scopes
+// that could not be united with the result.
+func (p *Provider) grant(token *idtoken.Token) (granted api.ProviderRule, leftOut []api.Selector, ok bool) {
+	first := slices.IndexFunc(p.Rules, func(rule api.ProviderRule) bool { return p.fits(rule, token) })
+	if first < 0 {
+		return granted, nil, false
+	}
+	granted = p.Rules[first]
+	if !p.Extended || granted.Scope == nil {
+		return granted, nil, true
+	}
+	for _, rule := range p.Rules[first+1:] {
+		if rule.Role != granted.Role || rule.Scope == nil || !p.fits(rule, token) {
+			continue
+		}
+		if both, ok := uniteScopes(*granted.Scope, *rule.Scope); ok {
+			granted.Scope = &both
+		} else {
+			leftOut = append(leftOut, *rule.Scope)
+		}
+	}
+	return granted, slices.DeleteFunc(leftOut, granted.Scope.Contains), true
+}
+
+// ScopesLeftOut returns the scopes whose rules fit a token, but which its session lacks. It does not verify the token.
+func (p *Provider) ScopesLeftOut(text string) []api.Selector {
+	token, err := idtoken.Parse(text)
+	if err != nil {
+		return nil
+	}
+	_, leftOut, _ := p.grant(token)
+	return leftOut
+}
+
+// uniteScopes returns the selector for exactly the agents of a and of b. There is one only if either contains the other,
+// or if they differ in the values of a single term.
+func uniteScopes(a, b api.Selector) (api.Selector, bool) {
+	if a.Contains(b) {
+		return a, true
+	}
+	if b.Contains(a) {
+		return b, true
+	}
+	differing, sameTerms := 0, len(a.Labels) == len(b.Labels)
+	unite := func(x, y []string) []string {
+		if (len(x) == 0) != (len(y) == 0) {
+			sameTerms = false
+		}
+		if !slices.Equal(distinctValues(x), distinctValues(y)) {
+			differing++
+		}
+		return distinctValues(slices.Concat(x, y))
+	}
+	both := api.Selector{Regions: unite(a.Regions, b.Regions), Agents: unite(a.Agents, b.Agents), Labels: maps.Clone(a.Labels)}
+	for key, values := range a.Labels {
+		others, ok := b.Labels[key]
+		if !ok {
+			return a, false
+		}
+		both.Labels[key] = strings.Join(unite(strings.Split(values, ","), strings.Split(others, ",")), ",")
+	}
+	return both, sameTerms && differing == 1 && both.Validate() == nil
+}
+
+func distinctValues(values []string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(values)))
+}
+
+// checkPatterns refuses a * that would admit strangers, or that can never fit.
+func checkPatterns(rules []api.ProviderRule) *api.Error {
+	for _, rule := range rules {
+		for _, claim := range slices.Sorted(maps.Keys(rule.Claims)) {
+			if err := checkPattern(claim, rule.Claims[claim]); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func checkPattern(claim, value string) *api.Error {
+	prefix, rest, found := strings.Cut(value, "*")
+	isRef := claim == "ref" || claim == "ref_path"
+	identifies := claim == "email" || claim == "hd" || strings.HasSuffix(claim, "_id")
+	switch {
+	case !found:
+		return nil
+	case identifies:
+		return api.Errorf(api.CodeInvalid, "%s=%s: this claim takes no *, because a stranger's value can begin like yours", claim, value).
+			WithHint("write one rule for each value, or match a group")
+	case isRef && rest != "":
+		return api.Errorf(api.CodeInvalid, "%s=%s would never fit: a * works only at the end", claim, value).WithHint("write %s=refs/tags/v*", claim)
+	case value == "*", isRef && strings.HasPrefix("refs/", prefix):
+		return api.Errorf(api.CodeInvalid, "%s=%s would fit every value", claim, value).WithHint("say how the value begins, as in ref=refs/tags/v*")
+	}
+	return nil
+}

@@ -1,0 +1,36 @@
+package metadata
+
+import (
+	"context"
+	"net/http"
+	"slices"
+
+	"redflag/api"
+	"redflag/consensus/state"
+	"redflag/node/web"
+	"redflag/trust"
+)
+
+// Role returns what the next publication of a delegated role builds on. A publisher with a scope reads this instead of
+// the other metadata, which names the versions of all customers.
+func (md *Metadata) Role(r *http.Request) (any, error) {
+	ctx, role := r.Context(), r.PathValue("role")
+	file, _ := md.Current(role)
+	visible := md.Visible(ctx)
+	hidden := func(t api.TargetCustom) bool {
+		return !visible(t.Name, t.Version) && !md.SignedInside(ctx, t.Name, t.Version)
+	}
+	roles := md.Delegations()
+	i := slices.IndexFunc(roles, func(d trust.Delegation) bool { return d.Role == role })
+	if i < 0 || slices.ContainsFunc(state.SignedVersions(file), hidden) {
+		return nil, api.Errorf(api.CodeNotFound, "there is no delegated role %.80q, or it has signed versions outside of your scope", role).
+			WithHint("an admin gives each scope a role of its own: redflag keys delegate")
+	}
+	return api.RoleStatus{Targets: file, Keys: roles[i].Keys, MinVersion: md.replica.State().LastRestore().MinVersion}, nil
+}
+
+// SignedInside reports whether a version is signed only for machines that the reader of a request sees.
+func (md *Metadata) SignedInside(ctx context.Context, name, version string) bool {
+	signed := md.signed()[api.TargetPath(name, version)]
+	return md.replica.State().SignedInside(&signed, web.ScopeOf(ctx))
+}
