@@ -25,6 +25,8 @@ type Agent struct {
 	Inventory *Inventory `json:"inventory,omitempty" cbor:"-"`
 	// Commands are the unfinished ones. Listings omit them.
 	Commands []Command `json:"commands,omitempty" cbor:"-"`
+	// Conditions are those of the readiness at the last poll (see Readiness.Conditions).
+	Conditions []string `json:"conditions,omitempty" cbor:"-"`
 	// Caps is set only in a listing that asks for it.
 	Caps *AgentCaps `json:"caps,omitempty" cbor:"-"`
 }

@@ -59,12 +59,15 @@ func (ag *Agents) ShowAgent(r *http.Request) (any, error) {
 	return shown[0], nil
 }
 
-// addPolls adds to agents their last polls.
+// addPolls adds to agents their last polls, and the conditions that those report.
 func (ag *Agents) addPolls(ctx context.Context, agents []api.Agent) {
 	ag.presence.AddTo(ctx, agents)
 	v := view.Of(ctx, ag.replica)
 	for i := range agents {
 		agents[i].Presence = v.Presence(agents[i].Presence)
+		if p := agents[i].Presence; p != nil {
+			agents[i].Conditions = p.Readiness.Conditions()
+		}
 	}
 }
 
