@@ -127,7 +127,8 @@ func (s *setup) dropRevokedSets(ctx context.Context) error {
 	if err != nil || !r.Sent {
 		return cmp.Or(err, needsSigners(r))
 	}
-	cli.Warn(s.cmd, "the patch sets that the revoked key has signed stay invalid", "abort their unfinished rollouts, which redflag rollout list shows")
+	cli.Warn(s.cmd, "the patch sets of the revoked key stay invalid, so machines that lack one wait for the next patch day",
+		"abort their unfinished rollouts (redflag rollout list); to patch sooner, use redflag patches approve")
 	return nil
 }
 
