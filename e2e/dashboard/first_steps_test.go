@@ -1,7 +1,12 @@
 package dashboard
 
 import (
+	"crypto/sha256"
+	"fmt"
+	"os"
+
 	"github.com/chromedp/chromedp"
+	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
 )
@@ -20,6 +25,19 @@ func (b *browser) addsMachines() {
 		b.see("trusts the program that the node sends")
 	}
 	b.shoot("add-machines")
+	b.confirm("Done")
+}
+
+// getsCheckedLine finds the SHA-256 of the operator's own program in the line of "redflag dashboard".
+func (b *browser) getsCheckedLine() {
+	program, err := os.ReadFile(b.bin)
+	require.NoError(b.t, err)
+	b.click("Add machines")
+	b.confirm("Show the line")
+	b.see("--system --allow-reboot --node ")
+	b.see(fmt.Sprintf("%x", sha256.Sum256(program)))
+	require.Equal(b.t, "null", b.eval(`document.querySelector('[role="dialog"] .rf-warn')`))
+	b.shoot("day-add-machines")
 	b.confirm("Done")
 }
 
@@ -45,4 +63,5 @@ func (b *browser) readsDelegatedKey(m *harness.Mesh) {
 	b.open("/trust")
 	b.seeRow("signs only patches/*", "1 of 1")
 	b.until("a key signs for the role", `document.querySelector('section[aria-label="Keys"]').innerText.includes("patches")`)
+	b.shoot("trust-delegated")
 }

@@ -33,6 +33,7 @@ func TestPatchDay(t *testing.T) {
 	b.open("/")
 	b.fill("Credential", operatorKey(m)+kb.Enter)
 
+	b.getsCheckedLine()
 	b.scansAndAllows(source.Host)
 	b.labelsCanary(canary)
 	b.setsWindow(till, day.Format(time.DateOnly), opens)

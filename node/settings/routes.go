@@ -20,7 +20,7 @@ func (st *Settings) Routes() []web.Route {
 			ID: "listSettingChanges", Summary: "A page of changes of settings, newest first",
 			Out: web.Page[api.SettingsRecord]{}, Query: web.Paged(),
 		}},
-		{Pattern: "GET /v1/windows", Caller: web.Operators, Sight: web.Scoped, Handler: explainWindows, Doc: web.Doc{
+		{Pattern: "GET /v1/windows", Caller: web.Operators, Sight: web.Scoped, Handler: ExplainWindows, Doc: web.Doc{
 			ID: "explainWindows", Summary: "What a text of maintenance windows means, and when each next opens",
 			Out: []WindowExplained{}, Query: []string{"windows", "zone"},
 		}},

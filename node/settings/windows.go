@@ -15,8 +15,8 @@ type WindowExplained struct {
 	Opens time.Time `json:"opens,omitzero"`
 }
 
-// explainWindows reads windows for a client, so that the client needs neither their grammar nor their calendar.
-func explainWindows(r *http.Request) (any, error) {
+// ExplainWindows reads windows for a client, so that the client needs neither their grammar nor their calendar.
+func ExplainWindows(r *http.Request) (any, error) {
 	q := r.URL.Query()
 	return windowsAt(q.Get("windows"), q.Get("zone"), time.Now())
 }

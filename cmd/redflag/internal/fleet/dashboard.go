@@ -2,6 +2,7 @@ package fleet
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"net"
 	"net/http"
@@ -19,6 +20,7 @@ import (
 	"redflag/cmd/redflag/internal/patches"
 	"redflag/node/dashboard"
 	"redflag/node/identity"
+	"redflag/node/settings"
 	"redflag/node/web"
 )
 
@@ -51,7 +53,7 @@ time. The keys reach neither the browser nor a node.`,
 				return err
 			}
 			defer l.Close()
-			d := &localDashboard{cmd: cmd, address: "http://" + l.Addr().String() + "/", at: at, stranger: stranger}
+			d := &localDashboard{cmd: cmd, address: "http://" + l.Addr().String() + "/", keysAt: keysAt, at: at, stranger: stranger}
 			d.prepare = func(client *api.Client) approvals.Prepare { return patches.Approver(client, keysAt, role, keyrings) }
 			if err := d.start(); err != nil {
 				return err
@@ -60,7 +62,7 @@ time. The keys reach neither the browser nor a node.`,
 		},
 	}
 	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:7422", "loopback address for the browser; if the default port is taken, a free one")
-	cmd.Flags().StringVar(&keysAt, "keys", keys.DefaultDir(), "directory of the signing keys, for approving patches")
+	cmd.Flags().StringVar(&keysAt, "keys", keys.DefaultDir(), "directory of the signing keys, for approving patches and adding machines")
 	cmd.Flags().StringVar(&role, "role", "", "delegated role to sign patch sets as (default: targets)")
 	cmd.Flags().StringArrayVar(&keyrings, "keyring", nil, "file with the OpenPGP keys of a package source, for approving patches; may be repeated")
 	cli.AddClientFlags(cmd)
@@ -87,6 +89,7 @@ func listenLocally(cmd *cobra.Command, address string) (net.Listener, error) {
 type localDashboard struct {
 	cmd     *cobra.Command
 	address string
+	keysAt  string
 	prepare func(*api.Client) approvals.Prepare
 	// at and stranger, a client without a key, are nil unless the operator signs in at a provider.
 	at       *identity.SignIn
@@ -133,12 +136,28 @@ func (d *localDashboard) connect() (self api.Whoami, _ error) {
 	return self, nil
 }
 
+// enrolmentLine writes the line for a token. It needs no signature, because it changes nothing, and the only secret in
+// its answer is the caller's own token.
+func (d *localDashboard) enrolmentLine(r *http.Request) (any, error) {
+	var req struct {
+		Token   string           `json:"token"`
+		Contact api.EnrolContact `json:"contact"`
+	}
+	if err := json.NewDecoder(r.Body).Decode(&req); err != nil { // web.Body would refuse the fields of a newer node
+		return nil, api.Errorf(api.CodeInvalid, "read the token and its contact: %v", err)
+	}
+	return keys.LineFor(d.cmd, d.keysAt, req.Token, req.Contact)
+}
+
 // serve serves on l until ctx ends.
 func (d *localDashboard) serve(ctx context.Context, l net.Listener) error {
 	mux := http.NewServeMux()
 	keyed := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { d.routes.Load().ServeHTTP(w, r) })
 	mux.Handle("/v1/", keyed)
 	mux.Handle(approvals.Prefix, keyed)
+	mux.Handle("POST /local/enrolment-line", localAPI.Serve(web.MaxSmallBody, d.enrolmentLine))
+	// The pages can be newer than the node, and nodes of 1.0.0 lack this route. It needs no state of the cluster.
+	mux.Handle("GET /v1/windows", localAPI.Serve(web.MaxSmallBody, settings.ExplainWindows))
 	mux.Handle("/", dashboard.Handler())
 	d.addSignInRoutes(ctx, mux)
 	server := &http.Server{Handler: localAPI.OnlyHosts(nil, mux), ReadHeaderTimeout: 10 * time.Second}

@@ -73,7 +73,7 @@ export interface Readiness {
 export interface Machine { os?: string; arch?: string; labels?: Record<string, string> }
 export interface Agent {
   id: string; region: string; labels?: Record<string, string>; enrolled_at: string; key_id: string; presence?: Presence;
-  inventory?: Inventory; commands?: Command[]; caps?: AgentCaps;
+  inventory?: Inventory; commands?: Command[]; conditions?: string[]; caps?: AgentCaps;
 }
 export interface AgentCaps { download: string; upload: string; schedule?: string }
 /** The fields of a scan that pages use. */
@@ -197,7 +197,7 @@ export interface Token {
   created_at: string; expires_at: string; revoked?: boolean; allow_labels?: string[]; region?: string; id_prefix?: string;
 }
 export interface EnrolLines { package: string; curl: string }
-export interface CreatedToken { token: Token; secret: string; authority: string; root_hash?: string; paste?: EnrolLines; lines?: EnrolLines }
+export interface CreatedToken { token: Token; secret: string; authority: string; root_hash?: string; contact?: object; paste?: EnrolLines }
 export interface TrustStatus { cluster_id: string; online_key: string; versions: Record<string, number> | null }
 
 export interface MirrorContent { sha256: string; name?: string; bytes: number; last_use: string }

@@ -100,7 +100,7 @@ function Scan({ agent }: { agent: Agent }) {
       <Facts rows={[
         ['System', `${i.os.name ?? 'unknown'}${i.os.kernel === undefined ? '' : `, kernel ${i.os.kernel}`}`],
         ['Updates', <span key="u"><Missing agent={agent} />{i.problem && `: ${i.problem}`}</span>],
-        ...(i.source_status ? [['Package sources', i.source_status.map((s) => <div key={s.name}>{s.name}: {s.error ?? 'refreshed'}</div>)] as [string, ReactNode]] : []),
+        ...(i.source_status ? [['Package sources', i.source_status.map((s) => <div key={s.name} className="rf-break">{s.name}: {s.error ? <span className="rf-bad">{s.error}</span> : 'refreshed'}</div>)] as [string, ReactNode]] : []),
         ...(i.reboot ? [['Should restart', i.reboot] as [string, ReactNode]] : []),
         ...(i.services?.length ? [['Services with replaced code', i.services.join(', ')] as [string, ReactNode]] : []),
         ...(i.services_unknown ? [['Not examined', 'whether services run replaced code; that takes an agent with --system'] as [string, ReactNode]] : []),
@@ -189,7 +189,7 @@ function ReadinessFacts({ agent: a }: { agent: Agent }) {
   const r = a.presence?.readiness;
   if (a.presence === undefined || r === undefined) return <Text size="sm" c="dimmed">The agent has not reported its readiness.</Text>;
   const rows: [string, ReactNode][] = [
-    ['Summary', <Ready key="a" readiness={r} />],
+    ['Summary', <Ready key="a" agent={a} />],
     ...(r.blocked ?? []).map((b): [string, ReactNode] => [`Blocked by ${b.gate}`, b.reason]),
     ...(r.degraded ? [['Degraded', <span key="d" className="rf-bad">{r.degraded}</span>] as [string, ReactNode]] : []),
     ...(r.damage ? [['Damage', r.damage] as [string, ReactNode]] : []),

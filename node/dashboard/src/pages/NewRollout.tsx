@@ -21,7 +21,7 @@ import { parseTerms, terms } from '../ui/Selectors';
 import { ProblemNote, Settled } from '../ui/Settled';
 import { windowText } from '../ui/window';
 import { Affected, inRegion } from './rollout/Affected';
-import { changesMachines, commandOf, isComplete, kinds, requestOf, start } from './rollout/draft';
+import { changesMachines, commandOf, inWaves, isComplete, kinds, requestOf, start } from './rollout/draft';
 import { AgentFields, PlanFields } from './rollout/Fields';
 import { Forecast } from './rollout/Forecast';
 import { GateFields } from './rollout/Gates';
@@ -93,6 +93,9 @@ export function NewRollout() {
                   </>
                 )}
               </Settled>
+            )}
+            {canaries.missing && draft.artifact === 'patches' && !inWaves(plan) && (
+              <Text size="sm" className="rf-warn">No machine tries these updates before the others. Give one the label ring=canary on the page Agents, or type 1 under Waves.</Text>
             )}
             {canaries.error && <ProblemNote title="The canaries are not known" error={canaries.error} />}
             <Command>{cli}</Command>

@@ -1,4 +1,4 @@
-import type { Agent, Readiness } from '../api/types';
+import type { Agent } from '../api/types';
 
 /** agentState returns the activity of an agent, or that all its commands wait. */
 export function agentState(a: Agent): string {
@@ -8,20 +8,14 @@ export function agentState(a: Agent): string {
   return busy && progress.length > 0 && progress.every((p) => p.waiting) ? 'waiting' : activity;
 }
 
-/** conditions lists what can prevent an update of a machine, by the same rules as the cluster. */
-function conditions(r: Readiness): string[] {
-  return Object.entries({
-    'may not patch': r.may_not_patch,
-    degraded: (r.degraded ?? '') !== '',
-    'low disk': r.disk_free !== undefined && r.disk_total !== undefined && r.disk_free < r.disk_total / 20,
-    'window closed': r.window_open === false,
-    'on battery': r.on_battery,
-    metered: r.metered,
-    'reboot pending': r.reboot_pending,
-    'package manager locked': r.package_lock,
-    'high load': (r.load_percent ?? 0) > 100,
-  }).filter(([, is]) => is === true).map(([name]) => name);
-}
+/** wording has the conditions whose names need more than spaces for underscores. */
+const wording: Record<string, string> = { window_shut: 'window closed', package_locked: 'package manager locked', busy: 'high load' };
 
-/** obstacles lists the gates that block a machine, and then its conditions. */
-export const obstacles = (r: Readiness) => [...(r.blocked ?? []).map((b) => b.gate), ...conditions(r)];
+/** obstacles lists the gates that block a machine, and then the conditions that the node names, except those to skip. */
+export function obstacles(a: Agent, skip: string[] = []): string[] {
+  const readiness = a.presence?.readiness;
+  if (readiness === undefined) return [];
+  const named = a.conditions ?? ['readiness_unknown']; // a node of 1.0.0 names none
+  const gravestFirst = named.filter((c) => c !== 'reporting' && !skip.includes(c)).toReversed();
+  return [...(readiness.blocked ?? []).map((b) => b.gate), ...gravestFirst.map((c) => wording[c] ?? c.replaceAll('_', ' '))];
+}

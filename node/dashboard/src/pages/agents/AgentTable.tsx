@@ -45,8 +45,8 @@ const columns: Column<Agent>[] = [
 function State({ agent: a }: { agent: Agent }) {
   const state = agentState(a);
   if (a.presence?.copies) return <Status state="warn" label="copied identity" />;
-  const all = obstacles(a.presence?.readiness ?? {});
-  const shown = obstacles({ ...a.presence?.readiness, load_percent: undefined, window_open: undefined })[0];
+  const all = obstacles(a);
+  const shown = obstacles(a, ['busy', 'window_shut'])[0];
   return <span title={[state, ...all].join(', ')}>{state === 'idle' && shown ? <Status state="warn" label={shown} /> : <Status state={state} />}</span>;
 }
 

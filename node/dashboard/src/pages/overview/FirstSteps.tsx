@@ -13,9 +13,10 @@ import { AddMachines } from '../tokens/NewToken';
 
 /** FirstSteps leads an admin to the first patch day. It goes away once the fleet has an install or a policy. */
 export function FirstSteps({ agents, rollouts }: { agents: number; rollouts: Rollout[] }) {
-  const policies = useQuery(queries.policies([])).data ?? [];
-  const desired = useQuery(queries.desired()).data ?? []; // outlasts the rollouts
-  const begun = policies.length > 0 || desired.length > 0 || rollouts.some((r) => r.kind === 'install');
+  const policies = useQuery(queries.policies([]));
+  const desired = useQuery(queries.desired()); // outlasts the rollouts
+  if (!policies.isFetched || !desired.isFetched) return null;
+  const begun = Boolean(policies.data?.length) || Boolean(desired.data?.length) || rollouts.some((r) => r.kind === 'install');
   return (agents === 0 || !begun) && <Steps agents={agents} />;
 }
 

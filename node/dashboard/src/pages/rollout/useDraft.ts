@@ -14,8 +14,7 @@ const allAtOnce = { waves: '', soak: '' };
 function useWindows(texts: string[]): ReadWindows {
   const { data, error } = useQuery(queries.windows(texts.join(';')));
   if (data || !error) return { list: data?.map((w) => w.window) };
-  const { status, message, hint } = asProblem(error);
-  if (status === 404) return { error: 'This node is too old to check windows here. Upgrade it, or use redflag rollout create --window.' };
+  const { message, hint } = asProblem(error);
   return { error: [message, hint].filter(Boolean).map(sentence).join(' ') };
 }
 
@@ -25,10 +24,11 @@ function useCanaries(kind: string, selector: Selector) {
   const possible = kind === 'install' && terms(selector).length > 0 && rings.includes('canary');
   const all = useQuery(queries.agentSummary(terms(selector), possible));
   const canaries = useQuery(queries.agentSummary(terms({ ...selector, all: false, labels: { ...selector.labels, ring: 'canary' } }), possible));
-  if (!possible) return { lead: false, known: true, error: null };
+  if (!possible) return { lead: false, missing: false, known: true, error: null };
   const n = canaries.data?.agents ?? 0;
   return {
     lead: n > 0 && n < (all.data?.agents ?? 0),
+    missing: canaries.data?.agents === 0 && (all.data?.agents ?? 0) > 1,
     known: [all, canaries].every((q) => q.data !== undefined && !q.isPlaceholderData),
     error: all.isError ? null : canaries.error, // the form already says why a selector has no count
   };

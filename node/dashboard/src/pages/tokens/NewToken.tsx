@@ -1,25 +1,16 @@
-import { Alert, Autocomplete, Button, Checkbox, Group, Modal, NumberInput, Select, Stack, TagsInput, Text, type ButtonProps } from '@mantine/core';
+import { Alert, Autocomplete, Button, Checkbox, CopyButton, Group, Modal, NumberInput, Select, Stack, TagsInput, Text, type ButtonProps } from '@mantine/core';
 import { useDisclosure } from '@mantine/hooks';
 import { IconPlus } from '@tabler/icons-react';
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query';
 import { useState } from 'react';
 import { call } from '../../api/client';
+import { encodeToken, lineFor } from '../../api/enrolment';
 import { queries } from '../../api/queries';
 import type { CreatedToken } from '../../api/types';
 import { useMay } from '../../auth/session';
 import { Command } from '../../ui/Cli';
-import { plural } from '../../ui/format';
-import { ProblemNote } from '../../ui/Settled';
-
-/** decode reads the base64 of a JSON byte string. */
-const decode = (b64: string) => Uint8Array.from(atob(b64), (c) => c.codePointAt(0) ?? 0);
-
-/** encodeToken writes a registration token as redflag agent reads it. */
-function encodeToken(c: CreatedToken): string {
-  const authority = c.authority.replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '');
-  const root = c.root_hash ? Array.from(decode(c.root_hash), (b) => b.toString(16).padStart(2, '0')).join('') : '';
-  return `rf1.${[c.token.id, c.secret, authority, root].join('.')}`;
-}
+import { plural, sentence } from '../../ui/format';
+import { ProblemNote, Settled } from '../../ui/Settled';
 
 /** consents are the flags of "redflag agent enrol" that the form offers; the others need the first. Only the line can carry them, because no node may grant them. */
 const consents = [
@@ -30,6 +21,32 @@ const consents = [
 
 /** withFlags adds flags to an enrolment line. */
 const withFlags = (line: string, flags: string[]) => line.replace(' --node ', ` ${[...flags, '--node'].join(' ')} `);
+
+/** EnrolmentLine shows the line for a new token, and what it checks. */
+function EnrolmentLine({ created, flags }: { created: CreatedToken; flags: string[] }) {
+  const line = useQuery({ ...lineFor(created), enabled: Boolean(created.root_hash) });
+  if (!created.root_hash) return <Text size="sm">Machines can enrol only after <span className="rf-mono">redflag keys init</span>, which prints a line for them.</Text>;
+  return (
+    <Settled query={line} what="the line">
+      {({ command, architectures, warnings = [] }) => (
+        <Stack gap="sm">
+          {warnings.map((text) => <Text key={text} size="sm" className="rf-warn">{sentence(text)}</Text>)}
+          <Group justify="space-between" gap="xs">
+            <Text size="sm" fw={600}>Paste this on each machine, as root or after sudo:</Text>
+            <CopyButton value={withFlags(command, flags)}>{({ copied, copy }) => <Button onClick={copy}>{copied ? 'Copied' : 'Copy the line'}</Button>}</CopyButton>
+          </Group>
+          <Command>{withFlags(command, flags)}</Command>
+          {architectures && (
+            <Text size="sm">
+              A machine without the package checks the program against the SHA-256 of your own copy, which is for {architectures}. Other architectures trust the node.
+              After an upgrade of the nodes, get a new line.
+            </Text>
+          )}
+        </Stack>
+      )}
+    </Settled>
+  );
+}
 
 /** AddMachines gives an admin the line that enrols machines. */
 export function AddMachines(button: ButtonProps) {
@@ -55,24 +72,15 @@ export function NewToken({ machines = false, ...button }: { machines?: boolean }
     }, undefined, key),
     onSuccess: () => client.invalidateQueries({ queryKey: ['tokens'] }),
   });
-  const commands = create.data?.paste ?? create.data?.lines; // a node before 1.0.0 has only lines
   return (
     <>
       <Button {...button} data-changes leftSection={<IconPlus size={13} aria-hidden />} onClick={() => { create.reset(); setKey(crypto.randomUUID()); open(); }}>{machines ? 'Add machines' : 'New token'}</Button>
-      <Modal opened={opened} onClose={close} title={machines ? 'Add machines' : 'New enrolment token'} size="lg">
+      <Modal opened={opened} onClose={close} closeOnClickOutside={!create.data} title={machines ? 'Add machines' : 'New enrolment token'} size="lg">
         {create.data ? (
           <Stack gap="sm">
             <Alert color="yellow" variant="outline" title="The token is shown only once"><Text size="sm">Anyone who has it can enrol {plural(Number(seats), kind)}. Treat it like a password.</Text></Alert>
             {!machines && <Command>{encodeToken(create.data)}</Command>}
-            {kind === 'agent' && !commands && <Text size="sm">The node has no line for this token. Machines can enrol only after <span className="rf-mono">redflag keys init</span>, which prints one.</Text>}
-            {commands && (
-              <>
-                <Text size="sm" fw={600}>Paste this on each machine, as root or after sudo:</Text>
-                <Command>{withFlags(commands.curl, flags)}</Command>
-                <Text size="sm" className="rf-warn">On a machine without the package, this line trusts the program that the node sends. The line of <span className="rf-mono">redflag token create</span> checks it against your own copy.</Text>
-              </>
-            )}
-            <Text size="sm" c="dimmed">All of this comes from the node, including the certificate authority and the signing root that the token pins. <span className="rf-mono">redflag token create</span> pins the root of your own keys instead.</Text>
+            {kind === 'agent' && <EnrolmentLine created={create.data} flags={flags} />}
             <Group justify="flex-end"><Button onClick={close}>Done</Button></Group>
           </Stack>
         ) : (
