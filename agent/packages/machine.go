@@ -83,7 +83,7 @@ func (m *Machine) Scan(ctx context.Context, securitySources ...string) *api.Inve
 		if inv.Indexes, err = manager.Indexes(ctx); err != nil && inv.Problem == "" {
 			inv.SetProblem(secreturl.Error(err))
 		}
-		inv.Sources = hosts(inv.Indexes)
+		inv.Sources = hosts(inv.Indexes, sources)
 		lists.Judge(inv.Updates, sources, securitySources)
 		if listsErr == nil {
 			inv.SourceStatus = lists.Status(sources, inv.At)
@@ -107,11 +107,21 @@ func (m *Machine) Scan(ctx context.Context, securitySources ...string) *api.Inve
 	return inv.Trim()
 }
 
-// hosts returns the hosts of indexes, sorted.
-func hosts(indexes []api.PackageIndex) []string {
+// hosts returns the hosts of indexes, and of sources that have no lists yet, sorted. The agent fetches such lists only once
+// an operator has allowed their host.
+func hosts(indexes []api.PackageIndex, sources []lists.Source) []string {
 	var out []string
 	for _, i := range indexes {
 		if u, err := url.Parse(i.URL); err == nil {
+			out = append(out, api.OriginOf(u))
+		}
+	}
+	for _, s := range sources {
+		if !s.Checked.IsZero() || len(s.URLs) == 0 {
+			continue
+		}
+		u, err := url.Parse(s.URLs[0])
+		if err == nil && (u.Scheme == "http" || u.Scheme == "https") {
 			out = append(out, api.OriginOf(u))
 		}
 	}

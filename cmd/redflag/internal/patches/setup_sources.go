@@ -149,7 +149,7 @@ func (s *setup) awaitScans(ctx context.Context) error {
 	bar.Done()
 	if n := counts.Agents - counts.Scanned; n > 0 {
 		cli.Warn(s.cmd, fmt.Sprintf("machines without a successful scan, whose sources may be missing: %d", n),
-			"redflag rollout create --kind scan --to all --watch, then repeat the setup")
+			"go on: the first run fetches missing package lists and scans again; then check redflag status")
 	}
 	return nil
 }
