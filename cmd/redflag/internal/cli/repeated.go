@@ -50,6 +50,14 @@ func (o *once) Set(text string) error {
 	return o.Value.Set(text)
 }
 
+// ReplaceFlag gives a flag another value, without the warning that a user gets for a second one.
+func ReplaceFlag(cmd *cobra.Command, name, value string) error {
+	if o, ok := cmd.Flag(name).Value.(*once); ok {
+		clear(o.values)
+	}
+	return cmd.Flags().Set(name, value)
+}
+
 // NoteRepeated makes the flags of all commands below c detect when they are given a second value.
 func NoteRepeated(c *cobra.Command) {
 	EachFlag(c, func(f *pflag.Flag) {

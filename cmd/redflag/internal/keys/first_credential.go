@@ -41,7 +41,7 @@ func adoptCredential(cmd *cobra.Command) error {
 	if err := cli.WriteCredential(path, cred); err != nil {
 		return err
 	}
-	return cmd.Flags().Set("credential", path)
+	return cli.ReplaceFlag(cmd, "credential", path)
 }
 
 // keepOwnKey returns the credential to save at path. It never drops the key there, which may be that of the only admin.
