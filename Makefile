@@ -109,7 +109,7 @@ test-dashboard: dashboard $(GOBIN)/provider $(TESTERS) ## Test the dashboard wit
 	@$(call RUN_TESTS,REDFLAG_DASHBOARD=$(if $(PICTURES),pictures,1),./e2e/dashboard)
 
 test-manual: package $(GOBIN)/provider $(TESTERS) ## Type the manual on machines with the package (root)
-	@$(call RUN_TESTS,REDFLAG_MANUAL=1,-timeout 45m -parallel 4 ./e2e/manual)
+	@$(call RUN_TESTS,REDFLAG_MANUAL=1,-timeout 45m -parallel 5 ./e2e/manual)
 
 BOOTED ?= /var/cache/redflag-tests/booted
 test-booted: package ## Patch virtual machines, with reboots and power cuts (root; run .ci/install booted first)

@@ -1,6 +1,7 @@
 package manual
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -77,6 +78,21 @@ func (b *bookmark) start(text string, m *machine) {
 	b.t.Helper()
 	b.before(text, m)
 	m.start(b.take())
+}
+
+// variable matches what an excerpt leaves out, and what differs between runs: dates, zones, durations, addresses and sizes.
+var variable = regexp.MustCompile(`…|([A-Z][a-z]{2} )?\d{4}-\d\d-\d\d([ T][\d:]+(Z| [A-Z]+))?|Europe/Berlin|\w+ ago|10(\.\d+){3}|[\d.]+ [kKM]?i?B\b|\n`)
+
+// requireExcerpt fails unless a command has printed all parts of the page's block that contains a text.
+func (b *bookmark) requireExcerpt(containing, output string) {
+	b.t.Helper()
+	excerpt := b.file(containing)
+	require.NotEmpty(b.t, excerpt, containing)
+	for _, part := range variable.Split(excerpt, -1) {
+		if !strings.Contains(output, strings.TrimSpace(part)) {
+			b.t.Errorf("%s shows %q, which the command has not printed", b.path, part)
+		}
+	}
 }
 
 func (b *bookmark) typeUntil(end int, m *machine) (output string) {

@@ -13,7 +13,7 @@ import (
 // bootedImage is the folder that qemutest/image.sh has filled.
 var bootedImage = os.Getenv("REDFLAG_BOOTED")
 
-// TestBooted follows "From nothing to a patched fleet" with virtual machines, to which things happen.
+// TestBooted follows the tutorial, and the setup by hand, with virtual machines, to which things happen.
 func TestBooted(t *testing.T) {
 	if bootedImage == "" {
 		t.Skip("make test-booted runs this test")
@@ -75,7 +75,7 @@ func (m bootedMachine) cyclePower() {
 
 func (m bootedMachine) kernel() string { return m.run("uname -r") }
 
-// enrolledFleet types the page up to the enrolment. Shorter polls would keep an emulated processor busy.
+// enrolledFleet types the tutorial up to the enrolment. Shorter polls would keep an emulated processor busy.
 func enrolledFleet(r *reader, server *machine, tills ...*machine) *fleet {
 	f := newFleet(r, server, tills...)
 	f.you.run("redflag settings set poll.idle=10s agent.deltas=never")
@@ -83,7 +83,7 @@ func enrolledFleet(r *reader, server *machine, tills ...*machine) *fleet {
 	return f
 }
 
-// scannedFleet types the page up to the scan, with Debian's real updates.
+// scannedFleet goes on to the scan, with Debian's real updates.
 func scannedFleet(r *reader) (f *fleet, canary, other bootedMachine) {
 	r.needs("busybox")
 	www := filepath.Join(bootedImage, "www")
@@ -95,7 +95,7 @@ func scannedFleet(r *reader) (f *fleet, canary, other bootedMachine) {
 	return f, canary, other
 }
 
-// patchesBootedMachines follows the whole page. unattended-upgrades is at work on the canary when its command
+// patchesBootedMachines holds a whole patch day. unattended-upgrades is at work on the canary when its command
 // arrives, and the other machine loses its power while dpkg unpacks the kernel.
 func patchesBootedMachines(r *reader) {
 	f, canary, other := scannedFleet(r)

@@ -37,7 +37,7 @@ redflag publish ./examples/compose --name shop --version 13 --type compose --par
 func cutsTheNodesPower(r *reader) {
 	server, till := r.bootedMachine("eu1"), r.bareMachine("till-1")
 	f := enrolledFleet(r, server.machine, till)
-	server.run("sync /etc/hosts /etc/redflag/node.yaml") // the reader's own files
+	server.run("sync /etc/hosts") // the reader's own file
 	till.run("systemctl stop redflag-agent")
 	sum := f.you.run("head -c 4M /dev/urandom | tee app.bin | sha256sum")
 	f.you.run("redflag publish app.bin --name app --version 1")

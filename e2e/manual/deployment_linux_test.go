@@ -24,7 +24,7 @@ func deploysServices(r *reader) {
 	you.awaitNode("us1", "voter")
 	printed := p.through("--seats 500", you)
 	p.with("rf1.…", tokenIn(printed)).through("agent enrol", kiosk)
-	kiosk.run("sudo " + packageLineIn(printed) + " --system")
+	kiosk.run("sudo " + withSystem(lineIn(printed)))
 	you.awaitAgent("kiosk-17")
 
 	spare.write("/etc/redflag/agent.yaml", p.file("site: berlin"))

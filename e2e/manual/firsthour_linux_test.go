@@ -21,7 +21,7 @@ func runsWithoutPackages(r *reader) {
 	ap1.start("REDFLAG_TOKEN=" + token + " " + node("ap1", "ap-south") + " --join eu1.example.org:7420")
 	you.awaitNode("us1", "voter")
 	you.awaitNode("ap1", "voter")
-	kiosk.run("sudo " + curlLineIn(you.run("redflag token create --seats 500 --ttl 3d --region eu-west --label site=berlin")))
+	kiosk.run("sudo " + lineIn(you.run("redflag token create --seats 500 --ttl 3d --region eu-west --label site=berlin")))
 	you.awaitAgent("kiosk-17")
 	you.run(`echo payload >app-1.4.0.bin
 redflag publish ./app-1.4.0.bin --name app --version 1.4.0
@@ -62,7 +62,6 @@ func followsTheQuickStart(r *reader) {
 	r.open("docs/metrics.md").before("otlp.endpoint", you)
 	r.open("network.md").skipTo("curl").through("redflag health", you)
 	r.open("examples/capped-agent/README.md").rest(you)
-	r.open("examples/ansible/README.md").through("redflag token", you)
 	p := r.open("docs/scaling.md")
 	p.through("redflag nodes", you)
 	p.skipTo("poll.connections").through("poll.connections", you)

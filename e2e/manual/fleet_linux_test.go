@@ -9,33 +9,26 @@ import (
 	"redflag/e2e/systemdtest"
 )
 
-// fleet is what the reader of "From nothing to a patched fleet" has. Its methods type the steps of that page.
+// fleet is set up by the tutorial as far as the enrolment. Its other methods type "The same by hand" of setup.md.
 type fleet struct {
 	*bookmark
 	you, server *machine
 	tills       []*machine
+	line        string // that enrols a machine
 	rollout     string // of the patch set
 }
 
 // patchesAFleet follows the page with machines that have no package lists.
 func patchesAFleet(r *reader) {
-	r.needs("apt-ftparchive", "gpg", "busybox")
-	source, canary, other := r.bareMachine("deb"), r.bareMachine("till-1"), r.bareMachine("till-2")
-	source.fetch(".", "testdata/distribution.sh")
-	source.run("sh distribution.sh openssl=3.0.15-1; busybox httpd -h www")
-	for _, till := range []*machine{canary, other} {
-		till.installFromSource("openssl")
-	}
-	source.run("sh distribution.sh openssl=3.0.22-1")
-
-	f := newFleet(r, r.bareMachine("eu1"), canary, other)
+	s := newShop(r)
+	source, canary, other := s.source, s.canary, s.other
+	f := newFleet(r, s.server, canary, other)
 	for _, till := range f.tills {
 		till.run("rm -r /var/lib/apt/lists/*")
 	}
 	f.you.run(hurry)
 	f.enrol()
 	f.scan(source)
-	f.with("--reboot always", "--reboot never") // containers cannot restart
 	f.approve()
 	canary.start("sleep infinity | apt-get remove openssl") // it holds the lock while it asks
 	canary.await("cat "+systemdtest.Log, "Do you want to continue")
@@ -43,48 +36,45 @@ func patchesAFleet(r *reader) {
 	f.awaitLock()
 	canary.stop()
 	f.awaitWindow()
-	require.Equal(r.t, []string{"3.0.22-1", "3.0.15-1"}, []string{canary.version("openssl"), other.version("openssl")})
+	require.Equal(r.t, []string{fixed, outdated}, []string{canary.version("openssl"), other.version("openssl")})
 	f.you.stop()
 	f.you.await("cat "+systemdtest.Log, "next: redflag rollout show "+f.rollout)
 	f.openWindow()
 	f.you.awaitRollout(f.rollout)
-	require.Equal(r.t, "3.0.22-1", other.version("openssl"))
+	require.Equal(r.t, fixed, other.version("openssl"))
 	f.reportAndBackUp()
 
 	source.run("sh distribution.sh openssl=3.0.23-1")
 	f.you.run("redflag settings unset --label ring=canary maintenance.windows; redflag patches run --help")
 	f.you.write("critical.yaml", r.open("patching.md").file("withdraw-after"))
 	f.you.run("redflag patches run -f critical.yaml --dry-run")
-	f.with("reboot: always", "reboot: never").rest(f.you)
+	f.rest(f.you)
 	f.you.run("systemctl start redflag-patches") // as the timer would in a minute
 	other.await("dpkg-query --show openssl", "3.0.23-1")
 }
 
 // newFleet installs the package from a repository on the reader's computer, starts the node, and creates the keys.
 func newFleet(r *reader, server *machine, tills ...*machine) *fleet {
-	f := &fleet{bookmark: r.open("first-patch-day.md"), you: r.bareMachine("you"), server: server, tills: tills}
+	f := &fleet{bookmark: r.open("setup.md").skipTo("indextargets"), you: r.bareMachine("you"), server: server, tills: tills}
 	r.needs("busybox")
 	const address = "http://packages.example.org"
 	f.you.fetch(".", harness.SignedRelease(r.t, address))
 	f.you.run("busybox httpd -h dist")
 	r.resolve(f.you, "packages.example.org")
-	f.with("https://packages.example.org", address).onEach("apt install", append([]*machine{f.you, server}, tills...))
-	f.through("enable --now", server)
+	r.open("deployment.md").with("https://packages.example.org", address).skipTo("redflag.asc").
+		onEach("apt install", append([]*machine{f.you, server}, tills...))
 
-	server.await("redflag nodes --credential "+firstCredential, "leader")
-	f.you.write("copied.json", server.run("cat "+firstCredential))
-	f.you.run("export REDFLAG_PASSPHRASE=only-an-example")
-	f.with("ssh root@eu1.example.org cat "+firstCredential, "cat copied.json").through("keys init", f.you)
-	_, works := server.try("redflag nodes --credential " + firstCredential)
-	require.False(r.t, works, "the node's disk, and so its backups, have a key of the admin")
+	p := r.open(tutorial).with("ssh -t eu1.example.org ", "").skipTo("install-service")
+	credential := credentialIn(p.through("install-service", server))
+	f.you.run("export REDFLAG_PASSPHRASE=" + passphrase)
+	f.line = lineIn(f.you.run(p.take() + " <<<" + credential))
 	return f
 }
 
 func (f *fleet) enrol() {
-	printed := f.through("token create", f.you)
-	require.Contains(f.t, f.text, "sudo "+strings.Replace(packageLineIn(printed), tokenIn(printed), "rf1.…", 1)+"\n", "the page shows the printed line")
-	f.with("rf1.…", tokenIn(printed)).onEach("agent enrol", f.tills)
-	f.onEach("99no-unattended", f.tills)
+	for _, till := range f.tills {
+		till.run("sudo " + f.line)
+	}
 }
 
 // scan allows a package source and RedFlag's repository, which are in a private network, and scans.
@@ -131,9 +121,9 @@ func (f *fleet) awaitSuccess() {
 
 func (f *fleet) reportAndBackUp() {
 	f.you.await("redflag compliance", "100 ?%")
-	f.through("redflag report", f.you)
+	f.you.run("redflag events; redflag report")
 	f.you.run("redflag compliance --help")
 	f.you.run("grep till-2 redflag-report-*.csv | grep openssl")
-	f.with("sudo redflag", "sudo REDFLAG_PASSPHRASE=another-example redflag").through("redflag backup", f.server)
+	f.server.run("REDFLAG_PASSPHRASE=another-example redflag backup /var/backups/redflag.backup")
 	f.server.run("REDFLAG_PASSPHRASE=another-example redflag backup verify /var/backups/redflag.backup")
 }

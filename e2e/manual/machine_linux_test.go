@@ -155,6 +155,9 @@ var (
 	tokenIn       = regexp.MustCompile(`rf1\.[\w.-]+`).FindString
 	rolloutIn     = regexp.MustCompile(`(?m)^r-[0-9A-Z]+`).FindString
 	correlationIn = regexp.MustCompile(`\b[0-9a-f]{32}\b`).FindString
-	packageLineIn = regexp.MustCompile(`(?m)^redflag agent enrol .*`).FindString
-	curlLineIn    = regexp.MustCompile(`(?ms)^sh -es .*^END$`).FindString
+	credentialIn  = regexp.MustCompile(`rfc1\.[\w-]+`).FindString
+	lineIn        = regexp.MustCompile(`(?ms)^sh -es .*^END$`).FindString
 )
+
+// withSystem appends --system to the first row of an enrolment line.
+func withSystem(line string) string { return strings.Replace(line, "\n", " --system\n", 1) }

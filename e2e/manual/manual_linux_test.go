@@ -26,12 +26,14 @@ var readers = []struct {
 	read func(*reader)
 }{
 	{"checkout", buildsInACheckout},
+	{"tutorial", followsTheTutorial},
 	{"deployment", deploysServices},
 	{"quickstart", followsTheQuickStart},
 	{"rollouts", steersRollouts},
 	{"patches", patchesMachines},
 	{"containers", runsContainers},
-	{"first patch day", patchesAFleet},
+	{"without a terminal", automatesTheTutorial},
+	{"setup by hand", patchesAFleet},
 	{"without packages", runsWithoutPackages},
 	{"keys", sharesKeys},
 	{"sign-in", letsPeopleIn},
@@ -195,7 +197,7 @@ func (m *machine) cluster() {
 // enrol pastes the enrolment line of a new token on a machine, whose agent may then change the system.
 func (m *machine) enrol(agent *machine, labels string) {
 	m.t.Helper()
-	agent.run(packageLineIn(m.run("redflag token create --region eu-west --label "+labels)) + " --system")
+	agent.run(withSystem(lineIn(m.run("redflag token create --region eu-west --label " + labels))))
 	m.awaitAgent(agent.name)
 }
 

@@ -29,7 +29,7 @@ type command struct {
 }
 
 var (
-	// A block is fenced, with the name of its language, or indented.
+	// A block is fenced, with the name of its language, or indented. Output has the language "text".
 	block        = regexp.MustCompile("(?ms)^```(\\w*)\n(.*?)^```|\n\n((?:    [^\n]*\n)+)")
 	callsRedFlag = regexp.MustCompile(`(^|[\s(])(bin/|/)?redflag [a-z-]+($|[\s);])`)
 	prompt       = regexp.MustCompile(`^\w+\$ `)
@@ -64,7 +64,7 @@ func parsePage(t *testing.T, text string) *page {
 	for _, m := range block.FindAllStringSubmatch(text, -1) {
 		language, code := m[1], m[2]+m[3]
 		isShell := language == "sh" || language == "console" || callsRedFlag.MatchString(code)
-		if !isShell || strings.HasPrefix(code, "#!") {
+		if !isShell || language == "text" || strings.HasPrefix(code, "#!") {
 			continue
 		}
 		var pending string

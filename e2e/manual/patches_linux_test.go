@@ -1,9 +1,6 @@
 package manual
 
 import (
-	"regexp"
-	"strings"
-
 	"github.com/stretchr/testify/require"
 )
 
@@ -24,7 +21,7 @@ func patchesMachines(r *reader) {
 	release("openssl=3.0.17-1 libssl3=3.0.17-1")
 	kiosk.run("find /var/lib/apt -exec touch --date '30 days ago' {} +")
 	p := r.open("migrating.md")
-	kiosk.run(packageLineIn(p.through("token create", you)) + " --system")
+	kiosk.run(withSystem(lineIn(p.through("token create", you))))
 	you.awaitAgent("kiosk-17")
 	require.Regexp(r.t, `(?s)3.0.17-1.*warning: .* old package lists`, p.rest(you))
 	r.open("patching.md").through("create no-unattended", you)
@@ -82,19 +79,6 @@ redflag rollout create 2027-01 --to all --wave label:ring=canary --rollout-id r-
 	require.Equal(you.t, []string{"3.0.23-1", "2.3-1"}, []string{kiosk.version("openssl"), kiosk.version("shop")})
 	you.await("redflag patches sets", "^blocked: shop 2.4-1$")
 	p.requireExcerpt("released, so that", p.through("rollout resume", you))
-}
-
-// variable matches what an excerpt leaves out, and its dates.
-var variable = regexp.MustCompile(`…|\d{4}-\d\d-\d\d`)
-
-// requireExcerpt fails unless a command has printed all parts of the page's block that contains a text.
-func (b *bookmark) requireExcerpt(containing, output string) {
-	b.t.Helper()
-	excerpt := b.file(containing)
-	require.NotEmpty(b.t, excerpt, containing)
-	for _, part := range variable.Split(excerpt, -1) {
-		require.Contains(b.t, output, strings.TrimSpace(part), b.path)
-	}
 }
 
 // installFromSource installs packages from the source that testdata/distribution.sh has made on the machine deb.

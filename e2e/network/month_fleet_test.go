@@ -71,12 +71,13 @@ func (m *month) newFleet(t *testing.T, day int32) *fleet {
 	return f
 }
 
-var switchOff = regexp.MustCompile("(?s)## 4\\. .*?```sh\n(.*?)```")
+// switchOff finds the command in the manual that does the same as an enrolment with --no-auto-updates.
+var switchOff = regexp.MustCompile(`(?ms)^cat >\S+/99no-unattended .*?^CONF\n`)
 
 // addSite adds servers whose timer has fetched their lists three days ago, and returns their router.
 func (f *fleet) addSite(name string, machines int) *netlab.Host {
 	f.T.Helper()
-	page := harness.Must(os.ReadFile(filepath.Join(harness.Repository, "docs/operations/first-patch-day.md")))
+	page := harness.Must(os.ReadFile(filepath.Join(harness.Repository, "docs/operations/patching.md")))
 	router := harness.Must(f.internet.Router(fastLink))
 	f.sites[name] = router
 	for i := range machines {
@@ -89,7 +90,7 @@ func (f *fleet) addSite(name string, machines int) *netlab.Host {
 		before := f.routed(name)
 		s.Must(`apt-get -qq update && touch -d '3 days ago' /var/lib/apt/lists/partial`)
 		f.ownLists += f.routed(name) - before
-		s.Must(strings.ReplaceAll(string(switchOff.FindSubmatch(page)[1]), "sudo ", ""))
+		s.Must(string(switchOff.FindSubmatch(page)[0]))
 		s.engine = harness.NewImageClient(f.T, s.host, s.Path(agentDir), images.DefaultAddress, f.registry.Host)
 		f.servers = append(f.servers, s)
 	}
@@ -184,7 +185,7 @@ func (f *fleet) hurry() {
 	f.awaitPollsAfter(time.Now())
 }
 
-// patchDay takes steps 7 to 9 of first-patch-day.md, without restarts. It returns the price of a site, and what that has paid.
+// patchDay approves and installs a patch set, without restarts. It returns the price of a site, and what that has paid.
 func (f *fleet) patchDay(site string) (p priced) {
 	f.T.Helper()
 	var preview struct{ Price api.Price }

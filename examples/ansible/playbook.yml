@@ -6,6 +6,12 @@
     redflag_package: "{{ redflag_packages['deb' if ansible_facts.pkg_mgr == 'apt' else 'rpm'] }}"
     redflag_token: "{{ lookup('ansible.builtin.env', 'REDFLAG_TOKEN') }}"
   tasks:
+    - name: Require a package
+      ansible.builtin.assert:
+        that: redflag_package is string and "," not in redflag_package
+        fail_msg: "dist/ has no package, or several. Run make package, or name one in group_vars/all.yml."
+        quiet: true
+
     - name: Copy the package
       ansible.builtin.copy:
         src: "{{ redflag_package }}"
@@ -53,7 +59,7 @@
 
         - name: Run redflag agent enrol
           ansible.builtin.command:
-            cmd: redflag agent enrol --node {{ redflag_node }} --region {{ redflag_region }} {{ redflag_flags }} --token -
+            cmd: redflag agent enrol --node {{ redflag_node }} --region {{ redflag_region | default('default') }} {{ redflag_flags }} --token -
             stdin: "{{ redflag_token }}"
           no_log: true # hides the token, but also an error, which the next task shows
           failed_when: false

@@ -1,0 +1,59 @@
+package manual
+
+import (
+	"os"
+	"strings"
+
+	"github.com/stretchr/testify/require"
+	"go.yaml.in/yaml/v4"
+)
+
+// automatesTheTutorial takes its steps without a terminal, and enrols the machines with the shipped examples.
+func automatesTheTutorial(r *reader) {
+	r.needs("ansible-playbook", "cloud-init")
+	s := newShop(r)
+	you := s.laptop(r)
+	you.run("export REDFLAG_PASSPHRASE=" + passphrase)
+	p := r.open(tutorial).with("ssh -t", "ssh").skipTo("apt install")
+	p.before("install-service", you)
+	startNode := p.take()
+	you.run(startNode + " | " + p.take())
+	you.run(hurry)
+
+	runsThePlaybook(you)
+	you.await("redflag mirror origins", "^deb.example.org")
+	const setup = "redflag patches setup"
+	r.open("setup.md").with(setup, setup+" --yes --sources deb.example.org --soak 1s --window 'daily 00:00-24:00' --mail you@example.org --smtp "+mailRelay).
+		through(setup, you)
+	s.canary.await("dpkg-query --show openssl", fixed)
+	s.other.await("dpkg-query --show openssl", fixed)
+	you.await("redflag compliance", "100 ?%")
+	s.requireSetUp(you)
+
+	runsUserData(you, r.bareMachine("cloud-1"))
+}
+
+func runsThePlaybook(you *machine) {
+	p := you.open("examples/ansible/README.md")
+	you.run("export ANSIBLE_PIPELINING=true")
+	require.Regexp(you.t, `(?s)till-1\S* +: ok=\d+ +changed=[1-9].*till-2\S* +: ok=\d+ +changed=[1-9]`, p.rest(you))
+	you.run("unset REDFLAG_TOKEN")
+	again := you.open(p.path).skipTo("ansible-playbook").rest(you)
+	require.Equal(you.t, 2, strings.Count(again, " changed=0 "), "the second run changes nothing")
+}
+
+// runsUserData completes the example for cloud-init, and gives its command to sh, as cloud-init does.
+func runsUserData(you, instance *machine) {
+	example, err := os.ReadFile(repository + "/examples/cloud-init/user-data.yaml")
+	require.NoError(you.t, err)
+	line := lineIn(you.run("redflag token create --seats 10 --allow-reboot --no-auto-updates --out enrol.sh"))
+	completed := strings.Replace(string(example), "PASTE THE COMMAND HERE", strings.ReplaceAll(line, "\n", "\n    "), 1)
+	you.write("user-data.yaml", completed)
+	you.run("cloud-init schema --config-file user-data.yaml")
+
+	var data struct{ Runcmd []string }
+	require.NoError(you.t, yaml.Unmarshal([]byte(completed), &data))
+	instance.write("runcmd", strings.Join(data.Runcmd, "\n"))
+	require.Contains(you.t, instance.run("env -i PATH=$PATH sh runcmd </dev/null"), "may install patches and reboot")
+	you.await("redflag agents", "^"+instance.name+" ")
+}
