@@ -81,6 +81,8 @@ func (b *browser) approvesWithLists(name, machines string) {
 	b.open("/patches/approve?select=" + machines)
 	b.fill("Name", name)
 	b.click("More options")
+	b.click("With if-needed, also reboot if a service still runs replaced code")
+	b.see("--reboot-for-services --")
 	b.fill("Except these packages", "scale,sclae python[2,3]*")
 	b.see("--except scale --except sclae --except 'python[2,3]*'")
 	b.click("Preview")

@@ -17,7 +17,7 @@ import { Table } from '../../ui/Table';
 
 /** approveCommand returns the command line that does the same as a request. */
 export function approveCommand(req: ApprovalRequest): string {
-  const all = Object.entries(req.flags).map(([name, values]) => (['security', 'keep-unused', 'confirmed-only'].includes(name) ? ` --${name}` : flags(name, values)));
+  const all = Object.entries(req.flags).map(([name, values]) => (['security', 'keep-unused', 'confirmed-only', 'reboot-for-services'].includes(name) ? ` --${name}` : flags(name, values)));
   return `redflag patches approve ${shellQuote(req.version)}${all.join('')}`;
 }
 
