@@ -30,7 +30,26 @@ func automatesTheTutorial(r *reader) {
 	you.await("redflag compliance", "100 ?%")
 	s.requireSetUp(you)
 
+	repeatsTheSetup(you)
 	runsUserData(you, r.bareMachine("cloud-1"))
+}
+
+// repeatsTheSetup requires that a second setup changes nothing, and that a third replaces the timer's revoked key.
+func repeatsTheSetup(you *machine) {
+	const (
+		timersKey = `redflag keys status | awk '$1 == "patches" && $3 == "of" { print $5 }'`
+		state     = timersKey + `; redflag settings history --json
+sudo find /etc/redflag /var/lib/redflag-patches/{keys,operator.json} -type f -exec sha256sum {} + | sort`
+	)
+	before := you.run(state)
+	require.NotContains(you.t, you.run("redflag patches setup --yes"), "wrote ")
+	require.Equal(you.t, before, you.run(state))
+
+	revoked := you.run(timersKey)
+	you.run("redflag keys revoke " + revoked)
+	require.Contains(you.t, you.run("redflag patches setup --yes"), "wrote /var/lib/redflag-patches/keys/")
+	require.NotContains(you.t, []string{"", revoked}, you.run(timersKey))
+	you.run("sudo systemctl start redflag-patches")
 }
 
 func runsThePlaybook(you *machine) {
