@@ -46,7 +46,7 @@ sudo find /etc/redflag /var/lib/redflag-patches/{keys,operator.json} -type f -ex
 	require.Equal(you.t, before, you.run(state))
 
 	revoked := you.run(timersKey)
-	you.run("redflag keys revoke " + revoked)
+	you.run("redflag keys delegate patches --remove")
 	require.Contains(you.t, you.run("redflag patches setup --yes"), "wrote /var/lib/redflag-patches/keys/")
 	require.NotContains(you.t, []string{"", revoked}, you.run(timersKey))
 	you.run("sudo systemctl start redflag-patches")
