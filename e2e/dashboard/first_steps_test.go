@@ -59,7 +59,7 @@ func (b *browser) ticksPackages() {
 
 // readsDelegatedKey finds the role of a policy's timer, and its key.
 func (b *browser) readsDelegatedKey(m *harness.Mesh) {
-	m.Run("keys", "delegate", "patches", "--patch-sets-only", "--path", "patches/*")
+	m.Run("keys", "delegate", "patches", "--patch-sets-only", "--name", "timer")
 	b.open("/trust")
 	b.seeRow("signs only patches/*", "1 of 1")
 	b.until("a key signs for the role", `document.querySelector('section[aria-label="Keys"]').innerText.includes("patches")`)
