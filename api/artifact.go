@@ -104,7 +104,7 @@ type TargetCustom struct {
 	// For restricts the machines that may install the payload; nil for no
 	// restriction.
 	For *TargetFor `json:"for,omitempty"`
-	// ApprovedFor has the machines whose updates a patch set approves; nil for all. It decides which scopes see the
+	// ApprovedFor has the machines whose updates a patch set approves; nil if unknown. It decides which scopes see the
 	// set, and restricts no install.
 	ApprovedFor *Selector `json:"approved_for,omitempty"`
 }

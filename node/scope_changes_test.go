@@ -14,6 +14,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/node/view"
 	"redflag/node/web"
 )
 
@@ -140,6 +141,9 @@ func TestNewOwnerReadsNothingOfTheOld(t *testing.T) {
 	require.Regexp(t, "^200 ", answerTo(t, old, http.MethodPatch, "/v1/settings", `{"layer":"agent:rival-2","values":{"poll.idle":"3m"}}`))
 	r.do("/v1/rollouts", api.CreateRolloutRequest{ID: "named", Kind: api.KindScan, Selector: named, Reason: "secret"}, nil)
 	r.do("/v1/acceptances", api.AcceptRequest{Packages: []string{"x"}, Selector: named, Reason: "secret", Until: time.Now().Add(time.Hour)}, nil)
+	r.do("/v1/rollouts", api.CreateRolloutRequest{ID: "secret-past", Kind: api.KindScan, Selector: named}, nil)
+	require.Regexp(t, "^200 ", answerTo(t, r.operator, http.MethodPost, "/v1/commands/secret-past:rival-2/cancel", ""))
+	earlier := time.Now().Add(-time.Second)
 
 	acme := map[string]string{"customer": "acme"}
 	require.NoError(t, r.operator.Do(t.Context(), http.MethodPatch, "/v1/agents/rival-2/labels", api.LabelRequest{Set: acme}, nil))
@@ -149,6 +153,10 @@ func TestNewOwnerReadsNothingOfTheOld(t *testing.T) {
 		assert.Regexp(t, "^200 ", answer, path)
 		assert.NotRegexp(t, `secret|"rival"|rival-app`, answer, path)
 	}
+	assert.Regexp(t, "^404 ", answerTo(t, sam, http.MethodGet, "/v1/commands/secret-past:rival-2", ""))
+	v := view.Of(web.WithScope(t.Context(), &api.Selector{Labels: acme}), r.node.replica)
+	assert.True(t, v.Hides(api.LogLine{Source: "rival-2", At: earlier}))
+	assert.False(t, v.Hides(api.LogLine{Source: "rival-2", At: time.Now().Add(time.Second)}))
 }
 
 func sampleArtifact(name, version string, n int64) api.Artifact {
@@ -168,4 +176,18 @@ func TestVersionsApprovedForOthersAreHidden(t *testing.T) {
 	require.NotContains(t, listed(), "theirs")
 	r.do("/v1/rollouts", api.CreateRolloutRequest{ID: "anyway", Kind: api.KindInstall, Artifact: "theirs", Version: "1", Selector: acme}, nil)
 	require.Contains(t, listed(), "theirs")
+}
+
+func TestEarlierSetsOfOthersAreHidden(t *testing.T) {
+	t.Parallel()
+	r := start(t)
+	r.customer(t, "acme", 1)
+	r.customer(t, "rival", 2)
+	r.publishes(sampleArtifact(api.PatchesArtifact, "old", 3), state.Metadata{Version: 3})
+	acme := web.WithScope(t.Context(), &api.Selector{Labels: map[string]string{"customer": "acme"}})
+	require.True(t, r.node.metadata.Visible(acme)(api.PatchesArtifact, "old"), "nothing tells whose it is")
+	rival := api.Selector{Labels: map[string]string{"customer": "rival"}}
+	r.do("/v1/rollouts", api.CreateRolloutRequest{ID: "old", Kind: api.KindInstall, Artifact: api.PatchesArtifact, Version: "old", Selector: rival}, nil)
+	require.False(t, r.node.metadata.Visible(acme)(api.PatchesArtifact, "old"))
+	require.True(t, r.node.metadata.Usable(acme)(api.PatchesArtifact, "old"))
 }

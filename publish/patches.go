@@ -146,7 +146,7 @@ func WaitPatchSet(ctx context.Context, client *api.Client, version string, progr
 	}
 }
 
-// approvedFor returns the machines to sign with a patch set, or nil for all.
+// approvedFor returns the machines to sign with a patch set, or nil if they are not known.
 func (p *Publisher) approvedFor(ctx context.Context) (*api.Selector, error) {
 	if p.ApprovedFor == nil {
 		return nil, nil //nolint:nilnil // documented
@@ -156,8 +156,11 @@ func (p *Publisher) approvedFor(ctx context.Context) (*api.Selector, error) {
 		return nil, err
 	}
 	machines, err := p.ApprovedFor.Within(self.Scope)
-	if err != nil || machines.Contains(api.Selector{All: true}) {
+	if err != nil {
 		return nil, err
+	}
+	if machines.IsEmpty() {
+		machines.All = true
 	}
 	return &machines, nil
 }

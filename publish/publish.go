@@ -304,7 +304,7 @@ func (p *Publisher) signed(current []byte, ts []trust.Target) ([]byte, error) {
 	var published trust.Target
 	if current != nil {
 		if in, err := p.Keys.Check(p.role(), current, time.Now()); err == nil {
-			if !slices.ContainsFunc(ts, func(t trust.Target) bool { return !t.Equal(in.Targets[t.Path]) }) {
+			if !slices.ContainsFunc(ts, func(t trust.Target) bool { return !repeats(t, in.Targets[t.Path]) }) {
 				return current, nil
 			}
 			published = in.Targets[ts[0].Path]
@@ -315,6 +315,14 @@ func (p *Publisher) signed(current []byte, ts []trust.Target) ([]byte, error) {
 		return nil, alreadyPublished(published, ts[0])
 	}
 	return targets, err
+}
+
+// repeats reports whether t is the published target, which lacks ApprovedFor if 1.0.0 has signed it.
+func repeats(t, published trust.Target) bool {
+	if published.Custom.ApprovedFor == nil {
+		t.Custom.ApprovedFor = nil
+	}
+	return t.Equal(published)
 }
 
 // stage writes metadata that needs more signatures to the staged directory. The payload is

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"encoding/json"
 	"maps"
 	"slices"
@@ -84,7 +85,7 @@ func (b border) move(id string, req api.MoveRequest) *api.Error {
 	return b.changeAgent(id, func(a *api.Agent) { a.Region = req.Region })
 }
 
-// changeAgent refuses a change that takes an agent into the scope, out of it, or out of a wider freeze.
+// changeAgent refuses a change that takes an agent into the scope, out of it, to others, or out of a wider freeze.
 func (b border) changeAgent(id string, change func(*api.Agent)) *api.Error {
 	if err := b.agent(id); err != nil {
 		return err
@@ -95,7 +96,7 @@ func (b border) changeAgent(id string, change func(*api.Agent)) *api.Error {
 	if !b.scope.Matches(&after) {
 		return beyondScope("this would move %s out of your scope", id)
 	}
-	return b.keepsFreezes(&before, &after)
+	return cmp.Or(b.newLabels(before.Labels, &after), b.keepsFreezes(&before, &after))
 }
 
 // pool refuses labels with which a machine would join the pool, which works for the whole fleet. chosen has the keys
@@ -116,10 +117,12 @@ func (b border) createToken(_ string, req api.CreateTokenRequest) *api.Error {
 	if req.Kind != api.TokenAgent {
 		return beyondScope("an admin with a scope enrols agents only")
 	}
-	if !TokenInside(NewToken(TokenWithin(req, b.scope), "", nil).Token, b.scope) {
+	req = TokenWithin(req, b.scope)
+	if !TokenInside(NewToken(req, "", nil).Token, b.scope) {
 		return beyondScope("the token could enrol machines outside of your scope").WithHint("choose --label and --region inside %s", b.scope)
 	}
-	return b.pool(req.Labels, req.AllowLabels)
+	enrolled := api.Agent{ID: "*", Region: req.Region, Labels: req.Labels}
+	return cmp.Or(b.pool(req.Labels, req.AllowLabels), b.newLabels(nil, &enrolled))
 }
 
 func (b border) revokeToken(id string) *api.Error {
@@ -214,7 +217,7 @@ func (b border) sharesSite(s api.Selector) bool {
 	selected := b.index.selected(s)
 	others := roaring.AndNot(b.index.all, b.index.selected(*b.scope))
 	for label, agents := range b.index.byLabel {
-		if strings.HasPrefix(label, "site=") && agents.Intersects(selected) && agents.Intersects(others) {
+		if strings.HasPrefix(label, siteLabel+"=") && agents.Intersects(selected) && agents.Intersects(others) {
 			return true
 		}
 	}

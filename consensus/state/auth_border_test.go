@@ -41,6 +41,15 @@ func TestAdminsStayWithinTheirScope(t *testing.T) {
 	refused(api.CodeNotFound, label("a2", "role", "kiosk"))
 	refused(api.CodeDenied, label("a1", "pool", "server"))
 
+	theirs := map[string]string{"site": "rome", "plan": "gold"}
+	require.NoError(t, g.proposes(g.request(g.founder, "PATCH", "/v1/agents/a2/labels", api.LabelRequest{Set: theirs}), LabelAgent{AgentID: "a2", Set: theirs}))
+	require.NoError(t, freeze(g.founder, "label:plan=gold", "2001-01-01"))
+	refused(api.CodeDenied, label("a1", "plan", "gold"))
+	for _, site := range []string{"rome", "a2", "192.0.2.1"} {
+		refused(api.CodeDenied, label("a1", "site", site))
+	}
+	require.NoError(t, label("a1", "site", "oslo"))
+
 	today := g.now.UTC().Format(time.DateOnly)
 	require.NoError(t, freeze(sam, "label:role=kiosk", today))
 	require.NoError(t, urgent("own-freeze"))
@@ -52,12 +61,23 @@ func TestAdminsStayWithinTheirScope(t *testing.T) {
 	require.NoError(t, freeze(g.founder, "label:ring=late", "2001-01-01"))
 	require.NoError(t, label("a1", "ring", "early"), "the freeze is over")
 
-	ask := api.CreateTokenRequest{Kind: api.TokenAgent, Seats: 5, TTL: api.Duration(time.Hour)}
+	ask := api.CreateTokenRequest{Kind: api.TokenAgent, Seats: 5, TTL: api.Duration(time.Hour), AllowLabels: []string{"site"}}
 	refused(api.CodeDenied, g.proposes(g.request(sam, "POST", "/v1/tokens", ask), NewToken(ask, "ts", digest("ts"))))
 	require.NoError(t, g.proposes(g.request(sam, "POST", "/v1/tokens", ask), NewToken(TokenWithin(ask, kiosks), "ts", digest("ts"))))
 	require.NoError(t, g.proposes(g.request(g.founder, "POST", "/v1/agents/a2/revoke", nil), RevokeAgent{ID: "a2"}))
+	g.refuses(api.CodeDenied, enrol("a9", "eu", "ts", map[string]string{"site": "rome"}))
 	g.must(enrol("a9", "eu", "ts", nil))
 	g.refuses(api.CodeConflict, enrol("a2", "eu", "ts", nil))
 
 	refused(api.CodeConflict, g.proposes(g.request(g.founder, "DELETE", "/v1/operators/"+api.Founder, nil), RevokeOperator{api.Founder}))
+}
+
+func TestOnlyAMoveAcrossTheBorderIsAHandover(t *testing.T) {
+	g := govern(t)
+	for _, region := range []string{"north", "south"} {
+		require.NoError(t, g.proposes(g.request(g.founder, "PUT", "/v1/agents/a1/region", api.MoveRequest{Region: region}), MoveAgent{AgentID: "a1", Region: region}))
+	}
+	require.Contains(t, g.Handovers(api.Selector{Regions: []string{"eu", "south"}}), "a1")
+	require.Empty(t, g.Handovers(api.Selector{Regions: []string{"eu", "north", "south"}}))
+	require.Empty(t, g.Handovers(api.Selector{Labels: map[string]string{"role": "kiosk"}}))
 }

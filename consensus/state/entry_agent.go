@@ -46,6 +46,12 @@ func (e EnrolAgent) enrol(t *tx) *api.Error {
 	if known && token.Scope != nil && !token.Scope.Matches(&have.Agent) { // it would inherit that agent's history
 		return nameTaken(e.Agent.ID, "another machine")
 	}
+	if token.Scope != nil && have.Agent.KeyID != e.Agent.KeyID { // a machine may choose labels itself
+		b := border{t.machine.index, t.get, token.Scope, t.now}
+		if err := b.newLabels(have.Agent.Labels, &api.Agent{ID: e.Agent.ID, Region: e.Agent.Region, Labels: labels}); err != nil {
+			return err
+		}
+	}
 	if known && !have.Agent.RevokedAt.IsZero() {
 		if limited { // the labels of the revoked agent are not for whoever takes its ID
 			if err := checkLabels(labels); err != nil {

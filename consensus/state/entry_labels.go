@@ -2,7 +2,6 @@ package state
 
 import (
 	"maps"
-	"time"
 
 	"redflag/api"
 )
@@ -50,21 +49,4 @@ func relabelled(labels, set map[string]string, remove []string) map[string]strin
 	}
 	maps.Copy(labels, set)
 	return labels
-}
-
-// maxRelabelled limits agentRow.Relabelled. Beyond it, api.AnyLabel stands for all keys.
-const maxRelabelled = 64
-
-// setLabels replaces the labels in an agent's row, and notes which have lost their value.
-func (t *tx) setLabels(row *agentRow, labels map[string]string) {
-	for key, old := range row.Agent.Labels {
-		if labels[key] != old && t.uses(levelScopes) {
-			row.Relabelled = cloneMap(row.Relabelled)
-			row.Relabelled[key] = t.now
-		}
-	}
-	if len(row.Relabelled) > maxRelabelled {
-		row.Relabelled = map[string]time.Time{api.AnyLabel: t.now}
-	}
-	row.Agent.Labels = labels
 }

@@ -39,6 +39,7 @@ func (e MoveAgent) move(t *tx) *api.Error {
 	x.removeAgent(&row.Agent, row.Ordinal)
 	row.Agent.EnrolledRegion = cmp.Or(row.Agent.EnrolledRegion, from)
 	row.Agent.Region = e.Region
+	t.noteFormer(&row, formerRegion, from)
 	x.agents = slices.Clone(x.agents) // a rolloutView may be reading the old slice
 	x.agents[row.Ordinal] = member{}
 	x.addAgent(&row.Agent, row.Ordinal)

@@ -137,22 +137,3 @@ func (m *Machine) Foreign(rolloutID string, scope *api.Selector) bool {
 	defer m.mu.RUnlock()
 	return m.index.foreignRollout(m.readLocked, rolloutID, scope)
 }
-
-// ChangedHands reports whether one of some agents has had another value of a scope's label since a time.
-func (m *Machine) ChangedHands(agents []string, scope api.Selector, since time.Time) bool {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	for _, id := range agents {
-		ordinal, ok := m.index.ordinals[id]
-		if !ok {
-			continue
-		}
-		for key, at := range m.index.rows[ordinal].Relabelled {
-			decides := key == api.AnyLabel || scope.Labels[key] != ""
-			if decides && at.After(since) {
-				return true
-			}
-		}
-	}
-	return false
-}

@@ -45,8 +45,8 @@ type agentRow struct {
 	Issuer    string `cbor:"41,keyasint,omitempty"`
 	// Settings is the lowest version of the agent's settings: the log index at which its labels or its region changed.
 	Settings uint64 `cbor:"42,keyasint,omitempty"`
-	// Relabelled says when each label last lost a value, so that a new owner does not read what was written for the old one.
-	Relabelled map[string]time.Time `cbor:"30,keyasint,omitempty"`
+	// Former has the values that each label and the region have lost, oldest first.
+	Former map[string][]formerValue `cbor:"30,keyasint,omitempty"`
 }
 
 type settingsRow struct {

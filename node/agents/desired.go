@@ -93,6 +93,7 @@ func (ag *Agents) ShowDesired(r *http.Request) (any, error) {
 		seen = &api.Presence{}
 	}
 	all := append([]api.Desired{}, ag.replica.State().Desired(id, seen.Installed, false)...)
+	all = slices.DeleteFunc(all, func(d api.Desired) bool { return v.Foreign(d.Rollout) })
 	commands := ag.Unfinished(r.Context(), id)
 	for i := range all {
 		d := &all[i]

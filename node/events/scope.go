@@ -29,6 +29,7 @@ func (ev *Events) describeFor(v *view.View, e *state.Event, limit int) (_ api.Fl
 	subject, _, _ := strings.Cut(e.Subject, "/")
 	switch {
 	case rolloutWords[e.Kind] != wording{}:
+		own.Finding = about(e.Finding, v.Among(affected, e.Subject, e.OpenedAt))
 		ok = !v.Foreign(e.Subject) && ev.narrowToRollout(v, &own, e.Count)
 	case e.Kind == api.EventUpdatesBlocked:
 		return describeBlock(st, v, e)

@@ -9,10 +9,33 @@ import (
 	"redflag/node/view"
 )
 
-// Visible returns a function that reports whether the reader of a request sees a version: whether its signed labels fit
+// Visible is Usable without the patch sets that do not say whom they were approved for, and are assigned only to others.
+// That is a guess, so it keeps nobody from rolling them out.
+func (md *Metadata) Visible(ctx context.Context) func(name, version string) bool {
+	usable := md.Usable(ctx)
+	v := view.Of(ctx, md.replica)
+	if v.Whole() {
+		return usable
+	}
+	signed := md.signed()
+	shared := map[string]bool{} // by assigned set: whether one of its assignments can be for the reader
+	for _, a := range md.replica.State().AssignmentsIn(nil) {
+		if a.Artifact == api.PatchesArtifact && signed[api.TargetPath(a.Artifact, a.Version)].ApprovedFor == nil {
+			shared[a.Version] = shared[a.Version] || (!v.Foreign(a.Rollout) && v.Any(a.Selector.Matches))
+		}
+	}
+	return func(name, version string) bool {
+		if own, assigned := shared[version]; name == api.PatchesArtifact && assigned && !own {
+			return false
+		}
+		return usable(name, version)
+	}
+}
+
+// Usable returns a function that reports whether the reader of a request may name a version: whether its signed labels fit
 // one of the reader's agents. A patch set must be approved for one of them, or assigned to one. Without a version,
 // any of the artifact counts.
-func (md *Metadata) Visible(ctx context.Context) func(name, version string) bool {
+func (md *Metadata) Usable(ctx context.Context) func(name, version string) bool {
 	v := view.Of(ctx, md.replica)
 	if v.Whole() {
 		return func(string, string) bool { return true }

@@ -157,7 +157,7 @@ func (p *Prices) resolve(ctx context.Context, o *order) (err error) {
 		return err
 	}
 	var ok bool
-	if o.payload, ok = p.Replica.State().Artifact(o.Artifact, o.Version); !ok || !p.Metadata.Visible(ctx)(o.Artifact, o.Version) {
+	if o.payload, ok = p.Replica.State().Artifact(o.Artifact, o.Version); !ok || !p.Metadata.Usable(ctx)(o.Artifact, o.Version) {
 		return state.NotPublished(o.Artifact, o.Version)
 	}
 	if o.Artifact == api.PatchesArtifact {

@@ -33,7 +33,7 @@ func (ro *Rollouts) ListCommands(r *http.Request) (any, error) {
 			return nil, err
 		}
 		items, next, err := ro.archived(r.Context(), commandarchive.Query{Filter: filter, Before: before, Limit: limit})
-		items = slices.DeleteFunc(items, func(c api.Command) bool { return !v.Has(c.AgentID) || v.Foreign(c.RolloutID) })
+		items = slices.DeleteFunc(items, v.HidesCommand)
 		return web.Page[api.Command]{Items: append([]api.Command{}, items...), Next: next}, err
 	}
 	items := ro.commandsInSight(v, filter, after, limit)
@@ -53,7 +53,7 @@ func (ro *Rollouts) commandsInSight(v *view.View, filter api.CommandList, after 
 		page := ro.replica.State().CommandsAmong(v.Agents(), filter, after, wanted)
 		for _, c := range page {
 			after = c.ID
-			if !v.Foreign(c.RolloutID) {
+			if !v.HidesCommand(c) {
 				items = append(items, c)
 			}
 		}
@@ -103,9 +103,6 @@ func commandFilter(r *http.Request) (api.CommandList, error) {
 
 // ShowCommand returns a command with its timeline.
 func (ro *Rollouts) ShowCommand(r *http.Request) (any, error) {
-	if err := ro.checkOwn(r.Context(), r.PathValue("id")); err != nil {
-		return nil, err
-	}
 	c, err := ro.command(r.PathValue("id"))
 	if err != nil || c.Archived {
 		old, ok := ro.fromArchive(r.Context(), r.PathValue("id"))
@@ -114,6 +111,9 @@ func (ro *Rollouts) ShowCommand(r *http.Request) (any, error) {
 		}
 	}
 	if err != nil {
+		return nil, err
+	}
+	if err := ro.checkOwn(r.Context(), c); err != nil {
 		return nil, err
 	}
 	one := []api.Command{c}
@@ -133,11 +133,10 @@ func noCommand(id string) error {
 	return api.Errorf(api.CodeNotFound, "there is no command %.300q", id).WithHint("list the commands: redflag commands list")
 }
 
-// checkOwn refuses the command of an agent that the reader does not see.
-func (ro *Rollouts) checkOwn(ctx context.Context, id string) error {
-	v := view.Of(ctx, ro.replica)
-	if rollout, agent, _ := api.SplitCommandID(id); !v.Has(agent) || v.Foreign(rollout) {
-		return noCommand(id)
+// checkOwn refuses a command that the reader does not see.
+func (ro *Rollouts) checkOwn(ctx context.Context, c api.Command) error {
+	if view.Of(ctx, ro.replica).HidesCommand(c) {
+		return noCommand(c.ID)
 	}
 	return nil
 }
@@ -145,7 +144,7 @@ func (ro *Rollouts) checkOwn(ctx context.Context, id string) error {
 // steeredCommand returns a command that the operator of a request may cancel or retry.
 func (ro *Rollouts) steeredCommand(ctx context.Context, id string) (api.Command, error) {
 	c, err := ro.command(id)
-	return c, cmp.Or(ro.checkOwn(ctx, id), err, access.MaySteer(ctx, ro.replica.State(), id))
+	return c, cmp.Or(err, ro.checkOwn(ctx, c), access.MaySteer(ctx, ro.replica.State(), id))
 }
 
 // CancelCommand cancels one command. An agent that already has it stops with its next poll.

@@ -5,15 +5,19 @@ import (
 
 	"redflag/api"
 	"redflag/node/commandarchive"
+	"redflag/node/view"
 	"redflag/node/web"
 )
 
-// EachCommand calls f with the selected commands: those of the replicated state, then those in the
+// EachCommand calls f with the selected commands that the reader sees: those of the replicated state, then those in the
 // archives of all live nodes.
 func (ro *Rollouts) EachCommand(ctx context.Context, filter api.CommandList, f func(*api.Command)) error {
+	v := view.Of(ctx, ro.replica)
 	each := func(page []api.Command) {
 		for i := range page {
-			f(&page[i])
+			if !v.HidesCommand(page[i]) {
+				f(&page[i])
+			}
 		}
 	}
 	st := ro.replica.State()

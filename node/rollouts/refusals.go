@@ -15,7 +15,7 @@ import (
 
 // checkVisible refuses a version that the operator does not see, as the state machine refuses one that does not exist.
 func (ro *Rollouts) checkVisible(ctx context.Context, e state.CreateRollout) error {
-	if web.ScopeOf(ctx) == nil || !e.Kind.NeedsPublished() || e.Artifact == "" || ro.Visible(ctx)(e.Artifact, e.Version) {
+	if web.ScopeOf(ctx) == nil || !e.Kind.NeedsPublished() || e.Artifact == "" || ro.Usable(ctx)(e.Artifact, e.Version) {
 		return nil
 	}
 	return state.NotPublished(e.Artifact, e.Version)

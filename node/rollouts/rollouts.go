@@ -34,8 +34,8 @@ type Rollouts struct {
 	// Sites returns a function that names the site of an agent, and Restarts is that of package metadata. Set them too.
 	Sites    func(*view.View) func(agent string) string
 	Restarts func(kind api.Kind, artifact, version string) api.RebootPolicy
-	// Visible is that of package metadata. Only readers with a scope need it.
-	Visible func(context.Context) func(name, version string) bool
+	// Usable is that of package metadata. Only readers with a scope need it.
+	Usable func(context.Context) func(name, version string) bool
 
 	replica  *replica.Replica
 	nodes    *nodes.Nodes

@@ -100,7 +100,7 @@ func (ro *Rollouts) upcoming(v *view.View, selector api.Selector, within time.Du
 	selected := st.Selected(selector)
 	for _, course := range st.Courses("") {
 		members := membersOf(&course)
-		if !course.Kind.ChangesMachine() || !members.Intersects(selected) {
+		if !course.Kind.ChangesMachine() || !members.Intersects(selected) || v.Foreign(course.ID) {
 			continue
 		}
 		v.NarrowCourse(&course)

@@ -5,8 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/RoaringBitmap/roaring/v2"
-
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/internal/waits"
@@ -35,7 +33,7 @@ func (v *View) Narrow(r *api.Rollout) bool {
 	}
 	st := v.replica.State()
 	members := st.MembersOf(r.ID)
-	own := roaring.And(members, v.Agents())
+	own := v.Among(members, r.ID, r.CreatedAt)
 	inside := st.Steerable(r.ID, v.scope) && v.Owned(r.Selector, r.CreatedAt)
 	switch {
 	case inside && own.Equals(members):
@@ -103,13 +101,18 @@ func (v *View) told(w api.Waiting) api.Waiting {
 	return w
 }
 
-// Hides reports whether the reader must not see a log line: one of another source, or with a reason that Wait withholds.
+// Hides reports whether the reader must not see a log line: one of another source, of an earlier owner, or with
+// a reason that Wait withholds.
 func (v *View) Hides(l api.LogLine) bool {
 	if v.Whole() {
 		return false
 	}
 	var line struct{ Command, Reason string }
 	_ = json.Unmarshal(l.Line, &line) // other lines have no such reason
+	rollout, _, ofCommand := api.SplitCommandID(line.Command)
+	if l.At.Before(v.OwnedSince(l.Source)) || (ofCommand && v.Foreign(rollout)) {
+		return true
+	}
 	return !v.Has(l.Source) || v.told(api.Waiting{CommandID: line.Command, Reason: line.Reason}).Reason != line.Reason
 }
 
@@ -134,6 +137,9 @@ func (v *View) Assignments() []api.Assignment {
 	all := append([]api.Assignment{}, v.replica.State().AssignmentsIn(v.scope)...)
 	all = slices.DeleteFunc(all, func(a api.Assignment) bool { return v.Foreign(a.Rollout) })
 	for i := range all {
+		if !v.Owned(all[i].Selector, all[i].Since) {
+			all[i].CreatedBy = v.Author(all[i].CreatedBy)
+		}
 		all[i].Selector = v.Selector(all[i].Selector)
 	}
 	return all

@@ -9,11 +9,11 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/RoaringBitmap/roaring/v2"
 
 	"redflag/api"
+	"redflag/consensus/state"
 	"redflag/node/replica"
 	"redflag/node/web"
 )
@@ -27,6 +27,7 @@ type View struct {
 	// These are read when they are first needed.
 	agents *roaring.Bitmap
 	names  *Names
+	handed map[string]state.Handover
 }
 
 // Of returns the view of a request. Outside of a request it is whole.
@@ -110,31 +111,6 @@ func (v *View) Any(fits func(*api.Agent) bool) bool {
 
 // Inside reports whether a selector is only about the reader's agents.
 func (v *View) Inside(s api.Selector) bool { return v.Whole() || v.replica.State().Inside(s, v.scope) }
-
-// Owned reports whether a selector is only about the reader's agents, and already was at a time.
-func (v *View) Owned(s api.Selector, at time.Time) bool { return v.Inside(s) && !v.inherited(s, at) }
-
-// inherited reports whether a selector names an agent that has become the reader's since a time.
-func (v *View) inherited(s api.Selector, since time.Time) bool {
-	return !v.Whole() && !v.scope.Contains(s) && v.replica.State().ChangedHands(s.Agents, *v.scope, since)
-}
-
-// Foreign reports whether a rollout was made for others. The reader does not see it, even with one of its machines.
-func (v *View) Foreign(rolloutID string) bool {
-	return !v.Whole() && v.replica.State().Foreign(rolloutID, v.scope)
-}
-
-// Author returns the name of an operator, unless that operator may be another customer's.
-func (v *View) Author(id string) string {
-	if v.Whole() || id == "" {
-		return id
-	}
-	op, known := v.replica.State().Operator(id)
-	if known && (op.Scope == nil || v.Any(op.Scope.Matches)) {
-		return id
-	}
-	return "an operator"
-}
 
 // Selector returns a selector for those of the selected agents that are the reader's, without names that only others have.
 func (v *View) Selector(s api.Selector) api.Selector {

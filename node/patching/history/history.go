@@ -68,6 +68,9 @@ func (h *History) Show(r *http.Request, limit int) (any, error) {
 	all := m.join(changes)
 	slices.SortStableFunc(all, func(a, b api.MachineChange) int { return b.At.Compare(a.At) })
 	oldest := time.Now().Add(-h.Replica.Settings().Duration(api.SettingHistoryAge))
+	if since := v.OwnedSince(agent); since.After(oldest) {
+		oldest = since
+	}
 	all = slices.DeleteFunc(all, func(c api.MachineChange) bool {
 		rollout, _, _ := api.SplitCommandID(c.Command)
 		return c.At.Before(oldest) || v.Foreign(rollout)

@@ -60,7 +60,7 @@ export function Approve() {
   const nothing = ticks.only && ticks.names.length === 0; // a request without names would approve everything
   const [typed] = useDebouncedValue(text, 500);
   const filter = { select: parseTerms(typed.to), cve: splitList(typed.cve), security: on.includes('security') ? 'true' : undefined };
-  if (!useMay('operator')) return <Denied what="Approve updates" needs="operator" />;
+  if (!useMay('operator', true)) return <Denied what="Approve updates" needs="operator" />;
   return (
     <Page title="Approve updates" name="Approve updates">
       {offered === false && <KeysElsewhere />}

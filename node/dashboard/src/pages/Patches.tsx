@@ -29,7 +29,7 @@ export function Patches() {
   const view = useView();
   const { tab, select, security, cve, terms } = view;
   const counts = useQuery(queries.patches({ select: terms }, '', 1)).data;
-  const may = useMay('operator');
+  const may = useMay('operator', true);
   return (
     <Page
       title="Patches" name="Patches"

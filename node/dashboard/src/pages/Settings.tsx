@@ -5,7 +5,7 @@ import { useNavigate } from '@tanstack/react-router';
 import { useState } from 'react';
 import { queries } from '../api/queries';
 import type { SettingExplained, Settings as SettingsView, SettingSpec } from '../api/types';
-import { useMay } from '../auth/session';
+import { useMay, useOperator, useSeesAll } from '../auth/session';
 import { settingsRoute } from '../router';
 import { Card, Fold } from '../ui/Card';
 import { CopyCli } from '../ui/Cli';
@@ -17,9 +17,10 @@ import { Table } from '../ui/Table';
 import { About, Field, range, written } from './settings/Field';
 import { Freezes } from './settings/Freezes';
 import { History } from './settings/History';
-import { cluster, elsewhere, freeze, holds, reach, valuesOf, windows } from './settings/layers';
+import { cluster, elsewhere, freeze, holds, reach, valuesOf, widestLayer, windows } from './settings/layers';
 import { Pending, type Changes } from './settings/Pending';
 import { WindowsButton } from './settings/Windows';
+import { Tokens } from './Tokens';
 
 const titles: Record<string, string> = {
   common: 'Common settings', general: 'General', events: 'Events', poll: 'Polling', agent: 'Agents', node: 'Nodes', payload: 'Payloads', health: 'Health checks', logs: 'Logs', log: 'Logs',
@@ -41,7 +42,9 @@ const groupOf = (key: string) => (common.includes(key) ? 'common' : key.includes
 const commonFirst = (specs: SettingSpec[]) => [...common.flatMap((key) => specs.filter((spec) => spec.key === key)), ...specs.filter((spec) => !common.includes(spec.key))];
 
 export function Settings() {
-  const { tab = 'values', layer = cluster } = settingsRoute.useSearch();
+  const seesAll = useSeesAll(); // otherwise the page Trust, which has the tokens, is closed
+  const scope = useOperator()?.scope;
+  const { tab = 'values', layer = seesAll ? cluster : widestLayer(scope) } = settingsRoute.useSearch();
   const navigate = useNavigate({ from: '/settings' });
   return (
     <Page title="Settings" name="Settings" actions={<CopyCli command={tab === 'history' ? 'redflag settings history' : layer === cluster ? 'redflag settings' : 'redflag settings --layers'} />}>
@@ -49,9 +52,11 @@ export function Settings() {
         <Tabs.List mb="md" aria-label="Parts of settings">
           <Tabs.Tab value="values">Values</Tabs.Tab>
           <Tabs.Tab value="history">History and undo</Tabs.Tab>
+          {!seesAll && <Tabs.Tab value="tokens">Enrolment tokens</Tabs.Tab>}
         </Tabs.List>
         <Tabs.Panel value="values"><Values key={layer} layer={layer} /></Tabs.Panel>
         <Tabs.Panel value="history"><History /></Tabs.Panel>
+        {!seesAll && <Tabs.Panel value="tokens"><Tokens /></Tabs.Panel>}
       </Tabs>
     </Page>
   );
@@ -105,7 +110,7 @@ function Values({ layer }: { layer: string }) {
 /** LayerField selects the layer. */
 function LayerField({ settings, layer }: { settings: SettingsView; layer: string }) {
   const navigate = useNavigate({ from: '/settings' });
-  const nodes = useQuery(queries.nodes());
+  const nodes = useQuery({ ...queries.nodes(), enabled: useSeesAll() });
   const known = new Set([cluster, ...(nodes.data ?? []).map((n) => `region:${n.region}`), ...(nodes.data ?? []).map((n) => `node:${n.id}`), ...(settings.layers ?? []).map((v) => v.layer)]);
   const go = (to: string) => void navigate({ search: (old) => ({ ...old, layer: to.trim() === cluster ? undefined : to.trim() || undefined }) });
   return (
@@ -128,7 +133,7 @@ function useExplained(layer: string): Map<string, SettingExplained> {
 function Part({ title, open, settings, layer, specs, explained, changes, change }: {
   title: string; open: boolean; settings: SettingsView; layer: string; specs: SettingSpec[]; explained: Map<string, SettingExplained>; changes: Changes; change: (key: string, v: string | undefined) => void;
 }) {
-  const may = useMay('admin');
+  const may = useMay('admin', true);
   const here = valuesOf(settings, layer);
   const set = specs.filter((spec) => here[spec.key] !== undefined).length;
   const wider = (spec: SettingSpec) => {

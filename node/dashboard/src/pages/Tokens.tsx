@@ -3,6 +3,7 @@ import { useQuery } from '@tanstack/react-query';
 import { call } from '../api/client';
 import { queries } from '../api/queries';
 import type { Token } from '../api/types';
+import { useSeesAll } from '../auth/session';
 import { Ago } from '../ui/Ago';
 import { Card } from '../ui/Card';
 import { useNow } from '../ui/clock';
@@ -24,8 +25,9 @@ function stateOf(t: Token, now: number): string {
 export function Tokens() {
   const tokens = useQuery(queries.tokens());
   const now = useNow();
+  const seesAll = useSeesAll();
   return (
-    <Card title="Enrolment tokens" flush actions={<NewToken size="compact-xs" />}>
+    <Card title="Enrolment tokens" flush actions={<NewToken machines={!seesAll} size="compact-xs" />}>
       <Settled query={tokens} what="enrolment tokens">
         {(list) => ((list ?? []).length === 0
           ? <Empty title="There are no tokens" command="redflag token create --seats 10 --ttl 72h">Agents and nodes enrol once, with a token:</Empty>
@@ -53,7 +55,7 @@ export function Tokens() {
 function Revoke({ token: t }: { token: Token }) {
   return (
     <ConfirmButton
-      needs="admin"
+      bounded needs="admin"
       size="compact-xs" danger title={`Revoke token ${t.id}?`} action="Revoke 1 token" cli={`redflag token revoke ${t.id}`}
       onConfirm={() => call('DELETE', `/v1/tokens/${encodeURIComponent(t.id)}`)}
       body={<Text size="sm">{plural(t.seats - t.used, 'unused seat becomes', 'unused seats become')} invalid. The {t.kind === 'agent' ? 'agents' : 'nodes'} that enrolled with it ({count(t.used)}) stay enrolled.</Text>}

@@ -53,7 +53,9 @@ export function Shell() {
   const admin = useMay('admin');
   const signedIn = useMay('viewer');
   const seesAll = useSeesAll();
-  const closed = signedIn && !seesAll && places.find((p) => p.whole && p.to === path.replace(/\/$/, ''));
+  const configures = useMay('admin', true);
+  const inSight = (p: Place) => !p.whole || seesAll || (p.to === '/settings' && configures);
+  const closed = signedIn && places.find((p) => !inSight(p) && p.to === path.replace(/\/$/, ''));
   useKeys(helpModal.toggle);
   useFocusOnPage();
   useEffect(close, [path, close]);
@@ -83,7 +85,7 @@ export function Shell() {
       </AppShell.Header>
       <AppShell.Navbar p={8} style={{ background: 'var(--rf-card)', borderColor: 'var(--rf-line)' }} aria-label="Pages">
         <ScrollArea>
-          {places.filter((p) => (p.role !== 'admin' || admin) && (!p.whole || seesAll)).map((p) => (
+          {places.filter((p) => (p.role !== 'admin' || admin) && inSight(p)).map((p) => (
             <div key={p.to}>
               {p.group !== undefined && <div className="rf-nav-group">{p.group}</div>}
               <Link to={p.to} className="rf-nav" activeOptions={{ exact: p.to === '/', includeSearch: false }}>

@@ -4,6 +4,7 @@ import { useNavigate } from '@tanstack/react-router';
 import { useState } from 'react';
 import { approvals, type Approval, type ApprovalRequest, type Proposal } from '../../api/approvals';
 import { Problem } from '../../api/problem';
+import { useMay } from '../../auth/session';
 import { Ago } from '../../ui/Ago';
 import { Card, Facts } from '../../ui/Card';
 import { Command } from '../../ui/Cli';
@@ -88,6 +89,7 @@ function Sign({ approval: { id, request }, packages }: { approval: Approval; pac
       await client.invalidateQueries({ predicate: (q) => q.queryKey[0] !== 'approvals' });
     },
   });
+  if (!useMay('operator')) return <Text size="sm">This is a preview. An operator without a scope signs the patch set.</Text>;
   const of = (flag: string) => request.flags[flag]?.join(', ') || 'none';
   return (
     <Card title={`Sign patch set ${request.version}`}>

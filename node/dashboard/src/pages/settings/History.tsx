@@ -57,7 +57,7 @@ function Edits({ record }: { record: SettingsRecord }) {
 function Undo({ record: c }: { record: SettingsRecord }) {
   return (
     <ConfirmButton
-      needs="admin" size="compact-xs" title={`Undo change ${c.change}?`} action={`Restore ${plural(c.edits.length, 'setting')}`} cli={`redflag settings undo ${c.change}`}
+      bounded needs="admin" size="compact-xs" title={`Undo change ${c.change}?`} action={`Restore ${plural(c.edits.length, 'setting')}`} cli={`redflag settings undo ${c.change}`}
       onConfirm={() => call('POST', `/v1/settings/history/${c.change}/undo`)}
       body={<Stack gap="xs"><Text size="sm">This restores the previous values for {reach(c.layer)}, as a new change.</Text><Edits record={{ ...c, edits: c.edits.map((e) => ({ ...e, old: e.new, new: e.old })) }} /></Stack>}
     >

@@ -68,7 +68,7 @@ export function Pending({ settings, layer, changes, base, rebase, clear }: {
           )}
           <Button variant="default" onClick={clear}>Discard</Button>
           <ConfirmButton
-            needs="admin" variant="filled" title={`Save ${count}?`} action={`Save ${count}`} cli={commands(changes, layer, lasts)} onConfirm={save}
+            bounded needs="admin" variant="filled" title={`Save ${count}?`} action={`Save ${count}`} cli={commands(changes, layer, lasts)} onConfirm={save}
             body={<Stack gap="xs"><Text size="sm">This affects {reach(layer)}{lasts ? `, and is reverted after ${lasts}` : ''}.</Text>{diff}</Stack>}
           >
             Save…

@@ -7,12 +7,12 @@ import { exchange } from '../../api/client';
 import { asProblem } from '../../api/problem';
 import { queries } from '../../api/queries';
 import type { Settings, WindowExplained } from '../../api/types';
-import { useMay } from '../../auth/session';
+import { useMay, useOperator } from '../../auth/session';
 import { Command } from '../../ui/Cli';
 import { browserZone, localTime, sentence } from '../../ui/format';
 import { ProblemNote, Settled } from '../../ui/Settled';
 import { ownZone, windowText } from '../../ui/window';
-import { cluster, freeze, reach, valuesOf, windows } from './layers';
+import { cluster, freeze, reach, valuesOf, widestLayer, windows } from './layers';
 import { commands } from './Pending';
 
 /** Row is a window as it is typed. */
@@ -50,7 +50,7 @@ const zones = [...new Set([browserZone, ownZone, 'UTC', ...Intl.supportedValuesO
 /** WindowsButton opens a form for the maintenance windows and the freezes of a layer. */
 export function WindowsButton({ layer, ...button }: { layer: string } & ButtonProps) {
   const [opened, { open, close }] = useDisclosure(false);
-  if (!useMay('admin')) return null;
+  if (!useMay('admin', true)) return null;
   return (
     <>
       <Button variant="default" {...button} data-changes onClick={open}>Windows…</Button>
@@ -61,7 +61,8 @@ export function WindowsButton({ layer, ...button }: { layer: string } & ButtonPr
 
 function Dialog({ layer, close }: { layer: string; close: () => void }) {
   const settings = useQuery(queries.settings());
-  const [typed, setTyped] = useState(layer);
+  const scope = useOperator()?.scope;
+  const [typed, setTyped] = useState(layer === cluster ? widestLayer(scope) : layer);
   return (
     <Settled query={settings} what="settings">
       {(s) => (

@@ -1,8 +1,16 @@
-import type { SettingExplained, Settings, SettingSpec, SettingValue } from '../../api/types';
+import type { Selector, SettingExplained, Settings, SettingSpec, SettingValue } from '../../api/types';
 import { shellQuote } from '../../ui/format';
 
 /** A layer is where a value is set: "cluster", "region:eu", "label:site=berlin", "agent:kiosk-17" or "node:eu1". */
 export const cluster = 'cluster';
+
+/** widestLayer returns the layer to start from: that of the cluster, or one inside a scope. */
+export function widestLayer(scope: Selector | undefined): string {
+  if (scope?.agents?.[0]) return `agent:${scope.agents[0]}`;
+  const labels = Object.entries(scope?.labels ?? {}).toSorted(([a], [b]) => (a < b ? -1 : 1));
+  if (labels.length > 0) return `label:${labels.map(([key, values]) => `${key}=${values.split(',')[0]}`).join(',')}`;
+  return scope?.regions?.[0] ? `region:${scope.regions[0]}` : cluster;
+}
 
 /** valuesOf returns the values that a layer itself sets. */
 export function valuesOf(s: Settings, layer: string): Record<string, string> {

@@ -1,0 +1,93 @@
+package state
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"redflag/api"
+)
+
+// Limits of agentRow.Former. What is forgotten counts as another owner's.
+const (
+	maxFormerKeys   = 64 // beyond it, api.AnyLabel stands for all keys
+	maxFormerValues = 8
+)
+
+// formerRegion is the key of the region in agentRow.Former. No label has it.
+const formerRegion = "=region"
+
+// formerValue is a value that an agent has lost. It tells since when the agent is inside a scope.
+type formerValue struct {
+	Value string    `cbor:"1,keyasint,omitempty"` // empty if it is forgotten
+	Until time.Time `cbor:"2,keyasint"`
+}
+
+// setLabels replaces the labels in an agent's row, and notes the values that it loses.
+func (t *tx) setLabels(row *agentRow, labels map[string]string) {
+	for _, key := range slices.Sorted(maps.Keys(row.Agent.Labels)) {
+		if old := row.Agent.Labels[key]; labels[key] != old {
+			t.noteFormer(row, key, old)
+		}
+	}
+	row.Agent.Labels = labels
+}
+
+func (t *tx) noteFormer(row *agentRow, key, value string) {
+	if !t.uses(levelScopes) {
+		return
+	}
+	values := slices.DeleteFunc(slices.Clone(row.Former[key]), func(f formerValue) bool { return f.Value == value })
+	values = append(values, formerValue{value, t.now})
+	if len(values) > maxFormerValues {
+		values = values[1:]
+		values[0].Value = ""
+	}
+	row.Former = cloneMap(row.Former)
+	row.Former[key] = values
+	if len(row.Former) > maxFormerKeys {
+		row.Former = map[string][]formerValue{api.AnyLabel: {{Until: t.now}}}
+	}
+}
+
+// handedOver returns when the agent last lost a label or a region that a scope rules out, or the zero time.
+func (r *agentRow) handedOver(scope api.Selector) (at time.Time) {
+	note := func(key string, own []string) {
+		for _, f := range r.Former[key] {
+			if f.Until.After(at) && !slices.Contains(own, f.Value) {
+				at = f.Until
+			}
+		}
+	}
+	note(api.AnyLabel, nil)
+	for key, values := range scope.Labels {
+		note(key, strings.Split(values, ","))
+	}
+	if len(scope.Regions) > 0 {
+		note(formerRegion, scope.Regions)
+	}
+	return at
+}
+
+// Handover is the arrival in a scope of an agent that was somebody else's.
+type Handover struct {
+	Ordinal uint32
+	At      time.Time
+}
+
+// Handovers returns those of a scope's agents, by their ID.
+func (m *Machine) Handovers(scope api.Selector) map[string]Handover {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	all := map[string]Handover{}
+	for _, row := range m.index.rows {
+		if row == nil || len(row.Former) == 0 || !scope.Matches(&row.Agent) {
+			continue
+		}
+		if at := row.handedOver(scope); !at.IsZero() {
+			all[row.Agent.ID] = Handover{row.Ordinal, at}
+		}
+	}
+	return all
+}
