@@ -95,22 +95,6 @@ func (st *Settings) settingsTarget(r *http.Request) (t api.SettingsTarget, named
 	}
 }
 
-// unchanged reports whether the layer already has all values of a change, for good.
-func (st *Settings) unchanged(c api.SettingsChange) bool {
-	have := map[api.SettingKey]string{}
-	for _, v := range st.replica.State().SettingsLayers() {
-		if v.Layer.String() == c.Layer.String() && v.Expires.IsZero() {
-			have[v.Key] = v.Value
-		}
-	}
-	for key, value := range c.Values {
-		if value == "" || have[key] != value { // an empty value removes the key
-			return false
-		}
-	}
-	return c.For == 0 && c.IfVersion == 0
-}
-
 // Change changes the settings of one layer and returns the new settings.
 func (st *Settings) Change(r *http.Request, req api.SettingsChange) (any, error) {
 	if err := req.Validate(); err != nil {
@@ -125,13 +109,16 @@ func (st *Settings) Change(r *http.Request, req api.SettingsChange) (any, error)
 	}
 	web.Warn(r.Context(), warnings...)
 	if st.unchanged(req) {
+		web.Warn(r.Context(), st.unknown(r.Context(), req.Layer)...)
 		return st.Show(r)
 	}
+	before := st.decidedElsewhere(r.Context(), req)
 	res, err := st.replica.Propose(r.Context(), state.TypeEditSettings, state.NewSettings(req, access.OperatorID(r), api.Correlation(r.Context())))
 	if err != nil {
 		return nil, err
 	}
 	telemetry.For(r.Context(), st.log).Info("settings changed", "layer", req.Layer.String(), "values", req.Values, "index", res.Index)
+	web.Warn(r.Context(), st.taken(before, req.Layer)...)
 	web.Warn(r.Context(), st.unknown(r.Context(), req.Layer)...)
 	return st.Show(r)
 }

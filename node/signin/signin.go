@@ -175,8 +175,10 @@ func (s *SignIn) put(r *http.Request, p api.Provider) (any, error) {
 		return nil, err
 	}
 	ctx, rp := r.Context(), s.cfg.Replica
-	if _, err := rp.Propose(ctx, state.TypePutProvider, state.PutProvider{Provider: p}); err != nil {
-		return nil, err
+	if !s.repeats(ctx, &p) {
+		if _, err := rp.Propose(ctx, state.TypePutProvider, state.PutProvider{Provider: p}); err != nil {
+			return nil, err
+		}
 	}
 	for _, rule := range p.Rules {
 		if rule.Scope != nil {

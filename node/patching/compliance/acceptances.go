@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"time"
 
 	"redflag/api"
 	"redflag/consensus/state"
@@ -40,6 +41,11 @@ func (c *Compliance) Accept(r *http.Request, req api.AcceptRequest) (any, error)
 	if err != nil {
 		return nil, err
 	}
+	for _, a := range c.acceptances(r.Context()) {
+		if repeats(entry.Request, &a, time.Now()) {
+			return a, nil
+		}
+	}
 	if _, err := c.Replica.Propose(r.Context(), state.TypeAccept, entry); err != nil {
 		return nil, err
 	}
@@ -49,6 +55,14 @@ func (c *Compliance) Accept(r *http.Request, req api.AcceptRequest) (any, error)
 		}
 	}
 	return nil, api.Errorf(api.CodeIndeterminate, "node %s does not have the acceptance yet", c.Replica.ID).WithHint("look for it: redflag patches accept")
+}
+
+// repeats reports whether req asks for what an acceptance in force already says.
+func repeats(req api.AcceptRequest, a *api.Acceptance, now time.Time) bool {
+	inForce := a.WithdrawnBy == "" && now.Before(a.Until)
+	sameSubject := slices.Equal(a.Packages, req.Packages) && a.Selector.Contains(req.Selector) && req.Selector.Contains(a.Selector)
+	sameTerms := a.Reason == req.Reason && a.Until.Equal(req.Until)
+	return inForce && sameSubject && sameTerms
 }
 
 // WithdrawAcceptance ends an acceptance now.
