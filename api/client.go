@@ -32,7 +32,7 @@ const HeaderWarning = "Redflag-Warning"
 type Client struct {
 	// Servers are base URLs without a trailing slash, in order of preference.
 	Servers []string
-	// HTTP sends the requests. Its TLS settings carry the caller's certificate.
+	// HTTP sends the requests. Its TLS settings carry the caller's certificate. Nil means http.DefaultClient.
 	HTTP *http.Client
 	// Key is an operator's key, which signs each request; nil for members, which use
 	// their certificate.
@@ -62,6 +62,13 @@ func (c *Client) Server() string {
 		return c.Servers[i]
 	}
 	return ""
+}
+
+func (c *Client) httpClient() *http.Client {
+	if c.HTTP == nil {
+		return http.DefaultClient
+	}
+	return c.HTTP
 }
 
 // each calls try with one server after the other until try says that there is an answer. It
@@ -253,7 +260,7 @@ func (c *Client) send(ctx context.Context, method, target, contentType string, b
 	req = req.WithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		GotConn: func(httptrace.GotConnInfo) { sent.Store(true) },
 	}))
-	resp, err := c.HTTP.Do(req)
+	resp, err := c.httpClient().Do(req)
 	if err != nil {
 		if ue, ok := errors.AsType[*url.Error](err); ok {
 			err = ue.Err

@@ -19,7 +19,7 @@ func (c *Client) Range(ctx context.Context, path string, at int64, b []byte) err
 	}
 	req.Header.Set("Range", fmt.Sprintf("bytes=%d-%d", at, at+int64(len(b))-1))
 	SetTraceparent(ctx, req.Header)
-	resp, err := c.HTTP.Do(req)
+	resp, err := c.httpClient().Do(req)
 	if err != nil {
 		return c.explain(http.MethodGet, &unreachedError{cause: err})
 	}

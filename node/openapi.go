@@ -14,7 +14,8 @@ import (
 const signatureDescription = "The header is: Redflag OPERATOR TIME ID DIGEST SIGNATURE. TIME is in Unix seconds, ID a random text " +
 	"that no other request has, DIGEST the SHA-256 of the body in hex (of an empty body for uploads). SIGNATURE is " +
 	"the Ed25519 signature, in unpadded base64url, of these eight texts, joined by newlines: \"redflag request\", the ID of the " +
-	"cluster, OPERATOR, TIME, ID, the method, the path with the query, DIGEST."
+	"cluster, OPERATOR, TIME, ID, the method, the path with the query, DIGEST. The key in a credential file is rfk.CLUSTER.OPERATOR.SECRET, " +
+	"where only OPERATOR may contain dots. The seed of the Ed25519 key is the SHA-256 of \"redflag operator key\", a newline and SECRET."
 
 // serveDocument returns a handler that answers with the OpenAPI document of the routes.
 func serveDocument(routes []web.Route) web.Handler {

@@ -123,9 +123,7 @@ func (d *schemas) operation(method, path string, r web.Route) map[string]any {
 	case op.In != nil:
 		out["requestBody"] = map[string]any{"required": true, "content": content("application/json", d.of(op.In))}
 	}
-	if r.Caller == web.Anybody {
-		out["security"] = []any{}
-	}
+	out["security"], out["description"] = credentialsFor(method, r)
 	return out
 }
 
@@ -274,6 +272,9 @@ func (d *schemas) structure(t reflect.Type) map[string]any {
 	return ref
 }
 
+// optional has the fields that answers always contain, but that a request may leave out.
+var optional = map[string]bool{"api.Plan.Gates": true}
+
 func (d *schemas) fields(t reflect.Type, properties map[string]any, required *[]string) {
 	for f := range t.Fields() {
 		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
@@ -294,8 +295,11 @@ func (d *schemas) fields(t reflect.Type, properties map[string]any, required *[]
 		if f.Type.Kind() == reflect.Pointer && !strings.Contains(options, "omit") {
 			schema = map[string]any{"anyOf": []any{schema, map[string]any{"type": "null"}}}
 		}
+		if description := fieldDescriptions()[fieldKey(t, f.Name)]; description != "" {
+			schema["description"] = description
+		}
 		properties[name] = schema
-		if !strings.Contains(options, "omit") {
+		if !strings.Contains(options, "omit") && !optional[fieldKey(t, f.Name)] {
 			*required = append(*required, name)
 		}
 	}

@@ -156,7 +156,7 @@ func (g *Guard) AsRole(least api.OperatorRole, h web.Handler) web.Handler {
 		}
 		if op.Role.Rank() < least.Rank() {
 			g.audit.Event(r, op.ID, "denied: "+r.Pattern, r.URL.Path, "needs the role "+string(least))
-			denied := api.Errorf(api.CodeDenied, "%s is a %s, this needs the role %s", op.ID, op.Role, least)
+			denied := api.Errorf(api.CodeDenied, "%s has the role %s, this needs the role %s", op.ID, op.Role, least)
 			if op.Provider != "" {
 				return nil, denied.WithHint("the rules of the provider %s decide the role; on a node's own page, everybody is a viewer", op.Provider)
 			}
