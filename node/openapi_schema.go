@@ -63,6 +63,7 @@ var parameters = map[string]string{
 	"stolen":      "true to remove a node that is still running",
 	"to":          "end, in the format of from; now if missing",
 	"origin":      "URL of the file at its source; may be repeated",
+	"key_id":      "ID of a key of the role, which a reader of a scope must know; may be repeated",
 	"tracker":     "announce URL for the file; the node's own tracker if missing",
 	"until":       "only items before this time",
 	"version":     "version of an artifact or package",

@@ -4,7 +4,9 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"net/http"
 	"testing"
+	"time"
 
 	"github.com/go-jose/go-jose/v4"
 	"github.com/stretchr/testify/require"
@@ -69,6 +71,19 @@ func TestClusterCAIsNoIssuerCA(t *testing.T) {
 	cluster, _ := c.node.replica.State().Cluster()
 	c.provider.IssuerCA = string(cluster.Authorities)
 	require.ErrorContains(t, c.put(c.operator), "the cluster's own CA")
+}
+
+func TestRevokedRunStaysOut(t *testing.T) {
+	t.Parallel()
+	c := start(t).letIn()
+	run := func(attempt string) ticket {
+		return c.ticket("job", testissuer.Claims{"run_id": "7", "run_attempt": attempt, "iat": time.Now().Add(time.Minute).Unix()})
+	}
+	c.signIn(run("1"))
+	require.NoError(t, c.operator.Do(t.Context(), http.MethodDelete, "/v1/operators/job", nil, nil))
+	c.signIn(run("2"))
+	_, err := c.trySignIn(run("1"))
+	require.ErrorContains(t, err, "revoked during this run")
 }
 
 func TestRefusalShowsAllClaims(t *testing.T) {

@@ -95,3 +95,21 @@ func TestUnboundTokenCountsUntilItExpires(t *testing.T) {
 	p.TheftAt = minute(1)
 	require.NotNil(t, p.checkAge(token, minute(90)))
 }
+
+func TestUnboundTokenEndsWithARestore(t *testing.T) {
+	t.Parallel()
+	restored := time.Now()
+	get := func(_ []byte, into any) bool {
+		r, ok := into.(*Restore)
+		if ok {
+			r.At = restored
+		}
+		return ok
+	}
+	p := Provider{Provider: api.Provider{Kind: api.ProviderUnbound}, Extended: true}
+	for _, after := range []time.Duration{-time.Minute, time.Minute} {
+		token, err := idtoken.Parse(testissuer.New(t, "https://example.org").Token(restored.Add(after)))
+		require.NoError(t, err)
+		require.Equal(t, after < 0, p.mayHaveForgotten(get, token))
+	}
+}

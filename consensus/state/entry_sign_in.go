@@ -99,18 +99,40 @@ func admit(get getter, r *api.SignInRequest, now time.Time) (a admission, _ *api
 	if p.Extended {
 		a.session.IDClaims = withoutSignature(r.Token)
 	}
-	var head sessionHead
-	get(keySessionHead, &head)
+	if err := who.checkRevoked(token); err != nil {
+		return a, err
+	}
 	have := signer(get, a.session.ID)
-	switch a.known = have.ID != ""; {
-	case !issued.After(who.NotBefore):
-		return a, api.Errorf(api.CodeDenied, "%s was revoked after this token was issued", who.ID)
-	case a.known && (!bytes.Equal(have.PublicKey, r.PublicKey) || !have.RevokedAt.IsZero()), !a.known && !issued.After(head.Forgotten):
-		return a, api.Errorf(api.CodeDenied, "this token of %s was used before", who.ID).WithHint("sign in again, with a new token")
-	case a.known:
+	a.known = have.ID != ""
+	switch {
+	case a.known && bytes.Equal(have.PublicKey, r.PublicKey) && have.RevokedAt.IsZero():
 		a.session = have
+	case a.known || p.mayHaveForgotten(get, token):
+		return a, api.Errorf(api.CodeDenied, "this token of %s was used before, or is too old to tell", who.ID).WithHint("sign in again, with a new token")
 	}
 	return a, nil
+}
+
+// checkRevoked refuses a token that the person's last revocation covers.
+func (p *personRow) checkRevoked(token *idtoken.Token) *api.Error {
+	switch {
+	case slices.Contains(p.RevokedRuns, runOf(token)):
+		return api.Errorf(api.CodeDenied, "%s was revoked during this run", p.ID).WithHint("ask an admin why, before you start it again")
+	case !token.Time("iat").After(p.NotBefore):
+		return api.Errorf(api.CodeDenied, "%s was revoked after this token was issued", p.ID)
+	}
+	return nil
+}
+
+// mayHaveForgotten reports whether a token may have had a session that the state has dropped, or that a restore has lost.
+func (p *Provider) mayHaveForgotten(get getter, token *idtoken.Token) bool {
+	var head sessionHead
+	get(keySessionHead, &head)
+	issued := token.Time("iat")
+	if !issued.After(head.Forgotten) {
+		return true
+	}
+	return p.admitsLate(token) && issued.Before(lastRestore(get, levelJobs).At)
 }
 
 func badToken(format string, args ...any) *api.Error {

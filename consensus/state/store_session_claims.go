@@ -7,7 +7,8 @@ import (
 	"redflag/internal/idtoken"
 )
 
-// A session keeps the claims of its token, so that a change of the rules ends it only if its access changes.
+// A session keeps the claims of its token, so that a change of the rules ends it only if its access changes, and so that
+// a revocation holds for the rest of a pipeline's run.
 
 // keptClaims is the number of sessions, the newest, that keep their claims. A token can have 32 KiB.
 const keptClaims = 2000
@@ -28,6 +29,28 @@ func (t *tx) forgetOldClaims() {
 		s.IDClaims = ""
 		t.put(idKey(keySession, id), s)
 	}
+}
+
+// runOf identifies the attempt of a run of GitHub Actions that a token is for. It is "" for any other token.
+func runOf(token *idtoken.Token) string {
+	if token.Text("run_id") == "" {
+		return ""
+	}
+	return truncate(token.Text("run_id")+"/"+token.Text("run_attempt"), maxSubject)
+}
+
+// runsOf returns the runs in which a pipeline has signed in, as far as their sessions have kept their claims.
+func (t *tx) runsOf(person string) (runs []string) {
+	for _, s := range allRows[Operator](t, keySession) {
+		if s.Person != person {
+			continue
+		}
+		token, err := idtoken.Parse(s.IDClaims)
+		if err == nil && runOf(token) != "" {
+			runs = append(runs, runOf(token))
+		}
+	}
+	return distinctValues(runs)
 }
 
 // endChangedSessions ends the sessions that a replaced provider would not give as they are.

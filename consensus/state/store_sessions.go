@@ -29,6 +29,8 @@ type personRow struct {
 	// PresentName and PresentEmail are from the newest token that had them. They decide nothing.
 	PresentName  string `cbor:"3,keyasint,omitempty"`
 	PresentEmail string `cbor:"4,keyasint,omitempty"`
+	// RevokedRuns are the runs of a pipeline that had signed in before the last revocation. Their new tokens are refused too.
+	RevokedRuns []string `cbor:"10,keyasint,omitempty"`
 }
 
 type sessionHead struct {
@@ -133,6 +135,7 @@ func (t *tx) revokePerson(id string) bool {
 		return false
 	}
 	p.RevokedAt, p.NotBefore = t.now, t.now
+	p.RevokedRuns = t.runsOf(name)
 	t.put(idKey(keyPerson, name), p)
 	for _, s := range allRows[Operator](t, keySession) {
 		if s.Person == name {

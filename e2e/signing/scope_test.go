@@ -19,6 +19,7 @@ func TestScopePublishesItsOwnProduct(t *testing.T) {
 	keys := m.Path("ci")
 	m.Run("keys", "new", "ci", "--keys", keys)
 	m.Run("keys", "delegate", "shop", "--public-key", filepath.Join(keys, "keys", "ci.pub"))
+	m.Run("keys", "delegate", "till", "--public-key", filepath.Join(keys, "keys", "ci.pub"))
 	for _, f := range []string{"1.root.json", "root.json", "targets.json"} {
 		b, err := os.ReadFile(m.Path("keys", f))
 		require.NoError(t, err)
@@ -40,4 +41,13 @@ func TestScopePublishesItsOwnProduct(t *testing.T) {
 		require.Equal(t, c.refusal == "", err == nil, errOut)
 		require.Contains(t, errOut, c.refusal)
 	}
+
+	// The name of a role is not enough to read its file.
+	m.Run("keys", "delegate", "till", "--remove")
+	m.Run("keys", "new", "next", "--keys", keys)
+	m.Run("keys", "delegate", "till", "--public-key", filepath.Join(keys, "keys", "next.pub"))
+	_, errOut, err := m.Try("publish", m.Path("shop.bin"), "--role", "till", "--keys", keys, "--name", "till",
+		"--version", "1", "--label", "customer=acme", "--credential", m.Path("acme.json"))
+	require.Error(t, err)
+	require.Contains(t, errOut, "with your keys")
 }

@@ -23,7 +23,7 @@ func (m *Metadata) Routes() []web.Route {
 		}},
 		{Pattern: "GET /v1/trust/roles/{role}", Caller: web.Runners, Sight: web.Scoped, Handler: m.Role, Doc: web.Doc{
 			ID: "getRole", Summary: "The metadata of a delegated role, on which its next publication builds",
-			Out: api.RoleStatus{},
+			Out: api.RoleStatus{}, Query: []string{"key_id"},
 		}},
 		{Pattern: "PUT /v1/trust/roles/{role}", Caller: web.Operators, Handler: web.WithBody(m.UpdateRole), Doc: web.Doc{
 			ID: "updateRole", Summary: "Replace the metadata of targets or of a delegated role: renew it, or withdraw versions",

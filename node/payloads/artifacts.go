@@ -64,6 +64,12 @@ func (p *Store) Upload(r *http.Request) (any, error) {
 		return nil, api.Errorf(api.CodeTooLarge, "the payload does not fit: node %s has %s of free disk, and %s must stay free", p.replica.ID, api.Bytes(free), api.Bytes(replica.MinDiskFree)).
 			WithHint("free space on the disk of its data directory, or publish through another node")
 	}
+	if access.OperatorOf(r.Context()).Scope != nil {
+		if err := p.reserveForScope(r.ContentLength); err != nil {
+			return nil, err
+		}
+		defer p.scoped.release(r.ContentLength)
+	}
 	up, err := p.store(r.Context(), io.LimitReader(r.Body, r.ContentLength), r.ContentLength, want)
 	if errors.Is(err, syscall.ENOSPC) {
 		return nil, api.Errorf(api.CodeTooLarge, "the disk of node %s is full", p.replica.ID).WithHint("free space on the disk of its data directory")

@@ -65,6 +65,7 @@ type Store struct {
 	dropped backoff.Signal
 	// publishing is held for reading during a publication, whose payload may be that of a withdrawn version.
 	publishing sync.RWMutex
+	scoped     scopedUploads
 
 	mu     sync.Mutex
 	known  map[string]api.Artifact // by info hash

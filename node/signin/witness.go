@@ -99,6 +99,9 @@ func (s *SignIn) follow(ctx context.Context, p *state.Provider) error {
 	if len(p.Witnesses) >= 2 || p.SingleWitness {
 		return nil
 	}
+	if err != nil {
+		return s.looks.last(p).err // an outage does not take back a new key
+	}
 	for _, key := range keys {
 		if !slices.ContainsFunc(p.Keys, func(known api.IssuerKey) bool { return sameKey(key, known) }) {
 			return errOtherKeys

@@ -70,6 +70,11 @@ func doubtfulValues(rule api.ProviderRule) (warnings []string) {
 	return warnings
 }
 
+// admitsPullRequests reports whether a rule for GitHub overlooks pull_request_target, whose tokens name the base branch.
+func admitsPullRequests(rule api.ProviderRule) bool {
+	return rule.Claims["event_name"] == "" && !strings.HasPrefix(rule.Claims["ref"], "refs/tags/")
+}
+
 // ruleText is the inverse of parseRule.
 func ruleText(rule api.ProviderRule) string {
 	text := string(rule.Role)

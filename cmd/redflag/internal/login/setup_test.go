@@ -23,6 +23,15 @@ func TestRulesThatWouldNeverFit(t *testing.T) {
 	}
 }
 
+func TestRulesThatAdmitPullRequests(t *testing.T) {
+	t.Parallel()
+	for ref, want := range map[string]bool{"refs/heads/main": true, "refs/heads/main and event_name=push": false, "refs/tags/v*": false} {
+		rule, err := parseRule("operator if ref=" + ref)
+		require.NoError(t, err)
+		require.Equal(t, want, admitsPullRequests(rule), ref)
+	}
+}
+
 func TestIssuerCALeavesOutPrivateKeys(t *testing.T) {
 	t.Parallel()
 	key := pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: []byte("secret")})
