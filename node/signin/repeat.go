@@ -20,7 +20,7 @@ func (s *SignIn) repeats(ctx context.Context, p *api.Provider) bool {
 	if !ok || bySession || rp.Leaderless() {
 		return false
 	}
-	upgrades := !stored.Extended && rp.State().Level() >= state.LevelStops
+	upgrades := !stored.Extended && rp.State().Level() > state.LevelStops
 	if upgrades || len(rp.State().LostWitnesses(&stored)) > 0 {
 		return false
 	}
