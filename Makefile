@@ -221,7 +221,7 @@ FUZZ_CI := internal/sources/repomd:FuzzParseIndex:30000 internal/sources/repomd:
   api:FuzzPackageReport:20000 internal/sources/repomd:FuzzAdvisories:20000 internal/sources/changelog:FuzzDeb:10000 internal/sources/changelog:FuzzRPM:20000 \
   trust/pki:FuzzParseRegistrationToken:30000 trust/pki:FuzzSign:30000 \
   trust/pki:FuzzParseIdentity:30000 trust/pki:FuzzVerifyCommand:30000 internal/notify:FuzzMail:5000 \
-  internal/secreturl:FuzzRedact:5000 internal/configfile:FuzzParse:5000 \
+  node/access:FuzzAuditedAddress:2000 internal/secreturl:FuzzRedact:5000 internal/configfile:FuzzParse:5000 \
   agent/swarm:FuzzDiscovery:30000 p2p/plan:FuzzNews:20000 p2p/plain:FuzzParseAnnounce:30000 p2p/plain:FuzzReadMessage:30000 p2p/socket:FuzzTLSRecords:30000 \
   agent/boot:FuzzMenu:5000 agent/install/slots:FuzzOutput:20000 node/snapshots:FuzzExtract:1000 internal/rootoffer:FuzzFind:2000 internal/shortpoll:FuzzForms:20000 \
   internal/deltas/chunkdiff:FuzzDelta:2000 internal/deltas/gziptokens:FuzzConvert:20000 internal/deltas/rebuild:FuzzApply:2000 internal/deltas/rebuild:FuzzMake:500 internal/deltas/rebuild:FuzzCheck:2000 internal/deltas/pkgbase:FuzzUnpack:2000 \

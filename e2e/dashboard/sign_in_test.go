@@ -2,6 +2,7 @@ package dashboard
 
 import (
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/chromedp/chromedp"
@@ -74,6 +75,18 @@ func signsIn(t *testing.T, start func(*testing.T, *harness.Mesh) (*harness.Proc,
 	b.see("acme-2")
 
 	b.excuse("status of 401")
+	m.Run("agents", "--credential", company)
+	b.click("Sign out")
+	m.Eventually("the cluster ends the session, which the commands share", func() bool {
+		_, problem, err := m.Try("agents", "--credential", company)
+		return err != nil && strings.Contains(problem, "redflag login")
+	})
+	require.Contains(t, m.Run("audit", "--who", "anna"), "signed out")
+	b.open("/agents")
+	b.click("Sign in at company")
+	b.logIn("anna@acme")
+	b.see("acme-2")
+
 	m.Run("operator", "revoke", "anna")
 	b.see("Your session has ended")
 	_, problem, err := m.Try("agents", "--credential", company)
