@@ -143,12 +143,13 @@ func TestNewOwnerReadsNothingOfTheOld(t *testing.T) {
 	r.do("/v1/acceptances", api.AcceptRequest{Packages: []string{"x"}, Selector: named, Reason: "secret", Until: time.Now().Add(time.Hour)}, nil)
 	r.do("/v1/rollouts", api.CreateRolloutRequest{ID: "secret-past", Kind: api.KindScan, Selector: named}, nil)
 	require.Regexp(t, "^200 ", answerTo(t, r.operator, http.MethodPost, "/v1/commands/secret-past:rival-2/cancel", ""))
+	r.publishesAs(sampleArtifact(api.PatchesArtifact, "secret-set", 2), state.Metadata{Version: 2}, api.TargetCustom{ApprovedFor: &named})
 	earlier := time.Now().Add(-time.Second)
 
 	acme := map[string]string{"customer": "acme"}
 	require.NoError(t, r.operator.Do(t.Context(), http.MethodPatch, "/v1/agents/rival-2/labels", api.LabelRequest{Set: acme}, nil))
 	sam := r.as(api.OperatorAdmin, "sam", &api.Selector{Labels: acme})
-	for _, path := range []string{"rollouts", "rollouts/named", "commands", "acceptances", "settings", "settings/history", "tokens", "agents/rival-2/history", "report?format=csv"} {
+	for _, path := range []string{"rollouts", "rollouts/named", "commands", "acceptances", "settings", "settings/history", "tokens", "agents/rival-2/history", "report?format=csv", "artifacts"} {
 		answer := answerTo(t, sam, http.MethodGet, "/v1/"+path, "")
 		assert.Regexp(t, "^200 ", answer, path)
 		assert.NotRegexp(t, `secret|"rival"|rival-app`, answer, path)

@@ -96,7 +96,7 @@ func (b border) changeAgent(id string, change func(*api.Agent)) *api.Error {
 	if !b.scope.Matches(&after) {
 		return beyondScope("this would move %s out of your scope", id)
 	}
-	return cmp.Or(b.newLabels(before.Labels, &after), b.keepsFreezes(&before, &after))
+	return cmp.Or(b.staysApart(&before, &after), b.keepsFreezes(&before, &after))
 }
 
 // pool refuses labels with which a machine would join the pool, which works for the whole fleet. chosen has the keys
@@ -122,7 +122,7 @@ func (b border) createToken(_ string, req api.CreateTokenRequest) *api.Error {
 		return beyondScope("the token could enrol machines outside of your scope").WithHint("choose --label and --region inside %s", b.scope)
 	}
 	enrolled := api.Agent{ID: "*", Region: req.Region, Labels: req.Labels}
-	return cmp.Or(b.pool(req.Labels, req.AllowLabels), b.newLabels(nil, &enrolled))
+	return cmp.Or(b.pool(req.Labels, req.AllowLabels), b.staysApart(&api.Agent{}, &enrolled))
 }
 
 func (b border) revokeToken(id string) *api.Error {

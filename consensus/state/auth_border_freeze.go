@@ -54,9 +54,36 @@ func (b border) keepsFreezes(before, after *api.Agent) *api.Error {
 	return nil
 }
 
+// passesFreezes reports whether a rollout would wait for freezes if it were not urgent.
+func passesFreezes(kind api.Kind, plan *api.Plan) bool {
+	return plan.Urgent && kind != api.KindRollback && kind.ChangesMachine()
+}
+
+// BindingFreezes returns the present and future freezes of an agent that urgent rollouts must not pass, because they are
+// wider than the creator's scope. The keys are IDs of rollouts, the values those of api.SettingFreeze. It only reads memory.
+func (m *Machine) BindingFreezes(agentID string, now time.Time) (binding map[string]string) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	ordinal, ok := m.index.ordinals[agentID]
+	if !ok {
+		return nil
+	}
+	for _, r := range m.index.active {
+		if r.row.UrgentWithin == nil || !r.unfinished(ordinal) {
+			continue
+		}
+		b := border{m.index, m.readLocked, r.row.UrgentWithin, now}
+		if freezes := b.widerFreezes(&m.index.rows[ordinal].Agent); len(freezes) > 0 {
+			binding = cloneMap(binding)
+			binding[r.row.ID] = strings.Join(freezes, "; ")
+		}
+	}
+	return binding
+}
+
 // rollout refuses an urgent rollout during a wider freeze, and before one if the rollout is meant to wait.
 func (b border) rollout(_ string, req api.CreateRolloutRequest) *api.Error {
-	if !req.Plan.Urgent || req.Kind == api.KindRollback || !req.Kind.ChangesMachine() {
+	if !passesFreezes(req.Kind, &req.Plan) {
 		return nil
 	}
 	agents := b.index.selected(*b.scope)

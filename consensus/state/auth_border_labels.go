@@ -11,33 +11,69 @@ import (
 
 const siteLabel = "site"
 
-// newLabels refuses a label with which an agent would reach the site, the bill or the settings of others. had are the
-// agent's labels so far.
-func (b border) newLabels(had map[string]string, a *api.Agent) *api.Error {
-	for _, key := range slices.Sorted(maps.Keys(a.Labels)) {
-		value := a.Labels[key]
-		forEverybody := key == api.LabelArch || (key == "ring" && value == "canary")
-		if forEverybody || value == had[key] || b.scope.Labels[key] != "" {
+// staysApart refuses labels and a region with which an agent would reach the site, the bill, the settings or the
+// software of others. before is empty for a new agent.
+func (b border) staysApart(before, after *api.Agent) *api.Error {
+	var reserved []string
+	site := after.Labels[siteLabel]
+	newSite := site != "" && site != before.Labels[siteLabel]
+	if newSite && b.scope.Labels[siteLabel] == "" && b.reachesSite(after) {
+		reserved = append(reserved, siteLabel+"="+site)
+	}
+	own := b.index.selected(*b.scope)
+	for _, s := range b.audiences(after) {
+		joins := len(s.Agents) == 0 && s.Matches(after) && !s.Matches(before)
+		if !joins || b.scope.Contains(s) {
 			continue
 		}
-		if b.reachesLayer(a, key) || (key == siteLabel && b.reachesSite(a)) {
-			return beyondScope("the label %s=%s is reserved outside of your scope", key, value).
-				WithHint("choose another value, or ask an admin without a scope to set it")
+		chosen, words := b.chosenTerms(s, after, own.IsEmpty())
+		if len(words) > 0 && !b.index.selected(chosen).Intersects(own) {
+			reserved = append(reserved, strings.Join(words, " with "))
 		}
 	}
-	return nil
+	if len(reserved) == 0 {
+		return nil
+	}
+	return beyondScope("%s is reserved outside of your scope", slices.Min(reserved)).
+		WithHint("choose another value, or ask an admin without a scope to give it to your first machine")
 }
 
-// reachesLayer reports whether a label brings an agent under a layer of settings that only others have.
-func (b border) reachesLayer(a *api.Agent, key string) bool {
-	own := b.index.selected(*b.scope)
-	return slices.ContainsFunc(b.index.settings.covering(a.Target()), func(l layerRow) bool {
-		if l.layer.Labels[key] == "" || len(l.row.Values) == 0 {
-			return false
+// audiences returns the selectors by which an agent may get settings or commands, in no fixed order.
+func (b border) audiences(a *api.Agent) (all []api.Selector) {
+	for _, l := range b.index.settings.covering(a.Target()) {
+		if len(l.row.Values) > 0 {
+			all = append(all, agentsOfLayer(l.layer))
 		}
-		agents := b.index.selected(agentsOfLayer(l.layer))
-		return !agents.IsEmpty() && !agents.Intersects(own)
-	})
+	}
+	for _, assigned := range b.index.assignments {
+		if !assigned.row.Withdrawn {
+			all = append(all, assigned.row.Selector)
+		}
+	}
+	for _, r := range b.index.active {
+		if r.row.Plan.Dynamic {
+			all = append(all, r.row.Selector)
+		}
+	}
+	return all
+}
+
+// chosenTerms returns the terms of a selector that are neither the scope's nor everybody's, and words for the agent's
+// values of them. The first machine of a scope may be in any region, because it needs one.
+func (b border) chosenTerms(s api.Selector, a *api.Agent, first bool) (chosen api.Selector, words []string) {
+	chosen.Labels = map[string]string{}
+	for _, key := range slices.Sorted(maps.Keys(s.Labels)) {
+		forEverybody := key == api.LabelArch || (key == "ring" && a.Labels[key] == "canary")
+		if !forEverybody && b.scope.Labels[key] == "" {
+			chosen.Labels[key] = s.Labels[key]
+			words = append(words, key+"="+a.Labels[key])
+		}
+	}
+	if len(s.Regions) > 0 && len(b.scope.Regions) == 0 && !first {
+		chosen.Regions = s.Regions
+		words = append(words, "the region "+a.Region)
+	}
+	return chosen, words
 }
 
 // reachesSite reports whether an agent's label names a site of others. The agent may join one that the scope already

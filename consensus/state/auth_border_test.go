@@ -50,10 +50,31 @@ func TestAdminsStayWithinTheirScope(t *testing.T) {
 	}
 	require.NoError(t, label("a1", "site", "oslo"))
 
+	require.NoError(t, freeze(g.founder, "label:plan=unused", "2001-01-01"))
+	refused(api.CodeDenied, label("a1", "plan", "unused"))
+	require.NoError(t, freeze(g.founder, "region:far", "2001-01-01"))
+	require.NoError(t, freeze(g.founder, "region:us", "2001-01-01"))
+	move := func(region string) error {
+		return g.proposes(g.request(sam, "PUT", "/v1/agents/a1/region", api.MoveRequest{Region: region}), MoveAgent{AgentID: "a1", Region: region})
+	}
+	refused(api.CodeDenied, move("far"))
+	require.NoError(t, move("us"), "a4 is there")
+
+	shop := api.Selector{Labels: map[string]string{"runs": "shop"}}
+	require.NoError(t, g.proposes(g.request(g.founder, "PATCH", "/v1/agents/a2/labels", api.LabelRequest{Set: shop.Labels}), LabelAgent{AgentID: "a2", Set: shop.Labels}))
+	install := api.CreateRolloutRequest{ID: "shop", Kind: api.KindInstall, Artifact: "app", Version: "1.0.0", Selector: shop}
+	assigns, err := NewRollout(install, nil)
+	require.NoError(t, err)
+	assigns.CreatedBy = api.Founder
+	require.NoError(t, g.proposes(g.request(g.founder, "POST", "/v1/rollouts", install), assigns))
+	refused(api.CodeDenied, label("a1", "runs", "shop"))
+
 	today := g.now.UTC().Format(time.DateOnly)
 	require.NoError(t, freeze(sam, "label:role=kiosk", today))
 	require.NoError(t, urgent("own-freeze"))
+	require.Empty(t, g.BindingFreezes("a1", g.now))
 	require.NoError(t, freeze(g.founder, "label:ring=late", today))
+	require.Equal(t, map[string]string{"own-freeze": today}, g.BindingFreezes("a1", g.now))
 	refused(api.CodeDenied, urgent("wider-freeze"))
 	refused(api.CodeDenied, freeze(sam, "label:ring=late", ""))
 	refused(api.CodeDenied, freeze(sam, "agent:a1", ";"))

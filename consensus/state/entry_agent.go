@@ -48,7 +48,7 @@ func (e EnrolAgent) enrol(t *tx) *api.Error {
 	}
 	if token.Scope != nil && have.Agent.KeyID != e.Agent.KeyID { // a machine may choose labels itself
 		b := border{t.machine.index, t.get, token.Scope, t.now}
-		if err := b.newLabels(have.Agent.Labels, &api.Agent{ID: e.Agent.ID, Region: e.Agent.Region, Labels: labels}); err != nil {
+		if err := b.staysApart(&have.Agent, &api.Agent{ID: e.Agent.ID, Region: e.Agent.Region, Labels: labels}); err != nil {
 			return err
 		}
 	}

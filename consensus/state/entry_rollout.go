@@ -285,6 +285,9 @@ func (e CreateRollout) row(t *tx, agents int) rolloutRow {
 	}
 	row.Assigns = row.Kind == api.KindUpdateAgent && row.hasVersions() && t.uses(LevelAgentUpdates)
 	row.ExpiresAt = t.now.Add(row.Plan.RolloutExpiry())
+	if passesFreezes(row.Kind, &row.Plan) && t.uses(levelScopes) {
+		row.UrgentWithin = t.by.Scope
+	}
 	return row
 }
 

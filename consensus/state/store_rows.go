@@ -131,6 +131,8 @@ type rolloutRow struct {
 	Assigns bool `cbor:"27,keyasint,omitempty"`
 	// OnlyNewer is that of api.Command.
 	OnlyNewer bool `cbor:"28,keyasint,omitempty"`
+	// UrgentWithin is the scope of the creator of an urgent rollout. Wider freezes hold the rollout back.
+	UrgentWithin *api.Selector `cbor:"40,keyasint,omitempty"`
 }
 
 // installs reports whether the rollout is one whose version stays assigned.

@@ -49,8 +49,12 @@ func (md *Metadata) Usable(ctx context.Context) func(name, version string) bool 
 		return known[key]
 	}
 	assignments := sync.OnceValue(v.Assignments)
+	inherited := func(t api.TargetCustom) bool {
+		set, _ := md.replica.State().Artifact(t.Name, t.Version)
+		return v.OfEarlierOwner(*t.ApprovedFor, set.PublishedAt)
+	}
 	fits := func(t api.TargetCustom) bool {
-		if t.ApprovedFor != nil && !concerns(*t.ApprovedFor) {
+		if t.ApprovedFor != nil && (!concerns(*t.ApprovedFor) || inherited(t)) {
 			return slices.ContainsFunc(assignments(), func(a api.Assignment) bool { return a.Artifact == t.Name && a.Version == t.Version })
 		}
 		return t.For == nil || len(t.For.Labels) == 0 || concerns(api.Selector{Labels: t.For.Labels})

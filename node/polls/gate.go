@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/protocol"
 	"redflag/internal/waits"
 )
 
@@ -23,27 +24,29 @@ type gate struct {
 	restarts    func(kind api.Kind, artifact, version string) api.RebootPolicy
 	// hasForeignSource is that of state.Machine.
 	hasForeignSource func(agentID, set string) bool
-	timed            openings
+	// binding is the result of state.Machine.BindingFreezes.
+	binding map[string]string
+	timed   openings
 }
 
 // closed is a state.Gate. A command waits until the machine is ready and its calendar is open.
 func (g *gate) closed(c *api.Command, plan *api.Plan, payload int64) api.Wait {
 	c.Windows = g.windowsFor(plan)
-	calendar, readiness := g.calendar(c.Kind, plan), g.seen.Readiness
+	calendar, readiness := g.calendar(c.RolloutID, c.Kind, plan), g.seen.Readiness
 	why := calendar.Closed(g.seen.LastPoll)
 	if why.Code != "" {
 		g.timed[c.ID] = calendar.Open
 	} else if g.followsTerms && readiness != nil && readiness.WindowOpen != nil && !*readiness.WindowOpen {
 		g.timed[c.ID] = func(time.Time) bool { return false } // the agent polls when its own window opens
 	}
-	switch blind := g.isBlind(plan); {
+	switch {
 	case g.wouldCrossRelease(c):
 		g.timed[c.ID] = func(time.Time) bool { return false }
 		return waits.Because(waits.Unsupported, crossesRelease)
-	case blind && g.needsCalendar(c, plan):
+	case g.isBlind(plan) && g.needsCalendar(c, plan):
 		g.timed[c.ID] = func(time.Time) bool { return false } // an upgraded agent polls at once
 		return waits.For(waits.Unsupported)
-	case plan.FetchAhead && g.followsTerms && c.Kind.ChangesMachine() && !blind:
+	case plan.FetchAhead && g.followsTerms && c.Kind.ChangesMachine() && !g.decidesAlone(c.RolloutID, plan):
 		return waits.AtGates(api.Gates{DiskFree: plan.Gates.DiskFree}, unblocked(readiness, func(api.Blocked) bool { return true }), payload)
 	case why.Code != "":
 		return why
@@ -55,8 +58,18 @@ func (g *gate) closed(c *api.Command, plan *api.Plan, payload int64) api.Wait {
 }
 
 // calendar leaves out the machine's own windows: its readiness says whether they are open by its own clock.
-func (g *gate) calendar(kind api.Kind, plan *api.Plan) *waits.Calendar {
-	return waits.NewCalendar(kind, plan.Urgent, plan.Windows, g.settings, api.Machine{Zone: g.seen.Machine.Zone})
+func (g *gate) calendar(rolloutID string, kind api.Kind, plan *api.Plan) *waits.Calendar {
+	machine := api.Machine{Zone: g.seen.Machine.Zone}
+	if freezes, bound := g.binding[rolloutID]; bound {
+		values := map[api.SettingKey]string{api.SettingWindows: g.settings.Get(api.SettingWindows), api.SettingFreeze: freezes}
+		return waits.NewCalendar(kind, false, plan.Windows, api.Settings{Values: values}, machine)
+	}
+	return waits.NewCalendar(kind, plan.Urgent, plan.Windows, g.settings, machine)
+}
+
+// decidesAlone reports whether only the node knows the calendar of a rollout. Agents let an urgent one pass every freeze.
+func (g *gate) decidesAlone(rolloutID string, plan *api.Plan) bool {
+	return g.binding[rolloutID] != "" || g.isBlind(plan)
 }
 
 // unblocked returns a machine's readiness without the blocks that its agent enforces itself.
@@ -67,4 +80,25 @@ func unblocked(r *api.Readiness, enforced func(api.Blocked) bool) *api.Readiness
 	rest := *r
 	rest.Blocked = slices.DeleteFunc(slices.Clone(r.Blocked), enforced)
 	return &rest
+}
+
+// outside returns why an agent that does not know the real calendar must not begin a command that it has, if it must not.
+func (pl *Polls) outside(g *gate, commandID string) api.Wait {
+	if g.seen.Protocol >= protocol.Calendars && !g.hasOldForms && len(g.binding) == 0 {
+		return api.Wait{}
+	}
+	rolloutID, _, _ := api.SplitCommandID(commandID)
+	if kind, plan, ok := pl.replica.State().PlanOf(rolloutID); ok && kind.ChangesMachine() && (g.hasOldForms || g.decidesAlone(rolloutID, &plan)) {
+		return g.calendar(rolloutID, kind, &plan).Closed(g.seen.LastPoll)
+	}
+	return api.Wait{}
+}
+
+// mustAsk makes such an agent begin its new commands only with a node's answer.
+func (pl *Polls) mustAsk(g *gate, sent []api.Command) {
+	for _, c := range sent {
+		if _, plan, ok := pl.replica.State().PlanOf(c.RolloutID); ok && c.Terms != nil && g.decidesAlone(c.RolloutID, &plan) {
+			c.Terms.AloneUntil, c.Terms.FetchAhead = c.CreatedAt, false
+		}
+	}
 }

@@ -47,27 +47,6 @@ func (g *gate) windowsFor(plan *api.Plan) string {
 	return api.FormatWindows(windows)
 }
 
-// outside returns why an agent that does not know the real calendar must not begin a command that it has, if it must not.
-func (pl *Polls) outside(g *gate, commandID string) api.Wait {
-	if g.seen.Protocol >= protocol.Calendars && !g.hasOldForms {
-		return api.Wait{}
-	}
-	rolloutID, _, _ := api.SplitCommandID(commandID)
-	if kind, plan, ok := pl.replica.State().PlanOf(rolloutID); ok && kind.ChangesMachine() && (g.hasOldForms || g.isBlind(&plan)) {
-		return g.calendar(kind, &plan).Closed(g.seen.LastPoll)
-	}
-	return api.Wait{}
-}
-
-// mustAsk makes such an agent begin its new commands only with a node's answer.
-func (pl *Polls) mustAsk(g *gate, sent []api.Command) {
-	for _, c := range sent {
-		if _, plan, ok := pl.replica.State().PlanOf(c.RolloutID); ok && c.Terms != nil && g.isBlind(&plan) {
-			c.Terms.AloneUntil, c.Terms.FetchAhead = c.CreatedAt, false
-		}
-	}
-}
-
 const crossesRelease = "a package source of the machine is for another release, and its agent cannot skip it; correct the source, or upgrade the agent"
 
 // wouldCrossRelease reports whether an agent below protocol.Releases would use an index that is not for its machine.

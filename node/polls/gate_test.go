@@ -84,3 +84,16 @@ func TestUpgradedAgentGetsTheRealSettings(t *testing.T) {
 	seen.Protocol = protocol.Current
 	require.Equal(t, settings, newSettings(seen, settings, old.Version).Settings())
 }
+
+func TestUrgentCommandWaitsForABindingFreeze(t *testing.T) {
+	seen := &api.Presence{LastPoll: time.Date(2030, 5, 6, 12, 0, 0, 0, time.UTC), Protocol: protocol.Current}
+	g := &gate{seen: seen, followsTerms: true, timed: openings{}, binding: map[string]string{"scoped": "2030-05-06"}}
+	g.settings.Values = map[api.SettingKey]string{api.SettingFreeze: "2030-05-06; 2030-05-07"}
+	wait := func(rollout string) api.WaitCode {
+		return g.closed(&api.Command{RolloutID: rollout, Kind: api.KindInstall}, &api.Plan{Urgent: true, FetchAhead: true}, 0).Code
+	}
+	require.NotEmpty(t, wait("scoped"))
+	require.Empty(t, wait("unscoped"))
+	seen.LastPoll = seen.LastPoll.AddDate(0, 0, 1)
+	require.Empty(t, wait("scoped"), "it passes the scope's own freeze")
+}

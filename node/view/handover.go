@@ -54,6 +54,15 @@ func (v *View) inherited(s api.Selector, since time.Time) bool {
 	return !v.Whole() && !v.scope.Contains(s) && slices.ContainsFunc(s.Agents, func(id string) bool { return v.OwnedSince(id).After(since) })
 }
 
+// OfEarlierOwner reports whether a selector from a time fits only agents that have become the reader's since.
+func (v *View) OfEarlierOwner(s api.Selector, at time.Time) bool {
+	handed := v.handovers()
+	if len(handed) == 0 || s.Contains(*v.scope) || v.scope.Contains(s) {
+		return false
+	}
+	return !v.Any(func(a *api.Agent) bool { return s.Matches(a) && !handed[a.ID].At.After(at) })
+}
+
 // Foreign reports whether a rollout was made for others. The reader does not see it, even with one of its machines.
 func (v *View) Foreign(rolloutID string) bool {
 	return !v.Whole() && v.replica.State().Foreign(rolloutID, v.scope)

@@ -10,6 +10,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/node/view"
 	"redflag/node/web"
 )
 
@@ -34,9 +35,10 @@ func (c *Compliance) machines(ctx context.Context, q query) (all []machine, err 
 	}
 	c.catchUp(ctx, h, q.now)
 	acceptances := c.acceptances(ctx)
+	v := view.Of(ctx, c.Replica)
 	for a := range c.Replica.AgentsAfter("") {
 		if q.selector.Matches(a) {
-			all = append(all, h.machines(a, acceptances)...)
+			all = append(all, ownedSince(h.machines(a, acceptances), v.OwnedSince(a.ID))...)
 		}
 	}
 	return all, nil
