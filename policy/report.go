@@ -37,6 +37,9 @@ func (r *Runner) ReportInvalid(ctx context.Context, file string, cause error, va
 	report.File = reportedPath(file)
 	report.Failure = newProblem(warning(cause))
 	report.Next = nil
+	if isAnnouncement(&report) {
+		report.Warnings = nil
+	}
 	r.sendReport(ctx, &last, &report)
 }
 

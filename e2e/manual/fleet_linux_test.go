@@ -67,7 +67,8 @@ func newFleet(r *reader, server *machine, tills ...*machine) *fleet {
 	p := r.open(tutorial).with("ssh -t eu1.example.org ", "").skipTo("install-service")
 	credential := credentialIn(p.through("install-service", server))
 	f.you.run("export REDFLAG_PASSPHRASE=" + passphrase)
-	f.line = lineIn(f.you.run(p.take() + " <<<" + credential))
+	f.you.run(p.take() + " <<<" + credential)
+	f.line = lineIn(f.you.run("cat ~/.config/redflag/enrol.sh"))
 	return f
 }
 

@@ -77,6 +77,7 @@ func followsTheTutorial(r *reader) {
 		answer{"USER@mail.example.org? ", mailRelay},
 		answer{"Passphrase of", passphrase},
 		answer{prompt: "Start now?"}))
+	require.NotRegexp(r.t, "no policy has reported|nothing is planned", you.run("redflag status"))
 
 	s.canary.patience = time.Until(deadline)
 	s.canary.await("dpkg-query --show openssl", fixed)

@@ -23,8 +23,9 @@ func automatesTheTutorial(r *reader) {
 	runsThePlaybook(you)
 	you.await("redflag mirror origins", "^deb.example.org")
 	const setup = "redflag patches setup"
-	r.open("setup.md").with(setup, setup+" --yes --sources deb.example.org --soak 1s --window 'daily 00:00-24:00' --mail you@example.org --smtp "+mailRelay).
+	printed := r.open("setup.md").with(setup, setup+" --yes --sources deb.example.org --soak 1s --window 'daily 00:00-24:00' --mail you@example.org --smtp "+mailRelay).
 		through(setup, you)
+	require.Contains(r.t, printed, "would approve 1 package", "machines without package lists scan first")
 	s.canary.await("dpkg-query --show openssl", fixed)
 	s.other.await("dpkg-query --show openssl", fixed)
 	you.await("redflag compliance", "100 ?%")

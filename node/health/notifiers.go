@@ -21,5 +21,9 @@ func checkNotifiers(mon *Monitor, v *healthView) Finding {
 	for _, e := range events.SilentNotifiers(st, v.now) {
 		problems = append(problems, Warn(e.Summary, e.Advice))
 	}
-	return summarize(problems, fmt.Sprintf("notifiers that pass events on: %d", watched))
+	working := "on: redflag notify reports problems"
+	if watched > 1 {
+		working += fmt.Sprintf(" from %d places", watched)
+	}
+	return summarize(problems, working)
 }

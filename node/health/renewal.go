@@ -20,6 +20,9 @@ func nextRenewal(ends []expiry, operators []api.Operator) string {
 		}
 	}
 	first := slices.MinFunc(ends, func(a, b expiry) int { return a.at.Compare(b.at) })
+	if first.kind == events.ExpiringMetadata && (first.name == "root" || first.name == "targets") {
+		return fmt.Sprintf("renew your keys before %s, on the computer that has them: redflag keys renew", first.at.Format(time.DateOnly))
+	}
 	usualWay, _, _ := strings.Cut(first.advice, "; ")
 	return fmt.Sprintf("%s expires first, on %s; %s", first.what, first.at.Format(time.DateOnly), usualWay)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"redflag/agent/service"
 	"redflag/api"
 	"redflag/internal/durable"
 	"redflag/internal/textfile"
@@ -22,7 +23,7 @@ func ReadCredential(path string) (cred identity.Credential, err error) {
 	b, err := textfile.Read(path, textfile.MaxSize)
 	if errors.Is(err, fs.ErrNotExist) {
 		return cred, api.Errorf(api.CodeUnauthenticated, "credential file %s does not exist", path).
-			WithHint("for a new cluster, run redflag keys init --credential -; otherwise copy operator.json to that path, or pass --credential FILE")
+			WithHint("%s", missingCredentialHint(path))
 	}
 	if err != nil {
 		return cred, fmt.Errorf("read credential: %w\n  next: pass --credential with a copy of operator.json that you can read", err)
@@ -36,6 +37,23 @@ func ReadCredential(path string) (cred identity.Credential, err error) {
 			WithHint("use an unchanged copy of the first node's operator.json, or the file from redflag operator create --out")
 	}
 	return cred, nil
+}
+
+// missingCredentialHint does not invite an admin's credential onto a machine or a server.
+func missingCredentialHint(path string) string {
+	const elsewhere = "run this command on your own computer, which has your keys, without sudo"
+	_, noAgent := os.Stat(service.ConfigFile())
+	_, noNode := os.Stat(NodeConfig)
+	switch {
+	case path != DefaultCredential():
+	case noAgent == nil:
+		return "for this machine: sudo redflag agent status; for the fleet, " + elsewhere
+	case noNode == nil:
+		return "this is the server: " + elsewhere
+	case os.Getenv("SUDO_USER") != "":
+		return elsewhere
+	}
+	return "for a new cluster, run redflag keys init --credential -; otherwise copy operator.json to that path, or pass --credential FILE"
 }
 
 // WriteCredential replaces a credential file.

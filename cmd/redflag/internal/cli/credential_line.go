@@ -3,9 +3,11 @@ package cli
 import (
 	"bytes"
 	"compress/zlib"
+	"context"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"regexp"
@@ -36,7 +38,7 @@ func CredentialLine(cred identity.Credential) (string, error) {
 // PastedCredential reads the result of CredentialLine from standard input. A pipe may also carry a credential file.
 func PastedCredential(cmd *cobra.Command) (identity.Credential, error) {
 	input, err := readPasted(cmd)
-	if err != nil && !errors.Is(err, io.EOF) {
+	if err != nil {
 		return identity.Credential{}, err
 	}
 	return parsePasted(input)
@@ -59,6 +61,10 @@ func readPasted(cmd *cobra.Command) ([]byte, error) {
 	}{in, os.Stderr}, "")
 	for {
 		line, err := terminal.ReadPassword("Paste the line that starts with " + linePrefix + " (it stays hidden), and press Enter: ")
+		if errors.Is(err, io.EOF) { // Ctrl-C or Ctrl-D, which raise no signal in raw mode
+			fmt.Fprint(os.Stderr, "\r\n")
+			return nil, context.Canceled
+		}
 		if line != "" || err != nil {
 			return []byte(line), err
 		}
@@ -66,7 +72,7 @@ func readPasted(cmd *cobra.Command) ([]byte, error) {
 }
 
 func parsePasted(input []byte) (cred identity.Credential, err error) {
-	const again = "copy the whole line that starts with " + linePrefix + "; the server prints it again with: sudo redflag node install-service"
+	const again = "copy the whole line that starts with " + linePrefix + "; until it is used, the server prints it again with: sudo redflag node install-service"
 	input = bytes.TrimPrefix(input, []byte("\ufeff")) // from PowerShell
 	if m := credentialLine.FindSubmatch(input); m != nil && !json.Valid(input) {
 		input, err = unpackLine(m[1])

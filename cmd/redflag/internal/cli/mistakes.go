@@ -78,7 +78,11 @@ func unknownCommand(cmd *cobra.Command, word string) error {
 	case !group:
 		next += "; " + cmd.CommandPath() + " also works without a command"
 	}
-	return Usagef("unknown command %.40q for %q%s\n  next: %s", word, cmd.CommandPath(), DidYouMean(word, "", known), next)
+	meant := DidYouMean(word, "", known)
+	if word == "status" && (meant == "" || cmd.Name() == "patches") {
+		meant = ": did you mean redflag status?"
+	}
+	return Usagef("unknown command %.40q for %q%s\n  next: %s", word, cmd.CommandPath(), meant, next)
 }
 
 // FlagError explains why the flags of a command line cannot be read.

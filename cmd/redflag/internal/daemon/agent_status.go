@@ -113,7 +113,7 @@ func machineFacts(s *status.Status) []cli.Fact {
 	if s.Stopped {
 		add("Agent", "not running")
 	} else {
-		add("Machine", fmt.Sprintf("%s in %s, agent %s", s.Agent, s.Region, s.Version))
+		add("Machine", fmt.Sprintf("%s, agent %s", machineText(s.Agent, s.Region), s.Version))
 		add("Last contact", contactText(s.Contact))
 	}
 	add("Security updates", scanSummaryText(s.Scan))
@@ -155,4 +155,12 @@ func scanSummaryText(scan *api.Inventory) string {
 		return "unknown: " + scan.Caveat().Reason
 	}
 	return fmt.Sprintf("%d missing, scanned %s", scan.Security, cli.Ago(scan.At))
+}
+
+// machineText names the region only if somebody has chosen one.
+func machineText(id, region string) string {
+	if region == "default" {
+		return id
+	}
+	return id + " in region " + region
 }

@@ -76,7 +76,11 @@ func installNode(cmd *cobra.Command, cfg *node.Config) error {
 		return err
 	}
 	out := cmd.ErrOrStderr()
-	fmt.Fprintf(out, nodeRunning, cfg.ID, serviceConfig, portOf(cfg.MeshAdvertise), portOf(cfg.APIListen), backupDir, backupPassphrase)
+	backup := "A daily backup"
+	if line != "" {
+		backup = "Once you have keys, a daily backup"
+	}
+	fmt.Fprintf(out, nodeRunning, cfg.ID, serviceConfig, portOf(cfg.MeshAdvertise), portOf(cfg.APIListen), backup, backupDir, backupPassphrase)
 	if line == "" {
 		fmt.Fprintln(out, "  next, on the computer with your keys: redflag status")
 		return nil
@@ -88,7 +92,7 @@ func installNode(cmd *cobra.Command, cfg *node.Config) error {
 
 const nodeRunning = `Node %s is running, with %s.
 In your firewall, open port %s/tcp for the machines, and %s/tcp for your own computer.
-Once you have keys, a daily backup goes to %s. Keep a copy of %s.
+%s goes to %s. Keep a copy of %s.
 `
 
 const pasteHelp = `  next, on your own computer and not here: redflag keys init --credential -

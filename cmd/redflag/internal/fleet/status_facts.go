@@ -7,6 +7,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
+	"redflag/policy"
 )
 
 const notKnown = "unknown"
@@ -48,6 +49,11 @@ func upcomingText(u *api.Upcoming) string {
 		}
 	}
 	if len(machines) == 0 {
+		for _, p := range u.Policies {
+			if state, pending := policy.FirstRun(&p, u.From); pending {
+				return "policy " + p.Name + ": " + state.Message
+			}
+		}
 		return "no rollout changes a machine"
 	}
 	return cli.Counted(len(machines), "machine") + " can change; see redflag upcoming"
@@ -64,10 +70,14 @@ func patchDayText(u *api.Upcoming) string {
 	text := "no policy has reported a date; see redflag upcoming"
 	var first time.Time
 	for _, p := range u.Policies {
+		last := "last run " + cli.Ago(p.LastRun)
+		if _, pending := policy.FirstRun(&p, u.From); pending {
+			last = "set up " + cli.Ago(p.LastRun)
+		}
 		for _, at := range p.Next {
 			if at.After(u.From) && (first.IsZero() || at.Before(first)) {
 				first = at
-				text = fmt.Sprintf("%s (policy %s, last run %s)", cli.LocalTime(at), p.Name, cli.Ago(p.LastRun))
+				text = fmt.Sprintf("%s (policy %s, %s)", cli.LocalTime(at), p.Name, last)
 			}
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/internal/waits"
 	"redflag/node/health"
+	"redflag/policy"
 )
 
 func (s *fleetStatus) addProblem(summary, advice string) {
@@ -25,6 +26,7 @@ func (s *fleetStatus) findProblems() {
 	s.addChecks(api.StatusWarn)
 	if s.Upcoming != nil {
 		s.addStopped()
+		s.addFirstRuns()
 	}
 	if s.Machines.Agents == 0 {
 		s.addProblem("no machine is enrolled", "redflag token create --allow-reboot")
@@ -76,6 +78,17 @@ func (s *fleetStatus) addStopped() {
 		if c.Wait != nil && !seen[c.Rollout] {
 			seen[c.Rollout] = true
 			s.addProblem("rollout "+c.Rollout+" waits: "+c.Wait.Reason, "redflag rollout show "+c.Rollout)
+		}
+	}
+}
+
+// addFirstRuns adds the new policies whose first run does not come, until that is an event.
+func (s *fleetStatus) addFirstRuns() {
+	for _, p := range s.Upcoming.Policies {
+		state, _ := policy.FirstRun(&p, s.Upcoming.From)
+		told := !p.Missed.IsZero() && s.hasEvent(api.EventPolicyMissed)
+		if state.Hint != "" && !told {
+			s.addProblem("policy "+p.Name+": "+state.Message, state.Hint)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -18,6 +19,9 @@ import (
 
 // adoptCredential makes the credential on standard input the default one, if the node accepts it, and points --credential at it.
 func adoptCredential(cmd *cobra.Command) error {
+	if isSetUp(cmd) {
+		fmt.Fprintf(cmd.ErrOrStderr(), alreadySetUp, Dir(cmd), defaultLineFile())
+	}
 	pasted, err := cli.PastedCredential(cmd)
 	if err != nil {
 		return err
@@ -42,6 +46,18 @@ func adoptCredential(cmd *cobra.Command) error {
 		return err
 	}
 	return cli.ReplaceFlag(cmd, "credential", path)
+}
+
+const alreadySetUp = `This computer is set up already: it has a credential, and keys in %s.
+  to see the fleet: redflag status
+  for more machines: redflag token create --seats 10 --allow-reboot --no-auto-updates --out "%s"
+Go on, with the same line, only if the first try did not finish. Otherwise press Ctrl-C.
+`
+
+func isSetUp(cmd *cobra.Command) bool {
+	_, noCredential := cli.ReadCredential(cli.DefaultCredential())
+	_, noKeys := os.Stat(filepath.Join(Dir(cmd), "1.root.json"))
+	return noCredential == nil && noKeys == nil
 }
 
 // keepOwnKey returns the credential to save at path. It never drops the key there, which may be that of the only admin.

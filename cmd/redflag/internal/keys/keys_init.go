@@ -118,7 +118,8 @@ func inviteMachines(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	if err := printToken(cmd, token, resp, false, enrolment{allowReboot: true, noAutoUpdates: true, file: defaultLineFile()}); err != nil {
+	how := enrolment{allowReboot: true, noAutoUpdates: true, file: defaultLineFile(), onlyFile: true}
+	if err := printToken(cmd, token, resp, false, how); err != nil {
 		return err
 	}
 	return cli.Printf(cmd, "  next, when the machines have enrolled: redflag patches setup\n")

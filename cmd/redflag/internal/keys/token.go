@@ -122,6 +122,9 @@ func printToken(cmd *cobra.Command, token string, resp api.CreateTokenResponse, 
 		}
 		return cli.PrintJSON(cmd.OutOrStdout(), out)
 	}
+	if how.onlyFile {
+		return how.print(cmd, cmd.ErrOrStderr(), token, resp)
+	}
 	_, err := fmt.Fprintln(cmd.OutOrStdout(), token)
 	if err != nil || quiet || resp.Token.Kind != api.TokenAgent {
 		return err

@@ -21,6 +21,7 @@ type enrolment struct {
 	allowReboot, noAutoUpdates bool
 	release                    enrol.Release // nil for this program, empty for none
 	file                       string        // where the line is saved, if anywhere
+	onlyFile                   bool          // neither the line nor its token is shown
 }
 
 // longLived is the lifetime from which a line is likely to see an upgrade of the nodes.
@@ -78,7 +79,11 @@ func (e enrolment) print(cmd *cobra.Command, out io.Writer, token string, resp a
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(out, enrolmentHelp, resp.Contact.Region, lines.Curl, e.effects(), resp.Token.Seats, cli.Stamp(resp.Token.ExpiresAt))
+	if e.onlyFile {
+		fmt.Fprintf(out, scriptHelp, resp.Token.Seats, cli.Stamp(resp.Token.ExpiresAt))
+	} else {
+		fmt.Fprintf(out, enrolmentHelp, resp.Contact.Region, lines.Curl, e.effects(), resp.Token.Seats, cli.Stamp(resp.Token.ExpiresAt))
+	}
 	if e.file != "" {
 		fmt.Fprint(out, describeLineFile(e.file))
 	}
@@ -108,6 +113,12 @@ func (e enrolment) effects() string {
 	}
 	return text
 }
+
+const scriptHelp = `
+A script is ready that enrols up to %d machines, until %s.
+It lets RedFlag patch and restart each machine, and switches off the machine's own automatic updates.
+To keep those on, first open the script in an editor, and delete the word --no-auto-updates.
+`
 
 // enrolmentHelp does not indent the command: a shell would not find the end of the here-document.
 const enrolmentHelp = `

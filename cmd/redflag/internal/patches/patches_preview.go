@@ -27,6 +27,7 @@ type preview struct {
 	Deltas    []api.DeltaForecast `json:"deltas,omitempty"`
 	Price     *api.Price          `json:"price,omitempty"`
 
+	ofPolicy   bool  // its options are keys of a file, not flags
 	noForecast error // why Deltas is empty
 	noPrice    error // why Price is nil
 }
@@ -120,8 +121,16 @@ func (p *preview) printRemovals(out io.Writer) {
 		fmt.Fprintln(out, "a machine also restarts if a service still runs replaced code after the install")
 	}
 	if p.Set.RemoveUnused {
-		fmt.Fprintln(out, "old kernels and packages that only the replaced versions needed will be removed; --keep-unused keeps them")
+		fmt.Fprintln(out, "old kernels and packages that only the replaced versions needed will be removed; "+p.option("--keep-unused", "keep-unused: true")+" keeps them")
 	}
+}
+
+// option names an option in the form in which the reader can set it.
+func (p *preview) option(flag, entry string) string {
+	if p.ofPolicy {
+		return strconv.Quote(entry) + " in the policy"
+	}
+	return flag
 }
 
 // printDeltas shows which packages the price counts as deltas, and why not more.
@@ -174,6 +183,9 @@ func (p *preview) printSources(cmd *cobra.Command) {
 			signed = "signed with the key " + s.Key + ", which this computer cannot check"
 		}
 		fmt.Fprintln(cmd.ErrOrStderr(), cli.Plain("source "+s.URL+" is "+signed))
+		if s.Confirmed && s.Key != "" && s.Signer == "" {
+			fmt.Fprintln(cmd.ErrOrStderr(), "  next: you can go on, as machines use their own keys; to check here too, name the key with "+p.option("--keyring", "keyring: FILE"))
+		}
 		if !s.Confirmed {
 			cli.Warn(cmd, "this computer cannot reach that source, so only the node vouches for it", "name its key with --keyring, or leave it out with --confirmed-only")
 		}

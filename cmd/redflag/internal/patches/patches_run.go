@@ -144,7 +144,9 @@ func runPolicies(cmd *cobra.Command, paths []string, dry bool) error {
 func newRunner(cmd *cobra.Command, client *api.Client) *policy.Runner {
 	return &policy.Runner{
 		Client: client, Level: patchSetLevel, Warn: func(message, next string) { cli.Warn(cmd, message, next) },
-		Show: func(d *ceremony.Draft, r *ceremony.Rehearsal) { _ = (&preview{Draft: d, Rehearsal: r}).print(cmd) }, // it is only for the log
+		Show: func(d *ceremony.Draft, r *ceremony.Rehearsal) {
+			_ = (&preview{Draft: d, Rehearsal: r, ofPolicy: true}).print(cmd)
+		}, // it is only for the log
 	}
 }
 

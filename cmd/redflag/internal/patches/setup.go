@@ -52,6 +52,7 @@ type setup struct {
 	settings api.SettingsView // from before the first change
 	zone     string           // of this computer
 	stage    stage
+	applying bool // the questions are over
 }
 
 func newPatchesSetup() *cobra.Command {
@@ -74,6 +75,7 @@ func newPatchesSetup() *cobra.Command {
 			s.client = client
 			s.stage = newStage(out)
 			ctx := api.WithCorrelation(cmd.Context(), "")
+			defer s.explainInterrupt(ctx)
 			if err := s.look(ctx); err != nil {
 				return err
 			}
@@ -125,12 +127,24 @@ func (s *setup) run(ctx context.Context, steps []setupStep) error {
 			return err
 		}
 	}
+	s.applying = true
 	for _, step := range steps {
 		if err := step.apply(ctx, s); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// explainInterrupt says what Ctrl-C has left behind, if it was pressed.
+func (s *setup) explainInterrupt(ctx context.Context) {
+	switch {
+	case ctx.Err() == nil:
+	case s.applying:
+		s.sayf("The changes above stay, but the setup has not finished. To finish it, repeat redflag patches setup.")
+	default:
+		s.sayf("Nothing has changed. You can repeat redflag patches setup at any time.")
+	}
 }
 
 func (s *setup) get(ctx context.Context, path string, into any) error {

@@ -4,13 +4,16 @@ import (
 	"context"
 	_ "embed" // for installScript
 	"fmt"
+	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/packaging"
+	"redflag/policy"
 )
 
 //go:embed setup_install.sh
@@ -36,6 +39,12 @@ func (st stage) writeInstaller() error {
 // finish installs the stage, shows what the first run will do, and starts the timer. If that is for another
 // computer, it says how to get it there.
 func (s *setup) finish(ctx context.Context, start bool) error {
+	running := s.stage.local && timerRuns(ctx)
+	if !running {
+		if err := s.rescan(ctx); err != nil {
+			return err
+		}
+	}
 	if !s.stage.local {
 		if err := s.preview(ctx, s.stage.path(stagedPolicy)); err != nil {
 			return err
@@ -52,6 +61,11 @@ func (s *setup) finish(ctx context.Context, start bool) error {
 	if err := s.preview(ctx, installedAt[stagedPolicy]); err != nil {
 		return err
 	}
+	if running {
+		s.sayf("The timer is running already, and uses these answers from its next run, within an hour.")
+		s.sayf("  next: redflag status")
+		return nil
+	}
 	if start && !s.cmd.Flags().Changed("start") {
 		err := s.ask(ctx, question{
 			text: "Start now? The canary installs what is due at once, and may restart.", flag: "start", fallback: "yes",
@@ -64,12 +78,25 @@ func (s *setup) finish(ctx context.Context, start bool) error {
 			return err
 		}
 	}
+	p, err := readPolicy(installedAt[stagedPolicy], s.client, io.Discard) // the preview has shown its warnings
+	if err != nil {
+		return err
+	}
+	newRunner(s.cmd, s.client).Announce(ctx, p, start) // before the run, whose report it must not replace
 	if !start {
 		s.sayf("This has not started the timer. While that is off, nothing is patched.")
 		s.sayf("  next: sudo systemctl enable --now %s", packaging.PatchesTimer)
 		return nil
 	}
 	return s.startTimer(ctx)
+}
+
+// timerRuns reports whether the timer runs, now and after a restart.
+func timerRuns(ctx context.Context) bool {
+	is := func(state string) bool {
+		return exec.CommandContext(ctx, "systemctl", "is-"+state, "--quiet", packaging.PatchesTimer).Run() == nil
+	}
+	return is("active") && is("enabled")
 }
 
 func (s *setup) startTimer(ctx context.Context) error {
@@ -114,13 +141,30 @@ func (s *setup) preview(ctx context.Context, file string) error {
 	report.Outcome, report.Draft, err = runner.Preview(ctx, p)
 	switch {
 	case err == nil:
-		report.print(s.cmd, runner)
+		s.printPreview(&report, runner)
 	case api.CodeOf(err) == api.CodeUnavailable || ctx.Err() != nil:
 		return err
 	default:
 		cli.Warn(s.cmd, "there is no preview: "+err.Error(), "check redflag status after the first run")
 	}
 	return nil
+}
+
+// printPreview lists packages only if the next run would approve them.
+func (s *setup) printPreview(r *policyReport, runner *policy.Runner) {
+	switch {
+	case r.Result == policy.NotDue:
+		s.sayf("The last patch day is dealt with. Newer updates wait for the next one.")
+	case r.Result == policy.Due && r.Set == "":
+		s.sayf("The next run does not wait for patch day: it would approve %s.", cli.Counted(len(r.Draft.Set.Packages), "package"))
+		runner.Show(r.Draft, nil)
+	default:
+		r.print(s.cmd, runner)
+		return
+	}
+	if len(r.Next) > 0 {
+		s.sayf("The next patch day is %s.", cli.LocalTime(r.Next[0]))
+	}
 }
 
 func (s *setup) explainStage() {

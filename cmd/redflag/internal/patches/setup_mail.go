@@ -54,10 +54,25 @@ func (m *mailStep) ask(ctx context.Context, s *setup) (err error) {
 	if server == "" && s.stage.local && hasSendmail {
 		return m.test(ctx, s, "", m.from)
 	}
+	shown := withoutPassword(server)
 	return s.ask(ctx, question{
-		text: "Through which mail server, such as smtp://USER@mail.example.org?", flag: "smtp", given: server,
-		take: func(answer string) error { return m.takeServer(ctx, s, answer) },
+		text: "Through which mail server, such as smtp://USER@mail.example.org?", flag: "smtp", given: m.smtp, fallback: shown,
+		take: func(answer string) error {
+			if answer == shown {
+				answer = server
+			}
+			return m.takeServer(ctx, s, answer)
+		},
 	})
+}
+
+// withoutPassword masks the password in the URL of a mail server.
+func withoutPassword(server string) string {
+	u, err := url.Parse(server)
+	if err != nil || u.Host == "" {
+		return ""
+	}
+	return u.Redacted()
 }
 
 func (m *mailStep) takeRecipients(answer string) error {

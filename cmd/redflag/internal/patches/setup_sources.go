@@ -94,6 +94,9 @@ func (o *sourcesStep) suggest(ctx context.Context, s *setup) (hosts []string, er
 			cli.Warn(s.cmd, "left out: "+cli.Plain(u.Host)+" may be in your own network, and only machines have named it", "if it is yours, add it to --sources")
 			continue
 		}
+		if len(private) > 0 {
+			s.sayf("%s is in a private network, so the node must also be allowed its address: %s", u.Host, answerOf(private))
+		}
 		hosts = slices.Concat(hosts, []string{u.Host}, private)
 	}
 	return slices.Compact(hosts), nil
@@ -149,7 +152,7 @@ func (s *setup) awaitScans(ctx context.Context) error {
 	bar.Done()
 	if n := counts.Agents - counts.Scanned; n > 0 {
 		cli.Warn(s.cmd, fmt.Sprintf("machines without a successful scan, whose sources may be missing: %d", n),
-			"go on: the first run fetches missing package lists and scans again; then check redflag status")
+			"go on: they fetch missing package lists and scan again once the sources are allowed; then check redflag status")
 	}
 	return nil
 }

@@ -195,3 +195,12 @@ func TestPolicyRebootsForServicesOnlyIfItSaysSo(t *testing.T) {
 		require.Equal(t, want, p.Approval.RebootForServices, text)
 	}
 }
+
+func TestRepeatedSetupAsksForTheMailServer(t *testing.T) {
+	s, _ := testSetup(t, "\nnone\n")
+	var asked bytes.Buffer
+	s.cmd.SetErr(&asked)
+	require.NoError(t, s.stage.writeConfig(stagedNotify, map[string]any{"mail": "me@example.org", "smtp": "smtp://me:secret@mail.invalid"}))
+	require.NoError(t, new(mailStep).ask(t.Context(), s))
+	require.Contains(t, asked.String(), "[smtp://me:xxxxx@mail.invalid]")
+}

@@ -69,7 +69,7 @@ func printUpcoming(out io.Writer, u *api.Upcoming) error {
 		rows = append(rows, append([]string{whenText(&c, u.From)}, changeCells(&c, &notes)...))
 	}
 	header := []string{"WHEN", "SITE", "MACHINES", "CHANGE", "RESTART", "NOTE"}
-	if err := cli.PrintTable(out, "No machine changes until "+cli.LocalTime(u.Until)+".", header, rows); err != nil {
+	if err := cli.PrintTable(out, noChangesText(u), header, rows); err != nil {
 		return err
 	}
 	if u.Later > 0 {

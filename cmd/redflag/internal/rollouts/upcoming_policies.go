@@ -10,6 +10,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
+	"redflag/policy"
 )
 
 // printPolicies prints the standing policies, if there are any, and then their problems.
@@ -23,16 +24,33 @@ func printPolicies(out io.Writer, policies []api.PolicyStatus, now time.Time) er
 		if i := slices.IndexFunc(p.Next, now.Before); i >= 0 {
 			next = cli.LocalTime(p.Next[i])
 		}
-		rows = append(rows, []string{p.Name, cli.OrDash(p.Selector.String()), cli.LocalTime(p.LastRun), policyResult(&p), next})
+		last := cli.LocalTime(p.LastRun)
+		if _, pending := policy.FirstRun(&p, now); pending {
+			last = "-"
+		}
+		rows = append(rows, []string{p.Name, cli.OrDash(p.Selector.String()), last, policyResult(&p), next})
 	}
 	fmt.Fprintln(out)
 	if err := cli.PrintTable(out, "", []string{"POLICY", "MACHINES", "LAST RUN", "RESULT", "NEXT DATE"}, rows); err != nil {
 		return err
 	}
 	for _, p := range policies {
+		if state, pending := policy.FirstRun(&p, now); pending {
+			p.Warnings = []api.PolicyProblem{state}
+		}
 		printPolicyProblems(out, &p)
 	}
 	return nil
+}
+
+// noChangesText promises no quiet time while a first run can start a rollout.
+func noChangesText(u *api.Upcoming) string {
+	for _, p := range u.Policies {
+		if _, pending := policy.FirstRun(&p, u.From); pending {
+			return "The first run of the policy " + cli.Plain(p.Name) + " will decide which machines change."
+		}
+	}
+	return "No machine changes until " + cli.LocalTime(u.Until) + "."
 }
 
 var dateResults = map[string]string{
