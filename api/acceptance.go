@@ -19,7 +19,7 @@ type AcceptRequest struct {
 	Packages []string  `json:"packages" cbor:"1,keyasint"`
 	Selector Selector  `json:"selector" cbor:"2,keyasint"`
 	Reason   string    `json:"reason" cbor:"3,keyasint"`
-	Until    time.Time `json:"until" cbor:"4,keyasint"`
+	Until    time.Time `json:"until" cbor:"4,keyasint"` // when the acceptance ends
 }
 
 // Validate returns a CodeInvalid error if the request is incomplete or too long.
@@ -43,8 +43,8 @@ func (r AcceptRequest) Validate() error {
 type Acceptance struct {
 	AcceptRequest
 	ID   int       `json:"id" cbor:"10,keyasint"`
-	By   string    `json:"by" cbor:"11,keyasint"`
-	From time.Time `json:"from" cbor:"12,keyasint"`
+	By   string    `json:"by" cbor:"11,keyasint"`   // the operator who decided
+	From time.Time `json:"from" cbor:"12,keyasint"` // when the acceptance began
 	// WithdrawnBy is the operator who has ended it early. Until is then the time of that.
 	WithdrawnBy string `json:"withdrawn_by,omitempty" cbor:"13,keyasint,omitempty"`
 }

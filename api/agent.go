@@ -7,7 +7,7 @@ import "time"
 type Agent struct {
 	ID         string            `json:"id" cbor:"1,keyasint"`
 	Region     string            `json:"region" cbor:"2,keyasint"`
-	Labels     map[string]string `json:"labels,omitempty" cbor:"3,keyasint,omitempty"`
+	Labels     map[string]string `json:"labels,omitempty" cbor:"3,keyasint,omitempty"` // what selectors, scopes and layers of settings match
 	EnrolledAt time.Time         `json:"enrolled_at" cbor:"4,keyasint"`
 	// KeyID is the SHA-256 of the agent's public key (SubjectPublicKeyInfo), in
 	// lower-case hex. Nodes refuse a certificate for any other key.
@@ -33,9 +33,9 @@ type Agent struct {
 
 // AgentCaps has the values of the settings that limit an agent's bandwidth. The machine's own limits can be stricter.
 type AgentCaps struct {
-	Download string `json:"download"`
-	Upload   string `json:"upload"`
-	Schedule string `json:"schedule,omitempty"`
+	Download string `json:"download"`           // the highest rate of receiving
+	Upload   string `json:"upload"`             // the highest rate of sending
+	Schedule string `json:"schedule,omitempty"` // the limits by time of day
 }
 
 // MoveRequest moves an agent to another region.
@@ -78,9 +78,9 @@ type Presence struct {
 
 // Process identifies a process of an agent by a random name.
 type Process struct {
-	Instance string    `json:"instance"`
-	Addr     string    `json:"addr"`
-	Since    time.Time `json:"since"` // its first poll at this node
+	Instance string    `json:"instance"` // the random name
+	Addr     string    `json:"addr"`     // the address from which it polled
+	Since    time.Time `json:"since"`    // its first poll at this node
 	// Restarts counts the preceding agent processes that each ran for a few minutes at most. It is
 	// reset to 0 once the current process has run for longer.
 	Restarts int `json:"restarts,omitempty"`
@@ -379,6 +379,6 @@ type Lease struct {
 
 // LabelRequest changes an agent's labels. A key in both Set and Remove is set.
 type LabelRequest struct {
-	Set    map[string]string `json:"set,omitempty"`
-	Remove []string          `json:"remove,omitempty"`
+	Set    map[string]string `json:"set,omitempty"`    // the labels to add or change
+	Remove []string          `json:"remove,omitempty"` // the keys of the labels to remove
 }

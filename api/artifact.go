@@ -12,8 +12,8 @@ type Artifact struct {
 	SHA256      string    `json:"sha256" cbor:"4,keyasint"`    // lower-case hex
 	InfoHash    string    `json:"info_hash" cbor:"5,keyasint"` // BEP 3, lower-case hex
 	PieceLength int64     `json:"piece_length" cbor:"6,keyasint"`
-	PublishedAt time.Time `json:"published_at" cbor:"7,keyasint"`
-	PublishedBy string    `json:"published_by,omitempty" cbor:"8,keyasint,omitempty"`
+	PublishedAt time.Time `json:"published_at" cbor:"7,keyasint"`                     // when it was published
+	PublishedBy string    `json:"published_by,omitempty" cbor:"8,keyasint,omitempty"` // the operator who published it
 	// OriginNode is the node that received the upload and seeded it first.
 	OriginNode string `json:"origin_node" cbor:"9,keyasint"`
 	// Coding describes how machines decode the payload. If it is nil, Length and
@@ -43,8 +43,8 @@ func (a *Artifact) OfDelta(d Delta) Artifact {
 // Delta is a patch from an earlier version to the artifact's version. It is signed
 // as a TUF target of its own, at DeltaPath.
 type Delta struct {
-	FromVersion string `json:"from_version" cbor:"1,keyasint"`
-	FromSHA256  string `json:"from_sha256" cbor:"2,keyasint"`
+	FromVersion string `json:"from_version" cbor:"1,keyasint"` // the version that the patch applies to
+	FromSHA256  string `json:"from_sha256" cbor:"2,keyasint"`  // the SHA-256 of that version's payload
 	Length      int64  `json:"length" cbor:"3,keyasint"`
 	SHA256      string `json:"sha256" cbor:"4,keyasint"` // of the patch
 	InfoHash    string `json:"info_hash" cbor:"5,keyasint"`
@@ -126,7 +126,7 @@ type TargetFor struct {
 type PublishRequest struct {
 	Name    string `json:"name"`
 	Version string `json:"version"`
-	Targets []byte `json:"targets"`
+	Targets []byte `json:"targets"` // the signed TUF metadata that lists the payload
 	// Role is the delegated role whose metadata Targets is; empty for the top-level
 	// targets role.
 	Role string `json:"role,omitempty"`

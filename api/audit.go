@@ -11,8 +11,8 @@ import (
 // holds the hash of the previous one, so that changing or removing a record breaks
 // the chain.
 type AuditRecord struct {
-	Seq           uint64    `json:"seq" cbor:"1,keyasint"`
-	At            time.Time `json:"at" cbor:"2,keyasint"`
+	Seq           uint64    `json:"seq" cbor:"1,keyasint"`    // the position in the audit log
+	At            time.Time `json:"at" cbor:"2,keyasint"`     // when it was recorded
 	Who           string    `json:"who" cbor:"3,keyasint"`    // operator, node or agent
 	Action        string    `json:"action" cbor:"4,keyasint"` // such as "POST /v1/rollouts"
 	Target        string    `json:"target" cbor:"5,keyasint"` // path or command

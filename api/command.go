@@ -216,11 +216,11 @@ func (f *Failure) String() string { return string(f.Class) + ": " + f.Message }
 
 // Transfer counts the payload bytes of one command.
 type Transfer struct {
-	FromPeers int64 `json:"from_peers" cbor:"1,keyasint"`
-	FromNodes int64 `json:"from_nodes" cbor:"2,keyasint"`
-	ToPeers   int64 `json:"to_peers" cbor:"3,keyasint"`
-	Total     int64 `json:"total" cbor:"4,keyasint"` // length of the payload
-	Done      int64 `json:"done" cbor:"5,keyasint"`  // verified bytes on disk
+	FromPeers int64 `json:"from_peers" cbor:"1,keyasint"` // bytes received from agents
+	FromNodes int64 `json:"from_nodes" cbor:"2,keyasint"` // bytes received from nodes
+	ToPeers   int64 `json:"to_peers" cbor:"3,keyasint"`   // bytes sent to peers
+	Total     int64 `json:"total" cbor:"4,keyasint"`      // length of the payload
+	Done      int64 `json:"done" cbor:"5,keyasint"`       // verified bytes on disk
 	// FromOtherRegions is the part of FromPeers and FromNodes that came from other
 	// regions.
 	FromOtherRegions int64 `json:"from_other_regions" cbor:"6,keyasint"`
@@ -273,14 +273,14 @@ type Command struct {
 	CreatedAt     time.Time `json:"created_at"`
 	// NotBefore is the earliest time at which a retry may be leased.
 	NotBefore  time.Time `json:"not_before,omitzero"`
-	LeasedAt   time.Time `json:"leased_at,omitzero"`
-	LeaseUntil time.Time `json:"lease_until,omitzero"`
-	StartedAt  time.Time `json:"started_at,omitzero"`
+	LeasedAt   time.Time `json:"leased_at,omitzero"`   // when a node handed it to the agent
+	LeaseUntil time.Time `json:"lease_until,omitzero"` // when the lease ends
+	StartedAt  time.Time `json:"started_at,omitzero"`  // when the agent began
 	// Deadline is when an unfinished command becomes timed_out: when its rollout
 	// expires or, after the first lease, when its own timeout ends. Once it has had
 	// to wait, its agent counts the timeout, and the deadline is Terms.End.
 	Deadline time.Time `json:"deadline,omitzero"`
-	EndedAt  time.Time `json:"ended_at,omitzero"`
+	EndedAt  time.Time `json:"ended_at,omitzero"` // when it reached its final state
 	// CancelAt is when an operator asked to cancel a command that the agent already
 	// held.
 	CancelAt time.Time `json:"cancel_at,omitzero"`
@@ -331,8 +331,8 @@ func (c *Command) What() string {
 
 // Event is one step in the life of a command.
 type Event struct {
-	At   time.Time `json:"at"`
-	What string    `json:"what"`
+	At   time.Time `json:"at"`   // when it happened
+	What string    `json:"what"` // what happened
 }
 
 // Timeline returns the known steps of the command's life, in order.
@@ -388,5 +388,5 @@ func (l *CommandList) Matches(c *Command) bool {
 // RetryRequest repeats a failed command as a rollout of its own, with every
 // constraint of the original. The caller chooses the id of the rollout.
 type RetryRequest struct {
-	ID string `json:"id"`
+	ID string `json:"id"` // the ID of the new rollout
 }

@@ -6,9 +6,9 @@ import "time"
 type ComplianceCounts struct {
 	Agents    int `json:"agents"`    // the sum of Compliant, Lacking and Unknown
 	Compliant int `json:"compliant"` // can see its security updates, has them, and runs them
-	Lacking   int `json:"lacking"`
-	Overdue   int `json:"overdue"` // machines in Lacking that have exceeded the time limit
-	Unknown   int `json:"unknown"` // without a recent scan that can see all security updates
+	Lacking   int `json:"lacking"`   // the number of machines that lack one
+	Overdue   int `json:"overdue"`   // machines in Lacking that have exceeded the time limit
+	Unknown   int `json:"unknown"`   // without a recent scan that can see all security updates
 }
 
 // Percent returns the percentage of compliant machines, rounded down to a tenth, so 100 means all of them.
@@ -22,9 +22,9 @@ type ComplianceDay struct {
 
 // FixTimes says how long machines lacked the security updates that they installed in a period.
 type FixTimes struct {
-	Count         int   `json:"count"` // one for each package on each machine
-	MedianSeconds int64 `json:"median_seconds"`
-	P95Seconds    int64 `json:"p95_seconds"`
+	Count         int   `json:"count"`          // one for each package on each machine
+	MedianSeconds int64 `json:"median_seconds"` // the median, in seconds
+	P95Seconds    int64 `json:"p95_seconds"`    // the 95th percentile, in seconds
 }
 
 // ComplianceGroup is the compliance of a group of machines. The counts are those of the last day.
@@ -42,7 +42,7 @@ type ComplianceGroup struct {
 type OverdueAgent struct {
 	Agent    string    `json:"agent"`
 	Region   string    `json:"region"`
-	Since    time.Time `json:"since"`
+	Since    time.Time `json:"since"`    // since when it has lacked the update
 	Packages int       `json:"packages"` // number of security updates that the machine lacks; 0 if it only has to restart
 }
 
@@ -57,9 +57,9 @@ type CaveatGroup struct {
 
 // Compliance says how well machines have kept up with security updates over a period.
 type Compliance struct {
-	From      time.Time         `json:"from"`
-	To        time.Time         `json:"to"`
-	LimitDays int               `json:"limit_days"`
+	From      time.Time         `json:"from"`       // the start of the period
+	To        time.Time         `json:"to"`         // the end of the period
+	LimitDays int               `json:"limit_days"` // how many days a machine may lack a security update
 	Total     ComplianceGroup   `json:"total"`
 	Groups    []ComplianceGroup `json:"groups"`
 	// Overdue lists up to 1,000 machines, longest overdue first.

@@ -10,7 +10,7 @@ type Assignment struct {
 	Selector  Selector  `json:"selector"`
 	Rollout   string    `json:"rollout"`
 	CreatedBy string    `json:"created_by,omitempty"`
-	Since     time.Time `json:"since"`
+	Since     time.Time `json:"since"` // when the version was assigned
 	// Complete means that all waves of the rollout have opened. From then on the assignment
 	// is also for agents that match the selector later.
 	Complete bool `json:"complete"`
@@ -36,8 +36,8 @@ type Desired struct {
 	Due bool `json:"due,omitempty"`
 	// Undo means that the installed version was rolled back, so the agent must roll it back too.
 	Undo    bool   `json:"undo,omitempty"`
-	Failed  bool   `json:"failed,omitempty"`
-	Command string `json:"command,omitempty"`
+	Failed  bool   `json:"failed,omitempty"`  // whether the command for the version has failed
+	Command string `json:"command,omitempty"` // the ID of the unfinished or failed command
 	Reason  string `json:"reason,omitempty"`
 	// Exempt means that the machine does not need an assigned version of the agent, and Reason says why.
 	Exempt bool `json:"exempt,omitempty"`

@@ -21,12 +21,12 @@ const (
 type Token struct {
 	ID        string            `json:"id" cbor:"1,keyasint"`
 	Kind      TokenKind         `json:"kind" cbor:"2,keyasint"`
-	Seats     int               `json:"seats" cbor:"3,keyasint"`
-	Used      int               `json:"used" cbor:"4,keyasint"`
-	Labels    map[string]string `json:"labels,omitempty" cbor:"5,keyasint,omitempty"`
+	Seats     int               `json:"seats" cbor:"3,keyasint"`                      // how many members may enrol with it
+	Used      int               `json:"used" cbor:"4,keyasint"`                       // how many seats are taken
+	Labels    map[string]string `json:"labels,omitempty" cbor:"5,keyasint,omitempty"` // the labels that each enrolled agent gets
 	CreatedAt time.Time         `json:"created_at" cbor:"6,keyasint"`
 	ExpiresAt time.Time         `json:"expires_at" cbor:"7,keyasint"`
-	Revoked   bool              `json:"revoked,omitempty" cbor:"8,keyasint,omitempty"`
+	Revoked   bool              `json:"revoked,omitempty" cbor:"8,keyasint,omitempty"` // whether it was revoked
 	// AllowLabels are keys of labels whose values the enrolling machine may choose.
 	AllowLabels []string `json:"allow_labels,omitempty" cbor:"9,keyasint,omitempty"`
 	// Region and IDPrefix restrict who can enrol; if they are empty, any region and ID can.
@@ -67,12 +67,12 @@ func (t *Token) CheckMember(id, region string, labels map[string]string) error {
 // Token.
 type CreateTokenRequest struct {
 	Kind        TokenKind         `json:"kind"`
-	Seats       int               `json:"seats"` // 1 to 100000
-	TTL         Duration          `json:"ttl"`   // 1 minute to 1 year
-	Labels      map[string]string `json:"labels,omitempty"`
-	AllowLabels []string          `json:"allow_labels,omitempty"`
+	Seats       int               `json:"seats"`                  // 1 to 100000
+	TTL         Duration          `json:"ttl"`                    // 1 minute to 1 year
+	Labels      map[string]string `json:"labels,omitempty"`       // the labels that each enrolled agent gets
+	AllowLabels []string          `json:"allow_labels,omitempty"` // the keys of labels that a machine may choose
 	Region      string            `json:"region,omitempty"`
-	IDPrefix    string            `json:"id_prefix,omitempty"`
+	IDPrefix    string            `json:"id_prefix,omitempty"` // what the ID of each member must begin with
 }
 
 // Validate returns a CodeInvalid error for a token that cannot be created.
@@ -109,7 +109,7 @@ func (r *CreateTokenRequest) Validate() error {
 // CreateTokenResponse carries the secret. It is the only time that a node sends it.
 type CreateTokenResponse struct {
 	Token  Token  `json:"token"`
-	Secret string `json:"secret"`
+	Secret string `json:"secret"` // the secret part of the registration token
 	// Authority is the public key of the cluster's CA (Ed25519, 32 bytes). RootHash
 	// is the SHA-256 of the first TUF root, empty if there is no root yet. The
 	// registration token carries both, so that an enrolling machine can verify the
@@ -226,16 +226,16 @@ type RoleStatus struct {
 // RoleUpdate is the next metadata of the targets role or of a delegated role. It renews the role, or withdraws
 // versions.
 type RoleUpdate struct {
-	Targets []byte `json:"targets"`
+	Targets []byte `json:"targets"` // the role's signed TUF metadata
 }
 
 // TrustUpdate is offline-signed metadata from an operator. Root may be sent alone.
 // Targets lists what may be installed, and Roles holds the metadata of the
 // delegated roles, by name.
 type TrustUpdate struct {
-	Root    []byte            `json:"root,omitempty"`
-	Targets []byte            `json:"targets,omitempty"`
-	Roles   map[string][]byte `json:"roles,omitempty"`
+	Root    []byte            `json:"root,omitempty"`    // the next root metadata
+	Targets []byte            `json:"targets,omitempty"` // the next targets metadata
+	Roles   map[string][]byte `json:"roles,omitempty"`   // the next metadata of delegated roles, by name
 	// EarlierRoots are the versions between the cluster's root and Root, the oldest first. Only a
 	// cluster that was restored from a backup lacks any.
 	EarlierRoots [][]byte `json:"earlier_roots,omitempty"`

@@ -28,12 +28,12 @@ type FleetEvent struct {
 	Count  int      `json:"count,omitempty"`
 	Agents []string `json:"agents,omitempty"`
 
-	OpenedAt       time.Time `json:"opened_at"`
-	ChangedAt      time.Time `json:"changed_at"` // when Seq last changed
-	AcknowledgedAt time.Time `json:"acknowledged_at,omitzero"`
-	AcknowledgedBy string    `json:"acknowledged_by,omitempty"`
-	ResolvedAt     time.Time `json:"resolved_at,omitzero"`
-	ResolvedBy     string    `json:"resolved_by,omitempty"` // empty if the cause went away
+	OpenedAt       time.Time `json:"opened_at"`                 // when the event opened
+	ChangedAt      time.Time `json:"changed_at"`                // when Seq last changed
+	AcknowledgedAt time.Time `json:"acknowledged_at,omitzero"`  // when it was acknowledged
+	AcknowledgedBy string    `json:"acknowledged_by,omitempty"` // the operator who acknowledged it
+	ResolvedAt     time.Time `json:"resolved_at,omitzero"`      // when it was resolved
+	ResolvedBy     string    `json:"resolved_by,omitempty"`     // empty if the cause went away
 	// Wait is that of the rollout, while an event of the kind EventRolloutWaiting is unresolved.
 	Wait *Wait `json:"wait,omitempty" cbor:"-"`
 }

@@ -53,7 +53,7 @@ const (
 type Concern struct {
 	AgentID string      `json:"agent_id"`
 	Kind    ConcernKind `json:"kind"`
-	Since   time.Time   `json:"since"`
+	Since   time.Time   `json:"since"` // when the concern began
 	// State is the state of the command, and Phase the last step that the agent has announced.
 	State State `json:"state"`
 	Phase Phase `json:"phase,omitempty"`

@@ -11,7 +11,7 @@ type OSFacts struct {
 	ID      string `json:"id" cbor:"1,keyasint"`                          // such as debian
 	Version string `json:"version,omitempty" cbor:"2,keyasint,omitempty"` // such as 12
 	Name    string `json:"name,omitempty" cbor:"3,keyasint,omitempty"`    // for display
-	Kernel  string `json:"kernel,omitempty" cbor:"4,keyasint,omitempty"`
+	Kernel  string `json:"kernel,omitempty" cbor:"4,keyasint,omitempty"`  // the release of the running kernel
 	Arch    string `json:"arch" cbor:"5,keyasint"`
 	// Codename is that of the release of Debian or Ubuntu which the system is or is derived from, such as bookworm.
 	// Nodes of entry level 12 and higher keep it.
@@ -235,7 +235,7 @@ func head(s string) string {
 type OutdatedArtifact struct {
 	Name      string `json:"name"`
 	Installed string `json:"installed"`
-	Newest    string `json:"newest"`
+	Newest    string `json:"newest"` // the newest published version
 	Agents    int    `json:"agents"`
 	// Example is one of these agents.
 	Example string `json:"example"`

@@ -20,7 +20,7 @@ type ExecutionLog struct {
 // Step is one step of executing a command, with its duration.
 type Step struct {
 	Name   string `json:"name" cbor:"1,keyasint"`
-	Millis int64  `json:"millis" cbor:"2,keyasint"`
+	Millis int64  `json:"millis" cbor:"2,keyasint"` // the duration in milliseconds
 }
 
 // Limits of an execution log, in bytes and in steps. Successful commands keep less

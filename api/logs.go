@@ -22,11 +22,11 @@ type LogAck struct {
 // LogLine is a log line of a node or an agent. Source, Spool and Seq identify it,
 // so that duplicates from two nodes can be dropped.
 type LogLine struct {
-	At     time.Time       `json:"at"`
+	At     time.Time       `json:"at"`     // when it was logged
 	Source string          `json:"source"` // the agent or the node that wrote it
 	Spool  string          `json:"spool"`  // changes when the source gets a new data directory
-	Seq    uint64          `json:"seq"`
-	Line   json.RawMessage `json:"line"` // as it was written
+	Seq    uint64          `json:"seq"`    // the position in its spool
+	Line   json.RawMessage `json:"line"`   // as it was written
 }
 
 // Compare orders lines by time. It returns 0 for the same line.
@@ -73,5 +73,5 @@ type LogAnswer struct {
 type LogPage struct {
 	Items  []LogLine `json:"items"`
 	Next   string    `json:"next,omitempty"`
-	Silent []string  `json:"silent,omitempty"`
+	Silent []string  `json:"silent,omitempty"` // the nodes that did not answer
 }

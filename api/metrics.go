@@ -26,9 +26,9 @@ const (
 
 // UpdateMetrics counts finished commands over a time range.
 type UpdateMetrics struct {
-	From   time.Time      `json:"from"`
-	To     time.Time      `json:"to"`
-	Step   Duration       `json:"step"`
+	From   time.Time      `json:"from"` // the start of the range
+	To     time.Time      `json:"to"`   // the end of the range
+	Step   Duration       `json:"step"` // the time that one point covers
 	By     UpdateBy       `json:"by,omitempty"`
 	Series []UpdateSeries `json:"series"`
 }
@@ -49,6 +49,6 @@ type UpdatePoint struct {
 	MeanSeconds float64 `json:"mean_seconds"`
 	// Payload bytes by source.
 	FromPeers        int64 `json:"from_peers"`
-	FromNodes        int64 `json:"from_nodes"`
-	FromOtherRegions int64 `json:"from_other_regions"`
+	FromNodes        int64 `json:"from_nodes"`         // payload bytes from nodes
+	FromOtherRegions int64 `json:"from_other_regions"` // payload bytes from other regions
 }

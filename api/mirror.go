@@ -9,7 +9,7 @@ type MirrorNode struct {
 	// Bytes is the size of the contents on the disk, with those that are being fetched.
 	Contents int   `json:"contents"`
 	Bytes    int64 `json:"bytes"`
-	Quota    int64 `json:"quota"`
+	Quota    int64 `json:"quota"`   // how many bytes the mirror may keep
 	Evicted  int64 `json:"evicted"` // contents
 	// Requests counts requests of agents and nodes, and Hits those for content that was
 	// already here.
@@ -30,10 +30,10 @@ func (n *MirrorNode) WAN() int64 { return n.FromOrigins + n.FromRegions }
 
 // MirrorUsage counts the contents that agents have given to package managers.
 type MirrorUsage struct {
-	Contents int64 `json:"contents"`
+	Contents int64 `json:"contents"` // the number of contents
 	// Bytes that agents received, by sender.
 	FromPeers int64 `json:"from_peers"`
-	FromNodes int64 `json:"from_nodes"`
+	FromNodes int64 `json:"from_nodes"` // bytes that agents received from nodes
 	// Refused counts the files that package managers had to fetch themselves.
 	Refused int64 `json:"refused"`
 	// Rebuilt counts the files that agents have rebuilt from deltas, and Saved the bytes by which
@@ -58,8 +58,8 @@ func (u *MirrorUsage) Add(other MirrorUsage) {
 type MirrorContent struct {
 	SHA256  string    `json:"sha256"`
 	Name    string    `json:"name,omitempty"` // last element of its URL, if known
-	Bytes   int64     `json:"bytes"`
-	LastUse time.Time `json:"last_use"`
+	Bytes   int64     `json:"bytes"`          // the size in bytes
+	LastUse time.Time `json:"last_use"`       // when it was last used
 }
 
 // OriginUse is a host from which machines install packages or pull images.
@@ -77,15 +77,15 @@ type OriginUse struct {
 // MirrorFetchRequest makes a region fetch a file before machines need it. The caller
 // repeats it until the answer is ready.
 type MirrorFetchRequest struct {
-	URL string `json:"url"`
+	URL string `json:"url"` // the address of the file at its origin
 	// Region is where the file is needed; empty for the region of the node that is asked.
 	Region string `json:"region,omitempty"`
 }
 
 // MirrorFetch is the state of a file that an operator fetches.
 type MirrorFetch struct {
-	Ready  bool   `json:"ready"`
-	Node   string `json:"node"` // that fetches it
+	Ready  bool   `json:"ready"` // whether the mirror has the file
+	Node   string `json:"node"`  // that fetches it
 	SHA256 string `json:"sha256,omitempty"`
 	Size   int64  `json:"size,omitempty"`     // bytes, once known
 	Done   int64  `json:"received,omitempty"` // bytes
@@ -94,11 +94,11 @@ type MirrorFetch struct {
 // MirrorCheck is the state of a verification of one node's contents.
 type MirrorCheck struct {
 	Node     string `json:"node"`
-	Running  bool   `json:"running"`
-	Checked  int    `json:"checked"` // contents
-	Contents int    `json:"contents"`
+	Running  bool   `json:"running"`  // whether the verification is under way
+	Checked  int    `json:"checked"`  // contents
+	Contents int    `json:"contents"` // the number of contents to verify
 	// Damaged lists the SHA-256 of contents that were wrong. They were removed, and are
 	// fetched again when a machine needs them.
 	Damaged []string  `json:"damaged"`
-	Started time.Time `json:"started"`
+	Started time.Time `json:"started"` // when the verification began
 }

@@ -6,9 +6,9 @@ import "time"
 type Node struct {
 	ID         string    `json:"id" cbor:"1,keyasint"`
 	Region     string    `json:"region" cbor:"2,keyasint"`
-	MeshAddr   string    `json:"mesh_addr" cbor:"3,keyasint"`
+	MeshAddr   string    `json:"mesh_addr" cbor:"3,keyasint"` // the host:port of its mesh port
 	EnrolledAt time.Time `json:"enrolled_at" cbor:"4,keyasint"`
-	KeyID      string    `json:"key_id" cbor:"5,keyasint"`
+	KeyID      string    `json:"key_id" cbor:"5,keyasint"` // identifies the key of its certificate
 	// NonVoter nodes replicate the state and answer polls but do not vote. They are
 	// for regions far from the voters.
 	NonVoter bool `json:"non_voter,omitempty" cbor:"6,keyasint,omitempty"`
@@ -19,9 +19,9 @@ type Node struct {
 
 	// The fields below are soft state, from gossip and Raft.
 	Alive   bool   `json:"alive" cbor:"-"`
-	Leader  bool   `json:"leader" cbor:"-"`
-	Voter   bool   `json:"voter" cbor:"-"`
-	Version string `json:"version,omitempty" cbor:"-"`
+	Leader  bool   `json:"leader" cbor:"-"`            // whether it leads the cluster
+	Voter   bool   `json:"voter" cbor:"-"`             // whether it votes
+	Version string `json:"version,omitempty" cbor:"-"` // its version of RedFlag
 	// API is the URL of the node's API for operators. It is empty if only the node's own host
 	// can reach it, or if the API has another certificate than the cluster's.
 	API string `json:"api,omitempty" cbor:"-"`
@@ -58,17 +58,17 @@ type Health struct {
 	Node         string    `json:"node"`
 	Region       string    `json:"region"`
 	ClusterID    string    `json:"cluster_id"`
-	Version      string    `json:"version"`
-	StartedAt    time.Time `json:"started_at"`
-	RaftState    string    `json:"raft_state"`
-	Term         uint64    `json:"term"`
-	Leader       string    `json:"leader"`
-	CommitIndex  uint64    `json:"commit_index"`
-	AppliedIndex uint64    `json:"applied_index"`
-	Voters       int       `json:"voters"`
+	Version      string    `json:"version"`       // the node's version of RedFlag
+	StartedAt    time.Time `json:"started_at"`    // when the node started
+	RaftState    string    `json:"raft_state"`    // the node's role in Raft
+	Term         uint64    `json:"term"`          // the current Raft term
+	Leader       string    `json:"leader"`        // the leader that the node knows
+	CommitIndex  uint64    `json:"commit_index"`  // the last log entry known to be committed
+	AppliedIndex uint64    `json:"applied_index"` // the last log entry that the node has applied
+	Voters       int       `json:"voters"`        // the number of nodes that vote
 	Peers        []Node    `json:"peers"`
-	DiskFree     int64     `json:"disk_free"`
-	DiskTotal    int64     `json:"disk_total"`
+	DiskFree     int64     `json:"disk_free"`  // free bytes on the disk of the data directory
+	DiskTotal    int64     `json:"disk_total"` // the size of that disk in bytes
 	// Seeding lists the info hashes of the payloads that this node has completely.
 	Seeding []string `json:"seeding,omitempty"`
 	// OnDemand says that the node fetches a payload only when a machine asks: it has no vote, and is inside a site
@@ -89,15 +89,15 @@ func (h *Health) Answered() bool { return !h.StartedAt.IsZero() }
 
 // Expiry is the end of validity of a signature or a certificate.
 type Expiry struct {
-	What string    `json:"what"`
-	At   time.Time `json:"at"`
+	What string    `json:"what"` // the signature or certificate
+	At   time.Time `json:"at"`   // when it expires
 }
 
 // PublicHealth is the health report for unauthenticated callers, such as load
 // balancers.
 type PublicHealth struct {
 	Status  Status `json:"status"`
-	Version string `json:"version"`
+	Version string `json:"version"` // the node's version of RedFlag
 }
 
 // Status is the result of a health check.
@@ -126,7 +126,7 @@ func (s Status) Worse(o Status) Status {
 type Check struct {
 	Name   string `json:"name"`
 	Status Status `json:"status"`
-	Detail string `json:"detail"`
+	Detail string `json:"detail"` // what the check has found
 	Advice string `json:"advice,omitempty"`
 	// Since is when the check changed to this status, by the node's clock.
 	Since time.Time `json:"since,omitzero"`

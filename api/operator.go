@@ -45,7 +45,7 @@ type Operator struct {
 	Scope     *Selector `json:"scope,omitempty" cbor:"3,keyasint,omitempty"`
 	CreatedAt time.Time `json:"created_at" cbor:"4,keyasint"`
 	ExpiresAt time.Time `json:"expires_at,omitzero" cbor:"5,keyasint,omitzero"`
-	RevokedAt time.Time `json:"revoked_at,omitzero" cbor:"6,keyasint,omitzero"`
+	RevokedAt time.Time `json:"revoked_at,omitzero" cbor:"6,keyasint,omitzero"` // when it was revoked
 	CreatedBy string    `json:"created_by,omitempty" cbor:"7,keyasint,omitempty"`
 	// Token says that the operator is a program with an API token instead of a key.
 	Token bool `json:"token,omitempty" cbor:"8,keyasint,omitempty"`
@@ -150,7 +150,7 @@ type ExtendOperatorRequest struct {
 // UpgradeOperatorRequest replaces the caller's API token, which a version without keys has
 // made, by a key.
 type UpgradeOperatorRequest struct {
-	PublicKey []byte `json:"public_key"`
+	PublicKey []byte `json:"public_key"` // the public half of the new Ed25519 key
 }
 
 // RevokeOperatorResponse says what a revocation has ended. The warnings of the response say what is left.

@@ -20,11 +20,11 @@ type PatchBlock struct {
 	// ID names the stop, for PatchSet.Passes. A rollback has another ID, and so has the next stop after a resume.
 	ID      string `json:"id"`
 	Rollout string `json:"rollout"`
-	Set     string `json:"set"`
+	Set     string `json:"set"` // the version of the patch set
 	// Policy is the one that has approved Set; empty for a person.
 	Policy string     `json:"policy,omitempty"`
 	Cause  BlockCause `json:"cause"`
-	Since  time.Time  `json:"since"`
+	Since  time.Time  `json:"since"` // when the block began
 	// Reason says why the rollout has halted, or is the reason that an operator has given for a pause.
 	Reason string `json:"reason,omitempty"`
 	// Agents lists the first twenty machines that have failed, and Failure says what has happened to the first.

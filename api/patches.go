@@ -5,7 +5,7 @@ import "time"
 // Patch is a newer version of an operating system package that some machines lack, according
 // to their last scans.
 type Patch struct {
-	Package   string `json:"package"`
+	Package   string `json:"package"` // the name of the package
 	Candidate string `json:"candidate"`
 	// Installed lists the versions that the machines have, the most frequent first. It is empty
 	// for a package that an update of another one would install, such as a new kernel.
@@ -64,11 +64,11 @@ type PatchCounts struct {
 type PatchAgent struct {
 	Agent    string    `json:"agent"`
 	Region   string    `json:"region"`
-	Outdated int       `json:"outdated"` // packages
-	Security int       `json:"security"` // of these, with a security update
-	Since    time.Time `json:"since,omitzero"`
-	Reboot   string    `json:"reboot,omitempty"`
-	Scanned  time.Time `json:"scanned"`
+	Outdated int       `json:"outdated"`         // packages
+	Security int       `json:"security"`         // of these, with a security update
+	Since    time.Time `json:"since,omitzero"`   // since when it has lacked updates
+	Reboot   string    `json:"reboot,omitempty"` // why the machine needs a reboot, if it does
+	Scanned  time.Time `json:"scanned"`          // when it was last scanned
 	// Problem is why the last scan failed. The other fields come from the last successful scan.
 	Problem string `json:"problem,omitempty"`
 	// Caveat says why the machine is not compliant even with the listed updates.

@@ -96,14 +96,14 @@ type PackageChange struct {
 	Name      string `json:"name" cbor:"1,keyasint"`
 	Arch      string `json:"arch,omitempty" cbor:"2,keyasint,omitempty"`
 	Installed string `json:"installed,omitempty" cbor:"3,keyasint,omitempty"` // empty for a new package
-	Version   string `json:"version,omitempty" cbor:"4,keyasint,omitempty"`
+	Version   string `json:"version,omitempty" cbor:"4,keyasint,omitempty"`   // the new version; empty for a removal
 	// For is a package of the set that needs the change.
 	For string `json:"for,omitempty" cbor:"5,keyasint,omitempty"`
 }
 
 // SkippedSource is a package source that is not used.
 type SkippedSource struct {
-	URL    string `json:"url" cbor:"1,keyasint"`
+	URL    string `json:"url" cbor:"1,keyasint"` // the address of the source
 	Reason string `json:"reason" cbor:"2,keyasint"`
 	// Agents lists machines that have the source, when the result covers many machines.
 	Agents []string `json:"agents,omitempty" cbor:"3,keyasint,omitempty"`

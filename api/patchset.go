@@ -194,7 +194,7 @@ type PatchDraftRequest struct {
 // PatchDraft is what an operator can approve: the frozen indexes, and all updates that the
 // machines lack according to their last scans.
 type PatchDraft struct {
-	Ready bool `json:"ready"`
+	Ready bool `json:"ready"` // whether the draft is complete
 	// Done and Total count the files that have to be fetched first.
 	Done  int `json:"done"`
 	Total int `json:"total"`
@@ -248,7 +248,7 @@ type PatchGroup struct {
 type PatchPending struct {
 	Agents  int      `json:"agents"`
 	OnHold  int      `json:"on_hold,omitempty"` // of these, with the package on hold
-	Regions []string `json:"regions"`
+	Regions []string `json:"regions"`           // the regions of these machines
 	// Installed has some of the versions that the machines have. It is empty for a new package.
 	Installed []string `json:"installed,omitempty"`
 	// Since is when the mesh first saw the version.
@@ -267,19 +267,19 @@ type PatchPending struct {
 
 // PatchSetStatus says how far the regions have the files of an approved patch set.
 type PatchSetStatus struct {
-	Version  string              `json:"version"`
-	Packages int                 `json:"packages"`
-	Bytes    int64               `json:"bytes"`
-	Approved time.Time           `json:"approved"`
-	By       string              `json:"by,omitempty"`
+	Version  string              `json:"version"`      // the version of the patch set
+	Packages int                 `json:"packages"`     // the number of its packages
+	Bytes    int64               `json:"bytes"`        // the size of their files
+	Approved time.Time           `json:"approved"`     // when it was approved
+	By       string              `json:"by,omitempty"` // the operator who approved it
 	Regions  []PatchRegionStatus `json:"regions"`
 }
 
 // PatchRegionStatus counts the files of a patch set that a region has.
 type PatchRegionStatus struct {
 	Region string `json:"region"`
-	Here   int    `json:"here"`
-	Total  int    `json:"total"`
+	Here   int    `json:"here"`  // the number of files that the region has
+	Total  int    `json:"total"` // the number of files that it needs
 	// Problem is why a file is missing, "" if none is or the nodes still work.
 	Problem string `json:"problem,omitempty"`
 }

@@ -50,7 +50,7 @@ type PoolMember struct {
 	Agent    string    `json:"agent"`
 	Region   string    `json:"region"`
 	LastPoll time.Time `json:"last_poll,omitzero"`
-	Load     *int      `json:"load_percent,omitempty"`
+	Load     *int      `json:"load_percent,omitempty"` // the load that the agent has reported
 	// Unfit says why the agent cannot be chosen now.
 	Unfit string `json:"unfit,omitempty"`
 }
@@ -58,9 +58,9 @@ type PoolMember struct {
 // Pool is the agent pool as seen from one region. Members are in the order in which
 // they would be chosen.
 type Pool struct {
-	Policy   string       `json:"policy"`
-	Selector string       `json:"selector"`
-	Lease    Duration     `json:"lease"`
+	Policy   string       `json:"policy"`   // how a member is chosen for a task
+	Selector string       `json:"selector"` // which agents belong to the pool
+	Lease    Duration     `json:"lease"`    // how long a member may be silent before its task goes to another
 	Members  []PoolMember `json:"members"`
 }
 

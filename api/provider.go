@@ -29,7 +29,7 @@ const (
 type Provider struct {
 	Name   string       `json:"name" cbor:"1,keyasint"`
 	Kind   ProviderKind `json:"kind" cbor:"2,keyasint"`
-	Issuer string       `json:"issuer" cbor:"3,keyasint"`
+	Issuer string       `json:"issuer" cbor:"3,keyasint"` // the URL in the claim iss of its tokens
 	// ClientID is that of the CLI. Tokens for ViewerClientID, that of the nodes' own pages, give at most the role viewer.
 	ClientID       string `json:"client_id,omitempty" cbor:"4,keyasint,omitempty"`
 	ViewerClientID string `json:"viewer_client_id,omitempty" cbor:"5,keyasint,omitempty"`
@@ -76,8 +76,8 @@ type ProviderStatus struct {
 
 // SignInRequest registers a key as a session of the holder of an ID token.
 type SignInRequest struct {
-	Provider  string `json:"provider" cbor:"1,keyasint"`
-	Token     string `json:"token" cbor:"2,keyasint"`
+	Provider  string `json:"provider" cbor:"1,keyasint"`   // the name of the provider
+	Token     string `json:"token" cbor:"2,keyasint"`      // the ID token
 	PublicKey []byte `json:"public_key" cbor:"3,keyasint"` // see OperatorKey
 }
 

@@ -7,8 +7,8 @@ type Readiness struct {
 	DiskTotal *int64 `json:"disk_total,omitempty"` // bytes
 	// LoadPercent is the one-minute load average per CPU, times 100.
 	LoadPercent *int  `json:"load_percent,omitempty"`
-	OnBattery   *bool `json:"on_battery,omitempty"`
-	Battery     *int  `json:"battery,omitempty"` // percent
+	OnBattery   *bool `json:"on_battery,omitempty"` // whether the machine runs on battery
+	Battery     *int  `json:"battery,omitempty"`    // percent
 	// PackageLock reports whether another program holds the package manager's lock.
 	PackageLock *bool `json:"package_lock,omitempty"`
 	// RebootPending reports whether the machine needs a restart.
@@ -137,5 +137,5 @@ func (r *Readiness) Conditions() []string {
 // condition (see Conditions).
 type ReadinessCounts struct {
 	Region string         `json:"region"`
-	Counts map[string]int `json:"counts"`
+	Counts map[string]int `json:"counts"` // the number of agents by condition
 }

@@ -18,7 +18,7 @@ var regionSpecs = []SettingSpec{
 type Coordinator struct {
 	Region string    `json:"region" cbor:"1,keyasint"`
 	Node   string    `json:"node" cbor:"2,keyasint"`
-	Since  time.Time `json:"since" cbor:"3,keyasint"`
+	Since  time.Time `json:"since" cbor:"3,keyasint"` // when the node got the lease
 	Until  time.Time `json:"until" cbor:"4,keyasint"` // unless renewed
 	// Changes counts the region's coordinators so far, including the first.
 	Changes uint64 `json:"changes" cbor:"5,keyasint"`
@@ -27,7 +27,7 @@ type Coordinator struct {
 // Region is a group of machines that are near each other.
 type Region struct {
 	Name   string `json:"name"`
-	Nodes  int    `json:"nodes"`
+	Nodes  int    `json:"nodes"` // the number of its nodes
 	Alive  int    `json:"alive"` // nodes that respond to gossip
 	Agents int    `json:"agents"`
 	// Policy is the setting region.coordinator for this region. Lease is how long a

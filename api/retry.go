@@ -7,8 +7,8 @@ import "time"
 // between half and all, so that agents do not retry at the same moment.
 type RetryRule struct {
 	Tries int      `json:"tries" cbor:"1,keyasint"` // including the first one
-	Base  Duration `json:"base" cbor:"2,keyasint"`
-	Limit Duration `json:"limit" cbor:"3,keyasint"`
+	Base  Duration `json:"base" cbor:"2,keyasint"`  // the first delay
+	Limit Duration `json:"limit" cbor:"3,keyasint"` // the longest delay
 }
 
 // RetryPolicy holds a rule for each failure class. A class without a rule is not

@@ -73,10 +73,10 @@ type Rollout struct {
 	// Wave is the open wave, counting from 1. Released is the number of agents that
 	// may get their commands.
 	Wave     int           `json:"wave"`
-	Waves    int           `json:"waves"`
+	Waves    int           `json:"waves"` // the number of waves
 	Released int           `json:"released"`
 	OpenWave WaveCounts    `json:"open_wave"`
-	Counts   map[State]int `json:"counts"`
+	Counts   map[State]int `json:"counts"` // the number of commands by state
 	// Offline is the number of released agents that have not finished and are offline.
 	// They follow when they are back.
 	Offline int `json:"offline,omitempty"`
@@ -140,7 +140,7 @@ func (r *Rollout) Outcome() string {
 // RegionCounts is the progress of a rollout in one region.
 type RegionCounts struct {
 	Region string        `json:"region"`
-	Counts map[State]int `json:"counts"`
+	Counts map[State]int `json:"counts"` // the number of commands by state
 	// Transfer is the sum over the agents of the region, including commands in
 	// progress as of the last polls.
 	Transfer Transfer `json:"transfer"`
@@ -152,7 +152,7 @@ type WaveCounts struct {
 	Agents int `json:"agents"`
 	// An agent in its soak has not succeeded yet. An agent that is lost or unwell has failed.
 	Succeeded int `json:"succeeded"`
-	Failed    int `json:"failed"`
+	Failed    int `json:"failed"` // the number of agents that failed, or are lost or unwell
 	// Offline agents are not included in Agents: the wave does not wait for them.
 	Offline int `json:"offline,omitempty"`
 }
@@ -160,9 +160,9 @@ type WaveCounts struct {
 // Wave is the total number of agents released once the wave is open, as a number or
 // as a percentage of all agents. A wave with Labels releases the agents that have them.
 type Wave struct {
-	Agents  int               `json:"agents,omitempty" cbor:"1,keyasint,omitempty"`
-	Percent int               `json:"percent,omitempty" cbor:"2,keyasint,omitempty"`
-	Labels  map[string]string `json:"labels,omitempty" cbor:"3,keyasint,omitempty"`
+	Agents  int               `json:"agents,omitempty" cbor:"1,keyasint,omitempty"`  // how many agents are released in all
+	Percent int               `json:"percent,omitempty" cbor:"2,keyasint,omitempty"` // the percentage of agents released in all
+	Labels  map[string]string `json:"labels,omitempty" cbor:"3,keyasint,omitempty"`  // releases the agents with these labels
 }
 
 // String returns the wave in the form that ParseWave reads.
@@ -466,6 +466,6 @@ type ChangeRolloutRequest struct {
 // RollbackRequest undoes a rollout by a new one that restores the previous
 // versions. The caller chooses the id of the new rollout.
 type RollbackRequest struct {
-	ID   string `json:"id"`
+	ID   string `json:"id"` // the ID of the new rollout
 	Plan Plan   `json:"plan"`
 }

@@ -12,11 +12,11 @@ import (
 // Regions and Agents one match is enough. An empty selector matches nothing: All
 // must be set to reach every agent.
 type Selector struct {
-	All     bool     `json:"all,omitempty" cbor:"1,keyasint,omitempty"`
-	Regions []string `json:"regions,omitempty" cbor:"2,keyasint,omitempty"`
+	All     bool     `json:"all,omitempty" cbor:"1,keyasint,omitempty"`     // selects every agent
+	Regions []string `json:"regions,omitempty" cbor:"2,keyasint,omitempty"` // selects the agents in any of these regions
 	// Labels must all match. A value can be a list of alternatives, such as "berlin,newyork".
 	Labels map[string]string `json:"labels,omitempty" cbor:"3,keyasint,omitempty"`
-	Agents []string          `json:"agents,omitempty" cbor:"4,keyasint,omitempty"`
+	Agents []string          `json:"agents,omitempty" cbor:"4,keyasint,omitempty"` // selects the agents with these IDs
 }
 
 // ParseSelector parses terms of the forms "all", "region:NAME[,NAME…]",

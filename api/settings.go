@@ -166,9 +166,9 @@ func healthSpecs() []SettingSpec {
 type SettingSpec struct {
 	Key         SettingKey   `json:"key"`
 	Type        SettingType  `json:"type"`
-	Default     string       `json:"default"`
-	Min         string       `json:"min,omitempty"`
-	Max         string       `json:"max,omitempty"`
+	Default     string       `json:"default"`       // the value if no layer sets one
+	Min         string       `json:"min,omitempty"` // the lowest allowed value
+	Max         string       `json:"max,omitempty"` // the highest allowed value
 	Scope       SettingScope `json:"scope"`
 	Description string       `json:"description"` // the effect
 	// Unit says how to write a value.
@@ -410,7 +410,7 @@ func (s SettingSpec) number(value string) (int64, error) {
 // default.
 type Settings struct {
 	Version uint64                `json:"version"` // log index of the last change
-	Values  map[SettingKey]string `json:"values"`
+	Values  map[SettingKey]string `json:"values"`  // the values by key
 }
 
 // Get returns the value of key as text.

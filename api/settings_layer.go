@@ -165,9 +165,9 @@ func (l SettingsLayer) Covers(t SettingsTarget) bool {
 type SettingValue struct {
 	Layer   SettingsLayer `json:"layer"`
 	Key     SettingKey    `json:"key"`
-	Value   string        `json:"value"`
-	By      string        `json:"by,omitempty"`
-	At      time.Time     `json:"at,omitzero"`
+	Value   string        `json:"value"`            // the value, as text
+	By      string        `json:"by,omitempty"`     // who set it
+	At      time.Time     `json:"at,omitzero"`      // when it was set
 	Expires time.Time     `json:"expires,omitzero"` // zero for never
 	Change  uint64        `json:"change,omitempty"` // number of the change that set it
 }
@@ -176,7 +176,7 @@ type SettingValue struct {
 // comes from.
 type SettingExplained struct {
 	Key   SettingKey `json:"key"`
-	Value string     `json:"value"`
+	Value string     `json:"value"` // the effective value
 	// Default reports whether no layer sets the key.
 	Default bool `json:"default"`
 	// Layers holds the values that apply to the target. The last one wins, but freezes add up: Value
@@ -187,7 +187,7 @@ type SettingExplained struct {
 // SettingsChange sets keys on one layer. An empty value removes the key from the
 // layer, so that the next wider layer or the default applies.
 type SettingsChange struct {
-	Values map[SettingKey]string `json:"values"`
+	Values map[SettingKey]string `json:"values"` // the new values by key; an empty one removes its key
 	Layer  SettingsLayer         `json:"layer"`
 	// For is how long the values apply; zero means permanently.
 	For Duration `json:"for,omitempty"`
@@ -228,23 +228,23 @@ func (c *SettingsChange) Validate() error {
 // SettingEdit is the change of one key.
 type SettingEdit struct {
 	Key        SettingKey `json:"key" cbor:"1,keyasint"`
-	Old        string     `json:"old" cbor:"2,keyasint,omitempty"` // empty if it was not set
-	New        string     `json:"new" cbor:"3,keyasint,omitempty"`
-	OldExpires time.Time  `json:"old_expires,omitzero" cbor:"4,keyasint,omitzero"`
-	Expires    time.Time  `json:"expires,omitzero" cbor:"5,keyasint,omitzero"`
+	Old        string     `json:"old" cbor:"2,keyasint,omitempty"`                 // empty if it was not set
+	New        string     `json:"new" cbor:"3,keyasint,omitempty"`                 // the new value; empty if it was removed
+	OldExpires time.Time  `json:"old_expires,omitzero" cbor:"4,keyasint,omitzero"` // when the old value was to expire
+	Expires    time.Time  `json:"expires,omitzero" cbor:"5,keyasint,omitzero"`     // when the new value expires
 }
 
 // SettingsRecord is an entry of the history of settings.
 type SettingsRecord struct {
-	Change        uint64        `json:"change" cbor:"1,keyasint"` // counts from 1
-	Version       uint64        `json:"version" cbor:"2,keyasint"`
-	At            time.Time     `json:"at" cbor:"3,keyasint"`
-	By            string        `json:"by" cbor:"4,keyasint"`
-	Layer         string        `json:"layer" cbor:"5,keyasint"`
+	Change        uint64        `json:"change" cbor:"1,keyasint"`  // counts from 1
+	Version       uint64        `json:"version" cbor:"2,keyasint"` // the version of the settings after the change
+	At            time.Time     `json:"at" cbor:"3,keyasint"`      // when the change was made
+	By            string        `json:"by" cbor:"4,keyasint"`      // who made the change
+	Layer         string        `json:"layer" cbor:"5,keyasint"`   // the layer that was changed
 	Edits         []SettingEdit `json:"edits" cbor:"6,keyasint"`
 	CorrelationID string        `json:"correlation_id,omitempty" cbor:"7,keyasint,omitempty"`
-	Undoes        uint64        `json:"undoes,omitempty" cbor:"8,keyasint,omitempty"`
-	UndoneBy      uint64        `json:"undone_by,omitempty" cbor:"9,keyasint,omitempty"`
+	Undoes        uint64        `json:"undoes,omitempty" cbor:"8,keyasint,omitempty"`    // the change that this one undoes
+	UndoneBy      uint64        `json:"undone_by,omitempty" cbor:"9,keyasint,omitempty"` // the change that has undone this one
 }
 
 // String returns the edits in one line.

@@ -13,7 +13,7 @@ type Site struct {
 	Name     string `json:"name"`
 	Region   string `json:"region"`
 	Machines int    `json:"machines"`
-	Online   int    `json:"online"`
+	Online   int    `json:"online"` // how many of the machines are online
 	// Uncounted is the number of machines whose traffic is missing from the bill, and which no allowance holds
 	// back: they run an earlier version, or have never polled.
 	Uncounted int `json:"uncounted,omitempty"`
@@ -57,7 +57,7 @@ type SiteLacks struct {
 // SiteDetail is a site with its machines and its history.
 type SiteDetail struct {
 	Site
-	Agents []string `json:"agents"`
+	Agents []string `json:"agents"` // the IDs of the site's machines
 	// Days has each day of the current period up to today, the first day first.
 	Days []Bill `json:"days"`
 	// Earlier has the earlier periods with traffic, the latest first.
@@ -66,8 +66,8 @@ type SiteDetail struct {
 
 // Bill is what has crossed the link of a site in whole days of UTC. Until is exclusive.
 type Bill struct {
-	From    time.Time `json:"from"`
-	Until   time.Time `json:"until"`
+	From    time.Time `json:"from"`  // the start of the first day
+	Until   time.Time `json:"until"` // the end of the last day
 	Traffic Traffic   `json:"traffic"`
 	Total   int64     `json:"total"` // of Traffic, in both directions
 	// Saved is how many more bytes would have crossed if each machine had fetched whole files for itself.
@@ -87,8 +87,8 @@ type Traffic struct {
 
 // Flow counts the bytes into and out of a site.
 type Flow struct {
-	Down int64 `json:"down"`
-	Up   int64 `json:"up"`
+	Down int64 `json:"down"` // bytes into the site
+	Up   int64 `json:"up"`   // bytes out of the site
 }
 
 // The settings for the bill of a site.

@@ -13,6 +13,6 @@ type AgentSummary struct {
 type AgentCounts struct {
 	Region     string           `json:"region"`
 	Agents     int              `json:"agents"`
-	Online     int              `json:"online"`
+	Online     int              `json:"online"`               // how many of the agents are online
 	Activities map[Activity]int `json:"activities,omitempty"` // of the online agents
 }

@@ -53,8 +53,8 @@ func (m *SwarmMember) Complete() bool {
 // SwarmSource is a peer that sent a part of a payload.
 type SwarmSource struct {
 	ID    string `json:"id"`
-	Node  bool   `json:"node,omitempty"`
-	Bytes int64  `json:"bytes"`
+	Node  bool   `json:"node,omitempty"` // whether the peer is a node
+	Bytes int64  `json:"bytes"`          // how many bytes it sent
 }
 
 // SwarmRate is a machine's current payload rate, and the cap on its traffic, which
@@ -121,15 +121,15 @@ type SwarmForecast struct {
 
 // SwarmBytes counts payload bytes by source.
 type SwarmBytes struct {
-	Site         int64 `json:"site"`
-	Region       int64 `json:"region"`
-	Node         int64 `json:"node"`
-	OtherRegions int64 `json:"other_regions"`
+	Site         int64 `json:"site"`          // bytes from agents of the same site
+	Region       int64 `json:"region"`        // bytes from other agents of the region
+	Node         int64 `json:"node"`          // bytes from nodes
+	OtherRegions int64 `json:"other_regions"` // bytes from other regions
 	// HTTPS counts the ranges fetched from a node over HTTPS because the swarm was
 	// too slow.
 	HTTPS   int64 `json:"https"`
-	Wasted  int64 `json:"wasted"`
-	Corrupt int64 `json:"corrupt"`
+	Wasted  int64 `json:"wasted"`  // bytes that arrived and were not needed
+	Corrupt int64 `json:"corrupt"` // bytes that failed verification
 }
 
 // BySource returns the member's received bytes by source.

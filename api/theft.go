@@ -7,7 +7,7 @@ type Theft struct {
 	Node string `json:"node"`
 	// Since is when the thief may have had the node first.
 	Since     time.Time `json:"since"`
-	RemovedAt time.Time `json:"removed_at"`
+	RemovedAt time.Time `json:"removed_at"` // when the node was removed
 	// Left lists the keys that the node could decrypt and that the cluster still uses.
 	Left []TheftKey `json:"left,omitempty"`
 	// Changes lists what the thief may have created, changed or read since, newest first.
@@ -31,7 +31,7 @@ const (
 type TheftChange struct {
 	Kind string    `json:"kind"` // operator, token, setting, node or agent
 	Name string    `json:"name"`
-	At   time.Time `json:"at"`
+	At   time.Time `json:"at"` // when it was created or changed
 	// Reason says why it is listed.
 	Reason string `json:"reason"`
 	// Revoke is the command that revokes it.

@@ -41,8 +41,8 @@ type TrustSeen struct {
 
 // SignedVersions are versions of the metadata that says which keys are valid.
 type SignedVersions struct {
-	Root    int64 `json:"root,omitempty"`
-	Targets int64 `json:"targets,omitempty"`
+	Root    int64 `json:"root,omitempty"`    // the version of the root metadata
+	Targets int64 `json:"targets,omitempty"` // the version of the targets metadata
 }
 
 // TrustNews is the trust data that an agent does not have yet. Empty fields have
@@ -102,8 +102,8 @@ const MaxCAWaiting = 100
 // CAStatus is the state of the cluster's certificate authorities.
 type CAStatus struct {
 	Stage       CAStage       `json:"stage"`
-	Since       time.Time     `json:"since,omitzero"`
-	Authorities []CAAuthority `json:"authorities"` // the signing one first
+	Since       time.Time     `json:"since,omitzero"` // when the current phase began
+	Authorities []CAAuthority `json:"authorities"`    // the signing one first
 	// Bundle holds all authorities (PEM), for clients that verify the servers.
 	Bundle []byte `json:"bundle"`
 	// Waiting lists members that have not confirmed the stage, at most MaxCAWaiting.
@@ -112,8 +112,8 @@ type CAStatus struct {
 
 // CAAuthority is one certificate of the CA bundle.
 type CAAuthority struct {
-	ID       string    `json:"id"` // key id, hex
-	NotAfter time.Time `json:"not_after"`
+	ID       string    `json:"id"`        // key id, hex
+	NotAfter time.Time `json:"not_after"` // when the certificate expires
 }
 
 // CAAdvance starts the next stage of a CA rotation.

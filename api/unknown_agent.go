@@ -15,8 +15,8 @@ type UnknownAgent struct {
 
 // AdmitRequest enrols an UnknownAgent. Key and region come from its certificate; the rest is its claim.
 type AdmitRequest struct {
-	KeyID   string            `json:"key_id"`
+	KeyID   string            `json:"key_id"` // identifies the key of the machine's certificate
 	Region  string            `json:"region"`
-	Labels  map[string]string `json:"labels,omitempty"`
-	Machine string            `json:"machine,omitempty"`
+	Labels  map[string]string `json:"labels,omitempty"`  // the labels that the agent gets
+	Machine string            `json:"machine,omitempty"` // the identity that the machine claims
 }

@@ -4,8 +4,8 @@ import "time"
 
 // Upcoming lists the changes that machines have ahead of them.
 type Upcoming struct {
-	From  time.Time `json:"from"`
-	Until time.Time `json:"until"`
+	From  time.Time `json:"from"`  // the start of the period
+	Until time.Time `json:"until"` // the end of the period
 	// Changes are those that can begin before Until, the earliest first, and Later counts the others.
 	Changes []UpcomingChange `json:"changes"`
 	Later   int              `json:"later"`
@@ -31,7 +31,7 @@ type UpcomingChange struct {
 	Version  string `json:"version,omitempty"`
 	// Restarts says whether the machines restart, where they allow it.
 	Restarts RebootPolicy `json:"restarts"`
-	Agents   []string     `json:"agents"`
+	Agents   []string     `json:"agents"` // IDs of the machines
 }
 
 // WaveForecast says when a wave of a rollout can begin at the earliest.

@@ -45,14 +45,14 @@ func New(cfg Config) *SignIn { return &SignIn{cfg: cfg} }
 // offer tells a node's page where viewers sign in.
 type offer struct {
 	Cluster   string            `json:"cluster"`
-	Providers []offeredProvider `json:"providers"`
+	Providers []offeredProvider `json:"providers"` // where viewers can sign in
 }
 
 type offeredProvider struct {
 	Name     string   `json:"name"`
-	AuthURL  string   `json:"auth_url"`
-	ClientID string   `json:"client_id"`
-	Scopes   []string `json:"scopes"`
+	AuthURL  string   `json:"auth_url"`  // the provider's authorization endpoint
+	ClientID string   `json:"client_id"` // the client that the page signs in as
+	Scopes   []string `json:"scopes"`    // the OAuth scopes to ask for
 	// TokenURL is where the page exchanges a code for an ID token. Without it, the page uses the implicit flow.
 	TokenURL string `json:"token_url,omitempty"`
 	// Claims is the value of the parameter "claims" in the code flow.

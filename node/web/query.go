@@ -29,7 +29,7 @@ func NotACursor(after string) error {
 
 // Page is a part of a list, with the cursor of the next page.
 type Page[T any] struct {
-	Items []T    `json:"items"`
+	Items []T    `json:"items"` // the entries of this page
 	Next  string `json:"next,omitempty"`
 }
 
