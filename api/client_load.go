@@ -23,6 +23,10 @@ func LoadClient(path string) (*Client, error) {
 		return nil, fmt.Errorf("read credential: %w", err)
 	}
 	defer f.Close()
+	return readClient(f, path)
+}
+
+func readClient(f io.Reader, path string) (*Client, error) {
 	var cred struct {
 		Servers     []string     `json:"servers"`
 		Key         *OperatorKey `json:"key"`

@@ -27,6 +27,7 @@ func TestDelegation(t *testing.T) {
 	dev := m.Path("dev")
 	m.Run("keys", "new", "dev", "--keys", dev)
 	m.Run("keys", "delegate", "app", "--public-key", filepath.Join(dev, "keys", "dev.pub"))
+	require.Contains(t, m.Run("keys", "delegate", "app", "--public-key", filepath.Join(dev, "keys", "dev.pub")), "nothing to change")
 	for _, f := range []string{"1.root.json", "root.json", "targets.json"} {
 		b, err := os.ReadFile(m.Path("keys", f))
 		require.NoError(t, err)

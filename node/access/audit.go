@@ -73,7 +73,7 @@ func (a *Audit) record(who string, r *http.Request, h web.Handler) (any, error) 
 	if err != nil {
 		rec.Detail = cut("refused: "+secreturl.Redact(err.Error()), maxAuditDetail)
 	}
-	if err != nil || !signed.Recorded {
+	if err != nil || (!signed.Recorded && !signed.Repeat) {
 		a.queue.put(rec)
 	}
 	return out, err

@@ -25,7 +25,7 @@ func (g *Guard) RevokeOperator(r *http.Request) (any, error) {
 	}
 	l := findLeaver(g.replica.State(), id, time.Now())
 	held := l.holdings()
-	if _, err := g.replica.Propose(r.Context(), state.TypeRevokeOperator, state.RevokeOperator{ID: name}); err != nil {
+	if err := g.replica.Ensure(r.Context(), state.TypeRevokeOperator, state.RevokeOperator{ID: name}); err != nil {
 		return nil, err
 	}
 	web.Warn(r.Context(), slices.Concat(l.rolloutsLeft(), l.tokensLeft(), l.createdLeft(OperatorID(r)), l.namesakesLeft())...)

@@ -78,7 +78,7 @@ func (ag *Agents) MoveAgent(r *http.Request) (any, error) {
 	if err := web.Body(r, &req); err != nil {
 		return nil, err
 	}
-	if _, err := ag.replica.Propose(r.Context(), state.TypeMoveAgent, state.MoveAgent{AgentID: id, Region: req.Region}); err != nil {
+	if err := ag.replica.Ensure(r.Context(), state.TypeMoveAgent, state.MoveAgent{AgentID: id, Region: req.Region}); err != nil {
 		return nil, err
 	}
 	agent, _ := ag.replica.State().Agent(id)
@@ -100,7 +100,7 @@ func (ag *Agents) LabelAgent(r *http.Request) (any, error) {
 	if len(req.Set) == 0 && len(req.Remove) == 0 {
 		return nil, api.Errorf(api.CodeInvalid, "missing labels").WithHint("set or remove some: redflag agents label ID KEY=VALUE KEY-")
 	}
-	if _, err := ag.replica.Propose(r.Context(), state.TypeLabelAgent, state.LabelAgent{AgentID: id, Set: req.Set, Remove: req.Remove}); err != nil {
+	if err := ag.replica.Ensure(r.Context(), state.TypeLabelAgent, state.LabelAgent{AgentID: id, Set: req.Set, Remove: req.Remove}); err != nil {
 		return nil, err
 	}
 	agent, _ := ag.replica.State().Agent(id)

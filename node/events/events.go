@@ -232,13 +232,14 @@ func (ev *Events) handle(r *http.Request, resolve bool) (any, error) {
 		return nil, err
 	}
 	if e.State() == api.EventResolved {
+		replica.NoteRepeat(r.Context())
 		return shown, nil
 	}
 	by := access.OperatorOf(r.Context())
 	if !ev.cfg.Replica.State().EventInside(e.ID, by.Scope) {
 		return nil, api.Errorf(api.CodeDenied, "event %d concerns more than the machines of your scope", e.ID).WithHint("ask an operator without a scope")
 	}
-	if _, err := ev.cfg.Replica.Propose(r.Context(), state.TypeHandleEvent, state.HandleEvent{ID: e.ID, By: by.ID, Resolve: resolve}); err != nil {
+	if err := ev.cfg.Replica.Ensure(r.Context(), state.TypeHandleEvent, state.HandleEvent{ID: e.ID, By: by.ID, Resolve: resolve}); err != nil {
 		return nil, err
 	}
 	return ev.Show(r)

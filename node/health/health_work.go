@@ -34,7 +34,7 @@ func checkVersion(mon *Monitor, v *healthView) Finding {
 		slices.Sort(byVersion[version])
 		parts = append(parts, version+" on "+strings.Join(byVersion[version], " and "))
 	}
-	return Warn("nodes run different versions: "+strings.Join(parts, ", "), "finish the upgrade: one node after another, when redflag health is ok again")
+	return Warn("nodes run different versions: "+strings.Join(parts, ", "), "finish the upgrade: one node after another, whenever redflag health has no other warning")
 }
 
 // unannounced returns the nodes that keep the cluster below this version's level.

@@ -138,12 +138,12 @@ func (m *Members) nextCAStage(ctx context.Context, force bool) error {
 // and other agents after their next poll. Its unfinished commands end.
 func (m *Members) RevokeAgent(r *http.Request) (any, error) {
 	id := r.PathValue("id")
-	_, err := m.replica.Propose(r.Context(), state.TypeRevokeAgent, state.RevokeAgent{ID: id})
+	err := m.replica.Ensure(r.Context(), state.TypeRevokeAgent, state.RevokeAgent{ID: id})
 	if err != nil {
 		return nil, err
 	}
 	if m.replica.Cluster.Knows(state.TypeWithdrawAgent) {
-		if _, err := m.replica.Propose(r.Context(), state.TypeWithdrawAgent, state.WithdrawAgent{AgentID: id}); err != nil {
+		if err := m.replica.Ensure(r.Context(), state.TypeWithdrawAgent, state.WithdrawAgent{AgentID: id}); err != nil {
 			return nil, err // the request can be repeated
 		}
 	}

@@ -337,6 +337,6 @@ func (m *Members) CreateToken(r *http.Request, req api.CreateTokenRequest) (any,
 
 // RevokeToken makes a registration token invalid.
 func (m *Members) RevokeToken(r *http.Request) (any, error) {
-	_, err := m.replica.Propose(r.Context(), state.TypeRevokeToken, state.RevokeToken{ID: r.PathValue("id")})
+	err := m.replica.Ensure(r.Context(), state.TypeRevokeToken, state.RevokeToken{ID: r.PathValue("id")})
 	return nil, err
 }

@@ -17,6 +17,8 @@ type Request struct {
 	// Recorded says that a change in the log contains the request, so that the audit log
 	// has it too.
 	Recorded bool
+	// Repeat says that the request asks for what is in effect already, and needs no record.
+	Repeat bool
 }
 
 // WithRequest returns a context whose changes contain the request, as the proof that an

@@ -19,9 +19,6 @@ const (
 // unchanged reports whether the layer already is as a change wants it, for good. It is false
 // for a stale version or a missing member, which the state refuses.
 func (st *Settings) unchanged(c api.SettingsChange) bool {
-	if st.replica.Leaderless() {
-		return false // this node may have missed changes
-	}
 	stale := c.IfVersion != 0 && c.IfVersion != st.replica.State().Settings().Version
 	if stale || c.For != 0 || !st.exists(c.Layer) {
 		return false

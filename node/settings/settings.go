@@ -108,7 +108,8 @@ func (st *Settings) Change(r *http.Request, req api.SettingsChange) (any, error)
 		return nil, err
 	}
 	web.Warn(r.Context(), warnings...)
-	if st.unchanged(req) {
+	repeat := st.replica.Repeats(r.Context(), func() bool { return st.unchanged(req) })
+	if repeat {
 		web.Warn(r.Context(), st.unknown(r.Context(), req.Layer)...)
 		return st.Show(r)
 	}

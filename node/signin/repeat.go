@@ -17,7 +17,7 @@ func (s *SignIn) repeats(ctx context.Context, p *api.Provider) bool {
 	rp := s.cfg.Replica
 	stored, ok := rp.State().Provider(p.Name)
 	bySession := access.OperatorOf(ctx).Provider != "" // the state refuses that
-	if !ok || bySession || rp.Leaderless() {
+	if !ok || bySession {
 		return false
 	}
 	upgrades := !stored.Extended && rp.State().Level() > state.LevelStops

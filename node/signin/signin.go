@@ -175,7 +175,8 @@ func (s *SignIn) put(r *http.Request, p api.Provider) (any, error) {
 		return nil, err
 	}
 	ctx, rp := r.Context(), s.cfg.Replica
-	if !s.repeats(ctx, &p) {
+	repeat := rp.Repeats(ctx, func() bool { return s.repeats(ctx, &p) })
+	if !repeat {
 		if _, err := rp.Propose(ctx, state.TypePutProvider, state.PutProvider{Provider: p}); err != nil {
 			return nil, err
 		}

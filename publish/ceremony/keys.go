@@ -46,6 +46,7 @@ type Result struct {
 	Dir       string
 	Standings []signing.Standing
 	Sent      bool
+	Unchanged bool           // the cluster already was as the change wants it, so nothing was signed
 	Unchecked bool           // the cluster is restored, and no agent has confirmed that the keys are the newest copy
 	SetAside  string         // the directory of an unfinished change that this one has replaced, if any
 	CA        *trust.NamedCA // the one that the change names, if any
@@ -58,7 +59,15 @@ func (r Result) Complete() bool {
 
 // Add adds a key to the role root or targets. A threshold of 0 keeps the current threshold.
 func (k *Keys) Add(ctx context.Context, role string, key crypto.PublicKey, threshold int) (Result, error) {
-	return k.changeRoot(ctx, signing.RootChange{Grant: map[string][]crypto.PublicKey{role: {key}}, Threshold: thresholds(role, threshold)})
+	change := signing.RootChange{Grant: map[string][]crypto.PublicKey{role: {key}}, Threshold: thresholds(role, threshold)}
+	version, err := k.versionInForce(ctx, roleRoot)
+	if err != nil {
+		return Result{}, err
+	}
+	if k.Repo.HasRoot(change, version, time.Now()) {
+		return Result{Unchanged: true}, nil
+	}
+	return k.changeRoot(ctx, change)
 }
 
 func thresholds(role string, n int) map[string]int {
@@ -225,6 +234,13 @@ func (k *Keys) Delegate(ctx context.Context, change signing.DelegationChange) (R
 		if err := k.checkLevel(ctx); err != nil {
 			return Result{}, err
 		}
+	}
+	version, err := k.versionInForce(ctx, trust.RoleTargets)
+	if err != nil {
+		return Result{}, err
+	}
+	if k.Repo.HasDelegation(change, version, time.Now()) {
+		return Result{Unchanged: true}, nil
 	}
 	staged, err := k.Repo.ChangeDelegation(signing.Staged{}, change, time.Now())
 	if err != nil {

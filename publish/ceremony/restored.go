@@ -48,3 +48,13 @@ func (k *Keys) compareCopy(status *api.TrustStatus) error {
 	}
 	return nil
 }
+
+// versionInForce returns the cluster's version of a role's metadata, or 0 if agents may know a newer one.
+func (k *Keys) versionInForce(ctx context.Context, role string) (int64, error) {
+	var status api.TrustStatus
+	err := k.Client.Do(ctx, http.MethodGet, "/v1/trust", nil, &status)
+	if err != nil || status.Versions[trust.RoleTargets] < status.MinVersion {
+		return 0, err
+	}
+	return status.Versions[role], nil
+}

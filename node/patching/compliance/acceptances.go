@@ -41,10 +41,18 @@ func (c *Compliance) Accept(r *http.Request, req api.AcceptRequest) (any, error)
 	if err != nil {
 		return nil, err
 	}
-	for _, a := range c.acceptances(r.Context()) {
-		if repeats(entry.Request, &a, time.Now()) {
-			return a, nil
+	var same api.Acceptance
+	repeat := c.Replica.Repeats(r.Context(), func() bool {
+		for _, a := range c.acceptances(r.Context()) {
+			if repeats(entry.Request, &a, time.Now()) {
+				same = a
+				return true
+			}
 		}
+		return false
+	})
+	if repeat {
+		return same, nil
 	}
 	if _, err := c.Replica.Propose(r.Context(), state.TypeAccept, entry); err != nil {
 		return nil, err
@@ -71,6 +79,6 @@ func (c *Compliance) WithdrawAcceptance(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, api.Errorf(api.CodeNotFound, "there is no acceptance %.40q", r.PathValue("id")).WithHint("list them: redflag patches accept")
 	}
-	_, err = c.Replica.Propose(r.Context(), state.TypeWithdrawAcceptance, state.WithdrawAcceptance{ID: id, By: access.OperatorID(r)})
+	err = c.Replica.Ensure(r.Context(), state.TypeWithdrawAcceptance, state.WithdrawAcceptance{ID: id, By: access.OperatorID(r)})
 	return nil, err
 }

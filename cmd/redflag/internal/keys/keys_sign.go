@@ -105,6 +105,10 @@ func newKeysPush() *cobra.Command {
 // printResult prints the outcome of a change to the signed metadata.
 func printResult(cmd *cobra.Command, r ceremony.Result) error {
 	out := cmd.OutOrStdout()
+	if r.Unchanged {
+		_, err := fmt.Fprintln(out, "nothing to change: the cluster has this already")
+		return err
+	}
 	if r.SetAside != "" {
 		cli.PrintWarning(cmd, "this replaces a change that was waiting for signatures, and is now in "+r.SetAside+": make that change again if it is still wanted")
 	}

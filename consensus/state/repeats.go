@@ -1,0 +1,74 @@
+package state
+
+import (
+	"maps"
+	"slices"
+
+	"redflag/api"
+)
+
+// Repeatable is a change that states how things shall be.
+type Repeatable interface {
+	// inEffect reports whether apply would succeed and change nothing. The caller holds m.mu.
+	inEffect(m *Machine) bool
+}
+
+// InEffect reports whether the state already is as a change wants it.
+func (m *Machine) InEffect(change Repeatable) bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return change.inEffect(m)
+}
+
+func (e LabelAgent) inEffect(m *Machine) bool {
+	var row agentRow
+	live := m.readLocked(idKey(keyAgent, e.AgentID), &row) && row.Agent.RevokedAt.IsZero()
+	return live && maps.Equal(row.Agent.Labels, relabelled(row.Agent.Labels, e.Set, e.Remove))
+}
+
+func (e MoveAgent) inEffect(m *Machine) bool {
+	var row agentRow
+	live := m.readLocked(idKey(keyAgent, e.AgentID), &row) && row.Agent.RevokedAt.IsZero()
+	return live && row.Agent.Region == e.Region
+}
+
+func (e RevokeAgent) inEffect(m *Machine) bool {
+	var row agentRow
+	return m.readLocked(idKey(keyAgent, e.ID), &row) && !row.Agent.RevokedAt.IsZero()
+}
+
+func (e WithdrawAgent) inEffect(m *Machine) bool {
+	var row agentRow
+	if !m.readLocked(idKey(keyAgent, e.AgentID), &row) || row.Agent.RevokedAt.IsZero() {
+		return false
+	}
+	for _, agents := range m.index.down.rows {
+		if _, down := agents[row.Ordinal]; down {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(m.index.active, func(a *activeRollout) bool { return a.unfinished(row.Ordinal) })
+}
+
+func (e RevokeToken) inEffect(m *Machine) bool {
+	var row tokenRow
+	return m.readLocked(idKey(keyToken, e.ID), &row) && row.Token.Revoked
+}
+
+// inEffect is false for a person: each revocation also voids the ID tokens that were issued since the last.
+func (e RevokeOperator) inEffect(m *Machine) bool {
+	var row Operator
+	return m.readLocked(idKey(keyOperator, e.ID), &row) && !row.RevokedAt.IsZero() && !row.TakenOver
+}
+
+func (e WithdrawAcceptance) inEffect(m *Machine) bool {
+	var all []api.Acceptance
+	m.readLocked(keyAcceptances, &all)
+	return slices.ContainsFunc(all, func(a api.Acceptance) bool { return a.ID == e.ID && a.WithdrawnBy != "" })
+}
+
+func (h HandleEvent) inEffect(m *Machine) bool {
+	e, open := eventAt(m.readLocked, unresolvedKey(h.ID))
+	acknowledged := !e.AcknowledgedAt.IsZero() && e.AcknowledgedBy == h.By && slices.Equal(e.Known, e.Agents)
+	return open && acknowledged && !h.Resolve
+}
