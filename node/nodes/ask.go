@@ -73,6 +73,11 @@ func Ask[T any](ctx context.Context, n *Nodes, r Request) []Answer[T] {
 	answers := askEach[T](ctx, n, others, r, trips)
 	if silent := slices.DeleteFunc(Silent(n, answers), func(id string) bool { return r.Ahead && n.OnDemand(id) }); len(silent) > 0 && !r.Quiet {
 		web.Warn(ctx, "no answer from "+strings.Join(silent, ", ")+", so agents and figures may be missing: see redflag nodes")
+		for _, m := range others {
+			if m.Version != n.replica.Version && slices.Contains(silent, m.ID) {
+				web.Warn(ctx, m.ID+" runs another version, which may not know this request: finish the upgrade")
+			}
+		}
 	}
 	return answers
 }

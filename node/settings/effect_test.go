@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"fmt"
 	"net/http"
 	"testing"
 
@@ -32,4 +33,11 @@ func TestChangeNamesTheMachinesThatItTakes(t *testing.T) {
 	require.Empty(t, set("label:role=till", "20s"))
 	require.Equal(t, []string{"poll.idle now comes from label:site=berlin instead of label:role=till on a1"}, set("label:site=berlin", "30s"))
 	require.Empty(t, set("label:site=berlin", "40s"))
+
+	require.Empty(t, set("label:site=berlin", ""))
+	var warning string
+	client.OnWarning = func(text string) { warning = text }
+	undo := fmt.Sprintf("/v1/settings/history/%d/undo", r.State().SettingsHistory(0, 1)[0].Change)
+	require.NoError(t, client.Do(t.Context(), http.MethodPost, undo, nil, nil))
+	require.Contains(t, warning, "instead of label:role=till on a1")
 }

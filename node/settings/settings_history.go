@@ -93,14 +93,31 @@ func (st *Settings) Undo(r *http.Request) (any, error) {
 	if err := web.IfMatch(r, &edit.IfVersion); err != nil {
 		return nil, err
 	}
+	back := st.reverse(change)
+	before := st.decidedElsewhere(r.Context(), back)
 	res, err := st.replica.Propose(r.Context(), state.TypeEditSettings, edit)
 	if err != nil {
 		return nil, err
 	}
 	telemetry.For(r.Context(), st.log).Info("settings change undone", "change", change, "index", res.Index)
+	web.Warn(r.Context(), st.taken(before, back.Layer)...)
 	record, _ := st.replica.State().SettingsRecordAt(change)
 	record.By = view.Of(r.Context(), st.replica).Author(record.By)
 	return record, nil
+}
+
+// reverse returns what undoing a change sets, which is nothing for an unknown one.
+func (st *Settings) reverse(change uint64) api.SettingsChange {
+	record, _ := st.replica.State().SettingsRecordAt(change)
+	layer, err := api.ParseSettingsLayer(record.Layer)
+	if err != nil {
+		return api.SettingsChange{}
+	}
+	back := api.SettingsChange{Layer: layer, Values: map[api.SettingKey]string{}}
+	for _, edit := range record.Edits {
+		back.Values[edit.Key] = edit.Old
+	}
+	return back
 }
 
 func changeNumber(s string) (uint64, error) {
