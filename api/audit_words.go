@@ -163,6 +163,7 @@ var auditWords = map[string]func(auditedRequest) string{
 	"POST /v1/events/{id}/resolve":     about("resolved the event {}"),
 
 	"PUT /v1/trust":               about("sent newly signed metadata"),
+	"GET /v1/trust/roles/{role}":  about("read the metadata of the role {}"),
 	"PUT /v1/trust/roles/{role}":  about("sent newly signed metadata of the role {}"),
 	"POST /v1/trust/online-key":   about("replaced the online key"),
 	"POST /v1/sealing-key/rotate": about("replaced the sealing key"),

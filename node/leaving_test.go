@@ -59,7 +59,7 @@ func TestLeaversRolloutIsNamedWithItsScope(t *testing.T) {
 	bo := c.signIn(c.ticket("bo", testissuer.Claims{"groups": "acme"}))
 	scan := api.CreateRolloutRequest{ID: "waiting", Kind: api.KindScan, Selector: api.Selector{All: true}, Reason: "CHG-1"}
 	require.NoError(t, bo.Do(ctx, http.MethodPost, "/v1/rollouts", scan, nil))
-	c.audited("bo+", "on all within customer=acme: CHG-1")
+	c.audited("bo+", "on all within label:customer=acme: CHG-1")
 
 	var warnings string
 	c.operator.OnWarning = func(text string) { warnings += text }

@@ -162,7 +162,8 @@ func (s *SignIn) lookNow(ctx context.Context, name string) uint64 {
 // share runs look once for all callers that have the same key at the same time, and waits for it until ctx ends.
 func (l *looks) share(ctx context.Context, key string, look func(context.Context)) {
 	done := l.running.DoChan(key, func() (any, error) {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute) // a caller that leaves must not waste the look
+		// The node states keys in its own name, not in the caller's, and a caller that leaves must not waste the look.
+		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
 		look(ctx)
 		return nil, nil //nolint:nilnil // nobody reads the result
