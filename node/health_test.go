@@ -180,7 +180,7 @@ func TestExpiryOfAnAPIToken(t *testing.T) {
 	clock := &skewedClock{}
 	r := startWith(t, func(c *Config) { c.Clock = clock.now })
 	r.create(api.CreateOperatorRequest{ID: "prometheus", Role: api.OperatorViewer, TTL: api.Duration(60 * day), Token: true})
-	require.NotContains(t, r.check("certificates").Detail, "prometheus")
+	require.Equal(t, api.StatusOK, r.check("certificates").Status)
 	clock.by.Store(int64(55 * day))
 	require.Contains(t, r.check("certificates").Detail, "the API token of prometheus expires")
 }
@@ -204,7 +204,7 @@ func TestExpiryOfAKey(t *testing.T) {
 	clock := &skewedClock{}
 	r := startWith(t, func(c *Config) { c.Clock = clock.now })
 	r.create(api.CreateOperatorRequest{ID: "backup", Role: api.OperatorAdmin, TTL: api.Duration(30 * day)})
-	require.NotContains(t, r.check("certificates").Detail, "backup")
+	require.Equal(t, api.StatusOK, r.check("certificates").Status)
 	clock.by.Store(int64(25 * day))
 	require.Contains(t, r.check("certificates").Detail, "the key of backup expires")
 }

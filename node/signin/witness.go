@@ -161,7 +161,7 @@ func (s *SignIn) lookNow(ctx context.Context, name string) uint64 {
 
 // share runs look once for all callers that have the same key at the same time, and waits for it until ctx ends.
 func (l *looks) share(ctx context.Context, key string, look func(context.Context)) {
-	done := l.running.DoChan(key, func() (any, error) {
+	done := l.running.DoChan(key, func() (any, error) { //nolint:contextcheck // see below
 		// The node states keys in its own name, not in the caller's, and a caller that leaves must not waste the look.
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()

@@ -352,7 +352,11 @@ func (l tlsListener) Accept() (net.Conn, error) {
 func (w *world) kill(stop func()) {
 	w.t.Helper()
 	image := filepath.Join(w.t.TempDir(), "agent")
-	for _, socket := range []string{mirror.Socket(w.dataDir), mirror.CommandSocket(w.dataDir), filepath.Join(w.dataDir, "images", "address.sock")} { // CopyFS refuses them
+	sockets := []string{
+		mirror.Socket(w.dataDir), mirror.CommandSocket(w.dataDir),
+		filepath.Join(w.dataDir, "images", "address.sock"), filepath.Join(w.dataDir, "status.sock"),
+	}
+	for _, socket := range sockets { // CopyFS refuses them
 		require.NoError(w.t, os.RemoveAll(socket))
 	}
 	require.NoError(w.t, os.CopyFS(image, os.DirFS(w.dataDir)))
