@@ -156,6 +156,11 @@ func TestNewOwnerReadsNothingOfTheOld(t *testing.T) {
 	}
 	assert.Regexp(t, "^404 ", answerTo(t, sam, http.MethodGet, "/v1/commands/secret-past:rival-2", ""))
 	v := view.Of(web.WithScope(t.Context(), &api.Selector{Labels: acme}), r.node.replica)
+	poll := &api.Presence{AgentID: "rival-2", Machine: api.Machine{Labels: map[string]string{"customer": "rival"}}}
+	assert.Equal(t, "(withheld)", v.Presence(poll).Machine.Labels["customer"])
+	assert.Equal(t, "rival", poll.Machine.Labels["customer"], "the node still needs it")
+	poll.Machine.Labels = acme
+	assert.Equal(t, acme, v.Presence(poll).Machine.Labels)
 	assert.True(t, v.Hides(api.LogLine{Source: "rival-2", At: earlier}))
 	assert.False(t, v.Hides(api.LogLine{Source: "rival-2", At: time.Now().Add(time.Second)}))
 }

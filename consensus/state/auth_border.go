@@ -158,7 +158,8 @@ func (b border) withdrawAcceptance(id string) *api.Error {
 
 func (b border) settings(_ string, req api.SettingsChange) *api.Error {
 	if !b.hasLayer(req.Layer) {
-		return beyondScope("the layer %s is not inside your scope", req.Layer).WithHint("choose --label, --region or --agent inside %s", b.scope)
+		return beyondScope("the layer %s is not inside your scope", req.Layer).
+			WithHint("choose --label, --region or --agent inside %s; --label must include the labels of the scope", b.scope)
 	}
 	for _, key := range slices.Sorted(maps.Keys(req.Values)) {
 		group, _, _ := strings.Cut(string(key), ".") // the schema can differ between nodes, so the name decides

@@ -1,6 +1,7 @@
 package view
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -19,6 +20,22 @@ func (v *View) handovers() map[string]state.Handover {
 
 // OwnedSince returns when the reader has got an agent from somebody else, or the zero time.
 func (v *View) OwnedSince(agent string) time.Time { return v.handovers()[agent].At }
+
+// machineLabels returns the labels that a machine itself has. It keeps those of its enrolment when it changes hands,
+// so a new owner learns only which of them differ from the cluster's.
+func (v *View) machineLabels(p *api.Presence) map[string]string {
+	if v.OwnedSince(p.AgentID).IsZero() {
+		return p.Machine.Labels
+	}
+	agent, _ := v.replica.State().Agent(p.AgentID)
+	labels := maps.Clone(p.Machine.Labels)
+	for key, value := range labels {
+		if agent.Labels[key] != value {
+			labels[key] = "(withheld)"
+		}
+	}
+	return labels
+}
 
 // HidesCommand reports whether a command is that of another's agent, or of an earlier owner.
 func (v *View) HidesCommand(c api.Command) bool {

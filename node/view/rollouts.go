@@ -116,12 +116,13 @@ func (v *View) Hides(l api.LogLine) bool {
 	return !v.Has(l.Source) || v.told(api.Waiting{CommandID: line.Command, Reason: line.Reason}).Reason != line.Reason
 }
 
-// Presence applies Wait to the reasons in an agent's last poll, which may be nil. It does not change p.
+// Presence returns what the reader may see of an agent's last poll, which may be nil. It does not change p.
 func (v *View) Presence(p *api.Presence) *api.Presence {
 	if v.Whole() || p == nil {
 		return p
 	}
 	out := *p
+	out.Machine.Labels = v.machineLabels(p)
 	out.Waiting, out.Progress = slices.Clone(p.Waiting), slices.Clone(p.Progress)
 	for i, w := range out.Waiting {
 		out.Waiting[i] = v.told(w)
