@@ -2,12 +2,16 @@ package node
 
 import (
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/publish"
+	"redflag/trust/signing"
 )
 
 // changesAudited returns the audit records of the first admin. Records wait in a queue, so it waits for that of a refusal.
@@ -35,6 +39,13 @@ func TestSecondTimeChangesNothing(t *testing.T) {
 	script := []scopedChange{
 		{pattern: "POST /v1/events/{id}/acknowledge", id: "#event"},
 		{pattern: "POST /v1/events/{id}/resolve", id: "#event"},
+		{pattern: "POST /v1/rollouts", body: `{"id":"scan","kind":"scan","selector":{"all":true}}`},
+		{pattern: "POST /v1/rollouts/{id}/pause", id: "scan", body: "{}"},
+		{pattern: "POST /v1/commands/{id}/cancel", id: "scan:@-2"},
+		{pattern: "POST /v1/rollouts/{id}/cancel", id: "scan"},
+		{pattern: "POST /v1/rollouts", body: `{"id":"tool","kind":"install","artifact":"@-tool","version":"1","selector":{"agents":["@-2"]}}`},
+		{pattern: "POST /v1/rollouts/{id}/pause", id: "tool", body: "{}"},
+		{pattern: "POST /v1/rollouts/{id}/cancel", id: "tool"},
 		{pattern: "PATCH /v1/agents/{id}/labels", id: "@-1", body: `{"set":{"ring":"canary"}}`},
 		{pattern: "PATCH /v1/agents/{id}/labels", id: "@-1", body: `{"remove":["ring"]}`},
 		{pattern: "PUT /v1/agents/{id}/region", id: "@-1", body: `{"region":"north"}`},
@@ -62,4 +73,31 @@ func TestSecondTimeChangesNothing(t *testing.T) {
 		got = append(got, record.Action)
 	}
 	require.Equal(t, want, got)
+}
+
+// publisher creates the root of trust, and returns a function that signs and publishes a version of app.
+func (r *running) publisher(t *testing.T) func(version string) {
+	t.Helper()
+	dir := filepath.Join(t.TempDir(), "keys")
+	keys, err := publish.InitTrust(t.Context(), r.operator, dir, signing.Plan{}, signing.Options{})
+	require.NoError(t, err)
+	p := &publish.Publisher{Client: r.operator, Keys: keys, Dir: dir}
+	file := filepath.Join(t.TempDir(), "app")
+	return func(version string) {
+		require.NoError(t, os.WriteFile(file, []byte(version), 0o600))
+		_, err := p.File(t.Context(), file, "app", version, nil)
+		require.NoError(t, err)
+	}
+}
+
+func TestSecondPublicationAddsNoRecord(t *testing.T) {
+	t.Parallel()
+	r := start(t)
+	release := r.publisher(t)
+	release("1")
+	first := r.changesAudited(t, "first")
+	release("1")
+	require.Len(t, r.changesAudited(t, "again"), len(first)+1, "only the mark")
+	release("2")
+	require.Len(t, r.changesAudited(t, "next"), len(first)+4, "two marks, an upload and a publication")
 }

@@ -72,3 +72,34 @@ func (h HandleEvent) inEffect(m *Machine) bool {
 	acknowledged := !e.AcknowledgedAt.IsZero() && e.AcknowledgedBy == h.By && slices.Equal(e.Known, e.Agents)
 	return open && acknowledged && !h.Resolve
 }
+
+func (e CreateRollout) inEffect(m *Machine) bool {
+	var row rolloutRow
+	return e.validate() == nil && m.readLocked(idKey(keyRollout, e.ID), &row) && e.matches(&row)
+}
+
+// inEffect is false for a resume, which also reopens the sites of a running rollout and releases blocks.
+func (e ChangeRollout) inEffect(m *Machine) bool {
+	var row rolloutRow
+	if e.Action != api.RolloutPause || !m.readLocked(idKey(keyRollout, e.ID), &row) {
+		return false
+	}
+	if a := m.index.switchOf(&row); a != nil && e.meansAll(&row, a) {
+		running := slices.ContainsFunc(m.index.batches(a), func(r *activeRollout) bool { return r.state == api.RolloutRunning })
+		return !running && a.row.Stop != nil && a.row.Stop.State == api.RolloutPaused
+	}
+	active := m.index.byID[e.ID]
+	return active != nil && active.state == api.RolloutPaused
+}
+
+func (e CancelRollout) inEffect(m *Machine) bool {
+	var row rolloutRow
+	if !m.readLocked(idKey(keyRollout, e.ID), &row) {
+		return false
+	}
+	if a := m.index.decisionOf(&row); a != nil && row.FollowUpOf == "" {
+		retried := slices.ContainsFunc(m.index.batches(a), func(r *activeRollout) bool { return r.state != api.RolloutCancelled })
+		return a.row.Stop.final() && !retried
+	}
+	return !row.CancelledAt.IsZero()
+}

@@ -74,6 +74,9 @@ func (p *Store) Upload(r *http.Request) (any, error) {
 	if errors.Is(err, syscall.ENOSPC) {
 		return nil, api.Errorf(api.CodeTooLarge, "the disk of node %s is full", p.replica.ID).WithHint("free space on the disk of its data directory")
 	}
+	if err == nil && p.Swarm.Has(up.InfoHash) {
+		replica.NoteRepeat(r.Context())
+	}
 	return up, err
 }
 
@@ -225,6 +228,7 @@ func (p *Store) Publish(r *http.Request, req api.PublishRequest) (any, error) {
 		}
 	}
 	if exists && !addsDeltas(known, artifact) { // a repeated request; this node may have lost the payload since the first one
+		replica.NoteRepeat(r.Context())
 		return known, nil
 	}
 	err = p.metadata.SignAndPropose(r.Context(), named, func(m metadata.SignedMetadata) (state.EntryType, any) {

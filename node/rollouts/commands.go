@@ -153,6 +153,13 @@ func (ro *Rollouts) CancelCommand(r *http.Request) (any, error) {
 	if _, err := ro.steeredCommand(r.Context(), id); err != nil && access.OperatorOf(r.Context()).Scope != nil { // for others the leader decides
 		return nil, err
 	}
+	repeat := ro.replica.Repeats(r.Context(), func() bool {
+		c, ok := ro.replica.State().Command(id)
+		return ok && c.State == api.StateCancelled
+	})
+	if repeat {
+		return ro.command(id)
+	}
 	if _, err := ro.replica.Propose(r.Context(), state.TypeCancelCommand, state.CancelCommand{CommandID: id}); err != nil {
 		return nil, err
 	}

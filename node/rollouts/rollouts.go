@@ -143,6 +143,10 @@ func (ro *Rollouts) addRollout(ctx context.Context, entry state.CreateRollout) (
 	plan.NoTurns = plan.NoTurns && ro.replica.State().Level() >= state.LevelStops // no rollback inherits turns below it
 	plan.Timeout, plan.Expiry = cmp.Or(plan.Timeout, api.DefaultTimeout), api.Duration(plan.RolloutExpiry())
 	entry.CorrelationID, entry.CreatedBy = api.Correlation(ctx), access.OperatorOf(ctx).ID
+	repeat := ro.replica.Repeats(ctx, func() bool { return ro.replica.State().InEffect(entry) })
+	if repeat {
+		return view.Of(ctx, ro.replica).Rollout(entry.ID)
+	}
 	res, err := ro.replica.Propose(ctx, state.TypeCreateRollout, entry)
 	if err != nil {
 		return api.Rollout{}, err
@@ -193,7 +197,7 @@ func (ro *Rollouts) Cancel(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := ro.replica.Propose(r.Context(), state.TypeCancelRollout, state.CancelRollout{ID: id}); err != nil {
+	if err := ro.replica.Ensure(r.Context(), state.TypeCancelRollout, state.CancelRollout{ID: id}); err != nil {
 		return nil, err
 	}
 	telemetry.For(r.Context(), ro.log).Info("rollout aborted", "rollout", id)
@@ -249,7 +253,7 @@ func (ro *Rollouts) changeRollout(r *http.Request, action api.RolloutAction) (an
 		}
 	}
 	entry := state.ChangeRollout{ID: id, Action: action, Reason: req.Reason}
-	if _, err := ro.replica.Propose(r.Context(), state.TypeChangeRollout, entry); err != nil {
+	if err := ro.replica.Ensure(r.Context(), state.TypeChangeRollout, entry); err != nil {
 		return nil, err
 	}
 	telemetry.For(r.Context(), ro.log).Info("rollout changed", "rollout", id, "action", string(action), "reason", req.Reason)
