@@ -47,8 +47,13 @@ func (ag *Agents) warnOfOffline(ctx context.Context, selector api.Selector) {
 // the number of machines. It asks all nodes.
 func (ag *Agents) outdatedArtifacts(ctx context.Context, selector api.Selector) []api.OutdatedArtifact {
 	all := ag.outdatedHere(selector)
+	answered := []string{ag.replica.ID}
 	for _, a := range nodes.Ask[[]api.OutdatedArtifact](ctx, ag.nodes, nodes.Request{Path: "/v1/mesh/outdated", Body: selector}) {
 		all = append(all, a.Value...)
+		answered = append(answered, a.ID)
+	}
+	if len(all) > 0 && len(answered) > 1 {
+		all = append(all, ag.corrections(ctx, selector, answered)...)
 	}
 	merged := []api.OutdatedArtifact{}
 	for _, a := range all {
@@ -61,10 +66,28 @@ func (ag *Agents) outdatedArtifacts(ctx context.Context, selector api.Selector) 
 		}
 		merged[i].Agents += a.Agents
 	}
+	merged = slices.DeleteFunc(merged, func(a api.OutdatedArtifact) bool { return a.Agents <= 0 })
 	slices.SortFunc(merged, func(a, b api.OutdatedArtifact) int {
 		return cmp.Or(cmp.Compare(b.Agents, a.Agents), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Installed, b.Installed), cmp.Compare(a.Newest, b.Newest))
 	})
 	return merged[:min(len(merged), maxOutdated)]
+}
+
+// corrections takes back what some nodes have counted for agents that have since polled another.
+func (ag *Agents) corrections(ctx context.Context, selector api.Selector, nodeIDs []string) (out []api.OutdatedArtifact) {
+	old := slices.DeleteFunc(ag.presence.Superseded(ctx, selector), func(p *api.Presence) bool { return !slices.Contains(nodeIDs, p.Node) })
+	if len(old) == 0 {
+		return nil
+	}
+	signed := ag.signedVersions()
+	agents := agentArtifacts(signed)
+	for _, p := range old {
+		for _, o := range outdatedOn(p, signed, agents) {
+			o.Agents = -1
+			out = append(out, o)
+		}
+	}
+	return out
 }
 
 // MeshOutdated returns the result of outdatedHere to another node.

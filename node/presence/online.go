@@ -119,7 +119,7 @@ func (g *Registry) onlineHere() []string {
 // MeshOnlineIDs returns the result of onlineHere to another node.
 func (g *Registry) MeshOnlineIDs(*http.Request) (any, error) { return g.onlineHere(), nil }
 
-// OnlineIDs returns the IDs of the online agents of all nodes.
+// OnlineIDs returns the IDs of the online agents of all nodes, once for each node at which an agent is online.
 func (g *Registry) OnlineIDs(ctx context.Context) []string {
 	ids := g.onlineHere()
 	for _, a := range nodes.Ask[[]string](ctx, g.nodes, nodes.Request{Path: "/v1/mesh/online-ids"}) {
