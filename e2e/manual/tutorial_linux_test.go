@@ -67,12 +67,12 @@ func followsTheTutorial(r *reader) {
 	p.requireExcerpt("enrolled as", you.run(line))
 	you.run(strings.Replace(line, "till-1", "till-2", 1))
 
-	p.requireExcerpt("Patch day?", you.inTerminal(p.take(),
+	p.requireExcerpt("Patch day, such as", you.inTerminal(p.take(),
 		answer{prompt: "Fetch packages from?"},
 		answer{prompt: "Which machine is the canary?"},
 		answer{prompt: "When may the others"},
 		answer{prompt: "Monthly allowances"},
-		answer{prompt: "Patch day?"},
+		answer{prompt: "Patch day, such as"},
 		answer{"which address? [none] ", "you@example.org"},
 		answer{"USER@mail.example.org? ", mailRelay},
 		answer{"Passphrase of", passphrase},

@@ -76,7 +76,7 @@ func TestClusterKnowsAPolicy(t *testing.T) {
 		require.NotContains(t, r.unresolved(), "policy_failed monthly")
 		r.says("nothing is due")
 		require.Equal(t, before, r.reported(), "a run without news sends no report")
-		require.Regexp(t, `monthly +all .* rolled out 2034-12-12-monthly +\w+ 2035-01-0`, r.person("upcoming"))
+		require.Regexp(t, `monthly +all .* started 2034-12-12-monthly +\w+ 2035-01-0`, r.person("upcoming"))
 
 		r.source.UseVendor(false)
 		scan()

@@ -92,7 +92,7 @@ download() {
 }
 
 test "$(uname -s)" = Linux || fail "this line is for Linux" "install the release for $(uname -s)"
-test "$(id -u)" = 0 || fail "only root can install the agent" "put sudo in front of the line"
+test "$(id -u)" = 0 || fail "only root can install the agent" "put sudo in front of sh, as in: ssh MACHINE sudo sh < enrol.sh"
 if installed=$(command -v redflag || command -v $binary); then
   binary=$installed
   "$binary" agent enrol --help | grep -q 'agent enrol ' ||

@@ -54,7 +54,7 @@ systemd, the service then starts when that system boots.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if runtime.GOOS != "linux" || os.Geteuid() != 0 {
 				return api.Errorf(api.CodeDenied, "this command needs root on Linux").
-					WithHint("put sudo in front of the line, or run redflag agent with the same token, node and region")
+					WithHint("run it with sudo on this machine, or run redflag agent with the same token, node and region")
 			}
 			if cfg.Token == "-" {
 				var err error

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -62,6 +63,9 @@ func newAgentsCommand() *cobra.Command {
 				none = "No agents match."
 			}
 			err = cli.PrintTable(cmd.OutOrStdout(), none, agentColumns, rows)
+			if slices.ContainsFunc(agents, isBusy) {
+				fmt.Fprintln(cmd.ErrOrStderr(), "busy: the load is above 100 % per CPU. That delays only rollouts with a gate on the load.")
+			}
 			if err == nil && differing && len(agents) > 0 {
 				fmt.Fprintln(cmd.ErrOrStderr(), "  next: redflag desired --agent "+cli.Plain(agents[0].ID))
 			}
@@ -80,6 +84,10 @@ func newAgentsCommand() *cobra.Command {
 	cmd.AddCommand(withHistory(newAgentsShow()), newAgentsReadiness(), newAgentsOutdated(), rollouts.NewAgentsUpdate(),
 		rollouts.NewAgentsCollectLogs(), rollouts.NewAgentsReboot(), rollouts.NewAgentsRun(), newAgentsRevoke(), newAgentsLabel(), newAgentsMove(), newAgentsAdmit())
 	return cmd
+}
+
+func isBusy(a api.Agent) bool {
+	return a.Presence != nil && slices.Contains(notReady(a.Presence.Readiness), "busy")
 }
 
 // agentColumns are the headings of agentRow.

@@ -88,6 +88,9 @@ func printSiteFacts(w io.Writer, s *api.SiteDetail) {
 	fact("forecast", meter.Format(s.Forecast)+" by the end of the period")
 	fact("saved", meter.Format(s.Bill.Saved)+" by sharing and deltas")
 	fact("allowance", allowanceOf(&s.Site))
+	if s.Reserve > 0 && len(s.Nodes) > 0 {
+		fact("reserve", "what is kept for polls includes the node in this site: about 250 MB a month, until it is measured")
+	}
 	if s.Waiting > 0 {
 		fact("waiting", fmt.Sprintf("downloads of %s, until %s or until you raise %s",
 			cli.Counted(s.Waiting, "machine"), date(s.Bill.Until), api.SettingSiteMonthlyLimit))

@@ -46,6 +46,7 @@ type fleetStatus struct {
 	Renewal    string                `json:"renewal,omitempty"`
 	Notifiers  string                `json:"notifiers,omitempty"`
 
+	later     api.Upcoming // beyond 24 hours, if changes wait that long
 	events    []api.FleetEvent
 	nodes     []api.Health
 	readiness []api.ReadinessCounts
@@ -75,6 +76,9 @@ func readStatus(ctx context.Context, client *api.Client) (*fleetStatus, error) {
 	s.noteUnread("agents readiness", err)
 
 	err = get("/v1/upcoming?within=24h", &s.Upcoming)
+	if err == nil && s.Upcoming != nil && s.Upcoming.Later > 0 {
+		err = get("/v1/upcoming?within=365d", &s.later)
+	}
 	s.noteUnread("upcoming", err)
 
 	err = get("/v1/cluster/health", &s.nodes)

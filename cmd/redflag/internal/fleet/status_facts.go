@@ -16,7 +16,7 @@ func (s *fleetStatus) facts() []cli.Fact {
 	return []cli.Fact{
 		{Name: "Machines", Text: fmt.Sprintf("%d of %d online", s.Machines.Online, s.Machines.Agents)},
 		{Name: "Security updates", Text: complianceText(s.Compliance)},
-		{Name: "Next 24 hours", Text: upcomingText(s.Upcoming)},
+		{Name: "Next 24 hours", Text: upcomingText(s.Upcoming, s.later.Changes)},
 		{Name: "Next patch day", Text: patchDayText(s.Upcoming)},
 		{Name: "Last backup", Text: cmp.Or(s.Backup, notKnown)},
 		{Name: "Next renewal", Text: cmp.Or(s.Renewal, notKnown)},
@@ -38,7 +38,7 @@ func complianceText(c *api.ComplianceCounts) string {
 	return text
 }
 
-func upcomingText(u *api.Upcoming) string {
+func upcomingText(u *api.Upcoming, later []api.UpcomingChange) string {
 	if u == nil {
 		return notKnown
 	}
@@ -54,7 +54,13 @@ func upcomingText(u *api.Upcoming) string {
 				return "policy " + p.Name + ": " + state.Message
 			}
 		}
-		return "no rollout changes a machine"
+		if len(later) > 0 {
+			return "no change; the waiting machines install from " + cli.LocalTime(later[0].At)
+		}
+		return "no change is planned"
+	}
+	if first := u.Changes[0].At; first.After(u.From) {
+		return cli.Counted(len(machines), "machine") + " can change from " + cli.LocalTime(first) + "; see redflag upcoming"
 	}
 	return cli.Counted(len(machines), "machine") + " can change; see redflag upcoming"
 }

@@ -32,13 +32,29 @@ func (c *canaryStep) flags(f *pflag.FlagSet) {
 
 func (c *canaryStep) ask(ctx context.Context, s *setup) error {
 	return s.ask(ctx, question{
-		text: "Which machine is the canary? It gets updates first, and may restart at any time.",
-		flag: "canary", given: strings.Join(c.given, ","), fallback: answerOf(defaultCanaries(s.agents)),
+		intro: "Name one or more machines, such as " + s.agents[0].ID + ".",
+		text:  "Which machine is the canary? It gets updates first, and may restart at any time.",
+		flag:  "canary", given: strings.Join(c.given, ","), fallback: answerOf(defaultCanaries(s.agents)),
 		take: func(answer string) error {
 			c.chosen = itemsOf(answer)
+			for i, name := range c.chosen {
+				c.chosen[i] = s.machineID(name)
+			}
 			return checkCanaries(c.chosen, s.agents)
 		},
 	})
+}
+
+// machineID returns the ID of a machine that is named in any case or with its domain, or else the name.
+func (s *setup) machineID(name string) string {
+	lower := strings.ToLower(name)
+	host, _, _ := strings.Cut(lower, ".")
+	for _, id := range []string{name, lower, host} {
+		if slices.ContainsFunc(s.agents, func(a api.Agent) bool { return a.ID == id }) {
+			return id
+		}
+	}
+	return name
 }
 
 func isCanary(a *api.Agent) bool { return a.Labels[ringLabel] == canaryRing }

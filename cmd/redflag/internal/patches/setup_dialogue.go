@@ -21,6 +21,7 @@ const none = "none"
 
 // question is something that patches setup needs to know.
 type question struct {
+	intro    string // the line before the question, with an example
 	text     string
 	flag     string // that answers it
 	given    string // the value of the flag, or ""
@@ -41,6 +42,9 @@ func (d *dialogue) ask(ctx context.Context, q question) error {
 	if q.given != "" || d.yes {
 		return about("--"+q.flag, q.take(cmp.Or(q.given, q.fallback)))
 	}
+	if q.intro != "" {
+		fmt.Fprintf(d.cmd.ErrOrStderr(), "\n%s\n", cli.Plain(q.intro))
+	}
 	prompt := q.text + " "
 	if q.fallback != "" {
 		prompt += "[" + q.fallback + "] "
@@ -52,15 +56,25 @@ func (d *dialogue) ask(ctx context.Context, q question) error {
 			fmt.Fprintln(d.cmd.ErrOrStderr())
 			return cmp.Or(ctx.Err(), cli.Usagef("the question has no answer\n  next: pass --%s, or --yes for the defaults", q.flag))
 		}
-		if isOneOf(answer, "", "y", "yes") {
+		if isOneOf(answer, "", "y", "yes", "ok") {
 			answer = q.fallback
 		}
-		err = q.take(answer)
+		err = q.take(strings.Trim(answer, `"`))
 		if err == nil || d.terminal() == nil {
 			return err
 		}
 		cli.Report(d.cmd.ErrOrStderr(), err)
 	}
+}
+
+// agrees asks a question that only a typed yes affirms.
+func (d *dialogue) agrees(ctx context.Context, text string) bool {
+	if d.yes || d.terminal() == nil {
+		return false
+	}
+	fmt.Fprint(d.cmd.ErrOrStderr(), text+" [no] ")
+	answer, err := untilInterrupt(ctx, d.readLine)
+	return err == nil && isOneOf(answer, "y", "yes")
 }
 
 // terminal returns the standard input if a person types there, or nil.
@@ -126,7 +140,7 @@ func itemsOf(answer string) []string {
 	if isOneOf(answer, "", none, "no", "n") {
 		return nil
 	}
-	return splitLists([]string{answer})
+	return slices.DeleteFunc(splitLists([]string{answer}), func(item string) bool { return item == "and" })
 }
 
 // answerOf is the reverse of itemsOf.

@@ -107,7 +107,8 @@ func (s *setup) startTimer(ctx context.Context) error {
 		return err
 	}
 	s.sayf("The timer has started. Leave this computer on for its run, which takes a few minutes, and on patch days.")
-	s.sayf("It may sleep at night: machines go on without it, and a missed run follows within an hour of waking.")
+	s.sayf("The first rollout is named after the last patch day, but has today's updates.")
+	s.sayf("This computer may sleep at night: machines go on without it, and a missed run follows within an hour of waking.")
 	s.sayf("But no mail is sent while it sleeps. For a computer that is always on, see --out.")
 	s.sayf("  its log: sudo journalctl -u redflag-patches")
 	s.sayf("  next: redflag status")

@@ -3,6 +3,7 @@ package patches
 import (
 	"cmp"
 	"context"
+	"net"
 	"net/mail"
 	"net/url"
 	"os/exec"
@@ -40,7 +41,8 @@ func (m *mailStep) ask(ctx context.Context, s *setup) (err error) {
 		return err
 	}
 	err = s.ask(ctx, question{
-		text: "Mail problems to which address?", flag: "mail", given: strings.Join(m.given, ","),
+		intro: "Name one or more addresses, such as you@example.org.",
+		text:  "Mail problems to which address?", flag: "mail", given: strings.Join(m.given, ","),
 		fallback: cmp.Or(m.current.text("mail"), none), take: m.takeRecipients,
 	})
 	if err != nil || len(m.to) == 0 {
@@ -56,7 +58,8 @@ func (m *mailStep) ask(ctx context.Context, s *setup) (err error) {
 	}
 	shown := withoutPassword(server)
 	return s.ask(ctx, question{
-		text: "Through which mail server, such as smtp://USER@mail.example.org?", flag: "smtp", given: m.smtp, fallback: shown,
+		intro: "A host or host:port is enough, such as mail.example.org:587. To log in, put USER@ in front.",
+		text:  "Through which mail server, such as smtp://USER@mail.example.org?", flag: "smtp", given: m.smtp, fallback: shown,
 		take: func(answer string) error {
 			if answer == shown {
 				answer = server
@@ -90,7 +93,8 @@ func (m *mailStep) takeServer(ctx context.Context, s *setup, answer string) erro
 		m.to = nil
 		return nil
 	}
-	if !strings.Contains(answer, "://") {
+	bare := !strings.Contains(answer, "://")
+	if bare {
 		answer = "smtp://" + answer
 	}
 	server, err := url.Parse(answer)
@@ -111,7 +115,45 @@ func (m *mailStep) takeServer(ctx context.Context, s *setup, answer string) erro
 	if strings.Contains(user, "@") {
 		sender = user
 	}
-	return m.test(ctx, s, server.String(), cmp.Or(m.from, sender))
+	sender = cmp.Or(m.from, sender)
+	if bare {
+		return m.testBare(ctx, s, *server, sender)
+	}
+	return m.test(ctx, s, server.String(), sender)
+}
+
+// testBare tries a server that was named without a scheme. It gives up TLS only if a person agrees.
+func (m *mailStep) testBare(ctx context.Context, s *setup, server url.URL, from string) (err error) {
+	for _, candidate := range withTLS(server) {
+		s.sayf("  trying %s", candidate.Redacted())
+		err = m.test(ctx, s, candidate.String(), from)
+		if err == nil || ctx.Err() != nil {
+			return err
+		}
+		s.sayf("  %v", err)
+	}
+	if server.User != nil || !s.agrees(ctx, "Try without TLS? Others on the network could then read the mails.") {
+		return err
+	}
+	server.Scheme = "smtp+insecure"
+	return m.test(ctx, s, server.String(), from)
+}
+
+// withTLS returns the usual ways to reach a mail server with TLS.
+func withTLS(server url.URL) (candidates []url.URL) {
+	ports := []string{"587", "465", "25"}
+	if server.Port() != "" {
+		ports = []string{server.Port()}
+	}
+	for _, port := range ports {
+		candidate := server
+		candidate.Host = net.JoinHostPort(server.Hostname(), port)
+		if port == "465" {
+			candidate.Scheme = "smtps"
+		}
+		candidates = append(candidates, candidate)
+	}
+	return candidates
 }
 
 // test sends a test mail through a server, or through sendmail if that is "".

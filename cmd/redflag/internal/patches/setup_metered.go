@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -11,13 +12,18 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/meter"
 )
 
 const siteLabel = "site"
 
+// looseAllowance captures the number and the unit in what follows a name, as in "ship = 2 GB a month".
+var looseAllowance = regexp.MustCompile(`(?i)(?:\s*[=:]\s*|\s+)([\d.]+)\s*([kmgt]i?b)s?\b(?:\s*(?:/|per|a)\s*month)?`)
+
 // meteredStep gives a monthly allowance to sites that pay for their traffic. Other sites keep what they have.
 type meteredStep struct {
 	given      []string
+	sites      []api.Site
 	allowances []allowance
 }
 
@@ -35,13 +41,16 @@ func (m *meteredStep) ask(ctx context.Context, s *setup) error {
 	if err != nil {
 		return err
 	}
+	m.sites = sites
+	fallback := none
 	var limited []string
 	for _, site := range sites {
 		if site.MonthlyLimit > 0 {
-			limited = append(limited, site.Name)
+			limited = append(limited, site.Name+"="+meter.Format(site.MonthlyLimit))
 		}
 	}
 	if len(limited) > 0 {
+		fallback = "keep"
 		s.sayf("These sites keep their allowance, unless you name them: %s", someOf(limited))
 	}
 	example := siteOf(s.agents[0])
@@ -51,8 +60,9 @@ func (m *meteredStep) ask(ctx context.Context, s *setup) error {
 		s.sayf("These report a metered link: %s", someOf(metered))
 	}
 	return s.ask(ctx, question{
-		text: "Monthly allowances for metered sites, such as " + example + "=2GB?",
-		flag: "metered", given: strings.Join(m.given, ","), fallback: none,
+		intro: "An allowance covers a whole site: all machines with one label site, or else in one network. NAME=0 removes it.",
+		text:  "Monthly allowances for metered sites, such as " + example + "=2GB?",
+		flag:  "metered", given: strings.Join(m.given, ","), fallback: fallback,
 		take: func(answer string) error { return m.take(ctx, s, answer) },
 	})
 }
@@ -69,14 +79,22 @@ func isUnmetered(a api.Agent) bool {
 
 func (m *meteredStep) take(ctx context.Context, s *setup, answer string) error {
 	m.allowances = nil
+	if isOneOf(answer, "keep") {
+		return nil
+	}
+	answer = looseAllowance.ReplaceAllString(strings.ReplaceAll(answer, " = ", "="), "=$1$2")
 	for _, item := range itemsOf(answer) {
 		name, size, _ := strings.Cut(item, "=")
 		_, err := api.ParseBytes(size)
 		if err != nil || name == "" || api.BareSizeWarning(name, size) != "" {
-			return api.Errorf(api.CodeInvalid, "%.80q is not an allowance", item).WithHint("write SITE=2GB without spaces, or SITE=0 to remove one")
+			return api.Errorf(api.CodeInvalid, "%.80q is not an allowance", item).WithHint("write SITE=2GB, or SITE=0 to remove one")
 		}
+		name = m.knownName(s, name)
 		layers, err := s.siteLayers(ctx, name)
 		if err != nil {
+			return err
+		}
+		if err := m.explain(ctx, s, name); err != nil {
 			return err
 		}
 		for _, layer := range layers {
@@ -84,6 +102,49 @@ func (m *meteredStep) take(ctx context.Context, s *setup, answer string) error {
 		}
 	}
 	return nil
+}
+
+// knownName returns the cluster's spelling of a site or a machine.
+func (m *meteredStep) knownName(s *setup, name string) string {
+	known := s.machineID(name)
+	for _, site := range m.sites {
+		if site.Name == name {
+			return name
+		}
+		if strings.EqualFold(site.Name, name) {
+			known = site.Name
+		}
+	}
+	return known
+}
+
+// explain says what the allowance of a site or a machine covers.
+func (m *meteredStep) explain(ctx context.Context, s *setup, name string) error {
+	site, err := m.find(ctx, s, name)
+	if err != nil || site.Name == "" {
+		return err
+	}
+	s.sayf("  %s: the allowance is for the whole site %s, with %s", name, site.Name, cli.Counted(site.Machines, "machine"))
+	if len(site.Nodes) > 0 {
+		cli.Warn(s.cmd, cli.Plain("the allowance may limit nothing: node "+someOf(site.Nodes)+" is inside this site, so downloads from it are free"),
+			"you can go on; a node itself obeys an allowance only if it runs with --non-voter")
+	}
+	return nil
+}
+
+// find returns the site that has a name, or a machine of that name. Without one it returns the zero value.
+func (m *meteredStep) find(ctx context.Context, s *setup, name string) (api.Site, error) {
+	if i := slices.IndexFunc(m.sites, func(site api.Site) bool { return site.Name == name }); i >= 0 {
+		return m.sites[i], nil
+	}
+	for _, site := range m.sites {
+		var detail api.SiteDetail
+		err := s.get(ctx, "/v1/sites/"+url.PathEscape(site.Name), &detail)
+		if err != nil || slices.Contains(detail.Agents, name) {
+			return site, err
+		}
+	}
+	return api.Site{}, nil
 }
 
 // siteLayers returns where the settings of a site belong: on its label, or else on its machines.

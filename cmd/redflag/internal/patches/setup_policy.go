@@ -55,26 +55,23 @@ func (p *policyStep) ask(ctx context.Context, s *setup) error {
 	}
 	fallback := cmp.Or(current.text("when"), "second tuesday "+patchHours+" "+s.zone)
 	return s.ask(ctx, question{
-		text: "Patch day?", flag: "when", given: p.given, fallback: fallback,
-		take: func(answer string) error {
+		intro: "On patch day the updates are chosen, and the canary installs them. The others install them in their next window.",
+		text:  "Patch day, such as 2nd tuesday or fridays?", flag: "when", given: p.given, fallback: fallback,
+		take: func(answer string) (err error) {
 			if answer != fallback {
-				answer = completeDay(answer, s.zone)
+				answer, err = completeWindows(answer, patchHours, s.zone)
+				if err != nil {
+					return err
+				}
 			}
 			p.values["when"] = answer
-			_, err := policy.ParseWhen(answer)
-			return err
+			if _, err := policy.ParseWhen(answer); err != nil {
+				return err
+			}
+			s.echoWindows(answer)
+			return nil
 		},
 	})
-}
-
-// completeDay adds the hours and the zone that a patch day lacks. It returns any other text as it is.
-func completeDay(day, zone string) string {
-	for _, text := range []string{day, day + " " + patchHours} {
-		if whole, err := inZone(text, zone); err == nil {
-			return whole
-		}
-	}
-	return day
 }
 
 func (p *policyStep) apply(ctx context.Context, s *setup) error {

@@ -52,11 +52,23 @@ func (o *sourcesStep) ask(ctx context.Context, s *setup) error {
 		}
 	}
 	return s.ask(ctx, question{
-		text: "Fetch packages from?", flag: "sources", given: strings.Join(o.given, ","), fallback: answerOf(seen),
+		intro: "Name the hosts of your package sources, such as deb.debian.org, security.debian.org.",
+		text:  "Fetch packages from?", flag: "sources", given: strings.Join(o.given, ","), fallback: answerOf(seen),
 		take: func(answer string) error {
-			return o.take(ctx, itemsOf(answer), itemsOf(current), answer != answerOf(seen))
+			return o.take(ctx, hostsOf(answer), itemsOf(current), answer != answerOf(seen))
 		},
 	})
+}
+
+// hostsOf splits a list of hosts, some of which may be written as URLs.
+func hostsOf(answer string) []string {
+	hosts := itemsOf(strings.ToLower(answer))
+	for i, host := range hosts {
+		if u, err := url.Parse(host); err == nil && u.Host != "" {
+			hosts[i] = u.Host
+		}
+	}
+	return hosts
 }
 
 // take keeps the hosts that are new. Those that the operator has typed get their private addresses too.

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"strings"
 	"testing"
@@ -66,7 +67,7 @@ func clusterSteps() []setupStep {
 }
 
 func TestSetupAppliesAnswersAndDefaults(t *testing.T) {
-	s, sent := testSetup(t, "yes\n\nsat 01:00-03:00\nship=2GB\n")
+	s, sent := testSetup(t, "yes\nTill.example.org\nsat 01:00-03:00\nship = 2 GB a month\n")
 	require.NoError(t, s.run(t.Context(), clusterSteps()))
 	changes := sent()
 	for _, want := range []string{`"10.0.0.7"`, "/v1/agents/till/labels", "00:00-24:00", "sat 01:00-03:00 Europe/Berlin", "site=ship"} {
@@ -80,7 +81,7 @@ func TestSetupChangesNothingAfterABadAnswer(t *testing.T) {
 		"none\n":                     "need a package source",
 		"\ntil\n":                    "there is no machine til",
 		"\nlocked\n":                 "may not patch",
-		"\n\nat night\n":             "not understood",
+		"\n\nsometimes\n":            "not understood",
 		"\n\n\nship=2\n":             "not an allowance",
 		"\n\n\n\nme\n":               "not a mail address",
 		"\n\n\n\nme@example.org\n\n": "address of a mail server",
@@ -166,11 +167,17 @@ func TestSetupTellsARevokedKeyFromItsSuccessor(t *testing.T) {
 
 func TestPatchDayGetsHoursAndZone(t *testing.T) {
 	for typed, want := range map[string]string{
-		"first monday":          "first monday 06:00-09:00 Asia/Tokyo",
-		"daily 01:00-02:00":     "daily 01:00-02:00 Asia/Tokyo",
-		"daily 01:00-02:00 UTC": "daily 01:00-02:00 UTC",
+		"Sunday nights":                "sunday 22:00-05:00 Asia/Tokyo",
+		"every night":                  "daily 22:00-05:00 Asia/Tokyo",
+		"on Fridays utc":               "fridays 06:00-09:00 UTC",
+		"the 2nd Tuesday of the month": "2nd tuesday 06:00-09:00 Asia/Tokyo",
+		"first monday":                 "first monday 06:00-09:00 Asia/Tokyo",
+		"daily 01:00-02:00":            "daily 01:00-02:00 Asia/Tokyo",
+		"daily 01:00-02:00 UTC":        "daily 01:00-02:00 UTC",
 	} {
-		require.Equal(t, want, completeDay(typed, "Asia/Tokyo"))
+		got, err := completeWindows(typed, patchHours, "Asia/Tokyo")
+		require.NoError(t, err)
+		require.Equal(t, want, got)
 	}
 }
 
@@ -203,4 +210,20 @@ func TestRepeatedSetupAsksForTheMailServer(t *testing.T) {
 	require.NoError(t, s.stage.writeConfig(stagedNotify, map[string]any{"mail": "me@example.org", "smtp": "smtp://me:secret@mail.invalid"}))
 	require.NoError(t, new(mailStep).ask(t.Context(), s))
 	require.Contains(t, asked.String(), "[smtp://me:xxxxx@mail.invalid]")
+}
+
+func TestNextOpeningEndsAfterMidnight(t *testing.T) {
+	w, err := api.ParseWindow("sun 22:00-05:00 Asia/Tokyo")
+	require.NoError(t, err)
+	now := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
+	require.Equal(t, "next from Sun 2027-01-03 22:00 to Mon 2027-01-04 05:00", nextOpening(w, now))
+}
+
+func TestBareMailServerKeepsTLS(t *testing.T) {
+	want := []url.URL{{Scheme: "smtp", Host: "mail:587"}, {Scheme: "smtps", Host: "mail:465"}, {Scheme: "smtp", Host: "mail:25"}}
+	require.Equal(t, want, withTLS(url.URL{Scheme: "smtp", Host: "mail"}))
+	require.Equal(t, want[1:2], withTLS(url.URL{Scheme: "smtp", Host: "mail:465"}))
+
+	s, _ := testSetup(t, "yes\n")
+	require.False(t, s.agrees(t.Context(), "Try without TLS?"), "no person has typed it")
 }

@@ -10,6 +10,9 @@ import (
 	"redflag/api"
 )
 
+// windowHours are the hours of a window for which the operator names none.
+const windowHours = "02:00-05:00"
+
 // windowStep sets when the machines other than the canaries may change.
 type windowStep struct{ given, chosen string }
 
@@ -19,14 +22,16 @@ func (w *windowStep) flags(f *pflag.FlagSet) {
 
 func (w *windowStep) ask(ctx context.Context, s *setup) error {
 	zone := fleetZone(s.agents, s.zone)
-	fallback := cmp.Or(s.setting(clusterLayer, api.SettingWindows), "daily 02:00-05:00 "+zone)
+	fallback := cmp.Or(s.setting(clusterLayer, api.SettingWindows), "daily "+windowHours+" "+zone)
 	return s.ask(ctx, question{
-		text: "When may the others install and restart?", flag: "window", given: w.given, fallback: fallback,
+		intro: "For example: sunday nights, weekends, or sat 22:00-04:00.",
+		text:  "When may the others install and restart?", flag: "window", given: w.given, fallback: fallback,
 		take: func(answer string) (err error) {
 			w.chosen = answer
 			if answer != fallback {
-				w.chosen, err = inZone(answer, zone)
+				w.chosen, err = completeWindows(answer, windowHours, zone)
 			}
+			s.echoWindows(w.chosen)
 			return err
 		},
 	})
@@ -44,21 +49,4 @@ func fleetZone(agents []api.Agent, own string) string {
 		}
 	}
 	return own
-}
-
-// inZone checks windows, and adds zone to those that name none, which would mean UTC.
-func inZone(windows, zone string) (string, error) {
-	var all []string
-	for text := range strings.SplitSeq(windows, ";") {
-		text = strings.TrimSpace(text)
-		w, err := api.ParseWindow(text)
-		if err != nil {
-			return "", err
-		}
-		if w.Zone == "UTC" && !strings.HasSuffix(text, "UTC") {
-			text += " " + zone
-		}
-		all = append(all, text)
-	}
-	return strings.Join(all, "; "), nil
 }

@@ -50,7 +50,7 @@ func noChangesText(u *api.Upcoming) string {
 			return "The first run of the policy " + cli.Plain(p.Name) + " will decide which machines change."
 		}
 	}
-	return "No machine changes until " + cli.LocalTime(u.Until) + "."
+	return "No machine changes in the period shown, which ends " + cli.LocalTime(u.Until) + "."
 }
 
 var dateResults = map[string]string{
@@ -69,7 +69,7 @@ func policyResult(p *api.PolicyStatus) string {
 	case p.Failure.Message != "":
 		return "failed"
 	case p.Result == "rolled_out":
-		return strings.TrimSpace("rolled out " + p.Set)
+		return strings.TrimSpace("started " + p.Set)
 	}
 	return cli.OrDash(cmp.Or(dateResults[p.Result], p.Result))
 }

@@ -1,0 +1,87 @@
+package patches
+
+import (
+	"cmp"
+	"regexp"
+	"strings"
+	"time"
+
+	"redflag/api"
+)
+
+var (
+	fillerWords = regexp.MustCompile(`(?i)\b(of (the|each|every) month|every ?day|every|each|weekly|on|at|in|the|from)(\s|$)`)
+	partOfDay   = regexp.MustCompile(`(?i)\b(?:over)?(night|morning|afternoon|evening)(?:s|ly)?\b`)
+	hoursOfPart = map[string]string{"night": "22:00-05:00", "morning": "06:00-09:00", "afternoon": "13:00-17:00", "evening": "18:00-22:00"}
+	synonyms    = strings.NewReplacer("patch tuesday", "second tuesday", "weekdays", "mon-fri", "weekday", "mon-fri", "weeknight", "mon-fri night", " until ", "-")
+)
+
+// completeWindows turns an answer such as "Sunday nights" into windows. Those that name no hours or no zone get the given ones.
+func completeWindows(answer, hours, zone string) (string, error) {
+	var all []string
+	for typed := range strings.SplitSeq(answer, ";") {
+		text := completeWindow(typed, hours, zone)
+		if _, err := api.ParseWindow(text); err != nil {
+			_, asTyped := api.ParseWindow(typed)
+			return "", cmp.Or(asTyped, err)
+		}
+		all = append(all, text)
+	}
+	return strings.Join(all, "; "), nil
+}
+
+func completeWindow(text, hours, zone string) string {
+	words := strings.Fields(text)
+	if len(words) == 0 {
+		return ""
+	}
+	last := words[len(words)-1]
+	for _, name := range []string{last, strings.ToUpper(last)} {
+		if w, err := api.ParseWindow(hours + " " + name); err == nil {
+			zone = w.Zone
+			words = words[:len(words)-1]
+			break
+		}
+	}
+	text = synonyms.Replace(strings.ToLower(strings.Join(words, " ")))
+	if part := partOfDay.FindStringSubmatch(text); part != nil {
+		hours = hoursOfPart[part[1]]
+	}
+	text = fillerWords.ReplaceAllString(partOfDay.ReplaceAllString(text, ""), "")
+	text = cmp.Or(strings.Join(strings.Fields(text), " "), "daily")
+	if _, err := api.ParseWindow(text); err != nil {
+		text += " " + hours
+	}
+	return text + " " + zone
+}
+
+// echoWindows says how an answer was understood.
+func (s *setup) echoWindows(windows string) {
+	for text := range strings.SplitSeq(windows, ";") {
+		if w, err := api.ParseWindow(text); err == nil {
+			s.sayf("  understood as %s: %s", strings.TrimSpace(text), nextOpening(w, time.Now()))
+		}
+	}
+}
+
+// nextOpening says when a window opens and closes next, in its own zone.
+func nextOpening(w api.Window, now time.Time) string {
+	const layout = "Mon 2006-01-02 15:04"
+	zone, err := time.LoadLocation(w.Zone)
+	if err != nil {
+		zone = time.Local // api.ZoneLocal
+	}
+	start := w.Next(now).In(zone)
+	if start.IsZero() {
+		return "it never opens again"
+	}
+	year, month, day := start.Date()
+	if w.To <= start.Hour()*60+start.Minute() {
+		day++
+	}
+	end := time.Date(year, month, day, 0, w.To, 0, 0, zone).Format(layout)
+	if start.Equal(now) {
+		return "open now, until " + end
+	}
+	return "next from " + start.Format(layout) + " to " + end
+}
