@@ -63,7 +63,7 @@ var commonFields = map[string]string{
 // A field's description is its comment, the text for a common name, or else the first sentence about its type.
 func TestFieldsAreDocumented(t *testing.T) {
 	var lines strings.Builder
-	for _, dir := range []string{"../api", "web", "signin"} {
+	for _, dir := range []string{"../api", "web", "signin", "settings"} {
 		pkg := packageDoc(t, dir)
 		about := map[string]string{}
 		for _, typ := range pkg.Types {

@@ -199,7 +199,9 @@ func TestDocumentsCallWhatThereIs(t *testing.T) {
 func TestDocumentsLinkToWhatThereIs(t *testing.T) {
 	all := pages(t)
 	linked := map[string]bool{}
+	goCode := regexp.MustCompile("(?s)```go\n.*?```") // the call of a generic function looks like a link
 	for path, text := range all {
+		text = goCode.ReplaceAllString(text, "")
 		for _, m := range regexp.MustCompile(`\]\(([^)#\s]+)(?:#[^)]*)?\)`).FindAllStringSubmatch(text, -1) {
 			if strings.Contains(m[1], "://") {
 				continue

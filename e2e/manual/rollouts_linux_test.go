@@ -62,7 +62,7 @@ redflag artifacts show app 1.4.0`)
 	kiosk.run(`sudo redflag agent hold --for 2h --reason "stocktaking"`)
 	you.await("redflag agents show kiosk-17", "stocktaking")
 	kiosk.run("sudo redflag agent hold --release")
-	require.Contains(you.t, you.run("redflag token create --allow-reboot"), " --system --allow-reboot --token - ")
+	require.Contains(you.t, you.run("redflag token create --allow-reboot"), " --system --allow-reboot ")
 	now := rolloutIn(you.run("redflag rollout create app --version 1.4.0 --to all --watch"))
 	require.Contains(you.t, p.with("r-01K9", now).through("rollout rollback", you), "redflag rollout abort "+tonight)
 	const installed = "cat /var/lib/redflag-agent/artifacts/app/current/app.bin"

@@ -9,8 +9,8 @@ import (
 
 // WindowExplained is a window as the node reads it.
 type WindowExplained struct {
-	Window api.Window `json:"window"`
-	Open   bool       `json:"open,omitempty"`
+	Window api.Window `json:"window"`         // the window as the node has understood it
+	Open   bool       `json:"open,omitempty"` // whether it is open now
 	// Opens is when a closed window next opens. It is zero if that is never, or depends on the machine's zone.
 	Opens time.Time `json:"opens,omitzero"`
 }
