@@ -113,7 +113,7 @@ func takeFirstKey(cmd *cobra.Command, client *api.Client) error {
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(cmd.ErrOrStderr(), "%s is now yours alone: for safety, the copy on the first node is retired\n", path)
+	_, err = fmt.Fprintf(cmd.ErrOrStderr(), "your admin credential is in %s; the server's first credential has ended, as it should\n", path)
 	return err
 }
 

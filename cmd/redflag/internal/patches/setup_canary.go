@@ -113,10 +113,14 @@ func (c *canaryStep) apply(ctx context.Context, s *setup) error {
 			change = api.LabelRequest{Set: map[string]string{ringLabel: canaryRing}}
 			result = "now has"
 		}
-		if err := s.client.Do(ctx, http.MethodPatch, "/v1/agents/"+url.PathEscape(a.ID)+"/labels", change, nil); err != nil {
+		if err := s.label(ctx, a.ID, change); err != nil {
 			return err
 		}
 		s.sayf("%s %s the label %s=%s", a.ID, result, ringLabel, canaryRing)
 	}
 	return s.setIfUnset(ctx, labelLayer(ringLabel, canaryRing), api.SettingWindows, "daily 00:00-24:00")
+}
+
+func (s *setup) label(ctx context.Context, id string, change api.LabelRequest) error {
+	return s.client.Do(ctx, http.MethodPatch, "/v1/agents/"+url.PathEscape(id)+"/labels", change, nil)
 }

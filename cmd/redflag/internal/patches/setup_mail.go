@@ -3,6 +3,7 @@ package patches
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net"
 	"net/mail"
 	"net/url"
@@ -130,7 +131,9 @@ func (m *mailStep) testBare(ctx context.Context, s *setup, server url.URL, from 
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
-		s.sayf("  %v", err)
+		if failed, ok := errors.AsType[*api.Error](err); ok { // without its hint, because the search goes on
+			s.sayf("    %s", failed.Message)
+		}
 	}
 	if server.User != nil || !s.agrees(ctx, "Try without TLS? Others on the network could then read the mails.") {
 		return err

@@ -25,6 +25,8 @@ type meteredStep struct {
 	given      []string
 	sites      []api.Site
 	allowances []allowance
+	// apart are the machines that have a link of their own, and become a site of their own.
+	apart []string
 }
 
 type allowance struct {
@@ -60,7 +62,7 @@ func (m *meteredStep) ask(ctx context.Context, s *setup) error {
 		s.sayf("These report a metered link: %s", someOf(metered))
 	}
 	return s.ask(ctx, question{
-		intro: "An allowance covers a whole site: all machines with one label site, or else in one network. NAME=0 removes it.",
+		intro: "An allowance covers a whole site: the machines that share a link. NAME=0 removes it.",
 		text:  "Monthly allowances for metered sites, such as " + example + "=2GB?",
 		flag:  "metered", given: strings.Join(m.given, ","), fallback: fallback,
 		take: func(answer string) error { return m.take(ctx, s, answer) },
@@ -79,6 +81,7 @@ func isUnmetered(a api.Agent) bool {
 
 func (m *meteredStep) take(ctx context.Context, s *setup, answer string) error {
 	m.allowances = nil
+	m.apart = nil
 	if isOneOf(answer, "keep") {
 		return nil
 	}
@@ -118,16 +121,23 @@ func (m *meteredStep) knownName(s *setup, name string) string {
 	return known
 }
 
-// explain says what the allowance of a site or a machine covers.
+// explain says what the allowance of a site or a machine covers. A machine may have a link of its own, which only a person knows.
 func (m *meteredStep) explain(ctx context.Context, s *setup, name string) error {
 	site, err := m.find(ctx, s, name)
 	if err != nil || site.Name == "" {
 		return err
 	}
-	s.sayf("  %s: the allowance is for the whole site %s, with %s", name, site.Name, cli.Counted(site.Machines, "machine"))
+	unlabelled := slices.ContainsFunc(s.agents, func(a api.Agent) bool { return a.ID == name && a.Labels[siteLabel] == "" })
+	ownLink := name + " is in one network with other machines. Does it use its metered link alone?"
+	if unlabelled && site.Machines > 1 && s.agrees(ctx, ownLink) {
+		m.apart = append(m.apart, name)
+		s.sayf("  %s becomes a site of its own, with that allowance", name)
+	} else {
+		s.sayf("  %s: the allowance is for the whole site %s, with %s", name, site.Name, cli.Counted(site.Machines, "machine"))
+	}
 	if len(site.Nodes) > 0 {
-		cli.Warn(s.cmd, cli.Plain("the allowance may limit nothing: node "+someOf(site.Nodes)+" is inside this site, so downloads from it are free"),
-			"you can go on; a node itself obeys an allowance only if it runs with --non-voter")
+		cli.Warn(s.cmd, cli.Plain("the allowance may limit nothing: node "+someOf(site.Nodes)+" is in the same network, so downloads from it are free"),
+			"go on: the allowance applies once the site reaches its node over the metered link")
 	}
 	return nil
 }
@@ -164,6 +174,12 @@ func (s *setup) siteLayers(ctx context.Context, name string) (layers []api.Setti
 }
 
 func (m *meteredStep) apply(ctx context.Context, s *setup) error {
+	for _, id := range m.apart {
+		if err := s.label(ctx, id, api.LabelRequest{Set: map[string]string{siteLabel: id}}); err != nil {
+			return err
+		}
+		s.sayf("%s now has the label %s=%s", id, siteLabel, id)
+	}
 	for _, a := range m.allowances {
 		if err := s.set(ctx, a.layer, api.SettingSiteMonthlyLimit, a.size); err != nil {
 			return err

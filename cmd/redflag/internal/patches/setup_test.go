@@ -168,6 +168,8 @@ func TestSetupTellsARevokedKeyFromItsSuccessor(t *testing.T) {
 func TestPatchDayGetsHoursAndZone(t *testing.T) {
 	for typed, want := range map[string]string{
 		"Sunday nights":                "sunday 22:00-05:00 Asia/Tokyo",
+		"early morning on weekdays":    "mon-fri 04:00-06:00 Asia/Tokyo",
+		"only late at night":           "daily 22:00-05:00 Asia/Tokyo",
 		"every night":                  "daily 22:00-05:00 Asia/Tokyo",
 		"on Fridays utc":               "fridays 06:00-09:00 UTC",
 		"the 2nd Tuesday of the month": "2nd tuesday 06:00-09:00 Asia/Tokyo",

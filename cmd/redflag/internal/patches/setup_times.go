@@ -10,10 +10,13 @@ import (
 )
 
 var (
-	fillerWords = regexp.MustCompile(`(?i)\b(of (the|each|every) month|every ?day|every|each|weekly|on|at|in|the|from)(\s|$)`)
-	partOfDay   = regexp.MustCompile(`(?i)\b(?:over)?(night|morning|afternoon|evening)(?:s|ly)?\b`)
-	hoursOfPart = map[string]string{"night": "22:00-05:00", "morning": "06:00-09:00", "afternoon": "13:00-17:00", "evening": "18:00-22:00"}
-	synonyms    = strings.NewReplacer("patch tuesday", "second tuesday", "weekdays", "mon-fri", "weekday", "mon-fri", "weeknight", "mon-fri night", " until ", "-")
+	fillerWords = regexp.MustCompile(`(?i)\b(of (the|each|every) month|every ?day|every|each|weekly|only|during|on|at|in|the|from)(\s|$)`)
+	partOfDay   = regexp.MustCompile(`(?i)\b(?:(early|late) (?:in the |at )?)?(?:over)?(night|morning|afternoon|evening)(?:s|ly)?\b`)
+	hoursOfPart = map[string]string{
+		"early morning": "04:00-06:00", "morning": "06:00-09:00", "late morning": "10:00-12:00", "afternoon": "13:00-17:00",
+		"evening": "18:00-22:00", "late evening": "21:00-24:00", "night": "22:00-05:00",
+	}
+	synonyms = strings.NewReplacer("patch tuesday", "second tuesday", "weekdays", "mon-fri", "weekday", "mon-fri", "weeknight", "mon-fri night", " until ", "-")
 )
 
 // completeWindows turns an answer such as "Sunday nights" into windows. Those that name no hours or no zone get the given ones.
@@ -45,7 +48,7 @@ func completeWindow(text, hours, zone string) string {
 	}
 	text = synonyms.Replace(strings.ToLower(strings.Join(words, " ")))
 	if part := partOfDay.FindStringSubmatch(text); part != nil {
-		hours = hoursOfPart[part[1]]
+		hours = cmp.Or(hoursOfPart[part[1]+" "+part[2]], hoursOfPart[part[2]])
 	}
 	text = fillerWords.ReplaceAllString(partOfDay.ReplaceAllString(text, ""), "")
 	text = cmp.Or(strings.Join(strings.Fields(text), " "), "daily")
