@@ -61,7 +61,7 @@ function Found({ page, after, go }: { page: LogPage; after: string | undefined; 
   return (
     <>
       {silent.length > 0 && <Alert color="yellow" variant="outline" title={`${silent.join(', ')} did not answer`}><Text size="sm">Log lines that only they have are missing.</Text></Alert>}
-      <Card flush label="Log lines">
+      <Card flush label="Results">
         {page.items.length === 0 ? <Empty title="No log lines match">Agents send their log lines when they poll, so the newest appear after the next poll.</Empty> : <LogTable lines={page.items} />}
         <Pager shown={page.items.length} next={page.next} after={after === undefined ? undefined : 'previous page'} go={go} />
       </Card>
