@@ -157,7 +157,7 @@ func TestStoppedNotifierIsInHealth(t *testing.T) {
 	r := startWith(t, func(c *Config) { c.Clock = clock.now })
 	r.says("notifiers", api.StatusOK, "no redflag notify")
 	require.NoError(t, r.operator.Do(t.Context(), http.MethodGet, "/v1/events?notifier=ok", nil, &api.EventList{}))
-	r.says("notifiers", api.StatusOK, "redflag notify reports problems")
+	r.says("notifiers", api.StatusOK, "alerts are sent")
 	clock.by.Store(int64(2 * day))
 	require.Contains(t, r.says("notifiers", api.StatusWarn, "has not read the events").Advice, "systemctl restart redflag-notify")
 }

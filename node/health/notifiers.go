@@ -21,7 +21,7 @@ func checkNotifiers(mon *Monitor, v *healthView) Finding {
 	for _, e := range events.SilentNotifiers(st, v.now) {
 		problems = append(problems, Warn(e.Summary, e.Advice))
 	}
-	working := "on: redflag notify reports problems"
+	working := "on: alerts are sent"
 	if watched > 1 {
 		working += fmt.Sprintf(" from %d places", watched)
 	}

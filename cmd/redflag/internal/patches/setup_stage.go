@@ -21,7 +21,7 @@ const (
 	stagedPolicy           = "monthly.yaml"
 	stagedNotify           = "notify.yaml"
 	stagedNotifyCredential = "notify.json"
-	stagedTimerCredential  = "timer/operator.json" //nolint:gosec // the name of a file
+	stagedTimerCredential  = "timer/operator.json"
 	stagedFirstRoot        = "timer/1.root.json"
 	stagedKeys             = "timer/keys"
 	stagedPendingKey       = "pending.pub" // a new key, until it can sign
@@ -32,7 +32,7 @@ const (
 const timerDir = "/var/lib/redflag-patches"
 
 // installedAt has the places of the files that a repeated setup reads back. The timer's signing key is not among them.
-var installedAt = map[string]string{
+var installedAt = map[string]string{ //nolint:gosec // the names of files
 	stagedPolicy:           "/etc/redflag/policies/monthly.yaml",
 	stagedNotify:           "/etc/redflag/notify.yaml",
 	stagedNotifyCredential: "/etc/redflag/notify.json",

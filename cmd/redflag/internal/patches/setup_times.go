@@ -9,7 +9,13 @@ import (
 	"redflag/api"
 )
 
+// openHours is the length of a window for which the operator names only the start or the end.
+const openHours = 3 * time.Hour
+
 var (
+	between     = regexp.MustCompile(`\bbetween (.+?) and `)
+	oneTime     = regexp.MustCompile(`(?:\b(after|from|at|before|until) )?\b(\d\d?(?::\d\d)? ?[ap]m|\d\d?:\d\d|midnight|noon)\b`)
+	twoTimes    = regexp.MustCompile(`(\d|[ap]m|midnight|noon) ?(-|–|to|until) ?(\d|midnight|noon)`)
 	fillerWords = regexp.MustCompile(`(?i)\b(of (the|each|every) month|every ?day|every|each|weekly|only|during|on|at|in|the|from)(\s|$)`)
 	partOfDay   = regexp.MustCompile(`(?i)\b(?:(early|late) (?:in the |at )?)?(?:over)?(night|morning|afternoon|evening)(?:s|ly)?\b`)
 	hoursOfPart = map[string]string{
@@ -46,7 +52,8 @@ func completeWindow(text, hours, zone string) string {
 			break
 		}
 	}
-	text = synonyms.Replace(strings.ToLower(strings.Join(words, " ")))
+	text = between.ReplaceAllString(strings.ToLower(strings.Join(words, " ")), "$1-")
+	text = synonyms.Replace(closeRange(text))
 	if part := partOfDay.FindStringSubmatch(text); part != nil {
 		hours = cmp.Or(hoursOfPart[part[1]+" "+part[2]], hoursOfPart[part[2]])
 	}
@@ -56,6 +63,27 @@ func completeWindow(text, hours, zone string) string {
 		text += " " + hours
 	}
 	return text + " " + zone
+}
+
+// closeRange gives the other end to a text with one time of day, such as "after 20:00 on weekends".
+func closeRange(text string) string {
+	found := oneTime.FindStringSubmatch(text)
+	if found == nil || twoTimes.MatchString(text) {
+		return text
+	}
+	clock := strings.NewReplacer("midnight", "00:00", "noon", "12:00", " ", "").Replace(found[2])
+	for _, layout := range []string{"15:04", "3pm", "3:04pm"} {
+		start, err := time.Parse(layout, clock)
+		if err != nil {
+			continue
+		}
+		if isOneOf(found[1], "before", "until") {
+			start = start.Add(-openHours)
+		}
+		days := strings.Replace(text, found[0], "", 1)
+		return days + " " + start.Format("15:04") + "-" + start.Add(openHours).Format("15:04")
+	}
+	return text
 }
 
 // echoWindows says how an answer was understood.
