@@ -147,7 +147,7 @@ func Inspect(path string, read func(*Journal)) (err error) {
 	if err != nil {
 		return err
 	}
-	defer db.Close()
+	defer func() { _ = db.Close() }() // nothing was written
 	read(&Journal{db: db})
 	return nil
 }

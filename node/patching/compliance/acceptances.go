@@ -42,8 +42,9 @@ func (c *Compliance) Accept(r *http.Request, req api.AcceptRequest) (any, error)
 		return nil, err
 	}
 	var same api.Acceptance
-	repeat := c.Replica.Repeats(r.Context(), func() bool {
-		for _, a := range c.acceptances(r.Context()) {
+	ctx := r.Context()
+	repeat := c.Replica.Repeats(ctx, func() bool {
+		for _, a := range c.acceptances(ctx) {
 			if repeats(entry.Request, &a, time.Now()) {
 				same = a
 				return true
@@ -54,7 +55,7 @@ func (c *Compliance) Accept(r *http.Request, req api.AcceptRequest) (any, error)
 	if repeat {
 		return same, nil
 	}
-	if _, err := c.Replica.Propose(r.Context(), state.TypeAccept, entry); err != nil {
+	if _, err := c.Replica.Propose(ctx, state.TypeAccept, entry); err != nil {
 		return nil, err
 	}
 	for _, a := range slices.Backward(c.Replica.State().Acceptances()) {

@@ -8,7 +8,7 @@ import (
 )
 
 // wordsFor has the words that people try in the place of a command.
-var wordsFor = map[string]string{
+var wordsFor = map[string]string{ //nolint:gosec // the names of commands
 	"agents":               "machine host device client computer fleet list ls",
 	"nodes":                "server cluster",
 	"status":               "info overview summary check doctor",

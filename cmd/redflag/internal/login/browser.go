@@ -83,7 +83,7 @@ func browserProgram() []string {
 
 // openBrowser starts a browser with an HTTP address, and reports whether it could.
 func openBrowser(ctx context.Context, program []string, address string) bool {
-	browser := exec.CommandContext(context.WithoutCancel(ctx), program[0], append(program[1:], address)...) //nolint:gosec // the user has chosen the program
+	browser := exec.CommandContext(context.WithoutCancel(ctx), program[0], append(program[1:], address)...)
 	if browser.Start() != nil {
 		return false
 	}
