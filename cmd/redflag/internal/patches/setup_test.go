@@ -167,25 +167,34 @@ func TestSetupTellsARevokedKeyFromItsSuccessor(t *testing.T) {
 
 func TestPatchDayGetsHoursAndZone(t *testing.T) {
 	for typed, want := range map[string]string{
-		"Sunday nights":                   "sunday 22:00-05:00 Asia/Tokyo",
-		"early morning on weekdays":       "mon-fri 04:00-06:00 Asia/Tokyo",
-		"only late at night":              "daily 22:00-05:00 Asia/Tokyo",
-		"weekends after 20:00":            "weekends 20:00-23:00 Asia/Tokyo",
-		"before 6am on weekdays":          "mon-fri 03:00-06:00 Asia/Tokyo",
-		"sunday at 9 pm":                  "sunday 21:00-00:00 Asia/Tokyo",
-		"sat after midnight":              "sat 00:00-03:00 Asia/Tokyo",
-		"sat and sun between 1am and 4am": "sat and sun 1am-4am Asia/Tokyo",
-		"daily from 22:00 until 04:00":    "daily 22:00-04:00 Asia/Tokyo",
-		"every night":                     "daily 22:00-05:00 Asia/Tokyo",
-		"on Fridays utc":                  "fridays 06:00-09:00 UTC",
-		"the 2nd Tuesday of the month":    "2nd tuesday 06:00-09:00 Asia/Tokyo",
-		"first monday":                    "first monday 06:00-09:00 Asia/Tokyo",
-		"daily 01:00-02:00":               "daily 01:00-02:00 Asia/Tokyo",
-		"daily 01:00-02:00 UTC":           "daily 01:00-02:00 UTC",
+		"Sunday nights":                       "sunday 22:00-05:00 Asia/Tokyo",
+		"early morning on weekdays":           "mon-fri 04:00-06:00 Asia/Tokyo",
+		"only late at night":                  "daily 22:00-05:00 Asia/Tokyo",
+		"weekends after 20:00":                "weekends 20:00-23:00 Asia/Tokyo",
+		"before 6am on weekdays":              "mon-fri 03:00-06:00 Asia/Tokyo",
+		"sunday at 9 pm":                      "sunday 21:00-00:00 Asia/Tokyo",
+		"sat after midnight":                  "sat 00:00-03:00 Asia/Tokyo",
+		"sat and sun between 1am and 4am":     "sat and sun 1am-4am Asia/Tokyo",
+		"daily from 22:00 until 04:00":        "daily 22:00-04:00 Asia/Tokyo",
+		"tue-thu 19-8":                        "tue-thu 19:00-08:00 Asia/Tokyo",
+		"0100-0430 on tue/wed":                "tue,wed 01:00-04:30 Asia/Tokyo",
+		"mon through fri, 2 to 5":             "mon-fri 02:00-05:00 Asia/Tokyo",
+		"2027-01-04 1-3 Europe/Berlin":        "2027-01-04 01:00-03:00 Europe/Berlin",
+		"second tuesday +3 02:00-05:00 local": "second tuesday +3 02:00-05:00 local",
+		"every night":                         "daily 22:00-05:00 Asia/Tokyo",
+		"on Fridays utc":                      "fridays 06:00-09:00 UTC",
+		"the 2nd Tuesday of the month":        "2nd tuesday 06:00-09:00 Asia/Tokyo",
+		"first monday":                        "first monday 06:00-09:00 Asia/Tokyo",
+		"daily 01:00-02:00":                   "daily 01:00-02:00 Asia/Tokyo",
+		"daily 01:00-02:00 UTC":               "daily 01:00-02:00 UTC",
 	} {
 		got, err := completeWindows(typed, patchHours, "Asia/Tokyo")
 		require.NoError(t, err)
 		require.Equal(t, want, got)
+	}
+	for _, unclear := range []string{"daily 10-2", "daily 10-2am", "daily 02:00-05:00 Europe/Berln", "whenever"} {
+		_, err := completeWindows(unclear, patchHours, "UTC")
+		require.ErrorContains(t, err, "not understood", unclear)
 	}
 }
 

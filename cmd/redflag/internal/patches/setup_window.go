@@ -24,7 +24,7 @@ func (w *windowStep) ask(ctx context.Context, s *setup) error {
 	zone := fleetZone(s.agents, s.zone)
 	fallback := cmp.Or(s.setting(clusterLayer, api.SettingWindows), "daily "+windowHours+" "+zone)
 	return s.ask(ctx, question{
-		intro: "Write DAYS START-END, such as: weekdays 04:00-06:00, weekends 20:00-23:00, or tue,thu 22:00-04:00.",
+		intro: "Write DAYS HH:MM-HH:MM, such as: weekdays 04:00-06:00, weekends 20:00-23:00, or tue,thu 22:00-04:00.",
 		text:  "When may the others install and restart?", flag: "window", given: w.given, fallback: fallback,
 		take: func(answer string) (err error) {
 			w.chosen = answer
