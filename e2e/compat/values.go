@@ -15,6 +15,12 @@ var changing = strings.Fields(`last_poll next_poll last_seen seen_at rtt load ve
 	activity observed_at started_at commit_index applied_index seeding wan_bytes raft_state from to until description
 	last_contact bytes unit protocol`)
 
+// changes reports whether a field of the object at a path changes by itself. An agent that continues a command
+// verifies the newest targets.
+func changes(path, field string) bool {
+	return slices.Contains(changing, field) || strings.HasSuffix(path+"."+field, ".presence.signed.targets")
+}
+
 // Values lists the fields in JSON text with their contents, one per line. The text may hold several JSON
 // values. Elements of a list are labelled with the name that identifies them.
 func Values(text []byte) ([]string, error) {
@@ -68,7 +74,7 @@ func lines(v any, at string, values bool) (out []string) {
 	case map[string]any:
 		out = append(out, at+" object")
 		for name, field := range v {
-			if !values || !slices.Contains(changing, name) {
+			if !values || !changes(at, name) {
 				out = append(out, lines(field, at+"."+name, values)...)
 			}
 		}
