@@ -11,7 +11,7 @@ import (
 
 	"redflag/api"
 	"redflag/publish"
-	"redflag/trust/signing"
+	"redflag/trust/signing" //nolint:depguard // the test plays the operator
 )
 
 // changesAudited returns the audit records of the first admin. Records wait in a queue, so it waits for that of a refusal.
