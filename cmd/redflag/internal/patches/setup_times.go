@@ -103,19 +103,16 @@ func closeRange(text string) string {
 	if found == nil {
 		return text
 	}
-	clock := strings.NewReplacer("midnight", "00:00", "noon", "12:00", " ", "").Replace(found[2])
-	for _, layout := range []string{"15:04", "3pm", "3:04pm"} {
-		start, err := time.Parse(layout, clock)
-		if err != nil {
-			continue
-		}
-		if isOneOf(found[1], "before", "until") {
-			start = start.Add(-openHours)
-		}
-		days := strings.Replace(text, found[0], "", 1)
-		return days + " " + start.Format("15:04") + "-" + start.Add(openHours).Format("15:04")
+	w, err := api.ParseWindow(found[2] + "-midnight")
+	if err != nil {
+		return text
 	}
-	return text
+	start := time.Time{}.Add(time.Duration(w.From) * time.Minute)
+	if isOneOf(found[1], "before", "until") {
+		start = start.Add(-openHours)
+	}
+	days := strings.Replace(text, found[0], "", 1)
+	return days + " " + start.Format("15:04") + "-" + start.Add(openHours).Format("15:04")
 }
 
 // echoWindows says how an answer was understood.
