@@ -125,6 +125,7 @@ func (m *mailStep) takeServer(ctx context.Context, s *setup, answer string) erro
 
 // testBare tries a server that was named without a scheme. It gives up TLS only if a person agrees.
 func (m *mailStep) testBare(ctx context.Context, s *setup, server url.URL, from string) (err error) {
+	s.sayf("Looking for a port with TLS. It is normal that some fail.")
 	for _, candidate := range withTLS(server) {
 		s.sayf("  trying %s", candidate.Redacted())
 		err = m.test(ctx, s, candidate.String(), from)
