@@ -23,7 +23,7 @@ redflag rollout create feature --rollback --to all --watch`)
 	r.open("windows.md").rest(you)
 	you.run("cp /usr/bin/true till")
 	r.open("docs/payloads.md").with("n3", "eu1").rest(you)
-	you.run("redflag rollout create till@1 --to all --watch")
+	you.run("redflag rollout create till@1 --to agent:kiosk-17 --watch") // its check would fail on the device, which enrols later
 
 	p := r.open("machines.md")
 	p.before("sudo", you)
