@@ -58,7 +58,7 @@ func signedBy(present func() *api.OperatorKey, h web.Handler) web.Handler {
 		key := present()
 		if key == nil {
 			return nil, api.Errorf(api.CodeDenied, "an API token cannot approve patches in the dashboard").
-				WithHint("start redflag dashboard --credential FILE with the file for your SSO sign-in, or with one from redflag operator create --out; or approve in a terminal with redflag patches approve")
+				WithHint("approve in a terminal with redflag patches approve, or restart the dashboard with --credential FILE, where FILE is your SSO credential file or one written by redflag operator create --out")
 		}
 		body, err := io.ReadAll(r.Body)
 		if err != nil {

@@ -111,7 +111,7 @@ func Arguments(least, most int) cobra.PositionalArgs {
 		case cmd.HasAvailableSubCommands():
 			return unknownCommand(cmd, args[0])
 		}
-		return Usagef("unexpected argument %.40q\n  next: %s; quote values with spaces, and see --help", args[most], cmd.UseLine())
+		return Usagef("unexpected argument %.40q\n  next: %s (quote values with spaces; see --help for details)", args[most], cmd.UseLine())
 	}
 }
 

@@ -128,7 +128,8 @@ func newClient(cred identity.Credential, network sockets.Network) (*api.Client, 
 		conf.MinVersion = tls.VersionTLS13
 		conf.RootCAs, conf.ServerName = x509.NewCertPool(), pki.NodeServerName
 		if !conf.RootCAs.AppendCertsFromPEM([]byte(cred.Authorities)) {
-			return nil, api.Errorf(api.CodeInvalid, "the credential file is damaged: its field \"authorities\" contains no CA certificate")
+			return nil, api.Errorf(api.CodeInvalid, "the credential file is damaged: its field \"authorities\" contains no CA certificate").
+				WithHint("copy the file again from its source")
 		}
 	}
 	patience := outbound.DefaultPatience

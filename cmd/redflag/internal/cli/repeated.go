@@ -43,7 +43,7 @@ func (o *once) Set(text string) error {
 		case o.name == "token":
 			fmt.Fprintln(os.Stderr, "warning: --token takes one value, but was given several times: the last one is used")
 		default:
-			fmt.Fprintf(os.Stderr, "warning: --%s takes one value, but was given several times: %s replaces %s\n", o.name, secreturl.Redact(value), secreturl.Redact(have))
+			fmt.Fprintf(os.Stderr, "warning: --%s takes one value, but was given several times: using %s instead of %s\n", o.name, secreturl.Redact(value), secreturl.Redact(have))
 		}
 		o.values[key] = value
 	}

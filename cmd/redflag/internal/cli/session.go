@@ -57,7 +57,7 @@ func ReadSession(at *identity.SignIn) (s Session, err error) {
 		return s, api.Errorf(api.CodeUnauthenticated, "you are not signed in at the identity provider \"%s\"", at.Provider).WithHint("to sign in, run redflag login")
 	case s.ended() && at.Kind == api.ProviderUnbound:
 		return s, api.Errorf(api.CodeUnauthenticated, "the job's session with the identity provider \"%s\" ended at %s", at.Provider, Stamp(s.Expires)).
-			WithHint("run redflag login later in the job, after its long steps; or log in again with a second ID token, because each token works only once")
+			WithHint("move redflag login to after the job's slow steps, or log in again with a second ID token (each token works only once)")
 	case s.ended() && !renewable(at):
 		return s, api.Errorf(api.CodeUnauthenticated, "your session with the identity provider \"%s\" ended at %s", at.Provider, Stamp(s.Expires)).WithHint("to sign in again, run redflag login")
 	}

@@ -146,7 +146,7 @@ func parseMetered(s string) (*bool, error) {
 	if metered, err := api.ParseBool(s); err == nil {
 		return &metered, nil
 	}
-	return nil, cli.Usagef("--metered %.20q: use yes, no or auto", s)
+	return nil, cli.Usagef("--metered %.20q is not valid: use yes, no or auto", s)
 }
 
 // newAgentProve is the hidden command that a running agent executes with a new

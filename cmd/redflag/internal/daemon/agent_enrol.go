@@ -182,7 +182,7 @@ func enrolWithin(cmd *cobra.Command, cfg agent.Config, timeout time.Duration) (i
 	defer cancel()
 	id, fresh, err = a.Enrol(ctx)
 	if errors.Is(err, context.DeadlineExceeded) {
-		err = api.Errorf(api.CodeUnavailable, "the enrolment has failed, because no node has answered within %s", timeout).WithHint("%s; then repeat the command", advice)
+		err = api.Errorf(api.CodeUnavailable, "the enrolment failed, because no node answered within %s", timeout).WithHint("%s; then repeat the command", advice)
 	}
 	return id, fresh, err
 }
@@ -196,7 +196,7 @@ func configuredHostName(path string) (string, error) {
 	for line := range strings.Lines(string(text)) {
 		if name := strings.TrimSpace(line); name != "" && name[0] != '#' {
 			if !api.ValidID(name) {
-				return "", api.Errorf(api.CodeInvalid, "the name in %s is not a valid agent id", path).WithHint("pass --id with another name for this machine")
+				return "", api.Errorf(api.CodeInvalid, "the host name in %s is not a valid agent ID", path).WithHint("pass --id with another name for this machine")
 			}
 			return name, nil
 		}
@@ -247,7 +247,7 @@ func adoptAgentConfig(cfg *agent.Config) (bool, error) {
 		if *flag == "" {
 			*flag = value
 		} else if value != "" && value != *flag {
-			return true, api.Errorf(api.CodeConflict, "cannot enrol this machine, because the agent ID or region does not match: %s has %s where this command has %s", service.ConfigFile(), value, *flag).WithHint("edit the file or change the command, so that they agree")
+			return true, api.Errorf(api.CodeConflict, "cannot enrol this machine, because the agent ID or region does not match the config file: %s has %s, but this command specifies %s", service.ConfigFile(), value, *flag).WithHint("edit the file or change the command, so that they agree")
 		}
 	}
 	return true, nil

@@ -32,7 +32,7 @@ func finishEnrolment(cmd *cobra.Command, o service.Options, noAutoUpdates bool) 
 	result, err := startEnrolled(cmd, machine.System, o)
 	if err != nil {
 		if noAutoUpdates && stillOn == nil {
-			cli.Warn(cmd, "this machine gets no updates now: its automatic updates are off, and the agent has not started", "correct the error, and repeat the enrolment command")
+			cli.Warn(cmd, "this machine currently gets no updates at all: its automatic updates are off, and the agent has not started", "correct the error, and repeat the enrolment command")
 		}
 		return errors.Join(err, stillOn)
 	}

@@ -85,7 +85,7 @@ repository for a few minutes. A registry without such tokens needs --share-passw
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			engines := f.engines(images.Installed("/"))
 			if len(engines) == 0 {
-				return api.Errorf(api.CodeInvalid, "this machine has neither Docker, Podman nor containerd").WithHint("to configure an engine before it is installed, name it, for example with --podman")
+				return api.Errorf(api.CodeInvalid, "no container engine (Docker, Podman or containerd) was found on this machine").WithHint("to configure an engine before it is installed, pass its flag, such as --podman")
 			}
 			all := append(slices.Clone(images.DefaultRegistries), registries...)
 			slices.Sort(all)

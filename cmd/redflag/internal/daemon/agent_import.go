@@ -61,7 +61,7 @@ is 1 if a file was damaged, or did not fit. The command can be repeated.`,
 			}
 			if len(files) == 0 {
 				printIgnored(cmd, ignored)
-				return api.Errorf(api.CodeNotFound, "nothing was imported, because the folder %s has no updates", args[0]).WithHint("pass the path of the folder that redflag stick has written")
+				return api.Errorf(api.CodeNotFound, "nothing was imported, because the folder %s has no updates", args[0]).WithHint("pass the path of the folder that you created with redflag stick")
 			}
 			agent := local.New(mirror.Socket(dataDir))
 			if _, err := agent.Limit(cmd.Context()); err != nil {
@@ -148,7 +148,7 @@ func (r *importResult) uses() string {
 		fmt.Fprintf(&b, "%s %s (%s): %s\n", v.Artifact, v.Version, files, v.Status)
 	}
 	if r.unlabelled > 0 {
-		fmt.Fprintf(&b, "the stick does not give an update name or version for %s in this import; you need not do anything: such files are imported like the others, and are used when a rollout needs them\n", cli.Counted(r.unlabelled, "file"))
+		fmt.Fprintf(&b, "the import includes %s with no update name or version; no action is needed, because rollouts can still use such files\n", cli.Counted(r.unlabelled, "file"))
 	}
 	return b.String()
 }
@@ -201,7 +201,7 @@ func (r *importResult) print(cmd *cobra.Command) error {
 		return cli.Printf(cmd, "imported %s, %s; told %s of this site about the import\n%s", cli.Counted(r.Files, "file"), api.Bytes(r.Bytes), cli.Counted(r.Neighbours, "other machine"), r.uses())
 	})
 	if err == nil && slices.ContainsFunc(r.Ignored, func(i stick.Ignored) bool { return i.Damaged }) {
-		return errors.New("not all files are imported: the missing files will be downloaded over the network, if they fit into the monthly data cap\n" +
+		return errors.New("some files could not be imported: they will be downloaded over the network instead, if the monthly data cap allows\n" +
 			"  next: if the warnings above name damaged files, run redflag stick again and repeat the import; if a file did not fit, import the stick on a machine with more free disk space")
 	}
 	return err

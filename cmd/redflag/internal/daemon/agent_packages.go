@@ -75,7 +75,7 @@ func printEnabled(cmd *cobra.Command, managers []packages.Enabled) error {
 	if through != nil {
 		text = strings.Join(through, ", ") + ": packages come through the agent\n" + text
 	}
-	return cli.Printf(cmd, "%s  next: on an operator's computer, allow the nodes to download from the repositories' hosts: redflag mirror origins\n", text)
+	return cli.Printf(cmd, "%s  next: on an operator's computer, allow the nodes to download from this machine's package repositories: redflag mirror origins --allow HOST\n", text)
 }
 
 func newAgentPackagesDisable() *cobra.Command {

@@ -32,7 +32,7 @@ redflag agents revoke ID first.`,
 			if err := agent.ResetIdentity(dataDir); err != nil {
 				return err
 			}
-			return cli.Printf(cmd, "the reset is done: the agent in %s has no identity any more, and must enrol again\n  next: create a token with redflag token create, then start the agent with --token\n", dataDir)
+			return cli.Printf(cmd, "the reset is done: the agent in %s has no identity any more, and must enrol again\n  next: run redflag token create on an operator's computer, then start the agent here with --token TOKEN\n", dataDir)
 		},
 	}
 	cmd.Flags().StringVar(&dataDir, "data-dir", "redflag-agent", "data directory of the agent")

@@ -115,7 +115,7 @@ func nodeValues(cmd *cobra.Command, cfg *node.Config, file string, isNew bool) (
 		}
 	}
 	if cfg.MeshAdvertise == "" || strings.Contains(cfg.MeshAdvertise, "/") {
-		return nil, cli.Usagef("the node needs the name under which machines reach this server\n  next: pass the server's DNS name or IP address, for example --mesh-advertise eu1.example.org")
+		return nil, cli.Usagef("--mesh-advertise must be set to the name that machines use to reach this server\n  next: pass the server's DNS name or IP address, for example --mesh-advertise eu1.example.org")
 	}
 	if portOf(cfg.MeshAdvertise) == "" {
 		cfg.MeshAdvertise = net.JoinHostPort(strings.Trim(cfg.MeshAdvertise, "[]"), portOf(cfg.MeshListen))
@@ -186,7 +186,7 @@ func awaitStart(ctx context.Context, cfg *node.Config) (line string, err error) 
 		return true
 	})
 	if errors.Is(err, context.DeadlineExceeded) {
-		return "", api.Errorf(api.CodeUnavailable, "the node has not started within %s", nodePatience).WithHint(readNodeLog)
+		return "", api.Errorf(api.CodeUnavailable, "the node did not start within %s", nodePatience).WithHint(readNodeLog)
 	}
 	if err != nil || cred.Key == nil {
 		return "", err

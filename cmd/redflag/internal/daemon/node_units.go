@@ -67,7 +67,7 @@ func ensureUnit(ctx context.Context, name string) error {
 	}
 	if !serviceBinary.MatchString(binary) {
 		return api.Errorf(api.CodeInvalid, "the service cannot run %s: the binary must be under /usr, /opt, /bin or /sbin, with no spaces or special characters in its path", binary).
-			WithHint("copy the binary, and run this command with the copy: sudo install %s /usr/local/bin/redflag", binary)
+			WithHint("run sudo install %s /usr/local/bin/redflag, then repeat your command using /usr/local/bin/redflag", binary)
 	}
 	unit, err := packaging.Unit(name, binary)
 	if err != nil {

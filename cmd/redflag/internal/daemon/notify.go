@@ -114,7 +114,7 @@ func (f *notifyFlags) destinations(cmd *cobra.Command) (all []notify.Destination
 	}
 	for _, command := range f.commands {
 		if strings.TrimSpace(command) == "" {
-			return nil, cli.WrongUsage(errors.New("the command of --exec is empty"))
+			return nil, cli.WrongUsage(errors.New("--exec is empty: it needs a command to run for each event"))
 		}
 		all = append(all, notify.Command(command))
 	}

@@ -116,7 +116,7 @@ func printConsequences(out io.Writer, r *snapshots.Restoring) {
 		fmt.Fprintf(out, "moved      the current state to %s\n", r.Kept)
 	}
 	if r.KeptIdentity != "" {
-		fmt.Fprintf(out, "moved      this node's identity (its key and certificate) to %s, because that key cannot decrypt the backup; the restore replaces the identity for you\n", r.KeptIdentity)
+		fmt.Fprintf(out, "moved      this node's identity (its key and certificate) to %s, because that key cannot decrypt the backup; the restore replaces the identity automatically\n", r.KeptIdentity)
 	}
 	fmt.Fprintln(out, "lost       all later revocations: machines, operators and tokens that were revoked after this snapshot are accepted again")
 	for _, command := range r.Revived {
@@ -131,7 +131,7 @@ func printConsequences(out io.Writer, r *snapshots.Restoring) {
 	}
 	for _, n := range r.Others {
 		if n.ID != r.Node.ID {
-			fmt.Fprintf(out, "removed    %s at %s, and its key revoked\n", n.ID, n.MeshAddr)
+			fmt.Fprintf(out, "removed    %s at %s: the restore will also revoke that node's key\n", n.ID, n.MeshAddr)
 		}
 	}
 }
