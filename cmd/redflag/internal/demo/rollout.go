@@ -32,7 +32,7 @@ func (m *Mesh) RollOut(ctx context.Context) (Summary, error) {
 		return Summary{}, err
 	}
 	if len(missing) > 0 {
-		return Summary{}, fmt.Errorf("the demo stops, because the published file has not reached these nodes: %s", strings.Join(missing, ", "))
+		return Summary{}, fmt.Errorf("the demo has stopped because the published file has not reached these nodes: %s", strings.Join(missing, ", "))
 	}
 	m.Say("every region has a copy of the published file")
 	caps := settings{api.SettingAgentDownload: m.Limit, api.SettingAgentUpload: m.Limit, api.SettingNodeUpload: m.Limit}
@@ -244,7 +244,7 @@ func hashInstalled(agent *process) (string, error) {
 	}
 	entries = slices.DeleteFunc(entries, func(e os.DirEntry) bool { return strings.HasPrefix(e.Name(), ".") })
 	if len(entries) != 1 {
-		return "", fmt.Errorf("%d files are installed instead of one", len(entries))
+		return "", fmt.Errorf("expected one installed file, but found %d", len(entries))
 	}
 	f, err := os.Open(filepath.Join(dir, entries[0].Name()))
 	if err != nil {

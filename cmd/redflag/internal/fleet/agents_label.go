@@ -51,7 +51,7 @@ func LabelChange(cmd *cobra.Command, args []string) (set map[string]string, remo
 		case removes:
 			remove = append(remove, name)
 		default:
-			return nil, nil, cli.Usagef("%q: use KEY=VALUE or KEY- to set or remove a label\n  next: %s --help", arg, cmd.CommandPath())
+			return nil, nil, cli.Usagef("invalid label %q: use KEY=VALUE or KEY- (the first sets a label, the second removes it)\n  next: %s --help", arg, cmd.CommandPath())
 		}
 	}
 	return set, remove, nil

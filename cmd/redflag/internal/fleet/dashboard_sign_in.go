@@ -36,7 +36,7 @@ type signInState struct {
 // startSession signs in unless the session works, which connected says, and prints the address for the browser.
 func (d *localDashboard) startSession(connected error) error {
 	if d.at.Kind != api.ProviderPeople {
-		return cli.Usagef("your credential file names an identity provider (%s) that is for CI jobs, and cannot sign you in to the dashboard\n  next: pass --credential with the file that your admin gave you for your own sign-in", d.at.Provider)
+		return cli.Usagef("cannot sign you in to the dashboard: your credential file is for CI jobs, not people (identity provider %s)\n  next: pass --credential with the file that your admin gave you for your own sign-in", d.at.Provider)
 	}
 	var link string
 	switch {
@@ -85,7 +85,7 @@ func (d *localDashboard) addSignInRoutes(ctx context.Context, mux *http.ServeMux
 	} {
 		mux.Handle(pattern, localAPI.Serve(web.MaxSmallBody, func(r *http.Request) (any, error) {
 			if !isFetch(r) {
-				return nil, api.Errorf(api.CodeDenied, "only the pages of the dashboard may request this")
+				return nil, api.Errorf(api.CodeDenied, "the request was refused because it did not come from a dashboard page")
 			}
 			return h(r)
 		}))
@@ -97,7 +97,7 @@ func (s *signInState) redeem(_ *http.Request, req struct{ Code string }) (any, e
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.code == "" || time.Now().After(s.until) || subtle.ConstantTimeCompare([]byte(req.Code), []byte(s.code)) != 1 {
-		return nil, api.Errorf(api.CodeUnauthenticated, "this sign-in link was used before, or is too old")
+		return nil, api.Errorf(api.CodeUnauthenticated, "this sign-in link has expired or has already been used")
 	}
 	s.code = ""
 	return map[string]any{"key": s.key}, nil

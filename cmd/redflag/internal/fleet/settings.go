@@ -109,7 +109,7 @@ func (f *layerFlags) layer() (api.SettingsLayer, error) {
 	case 1:
 		return api.ParseSettingsLayer(named[0])
 	default:
-		return api.SettingsLayer{}, cli.WrongUsage(errors.New("nothing was changed, because a change applies to one layer: use only one of --region, --label, --agent and --node"))
+		return api.SettingsLayer{}, cli.WrongUsage(errors.New("nothing was changed: use only one of --region, --label, --agent and --node at a time"))
 	}
 }
 

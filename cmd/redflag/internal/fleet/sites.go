@@ -74,7 +74,7 @@ func printSites(w io.Writer, sites []api.Site) error {
 		return err
 	}
 	if len(sites) > 0 {
-		fmt.Fprintf(out, "\n%s used %s and saved %s. redflag sites show NAME lists a site's warnings, and its usage by day and purpose.\n%s\n",
+		fmt.Fprintf(out, "\n%s used %s and saved %s. To see a site's warnings and detailed usage, run redflag sites show NAME.\n%s\n",
 			cli.Counted(len(sites), "site"), meter.Format(used), meter.Format(saved), notCounted)
 	}
 	return out.Flush()

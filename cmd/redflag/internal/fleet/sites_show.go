@@ -92,7 +92,7 @@ func printSiteFacts(w io.Writer, s *api.SiteDetail) {
 		fact("reserve", "the reserved part of the data cap also covers the traffic of this site's node; RedFlag assumes about 250 MB a month for the node until it has measured that traffic")
 	}
 	if s.Waiting > 0 {
-		fact("waiting", fmt.Sprintf("downloads of %s do not fit into the data cap, and wait until %s or until you raise the setting %s",
+		fact("waiting", fmt.Sprintf("downloads for %s would exceed the data cap, so they are on hold until %s or until you raise the setting %s",
 			cli.Counted(s.Waiting, "machine"), date(s.Bill.Until), api.SettingSiteMonthlyLimit))
 	}
 	for _, warning := range s.Warnings {
@@ -104,7 +104,7 @@ func allowanceOf(s *api.Site) string {
 	if s.MonthlyLimit == 0 {
 		return fmt.Sprintf("none; set one with the setting %s", api.SettingSiteMonthlyLimit)
 	}
-	return fmt.Sprintf("%s used, %s left for downloads, %s reserved for the agents' polls", usedAllowance(s), meter.Format(s.Left), meter.Format(s.Reserve))
+	return fmt.Sprintf("%s used, %s left for downloads, %s reserved so that agents can still contact a node", usedAllowance(s), meter.Format(s.Left), meter.Format(s.Reserve))
 }
 
 // purposeTable returns headings, and a row for each purpose.

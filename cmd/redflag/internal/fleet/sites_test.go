@@ -45,8 +45,8 @@ func TestSiteText(t *testing.T) {
 	require.NoError(t, printSite(&out, harbour()))
 	for _, line := range []string{
 		`period +2025-03-15 to 2025-04-14 \(UTC\)`,
-		`data cap +85 % of 2 GB used, 250 MB left for downloads, 48 MB reserved for the agents' polls`,
-		`waiting +downloads of 2 machines do not fit into the data cap, and wait until 2025-04-15 .*`,
+		`data cap +85 % of 2 GB used, 250 MB left for downloads, 48 MB reserved so that agents can still contact a node`,
+		`waiting +downloads for 2 machines would exceed the data cap, so they are on hold until 2025-04-15 .*`,
 		`warning +two \[2K networks`,
 		`polls +0 B +2 MB +0 %`,
 		`2025-03-15 +5.1 GB +1.7 GB +#{40}`,

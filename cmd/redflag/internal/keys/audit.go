@@ -50,7 +50,7 @@ correlation id.`,
 				return cli.Printf(cmd, "the audit log is verified: the hash chain of %d records is intact\n", len(records))
 			}
 			if since != "" && len(records) > 0 && records[0].Seq > 1 && records[0].At.After(filter.Since) {
-				cli.Warn(cmd, "the list may be incomplete, because the audit log has dropped the records before "+cli.Stamp(records[0].At), "to keep future records longer, raise the setting "+string(api.SettingAuditAge)+", or export the log regularly with --csv")
+				cli.Warn(cmd, "the list may be incomplete, because the audit log no longer has records from before "+cli.Stamp(records[0].At), "to keep future records longer, raise the setting "+string(api.SettingAuditAge)+", or export the log regularly with --csv")
 			}
 			kept := []api.AuditRecord{}
 			for _, r := range records {

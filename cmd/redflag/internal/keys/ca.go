@@ -85,7 +85,7 @@ func confirmForced(cmd *cobra.Command) error {
 		count += " or more"
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "these nodes and agents have not confirmed this stage of the CA rotation: %s\n", strings.Join(status.Waiting, ", "))
-	return cli.Confirm(cmd, false, fmt.Sprintf("Continue without %s nodes and agents, which then have to enrol again?", count), "nothing was changed")
+	return cli.Confirm(cmd, false, fmt.Sprintf("Continue without %s nodes and agents? They will have to enrol again.", count), "nothing was changed")
 }
 
 func caDo(cmd *cobra.Command, method, path string, in any) error {
@@ -113,7 +113,7 @@ func caDo(cmd *cobra.Command, method, path string, in any) error {
 	if status.Stage == api.CASteady {
 		return nil
 	}
-	return cli.Printf(cmd, "\nthe CA rotation is still running in the background (stage \"%s\", which began %s); nodes and agents that it is waiting for: %s\n  next: to follow the rotation, run redflag ca status\n",
+	return cli.Printf(cmd, "\nthe CA rotation is still running in the background (stage \"%s\", which began %s)\n  nodes and agents it is waiting for: %s\n  next: to follow the rotation, run redflag ca status\n",
 		status.Stage, cli.Ago(status.Since), cli.OrDash(strings.Join(status.Waiting, ", ")))
 }
 

@@ -94,8 +94,8 @@ func checkPorts(cmd *cobra.Command, client *api.Client) error {
 	defer cancel()
 	conn, err := (&outbound.Dialer{Sockets: cli.Sockets(cmd)}).DialContext(ctx, "tcp", mesh)
 	if err != nil {
-		cli.Warn(cmd, fmt.Sprintf("the server's port for machines, %s, does not answer from this computer: %v", mesh, err),
-			"the setup continues; before you enrol machines, open that port in the server's firewall, unless it is already open for them")
+		cli.Warn(cmd, fmt.Sprintf("this computer cannot reach %s, the server port that your machines will connect to: %v", mesh, err),
+			"before you enrol machines, make sure that the server's firewall lets them reach that port (the setup continues anyway)")
 		return cmd.Context().Err()
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "the server is reachable, and both ports answer: %s for machines, %s for your redflag commands\n", cli.Plain(mesh), cli.Plain(client.Server()))

@@ -43,7 +43,7 @@ a key with redflag keys revoke, and the whole role with --remove.`,
 				change.PatchSetsOnly = &limited
 			}
 			if change.Remove && (len(files)+len(names)+len(change.Paths) > 0 || change.Threshold != 0 || limited) {
-				return cli.Usagef("--remove cannot be combined with other flags")
+				return cli.Usagef("--remove cannot be combined with --public-key, --name, --path, --threshold or --patch-sets-only")
 			}
 			if change.Threshold < 0 {
 				return cli.Usagef("--threshold %d is not positive", change.Threshold)

@@ -101,9 +101,9 @@ func createKeys(cmd *cobra.Command, plan signing.Plan) error {
 		if _, missing := os.Stat(cli.DefaultCredential() + ".new"); missing == nil { // the old key may no longer work
 			return fmt.Errorf("the signing keys are in %s, but replacing your initial admin credential with a new one did not finish: %w", Dir(cmd), err)
 		}
-		cli.Warn(cmd, "the signing keys are ready, but your initial admin credential could not be replaced, so its copy on the first node still gives admin access: "+cli.Plain(err), "to make that copy useless, replace the credential: redflag operator renew")
+		cli.Warn(cmd, "the signing keys are ready, but your initial admin credential could not be replaced. Anyone who can read the copy on the first node still has admin access. Cause: "+cli.Plain(err), "to invalidate that copy, run on this computer: redflag operator renew")
 	}
-	return cli.Printf(cmd, "the signing keys are in %s; the cluster now trusts these keys, which are identified by the root hash %s\n  keep: %s\n",
+	return cli.Printf(cmd, "the signing keys are in %s; the cluster now trusts these keys, and their fingerprint is the root hash %s\n  keep: %s\n",
 		Dir(cmd), trust.RootHash(repo.First()), keep)
 }
 

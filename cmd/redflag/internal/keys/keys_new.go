@@ -72,7 +72,7 @@ func newCommandKey(dir, name, file, command string) (signing.Key, error) {
 	words := shellwords.NewParser()
 	argv, err := words.Parse(command)
 	if err != nil || words.Position >= 0 { // it has stopped at a character such as | or >
-		return signing.Key{}, cli.Usagef("--command is not one program with its arguments\n  next: check for a missing closing quote, and put pipes and redirections into a script")
+		return signing.Key{}, cli.Usagef("--command must be a single program followed by its arguments\n  next: check for a missing closing quote, and put pipes and redirections into a script")
 	}
 	if len(argv) > 0 && filepath.Base(argv[0]) != argv[0] { // it will also sign in other directories
 		if argv[0], err = filepath.Abs(argv[0]); err != nil {

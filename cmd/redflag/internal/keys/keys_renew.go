@@ -68,7 +68,7 @@ func renewAll(cmd *cobra.Command, k *ceremony.Keys, yes bool) error {
 	}
 	if self.Role != api.OperatorAdmin || self.Scope != nil {
 		return api.Errorf(api.CodeDenied, "nothing was renewed: you are signed in as \"%s\", who is not an admin of the whole cluster", self.ID).
-			WithHint("to renew everything, pass an admin's credential with --credential; to renew only the signature on the list of published software, run redflag keys renew targets (or name a delegated role in place of \"targets\")")
+			WithHint("to renew everything, pass an admin's credential with --credential. To renew only the signed list of published software, run redflag keys renew targets (for a delegated role: redflag keys renew ROLE)")
 	}
 	r, until, err := k.RenewTopLevel(cmd.Context())
 	if err != nil {
@@ -156,7 +156,7 @@ func checkExtensions(ctx context.Context, client *api.Client) error {
 		return err
 	}
 	if status.Level < state.LevelOf(state.TypeExtendOperator) {
-		return api.Errorf(api.CodeConflict, "no credential was extended, because some nodes are too old: their RedFlag version cannot extend credentials").
+		return api.Errorf(api.CodeConflict, "no credential was extended, because some nodes are too old: they run a RedFlag version that cannot extend credentials").
 			WithHint("upgrade all nodes and repeat this command, or replace each credential: redflag operator renew NAME --out FILE")
 	}
 	return nil

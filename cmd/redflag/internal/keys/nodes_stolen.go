@@ -63,7 +63,7 @@ func printTheft(cmd *cobra.Command, theft api.Theft) error {
 	for i, c := range theft.Changes {
 		rows[i] = []string{c.Kind, c.Name, cli.Ago(c.At), c.Reason, c.Revoke}
 	}
-	fmt.Fprintf(out, "\nThe thief may have created, changed or read the following since %s. Keep or revoke each item:\n\n", cli.Stamp(theft.Since))
+	fmt.Fprintf(out, "\nThe thief may have created, changed or read the following since %s. Review each item, and revoke any that you cannot trust:\n\n", cli.Stamp(theft.Since))
 	if err := cli.PrintTable(out, "Nothing.", []string{"KIND", "NAME", "WHEN", "WHY", "TO REVOKE"}, rows); err != nil {
 		return err
 	}
@@ -84,7 +84,7 @@ func ParseSince(text string) (time.Time, error) {
 	now := time.Now()
 	at, err := api.ParseTime(text, now)
 	if err == nil && !at.Before(now) {
-		err = cli.Usagef("--since %q is not in the past", text)
+		err = cli.Usagef("--since must be a time in the past, but %q is not", text)
 	}
 	return at, err
 }

@@ -119,7 +119,7 @@ func createOperator(cmd *cobra.Command, client *api.Client, cluster string, req 
 		return err
 	}
 	if made.Role == api.OperatorRuns && made.Scope != nil && !made.ScopeOnly {
-		fmt.Fprintf(cmd.ErrOrStderr(), "note: the operator %s can change only the agents that match %s, but can see all agents; the flag --scope-only of redflag operator renew hides the others, if you want that\n", made.ID, made.Scope)
+		fmt.Fprintf(cmd.ErrOrStderr(), "note: the operator %s can change only the agents that match %s, but can see all agents. To hide the other agents from this operator, run redflag operator renew %[1]s with --scope-only\n", made.ID, made.Scope)
 	}
 	switch {
 	case out != "":
@@ -146,7 +146,7 @@ func registerKey(cmd *cobra.Command, client *api.Client, cluster string, req api
 	case out == "" || err == nil:
 	case api.CodeOf(err) == api.CodeIndeterminate:
 		err = api.Errorf(api.CodeIndeterminate, "the new credential is saved in %s, but it may not work, because the cluster has not confirmed it: %v", out, err).
-			WithHint("test the new credential, and delete that file if the cluster refuses it: redflag operator whoami --credential %s", out)
+			WithHint("test it with redflag operator whoami --credential %s and, if the cluster refuses the credential, delete the file", out)
 	default:
 		_ = os.Remove(out)
 	}

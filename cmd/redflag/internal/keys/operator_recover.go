@@ -92,7 +92,7 @@ func lostCredential(cmd *cobra.Command, ca string) (cred identity.Credential, er
 		return cred, err
 	}
 	if cred.Servers, _ = cmd.Flags().GetStringSlice("server"); len(cred.Servers) == 0 {
-		return cred, cli.WrongUsage(errors.New("--ca needs the address of a node too: --server https://HOST:7421"))
+		return cred, cli.WrongUsage(errors.New("--ca needs the address of a node too: add --server https://HOST:7421"))
 	}
 	bundle, cluster, err := readCA(ca)
 	cred.Authorities, cred.Key = string(bundle), &api.OperatorKey{Cluster: cluster}

@@ -56,13 +56,13 @@ To extend the credentials that last a year without replacing them, use redflag k
 				req.ScopeOnly = scopeOnly
 			}
 			if ttl != 0 && name == api.Founder {
-				return cli.Usagef("nothing was renewed: the credential of \"%s\" does not expire, so it takes no --ttl\n  next: repeat the command without --ttl", name)
+				return cli.Usagef("nothing was renewed: the credential of \"%s\" does not expire, so --ttl does not apply\n  next: repeat the command without --ttl", name)
 			} else if ttl != 0 {
 				req.TTL = api.Duration(ttl)
 			}
 			if name != self.ID || out != "" {
 				if req.Token == (out != "") {
-					return cli.Usagef("nothing was renewed: --out is required to renew a credential file, and not allowed for an API token\n  next: repeat the command with --out FILE if you left that flag out, or without it if you passed it")
+					return cli.Usagef("nothing was renewed: --out is required to renew a credential file, and not allowed for an API token\n  next: if you passed --out, remove it; otherwise, add --out FILE")
 				}
 				return createOperator(cmd, client, self.ClusterID, req, out)
 			}
@@ -113,7 +113,7 @@ func takeFirstKey(cmd *cobra.Command, client *api.Client) error {
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(cmd.ErrOrStderr(), "your admin credential is in %s; the initial credential on the server no longer works, as intended\n", path)
+	_, err = fmt.Fprintf(cmd.ErrOrStderr(), "your admin credential is in %s; it replaces the initial credential, so the copy on the server no longer works\n", path)
 	return err
 }
 
@@ -132,7 +132,7 @@ func renewalOf(cmd *cobra.Command, client *api.Client, name string) (req api.Cre
 		return req, api.Errorf(api.CodeConflict, "%s has no credential to renew, because this person signs in through the identity provider %s", name, ops[i].Provider).WithHint("ask %s to sign in again with: redflag login", name)
 	case ops[i].ExpiresAt.IsZero() && name != api.Founder:
 		return req, api.Errorf(api.CodeConflict, "the credential of \"%s\" does not expire, so it cannot be renewed", name).
-			WithHint("to replace the credential, create its successor with redflag operator create NAME --role %s --out FILE, then run redflag operator revoke %s", ops[i].Role, name)
+			WithHint("to replace the credential, create a new operator with redflag operator create NAME --role %s --out FILE, then run redflag operator revoke %s", ops[i].Role, name)
 	}
 	op := ops[i]
 	// The two times are of different clocks.

@@ -28,6 +28,6 @@ func TestCreateSaysThatAScopeDoesNotLimitReading(t *testing.T) {
 		cmd.SetOut(io.Discard)
 		cmd.SetErr(&notes)
 		require.NoError(t, createOperator(cmd, &api.Client{Servers: []string{node.URL}, HTTP: node.Client()}, "rf-test", *req, ""))
-		require.Equal(t, says, strings.Contains(notes.String(), "maria can change only the agents that match region:eu, but can see all agents; the flag --scope-only"), notes.String())
+		require.Equal(t, says, strings.Contains(notes.String(), "maria can change only the agents that match region:eu, but can see all agents. To hide the other agents from this operator, run redflag operator renew maria with --scope-only"), notes.String())
 	}
 }

@@ -73,7 +73,7 @@ names, machines can enrol.`,
 		RunE: cli.Connected(func(cmd *cobra.Command, client *api.Client, _ []string) error {
 			shapesLine := len(how.flags()) > 0 || how.file != "" || release != ""
 			if shapesLine && req.Kind != api.TokenAgent {
-				return cli.Usagef("no token was created: --allow-reboot, --no-auto-updates, --out and --release are only for the tokens of agents (--kind agent)")
+				return cli.Usagef("no token was created: --allow-reboot, --no-auto-updates, --out and --release apply only to agent tokens (--kind agent)")
 			}
 			if release != "" {
 				var err error

@@ -36,12 +36,12 @@ func LineFor(cmd *cobra.Command, dir, token string, at api.EnrolContact) (Line, 
 	case err != nil:
 		line.Warnings = append(line.Warnings, "redflag dashboard cannot read your keys, so it has not checked that machines enrolled with this command will trust your signing keys; it relies on the node for that")
 	case trust.RootHash(repo.First()) != parsed.RootHash:
-		return Line{}, api.Errorf(api.CodeConflict, "no enrolment command is shown, because the cluster trusts other signing keys than yours").
+		return Line{}, api.Errorf(api.CodeConflict, "no enrolment command is shown, because your signing keys are not the ones that the cluster trusts").
 			WithHint("restart redflag dashboard with --keys DIR, where DIR has this cluster's signing keys; if the directory was already correct, do not trust the node: it may be compromised")
 	}
 	release, err := enrolment{}.pinned(cmd, at)
 	if err != nil {
-		line.Warnings = append(line.Warnings, fmt.Sprintf("a machine without the redflag package will run the program that the node sends, unverified: %v", err))
+		line.Warnings = append(line.Warnings, fmt.Sprintf("a machine without the redflag package will download RedFlag from the node and run it unverified. Cause: %v", err))
 	}
 	lines, err := release.Paste(token, at)
 	if err != nil {

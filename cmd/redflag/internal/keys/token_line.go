@@ -53,7 +53,7 @@ func (e enrolment) pinned(cmd *cobra.Command, at api.EnrolContact) (enrol.Releas
 		return e.release, nil
 	}
 	if own := cmd.Root().Version; at.Version != own {
-		return nil, fmt.Errorf("this computer has version %s, but the node has %.60s", own, cmp.Or(at.Version, "an earlier one"))
+		return nil, fmt.Errorf("this computer has RedFlag version %s, but the node has %.60s", own, cmp.Or(at.Version, "an earlier one"))
 	}
 	release, err := enrol.OwnRelease()
 	if err == nil && len(release) == 0 {
@@ -88,14 +88,14 @@ func (e enrolment) print(cmd *cobra.Command, out io.Writer, token string, resp a
 		fmt.Fprint(out, describeLineFile(e.file))
 	}
 	if len(release) > 0 && time.Until(resp.Token.ExpiresAt) > longLived {
-		cli.Warn(cmd, "this enrolment command works now, but once the nodes are upgraded, it fails on machines without the redflag package: they download RedFlag from a node, and the command accepts only the current version",
+		cli.Warn(cmd, "once the nodes are upgraded, this enrolment command will fail on machines without the redflag package. Those machines download RedFlag from a node, and the command accepts only the current version",
 			"create a new token after each upgrade; or create one with --release none, so that machines run the node's binary without verifying it")
 	}
 	if addr, err := netip.ParseAddrPort(resp.Contact.Nodes[0]); err == nil && addr.Addr().IsLoopback() {
 		fmt.Fprintf(out, "Other machines cannot reach %s, which is a loopback address. To enrol them, start the node with --mesh-listen and an address that they can reach.\n", addr)
 	}
 	if noRelease != nil {
-		cli.Warn(cmd, "a machine without the redflag package downloads RedFlag from the node, and trusts the node's binary without verifying it, because no checksum is available here: "+cli.Plain(noRelease.Error()),
+		cli.Warn(cmd, "a machine without the redflag package downloads RedFlag from the node and trusts the node's binary without verifying it. No checksum is available to verify it with: "+cli.Plain(noRelease.Error()),
 			"to have the binary verified, install the node's RedFlag version on this computer, download that version's Linux archives into DIR, and run: redflag token create --release DIR")
 	}
 	return nil

@@ -39,7 +39,7 @@ func Ask(cmd *cobra.Command, client *api.Client, at *identity.SignIn, browse boo
 	} else {
 		fmt.Fprintf(out, "To sign in at the identity provider \"%s\", open this address in a browser:\n\n  %s\n\n", at.Provider, flow.URL)
 	}
-	fmt.Fprintf(out, "After you sign in, the browser goes to a localhost page. If that page does not load, paste its address here.\n")
+	fmt.Fprintf(out, "After you sign in, the browser goes to a localhost page. If that page does not load, copy its address from the browser's address bar and paste it here.\n")
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	return flow.Await(ctx, lines(ctx, cmd.InOrStdin()), func(err error) { cli.PrintWarning(cmd, err.Error()) }, next)

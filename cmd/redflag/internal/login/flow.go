@@ -71,7 +71,7 @@ func Begin(ctx context.Context, client *api.Client, at *identity.SignIn, subject
 }
 
 // errForeign means that an answer is not that of this sign-in, which goes on.
-var errForeign = errors.New("this address does not belong to the current sign-in: sign in with the link in the terminal, then paste the whole localhost address from the browser")
+var errForeign = errors.New("this address does not belong to the current sign-in. Open the link shown in the terminal and sign in, then paste the whole localhost address from the browser")
 
 // Await waits until the browser returns, or its address arrives on pasted, and registers the session. It reports other
 // pasted lines to complain. After a success it sends the browser to the address that next returns, unless that is "".
@@ -155,7 +155,7 @@ func respond(w http.ResponseWriter, r *http.Request, err error, next func() stri
 // finish exchanges the code in the provider's answer for an ID token, and registers the key.
 func (f *Flow) finish(ctx context.Context, answer url.Values) (api.Whoami, error) {
 	refused := func(format string, args ...any) (api.Whoami, error) {
-		return api.Whoami{}, api.Errorf(api.CodeUnauthenticated, format, args...).WithHint("try again; if it fails again, show this to the admin of the identity provider %s", f.at.Provider)
+		return api.Whoami{}, api.Errorf(api.CodeUnauthenticated, format, args...).WithHint("try again; if it fails again, show this error to the admin of the identity provider %s", f.at.Provider)
 	}
 	if answer.Has("error") {
 		return refused("the identity provider has refused the sign-in: %.100s %.500s", answer.Get("error"), answer.Get("error_description"))

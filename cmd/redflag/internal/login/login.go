@@ -92,7 +92,7 @@ func connect(cmd *cobra.Command) (*identity.SignIn, *api.Client, error) {
 	at, client, err := Connect(cmd)
 	if api.CodeOf(err) == api.CodeUnauthenticated || (err == nil && at == nil) {
 		err = api.Errorf(api.CodeInvalid, "%s is missing, or is not a file for signing in with single sign-on (SSO)", cmd.Flag("credential").Value).
-			WithHint("ask an admin for the sign-in file that redflag provider set --out writes, and pass it with --credential; if you have your own credential file with a secret key, commands work without a login")
+			WithHint("ask an admin for the sign-in file (created by redflag provider set --out), and pass it with --credential. If you have a credential file with your own secret key, you do not need to log in")
 	}
 	return at, client, err
 }

@@ -117,7 +117,7 @@ func (p *providerFlags) set(cmd *cobra.Command) error {
 		return err
 	}
 	if client.Key == nil {
-		return api.Errorf(api.CodeDenied, "the identity provider was not set: that needs an admin with a key in a credential file, and you are using an API token").
+		return api.Errorf(api.CodeDenied, "the identity provider was not saved: you are using an API token, but this command needs an admin with a key in a credential file").
 			WithHint("replace your API token with a key: redflag operator upgrade")
 	}
 	if err := p.fetch(cmd); err != nil {
@@ -128,8 +128,8 @@ func (p *providerFlags) set(cmd *cobra.Command) error {
 		return err
 	}
 	if len(p.Witnesses) < 2 && !p.SingleWitness {
-		cli.Warn(cmd, "the identity provider is saved, but fewer than two nodes are named with --witness, so the cluster cannot fetch the provider's new public keys by itself: "+
-			"sign-ins will fail once the provider has changed its keys, until you repeat this command", witnessAdvice(cmd.Context(), client))
+		cli.Warn(cmd, "the identity provider is saved, but whenever it changes its public keys, sign-ins will fail until you repeat this command. "+
+			"To fetch new keys automatically, the cluster needs at least two nodes named with --witness", witnessAdvice(cmd.Context(), client))
 	}
 	if p.out != "" {
 		cred.SignIn = &identity.SignIn{
@@ -146,7 +146,7 @@ func (p *providerFlags) set(cmd *cobra.Command) error {
 // complete makes a provider of the flags, and checks all that needs no answer of the issuer.
 func (p *providerFlags) complete() error {
 	if p.Issuer == "" {
-		return cli.Usagef("missing --issuer\n  next: pass the address that the identity provider calls its issuer, such as https://login.example.org/realms/staff")
+		return cli.Usagef("missing --issuer\n  next: pass the identity provider's issuer URL, such as https://login.example.org/realms/staff")
 	}
 	p.Kind, p.Session = api.ProviderJobs, api.Duration(cmp.Or(p.session, time.Hour))
 	switch {
@@ -177,13 +177,13 @@ func (p *providerFlags) complete() error {
 // checkOut refuses to replace any file but an earlier one for signing in.
 func (p *providerFlags) checkOut() error {
 	if p.out != "" && p.ClientID == "" && p.ViewerClientID != "" {
-		return cli.Usagef("nothing was changed, because --out cannot be used with only --viewer-client-id: viewers sign in on a node's dashboard, and need no file\n  next: leave out --out, or add --client-id")
+		return cli.Usagef("nothing was changed: --out requires --client-id. Viewers (--viewer-client-id) sign in on a node's dashboard, and need no file\n  next: remove --out, or add --client-id")
 	}
 	if _, err := os.Lstat(p.out); p.out == "" || errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if have, err := cli.ReadCredential(p.out); err != nil || have.SignIn == nil || have.Key != nil {
-		return api.Errorf(api.CodeConflict, "%s exists, and is not a file for signing in", p.out).WithHint("nothing was changed; name another file with --out, which overwrites only files that redflag provider set has written")
+		return api.Errorf(api.CodeConflict, "nothing was changed: %s already exists, and is not a sign-in file", p.out).WithHint("choose another file name for --out; this command overwrites only its own sign-in files")
 	}
 	return nil
 }
