@@ -58,7 +58,7 @@ func (p *providerFlags) fetch(cmd *cobra.Command) error {
 	for _, rule := range p.Rules {
 		obstacles = append(obstacles, doubtfulValues(rule)...)
 		if p.jobs && admitsPullRequests(rule) {
-			obstacles = append(obstacles, fmt.Sprintf("a stranger's pull request can start a job that matches the rule %q, and that job could sign in: add event_name=push to that rule, and repeat this command", ruleText(rule)))
+			obstacles = append(obstacles, fmt.Sprintf("a stranger's pull request can start a job that matches the rule %q, and that job could sign in to RedFlag. To prevent this, add event_name=push to the rule and repeat this command", ruleText(rule)))
 		}
 	}
 	for _, obstacle := range obstacles {

@@ -83,7 +83,7 @@ func printCompliance(w io.Writer, by string, c api.Compliance) error {
 	for _, a := range c.Overdue[:min(len(c.Overdue), shownOverdue)] {
 		rows = append(rows, []string{a.Agent, a.Region, strconv.Itoa(a.Packages), cli.Ago(a.Since)})
 	}
-	fmt.Fprintf(w, "\nMachines whose security updates have been missing beyond the limit of %d days (%d of %d shown; redflag report lists all):\n", c.LimitDays, len(rows), c.Total.Overdue)
+	fmt.Fprintf(w, "\nMachines that have been missing security updates for longer than the limit of %d days (%d of %d shown; redflag report lists all):\n", c.LimitDays, len(rows), c.Total.Overdue)
 	return cli.PrintTable(w, "", []string{"AGENT", "REGION", "SECURITY", "SINCE"}, rows)
 }
 

@@ -21,7 +21,7 @@ func lastDay(until string, now time.Time) (day time.Time, warning string, err er
 	}
 	day, err = api.ParseTime(until, now)
 	if err == nil && monthOnly.MatchString(until) {
-		warning = fmt.Sprintf("--until %s is the first day of that month, so the exception ends on that day; to include the whole month, repeat the command with --until %s", until, day.AddDate(0, 1, -1).Format(time.DateOnly))
+		warning = fmt.Sprintf("--until %s names no day, so the exception ends on the first day of that month. To include the whole month, repeat the command with --until %s", until, day.AddDate(0, 1, -1).Format(time.DateOnly))
 	}
 	return day.Truncate(cli.Day), warning, err
 }

@@ -67,7 +67,7 @@ func listImages(cmd *cobra.Command, client *api.Client, args []string) error {
 	}
 	note := blindSpots(totals)
 	if len(uses) >= maxImageRows {
-		note += fmt.Sprintf("The list ends after the %d most used images: to see any other image, run redflag images IMAGE.\n", len(uses))
+		note += fmt.Sprintf("The list shows only the %d most used images. To see any other image, run redflag images IMAGE.\n", len(uses))
 	}
 	err = cli.Print(cmd, cli.FirstOf(cmd, uses), func(uses []api.ImageUse) error {
 		var rows [][]string

@@ -89,7 +89,7 @@ have openssl 3.0.17, see the examples.`,
 				err = explainCVEs(cmd, &totals, flags.cves)
 			}
 			if n := totals.Agents - totals.Scanned; n > 0 {
-				cli.Warn(cmd, fmt.Sprintf("this list may be incomplete; machines without a successful scan: %d", n), "to scan the machines, run: redflag rollout create --kind scan --to all")
+				cli.Warn(cmd, fmt.Sprintf("this list may be incomplete, because there is no successful scan of %s", machines(n)), "to scan the machines, run: redflag rollout create --kind scan --to all")
 			}
 			return err
 		},
@@ -215,7 +215,7 @@ func printPatchTotals(cmd *cobra.Command, w io.Writer, list api.PatchList) error
 		text += fmt.Sprintf("\nunknown: %s whose last scan failed; redflag patches --by machine says why", machines(list.Unknown))
 	}
 	if list.Unread > 0 {
-		text += fmt.Sprintf("\nthere may be more security updates: the nodes have yet to read %s", cli.Counted(list.Unread, "changelog"))
+		text += fmt.Sprintf("\nthere may be more security updates: the nodes have yet to read %s, so check again later", cli.Counted(list.Unread, "changelog"))
 	}
 	if list.Blind > 0 {
 		text += fmt.Sprintf("\nunknown: %s that may be missing more updates than are listed; redflag patches --by machine says why", machines(list.Blind))
@@ -223,9 +223,9 @@ func printPatchTotals(cmd *cobra.Command, w io.Writer, list api.PatchList) error
 	if list.SelfUpgrading > 0 {
 		text += fmt.Sprintf("\nautomatic updates are on for %s, and can install versions that you have not approved", machines(list.SelfUpgrading))
 	}
-	_, err := fmt.Fprintf(w, "%s\noldest scan: %s; oldest package lists of a machine: %s\n", text, cli.Ago(list.OldestScan), cli.Ago(list.OldestLists))
+	_, err := fmt.Fprintf(w, "%s\noldest scan: %s; oldest package lists on any machine: %s\n", text, cli.Ago(list.OldestScan), cli.Ago(list.OldestLists))
 	if !list.OldestLists.IsZero() && time.Since(list.OldestLists) > api.EvidenceLife {
-		cli.Warn(cmd, "a machine with old package lists can be missing updates that its scan does not show", remedies[api.CaveatOldLists])
+		cli.Warn(cmd, "at least one machine has old package lists, so its scan may not show all missing updates", remedies[api.CaveatOldLists])
 	}
 	return err
 }

@@ -59,7 +59,7 @@ Without a package the command lists all exceptions.`,
 
 func accept(cmd *cobra.Command, packages, to []string, reason, until string) error {
 	if until == "" || len(to) == 0 {
-		return cli.Usagef("an exception needs machines and a last day, so both --to and --until are required\n  next: for example, add --to all --until %s", time.Now().AddDate(0, 3, 0).Format(time.DateOnly))
+		return cli.Usagef("an exception needs both --to (the machines that it covers) and --until (its last day)\n  next: for example, add --to all --until %s", time.Now().AddDate(0, 3, 0).Format(time.DateOnly))
 	}
 	last, warning, err := lastDay(until, time.Now())
 	if err != nil {

@@ -316,7 +316,7 @@ func waitForRegions(ctx context.Context, cmd *cobra.Command, of *ceremony.Approv
 	bar.Done()
 	for _, r := range status.Regions {
 		if r.Here < r.Total {
-			cli.Warn(cmd, fmt.Sprintf("the patch set is approved, but so far region %s has %d of %d files: %s", r.Region, r.Here, r.Total, r.Problem), "the nodes keep trying to fetch the missing files; redflag patches sets shows the progress")
+			cli.Warn(cmd, fmt.Sprintf("the patch set is approved, but the nodes in region %s have fetched only %d of %d files: %s", r.Region, r.Here, r.Total, r.Problem), "the nodes keep trying to fetch the missing files; redflag patches sets shows the progress")
 		}
 	}
 	return err

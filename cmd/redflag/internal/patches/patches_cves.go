@@ -108,13 +108,13 @@ func explainCVEs(cmd *cobra.Command, list *api.PatchList, cves []string) error {
 	}
 	warnUnsure(cmd, list.Unsure)
 	if n := list.Reboot - list.NotRunning; n > 0 {
-		cli.Warn(cmd, fmt.Sprintf("an installed fix may not take effect until a reboot; other machines that should reboot, and may run old code: %d", n), "redflag patches --by machine shows which machines should reboot")
+		cli.Warn(cmd, fmt.Sprintf("%s should reboot, and may run old code until then, even if the fix is installed", cli.Counted(n, "other machine")), "redflag patches --by machine shows which machines should reboot")
 	}
 	return nil
 }
 
 func warnUnsure(cmd *cobra.Command, updates int) {
 	if updates > 0 {
-		cli.Warn(cmd, fmt.Sprintf("--cve can miss updates whose changelog is not fully known (number of such updates: %d)", updates), "redflag patches marks these updates with ? and says why")
+		cli.Warn(cmd, fmt.Sprintf("--cve can miss a fix, because the changelog is not fully known for %s", cli.Counted(updates, "update")), "redflag patches marks these updates with ? and says why")
 	}
 }

@@ -50,7 +50,7 @@ func (p *preview) printNotes(cmd *cobra.Command) {
 		fmt.Fprintln(cmd.ErrOrStderr(), cli.Plain("updates selected because the nodes found a CVE fix in the changelog: "+someOf(p.ByChangelog)))
 	}
 	if len(p.BySource) > 0 {
-		fmt.Fprintln(cmd.ErrOrStderr(), cli.Plain("updates selected because their repository is listed in the setting patches.security_sources, according to the nodes: "+someOf(p.BySource)))
+		fmt.Fprintln(cmd.ErrOrStderr(), cli.Plain("updates selected because the nodes report that their repository is listed in the setting patches.security_sources: "+someOf(p.BySource)))
 	}
 	if len(p.LeftOut) > 0 {
 		fmt.Fprintln(cmd.ErrOrStderr(), cli.Plain("not selected: "+strings.Join(p.LeftOut, ", ")))
@@ -120,15 +120,15 @@ func (p *preview) printBlocks(cmd *cobra.Command) {
 // printRemovals shows the removals that the signature allows, even on machines that have not rehearsed.
 func (p *preview) printRemovals(out io.Writer) {
 	if p.Set.Upgrade != nil {
-		fmt.Fprintln(out, "every machine may remove any package that the dry run below would remove, even if the package is listed for another machine")
+		fmt.Fprintln(out, "if the dry run below would remove a package from one machine, every machine is allowed to remove that package")
 	} else if len(p.Set.Removals) > 0 {
-		fmt.Fprintf(out, "machines may remove, if an update requires it: %s\n", strings.Join(p.Set.Removals, ", "))
+		fmt.Fprintf(out, "machines may remove these packages if an update requires it: %s\n", strings.Join(p.Set.Removals, ", "))
 	}
 	if p.Set.RebootForServices {
 		fmt.Fprintln(out, "a machine also reboots if a service still runs replaced code after the install")
 	}
 	if p.Set.RemoveUnused {
-		fmt.Fprintln(out, "old kernels and packages that only the replaced versions needed will be removed; "+p.option("--keep-unused", "keep-unused: true")+" keeps them")
+		fmt.Fprintln(out, "old kernels will be removed, as will packages that only the replaced versions needed; "+p.option("--keep-unused", "keep-unused: true")+" keeps them")
 	}
 }
 
@@ -198,7 +198,7 @@ func (p *preview) printSources(cmd *cobra.Command) {
 		}
 	}
 	for _, s := range p.OtherRelease {
-		cli.Warn(cmd, cli.Plain("this set can begin an upgrade of the distribution on "+someOf(s.Agents)+", from "+s.URL+": "+s.Reason),
+		cli.Warn(cmd, cli.Plain("this set can begin an upgrade of the distribution on "+someOf(s.Agents)+", with packages from "+s.URL+": "+s.Reason),
 			"to keep these machines on their current release, use --security, or put the codename of their current release in their apt sources; to upgrade Debian, use --release")
 	}
 	next := "the packages from this repository will not be updated; to approve them too, repair the repository and run this again"
@@ -233,7 +233,7 @@ func (p *preview) printRehearsal(cmd *cobra.Command) {
 	for _, a := range p.Rehearsal.Answers {
 		who := membersOf(a)
 		if a.Result == nil {
-			cli.Warn(cmd, "the result of the dry run is not known for "+who+": "+cli.Plain(a.Problem), "you can still sign the patch set; to see first what these machines would change, run this again later, or with a longer --rehearse-within")
+			cli.Warn(cmd, "the result of the dry run is not known for "+who+": "+cli.Plain(a.Problem), "you can still sign the patch set; to preview the changes on these machines before you sign, repeat the command later or with a longer --rehearse-within")
 		} else if lines := p.planLines(a.Result); len(lines) > 0 {
 			fmt.Fprintf(out, "%s with %s:\n", who, cli.Plain(a.System))
 			cli.PrintIndented(out, lines)

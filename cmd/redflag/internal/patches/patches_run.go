@@ -166,7 +166,7 @@ func keysToCheck(cmd *cobra.Command) *ceremony.Keys {
 	}
 	repo, err := signing.Open(keys.Dir(cmd), keys.Options(cmd))
 	if err != nil {
-		cli.Warn(cmd, "a real run could not sign with these keys: "+err.Error(), "pass the directory of the timer's key with --keys")
+		cli.Warn(cmd, "a real run would be unable to sign the patch set with these keys: "+err.Error(), "pass the directory of the timer's key with --keys")
 		return nil
 	}
 	return &ceremony.Keys{Repo: repo, Dir: keys.Dir(cmd)}

@@ -46,7 +46,7 @@ func policyFiles(paths []string) (files []string, err error) {
 		}
 	}
 	if len(files) == 0 {
-		return nil, cli.Usagef("there is no policy in %s\n  next: redflag patches setup writes one; redflag patches run --help shows how to write your own", strings.Join(paths, ", "))
+		return nil, cli.Usagef("there is no policy in %s\n  next: create a policy with redflag patches setup, or see redflag patches run --help to write your own", strings.Join(paths, ", "))
 	}
 	return files, nil
 }
@@ -71,7 +71,7 @@ func readPolicy(file string, client *api.Client, warnings io.Writer) (*policy.Po
 		return nil, err
 	}
 	if when == "" {
-		return nil, cli.Usagef("the policy %s does not say when to patch\n  next: add a line such as when: second tuesday 02:00-05:00 Europe/Berlin", file)
+		return nil, cli.Usagef("the policy %s does not say when to patch\n  next: add a line such as \"when: second tuesday 02:00-05:00 Europe/Berlin\"", file)
 	}
 	a.relativeTo(filepath.Dir(file))
 	var errs [4]error
@@ -110,7 +110,7 @@ func readPolicies(files []string, client *api.Client, warnings io.Writer) (all [
 	for _, file := range files {
 		p, err := readPolicy(file, client, warnings)
 		if err == nil && slices.ContainsFunc(all, func(o *policy.Policy) bool { return strings.EqualFold(o.Name, p.Name) }) {
-			err = cli.Usagef("%s: this file is skipped, because another policy has the name %s\n  next: give each policy its own name, by adding a line such as name: weekly to its file", file, p.Name)
+			err = cli.Usagef("%s: this file is skipped, because another policy has the name %s\n  next: give each policy its own name, by adding a line such as \"name: weekly\" to its file", file, p.Name)
 		}
 		if err != nil {
 			invalid = append(invalid, invalidFile{file, err})

@@ -68,7 +68,7 @@ func saveReport(cmd *cobra.Command, path string, body io.Reader) error {
 		return fmt.Errorf("write %s: %w", path, err)
 	}
 	if durable.Rename(path, path+".previous") == nil {
-		fmt.Fprintf(cmd.ErrOrStderr(), "a report for this month already existed; the earlier report is in %s.previous\n", path)
+		fmt.Fprintf(cmd.ErrOrStderr(), "a report for this month already existed; the earlier report was moved to %s.previous\n", path)
 	}
 	return durable.Rename(partial, path)
 }

@@ -69,7 +69,7 @@ func newPatchesSetup() *cobra.Command {
 		Args: cli.ExactArgs(),
 		RunE: cli.Connected(func(cmd *cobra.Command, client *api.Client, _ []string) error {
 			if cli.WantsJSON(cmd) {
-				return cli.Usagef("the setup has not started, because it prints no JSON\n  next: leave out --json; to get the state as JSON after the setup, use redflag status --json")
+				return cli.Usagef("the setup has not started, because it does not support --json\n  next: leave out --json; to get the state as JSON after the setup, use redflag status --json")
 			}
 			s.cmd = cmd
 			s.client = client

@@ -54,7 +54,7 @@ func (d *dialogue) ask(ctx context.Context, q question) error {
 		answer, err := untilInterrupt(ctx, d.readLine)
 		if err != nil {
 			fmt.Fprintln(d.cmd.ErrOrStderr())
-			return cmp.Or(ctx.Err(), cli.Usagef("the input ended before this question was answered\n  next: pass --%s, or --yes for the defaults", q.flag))
+			return cmp.Or(ctx.Err(), cli.Usagef("the input ended before this question was answered\n  next: give the answer with --%s, or pass --yes to accept the defaults", q.flag))
 		}
 		if isOneOf(answer, "", "y", "yes", "ok") {
 			answer = q.fallback

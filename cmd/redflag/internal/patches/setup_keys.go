@@ -54,7 +54,7 @@ func (s *setup) ensureTimerKey(ctx context.Context, k *ceremony.Keys) error {
 		return err
 	}
 	if slices.ContainsFunc(roles, func(d trust.Delegation) bool { return d.Role == timerRole && !d.PatchSetsOnly }) {
-		return api.Errorf(api.CodeConflict, "the setup has stopped before giving the timer a key: the key would join the existing group of signing keys named %q, which may sign more than patch sets. That is unsafe, because the timer's key has no passphrase", timerRole).
+		return api.Errorf(api.CodeConflict, "cannot continue the setup: the timer's key has no passphrase, so it must be limited to signing patch sets. But it would join the existing key group %q, which may sign more than patch sets", timerRole).
 			WithHint("limit that group to patch sets with redflag keys delegate %s --patch-sets-only, then repeat the setup", timerRole)
 	}
 	held, err := s.stage.heldKeys()
@@ -134,7 +134,7 @@ func (s *setup) dropRevokedSets(ctx context.Context) error {
 
 func needsSigners(r ceremony.Result) error {
 	return api.Errorf(api.CodeConflict, "the setup has not finished: authorising the timer's key needs further signatures, from other people who hold signing keys").
-		WithHint("give the directory %s to the next of these people, who runs redflag keys sign --staged; then run redflag keys push, and repeat the setup", r.Dir)
+		WithHint("give the directory %s to the next key holder, who must run redflag keys sign --staged; then run redflag keys push, and repeat the setup", r.Dir)
 }
 
 func (st stage) writeMetadata(repo *signing.Repository) error {

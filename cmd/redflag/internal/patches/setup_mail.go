@@ -100,8 +100,8 @@ func (m *mailStep) takeServer(ctx context.Context, s *setup, answer string) erro
 	}
 	server, err := url.Parse(answer)
 	if err != nil || server.Host == "" { // err would show the password
-		return api.Errorf(api.CodeInvalid, "cannot send mail without the valid address of a mail server").
-			WithHint("write smtp://USER@mail.example.org, smtp+insecure://HOST for a relay without TLS, or none to do without mail")
+		return api.Errorf(api.CodeInvalid, "a valid address of a mail server is required to send mail").
+			WithHint("enter an address such as smtp://USER@mail.example.org (smtp+insecure://HOST for a relay without TLS), or enter \"none\" to continue without mail")
 	}
 	user := server.User.Username()
 	_, hasPassword := server.User.Password()
@@ -181,7 +181,7 @@ func (m *mailStep) test(ctx context.Context, s *setup, server, from string) (err
 	})
 	if err != nil {
 		return api.Errorf(api.CodeUnavailable, "the test mail was not sent: %v", err).
-			WithHint("name another server (--smtp); write smtp+insecure://HOST for a relay without TLS, or write none to do without mail")
+			WithHint("name another server (--smtp). For a relay without TLS, use smtp+insecure://HOST. To continue without mail, use \"none\"")
 	}
 	s.sayf("sent a test mail to %s: check that it arrives", strings.Join(m.to, ", "))
 	return nil

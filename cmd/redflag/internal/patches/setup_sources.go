@@ -163,7 +163,7 @@ func (s *setup) awaitScans(ctx context.Context) error {
 	}
 	bar.Done()
 	if n := counts.Agents - counts.Scanned; n > 0 {
-		cli.Warn(s.cmd, fmt.Sprintf("machines without a successful scan, whose repositories may not be known yet: %d", n),
+		cli.Warn(s.cmd, fmt.Sprintf("the setup may not know all your repositories yet, because there is no successful scan of %s", machines(n)),
 			"you can go on: these machines scan again once the setup has allowed the repositories. After the setup, check redflag status")
 	}
 	return nil

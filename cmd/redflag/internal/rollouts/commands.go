@@ -189,7 +189,7 @@ interrupted, finishes it and reports why.`,
 					fmt.Fprintf(cmd.OutOrStdout(), "%s is %s\n", c.ID, c.State)
 					return nil
 				}
-				fmt.Fprintf(cmd.OutOrStdout(), "%s is %s; its agent gets the request to stop the next time that it contacts a node\n  next: redflag commands show %s\n", c.ID, cli.StateText(c.State), c.ID)
+				fmt.Fprintf(cmd.OutOrStdout(), "%s is %s; its agent will get the request to stop when it next contacts a node\n  next: redflag commands show %s\n", c.ID, cli.StateText(c.State), c.ID)
 				return nil
 			})
 		},

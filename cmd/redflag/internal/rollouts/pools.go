@@ -68,7 +68,7 @@ func newPoolsRun() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Kind = api.Kind(args[0])
 			if !req.Kind.Known() {
-				return cli.Usagef("unknown kind %q\n  next: use one of %v", args[0], api.Kinds)
+				return cli.Usagef("unknown kind %q\n  next: use one of %s", args[0], commaList(api.Kinds))
 			}
 			if len(args) == 2 {
 				req.Artifact = args[1]
@@ -108,4 +108,13 @@ func newPoolsTasks() *cobra.Command {
 			})
 		},
 	})
+}
+
+// commaList renders values as "a, b, c".
+func commaList[T ~string](values []T) string {
+	names := make([]string, len(values))
+	for i, v := range values {
+		names[i] = string(v)
+	}
+	return strings.Join(names, ", ")
 }

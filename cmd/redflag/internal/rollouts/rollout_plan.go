@@ -65,7 +65,7 @@ func (p *planFlags) plan() (api.Plan, error) {
 		plan.Expiry = 0 // the node knows whether sites have allowances
 	}
 	if p.success < 1 {
-		return plan, api.Errorf(api.CodeInvalid, "--success-threshold %d is out of range", p.success).WithHint("use 1 to 100")
+		return plan, api.Errorf(api.CodeInvalid, "--success-threshold %d is out of range", p.success).WithHint("use a percentage from 1 to 100")
 	}
 	var err error
 	if len(p.waves) > 0 {
@@ -163,7 +163,7 @@ func (p *planFlags) addRetries(plan *api.Plan) error {
 			return api.Errorf(api.CodeInvalid, "invalid retry rule %q", s).WithHint("use network=4 for four tries after network errors, or network=4:1m:30m to also wait between 1m and 30m before each retry")
 		}
 		if !slices.Contains(api.ErrorClasses, api.ErrorClass(class)) { // only a warning: newer agents may know the class
-			cli.PrintWarning(p.cmd, fmt.Sprintf("--retry: the error class %q is not one of %v, so check its spelling. The retry rule is accepted, but has no effect unless a newer agent reports that class", class, api.ErrorClasses))
+			cli.PrintWarning(p.cmd, fmt.Sprintf("--retry: the error class %q is unknown, so check its spelling. The retry rule is accepted, but has no effect unless a newer agent reports that class. Known classes: %s", class, commaList(api.ErrorClasses)))
 		}
 		r.Limit = max(r.Limit, r.Base)
 		plan.Retries[api.ErrorClass(class)] = r

@@ -61,7 +61,7 @@ func printTerms(out io.Writer, r *api.Rollout) {
 		fmt.Fprintln(out, "urgent")
 	}
 	if plan.KeepEarlier {
-		fmt.Fprintln(out, "keeps earlier versions: pending installs of them are not cancelled")
+		fmt.Fprintln(out, "this rollout does not cancel pending installs of earlier versions")
 	}
 	if plan.OverrideHoldsAfter > 0 {
 		fmt.Fprintf(out, "overrides holds from %s\n", cli.Stamp(r.CreatedAt.Add(time.Duration(plan.OverrideHoldsAfter))))

@@ -158,7 +158,7 @@ func (r *stickResult) print(cmd *cobra.Command, dir string) error {
 			dir, cli.Counted(r.Files, "file"), api.Bytes(r.Bytes), cli.Counted(r.Machines, "machine"))
 	})
 	if err == nil && len(r.LeftOut) > 0 {
-		return errors.New("the stick is not complete: the files named in the warnings above were left out\n  next: you can still use the stick: the machines will download the missing files, if these fit into the monthly data cap")
+		return errors.New("the stick is not complete: the files named in the warnings above were left out\n  next: you can still use the stick. The machines will download the missing files if they fit within the monthly data cap")
 	}
 	return err
 }

@@ -64,7 +64,7 @@ func warnOfUnsent(ctx context.Context, cmd *cobra.Command, client *api.Client, l
 	}
 	if len(unsent) > 0 {
 		const most = 5
-		cli.PrintWarning(cmd, fmt.Sprintf("no command for %s %s has reached %s yet. You can still use the stick, but a machine installs the files only after it has received the rollout's install command over the network",
+		cli.PrintWarning(cmd, fmt.Sprintf("the command to install %s %s has not reached %s yet. You can still use the stick, but a machine installs the files only after it has received that command over the network",
 			l.rollout.Artifact, l.rollout.Version, text.Some(unsent[:min(len(unsent), most)], len(unsent), most)))
 	}
 }
