@@ -280,7 +280,8 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandar
 	})
 	n.events.Own = n.health.Findings
 	n.events.Sites = n.sites.Findings
-	n.settings, n.snapshots = settings.New(n.replica, n.log), snapshots.New(n.replica, n.audit)
+	n.settings = settings.New(n.replica, n.log)
+	n.snapshots = snapshots.New(n.replica, n.audit, n.sealingKey)
 	n.leader = leader.New(leader.Config{
 		Replica: n.replica, Nodes: n.nodes, Members: n.members, Metadata: n.metadata, Rollouts: n.rollouts, Presence: n.presence, Events: n.events, Logger: n.log,
 		SiteOf: n.sites.BehindLinkOf,

@@ -1,6 +1,7 @@
 package snapshots
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -83,6 +84,7 @@ func (b *Backup) Write(ctx context.Context, dataDir string, payloads bool) (Cont
 		return Contents{}, err
 	}
 	defer remove()
+	sameKey := watchSealingKey(data)
 	s, err := b.fetchSnapshot(ctx, client, filepath.Join(work, snapshotName))
 	if err != nil {
 		return Contents{}, explainFull(err, work)
@@ -91,7 +93,7 @@ func (b *Backup) Write(ctx context.Context, dataDir string, payloads bool) (Cont
 	if err != nil {
 		return Contents{}, explainFull(err, work)
 	}
-	if err := b.replaceFile(ctx, files); err != nil {
+	if err := b.replaceFile(ctx, files, sameKey); err != nil {
 		return Contents{}, err
 	}
 	return b.contents(s)
@@ -197,7 +199,25 @@ func collect(ctx context.Context, data *os.Root, work string, payloads bool) ([]
 	return append(copies, files...), nil
 }
 
-func (b *Backup) replaceFile(ctx context.Context, files []packed) (err error) {
+// watchSealingKey returns a check that fails once the node has replaced its sealing key. The new key does not open
+// a snapshot from before.
+func watchSealingKey(data *os.Root) func() error {
+	before, errBefore := data.ReadFile(sealingKeyFile)
+	return func() error {
+		now, err := data.ReadFile(sealingKeyFile)
+		if err := cmp.Or(errBefore, err); err != nil {
+			return err
+		}
+		if !bytes.Equal(before, now) {
+			return api.Errorf(api.CodeConflict, "the cluster's sealing key was rotated during the backup").
+				WithHint("no backup was written; run the backup again")
+		}
+		return nil
+	}
+}
+
+// replaceFile packs the files, and keeps the previous backup unless check passes afterwards.
+func (b *Backup) replaceFile(ctx context.Context, files []packed, check func() error) error {
 	removeAbandoned(b.File)
 	tmp, err := durable.CreateBeside(b.File, 0o600)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -206,7 +226,11 @@ func (b *Backup) replaceFile(ctx context.Context, files []packed) (err error) {
 	if err != nil {
 		return err
 	}
-	if err = errors.Join(pack(tmp, b.Passphrase, files, b.counter(ctx, "saving")), tmp.Sync(), tmp.Close()); err == nil {
+	err = errors.Join(pack(tmp, b.Passphrase, files, b.counter(ctx, "saving")), tmp.Sync(), tmp.Close())
+	if err == nil {
+		err = check()
+	}
+	if err == nil {
 		err = durable.Rename(tmp.Name(), b.File)
 	}
 	if err != nil {

@@ -24,12 +24,14 @@ import (
 // data directory under their own names.
 const snapshotName = "redflag.snapshot"
 
+const sealingKeyFile = "identity/sealing.key"
+
 var (
 	// keyFiles are in every backup.
 	keyFiles = []string{"identity", "operator.json"}
 	// neededKeys are the keyFiles without which a restore on a new host fails. A running node replaces them
 	// atomically. The others come and go, such as the next sealing key.
-	neededKeys = []string{"identity/key.pem", "identity/cert.pem", "identity/ca.pem", "identity/sealing.key", "identity/issuer.sealed"}
+	neededKeys = []string{"identity/key.pem", "identity/cert.pem", "identity/ca.pem", sealingKeyFile, "identity/issuer.sealed"}
 	// databases are in every backup too, but cannot be read as files while the node runs.
 	databases = []string{"observed.db", "archive/commands.db"}
 	// payloadFiles can be left out.
