@@ -145,7 +145,7 @@ func HealthSwitch(check string) SettingKey { return SettingKey("health." + check
 
 func healthSpecs() []SettingSpec {
 	specs := []SettingSpec{
-		{Key: SettingClusterRaftTimeout, Type: SettingDuration, Default: "0s", Max: "1m", Scope: ScopeCluster, Description: "value of --raft-timeout that every node must have; a node with another value does not vote; 0s allows any"},
+		{Key: SettingClusterRaftTimeout, Type: SettingDuration, Default: "0s", Max: "1m", Scope: ScopeCluster, Description: "value of --raft-timeout that every node must have; a node with another value refuses to start; 0s allows any"},
 		{Key: SettingHealthDiskFree, Type: SettingBytes, Default: "256MiB", Min: "1MiB", Max: "1TiB", Scope: ScopeNode, Description: "free disk below which a node is critical; it warns below four times as much"},
 		{Key: SettingHealthFsync, Type: SettingDuration, Default: "500ms", Min: "1ms", Max: "1m", Scope: ScopeNode, Description: "a node warns if two of its last three synced writes took longer than this"},
 		{Key: SettingHealthClock, Type: SettingDuration, Default: "1s", Min: "1ms", Max: "1h", Scope: ScopeNode, Description: "clock skew against the majority of nodes above which a node warns; it is critical at ten times as much"},

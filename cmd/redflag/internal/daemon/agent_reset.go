@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 
@@ -26,7 +27,11 @@ redflag agents revoke ID first.`,
 		Example: "  redflag agent reset-identity --data-dir /var/lib/redflag-agent",
 		Args:    cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if _, err := os.Stat(filepath.Join(dataDir, "identity")); err != nil {
+			_, err := os.Stat(filepath.Join(dataDir, "identity"))
+			if errors.Is(err, os.ErrPermission) {
+				return api.Errorf(api.CodeDenied, "you may not read %s", dataDir).WithHint("run this command as root or as an administrator")
+			}
+			if err != nil {
 				return api.Errorf(api.CodeNotFound, "%s has no identity to reset: no agent has enrolled with this data directory", dataDir).WithHint("pass the --data-dir of the agent")
 			}
 			if err := agent.ResetIdentity(dataDir); err != nil {

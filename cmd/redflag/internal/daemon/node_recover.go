@@ -46,6 +46,7 @@ directories and new tokens.`,
 
 func recoverNode(cmd *cobra.Command, r *snapshots.Recovering, yes, force bool) error {
 	out := cmd.OutOrStdout()
+	fmt.Fprintln(out, "Nothing has been changed yet. The recovery will have these consequences:")
 	fmt.Fprintf(out, "node       %s at %s becomes the only voter, and continues with its own copy of the cluster's state\n", r.Node.ID, r.Node.Mesh)
 	fmt.Fprintf(out, "copied     the current state to %s\n", r.Kept)
 	fmt.Fprintln(out, "lost       all changes that only the other nodes have")

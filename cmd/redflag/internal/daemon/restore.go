@@ -110,6 +110,7 @@ restored
 
 func printConsequences(out io.Writer, r *snapshots.Restoring) {
 	h := r.Snapshot.Header
+	fmt.Fprintln(out, "Nothing has been changed yet. The restore will have these consequences:")
 	fmt.Fprintf(out, "snapshot   log index %d of cluster %s, written by %s at %s\n", h.Index, h.ClusterID, h.NodeID, cli.Stamp(h.WrittenAt))
 	fmt.Fprintf(out, "node       %s at %s becomes the only member of the restored cluster\n", r.Node.ID, r.Node.MeshAddr)
 	if r.Kept != "" {

@@ -68,8 +68,8 @@ func newProviderSet() *cobra.Command {
 
 At the identity provider, register a client without a secret for the addresses
 ` + returnURL + ` and ` + spareURL + `.
-The command fetches the issuer's keys, and writes a credential file that has no secret: give it
-to everybody who runs redflag login.
+The command fetches the issuer's keys, and writes a credential file for everybody who runs
+redflag login. The file has no secret, unless you pass --client-secret.
 
 The first --rule that matches a token gives the role, and later ones with that role add their scopes.
 A value can end with *. A change of the rules ends the sessions whose access it changes.
@@ -200,7 +200,11 @@ func (p *providerFlags) printSet(cmd *cobra.Command, cluster string) error {
 		text += "check at the identity provider: for viewers to sign in, the client \"" + p.ViewerClientID + "\" must allow the implicit flow\n"
 	}
 	if p.out != "" {
-		text += fmt.Sprintf("wrote %s, which has no secret and can be shared\n  next: to sign in, run redflag login --credential %[1]s\n", p.out)
+		sharing := "has no secret and can be shared"
+		if p.secret != "" {
+			sharing = "contains the client secret, so give it only to the people who may sign in"
+		}
+		text += fmt.Sprintf("wrote %s, which %s\n  next: to sign in, run redflag login --credential %[1]s\n", p.out, sharing)
 	}
 	return cli.Printf(cmd, "%s", text)
 }

@@ -345,7 +345,7 @@ func afterHalt(r api.Rollout) string {
 	if canRollBack(r) {
 		undo = "rollback"
 	}
-	return fmt.Sprintf("see why: %s; then either run redflag rollout %s %s or, if the change is safe, continue with redflag rollout resume", look, undo, r.ID)
+	return fmt.Sprintf("see why: %s; then either run redflag rollout %s %s or, if the change is safe, continue with redflag rollout resume %[3]s", look, undo, r.ID)
 }
 
 // remainingText says which agents still have the version that a rollback undoes.
