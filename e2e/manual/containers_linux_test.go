@@ -61,7 +61,9 @@ func runsContainers(r *reader) {
 // runsAUnit types the example for Quadlet. The podman of Debian 12 lacks Quadlet, so the machine has
 // a unit in place of the generated one.
 func runsAUnit(you, kiosk *machine) {
+	kiosk.run("redflag agent images enable --podman --listen 127.0.0.1:7528 --registry own.example.org")
 	kiosk.run("redflag agent images enable --podman")
+	require.Contains(kiosk.t, kiosk.run("grep -A5 own.example.org /etc/containers/registries.conf.d/95-redflag.conf"), ":7528", "a repeat keeps the flags")
 	kiosk.write("/etc/systemd/system/shop.service", `[Unit]
 AssertPathExists=/etc/containers/systemd/unit/shop.container
 [Service]

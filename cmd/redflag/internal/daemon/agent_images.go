@@ -73,7 +73,7 @@ has written. If an engine cannot be configured, the others still are. Docker use
 images of Docker Hub, and for other registries if it uses the containerd image store. Podman,
 with Skopeo and Buildah, needs a list of registries: --registry adds to it. At the end the
 command asks Docker and Podman whether they use the agent as a registry mirror, and sends a
-request to the agent.
+request to the agent. If you repeat the command without --listen or --registry, it keeps their last values.
 
 With --credentials, private images come from the mesh too. Nodes get a token that reads one
 repository for a few minutes. A registry without such tokens needs --share-passwords.`,
@@ -87,8 +87,13 @@ repository for a few minutes. A registry without such tokens needs --share-passw
 			if len(engines) == 0 {
 				return api.Errorf(api.CodeInvalid, "no container engine (Docker, Podman or containerd) was found on this machine").WithHint("to configure an engine before it is installed, pass its flag, such as --podman")
 			}
-			all := append(slices.Clone(images.DefaultRegistries), registries...)
-			slices.Sort(all)
+			// A file that cannot be read leaves the default, so that a dry run needs no root.
+			if last, err := loopback.Address(images.AddressFile(f.dataDir)); err == nil && !cmd.Flags().Changed("listen") {
+				addr = cmp.Or(last, addr)
+			}
+			if last, err := images.AddedRegistries(f.dataDir); err == nil && !cmd.Flags().Changed("registry") {
+				registries = last
+			}
 			if share && credentials == "" {
 				return cli.WrongUsage(errors.New("--share-passwords needs --credentials FILE"))
 			}
@@ -101,7 +106,7 @@ repository for a few minutes. A registry without such tokens needs --share-passw
 					fmt.Fprintln(cmd.OutOrStdout(), "note:", note)
 				}
 			}
-			return f.enable(cmd, engines, addr, slices.Compact(all))
+			return f.enable(cmd, engines, addr, registries)
 		},
 	}
 	f.add(cmd)
@@ -113,7 +118,10 @@ repository for a few minutes. A registry without such tokens needs --share-passw
 }
 
 // enable configures each engine independently, and checks that the change took effect.
-func (f *imagesFlags) enable(cmd *cobra.Command, engines []images.Engine, addr string, registries []string) error {
+func (f *imagesFlags) enable(cmd *cobra.Command, engines []images.Engine, addr string, added []string) error {
+	registries := slices.Concat(images.DefaultRegistries, added)
+	slices.Sort(registries)
+	registries = slices.Compact(registries)
 	if !f.dryRun {
 		if err := loopback.Enable(images.AddressFile(f.dataDir), addr); err != nil {
 			return err
@@ -137,6 +145,7 @@ func (f *imagesFlags) enable(cmd *cobra.Command, engines []images.Engine, addr s
 		return err
 	})
 	if configured {
+		err = cmp.Or(err, images.SetAddedRegistries(f.dataDir, added))
 		fmt.Fprintln(out, "  next: on an operator's computer, allow the nodes to download from each registry, for example: redflag mirror origins --allow docker.io")
 		if err := images.Probe(cmd.Context(), addr); err != nil {
 			cli.Warn(cmd, fmt.Sprintf("the configuration is saved, but the agent does not answer at %s yet; until it does, images are pulled directly from the registries: %v", addr, err), "to see whether the agent is running: redflag agent status --data-dir "+f.dataDir)
@@ -184,7 +193,12 @@ func newAgentImagesDisable() *cobra.Command {
 				return err
 			}
 			if !images.OthersMayPull("/", engines) {
-				if err := errors.Join(loopback.Disable(images.AddressFile(f.dataDir)), loopback.Disable(images.CredentialsFile(f.dataDir))); err != nil {
+				err := errors.Join(
+					loopback.Disable(images.AddressFile(f.dataDir)),
+					loopback.Disable(images.CredentialsFile(f.dataDir)),
+					images.SetAddedRegistries(f.dataDir, nil),
+				)
+				if err != nil {
 					return err
 				}
 			}
