@@ -32,7 +32,9 @@ func automatesTheTutorial(r *reader) {
 	s.requireSetUp(you)
 
 	repeatsTheSetup(you)
+	rotatesTheCAUnderTheTimer(you)
 	runsUserData(you, r.bareMachine("cloud-1"))
+	preparesAnotherComputer(you)
 }
 
 // repeatsTheSetup requires that a second setup changes nothing, and that a third replaces the timer's revoked key.
@@ -51,6 +53,21 @@ sudo find /etc/redflag /var/lib/redflag-patches/{keys,operator.json} -type f -ex
 	require.Contains(you.t, you.run("redflag patches setup --yes"), "wrote /var/lib/redflag-patches/keys/")
 	require.NotContains(you.t, []string{"", revoked}, you.run(timersKey))
 	you.run("sudo systemctl start redflag-patches")
+}
+
+func rotatesTheCAUnderTheTimer(you *machine) {
+	require.Contains(you.t, you.run("redflag ca rotate"), "repeat redflag patches setup")
+	you.await("redflag ca status | wc --lines", "^2$")
+	you.run("redflag patches setup --yes")
+	you.run("sudo systemctl start redflag-patches")
+	you.run("sudo redflag operator whoami --credential /etc/redflag/notify.json")
+}
+
+// preparesAnotherComputer requires that the cluster misses a timer that nobody has installed.
+func preparesAnotherComputer(you *machine) {
+	you.run("mkdir other && touch other/install.sh && echo 'name: elsewhere' >other/monthly.yaml")
+	require.Contains(you.t, you.run("redflag patches setup --yes --out other --start=false"), "install.sh' --no-start")
+	you.await("redflag status || true", "elsewhere.*waits for the timer")
 }
 
 func runsThePlaybook(you *machine) {

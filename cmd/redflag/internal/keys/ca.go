@@ -62,7 +62,13 @@ nodes and agents, and asks first.`,
 	status.Flags().StringVar(&ca, "ca", "", "CA certificate to save in your credential file, if that file still has the CA from before a rotation; use identity/ca.pem from the data directory of any node")
 	for _, c := range []*cobra.Command{status, {
 		Use: "rotate", Short: "Start a rotation of the authority", Example: "  redflag ca rotate", Args: cli.ExactArgs(),
-		RunE: func(cmd *cobra.Command, _ []string) error { return caDo(cmd, http.MethodPost, "/v1/ca/rotate", nil) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := caDo(cmd, http.MethodPost, "/v1/ca/rotate", nil); err != nil {
+				return err
+			}
+			warnOfOtherCredentials(cmd)
+			return nil
+		},
 	}, advance} {
 		cli.AddJSONFlag(c)
 		cmd.AddCommand(c)
@@ -130,6 +136,12 @@ func refreshCredential(cmd *cobra.Command, bundle []byte) error {
 	}
 	cred.Authorities = string(bundle)
 	return cli.WriteCredential(path, cred)
+}
+
+// warnOfOtherCredentials names what a rotation locks out. The notifier is among it, so no event would reach anybody.
+func warnOfOtherCredentials(cmd *cobra.Command) {
+	cli.Warn(cmd, "other credential files stop working until they get the new CA. This includes those of the patch timer and the notifier",
+		"when redflag ca status shows only one authority, repeat redflag patches setup if you use it. For each other file, run redflag ca status --credential FILE --ca ca.pem, with identity/ca.pem from a node")
 }
 
 // trustCA replaces the CA in the credential file with another of the same cluster.

@@ -37,6 +37,7 @@ func RemoveStolen(cmd *cobra.Command, client *api.Client, node string, since tim
 	if told != nil {
 		return told
 	}
+	defer warnOfOtherCredentials(cmd)
 	return printTheft(cmd, theft)
 }
 

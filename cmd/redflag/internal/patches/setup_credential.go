@@ -16,8 +16,8 @@ import (
 // existing operator, which another computer may use.
 func (s *setup) ensureCredential(ctx context.Context, file, name string, role api.OperatorRole) error {
 	path := s.stage.path(file)
-	accepted, err := s.accepts(ctx, path)
-	if err != nil || accepted {
+	kept, err := s.keepCredential(ctx, path)
+	if err != nil || kept {
 		return err
 	}
 	var operators []api.Operator
@@ -42,10 +42,19 @@ func (s *setup) ensureCredential(ctx context.Context, file, name string, role ap
 	return nil
 }
 
-// accepts reports whether a file has a credential that the cluster accepts.
-func (s *setup) accepts(ctx context.Context, path string) (bool, error) {
-	var client *api.Client
+// keepCredential reports whether a file has a credential that the cluster accepts. Such a file gets the CA that the
+// caller trusts, because services do not learn of a rotation.
+func (s *setup) keepCredential(ctx context.Context, path string) (bool, error) {
+	own, err := cli.Sharable(s.cmd)
+	if err != nil {
+		return false, err
+	}
 	cred, err := cli.ReadCredential(path)
+	rotated := cred.Authorities != "" && own.Authorities != "" && cred.Authorities != own.Authorities
+	if rotated {
+		cred.Authorities = own.Authorities
+	}
+	var client *api.Client
 	if err == nil {
 		client, err = cli.ClientFor(s.cmd, cred)
 	}
@@ -54,6 +63,9 @@ func (s *setup) accepts(ctx context.Context, path string) (bool, error) {
 	}
 	if code := api.CodeOf(err); code == api.CodeUnauthenticated || code == api.CodeInvalid {
 		return false, nil
+	}
+	if err == nil && rotated {
+		err = cli.WriteCredential(path, cred)
 	}
 	return err == nil, err
 }

@@ -49,8 +49,8 @@ func (s *setup) finish(ctx context.Context, start bool) error {
 		if err := s.preview(ctx, s.stage.path(stagedPolicy)); err != nil {
 			return err
 		}
-		s.explainStage()
-		return nil
+		s.explainStage(start)
+		return s.announce(ctx, s.stage.path(stagedPolicy), false)
 	}
 	if err := s.runAsRoot(ctx, "sh", s.stage.path(stagedScript), "--no-start"); err != nil {
 		return err
@@ -78,17 +78,25 @@ func (s *setup) finish(ctx context.Context, start bool) error {
 			return err
 		}
 	}
-	p, err := readPolicy(installedAt[stagedPolicy], s.client, io.Discard) // the preview has shown its warnings
-	if err != nil {
+	if err := s.announce(ctx, installedAt[stagedPolicy], start); err != nil { // before the run, whose report it must not replace
 		return err
 	}
-	newRunner(s.cmd, s.client).Announce(ctx, p, start) // before the run, whose report it must not replace
 	if !start {
 		s.sayf("The setup has not started the timer. Until you start the timer, nothing is patched.")
 		s.sayf("  next: sudo systemctl enable --now %s", packaging.PatchesTimer)
 		return nil
 	}
 	return s.startTimer(ctx)
+}
+
+// announce tells the cluster of the policy in a file, so that an event opens if the timer never runs.
+func (s *setup) announce(ctx context.Context, file string, started bool) error {
+	p, err := readPolicy(file, s.client, io.Discard) // the preview has shown its warnings
+	if err != nil {
+		return err
+	}
+	newRunner(s.cmd, s.client).Announce(ctx, p, started)
+	return nil
 }
 
 // timerRuns reports whether the timer runs, now and after a restart.
@@ -168,12 +176,16 @@ func (s *setup) printPreview(r *policyReport, runner *policy.Runner) {
 	}
 }
 
-func (s *setup) explainStage() {
+func (s *setup) explainStage(start bool) {
 	st := s.stage
+	flags := ""
+	if !start {
+		flags = " --no-start"
+	}
 	s.sayf("Nothing is patched yet. The timer needs a Linux computer with systemd and redflag that is on most days,")
 	s.sayf("and that is not a node. The timer's files, including its signing key, are in %s. Copy them to that computer (HOST) and install them:", st.dir)
 	s.sayf(`  next: scp -r "%s" HOST:`, filepath.Clean(st.dir))
-	s.sayf(`        ssh -t HOST "sudo sh '%[1]s/%[2]s' && rm -r '%[1]s'"`, filepath.Base(st.dir), stagedScript)
+	s.sayf(`        ssh -t HOST "sudo sh '%[1]s/%[2]s'%[3]s && rm -r '%[1]s'"`, filepath.Base(st.dir), stagedScript, flags)
 	s.sayf("        redflag status")
 	s.sayf("Or schedule the following command to run every hour on this computer (you then get no mail about problems):")
 	s.sayf(`  redflag patches run -f "%s" --keys "%s" --credential "%s"`, st.path(stagedPolicy), st.path(timerName), st.path(stagedTimerCredential))
