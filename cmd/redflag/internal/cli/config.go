@@ -142,7 +142,7 @@ func setFromScalar(cmd *cobra.Command, f *pflag.Flag, entry *yaml.Node) error {
 		return setFlag(cmd, f, converted)
 	case converted != entry.Value && (f.Name == "id" || f.Name == "region"):
 		// Existing members enrolled under the converted name, and would not start under a different name.
-		PrintWarning(cmd, fmt.Sprintf("the %s %s in the config file has no quotes, so it is read as %s; write \"%[3]s\" to keep that name, or \"%[2]s\" on a machine that has not joined the cluster yet", f.Name, entry.Value, converted))
+		PrintWarning(cmd, fmt.Sprintf("the %s %s in the config file has no quotes, so it is read as %s; write \"%[3]s\" if this machine has already joined the cluster, and otherwise \"%[2]s\"", f.Name, entry.Value, converted))
 		return setFlag(cmd, f, converted)
 	}
 	return setFlag(cmd, f, entry.Value)

@@ -138,7 +138,7 @@ func printSwarm(out io.Writer, s *api.Swarm) error {
 	}, rows); err != nil || len(rows) == 0 {
 		return err
 	}
-	fmt.Fprintf(out, "\nreceived by agents: %s\nnodes sent %.2f copies of the payload; download time of the slowest agent (makespan): %s%s\n", shares(s.Bytes), s.NodeCopies, cli.Span(s.Makespan), boundText(s))
+	fmt.Fprintf(out, "\nreceived by agents: %s\nnodes sent %.2f copies of the payload; download time of the slowest agent: %s%s\n", shares(s.Bytes), s.NodeCopies, cli.Span(s.Makespan), boundText(s))
 	if f := s.Forecast; f != nil {
 		fmt.Fprintln(out, f.Summary)
 	}
@@ -160,7 +160,7 @@ func shares(b api.SwarmBytes) string {
 		{"same region", b.Region},
 		{"nodes", b.Node},
 		{"other regions", b.OtherRegions},
-		{"HTTPS", b.HTTPS},
+		{"HTTPS fallback", b.HTTPS},
 		{"duplicate", b.Wasted},
 		{"corrupt", b.Corrupt},
 	} {
