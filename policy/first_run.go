@@ -16,7 +16,7 @@ var (
 	firstRunBegun = api.PolicyProblem{Message: "its first run is under way, and may change machines within minutes"}
 	timerIsOff    = api.PolicyProblem{
 		Message: "its first run waits for the timer, which the setup has not started",
-		Hint:    "on the timer's computer: sudo systemctl enable --now redflag-patches.timer; then allow a few minutes",
+		Hint:    "on the timer's computer, run any commands that the setup has printed, and: sudo systemctl enable --now redflag-patches.timer; then allow a few minutes",
 	}
 	firstRunLate = api.PolicyProblem{
 		Message: "its first run has not ended within an hour",

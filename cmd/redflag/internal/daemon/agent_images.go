@@ -73,7 +73,8 @@ has written. If an engine cannot be configured, the others still are. Docker use
 images of Docker Hub, and for other registries if it uses the containerd image store. Podman,
 with Skopeo and Buildah, needs a list of registries: --registry adds to it. At the end the
 command asks Docker and Podman whether they use the agent as a registry mirror, and sends a
-request to the agent. If you repeat the command without --listen or --registry, it keeps their last values.
+request to the agent. If you repeat the command without --listen or --registry, it keeps
+their last values. A new --registry replaces those of earlier runs, so name all that you need.
 
 With --credentials, private images come from the mesh too. Nodes get a token that reads one
 repository for a few minutes. A registry without such tokens needs --share-passwords.`,

@@ -197,6 +197,10 @@ func (m *mailStep) apply(ctx context.Context, s *setup) error {
 		return nil
 	case len(m.to) == 0:
 		s.sayf("you chose no mail, but a notifier was set up earlier, and the notifier stays as it is; to stop it: sudo systemctl disable --now redflag-notify")
+		if s.stage.has(stagedNotifyCredential) {
+			_, err := s.keepCredential(ctx, s.stage.path(stagedNotifyCredential))
+			return err
+		}
 		return nil
 	case len(m.current) == 0:
 		m.values["severity"] = string(api.SeverityWarning)

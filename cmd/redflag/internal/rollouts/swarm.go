@@ -38,7 +38,7 @@ artifact means its latest rollout.
 The figures are from each agent's last poll. Received bytes are payload bytes by source:
 SITE for agents of the same site, REGION for other agents of the region, NODES for nodes of
 the region, WAN for other regions, and HTTPS for ranges that a node served directly because
-the swarm was too slow. The makespan is the download time of the slowest agent. The bound is
+the swarm was too slow. In JSON, the makespan is the download time of the slowest agent. The bound is
 the shortest makespan that the rate limits allow; without limits there is none.
 
 A site is a place whose machines share one link, such as a shop: agents with the same label
