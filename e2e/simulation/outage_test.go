@@ -91,6 +91,25 @@ func TestOutageInAGoodRollout(t *testing.T) {
 	}
 }
 
+// The neighbour counts as online for longer than the silent machine has to report.
+func TestOutageBesideANeighbourThatRarelyPolls(t *testing.T) {
+	simtest.RunFleet(t, func(f *simtest.Fleet) {
+		s := newStory(f)
+		s.playAll(
+			"redflag settings set poll.idle=5m",
+			"redflag settings set poll.idle=1h --label role=spare",
+			"machines shop-1 ring=canary",
+			"machines shop-2 role=spare",
+			"machines kiosk-1",
+			"publish patches 2 openssl=2 reboot=yes",
+			"redflag rollout create 2 --to all --rollout-id set --wave label:ring=canary",
+		)
+		s.awaitChange(0, "shop-1")
+		s.playAll("cut shop-1 shop-2", "wait 6h", "connect shop-1 shop-2")
+		require.Zero(f.T, s.requirePatched())
+	})
+}
+
 func TestLinkThatFailsAtEachTry(t *testing.T) {
 	simtest.RunFleet(t, func(f *simtest.Fleet) {
 		s := patchNight(f, "", "")

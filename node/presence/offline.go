@@ -7,8 +7,6 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/RoaringBitmap/roaring/v2"
-
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/internal/backoff"
@@ -28,6 +26,8 @@ func lookPause() time.Duration { return offlineRound / 2 }
 // OnlineSet has the agents of one node that are online, as rollouts see it.
 type OnlineSet struct {
 	Agents []byte `json:"agents"` // a bitmap of the replicated state
+	// Quiet has those of Agents that have not polled for quietAfter. Nodes up to 1.0.0 do not send it.
+	Quiet []byte `json:"quiet,omitempty"`
 	// StartedAt is when the node started. Before that it has heard no polls.
 	StartedAt time.Time `json:"started_at"`
 }
@@ -44,18 +44,25 @@ func (g *Registry) onlineSet() (OnlineSet, error) {
 	current := g.replica.Cluster.Stale() <= replica.MaxStale
 	polls := g.last.all()
 	ids := make([]string, 0, len(polls))
+	var quietIDs []string
 	for _, p := range polls {
 		next := time.Duration(cmp.Or(p.NextPoll, api.Duration(idle)))
 		limit := offlineAfter(after, next)
 		if p.Activity == api.ActivityDownloading { // over a slow link the agent leaves out polls
 			limit = max(limit, missedPolls*next)
 		}
-		if current && now.Sub(p.LastPoll) <= limit {
-			ids = append(ids, p.AgentID)
+		age := now.Sub(p.LastPoll)
+		if !current || age > limit {
+			continue
+		}
+		ids = append(ids, p.AgentID)
+		if age > quietAfter {
+			quietIDs = append(quietIDs, p.AgentID)
 		}
 	}
 	agents, err := st.AgentSet(ids)
-	return OnlineSet{Agents: agents, StartedAt: g.startedAt}, err
+	quiet, errQuiet := st.AgentSet(quietIDs)
+	return OnlineSet{Agents: agents, Quiet: quiet, StartedAt: g.startedAt}, cmp.Or(err, errQuiet)
 }
 
 // offlineAfter returns how long after its last poll an agent is offline, given the setting and
@@ -124,7 +131,9 @@ func (g *Registry) tellOffline(ctx context.Context, steady *steadyNodes, links *
 		return err
 	}
 	sets, answered := [][]byte{own.Agents}, ""
+	all := []OnlineSet{own}
 	for _, a := range others {
+		all = append(all, a.Value)
 		sets, answered = append(sets, a.Value.Agents), answered+fmt.Sprintf("%s %d ", a.ID, a.Value.StartedAt.UnixNano())
 	}
 	settings := g.replica.State().Settings()
@@ -132,7 +141,11 @@ func (g *Registry) tellOffline(ctx context.Context, steady *steadyNodes, links *
 	if steady.note(answered, time.Now()) < after {
 		return nil
 	}
-	if err := g.tellSilent(ctx, sets, links, after); err != nil {
+	heard, err := hearingOf(all)
+	if err != nil {
+		return err
+	}
+	if err := g.tellSilent(ctx, sets, heard, links, after); err != nil {
 		return err
 	}
 	missing, err := g.replica.State().Missing(sets...)
@@ -151,18 +164,10 @@ func (g *Registry) tellOffline(ctx context.Context, steady *steadyNodes, links *
 }
 
 // tellSilent tells rollouts which agents have fallen silent after they began to change, or are back.
-func (g *Registry) tellSilent(ctx context.Context, online [][]byte, links *outages, polls time.Duration) error {
+func (g *Registry) tellSilent(ctx context.Context, online [][]byte, heard hearing, links *outages, polls time.Duration) error {
 	entries, err := g.replica.State().Silences(time.Now(), online...)
 	if err != nil {
 		return err
-	}
-	heard := roaring.New()
-	for _, encoded := range online {
-		agents, err := state.DecodeAgents(encoded)
-		if err != nil {
-			return err
-		}
-		heard.Or(agents)
 	}
 	for _, e := range links.excuse(g.replica.State(), entries, heard, polls) {
 		if _, err := g.replica.Propose(ctx, state.TypeSetSilent, e); err != nil {

@@ -1,6 +1,7 @@
 package presence
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/RoaringBitmap/roaring/v2"
@@ -18,7 +19,29 @@ const (
 	longestOutage = 12 * time.Hour
 	// outageGrace is how long after the end of an outage the last agent may notice it, besides its polls.
 	outageGrace = 2 * time.Minute
+	// quietAfter is the age from which a poll may be from before an outage. It is half the default of rollout.lost_after.
+	quietAfter = 15 * time.Minute
 )
+
+// hearing has the agents that any node hears. An agent with a long poll interval stays online long after its link has failed.
+type hearing struct {
+	online *roaring.Bitmap
+	recent *roaring.Bitmap // those that have polled within quietAfter
+}
+
+func hearingOf(sets []OnlineSet) (hearing, error) {
+	h := hearing{online: roaring.New(), recent: roaring.New()}
+	for _, set := range sets {
+		agents, err := state.DecodeAgents(set.Agents)
+		quiet, errQuiet := state.DecodeAgents(set.Quiet)
+		if err := cmp.Or(err, errQuiet); err != nil {
+			return hearing{}, err
+		}
+		h.online.Or(agents)
+		h.recent.Or(roaring.AndNot(agents, quiet))
+	}
+	return h, nil
+}
 
 // SiteOf returns the agents that share a link with one, itself included, or nil if nothing says where it is.
 type SiteOf func(agent string) []string
@@ -35,17 +58,20 @@ type outages struct {
 	byRollout map[string]outage
 }
 
-// excuse returns the entries without the losses that an outage explains. online has the agents that are heard,
-// and polls is how long an agent may take for its next poll.
-func (o *outages) excuse(st *state.Machine, entries []state.SetSilent, online *roaring.Bitmap, polls time.Duration) (rest []state.SetSilent) {
+// excuse returns the entries without the losses that an outage explains, or may explain.
+// polls is how long an agent may take for its next poll.
+func (o *outages) excuse(st *state.Machine, entries []state.SetSilent, heard hearing, polls time.Duration) (rest []state.SetSilent) {
 	earlier := o.byRollout
 	o.byRollout = map[string]outage{}
 	for _, e := range entries {
 		if len(e.Lost) > 0 && waitsForOutages(st, e.Rollout) {
 			overdue := roaring.BitmapOf(e.Lost...)
-			out := earlier[e.Rollout].with(o.cutOff(st, overdue, online))
+			out := earlier[e.Rollout].with(o.cutOff(st, overdue, heard.online))
 			o.byRollout[e.Rollout] = out
-			if out.covers(overdue, polls+outageGrace) {
+			// If only old polls speak against an outage, the next poll decides, or its absence.
+			possible := o.cutOff(st, overdue, heard.recent) != nil
+			explained := possible || out.covers(overdue, polls+outageGrace)
+			if explained && time.Since(out.first) < longestOutage {
 				e.Lost = nil
 			}
 		}
@@ -80,16 +106,15 @@ func (o *outages) cutOff(st *state.Machine, overdue, online *roaring.Bitmap) *ro
 
 // with returns the outage after a look that has found some agents cut off, or nil.
 func (o outage) with(cutOff *roaring.Bitmap) outage {
-	if cutOff == nil {
-		return o
-	}
 	if o.first.IsZero() {
 		o.first = time.Now()
+	}
+	if cutOff == nil {
+		return o
 	}
 	return outage{agents: cutOff, first: o.first, last: time.Now()}
 }
 
 func (o outage) covers(overdue *roaring.Bitmap, grace time.Duration) bool {
-	current := time.Since(o.last) < grace && time.Since(o.first) < longestOutage
-	return current && roaring.AndNot(overdue, o.agents).IsEmpty()
+	return time.Since(o.last) < grace && roaring.AndNot(overdue, o.agents).IsEmpty()
 }
