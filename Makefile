@@ -25,9 +25,9 @@ comma      := ,
 DASHBOARD  := node/dashboard
 # The pages that the binary embeds. `make build NPM=` builds without them.
 PAGES      := $(DASHBOARD)/dist/index.html
-# Vite needs Node.js 20, and Debian 12 has 18.
-NPM        := $(shell node --version 2>/dev/null | grep -qE '^v[2-9][0-9]' && command -v npm)
-NEEDS_NODE  = Node.js 20 or later with npm (here: $(or $(shell node --version 2>/dev/null),none))
+# Vite needs Node.js 20.19 or 22.12, and Debian 12 has 18.
+NPM        := $(shell node --version 2>/dev/null | grep -qE '^v(20\.(19|[2-9][0-9])|22\.(1[2-9]|[2-9][0-9])|2[3-9]|[3-9][0-9])\.' && command -v npm)
+NEEDS_NODE  = Node.js 20.19, or 22.12 or later, with npm (here: $(or $(shell node --version 2>/dev/null),none))
 
 .PHONY: record-release old-binaries release pages soak simulate sim sim-check fleet bench-go storm help build demo dashboard lint lint-dashboard fmt bench bench-swarm bench-delta bench-pairs bench-memory fuzz fuzz-ci clean cross package vulncheck
 help: ## Show this list
