@@ -97,7 +97,7 @@ and remove on the machines of the dry run, changes their repositories, and has n
 	f.DurationVar(&a.contact, "contact-within", 0, "roll a machine back if it cannot reach any node within this time after the install; 0 disables this (default 10m, or the value of --step-timeout if that is shorter)")
 	f.DurationVar(&a.how.StepTimeout, "step-timeout", 0, "stop a package's install script after this time without progress; a script that keeps making progress may run twelve times as long (default 10m)")
 	f.StringArrayVar(&a.remove, "allow-remove", nil, "package that machines may remove if an update requires it; may be a list, or repeated")
-	f.BoolVar(&a.keepUnused, "keep-unused", false, "keep old kernels, and automatically installed packages that only the replaced versions needed")
+	f.BoolVar(&a.keepUnused, "keep-unused", false, "keep old kernels (with zypper, purge-kernels.service decides that), and automatically installed packages that only the replaced versions needed")
 	f.StringArrayVar(&a.keyrings, "keyring", nil, "file with the OpenPGP keys of a repository, used in addition to the keys installed on this computer; may be repeated")
 	f.StringVar(&a.sourceURLs, "source-urls", "", "file with RPM repository URLs that contain a token or a password; this computer downloads the package lists from these URLs and passes the lists to the nodes")
 	f.BoolVar(&a.confirmedOnly, "confirmed-only", false, "leave out a repository if this computer cannot verify its package list, either with a signing key or by contacting the repository")
