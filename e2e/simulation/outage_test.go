@@ -91,22 +91,39 @@ func TestOutageInAGoodRollout(t *testing.T) {
 	}
 }
 
-// The neighbour counts as online for longer than the silent machine has to report.
+// besideASpare begins to patch shop-1. Its neighbour polls so rarely that it counts as online for hours after its last poll.
+func besideASpare(f *simtest.Fleet, fault string) *story {
+	s := newStory(f)
+	s.playAll(
+		"redflag settings set poll.idle=5m",
+		"redflag settings set poll.idle=1h --label role=spare",
+		"machines shop-1 ring=canary",
+		"machines shop-2 role=spare",
+		"machines kiosk-1",
+		"publish patches 2 openssl=2 reboot=yes "+fault,
+		"redflag rollout create 2 --to all --rollout-id set --wave label:ring=canary",
+	)
+	s.awaitChange(0, "shop-1")
+	return s
+}
+
 func TestOutageBesideANeighbourThatRarelyPolls(t *testing.T) {
+	for _, length := range []string{"80m", "6h"} {
+		t.Run(length, func(t *testing.T) {
+			simtest.RunFleet(t, func(f *simtest.Fleet) {
+				s := besideASpare(f, "")
+				s.playAll("cut shop-1 shop-2", "wait "+length, "connect shop-1 shop-2")
+				require.Zero(f.T, s.requirePatched())
+			})
+		})
+	}
+}
+
+func TestLossBesideANeighbourThatRarelyPolls(t *testing.T) {
 	simtest.RunFleet(t, func(f *simtest.Fleet) {
-		s := newStory(f)
-		s.playAll(
-			"redflag settings set poll.idle=5m",
-			"redflag settings set poll.idle=1h --label role=spare",
-			"machines shop-1 ring=canary",
-			"machines shop-2 role=spare",
-			"machines kiosk-1",
-			"publish patches 2 openssl=2 reboot=yes",
-			"redflag rollout create 2 --to all --rollout-id set --wave label:ring=canary",
-		)
-		s.awaitChange(0, "shop-1")
-		s.playAll("cut shop-1 shop-2", "wait 6h", "connect shop-1 shop-2")
-		require.Zero(f.T, s.requirePatched())
+		s := besideASpare(f, "kills on=shop-1")
+		s.playAll("wait 3h")
+		require.Equal(f.T, api.RolloutHalted, get[api.Rollout](&s.operator, "/v1/rollouts/set").State)
 	})
 }
 

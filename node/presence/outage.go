@@ -21,6 +21,8 @@ const (
 	outageGrace = 2 * time.Minute
 	// quietAfter is the age from which a poll may be from before an outage. It is half the default of rollout.lost_after.
 	quietAfter = 15 * time.Minute
+	// quietGrace bounds the grace after an outage that was only possible. It ends before the agent that was heard is quiet again.
+	quietGrace = 10 * time.Minute
 )
 
 // hearing has the agents that any node hears. An agent with a long poll interval stays online long after its link has failed.
@@ -48,8 +50,8 @@ type SiteOf func(agent string) []string
 
 // outage is a time in which none of some agents is heard.
 type outage struct {
-	agents      *roaring.Bitmap
-	first, last time.Time
+	agents     *roaring.Bitmap
+	first, end time.Time
 }
 
 // outages is the leader's memory of the outages that hold up rollouts.
@@ -66,12 +68,15 @@ func (o *outages) excuse(st *state.Machine, entries []state.SetSilent, heard hea
 	for _, e := range entries {
 		if len(e.Lost) > 0 && waitsForOutages(st, e.Rollout) {
 			overdue := roaring.BitmapOf(e.Lost...)
-			out := earlier[e.Rollout].with(o.cutOff(st, overdue, heard.online))
+			grace := polls + outageGrace
+			cutOff := o.cutOff(st, overdue, heard.online)
+			if cutOff == nil { // if only old polls speak against an outage, the next poll decides, or its absence
+				cutOff = o.cutOff(st, overdue, heard.recent)
+				grace = min(grace, quietGrace)
+			}
+			out := earlier[e.Rollout].with(cutOff, grace)
 			o.byRollout[e.Rollout] = out
-			// If only old polls speak against an outage, the next poll decides, or its absence.
-			possible := o.cutOff(st, overdue, heard.recent) != nil
-			explained := possible || out.covers(overdue, polls+outageGrace)
-			if explained && time.Since(out.first) < longestOutage {
+			if out.covers(overdue) {
 				e.Lost = nil
 			}
 		}
@@ -104,17 +109,21 @@ func (o *outages) cutOff(st *state.Machine, overdue, online *roaring.Bitmap) *ro
 	return agents
 }
 
-// with returns the outage after a look that has found some agents cut off, or nil.
-func (o outage) with(cutOff *roaring.Bitmap) outage {
-	if o.first.IsZero() {
-		o.first = time.Now()
-	}
+// with returns the outage after a look that has found some agents cut off, or nil. It lasts for at least grace more.
+func (o outage) with(cutOff *roaring.Bitmap, grace time.Duration) outage {
 	if cutOff == nil {
 		return o
 	}
-	return outage{agents: cutOff, first: o.first, last: time.Now()}
+	now := time.Now()
+	o.agents = cutOff
+	o.first = cmp.Or(o.first, now)
+	if end := now.Add(grace); end.After(o.end) {
+		o.end = end
+	}
+	return o
 }
 
-func (o outage) covers(overdue *roaring.Bitmap, grace time.Duration) bool {
-	return time.Since(o.last) < grace && roaring.AndNot(overdue, o.agents).IsEmpty()
+func (o outage) covers(overdue *roaring.Bitmap) bool {
+	current := time.Now().Before(o.end) && time.Since(o.first) < longestOutage
+	return current && roaring.AndNot(overdue, o.agents).IsEmpty()
 }
