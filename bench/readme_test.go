@@ -76,8 +76,8 @@ func TestSitesPageHasTheMeasuredFigures(t *testing.T) {
 	page, err := os.ReadFile("../docs/operations/sites.md")
 	require.NoError(t, err)
 	for _, cell := range []string{
-		r.monthOf("RedFlag"), "at most " + r.monthOf("RedFlag, one machine"),
-		r.monthOf("RedFlag, metered") + ", and " + r.mb(idleBill.id, "a node without a vote") + " more with a node",
+		r.monthOf("RedFlag"), r.monthOf("RedFlag, one machine"),
+		r.monthOf("RedFlag, metered") + ", plus " + r.mb(idleBill.id, "a node without a vote") + " if it has its own node",
 	} {
 		require.Contains(t, string(page), "| "+cell+" |")
 	}

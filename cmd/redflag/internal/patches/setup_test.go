@@ -77,7 +77,7 @@ func TestSetupAppliesAnswersAndDefaults(t *testing.T) {
 
 func TestSetupChangesNothingAfterABadAnswer(t *testing.T) {
 	for typed, want := range map[string]string{
-		"":                           "pass --sources",
+		"":                           "the answer with --sources",
 		"none\n":                     "need a repository",
 		"\ntil\n":                    "there is no machine til",
 		"\nlocked\n":                 "may not patch",
