@@ -52,7 +52,7 @@ func (s *setup) finish(ctx context.Context, start bool) error {
 		s.explainStage(start)
 		return s.announce(ctx, s.stage.path(stagedPolicy), false)
 	}
-	if err := s.runAsRoot(ctx, "sh", s.stage.path(stagedScript), "--no-start"); err != nil {
+	if err := s.runAsRoot(ctx, "sh", s.stage.path(stagedScript), "--no-start", "--local"); err != nil {
 		return err
 	}
 	if err := os.RemoveAll(s.stage.dir); err != nil {

@@ -28,7 +28,7 @@ fi
 if [ -e "$state/1.root.json" ] && ! cmp -s timer/1.root.json "$state/1.root.json"; then
 	fail "this computer has the timer of another cluster" "if that cluster is gone, delete all files in $state/"
 fi
-if [ $# = 0 ] && [ -e "$etc/redflag/node.yaml" ]; then # on its own computer, the setup has warned
+if [ "${2:-}" != --local ] && [ -e "$etc/redflag/node.yaml" ]; then # on its own computer, the setup has warned
 	echo "warning: this computer is a node: with the timer's key here, whoever breaks into it can sign patch sets" >&2
 fi
 
