@@ -108,7 +108,7 @@ func TestStickIsTheBaseOfALaterVersion(t *testing.T) {
 				time.Sleep(5 * time.Minute)
 				release(v, "1")
 				dir, output := v.writeStick()
-				require.Contains(v.T, output, "has reached bridge")
+				require.Contains(v.T, output, "has not reached bridge")
 				_, output, ok := v.Type("rollout", "abort", v.rollout)
 				require.True(v.T, ok, output)
 				release(v, "2")
