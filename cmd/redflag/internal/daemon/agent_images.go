@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"io"
 	"os"
 	"slices"
@@ -88,15 +89,11 @@ repository for a few minutes. A registry without such tokens needs --share-passw
 			if len(engines) == 0 {
 				return api.Errorf(api.CodeInvalid, "no container engine (Docker, Podman or containerd) was found on this machine").WithHint("to configure an engine before it is installed, pass its flag, such as --podman")
 			}
-			// A file that cannot be read leaves the default, so that a dry run needs no root.
-			if last, err := loopback.Address(images.AddressFile(f.dataDir)); err == nil && !cmd.Flags().Changed("listen") {
-				addr = cmp.Or(last, addr)
-			}
-			if last, err := images.AddedRegistries(f.dataDir); err == nil && !cmd.Flags().Changed("registry") {
-				registries = last
-			}
 			if share && credentials == "" {
 				return cli.WrongUsage(errors.New("--share-passwords needs --credentials FILE"))
+			}
+			if err := f.recall(cmd, &addr, &registries); err != nil {
+				return err
 			}
 			if credentials != "" && !f.dryRun {
 				note, err := images.NameCredentials(f.dataDir, credentials, share)
@@ -116,6 +113,38 @@ repository for a few minutes. A registry without such tokens needs --share-passw
 	cmd.Flags().BoolVar(&share, "share-passwords", false, "send nodes the password for registries that issue no short-lived tokens; use an account that can only read")
 	cmd.Flags().StringSliceVar(&registries, "registry", nil, "additional registry to pull through the agent, for engines such as Podman that need each registry listed; may be repeated")
 	return cmd
+}
+
+// recall gives --listen and --registry the values of the last run, unless the command line has them.
+func (f *imagesFlags) recall(cmd *cobra.Command, addr *string, registries *[]string) error {
+	if !cmd.Flags().Changed("listen") {
+		last, err := loopback.Address(images.AddressFile(f.dataDir))
+		if err != nil {
+			return f.unreadable(cmd, "--listen", err)
+		}
+		*addr = cmp.Or(last, *addr)
+	}
+	if !cmd.Flags().Changed("registry") {
+		last, err := images.AddedRegistries(f.dataDir)
+		if err != nil {
+			return f.unreadable(cmd, "--registry", err)
+		}
+		*registries = last
+	}
+	return nil
+}
+
+// unreadable explains that the last value of a flag cannot be read. A dry run needs no root, so it only warns.
+func (f *imagesFlags) unreadable(cmd *cobra.Command, flag string, err error) error {
+	remedy := flag
+	if errors.Is(err, fs.ErrPermission) {
+		if f.dryRun {
+			cli.Warn(cmd, "only root can read the --listen and --registry of earlier runs, so this dry run leaves them out", "to include them, repeat the command with sudo")
+			return nil
+		}
+		remedy = "sudo"
+	}
+	return fmt.Errorf("cannot read the %s of the last run: %s\n  next: repeat the command with %s", flag, err.Error(), remedy)
 }
 
 // enable configures each engine independently, and checks that the change took effect.
