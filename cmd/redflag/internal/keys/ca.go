@@ -141,7 +141,7 @@ func refreshCredential(cmd *cobra.Command, bundle []byte) error {
 // warnOfOtherCredentials names what a rotation locks out. The notifier is among it, so no event would reach anybody.
 func warnOfOtherCredentials(cmd *cobra.Command) {
 	cli.Warn(cmd, "other credential files stop working until they get the new CA. This includes those of the patch timer and the notifier",
-		"if you use the timer, repeat redflag patches setup now, with --out if you used that before. For each other file, run redflag ca status --credential FILE --ca ca.pem, with identity/ca.pem from a node")
+		"if you use the timer, repeat redflag patches setup (with --out if you used that before) now, and again when redflag ca status shows that the rotation has finished. For each other file, run redflag ca status --credential FILE --ca ca.pem, with identity/ca.pem from a node")
 }
 
 // trustCA replaces the CA in the credential file with another of the same cluster.
