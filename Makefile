@@ -42,7 +42,7 @@ build: pages ## Build bin/redflag, static; with the dashboard if Node.js is inst
 install: $(if $(and $(SUDO_USER),$(wildcard bin/redflag)),,build) ## Install the binary, its units and its man page (PREFIX=/usr/local DESTDIR=)
 	@sh packaging/install.sh '$(PREFIX)' '$(DESTDIR)'
 
-dashboard: $(PAGES) ## Build the dashboard that the binary embeds (needs Node.js 20)
+dashboard: $(PAGES) ## Build the dashboard that the binary embeds (needs Node.js 20.19, or 22.12 or later)
 
 ifneq ($(NPM),)
 pages: $(PAGES)

@@ -98,7 +98,7 @@ func setHeaders(h http.Header, nonce string, origins []string) {
 const notBuilt = `<!doctype html>
 <html lang="en"><head><meta charset="utf-8"><title>RedFlag</title></head>
 <body><h1>This binary was built without its dashboard</h1>
-<p>With Node.js 20 or newer, run this in the source and start the node again:</p>
+<p>With Node.js 22.12 or later, run this in the source and start the node again:</p>
 <pre>make build</pre>
 <p>Everything else works: <code>redflag --help</code> does all that the dashboard does.</p>
 </body></html>

@@ -133,7 +133,7 @@ func runDemo(cmd *cobra.Command, o demoFlags) (err error) {
 }
 
 func printDemoNext(out io.Writer, m *demo.Mesh) {
-	pages := "not in this binary; to include the dashboard, install Node.js 20 and run make build"
+	pages := "not in this binary; to include the dashboard, install Node.js 22.12 or later and run make build"
 	if dashboard.Built() {
 		pages = fmt.Sprintf("%s (to sign in, paste the content of the file %s into that page)", m.API(), m.CredentialFile())
 	}
