@@ -71,7 +71,7 @@ func TestMistypedNames(t *testing.T) {
 	}
 
 	require.False(t, m.Has("wrong", "1.0.0"), "it misses the rollouts of its region")
-	require.Contains(t, m.Run("agents", "move", "wrong", "eu"), "is in the region eu")
+	require.Contains(t, m.Run("agents", "move", "wrong", "eu"), "is now in the region eu")
 	m.Eventually("it gets what its region has", func() bool { return m.Has("wrong", "1.0.0") })
 	m.Eventually("its certificate is for the region", func() bool {
 		return strings.Contains(m.Log("wrong"), `agent started: agent=wrong region=eu`) || strings.Contains(m.Log("wrong"), `"region":"eu"`)

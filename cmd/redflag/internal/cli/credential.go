@@ -30,7 +30,7 @@ func ReadCredential(path string) (cred identity.Credential, err error) {
 	}
 	if len(b) == 0 {
 		return cred, api.Errorf(api.CodeInvalid, "%s is not a credential file: it is empty", path).
-			WithHint("copy the file again from its source; if you are setting up a new cluster, you can paste the credential instead: redflag keys init --credential -")
+			WithHint("copy the file again from its source; if you have just installed your first node, run redflag keys init --credential - and paste the line that the node has printed")
 	}
 	if err := json.Unmarshal(b, &cred); err != nil {
 		return cred, api.Errorf(api.CodeInvalid, "%s is not a credential file: %v", path, err).
@@ -53,7 +53,7 @@ func missingCredentialHint(path string) string {
 	case os.Getenv("SUDO_USER") != "":
 		return elsewhere
 	}
-	return "copy operator.json (your credential file) to that path, or pass --credential FILE; to set up a new cluster instead, run: redflag keys init --credential -"
+	return "copy operator.json (your credential file) to that path, or pass --credential FILE; if you have just installed your first node, run redflag keys init --credential - and paste the line that the node has printed"
 }
 
 // WriteCredential replaces a credential file.

@@ -57,7 +57,7 @@ func ReadSession(at *identity.SignIn) (s Session, err error) {
 		return s, api.Errorf(api.CodeUnauthenticated, "you are not signed in at the identity provider \"%s\"", at.Provider).WithHint("to sign in, run redflag login")
 	case s.ended() && at.Kind == api.ProviderUnbound:
 		return s, api.Errorf(api.CodeUnauthenticated, "the job's session with the identity provider \"%s\" ended at %s", at.Provider, Stamp(s.Expires)).
-			WithHint("move redflag login to after the job's slow steps, or log in again with a second ID token (each token works only once)")
+			WithHint("a CI job of this kind cannot renew its session, so move redflag login to after the job's slow steps; or give the job a second ID token, and repeat redflag login with that token in REDFLAG_ID_TOKEN")
 	case s.ended() && !renewable(at):
 		return s, api.Errorf(api.CodeUnauthenticated, "your session with the identity provider \"%s\" ended at %s", at.Provider, Stamp(s.Expires)).WithHint("to sign in again, run redflag login")
 	}
@@ -99,7 +99,7 @@ func RegisterSession(ctx context.Context, client *api.Client, at *identity.SignI
 		return self, err
 	}
 	if !api.ValidID(self.ID) || !strings.HasSuffix(self.ID, "+"+token.ID()) {
-		return self, api.Errorf(api.CodeDenied, "the login was not accepted: the node returned the session %.200q, which does not belong to your ID token", self.ID).
+		return self, api.Errorf(api.CodeDenied, "you are not signed in: the node answered with the session %.200q, which is not the one that you asked for, so the node may be faulty or compromised", self.ID).
 			WithHint("tell an admin, and sign in through another node: redflag login --server URL")
 	}
 	key.Operator = self.ID

@@ -120,7 +120,7 @@ func enrolMachine(cmd *cobra.Command, cfg agent.Config, timeout time.Duration) e
 		}
 		// An installer gives both the same name on purpose, and debootstrap by accident.
 		if outside, _ := os.Hostname(); cfg.ID == "" || cfg.ID == outside {
-			fmt.Fprintf(cmd.ErrOrStderr(), "warning: this system has no name of its own in /etc/hostname, so it enrols under the name of the host outside the chroot, %s\n"+
+			fmt.Fprintf(cmd.ErrOrStderr(), "warning: this command runs in a chroot whose /etc/hostname has no name of its own, so the machine enrols as %s, the name of the host outside the chroot\n"+
 				"  next: to use another name, run redflag agent reset-identity --data-dir /var/lib/redflag-agent, and enrol again with --id NAME\n", outside)
 		}
 	}

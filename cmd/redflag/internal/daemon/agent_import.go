@@ -148,7 +148,7 @@ func (r *importResult) uses() string {
 		fmt.Fprintf(&b, "%s %s (%s): %s\n", v.Artifact, v.Version, files, v.Status)
 	}
 	if r.unlabelled > 0 {
-		fmt.Fprintf(&b, "the import includes %s with no update name or version; no action is needed, because rollouts can still use such files\n", cli.Counted(r.unlabelled, "file"))
+		fmt.Fprintf(&b, "%s came without the name of an update; no action is needed, because the agent finds files by their checksums when an update needs them\n", cli.Counted(r.unlabelled, "file"))
 	}
 	return b.String()
 }
@@ -198,7 +198,7 @@ func printIgnored(cmd *cobra.Command, ignored []stick.Ignored) {
 
 func (r *importResult) print(cmd *cobra.Command) error {
 	err := cli.Print(cmd, r, func(r *importResult) error {
-		return cli.Printf(cmd, "imported %s, %s; told %s of this site about the import\n%s", cli.Counted(r.Files, "file"), api.Bytes(r.Bytes), cli.Counted(r.Neighbours, "other machine"), r.uses())
+		return cli.Printf(cmd, "imported %s, %s; told %s of this site that they can copy the files from here\n%s", cli.Counted(r.Files, "file"), api.Bytes(r.Bytes), cli.Counted(r.Neighbours, "other machine"), r.uses())
 	})
 	if err == nil && slices.ContainsFunc(r.Ignored, func(i stick.Ignored) bool { return i.Damaged }) {
 		return errors.New("some files could not be imported: they will be downloaded over the network instead, if the monthly data cap allows\n" +

@@ -48,7 +48,7 @@ func recoverNode(cmd *cobra.Command, r *snapshots.Recovering, yes, force bool) e
 	out := cmd.OutOrStdout()
 	fmt.Fprintln(out, "Nothing has been changed yet. The recovery will have these consequences:")
 	fmt.Fprintf(out, "node       %s at %s becomes the only voter, and continues with its own copy of the cluster's state\n", r.Node.ID, r.Node.Mesh)
-	fmt.Fprintf(out, "copied     the current state to %s\n", r.Kept)
+	fmt.Fprintf(out, "kept       a copy of this node's current database, in %s\n", r.Kept)
 	fmt.Fprintln(out, "lost       all changes that only the other nodes have")
 	for _, n := range r.Others {
 		fmt.Fprintf(out, "excluded   %s at %s: the recovery will revoke that node's key, so continue only if that node is lost for good\n", n.ID, n.MeshAddr)

@@ -114,10 +114,10 @@ func printConsequences(out io.Writer, r *snapshots.Restoring) {
 	fmt.Fprintf(out, "snapshot   log index %d of cluster %s, written by %s at %s\n", h.Index, h.ClusterID, h.NodeID, cli.Stamp(h.WrittenAt))
 	fmt.Fprintf(out, "node       %s at %s becomes the only member of the restored cluster\n", r.Node.ID, r.Node.MeshAddr)
 	if r.Kept != "" {
-		fmt.Fprintf(out, "moved      the current state to %s\n", r.Kept)
+		fmt.Fprintf(out, "replaced   this node's current database; the old one will be kept in %s\n", r.Kept)
 	}
 	if r.KeptIdentity != "" {
-		fmt.Fprintf(out, "moved      this node's identity (its key and certificate) to %s, because that key cannot decrypt the backup; the restore replaces the identity automatically\n", r.KeptIdentity)
+		fmt.Fprintf(out, "replaced   this node's key and certificate, because that key cannot decrypt the backup; the old ones will be kept in %s\n", r.KeptIdentity)
 	}
 	fmt.Fprintln(out, "lost       all later revocations: machines, operators and tokens that were revoked after this snapshot are accepted again")
 	for _, command := range r.Revived {

@@ -25,7 +25,7 @@ once it is updated.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			path := "/v1/agents/" + url.PathEscape(args[0]) + "/region"
 			return cli.Send(cmd, http.MethodPut, path, api.MoveRequest{Region: args[1]}, func(moved api.Agent) error {
-				return cli.Printf(cmd, "agent %s is in the region %s\n", moved.ID, moved.Region)
+				return cli.Printf(cmd, "agent %s is now in the region %s\n", moved.ID, moved.Region)
 			})
 		},
 	}

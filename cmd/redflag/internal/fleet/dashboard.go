@@ -36,7 +36,8 @@ func newDashboardCommand() *cobra.Command {
 The pages come from this binary, so that a stolen node cannot change them. The command forwards
 their requests to a node that responds, and checks its certificate, which browsers do not accept.
 Sign in with your credential file, or at your identity provider if the file is one for redflag
-login. The command runs until you stop it with Ctrl-C.
+login. After 15 minutes without input the dashboard locks, and you sign in again to unlock it. The
+command runs until you stop it with Ctrl-C.
 
 The Patches page can approve updates if this machine has the signing keys. This command then
 checks and signs the set, as redflag patches approve does. The page asks for the passphrase each

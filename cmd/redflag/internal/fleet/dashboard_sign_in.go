@@ -85,7 +85,8 @@ func (d *localDashboard) addSignInRoutes(ctx context.Context, mux *http.ServeMux
 	} {
 		mux.Handle(pattern, localAPI.Serve(web.MaxSmallBody, func(r *http.Request) (any, error) {
 			if !isFetch(r) {
-				return nil, api.Errorf(api.CodeDenied, "the request was refused because it did not come from a dashboard page")
+				return nil, api.Errorf(api.CodeDenied, "the request was refused because it did not come from a dashboard page").
+					WithHint("open the address that redflag dashboard has printed, and sign in on that page")
 			}
 			return h(r)
 		}))

@@ -113,11 +113,11 @@ func printResult(cmd *cobra.Command, r ceremony.Result) error {
 		cli.PrintWarning(cmd, "this command replaces an earlier change that was waiting for signatures. The earlier change was not applied, and is now in "+r.SetAside+": make that change again if you still want it")
 	}
 	if r.Unchecked {
-		cli.Warn(cmd, "keys that you have revoked may be valid again if you signed with an old copy of your key directory. RedFlag cannot check this, because no up-to-date agent has connected since the cluster was restored",
+		cli.Warn(cmd, "RedFlag cannot check whether your key directory is the latest copy, because no agent that could tell has connected since the cluster was restored. If it is an old copy, keys that you have revoked may now be valid again",
 			"run redflag keys status; if it lists a key that you had revoked, revoke that key again")
 	}
 	if r.CA != nil {
-		fmt.Fprintf(out, "agents that switched to a newer CA after the backup was made can now connect again. They will trust the cluster because you have signed a statement that names the CA of the restored cluster (key %x)\n", []byte(r.CA.Key))
+		fmt.Fprintf(out, "your signature also confirms the certificate authority (CA) of the restored cluster (key %x). So agents that had switched to a newer CA since the backup can now connect again\n", []byte(r.CA.Key))
 	}
 	if r.Sent {
 		_, err := fmt.Fprintln(out, "the change is applied: the cluster has the new metadata (the signed lists of keys and software), and agents will fetch it automatically\n  next: to see the keys and when they expire, run redflag keys status")

@@ -31,7 +31,7 @@ no longer valid. Without such a file, pass --server and --ca.`,
 		Args:    cli.AtMostOneArg,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if (len(args) == 1) == (request != "") || (len(args) == 1 && out == "") {
-				return cli.Usagef("to create a new admin, pass NAME and --out; to sign another key holder's recovery request, pass --request without NAME")
+				return cli.Usagef("these arguments do not fit together. To create a new admin, pass NAME and --out FILE. To add your signature to a recovery that a colleague has started, pass --request without NAME")
 			}
 			cred, err := lostCredential(cmd, ca)
 			if err != nil {
@@ -59,7 +59,7 @@ no longer valid. Without such a file, pass --server and --ca.`,
 			if err := cli.CreateCredential(out, cred); err != nil {
 				return err
 			}
-			if _, err := fmt.Fprintf(cmd.OutOrStdout(), "wrote the key of %s to %s\n", args[0], out); err != nil {
+			if _, err := fmt.Fprintf(cmd.OutOrStdout(), "wrote the credential of the new admin %s to %s; it works once the cluster has accepted the recovery\n", args[0], out); err != nil {
 				return err
 			}
 			op, err := ceremony.SendRecovery(cmd.Context(), client, out+".request", req)

@@ -61,8 +61,11 @@ To extend the credentials that last a year without replacing them, use redflag k
 				req.TTL = api.Duration(ttl)
 			}
 			if name != self.ID || out != "" {
-				if req.Token == (out != "") {
-					return cli.Usagef("nothing was renewed: --out is required to renew a credential file, and not allowed for an API token\n  next: if you passed --out, remove it; otherwise, add --out FILE")
+				if req.Token && out != "" {
+					return cli.Usagef("nothing was renewed: \"%s\" has an API token, which is printed instead of written to a file\n  next: repeat the command without --out", name)
+				}
+				if !req.Token && out == "" {
+					return cli.Usagef("nothing was renewed: \"%s\" gets a new credential file, which needs a name\n  next: repeat the command with --out FILE", name)
 				}
 				return createOperator(cmd, client, self.ClusterID, req, out)
 			}

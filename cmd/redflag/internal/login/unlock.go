@@ -16,7 +16,7 @@ func checkUnlock(token *idtoken.Token, subject string, elapsed time.Duration) er
 	authenticated := token.Time("auth_time")
 	switch {
 	case token.Subject() != subject:
-		return api.Errorf(api.CodeDenied, "cannot unlock: somebody else has started this dashboard, and only that person's account can unlock it").WithHint("to use your own account, start your own dashboard: redflag dashboard")
+		return api.Errorf(api.CodeDenied, "the dashboard stays locked: you have signed in with another account than the one that started it").WithHint("sign in with the account that started the dashboard; to change accounts, run redflag logout and start redflag dashboard again")
 	case authenticated.IsZero():
 		return api.Errorf(api.CodeDenied, "cannot unlock the dashboard: unlocking requires that you enter your password again, and the identity provider does not say whether you did").
 			WithHint("to continue now, start redflag dashboard again; to make unlocking work in future, ask the identity provider's admin to add the claim auth_time to ID tokens")

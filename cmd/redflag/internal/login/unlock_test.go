@@ -22,5 +22,5 @@ func TestUnlockNeedsAFreshSignIn(t *testing.T) {
 	require.NoError(t, unlock("anna", issued.Unix()-50))
 	require.ErrorContains(t, unlock("anna", issued.Unix()-120), "has not asked")
 	require.ErrorContains(t, unlock("anna", nil), "does not say")
-	require.ErrorContains(t, unlock("bo", issued.Unix()), "somebody else")
+	require.ErrorContains(t, unlock("bo", issued.Unix()), "another account")
 }

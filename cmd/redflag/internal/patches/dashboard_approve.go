@@ -38,7 +38,8 @@ func (p pageApprover) prepare(ctx context.Context, req approvals.Request, progre
 	for name, values := range req.Flags {
 		for _, v := range values {
 			if !slices.Contains(pageFlags, name) || cmd.Flags().Set(name, v) != nil {
-				return nil, api.Errorf(api.CodeInvalid, "the dashboard cannot approve with --%.40s %.80q", name, v)
+				return nil, api.Errorf(api.CodeInvalid, "nothing was approved, because the dashboard's form has an invalid value: --%.40s %.80q", name, v).
+					WithHint("correct that field of the form, or approve in a terminal with redflag patches approve")
 			}
 		}
 	}

@@ -12,7 +12,7 @@ import (
 func TestDashboardApprovesWithKnownFlagsOnly(t *testing.T) {
 	t.Parallel()
 	for flag, want := range map[string]string{
-		"keys": "cannot approve with", "role": "cannot approve with", "rehearse-within": "cannot approve with", "only": "no signing keys",
+		"keys": "has an invalid value", "role": "has an invalid value", "rehearse-within": "has an invalid value", "only": "no signing keys",
 	} {
 		req := approvals.Request{Version: "2026-12", Flags: map[string][]string{flag: {"0"}}}
 		_, err := pageApprover{keys: t.TempDir()}.prepare(t.Context(), req, nil)

@@ -176,7 +176,8 @@ func (p *preview) printPackages(out io.Writer) error {
 	if err := cli.PrintTable(out, "No updates match.", []string{"PACKAGE", "VERSION", "ARCH", "REASON", "MACHINES", "SIZE", "FIRST SEEN"}, rows); err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "%s for up to %d of %s; %s left out\n", cli.Counted(len(rows), "package"), machines, cli.Counted(p.Agents, "machine"), cli.Counted(p.Left, "other update"))
+	fmt.Fprintf(out, "%s selected and %s left out; the most needed package is missing on %d of %s\n",
+		cli.Counted(len(rows), "package"), cli.Counted(p.Left, "other update"), machines, cli.Counted(p.Agents, "machine"))
 	return nil
 }
 

@@ -60,7 +60,7 @@ func listSets(cmd *cobra.Command) error {
 func warnOfUnlisted(cmd *cobra.Command, sets []listedSet, blocks []api.PatchBlock) {
 	for _, b := range blocks {
 		if !slices.ContainsFunc(sets, func(s listedSet) bool { return s.Version == b.Set }) {
-			cli.Warn(cmd, "the stopped patch set "+b.Set+" is not in this list of patch sets, but still blocks "+blocked.Versions(b, cli.SomeVersions), "redflag patches --json shows which of the missing updates are blocked, and by which patch set")
+			cli.Warn(cmd, "this list leaves out the patch set "+b.Set+", whose rollout was stopped. That stop still blocks these package versions: "+blocked.Versions(b, cli.SomeVersions), "redflag patches --json shows which of the missing updates are blocked, and by which patch set")
 		}
 	}
 }

@@ -115,7 +115,7 @@ func (s *setup) startTimer(ctx context.Context) error {
 		return err
 	}
 	s.sayf("The timer has started. Leave this computer on for the next few minutes, until the first run has finished. It must also be on during patch days.")
-	s.sayf("The first rollout installs today's updates, although its name has the date of the last patch day.")
+	s.sayf("The first rollout installs the updates that are missing today. It is named after the most recent patch day of your schedule, so its name may show an earlier date.")
 	s.sayf("This computer may sleep at night: rollouts that have started continue without it, and the timer makes up for a missed run within an hour after the computer wakes.")
 	s.sayf("But no mail is sent while this computer sleeps. To put the timer on a computer that is always on, use redflag patches setup --out DIR.")
 	s.sayf("  the timer's log: sudo journalctl -u redflag-patches")
@@ -163,7 +163,7 @@ func (s *setup) preview(ctx context.Context, file string) error {
 func (s *setup) printPreview(r *policyReport, runner *policy.Runner) {
 	switch {
 	case r.Result == policy.NotDue:
-		s.sayf("The last patch day has been handled already. Newer updates wait for the next patch day.")
+		s.sayf("Nothing is due now, because the timer has already run for the most recent patch day. Newer updates wait for the next patch day.")
 	case r.Result == policy.Due && r.Set == "":
 		s.sayf("The timer's next run does not wait for patch day: it would approve %s.", cli.Counted(len(r.Draft.Set.Packages), "package"))
 		runner.Show(r.Draft, nil)

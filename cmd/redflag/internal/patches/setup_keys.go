@@ -54,8 +54,8 @@ func (s *setup) ensureTimerKey(ctx context.Context, k *ceremony.Keys) error {
 		return err
 	}
 	if slices.ContainsFunc(roles, func(d trust.Delegation) bool { return d.Role == timerRole && !d.PatchSetsOnly }) {
-		return api.Errorf(api.CodeConflict, "cannot continue the setup: the timer's key has no passphrase, so it must be limited to signing patch sets. But it would join the existing key group %q, which may sign more than patch sets", timerRole).
-			WithHint("limit that group to patch sets with redflag keys delegate %s --patch-sets-only, then repeat the setup", timerRole)
+		return api.Errorf(api.CodeConflict, "cannot continue the setup: the signing role %q, to which it would add the timer's key, may sign more than patch sets. That is unsafe, because the timer's key has no passphrase", timerRole).
+			WithHint("limit that role to patch sets with redflag keys delegate %s --patch-sets-only, then repeat the setup", timerRole)
 	}
 	held, err := s.stage.heldKeys()
 	if err != nil {

@@ -178,7 +178,7 @@ func (m *meteredStep) apply(ctx context.Context, s *setup) error {
 		if err := s.label(ctx, id, api.LabelRequest{Set: map[string]string{siteLabel: id}}); err != nil {
 			return err
 		}
-		s.sayf("%s now has the label %s=%s", id, siteLabel, id)
+		s.sayf("%s now has the label %s=%s, which makes it a site of its own: other machines no longer count towards its data cap", id, siteLabel, id)
 	}
 	for _, a := range m.allowances {
 		if err := s.set(ctx, a.layer, api.SettingSiteMonthlyLimit, a.size); err != nil {

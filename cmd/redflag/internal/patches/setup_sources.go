@@ -107,7 +107,7 @@ func (o *sourcesStep) suggest(ctx context.Context, s *setup) (hosts []string, er
 			continue
 		}
 		if len(private) > 0 {
-			s.sayf("%s is in a private network, so its IP address must be on the list of allowed hosts too: %s", u.Host, answerOf(private))
+			s.sayf("the repository %s is in a private network. Nodes connect to a private IP address only if that address is allowed too, so the setup adds it to the suggested hosts: %s", u.Host, answerOf(private))
 		}
 		hosts = slices.Concat(hosts, []string{u.Host}, private)
 	}

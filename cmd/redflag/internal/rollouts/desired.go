@@ -119,7 +119,7 @@ rollout of the artifact has assigned a version to them, that version applies aga
 			if err := cli.Do(cmd, http.MethodDelete, "/v1/desired/"+url.PathEscape(args[0]), nil, nil); err != nil {
 				return err
 			}
-			return cli.Printf(cmd, "the assignment of %s is removed; agents keep the version that they have\n", args[0])
+			return cli.Printf(cmd, "the assignment of %s is removed: machines that enrol later do not get its version, and the others keep the version that they have\n", args[0])
 		},
 	}
 }

@@ -276,7 +276,7 @@ func printRollout(cmd *cobra.Command, r api.Rollout) error {
 	}
 	printPlan(cmd, r)
 	if len(r.StandIns) > 0 {
-		fmt.Fprintf(out, "the canaries cannot test some of the updates, so these machines get them first and stand in for the canaries: %s\n", cli.Plain(strings.Join(r.StandIns, ", ")))
+		fmt.Fprintf(out, "the canaries (the machines that are updated first) cannot test some of the updates, so these machines get them first and stand in for the canaries: %s\n", cli.Plain(strings.Join(r.StandIns, ", ")))
 	}
 	if r.Absent > 0 {
 		fmt.Fprintf(out, "offline until the rollout ended, and not counted as failed: %s\n", cli.Counted(r.Absent, "machine"))

@@ -49,13 +49,13 @@ func printTerms(out io.Writer, r *api.Rollout) {
 		fmt.Fprintf(out, "fetch window: %s\n", windowText(r, w))
 	}
 	if r.Ready > 0 || (plan.FetchAhead && !r.State.Ended()) {
-		fmt.Fprintf(out, "ready to change: %d of %s\n", r.Ready, cli.Counted(r.Agents, "agent"))
+		fmt.Fprintf(out, "ready to change: %d of %s (downloaded, and waiting to install)\n", r.Ready, cli.Counted(r.Agents, "agent"))
 	}
 	if plan.PerSite > 0 {
 		fmt.Fprintf(out, "at a time: %d per site\n", plan.PerSite)
 	}
 	for _, key := range slices.Sorted(maps.Keys(plan.PerLabel)) {
-		fmt.Fprintf(out, "at a time: %d per value of the label %s\n", plan.PerLabel[key], cli.Plain(key))
+		fmt.Fprintf(out, "at a time: %d among the machines that have the same value of the label %s\n", plan.PerLabel[key], cli.Plain(key))
 	}
 	if plan.Urgent {
 		fmt.Fprintln(out, "urgent")

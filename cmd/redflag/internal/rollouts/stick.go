@@ -154,7 +154,7 @@ func (r *stickResult) print(cmd *cobra.Command, dir string) error {
 		if r.Files == 0 && len(r.LeftOut) == 0 {
 			return cli.Printf(cmd, "nothing was written: these machines need no files for the rollout\n")
 		}
-		return cli.Printf(cmd, "%s has %s, %s, for %s\n  next, on one machine of the site: sudo redflag agent import DIR\n",
+		return cli.Printf(cmd, "%s now has %s (%s) for %s\n  next, on one machine of the site: sudo redflag agent import DIR\n",
 			dir, cli.Counted(r.Files, "file"), api.Bytes(r.Bytes), cli.Counted(r.Machines, "machine"))
 	})
 	if err == nil && len(r.LeftOut) > 0 {

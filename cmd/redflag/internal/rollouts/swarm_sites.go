@@ -32,7 +32,7 @@ func printSites(out io.Writer, all []api.SwarmSite) error {
 		return err
 	}
 	if more := len(shared) - len(rows); more > 0 {
-		fmt.Fprintf(out, "%d more sites, which downloaded fewer copies, are not shown; --json lists all\n", more)
+		fmt.Fprintf(out, "the table has the sites that downloaded the file most often, and leaves out %d more; --json lists all\n", more)
 	}
 	for _, s := range shared {
 		if s.Warning != "" {
