@@ -73,9 +73,7 @@ func (p *preview) printNotes(cmd *cobra.Command) {
 	} else if p.Rehearsal != nil {
 		p.printRehearsal(cmd)
 	}
-	for _, reason := range slices.Sorted(maps.Keys(p.NoSafetyNet)) {
-		fmt.Fprintf(cmd.ErrOrStderr(), "no safety net on %s: %s\n", someOf(p.NoSafetyNet[reason]), cli.Plain(reason))
-	}
+	p.printRisks(cmd.ErrOrStderr())
 	all := func(names []string) string { return cli.Plain(strings.Join(names, ", ")) }
 	for _, w := range []struct{ names, text, next string }{
 		{all(p.Superseded), "update left out, because the repository no longer offers it: newer versions have replaced %s", "to get the newer versions, scan the machines and then approve again; to scan, run: redflag rollout create --kind scan --to all"},
@@ -98,6 +96,17 @@ func (p *preview) printNotes(cmd *cobra.Command) {
 		cli.Warn(cmd, "never scanned: "+machines(p.Unscanned), "to include their updates, scan the machines and then approve again; to scan, run: redflag rollout create --kind scan --to all")
 	}
 	p.printBlocks(cmd)
+}
+
+// printRisks names the machines on which a bad set might not undo itself.
+func (p *preview) printRisks(out io.Writer) {
+	if len(p.NoSafetyNet) == 0 {
+		return
+	}
+	for _, reason := range slices.Sorted(maps.Keys(p.NoSafetyNet)) {
+		fmt.Fprintf(out, "no safety net on %s: %s\n", someOf(p.NoSafetyNet[reason]), cli.Plain(reason))
+	}
+	fmt.Fprintln(out, "  These machines still install the set. If one then fails to boot or to install, somebody may have to repair it on site.")
 }
 
 // printBlocks names each blocked version that the set leaves out or passes. It comes last, next to the question.

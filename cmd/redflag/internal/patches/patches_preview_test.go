@@ -19,6 +19,7 @@ func TestPreviewSaysWhereThereIsNoSafetyNet(t *testing.T) {
 	cmd.SetErr(&out)
 	p.printNotes(cmd)
 	require.Contains(t, out.String(), "no safety net on till-7, till-9: GRUB is on LVM\n")
+	require.Contains(t, out.String(), "repair it on site")
 }
 
 func TestPreviewNamesMachinesThatMayNotPatch(t *testing.T) {
