@@ -185,8 +185,11 @@ func (p *preview) printPackages(out io.Writer) error {
 	if err := cli.PrintTable(out, "No updates match.", []string{"PACKAGE", "VERSION", "ARCH", "REASON", "MACHINES", "SIZE", "FIRST SEEN"}, rows); err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "%s selected and %s left out; the most needed package is missing on %d of %s\n",
-		cli.Counted(len(rows), "package"), cli.Counted(p.Left, "other update"), machines, cli.Counted(p.Agents, "machine"))
+	summary := cli.Counted(len(rows), "package") + " selected and " + cli.Counted(p.Left, "other update") + " left out"
+	if len(rows) > 0 {
+		summary += fmt.Sprintf("; the most needed package is missing on %d of %s", machines, cli.Counted(p.Agents, "machine"))
+	}
+	fmt.Fprintln(out, summary)
 	return nil
 }
 
