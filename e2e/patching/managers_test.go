@@ -48,6 +48,8 @@ var managers = map[string]func(t *testing.T, system string) managed{
 					if name == "kernel" && version == "4.0" {
 						d.Fields = "Phased-Update-Percentage: 10\n"
 					}
+					// Another test may build the same package in the same second. The shared node would then have its bytes already.
+					d.Fields += "Homepage: http://" + s.Host + "\n"
 					if name == "large" && version != "1.0" {
 						content := make([]byte, largeSize)
 						_, _ = rand.Read(content)
@@ -178,7 +180,8 @@ func TestPackageManagers(t *testing.T) {
 			m.Scan()
 			m.Must(m.install + " allowed tool")
 			require.True(t, promised || name == "zypper" && system != "")
-			require.Equal(t, promised, slices.Equal([]string{"redflag"}, m.requests("tool", "1.0")), "the node has fetched it for the machine")
+			fetchers := m.requests("tool", "1.0")
+			require.Equal(t, promised, slices.Equal([]string{"redflag"}, fetchers), "the node has fetched it for the machine, but the source has seen %q", fetchers)
 
 			require.Contains(t, m.Approve(set, "--to", "agent:"+m.Agent, "--except", "later", "--allow-remove", "allowed"), "would remove allowed 1.0")
 			m.publish("3.0", "shop")
