@@ -111,6 +111,14 @@ test-full: package $(TESTERS) ## Run all tests of e2e and of the other packages 
 test-e2e-%: package $(TESTERS)
 	@$(call RUN_TESTS,,./e2e/$*)
 
+# The simulation uses one core, on which these tests together take over half an hour. So each is a part of its own in make test-release.
+MONTHS := TestFiveMonthsOfAPolicy TestLongScenarios TestThreeYears
+test-e2e-simulation: package $(TESTERS)
+	@$(call RUN_TESTS,,-skip '$(subst $() ,|,$(MONTHS))' ./e2e/simulation)
+
+simulate-%: $(TESTERS)
+	@$(call RUN_TESTS,,-run '^$*$$' ./e2e/simulation)
+
 $(GOBIN)/provider: $(wildcard e2e/provider/*.*)
 	go build -C e2e/provider -o $@ .
 
@@ -147,7 +155,7 @@ bin/xz/%:
 	micromamba create --yes --quiet --prefix $(CURDIR)/$@ --channel conda-forge xz=$*
 
 # One package at a time, because the long forms also require rates.
-PARTS := test-race test-full $(SLOW:%=test-e2e-%) test-dashboard test-platforms test-manual soak simulate test-booted test-booted-upgrade vulncheck
+PARTS := test-race test-full $(SLOW:%=test-e2e-%) test-dashboard test-platforms test-manual soak simulate $(MONTHS:%=simulate-%) test-booted test-booted-upgrade vulncheck
 test-release: export REDFLAG_TESTS := release
 test-release: old-binaries other-xz bin/releases/packages-b90709c bin/releases/packages-df8abc3d ## Run the long forms of all tests, as a release requires (root; run .ci/run first; PARTS=test-full)
 	.ci/root trixie && .ci/root testing
