@@ -196,13 +196,31 @@ func (p *Publisher) importOne(ctx context.Context, t trust.Target, body io.Reade
 			return a, nil
 		}
 	}
-	// If the bytes do not match the signed hash, the pipe returns an error and the upload
-	// fails. The node verifies the hash too.
-	pr, pw := io.Pipe()
-	go func() { pw.CloseWithError(trust.CopyVerified(pw, body, t.Length, t.SHA256)) }()
-	defer pr.Close() //nolint:errcheck // it always returns nil
-	if err := p.send(ctx, p.watch(StepPayload, pr, t.Length), t); err != nil {
+	if err := p.sendVerified(ctx, body, t); err != nil {
 		return api.Artifact{}, err
 	}
 	return p.sign(ctx, []trust.Target{t})
+}
+
+// sendVerified uploads a payload of a bundle, and checks it against its signed hash on the way. The node checks the
+// hash too, and may answer first. But it blames the upload, so the error that names the bundle's bytes is preferred.
+func (p *Publisher) sendVerified(ctx context.Context, body io.Reader, t trust.Target) error {
+	pr, pw := io.Pipe()
+	verified := make(chan error, 1)
+	go func() {
+		err := trust.CopyVerified(pw, body, t.Length, t.SHA256)
+		pw.CloseWithError(err)
+		verified <- err
+	}()
+	sendErr := p.send(ctx, p.watch(StepPayload, pr, t.Length), t)
+	_ = pr.Close() // it always returns nil
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case err := <-verified:
+		if errors.Is(err, trust.ErrHash) {
+			return err
+		}
+		return sendErr
+	}
 }
