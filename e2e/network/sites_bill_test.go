@@ -16,6 +16,7 @@ import (
 	"redflag/agent/images"
 	"redflag/api"
 	"redflag/e2e/harness"
+	usage "redflag/internal/meter"
 	"redflag/internal/netlab"
 )
 
@@ -75,6 +76,21 @@ func (m *siteMesh) awaitTrueBill(site string) (d api.SiteDetail) {
 	return d
 }
 
+// awaitSaved waits until a crash would lose little of a site's usage. An agent saves in steps of 64 KiB, and a busy
+// disk delays that.
+func (m *siteMesh) awaitSaved(site string) {
+	m.T.Helper()
+	m.Eventually("the machines of "+site+" have saved their usage", func() bool {
+		var saved int64
+		for _, id := range m.of(site) {
+			counts := usage.New(nil, nil)
+			require.NoError(m.T, counts.Load(m.Path(id, usage.File)))
+			saved += usage.Counts(counts.Read().Bytes).Total()
+		}
+		return m.routed(site)-saved < 300_000
+	})
+}
+
 // beginPeriodEarlier keeps a test from meeting the end of a billing period.
 func (m *siteMesh) beginPeriodEarlier() {
 	m.Run("settings", "set", "site.billing_day="+time.Now().UTC().AddDate(0, 0, -10).Format("2"))
@@ -100,10 +116,14 @@ func TestBillsAreThoseOfTheRouters(t *testing.T) {
 
 	const size = 6 << 20
 	payload, crossed := m.fresh("1.0.0", size), m.crossing("shop", size)
+	// A crash loses the count of the last moment. At the link's full rate, a quarter of a second would be 5 % of this bill.
+	require.NoError(t, m.sites["shop"].Shape(netlab.Link{Up: link.Up, Down: 2_000_000}))
 	m.install("1.0.0", "all")
 	m.Eventually("a part of the payload is in the shop", func() bool { down, _ := crossed(); return down > 0.4 })
+	m.awaitSaved("shop")
 	m.machines["shop2"].Kill()
 	m.machines["shop2"].Start()
+	require.NoError(t, m.sites["shop"].Shape(link))
 	m.Eventually("all machines have the payload", func() bool { return m.has(payload, all...) })
 
 	packages := source.Publish("2.0", map[string]int{"large": 2 << 20, "small": 300 << 10, "tiny": 20 << 10})

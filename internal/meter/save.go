@@ -12,7 +12,8 @@ import (
 )
 
 // A crash loses what was counted since the last save: at most leastStep bytes, or a stepShare of what has crossed
-// the link since the last pause, and never more than savePause of it.
+// the link since the last pause, and never more than savePause of it. It also loses what passes during saveGap and
+// the save itself.
 const (
 	leastStep = 64 << 10
 	stepShare = 50
