@@ -146,7 +146,9 @@ func (p *Publisher) importContents(ctx context.Context, r io.Reader, wanted name
 		}
 		body, err := wanted.addManifest(sum, h.Size, in)
 		if err == nil {
-			err = p.Client.Upload(ctx, api.PathUploads+sum, p.watch(StepPayload, body, h.Size), h.Size, &api.Upload{}) // the node verifies it
+			err = uploadVerified(ctx, body, h.Size, sum, func(r io.Reader) error {
+				return p.Client.Upload(ctx, api.PathUploads+sum, p.watch(StepPayload, r, h.Size), h.Size, &api.Upload{})
+			})
 		}
 		if err != nil {
 			return fmt.Errorf("import %s: %w", h.Name, err)

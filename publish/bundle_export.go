@@ -2,6 +2,7 @@ package publish
 
 import (
 	"archive/tar"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -196,31 +197,35 @@ func (p *Publisher) importOne(ctx context.Context, t trust.Target, body io.Reade
 			return a, nil
 		}
 	}
-	if err := p.sendVerified(ctx, body, t); err != nil {
+	err = uploadVerified(ctx, body, t.Length, t.SHA256, func(r io.Reader) error {
+		return p.send(ctx, p.watch(StepPayload, r, t.Length), t)
+	})
+	if err != nil {
 		return api.Artifact{}, err
 	}
 	return p.sign(ctx, []trust.Target{t})
 }
 
-// sendVerified uploads a payload of a bundle, and checks it against its signed hash on the way. The node checks the
-// hash too, and may answer first. But it blames the upload, so the error that names the bundle's bytes is preferred.
-func (p *Publisher) sendVerified(ctx context.Context, body io.Reader, t trust.Target) error {
+// uploadVerified passes a file of a bundle to upload, and checks it on the way. The node checks the hash too, and may
+// answer first. But it blames the upload, so an error of the bundle itself is preferred.
+func uploadVerified(ctx context.Context, file io.Reader, size int64, sum string, upload func(io.Reader) error) error {
 	pr, pw := io.Pipe()
 	verified := make(chan error, 1)
 	go func() {
-		err := trust.CopyVerified(pw, body, t.Length, t.SHA256)
+		err := trust.CopyVerified(pw, file, size, sum)
 		pw.CloseWithError(err)
 		verified <- err
 	}()
-	sendErr := p.send(ctx, p.watch(StepPayload, pr, t.Length), t)
+	uploadErr := upload(pr)
 	_ = pr.Close() // it always returns nil
 	select {
 	case <-ctx.Done():
-		return ctx.Err()
+		return cmp.Or(uploadErr, ctx.Err())
 	case err := <-verified:
-		if errors.Is(err, trust.ErrHash) {
-			return err
+		if err == nil || errors.Is(err, io.ErrClosedPipe) {
+			return uploadErr
 		}
-		return sendErr
+		damaged := api.Errorf(api.CodeInvalid, "the bundle is damaged").WithHint("copy the file again, or repeat the export")
+		return fmt.Errorf("%w: %w", damaged, err)
 	}
 }

@@ -4,10 +4,13 @@ import (
 	"archive/tar"
 	"bytes"
 	"crypto"
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -161,6 +164,32 @@ func TestBundleWithRoles(t *testing.T) {
 	} {
 		_, err := read(bundle, pin)
 		require.ErrorIs(t, err, ErrBundle, what)
+	}
+}
+
+func TestFailedUploadBlamesTheRightSide(t *testing.T) {
+	const file = "a package"
+	sum := fmt.Sprintf("%x", sha256.Sum256([]byte(file)))
+	refused := errors.New("the node refuses it")
+	refuseAfter := func(size int64) func(io.Reader) error {
+		return func(r io.Reader) error {
+			_, _ = io.CopyN(io.Discard, r, size)
+			return refused
+		}
+	}
+	const size = int64(len(file))
+	for what, tc := range map[string]struct {
+		inBundle string
+		uploaded int64
+		want     error
+	}{
+		"changed":            {"a Package", size, trust.ErrHash},
+		"cut short":          {"a pack", size, trust.ErrLength},
+		"refused at once":    {file, 0, refused},
+		"refused at the end": {file, size, refused},
+	} {
+		err := uploadVerified(t.Context(), strings.NewReader(tc.inBundle), size, sum, refuseAfter(tc.uploaded))
+		require.ErrorIs(t, err, tc.want, what)
 	}
 }
 
