@@ -122,6 +122,7 @@ func TestBillsAreThoseOfTheRouters(t *testing.T) {
 	m.Eventually("a part of the payload is in the shop", func() bool { down, _ := crossed(); return down > 0.4 })
 	m.awaitSaved("shop")
 	m.machines["shop2"].Kill()
+	require.False(t, m.has(payload, "shop2"), "it was killed during the download")
 	m.machines["shop2"].Start()
 	require.NoError(t, m.sites["shop"].Shape(link))
 	m.Eventually("all machines have the payload", func() bool { return m.has(payload, all...) })

@@ -11,9 +11,8 @@ import (
 	"redflag/internal/durable"
 )
 
-// A crash loses what was counted since the last save: at most leastStep bytes, or a stepShare of what has crossed
-// the link since the last pause, and never more than savePause of it. It also loses what passes during saveGap and
-// the save itself.
+// A crash loses what was counted since the last save: leastStep bytes, or a stepShare of the traffic since the last
+// tick of savePause, and never more than savePause of it. It also loses what passes during saveGap and the save itself.
 const (
 	leastStep = 64 << 10
 	stepShare = 50
@@ -66,7 +65,10 @@ func (m *Meter) Keep(ctx context.Context, path string, failed func(error)) {
 		if err != nil && last == nil {
 			failed(err)
 		}
-		saved, last = now, err
+		if err == nil {
+			saved = now
+		}
+		last = err
 	}
 }
 
