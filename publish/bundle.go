@@ -47,6 +47,20 @@ func badBundle(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrBundle, fmt.Sprintf(format, args...))
 }
 
+// damagedBundle is the error for bytes that cannot be read, or are not those that were exported.
+func damagedBundle(cause error) error {
+	damaged := api.Errorf(api.CodeInternal, "it is damaged").WithHint("copy the file again, or repeat the export")
+	return fmt.Errorf("%w: %w: %w", ErrBundle, damaged, cause)
+}
+
+// copyFromBundle is trust.CopyVerified for a file of a bundle.
+func copyFromBundle(dst io.Writer, file io.Reader, size int64, sum string) error {
+	if err := trust.CopyVerified(dst, file, size, sum); err != nil {
+		return damagedBundle(err)
+	}
+	return nil
+}
+
 // bundleReader reads a bundle once, from front to back, and holds no payload in
 // memory.
 type bundleReader struct {
@@ -103,7 +117,7 @@ func (b *bundleReader) small(h *tar.Header, limit int64) ([]byte, error) {
 	}
 	data, err := io.ReadAll(io.LimitReader(b.tar, limit))
 	if err != nil {
-		return nil, badBundle("%v", err)
+		return nil, damagedBundle(err)
 	}
 	return data, nil
 }
@@ -174,7 +188,7 @@ func (b *bundleReader) payload() (trust.Target, io.Reader, error) {
 		return trust.Target{}, nil, io.EOF
 	}
 	if err != nil {
-		return trust.Target{}, nil, badBundle("%v", err)
+		return trust.Target{}, nil, damagedBundle(err)
 	}
 	name, ok := strings.CutPrefix(h.Name, bundlePayloads)
 	t, signed := b.named[name]

@@ -105,7 +105,7 @@ func (n named) addPayload(t trust.Target, body io.Reader) (io.Reader, error) {
 		return body, nil
 	}
 	var signed bytes.Buffer
-	if err := trust.CopyVerified(&signed, body, t.Length, t.SHA256); err != nil {
+	if err := copyFromBundle(&signed, body, t.Length, t.SHA256); err != nil {
 		return nil, err
 	}
 	text := io.Reader(bytes.NewReader(signed.Bytes()))
@@ -135,7 +135,7 @@ func (p *Publisher) importContents(ctx context.Context, r io.Reader, wanted name
 			return p.addContents(ctx, wanted, sizes)
 		}
 		if err != nil {
-			return badBundle("%v", err)
+			return damagedBundle(err)
 		}
 		sum, _ := strings.CutPrefix(h.Name, bundleContents)
 		if len(wanted[sum]) == 0 && skipUnknown {
@@ -192,7 +192,7 @@ func (n named) addManifest(sum string, size int64, body io.Reader) (io.Reader, e
 		return body, nil
 	}
 	var text bytes.Buffer
-	if err := trust.CopyVerified(&text, body, size, sum); err != nil {
+	if err := copyFromBundle(&text, body, size, sum); err != nil {
 		return nil, err
 	}
 	for _, c := range n[sum] {

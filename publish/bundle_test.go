@@ -73,7 +73,7 @@ func read(b []byte, pin string) (paths []string, err error) {
 			return paths, nil
 		}
 		if err == nil {
-			err = trust.CopyVerified(io.Discard, body, t.Length, t.SHA256)
+			err = copyFromBundle(io.Discard, body, t.Length, t.SHA256)
 		}
 		if err != nil {
 			return paths, err
@@ -190,6 +190,7 @@ func TestFailedUploadBlamesTheRightSide(t *testing.T) {
 	} {
 		err := uploadVerified(t.Context(), strings.NewReader(tc.inBundle), size, sum, refuseAfter(tc.uploaded))
 		require.ErrorIs(t, err, tc.want, what)
+		require.Equal(t, tc.inBundle != file, errors.Is(err, ErrBundle), what)
 	}
 }
 

@@ -3,7 +3,12 @@
 package network
 
 import (
+	"archive/tar"
+	"bytes"
+	"errors"
 	"fmt"
+	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -181,6 +186,7 @@ func TestBundleCarriesPackagesAndImages(t *testing.T) {
 	shore.Run("publish", project, "--name", "till", "--version", "2", "--type", "compose")
 	bundle := shore.Path("port.tar")
 	_, root, _ := strings.Cut(shore.Run("bundle", "export", bundle), "--root ")
+	refusesEveryDamage(t, ship, bundle, root)
 	_, warning, err := ship.Try("bundle", "import", bundle, "--root", root)
 	require.NoError(t, err, warning)
 	require.Contains(t, warning, "--allow "+shore.registry.Host)
@@ -190,6 +196,36 @@ func TestBundleCarriesPackagesAndImages(t *testing.T) {
 	require.Equal(t, "2", cabin.Must(`dpkg-query --show --showformat='${Version}' large`))
 	ship.AwaitEngineAddress(cabin.host, images.DefaultAddress)
 	ship.Eventually("the engine pulls the image", func() bool { return cabin.engine.Pull(t.Context(), shore.registry.Host+"/app@"+shore.digest) == nil })
+}
+
+// refusesEveryDamage imports copies of a bundle that are changed or cut short in each of its payloads, lists,
+// packages, manifests and layers.
+func refusesEveryDamage(t *testing.T, m *harness.Mesh, bundle, root string) {
+	t.Helper()
+	whole := harness.Must(os.ReadFile(bundle))
+	middles := map[string]int{}
+	for rest := bytes.NewReader(whole); rest.Len() > 0; { // one tar file follows the other
+		files := tar.NewReader(rest)
+		for h, err := files.Next(); !errors.Is(err, io.EOF); h, err = files.Next() {
+			require.NoError(t, err)
+			if !strings.HasPrefix(h.Name, "metadata/") && h.Size > 0 {
+				middles[h.Name] = len(whole) - rest.Len() + int(h.Size/2)
+			}
+		}
+	}
+	require.Greater(t, len(middles), 5)
+	damaged := m.Path("damaged.tar")
+	// A payload that an import has published is not read again, so go from front to back.
+	for _, name := range slices.SortedFunc(maps.Keys(middles), func(a, b string) int { return middles[a] - middles[b] }) {
+		changed := bytes.Clone(whole)
+		changed[middles[name]] ^= 1
+		for _, copied := range [][]byte{changed, whole[:middles[name]]} {
+			require.NoError(t, os.WriteFile(damaged, copied, 0o600))
+			_, said, err := m.Try("bundle", "import", damaged, "--root", root)
+			require.EqualError(t, err, "exit status 1", "%s: %s", name, said)
+			require.Regexp(t, `it is damaged: .*\n  next: copy the file again`, said, name)
+		}
+	}
 }
 
 func TestCrewHasTheLastWord(t *testing.T) {
