@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"path/filepath"
 	"sync"
 	"testing"
@@ -67,6 +68,21 @@ func TestDownloadIsSavedWithoutAShutdown(t *testing.T) {
 		next := New(nil, outside)
 		return next.Load(path) == nil && next.Read().Epoch == m.Read().Epoch && Counts(next.Read().Bytes).Total() > size-2*leastStep
 	}, time.Minute, 10*time.Millisecond)
+}
+
+func TestFailedSaveIsRepeatedWithoutNewTraffic(t *testing.T) {
+	m, dir := New(nil, outside), filepath.Join(t.TempDir(), "missing")
+	path := filepath.Join(dir, File)
+	m.Got(size)
+	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+	defer stop()
+	m.Keep(ctx, path, func(error) {
+		require.NoError(t, os.Mkdir(dir, 0o700))
+		stop()
+	})
+	next := New(nil, outside)
+	require.NoError(t, next.Load(path))
+	require.EqualValues(t, size, next.Read().Files)
 }
 
 func TestFormat(t *testing.T) {
