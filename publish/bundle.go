@@ -96,8 +96,11 @@ func (b *bundleReader) next() (*tar.Header, error) {
 	if errors.Is(err, io.EOF) {
 		return nil, badBundle("it ends early")
 	}
-	if err != nil {
+	if err != nil && b.root == nil { // the file may be no bundle at all
 		return nil, badBundle("%v", err)
+	}
+	if err != nil {
+		return nil, damagedBundle(err)
 	}
 	number, _ := strconv.Atoi(h.PAXRecords[bundleFormatKey])
 	written := durable.Format{Number: number, Version: text.Printable(h.PAXRecords[bundleVersionKey])}

@@ -167,6 +167,16 @@ func TestBundleWithRoles(t *testing.T) {
 	}
 }
 
+func TestBrokenHeaderOfABundleHasANextStep(t *testing.T) {
+	repo, _, entries := genuine(t)
+	for _, e := range entries[1:] {
+		broken := bytes.Replace(packBundle(t, entries...), []byte(e.name), bytes.ToUpper([]byte(e.name)), 1)
+		_, err := read(broken, trust.RootHash(repo.Root()))
+		require.ErrorIs(t, err, ErrBundle, e.name)
+		require.ErrorContains(t, err, "copy the file again", e.name)
+	}
+}
+
 func TestFailedUploadBlamesTheRightSide(t *testing.T) {
 	const file = "a package"
 	sum := fmt.Sprintf("%x", sha256.Sum256([]byte(file)))
