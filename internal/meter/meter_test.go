@@ -70,7 +70,7 @@ func TestDownloadIsSavedWithoutAShutdown(t *testing.T) {
 	}, time.Minute, 10*time.Millisecond)
 }
 
-func TestFailedSaveIsRepeatedWithoutNewTraffic(t *testing.T) {
+func TestFailedSaveIsRepeatedAtShutdown(t *testing.T) {
 	m, dir := New(nil, outside), filepath.Join(t.TempDir(), "missing")
 	path := filepath.Join(dir, File)
 	m.Got(size)
