@@ -47,10 +47,22 @@ func badBundle(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrBundle, fmt.Sprintf(format, args...))
 }
 
+const copyBundleAgain = "copy the file again, or repeat the export"
+
 // damagedBundle is the error for bytes that cannot be read, or are not those that were exported.
 func damagedBundle(cause error) error {
-	damaged := api.Errorf(api.CodeInternal, "it is damaged").WithHint("copy the file again, or repeat the export")
+	damaged := api.Errorf(api.CodeInternal, "it is damaged").WithHint(copyBundleAgain)
 	return fmt.Errorf("%w: %w: %w", ErrBundle, damaged, cause)
+}
+
+// refusedMetadata is the error for metadata that was read whole, but fails its checks.
+func refusedMetadata(cause error) error {
+	refused := api.Errorf(api.CodeInternal, "%v", cause).WithHint(copyBundleAgain)
+	if errors.Is(cause, trust.ErrExpired) {
+		refused = refused.WithHint("check this computer's date; if it is right, renew that role in the source cluster " +
+			"with redflag keys renew ROLE, and repeat the export")
+	}
+	return fmt.Errorf("%w: %w", ErrBundle, refused)
 }
 
 // copyFromBundle is trust.CopyVerified for a file of a bundle.
@@ -94,7 +106,7 @@ func openBundle(r io.Reader, pin string, now time.Time) (*bundleReader, error) {
 func (b *bundleReader) next() (*tar.Header, error) {
 	h, err := b.tar.Next()
 	if errors.Is(err, io.EOF) {
-		return nil, badBundle("it ends early")
+		return nil, damagedBundle(io.ErrUnexpectedEOF)
 	}
 	if err != nil && b.root == nil { // the file may be no bundle at all
 		return nil, badBundle("%v", err)
@@ -138,7 +150,7 @@ func (b *bundleReader) readRoot(h *tar.Header, pin string) error {
 			WithHint("redflag keys status prints the hash in the source cluster; if that one differs too, do not trust the bundle")
 	}
 	if err := trust.CheckRootUpdate(b.root, next); err != nil {
-		return badBundle("%v", err)
+		return refusedMetadata(err)
 	}
 	b.root, b.count = next, b.count+1
 	return nil
@@ -154,7 +166,7 @@ func (b *bundleReader) readTargets(h *tar.Header) error {
 	}
 	summary, err := trust.CheckTargets(b.root, data, b.now)
 	if err != nil {
-		return badBundle("%v", err)
+		return refusedMetadata(err)
 	}
 	b.targets, b.named = data, summary.Targets
 	return nil
@@ -172,7 +184,7 @@ func (b *bundleReader) readRole(h *tar.Header) error {
 	role := strings.TrimSuffix(strings.TrimPrefix(h.Name, bundleRoles), ".json")
 	summary, err := trust.CheckDelegated(b.targets, role, data, b.now)
 	if err != nil {
-		return badBundle("%v", err)
+		return refusedMetadata(err)
 	}
 	addTargets(b.named, summary.Targets)
 	return nil

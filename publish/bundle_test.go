@@ -124,6 +124,28 @@ func TestBundle(t *testing.T) {
 	repo.Publish("app", "1.1.0", "app", payload, "0123456789abcdef0123456789abcdef01234567", 1<<18)
 	_, err = read(with(func(e []entry) []entry { e[2].data = repo.Targets(); return e }), pin)
 	require.ErrorIs(t, err, ErrBundle, "expired")
+	require.ErrorContains(t, err, "targets: expired")
+	require.ErrorContains(t, err, "redflag keys renew")
+}
+
+func TestBundleWithDamagedMetadata(t *testing.T) {
+	repo, _, entries := genuine(t)
+	pin := trust.RootHash(repo.Root())
+	whole := packBundle(t, entries...)
+	// A change of the first root is reported as another cluster's bundle.
+	for _, e := range entries[1:3] {
+		start := bytes.Index(whole, e.data)
+		changed := bytes.Replace(whole, e.data, bytes.Replace(e.data, []byte("expires"), []byte("expirez"), 1), 1)
+		for what, bundle := range map[string][]byte{
+			"changed":         changed,
+			"cut in its data": whole[:start+len(e.data)/2],
+			"cut before it":   whole[:start-512],
+		} {
+			_, err := read(bundle, pin)
+			require.ErrorIs(t, err, ErrBundle, "%s %s", e.name, what)
+			require.ErrorContains(t, err, "copy the file again", "%s %s", e.name, what)
+		}
+	}
 }
 
 // A delegated role's file is believed as far as the targets say, and stands before
@@ -156,15 +178,18 @@ func TestBundleWithRoles(t *testing.T) {
 	paths, err := read(with(role, entries[3], payload), pin)
 	require.NoError(t, err)
 	require.Equal(t, []string{"app/1.0.0", "tools/1"}, paths)
+	spoilt := with(entry{name: role.name, data: bytes.Replace(file, []byte("tools/1"), []byte("tools/2"), 1)}, payload)
 	for what, bundle := range map[string][]byte{
 		"after its payload": with(payload, role),
 		"another's name":    with(entry{name: "metadata/roles/app.json", data: file}, payload),
-		"spoilt":            with(entry{name: role.name, data: bytes.Replace(file, []byte("tools/1"), []byte("tools/2"), 1)}, payload),
+		"spoilt":            spoilt,
 		"before targets":    packBundle(t, entries[0], entries[1], role, entries[2], payload),
 	} {
 		_, err := read(bundle, pin)
 		require.ErrorIs(t, err, ErrBundle, what)
 	}
+	_, err = read(spoilt, pin)
+	require.ErrorContains(t, err, "copy the file again")
 }
 
 func TestBrokenHeaderOfABundleHasANextStep(t *testing.T) {
