@@ -1,6 +1,7 @@
 package publish
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,6 +44,10 @@ func (p *Publisher) deltas(ctx context.Context, work, path string, to trust.Targ
 		if p.scoped && api.CodeOf(err) == api.CodeNotFound {
 			p.warn("a delta from "+old.Custom.Version+" is left out: that version is not published for your scope alone", "")
 			continue
+		}
+		if e, ok := errors.AsType[*api.Error](err); ok && e.Code == api.CodeUnavailable {
+			// After a restore without payloads, the earlier version may never come back.
+			err = e.WithHint("%s; if that version is lost, publish with --deltas 0 and without --delta-from", cmp.Or(e.Hint, "try again later"))
 		}
 		if err != nil {
 			return nil, fmt.Errorf("delta from %s: %w", old.Custom.Version, err)

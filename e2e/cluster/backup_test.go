@@ -74,6 +74,16 @@ func TestRestoreWithoutPayloads(t *testing.T) {
 	m.Agent("a2", "eu", m.First)
 	m.RollOut("--version", "1", "--to", "agent:a2")
 	require.Equal(t, "one", m.Installed("a2"))
+
+	require.NoError(t, os.WriteFile(m.Path("next.bin"), large[1:], 0o600))
+	publish := []string{"publish", m.Path("next.bin"), "--name", "app", "--version", "3"}
+	_, said, err := m.Try(publish...)
+	require.Error(t, err, "a delta needs version 2")
+	require.Contains(t, said, "if that version is lost, publish with --deltas 0")
+	m.Run(append(publish, "--deltas", "0")...)
+
+	// a2 can get version 1 from a1 before the node does, and the node must serve it for the delta.
+	m.Retry("the node has version 1 again", "bundle", "export", m.Path("one.tar"), "--only", "app/1")
 	m.Publish("2", large)
 	m.RollOut("--version", "2", "--to", "agent:a2")
 	require.True(t, m.Has("a2", string(large)))

@@ -46,7 +46,7 @@ func (p *Store) stream(r *http.Request, sum string) (any, error) {
 		p.Request(a.InfoHash)
 		if !p.Swarm.Has(a.InfoHash) {
 			return nil, api.Errorf(api.CodeUnavailable, "node %s does not have %s %s yet", p.replica.ID, a.Name, a.Version).
-				WithHint("use another node: --server")
+				WithHint("try again later, or use another node with --server")
 		}
 		f, err := p.Swarm.Open(a.InfoHash)
 		if err != nil {

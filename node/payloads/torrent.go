@@ -27,7 +27,7 @@ func (p *Store) Torrent(r *http.Request) (any, error) {
 	}
 	if !p.Swarm.Has(a.InfoHash) {
 		return nil, api.Errorf(api.CodeUnavailable, "node %s does not have %s %s yet", p.replica.ID, a.Name, a.Version).
-			WithHint("use another node: --server")
+			WithHint("try again later, or use another node with --server")
 	}
 	info, err := p.plainInfo(a)
 	if err != nil {
