@@ -17,7 +17,7 @@ import (
 // Nobody has made a backup before the upgrade, and at first the node cannot save its state either.
 func TestNewestReleaseRestoresWhatAnUpgradedNodeHasSaved(t *testing.T) {
 	t.Parallel()
-	old := harness.ReleasedBinary(t, newestRelease)
+	old := harness.ReleasedBinary(t, lastOfLowerLevel())
 	m := harness.NewMesh(t)
 	today := m.Bin
 	m.Bin = old

@@ -53,6 +53,12 @@ func (r released) create() (nodes, agents []*harness.Proc) {
 	return nodes, agents
 }
 
+// recordedPolicy selects no machine, so that the packages of the recording computer stay out of the data.
+const recordedPolicy = `when: second tuesday 06:00-09:00 Europe/Berlin
+to: label:site=nowhere
+security: true
+`
+
 // recordData bootstraps a cluster, and stores typical user data with the commands of setup.txt.
 func recordData(t *testing.T, version string) {
 	t.Helper()
@@ -63,6 +69,7 @@ func recordData(t *testing.T, version string) {
 	require.NoError(t, os.WriteFile(r.Path("in", "small.bin"), []byte("small\n"), 0o600))
 	require.NoError(t, os.WriteFile(r.Path("in", "new.bin"), []byte("content that no agent has\n"), 0o600))
 	require.NoError(t, os.WriteFile(r.Path("in", "run.sh"), []byte("#!/bin/sh\necho \"ran $*\"\n"), 0o700))
+	require.NoError(t, os.WriteFile(r.Path("monthly.yaml"), []byte(recordedPolicy), 0o600))
 
 	running := slices.Concat(r.create())
 	r.runScript(filepath.Join("..", "compat", "setup.txt"))

@@ -2,6 +2,7 @@ package upgrade
 
 import (
 	"os"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -27,6 +28,10 @@ func (r released) runScript(path string) {
 			r.awaitOutput(r.arguments(command), regexp.MustCompile("(?m)"+pattern))
 			continue
 		}
+		if args := r.arguments(line); args[0] == "cp" {
+			r.copyFiles(args[1], args[2])
+			continue
+		}
 		command, file, kept := strings.Cut(line, " > ")
 		out := r.Run(r.arguments(command)...)
 		if kept {
@@ -46,6 +51,18 @@ func (r released) arguments(command string) []string {
 		args[i] = strings.ReplaceAll(strings.Trim(arg, `"`), "DIR", r.Dir)
 	}
 	return args
+}
+
+// copyFiles copies the files that match a pattern into a directory.
+func (r released) copyFiles(pattern, dir string) {
+	files, err := filepath.Glob(pattern)
+	require.NoError(r.T, err)
+	require.NotEmpty(r.T, files, pattern)
+	for _, file := range files {
+		content, err := os.ReadFile(file)
+		require.NoError(r.T, err)
+		require.NoError(r.T, os.WriteFile(filepath.Join(dir, filepath.Base(file)), content, 0o600))
+	}
 }
 
 // awaitOutput repeats a command until its output matches.

@@ -20,8 +20,6 @@ import (
 	"redflag/internal/tier"
 )
 
-// .ci/run opens the data of these versions, and upgrades a cluster only from the newest.
-const firstRelease, newestRelease = "d6536bc", "df8abc3d"
 
 // TestUpgradeNodeByNode upgrades a cluster of each released version, with rollouts at each step:
 // one with waves, and one that halts. Afterwards all nodes have the same state, row by row. Before the
@@ -32,7 +30,7 @@ func TestUpgradeNodeByNode(t *testing.T) {
 	for _, version := range compat.Versions() {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
-			if version != newestRelease {
+			if version != newestRelease && version != lastOfLowerLevel() {
 				tier.Release(t, "upgrades from an older release")
 			}
 			old := harness.ReleasedBinary(t, version)
@@ -72,6 +70,9 @@ func TestUpgradeNodeByNode(t *testing.T) {
 			r.checkUnderWay()
 			r.checkSets()
 			r.checkEqualStates()
+			if version == newestRelease && version != lastOfLowerLevel() {
+				return // the level stays, so there is no state to save
+			}
 			for _, n := range nodes {
 				require.FileExists(t, r.Path(n.ID, "before-upgrade.snapshot"))
 			}

@@ -1,0 +1,21 @@
+package upgrade
+
+import "redflag/consensus/state"
+
+// .ci/run opens the data of the first and the newest release. It upgrades a cluster from the newest, and from lastOfLowerLevel.
+const (
+	firstRelease    = "d6536bc"
+	previousRelease = "df8abc3d"
+	newestRelease   = "f9356806"
+	// newestLevel is the log level of newestRelease.
+	newestLevel = 12
+)
+
+// lastOfLowerLevel returns the newest release whose log level is below today's. Only an upgrade that raises the level
+// saves the state first.
+func lastOfLowerLevel() string {
+	if state.Level > newestLevel {
+		return newestRelease
+	}
+	return previousRelease
+}
