@@ -29,7 +29,7 @@ PAGES      := $(DASHBOARD)/dist/index.html
 NPM        := $(shell node --version 2>/dev/null | grep -qE '^v(20\.(19|[2-9][0-9])|22\.(1[2-9]|[2-9][0-9])|2[3-9]|[3-9][0-9])\.' && command -v npm)
 NEEDS_NODE  = Node.js 20.19, or 22.12 or later, with npm (here: $(or $(shell node --version 2>/dev/null),none))
 
-.PHONY: record-release old-binaries release pages soak simulate sim sim-check fleet bench-go storm help build demo dashboard lint lint-dashboard fmt bench bench-swarm bench-delta bench-pairs bench-memory fuzz fuzz-ci clean cross package vulncheck
+.PHONY: record-release old-binaries release pages soak simulate sim sim-check fleet bench-go storm help build demo dashboard lint lint-dashboard fmt bench bench-swarm bench-pairs bench-memory fuzz fuzz-ci clean cross package vulncheck
 help: ## Show this list
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
@@ -207,9 +207,6 @@ sim: ## Simulate a swarm that is too large for one machine (ARGS="-agents 10000,
 sim-check: ## Compare the simulation with real swarms of 16 and 32 agents (root)
 	@rows=$$(mktemp) && trap 'rm -f "$$rows"' EXIT && go build -o bin/swarmsim ./bench/swarmsim && \
 	REDFLAG_BENCH_ROWS=$$rows $(MAKE) -s bench-swarm ARGS="-agents 16,32 -mib 64 -links even,mixed -rate 8mbit -runs 1 -http=false" && bin/swarmsim -rate 8mbit -against "$$rows"
-
-bench-delta: ## Compare deltas between two Go toolchains with zstd and xdelta3 (ARGS="-old A -new B")
-	@go build -o bin/deltabench ./bench/deltabench && bin/deltabench $(ARGS)
 
 # Results are kept for each build, so the commit stays out of it.
 bench-pairs: bin/releases/redflag-b90709c bin/releases/redflag-df8abc3d ## Compare deltas of real updates with those of 1.0.0 and of other tools (ARGS="-only libcrypto,server")

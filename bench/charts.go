@@ -51,9 +51,6 @@ var charts = []chart{
 	{suite: "consensus", id: "consensus", title: "Reports committed per second, three nodes", bars: []bar{
 		{"RedFlag's queue", "consensus", 1, true}, {"plain hashicorp/raft", "consensus", 0, false},
 	}},
-	{suite: "delta", id: "delta", title: "Size of the delta between two Go toolchains, as a share of the new one", bars: []bar{
-		{"RedFlag", "delta", 0, true}, {"xdelta3 -9", "delta", 2, false}, {"zstd --patch-from", "delta", 1, false},
-	}},
 }
 
 func (c chart) path() string { return filepath.Join(imagesDir, "bench-"+c.id+".svg") }

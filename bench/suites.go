@@ -159,13 +159,6 @@ var suites = []suite{
 		rows:    []string{"writes acknowledged meanwhile, each found again", "time to the next committed write, in election timeouts, median", "the same, at most"},
 	},
 	{
-		id: "delta", title: "Deltas",
-		about:   "From one Go toolchain to the next, as plain tar.",
-		command: `make bench-delta`,
-		needs:   []string{"zstd", "xdelta3"},
-		rows:    []string{"redflag, of the new version", "zstd --patch-from, of the new version", "xdelta3 -9, of the new version", "memory to apply it"},
-	},
-	{
 		id: "memory", title: "Memory",
 		about: "Resident memory of real processes. The idle figures are taken just after an install, when the agent has returned " +
 			"its unused memory to the system. Between garbage collections it can use several MiB more.",
