@@ -83,7 +83,7 @@ var rooms = map[string][][]string{
 
 // tools lists the directories of programs and packages for tests and measurements. They
 // may depend on everything, and no part of the product may depend on them.
-var tools = []string{"bench", "e2e", "examples", "internal/memnet", "internal/testissuer", "internal/testport", "internal/tier", "packaging/compress", "trust/attack"}
+var tools = []string{"bench", "e2e", "examples", "internal/memnet", "internal/testissuer", "internal/testport", "internal/testwait", "internal/tier", "packaging/compress", "trust/attack"}
 
 // forbidden lists further dependencies that must not exist, direct or not.
 var forbidden = []struct{ from, to, reason string }{

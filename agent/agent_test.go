@@ -20,6 +20,7 @@ import (
 	"redflag/agent/swarm"
 	"redflag/api"
 	"redflag/internal/telemetry"
+	"redflag/internal/testwait"
 	"redflag/internal/tier"
 	"redflag/p2p/infodict"
 	"redflag/trust"
@@ -149,7 +150,7 @@ func TestReportsSurviveARestartUntilAccepted(t *testing.T) {
 	stop := start(t, cfg)
 	id := c.order(api.KindInstall, "app", "1.0")
 	link := filepath.Join(cfg.DataDir, "artifacts", "app", "current")
-	require.Eventually(t, func() bool { _, err := os.Stat(link); return err == nil }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { _, err := os.Stat(link); return err == nil }, testwait.Patience, time.Millisecond)
 	stop()
 	j, err := journal.Open(filepath.Join(cfg.DataDir, "journal.db"))
 	require.NoError(t, err)
@@ -184,7 +185,7 @@ func TestCancelledCommandStops(t *testing.T) {
 		held := slices.IndexFunc(c.polls, func(p api.PollRequest) bool { return len(p.Held) == 1 })
 		return held >= 0 && slices.ContainsFunc(c.polls[held:], func(p api.PollRequest) bool { return len(p.Held) == 0 })
 	}
-	require.Eventually(t, idle, 10*time.Second, time.Millisecond)
+	require.Eventually(t, idle, testwait.Patience, time.Millisecond)
 	require.NoDirExists(t, filepath.Join(cfg.DataDir, "artifacts", "app", "current"))
 }
 
@@ -200,17 +201,17 @@ func TestFailoverAndReturn(t *testing.T) {
 		c.set(func() { polled = n.polled })
 		return polled
 	}
-	require.Eventually(t, func() bool { return count(near) >= 3 }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return count(near) >= 3 }, testwait.Patience, time.Millisecond)
 	require.Zero(t, count(far), "the own region comes first")
 
 	c.set(func() { near.broken = true })
-	require.Eventually(t, func() bool { return count(far) >= 2 }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return count(far) >= 2 }, testwait.Patience, time.Millisecond)
 	c.set(func() { near.broken = false })
 	before := count(near)
-	require.Eventually(t, func() bool { return count(near) >= before+2 }, 20*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return count(near) >= before+2 }, testwait.Patience, time.Millisecond)
 	near.stop()
 	before = count(far)
-	require.Eventually(t, func() bool { return count(far) >= before+1 }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return count(far) >= before+1 }, testwait.Patience, time.Millisecond)
 }
 
 func TestSettingsApplyLiveAndAfterARestart(t *testing.T) {
@@ -227,7 +228,7 @@ func TestSettingsApplyLiveAndAfterARestart(t *testing.T) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		return len(c.polls) > 1 && c.polls[len(c.polls)-1].SettingsVersion == 7
-	}, 10*time.Second, time.Millisecond)
+	}, 30*time.Second, time.Millisecond, "it polls again when the node says, and not after its default of a minute")
 	require.True(t, cfg.Logger.IsDebug())
 	stop()
 
@@ -238,7 +239,7 @@ func TestSettingsApplyLiveAndAfterARestart(t *testing.T) {
 	log.Reset()
 	before := c.count()
 	stop = start(t, cfg)
-	require.Eventually(t, func() bool { return c.count() > before }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return c.count() > before }, testwait.Patience, time.Millisecond)
 	stop()
 	require.Regexp(t, `settings applied.*8mbit.*500kbit`, log.String(), "the machine's own cap is stricter")
 }
@@ -249,7 +250,7 @@ func TestTwoAgentsOnOneDirectory(t *testing.T) {
 	c.node("n1", "eu")
 	cfg := c.config()
 	start(t, cfg)
-	require.Eventually(t, func() bool { return c.count() > 0 }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return c.count() > 0 }, testwait.Patience, time.Millisecond)
 	second, err := New(cfg)
 	require.NoError(t, err)
 	err = second.Run(t.Context())
@@ -410,13 +411,13 @@ func TestSeededPayloadsGoBeforeOthers(t *testing.T) {
 	}
 	limits.Apply(api.AgentSettings{Values: map[api.SettingKey]string{api.SettingSeedQuota: "1B"}})
 	go func() { _ = s.RunSeeding(t.Context()) }()
-	require.Eventually(t, func() bool { return !s.Has(seeded.Custom.InfoHash) }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return !s.Has(seeded.Custom.InfoHash) }, testwait.Patience, time.Millisecond)
 	require.True(t, s.Has(next.Custom.InfoHash), "its install has not finished")
 
 	limits.Apply(api.AgentSettings{})
 	full.Store(true)
-	require.Eventually(t, func() bool { return checks.Load() > 2 }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return checks.Load() > 2 }, testwait.Patience, time.Millisecond)
 	require.True(t, s.Has(next.Custom.InfoHash), "its install has not finished")
 	installed.Store(true)
-	require.Eventually(t, func() bool { return !s.Has(next.Custom.InfoHash) }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return !s.Has(next.Custom.InfoHash) }, testwait.Patience, time.Millisecond)
 }

@@ -20,6 +20,7 @@ import (
 
 	"redflag/agent/swarm"
 	"redflag/api"
+	"redflag/internal/testwait"
 	"redflag/p2p"
 	"redflag/p2p/infodict"
 	"redflag/ratelimit"
@@ -189,7 +190,7 @@ func (c *cluster) await(command string) (final api.Report) {
 			}
 		}
 		return false
-	}, 20*time.Second, 5*time.Millisecond, "command %s does not end", command)
+	}, testwait.Patience, 5*time.Millisecond, "command %s does not end", command)
 	return final
 }
 

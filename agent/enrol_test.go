@@ -11,6 +11,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/testport"
+	"redflag/internal/testwait"
 	"redflag/trust"
 	"redflag/trust/pki"
 )
@@ -82,7 +83,7 @@ func TestEnrolledNameHolds(t *testing.T) {
 	c.node("n1", "eu")
 	cfg := c.config()
 	stop := start(t, cfg)
-	require.Eventually(t, func() bool { return c.count() > 0 }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return c.count() > 0 }, testwait.Patience, time.Millisecond)
 	stop()
 	cfg.ID = "a2"
 	a, err := New(cfg)
@@ -101,7 +102,7 @@ func TestCertificateOfAClockThatWasAhead(t *testing.T) {
 	c.node("n1", "eu")
 	c.ahead = 24 * time.Hour
 	start(t, c.config())
-	require.Eventually(t, func() bool { return c.count() > 1 }, 20*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return c.count() > 1 }, testwait.Patience, time.Millisecond)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	require.Equal(t, 1, c.renewed)
@@ -141,7 +142,7 @@ func TestForwardedAddressIsRemembered(t *testing.T) {
 	require.NoError(t, err)
 
 	start(t, Config{DataDir: cfg.DataDir, SwarmAddr: cfg.SwarmAddr})
-	require.Eventually(t, func() bool { return c.count() > 0 }, time.Minute, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return c.count() > 0 }, testwait.Patience, 10*time.Millisecond)
 	require.NoError(t, os.WriteFile(filepath.Join(cfg.DataDir, fileProve), []byte("{}"), 0o600))
 	require.NoError(t, Prove(t.Context(), Config{DataDir: cfg.DataDir}), "a new binary is tested without flags")
 }

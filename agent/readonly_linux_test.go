@@ -9,6 +9,7 @@ import (
 
 	"redflag/agent/poll"
 	"redflag/api"
+	"redflag/internal/testwait"
 	"redflag/internal/tier"
 )
 
@@ -30,7 +31,7 @@ func TestReadOnlyFileSystem(t *testing.T) {
 		require.Eventually(t, func() (found bool) {
 			c.set(func() { found = len(c.polls) > before+1 && ok(c.polls[len(c.polls)-1]) })
 			return found
-		}, time.Minute, 10*time.Millisecond, what)
+		}, testwait.Patience, 10*time.Millisecond, what)
 	}
 	degraded := func(p api.PollRequest) bool {
 		return p.Activity == api.ActivityDegraded && p.Readiness.Degraded == poll.ReadOnly && len(p.Installed) == 1 && len(p.Incidents) == 0

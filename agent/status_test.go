@@ -8,6 +8,7 @@ import (
 
 	"redflag/agent/status"
 	"redflag/api"
+	"redflag/internal/testwait"
 )
 
 func TestStatusWithoutALink(t *testing.T) {
@@ -24,7 +25,7 @@ func TestStatusWithoutALink(t *testing.T) {
 	require.Eventually(t, func() bool {
 		s, _ = status.Read(t.Context(), cfg.DataDir)
 		return s != nil && s.Contact.Error != ""
-	}, 30*time.Second, 20*time.Millisecond)
+	}, testwait.Patience, 20*time.Millisecond)
 	require.Equal(t, "n1", s.Contact.Node)
 	require.Equal(t, "install app 1.0", s.LastChange.What)
 	require.Equal(t, api.StateSucceeded, s.LastChange.State)

@@ -12,6 +12,7 @@ import (
 
 	"redflag/agent/identity"
 	"redflag/api"
+	"redflag/internal/testwait"
 	"redflag/trust/pki"
 )
 
@@ -50,12 +51,12 @@ func TestStolenNodeCannotCutAgentsOff(t *testing.T) {
 				})
 				return found
 			}
-			require.Eventually(t, refused, 20*time.Second, 20*time.Millisecond, "the agent does not report the lie")
+			require.Eventually(t, refused, testwait.Patience, 20*time.Millisecond, "the agent does not report the lie")
 			thief.stop()
 			require.Eventually(t, func() (polled bool) {
 				c.set(func() { polled = c.nodes[1].polled+c.nodes[2].polled > 0 })
 				return polled
-			}, 20*time.Second, 20*time.Millisecond, "the agent is cut off")
+			}, testwait.Patience, 20*time.Millisecond, "the agent is cut off")
 		})
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/internal/testport"
+	_ "redflag/internal/testwait" // these tests have real timers
 )
 
 // TestClientTellsUnsentFromUnknown: a change that no server can have received

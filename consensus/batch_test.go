@@ -3,13 +3,13 @@ package consensus
 import (
 	"context"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/testwait"
 )
 
 // collected returns a batcher whose batches the test answers itself.
@@ -58,7 +58,7 @@ func TestBatchesGrowUnderLoad(t *testing.T) {
 			expected++
 		}
 		return len(b.slots) == batchesInFlight
-	}, 5*time.Second, 2*batchDelay)
+	}, testwait.Patience, 2*batchDelay)
 	for range 2*state.MaxBatchRecords + 1 {
 		mustAdd(t, b, 1)
 	}

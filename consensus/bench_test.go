@@ -28,6 +28,7 @@ import (
 	"redflag/consensus"
 	"redflag/consensus/consensustest"
 	"redflag/consensus/state"
+	"redflag/internal/testwait"
 )
 
 const (
@@ -237,7 +238,7 @@ func rawRaft(b *testing.B, newFSM func(dir string) raft.FSM) (leader *raft.Raft,
 			leader = nodes[i]
 		}
 		return i >= 0
-	}, 20*time.Second, 10*time.Millisecond)
+	}, testwait.Patience, 10*time.Millisecond)
 	return leader, func() {
 		for _, end := range ends {
 			end()
@@ -558,7 +559,7 @@ func steerFleet(b *testing.B, leader *consensus.Cluster) {
 	require.Eventually(b, func() bool {
 		r, _ := leader.State().Rollout("r2")
 		return r.State.Ended()
-	}, time.Minute, 50*time.Millisecond, "the leader's tick ends it")
+	}, testwait.Patience, 50*time.Millisecond, "the leader's tick ends it")
 }
 
 func inParallel(do func(i int)) {

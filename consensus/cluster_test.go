@@ -19,6 +19,7 @@ import (
 	"redflag/consensus"
 	"redflag/consensus/consensustest"
 	"redflag/consensus/state"
+	"redflag/internal/testwait"
 )
 
 // write stores version n of the root metadata. Versions must be in order, which
@@ -46,7 +47,7 @@ func put(t *testing.T, c *consensus.Cluster, role string, n int64, body state.Pu
 		defer cancel()
 		result, err := c.Propose(ctx, state.TypePutTrust, body)
 		return err == nil && (result.Err() == nil || c.State().TrustVersions()[role] == n)
-	}, 15*time.Second, 10*time.Millisecond, "write %s %d", role, n)
+	}, testwait.Patience, 10*time.Millisecond, "write %s %d", role, n)
 	require.GreaterOrEqual(t, c.State().TrustVersions()[role], n, "a node reads its own writes")
 }
 
@@ -72,7 +73,7 @@ func requireEqualStates(t *testing.T, c *consensustest.Cluster, nodes ...int) {
 		}
 		require.Len(t, hashes, 1, "states differ at index %v", indexes)
 		return true
-	}, 15*time.Second, 10*time.Millisecond)
+	}, testwait.Patience, 10*time.Millisecond)
 }
 
 func TestElectProposeForward(t *testing.T) {
@@ -86,7 +87,7 @@ func TestElectProposeForward(t *testing.T) {
 	require.Eventually(t, func() bool {
 		status := c.Node(c.Follower()).Status()
 		return status.LeaderID == fmt.Sprintf("n%d", c.Leader()) && len(status.Voters) == 3 && c.Node(c.Follower()).LeaderOverdue() < time.Minute
-	}, 10*time.Second, 10*time.Millisecond)
+	}, testwait.Patience, 10*time.Millisecond)
 	require.Less(t, c.Node(c.Follower()).Stale(), time.Minute)
 	require.ErrorIs(t, c.Node(0).Bootstrap(), consensus.ErrBootstrapped)
 	follower := c.Node(c.Follower())
@@ -99,7 +100,7 @@ func TestElectProposeForward(t *testing.T) {
 			AgentID: "a1", CommandIDs: []string{"r1:a1", "nonsense"}, NodeID: "n1", Duration: time.Minute,
 		})
 		return err == nil && api.CodeOf(result.Errors[0]) == api.CodeNotFound && api.CodeOf(result.Errors[1]) == api.CodeInvalid
-	}, 10*time.Second, 10*time.Millisecond)
+	}, testwait.Patience, 10*time.Millisecond)
 }
 
 func TestLeaderIsKilled(t *testing.T) {
@@ -211,7 +212,7 @@ func TestWithoutMajority(t *testing.T) {
 	third := (leader + 2) % 3
 	c.Kill(leader)
 	c.Kill(third)
-	require.Eventually(t, func() bool { return !c.Node(other).IsLeader() }, 10*time.Second, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return !c.Node(other).IsLeader() }, testwait.Patience, 10*time.Millisecond)
 	ctx, cancel = context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
 	_, err = c.Node(other).Propose(ctx, state.TypeTick, state.Tick{})
@@ -229,7 +230,7 @@ func TestGracefulStopHandsOver(t *testing.T) {
 	require.Eventually(t, func() bool {
 		leader := c.Node(c.Leader())
 		return leader.Remove(t.Context(), fmt.Sprintf("n%d", old)) == nil && len(leader.Status().Voters) == 2
-	}, 10*time.Second, 10*time.Millisecond)
+	}, testwait.Patience, 10*time.Millisecond)
 }
 
 func TestRunOnLeader(t *testing.T) {
@@ -251,10 +252,10 @@ func TestRunOnLeader(t *testing.T) {
 		})
 	}
 	one := func() bool { return running.Load() == 1 }
-	require.Eventually(t, one, 10*time.Second, 5*time.Millisecond)
+	require.Eventually(t, one, testwait.Patience, 5*time.Millisecond)
 	before := runs.Load()
 	c.Kill(c.Leader())
-	require.Eventually(t, func() bool { return runs.Load() > before && one() }, 10*time.Second, 5*time.Millisecond)
+	require.Eventually(t, func() bool { return runs.Load() > before && one() }, testwait.Patience, 5*time.Millisecond)
 	cancel()
 	wg.Wait()
 	require.Zero(t, running.Load())
@@ -294,7 +295,7 @@ func TestHandleForwardRefusesGarbage(t *testing.T) {
 			require.NoError(c, err)
 			require.NotEmpty(c, answer)
 			require.Equal(c, last, node.Status().LastIndex, "garbage stays out of the log")
-		}, time.Minute, time.Millisecond)
+		}, testwait.Patience, time.Millisecond)
 	}
 	_, err := node.Propose(t.Context(), state.TypeTick, "no body")
 	require.Error(t, err)

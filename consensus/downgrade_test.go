@@ -12,6 +12,7 @@ import (
 	"redflag/consensus"
 	"redflag/consensus/consensustest"
 	"redflag/consensus/state"
+	"redflag/internal/testwait"
 )
 
 func TestLevelRisesOnlyAfterEachNodeHasSavedItsState(t *testing.T) {
@@ -27,7 +28,7 @@ func TestLevelRisesOnlyAfterEachNodeHasSavedItsState(t *testing.T) {
 		cfg.DowngradeFile = filepath.Join(dir, cfg.NodeID)
 	})
 	await := func(what string, ok func() bool) {
-		require.Eventually(t, ok, time.Minute, 10*time.Millisecond, what)
+		require.Eventually(t, ok, testwait.Patience, 10*time.Millisecond, what)
 	}
 	restart := func(i int) {
 		c.Stop(i)

@@ -17,6 +17,7 @@ import (
 	"redflag/consensus/consensustest"
 	"redflag/consensus/state"
 	"redflag/internal/backoff"
+	"redflag/internal/testwait"
 	"redflag/internal/tier"
 )
 
@@ -115,7 +116,7 @@ func (w *writers) after(t *testing.T, do func()) time.Duration {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		return w.first != 0
-	}, time.Minute, time.Millisecond, "nothing is committed any more")
+	}, testwait.Patience, time.Millisecond, "nothing is committed any more")
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.first

@@ -22,6 +22,7 @@ import (
 	"redflag/api"
 	"redflag/consensus/consensustest"
 	"redflag/consensus/state"
+	"redflag/internal/testwait"
 	"redflag/internal/tier"
 )
 
@@ -66,7 +67,7 @@ func TestLinearizable(t *testing.T) {
 		wg.Go(func() { h.work(ctx, p, client, rand.New(rand.NewPCG(seed, uint64(client)))) })
 	}
 	faults := inject(t, p, rand.New(rand.NewPCG(seed, 1<<32)), least)
-	require.Eventually(t, func() bool { return h.counts()["done"] > 100 }, 30*time.Second, 50*time.Millisecond, "the cluster did next to nothing")
+	require.Eventually(t, func() bool { return h.counts()["done"] > 100 }, testwait.Patience, 50*time.Millisecond, "the cluster did next to nothing")
 	stop()
 	wg.Wait()
 	h.readAll(t, p)

@@ -13,6 +13,7 @@ import (
 	"redflag/consensus"
 	"redflag/consensus/consensustest"
 	"redflag/consensus/state"
+	"redflag/internal/testwait"
 )
 
 // fleet enrols agents and starts a rollout to all of them.
@@ -90,14 +91,14 @@ func TestMixedVersions(t *testing.T) {
 			}
 			leader := c.Node(i).Status().LeaderID
 			return leader != "" && leader != consensustest.Name(i)
-		}, 15*time.Second, 10*time.Millisecond)
+		}, testwait.Patience, 10*time.Millisecond)
 		c.Stop(i)
 		c.Restart(i)
 	}
 	announced := func(i, level int) {
 		require.Eventually(t, func() bool {
 			return c.Node(i).State().LevelOfNode(fmt.Sprintf("n%d", i)) == level
-		}, 15*time.Second, 10*time.Millisecond, "node %d does not announce level %d", i, level)
+		}, testwait.Patience, 10*time.Millisecond, "node %d does not announce level %d", i, level)
 	}
 	for i := range 3 {
 		announced(i, 1)
@@ -120,7 +121,7 @@ func TestMixedVersions(t *testing.T) {
 	require.GreaterOrEqual(t, entries(0, half), uint64(3*half), "one entry each, since n2 knows no other")
 	restart(2, state.LevelUnproven)
 	for i := range 3 {
-		require.Eventually(t, func() bool { return c.Node(i).State().Level() == state.LevelUnproven }, 15*time.Second, 10*time.Millisecond)
+		require.Eventually(t, func() bool { return c.Node(i).State().Level() == state.LevelUnproven }, testwait.Patience, 10*time.Millisecond)
 	}
 	require.Less(t, entries(half, agents), uint64(3*half), "they share entries")
 	requireEqualStates(t, c, 0, 1, 2)

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/consensus/state"
+	"redflag/internal/testwait"
 )
 
 // openAlone starts a cluster of one node whose state is on a file system that can
@@ -54,7 +55,7 @@ func requireRoots(t *testing.T, c *Cluster, to int64) {
 	t.Helper()
 	require.Eventually(t, func() bool {
 		return c.State().TrustVersions()[state.RoleRoot] == to
-	}, 10*time.Second, 5*time.Millisecond)
+	}, testwait.Patience, 5*time.Millisecond)
 	for n := int64(1); n <= to; n++ {
 		_, ok := c.State().TrustFile(fmt.Sprintf("%d.root.json", n))
 		require.True(t, ok, "write %d is lost", n)
@@ -130,10 +131,10 @@ func TestUnknownEntryStopsTheNode(t *testing.T) {
 	select {
 	case err := <-c.Failed():
 		require.ErrorIs(t, err, state.ErrCorrupt)
-	case <-time.After(10 * time.Second):
+	case <-time.After(testwait.Patience):
 		require.Fail(t, "the failure is not visible")
 	}
-	require.Eventually(t, func() bool { return c.raft.State() == raft.Shutdown }, 10*time.Second, 5*time.Millisecond)
+	require.Eventually(t, func() bool { return c.raft.State() == raft.Shutdown }, testwait.Patience, 5*time.Millisecond)
 	_, err := c.fsm.Snapshot()
 	require.ErrorIs(t, err, state.ErrCorrupt, "a stopped machine gives no snapshot")
 	require.GreaterOrEqual(t, c.State().Applied(), applied)

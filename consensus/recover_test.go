@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/consensus/state"
+	"redflag/internal/testwait"
 )
 
 // A node whose majority is permanently lost leads again, with all of its data.
@@ -30,7 +31,7 @@ func TestRecoverFromLostMajority(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
 			_ = c.Join(ctx, "gone", "gone")
-			require.Eventually(t, func() bool { return !c.IsLeader() }, 10*time.Second, 5*time.Millisecond)
+			require.Eventually(t, func() bool { return !c.IsLeader() }, testwait.Patience, 5*time.Millisecond)
 			crash(t, c)
 
 			require.NoError(t, Recover(Config{NodeID: "n0", Addr: "n0", Dir: dir}))

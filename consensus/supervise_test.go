@@ -17,6 +17,7 @@ import (
 	"redflag/consensus"
 	"redflag/consensus/consensustest"
 	"redflag/consensus/state"
+	"redflag/internal/testwait"
 )
 
 // crew is a cluster whose leader runs Supervise, as a node's leader does.
@@ -112,7 +113,7 @@ func (f *crew) look() {
 
 func (f *crew) eventually(ok func() bool, why string) {
 	f.t.Helper()
-	require.Eventually(f.t, ok, 30*time.Second, 10*time.Millisecond, why)
+	require.Eventually(f.t, ok, testwait.Patience, 10*time.Millisecond, why)
 }
 
 // votes reports whether the leader lists a node as a voter.

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/testwait"
 	"redflag/node/mesh"
 	"redflag/trust/pki"
 )
@@ -49,7 +50,7 @@ func TestConnectionsBeyondTheSetting(t *testing.T) {
 	most := func() int64 { _, n := r.node.port.Connections(); return n }
 	kept := func(n int64) func() bool { return func() bool { return most() == n } }
 	bearable := mesh.OpenFiles() / 4 * 3
-	require.Eventually(t, kept(min(10_000, bearable)), patience, 5*time.Millisecond)
+	require.Eventually(t, kept(min(10_000, bearable)), testwait.Patience, 5*time.Millisecond)
 	others := open()
 	poll(api.PollRequest{})
 	poll(api.PollRequest{})
@@ -57,18 +58,18 @@ func TestConnectionsBeyondTheSetting(t *testing.T) {
 	require.Equal(t, others+1, open())
 
 	r.set(map[api.SettingKey]string{api.SettingPollConnections: "0"})
-	require.Eventually(t, kept(0), patience, 5*time.Millisecond)
+	require.Eventually(t, kept(0), testwait.Patience, 5*time.Millisecond)
 	poll(api.PollRequest{}) // the node answers, and then closes the connection
 	poll(api.PollRequest{})
 	poll(api.PollRequest{})
 	require.Len(t, *conns, 3)
 	require.True(t, (*conns)[1].ConnectionState().DidResume)
 	require.True(t, (*conns)[2].ConnectionState().DidResume)
-	require.Eventually(t, func() bool { return open() == others }, 20*time.Second, 10*time.Millisecond,
+	require.Eventually(t, func() bool { return open() == others }, testwait.Patience, 10*time.Millisecond,
 		"the connection must close before it would for being idle")
 
 	r.set(map[api.SettingKey]string{api.SettingPollConnections: "1000000"})
-	require.Eventually(t, kept(min(1_000_000, bearable)), patience, 5*time.Millisecond, "the system limits the number of connections")
+	require.Eventually(t, kept(min(1_000_000, bearable)), testwait.Patience, 5*time.Millisecond, "the system limits the number of connections")
 }
 
 // While a node has too many connections, agents that are working on a command keep theirs: they

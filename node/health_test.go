@@ -18,6 +18,7 @@ import (
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/internal/testport"
+	"redflag/internal/testwait"
 	"redflag/internal/tier"
 	"redflag/node/replica"
 )
@@ -59,7 +60,7 @@ func (r *running) says(name string, want api.Status, text string) api.Check {
 }
 
 func eventually(ok func() bool) bool {
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(testwait.Patience); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		if ok() {
 			return true
 		}
@@ -314,7 +315,7 @@ func TestAContradictingNodeDoesNotJoin(t *testing.T) {
 	cfg.Logger = hclog.NewNullLogger()
 	n, err := New(cfg)
 	require.NoError(t, err)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testwait.Patience)
 	defer cancel()
 	require.ErrorContains(t, n.Run(ctx), "the cluster wants 200ms")
 	require.Len(t, r.node.replica.Cluster.Status().Voters, 1)
@@ -370,11 +371,12 @@ func TestExpiryOfDelegatedRole(t *testing.T) {
 	})
 	propose(state.PutTrust{Targets: &delegating, Roles: map[string]state.Metadata{"app": put(1, 20*day, func(*metadata.TargetsType) {})}})
 	f := r.check("certificates")
-	require.Contains(t, f.Detail, "the signed app metadata expires in 19 days")
+	const ofApp = "app metadata"
+	require.Contains(t, f.Detail, "the signed "+ofApp+" expires in 19 days")
 	require.Equal(t, "publish anything of it, or: redflag keys renew app", f.Advice)
 	none := put(2, 90*day, func(*metadata.TargetsType) {})
 	propose(state.PutTrust{Targets: &none})
-	require.NotContains(t, r.check("certificates").Detail, "app metadata")
+	require.NotContains(t, r.check("certificates").Detail, ofApp)
 	b, ok := r.node.replica.State().TrustFile("1.app.json")
 	require.True(t, ok, "the snapshot still lists it")
 	require.NotEmpty(t, b)

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/testwait"
 	"redflag/node/commandarchive"
 	"redflag/node/web"
 )
@@ -35,7 +36,7 @@ func TestEndedCommandsAreArchived(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, json.Unmarshal(b, &got))
 		return len(got.Records) == 1
-	}, patience, 50*time.Millisecond)
+	}, testwait.Patience, 50*time.Millisecond)
 	require.Equal(t, "r1:a1", got.Records[0].Command.ID)
 	require.Equal(t, "all is well", got.Records[0].Command.Log.Stdout)
 
@@ -59,7 +60,7 @@ func TestEndedCommandsAreArchived(t *testing.T) {
 	require.NoError(t, history.Close())
 	r = run(t, r.node.cfg)
 	r.operator = &api.Client{Servers: []string{r.api}, Key: key, HTTP: http.DefaultClient}
-	require.Eventually(t, func() bool { return len(r.node.replica.State().Rollouts()) == 1 }, patience, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return len(r.node.replica.State().Rollouts()) == 1 }, testwait.Patience, 10*time.Millisecond)
 	require.NoError(t, r.operator.Do(t.Context(), http.MethodGet, "/v1/commands?after="+listed.Next, nil, &rest))
 	require.Len(t, rest.Items, 1)
 	require.True(t, rest.Items[0].Archived)

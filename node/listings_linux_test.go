@@ -14,6 +14,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/testport"
+	"redflag/internal/testwait"
 	"redflag/regions/gossip"
 )
 
@@ -78,7 +79,7 @@ func TestListingsNameASlowNode(t *testing.T) {
 	require.Eventually(t, func() bool {
 		measured := slices.ContainsFunc(r.node.nodes.Members(), func(m gossip.Member) bool { return m.ID == "ship" && m.RTT > 0 })
 		return measured && len(warnings("/v1/desired")) == 0
-	}, patience, 20*time.Millisecond)
+	}, testwait.Patience, 20*time.Millisecond)
 	link.Lock()
 	defer link.Unlock()
 	for _, path := range []string{"/v1/desired", "/v1/agent-readiness", "/v1/agent-counts"} {

@@ -21,6 +21,7 @@ import (
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/internal/referencetest"
+	"redflag/internal/testwait"
 	"redflag/internal/tier"
 )
 
@@ -28,7 +29,7 @@ import (
 func (r *running) scrape() (page string) {
 	r.t.Helper()
 	for start := time.Now(); !strings.Contains(page, "redflag_log_store_bytes"); page = r.scrapeOnce() {
-		require.Less(r.t, time.Since(start), patience, "the size of the log store is only left out while its query is slow")
+		require.Less(r.t, time.Since(start), testwait.Patience, "the size of the log store is only left out while its query is slow")
 	}
 	return page
 }

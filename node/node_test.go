@@ -26,6 +26,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/testwait"
 	"redflag/node/identity"
 	"redflag/node/replica"
 	"redflag/node/web"
@@ -34,9 +35,6 @@ import (
 
 // sideBySide is how many tests run at the same time: they wait for nodes more than they work.
 const sideBySide = "8"
-
-// patience bounds every wait for something that must happen.
-const patience = 30 * time.Second
 
 func TestMain(m *testing.M) {
 	_ = flag.Set("test.parallel", sideBySide) // m.Run parses the command line, which overrides this value
@@ -90,7 +88,7 @@ func (r *running) awaitCluster() {
 	r.t.Helper()
 	rp := r.node.replica
 	require.Eventually(r.t, func() bool { return rp.Cluster.Stale() < replica.MaxStale && rp.State().Level() == state.Level },
-		patience, 5*time.Millisecond, "%s does not catch up with its cluster", rp.ID)
+		testwait.Patience, 5*time.Millisecond, "%s does not catch up with its cluster", rp.ID)
 }
 
 // startWithClock is like start, but also returns a function that sets the leader's clock ahead and waits until
@@ -135,7 +133,7 @@ func run(tb testing.TB, cfg Config) *running {
 	tb.Cleanup(r.stop)
 	var at identity.Runtime
 	require.Eventually(tb, func() bool { return readJSON(filepath.Join(cfg.DataDir, "runtime.json"), &at) == nil },
-		patience, 10*time.Millisecond)
+		testwait.Patience, 10*time.Millisecond)
 	r.mesh, r.api = at.Mesh, at.API
 	return r
 }
@@ -164,7 +162,7 @@ func (r *running) join(id string, change func(*Config)) *running {
 	j.operator = &api.Client{Servers: []string{j.api}, Key: r.operator.Key, HTTP: http.DefaultClient}
 	require.Eventually(r.t, func() bool {
 		return slices.ContainsFunc(r.node.nodes.All(), func(m api.Node) bool { return m.ID == id && m.Voter != cfg.NonVoter && m.Alive })
-	}, patience, 20*time.Millisecond, "%s does not join", id)
+	}, testwait.Patience, 20*time.Millisecond, "%s does not join", id)
 	j.awaitCluster()
 	return j
 }
@@ -273,7 +271,7 @@ func TestEnrolmentAndPoll(t *testing.T) {
 	require.Eventually(t, func() bool { // the node is behind until it has committed an entry
 		err = agent.Do(ctx, http.MethodPost, "/v1/agents/a1/poll", api.PollRequest{LastIndex: 1 << 62}, &resp)
 		return api.CodeOf(err) != api.CodeBehind
-	}, patience, time.Millisecond)
+	}, testwait.Patience, time.Millisecond)
 	require.NoError(t, err)
 	require.Less(t, resp.Index, uint64(1<<62), "an index beyond the log is a lie of another node")
 }
@@ -480,7 +478,7 @@ func TestLostIdentityDoesNotBootstrap(t *testing.T) {
 	r := start(t)
 	dir := r.node.cfg.DataDir
 	require.Eventually(t, func() bool { _, err := os.Stat(filepath.Join(dir, "identity", "issuer.sealed")); return err == nil },
-		patience, 10*time.Millisecond, "a new node can renew its certificate too")
+		testwait.Patience, 10*time.Millisecond, "a new node can renew its certificate too")
 	r.stop()
 	key := filepath.Join(dir, "identity", pki.KeyFile)
 	saved, err := os.ReadFile(key)

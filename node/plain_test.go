@@ -17,6 +17,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/testwait"
 	"redflag/p2p/infodict"
 )
 
@@ -102,5 +103,5 @@ func TestNodeStopsInPlainMode(t *testing.T) {
 	r := startWith(t, func(c *Config) { c.PlainListen = "127.0.0.1:0" })
 	r.set(map[api.SettingKey]string{api.SettingSwarmPlain: "true"})
 	require.True(t, eventually(func() bool { return r.node.payloads.PlainTracker() != "" }))
-	require.Eventually(t, func() bool { r.stop(); return true }, patience, time.Millisecond, "the node stops")
+	require.Eventually(t, func() bool { r.stop(); return true }, testwait.Patience, time.Millisecond, "the node stops")
 }

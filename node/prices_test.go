@@ -46,9 +46,10 @@ func TestPriceOfARollout(t *testing.T) {
 	}
 
 	require.Equal(t, 14, days("unlimited", "shop", api.Plan{}))
-	require.NotContains(t, strings.Join(warnings, "\n"), "data cap")
+	const dataCap = "data cap"
+	require.NotContains(t, strings.Join(warnings, "\n"), dataCap)
 	require.Equal(t, 45, days("limited", "ship", api.Plan{}))
-	require.Contains(t, strings.Join(warnings, "\n"), "can never download this")
+	require.Regexp(t, "can never download this.*"+dataCap, strings.Join(warnings, "\n"))
 	require.Equal(t, 1, days("chosen", "ship", api.Plan{Expiry: api.Duration(24 * time.Hour)}))
 	require.Equal(t, 14, days("before", "ship", api.Plan{}), "a repeated request has no effect")
 }

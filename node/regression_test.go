@@ -13,6 +13,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/testwait"
 	"redflag/node/replica"
 	"redflag/trust/pki"
 )
@@ -47,7 +48,7 @@ const pollPause = 125 * time.Millisecond
 // awaitCommand polls until the agent gets a command.
 func (m *member) awaitCommand() {
 	m.t.Helper()
-	for end := time.Now().Add(patience); len(m.poll(api.PollRequest{Activity: api.ActivityIdle}).Commands) == 0; time.Sleep(pollPause) {
+	for end := time.Now().Add(testwait.Patience); len(m.poll(api.PollRequest{Activity: api.ActivityIdle}).Commands) == 0; time.Sleep(pollPause) {
 		require.True(m.t, time.Now().Before(end), "%s gets no command", m.id)
 	}
 }
@@ -271,7 +272,7 @@ func TestReportAfterDeadline(t *testing.T) {
 	require.Len(t, a.poll(api.PollRequest{}).Commands, 1)
 	require.Nil(t, a.reports("p1", "r1:a1", api.StateRunning))
 	advance(time.Minute)
-	require.Eventually(t, func() bool { return r.show("r1:a1").State == api.StateTimedOut }, patience, 50*time.Millisecond)
+	require.Eventually(t, func() bool { return r.show("r1:a1").State == api.StateTimedOut }, testwait.Patience, 50*time.Millisecond)
 	ended := r.show("r1:a1")
 	require.Equal(t, api.ErrorDeadline, ended.Failure.Class)
 	require.Nil(t, a.reports("p2", "r1:a1", api.StateSucceeded))

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/testwait"
 	"redflag/node/identity"
 	"redflag/node/web"
 	"redflag/trust/pki"
@@ -77,7 +78,7 @@ func TestRoles(t *testing.T) {
 		text, err := json.Marshal(log.Items)
 		require.NoError(t, err)
 		return strings.Contains(string(text), "denied: PATCH /v1/settings") && strings.Contains(string(text), `"who":"ada","action":"DELETE /v1/operators/{id}"`)
-	}, patience, 20*time.Millisecond)
+	}, testwait.Patience, 20*time.Millisecond)
 	require.Nil(t, api.VerifyAudit(log.Items))
 }
 
@@ -138,7 +139,7 @@ func TestRotateCA(t *testing.T) {
 		poll(ctx)
 		require.NoError(t, r.operator.Do(ctx, http.MethodGet, "/v1/ca", nil, &status))
 		return status.Stage == api.CASteady
-	}, patience, pollPause)
+	}, testwait.Patience, pollPause)
 	require.Len(t, status.Authorities, 1)
 	require.NotEqual(t, old, status.Authorities[0].ID)
 	require.Equal(t, status.Authorities[0].ID, creds.Issuer())

@@ -16,6 +16,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/internal/telemetry"
+	"redflag/internal/testwait"
 	"redflag/internal/tier"
 	"redflag/p2p"
 	"redflag/p2p/p2ptest"
@@ -66,7 +68,7 @@ func TestCorruption(t *testing.T) {
 		mu.Lock()
 		defer mu.Unlock()
 		return banned["agent-8"] > 0
-	}, patience, 10*time.Millisecond)
+	}, testwait.Patience, 10*time.Millisecond)
 	mu.Lock()
 	defer mu.Unlock()
 	require.Len(t, banned, 1, "only the liar: %v", banned)
@@ -86,8 +88,7 @@ func TestPeerThatDeliversNothingIsDropped(t *testing.T) {
 	go hang(w.Listen(agent(8), torrent.InfoHash), "agent-8", torrent.InfoHash, nil)
 	trickle := append(binary.BigEndian.AppendUint32(nil, 9+chunk), 7)
 	go hang(w.Listen(agent(9), torrent.InfoHash), "agent-9", torrent.InfoHash, append(trickle, make([]byte, 8+chunk)...))
-	// A peer is dropped only while another one delivers. Under this cap the download outlasts the
-	// test's timeout.
+	// A peer is dropped only while another one delivers. Under this cap that goes on for a quarter of a minute.
 	seed := w.Join(node("node-1", "eu"), p2ptest.Options{Upload: 4_000_000})
 	seed.Seed(t, torrent, want)
 
@@ -102,7 +103,7 @@ func TestPeerThatDeliversNothingIsDropped(t *testing.T) {
 	wait()
 	requirePayload(t, m, torrent, want)
 	require.NotContains(t, logs.String(), "peer=node-1")
-	require.False(t, strings.Contains(logs.String(), "peer banned"))
+	require.NotContains(t, logs.String(), telemetry.MessagePeerBanned)
 }
 
 // TestMessagesThatStopTheLibrary connects to peers that each send a message which
@@ -145,7 +146,7 @@ func TestMessagesThatStopTheLibrary(t *testing.T) {
 				delete(bad, name)
 				left--
 			}
-		case <-time.After(patience):
+		case <-time.After(testwait.Patience):
 			require.Empty(t, bad, "connections that are still open")
 		}
 	}

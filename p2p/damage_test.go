@@ -40,8 +40,8 @@ func TestCopyThatHasGoneBadIsNotSent(t *testing.T) {
 			case d := <-damaged:
 				require.Equal(t, torrent.PieceLength, d.Lost)
 				require.Equal(t, torrent.InfoHash, d.InfoHash)
-			case <-time.After(patience):
-				t.Fatal("the owner has noticed nothing")
+			case <-time.After(p2p.ChangeInterval / 2):
+				t.Fatal("the owner has not noticed it while it read the piece")
 			}
 			w.Join(node("node-1", "eu"), p2ptest.Options{}).Seed(t, torrent, want)
 			got, err := owner.Fetch(t.Context(), owner.Spec(torrent), nil)

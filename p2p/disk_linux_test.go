@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"redflag/api"
+	"redflag/internal/testwait"
 	"redflag/internal/tier"
 	"redflag/p2p"
 	"redflag/p2p/infodict"
@@ -61,7 +62,7 @@ func TestReadOnlyDiskKeepsWhatWasFetched(t *testing.T) {
 	half := fetchSome(t, m, torrent)
 	seed.Release()
 	// The kernel refuses to remount while a file is open for writing, for example during an unfinished write.
-	require.Eventually(t, func() bool { return unix.Mount("", disk, "", unix.MS_REMOUNT|unix.MS_RDONLY, "") == nil }, patience, time.Millisecond)
+	require.Eventually(t, func() bool { return unix.Mount("", disk, "", unix.MS_REMOUNT|unix.MS_RDONLY, "") == nil }, testwait.Patience, time.Millisecond)
 	_, err := m.Fetch(t.Context(), m.Spec(torrent), nil)
 	require.ErrorIs(t, err, p2p.ErrDisk)
 	require.ErrorIs(t, err, syscall.EROFS)

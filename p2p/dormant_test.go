@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/internal/testwait"
 	"redflag/p2p"
 	"redflag/p2p/p2ptest"
 )
@@ -17,7 +18,7 @@ func awaitDormant(t *testing.T, m *p2ptest.Machine) {
 	require.Eventually(t, func() bool {
 		m.CloseIdle()
 		return len(m.Shares()) == 0
-	}, patience, 10*time.Millisecond)
+	}, testwait.Patience, 10*time.Millisecond)
 }
 
 func TestPayloadIsOpenOnlyWhileItIsFetched(t *testing.T) {
@@ -71,7 +72,7 @@ func TestSlowPeerKeepsPayloadOpen(t *testing.T) {
 	require.Eventually(t, func() bool {
 		stats, _ := n.Stats(torrent.InfoHash)
 		return stats.ToPeers > 0
-	}, patience, 10*time.Millisecond)
+	}, testwait.Patience, 10*time.Millisecond)
 	n.CloseIdle()
 	n.CloseIdle()
 	require.Len(t, n.Shares(), 1)
@@ -101,7 +102,7 @@ func TestDamageToDormantPayloadIsNoticed(t *testing.T) {
 			require.NoError(t, os.Chtimes(file, time.Time{}, time.Now().Add(time.Hour)))
 			notice(n, torrent.InfoHash)
 			require.False(t, n.Has(torrent.InfoHash))
-			require.Eventually(t, func() bool { return len(damaged) == 1 }, patience, 10*time.Millisecond)
+			require.Eventually(t, func() bool { return len(damaged) == 1 }, testwait.Patience, 10*time.Millisecond)
 		})
 	}
 }

@@ -26,6 +26,9 @@ func (s *Swarm) BreakDisk(infoHash string) error {
 // RecheckChanged looks at once for payloads that have changed on disk.
 func (s *Swarm) RecheckChanged() { s.recheckChanged() }
 
+// ChangeInterval is the time between two looks for payloads that have changed on disk.
+const ChangeInterval = changeInterval
+
 // CloseIdle looks at once for payloads that nobody fetches.
 func (s *Swarm) CloseIdle() { s.closeIdle() }
 

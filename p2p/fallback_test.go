@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/testwait"
 	"redflag/p2p"
 	"redflag/p2p/infodict"
 	"redflag/p2p/p2ptest"
@@ -106,7 +107,7 @@ func TestFallbackRefusesAMalformedInfoDictionary(t *testing.T) {
 	t.Cleanup(fetching.Wait)
 	fetching.Go(func() { _, _ = m.Fetch(t.Context(), spec, nil) })
 
-	require.Eventually(t, func() bool { return strings.Contains(logs.String(), "from a node failed") }, time.Minute, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return strings.Contains(logs.String(), "from a node failed") }, testwait.Patience, 10*time.Millisecond)
 	require.Contains(t, logs.String(), infodict.ErrInvalid.Error(), "the library must not be the one that refuses it")
 }
 
@@ -137,12 +138,12 @@ func TestFallbackResumesAndGoesBack(t *testing.T) {
 		done <- err
 	}()
 	fetched := func() p2p.Stats { st, _ := m.Stats(torrent.InfoHash); return st }
-	require.Eventually(t, func() bool { return fetched().Done >= 2<<20 }, patienceFor, 5*time.Millisecond)
+	require.Eventually(t, func() bool { return fetched().Done >= 2<<20 }, testwait.Patience, 5*time.Millisecond)
 	require.NoError(t, first.Close())
 	mu.Lock()
 	patience = time.Second
 	mu.Unlock()
-	require.Eventually(t, func() bool { return fetched().FromFallback >= 4*torrent.PieceLength }, patienceFor, 5*time.Millisecond)
+	require.Eventually(t, func() bool { return fetched().FromFallback >= 4*torrent.PieceLength }, testwait.Patience, 5*time.Millisecond)
 
 	// The source serves four pieces and then blocks, so the swarm has to deliver
 	// the rest.
@@ -150,7 +151,7 @@ func TestFallbackResumesAndGoesBack(t *testing.T) {
 	select {
 	case err := <-done:
 		require.NoError(t, err)
-	case <-time.After(patienceFor):
+	case <-time.After(testwait.Patience):
 		t.Fatal("the swarm was not used again")
 	}
 	requirePayload(t, m, torrent, want)
@@ -177,5 +178,3 @@ func (g *gate) Range(ctx context.Context, hash string, at int64, b []byte) error
 	}
 	return g.shop.Range(ctx, hash, at, b)
 }
-
-const patienceFor = 30 * time.Second

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/testwait"
 	"redflag/p2p"
 	"redflag/p2p/p2ptest"
 )
@@ -45,7 +46,7 @@ func TestRejectDoesNotEndADownload(t *testing.T) {
 		Source: infoSource(torrent.Info),
 		Limits: func() (time.Duration, api.Rate) { return time.Millisecond, api.Unlimited },
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testwait.Patience)
 	defer cancel()
 	_, err := m.Fetch(ctx, spec, nil)
 	require.NoError(t, err)

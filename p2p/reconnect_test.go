@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/internal/testwait"
 	"redflag/p2p"
 	"redflag/p2p/p2ptest"
 )
@@ -28,7 +29,7 @@ func TestANewConnectionReplacesTheDeadOne(t *testing.T) {
 	hello := slices.Concat([]byte("\x13BitTorrent protocol"), []byte{7: 4}, hash, self[:])
 	connect := func() net.Conn {
 		c := w.Dial(agent(1), seed)
-		require.NoError(t, c.SetDeadline(time.Now().Add(patience)))
+		require.NoError(t, c.SetDeadline(time.Now().Add(testwait.Patience)))
 		_, err := c.Write(hello)
 		require.NoError(t, err)
 		_, err = io.ReadFull(c, make([]byte, len(hello)+1))

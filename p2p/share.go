@@ -10,6 +10,7 @@ import (
 	"github.com/anacrolix/torrent"
 	"github.com/anacrolix/torrent/metainfo"
 
+	"redflag/internal/telemetry"
 	"redflag/p2p/infodict"
 	"redflag/p2p/peers"
 	"redflag/p2p/piecestore"
@@ -241,7 +242,7 @@ func (sh *share) PieceCorrupt(index int) {
 	if len(senders) == 0 {
 		return
 	}
-	sh.s.log.Warn("piece failed its hash", keyInfoHash, sh.hex, keyPiece, index, keyPeers, senders)
+	sh.s.log.Warn(telemetry.MessagePieceCorrupt, keyInfoHash, sh.hex, keyPiece, index, keyPeers, senders)
 	if sh.s.cfg.Corrupt != nil {
 		sh.s.cfg.Corrupt(sh.hex, index, senders)
 	}

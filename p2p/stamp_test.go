@@ -15,6 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/internal/testwait"
 	"redflag/internal/tier"
 	"redflag/p2p/p2ptest"
 	"redflag/p2p/peers"
@@ -89,13 +90,13 @@ func TestPayloadWithoutAFittingStampIsHashedAgain(t *testing.T) {
 
 			again := w.Join(m.Peer, p2ptest.Options{Dir: m.Dir})
 			require.NoError(t, again.SeedAll(again.Announce))
-			require.Eventually(t, func() bool { return again.Has(torrent.InfoHash) }, patience, time.Millisecond)
+			require.Eventually(t, func() bool { return again.Has(torrent.InfoHash) }, testwait.Patience, time.Millisecond)
 			require.EqualValues(t, len(want), again.Checked())
 			requirePayload(t, again, torrent, want)
 			require.Eventually(t, func() bool {
 				left, ok := w.Tracker.Left(torrent.InfoHash, m.Peer.ID)
 				return ok && left == 0
-			}, patience, time.Millisecond, "it is announced like the others")
+			}, testwait.Patience, time.Millisecond, "it is announced like the others")
 
 			require.NoError(t, again.Close())
 			third := w.Join(m.Peer, p2ptest.Options{Dir: m.Dir})

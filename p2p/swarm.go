@@ -18,6 +18,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/internal/backoff"
+	"redflag/internal/telemetry"
 	"redflag/p2p/infodict"
 	"redflag/p2p/peers"
 	"redflag/p2p/piecestore"
@@ -418,7 +419,7 @@ func (s *Swarm) reportBans() {
 	for _, ip := range s.client.BadPeerIPs() {
 		addr := net.JoinHostPort(ip, strconv.Itoa(peers.Port))
 		if id, lasts := s.registry.MarkBanned(addr); lasts > 0 {
-			s.log.Warn("peer banned: it sends corrupt data", keyPeer, id, "for", lasts.String())
+			s.log.Warn(telemetry.MessagePeerBanned, keyPeer, id, "for", lasts.String())
 			if s.cfg.Banned != nil {
 				s.cfg.Banned(id)
 			}

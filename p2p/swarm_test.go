@@ -19,13 +19,13 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"redflag/api"
+	"redflag/internal/telemetry"
+	"redflag/internal/testwait"
 	"redflag/p2p"
 	"redflag/p2p/infodict"
 	"redflag/p2p/p2ptest"
 	"redflag/p2p/peers"
 )
-
-const patience = 15 * time.Second
 
 func content(tb testing.TB, size int) []byte {
 	tb.Helper()
@@ -83,7 +83,7 @@ func startFetching(tb testing.TB, t infodict.Torrent, machines ...*p2ptest.Machi
 // awaitLog waits until a log contains text.
 func awaitLog(tb testing.TB, logs *lockedBuffer, text string) {
 	tb.Helper()
-	require.Eventually(tb, func() bool { return strings.Contains(logs.String(), text) }, patience, 10*time.Millisecond, "the log lacks %q", text)
+	require.Eventually(tb, func() bool { return strings.Contains(logs.String(), text) }, testwait.Patience, 10*time.Millisecond, "the log lacks %q", text)
 }
 
 // fetchAll fetches on all machines concurrently.
@@ -140,7 +140,7 @@ func TestSwarmTakesMoreFromPeersThanFromTheNode(t *testing.T) {
 	require.Eventually(t, func() bool {
 		left, ok := w.Tracker.Left(torrent.InfoHash, agents[0].Peer.ID)
 		return ok && left == 0
-	}, patience, 10*time.Millisecond, "a complete machine announces that it seeds")
+	}, testwait.Patience, 10*time.Millisecond, "a complete machine announces that it seeds")
 }
 
 func TestCorruptPeerIsBannedAlone(t *testing.T) {
@@ -159,7 +159,7 @@ func TestCorruptPeerIsBannedAlone(t *testing.T) {
 		agents = append(agents, w.Join(agent(i), p2ptest.Options{Upload: caps.Upload, Logger: logger}))
 	}
 	wait := startFetching(t, torrent, agents...)
-	awaitLog(t, &logs, "piece failed its hash")
+	awaitLog(t, &logs, telemetry.MessagePieceCorrupt)
 	seed.Release()
 	for i, got := range wait() {
 		requirePayload(t, agents[i], torrent, want)
@@ -169,12 +169,12 @@ func TestCorruptPeerIsBannedAlone(t *testing.T) {
 		require.LessOrEqual(t, stats.Corrupt, got.Total, "no piece is spoiled again and again")
 		t.Logf("%s: %+v", agents[i].Peer.ID, stats)
 	}
-	awaitLog(t, &logs, "peer banned")
+	awaitLog(t, &logs, telemetry.MessagePeerBanned)
 	for line := range strings.Lines(logs.String()) {
-		if strings.Contains(line, "peer banned") {
+		if strings.Contains(line, telemetry.MessagePeerBanned) {
 			require.Contains(t, line, "peer=agent-9")
 		}
-		if strings.Contains(line, "piece failed its hash") {
+		if strings.Contains(line, telemetry.MessagePieceCorrupt) {
 			require.Contains(t, line, "agent-9", "the liar had a hand in every corrupt piece")
 		}
 	}
@@ -363,7 +363,7 @@ func TestConcurrentFetchesJoinAndOutlastATrackerThatIsDown(t *testing.T) {
 			return err
 		})
 	}
-	require.Eventually(t, func() bool { _, ok := m.Stats(torrent.InfoHash); return ok }, patience, time.Millisecond)
+	require.Eventually(t, func() bool { _, ok := m.Stats(torrent.InfoHash); return ok }, testwait.Patience, time.Millisecond)
 	cancel()
 	require.ErrorIs(t, <-first, context.Canceled)
 	w.Tracker.SetDown(false)

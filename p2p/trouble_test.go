@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/testwait"
 	"redflag/p2p"
 	"redflag/p2p/p2ptest"
 )
@@ -35,13 +36,13 @@ func TestDiskErrorEndsFetch(t *testing.T) {
 		_, err := m.Fetch(context.Background(), m.Spec(torrent), nil)
 		result <- err
 	}()
-	require.Eventually(t, func() bool { _, ok := m.Stats(torrent.InfoHash); return ok }, patience, time.Millisecond)
+	require.Eventually(t, func() bool { _, ok := m.Stats(torrent.InfoHash); return ok }, testwait.Patience, time.Millisecond)
 	require.NoError(t, m.BreakDisk(torrent.InfoHash))
 	w.Join(node("node-1", "eu"), p2ptest.Options{}).Seed(t, torrent, want)
 	select {
 	case err := <-result:
 		require.ErrorIs(t, err, p2p.ErrDisk)
-	case <-time.After(patience):
+	case <-time.After(testwait.Patience):
 		t.Fatal("a broken disk went unnoticed")
 	}
 
@@ -81,10 +82,10 @@ func TestFalseInfoDictionaryIsRefused(t *testing.T) {
 
 	require.Eventually(t, func() bool {
 		return strings.Contains(logs.String(), "false info dictionary: info_hash="+torrent.InfoHash+" peer=agent-9")
-	}, patience, 10*time.Millisecond)
+	}, testwait.Patience, 10*time.Millisecond)
 
 	require.Eventually(t, func() bool { return strings.Contains(logs.String(), "refused for a while") },
-		patience, 10*time.Millisecond, "it is not welcome again")
+		testwait.Patience, 10*time.Millisecond, "it is not welcome again")
 
 	w.Join(node("node-1", "eu"), p2ptest.Options{}).Seed(t, torrent, want)
 	require.NoError(t, <-result)
@@ -116,7 +117,7 @@ func TestPeerUnderAnotherAddressIsNotTrusted(t *testing.T) {
 		result <- err
 	}()
 	require.Eventually(t, func() bool { return strings.Contains(logs.String(), "is node-1: peer claims another identity") },
-		patience, 10*time.Millisecond)
+		testwait.Patience, 10*time.Millisecond)
 	stats, ok := m.Stats(torrent.InfoHash)
 	require.True(t, ok)
 	require.Zero(t, stats.Done)
@@ -134,7 +135,7 @@ func TestRemoveEndsFetch(t *testing.T) {
 		_, err := m.Fetch(context.Background(), m.Spec(torrent), nil)
 		result <- err
 	}()
-	require.Eventually(t, func() bool { _, ok := m.Stats(torrent.InfoHash); return ok }, patience, time.Millisecond)
+	require.Eventually(t, func() bool { _, ok := m.Stats(torrent.InfoHash); return ok }, testwait.Patience, time.Millisecond)
 	upload := filepath.Join(t.TempDir(), "upload")
 	require.NoError(t, os.WriteFile(upload, make([]byte, torrent.Length), 0o600))
 	require.ErrorIs(t, m.Import(torrent, upload), p2p.ErrBusy)
@@ -158,5 +159,5 @@ func TestCloseLeavesNothingBehind(t *testing.T) {
 	require.Eventually(t, func() bool {
 		all := string(stacks[:runtime.Stack(stacks, true)])
 		return !strings.Contains(all, "redflag/p2p.(") && !strings.Contains(all, "anacrolix/torrent.(")
-	}, patience, 10*time.Millisecond)
+	}, testwait.Patience, 10*time.Millisecond)
 }

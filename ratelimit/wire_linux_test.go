@@ -18,6 +18,7 @@ import (
 	"redflag/api"
 	"redflag/bench/row"
 	"redflag/internal/netlab"
+	_ "redflag/internal/testwait" // these tests have real timers
 	"redflag/internal/tier"
 )
 

@@ -200,7 +200,7 @@ func (e *Executor) download(ctx context.Context, t *task, target trust.Target) e
 	if err != nil {
 		return err
 	}
-	t.log.Info("payload downloaded", "length", target.Length, "from_peers", before.FromPeers,
+	t.log.Info(telemetry.MessagePayloadDownloaded, "length", target.Length, "from_peers", before.FromPeers,
 		"from_nodes", before.FromNodes, "from_fallback", before.FromFallback, "saved", before.Saved, "took", time.Since(began).Round(time.Millisecond).String())
 	return e.journal.Save(t.Entry)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/testwait"
 )
 
 // kernel is a machine with a boot ID and a reboot command that logs its calls.
@@ -48,7 +49,7 @@ func (k *kernel) goDown() {
 	ctx, cancel := context.WithCancel(k.t.Context())
 	ended := make(chan error)
 	go func() { ended <- k.Run(ctx) }()
-	require.Eventually(k.t, func() bool { return k.timesAsked() == 1 }, 10*time.Second, 5*time.Millisecond)
+	require.Eventually(k.t, func() bool { return k.timesAsked() == 1 }, testwait.Patience, 5*time.Millisecond)
 	cancel()
 	require.NoError(k.t, <-ended)
 }

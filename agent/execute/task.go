@@ -321,7 +321,7 @@ func (e *Executor) finish(t *task, err error) error {
 	if failure.Class == api.ErrorNetwork { // a node or peer may withhold data on purpose
 		e.onIncident(api.Incident{Class: "withheld", Detail: failure.Message, Command: t.cmd.ID})
 	}
-	t.log.Error("command failed", "state", string(state), "class", failure.Class, telemetry.KeyError, err)
+	t.log.Error(telemetry.MessageCommandFailed, "state", string(state), "class", failure.Class, telemetry.KeyError, err)
 	return e.journal.Finish(t.Entry, state, failure)
 }
 

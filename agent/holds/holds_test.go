@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"redflag/api"
+	"redflag/internal/testwait"
 )
 
 func newMachine(t *testing.T) Machine {
@@ -33,7 +34,7 @@ func TestLockEndsWithItsHolder(t *testing.T) {
 
 	application := exec.Command("sh", "-c", `exec 9<"$0"; flock 9; exec sleep 60`, path)
 	require.NoError(t, application.Start())
-	require.Eventually(t, func() bool { return len(w.Current()) > 0 }, 30*time.Second, 5*time.Millisecond)
+	require.Eventually(t, func() bool { return len(w.Current()) > 0 }, testwait.Patience, 5*time.Millisecond)
 	held := w.Current()
 	require.Len(t, held, 1)
 	require.Regexp(t, `^till.lock since \S+ \S+ UTC: a sale \[2J$`, held[0].String())
@@ -41,7 +42,7 @@ func TestLockEndsWithItsHolder(t *testing.T) {
 
 	require.NoError(t, application.Process.Kill())
 	_ = application.Wait()
-	require.Eventually(t, func() bool { return len(w.Current()) == 0 }, 30*time.Second, 5*time.Millisecond)
+	require.Eventually(t, func() bool { return len(w.Current()) == 0 }, testwait.Patience, 5*time.Millisecond)
 }
 
 func TestRecordLockHolds(t *testing.T) {

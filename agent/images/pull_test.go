@@ -31,6 +31,7 @@ import (
 	"redflag/agent/mirror"
 	"redflag/api"
 	"redflag/internal/meter"
+	"redflag/internal/testwait"
 )
 
 // alone is the mirror of a machine that reaches no node.
@@ -237,7 +238,7 @@ func TestTagMovesBehindASlowLink(t *testing.T) {
 	require.Eventually(t, func() bool {
 		seen, _ := s.memory.tag(s.tag.URL())
 		return seen.SHA256 == moved && seen.Took > registryWait/2
-	}, time.Minute, 10*time.Millisecond, "the late answer counts, and the next pull waits longer")
+	}, testwait.Patience, 10*time.Millisecond, "the late answer counts, and the next pull waits longer")
 }
 
 func TestImageBeyondTheQuotaFailsBeforeItsFirstByte(t *testing.T) {

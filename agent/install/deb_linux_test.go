@@ -43,13 +43,6 @@ func unhealthy(version string, deb []byte) versions.Record {
 	return r
 }
 
-func requireRolledBack(t *testing.T, err error) *RolledBackError {
-	t.Helper()
-	var back *RolledBackError
-	require.ErrorAs(t, err, &back)
-	return back
-}
-
 // TestDebRollbackRestoresWhatOthersInstalled upgrades a package that came from elsewhere,
 // with a configuration that its administrator has changed.
 func TestDebRollbackRestoresWhatOthersInstalled(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"os"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -115,7 +114,7 @@ func TestBundleThatRefusesChangesNothing(t *testing.T) {
 	err := b.install(t, recordFor(api.InstallExec, "1.0", payload), payload)
 	require.ErrorContains(t, err, "no room")
 	var back *RolledBackError
-	require.False(t, strings.Contains(err.Error(), "restored"))
+	require.Regexp(t, "no room$", err.Error(), "no word of a rollback follows")
 	require.NotErrorAs(t, err, &back)
 	require.NoFileExists(t, b.Path("touched"))
 }
@@ -163,4 +162,11 @@ func TestSelfUnderAnotherName(t *testing.T) {
 	require.Equal(t, "3.0", runs())
 	requireRolledBack(t, install("redflag", "4.0", api.HealthCheck{Kind: api.CheckCommand, Target: "false"}))
 	require.Equal(t, "3.0", runs())
+}
+
+func requireRolledBack(t *testing.T, err error) *RolledBackError {
+	t.Helper()
+	var back *RolledBackError
+	require.ErrorAs(t, err, &back)
+	return back
 }

@@ -17,6 +17,7 @@ import (
 	"redflag/agent/install/installtest"
 	"redflag/agent/versions"
 	"redflag/api"
+	"redflag/internal/testwait"
 )
 
 // streamModule is a module by the conventions of others: it asks for sizes,
@@ -241,7 +242,7 @@ func TestModuleThatIsMissingOrHangs(t *testing.T) {
 		if pid, _ := os.ReadFile(b.Path("pid")); len(pid) > 0 && strings.Contains(err.Error(), "could not be restored: no rollback is possible") {
 			return
 		}
-		require.Less(t, time.Since(start), time.Minute, err)
+		require.Less(t, time.Since(start), testwait.Patience, err)
 	}
 }
 

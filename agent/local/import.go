@@ -37,6 +37,9 @@ type Version struct {
 	Status string `json:"status,omitempty"`
 }
 
+// Unasked begins the Status of a version that no command needs.
+const Unasked = "no command asks for it"
+
 // Renew reports whether the agent has imported content before. It then keeps that as if it were imported now.
 func (a *Agent) Renew(ctx context.Context, c api.Content) (has bool, err error) {
 	err = a.client.Do(ctx, http.MethodPost, importPath(c), struct{}{}, &has)

@@ -18,6 +18,7 @@ import (
 	"redflag/internal/backoff"
 	"redflag/internal/memnet"
 	"redflag/internal/testport"
+	"redflag/internal/testwait"
 )
 
 func TestListenerFollowsItsFile(t *testing.T) {
@@ -45,10 +46,10 @@ func TestListenerFollowsItsFile(t *testing.T) {
 		b, _ := io.ReadAll(resp.Body)
 		return string(b) == "served"
 	}
-	require.Eventually(t, served, 10*time.Second, 50*time.Millisecond)
+	require.Eventually(t, served, testwait.Patience, 50*time.Millisecond)
 	require.NoError(t, Disable(file))
 	require.NoError(t, Disable(file))
-	require.Eventually(t, func() bool { return !served() }, 10*time.Second, 50*time.Millisecond)
+	require.Eventually(t, func() bool { return !served() }, testwait.Patience, 50*time.Millisecond)
 	cancel()
 	require.NoError(t, <-ended)
 }

@@ -51,7 +51,8 @@ func TestFileOfARepositoryIsBilledAndNeedsRoom(t *testing.T) {
 	allowance.Unanswered()
 	m := &Mirror{cfg: Config{Meter: counts, Link: allowance}, log: log}
 	m.origins = &http.Client{Transport: swarm.New(swarm.Config{Meter: counts, Nodes: &nodes.Client{}, Limits: swarm.NewLimits(swarm.LimitsConfig{Logger: log})}).OriginTransport()}
-	socket := filepath.Join(t.TempDir(), "s")
+	t.Chdir(t.TempDir()) // on macOS, the whole path would be too long for a socket
+	const socket = "s"
 	ln, err := net.Listen("unix", socket)
 	require.NoError(t, err)
 	srv := &httptest.Server{Listener: ln, Config: &http.Server{Handler: http.HandlerFunc(m.fromRepository)}}

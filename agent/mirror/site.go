@@ -106,7 +106,7 @@ func (m *Mirror) rebuiltInSite(ctx context.Context, c api.Content, b, own *base,
 
 // noDelta logs and counts why content is fetched whole.
 func (m *Mirror) noDelta(ctx context.Context, c api.Content, why error) {
-	telemetry.For(ctx, m.log).Info("fetching the whole file", "name", contentstore.ItemOf(c).Name, telemetry.KeyError, why)
+	telemetry.For(ctx, m.log).Info(telemetry.MessageWholeFile, "name", contentstore.ItemOf(c).Name, telemetry.KeyError, why)
 	m.count(api.MirrorUsage{NoDelta: NoDelta(why)})
 }
 

@@ -37,9 +37,9 @@ func (m *Mirror) endImport(ctx context.Context, carried local.Carried) (local.Im
 	if slices.Contains(statuses, "") {
 		m.addUsesOfNeighbours(ctx, carried, statuses)
 	}
-	unasked := "no command asks for it yet; the files are used when one arrives"
+	unasked := local.Unasked + " yet; the files are used when one arrives"
 	if m.pollsFail() {
-		unasked = "no command asks for it, and none can arrive until the link is back; the files are used then"
+		unasked = local.Unasked + ", and none can arrive until the link is back; the files are used then"
 	}
 	for i, v := range carried.Versions {
 		v.Status = cmp.Or(statuses[i], unasked)

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/testwait"
 )
 
 var errTest = errors.New("connection refused")
@@ -104,7 +105,7 @@ func TestLoadIsSpread(t *testing.T) {
 	l.succeeded(nodes[0])
 	nodes[0].Load, nodes[1].Load, nodes[2].Load = 2*fullLoad, 0, 0
 	require.Eventually(t, func() bool { l.Update(nodes); return l.Ranked()[0].ID != "n1" },
-		10*time.Second, time.Microsecond, "some leave a node that is overloaded")
+		testwait.Patience, time.Microsecond, "some leave a node that is overloaded")
 }
 
 // A node that demands a pause gets no requests until then.

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"redflag/internal/testwait"
 )
 
 // TestBackgroundProcessKeepsItsOutput leaves a process behind that writes more than a
@@ -32,7 +34,7 @@ func TestBackgroundProcessKeepsItsOutput(t *testing.T) {
 	require.Eventually(t, func() bool {
 		_, err := os.Stat(filepath.Join(dir, "wrote"))
 		return err == nil
-	}, time.Minute, 10*time.Millisecond, "it can write after the program has ended")
+	}, testwait.Patience, 10*time.Millisecond, "it can write after the program has ended")
 	require.NoError(t, syscall.Kill(id, 0), "it lives")
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/testwait"
 	"redflag/p2p"
 )
 
@@ -31,7 +32,7 @@ func TestDiscoveryRemembersOnlyCertifiedAgents(t *testing.T) {
 		d.meet(t.Context(), addr, now)
 	}
 	want := []api.SwarmPeer{{ID: "till-2", Addr: "10.0.0.2:7", SameSite: true}}
-	require.Eventually(t, func() bool { return len(d.probes) == 0 }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return len(d.probes) == 0 }, testwait.Patience, time.Millisecond)
 	require.Equal(t, want, d.neighbours("self"))
 
 	d.meet(t.Context(), "10.0.0.4:7", now.Add(foundTTL+time.Second))

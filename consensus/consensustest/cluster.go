@@ -18,11 +18,11 @@ import (
 	"redflag/api"
 	"redflag/consensus"
 	"redflag/consensus/state"
+	"redflag/internal/testwait"
 )
 
 const (
 	timeout  = 300 * time.Millisecond // of heartbeat and election
-	patience = 20 * time.Second
 	interval = 5 * time.Millisecond
 )
 
@@ -233,7 +233,7 @@ func (c *Cluster) WaitConverged() {
 
 func (c *Cluster) eventually(condition func() bool, message string, args ...any) {
 	c.t.Helper()
-	require.Eventually(c.t, condition, patience, interval, append([]any{message}, args...)...)
+	require.Eventually(c.t, condition, testwait.Patience, interval, append([]any{message}, args...)...)
 }
 
 func (c *Cluster) close() {

@@ -19,6 +19,8 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 	"github.com/stretchr/testify/require"
+
+	"redflag/internal/testwait"
 )
 
 // Processes is a cluster whose nodes are separate processes, so that a test can
@@ -88,7 +90,7 @@ func (p *Processes) succeeds(i int, r Request) {
 		resp, err := p.Call(p.tb.Context(), i, r)
 		last = []any{resp.Error, err}
 		return err == nil && resp.Error == nil
-	}, patience, interval*4, "node %d does not take %+v: %v\n%s", i, r, &last, p.tail(i))
+	}, testwait.Patience, interval*4, "node %d does not take %+v: %v\n%s", i, r, &last, p.tail(i))
 }
 
 // Start starts a node on its existing files.
@@ -191,7 +193,7 @@ func (p *Processes) Must(r Request) Response {
 		resp, err = p.Call(ctx, i%len(p.configs), r)
 		i++
 		return err == nil && resp.Error == nil
-	}, 2*patience, interval, "no node takes %+v\n%s", r, p.tail(0))
+	}, testwait.Patience, interval, "no node takes %+v\n%s", r, p.tail(0))
 	return resp
 }
 
@@ -219,7 +221,7 @@ func (p *Processes) WaitLeader() int {
 	require.Eventually(p.tb, func() bool {
 		leader = p.Leader()
 		return leader >= 0
-	}, 2*patience, interval*2, "no leader")
+	}, testwait.Patience, interval*2, "no leader")
 	return leader
 }
 
@@ -233,7 +235,7 @@ func (p *Processes) WaitConverged() {
 			defer cancel()
 			resp, err := p.Call(ctx, i, Request{})
 			return err == nil && resp.Status.AppliedIndex >= index
-		}, 2*patience, interval*4, "node %d does not catch up", i)
+		}, testwait.Patience, interval*4, "node %d does not catch up", i)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/testwait"
 )
 
 // Reads continue while entries are applied and the whole state is replaced. Each
@@ -77,7 +78,7 @@ func TestCloseWaitsForReaders(t *testing.T) {
 	require.NoError(t, err)
 	closed := make(chan error, 1)
 	go func() { closed <- r.Close() }()
-	require.Eventually(t, func() bool { return errors.Is(r.Flush(), ErrClosed) }, time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return errors.Is(r.Flush(), ErrClosed) }, testwait.Patience, time.Millisecond)
 	require.Empty(t, closed)
 	require.NoError(t, s.Write(io.Discard))
 	require.NoError(t, s.Close())

@@ -11,7 +11,8 @@ import (
 // The state contains no sentences once the cluster uses levelCodes: the texts of earlier versions
 // become codes at the same entry on every node, whichever version wrote them.
 func TestHaltReasonsBecomeCodes(t *testing.T) {
-	const reason = "wave 1: 9 of 9 finished agents failed, more than 20 %"
+	const failed = "agents failed" // in the texts of all versions
+	const reason = "wave 1: 9 of 9 finished " + failed + ", more than 20 %"
 	for name, halts := range map[string]int{"of the first version": levelHaltWords - 1, "of the second version": levelCodes - 1, "of today": levelCodes} {
 		r := town(t, 40)
 		r.must(Announce{NodeID: "n1", Level: halts}, planned(rollout("r1", api.Selector{All: true}), api.Plan{MaxFailurePercent: 20}))
@@ -24,7 +25,7 @@ func TestHaltReasonsBecomeCodes(t *testing.T) {
 		got, _ := r.Rollout("r1")
 		require.Equal(t, reason, got.Reason, name)
 		for _, row := range r.rows() {
-			require.NotContains(t, row, "agents failed", name)
+			require.NotContains(t, row, failed, name)
 		}
 		r.must(ChangeRollout{ID: "r1", Action: api.RolloutResume})
 		got, _ = r.Rollout("r1")

@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/api"
 	"redflag/e2e/harness"
 )
 
@@ -22,7 +23,12 @@ func TestFirstHour(t *testing.T) {
 	m.FoundBy(n1)
 	token := m.Run("token", "create")
 	m.Run("token", "revoke", token)
-	require.NotContains(t, m.Run("token", "list"), "valid")
+	var tokens []api.Token
+	m.RunJSON(&tokens, "token", "list")
+	require.NotEmpty(t, tokens)
+	for _, listed := range tokens {
+		require.True(t, listed.Revoked, listed.ID)
+	}
 	require.NotContains(t, m.Run("audit", "--json"), token)
 	require.Contains(t, stderr("token", "revoke", "nope"), "redflag token list")
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/api"
 	"redflag/e2e/harness"
 	"redflag/internal/tier"
 )
@@ -34,7 +35,11 @@ func TestFirstNodeKeepsNoKey(t *testing.T) {
 		require.Contains(t, said, "works only until redflag keys init")
 	}
 	refused()
-	require.NotContains(t, m.Run("operator", "renew"), "valid until")
+	m.Run("operator", "renew")
+	var operators []api.Operator
+	m.RunJSON(&operators, "operator", "list")
+	require.Len(t, operators, 1)
+	require.Zero(t, operators[0].ExpiresAt, "the founder's key does not expire")
 
 	_, said, err := m.Try("backup", mine, "--data-dir", m.Path("n1"))
 	require.Error(t, err)

@@ -13,7 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
 )
 
 type caStatus struct {
@@ -65,7 +64,6 @@ func refusedInARow(m *harness.Mesh, id string, skip int) (longest int) {
 // certificates of their own while a payload comes in over capped links. Every
 // command succeeds, and no agent misses two polls in a row.
 func TestCARollsOverUnderARollout(t *testing.T) {
-	tier.CI(t, "runs three nodes and six agents")
 	t.Parallel()
 	m := harness.NewMesh(t)
 	procs := m.Cluster()

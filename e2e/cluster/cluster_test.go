@@ -10,7 +10,6 @@ import (
 
 	"redflag/e2e/harness"
 	"redflag/internal/testport"
-	"redflag/internal/tier"
 )
 
 // TestLeaderComesBackElsewhere: the leader is killed; the others elect another
@@ -44,7 +43,6 @@ func TestLeaderComesBackElsewhere(t *testing.T) {
 // --join names the new ones.
 func TestAllNodesMove(t *testing.T) {
 	t.Parallel()
-	tier.CI(t, "starts a cluster of three, twice")
 	m := harness.NewMesh(t)
 	procs := m.Cluster()
 	var join []string

@@ -7,7 +7,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
 )
 
 // region is what redflag regions prints of one.
@@ -25,7 +24,6 @@ type region struct {
 // TestCoordinators pins a region's coordinator while everything runs, kills the
 // one that has it, and at last the whole region.
 func TestCoordinators(t *testing.T) {
-	tier.CI(t, "waits for leases of coordinators")
 	t.Parallel()
 	m := harness.NewMesh(t)
 	first := m.Found() // n1, in eu

@@ -7,13 +7,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
+	"redflag/internal/telemetry"
 )
 
 // TestRecoveredNodeServes: two of three nodes are gone for good. The third one,
 // recovered, has all that was written, and takes new work.
 func TestRecoveredNodeServes(t *testing.T) {
-	tier.CI(t, "waits for a cluster of three to lose its majority")
 	t.Parallel()
 	m := harness.NewMesh(t)
 	procs := m.Cluster()
@@ -69,8 +68,8 @@ func TestReadReplicaServesAgents(t *testing.T) {
 	m.Publish("1.0.0", harness.Random(1, 1<<20))
 	r := m.RollOut("--version", "1.0.0", "--to", "all")
 	require.Equal(t, "succeeded", m.CommandOf(r, "a1").State)
-	m.AwaitLog("far", "report committed")
-	require.NotContains(t, m.Log("n1"), "report committed")
+	m.AwaitLog("far", telemetry.MessageReportCommitted)
+	require.NotContains(t, m.Log("n1"), telemetry.MessageReportCommitted)
 	require.Contains(t, m.Run("rollout", "show", r.ID, "--server", far.Runtime.API), "done", "it knows what came of it")
 	require.Equal(t, 1, m.Voters(m.First))
 }

@@ -23,7 +23,6 @@ import (
 // TestRecoveries puts clusters into each state that they do not leave by themselves, runs the
 // command that the product advises there, and checks that it helps.
 func TestRecoveries(t *testing.T) {
-	tier.CI(t, "starts several clusters")
 	t.Parallel()
 	tested := map[string]bool{}
 	for _, tc := range []struct {
@@ -84,12 +83,12 @@ func checkOf(m *harness.Mesh, name string) api.Check {
 	return api.Check{}
 }
 
-// awaitGone waits until the first node answers with a check that does not name a problem.
-func awaitGone(m *harness.Mesh, name, problem string) {
+// awaitRepair waits until a check of the first node is no longer critical.
+func awaitRepair(m *harness.Mesh, name string) {
 	m.T.Helper()
-	m.Eventually("the check "+name+" no longer says "+problem, func() bool {
+	m.Eventually("the check "+name+" is no longer critical", func() bool {
 		c := checkOf(m, name)
-		return c.Name != "" && !strings.Contains(c.Detail, problem)
+		return c.Name != "" && c.Status != api.StatusCritical
 	})
 }
 
@@ -107,7 +106,7 @@ func expiredKeys(t *testing.T, m *harness.Mesh) {
 	require.NoError(t, client.Do(t.Context(), http.MethodPut, "/v1/trust", api.TrustUpdate{Root: repo.Root()}, nil))
 
 	m.Run(advice(m, "certificates")...)
-	awaitGone(m, "certificates", "metadata expired")
+	awaitRepair(m, "certificates")
 	m.Publish("1.0.0", harness.Random(1, 1<<10))
 }
 
@@ -153,7 +152,7 @@ func lostNodes(t *testing.T, m *harness.Mesh) {
 	_, _, err := m.Try("nodes", "remove", "n3", "--stolen", "--keys", m.Path("nowhere"))
 	require.NoError(t, err)
 	m.Run(advice(m, "certificates")...)
-	awaitGone(m, "certificates", "stolen")
+	awaitRepair(m, "certificates")
 
 	m.Eventually("two nodes vote", func() bool { return m.Voters(m.First) == 2 })
 	procs["n2"].Kill()

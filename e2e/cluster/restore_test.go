@@ -14,7 +14,6 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
 )
 
 // later is something that happens between a backup and the loss of all nodes.
@@ -37,7 +36,6 @@ type worstDay struct {
 // TestTheWorldIsNewerThanTheBackup takes a backup, goes on working, loses every node and restores. The drill in
 // docs/operations/backup.md is its short form.
 func TestTheWorldIsNewerThanTheBackup(t *testing.T) {
-	tier.CI(t, "restores a cluster after many changes")
 	harness.NeedPrivateRoots(t)
 	t.Parallel()
 	d := newWorstDay(t)

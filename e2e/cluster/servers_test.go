@@ -9,14 +9,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
 )
 
 // The credential names the first node only. After one successful command, the others work
 // without that node too.
 func TestCommandsOutliveTheFirstNode(t *testing.T) {
 	t.Parallel()
-	tier.CI(t, "waits for a dead node")
 	m := harness.NewMesh(t)
 	public := []string{"--api-listen", "0.0.0.0:0"}
 	n1 := m.FoundBy(m.Node("n1", "eu", public...))

@@ -11,14 +11,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
 )
 
 // TestSnapshotBringsAClusterBack: a snapshot saved from a follower is restored
 // on one node after all were stopped. What came later is undone, agents go on,
 // nodes with their old data stay out, and new ones come in.
 func TestSnapshotBringsAClusterBack(t *testing.T) {
-	tier.CI(t, "starts a cluster of three, twice")
 	t.Parallel()
 	m := harness.NewMesh(t)
 	procs := m.Cluster()

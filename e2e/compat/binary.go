@@ -44,7 +44,7 @@ func BuildEdited(ctx context.Context, dir string, edits ...Edit) (string, error)
 // link is BuildEdited with an optional overlay, whose importers are recompiled.
 func link(ctx context.Context, dir, overlay string, edits ...Edit) (string, error) {
 	const packageFile = "{{if .Export}}packagefile {{.ImportPath}}={{.Export}}{{end}}"
-	packages, err := goCommand(ctx, "list", "-overlay="+overlay, "-deps", "-export", "-f", packageFile, "redflag/cmd/redflag")
+	packages, err := output(goCommand(ctx, "list", "-overlay="+overlay, "-deps", "-export", "-f", packageFile, "redflag/cmd/redflag"))
 	if err != nil {
 		return "", err
 	}
@@ -55,7 +55,13 @@ func link(ctx context.Context, dir, overlay string, edits ...Edit) (string, erro
 		if err != nil {
 			return "", err
 		}
-		line, err := goCommand(ctx, "list", "-overlay", edited, "-export", "-f", packageFile, edit.Package)
+		list := goCommand(ctx, "list", "-overlay", edited, "-export", "-f", packageFile, edit.Package)
+		if !strings.HasPrefix(edit.Package, "redflag/") {
+			// go edits nothing in its module cache, where a downloaded Go has its standard library. That needs no module.
+			list.Dir = dir
+			list.Env = append(list.Env, "GOMODCACHE="+filepath.Join(dir, "no-modules"))
+		}
+		line, err := output(list)
 		if err != nil {
 			return "", err
 		}
@@ -65,13 +71,13 @@ func link(ctx context.Context, dir, overlay string, edits ...Edit) (string, erro
 	if err := os.WriteFile(config, []byte(strings.Join(lines, "\n")+"\n"), 0o600); err != nil {
 		return "", err
 	}
-	_, err = goCommand(ctx, "tool", "link", "-s", "-w", "-importcfg", config, "-o", binary, main)
+	_, err = output(goCommand(ctx, "tool", "link", "-s", "-w", "-importcfg", config, "-o", binary, main))
 	return binary, err
 }
 
 // insertCode writes a file for go's -overlay flag to dir, and returns its path.
 func insertCode(ctx context.Context, dir string, edit Edit) (string, error) {
-	original, err := goCommand(ctx, "list", "-f", "{{.Dir}}/"+edit.File, edit.Package)
+	original, err := output(goCommand(ctx, "list", "-f", "{{.Dir}}/"+edit.File, edit.Package))
 	if err != nil {
 		return "", err
 	}
@@ -89,13 +95,18 @@ func insertCode(ctx context.Context, dir string, edit Edit) (string, error) {
 	return overlay, errors.Join(err, os.WriteFile(changed, []byte(before+edit.After+edit.Code+after), 0o600), os.WriteFile(overlay, replace, 0o600))
 }
 
-func goCommand(ctx context.Context, args ...string) (string, error) {
-	var stderr bytes.Buffer
+func goCommand(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "go", args...)
-	cmd.Env, cmd.Stderr = append(os.Environ(), "CGO_ENABLED=0"), &stderr
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	return cmd
+}
+
+func output(cmd *exec.Cmd) (string, error) {
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		return "", fmt.Errorf("go %s: %w: %s", args[0], err, &stderr)
+		return "", fmt.Errorf("go %s: %w: %s", cmd.Args[1], err, &stderr)
 	}
 	return strings.TrimSpace(string(out)), nil
 }

@@ -36,7 +36,7 @@ func TestNewFieldsCanBeLeftOut(t *testing.T) {
 				for of.Kind() == reflect.Pointer || of.Kind() == reflect.Slice {
 					of = of.Elem()
 				}
-				if of.Kind() != reflect.Struct || of.PkgPath() != "redflag/api" || !strings.Contains(string(exports), "api field "+of.Name()+".") {
+				if of.Kind() != reflect.Struct || of.PkgPath() != "redflag/api" || !strings.Contains(string(exports), apiField+of.Name()+".") {
 					return // a node that does not know a request has no route for it
 				}
 				for field := range of.Fields() {
@@ -44,7 +44,7 @@ func TestNewFieldsCanBeLeftOut(t *testing.T) {
 					full, optional := of.Name()+"."+field.Name, strings.Contains(options, "omit")
 					switch {
 					case name == "-", full == "SwarmMember.Region": // only nodes set it
-					case !strings.Contains(string(exports), "api field "+full+" "):
+					case !strings.Contains(string(exports), apiField+full+" "):
 						require.True(t, optional, "%s needs omitempty or omitzero for nodes of %s", full, version)
 						added[name] = full
 					case optional:
@@ -62,3 +62,6 @@ func TestNewFieldsCanBeLeftOut(t *testing.T) {
 		}
 	}
 }
+
+// apiField begins the line of a field of the package api in exports.txt.
+const apiField = "api field "

@@ -13,7 +13,7 @@ import (
 var changing = strings.Fields(`last_poll next_poll last_seen seen_at rtt load version uptime since checked_at process
 	free readiness disk now disk_free disk_total leader measured_at at_index status detail applied term epoch_time rtt_ms node rate
 	activity observed_at started_at commit_index applied_index seeding wan_bytes raft_state from to until description
-	last_contact bytes unit protocol`)
+	last_contact bytes unit protocol go`)
 
 // changes reports whether a field of the object at a path changes by itself. An agent that continues a command
 // verifies the newest targets.

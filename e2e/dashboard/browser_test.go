@@ -26,6 +26,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
+	"redflag/internal/testwait"
 	"redflag/internal/tier"
 )
 
@@ -172,7 +173,7 @@ func (b *browser) requireQuiet() {
 
 func (b *browser) run(what string, actions ...chromedp.Action[chromedp.Void]) {
 	b.t.Helper()
-	ctx, cancel := context.WithTimeout(b.ctx, harness.Patience)
+	ctx, cancel := context.WithTimeout(b.ctx, testwait.Patience)
 	defer cancel()
 	require.NoError(b.t, chromedp.Do(ctx, actions...), what)
 }
@@ -180,14 +181,14 @@ func (b *browser) run(what string, actions ...chromedp.Action[chromedp.Void]) {
 // call sends one command of the DevTools protocol.
 func call[P, R any](b *browser, cmd cdp.Command[P, R], params P) {
 	b.t.Helper()
-	ctx, cancel := context.WithTimeout(b.ctx, harness.Patience)
+	ctx, cancel := context.WithTimeout(b.ctx, testwait.Patience)
 	defer cancel()
 	_, err := chromedp.Call(ctx, cmd, params)
 	require.NoError(b.t, err, cmd.Method)
 }
 
 func (b *browser) eval(js string) string {
-	ctx, cancel := context.WithTimeout(b.ctx, harness.Patience/4)
+	ctx, cancel := context.WithTimeout(b.ctx, testwait.Patience/4)
 	defer cancel()
 	out, err := chromedp.Run(ctx, chromedp.Evaluate[string]("String("+js+")"))
 	if err != nil {
@@ -199,7 +200,7 @@ func (b *browser) eval(js string) string {
 func (b *browser) until(what, js string) {
 	b.t.Helper()
 	b.t.Log(what)
-	require.Eventually(b.t, func() bool { return b.eval("Boolean("+js+")") == "true" }, harness.Patience, 100*time.Millisecond, what)
+	require.Eventually(b.t, func() bool { return b.eval("Boolean("+js+")") == "true" }, testwait.Patience, 100*time.Millisecond, what)
 }
 
 // open goes to a place of the dashboard as a link from outside does.
@@ -341,7 +342,7 @@ func (b *browser) accessible(name, options string) {
 		Help   string   `json:"help"`
 		HTML   []string `json:"html"`
 	}
-	ctx, cancel := context.WithTimeout(b.ctx, harness.Patience)
+	ctx, cancel := context.WithTimeout(b.ctx, testwait.Patience)
 	defer cancel()
 	if b.eval("typeof axe") != "object" {
 		_, err := chromedp.Run(ctx, chromedp.Evaluate[int](b.axe+"; 0"))
@@ -429,7 +430,7 @@ func (b *browser) picture(name, scheme string, width int) {
 // drawn waits until the browser has drawn the page as it is now.
 func (b *browser) drawn() {
 	b.t.Helper()
-	ctx, cancel := context.WithTimeout(b.ctx, harness.Patience)
+	ctx, cancel := context.WithTimeout(b.ctx, testwait.Patience)
 	defer cancel()
 	_, err := chromedp.Run(ctx, chromedp.Evaluate[int](
 		`new Promise(done => requestAnimationFrame(() => requestAnimationFrame(() => done(0))))`, chromedp.EvalAwaitPromise))
@@ -438,7 +439,7 @@ func (b *browser) drawn() {
 
 func (b *browser) shot(name string) {
 	dir := filepath.Join(dashboardDir, "screenshots")
-	ctx, cancel := context.WithTimeout(b.ctx, harness.Patience)
+	ctx, cancel := context.WithTimeout(b.ctx, testwait.Patience)
 	defer cancel()
 	beyond := b.eval(`document.querySelector('[role="dialog"]')`) == "null"
 	var png []byte

@@ -122,8 +122,8 @@ func (b *browser) actsOnSeveral(m *harness.Mesh, good, bad, broken *harness.Priv
 
 	b.open("/agents/" + broken.Agent)
 	b.see("is not known on line 1")
-	require.NotContains(b.t, b.eval("document.body.innerText"), "up to date")
-	require.NotContains(b.t, b.eval("document.body.innerText"), "never, with package lists")
+	b.see("scan failed")
+	b.until("no date follows a scan that has never worked", `/Last good scan\s+never$/m.test(document.body.innerText)`)
 	b.shoot("fleet-agent")
 }
 

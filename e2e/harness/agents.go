@@ -7,6 +7,8 @@ import (
 	"os"
 	"strings"
 	"time"
+
+	"redflag/api"
 )
 
 // Agent starts an agent that enrols at a node, and waits until it has started or exited.
@@ -87,6 +89,13 @@ func (m *Mesh) AwaitAgent(version string) {
 		m.RunJSON(&a, "agents", "show", "a1")
 		return a.Presence != nil && a.Presence.Version == cmp.Or(version, a.Presence.Version)
 	})
+}
+
+// AgentView returns what the cluster knows of an agent.
+func (m *Mesh) AgentView(id string) (agent api.Agent) {
+	m.T.Helper()
+	m.RunJSON(&agent, "agents", "show", id)
+	return agent
 }
 
 // AwaitIdle waits until n agents poll and have nothing to do.

@@ -13,8 +13,14 @@ import (
 	"redflag/internal/tier"
 )
 
-// Binary returns the path of redflag: REDFLAG_BINARY, or else a build of this checkout.
+// Binary returns the path of redflag: REDFLAG_BINARY, or else a build of this checkout. It keeps the test out of make test.
 func Binary(t *testing.T) string {
+	t.Helper()
+	tier.CI(t, "starts real processes")
+	return binaryPath(t)
+}
+
+func binaryPath(t *testing.T) string {
 	t.Helper()
 	if bin := os.Getenv("REDFLAG_BINARY"); bin != "" {
 		_, err := os.Stat(bin) // makes go test ignore cached results when the binary changes

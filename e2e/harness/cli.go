@@ -15,12 +15,17 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"redflag/internal/testwait"
 )
+
+// DemoScan is in what the demo prints about a scan. One test requires it, so that another can forbid it.
+const DemoScan = "pending updates"
 
 // Try runs the CLI as an operator and returns what it printed.
 func (m *Mesh) Try(args ...string) (stdout, stderr string, err error) {
 	m.T.Helper()
-	ctx, cancel := context.WithTimeout(m.T.Context(), cmp.Or(m.CommandTime, Patience))
+	ctx, cancel := context.WithTimeout(m.T.Context(), cmp.Or(m.CommandTime, testwait.Patience))
 	defer cancel()
 	cmd := CommandOn(ctx, m.Operator, m.Bin, args...)
 	cmd.Env = append(os.Environ(),
@@ -77,7 +82,7 @@ func (m *Mesh) Sh(script string) string {
 	if err := os.Symlink(m.Bin, filepath.Join(bin, "redflag")); err != nil {
 		require.ErrorIs(m.T, err, fs.ErrExist)
 	}
-	ctx, cancel := context.WithTimeout(m.T.Context(), Patience)
+	ctx, cancel := context.WithTimeout(m.T.Context(), testwait.Patience)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", "-euc", script)
 	cmd.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"),

@@ -19,16 +19,22 @@ type Mesh struct {
 	Host, Operator Runner
 	// Env is added to the environment of processes and of the CLI.
 	Env []string
-	// CommandTime is how long a command of the CLI may take; 0 for Patience.
+	// CommandTime is how long a command of the CLI may take; 0 for testwait.Patience.
 	CommandTime time.Duration
 	// lasts makes processes live until all tests have run.
 	lasts bool
 }
 
-// NewMesh returns a mesh that has no processes yet.
+// NewMesh returns a mesh that has no processes yet. It keeps the test out of make test.
 func NewMesh(t *testing.T) *Mesh {
 	t.Helper()
 	return &Mesh{T: t, Bin: Binary(t), Dir: t.TempDir()}
+}
+
+// NewQuickMesh is NewMesh for the one test with processes that make test runs.
+func NewQuickMesh(t *testing.T) *Mesh {
+	t.Helper()
+	return &Mesh{T: t, Bin: binaryPath(t), Dir: t.TempDir()}
 }
 
 // Path returns a path in the directory of the mesh. Each process has its data in the directory of its ID.

@@ -19,6 +19,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/internal/testwait"
 	"redflag/internal/tier"
 )
 
@@ -178,7 +179,7 @@ func (r *PrivateRoot) Write(name, content string, mode os.FileMode) {
 // Sh runs a shell script in the root, as an administrator of the machine does.
 func (r *PrivateRoot) Sh(script string) (output string, err error) {
 	r.T.Helper()
-	ctx, cancel := context.WithTimeout(r.T.Context(), Patience)
+	ctx, cancel := context.WithTimeout(r.T.Context(), testwait.Patience)
 	defer cancel()
 	ns := filepath.Join("/proc", strconv.Itoa(r.holder.Process.Pid), "ns")
 	cmd := exec.CommandContext(ctx, "nsenter", "--net="+filepath.Join(ns, "net"), "--mount="+filepath.Join(ns, "mnt"), "--pid="+filepath.Join(ns, "pid_for_children"),

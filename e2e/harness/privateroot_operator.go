@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 
 	"github.com/stretchr/testify/require"
+
+	"redflag/api"
 )
 
 // Publish publishes the file of this machine at path, and returns what the
@@ -83,6 +85,23 @@ func (m *Mesh) DelegatePatchSets(role, pattern string) (dir string) {
 		require.NoError(m.T, os.WriteFile(filepath.Join(dir, name), Must(os.ReadFile(m.Path("keys", name))), 0o600))
 	}
 	return dir
+}
+
+// Preview is the JSON of an approval's dry run.
+type Preview struct {
+	Set       api.PatchSet
+	Deltas    []api.DeltaForecast
+	Rehearsal struct {
+		Answers []struct{ Result *api.PatchResult }
+	}
+}
+
+// Preview returns what Approve would sign.
+func (r *PrivateRoot) Preview(version string, flags ...string) (p Preview) {
+	r.T.Helper()
+	r.RunJSON(&p, append([]string{"patches", "approve", version, "--dry-run"}, flags...)...)
+	require.NotEmpty(r.T, p.Set.Packages)
+	return p
 }
 
 // Approve approves a patch set, and returns what the command printed.

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"redflag/internal/testwait"
 )
 
 // Runner makes commands that run on a machine of a test network.
@@ -90,7 +92,7 @@ func (p *Proc) Stop() int {
 	require.NoError(p.t, p.Cmd.Process.Signal(os.Interrupt))
 	select {
 	case <-p.Done:
-	case <-time.After(Patience):
+	case <-time.After(testwait.Patience):
 		p.t.Errorf("%s does not stop on Ctrl-C", p.ID)
 		p.Kill()
 	}

@@ -30,6 +30,7 @@ import (
 	"redflag/agent/images"
 	"redflag/agent/loopback"
 	"redflag/internal/netlab"
+	"redflag/internal/testwait"
 	"redflag/internal/tier"
 )
 
@@ -70,7 +71,7 @@ func NewImageRegistry(t *testing.T, on *netlab.Host, addr, upstream string) *Ima
 			_ = c.Close()
 		}
 		return err == nil
-	}, Patience, 50*1e6, "the registry listens")
+	}, testwait.Patience, 50*1e6, "the registry listens")
 	return r
 }
 

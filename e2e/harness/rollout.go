@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/testwait"
 )
 
 // Publish signs payload as version of "app".
@@ -55,7 +56,7 @@ func (m *Mesh) Finish(args ...string) (r Rollout) {
 func (m *Mesh) AwaitRollout(id string) (r Rollout) {
 	m.T.Helper()
 	// A rollout takes several polls of its agents, so early checks would only start processes.
-	m.poll(longestPause, Patience, "rollout "+id+" ends", func() bool {
+	m.poll(longestPause, testwait.Patience, "rollout "+id+" ends", func() bool {
 		m.RunJSON(&r, "rollout", "show", id)
 		return r.State == "done"
 	})

@@ -3,20 +3,19 @@ package harness
 import (
 	"strings"
 	"time"
-)
 
-// Patience bounds every wait for something that must happen.
-const Patience = 120 * time.Second
+	"redflag/internal/testwait"
+)
 
 // The pause between two checks of a condition grows from firstPause to longestPause. Most checks
 // start a process, so short pauses during a long wait would take CPU time from the code under test.
 // A wait of more than longWait doubles its pauses.
 const firstPause, longestPause, longWait = 20 * time.Millisecond, 500 * time.Millisecond, 10 * time.Second
 
-// Eventually waits until ok returns true, and fails the test if it does not within Patience.
+// Eventually waits until ok returns true, and fails the test if it does not within testwait.Patience.
 func (m *Mesh) Eventually(what string, ok func() bool) {
 	m.T.Helper()
-	m.Within(Patience, what, ok)
+	m.Within(testwait.Patience, what, ok)
 }
 
 // Within is Eventually with another limit. ok runs in the test's goroutine, so it may fail the test.

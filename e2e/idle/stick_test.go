@@ -60,7 +60,7 @@ func TestStickEndsADownload(t *testing.T) {
 				size := roll(v)
 				v.carry(size / 10)
 				dir, _ := v.writeStick()
-				require.NotContains(v.T, v.importStick(kiosk, dir), "no command")
+				require.NotContains(v.T, v.importStick(kiosk, dir), local.Unasked)
 				v.succeeds(5*time.Minute, "kiosk")
 				require.Less(v.T, v.line.received.Load(), int64(size/2))
 			})

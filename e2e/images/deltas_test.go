@@ -22,6 +22,7 @@ import (
 	"redflag/api"
 	"redflag/e2e/harness"
 	"redflag/internal/deltas/deltaproto"
+	"redflag/internal/telemetry"
 	"redflag/internal/testport"
 	"redflag/internal/tier"
 	"redflag/trust/pki"
@@ -173,7 +174,7 @@ func TestFullMirrorKeepsTheLastImages(t *testing.T) {
 	app("1")
 	first, second := other("1"), other("2")
 	other("3")
-	require.NotContains(t, m.Log("a1"), "content evicted")
+	require.NotContains(t, m.Log("a1"), telemetry.MessageContentEvicted)
 
 	agent.Stop()
 	for _, file := range harness.Must(filepath.Glob(m.Path("a1", "mirror", "*"))) {
@@ -182,7 +183,7 @@ func TestFullMirrorKeepsTheLastImages(t *testing.T) {
 	}
 	agent.Start()
 	other("4")
-	require.Regexp(t, "content evicted.*("+first+"|"+second+")", m.Log("a1"))
+	require.Regexp(t, telemetry.MessageContentEvicted+".*("+first+"|"+second+")", m.Log("a1"))
 	before := len(m.Log("a1"))
 	app("2.0")
 	require.Contains(t, m.Log("a1")[before:], rebuilt)

@@ -26,6 +26,7 @@ import (
 	"redflag/api"
 	"redflag/e2e/harness"
 	"redflag/internal/testport"
+	"redflag/internal/testwait"
 	"redflag/internal/tier"
 	"redflag/p2p/contentstore"
 )
@@ -249,7 +250,7 @@ func pullWithContainerd(t *testing.T, agent, image string) string {
 	cmd := exec.Command("containerd", "--config", config, "--root", filepath.Join(dir, "root"), "--state", filepath.Join(dir, "state"), "--address", socket)
 	require.NoError(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
-	require.Eventually(t, func() bool { return exec.Command("ctr", "--address", socket, "version").Run() == nil }, harness.Patience, 100*time.Millisecond, "containerd listens")
+	require.Eventually(t, func() bool { return exec.Command("ctr", "--address", socket, "version").Run() == nil }, testwait.Patience, 100*time.Millisecond, "containerd listens")
 	outputOf(t, nil, "ctr", "--address", socket, "images", "pull", "--snapshotter", "native", "--hosts-dir", filepath.Join(dir, "etc/containerd/certs.d"), image)
 	for line := range strings.Lines(outputOf(t, nil, "ctr", "--address", socket, "images", "ls")) {
 		if fields := strings.Fields(line); len(fields) > 2 && fields[0] == image {

@@ -18,6 +18,7 @@ import (
 
 	"redflag/agent/images"
 	"redflag/e2e/harness"
+	"redflag/internal/telemetry"
 	"redflag/internal/testport"
 )
 
@@ -75,7 +76,7 @@ func TestPublishedImagesOutliveTheirRegistry(t *testing.T) {
 	for _, layer := range others {
 		m.Run("mirror", "fetch", "http://"+r.Host+"/v2/other/blobs/"+layer)
 	}
-	m.AwaitLog("n1", "content evicted")
+	m.AwaitLog("n1", telemetry.MessageContentEvicted)
 	_, fetched := r.Pulls(foreignLayers[0])
 	require.Zero(t, fetched, "no machine of the region has that architecture")
 

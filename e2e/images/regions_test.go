@@ -15,6 +15,7 @@ import (
 	"redflag/api"
 	"redflag/e2e/harness"
 	"redflag/internal/netlab"
+	"redflag/internal/testwait"
 	"redflag/internal/tier"
 )
 
@@ -45,7 +46,7 @@ func TestImagesByTheMesh(t *testing.T) {
 		got := map[string]int{}
 		counts := make(chan string, 100)
 		g, ctx := errgroup.WithContext(t.Context())
-		ctx, cancel := context.WithTimeout(ctx, 2*harness.Patience)
+		ctx, cancel := context.WithTimeout(ctx, 2*testwait.Patience)
 		defer cancel()
 		for id, c := range clients {
 			g.Go(func() error {

@@ -23,6 +23,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
+	"redflag/internal/text"
 	"redflag/internal/tier"
 )
 
@@ -58,8 +59,8 @@ func TestOneLineEnrols(t *testing.T) {
 		out := r.Must("sudo " + withFlags(line, "--system --id "+id))
 		require.Contains(t, out, "enrolled as "+id)
 		require.Contains(t, out, "may install patches, but not reboot")
-		require.NotContains(t, out, "trusts the node")
-		r.Eventually(id+" scans by itself", func() bool { return !strings.Contains(r.Run("agents", "show", id), "none yet; start one") })
+		require.NotContains(t, out, text.WarningPrefix, "the line has the checksum of the binary")
+		r.Eventually(id+" scans by itself", func() bool { return r.AgentView(id).Inventory != nil })
 		r.Eventually(id+" polls", func() bool { return strings.Contains(r.Run("agents", "--select", "agent:"+id), " idle ") })
 		require.Contains(t, r.Must("systemctl show --property=FragmentPath redflag-agent"), unit)
 		require.NotContains(t, r.Must("cat /etc/redflag/*"), "rf1.")

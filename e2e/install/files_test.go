@@ -168,12 +168,13 @@ func TestArchiveModes(t *testing.T) {
 		return r.Must("cd " + artifacts + "/" + name + "/current && stat -c '%n %a %U' helper spool secret")
 	}
 	said := r.Publish(path, "modes", "1", "--type", "archive")
-	require.Contains(t, said, "helper (set-user-ID), spool (sticky, writable by everybody, owner daemon:daemon)\n  next: publish it with --preserve")
+	const setuid = "set-user-ID"
+	require.Contains(t, said, "helper ("+setuid+"), spool (sticky, writable by everybody, owner daemon:daemon)\n  next: publish it with --preserve")
 	r.Succeeds("modes", "1")
 	require.Equal(t, "helper 755 root\nspool 755 root\nsecret 600 root", modes("modes"))
 
 	said = r.Publish(path, "modes-kept", "1", "--type", "archive", "--preserve")
-	require.NotContains(t, said, "set-user-ID")
+	require.NotContains(t, said, setuid)
 	r.Succeeds("modes-kept", "1")
 	require.Equal(t, "helper 4755 root\nspool 1777 daemon\nsecret 600 root", modes("modes-kept"))
 
@@ -191,15 +192,16 @@ func TestVersionOrder(t *testing.T) {
 	for name, pair := range map[string][2]string{
 		"order-rc": {"1.0.0-rc9", "1.0.0-rc10"}, "order-build": {"1.4+deb12u1", "1.4+deb12u2"}, "order-revision": {"1.4", "1.4-1"},
 	} {
-		require.NotContains(t, r.Publish(r.Payload(pair[0]), name, pair[0]), "will refuse it")
+		const refusal = "will refuse it"
+		require.NotContains(t, r.Publish(r.Payload(pair[0]), name, pair[0]), refusal)
 		r.Succeeds(name, pair[0])
 		said := r.Publish(r.Payload(pair[1]), name, pair[1])
 		if name == "order-rc" {
-			require.NotContains(t, said, "will refuse it")
+			require.NotContains(t, said, refusal)
 			r.Succeeds(name, pair[1])
 			continue
 		}
-		require.Contains(t, said, "machines that have "+pair[0]+" will refuse it\n  next: publish it again with a higher number")
+		require.Contains(t, said, "machines that have "+pair[0]+" "+refusal+"\n  next: publish it again with a higher number")
 		require.Equal(t, "failed", r.RollOut(name, pair[1]).State, "publish was right")
 	}
 }

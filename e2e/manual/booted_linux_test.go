@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/qemutest"
+	"redflag/internal/telemetry"
 )
 
 // bootedImage is the folder that a script of qemutest has filled.
@@ -125,7 +126,7 @@ DPkg::Pre-Invoke { "touch /run/upgrading; until test -e /run/go-on; do sleep 2; 
 	other.run("until compgen -G '/boot/vmlinuz-*.dpkg-new'; do sleep 1; done") // these exist only while dpkg unpacks
 	other.cyclePower()
 	f.awaitSuccess()
-	require.NotContains(r.t, f.you.run("redflag logs --agent till-2 --since 2h --grep command"), "command failed", "it needs no retry")
+	require.NotContains(r.t, f.you.run("redflag logs --agent till-2 --since 2h --grep command"), telemetry.MessageCommandFailed, "it needs no retry")
 	requirePatched(other, oldKernel)
 	f.reportAndBackUp()
 }

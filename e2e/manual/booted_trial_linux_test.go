@@ -84,7 +84,7 @@ func newTrials(r *reader) *trials {
 	f.fleet = enrolledFleet(r, r.bareMachine("eu1"), f.canary.machine, f.other)
 	f.you.run("redflag agents label till-1 ring=canary")
 	f.scan(f.source)
-	require.NotContains(r.t, f.you.run("redflag agents show till-1; redflag agents show till-2"), "safety net")
+	f.requireSafetyNets()
 	f.oldKernel = f.canary.kernel()
 	f.newKernel = f.source.run("ls " + trialKernel + "/files/usr/lib/modules")
 	f.before = f.canary.run(bootState + "; " + packageState)

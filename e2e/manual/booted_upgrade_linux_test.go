@@ -33,7 +33,7 @@ func TestReleaseUpgradeOfABootedMachine(t *testing.T) {
 	for _, text := range []string{"no rollback", "would remove", "/etc/nginx/nginx.conf"} {
 		require.Contains(t, preview, text)
 	}
-	require.NotContains(t, preview, "no safety net")
+	f.requireSafetyNets()
 	requireUnchanged(till)
 	require.NotContains(t, till.run("cat /etc/apt/sources.list"), "trixie")
 

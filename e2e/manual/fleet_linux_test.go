@@ -1,12 +1,15 @@
 package manual
 
 import (
+	"encoding/json"
 	"strings"
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/api"
 	"redflag/e2e/harness"
 	"redflag/e2e/systemdtest"
+	"redflag/internal/text"
 )
 
 // fleet is set up by the tutorial as far as the enrolment. Its other methods type "The same by hand" of setup.md.
@@ -94,7 +97,18 @@ func (f *fleet) enrol() {
 func (f *fleet) scan(source *machine) {
 	hosts := strings.Fields(f.through("indextargets", f.tills[0]))
 	f.with("deb.example.org", strings.Join(append(hosts, source.ip, f.you.ip), ","))
-	require.NotContains(f.t, f.through("redflag patches", f.you), "warning")
+	require.NotContains(f.t, f.through("redflag patches", f.you), text.WarningPrefix)
+}
+
+// requireSafetyNets requires that each machine could undo a bad patch set by itself.
+func (f *fleet) requireSafetyNets() {
+	for _, till := range f.tills {
+		var agent api.Agent
+		require.NoError(f.t, json.Unmarshal([]byte(f.you.run("redflag agents show "+till.name+" --json")), &agent))
+		require.NotNil(f.t, agent.Presence)
+		require.NotNil(f.t, agent.Presence.Readiness)
+		require.Empty(f.t, agent.Presence.Readiness.NoSafetyNet)
+	}
 }
 
 func (f *fleet) approve() { f.through("patches approve", f.you) }

@@ -21,9 +21,6 @@ import (
 // home is the reader's working directory on every machine.
 const home = "/home/reader"
 
-// patience bounds each command, and each wait.
-const patience = 2 * time.Minute
-
 // system runs the commands of a machine: a container, or a virtual machine.
 type system interface {
 	Command(ctx context.Context, name string, args ...string) *exec.Cmd

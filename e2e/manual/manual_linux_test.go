@@ -17,6 +17,7 @@ import (
 
 	"redflag/e2e/systemdtest"
 	"redflag/internal/netlab"
+	"redflag/internal/testwait"
 	"redflag/internal/tier"
 )
 
@@ -125,7 +126,7 @@ type reader struct {
 
 func newReader(t *testing.T, m *manual) *reader {
 	t.Helper()
-	r := &reader{manual: m, t: t, patience: patience}
+	r := &reader{manual: m, t: t, patience: testwait.Patience}
 	r.needs("apt", "sudo", "curl")
 	lab, err := netlab.New()
 	if err != nil {

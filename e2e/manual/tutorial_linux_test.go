@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"redflag/internal/text"
 )
 
 const (
@@ -59,7 +61,7 @@ func followsTheTutorial(r *reader) {
 	printed := you.inTerminal(p.take())
 
 	printed = you.inTerminal(p.take(), secret("press Enter: ", credentialIn(printed)), secret("Passphrase of", passphrase), secret("Repeat the", passphrase))
-	require.NotContains(r.t, printed, "warning")
+	require.NotContains(r.t, printed, text.WarningPrefix)
 
 	line := p.take()
 	you.run(line)
@@ -76,7 +78,7 @@ func followsTheTutorial(r *reader) {
 		answer{prompt: "USER@mail.example.org? ", text: mailRelay},
 		secret("Passphrase of", passphrase),
 		answer{prompt: "Start now?"})
-	require.NotRegexp(r.t, "no policy has reported|nothing is planned", you.run("redflag status"))
+	require.Regexp(r.t, `(?m)^Next patch day .*\d{4}-\d\d-\d\d`, you.run("redflag status"))
 
 	s.canary.patience = time.Until(deadline)
 	s.canary.await("dpkg-query --show openssl", fixed)

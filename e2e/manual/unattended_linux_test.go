@@ -42,10 +42,11 @@ func repeatsTheSetup(you *machine) {
 	const (
 		timersKey = `redflag keys status | awk '$1 == "patches" && $3 == "of" { print $5 }'`
 		state     = timersKey + `; redflag settings history --json
-sudo find /etc/redflag /var/lib/redflag-patches/{keys,operator.json} -type f -exec sha256sum {} + | sort`
+sudo find /etc/redflag /var/lib/redflag-patches/{keys,operator.json} -type f -exec sha256sum {} + | sort
+sudo find /etc/redflag /etc/systemd/system -type f -printf '%p %T@\n' | sort`
 	)
 	before := you.run(state)
-	require.NotContains(you.t, you.run("redflag patches setup --yes"), "wrote ")
+	you.run("redflag patches setup --yes")
 	require.Equal(you.t, before, you.run(state))
 
 	revoked := you.run(timersKey)

@@ -22,6 +22,7 @@ import (
 	"redflag/api"
 	"redflag/e2e/harness"
 	"redflag/internal/telemetry"
+	"redflag/internal/testwait"
 	"redflag/internal/tier"
 	"redflag/node/identity"
 )
@@ -29,8 +30,6 @@ import (
 const (
 	stormPause = 20 * time.Millisecond // between two lines of an agent: 50 a second
 	stormWord  = "a line of the storm"
-	// stormPatience is how long the last lines may take after the storm.
-	stormPatience = 2 * time.Minute
 )
 
 // stormy is a whole agent in this process: its own data directory, spool,
@@ -59,7 +58,6 @@ func (s *started) Write(p []byte) (int, error) {
 // and every line that was spooled is found exactly once.
 func TestLogStorm(t *testing.T) {
 	t.Parallel()
-	tier.CI(t, "runs many agents for seconds")
 	agents, lasts := 12, 3*time.Second
 	if tier.Long() {
 		agents, lasts = 200, 20*time.Second
@@ -92,7 +90,7 @@ func TestLogStorm(t *testing.T) {
 	for _, s := range all {
 		select {
 		case <-s.stderr.done:
-		case <-time.After(harness.Patience):
+		case <-time.After(testwait.Patience):
 			require.Fail(t, "an agent does not start", s.id)
 		}
 	}
@@ -123,7 +121,7 @@ func TestLogStorm(t *testing.T) {
 			return true
 		})
 		return len(missing) == 0
-	}, stormPatience, time.Second, "every line is found")
+	}, testwait.Patience, time.Second, "every line is found")
 	require.Equal(t, agents*lines, total)
 	t.Logf("%d agents spooled %d lines in %s through three nodes, one of which was killed: %d found, each once", agents, agents*lines, lasts, total)
 }
@@ -152,7 +150,7 @@ func stormLines(m *harness.Mesh, id string) map[int]int {
 	m.T.Helper()
 	var credential identity.Credential
 	require.NoError(m.T, harness.ReadJSON(m.Path("n1", "operator.json"), &credential))
-	client := &api.Client{Servers: []string{m.First.Runtime.API}, Key: credential.Key, HTTP: http.DefaultClient, Timeout: harness.Patience}
+	client := &api.Client{Servers: []string{m.First.Runtime.API}, Key: credential.Key, HTTP: http.DefaultClient, Timeout: testwait.Patience}
 	found := map[int]int{}
 	q := url.Values{"agent": {id}, "limit": {"2000"}}
 	for {

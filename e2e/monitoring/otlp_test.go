@@ -13,7 +13,6 @@ import (
 
 	"redflag/e2e/harness"
 	"redflag/internal/telemetry/otlp/otlptest"
-	"redflag/internal/tier"
 )
 
 // asleep is a listener that closes what it accepts until it is up.
@@ -36,7 +35,6 @@ func (l *asleep) Accept() (net.Conn, error) {
 // and finds one rollout there by its correlation id: in the lines of the node
 // and of the agent, and as a trace.
 func TestExportToACollector(t *testing.T) {
-	tier.CI(t, "waits for the retries of the export")
 	t.Parallel()
 	m := harness.NewMesh(t)
 	headers := m.Path("headers")

@@ -17,7 +17,6 @@ import (
 // Each new firewall lets open connections pass, so polls would not notice it.
 func TestFirewallThatCutsAMachineOff(t *testing.T) {
 	t.Parallel()
-	tier.CI(t, "waits for connections to time out")
 	tier.Programs(t, "nft")
 	m := newSiteMesh(t)
 	m.site("shop", netlab.Link{}, 2)

@@ -14,7 +14,6 @@ import (
 	"redflag/api"
 	"redflag/e2e/harness"
 	"redflag/internal/netlab"
-	"redflag/internal/tier"
 )
 
 // aptRoot returns a machine whose apt fetches through an agent.
@@ -26,7 +25,6 @@ func (m *siteMesh) aptRoot(s *harness.AptSource, id string) harness.AptRoot {
 // TestOneMachineOfASiteRebuilds has three machines upgrade two packages whose earlier versions the source has
 // dropped, and a fourth install them later. The files are spread over three nodes.
 func TestOneMachineOfASiteRebuilds(t *testing.T) {
-	tier.CI(t, "has four machines with apt and three nodes")
 	t.Parallel()
 	m := newSiteMesh(t)
 	m.addNodes()

@@ -12,7 +12,6 @@ import (
 
 	"redflag/e2e/harness"
 	"redflag/internal/netlab"
-	"redflag/internal/tier"
 )
 
 // randomPackages returns packages of some sizes, for which no delta helps.
@@ -55,7 +54,6 @@ func (s *remoteSite) patchOnce(u *update) float64 {
 // The site's own downloads fill the queue, and must not make the node look dead.
 func TestPatchSetCrossesASlowLinkOnce(t *testing.T) {
 	t.Parallel()
-	tier.CI(t, "waits for a slow link")
 	s := newRemoteSite(t, badLink{Quality: netlab.Quality{Rate: 128_000, Delay: 300 * time.Millisecond, Queue: 3 * time.Second}, machines: 3})
 	u := randomPackages(t, 50_000, 50_000, 50_000, 50_000, 50_000, 50_000, 50_000, 50_000, 50_000, 50_000)
 	require.Less(t, s.patchOnce(u), 1.9, "polls and handshakes weigh much beside so small a set")
@@ -63,7 +61,6 @@ func TestPatchSetCrossesASlowLinkOnce(t *testing.T) {
 
 func TestPatchSetContinuesAfterADropout(t *testing.T) {
 	t.Parallel()
-	tier.CI(t, "waits for a link to return")
 	s := newRemoteSite(t, badLink{
 		Quality: netlab.Quality{Rate: 1_000_000, Delay: 25 * time.Millisecond, Queue: 100 * time.Millisecond}, up: 20 * time.Second, down: 25 * time.Second, machines: 1,
 	})

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
+	"redflag/internal/testwait"
 )
 
 // lastPolls tells where and when each agent polled last.
@@ -61,7 +61,6 @@ func leftRegion(m *harness.WideMesh, agent, region string, after time.Time) time
 // TestRegionOutage cuts off the node of a region, then a whole region from the
 // others, each time with a rollout under way.
 func TestRegionOutage(t *testing.T) {
-	tier.CI(t, "waits for long polls")
 	t.Parallel()
 	m := harness.NewWideMesh(t, 3, nil)
 
@@ -90,7 +89,7 @@ func TestRegionOutage(t *testing.T) {
 	}
 	// A region whose node is gone waits a while for it before it fetches from
 	// another region.
-	m.Within(2*harness.Patience, "the rollout ends", func() bool {
+	m.Within(2*testwait.Patience, "the rollout ends", func() bool {
 		m.RunJSON(&first, "rollout", "show", first.ID)
 		return first.State == "done"
 	})

@@ -46,7 +46,9 @@ func TestFirstPatchDayWithAnArchive(t *testing.T) {
 	r.Must("apt-get -q update")
 	m.Finish("rollout", "create", "--kind", "scan", "--to", "all")
 	m.Eventually("the node knows the installed packages", func() bool { return strings.Contains(m.Run("packages"), "libshop3") })
-	require.NotRegexp(t, "has deltas for [1-9]", r.Approve("2026-12", "--dry-run"))
+	forecasts := r.Preview("2026-12").Deltas
+	require.Len(t, forecasts, 1)
+	require.Zero(t, forecasts[0].Deltas)
 
 	archive := archivestest.New(t, dropped[:2]...)
 	server := httptest.NewServer(archive)

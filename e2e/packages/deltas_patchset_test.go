@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
+	"redflag/internal/telemetry"
 	"redflag/internal/tier"
 )
 
@@ -102,7 +103,7 @@ func TestAllowanceCountsTheRealDeltas(t *testing.T) {
 	s.Use(r)
 	r.Must("apt-get -q update && apt-get -qy install maps prices")
 	require.Equal(t, "succeeded", m.FinishOnceAffordable(r.Agent, func() {
-		require.NotRegexp(t, `"content fetched".*"name":"(maps|prices)_`, r.Read("/var/log/agent.log"))
+		require.NotRegexp(t, telemetry.MessageContentFetched+`".*"name":"(maps|prices)_`, r.Read("/var/log/agent.log"))
 	}, set("1", 1, "3500kB")...).State)
 
 	m.Finish(append(set("2", 1, "7MB"), "--to", "all")...) // only their deltas fit

@@ -20,12 +20,12 @@ import (
 	"redflag/agent/local"
 	"redflag/e2e/harness"
 	"redflag/internal/deltas/deltaproto"
+	"redflag/internal/telemetry"
 	"redflag/internal/tier"
 )
 
 // TestEveryDoubtEndsInTheRightFile upgrades one package again and again, each time with another obstacle.
 func TestEveryDoubtEndsInTheRightFile(t *testing.T) {
-	tier.CI(t, "upgrades a package many times")
 	t.Parallel()
 	tier.Root(t)
 	tier.Programs(t, "xz", "zstd")
@@ -100,7 +100,7 @@ func TestEveryDoubtEndsInTheRightFile(t *testing.T) {
 
 	inRebuild(`set -- -1`)
 	release()
-	require.Contains(t, apt("download", "app"), "fetching the whole file", "only the rebuild shows that this xz writes other bytes")
+	require.Contains(t, apt("download", "app"), telemetry.MessageWholeFile, "only the rebuild shows that this xz writes other bytes")
 	xzAfter("")
 	forget()
 	require.Contains(t, install(), "no usable delta", "the pair is not tried again")
@@ -111,7 +111,7 @@ func TestEveryDoubtEndsInTheRightFile(t *testing.T) {
 	forget()
 	log := install()
 	require.NotContains(t, log, rebuilt, "the node has sent the delta of another pair")
-	require.Contains(t, log, "fetching the whole file")
+	require.Contains(t, log, telemetry.MessageWholeFile)
 
 	// crash kills the agent in the middle of a rebuild, and returns the delta that it has left.
 	crash := func() (delta string) {
@@ -136,7 +136,7 @@ func TestEveryDoubtEndsInTheRightFile(t *testing.T) {
 	damaged[len(damaged)/2]++
 	require.NoError(t, os.WriteFile(delta, damaged, 0o600))
 	forget()
-	require.Contains(t, apt("download", "app"), "fetching the whole file")
+	require.Contains(t, apt("download", "app"), telemetry.MessageWholeFile)
 	forget()
 	require.Contains(t, install(), rebuilt, "a delta that one disk has damaged is still offered")
 

@@ -19,14 +19,12 @@ import (
 	"redflag/agent/packages/dnf"
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
 )
 
 // TestOtherRegionsGiveFiles has machines of two regions fetch the same files: with the setting
 // mirror.other_regions, the second region gets them from the first one's node.
 func TestOtherRegionsGiveFiles(t *testing.T) {
 	t.Parallel()
-	tier.CI(t, "waits for fetches between two regions")
 	m := harness.NewMesh(t)
 	first := m.Found()
 	m.Node("n2", "us", "--join", first.Runtime.Mesh, "--token", m.Run("token", "create", "--kind", "node"))

@@ -18,6 +18,7 @@ import (
 	"redflag/api"
 	"redflag/e2e/harness"
 	"redflag/internal/netlab"
+	"redflag/internal/testwait"
 	"redflag/internal/tier"
 )
 
@@ -55,7 +56,7 @@ func TestUpgradeByTheMesh(t *testing.T) {
 	upgrade := func() {
 		t.Helper()
 		g, ctx := errgroup.WithContext(t.Context())
-		ctx, cancel := context.WithTimeout(ctx, harness.Patience)
+		ctx, cancel := context.WithTimeout(ctx, testwait.Patience)
 		defer cancel()
 		for id, root := range roots {
 			g.Go(func() error {

@@ -29,7 +29,7 @@ func TestDemoScansItsMachine(t *testing.T) {
 	const demo = "redflag demo --once --payload /tmp/app"
 
 	r.Must("touch /run/before")
-	require.Contains(t, r.Must(demo), "with apt, and changed nothing; pending updates: 1,")
+	require.Contains(t, r.Must(demo), "with apt, and changed nothing; "+harness.DemoScan+": 1,")
 	// The upper layer of the overlay has what this system has written, without what other tests write to the one below.
 	written := exec.CommandContext(t.Context(), "find", r.Path("../up"), r.Path("tmp"), "-mindepth", "1", "-newer", r.Path("run/before"))
 	require.Empty(t, string(harness.Must(written.Output())))

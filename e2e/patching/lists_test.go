@@ -13,6 +13,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
+	"redflag/internal/telemetry"
 	"redflag/internal/tier"
 )
 
@@ -63,7 +64,7 @@ func TestListsCrossToASiteOnce(t *testing.T) {
 	for _, r := range site {
 		log := r.Read("/var/log/agent.log")
 		deltas += strings.Count(log, `"from":"delta"`)
-		require.NotContains(t, log, "fetching the whole file")
+		require.NotContains(t, log, telemetry.MessageWholeFile)
 	}
 	require.Equal(t, 1, deltas)
 	require.Equal(t, []string{"redflag", "redflag"}, s.ListRequests())
@@ -72,10 +73,11 @@ func TestListsCrossToASiteOnce(t *testing.T) {
 	m.Run("settings", "set", "site.monthly_limit=1MB", "--label", "site=shop")
 	s.Release("2.0", harness.Deb{Name: "shop", Fields: filler(35_000)}, harness.Deb{Name: "till", Fields: filler(35_000)})
 	site[0].Scan()
-	require.Regexp(t, `(?s)lists held back.*the data cap of site shop`, m.Run("compliance"))
-	m.Eventually("there is an event", func() bool { return strings.Contains(m.Run("events"), "lists held back") })
+	const held = "lists held back"
+	require.Regexp(t, "(?s)"+held+".*the data cap of site shop", m.Run("compliance"))
+	m.Eventually("there is an event", func() bool { return strings.Contains(m.Run("events"), held) })
 	m.Finish("rollout", "create", "--kind", "scan", "--to", "agent:"+site[0].Agent, "--urgent")
-	require.NotContains(t, m.Run("compliance"), "held back")
+	require.NotContains(t, m.Run("compliance"), held)
 
 	s.Sh("rm -r www/dists")
 	site[0].Must("rm /var/lib/redflag-agent/lists/lists/*stable*")

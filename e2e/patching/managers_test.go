@@ -5,6 +5,7 @@ package patching
 import (
 	"crypto/rand"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -174,7 +175,7 @@ func TestPackageManagers(t *testing.T) {
 			all := []string{"kernel", "later", "locked", "rival", "shop"}
 			m.publish("1.0", append(all, "allowed", "tool")...)
 			m.Must(m.refresh + " && " + m.install + " kernel later locked rival shop")
-			promised := !strings.Contains(m.Must("redflag agent packages enable"), name+" downloads packages directly")
+			promised := regexp.MustCompile(name + `.*: packages come through the agent`).MatchString(m.Must("redflag agent packages enable"))
 			m.publish("2.0", append(all, "added")...)
 			m.Must(m.refresh)
 			m.Scan()

@@ -46,7 +46,6 @@ func needsBothSignatures(t *testing.T, system, set string) {
 
 // TestDnfKeepsAnUnsignedUpdateBack also has an update that depends on a file, and one that replaces a package.
 func TestDnfKeepsAnUnsignedUpdateBack(t *testing.T) {
-	tier.CI(t, "runs dnf many times")
 	t.Parallel()
 	onEachSystem(t, "dnf", func(t *testing.T, system, set string) {
 		t.Helper()
@@ -82,8 +81,9 @@ func TestDnfWithAToken(t *testing.T) {
 		_, refused, err := r.Try("patches", "approve", set, "--to", "agent:"+r.Agent, "--dry-run")
 		require.Error(t, err)
 		require.Regexp(t, "403.*--source-urls", refused)
-		approved := r.Approve(set, "--to", "agent:"+r.Agent, "--source-urls", r.Payload(url), "--confirmed-only")
-		require.NotContains(t, approved, "left out:")
+		flags := []string{"--to", "agent:" + r.Agent, "--source-urls", r.Payload(url), "--confirmed-only"}
+		require.Empty(t, r.Preview(set, append(flags, "--rehearse-within", "0s")...).Set.Skipped)
+		approved := r.Approve(set, flags...)
 
 		s.Publish("3.0", map[string]int{"paid": 1})
 		r.Succeeds("patches", set)

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
+	"redflag/internal/testwait"
 	"redflag/internal/tier"
 )
 
@@ -134,7 +135,7 @@ func TestPatchSetRollback(t *testing.T) {
 	r.WantState("succeeded", r.RollOut("patches", "2026.7"))
 	require.Equal(t, "2.0 install ok installed", r.Dpkg("tool"))
 	upgraded := regexp.MustCompile(`install patches 2026\.7: succeeded .*\n +tool:\w+ 1\.0 -> 2\.0`)
-	r.Within(time.Minute+harness.Patience, "the history has the upgrade", func() bool { // an agent's first list may take a minute
+	r.Within(time.Minute+testwait.Patience, "the history has the upgrade", func() bool { // an agent's first list may take a minute
 		return upgraded.MatchString(r.Run("agents", "show", r.Agent))
 	})
 	rollBackPatches(r)
@@ -170,7 +171,7 @@ func TestPatchSetInstallsWithoutANode(t *testing.T) {
 
 	node.Kill()
 	require.NoError(t, os.Remove(s.Pool("charts", "2.0")))
-	patience := harness.Patience
+	patience := testwait.Patience
 	if tier.Long() {
 		r.Must("kill -9 $(cat /run/agent.pid)")
 		patience += 2 * time.Minute

@@ -71,7 +71,6 @@ func thief(r *harness.PrivateRoot) func() string {
 // TestThiefsSourceForApt has sets that freeze an index with the thief's package. An honest node passes them on, because
 // it does not know the machines' keys.
 func TestThiefsSourceForApt(t *testing.T) {
-	tier.CI(t, "waits for many rollouts")
 	t.Parallel()
 	onEachSystem(t, "apt", func(t *testing.T, system, set string) {
 		t.Helper()
@@ -121,7 +120,6 @@ func TestThiefsSourceForApt(t *testing.T) {
 
 // TestThiefsKeyForRPM has machines that check no signature, and a repository that offers the thief's key, or has no signed index.
 func TestThiefsKeyForRPM(t *testing.T) {
-	tier.CI(t, "waits for many rollouts")
 	t.Parallel()
 	for manager, refresh := range map[string]string{"dnf": "dnf -qy makecache", "zypper": "zypper -n refresh"} {
 		onEachSystem(t, manager, func(t *testing.T, system, set string) {

@@ -92,7 +92,10 @@ func TestRollbackOfRealUpdates(t *testing.T) {
 	}
 	before := stateOf(r)
 	r.Scan()
-	require.NotContains(t, r.Approve("2027.1", "--to", "agent:server", "--reboot", "never"), "cannot save")
+	plan := r.Preview("2027.1", "--to", "agent:server").Rehearsal.Answers[0].Result
+	require.True(t, plan.Saves)
+	require.Empty(t, plan.Unsaved)
+	r.Approve("2027.1", "--to", "agent:server", "--reboot", "never")
 	succeeds := func(args ...string) harness.Command {
 		var made harness.Rollout
 		m.RunJSON(&made, append([]string{"rollout", "create", "patches", "--to", "agent:server", "--no-retry"}, args...)...)

@@ -4,11 +4,13 @@ package patching
 
 import (
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/api"
 	"redflag/e2e/harness"
 	"redflag/internal/tier"
 )
@@ -49,9 +51,16 @@ func TestPatchDayOnSUSE(t *testing.T) {
 	shown := r.Approve("2029.7", "--to", "agent:"+r.Agent, "--dry-run", "--rehearse-within", "0s")
 	require.Regexp(t, "left out: http://"+paid.Host+"/repodata/repomd.xml.*403.*--source-urls", shown)
 	urls := r.Payload(r.Must("sed -n s/^baseurl=//p /etc/zypp/repos.d/*.repo"))
-	approved := r.Approve("2029.7", "--to", "agent:"+r.Agent, "--source-urls", urls, "--confirmed-only")
-	require.NotContains(t, approved, "left out:")
-	require.NotContains(t, approved, "warning: region", "nodes do not wait for packages that they cannot fetch")
+	flags := []string{"--to", "agent:" + r.Agent, "--source-urls", urls, "--confirmed-only"}
+	require.Empty(t, r.Preview("2029.7", append(flags, "--rehearse-within", "0s")...).Set.Skipped)
+	approved := r.Approve("2029.7", flags...)
+	var sets []api.PatchSetStatus
+	r.RunJSON(&sets, "patches", "sets")
+	set := sets[slices.IndexFunc(sets, func(s api.PatchSetStatus) bool { return s.Version == "2029.7" })]
+	require.NotEmpty(t, set.Regions)
+	for _, region := range set.Regions {
+		require.Equal(t, region.Total, region.Here, "nodes do not wait for packages that they cannot fetch")
+	}
 
 	t.Log("the machine gets the approved versions after a repository has moved on")
 	paid.Publish("3.0", map[string]int{"paid": 1})

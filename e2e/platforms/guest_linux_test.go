@@ -18,6 +18,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
+	"redflag/internal/testwait"
 	"redflag/internal/tier"
 )
 
@@ -103,7 +104,7 @@ var noFonts = regexp.MustCompile(`(?s)Wine cannot find the FreeType.*?freetype\.
 
 // attempt runs a program. Its output goes to a file, which daemons may keep open.
 func (g *guest) attempt(name string, args ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(g.T.Context(), harness.Patience)
+	ctx, cancel := context.WithTimeout(g.T.Context(), testwait.Patience)
 	defer cancel()
 	out := harness.Must(os.CreateTemp(g.Dir, "output"))
 	defer out.Close()

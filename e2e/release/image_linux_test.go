@@ -24,6 +24,7 @@ import (
 	"redflag/e2e/harness"
 	"redflag/internal/compose/composetest"
 	"redflag/internal/testport"
+	"redflag/internal/testwait"
 	"redflag/internal/tier"
 )
 
@@ -54,7 +55,7 @@ func (c *container) start(image string, options ...string) {
 	require.Eventually(c.t, func() bool {
 		out, err := c.try("nodes")
 		return err == nil && strings.Contains(out, "leader")
-	}, harness.Patience, 200*time.Millisecond)
+	}, testwait.Patience, 200*time.Millisecond)
 }
 
 func (c *container) remove() {

@@ -8,6 +8,7 @@ import (
 
 	"redflag/e2e/harness"
 	"redflag/e2e/systemdtest"
+	"redflag/internal/testwait"
 	"redflag/internal/tier"
 )
 
@@ -31,7 +32,7 @@ func TestServicesOutlastAnUpgradeAndAReinstall(t *testing.T) {
 		require.Eventually(t, func() bool {
 			pid, err := m.try(show)
 			return err == nil && pid != before && pid != "0"
-		}, harness.Patience, 100*time.Millisecond, script)
+		}, testwait.Patience, 100*time.Millisecond, script)
 	}
 	m.run(install)
 	startsNotifier(idleNotifier)

@@ -9,13 +9,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
 )
 
 // TestWrongMachinesRefuse: what the operator signed for other machines is
 // refused, whatever the rollout selects, and the refusal is in the audit log.
 func TestWrongMachinesRefuse(t *testing.T) {
-	tier.CI(t, "waits for many rollouts")
 	t.Parallel()
 	m := harness.NewMesh(t)
 	n1 := m.Found()

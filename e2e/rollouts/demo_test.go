@@ -50,7 +50,7 @@ func TestDemo(t *testing.T) {
 	require.True(t, s.LeaderCaughtUp, progress)
 	require.True(t, s.AgentKilled, progress)
 	require.Len(t, s.WAN, 3)
-	require.NotContains(t, progress, "pending updates")
+	require.NotContains(t, progress, harness.DemoScan)
 
 	require.Equal(t, 4, s.Update.Installed)
 	require.Less(t, s.Update.Fetched, s.Payload/10, "the second version travels as a delta")

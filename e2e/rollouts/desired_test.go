@@ -10,14 +10,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
 )
 
 // TestEveryMachineEndsUpRight: what an operator has rolled out once also reaches machines that
 // were off, were wiped, got the label later or lost the file. Nobody types a command for them.
 func TestEveryMachineEndsUpRight(t *testing.T) {
 	t.Parallel()
-	tier.CI(t, "runs twelve agents")
 	m := harness.NewMesh(t)
 	n1 := m.Found()
 	agents, start := m.Agents(n1, 12, "role=till")

@@ -9,13 +9,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
 )
 
 // TestOrders: what is no install. A signed module runs and leaves its output, an
 // agent hands in its diagnostics, and a machine reboots once and says that it is back.
 func TestOrders(t *testing.T) {
-	tier.CI(t, "waits for many rollouts")
 	t.Parallel()
 	m := harness.NewMesh(t)
 	n1 := m.Found()

@@ -6,14 +6,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
 )
 
 // TestPoolFailsOver gives an operation to an agent that has died: another one
 // carries it out once the lease is over.
 func TestPoolFailsOver(t *testing.T) {
 	t.Parallel()
-	tier.CI(t, "waits for a lease")
 	m := harness.NewMesh(t)
 	n1 := m.Found()
 	a1 := m.Agent("a1", "eu", n1, "--label", "pool=server")

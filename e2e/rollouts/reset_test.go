@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
+	"redflag/internal/telemetry"
 )
 
 // followHint runs the commands that the last error in the log of an agent names, in their order.
@@ -51,5 +52,5 @@ func TestNewIdentityKeepsVersions(t *testing.T) {
 	m.Eventually("the agent polls the node of its region", func() bool {
 		return regexp.MustCompile(`a1-ap +ap .* idle .* n2 .* app 1\.0\.0`).MatchString(m.Run("agents"))
 	})
-	require.NotContains(t, m.Log("a1-ap"), "payload downloaded")
+	require.NotContains(t, m.Log("a1-ap"), telemetry.MessagePayloadDownloaded)
 }

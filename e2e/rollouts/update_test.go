@@ -8,7 +8,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
 )
 
 // TestAgentUpdatesItself brings an agent to a newer build of itself, and then to
@@ -16,7 +15,6 @@ import (
 // machine goes back to the build before, and says so.
 func TestAgentUpdatesItself(t *testing.T) {
 	t.Parallel()
-	tier.CI(t, "links another binary")
 	m := harness.NewMesh(t)
 	newer := harness.Build(t, "redflag/cmd/redflag", "-X main.version=9.9.9")
 	n1 := m.Found()
@@ -34,7 +32,7 @@ func TestAgentUpdatesItself(t *testing.T) {
 	m.Eventually("the update ends", func() bool { return m.CommandOf(r, "a1").State == "succeeded" })
 	m.Eventually("the newer build polls", func() bool { return runs("9.9.9") })
 	require.Contains(t, m.Run("agents", "show", "a1"), "started by")
-	require.NotContains(t, m.Run("agents"), "identity was copied", "the new binary has polled beside the old one")
+	require.Empty(t, m.AgentView("a1").Presence.Copies, "the new binary has polled beside the old one")
 
 	broken := "#!/bin/sh\ncase \"$*\" in *prove*) exec " + newer + " \"$@\" ;; esac\nexit 7\n"
 	require.NoError(t, os.WriteFile(m.Path("broken"), []byte(broken), 0o755))
@@ -59,7 +57,6 @@ func TestAgentUpdatesItself(t *testing.T) {
 // TestAgentUpdateStaysAssigned enrols machines after an update. Only those that run an earlier binary change.
 func TestAgentUpdateStaysAssigned(t *testing.T) {
 	t.Parallel()
-	tier.CI(t, "links another binary")
 	m := harness.NewMesh(t)
 	own := m.Bin
 	newer := harness.Build(t, "redflag/cmd/redflag", "-X main.version=9.9.9")

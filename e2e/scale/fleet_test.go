@@ -1,3 +1,5 @@
+//go:build linux
+
 package scale
 
 import (
@@ -44,7 +46,6 @@ func fleetSize(t *testing.T) fleetRun {
 	case pollCost, herds, thinLink, confined:
 		t.Skip("something else is measured")
 	case "":
-		tier.CI(t, "runs hundreds of agents")
 		return fleetRun{agents: tier.Size(0, 300, 1000), interval: 2 * time.Second, steady: 2 * time.Second}
 	}
 	n, err := strconv.Atoi(s)
@@ -241,7 +242,6 @@ type fleetWindow struct {
 
 func startFleet(m *harness.Mesh, run fleetRun, node *harness.Proc, extra ...string) *fleet {
 	m.T.Helper()
-	tier.CI(m.T, "builds and runs a fleet of light agents")
 	bin := harness.Build(m.T, "redflag/examples/fleet")
 	token := m.Run("token", "create", "--seats", strconv.Itoa(run.agents), "--allow-label", "site")
 	cmd := harness.CommandOn(context.Background(), m.Operator, bin, append([]string{

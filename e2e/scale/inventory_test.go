@@ -14,14 +14,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
 )
 
 // TestInventoryOfAFleet asks which machines have xz 5.6.1, after the agents and their node are gone. It asks a node that
 // has joined since. REDFLAG_INVENTORY sets the number of agents for a measurement.
 func TestInventoryOfAFleet(t *testing.T) {
 	t.Parallel()
-	tier.CI(t, "runs hundreds of agents")
 	agents, err := strconv.Atoi(os.Getenv("REDFLAG_INVENTORY"))
 	measured := err == nil
 	if !measured {

@@ -28,7 +28,6 @@ const (
 // TestPayloadMemory installs a large payload, and requires that agent and node stay within their
 // peaks. The long form and make bench-memory use 1 GiB, four times the memory of a small device.
 func TestPayloadMemory(t *testing.T) {
-	tier.CI(t, "hashes a large payload several times")
 	mib := tier.Size[int64](0, 96, 1024)
 	m := harness.NewMesh(t)
 	agent := m.Agent("a1", "eu", m.Found())

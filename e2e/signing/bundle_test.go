@@ -9,14 +9,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
 )
 
 // TestBundle: releases of one cluster go on a disk into another, which has no
 // way to it, and are installed there under its own keys; a bundle that somebody
 // changed on the way is refused before anything is signed.
 func TestBundle(t *testing.T) {
-	tier.CI(t, "starts two clusters")
 	t.Parallel()
 	here, there := harness.NewMesh(t), harness.NewMesh(t)
 	here.Found()

@@ -11,7 +11,6 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
 	"redflag/node/identity"
 )
 
@@ -19,7 +18,6 @@ import (
 // it; outside its paths the node refuses it, and taken away it counts no more. That
 // an agent refuses the same from a node that lets it in is a row of trust/attack.
 func TestDelegation(t *testing.T) {
-	tier.CI(t, "waits for many rollouts")
 	t.Parallel()
 	m := harness.NewMesh(t)
 	n1 := m.Found()
@@ -27,7 +25,7 @@ func TestDelegation(t *testing.T) {
 	dev := m.Path("dev")
 	next := m.Run("keys", "new", "dev", "--keys", dev)
 	require.Contains(t, next, "keys delegate PRODUCT --public-key")
-	require.NotContains(t, next, "keys add targets", "the key has no passphrase")
+	require.NotContains(t, next, "redflag keys add", "the key has no passphrase")
 	m.Run("keys", "delegate", "app", "--public-key", filepath.Join(dev, "keys", "dev.pub"))
 	require.Contains(t, m.Run("keys", "delegate", "app", "--public-key", filepath.Join(dev, "keys", "dev.pub")), "nothing to change")
 	for _, f := range []string{"1.root.json", "root.json", "targets.json"} {

@@ -66,10 +66,11 @@ func TestNodesKeepOldAgentsWithinTheLimit(t *testing.T) {
 	before, err := signing.Open(m.Path("keys"), signing.Options{})
 	require.NoError(t, err)
 	health := func() string { out, _, _ := m.Try("health"); return out }
-	require.NotContains(t, health(), "too old")
+	const tooOld = "these agents are too old"
+	require.NotContains(t, health(), tooOld)
 	m.Run("keys", "delegate", "patches", "--patch-sets-only")
 	require.Contains(t, m.Run("keys", "status"), "patches/* (patch sets only)")
-	require.Contains(t, health(), "these agents are too old to know that the role patches may sign only patch sets: old")
+	require.Contains(t, health(), tooOld+" to know that the role patches may sign only patch sets: old")
 
 	script := filepath.Join(t.TempDir(), "install")
 	require.NoError(t, os.WriteFile(script, []byte("#!/bin/sh\n"), 0o755))

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
+	"redflag/trust/signing"
 )
 
 // TestKeyCeremony: two of three people publish and change keys with the binary
@@ -47,11 +48,17 @@ func TestKeyCeremony(t *testing.T) {
 	}
 	publish("1.0.0")
 	m.Run("keys", "rotate", "online")
+	staged := func() []signing.Standing {
+		var status struct{ Staged []signing.Standing }
+		m.RunJSON(&status, "keys", "status")
+		return status.Staged
+	}
+	require.NotEmpty(t, staged())
 	require.Contains(t, m.Run("keys", "status"), "1 of 2")
 	require.Regexp(t, `(?m)^timestamp .* - +\d+$`, m.Run("keys", "status"), "the nodes renew it, so it has no date")
 	m.Run("keys", "sign", "--keys", bob, "--staged", m.Path("keys", "staged"), "--yes")
 	m.Run("keys", "push")
-	require.NotContains(t, m.Run("keys", "status"), "STAGED")
+	require.Empty(t, staged())
 	m.Run("keys", "status", "--keys", bob) // brings Bob's metadata up to the new root
 	publish("1.1.0")
 	require.Contains(t, m.Installed("a1"), "1.1.0")

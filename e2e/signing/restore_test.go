@@ -8,7 +8,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
 )
 
 // TestOldCopyOfTheKeysIsRefused restores a cluster whose machine has seen a later signature than the saved keys have.
@@ -39,7 +38,6 @@ func TestOldCopyOfTheKeysIsRefused(t *testing.T) {
 
 // TestRestoreKeepsAWithdrawal also has a policy, which returns its role to the cluster and then waits for a person.
 func TestRestoreKeepsAWithdrawal(t *testing.T) {
-	tier.CI(t, "restores a cluster")
 	t.Parallel()
 	m := harness.NewMesh(t)
 	node := m.Found()

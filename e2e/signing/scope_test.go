@@ -8,11 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
 )
 
 func TestScopePublishesItsOwnProduct(t *testing.T) {
-	tier.CI(t, "starts a node")
 	t.Parallel()
 	m := harness.NewMesh(t)
 	m.Found()

@@ -27,7 +27,6 @@ func fails(m *harness.Mesh, args ...string) string {
 }
 
 func TestWithdraw(t *testing.T) {
-	tier.CI(t, "waits for many rollouts")
 	t.Parallel()
 	m := harness.NewMesh(t)
 	n1 := m.Found()
@@ -104,7 +103,8 @@ func TestFullMetadata(t *testing.T) {
 	require.Equal(t, api.CodeTooLarge, api.CodeOf(put(targets)), "a tenth more does not fit into the log")
 	require.NoError(t, put(targets[:240]))
 
-	const warning = "the signed targets metadata is 99 % full"
+	const full = "% full"
+	const warning = "the signed targets metadata is 99 " + full
 	require.NoError(t, os.WriteFile(m.Path("app.bin"), []byte("app"), 0o600))
 	_, errOut, err := m.Try("publish", m.Path("app.bin"), "--name", "app", "--version", "1")
 	require.NoError(t, err, errOut)
@@ -113,5 +113,5 @@ func TestFullMetadata(t *testing.T) {
 	require.Contains(t, health, warning)
 	m.Run(withdraw[:100]...)
 	health, _, _ = m.Try("health")
-	require.NotContains(t, health, "% full")
+	require.NotContains(t, health, full)
 }

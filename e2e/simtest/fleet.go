@@ -84,6 +84,9 @@ func (f *Fleet) Type(args ...string) (cmd *cobra.Command, output string, ok bool
 	return f.Run(f.T.Context(), f.Node.Host, args...)
 }
 
+// FailureMark begins the last line of the output of a command that has failed.
+const FailureMark = "exit code"
+
 // Run is Type for a program with a credential and keys of its own, which reaches the node through network.
 func (f *Fleet) Run(ctx context.Context, network sockets.Network, args ...string) (cmd *cobra.Command, output string, ok bool) {
 	var out bytes.Buffer
@@ -93,7 +96,7 @@ func (f *Fleet) Run(ctx context.Context, network sockets.Network, args ...string
 	root.SetErr(&out)
 	cmd, err := command.Run(ctx, root, network, append(args[:len(args):len(args)], "--server", f.Node.Operator.Servers[0]))
 	if err != nil {
-		fmt.Fprintln(&out, "exit code", command.Report(root, err))
+		fmt.Fprintln(&out, FailureMark, command.Report(root, err))
 	}
 	return cmd, out.String(), err == nil
 }

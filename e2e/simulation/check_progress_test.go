@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/e2e/simtest"
 	"redflag/internal/waits"
 )
 
@@ -135,7 +136,7 @@ func (s *story) follow(advice string) string {
 // endWait follows the advice for a wait, and says what is wrong if the wait lasts.
 func (s *story) endWait(c *api.Command, advice string) (problem string) {
 	typed := time.Now()
-	if output := s.follow(advice); strings.Contains(output, "exit code") {
+	if output := s.follow(advice); strings.Contains(output, simtest.FailureMark) {
 		return "the operator reads: " + output
 	}
 	for time.Since(typed) < 2*time.Hour { // an agent tells its wait with its next poll

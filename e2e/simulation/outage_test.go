@@ -18,7 +18,7 @@ func (s *story) playAll(steps ...string) {
 	for _, step := range steps {
 		output, err := s.play(step)
 		require.NoError(s.T, err, step)
-		require.NotContains(s.T, output, "exit code", step)
+		require.NotContains(s.T, output, simtest.FailureMark, step)
 	}
 }
 
@@ -61,6 +61,7 @@ func (s *story) requirePatched() (undone int) {
 }
 
 func TestOutageInAGoodRollout(t *testing.T) {
+	tier.CI(t, "simulates a fleet for hours")
 	for _, c := range []struct {
 		begins, ends, machines, flags string
 		after                         time.Duration // the first of the machines has begun
@@ -108,6 +109,7 @@ func besideASpare(f *simtest.Fleet, fault string) *story {
 }
 
 func TestOutageBesideANeighbourThatRarelyPolls(t *testing.T) {
+	tier.CI(t, "simulates a fleet for hours")
 	for _, length := range []string{"80m", "6h"} {
 		t.Run(length, func(t *testing.T) {
 			simtest.RunFleet(t, func(f *simtest.Fleet) {
@@ -120,6 +122,7 @@ func TestOutageBesideANeighbourThatRarelyPolls(t *testing.T) {
 }
 
 func TestLossBesideANeighbourThatRarelyPolls(t *testing.T) {
+	tier.CI(t, "simulates a fleet for hours")
 	simtest.RunFleet(t, func(f *simtest.Fleet) {
 		s := besideASpare(f, "kills on=shop-1")
 		s.playAll("wait 3h")
@@ -128,6 +131,7 @@ func TestLossBesideANeighbourThatRarelyPolls(t *testing.T) {
 }
 
 func TestLinkThatFailsAtEachTry(t *testing.T) {
+	tier.CI(t, "simulates a fleet for hours")
 	simtest.RunFleet(t, func(f *simtest.Fleet) {
 		s := patchNight(f, "", "")
 		for try := range 2 {
@@ -139,6 +143,7 @@ func TestLinkThatFailsAtEachTry(t *testing.T) {
 }
 
 func TestSetThatCutsTheNetwork(t *testing.T) {
+	tier.CI(t, "simulates a fleet for hours")
 	t.Run("after its reboot", func(t *testing.T) { cutTheNetwork(t, "") })
 	t.Run("while its reboot waits", func(t *testing.T) { cutTheNetwork(t, "--window 01:00-01:02 --fetch-ahead") })
 }
@@ -158,6 +163,7 @@ func cutTheNetwork(t *testing.T, flags string) {
 }
 
 func TestSilenceThatIsNoOutage(t *testing.T) {
+	tier.CI(t, "simulates a fleet for hours")
 	for name, c := range map[string]struct{ kills, wait string }{
 		"a neighbour is heard":  {"shop-1", "2h"},
 		"two sites are silent":  {"shop-1,shop-2,kiosk-1", "2h"},

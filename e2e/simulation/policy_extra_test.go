@@ -11,6 +11,7 @@ import (
 
 // TestPolicySendsTheRestOfAStoppedSet names the bad package between two dates, while the source has moved on.
 func TestPolicySendsTheRestOfAStoppedSet(t *testing.T) {
+	tier.CI(t, "simulates a fleet for hours")
 	withTimer(t, func(r *timer) {
 		t := r.T
 		const weekly = "when: monday 00:00-01:00\nwindow: daily 03:00-05:00\n"
@@ -23,21 +24,22 @@ func TestPolicySendsTheRestOfAStoppedSet(t *testing.T) {
 			require.Contains(t, r.person(command...), block)
 			require.Contains(t, r.person(append(command, "--json")...), `"cause": "aborted"`)
 		}
-		require.NotContains(t, r.says("blocked: curl 2, sudo 2"), "created its rollout")
+		r.createsNothing("blocked: curl 2, sudo 2")
 
 		r.offer("curl=3 tzdata=2")
 		r.person("rollout", "create", "--kind", "scan", "--to", "all", "--watch")
 		r.policy("weekly", weekly+"except: sudo")
 		r.says("approved the rest of a blocked set")
-		require.NotContains(t, r.says("nothing is due"), "created its rollout")
+		r.createsNothing("nothing is due")
 		sleepUntil("Jan 1 05:00")
-		require.NotContains(t, r.says("nothing is due"), "created its rollout")
+		r.createsNothing("nothing is due")
 		require.Equal(t, map[string]string{"curl": "2", "openssl": "1", "sudo": "1", "tzdata": "1"}, r.Machine("shop-1").Record().Packages)
 		require.Contains(t, r.person("rollout", "resume", "2035-01-01-weekly"), "no longer blocked, so any patch set may install them: sudo 2")
 	})
 }
 
 func TestPolicyRepeatsARunningSetOnlyToBeFaster(t *testing.T) {
+	tier.CI(t, "simulates a fleet for hours")
 	withTimer(t, func(r *timer) {
 		r.offer("curl=2")
 		r.policy("a", "when: monday\nwindow: sat 12:00-14:00")
@@ -66,7 +68,7 @@ func TestPolicyCatchesUpWithOneInstall(t *testing.T) {
 		r.NewMachine("spare", "shop").SetUp(nil)
 		time.Sleep(30 * time.Minute)
 		r.says("approved a catch-up")
-		require.NotContains(t, r.says("nothing is due"), "created its rollout")
+		r.createsNothing("nothing is due")
 		time.Sleep(4 * time.Hour)
 		require.Len(t, r.changes("spare", time.DateOnly), 1)
 		require.Equal(t, r.Machine("shop-1").Record().Packages, r.Machine("spare").Record().Packages)

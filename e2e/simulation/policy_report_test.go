@@ -12,6 +12,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/simtest"
+	"redflag/internal/tier"
 )
 
 func (r *timer) reported() (all []api.PolicyStatus) {
@@ -44,6 +45,7 @@ func (r *timer) listingsFit() {
 
 // TestClusterKnowsAPolicy follows a policy through a mistyped label, a mistyped key, and a source that is left out.
 func TestClusterKnowsAPolicy(t *testing.T) {
+	tier.CI(t, "simulates a fleet for hours")
 	withTimer(t, func(r *timer) {
 		t := r.T
 		scan := func() { r.person("rollout", "create", "--kind", "scan", "--to", "all", "--watch") }
@@ -72,8 +74,9 @@ func TestClusterKnowsAPolicy(t *testing.T) {
 		r.listingsFit()
 		r.says("nothing is due")
 		before := r.reported()
-		require.Contains(t, health(), "policy monthly is incomplete: the source http://"+simtest.VendorIP)
-		require.NotContains(t, r.unresolved(), "policy_failed monthly")
+		const ofPolicy = "policy monthly"
+		require.Contains(t, health(), ofPolicy+" is incomplete: the source http://"+simtest.VendorIP)
+		require.NotContains(t, r.unresolved(), string(api.EventPolicyFailed)+" monthly")
 		r.says("nothing is due")
 		require.Equal(t, before, r.reported(), "a run without news sends no report")
 		require.Regexp(t, `monthly +all .* started 2034-12-12-monthly +\w+ 2035-01-0`, r.person("upcoming"))
@@ -81,7 +84,7 @@ func TestClusterKnowsAPolicy(t *testing.T) {
 		r.source.UseVendor(false)
 		scan()
 		r.says("nothing is due")
-		require.NotContains(t, health(), "policy monthly")
+		require.NotContains(t, health(), ofPolicy)
 		r.listingsFit()
 	})
 }

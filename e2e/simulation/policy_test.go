@@ -48,6 +48,15 @@ func (r *timer) says(text string, flags ...string) string {
 	return output
 }
 
+// createsNothing requires a run to succeed with a text, and to leave the rollouts of patch sets as they are.
+func (r *timer) createsNothing(text string) {
+	r.T.Helper()
+	_, before := r.sets()
+	r.says(text)
+	_, after := r.sets()
+	require.Equal(r.T, before, after)
+}
+
 // sets returns the published patch sets, and the IDs of the rollouts that install any, without follow-ups.
 func (r *timer) sets() (sets, rollouts []string) {
 	for _, a := range must(api.List[api.Artifact](r.T.Context(), r.Node.Operator, "/v1/artifacts", nil, 0)) {
@@ -209,7 +218,7 @@ func TestPolicyAfterAPersonHasActed(t *testing.T) {
 		r.says("nothing is due")
 		sets, _ := r.sets()
 		require.Empty(t, sets)
-		require.NotContains(t, r.unresolved(), "security_overdue r1")
+		require.NotContains(t, r.unresolved(), string(api.EventSecurityOverdue)+" r1")
 		sleepUntil("Jan 2 14:00")
 		require.Contains(t, r.unresolved(), "security_overdue r1")
 		require.Empty(t, r.changes("shop-1", time.DateOnly))
@@ -223,6 +232,7 @@ func TestPolicyAfterAPersonHasActed(t *testing.T) {
 
 // TestPolicyKeepsItsSetsWithANewKey replaces the timer's key twice: with a run in between, and without.
 func TestPolicyKeepsItsSetsWithANewKey(t *testing.T) {
+	tier.CI(t, "simulates a fleet for hours")
 	withTimer(t, func(r *timer) {
 		t := r.T
 		r.policy("daily", "when: daily 00:00-01:00")

@@ -10,10 +10,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/simtest"
+	"redflag/internal/tier"
 )
 
 // One command brings a timer back two weeks after everything has expired, and lasts for a year without a warning.
 func TestYearlyRenewal(t *testing.T) {
+	tier.CI(t, "simulates a fleet for hours")
 	simtest.RunFleet(t, func(f *simtest.Fleet) {
 		t := f.T
 		s := newStory(f)

@@ -24,8 +24,18 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
+// quickScenarios are those that make test plays: waves, a pause, a rollback, a late machine and patch sets.
+var quickScenarios = []string{
+	"resume-accepts-the-wave", "pause-stops-a-download", "rollback-after-all-failed", "new-machine-gets-next-version", "patch-sets-add-up",
+}
+
 // TestScenarios plays the files in testdata. The flag -rewrite writes their output again.
-func TestScenarios(t *testing.T) { playFiles(t, "testdata/*.txt") }
+func TestScenarios(t *testing.T) {
+	for _, name := range quickScenarios {
+		require.FileExists(t, filepath.Join("testdata", name+".txt"))
+	}
+	playFiles(t, "testdata/*.txt")
+}
 
 func TestLongScenarios(t *testing.T) {
 	tier.Release(t, "simulates days to months")
@@ -37,7 +47,11 @@ func playFiles(t *testing.T, pattern string) {
 	files := must(filepath.Glob(pattern))
 	require.NotEmpty(t, files)
 	for _, file := range files {
-		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
+		name := strings.TrimSuffix(filepath.Base(file), ".txt")
+		t.Run(name, func(t *testing.T) {
+			if !slices.Contains(quickScenarios, name) {
+				tier.CI(t, "is one of many scenarios")
+			}
 			for _, b := range playFile(t, file) {
 				require.True(t, b.known(), "%s\n%s", b, rules[b.rule])
 			}
@@ -72,7 +86,7 @@ func playFile(t *testing.T, file string) (all []breach) {
 				step, quiet := strings.CutSuffix(strings.TrimSpace(step), " >/dev/null")
 				output, err := s.play(step)
 				require.NoError(t, err, "%s: %s", block.Pos, step)
-				if !quiet || strings.Contains(output, "exit code") {
+				if !quiet || strings.Contains(output, simtest.FailureMark) {
 					out.WriteString(steady(output))
 				}
 			}

@@ -29,7 +29,7 @@ const (
 	stuckAfter = 5 * time.Minute
 )
 
-// fixedSeeds are those of make test. In this order they notice if an agent ignores a hold, a freeze or a window, and if
+// fixedSeeds are those of .ci/run. In this order they notice if an agent ignores a hold, a freeze or a window, and if
 // a node ignores a turn. After a change of draw, break each of these on purpose and choose the seeds again.
 var fixedSeeds = []uint64{1145, 2011, 2932, 1878}
 
@@ -53,6 +53,7 @@ func TestFindingSeeds(t *testing.T) {
 }
 
 func TestFixedSeeds(t *testing.T) {
+	tier.CI(t, "simulates a fleet for hours")
 	for _, seed := range fixedSeeds {
 		playSeed(t, seed)
 	}

@@ -228,7 +228,7 @@ func (y *years) oneBadOfTwenty() {
 	require.Contains(y.T, y.awaitAdvice(api.EventUpdatesBlocked), "except")
 	y.requireRules()
 
-	require.NotContains(y.T, y.follow(rollback), "exit code")
+	require.NotContains(y.T, y.follow(rollback), simtest.FailureMark)
 	y.within(1, "the rollback", func() bool { return !y.Machine(canary).Record().Unhealthy() })
 	y.playAll("policy monthly except=" + bad.Name)
 	y.requireFixes(3)
@@ -252,7 +252,7 @@ func (y *years) correction() {
 	y.skipTo(time.Now().Truncate(simtest.Day).Add(simtest.Day))
 	y.fix("openssl")
 	y.requireFixes(2)
-	require.NotContains(y.T, y.follow(rollback), "exit code")
+	require.NotContains(y.T, y.follow(rollback), simtest.FailureMark)
 	y.pass(30 * time.Minute)
 	require.Empty(y.T, y.missing(), "a late rollback leaves the correction alone")
 }

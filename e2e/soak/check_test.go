@@ -22,6 +22,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
+	"redflag/internal/testwait"
 )
 
 // soakJournal is the file in which the scripts of a payload note their runs.
@@ -182,7 +183,7 @@ func (s *soak) checkVersions() {
 			var a api.Agent
 			err := s.at(soakWitness).Do(s.T.Context(), http.MethodGet, "/v1/agents/"+id, nil, &a)
 			return err == nil && a.Presence != nil && len(a.Presence.Installed) == 1 && a.Presence.Installed[0].Version == last
-		}, harness.Patience, 200*time.Millisecond, "%s says that it runs %s", id, last)
+		}, testwait.Patience, 200*time.Millisecond, "%s says that it runs %s", id, last)
 	}
 	s.found("agents, all on the last of the published versions", "%d on %s", len(s.Procs), last)
 }
@@ -239,7 +240,7 @@ func (s *soak) footprintsNow() map[string]footprint {
 
 // metric returns a metric without labels of the node of a region.
 func (s *soak) metric(ctx context.Context, region, name string) (value float64, err error) {
-	ctx, cancel := context.WithTimeout(ctx, harness.Patience)
+	ctx, cancel := context.WithTimeout(ctx, testwait.Patience)
 	defer cancel()
 	page, err := s.at(region).Raw(ctx, "/metrics", 4<<20)
 	if err != nil {
@@ -278,7 +279,7 @@ func (s *soak) checkGrowth(before map[string]footprint) {
 		}
 		return len(grown) == 0
 	}
-	for deadline := time.Now().Add(harness.Patience); !ok() && time.Now().Before(deadline); time.Sleep(2 * time.Second) {
+	for deadline := time.Now().Add(testwait.Patience); !ok() && time.Now().Before(deadline); time.Sleep(2 * time.Second) {
 	}
 	require.Empty(s.T, grown, "processes grow")
 	for _, id := range slices.Sorted(maps.Keys(now)) {

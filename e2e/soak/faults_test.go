@@ -17,6 +17,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
+	"redflag/internal/testwait"
 )
 
 // fault is one thing that was done to the mesh.
@@ -189,7 +190,7 @@ func (s *soak) restart(region string) error {
 		return err
 	}
 	p.Start()
-	for deadline := time.Now().Add(harness.Patience); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(testwait.Patience); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
 		if _, err := os.Stat(runtime); err == nil {
 			s.find(region)
 			return nil

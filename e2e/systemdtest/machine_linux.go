@@ -18,6 +18,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/internal/testwait"
 	"redflag/internal/tier"
 )
 
@@ -26,9 +27,6 @@ var bootScript string
 
 // Log is the file on a machine that receives the standard error of all its services.
 const Log = "/var/log/services.log"
-
-// patience bounds a machine's boot and shutdown.
-const patience = time.Minute
 
 // Config describes a machine.
 type Config struct {
@@ -76,7 +74,7 @@ func Boot(t *testing.T, c Config) *Machine {
 		tier.Missing(t, "this test needs namespaces, and overlayfs above the root file system")
 	}
 	for start := time.Now(); m.Command(t.Context(), "systemctl", "is-active", "test.target").Run() != nil; time.Sleep(50 * time.Millisecond) {
-		require.Less(t, time.Since(start), patience, "systemd has not booted; its own messages are above, and those of its services in the log below")
+		require.Less(t, time.Since(start), testwait.Patience, "systemd has not booted; its own messages are above, and those of its services in the log below")
 	}
 	return m
 }
@@ -117,7 +115,7 @@ func controlGroup(t *testing.T, version2 bool) string {
 			_ = exec.CommandContext(context.WithoutCancel(t.Context()), "find", group, "-depth", "-type", "d", "-exec", "rmdir", "{}", ";").Run()
 			_, err := os.Stat(group)
 			return errors.Is(err, os.ErrNotExist)
-		}, patience, 50*time.Millisecond, "%s is not removed", group)
+		}, testwait.Patience, 50*time.Millisecond, "%s is not removed", group)
 	})
 	return group
 }

@@ -10,11 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
+	"redflag/internal/telemetry"
 	"redflag/p2p/infodict"
 )
-
-// badPiece is what an agent logs when a piece is not what was signed.
-const badPiece = "piece failed its hash"
 
 // corrupt flips one bit in every piece of the copy of good that id serves.
 func corrupt(m *harness.Mesh, id string, good []byte) {
@@ -69,6 +67,6 @@ func TestPayloadGoesBadOnDisk(t *testing.T) {
 	m.Eventually("the node notices", func() bool { return strings.Contains(m.Run("audit"), "payload damaged") })
 	require.Equal(t, string(good), m.Installed("neighbour"), "the old version runs on")
 	require.NotEqual(t, "succeeded", m.CommandOf(r, "neighbour").State)
-	require.NotContains(t, m.Log("neighbour"), badPiece)
+	require.NotContains(t, m.Log("neighbour"), telemetry.MessagePieceCorrupt)
 	require.Zero(t, neighbour.Stop(), "an agent in the middle of a download stops cleanly")
 }

@@ -19,7 +19,6 @@ import (
 	"redflag/api"
 	"redflag/e2e/harness"
 	"redflag/internal/testport"
-	"redflag/internal/tier"
 )
 
 // firewall passes connections on to a node, but for those that speak the swarm's
@@ -116,7 +115,6 @@ func (p *peeked) Write(b []byte) (int, error) { return len(b), nil }
 
 func TestFallbackBehindAFirewall(t *testing.T) {
 	t.Parallel()
-	tier.CI(t, "sends large payloads under a cap")
 	m := harness.NewMesh(t)
 	wall := newFirewall(t)
 	behind := testport.Addr(t)

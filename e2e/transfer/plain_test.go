@@ -24,6 +24,7 @@ import (
 	"redflag/api"
 	"redflag/e2e/harness"
 	"redflag/internal/netlab"
+	"redflag/internal/testwait"
 	"redflag/internal/tier"
 )
 
@@ -55,7 +56,7 @@ var btClients = []btClient{
 func (c btClient) fetching(t *testing.T, on *netlab.Host, torrent string) (file string, stop func()) {
 	t.Helper()
 	dir := t.TempDir()
-	ctx, cancel := context.WithTimeout(context.Background(), 2*harness.Patience)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*testwait.Patience)
 	cmd := on.Command(ctx, c.name, c.args(t, dir, torrent)...)
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + dir}
 	var out bytes.Buffer
@@ -123,7 +124,7 @@ func TestStandardBitTorrentClients(t *testing.T) {
 			require.Eventually(t, func() bool {
 				got, err := os.ReadFile(file)
 				return err == nil && bytes.Equal(payload, got)
-			}, harness.Patience, 50*time.Millisecond)
+			}, testwait.Patience, 50*time.Millisecond)
 			least := float64(len(payload)) / limit.BytesPerSecond()
 			require.Greater(t, time.Since(began).Seconds(), 0.9*least, "the node's cap holds for plain clients")
 			stop()
@@ -132,7 +133,7 @@ func TestStandardBitTorrentClients(t *testing.T) {
 			file, stop = c.fetching(t, host, misled)
 			require.Eventually(t, func() bool {
 				return asked.Load() > before && strings.Count(m.Log("n1"), "mesh handshake refused") > tries
-			}, harness.Patience, 50*time.Millisecond, "it finds the mesh port by the tracker and is refused there")
+			}, testwait.Patience, 50*time.Millisecond, "it finds the mesh port by the tracker and is refused there")
 			stop()
 			require.Zero(t, bytesIn(t, file), "not a byte came through the mesh port")
 		})

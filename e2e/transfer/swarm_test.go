@@ -8,7 +8,6 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
 	"redflag/p2p/infodict"
 )
 
@@ -16,7 +15,6 @@ import (
 // counts at the node what it sent in all.
 func TestKilledAgentFetchesTheRest(t *testing.T) {
 	t.Parallel()
-	tier.CI(t, "sends a large payload under a cap")
 	m := harness.NewMesh(t)
 	n1 := m.Found()
 	a1 := m.Agent("a1", "eu", n1, "--download-limit", "8mbit")

@@ -115,7 +115,6 @@ func (r released) openAgents() {
 // for those versions still get their answers.
 func TestReleasedVersions(t *testing.T) {
 	t.Parallel()
-	tier.CI(t, "links a binary for each version")
 	for _, version := range compat.Versions() {
 		t.Run(version, func(t *testing.T) {
 			if version != firstRelease && version != newestRelease {

@@ -3,11 +3,12 @@
 package upgrade
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"regexp"
+	"strings"
 	"testing"
-	"time"
 
 	"github.com/fxamacker/cbor/v2"
 	"github.com/stretchr/testify/require"
@@ -19,7 +20,6 @@ import (
 	"redflag/internal/testport"
 	"redflag/internal/tier"
 )
-
 
 // TestUpgradeNodeByNode upgrades a cluster of each released version, with rollouts at each step:
 // one with waves, and one that halts. Afterwards all nodes have the same state, row by row. Before the
@@ -143,8 +143,19 @@ func (r released) patchMachine(name, set, agent, cli string) {
 		source.Approve(set, "--to", "agent:"+machine.Agent)
 		machine.Succeeds("patches", set)
 		require.Equal(t, "2.0 install ok installed", machine.Dpkg("till"))
-		require.NotContains(t, machine.Read("/var/log/agent.log"), "unknown field")
+		require.NotContains(t, machine.Read("/var/log/agent.log"), unknownFieldError(t))
 	})
+}
+
+// unknownFieldError returns how the error of a strict JSON decoder begins.
+func unknownFieldError(t *testing.T) string {
+	t.Helper()
+	decoder := json.NewDecoder(strings.NewReader(`{"new": 1}`))
+	decoder.DisallowUnknownFields()
+	err := decoder.Decode(&struct{}{})
+	require.Error(t, err)
+	start, _, _ := strings.Cut(err.Error(), `"`)
+	return start
 }
 
 // checkEqualStates compares the states of all nodes, without the rows that change with each
@@ -152,7 +163,7 @@ func (r released) patchMachine(name, set, agent, cli string) {
 func (r released) checkEqualStates() {
 	r.T.Helper()
 	var different []string
-	r.Within(30*time.Second, "all nodes have the same state", func() bool {
+	r.Eventually("all nodes have the same state", func() bool {
 		var first map[string]string
 		different = nil
 		for _, n := range r.nodes {

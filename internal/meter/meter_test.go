@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"redflag/internal/testwait"
 )
 
 const size = 1 << 20
@@ -67,7 +69,7 @@ func TestDownloadIsSavedWithoutAShutdown(t *testing.T) {
 	require.Eventually(t, func() bool {
 		next := New(nil, outside)
 		return next.Load(path) == nil && next.Read().Epoch == m.Read().Epoch && Counts(next.Read().Bytes).Total() > size-2*leastStep
-	}, time.Minute, 10*time.Millisecond)
+	}, testwait.Patience, 10*time.Millisecond)
 }
 
 func TestFailedSaveIsRepeatedAtShutdown(t *testing.T) {

@@ -12,15 +12,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/internal/netlab"
+	"redflag/internal/testwait"
 	"redflag/internal/tier"
 )
 
 // In these networks an answer takes less than a millisecond. An attempt that must fail ends after
 // noAnswer; one that must succeed may be held up by a busy machine.
-const (
-	noAnswer = 500 * time.Millisecond
-	patience = 30 * time.Second
-)
+const noAnswer = 500 * time.Millisecond
 
 // newInternet returns the first switch of a new lab, and a host on it.
 func newInternet(t *testing.T) (*netlab.Switch, *netlab.Host) {
@@ -61,11 +59,11 @@ func TestRouterHidesItsMachines(t *testing.T) {
 
 	answer(t, server, "server")
 	answer(t, machines[0][1], "neighbour")
-	name, seen := call(t, machines[0][0], server.IP, patience)
+	name, seen := call(t, machines[0][0], server.IP, testwait.Patience)
 	require.Equal(t, "server", name)
-	_, other := call(t, machines[1][0], server.IP, patience)
+	_, other := call(t, machines[1][0], server.IP, testwait.Patience)
 	require.NotEqual(t, seen, other, "each site has an outer address of its own")
-	name, _ = call(t, machines[0][0], machines[0][1].IP, patience)
+	name, _ = call(t, machines[0][0], machines[0][1].IP, testwait.Patience)
 	require.Equal(t, "neighbour", name)
 	name, _ = call(t, machines[1][0], machines[0][1].IP, noAnswer)
 	require.Empty(t, name, "this address belongs to a machine of its own site, which does not listen")
@@ -146,7 +144,7 @@ func TestLowerSwitchCountsItsCable(t *testing.T) {
 	require.NoError(t, err)
 
 	answer(t, server, "server")
-	name, seen := call(t, machine, server.IP, patience)
+	name, seen := call(t, machine, server.IP, testwait.Patience)
 	require.Equal(t, []string{"server", machine.IP}, []string{name, seen})
 	received, sent, err := site.Counters()
 	require.NoError(t, err)

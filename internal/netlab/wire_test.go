@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/internal/netlab"
+	"redflag/internal/testwait"
 	"redflag/internal/tier"
 )
 
@@ -44,13 +45,13 @@ func (k kiosk) connect(t *testing.T) (inner, outer net.Conn) {
 	}))
 	defer ln.Close()
 	require.NoError(t, k.machine.Do(func() (err error) {
-		inner, err = net.DialTimeout("tcp", ln.Addr().String(), patience)
+		inner, err = net.DialTimeout("tcp", ln.Addr().String(), testwait.Patience)
 		return err
 	}))
 	outer, err := ln.Accept()
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, errors.Join(inner.Close(), outer.Close())) })
-	require.NoError(t, inner.SetDeadline(time.Now().Add(patience)))
+	require.NoError(t, inner.SetDeadline(time.Now().Add(testwait.Patience)))
 	return inner, outer
 }
 
@@ -85,7 +86,7 @@ func TestWireDelaysLimitsAndDrops(t *testing.T) {
 	name, _ := call(t, k.machine, k.server.IP, noAnswer)
 	require.Empty(t, name)
 	wire.Cut(false)
-	name, _ = call(t, k.machine, k.server.IP, patience)
+	name, _ = call(t, k.machine, k.server.IP, testwait.Patience)
 	require.Equal(t, "server", name)
 }
 

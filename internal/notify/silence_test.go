@@ -110,16 +110,19 @@ func TestOutageIsRepeatedWithItsCause(t *testing.T) {
 		o.outage = api.Errorf(api.CodeUnavailable, "no server answers")
 		require.Contains(t, o.after(day), "start the nodes")
 		require.Contains(t, o.after(40*day), "reminder")
-		require.NotContains(t, o.mails, "summary", "nothing is known")
+		require.NotContains(t, o.mails, monthly, "nothing is known")
 		require.Empty(t, o.checkIn)
 	})
 }
+
+// monthly is how the summary begins.
+const monthly = "monthly summary"
 
 func TestSummaryComesOnceAMonth(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := &office{t: t, dir: t.TempDir()}
 		o.events = []api.FleetEvent{event(1, 1, api.EventAcknowledged)}
-		require.NotContains(t, o.after(0), "summary")
+		require.NotContains(t, o.after(0), monthly)
 		require.Empty(t, o.after(30*day))
 		require.Equal(t, "ok", o.checkIn)
 
@@ -127,9 +130,9 @@ func TestSummaryComesOnceAMonth(t *testing.T) {
 		o.after(day)
 		require.Equal(t, "failing", o.checkIn)
 		o.mailError = nil
-		require.Contains(t, o.after(day), "info: monthly summary: 2 of 3 machines are compliant; unresolved events: 1")
+		require.Contains(t, o.after(day), "info: "+monthly+": 2 of 3 machines are compliant; unresolved events: 1")
 		require.Regexp(t, "policy monthly: .* overdue\n  event 1, .* acknowledged", o.mails)
 		require.Empty(t, o.after(day))
-		require.Contains(t, o.after(30*day), "monthly summary")
+		require.Contains(t, o.after(30*day), monthly)
 	})
 }

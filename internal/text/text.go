@@ -38,3 +38,6 @@ func Some(names []string, total, most int) string {
 	}
 	return list
 }
+
+// WarningPrefix begins each warning of the CLI.
+const WarningPrefix = "warning: "

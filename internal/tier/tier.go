@@ -5,9 +5,8 @@
 //	.ci/run            go test
 //	make test-release  go test with REDFLAG_TESTS=release
 //
-// A test that calls nothing of this package runs in all three. .ci/run does not repeat a test of e2e
-// that make test has passed without a call of CI, so such a test must not depend on Short, or on Size's value for CI.
-// The product must never import this package.
+// A test that calls nothing of this package runs in all three, but of e2e, make test has only the packages
+// rollouts and simulation. The product must never import this package.
 package tier
 
 import (

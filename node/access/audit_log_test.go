@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/testwait"
 	"redflag/node/web"
 )
 
@@ -76,7 +77,7 @@ func TestAuditCountsDroppedEvents(t *testing.T) {
 			}
 		}
 		return dropped == api.MaxIncidents
-	}, 20*time.Second, 10*time.Millisecond)
+	}, testwait.Patience, 10*time.Millisecond)
 }
 
 func TestAuditListsNewestFirst(t *testing.T) {

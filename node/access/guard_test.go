@@ -13,6 +13,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/testwait"
 	"redflag/node/replica/replicatest"
 	"redflag/node/web"
 	"redflag/trust/pki"
@@ -99,7 +100,7 @@ func (s *gated) waitRecord(who, action string) api.AuditRecord {
 			}
 		}
 		return false
-	}, 20*time.Second, 10*time.Millisecond, "no record of %q by %q", action, who)
+	}, testwait.Patience, 10*time.Millisecond, "no record of %q by %q", action, who)
 	return found
 }
 

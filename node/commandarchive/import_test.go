@@ -15,6 +15,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
+
+	"redflag/internal/testwait"
 )
 
 // line encodes a record as earlier versions did.
@@ -127,7 +129,7 @@ func TestImportSurvivesKills(t *testing.T) {
 		require.NoError(t, cmd.Start())
 		done := make(chan error, 1)
 		go func() { done <- cmd.Wait() }()
-		require.Eventually(t, func() bool { return remaining() < before || len(done) > 0 }, time.Minute, time.Millisecond)
+		require.Eventually(t, func() bool { return remaining() < before || len(done) > 0 }, testwait.Patience, time.Millisecond)
 		time.Sleep(rand.N(30 * time.Millisecond)) // somewhere in the next segment
 		if len(done) == 0 {
 			kills++

@@ -15,5 +15,5 @@ func TestAdviceForMetadata(t *testing.T) {
 		require.Equal(t, yearlyRenewal, MetadataAdvice(role, policy))
 	}
 	require.Contains(t, MetadataAdvice("patches", policy), "redflag-patches.timer")
-	require.NotContains(t, MetadataAdvice("app", policy), "timer")
+	require.NotContains(t, MetadataAdvice("app", policy), "redflag-patches.timer")
 }

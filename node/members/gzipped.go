@@ -15,8 +15,8 @@ import (
 // enrol in batches.
 const gzipLife = 10 * time.Minute
 
-// gzipped compresses binaries, one at a time. The same file always gives the same bytes, so a machine can resume
-// its download days later. The zero value is ready for use.
+// gzipped compresses binaries, one at a time. With one version of Go, the same file always gives the same bytes, so a
+// machine can resume its download days later. The zero value is ready for use.
 type gzipped struct {
 	mu    sync.Mutex
 	files map[fileVersion][]byte

@@ -7,6 +7,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
+
+	"redflag/internal/testwait"
 )
 
 // The last answer waits for what ends the session, and both are one write.
@@ -15,7 +17,7 @@ func TestLastAnswer(t *testing.T) {
 	defer there.Close()
 	c := new(liveConns).track(here)
 	defer c.Close()
-	require.NoError(t, here.SetDeadline(time.Now().Add(10*time.Second)))
+	require.NoError(t, here.SetDeadline(time.Now().Add(testwait.Patience)))
 	c.LastAnswer()
 	n, err := c.Write([]byte("answer"))
 	require.NoError(t, err)

@@ -17,6 +17,7 @@ import (
 	"redflag/api"
 	"redflag/internal/caps"
 	"redflag/internal/testport"
+	"redflag/internal/testwait"
 )
 
 func newTestOutward(t *testing.T, origins string) *outward {
@@ -96,7 +97,7 @@ func TestUnreachableOriginIsRemembered(t *testing.T) {
 	require.Eventually(t, func() bool {
 		status, err := get(t, o, "http://"+addr+"/d")
 		return err == nil && status == http.StatusNotFound
-	}, time.Minute, 10*time.Millisecond)
+	}, testwait.Patience, 10*time.Millisecond)
 	require.Empty(t, m.Unreachable())
 }
 

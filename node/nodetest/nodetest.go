@@ -20,6 +20,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/testport"
+	"redflag/internal/testwait"
 	"redflag/node"
 	"redflag/node/identity"
 	"redflag/trust/pki"
@@ -64,7 +65,7 @@ func (n *Node) Join(id, region string) *Node {
 		var nodes []api.Node
 		err := n.Operator.Do(n.t.Context(), http.MethodGet, "/v1/nodes", nil, &nodes)
 		return err == nil && slices.ContainsFunc(nodes, func(m api.Node) bool { return m.ID == id && m.Voter && m.Alive })
-	}, time.Minute, 50*time.Millisecond)
+	}, testwait.Patience, 50*time.Millisecond)
 	return other
 }
 
@@ -95,7 +96,7 @@ func run(tb testing.TB, id, region string, change func(*node.Config)) *Node {
 	}
 	tb.Cleanup(stop)
 	var at identity.Runtime
-	require.Eventually(tb, func() bool { return readJSON(filepath.Join(cfg.DataDir, "runtime.json"), &at) == nil }, time.Minute, 10*time.Millisecond)
+	require.Eventually(tb, func() bool { return readJSON(filepath.Join(cfg.DataDir, "runtime.json"), &at) == nil }, testwait.Patience, 10*time.Millisecond)
 	return &Node{Mesh: at.Mesh, API: at.API, Dir: cfg.DataDir, Stop: stop, t: tb}
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/backoff"
+	"redflag/internal/testwait"
 	"redflag/node/observed"
 	"redflag/node/replica/replicatest"
 	"redflag/node/web"
@@ -60,7 +61,7 @@ func (n *node) await(t *testing.T, key, want string) (r observed.Record) {
 		var got string
 		r, _ = n.Get(t.Context(), key)
 		return r.Decode(&got) && got == want
-	}, time.Minute, 10*time.Millisecond, key)
+	}, testwait.Patience, 10*time.Millisecond, key)
 	return r
 }
 
@@ -76,7 +77,7 @@ func TestRecordsOutliveTheirNode(t *testing.T) {
 	seq := a.await(t, "last", "1").Seq
 	require.False(t, a.Copied(seq))
 	b := start(t, t.TempDir(), a)
-	require.Eventually(t, func() bool { return a.Copied(seq) }, time.Minute, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return a.Copied(seq) }, testwait.Patience, 10*time.Millisecond)
 	a.stop()
 
 	c, count := start(t, t.TempDir(), b), 0

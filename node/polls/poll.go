@@ -361,7 +361,7 @@ func (pl *Polls) trim(r *api.Report) {
 // logReport writes a line for each finished command and each refused report, but not for the successes of a large rollout.
 // Lines for all steps would cost the node a sixth of a rollout, and the command has their times.
 func (pl *Polls) logReport(ctx context.Context, agentID string, rep *api.Report, index uint64, refused *api.Error) {
-	level, message := hclog.Debug, "report committed"
+	level, message := hclog.Debug, telemetry.MessageReportCommitted
 	rollout, _, _ := api.SplitCommandID(rep.CommandID)
 	switch {
 	case refused != nil:

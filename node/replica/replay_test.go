@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/node/replica"
 	"redflag/node/replica/replicatest"
 )
 
@@ -17,5 +18,5 @@ func TestAfterReplayWithAClockThatIsAhead(t *testing.T) {
 	h := rp.AfterReplay(began.Add(7*time.Second), func(*http.Request) (any, error) { return nil, nil })
 	_, err := h(httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", nil))
 	require.NoError(t, err)
-	require.Less(t, time.Since(began), 5*time.Second)
+	require.Less(t, time.Since(began), replica.ReplayWait)
 }

@@ -262,10 +262,11 @@ func TestSiteWarnsThatAVoterIgnoresItsDataCap(t *testing.T) {
 	}
 	require.Empty(t, warnings())
 	b.set("till", api.SettingSiteMonthlyLimit, "100GB")
-	require.Contains(t, fmt.Sprint(warnings()), "the voting node "+b.replica.ID)
+	const ofVoter = "the voting node"
+	require.Contains(t, fmt.Sprint(warnings()), ofVoter+" "+b.replica.ID)
 
 	node, _ := b.replica.State().Node(b.replica.ID)
 	node.NonVoter = true
 	b.replica.Must(state.TypePutNode, state.PutNode{Node: node})
-	require.NotContains(t, fmt.Sprint(warnings()), "the voting node")
+	require.NotContains(t, fmt.Sprint(warnings()), ofVoter)
 }

@@ -29,13 +29,14 @@ func TestSitesOf(t *testing.T) {
 	require.Len(t, sites, 2)
 	require.Equal(t, api.SwarmSite{Region: "eu", Site: "berlin", Agents: 2, Complete: 2, Down: 110, DownCopies: 1.1}, sites[0])
 	require.InDelta(t, 2, sites[1].DownCopies, 0.001)
-	require.Contains(t, sites[1].Warning, "2 of its 2 machines cannot reach the others")
+	const apart = "cannot reach the others"
+	require.Contains(t, sites[1].Warning, "2 of its 2 machines "+apart)
 
 	wary := member("kiosk", 100, 0, 0)
 	wary.Banned = []string{"till-1"}
 	warning := sitesOf([]api.SwarmMember{member("kiosk", 100, 0, 0), wary})[0].Warning
 	require.Contains(t, warning, "corrupt data from till-1, and avoid")
-	require.NotContains(t, warning, "firewall")
+	require.NotContains(t, warning, apart)
 	require.Contains(t, sitesOf([]api.SwarmMember{wary, wary, wary, wary})[0].Warning, "4 of its 4 machines cannot reach", "one ban does not explain that")
 }
 

@@ -231,7 +231,7 @@ func (f *Fetches) run(ctx context.Context, c api.Content, p *Progress) {
 	log, began := telemetry.For(ctx, f.cfg.Logger).With("name", ItemOf(c).Name, "sha256", c.SHA256, "bytes", c.Size), time.Now()
 	from, err := f.cfg.Fetch(ctx, c, p)
 	if err == nil { // before the callers look, so that they find it
-		log.Info("content fetched", "from", from, "ms", time.Since(began).Milliseconds())
+		log.Info(telemetry.MessageContentFetched, "from", from, "ms", time.Since(began).Milliseconds())
 	}
 	// A hold can end at any moment, and a caller that is declined asks again at once in another way.
 	remember := err != nil && ctx.Err() == nil && !errors.Is(err, ErrHeld) && !errors.Is(err, ErrDeclined)

@@ -198,7 +198,7 @@ func (s *Store) makeRoom(size int64) error {
 		s.mu.Lock()
 		s.evicted++
 		s.mu.Unlock()
-		s.log.Info("content evicted", "sha256", item.SHA256, "bytes", item.Size, "last_use", item.LastUse)
+		s.log.Info(telemetry.MessageContentEvicted, "sha256", item.SHA256, "bytes", item.Size, "last_use", item.LastUse)
 		if missing() <= 0 {
 			return nil
 		}

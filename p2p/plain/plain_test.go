@@ -24,6 +24,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/internal/caps"
+	"redflag/internal/testwait"
 	"redflag/ratelimit"
 )
 
@@ -77,7 +78,7 @@ func dial(t *testing.T, addr, infoHash string) *leech {
 	c, err := net.Dial("tcp", addr)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = c.Close() })
-	require.NoError(t, c.SetDeadline(time.Now().Add(30*time.Second)))
+	require.NoError(t, c.SetDeadline(time.Now().Add(testwait.Patience)))
 	hash, err := hex.DecodeString(infoHash)
 	require.NoError(t, err)
 	_, err = c.Write([]byte(protocolName + "\x00\x00\x00\x00\x00\x00\x00\x00" + string(hash) + "-XX0001-abcdefghijkl"))
@@ -147,7 +148,7 @@ func TestASeedGivesEveryByte(t *testing.T) {
 	}
 	require.True(t, bytes.Equal(content, got))
 	// The seed counts a block once it is sent, and the test may have it earlier.
-	require.Eventually(t, func() bool { return s.Stats().Sent == int64(len(content)) }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return s.Stats().Sent == int64(len(content)) }, testwait.Patience, time.Millisecond)
 	require.EqualValues(t, 1, s.Stats().Peers)
 }
 

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	_ "redflag/internal/testwait" // these tests have real timers
 )
 
 // counted counts how often its reader was woken.

@@ -19,13 +19,11 @@ import (
 	"github.com/anacrolix/torrent/storage"
 	"github.com/stretchr/testify/require"
 
+	"redflag/internal/testwait"
 	"redflag/p2p/infodict"
 )
 
-const (
-	blockSize = infodict.BlockSize
-	patience  = 10 * time.Second
-)
+const blockSize = infodict.BlockSize
 
 // payload is a torrent with its content.
 type payload struct {
@@ -150,7 +148,7 @@ func (l *library) connect(port int, hash metainfo.Hash) (*peer, error) {
 	near, far := net.Pipe()
 	l.t.Cleanup(func() { _ = near.Close() })
 	l.conns <- pipe{far, &net.TCPAddr{IP: net.IPv4(10, 0, 0, 2), Port: port}}
-	_ = near.SetDeadline(time.Now().Add(patience))
+	_ = near.SetDeadline(time.Now().Add(testwait.Patience))
 	hello := append([]byte("\x13BitTorrent protocol"), 0, 0, 0, 0, 0, 16, 0, 4)
 	hello = append(append(hello, hash[:]...), "-XX0001-"...)
 	hello = binary.BigEndian.AppendUint64(hello, uint64(port))
@@ -236,7 +234,7 @@ func requirePanic(t *testing.T, want string, f func()) {
 	t.Helper()
 	if os.Getenv(childEnv) == t.Name() {
 		f()
-		time.Sleep(patience)
+		time.Sleep(testwait.Patience)
 		os.Exit(0)
 	}
 	child := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")

@@ -1,7 +1,8 @@
 // Package workaround answers defects of the BitTorrent library that the module
 // pins, github.com/anacrolix/torrent v1.61.0. It owns every answer that can stand
 // on its own, and a test for each defect, also for those that other packages answer.
-// v1.62.0 cannot be used yet: it requires a module that cannot be downloaded.
+// v1.62.0 cannot be used yet: it requires a module that cannot be downloaded. Until then,
+// packaging/vulnerabilities.json has an exception for GO-2026-6894.
 //
 // The tests run the bare library and show the defect. So after an upgrade a test
 // that fails names an answer that can be deleted. The numbers are issues and

@@ -10,6 +10,8 @@ import (
 	pp "github.com/anacrolix/torrent/peer_protocol"
 	"github.com/anacrolix/torrent/storage"
 	"github.com/stretchr/testify/require"
+
+	"redflag/internal/testwait"
 )
 
 // These tests show messages that make the library panic. Guard refuses them.
@@ -20,7 +22,7 @@ func TestLibraryPanicsOnABlockPastItsPiece(t *testing.T) {
 		l.fetch(p)
 		c := l.mustConnect(p.hash)
 		go c.write(message(byte(pp.HaveAll)), message(byte(pp.Unchoke)))
-		request, ok := c.await(pp.Request, patience)
+		request, ok := c.await(pp.Request, testwait.Patience)
 		require.True(t, ok)
 		answer := p.piece(request)
 		answer[prefixSize+8]++ // it begins one byte later
@@ -106,7 +108,7 @@ func TestLibraryPanicsIfAReadFailsAfterDrop(t *testing.T) {
 		s.closed = func() <-chan struct{} { return added.Closed() }
 		c := l.mustConnect(p.hash)
 		go c.write(message(byte(pp.HaveNone)), message(byte(pp.Interested)))
-		_, ok := c.await(pp.Unchoke, patience)
+		_, ok := c.await(pp.Unchoke, testwait.Patience)
 		require.True(t, ok)
 		c.discard()
 		c.write(numbers(pp.Request, 0, 0, blockSize))

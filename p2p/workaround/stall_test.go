@@ -16,6 +16,7 @@ import (
 	"github.com/anacrolix/torrent/storage"
 	"github.com/stretchr/testify/require"
 
+	"redflag/internal/testwait"
 	"redflag/internal/tier"
 )
 
@@ -24,21 +25,21 @@ import (
 // Configure answers this.
 func TestLibraryMissesWakeUps(t *testing.T) {
 	tier.Release(t, "tries for up to a minute to hit a race in the library")
-	p, l := newPayload(t, 1), newLibrary(t, func(c *torrent.ClientConfig) { c.KeepAliveTimeout = time.Minute })
+	p, l := newPayload(t, 1), newLibrary(t, func(c *torrent.ClientConfig) { c.KeepAliveTimeout = time.Hour })
 	defer l.close()
 	l.seed(p)
 	c := l.mustConnect(p.hash)
 	go c.write(message(byte(pp.HaveNone)), message(byte(pp.Interested)))
-	_, ok := c.await(pp.Unchoke, patience)
+	_, ok := c.await(pp.Unchoke, testwait.Patience)
 	require.True(t, ok)
 	start := time.Now()
 	for n := 0; time.Since(start) < 60*time.Second; n++ {
-		_ = c.SetWriteDeadline(time.Now().Add(patience))
+		_ = c.SetWriteDeadline(time.Now().Add(testwait.Patience))
 		c.write(numbers(pp.Request, 0, 0, 1))
 		if _, ok := c.await(pp.Piece, 2*time.Second); !ok {
 			t.Logf("request %d got no answer", n)
 			c.write(message(byte(pp.Interested))) // it wakes the writer
-			_, ok := c.await(pp.Piece, patience)
+			_, ok := c.await(pp.Piece, testwait.Patience)
 			require.True(t, ok, "the answer was ready")
 			return
 		}
@@ -135,13 +136,13 @@ func TestRejectEndsTheRequests(t *testing.T) {
 		added := l.fetch(p)
 		c := l.mustConnect(p.hash)
 		go c.write(message(byte(pp.HaveAll)), message(byte(pp.Unchoke)))
-		request, ok := c.await(pp.Request, patience)
+		request, ok := c.await(pp.Request, testwait.Patience)
 		require.True(t, ok)
 		go c.write(message(append([]byte{byte(pp.Reject)}, request...)...))
 		_, ok = c.await(pp.Request, time.Second)
 		require.False(t, ok, "the library goes on by itself: delete Wake")
 		require.True(t, Wake(added, 3))
-		_, ok = c.await(pp.Request, patience)
+		_, ok = c.await(pp.Request, testwait.Patience)
 		require.True(t, ok)
 	})
 }
@@ -156,7 +157,7 @@ func TestLibraryTakesAFalseInfo(t *testing.T) {
 	select {
 	case <-added.GotInfo():
 		require.NotEqual(t, p.hash, metainfo.HashBytes(added.Metainfo().InfoBytes))
-	case <-time.After(patience):
+	case <-time.After(testwait.Patience):
 		t.Fatal("the library refuses a false info dictionary: delete the check of its hash")
 	}
 }
@@ -212,7 +213,7 @@ func offerInfo(t *testing.T, c *peer, info []byte) {
 			return
 		}
 		for {
-			body, ok := c.await(pp.Extended, patience)
+			body, ok := c.await(pp.Extended, testwait.Patience)
 			if !ok {
 				return
 			}
@@ -253,13 +254,13 @@ func TestBanHitsEveryPeerOfAnAddress(t *testing.T) {
 	l.fetch(p)
 	liar := l.mustConnect(p.hash)
 	go liar.write(message(byte(pp.HaveAll)), message(byte(pp.Unchoke)))
-	request, ok := liar.await(pp.Request, patience)
+	request, ok := liar.await(pp.Request, testwait.Patience)
 	require.True(t, ok)
 	answer := p.piece(request)
 	answer[len(answer)-1]++
 	liar.discard()
 	liar.write(answer)
-	require.Eventually(t, func() bool { return len(l.client.BadPeerIPs()) > 0 }, patience, time.Millisecond)
+	require.Eventually(t, func() bool { return len(l.client.BadPeerIPs()) > 0 }, testwait.Patience, time.Millisecond)
 	_, err := l.connect(1001, p.hash)
 	require.Error(t, err, "a ban hits one peer: made-up addresses may be needless")
 }

@@ -8,6 +8,8 @@ import (
 
 	pp "github.com/anacrolix/torrent/peer_protocol"
 	"github.com/stretchr/testify/require"
+
+	"redflag/internal/testwait"
 )
 
 // TestLibraryCountsWhatPeersName shows counters that any peer can add, and that
@@ -21,9 +23,9 @@ func TestLibraryCountsWhatPeersName(t *testing.T) {
 	counted := func(counters expvar.Var, key string) func() bool {
 		return func() bool { return bytes.Contains([]byte(counters.String()), []byte(key)) }
 	}
-	require.Eventually(t, counted(expvar.Get("torrent"), "name-of-a-peer"), patience, time.Millisecond,
+	require.Eventually(t, counted(expvar.Get("torrent"), "name-of-a-peer"), testwait.Patience, time.Millisecond,
 		"names of extensions are not counted any more: delete that part of TrimHandshake")
-	require.Eventually(t, counted(expvar.Get("requestedChunkLengths"), "12345"), patience, time.Millisecond,
+	require.Eventually(t, counted(expvar.Get("requestedChunkLengths"), "12345"), testwait.Patience, time.Millisecond,
 		"lengths are not counted any more: that is no reason for Inbound to take requests")
 }
 
@@ -42,7 +44,7 @@ func TestLibraryAnswersPeersThatDoNotRead(t *testing.T) {
 			c := l.mustConnect(p.hash)
 			c.write(extension(0, "d1:md11:ut_metadatai1eee"))
 			for range 1 << 15 / 100 {
-				require.NoError(t, c.SetWriteDeadline(time.Now().Add(patience)))
+				require.NoError(t, c.SetWriteDeadline(time.Now().Add(testwait.Patience)))
 				_, err := c.Write(bytes.Repeat(request, 100))
 				require.NoError(t, err, "the library stops reading from such a peer: delete the bound")
 			}

@@ -18,6 +18,7 @@ import (
 	"redflag/agent/packages/apt/apttest"
 	"redflag/api"
 	"redflag/internal/backoff"
+	"redflag/internal/testwait"
 	"redflag/node/nodetest"
 	"redflag/trust/pki"
 )
@@ -110,7 +111,7 @@ func (f *fleet) enrol(id string, scan api.Inventory) *api.Client {
 	require.Eventually(f.t, func() bool { // the cluster's level rises after its start
 		resp, _ := f.poll(f.t.Context(), node, id, api.Report{ID: "scan", State: api.StateSucceeded, Inventory: &scan})
 		return len(resp.Accepted) == 1
-	}, time.Minute, 200*time.Millisecond)
+	}, testwait.Patience, 200*time.Millisecond)
 	return node
 }
 

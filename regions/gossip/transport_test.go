@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/internal/testport"
+	"redflag/internal/testwait"
 )
 
 type dialFunc = func(ctx context.Context, addr string) (net.Conn, error)
@@ -58,7 +59,7 @@ func requireArrives(t *testing.T, from, to *transport, text string) {
 				return false
 			}
 		}
-	}, 10*time.Second, 10*time.Millisecond)
+	}, testwait.Patience, 10*time.Millisecond)
 }
 
 // hanging is a connection over a path that can fail without an error.
@@ -96,7 +97,7 @@ func TestPacketsSurviveAHangingStream(t *testing.T) {
 	select {
 	case accepted := <-b.StreamCh():
 		defer accepted.Close()
-	case <-time.After(5 * time.Second):
+	case <-time.After(testwait.Patience):
 		t.Fatal("the stream did not arrive")
 	}
 	requireArrives(t, a, b, "after")

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/testwait"
 	"redflag/node/nodetest"
 	"redflag/trust/pki"
 )
@@ -129,6 +130,6 @@ func audited(t *testing.T, table map[string]map[string]api.Incident) map[string]
 			}
 		}
 		return len(found) == len(cells)
-	}, time.Minute, 100*time.Millisecond, "%d of %d incidents are in the audit log", len(found), len(cells))
+	}, testwait.Patience, 100*time.Millisecond, "%d of %d incidents are in the audit log", len(found), len(cells))
 	return found
 }

@@ -12,6 +12,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/testwait"
 	"redflag/trust/pki"
 )
 
@@ -94,5 +95,5 @@ func nodeGovernsCluster(t *testing.T, n *realNode) {
 			}
 		}
 		return refused == 8
-	}, 20*time.Second, 100*time.Millisecond, "each attempt is in the audit log")
+	}, testwait.Patience, 100*time.Millisecond, "each attempt is in the audit log")
 }

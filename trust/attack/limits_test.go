@@ -23,6 +23,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/telemetry"
+	"redflag/internal/testwait"
 	"redflag/internal/tier"
 )
 
@@ -187,7 +188,7 @@ func manyPolls(t *testing.T, n *realNode) {
 	defer stopped.Store(true)
 	select {
 	case <-limited:
-	case <-time.After(time.Minute):
+	case <-time.After(testwait.Patience):
 		require.Fail(t, "the node answers every poll")
 	}
 	for range 20 {
@@ -208,7 +209,7 @@ func (n *realNode) upload(agent *api.Client, id string, first int, lines ...stri
 		}
 		resp, err := agent.HTTP.Do(req)
 		return err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusOK
-	}, time.Minute, time.Millisecond)
+	}, testwait.Patience, time.Millisecond)
 }
 
 func logFlood(t *testing.T, n *realNode) {
@@ -241,7 +242,7 @@ func logFlood(t *testing.T, n *realNode) {
 		}
 		return page.Items[0].Seq
 	}
-	require.Eventually(t, func() bool { return oldest("flood") != 1 }, time.Minute, 50*time.Millisecond, "the store is trimmed")
+	require.Eventually(t, func() bool { return oldest("flood") != 1 }, testwait.Patience, 50*time.Millisecond, "the store is trimmed")
 	require.EqualValues(t, 1, oldest("quiet"))
 }
 
@@ -261,6 +262,7 @@ func escapeSequences(t *testing.T, n *realNode) {
 func binary(t *testing.T) string {
 	t.Helper()
 	if bin := os.Getenv("REDFLAG_BINARY"); bin != "" {
+		require.FileExists(t, bin) // makes go test ignore cached results when the binary changes
 		return bin
 	}
 	bin := filepath.Join(t.TempDir(), "redflag")

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/testwait"
 	"redflag/p2p/contentstore"
 )
 
@@ -54,7 +55,7 @@ func requestPrivateLayer(t *testing.T, n *realNode, machine, courier *api.Client
 	require.Eventually(t, func() bool {
 		state, err := request(machine, "https://"+host+"/v2/shop/app/blobs/sha256:"+digest)
 		return err == nil && state.Ready
-	}, time.Minute, 50*time.Millisecond)
+	}, testwait.Patience, 50*time.Millisecond)
 
 	private.Store(true)
 	var has api.ContentState

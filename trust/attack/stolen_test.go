@@ -22,6 +22,7 @@ import (
 	"redflag/agent"
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/testwait"
 	"redflag/internal/tier"
 	"redflag/node/replica"
 	"redflag/publish"
@@ -157,7 +158,7 @@ func TestAttackWithStolenNode(t *testing.T) {
 		}
 		return node
 	}
-	require.Eventually(t, func() bool { return polls() == "n3" }, time.Minute, 50*time.Millisecond)
+	require.Eventually(t, func() bool { return polls() == "n3" }, testwait.Patience, 50*time.Millisecond)
 	stopAgent() // while n3 is away, it would choose another node
 	n3.stop()
 	s := steal(t, n3.dir)
@@ -173,7 +174,7 @@ func TestAttackWithStolenNode(t *testing.T) {
 		}
 		lies, stop := s.lie(t, n3.mesh, others)
 		runAgent(whole, machine) // the new CA waits for it
-		require.Eventually(t, func() bool { return lies.Load() > 2 }, time.Minute, 50*time.Millisecond)
+		require.Eventually(t, func() bool { return lies.Load() > 2 }, testwait.Patience, 50*time.Millisecond)
 		stop()
 		require.Eventually(t, func() bool {
 			var log struct {
@@ -181,7 +182,7 @@ func TestAttackWithStolenNode(t *testing.T) {
 			}
 			err := n1.operator.Do(t.Context(), http.MethodGet, "/v1/audit?limit=1000", nil, &log)
 			return err == nil && slices.ContainsFunc(log.Items, func(r api.AuditRecord) bool { return r.Who == "agent a1" && r.Action == "refused: trust" })
-		}, time.Minute, 100*time.Millisecond, "the agent does not return, or does not report the lie")
+		}, testwait.Patience, 100*time.Millisecond, "the agent does not return, or does not report the lie")
 	})
 
 	n1.t = t
@@ -196,7 +197,7 @@ func TestAttackWithStolenNode(t *testing.T) {
 	require.Eventually(t, func() bool {
 		do(http.MethodGet, "/v1/nodes/n3/theft", &theft)
 		return !slices.Contains(theft.Left, api.TheftCA)
-	}, 2*time.Minute, 200*time.Millisecond, "the CA is not replaced")
+	}, testwait.Patience, 200*time.Millisecond, "the CA is not replaced")
 	for _, c := range theft.Changes {
 		if c.Kind == "token" {
 			do(http.MethodDelete, "/v1/tokens/"+c.Name, nil)
@@ -219,7 +220,7 @@ func TestAttackWithStolenNode(t *testing.T) {
 				}
 				require.Error(t, ask(), "%s: %s", name, path)
 				require.Eventually(t, func() bool { return strings.Contains(fmt.Sprint(ask()), "unknown certificate authority") },
-					20*time.Second, 100*time.Millisecond, "%s: %s: the node trusts the old CA", name, path)
+					testwait.Patience, 100*time.Millisecond, "%s: %s: the node trusts the old CA", name, path)
 			}
 		}
 	})

@@ -25,6 +25,7 @@ import (
 	"redflag/agent/mirror"
 	"redflag/agent/nodes"
 	"redflag/api"
+	"redflag/internal/testwait"
 	"redflag/p2p"
 	"redflag/p2p/infodict"
 	"redflag/p2p/socket"
@@ -448,7 +449,7 @@ func (w *world) incident(detail string) (api.Incident, bool) {
 
 func (w *world) until(what string, ok func() bool) {
 	w.t.Helper()
-	require.Eventually(w.t, ok, time.Minute, 20*time.Millisecond, what)
+	require.Eventually(w.t, ok, testwait.Patience, 20*time.Millisecond, what)
 }
 
 // running returns the content of the installed file that a service would run.

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"redflag/internal/testwait"
 )
 
 // counted counts the writes that reach the network.
@@ -70,7 +72,7 @@ func TestHandshakeEndsWithTheFirstRequest(t *testing.T) {
 
 	c, _, there = connect()
 	go func() { _, _ = there.Write([]byte("!")) }()
-	require.NoError(t, c.SetReadDeadline(time.Now().Add(10*time.Second)))
+	require.NoError(t, c.SetReadDeadline(time.Now().Add(testwait.Patience)))
 	_, err = c.Read(make([]byte, 1))
 	require.NoError(t, err)
 

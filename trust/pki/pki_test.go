@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"redflag/internal/testwait"
 )
 
 func newAuthorityFor(tb testing.TB, clusterID string) *Authority {
@@ -65,7 +67,7 @@ func (o outcome) refused() bool { return o.serverErr != nil || o.clientErr != ni
 
 func handshake(t *testing.T, server, client *tls.Config) outcome {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), testwait.Patience)
 	defer cancel()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)

@@ -73,7 +73,8 @@ func TestLimitOfADelegation(t *testing.T) {
 	limit := signing.DelegationChange{Role: "timer", Grant: grant, PatchSetsOnly: new(true)}
 	require.Contains(t, review(limit), "timer may sign patches/* with 1 signatures\n  timer may sign only patch sets")
 	o.delegate(limit)
-	require.NotContains(t, review(signing.DelegationChange{Role: "timer", Paths: []string{"patches/2*"}}), "no longer limited")
-	require.Contains(t, review(signing.DelegationChange{Role: "timer", PatchSetsOnly: new(false)}), "no longer limited")
+	const lifted = "no longer limited"
+	require.NotContains(t, review(signing.DelegationChange{Role: "timer", Paths: []string{"patches/2*"}}), lifted)
+	require.Contains(t, review(signing.DelegationChange{Role: "timer", PatchSetsOnly: new(false)}), lifted)
 	require.Contains(t, review(signing.DelegationChange{Role: "app", Grant: grant}), "would have another role too")
 }

@@ -15,6 +15,7 @@ import (
 	"redflag/agent/install/installtest" // makes this test the helper, too
 	"redflag/agent/packages/transaction"
 	"redflag/agent/process"
+	"redflag/internal/testwait"
 	"redflag/internal/tier"
 )
 
@@ -24,7 +25,7 @@ func shell(script string) transaction.Command {
 
 func waitForFile(t *testing.T, path string) {
 	t.Helper()
-	require.Eventually(t, func() bool { _, err := os.Stat(path); return err == nil }, time.Minute, 10*time.Millisecond)
+	require.Eventually(t, func() bool { _, err := os.Stat(path); return err == nil }, testwait.Patience, 10*time.Millisecond)
 }
 
 // TestGoesOnWithoutTheAgent stops waiting in the middle, and finds the result later.

@@ -33,8 +33,9 @@ func versions(tb testing.TB, size int) (old, fresh []byte) {
 func gzipped(tb testing.TB, content []byte) []byte {
 	tb.Helper()
 	var b bytes.Buffer
-	w := gzip.NewWriter(&b)
-	_, err := w.Write(content)
+	w, err := gzip.NewWriterLevel(&b, gzip.BestCompression) // as distributions do; the default differs between versions of Go
+	require.NoError(tb, err)
+	_, err = w.Write(content)
 	require.NoError(tb, err)
 	require.NoError(tb, w.Close())
 	return b.Bytes()

@@ -16,12 +16,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/internal/telemetry/otlp/otlptest"
+	"redflag/internal/testwait"
 )
 
 const (
-	patience = 30 * time.Second
-	trace    = "0123456789abcdef0123456789abcdef"
-	secret   = "Bearer s3cr3t"
+	trace  = "0123456789abcdef0123456789abcdef"
+	secret = "Bearer s3cr3t"
 )
 
 // rig is a running exporter, with its collector behind TLS and its log.
@@ -62,7 +62,7 @@ func startExporter(t *testing.T, change func(*Config, *httptest.Server)) *rig {
 		require.NoError(t, <-done)
 		require.NotContains(t, r.log.String(), "s3cr3t")
 	})
-	require.Eventually(t, func() bool { return r.target.Load().Endpoint != "" }, patience, time.Millisecond)
+	require.Eventually(t, func() bool { return r.target.Load().Endpoint != "" }, testwait.Patience, time.Millisecond)
 	return r
 }
 
@@ -85,7 +85,7 @@ func TestExport(t *testing.T) {
 	r.Span(Span{Trace: "nonsense", Name: "lost"})
 	require.Eventually(t, func() bool {
 		return len(r.heard("hello")) == 1 && len(r.got.Spans(trace)) == 1 && r.got.Metric("took_seconds") != nil
-	}, patience, 10*time.Millisecond)
+	}, testwait.Patience, 10*time.Millisecond)
 	line := r.heard("hello")[0]
 	require.Equal(t, otlptest.Line{
 		Service: "redflag-agent", Source: "kiosk", Text: "hello", Severity: "warn", Trace: trace,
@@ -114,16 +114,16 @@ func TestCollectorDownAndBack(t *testing.T) {
 	down := func(string) int { return http.StatusServiceUnavailable }
 	r.got.Answer(down)
 	r.say("while it is down")
-	require.Eventually(t, func() bool { return r.counts[Logs].failing.Load() }, patience, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return r.counts[Logs].failing.Load() }, testwait.Patience, 10*time.Millisecond)
 	require.Zero(t, r.Dropped(Logs), "it is sent again")
 	r.got.Answer(nil)
-	require.Eventually(t, func() bool { return len(r.heard("while it is down")) == 1 }, patience, 10*time.Millisecond)
-	require.Eventually(t, func() bool { return !r.counts[Logs].failing.Load() }, patience, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return len(r.heard("while it is down")) == 1 }, testwait.Patience, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return !r.counts[Logs].failing.Load() }, testwait.Patience, 10*time.Millisecond)
 	require.Equal(t, uint64(1), r.Exported(Logs))
 
 	r.got.Answer(func(string) int { return http.StatusBadRequest })
 	r.say("not wanted")
-	require.Eventually(t, func() bool { return r.Dropped(Logs) == 1 }, patience, 10*time.Millisecond, "what is refused for good is not sent again")
+	require.Eventually(t, func() bool { return r.Dropped(Logs) == 1 }, testwait.Patience, 10*time.Millisecond, "what is refused for good is not sent again")
 }
 
 // A collector behind a queue answers 202. The items have arrived, and are not sent again.
@@ -132,7 +132,7 @@ func TestCollectorAnswers202(t *testing.T) {
 	r := startExporter(t, func(*Config, *httptest.Server) {})
 	r.got.Answer(func(string) int { return http.StatusAccepted })
 	r.say("queued")
-	require.Eventually(t, func() bool { return r.Exported(Logs) == 1 }, patience, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return r.Exported(Logs) == 1 }, testwait.Patience, 10*time.Millisecond)
 	require.Len(t, r.heard("queued"), 1)
 	require.Zero(t, r.Dropped(Logs))
 }
@@ -155,7 +155,7 @@ func TestStrangersCertificateIsRefused(t *testing.T) {
 	t.Parallel()
 	r := startExporter(t, func(c *Config, _ *httptest.Server) { c.CAs = x509.NewCertPool() })
 	r.say("hello")
-	require.Eventually(t, func() bool { return r.counts[Logs].failing.Load() }, patience, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return r.counts[Logs].failing.Load() }, testwait.Patience, 10*time.Millisecond)
 	require.Empty(t, r.heard("hello"))
 }
 

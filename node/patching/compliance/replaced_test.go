@@ -9,6 +9,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/testwait"
 	"redflag/node/patching/advisories"
 	"redflag/node/replica/replicatest"
 )
@@ -31,7 +32,7 @@ func TestNewMachineDoesNotInheritTheStanding(t *testing.T) {
 		h.put("till", s, nil)
 		require.NoError(t, c.save(t.Context(), h, []string{"till"}))
 		r.Must(state.TypeRevokeAgent, state.RevokeAgent{ID: "till"})
-		require.Eventually(t, func() bool { return time.Since(first.EnrolledAt) > time.Millisecond }, time.Second, time.Millisecond)
+		require.Eventually(t, func() bool { return time.Since(first.EnrolledAt) > time.Millisecond }, testwait.Patience, time.Millisecond)
 		r.EnrolAgain("till")
 
 		require.Contains(t, c.Counts(t.Context()), Count{Status: string(unknown), Cause: api.CaveatNoScan, Machines: 1}, name)

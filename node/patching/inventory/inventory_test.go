@@ -12,6 +12,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/testwait"
 	"redflag/node/replica/replicatest"
 	"redflag/node/web"
 )
@@ -88,7 +89,7 @@ func TestNewMachineDoesNotInheritTheList(t *testing.T) {
 	report("1")
 	report("2")
 	stored := time.Now()
-	require.Eventually(t, func() bool { return time.Since(stored) > time.Millisecond }, time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return time.Since(stored) > time.Millisecond }, testwait.Patience, time.Millisecond)
 	r.Must(state.TypeRevokeAgent, state.RevokeAgent{ID: "a1"})
 	r.EnrolAgain("a1")
 	require.Empty(t, inv.Newest("a1", "curl", "amd64"))

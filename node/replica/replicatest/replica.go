@@ -21,6 +21,7 @@ import (
 	"redflag/consensus"
 	"redflag/consensus/consensustest"
 	"redflag/consensus/state"
+	"redflag/internal/testwait"
 	"redflag/node/observed"
 	"redflag/node/replica"
 	"redflag/node/web"
@@ -59,7 +60,7 @@ func New(tb testing.TB) *Replica {
 		ClusterID: "rf-test", Authorities: ca.CertificatePEM(), OperatorTokenHash: pki.HashSecret(r.Token),
 	})
 	r.Must(state.TypePutNode, state.PutNode{Node: api.Node{ID: r.ID, Region: r.Region, MeshAddr: r.MeshAddr, KeyID: keyID(string(der))}})
-	require.Eventually(tb, func() bool { return r.State().Level() == state.Level }, 20*time.Second, 5*time.Millisecond,
+	require.Eventually(tb, func() bool { return r.State().Level() == state.Level }, testwait.Patience, 5*time.Millisecond,
 		"the cluster does not accept all entries of this version")
 	return r
 }

@@ -112,10 +112,10 @@ func flagNames(cmd *cobra.Command) (names []string) {
 	return names
 }
 
-// PrintWarning warns that a value may not mean what its author thinks. It prints nothing if text is empty.
-func PrintWarning(cmd *cobra.Command, text string) {
-	if text != "" {
-		fmt.Fprintln(cmd.ErrOrStderr(), "warning: "+Plain(text))
+// PrintWarning warns that a value may not mean what its author thinks. It prints nothing for an empty warning.
+func PrintWarning(cmd *cobra.Command, warning string) {
+	if warning != "" {
+		fmt.Fprintln(cmd.ErrOrStderr(), text.WarningPrefix+Plain(warning))
 	}
 }
 

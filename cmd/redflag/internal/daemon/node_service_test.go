@@ -76,13 +76,14 @@ func TestFromTheNodesLineToTheFirstBackup(t *testing.T) {
 	require.NoError(t, paste(line))
 	require.Regexp(t, `(?s)both ports answer.*seems to run a node.*enrol\.sh.*patches setup`, out.String())
 	require.NotContains(t, out.String(), "rf1.")
-	require.NotContains(t, out.String(), "set up already")
+	const repeated = "set up already"
+	require.NotContains(t, out.String(), repeated)
 	key := api.NewOperatorKey("rf-other", api.Founder)
 	other, err := cli.CredentialLine(identity.Credential{Servers: []string{n.API}, Key: &key})
 	require.NoError(t, err)
 	require.Equal(t, api.CodeConflict, api.CodeOf(paste(other)))
 	require.NoError(t, paste(line), "the admin's new key is kept")
-	require.Contains(t, out.String(), "set up already")
+	require.Contains(t, out.String(), repeated)
 
 	line, err = awaitStart(t.Context(), cfg)
 	require.NoError(t, err)

@@ -28,8 +28,10 @@ func TestInstallScriptCanBeRepeated(t *testing.T) {
 		return string(out), err
 	}
 
+	const changed = "wrote"
 	out, err := install("--no-start")
 	require.NoError(t, err, out)
+	require.Contains(t, out, changed)
 	require.NotContains(t, out, "--now")
 	for name, path := range installedAt {
 		info, err := os.Stat(root + path)
@@ -39,7 +41,7 @@ func TestInstallScriptCanBeRepeated(t *testing.T) {
 
 	out, err = install("")
 	require.NoError(t, err, out)
-	require.NotContains(t, out, "wrote")
+	require.NotContains(t, out, changed)
 	require.Contains(t, out, "--now redflag-patches.timer")
 
 	stageKey(t, s.stage)

@@ -1,0 +1,13 @@
+package telemetry
+
+// Log messages that tests forbid. A test with its own copy of the text would always pass after a rewording.
+const (
+	MessageCommandFailed     = "command failed"
+	MessageContentEvicted    = "content evicted"
+	MessageContentFetched    = "content fetched"
+	MessagePayloadDownloaded = "payload downloaded"
+	MessagePeerBanned        = "peer banned: it sends corrupt data"
+	MessagePieceCorrupt      = "piece failed its hash"
+	MessageReportCommitted   = "report committed"
+	MessageWholeFile         = "fetching the whole file"
+)
