@@ -43,6 +43,12 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 20
+      # Debian 12 has no Docker Compose 2, so .ci/install takes it from conda-forge.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+          generate-run-shell: false
       - uses: actions/cache@v4
         with:
           path: |

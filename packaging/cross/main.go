@@ -1,5 +1,5 @@
 // Command cross type-checks the redflag binary for other platforms, such as
-// windows/amd64. That finds what does not compile there, in a tenth of the time that
+// windows/amd64, and for macOS also all tests. That finds what does not compile there, in a tenth of the time that
 // compiling takes. It must never skip a package that the binary has there.
 package main
 
@@ -43,6 +43,7 @@ type source struct {
 	GoFiles         []string
 	ImportMap       map[string]string // from paths in the source to the packages that they mean
 	Standard        bool
+	ForTest         string // the package for whose tests this one is compiled again
 }
 
 // check checks the binary and all its dependencies for one platform.
@@ -51,7 +52,13 @@ func check(ctx context.Context, platform string) error {
 	if !ok {
 		return errors.New("not a platform such as linux/amd64")
 	}
-	cmd := exec.CommandContext(ctx, "go", "list", "-deps", "-json=ImportPath,Dir,GoFiles,ImportMap,Standard", "./cmd/redflag")
+	args := []string{"list", "-deps", "-json=ImportPath,Dir,GoFiles,ImportMap,Standard,ForTest"}
+	if goos == "darwin" { // contributors run make test there
+		args = append(args, "-test", "./...")
+	} else {
+		args = append(args, "./cmd/redflag")
+	}
+	cmd := exec.CommandContext(ctx, "go", args...)
 	cmd.Env = append(cmd.Environ(), "GOOS="+goos, "GOARCH="+goarch, "CGO_ENABLED=0")
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
@@ -59,23 +66,29 @@ func check(ctx context.Context, platform string) error {
 		return fmt.Errorf("list packages: %w", err)
 	}
 	checked := map[string]*types.Package{"unsafe": types.Unsafe}
+	var errs []error
 	for dec := json.NewDecoder(bytes.NewReader(out)); ; { // dependencies come first
 		var p source
 		if err := dec.Decode(&p); errors.Is(err, io.EOF) {
-			return nil
+			return errors.Join(errs...)
 		} else if err != nil {
 			return fmt.Errorf("list packages: %w", err)
 		}
-		if p.ImportPath == "unsafe" {
+		if p.ImportPath == "unsafe" || strings.HasSuffix(p.ImportPath, ".test") { // the second is generated
 			continue
 		}
-		if checked[p.ImportPath], err = p.check(goarch, checked); err != nil {
-			return err
-		}
+		checked[p.ImportPath], err = p.check(goarch, checked)
+		errs = append(errs, err)
 	}
 }
 
-// check checks a package whose dependencies are checked. In the standard library, it only
+// isCopy reports whether a package is listed a second time, because it imports a package under test.
+func (p source) isCopy() bool {
+	path, _, _ := strings.Cut(p.ImportPath, " ")
+	return p.ForTest != "" && strings.TrimSuffix(path, "_test") != p.ForTest
+}
+
+// check checks a package whose dependencies are checked. In the standard library and in copies, it only
 // looks at declarations.
 func (p source) check(goarch string, checked map[string]*types.Package) (*types.Package, error) {
 	fset := token.NewFileSet()
@@ -90,7 +103,7 @@ func (p source) check(goarch string, checked map[string]*types.Package) (*types.
 	var errs []error
 	conf := types.Config{
 		Sizes:            types.SizesFor("gc", goarch),
-		IgnoreFuncBodies: p.Standard,
+		IgnoreFuncBodies: p.Standard || p.isCopy(),
 		Error:            func(err error) { errs = append(errs, err) },
 		Importer: importer(func(path string) (*types.Package, error) {
 			if to, ok := p.ImportMap[path]; ok {
@@ -99,7 +112,8 @@ func (p source) check(goarch string, checked map[string]*types.Package) (*types.
 			return checked[path], nil
 		}),
 	}
-	pkg, _ := conf.Check(p.ImportPath, fset, files, nil) // errs has all errors
+	path, _, _ := strings.Cut(p.ImportPath, " ")
+	pkg, _ := conf.Check(path, fset, files, nil) // errs has all errors
 	return pkg, errors.Join(errs...)
 }
 
