@@ -12,6 +12,8 @@ LINT       := v2.12.2
 ACTIONLINT := v1.7.12
 GOTESTSUM  := v1.13.0
 VULNCHECK  := v1.11.0
+# Releases are built with this Go, which the go command downloads. Everything else needs only the Go of go.mod.
+RELEASE_GO := go1.27.3
 # Later versions need modules that the public Go proxy does not have.
 NFPM       := v2.43.0
 VERSION    ?= $(or $(shell sh packaging/version.sh $(if $(filter release,$(MAKECMDGOALS)),--release)),$(error This source has no version))
@@ -154,13 +156,13 @@ other-xz: $(addprefix bin/xz/,5.2 5.6 5.8) ## Install the versions of xz that de
 bin/xz/%:
 	micromamba create --yes --quiet --prefix $(CURDIR)/$@ --channel conda-forge xz=$*
 
-# One package at a time, because the long forms also require rates.
-PARTS := test-race test-full $(SLOW:%=test-e2e-%) test-dashboard test-platforms test-manual soak simulate $(MONTHS:%=simulate-%) test-booted test-booted-upgrade vulncheck
+# The parts test what the Go of releases builds. One package at a time, because the long forms also require rates.
+PARTS := test test-race test-full $(SLOW:%=test-e2e-%) test-dashboard test-platforms test-manual soak simulate $(MONTHS:%=simulate-%) test-booted test-booted-upgrade vulncheck
 test-release: export REDFLAG_TESTS := release
 test-release: old-binaries other-xz bin/releases/packages-b90709c bin/releases/packages-df8abc3d ## Run the long forms of all tests, as a release requires (root; run .ci/run first; PARTS=test-full)
 	.ci/root trixie && .ci/root testing
 	@set -e; for part in $(PARTS); do \
-	  $(MAKE) $$part ARGS="$$(test $${part%-upgrade} = test-booted || echo '-p 1 -timeout 45m') $$ARGS"; done
+	  GOTOOLCHAIN=$(RELEASE_GO) $(MAKE) $$part ARGS="$$(test $${part%-upgrade} = test-booted || echo '-p 1 -count=1 -timeout 45m') $$ARGS"; done
 
 lint-dashboard: $(DASHBOARD)/node_modules ## Type-check and lint the dashboard
 	cd $(DASHBOARD) && npm run --silent lint
@@ -172,17 +174,19 @@ lint: $(GOBIN)/golangci-lint $(GOBIN)/actionlint ## Run the linters, and check t
 	GOLANGCI_LINT_CACHE=$(GOBIN)/linters.cache $(GOBIN)/golangci-lint run ./...
 	cd e2e/provider && GOLANGCI_LINT_CACHE=$(GOBIN)/linters.cache $(GOBIN)/golangci-lint run
 
-# Without the database the check cannot run, which fails only a release. It must not take longer
-# than the tests, so it reads the symbols of the binary. Exit code 3 means that it has found something.
-vulncheck: ## Look for known vulnerabilities in what the binary uses (VULNDB=DIR uses a copy of the database)
+# Without the database or the tools the check cannot run, which fails only a release. It must not take longer than the
+# tests, so it reads the symbols of a binary. That is built as packaging/release.sh builds it, but is not stripped.
+vulncheck: export GOTOOLCHAIN := $(RELEASE_GO)
+vulncheck: ## Look for known vulnerabilities in what a release uses (VULNDB=DIR uses a copy of the database)
 	@missing() { echo "vulncheck could not run: $$1"; test "$$REDFLAG_TESTS" != release; exit; }; \
 	test -z '$(VULNDB)' || ls '$(VULNDB)'/GO-*.json >/dev/null 2>&1 || missing "$(VULNDB) has no GO-*.json: name the directory data/osv"; \
 	test -n '$(VULNDB)' || timeout 10 bash -c 'exec 3<>/dev/tcp/vuln.go.dev/443' 2>/dev/null || missing "vuln.go.dev cannot be reached"; \
-	go build -o bin/redflag.symbols ./cmd/redflag && \
-	  GOBIN=$(GOBIN) timeout 300 go install golang.org/x/vuln/cmd/govulncheck@$(VULNCHECK) && \
-	  timeout 120 $(GOBIN)/govulncheck $(if $(VULNDB),-db 'file://$(abspath $(VULNDB))') -mode binary bin/redflag.symbols; \
-	status=$$?; rm -f bin/redflag.symbols; \
-	case $$status in 0 | 3) exit $$status ;; *) missing "exit code $$status" ;; esac
+	GOBIN=$(GOBIN) timeout 600 go install golang.org/x/vuln/cmd/govulncheck@$(VULNCHECK) || missing "$(RELEASE_GO) or govulncheck cannot be installed"; \
+	dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; \
+	go build -buildvcs=false -o "$$dir" ./cmd/redflag ./packaging/vulncheck || exit; \
+	timeout 120 $(GOBIN)/govulncheck $(if $(VULNDB),-db 'file://$(abspath $(VULNDB))') -format json -mode binary "$$dir/redflag" >"$$dir/report" || \
+	  missing "govulncheck has ended with $$?"; \
+	"$$dir/vulncheck" packaging/vulnerabilities.json <"$$dir/report"
 
 fmt: $(GOBIN)/golangci-lint ## Format every file
 	$(GOBIN)/golangci-lint fmt ./...
@@ -269,6 +273,7 @@ package: pages $(GOBIN)/nfpm ## Build what a release has for this machine's arch
 
 # Without KEY and URL nothing is signed, and VERSION may be any three numbers.
 SIGNED = $(KEY)$(URL)
+release: export GOTOOLCHAIN := $(RELEASE_GO)
 release: ## Build a release in dist/; with KEY=… URL=…, sign it and add its repositories (see docs/releasing.md)
 	@$(if $(SIGNED),packaging/sign.sh '$(KEY)' '$(URL)')
 	@for program in $(if $(SIGNED),podman) $(if $(filter windows/%,$(PLATFORMS)),wixl); do \
