@@ -23,6 +23,7 @@ PACKAGES   :=
 PREFIX     ?= /usr/local
 PLATFORMS  := linux/amd64 linux/arm64 linux/arm linux/riscv64 darwin/arm64 windows/amd64
 comma      := ,
+CORES      := $(shell nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
 
 DASHBOARD  := node/dashboard
 # The pages that the binary embeds. `make build NPM=` builds without them.
@@ -62,19 +63,18 @@ demo: build ## Run a whole mesh on this machine (ARGS="--once --json --chaos")
 
 # Tests have three tiers: make test, .ci/run and make test-release. See internal/tier.
 #
-# RUN_TESTS takes the flags of go test. The results of each target stay in .bin/results. The linters
-# include all checks of go vet. The time limit only ends a package that hangs: packages share the
-# processor, so on a slow one the first of them lasts as long as the whole target. Compilers and linkers
-# are faster with less garbage collection, but tests must see the memory that the product uses.
-RUN_TESTS = mkdir -p $(GOBIN)/results && REDFLAG_BINARY=$(CURDIR)/bin/redflag \
-  GOGC=400 $(1) $(GOBIN)/gotestsum --format pkgname --format-hide-empty-pkg --jsonfile $(GOBIN)/results/$@.json $(SUMMARY) -- -exec 'env -u GOGC' -vet=off -count=1 -timeout 30m $(2) $(ARGS)
+# RUN_TESTS takes variables, flags of go test, packages, and how many packages with real timers run at a time; see
+# .ci/go-test. The results of each target stay in .bin/results. The linters include all checks of go vet. The time
+# limit only ends a package that hangs. Only make test may reuse a result.
+RUN_TESTS = mkdir -p $(GOBIN)/results && REDFLAG_BINARY=$(CURDIR)/bin/redflag $(1) \
+  $(GOBIN)/gotestsum --format pkgname --format-hide-empty-pkg --jsonfile $(GOBIN)/results/$@.json $(SUMMARY) --raw-command -- \
+  .ci/go-test $(or $(4),1) '$(strip $(3))' $(if $(filter test,$@),,-count=1) -timeout 30m $(2) $(ARGS)
 TESTERS  := build $(GOBIN)/gotestsum
 
-# Most tests wait more than they work, so more packages run at a time than there are cores. go test
-# starts them in the order of its arguments: those that wait longest are first.
+# go test starts packages in the order of its arguments: those that take longest are first.
 RELATIVE    = sed -e "s|^$$(go list -m -f '{{.Dir}}')|.|"
 ALL_TESTED  = $(shell go list -e -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' ./... | $(RELATIVE))
-LONGEST    := ./e2e/simulation ./e2e/upgrade ./e2e/network ./e2e/patching ./e2e/idle ./packaging ./e2e/release ./e2e/rollouts ./e2e/packages ./e2e/images ./e2e/cluster ./e2e/transfer ./e2e/monitoring ./internal/compose ./node ./consensus ./trust/attack ./internal/deltas/rebuild
+LONGEST    := ./e2e/simulation ./e2e/upgrade ./e2e/network ./e2e/patching ./e2e/idle ./packaging ./e2e/release ./e2e/rollouts ./e2e/packages ./e2e/images ./e2e/cluster ./e2e/transfer ./e2e/monitoring ./internal/compose ./node ./agent/execute ./consensus ./p2p ./agent ./trust/attack ./internal/deltas/rebuild ./internal/sources .
 in-order    = $(if $(1),,$(error go list finds no packages)) $(filter $(1),$(LONGEST)) $(filter-out $(LONGEST),$(1))
 # These directories of e2e have targets of their own, and those of SLOW are parts of their own in make test-release.
 SLOW       := simulation network upgrade patching scale
@@ -86,10 +86,10 @@ STARTS_GO  := '^[[:space:]]+go [a-z]|\.Go\('
 COMPUTING  := $(if $(filter release,$(REDFLAG_TESTS)),,./internal/deltas/rebuild ./trust/attack ./publish/ceremony)
 CONCURRENT  = $(filter-out ./e2e/% $(COMPUTING),$(patsubst %/,%,$(sort $(dir $(shell \
   grep -lE $(STARTS_GO) /dev/null $(ALL_TESTED:%=%/*.go))))))
-# make test runs all tests of the packages that are not among these.
+# Outside of e2e, make test runs all tests of the packages that are not among these.
 TIERED      = $(shell go list -e -test -f '{{if eq .Name "main"}}{{range .Deps}}{{if eq . "$(shell go list -m)/internal/tier"}}{{$$.Dir}}{{end}}{{end}}{{end}}' ./... | $(RELATIVE))
-SHORT       = $(filter-out $(APART),$(ALL_TESTED))
-FULL        = $(filter-out $(APART) $(CONCURRENT),$(filter $(TIERED),$(ALL_TESTED)))
+SHORT       = $(filter-out ./e2e/%,$(ALL_TESTED)) ./e2e/rollouts ./e2e/simulation
+FULL        = $(filter-out $(APART) $(CONCURRENT),$(filter ./e2e/% $(TIERED),$(ALL_TESTED)))
 # .ci/run has a step for the simulation.
 CI_FULL     = $(filter-out ./e2e/simulation,$(FULL))
 # Otherwise make would compute the list for the environment of every recipe.
@@ -97,29 +97,29 @@ unexport PACKAGES
 
 .PHONY: test test-race test-full test-dashboard test-manual test-booted test-booted-upgrade test-platforms test-upgrade test-release platforms other-xz
 test: SUMMARY := --hide-summary=skipped
-test: $(TESTERS) ## Test all packages, and the main job with real processes; needs no root (PACKAGES=./api)
-	@$(call RUN_TESTS,,-short -p 6 $(call in-order,$(or $(PACKAGES),$(SHORT))))
-	@echo ".ci/run adds the skipped tests (root, other programs, long waits), the race detector, the dashboard, the manual, linters and fuzzing."
+test: $(TESTERS) ## Run the quick tests, and reuse the results of unchanged packages; needs no root (PACKAGES=./api)
+	@$(call RUN_TESTS,REDFLAG_TESTS=,-short,$(call in-order,$(or $(PACKAGES),$(SHORT))),$$((3 * $(CORES))))
+	@echo ".ci/run adds the rest of e2e, the skipped tests (root, other programs, long waits), the race detector, the dashboard, the manual, linters and fuzzing."
 	@echo "make test-release adds the long forms of the matrices, the soak, upgrades and other platforms."
 
 # The race detector needs a C compiler, and would sleep for a second at the end of each process. The
 # tags leave out C libraries that the static binary does not have either.
 test-race: $(TESTERS) ## Run the tests of packages with concurrency, with the race detector
-	@$(call RUN_TESTS,CGO_ENABLED=1 GORACE=atexit_sleep_ms=0,-race -tags=nosqlite$(comma)disable_libutp$(comma)pebblegozstd -p 4 $(call in-order,$(CONCURRENT)))
+	@$(call RUN_TESTS,CGO_ENABLED=1 GORACE=atexit_sleep_ms=0,-race -tags=nosqlite$(comma)disable_libutp$(comma)pebblegozstd,$(call in-order,$(CONCURRENT)),$$((2 * $(CORES))))
 
 test-full: package $(TESTERS) ## Run all tests of e2e and of the other packages that make test runs in part (root)
-	@$(call RUN_TESTS,,-p 3 $(call in-order,$(or $(PACKAGES),$(FULL))))
+	@$(call RUN_TESTS,,,$(call in-order,$(or $(PACKAGES),$(FULL))),$$((3 * $(CORES) / 2)))
 
 test-e2e-%: package $(TESTERS)
-	@$(call RUN_TESTS,,./e2e/$*)
+	@$(call RUN_TESTS,,,./e2e/$*)
 
 # The simulation uses one core, on which these tests together take over half an hour. So each is a part of its own in make test-release.
 MONTHS := TestFiveMonthsOfAPolicy TestLongScenarios TestThreeYears
 test-e2e-simulation: package $(TESTERS)
-	@$(call RUN_TESTS,,-skip '$(subst $() ,|,$(MONTHS))' ./e2e/simulation)
+	@$(call RUN_TESTS,,-skip '$(subst $() ,|,$(MONTHS))',./e2e/simulation)
 
 simulate-%: $(TESTERS)
-	@$(call RUN_TESTS,,-run '^$*$$' ./e2e/simulation)
+	@$(call RUN_TESTS,,-run '^$*$$',./e2e/simulation)
 
 $(GOBIN)/provider: $(wildcard e2e/provider/*.*)
 	go build -C e2e/provider -o $@ .
@@ -128,10 +128,10 @@ e2e/provider/npm/node_modules: e2e/provider/npm/package-lock.json
 	cd $(@D) && npm ci --ignore-scripts --no-audit --no-fund --loglevel=error
 
 test-dashboard: dashboard $(GOBIN)/provider e2e/provider/npm/node_modules $(TESTERS) ## Test the dashboard with chromium and a real cluster (PICTURES=1 saves pictures of all pages)
-	@$(call RUN_TESTS,REDFLAG_DASHBOARD=$(if $(PICTURES),pictures,1),./e2e/dashboard)
+	@$(call RUN_TESTS,REDFLAG_DASHBOARD=$(if $(PICTURES),pictures,1),,./e2e/dashboard)
 
 test-manual: package $(GOBIN)/provider $(TESTERS) ## Type the manual on machines with the package (root)
-	@$(call RUN_TESTS,REDFLAG_MANUAL=1,-timeout 45m -parallel 5 ./e2e/manual)
+	@$(call RUN_TESTS,REDFLAG_MANUAL=1,-timeout 45m -parallel $$((5 * $(CORES) / 2)),./e2e/manual)
 
 BOOTED ?= /var/cache/redflag-tests/booted
 test-booted: package ## Patch virtual machines, with reboots and power cuts (root; run .ci/install booted first)
@@ -149,7 +149,7 @@ platforms: ## Build the binaries for Windows and armv7 that test-platforms runs
 	GOOS=linux GOARCH=arm GOARM=7 go test -vet=off -c -o bin/platforms/delta-arm.test ./payload/delta
 
 test-platforms: platforms $(TESTERS) ## Test with Wine, qemu, RAUC, SWUpdate and OpenRC (root; run .ci/debian13 first)
-	@$(call RUN_TESTS,REDFLAG_PLATFORMS=$(CURDIR)/bin/platforms,./e2e/platforms)
+	@$(call RUN_TESTS,REDFLAG_PLATFORMS=$(CURDIR)/bin/platforms,,./e2e/platforms)
 
 other-xz: $(addprefix bin/xz/,5.2 5.6 5.8) ## Install the versions of xz that deltas are tested with (needs micromamba)
 
@@ -259,11 +259,11 @@ FUZZ_CI := internal/sources/repomd:FuzzParseIndex:30000 internal/sources/repomd:
 
 # Only the package with the decoder is compiled for the fuzzer, which looks for new paths in it.
 # `make fuzz` includes all dependencies, and compiles them for minutes.
-fuzz-ci: ## Fuzz all decoders of untrusted bytes, two at a time
+fuzz-ci: ## Fuzz all decoders of untrusted bytes, one for each core
 	@set -e; out=$$(mktemp -d); trap 'rm -rf "$$out"' EXIT; cache=$$(go env GOCACHE)/fuzz; \
 	for pkg in $(sort $(foreach f,$(FUZZ_CI),$(firstword $(subst :, ,$(f))))); do \
 	  GOGC=400 go test -c -vet=off -ldflags '-s -w' -gcflags=-d=libfuzzer -o "$$out/$$(echo $$pkg | tr / -)" ./$$pkg; done; \
-	printf '%s\n' $(subst :, ,$(FUZZ_CI)) | xargs -P 2 -n 3 sh -c 'set -e; pkg=$$0; name=$$1; cd $$pkg; \
+	printf '%s\n' $(subst :, ,$(FUZZ_CI)) | xargs -P $(CORES) -n 3 sh -c 'set -e; pkg=$$0; name=$$1; cd $$pkg; \
 	  log='"$$out"'/$$name.log; if '"$$out"'/$$(echo $$pkg | tr / -) -test.run "^$$" -test.fuzz "^$$name$$" \
 	    -test.fuzztime "$$2"x -test.fuzzminimizetime 20x -test.parallel 1 -test.fuzzcachedir '"$$cache"'/redflag/$$pkg >$$log 2>&1; \
 	  then echo "$$pkg $$name: $$(grep -o "execs: [0-9]*" $$log | tail -1)"; else cat $$log; exit 255; fi'
@@ -316,14 +316,14 @@ bin/releases/packages-%: | $(GOBIN)/nfpm
 old-binaries: $(patsubst e2e/compat/versions/%,bin/releases/redflag-%,$(wildcard e2e/compat/versions/*)) ## Build the binaries of all released versions from their commits
 
 test-upgrade: old-binaries $(TESTERS) ## Upgrade clusters of all released versions node by node
-	@$(call RUN_TESTS,REDFLAG_TESTS=release,./e2e/upgrade ./e2e/network -run '^(TestUpgradeNodeByNode|TestSiteWithOldAgents)$$')
+	@$(call RUN_TESTS,REDFLAG_TESTS=release,-run '^(TestUpgradeNodeByNode|TestSiteWithOldAgents)$$',./e2e/upgrade ./e2e/network,$(CORES))
 
 .PHONY: module-path
 module-path: ## Give the Go module the path under which it is published (MODULE=example.org/owner/redflag)
 	@packaging/module-path.sh '$(MODULE)'
 
 # make platforms compiles for Windows, which needs no further check.
-cross: ## Check that the binary compiles for the other platforms of agents
+cross: ## Check that the binary compiles for the other platforms of agents, and the tests for macOS
 	go run ./packaging/cross $(if $(filter platforms,$(MAKECMDGOALS)),,windows/amd64) darwin/arm64 linux/arm64 linux/riscv64
 
 clean: ## Remove all build results
