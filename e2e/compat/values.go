@@ -13,12 +13,13 @@ import (
 var changing = strings.Fields(`last_poll next_poll last_seen seen_at rtt load version uptime since checked_at process
 	free readiness disk now disk_free disk_total leader measured_at at_index status detail applied term epoch_time rtt_ms node rate
 	activity observed_at started_at commit_index applied_index seeding wan_bytes raft_state from to until description
-	last_contact bytes unit protocol go`)
+	last_contact bytes unit protocol go conditions`)
 
-// changes reports whether a field of the object at a path changes by itself. An agent that continues a command
-// verifies the newest targets.
+// changes reports whether a field of the object at a path changes by itself. An agent catches up with the
+// newest settings and signed metadata once it runs.
 func changes(path, field string) bool {
-	return slices.Contains(changing, field) || strings.HasSuffix(path+"."+field, ".presence.signed.targets")
+	catchesUp := strings.HasSuffix(path, ".presence") && (field == "signed" || field == "settings_version")
+	return catchesUp || slices.Contains(changing, field)
 }
 
 // Values lists the fields in JSON text with their contents, one per line. The text may hold several JSON
@@ -99,7 +100,7 @@ func lines(v any, at string, values bool) (out []string) {
 
 // nameOf returns the field that identifies an element of a list, or its position.
 func nameOf(list []any, i int) string {
-	for _, key := range []string{"id", "agent_id", "key", "name", "change", "version", "seq", "check"} {
+	for _, key := range []string{"id", "agent_id", "key", "name", "change", "version", "seq", "check", "what"} {
 		seen := map[string]bool{}
 		for _, e := range list {
 			if m, ok := e.(map[string]any); ok && m[key] != nil {
