@@ -1,12 +1,14 @@
 package manual
 
 import (
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -14,7 +16,9 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
 
+	"redflag/e2e/harness"
 	"redflag/e2e/systemdtest"
 	"redflag/internal/netlab"
 	"redflag/internal/testwait"
@@ -26,20 +30,20 @@ var readers = []struct {
 	name string
 	read func(*reader)
 }{
-	{"checkout", buildsInACheckout},
 	{"tutorial", followsTheTutorial},
+	{"checkout", buildsInACheckout},
+	{"without a terminal", automatesTheTutorial},
+	{"patches", patchesMachines},
+	{"setup by hand", patchesAFleet},
 	{"deployment", deploysServices},
+	{"containers", runsContainers},
 	{"quickstart", followsTheQuickStart},
 	{"rollouts", steersRollouts},
-	{"patches", patchesMachines},
-	{"containers", runsContainers},
-	{"without a terminal", automatesTheTutorial},
-	{"setup by hand", patchesAFleet},
 	{"without packages", runsWithoutPackages},
-	{"release upgrade", upgradesDebian},
 	{"keys", sharesKeys},
-	{"sign-in", letsPeopleIn},
+	{"release upgrade", upgradesDebian},
 	{"sites", feedsAShipFromAStick},
+	{"sign-in", letsPeopleIn},
 }
 
 // TestManual prints each command with its output; run it with -v to see them.
@@ -49,13 +53,19 @@ func TestManual(t *testing.T) {
 	}
 	m := newManual(t)
 	var finished atomic.Int64
+	// t.Parallel would start them in any order, and the longest reader would often be left alone at the end.
+	var running errgroup.Group
+	running.SetLimit(harness.Must(strconv.Atoi(flag.Lookup("test.parallel").Value.String())))
 	for _, r := range readers {
-		t.Run(r.name, func(t *testing.T) {
-			t.Parallel()
-			r.read(newReader(t, m))
-			finished.Add(1)
+		running.Go(func() error {
+			t.Run(r.name, func(t *testing.T) {
+				r.read(newReader(t, m))
+				finished.Add(1)
+			})
+			return nil
 		})
 	}
+	require.NoError(t, running.Wait())
 	t.Cleanup(func() {
 		allFinished := int(finished.Load()) == len(readers)
 		for path, p := range m.pages {
