@@ -28,7 +28,6 @@ require (
 	github.com/hashicorp/raft v1.8.0
 	github.com/hashicorp/raft-autopilot v0.3.0
 	github.com/hashicorp/raft-wal v0.4.1
-	github.com/hashicorp/serf v0.11.0
 	github.com/klauspost/compress v1.21.0
 	github.com/knqyf263/go-deb-version v0.0.0-20241115132648-6f4aee6ccd23
 	github.com/knqyf263/go-rpm-version v0.0.0-20260811110310-1815e1f1b790
@@ -56,6 +55,8 @@ require (
 	golang.org/x/time v0.16.0
 	modernc.org/sqlite v1.64.0
 )
+
+require github.com/hashicorp/go-uuid v1.0.1 // indirect
 
 require (
 	github.com/cloudflare/circl v1.6.3 // indirect

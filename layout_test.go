@@ -21,7 +21,7 @@ import (
 // layers lists the directories of the product, the lowest layer first. A package may depend on
 // its own directory and on lower layers, and not on other directories of its layer.
 var layers = [][]string{
-	{"internal/copies", "internal/memory", "internal/protocol", "internal/rpmfile", "internal/secreturl"},
+	{"internal/bringproto", "internal/copies", "internal/memory", "internal/protocol", "internal/rpmfile", "internal/secreturl"},
 	{"api", "internal/backoff", "internal/deltas/chunkdiff", "internal/deltas/compact", "internal/deltas/gziptokens", "internal/lan", "internal/rootoffer", "internal/sockets", "internal/text", "packaging"},
 	{"internal/blocked", "internal/durable", "internal/idtoken", "internal/netlab", "internal/outbound", "internal/waits", "ratelimit"},
 	{"internal/caps", "internal/issuer", "internal/meter", "internal/telemetry", "internal/textfile"},
@@ -49,7 +49,7 @@ var rooms = map[string][][]string{
 		{"boot", "packages/conffiles", "packages/debian", "packages/rpm", "soak"},
 		{"packages/apt", "packages/dnf", "packages/zypper"},
 		{"packages"},
-		{"install", "inventory", "mirror"},
+		{"bring", "install", "inventory", "mirror"},
 		{"images", "journal"},
 		{"execute"},
 		{"poll"},
@@ -71,6 +71,7 @@ var rooms = map[string][][]string{
 		{"view"},
 		{"access", "metadata"},
 		{"nodes", "patching/inventory", "settings"},
+		{"missing"},
 		{"identity", "logs", "payloads", "presence", "signin"},
 		{"events", "mirror", "sites"},
 		{"deltas", "images", "patching/advisories"},

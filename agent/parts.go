@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"redflag/agent/bring"
 	"redflag/agent/execute"
 	"redflag/agent/holds"
 	"redflag/agent/identity"
@@ -206,8 +207,13 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	pollCfg.Seeding = func() *api.Seeding { return peers.Seeding(ctx) }
 	firstScan := sync.OnceFunc(func() { scanIfRequested(a.cfg.DataDir, poller.Executor.ScanSoon) })
 	pollCfg.BeforeCommands = contents.Polled
-	pollCfg.OnAnswer = func(resp *api.PollResponse) {
+	bringer := bring.New(bring.Config{
+		Files: bring.Files{Target: targets.Target, Installed: store.Installed, Swarm: peers, OpenRebuilt: rebuilt.OpenRebuilt, Contents: contents.Store()},
+		HTTP:  peers.UploadClient(), Link: pollCfg.Link, Meter: a.meter, Metered: metered, RequestPoll: pollCfg.Requests.Poll, Logger: a.log,
+	})
+	pollCfg.OnAnswer = func(from api.NodeAddr, resp *api.PollResponse) {
 		peers.Polled(resp)
+		bringer.Polled(from.Addr, resp)
 		polled.Notify()
 		firstScan() // only now does the agent know the sources that it may refresh
 	}
@@ -241,7 +247,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	forEngines := &loopback.Listener{File: images.AddressFile(a.cfg.DataDir), Logger: a.log.Named("images"), Handler: engines, Sockets: a.cfg.Sockets, Awake: &polled}
 	p.loops = append(p.loops,
 		poller.Run, poller.Executor.Run, poller.Executor.RunSoaks, pollCfg.Link.Run,
-		client.RetryFailed, limits.Run, peers.RunSeeding, peers.RunYield, peers.RunRate, contents.Run, installed.Run, forEngines.Run,
+		client.RetryFailed, limits.Run, peers.RunSeeding, peers.RunYield, peers.RunRate, contents.Run, bringer.Run, installed.Run, forEngines.Run,
 		func(ctx context.Context) error { return a.followPackages(ctx, machine, limits) },
 		func(ctx context.Context) error { return a.serveStatus(ctx, poller) },
 	)

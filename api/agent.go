@@ -277,6 +277,10 @@ type PollResponse struct {
 	Repeat string `json:"repeat,omitempty"`
 	// WantsSeeding says that the node does not have the list that Seeding.Digest names.
 	WantsSeeding bool `json:"wants_seeding,omitempty"`
+	// Search is not 0 while the node looks for files that no node has. When it changes, the agent says which of them it has.
+	Search uint32 `json:"search,omitempty"`
+	// Bring asks the agent to upload these files now.
+	Bring bool `json:"bring,omitempty"`
 	// MixedSite says that the agent's site has an agent that knows only the first format of deltas.
 	MixedSite bool `json:"mixed_site,omitempty"`
 	// Allowance is nil unless the agent's site has one.

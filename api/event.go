@@ -197,6 +197,10 @@ const (
 	// EventNodeUnhealthy (critical) opens when a health check of a node has been critical for events.node_after. It is
 	// resolved when the check is no longer critical.
 	EventNodeUnhealthy EventKind = "node_unhealthy"
+	// EventFileMissing (critical) opens when a machine needs a file of a published version that no running node has, and
+	// that neither its source nor another machine can supply. It is resolved when a node has the file again, or no machine
+	// has asked for it for an hour.
+	EventFileMissing EventKind = "file_missing"
 	// EventExpiryNear (warning) opens when the CA, signed metadata, a key or a node's certificate is near its end. It
 	// is resolved when that is renewed, or the key is revoked.
 	EventExpiryNear EventKind = "expiry_near"
@@ -220,6 +224,7 @@ var EventKinds = []EventKind{
 	EventRegionSilent, EventAgentsSilent, EventAgentsDegraded, EventAgentsRestarting, EventAgentsCloned, EventAgentsWithdrawn,
 	EventAgentsHeld, EventAgentsDamaged, EventSecurityOverdue, EventNodeLost, EventNodeUnhealthy, EventExpiryNear, EventExpiryDue, EventNotifierSilent,
 	EventClusterRestored, EventSecurityUnknown, EventAllowanceLow, EventAllowanceWaiting, EventSiteCopies, EventUpdatesBlocked,
+	EventFileMissing,
 }
 
 // The settings for events.

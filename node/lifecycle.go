@@ -15,6 +15,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus"
+	"redflag/consensus/state"
 	"redflag/internal/deltas/archives"
 	"redflag/internal/meter"
 	"redflag/internal/telemetry"
@@ -32,6 +33,7 @@ import (
 	"redflag/node/metadata"
 	"redflag/node/metrics"
 	"redflag/node/mirror"
+	"redflag/node/missing"
 	"redflag/node/nodes"
 	"redflag/node/payloads"
 	"redflag/node/polls"
@@ -64,6 +66,7 @@ const (
 func (n *Node) serveUntil(ctx context.Context, meshLn, apiLn net.Listener, b *identity.Bootstrap) (err error) {
 	n.port = mesh.New(meshLn, n.identity.Credentials(), n.log.Named("mesh"))
 	n.port.Sockets = n.meter.Network(meter.Cluster)
+	n.port.Nodes = n.nodeAddresses
 	n.http = &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{
 		DialTLSContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
 			return n.port.Dial(ctx, addr, pki.ALPNHTTP)
@@ -162,6 +165,7 @@ func (n *Node) openCluster(ctx context.Context, b *identity.Bootstrap) (*consens
 	if err != nil {
 		return nil, fmt.Errorf("open cluster state: %w", err)
 	}
+	n.cluster.Store(cluster)
 	n.replica = &replica.Replica{Self: n.self, Cluster: cluster, Export: n.export}
 	// n.replica.State() must be called each time: restoring a snapshot replaces the state.
 	n.identity.Credentials().SetRevoked(func(keyID string) bool { return n.replica.State().Revoked(keyID) })
@@ -236,26 +240,27 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandar
 		Binaries: members.Binaries{Dir: filepath.Join(n.cfg.DataDir, "binaries"), Caps: n.caps},
 	})
 	n.port.OfferRoots(n.metadata.RootForStrangers)
+	n.search = missing.New(missing.Config{Replica: n.replica, Nodes: n.nodes, Caps: n.caps, Logger: n.log})
 	n.payloads = payloads.New(payloads.Config{
-		Replica: n.replica, Nodes: n.nodes, Metadata: n.metadata, Audit: n.audit, Tracker: n.tracker,
+		Replica: n.replica, Nodes: n.nodes, Metadata: n.metadata, Audit: n.audit, Search: n.search,
 		Caps: n.caps, PlainListen: n.cfg.PlainListen, Reachable: n.reachable, Logger: n.log,
 	})
 	n.mirror = mirror.New(mirror.Config{
-		Replica: n.replica, Nodes: n.nodes, Payloads: n.payloads, Members: n.tracker, Meter: n.meter,
+		Replica: n.replica, Nodes: n.nodes, Payloads: n.payloads, Search: n.search, Meter: n.meter,
 		Dial: func(ctx context.Context, addr string) (net.Conn, error) { return n.port.Dial(ctx, addr, pki.ALPNHTTP) },
 		Caps: n.caps, Logger: n.log,
 	})
-	n.images = images.New(images.Config{Replica: n.replica, Nodes: n.nodes, Metadata: n.metadata, Mirror: n.mirror, Logger: n.log})
+	n.images = images.New(images.Config{Replica: n.replica, Nodes: n.nodes, Metadata: n.metadata, Mirror: n.mirror, Search: n.search, Logger: n.log})
 	n.mirror.Pin(n.images.Pinned)
 	n.mirror.ServePublished(n.images.Published)
 	n.swarms = swarms.New(swarms.Config{
-		Replica: n.replica, Nodes: n.nodes, Payloads: n.payloads, Mirror: n.mirror, Members: n.tracker, Sites: n.sites, Meter: n.meter,
+		Replica: n.replica, Nodes: n.nodes, Payloads: n.payloads, Mirror: n.mirror, Search: n.search, Members: n.tracker, Sites: n.sites, Meter: n.meter,
 		Caps: n.caps, Logger: n.log,
 	})
 	n.agents = agents.New(agents.Config{Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Metadata: n.metadata, Logger: n.log})
 	n.polls = polls.New(polls.Config{
 		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Members: n.members, Metadata: n.metadata, Payloads: n.payloads, Swarms: n.swarms,
-		Sites: n.sites, Guard: n.guard, Port: n.port, Observe: n.metrics.Observe, Logger: n.log,
+		Search: n.search, Sites: n.sites, Guard: n.guard, Port: n.port, Observe: n.metrics.Observe, Logger: n.log,
 	})
 	n.port.AnswerSealed(n.polls.Sealed)
 	n.rollouts = rollouts.New(rollouts.Config{
@@ -278,7 +283,7 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandar
 		},
 		Logger: n.log,
 	})
-	n.events.Own = n.health.Findings
+	n.events.Own = func() []state.Finding { return append(n.health.Findings(), n.search.Findings()...) }
 	n.events.Sites = n.sites.Findings
 	n.settings = settings.New(n.replica, n.log)
 	n.snapshots = snapshots.New(n.replica, n.audit, n.sealingKey)
@@ -339,7 +344,7 @@ func (n *Node) runParts(ctx context.Context, apiLn net.Listener) error {
 	g.Go(func() error { return n.serveAPI(ctx, apiLn) })
 	for _, part := range []func(context.Context) error{
 		n.followSettings, n.swarms.FollowSite, n.sweep,
-		n.payloads.Run, n.payloads.ServePlain, n.patchsets.Run, n.images.Run, n.deltas.Run,
+		n.payloads.Run, n.payloads.ServePlain, n.search.Run, n.patchsets.Run, n.images.Run, n.deltas.Run,
 		n.copier.Run, n.sites.Run, n.changelogs.Run, n.compliance.Run, n.expireObservations,
 		n.nodes.AnnounceAddress, n.nodes.KeepGossiping,
 		func(ctx context.Context) error { return n.nodes.GossipLoad(ctx, n.polls.Load) },

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
+	"redflag/consensus"
 	"redflag/internal/backoff"
 	"redflag/internal/caps"
 	"redflag/internal/durable"
@@ -37,6 +38,7 @@ import (
 	"redflag/node/metadata"
 	"redflag/node/metrics"
 	"redflag/node/mirror"
+	"redflag/node/missing"
 	"redflag/node/nodes"
 	"redflag/node/patching/patches"
 	"redflag/node/patching/patchsets"
@@ -76,7 +78,8 @@ type Node struct {
 	http     *http.Client // for the mesh ports of other nodes
 	web      *web.Server
 
-	gossip    atomic.Pointer[gossip.Gossip] // nil until it has started
+	cluster   atomic.Pointer[consensus.Cluster] // nil until it is open
+	gossip    atomic.Pointer[gossip.Gossip]     // nil until it has started
 	replica   *replica.Replica
 	nodes     *nodes.Nodes
 	presence  *presence.Registry
@@ -86,6 +89,7 @@ type Node struct {
 	apiCert   apiCertificate
 	members   *members.Members
 	metadata  *metadata.Metadata
+	search    *missing.Search
 	payloads  *payloads.Store
 	mirror    *mirror.Mirror
 	deltas    *deltas.Deltas

@@ -59,6 +59,8 @@ func (n *Node) openObservations(ctx context.Context) (*observed.Store, error) {
 		Installed: n.inventory.Newest, OnApproval: n.deltas.Prepare, Earlier: n.sites.Earlier, Visible: n.metadata.Visible, Logger: n.log,
 	})
 	n.mirror.Pin(n.patchsets.Pinned)
+	n.search.Keep(n.payloads, n.patchsets, n.images)
+	n.replica.GiveWay = append(n.replica.GiveWay, n.mirror.GiveWay, n.deltas.GiveWay)
 	n.history = &history.History{
 		Replica: n.replica, Changes: n.inventory.Changes, Commands: n.rollouts.EachCommand, PatchSet: n.patchsets.ApprovedVersion,
 		Signed: n.metadata.SignedVersions, Current: n.hasObservations,

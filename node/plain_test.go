@@ -19,6 +19,7 @@ import (
 	"redflag/consensus/state"
 	"redflag/internal/testwait"
 	"redflag/p2p/infodict"
+	"redflag/p2p/tracker"
 )
 
 // published publishes an artifact at this node, without signatures.
@@ -72,7 +73,8 @@ func TestPlainModeNeedsFlagAndSetting(t *testing.T) {
 	require.Equal(t, "app-1", info.Name)
 	require.Contains(t, ask(mi.HashInfoBytes().HexString()), "8:completei1e10:incompletei1e")
 	require.Contains(t, ask(a.InfoHash), "failure reason", "the info hash of the agents")
-	require.Empty(t, r.node.tracker.Members(a.InfoHash, "eu", r.node.startedAt), "the tracker of the agents must not list standard clients")
+	listed := r.node.tracker.Announce(a.InfoHash, tracker.Member{ID: "a1", Region: "eu", Left: 1}, time.Now())
+	require.Empty(t, listed.Peers, "the tracker of the agents must not list standard clients")
 	here, err := r.node.swarms.MeshSwarm(&http.Request{Pattern: "/{hash}"})
 	require.NoError(t, err)
 	require.Empty(t, here)

@@ -7,6 +7,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/durable"
+	"redflag/internal/registry"
 	"redflag/internal/secreturl"
 	"redflag/internal/telemetry"
 	"redflag/p2p/contentstore"
@@ -50,6 +51,9 @@ func (m *Mirror) fromBestSource(ctx context.Context, c api.Content, h hint, p *c
 		return m.fetchList(ctx, c, h.list, p)
 	}
 	from, err = m.fromMesh(ctx, c, h, p)
+	if err == nil && isCommon(ctx, c, h, from) {
+		m.store.SetCommon(c.SHA256)
+	}
 	switch origin := errandOf(ctx).origin.Load(); {
 	case err == nil, ctx.Err() != nil, errors.Is(err, contentstore.ErrHeld), durable.DiskFailed(err):
 	case !m.Patient(ctx):
@@ -67,6 +71,19 @@ func (m *Mirror) fromBestSource(ctx context.Context, c api.Content, h hint, p *c
 		m.cfg.Meter.Got(c.Size)
 	}
 	return from, err
+}
+
+// isCommon reports whether every machine could have got content that the mesh has delivered. Only such content may ever go
+// back to a node. A stick can carry private images.
+func isCommon(ctx context.Context, c api.Content, h hint, from string) bool {
+	if h.delta || h.secret {
+		return false
+	}
+	if !c.Restricted() {
+		return true
+	}
+	origin := errandOf(ctx).origin.Load()
+	return from != "stick" && registry.TokenOf(ctx) == "" && origin != nil && !origin.Private
 }
 
 // fromMesh gets content from a neighbour, as a delta, or whole with the help of a node.

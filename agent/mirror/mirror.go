@@ -161,6 +161,9 @@ func (m *Mirror) Close() {
 	m.origins.CloseIdleConnections()
 }
 
+// Store returns the contents of this machine, for reading.
+func (m *Mirror) Store() *contentstore.Store { return m.store }
+
 // purposeOf returns what the swarm with an info hash carries.
 func (m *Mirror) purposeOf(infoHash string) meter.Purpose {
 	item, ok := m.store.Shared(infoHash)

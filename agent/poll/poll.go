@@ -68,8 +68,8 @@ type Config struct {
 	Requests Requests
 	// OnFirstPoll is called after the first successful poll.
 	OnFirstPoll func()
-	// OnAnswer is called with each answer, for work that rides on polls. It must not block, and is optional.
-	OnAnswer func(*api.PollResponse)
+	// OnAnswer is called with each answer and its node, for work that rides on polls. It must not block, and is optional.
+	OnAnswer func(api.NodeAddr, *api.PollResponse)
 	// Signed returns the versions of the metadata that the agent trusts. It is optional.
 	Signed func() api.SignedVersions
 	// StartedBy is that of api.PollRequest.
@@ -315,7 +315,7 @@ func (p *Poller) poll(ctx context.Context) (time.Duration, error) {
 		p.cfg.Logs.wake()
 	}
 	if p.cfg.OnAnswer != nil {
-		p.cfg.OnAnswer(&resp)
+		p.cfg.OnAnswer(p.from, &resp)
 	}
 	if req.Seeding != nil {
 		if p.seeded = req.Seeding.Digest; resp.WantsSeeding && req.Seeding.InfoHashes == nil {

@@ -48,6 +48,10 @@ func capped(raw net.Conn, limits *Limits) net.Conn {
 // cappedClient returns a client for nodes whose connections are within the limits, at most
 // conns to each node.
 func cappedClient(cfg *Config, conns int) *http.Client {
+	return &http.Client{Transport: patient{cappedTransport(cfg, conns), cfg.patience}}
+}
+
+func cappedTransport(cfg *Config, conns int) *http.Transport {
 	creds, limits := cfg.Credentials, cfg.Limits
 	dialer := &outbound.Dialer{Sockets: cfg.network(meter.Packages), Patience: func(string) time.Duration {
 		return sockets.Patience(outbound.DefaultPatience, cfg.Nodes.Nodes.RoundTrip())
@@ -63,10 +67,9 @@ func cappedClient(cfg *Config, conns int) *http.Client {
 		}
 		return conn, nil
 	}
-	transport := &http.Transport{
+	return &http.Transport{
 		DialTLSContext: dial, MaxIdleConnsPerHost: conns, MaxConnsPerHost: conns, IdleConnTimeout: time.Minute, DisableCompression: true,
 	}
-	return &http.Client{Transport: patient{transport, cfg.patience}}
 }
 
 // fallback returns the source in the form that a download needs.

@@ -276,6 +276,17 @@ func (s *Swarm) Has(infoHash string) bool {
 	return sw != nil && sw.Has(infoHash)
 }
 
+// Complete returns the info hashes of the complete payloads.
+func (s *Swarm) Complete() []string {
+	s.mu.Lock()
+	sw := s.opened
+	s.mu.Unlock()
+	if sw == nil {
+		return nil
+	}
+	return sw.Complete()
+}
+
 // FetchShared downloads a payload that no target names. It uses the agent's announcer, and
 // the nodes while the swarm is too slow. The caller verifies the payload.
 func (s *Swarm) FetchShared(ctx context.Context, spec p2p.FetchSpec, progress func(api.Transfer)) (api.Transfer, error) {
@@ -291,6 +302,11 @@ func (s *Swarm) FetchShared(ctx context.Context, spec p2p.FetchSpec, progress fu
 // It opens at most conns connections to one node.
 func (s *Swarm) HTTPClient(conns int) *http.Client {
 	return cappedClient(&s.cfg, conns)
+}
+
+// UploadClient is HTTPClient for requests that take long to send. The caller must limit their time.
+func (s *Swarm) UploadClient() *http.Client {
+	return &http.Client{Transport: cappedTransport(&s.cfg, 1)}
 }
 
 // OriginTransport returns a transport for hosts outside the cluster whose connections are

@@ -91,6 +91,9 @@ func (f *field) build(dir string, g ground, size int64) (err error) {
 	if f.node, err = hub.Host(g.node); err != nil {
 		return err
 	}
+	if err := f.node.RunsNode(0); err != nil { // no other node connects to it
+		return err
+	}
 	for _, link := range g.agents {
 		h, err := hub.Host(link)
 		if err != nil {

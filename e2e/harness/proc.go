@@ -2,6 +2,7 @@ package harness
 
 import (
 	"context"
+	"net/netip"
 	"os"
 	"os/exec"
 	"testing"
@@ -48,9 +49,25 @@ type Proc struct {
 	log string
 }
 
+// nodeHost is a Runner whose lab requires that nodes connect to no machine.
+type nodeHost interface{ RunsNode(port uint16) error }
+
+// meshPort returns the port of the last --mesh-listen, or 0.
+func meshPort(args []string) (port uint16) {
+	for i, arg := range args[1:] {
+		if addr, err := netip.ParseAddrPort(arg); err == nil && args[i] == "--mesh-listen" {
+			port = addr.Port()
+		}
+	}
+	return port
+}
+
 // Start runs redflag in the background until the test ends. Its output is the log of id.
 func (m *Mesh) Start(id string, args ...string) *Proc {
 	m.T.Helper()
+	if host, inLab := m.Host.(nodeHost); inLab && args[0] == "node" {
+		require.NoError(m.T, host.RunsNode(meshPort(args)))
+	}
 	p := &Proc{t: m.T, ID: id, Bin: m.Bin, Args: args, env: m.Env, Host: m.Host, log: m.Path(id + ".log")}
 	p.Start()
 	if m.lasts {

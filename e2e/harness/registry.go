@@ -40,6 +40,8 @@ type ImageRegistry struct {
 	Host string // with the port
 	on   *netlab.Host
 	log  string
+	// Stop ends the registry.
+	Stop func()
 }
 
 // NewImageRegistry starts a registry on a machine of a test network; nil for this machine. If
@@ -64,7 +66,8 @@ func NewImageRegistry(t *testing.T, on *netlab.Host, addr, upstream string) *Ima
 	cmd := CommandOn(context.Background(), host, "docker-registry", "serve", filepath.Join(dir, "config.yml"))
 	cmd.Stdout, cmd.Stderr = log, log
 	require.NoError(t, cmd.Start())
-	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
+	r.Stop = func() { _ = cmd.Process.Kill(); _ = cmd.Wait() }
+	t.Cleanup(r.Stop)
 	require.Eventually(t, func() bool {
 		c, err := r.Dial(t.Context(), "tcp", addr)
 		if err == nil {

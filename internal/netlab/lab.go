@@ -53,9 +53,9 @@ func New() (*Lab, error) {
 	return l, nil
 }
 
-// Close removes the network. Processes in it lose their links.
+// Close removes the network. Processes in it lose their links. It also returns an error unless DialsToSites is empty.
 func (l *Lab) Close() error {
-	var errs []error
+	errs := []error{l.checkDials()}
 	for _, w := range l.wires {
 		errs = append(errs, w.close())
 	}
@@ -113,6 +113,9 @@ type Host struct {
 	portNS string // the namespace that holds the switch
 	port   string // the other end of the host's cable, in portNS
 	master string // the switch
+
+	isRouter  bool
+	nodePorts []uint16 // the mesh ports of the nodes that run on it
 }
 
 // Host adds a machine to s.

@@ -32,6 +32,7 @@ func (s *Switch) Router(link Link) (*Switch, error) {
 	if err != nil {
 		return nil, err
 	}
+	r.isRouter = true
 	site := &Switch{lab: s.lab, ns: r.NS, name: "lan", router: r}
 	for _, step := range [][]string{
 		{"ip", "-n", r.NS, "link", "add", site.name, "address", routerMAC, "type", "bridge"},

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"net/netip"
 	"testing"
 	"time"
 
@@ -150,4 +151,35 @@ func TestLowerSwitchCountsItsCable(t *testing.T) {
 	require.NoError(t, err)
 	require.Positive(t, received)
 	require.Positive(t, sent)
+}
+
+func TestLabNoticesANodeThatConnectsToASite(t *testing.T) {
+	t.Parallel()
+	tier.Root(t)
+	tier.Programs(t, "ip", "tc", "nft")
+	lab, err := netlab.New()
+	if err != nil {
+		tier.Missing(t, err)
+	}
+	t.Cleanup(func() { require.Error(t, lab.Close()) })
+	internet, err := lab.Switch(nil, netlab.Link{})
+	require.NoError(t, err)
+	node, err := internet.Host(netlab.Link{})
+	require.NoError(t, err)
+	source, err := internet.Host(netlab.Link{})
+	require.NoError(t, err)
+	site, err := internet.Router(netlab.Link{})
+	require.NoError(t, err)
+	require.NoError(t, node.RunsNode(7420))
+
+	router := site.Gateway().IP + ":7424"
+	for _, addr := range []string{source.IP + ":80", router} {
+		require.Error(t, node.Do(func() error {
+			_, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", addr)
+			return err
+		}), "nothing listens there")
+	}
+	dials, err := lab.DialsToSites()
+	require.NoError(t, err)
+	require.Equal(t, map[netip.AddrPort]int{netip.MustParseAddrPort(router): 1}, dials)
 }

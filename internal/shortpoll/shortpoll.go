@@ -46,6 +46,7 @@ func Lasting(resp *api.PollResponse) api.PollResponse {
 	return api.PollResponse{
 		Nodes: resp.Nodes, StartSpread: resp.StartSpread, CutOff: resp.CutOff, Waiting: resp.Waiting, Soak: resp.Soak,
 		Index: resp.Index, Repeat: resp.Repeat, Allowance: resp.Allowance, Protocol: resp.Protocol, MixedSite: resp.MixedSite,
+		Search: resp.Search,
 	}
 }
 
@@ -55,6 +56,7 @@ func HasNews(resp *api.PollResponse) bool {
 	rest.Nodes, rest.StartSpread, rest.CutOff, rest.Waiting, rest.Soak = nil, 0, false, nil, nil
 	rest.Index, rest.Repeat, rest.NextPoll, rest.Now, rest.Allowance, rest.Protocol = 0, "", 0, time.Time{}, nil, 0
 	rest.MixedSite = false
+	rest.Search = 0
 	fields := reflect.ValueOf(&rest).Elem() // so that a new field cannot be forgotten
 	for i := range fields.NumField() {      //nolint:modernize // Fields describes each of them, which takes most of the time
 		if field := fields.Field(i); !field.IsZero() && (field.Kind() != reflect.Slice || field.Len() > 0) {

@@ -24,24 +24,26 @@ const (
 	NextPoll      api.WaitCode = "next_poll"
 	CatchUp       api.WaitCode = "catch_up"
 
-	Wave    api.WaitCode = "wave"
-	Turn    api.WaitCode = "turn"
-	Behind  api.WaitCode = "behind"
-	Hold    api.WaitCode = "hold"
-	Gate    api.WaitCode = "gate"
-	Busy    api.WaitCode = "busy"
-	Memory  api.WaitCode = "memory"
-	NoNode  api.WaitCode = "no_node"
-	Offline api.WaitCode = "offline"
-	Other   api.WaitCode = "other"
-	Release api.WaitCode = "release"
-	Unread  api.WaitCode = "unread"
+	Wave     api.WaitCode = "wave"
+	Turn     api.WaitCode = "turn"
+	Behind   api.WaitCode = "behind"
+	Hold     api.WaitCode = "hold"
+	Gate     api.WaitCode = "gate"
+	Busy     api.WaitCode = "busy"
+	Memory   api.WaitCode = "memory"
+	NoNode   api.WaitCode = "no_node"
+	Offline  api.WaitCode = "offline"
+	Other    api.WaitCode = "other"
+	Release  api.WaitCode = "release"
+	Unread   api.WaitCode = "unread"
+	Bringing api.WaitCode = "bringing"
 
 	Stopped     api.WaitCode = "stopped"
 	Blocked     api.WaitCode = "blocked"
 	Broken      api.WaitCode = "broken"
 	Disk        api.WaitCode = "disk"
 	Degraded    api.WaitCode = "degraded"
+	Missing     api.WaitCode = "missing"
 	Never       api.WaitCode = "never"
 	Unsupported api.WaitCode = "unsupported"
 )
@@ -61,24 +63,26 @@ var table = map[api.WaitCode]struct {
 	NextPoll:      {api.EndsByTime, "it goes on with the agent's next poll"},
 	CatchUp:       {api.EndsByTime, "the machine is late, and its policy's next run can replace its sets by one"},
 
-	Wave:    {api.EndsByMachines, "the agent is in a later wave"},
-	Turn:    {api.EndsByMachines, "another machine has the turn"},
-	Behind:  {api.EndsByMachines, "behind another command"},
-	Hold:    {api.EndsByMachines, "the machine is held"},
-	Gate:    {api.EndsByMachines, "a gate of the rollout is closed"},
-	Busy:    {api.EndsByMachines, "the node is busy and sets the pace: it has told this machine when to come back"},
-	Memory:  {api.EndsByMachines, "the machine is short of memory for a delta that it has fetched; to fetch the whole file, set agent.deltas=never"},
-	NoNode:  {api.EndsByMachines, "no node can be reached"},
-	Offline: {api.EndsByMachines, "the agent is offline"},
-	Other:   {api.EndsByMachines, "the agent has a reason that this version does not know"},
-	Release: {api.EndsByMachines, "the patch set is for another release of the operating system"},
-	Unread:  {api.EndsByMachines, "versions are blocked, and no node has read yet whether the patch set has one"},
+	Wave:     {api.EndsByMachines, "the agent is in a later wave"},
+	Turn:     {api.EndsByMachines, "another machine has the turn"},
+	Behind:   {api.EndsByMachines, "behind another command"},
+	Hold:     {api.EndsByMachines, "the machine is held"},
+	Gate:     {api.EndsByMachines, "a gate of the rollout is closed"},
+	Busy:     {api.EndsByMachines, "the node is busy and sets the pace: it has told this machine when to come back"},
+	Memory:   {api.EndsByMachines, "the machine is short of memory for a delta that it has fetched; to fetch the whole file, set agent.deltas=never"},
+	NoNode:   {api.EndsByMachines, "no node can be reached"},
+	Offline:  {api.EndsByMachines, "the agent is offline"},
+	Other:    {api.EndsByMachines, "the agent has a reason that this version does not know"},
+	Release:  {api.EndsByMachines, "the patch set is for another release of the operating system"},
+	Unread:   {api.EndsByMachines, "versions are blocked, and no node has read yet whether the patch set has one"},
+	Bringing: {api.EndsByMachines, "no running node has a file, and a machine that has it brings it back"},
 
 	Stopped:     {api.EndsByPerson, "the rollout is stopped"},
 	Blocked:     {api.EndsByPerson, "the patch set has a blocked version"},
 	Broken:      {api.EndsByPerson, "another machine of its group is broken"},
 	Disk:        {api.EndsByPerson, "the disk has no room"},
 	Degraded:    {api.EndsByPerson, "the machine is degraded"},
+	Missing:     {api.EndsByPerson, "no running node has a file, and no machine can bring it"},
 	Never:       {api.EndsByPerson, "its windows are not open together again; change them, or abort the rollout"},
 	Unsupported: {api.EndsByPerson, "the agent cannot follow its window; upgrade the agent, or use a weekly or monthly window with a named zone"},
 }

@@ -117,7 +117,10 @@ func (d *Deltas) installed() map[pkgbase.Package]bool { return d.installedOn(d.s
 // supplied returns the agents of these machines.
 func (d *Deltas) supplied() map[string]bool {
 	state, agents := d.cfg.Replica.State(), []api.Agent{}
-	supplied := map[string]bool{d.cfg.Replica.Region: true}
+	supplied := map[string]bool{}
+	for _, region := range d.cfg.Nodes.ServedRegions() {
+		supplied[region] = true
+	}
 	for _, m := range state.Nodes() {
 		if d.cfg.Nodes.OnDemand(m.ID) && d.cfg.Nodes.Supplying(m.Region) == d.cfg.Replica.Region {
 			supplied[m.Region] = true

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -72,6 +73,8 @@ type Deltas struct {
 	records records
 	volumes web.Sources   // by bytes of results
 	making  chan struct{} // held while a delta is made
+	// endMaking ends the work on the last delta that was begun.
+	endMaking atomic.Pointer[context.CancelCauseFunc]
 
 	ctx  context.Context //nolint:containedctx // of the jobs, which outlive their requests
 	stop context.CancelFunc
@@ -137,7 +140,7 @@ func (d *Deltas) Routes() []web.Route {
 	}
 }
 
-// Request answers an agent of this region when its delta is made, or after deltaproto.HoldTime.
+// Request answers an agent that this node serves when its delta is made, or after deltaproto.HoldTime.
 func (d *Deltas) Request(r *http.Request, req deltaproto.Request) (any, error) {
 	return d.answer(registry.Authorized(r), req)
 }
@@ -147,8 +150,8 @@ func (d *Deltas) answer(ctx context.Context, req deltaproto.Request) (any, error
 		return nil, err
 	}
 	caller := access.Identity(ctx)
-	if caller.Region != d.cfg.Replica.Region {
-		return nil, api.Errorf(api.CodeUnavailable, "node %s makes deltas for its own region %s only", d.cfg.Replica.ID, d.cfg.Replica.Region)
+	if !d.cfg.Nodes.Serves(caller.Region) {
+		return nil, api.Errorf(api.CodeUnavailable, "node %s in region %s makes no deltas for region %s", d.cfg.Replica.ID, d.cfg.Replica.Region, caller.Region)
 	}
 	if a, err := d.relay(ctx, &req); !errors.Is(err, mirror.ErrNoSupplier) {
 		return a, err

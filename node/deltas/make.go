@@ -30,6 +30,8 @@ const (
 	mostPercent = 70
 	// diskInterval is how often the free disk space is checked while a delta is made.
 	diskInterval = 200 * time.Millisecond
+	// diskStep is the room in bytes that is made for the scratch files until the next check.
+	diskStep = 32 << 20
 )
 
 var (
@@ -97,9 +99,13 @@ func (d *Deltas) alone(ctx context.Context, f func(context.Context) error) error
 	defer os.RemoveAll(d.scratch()) //nolint:errcheck // the next start tries again
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+	d.endMaking.Store(&cancel)
 	go func() {
 		for range backoff.NowAndEvery(ctx, diskInterval) {
-			if d.cfg.Mirror.FreeDisk() < 0 {
+			if d.cfg.Replica.FreeDisk() < diskStep {
+				d.cfg.Mirror.GiveWay(ctx, diskStep)
+			}
+			if d.cfg.Replica.FreeDisk() < 0 {
 				cancel(errDisk)
 			}
 		}
@@ -108,6 +114,33 @@ func (d *Deltas) alone(ctx context.Context, f func(context.Context) error) error
 		return cmp.Or(context.Cause(ctx), err)
 	}
 	return nil
+}
+
+// GiveWay is for replica.Replica.GiveWay. If the scratch files of a delta take the room, it ends that work, and returns
+// when they are gone. Machines can do without a delta.
+func (d *Deltas) GiveWay(ctx context.Context, size int64) {
+	end := d.endMaking.Load()
+	if end == nil || d.cfg.Replica.FreeDisk()+d.scratchSize() < size {
+		return
+	}
+	(*end)(errDisk)
+	ctx, cancel := context.WithTimeout(ctx, requestWait) // the next delta may have begun
+	defer cancel()
+	select {
+	case d.making <- struct{}{}:
+		<-d.making
+	case <-ctx.Done():
+	}
+}
+
+func (d *Deltas) scratchSize() (size int64) {
+	files, _ := os.ReadDir(d.scratch()) // it exists only while a delta is made
+	for _, f := range files {
+		if info, err := f.Info(); err == nil {
+			size += info.Size()
+		}
+	}
+	return size
 }
 
 // write makes a delta from two files of the mirror, and adds it to the mirror if it is worth it.

@@ -64,8 +64,8 @@ func Unhealthy(node, check string) state.Finding {
 	return finding(api.EventNodeUnhealthy, node+"/"+check, api.SeverityCritical)
 }
 
-// ownKinds lists the kinds of events that are derived from the health checks of nodes.
-var ownKinds = []api.EventKind{api.EventNodeUnhealthy, api.EventExpiryNear, api.EventExpiryDue}
+// ownKinds lists the kinds of events that each node finds by itself.
+var ownKinds = []api.EventKind{api.EventNodeUnhealthy, api.EventExpiryNear, api.EventExpiryDue, api.EventFileMissing}
 
 // maxOwn limits the findings that the leader accepts from one node.
 const maxOwn = 200
@@ -78,7 +78,7 @@ func findOwn(st *state.Machine, seen observations) []state.Finding {
 		own := seen[node].Own
 		for _, f := range own[:min(len(own), maxOwn)] {
 			if of := nodeOf(f.EventKey); slices.Contains(ownKinds, f.Kind) && f.Severity != api.SeverityInfo && (of == "" || of == node) {
-				out = append(out, state.Finding{EventKey: f.EventKey, Severity: f.Severity, Time: f.Time})
+				out = append(out, state.Finding{EventKey: f.EventKey, Severity: f.Severity, Time: f.Time, Action: f.Action, Part: f.Part})
 			}
 		}
 	}
@@ -96,6 +96,8 @@ func nodeOf(key state.EventKey) string {
 	switch first, second, _ := strings.Cut(key.Subject, "/"); {
 	case key.Kind == api.EventNodeUnhealthy:
 		return first
+	case key.Kind == api.EventFileMissing:
+		return ""
 	case Expiring(first) == ExpiringNode:
 		return second
 	}

@@ -39,7 +39,7 @@ type Observation struct {
 	Scheduled map[string]bool `json:"scheduled"`
 	// Stuck has the rollouts with a command that waits for a person, and why.
 	Stuck map[string]api.WaitCode `json:"stuck,omitempty"`
-	// Own is what the node's health checks have found.
+	// Own is what the node has found by itself: see ownKinds.
 	Own []state.Finding `json:"own"`
 }
 

@@ -62,6 +62,15 @@ var nodeWords = map[api.EventKind]wording{
 	api.EventNodeUnhealthy: {"the health check {name} is critical on node {subject}", "see why: redflag health"},
 }
 
+// missingWords returns the words for api.EventFileMissing, whose subject is a version. Its part is the name of the file.
+func missingWords(e *state.Event) wording {
+	artifact, version, _ := strings.Cut(e.Subject, "/")
+	return wording{
+		"machines need {part} of {subject} {name}, which no running node has and no machine can bring",
+		waits.MissingAdvice(artifact, version, e.Action == api.KindPrefetchImage),
+	}
+}
+
 var restoreWords = wording{
 	"the cluster was restored from a backup of {time}, and knows nothing of what came later: machines, operators and tokens that were revoked since are accepted again",
 	"revoke them and stolen nodes again, follow redflag health, and check redflag agents --differing; then let catch-up rollouts go on: redflag events resolve {id}",
@@ -101,6 +110,9 @@ func describeWith(st *state.Machine, e *state.Event, limit int, other map[api.Ev
 	}
 	if slices.Contains(PolicyKinds, e.Kind) {
 		words = policyWords(st, e)
+	}
+	if e.Kind == api.EventFileMissing {
+		words = missingWords(e)
 	}
 	if e.Kind == api.EventNotifierSilent {
 		words = cmp.Or(notifierWords[e.Part], words)

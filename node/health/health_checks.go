@@ -69,7 +69,7 @@ func checkDisk(_ *Monitor, v *healthView) Finding {
 		return Critical("the data directory cannot be written: "+v.disk.err.Error(), "check the data directory and its file system")
 	case v.disk.free < least:
 		return Critical(free, "free disk space: the replicated log must be able to grow")
-	case v.disk.free < 4*least:
+	case v.disk.free < replica.AmpleDisk(v.settings):
 		return Warn(free, "free disk space, or move the data directory to a larger disk")
 	case v.disk.fsyncs.median() > slow:
 		return Warn(fmt.Sprintf("a synced write took %s", v.disk.fsyncs.median().Round(time.Millisecond)), "move the data directory to a faster disk, or reduce the load of this one")

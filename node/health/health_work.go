@@ -133,7 +133,7 @@ func checkSwarm(mon *Monitor, v *healthView) Finding {
 		return OK(detail + " yet")
 	}
 	return Warn(detail+" for "+late.Round(time.Second).String(),
-		"check that a node with these payloads is alive, that node.download_limit and node.upload_limit are not too low, and that there is free disk space")
+		"check that node.download_limit and node.upload_limit are not too low, and that there is free disk space; if no running node has these payloads and no machine brings them, publish them again or withdraw them")
 }
 
 // checkRegions warns about agents in a region that looks like a typo: it has no node, and its name

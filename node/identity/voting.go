@@ -54,6 +54,12 @@ func (i *Identity) CheckRaftTimeout(ctx context.Context, dial Dial) error {
 		WithHint("start it with --raft-timeout %s, or change the setting cluster.raft_timeout first", required)
 }
 
+// VotingPeers returns the mesh addresses that SaveVotingTerms has stored.
+func (i *Identity) VotingPeers() []string {
+	terms, _ := i.readVotingTerms()
+	return terms.Peers
+}
+
 // askRaftTimeout asks the nodes at addrs for the required Raft timeout. It returns the
 // answer with the newest settings; ok is false if no node answers.
 func (i *Identity) askRaftTimeout(ctx context.Context, dial Dial, addrs []string) (timeout time.Duration, ok bool) {

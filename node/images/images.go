@@ -20,6 +20,7 @@ import (
 	"redflag/internal/telemetry"
 	"redflag/node/metadata"
 	"redflag/node/mirror"
+	"redflag/node/missing"
 	"redflag/node/nodes"
 	"redflag/node/replica"
 )
@@ -42,6 +43,7 @@ type Config struct {
 	Nodes    *nodes.Nodes
 	Metadata *metadata.Metadata
 	Mirror   *mirror.Mirror
+	Search   *missing.Search
 	Logger   hclog.Logger
 }
 
@@ -50,6 +52,10 @@ type Keeper struct {
 	cfg     Config
 	retries nodes.Retries // by URL
 	prepare func(ctx context.Context, base, result api.Content)
+
+	planning sync.Mutex // guards planner, and is taken before mu
+	planner  planner
+	noting   sync.Mutex // held while public is replaced, and taken before mu
 
 	mu   sync.Mutex
 	plan plan // replaced as a whole, never modified
@@ -61,7 +67,7 @@ type Keeper struct {
 // New returns a Keeper. The caller must call Run.
 func New(cfg Config) *Keeper {
 	cfg.Logger = cfg.Logger.Named("images")
-	k := &Keeper{cfg: cfg}
+	k := &Keeper{cfg: cfg, planner: planner{cfg: cfg}}
 	if durable.ReadJSON(cfg.Replica.Path(publicFile), maxPublicFile, &k.public) != nil || k.public == nil {
 		k.public = map[string]api.Content{} // the registries will be asked again
 	}
@@ -106,20 +112,21 @@ func (k *Keeper) Run(ctx context.Context) error {
 	defer close(planned)
 	work.Go(func() { // a layer can take hours, and new versions must be pinned meanwhile
 		retry, prepared := map[api.ImageObject]time.Time{}, map[[2]string]bool{}
+		circumstances := ""
 		for p := range planned {
+			if now := k.cfg.Nodes.Circumstances(); now != circumstances { // a node that has come may know the parts
+				clear(retry)
+				circumstances = now
+			}
 			k.fetchAll(ctx, p, retry)
 			prepared = k.prepareAll(ctx, p, prepared)
 		}
 	})
-	planner := planner{cfg: k.cfg}
 	for round := range backoff.Rounds(ctx, lookInterval, k.cfg.Replica.Cluster.Changes()) {
-		p := planner.next()
-		if len(planner.signed.images) > 0 { // the plan grows as manifests arrive, and failed parts are tried again
+		p, hasImages := k.replan()
+		if hasImages { // the plan grows as manifests arrive, and failed parts are tried again
 			round.Again()
 		}
-		k.mu.Lock()
-		k.plan = p
-		k.mu.Unlock()
 		select {
 		case planned <- p:
 		default:
@@ -128,12 +135,26 @@ func (k *Keeper) Run(ctx context.Context) error {
 	return nil
 }
 
+// replan makes the current plan, and reports whether any signed version has images.
+func (k *Keeper) replan() (p plan, hasImages bool) {
+	k.planning.Lock()
+	defer k.planning.Unlock()
+	p = k.planner.next()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.plan = p
+	return p, len(k.planner.signed.images) > 0
+}
+
 // fetchAll fetches the missing parts of a plan. retry holds the time of the next attempt for each part
 // that has failed.
 func (k *Keeper) fetchAll(ctx context.Context, p plan, retry map[api.ImageObject]time.Time) {
 	maps.DeleteFunc(retry, func(_ api.ImageObject, at time.Time) bool { return time.Now().After(at) })
 	k.retries.Review(k.cfg.Nodes)
 	for o, part := range p.parts {
+		if k.cfg.Search.Where(o.SHA256()) == missing.Elsewhere {
+			delete(retry, o)
+		}
 		if _, waits := retry[o]; waits || !k.retries.Due(o.URL()) || ctx.Err() != nil {
 			continue
 		}
@@ -188,6 +209,9 @@ func (k *Keeper) fetch(ctx context.Context, p part) error {
 	if !known.Public {
 		d, err := k.cfg.Mirror.Describe(ctx, p.Object)
 		if err != nil {
+			d, err = k.cfg.Mirror.KeptElsewhere(ctx, p.Object, err)
+		}
+		if err != nil {
 			return err
 		}
 		known.Content = d.Content
@@ -203,6 +227,8 @@ func (k *Keeper) fetch(ctx context.Context, p part) error {
 
 // NotePublic records a public part, and forgets the parts that are neither needed nor on this node.
 func (k *Keeper) NotePublic(o api.ImageObject, c api.Content) error {
+	k.noting.Lock()
+	defer k.noting.Unlock()
 	k.mu.Lock()
 	public, pinned := maps.Clone(k.public), k.plan.pinned
 	k.mu.Unlock()

@@ -30,7 +30,8 @@ type plan struct {
 // part is a manifest or a blob. The size of an image's first manifest is 0 until this node has it.
 type part struct {
 	registry.Part
-	local bool // this node has the part or must fetch it; if false, another node of the region must
+	of    version // the most important one that runs the image
+	local bool    // this node has the part or must fetch it; if false, another node of the region must
 }
 
 // planner makes plans from the replicated state and the manifests on this node. It sends no
@@ -39,6 +40,7 @@ type planner struct {
 	cfg       Config
 	signed    catalog
 	manifests map[api.ImageObject]manifest
+	regions   []string // that this node serves
 	archs     []string
 	archsAt   time.Time
 	leftOut   int // number of images that did not fit into the last plan
@@ -53,6 +55,10 @@ type manifest struct {
 func (p *planner) next() plan {
 	out := plan{parts: map[api.ImageObject]part{}, pinned: map[string]bool{}, layers: map[string][][]api.Content{}}
 	room := p.cfg.Replica.Settings().Bytes(api.SettingNodeMirror) / quotaShare
+	if regions := p.cfg.Nodes.ServedRegions(); !slices.Equal(regions, p.regions) {
+		p.regions = regions
+		p.archsAt = time.Time{}
+	}
 	read, leftOut := map[api.ImageObject]manifest{}, 0
 	for _, image := range p.images() {
 		if !p.cfg.Mirror.Allows(image.Registry) {
@@ -92,7 +98,11 @@ func (p plan) add(image []part, room *int64) bool {
 		}
 	}
 	for _, one := range image {
-		p.parts[one.Object], p.pinned[one.Object.SHA256()] = one, true
+		if first, shared := p.parts[one.Object]; shared {
+			one.of = first.of
+		}
+		p.parts[one.Object] = one
+		p.pinned[one.Object.SHA256()] = true
 	}
 	*room = left
 	return true
@@ -100,8 +110,8 @@ func (p plan) add(image []part, room *int64) bool {
 
 // partsOf returns the known parts of an image that machines of this region can run or have
 // pulled. It stores the image's manifests in the map read.
-func (p *planner) partsOf(image api.ImageObject, read map[api.ImageObject]manifest) []part {
-	parts := []part{{Part: registry.Part{Object: image}, local: true}}
+func (p *planner) partsOf(image signedImage, read map[api.ImageObject]manifest) []part {
+	parts := []part{{Part: registry.Part{Object: image.ImageObject}, of: image.of, local: true}}
 	for i := 0; i < len(parts) && len(parts) <= registry.MaxParts; i++ {
 		m, ok := p.manifest(parts[i].Part)
 		if !ok {
@@ -110,7 +120,7 @@ func (p *planner) partsOf(image api.ImageObject, read map[api.ImageObject]manife
 		read[parts[i].Object], parts[i].Size = m, m.size
 		for _, named := range registry.Select(m.parts, p.wants) {
 			if c := named.Content(); c.SHA256 != "" && c.Size > 0 { // the mesh does not carry others
-				parts = append(parts, part{named, p.cfg.Mirror.Complete(c) || named.Object.Kind == api.ImageManifests || p.cfg.Mirror.Responsible(c)})
+				parts = append(parts, part{named, image.of, p.cfg.Mirror.Complete(c) || named.Object.Kind == api.ImageManifests || p.cfg.Mirror.Responsible(c)})
 			}
 		}
 	}
@@ -140,12 +150,12 @@ func (p *planner) manifest(of registry.Part) (manifest, bool) {
 	return manifest{int64(len(text)), parsed.Parts}, true
 }
 
-// architectures returns the architectures of the machines in this region.
+// architectures returns the architectures of the machines that this node serves.
 func (p *planner) architectures() []string {
 	if time.Since(p.archsAt) > archInterval {
 		found := map[string]bool{}
 		p.cfg.Replica.State().EachAgent(func(a *api.Agent) {
-			if a.Region == p.cfg.Replica.Region && a.RevokedAt.IsZero() {
+			if slices.Contains(p.regions, a.Region) && a.RevokedAt.IsZero() {
 				found[a.Labels[api.LabelArch]] = true
 			}
 		})

@@ -15,8 +15,17 @@ type catalog struct {
 	images   map[string]map[string][]string // by artifact and version
 }
 
+// version is a version of an artifact.
+type version struct{ artifact, name string }
+
+// signedImage is an image that a version runs.
+type signedImage struct {
+	api.ImageObject
+	of version
+}
+
 // images returns the images to keep, the most important first.
-func (p *planner) images() []api.ImageObject {
+func (p *planner) images() []signedImage {
 	if now := p.cfg.Replica.State().TrustVersions(); !maps.Equal(now, p.signed.metadata) {
 		p.signed = catalog{metadata: now, images: map[string]map[string][]string{}}
 		for _, role := range append(p.cfg.Metadata.Delegated(), state.RoleTargets) {
@@ -41,8 +50,8 @@ func (c *catalog) add(target api.TargetCustom) {
 
 // needed returns the images of each artifact's newest and assigned versions. Every artifact's first version
 // comes before any artifact's second version, so the oldest versions are dropped if space is short.
-func (c *catalog) needed(assigned func(artifact string) []string) []api.ImageObject {
-	var byRank [][]api.ImageObject
+func (c *catalog) needed(assigned func(artifact string) []string) []signedImage {
+	var byRank [][]signedImage
 	for _, artifact := range slices.Sorted(maps.Keys(c.images)) {
 		newest := slices.MaxFunc(slices.Collect(maps.Keys(c.images[artifact])), func(a, b string) int {
 			order, _ := trust.CompareVersions(a, b) // signed versions are valid
@@ -52,13 +61,13 @@ func (c *catalog) needed(assigned func(artifact string) []string) []api.ImageObj
 		if !slices.Contains(versions, newest) { // the version that machines run now stays first
 			versions = slices.Insert(versions, min(1, len(versions)), newest)
 		}
-		for rank, version := range versions {
+		for rank, name := range versions {
 			if rank == len(byRank) {
 				byRank = append(byRank, nil)
 			}
-			for _, image := range c.images[artifact][version] {
+			for _, image := range c.images[artifact][name] {
 				if o, err := api.PinnedImage(image); err == nil {
-					byRank[rank] = append(byRank[rank], o)
+					byRank[rank] = append(byRank[rank], signedImage{o, version{artifact, name}})
 				}
 			}
 		}

@@ -40,6 +40,8 @@ const (
 type Port struct {
 	// Sockets is optional, and must be set before Dial is called.
 	Sockets sockets.Network
+	// Nodes returns the mesh addresses of all nodes, in a new slice. It must be set before Dial is called.
+	Nodes func() []string
 
 	ln         net.Listener
 	creds      *pki.Credentials
@@ -280,52 +282,6 @@ func keyIDOf(conn *tls.Conn) string {
 		return ""
 	}
 	return pki.CertificateKeyID(certs[0])
-}
-
-// Dial opens an authenticated connection to another node.
-func (m *Port) Dial(ctx context.Context, addr, proto string) (*tls.Conn, error) {
-	raw, err := sockets.Dial(ctx, m.Sockets, &net.Dialer{}, "tcp", addr)
-	if err != nil {
-		return nil, err
-	}
-	tracked := m.live.track(raw)
-	dialed := &dialedConn{liveConn: tracked, of: &m.keepAlives, addr: addr, heard: time.Now()}
-	conf, wire := m.creds.NodeClientTLS(proto), net.Conn(dialed)
-	if proto == pki.ALPNSwarm {
-		conf, wire = m.creds.PeerClientTLS(proto), tracked
-	}
-	conn := tls.Client(socket.Wrap(wire), conf)
-	if err := conn.HandshakeContext(ctx); err != nil {
-		_ = tracked.Close()
-		return nil, fmt.Errorf("handshake with %s: %w", addr, err)
-	}
-	tracked.belongsTo(conn)
-	if proto != pki.ALPNSwarm {
-		sockets.KeepAlive(raw, keepAliveAfter(m.keepAlives.choose(conn, dialed, proto)))
-	}
-	return conn, nil
-}
-
-// DialRaft opens a Raft connection, and fails if another node than id answers.
-func (m *Port) DialRaft(ctx context.Context, id, addr string) (net.Conn, error) {
-	conn, err := m.Dial(ctx, addr, pki.ALPNRaft)
-	if err != nil {
-		return nil, err
-	}
-	there, err := pki.IdentityOf(conn.ConnectionState())
-	if err == nil && there.ID != id {
-		err = fmt.Errorf("%s is node %s and not %s", addr, there.ID, id)
-	}
-	if err != nil {
-		_ = conn.Close()
-		return nil, err
-	}
-	return conn, nil
-}
-
-// Dialer returns Dial for one protocol.
-func (m *Port) Dialer(proto string) func(context.Context, string) (net.Conn, error) {
-	return func(ctx context.Context, addr string) (net.Conn, error) { return m.Dial(ctx, addr, proto) }
 }
 
 // protoListener is a net.Listener for the connections of one protocol.

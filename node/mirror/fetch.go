@@ -3,7 +3,6 @@ package mirror
 import (
 	"cmp"
 	"context"
-	"errors"
 	"math"
 	"net"
 	"net/http"
@@ -59,14 +58,24 @@ func (a authorizing) RoundTrip(r *http.Request) (*http.Response, error) {
 	return a.Transport.RoundTrip(registry.Authorize(r))
 }
 
-// fetch gets content from the first source that has it: the node of this region that is
-// responsible for the content, other regions if the settings say so, and the origins.
+// fetch is contentstore.FetchesConfig.Fetch. What neither a node nor an origin delivers, a machine may have.
 func (m *Mirror) fetch(ctx context.Context, c api.Content, p *contentstore.Progress) (from string, err error) {
+	m.replica.MakeRoom(ctx, c.Size) // reserve evicts too, but does not end the work on a delta
 	release, err := m.reserve(c.SHA256, c.Size)
 	if err != nil {
 		return "", err
 	}
 	defer release()
+	from, err = m.fromBestSource(ctx, c, p)
+	if ctx.Err() == nil {
+		m.searchAfter(err, c.SHA256)
+	}
+	return from, err
+}
+
+// fromBestSource gets content from the first source that has it: the node of this region that is
+// responsible for the content, other regions if the settings say so, and the origins.
+func (m *Mirror) fromBestSource(ctx context.Context, c api.Content, p *contentstore.Progress) (from string, err error) {
 	if len(c.Origins) == 0 { // it was put on a single node, which may be in this region or supply it
 		if holder, ok := m.nearestWith(ctx, c, m.replica.Region); ok {
 			return holder.ID, m.fromNode(ctx, holder, c, p, &m.counters.fromNodes)
@@ -126,19 +135,6 @@ func (m *Mirror) fromOtherRegion(ctx context.Context, c api.Content, p *contents
 	return holder.ID, true
 }
 
-// reserve makes room for content, and returns errors that say which setting to change.
-func (m *Mirror) reserve(sha256 string, size int64) (release func(), err error) {
-	if limit := m.replica.Settings().Bytes(api.SettingPayloadMax); size > limit {
-		return nil, api.Errorf(api.CodeTooLarge, "the file has %s, and the limit is %s", api.Bytes(size), api.Bytes(limit)).
-			WithHint("raise the setting %s", api.SettingPayloadMax)
-	}
-	release, err = m.store.Reserve(sha256, size)
-	if errors.Is(err, contentstore.ErrNoRoom) {
-		return nil, causedError{contentstore.ErrNoRoom, api.Errorf(api.CodeUnavailable, "node %s: %v", m.replica.ID, err).WithHint("raise the setting %s", api.SettingNodeMirror)}
-	}
-	return release, err
-}
-
 // causedError is an answer for the wire in which callers on this node still find its cause.
 type causedError struct {
 	cause  error
@@ -182,7 +178,7 @@ func (m *Mirror) fromNode(ctx context.Context, holder gossip.Member, c api.Conte
 	ctx = m.meter.WithPurpose(ctx, meter.OfContent(c.Restricted() || inRegion(ctx)))
 	busy, wasBusy := m.payloads.LinkBusy(), m.payloads.LinkBusy()
 	from := contentstore.Source{
-		Client: nodes.Client(m.capped, holder.MeshAddr), Announce: m.announce(holder), InRegion: inRegion(ctx),
+		Client: nodes.Client(m.capped, holder.MeshAddr), Announce: announce(holder), InRegion: inRegion(ctx),
 		Patience: func() time.Duration { return payloads.FetchPatience },
 		Awaits:   func(string) bool { return busy() },
 	}
@@ -196,13 +192,12 @@ func (m *Mirror) fromNode(ctx context.Context, holder gossip.Member, c api.Conte
 	}
 }
 
-// announce returns the peers of this node for content: the node that has it, and the
-// region's agents that already have parts.
-func (m *Mirror) announce(holder gossip.Member) p2p.Announcer {
-	return func(_ context.Context, infoHash string, left int64) (api.AnnounceResponse, error) {
+// announce returns the only peer of this node for content: the node that has it.
+func announce(holder gossip.Member) p2p.Announcer {
+	return func(_ context.Context, _ string, left int64) (api.AnnounceResponse, error) {
 		resp := api.AnnounceResponse{Interval: api.Duration(announceInterval), Size: 1}
 		if left > 0 {
-			resp.Peers = append(m.members.Members(infoHash, m.replica.Region, time.Now()), api.SwarmPeer{ID: holder.ID, Node: true, Addr: holder.MeshAddr})
+			resp.Peers = []api.SwarmPeer{{ID: holder.ID, Node: true, Addr: holder.MeshAddr}}
 		}
 		return resp, nil
 	}

@@ -11,6 +11,7 @@ import (
 	"redflag/api"
 	"redflag/internal/registry"
 	"redflag/node/access"
+	"redflag/node/missing"
 	"redflag/node/web"
 	"redflag/p2p/contentstore"
 	"redflag/trust/pki"
@@ -30,7 +31,7 @@ const (
 	minutesPerDay = 24 * 60
 )
 
-// Request makes content available to an agent of this region or to another node. It answers
+// Request makes content available to an agent that this node serves, or to another node. It answers
 // when the content is ready, or after requestWait with the progress.
 func (m *Mirror) Request(r *http.Request, req contentstore.Request) (any, error) {
 	if err := req.Validate(); err != nil {
@@ -38,7 +39,12 @@ func (m *Mirror) Request(r *http.Request, req contentstore.Request) (any, error)
 	}
 	caller := access.Identity(r.Context())
 	m.counters.requests.Add(1)
-	return m.request(registry.Authorized(r), caller, req) //nolint:contextcheck // derived from the request's context
+	ctx := registry.Authorized(r)
+	state, err := m.orFromMachines(r.Context(), caller, req.SHA256, func() (any, error) { return m.request(ctx, caller, req) }) //nolint:contextcheck // derived from the request's context
+	if errors.Is(err, errComing) {
+		return comingState(), nil
+	}
+	return state, err
 }
 
 func (m *Mirror) request(ctx context.Context, caller pki.Identity, req contentstore.Request) (any, error) {
@@ -52,7 +58,7 @@ func (m *Mirror) request(ctx context.Context, caller pki.Identity, req contentst
 	if err := m.checkGrant(ctx, c.SHA256, c.Origins); err != nil {
 		return nil, err
 	}
-	if state, ok := m.fetches.State(c); ok && (caller.Role == pki.RoleNode || caller.Region == m.replica.Region) {
+	if state, ok := m.fetches.State(c); ok && (caller.Role == pki.RoleNode || m.nodes.Serves(caller.Region)) {
 		m.counters.hits.Add(1)
 		return state, nil
 	}
@@ -67,8 +73,8 @@ type inRegionKey struct{}
 
 // mayFetch returns an error unless a caller may make this node fetch content, and charges the caller for it.
 func (m *Mirror) mayFetch(caller pki.Identity, c api.Content) error {
-	if caller.Region != m.replica.Region {
-		return api.Errorf(api.CodeUnavailable, "node %s fetches content for its own region %s only", m.replica.ID, m.replica.Region).
+	if !m.nodes.Serves(caller.Region) {
+		return api.Errorf(api.CodeUnavailable, "node %s in region %s does not fetch content for region %s", m.replica.ID, m.replica.Region, caller.Region).
 			WithHint("fetch it from its upstream repository")
 	}
 	if !m.callers.Allow(caller.ID, time.Now(), contentsPerMinute, contentBurst) {
@@ -77,7 +83,8 @@ func (m *Mirror) mayFetch(caller pki.Identity, c api.Content) error {
 	if err := m.checkOrigins(c); err != nil {
 		return err
 	}
-	if caller.Role != pki.RoleNode && !m.fetches.Runs(c.SHA256) {
+	fetchesAnew := !m.fetches.Runs(c.SHA256) && m.search.Where(c.SHA256) != missing.Nowhere
+	if caller.Role != pki.RoleNode && fetchesAnew {
 		share := int(m.replica.Settings().Bytes(api.SettingNodeMirror) / shareOfQuota)
 		if !m.volumes.AllowN(caller.ID, time.Now(), int(c.Size), share/minutesPerDay, share) {
 			return api.Errorf(api.CodeRateLimited, "%s has caused node %s to fetch its share of %s for today", caller.ID, m.replica.ID, api.Bytes(share)).

@@ -9,6 +9,7 @@ import (
 	"redflag/api"
 	"redflag/internal/registry"
 	"redflag/node/access"
+	"redflag/node/nodes"
 )
 
 // Image describes an object of a container registry to an agent, if the registry gives it to
@@ -21,14 +22,19 @@ func (m *Mirror) Image(r *http.Request, o api.ImageObject) (any, error) {
 	if !m.callers.Allow(caller.ID, time.Now(), contentsPerMinute, contentBurst) {
 		return nil, api.Errorf(api.CodeRateLimited, "%s requests too many contents", caller.ID)
 	}
-	return m.grant(registry.Authorized(r), o) //nolint:contextcheck // derived from the request's context
+	ctx := registry.Authorized(r)
+	d, err := m.orFromMachines(r.Context(), caller, o.SHA256(), func() (any, error) { return m.grant(ctx, o) }) //nolint:contextcheck // derived from the request's context
+	if errors.Is(err, errComing) {                                                                              // agents ask again after this code
+		return nil, api.Errorf(api.CodeIndeterminate, "node %s does not have %s yet, and asks the machines for it", m.replica.ID, o.URL())
+	}
+	return d, err
 }
 
 // PublishedPart is a manifest or a blob of an image that a published version runs.
 type PublishedPart struct {
 	api.Content
 	// Public says that the registry has served this part publicly.
-	Public bool
+	Public bool `json:"public"`
 }
 
 // grant describes an object if the caller may have it, which the registry decides. If the registry has deleted
@@ -40,16 +46,41 @@ func (m *Mirror) grant(ctx context.Context, o api.ImageObject) (api.ImageDescrip
 	if published && kept.Public {
 		wait = publishedWait
 	}
-	ctx, cancel := context.WithTimeout(context.WithValue(ctx, registryKey{}, o.Registry), wait)
+	asking, cancel := context.WithTimeout(context.WithValue(ctx, registryKey{}, o.Registry), wait)
 	defer cancel()
-	d, err := m.Describe(ctx, o)
-	if err == nil || !published || errors.Is(err, registry.ErrRefused) {
+	d, err := m.Describe(asking, o)
+	if err == nil || errors.Is(err, registry.ErrRefused) {
 		return d, err
 	}
-	if kept.Public || api.CodeOf(err) == api.CodeNotFound && m.registries.CanRead(ctx, o) {
+	if published && (kept.Public || api.CodeOf(err) == api.CodeNotFound && m.registries.CanRead(asking, o)) {
 		return api.ImageDescriptor{Content: kept.Content}, nil
 	}
-	return d, err
+	return m.KeptElsewhere(ctx, o, err)
+}
+
+const pathPublicPart = "/v1/mesh/images/public"
+
+// KeptElsewhere describes a public part of a published version by the word of another node, after its registry has failed
+// with an error. A node that is new has never seen the registry serve the part.
+func (m *Mirror) KeptElsewhere(ctx context.Context, o api.ImageObject, failure error) (api.ImageDescriptor, error) {
+	if o.SHA256() == "" || !unsupplied(failure) {
+		return api.ImageDescriptor{}, failure
+	}
+	for _, a := range nodes.Ask[PublishedPart](ctx, m.nodes, nodes.Request{Path: pathPublicPart, Body: o, Ahead: true, Quiet: true}) {
+		if a.Value.Public && a.Value.SHA256 == o.SHA256() && a.Value.Size > 0 {
+			return api.ImageDescriptor{Content: api.Content{SHA256: o.SHA256(), Size: a.Value.Size, Origins: []string{o.URL()}}}, nil
+		}
+	}
+	m.searchAfter(failure, o.SHA256())
+	return api.ImageDescriptor{}, failure
+}
+
+// MeshPublicPart tells another node about a part of a published version, if that is public.
+func (m *Mirror) MeshPublicPart(_ *http.Request, o api.ImageObject) (any, error) {
+	if part, published := m.published(o); published && part.Public {
+		return part, nil
+	}
+	return PublishedPart{}, nil
 }
 
 // Public describes an object if its registry gives it to everybody, or has done so for a published version.

@@ -14,16 +14,15 @@ import (
 	"redflag/api"
 	"redflag/internal/backoff"
 	"redflag/internal/caps"
-	"redflag/internal/durable"
 	"redflag/internal/meter"
 	"redflag/internal/registry"
+	"redflag/node/missing"
 	"redflag/node/nodes"
 	"redflag/node/payloads"
 	"redflag/node/replica"
 	"redflag/node/web"
 	"redflag/p2p"
 	"redflag/p2p/contentstore"
-	"redflag/p2p/tracker"
 )
 
 // Mirror keeps contents for the agents of its region. It is safe for concurrent use.
@@ -31,7 +30,7 @@ type Mirror struct {
 	replica    *replica.Replica
 	nodes      *nodes.Nodes
 	payloads   *payloads.Store
-	members    *tracker.Tracker
+	search     *missing.Search
 	reach      *reach
 	origins    *http.Client
 	registries *registry.Client
@@ -65,8 +64,7 @@ type Config struct {
 	Replica  *replica.Replica
 	Nodes    *nodes.Nodes
 	Payloads *payloads.Store
-	// Members lists the agents of each swarm.
-	Members *tracker.Tracker
+	Search   *missing.Search
 	// Dial connects to the mesh port of another node, for HTTP.
 	Dial   func(ctx context.Context, addr string) (net.Conn, error)
 	Caps   caps.Caps
@@ -81,7 +79,7 @@ const maxTransfers = 8
 // New returns a Mirror. It has no contents until Open is called.
 func New(cfg Config) *Mirror {
 	m := &Mirror{
-		replica: cfg.Replica, nodes: cfg.Nodes, payloads: cfg.Payloads, members: cfg.Members, caps: cfg.Caps, meter: cfg.Meter, log: cfg.Logger.Named("mirror"),
+		replica: cfg.Replica, nodes: cfg.Nodes, payloads: cfg.Payloads, search: cfg.Search, caps: cfg.Caps, meter: cfg.Meter, log: cfg.Logger.Named("mirror"),
 		slots: make(chan struct{}, maxTransfers), warming: map[string]*warming{},
 	}
 	m.ctx, m.stop = context.WithCancel(context.Background())
@@ -112,7 +110,7 @@ func (m *Mirror) Open() error {
 		Changes: &m.changes,
 		Dir:     m.replica.Path("mirror"), Swarm: swarm{m.payloads}, Logger: m.log,
 		Quota: func() int64 { return m.replica.Settings().Bytes(api.SettingNodeMirror) },
-		Free:  m.FreeDisk, Pinned: m.pinned, IsBase: m.isBase, PinBases: true,
+		Free:  m.replica.FreeDisk, Spare: m.spareDisk, Pinned: m.pinned, IsBase: m.isBase, PinBases: true,
 	})
 	if err != nil {
 		return err
@@ -159,16 +157,6 @@ func (m *Mirror) pinned(sha256 string) bool {
 // ServePublished tells the mirror how to find the parts of images that nodes keep for published
 // versions. It must be called before Open.
 func (m *Mirror) ServePublished(find func(api.ImageObject) (PublishedPart, bool)) { m.published = find }
-
-// FreeDisk returns how much may be written without taking the space that the Raft log and
-// the state need.
-func (m *Mirror) FreeDisk() int64 {
-	free, _, err := durable.DiskSpace(m.replica.DataDir)
-	if err != nil { // if the free space is unknown, the node tries
-		return 1 << 62
-	}
-	return free - replica.MinDiskFree
-}
 
 // Changes reports that files may have come or gone.
 func (m *Mirror) Changes() *backoff.Signal { return &m.changes }

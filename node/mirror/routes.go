@@ -16,6 +16,7 @@ func (m *Mirror) Routes() []web.Route {
 		web.On("GET "+contentstore.PathContents+"/{sha256}/complete", web.Agents, m.Here),
 		m.Relayed(contentstore.PathContents, web.WithBody(m.Request)),
 		web.On("GET /v1/mesh/contents/{sha256}", web.Nodes, m.Has),
+		web.On("POST "+pathPublicPart, web.Nodes, web.WithBody(m.MeshPublicPart)),
 		web.On("GET /v1/mesh/mirror", web.Nodes, m.MeshState),
 		web.On("POST /v1/mesh/mirror/fetch", web.Nodes, web.WithBody(m.Fetch)),
 		web.On("GET /v1/mesh/mirror/check", web.Nodes, m.MeshCheck),

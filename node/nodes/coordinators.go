@@ -58,7 +58,7 @@ func (s lastSeen) left(region string, alive bool, lease time.Duration) time.Dura
 
 // assignCoordinators proposes the leases that are due, and reports whether there were any.
 func (n *Nodes) assignCoordinators(ctx context.Context, seen lastSeen) (due bool) {
-	e := state.AssignCoordinators{Leases: n.coordinatorLeases(seen)}
+	e := state.AssignCoordinators{Leases: n.coordinatorLeases(ctx, seen)}
 	if len(e.Leases) == 0 {
 		return false
 	}
@@ -82,7 +82,7 @@ func (n *Nodes) assignCoordinators(ctx context.Context, seen lastSeen) (due bool
 
 // coordinatorLeases returns the leases to propose now, nil if none is due. If one is due,
 // the leases of all regions are renewed in the same log entry.
-func (n *Nodes) coordinatorLeases(seen lastSeen) []state.CoordinatorLease {
+func (n *Nodes) coordinatorLeases(ctx context.Context, seen lastSeen) []state.CoordinatorLease {
 	members, enrolled := n.gossip.Members(), map[string]bool{}
 	for _, m := range n.replica.State().Nodes() {
 		enrolled[m.ID] = true
@@ -96,8 +96,8 @@ func (n *Nodes) coordinatorLeases(seen lastSeen) []state.CoordinatorLease {
 		s := n.replica.State().SettingsFor(api.SettingsTarget{Region: region})
 		held, _ := n.replica.State().Coordinator(region)
 		l := state.CoordinatorLease{Region: region, For: s.Duration(api.SettingCoordinatorLease)}
-		l.Node = chooseCoordinator(region, s.Get(api.SettingCoordinator), held.Node, members, n.farFrom(region, members))
-		alive := slices.ContainsFunc(members, func(m gossip.Member) bool { return m.Alive && m.ID == held.Node })
+		l.Node = n.chooseFor(ctx, region, s.Get(api.SettingCoordinator), held.Node, members)
+		alive := isAlive(held.Node, members)
 		l.HandOver = held.Node != l.Node && alive
 		left := held.Until.Sub(now)
 		if held.Node != "" && n.replica.State().Level() >= state.LevelQuiet {
@@ -162,23 +162,6 @@ func chooseCoordinator(region, policy, held string, members []gossip.Member, far
 	return best.ID
 }
 
-// farFrom returns the round-trip time between each node and the nearest node of a region,
-// as far as gossip knows it. Nodes of the region that died recently count too.
-func (n *Nodes) farFrom(region string, members []gossip.Member) map[string]time.Duration {
-	far := map[string]time.Duration{}
-	for _, m := range members {
-		if m.Region != region {
-			continue
-		}
-		for id, d := range n.gossip.Distances(m.ID) {
-			if have, known := far[id]; !known || d < have {
-				far[id] = d
-			}
-		}
-	}
-	return far
-}
-
 // coordinator returns the coordinator of a region; ok is false if its lease has expired.
 func (n *Nodes) coordinator(region string) (c api.Coordinator, ok bool) {
 	c, ok = n.replica.State().Coordinator(region)
@@ -207,19 +190,6 @@ func (n *Nodes) ActingCoordinator(region string, members []gossip.Member) string
 		}
 	}
 	return lowest
-}
-
-// standInFor returns the ID of the node of another region that coordinates a region
-// without living nodes. It is empty if the region has a living node, or no coordinator.
-func (n *Nodes) standInFor(region string, members []gossip.Member) string {
-	if slices.ContainsFunc(members, func(m gossip.Member) bool { return m.Alive && m.Region == region }) {
-		return ""
-	}
-	c, ok := n.coordinator(region)
-	if !ok {
-		return ""
-	}
-	return c.Node
 }
 
 // Regions lists the regions with their coordinators and policies.

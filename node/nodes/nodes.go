@@ -157,7 +157,7 @@ func (n *Nodes) KnownAddresses(want func(id string) bool) []string {
 func (n *Nodes) NodesFor(region string) []api.NodeAddr {
 	var out []api.NodeAddr
 	members := n.gossip.Members()
-	standIn := n.standInFor(region, members)
+	standIn := n.StandIn(region)
 	for _, m := range members {
 		if !m.Alive {
 			continue

@@ -9,6 +9,7 @@ import (
 func (n *Nodes) Routes() []web.Route {
 	return []web.Route{
 		web.On("POST /v1/mesh/propose", web.Nodes, n.HandleForward),
+		web.On("GET "+pathRoundTrips, web.Nodes, n.MeshRoundTrips),
 		{Pattern: "GET /v1/nodes", Caller: web.Operators, Handler: n.List, Doc: web.Doc{
 			ID: "listNodes", Summary: "All nodes",
 			Out: []api.Node{},

@@ -59,16 +59,15 @@ func (p *Store) Upload(r *http.Request) (any, error) {
 	case r.ContentLength > limit:
 		return nil, tooLarge
 	}
-	free, _, err := durable.DiskSpace(p.replica.DataDir)
-	if err == nil && r.ContentLength > free-replica.MinDiskFree {
-		return nil, api.Errorf(api.CodeTooLarge, "the payload does not fit: node %s has %s of free disk, and %s must stay free", p.replica.ID, api.Bytes(free), api.Bytes(replica.MinDiskFree)).
-			WithHint("free space on the disk of its data directory, or publish through another node")
-	}
 	if access.OperatorOf(r.Context()).Scope != nil {
-		if err := p.reserveForScope(r.ContentLength); err != nil {
+		if err := p.reserveForScope(r.Context(), r.ContentLength); err != nil {
 			return nil, err
 		}
 		defer p.scoped.release(r.ContentLength)
+	}
+	if free := p.replica.MakeRoom(r.Context(), r.ContentLength); r.ContentLength > free {
+		return nil, api.Errorf(api.CodeTooLarge, "the payload does not fit: node %s has %s of free disk, and %s must stay free", p.replica.ID, api.Bytes(free+replica.MinDiskFree), api.Bytes(replica.MinDiskFree)).
+			WithHint("free space on the disk of its data directory, for example with redflag artifacts withdraw, or publish through another node")
 	}
 	up, err := p.store(r.Context(), io.LimitReader(r.Body, r.ContentLength), r.ContentLength, want)
 	if errors.Is(err, syscall.ENOSPC) {
@@ -316,7 +315,16 @@ func (p *Store) seedUpload(t trust.Target) error {
 	if torrent.InfoHash != t.Custom.InfoHash || torrent.PieceLength != t.Custom.PieceLength || torrent.Length != t.Length {
 		return api.Errorf(api.CodeInvalid, "the signed info hash %s is not that of the payload, %s", t.Custom.InfoHash, torrent.InfoHash)
 	}
-	err = p.Swarm.Import(torrent, path)
+	if err := p.seed(torrent, path); err != nil {
+		return err
+	}
+	_ = os.Remove(path + torrentSuffix)
+	return nil
+}
+
+// seed moves a complete payload into the swarm.
+func (p *Store) seed(torrent infodict.Torrent, path string) error {
+	err := p.Swarm.Import(torrent, path)
 	if errors.Is(err, p2p.ErrBusy) { // this node is already fetching the payload from others
 		if err = p.Swarm.Remove(torrent.InfoHash); err == nil {
 			err = p.Swarm.Import(torrent, path)
@@ -325,6 +333,5 @@ func (p *Store) seedUpload(t trust.Target) error {
 	if err != nil {
 		return fmt.Errorf("seed upload: %w", err)
 	}
-	_ = os.Remove(path + torrentSuffix)
 	return p.Swarm.Seed(torrent.InfoHash, p.announce)
 }

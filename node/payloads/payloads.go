@@ -16,15 +16,14 @@ import (
 	"redflag/api"
 	"redflag/internal/backoff"
 	"redflag/internal/caps"
-	"redflag/internal/durable"
 	"redflag/internal/telemetry"
 	"redflag/node/access"
 	"redflag/node/metadata"
+	"redflag/node/missing"
 	"redflag/node/nodes"
 	"redflag/node/replica"
 	"redflag/p2p"
 	"redflag/p2p/infodict"
-	"redflag/p2p/tracker"
 	"redflag/regions/gossip"
 )
 
@@ -53,7 +52,7 @@ type Store struct {
 	nodes    *nodes.Nodes
 	metadata *metadata.Metadata
 	audit    *access.Audit
-	tracker  *tracker.Tracker
+	search   *missing.Search
 	caps     caps.Caps
 	plain    *plainMode
 	log      hclog.Logger
@@ -103,9 +102,8 @@ type Config struct {
 	Nodes    *nodes.Nodes
 	Metadata *metadata.Metadata
 	Audit    *access.Audit
-	// Tracker lists the agents of each swarm.
-	Tracker *tracker.Tracker
-	Caps    caps.Caps
+	Search   *missing.Search
+	Caps     caps.Caps
 	// PlainListen is the host:port for standard BitTorrent clients. If it is empty,
 	// they are not served.
 	PlainListen string
@@ -117,7 +115,7 @@ type Config struct {
 // New returns a Store. It has no payloads until Open is called.
 func New(cfg Config) *Store {
 	p := &Store{
-		replica: cfg.Replica, nodes: cfg.Nodes, metadata: cfg.Metadata, audit: cfg.Audit, tracker: cfg.Tracker,
+		replica: cfg.Replica, nodes: cfg.Nodes, metadata: cfg.Metadata, audit: cfg.Audit, search: cfg.Search,
 		caps: cfg.Caps, log: cfg.Logger.Named("payloads"),
 		known: map[string]api.Artifact{}, active: map[string]struct{}{},
 		cache: cache{requested: map[string]time.Time{}, uploaded: map[string]int64{}},
@@ -209,9 +207,9 @@ func (p *Store) refresh() {
 func (p *Store) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	// After a restore, many payloads may be nowhere. Waiting for them must not hold up new ones.
 	usual, perhapsLost := make(chan struct{}, maxFetches), make(chan struct{}, maxFetches)
 	refreshed, swept := uint64(0), map[string]int64(nil)
+	var progress map[string]lastProgress
 	for round := range p.nodes.Rounds(ctx, 500*time.Millisecond, &p.dropped) {
 		if applied := p.replica.State().Applied(); applied != refreshed {
 			refreshed = applied
@@ -234,23 +232,15 @@ func (p *Store) Run(ctx context.Context) error {
 			quota, needed = 1, p.requested(time.Now()) // no room for any other
 		}
 		p.retries.Review(p.nodes)
-		for _, a := range p.missing(quota, needed) {
-			slots := usual
-			if restored := p.replica.State().LastRestore().At; !restored.IsZero() && (a.OriginNode == "" || a.PublishedAt.Before(restored)) {
-				slots = perhapsLost
-			}
+		for _, a := range p.toFetch(quota, needed) {
 			wg.Go(func() {
-				select {
-				case slots <- struct{}{}:
-					p.fetch(ctx, a)
-					<-slots
-				case <-ctx.Done():
-				}
+				p.fetchInTurn(ctx, a, usual, perhapsLost)
 				p.mu.Lock()
 				delete(p.active, a.InfoHash)
 				p.mu.Unlock()
 			})
 		}
+		progress = p.reportStalled(progress, time.Now())
 		if !p.settled() {
 			round.Again()
 		} else if quota > 0 {
@@ -272,9 +262,9 @@ func (p *Store) settled() bool {
 	return len(p.active) == 0 && p.cache.over == 0
 }
 
-// missing returns the payloads to fetch and marks them as active: all that are
+// toFetch returns the payloads to fetch and marks them as active: all that are
 // needed, and as many others as fit into the quota, the newest first.
-func (p *Store) missing(quota int64, needed map[string]bool) []api.Artifact {
+func (p *Store) toFetch(quota int64, needed map[string]bool) []api.Artifact {
 	room := quota - p.BytesHere()
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -305,13 +295,35 @@ func (p *Store) missing(quota int64, needed map[string]bool) []api.Artifact {
 	return out
 }
 
+// fetchInTurn fetches a payload once one of the usual slots is free. After a restore, many payloads may be nowhere. They have
+// slots of their own, so that they hold up no other, and they do not queue: one of them may reach another node at any time.
+func (p *Store) fetchInTurn(ctx context.Context, a api.Artifact, usual, perhapsLost chan struct{}) {
+	restored := p.replica.State().LastRestore().At
+	beforeRestore := !restored.IsZero() && (a.OriginNode == "" || a.PublishedAt.Before(restored))
+	if where := p.search.Where(a.InfoHash); where == missing.Nowhere || (where == missing.Unknown && beforeRestore) {
+		select {
+		case perhapsLost <- struct{}{}:
+			p.fetch(ctx, a)
+			<-perhapsLost
+		default:
+		}
+		return
+	}
+	select {
+	case usual <- struct{}{}:
+		p.fetch(ctx, a)
+		<-usual
+	case <-ctx.Done():
+	}
+}
+
 func (p *Store) fetch(ctx context.Context, a api.Artifact) {
 	log := p.log.With("artifact", a.Name, "version", a.Version, "info_hash", a.InfoHash)
 	log.Info("payload fetch started", "length", a.Length)
 	start := time.Now()
 	spec := p2p.FetchSpec{InfoHash: a.InfoHash, Length: a.Length, PieceLength: a.PieceLength, Announce: p.announce}
 	kept := p.Swarm.Kept(spec)
-	err := p.checkDisk(a.Length - kept)
+	err := p.checkDisk(ctx, a.Length-kept)
 	fits := err == nil
 	var transfer api.Transfer
 	if fits {
@@ -325,7 +337,7 @@ func (p *Store) fetch(ctx context.Context, a api.Artifact) {
 	switch {
 	case err == nil:
 		log.Info("payload complete", "ms", time.Since(start).Milliseconds(), "from_nodes", transfer.FromNodes, "from_fallback", transfer.FromFallback)
-	case ctx.Err() != nil:
+	case ctx.Err() != nil, errors.Is(err, p2p.ErrClosed): // an upload has replaced it, or the version was withdrawn
 	default: // Run tries again
 		log.Warn("payload fetch interrupted", telemetry.KeyError, err, "done", transfer.Done)
 		if fits {
@@ -336,29 +348,25 @@ func (p *Store) fetch(ctx context.Context, a api.Artifact) {
 	}
 }
 
-// attempt names an attempt to fetch a payload. It is another one once the payload is published again, or an
-// agent of the region has it.
+// attempt names an attempt to fetch a payload. It is another one once the payload is published again, or turns
+// up at another node.
 func (p *Store) attempt(a api.Artifact) string {
-	return fmt.Sprint(a.InfoHash, a.OriginNode, a.PublishedAt.Unix(), len(p.tracker.Members(a.InfoHash, p.replica.Region, time.Now())) > 0)
+	return fmt.Sprint(a.InfoHash, a.OriginNode, a.PublishedAt.Unix(), p.search.Where(a.InfoHash) == missing.Nowhere)
 }
 
 // checkDisk returns an error if another download of the given number of bytes, with
 // the rest of the active downloads, would leave less than MinDiskFree for the Raft
 // log and the state.
-func (p *Store) checkDisk(missing int64) error {
-	free, _, err := durable.DiskSpace(p.replica.DataDir)
-	if err != nil {
-		return nil //nolint:nilerr // if the free space is unknown, the node tries the download
-	}
+func (p *Store) checkDisk(ctx context.Context, size int64) error {
 	reserved := int64(0)
 	for _, hash := range p.Swarm.Shares() {
 		if s, ok := p.Swarm.Stats(hash); ok {
 			reserved += s.Total - s.Done
 		}
 	}
-	if free-reserved-missing < replica.MinDiskFree {
+	if free := p.replica.MakeRoom(ctx, reserved+size); free < reserved+size {
 		return fmt.Errorf("not enough disk: %s free, %s reserved for active downloads, %s needed for this one, and %s must stay free",
-			api.Bytes(free), api.Bytes(reserved), api.Bytes(missing), api.Bytes(replica.MinDiskFree))
+			api.Bytes(free+replica.MinDiskFree), api.Bytes(reserved), api.Bytes(size), api.Bytes(replica.MinDiskFree))
 	}
 	return nil
 }
@@ -377,10 +385,9 @@ func watchProgress(giveUp context.CancelCauseFunc, busy func() bool) func(api.Tr
 	}
 }
 
-// announce returns the peers from which this node may fetch a payload. Nodes need no
+// announce returns the nodes from which this node may fetch a payload. Nodes need no
 // tracker, because gossip lists the other nodes. Only the region's fetching node gets
-// nodes of other regions. Agents of the region are peers too: pieces that they have
-// need not be fetched across regions again.
+// nodes of other regions.
 func (p *Store) announce(_ context.Context, infoHash string, left int64) (api.AnnounceResponse, error) {
 	resp := api.AnnounceResponse{Interval: api.Duration(seedInterval), Size: 1}
 	if left == 0 {
@@ -404,7 +411,6 @@ func (p *Store) announce(_ context.Context, infoHash string, left int64) (api.An
 		}
 		resp.Peers = append(resp.Peers, api.SwarmPeer{ID: m.ID, Node: true, Addr: m.MeshAddr})
 	}
-	resp.Peers = append(resp.Peers, p.tracker.Members(infoHash, p.replica.Region, time.Now())...)
 	if i := slices.Index(fetching, p.replica.Region); i >= 0 {
 		resp.Rank, resp.Size = i, len(fetching)
 	}
@@ -452,13 +458,19 @@ func RegionView(members []gossip.Member, region, origin string) (local, fetching
 func (p *Store) Incomplete() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	missing := 0
+	lacking := 0
 	for hash := range p.known {
-		if _, active := p.active[hash]; (p.needed == nil || p.needed[hash] || active) && !p.Swarm.Has(hash) {
-			missing++
+		if p.lacks(hash) {
+			lacking++
 		}
 	}
-	return missing
+	return lacking
+}
+
+// lacks reports whether this node should have a payload, and has not completed it. The caller holds mu.
+func (p *Store) lacks(infoHash string) bool {
+	_, active := p.active[infoHash]
+	return (p.needed == nil || p.needed[infoHash] || active) && !p.Swarm.Has(infoHash)
 }
 
 // WanBytes returns the number of bytes that this node has received from other

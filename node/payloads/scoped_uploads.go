@@ -1,14 +1,12 @@
 package payloads
 
 import (
-	"fmt"
+	"context"
 	"os"
 	"strings"
 	"sync/atomic"
 
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/node/replica"
 )
 
 // An upload comes before its signature, so an operator with a scope can send one without a signing key. Such uploads get
@@ -30,15 +28,13 @@ func (u *scopedUploads) reserve(length, waiting, spare int64) bool {
 func (u *scopedUploads) release(length int64) { u.bytes.Add(-length) }
 
 // reserveForScope admits the upload of an operator with a scope. The caller releases its length afterwards.
-func (p *Store) reserveForScope(length int64) error {
+func (p *Store) reserveForScope(ctx context.Context, length int64) error {
 	if len(p.metadata.Delegations()) == 0 {
 		return api.Errorf(api.CodeDenied, "an operator with a scope publishes only with a delegated key").WithHint("an admin creates one with redflag keys delegate")
 	}
-	free, _, err := durable.DiskSpace(p.replica.DataDir)
-	if err != nil {
-		return fmt.Errorf("measure the free disk: %w", err)
-	}
-	if !p.scoped.reserve(length, p.waitingBytes(), free-replica.MinDiskFree) {
+	waiting := p.waitingBytes()
+	free := p.replica.MakeRoom(ctx, waiting+2*length)
+	if !p.scoped.reserve(length, waiting, free) {
 		return api.Errorf(api.CodeTooLarge, "with this payload, unpublished uploads would take more than half of the node's spare disk").
 			WithHint("ask an admin to free space, or try again tomorrow: unpublished uploads are removed after a day")
 	}

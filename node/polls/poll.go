@@ -17,6 +17,7 @@ import (
 	"redflag/node/access"
 	"redflag/node/members"
 	"redflag/node/metadata"
+	"redflag/node/missing"
 	"redflag/node/nodes"
 	"redflag/node/payloads"
 	"redflag/node/presence"
@@ -56,6 +57,7 @@ type Polls struct {
 	metadata *metadata.Metadata
 	payloads *payloads.Store
 	swarms   *swarms.Tracker
+	search   *missing.Search
 	sites    *sites.Sites
 	guard    *access.Guard
 	port     Port
@@ -79,6 +81,7 @@ type Config struct {
 	Metadata *metadata.Metadata
 	Payloads *payloads.Store
 	Swarms   *swarms.Tracker
+	Search   *missing.Search
 	Sites    *sites.Sites
 	Guard    *access.Guard
 	Port     Port
@@ -99,7 +102,7 @@ type Port interface {
 func New(cfg Config) *Polls {
 	return &Polls{
 		replica: cfg.Replica, nodes: cfg.Nodes, presence: cfg.Presence, members: cfg.Members, metadata: cfg.Metadata,
-		payloads: cfg.Payloads, swarms: cfg.Swarms, sites: cfg.Sites, guard: cfg.Guard, port: cfg.Port, observe: cfg.Observe,
+		payloads: cfg.Payloads, swarms: cfg.Swarms, search: cfg.Search, sites: cfg.Sites, guard: cfg.Guard, port: cfg.Port, observe: cfg.Observe,
 		log: cfg.Logger, pace: newPace(), kept: kept{written: map[string][]string{}},
 	}
 }
@@ -151,6 +154,7 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 	defer func() {
 		if !errors.Is(err, errNeedsTLS) { // the same poll follows at once
 			pl.takeSwarms(r, req, settings, &resp)
+			pl.askForMissing(id.ID, settings, &resp)
 			pl.presence.Put(seen)
 		}
 	}()
@@ -197,7 +201,7 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 	if req.sealed && len(due) > 0 {
 		return nil, errNeedsTLS
 	}
-	seen.Waiting = pl.explainWaits(slices.Concat(waiting, heldBack), req.Progress, site)
+	seen.Waiting = pl.explainWaits(slices.Concat(waiting, heldBack, pl.waitsForMissing(id.ID, req.Progress)), req.Progress, site)
 	if err := pl.makeWay(ctx, seen); err != nil {
 		return nil, err
 	}

@@ -20,6 +20,9 @@ type Replica struct {
 	Cluster *consensus.Cluster
 	// Export receives the traces of changes and commands.
 	Export *otlp.Exporter
+	// GiveWay has the functions with which MakeRoom deletes files, those for the cheapest files first. Each is called with the
+	// number of bytes that should be free. It must be set before Replica is shared.
+	GiveWay []func(ctx context.Context, size int64)
 }
 
 // DataFormat is the format of a node's data directory, see durable.UseFormat.
@@ -115,10 +118,6 @@ func (rp *Replica) propose(ctx context.Context, typ state.EntryType, entry any) 
 	}
 	return res, signedType == state.TypeSigned, err
 }
-
-// MinDiskFree is the disk space in bytes that uploads and downloads must leave free for the
-// Raft log and the state.
-const MinDiskFree = 256 << 20
 
 // Leaderless reports whether this node knows no leader, and its state is out of date.
 func (rp *Replica) Leaderless() bool { return rp.Cluster.Stale() > MaxStale && !rp.Cluster.HasLeader() }

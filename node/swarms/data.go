@@ -108,7 +108,7 @@ func (t *Tracker) checkRegion(r *http.Request, hash string) error {
 		return nil
 	}
 	return api.Errorf(api.CodeUnavailable, "node %s in region %s does not serve this payload to agent %s in region %s", t.replica.ID, t.replica.Region, id.ID, id.Region).
-		WithHint("the agent has to wait for a node or a peer in its own region: only one agent, the WAN fetcher, may fetch from another region")
+		WithHint("the agent has to wait for a node or a peer in its own region: only a WAN fetcher may fetch from another region")
 }
 
 // parseRange parses the header "bytes=FROM-TO" (RFC 9110). Agents use no other form.

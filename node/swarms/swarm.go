@@ -14,6 +14,7 @@ import (
 	"redflag/internal/meter"
 	"redflag/node/access"
 	"redflag/node/mirror"
+	"redflag/node/missing"
 	"redflag/node/nodes"
 	"redflag/node/payloads"
 	"redflag/node/replica"
@@ -30,6 +31,7 @@ type Tracker struct {
 	nodes    *nodes.Nodes
 	payloads *payloads.Store
 	mirror   *mirror.Mirror
+	search   *missing.Search
 	members  *tracker.Tracker
 	sites    *sites.Sites
 	meter    *meter.Meter
@@ -52,6 +54,7 @@ type Config struct {
 	Payloads *payloads.Store
 	// Mirror has the packages that agents share.
 	Mirror *mirror.Mirror
+	Search *missing.Search
 	// Members lists the agents of each swarm.
 	Members *tracker.Tracker
 	Sites   *sites.Sites
@@ -63,7 +66,7 @@ type Config struct {
 // New returns a Tracker.
 func New(cfg Config) *Tracker {
 	return &Tracker{
-		replica: cfg.Replica, nodes: cfg.Nodes, payloads: cfg.Payloads, mirror: cfg.Mirror, members: cfg.Members, caps: cfg.Caps,
+		replica: cfg.Replica, nodes: cfg.Nodes, payloads: cfg.Payloads, mirror: cfg.Mirror, search: cfg.Search, members: cfg.Members, caps: cfg.Caps,
 		sites: cfg.Sites, meter: cfg.Meter, log: cfg.Logger, reports: newReports(), seeders: seeders{by: map[string]*seeder{}}, siteDownload: ratelimit.NewBudget(), siteUpload: ratelimit.NewBudget(),
 	}
 }
@@ -111,6 +114,7 @@ func (t *Tracker) Announce(r *http.Request) (any, error) {
 	if req.Left > 0 {
 		t.payloads.RequestFor(id.Region, hash)
 	}
+	t.search.Announced(id.ID, hash, req.Left)
 	if agent, ok := t.replica.State().Agent(id.ID); ok && a.Divides {
 		s := t.replica.State().SettingsFor(agent.Target())
 		a.Exchange, a.Lasting = t.exchanges(s, req.Metered, now), req.Left == 0 && t.seedsRarely(hash, s, now)

@@ -1,6 +1,7 @@
 package swarms
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"net/url"
@@ -18,13 +19,12 @@ import (
 	"redflag/regions/gossip"
 )
 
-// Normally only nodes fetch payloads from other regions, and agents fetch them from the
-// nodes of their region. If no node of a region serves a payload, one agent, the WAN
-// fetcher, may fetch it from a node of another region for all agents of the region.
+// Normally only nodes fetch files from other regions, and agents fetch them from the nodes of their region. An agent
+// that fetches from another region for others is a WAN fetcher. While a region has no living node, each of its sites has
+// one, which fetches from the stand-in. If the nodes of a region live but do not deliver a payload, the region has one.
 //
-// There must be one WAN fetcher only. Therefore all agents of a region announce a payload
-// at the same node, its home node: a node of the region or, while none is alive, a node
-// of another region. Every node forwards announces to the home node.
+// One node must elect them all. Therefore all agents of a region announce a file at the same node, its home node: a node
+// of the region, or else the stand-in. Every node forwards announces to the home node.
 
 const (
 	// fetcherWait is how long the agents of a region wait for a node of their region
@@ -67,28 +67,31 @@ type fetcherAnswer struct {
 // fetcherCache caches the WAN fetchers of regions, for fetcherTTL.
 type fetcherCache struct {
 	mu    sync.Mutex
-	known map[[2]string]cachedFetcher // by info hash and region
+	known map[fetcherKey]cachedFetcher
 }
+
+// fetcherKey names an election.
+type fetcherKey struct{ hash, region string }
 
 type cachedFetcher struct {
 	agent string // empty if the region has none
 	at    time.Time
 }
 
-func (c *fetcherCache) get(hash, region string, now time.Time) (string, bool) {
+func (c *fetcherCache) get(key fetcherKey, now time.Time) (string, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	f, ok := c.known[[2]string{hash, region}]
+	f, ok := c.known[key]
 	return f.agent, ok && now.Sub(f.at) < fetcherTTL
 }
 
-func (c *fetcherCache) put(hash, region, agent string, now time.Time) {
+func (c *fetcherCache) put(key fetcherKey, agent string, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.known == nil || len(c.known) > maxCachedFetchers {
-		c.known = map[[2]string]cachedFetcher{}
+		c.known = map[fetcherKey]cachedFetcher{}
 	}
-	c.known[[2]string{hash, region}] = cachedFetcher{agent, now}
+	c.known[key] = cachedFetcher{agent, now}
 }
 
 // homeNode returns the node at which the agents of a region announce a payload: the
@@ -102,11 +105,11 @@ func (t *Tracker) homeNode(hash, region string) gossip.Member {
 }
 
 // remoteSource returns the node of another region from which the WAN fetcher fetches:
-// the node that received the upload or, if that is not alive, the first by ID.
+// the region's stand-in, or else the node that received the upload or, if that is not alive, the first by ID.
 func (t *Tracker) remoteSource(hash, region string) (first gossip.Member) {
-	origin := t.payloads.Artifact(hash).OriginNode
+	best := cmp.Or(t.nodes.StandIn(region), t.payloads.Artifact(hash).OriginNode)
 	for _, m := range t.nodes.AliveByID() {
-		if m.Region != region && (first.ID == "" && !t.nodes.OnDemand(m.ID) || m.ID == origin) {
+		if m.Region != region && (first.ID == "" && !t.nodes.OnDemand(m.ID) || m.ID == best) {
 			first = m
 		}
 	}
@@ -122,7 +125,7 @@ func (t *Tracker) announce(ctx context.Context, hash string, a forwardedAnnounce
 	if home := t.homeNode(hash, a.Region); home.ID != t.replica.ID {
 		a.Seeded = t.members.Seeded(hash, a.Region, now)
 		if resp, ok := t.forward(ctx, home, hash, a); ok {
-			if a.Exchange = true; a.Seeded { // only this node knows the seeders that poll it
+			if a.Seeded { // only this node knows the seeders that poll it
 				resp.Peers = withPeers(resp.Peers, t.members.Announce(hash, a.member(), now).Peers)
 			}
 			return resp
@@ -131,10 +134,8 @@ func (t *Tracker) announce(ctx context.Context, hash string, a forwardedAnnounce
 	return t.announceForeign(hash, a, now)
 }
 
-// announceForeign announces an agent of another region, which has no node that could send a copy to
-// each site.
+// announceForeign announces an agent of another region.
 func (t *Tracker) announceForeign(hash string, a forwardedAnnounce, now time.Time) api.AnnounceResponse {
-	a.Exchange = true
 	return t.complete(hash, a, t.members.Announce(hash, a.member(), now), now)
 }
 
@@ -221,10 +222,10 @@ func (t *Tracker) complete(hash string, a forwardedAnnounce, resp api.AnnounceRe
 	if a.Region == t.replica.Region {
 		resp.Peers = append(resp.Peers, api.SwarmPeer{ID: t.replica.ID, Node: true, Addr: t.replica.MeshAddr})
 	}
-	if _, mirrored := t.mirror.Shared(hash); mirrored { // the region's node fetches it
+	if _, mirrored := t.mirror.Shared(hash); mirrored && a.Region == t.replica.Region { // this node fetches it
 		return resp
 	}
-	if t.electFetcher(hash, a.Region, now) == a.ID {
+	if t.electFetcher(hash, a.Region, a.ID, now) == a.ID {
 		if from := t.remoteSource(hash, a.Region); from.ID != "" {
 			resp.Peers = append(resp.Peers, api.SwarmPeer{ID: from.ID, Node: true, Addr: from.MeshAddr})
 		}
@@ -259,42 +260,43 @@ func (t *Tracker) MeshAnnounce(r *http.Request) (any, error) {
 	return t.announceForeign(hash, a, now), nil
 }
 
-// electFetcher returns the ID of the WAN fetcher of a region, empty for none. Only the
+// electFetcher returns the ID of the WAN fetcher that works for an agent of a region, empty for none. Only the
 // home node may elect it: on every other node the result is empty.
-func (t *Tracker) electFetcher(hash, region string, now time.Time) string {
+func (t *Tracker) electFetcher(hash, region, agent string, now time.Time) string {
 	if t.homeNode(hash, region).ID != t.replica.ID {
 		return ""
 	}
-	if _, fetching := t.payloads.Swarm.Stats(hash); fetching && !t.payloads.Swarm.Has(hash) && region == t.replica.Region && t.nodes.OnDemand(t.replica.ID) {
+	if region != t.replica.Region {
+		return t.members.WANFetcher(hash, region, agent, false, t.restartWait(region, now), now)
+	}
+	if _, fetching := t.payloads.Swarm.Stats(hash); fetching && !t.payloads.Swarm.Has(hash) && t.nodes.OnDemand(t.replica.ID) {
 		return "" // its link is thin, and a fetcher would bring a second copy over it
 	}
-	if agent, ok := t.fetchers.get(hash, region, now); ok {
-		return agent
+	key := fetcherKey{hash: hash, region: region}
+	fetcher, ok := t.fetchers.get(key, now)
+	if !ok {
+		fetcher = t.members.WANFetcher(hash, region, agent, true, fetcherWait, now)
+		t.fetchers.put(key, fetcher, now)
 	}
-	nodes, wait := 0, time.Duration(0)
+	return fetcher
+}
+
+// restartWait returns how much longer the agents of a region without a living node wait for one to come back.
+func (t *Tracker) restartWait(region string, now time.Time) (wait time.Duration) {
 	for _, m := range t.nodes.Members() {
-		switch {
-		case m.Region != region:
-		case m.Alive:
-			nodes++
-		default: // the agents have waited for this node since it disappeared
+		if m.Region == region && !m.Alive {
 			wait = max(wait, fetcherWait-now.Sub(m.Gone))
 		}
 	}
-	if nodes > 0 {
-		wait = fetcherWait
-	}
-	agent := t.members.WANFetcher(hash, region, nodes > 0, wait, now)
-	t.fetchers.put(hash, region, agent, now)
-	return agent
+	return wait
 }
 
 // MeshFetcher tells another node which agent is the WAN fetcher of a region.
 func (t *Tracker) MeshFetcher(r *http.Request) (any, error) {
-	return fetcherAnswer{t.electFetcher(r.PathValue("hash"), r.URL.Query().Get("region"), time.Now())}, nil
+	return fetcherAnswer{t.electFetcher(r.PathValue("hash"), r.URL.Query().Get("region"), "", time.Now())}, nil
 }
 
-// ServesPeer reports whether a peer may fetch a payload from this node: nodes, agents of
+// ServesPeer reports whether a peer may fetch a file from this node: nodes, agents of
 // this region, and the WAN fetchers of other regions may.
 func (t *Tracker) ServesPeer(ctx context.Context, peer p2p.Peer, hash string) bool {
 	if peer.Node || peer.Region == t.replica.Region {
@@ -303,9 +305,13 @@ func (t *Tracker) ServesPeer(ctx context.Context, peer p2p.Peer, hash string) bo
 	now := time.Now()
 	home := t.homeNode(hash, peer.Region)
 	if home.ID == t.replica.ID {
-		return t.electFetcher(hash, peer.Region, now) == peer.ID
+		return t.electFetcher(hash, peer.Region, peer.ID, now) == peer.ID
 	}
-	agent, ok := t.fetchers.get(hash, peer.Region, now)
+	if home.Region != peer.Region { // its machines have no reason to come to another node than the stand-in
+		return false
+	}
+	key := fetcherKey{hash: hash, region: peer.Region}
+	agent, ok := t.fetchers.get(key, now)
 	if !ok {
 		ctx, cancel := context.WithTimeout(ctx, homeTimeout)
 		defer cancel()
@@ -319,7 +325,7 @@ func (t *Tracker) ServesPeer(ctx context.Context, peer p2p.Peer, hash string) bo
 			t.log.Debug("WAN fetcher not known: home node not answering", "home", home.ID, telemetry.KeyError, err)
 		}
 		agent = answer.Agent // empty if the home node does not answer
-		t.fetchers.put(hash, peer.Region, agent, now)
+		t.fetchers.put(key, agent, now)
 	}
 	return agent == peer.ID
 }

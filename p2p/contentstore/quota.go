@@ -65,7 +65,28 @@ func (s *Store) trim() {
 	if err := s.makeRoom(0); err != nil {
 		s.log.Debug("nothing more to evict", telemetry.KeyError, err)
 	}
+	if s.cfg.Spare == nil {
+		return
+	}
+	missing := func() int64 { return s.cfg.Spare() - s.cfg.Free() }
+	if missing() > 0 {
+		idle, _, _ := s.evictable(s.cfg.Quota())
+		s.evict(idle, missing)
+	}
 }
+
+// GiveWay evicts contents that nobody needs until others may write size bytes to the disk. It evicts none if that would not
+// be enough.
+func (s *Store) GiveWay(size int64) {
+	missing := func() int64 { return size - s.cfg.Free() }
+	s.dropPartial(missing)
+	if all := slices.Concat(s.evictable(s.cfg.Quota())); sizeOf(all) >= missing() {
+		s.evict(all, missing)
+	}
+}
+
+// Evictable returns how many bytes GiveWay can free.
+func (s *Store) Evictable() int64 { return sizeOf(slices.Concat(s.evictable(s.cfg.Quota()))) }
 
 // removePartial removes partial files that were not written to for keepPartial, unless a fetch can continue them.
 func (s *Store) removePartial() {
@@ -183,11 +204,24 @@ func (s *Store) makeRoom(size int64) error {
 	if s.dropPartial(missing); missing() <= 0 {
 		return nil
 	}
-	loose, bases := s.evictable(quota)
-	if all := slices.Concat(loose, bases); size == 0 || sizeOf(all) >= missing() { // bases do not go for nothing
-		loose = all
+	idle, recent, bases := s.evictable(quota)
+	items := slices.Concat(idle, recent)
+	if all := slices.Concat(items, bases); size == 0 || sizeOf(all) >= missing() { // bases do not go for nothing
+		items = all
 	}
-	for _, item := range loose {
+	s.evict(items, missing)
+	if missing() > 0 {
+		return fmt.Errorf("%w: %s more are needed", ErrNoRoom, api.Bytes(missing()))
+	}
+	return nil
+}
+
+// evict removes items in their order, for as long as space is missing.
+func (s *Store) evict(items []Item, missing func() int64) {
+	for _, item := range items {
+		if missing() <= 0 {
+			return
+		}
 		if s.isReserved(item.SHA256) { // meanwhile
 			continue
 		}
@@ -199,11 +233,7 @@ func (s *Store) makeRoom(size int64) error {
 		s.evicted++
 		s.mu.Unlock()
 		s.log.Info(telemetry.MessageContentEvicted, "sha256", item.SHA256, "bytes", item.Size, "last_use", item.LastUse)
-		if missing() <= 0 {
-			return nil
-		}
 	}
-	return fmt.Errorf("%w: %s more are needed", ErrNoRoom, api.Bytes(missing()))
 }
 
 const (
@@ -213,12 +243,12 @@ const (
 	baseShare = 2
 )
 
-// evictable returns the items that nobody needs now in the order of their eviction, the pinned bases apart.
-func (s *Store) evictable(quota int64) (loose, bases []Item) {
+// evictable returns the items that nobody needs now in the order of their eviction: those that were not used for
+// baseAge, the others, and the pinned bases.
+func (s *Store) evictable(quota int64) (idle, recent, bases []Item) {
 	used, _ := s.Used()
 	items, room := s.Items(), (used+min(quota-used, s.cfg.Free()))/baseShare            // the disk may be smaller than the quota
 	slices.SortFunc(items, func(a, b Item) int { return b.LastUse.Compare(a.LastUse) }) // the newest bases are pinned
-	var idle []Item
 	for _, item := range items {
 		switch isBase := s.cfg.IsBase != nil && s.cfg.IsBase(item.SHA256); {
 		case s.isNeeded(item.SHA256):
@@ -227,13 +257,13 @@ func (s *Store) evictable(quota int64) (loose, bases []Item) {
 		case !isBase && time.Since(item.LastUse) > baseAge:
 			idle = append(idle, item)
 		default:
-			loose = append(loose, item)
+			recent = append(recent, item)
 		}
 	}
-	loose = append(loose, idle...)
-	slices.Reverse(loose)
+	slices.Reverse(idle)
+	slices.Reverse(recent)
 	slices.Reverse(bases)
-	return loose, bases
+	return idle, recent, bases
 }
 
 func sizeOf(items []Item) (size int64) {

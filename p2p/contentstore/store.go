@@ -46,7 +46,7 @@ type Swarm interface {
 	Remove(infoHash string) error
 }
 
-// Config configures a Store. Every field is required, except Pinned, IsBase, PinBases and Changes.
+// Config configures a Store. Every field is required, except Spare, Pinned, IsBase, PinBases and Changes.
 type Config struct {
 	// Dir is the directory of the store, on the file system of the swarm's payloads.
 	Dir   string
@@ -56,6 +56,9 @@ type Config struct {
 	Quota func() int64
 	// Free returns the number of bytes that the store may still write to the disk.
 	Free func() int64
+	// Spare returns how much of Free the store should leave to others. For that it evicts only content that is no base, and
+	// was not used for a day; nil for nothing.
+	Spare func() int64
 	// Pinned reports whether content is needed and must not be evicted; nil for none.
 	Pinned func(sha256 string) bool
 	// IsBase reports whether content is the base of a future delta. It is evicted after all other content that
@@ -308,7 +311,8 @@ func (s *Store) Remove(sha256 string) error {
 		return nil
 	}
 	_ = os.Remove(s.path(sha256 + modifiedSuffix)) // the file may not exist
-	if item.InfoHash != "" {                       // delete the record last, so that a crash leaves no orphaned payload
+	_ = os.Remove(s.path(sha256 + commonSuffix))
+	if item.InfoHash != "" { // delete the record last, so that a crash leaves no orphaned payload
 		if err := s.cfg.Swarm.Remove(item.InfoHash); err != nil {
 			return fmt.Errorf("remove content from swarm: %w", err)
 		}

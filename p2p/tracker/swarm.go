@@ -6,15 +6,8 @@ import "time"
 type swarm struct {
 	byID   map[string]*Member
 	groups map[location]*group
-	// fetchers holds the WAN fetcher of each region.
-	fetchers map[string]wanFetcher
-}
-
-// wanFetcher is the member that fetches a payload from another region.
-// withoutNode says that its region had no living node when it was elected.
-type wanFetcher struct {
-	id          string
-	withoutNode bool
+	// fetchers holds the WAN fetcher of each region or site.
+	fetchers map[location]wanFetcher
 }
 
 // location is a region, or a site of it.

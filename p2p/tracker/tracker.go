@@ -95,7 +95,7 @@ func (t *Tracker) Simulate(intN func(n int) int) { t.intN = intN }
 func (t *Tracker) swarm(infoHash string) *swarm {
 	s := t.swarms[infoHash]
 	if s == nil {
-		s = &swarm{byID: map[string]*Member{}, groups: map[location]*group{}, fetchers: map[string]wanFetcher{}}
+		s = &swarm{byID: map[string]*Member{}, groups: map[location]*group{}, fetchers: map[location]wanFetcher{}}
 		t.swarms[infoHash] = s
 	}
 	return s
@@ -204,72 +204,6 @@ func (t *Tracker) HasSite(infoHash, region, site string) bool {
 	defer t.mu.Unlock()
 	c := t.swarm(infoHash).groups[location{region, site}]
 	return site != "" && c != nil && c.size() > 0
-}
-
-// Members returns up to maxPeers members of a swarm in a region.
-func (t *Tracker) Members(infoHash, region string, now time.Time) (list []api.SwarmPeer) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	c := t.swarm(infoHash).group(location{region: region})
-	for _, m := range t.draw(c, func(m *Member) bool { return m.present(now) }) {
-		list = append(list, api.SwarmPeer{ID: m.ID, Node: m.Node, Addr: m.Addr})
-	}
-	return list
-}
-
-// WANFetcher returns the ID of the member of a region that may fetch a payload
-// from a node of another region; empty for none. withNodes says that the region
-// has a living node.
-//
-// The tracker elects a fetcher when no member has received anything for the
-// duration of wait, so that a restarted node can continue first. The fetcher
-// stays the only one until it is silent or has the complete payload, or until a
-// region without a living node has one again. A region with a complete copy needs
-// no fetcher. But a copy that is not announced may be on a machine that was switched off hours ago, so it
-// only makes the wait longer.
-func (t *Tracker) WANFetcher(infoHash, region string, withNodes bool, wait time.Duration, now time.Time) string {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	s := t.swarm(infoHash)
-	cur, first, came, moved := s.fetchers[region], "", now, time.Time{}
-	stays, seeded := false, false
-	c := s.group(location{region: region})
-	for i := range c.size() {
-		o := c.member(i)
-		silent := now.Sub(o.lastSeen)
-		if o.Left == 0 && silent <= memberExpiry { // a seed announces rarely
-			delete(s.fetchers, region)
-			return ""
-		}
-		if seeded = seeded || o.Seeded || (o.Left == 0 && o.present(now)); silent > fetcherExpiry || o.Left == 0 {
-			continue
-		}
-		stays = stays || (o.ID == cur.id && (!cur.withoutNode || !withNodes))
-		if first == "" || o.ID < first {
-			first = o.ID
-		}
-		if o.joined.Before(came) {
-			came = o.joined
-		}
-		if o.lastProgress.After(moved) && o.lastProgress.After(o.joined) {
-			moved = o.lastProgress
-		}
-	}
-	if stays {
-		return cur.id
-	}
-	delete(s.fetchers, region)
-	if seeded {
-		wait = max(wait, memberExpiry)
-	}
-	if moved.Before(came) || (!withNodes && !seeded) {
-		moved = came // pieces that members of a region without nodes still exchange do not count
-	}
-	if first == "" || now.Sub(moved) < wait {
-		return ""
-	}
-	s.fetchers[region] = wanFetcher{first, !withNodes}
-	return first
 }
 
 // Sweep forgets silent members and empty swarms.

@@ -17,7 +17,7 @@ func TestOneMemberOfARegionCrosses(t *testing.T) {
 	cross := func(id string, left int64, after time.Duration) bool {
 		m := Member{ID: id, Region: "us", Addr: id + ":1", Left: left}
 		tr.Announce("hash", m, start.Add(after))
-		return tr.WANFetcher("hash", "us", false, wait, start.Add(after)) == id
+		return tr.WANFetcher("hash", "us", id, false, wait, start.Add(after)) == id
 	}
 	require.False(t, cross("a", 100, 0), "the region's node may come back")
 	require.False(t, cross("b", 100, time.Second))
@@ -30,6 +30,25 @@ func TestOneMemberOfARegionCrosses(t *testing.T) {
 	for later := 5 * time.Second; later < wait+seedInterval; later += leechInterval {
 		require.False(t, cross("b", 100, wait+fetcherExpiry+later), "who has it all announces rarely, and is still there")
 	}
+}
+
+func TestEachSiteOfARegionWithoutANodeHasItsFetcher(t *testing.T) {
+	tr, now := New(), time.Now()
+	fetches := func(id, site string, neighbours int) bool {
+		tr.Announce("hash", Member{ID: id, Region: "us", Site: site, Left: 100, Divides: true, Neighbours: neighbours}, now)
+		return tr.WANFetcher("hash", "us", id, false, 0, now) == id
+	}
+	require.True(t, fetches("b", "shop", 0))
+	require.False(t, fetches("a", "shop", 0), "its neighbour fetches for it")
+	require.False(t, fetches("c", "shop", 0))
+	require.True(t, fetches("x", "ship", 0), "no machine of the shop can reach it")
+	for range isolationTime / leechInterval {
+		now = now.Add(leechInterval)
+		require.True(t, fetches("b", "shop", 1))
+		require.False(t, fetches("a", "shop", 1))
+		fetches("c", "shop", 0)
+	}
+	require.True(t, fetches("c", "shop", 0), "it has reached no neighbour")
 }
 
 // In a region with a living node, members that receive pieces slowly need no WAN
@@ -45,7 +64,7 @@ func TestRegionWithANodeCrossesOnlyWhenNothingComes(t *testing.T) {
 			tr.Announce("hash", Member{ID: id, Region: "us", Addr: id + ":1", Left: left[id]}, start.Add(at))
 		}
 	}
-	fetcher := func(withNodes bool) string { return tr.WANFetcher("hash", "us", withNodes, wait, start.Add(at)) }
+	fetcher := func(withNodes bool) string { return tr.WANFetcher("hash", "us", "a", withNodes, wait, start.Add(at)) }
 	for range 10 {
 		step(5)
 		require.Empty(t, fetcher(true), "their node serves them, however slowly")
@@ -60,7 +79,7 @@ func TestRegionWithANodeCrossesOnlyWhenNothingComes(t *testing.T) {
 	require.Equal(t, "a", fetcher(true), "what it fetches itself is no reason to stop")
 	require.Equal(t, "a", fetcher(false))
 
-	tr.swarms["hash"].fetchers["us"] = wanFetcher{"a", true}
+	tr.swarms["hash"].fetchers[location{region: "us"}] = wanFetcher{"a", true}
 	require.Equal(t, "a", fetcher(false))
 	step(5)
 	require.Empty(t, fetcher(true), "the region's node is back")
@@ -160,7 +179,7 @@ func BenchmarkCrosser(b *testing.B) {
 				tr.Announce("hash", Member{ID: fmt.Sprint("agent-", i), Region: "eu", Addr: "a:1", Left: 1}, now)
 			}
 			for b.Loop() {
-				tr.WANFetcher("hash", "eu", true, time.Minute, now)
+				tr.WANFetcher("hash", "eu", "", true, time.Minute, now)
 			}
 		})
 	}

@@ -45,7 +45,7 @@ type Gossip struct {
 	list     *lazyList
 	members  *members
 	delegate *delegate
-	places   *positions
+	trips    *trips
 	vouching *vouching
 
 	mu     sync.Mutex // serializes SetLoad, Leave and Close
@@ -77,11 +77,8 @@ func create(cfg Config, conf *memberlist.Config) (*Gossip, error) {
 	if err != nil {
 		return nil, err
 	}
-	places, err := newPositions()
-	if err != nil {
-		return nil, err
-	}
-	known := newMembers(conf.GossipToTheDeadTime, places)
+	measured := &trips{byID: map[string][]time.Duration{}}
+	known := newMembers(conf.GossipToTheDeadTime, measured)
 	list := &lazyList{conf: conf, configured: make(chan struct{})}
 	cfg.called = func() error { _, err := list.get(); return err }
 	t := newTransport(cfg, addrs[0], known.route)
@@ -94,13 +91,13 @@ func create(cfg Config, conf *memberlist.Config) (*Gossip, error) {
 	self := &delegate{}
 	self.meta.Store(&meta)
 	conf.Delegate = self
-	conf.Ping = places
+	conf.Ping = measured
 	conf.Events = known
 	conf.Alive = known
 	conf.Logger = adapt(cfg.Logger)
 	known.NotifyJoin(&memberlist.Node{Name: cfg.Self.ID, Meta: meta}) // as memberlist does when it starts
 	close(list.configured)
-	return &Gossip{self: cfg.Self.MeshAddr, list: list, members: known, delegate: self, places: places, vouching: &t.vouching, me: cfg.Self}, nil
+	return &Gossip{self: cfg.Self.MeshAddr, list: list, members: known, delegate: self, trips: measured, vouching: &t.vouching, me: cfg.Self}, nil
 }
 
 // Join exchanges the membership with the nodes at addrs, and returns how many
@@ -161,14 +158,8 @@ func (g *Gossip) Members() []Member { return g.members.list() }
 // Changes reports each change of Members, except for their round trips, and that a dead one is forgotten.
 func (g *Gossip) Changes() *backoff.Signal { return &g.members.changes }
 
-// Distances returns the estimated round trip from the node with the given ID to
-// each node whose position is known.
-func (g *Gossip) Distances(id string) map[string]time.Duration {
-	if id == g.list.conf.Name {
-		id = ""
-	}
-	return g.places.distances(id)
-}
+// RoundTrips returns the round trip from this node to each node that it has measured, dead ones included.
+func (g *Gossip) RoundTrips() map[string]time.Duration { return g.trips.shortest() }
 
 // Doubt makes this node ping another one for a while, even if Config.Vouches speaks for it.
 func (g *Gossip) Doubt(id string) { g.vouching.doubt(id) }

@@ -205,7 +205,7 @@ func TestLoadAndDistance(t *testing.T) {
 	require.Eventually(t, func() bool { return n2.Members()[0].Load == 75 }, testwait.Patience, 10*time.Millisecond)
 	require.Eventually(t, func() bool {
 		members := n2.Members()
-		return members[0].RTT > 0 && members[2].RTT > 0 && n2.Distances("n1")["n3"] > 0
+		return members[0].RTT > 0 && members[2].RTT > 0 && len(n2.RoundTrips()) == 2
 	}, testwait.Patience, 10*time.Millisecond, "pings measure")
 	require.Zero(t, n2.Members()[1].RTT, "nobody is far from himself")
 	require.Less(t, n2.Members()[0].RTT, time.Since(began))

@@ -30,7 +30,7 @@ type Member struct {
 	Alive bool
 	// Gone is when a node that is not alive left or was declared dead.
 	Gone time.Time
-	// RTT is the estimated round trip from this node; 0 if it is unknown.
+	// RTT is the measured round trip from this node; 0 if it is unknown.
 	RTT time.Duration
 }
 
@@ -38,7 +38,7 @@ type Member struct {
 // held, so it must not call memberlist.
 type members struct {
 	forget time.Duration // how long dead members are kept
-	places *positions
+	trips  *trips
 	// joined is optional. It is called for a node that is new, is back or has restarted.
 	joined  func(id string)
 	changes backoff.Signal
@@ -52,8 +52,8 @@ type entry struct {
 	gone time.Time
 }
 
-func newMembers(forget time.Duration, places *positions) *members {
-	return &members{forget: forget, places: places, byID: map[string]entry{}}
+func newMembers(forget time.Duration, trips *trips) *members {
+	return &members{forget: forget, trips: trips, byID: map[string]entry{}}
 }
 
 // NotifyAlive implements memberlist.AliveDelegate. It refuses a node whose
@@ -99,17 +99,15 @@ func (m *members) NotifyLeave(n *memberlist.Node) {
 }
 
 // list removes dead members at the age at which memberlist does so without an
-// event. Their positions are kept until then: they tell which nodes are near a
-// region without living nodes.
+// event.
 func (m *members) list() []Member {
-	far := m.places.distances("")
+	far := m.trips.shortest()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	out := make([]Member, 0, len(m.byID))
 	for id, e := range m.byID {
 		if !e.Alive && time.Since(e.gone) > m.forget {
 			delete(m.byID, id)
-			m.places.forget(id)
 			continue
 		}
 		e.RTT, e.Gone = far[id], e.gone

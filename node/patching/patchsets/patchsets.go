@@ -47,6 +47,8 @@ const (
 type PatchSets struct {
 	Config
 
+	refreshing sync.Mutex // held during refresh, and taken before mu
+
 	mu     sync.Mutex
 	kept   []*keptSet
 	pinned map[string]bool // contents of kept, by SHA-256
@@ -175,6 +177,8 @@ func (p *PatchSets) problemOf(c api.Content) string {
 
 // refresh reads the sets to keep whose payloads are on this node. It reports whether one could not be read.
 func (p *PatchSets) refresh() (unread bool) {
+	p.refreshing.Lock()
+	defer p.refreshing.Unlock()
 	known := map[string]*keptSet{}
 	for _, k := range p.sets() {
 		known[k.artifact.SHA256] = k

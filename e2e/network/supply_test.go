@@ -1,0 +1,126 @@
+//go:build linux
+
+package network
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+	"redflag/e2e/harness"
+	"redflag/internal/waits"
+)
+
+// TestEveryVersionOutlivesItsNode has machines behind NAT, and upstream sources that no longer have the files. Like every lab
+// with routers, each of these also fails if a node tries to connect to a machine.
+func TestEveryVersionOutlivesItsNode(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		name string
+		// alone says that the region's node is the only one. Otherwise another region has two.
+		alone bool
+		// early has the sites that get the versions before the mishap.
+		early  []string
+		mishap func(*supplyFleet)
+		then   func(*supplyFleet)
+	}{
+		{name: "lost", mishap: (*supplyFleet).loseNode},
+		{name: "replaced", mishap: replaceNode},
+		{name: "restored with the files", alone: true, mishap: func(f *supplyFleet) { f.restore() }},
+		{name: "restored without the files", alone: true, early: []string{"ship", "store"}, mishap: restoreWithoutFiles, then: needALostFile},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			f := prepareSupply(t, c.alone, c.early)
+			c.mishap(f)
+			for _, kind := range supplyKinds {
+				for site, copies := range f.deliver(kind, "shop", "depot") {
+					t.Logf("%s: %.3f copies down the link of the %s", kind.name, copies, site)
+					require.LessOrEqual(t, copies, 1.15, "%s for the %s", kind.name, site)
+				}
+			}
+			if c.then != nil {
+				c.then(f)
+			}
+		})
+	}
+}
+
+func prepareSupply(t *testing.T, alone bool, early []string) (f *supplyFleet) {
+	t.Helper()
+	nodes := 1
+	if alone {
+		f = newSupplyFleet(t, "us")
+	} else {
+		f = newSupplyFleet(t, "eu")
+		f.addOtherRegion()
+		nodes = 3
+	}
+	f.addShop("shop", 2)
+	f.addShop("depot", 1)
+	for _, site := range early {
+		f.addShop(site, 1, "--metered", map[bool]string{true: "yes", false: "no"}[site == "ship"])
+	}
+	f.publishAll(nodes)
+	if len(early) > 0 {
+		for _, kind := range supplyKinds {
+			f.deliver(kind, early...)
+		}
+	}
+	return f
+}
+
+// replaceNode waits until the new node has fetched the image by itself, before any machine asks for it.
+func replaceNode(f *supplyFleet) {
+	f.loseNode()
+	f.Run("nodes", "remove", f.node.ID)
+	f.node = f.addServer("us2", "us")
+	f.awaitImage(3)
+}
+
+// restoreWithoutFiles requires that the store brings the files back. The metered ship has them too.
+func restoreWithoutFiles(f *supplyFleet) {
+	f.Publish("3", []byte("no machine has this version"))
+	ship, store := f.crossing("ship", supplySize), f.crossing("store", supplySize)
+	f.restore("--no-payloads")
+	f.T.Cleanup(func() {
+		if f.T.Failed() {
+			return
+		}
+		_, up := ship()
+		require.Less(f.T, up, 0.2, "copies up the link of the metered site")
+		_, up = store()
+		require.InDelta(f.T, len(supplyKinds), up, 0.3, "each file goes up once")
+	})
+}
+
+// needALostFile rolls out a version that nobody has. The machine and an event say so, until it is published again.
+func needALostFile(f *supplyFleet) {
+	var r harness.Rollout
+	f.RunJSON(&r, "rollout", "create", "app", "--version", "3", "--to", "agent:depot1")
+	f.Eventually("the machine says which file is missing", func() bool {
+		var c api.Command
+		f.RunJSON(&c, "commands", r.ID+":depot1")
+		return c.Wait != nil && c.Wait.Code == waits.Missing
+	})
+	var event api.FleetEvent
+	isOpen := func() bool {
+		var events []api.FleetEvent
+		f.RunJSON(&events, "events")
+		i := slices.IndexFunc(events, func(e api.FleetEvent) bool { return e.Kind == api.EventFileMissing && e.State == api.EventOpen })
+		if i >= 0 {
+			event = events[i]
+		}
+		return i >= 0
+	}
+	f.Eventually("an event says so", isOpen)
+	require.Equal(f.T, "app/3", event.Subject)
+	require.Contains(f.T, event.Advice, "redflag publish FILE --name app --version 3")
+
+	f.Publish("3", []byte("no machine has this version"))
+	f.AwaitRollout(r.ID)
+	require.Equal(f.T, "no machine has this version", f.crews["depot"][0].Read(agentDir+"/artifacts/app/current/app.bin"))
+	f.Eventually("the event is resolved", func() bool { return !isOpen() })
+}
