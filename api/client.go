@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/x509"
 	"encoding/json"
@@ -71,17 +72,25 @@ func (c *Client) httpClient() *http.Client {
 	return c.HTTP
 }
 
-// each calls try with one server after the other until try says that there is an answer. It
+// each calls try with one server after the other until there is an answer, and returns the error for the caller. It
 // begins with the server that has answered last, so that a dead one delays a single call.
-func (c *Client) each(try func(server string) (answered bool)) {
+//
+// If no server can help, one that has said why counts for more than those that cannot be reached.
+func (c *Client) each(ctx context.Context, method string, try func(server string) error) error {
+	var last, refusal error
 	first := int(c.answered.Load())
 	for i := range c.Servers {
 		at := (first + i) % len(c.Servers)
-		if try(c.Servers[at]) {
+		last = try(c.Servers[at])
+		if ctx.Err() != nil || !tryNext(last, method) {
 			c.answered.Store(int64(at))
-			return
+			return c.explain(method, last)
+		}
+		if _, unreached := errors.AsType[*unreachedError](last); !unreached {
+			refusal = last
 		}
 	}
+	return c.explain(method, cmp.Or(refusal, last))
 }
 
 // Do sends in as JSON (nil for no body) and decodes the response into out (nil to
@@ -97,20 +106,16 @@ func (c *Client) Do(ctx context.Context, method, path string, in, out any) error
 			return fmt.Errorf("encode request: %w", err)
 		}
 	}
-	var last error
-	c.each(func(server string) bool {
+	return c.each(ctx, method, func(server string) error {
 		switch {
 		case in == nil:
-			last = c.try(ctx, method, server+path, nil, 0, out)
+			return c.try(ctx, method, server+path, nil, 0, out)
 		case c.member:
-			last = c.tryKnown(ctx, method, path, receiver{server, reflect.TypeOf(in)}, body, out)
+			return c.tryKnown(ctx, method, path, receiver{server, reflect.TypeOf(in)}, body, out)
 		default:
-			last = c.try(ctx, method, server+path, bytes.NewReader(body), int64(len(body)), out)
-			last = asTooOld(last, server)
+			return asTooOld(c.try(ctx, method, server+path, bytes.NewReader(body), int64(len(body)), out), server)
 		}
-		return ctx.Err() != nil || !tryNext(last, method)
 	})
-	return c.explain(method, last)
 }
 
 // reply is a response whose body has not been read.
@@ -194,33 +199,28 @@ func (c *Client) Exchange(ctx context.Context, path, contentType string, body []
 
 // Raw fetches the body at path, at most limit bytes.
 func (c *Client) Raw(ctx context.Context, path string, limit int64) ([]byte, error) {
-	var last error
 	var got []byte
-	c.each(func(server string) bool {
-		last = c.send(ctx, http.MethodGet, server+path, "", nil, 0, func(r reply) (err error) {
+	err := c.each(ctx, http.MethodGet, func(server string) error {
+		return c.send(ctx, http.MethodGet, server+path, "", nil, 0, func(r reply) (err error) {
 			got, err = readAll(r, limit)
 			return err
 		})
-		return ctx.Err() != nil || !tryNext(last, http.MethodGet)
 	})
-	return got, c.explain(http.MethodGet, last)
+	return got, err
 }
 
 // Download fetches a stream from the first server that responds and passes it to
 // take with its size, or -1 if that is unknown.
 func (c *Client) Download(ctx context.Context, path string, take func(body io.Reader, size int64) error) error {
-	var last error
-	c.each(func(server string) bool {
-		last = c.send(ctx, http.MethodGet, server+path, "", nil, 0, func(r reply) error {
+	return c.each(ctx, http.MethodGet, func(server string) error {
+		return c.send(ctx, http.MethodGet, server+path, "", nil, 0, func(r reply) error {
 			if r.status >= 300 {
 				_, err := readAll(r, MaxBody)
 				return err
 			}
 			return take(r.body, r.size)
 		})
-		return ctx.Err() != nil || !tryNext(last, http.MethodGet)
 	})
-	return c.explain(http.MethodGet, last)
 }
 
 // try is send with Timeout applied.

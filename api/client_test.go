@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"encoding/json"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -44,6 +45,18 @@ func TestClientTellsUnsentFromUnknown(t *testing.T) {
 	require.Empty(t, do(http.MethodGet, lost.URL, good.URL), "reading again is harmless")
 	require.Equal(t, CodeUnavailable, do(http.MethodPost, gone))
 	require.Equal(t, CodeInvalid, do(http.MethodPost))
+
+	reason := Errorf(CodeUnavailable, "no quorum").WithHint("start the voters")
+	refusing := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(reason.Code.HTTPStatus())
+		_ = json.NewEncoder(w).Encode(reason)
+	}))
+	defer refusing.Close()
+	for _, servers := range [][]string{{refusing.URL, gone}, {gone, refusing.URL}} {
+		c := &Client{Servers: servers}
+		require.Equal(t, reason, c.Do(t.Context(), http.MethodPost, "/x", nil, nil), "a dead server does not hide what a living one says")
+	}
+	require.Equal(t, CodeIndeterminate, do(http.MethodPost, refusing.URL, lost.URL), "nor does a refusal hide that a change may have been made")
 }
 
 func TestRetryAfter(t *testing.T) {

@@ -277,6 +277,12 @@ func TestHealthSeesTheOthers(t *testing.T) {
 	n3.stop()
 	n1.says("raft", api.StatusCritical, "no leader")
 	require.False(t, n1.node.health.Report().Serving)
+	n1.says("raft", api.StatusCritical, "quorum")
+	anyNode := &api.Client{Servers: []string{n1.api, n2.api, n3.api}, Key: n1.operator.Key}
+	err = anyNode.Do(t.Context(), http.MethodPost, "/v1/tokens", agentToken, nil)
+	require.Equal(t, api.CodeUnavailable, api.CodeOf(err))
+	require.ErrorContains(t, err, "the quorum is lost, or this node is cut off: it reaches 1 of 3 voters, and needs 2")
+	require.ErrorContains(t, err, "redflag node recover")
 
 	// Both start again with the right configuration and version.
 	upgraded := n3.node.cfg
@@ -293,6 +299,40 @@ func TestHealthSeesTheOthers(t *testing.T) {
 		var all []api.Health
 		return n3.operator.Do(t.Context(), http.MethodGet, "/v1/cluster/health", nil, &all) == nil && len(all) == 3
 	}))
+}
+
+func TestHealthSeesARegionWithoutANode(t *testing.T) {
+	t.Parallel()
+	n1 := startWith(t, func(c *Config) { c.Region = "us" })
+	n1.set(map[api.SettingKey]string{api.SettingCoordinatorLease: "2s"})
+	n1.becomes("regions", api.StatusOK)
+	_, err := n1.enrol("a1", n1.token(agentToken))
+	require.NoError(t, err)
+	c := n1.says("regions", api.StatusWarn, "the region eu, which has no node (n1 stands in)")
+	require.Contains(t, c.Advice, "redflag settings set --region eu health.regions.enabled=false")
+
+	checkEU := func(on string) {
+		_, err := n1.patch(api.SettingsChange{Layer: layer(t, "region:eu"), Values: map[api.SettingKey]string{api.HealthSwitch("regions"): on}})
+		require.NoError(t, err)
+	}
+	checkEU("false")
+	n1.says("regions", api.StatusOK, "accepted without a living node: eu")
+	checkEU("true")
+	n1.becomes("regions", api.StatusWarn)
+
+	n2 := n1.join("n2", func(c *Config) { c.NonVoter = true })
+	n1.becomes("regions", api.StatusOK)
+	n2.stop()
+	c = n1.says("regions", api.StatusWarn, "none of its nodes is alive (n1 stands in)")
+	require.Contains(t, c.Advice, "start n2 again")
+}
+
+func TestHealthSeesAMistypedRegion(t *testing.T) {
+	t.Parallel()
+	r := startWith(t, func(c *Config) { c.Region = "eur" })
+	_, err := r.enrol("a1", r.token(agentToken))
+	require.NoError(t, err)
+	require.Contains(t, r.says("regions", api.StatusWarn, "a typo of eur?").Advice, "redflag agents move a1 eur")
 }
 
 func worst(checks []api.Check) api.Status {

@@ -45,9 +45,14 @@ func (n *Node) meshRoutes() http.Handler {
 func (n *Node) apiRoutes() http.Handler {
 	mux := http.NewServeMux()
 	for _, r := range n.routes() {
-		if r.Caller.OnAPI() {
-			mux.Handle(r.Pattern, n.web.Route(r, n.admit(r)))
+		if !r.Caller.OnAPI() {
+			continue
 		}
+		h := n.admit(r)
+		if r.Caller != web.Anybody {
+			h = n.health.ExplainLostQuorum(h)
+		}
+		mux.Handle(r.Pattern, n.web.Route(r, h))
 	}
 	mux.Handle("/v1/", n.web.Serve(web.MaxSmallBody, notFound))
 	mux.Handle("/", web.Bounded(dashboard.Reaching(n.signIn.TokenOrigins)))

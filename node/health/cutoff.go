@@ -18,7 +18,7 @@ const (
 
 // cutOff says what goes on and what stops on a node that is cut off, and for how long.
 func (mon *Monitor) cutOff(v *healthView) Finding {
-	detail := fmt.Sprintf("cut off from the majority of the voters: this node %s. It answers polls, stores logs and serves the payloads and packages that it has. "+
+	detail := fmt.Sprintf("cut off from the majority of the voters, so there is no quorum: this node %s. It answers polls, stores logs and serves the payloads and packages that it has. "+
 		"It accepts no changes and sends no commands; results wait on the machines", mon.replica.Silence())
 	if at, ok := mon.metadataEnd(); ok && at.After(v.now) {
 		detail += ". The signed metadata lasts until " + at.UTC().Format(minute) + "; after that no download of a payload can begin"

@@ -18,6 +18,11 @@ const maxNamed = 4
 // summarize returns a warning that names several problems, with the advice for the first one.
 // Problems of the fleet are never critical, because the node itself works.
 func summarize(problems []Finding, fine string) Finding {
+	return summarizeFor("redflag events", problems, fine)
+}
+
+// summarizeFor is summarize for problems that another command lists in full.
+func summarizeFor(command string, problems []Finding, fine string) Finding {
 	if len(problems) == 0 {
 		return OK(fine)
 	}
@@ -26,7 +31,7 @@ func summarize(problems []Finding, fine string) Finding {
 		details = append(details, p.Detail)
 	}
 	if more := len(problems) - maxNamed; more > 0 {
-		details = append(details, fmt.Sprintf("%d more in redflag events", more))
+		details = append(details, fmt.Sprintf("%d more in %s", more, command))
 	}
 	return Warn(strings.Join(details, "; "), problems[0].Advice)
 }

@@ -15,13 +15,7 @@ import (
 const lastContactFactor = 3
 
 func checkRaft(mon *Monitor, v *healthView) Finding {
-	voters := len(v.raft.Voters)
-	alive := 0
-	for _, p := range v.nodes {
-		if p.Voter && p.Alive {
-			alive++
-		}
-	}
+	q := quorumOf(len(v.raft.Voters), v.nodes)
 	lag := int64(0)
 	if leader, ok := v.probes[v.raft.LeaderID]; ok {
 		lag = int64(leader.AppliedIndex) - int64(v.raft.AppliedIndex)
@@ -30,7 +24,11 @@ func checkRaft(mon *Monitor, v *healthView) Finding {
 	case v.cutOff:
 		return mon.cutOff(v)
 	case v.raft.LeaderID == "":
-		return Critical("no leader is known", "start the other voters again: see redflag nodes; if a majority is lost for good, stop this node, and then: "+
+		detail := "no leader is known"
+		if q.lost() {
+			detail += "; " + q.loss()
+		}
+		return Critical(detail, "start the other voters again: see redflag nodes; if a majority is lost for good, stop this node, and then: "+
 			strings.Replace(adviceFor(StateNoMajority), "DIR", mon.replica.DataDir, 1))
 	case v.stale > replica.MaxStale:
 		return Critical(mon.replica.Silence(), "check the network between this node and "+v.raft.LeaderID)
@@ -39,11 +37,10 @@ func checkRaft(mon *Monitor, v *healthView) Finding {
 			"check the network between this node and "+v.raft.LeaderID+", and its load")
 	case lag > most:
 		return Warn(fmt.Sprintf("%d log entries behind the leader", lag), "wait until it catches up; if it does not, check its disk and its network")
-	case voters > 2 && alive*2 < voters+2:
-		return Warn(fmt.Sprintf("%d of %d voters are alive: if one more fails, the cluster accepts no changes", alive, voters),
-			"start the missing voters again: see redflag nodes")
+	case q.fragile():
+		return q.warning()
 	default:
-		return OK(fmt.Sprintf("the leader is %s, %d of %d voters are alive", v.raft.LeaderID, alive, voters))
+		return OK(fmt.Sprintf("the leader is %s, %d of %d voters are alive", v.raft.LeaderID, q.alive, q.voters))
 	}
 }
 

@@ -1,6 +1,8 @@
 package health
 
 import (
+	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -29,6 +31,35 @@ func TestSlowDisk(t *testing.T) {
 			view.disk.fsyncs = view.disk.fsyncs.with(took)
 		}
 		require.Equal(t, c.want, checkDisk(nil, view).Status, "%v", c.writes)
+	}
+}
+
+func TestQuorumThatTheNextFailureEnds(t *testing.T) {
+	for _, c := range []struct {
+		alive, voters int
+		want          api.Status
+		advice        string
+	}{
+		{1, 1, api.StatusOK, ""},
+		{2, 2, api.StatusWarn, "--non-voter"},
+		{3, 3, api.StatusOK, ""},
+		{2, 3, api.StatusWarn, "redflag nodes remove n2"},
+		{4, 4, api.StatusOK, ""},
+		{3, 4, api.StatusWarn, "redflag nodes remove n3"},
+		{4, 5, api.StatusOK, ""},
+		{3, 5, api.StatusWarn, "start n3 and n4"},
+		{5, 6, api.StatusOK, ""},
+		{4, 6, api.StatusWarn, "start n4 and n5"},
+	} {
+		view := &healthView{nodes: []api.Node{{ID: "non-voter", Alive: true}, {ID: "silent non-voter"}}}
+		view.raft.LeaderID = "n0"
+		view.raft.Voters = slices.Grow(view.raft.Voters, c.voters)[:c.voters]
+		for i := range c.voters {
+			view.nodes = append(view.nodes, api.Node{ID: "n" + strconv.Itoa(i), Voter: true, Alive: i < c.alive})
+		}
+		found := checkRaft(&Monitor{}, view)
+		require.Equal(t, c.want, found.Status, "%d of %d", c.alive, c.voters)
+		require.Contains(t, found.Advice, c.advice)
 	}
 }
 

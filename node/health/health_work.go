@@ -10,7 +10,6 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/text"
 	"redflag/node/payloads"
 )
 
@@ -134,20 +133,4 @@ func checkSwarm(mon *Monitor, v *healthView) Finding {
 	}
 	return Warn(detail+" for "+late.Round(time.Second).String(),
 		"check that node.download_limit and node.upload_limit are not too low, and that there is free disk space; if no running node has these payloads and no machine brings them, publish them again or withdraw them")
-}
-
-// checkRegions warns about agents in a region that looks like a typo: it has no node, and its name
-// differs from a region with nodes by one letter.
-func checkRegions(mon *Monitor, _ *healthView) Finding {
-	ofNodes, ofAgents := mon.replica.State().RegionNames()
-	for _, region := range ofAgents {
-		similar := text.Similar(region, ofNodes)
-		if similar == "" || slices.Contains(ofNodes, region) {
-			continue
-		}
-		agent := mon.replica.State().AgentsIn(region, 1)
-		return Warn(fmt.Sprintf("agents such as %s are in the region %s, which has no node: a typo of %s?", strings.Join(agent, ""), region, similar),
-			fmt.Sprintf("redflag agents move %s %s", strings.Join(agent, ""), similar))
-	}
-	return OK(fmt.Sprintf("agents are in %d regions", len(ofAgents)))
 }
