@@ -4,6 +4,8 @@ import (
 	"crypto/rand"
 	"os"
 	"path/filepath"
+	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -49,9 +51,13 @@ func TestFirstNodeKeepsNoKey(t *testing.T) {
 	require.Contains(t, m.Run("backup", "verify", m.Path("b")), "with 1 payload")
 	node.Kill()
 	require.NoError(t, os.RemoveAll(m.Path("n1")))
-	require.Contains(t, m.Run("restore", m.Path("b"), "--data-dir", m.Path("n1"), "--yes"), "directory  "+m.Path("n1"))
-	node.Start()
+	output := m.Run("restore", m.Path("b"), "--data-dir", m.Path("n1"), "--yes")
+	require.Contains(t, output, "directory  "+m.Path("n1"))
+	advised := regexp.MustCompile(`start the node: redflag (.*)`).FindStringSubmatch(output)
+	require.NotNil(t, advised, output)
+	m.Start("restored", strings.Fields(advised[1])...)
 	m.Retry("the node is back", "nodes")
+	require.Equal(t, node.Runtime.Mesh, m.HealthOf("n1").Peers[0].MeshAddr)
 	refused()
 }
 

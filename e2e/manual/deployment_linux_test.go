@@ -1,6 +1,7 @@
 package manual
 
 import (
+	"regexp"
 	"runtime"
 
 	"github.com/stretchr/testify/require"
@@ -113,9 +114,9 @@ func losesNodes(you, eu1, us1, third *machine) {
 	you.open("backup.md").skipTo("sudo redflag snapshot restore").through("restore", us1)
 	us1.run("systemctl start redflag-node")
 	you.awaitNode("us1", "leader")
-	us1.run("systemctl stop redflag-node; rm -r /var/lib/{,private/}redflag-node")
-	you.open("backup.md").skipTo("sudo redflag restore").through("restore", us1)
-	us1.run("systemctl start redflag-node")
+	us1.run("systemctl stop redflag-node; rm -r /var/lib/{,private/}redflag-node /etc/redflag/node.yaml")
+	restored := you.open("backup.md").skipTo("sudo redflag restore").through("restore", us1)
+	us1.run(regexp.MustCompile(`sudo redflag node install-service .*`).FindString(restored))
 	you.awaitNode("us1", "leader")
 	you.awaitAgent("kiosk-17")
 }

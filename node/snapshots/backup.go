@@ -190,6 +190,7 @@ func collect(ctx context.Context, data *os.Root, work string, payloads bool) ([]
 	if err := errors.Join(errCopies, err); err != nil {
 		return nil, err
 	}
+	copies[0].records = addressRecords(data) // the snapshot
 	if err := requireKeys(files); err != nil {
 		return nil, err
 	}

@@ -44,6 +44,8 @@ type packed struct {
 	name     string
 	size     int64 // when it was listed
 	required bool  // the backup fails if it has vanished
+	// records go into its tar header.
+	records map[string]string
 }
 
 // listFiles returns the regular files at and below names in dir. Those that do not exist are left out.
@@ -132,7 +134,7 @@ func packFile(archive *tar.Writer, f packed, count *counter) error {
 	if err != nil {
 		return err
 	}
-	if err := archive.WriteHeader(&tar.Header{Name: f.name, Size: info.Size(), Mode: 0o600, ModTime: info.ModTime()}); err != nil {
+	if err := archive.WriteHeader(&tar.Header{Name: f.name, Size: info.Size(), Mode: 0o600, ModTime: info.ModTime(), PAXRecords: f.records}); err != nil {
 		return err
 	}
 	_, err = io.CopyN(archive, io.TeeReader(in, count), info.Size())
@@ -219,6 +221,11 @@ func extract(r io.Reader, take sink, limit int64) error {
 		}
 		if err := take(h.Name, archive); err != nil {
 			return err
+		}
+		if text, ok := h.PAXRecords[runtimeRecord]; ok && h.Name == snapshotName {
+			if err := take(runtimeName, strings.NewReader(text)); err != nil {
+				return err
+			}
 		}
 	}
 }

@@ -78,7 +78,7 @@ func (r *Restoring) moveUnpacked() error {
 		}
 	}
 	return fs.WalkDir(os.DirFS(r.unpacked), ".", func(name string, d fs.DirEntry, err error) error {
-		if err != nil || name == "." || name == snapshotName {
+		if err != nil || name == "." || name == snapshotName || name == runtimeName {
 			return err
 		}
 		if !exists(r.path(name)) {

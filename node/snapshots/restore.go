@@ -42,6 +42,8 @@ type Restoring struct {
 	Revived []string
 	// KeptIdentity is the directory to which the node's identity is moved, if a backup replaces it.
 	KeptIdentity string
+	// Former has the addresses that the node had, as far as they are known.
+	Former identity.Runtime
 
 	dataDir   string
 	file      *os.File
@@ -145,7 +147,8 @@ func (r *Restoring) inspect(ctx context.Context, identityDir, addr string) error
 	r.Paused, r.artifacts = m.PausedByRestore(), m.Artifacts()
 	id := creds.Identity()
 	have, known := m.Node(id.ID)
-	r.Node = api.Node{ID: id.ID, Region: id.Region, KeyID: creds.KeyID(), MeshAddr: r.meshAddr(have.MeshAddr, addr), NonVoter: false}
+	r.Former = r.formerAddresses(have.MeshAddr)
+	r.Node = api.Node{ID: id.ID, Region: id.Region, KeyID: creds.KeyID(), MeshAddr: meshAddr(r.Former.Mesh, addr), NonVoter: false}
 	if r.Node.MeshAddr == "" {
 		return api.Errorf(api.CodeInvalid, "the snapshot has no address of node %s", id.ID).WithHint("pass its mesh address: --mesh-advertise HOST:PORT")
 	}
@@ -198,18 +201,6 @@ func recordFor(cluster *state.Cluster, creds *pki.Credentials, identityDir strin
 		}
 	}
 	return record, nil
-}
-
-// meshAddr returns this node's mesh address: the operator's if there is one, else that of
-// the node's last run, else the one in the snapshot.
-func (r *Restoring) meshAddr(inSnapshot, wanted string) string {
-	if wanted != "" {
-		return wanted
-	}
-	if here, err := identity.ReadRuntime(r.dataDir); err == nil && here.Mesh != "" {
-		return here.Mesh
-	}
-	return inSnapshot
 }
 
 // answering returns the mesh addresses of nodes that accept connections.

@@ -18,8 +18,9 @@ import (
 const restoreHelp = `The command verifies the file, lists the consequences and asks for confirmation. The
 cluster loses all later changes, revocations too. Rollouts that were running are paused.
 All other nodes are removed and their keys revoked: they join again, with empty data
-directories. The node's current state is moved aside, not deleted. Afterwards,
-redflag health says what is left to do.`
+directories. The node's current state is moved aside, not deleted. The output has the
+command that starts the node at its addresses. Afterwards, redflag health says what is
+left to do.`
 
 func newRestoreCommand() *cobra.Command {
 	cmd := &cobra.Command{
@@ -98,13 +99,13 @@ func restore(cmd *cobra.Command, r *snapshots.Restoring, dir string, yes, force 
 	}
 	_, err := fmt.Fprintf(out, `
 restored
-  next: start the node with --id %s --region %s --data-dir %s
+  next: %s
         repeat all revocations made since %s, because the restore has undone them; for a stolen node: redflag nodes remove ID --stolen
         if the CA or the online key was rotated after that time, rotate again: redflag keys rotate online
         to get back the versions published after that time, run on the computer that signed last: redflag keys renew targets
         let the other nodes join with empty data directories and a new token from: redflag token create --kind node
         see what is left to do: redflag health
-`, r.Node.ID, r.Node.Region, dir, cli.Stamp(cmp.Or(r.Snapshot.Info.TakenAt, r.Snapshot.Header.WrittenAt)))
+`, startAdvice(cmd.Context(), r, dir), cli.Stamp(cmp.Or(r.Snapshot.Info.TakenAt, r.Snapshot.Header.WrittenAt)))
 	return err
 }
 
