@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"redflag/api"
+	"redflag/internal/failover"
 	"redflag/internal/registry"
 	"redflag/payload/pack"
 	"redflag/stick"
@@ -147,7 +148,7 @@ func (p *Publisher) importContents(ctx context.Context, r io.Reader, wanted name
 		body, err := wanted.addManifest(sum, h.Size, in)
 		if err == nil {
 			err = uploadVerified(ctx, body, h.Size, sum, func(r io.Reader) error {
-				return p.Client.Upload(ctx, api.PathUploads+sum, p.watch(StepPayload, r, h.Size), h.Size, &api.Upload{})
+				return failover.Upload(ctx, p.Client, api.PathUploads+sum, p.watch(StepPayload, r, h.Size), h.Size, &api.Upload{})
 			})
 		}
 		if err != nil {

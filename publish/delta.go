@@ -13,6 +13,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/deltas/rebuild"
+	"redflag/internal/failover"
 	"redflag/internal/protocol"
 	"redflag/payload/pack"
 	"redflag/trust"
@@ -123,7 +124,7 @@ func earlierThan(to trust.Target, signed []trust.Target) (out []trust.Target) {
 // delta creates one delta. The path of the result is empty if the delta is too large.
 func (p *Publisher) delta(ctx context.Context, work, path string, old, to trust.Target, length int64) (part, error) {
 	before := work + ".old"
-	if err := p.fetch(ctx, old, before); err != nil {
+	if err := failover.Do(ctx, p.Client, func() error { return p.fetch(ctx, old, before) }); err != nil {
 		return part{}, err
 	}
 	p.progress(StepDelta, 0, 1)
@@ -190,7 +191,7 @@ func (p *Publisher) allOpenZips(ctx context.Context, old trust.Target) bool {
 // the signed target.
 func (p *Publisher) fetch(ctx context.Context, t trust.Target, to string) error {
 	return p.make(to, func(w io.Writer) error {
-		return p.Client.Download(ctx, "/v1/payloads/"+t.SHA256, func(body io.Reader, _ int64) error {
+		return failover.Download(ctx, p.Client, "/v1/payloads/"+t.SHA256, func(body io.Reader) error {
 			body = p.watch(StepFetch, body, t.Length)
 			length, sum := t.Content()
 			if t.Custom.Coding == nil {

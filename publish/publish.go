@@ -22,6 +22,7 @@ import (
 	"github.com/theupdateframework/go-tuf/v2/metadata"
 
 	"redflag/api"
+	"redflag/internal/failover"
 	"redflag/p2p/infodict"
 	"redflag/payload/archive"
 	"redflag/trust"
@@ -106,7 +107,8 @@ func InitTrust(ctx context.Context, client *api.Client, dir string, plan signing
 
 // File publishes the file at path as version of name. how says how agents install it; nil
 // means as a plain file. The unpacked size of an archive is measured here, and signed. If
-// it makes downloads smaller, the payload is compressed, and deltas are published too.
+// it makes downloads smaller, the payload is compressed, and deltas are published too. If the node is lost
+// meanwhile, File goes on at another server of the client.
 func (p *Publisher) File(ctx context.Context, path, name, version string, how *api.Install) (api.Artifact, error) {
 	if err := checkNames(name, version); err != nil {
 		return api.Artifact{}, err
@@ -135,6 +137,16 @@ func (p *Publisher) File(ctx context.Context, path, name, version string, how *a
 	if err != nil {
 		return api.Artifact{}, err
 	}
+	var a api.Artifact
+	err = failover.Do(ctx, p.Client, func() (err error) {
+		a, err = p.publishParts(ctx, parts)
+		return err
+	})
+	return a, err
+}
+
+// publishParts uploads the parts to one node, and publishes them there.
+func (p *Publisher) publishParts(ctx context.Context, parts []part) (api.Artifact, error) {
 	for _, part := range parts {
 		if err := p.uploadPart(ctx, part); err != nil {
 			return api.Artifact{}, err
@@ -261,7 +273,7 @@ func (p *Publisher) upload(ctx context.Context, path string, t trust.Target) err
 // send uploads the payload of a target.
 func (p *Publisher) send(ctx context.Context, r io.Reader, t trust.Target) error {
 	var up api.Upload
-	if err := p.Client.Upload(ctx, api.PathUploads+t.SHA256, r, t.Length, &up); err != nil {
+	if err := failover.Upload(ctx, p.Client, api.PathUploads+t.SHA256, r, t.Length, &up); err != nil {
 		return err
 	}
 	if up.InfoHash != t.Custom.InfoHash || up.PieceLength != t.Custom.PieceLength {

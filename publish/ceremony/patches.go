@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/failover"
 	"redflag/internal/sources/repomd"
 	"redflag/publish"
 )
@@ -120,7 +121,11 @@ func (a *Approval) Draft(ctx context.Context) (*Draft, error) {
 	if err := a.readBlocks(ctx); err != nil {
 		return nil, err
 	}
-	d, err := a.request(ctx)
+	var d api.PatchDraft
+	err := failover.Do(ctx, a.Client, func() (err error) {
+		d, err = a.request(ctx)
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/backoff"
+	"redflag/internal/failover"
 	"redflag/internal/waits"
 )
 
@@ -176,18 +177,21 @@ func (a *Approval) start(ctx context.Context, set *api.PatchSet, agents []string
 	if err != nil {
 		return "", err
 	}
-	var proposal api.Content
-	if err := a.Client.Upload(ctx, "/v1/patchsets/proposal", bytes.NewReader(b), int64(len(b)), &proposal); err != nil {
-		return "", err
-	}
 	req := api.CreateRolloutRequest{
-		ID: "try-" + ulid.Make().String(), Kind: api.KindRehearsePatches, Artifact: api.ProposalArtifact, Version: api.ProposalVersion(proposal),
+		ID: "try-" + ulid.Make().String(), Kind: api.KindRehearsePatches, Artifact: api.ProposalArtifact,
 		Selector: api.Selector{Agents: agents},
 		// A failure is an answer: the operator does not wait for retries.
 		Plan: api.Plan{Expiry: api.Duration(max(a.Within, time.Minute)), Retries: api.RetryPolicy{"none": {Tries: 1}}},
 	}
-	_, err = a.Client.CreateRollout(ctx, req)
-	return req.ID, err
+	return req.ID, failover.Do(ctx, a.Client, func() error {
+		var proposal api.Content
+		if err := failover.Upload(ctx, a.Client, "/v1/patchsets/proposal", bytes.NewReader(b), int64(len(b)), &proposal); err != nil {
+			return err
+		}
+		req.Version = api.ProposalVersion(proposal)
+		_, err := a.Client.CreateRollout(ctx, req)
+		return err
+	})
 }
 
 // finish cancels the commands that are no longer needed, even after Ctrl-C. If that fails, they

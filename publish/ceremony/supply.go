@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/failover"
 	"redflag/internal/secreturl"
 	"redflag/internal/sources"
 	"redflag/internal/sources/bounded"
@@ -47,7 +48,7 @@ func (a *Approval) upload(ctx context.Context, c api.Content) error {
 		return err
 	}
 	defer r.Close()
-	return a.Client.Upload(ctx, api.PathUploads+c.SHA256, r, c.Size, &api.Upload{})
+	return failover.Upload(ctx, a.Client, api.PathUploads+c.SHA256, r, c.Size, &api.Upload{})
 }
 
 // isPrivate reports whether a file is in a repository from which the nodes cannot fetch.

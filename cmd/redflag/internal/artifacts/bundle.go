@@ -143,7 +143,7 @@ An interrupted import can be repeated: payloads that are already published are s
 				bar.Update(string(step), done, total)
 			}}
 			p.Warn = func(message, next string) { cli.Warn(cmd, message, next) }
-			imported, err := p.Import(api.WithCorrelation(cmd.Context(), ""), bufio.NewReaderSize(f, 1<<20), root)
+			imported, err := p.Import(api.WithCorrelation(cmd.Context(), ""), f, root)
 			bar.Done()
 			if err != nil {
 				return err

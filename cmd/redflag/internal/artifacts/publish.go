@@ -55,7 +55,8 @@ const publishLong = `Sign a payload and distribute it to every region.
 
 This command hashes the file, uploads it to one node, and signs it with the keys in
 --keys. The nodes of the other regions then fetch it over the swarm, one copy per
-region. Agents install it only when a rollout commands it.
+region. Agents install it only when a rollout commands it. If the node fails before the
+version is published, the command uploads the file to another node.
 
 The signature covers how agents install the payload. --type is one of file (the
 default), archive (tar, tar.gz, tar.zst or zip), deb, exec (an archive with scripts: pre,

@@ -19,6 +19,7 @@ import (
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/cmd/redflag/internal/keys"
 	"redflag/cmd/redflag/internal/rollouts"
+	"redflag/internal/failover"
 	"redflag/internal/secreturl"
 	"redflag/internal/sources/repomd"
 	"redflag/internal/textfile"
@@ -298,11 +299,16 @@ func (a *approval) price(ctx context.Context, client *api.Client, set *api.Patch
 	if err != nil {
 		return nil, err
 	}
-	var proposal api.Content
-	if err := client.Upload(ctx, "/v1/patchsets/proposal", bytes.NewReader(text), int64(len(text)), &proposal); err != nil {
-		return nil, err
-	}
-	return rollouts.GetPrice(ctx, client, url.Values{"select": a.to, "proposal": {api.ProposalVersion(proposal)}})
+	var price *api.Price
+	err = failover.Do(ctx, client, func() error {
+		var proposal api.Content
+		err := failover.Upload(ctx, client, "/v1/patchsets/proposal", bytes.NewReader(text), int64(len(text)), &proposal)
+		if err == nil {
+			price, err = rollouts.GetPrice(ctx, client, url.Values{"select": a.to, "proposal": {api.ProposalVersion(proposal)}})
+		}
+		return err
+	})
+	return price, err
 }
 
 // forecastTime is how long a preview waits for deltas after the rehearsal. Without them its price would be that of whole
