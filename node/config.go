@@ -12,6 +12,7 @@ import (
 	"redflag/api"
 	"redflag/internal/sockets"
 	"redflag/internal/telemetry"
+	"redflag/node/identity"
 )
 
 // Config is the configuration of one node, from its flags and its configuration file.
@@ -42,7 +43,7 @@ type Config struct {
 	// the setting swarm.plain is on. If it is empty, they are never served.
 	PlainListen string
 	// Join lists mesh addresses of nodes of the cluster to join. If it is empty, the node
-	// bootstraps a new cluster.
+	// bootstraps a new cluster. A node that lists only itself neither joins nor bootstraps.
 	Join []string
 	// JoinToken is a registration token of the kind node. It is needed for the first start.
 	JoinToken string
@@ -86,7 +87,7 @@ func Defaults() Config {
 	}
 	return Config{
 		ID:         host,
-		Region:     "default",
+		Region:     identity.DefaultRegion,
 		DataDir:    "redflag-node",
 		MeshListen: "127.0.0.1:7420",
 		APIListen:  "127.0.0.1:7421",
@@ -153,10 +154,7 @@ func (c *Config) Validate() error {
 
 // checkAdvertise returns an error if other machines cannot dial the mesh address.
 func (c *Config) checkAdvertise() error {
-	addr := c.MeshAdvertise
-	if addr == "" {
-		addr = c.MeshListen
-	}
+	addr := c.meshAddr()
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
 		return api.Errorf(api.CodeInvalid, "--mesh-advertise %q is not host:port", addr)
@@ -180,10 +178,7 @@ func (c *Config) apiHasOwnCA() bool { return !c.apiIsLoopback() && c.APICert == 
 // advertised returns the mesh address for other machines. Port 0 becomes the port of the
 // listener.
 func (c *Config) advertised(bound net.Addr) (string, error) {
-	addr := c.MeshAdvertise
-	if addr == "" {
-		addr = c.MeshListen
-	}
+	addr := c.meshAddr()
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return "", fmt.Errorf("advertised address: %w", err)

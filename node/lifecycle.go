@@ -135,7 +135,7 @@ func (n *Node) serveUntil(ctx context.Context, meshLn, apiLn net.Listener, b *id
 	}
 	n.log.Info("node started", "mesh", n.self.MeshAddr, "api", n.apiURL, "version", n.cfg.Version)
 	if len(n.cfg.Join) == 0 && len(n.replica.State().Nodes()) > 1 {
-		n.log.Warn("no node to join is configured: if this node loses its data, it creates a second cluster", "next", "start it with --join and the address of another node")
+		n.log.Warn("no node to join is configured: if this node loses its data, it creates a second cluster", "next", "start it with --join and the address of any node, or repeat redflag node install-service")
 	}
 	return n.runParts(ctx, apiLn)
 }

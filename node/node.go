@@ -55,7 +55,6 @@ import (
 	"redflag/node/web"
 	"redflag/p2p/tracker"
 	"redflag/regions/gossip"
-	"redflag/trust/pki"
 )
 
 // Node is the server of one region. It connects the parts, each of which has a package of its
@@ -134,6 +133,23 @@ func New(cfg Config) (*Node, error) {
 // Run runs the node until ctx ends or an essential part fails. It returns nil after a clean
 // shutdown.
 func (n *Node) Run(ctx context.Context) error {
+	return n.open(ctx, func(meshLn, apiLn net.Listener) error {
+		bootstrap, err := n.identity.Ensure(ctx)
+		if err != nil {
+			return err
+		}
+		return n.serveUntil(ctx, meshLn, apiLn, bootstrap)
+	})
+}
+
+// Join enrols a new node in its cluster, and does not start it. Unlike Run, Join tries only once. A later Run needs
+// no token.
+func (n *Node) Join(ctx context.Context) error {
+	return n.open(ctx, func(_, _ net.Listener) error { return n.identity.Join(ctx) })
+}
+
+// open locks the data directory, opens the ports, and calls use.
+func (n *Node) open(ctx context.Context, use func(meshLn, apiLn net.Listener) error) error {
 	if err := os.MkdirAll(n.cfg.DataDir, 0o700); err != nil {
 		return fmt.Errorf("create data directory: %w", err)
 	}
@@ -153,8 +169,9 @@ func (n *Node) Run(ctx context.Context) error {
 	if err := n.meter.Load(filepath.Join(n.cfg.DataDir, meter.File)); err != nil {
 		n.log.Warn("the count of traffic begins again", telemetry.KeyError, err)
 	}
-	if _, err := pki.LoadCredentials(n.cfg.path("identity")); errors.Is(err, pki.ErrNotEnrolled) && n.cfg.foundsByMistake() {
-		return errTokenWithoutJoin
+	// With the ports still closed, nodes that start together do not wait for each other's answers.
+	if err := n.checkMembership(ctx); err != nil {
+		return err
 	}
 	meshLn, apiLn, err := n.listen(ctx)
 	if err != nil {
@@ -166,11 +183,7 @@ func (n *Node) Run(ctx context.Context) error {
 		Self: n.self, MeshListen: meshLn.Addr().String(), APIURL: n.apiURL, APIHasOwnCA: n.cfg.apiHasOwnCA(),
 		NonVoter: n.cfg.NonVoter, RaftTimeout: n.cfg.RaftTimeout, Join: n.cfg.Join, JoinToken: n.cfg.JoinToken, Sockets: n.meter.Network(meter.Cluster), Logger: n.log,
 	})
-	bootstrap, err := n.identity.Ensure(ctx)
-	if err != nil {
-		return err
-	}
-	return n.serveUntil(ctx, meshLn, apiLn, bootstrap)
+	return use(meshLn, apiLn)
 }
 
 // portError says how to choose another port.

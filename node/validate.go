@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"crypto/tls"
-	"fmt"
 	"io/fs"
 	"net"
 	"net/http"
@@ -18,16 +17,18 @@ import (
 	"redflag/api"
 	"redflag/internal/durable"
 	"redflag/node/health"
-	"redflag/node/identity"
 	"redflag/node/nodes"
 	"redflag/node/replica"
 	"redflag/node/web"
 	"redflag/trust/pki"
 )
 
+// ClusterCheck is the name of the check with which ValidateConfig compares a node with its cluster.
+const ClusterCheck = "cluster"
+
 // ValidateConfig checks whether a node could start with a configuration, without starting it:
-// the flags, the data directory, the identity, the ports, and the Raft timeout that the
-// cluster requires. It changes nothing on disk.
+// the flags, the data directory, the identity, the ports, the cluster that it is to join, and
+// the Raft timeout that the cluster requires. It changes nothing on disk.
 func ValidateConfig(ctx context.Context, cfg Config) []api.Check {
 	if cfg.Logger == nil {
 		cfg.Logger = hclog.NewNullLogger()
@@ -50,7 +51,7 @@ func ValidateConfig(ctx context.Context, cfg Config) []api.Check {
 			checks = append(checks, checkOf(l.name, validatePort(ctx, l.addr)))
 		}
 	}
-	return append(checks, checkOf("cluster", c.validateRaftTimeout(ctx)))
+	return append(checks, checkOf(ClusterCheck, c.validateCluster(ctx)))
 }
 
 func (c Config) path(elem ...string) string { return replica.Self{DataDir: c.DataDir}.Path(elem...) }
@@ -90,20 +91,16 @@ func (c Config) validateDir() health.Finding {
 func (c Config) validateIdentity() health.Finding {
 	creds, err := pki.LoadCredentials(c.path("identity"))
 	if err != nil {
-		if len(c.Join) > 0 && c.JoinToken == "" {
-			return health.Critical("not enrolled yet, and there is no token to join the cluster", "create one with redflag token create --kind node, and pass it with --token")
-		}
-		if c.foundsByMistake() {
-			return health.Critical(errTokenWithoutJoin.Message, errTokenWithoutJoin.Hint)
+		if err := c.checkFirstStart(); err != nil {
+			return health.Critical(err.Message, err.Hint)
 		}
 		if len(c.Join) > 0 {
 			return health.OK("not enrolled yet: the node will join a cluster")
 		}
 		return health.OK("not enrolled yet: the node will create a new cluster, because there is no --join")
 	}
-	if id := creds.Identity(); id.ID != c.ID || id.Region != c.Region {
-		return health.Critical(fmt.Sprintf("%s belongs to node %s in region %s", c.DataDir, id.ID, id.Region),
-			fmt.Sprintf("start it with --id %s --region %s, or use an empty --data-dir", id.ID, id.Region))
+	if err := c.storedIdentity(c.Sockets).CheckName(creds.Identity()); err != nil {
+		return health.Critical(err.Message, err.Hint)
 	}
 	if info, err := os.Stat(c.path("identity", "sealing.key")); err != nil || info.Mode().Perm()&fs.FileMode(0o077) != 0 {
 		return health.Critical("the sealing key is missing, or other users may read it", "restore identity/sealing.key from a backup, and protect it with chmod 600")
@@ -150,12 +147,17 @@ func validatePort(ctx context.Context, addr string) health.Finding {
 	return health.OK(addr + " is free")
 }
 
-// validateRaftTimeout asks the other nodes which Raft timeout the cluster requires. It
-// authenticates with this node's certificate.
-func (c Config) validateRaftTimeout(ctx context.Context) health.Finding {
+// validateCluster asks the other nodes to which cluster they belong, and which Raft timeout it
+// requires. It authenticates with this node's certificate.
+func (c Config) validateCluster(ctx context.Context) health.Finding {
 	creds, err := pki.LoadCredentials(c.path("identity"))
 	if err != nil {
 		return health.OK("not compared with the cluster: the node has not joined yet")
+	}
+	id := c.storedIdentity(c.Sockets)
+	doubt, refusal := id.CheckCluster(ctx, creds)
+	if refusal != nil {
+		return health.Critical(refusal.Message, refusal.Hint)
 	}
 	client := &http.Client{Transport: &http.Transport{
 		DialTLSContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -163,21 +165,12 @@ func (c Config) validateRaftTimeout(ctx context.Context) health.Finding {
 		},
 		DisableKeepAlives: true,
 	}}
-	self := replica.Self{ID: c.ID, Region: c.Region, DataDir: c.DataDir}
-	id := identity.New(identity.Config{Self: self, RaftTimeout: c.RaftTimeout, Join: c.Join, Logger: c.Logger})
 	if err := id.CheckRaftTimeout(ctx, nodes.Dialer(client)); err != nil {
 		e := web.NewServer(c.ID, c.Logger, nil).Public(ctx, err)
 		return health.Critical(e.Message, e.Hint)
 	}
+	if doubt != nil {
+		return health.Warn(doubt.Message, doubt.Hint)
+	}
 	return health.OK("the Raft timeout does not contradict the settings of the cluster")
-}
-
-var errTokenWithoutJoin = api.Errorf(api.CodeInvalid, "this node has a token but no --join, so it would create a second cluster").
-	WithHint("add --join with the mesh address of a running node; to create a cluster, remove --token and unset REDFLAG_TOKEN")
-
-// foundsByMistake reports whether a node that is not enrolled is meant to join a cluster, and would create one. A node on
-// loopback is a trial, whose shell may still have the token of the last one.
-func (c Config) foundsByMistake() bool {
-	host, _, _ := net.SplitHostPort(c.MeshListen)
-	return len(c.Join) == 0 && c.JoinToken != "" && host != "localhost" && !net.ParseIP(host).IsLoopback()
 }

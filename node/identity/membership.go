@@ -3,15 +3,12 @@ package identity
 import (
 	"context"
 	"crypto/ed25519"
-	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
 	"encoding/pem"
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
-	"net/http"
 	"os"
 	"slices"
 	"strings"
@@ -22,7 +19,6 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/backoff"
 	"redflag/internal/durable"
 	"redflag/internal/sockets"
 	"redflag/internal/telemetry"
@@ -97,7 +93,7 @@ type Config struct {
 
 // Identity is this node's key, its certificate, and the key that decrypts the cluster's
 // sealed secrets. No other method may be called before Ensure has succeeded, except
-// CheckRaftTimeout and FirstNodes.
+// Join, FirstNodes and those whose names begin with Check.
 type Identity struct {
 	cfg     Config
 	log     hclog.Logger
@@ -129,7 +125,8 @@ type Bootstrap struct {
 
 // Ensure loads this node's identity from disk. If there is none, the node joins the
 // configured cluster or, without one, creates the keys of a new cluster, which Ensure
-// returns. Ensure renews a certificate that expired while the node was off.
+// returns. Ensure replaces a certificate that expired while the node was off, or that names
+// another region than the configuration.
 func (i *Identity) Ensure(ctx context.Context) (*Bootstrap, error) {
 	b, err := i.ensure(ctx)
 	if err != nil {
@@ -138,7 +135,10 @@ func (i *Identity) Ensure(ctx context.Context) (*Bootstrap, error) {
 	if i.sealing, err = LoadSealingKeys(i.cfg.Path("identity")); err != nil {
 		return nil, err
 	}
-	return b, i.renewInvalid()
+	if err := i.renewInvalid(); err != nil {
+		return nil, err
+	}
+	return b, i.takeRegion()
 }
 
 func (i *Identity) ensure(ctx context.Context) (*Bootstrap, error) {
@@ -149,15 +149,14 @@ func (i *Identity) ensure(ctx context.Context) (*Bootstrap, error) {
 	switch {
 	case err == nil:
 		i.creds = creds
-		if id := creds.Identity(); id.ID != i.cfg.ID || id.Region != i.cfg.Region {
-			return nil, api.Errorf(api.CodeInvalid, "%s belongs to node %s in region %s", i.cfg.DataDir, id.ID, id.Region).
-				WithHint("start it with --id %s --region %s, or use an empty --data-dir", id.ID, id.Region)
+		if err := i.CheckName(creds.Identity()); err != nil {
+			return nil, err
 		}
 		return nil, nil
 	case !errors.Is(err, pki.ErrNotEnrolled):
 		return nil, err
 	case len(i.cfg.Join) > 0:
-		return nil, i.join(ctx)
+		return nil, i.joinPatiently(ctx)
 	}
 	return i.bootstrap()
 }
@@ -187,13 +186,22 @@ func (i *Identity) discardPartialBootstrap() error {
 	return durable.SyncDir(i.cfg.DataDir)
 }
 
+// checkNoState returns an error if a node without an identity has the state of a cluster.
+func (i *Identity) checkNoState() error {
+	entries, _ := os.ReadDir(i.cfg.Path("cluster")) // a new node has no such directory
+	if len(entries) == 0 {
+		return nil
+	}
+	return api.Errorf(api.CodeConflict, "%s holds the state of a cluster, but the node's certificate or key is missing in %s", i.cfg.Path("cluster"), i.cfg.Path("identity")).
+		WithHint("restore cert.pem, ca.pem and key.pem from a backup, or join the cluster with an empty --data-dir; to create a new cluster, move the first directory away")
+}
+
 // bootstrap creates the keys of a new cluster and this node's identity.
 func (i *Identity) bootstrap() (*Bootstrap, error) {
 	// If only the identity was lost, the data directory still has the state of the
 	// node's cluster. A bootstrap must not delete it.
-	if entries, err := os.ReadDir(i.cfg.Path("cluster")); err == nil && len(entries) > 0 {
-		return nil, api.Errorf(api.CodeConflict, "%s holds the state of a cluster, but the node's certificate or key is missing in %s", i.cfg.Path("cluster"), i.cfg.Path("identity")).
-			WithHint("restore cert.pem, ca.pem and key.pem from a backup, or join the cluster with an empty --data-dir; to create a new cluster, move the first directory away")
+	if err := i.checkNoState(); err != nil {
+		return nil, err
 	}
 	if err := durable.WriteFile(i.bootstrapMark(), nil, 0o600); err != nil {
 		return nil, err
@@ -348,77 +356,6 @@ func (i *Identity) UpdateCredential() error {
 	}
 	i.log.Info("address of the API in operator.json updated", "api", i.cfg.APIURL)
 	return i.writeCredential(cred, i.creds.Authorities())
-}
-
-// join enrols this node at the first configured node that answers. It repeats the request
-// until a node answers or ctx ends. It returns an error if the cluster refuses the node.
-func (i *Identity) join(ctx context.Context) error {
-	if i.cfg.JoinToken == "" {
-		return api.Errorf(api.CodeInvalid, "a node needs an enrolment token to join a cluster").
-			WithHint("create one with redflag token create --kind node, and pass it with --token")
-	}
-	token, err := pki.ParseRegistrationToken(i.cfg.JoinToken)
-	if err != nil {
-		return err
-	}
-	roots, err := pki.TrustAnchor(token.CA)
-	if err != nil {
-		return err
-	}
-	csr, _, err := i.newCSR()
-	if err != nil {
-		return err
-	}
-	client := api.MemberClient(&http.Client{Timeout: 15 * time.Second, Transport: &http.Transport{
-		DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
-			return sockets.Dial(ctx, i.cfg.Sockets, &net.Dialer{}, network, addr)
-		},
-		DisableKeepAlives: true,
-		TLSClientConfig:   &tls.Config{RootCAs: roots, ServerName: pki.NodeServerName, MinVersion: tls.VersionTLS13},
-	}})
-	for _, addr := range i.cfg.Join {
-		client.Servers = append(client.Servers, "https://"+addr)
-	}
-	req := api.EnrolNodeRequest{
-		TokenID: token.ID, Secret: token.Secret, NodeID: i.cfg.ID, Region: i.cfg.Region, MeshAddr: i.cfg.MeshAddr, NonVoter: i.cfg.NonVoter, CSR: csr, Level: state.Level,
-	}
-	ctx = api.WithCorrelation(ctx, "")
-	for wait := time.Second; ; wait = min(2*wait, 30*time.Second) {
-		var resp api.EnrolNodeResponse
-		err := client.Do(ctx, http.MethodPost, "/v1/enrol/node", req, &resp)
-		switch api.CodeOf(err) {
-		case "":
-			if err := i.savePeers(resp.Nodes); err != nil {
-				return err
-			}
-			return i.saveIdentity(resp.Certificate, resp.Authorities, resp.SealingKey)
-		case api.CodeUnavailable, api.CodeIndeterminate, api.CodeRateLimited, api.CodeBehind:
-			telemetry.For(ctx, i.log).Warn("node has not joined yet", telemetry.KeyError, err.Error(), "retry_in", wait.String())
-		default:
-			return fmt.Errorf("join: %w", err)
-		}
-		if !backoff.Sleep(ctx, wait) {
-			return ctx.Err()
-		}
-	}
-}
-
-// savePeers writes the addresses of the cluster's nodes to peers.json. The node needs them
-// after a restart as long as its Raft log does not contain them.
-func (i *Identity) savePeers(nodes []api.NodeAddr) error {
-	return durable.WriteJSON(i.cfg.Path("peers.json"), nodes)
-}
-
-// FirstNodes returns the mesh addresses from the configuration and from savePeers.
-func (i *Identity) FirstNodes() []string {
-	addrs := slices.Clone(i.cfg.Join)
-	var nodes []api.NodeAddr
-	if b, err := os.ReadFile(i.cfg.Path("peers.json")); err == nil && json.Unmarshal(b, &nodes) == nil {
-		for _, p := range nodes {
-			addrs = append(addrs, p.Addr)
-		}
-	}
-	return addrs
 }
 
 // AuthorityKey returns the public key of the first certificate of a PEM bundle.

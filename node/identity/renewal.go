@@ -47,7 +47,7 @@ func (i *Identity) selfRenew() error {
 	if err != nil {
 		return err
 	}
-	cert, err := i.selfSign(sealed, csr)
+	cert, err := i.selfSign(sealed, csr, i.creds.Identity())
 	if err != nil {
 		return fmt.Errorf("renew expired certificate: %w", err)
 	}
@@ -56,7 +56,7 @@ func (i *Identity) selfRenew() error {
 }
 
 // selfSign returns a certificate for this node, signed with the sealed key of the CA.
-func (i *Identity) selfSign(sealed, csr []byte) ([]byte, error) {
+func (i *Identity) selfSign(sealed, csr []byte, id pki.Identity) ([]byte, error) {
 	key, err := i.sealing.Open(sealed, replica.SealCA)
 	if err != nil {
 		return nil, err
@@ -65,7 +65,7 @@ func (i *Identity) selfSign(sealed, csr []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return authority.Sign(csr, i.creds.Identity(), replica.CertificateLife(api.Settings{}), time.Now())
+	return authority.Sign(csr, id, replica.CertificateLife(api.Settings{}), time.Now())
 }
 
 // ReplaceKey gives the node whose files were unpacked from a backup into dataDir a new key and certificate.
@@ -90,7 +90,7 @@ func ReplaceKey(dataDir string) (err error) {
 	if err != nil {
 		return err
 	}
-	cert, err := i.selfSign(sealed, csr)
+	cert, err := i.selfSign(sealed, csr, i.creds.Identity())
 	if err != nil {
 		return err
 	}

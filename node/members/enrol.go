@@ -182,6 +182,9 @@ func (m *Members) EnrolNode(r *http.Request, req api.EnrolNodeRequest) (any, err
 	if err := m.spend("token " + req.TokenID); err != nil {
 		return nil, err
 	}
+	if err := m.checkReachable(r.Context(), &req); err != nil {
+		return nil, err
+	}
 	_, err = m.replica.Propose(r.Context(), state.TypePutNode, state.PutNode{
 		Node:    api.Node{ID: req.NodeID, Region: req.Region, MeshAddr: req.MeshAddr, KeyID: keyID, NonVoter: req.NonVoter},
 		TokenID: req.TokenID, TokenSecretHash: secret,

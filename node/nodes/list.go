@@ -82,7 +82,7 @@ func (n *Nodes) Remove(r *http.Request) (any, error) {
 	return nil, nil
 }
 
-// AnnounceAddress records this node's mesh address, and whether it may vote, if the replicated
+// AnnounceAddress records this node's mesh address, its region, and whether it may vote, if the replicated
 // state has something else. No other node can do that for it. A node that comes back at another
 // address hears of no leader, which still uses the old one. So it sends the change to every
 // node, and the leader among them accepts it.
@@ -92,7 +92,7 @@ func (n *Nodes) AnnounceAddress(ctx context.Context) error {
 			return nil
 		}
 		known, ok := n.replica.State().Node(n.self.ID)
-		if ok && known.MeshAddr == n.self.MeshAddr && known.NonVoter == n.self.NonVoter {
+		if ok && known.MeshAddr == n.self.MeshAddr && known.Region == n.self.Region && known.NonVoter == n.self.NonVoter {
 			return nil
 		}
 		if err := n.announce(ctx, state.PutNode{Node: n.self}); err != nil {

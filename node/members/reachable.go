@@ -1,0 +1,32 @@
+package members
+
+import (
+	"context"
+	"net"
+	"time"
+
+	"redflag/api"
+	"redflag/internal/sockets"
+)
+
+// reachPatience is how long a node waits for a connection to a node that wants to join. That node waits longer for
+// the answer.
+const reachPatience = 8 * time.Second
+
+// checkReachable refuses a node whose mesh port accepts no connection from this node. Such a node would never get the
+// log, but stay in the list of nodes. The refusal uses no seat of the token, and the node repeats its request.
+func (m *Members) checkReachable(ctx context.Context, req *api.EnrolNodeRequest) error {
+	_, port, err := net.SplitHostPort(req.MeshAddr)
+	if err != nil {
+		return api.Errorf(api.CodeInvalid, "the mesh address %.300q is not host:port", req.MeshAddr).WithHint("correct --mesh-advertise")
+	}
+	ctx, cancel := context.WithTimeout(ctx, reachPatience)
+	defer cancel()
+	conn, err := sockets.Dial(ctx, m.port.Sockets, &net.Dialer{}, "tcp", req.MeshAddr)
+	if err != nil {
+		return api.Errorf(api.CodeUnavailable, "node %s cannot connect to the new node %s at %s: %v", m.replica.ID, req.NodeID, req.MeshAddr, err).
+			WithHint("open port %s/tcp in the firewall of %s for the other nodes, or correct its --mesh-advertise; the token is still valid", port, req.NodeID)
+	}
+	_ = conn.Close()
+	return nil
+}
