@@ -26,8 +26,10 @@ Without --join the node creates a new cluster, with itself as the only member. I
 needs no database, broker or cache. It writes operator.json to its data directory: the
 credential for all other commands. Every other node joins with --join and the address of
 any running node, and at its first start with a token: redflag token create --kind node
-Once there are other nodes, start the first one with --join too: if it loses its data, it
-then cannot create a second cluster.
+Later, start the first node with --join too, even if only with its own address: if it loses
+its data, it then cannot create a second cluster. redflag node install-service does that for you.
+
+To move a node to another region, restart it with another --region. It cannot return to default.
 
 Agents and other nodes connect to --mesh-listen (mutual TLS 1.3). Operators connect to
 --api-listen: plain HTTP on loopback, HTTPS on any other address.
@@ -75,7 +77,7 @@ func addNodeFlags(cmd *cobra.Command, cfg *node.Config) {
 	f.StringVar(&cfg.PlainListen, "plain-listen", "", "host:port for standard BitTorrent clients, without TLS or authentication; closed unless the setting swarm.plain is on")
 	f.StringSliceVar(&cfg.APINames, "api-name", nil, "host name of a reverse proxy in front of this node's API, if --api-listen is a loopback address; may be repeated")
 	f.StringSliceVar(&cfg.Join, "join", nil, "mesh host:port of a running node; may be repeated")
-	f.StringVar(&cfg.JoinToken, "token", "", "enrolment token of kind node; required for the first start with --join")
+	f.StringVar(&cfg.JoinToken, "token", "", "enrolment token of kind node; required for the first start with --join; with -, install-service reads it from standard input")
 	f.BoolVar(&cfg.NonVoter, "non-voter", false, "replicate the state and answer polls, but do not vote: for metered links, and regions far from the voters")
 	f.StringVar(&cfg.Network, "network", d.Network, "network between the nodes: lan (timeouts of 1s) or wan (3s, for round trips up to 300ms)")
 	f.DurationVar(&cfg.RaftTimeout, "raft-timeout", 0, "heartbeat and election timeout, overrides --network; use ten times the largest round trip between voters")

@@ -28,6 +28,19 @@ func addNodeDirFlag(cmd *cobra.Command) func() string {
 	}
 }
 
+// privateDataDir is where systemd keeps the service's data, once the service has run. serviceDataDir is then a link to it.
+const privateDataDir = "/var/lib/private/redflag-node"
+
+// serviceState returns the directory that the service will use at its next start, also if somebody has deleted only
+// the link, or only its target.
+func serviceState() string {
+	_, err := os.Stat(serviceDataDir)
+	if err != nil && (exists(serviceDataDir) || exists(privateDataDir)) {
+		return privateDataDir
+	}
+	return serviceDataDir
+}
+
 func exists(path string) bool {
 	_, err := os.Lstat(path)
 	return !errors.Is(err, os.ErrNotExist)

@@ -37,10 +37,14 @@ the node with systemd. A new node listens on all addresses, on ports 7420 and 74
 The first node prints a line for redflag keys init --credential - on standard output. Treat that
 line as a password until you have used it. The daily backup in /var/backups/redflag begins then.
 
-You can repeat the command. It keeps the other values of the file, and restarts the node only if
-the file changes.`,
+A further node needs --join with the name of a running node, and a token from redflag token create
+--kind node. The command fails unless that node can connect to this one. It does not store the token.
+
+You can repeat the command, for example with another --region. It keeps the other values of the file,
+and restarts the node only if the file changes. A node that has lost its data creates no new cluster,
+unless you pass --join "".`,
 		Example: `  redflag node install-service --mesh-advertise eu1.example.org
-  REDFLAG_TOKEN=rf1.… redflag node install-service --mesh-advertise us1.example.org --region us-east --join eu1.example.org:7420`,
+  redflag node install-service --mesh-advertise us1.example.org --region us-east --join eu1.example.org --token -`,
 		Args: cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error { return installNode(cmd, cfg) },
 	}
@@ -56,25 +60,61 @@ func installNode(cmd *cobra.Command, cfg *node.Config) error {
 	case os.Geteuid() != 0:
 		return api.Errorf(api.CodeDenied, "only root can install a service").WithHint("repeat the command with sudo")
 	}
-	values, err := nodeValues(cmd, cfg, serviceConfig, !exists(filepath.Join(serviceDataDir, "runtime.json")))
+	dataDir := serviceState()
+	before, _ := identity.ReadRuntime(dataDir) // a node that has never run has none
+	values, err := nodeValues(cmd, cfg, serviceConfig, before.ID == "")
 	if err != nil {
 		return err
 	}
-	cfg.DataDir = serviceDataDir
+	if slices.Equal(cfg.Join, []string{before.Mesh}) { // see forbidSecondCluster
+		cfg.Join = []string{cfg.MeshAdvertise}
+		values["join"] = cfg.Join
+	}
+	if cfg.JoinToken == "-" {
+		cfg.JoinToken, err = readToken(cmd)
+		if err != nil {
+			return err
+		}
+	}
+	cfg.DataDir = dataDir
 	cfg.Version = cmd.Root().Version
 	if err := checkNode(cmd, cfg); err != nil {
 		return err
 	}
-	if err := startNode(cmd.Context(), values, cfg.JoinToken); err != nil {
-		return err
-	}
-	line, err := awaitStart(cmd.Context(), cfg)
+	line, err := setUpNode(cmd, cfg, values)
 	if err != nil {
 		return err
 	}
-	if err := startDailyBackup(cmd.Context()); err != nil {
-		return err
+	if before.ID != "" && before.Region != cfg.Region {
+		fmt.Fprintf(cmd.ErrOrStderr(), regionChanged, cfg.ID, before.Region, cfg.Region)
 	}
+	return printRunning(cmd, cfg, line)
+}
+
+// setUpNode starts the node and its daily backup. It returns the line with the first credential if that still works.
+func setUpNode(cmd *cobra.Command, cfg *node.Config, values map[string]any) (line string, err error) {
+	ctx := cmd.Context()
+	if err := ensureUnits(ctx); err != nil {
+		return "", err
+	}
+	if err := joinCluster(cmd, *cfg); err != nil {
+		return "", err
+	}
+	if err := startNode(ctx, values); err != nil {
+		return "", err
+	}
+	line, err = awaitStart(ctx, cfg)
+	if err != nil {
+		return "", err
+	}
+	if err := forbidSecondCluster(cfg); err != nil {
+		return "", err
+	}
+	return line, startDailyBackup(ctx)
+}
+
+// printRunning says what to do next. line is the result of setUpNode.
+func printRunning(cmd *cobra.Command, cfg *node.Config, line string) error {
 	out := cmd.ErrOrStderr()
 	backup := "A daily backup"
 	if line != "" {
@@ -86,13 +126,17 @@ func installNode(cmd *cobra.Command, cfg *node.Config) error {
 		return nil
 	}
 	fmt.Fprint(out, pasteHelp)
-	_, err = fmt.Fprintln(cmd.OutOrStdout(), line)
+	_, err := fmt.Fprintln(cmd.OutOrStdout(), line)
 	return err
 }
 
 const nodeRunning = `Node %s is running, with the configuration in %s.
 In your firewall, open port %s/tcp for the machines, and %s/tcp for your own computer.
 %s goes to %s. Keep a copy of %s, which you need to restore a backup.
+`
+
+const regionChanged = `Node %[1]s has moved from the region %[2]s to %[3]s. The machines and settings of %[2]s have not moved.
+  next, on your own computer, to move the machines: redflag agents move --select region:%[2]s %[3]s
 `
 
 const pasteHelp = `  next, on your own computer and not here: redflag keys init --credential -
@@ -117,8 +161,9 @@ func nodeValues(cmd *cobra.Command, cfg *node.Config, file string, isNew bool) (
 	if cfg.MeshAdvertise == "" || strings.Contains(cfg.MeshAdvertise, "/") {
 		return nil, cli.Usagef("--mesh-advertise must be set to the name that machines use to reach this server\n  next: pass the server's DNS name or IP address, for example --mesh-advertise eu1.example.org")
 	}
-	if portOf(cfg.MeshAdvertise) == "" {
-		cfg.MeshAdvertise = net.JoinHostPort(strings.Trim(cfg.MeshAdvertise, "[]"), portOf(cfg.MeshListen))
+	cfg.MeshAdvertise = withPort(cfg.MeshAdvertise, portOf(cfg.MeshListen))
+	for i, addr := range cfg.Join {
+		cfg.Join[i] = withPort(addr, portOf(node.Defaults().MeshListen))
 	}
 	if isNew && !flags.Changed("mesh-listen") {
 		cfg.MeshListen = net.JoinHostPort("0.0.0.0", portOf(cfg.MeshAdvertise))
@@ -143,18 +188,27 @@ func nodeValues(cmd *cobra.Command, cfg *node.Config, file string, isNew bool) (
 	return values, nil
 }
 
+// withPort adds a port to an address that has none.
+func withPort(addr, port string) string {
+	if portOf(addr) != "" {
+		return addr
+	}
+	return net.JoinHostPort(strings.Trim(addr, "[]"), port)
+}
+
 // portOf returns the port of host:port, or "".
 func portOf(addr string) string {
 	_, port, _ := net.SplitHostPort(addr)
 	return port
 }
 
-// checkNode refuses a configuration with which the service could not start.
+// checkNode refuses a configuration with which the service could not start, or would ignore --join or the token.
 func checkNode(cmd *cobra.Command, cfg *node.Config) error {
 	running := systemctl(cmd.Context(), "is-active", packaging.NodeUnit) == nil
 	for _, c := range node.ValidateConfig(cmd.Context(), *cfg) {
 		portInUse := c.Status == api.StatusWarn && strings.HasSuffix(c.Name, " port") && !running
-		if c.Status == api.StatusCritical || portInUse {
+		otherCluster := c.Status == api.StatusWarn && c.Name == node.ClusterCheck
+		if c.Status == api.StatusCritical || portInUse || otherCluster {
 			return api.Errorf(api.CodeInvalid, "%s: %s", c.Name, c.Detail).WithHint("%s", c.Advice)
 		}
 	}

@@ -34,12 +34,12 @@ func TestNodeServiceKeepsItsFile(t *testing.T) {
 		require.NoError(t, err)
 		return changed
 	}
-	require.True(t, install("--mesh-advertise=typo", "--id=007", "--token=secret", "--join=a:1,b:1", "--api-listen=:443"))
+	require.True(t, install("--mesh-advertise=typo", "--id=007", "--token=secret", "--join=a:1,b", "--api-listen=:443"))
 	require.False(t, install())
 	require.True(t, install("--mesh-advertise=2001:db8::1"))
 	written, err := os.ReadFile(file)
 	require.NoError(t, err)
-	require.YAMLEq(t, `{id: "007", region: default, join: ["a:1", "b:1"], api-listen: ":443",
+	require.YAMLEq(t, `{id: "007", region: default, join: ["a:1", "b:7420"], api-listen: ":443",
   mesh-listen: "0.0.0.0:7420", mesh-advertise: "[2001:db8::1]:7420"}`, string(written))
 }
 

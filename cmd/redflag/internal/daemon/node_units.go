@@ -20,7 +20,6 @@ import (
 
 // The paths that the units of the node and its backup name.
 const (
-	serviceEnv       = "/etc/redflag/node.env"
 	backupDir        = "/var/backups/redflag"
 	backupPassphrase = "/etc/redflag/backup.passphrase" //nolint:gosec // the name of a file
 )
@@ -28,13 +27,8 @@ const (
 // serviceBinary matches the paths that the units' sandbox shows, and that need no quoting.
 var serviceBinary = regexp.MustCompile(`^/(usr|opt|bin|sbin)/[\w./+-]+$`)
 
-// startNode writes the files of the node's service, and has it run with them. token may be empty.
-func startNode(ctx context.Context, values map[string]any, token string) error {
-	for _, name := range []string{packaging.NodeUnit, packaging.BackupUnit, packaging.BackupTimer} {
-		if err := ensureUnit(ctx, name); err != nil {
-			return err
-		}
-	}
+// startNode writes the configuration of the node's service, and has the service run with it.
+func startNode(ctx context.Context, values map[string]any) error {
 	changed, err := writeNodeConfig(serviceConfig, values)
 	if err != nil {
 		return err
@@ -43,17 +37,20 @@ func startNode(ctx context.Context, values map[string]any, token string) error {
 	if changed {
 		verb = "restart"
 	}
-	if token != "" && !exists(filepath.Join(serviceDataDir, "runtime.json")) {
-		verb = "restart"
-		env, _ := os.ReadFile(serviceEnv) // there may be none; the last value of a variable counts
-		if err := durable.WriteFile(serviceEnv, fmt.Appendf(env, "\nREDFLAG_TOKEN=%q\n", token), 0o600); err != nil {
-			return err
-		}
-	}
 	if err := systemctl(ctx, "enable", packaging.NodeUnit); err != nil { // this reloads the units too
 		return err
 	}
 	return systemctl(ctx, verb, packaging.NodeUnit)
+}
+
+// ensureUnits provides the units of the node and its backup.
+func ensureUnits(ctx context.Context) error {
+	for _, name := range []string{packaging.NodeUnit, packaging.BackupUnit, packaging.BackupTimer} {
+		if err := ensureUnit(ctx, name); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // ensureUnit writes a unit for this binary, unless the package or an admin has installed one.
