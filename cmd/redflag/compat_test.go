@@ -35,9 +35,7 @@ func commandLines(c *cobra.Command) []string {
 	usage := strings.TrimSuffix(strings.TrimPrefix(c.UseLine(), path), "[flags]")
 	if args := strings.TrimSpace(argument.ReplaceAllString(usage, "ARG")); args != "" {
 		lines = append(lines, path+" "+args)
-		if args == "[ARG]" { // an argument that has become optional can still be given
-			lines = append(lines, path+" ARG")
-		}
+		lines = append(lines, path+" "+strings.ReplaceAll(args, "[ARG]", "ARG")) // an argument that has become optional can still be given
 	}
 	for _, a := range c.Aliases {
 		lines = append(lines, strings.TrimSuffix(path, c.Name())+a)

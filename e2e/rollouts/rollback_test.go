@@ -1,12 +1,16 @@
 package rollouts
 
 import (
+	"encoding/json"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/api"
 	"redflag/e2e/harness"
+	"redflag/trust/pki"
 )
 
 // TestRollbackReachesEveryMachine: a version turns out to be bad. A machine that was added since
@@ -45,7 +49,7 @@ func TestRollbackReachesEveryMachine(t *testing.T) {
 }
 
 // TestMistypedNames: an unknown name is refused, or causes a warning. An agent that has
-// enrolled in a mistyped region is moved, and nothing changes on its machine.
+// enrolled in a mistyped region is moved, and nothing changes on its machine. In the end the whole region gets another name.
 func TestMistypedNames(t *testing.T) {
 	t.Parallel()
 	m := harness.NewMesh(t)
@@ -80,4 +84,44 @@ func TestMistypedNames(t *testing.T) {
 	wrong.Start() // with the mistyped region on its command line
 	m.Publish("2.0.0", []byte("2.0.0"))
 	require.Contains(t, m.Run("rollout", "create", "app", "--version", "2.0.0", "--to", "region:eu", "--watch"), "2 succeeded of 2")
+
+	renameRegion(t, m, n1)
+}
+
+// renameRegion gives the region eu, with its node and its two agents, the name west.
+func renameRegion(t *testing.T, m *harness.Mesh, node *harness.Proc) {
+	t.Helper()
+	m.Run("settings", "set", "--region", "eu", "agent.upload_limit=7mbit", "agent.download_limit=9mbit")
+	m.Run("settings", "set", "--region", "west", "agent.download_limit=9mbit")
+	m.Run("settings", "set", "cluster.leader_region=eu")
+	m.Run("operator", "create", "erna", "--role", "operator", "--scope", "region:eu", "--out", m.Path("erna.json"))
+	token, err := pki.ParseRegistrationToken(m.Run("token", "create", "--region", "eu"))
+	require.NoError(t, err)
+
+	_, _, err = m.Try("agents", "move", "--select", "", "west", "--yes")
+	require.Error(t, err, "an empty selector does not mean all agents")
+	_, problem, err := m.Try("agents", "move", "--select", "region:eu", "west")
+	require.Error(t, err, "nobody has confirmed it")
+	for _, name := range []string{"agent.upload_limit", "cluster.leader_region", "erna", token.ID, "app 2.0.0"} {
+		require.Contains(t, problem, name)
+	}
+	require.NotContains(t, problem, "agent.download_limit", "the new region has that setting")
+	move := func() (moved []api.Agent) {
+		out := m.Run("agents", "move", "--select", "region:eu", "west", "--yes", "--json")
+		require.NoError(t, json.Unmarshal([]byte(out), &moved))
+		return moved
+	}
+	require.Len(t, move(), 2)
+	require.Empty(t, move())
+
+	require.Zero(t, node.Stop())
+	node.Args[slices.Index(node.Args, "--region")+1] = "west"
+	node.Start()
+	m.Eventually("only the new region is left", func() bool {
+		var regions []api.Region
+		out, _, _ := m.Try("regions", "--json")
+		return json.Unmarshal([]byte(out), &regions) == nil && len(regions) == 1 && regions[0].Name == "west"
+	})
+	m.Publish("3.0.0", []byte("3.0.0"))
+	require.Contains(t, m.Run("rollout", "create", "app", "--version", "3.0.0", "--to", "region:west", "--watch"), "2 succeeded of 2")
 }
