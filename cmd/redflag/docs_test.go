@@ -230,7 +230,7 @@ func TestDeploymentConfigurations(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join(repository, "docs", "operations", "deployment.md"))
 	require.NoError(t, err)
 	blocks := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(string(text), -1)
-	require.Len(t, blocks, 3)
+	require.Len(t, blocks, 2)
 	for _, m := range blocks {
 		role := "node"
 		if strings.Contains(m[1], "node:") {

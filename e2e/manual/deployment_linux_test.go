@@ -20,8 +20,7 @@ func deploysServices(r *reader) {
 	p.through("redflag nodes", eu1)
 	you.run("redflag keys init")
 
-	us1.write("/etc/redflag/node.yaml", p.file("id: us1"))
-	p.with("rf1.…", tokenIn(p.through("--kind node", you))).through("enable --now", us1)
+	joinsAfterAFalseStart(you, us1)
 	you.awaitNode("us1", "voter")
 	printed := p.through("--seats 500", you)
 	p.with("rf1.…", tokenIn(printed)).through("agent enrol", kiosk)
@@ -48,6 +47,17 @@ func deploysServices(r *reader) {
 
 	r.open("uninstall.md").skipTo("daemon-reload").rest(us1)
 	require.Empty(r.t, us1.run("find /etc /usr/bin /var/lib -maxdepth 4 -name '*redflag*'"))
+}
+
+// joinsAfterAFalseStart first gives a second server the command of the first, so that it creates a cluster of its own.
+func joinsAfterAFalseStart(you, us1 *machine) {
+	const install = "redflag node install-service --mesh-advertise us1.example.org"
+	us1.run(install)
+	join := install + " --region us-east --join eu1.example.org --token - <<<" + tokenIn(you.run("redflag token create --kind node"))
+	const data = "/var/lib/private/redflag-node"
+	require.Contains(you.t, us1.run("! "+join), "move "+data+" away")
+	us1.run("systemctl stop redflag-node; mv " + data + " former-cluster")
+	us1.run(join)
 }
 
 func notifies(you *machine) {
@@ -90,16 +100,17 @@ func losesNodes(you, eu1, us1, third *machine) {
 	you.awaitNode("ap-1", "voter")
 	p.through("remove_dead_after", you)
 
-	eu1.run(`systemctl stop redflag-node; rm -r /var/lib/{,private/}redflag-node
-{ cat /etc/redflag/node.yaml; echo 'join: [us1.example.org:7420]'; } >node.yaml`)
+	eu1.run("systemctl stop redflag-node; rm -r /var/lib/private/redflag-node/*")
 	you.run("export REDFLAG_SERVER=https://us1.example.org:7421")
 	you.await(hurry, ".")
-	p.with("rf1.…", tokenIn(p.through("--kind node", you))).start("--config node.yaml", eu1)
+	token := tokenIn(p.through("--kind node", you))
+	eu1.inTerminal(p.take(), pasteToken(token))
+	eu1.run("systemctl is-active redflag-backup.timer")
 	you.awaitNode("eu1", "voter")
 	p.with("eu-west-2", "eu1").before("node recover", you)
 	you.run("redflag snapshot save redflag.snapshot; redflag audit --verify --server $REDFLAG_SERVER")
 
-	eu1.stop()
+	eu1.run("systemctl stop redflag-node")
 	third.stop()
 	you.run("{ redflag health --json --server $REDFLAG_SERVER || true; } | grep applied_index")
 	us1.run("systemctl stop redflag-node")

@@ -7,20 +7,18 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// runsWithoutPackages starts three nodes by hand, and enrols a machine that has only curl.
+// runsWithoutPackages starts two nodes by hand, and enrols a machine that has only curl.
 func runsWithoutPackages(r *reader) {
-	you, eu1, us1, ap1, kiosk := r.machine("you"), r.machine("eu1"), r.machine("us1"), r.machine("ap1"), r.bareMachine("kiosk-17")
+	you, eu1, us1, kiosk := r.machine("you"), r.machine("eu1"), r.machine("us1"), r.bareMachine("kiosk-17")
 	node := func(id, region string) string {
 		return "redflag node --id " + id + " --region " + region + " --data-dir /var/lib/redflag-node --mesh-listen " + id + ".example.org:7420 --api-listen 0.0.0.0:7421"
 	}
 	eu1.start(node("eu1", "eu-west"))
 	you.operate(eu1)
 	you.run("redflag keys init")
-	token := tokenIn(you.run("redflag token create --kind node --seats 2"))
+	token := tokenIn(you.run("redflag token create --kind node"))
 	us1.start("REDFLAG_TOKEN=" + token + " " + node("us1", "us-east") + " --join eu1.example.org:7420")
-	ap1.start("REDFLAG_TOKEN=" + token + " " + node("ap1", "ap-south") + " --join eu1.example.org:7420")
 	you.awaitNode("us1", "voter")
-	you.awaitNode("ap1", "voter")
 	kiosk.run("sudo " + lineIn(you.run("redflag token create --seats 500 --ttl 3d --region eu-west --label site=berlin")))
 	you.awaitAgent("kiosk-17")
 	you.run(`echo payload >app-1.4.0.bin
@@ -39,9 +37,6 @@ redflag swarm`)
 			you.run("ls " + strings.Join(files, " "))
 		}
 	}
-
-	eu1.stop()
-	you.awaitNode("(us1|ap1)", "leader")
 
 	p := r.open("uninstall.md")
 	p.through("agents revoke", you)

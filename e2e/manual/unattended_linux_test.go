@@ -9,6 +9,7 @@ import (
 )
 
 // automatesTheTutorial takes its steps without a terminal, and enrols the machines with the shipped examples.
+// In the end the cluster grows.
 func automatesTheTutorial(r *reader) {
 	r.needs("ansible-playbook", "cloud-init")
 	s := newShop(r)
@@ -35,6 +36,7 @@ func automatesTheTutorial(r *reader) {
 	rotatesTheCAUnderTheTimer(you)
 	runsUserData(you, r.bareMachine("cloud-1"))
 	preparesAnotherComputer(you)
+	s.growsToThreeNodes(you)
 }
 
 // repeatsTheSetup requires that a second setup changes nothing, and that a third replaces the timer's revoked key.

@@ -23,15 +23,22 @@ func (u ordinaryUser) Command(ctx context.Context, name string, args ...string) 
 func (m *machine) asUser(hosts ...*machine) *machine {
 	m.t.Helper()
 	m.needs("ssh", "sshd")
-	key := m.run("mkdir .ssh; ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519; cat .ssh/id_ed25519.pub")
-	for _, host := range append(hosts, m) {
-		host.fetch(".", "testdata/login.sh")
-		host.run("sh login.sh '" + key + "'")
-	}
+	m.run("mkdir .ssh; ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519")
+	m.mayLogInAt(append(hosts, m)...)
 	user := *m
 	user.system = ordinaryUser{m.system}
 	user.logIn()
 	return &user
+}
+
+// mayLogInAt gives the ordinary user of m an account on the hosts.
+func (m *machine) mayLogInAt(hosts ...*machine) {
+	m.t.Helper()
+	key := m.run("cat ~/.ssh/id_ed25519.pub")
+	for _, host := range hosts {
+		host.fetch(".", "testdata/login.sh")
+		host.run("sh login.sh '" + key + "'")
+	}
 }
 
 // answer is what a reader types at a prompt, before Enter.
