@@ -56,8 +56,6 @@ require (
 	modernc.org/sqlite v1.64.0
 )
 
-require github.com/hashicorp/go-uuid v1.0.1 // indirect
-
 require (
 	github.com/cloudflare/circl v1.6.3 // indirect
 	github.com/distribution/reference v0.6.0 // indirect
@@ -66,6 +64,7 @@ require (
 	github.com/docker/go-connections v0.7.0 // indirect
 	github.com/docker/go-units v0.5.0 // indirect
 	github.com/go-viper/mapstructure/v2 v2.5.0 // indirect
+	github.com/hashicorp/go-uuid v1.0.1 // indirect
 	github.com/mattn/go-shellwords v1.0.12
 	github.com/opencontainers/image-spec v1.1.1 // indirect
 	github.com/pmezard/go-difflib v1.0.0 // indirect

@@ -45,7 +45,7 @@ func (m *Mirror) fetch(ctx context.Context, c api.Content, p *contentstore.Progr
 	return from, err
 }
 
-// fromBestSource gets content through the mesh or, for a command, from its origin if the mesh cannot deliver it.
+// fromBestSource gets content through the mesh or, for a command, from outside its region if the mesh cannot deliver it.
 func (m *Mirror) fromBestSource(ctx context.Context, c api.Content, h hint, p *contentstore.Progress) (from string, err error) {
 	if h.list != nil {
 		return m.fetchList(ctx, c, h.list, p)
@@ -54,23 +54,45 @@ func (m *Mirror) fromBestSource(ctx context.Context, c api.Content, h hint, p *c
 	if err == nil && isCommon(ctx, c, h, from) {
 		m.store.SetCommon(c.SHA256)
 	}
-	switch origin := errandOf(ctx).origin.Load(); {
-	case err == nil, ctx.Err() != nil, errors.Is(err, contentstore.ErrHeld), durable.DiskFailed(err):
+	switch {
+	case isFinal(ctx, err):
 	case !m.Patient(ctx):
 		err = hastyError{err}
-	case origin != nil && !h.delta:
-		telemetry.For(ctx, m.log).Info("fetching from the upstream repository", "name", contentstore.ItemOf(c).Name, telemetry.KeyError, err)
-		ofMesh := err
-		from, err = m.fromOrigin(ctx, c, h, origin, p)
-		if err != nil && ctx.Err() == nil && !errors.Is(err, contentstore.ErrHeld) && !durable.DiskFailed(err) {
-			telemetry.For(ctx, m.log).Warn("content not received from upstream", "name", contentstore.ItemOf(c).Name, telemetry.KeyError, secreturl.Error(err))
-			err = ofMesh // it says what operators can change
-		}
+	case !h.delta:
+		from, err = m.fromOutside(ctx, c, h, p, err)
 	}
 	if err == nil && !h.delta {
 		m.cfg.Meter.Got(c.Size)
 	}
 	return from, err
+}
+
+// isFinal reports whether the result of one source leaves nothing for another to do.
+func isFinal(ctx context.Context, err error) bool {
+	return err == nil || ctx.Err() != nil || errors.Is(err, contentstore.ErrHeld) || durable.DiskFailed(err)
+}
+
+// fromOutside gets content from its origin, or else from a node of another region. If both fail it returns the error of the
+// mesh, which says what operators can change.
+func (m *Mirror) fromOutside(ctx context.Context, c api.Content, h hint, p *contentstore.Progress, ofMesh error) (from string, err error) {
+	log := telemetry.For(ctx, m.log).With("name", contentstore.ItemOf(c).Name)
+	if origin := errandOf(ctx).origin.Load(); origin != nil {
+		log.Info("fetching from the upstream repository", telemetry.KeyError, ofMesh)
+		from, err = m.fromOrigin(ctx, c, h, origin, p)
+		if isFinal(ctx, err) {
+			return from, err
+		}
+		log.Warn("content not received from upstream", telemetry.KeyError, secreturl.Error(err))
+	}
+	if askedEverybody(ofMesh) {
+		return "", ofMesh
+	}
+	from, err = m.fromOtherRegion(ctx, c, h, p)
+	if isFinal(ctx, err) {
+		return from, err
+	}
+	log.Info("content not received from another region", telemetry.KeyError, err)
+	return "", ofMesh
 }
 
 // isCommon reports whether every machine could have got content that the mesh has delivered. Only such content may ever go

@@ -28,6 +28,11 @@ func (m *Mirror) Image(ctx context.Context, o api.ImageObject) (d api.ImageDescr
 		d, err = m.describeImage(ctx, o)
 		return err
 	})
+	if errors.Is(err, errNodesDown) {
+		if d, ok := m.describeInOtherRegion(ctx, o); ok {
+			return d, nil
+		}
+	}
 	return d, err
 }
 

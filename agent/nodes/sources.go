@@ -19,6 +19,14 @@ func (l *List) Sources() []api.NodeAddr {
 	return slices.DeleteFunc(all, func(n api.NodeAddr) bool { return n.OnDemand })
 }
 
+// Others returns the nodes of other regions from which the agent may get a file that its Sources cannot deliver, the best first.
+func (l *List) Others() []api.NodeAddr {
+	if l.OnDemand() { // its machines leave the site's link to that node
+		return nil
+	}
+	return slices.DeleteFunc(l.Ranked(), func(n api.NodeAddr) bool { return n.Region == l.region || n.Region == "" || n.OnDemand })
+}
+
 // OnDemand reports whether the node that the agent polls is its source, and fetches on demand.
 func (l *List) OnDemand() bool {
 	sources := l.Sources()

@@ -28,6 +28,7 @@ func TestEveryVersionOutlivesItsNode(t *testing.T) {
 	}{
 		{name: "lost", mishap: (*supplyFleet).loseNode},
 		{name: "replaced", mishap: replaceNode},
+		{name: "replaced by one without room", mishap: replaceByFullNode},
 		{name: "restored with the files", alone: true, mishap: func(f *supplyFleet) { f.restore() }},
 		{name: "restored without the files", alone: true, early: []string{"ship", "store"}, mishap: restoreWithoutFiles, then: needALostFile},
 	} {
@@ -78,6 +79,19 @@ func replaceNode(f *supplyFleet) {
 	f.Run("nodes", "remove", f.node.ID)
 	f.node = f.addServer("us2", "us")
 	f.awaitImage(3)
+}
+
+// replaceByFullNode leaves the region with a node whose cache is too small for the large files.
+func replaceByFullNode(f *supplyFleet) {
+	f.node.Stop()
+	f.Retry("the stopped node is removed", "nodes", "remove", f.node.ID)
+	f.Run("settings", "set", "--region", "us", "node.mirror_quota=1MiB")
+	f.node = f.addServer("us2", "us")
+	f.Eventually("all machines poll the new node", func() bool {
+		var agents []api.Agent
+		f.RunJSON(&agents, "agents")
+		return !slices.ContainsFunc(agents, func(a api.Agent) bool { return a.Presence == nil || a.Presence.Node != "us2" })
+	})
 }
 
 // restoreWithoutFiles requires that the store brings the files back. The metered ship has them too.

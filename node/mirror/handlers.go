@@ -3,8 +3,6 @@ package mirror
 import (
 	"context"
 	"errors"
-	"fmt"
-	"io"
 	"net/http"
 	"time"
 
@@ -12,7 +10,6 @@ import (
 	"redflag/internal/registry"
 	"redflag/node/access"
 	"redflag/node/missing"
-	"redflag/node/web"
 	"redflag/p2p/contentstore"
 	"redflag/trust/pki"
 )
@@ -145,38 +142,6 @@ func (m *Mirror) Has(r *http.Request) (any, error) {
 
 // Here tells an agent whether this node has a complete file. It does not make the node fetch it.
 func (m *Mirror) Here(r *http.Request) (any, error) { return m.has(r.PathValue("sha256")), nil }
-
-// Data serves small content to an agent or another node, within the node's caps. A caller can continue from an offset.
-func (m *Mirror) Data(r *http.Request) (any, error) {
-	item, ok := m.store.Get(r.PathValue("sha256"))
-	if !ok || item.Size > api.SmallContent {
-		return nil, api.Errorf(api.CodeNotFound, "node %s does not serve content %.64q", m.replica.ID, r.PathValue("sha256")).
-			WithHint("request it first")
-	}
-	if err := m.checkGrant(registry.Authorized(r), item.SHA256, r.URL.Query()["origin"]); err != nil { //nolint:contextcheck // derived from the request's context
-		return nil, err
-	}
-	content, err := m.store.Read(item.SHA256)
-	if err != nil {
-		return nil, err
-	}
-	defer content.Close()
-	b, err := io.ReadAll(content) // verified, so that no wrong byte is sent
-	if err != nil {
-		return nil, err
-	}
-	web.Limit(r.Context(), m.caps)
-	stream := web.Stream{Name: item.SHA256, Close: func() error { return nil }}
-	var at int64
-	_, err = fmt.Sscanf(r.Header.Get("Range"), "bytes=%d-\n", &at)
-	if err == nil && at > 0 && at < item.Size { // any other range gets the whole file
-		b = b[at:]
-		stream.Part = fmt.Sprintf("bytes %d-%d/%d", at, item.Size-1, item.Size)
-	}
-	stream.Size = int64(len(b))
-	stream.Write = func(w io.Writer) error { _, err := w.Write(b); return err }
-	return stream, nil
-}
 
 // Report takes the counts of an agent since its last report.
 func (m *Mirror) Report(_ *http.Request, u api.MirrorUsage) (any, error) {

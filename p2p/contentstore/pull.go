@@ -18,7 +18,7 @@ import (
 )
 
 // PathContents is the route at which a member requests content from another one with
-// POST. Below it, at the SHA-256, small content is downloaded with GET.
+// POST. Below it, at the SHA-256, content is downloaded with GET.
 const PathContents = "/v1/contents"
 
 // PathImages is the route at which a node describes an object of a registry.
@@ -157,15 +157,11 @@ func (s *Store) Pull(ctx context.Context, from Source, c api.Content, p *Progres
 
 // download gets small content from another member.
 func (s *Store) download(ctx context.Context, from Source, c api.Content, modified time.Time, p *Progress) error {
-	address := from.Client.Server() + PathContents + "/" + c.SHA256
-	if c.Restricted() {
-		address += "?origin=" + url.QueryEscape(c.Origins[0])
-	}
 	ctx, watch := WatchStall(ctx, from.Patience)
 	defer watch.Stop()
 	err := s.Receive(ctx, c, p, from.Patience, func(ctx context.Context, at int64) (*http.Response, error) {
 		defer watch.Disarm() // Receive watches the body
-		return from.get(ctx, address, at)
+		return from.Get(ctx, c, at)
 	})
 	if err == nil {
 		s.SetModified(c.SHA256, modified)
@@ -173,8 +169,12 @@ func (s *Store) download(ctx context.Context, from Source, c api.Content, modifi
 	return err
 }
 
-// get requests small content from an offset on. The caller closes the body.
-func (from Source) get(ctx context.Context, address string, at int64) (*http.Response, error) {
+// Get requests content that the member has, from an offset on. The caller closes the body.
+func (from Source) Get(ctx context.Context, c api.Content, at int64) (*http.Response, error) {
+	address := from.Client.Server() + PathContents + "/" + c.SHA256
+	if c.Restricted() {
+		address += "?origin=" + url.QueryEscape(c.Origins[0])
+	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
 	if err != nil {
 		return nil, err

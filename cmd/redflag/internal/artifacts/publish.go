@@ -183,7 +183,7 @@ func (p *publishFlags) run(cmd *cobra.Command, arg string) error {
 		missing, err := publish.WaitSeeded(cmd.Context(), client, a, func(done, total int64) { bar.Count("nodes", done, total) })
 		bar.Done()
 		if len(missing) > 0 {
-			fmt.Fprintf(cmd.ErrOrStderr(), "the version is published, but these nodes are still fetching its file: %s\n  next: you do not need to publish again; to check those nodes, run redflag health\n", strings.Join(missing, ", "))
+			fmt.Fprintf(cmd.ErrOrStderr(), "the version is published, but these nodes are still fetching its file: %s\n  next: check them with redflag health; publish it again only if the node that received it is lost\n", strings.Join(missing, ", "))
 		}
 		if err != nil {
 			return err
