@@ -19,7 +19,7 @@ import (
 var dialling = map[string]string{
 	"node/mesh/dial.go": "other nodes, and it refuses any other address",
 
-	"node/identity/membership.go":     "the nodes of --join",
+	"node/identity/join.go":           "the nodes of --join",
 	"node/identity/other_cluster.go":  "the nodes of --join",
 	"node/members/reachable.go":       "a node that joins with a valid token for nodes",
 	"node/mirror/outward.go":          "the sources and registries that an operator has allowed",

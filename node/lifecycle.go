@@ -251,7 +251,6 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandar
 		Caps: n.caps, Logger: n.log,
 	})
 	n.images = images.New(images.Config{Replica: n.replica, Nodes: n.nodes, Metadata: n.metadata, Mirror: n.mirror, Search: n.search, Logger: n.log})
-	n.mirror.Pin(n.images.Pinned)
 	n.mirror.ServePublished(n.images.Published)
 	n.swarms = swarms.New(swarms.Config{
 		Replica: n.replica, Nodes: n.nodes, Payloads: n.payloads, Mirror: n.mirror, Search: n.search, Members: n.tracker, Sites: n.sites, Meter: n.meter,

@@ -58,7 +58,7 @@ func (n *Node) openObservations(ctx context.Context) (*observed.Store, error) {
 		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Payloads: n.payloads, Mirror: n.mirror, Advisories: fixes,
 		Installed: n.inventory.Newest, OnApproval: n.deltas.Prepare, Earlier: n.sites.Earlier, Visible: n.metadata.Visible, Logger: n.log,
 	})
-	n.mirror.Pin(n.patchsets.Pinned)
+	n.mirror.Pin(n.patchsets, n.images)
 	n.search.Keep(n.payloads, n.patchsets, n.images)
 	n.replica.GiveWay = append(n.replica.GiveWay, n.mirror.GiveWay, n.deltas.GiveWay)
 	n.history = &history.History{

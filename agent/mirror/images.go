@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/backoff"
 	"redflag/internal/meter"
 	"redflag/p2p/contentstore"
 )
@@ -25,7 +26,7 @@ func (m *Mirror) Image(ctx context.Context, o api.ImageObject) (d api.ImageDescr
 		return m.describeImage(ctx, o)
 	}
 	err = m.overLink(ctx, func(ctx context.Context) (err error) {
-		d, err = m.describeImage(ctx, o)
+		d, err = m.awaitImage(ctx, o)
 		return err
 	})
 	if errors.Is(err, errNodesDown) {
@@ -34,6 +35,20 @@ func (m *Mirror) Image(ctx context.Context, o api.ImageObject) (d api.ImageDescr
 		}
 	}
 	return d, err
+}
+
+// awaitImage is describeImage for as long as the node expects the object from another machine.
+func (m *Mirror) awaitImage(ctx context.Context, o api.ImageObject) (api.ImageDescriptor, error) {
+	for {
+		d, err := m.describeImage(ctx, o)
+		e, _ := errors.AsType[*api.Error](err)
+		if e == nil || e.Code != api.CodeIndeterminate || e.RetryAfter <= 0 {
+			return d, err
+		}
+		if !backoff.Sleep(ctx, min(max(time.Duration(e.RetryAfter), time.Second), time.Minute)) {
+			return d, context.Cause(ctx)
+		}
+	}
 }
 
 // describeImage asks the nodes once.

@@ -3,12 +3,12 @@
 package network
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -188,24 +188,27 @@ func (f *supplyFleet) deliver(kind supplyKind, sites ...string) map[string]float
 	return copies
 }
 
-// addOtherRegion gives a fleet that was founded in "eu" a second node there, and the node of "us".
+// addOtherRegion gives a fleet that was founded in "eu" a second node there, which is far from all others, and the node of "us".
 func (f *supplyFleet) addOtherRegion() {
 	f.T.Helper()
-	f.addServer("n2", "eu")
+	f.addServer("far", "eu")
+	harness.Must(f.hosts["far"].Impair(netlab.Quality{Delay: 30 * time.Millisecond}))
 	f.node = f.addServer("us1", "us")
 	f.Eventually("three nodes vote", func() bool { return f.Voters(f.First) == 3 })
 }
 
-// loseNode takes the server of the region's node away without a word, and waits until the cluster has noticed.
+// loseNode takes the server of the region's node away without a word, and waits until the nearest other stands in.
 func (f *supplyFleet) loseNode() {
 	f.T.Helper()
 	require.NoError(f.T, f.hosts[f.node.ID].Cut(true))
 	f.node.Kill()
+	var regions []api.Region
+	hasStandIn := func(r api.Region) bool { return r.StandIn }
 	f.Eventually("another node stands in", func() bool {
-		var regions []api.Region
-		out, _, err := f.Try("regions", "--json")
-		return err == nil && json.Unmarshal([]byte(out), &regions) == nil && slices.ContainsFunc(regions, func(r api.Region) bool { return r.StandIn })
+		f.RunJSON(&regions, "regions")
+		return slices.ContainsFunc(regions, hasStandIn)
 	})
+	require.Equal(f.T, "n1", regions[slices.IndexFunc(regions, hasStandIn)].Acting)
 }
 
 // restore loses the only node with its disk, and restores it from a backup that it makes with flags.

@@ -17,27 +17,19 @@ import (
 // with routers, each of these also fails if a node tries to connect to a machine.
 func TestEveryVersionOutlivesItsNode(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct {
-		name string
-		// alone says that the region's node is the only one. Otherwise another region has two.
-		alone bool
-		// early has the sites that get the versions before the mishap.
-		early  []string
-		mishap func(*supplyFleet)
-		then   func(*supplyFleet)
-	}{
-		{name: "lost", mishap: (*supplyFleet).loseNode},
+	for _, c := range []supplyCase{
+		{name: "lost", withReleased: true, mishap: (*supplyFleet).loseNode},
+		{name: "restored without the files", alone: true, withHolders: true, mishap: restoreWithoutFiles, then: needALostFile},
 		{name: "replaced", mishap: replaceNode},
-		{name: "replaced by one without room", mishap: replaceByFullNode},
 		{name: "restored with the files", alone: true, mishap: func(f *supplyFleet) { f.restore() }},
-		{name: "restored without the files", alone: true, early: []string{"ship", "store"}, mishap: restoreWithoutFiles, then: needALostFile},
+		{name: "replaced by one without room", mishap: replaceByFullNode},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			f := prepareSupply(t, c.alone, c.early)
+			f, sites := c.prepare(t)
 			c.mishap(f)
 			for _, kind := range supplyKinds {
-				for site, copies := range f.deliver(kind, "shop", "depot") {
+				for site, copies := range f.deliver(kind, sites...) {
 					t.Logf("%s: %.3f copies down the link of the %s", kind.name, copies, site)
 					require.LessOrEqual(t, copies, 1.15, "%s for the %s", kind.name, site)
 				}
@@ -49,10 +41,24 @@ func TestEveryVersionOutlivesItsNode(t *testing.T) {
 	}
 }
 
-func prepareSupply(t *testing.T, alone bool, early []string) (f *supplyFleet) {
+// supplyCase is what happens to the node of a region.
+type supplyCase struct {
+	name string
+	// alone says that the node is the only one. Otherwise another region has two.
+	alone bool
+	// withReleased adds a site whose agents are of 1.1.0.
+	withReleased bool
+	// withHolders adds a store and a metered ship, which get the versions before the mishap.
+	withHolders bool
+	mishap      func(*supplyFleet)
+	then        func(*supplyFleet) // may be nil
+}
+
+// prepare returns the fleet before the mishap, and the sites that lack the versions.
+func (c *supplyCase) prepare(t *testing.T) (f *supplyFleet, sites []string) {
 	t.Helper()
 	nodes := 1
-	if alone {
+	if c.alone {
 		f = newSupplyFleet(t, "us")
 	} else {
 		f = newSupplyFleet(t, "eu")
@@ -61,16 +67,24 @@ func prepareSupply(t *testing.T, alone bool, early []string) (f *supplyFleet) {
 	}
 	f.addShop("shop", 2)
 	f.addShop("depot", 1)
-	for _, site := range early {
-		f.addShop(site, 1, "--metered", map[bool]string{true: "yes", false: "no"}[site == "ship"])
+	sites = []string{"shop", "depot"}
+	if c.withReleased {
+		f.Bin = harness.ReleasedBinary(t, "f9356806")
+		f.addShop("branch", 2)
+		f.Bin = harness.Binary(t)
+		sites = append(sites, "branch")
 	}
+	if !c.withHolders {
+		f.publishAll(nodes)
+		return f, sites
+	}
+	f.addShop("ship", 1, "--metered", "yes")
+	f.addShop("store", 1)
 	f.publishAll(nodes)
-	if len(early) > 0 {
-		for _, kind := range supplyKinds {
-			f.deliver(kind, early...)
-		}
+	for _, kind := range supplyKinds {
+		f.deliver(kind, "ship", "store")
 	}
-	return f
+	return f, sites
 }
 
 // replaceNode waits until the new node has fetched the image by itself, before any machine asks for it.

@@ -42,6 +42,7 @@ var stuckWords = map[api.WaitCode]wording{
 	},
 	waits.Disk:        {"{rollout} waits for machines whose disks have no room", seeMachines + "; free some space" + abortRollout},
 	waits.Degraded:    {"{rollout} waits for machines that are degraded", seeMachines + "; repair them" + abortRollout},
+	waits.Missing:     {"{rollout} waits for a file that no node has", seeMachines + abortRollout},
 	waits.Unsupported: {"{rollout} waits for agents that are too old for it", seeMachines + "; upgrade them" + abortRollout},
 	waits.Never:       {"{rollout} waits for machines that have no window left", seeMachines + "; change their windows" + abortRollout},
 }

@@ -86,6 +86,13 @@ func (k *Keeper) Pinned(sha256 string) bool {
 	return k.plan.pinned[sha256]
 }
 
+// KnowsPins implements mirror.Pinner.
+func (k *Keeper) KnowsPins() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.plan.pinned != nil
+}
+
 // LeftOut returns the number of images of published versions for which the quota has no room.
 func (k *Keeper) LeftOut() int {
 	k.mu.Lock()

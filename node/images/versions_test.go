@@ -28,7 +28,7 @@ func TestVersionsThatMachinesMayNeed(t *testing.T) {
 
 func TestImagesAreKeptWholeWithinTheirShare(t *testing.T) {
 	layer := func(digit string, size int64) part {
-		return part{registry.Part{Object: api.ImageObject{Reference: "sha256:" + strings.Repeat(digit, 64)}, Size: size}, true}
+		return part{Part: registry.Part{Object: api.ImageObject{Reference: "sha256:" + strings.Repeat(digit, 64)}, Size: size}, local: true}
 	}
 	p, room := plan{parts: map[api.ImageObject]part{}, pinned: map[string]bool{}}, int64(100)
 	require.True(t, p.add([]part{layer("0", 60), layer("1", 10)}, &room))

@@ -3,6 +3,7 @@ package mirror
 import (
 	"cmp"
 	"context"
+	"errors"
 	"math"
 	"net"
 	"net/http"
@@ -60,8 +61,11 @@ func (a authorizing) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // fetch is contentstore.FetchesConfig.Fetch. What neither a node nor an origin delivers, a machine may have.
 func (m *Mirror) fetch(ctx context.Context, c api.Content, p *contentstore.Progress) (from string, err error) {
-	m.replica.MakeRoom(ctx, c.Size) // reserve evicts too, but does not end the work on a delta
 	release, err := m.reserve(c.SHA256, c.Size)
+	if errors.Is(err, contentstore.ErrNoRoom) && c.Size > m.replica.FreeDisk() {
+		m.replica.MakeRoom(ctx, c.Size) // unlike reserve, it ends the work on a delta
+		release, err = m.reserve(c.SHA256, c.Size)
+	}
 	if err != nil {
 		return "", err
 	}

@@ -22,10 +22,14 @@ func (m *Mirror) Image(r *http.Request, o api.ImageObject) (any, error) {
 	if !m.callers.Allow(caller.ID, time.Now(), contentsPerMinute, contentBurst) {
 		return nil, api.Errorf(api.CodeRateLimited, "%s requests too many contents", caller.ID)
 	}
-	ctx := registry.Authorized(r)
-	d, err := m.orFromMachines(r.Context(), caller, o.SHA256(), func() (any, error) { return m.grant(ctx, o) }) //nolint:contextcheck // derived from the request's context
-	if errors.Is(err, errComing) {                                                                              // agents ask again after this code
-		return nil, api.Errorf(api.CodeIndeterminate, "node %s does not have %s yet, and asks the machines for it", m.replica.ID, o.URL())
+	ctx, cancel := context.WithTimeout(registry.Authorized(r), imageWait)
+	defer cancel()
+	d, err := m.orFromMachines(ctx, caller, o.SHA256(), func() (any, error) { return m.grant(ctx, o) }) //nolint:contextcheck // derived from the request's context
+	if errors.Is(err, errComing) {
+		// Agents ask again while there is a RetryAfter. Those up to 1.1.0 do so a few times, because of the code.
+		again := api.Errorf(api.CodeIndeterminate, "node %s does not have %s yet, and asks the machines for it", m.replica.ID, o.URL())
+		again.RetryAfter = api.Duration(requestWait)
+		return nil, again
 	}
 	return d, err
 }
@@ -101,8 +105,9 @@ func (m *Mirror) Describe(ctx context.Context, o api.ImageObject) (api.ImageDesc
 }
 
 const (
-	// describeWait is how long an agent waits for a registry's answer. Agents treat a node
-	// that needs longer as silent.
+	// imageWait is how long an answer about an object may take. Agents treat a node that needs longer as silent.
+	imageWait = 7500 * time.Millisecond
+	// describeWait is the part of that for the registry.
 	describeWait = 6 * time.Second
 	// publishedWait replaces describeWait when the node can do without the registry's answer.
 	publishedWait = 1500 * time.Millisecond

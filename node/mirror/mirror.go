@@ -5,9 +5,9 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -37,7 +37,7 @@ type Mirror struct {
 	capped     *http.Client // fetches content from other nodes, within the caps of this node
 	caps       caps.Caps
 	meter      *meter.Meter
-	pins       []func(sha256 string) bool
+	pins       pins
 	isBase     func(sha256 string) bool
 	published  func(api.ImageObject) (PublishedPart, bool)
 	log        hclog.Logger
@@ -106,11 +106,12 @@ func (m *Mirror) PurposeOf(infoHash string) meter.Purpose {
 // Open opens the contents on the disk. The swarm must be open. The caller must call Close
 // before it closes the swarm.
 func (m *Mirror) Open() error {
+	m.pins.opened = time.Now()
 	store, err := contentstore.Open(contentstore.Config{
 		Changes: &m.changes,
 		Dir:     m.replica.Path("mirror"), Swarm: swarm{m.payloads}, Logger: m.log,
 		Quota: func() int64 { return m.replica.Settings().Bytes(api.SettingNodeMirror) },
-		Free:  m.replica.FreeDisk, Spare: m.spareDisk, Pinned: m.pinned, IsBase: m.isBase, PinBases: true,
+		Free:  m.replica.FreeDisk, Spare: m.spareDisk, Pinned: m.pins.has, IsBase: m.isBase, PinBases: true,
 	})
 	if err != nil {
 		return err
@@ -144,15 +145,8 @@ func originsOf(s api.Settings) api.Origins {
 	return o
 }
 
-// Pin protects the content for which pinned returns true from eviction. Call it before Open.
-func (m *Mirror) Pin(pinned func(sha256 string) bool) { m.pins = append(m.pins, pinned) }
-
 // KeepBases sets contentstore.Config.IsBase. Call it before Open.
 func (m *Mirror) KeepBases(isBase func(sha256 string) bool) { m.isBase = isBase }
-
-func (m *Mirror) pinned(sha256 string) bool {
-	return slices.ContainsFunc(m.pins, func(pinned func(string) bool) bool { return pinned(sha256) })
-}
 
 // ServePublished tells the mirror how to find the parts of images that nodes keep for published
 // versions. It must be called before Open.

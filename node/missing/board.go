@@ -20,6 +20,7 @@ type board struct {
 	// search changes when machines should look for the files again. It is 0 while none is missing.
 	search   uint32
 	searched time.Time
+	outdated bool // search should change
 
 	files   map[string]*wanted // by key
 	holders map[string]*holder // by agent
@@ -57,6 +58,9 @@ type wanted struct {
 	elsewhere supply
 	by        string
 	holders   []string // the agents that have offered it
+	// unkept says that this node could not keep the file. It asks no machine for it before retryAt.
+	unkept  bool
+	retryAt time.Time
 }
 
 // add notes that this node lacks a file.
@@ -113,14 +117,19 @@ func (b *board) list() bringproto.List {
 const (
 	// searchAgain is how often machines look again for a lost file that one of them waits for. One may have got it since.
 	searchAgain = 10 * time.Minute
+	// searchPausePerFile is the least time between two searches, for each missing file.
+	searchPausePerFile = 100 * time.Millisecond
 	// atNodeLife is how long the word of another node counts that it has a file.
 	atNodeLife = time.Minute
 )
 
-// searchAnew makes all machines look for the missing files.
+// searchAnew makes all machines look for the missing files. Each pays for the list, so a long one changes rarely.
 func (b *board) searchAnew(now time.Time) {
-	b.search = rand.Uint32() | 1 // a machine may remember the number from before a restart of this node
-	b.searched = now
+	b.outdated = b.search != 0 && now.Sub(b.searched) < min(time.Duration(len(b.files))*searchPausePerFile, b.patience/2)
+	if !b.outdated {
+		b.search = rand.Uint32() | 1 // a machine may remember the number from before a restart of this node
+		b.searched = now
+	}
 }
 
 // sweep forgets what is over. lacks reports whether this node still lacks a file that it should keep.
@@ -135,6 +144,8 @@ func (b *board) sweep(lacks func(*wanted) bool, now time.Time) {
 	case !slices.ContainsFunc(slices.Collect(maps.Values(b.files)), isConfirmed):
 		b.search = 0
 		clear(b.refused)
+	case b.outdated:
+		b.searchAnew(now)
 	case now.Sub(b.searched) > searchAgain && len(b.awaitedAndLost(now)) > 0:
 		b.searchAnew(now)
 		clear(b.refused)

@@ -74,24 +74,56 @@ func (s *Search) dir() string { return s.cfg.Replica.Path("brought") }
 
 // Next tells the machine with the turn which file to upload. Its turn ends when there is none.
 func (s *Search) Next(r *http.Request) (any, error) {
-	agent := access.Identity(r.Context()).ID
+	for {
+		next, size := s.choose(access.Identity(r.Context()).ID)
+		rest := size - next.Offset
+		if next.Key == "" || s.cfg.Replica.MakeRoom(r.Context(), rest) >= rest {
+			return next, nil
+		}
+		s.postpone(next.Key, fmt.Errorf("its disk has no room for %s", api.Bytes(rest)), roomPause)
+	}
+}
+
+// choose returns the next file for a machine, with its size.
+func (s *Search) choose(agent string) (_ bringproto.Next, size int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	b := s.board
+	b, now := s.board, time.Now()
 	if b.turn.agent != agent || s.receiving {
-		return bringproto.Next{}, nil
+		return bringproto.Next{}, 0
 	}
-	w := b.nextFor(agent, s.partial.key, time.Now())
+	w := b.nextFor(agent, s.partial.key, now)
 	if w == nil {
 		b.turn = turn{}
-		return bringproto.Next{}, nil
+		return bringproto.Next{}, 0
 	}
-	b.turn.key = w.key()
+	if b.turn.key != w.key() {
+		b.turn.key = w.key()
+		b.turn.heard = now.Add(time.Duration(w.Size/slowestCheck) * time.Second)
+	}
+	w.unkept = false
 	if s.partial.agent != agent || s.partial.key != w.key() {
 		s.partial.remove()
 		s.partial = partial{agent, w.key(), filepath.Join(s.dir(), rand.Text())}
 	}
-	return bringproto.Next{Key: w.key(), Offset: s.partial.size()}, nil
+	return bringproto.Next{Key: w.key(), Offset: s.partial.size()}, w.Size
+}
+
+// No machine is asked for a file for roomPause if this node has no room for it, and for failurePause if it could not keep an upload.
+const (
+	roomPause    = time.Minute
+	failurePause = time.Hour
+)
+
+// postpone spares the machines while this node cannot keep a file.
+func (s *Search) postpone(key string, why error, pause time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if w := s.board.files[key]; w != nil {
+		s.log.Warn("this node cannot keep a missing file", "file", w.Name, "artifact", w.Artifact, "version", w.Version, telemetry.KeyError, why)
+		w.unkept = true
+		w.retryAt = time.Now().Add(pause)
+	}
 }
 
 // Receive takes the rest of the file that Next has named, within this node's caps.
@@ -102,14 +134,15 @@ func (s *Search) Receive(r *http.Request) (any, error) {
 		return nil, err
 	}
 	defer s.endReceiving()
-	if free := s.cfg.Replica.MakeRoom(ctx, r.ContentLength); free < r.ContentLength {
-		return nil, api.Errorf(api.CodeTooLarge, "node %s has room for %s, and %s needs %s", s.cfg.Replica.ID, api.Bytes(max(0, free)), k.Name, api.Bytes(r.ContentLength))
-	}
 	web.Limit(ctx, s.cfg.Caps)
-	if err := s.append(to, r.Body, r.ContentLength); err != nil {
-		return nil, err
+	err = s.append(to, r.Body, r.ContentLength)
+	if err == nil {
+		err = s.take(ctx, k, to)
 	}
-	return nil, s.take(ctx, k, to)
+	if api.CodeOf(err) == api.CodeInternal {
+		s.postpone(to.key, err, failurePause)
+	}
+	return nil, err
 }
 
 // beginReceiving checks that a request is the upload that Next has asked for.
@@ -164,19 +197,19 @@ func (s *Search) append(to partial, body io.Reader, length int64) error {
 		if broken != nil {
 			return api.Errorf(api.CodeInvalid, "the upload ended early")
 		}
-		if !s.progressed(to.agent) {
-			return api.Errorf(api.CodeConflict, "the upload is too slow, and another machine has the turn")
+		if !s.progressed(to) {
+			return api.Errorf(api.CodeConflict, "the upload is too slow, or node %s has got the file in another way", s.cfg.Replica.ID)
 		}
 		length -= int64(n)
 	}
 	return file.Sync()
 }
 
-// progressed notes the progress of a machine, and reports whether it still has the turn.
-func (s *Search) progressed(agent string) bool {
+// progressed notes the progress of an upload, and reports whether that is still wanted.
+func (s *Search) progressed(to partial) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.board.turn.agent != agent {
+	if s.board.turn.agent != to.agent || s.partial != to {
 		return false
 	}
 	s.board.progressed(time.Now())
@@ -197,10 +230,13 @@ func (s *Search) take(ctx context.Context, k kept, from partial) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.partial.remove()
-	if err != nil { // whatever the reason: the same upload would cost the machine's link again, for the same result
-		log.Warn("file from a machine not kept", telemetry.KeyError, err)
+	if errors.Is(err, errWrongHash) {
+		log.Warn("a machine has brought a wrong file", telemetry.KeyError, err)
 		s.board.refuse(from.agent)
-		return api.Errorf(api.CodeInvalid, "node %s has not kept %s: %v", s.cfg.Replica.ID, k.Name, err)
+		return api.Errorf(api.CodeInvalid, "%v", err)
+	}
+	if err != nil {
+		return err
 	}
 	log.Info("a machine has brought a file", "bytes", k.Size)
 	delete(s.board.files, k.key())

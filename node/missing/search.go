@@ -89,6 +89,13 @@ func (s *Search) add(k kept, gone bool) {
 	s.changed.Notify()
 }
 
+// Arrives says that a file arrives after all. That ends the search for it.
+func (s *Search) Arrives(hash string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.board.files, bringproto.Key(hash))
+}
+
 // Place is what the other nodes have said about a file that this one lacks.
 type Place int
 

@@ -14,6 +14,8 @@ const (
 	// A machine loses its turn if it takes turnPatience for leastProgress bytes, or to begin.
 	turnPatience  = time.Minute
 	leastProgress = 16 << 10
+	// slowestCheck is the rate in bytes per second at which a weak machine verifies a file before it begins.
+	slowestCheck = 2 << 20
 	// maxStrikes is the number of turns in a row that a machine may lose without having brought anything.
 	maxStrikes = 3
 )
@@ -74,7 +76,7 @@ func (b *board) countHolders(w *wanted, of supply) (n int) {
 func (b *board) mayBring(agent string, w *wanted, now time.Time) bool {
 	h := b.holders[agent]
 	switch {
-	case !slices.Contains(w.holders, agent):
+	case !slices.Contains(w.holders, agent), now.Before(w.retryAt):
 		return false
 	case w.compared.Before(h.offered): // another node may be getting the file
 		return false

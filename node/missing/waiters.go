@@ -19,9 +19,13 @@ const (
 	waiterLife = time.Hour
 	// askingTime is how long after such a request the machine's commands name the file as the reason for their wait.
 	askingTime = 2 * time.Minute
+	// repeatTime is the longest time between two requests for a file that a machine is fetching.
+	repeatTime = 30 * time.Second
 	// stuckTime is how long a machine must ask for a lost file without progress before it is clear that it gets the file from
 	// nowhere else.
 	stuckTime = 5 * time.Second
+	// restoreTime is how long after a restore machines wait for a file even if they may get it from its source.
+	restoreTime = 24 * time.Hour
 	// maxName limits the name of a file in an event, in bytes.
 	maxName = 300
 )
@@ -35,9 +39,12 @@ type waiter struct {
 	refused time.Time
 }
 
-// asked notes the request of a machine for a file of the board.
+// asked notes the request of a machine for a file of the board. Of several files that it keeps asking for, the first counts.
 func (b *board) asked(agent string, w *wanted, left int64, now time.Time) {
 	m := b.waiters[agent]
+	if m != nil && m.key != w.key() && now.Sub(m.last) < repeatTime {
+		return
+	}
 	if m == nil || m.key != w.key() || m.left != left {
 		m = &waiter{key: w.key(), left: left}
 		b.waiters[agent] = m
@@ -96,7 +103,8 @@ func (s *Search) Asked(agent, sha256 string) (coming bool, lost string) {
 	if !s.busy.Load() {
 		return false, ""
 	}
-	restored := s.cfg.Replica.State().LastRestore().Event != 0
+	restore := s.cfg.Replica.State().LastRestore()
+	restored := restore.Event != 0 && time.Since(restore.At) < restoreTime
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b, now := s.board, time.Now()
@@ -115,26 +123,46 @@ func (s *Search) Asked(agent, sha256 string) (coming bool, lost string) {
 	return b.offered(w) || mayBeOffered, ""
 }
 
-// WaitOf returns why the downloads of a machine wait, if that is for a missing file, and which that is.
-func (s *Search) WaitOf(agent string) (_ api.Wait, _ File, ok bool) {
+// Served notes that a machine no longer needs the file for which it has asked.
+func (s *Search) Served(agent string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.board.waiters, agent)
+}
+
+// Awaited returns the file for which a machine has asked last, if that is missing.
+func (s *Search) Awaited(agent string) (_ File, ok bool) {
 	if !s.busy.Load() {
-		return api.Wait{}, File{}, false
+		return File{}, false
 	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if m := s.board.waiters[agent]; m != nil && s.board.files[m.key] != nil {
+		return s.board.files[m.key].File, true
+	}
+	return File{}, false
+}
+
+// WaitOf returns why a machine waits for the file of Awaited, or the zero api.Wait if it does not.
+func (s *Search) WaitOf(agent string) api.Wait {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b, now := s.board, time.Now()
 	m := b.waiters[agent]
 	if m == nil || b.files[m.key] == nil || now.Sub(m.last) > askingTime {
-		return api.Wait{}, File{}, false
+		return api.Wait{}
 	}
-	switch w := b.files[m.key]; {
+	w := b.files[m.key]
+	lack := fmt.Sprintf("no running node has %s of %s %s", w.Name, w.Artifact, w.Version)
+	switch {
 	case b.stuck(m, now):
-		return waits.Because(waits.Missing, w.lostReason()), w.File, true
-	case b.offered(w):
-		reason := fmt.Sprintf("no running node has %s of %s %s; a machine that has it brings it back", w.Name, w.Artifact, w.Version)
-		return waits.Because(waits.Bringing, reason), w.File, true
+		return waits.Because(waits.Missing, w.lostReason())
+	case !b.offered(w):
+		return api.Wait{}
+	case w.unkept:
+		return waits.Because(waits.Missing, fmt.Sprintf("%s; a machine has it, but node %s cannot keep it: see redflag logs --node %s", lack, b.self, b.self))
 	}
-	return api.Wait{}, File{}, false
+	return waits.Because(waits.Bringing, lack+"; a machine that has it brings it back")
 }
 
 // Findings returns one finding for each version with a lost file that a machine needs.

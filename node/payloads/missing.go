@@ -3,11 +3,13 @@ package payloads
 import (
 	"fmt"
 	"os"
+	"slices"
 	"time"
 
 	"redflag/api"
 	"redflag/node/missing"
 	"redflag/p2p/infodict"
+	"redflag/regions/gossip"
 )
 
 // stallTime is how long nothing of a payload must have arrived before this node asks who has it.
@@ -31,13 +33,25 @@ func (p *Store) reportStalled(before map[string]lastProgress, now time.Time) map
 	p.mu.Unlock()
 	for hash, last := range progress {
 		stats, _ := p.Swarm.Stats(hash)
-		if last.at.IsZero() || stats.Done > last.done {
+		switch {
+		case last.at.IsZero():
 			progress[hash] = lastProgress{stats.Done, now}
-		} else if now.Sub(last.at) >= stallTime {
+		case stats.Done > last.done:
+			progress[hash] = lastProgress{stats.Done, now}
+			p.search.Arrives(hash)
+		case now.Sub(last.at) >= stallTime && !p.comesOverThinLink(hash):
 			p.search.Lacks(hash, true)
 		}
 	}
 	return progress
+}
+
+// comesOverThinLink reports whether a payload was published at another living node that fetches on demand. The search does not
+// ask such nodes.
+func (p *Store) comesOverThinLink(infoHash string) bool {
+	origin := p.Artifact(infoHash).OriginNode
+	isOrigin := func(m gossip.Member) bool { return m.ID == origin }
+	return origin != p.replica.ID && p.nodes.OnDemand(origin) && slices.ContainsFunc(p.nodes.AliveByID(), isOrigin)
 }
 
 // Files implements missing.Keeper.

@@ -1,6 +1,7 @@
 package polls
 
 import (
+	"slices"
 	"time"
 
 	"redflag/api"
@@ -15,16 +16,23 @@ func (pl *Polls) askForMissing(agent string, settings api.Settings, resp *api.Po
 	}
 }
 
-// waitsForMissing returns the waits of the commands that download a file that no node has.
-func (pl *Polls) waitsForMissing(agent string, progress []api.Progress) (waiting []api.Waiting) {
-	wait, file, ok := pl.search.WaitOf(agent)
+// waitsForMissing returns the waits of the commands that download a file that no node has. If such a command has succeeded,
+// its machine has got the file elsewhere.
+func (pl *Polls) waitsForMissing(agent string, req *request) (waiting []api.Waiting) {
+	file, ok := pl.search.Awaited(agent)
 	if !ok {
 		return nil
 	}
-	for _, p := range progress {
-		c, _ := pl.replica.State().Command(p.CommandID)
-		needsFile := c.Artifact == file.Artifact || (c.Kind == api.KindPrefetchImage && file.Restricted())
-		if needsFile && p.Waiting == "" {
+	needsFile := func(commandID string) bool {
+		c, _ := pl.replica.State().Command(commandID)
+		return c.Artifact == file.Artifact || (c.Kind == api.KindPrefetchImage && file.Restricted())
+	}
+	if slices.ContainsFunc(req.Reports, func(r api.Report) bool { return r.State == api.StateSucceeded && needsFile(r.CommandID) }) {
+		pl.search.Served(agent)
+	}
+	wait := pl.search.WaitOf(agent)
+	for _, p := range req.Progress {
+		if wait.Code != "" && p.Waiting == "" && needsFile(p.CommandID) {
 			waiting = append(waiting, waits.Of(p.CommandID, wait))
 		}
 	}

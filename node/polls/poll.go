@@ -201,7 +201,7 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 	if req.sealed && len(due) > 0 {
 		return nil, errNeedsTLS
 	}
-	seen.Waiting = pl.explainWaits(slices.Concat(waiting, heldBack, pl.waitsForMissing(id.ID, req.Progress)), req.Progress, site)
+	seen.Waiting = pl.explainWaits(slices.Concat(waiting, heldBack, pl.waitsForMissing(id.ID, req)), req.Progress, site)
 	if err := pl.makeWay(ctx, seen); err != nil {
 		return nil, err
 	}

@@ -1,7 +1,6 @@
 package swarms
 
 import (
-	"cmp"
 	"context"
 	"net/http"
 	"net/url"
@@ -107,9 +106,12 @@ func (t *Tracker) homeNode(hash, region string) gossip.Member {
 // remoteSource returns the node of another region from which the WAN fetcher fetches:
 // the region's stand-in, or else the node that received the upload or, if that is not alive, the first by ID.
 func (t *Tracker) remoteSource(hash, region string) (first gossip.Member) {
-	best := cmp.Or(t.nodes.StandIn(region), t.payloads.Artifact(hash).OriginNode)
+	standIn, origin := t.nodes.StandIn(region), t.payloads.Artifact(hash).OriginNode
 	for _, m := range t.nodes.AliveByID() {
-		if m.Region != region && (first.ID == "" && !t.nodes.OnDemand(m.ID) || m.ID == best) {
+		if m.ID == standIn && m.Version == t.replica.Version { // one of 1.1.0 would pass announces back
+			return m
+		}
+		if m.Region != region && (first.ID == "" && !t.nodes.OnDemand(m.ID) || m.ID == origin) {
 			first = m
 		}
 	}

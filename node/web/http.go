@@ -132,7 +132,7 @@ func (srv *Server) Serve(limit int64, h Handler) http.Handler {
 		if err != nil {
 			e := srv.Public(ctx, err)
 			status, out = e.Code.HTTPStatus(), api.NewProblem(e, api.Correlation(ctx))
-			if e.Code == api.CodeUnavailable || e.Code == api.CodeRateLimited {
+			if e.Code == api.CodeUnavailable || e.Code == api.CodeRateLimited || e.RetryAfter > 0 {
 				seconds := math.Ceil(time.Duration(e.RetryAfter).Seconds())
 				w.Header().Set("Retry-After", strconv.Itoa(max(1, int(seconds))))
 			}

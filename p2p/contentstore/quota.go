@@ -79,10 +79,20 @@ func (s *Store) trim() {
 // be enough.
 func (s *Store) GiveWay(size int64) {
 	missing := func() int64 { return size - s.cfg.Free() }
-	s.dropPartial(missing)
-	if all := slices.Concat(s.evictable(s.cfg.Quota())); sizeOf(all) >= missing() {
+	all := slices.Concat(s.evictable(s.cfg.Quota()))
+	if sizeOf(all)+s.partialBytes() >= missing() {
+		s.dropPartial(missing)
 		s.evict(all, missing)
 	}
+}
+
+func (s *Store) partialBytes() (sum int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, size := range s.partial {
+		sum += size
+	}
+	return sum
 }
 
 // Evictable returns how many bytes GiveWay can free.

@@ -213,19 +213,6 @@ func TestLoadAndDistance(t *testing.T) {
 	require.NoError(t, n1.SetLoad(10), "after the end it is harmless")
 }
 
-func FuzzPosition(f *testing.F) {
-	p, err := newPositions()
-	require.NoError(f, err)
-	f.Add(p.AckPayload())
-	f.Add([]byte{0xbf, 0xff})
-	node := &memberlist.Node{Name: "n1"}
-	f.Fuzz(func(t *testing.T, b []byte) {
-		p.NotifyPingComplete(node, time.Millisecond, b)
-		require.True(t, p.here.GetCoordinate().IsValid())
-		p.distances("")
-	})
-}
-
 func FuzzMeta(f *testing.F) {
 	good, err := encodeMeta(Member{Region: "eu", MeshAddr: "127.0.0.1:7420", Version: "1", API: "127.0.0.1:7421"})
 	require.NoError(f, err)

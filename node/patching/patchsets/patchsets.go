@@ -52,6 +52,8 @@ type PatchSets struct {
 	mu     sync.Mutex
 	kept   []*keptSet
 	pinned map[string]bool // contents of kept, by SHA-256
+	// readAll says that pinned has been complete once. A node that fetches on demand never has all sets.
+	readAll bool
 	// problems has the errors of files that could not be fetched at the last try, by SHA-256.
 	problems map[string]string
 	drafts   map[string]*draft
@@ -94,6 +96,13 @@ func (p *PatchSets) Pinned(sha256 string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.pinned[sha256]
+}
+
+// KnowsPins implements mirror.Pinner.
+func (p *PatchSets) KnowsPins() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.readAll
 }
 
 // Run fetches the files of approved sets for which this node is responsible, until ctx ends.
@@ -200,7 +209,7 @@ func (p *PatchSets) refresh() (unread bool) {
 		}
 		kept = append(kept, k)
 	}
-	pinned := map[string]bool{}
+	pinned, onDemand := map[string]bool{}, p.Mirror.OnDemand()
 	for _, k := range kept {
 		for _, c := range k.contents {
 			pinned[c.SHA256] = true
@@ -209,6 +218,7 @@ func (p *PatchSets) refresh() (unread bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.kept, p.pinned = kept, pinned
+	p.readAll = p.readAll || !unread || onDemand
 	maps.DeleteFunc(p.problems, func(sha256, _ string) bool { return !pinned[sha256] })
 	return unread
 }
