@@ -65,6 +65,9 @@ func (r *run) sign(ctx context.Context, approval *ceremony.Approval, draft *cere
 	r.Show(draft, rehearsal)
 	p := &publish.Publisher{Client: r.Client, Keys: r.Keys.Repo, Dir: r.Keys.Dir, Role: r.role.Role, Level: r.Level, Warn: r.warn}
 	p.ApprovedFor = &r.Approval.Machines
+	if err := approval.Resupply(ctx); err != nil {
+		return err
+	}
 	_, err = p.PatchSet(ctx, &draft.Set, set, r.Install)
 	return err
 }

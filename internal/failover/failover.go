@@ -33,7 +33,7 @@ func Do(ctx context.Context, client *api.Client, work func() error) error {
 		}
 		code := api.CodeOf(err)
 		if code == api.CodeUnavailable || code == api.CodeIndeterminate {
-			findLiving(ctx, client)
+			FindLiving(ctx, client)
 		}
 		moved := client.Server() != server
 		if !moved && code != api.CodeIndeterminate {
@@ -45,8 +45,8 @@ func Do(ctx context.Context, client *api.Client, work func() error) error {
 	}
 }
 
-// findLiving makes the client turn to another server if its present one does not answer.
-func findLiving(ctx context.Context, client *api.Client) {
+// FindLiving makes the client turn to another server if its present one does not answer.
+func FindLiving(ctx context.Context, client *api.Client) {
 	_ = client.Do(ctx, http.MethodGet, "/v1/operators/self", nil, nil) // a refusal is an answer too
 }
 
@@ -82,7 +82,7 @@ func transfer(ctx context.Context, client *api.Client, run func(context.Context,
 		defer cancel()
 		for client.Server() == server && backoff.Sleep(running, stallTime) {
 			if !p.moved.Swap(false) {
-				findLiving(running, client)
+				FindLiving(running, client)
 			}
 		}
 	})
@@ -90,7 +90,7 @@ func transfer(ctx context.Context, client *api.Client, run func(context.Context,
 	cancel()
 	watching.Wait()
 	if err != nil && p.broken.Load() { // the error of a broken download has no code for Do
-		findLiving(ctx, client)
+		FindLiving(ctx, client)
 	}
 	return err
 }

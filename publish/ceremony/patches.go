@@ -53,6 +53,7 @@ type Approval struct {
 	blocks   []api.PatchBlock
 	barred   map[suspect]string // the ID of the block
 	supplied []api.Content      // the metadata of Private
+	supplier string             // the server that has them
 	offered  *offered
 	updates  []update // all updates that the machines lack
 }
@@ -183,6 +184,7 @@ func (a *Approval) request(ctx context.Context) (api.PatchDraft, error) {
 		req.Base = a.Base.Name
 	}
 	d, err := publish.RequestPatchDraft(ctx, a.Client, req, func(done, total int64) { a.Progress("indexes", done, total) })
+	a.supplier = a.Client.Server()
 	d.Set.Upgrade = nil
 	d.Set.Policy = a.Policy
 	d.Set.Base = req.Base

@@ -16,6 +16,7 @@ import (
 	"redflag/internal/sources"
 	"redflag/internal/sources/bounded"
 	"redflag/internal/sources/repomd"
+	"redflag/publish"
 )
 
 // supplyTime limits the download of one file of a repository.
@@ -40,6 +41,28 @@ func (a *Approval) supply(ctx context.Context) error {
 		a.Progress("private sources", int64(i+1), int64(len(a.Private)))
 	}
 	return nil
+}
+
+// Resupply gives the metadata of the Private repositories to another node if the node that got it is gone. Call it
+// just before a draft is signed: no node can fetch these files itself.
+func (a *Approval) Resupply(ctx context.Context) error {
+	if len(a.supplied) == 0 {
+		return nil
+	}
+	return failover.Do(ctx, a.Client, func() error {
+		failover.FindLiving(ctx, a.Client)
+		if a.Client.Server() == a.supplier {
+			return nil
+		}
+		for _, c := range a.supplied {
+			if err := a.upload(ctx, c); err != nil {
+				return fmt.Errorf("upload %s again: %w", c.Origins[0], err)
+			}
+		}
+		req := api.PatchDraftRequest{Selector: a.Machines, Supplied: a.supplied} // a node keeps an upload only for a draft
+		_, err := publish.RequestPatchDraft(ctx, a.Client, req, func(done, total int64) { a.Progress("indexes", done, total) })
+		return err
+	})
 }
 
 func (a *Approval) upload(ctx context.Context, c api.Content) error {

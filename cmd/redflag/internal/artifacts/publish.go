@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -55,8 +54,8 @@ const publishLong = `Sign a payload and distribute it to every region.
 
 This command hashes the file, uploads it to one node, and signs it with the keys in
 --keys. The nodes of the other regions then fetch it over the swarm, one copy per
-region. Agents install it only when a rollout commands it. If the node fails before the
-version is published, the command uploads the file to another node.
+region. Agents install it only when a rollout commands it. If the node fails before another
+one has the file, the command uploads the file again, unless --no-wait has ended it by then.
 
 The signature covers how agents install the payload. --type is one of file (the
 default), archive (tar, tar.gz, tar.zst or zip), deb, exec (an archive with scripts: pre,
@@ -174,20 +173,16 @@ func (p *publishFlags) run(cmd *cobra.Command, arg string) error {
 			bar.Update(string(step), done, total)
 		},
 	}
-	a, err := publisher.File(api.WithCorrelation(cmd.Context(), ""), path, p.name, p.version, install)
-	bar.Done()
+	send := func() (api.Artifact, error) {
+		defer bar.Done()
+		return publisher.File(api.WithCorrelation(cmd.Context(), ""), path, p.name, p.version, install)
+	}
+	a, err := send()
+	if err == nil && !p.noWait {
+		a, err = awaitNodes(cmd, client, a, send)
+	}
 	if err != nil {
 		return err
-	}
-	if !p.noWait {
-		missing, err := publish.WaitSeeded(cmd.Context(), client, a, func(done, total int64) { bar.Count("nodes", done, total) })
-		bar.Done()
-		if len(missing) > 0 {
-			fmt.Fprintf(cmd.ErrOrStderr(), "the version is published, but these nodes are still fetching its file: %s\n  next: check them with redflag health; publish it again only if the node that received it is lost\n", strings.Join(missing, ", "))
-		}
-		if err != nil {
-			return err
-		}
 	}
 	if cli.WantsJSON(cmd) {
 		return cli.PrintJSON(cmd.OutOrStdout(), a)

@@ -162,6 +162,9 @@ func (a *approval) run(cmd *cobra.Command, version string) error {
 	p.Warn = func(message, next string) { cli.Warn(cmd, message, next) }
 	p.Progress = func(step publish.Step, done, total int64) { bar.Update(string(step), done, total) }
 	p.ApprovedFor = &of.Machines
+	if err := of.Resupply(ctx); err != nil {
+		return err
+	}
 	published, err := p.PatchSet(ctx, &draft.Set, version, how)
 	bar.Done()
 	if err != nil {
