@@ -132,7 +132,7 @@ func (c *Config) Validate() error {
 		}
 	}
 	if c.NonVoter && len(c.Join) == 0 {
-		return api.Errorf(api.CodeInvalid, "the first node of a cluster must vote").WithHint("start it without --non-voter, or join a cluster with --join HOST:PORT")
+		return api.Errorf(api.CodeInvalid, "the first node of a cluster must vote").WithHint("start it with --non-voter=false, or join a cluster with --join HOST:PORT")
 	}
 	if (c.APICert == "") != (c.APIKey == "") {
 		return api.Errorf(api.CodeInvalid, "--api-cert and --api-key must be used together")

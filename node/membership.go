@@ -28,10 +28,12 @@ func (n *Node) checkMembership(ctx context.Context) error {
 	if err != nil {
 		return nil //nolint:nilerr // Ensure discards an unfinished identity, and reports a damaged one
 	}
-	doubt, refusal := n.cfg.storedIdentity(n.meter.Network(meter.Cluster)).CheckCluster(ctx, creds)
+	id := n.cfg.storedIdentity(n.meter.Network(meter.Cluster))
+	doubt, refusal := id.CheckCluster(ctx, creds)
 	if refusal != nil {
 		return refusal
 	}
+	doubt = cmp.Or(doubt, id.CheckToken(creds))
 	if doubt != nil {
 		n.log.Warn("the node stays in its cluster, although its configuration may name another", telemetry.KeyError, doubt.Message, "next", doubt.Hint)
 	}

@@ -3,9 +3,11 @@ package node
 import (
 	"context"
 	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -53,7 +55,7 @@ func TestMemberThatIsToldOfAnotherCluster(t *testing.T) {
 		"its own cluster":                  {member, home.mesh, ours, api.StatusOK},
 		"a closed port":                    {alone, closed, "", api.StatusOK},
 		"a silent port":                    {alone, silent.Addr().String(), "", api.StatusOK},
-		"an unknown CA, perhaps a former":  {member, home.mesh, theirs, api.StatusWarn},
+		"an unknown CA, perhaps a former":  {member, home.mesh, theirs, api.StatusOK},
 		"a stranger at a known address":    {member, other.mesh, ours, api.StatusWarn},
 		"the other cluster with its token": {member, other.mesh, theirs, api.StatusCritical},
 		"a false start":                    {alone, other.mesh, "", api.StatusCritical},
@@ -72,6 +74,18 @@ func TestMemberThatIsToldOfAnotherCluster(t *testing.T) {
 	}
 
 	cfg := member.node.cfg
+	cfg.JoinToken = theirs
+	require.NotEmpty(t, cfg.validateCluster(t.Context()).Advice, "the operator learns that the token is ignored")
+	run(t, cfg).stop()
+
+	require.Eventually(t, func() bool {
+		return home.operator.Do(t.Context(), http.MethodDelete, "/v1/nodes/n2", nil, nil) == nil
+	}, testwait.Patience, 50*time.Millisecond)
+	cfg.JoinToken = ours
+	removed := cfg.validateCluster(t.Context())
+	require.Equal(t, api.StatusCritical, removed.Status, "a removed node cannot use a token")
+	require.Contains(t, removed.Advice, filepath.Base(cfg.DataDir))
+
 	cfg.Join = []string{other.mesh}
 	cfg.JoinToken = theirs
 	require.NoError(t, os.Remove(filepath.Join(cfg.DataDir, "identity", pki.KeyFile)))
@@ -110,9 +124,14 @@ func TestJoiningNodeLearnsThatItsPortIsClosed(t *testing.T) {
 	require.Equal(t, api.CodeUnavailable, api.CodeOf(err), "a running node tries again")
 	_, port, _ := net.SplitHostPort(cfg.MeshAdvertise)
 	require.ErrorContains(t, err, port+"/tcp")
+	own := cfg.MeshAdvertise
+	cfg.MeshAdvertise = first.mesh
+	cfg.Join = []string{strings.Replace(first.mesh, "127.0.0.1", "localhost", 1)} // a node does not join its own address
+	require.Equal(t, api.CodeUnavailable, api.CodeOf(join()), "that port is open, but another node's")
 	require.Len(t, first.node.replica.State().Nodes(), 1)
 
-	cfg.MeshListen = cfg.MeshAdvertise
+	cfg.MeshAdvertise = own
+	cfg.MeshListen = own
 	require.NoError(t, join(), "the token has its seat")
 }
 

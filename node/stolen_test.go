@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/tls"
 	"encoding/json"
+	"net"
 	"net/http"
 	"path/filepath"
 	"slices"
@@ -133,7 +134,10 @@ func TestRecordedJoinIsRefused(t *testing.T) {
 	require.NoError(t, err)
 	csr, err := pki.NewCSR(key)
 	require.NoError(t, err)
-	req := api.EnrolNodeRequest{TokenID: token.Token.ID, Secret: token.Secret, NodeID: "n2", Region: "eu", MeshAddr: "127.0.0.1:1", CSR: csr, Level: state.Level}
+	mesh, err := net.Listen("tcp", "127.0.0.1:0") // the cluster connects to a node that joins
+	require.NoError(t, err)
+	defer mesh.Close()
+	req := api.EnrolNodeRequest{TokenID: token.Token.ID, Secret: token.Secret, NodeID: "n2", Region: "eu", MeshAddr: mesh.Addr().String(), CSR: csr, Level: state.Level}
 	var resp api.EnrolNodeResponse
 	join := func() error { return r.stranger().Do(t.Context(), http.MethodPost, "/v1/enrol/node", req, &resp) }
 	req.Level = 0 // earlier versions do not send it, and would stop at the first entry that they do not know

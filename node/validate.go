@@ -165,12 +165,18 @@ func (c Config) validateCluster(ctx context.Context) health.Finding {
 		},
 		DisableKeepAlives: true,
 	}}
+	if removed := id.CheckRemoved(ctx, creds, client); removed != nil {
+		return health.Critical(removed.Message, removed.Hint)
+	}
 	if err := id.CheckRaftTimeout(ctx, nodes.Dialer(client)); err != nil {
 		e := web.NewServer(c.ID, c.Logger, nil).Public(ctx, err)
 		return health.Critical(e.Message, e.Hint)
 	}
 	if doubt != nil {
 		return health.Warn(doubt.Message, doubt.Hint)
+	}
+	if notice := id.CheckToken(creds); notice != nil {
+		return health.Finding{Status: api.StatusOK, Detail: notice.Message, Advice: notice.Hint}
 	}
 	return health.OK("the Raft timeout does not contradict the settings of the cluster")
 }

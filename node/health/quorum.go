@@ -47,7 +47,7 @@ func (q quorum) loss() string {
 func (q quorum) warning() Finding {
 	detail := fmt.Sprintf("%d of %d voters are alive: if one more fails, the cluster loses its quorum and accepts no changes", q.alive, q.voters)
 	if len(q.silent) == 0 {
-		return Warn(detail, "add a third voter, or restart one of the two with --non-voter")
+		return Warn(detail, "add a third voter, or restart the node that joined the cluster later with --non-voter")
 	}
 	return Warn(detail, fmt.Sprintf("start %s again; remove a voter that is lost for good, and replace it if fewer than three remain: redflag nodes remove %s",
 		strings.Join(q.silent, " and "), q.silent[0]))

@@ -24,22 +24,18 @@ const certificatePatience = 3 * time.Second
 // CheckCluster finds out whether the token or a node to join belongs to another cluster than creds.
 //
 // A refusal must keep the node from starting. There is one if the token is proved to be of another cluster, or if the
-// node has no other node, and is told to join another cluster. Everything else is only a doubt, because a cluster must
-// not lose its voters to whoever answers at an old address, or to a token from before a rotation of the CA. An address
-// that does not answer causes neither. CheckCluster also refuses a non-voter that has no other node.
+// node has no other node, and is told to join another cluster. Otherwise another cluster in --join is only a doubt,
+// because a cluster must not lose its voters to whoever answers at an old address. An address that does not answer
+// causes neither. CheckCluster also refuses a non-voter that has no other node.
 func (i *Identity) CheckCluster(ctx context.Context, creds *pki.Credentials) (doubt, refusal *api.Error) {
 	if _, err := os.Stat(i.bootstrapMark()); err == nil { // Ensure discards that identity
 		return nil, nil
 	}
 	if i.cfg.NonVoter && len(i.othersToJoin()) == 0 && i.isAlone() {
-		return nil, api.Errorf(api.CodeInvalid, "the only node of a cluster must vote").WithHint("start it without --non-voter")
+		return nil, api.Errorf(api.CodeInvalid, "the only node of a cluster must vote").WithHint("start it with --non-voter=false")
 	}
 	own := creds.Identity().ClusterID
 	token, _ := pki.ParseRegistrationToken(i.cfg.JoinToken) // a damaged one has no CA
-	if i.cfg.JoinToken != "" && !hasAuthority(creds.Authorities(), token.CA) {
-		doubt = api.Errorf(api.CodeConflict, "this node is a member of the cluster %s and ignores its token, which is from another cluster or out of date", own).
-			WithHint("%s", i.howToChoose())
-	}
 	addrs := i.othersToJoin()
 	for n, cert := range i.untrustedCertificates(ctx, creds, addrs) {
 		if cert == nil {
@@ -59,14 +55,30 @@ func (i *Identity) CheckCluster(ctx context.Context, creds *pki.Credentials) (do
 	return doubt, nil
 }
 
+// CheckToken returns a notice if the token is not of a CA in creds. That proves nothing, and must stop nothing: the
+// token may be from before a rotation of the CA.
+func (i *Identity) CheckToken(creds *pki.Credentials) *api.Error {
+	token, _ := pki.ParseRegistrationToken(i.cfg.JoinToken) // a damaged one has no CA
+	if i.cfg.JoinToken == "" || hasAuthority(creds.Authorities(), token.CA) {
+		return nil
+	}
+	return api.Errorf(api.CodeConflict, "this node is a member of the cluster %s and ignores its token, which is from another cluster or out of date", creds.Identity().ClusterID).
+		WithHint("%s", i.howToChoose())
+}
+
+// realDataDir returns the data directory that an operator must move. That of the service is a link.
+func (i *Identity) realDataDir() string {
+	dir, err := filepath.EvalSymlinks(i.cfg.DataDir)
+	if err != nil {
+		return i.cfg.DataDir
+	}
+	return dir
+}
+
 // howToChoose says how a member stays in its cluster, and how it joins another.
 func (i *Identity) howToChoose() string {
-	dir, err := filepath.EvalSymlinks(i.cfg.DataDir) // that of the service is a link
-	if err != nil {
-		dir = i.cfg.DataDir
-	}
 	return "to stay, remove the token, and name only nodes of this cluster in --join; to give up this node's data and join the other cluster, " +
-		"stop the node, move " + dir + " away, and try again"
+		"stop the node, move " + i.realDataDir() + " away, and try again"
 }
 
 // isAlone reports whether this node has neither joined its cluster, nor knows another node of it.

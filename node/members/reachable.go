@@ -3,6 +3,7 @@ package members
 import (
 	"context"
 	"net"
+	"strings"
 	"time"
 
 	"redflag/api"
@@ -13,12 +14,19 @@ import (
 // the answer.
 const reachPatience = 8 * time.Second
 
-// checkReachable refuses a node whose mesh port accepts no connection from this node. Such a node would never get the
-// log, but stay in the list of nodes. The refusal uses no seat of the token, and the node repeats its request.
+// checkReachable refuses a node whose mesh port accepts no connection from this node, or is that of another node.
+// Such a node would never get the log, but stay in the list of nodes. The refusal uses no seat of the token, and the
+// node repeats its request: the other node may have died a moment ago.
 func (m *Members) checkReachable(ctx context.Context, req *api.EnrolNodeRequest) error {
 	_, port, err := net.SplitHostPort(req.MeshAddr)
 	if err != nil {
 		return api.Errorf(api.CodeInvalid, "the mesh address %.300q is not host:port", req.MeshAddr).WithHint("correct --mesh-advertise")
+	}
+	for _, other := range m.nodes.All() {
+		if other.Alive && other.ID != req.NodeID && strings.EqualFold(other.MeshAddr, req.MeshAddr) {
+			return api.Errorf(api.CodeUnavailable, "%s is the address of the running node %s", req.MeshAddr, other.ID).
+				WithHint("give %s its own address in --mesh-advertise; the token is still valid", req.NodeID)
+		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, reachPatience)
 	defer cancel()

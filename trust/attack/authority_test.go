@@ -2,6 +2,7 @@ package attack
 
 import (
 	"encoding/json"
+	"net"
 	"net/http"
 	"path/filepath"
 	"strings"
@@ -27,9 +28,12 @@ func (n *realNode) enrolNode(id string) *api.Client {
 	require.NoError(n.t, err)
 	csr, err := pki.NewCSR(key)
 	require.NoError(n.t, err)
+	mesh, err := net.Listen("tcp", "127.0.0.1:0") // the cluster connects to a node that joins
+	require.NoError(n.t, err)
+	defer mesh.Close()
 	var enrolled api.EnrolNodeResponse
 	require.NoError(n.t, n.stranger(token.Authority).Do(n.t.Context(), http.MethodPost, "/v1/enrol/node", api.EnrolNodeRequest{
-		TokenID: token.Token.ID, Secret: token.Secret, NodeID: id, Region: "eu", MeshAddr: "127.0.0.1:1", CSR: csr, Level: state.Level,
+		TokenID: token.Token.ID, Secret: token.Secret, NodeID: id, Region: "eu", MeshAddr: mesh.Addr().String(), CSR: csr, Level: state.Level,
 	}, &enrolled))
 	require.NoError(n.t, pki.SaveCredentials(dir, enrolled.Certificate, enrolled.Authorities))
 	creds, err := pki.LoadCredentials(dir)
