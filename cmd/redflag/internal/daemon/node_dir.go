@@ -41,6 +41,8 @@ func serviceState() string {
 	return serviceDataDir
 }
 
+func isServiceDir(dir string) bool { return dir == serviceDataDir || dir == privateDataDir }
+
 func exists(path string) bool {
 	_, err := os.Lstat(path)
 	return !errors.Is(err, os.ErrNotExist)

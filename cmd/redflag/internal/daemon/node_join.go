@@ -1,14 +1,19 @@
 package daemon
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/cobra"
 
+	"redflag/api"
+	"redflag/internal/backoff"
 	"redflag/node"
 	"redflag/packaging"
 	"redflag/trust/pki"
@@ -17,8 +22,7 @@ import (
 // joinCluster enrols the service's node, unless it is enrolled or creates a cluster. The service does not do that
 // itself, so that the token is in no file, and the operator sees why a cluster refuses the node.
 func joinCluster(cmd *cobra.Command, cfg node.Config) error {
-	_, err := pki.LoadCredentials(filepath.Join(cfg.DataDir, "identity"))
-	if len(cfg.Join) == 0 || !errors.Is(err, pki.ErrNotEnrolled) {
+	if len(cfg.Join) == 0 || isEnrolled(cfg.DataDir) {
 		return nil
 	}
 	if err := systemctl(cmd.Context(), "stop", packaging.NodeUnit); err != nil { // it may be trying with other values
@@ -29,15 +33,52 @@ func joinCluster(cmd *cobra.Command, cfg node.Config) error {
 		return err
 	}
 	cfg.Logger = hclog.NewNullLogger()
-	n, err := node.New(cfg)
+	err := repeatJoin(cmd.Context(), cmd.ErrOrStderr(), func() error {
+		n, err := node.New(cfg)
+		if err != nil {
+			return err
+		}
+		return n.Join(cmd.Context())
+	})
 	if err != nil {
-		return err
-	}
-	if err := n.Join(cmd.Context()); err != nil {
 		return err
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "Node %s has joined the cluster, in the region %s.\n", cfg.ID, cfg.Region)
 	return nil
+}
+
+// isEnrolled reports whether a data directory has the identity of a node, even a damaged one.
+func isEnrolled(dataDir string) bool {
+	_, err := pki.LoadCredentials(filepath.Join(dataDir, "identity"))
+	return !errors.Is(err, pki.ErrNotEnrolled)
+}
+
+// electionPatience is how long a cluster may be unavailable to a joining node. It is short, because a closed port has
+// the same code as an election.
+const electionPatience = 15 * time.Second
+
+// repeatJoin calls join until it succeeds, or its error is not likely to pass.
+func repeatJoin(ctx context.Context, out io.Writer, join func() error) error {
+	start := time.Now()
+	for wait := time.Second; ; wait = min(2*wait, electionPatience) {
+		err := join()
+		var patience time.Duration
+		switch api.CodeOf(err) {
+		case api.CodeUnavailable:
+			patience = electionPatience
+		case api.CodeIndeterminate, api.CodeRateLimited, api.CodeBehind:
+			patience = nodePatience
+		default:
+			return err
+		}
+		if time.Since(start)+wait > patience {
+			return err
+		}
+		fmt.Fprintf(out, "The node has not joined yet, and tries again in %s: %v\n", wait, err)
+		if !backoff.Sleep(ctx, wait) {
+			return ctx.Err()
+		}
+	}
 }
 
 // forbidSecondCluster makes a running first node name itself in join. The configuration outlasts the data directory,

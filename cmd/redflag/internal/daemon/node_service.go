@@ -85,7 +85,7 @@ func installNode(cmd *cobra.Command, cfg *node.Config) error {
 	if err != nil {
 		return err
 	}
-	if before.ID != "" && before.Region != cfg.Region {
+	if before.ID == cfg.ID && before.Region != cfg.Region {
 		fmt.Fprintf(cmd.ErrOrStderr(), regionChanged, cfg.ID, before.Region, cfg.Region)
 	}
 	return printRunning(cmd, cfg, line)
@@ -99,6 +99,11 @@ func setUpNode(cmd *cobra.Command, cfg *node.Config, values map[string]any) (lin
 	}
 	if err := joinCluster(cmd, *cfg); err != nil {
 		return "", err
+	}
+	if _, joinGiven := values["join"]; joinGiven || isEnrolled(cfg.DataDir) {
+		if err := removeToken(serviceEnv); err != nil {
+			return "", err
+		}
 	}
 	if err := startNode(ctx, values); err != nil {
 		return "", err
@@ -202,7 +207,7 @@ func portOf(addr string) string {
 	return port
 }
 
-// checkNode refuses a configuration with which the service could not start, or would ignore --join or the token.
+// checkNode refuses a configuration with which the service could not start, or would not be in the cluster of --join.
 func checkNode(cmd *cobra.Command, cfg *node.Config) error {
 	running := systemctl(cmd.Context(), "is-active", packaging.NodeUnit) == nil
 	for _, c := range node.ValidateConfig(cmd.Context(), *cfg) {
@@ -210,6 +215,9 @@ func checkNode(cmd *cobra.Command, cfg *node.Config) error {
 		otherCluster := c.Status == api.StatusWarn && c.Name == node.ClusterCheck
 		if c.Status == api.StatusCritical || portInUse || otherCluster {
 			return api.Errorf(api.CodeInvalid, "%s: %s", c.Name, c.Detail).WithHint("%s", c.Advice)
+		}
+		if c.Name == node.ClusterCheck && c.Advice != "" {
+			cli.Warn(cmd, c.Detail, c.Advice)
 		}
 	}
 	host, _, _ := net.SplitHostPort(cfg.MeshAdvertise)

@@ -71,20 +71,27 @@ func restoring(cmd *cobra.Command, prepare func(file, dataDir, addr string) (*sn
 		if err != nil {
 			return err
 		}
-		r, err := prepare(args[0], dir, addr)
+		if dir == serviceDataDir {
+			dir = serviceState()
+		}
+		var host hostConfig
+		if isServiceDir(dir) {
+			host = readHostConfig(serviceConfig)
+		}
+		r, err := prepare(args[0], dir, cmp.Or(addr, host.advertise)) // a backup may be from another server
 		if err != nil {
 			return err
 		}
-		return errors.Join(restore(cmd, r, dir, yes, force), r.Close())
+		return errors.Join(restore(cmd, r, dir, host, yes, force), r.Close())
 	}
 	f := cmd.Flags()
-	f.StringVar(&addr, "mesh-advertise", "", "host:port at which agents and nodes will reach the node (default: the node's previous address)")
+	f.StringVar(&addr, "mesh-advertise", "", "host:port at which agents and nodes will reach the node (default: the address in the service's configuration, or else the node's previous one)")
 	f.BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	f.BoolVar(&force, "force", false, "continue even if another node seems to be running")
 	return cmd
 }
 
-func restore(cmd *cobra.Command, r *snapshots.Restoring, dir string, yes, force bool) error {
+func restore(cmd *cobra.Command, r *snapshots.Restoring, dir string, host hostConfig, yes, force bool) error {
 	out := cmd.OutOrStdout()
 	fmt.Fprintf(out, "directory  %s\n", dir)
 	printConsequences(out, r)
@@ -105,7 +112,7 @@ restored
         to get back the versions published after that time, run on the computer that signed last: redflag keys renew targets
         let the other nodes join with empty data directories and a new token from: redflag token create --kind node
         see what is left to do: redflag health
-`, startAdvice(cmd.Context(), r, dir), cli.Stamp(cmp.Or(r.Snapshot.Info.TakenAt, r.Snapshot.Header.WrittenAt)))
+`, startAdvice(cmd.Context(), r, dir, host), cli.Stamp(cmp.Or(r.Snapshot.Info.TakenAt, r.Snapshot.Header.WrittenAt)))
 	return err
 }
 

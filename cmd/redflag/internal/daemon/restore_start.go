@@ -16,28 +16,42 @@ import (
 
 const allAddresses = "0.0.0.0"
 
-// startAdvice says how to start a restored node, so that machines and operators reach it as before.
-func startAdvice(ctx context.Context, r *snapshots.Restoring, dir string) string {
-	asService := dir == serviceDataDir && exists("/run/systemd/system")
-	if dir == serviceDataDir && r.Node.MeshAddr == r.Former.Mesh && serviceRuns(r.Node.ID) {
-		return "start the node: sudo systemctl start redflag-node"
+// hostConfig has the values of the service's configuration that matter to a restore. Any of them may be empty.
+type hostConfig struct {
+	advertise, meshListen, apiListen, nonVoter string
+}
+
+// readHostConfig reads the configuration in file.
+func readHostConfig(file string) hostConfig {
+	listen := cli.Configured(file, "mesh-listen")
+	return hostConfig{
+		advertise: cmp.Or(cli.Configured(file, "mesh-advertise"), listen), meshListen: listen,
+		apiListen: cli.Configured(file, "api-listen"), nonVoter: cli.Configured(file, "non-voter"),
 	}
-	mesh, api := listenAddresses(r.Former, r.Node.MeshAddr, func(host string) bool { return cli.IsThisHost(ctx, host) })
+}
+
+// startAdvice says how to start a restored node, so that machines and operators reach it as before.
+func startAdvice(ctx context.Context, r *snapshots.Restoring, dir string, host hostConfig) string {
+	mesh, api := listenAddresses(r.Former, r.Node.MeshAddr, func(name string) bool { return cli.IsThisHost(ctx, name) })
+	knowsAPI := r.Former.API != ""
+	if host.advertise == r.Node.MeshAddr {
+		mesh = cmp.Or(host.meshListen, mesh)
+		api = cmp.Or(host.apiListen, api)
+		knowsAPI = knowsAPI || host.apiListen != ""
+	}
 	flags := fmt.Sprintf("--id %s --region %s --mesh-advertise %s --mesh-listen %s --api-listen %s",
 		r.Node.ID, r.Node.Region, shellWord(r.Node.MeshAddr), shellWord(mesh), shellWord(api))
+	if host.nonVoter != "" { // the only node must vote
+		flags += " --non-voter=false"
+	}
 	advice := "start the node: redflag node " + flags + " --data-dir " + shellWord(dir)
-	if asService {
+	if isServiceDir(dir) && exists("/run/systemd/system") {
 		advice = "start the node: sudo redflag node install-service " + flags
 	}
-	if r.Former.API == "" {
+	if !knowsAPI {
 		advice += "\n        the file does not say where the node listened for operators: correct --api-listen if it was elsewhere"
 	}
 	return advice
-}
-
-// serviceRuns reports whether this host's service is configured for the node with that ID.
-func serviceRuns(id string) bool {
-	return exists(serviceConfig) && cmp.Or(cli.Configured(serviceConfig, "id"), node.Defaults().ID) == id
 }
 
 // listenAddresses returns --mesh-listen and --api-listen for a node that had the former addresses, and is now reached

@@ -1,11 +1,15 @@
 package daemon
 
 import (
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/api"
 	"redflag/node/identity"
+	"redflag/node/snapshots"
 )
 
 func TestRestoredNodeListensAsBefore(t *testing.T) {
@@ -30,8 +34,18 @@ func TestRestoredNodeListensAsBefore(t *testing.T) {
 		"a backup of 1.1.0 on loopback": {identity.Runtime{Mesh: local.Mesh}, local.Mesh, "127.0.0.1:7430", "127.0.0.1:7421"},
 		"one with the first credential": {identity.Runtime{Mesh: bound.Mesh, API: bound.API}, bound.Mesh, "0.0.0.0:7420", "0.0.0.0:443"},
 	} {
-		mesh, api := listenAddresses(c.former, c.advertise, func(host string) bool { return host == "10.0.0.5" || isLoopback(host) })
+		mesh, operators := listenAddresses(c.former, c.advertise, func(host string) bool { return host == "10.0.0.5" || isLoopback(host) })
 		require.Equal(t, c.mesh, mesh, name)
-		require.Equal(t, c.api, api, name)
+		require.Equal(t, c.api, operators, name)
 	}
+}
+
+func TestRestoreOnAnotherServerKeepsItsAddresses(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "node.yaml")
+	const config = "mesh-advertise: 127.0.0.2:443\nmesh-listen: 127.0.0.2:8420\napi-listen: 127.0.0.1:8421\nnon-voter: true\n"
+	require.NoError(t, os.WriteFile(file, []byte(config), 0o600))
+	host := readHostConfig(file)
+	r := &snapshots.Restoring{Node: api.Node{ID: "eu1", Region: "eu", MeshAddr: host.advertise}, Former: identity.Runtime{Mesh: "127.0.0.1:7420"}}
+	require.Contains(t, startAdvice(t.Context(), r, t.TempDir(), host),
+		"--mesh-advertise 127.0.0.2:443 --mesh-listen 127.0.0.2:8420 --api-listen 127.0.0.1:8421 --non-voter=false")
 }
