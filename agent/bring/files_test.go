@@ -97,7 +97,7 @@ func TestMachineOffersOnlyPackagesOfASignedSetThatCameFromTheCluster(t *testing.
 	index, shared := m.cache("the index", false), m.cache("from the cluster", true)
 	private, unnamed := m.cache("fetched with a password", false), m.cache("in no set", true)
 	set, err := json.Marshal(api.PatchSet{
-		Indexes: []api.FrozenIndex{{Content: index}},
+		Indexes:  []api.FrozenIndex{{Content: index}},
 		Packages: []api.PatchPackage{{Name: "shared", Arch: "all", Version: "1", Content: shared}, {Name: "private", Arch: "all", Version: "1", Content: private}},
 	})
 	require.NoError(t, err)

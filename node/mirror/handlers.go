@@ -36,8 +36,8 @@ func (m *Mirror) Request(r *http.Request, req contentstore.Request) (any, error)
 	}
 	caller := access.Identity(r.Context())
 	m.counters.requests.Add(1)
-	ctx := registry.Authorized(r)
-	state, err := m.orFromMachines(r.Context(), caller, req.SHA256, func() (any, error) { return m.request(ctx, caller, req) }) //nolint:contextcheck // derived from the request's context
+	answer := func(ctx context.Context) (any, error) { return m.request(ctx, caller, req) }
+	state, err := m.orFromMachines(registry.Authorized(r), caller, req.SHA256, answer) //nolint:contextcheck // derived from the request's context
 	if errors.Is(err, errComing) {
 		return comingState(), nil
 	}

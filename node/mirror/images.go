@@ -10,6 +10,7 @@ import (
 	"redflag/internal/registry"
 	"redflag/node/access"
 	"redflag/node/nodes"
+	"redflag/trust/pki"
 )
 
 // Image describes an object of a container registry to an agent, if the registry gives it to
@@ -22,9 +23,13 @@ func (m *Mirror) Image(r *http.Request, o api.ImageObject) (any, error) {
 	if !m.callers.Allow(caller.ID, time.Now(), contentsPerMinute, contentBurst) {
 		return nil, api.Errorf(api.CodeRateLimited, "%s requests too many contents", caller.ID)
 	}
-	ctx, cancel := context.WithTimeout(registry.Authorized(r), imageWait)
+	return m.image(registry.Authorized(r), caller, o) //nolint:contextcheck // derived from the request's context
+}
+
+func (m *Mirror) image(ctx context.Context, caller pki.Identity, o api.ImageObject) (any, error) {
+	ctx, cancel := context.WithTimeout(ctx, imageWait)
 	defer cancel()
-	d, err := m.orFromMachines(ctx, caller, o.SHA256(), func() (any, error) { return m.grant(ctx, o) }) //nolint:contextcheck // derived from the request's context
+	d, err := m.orFromMachines(ctx, caller, o.SHA256(), func(ctx context.Context) (any, error) { return m.grant(ctx, o) })
 	if errors.Is(err, errComing) {
 		// Agents ask again while there is a RetryAfter. Those up to 1.1.0 do so a few times, because of the code.
 		again := api.Errorf(api.CodeIndeterminate, "node %s does not have %s yet, and asks the machines for it", m.replica.ID, o.URL())

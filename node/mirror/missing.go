@@ -36,21 +36,21 @@ var errComing = errors.New("the content is on its way to this node")
 
 // orFromMachines answers a request for content. While a machine may bring that, it returns errComing after requestWait: an error
 // would make the caller's command fail. If nobody can, its error says so.
-func (m *Mirror) orFromMachines(ctx context.Context, caller pki.Identity, sha256 string, answer func() (any, error)) (any, error) {
+func (m *Mirror) orFromMachines(ctx context.Context, caller pki.Identity, sha256 string, answer func(context.Context) (any, error)) (any, error) {
 	if caller.Role != pki.RoleAgent || !m.nodes.Serves(caller.Region) {
-		return answer()
+		return answer(ctx)
 	}
 	if m.search.Where(sha256) == missing.Elsewhere { // it may have got there since the last fetch has failed
 		m.fetches.Forget(sha256)
 	}
-	out, err := answer()
+	out, err := answer(ctx)
 	if !unsupplied(err) {
 		return out, err
 	}
 	coming, lost := m.search.Asked(caller.ID, sha256)
 	switch {
 	case coming && m.awaitArrival(ctx, sha256):
-		return answer()
+		return answer(ctx)
 	case coming:
 		return nil, errComing
 	case lost != "":
