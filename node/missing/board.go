@@ -39,6 +39,7 @@ type supply int
 const (
 	noSupply supply = iota
 	meteredOffer
+	unkeptOffer // a free offer to a node that cannot keep the file; metered machines are still spared
 	freeOffer
 	arriving
 	atNode
@@ -86,12 +87,28 @@ func (b *board) supplyHere(w *wanted) supply {
 	for _, agent := range w.holders {
 		best = max(best, b.holders[agent].supply)
 	}
+	if w.unkept {
+		return min(best, unkeptOffer)
+	}
 	return best
 }
 
 // offered reports whether a machine can bring a file to this node or another.
 func (b *board) offered(w *wanted) bool {
 	return w.elsewhere != atNode && max(b.supplyHere(w), w.elsewhere) > noSupply
+}
+
+// blockedAt returns the node that cannot keep an offered file, unless another can get it meanwhile. Otherwise it returns "".
+func (b *board) blockedAt(w *wanted) (node string) {
+	switch {
+	case !b.offered(w), max(b.supplyHere(w), w.elsewhere) >= freeOffer:
+		return ""
+	case w.unkept:
+		return b.self
+	case w.elsewhere == unkeptOffer:
+		return w.by
+	}
+	return ""
 }
 
 // lost reports whether neither a node nor a machine has a file.
@@ -119,7 +136,7 @@ const (
 	searchAgain = 10 * time.Minute
 	// searchPausePerFile is the least time between two searches, for each missing file.
 	searchPausePerFile = 100 * time.Millisecond
-	// atNodeLife is how long the word of another node counts that it has a file.
+	// atNodeLife is how long another node's claim to have a file counts.
 	atNodeLife = time.Minute
 )
 

@@ -138,3 +138,41 @@ func TestOnlyAMachineWithoutProgressNeedsALostFile(t *testing.T) {
 	r.pass(waiterLife + time.Second)
 	require.Empty(t, r.awaitedAndLost(r.now))
 }
+
+func TestNodeThatCannotKeepAFileLetsAnotherGoAhead(t *testing.T) {
+	full, other := newRig(), newRig()
+	other.self = "n3"
+	full.compare("n3", noSupply)
+	full.offers("a", false)
+	full.file.unkept = true
+	require.Equal(t, "n2", full.blockedAt(full.file))
+
+	other.compare("n2", full.supplyHere(full.file))
+	other.offers("ship", true)
+	other.pass(other.patience)
+	other.compare("n2", full.supplyHere(full.file))
+	require.False(t, other.asks("ship"), "a machine without a meter has the file")
+	require.Equal(t, "n2", other.blockedAt(other.file))
+
+	other.offers("shop", false)
+	other.compare("n2", full.supplyHere(full.file))
+	require.True(t, other.asks("shop"))
+	full.compare("n3", other.supplyHere(other.file))
+	require.Empty(t, full.blockedAt(full.file))
+}
+
+func TestMachineGoesToTheSourceIfItsNodeCannotKeepTheFile(t *testing.T) {
+	r := newRig()
+	r.file.gone = false
+	r.compare("n3", noSupply)
+	r.offers("a", false)
+	waits := func() bool {
+		coming, _ := r.prospect(r.file, false, r.now)
+		return coming
+	}
+	require.True(t, waits())
+	r.file.unkept = true
+	require.False(t, waits())
+	r.file.gone = true
+	require.True(t, waits(), "there is no other way")
+}

@@ -3,8 +3,6 @@ package missing
 import (
 	"context"
 	"crypto/rand"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -20,6 +18,7 @@ import (
 	"redflag/internal/telemetry"
 	"redflag/node/access"
 	"redflag/node/web"
+	"redflag/trust"
 )
 
 // Routes returns the routes of this package.
@@ -99,7 +98,7 @@ func (s *Search) choose(agent string) (_ bringproto.Next, size int64) {
 	}
 	if b.turn.key != w.key() {
 		b.turn.key = w.key()
-		b.turn.heard = now.Add(time.Duration(w.Size/slowestCheck) * time.Second)
+		b.turn.lastProgress = now.Add(time.Duration(w.Size/slowestCheck) * time.Second)
 	}
 	w.unkept = false
 	if s.partial.agent != agent || s.partial.key != w.key() {
@@ -216,13 +215,11 @@ func (s *Search) progressed(to partial) bool {
 	return true
 }
 
-var errWrongHash = errors.New("the file does not have its SHA-256")
-
 // take passes a complete file on to its Keeper.
 func (s *Search) take(ctx context.Context, k kept, from partial) error {
 	log := telemetry.For(ctx, s.log).With("file", k.Name, "artifact", k.Artifact, "version", k.Version, telemetry.KeyAgent, from.agent)
 	k.Size = from.size()
-	err := verify(from.path, k.SHA256)
+	err := verify(from.path, k.Content)
 	if err == nil {
 		err = k.keeper.Take(k.File, from.path)
 	}
@@ -230,7 +227,7 @@ func (s *Search) take(ctx context.Context, k kept, from partial) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.partial.remove()
-	if errors.Is(err, errWrongHash) {
+	if errors.Is(err, trust.ErrHash) {
 		log.Warn("a machine has brought a wrong file", telemetry.KeyError, err)
 		s.board.refuse(from.agent)
 		return api.Errorf(api.CodeInvalid, "%v", err)
@@ -243,18 +240,11 @@ func (s *Search) take(ctx context.Context, k kept, from partial) error {
 	return nil
 }
 
-func verify(path, want string) error {
+func verify(path string, want api.Content) error {
 	file, err := os.Open(path)
 	if err != nil {
 		return err
 	}
 	defer file.Close()
-	sum := sha256.New()
-	if _, err := io.Copy(sum, file); err != nil {
-		return err
-	}
-	if hex.EncodeToString(sum.Sum(nil)) != want {
-		return errWrongHash
-	}
-	return nil
+	return trust.CopyVerified(io.Discard, file, want.Size, want.SHA256)
 }

@@ -31,9 +31,9 @@ type holder struct {
 
 // turn belongs to the machine that is bringing files. The zero turn is nobody's.
 type turn struct {
-	agent string
-	key   string    // of the file that it is uploading; empty between two
-	heard time.Time // of its last progress
+	agent        string
+	key          string // of the file that it was last asked for; empty before the first
+	lastProgress time.Time
 }
 
 // offer replaces the offer of a machine.
@@ -115,7 +115,7 @@ func (b *board) polled(agent string, until, now time.Time) (hasTurn, soon bool) 
 		return b.turn.agent == agent, false
 	}
 	if now.After(h.resting) && b.nextFor(agent, "", now) != nil {
-		b.turn = turn{agent: agent, heard: now}
+		b.turn = turn{agent: agent, lastProgress: now}
 		return true, false
 	}
 	return false, now.Sub(h.offered) < b.patience && h.supply == freeOffer
@@ -123,7 +123,7 @@ func (b *board) polled(agent string, until, now time.Time) (hasTurn, soon bool) 
 
 // progressed notes that the machine with the turn has uploaded leastProgress bytes, or a whole file.
 func (b *board) progressed(now time.Time) {
-	b.turn.heard = now
+	b.turn.lastProgress = now
 	if h := b.holders[b.turn.agent]; h != nil {
 		h.strikes = 0
 	}
@@ -147,7 +147,7 @@ func (b *board) dropHolder(agent string) {
 
 // sweepHolders ends a turn that brings nothing, and drops the machines that have gone or have nothing left to bring.
 func (b *board) sweepHolders(now time.Time) {
-	if agent := b.turn.agent; agent != "" && now.Sub(b.turn.heard) > turnPatience {
+	if agent := b.turn.agent; agent != "" && now.Sub(b.turn.lastProgress) > turnPatience {
 		b.turn = turn{}
 		h := b.holders[agent]
 		h.strikes++

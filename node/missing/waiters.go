@@ -113,8 +113,15 @@ func (s *Search) Asked(agent, sha256 string) (coming bool, lost string) {
 		return false, ""
 	}
 	b.asked(agent, w, 0, now)
+	return b.prospect(w, restored, now)
+}
+
+// prospect returns the answer of Asked for a file. restored says that the cluster was restored within restoreTime.
+func (b *board) prospect(w *wanted, restored bool, now time.Time) (coming bool, lost string) {
 	switch {
 	case w.elsewhere == atNode:
+		return false, ""
+	case b.blockedAt(w) != "" && !w.gone: // the machine may get it from its source
 		return false, ""
 	case b.lost(w, now):
 		return false, w.lostReason()
@@ -159,8 +166,8 @@ func (s *Search) WaitOf(agent string) api.Wait {
 		return waits.Because(waits.Missing, w.lostReason())
 	case !b.offered(w):
 		return api.Wait{}
-	case w.unkept:
-		return waits.Because(waits.Missing, fmt.Sprintf("%s; a machine has it, but node %s cannot keep it: see redflag logs --node %s", lack, b.self, b.self))
+	case b.blockedAt(w) != "":
+		return waits.Because(waits.Missing, fmt.Sprintf("%s; a machine has it, but node %s cannot keep it: see redflag logs --node %[2]s", lack, b.blockedAt(w)))
 	}
 	return waits.Because(waits.Bringing, lack+"; a machine that has it brings it back")
 }
