@@ -99,7 +99,7 @@ func isLoopback(host string) bool {
 
 // shellWord quotes s if a shell would split or expand it.
 func shellWord(s string) string {
-	if !strings.ContainsAny(s, " \t\n'\"$`&;|<>()[]*?#") {
+	if !strings.ContainsAny(s, " \t\n'\"$`&;|<>()[]{}*?#!~\\") {
 		return s
 	}
 	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"

@@ -23,14 +23,21 @@ type regionChange struct {
 // confirm lists what names an old region and not the new one. If there is anything, it asks whether to go on.
 func (c regionChange) confirm(cmd *cobra.Command, client *api.Client, yes bool) error {
 	var all []string
+	denied := false
 	for _, find := range []func(context.Context, *api.Client) ([]string, error){
 		c.settings, c.tokens, c.rollouts, c.assignments, c.policies, c.blocks, c.acceptances, c.operators, c.providers,
 	} {
 		found, err := find(cmd.Context(), client)
-		if err != nil && api.CodeOf(err) != api.CodeDenied { // an admin with a scope may not read everything
+		switch {
+		case api.CodeOf(err) == api.CodeDenied:
+			denied = true
+		case err != nil:
 			return err
 		}
 		all = append(all, found...)
+	}
+	if denied {
+		cli.PrintWarning(cmd, "you may not read everything that can name the old region; ask an admin without a scope to check the rest")
 	}
 	if len(all) == 0 {
 		return nil
