@@ -1,6 +1,6 @@
 // Package mirror gets packages of the operating system for the package manager of this
-// machine: from its own cache, from peers, or from a node of the region. It serves them on
-// a local socket, at the same routes as a node.
+// machine: from its own cache, from peers, or from a node, of its region if possible. It serves
+// them on a local socket, at the same routes as a node.
 //
 // Where it pays, one machine of a site fetches a delta instead, and rebuilds the file for all.
 //

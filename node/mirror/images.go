@@ -69,8 +69,8 @@ func (m *Mirror) grant(ctx context.Context, o api.ImageObject) (api.ImageDescrip
 
 const pathPublicPart = "/v1/mesh/images/public"
 
-// KeptElsewhere describes a public part of a published version by the word of another node, after its registry has failed
-// with an error. A node that is new has never seen the registry serve the part.
+// KeptElsewhere describes a public part of a published version as another node claims it to be, after its registry has
+// failed with an error. A node that is new has never seen the registry serve the part.
 func (m *Mirror) KeptElsewhere(ctx context.Context, o api.ImageObject, failure error) (api.ImageDescriptor, error) {
 	if o.SHA256() == "" || !unsupplied(failure) {
 		return api.ImageDescriptor{}, failure
