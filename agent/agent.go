@@ -45,11 +45,11 @@ const dataFormat = 1
 // Restart. Any other error is final: the token was refused, the data directory is in use,
 // or its files are damaged. Run may be called once.
 func (a *Agent) Run(ctx context.Context) error {
-	lock, err := lockDir(a.cfg.DataDir)
+	unlock, err := lockDir(a.cfg.DataDir)
 	if err != nil {
 		return err
 	}
-	defer lock.Close()
+	defer unlock()
 	defer a.keepMeter(ctx)()
 	ctx = process.WithRunner(ctx, a.cfg.Programs)
 	for {

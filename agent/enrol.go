@@ -22,11 +22,11 @@ func (a *Agent) Enrol(ctx context.Context) (id pki.Identity, fresh bool, err err
 	if !errors.Is(err, pki.ErrNotEnrolled) {
 		return id, false, err
 	}
-	lock, err := lockDir(a.cfg.DataDir)
+	unlock, err := lockDir(a.cfg.DataDir)
 	if err != nil {
 		return id, false, err
 	}
-	defer lock.Close()
+	defer unlock()
 	if creds, err = a.openIdentity(ctx); err != nil {
 		return id, false, err
 	}

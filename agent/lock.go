@@ -13,9 +13,9 @@ import (
 // errLocked says that another process has locked the data directory.
 var errLocked = errors.New("locked by another process")
 
-// lockDir locks the data directory for this process. Closing the file or ending the
+// lockDir locks the data directory for this process. Calling unlock or ending the
 // process releases the lock.
-func lockDir(dir string) (*os.File, error) {
+func lockDir(dir string) (unlock func(), err error) {
 	if err := durable.MkdirAll(dir, dataDirMode); err != nil {
 		return nil, fmt.Errorf("create data directory: %w", err)
 	}
@@ -36,5 +36,8 @@ func lockDir(dir string) (*os.File, error) {
 		}
 		return nil, fmt.Errorf("lock data directory: %w", err)
 	}
-	return f, nil
+	return func() {
+		unlockFile(f)
+		_ = f.Close() // nothing was written
+	}, nil
 }

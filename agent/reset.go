@@ -16,11 +16,11 @@ import (
 // key, certificate, trusted metadata and the journal of commands. The next start enrols it as a
 // new agent. Payloads and installed versions stay. The agent must not be running.
 func ResetIdentity(dataDir string) error {
-	lock, err := lockDir(dataDir)
+	unlock, err := lockDir(dataDir)
 	if err != nil {
 		return err
 	}
-	defer lock.Close()
+	defer unlock()
 	// The identity goes last: after an interruption the command can be repeated.
 	var errs []error
 	for _, name := range []string{"journal.db", nodes.FileLastPoll, nodes.FileLastPollOld, nodes.FileUnlisted, link.File, meter.File, swarm.UnreachableFile, "clock.json", "trust", "identity"} {
