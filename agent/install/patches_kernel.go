@@ -12,6 +12,7 @@ import (
 	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/durable"
+	"redflag/internal/kernelname"
 )
 
 // fileKernel is in the record of the versions before a patch set, and has the release of the kernel that ran then.
@@ -62,14 +63,14 @@ func (p *patchInstaller) removesRunningKernel(u patchset.Undo) bool {
 func (p *patchInstaller) spareKernels(job *Job, todo []patchset.Undo, foreign []api.PackageChange) []patchset.Undo {
 	stays := map[string]bool{}
 	for _, c := range foreign {
-		stays[patchset.KernelOf(c.Name)] = true
+		stays[kernelname.VersionOf(c.Name)] = true
 	}
 	if p.leavesKernel(job) || p.whyKernelStays(job) != "" {
-		stays[patchset.KernelOf("linux-image-"+p.host.Machine.RunningKernel())] = true
+		stays[kernelname.Parse(p.host.Machine.RunningKernel()).Version] = true
 		todo = slices.DeleteFunc(todo, p.removesRunningKernel)
 	}
 	delete(stays, "")
-	return slices.DeleteFunc(todo, func(u patchset.Undo) bool { return u.Version == "" && stays[patchset.KernelOf(u.Name)] })
+	return slices.DeleteFunc(todo, func(u patchset.Undo) bool { return u.Version == "" && stays[kernelname.VersionOf(u.Name)] })
 }
 
 // runningKernel reports whether the job's patch set has added the running kernel, and whether that has been removed since.
@@ -84,7 +85,7 @@ func (p *patchInstaller) runningKernel(ctx context.Context, job *Job) (added, re
 		return false, false, nil
 	}
 	undo, err := p.undoOf(job, set, before)
-	undo = slices.DeleteFunc(undo, func(u patchset.Undo) bool { return !p.removesRunningKernel(u) || !patchset.IsKernelImage(u.Name) })
+	undo = slices.DeleteFunc(undo, func(u patchset.Undo) bool { return !p.removesRunningKernel(u) || !kernelname.IsImage(u.Name) })
 	if err != nil || len(undo) == 0 {
 		return false, false, err
 	}
@@ -174,7 +175,7 @@ func (p *patchInstaller) idleKernel(ctx context.Context, job *Job) error {
 	}
 	undo, err := p.undoOf(job, set, before)
 	undo = slices.DeleteFunc(undo, func(u patchset.Undo) bool {
-		return u.Version != "" || !patchset.IsKernelImage(u.Name) || patchset.KernelOf(u.Name) == ""
+		return u.Version != "" || !kernelname.IsImage(u.Name) || kernelname.VersionOf(u.Name) == ""
 	})
 	if err != nil || len(undo) == 0 {
 		return err

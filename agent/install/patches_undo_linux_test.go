@@ -291,3 +291,15 @@ func TestIncompleteRollbackFails(t *testing.T) {
 	b.byHand(t, installtest.DebNamed(t, "fragile", "1.0", nil))
 	require.NoError(t, b.rollBack(t))
 }
+
+func TestRollbackOfARebuiltKernel(t *testing.T) {
+	const first, rebuilt = "linux-image-6.12.90+deb13-amd64", "linux-image-6.12.90+deb13.1-amd64"
+	b := patchBox(t)
+	b.byHand(t, installtest.DebNamed(t, first, "1.0", nil))
+	b.Offer(t, "solid", "2.0", needing(t, "solid", "2.0", rebuilt))
+	b.Offer(t, rebuilt, "2.0", installtest.DebNamed(t, rebuilt, "2.0", nil))
+	r, set := patchSet(t)
+	require.NoError(t, b.install(t, r, set))
+	require.NoError(t, b.rollBack(t))
+	require.Equal(t, "fragile 1.0 installed\n"+first+" 1.0 installed\nsolid 1.0 installed", b.packages(t))
+}

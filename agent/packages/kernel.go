@@ -4,11 +4,10 @@ import (
 	"context"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
-	"redflag/internal/sources/pkgversion"
+	"redflag/internal/kernelname"
 )
 
 // kernelReplacer is a package manager that can upgrade a kernel without changing the kernel's name.
@@ -42,12 +41,12 @@ func (m *Machine) HasKernel(release string) bool { return slices.Contains(m.kern
 
 // HasOlderKernel reports whether the machine has an older kernel of the running one's flavour, with its initrd and modules.
 func (m *Machine) HasOlderKernel() bool {
-	running := parseKernel(m.RunningKernel())
+	running := kernelname.Parse(m.RunningKernel())
 	return slices.ContainsFunc(m.kernels(), func(release string) bool {
-		other := parseKernel(release)
+		other := kernelname.Parse(release)
 		initrd := m.Exists("boot/initrd.img-"+release) || m.Exists("boot/initramfs-"+release+".img") || m.Exists("boot/initrd-"+release)
 		_, modulesErr := os.Stat(m.Path("lib", "modules", release, "kernel"))
-		return initrd && modulesErr == nil && other.flavour == running.flavour && other.older(other.version, running.version)
+		return initrd && modulesErr == nil && other.Flavour == running.Flavour && other.Older(running)
 	})
 }
 
@@ -96,41 +95,11 @@ func newestKernel(running string, installed []string) string {
 	newest := running
 	found := slices.Contains(installed, running)
 	for _, release := range installed {
-		best, other := parseKernel(newest), parseKernel(release)
-		if best.flavour == other.flavour && (!found || best.older(best.version, other.version)) {
+		best, other := kernelname.Parse(newest), kernelname.Parse(release)
+		if best.Flavour == other.Flavour && (!found || best.Older(other)) {
 			newest = release
 			found = true
 		}
 	}
 	return newest
-}
-
-// kernel is the release of a kernel, as uname -r prints it.
-type kernel struct {
-	version string // as its package has it
-	flavour string // a kernel replaces only those of the same flavour
-	older   pkgversion.Order
-}
-
-var (
-	// rpmKernel matches 5.14.0-503.14.1.el9_5.x86_64, and the same with a variant such as +debug.
-	rpmKernel = regexp.MustCompile(`^(.+)\.((?:x86_64(?:_v\d)?|aarch64|ppc64le|s390x|i686|armv7hl|riscv64)(?:\+[\w-]+)?)$`)
-	// rpmFamily matches the kernels that are installed beside the distribution's own, without a variant.
-	rpmFamily = regexp.MustCompile(`uek|elrepo|\.rt`)
-	// buildPart matches the parts between the upstream version and the flavour: 40 in 6.1.0-40-amd64,
-	// rpi7 in 6.1.0-rpi7-rpi-v8, 2 and bpo12 in 6.14.8-2-bpo12-pve, 150600.23.25 in 6.4.0-150600.23.25-default.
-	buildPart = regexp.MustCompile(`^(\d+([.+~].*)?|(rc|rpi|bpo)\d+|trunk)$`)
-	// before marks what the version of the package has after a tilde: it sorts before the same version without.
-	before = strings.NewReplacer("-rc", "~rc", "-bpo", "~bpo", "+bpo", "~bpo")
-)
-
-func parseKernel(release string) kernel {
-	if m := rpmKernel.FindStringSubmatch(release); m != nil {
-		return kernel{m[1], rpmFamily.FindString(m[1]) + m[2], pkgversion.RPM}
-	}
-	parts, n := strings.Split(release, "-"), 1
-	for n < len(parts) && buildPart.MatchString(parts[n]) && parts[n] != "686" { // 686 and 686-pae are flavours
-		n++
-	}
-	return kernel{before.Replace(strings.Join(parts[:n], "-")), strings.Join(parts[n:], "-"), pkgversion.Debian}
 }

@@ -9,6 +9,7 @@ import (
 	"redflag/agent/packages/dpkg"
 	"redflag/agent/packages/patchset"
 	"redflag/api"
+	"redflag/internal/kernelname"
 )
 
 // solve has apt plan the upgrade, and compares every line with the set. Changes outside the set are
@@ -145,6 +146,6 @@ func (j *job) planUnused(ctx context.Context) error {
 // withoutRunningKernel keeps the last kernel that is known to work. apt's own protection can be switched off.
 func (j *job) withoutRunningKernel(removals []api.PackageChange) []api.PackageChange {
 	release, _ := j.Fact("proc/sys/kernel/osrelease")
-	running := patchset.KernelOf("linux-image-" + release)
-	return slices.DeleteFunc(removals, func(c api.PackageChange) bool { return running != "" && patchset.KernelOf(c.Name) == running })
+	running := kernelname.Parse(release).Version
+	return slices.DeleteFunc(removals, func(c api.PackageChange) bool { return running != "" && kernelname.VersionOf(c.Name) == running })
 }

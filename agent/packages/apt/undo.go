@@ -8,6 +8,7 @@ import (
 	"redflag/agent/packages/patchset"
 	"redflag/agent/process"
 	"redflag/api"
+	"redflag/internal/kernelname"
 )
 
 // noteUndo adds the inverse of the plan to it.
@@ -84,8 +85,8 @@ func (j *job) extendPlan(ctx context.Context, restores, removals []api.PackageCh
 	partial := slices.ContainsFunc(restores, unplanned)
 	for _, c := range removals {
 		unit := []api.PackageChange{c}
-		if release := patchset.KernelOf(c.Name); release != "" {
-			unit = slices.DeleteFunc(slices.Clone(removals), func(r api.PackageChange) bool { return patchset.KernelOf(r.Name) != release })
+		if release := kernelname.VersionOf(c.Name); release != "" {
+			unit = slices.DeleteFunc(slices.Clone(removals), func(r api.PackageChange) bool { return kernelname.VersionOf(r.Name) != release })
 		} else if partial {
 			continue
 		}
@@ -98,13 +99,13 @@ func (j *job) extendPlan(ctx context.Context, restores, removals []api.PackageCh
 // splitsKernel reports whether the changes remove a package of a kernel, and leave its image or another added package of it.
 func (j *job) splitsKernel(changes []api.PackageChange) bool {
 	for _, p := range j.installed {
-		release := patchset.KernelOf(p.Name)
+		release := kernelname.VersionOf(p.Name)
 		if release == "" || patchset.Has(changes, api.PackageChange{Name: p.Name, Arch: p.Arch}) {
 			continue
 		}
 		added := slices.ContainsFunc(j.Undo, func(u patchset.Undo) bool { return u.Name == p.Name && u.Version == "" })
-		loses := slices.ContainsFunc(changes, func(c api.PackageChange) bool { return c.Version == "" && patchset.KernelOf(c.Name) == release })
-		if loses && (added || patchset.IsKernelImage(p.Name)) {
+		loses := slices.ContainsFunc(changes, func(c api.PackageChange) bool { return c.Version == "" && kernelname.VersionOf(c.Name) == release })
+		if loses && (added || kernelname.IsImage(p.Name)) {
 			return true
 		}
 	}

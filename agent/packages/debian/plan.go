@@ -4,9 +4,11 @@ import (
 	"context"
 	"regexp"
 	"slices"
+	"strings"
 
 	"redflag/agent/packages/dpkg"
 	"redflag/api"
+	"redflag/internal/kernelname"
 	"redflag/internal/sources/pkgversion"
 )
 
@@ -20,9 +22,6 @@ type Plan struct {
 }
 
 var (
-	kernel = regexp.MustCompile(`^linux-image-\d`)
-	// stockKernel matches the kernels of Debian up to 12. A board's own kernel need not change with the release.
-	stockKernel = regexp.MustCompile(`^linux-image-\d+\.\d+\.0-\d+-`)
 	// vital matches the packages without which a machine may not boot, or cannot be reached.
 	vital = regexp.MustCompile(`^(redflag|openssh-server|systemd-(sysv|boot|resolved)|udev|grub-(pc|efi-amd64|efi-arm64)|` +
 		`cryptsetup-initramfs|lvm2|mdadm|ifupdown2?|network-manager|netplan\.io|modemmanager|wpasupplicant|` +
@@ -55,10 +54,19 @@ func (p Plan) installs(name string) bool {
 	return slices.ContainsFunc(p.Changes, func(c api.PackageChange) bool { return c.Name == name && c.Version != "" })
 }
 
+// isKernel reports whether a package has the image of a kernel.
+func isKernel(name string) bool { return kernelname.IsImage(name) && kernelname.VersionOf(name) != "" }
+
+// isStockKernel reports whether a package is a kernel of Debian up to 12, such as 6.1.0-40. A board's own kernel need
+// not change with the release.
+func isStockKernel(name string) bool {
+	return isKernel(name) && strings.Contains(kernelname.VersionOf(name), ".0-")
+}
+
 // kernels returns the number of kernels that the plan installs.
 func (p Plan) kernels() (n int64) {
 	for _, c := range p.Changes {
-		if c.Version != "" && kernel.MatchString(c.Name) {
+		if c.Version != "" && isKernel(c.Name) {
 			n++
 		}
 	}
@@ -84,7 +92,7 @@ func (m machine) leftOut(p Plan) (reasons []string) {
 	if m.has("base-files") && !p.installs("base-files") {
 		return []string{"apt would not upgrade base-files, so the machine would keep its release: check its repositories and pins"}
 	}
-	hasKernel := slices.ContainsFunc(m.installed, func(x dpkg.Package) bool { return stockKernel.MatchString(x.Name) })
+	hasKernel := slices.ContainsFunc(m.installed, func(x dpkg.Package) bool { return isStockKernel(x.Name) })
 	if hasKernel && p.kernels() == 0 && !m.InContainer() {
 		reasons = append(reasons, "the machine would get no new kernel: install a metapackage such as linux-image-amd64, or remove Debian's kernels if it boots another")
 	}

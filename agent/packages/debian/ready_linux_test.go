@@ -136,5 +136,5 @@ func TestNeedsOfOneFileSystemAddUp(t *testing.T) {
 	requireReason(t, u.PlanObstacles(t.Context(), p), "free space")
 
 	require.NoError(t, os.Truncate(u.System.Path("boot/initrd.img-6.1"), free/2)) // a sparse file
-	requireReason(t, u.PlanObstacles(t.Context(), installing("linux-image-6.12")), "/boot")
+	requireReason(t, u.PlanObstacles(t.Context(), installing("linux-image-6.12.43+deb13-amd64")), "/boot")
 }

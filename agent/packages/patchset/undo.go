@@ -1,10 +1,6 @@
 package patchset
 
-import (
-	"regexp"
-
-	"redflag/api"
-)
+import "redflag/api"
 
 // Undo is a change that a rollback makes. Installed is the version that the patch set has left, and Version the one
 // before it. Either is empty for a package that is not installed.
@@ -23,20 +19,3 @@ func Inverse(c api.PackageChange) Undo {
 
 // Unfinished reports whether the package has its previous version already, and dpkg has yet to finish it.
 func (u Undo) Unfinished() bool { return u.Installed == u.Version }
-
-var (
-	kernelPart  = regexp.MustCompile(`(?:^linux-.*?|kernel|modules|headers)-(\d+\.\d+\.\d+(?:-\d+)?)`)
-	kernelImage = regexp.MustCompile(`^(linux-image|\w+-kernel)-`)
-)
-
-// KernelOf returns the kernel release in the name of a Debian package, or "". The release lacks the flavour, because
-// flavours share packages.
-func KernelOf(name string) string {
-	if m := kernelPart.FindStringSubmatch(name); m != nil {
-		return m[1]
-	}
-	return ""
-}
-
-// IsKernelImage reports whether a Debian package is named like the image of a kernel.
-func IsKernelImage(name string) bool { return kernelImage.MatchString(name) }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"redflag/internal/kernelname"
 	"redflag/internal/sources/pkgversion"
 )
 
@@ -12,9 +13,6 @@ import (
 // their soname. Agents and nodes both pair packages by the rules of this file, so that a delta which is made ahead fits.
 
 var (
-	// kernelRelease matches Linux's version and the distribution's addition, but not the flavour that follows them:
-	// 6.12.90+deb13.1, 6.1.0-9, 5.10.0-0.bpo.15, 6.1.0-rpi7 or 6.14.8-2-bpo12.
-	kernelRelease = regexp.MustCompile(`-\d+\.\d+\.\d+(\+[a-z\d.+]+|-(rpi)?\d+(\.[a-z\d]+)*(-bpo\d+)?\b)?`)
 	// kernelAliases removes what does not make another kernel: the signature, and Proxmox's earlier name.
 	kernelAliases = strings.NewReplacer("-unsigned", "", "-signed", "", "pve-kernel-", "proxmox-kernel-", "pve-headers-", "proxmox-headers-")
 	// libraryVersion matches the soname at the end with the mark of a transition, an upstream version, or that mark alone.
@@ -30,10 +28,20 @@ func (p Package) Family() Package {
 	case p.RPM: // rpm installs several versions under one name
 	case p.isLibrary():
 		p.Name = libraryVersion.ReplaceAllString(p.Name, "")
-	case kernelRelease.MatchString(p.Name):
-		p.Name = kernelAliases.Replace(kernelRelease.ReplaceAllString(p.Name, "-*"))
+	default:
+		p.Name = withoutRelease(p.Name)
 	}
 	return p
+}
+
+// withoutRelease puts a star in the place of a kernel's version.
+func withoutRelease(name string) string {
+	prefix, release := kernelname.Split(name)
+	if release.Version == "" {
+		return name
+	}
+	rest := strings.TrimPrefix(name, prefix+"-"+release.Version)
+	return kernelAliases.Replace(prefix + "-*" + rest)
 }
 
 // Older reports whether p has an earlier version than another package of its family.
