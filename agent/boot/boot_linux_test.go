@@ -126,7 +126,25 @@ func TestRebuiltInitramfsIsTriedAndRestored(t *testing.T) {
 	require.Equal(t, "for that build", m.files()[initrd])
 }
 
-func TestSmallBootPartitionGetsNoLinks(t *testing.T) {
+func TestFallbackSurvivesARewriteInPlace(t *testing.T) {
+	const initrd, held = "boot/initrd.img-" + older, dirOwn + "/initrd.img-" + older
+	m := newMachine(t, `default="0"`, `default="1>2"`)
+	require.NoError(t, m.Hold(t.Context(), older))
+	require.NoError(t, os.Remove(m.sys.Path(held)))
+	require.NoError(t, os.Link(m.sys.Path(initrd), m.sys.Path(held))) // the hold of an agent of 1.1.0
+	require.Contains(t, m.files()[fileHold], `"linked":`)
+	require.Empty(t, m.try())
+
+	require.NoError(t, os.WriteFile(m.sys.Path(initrd), []byte("by dracut"), 0o600))
+	release, err := m.Try(t.Context(), time.Minute)
+	require.NoError(t, err)
+	require.Equal(t, older, release)
+	require.Equal(t, initrd, m.files()[held])
+	require.NoError(t, m.RestoreInitramfs())
+	require.Equal(t, initrd, m.files()[initrd])
+}
+
+func TestSmallBootPartitionGetsNoCopies(t *testing.T) {
 	m := newMachine(t)
 	_, size, err := durable.DiskSpace(m.sys.Root)
 	require.NoError(t, err)

@@ -29,7 +29,7 @@ var (
 	errOwnDefault = errors.New("GRUB's default is not a plain entry of update-grub")
 )
 
-// unwritable names, by GRUB's module, the places where GRUB cannot write or the agent cannot link files.
+// unwritable names, by GRUB's module, the places where GRUB is not known to write reliably.
 var unwritable = map[string]string{
 	"lvm": "LVM", "mdraid09": "RAID", "mdraid1x": "RAID", "cryptodisk": "an encrypted disk",
 	"btrfs": "btrfs", "zfs": "ZFS", "f2fs": "F2FS", "fat": "FAT",

@@ -20,8 +20,8 @@ type entry struct {
 	// Unrestricted says that the entry boots without GRUB's password.
 	Unrestricted bool     `json:"unrestricted,omitempty"`
 	Commands     []string `json:"commands"`
-	// Linked says that dirOwn has links to the entry's files.
-	Linked bool `json:"linked,omitempty"`
+	// Copied says that dirOwn has copies of the entry's files. Those of agents up to 1.1.0 are hard links.
+	Copied bool `json:"linked,omitempty"`
 
 	children []entry // of a submenu
 }

@@ -43,7 +43,7 @@ func rejectScript(previous entry, rejected []string) string {
 
 func definePrevious(previous entry) string {
 	commands := previous.with(marker + "=previous")
-	for _, name := range previous.links() {
+	for _, name := range previous.copies() {
 		commands = strings.ReplaceAll(commands, "/"+name, "/grub/redflag/"+name)
 	}
 	return previous.define("previous", commands)

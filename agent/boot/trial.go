@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// dirOwn also has hard links to the previous kernel and its initramfs, because an install can replace both.
+	// dirOwn also has copies of the previous kernel and its initramfs, because an install can replace both.
 	dirOwn     = "boot/grub/redflag"
 	fileScript = dirOwn + "/trial.cfg"
 	fileBlock  = dirOwn + "/env"
@@ -68,7 +68,7 @@ func (g GRUB) CanHold(release string) bool {
 func (g GRUB) Hold(ctx context.Context, release string) error {
 	h, _ := g.hold() // usually there is none
 	if h.rejects(release) && h.Previous.release() == release && g.runsHeld() {
-		return g.setScript(ctx, holdScript(h.Previous, "")) // only the links have the build that works
+		return g.setScript(ctx, holdScript(h.Previous, "")) // only the copies have the build that works
 	}
 	previous, err := g.entryOf(release)
 	if err != nil {
@@ -77,9 +77,9 @@ func (g GRUB) Hold(ctx context.Context, release string) error {
 	if err := os.MkdirAll(g.sys.Path(dirOwn), 0o700); err != nil {
 		return err
 	}
-	previous.Linked = g.hasRoomToLink(previous)
-	for _, name := range previous.links() {
-		if err := g.link(g.sys.Path("boot", name), g.sys.Path(dirOwn, name)); err != nil {
+	previous.Copied = g.hasRoomToCopy(previous)
+	for _, name := range previous.copies() {
+		if err := g.copyFile(g.sys.Path("boot", name), g.sys.Path(dirOwn, name)); err != nil {
 			return err
 		}
 	}
@@ -108,7 +108,7 @@ func (g GRUB) Try(ctx context.Context, within time.Duration) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if next.release() == h.Previous.release() && !slices.ContainsFunc(h.Previous.links(), g.replaced) {
+	if next.release() == h.Previous.release() && !slices.ContainsFunc(h.Previous.copies(), g.replaced) {
 		return "", nil
 	}
 	if err := g.writeTimer(ctx, within); err != nil {
@@ -136,7 +136,7 @@ func (g GRUB) Rejects() bool {
 	return h.Rejected[next.release()] == g.build(next.files()[0]) // a new build deserves a trial
 }
 
-// runsInstalled reports whether the machine has booted a release from /boot, and not from the links of a hold.
+// runsInstalled reports whether the machine has booted a release from /boot, and not from the copies of a hold.
 func (g GRUB) runsInstalled(release string) bool { return release == g.running() && !g.runsHeld() }
 
 // Cancel takes back a boot that Try has asked for, if GRUB has not made it yet. The hold stays.
