@@ -245,7 +245,7 @@ func TestRisks(t *testing.T) {
 		{fileCustom, "set default=2", "not a plain entry"},
 		{"etc/crypttab", "sda3_crypt UUID=1 none luks,discard", "passphrase"},
 		{"etc/crypttab", "home /dev/sda4", "passphrase"},
-		{"etc/crypttab", "# a b\nswap /dev/sda2 /dev/urandom swap\nroot UUID=1 - tpm2-device=auto\nusb UUID=2 none luks,noauto", ""},
+		{"etc/crypttab", "# a b\nswap /dev/sda2 /dev/urandom swap\nusb UUID=2 none luks,noauto", ""},
 		{"proc/mounts", "rootfs / rootfs rw 0 0\n/dev/vda1 / ext4 rw 0 0\ntmpfs /run tmpfs rw 0 0", ""},
 		{"proc/mounts", "tmpfs-root /media/root-rw tmpfs rw 0 0\n" + overlay, "forgets"},
 		{"etc/fstab", "UUID=1 /boot ext4 errors=remount-ro 0 2", ""},
@@ -268,12 +268,42 @@ func TestRisks(t *testing.T) {
 	}
 }
 
+func TestTPMCountsOnlyWhereItCanBeUsed(t *testing.T) {
+	const onDisk, onLVM = "/dev/mapper/crypt / ext4 rw 0 0\n", "/dev/mapper/vg-root / ext4 rw 0 0\n"
+	for name, c := range map[string]struct {
+		mounts, files string
+		warns         bool
+	}{
+		"initramfs-tools":         {onDisk, "usr/sbin/mkinitramfs", true},
+		"below LVM":               {onLVM, "usr/sbin/mkinitramfs", true},
+		"dracut is not in use":    {onDisk, "usr/sbin/mkinitramfs usr/bin/dracut", true},
+		"dracut":                  {onDisk, "usr/bin/dracut", false},
+		"dracut has taken over":   {onDisk, "usr/sbin/mkinitramfs usr/bin/dracut etc/kernel/postinst.d/dracut", false},
+		"a disk for data":         {onLVM + "/dev/mapper/crypt /srv ext4 rw 0 0\n", "usr/sbin/mkinitramfs", false},
+		"the root is a partition": {"/dev/sda1 / ext4 rw 0 0\n", "usr/sbin/mkinitramfs", false},
+	} {
+		m := newMachine(t)
+		m.write("etc/crypttab", "crypt UUID=1 none luks,tpm2-device=auto")
+		m.write("proc/mounts", c.mounts)
+		for file := range strings.FieldsSeq(c.files) {
+			m.write(file, "")
+		}
+		if c.warns {
+			require.Contains(t, strings.Join(m.Risks(), ""), "needs an initramfs made by dracut", name)
+		} else {
+			require.Empty(t, m.Risks(), name)
+		}
+	}
+}
+
 func FuzzMenu(f *testing.F) {
 	f.Add(sample(f, "grub.cfg"), "1>2")
 	f.Add("menuentry a --id gnulinux-a {\nlinux /vmlinuz-1 -- a\n}", "a")
 	f.Add(strings.Repeat("submenu a {\n", 2*maxDepth), "0>0")
 	f.Fuzz(func(t *testing.T, text, choice string) {
-		asksForPassphrase(text)
+		for _, d := range parseCrypttab(text) {
+			d.opensInInitramfs(text)
+		}
 		forgets(text)
 		e, _ := choose(parseMenu(text).entries, choice)
 		if e.release() == "" {

@@ -29,35 +29,13 @@ func (g GRUB) Risks() (risks []string) {
 			risks = append(risks, "the kernel "+release+" has failed and is still installed: only /"+dirOwn+" keeps GRUB from booting it")
 		}
 	}
-	if crypttab, _ := g.sys.Fact("etc/crypttab"); asksForPassphrase(crypttab) {
-		risks = append(risks, "a disk in /etc/crypttab asks for a passphrase at each boot")
+	if risk := g.passphraseRisk(); risk != "" {
+		risks = append(risks, risk)
 	}
 	if g.rootForgets() {
 		risks = append(risks, "the root file system forgets all changes at a reboot")
 	}
 	return risks
-}
-
-// unattended matches the options of a disk that gets its key elsewhere, or for which the boot does not wait.
-var unattended = regexp.MustCompile(`(^|,)(noauto|nofail|_netdev|keyscript|tpm2-device)($|[,=])`)
-
-// asksForPassphrase reads a crypttab(5).
-func asksForPassphrase(crypttab string) bool {
-	for line := range strings.Lines(crypttab) {
-		fields := strings.Fields(line)
-		if len(fields) < 2 || strings.HasPrefix(fields[0], "#") {
-			continue
-		}
-		fields = append(fields, "-", "-")
-		key, options := fields[2], fields[3]
-		if strings.Contains(options, "decrypt_keyctl") { // it asks once for several disks
-			return true
-		}
-		if (key == "none" || key == "-") && !unattended.MatchString(options) {
-			return true
-		}
-	}
-	return false
 }
 
 func (g GRUB) rootForgets() bool { return forgets(g.mounts()) }
@@ -69,22 +47,24 @@ func (g GRUB) mounts() string {
 
 // forgets reports whether the root is in memory, or is an overlay whose changes go to no mounted disk.
 func forgets(mounts string) bool {
-	kind, options := mountOf(mounts, "/")
-	if kind == "overlay" {
-		kind, _ = mountOf(mounts, valueIn(strings.Split(options, ","), "upperdir"))
+	root := mountOf(mounts, "/")
+	if root.kind == "overlay" {
+		root = mountOf(mounts, valueIn(strings.Split(root.options, ","), "upperdir"))
 	}
-	return kind == "overlay" || kind == "tmpfs" || kind == "rootfs"
+	return root.kind == "overlay" || root.kind == "tmpfs" || root.kind == "rootfs"
 }
 
-// mountOf returns the type and the options of the file system that has a path.
-func mountOf(mounts, path string) (kind, options string) {
+type mount struct{ device, kind, options string }
+
+// mountOf returns the file system that has a path.
+func mountOf(mounts, path string) (found mount) {
 	longest := 0
 	for line := range strings.Lines(mounts) {
 		f := strings.Fields(line)
 		if len(f) >= 4 && len(f[1]) >= longest && (f[1] == "/" || strings.HasPrefix(path+"/", f[1]+"/")) {
 			longest = len(f[1])
-			kind, options = f[2], f[3]
+			found = mount{device: f[0], kind: f[2], options: f[3]}
 		}
 	}
-	return kind, options
+	return found
 }
