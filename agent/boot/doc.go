@@ -1,5 +1,5 @@
 // Package boot makes GRUB boot a new kernel once, and the previous one from then on, until the new one is confirmed.
-// It also says why a machine would not come back from a restart by itself.
+// It also says why a machine would not come back from a restart by itself, and whether the files of a kernel are damaged.
 //
 // It owns the directory /boot/grub/redflag, one line in /boot/grub/custom.cfg, and a timer of systemd. GRUB reads
 // custom.cfg after its generated menu, so update-grub is not needed, and does not disturb a trial. The package must

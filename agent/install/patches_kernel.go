@@ -49,6 +49,10 @@ func (p *patchInstaller) whyKernelStays(job *Job) string {
 		}
 	case !m.HasKernel(old):
 		return "the previous kernel " + old + " is no longer installed"
+	default:
+		if err := p.cannotBoot(job, p.grub().Installed(old)); err != nil {
+			return err.Error()
+		}
 	}
 	return ""
 }

@@ -33,6 +33,8 @@ type restarts struct {
 	// Refused says why the machine did not restart in the boot BootID.
 	Refused string `json:"refused,omitempty"`
 	BootID  string `json:"boot_id,omitempty"`
+	// Files is what the check before a reboot compares /boot with.
+	Files bootFiles `json:"files,omitzero"`
 }
 
 // restarts reads fileRestarts. A refusal of an earlier boot is left out.
@@ -99,8 +101,13 @@ func (p *patchInstaller) outdatedServices(job *Job) ([]string, error) {
 	return slices.DeleteFunc(services, func(name string) bool { return name == "redflag-agent.service" }), nil
 }
 
-// noteChange records that a set which always restarts begins to install packages.
+// noteChange records what later decisions about reboots need to know of the time before a set's first change.
 func (p *patchInstaller) noteChange(job *Job) error {
+	return errors.Join(p.noteBootFiles(job), p.noteOwedRestart(job))
+}
+
+// noteOwedRestart records that a set which always restarts begins to install packages.
+func (p *patchInstaller) noteOwedRestart(job *Job) error {
 	if job.Empty || job.how().Reboot != api.RebootAlways {
 		return nil
 	}
@@ -117,10 +124,14 @@ func (p *patchInstaller) missedRestart(job *Job) bool {
 	return failed && err == nil && r.ChangedIn == boot
 }
 
-// verifyKernel returns an error if the machine has restarted for a kernel, and runs an older one.
+// verifyKernel returns an error if the machine has restarted for a kernel, and runs an older one. Without a restart it
+// looks at the kernel that the next one will start.
 func (p *patchInstaller) verifyKernel(ctx context.Context, job *Job) error {
 	if job.Kept {
 		return p.verifyRevert(ctx, job)
+	}
+	if job.Restart != RestartSystem && !job.Late {
+		return p.checkDefaultKernel(job, false)
 	}
 	if !job.ForKernel || job.Restart != RestartSystem {
 		return nil

@@ -77,12 +77,18 @@ func (p *patchInstaller) holdForReturn(ctx context.Context, job *Job) error {
 
 // prepareRestart implements restartPreparer. The next boot is the trial, whoever causes it.
 func (p *patchInstaller) prepareRestart(ctx context.Context, job *Job) (err error) {
-	if waited := job.BootID != ""; waited && !job.Kept { // a kernel may have come from elsewhere
+	if job.Kept {
+		return p.checkReturn(ctx, job)
+	}
+	if waited := job.BootID != ""; waited { // a kernel may have come from elsewhere
 		if err := p.holdKernel(ctx, job); err != nil {
 			return err
 		}
 	}
-	if job.Kept || job.Trial.Previous == "" || (p.grub().Rejects() && !job.ForKernel) {
+	if err := p.checkDefaultKernel(job, !job.NoReboot); err != nil {
+		return err
+	}
+	if job.Trial.Previous == "" || (p.grub().Rejects() && !job.ForKernel) {
 		return nil
 	}
 	job.Trial.New, err = p.grub().Try(ctx, bootTime+job.timeout())
@@ -193,7 +199,8 @@ func (p *patchInstaller) planReturn(ctx context.Context, job *Job) error {
 		return err
 	}
 	_, before := job.setAndBefore()
-	if old := p.kernelBefore(before); added && !removed && job.mayRestartBack() && p.ownsBoot() && p.grub().CanHold(old) {
+	old := p.kernelBefore(before)
+	if added && !removed && job.mayRestartBack() && p.ownsBoot() && p.grub().CanHold(old) && p.cannotBoot(job, p.grub().Held(old)) == nil {
 		job.Trial.Previous = old
 	}
 	running := p.host.Machine.RunningKernel()
@@ -210,6 +217,9 @@ func (p *patchInstaller) beginReturn(ctx context.Context, job *Job) error {
 		if err := p.grub().Cancel(ctx); err != nil {
 			job.Log.Warn("trial boot not cancelled", telemetry.KeyError, err)
 		}
+	}
+	if err := p.noteBootFiles(job); err != nil { // the rollback may remove those of the running kernel
+		job.Log.Warn("sizes of the running kernel's files not recorded", telemetry.KeyError, err)
 	}
 	was := job.Trial
 	if err := p.planReturn(ctx, job); err != nil || job.Trial == was {

@@ -171,6 +171,12 @@ func (e *Engine) reboot(ctx context.Context, how installer, job *Job) error {
 	if job.Tries >= maxTries {
 		return e.stayedUp(how, job, next, job.notRebooted())
 	}
+	if c, ok := how.(returnChecker); ok && returning {
+		if err := c.checkReturn(context.WithoutCancel(ctx), job); err != nil {
+			job.addStuck(err.Error())
+			return e.to(job, StageFailing)
+		}
+	}
 	if job.BootID != boot && !returning { // so that a restart by somebody else counts, if this one has to wait
 		if err := prepareRestart(ctx, how, job); err != nil {
 			return e.back(job, err)
@@ -219,6 +225,11 @@ func (e *Engine) reboot(ctx context.Context, how installer, job *Job) error {
 		return e.stayedUp(how, job, next, err)
 	}
 	return nil // tried again, or given up
+}
+
+// returnChecker is an installer that can tell whether the machine would come back from the restart of a rollback.
+type returnChecker interface {
+	checkReturn(ctx context.Context, job *Job) error
 }
 
 func prepareRestart(ctx context.Context, how installer, job *Job) error {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"redflag/agent/boot"
 	"redflag/internal/kernelname"
 )
 
@@ -20,7 +21,7 @@ type kernelReplacer interface {
 // this only if the boot loader starts that kernel.
 func (m *Machine) PendingKernel(ctx context.Context) string {
 	running := m.RunningKernel()
-	if next := m.nextKernel(running); next != running {
+	if next := m.NextKernel(); next != running {
 		return "kernel " + next + " is installed, and " + running + " is running"
 	}
 	manager, ok := m.Manager().(kernelReplacer)
@@ -44,7 +45,7 @@ func (m *Machine) HasOlderKernel() bool {
 	running := kernelname.Parse(m.RunningKernel())
 	return slices.ContainsFunc(m.kernels(), func(release string) bool {
 		other := kernelname.Parse(release)
-		initrd := m.Exists("boot/initrd.img-"+release) || m.Exists("boot/initramfs-"+release+".img") || m.Exists("boot/initrd-"+release)
+		initrd := boot.Of(m.System).Installed(release).Sizes().Initramfs > 0
 		_, modulesErr := os.Stat(m.Path("lib", "modules", release, "kernel"))
 		return initrd && modulesErr == nil && other.Flavour == running.Flavour && other.Older(running)
 	})
@@ -52,7 +53,7 @@ func (m *Machine) HasOlderKernel() bool {
 
 // kernels returns the releases of the kernels in /boot.
 func (m *Machine) kernels() (releases []string) {
-	for _, prefix := range []string{"vmlinuz-", "vmlinux-", "Image-"} {
+	for _, prefix := range boot.ImagePrefixes {
 		images, _ := filepath.Glob(m.Path("boot", prefix+"*")) // the pattern is valid
 		for _, image := range images {
 			releases = append(releases, strings.TrimPrefix(filepath.Base(image), prefix))
@@ -61,10 +62,11 @@ func (m *Machine) kernels() (releases []string) {
 	return releases
 }
 
-// nextKernel returns the kernel that the machine should run. The running one is missing in a container, and where an
+// NextKernel returns the kernel that the machine should run. The running one is missing in a container, and where an
 // upgrade deletes it, as on Armbian. An image that was built in a container may still claim to be one, so it counts
 // more that the kernel was there.
-func (m *Machine) nextKernel(running string) string {
+func (m *Machine) NextKernel() string {
+	running := m.RunningKernel()
 	images := m.kernels()
 	if slices.Contains(images, running) {
 		m.ownsKernel.Store(true)

@@ -25,7 +25,7 @@ END
   chmod +x image/DEBIAN/post*
   case $fault in
     damaged) echo damaged >"image/boot/vmlinuz-$release" ;;
-    panic) echo damaged >"image/boot/initrd.img-$release" ;;
+    panic) echo damaged | gzip >"image/boot/initrd.img-$release" ;;
     no-root) cp "$kernel/initrd-without-disk" "image/boot/initrd.img-$release" ;;
     no-driver) find image -name 'virtio_net.*' -delete ;;
     emergency)

@@ -1,0 +1,109 @@
+package install
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"redflag/agent/boot"
+	"redflag/api"
+	"redflag/internal/durable"
+)
+
+// A package manager can succeed, and leave a kernel that cannot boot: rpm only warns of a failed script, and an
+// initramfs is no file of a package. So no reboot begins without a look at the files that it will load.
+
+// bootFiles is what /boot had before patch sets changed it.
+type bootFiles struct {
+	// Working are the sizes of the running kernel's files, as first seen in the boot BootID.
+	Working boot.Sizes `json:"working"`
+	BootID  string     `json:"boot_id"`
+	// Damaged is the release of a default kernel that could not boot even before the last set.
+	Damaged string `json:"damaged,omitempty"`
+}
+
+// noteBootFiles records bootFiles before a set or a rollback changes packages.
+func (p *patchInstaller) noteBootFiles(job *Job) error {
+	r, _ := p.restarts(job.New.Name) // a damaged file is replaced
+	was := r.Files
+	r.Files = bootFiles{Working: p.workingSizes(job)}
+	r.Files.BootID, _ = p.host.BootID() // without one the machine does not restart
+	if next := p.defaultKernel(); next.Damage(r.Files.Working) != "" {
+		r.Files.Damaged = next.Release
+	}
+	if r.Files == was {
+		return nil
+	}
+	return durable.WriteJSON(p.store.Path(job.New.Name, fileRestarts), r)
+}
+
+// workingSizes returns the sizes of the files with which the machine has booted.
+func (p *patchInstaller) workingSizes(job *Job) boot.Sizes {
+	r, _ := p.restarts(job.New.Name) // without the file, /boot tells
+	if now, err := p.host.BootID(); err == nil && now == r.Files.BootID {
+		return r.Files.Working
+	}
+	return p.grub().Held(p.host.Machine.RunningKernel()).Sizes()
+}
+
+// defaultKernel returns the kernel that the machine boots unless GRUB is held.
+func (p *patchInstaller) defaultKernel() boot.Kernel {
+	return p.grub().Installed(cmp.Or(p.grub().Default(), p.host.Machine.NextKernel()))
+}
+
+// cannotBoot returns an error if a kernel is evidently damaged.
+func (p *patchInstaller) cannotBoot(job *Job, k boot.Kernel) error {
+	damage := k.Damage(p.workingSizes(job))
+	if damage == "" {
+		return nil
+	}
+	return fmt.Errorf("the kernel %s cannot boot: %s", k.Release, damage)
+}
+
+// stayUp returns the failure of a job that leaves its reboot out.
+func stayUp(why error) error {
+	return api.Failf(api.ErrorBoot, "%w, so the machine has not rebooted; check the free space in /boot, "+
+		"rebuild the initramfs or reinstall that kernel if it is still installed, and retry", why)
+}
+
+// checkDefaultKernel returns an error if the default kernel cannot boot. Damage that is new rolls the set back like a failed
+// trial, so that a power cut does not start that kernel either. Older damage only matters if the set reboots.
+func (p *patchInstaller) checkDefaultKernel(job *Job, reboots bool) error {
+	next := p.defaultKernel()
+	err := p.cannotBoot(job, next)
+	if err == nil {
+		return nil
+	}
+	r, _ := p.restarts(job.New.Name) // without the file, the damage counts as new
+	switch {
+	case r.Files.Damaged != next.Release:
+		job.Trial.Failed = true
+		if job.Trial.Previous != "" { // GRUB stays held if the kernel cannot be removed
+			job.Trial.New = next.Release
+		}
+	case !reboots || (p.grub().Rejects() && !job.ForKernel):
+		return nil
+	}
+	job.Restart = RestartNone
+	return stayUp(err)
+}
+
+// checkReturn implements returnChecker. If the kernel to return to is damaged, the running one stays the default.
+func (p *patchInstaller) checkReturn(ctx context.Context, job *Job) error {
+	next := p.defaultKernel()
+	if job.Trial.Previous != "" {
+		next = p.grub().Held(job.Trial.Previous)
+	} else if p.grub().Rejects() { // GRUB stays on a kernel that has booted since
+		return nil
+	}
+	err := p.cannotBoot(job, next)
+	if err == nil {
+		return nil
+	}
+	if p.leavesKernel(job) {
+		job.Trial = Trial{Failed: job.Trial.Failed}
+		p.endHold(ctx, job)
+	}
+	job.Restart = RestartNone
+	return stayUp(err)
+}

@@ -1,0 +1,81 @@
+package install
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/agent/install/installtest"
+	"redflag/api"
+)
+
+const (
+	oldInitramfs = "system/boot/initrd.img-" + oldKernel
+	newInitramfs = "system/boot/initrd.img-" + newKernel
+)
+
+// losing makes a file vanish during the install, without an error.
+func (b grubBox) losing(t *testing.T, file string) {
+	t.Helper()
+	b.Offer(t, "solid", "2.0", installtest.DebNamed(t, "solid", "2.0", map[string]string{
+		"DEBIAN/control":  "Package: solid\nVersion: 2.0\nArchitecture: all\nMaintainer: m\nDescription: d\nDepends: " + newImage + "\n",
+		"DEBIAN/postinst": "#!/bin/sh\nrm " + b.Path(file) + "\n",
+	}))
+}
+
+func TestKernelWithoutInitramfsIsRolledBack(t *testing.T) {
+	for _, reboot := range []api.RebootPolicy{api.RebootIfNeeded, api.RebootNever} {
+		b := newGrubBox(t, "works")
+		b.losing(t, newInitramfs)
+		r, set := patchSet(t)
+		r.Install.Reboot = reboot
+		err := b.run(t, Progress{New: r}, set)
+		requireRolledBack(t, err)
+		require.Equal(t, api.ErrorBoot, ClassOf(err))
+		require.ErrorContains(t, err, newKernel+" cannot boot: its initramfs is missing")
+		b.requireAsBefore(t)
+		require.Equal(t, []string{oldKernel}, strings.Fields(read(t, b.Path("boots"))))
+	}
+}
+
+func TestInitramfsThatIsLostWhileTheRebootWaits(t *testing.T) {
+	b := newGrubBox(t, "works")
+	job := b.waitingJob(t, map[string]string{"fragile": "2.0"})
+	b.set(t, oldInitramfs, "")
+	require.ErrorContains(t, b.run(t, job.Progress, nil), oldKernel+" cannot boot: its initramfs is empty")
+	require.Equal(t, []string{oldKernel}, strings.Fields(read(t, b.Path("boots"))))
+}
+
+func TestNoSetRebootsIntoAKernelThatWasDamagedEarlier(t *testing.T) {
+	b := newGrubBox(t, "works")
+	b.grub(t, "add "+newKernel+" works")
+	b.set(t, newInitramfs, "")
+	set := installtest.PatchSet(t, map[string]string{"fragile": "2.0"})
+	r := recordFor(api.InstallPatches, "2026.1", set)
+	r.Install.Reboot = api.RebootIfNeeded
+	for range 2 {
+		require.ErrorContains(t, b.run(t, Progress{New: r}, set), "has not rebooted")
+		require.Contains(t, b.packages(t), "fragile 2.0", "the set is not the cause")
+	}
+	b.set(t, newInitramfs, "works")
+	require.NoError(t, b.run(t, Progress{New: r}, set))
+	b.requireBoots(t, "new", "new")
+}
+
+func TestRollbackDoesNotRebootIntoADamagedKernel(t *testing.T) {
+	b := newGrubBox(t, "works")
+	require.NoError(t, b.patch(t))
+	b.set(t, oldInitramfs, "")
+	require.ErrorContains(t, b.undo(t), "stays, because the kernel "+oldKernel+" cannot boot")
+	require.Contains(t, b.packages(t), newImage+" 2.0 installed\nsolid 1.0")
+	b.requireBoots(t, "new", "new")
+}
+
+func TestAutomaticRollbackChecksItsReboot(t *testing.T) {
+	b := newGrubBox(t, "works")
+	b.at("revert_rebooting journalled", func() error { return os.Remove(b.Path("system/boot/grub/redflag/initrd.img-" + oldKernel)) })
+	require.ErrorContains(t, b.patch(t, failingCheck), oldKernel+" cannot boot: its initramfs is missing")
+	b.requireBoots(t, "new", "new")
+}
