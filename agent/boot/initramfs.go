@@ -77,7 +77,7 @@ func skipPadding(r *bufio.Reader) {
 // skipArchive reads a plain archive in the format "newc", up to its trailer.
 func skipArchive(r *bufio.Reader) error {
 	const header, fileSizeAt, nameSizeAt, trailer = 110, 54, 94, "TRAILER!!!\x00"
-	padded := func(n uint64) int64 { return int64(n+3) &^ 3 } //nolint:gosec // the fields have 32 bits
+	padded := func(n uint64) int64 { return int64(n+3) &^ 3 }
 	for {
 		start, err := r.Peek(header + len(trailer))
 		if err != nil {
