@@ -55,7 +55,7 @@ func (m *Manager) Prepare(ctx context.Context, of *patchset.Job, out io.Writer) 
 		}
 	}
 	j := &job{Manager: m, Job: of, plan: &patchset.Plan{}}
-	for _, step := range []func(context.Context) error{j.configure, j.update, j.solve, j.planUnused, j.noteUndo} {
+	for _, step := range []func(context.Context) error{j.configure, j.update, j.solve, j.planUnused, j.noteUndo, j.keepUnsafe} {
 		if err := step(ctx); err != nil {
 			return nil, j.unrepaired(ctx, err)
 		}

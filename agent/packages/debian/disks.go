@@ -5,27 +5,44 @@ import (
 	"strings"
 )
 
-// grubDisks finds what would make the script of grub-pc fail half-way through the upgrade. A cloned machine, for example,
-// remembers the disk of its original.
-func (m machine) grubDisks() (reasons []string) {
-	const advice = ": run on the machine: echo grub-pc grub-pc/install_devices multiselect /dev/DISK | debconf-set-selections"
-	if !m.has("grub-pc") || !m.Exists("boot/grub/i386-pc/core.img") {
-		return nil
-	}
+// grubDisks finds what would make a script of GRUB fail half-way. A cloned machine, for example, remembers the disk of
+// its original. updates reports whether a package is about to be installed.
+func (m machine) grubDisks(updates func(name string) bool) []string {
 	answers := debconfAnswers(textOf(m.Path("var/cache/debconf/config.dat")))
-	if answers["grub-pc/cloud_style_installation"] == "true" { // the script finds the disk itself
+	return slices.Concat(m.biosDisks(answers, updates), m.efiPartitions(answers, updates))
+}
+
+func (m machine) biosDisks(answers map[string]string, updates func(string) bool) []string {
+	const question = "grub-pc/install_devices"
+	const advice = ": run on the machine: echo grub-pc " + question + " multiselect /dev/DISK | debconf-set-selections"
+	findsDisk := answers["grub-pc/cloud_style_installation"] == "true"
+	if !updates("grub-pc") || !m.Exists("boot/grub/i386-pc/core.img") || findsDisk {
 		return nil
 	}
-	disks := strings.Fields(strings.ReplaceAll(answers["grub-pc/install_devices"], ",", " "))
-	if len(disks) == 0 && answers["grub-pc/install_devices_empty"] != "true" {
+	if answers[question] == "" && answers[question+"_empty"] != "true" {
 		return []string{"GRUB does not know its disk" + advice}
 	}
-	for _, disk := range disks {
-		if !m.Exists(disk) {
-			reasons = append(reasons, "GRUB's disk "+disk+" does not exist"+advice)
-		}
+	return m.missingDisks(answers[question], advice)
+}
+
+// efiPartitions is for Ubuntu, whose signed loaders are copied to each partition that the machine remembers.
+func (m machine) efiPartitions(answers map[string]string, updates func(string) bool) []string {
+	const question = "grub-efi/install_devices"
+	const advice = ": run on the machine: echo grub-common " + question + " multiselect /dev/EFI-PARTITION | debconf-set-selections"
+	installers := []string{"shim-signed", "grub-efi-amd64-signed", "grub-efi-arm64-signed"}
+	if !slices.ContainsFunc(installers, updates) || !m.Exists("usr/lib/grub/grub-multi-install") || !m.Exists("sys/firmware/efi") {
+		return nil
 	}
-	return reasons
+	return m.missingDisks(answers[question], advice)
+}
+
+// missingDisks returns a reason if a list in debconf's form has disks that do not exist.
+func (m machine) missingDisks(list, advice string) []string {
+	missing := slices.DeleteFunc(strings.Fields(strings.ReplaceAll(list, ",", " ")), m.Exists)
+	if len(missing) == 0 {
+		return nil
+	}
+	return []string{"GRUB's disk " + strings.Join(missing, ", ") + " does not exist" + advice}
 }
 
 // cloudLoader finds Debian's cloud images for arm64, whose boot loader the upgrade does not update.

@@ -62,6 +62,10 @@ func TestObstaclesAndTheirRemedies(t *testing.T) {
 			tree{status: record("grub-pc"), core: "", debconf: "Name: grub-pc/install_devices\n\nName: other\nValue: x\n"},
 			tree{debconf: "Name: grub-pc/install_devices_empty\nValue: true\n"},
 		},
+		"GRUB's disk /dev/sda15": {
+			tree{status: record("shim-signed"), "usr/lib/grub/grub-multi-install": "", "sys/firmware/efi/systab": "", debconf: "Name: grub-efi/install_devices\nValue: /dev/sda15\n"},
+			tree{"dev/sda15": ""},
+		},
 		"grub-cloud-arm64": {
 			tree{status: record("dpkg", "amd64", "arm64"), "etc/cloud-release": "", "sys/firmware/efi/systab": ""},
 			tree{"etc/grub.d/enable_cloud": ""},

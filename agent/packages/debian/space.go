@@ -6,7 +6,10 @@ import (
 	"slices"
 	"strings"
 
+	"redflag/agent/boot"
+	"redflag/api"
 	"redflag/internal/durable"
+	"redflag/internal/kernelname"
 )
 
 const (
@@ -68,6 +71,31 @@ func (m machine) bootSpace(p Plan) int64 {
 		return 0
 	}
 	return (2*p.kernels() + 1) * (m.largest("boot/vmlinu[xz]-*") + m.largest("boot/initrd.img-*"))
+}
+
+// kernelRoom returns a reason if /boot cannot take the plan's new kernels, with files as large as the running one's. Unlike
+// bootSpace it has no margin, which would keep security updates from machines that can install them. unused are removed first.
+func (m machine) kernelRoom(p Plan, unused []api.PackageChange) string {
+	bytesOf := func(release string) int64 {
+		sizes := boot.Of(m.System).Installed(release).Sizes()
+		return sizes.Image + sizes.Initramfs
+	}
+	free, _, err := durable.DiskSpace(m.Path("boot"))
+	if err != nil {
+		return ""
+	}
+	for _, c := range unused {
+		if _, release := kernelname.Split(c.Name); isKernel(c.Name) {
+			free += bytesOf(release.Version + "-" + strings.TrimSuffix(strings.TrimSuffix(release.Flavour, "-unsigned"), "-signed"))
+		}
+	}
+	added := Plan{Changes: slices.DeleteFunc(slices.Clone(p.Changes), func(c api.PackageChange) bool { return c.Installed != "" })}
+	running, _ := m.Fact("proc/sys/kernel/osrelease")
+	need := added.kernels() * bytesOf(running)
+	if need <= free {
+		return ""
+	}
+	return fmt.Sprintf("a new kernel needs %d MiB of free space in /boot, and there are %d MiB: remove old kernels", need/mebibyte+1, free/mebibyte)
 }
 
 func (m machine) largest(pattern string) (size int64) {

@@ -1,5 +1,5 @@
 // Package debian knows what an upgrade to Debian's next release needs besides apt's plan: whether
-// the machine is ready, and how its package sources change.
+// the machine is ready, and how its package sources change. Its checks of the boot path also serve ordinary patch sets.
 //
 // Only Sources.Switch changes the machine. The package must never install or fetch anything.
 package debian
