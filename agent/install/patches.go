@@ -300,6 +300,7 @@ func (p *patchInstaller) failed(ctx context.Context, job *Job) error {
 func (p *patchInstaller) cleanup(ctx context.Context, job *Job) error {
 	err := errors.Join(os.RemoveAll(p.store.Path(job.New.Name, dirPatches)), os.RemoveAll(p.store.Path(job.New.Name, fileRestoring)), os.RemoveAll(p.transactionDir(job)))
 	if job.Stage == StageCleaning { // a change that is put off keeps its copies
+		p.reportLoader(ctx, job)
 		err = errors.Join(err, p.releaseKernel(ctx, job), p.keepEarlier(job), p.pruneSaved(job.New.Name))
 	}
 	return err

@@ -35,6 +35,8 @@ type restarts struct {
 	BootID  string `json:"boot_id,omitempty"`
 	// Files is what the check before a reboot compares /boot with.
 	Files bootFiles `json:"files,omitzero"`
+	// Loader tells a rollback that the machine has not booted with a new loader yet.
+	Loader newLoader `json:"loader,omitzero"`
 }
 
 // restarts reads fileRestarts. A refusal of an earlier boot is left out.
@@ -103,7 +105,7 @@ func (p *patchInstaller) outdatedServices(job *Job) ([]string, error) {
 
 // noteChange records what later decisions about reboots need to know of the time before a set's first change.
 func (p *patchInstaller) noteChange(job *Job) error {
-	return errors.Join(p.noteBootFiles(job), p.noteOwedRestart(job))
+	return errors.Join(p.noteBootFiles(job), p.noteLoader(job), p.noteOwedRestart(job))
 }
 
 // noteOwedRestart records that a set which always restarts begins to install packages.

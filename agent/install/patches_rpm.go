@@ -36,7 +36,7 @@ func (p *patchInstaller) remainingRPM(ctx context.Context, job *Job) (r rpmRollb
 	if _, ok := p.host.Machine.Manager().(packages.DpkgUser); ok || set == nil || before == nil {
 		return r, nil
 	}
-	undo, err := p.undoOf(job, set, before)
+	undo, _, err := p.splitUndo(ctx, job)
 	if err != nil {
 		return r, err
 	}

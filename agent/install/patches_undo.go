@@ -85,8 +85,7 @@ func mergeUndo(first, second []patchset.Undo) []patchset.Undo {
 // remaining compares the machine with the record before a patch set. todo are the changes that a rollback has yet to make.
 // foreign are the packages that somebody has changed or put on hold since, with their present versions.
 func (p *patchInstaller) remaining(ctx context.Context, job *Job, db dpkg.Database) (todo []patchset.Undo, foreign []api.PackageChange, err error) {
-	set, before := job.setAndBefore()
-	undo, err := p.undoOf(job, set, before)
+	undo, _, err := p.splitUndo(ctx, job)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -49,5 +49,8 @@ func (e *Engine) Rehearse(ctx context.Context, proposal api.Content, out io.Writ
 	if err != nil {
 		return nil, err
 	}
+	if job.Set.Upgrade == nil {
+		foretellLoader(plan)
+	}
 	return &plan.Result, nil
 }

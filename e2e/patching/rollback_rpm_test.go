@@ -27,8 +27,8 @@ kill $(cat /run/agent.pid)
 `
 
 // kernelMachine returns a machine with dnf or zypper that lacks version 2.0 of its kernel, which is packaged as
-// Red Hat does, and of two other packages.
-func kernelMachine(t *testing.T, manager, system string) (*harness.PrivateRoot, *harness.RPMSource) {
+// Red Hat does, and of shop, tool and further packages.
+func kernelMachine(t *testing.T, manager, system string, further ...string) (*harness.PrivateRoot, *harness.RPMSource) {
 	t.Helper()
 	harness.NeedPrivateRoots(t)
 	tier.Programs(t, manager)
@@ -41,17 +41,21 @@ func kernelMachine(t *testing.T, manager, system string) (*harness.PrivateRoot, 
 		"kernel-modules": beside + "Requires: kernel-core = %{version}\n",
 	}
 	sizes := map[string]int{"kernel-core": 1, "kernel-modules": 1, "shop": 1, "tool": 1}
+	for _, name := range further {
+		sizes[name] = 1
+	}
 	s.Publish("1.0", sizes)
 	s.Preamble["shop"] = "Requires: added\n"
 	sizes["added"] = 1
 	s.Publish("2.0", sizes)
 	s.Use(r)
 	r.Allow(s.Host)
+	names := append([]string{"kernel-modules", "shop", "tool"}, further...)
 	if manager == "dnf" {
-		r.Must(harness.WithDnf + "; dnf -qy install kernel-modules-1.0 shop-1.0 tool-1.0")
+		r.Must(harness.WithDnf + "; dnf -qy install " + strings.Join(names, "-1.0 ") + "-1.0")
 	} else {
 		r.Write("/etc/zypp/zypp.conf", "[main]\nmultiversion = provides:multiversion(kernel)\n", 0o644)
-		r.Must(harness.WithZypper + "; zypper -n --gpg-auto-import-keys refresh && zypper -n install kernel-modules=1.0 shop=1.0 tool=1.0")
+		r.Must(harness.WithZypper + "; zypper -n --gpg-auto-import-keys refresh && zypper -n install " + strings.Join(names, "=1.0 ") + "=1.0")
 	}
 	r.Write("/root/reboot", playReboot, 0o755)
 	r.Must("touch /root/osrelease && mount --bind /root/osrelease /proc/sys/kernel/osrelease && /root/reboot")
@@ -115,6 +119,25 @@ func TestKernelReturnsAfterAFailedCheck(t *testing.T) {
 			require.Contains(t, back.Log.Stdout, "is needed by (installed) driver")
 			require.Contains(t, rpms(r), "kernel-core-2.0 kernel-modules-1.0 kernel-modules-2.0 shop-1.0")
 			require.Equal(t, []string{"1.0", "2.0", "1.0", "2.0"}, boots(r))
+		})
+	}
+}
+
+func TestLoaderStaysWithRPM(t *testing.T) {
+	t.Parallel()
+	for _, manager := range []string{"dnf", "zypper"} {
+		onEachSystem(t, manager, func(t *testing.T, system, set string) {
+			t.Helper()
+			if manager == "zypper" {
+				tier.Release(t, "repeats the test with zypper")
+			}
+			r, _ := kernelMachine(t, manager, system, "shim-x64", "grub2-common")
+			preview := r.Approve(set, "--to", "agent:"+r.Agent, "--reboot", "always", "--check", "command:false", "--check-within", "1s")
+			require.Contains(t, preview, "shim-x64 1.0-1: after a reboot the firmware may refuse the previous boot loader")
+			command := r.RollOut("patches", set)
+			r.WantState("rolled_back", command)
+			require.Regexp(t, "the firmware may refuse the previous boot loader: .*shim-x64 2.0-1", command.Log.Stdout)
+			require.Equal(t, "added-2.0 grub2-common-2.0 kernel-core-1.0 kernel-modules-1.0 shim-x64-2.0 shop-1.0 tool-1.0", rpms(r))
 		})
 	}
 }

@@ -148,6 +148,11 @@ func (d Database) Packages(ctx context.Context, patterns ...string) ([]Package, 
 	return out, nil
 }
 
+// Dependencies returns the fields Pre-Depends and Depends of an installed package, each on a line.
+func (d Database) Dependencies(ctx context.Context, name string) (string, error) {
+	return d.query(ctx, "--show", `--showformat=${Pre-Depends}\n${Depends}\n`, name)
+}
+
 // notFound is the exit code by which dpkg-query says that it knows no such package.
 const notFound = 1
 
