@@ -44,6 +44,13 @@ func byPackage(reason, name, arch, state string) unready {
 		`1i Package: `+name+`\nStatus: install ok `+state+`\nArchitecture: `+arch+`\nVersion: 1\nMaintainer: nobody\nDescription: a test\n`)
 }
 
+func legacyKey() unready {
+	u := byEdit("would refuse .* its key is only in /etc/apt/trusted.gpg", "/etc/apt/sources.list", `s/\[.*\] //`)
+	u.cause += "; apt-key add /etc/apt/test.gpg"
+	u.repair += "; rm /etc/apt/trusted.gpg"
+	return u
+}
+
 func lostGRUBDisk() unready {
 	u := byPackage("GRUB's disk /dev/gone", "grub-pc", "all", "installed")
 	u.cause += `
@@ -82,6 +89,7 @@ func TestReleaseUpgradeNeedsAReadyMachine(t *testing.T) {
 		byPackage("half-way", "scanner", "all", "half-configured"),
 		byPackage("architecture i386", "dpkg", "i386", "installed"),
 		lostGRUBDisk(),
+		legacyKey(),
 		lateVendor,
 	} {
 		r.Must("set -e; " + u.cause)

@@ -27,6 +27,13 @@ func openPGPKeys(file []byte) openpgp.EntityList {
 	return keys
 }
 
+func (keys Keys) ring() (all openpgp.EntityList) {
+	for _, file := range keys {
+		all = append(all, openPGPKeys(file)...)
+	}
+	return all
+}
+
 func isOpenPGPKey(file []byte) bool { return len(openPGPKeys(file)) > 0 }
 
 // readSigned reads an index or its signature.
@@ -52,39 +59,48 @@ func openPGPSigner(url string, signed, signature []byte, keys Keys) (s Signer, e
 	if len(signature) == 0 {
 		return s, nil
 	}
-	var ring openpgp.EntityList
-	for _, file := range keys {
-		ring = append(ring, openPGPKeys(file)...)
-	}
-	if s.Key, s.Name, err = check(ring, signed, signature); err != nil {
+	if s.Key, s.Name, err = check(keys.ring(), signed, signature); err != nil {
 		return s, api.Errorf(api.CodeInvalid, "the signature of %s is wrong: %v", url, err).
 			WithHint("try another node with --server; if that node has the same file, ask the vendor")
 	}
 	return s, nil
 }
 
-// check verifies a signature with the first of its signing keys that is in keys. If none is, check only returns the
-// fingerprint of the last signing key.
-func check(keys openpgp.KeyRing, signed, signature []byte) (key, signer string, err error) {
-	if bytes.HasPrefix(bytes.TrimSpace(signature), []byte("-----BEGIN")) {
-		block, err := armor.Decode(bytes.NewReader(signature))
-		if err != nil {
-			return "", "", err
-		}
-		if signature, err = io.ReadAll(block.Body); err != nil {
-			return "", "", err
-		}
+// unarmored returns the packets of a signature in either form.
+func unarmored(signature []byte) ([]byte, error) {
+	if !bytes.HasPrefix(bytes.TrimSpace(signature), []byte("-----BEGIN")) {
+		return signature, nil
 	}
-	packets, known := packet.NewReader(bytes.NewReader(signature)), false
+	block, err := armor.Decode(bytes.NewReader(signature))
+	if err != nil {
+		return nil, err
+	}
+	return io.ReadAll(block.Body)
+}
+
+// signaturesIn returns the signatures that name their key, up to the first damaged packet.
+func signaturesIn(signature []byte) (all []*packet.Signature) {
+	packets := packet.NewReader(bytes.NewReader(signature))
 	for {
 		p, err := packets.Next()
 		if err != nil {
-			break
+			return all
 		}
-		s, ok := p.(*packet.Signature)
-		if !ok || s.IssuerKeyId == nil {
-			continue
+		if s, ok := p.(*packet.Signature); ok && s.IssuerKeyId != nil {
+			all = append(all, s)
 		}
+	}
+}
+
+// check verifies a signature with the first of its signing keys that is in keys. If none is, check only returns the
+// fingerprint of the last signing key.
+func check(keys openpgp.KeyRing, signed, signature []byte) (key, signer string, err error) {
+	signature, err = unarmored(signature)
+	if err != nil {
+		return "", "", err
+	}
+	known := false
+	for _, s := range signaturesIn(signature) {
 		if key = hex.EncodeToString(s.IssuerFingerprint); key == "" {
 			key = fmt.Sprintf("%016x", *s.IssuerKeyId)
 		}

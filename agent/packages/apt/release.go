@@ -68,6 +68,9 @@ func (j *job) planUpgrade(ctx context.Context) error {
 	if err := j.loadNewSources(ctx); err != nil {
 		return err
 	}
+	if err := j.notReady(j.newSources.Refused(filepath.Join(j.Dir, dirLists))...); err != nil {
+		return err
+	}
 	if err := j.planWith(ctx, "dist-upgrade"); err != nil {
 		return err
 	}

@@ -47,7 +47,7 @@ func (u Upgrade) PlanObstacles(ctx context.Context, p Plan) []string {
 	if err != nil {
 		return []string{err.Error()}
 	}
-	return slices.Concat(m.space(p), p.harms(), m.leftOut(p))
+	return slices.Concat(m.space(p), p.harms(), m.leftOut(p), m.domainController(p))
 }
 
 func (p Plan) installs(name string) bool {

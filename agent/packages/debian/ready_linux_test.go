@@ -70,6 +70,10 @@ func TestObstaclesAndTheirRemedies(t *testing.T) {
 			tree{status: record("dpkg", "amd64", "arm64"), "etc/cloud-release": "", "sys/firmware/efi/systab": ""},
 			tree{"etc/grub.d/enable_cloud": ""},
 		},
+		"MariaDB was not shut down": {
+			tree{status: record("mariadb-server"), "etc/mysql/mariadb.conf.d/50-server.cnf": "datadir = /srv/db\n", "srv/db/ibtmp1": ""},
+			tree{"proc/812/comm": "mariadbd\n"},
+		},
 		"sysctl.conf": {
 			tree{status: record("systemd"), "etc/sysctl.conf": "net.ipv4.ip_forward=1\n"},
 			tree{"etc/sysctl.conf": "\n#net.ipv4.ip_forward=1\n"},
@@ -117,7 +121,11 @@ func TestPlanObstacles(t *testing.T) {
 		"keep its release":      {tree{status: record("base-files")}, installing("till"), installing("base-files")},
 		"no new kernel":         {tree{status: record("linux-image-6.1.0-9-amd64")}, Plan{}, installing("linux-image-6.12.43+deb13-amd64")},
 		"non-free-firmware":     {tree{status: record("firmware-realtek")}, Plan{}, installing("firmware-realtek")},
-		"systemd-cryptsetup":    {tree{"etc/crypttab": "data /dev/sdb /key luks"}, installing("systemd"), installing("systemd", "systemd-cryptsetup")},
+		"samba-ad-dc": {
+			tree{status: record("samba"), "etc/samba/smb.conf": "[global]\n\tserver role = active directory domain controller\n"},
+			installing("samba"), installing("samba", "samba-ad-dc"),
+		},
+		"systemd-cryptsetup": {tree{"etc/crypttab": "data /dev/sdb /key luks"}, installing("systemd"), installing("systemd", "systemd-cryptsetup")},
 	} {
 		u := bookworm(t, c.files)
 		requireReason(t, u.PlanObstacles(t.Context(), c.bad), want)

@@ -27,6 +27,8 @@ type Sources struct {
 	pins, pinParts      []file
 	config, configParts []file
 	defaultRelease      string
+	// legacyKeys is the file of apt-key, and keyParts the directory with the other keys for all sources.
+	legacyKeys, keyParts string
 }
 
 // file is a file of apt, with its text before and after the upgrade.
@@ -47,7 +49,7 @@ func (u Upgrade) Sources(ctx context.Context) (*Sources, error) {
 	}
 	official := func(uri, suite string) bool { return isOfficial(options["LISTS"], uri, suite) }
 	r := debrelease.Rewriter{From: u.From, To: u.To, Official: official}
-	s := &Sources{upgrade: u, defaultRelease: r.Release(options["RELEASE"])}
+	s := &Sources{upgrade: u, defaultRelease: r.Release(options["RELEASE"]), legacyKeys: options["KEYS"], keyParts: options["KEYPARTS"]}
 	for _, kind := range []struct {
 		into    *[]file
 		paths   []string
@@ -84,6 +86,7 @@ func (u Upgrade) aptOptions(ctx context.Context) (map[string]string, error) {
 		"LIST", "Dir::Etc::SourceList/f", "LISTPARTS", "Dir::Etc::SourceParts/d",
 		"PINS", "Dir::Etc::Preferences/f", "PINPARTS", "Dir::Etc::PreferencesParts/d",
 		"CONFIG", "Dir::Etc::Main/f", "CONFIGPARTS", "Dir::Etc::Parts/d",
+		"KEYS", "Dir::Etc::Trusted/f", "KEYPARTS", "Dir::Etc::TrustedParts/d",
 	})})
 	if err != nil {
 		return nil, fmt.Errorf("read apt's configuration: %w", err)
@@ -112,21 +115,30 @@ func ignored(path string) bool {
 }
 
 var (
-	indexName = regexp.MustCompile(`_InRelease$`)
+	indexName = regexp.MustCompile(`_(InRelease|Release\.gpg)$`)
 	// beforeHost matches the scheme and the login, which apt leaves out of the names of its lists.
 	beforeHost = regexp.MustCompile(`^[a-z+]+:(//([^/]*@)?)?`)
 )
 
-// isOfficial recognises a mirror of Debian's archive by its index in the directory lists.
-func isOfficial(lists, uri, suite string) bool {
-	index := strings.TrimSuffix(beforeHost.ReplaceAllString(uri, ""), "/") + "/dists/" + suite + "/InRelease"
+// listed returns the text of a source's InRelease or Release.gpg in the directory lists, or "".
+func listed(lists, uri, suite, file string) string {
+	folder := "dists/" + suite + "/"
+	if strings.HasSuffix(suite, "/") { // a flat repository
+		folder = strings.TrimPrefix(suite, "/")
+	}
+	index := strings.TrimSuffix(beforeHost.ReplaceAllString(uri, ""), "/") + "/" + folder + file
 	for _, path := range filesIn(lists, indexName) {
 		name, _ := url.PathUnescape(filepath.Base(path)) // a malformed name matches nothing
 		if name == strings.ReplaceAll(index, "/", "_") {
-			return debianOrigin.MatchString(textOf(path))
+			return textOf(path)
 		}
 	}
-	return false
+	return ""
+}
+
+// isOfficial recognises a mirror of Debian's archive by its index in the directory lists.
+func isOfficial(lists, uri, suite string) bool {
+	return debianOrigin.MatchString(listed(lists, uri, suite, "InRelease"))
 }
 
 var debianOrigin = regexp.MustCompile(`(?m)^Origin: Debian( Backports)?$`)

@@ -37,7 +37,7 @@ Dir::State "var/lib/apt";
 Dir::State::Lists "lists";
 Dir::Etc "etc/apt";
 Dir::Etc { SourceList "sources.list"; SourceParts "sources.list.d"; Main "apt.conf"; Parts "apt.conf.d"; };
-Dir::Etc { Preferences "preferences"; PreferencesParts "preferences.d"; };
+Dir::Etc { Preferences "preferences"; PreferencesParts "preferences.d"; Trusted "trusted.gpg"; TrustedParts "trusted.gpg.d"; };
 `
 
 // bookworm returns the upgrade of a Debian 12 that has files.

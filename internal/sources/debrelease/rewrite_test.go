@@ -94,6 +94,10 @@ func FuzzRewrite(f *testing.F) {
 	}
 	names := regexp.MustCompile(`\w+`)
 	f.Fuzz(func(t *testing.T, text string) {
+		for _, e := range append(LineEntries(text), StanzaEntries(text)...) {
+			require.NotEmpty(t, e.URI)
+			require.NotEmpty(t, e.Suite)
+		}
 		for name, sample := range samples {
 			once := sample.rewrite(text)
 			require.Equal(t, once, sample.rewrite(once), "%s: a pass after a power cut changes nothing", name)
