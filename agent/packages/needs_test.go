@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	dpkgDependencies = "debconf\ndebconf (>= 0.5) | debconf-2.0, mokutil, perl:any (>= 5), common (= 2.06-13), old (<< 9)\n"
+	dpkgDependencies = "dpkg\ndebconf (>= 0.5) | debconf-2.0, mokutil, perl:any (>= 5), common (= 2.06-13), old (<< 9)\n"
 	rpmDependencies  = "/bin/sh\nmokutil\nperl(x86-64) >= 5\ncommon = 2.06-13\nold < 9\nlibc.so.6()(64bit)\n"
 )
 
