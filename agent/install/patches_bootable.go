@@ -3,11 +3,13 @@ package install
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"redflag/agent/boot"
 	"redflag/api"
 	"redflag/internal/durable"
+	"redflag/internal/telemetry"
 )
 
 // A package manager can succeed, and leave a kernel that cannot boot: rpm only warns of a failed script, and an
@@ -71,21 +73,56 @@ func stayUp(why error) error {
 func (p *patchInstaller) checkDefaultKernel(job *Job, reboots bool) error {
 	next := p.defaultKernel()
 	err := p.cannotBoot(job, next)
-	if err == nil {
-		return nil
-	}
-	r, _ := p.restarts(job.New.Name) // without the file, the damage counts as new
+	staysHeld := p.grub().Rejects() && !job.ForKernel
 	switch {
-	case r.Files.Damaged != next.Release:
-		job.Trial.Failed = true
-		if job.Trial.Previous != "" { // GRUB stays held if the kernel cannot be removed
-			job.Trial.New = next.Release
-		}
-	case !reboots || (p.grub().Rejects() && !job.ForKernel):
+	case err == nil:
+		return nil
+	case !p.wasDamaged(job, next):
+		job.rejectAll(next)
+	case !reboots || staysHeld:
 		return nil
 	}
 	job.Restart = RestartNone
 	return stayUp(err)
+}
+
+// wasDamaged reports whether a kernel could not boot even before the job.
+func (p *patchInstaller) wasDamaged(job *Job, k boot.Kernel) bool {
+	r, _ := p.restarts(job.New.Name) // without the file, all damage counts as new
+	return r.Files.Damaged == k.Release
+}
+
+// rejectAll makes a job roll its whole set back. A held GRUB stays so if the kernel cannot be removed.
+func (j *Job) rejectAll(k boot.Kernel) {
+	j.Trial.Failed = true
+	if j.Trial.Previous != "" {
+		j.Trial.New = k.Release
+	}
+}
+
+// escalate reports whether a failed install has left a machine that would not boot again. If so, the job now rolls the
+// whole set back.
+func (p *patchInstaller) escalate(ctx context.Context, job *Job) bool {
+	if job.Kept || job.Upgrade || job.Old == nil || job.undoesAll() {
+		return false
+	}
+	next := p.defaultKernel()
+	why := p.cannotBoot(job, next)
+	switch {
+	case why != nil && !p.wasDamaged(job, next):
+		job.rejectAll(next)
+		why = stayUp(why)
+	case p.mixesLoaders(ctx, job):
+		job.Trial.Failed = true
+		why = errors.New("the firmware may refuse a boot loader that is updated in part")
+	default:
+		return false
+	}
+	job.Cause = &api.Failure{Class: job.Cause.Class, Message: clip(job.Cause.Message + "; " + why.Error())}
+	if err := job.Save(&job.Progress); err != nil { // after a crash, the agent finds the same reason again
+		job.Log.Warn("rollback of the whole set not journalled", telemetry.KeyError, err)
+	}
+	return true
 }
 
 // checkReturn implements returnChecker. If the kernel to return to is damaged, the running one stays the default.

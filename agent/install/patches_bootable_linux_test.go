@@ -79,3 +79,13 @@ func TestAutomaticRollbackChecksItsReboot(t *testing.T) {
 	require.ErrorContains(t, b.patch(t, failingCheck), oldKernel+" cannot boot: its initramfs is missing")
 	b.requireBoots(t, "new", "new")
 }
+
+func TestFailedInstallLeavesNoDamagedKernel(t *testing.T) {
+	b := newGrubBox(t, "works")
+	b.losing(t, newInitramfs)
+	b.Offer(t, "fragile", "2.0", namedDeb(t, "fragile", "2.0", "exit 1"))
+	err := b.patch(t)
+	requireRolledBack(t, err)
+	require.ErrorContains(t, err, newKernel+" cannot boot")
+	b.requireAsBefore(t)
+}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	"redflag/agent/packages/patchset"
 	"redflag/api"
@@ -95,6 +96,25 @@ func (p *patchInstaller) splitUndo(ctx context.Context, job *Job) (undo, stay []
 		})
 	}
 	return undo, stay, nil
+}
+
+// mixesLoaders reports whether the machine has the shim of the job's set without its GRUB, and can still undo that.
+func (p *patchInstaller) mixesLoaders(ctx context.Context, job *Job) bool {
+	undo, _, _ := p.splitUndo(ctx, job) // the rollback reports the errors
+	loaders := signedLoaders(undo)
+	if len(loaders) == 0 {
+		return false
+	}
+	installed, _ := p.host.Machine.Manager().Packages(ctx)
+	var newShim, oldGRUB bool
+	for _, u := range loaders {
+		if strings.HasPrefix(u.Name, "shim") {
+			newShim = newShim || hasVersion(installed, u.Name, u.Installed)
+		} else {
+			oldGRUB = oldGRUB || hasVersion(installed, u.Name, u.Version)
+		}
+	}
+	return newShim && oldGRUB
 }
 
 // reportLoader names the packages that a finished rollback has kept for the loader's sake.

@@ -79,6 +79,16 @@ func TestRollbackByCommandKeepsALoaderThatHasBooted(t *testing.T) {
 	require.Equal(t, wholeLoader, b.upgraded(t))
 }
 
+func TestFailedGRUBTakesTheNewShimAlong(t *testing.T) {
+	b := newGrubBox(t, "works")
+	r, set := b.withLoader(t)
+	b.Offer(t, "grub-efi-amd64-signed", "2.0", namedDeb(t, "grub-efi-amd64-signed", "2.0", "exit 1"))
+	err := b.run(t, Progress{New: r}, set)
+	requireRolledBack(t, err)
+	require.ErrorContains(t, err, "updated in part")
+	require.Empty(t, b.upgraded(t))
+}
+
 // guarded lets apt's checks see the machine's files, and adds some.
 func (b grubBox) guarded(t *testing.T, files map[string]string) {
 	t.Helper()

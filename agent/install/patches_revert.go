@@ -117,6 +117,9 @@ func (p *patchInstaller) pruneSaved(name string) error {
 // packages are missing: the next try and an operator's rollback continue from there.
 func (p *patchInstaller) revert(ctx context.Context, job *Job) error {
 	err := p.restore(ctx, job)
+	if errors.Is(err, errNoRollback) && p.escalate(ctx, job) {
+		err = p.restore(ctx, job)
+	}
 	if errors.Is(err, errNoRollback) && !job.Kept {
 		_, switched := p.fileInstaller.apply(ctx, job)
 		return errors.Join(err, switched)
