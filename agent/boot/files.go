@@ -83,12 +83,16 @@ func (k Kernel) Sizes() (s Sizes) {
 }
 
 // Damage says why the kernel evidently cannot boot, or "". working are the sizes of a kernel that has booted on this
-// machine. If that had no initramfs, none is expected.
+// machine. A file that it lacked is not expected.
 func (k Kernel) Damage(working Sizes) string {
-	if k.isUnified() {
+	if k.Release == "" || k.isUnified() {
 		return ""
 	}
-	if working.Image > 0 && k.imageIsCut() {
+	switch path, size := k.image(); {
+	case working.Image == 0:
+	case path == "":
+		return "its image is missing"
+	case k.imageIsCut(size):
 		return "its image is cut short"
 	}
 	switch path, size := k.initramfs(); {
@@ -114,11 +118,7 @@ func (k Kernel) isUnified() bool {
 }
 
 // imageIsCut also knows the original from which a script of Red Hat's packages copies the image.
-func (k Kernel) imageIsCut() bool {
-	path, size := k.image()
-	if path == "" {
-		return false // the boot loader does not offer it, or has it under another name
-	}
+func (k Kernel) imageIsCut(size int64) bool {
 	original, err := os.Stat(k.sys.Path("lib/modules", k.Release, "vmlinuz"))
 	return size == 0 || (k.dir != dirOwn && err == nil && size+block < original.Size())
 }

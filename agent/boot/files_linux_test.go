@@ -76,6 +76,7 @@ func TestDamageOfAKernel(t *testing.T) {
 		"as SUSE has it":  {map[string]string{image: "k", "boot/initrd-" + release: "i"}, usual, ""},
 		"no initramfs":    {map[string]string{image: "k"}, usual, "its initramfs is missing"},
 		"empty initramfs": {map[string]string{image: "k", initramfs: ""}, usual, "its initramfs is empty"},
+		"no image":        {map[string]string{initramfs: "i"}, usual, "its image is missing"},
 		"empty image":     {map[string]string{image: "", initramfs: "i"}, usual, "its image is cut short"},
 		"half an image":   {map[string]string{image: "k", initramfs: "i", "lib/modules/" + release + "/vmlinuz": archive(9000)}, usual, "its image is cut short"},
 		"unified":         {map[string]string{image: "k", "boot/efi/EFI/Linux/9f1c-" + release + ".efi": "u"}, usual, ""},

@@ -50,7 +50,7 @@ func (p *patchInstaller) workingSizes(job *Job) boot.Sizes {
 
 // defaultKernel returns the kernel that the machine boots unless GRUB is held.
 func (p *patchInstaller) defaultKernel() boot.Kernel {
-	return p.grub().Installed(cmp.Or(p.grub().Default(), p.host.Machine.NextKernel()))
+	return p.grub().Installed(cmp.Or(p.grub().Default(), p.host.Machine.NewestKernel()))
 }
 
 // cannotBoot returns an error if a kernel is evidently damaged.

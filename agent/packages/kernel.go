@@ -21,7 +21,7 @@ type kernelReplacer interface {
 // this only if the boot loader starts that kernel.
 func (m *Machine) PendingKernel(ctx context.Context) string {
 	running := m.RunningKernel()
-	if next := m.NextKernel(); next != running {
+	if next := m.nextKernel(running); next != running {
 		return "kernel " + next + " is installed, and " + running + " is running"
 	}
 	manager, ok := m.Manager().(kernelReplacer)
@@ -39,6 +39,16 @@ func (m *Machine) RunningKernel() string {
 
 // HasKernel reports whether /boot has the kernel of a release.
 func (m *Machine) HasKernel(release string) bool { return slices.Contains(m.kernels(), release) }
+
+// NewestKernel returns the release that a boot loader takes by default, or "" if /boot has only other flavours than the running one.
+func (m *Machine) NewestKernel() string {
+	images := m.kernels()
+	newest := newestKernel(m.RunningKernel(), images)
+	if len(images) > 0 && !slices.Contains(images, newest) {
+		return ""
+	}
+	return newest
+}
 
 // HasOlderKernel reports whether the machine has an older kernel of the running one's flavour, with its initrd and modules.
 func (m *Machine) HasOlderKernel() bool {
@@ -62,11 +72,10 @@ func (m *Machine) kernels() (releases []string) {
 	return releases
 }
 
-// NextKernel returns the kernel that the machine should run. The running one is missing in a container, and where an
+// nextKernel returns the kernel that the machine should run. The running one is missing in a container, and where an
 // upgrade deletes it, as on Armbian. An image that was built in a container may still claim to be one, so it counts
 // more that the kernel was there.
-func (m *Machine) NextKernel() string {
-	running := m.RunningKernel()
+func (m *Machine) nextKernel(running string) string {
 	images := m.kernels()
 	if slices.Contains(images, running) {
 		m.ownsKernel.Store(true)

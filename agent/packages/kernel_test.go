@@ -68,3 +68,9 @@ func TestKernelThatIsReplacedInPlace(t *testing.T) {
 	require.NoError(t, os.Rename(m.Path("boot/vmlinuz-"+running), m.Path("boot/vmlinuz-"+next)))
 	require.Contains(t, m.PendingKernel(t.Context()), next, "its image was only built in a container")
 }
+
+func TestLeftoverModulesAreNoKernelToBoot(t *testing.T) {
+	const old, removed = "5.14.0-503.el9.x86_64", "5.14.0-570.el9.x86_64"
+	m := root(t, map[string]string{"proc/sys/kernel/osrelease": removed, "lib/modules/" + removed + "/kernel/a.ko": "", "boot/vmlinuz-" + old: ""})
+	require.Equal(t, old, m.NewestKernel())
+}
