@@ -254,7 +254,7 @@ FUZZ_CI := internal/sources/repomd:FuzzParseIndex:30000 internal/sources/repomd:
   agent/boot:FuzzMenu:5000 agent/boot:FuzzInitramfs:2000 internal/sources/debrelease:FuzzRewrite:2000 agent/install/slots:FuzzOutput:20000 node/snapshots:FuzzExtract:1000 internal/rootoffer:FuzzFind:2000 internal/shortpoll:FuzzForms:20000 \
   internal/deltas/compact:FuzzDecode:2000 internal/deltas/compact:FuzzChanges:1000 \
   internal/deltas/chunkdiff:FuzzDelta:2000 internal/deltas/gziptokens:FuzzConvert:20000 internal/deltas/rebuild:FuzzApply:2000 internal/deltas/rebuild:FuzzMake:500 internal/deltas/rebuild:FuzzCheck:2000 internal/deltas/rebuild:FuzzKernel:2000 internal/deltas/pkgbase:FuzzUnpack:2000 internal/deltas/archives:FuzzListing:2000 \
-  cmd/redflag/internal/patches:FuzzPolicy:1000 agent/packages/apt:FuzzWithoutInsecure:5000 trust/signing:FuzzParseCommand:5000 \
+  cmd/redflag/internal/patches:FuzzPolicy:1000 agent/packages/apt:FuzzWithoutInsecure:5000 agent/packages/rpm:FuzzFaults:1000 trust/signing:FuzzParseCommand:5000 \
   internal/idtoken:FuzzToken:20000 publish:FuzzBundle:40000 trust:FuzzCheckRootUpdate:7000 trust:FuzzCheckTargets:7000 trust:FuzzTarget:1500
 
 # Only the package with the decoder is compiled for the fuzzer, which looks for new paths in it.

@@ -61,7 +61,7 @@ func (p *patchInstaller) patchJob(job *Job, r versions.Record, back bool) (*patc
 		Set: set, File: file, Back: back, Dir: p.store.Path(job.New.Name, dirPatches), Binary: p.host.Executable, Socket: p.host.Contents,
 		Ahead: job.ahead, Afford: job.Afford, Stop: job.Stop, ScriptTime: job.timeout(), History: p.store.Path(job.New.Name, fileHistory),
 		Saved: p.store.Path(job.New.Name, dirSaved), Confined: r.Install != nil && r.Install.Confined,
-		FirstPlan: p.firstPlan(job.New.Name, set),
+		FirstPlan: p.firstPlan(job.New.Name, set), Scripts: p.store.Path(job.New.Name, fileScripts),
 	}, nil
 }
 

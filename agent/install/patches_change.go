@@ -5,13 +5,23 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"slices"
 
 	"redflag/agent/packages"
 	"redflag/agent/packages/patchset"
 	"redflag/agent/packages/transaction"
+	"redflag/agent/process"
 	"redflag/api"
+	"redflag/internal/text"
+)
+
+const (
+	// fileScripts lists the installed versions whose scripts have failed.
+	fileScripts = "scripts.json"
+	// mostFaults is the number of failed packages whose reasons an error has.
+	mostFaults = 3
 )
 
 // prepare plans and fetches, and repeats both if the installed packages have changed meanwhile. A
@@ -104,8 +114,11 @@ func (p *patchInstaller) upgrade(ctx context.Context, job *Job) error {
 	if err != nil {
 		return err
 	}
+	if !job.Kept {
+		return p.runAndBlame(ctx, job, manager, work, command)
+	}
 	run := func() error { return p.because(manager, job, p.run(ctx, job, command)) }
-	if !job.Kept || job.Old == nil {
+	if job.Old == nil {
 		return run()
 	}
 	plan, err := work.Plan()
@@ -114,6 +127,35 @@ func (p *patchInstaller) upgrade(ctx context.Context, job *Job) error {
 	}
 	err = p.configuration(job, manager).rollBack(ctx, job.Old, plan.Changes, run)
 	return p.eraseKernels(ctx, job, err)
+}
+
+// runAndBlame runs the command that installs a set. It fails if the command does, or if a package's script has failed.
+func (p *patchInstaller) runAndBlame(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job, command transaction.Command) error {
+	whole := &process.Tail{Keep: transaction.MaxOutput}
+	failure := p.run(ctx, job, command, whole)
+	if errors.Is(failure, transaction.ErrDetached) {
+		return failure
+	}
+	output := whole.String()
+	faults, err := manager.Blame(work, output, failure == nil)
+	if len(faults) == 0 {
+		return errors.Join(p.because(manager, job, failure), err)
+	}
+	class, _ := manager.Cause(output)
+	if faults[0].Script {
+		class = api.ErrorInstall
+	}
+	var reasons []string
+	for _, f := range faults[:min(len(faults), mostFaults)] {
+		reasons = append(reasons, f.String())
+		fmt.Fprintln(&job.out.all, "failed:", f) // the end of the output may be about other packages
+	}
+	job.out.Reset()
+	cause := api.Failf(class, "%s", text.Some(reasons, len(faults), mostFaults))
+	if failure != nil {
+		cause = api.Failf(class, "%w (%w)", cause, failure)
+	}
+	return errors.Join(cause, err)
 }
 
 // because replaces the package manager's output with the reason for the failure, if the output has one.
@@ -130,14 +172,14 @@ func (p *patchInstaller) because(manager packages.Manager, job *Job, err error) 
 }
 
 // run runs a command of the package manager, if there is one. If the agent stops meanwhile,
-// the result is available at its next start.
-func (p *patchInstaller) run(ctx context.Context, job *Job, command transaction.Command) error {
+// the result is available at its next start. copies get the output too.
+func (p *patchInstaller) run(ctx context.Context, job *Job, command transaction.Command, copies ...io.Writer) error {
 	if len(command.Argv) == 0 {
 		return nil
 	}
 	ctx, cancel := transaction.UntilStop(ctx, job.Stop)
 	defer cancel()
-	err := transaction.Run(ctx, p.transactionDir(job), command, &job.out)
+	err := transaction.Run(ctx, p.transactionDir(job), command, io.MultiWriter(append(copies, &job.out)...))
 	if err == nil {
 		job.out.Reset()
 	}

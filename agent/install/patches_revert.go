@@ -134,6 +134,8 @@ func (e partialError) Error() string { return string(e) }
 
 func (e partialError) Unwrap() error { return errNoRollback }
 
+const errUpgradedStay = partialError("the packages that were upgraded stay")
+
 // restore does the work of revert. A partialError says that upgraded packages stay.
 func (p *patchInstaller) restore(ctx context.Context, job *Job) error {
 	manager, work, err := p.current(job)
@@ -149,77 +151,31 @@ func (p *patchInstaller) restore(ctx context.Context, job *Job) error {
 	if job.rolledBackInPart() {
 		return partialError("the other changes of the rollback stay")
 	}
-	whole := job.undoesAll()
-	if job.Old == nil || (len(job.Broken) == 0 && !whole) {
-		return partialError("the packages that were upgraded stay")
+	if job.Old == nil {
+		return errUpgradedStay
 	}
-	if whole && !job.Kept {
+	if !job.undoesAll() {
+		return p.restorePart(ctx, job, manager, work)
+	}
+	if !job.Kept {
 		if err := p.beginReturn(ctx, job); err != nil {
 			return err
 		}
 	}
-	err = p.back(ctx, job, manager, job.Broken, whole)
-	if whole && !job.Kept {
+	err = p.backWhole(ctx, job, manager)
+	if !job.Kept {
 		err = p.eraseKernels(ctx, job, err)
 	}
-	if err == nil && whole && !job.Kept {
+	if err == nil && !job.Kept {
 		err = p.restored(ctx, job, manager)
-	}
-	if !whole && !errors.Is(err, transaction.ErrDetached) {
-		err = p.backWaiting(ctx, job, manager, work, err)
-	}
-	if !whole && !errors.Is(err, transaction.ErrDetached) {
-		err = p.drop(ctx, job, manager, work, err)
 	}
 	switch {
 	case errors.Is(err, transaction.ErrDetached):
 		return err
-	case !whole:
-		return p.undone(ctx, job, manager, err)
 	case err != nil:
 		return partialError("the versions before could not be restored: " + errors.Join(err, p.finish(ctx, job, manager)).Error())
 	}
 	return p.fileInstaller.revert(ctx, job)
-}
-
-// findBroken journals the packages that are still broken after the package manager has had the chance to
-// finish them. An interrupted dpkg leaves many healthy packages that only wait for their turn, or for a
-// broken one.
-func (p *patchInstaller) findBroken(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job) error {
-	if len(job.Broken) > 0 { // an earlier run of the agent is undoing them
-		return nil
-	}
-	stopped, cancel := transaction.UntilStop(ctx, job.Stop)
-	defer cancel()
-	if err := transaction.Wait(stopped, p.transactionDir(job)); err != nil {
-		return err
-	}
-	if err := p.finish(ctx, job, manager); errors.Is(err, transaction.ErrDetached) {
-		return err
-	}
-	broken, waiting, err := unfinished(ctx, manager, work)
-	if err != nil {
-		return err
-	}
-	if job.Broken = broken; len(broken) == 0 {
-		job.Broken = waiting
-	}
-	return job.Save(&job.Progress)
-}
-
-// backWaiting also undoes the packages that cannot be finished without the new versions of the broken ones.
-// cause is why the broken ones could not be undone alone, or nil.
-func (p *patchInstaller) backWaiting(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job, cause error) error {
-	_, waiting, err := unfinished(ctx, manager, work)
-	all := patchset.Merge(job.Broken, waiting)
-	if err != nil || len(all) == len(job.Broken) {
-		return errors.Join(cause, err)
-	}
-	job.Broken = all
-	if err := job.Save(&job.Progress); err != nil {
-		return err
-	}
-	return p.back(ctx, job, manager, job.Broken, false)
 }
 
 // finish lets the package manager finish the half-installed packages, if there are any.
@@ -232,41 +188,6 @@ func (p *patchInstaller) finish(ctx context.Context, job *Job, manager packages.
 	ctx, cancel := transaction.UntilStop(ctx, job.Stop)
 	defer cancel()
 	return transaction.Run(ctx, p.store.Path(job.New.Name, dirPatches, "finish"), command, io.Discard)
-}
-
-// undone looks at the broken packages, and returns a partialError that says what has become of each. cause is
-// why some could not be undone, or nil.
-func (p *patchInstaller) undone(ctx context.Context, job *Job, manager packages.Manager, cause error) error {
-	if err := p.finish(ctx, job, manager); errors.Is(err, transaction.ErrDetached) {
-		return err
-	}
-	broken, waiting, err := manager.Unfinished(ctx)
-	if err != nil {
-		return err
-	}
-	installed, err := manager.Packages(ctx)
-	if err != nil {
-		return err
-	}
-	var back, half, notes []string
-	for _, c := range job.Broken {
-		switch name := strings.TrimSpace(c.Name + " " + c.Version); {
-		case patchset.Has(broken, c) || patchset.Has(waiting, c):
-			half = append(half, name)
-		case !slices.ContainsFunc(installed, func(have api.Package) bool { return have.Name == c.Name && have.Version == c.Version }):
-			back = append(back, name)
-		}
-	}
-	if len(back) > 0 {
-		notes = append(notes, "undone: "+strings.Join(back, ", "))
-	}
-	if len(half) > 0 {
-		notes = append(notes, "still installed half-way: "+strings.Join(half, ", "))
-	}
-	if len(half) > 0 && cause != nil {
-		notes = append(notes, "the versions before could not be restored: "+cause.Error())
-	}
-	return partialError(strings.Join(append(notes, "the other packages stay upgraded"), "; "))
 }
 
 // restored returns an error unless the machine has all versions from before the install.
@@ -289,65 +210,18 @@ func (p *patchInstaller) unrestored(ctx context.Context, job *Job, manager packa
 	return p.invertedRPM(ctx, job)
 }
 
-// unfinished returns the plan's changes that stopped half-way. The patch set must not remove
-// other broken packages.
-func unfinished(ctx context.Context, manager packages.Manager, work *patchset.Job) (broken, waiting []api.PackageChange, err error) {
-	if broken, waiting, err = manager.Unfinished(ctx); err != nil || len(broken)+len(waiting) == 0 {
-		return nil, nil, err
-	}
-	plan, err := work.Plan()
-	if err != nil {
-		return nil, nil, err
-	}
-	planned := func(left []api.PackageChange) []api.PackageChange {
-		return slices.DeleteFunc(plan.All(), func(c api.PackageChange) bool { return !patchset.Has(left, c) })
-	}
-	return planned(broken), planned(waiting), nil
-}
-
-// drop removes new packages that are still half-installed, such as a kernel: they have no previous
-// version. cause is why the packages could not be rolled back, or nil.
-func (p *patchInstaller) drop(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job, cause error) error {
-	broken, waiting, err := unfinished(ctx, manager, work)
-	left := slices.Concat(broken, waiting)
-	if err != nil || len(left) == 0 {
-		return err
-	}
-	if slices.ContainsFunc(left, func(c api.PackageChange) bool { return c.Installed != "" }) {
-		return cause // an upgraded package may need the new ones
-	}
-	return p.run(ctx, job, manager.Remove(left, job.timeout()))
-}
-
-// back installs the versions before: all, or those of some packages.
-func (p *patchInstaller) back(ctx context.Context, job *Job, manager packages.Manager, only []api.PackageChange, whole bool) error {
+// backWhole installs all versions before.
+func (p *patchInstaller) backWhole(ctx context.Context, job *Job, manager packages.Manager) error {
 	work, err := p.patchJob(job, *job.Old, true)
-	if err != nil {
+	if err != nil || len(work.Set.Packages) == 0 { // the set has replaced nothing on this machine
 		return err
 	}
-	if whole && len(work.Set.Packages) == 0 {
-		return nil // the set has replaced nothing on this machine
-	}
-	if whole && !job.Kept {
+	if !job.Kept {
 		if err := p.invert(ctx, job, manager, work); err != nil {
 			return err
 		}
 	}
-	if !whole {
-		work.Set.Packages = slices.DeleteFunc(work.Set.Packages, func(x api.PatchPackage) bool {
-			return !slices.ContainsFunc(only, func(c api.PackageChange) bool { return c.Name == x.Name }) // all architectures share one version
-		})
-	}
-	out := &process.Tail{}
-	if !transaction.Pending(p.transactionDir(job)) { // else the package manager works since an earlier run of the agent
-		if err := work.Clear(); err != nil {
-			return err
-		}
-		if _, err := manager.Prepare(ctx, work, out); err != nil {
-			return fmt.Errorf("%w: %s", err, out.String())
-		}
-	}
-	plan, err := work.Plan()
+	plan, err := p.planBack(ctx, job, manager, work)
 	if err != nil {
 		return err
 	}
@@ -355,15 +229,43 @@ func (p *patchInstaller) back(ctx context.Context, job *Job, manager packages.Ma
 		switch {
 		case len(plan.Changes) > 0:
 			return p.runBack(ctx, job, manager, work)
-		case whole && (len(work.Set.Packages) == 0 || p.observe(ctx, job) != nil):
+		case len(plan.Result.Kept) > 0:
+			return whyKept(plan)
+		case len(work.Set.Packages) == 0 || p.observe(ctx, job) != nil:
 			return nil //nolint:nilerr // an earlier run of the agent has returned to them
+		case job.Kept:
+			return errors.New("a rollback is not undone")
 		default:
 			return errors.New("the versions before were not saved, and the machine's repositories no longer have them")
 		}
 	})
 }
 
-// runBack carries out the plan of back.
+// planBack returns the plan of an automatic rollback.
+func (p *patchInstaller) planBack(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job) (*patchset.Plan, error) {
+	if transaction.Pending(p.transactionDir(job)) { // the package manager works since an earlier run of the agent
+		return work.Plan()
+	}
+	if err := work.Clear(); err != nil {
+		return nil, err
+	}
+	out := &process.Tail{}
+	plan, err := manager.Prepare(ctx, work, out)
+	if said := strings.TrimSpace(out.String()); err != nil && said != "" {
+		err = fmt.Errorf("%w: %s", err, said)
+	}
+	return plan, err
+}
+
+// whyKept returns the package manager's reason for the first package that a rollback leaves out, or nil.
+func whyKept(plan *patchset.Plan) error {
+	if kept := plan.Result.Kept; len(kept) > 0 {
+		return errors.New(kept[0].Name + ": " + kept[0].Reason)
+	}
+	return nil
+}
+
+// runBack carries out the result of planBack.
 func (p *patchInstaller) runBack(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job) error {
 	out := &process.Tail{}
 	command, err := manager.Command(work, job.timeout())

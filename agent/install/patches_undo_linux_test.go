@@ -2,12 +2,14 @@ package install
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
@@ -35,12 +37,15 @@ type drawn struct {
 	debs [4]map[string][]byte
 	auto []string
 	set  []byte
+	// fields has the relations of each package in version 2.
+	fields map[string]string
 }
 
 func draw(t *testing.T, seed int) (d drawn) {
 	t.Helper()
 	random := rand.New(rand.NewPCG(uint64(seed), 0))
 	approved := map[string]string{}
+	d.fields = map[string]string{}
 	add := func(name string, first, last int, oldFields, newFields string) {
 		names := slices.DeleteFunc(everyConffile(), func(string) bool { return random.IntN(8) > 0 })
 		for version := first; version <= last; version++ {
@@ -48,6 +53,10 @@ func draw(t *testing.T, seed int) (d drawn) {
 			if version >= 2 {
 				fields = newFields
 				approved[name] = "2"
+			}
+			fields = strings.ReplaceAll(fields, "SAME", strconv.Itoa(version))
+			if version == 2 {
+				d.fields[name] = fields
 			}
 			files := configured(name, version, names)
 			files["DEBIAN/control"] = fmt.Sprintf("Package: %s\nVersion: %d\nArchitecture: all\nMaintainer: m\nDescription: d\n%s\n", name, version, fields)
@@ -78,6 +87,13 @@ func draw(t *testing.T, seed int) (d drawn) {
 	}
 	for _, i := range random.Perm(len(fates))[1:] {
 		fates[i]()
+	}
+	siblings := []string{"base"} // each needs exactly its own version of an earlier one
+	add("base", 0, 3, "", "")
+	for i := range 1 + random.IntN(3) {
+		needs := "Depends: " + siblings[random.IntN(len(siblings))] + " (= SAME)"
+		siblings = append(siblings, fmt.Sprint("sibling", i))
+		add(siblings[i+1], 0, 3, needs, needs)
 	}
 	d.set = append([]byte(`{"removals":["removed","oldname"],`), installtest.PatchSet(t, approved)[1:]...)
 	return d
@@ -132,6 +148,30 @@ func TestRollbackIsTheInverse(t *testing.T) {
 				m.apt(t, "apt-get", "-y", "--with-new-pkgs", "upgrade")
 			}
 			same("after the next upgrade")
+		})
+	}
+}
+
+// TestFailedScriptLeavesDpkgInOrder lets a script of a random package fail, before or after dpkg has unpacked it.
+func TestFailedScriptLeavesDpkgInOrder(t *testing.T) {
+	installtest.UseApt(t)
+	for seed := range tier.Size(2, 2, 40) {
+		t.Run(strconv.Itoa(seed), func(t *testing.T) {
+			d := draw(t, seed)
+			names := slices.Sorted(maps.Keys(d.fields))
+			name := names[rand.New(rand.NewPCG(uint64(seed), 1)).IntN(len(names))]
+			script := []string{"postinst", "preinst"}[seed%2]
+			d.debs[2][name] = failing(t, name, "2", d.fields[name], script)
+			b := d.machine(t)
+			err := b.install(t, recordFor(api.InstallPatches, "2", d.set), d.set)
+			require.ErrorContains(t, err, name+": no licence")
+			require.NotContains(t, b.packages(t), name+" 2 ", err)
+			b.requireInOrder(t)
+
+			d.offer(t, b, 3)
+			b.apt(t, "apt-get", "update")
+			b.apt(t, "apt-get", "-y", "dist-upgrade")
+			require.Contains(t, b.packages(t), "base 3 installed")
 		})
 	}
 }

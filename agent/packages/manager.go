@@ -119,6 +119,9 @@ type Patcher interface {
 	// Cause derives the class of a failure and a one-line reason from the manager's output. The reason
 	// is empty if the output gives none.
 	Cause(output string) (class api.ErrorClass, reason string)
+	// Blame returns the packages that have failed in a run of Command, according to its whole output, and notes them for
+	// Observe. A package can have failed although the command has succeeded.
+	Blame(job *patchset.Job, output string, succeeded bool) ([]patchset.Fault, error)
 }
 
 // Upgrader is a Patcher that also installs release upgrades. Its methods follow Prepare in this order, and can be repeated.

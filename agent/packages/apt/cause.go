@@ -1,37 +1,21 @@
 package apt
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
+	"redflag/agent/packages/patchset"
 	"redflag/api"
 )
 
-// Cause implements packages.Patcher. The lines of interest are those of dpkg
-//
-//	dpkg: error processing package NAME (--configure):
-//	 installed NAME package post-installation script subprocess returned error exit status 1
-//
-// with what the script printed before them, and apt's own errors, which begin with "E: ".
+// Cause implements packages.Patcher. It prefers what dpkg says about a package to apt's own errors, which begin with "E: ".
 func (m *Manager) Cause(output string) (api.ErrorClass, string) {
 	class := classOf(output, api.ErrorInstall)
-	lines := strings.Split(strings.TrimSpace(output), "\n")
-	for i, line := range lines {
-		rest, ok := strings.CutPrefix(line, "dpkg: error processing ")
-		if !ok {
-			continue
-		}
-		name, _, _ := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(rest, "package "), "archive "), " (")
-		name = name[strings.LastIndexByte(name, '/')+1:]
-		var reasons []string
-		if i > 0 && !strings.HasPrefix(lines[i-1], "dpkg") && !strings.HasPrefix(lines[i-1], "Setting up ") {
-			reasons = append(reasons, strings.TrimSpace(lines[i-1]))
-		}
-		if i+1 < len(lines) {
-			reasons = append(reasons, strings.TrimSpace(lines[i+1]))
-		}
-		return class, name + ": " + strings.Join(reasons, "; ")
+	if faults := faultsIn(output); len(faults) > 0 {
+		return class, faults[0].String()
 	}
+	lines := strings.Split(strings.TrimSpace(output), "\n")
 	i := slices.IndexFunc(lines, func(line string) bool { return strings.HasPrefix(line, "E: ") })
 	if i < 0 {
 		return class, ""
@@ -40,6 +24,52 @@ func (m *Manager) Cause(output string) (api.ErrorClass, string) {
 		i = j // this line is more specific than the first error
 	}
 	return class, strings.TrimPrefix(lines[i], "E: ")
+}
+
+// Blame implements packages.Patcher. apt fails whenever a script does.
+func (m *Manager) Blame(of *patchset.Job, output string, succeeded bool) ([]patchset.Fault, error) {
+	if succeeded {
+		return nil, nil
+	}
+	faults := faultsIn(output)
+	return faults, of.Blame(faults)
+}
+
+var (
+	// dpkgError matches the line with which dpkg gives a package up. It has the package's name, or else that at the
+	// beginning of its file's name. apt numbers the files of a large install.
+	dpkgError = regexp.MustCompile(`dpkg: error processing (?:package ([^\s:]+)\S*|archive (?:\S*/apt-dpkg-install-[^/]*/\d+-|.*/)?([^\s/_]+)_\S*) \(`)
+	// dpkgStep matches the line with which dpkg begins the work on a package.
+	dpkgStep = regexp.MustCompile(`^(Setting up|Preparing to unpack|Unpacking|Removing|Processing triggers for|\(Reading database) `)
+)
+
+// faultsIn returns the packages about which dpkg has said
+//
+//	dpkg: error processing package NAME (--configure):
+//	 installed NAME package post-installation script subprocess returned error exit status 1
+//
+// with what their scripts have printed before that. It leaves out those that only wait for another package.
+func faultsIn(output string) (faults []patchset.Fault) {
+	lines := strings.Split(output, "\n")
+	begin := 0 // of the present step's output
+	for i, line := range lines {
+		if dpkgStep.MatchString(line) {
+			begin = i + 1
+		}
+		m := dpkgError.FindStringSubmatch(line)
+		if m == nil || i+1 == len(lines) || len(faults) == patchset.MaxFaults {
+			continue
+		}
+		unfinishedLine, _, _ := strings.Cut(line, m[0])
+		words := slices.Concat(lines[min(begin, i):i], []string{unfinishedLine, lines[i+1]})
+		begin = i + 2
+		name := m[1] + m[2]
+		waits := strings.HasPrefix(lines[i+1], " dependency problems")
+		if !waits && !slices.ContainsFunc(faults, func(f patchset.Fault) bool { return f.Name == name }) {
+			faults = append(faults, patchset.Fault{Name: name, Reason: patchset.LastWords(words)})
+		}
+	}
+	return faults
 }
 
 // classOf derives the class of an apt failure from apt's output.

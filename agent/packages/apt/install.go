@@ -55,7 +55,11 @@ func (m *Manager) Prepare(ctx context.Context, of *patchset.Job, out io.Writer) 
 		}
 	}
 	j := &job{Manager: m, Job: of, plan: &patchset.Plan{}}
-	for _, step := range []func(context.Context) error{j.configure, j.update, j.solve, j.planUnused, j.noteUndo, j.keepUnsafe} {
+	steps := []func(context.Context) error{j.configure, j.update, j.solve, j.planUnused, j.noteUndo, j.keepUnsafe}
+	if of.InPart {
+		steps = []func(context.Context) error{j.configure, j.solvePart}
+	}
+	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			return nil, j.unrepaired(ctx, err)
 		}

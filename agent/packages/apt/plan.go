@@ -16,11 +16,8 @@ import (
 // dropped, along with the updates that need them, and apt plans again. The machine's own pins apply when
 // versions are chosen; after that, all packages are pinned to the chosen versions.
 func (j *job) solve(ctx context.Context) error {
-	if err := j.readInstalled(ctx); err != nil {
+	if err := j.survey(ctx); err != nil {
 		return err
-	}
-	if j.unfinished = j.halfWay(); len(j.unfinished) > 0 {
-		j.plan.Options = []string{"--fix-broken"} // their dependencies may not be unpacked yet
 	}
 	take, err := j.choose(ctx)
 	if err == nil && len(j.Undo) > 0 {
@@ -30,6 +27,17 @@ func (j *job) solve(ctx context.Context) error {
 		return err
 	}
 	return j.settle(ctx, take)
+}
+
+// survey reads which packages the machine has, and which of them are unfinished.
+func (j *job) survey(ctx context.Context) error {
+	if err := j.readInstalled(ctx); err != nil {
+		return err
+	}
+	if j.unfinished = j.halfWay(); len(j.unfinished) > 0 || j.InPart {
+		j.plan.Options = []string{"--fix-broken"} // their dependencies may not be unpacked yet
+	}
+	return nil
 }
 
 // settle plans the choices that are possible within the set.

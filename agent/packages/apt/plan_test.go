@@ -49,8 +49,20 @@ dpkg: error processing package fragile (--configure):
  installed fragile package post-installation script subprocess returned error exit status 1
 E: Sub-process /usr/bin/dpkg returned an error code (1)`: {"install", "fragile: no good; installed fragile package post-installation script subprocess returned error exit status 1"},
 		`dpkg: error processing archive /var/cache/apt/archives/large_2.0_all.deb (--unpack):
- cannot copy extracted data for './usr/share/large/data': failed to write (No space left on device)`: {"disk", "large_2.0_all.deb: cannot copy extracted data for './usr/share/large/data': failed to write (No space left on device)"},
+ cannot copy extracted data for './usr/share/large/data': failed to write (No space left on device)`: {"disk", "large: cannot copy extracted data for './usr/share/large/data': failed to write (No space left on device)"},
 		"E: You don't have enough free space in /var/cache/apt/archives/.": {"disk", "You don't have enough free space in /var/cache/apt/archives/."},
+		`Setting up waiting (2) ...
+Setting up grub-pc:amd64 (2) ...
+/dev/sda does not exist
+run dpkg --configure -a
+dpkg: error processing package grub-pc:amd64 (--configure):
+ exit status 1`: {"install", "grub-pc: /dev/sda does not exist; run dpkg --configure -a; exit status 1"},
+		`dpkg: dependency problems prevent configuration of meta:
+dpkg: error processing package meta (--configure):
+ dependency problems - leaving unconfigured
+Unpacking 0ad (2) over (1) ...
+dpkg: error processing archive /tmp/apt-dpkg-install-x1/07-0ad_1%3a2_all.deb (--unpack):
+ trying to overwrite '/a'`: {"install", "0ad: trying to overwrite '/a'"},
 		"all is well": {"install", ""},
 	} {
 		class, reason := (&Manager{}).Cause(output)

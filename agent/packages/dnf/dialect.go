@@ -17,6 +17,8 @@ type dialect struct {
 	noExcludes []string
 	// fetch downloads packages and checks their signatures.
 	fetch []string
+	// showScripts prints the output of scripts and rpm's warnings, whatever the machine's configuration says.
+	showScripts []string
 	// aborted is what dnf says after it was told not to change anything.
 	aborted string
 }
@@ -27,10 +29,11 @@ var dnf4 = &dialect{
 		Vars:    []string{"etc/yum/vars", "etc/dnf/vars"},
 		Mirrors: "var/cache/dnf",
 	},
-	noPlugins:  []string{"--disableplugin=*", "--enableplugin=versionlock", "--setopt=deltarpm=0"},
-	noExcludes: []string{"--disableexcludes=all", "--disableplugin=versionlock"},
-	fetch:      []string{"--downloadonly"},
-	aborted:    "Operation aborted.",
+	noPlugins:   []string{"--disableplugin=*", "--enableplugin=versionlock", "--setopt=deltarpm=0"},
+	noExcludes:  []string{"--disableexcludes=all", "--disableplugin=versionlock"},
+	fetch:       []string{"--downloadonly"},
+	showScripts: []string{"--setopt=debuglevel=2", "--setopt=rpmverbosity=info"},
+	aborted:     "Operation aborted.",
 }
 
 var dnf5 = &dialect{

@@ -31,6 +31,9 @@ const (
 // env keeps dnf from bypassing the proxy that serves the frozen repositories.
 var env = []string{"no_proxy=", "NO_PROXY="}
 
+// wideLines keeps dnf 5 from cutting the lines of rpm and of scripts.
+var wideLines = []string{"FORCE_COLUMNS=250"}
+
 // job installs a patch set with dnf. It implements rpm.Solver.
 type job struct {
 	*patchset.Job
@@ -164,15 +167,31 @@ func (d *job) Fetch(ctx context.Context, out io.Writer) error {
 	return d.run(ctx, out, call(slices.Concat(d.upgrade(d.plan.Wanted, d.plan.Erase), how)...))
 }
 
+// FetchRepeats implements rpm.Solver.
+func (d *job) FetchRepeats(ctx context.Context, out io.Writer) error {
+	return d.run(ctx, out, d.argv(slices.Concat(d.reinstall(), d.fetch)...))
+}
+
 // Command implements packages.Patcher.
 func (m *Manager) Command(of *patchset.Job, scriptTime time.Duration) (transaction.Command, error) {
 	plan, err := of.Plan()
-	if err != nil || len(plan.Wanted) == 0 { // without package names, dnf would upgrade everything
+	if err != nil {
 		return transaction.Command{}, err
 	}
 	d := &job{Job: of, dialect: m.dialect(context.Background()), plan: plan}
-	return transaction.Command{Argv: append(d.argv("--assumeyes", "--quiet", "--cacheonly"), d.upgrade(plan.Wanted, plan.Erase)...), Timeout: scriptTime}, nil
+	options := append([]string{"--assumeyes", "--cacheonly", "--setopt=keepcache=1"}, d.showScripts...)
+	var calls [][]string
+	if len(plan.Wanted) > 0 { // without package names, dnf would upgrade everything
+		calls = append(calls, append(d.argv(options...), d.upgrade(plan.Wanted, plan.Erase)...))
+	}
+	if len(plan.Repeats) > 0 {
+		calls = append(calls, append(d.argv(options...), d.reinstall()...))
+	}
+	return transaction.InTurn(calls, wideLines, scriptTime), nil
 }
+
+// reinstall returns the arguments that install the plan's repeats.
+func (d *job) reinstall() []string { return append([]string{"reinstall"}, specs(d.plan.Repeats)...) }
 
 func (d *job) run(ctx context.Context, out io.Writer, argv []string) error {
 	err := process.Run(ctx, process.Command{Argv: append(argv, "--assumeyes", "--quiet", d.proxy), Env: env, Timeout: patchset.FetchTime, Out: out})

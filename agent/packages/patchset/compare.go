@@ -54,13 +54,17 @@ func Merge(all, more []api.PackageChange) []api.PackageChange {
 
 // KeepBack notes an update that the machine leaves out.
 func (p *Plan) KeepBack(c api.PackageChange, cause api.KeptCause, reason string) {
-	p.Result.Kept = append(p.Result.Kept, api.KeptPackage{Name: c.Name, Arch: c.Arch, Installed: c.Installed, Version: c.Version, Cause: cause, Reason: reason})
+	p.Result.Kept = append(p.Result.Kept, keptPackage(c, cause, reason))
+}
+
+func keptPackage(c api.PackageChange, cause api.KeptCause, reason string) api.KeptPackage {
+	return api.KeptPackage{Name: c.Name, Arch: c.Arch, Installed: c.Installed, Version: c.Version, Cause: cause, Reason: reason}
 }
 
 // Fail notes a package that an earlier try has left broken, and that the plan does not repair. Judged by its
 // version alone, the package would look successfully installed.
 func (p *Plan) Fail(c api.PackageChange, reason string) {
-	p.Result.Failed = append(p.Result.Failed, api.KeptPackage{Name: c.Name, Arch: c.Arch, Installed: c.Installed, Version: c.Version, Cause: api.KeptOther, Reason: reason})
+	p.Result.Failed = append(p.Result.Failed, keptPackage(c, api.KeptOther, reason))
 }
 
 // KeepBeyond notes an update that needs changes beyond the set.

@@ -37,6 +37,9 @@ type Job struct {
 	Back bool
 	// Undo is what remains to be done of a whole rollback. Set allows exactly these changes.
 	Undo []Undo
+	// InPart limits Undo to the packages in Broken, and to what the machine needs besides to meet all dependencies.
+	InPart bool
+	Broken []api.PackageChange
 	// Rehearsal says that the job only plans, and fetches no packages.
 	Rehearsal bool
 	// Ahead says that the job fetches packages for a later job, and changes nothing.
@@ -56,6 +59,8 @@ type Job struct {
 	FirstPlan string
 	// History is the file with the versions that patch sets have installed on this machine.
 	History string
+	// Scripts is the file with the installed versions whose scripts have failed, where the package manager does not note that.
+	Scripts string
 	// Saved is the directory with the packages that patch sets have replaced, for their rollback.
 	Saved string
 	// Dir is a directory that only this job uses.

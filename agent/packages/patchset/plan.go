@@ -36,6 +36,12 @@ type Plan struct {
 	// Erase says that it may remove packages for them.
 	Wanted []api.PackageChange `json:"wanted,omitempty"`
 	Erase  bool                `json:"erase,omitempty"`
+	// Repeats are installed versions that are installed again, because their scripts have failed.
+	Repeats []api.PackageChange `json:"repeats,omitempty"`
+	// Faults are added after a failure. Returns says that one of them is a new package which the set cannot leave out, because it
+	// allows any new package. The updates that it has held up then count as failed too.
+	Faults  []Fault `json:"faults,omitempty"`
+	Returns bool    `json:"returns,omitempty"`
 	// Options are package manager arguments that must be passed again to carry out the plan.
 	Options []string `json:"options,omitempty"`
 	// Continues says that the plan is the rest of a release upgrade.
@@ -52,7 +58,7 @@ func (p *Plan) All() []api.PackageChange {
 
 // Empty reports whether the plan changes and continues nothing, and has found no package of the set broken.
 func (p *Plan) Empty() bool {
-	return !p.Continues && len(p.Changes)+len(p.Begun)+len(p.Kernels)+len(p.Unneeded)+len(p.Result.Failed) == 0
+	return !p.Continues && len(p.Changes)+len(p.Begun)+len(p.Repeats)+len(p.Kernels)+len(p.Unneeded)+len(p.Result.Failed) == 0
 }
 
 // Keep completes the result of a plan, and stores the plan beside the patch set.
@@ -79,26 +85,4 @@ func (j *Job) Plan() (*Plan, error) {
 		return nil, fmt.Errorf("read what the patch set changes: %w", err)
 	}
 	return p, nil
-}
-
-// Observe returns the result of an installed plan. has reports whether the machine has a
-// change and, if not, which version it has instead.
-func (p *Plan) Observe(has func(api.PackageChange) (instead string, ok bool)) *api.PatchResult {
-	out := p.Result
-	out.Installed, out.Removals, out.Companions, out.Failed = 0, nil, nil, slices.Clone(out.Failed)
-	out.Unused = slices.DeleteFunc(slices.Clone(out.Unused), func(c api.PackageChange) bool { _, gone := has(c); return !gone })
-	for _, c := range p.All() {
-		instead, ok := has(c)
-		switch {
-		case ok && c.Version == "":
-			out.Removals = append(out.Removals, c)
-		case ok:
-			out.Installed++
-		case !slices.ContainsFunc(out.Failed, func(k api.KeptPackage) bool { return k.Name == c.Name && k.Arch == c.Arch }):
-			out.Failed = append(out.Failed, api.KeptPackage{
-				Name: c.Name, Arch: c.Arch, Installed: instead, Version: c.Version, Cause: api.KeptOther, Reason: "the package manager did not install it",
-			})
-		}
-	}
-	return &out
 }

@@ -26,6 +26,8 @@ type Solver interface {
 	Simulate(ctx context.Context, wanted []api.PackageChange, erase bool) (changes []api.PackageChange, problem string, err error)
 	// Fetch downloads the packages of the plan, and checks their signatures.
 	Fetch(ctx context.Context, out io.Writer) error
+	// FetchRepeats does the same for the packages that the plan installs again.
+	FetchRepeats(ctx context.Context, out io.Writer) error
 }
 
 // job prepares a patch set.
@@ -62,6 +64,9 @@ func Prepare(ctx context.Context, of *patchset.Job, plan *patchset.Plan, solver 
 	defer stop()
 	if err = j.use(ctx, all, proxy); err == nil {
 		err = j.solve(ctx)
+	}
+	if err == nil {
+		err = j.planRepeats(ctx)
 	}
 	if missing := j.frozen.Problem(); missing != nil && (err != nil || len(plan.Result.Sources) > 0) {
 		return patchset.Missing("a file", missing)
@@ -131,6 +136,16 @@ func because(err error, output string) error {
 	output = secreturl.Redact(output)
 	class, reason := Patcher{}.Cause(output)
 	return api.Failf(class, "%s (%w)", cmp.Or(reason, strings.TrimSpace(output)), err)
+}
+
+// fetchError is because for a download. dnf 5 ends that with a test of the transaction. If rpm refuses a package there, the
+// install is left to fail for the same reason, as it does with the other package managers, and to blame that package.
+func fetchError(err error, output string) error {
+	err = because(err, output)
+	if err != nil && api.ClassOf(err) != api.ErrorVerify && len(faultsIn(output)) > 0 {
+		return nil
+	}
+	return err
 }
 
 // Writable returns an error if this process may not install packages.

@@ -56,7 +56,7 @@ func (j *job) fetch(ctx context.Context) (others []api.PackageChange, err error)
 	if j.frozen.whyRefused(j.plan.Changes...) != "" { // the next plan leaves it out
 		return j.plan.Wanted, nil
 	}
-	if err = because(err, out.String()); api.ClassOf(err) != api.ErrorVerify {
+	if err = fetchError(err, out.String()); api.ClassOf(err) != api.ErrorVerify {
 		return nil, err
 	}
 	for _, c := range j.plan.Wanted {

@@ -19,12 +19,8 @@ import (
 	"redflag/internal/durable"
 )
 
-const (
-	// lockPatience is how long another package manager may hold its lock.
-	lockPatience = 10 * time.Minute
-	// maxOutput bounds the output on disk, in bytes. What is older is dropped.
-	maxOutput = 1 << 20
-)
+// lockPatience is how long another package manager may hold its lock.
+const lockPatience = 10 * time.Minute
 
 // Help is the helper process: it carries out the command that dir holds and leaves
 // the result there.
@@ -92,7 +88,7 @@ func (r *result) watch(c Command, argv []string, output *os.File) error {
 		case <-look.C:
 			printed, _ := output.Seek(0, io.SeekEnd) // without a size only the processor time counts as progress
 			dog.look(printed)
-			if printed > maxOutput {
+			if printed > MaxOutput {
 				_ = output.Truncate(0)
 			}
 		}

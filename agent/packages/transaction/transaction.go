@@ -44,6 +44,16 @@ type Command struct {
 	Timeout time.Duration `json:"timeout"`
 }
 
+// InTurn returns a command that makes some calls, until one fails. Without calls it is empty.
+func InTurn(calls [][]string, env []string, timeout time.Duration) Command {
+	if len(calls) == 0 {
+		return Command{}
+	}
+	c := Command{Argv: calls[0], Env: env, Timeout: timeout}
+	c.After = append(c.After, calls[1:]...) // nil if empty, as after a restart
+	return c
+}
+
 // HelperArgs are the arguments by which this binary becomes the helper; the directory
 // of the transaction follows.
 var HelperArgs = []string{"agent", "run-transaction"}
@@ -65,17 +75,20 @@ const (
 	fileLock = "lock"
 
 	maxFile = 1 << 20 // bytes; a command can name thousands of packages
-	// maxTail is how much of the output is handed on, in bytes.
+	// maxTail is how much of the output an error has, in bytes.
 	maxTail = 4 << 10
 	// waitEvery is how often the agent looks whether the helper has finished.
 	waitEvery = 100 * time.Millisecond
 )
 
+// MaxOutput bounds the output of a transaction, in bytes. What is older is dropped.
+const MaxOutput = 4 << 20
+
 // ErrDetached says that the agent stops while the package manager keeps running. Run with
 // the same arguments returns the result after the agent's next start.
 var ErrDetached = fmt.Errorf("the package manager keeps running while the agent restarts: %w", context.Canceled)
 
-// Run runs c and writes the end of its output to out. dir is a directory that only this
+// Run runs c and writes its output to out. dir is a directory that only this
 // transaction uses: a run of the same command that an earlier process of the agent
 // has started is waited for and not repeated. When ctx ends, the package manager
 // goes on and Run returns ErrDetached. An empty command has nothing to do.
@@ -98,13 +111,13 @@ func Run(ctx context.Context, dir string, c Command, out io.Writer) error {
 		if err != nil {
 			return err
 		}
-		_, _ = out.Write(tail(filepath.Join(dir, fileOutput)))
+		_, _ = out.Write(tail(filepath.Join(dir, fileOutput), MaxOutput))
 		if err := os.RemoveAll(dir); err != nil {
 			return fmt.Errorf("clear transaction: %w", err)
 		}
 		return r.err()
 	}
-	return fmt.Errorf("run %s: the helper process ended without a result: %s", filepath.Base(c.Argv[0]), tail(filepath.Join(dir, fileOutput)))
+	return fmt.Errorf("run %s: the helper process ended without a result: %s", filepath.Base(c.Argv[0]), tail(filepath.Join(dir, fileOutput), maxTail))
 }
 
 // UntilStop returns a context that ends when the agent stops, as the closed channel says,
@@ -185,15 +198,15 @@ func readResult(dir string) (*result, error) {
 }
 
 // tail returns the last bytes of a file, nothing if it cannot be read.
-func tail(path string) []byte {
+func tail(path string, most int64) []byte {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil
 	}
 	defer f.Close()
-	if info, err := f.Stat(); err == nil && info.Size() > maxTail {
-		_, _ = f.Seek(-maxTail, io.SeekEnd)
+	if info, err := f.Stat(); err == nil && info.Size() > most {
+		_, _ = f.Seek(-most, io.SeekEnd)
 	}
-	b, _ := io.ReadAll(io.LimitReader(f, maxTail))
+	b, _ := io.ReadAll(io.LimitReader(f, most))
 	return b
 }

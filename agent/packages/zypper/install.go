@@ -149,6 +149,11 @@ func (z *job) Fetch(ctx context.Context, out io.Writer) error {
 	return z.run(ctx, out, z.install(z.plan.Wanted, z.plan.Erase, "--download-only")...)
 }
 
+// FetchRepeats implements rpm.Solver.
+func (z *job) FetchRepeats(ctx context.Context, out io.Writer) error {
+	return z.run(ctx, out, z.install(z.plan.Repeats, false, "--force", "--download-only")...)
+}
+
 func (z *job) ask(ctx context.Context, args ...string) (*answer, error) {
 	text, err := process.Ask(ctx, process.Question{Argv: append(z.argv("--xmlout"), args...), Env: env, Codes: failures, Timeout: patchset.FetchTime})
 	if err != nil {
@@ -189,8 +194,15 @@ func (z *job) run(ctx context.Context, out io.Writer, args ...string) error {
 func (m *Manager) Command(of *patchset.Job, scriptTime time.Duration) (transaction.Command, error) {
 	z := &job{Job: of}
 	plan, err := of.Plan()
-	if err != nil || len(plan.Changes) == 0 {
+	if err != nil {
 		return transaction.Command{}, err
 	}
-	return transaction.Command{Argv: z.argv(z.install(plan.Wanted, plan.Erase)...), Env: env, Timeout: scriptTime}, nil
+	var calls [][]string
+	if len(plan.Changes) > 0 {
+		calls = append(calls, z.argv(z.install(plan.Wanted, plan.Erase)...))
+	}
+	if len(plan.Repeats) > 0 {
+		calls = append(calls, z.argv(z.install(plan.Repeats, false, "--force")...))
+	}
+	return transaction.InTurn(calls, env, scriptTime), nil
 }

@@ -1,0 +1,101 @@
+package rpm
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+
+	"redflag/agent/packages/patchset"
+	"redflag/agent/process"
+	"redflag/api"
+	"redflag/internal/durable"
+)
+
+// rpm counts a package as installed although its script has failed, so a retry would find nothing to do. The agent
+// therefore remembers such versions, and each patch set that has one installs it again until its scripts succeed.
+
+// Blame implements packages.Patcher.
+func (Patcher) Blame(of *patchset.Job, output string, succeeded bool) ([]patchset.Fault, error) {
+	found := faultsIn(output)
+	if succeeded { // anything else is what a script has printed
+		found = slices.DeleteFunc(found, func(f patchset.Fault) bool { return !f.Script })
+	}
+	plan, err := of.Plan()
+	if err != nil {
+		return found, err
+	}
+	earlier, err := readUnfinished(of)
+	if err != nil {
+		return found, err
+	}
+	unfinished := slices.Clone(earlier)
+	if succeeded {
+		unfinished = slices.DeleteFunc(unfinished, func(c api.PackageChange) bool { return patchset.Has(slices.Concat(plan.Repeats, plan.Changes), c) })
+	}
+	unfinished = patchset.Merge(inDoubt(plan, found, succeeded), unfinished)
+	if !slices.Equal(earlier, unfinished) {
+		err = durable.WriteJSON(of.Scripts, unfinished)
+	}
+	return found, errors.Join(err, of.Blame(found))
+}
+
+// inDoubt returns the versions of a plan whose scripts may not have done their work. That is all of them after a failure
+// without a name, and after that of another package's trigger.
+func inDoubt(plan *patchset.Plan, found []patchset.Fault, succeeded bool) (doubtful []api.PackageChange) {
+	installs := slices.DeleteFunc(slices.Concat(plan.All(), plan.Repeats), func(c api.PackageChange) bool { return c.Version == "" })
+	if !succeeded && len(found) == 0 {
+		return installs
+	}
+	for _, f := range found {
+		if !f.Script {
+			continue
+		}
+		own := slices.DeleteFunc(slices.Clone(installs), func(c api.PackageChange) bool { return c.Name != f.Name })
+		if len(own) == 0 {
+			return installs
+		}
+		doubtful = append(doubtful, own...)
+	}
+	return doubtful
+}
+
+func readUnfinished(of *patchset.Job) (all []api.PackageChange, err error) {
+	err = durable.ReadJSON(of.Scripts, api.MaxPatchSet, &all)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("read which scripts have failed: %w; if the machine is healthy, delete %s", err, of.Scripts)
+	}
+	return all, nil
+}
+
+// planRepeats adds the installed versions of the set to the plan whose scripts have to run again, and fetches them.
+func (j *job) planRepeats(ctx context.Context) error {
+	if j.Back || j.Rehearsal {
+		return nil
+	}
+	unfinished, err := readUnfinished(j.Job)
+	if err != nil {
+		return err
+	}
+	for _, c := range unfinished {
+		duplicate := slices.ContainsFunc(j.plan.Result.Failed, func(k api.KeptPackage) bool { return k.Name == c.Name })
+		replaced := patchset.Has(j.plan.Changes, c) || !j.installed.Has(c.Name, c.Arch, c.Version)
+		switch {
+		case duplicate || replaced || !j.Allows(c):
+		case j.offers[Spec(c)] != "":
+			j.plan.Repeats = append(j.plan.Repeats, c)
+		case j.frozen.approved[c.Name] != nil:
+			j.plan.Fail(c, "its script has failed, and no repository has the package for another try")
+		}
+	}
+	if j.Ahead || len(j.plan.Repeats) == 0 {
+		return nil
+	}
+	if err := j.frozen.FetchAhead(ctx, j.plan.Repeats); err != nil {
+		return err
+	}
+	out := &process.Tail{Keep: maxOutput}
+	err = j.solver.FetchRepeats(ctx, out)
+	return fetchError(err, out.String())
+}
