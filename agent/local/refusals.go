@@ -35,6 +35,13 @@ func is(err, refusal error) bool {
 // IsHeld reports whether an error of Get forbids the caller to fetch the file from its origin.
 func IsHeld(err error) bool { return is(err, contentstore.ErrHeld) }
 
+// NodesLack reports whether an error says that a node has refused a file, or has looked for it at its source and at all other
+// nodes. Any other error may pass.
+func NodesLack(err error) bool {
+	code := api.CodeOf(err)
+	return code == api.CodeDenied || code == api.CodeNotFound || code == api.CodeInvalid
+}
+
 // WhyHeld returns the first part of the agent's reason for such an error, or "" if text has none. text may be the
 // output of a package manager, which passes on no codes. The rest of the reason is about commands that wait.
 func WhyHeld(text string) string {

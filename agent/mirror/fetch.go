@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"redflag/agent/local"
 	"redflag/api"
 	"redflag/internal/durable"
 	"redflag/internal/registry"
@@ -84,7 +85,7 @@ func (m *Mirror) fromOutside(ctx context.Context, c api.Content, h hint, p *cont
 		}
 		log.Warn("content not received from upstream", telemetry.KeyError, secreturl.Error(err))
 	}
-	if askedEverybody(ofMesh) {
+	if local.NodesLack(ofMesh) {
 		return "", ofMesh
 	}
 	from, err = m.fromOtherRegion(ctx, c, h, p)

@@ -14,12 +14,6 @@ import (
 // What any living node has, every machine may get. Normally a node of the machine's region, or its stand-in, fetches that for
 // it. If that node has no room or is out of reach, and the origin fails too, a command's file comes from another region directly.
 
-// askedEverybody reports whether a node has refused a file, or has looked for it at all other nodes.
-func askedEverybody(err error) bool {
-	code := api.CodeOf(err)
-	return code == api.CodeDenied || code == api.CodeNotFound || code == api.CodeInvalid
-}
-
 // otherNodes returns clients of the nodes of other regions that are not silent, the best first.
 func (m *Mirror) otherNodes() iter.Seq[*api.Client] {
 	return func(yield func(*api.Client) bool) {

@@ -53,8 +53,10 @@ func (m *Mirror) fromRepository(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		w.Header().Set(local.TrailerError, secreturl.Redact(err.Error()))
 		code := local.RefusalCode(err)
-		if api.CodeOf(err) == api.CodeDenied {
-			code = api.CodeDenied
+		if answered := api.CodeOf(err); answered == api.CodeDenied || answered == api.CodeNotFound {
+			code = answered
+		} else if errors.Is(err, outbound.ErrShort) {
+			code = api.CodeNotFound
 		}
 		w.Header().Set(local.TrailerCode, string(code))
 		return
@@ -80,7 +82,7 @@ func (m *Mirror) openAt(req *http.Request, at int64, server string) (*http.Respo
 	}
 	_ = resp.Body.Close()
 	code := api.CodeNotFound
-	if resp.StatusCode >= http.StatusInternalServerError {
+	if resp.StatusCode >= http.StatusInternalServerError || resp.StatusCode == http.StatusTooManyRequests || resp.StatusCode == http.StatusRequestTimeout {
 		code = api.CodeUnavailable
 	} else if sources.Refuses(resp.StatusCode) {
 		code = api.CodeDenied

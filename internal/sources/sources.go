@@ -139,6 +139,9 @@ func readLists(url string, lists []api.Content, named map[string]bool, open Open
 
 func isSecurity(name string) bool { return strings.Contains(strings.ToLower(name), "security") }
 
+// Lacks reports whether the HTTP status of a source says that it does not have a file.
+func Lacks(status int) bool { return status == http.StatusNotFound || status == http.StatusGone }
+
 // Refuses reports whether the HTTP status of a source denies a file to its caller, as after the end of a subscription.
 // A retry would get the same answer.
 func Refuses(status int) bool {

@@ -111,7 +111,7 @@ func statusError(origin *url.URL, resp *http.Response) error {
 	switch resp.StatusCode {
 	case http.StatusUnauthorized, http.StatusForbidden:
 		return causedError{ErrForbidden, err}
-	case http.StatusNotFound:
+	case http.StatusNotFound, http.StatusGone:
 	default:
 		err.Code = api.CodeUnavailable
 		if wait := api.RetryAfter(resp.Header, time.Now()); wait > 0 {

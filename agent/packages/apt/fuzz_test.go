@@ -14,10 +14,16 @@ import (
 func FuzzParseApt(f *testing.F) {
 	f.Add("Inst libssl3:i386 [3.0.15-1~deb12u1] (3.0.17-1~deb12u2 Debian-Security:12/oldstable-security [i386]) []\nInst ../evil [1] (2 Debian:12 [amd64])\n")
 	f.Add("E: Failed to fetch http://deb.example.org/a_1%2b_all.deb  401  Unauthorized\n")
+	f.Add("Setting up a (2) ...\nno\ndpkg: error processing package a (--configure):\n it failed\ndpkg: error processing archive /b_2_all.deb (--unpack):\n")
 	f.Fuzz(func(t *testing.T, output string) {
 		for _, reason := range refusedFiles(output) {
-			require.NotContains(t, reason, "\n")
+			require.NotContains(t, reason.words, "\n")
 			require.Error(t, updateError(output))
+		}
+		for _, fault := range faultsIn(output) {
+			require.NotEmpty(t, fault.Name)
+			require.NotContains(t, fault.Reason, "\n")
+			require.Less(t, len(fault.Reason), 1000)
 		}
 		known := map[string]policy{}
 		parsePolicy(output, known)

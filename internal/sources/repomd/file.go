@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"crypto/sha512"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"io"
 	"net/url"
@@ -38,6 +39,9 @@ func (f *File) At(base string) api.Content {
 	return api.Content{SHA256: f.SHA256, Size: f.Size, Origins: []string{origin}}
 }
 
+// ErrChecksum begins the error for a file with other content than its repository states.
+var ErrChecksum = errors.New("the file does not have its")
+
 // Check returns an error unless r has the checksum that the repository states.
 func (f *File) Check(r io.Reader) error {
 	sum, want, name := sha256.New(), f.SHA256, "SHA-256"
@@ -48,7 +52,7 @@ func (f *File) Check(r io.Reader) error {
 		return err
 	}
 	if hex.EncodeToString(sum.Sum(nil)) != want {
-		return fmt.Errorf("the file does not have its %s", name)
+		return fmt.Errorf("%w %s", ErrChecksum, name)
 	}
 	return nil
 }
