@@ -158,6 +158,9 @@ const (
 	// EventAgentsDamaged (warning) opens when a stored payload has gone bad on a machine's disk. It is resolved when a
 	// day has passed without more damage.
 	EventAgentsDamaged EventKind = "agents_damaged"
+	// EventServicesEnded (warning) opens when a reboot by RedFlag has ended a service that was running but is not
+	// enabled. It is resolved by "redflag events resolve".
+	EventServicesEnded EventKind = "services_ended"
 	// EventAgentsRestarting (warning) opens when an agent has restarted four times, each within ten minutes of the
 	// last. It is resolved when the agent has run for ten minutes.
 	EventAgentsRestarting EventKind = "agents_restarting"
@@ -224,7 +227,7 @@ var EventKinds = []EventKind{
 	EventRegionSilent, EventAgentsSilent, EventAgentsDegraded, EventAgentsRestarting, EventAgentsCloned, EventAgentsWithdrawn,
 	EventAgentsHeld, EventAgentsDamaged, EventSecurityOverdue, EventNodeLost, EventNodeUnhealthy, EventExpiryNear, EventExpiryDue, EventNotifierSilent,
 	EventClusterRestored, EventSecurityUnknown, EventAllowanceLow, EventAllowanceWaiting, EventSiteCopies, EventUpdatesBlocked,
-	EventFileMissing,
+	EventFileMissing, EventServicesEnded,
 }
 
 // The settings for events.

@@ -34,7 +34,8 @@ type Change struct {
 // SoakReport is the latest result of an agent's checks during the soak of a command.
 type SoakReport struct {
 	CommandID string `json:"command_id"`
-	// Problem says why the machine has failed its soak. It is empty while the machine is well.
+	// Problem says why the machine has failed its soak. It is empty while the machine is well. If the machine
+	// undoes the change and that has to wait, it reports again with the result.
 	Problem string `json:"problem,omitempty"`
 }
 

@@ -74,6 +74,9 @@ type Install struct {
 	// ContactWithin is the time after the install within which a machine that was online must reach a node. Otherwise
 	// it rolls back, unless its own network works as before. Zero means no such check. Agents up to 1.0.0 ignore it.
 	ContactWithin Duration `json:"contact_within,omitempty"`
+	// CheckServices makes a machine undo an InstallPatches after which a service or a container has died, until the
+	// soak ends. Agents up to 1.1.0 ignore it.
+	CheckServices bool `json:"check_services,omitempty"`
 	// StepTimeout limits each run of a script, a package manager or a module.
 	StepTimeout Duration `json:"step_timeout,omitempty"`
 	// NoRollback lets an InstallDeb go ahead where the installed package cannot be kept
@@ -203,6 +206,9 @@ func (i *Install) Validate() error {
 	}
 	if i.NoRollback && i.Kind() != InstallDeb {
 		return Errorf(CodeInvalid, "a payload of type %s cannot be installed without a rollback", i.Kind()).WithHint("leave --no-rollback out: it is for packages (--type deb)")
+	}
+	if i.CheckServices && i.Kind() != InstallPatches {
+		return Errorf(CodeInvalid, "the check of all services is for patch sets, and not for a payload of type %s", i.Kind()).WithHint("name the service: --check unit:NAME")
 	}
 	if i.Preserve && i.Kind() != InstallArchive && i.Kind() != InstallExec {
 		return Errorf(CodeInvalid, "a payload of type %s has no owners and permissions to preserve", i.Kind()).WithHint("leave --preserve out, or use --type archive")

@@ -30,6 +30,7 @@ func (i *Install) validateConfined() error {
 	rest := *i
 	rest.Type, rest.Checks, rest.CheckWithin, rest.StepTimeout, rest.Reboot, rest.Confined = "", nil, 0, 0, "", false
 	rest.ContactWithin = 0
+	rest.CheckServices = false
 	if len(rest.Params) == 0 {
 		rest.Params = nil
 	}

@@ -15,6 +15,9 @@ type ExecutionLog struct {
 	// Patches is what a patch set has changed, or would change. Nodes at entry level 9 and higher
 	// store it.
 	Patches *PatchResult `json:"patches,omitempty" cbor:"6,keyasint,omitempty"`
+	// EndedServices are the services that are not enabled, and that the command's reboot has ended. A container
+	// is named as "container:NAME". Nodes at entry level 13 and higher store them.
+	EndedServices []string `json:"ended_services,omitempty" cbor:"7,keyasint,omitempty"`
 }
 
 // Step is one step of executing a command, with its duration.
@@ -30,6 +33,7 @@ const (
 	MaxOutputSuccess = 256
 	MaxSteps         = 16
 	maxStepName      = 32
+	maxEndedServices = 16
 )
 
 // Trim returns a copy of l within these limits. It keeps the end of the output and
@@ -46,6 +50,12 @@ func (l *ExecutionLog) Trim(succeeded bool) *ExecutionLog {
 	out.Stdout, out.Stderr = tail(l.Stdout, limit), tail(l.Stderr, limit)
 	out.Cut = l.Cut || len(out.Stdout) < len(l.Stdout) || len(out.Stderr) < len(l.Stderr)
 	out.Patches = l.Patches.Trim()
+	out.EndedServices = nil
+	for _, name := range l.EndedServices[:min(len(l.EndedServices), maxEndedServices)] {
+		if unitName.MatchString(name) { // it becomes part of a command that an event suggests
+			out.EndedServices = append(out.EndedServices, name)
+		}
+	}
 	out.Steps = nil
 	for _, s := range l.Steps[:min(len(l.Steps), MaxSteps)] {
 		s.Name = strings.ToValidUTF8(s.Name[:min(len(s.Name), maxStepName)], "")

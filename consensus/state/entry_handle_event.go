@@ -45,6 +45,8 @@ func (t *tx) staysResolved(e *Event) bool {
 	switch e.Kind {
 	case api.EventRolloutFailed:
 		return true
+	case api.EventServicesEnded:
+		return t.uses(levelEndedServices)
 	case api.EventClusterRestored:
 		return t.uses(levelRestores)
 	case api.EventRolloutHarmed:

@@ -17,7 +17,7 @@ import "redflag/internal/protocol"
 
 // Level is the level of this version. It is raised once for each released version, by the
 // first change that needs it.
-const Level = 12
+const Level = 13
 
 // The levels at which features take effect. Each feature has a name, so that the code shows what it checks.
 const (
@@ -58,6 +58,9 @@ const (
 	levelScopes       = 12 // a scope allows every change that concerns only its machines, also to an admin
 	levelAbsent       = 12 // a command that times out while its machine is off is no failure
 	levelLostResults  = 12 // a command whose result a restore has lost does not time out while its rollout is stopped
+
+	levelEndedServices = 13 // a report opens the event about the services that a reboot has ended
+	levelRepairs       = 13 // a machine that has failed its soak can add what has come of its rollback
 
 	// LevelAgentUpdates is the level from which an update of the agent leaves an assignment, and can be rolled back.
 	LevelAgentUpdates = 12

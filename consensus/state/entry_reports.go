@@ -112,7 +112,7 @@ func (t *tx) report(agentID string, r *api.Report, known *KnownParts) *api.Error
 	return nil
 }
 
-// putLog stores the execution log, truncated to its limits.
+// putLog stores the execution log, truncated to its limits, and opens the event that it calls for.
 func (t *tx) putLog(c *command, r *api.Report) {
 	if r.Log == nil || !r.State.Terminal() {
 		return
@@ -134,7 +134,11 @@ func (t *tx) putLog(c *command, r *api.Report) {
 		known.Upgrade = nil
 		log.Patches = &known
 	}
+	if !t.uses(levelEndedServices) {
+		log.EndedServices = nil
+	}
 	t.put(logKey(c.rollout.ID, c.ordinal, c.try), log)
+	t.noteEndedServices(c.ordinal, log.EndedServices)
 }
 
 // withRetry returns the row for the next try if row has failed and the plan retries

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"slices"
 	"time"
 
 	"redflag/api"
@@ -10,7 +11,8 @@ import (
 const maxProblem = 1024
 
 // EndSoak ends the soak of a succeeded command. With a Problem the agent counts as failed in its wave.
-// Without one it counts as succeeded, if it has been online for as long as the plan requires.
+// Without one it counts as succeeded, if it has been online for as long as the plan requires. For an agent that has failed its
+// soak already, it replaces the problem.
 type EndSoak struct {
 	AgentID   string `cbor:"1,keyasint"`
 	CommandID string `cbor:"2,keyasint"`
@@ -26,6 +28,10 @@ func (e EndSoak) end(t *tx) *api.Error {
 	if err != nil {
 		return err
 	}
+	if t.uses(levelRepairs) && c.hasOtherProblem(e.Problem) {
+		t.replaceProblem(c, truncate(e.Problem, maxProblem))
+		return nil
+	}
 	if c.active == nil || c.superseded() || !c.active.soaking.Contains(c.ordinal) {
 		return api.Errorf(api.CodeConflict, "command %s is not in a soak", e.CommandID)
 	}
@@ -39,4 +45,39 @@ func (e EndSoak) end(t *tx) *api.Error {
 	}
 	t.putEvidence(c, row)
 	return nil
+}
+
+// hasOtherProblem reports whether the command has failed its soak, for a reason that a newer one would replace.
+func (c *command) hasOtherProblem(newer string) bool {
+	unwell := c.row != nil && !c.superseded() && c.row.Evidence.Concern == api.ConcernUnwell
+	return unwell && newer != "" && truncate(newer, maxProblem) != c.row.Evidence.Problem
+}
+
+// replaceProblem changes only the words about a failed soak, also in the blocks that quote them.
+func (t *tx) replaceProblem(c *command, problem string) {
+	row := *c.row
+	for _, b := range t.machine.index.blocks {
+		if b.Failure == row.Evidence.Problem && slices.Index(b.Failed, c.ordinal) == 0 {
+			b.Failure = problem
+			t.putBlock(b)
+		}
+	}
+	row.Evidence.Problem = problem
+	t.put(executionKey(c.rollout.ID, c.ordinal), row)
+}
+
+// ReplacesProblem reports whether an EndSoak would change the words about a soak that has failed earlier.
+func (m *Machine) ReplacesProblem(e EndSoak) bool {
+	rolloutID, agentID, try, ok := api.SplitTryID(e.CommandID)
+	if !ok || agentID != e.AgentID || m.Level() < levelRepairs {
+		return false
+	}
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if m.closed {
+		return false
+	}
+	c, err := m.index.command(m.db, rolloutID, agentID, try)
+	m.fail(err)
+	return c != nil && c.hasOtherProblem(e.Problem)
 }

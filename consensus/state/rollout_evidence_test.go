@@ -286,6 +286,14 @@ func TestSoak(t *testing.T) {
 		require.Equal(t, []any{api.RolloutHalted, 1, 1}, []any{got.State, got.Counts[api.StateSucceeded], got.Failures()})
 		require.Equal(t, agentName(canary)+" failed its soak: "+ill.Problem, got.Concerns[0].Summary)
 		require.Empty(t, r.Soaks(agentName(canary)))
+
+		require.False(t, r.ReplacesProblem(ill))
+		ill.Problem += "; the machine has undone the set"
+		require.True(t, r.ReplacesProblem(ill))
+		r.must(ill)
+		got = r.after(0, 3)
+		require.Equal(t, []any{api.RolloutHalted, 1, ill.Problem}, []any{got.State, got.Failures(), got.Concerns[0].Problem})
+		r.refuses(api.CodeConflict, EndSoak{AgentID: ill.AgentID, CommandID: ill.CommandID})
 	})
 	t.Run("silent", func(t *testing.T) {
 		r, canary, well := soaking(t)

@@ -219,7 +219,7 @@ func noEvent(id string) error {
 // Acknowledge records that an operator knows of an event.
 func (ev *Events) Acknowledge(r *http.Request) (any, error) { return ev.handle(r, false) }
 
-// Resolve closes the event of a failed rollout, a restore or a removed policy.
+// Resolve closes the event of a failed rollout, a restore, ended services or a removed policy.
 func (ev *Events) Resolve(r *http.Request) (any, error) { return ev.handle(r, true) }
 
 func (ev *Events) handle(r *http.Request, resolve bool) (any, error) {

@@ -15,6 +15,7 @@ var scopedWords = map[api.EventKind]wording{
 	api.EventRolloutHalted:   {"{rollout} has halted in wave {wave}", seeRollout},
 	api.EventRegionSilent:    regionWords[api.EventRegionSilent], // without the names of nodes
 	api.EventSecurityOverdue: {"{agents} {has} overdue security updates{names}", regionWords[api.EventSecurityOverdue].advice},
+	api.EventServicesEnded:   {"a reboot has ended what was running but is not enabled on {count}{names}", "redflag commands show names it; find the command: redflag commands --agent {first}"},
 }
 
 // describeFor is describe for a reader. ok is false if the event is not about the reader's agents. Kinds that this
@@ -37,6 +38,8 @@ func (ev *Events) describeFor(v *view.View, e *state.Event, limit int) (_ api.Fl
 		if inRegion := st.EnrolledByRegion()[subject]; inRegion != nil {
 			own.Of = int(inRegion.AndCardinality(v.Agents()))
 		}
+		ok = !affected.IsEmpty()
+	case e.Kind == api.EventServicesEnded:
 		ok = !affected.IsEmpty()
 	case siteWords[e.Kind] != wording{}:
 		agents := ev.cfg.AgentsOfSite(e.Subject)

@@ -71,6 +71,23 @@ func missingWords(e *state.Event) wording {
 	}
 }
 
+// endedWords returns the words for api.EventServicesEnded, whose part has the names of the services and containers.
+func endedWords(e *state.Event) wording {
+	names := strings.Fields(e.Part)
+	units := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return strings.HasPrefix(name, "container:") })
+	var steps []string
+	if len(units) > 0 {
+		steps = append(steps, "systemctl enable --now "+strings.Join(units, " "))
+	}
+	if len(units) < len(names) {
+		steps = append(steps, "start the containers, and enable docker.service or podman-restart.service")
+	}
+	return wording{
+		"a reboot has ended what was running but is not enabled (" + strings.Join(names, ", ") + ") on {count}{names}",
+		"where that is meant to run, also on machines that have yet to reboot: " + strings.Join(steps, "; ") + "; then: redflag events resolve {id}",
+	}
+}
+
 var restoreWords = wording{
 	"the cluster was restored from a backup of {time}, and knows nothing of what came later: machines, operators and tokens that were revoked since are accepted again",
 	"revoke them and stolen nodes again, follow redflag health, and check redflag agents --differing; then let catch-up rollouts go on: redflag events resolve {id}",
@@ -113,6 +130,9 @@ func describeWith(st *state.Machine, e *state.Event, limit int, other map[api.Ev
 	}
 	if e.Kind == api.EventFileMissing {
 		words = missingWords(e)
+	}
+	if e.Kind == api.EventServicesEnded {
+		words = endedWords(e)
 	}
 	if e.Kind == api.EventNotifierSilent {
 		words = cmp.Or(notifierWords[e.Part], words)
@@ -207,7 +227,7 @@ func placeholders(st *state.Machine, f *state.Finding, agents []string) *strings
 	return strings.NewReplacer(
 		"{undo}", undoOf(st, f),
 		"{kind}", string(f.Kind), "{cause}", api.CaveatCause(name).Words(), "{subject}", subject, "{name}", name, "{is}", is, "{has}", has, "{first}", first, "{names}", names,
-		"{site}", f.Subject, "{agents}", countAgents(f.Count)+" in "+subject, "{share}", fmt.Sprintf("%d of %s", f.Count, countAgents(f.Of)),
+		"{site}", f.Subject, "{count}", countAgents(f.Count), "{agents}", countAgents(f.Count)+" in "+subject, "{share}", fmt.Sprintf("%d of %s", f.Count, countAgents(f.Of)),
 		"{rollout}", fmt.Sprintf("rollout %s (%s)", subject, what), "{part}", cmp.Or(f.Part, subject), "{wave}", strconv.Itoa(f.Wave),
 		"{problem}", copies.Cause(f.Part).Problem(), "{remedy}", copies.Cause(f.Part).Remedy(),
 		"{day}", f.Time.UTC().Format(time.DateOnly), "{time}", f.Time.UTC().Format("2006-01-02 15:04 MST"),

@@ -19,6 +19,9 @@ const maxProblem = 1024
 // takeSoaks ends the soaks of an agent that it has passed or failed, and lists the others in resp. It
 // returns when the first of those can end, or zero. checks is true if the agent can check its machine.
 func (pl *Polls) takeSoaks(ctx context.Context, seen *api.Presence, reports []api.SoakReport, checks bool, resp *api.PollResponse) (next time.Time, err error) {
+	if err := pl.takeRepairs(ctx, seen.AgentID, reports); err != nil {
+		return next, err
+	}
 	soaks := pl.replica.State().Soaks(seen.AgentID)
 	if len(soaks) == 0 {
 		return next, nil
@@ -29,7 +32,7 @@ func (pl *Polls) takeSoaks(ctx context.Context, seen *api.Presence, reports []ap
 		if problem == "" && (!known || seen.LastPoll.Before(soak.Until)) {
 			continue
 		}
-		entry := state.EndSoak{AgentID: seen.AgentID, CommandID: soak.Command.ID, Problem: text.Head(text.OneLine(problem), maxProblem)}
+		entry := endSoak(seen.AgentID, soak.Command.ID, problem)
 		if _, err := pl.replica.Cluster.Propose(ctx, state.TypeEndSoak, entry); err != nil {
 			return next, err
 		}
@@ -46,6 +49,21 @@ func (pl *Polls) takeSoaks(ctx context.Context, seen *api.Presence, reports []ap
 		}
 	}
 	return next, nil
+}
+
+// takeRepairs records what has come of the rollback with which a machine has answered a failed soak. It takes one for each poll.
+func (pl *Polls) takeRepairs(ctx context.Context, agentID string, reports []api.SoakReport) error {
+	for _, r := range reports {
+		if entry := endSoak(agentID, r.CommandID, r.Problem); r.Problem != "" && pl.replica.State().ReplacesProblem(entry) {
+			_, err := pl.replica.Cluster.Propose(ctx, state.TypeEndSoak, entry)
+			return err
+		}
+	}
+	return nil
+}
+
+func endSoak(agentID, commandID, problem string) state.EndSoak {
+	return state.EndSoak{AgentID: agentID, CommandID: commandID, Problem: text.Head(text.OneLine(problem), maxProblem)}
 }
 
 // judge returns what is wrong with a machine in its soak, or "". known is false if the poll does not
