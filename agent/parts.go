@@ -26,6 +26,7 @@ import (
 	"redflag/agent/status"
 	"redflag/agent/swarm"
 	"redflag/agent/versions"
+	"redflag/agent/workloads"
 	"redflag/api"
 	"redflag/internal/backoff"
 	"redflag/internal/durable"
@@ -198,9 +199,12 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	}
 	pollCfg.Rejoiner = &identity.Rejoiner{Config: a.identityConfig(), Membership: member, Targets: targets, Nodes: client.Nodes}
 	pollCfg.Versions, pollCfg.Logs, pollCfg.Swarms = store, logs, swarm.NewReporter(peers).Report
+	var notEnabled workloads.Warnings
 	pollCfg.Readiness = func() *api.Readiness {
 		r := poll.Readiness(ctx, a.cfg.DataDir, peers.Seeded(), machine, a.cfg.Windows, held.Current())
 		r.Damage = peers.Damage()
+		r.NoSafetyNet = append(r.NoSafetyNet, notEnabled.Of(ctx, machine.System)...)
+		r.NoSafetyNet = r.NoSafetyNet[:min(len(r.NoSafetyNet), api.MaxBlocked)]
 		return r
 	}
 	var polled backoff.Signal

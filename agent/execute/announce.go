@@ -117,6 +117,7 @@ func (e *Executor) Answered(req *api.PollRequest, resp *api.PollResponse) {
 	if e.onAnswer != nil {
 		e.onAnswer()
 	}
+	e.soaks.delivered(req.Soaks)
 	e.soaks.follow(resp.Soak)
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -29,7 +29,7 @@ func (e *Executor) beforeChange(ctx context.Context, t *task, step api.Phase) er
 		return e.changeLater(t)
 	}
 	if first && t.cmd.Soaks {
-		t.Soak = soak.Before(ctx, e.system) // the step journals it
+		t.Soak = soak.Begin(e.engine.WorkingBefore(ctx, t.Install)) // the step journals it
 	}
 	e.awaitStill()
 	if err := e.beforeHooks(ctx, t); err != nil {
@@ -41,11 +41,15 @@ func (e *Executor) beforeChange(ctx context.Context, t *task, step api.Phase) er
 	if held := e.takeLocks(t); held && !e.overridesHolds(t) {
 		return e.changeLater(t)
 	}
+	if step == api.PhaseRebooting {
+		e.noteNotEnabled(ctx, t)
+	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
+	e.supersedeRepairs(t)
 	t.on(changeBegins)
 	return nil
 }
@@ -107,7 +111,7 @@ func (e *Executor) changeLater(t *task) error {
 // changeGate returns why a task must not change the machine now, or nil.
 func (e *Executor) changeGate(t *task) *wait {
 	now := time.Now()
-	if why := e.calendar(t).Closed(now); why.Code != "" {
+	if why := e.closedByCalendar(t); why.Code != "" && !e.skipsCalendar(t) {
 		return &wait{Wait: why, until: nextMinute(now)}
 	}
 	if why := e.closedByReadiness(t); why.Code != "" {
@@ -118,6 +122,8 @@ func (e *Executor) changeGate(t *task) *wait {
 	}
 	return nil
 }
+
+func (e *Executor) closedByCalendar(t *task) api.Wait { return e.calendar(t).Closed(time.Now()) }
 
 // heldBy says who holds a task back, and why a rollout that would override that does not.
 func (e *Executor) heldBy(t *task, h fmt.Stringer) api.Wait {

@@ -130,6 +130,7 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 		},
 		Stop:       t.agent.Done(),
 		NoReboot:   !e.allowReboot,
+		WindowOpen: func() bool { return e.windowOpen(t) },
 		SkipsEmpty: t.terms.SkipsEmpty,
 		Watch: func(s install.Stage) {
 			t.log.Debug("install stage", "stage", string(s))
@@ -181,7 +182,9 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 	if errors.Is(err, install.ErrRestart) || errors.Is(err, errNotJournalled) || errors.Is(err, errLater) || errors.Is(err, errLinkAtFault) || held {
 		return err
 	}
-	if r.Install.Kind() == api.InstallPatches && t.Install.Begun() {
+	if t.repair != nil { // it has no report that could carry a scan
+		e.ScanSoon()
+	} else if r.Install.Kind() == api.InstallPatches && t.Install.Begun() {
 		e.scanAfterSet(ctx, t)
 	}
 	if err != nil && !stopped && (install.ClassOf(err) == api.ErrorVerify || errors.Is(err, p2p.ErrDisk)) {

@@ -109,7 +109,7 @@ func (t *task) usesFiles() bool {
 // waits. Versions are installed in turn, unless a node cancels the earlier one. Patch sets have no order.
 func mustPrecede(earlier, later *task) bool {
 	if earlier.cmd.Kind == api.KindRollback {
-		return true
+		return !earlier.waitsWithKernel()
 	}
 	return later.cmd.Kind != api.KindRollback && later.cmd.Artifact != api.PatchesArtifact && later.cmd.Version != earlier.cmd.Version
 }

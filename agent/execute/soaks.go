@@ -12,6 +12,7 @@ import (
 	"redflag/agent/journal"
 	"redflag/agent/soak"
 	"redflag/agent/versions"
+	"redflag/agent/workloads"
 	"redflag/api"
 	"redflag/internal/telemetry"
 )
@@ -37,6 +38,8 @@ type soaks struct {
 	mu      sync.Mutex
 	wanted  []string
 	results map[string]soakResult // by command; missing while the result is in doubt
+	// corrected has the results of repairs, until a node has answered a poll with them. Their soak may have ended already.
+	corrected []api.SoakReport
 }
 
 type soakResult struct {
@@ -78,6 +81,22 @@ func (s *soaks) set(r api.SoakReport, known bool) bool {
 	return r != before.SoakReport
 }
 
+// correct adds a report that replaces an earlier one.
+func (s *soaks) correct(r api.SoakReport) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.corrected = slices.DeleteFunc(s.corrected, func(old api.SoakReport) bool { return old.CommandID == r.CommandID })
+	s.corrected = append(s.corrected, r)
+	delete(s.results, r.CommandID)
+}
+
+// delivered forgets the corrections that a poll has had.
+func (s *soaks) delivered(reports []api.SoakReport) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.corrected = slices.DeleteFunc(s.corrected, func(r api.SoakReport) bool { return slices.Contains(reports, r) })
+}
+
 // awaitLook returns when no look is in progress.
 func (s *soaks) awaitLook() {
 	s.looking.Lock()
@@ -88,8 +107,10 @@ func (s *soaks) awaitLook() {
 func (e *Executor) Soaks() (reports []api.SoakReport) {
 	e.soaks.mu.Lock()
 	defer e.soaks.mu.Unlock()
-	for _, r := range e.soaks.results {
-		if r.Problem != "" || time.Since(r.at) < lookLasts {
+	reports = slices.Clone(e.soaks.corrected)
+	for id, r := range e.soaks.results {
+		isCorrected := slices.ContainsFunc(e.soaks.corrected, func(c api.SoakReport) bool { return c.CommandID == id })
+		if !isCorrected && (r.Problem != "" || time.Since(r.at) < lookLasts) {
 			reports = append(reports, r.SoakReport)
 		}
 	}
@@ -144,7 +165,7 @@ func (e *Executor) openSoak(ctx context.Context, id string, started time.Time) *
 	}
 	s.entry = en
 	if en.Soak == nil { // the machine had the version already
-		en.Soak = soak.Before(ctx, e.system)
+		en.Soak = soak.Begin(workloads.Take(ctx, e.system))
 	}
 	s.Record = *en.Soak
 	within := bootTime
@@ -198,8 +219,11 @@ func (e *Executor) look(ctx context.Context, s *activeSoak) bool {
 			e.log.Warn("soak not journalled", telemetry.KeyCommand, id, telemetry.KeyError, err)
 		}
 	}
-	known := well || s.Problem != ""
-	if e.soaks.set(api.SoakReport{CommandID: id, Problem: install.Clip(s.Problem, maxMessage)}, known) && s.Problem != "" {
+	problem, known := "", well
+	if s.Problem != "" {
+		problem, known = e.repairAfter(s)
+	}
+	if e.soaks.set(api.SoakReport{CommandID: id, Problem: install.Clip(problem, maxMessage)}, known) && problem != "" {
 		e.requestPoll()
 	}
 	return known

@@ -24,9 +24,10 @@ import (
 // closed gate ends with errLater and keeps only its downloads. The next one starts from the beginning, as
 // after a restart of the agent, so nothing that was decided before the wait is taken for granted.
 type task struct {
-	cmd   api.Command
-	terms api.Terms // empty if the node is of an earlier version
-	log   hclog.Logger
+	cmd    api.Command
+	terms  api.Terms       // empty if the node is of an earlier version
+	repair *journal.Repair // nil unless the agent has ordered the command itself
+	log    hclog.Logger
 	// agent ends when the agent stops. ctx also ends by cancel, and at the command's deadline.
 	agent, ctx context.Context
 	cancel     context.CancelCauseFunc
@@ -80,6 +81,9 @@ func (e *Executor) addTask(ctx context.Context, en *journal.Entry) *task {
 		fullPause: backoff.Backoff{Base: e.retryBase, Limit: longestFullPause},
 	}
 	t.log = telemetry.For(ctx, e.log).With(telemetry.KeyCommand, t.cmd.ID, "kind", t.cmd.Kind, "artifact", t.cmd.Artifact, "version", t.cmd.Version)
+	if en.Repair != nil {
+		t.repair = new(*en.Repair)
+	}
 	if en.Install != nil {
 		t.payload = en.Install.New.Install.Kind()
 		t.restartWaits = t.state == stateAtRestart && en.Install.Tries == 0
@@ -139,7 +143,8 @@ func (e *Executor) execute(t *task) error {
 		t.log.Info("command continues at the next start", telemetry.KeyError, err)
 		return nil //nolint:nilerr // the end was asked for; the journal has the command
 	}
-	err = e.afterChange(t, err)
+	err = e.afterChange(t, e.endRepair(t, err))
+	e.noteEnded(t)
 	e.noteProof(t, err)
 	e.noteStillBroken(t, err)
 	if err := e.finish(t, err); err != nil {

@@ -24,12 +24,12 @@ const (
 	gateEvery = time.Second
 )
 
-// verify has the installer look at the machine. If it finds stopped services, the health checks still
-// run: only their failure rolls a patch set back.
+// verify has the installer look at the machine. If it finds stopped services, and does not undo the set for
+// that, the health checks still run, because their failure would.
 func (e *Engine) verify(ctx context.Context, how installer, job *Job) error {
 	err := how.verify(context.WithoutCancel(ctx), job)
 	down, ok := errors.AsType[servicesError](err)
-	if !ok {
+	if !ok || job.Repairs {
 		return err
 	}
 	if slices.ContainsFunc(job.how().Checks, down.fails) { // a service that keeps crashing could pass one round

@@ -76,6 +76,10 @@ type Progress struct {
 	Broken []api.PackageChange `json:"broken,omitempty"`
 	// ForKernel says that a patch set restarts the machine for a newer kernel.
 	ForKernel bool `json:"for_kernel,omitempty"`
+	// Repairs says that a patch set is undone because a service or a container has died. KernelWaits says that the
+	// maintenance window was closed then, so that this rollback leaves the running kernel.
+	Repairs     bool `json:"repairs,omitempty"`
+	KernelWaits bool `json:"kernel_waits,omitempty"`
 	// Trial is what a patch set has asked of the boot loader.
 	Trial Trial `json:"trial,omitzero"`
 	// Origin is the device's boot state before a system image was written.
@@ -123,6 +127,8 @@ type Job struct {
 	BeforeRestart func(ctx context.Context, undo bool) error
 	// NoReboot says that the machine's owner allows no restart for a patch set.
 	NoReboot bool
+	// WindowOpen reports whether the machine's maintenance window is open now; nil means that it always is.
+	WindowOpen func() bool
 	// SkipsEmpty allows ErrUnchanged; see api.Terms.
 	SkipsEmpty bool
 	// Confirm returns an api.ErrorHealth if the change has cut the machine off from the nodes; it may be nil. With patient

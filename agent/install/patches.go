@@ -11,7 +11,6 @@ import (
 
 	"redflag/agent/packages"
 	"redflag/agent/packages/patchset"
-	"redflag/agent/packages/transaction"
 	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/telemetry"
@@ -115,6 +114,11 @@ func (p *patchInstaller) stage(ctx context.Context, job *Job) error {
 	work.BeforeRepair = func() error {
 		repaired = true
 		return job.begin()
+	}
+	if job.Kept && job.Repairs {
+		if err := p.checkRestorable(ctx, job); err != nil {
+			return err
+		}
 	}
 	if job.Kept {
 		if err := p.planReturn(ctx, job); err != nil {
@@ -228,7 +232,7 @@ func (p *patchInstaller) verify(ctx context.Context, job *Job) error {
 	if err := p.verifyKernel(ctx, job); err != nil {
 		return err
 	}
-	return p.blameKernel(job, p.verifyServices(ctx, job))
+	return p.blameKernel(job, p.repairIfDied(ctx, job, p.verifyServices(ctx, job)))
 }
 
 // commit confirms the kernel, and removes the packages that only the replaced versions needed. They are kept until now because a
@@ -248,10 +252,8 @@ func (p *patchInstaller) commit(ctx context.Context, job *Job) error {
 	if err != nil || len(plan.Unneeded) == 0 || job.Late {
 		return nil //nolint:nilerr // without a plan there is nothing to remove
 	}
-	if err := p.run(ctx, job, manager.Remove(plan.Unneeded, job.timeout())); errors.Is(err, transaction.ErrDetached) {
+	if err := p.cleanUp(ctx, job, manager, plan.Unneeded); err != nil {
 		return err
-	} else if err != nil {
-		job.Log.Warn("unneeded packages not removed", telemetry.KeyError, err)
 	}
 	return p.observe(ctx, job)
 }

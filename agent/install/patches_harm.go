@@ -12,6 +12,7 @@ import (
 	"redflag/agent/install/checks"
 	"redflag/agent/system"
 	"redflag/agent/versions"
+	"redflag/agent/workloads"
 	"redflag/api"
 	"redflag/internal/durable"
 )
@@ -28,11 +29,19 @@ const (
 	checkLasts = 45 * 24 * time.Hour
 )
 
-// victim is a service, the ID of a container, or a health check.
+// victim is a service, a container or a health check. Agents up to 1.1.0 have recorded a container's ID instead of its name.
 type victim struct {
 	Service   string          `json:"service,omitempty"`
 	Container string          `json:"container,omitempty"`
 	Check     api.HealthCheck `json:"check,omitzero"`
+}
+
+// workload returns the name of the victim in package workloads, or "" for a check.
+func (v victim) workload() string {
+	if v.Container != "" {
+		return workloads.ContainerName(v.Container)
+	}
+	return v.Service
 }
 
 // harm is something that a patch set has broken.
@@ -42,7 +51,9 @@ type harm struct {
 	Set    string `json:"set"`
 	BootID string `json:"boot_id,omitempty"`
 	InSoak bool   `json:"in_soak,omitempty"`
-	// Enabled says that the service started with the machine.
+	// Engine is that of a container.
+	Engine string `json:"engine,omitempty"`
+	// Enabled says that the service or container started with the machine.
 	Enabled  bool `json:"enabled,omitempty"`
 	Restarts int  `json:"restarts,omitempty"`
 	// At is when Restarts was last seen to rise, or when a set last had the check.
@@ -50,6 +61,34 @@ type harm struct {
 
 	symptom string // at the last review
 	dead    bool   // nothing suggests that it recovers by itself
+}
+
+func (h harm) isDead() bool { return h.dead }
+
+// harmTo returns the harm to a workload. was is the workload before the change, or the zero value.
+func harmTo(w, was workloads.Workload) harm {
+	h := harm{victim: victim{Service: w.Name}, Engine: w.Engine, Enabled: was.Enabled || w.Enabled, Restarts: w.Restarts}
+	if w.Engine != "" {
+		h.victim = victim{Container: w.Container()}
+	}
+	return h
+}
+
+// expecting returns a record with which a look finds the victims, also if they are no longer there.
+func expecting(all []harm) *workloads.Record {
+	r := &workloads.Record{Daemons: map[string]workloads.Workload{}}
+	for _, h := range all {
+		w := workloads.Workload{Engine: h.Engine}
+		w.Name = h.workload()
+		w.Enabled = h.Enabled
+		if h.Service != "" || h.Engine != "" {
+			r.Daemons[w.Name] = w
+		}
+		if h.Engine != "" {
+			r.Engines = append(r.Engines, h.Engine)
+		}
+	}
+	return r
 }
 
 func (p *patchInstaller) readHarm(artifact string) (all []harm, err error) {
@@ -79,43 +118,37 @@ func (p *patchInstaller) addHarm(set *versions.Record, more []harm) error {
 
 // noteHarm remembers what has worked before the failed install of a set, and does not now.
 func (p *patchInstaller) noteHarm(ctx context.Context, set *versions.Record) error {
-	before, stopped, err := p.recorded(set)
+	before, err := p.recorded(set)
 	if err != nil {
 		return err
 	}
-	w := p.newServiceWait(before, stopped)
-	now, failed, err := p.services(ctx, w.daemons()...)
+	w := p.newServiceWait(before)
+	now, err := before.Look(ctx, p.host.Machine)
 	if err != nil {
 		return err
 	}
-	w.last = w.before // so that each restart since then counts
-	_, err = w.look(now, failed)
+	w.last = before.Daemons // so that each restart since then counts
+	_, err = w.look(now)
 	down, _ := errors.AsType[servicesError](err)
 	found := failingChecks(ctx, before.Checks)
 	for _, name := range down {
-		enabled := before.Daemons[name].Enabled || now[name].Enabled
-		found = append(found, harm{victim: victim{Service: name}, Enabled: enabled, Restarts: now[name].Restarts})
+		found = append(found, harmTo(now.All[name], before.Daemons[name]))
 	}
 	return p.addHarm(set, found)
 }
 
-// SoakFailed remembers what has failed in the soak of a patch set. broken has names of services and IDs of containers.
-func (e *Engine) SoakFailed(ctx context.Context, set *versions.Record, broken []string) error {
+// SoakFailed remembers what has failed in the soak of a patch set: its health checks, and the broken services and containers.
+func (e *Engine) SoakFailed(ctx context.Context, set *versions.Record, broken []workloads.Workload) error {
 	if set == nil || set.Install.Kind() != api.InstallPatches {
 		return nil
 	}
 	found := failingChecks(ctx, set.Install.Checks)
-	containers, _ := e.Host.Machine.Containers(ctx) // an engine that is down is among the services
-	services, err := e.Host.Machine.Services(ctx, broken...)
-	for _, id := range broken {
-		h := harm{victim: victim{Service: id}, Enabled: services[id].Enabled, Restarts: services[id].Restarts}
-		if c, ok := containers[id]; ok {
-			h = harm{victim: victim{Container: id}, Restarts: c.Restarts}
-		}
+	for _, w := range broken {
+		h := harmTo(w, w)
 		h.InSoak = true
 		found = append(found, h)
 	}
-	return errors.Join(err, e.patches().addHarm(set, found))
+	return e.patches().addHarm(set, found)
 }
 
 func runCheck(ctx context.Context, c api.HealthCheck) error {
@@ -151,16 +184,15 @@ func (p *patchInstaller) reviewHarm(ctx context.Context, job *Job) (left []harm,
 	if err != nil || len(all) == 0 {
 		return nil, err
 	}
+	now, err := expecting(all).Look(ctx, p.host.Machine)
+	if err != nil {
+		return nil, err
+	}
+	boot, _ := p.host.BootID()
 	for _, h := range all {
-		switch {
-		case h.Service != "":
-			err = p.reviewService(ctx, &h)
-		case h.Container != "":
-			err = p.reviewContainer(ctx, &h)
-		default:
-			err = p.reviewCheck(ctx, &h, job.how().Checks)
-		}
-		if err != nil {
+		if h.workload() != "" {
+			h.review(now, boot)
+		} else if err := p.reviewCheck(ctx, &h, job.how().Checks); err != nil {
 			return nil, err
 		}
 		if h.symptom != "" {
@@ -170,32 +202,24 @@ func (p *patchInstaller) reviewHarm(ctx context.Context, job *Job) (left []harm,
 	return left, durable.WriteJSON(p.store.Path(job.New.Name, fileHarm), left)
 }
 
-func (p *patchInstaller) reviewService(ctx context.Context, h *harm) error {
-	all, failed, err := p.services(ctx, h.Service)
-	if err != nil {
-		return err
+// review sets the symptom of a service or a container, unless it has recovered or is given up.
+func (h *harm) review(now workloads.Snapshot, boot string) {
+	if w, ok := now.ByID(h.Container); ok {
+		h.Container = w.Container()
+		h.Engine = w.Engine
 	}
-	s, loaded := all[h.Service]
-	boot, _ := p.host.BootID()
-	disabled := h.Enabled && !s.Enabled
-	endedWithBoot := !s.Enabled && boot != h.BootID
+	w, found := now.All[h.workload()]
+	disabled := h.Enabled && !w.Enabled
+	endedWithBoot := !w.Enabled && boot != h.BootID
+	mayEnd := w.Engine != "" && w.Task
 	switch {
-	case disabled || s.Removed:
-	case slices.Contains(failed, h.Service), loaded && s.Down() && !endedWithBoot:
-		h.symptom = h.Service + " is down"
-		h.dead = !s.Starting && !s.Retrying
-	case h.loops(s.Restarts):
-		h.symptom = h.Service + " keeps restarting"
+	case !found || disabled || w.Removed:
+	case w.Failed && !w.Retrying && !mayEnd, w.Down() && !endedWithBoot && !mayEnd:
+		h.symptom = h.workload() + " is down"
+		h.dead = !w.Starting && !w.Retrying
+	case h.loops(w.Restarts):
+		h.symptom = h.workload() + " keeps restarting"
 	}
-	return nil
-}
-
-func (p *patchInstaller) reviewContainer(ctx context.Context, h *harm) error {
-	all, err := p.host.Machine.Containers(ctx)
-	if c := all[h.Container]; h.loops(c.Restarts) {
-		h.symptom = "container " + c.Name + " keeps restarting"
-	}
-	return err
 }
 
 // loops takes the present count of restarts, and reports whether they may be going on.
@@ -219,7 +243,7 @@ func (p *patchInstaller) reviewCheck(ctx context.Context, h *harm, wanted []api.
 	case time.Since(h.At) > checkLasts:
 		return nil
 	case h.Check.Kind == api.CheckUnit:
-		all, _, err := p.services(ctx, h.Check.Target)
+		all, err := p.host.Machine.Services(ctx, h.Check.Target)
 		if err != nil || isDisabled(all, h.Check.Target) {
 			return err
 		}

@@ -33,7 +33,7 @@ func (p *patchInstaller) kernelBefore(before *versions.Record) (release string) 
 // mayRestartBack reports whether both the patch set and the agent allow a rollback to restart the machine.
 func (j *Job) mayRestartBack() bool {
 	set, _ := j.setAndBefore()
-	return !j.NoReboot && set.Install != nil && (set.Install.Reboot == api.RebootIfNeeded || set.Install.Reboot == api.RebootAlways)
+	return !j.NoReboot && !j.KernelWaits && set.Install != nil && (set.Install.Reboot == api.RebootIfNeeded || set.Install.Reboot == api.RebootAlways)
 }
 
 // whyKernelStays says why a rollback must not remove the running kernel, or "".
@@ -41,6 +41,8 @@ func (p *patchInstaller) whyKernelStays(job *Job) string {
 	_, before := job.setAndBefore()
 	m := p.host.Machine
 	switch old := p.kernelBefore(before); {
+	case job.KernelWaits:
+		return "its reboot waits for the maintenance window"
 	case !job.mayRestartBack():
 		return "the patch set or the agent allows no reboot"
 	case old == "" || old == m.RunningKernel():

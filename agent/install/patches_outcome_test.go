@@ -19,6 +19,7 @@ import (
 	"redflag/agent/install/installtest"
 	"redflag/agent/packages"
 	"redflag/agent/system"
+	"redflag/agent/workloads"
 	"redflag/api"
 )
 
@@ -139,11 +140,12 @@ func TestServicesAfterAReboot(t *testing.T) {
 		"crashes every second":     {web: func(second int) system.Service { return system.Service{Running: true, Restarts: second} }, fails: true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			w := serviceWait{before: map[string]system.Service{"web": {Enabled: true}, "by-hand": {}}, rebooted: true, within: time.Minute, since: time.Now()}
+			before := &running{Record: workloads.Record{Daemons: asWorkloads(map[string]system.Service{"web": {Enabled: true}, "by-hand": {}})}}
+			w := serviceWait{before: before, rebooted: true, within: time.Minute, since: time.Now()}
 			var err error
 			for second, final := 0, false; !final; second += 2 {
 				now := map[string]system.Service{"web": tc.web(second), "by-hand": {}, "at-every-boot": {Failed: true, Enabled: true}}
-				final, err = w.look(now, []string{"at-every-boot"})
+				final, err = w.look(workloads.Snapshot{All: asWorkloads(now)})
 				time.Sleep(servicesPause)
 			}
 			if tc.fails {
@@ -153,6 +155,15 @@ func TestServicesAfterAReboot(t *testing.T) {
 			}
 		})
 	}
+}
+
+func asWorkloads(services map[string]system.Service) map[string]workloads.Workload {
+	all := map[string]workloads.Workload{}
+	for name, s := range services {
+		s.Name = name
+		all[name] = workloads.Workload{Service: s}
+	}
+	return all
 }
 
 // solid only waits for fragile to be configured. It is undone only if it needs fragile's new version.

@@ -16,6 +16,7 @@ import (
 	"redflag/agent/install/installtest"
 	"redflag/agent/packages"
 	"redflag/agent/system"
+	"redflag/agent/workloads"
 	"redflag/api"
 )
 
@@ -50,6 +51,14 @@ func (b *shopBox) service(t *testing.T, properties string) {
 	b.set(t, "shop", "Id=shop.service\n"+strings.ReplaceAll(properties, " ", "\n")+"\n")
 	require.NoError(t, os.WriteFile(b.Path("systemctl"), []byte("#!/bin/sh\ntest $2 != show || cat "+b.Path("shop")+"\n"), 0o700))
 	t.Setenv("PATH", b.Dir+":"+os.Getenv("PATH"))
+}
+
+// shop returns that service as a soak sees it.
+func (b *shopBox) shop(t *testing.T) []workloads.Workload {
+	t.Helper()
+	now, err := new(workloads.Record).Look(t.Context(), b.e.Host.Machine)
+	require.NoError(t, err)
+	return []workloads.Workload{now.All["shop.service"]}
 }
 
 // patch installs a set with version 2.0 of some packages.
@@ -228,7 +237,7 @@ func TestFailedSoakCountsUntilTheServiceRecovers(t *testing.T) {
 	set, err := b.e.Store.Current("app")
 	require.NoError(t, err)
 	b.service(t, "ActiveState=active NRestarts=4")
-	require.NoError(t, b.e.SoakFailed(t.Context(), set, []string{"shop.service"}))
+	require.NoError(t, b.e.SoakFailed(t.Context(), set, b.shop(t)))
 	require.EqualError(t, b.e.Holds(t.Context(), *set, hclog.NewNullLogger()), "shop.service keeps restarting")
 	b.service(t, "ActiveState=active")
 	require.NoError(t, b.e.Holds(t.Context(), *set, hclog.NewNullLogger()))
@@ -262,7 +271,7 @@ func TestRollbackSaysWhatIsStillBroken(t *testing.T) {
 	set, err := b.e.Store.Current("app")
 	require.NoError(t, err)
 	b.service(t, "WantedBy=multi-user.target ActiveState=failed")
-	require.NoError(t, b.e.SoakFailed(t.Context(), set, []string{"shop.service"}))
+	require.NoError(t, b.e.SoakFailed(t.Context(), set, b.shop(t)))
 	before, err := b.e.Store.Previous("app")
 	require.NoError(t, err)
 	rollback := Progress{New: *before, Old: set, Kept: true}

@@ -3,22 +3,20 @@ package install
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
-	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"redflag/agent/packages/transaction"
-	"redflag/agent/system"
 	"redflag/agent/versions"
+	"redflag/agent/workloads"
 	"redflag/api"
 	"redflag/internal/backoff"
 	"redflag/internal/durable"
 )
 
-// Files in a version's directory that describe the services before its install.
+// Files in a version's directory that describe the services and containers before its install.
 const (
 	// fileStopped lists the services that were not running, one on each line. Agents of earlier versions
 	// write and read it too, and a patch set can replace the agent.
@@ -37,119 +35,119 @@ const (
 
 // running is the content of fileRunning.
 type running struct {
-	BootID  string                    `json:"boot_id"`
-	Daemons map[string]system.Service `json:"daemons"`
+	workloads.Record
+
+	BootID string `json:"boot_id"`
 	// Drained lists the daemons that the hooks have stopped. Only a restart starts them before the checks.
 	Drained []string `json:"drained,omitempty"`
 	// Checks has the health checks of the set that passed.
 	Checks []api.HealthCheck `json:"checks,omitempty"`
+
+	stopped []string // the content of fileStopped
 }
 
-// recordServices records which services run and which checks pass before the install. A service that the same
+// recordServices records which services and containers run, and which checks pass, before the install. One that the same
 // set has broken earlier counts as running, and one that another set has broken does not.
 func (p *patchInstaller) recordServices(ctx context.Context, job *Job) error {
 	broken, err := p.reviewHarm(ctx, job)
 	if err != nil && !job.Kept { // a rollback does without
 		return err
 	}
-	services, stopped, err := p.services(ctx)
+	now, err := expecting(broken).Look(ctx, p.host.Machine)
 	if err != nil {
 		return err
 	}
-	now := running{Daemons: map[string]system.Service{}}
-	now.BootID, _ = p.host.BootID() // without one the machine does not restart either
-	for _, s := range services {
-		if !s.Running {
-			stopped = append(stopped, s.Name)
-		} else if s.Daemon() {
-			now.Daemons[s.Name] = s
+	before := running{Record: *now.Record()}
+	before.BootID, _ = p.host.BootID() // without one the machine does not restart either
+	for _, w := range now.All {
+		if !w.Running && w.Engine == "" {
+			before.stopped = append(before.stopped, w.Name)
 		}
 	}
 	for _, h := range broken {
-		s, loaded := services[h.Service]
-		if h.Set != job.New.Version {
-			delete(now.Daemons, h.Service)
-			stopped = append(stopped, h.Service)
-			continue
-		}
-		stopped = slices.DeleteFunc(stopped, func(name string) bool { return name == h.Service })
-		if loaded {
-			s.Restarts = 0 // they are no habit of the service
-			now.Daemons[h.Service] = s
+		switch w, found := now.All[h.workload()]; {
+		case !found:
+		case h.Set != job.New.Version:
+			before.Excuse(w.Name)
+		default:
+			before.Demand(w)
 		}
 	}
 	for _, c := range job.how().Checks {
 		if runCheck(ctx, c) == nil {
-			now.Checks = append(now.Checks, c)
+			before.Checks = append(before.Checks, c)
 		}
 	}
+	stopped := slices.DeleteFunc(slices.Concat(before.stopped, before.Failed), before.Ran)
 	return errors.Join(
-		durable.WriteJSON(p.store.Files(&job.New, fileRunning), now),
+		durable.WriteJSON(p.store.Files(&job.New, fileRunning), before),
 		durable.WriteFile(p.store.Files(&job.New, fileStopped), []byte(strings.Join(stopped, "\n")), 0o600),
 	)
 }
 
-// recordDrained records which services have stopped since recordServices, while the owner's hooks ran.
+// recordDrained records which services and containers have stopped since recordServices, while the owner's hooks ran.
 func (p *patchInstaller) recordDrained(ctx context.Context, job *Job) error {
-	file := p.store.Files(&job.New, fileRunning)
-	before, _, err := p.recorded(&job.New)
+	before, err := p.recorded(&job.New)
 	if err != nil || len(before.Daemons) == 0 {
 		return err
 	}
-	now, _, err := p.services(ctx)
+	now, err := before.Look(ctx, p.host.Machine)
 	if err != nil {
 		return err
 	}
 	for name, was := range before.Daemons {
-		if was.Running && !now[name].Running && !now[name].Retrying {
+		if was.Running && !now.All[name].Running && !now.All[name].Retrying {
 			before.Drained = append(before.Drained, name)
 		}
 	}
 	if len(before.Drained) == 0 {
 		return nil
 	}
-	return durable.WriteJSON(file, before)
+	return durable.WriteJSON(p.store.Files(&job.New, fileRunning), before)
 }
 
 // recorded reads the files of recordServices. One that is missing gives a zero value.
-func (p *patchInstaller) recorded(set *versions.Record) (before running, stopped []string, err error) {
-	if err := durable.ReadJSON(p.store.Files(set, fileRunning), maxServices, &before); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return before, nil, err
+func (p *patchInstaller) recorded(set *versions.Record) (*running, error) {
+	before := &running{}
+	if err := durable.ReadJSON(p.store.Files(set, fileRunning), maxServices, before); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
 	}
+	before.DeriveUnstable()
 	b, err := durable.ReadFile(p.store.Files(set, fileStopped), maxServices)
 	if errors.Is(err, fs.ErrNotExist) {
-		return before, nil, nil
+		return before, nil
 	}
-	return before, strings.Split(string(b), "\n"), err
+	before.stopped = strings.Split(string(b), "\n")
+	return before, err
 }
 
-// services returns the machine's services, and the names of those that have failed.
-func (p *patchInstaller) services(ctx context.Context, named ...string) (all map[string]system.Service, failed []string, err error) {
-	if all, err = p.host.Machine.Services(ctx, named...); err == nil {
-		failed, err = p.host.Machine.FailedServices(ctx)
+// WorkingBefore returns what was working before a change. A patch set has recorded that when it was staged; for any other
+// change it is what works now. p may be nil.
+func (e *Engine) WorkingBefore(ctx context.Context, p *Progress) *workloads.Record {
+	if p != nil && p.Stage != StageNew && p.New.Install.Kind() == api.InstallPatches {
+		if before, err := e.patches().recorded(&p.New); err == nil { // the checks report the error
+			return &before.Record
+		}
 	}
-	if err != nil {
-		return nil, nil, fmt.Errorf("ask systemd for its services: %w", err)
-	}
-	return all, failed, nil
+	return workloads.Take(ctx, e.Host.Machine)
 }
 
-// verifyServices returns an error if a service that ran before the install does not run now, or a new one
-// has failed. It waits for services that are still starting, as they are after a reboot.
+// verifyServices returns an error if a service or container that ran before the install does not run now, or a new service
+// has failed. It waits for those that are still starting, as they are after a reboot.
 func (p *patchInstaller) verifyServices(ctx context.Context, job *Job) error {
-	before, stopped, err := p.recorded(&job.New)
+	before, err := p.recorded(&job.New)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := transaction.UntilStop(ctx, job.Stop)
 	defer cancel()
-	w := p.newServiceWait(before, stopped)
+	w := p.newServiceWait(before)
 	w.within = job.checkWithin()
 	for deadline := time.Now().Add(job.timeout()); ; backoff.Sleep(ctx, servicesPause) {
-		now, failed, err := p.services(ctx, w.daemons()...)
+		now, err := before.Look(ctx, p.host.Machine)
 		final := false
 		if err == nil {
-			final, err = w.look(now, failed)
+			final, err = w.look(now)
 		}
 		switch {
 		case ctx.Err() != nil:
@@ -160,57 +158,53 @@ func (p *patchInstaller) verifyServices(ctx context.Context, job *Job) error {
 	}
 }
 
-// serviceWait judges the services after an install, look by look.
+// serviceWait judges the services and containers after an install, look by look.
 type serviceWait struct {
-	before   map[string]system.Service // the daemons that ran
-	stopped  []string                  // the services that did not
+	before   *running
 	rebooted bool
-	within   time.Duration // how long a service may take to recover
+	within   time.Duration // how long one may take to recover
 
-	since time.Time                 // the first look, or the last one at which systemd was starting services
-	last  map[string]system.Service // the previous look
-	fine  bool                      // it has found nothing
+	since time.Time                     // the first look, or the last one at which systemd was starting services
+	last  map[string]workloads.Workload // the previous look
+	fine  bool                          // it has found nothing
 }
 
-// newServiceWait takes what recordServices has recorded.
-func (p *patchInstaller) newServiceWait(before running, stopped []string) *serviceWait {
+// newServiceWait takes what recordServices has recorded, and changes it.
+func (p *patchInstaller) newServiceWait(before *running) *serviceWait {
 	boot, _ := p.host.BootID()
-	w := &serviceWait{before: before.Daemons, stopped: stopped, rebooted: before.BootID != "" && boot != before.BootID, since: time.Now()}
+	w := &serviceWait{before: before, rebooted: before.BootID != "" && boot != before.BootID, since: time.Now()}
 	if !w.rebooted {
-		maps.DeleteFunc(w.before, func(name string, _ system.Service) bool { return slices.Contains(before.Drained, name) })
-		w.stopped = append(w.stopped, before.Drained...)
+		for _, name := range before.Drained {
+			before.Excuse(name)
+		}
 	}
 	return w
 }
 
-func (w *serviceWait) daemons() []string { return slices.Collect(maps.Keys(w.before)) }
-
-// look returns an error that names the services which the install may have stopped. final is true if
+// look returns an error that names the services and containers which the install may have stopped. final is true if
 // another look is not needed.
-func (w *serviceWait) look(now map[string]system.Service, failed []string) (final bool, err error) {
+func (w *serviceWait) look(now workloads.Snapshot) (final bool, err error) {
+	if !w.rebooted {
+		w.before.ForgetHabits(now)
+	}
+	if w.rebooted && now.Booting() {
+		w.since = time.Now()
+	}
 	var down []string
 	patience := stoppedWait
-	for name, s := range now {
-		was, ran := w.before[name]
-		restarted := w.last != nil && s.Restarts > w.last[name].Restarts
-		unstable := was.Restarts >= system.HabitualRestarts && (s.Retrying || restarted) && (w.rebooted || s.Restarts >= was.Restarts)
-		isDown := ran && (s.Down() || restarted) && !unstable && (was.Enabled || !w.rebooted)
-		if isDown {
-			down = append(down, name)
+	for name, s := range now.All {
+		if !w.isDown(name, now) {
+			continue
 		}
-		if isDown && (w.rebooted || s.Retrying || s.Restarts > 0) {
+		down = append(down, name)
+		if w.rebooted || s.Retrying || s.Restarts > 0 || s.Engine != "" { // an engine starts its containers one by one
 			patience = w.within
 		}
-		if s.Starting && (isDown || w.rebooted) && s.Restarts == 0 {
+		if s.Starting && s.Restarts == 0 {
 			w.since = time.Now()
 		}
 	}
-	for _, name := range failed { // after a reboot, these may be units that fail at every boot
-		if _, ran := w.before[name]; !ran && !w.rebooted && !slices.Contains(w.stopped, name) && now[name].Daemon() {
-			down = append(down, name)
-		}
-	}
-	final, w.fine, w.last = w.fine || len(w.before) == 0, len(down) == 0, now
+	final, w.fine, w.last = w.fine || len(w.before.Daemons) == 0, len(down) == 0, now.All
 	if len(down) == 0 {
 		return final, nil
 	}
@@ -218,7 +212,25 @@ func (w *serviceWait) look(now map[string]system.Service, failed []string) (fina
 	return time.Since(w.since) >= patience, servicesError(down)
 }
 
-// servicesError names the services that an install has stopped.
+// isDown reports whether a workload counts against the install. After a reboot, a new failure may be one of every boot, and a
+// workload that is not enabled has been ended by that reboot, and not by a package.
+func (w *serviceWait) isDown(name string, now workloads.Snapshot) bool {
+	s := now.All[name]
+	was, ran := w.before.Daemons[name]
+	switch w.before.FateOf(name, now) {
+	case workloads.Died:
+		return true
+	case workloads.Fails:
+		return !w.rebooted && !s.Retrying && !slices.Contains(w.before.stopped, name)
+	case workloads.Stopped, workloads.Gone:
+		return was.Enabled || !w.rebooted
+	default:
+		restarted := w.last != nil && s.Restarts > w.last[name].Restarts
+		return ran && restarted && !w.before.IsUnstable(name)
+	}
+}
+
+// servicesError names the services and containers that an install has stopped.
 type servicesError []string
 
 func (e servicesError) Error() string {

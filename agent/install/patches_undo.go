@@ -156,18 +156,9 @@ func (p *patchInstaller) invert(ctx context.Context, job *Job, manager packages.
 
 // explainStaying says why a rollback by command leaves packages out. It returns an error if that leaves nothing to do.
 func (p *patchInstaller) explainStaying(ctx context.Context, job *Job, work *patchset.Job, plan *patchset.Plan) error {
-	missing := len(work.Set.Packages) - plan.Result.Installed
-	for _, u := range work.Undo {
-		if u.Unfinished() && !patchset.Has(plan.Changes, u.PackageChange) {
-			missing--
-		}
-	}
-	if missing <= 0 {
+	why := p.whyStaying(work, plan)
+	if why == "" {
 		return nil
-	}
-	why := fmt.Sprintf("%d of %d packages stay: the versions before were not saved, and the repositories no longer have them", missing, len(work.Set.Packages))
-	if kept := plan.Result.Kept; len(kept) > 0 {
-		why = fmt.Sprintf("%s cannot roll back %s (%s: %s)", p.host.Machine.Manager().Name(), names(kept), kept[0].Name, kept[0].Reason)
 	}
 	rest, err := p.remainingRPM(ctx, job)
 	if err != nil {
@@ -178,6 +169,23 @@ func (p *patchInstaller) explainStaying(ctx context.Context, job *Job, work *pat
 	}
 	fmt.Fprintln(&job.out, why)
 	return nil
+}
+
+// whyStaying says why the plan of a rollback leaves packages out, or returns "".
+func (p *patchInstaller) whyStaying(work *patchset.Job, plan *patchset.Plan) string {
+	missing := len(work.Set.Packages) - plan.Result.Installed
+	for _, u := range work.Undo {
+		if u.Unfinished() && !patchset.Has(plan.Changes, u.PackageChange) {
+			missing--
+		}
+	}
+	switch kept := plan.Result.Kept; {
+	case missing <= 0:
+		return ""
+	case len(kept) > 0:
+		return fmt.Sprintf("%s cannot roll back %s (%s: %s)", p.host.Machine.Manager().Name(), names(kept), kept[0].Name, kept[0].Reason)
+	}
+	return fmt.Sprintf("%d of %d packages stay: the versions before were not saved, and the repositories no longer have them", missing, len(work.Set.Packages))
 }
 
 // inverted looks at the machine after a rollback, and names the packages that stay in the job's output. It returns

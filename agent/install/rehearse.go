@@ -52,5 +52,5 @@ func (e *Engine) Rehearse(ctx context.Context, proposal api.Content, out io.Writ
 	if job.Set.Upgrade == nil {
 		foretellLoader(plan)
 	}
-	return &plan.Result, nil
+	return &plan.Result, e.patches().spareRunning(ctx, manager, plan)
 }

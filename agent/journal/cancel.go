@@ -27,10 +27,8 @@ func (j *Journal) Cancel(commandID string) error {
 			return err
 		}
 		if e == nil {
-			if err := add(tx, api.Command{ID: commandID}); err != nil {
-				return err
-			}
-			if e, err = getEntry(tx, commandID); err != nil {
+			e = &Entry{Command: api.Command{ID: commandID}}
+			if err := add(tx, e); err != nil {
 				return err
 			}
 		}

@@ -17,6 +17,7 @@ import (
 	"redflag/agent/install"
 	"redflag/agent/soak"
 	"redflag/agent/versions"
+	"redflag/agent/workloads"
 	"redflag/api"
 	"redflag/trust"
 )
@@ -68,6 +69,10 @@ type Entry struct {
 	HookFailure string `json:"hook_failure,omitempty"`
 	// Soak is set before a change that may be followed by a soak.
 	Soak *soak.Record `json:"soak,omitempty"`
+	// NotEnabled is set before a restart that would end services for good.
+	NotEnabled *NotEnabled `json:"not_enabled,omitempty"`
+	// Repair is set for a rollback that the agent has ordered itself.
+	Repair *Repair `json:"repair,omitempty"`
 	// Contact is set before a change that a node must confirm.
 	Contact *Contact `json:"contact,omitempty"`
 	// Final is the report of the terminal state.
@@ -101,6 +106,13 @@ type Leave struct {
 type Reboot struct {
 	BootID string    `json:"boot_id"` // before the reboot
 	At     time.Time `json:"at"`
+}
+
+// NotEnabled has the services and containers that were running in the boot BootID, and that nothing starts after a reboot.
+type NotEnabled struct {
+	*workloads.Record
+
+	BootID string `json:"boot_id"`
 }
 
 // Journal stores commands and reports. Every change is on disk when its method returns.
@@ -138,7 +150,7 @@ func (j *Journal) Accept(cmds []api.Command) (out Accepted, err error) {
 				return err
 			case e == nil:
 				out.New++
-				err = add(tx, cmd)
+				err = add(tx, &Entry{Command: cmd})
 			case e.Final != nil:
 				out.Repeated++
 				var again bool
@@ -158,12 +170,13 @@ func (j *Journal) Accept(cmds []api.Command) (out Accepted, err error) {
 	return out, nil
 }
 
-func add(tx *bolt.Tx, cmd api.Command) error {
-	key, err := appendTo(tx.Bucket(bucketHeld), []byte(cmd.ID))
+func add(tx *bolt.Tx, e *Entry) error {
+	key, err := appendTo(tx.Bucket(bucketHeld), []byte(e.Command.ID))
 	if err != nil {
 		return err
 	}
-	return putEntry(tx, &Entry{Command: cmd, State: api.StateLeased, HeldKey: key, Deadline: cmd.Deadline})
+	e.State, e.HeldKey, e.Deadline = api.StateLeased, key, e.Command.Deadline
+	return putEntry(tx, e)
 }
 
 // Irreversible reports whether the command may have changed the machine, so that it can
@@ -208,6 +221,9 @@ func (j *Journal) Start(e *Entry) error {
 		if err := putEntry(tx, e); err != nil {
 			return fmt.Errorf("journal command %s: %w", e.Command.ID, err)
 		}
+		if e.Repair != nil {
+			return nil
+		}
 		return enqueue(tx, newReport(e.Command.ID, api.StateRunning))
 	})
 }
@@ -230,6 +246,9 @@ func (j *Journal) Finish(e *Entry, state api.State, failure *api.Failure) error 
 	return j.update(e, func(tx *bolt.Tx) error {
 		if err := retire(tx, e); err != nil {
 			return err
+		}
+		if e.Repair != nil {
+			return nil
 		}
 		return enqueueScan(tx, report)
 	})

@@ -442,6 +442,8 @@ func (p *Poller) Request() (req *api.PollRequest, more bool, err error) {
 	}
 	reports = splitInventory(reports)
 	activity, progress := p.Executor.Activity()
+	held = slices.DeleteFunc(held, journal.IsRepair)
+	progress = slices.DeleteFunc(progress, func(x api.Progress) bool { return journal.IsRepair(x.CommandID) })
 	readiness := p.cfg.Readiness()
 	if readiness.Degraded != "" && activity != api.ActivityDownloading && activity != api.ActivityInstalling {
 		activity = api.ActivityDegraded

@@ -16,6 +16,37 @@ type Container struct {
 	Engine string
 	// Restarts counts how often the engine has restarted the container after it ended.
 	Restarts int
+	// Status is the engine's word, such as "running", "restarting", "created" or "exited". ExitCode is that of the last run.
+	Status   string
+	ExitCode int
+	// Permanent means that the engine is to keep the container running, whatever its exit code.
+	Permanent bool
+}
+
+// containerFormat is understood by both engines. The restart policy comes last, because it can be empty.
+const containerFormat = "{{.Id}} {{.RestartCount}} {{.Name}} {{.State.Status}} {{.State.ExitCode}} {{.HostConfig.RestartPolicy.Name}}"
+
+// parseContainers adds the containers in lines of containerFormat to all.
+func parseContainers(all map[string]Container, engine, out string) {
+	for line := range strings.Lines(out) {
+		f := strings.Fields(line)
+		if len(f) < 5 {
+			continue
+		}
+		c := Container{Name: clip(strings.TrimPrefix(f[2], "/")), Engine: engine, Status: f[3]}
+		c.Restarts, _ = strconv.Atoi(f[1]) // a number that is missing is 0
+		c.ExitCode, _ = strconv.Atoi(f[4])
+		c.Permanent = len(f) > 5 && (f[5] == "always" || f[5] == "unless-stopped")
+		all[f[0]] = c
+	}
+}
+
+// EngineProgram returns the program of a container engine, or "". It prefers the one that bundles run.
+func (s *System) EngineProgram(engine string) string {
+	if used, err := exec.LookPath(engine); err == nil {
+		return used
+	}
+	return s.Program(engine)
 }
 
 // Containers returns the containers of the machine, by ID. An engine that does not answer is skipped as in
@@ -26,9 +57,7 @@ func (s *System) Containers(ctx context.Context, expected ...string) (map[string
 	programs, _ := s.engines(ctx)
 	for _, program := range programs {
 		engine := filepath.Base(program)
-		if used, err := exec.LookPath(engine); err == nil { // the one that bundles run
-			program = used
-		}
+		program = s.EngineProgram(engine)
 		ids, err := askEngine(ctx, program, "ps", "--all", "--quiet", "--no-trunc")
 		if err != nil && slices.Contains(expected, engine) {
 			return nil, err
@@ -36,17 +65,12 @@ func (s *System) Containers(ctx context.Context, expected ...string) (map[string
 		if err != nil || strings.TrimSpace(ids) == "" {
 			continue
 		}
-		inspect := []string{program, "inspect", "--type", "container", "--format", "{{.Id}} {{.RestartCount}} {{.Name}}"}
+		inspect := []string{program, "inspect", "--type", "container", "--format", containerFormat}
 		out, err := askEngine(ctx, append(inspect, strings.Fields(ids)...)...)
 		if err != nil {
 			return nil, err
 		}
-		for line := range strings.Lines(out) {
-			if f := strings.Fields(line); len(f) == 3 {
-				restarts, _ := strconv.Atoi(f[1]) // a count that is missing is 0
-				all[f[0]] = Container{Name: clip(strings.TrimPrefix(f[2], "/")), Engine: engine, Restarts: restarts}
-			}
-		}
+		parseContainers(all, engine, out)
 	}
 	return all, nil
 }

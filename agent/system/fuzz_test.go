@@ -26,3 +26,16 @@ func FuzzParseServices(f *testing.F) {
 		}
 	})
 }
+
+func FuzzParseContainers(f *testing.F) {
+	f.Add("5d41 0 /shop running 0 always\n7c2a 2 job exited 1 \n")
+	f.Fuzz(func(t *testing.T, out string) {
+		all := map[string]Container{}
+		parseContainers(all, "docker", out)
+		for _, c := range all {
+			if c.Name != clip(c.Name) || c.Status == "" {
+				t.Fatalf("%+v", c)
+			}
+		}
+	})
+}

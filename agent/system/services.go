@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"iter"
 	"os"
 	"path/filepath"
 	"slices"
@@ -64,22 +65,48 @@ func serviceOf(groups string) string {
 	return ""
 }
 
-// runsReplaced reads /proc/PID/maps, and reports whether the process runs code from a file of
-// the system that is no longer there. Its lines of interest are
-//
-//	ADDRESSES r-xp OFFSET DEVICE INODE /usr/lib/libssl.so.3 (deleted)
-func runsReplaced(maps io.Reader) bool {
-	in := bufio.NewScanner(maps)
-	for in.Scan() {
-		fields := strings.Fields(in.Text())
-		if len(fields) < 7 || !strings.Contains(fields[1], "x") || fields[len(fields)-1] != "(deleted)" {
-			continue
+// RunningFiles returns the programs and libraries that the machine's processes run, as far as it may examine them.
+func (s *System) RunningFiles() map[string]bool {
+	found := map[string]bool{}
+	processes, _ := filepath.Glob(s.Path("proc/[0-9]*")) // the pattern is valid
+	for _, dir := range processes[:min(len(processes), maxProcesses)] {
+		maps, err := os.Open(filepath.Join(dir, "maps"))
+		if err != nil {
+			continue // the process has ended
 		}
+		for path := range codeIn(io.LimitReader(maps, maxMaps)) {
+			found[path] = true
+		}
+		_ = maps.Close() // it was read only
+	}
+	return found
+}
+
+// runsReplaced reads /proc/PID/maps, and reports whether the process runs code from a file of
+// the system that is no longer there.
+func runsReplaced(maps io.Reader) bool {
+	for path, deleted := range codeIn(maps) {
 		for _, dir := range []string{"/usr/", "/lib", "/bin/", "/sbin/", "/opt/"} {
-			if strings.HasPrefix(fields[5], dir) {
+			if deleted && strings.HasPrefix(path, dir) {
 				return true
 			}
 		}
 	}
 	return false
+}
+
+// codeIn reads /proc/PID/maps, and yields each file from which the process runs code, and whether that is deleted. The
+// lines of interest are
+//
+//	ADDRESSES r-xp OFFSET DEVICE INODE /usr/lib/libssl.so.3 (deleted)
+func codeIn(maps io.Reader) iter.Seq2[string, bool] {
+	return func(yield func(string, bool) bool) {
+		for in := bufio.NewScanner(maps); in.Scan(); {
+			fields := strings.Fields(in.Text())
+			isCode := len(fields) >= 6 && strings.Contains(fields[1], "x")
+			if isCode && !yield(fields[5], fields[len(fields)-1] == "(deleted)") {
+				return
+			}
+		}
+	}
 }

@@ -14,8 +14,8 @@ import (
 // systemctlTime is how long systemd may take to answer.
 const systemctlTime = time.Minute
 
-// HabitualRestarts is the number of restarts before a change from which further ones say nothing about it.
-const HabitualRestarts = 3
+// terminatedStatus is the exit code with which programs such as Java answer a request to stop.
+const terminatedStatus = "143"
 
 // Service is a service as systemd describes it.
 type Service struct {
@@ -27,10 +27,14 @@ type Service struct {
 	Starting bool `json:"starting,omitempty"`
 	// Retrying means that the service has Failed, and that systemd starts it again after a pause.
 	Retrying bool `json:"retrying,omitempty"`
+	// Terminated means that the service has Failed only by the exit code with which it has obeyed a request to stop.
+	Terminated bool `json:"terminated,omitempty"`
 	// Restarts counts the automatic restarts since somebody last started the service.
 	Restarts int `json:"restarts,omitempty"`
 	// Enabled means that the service starts with the machine.
 	Enabled bool `json:"enabled,omitempty"`
+	// Unwanted means that no other unit starts the service, not even a device.
+	Unwanted bool `json:"unwanted,omitempty"`
 	// OnDemand means that a socket, a timer or a client starts the service when it is needed.
 	OnDemand bool `json:"on_demand,omitempty"`
 	// Task means that the service is expected to end: it runs once, or belongs to a login.
@@ -51,28 +55,13 @@ func systemctl(ctx context.Context, args ...string) (string, error) {
 	return process.Ask(ctx, process.Question{Argv: append([]string{"systemctl", "--no-pager"}, args...), Timeout: systemctlTime})
 }
 
-// FailedServices returns the services that systemd has given up, nothing on a machine
-// without systemd.
-func (s *System) FailedServices(ctx context.Context) (names []string, err error) {
-	if !s.hasSystemd() {
-		return nil, nil
-	}
-	list, err := systemctl(ctx, "list-units", "--type=service", "--state=failed", "--plain", "--no-legend")
-	for line := range strings.Lines(list) {
-		if f := strings.Fields(line); len(f) > 0 {
-			names = append(names, f[0])
-		}
-	}
-	return names, err
-}
-
 // Services returns the services that systemd has loaded, and those that are named, by each of their
 // names. It returns none on a machine without systemd.
 func (s *System) Services(ctx context.Context, named ...string) (map[string]Service, error) {
 	if !s.hasSystemd() {
 		return map[string]Service{}, nil
 	}
-	const properties = "Id,Names,LoadState,ActiveState,SubState,Type,Job,NRestarts,WantedBy,RequiredBy,TriggeredBy,Transient,StopWhenUnneeded,BusName,Restart,RestartPreventExitStatus"
+	const properties = "Id,Names,LoadState,ActiveState,SubState,Type,Job,NRestarts,WantedBy,RequiredBy,TriggeredBy,Transient,StopWhenUnneeded,BusName,Restart,RestartPreventExitStatus,ExecMainStatus"
 	out, err := systemctl(ctx, slices.Concat([]string{"show", "--all", "--property=" + properties, "--", "*.service"}, named)...)
 	return parseServices(out), err
 }
@@ -103,6 +92,8 @@ func parseServices(out string) map[string]Service {
 			Enabled:  strings.Contains(is["WantedBy"]+is["RequiredBy"], ".target") || strings.Contains(is["WantedBy"]+is["RequiredBy"], ".service"),
 			Task:     is["Type"] == "oneshot" || is["Transient"] == "yes" || endsByItself.MatchString(name),
 		}
+		s.Terminated = is["ActiveState"] == "failed" && is["ExecMainStatus"] == terminatedStatus
+		s.Unwanted = is["WantedBy"]+is["RequiredBy"] == ""
 		permanent := s.Enabled && is["Restart"] == "always" && is["RestartPreventExitStatus"] == "" // Docker is, despite its socket; snapd is not
 		s.OnDemand = (is["TriggeredBy"] != "" && !permanent) || is["StopWhenUnneeded"] == "yes" || (is["BusName"] != "" && !s.Enabled)
 		all[name] = s
@@ -111,6 +102,15 @@ func parseServices(out string) map[string]Service {
 		}
 	}
 	return all
+}
+
+// UnitsChanged returns a time that changes when a unit starts or stops, and when one is enabled in the usual way.
+func (s *System) UnitsChanged() time.Time {
+	started, enabled := s.Changed("run/systemd/units"), s.Changed("etc/systemd/system/multi-user.target.wants")
+	if enabled.After(started) {
+		return enabled
+	}
+	return started
 }
 
 // startsOnUse reports whether systemd listens for a daemon that is not running, so that a request would

@@ -53,6 +53,9 @@ func UseApt(tb testing.TB) {
 		}
 		require.NoError(tb, os.WriteFile(filepath.Join(dir, name), []byte(strings.NewReplacer("PROGRAM", program, "SERVER", server.URL, "TEMP", temp).Replace(aptOnBox)), 0o755))
 	}
+	for _, engine := range []string{"docker", "podman"} { // a box has none of this machine's containers
+		require.NoError(tb, os.WriteFile(filepath.Join(dir, engine), []byte("#!/bin/sh\n"), 0o755))
+	}
 	tb.Setenv("PATH", dir+":"+os.Getenv("PATH"))
 }
 

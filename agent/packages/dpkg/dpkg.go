@@ -79,8 +79,14 @@ func (p Package) String() string {
 
 // Owns reports whether an installed package has a file.
 func (d Database) Owns(ctx context.Context, p Package, path string) (bool, error) {
+	files, err := d.Files(ctx, p)
+	return slices.Contains(files, path), err
+}
+
+// Files returns the paths of an installed package's files and directories.
+func (d Database) Files(ctx context.Context, p Package) ([]string, error) {
 	text, err := d.query(ctx, "--listfiles", "--", p.Qualified())
-	return slices.Contains(strings.Split(text, "\n"), path), err
+	return strings.Split(text, "\n"), err
 }
 
 const packageFormat = `${Package}\t${Architecture}\t${Version}\t${db:Status-Status}\t${db:Status-Want}\t${Multi-Arch}\t${db:Status-Eflag}\n`

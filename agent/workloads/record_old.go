@@ -1,0 +1,13 @@
+package workloads
+
+// DeriveUnstable completes a record that an agent up to 1.1.0 has written for a patch set. That has the restarts only in Daemons.
+func (r *Record) DeriveUnstable() {
+	if r.Unstable == nil {
+		r.Unstable = map[string]int{}
+	}
+	for name, w := range r.Daemons {
+		if w.Restarts >= habitualRestarts {
+			r.Unstable[name] = w.Restarts
+		}
+	}
+}
