@@ -73,8 +73,12 @@ func (i *InstallFlags) bundle(ctx context.Context, artifact, source string) (dir
 	return dir, clean, nil
 }
 
-// checkContact is the --check that sets api.Install.ContactWithin. Released agents would refuse a new kind of health check.
-const checkContact = "contact"
+// These values of --check set a field of api.Install, because released agents would refuse a new kind of health check.
+const (
+	checkContact = "contact"
+	// CheckServices sets api.Install.CheckServices.
+	CheckServices = "services"
+)
 
 // ContactTime returns the default of api.Install.ContactWithin. The wait is a step, so a shorter step timeout limits it.
 func (i *InstallFlags) ContactTime() time.Duration {
@@ -102,6 +106,10 @@ func (i *InstallFlags) Install() (*api.Install, error) {
 	for _, s := range i.Checks {
 		if s == checkContact {
 			how.ContactWithin = api.Duration(cmp.Or(i.Within, i.ContactTime()))
+			continue
+		}
+		if s == CheckServices {
+			how.CheckServices = true
 			continue
 		}
 		c, err := api.ParseHealthCheck(s)

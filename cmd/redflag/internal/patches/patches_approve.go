@@ -93,7 +93,7 @@ and remove on the machines of the dry run, changes their repositories, and has n
 	f.StringArrayVar(&a.from, "from", nil, "test machines, such as label:ring=canary; updates that the test machines are still missing are not approved")
 	f.StringVar(&a.reboot, "reboot", string(api.RebootIfNeeded), fmt.Sprintf("whether machines reboot after the install, one of %v", api.RebootPolicies))
 	f.BoolVar(&a.rebootForServices, "reboot-for-services", false, "with --reboot if-needed, also reboot a machine whose services still run replaced code after the install")
-	f.StringArrayVar(&a.how.Checks, "check", nil, "health check after the install, such as unit:nginx.service; if the check fails, the machine reinstalls the previous package versions (from saved copies with apt, otherwise only if its repositories still offer them); may be repeated")
+	f.StringArrayVar(&a.how.Checks, "check", nil, "health check after the install, such as unit:nginx.service, or services (no service or container that was running has died, until the soak ends); if the check fails, the machine reinstalls the previous package versions (from saved copies with apt, otherwise only if its repositories still offer them); may be repeated")
 	f.DurationVar(&a.how.Within, "check-within", 0, "time within which every check must pass (default 1m)")
 	f.DurationVar(&a.contact, "contact-within", 0, "roll a machine back if it cannot reach any node within this time after the install; 0 disables this (default 10m, or the value of --step-timeout if that is shorter)")
 	f.DurationVar(&a.how.StepTimeout, "step-timeout", 0, "stop a package's install script after this time without progress; a script that keeps making progress may run twelve times as long (default 10m)")

@@ -106,7 +106,7 @@ func (p *preview) printRisks(out io.Writer) {
 	for _, reason := range slices.Sorted(maps.Keys(p.NoSafetyNet)) {
 		fmt.Fprintf(out, "no safety net on %s: %s\n", someOf(p.NoSafetyNet[reason]), cli.Plain(reason))
 	}
-	fmt.Fprintln(out, "  These machines still install the set. If one then fails to boot or to install, somebody may have to repair it on site.")
+	fmt.Fprintln(out, "  These machines still install the set. If one then fails to boot or to install, or loses a service, somebody may have to repair it on site.")
 }
 
 // printBlocks names each blocked version that the set leaves out or passes. It comes last, next to the question.

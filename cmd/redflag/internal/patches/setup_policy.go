@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"redflag/api"
+	"redflag/cmd/redflag/internal/artifacts"
 	"redflag/cmd/redflag/internal/keys"
 	"redflag/policy"
 	"redflag/publish/ceremony"
@@ -38,6 +39,7 @@ func (p *policyStep) ask(ctx context.Context, s *setup) error {
 	if len(current) == 0 {
 		p.values["security"] = true
 		p.values["reboot-for-services"] = true
+		p.values["check"] = []string{artifacts.CheckServices}
 		p.values["wave"] = "label:" + ringLabel + "=" + canaryRing
 	}
 	if len(current) == 0 || s.cmd.Flags().Changed("soak") {

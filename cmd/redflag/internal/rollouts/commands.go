@@ -258,6 +258,9 @@ func printLog(cmd *cobra.Command, l *api.ExecutionLog) {
 	if l.ExitCode != nil {
 		fmt.Fprintf(out, "  exit code %s\n", strconv.Itoa(*l.ExitCode))
 	}
+	if len(l.EndedServices) > 0 {
+		fmt.Fprintf(out, "  ended by the reboot, because not enabled: %s\n", cli.Plain(strings.Join(l.EndedServices, ", ")))
+	}
 	for _, stream := range []struct{ name, text string }{{"stdout", l.Stdout}, {"stderr", l.Stderr}} {
 		if stream.text != "" {
 			fmt.Fprintf(out, "  %s:\n", stream.name)

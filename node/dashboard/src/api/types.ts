@@ -171,6 +171,7 @@ export interface Command {
 }
 export interface ExecutionLog {
   exit_code?: number; stdout?: string; stderr?: string; cut?: boolean; patches?: PatchResult; steps?: { name: string; millis: number }[];
+  ended_services?: string[];
 }
 
 export interface SettingSpec {

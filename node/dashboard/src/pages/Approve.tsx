@@ -93,7 +93,7 @@ export function Approve() {
                   <Select label="Reboot after the install" data={['if-needed', 'never', 'always']} value={reboot} onChange={(v) => setReboot(v ?? reboot)} allowDeselect={false} />
                   {box('reboot-for-services', 'With if-needed, also reboot if a service still runs replaced code')}
                   <TagsInput
-                    label="Health checks" description="unit:NAME, http:URL, tcp:HOST:PORT or command:LINE. If one fails, the machine rolls back."
+                    label="Health checks" description="services (all that were running), unit:NAME, http:URL, tcp:HOST:PORT or command:LINE. If one fails, the machine rolls back."
                     value={checks} onChange={setChecks} splitChars={[]}
                   />
                   {box('keep-unused', 'Keep old kernels and packages that become unused')}

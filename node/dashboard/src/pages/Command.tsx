@@ -112,6 +112,7 @@ function ExecutionLogCard({ log }: { log: ExecutionLog }) {
     <Card title="Execution log" actions={log.exit_code !== undefined && <Text size="xs">exit code <b>{log.exit_code}</b></Text>}>
       <Stack gap="sm">
         {log.steps && <Text size="sm">{log.steps.map((s) => `${words(s.name)} ${exactSpan(s.millis)}`).join(' → ')}</Text>}
+        {log.ended_services && <Text size="sm">Ended by the reboot, because not enabled: {log.ended_services.join(', ')}</Text>}
         {log.stdout && <div><Text size="xs" c="dimmed">Standard output{log.cut ? ', truncated at the start' : ''}</Text><pre className="rf-code">{log.stdout}</pre></div>}
         {log.stderr && <div><Text size="xs" c="dimmed">Standard error{log.cut ? ', truncated at the start' : ''}</Text><pre className="rf-code">{log.stderr}</pre></div>}
       </Stack>

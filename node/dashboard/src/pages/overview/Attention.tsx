@@ -108,7 +108,7 @@ function Concerns({ list }: { list: Concern[] }) {
 }
 
 /** The kinds that an operator can resolve. Other events end with their cause. */
-const resolvable = new Set<string>(['rollout_failed', 'rollout_harmed', 'cluster_restored', 'notifier_silent']);
+const resolvable = new Set<string>(['rollout_failed', 'rollout_harmed', 'cluster_restored', 'notifier_silent', 'services_ended']);
 
 /** Answer acknowledges an event, and can then resolve it. */
 function Answer({ event: e }: { event: FleetEvent }) {
