@@ -82,9 +82,14 @@ func System(t *testing.T, name string) string {
 func BootPrivateSystem(t *testing.T, system, debPath string, settings ...string) *PrivateRoot {
 	t.Helper()
 	NeedPrivateRoots(t)
-	name := "booted" + strconv.Itoa(int(rootsMade.Add(1)))
-	machine := systemdtest.Boot(t, systemdtest.Config{Name: name, System: system})
-	r := &PrivateRoot{Mesh: SharedNode(t), Agent: name, holder: machine.Holder, root: machine.Root}
+	return BootPrivateRootOf(SharedNode(t), systemdtest.Config{Name: "booted" + strconv.Itoa(int(rootsMade.Add(1))), System: system}, debPath, settings...)
+}
+
+// BootPrivateRootOf is BootPrivateRoot with the caller's node and machine, whose name is the agent's ID.
+func BootPrivateRootOf(m *Mesh, c systemdtest.Config, debPath string, settings ...string) *PrivateRoot {
+	m.T.Helper()
+	machine := systemdtest.Boot(m.T, c)
+	r := &PrivateRoot{Mesh: m, Agent: c.Name, holder: machine.Holder, root: machine.Root}
 	r.InstallByHand(debPath)
 	config := fmt.Sprintf("id: %s\nregion: eu\nnode: [%s]\ntoken: %s\nswarm-listen: 127.0.0.1:0\n", r.Agent, r.First.Runtime.Mesh, r.Run("token", "create"))
 	r.Write("/etc/redflag/agent.yaml", config+strings.Join(settings, "\n"), 0o600)

@@ -22,6 +22,12 @@ func NewPatchSource(t *testing.T, r *PrivateRoot) PatchSource {
 	t.Helper()
 	ln, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(t, err)
+	return NewPatchSourceOn(t, r, ln)
+}
+
+// NewPatchSourceOn is NewPatchSource with the caller's listener.
+func NewPatchSourceOn(t *testing.T, r *PrivateRoot, ln net.Listener) PatchSource {
+	t.Helper()
 	s := PatchSource{NewAptSource(t, ln), ln, r}
 	r.Allow(s.Host)
 	return s

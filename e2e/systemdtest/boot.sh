@@ -1,5 +1,5 @@
 # boot.sh DIR NAME SYSTEM SHARED... becomes the first process of a machine whose files are below DIR, and
-# begin as a copy of the directory SYSTEM.
+# begin as a copy of the directory SYSTEM. The variable version2 is true or false, and asks for control groups of version 2.
 set -e
 mount -t tmpfs -o size=3g,mode=755 none "$1"
 cd "$1"
@@ -18,7 +18,7 @@ mount -t tmpfs -o mode=1777 none tmp
 mount --bind ../dpkg var/lib/dpkg
 mount -t tmpfs none sys
 mkdir -p sys/fs/cgroup
-if test "$system" = / && test -d /sys/fs/cgroup/systemd; then
+if ! $version2 && test -d /sys/fs/cgroup/systemd; then
   mount -t tmpfs none sys/fs/cgroup
   mkdir sys/fs/cgroup/systemd
   mount -t cgroup -o none,name=systemd none sys/fs/cgroup/systemd
@@ -31,7 +31,7 @@ rm -rf var/cache/apt/archives/*.deb var/lib/apt/lists/* etc/apt/sources.list etc
   etc/systemd/system/* usr/lib/systemd/system/*.wants \
   usr/bin/redflag usr/local/bin/redflag etc/redflag var/lib/redflag-* var/lib/private/redflag-* etc/hostname
 tr -d - </proc/sys/kernel/random/uuid >etc/machine-id
-for target in sysinit basic test; do printf '[Unit]\n' >etc/systemd/system/$target.target; done
+for target in sysinit basic test; do printf '[Unit]\nAllowIsolate=yes\n' >etc/systemd/system/$target.target; done
 mkdir etc/systemd/system/service.d
 printf '[Service]\nStandardError=append:/var/log/services.log\n' >etc/systemd/system/service.d/log.conf
 for dir; do

@@ -34,6 +34,8 @@ type Config struct {
 	System  string   // the directory of which it is a copy; empty for this machine
 	Network string   // path of its network namespace; empty to use the test's namespace
 	Shared  []string // directories that the machine sees at the same paths, and can change
+	// Containers gives the machine control groups of version 2, which a container engine needs.
+	Containers bool
 }
 
 // Machine is a running machine.
@@ -51,13 +53,14 @@ func Boot(t *testing.T, c Config) *Machine {
 	}
 	dir := t.TempDir()
 	m := &Machine{Root: filepath.Join(dir, "root")}
+	version2 := c.System != "" || c.Containers
 	m.Holder = exec.CommandContext(context.WithoutCancel(t.Context()), "sh", append([]string{
-		"-c", `echo 0 >"$0/cgroup.procs" && exec "$@"`, controlGroup(t, c.System != ""),
+		"-c", `echo 0 >"$0/cgroup.procs" && exec "$@"`, controlGroup(t, version2),
 		"nsenter", "--net=" + cmp.Or(c.Network, "/proc/self/ns/net"),
 		"unshare", "--mount", "--propagation", "private", "--pid", "--fork", "--kill-child", "--cgroup", "--uts", "--ipc",
 		"sh", "-c", bootScript, "sh", dir, c.Name, cmp.Or(c.System, "/"),
 	}, c.Shared...)...)
-	m.Holder.Env = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin"}
+	m.Holder.Env = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "version2=" + strconv.FormatBool(version2)}
 	m.Holder.Stderr = os.Stderr
 	m.Holder.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	out, err := m.Holder.StdoutPipe()

@@ -16,6 +16,9 @@ import (
 // lastWithoutContact is 1.0.0, whose agents neither confirm a patch set by contact nor record its inverse.
 const lastWithoutContact = "df8abc3d"
 
+// lastWithoutRepairs is 1.1.0, whose agents do not know the check of services.
+const lastWithoutRepairs = "f9356806"
+
 // TestReleasedAgentInstallsAPatchSet approves the set with this version. After its upgrade, the agent rolls the set back
 // from the records of the released one.
 func TestReleasedAgentInstallsAPatchSet(t *testing.T) {
@@ -53,6 +56,32 @@ func TestReleasedAgentInstallsAPatchSet(t *testing.T) {
 	require.Equal(t, strings.Fields(m.Run("version"))[1], runs())
 	r.WantState("succeeded", m.CommandOf(m.Finish("rollout", "create", "patches", "--rollback", "--to", "all", "--no-retry"), r.Agent))
 	require.Equal(t, "shop=1.0", r.Must(installed))
+}
+
+// TestReleasedAgentInstallsTheSetOfANewPolicy has a policy with the check of services, which its timer's key signs.
+func TestReleasedAgentInstallsTheSetOfANewPolicy(t *testing.T) {
+	t.Parallel()
+	harness.NeedPrivateRoots(t)
+	m := harness.NewMesh(t)
+	old := *m
+	old.Bin = harness.ReleasedBinary(t, lastWithoutRepairs)
+	old.First = m.Found()
+	r := harness.NewPrivateRootOf(&old)
+	r.Mesh = m
+	s := harness.NewPatchSource(t, r)
+	s.Release("1.0", harness.Deb{Name: "shop"})
+	s.Use(r)
+	r.Must("apt-get -q update && apt-get -qy install shop")
+	s.Release("2.0", harness.Deb{Name: "shop"})
+	r.Must("apt-get -q update")
+	r.Scan()
+
+	setup := m.Path("setup")
+	m.Run("patches", "setup", "--yes", "--out", setup, "--canary", r.Agent, "--sources", s.Host, "--soak", "1s", "--window", "daily 00:00-24:00")
+	m.Run("patches", "run", "-f", setup+"/monthly.yaml", "--keys", setup+"/timer", "--credential", setup+"/timer/operator.json")
+	m.Eventually("the agent installs the set", func() bool { return strings.Contains(m.Run("commands", "--artifact", "patches"), "succeeded") })
+	require.Equal(t, "2.0 install ok installed", r.Dpkg("shop"))
+	r.Must("grep -rq check_services /var/lib/redflag-agent")
 }
 
 // TestReleasedAgentRejectsAReleaseUpgrade shows the agent such a set in a rehearsal, because nodes do not send it the install.
