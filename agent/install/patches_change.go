@@ -11,6 +11,7 @@ import (
 
 	"redflag/agent/packages"
 	"redflag/agent/packages/patchset"
+	"redflag/agent/packages/rpm"
 	"redflag/agent/packages/transaction"
 	"redflag/agent/process"
 	"redflag/api"
@@ -156,6 +157,20 @@ func (p *patchInstaller) runAndBlame(ctx context.Context, job *Job, manager pack
 		cause = api.Failf(class, "%w (%w)", cause, failure)
 	}
 	return errors.Join(cause, err)
+}
+
+// awaitsScripts reports whether the next boot would start a new kernel whose script has failed in an earlier set. The
+// kernel may lack a driver, so the machine does not reboot for a later set either.
+func (p *patchInstaller) awaitsScripts(job *Job) (bool, error) {
+	next := p.defaultKernel().Release
+	if next == p.host.Machine.RunningKernel() {
+		return false, nil
+	}
+	unfinished, err := rpm.IsUnfinishedKernel(p.store.Path(job.New.Name, fileScripts), next)
+	if unfinished {
+		fmt.Fprintf(&job.out.all, "The machine does not reboot, because a script of kernel %s has failed; retry the patch set that has installed it.\n", next)
+	}
+	return unfinished, err
 }
 
 // because replaces the package manager's output with the reason for the failure, if the output has one.

@@ -60,6 +60,9 @@ func (p *patchInstaller) restart(ctx context.Context, job *Job) (Restart, error)
 	if policy != api.RebootIfNeeded && policy != api.RebootAlways {
 		return RestartNone, nil
 	}
+	if waits, err := p.awaitsScripts(job); waits || err != nil {
+		return RestartNone, err
+	}
 	last, err := p.restarts(job.New.Name)
 	if err != nil {
 		return RestartNone, err

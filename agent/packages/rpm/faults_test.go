@@ -59,7 +59,7 @@ func TestVersionStaysUnfinishedUntilItsScriptsSucceed(t *testing.T) {
 		require.NoError(t, of.Keep(&plan))
 		_, err := Patcher{}.Blame(of, output, succeeded)
 		require.NoError(t, err)
-		unfinished, err := readUnfinished(of)
+		unfinished, err := readUnfinished(of.Scripts)
 		require.NoError(t, err)
 		return patchset.Names(unfinished)
 	}

@@ -26,7 +26,7 @@ func (Patcher) Blame(of *patchset.Job, output string, succeeded bool) ([]patchse
 	if err != nil {
 		return found, err
 	}
-	earlier, err := readUnfinished(of)
+	earlier, err := readUnfinished(of.Scripts)
 	if err != nil {
 		return found, err
 	}
@@ -61,12 +61,18 @@ func inDoubt(plan *patchset.Plan, found []patchset.Fault, succeeded bool) (doubt
 	return doubtful
 }
 
-func readUnfinished(of *patchset.Job) (all []api.PackageChange, err error) {
-	err = durable.ReadJSON(of.Scripts, api.MaxPatchSet, &all)
+func readUnfinished(file string) (all []api.PackageChange, err error) {
+	err = durable.ReadJSON(file, api.MaxPatchSet, &all)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("read which scripts have failed: %w; if the machine is healthy, delete %s", err, of.Scripts)
+		return nil, fmt.Errorf("read which scripts have failed: %w; if the machine is healthy, delete %s", err, file)
 	}
 	return all, nil
+}
+
+// IsUnfinishedKernel reports whether a script of the kernel with this release has failed. file is patchset.Job.Scripts.
+func IsUnfinishedKernel(file, release string) (bool, error) {
+	unfinished, err := readUnfinished(file)
+	return slices.ContainsFunc(unfinished, func(c api.PackageChange) bool { return IsRelease(c.Version, c.Arch, release) }), err
 }
 
 // planRepeats adds the installed versions of the set to the plan whose scripts have to run again, and fetches them.
@@ -74,7 +80,7 @@ func (j *job) planRepeats(ctx context.Context) error {
 	if j.Back || j.Rehearsal {
 		return nil
 	}
-	unfinished, err := readUnfinished(j.Job)
+	unfinished, err := readUnfinished(j.Scripts)
 	if err != nil {
 		return err
 	}
