@@ -106,7 +106,11 @@ func installsSet(en *journal.Entry) bool {
 // noteProof completes the result of a patch set whose command has ended with outcome. It follows the hooks, which may
 // start services again.
 func (e *Executor) noteProof(t *task, outcome error) {
-	if !installsSet(t.Entry) || (outcome != nil && !t.Install.Begun()) {
+	if outcome != nil && !t.Install.Begun() {
+		e.noteUnchanged(t)
+		return
+	}
+	if !installsSet(t.Entry) {
 		return
 	}
 	result, err := e.engine.PatchResult(t.agent, *t.Install)
@@ -114,10 +118,21 @@ func (e *Executor) noteProof(t *task, outcome error) {
 		t.log.Warn("machine not compared with the patch set", telemetry.KeyError, err)
 	}
 	e.mu.Lock()
-	result.Unchanged = !t.has(noReturn)
+	result.Unchanged = result.Unchanged || !t.has(noReturn)
 	e.mu.Unlock()
 	t.Log = cmp.Or(t.Log, &api.ExecutionLog{})
 	t.Log.Patches = result
+}
+
+// noteUnchanged reports that a patch set has failed before any change, so that the nodes block none of its versions.
+func (e *Executor) noteUnchanged(t *task) {
+	e.mu.Lock()
+	changed := t.has(noReturn)
+	e.mu.Unlock()
+	if t.cmd.Kind == api.KindInstall && t.cmd.Artifact == api.PatchesArtifact && !changed {
+		t.Log = cmp.Or(t.Log, &api.ExecutionLog{})
+		t.Log.Patches = &api.PatchResult{Unchanged: true}
+	}
 }
 
 // noteStillBroken adds to the result of a successful rollback what it has not repaired of a patch set's harm.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -11,6 +12,7 @@ import (
 
 	"redflag/agent/install/installtest"
 	"redflag/api"
+	"redflag/internal/durable"
 )
 
 func control(name, version, fields string) string {
@@ -95,4 +97,34 @@ func TestSiblingThatCannotReturnIsNamed(t *testing.T) {
 	require.ErrorContains(t, err, "web : Depends: data (= 1) but 2 is to be installed")
 	require.NotContains(t, err.Error(), "not saved")
 	require.Equal(t, "data 2 installed\nother 2 installed\nweb 2 half-configured", b.packages(t), "undoing the rest would not help")
+}
+
+func TestFailureWithoutAChangeBlamesNoPackage(t *testing.T) {
+	b := newShopBox(t)
+	require.NoError(t, os.MkdirAll(b.Path("etc/apt.conf.d"), 0o700))
+	b.set(t, "etc/apt.conf.d/hook", `DPkg::Pre-Invoke { "false"; };`)
+	result, err := b.patch(t, "1", "fragile", "solid")
+	require.ErrorContains(t, err, "Pre-Invoke")
+	require.Equal(t, allOld, b.packages(t))
+	require.Empty(t, result.Failed)
+	require.True(t, result.Unchanged)
+}
+
+func TestLaterSetDoesNotBootAKernelWhoseScriptHasFailed(t *testing.T) {
+	const kernel = "5.14.2-1.x86_64"
+	b := newBootBox(t, reboots+"; echo "+kernel+" >system/proc/sys/kernel/osrelease")
+	b.set(t, "system/proc/sys/kernel/osrelease", "5.14.1-1.x86_64")
+	b.set(t, "system/boot/vmlinuz-5.14.1-1.x86_64", "")
+	b.set(t, "system/boot/vmlinuz-"+kernel, "")
+	scripts := b.engine(t).Store.Path(api.PatchesArtifact, fileScripts)
+	require.NoError(t, os.MkdirAll(filepath.Dir(scripts), 0o700))
+	require.NoError(t, durable.WriteJSON(scripts, []api.PackageChange{{Name: "kernel-core", Arch: "x86_64", Version: "5.14.2-1"}}))
+	_, count, err := b.patchDay(t, "2026.2")
+	require.NoError(t, err)
+	require.Zero(t, count)
+
+	require.NoError(t, os.Remove(scripts))
+	_, count, err = b.patchDay(t, "2026.3")
+	require.NoError(t, err)
+	require.Equal(t, 1, count)
 }

@@ -25,6 +25,9 @@ func (e *Engine) PatchResult(ctx context.Context, done Progress) (*api.PatchResu
 			return !patchset.Has(job.Broken, api.PackageChange{Name: k.Name, Arch: k.Arch})
 		})
 	}
+	if e.patches().refusedWhole(job) {
+		result.Failed, result.Unchanged = nil, true
+	}
 	steady := context.WithoutCancel(ctx)
 	var err error
 	result.Versions, err = e.patches().versionsOf(steady, job)
@@ -48,6 +51,24 @@ func (e *Engine) PatchResult(ctx context.Context, done Progress) (*api.PatchResu
 	}
 	*result.Tried = result.Unhealthy == "" && !e.awaitsKernel(steady, job)
 	return &result, nil
+}
+
+// refusedWhole reports whether the package manager has failed without making any change of the plan, and without naming a
+// package, as when its database is locked.
+func (p *patchInstaller) refusedWhole(job *Job) bool {
+	if job.Cause == nil || job.Patches == nil || job.Upgrade || job.undoesAll() || len(job.Broken) > 0 {
+		return false
+	}
+	_, work, err := p.current(job)
+	if err != nil {
+		return false
+	}
+	plan, err := work.Plan()
+	if err != nil {
+		return false
+	}
+	named := len(plan.Faults)+len(plan.Result.Failed) > 0
+	return !named && len(plan.Changes) > 0 && job.Patches.Installed+len(job.Patches.Removals) == 0
 }
 
 // StillBroken names something that a patch set has broken and that a finished rollback has not repaired, or returns "".

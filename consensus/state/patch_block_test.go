@@ -65,6 +65,26 @@ func TestHaltBlocksTheSuspects(t *testing.T) {
 	}
 }
 
+func TestFailureThatChangedNothingBlocksNothing(t *testing.T) {
+	halted := func(level int, result *api.PatchResult) *rig {
+		r := heldAt(t, level, 3)
+		r.rollsOutSet("a", setWith("bash 2", "openssl 2"))
+		r.must(lease(agentName(1), "a:"+agentName(1)))
+		r.installsSet("a", 0, api.StateFailed, result)
+		require.NotEmpty(t, r.waitCode("a", 2), "the rollout itself halts")
+		return r
+	}
+	unchanged := &api.PatchResult{Unchanged: true}
+	require.Len(t, halted(LevelBlocks, unchanged).blockedVersions(), 2)
+	named := &api.PatchResult{Unchanged: true, Failed: []api.KeptPackage{{Name: "bash", Version: "2"}}}
+	require.Equal(t, []string{"bash 2"}, halted(Level, named).blockedVersions())
+
+	r := fromSnapshot(t, halted(Level, unchanged))
+	require.Empty(t, r.Blocks(nil))
+	r.endsSet("a", 1, api.StateFailed, changing(1))
+	require.Equal(t, []string{"openssl 2"}, r.blockedVersions(), "a machine that had begun before the halt")
+}
+
 func TestFailureAfterTheHaltAddsSuspects(t *testing.T) {
 	r := held(t, 3)
 	r.rollsOutSet("a", setWith("bash 2", "core 2", "openssl 2"))

@@ -13,7 +13,7 @@ const maxBlockAgents = 20
 
 // findSuspects adds the failed machines of an assignment to its block, and the suspect versions. After a halt these are
 // what the machines report. If they report nothing, or an operator has stopped the set, all are suspect that no spared
-// set has taken over. But a release upgrade often halts for machines that are not ready, which says nothing about its versions.
+// set has taken over. But failures before any change say nothing about the versions.
 func (t *tx) findSuspects(b *block, a *assignment, spared ...*assignment) {
 	t.eachFailure(a, func(_ *rolloutRow, ordinal uint32, row *executionRow) { b.name(ordinal, row) })
 	if a.set == nil {
@@ -23,8 +23,8 @@ func (t *tx) findSuspects(b *block, a *assignment, spared ...*assignment) {
 	if b.Cause == api.BlockHalted {
 		versions = slices.Collect(maps.Keys(t.reportedSuspects(a)))
 	}
-	onlyUnready := b.Cause == api.BlockHalted && a.set.upgrades() && !t.anyFailureBegan(a)
-	if len(versions) == 0 && !onlyUnready {
+	innocent := b.Cause == api.BlockHalted && t.onlyHarmlessFailures(a)
+	if len(versions) == 0 && !innocent {
 		versions = slices.Clone(a.set.row.Versions)
 	}
 	for _, later := range spared {
@@ -33,10 +33,58 @@ func (t *tx) findSuspects(b *block, a *assignment, spared ...*assignment) {
 	b.add(versions)
 }
 
-// anyFailureBegan reports whether an assignment may have changed one of its failed machines.
-func (t *tx) anyFailureBegan(a *assignment) (began bool) {
-	t.eachFailure(a, func(_ *rolloutRow, _ uint32, row *executionRow) { began = began || !row.neverBegan() })
-	return began
+// onlyHarmlessFailures reports whether the failures of an assignment say nothing about its versions.
+func (t *tx) onlyHarmlessFailures(a *assignment) bool {
+	harmless, others := 0, 0
+	t.eachFailure(a, func(r *rolloutRow, ordinal uint32, row *executionRow) {
+		if t.isHarmless(a, r, ordinal, row) {
+			harmless++
+		} else {
+			others++
+		}
+	})
+	return others == 0 && (harmless > 0 || a.set.upgrades())
+}
+
+// isFirstHarm reports whether a failure is the first to say something about a set that has halted for harmless ones.
+func (t *tx) isFirstHarm(a *assignment, c *command, row *executionRow) bool {
+	if t.isHarmless(a, &c.rollout, c.ordinal, row) {
+		return false
+	}
+	if a.set.upgrades() {
+		return true
+	}
+	if !t.uses(levelUnchanged) {
+		return false
+	}
+	first := true
+	t.eachFailure(a, func(r *rolloutRow, ordinal uint32, other *executionRow) {
+		first = first && (ordinal == c.ordinal || t.isHarmless(a, r, ordinal, other))
+	})
+	return first
+}
+
+// isHarmless reports whether a command has failed before any change, and blames no package. A release upgrade often
+// does so on machines that are not ready.
+func (t *tx) isHarmless(a *assignment, r *rolloutRow, ordinal uint32, row *executionRow) bool {
+	if !a.set.upgrades() && !t.uses(levelUnchanged) {
+		return false
+	}
+	return row.neverBegan() || t.reportsNoChange(r, ordinal, row)
+}
+
+// reportsNoChange reports whether an agent has said of each try of a failed command that it has changed nothing, and that no
+// package is at fault.
+func (t *tx) reportsNoChange(r *rolloutRow, ordinal uint32, row *executionRow) bool {
+	if !t.uses(levelUnchanged) || !row.State.Failed() {
+		return false
+	}
+	for try := 1; try <= row.try(); try++ {
+		if result := t.resultOf(r, ordinal, try); !result.Unchanged || len(result.Failed) > 0 {
+			return false
+		}
+	}
+	return true
 }
 
 // reportedSuspects returns the suspects of all failed machines of an assignment.
@@ -83,7 +131,7 @@ func (t *tx) addFailure(c *command, row *executionRow) {
 		return
 	}
 	blocksNothing := !slices.ContainsFunc(x.blocks, func(b *block) bool { return b.Decided == a.row.Index })
-	if blocksNothing && a.set.upgrades() && !row.neverBegan() { // it has halted for machines that were not ready
+	if blocksNothing && t.isFirstHarm(a, c, row) {
 		t.blockStopped(a, nil)
 	}
 	b := x.blockOf(a, a.row.Scope)
@@ -164,7 +212,7 @@ func (t *tx) rolloutsOf(ordinal uint32) (ids []string) {
 // otherwise those that any of its tries has changed, and without a report all.
 func (t *tx) suspectsOf(r *rolloutRow, ordinal uint32, row *executionRow) []api.PackageVersion {
 	s := t.machine.index.setOf(r)
-	if s == nil || row.timedOutUnchanged() {
+	if s == nil || row.timedOutUnchanged() || t.reportsNoChange(r, ordinal, row) {
 		return nil
 	}
 	last := t.resultOf(r, ordinal, row.try())
