@@ -21,15 +21,19 @@ const (
 
 // approve signs the set of the last date, if the machines lack anything. Otherwise it sets the result.
 func (r *run) approve(ctx context.Context, set string) (approved bool, err error) {
-	if r.Scan {
-		if err := r.scan(ctx, "scan-"+set, r.Approval.Machines); err != nil {
-			return false, err
-		}
-	}
 	approval := r.approvalFrom(nil)
-	draft, err := r.draft(ctx, approval)
+	draft, err := r.freshDraft(ctx, approval, set)
 	if err != nil {
 		return false, err
+	}
+	if draft != nil {
+		if err := r.checkSources(draft); err != nil {
+			return false, err
+		}
+		r.noteSources(draft.Set.Skipped)
+		if len(wanted(draft)) == 0 { // its warnings say what is left out
+			r.Show(draft, nil)
+		}
 	}
 	if draft == nil || len(wanted(draft)) == 0 {
 		r.out.Result = Quiet
@@ -47,6 +51,33 @@ func (r *run) approve(ctx context.Context, set string) (approved bool, err error
 		return false, nil
 	}
 	return true, r.sign(ctx, approval, draft, set)
+}
+
+// freshDraft is draft after a scan. The runs of a date share one, but the sources may have replaced a version since, and the update
+// would then be left out until the next date. So a later run scans again before it settles on a draft, once for each draft.
+func (r *run) freshDraft(ctx context.Context, approval *ceremony.Approval, set string) (*ceremony.Draft, error) {
+	if !r.Scan {
+		return r.draft(ctx, approval)
+	}
+	fresh, err := r.scan(ctx, "scan-"+set, r.Approval.Machines)
+	if err != nil {
+		return nil, err
+	}
+	draft, err := r.draft(ctx, approval)
+	if err != nil || fresh || draft == nil {
+		return draft, err
+	}
+	var versions []api.PackageVersion
+	for _, i := range wanted(draft) {
+		versions = append(versions, draft.Set.Packages[i].PackageVersion())
+	}
+	if len(versions)+len(draft.Superseded) == 0 {
+		return draft, nil
+	}
+	if _, err := r.scan(ctx, "scan-"+r.extraSetOf(set, "again", fmt.Sprint(versions, draft.Superseded)), r.Approval.Machines); err != nil {
+		return nil, err
+	}
+	return r.draft(ctx, approval)
 }
 
 // sign has machines rehearse a draft, and publishes it. A preview only shows it.
@@ -72,14 +103,22 @@ func (r *run) sign(ctx context.Context, approval *ceremony.Approval, draft *cere
 	return err
 }
 
-// scan has machines scan once for each ID, and waits for those that are online.
-func (r *run) scan(ctx context.Context, id string, machines api.Selector) error {
+// scan has machines scan once for each ID, and waits for those that are online. fresh is false if an earlier run has begun the scan.
+func (r *run) scan(ctx context.Context, id string, machines api.Selector) (fresh bool, err error) {
 	scan, err := get[api.Rollout](ctx, r.Client, "/v1/rollouts/"+id)
-	if api.CodeOf(err) == api.CodeNotFound {
+	fresh = api.CodeOf(err) == api.CodeNotFound
+	if fresh {
 		plan := api.Plan{Expiry: api.Duration(scanLife), Retries: api.RetryPolicy{"none": {Tries: 1}}} // agents repeat a failed scan by themselves
 		scan, err = r.Client.CreateRollout(ctx, api.CreateRolloutRequest{ID: id, Kind: api.KindScan, Selector: machines, Plan: plan})
 	}
-	began := time.Now()
+	if err != nil {
+		return false, err
+	}
+	return fresh, r.awaitScan(ctx, scan)
+}
+
+func (r *run) awaitScan(ctx context.Context, scan api.Rollout) (err error) {
+	id, began := scan.ID, time.Now()
 	for pause := (backoff.Backoff{Base: time.Second, Limit: 15 * time.Second}); err == nil && !scan.State.Ended(); {
 		if scan.OnlyOffline() { // or their commands would be listed as failures on each date
 			_ = r.Client.Do(ctx, http.MethodPost, "/v1/rollouts/"+id+"/cancel", nil, nil) // it also ends by itself
@@ -113,18 +152,7 @@ func (r *run) draft(ctx context.Context, approval *ceremony.Approval) (*ceremony
 	if len(list.Items) == 0 {
 		return nil, nil //nolint:nilnil // documented
 	}
-	draft, err := approval.Draft(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if err := r.checkSources(draft); err != nil {
-		return nil, err
-	}
-	r.noteSources(draft.Set.Skipped)
-	if len(wanted(draft)) == 0 { // its warnings say what is left out
-		r.Show(draft, nil)
-	}
-	return draft, nil
+	return approval.Draft(ctx)
 }
 
 // wanted returns the positions of the updates in a draft that a machine would install.

@@ -17,7 +17,7 @@ func (r *run) catchUp(ctx context.Context) error {
 	scans := r.Scan && !r.dry
 	if err == nil && scans && len(last.Unscanned) > 0 {
 		id := "scan-" + r.extraSetOf(last.Set, "late", fmt.Sprint(last.Unscanned))
-		if err := r.scan(ctx, id, api.Selector{Agents: last.Unscanned}); err != nil {
+		if _, err := r.scan(ctx, id, api.Selector{Agents: last.Unscanned}); err != nil {
 			return err
 		}
 		last, err = r.patchDay(ctx)

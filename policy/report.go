@@ -89,6 +89,9 @@ func (r *run) report(ctx context.Context, failure error) {
 	if r.leftOut != nil {
 		report.LeftOut = *r.leftOut
 	}
+	if report.LeftOut.Message == "" {
+		report.LeftOut = r.missingFile(ctx, report.Set)
+	}
 	report.Warnings = r.warnings
 	r.sendReport(ctx, &last, &report)
 }
@@ -111,7 +114,9 @@ func (r *run) resultOfDate(last *api.PolicyReport) (result, set string) {
 
 // warn reports a problem that does not stop the run, also to the cluster.
 func (r *run) warn(message, next string) {
-	r.Warn(message, next)
+	if !slices.Contains(r.warnings, newProblem(message, next)) {
+		r.Warn(message, next)
+	}
 	r.note(message, next)
 }
 

@@ -126,3 +126,12 @@ func TestHaltForLackOfProofBlamesNoPackage(t *testing.T) {
 	_, next := warning(r.checkHalts())
 	require.Contains(t, next, "other canaries")
 }
+
+func TestMissingFileIsReportedOnceMachinesKeepUpdatesBack(t *testing.T) {
+	r := newRig(t)
+	r.rollouts = []api.Rollout{{Version: r.today}}
+	r.answers["/v1/patchsets"] = []api.PatchSetStatus{{Version: r.today, Regions: []api.PatchRegionStatus{{}, {Problem: "curl.deb is wrong"}}}}
+	require.Zero(t, r.missingFile(t.Context(), r.today), "machines may get the file from its source")
+	r.rollouts[0].Counts = map[api.State]int{api.StateKeptBack: 1}
+	require.Contains(t, r.missingFile(t.Context(), r.today).Message, "curl.deb is wrong")
+}

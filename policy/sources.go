@@ -39,6 +39,24 @@ func (r *run) noteSources(skipped []api.SkippedSource) {
 	*r.leftOut = newProblem(message, "repair the source, or remove it from the machines; its updates then come on the next date. To check: redflag patches run --dry-run")
 }
 
+// missingFile names a file of a set that the nodes cannot get, once machines have kept updates back. Otherwise it returns
+// the zero value.
+func (r *run) missingFile(ctx context.Context, set string) api.PolicyProblem {
+	if !slices.ContainsFunc(r.rollouts, func(o api.Rollout) bool { return o.Version == set && o.Counts[api.StateKeptBack] > 0 }) {
+		return api.PolicyProblem{}
+	}
+	sets, err := get[[]api.PatchSetStatus](ctx, r.Client, "/v1/patchsets")
+	r.warnOf(err)
+	for _, s := range sets {
+		i := slices.IndexFunc(s.Regions, func(region api.PatchRegionStatus) bool { return region.Problem != "" })
+		if s.Version == set && i >= 0 {
+			return newProblem("machines keep back updates of "+set+", and one of its files is missing: "+s.Regions[i].Problem,
+				"redflag rollout show "+set+" names the updates; they come on the next date, if the repository is repaired by then")
+		}
+	}
+	return api.PolicyProblem{}
+}
+
 // recheckSources finds out which sources the policy would leave out now, unless the run knows that already.
 func (r *run) recheckSources(ctx context.Context) {
 	if r.leftOut != nil {

@@ -5,6 +5,9 @@ package patching
 import (
 	"cmp"
 	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -46,6 +49,34 @@ func TestBadFileKeepsOnlyItsPackageBack(t *testing.T) {
 	for _, k := range done.Log.Patches.Kept {
 		require.Regexp(t, "404|Hash Sum mismatch|unexpected size", k.Reason)
 	}
+}
+
+// TestSecondRunOfADateSeesAReplacedVersion has a first run that scans and approves nothing.
+func TestSecondRunOfADateSeesAReplacedVersion(t *testing.T) {
+	t.Parallel()
+	r := harness.NewPrivateRoot(t)
+	s := harness.NewPatchSource(t, r)
+	web := harness.Deb{Name: "web", Fields: "Homepage: http://" + s.Host + "\n"}
+	s.Release("1.0", web)
+	s.Use(r)
+	r.Must("apt-get -q update && apt-get -qy install web")
+	keys := r.DelegatePatchSets("twice", "*-twice")
+	run := func(more string) (scans int) {
+		file := filepath.Join(keys, "twice.yaml")
+		require.NoError(t, os.WriteFile(file, []byte("when: daily\nto: agent:"+r.Agent+"\n"+more), 0o600))
+		r.Run("patches", "run", "-f", file, "--keys", keys)
+		return len(regexp.MustCompile(`(?m)^scan-\S+-twice `).FindAllString(r.Run("rollout", "list"), -1))
+	}
+	s.Release("2.0", web)
+	r.Must("apt-get -q update")
+	for range 2 {
+		require.Equal(t, 1, run("except: web\n"))
+	}
+	s.Sh("rm www/pool/web_2*")
+	s.Release("3.0", web)
+	r.Must("apt-get -q update")
+	require.Equal(t, 2, run(""))
+	r.Eventually("the machine has the update", func() bool { return r.Dpkg("web") == "3.0 install ok installed" })
 }
 
 // The name is too long for a line of 80 characters, and the script is the one that builds an initramfs.
