@@ -3,9 +3,12 @@
 package patching
 
 import (
+	"maps"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -65,9 +68,9 @@ func upgradeByHand(r *harness.PrivateRoot) string {
 	return r.Must("grep '^Configuration file' /tmp/log | sort")
 }
 
-// TestRollbackOfRealUpdates is TestRollbackIsTheInverse of agent/install with the pending updates of a Debian server whose
-// configuration files are all edited. The source has none of the previous versions.
-func TestRollbackOfRealUpdates(t *testing.T) {
+// debianServer returns the directory that testdata/server.sh has filled, and the files of the pending updates.
+func debianServer(t *testing.T) (dir string, pending []string) {
+	t.Helper()
 	tier.Release(t, "downloads and installs a Debian server")
 	harness.NeedPrivateRoots(t)
 	tier.Programs(t, "mmdebstrap")
@@ -75,15 +78,21 @@ func TestRollbackOfRealUpdates(t *testing.T) {
 	build.Dir = t.TempDir()
 	out, err := build.CombinedOutput()
 	require.NoError(t, err, "%s", out)
-	pending := harness.Must(filepath.Glob(build.Dir + "/new/*.deb"))
+	pending = harness.Must(filepath.Glob(build.Dir + "/new/*.deb"))
 	require.GreaterOrEqual(t, len(pending), 10, "this needs Debian with its security archive, and apt-get update")
+	return build.Dir, pending
+}
 
+// TestRollbackOfRealUpdates is TestRollbackIsTheInverse of agent/install with the pending updates of a Debian server whose
+// configuration files are all edited. The source has none of the previous versions.
+func TestRollbackOfRealUpdates(t *testing.T) {
+	dir, pending := debianServer(t)
 	m := harness.NewMesh(t)
 	m.Found()
-	r := harness.NewPrivateSystem(m, nil, build.Dir+"/root", "server", "--swarm-listen", "127.0.0.1:0")
-	twin := harness.NewPrivateSystem(m, nil, build.Dir+"/root", "twin", "--swarm-listen", "127.0.0.1:0")
+	r := harness.NewPrivateSystem(m, nil, dir+"/root", "server", "--swarm-listen", "127.0.0.1:0")
+	twin := harness.NewPrivateSystem(m, nil, dir+"/root", "twin", "--swarm-listen", "127.0.0.1:0")
 	s := harness.NewPatchSource(t, r)
-	s.Sh("cp " + build.Dir + "/new/*.deb www/pool")
+	s.Sh("cp " + dir + "/new/*.deb www/pool")
 	s.Index()
 	for _, machine := range []*harness.PrivateRoot{r, twin} {
 		s.Use(machine)
@@ -97,13 +106,7 @@ func TestRollbackOfRealUpdates(t *testing.T) {
 	require.Empty(t, plan.Unsaved)
 	r.Approve("2027.1", "--to", "agent:server", "--reboot", "never")
 	succeeds := func(args ...string) harness.Command {
-		var made harness.Rollout
-		m.RunJSON(&made, append([]string{"rollout", "create", "patches", "--to", "agent:server", "--no-retry"}, args...)...)
-		m.Within(upgradeTime, "the rollout ends", func() bool {
-			m.RunJSON(&made, "rollout", "show", made.ID)
-			return made.State == "done"
-		})
-		c := m.CommandOf(made, r.Agent)
+		c := finishSlowly(r, args...)
 		r.WantState("succeeded", c)
 		return c
 	}
@@ -117,4 +120,90 @@ func TestRollbackOfRealUpdates(t *testing.T) {
 	t.Logf("the next upgrade asks about:\n%s", questions)
 	require.Equal(t, questions, upgradeByHand(r))
 	require.Empty(t, differences(stateOf(twin), stateOf(r)), "after the next upgrade")
+}
+
+// breakScript replaces a package in the pool with one whose postinst fails.
+const breakScript = `dpkg-deb --raw-extract $deb broken
+printf '#!/bin/sh\necho made to fail\nexit 1\n' > broken/DEBIAN/postinst; chmod 755 broken/DEBIAN/postinst
+dpkg-deb -Zgzip -z1 --build broken $deb; rm -r broken`
+
+// needingSiblings returns the packages that need exactly their own version of other pending ones, with the names of those.
+func needingSiblings(pending []string) map[string][]string {
+	isPending := func(name string) bool {
+		return slices.ContainsFunc(pending, func(file string) bool { return strings.HasPrefix(filepath.Base(file), name+"_") })
+	}
+	siblings := map[string][]string{}
+	for _, file := range pending {
+		name, _, _ := strings.Cut(filepath.Base(file), "_")
+		fields := harness.Must(exec.Command("dpkg-deb", "--show", "--showformat=${Pre-Depends}, ${Depends}", file).Output())
+		for _, m := range regexp.MustCompile(`([^\s:]+)\S* \(= `).FindAllStringSubmatch(string(fields), -1) {
+			if isPending(m[1]) {
+				siblings[name] = append(siblings[name], m[1])
+			}
+		}
+	}
+	return siblings
+}
+
+// TestRealPackagesFailWithTheirSiblings is TestFailedPackageTakesItsSiblingsAlong of agent/install with ten of Debian's updates.
+func TestRealPackagesFailWithTheirSiblings(t *testing.T) {
+	dir, pending := debianServer(t)
+	siblings := needingSiblings(pending)
+	usual := []string{"openssh-server", "apache2", "bind9", "udev", "curl", "git", "exim4-daemon-light", "perl", "python3.11", "nginx"}
+
+	m := harness.NewMesh(t)
+	m.Found()
+	r := harness.NewPrivateSystem(m, nil, dir+"/root", "server", "--swarm-listen", "127.0.0.1:0")
+	s := harness.NewPatchSource(t, r)
+	s.Release("0", harness.Deb{Name: "next"})
+	s.Use(r)
+	r.Must("apt-get -q update && apt-get -qy install next")
+	rollOut := func(only string) harness.Command {
+		set := newSet()
+		r.Approve(set, "--to", "agent:server", "--only", only, "--reboot", "never")
+		return finishSlowly(r, "--version", set)
+	}
+	var tried []string
+	for _, name := range append(usual, slices.Sorted(maps.Keys(siblings))...) {
+		if len(tried) == 10 || siblings[name] == nil || slices.Contains(tried, name) {
+			continue
+		}
+		version := strconv.Itoa(len(tried) + 1)
+		s.Sh("cp " + dir + "/new/*.deb www/pool; deb=$(echo www/pool/" + name + "_*); " + breakScript)
+		s.Release(version, harness.Deb{Name: "next"})
+		r.Must("apt-get -q update")
+		if r.Must("apt list -qq --upgradable "+name+" 2>/dev/null") == "" { // an earlier set has brought it along
+			continue
+		}
+		tried = append(tried, name)
+		r.Scan()
+		listVersions := "dpkg-query --show " + name + " " + strings.Join(siblings[name], " ")
+		before := r.Must(listVersions)
+
+		failed := rollOut(name)
+		r.WantState("failed", failed)
+		t.Log(failed.Failure.Message)
+		require.Contains(t, failed.Failure.Message, "made to fail")
+		require.Equal(t, []string{name}, namesOf(failed.Log.Patches.Failed))
+		require.Empty(t, r.Must("dpkg --audit && apt-get -qq check"), name)
+		require.Equal(t, before, r.Must(listVersions))
+
+		r.WantState("succeeded", rollOut("next"))
+		require.Equal(t, version+" install ok installed", r.Dpkg("next"))
+	}
+	t.Log("the packages:", tried)
+	require.Len(t, tried, 10)
+	require.Equal(t, usual[:2], tried[:2], "this needs a Debian release with updates of both")
+}
+
+// finishSlowly is PrivateRoot.RollOut of patches with the patience that real packages need.
+func finishSlowly(r *harness.PrivateRoot, args ...string) harness.Command {
+	r.T.Helper()
+	var made harness.Rollout
+	r.RunJSON(&made, append([]string{"rollout", "create", "patches", "--to", "agent:" + r.Agent, "--no-retry"}, args...)...)
+	r.Within(upgradeTime, "the rollout ends", func() bool {
+		r.RunJSON(&made, "rollout", "show", made.ID)
+		return made.State == "done" || made.State == "halted"
+	})
+	return r.CommandOf(made, r.Agent)
 }
