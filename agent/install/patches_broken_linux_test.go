@@ -94,8 +94,7 @@ func TestFailedPackageTakesItsSiblingsAlong(t *testing.T) {
 func TestSiblingThatCannotReturnIsNamed(t *testing.T) {
 	b, set := siblingsBox(t, map[string]string{"web": "Depends: data (= SAME)", "data": "Installed-Size: 2000000000", "other": ""}, "postinst")
 	err := b.install(t, recordFor(api.InstallPatches, "2", set), set)
-	require.ErrorContains(t, err, "web : Depends: data (= 1) but 2 is to be installed")
-	require.NotContains(t, err.Error(), "not saved")
+	require.ErrorContains(t, err, "could not be restored: web: unmet dependencies: web : Depends: data (= 1) but 2 is to be installed")
 	require.Equal(t, "data 2 installed\nother 2 installed\nweb 2 half-configured", b.packages(t), "undoing the rest would not help")
 }
 

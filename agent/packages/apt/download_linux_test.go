@@ -53,3 +53,25 @@ func TestRefusedPackageHoldsBackOnlyWhatNeedsIt(t *testing.T) {
 	require.Contains(t, reasons["paid"], "401")
 	require.Contains(t, reasons["tool"], "paid-new")
 }
+
+// No node answers, and a hotspot sends its login page for every package.
+func TestWrongFileDuringAnOutageIsANetworkError(t *testing.T) {
+	t.Parallel()
+	source := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch path.Base(r.URL.Path) {
+		case "Packages":
+			fmt.Fprintf(w, "Package: web\nVersion: 2\nArchitecture: all\nFilename: web_2.deb\nSize: 5\nSHA256: %x\n", sha256.Sum256([]byte("web 2")))
+		case "web_2.deb":
+			fmt.Fprint(w, "login")
+		default:
+			http.NotFound(w, r)
+		}
+	}))
+	t.Cleanup(source.Close)
+	m := apttest.NewMachine(t, []string{source.URL}, "web:all 1")
+	set := &api.PatchSet{Packages: []api.PatchPackage{apttest.Parse("web:all 2")}}
+	job := &patchset.Job{Set: set, Binary: m.Path("redflag"), Ahead: true, File: m.Path("set"), Dir: m.Path("job"), Saved: m.Path("saved")}
+	_, err := apt.New(m.System).Prepare(t.Context(), job, io.Discard)
+	require.ErrorContains(t, err, "Hash Sum mismatch")
+	require.Equal(t, api.ErrorNetwork, api.ClassOf(err))
+}

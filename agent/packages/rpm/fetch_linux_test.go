@@ -50,3 +50,9 @@ func TestHeldPackageIsNotFetched(t *testing.T) {
 	require.NoError(t, fetch(contentstore.ErrStalled))
 	require.True(t, local.IsHeld(fetch(contentstore.ErrHeld)))
 }
+
+func TestWrongFileIsKeptBackOnlyIfTheNodesLackIt(t *testing.T) {
+	require.True(t, isRefusal(repomd.ErrChecksum, api.Errorf(api.CodeNotFound, "the repository has another file")))
+	require.False(t, isRefusal(repomd.ErrChecksum, api.Errorf(api.CodeUnavailable, "no node answers")))
+	require.False(t, isRefusal(api.Errorf(api.CodeUnavailable, "the link is down"), nil))
+}
