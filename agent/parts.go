@@ -199,12 +199,11 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	}
 	pollCfg.Rejoiner = &identity.Rejoiner{Config: a.identityConfig(), Membership: member, Targets: targets, Nodes: client.Nodes}
 	pollCfg.Versions, pollCfg.Logs, pollCfg.Swarms = store, logs, swarm.NewReporter(peers).Report
-	var notEnabled workloads.Warnings
+	var byHand workloads.ByHand
 	pollCfg.Readiness = func() *api.Readiness {
 		r := poll.Readiness(ctx, a.cfg.DataDir, peers.Seeded(), machine, a.cfg.Windows, held.Current())
 		r.Damage = peers.Damage()
-		r.NoSafetyNet = append(r.NoSafetyNet, notEnabled.Of(ctx, machine.System)...)
-		r.NoSafetyNet = r.NoSafetyNet[:min(len(r.NoSafetyNet), api.MaxBlocked)]
+		r.NotEnabled = byHand.Of(ctx, machine.System)
 		return r
 	}
 	var polled backoff.Signal

@@ -35,7 +35,7 @@ type Change struct {
 type SoakReport struct {
 	CommandID string `json:"command_id"`
 	// Problem says why the machine has failed its soak. It is empty while the machine is well. If the machine
-	// undoes the change and that has to wait, it reports again with the result.
+	// undoes the change, it reports again with the result.
 	Problem string `json:"problem,omitempty"`
 }
 

@@ -216,7 +216,8 @@ type PatchDraft struct {
 	SelfUpgrading []string `json:"self_upgrading,omitempty"`
 	// Blind lists some of the machines that may lack updates which their scans do not show, each with the cause.
 	Blind []string `json:"blind,omitempty"`
-	// NoSafetyNet lists some of the online machines for each reason in their Readiness.NoSafetyNet.
+	// NoSafetyNet lists some of the online machines for each reason in their Readiness.NoSafetyNet,
+	// and for each service in Readiness.NotEnabled.
 	NoSafetyNet map[string][]string `json:"no_safety_net,omitempty"`
 	// MayNotPatch lists the machines that lack the permission to install packages. They are in none of Groups.
 	MayNotPatch []string `json:"may_not_patch,omitempty"`

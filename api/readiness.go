@@ -27,8 +27,10 @@ type Readiness struct {
 	// keeps no command from the machine.
 	Damage string `json:"damage,omitempty"`
 	// NoSafetyNet says why a bad patch set might not undo itself on the machine, such as a boot loader that cannot
-	// try a kernel, or a service that a reboot would end. It keeps no command from the machine.
+	// try a kernel. It keeps no command from the machine.
 	NoSafetyNet []string `json:"no_safety_net,omitempty"`
+	// NotEnabled names the running services that a reboot would end, because they are not enabled.
+	NotEnabled []string `json:"not_enabled,omitempty"`
 	// MayNotPatch reports that the agent lacks the permission to install packages. Agents up to 1.0.0 do not report it.
 	MayNotPatch bool `json:"may_not_patch,omitempty"`
 }

@@ -5,10 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
+	"strings"
 
 	"redflag/agent/install"
 	"redflag/agent/journal"
+	"redflag/agent/workloads"
 	"redflag/api"
 	"redflag/internal/telemetry"
 )
@@ -16,9 +17,6 @@ import (
 // A machine repairs itself by a rollback that it adds to its own journal, so that it works like any other: after a crash,
 // beside other commands, and with the owner's holds and hooks. It needs no node, and only its reboot waits for the maintenance
 // window. If that is closed, the repair leaves the running kernel, and a second one removes it in the window.
-
-// errSuperseded ends a repair that still waits for its reboot when another command changes the packages.
-var errSuperseded = fmt.Errorf("%w: another command has changed the packages since", errCancelled)
 
 // orderRepair adds the rollback of the set that a command has installed.
 func (e *Executor) orderRepair(of *api.Command, r journal.Repair) error {
@@ -29,33 +27,28 @@ func (e *Executor) orderRepair(of *api.Command, r journal.Repair) error {
 	return e.journal.AddRepair(cmd, r)
 }
 
-// repairAfter repairs the machine after a failed soak, if the set asks for that. It returns the soak's problem, with what has
-// come of the repair. known is false while that is at work, so that the first report can say whether it has helped.
-func (e *Executor) repairAfter(s *activeSoak) (problem string, known bool) {
-	if !s.Died || !installsSet(s.entry) || !s.entry.Install.New.Install.CheckServices || s.entry.Install.Upgrade {
-		return s.Problem, true
+// repairAfter repairs the machine after a failed soak, if the command has installed a set that asks for that. It returns the
+// soak's problem, and what has come of the repair so far: the rollout must not wait for its end to halt.
+func (e *Executor) repairAfter(s *activeSoak) string {
+	done := s.entry.Install
+	installed := installsSet(s.entry) && done.Begun() && !done.Empty && !done.Upgrade
+	if s.Victims == nil || !installed || !done.New.Install.CheckServices {
+		return s.Problem
 	}
-	r := journal.Repair{Of: s.entry.Command.ID, Problem: s.Problem}
+	r := journal.Repair{Of: s.entry.Command.ID, Problem: s.Problem, Victims: s.Victims}
 	en, err := e.journal.Get(r.ID())
 	if err == nil && en == nil {
-		if err = e.orderRepair(&s.entry.Command, r); err == nil {
-			return "", false
-		}
+		err = e.orderRepair(&s.entry.Command, r)
 	}
 	switch {
 	case err != nil:
-		return s.Problem + "; the machine could not undo the set: " + err.Error(), true
-	case en.Final != nil && en.Repair != nil:
-		return s.Problem + "; " + en.Repair.Outcome, true
-	case en.Final != nil: // the rollback has replaced the agent with one of 1.1.0, and the machine has been updated again
-		return s.Problem, true
+		return s.Problem + "; the machine could not undo the set: " + err.Error()
+	case en == nil || en.Final == nil:
+		return s.Problem + "; the machine is undoing the set"
+	case en.Repair == nil: // an agent of 1.1.0, which the rollback has brought back, has finished it
+		return s.Problem
 	}
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if t := e.taskOf(r.ID()); t != nil && t.progress.Waiting != "" {
-		return s.Problem + "; the machine undoes the set, and that waits: " + t.progress.Waiting, true
-	}
-	return "", false
+	return s.Problem + "; " + en.Repair.Outcome
 }
 
 // windowOpen reports whether the calendar lets a task change the machine now.
@@ -68,17 +61,36 @@ func (e *Executor) skipsCalendar(t *task) bool {
 	return t.repair != nil && !t.repair.Kernel && !t.has(noReturn)
 }
 
-// endRepair starts what had died, after a rollback that has ended with err, and adds to the result whether that has helped.
+// victims returns what has died, if a task has rolled back for that.
+func (t *task) victims() *workloads.Record {
+	switch {
+	case !t.Install.Begun():
+		return nil
+	case t.repair != nil:
+		return t.repair.Victims
+	}
+	return t.Install.Victims
+}
+
+// startVictims starts what has died. It also comes before a wait for the reboot, which may last for days.
+func (e *Executor) startVictims(t *task) {
+	if victims := t.victims(); victims != nil {
+		e.engine.StartVictims(t.agent, victims, t.log)
+	}
+}
+
+// endRepair starts what has died, after a rollback that has ended with err, and adds to the result whether that has helped.
 // It precedes the hooks, which may wait for a service.
 func (e *Executor) endRepair(t *task, err error) error {
-	rolledBack := t.Install.Begun() && (t.Install.Repairs || t.repair != nil)
-	if t.repair == nil && !rolledBack {
-		return err
-	}
 	outcome := "the machine has not undone the set, because another one has followed it"
-	switch {
-	case rolledBack:
-		outcome = e.describeRollback(t, err) + ", and " + e.engine.Revive(t.agent, &install.Job{Progress: *t.Install, Log: t.log})
+	switch victims := t.victims(); {
+	case victims != nil:
+		e.startVictims(t)
+		outcome = e.describeRollback(t, err) + ", and " + e.engine.HasHelped(t.agent, victims)
+	case t.repair == nil:
+		return err
+	case t.repair.Kernel:
+		outcome = "the machine has undone the set except for its kernel, which it has left to a later command"
 	case api.ClassOf(err) == api.ErrorNoPrevious:
 		outcome = err.Error()
 	case err != nil:
@@ -89,16 +101,36 @@ func (e *Executor) endRepair(t *task, err error) error {
 		return fmt.Errorf("%w; %s", err, outcome)
 	}
 	t.Repair.Outcome = outcome
-	if t.repair.Problem != "" {
-		e.soaks.correct(api.SoakReport{CommandID: t.repair.Of, Problem: install.Clip(t.repair.Problem+"; "+outcome, maxMessage)})
-	}
 	return err
+}
+
+// completeOutcome adds to a repair's outcome what the report of another command would have. err is the result after the hooks.
+func (t *task) completeOutcome(err error) {
+	if t.repair == nil {
+		return
+	}
+	if api.ClassOf(err) == api.ErrorHook {
+		t.Repair.Outcome += "; " + err.Error()
+	}
+	if t.Log != nil && t.Log.Stderr != "" { // afterChange puts a hook's failure there if the rollback has failed too
+		t.Repair.Outcome += "; " + strings.TrimSpace(t.Log.Stderr)
+	}
+	if t.Log != nil && len(t.Log.EndedServices) > 0 {
+		t.Repair.Outcome += "; its reboot has ended what is not enabled: " + strings.Join(t.Log.EndedServices, ", ")
+	}
+}
+
+// tellOutcome makes the next polls correct the report about the soak that has led to a finished repair. en may be nil.
+func (e *Executor) tellOutcome(en *journal.Entry) {
+	if en != nil && en.Repair != nil && en.Repair.Problem != "" {
+		e.soaks.correct(api.SoakReport{CommandID: en.Repair.Of, Problem: install.Clip(en.Repair.Problem+"; "+en.Repair.Outcome, maxMessage)})
+	}
 }
 
 // describeRollback says how far the rollback of a repair has got, and orders the rest if only the kernel is left.
 func (e *Executor) describeRollback(t *task, err error) string {
 	if e.engine.KernelLeft(context.WithoutCancel(t.agent), *t.Install) {
-		rest := *cmp.Or(t.repair, &journal.Repair{Of: t.cmd.ID})
+		rest := *cmp.Or(t.repair, &journal.Repair{Of: t.cmd.ID, Victims: t.Install.Victims})
 		rest.Kernel = true
 		if err := e.orderRepair(&t.cmd, rest); err != nil {
 			t.log.Warn("rollback of the kernel not ordered", telemetry.KeyError, err)
@@ -122,9 +154,9 @@ func (t *task) waitsWithKernel() bool { return t.repair != nil && t.repair.Kerne
 // supersedeRepairs cancels the repairs that wait with a kernel, because a task begins to change the same packages. They
 // would undo what an operator has asked for since. The caller holds e.mu.
 func (e *Executor) supersedeRepairs(by *task) {
-	for _, t := range slices.Clone(e.tasks) {
+	for _, t := range e.tasks {
 		if t != by && t.waitsWithKernel() && sameFiles(t, by) && !t.has(noReturn) {
-			t.cancel(errSuperseded)
+			t.cancel(errCancelled)
 		}
 	}
 }

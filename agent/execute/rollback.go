@@ -73,7 +73,7 @@ func (e *Executor) rollback(ctx context.Context, t *task) error {
 	prev.Newest, prev.AwaitsHooks = newestOf(cur), false
 	t.Install = &install.Progress{New: *prev, Old: cur, Kept: true}
 	if t.repair != nil && !t.repair.Kernel {
-		t.Install.Repairs = true
+		t.Install.Victims = t.repair.Victims
 		t.Install.KernelWaits = !e.windowOpen(t)
 	}
 	return e.continueInstall(ctx, t)

@@ -127,6 +127,8 @@ type activeSoak struct {
 
 // RunSoaks checks the machine for as long as the nodes list soaks, until ctx ends. Without any it does nothing.
 func (e *Executor) RunSoaks(ctx context.Context) error {
+	last, _ := e.journal.LastChange() // Run reports a journal that cannot be read
+	e.tellOutcome(last)               // the agent may have stopped before a node had it
 	active, started := map[string]*activeSoak{}, time.Now()
 	for {
 		wanted, pause := e.soaks.current(), longestLookPause
@@ -168,6 +170,7 @@ func (e *Executor) openSoak(ctx context.Context, id string, started time.Time) *
 		en.Soak = soak.Begin(workloads.Take(ctx, e.system))
 	}
 	s.Record = *en.Soak
+	s.MayStop = en.Command.Kind != api.KindReboot && en.Command.Artifact != api.PatchesArtifact
 	within := bootTime
 	if cmd := en.Command; cmd.Artifact != "" && cmd.Kind != api.KindRunModule {
 		switch r, err := e.soakedVersion(en); {
@@ -221,7 +224,7 @@ func (e *Executor) look(ctx context.Context, s *activeSoak) bool {
 	}
 	problem, known := "", well
 	if s.Problem != "" {
-		problem, known = e.repairAfter(s)
+		problem, known = e.repairAfter(s), true
 	}
 	if e.soaks.set(api.SoakReport{CommandID: id, Problem: install.Clip(problem, maxMessage)}, known) && problem != "" {
 		e.requestPoll()

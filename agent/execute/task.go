@@ -139,17 +139,23 @@ func (e *Executor) execute(t *task) error {
 	if errors.Is(err, install.ErrRestart) || errors.Is(err, errNotJournalled) {
 		return err
 	}
-	if err != nil && t.agent.Err() != nil {
+	if t.agent.Err() == nil {
+		err = e.endRepair(t, err)
+	}
+	repairs := t.repair != nil || t.victims() != nil // what has died may not have been started yet
+	if (err != nil || repairs) && t.agent.Err() != nil {
 		t.log.Info("command continues at the next start", telemetry.KeyError, err)
 		return nil //nolint:nilerr // the end was asked for; the journal has the command
 	}
-	err = e.afterChange(t, e.endRepair(t, err))
+	err = e.afterChange(t, err)
 	e.noteEnded(t)
+	t.completeOutcome(err)
 	e.noteProof(t, err)
 	e.noteStillBroken(t, err)
 	if err := e.finish(t, err); err != nil {
 		return err
 	}
+	e.tellOutcome(t.Entry)
 	e.removeTask(t)
 	debug.FreeOSMemory() // a download leaves buffers that an idle agent does not need
 	e.requestPoll()
@@ -189,6 +195,7 @@ func (e *Executor) work(t *task) error {
 		if err := e.attempt(t); !e.goesOnLater(t, err) {
 			return err
 		}
+		e.startVictims(t)
 		if err := e.afterPutOff(t); err != nil {
 			return err
 		}

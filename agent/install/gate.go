@@ -29,7 +29,7 @@ const (
 func (e *Engine) verify(ctx context.Context, how installer, job *Job) error {
 	err := how.verify(context.WithoutCancel(ctx), job)
 	down, ok := errors.AsType[servicesError](err)
-	if !ok || job.Repairs {
+	if !ok || job.Victims != nil {
 		return err
 	}
 	if slices.ContainsFunc(job.how().Checks, down.fails) { // a service that keeps crashing could pass one round

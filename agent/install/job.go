@@ -13,6 +13,7 @@ import (
 	"redflag/agent/packages/patchset"
 	"redflag/agent/process"
 	"redflag/agent/versions"
+	"redflag/agent/workloads"
 	"redflag/api"
 )
 
@@ -76,10 +77,10 @@ type Progress struct {
 	Broken []api.PackageChange `json:"broken,omitempty"`
 	// ForKernel says that a patch set restarts the machine for a newer kernel.
 	ForKernel bool `json:"for_kernel,omitempty"`
-	// Repairs says that a patch set is undone because a service or a container has died. KernelWaits says that the
+	// Victims has the services and containers for whose death a patch set is undone. KernelWaits says that the
 	// maintenance window was closed then, so that this rollback leaves the running kernel.
-	Repairs     bool `json:"repairs,omitempty"`
-	KernelWaits bool `json:"kernel_waits,omitempty"`
+	Victims     *workloads.Record `json:"victims,omitempty"`
+	KernelWaits bool              `json:"kernel_waits,omitempty"`
 	// Trial is what a patch set has asked of the boot loader.
 	Trial Trial `json:"trial,omitzero"`
 	// Origin is the device's boot state before a system image was written.

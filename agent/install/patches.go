@@ -115,7 +115,7 @@ func (p *patchInstaller) stage(ctx context.Context, job *Job) error {
 		repaired = true
 		return job.begin()
 	}
-	if job.Kept && job.Repairs {
+	if job.Kept && job.Victims != nil {
 		if err := p.checkRestorable(ctx, job); err != nil {
 			return err
 		}

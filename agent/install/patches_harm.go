@@ -63,8 +63,6 @@ type harm struct {
 	dead    bool   // nothing suggests that it recovers by itself
 }
 
-func (h harm) isDead() bool { return h.dead }
-
 // harmTo returns the harm to a workload. was is the workload before the change, or the zero value.
 func harmTo(w, was workloads.Workload) harm {
 	h := harm{victim: victim{Service: w.Name}, Engine: w.Engine, Enabled: was.Enabled || w.Enabled, Restarts: w.Restarts}

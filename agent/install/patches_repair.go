@@ -1,17 +1,22 @@
 package install
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"redflag/agent/packages/transaction"
 	"redflag/agent/process"
+	"redflag/agent/workloads"
 	"redflag/api"
 	"redflag/internal/backoff"
 	"redflag/internal/durable"
@@ -36,11 +41,16 @@ func (p *patchInstaller) repairIfDied(ctx context.Context, job *Job, result erro
 		return result
 	}
 	before, err := p.recorded(&job.New)
-	if err != nil || !slices.ContainsFunc(down, before.Ran) {
-		return result
+	if err != nil {
+		return errors.Join(result, err)
+	}
+	now, err := before.Look(ctx, p.host.Machine)
+	victims := before.Victims(down, now, true)
+	if err != nil || victims == nil {
+		return errors.Join(result, err)
 	}
 	if p.runsNewKernel(job) { // the trial has failed, which undoes the set in any case
-		job.Repairs = true
+		job.Victims = victims
 		return result
 	}
 	switch err := p.checkRestorable(ctx, job); {
@@ -49,7 +59,7 @@ func (p *patchInstaller) repairIfDied(ctx context.Context, job *Job, result erro
 	case err != nil:
 		return fmt.Errorf("%w; %s", result, err.Error())
 	}
-	job.Repairs = true
+	job.Victims = victims
 	job.KernelWaits = job.WindowOpen != nil && !job.WindowOpen()
 	return api.Failf(api.ErrorHealth, "%w", result)
 }
@@ -102,65 +112,72 @@ func (p *patchInstaller) whyNotRestorable(ctx context.Context, job *Job) (string
 	return p.whyStaying(work, plan), nil
 }
 
-// Revive ends a repair whose rollback has run. It starts what the set has broken, and says whether all of it runs again. It
-// does not start a service that is not enabled, because a cluster manager may own that.
-func (e *Engine) Revive(ctx context.Context, job *Job) string {
-	p := e.patches()
-	broken, err := p.brokenWorkloads(ctx, job)
-	for _, h := range broken {
-		if err := p.start(ctx, h); err != nil {
-			job.Log.Warn("not started after the rollback", "name", h.workload(), telemetry.KeyError, err)
+// StartVictims starts what has died, after the rollback of a repair. It does not start a service that is not enabled, because
+// a cluster manager may own that.
+func (e *Engine) StartVictims(ctx context.Context, victims *workloads.Record, log hclog.Logger) {
+	now, _ := victims.Look(ctx, e.Host.Machine) // what cannot be seen is started
+	for _, was := range inStartOrder(victims) {
+		if w := now.All[was.Name]; w.Running && w.Restarts == 0 {
+			continue
+		}
+		if err := e.start(ctx, was); err != nil {
+			log.Warn("not started after the rollback", "name", was.Name, telemetry.KeyError, err)
 		}
 	}
-	// Two looks must agree, because one may find a service right before it crashes again.
-	for deadline, fine := time.Now().Add(job.checkWithin()), false; err == nil; fine = len(broken) == 0 {
-		if !backoff.Sleep(ctx, servicesPause) {
-			return "whether that has helped is not known, because the agent was stopped"
-		}
-		broken, err = p.brokenWorkloads(ctx, job)
-		switch {
-		case err != nil:
-		case len(broken) == 0 && fine:
-			return "that has helped: what had died runs again"
-		case len(broken) > 0 && (time.Now().After(deadline) || slices.ContainsFunc(broken, harm.isDead)):
-			return "that has not helped: " + symptomsOf(broken)
-		}
-	}
-	return "whether that has helped is not known: " + err.Error()
 }
 
-// brokenWorkloads returns the services and containers that the job's set has broken, and that are still broken. The
-// services come first, because one of them may be the container engine.
-func (p *patchInstaller) brokenWorkloads(ctx context.Context, job *Job) ([]harm, error) {
-	set, _ := job.setAndBefore()
-	all, err := p.reviewHarm(ctx, job)
-	all = slices.DeleteFunc(all, func(h harm) bool { return h.Set != set.Version || h.workload() == "" })
-	slices.SortStableFunc(all, func(a, b harm) int { return strings.Compare(a.Container, b.Container) })
-	return all, err
-}
-
-func symptomsOf(all []harm) string {
-	var symptoms []string
-	for _, h := range all {
-		symptoms = append(symptoms, h.symptom)
-	}
-	return strings.Join(symptoms, ", ")
+// inStartOrder returns the services first, because one of them may be the container engine.
+func inStartOrder(r *workloads.Record) []workloads.Workload {
+	return slices.SortedFunc(maps.Values(r.Daemons), func(a, b workloads.Workload) int {
+		return cmp.Or(strings.Compare(a.Engine, b.Engine), strings.Compare(a.Name, b.Name))
+	})
 }
 
 // start restarts a container or an enabled service. That also resets its count of restarts.
-func (p *patchInstaller) start(ctx context.Context, h harm) error {
+func (e *Engine) start(ctx context.Context, w workloads.Workload) error {
 	var commands [][]string
 	switch {
-	case h.Container != "":
-		commands = [][]string{{p.host.Machine.EngineProgram(h.Engine), "restart", "--", h.Container}}
-	case h.Enabled: // systemd refuses to start a service that has just failed too often
-		commands = [][]string{{"systemctl", "reset-failed", "--", h.Service}, {"systemctl", "restart", "--", h.Service}}
+	case w.Engine != "":
+		commands = [][]string{{e.Host.Machine.EngineProgram(w.Engine), "restart", "--", w.Container()}}
+	case w.Enabled: // systemd refuses to start a service that has just failed too often
+		commands = [][]string{{"systemctl", "reset-failed", "--", w.Name}, {"systemctl", "restart", "--", w.Name}}
 	}
 	var err error
 	for _, argv := range commands {
 		_, err = process.Ask(ctx, process.Question{Argv: argv, Timeout: startTime})
 	}
 	return err
+}
+
+// HasHelped waits until the victims of a set run again, and says whether they do. Each must run at two looks without a restart
+// between them, because one look may find it right before it crashes again.
+func (e *Engine) HasHelped(ctx context.Context, victims *workloads.Record) string {
+	var last workloads.Snapshot
+	for deadline := time.Now().Add(gateWithin); ; {
+		if !backoff.Sleep(ctx, servicesPause) {
+			return "whether that has helped is not known"
+		}
+		now, err := victims.Look(ctx, e.Host.Machine)
+		if err != nil {
+			return "whether that has helped is not known: " + err.Error()
+		}
+		var down []string
+		mayRecover := last.All == nil
+		for _, was := range inStartOrder(victims) {
+			w, earlier := now.All[was.Name], last.All[was.Name]
+			if !w.Running || !earlier.Running || w.Restarts != earlier.Restarts {
+				down = append(down, was.Name)
+				mayRecover = mayRecover || w.Running || w.Starting || w.Retrying
+			}
+		}
+		switch {
+		case len(down) == 0:
+			return "that has helped: what had died runs again"
+		case !mayRecover || time.Now().After(deadline):
+			return "that has not helped: still down: " + strings.Join(down, ", ")
+		}
+		last = now
+	}
 }
 
 // KernelLeft reports whether a repair has left the set's kernel running, only because the maintenance window was closed.

@@ -3,6 +3,7 @@ package install
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"slices"
 	"strings"
@@ -31,6 +32,9 @@ const (
 	servicesPause = 2 * time.Second
 	// stoppedWait is how long a service may be stopped while nothing suggests that it starts again.
 	stoppedWait = 2 * servicesPause
+	// containersWait is how long a container may keep crashing after a reboot. Docker starts all at once, so one may only
+	// lack its database, and it doubles the pause after each crash.
+	containersWait = 5 * time.Minute
 )
 
 // running is the content of fileRunning.
@@ -38,7 +42,8 @@ type running struct {
 	workloads.Record
 
 	BootID string `json:"boot_id"`
-	// Drained lists the daemons that the hooks have stopped. Only a restart starts them before the checks.
+	// Drained lists the daemons that the hooks have stopped. Before the checks, only a restart starts the services among
+	// them, and nothing starts the containers.
 	Drained []string `json:"drained,omitempty"`
 	// Checks has the health checks of the set that passed.
 	Checks []api.HealthCheck `json:"checks,omitempty"`
@@ -56,6 +61,9 @@ func (p *patchInstaller) recordServices(ctx context.Context, job *Job) error {
 	now, err := expecting(broken).Look(ctx, p.host.Machine)
 	if err != nil {
 		return err
+	}
+	if now.EngineErr != nil {
+		fmt.Fprintf(&job.out.all, "containers are not checked after this install, because %v\n", now.EngineErr)
 	}
 	before := running{Record: *now.Record()}
 	before.BootID, _ = p.host.BootID() // without one the machine does not restart either
@@ -173,8 +181,8 @@ type serviceWait struct {
 func (p *patchInstaller) newServiceWait(before *running) *serviceWait {
 	boot, _ := p.host.BootID()
 	w := &serviceWait{before: before, rebooted: before.BootID != "" && boot != before.BootID, since: time.Now()}
-	if !w.rebooted {
-		for _, name := range before.Drained {
+	for _, name := range before.Drained {
+		if !w.rebooted || before.Daemons[name].Engine != "" {
 			before.Excuse(name)
 		}
 	}
@@ -198,7 +206,10 @@ func (w *serviceWait) look(now workloads.Snapshot) (final bool, err error) {
 		}
 		down = append(down, name)
 		if w.rebooted || s.Retrying || s.Restarts > 0 || s.Engine != "" { // an engine starts its containers one by one
-			patience = w.within
+			patience = max(patience, w.within)
+		}
+		if w.rebooted && s.Engine != "" && (s.Retrying || s.Running) {
+			patience = max(patience, containersWait)
 		}
 		if s.Starting && s.Restarts == 0 {
 			w.since = time.Now()
@@ -220,9 +231,9 @@ func (w *serviceWait) isDown(name string, now workloads.Snapshot) bool {
 	switch w.before.FateOf(name, now) {
 	case workloads.Died:
 		return true
-	case workloads.Fails:
+	case workloads.NewFailure:
 		return !w.rebooted && !s.Retrying && !slices.Contains(w.before.stopped, name)
-	case workloads.Stopped, workloads.Gone:
+	case workloads.Stopped, workloads.Vanished:
 		return was.Enabled || !w.rebooted
 	default:
 		restarted := w.last != nil && s.Restarts > w.last[name].Restarts

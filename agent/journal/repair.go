@@ -6,6 +6,7 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
+	"redflag/agent/workloads"
 	"redflag/api"
 )
 
@@ -22,6 +23,8 @@ type Repair struct {
 	// Of is the command that has installed the patch set. Problem is why it has failed its soak, or empty if it had none.
 	Of      string `json:"of"`
 	Problem string `json:"problem,omitempty"`
+	// Victims has what has died.
+	Victims *workloads.Record `json:"victims"`
 	// Kernel means that an earlier rollback has left only the kernel, whose reboot waits for the maintenance window.
 	Kernel bool `json:"kernel,omitempty"`
 	// Outcome says what the repair has done, and whether that has helped.

@@ -38,10 +38,9 @@ type Record struct {
 	// Restarts counts the restarts of services and containers since the first look. Restarted is the time of the last.
 	Restarts  map[string]int `json:"restarts,omitempty"`
 	Restarted time.Time      `json:"restarted,omitzero"`
-	// Problem says why the machine has failed the soak. It is final. Died says that something has then crashed that was
-	// working before the change.
-	Problem string `json:"problem,omitempty"`
-	Died    bool   `json:"died,omitempty"`
+	// Problem says why the machine has failed the soak. It is final. Victims has what had crashed then, if anything.
+	Problem string            `json:"problem,omitempty"`
+	Victims *workloads.Record `json:"victims,omitempty"`
 
 	oldRecord
 }
@@ -59,12 +58,13 @@ type Soak struct {
 	Check func(context.Context) error
 	// Starting is the time until which problems do not count, because the machine may have just booted.
 	Starting time.Time
+	// MayStop says that the change has scripts which may stop containers on purpose, for example to switch to new ones.
+	MayStop bool
 
 	wasWell   bool                 // since this process began to look
 	seen      workloads.Snapshot   // at the previous look
 	last      map[string]int       // the restarts then
 	down      []string             // the workloads that had stopped then
-	crashed   []string             // those of them that had not stopped cleanly
 	replacing map[string]time.Time // since when containers are stopped without an error
 	failed    int                  // looks in a row
 }
@@ -87,8 +87,8 @@ func (s *Soak) Look(ctx context.Context) (well bool) {
 	if s.failed >= failedLooks && s.Problem == "" {
 		s.Problem = strings.ReplaceAll(err.Error(), "\n", "; ")
 	}
-	if s.Problem != "" {
-		s.Died = s.Before != nil && slices.ContainsFunc(slices.Concat(s.crashed, s.looping()), s.Before.Ran)
+	if s.Problem != "" && s.Before != nil {
+		s.Victims = s.Before.Victims(slices.Concat(s.down, s.looping()), s.seen, false)
 	}
 	return err == nil && s.Problem == "" && len(s.replacing) == 0 && time.Since(s.Restarted) >= restartDoubt
 }
@@ -127,11 +127,7 @@ func (s *Soak) lookAtWorkloads(ctx context.Context) error {
 		return now.EngineErr
 	}
 	if !s.Looked {
-		s.Looked = true
-		s.Before.Add(now)
-		if s.Starting.IsZero() {
-			s.Before.ForgetHabits(now)
-		}
+		s.takeFirstLook(now)
 	}
 	s.countRestarts(now.Restarts())
 	s.findDown(now)
@@ -141,19 +137,32 @@ func (s *Soak) lookAtWorkloads(ctx context.Context) error {
 	return nil
 }
 
+// takeFirstLook adapts what is expected to what the change has done.
+func (s *Soak) takeFirstLook(now workloads.Snapshot) {
+	s.Looked = true
+	s.Before.Add(now)
+	if s.Starting.IsZero() {
+		s.Before.ForgetHabits(now)
+	}
+	for name, was := range s.Before.Daemons {
+		if s.MayStop && was.Engine != "" && s.Before.FateOf(name, now) == workloads.Stopped {
+			s.Before.Excuse(name)
+		}
+	}
+}
+
 // findDown notes the workloads that have failed since the change, or have stopped although they are enabled. One
 // that is not enabled may have been stopped by a reboot, or may have done its work.
 func (s *Soak) findDown(now workloads.Snapshot) {
 	s.seen = now
-	s.down, s.crashed = nil, nil
+	s.down = nil
 	replacing := map[string]time.Time{}
 	for _, name := range slices.Sorted(maps.Keys(now.All)) {
 		w, fate := now.All[name], s.Before.FateOf(name, now)
 		switch {
 		case w.Failed && s.Before.IsUnstable(name):
-		case fate == workloads.Died || fate == workloads.Fails:
+		case fate == workloads.Died || fate == workloads.NewFailure:
 			s.down = append(s.down, name)
-			s.crashed = append(s.crashed, name)
 		case fate != workloads.Stopped || !w.Enabled:
 		case w.Engine == "":
 			s.down = append(s.down, name)

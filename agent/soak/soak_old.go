@@ -12,7 +12,7 @@ import (
 // rollback, so each version continues the soak that the other has begun.
 type oldRecord struct {
 	Failed []string `json:"failed,omitempty"`
-	// Unstable has containers by their IDs.
+	// Unstable has containers by their IDs if such an agent has written it.
 	Unstable map[string]int `json:"unstable,omitempty"`
 	Daemons  []string       `json:"daemons,omitempty"`
 	Engines  []string       `json:"engines,omitempty"`

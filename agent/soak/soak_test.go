@@ -78,6 +78,7 @@ func TestLook(t *testing.T) {
 		before  func(*machine)
 		at      func(m *machine, second int) // before each look
 		booted  bool
+		scripts bool
 		problem string
 		died    bool
 	}{
@@ -91,20 +92,21 @@ func TestLook(t *testing.T) {
 		"had failed before":           {before: func(m *machine) { m.service(system.Service{Failed: true}) }, at: func(*machine, int) {}},
 		"loops after its update": {
 			before: func(m *machine) { m.service(system.Service{Running: true, Restarts: 9}) },
-			at:     func(m *machine, second int) { m.service(system.Service{Running: true, Restarts: second / 20}) }, problem: "web.service has restarted 2 times", died: true,
+			at:     func(m *machine, second int) { m.service(system.Service{Running: true, Restarts: second / 20}) }, problem: "web.service has restarted 2 times", // it may only recycle itself
 		},
 		"service crashes":   {at: func(m *machine, second int) { m.service(system.Service{Running: second < 30, Failed: second >= 30}) }, problem: "services have stopped: web.service", died: true},
-		"Java is stopped":   {at: func(m *machine, _ int) { m.service(system.Service{Failed: true, Terminated: true}) }, problem: "services have stopped: web.service"},
+		"Java is stopped":   {at: func(m *machine, _ int) { m.service(system.Service{Failed: true, EndedWell: true}) }, problem: "services have stopped: web.service"},
 		"not enabled, ends": {before: byHand(system.Service{Running: true}), at: func(m *machine, _ int) { byHand(system.Service{})(m) }},
 		"not enabled, crashes": {
 			before: byHand(system.Service{Running: true}),
 			at:     func(m *machine, _ int) { byHand(system.Service{Failed: true})(m) }, problem: "services have stopped: vault.service", died: true,
 		},
-		"new service fails":      {at: func(m *machine, _ int) { byHand(system.Service{Failed: true})(m) }, problem: "services have stopped: vault.service"},
-		"container cannot start": {before: runsShop, at: shopBecomes("exited", 128, 10, 999), problem: "services have stopped: container shop", died: true},
-		"container is stopped":   {before: runsShop, at: shopBecomes("exited", 137, 0, 999), problem: "services have stopped: container shop"},
-		"container is removed":   {before: runsShop, at: shopBecomes("", 0, 10, 999)},
-		"Compose replaces it":    {before: runsShop, at: shopBecomes("created", 0, 10, 100)},
+		"new service fails":             {at: func(m *machine, _ int) { byHand(system.Service{Failed: true})(m) }, problem: "services have stopped: vault.service"},
+		"container cannot start":        {before: runsShop, at: shopBecomes("exited", 128, 10, 999), problem: "services have stopped: container shop", died: true},
+		"container is stopped":          {before: runsShop, at: shopBecomes("exited", 137, 0, 999), problem: "services have stopped: container shop"},
+		"script stops it for a new one": {before: runsShop, at: shopBecomes("exited", 137, 0, 999), scripts: true},
+		"container is removed":          {before: runsShop, at: shopBecomes("", 0, 10, 999)},
+		"Compose replaces it":           {before: runsShop, at: shopBecomes("created", 0, 10, 100)},
 		"container ends by itself": {before: func(m *machine) { m.container(0) }, at: func(m *machine, _ int) {
 			m.containers["c1"] = system.Container{Name: "db", Engine: "podman", Status: "exited", ExitCode: 127}
 		}},
@@ -127,6 +129,7 @@ func TestLook(t *testing.T) {
 					tc.before(m)
 				}
 				s := &Soak{Record: *Begin(workloads.Take(t.Context(), m)), Machine: m, Check: func(context.Context) error { return m.check }}
+				s.MayStop = tc.scripts
 				if tc.booted {
 					s.Starting = time.Now().Add(time.Minute)
 				}
@@ -139,7 +142,7 @@ func TestLook(t *testing.T) {
 				}
 				require.Equal(t, tc.problem, s.Problem)
 				require.Equal(t, tc.problem == "", well)
-				require.Equal(t, tc.died, s.Died)
+				require.Equal(t, tc.died, s.Victims != nil)
 			})
 		})
 	}

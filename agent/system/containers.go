@@ -19,24 +19,31 @@ type Container struct {
 	// Status is the engine's word, such as "running", "restarting", "created" or "exited". ExitCode is that of the last run.
 	Status   string
 	ExitCode int
+	// HasError means that the engine could not start the container.
+	HasError bool
 	// Permanent means that the engine is to keep the container running, whatever its exit code.
 	Permanent bool
 }
 
-// containerFormat is understood by both engines. The restart policy comes last, because it can be empty.
-const containerFormat = "{{.Id}} {{.RestartCount}} {{.Name}} {{.State.Status}} {{.State.ExitCode}} {{.HostConfig.RestartPolicy.Name}}"
+// containerFormat is understood by both engines. The restart policy has a prefix, because it can be empty.
+const containerFormat = "{{.Id}} {{.RestartCount}} {{.Name}} {{.State.Status}} {{.State.ExitCode}} restart={{.HostConfig.RestartPolicy.Name}} {{len .State.Error}}"
+
+// listTries is how often an engine is asked. It fails to describe its containers if one is removed meanwhile.
+const listTries = 3
 
 // parseContainers adds the containers in lines of containerFormat to all.
 func parseContainers(all map[string]Container, engine, out string) {
 	for line := range strings.Lines(out) {
 		f := strings.Fields(line)
-		if len(f) < 5 {
+		if len(f) < 7 {
 			continue
 		}
 		c := Container{Name: clip(strings.TrimPrefix(f[2], "/")), Engine: engine, Status: f[3]}
 		c.Restarts, _ = strconv.Atoi(f[1]) // a number that is missing is 0
 		c.ExitCode, _ = strconv.Atoi(f[4])
-		c.Permanent = len(f) > 5 && (f[5] == "always" || f[5] == "unless-stopped")
+		c.Permanent = f[5] == "restart=always" || f[5] == "restart=unless-stopped"
+		errorLength, _ := strconv.Atoi(f[6])
+		c.HasError = errorLength > 0
 		all[f[0]] = c
 	}
 }
@@ -50,29 +57,35 @@ func (s *System) EngineProgram(engine string) string {
 }
 
 // Containers returns the containers of the machine, by ID. An engine that does not answer is skipped as in
-// Images, unless it is one of the expected ones. It is also an error if an engine stops answering half-way,
-// for example because a container was removed meanwhile.
+// Images, unless it is one of the expected ones. It is also an error if an engine lists containers, and does not describe them.
 func (s *System) Containers(ctx context.Context, expected ...string) (map[string]Container, error) {
 	all := map[string]Container{}
 	programs, _ := s.engines(ctx)
 	for _, program := range programs {
 		engine := filepath.Base(program)
-		program = s.EngineProgram(engine)
-		ids, err := askEngine(ctx, program, "ps", "--all", "--quiet", "--no-trunc")
-		if err != nil && slices.Contains(expected, engine) {
-			return nil, err
-		}
-		if err != nil || strings.TrimSpace(ids) == "" {
-			continue
-		}
-		inspect := []string{program, "inspect", "--type", "container", "--format", containerFormat}
-		out, err := askEngine(ctx, append(inspect, strings.Fields(ids)...)...)
-		if err != nil {
+		out, listed, err := describeContainers(ctx, s.EngineProgram(engine))
+		if err != nil && (listed || slices.Contains(expected, engine)) {
 			return nil, err
 		}
 		parseContainers(all, engine, out)
 	}
 	return all, nil
+}
+
+// describeContainers returns lines of containerFormat. listed says whether the engine has at least listed its containers.
+func describeContainers(ctx context.Context, program string) (out string, listed bool, err error) {
+	for range listTries {
+		var ids string
+		ids, err = askEngine(ctx, program, "ps", "--all", "--quiet", "--no-trunc")
+		if err != nil || strings.TrimSpace(ids) == "" {
+			return "", false, err
+		}
+		inspect := []string{program, "inspect", "--type", "container", "--format", containerFormat}
+		if out, err = askEngine(ctx, append(inspect, strings.Fields(ids)...)...); err == nil {
+			break
+		}
+	}
+	return out, true, err
 }
 
 // InContainer reports whether the machine says that it is a container itself.

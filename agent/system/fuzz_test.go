@@ -28,7 +28,7 @@ func FuzzParseServices(f *testing.F) {
 }
 
 func FuzzParseContainers(f *testing.F) {
-	f.Add("5d41 0 /shop running 0 always\n7c2a 2 job exited 1 \n")
+	f.Add("5d41 0 /shop running 0 restart=always 0\n7c2a 2 job exited 1 restart= 42\n")
 	f.Fuzz(func(t *testing.T, out string) {
 		all := map[string]Container{}
 		parseContainers(all, "docker", out)

@@ -34,14 +34,14 @@ func TestAnEngineThatIsExpectedMustAnswer(t *testing.T) {
 	require.NoError(t, os.MkdirAll(filepath.Join(root, "usr/bin"), 0o755))
 	for engine, script := range map[string]string{
 		"docker": "echo cannot connect >&2; exit 1",
-		"podman": `case $1 in ps) echo c1;; inspect) echo c1 3 db exited 128 unless-stopped;; esac`,
+		"podman": `case $1 in ps) echo c1;; inspect) echo c1 3 db exited 128 restart=unless-stopped 42;; esac`,
 	} {
 		require.NoError(t, os.WriteFile(filepath.Join(root, "usr/bin", engine), []byte("#!/bin/sh\n"+script+"\n"), 0o755))
 	}
 	s := &System{Root: root}
 	found, err := s.Containers(t.Context(), "podman")
 	require.NoError(t, err)
-	require.Equal(t, map[string]Container{"c1": {Name: "db", Engine: "podman", Restarts: 3, Status: "exited", ExitCode: 128, Permanent: true}}, found)
+	require.Equal(t, map[string]Container{"c1": {Name: "db", Engine: "podman", Restarts: 3, Status: "exited", ExitCode: 128, HasError: true, Permanent: true}}, found)
 	_, err = s.Containers(t.Context(), "docker")
 	require.ErrorContains(t, err, "cannot connect")
 }

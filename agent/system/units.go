@@ -27,14 +27,15 @@ type Service struct {
 	Starting bool `json:"starting,omitempty"`
 	// Retrying means that the service has Failed, and that systemd starts it again after a pause.
 	Retrying bool `json:"retrying,omitempty"`
-	// Terminated means that the service has Failed only by the exit code with which it has obeyed a request to stop.
-	Terminated bool `json:"terminated,omitempty"`
+	// EndedWell means that the service has Failed without a crash: it waits to run again after a success, or has obeyed a
+	// request to stop with an exit code other than 0.
+	EndedWell bool `json:"ended_well,omitempty"`
 	// Restarts counts the automatic restarts since somebody last started the service.
 	Restarts int `json:"restarts,omitempty"`
 	// Enabled means that the service starts with the machine.
 	Enabled bool `json:"enabled,omitempty"`
-	// Unwanted means that no other unit starts the service, not even a device.
-	Unwanted bool `json:"unwanted,omitempty"`
+	// ByHand means that no other unit starts the service, not even a device.
+	ByHand bool `json:"by_hand,omitempty"`
 	// OnDemand means that a socket, a timer or a client starts the service when it is needed.
 	OnDemand bool `json:"on_demand,omitempty"`
 	// Task means that the service is expected to end: it runs once, or belongs to a login.
@@ -61,7 +62,7 @@ func (s *System) Services(ctx context.Context, named ...string) (map[string]Serv
 	if !s.hasSystemd() {
 		return map[string]Service{}, nil
 	}
-	const properties = "Id,Names,LoadState,ActiveState,SubState,Type,Job,NRestarts,WantedBy,RequiredBy,TriggeredBy,Transient,StopWhenUnneeded,BusName,Restart,RestartPreventExitStatus,ExecMainStatus"
+	const properties = "Id,Names,LoadState,ActiveState,SubState,Type,Job,NRestarts,WantedBy,RequiredBy,TriggeredBy,Transient,StopWhenUnneeded,BusName,Restart,RestartPreventExitStatus,Result,ExecMainStatus"
 	out, err := systemctl(ctx, slices.Concat([]string{"show", "--all", "--property=" + properties, "--", "*.service"}, named)...)
 	return parseServices(out), err
 }
@@ -92,8 +93,8 @@ func parseServices(out string) map[string]Service {
 			Enabled:  strings.Contains(is["WantedBy"]+is["RequiredBy"], ".target") || strings.Contains(is["WantedBy"]+is["RequiredBy"], ".service"),
 			Task:     is["Type"] == "oneshot" || is["Transient"] == "yes" || endsByItself.MatchString(name),
 		}
-		s.Terminated = is["ActiveState"] == "failed" && is["ExecMainStatus"] == terminatedStatus
-		s.Unwanted = is["WantedBy"]+is["RequiredBy"] == ""
+		s.EndedWell = (crashed && is["Result"] == "success") || (is["ActiveState"] == "failed" && is["ExecMainStatus"] == terminatedStatus)
+		s.ByHand = is["WantedBy"]+is["RequiredBy"] == ""
 		permanent := s.Enabled && is["Restart"] == "always" && is["RestartPreventExitStatus"] == "" // Docker is, despite its socket; snapd is not
 		s.OnDemand = (is["TriggeredBy"] != "" && !permanent) || is["StopWhenUnneeded"] == "yes" || (is["BusName"] != "" && !s.Enabled)
 		all[name] = s

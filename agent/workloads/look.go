@@ -105,9 +105,9 @@ func (r *Record) lookAtServices(ctx context.Context, m Machine) (Snapshot, error
 	return now, nil
 }
 
-// notStarted are the exit codes that an engine gives to a container which it could not start, or has lost. With any
-// other code, a container that should always restart stays down only if somebody has stopped it.
-var notStarted = []int{-1, 125, 126, 127, 128, 255}
+// notStarted are the exit codes that an engine gives to a container which it could not start. Without such a code or
+// an error, a container that should always restart stays down only if somebody has stopped it.
+var notStarted = []int{125, 126, 127, 128}
 
 // ofContainer describes a container as a service. It goes by its name, because Compose replaces the ID.
 func ofContainer(id string, c system.Container) Workload {
@@ -124,7 +124,7 @@ func ofContainer(id string, c system.Container) Workload {
 		w.Failed = true
 		w.Retrying = true
 	default:
-		w.Failed = c.Status == "dead" || slices.Contains(notStarted, c.ExitCode)
+		w.Failed = c.Status == "dead" || c.HasError || slices.Contains(notStarted, c.ExitCode)
 	}
 	return w
 }

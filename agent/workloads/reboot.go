@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"redflag/agent/system"
+	"redflag/api"
 	"redflag/internal/backoff"
 )
 
@@ -16,20 +17,14 @@ import (
 const (
 	// returnPause is the time between two looks for such a service after a reboot.
 	returnPause = 2 * time.Second
-	// warningsLife is how long the warnings are cached while no unit starts or stops.
-	warningsLife = time.Hour
-	// maxWarnedName keeps a warning within the length that nodes accept in a poll, in bytes.
-	maxWarnedName = 200
+	// byHandLife is how long ByHand keeps its list while no unit starts or stops. byHandTime is how long a poll waits for it.
+	byHandLife = time.Hour
+	byHandTime = 5 * time.Second
 )
 
 // NotEnabled returns a record with only the daemons that nothing would start after a reboot, or nil if there are none.
 func (r *Record) NotEnabled() *Record {
-	daemons := maps.Clone(r.Daemons)
-	maps.DeleteFunc(daemons, func(_ string, w Workload) bool { return w.Enabled || w.isConsole() })
-	if len(daemons) == 0 {
-		return nil
-	}
-	return &Record{Daemons: daemons}
+	return r.Only(func(w Workload) bool { return !w.Enabled && !w.isConsole() })
 }
 
 // Ended returns the daemons of the record that do not run, sorted. It gives them some time to return.
@@ -51,20 +46,22 @@ func (r *Record) Ended(ctx context.Context, m Machine, within time.Duration) (en
 	}
 }
 
-// Warnings says which services a reboot would end. The zero value is ready, and safe for concurrent use.
-type Warnings struct{ cached system.Cached[[]string] }
+// ByHand lists the running services that a reboot would end. The zero value is ready, and safe for concurrent use.
+type ByHand struct{ cached system.Cached[[]string] }
 
-// Of returns a sentence for each such service of a machine.
-func (ws *Warnings) Of(ctx context.Context, m *system.System) []string {
-	return *ws.cached.GetFor(m.UnitsChanged(), warningsLife, func() *[]string {
+// Of returns the first of these services on a machine.
+func (b *ByHand) Of(ctx context.Context, m *system.System) []string {
+	return *b.cached.GetFor(m.UnitsChanged(), byHandLife, func() *[]string {
+		ctx, cancel := context.WithTimeout(ctx, byHandTime)
+		defer cancel()
 		var all []string
 		now, _ := new(Record).lookAtServices(ctx, m) // an install reports a systemd that does not answer
 		for name, w := range now.Record().Daemons {
-			if w.Unwanted && !w.isConsole() && len(name) <= maxWarnedName {
-				all = append(all, name+" is running but not enabled, so a reboot ends it; on the machine: systemctl enable "+name)
+			if w.ByHand && !w.isConsole() {
+				all = append(all, name)
 			}
 		}
 		slices.Sort(all)
-		return &all
+		return new(all[:min(len(all), api.MaxBlocked)])
 	})
 }

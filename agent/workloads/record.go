@@ -80,6 +80,37 @@ func (r *Record) Demand(w Workload) {
 	delete(r.Unstable, w.Name)
 }
 
+// Only returns a record with only some of the daemons, or nil if that leaves none.
+func (r *Record) Only(keep func(Workload) bool) *Record {
+	some := &Record{Daemons: map[string]Workload{}}
+	for name, w := range r.Daemons {
+		if keep(w) {
+			some.Daemons[name] = w
+		}
+	}
+	if len(some.Daemons) == 0 {
+		return nil
+	}
+	return some
+}
+
+// Victims returns a record of those among some broken workloads that the change has evidently killed, or nil. That leaves
+// out those that did not run before, those that restart as they have done before without a crash in sight, and those that may have ended by
+// themselves. stoppedCounts says whether an enabled one counts that has stopped without an error.
+func (r *Record) Victims(broken []string, now Snapshot, stoppedCounts bool) *Record {
+	return r.Only(func(was Workload) bool {
+		w := now.All[was.Name]
+		restarting := w.Running || w.Retrying
+		switch {
+		case was.Added || !slices.Contains(broken, was.Name):
+			return false
+		case restarting:
+			return was.Restarts == 0 || (w.Retrying && !w.EndedWell)
+		}
+		return r.FateOf(was.Name, now) == Died || (stoppedCounts && was.Enabled)
+	})
+}
+
 // Ran reports whether a workload was running before the change.
 func (r *Record) Ran(name string) bool {
 	w, ok := r.Daemons[name]
@@ -100,11 +131,11 @@ type Fate int
 
 // The fates.
 const (
-	Fine    Fate = iota // it runs, is idle or removed, or never had to run
-	Stopped             // it ran, and has ended without an error
-	Gone                // a container ran, and its engine has no containers at all now
-	Died                // it ran, and has crashed or cannot start
-	Fails               // it is a service that did not run, and has failed since
+	Fine       Fate = iota // it runs, is idle or removed, or never had to run
+	Stopped                // it ran, and has ended without an error
+	Vanished               // a container ran, and its engine has no containers at all now
+	Died                   // it ran, and has crashed or cannot start
+	NewFailure             // it is a service that did not run, and has failed since
 )
 
 // FateOf compares a workload with the record.
@@ -115,12 +146,12 @@ func (r *Record) FateOf(name string, now Snapshot) Fate {
 	case !found || (w.Retrying && r.IsUnstable(name)):
 		return Fine
 	case !ran && w.Failed && w.Daemon() && w.Engine == "" && name == w.Name && !slices.Contains(r.Failed, name):
-		return Fails
+		return NewFailure
 	case ran && w.gone:
-		return Gone
+		return Vanished
 	case !ran || !w.Down() || (w.Engine != "" && w.Task):
 		return Fine
-	case w.Failed && !w.Terminated:
+	case w.Failed && !w.EndedWell:
 		return Died
 	}
 	return Stopped

@@ -56,8 +56,10 @@ func (c *command) hasOtherProblem(newer string) bool {
 // replaceProblem changes only the words about a failed soak, also in the blocks that quote them.
 func (t *tx) replaceProblem(c *command, problem string) {
 	row := *c.row
+	judge := t.machine.index.judgeOf(&c.rollout)
 	for _, b := range t.machine.index.blocks {
-		if b.Failure == row.Evidence.Problem && slices.Index(b.Failed, c.ordinal) == 0 {
+		isOwn := judge != nil && b.Decided == judge.row.Index
+		if isOwn && b.Failure == row.Evidence.Problem && slices.Index(b.Failed, c.ordinal) == 0 {
 			b.Failure = problem
 			t.putBlock(b)
 		}

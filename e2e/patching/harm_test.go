@@ -165,7 +165,7 @@ func runtimeStopsContainers(t *testing.T) {
 		require.Equal(t, "1.0", version(r, "runtime"))
 		require.Equal(t, "db\ntill", r.Must("docker ps --filter status=running --format '{{.Names}}' | sort"))
 	}
-	require.NoDirExists(t, other.Path("var/lib/redflag-agent/artifacts/patches"), "no set has reached it")
+	other.WantState("pending", s.CommandOf(s.rollout, other.Agent))
 }
 
 func cleanUpMeetsServingPHP(t *testing.T) {
@@ -240,16 +240,15 @@ func serviceDiesInTheSoak(t *testing.T) {
 	s.Run("settings", "set", "maintenance.windows="+closedWindow())
 	s.canary.Scan() // the agent has the setting
 	s.canary.Must("touch /run/customer")
-	problem := s.awaitEnd(api.RolloutHalted).Concerns[0].Problem
-	require.Equal(t, "services have stopped: web.service; the machine has undone the set except for its kernel, "+
-		"for which it reboots in the next maintenance window, and that has helped: what had died runs again", problem)
+	s.awaitEnd(api.RolloutHalted)
+	s.awaitProblem("services have stopped: web.service; the machine has undone the set except for its kernel, " +
+		"for which it reboots in the next maintenance window, and that has helped: what had died runs again")
 	require.Equal(t, []any{"1.0", "2.0", updated, true},
 		[]any{version(s.canary, "libweb"), version(s.canary, "linux-image-"+updated), s.canary.Must("cat /osrelease"), isActive(s.canary, "web")})
 
 	s.Run("settings", "set", "maintenance.windows=daily 00:00-24:00")
-	s.await("the machine corrects its report", func(r *api.Rollout) bool {
-		return r.Concerns[0].Problem == "services have stopped: web.service; the machine has undone the set, and that has helped: what had died runs again"
-	})
+	s.awaitProblem("services have stopped: web.service; the machine has undone the set, and that has helped: what had died runs again")
+	require.Contains(t, s.Run("rollout", "show", s.rollout.ID), "it failed on canary: services have stopped: web.service; the machine has undone the set, and")
 	require.Equal(t, old, s.canary.Must("cat /osrelease"))
 	require.NoFileExists(t, s.canary.Path("boot/vmlinuz-"+updated))
 }

@@ -160,6 +160,12 @@ func (s *shop) awaitEnd(want api.RolloutState) api.Rollout {
 	return r
 }
 
+// awaitProblem waits until the rollout gives a reason why the canary has failed its soak.
+func (s *shop) awaitProblem(want string) {
+	s.t.Helper()
+	s.await("the canary reports: "+want, func(r *api.Rollout) bool { return len(r.Concerns) > 0 && r.Concerns[0].Problem == want })
+}
+
 func (s *shop) command() harness.Command { return s.CommandOf(s.rollout, "canary") }
 
 // version returns the version of an installed package, or "".

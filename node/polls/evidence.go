@@ -13,8 +13,12 @@ import (
 	"redflag/node/presence"
 )
 
-// maxProblem is the maximum length of the reason for a failed soak, in bytes.
-const maxProblem = 1024
+const (
+	// maxProblem is the maximum length of the reason for a failed soak, in bytes.
+	maxProblem = 1024
+	// maxRepairs limits the entries that one poll can cause with the results of repairs. An agent lists these first.
+	maxRepairs = 4
+)
 
 // takeSoaks ends the soaks of an agent that it has passed or failed, and lists the others in resp. It
 // returns when the first of those can end, or zero. checks is true if the agent can check its machine.
@@ -51,11 +55,14 @@ func (pl *Polls) takeSoaks(ctx context.Context, seen *api.Presence, reports []ap
 	return next, nil
 }
 
-// takeRepairs records what has come of the rollback with which a machine has answered a failed soak. It takes one for each poll.
+// takeRepairs records what has come of the rollback with which a machine has answered a failed soak.
 func (pl *Polls) takeRepairs(ctx context.Context, agentID string, reports []api.SoakReport) error {
-	for _, r := range reports {
-		if entry := endSoak(agentID, r.CommandID, r.Problem); r.Problem != "" && pl.replica.State().ReplacesProblem(entry) {
-			_, err := pl.replica.Cluster.Propose(ctx, state.TypeEndSoak, entry)
+	for _, r := range reports[:min(len(reports), maxRepairs)] {
+		entry := endSoak(agentID, r.CommandID, r.Problem)
+		if r.Problem == "" || !pl.replica.State().ReplacesProblem(entry) {
+			continue
+		}
+		if _, err := pl.replica.Cluster.Propose(ctx, state.TypeEndSoak, entry); err != nil {
 			return err
 		}
 	}

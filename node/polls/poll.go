@@ -257,8 +257,10 @@ func checkPoll(agentID string, req *api.PollRequest) error {
 		if len(r.Blocked) > api.MaxBlocked || max(len(r.Degraded), len(r.Damage)) > maxReadinessText {
 			return api.Errorf(api.CodeInvalid, "the readiness is too long")
 		}
-		if len(r.NoSafetyNet) > api.MaxBlocked || slices.ContainsFunc(r.NoSafetyNet, func(s string) bool { return len(s) > maxReadinessText }) {
-			return api.Errorf(api.CodeInvalid, "the readiness is too long")
+		for _, list := range [][]string{r.NoSafetyNet, r.NotEnabled} {
+			if len(list) > api.MaxBlocked || slices.ContainsFunc(list, func(s string) bool { return len(s) > maxReadinessText }) {
+				return api.Errorf(api.CodeInvalid, "the readiness is too long")
+			}
 		}
 		for _, b := range r.Blocked {
 			if len(b.Gate)+len(b.Reason) > maxReadinessText {

@@ -12,7 +12,10 @@ import (
 const (
 	pathNoSafetyNet = "/v1/mesh/no-safety-net"
 
-	maxReasons  = 64
+	maxReasons = 64
+	// maxServices is how many of the reasons can be services that are not enabled. Their names may differ on each
+	// machine, and must not crowd out a machine that would not boot.
+	maxServices = 16
 	maxExamples = 100 // agents for each reason
 )
 
@@ -31,7 +34,7 @@ func (r agentsByReason) add(reason string, agents ...string) {
 }
 
 func (g *Registry) noSafetyNetHere(selector api.Selector) agentsByReason {
-	all := agentsByReason{}
+	all, services := agentsByReason{}, agentsByReason{}
 	g.EachOnline(selector, func(a *api.Agent, p *api.Presence) {
 		if p.Readiness == nil {
 			return
@@ -39,7 +42,17 @@ func (g *Registry) noSafetyNetHere(selector api.Selector) agentsByReason {
 		for _, reason := range p.Readiness.NoSafetyNet {
 			all.add(reason, a.ID)
 		}
+		for _, name := range p.Readiness.NotEnabled {
+			reason := name + " is running but not enabled, so a reboot ends it; on the machine: systemctl enable " + name
+			isUnit := api.HealthCheck{Kind: api.CheckUnit, Target: name}.Validate() == nil // it becomes part of a command
+			if isUnit && (services[reason] != nil || len(services) < maxServices) {
+				services.add(reason, a.ID)
+			}
+		}
 	})
+	for reason, agents := range services {
+		all.add(reason, agents...)
+	}
 	return all
 }
 

@@ -141,6 +141,9 @@ func showReadiness(r *api.Readiness, line func(name, value string)) {
 	for _, reason := range r.NoSafetyNet {
 		line("no safety net", reason)
 	}
+	if len(r.NotEnabled) > 0 {
+		line("not enabled", strings.Join(r.NotEnabled, ", ")+"; a reboot ends these services unless you run systemctl enable")
+	}
 }
 
 // either renders a fact that may be unknown.
