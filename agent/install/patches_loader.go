@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 
 	"redflag/agent/packages/patchset"
 	"redflag/api"
@@ -108,7 +107,7 @@ func (p *patchInstaller) mixesLoaders(ctx context.Context, job *Job) bool {
 	installed, _ := p.host.Machine.Manager().Packages(ctx)
 	var newShim, oldGRUB bool
 	for _, u := range loaders {
-		if strings.HasPrefix(u.Name, "shim") {
+		if patchset.IsShim(u.Name) {
 			newShim = newShim || hasVersion(installed, u.Name, u.Installed)
 		} else {
 			oldGRUB = oldGRUB || hasVersion(installed, u.Name, u.Version)

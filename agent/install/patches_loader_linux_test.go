@@ -89,6 +89,26 @@ func TestFailedGRUBTakesTheNewShimAlong(t *testing.T) {
 	require.Empty(t, b.upgraded(t))
 }
 
+func TestShimWaitsForItsGRUB(t *testing.T) {
+	const grub = "grub-efi-amd64-signed"
+	b := newGrubBox(t, "works")
+	r, whole := b.withLoader(t)
+	requireWaits := func(r versions.Record, set []byte, advice string) {
+		t.Helper()
+		require.NoError(t, b.run(t, Progress{New: r}, set))
+		require.NotContains(t, b.upgraded(t), "signed")
+		kept := b.result(t).Kept
+		require.Equal(t, "shim-signed", kept[len(kept)-1].Name)
+		require.Contains(t, kept[len(kept)-1].Reason, "needs "+grub+" 2.0; "+advice)
+	}
+	remainder := installtest.PatchSet(t, map[string]string{"shim-signed": "2.0", "fragile": "2.0"})
+	requireWaits(recordFor(api.InstallPatches, "2026.0", remainder), remainder, "approve that too")
+	require.Equal(t, "fragile", b.upgraded(t))
+
+	b.apt(t, "apt-mark", "hold", grub)
+	requireWaits(r, whole, "shim follows")
+}
+
 // guarded lets apt's checks see the machine's files, and adds some.
 func (b grubBox) guarded(t *testing.T, files map[string]string) {
 	t.Helper()

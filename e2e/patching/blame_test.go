@@ -25,19 +25,20 @@ func namesOf(packages []api.KeptPackage) (names []string) {
 }
 
 // TestBadFileKeepsOnlyItsPackageBack has a source in which one file is missing, and two do not match the index.
+// The missing one is GRUB, which shim has to wait for.
 func TestBadFileKeepsOnlyItsPackageBack(t *testing.T) {
 	t.Parallel()
 	r := harness.NewPrivateRoot(t)
 	s := harness.NewPatchSource(t, r)
 	var debs []harness.Deb
-	for _, name := range []string{"changed", "gone", "longer", "safe"} {
+	for _, name := range []string{"changed", "grub-efi-amd64-signed", "longer", "safe", "shim-signed"} {
 		debs = append(debs, harness.Deb{Name: name, Fields: "Homepage: http://" + s.Host + "\n"}) // the shared node must not have its bytes
 	}
 	s.Release("1.0", debs...)
 	s.Use(r)
-	r.Must("apt-get -q update && apt-get -qy install changed gone longer safe")
+	r.Must("apt-get -q update && apt-get -qy install changed grub-efi-amd64-signed longer safe shim-signed")
 	s.Release("2.0", debs...)
-	s.Sh("cd www/pool; rm gone_2*; sed -i 1s/arch/ARCH/ changed_2*; sed -i 1s/arch/archive/ longer_2*")
+	s.Sh("cd www/pool; rm grub-*_2*; sed -i 1s/arch/ARCH/ changed_2*; sed -i 1s/arch/archive/ longer_2*")
 	r.Must("apt-get -q update")
 	r.Scan()
 	set := newSet()
@@ -45,9 +46,9 @@ func TestBadFileKeepsOnlyItsPackageBack(t *testing.T) {
 	done := r.RollOut("patches", set)
 	r.WantState("kept_back", done)
 	require.Equal(t, 1, done.Log.Patches.Installed)
-	require.ElementsMatch(t, []string{"changed", "gone", "longer"}, namesOf(done.Log.Patches.Kept))
+	require.ElementsMatch(t, []string{"changed", "grub-efi-amd64-signed", "longer", "shim-signed"}, namesOf(done.Log.Patches.Kept))
 	for _, k := range done.Log.Patches.Kept {
-		require.Regexp(t, "404|Hash Sum mismatch|unexpected size", k.Reason)
+		require.Regexp(t, "404|Hash Sum mismatch|unexpected size|may revoke the installed GRUB", k.Reason)
 	}
 }
 

@@ -137,12 +137,15 @@ func (j *job) nodesLack(ctx context.Context, file aptFile) bool {
 // planWithoutRefused replaces the plan. apt keeps back the updates that need a refused package.
 func (j *job) planWithoutRefused(ctx context.Context) error {
 	j.plan.Kernels, j.plan.Unneeded, j.plan.Undo = nil, nil, nil
-	rest := slices.DeleteFunc(j.taken, func(c choice) bool { return patchset.Has(j.refused, c.PackageChange) })
-	if err := j.settle(ctx, rest); err != nil {
+	if err := j.settle(ctx, j.withoutRefused(j.taken)); err != nil {
 		return err
 	}
 	if err := j.planUnused(ctx); err != nil {
 		return err
 	}
 	return j.noteUndo(ctx)
+}
+
+func (j *job) withoutRefused(take []choice) []choice {
+	return slices.DeleteFunc(take, func(c choice) bool { return patchset.Has(j.refused, c.PackageChange) })
 }

@@ -36,6 +36,7 @@ type job struct {
 	unfinished  []api.PackageChange     // see halfWay
 	taken       []choice                // those of the plan
 	refused     []api.PackageChange     // their source does not give them to this machine
+	grubUpdates []api.PackageChange     // see noteGRUBUpdates
 	plan        *patchset.Plan
 	explained   int             // the choices that explain has kept back
 	newSources  *debian.Sources // nil except in a release upgrade

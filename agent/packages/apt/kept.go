@@ -22,20 +22,28 @@ func (m *Manager) readOffers(ctx context.Context) (o offers, err error) {
 	if m.cacheProgram() == nil {
 		return o, nil
 	}
-	if o.installed, err = m.database().Packages(ctx); err != nil {
+	installed, err := m.database().Packages(ctx)
+	if err != nil {
 		return o, err
 	}
-	o.installed = slices.DeleteFunc(o.installed, func(p dpkg.Package) bool { return p.Status == dpkg.ConfigFiles })
+	installed = slices.DeleteFunc(installed, func(p dpkg.Package) bool { return p.Status == dpkg.ConfigFiles })
 	var names []string
-	for _, p := range o.installed {
+	for _, p := range installed {
 		names = append(names, p.Name+":"+p.Arch)
 	}
-	overview, err := process.Ask(ctx, process.Question{Argv: m.cacheProgram("policy")})
+	o, err = m.offersOf(ctx, m.cacheProgram(), names)
+	o.installed = installed
+	return o, err
+}
+
+// offersOf asks apt-cache about the named packages.
+func (m *Manager) offersOf(ctx context.Context, aptCache, names []string) (o offers, err error) {
+	overview, err := process.Ask(ctx, process.Question{Argv: slices.Concat(aptCache, []string{"policy"})})
 	if err != nil {
 		return o, err
 	}
 	o.security, o.pinned = securityLists(overview, m.Codename()), pinnedPackages(overview)
-	o.policies, err = policies(ctx, m.cacheProgram(), names)
+	o.policies, err = policies(ctx, aptCache, names)
 	return o, err
 }
 

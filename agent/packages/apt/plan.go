@@ -26,6 +26,9 @@ func (j *job) solve(ctx context.Context) error {
 	if err != nil || len(take) == 0 && (j.Back || len(j.unfinished) == 0) {
 		return err
 	}
+	if err := j.noteGRUBUpdates(ctx); err != nil {
+		return err
+	}
 	return j.settle(ctx, take)
 }
 
@@ -59,7 +62,10 @@ func (j *job) settle(ctx context.Context, take []choice) error {
 		if settled {
 			j.plan.Changes = changes
 			j.taken = take
-			return nil
+			if !j.keepLoneShim() {
+				return nil
+			}
+			next = j.withoutRefused(take)
 		}
 		take = next
 	}

@@ -46,6 +46,7 @@ type Frozen struct {
 	approved map[string][]api.PatchPackage // by name
 	files    map[string]*frozenFile        // by the path in the URL
 	packages map[string][]*frozenFile      // by the ID of the repository
+	grubs    []api.PackageChange           // the versions of signed GRUBs, also those that the set lacks
 	count    atomic.Int64                  // of temporary files
 
 	mu      sync.Mutex
@@ -129,6 +130,9 @@ func (f *Frozen) addPackages(ctx context.Context, id string, primary *frozenFile
 	kept, others, closed := bounded.Kept(), bounded.Kept(), f.job.Set.Closed && !f.job.Back
 	err = repomd.Packages(in, func(p repomd.Package) {
 		f.bases.note(&p, primary.from)
+		if patchset.IsSignedGRUB(p.Name) && others.Use(p.Memory()) == nil {
+			f.grubs = append(f.grubs, api.PackageChange{Name: p.Name, Arch: p.Arch, Version: p.Version})
+		}
 		budget, approved := kept, f.approved[p.Name] != nil
 		if f.job.Back && !approved {
 			budget = others
@@ -252,6 +256,15 @@ func (f *Frozen) Problem() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.problem
+}
+
+// refuse keeps packages out of later plans, as if their repository had refused them.
+func (f *Frozen) refuse(changes []api.PackageChange, reason string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, c := range changes {
+		f.refused[Spec(c)] = reason
+	}
 }
 
 // whyRefused says which of some packages its repository has refused, and why. It returns "" if there is none.

@@ -26,8 +26,7 @@ func (j *job) solve(ctx context.Context) error {
 	}
 	wanted, err := j.solver.Choose(ctx, offered)
 	for err == nil && len(wanted) > 0 {
-		j.plan.Wanted, j.plan.Erase, j.plan.Changes, j.plan.Kernels = nil, false, nil, nil
-		if err := j.fit(ctx, wanted); err != nil {
+		if err := j.planAnew(ctx, wanted); err != nil {
 			return fmt.Errorf("plan the upgrade: %w", err)
 		}
 		if j.Rehearsal || len(j.plan.Wanted) == 0 {
@@ -39,6 +38,35 @@ func (j *job) solve(ctx context.Context) error {
 		wanted, err = j.fetch(ctx)
 	}
 	return err
+}
+
+// planAnew replaces the plan with one for the wanted updates.
+func (j *job) planAnew(ctx context.Context, wanted []api.PackageChange) error {
+	j.plan.Wanted, j.plan.Erase, j.plan.Changes, j.plan.Kernels = nil, false, nil, nil
+	if len(wanted) == 0 {
+		return nil
+	}
+	if err := j.fit(ctx, wanted); err != nil {
+		return err
+	}
+	shim, reason := j.KeepLoneShim(j.plan, j.grubUpdates())
+	if len(shim) == 0 {
+		return nil
+	}
+	j.frozen.refuse(shim, reason) // another update may need it
+	return j.planAnew(ctx, slices.DeleteFunc(j.plan.Wanted, func(c api.PackageChange) bool { return patchset.Has(shim, c) }))
+}
+
+// grubUpdates returns the newest version of each installed signed GRUB, if the machine lacks it.
+func (j *job) grubUpdates() []api.PackageChange {
+	var newer []api.PackageChange
+	for _, c := range j.frozen.grubs {
+		if c.Installed = j.installed.Newest(c.Name, c.Arch); c.Installed != "" && Older(c.Installed, c.Version) {
+			newer = append(newer, c)
+		}
+	}
+	newest, _ := Best(newer, func(api.PackageChange) bool { return true })
+	return newest
 }
 
 // fetch downloads the packages of the plan. If it keeps some packages back, it returns the rest, which

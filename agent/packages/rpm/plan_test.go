@@ -39,3 +39,31 @@ func TestRefusedPackageHoldsBackOnlyWhatNeedsIt(t *testing.T) {
 	require.Len(t, j.plan.Result.Kept, 2)
 	require.Equal(t, "paid: 403", j.plan.Result.Kept[1].Reason)
 }
+
+func TestShimWaitsForItsGRUB(t *testing.T) {
+	update := func(name, version string) api.PackageChange {
+		return api.PackageChange{Name: name, Arch: "noarch", Version: version}
+	}
+	shim, grub, other, plugin := update("shim-x64", "2-1"), update("grub2-efi-x64", "2-1"), update("other", "2-1"), update("plugin", "2-1")
+	for name, c := range map[string]struct {
+		wanted        []api.PackageChange
+		refused, want string
+	}{
+		"both":              {[]api.PackageChange{shim, grub}, "", "shim-x64 2-1, grub2-efi-x64 2-1"},
+		"GRUB is refused":   {[]api.PackageChange{shim, grub, other}, Spec(grub), "other 2-1"},
+		"GRUB is not named": {[]api.PackageChange{shim}, "", ""},
+		"shim is needed":    {[]api.PackageChange{plugin, other}, "", "other 2-1"},
+	} {
+		j := &job{
+			Job: &patchset.Job{Set: &api.PatchSet{}}, plan: &patchset.Plan{}, solver: needySolver{needed: shim},
+			installed: Packages{"grub2-efi-x64.noarch": {"1-1"}},
+			frozen: &Frozen{
+				refused: map[string]string{c.refused: "404"},
+				grubs:   []api.PackageChange{update(grub.Name, "1-1"), grub, update("grub2-efi-aa64", "2-1")},
+			},
+		}
+		j.Set.Packages = []api.PatchPackage{{Name: grub.Name, Arch: grub.Arch, Version: grub.Version}}
+		require.NoError(t, j.planAnew(t.Context(), c.wanted))
+		require.Equal(t, c.want, patchset.Names(j.plan.Changes), name)
+	}
+}
