@@ -5,10 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"redflag/agent/boot"
+	"redflag/agent/packages/patchset"
+	"redflag/agent/packages/rpm"
 	"redflag/api"
 	"redflag/internal/durable"
+	"redflag/internal/kernelname"
 	"redflag/internal/telemetry"
 )
 
@@ -78,7 +82,7 @@ func (p *patchInstaller) checkDefaultKernel(job *Job, reboots bool) error {
 	case err == nil:
 		return nil
 	case !p.wasDamaged(job, next):
-		job.rejectAll(next)
+		p.rejectDamaged(job, next, err)
 	case !reboots || staysHeld:
 		return nil
 	}
@@ -90,6 +94,50 @@ func (p *patchInstaller) checkDefaultKernel(job *Job, reboots bool) error {
 func (p *patchInstaller) wasDamaged(job *Job, k boot.Kernel) bool {
 	r, _ := p.restarts(job.New.Name) // without the file, all damage counts as new
 	return r.Files.Damaged == k.Release
+}
+
+// rejectDamaged is rejectAll for a kernel that the job has left unable to boot.
+func (p *patchInstaller) rejectDamaged(job *Job, k boot.Kernel, damage error) {
+	job.rejectAll(k)
+	if job.Kept || job.Upgrade {
+		return
+	}
+	if err := p.blameDamage(job, k, damage); err != nil { // all changes are then suspect
+		job.Log.Warn("packages of the damaged kernel not recorded", telemetry.KeyError, err)
+	}
+}
+
+// blameDamage counts the plan's packages of a kernel as failed, so that the other updates of the set are not blocked.
+func (p *patchInstaller) blameDamage(job *Job, k boot.Kernel, damage error) error {
+	work, plan, err := p.storedPlan(job)
+	if err != nil {
+		return err
+	}
+	faults := plan.Faults
+	for _, c := range packagesOf(k, plan) {
+		if _, blamed := plan.FaultOf(c.Name); !blamed {
+			faults = append(faults, patchset.Fault{Name: c.Name, Reason: damage.Error(), Script: true})
+		}
+	}
+	return work.Blame(faults)
+}
+
+// scriptFailed reports whether the job has installed a kernel although one of its scripts has failed, as rpm does.
+func (p *patchInstaller) scriptFailed(job *Job, k boot.Kernel) bool {
+	_, plan, err := p.storedPlan(job)
+	return err == nil && slices.ContainsFunc(packagesOf(k, plan), func(c api.PackageChange) bool {
+		fault, _ := plan.FaultOf(c.Name)
+		return fault.Script
+	})
+}
+
+// packagesOf returns the packages of a kernel that a plan installs.
+func packagesOf(k boot.Kernel, plan *patchset.Plan) []api.PackageChange {
+	version := kernelname.Parse(k.Release).Version
+	return slices.DeleteFunc(plan.All(), func(c api.PackageChange) bool {
+		belongs := kernelname.VersionOf(c.Name) == version || rpm.IsRelease(c.Version, c.Arch, k.Release)
+		return version == "" || c.Version == "" || !belongs
+	})
 }
 
 // rejectAll makes a job roll its whole set back. A held GRUB stays so if the kernel cannot be removed.
@@ -110,8 +158,11 @@ func (p *patchInstaller) escalate(ctx context.Context, job *Job) bool {
 	why := p.cannotBoot(job, next)
 	switch {
 	case why != nil && !p.wasDamaged(job, next):
-		job.rejectAll(next)
+		p.rejectDamaged(job, next, why)
 		why = stayUp(why)
+	case p.scriptFailed(job, next):
+		job.rejectAll(next)
+		why = fmt.Errorf("the kernel %s may lack a driver, and must not start at the next boot", next.Release)
 	case p.mixesLoaders(ctx, job):
 		job.Trial.Failed = true
 		why = errors.New("the firmware may refuse a boot loader that is updated in part")

@@ -1,6 +1,8 @@
 package install
 
 import (
+	"bytes"
+	"encoding/json"
 	"os"
 	"strings"
 	"testing"
@@ -8,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/agent/install/installtest"
+	"redflag/agent/versions"
 	"redflag/api"
 )
 
@@ -25,17 +28,42 @@ func (b grubBox) losing(t *testing.T, file string) {
 	}))
 }
 
+// closedSet returns a set that allows version 2.0 of some packages, and no other new package.
+func closedSet(t *testing.T, names ...string) (versions.Record, []byte) {
+	t.Helper()
+	set, err := api.ReadPatchSet(bytes.NewReader(installtest.PatchSet(t, nil)))
+	require.NoError(t, err)
+	set.Closed = true
+	for _, name := range names {
+		set.Packages = append(set.Packages, api.PatchPackage{Name: name, Arch: "all", Version: "2.0"})
+	}
+	payload, err := json.Marshal(set)
+	require.NoError(t, err)
+	return recordFor(api.InstallPatches, "2026.1", payload), payload
+}
+
+// blamed returns the packages that the last job reports as failed.
+func (b grubBox) blamed(t *testing.T) string {
+	t.Helper()
+	var done Progress
+	require.NoError(t, json.Unmarshal([]byte(read(t, b.Path("job.json"))), &done))
+	result, err := b.e.PatchResult(t.Context(), done)
+	require.NoError(t, err)
+	return names(result.Failed)
+}
+
 func TestKernelWithoutInitramfsIsRolledBack(t *testing.T) {
 	for _, reboot := range []api.RebootPolicy{api.RebootIfNeeded, api.RebootNever} {
 		b := newGrubBox(t, "works")
 		b.losing(t, newInitramfs)
-		r, set := patchSet(t)
+		r, set := closedSet(t, "fragile", "solid", newImage)
 		r.Install.Reboot = reboot
 		err := b.run(t, Progress{New: r}, set)
 		requireRolledBack(t, err)
 		require.Equal(t, api.ErrorBoot, ClassOf(err))
 		require.ErrorContains(t, err, newKernel+" cannot boot: its initramfs is missing")
 		b.requireAsBefore(t)
+		require.Equal(t, newImage, b.blamed(t))
 		require.Equal(t, []string{oldKernel}, strings.Fields(read(t, b.Path("boots"))))
 	}
 }

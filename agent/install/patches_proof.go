@@ -20,10 +20,8 @@ func (e *Engine) PatchResult(ctx context.Context, done Progress) (*api.PatchResu
 	job := &Job{Progress: done}
 	result := *cmp.Or(job.Patches, &api.PatchResult{})
 	result.Tried = new(false)
-	if job.undoesAll() && !job.Upgrade { // the others were installed, and then undone
-		result.Failed = slices.DeleteFunc(slices.Clone(result.Failed), func(k api.KeptPackage) bool {
-			return !patchset.Has(job.Broken, api.PackageChange{Name: k.Name, Arch: k.Arch})
-		})
+	if job.undoesAll() && !job.Upgrade {
+		result.Failed = e.patches().culprits(job, result.Failed)
 	}
 	if e.patches().refusedWhole(job) {
 		result.Failed, result.Unchanged = nil, true
@@ -53,17 +51,36 @@ func (e *Engine) PatchResult(ctx context.Context, done Progress) (*api.PatchResu
 	return &result, nil
 }
 
+// culprits returns the packages that have failed, of those that the machine lacks after a whole rollback. The others were
+// installed, and then undone.
+func (p *patchInstaller) culprits(job *Job, lacking []api.KeptPackage) []api.KeptPackage {
+	_, plan, err := p.storedPlan(job)
+	if err != nil { // dpkg's state is all that is known
+		plan = &patchset.Plan{}
+	}
+	return slices.DeleteFunc(slices.Clone(lacking), func(k api.KeptPackage) bool {
+		_, blamed := plan.FaultOf(k.Name)
+		return !blamed && !plan.Returns && !patchset.Has(job.Broken, api.PackageChange{Name: k.Name, Arch: k.Arch})
+	})
+}
+
+// storedPlan returns the plan of the set that is being installed, and the package manager's job for it.
+func (p *patchInstaller) storedPlan(job *Job) (*patchset.Job, *patchset.Plan, error) {
+	_, work, err := p.current(job)
+	if err != nil {
+		return nil, nil, err
+	}
+	plan, err := work.Plan()
+	return work, plan, err
+}
+
 // refusedWhole reports whether the package manager has failed without making any change of the plan, and without naming a
 // package, as when its database is locked.
 func (p *patchInstaller) refusedWhole(job *Job) bool {
 	if job.Cause == nil || job.Patches == nil || job.Upgrade || job.undoesAll() || len(job.Broken) > 0 {
 		return false
 	}
-	_, work, err := p.current(job)
-	if err != nil {
-		return false
-	}
-	plan, err := work.Plan()
+	_, plan, err := p.storedPlan(job)
 	if err != nil {
 		return false
 	}

@@ -143,3 +143,22 @@ func TestRPMBlamesOnlyWhatHasFailed(t *testing.T) {
 		})
 	}
 }
+
+// TestKernelWhoseScriptFailsIsRemovedWithRPM has a kernel with all its files, which the next boot would start without a trial.
+func TestKernelWhoseScriptFailsIsRemovedWithRPM(t *testing.T) {
+	t.Parallel()
+	onEachSystem(t, "zypper", func(t *testing.T, system, set string) {
+		t.Helper()
+		r, s := kernelMachine(t, "zypper", system)
+		s.Preamble["kernel-core"] += withShell + "%posttrans\necho image >/boot/vmlinuz-3.0-1.noarch; echo 'dkms: no driver'; exit 1\n" +
+			"%postun\nrm /boot/vmlinuz-3.0-1.noarch\n"
+		s.Publish("3.0", map[string]int{"kernel-core": 1, "tool": 1})
+		r.Must("zypper -n refresh")
+		r.Scan()
+		r.Approve(set, "--only", "kernel-core,tool", "--to", "agent:"+r.Agent, "--no-wait", "--rehearse-within", "0s")
+		command := r.RollOut("patches", set)
+		r.WantState("rolled_back", command)
+		require.Equal(t, []string{"kernel-core"}, namesOf(command.Log.Patches.Failed))
+		require.Equal(t, "kernel-core-1.0 kernel-modules-1.0 shop-1.0 tool-1.0", rpms(r))
+	})
+}

@@ -56,14 +56,15 @@ func (j *Job) Blame(faults []Fault) error {
 	}
 	p.Faults = faults
 	p.Returns = slices.ContainsFunc(p.All(), func(c api.PackageChange) bool {
-		_, blamed := p.faultOf(c)
+		_, blamed := p.FaultOf(c.Name)
 		return blamed && c.Installed == "" && !j.Set.Closed
 	})
 	return durable.WriteJSON(j.File+suffixPlan, p)
 }
 
-func (p *Plan) faultOf(c api.PackageChange) (Fault, bool) {
-	i := slices.IndexFunc(p.Faults, func(f Fault) bool { return f.Name == c.Name })
+// FaultOf returns the fault of a package, if it has one.
+func (p *Plan) FaultOf(name string) (Fault, bool) {
+	i := slices.IndexFunc(p.Faults, func(f Fault) bool { return f.Name == name })
 	if i < 0 {
 		return Fault{}, false
 	}
@@ -80,7 +81,7 @@ func (p *Plan) Observe(has func(api.PackageChange) (instead string, ok bool)) *a
 	var culprits, heldUp []api.PackageChange
 	for _, c := range slices.Concat(p.All(), p.Repeats) {
 		instead, ok := has(c)
-		fault, blamed := p.faultOf(c)
+		fault, blamed := p.FaultOf(c.Name)
 		lacking := api.PackageChange{Name: c.Name, Arch: c.Arch, Installed: instead, Version: c.Version}
 		switch {
 		case blamed && (fault.Script || !ok):
