@@ -212,7 +212,7 @@ func (p *patchInstaller) observe(ctx context.Context, job *Job) error {
 	}
 	for i, k := range job.Patches.Failed {
 		if slices.ContainsFunc(job.Broken, func(c api.PackageChange) bool { return c.Name == k.Name && c.Installed == k.Installed }) {
-			job.Patches.Failed[i].Reason = "its install failed, and the machine has " + cmp.Or(k.Installed, "no working version")
+			job.Patches.Failed[i].Reason = "its install failed, and the machine has " + cmp.Or(k.Installed, "no working version") + ": " + k.Reason
 		}
 	}
 	if failed := job.Patches.Failed; len(failed) > 0 {

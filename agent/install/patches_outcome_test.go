@@ -43,7 +43,7 @@ func TestReportNamesWhatWasReallyUndone(t *testing.T) {
 	err := b.install(t, r, set)
 	require.Equal(t, "fragile 1.0 installed\nsolid 2.0 half-configured", b.packages(t), err)
 	require.ErrorContains(t, err, "undone: fragile 2.0; still installed half-way: solid 2.0;")
-	require.Equal(t, "its install failed, and the machine has 1.0", b.result(t).Failed[0].Reason)
+	require.Regexp(t, "^its install failed, and the machine has 1.0: .*exit status 1", b.result(t).Failed[0].Reason)
 }
 
 // bootBox is a patchBox whose kernels are files of the test, and that reboots by changing its boot ID.

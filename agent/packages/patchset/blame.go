@@ -98,8 +98,8 @@ func (p *Plan) Observe(has func(api.PackageChange) (instead string, ok bool)) *a
 	for _, c := range heldUp {
 		if len(culprits) == 0 || p.Returns {
 			addFailed(&out, c, "the package manager did not install it")
-		} else if c.Version != "" {
-			out.Kept = append(out.Kept, keptPackage(c, api.KeptOther, "held up by the failure of "+Names(culprits)))
+		} else if c.Version != "" && len(out.Kept) < api.MaxPatchNotes { // nodes do not trust Failed in a result that is cut
+			out.Kept = append(out.Kept, keptPackage(c, api.KeptOther, "held up or undone by the failure of "+Names(culprits)))
 		}
 	}
 	return &out
