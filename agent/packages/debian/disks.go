@@ -3,6 +3,8 @@ package debian
 import (
 	"slices"
 	"strings"
+
+	"redflag/internal/sources/pkgversion"
 )
 
 // grubDisks finds what would make a script of GRUB fail half-way. A cloned machine, for example, remembers the disk of
@@ -16,7 +18,7 @@ func (m machine) biosDisks(answers map[string]string, updates func(string) bool)
 	const question = "grub-pc/install_devices"
 	const advice = ": run on the machine: echo grub-pc " + question + " multiselect /dev/DISK | debconf-set-selections"
 	findsDisk := answers["grub-pc/cloud_style_installation"] == "true"
-	if !updates("grub-pc") || !m.Exists("boot/grub/i386-pc/core.img") || findsDisk {
+	if !updates("grub-pc") || !m.Exists("boot/grub/i386-pc/core.img") || findsDisk || m.skipsGRUBInstall() {
 		return nil
 	}
 	if answers[question] == "" && answers[question+"_empty"] != "true" {
@@ -25,12 +27,20 @@ func (m machine) biosDisks(answers map[string]string, updates func(string) bool)
 	return m.missingDisks(answers[question], advice)
 }
 
+// skipsGRUBInstall reports whether an update of grub-pc leaves the disks alone. It does so in a container, and in Ubuntu
+// before 24.04, which has brought GRUB 2.12.
+func (m machine) skipsGRUBInstall() bool {
+	version := m.find("grub-pc").Version
+	return m.InContainer() || strings.Contains(version, "ubuntu") && pkgversion.Debian(version, "2.12~")
+}
+
 // efiPartitions is for Ubuntu, whose signed loaders are copied to each partition that the machine remembers.
 func (m machine) efiPartitions(answers map[string]string, updates func(string) bool) []string {
 	const question = "grub-efi/install_devices"
 	const advice = ": run on the machine: echo grub-common " + question + " multiselect /dev/EFI-PARTITION | debconf-set-selections"
 	installers := []string{"shim-signed", "grub-efi-amd64-signed", "grub-efi-arm64-signed"}
-	if !slices.ContainsFunc(installers, updates) || !m.Exists("usr/lib/grub/grub-multi-install") || !m.Exists("sys/firmware/efi") {
+	findsPartition := answers["grub-efi/cloud_style_installation"] == "true"
+	if findsPartition || !slices.ContainsFunc(installers, updates) || !m.Exists("usr/lib/grub/grub-multi-install") || !m.Exists("sys/firmware/efi") {
 		return nil
 	}
 	return m.missingDisks(answers[question], advice)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/packages/patchset"
 	"redflag/api"
 	"redflag/internal/durable"
 )
@@ -97,6 +98,31 @@ func TestObstaclesAndTheirRemedies(t *testing.T) {
 			c.remedy.write(t, u)
 			require.Empty(t, u.Obstacles(t.Context()), want)
 		}
+	}
+}
+
+func TestMissingDiskMattersOnlyIfGRUBWouldUseIt(t *testing.T) {
+	const (
+		debconf = "var/cache/debconf/config.dat"
+		efiDisk = "Name: grub-efi/install_devices\nValue: /dev/gone\n"
+	)
+	bios := tree{status: record("grub-pc", "1.0", "2.12-1ubuntu7"), "boot/grub/i386-pc/core.img": "", debconf: "Name: grub-pc/install_devices\nValue: /dev/gone\n"}
+	efi := tree{status: record("shim-signed"), "usr/lib/grub/grub-multi-install": "", "sys/firmware/efi/systab": "", debconf: efiDisk}
+	for name, c := range map[string]struct{ cause, exception tree }{
+		"Ubuntu 22.04": {bios, tree{status: record("grub-pc", "1.0", "2.06-2ubuntu7.2")}},
+		"container":    {bios, tree{"run/systemd/container": "lxc"}},
+		"cloud image":  {efi, tree{debconf: efiDisk + "\nName: grub-efi/cloud_style_installation\nValue: true\n"}},
+	} {
+		u := bookworm(t, c.cause)
+		plan := &patchset.Plan{Changes: installing("grub-pc", "shim-signed").Changes}
+		reasons, err := Unsafe(t.Context(), u.System, u.Database, plan)
+		require.NoError(t, err)
+		require.Len(t, reasons, 2, name)
+
+		c.exception.write(t, u)
+		reasons, err = Unsafe(t.Context(), u.System, u.Database, plan)
+		require.NoError(t, err)
+		require.Empty(t, reasons, name)
 	}
 }
 
