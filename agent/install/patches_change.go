@@ -138,7 +138,7 @@ func (p *patchInstaller) runAndBlame(ctx context.Context, job *Job, manager pack
 		return failure
 	}
 	output := whole.String()
-	faults, err := manager.Blame(work, output, failure == nil)
+	faults, err := manager.Blame(context.WithoutCancel(ctx), work, output, failure == nil)
 	if len(faults) == 0 {
 		return errors.Join(p.because(manager, job, failure), err)
 	}

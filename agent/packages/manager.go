@@ -121,7 +121,7 @@ type Patcher interface {
 	Cause(output string) (class api.ErrorClass, reason string)
 	// Blame returns the packages that have failed in a run of Command, according to its whole output, and notes them for
 	// Observe. A package can have failed although the command has succeeded.
-	Blame(job *patchset.Job, output string, succeeded bool) ([]patchset.Fault, error)
+	Blame(ctx context.Context, job *patchset.Job, output string, succeeded bool) ([]patchset.Fault, error)
 }
 
 // Upgrader is a Patcher that also installs release upgrades. Its methods follow Prepare in this order, and can be repeated.

@@ -66,7 +66,9 @@ func (*manager) SelfUpgrades(context.Context) string      { return "" }
 func (*manager) Cause(string) (api.ErrorClass, string)    { return "", "" }
 func (*manager) Finish(time.Duration) transaction.Command { return transaction.Command{} }
 
-func (*manager) Blame(*patchset.Job, string, bool) ([]patchset.Fault, error) { return nil, nil }
+func (*manager) Blame(context.Context, *patchset.Job, string, bool) ([]patchset.Fault, error) {
+	return nil, nil
+}
 
 func (*manager) Unfinished(context.Context) (broken, waiting []api.PackageChange, err error) {
 	return nil, nil, nil

@@ -1,6 +1,7 @@
 package apt
 
 import (
+	"context"
 	"regexp"
 	"slices"
 	"strings"
@@ -27,7 +28,7 @@ func (m *Manager) Cause(output string) (api.ErrorClass, string) {
 }
 
 // Blame implements packages.Patcher. apt fails whenever a script does.
-func (m *Manager) Blame(of *patchset.Job, output string, succeeded bool) ([]patchset.Fault, error) {
+func (m *Manager) Blame(_ context.Context, of *patchset.Job, output string, succeeded bool) ([]patchset.Fault, error) {
 	if succeeded {
 		return nil, nil
 	}

@@ -24,6 +24,8 @@ type Fault struct {
 	Reason string `json:"reason"`
 	// Script says that the package has failed even if its new version is installed: rpm goes on after a failed script.
 	Script bool `json:"script,omitempty"`
+	// FiredBy is the package that has fired a trigger of rpm, as NAME-VERSION, of which the output may lack the end.
+	FiredBy string `json:"-"`
 }
 
 func (f Fault) String() string { return f.Name + ": " + f.Reason }

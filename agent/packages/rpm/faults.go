@@ -32,24 +32,37 @@ var (
 	failedPackage = regexp.MustCompile(`(?:error: |\[RPM\] )(\S+): (?:install|erase) failed`)
 	// zypperConflict matches a conflict that zypper has found before it has called rpm.
 	zypperConflict = regexp.MustCompile(`(?m)^File .*\n +from install of\n +(\S+).*\n +conflicts with file(?: |\n.*\n +)from (?:install of\n +(\S+)|package\n +\S+).*`)
+	// stepTrigger matches a trigger that runs after the step of the package that fires it. Others run before that step,
+	// or once for the whole transaction.
+	stepTrigger = regexp.MustCompile(`%(file)?trigger(in|postun)\(`)
+	// packageStep matches the steps that install or remove a package. Its group is the package, without dnf 4's epoch.
+	packageStep = regexp.MustCompile(`^(?:  |[\[(] *\d+/\d+[\])] )(?:Upgrading|Installing|Reinstalling|Cleanup|Cleaning up|Erasing|Obsoleting|Removing) *:? (?:\d+:)?(\S+)`)
 	// step matches the lines with which dnf 4, dnf 5 and zypper begin a step, or introduce a script's output.
 	// zypper may announce a script after its output.
 	step = regexp.MustCompile(`^(  [A-Z][a-z ]+: .* \d+/\d+ *$|\[ *\d+/\d+\] |>>> (Running|Scriptlet output:)|\( *\d+/\d+\) (Installing|Removing|Cleaning up):|Additional rpm output:|Output of .* script:|Installation of .* failed:)`)
 )
 
-// faultsIn returns the packages that the output of dnf or zypper names as failed, each once.
+// faultsIn returns the packages that the output of dnf or zypper names as failed.
 func faultsIn(output string) []patchset.Fault {
 	var found faults
 	lines := strings.Split(output, "\n")
-	begin := 0 // of the present step's output
+	begin := 0    // of the present step's output
+	present := "" // the package of the last step that had one
 	for i, line := range lines {
+		if m := packageStep.FindStringSubmatch(line); m != nil {
+			present = m[1]
+		}
 		if step.MatchString(line) {
 			begin = i + 1
 			continue
 		}
 		if m := firstMatch(failedScript, line); m != nil {
 			unfinishedLine, _, _ := strings.Cut(line, m[0])
-			found.add(patchset.Fault{Name: nameOf(m[1]), Reason: withWords(m[0], lines[begin:i], unfinishedLine), Script: true})
+			fault := patchset.Fault{Name: nameOf(m[1]), Reason: withWords(m[0], lines[begin:i], unfinishedLine), Script: true}
+			if stepTrigger.MatchString(m[0]) {
+				fault.FiredBy = present
+			}
+			found.add(fault)
 			begin = i + 1
 		} else if m := firstMatch(refusedPackage, line); m != nil {
 			found.refuse(m)
@@ -71,9 +84,11 @@ func faultsIn(output string) []patchset.Fault {
 
 type faults []patchset.Fault
 
-// add keeps the first fault of each package.
+// add keeps the first fault of each package, and that of its trigger for each package that fires it.
 func (all *faults) add(f patchset.Fault) {
-	known := slices.ContainsFunc(*all, func(other patchset.Fault) bool { return other.Name == f.Name })
+	known := slices.ContainsFunc(*all, func(other patchset.Fault) bool {
+		return other.Name == f.Name && (f.FiredBy == "" || f.FiredBy == other.FiredBy)
+	})
 	if !known && f.Name != "" && len(*all) < patchset.MaxFaults {
 		*all = append(*all, f)
 	}

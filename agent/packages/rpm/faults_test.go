@@ -55,9 +55,10 @@ func TestVersionStaysUnfinishedUntilItsScriptsSucceed(t *testing.T) {
 	of := &patchset.Job{Set: &api.PatchSet{}, File: filepath.Join(dir, "set"), Scripts: filepath.Join(dir, "scripts"), Ahead: true}
 	kernel := api.PackageChange{Name: "kernel", Arch: "noarch", Installed: "1-1", Version: "2-1"}
 	openssl := api.PackageChange{Name: "openssl", Arch: "noarch", Installed: "1-1", Version: "2-1"}
+	installed := Packages{"kernel.noarch": {"1-1", "2-1"}, "openssl.noarch": {"2-1"}}
 	unfinishedAfter := func(plan patchset.Plan, output string, succeeded bool) string {
 		require.NoError(t, of.Keep(&plan))
-		_, err := Patcher{}.Blame(of, output, succeeded)
+		_, err := blame(of, output, succeeded, func() (Packages, error) { return installed, nil })
 		require.NoError(t, err)
 		unfinished, err := readUnfinished(of.Scripts)
 		require.NoError(t, err)
@@ -68,7 +69,28 @@ func TestVersionStaysUnfinishedUntilItsScriptsSucceed(t *testing.T) {
 	require.Equal(t, "kernel 2-1", unfinishedAfter(both, "warning: %post(kernel-2-1.noarch) scriptlet failed, exit status 1\n", true))
 	require.Equal(t, "kernel 2-1", unfinishedAfter(patchset.Plan{Changes: both.Changes[1:]}, "", true))
 	require.Empty(t, unfinishedAfter(patchset.Plan{Repeats: both.Changes[:1]}, "", true))
-	require.Equal(t, "kernel 2-1, openssl 2-1", unfinishedAfter(both, "warning: %transfiletriggerin(dracut-1-1.noarch) scriptlet failed, signal 9\n", true))
+
+	const step = "(2/2) Installing: openssl-2-1.noarch [..done]\n"
+	require.Empty(t, unfinishedAfter(both, step+"warning: %transfiletriggerin(man-db-1-1.noarch) scriptlet failed, signal 9\n", true))
+	require.Equal(t, "openssl 2-1", unfinishedAfter(both, step+"warning: %triggerin(vpn-1-1.noarch) scriptlet failed, signal 9\n", true))
+	require.Empty(t, unfinishedAfter(both, "", true))
+
+	installed["kernel.noarch"] = []string{"1-1"}
+	require.Equal(t, "openssl 2-1", unfinishedAfter(both, "Killed\n", false), "rpm has not got to the kernel")
+}
+
+func TestTriggerIsBlamedOnThePackageThatFiredIt(t *testing.T) {
+	changes := []api.PackageChange{{Name: "good"}, {Name: "lua"}, {Name: "oldun"}}
+	var traced int
+	for run, output := range recordedRuns(t) {
+		for _, f := range traceTriggers(faultsIn(output), changes) {
+			if strings.Contains(f.Reason, "%triggerin(trig-") {
+				require.Equal(t, "good", f.Name, run)
+				traced++
+			}
+		}
+	}
+	require.Equal(t, 4, traced)
 }
 
 // Whatever a script prints, the faults fit into a report.

@@ -1,11 +1,13 @@
 package rpm
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"slices"
+	"strings"
 
 	"redflag/agent/packages/patchset"
 	"redflag/agent/process"
@@ -17,7 +19,11 @@ import (
 // therefore remembers such versions, and each patch set that has one installs it again until its scripts succeed.
 
 // Blame implements packages.Patcher.
-func (Patcher) Blame(of *patchset.Job, output string, succeeded bool) ([]patchset.Fault, error) {
+func (Patcher) Blame(ctx context.Context, of *patchset.Job, output string, succeeded bool) ([]patchset.Fault, error) {
+	return blame(of, output, succeeded, func() (Packages, error) { return Installed(ctx, "rpm") })
+}
+
+func blame(of *patchset.Job, output string, succeeded bool, list func() (Packages, error)) ([]patchset.Fault, error) {
 	found := faultsIn(output)
 	if succeeded { // anything else is what a script has printed
 		found = slices.DeleteFunc(found, func(f patchset.Fault) bool { return !f.Script })
@@ -26,6 +32,8 @@ func (Patcher) Blame(of *patchset.Job, output string, succeeded bool) ([]patchse
 	if err != nil {
 		return found, err
 	}
+	changes := slices.Concat(plan.All(), plan.Repeats)
+	found = traceTriggers(found, changes)
 	earlier, err := readUnfinished(of.Scripts)
 	if err != nil {
 		return found, err
@@ -34,31 +42,54 @@ func (Patcher) Blame(of *patchset.Job, output string, succeeded bool) ([]patchse
 	if succeeded {
 		unfinished = slices.DeleteFunc(unfinished, func(c api.PackageChange) bool { return patchset.Has(slices.Concat(plan.Repeats, plan.Changes), c) })
 	}
-	unfinished = patchset.Merge(inDoubt(plan, found, succeeded), unfinished)
+	unfinished = patchset.Merge(onlyInstalled(inDoubt(changes, found, succeeded), list), unfinished)
 	if !slices.Equal(earlier, unfinished) {
 		err = durable.WriteJSON(of.Scripts, unfinished)
 	}
 	return found, errors.Join(err, of.Blame(found))
 }
 
-// inDoubt returns the versions of a plan whose scripts may not have done their work. That is all of them after a failure
-// without a name, and after that of another package's trigger.
-func inDoubt(plan *patchset.Plan, found []patchset.Fault, succeeded bool) (doubtful []api.PackageChange) {
-	installs := slices.DeleteFunc(slices.Concat(plan.All(), plan.Repeats), func(c api.PackageChange) bool { return c.Version == "" })
-	if !succeeded && len(found) == 0 {
-		return installs
-	}
+// traceTriggers blames the failed trigger of a package that does not change on the change that has fired it.
+func traceTriggers(found []patchset.Fault, changes []api.PackageChange) []patchset.Fault {
+	var traced faults
 	for _, f := range found {
-		if !f.Script {
-			continue
+		if !patchset.Has(changes, api.PackageChange{Name: f.Name}) {
+			f.Name = cmp.Or(changeNamedBy(f.FiredBy, changes), f.Name)
 		}
-		own := slices.DeleteFunc(slices.Clone(installs), func(c api.PackageChange) bool { return c.Name != f.Name })
-		if len(own) == 0 {
-			return installs
-		}
-		doubtful = append(doubtful, own...)
+		f.FiredBy = ""
+		traced.add(f)
 	}
-	return doubtful
+	return traced
+}
+
+// changeNamedBy returns the name of the change with which NAME-VERSION begins, or "". dnf cuts long ones short.
+func changeNamedBy(spec string, changes []api.PackageChange) (name string) {
+	for _, c := range changes {
+		rest, ok := strings.CutPrefix(spec, c.Name+"-")
+		if ok && strings.IndexAny(rest, "0123456789") == 0 && len(c.Name) > len(name) {
+			name = c.Name
+		}
+	}
+	return name
+}
+
+// inDoubt returns the new versions whose scripts may not have done their work. That is all of them after a failure
+// without a name.
+func inDoubt(changes []api.PackageChange, found []patchset.Fault, succeeded bool) []api.PackageChange {
+	nameless := !succeeded && len(found) == 0
+	return slices.DeleteFunc(slices.Clone(changes), func(c api.PackageChange) bool {
+		failed := slices.ContainsFunc(found, func(f patchset.Fault) bool { return f.Script && f.Name == c.Name })
+		return c.Version == "" || !failed && !nameless
+	})
+}
+
+// onlyInstalled drops the versions that rpm has not got to, as after the timeout of a lock. If rpm does not answer, all stay.
+func onlyInstalled(versions []api.PackageChange, list func() (Packages, error)) []api.PackageChange {
+	if len(versions) == 0 {
+		return nil
+	}
+	installed, err := list()
+	return slices.DeleteFunc(versions, func(c api.PackageChange) bool { return err == nil && !installed.Has(c.Name, c.Arch, c.Version) })
 }
 
 func readUnfinished(file string) (all []api.PackageChange, err error) {
