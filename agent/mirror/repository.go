@@ -81,9 +81,9 @@ func (m *Mirror) openAt(req *http.Request, at int64, server string) (*http.Respo
 		return resp, err
 	}
 	_ = resp.Body.Close()
-	code := api.CodeNotFound
-	if resp.StatusCode >= http.StatusInternalServerError || resp.StatusCode == http.StatusTooManyRequests || resp.StatusCode == http.StatusRequestTimeout {
-		code = api.CodeUnavailable
+	code := api.CodeUnavailable
+	if sources.Lacks(resp.StatusCode) {
+		code = api.CodeNotFound
 	} else if sources.Refuses(resp.StatusCode) {
 		code = api.CodeDenied
 	}
