@@ -59,6 +59,7 @@ var (
 	withRelease = regexp.MustCompile(`^(.*?)-(\d+\.\d+\.\d+.*)$`)
 	kernelPart  = regexp.MustCompile(`^linux-|(kernel|modules|headers)$`)
 	image       = regexp.MustCompile(`^(linux-image|\w+-kernel)-`)
+	signature   = strings.NewReplacer("-unsigned", "", "-signed", "")
 )
 
 // Split returns what precedes the release in the name of a Debian package, and the release. Both are empty if it has none.
@@ -81,3 +82,6 @@ func VersionOf(name string) string {
 
 // IsImage reports whether a Debian package is named like the image of a kernel, or like a metapackage that stands for one.
 func IsImage(name string) bool { return image.MatchString(name) }
+
+// WithoutSignature removes from the name of a Debian package whether its kernel is signed, which is no part of the release.
+func WithoutSignature(name string) string { return signature.Replace(name) }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"regexp"
 	"slices"
-	"strings"
 
 	"redflag/agent/packages/dpkg"
 	"redflag/api"
@@ -22,6 +21,8 @@ type Plan struct {
 }
 
 var (
+	// stockVersion matches the version of a kernel of Debian up to 12, such as 6.1.0-40, and not a board's 6.1.0-rpi7.
+	stockVersion = regexp.MustCompile(`^\d+\.\d+\.0-\d+$`)
 	// vital matches the packages without which a machine may not boot, or cannot be reached.
 	vital = regexp.MustCompile(`^(redflag|openssh-server|systemd-(sysv|boot|resolved)|udev|grub-(pc|efi-amd64|efi-arm64)|` +
 		`cryptsetup-initramfs|lvm2|mdadm|ifupdown2?|network-manager|netplan\.io|modemmanager|wpasupplicant|` +
@@ -60,7 +61,7 @@ func isKernel(name string) bool { return kernelname.IsImage(name) && kernelname.
 // isStockKernel reports whether a package is a kernel of Debian up to 12, such as 6.1.0-40. A board's own kernel need
 // not change with the release.
 func isStockKernel(name string) bool {
-	return isKernel(name) && strings.Contains(kernelname.VersionOf(name), ".0-")
+	return isKernel(name) && stockVersion.MatchString(kernelname.VersionOf(name))
 }
 
 // kernels returns the number of kernels that the plan installs.

@@ -160,7 +160,7 @@ func TestPlanObstacles(t *testing.T) {
 }
 
 func TestKernelAndFirmwareFromElsewhereAreNoObstacle(t *testing.T) {
-	u := bookworm(t, tree{status: record("linux-image-6.6.31-board") + record("firmware-realtek", "1.0", "20250410-2")})
+	u := bookworm(t, tree{status: record("linux-image-6.6.31-board") + record("linux-image-6.1.0-rpi7-rpi-v8") + record("firmware-realtek", "1.0", "20250410-2")})
 	require.Empty(t, u.PlanObstacles(t.Context(), Plan{}))
 }
 

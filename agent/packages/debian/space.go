@@ -85,8 +85,8 @@ func (m machine) kernelRoom(p Plan, unused []api.PackageChange) string {
 		return ""
 	}
 	for _, c := range unused {
-		if _, release := kernelname.Split(c.Name); isKernel(c.Name) {
-			free += bytesOf(release.Version + "-" + strings.TrimSuffix(strings.TrimSuffix(release.Flavour, "-unsigned"), "-signed"))
+		if _, release := kernelname.Split(kernelname.WithoutSignature(c.Name)); isKernel(c.Name) {
+			free += bytesOf(release.Version + "-" + release.Flavour)
 		}
 	}
 	added := Plan{Changes: slices.DeleteFunc(slices.Clone(p.Changes), func(c api.PackageChange) bool { return c.Installed != "" })}

@@ -13,8 +13,8 @@ import (
 // their soname. Agents and nodes both pair packages by the rules of this file, so that a delta which is made ahead fits.
 
 var (
-	// kernelAliases removes what does not make another kernel: the signature, and Proxmox's earlier name.
-	kernelAliases = strings.NewReplacer("-unsigned", "", "-signed", "", "pve-kernel-", "proxmox-kernel-", "pve-headers-", "proxmox-headers-")
+	// kernelAliases replaces Proxmox's earlier names, which do not make another kernel.
+	kernelAliases = strings.NewReplacer("pve-kernel-", "proxmox-kernel-", "pve-headers-", "proxmox-headers-")
 	// libraryVersion matches the soname at the end with the mark of a transition, an upstream version, or that mark alone.
 	libraryVersion = regexp.MustCompile(`-?\d[\d.]*(t64|v5|[a-z])?$|-?\d+(\.\d+)+|t64\b`)
 )
@@ -41,7 +41,7 @@ func withoutRelease(name string) string {
 		return name
 	}
 	rest := strings.TrimPrefix(name, prefix+"-"+release.Version)
-	return kernelAliases.Replace(prefix + "-*" + rest)
+	return kernelAliases.Replace(kernelname.WithoutSignature(prefix + "-*" + rest))
 }
 
 // Older reports whether p has an earlier version than another package of its family.
