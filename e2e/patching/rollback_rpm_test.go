@@ -123,8 +123,9 @@ func TestKernelReturnsAfterAFailedCheck(t *testing.T) {
 	}
 }
 
-func TestLoaderStaysWithRPM(t *testing.T) {
-	t.Parallel()
+// loaderStaysWithRPM is a row of the table in harm_test.go.
+func loaderStaysWithRPM(t *testing.T) {
+	t.Helper()
 	for _, manager := range []string{"dnf", "zypper"} {
 		onEachSystem(t, manager, func(t *testing.T, system, set string) {
 			t.Helper()
