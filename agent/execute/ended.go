@@ -14,21 +14,23 @@ import (
 // returnTime is how long after the checks a cluster manager may take to start its services again.
 const returnTime = 30 * time.Second
 
-// noteNotEnabled records what the restart that follows would end for good. If the restart has waited, the machine has been
-// in service since the install.
+// workingBefore returns what was working before the next step of a task. If its restart has waited, the machine has been in
+// service since the install.
+func (e *Executor) workingBefore(ctx context.Context, t *task) *workloads.Record {
+	if recorded := e.engine.WorkingBefore(t.Install); recorded != nil && !t.restartWaits {
+		return recorded
+	}
+	return workloads.Take(ctx, e.system)
+}
+
+// noteNotEnabled records what the restart that follows would end for good.
 func (e *Executor) noteNotEnabled(ctx context.Context, t *task) {
 	boot, err := e.engine.Host.BootID()
 	if err != nil || (t.NotEnabled != nil && t.NotEnabled.BootID != boot) { // an earlier restart of the task has ended them
 		return
 	}
-	var before *workloads.Record
-	if t.restartWaits {
-		before = workloads.Take(ctx, e.system)
-	} else {
-		before = e.engine.WorkingBefore(ctx, t.Install)
-	}
 	t.NotEnabled = nil
-	if some := before.NotEnabled(); some != nil {
+	if some := e.workingBefore(ctx, t).NotEnabled(); some != nil {
 		t.NotEnabled = &journal.NotEnabled{BootID: boot, Record: some} // the restart journals it
 	}
 }

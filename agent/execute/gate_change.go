@@ -29,7 +29,7 @@ func (e *Executor) beforeChange(ctx context.Context, t *task, step api.Phase) er
 		return e.changeLater(t)
 	}
 	if first && t.cmd.Soaks {
-		t.Soak = soak.Begin(e.engine.WorkingBefore(ctx, t.Install)) // the step journals it
+		t.Soak = soak.Begin(e.workingBefore(ctx, t)) // the step journals it
 	}
 	e.awaitStill()
 	if err := e.beforeHooks(ctx, t); err != nil {

@@ -129,15 +129,16 @@ func (p *patchInstaller) recorded(set *versions.Record) (*running, error) {
 	return before, err
 }
 
-// WorkingBefore returns what was working before a change. A patch set has recorded that when it was staged; for any other
-// change it is what works now. p may be nil.
-func (e *Engine) WorkingBefore(ctx context.Context, p *Progress) *workloads.Record {
-	if p != nil && p.Stage != StageNew && p.New.Install.Kind() == api.InstallPatches {
-		if before, err := e.patches().recorded(&p.New); err == nil { // the checks report the error
-			return &before.Record
-		}
+// WorkingBefore returns what a patch set has recorded when it was staged, and nil for any other change. p may be nil.
+func (e *Engine) WorkingBefore(p *Progress) *workloads.Record {
+	if p == nil || p.Stage == StageNew || p.New.Install.Kind() != api.InstallPatches {
+		return nil
 	}
-	return workloads.Take(ctx, e.Host.Machine)
+	before, err := e.patches().recorded(&p.New)
+	if err != nil { // the checks report it
+		return nil
+	}
+	return &before.Record
 }
 
 // verifyServices returns an error if a service or container that ran before the install does not run now, or a new service

@@ -234,7 +234,9 @@ func serviceDiesInTheSoak(t *testing.T) {
 		return harness.Deb{Name: "libweb", Files: map[string]string{"usr/share/libweb/serve": serve}}
 	}
 	web.Depends = "libweb"
-	s.have("web linux-image-amd64", append(kernel(old), web, library("exec sleep 1d"))...)
+	good := library("exec sleep 1d")
+	good.Postinst = "test ! -e /run/customer || systemctl kill --signal KILL redflag-agent" // in the middle of the repair
+	s.have("web linux-image-amd64", append(kernel(old), web, good)...)
 	s.offer(append(kernel(updated), library("until test -e /run/customer; do sleep 0.2; done; exit 1"))...)
 	s.canary.Must("echo 'systemctl restart web' >>/reboot")
 	s.rollOut("1h")
