@@ -140,8 +140,8 @@ const (
 	// a policy's date, or for a week. It is resolved when a run reports; for a policy that you have removed, by "redflag
 	// events resolve".
 	EventPolicyMissed EventKind = "policy_missed"
-	// EventPolicyIncomplete (warning) opens when a run of a policy has left out a repository of its machines. It is
-	// resolved when a run finds that it can approve all repositories.
+	// EventPolicyIncomplete (warning) opens when a run of a policy has left out a repository of its machines, or
+	// machines keep back an update whose file the nodes cannot get. It is resolved when a run finds neither.
 	EventPolicyIncomplete EventKind = "policy_incomplete"
 
 	// EventRegionSilent (critical) opens when more than half of a region's agents are silent, and at least five; or

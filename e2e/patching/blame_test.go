@@ -24,10 +24,10 @@ func namesOf(packages []api.KeptPackage) (names []string) {
 	return names
 }
 
-// TestBadFileKeepsOnlyItsPackageBack has a source in which one file is missing, and two do not match the index.
+// vendorFilesAreWrong is a row of the table in harm_test.go. It has a source in which one file is missing, and two do not match the index.
 // The missing one is GRUB, which shim has to wait for.
-func TestBadFileKeepsOnlyItsPackageBack(t *testing.T) {
-	t.Parallel()
+func vendorFilesAreWrong(t *testing.T) {
+	t.Helper()
 	r := harness.NewPrivateRoot(t)
 	s := harness.NewPatchSource(t, r)
 	var debs []harness.Deb

@@ -40,6 +40,7 @@ var situations = []situation{
 	{name: "a rollback would restore a revoked boot loader", harm: loaderStaysWithRPM},
 	{name: "a package fails that needs its exact sibling", harm: packageWithSiblingFails},
 	{name: "a clone lacks the disk of GRUB", harm: cloneLacksTheDiskOfGRUB},
+	{name: "a vendor's file has a wrong hash", harm: vendorFilesAreWrong},
 
 	{
 		name:   "a one-shot and a transient unit fail",
