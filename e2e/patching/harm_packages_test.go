@@ -27,7 +27,7 @@ func initramfsIsNotBuilt(t *testing.T) {
 	require.Contains(t, got.Failure.Message, "No space left on device")
 	require.Equal(t, []string{"1.0"}, boots(r))
 	require.Equal(t, "added-2.0 kernel-core-1.0 kernel-modules-1.0 shop-1.0 tool-1.0", rpms(r))
-	require.Equal(t, []string{"kernel-core"}, namesOf(got.Log.Patches.Failed), "the other updates go on")
+	require.ElementsMatch(t, []string{"kernel-core", "kernel-modules"}, namesOf(got.Log.Patches.Failed), "the other updates go on")
 }
 
 // aptMachine returns a machine that has version 1.0 of packages, and whose source has only their updates.
