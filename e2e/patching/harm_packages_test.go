@@ -3,11 +3,13 @@
 package patching
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
+	"redflag/internal/tier"
 )
 
 // These rows of the table in harm_test.go are harms of the package manager and the boot, which need no systemd.
@@ -30,6 +32,31 @@ func initramfsIsNotBuilt(t *testing.T) {
 	require.ElementsMatch(t, []string{"kernel-core", "kernel-modules"}, namesOf(got.Log.Patches.Failed), "the other updates go on")
 }
 
+// serviceDiesWithRPM plays systemd, whose shop.service works only with version 1.0 of its package.
+func serviceDiesWithRPM(t *testing.T) {
+	t.Helper()
+	for _, manager := range []string{"dnf", "zypper"} {
+		t.Run(manager, func(t *testing.T) {
+			t.Parallel()
+			if manager == "dnf" {
+				tier.Release(t, "repeats the test with dnf, which takes longer")
+			}
+			r, _ := kernelMachine(t, manager, "")
+			r.Write("/usr/local/bin/systemctl", `#!/bin/sh
+test -e /usr/share/shop/data-1.0 && state=active || state=failed
+printf 'Id=shop.service\nWantedBy=multi-user.target\nActiveState=%s\n' $state
+`, 0o755)
+			r.Must("mkdir -p /run/systemd/system")
+			set := newSet()
+			r.Approve(set, "--to", "agent:"+r.Agent, "--check", "services", "--check-within", "1s", "--reboot", "always", "--rehearse-within", "0s")
+			got := r.RollOut("patches", set)
+			r.WantState("rolled_back", got)
+			require.Contains(t, got.Failure.Message, "shop.service; the machine has undone the set, and that has helped")
+			require.Equal(t, []string{"1.0", "2.0", "1.0"}, boots(r))
+		})
+	}
+}
+
 // aptMachine returns a machine that has version 1.0 of packages, and whose source has only their updates.
 func aptMachine(t *testing.T, old, updated []harness.Deb) *harness.PrivateRoot {
 	t.Helper()
@@ -37,11 +64,11 @@ func aptMachine(t *testing.T, old, updated []harness.Deb) *harness.PrivateRoot {
 	s := harness.NewPatchSource(t, r)
 	s.Release("1.0", old...)
 	s.Use(r)
-	install := "apt-get -q update && apt-get -qy install"
+	var names []string
 	for _, d := range old {
-		install += " " + d.Name
+		names = append(names, d.Name)
 	}
-	r.Must(install)
+	r.Must("apt-get -q update && apt-get -qy install " + strings.Join(names, " "))
 	s.Sh("rm www/pool/*")
 	s.Release("2.0", updated...)
 	r.Must("apt-get -q update")

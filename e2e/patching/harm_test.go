@@ -36,6 +36,7 @@ var situations = []situation{
 	{name: "a service dies in the soak, after the window has closed", harm: serviceDiesInTheSoak},
 	{name: "a person stops a service in the soak", harm: serviceIsStoppedInTheSoak},
 	{name: "a service dies, and its old version is lost", harm: oldVersionIsLost},
+	{name: "a service dies on a machine with rpm", harm: serviceDiesWithRPM},
 	{name: "dnf succeeds without an initramfs", harm: initramfsIsNotBuilt},
 	{name: "a rollback would restore a revoked boot loader", harm: loaderStaysWithRPM},
 	{name: "a package fails that needs its exact sibling", harm: packageWithSiblingFails},
