@@ -68,7 +68,7 @@ func TestPatchSetThatBreaksAService(t *testing.T) {
 	r.Must("apt-get -q update")
 	r.Scan()
 	s.Approve("2026.11", "--to", "agent:"+r.Agent)
-	r.Write("/usr/local/sbin/systemctl", "#!/bin/sh\ntest ! -e /root/broken || echo web.service loaded failed failed\n", 0o755)
+	r.Write("/usr/local/sbin/systemctl", "#!/bin/sh\ntest ! -e /root/broken || echo 'Id=web.service\nActiveState=failed'\n", 0o755)
 	r.Must("mkdir -p /run/systemd/system")
 	for range 2 {
 		got := r.RollOut("patches", "2026.11")

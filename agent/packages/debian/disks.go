@@ -1,26 +1,24 @@
 package debian
 
 import (
-	"context"
 	"slices"
 	"strings"
 
-	"redflag/agent/process"
 	"redflag/internal/sources/pkgversion"
 )
 
 // grubDisks finds what would make a script of GRUB fail half-way. A cloned machine, for example, remembers the disk of
 // its original. updates reports whether a package is about to be installed.
-func (m machine) grubDisks(ctx context.Context, updates func(name string) bool) []string {
+func (m machine) grubDisks(updates func(name string) bool) []string {
 	answers := debconfAnswers(textOf(m.Path("var/cache/debconf/config.dat")))
-	return slices.Concat(m.biosDisks(ctx, answers, updates), m.efiPartitions(answers, updates))
+	return slices.Concat(m.biosDisks(answers, updates), m.efiPartitions(answers, updates))
 }
 
-func (m machine) biosDisks(ctx context.Context, answers map[string]string, updates func(string) bool) []string {
+func (m machine) biosDisks(answers map[string]string, updates func(string) bool) []string {
 	const question = "grub-pc/install_devices"
 	const advice = ": run on the machine: echo grub-pc " + question + " multiselect /dev/DISK | debconf-set-selections"
 	findsDisk := answers["grub-pc/cloud_style_installation"] == "true"
-	if !updates("grub-pc") || !m.Exists("boot/grub/i386-pc/core.img") || findsDisk || m.skipsGRUBInstall(ctx) {
+	if !updates("grub-pc") || !m.Exists("boot/grub/i386-pc/core.img") || findsDisk || m.skipsGRUBInstall() {
 		return nil
 	}
 	if answers[question] == "" && answers[question+"_empty"] != "true" {
@@ -29,19 +27,11 @@ func (m machine) biosDisks(ctx context.Context, answers map[string]string, updat
 	return m.missingDisks(answers[question], advice)
 }
 
-// skipsGRUBInstall reports whether an update of grub-pc leaves the disks alone. It does so in a container, and in Ubuntu
-// before 24.04, which has brought GRUB 2.12.
-func (m machine) skipsGRUBInstall(ctx context.Context) bool {
+// skipsGRUBInstall reports whether an update of grub-pc leaves the disks alone, as in Ubuntu before 24.04, which has
+// brought GRUB 2.12.
+func (m machine) skipsGRUBInstall() bool {
 	version := m.find("grub-pc").Version
-	if strings.Contains(version, "ubuntu") && pkgversion.Debian(version, "2.12~") {
-		return true
-	}
-	detect := m.Program("systemd-detect-virt") // GRUB's script goes only by this, and not by files such as /.dockerenv
-	if detect == "" {
-		return false
-	}
-	_, err := process.Ask(ctx, process.Question{Argv: []string{detect, "--quiet", "--container"}})
-	return err == nil
+	return strings.Contains(version, "ubuntu") && pkgversion.Debian(version, "2.12~")
 }
 
 // efiPartitions is for Ubuntu, whose signed loaders are copied to each partition that the machine remembers.

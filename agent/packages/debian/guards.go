@@ -24,7 +24,7 @@ func Unsafe(ctx context.Context, sys *system.System, db dpkg.Database, plan *pat
 		return nil, err
 	}
 	p := Plan{Changes: plan.Changes}
-	disks := strings.Join(m.grubDisks(ctx, p.installs), "; ")
+	disks := strings.Join(m.grubDisks(p.installs), "; ")
 	room := m.kernelRoom(p, plan.Kernels)
 	reasons := map[api.PackageChange]string{}
 	for _, c := range plan.Changes {

@@ -54,7 +54,7 @@ func (u Upgrade) Obstacles(ctx context.Context) []string {
 	if problem := u.Database.Problem(ctx); problem != "" {
 		reasons = append(reasons, problem)
 	}
-	return slices.Concat(reasons, m.grubDisks(ctx, m.has), m.cloudLoader(), m.interfaceNames(), m.plainDisks(), m.oldSettings(), m.oldSSH(), m.crashedDatabase(), m.holds())
+	return slices.Concat(reasons, m.grubDisks(m.has), m.cloudLoader(), m.interfaceNames(), m.plainDisks(), m.oldSettings(), m.oldSSH(), m.crashedDatabase(), m.holds())
 }
 
 // architectures are those that the covered release can boot. It has packages for i386, but no kernel.

@@ -111,7 +111,6 @@ func TestMissingDiskMattersOnlyIfGRUBWouldUseIt(t *testing.T) {
 	efi := tree{status: record("shim-signed"), "usr/lib/grub/grub-multi-install": "", "sys/firmware/efi/systab": "", debconf: efiDisk}
 	for name, c := range map[string]struct{ cause, exception tree }{
 		"Ubuntu 22.04": {bios, tree{status: record("grub-pc", "1.0", "2.06-2ubuntu7.2")}},
-		"container":    {bios, tree{"usr/bin/systemd-detect-virt": "-> /bin/true"}},
 		"cloud image":  {efi, tree{debconf: efiDisk + "\nName: grub-efi/cloud_style_installation\nValue: true\n"}},
 	} {
 		u := bookworm(t, c.cause)
