@@ -74,7 +74,7 @@ TESTERS  := build $(GOBIN)/gotestsum
 # go test starts packages in the order of its arguments: those that take longest are first.
 RELATIVE    = sed -e "s|^$$(go list -m -f '{{.Dir}}')|.|"
 ALL_TESTED  = $(shell go list -e -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' ./... | $(RELATIVE))
-LONGEST    := ./e2e/simulation ./e2e/upgrade ./e2e/network ./e2e/patching ./e2e/idle ./packaging ./e2e/release ./e2e/rollouts ./e2e/packages ./e2e/images ./e2e/cluster ./e2e/transfer ./e2e/monitoring ./internal/compose ./node ./agent/execute ./consensus ./p2p ./agent ./trust/attack ./internal/deltas/rebuild ./internal/sources .
+LONGEST    := ./e2e/simulation ./e2e/upgrade ./e2e/network ./e2e/patching ./e2e/idle ./packaging ./e2e/release ./e2e/rollouts ./e2e/packages ./e2e/images ./e2e/cluster ./e2e/transfer ./e2e/monitoring ./internal/compose ./agent/install ./node ./agent/execute ./consensus ./p2p ./agent ./trust/attack ./internal/deltas/rebuild ./internal/sources .
 in-order    = $(if $(1),,$(error go list finds no packages)) $(filter $(1),$(LONGEST)) $(filter-out $(LONGEST),$(1))
 # These directories of e2e have targets of their own, and those of SLOW are parts of their own in make test-release.
 SLOW       := simulation network upgrade patching scale

@@ -97,6 +97,9 @@ func TestRPMBlamesOnlyWhatHasFailed(t *testing.T) {
 	} {
 		onEachSystem(t, manager, func(t *testing.T, system, _ string) {
 			t.Helper()
+			if manager == "dnf" {
+				tier.Release(t, "each plan takes dnf 4 several seconds, and TestHarm has its failed script")
+			}
 			harness.NeedPrivateRoots(t)
 			s := harness.NewRPMSource(t)
 			r := harness.NewPrivateSystem(harness.SharedNode(t), nil, cmp.Or(system, "/"), fmt.Sprint("rpm", setsMade.Add(1)), "--swarm-listen", "127.0.0.1:0")
@@ -125,10 +128,6 @@ func TestRPMBlamesOnlyWhatHasFailed(t *testing.T) {
 			}
 
 			const scriptSays = "No space left on device; cleaning up; .*%posttrans"
-			if manager == "dnf" && !tier.Long() { // each plan takes dnf 4 several seconds
-				fails(approve("safe,"+longName), longName, scriptSays)
-				return
-			}
 			withScript := approve("changed,gone,safe," + longName)
 			fails(approve("large,safe"), "large", "needs .* on the /usr/share/large filesystem")
 			fails(withScript, longName, scriptSays)

@@ -35,12 +35,10 @@ func initramfsIsNotBuilt(t *testing.T) {
 // serviceDiesWithRPM plays systemd, whose shop.service works only with version 1.0 of its package.
 func serviceDiesWithRPM(t *testing.T) {
 	t.Helper()
+	tier.Release(t, "repeats a repair with dnf and zypper")
 	for _, manager := range []string{"dnf", "zypper"} {
 		t.Run(manager, func(t *testing.T) {
 			t.Parallel()
-			if manager == "dnf" {
-				tier.Release(t, "repeats the test with dnf, which takes longer")
-			}
 			r, _ := kernelMachine(t, manager, "")
 			r.Write("/usr/local/bin/systemctl", `#!/bin/sh
 test -e /usr/share/shop/data-1.0 && state=active || state=failed
