@@ -44,7 +44,7 @@ func (e *Executor) repairAfter(s *activeSoak) string {
 	case err != nil:
 		return s.Problem + "; the machine could not undo the set: " + err.Error()
 	case en == nil || en.Final == nil:
-		return s.Problem + "; the machine is undoing the set"
+		return s.Problem + "; the machine will try to undo the set"
 	case en.Repair == nil: // an agent of 1.1.0, which the rollback has brought back, has finished it
 		return s.Problem
 	}
@@ -89,6 +89,8 @@ func (e *Executor) endRepair(t *task, err error) error {
 		outcome = e.describeRollback(t, err) + ", and " + e.engine.HasHelped(t.agent, victims)
 	case t.repair == nil:
 		return err
+	case t.repair.Kernel && err != nil && !errors.Is(err, errCancelled):
+		outcome = "the machine has undone the set except for its kernel, which it could not roll back: " + err.Error()
 	case t.repair.Kernel:
 		outcome = "the machine has undone the set except for its kernel, which it has left to a later command"
 	case api.ClassOf(err) == api.ErrorNoPrevious:

@@ -69,7 +69,7 @@ func serviceOf(groups string) string {
 func (s *System) RunningFiles() map[string]bool {
 	found := map[string]bool{}
 	processes, _ := filepath.Glob(s.Path("proc/[0-9]*")) // the pattern is valid
-	for _, dir := range processes[:min(len(processes), maxProcesses)] {
+	for _, dir := range processes {                      // all of them, because what is missing here may be removed
 		maps, err := os.Open(filepath.Join(dir, "maps"))
 		if err != nil {
 			continue // the process has ended
