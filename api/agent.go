@@ -21,6 +21,8 @@ type Agent struct {
 	EnrolledRegion string `json:"enrolled_region,omitempty" cbor:"42,keyasint,omitempty"`
 
 	Presence *Presence `json:"presence,omitempty" cbor:"-"`
+	// Condition says whether the machine is all right. Nodes of earlier versions send none.
+	Condition *Condition `json:"condition,omitempty" cbor:"-"`
 	// Inventory is the result of the last scan. Listings omit it.
 	Inventory *Inventory `json:"inventory,omitempty" cbor:"-"`
 	// Commands are the unfinished ones. Listings omit them.

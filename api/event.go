@@ -27,6 +27,8 @@ type FleetEvent struct {
 	// Count is the number of affected agents. In listings, Agents holds only the first few.
 	Count  int      `json:"count,omitempty"`
 	Agents []string `json:"agents,omitempty"`
+	// Conditions has the present condition of the first few Agents.
+	Conditions map[string]Condition `json:"conditions,omitempty" cbor:"-"`
 
 	OpenedAt       time.Time `json:"opened_at"`                 // when the event opened
 	ChangedAt      time.Time `json:"changed_at"`                // when Seq last changed
