@@ -62,6 +62,9 @@ func (m *Manager) Refresh(ctx context.Context, binary, socket string) error {
 	if err := durable.WriteFile(config, []byte(b.String()), 0o644); err != nil {
 		return err
 	}
+	if err := markUpdate(filepath.Join(m.ListsDir, dirLists)); err != nil {
+		return err
+	}
 	output, problem := &process.Tail{Keep: maxOutput}, &process.Tail{Keep: maxOutput}
 	err = process.Run(ctx, process.Command{
 		Argv: m.call("--config-file", config, "-o", "quiet=1", "update"), Env: env, Timeout: patchset.FetchTime, Out: output, Err: problem,
@@ -71,6 +74,16 @@ func (m *Manager) Refresh(ctx context.Context, binary, socket string) error {
 		failures = append(failures, "apt has not finished")
 	}
 	return errors.Join(err, updateError(problem.String()), m.markConfirmed(ctx, hits(output.String()), failures))
+}
+
+// markUpdate leaves the trace of an update that checked and missed read. An apt that runs as root leaves none unless
+// it downloads something.
+func markUpdate(lists string) error {
+	mark := filepath.Join(lists, "partial", "update")
+	if err := os.WriteFile(mark, nil, 0o600); err != nil {
+		return err
+	}
+	return os.Remove(mark)
 }
 
 // failure matches the lines in which an update says what has failed. Of a source that does not answer, or whose key has

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"path"
 	"strings"
 	"sync/atomic"
@@ -58,6 +59,8 @@ func TestUnchangedSourceIsConfirmedWithoutDownload(t *testing.T) {
 			}
 			first := refresh()
 			require.NotZero(t, first)
+			lastDownload := time.Now().AddDate(0, -1, 0)
+			require.NoError(t, os.Chtimes(m.Path("own/lists/partial"), lastDownload, lastDownload))
 			second := refresh()
 			require.True(t, second.After(first), "the source has confirmed the list")
 			require.EqualValues(t, len(files), downloads.Load())

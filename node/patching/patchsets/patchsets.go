@@ -188,13 +188,10 @@ func (p *PatchSets) problemOf(c api.Content) string {
 func (p *PatchSets) refresh() (unread bool) {
 	p.refreshing.Lock()
 	defer p.refreshing.Unlock()
-	known := map[string]*keptSet{}
-	for _, k := range p.sets() {
-		known[k.artifact.SHA256] = k
-	}
+	known := p.sets()
 	var kept []*keptSet
 	for i, a := range toKeep(p.approved(), p.Replica.State().AssignedVersions(api.PatchesArtifact), time.Now()) {
-		k := known[a.SHA256]
+		k := findKept(known, a)
 		if k == nil {
 			var err error
 			if k, err = p.read(a); err != nil {
@@ -221,6 +218,17 @@ func (p *PatchSets) refresh() (unread bool) {
 	p.readAll = p.readAll || !unread || onDemand
 	maps.DeleteFunc(p.problems, func(sha256, _ string) bool { return !pinned[sha256] })
 	return unread
+}
+
+// findKept returns the set that was read from an artifact, or nil. Two sets can have the same bytes, such as the
+// catch-ups of two machines from one image.
+func findKept(all []*keptSet, a api.Artifact) *keptSet {
+	for _, k := range all {
+		if k.artifact.Version == a.Version && k.artifact.SHA256 == a.SHA256 {
+			return k
+		}
+	}
+	return nil
 }
 
 // toKeep returns the approved sets whose files the nodes keep, in the same order. A machine may enrol months after

@@ -19,3 +19,11 @@ func TestAssignedSetsAreKept(t *testing.T) {
 	require.Equal(t, all[:2], toKeep(all, nil, now))
 	require.Equal(t, []api.Artifact{all[0], all[1], all[3]}, toKeep(all, []string{"june", "march"}, now))
 }
+
+func TestSetsWithTheSameBytesKeepTheirNames(t *testing.T) {
+	t.Parallel()
+	first := &keptSet{artifact: api.Artifact{Version: "late-1", SHA256: "same"}}
+	second := &keptSet{artifact: api.Artifact{Version: "late-2", SHA256: "same"}}
+	require.Nil(t, findKept([]*keptSet{first}, second.artifact))
+	require.Same(t, second, findKept([]*keptSet{first, second}, second.artifact))
+}
