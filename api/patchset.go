@@ -39,6 +39,9 @@ type PatchSet struct {
 	// Passes has the IDs of the blocks in spite of which the set is approved. It is nil, not empty, if the approver
 	// has not looked for blocks: a person's set then passes all that are older than its publication.
 	Passes []string `json:"passes,omitzero"`
+	// Excepted has the names of the packages whose updates a person has excluded. The set then corrects an earlier one
+	// that has them, and goes on when that one is rolled back.
+	Excepted []string `json:"excepted,omitempty"`
 	// TooNew lists the updates that were not old enough for Policy when Indexes were frozen. A catch-up needs it,
 	// because the mesh forgets the age of a version that its source has replaced.
 	TooNew []PackageVersion `json:"too_new,omitempty"`

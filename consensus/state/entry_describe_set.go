@@ -55,6 +55,9 @@ func (e DescribeSet) describe(t *tx) *api.Error {
 	var row setRow
 	t.get(idKey(keySet, e.Version), &row)
 	row.describe(payload)
+	if !t.uses(levelEitherOrder) {
+		row.Excepted = nil
+	}
 	t.put(idKey(keySet, e.Version), row)
 	x.addSet(e.Version, row)
 	t.completeBlocks(e.Version)
@@ -93,6 +96,7 @@ func (r *setRow) describe(payload []byte) {
 		r.UpgradeFrom = truncate(set.Upgrade.From, maxID)
 	}
 	r.Passes = set.Passes[:min(len(set.Passes), maxElements)]
+	r.Excepted = set.Excepted[:min(len(set.Excepted), maxElements)]
 	r.KnowsBlocks = set.Passes != nil || set.Policy != ""
 	for i := range set.Packages {
 		r.Versions = append(r.Versions, set.Packages[i].PackageVersion())

@@ -62,6 +62,7 @@ const (
 	levelEndedServices = 13 // a report opens the event about the services that a reboot has ended
 	levelRepairs       = 13 // a machine that has failed its soak can add what has come of its rollback
 	levelUnchanged     = 13 // a failure that has changed nothing and names no package blocks no version
+	levelEitherOrder   = 13 // a rollback blocks its set at once, and neither it nor an abort holds up the correction
 
 	// LevelAgentUpdates is the level from which an update of the agent leaves an assignment, and can be rolled back.
 	LevelAgentUpdates = 12

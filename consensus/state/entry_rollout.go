@@ -148,6 +148,9 @@ func (e CreateRollout) create(t *tx) *api.Error {
 	}
 	t.addRollout(row, members)
 	t.noteRollback(&row)
+	if row.RetryOf == "" {
+		t.endLastSets(&row, members, t.by.Scope)
+	}
 	t.replaceMissed(&row)
 	if members.IsEmpty() && row.PerAgent { // an agent that is still installing the version gets a follow-up
 		t.leave(&row, members)

@@ -34,6 +34,7 @@ type block struct {
 	Scope    *api.Selector        `cbor:"14,keyasint,omitempty"`
 	Released []api.Selector       `cbor:"15,keyasint,omitempty"`
 	Spared   []string             `cbor:"16,keyasint,omitempty"` // the sets that pass a rollback although they are older
+	Rollback *rollbackFacts       `cbor:"17,keyasint,omitempty"` // nil for other causes, and below levelEitherOrder
 }
 
 func (b *block) id() string { return fmt.Sprintf("%s@%d", b.Rollout, b.Index) }
@@ -58,8 +59,10 @@ func (b *block) add(versions []api.PackageVersion) {
 // compare notes whether the set has a version of a block.
 func (s *patchSet) compare(b *block) {
 	delete(s.blocked, b)
+	delete(s.corrects, b)
 	if i := slices.IndexFunc(b.Versions, s.has); i >= 0 {
 		s.blocked[b] = b.Versions[i]
+		s.corrects[b] = s.isCorrection(b)
 	}
 }
 
@@ -97,6 +100,7 @@ func (t *tx) deleteBlock(b *block) {
 	x.blocks = slices.DeleteFunc(x.blocks, func(other *block) bool { return other == b })
 	for _, s := range x.sets {
 		delete(s.blocked, b)
+		delete(s.corrects, b)
 	}
 }
 
@@ -157,7 +161,8 @@ func (t *tx) blockEnded(a *assignment, cause api.BlockCause, scope *api.Selector
 		return
 	}
 	var spared []*assignment
-	if cause == api.BlockAborted && a.row.Stop.forFailures() {
+	halted := t.uses(levelEitherOrder) && a.row.Stop != nil && a.row.Stop.State == api.RolloutHalted
+	if cause == api.BlockAborted && (a.row.Stop.forFailures() || halted) {
 		spared = t.machine.index.sentSince(a.row.Stop)
 	}
 	b := t.beginBlock(a, cause, scope, index)
@@ -166,7 +171,7 @@ func (t *tx) blockEnded(a *assignment, cause api.BlockCause, scope *api.Selector
 }
 
 // blockRolledBack makes a rollback a stop of its own, so that no earlier pass brings back what it undoes. It spares only
-// the sets that have gone out since a halt and leave out a suspect: their approvers have taken that for the culprit.
+// corrections; see isCorrection. Those that have gone out since a halt also keep their versions out of the block.
 func (t *tx) blockRolledBack(a *assignment, scope *api.Selector, index uint64) {
 	x := t.machine.index
 	var suspects []api.PackageVersion
@@ -175,7 +180,11 @@ func (t *tx) blockRolledBack(a *assignment, scope *api.Selector, index uint64) {
 		suspects = t.remainingSuspects(halt, a)
 		spared = slices.DeleteFunc(x.sentSince(halt.Stop), func(later *assignment) bool { return later.set.hasAll(suspects) })
 	}
+	stopped := x.firstStop(a)
 	b := t.beginBlock(a, api.BlockRolledBack, scope, index)
+	if t.uses(levelEitherOrder) {
+		b.Rollback = &rollbackFacts{Stopped: stopped, Suspects: suspects}
+	}
 	if b.Index < index {
 		t.deleteBlock(b) // its key changes
 		b.Index = index

@@ -226,7 +226,7 @@ func TestNoEarlierPassBringsBackWhatIsRolledBack(t *testing.T) {
 		r := held(t, 2)
 		r.rollsOutSet("a", setWith("core 2", "openssl 2"))
 		stop(r)
-		r.rollsOutSet("between", r.passing("openssl 2"))
+		r.rollsOutSet("between", r.passing(r.blockedVersions()...))
 		require.Empty(t, r.waitCode("between", 0), name)
 		r.must(CreateRollout{ID: "back", Kind: api.KindRollback, Artifact: api.PatchesArtifact, Selector: everybody, RollbackOf: "a", Members: bitmapOf(0)})
 		r.installsSet("back", 0, api.StateSucceeded, nil)

@@ -44,7 +44,7 @@ func (d delivery) passes(b *block) bool {
 		return max(d.decided, d.retried) > b.Index
 	case d.set == nil:
 		return false
-	case slices.Contains(b.Spared, d.name):
+	case slices.Contains(b.Spared, d.name), d.set.corrects[b]:
 		return true
 	case d.set.row.CatchUp && d.set.row.Base == b.Set && d.retried > b.Index:
 		return true

@@ -30,6 +30,8 @@ type setRow struct {
 	KnowsBlocks bool `cbor:"11,keyasint,omitempty"`
 	// UpgradeFrom is the From of a release upgrade, and empty for other sets.
 	UpgradeFrom string `cbor:"12,keyasint,omitempty"`
+	// Excepted is empty below levelEitherOrder.
+	Excepted []string `cbor:"13,keyasint,omitempty"`
 }
 
 // patchSet is a described set, with all that a poll needs of it.
@@ -38,6 +40,7 @@ type patchSet struct {
 	versions map[api.PackageVersion]bool
 	foreign  *roaring.Bitmap               // the agents of other releases
 	blocked  map[*block]api.PackageVersion // the blocks that have versions of the set, each with the first
+	corrects map[*block]bool               // the result of isCorrection for these
 }
 
 func (s *patchSet) has(v api.PackageVersion) bool { return s.versions[v] }
@@ -67,6 +70,7 @@ func (x *index) setOf(r *rolloutRow) *patchSet {
 // addSet needs the assignments, the blocks and the systems of the index.
 func (x *index) addSet(name string, row setRow) {
 	s := &patchSet{row: row, versions: map[api.PackageVersion]bool{}, blocked: map[*block]api.PackageVersion{}}
+	s.corrects = map[*block]bool{}
 	for _, v := range row.Versions {
 		s.versions[v] = true
 	}

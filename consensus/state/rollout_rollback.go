@@ -202,6 +202,8 @@ func (t *tx) settleRollback(c *command, row *executionRow) {
 		t.keep(r, agent)
 	case r.FollowUpOf == "" && !stays: // an agent that was off or had no network gets a follow-up
 		t.leave(r, agent)
+	case r.FollowUpOf == "" && row.final(): // it may have installed another set since the rollback was created
+		t.endLastSets(r, agent, &r.Selector)
 	}
 }
 
@@ -233,7 +235,7 @@ func (t *tx) leaveLatest(r *rolloutRow, ordinal uint32) {
 		if a.row.Artifact != r.Artifact || a.row.Index > r.Index || !a.covers(ordinal, &x.rows[ordinal].Agent) {
 			continue
 		}
-		if a.skipped.Contains(ordinal) { // the agent undoes the last set that has changed its machine
+		if a.skipped.Contains(ordinal) || t.undoesLastSets(r) && t.hasNotBegun(a, ordinal) { // the agent undoes the last set that has changed its machine
 			continue
 		}
 		if !a.precedes(r) { // it was resumed meanwhile
@@ -272,6 +274,9 @@ func (t *tx) unassign(a *assignment, r *rolloutRow) {
 		a.row.UndoPlan = undoPlan(r)
 	}
 	if slices.ContainsFunc(a.row.Without, func(s api.Selector) bool { return sameSelector(s, r.Selector) }) {
+		return
+	}
+	if t.undoesLastSets(r) && a.rolledBack() {
 		return
 	}
 	members, err := getMembers(t.batch, r.ID)

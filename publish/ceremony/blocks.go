@@ -137,3 +137,15 @@ func (a *Approval) notePasses(d *Draft) {
 		}
 	}
 }
+
+// excepted returns the names of a draft's packages that a person excludes. The exceptions of a policy are always there,
+// so they name no culprit.
+func (a *Approval) excepted(d *Draft) (names []string) {
+	for _, p := range d.Set.Packages {
+		if a.Policy == "" && a.Rule.Excludes(p.Name) {
+			names = append(names, p.Name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}

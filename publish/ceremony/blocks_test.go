@@ -131,3 +131,13 @@ func TestCatchUpLeavesOutWhatWasTooNewOnPatchDay(t *testing.T) {
 	draft(&Base{Name: "january", Set: january, Late: []string{"spare"}})
 	draft(&Base{Name: "remainder", Set: remainder, Late: []string{"spare"}})
 }
+
+func TestOnlyAPersonsExceptionsNameACulprit(t *testing.T) {
+	d := &Draft{}
+	d.Set.Packages = []api.PatchPackage{{Name: "shop", Arch: "amd64"}, {Name: "openssl"}, {Name: "shop", Arch: "i386"}}
+	a := &Approval{}
+	a.Rule.Except = []string{"sh*", "driver"}
+	require.Equal(t, []string{"shop"}, a.excepted(d))
+	a.Policy = "monthly"
+	require.Empty(t, a.excepted(d))
+}

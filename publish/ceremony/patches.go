@@ -143,6 +143,7 @@ func (a *Approval) Draft(ctx context.Context) (*Draft, error) {
 	if a.Base == nil {
 		now := time.Now()
 		out.Set.TooNew = a.tooNew(out, now)
+		out.Set.Excepted = a.excepted(out)
 		a.Rule.Select(&out.PatchDraft, now)
 		out.Unmatched = a.unmatched(ctx)
 	} else {
