@@ -78,6 +78,7 @@ var rooms = map[string][][]string{
 		{"events", "mirror", "sites"},
 		{"deltas", "images", "patching/advisories"},
 		{"patching/compliance", "patching/history", "patching/patches", "patching/patchsets"},
+		{"conditions"},
 		{"agents", "health", "members", "prices", "snapshots", "swarms"},
 		{"files", "metrics", "polls", "rollouts"},
 		{"leader"},

@@ -66,4 +66,6 @@ type Compliance struct {
 	Overdue []OverdueAgent `json:"overdue"`
 	// Caveats says why machines are not compliant at the end of the period, the most frequent cause first.
 	Caveats []CaveatGroup `json:"caveats,omitempty"`
+	// Conditions has the machines by their present conditions, unless the period has ended.
+	Conditions []ConditionGroup `json:"conditions,omitempty"`
 }

@@ -39,7 +39,7 @@ const (
 	ConditionUnknown ConditionCode = "unknown"
 	// ConditionScheduled says that the machine lacks security updates or a restart, and that this is planned or accepted.
 	ConditionScheduled ConditionCode = "scheduled"
-	// ConditionNotManaged says that RedFlag cannot read the updates of the machine's system.
+	// ConditionNotManaged says that RedFlag cannot read the updates of the machine's system, or may not examine its services.
 	ConditionNotManaged ConditionCode = "not_managed"
 	// ConditionUpToDate says that a recent scan shows that the machine has its security updates, and runs them.
 	ConditionUpToDate ConditionCode = "up_to_date"
@@ -59,4 +59,20 @@ func (c ConditionCode) Words() string { return strings.ReplaceAll(string(c), "_"
 // NeedsPerson reports whether somebody has to act. That is assumed for a code of a later version.
 func (c ConditionCode) NeedsPerson() bool {
 	return c != ConditionScheduled && c != ConditionNotManaged && c != ConditionUpToDate && c != ConditionRevoked
+}
+
+// AgentCondition is the condition of one machine.
+type AgentCondition struct {
+	Agent string `json:"agent"`
+	Condition
+}
+
+// ConditionGroup is the machines that have one condition.
+type ConditionGroup struct {
+	Code   ConditionCode `json:"code"`
+	Agents int           `json:"agents"` // the number of machines
+	// WithoutEvent counts those whose condition is not the subject of an unresolved event.
+	WithoutEvent int `json:"without_event"`
+	// Examples has up to 20 of the machines, those without an event first.
+	Examples []AgentCondition `json:"examples"`
 }

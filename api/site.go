@@ -20,6 +20,8 @@ type Site struct {
 	// Nodes are inside the site. Their traffic over the link is part of the bill.
 	Nodes []string  `json:"nodes,omitempty"`
 	Lacks SiteLacks `json:"lacks"`
+	// Conditions counts the machines by their conditions.
+	Conditions map[ConditionCode]int `json:"conditions,omitempty"`
 
 	// DownloadLimit and UploadLimit are the caps of the site at present.
 	DownloadLimit Rate `json:"download_limit"`

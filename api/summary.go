@@ -7,6 +7,8 @@ type AgentSummary struct {
 	// an idle agent, plus a margin.
 	Online  int           `json:"online"`
 	Regions []AgentCounts `json:"regions"`
+	// Conditions has the machines by their conditions, the most urgent first. It includes the revoked ones, which Agents does not.
+	Conditions []ConditionGroup `json:"conditions,omitempty"`
 }
 
 // AgentCounts counts the agents of one region.

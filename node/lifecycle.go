@@ -334,7 +334,7 @@ func identify(c net.Conn) (p2p.Peer, error) {
 func (n *Node) runParts(ctx context.Context, apiLn net.Listener) error {
 	n.metrics.Follow(metrics.Parts{
 		Replica: n.replica, Nodes: n.nodes, Payloads: n.payloads, Swarms: n.swarms, Mirror: n.mirror, Presence: n.presence, Health: n.health, Logs: n.logs,
-		Compliance: n.compliance, Bills: n.sites.Bills, Upload: n.caps.Upload, Download: n.caps.Download, StartedAt: n.startedAt, Clock: n.cfg.Clock,
+		Compliance: n.compliance, Conditions: n.conditions, Bills: n.sites.Bills, Upload: n.caps.Upload, Download: n.caps.Download, StartedAt: n.startedAt, Clock: n.cfg.Clock,
 	})
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error {

@@ -7,6 +7,7 @@ import (
 
 	"redflag/internal/backoff"
 	"redflag/internal/telemetry"
+	"redflag/node/conditions"
 	"redflag/node/deltas"
 	"redflag/node/files"
 	"redflag/node/observed"
@@ -25,6 +26,7 @@ type observations struct {
 	inventory  *inventory.Inventory
 	changelogs *advisories.Reader
 	compliance *compliance.Compliance
+	conditions *conditions.Conditions
 	history    *history.History
 	prices     *prices.Prices
 	files      *files.Files
@@ -46,6 +48,11 @@ func (n *Node) openObservations(ctx context.Context) (*observed.Store, error) {
 	}
 	n.patches = patches.New(n.replica, fixes, n.compliance)
 	n.events.Lacking = n.compliance.Lacking
+	n.conditions = &conditions.Conditions{Replica: n.replica, Presence: n.presence, Compliance: n.compliance, Restarts: n.metadata.Restarts}
+	n.agents.Conditions = n.conditions
+	n.compliance.Conditions = n.conditions
+	n.events.Conditions = n.conditions.Lookup
+	n.sites.Conditions = n.conditions.Lookup
 	var stored backoff.Signal
 	store.Watch(func(observed.Record) { stored.Notify() })
 	n.deltas = deltas.New(deltas.Config{

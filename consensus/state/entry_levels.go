@@ -64,6 +64,9 @@ const (
 	levelUnchanged     = 13 // a failure that has changed nothing and names no package blocks no version
 	levelEitherOrder   = 13 // a rollback blocks its set at once, and neither it nor an abort holds up the correction
 
+	// LevelConditions is the level from which the event of a waiting rollout can name machines that miss their windows.
+	LevelConditions = 13
+
 	// LevelAgentUpdates is the level from which an update of the agent leaves an assignment, and can be rolled back.
 	LevelAgentUpdates = 12
 

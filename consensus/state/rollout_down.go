@@ -184,6 +184,18 @@ func (m *Machine) Unhealthy(artifact string) *roaring.Bitmap {
 	return machines
 }
 
+// UnhealthyByArtifact is Unhealthy for all artifacts.
+func (m *Machine) UnhealthyByArtifact() map[string]*roaring.Bitmap {
+	m.mu.RLock()
+	artifacts := slices.Collect(maps.Keys(m.index.down.rows))
+	m.mu.RUnlock()
+	all := map[string]*roaring.Bitmap{}
+	for _, artifact := range artifacts {
+		all[artifact] = m.Unhealthy(artifact)
+	}
+	return all
+}
+
 // presumeHealthy takes a resume to mean that the machines which an assignment has reached are healthy, until their
 // agents say otherwise. They still stop their groups.
 func (t *tx) presumeHealthy(a *assignment) {

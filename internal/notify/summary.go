@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/text"
 )
 
 // summarize sends KindSummary with the first good poll of each month, except in the month of the first poll.
@@ -66,11 +67,32 @@ func complianceLines(ctx context.Context, c *api.Client) (headline string, detai
 		return "compliance is not known", []string{"compliance cannot be read: " + quote(err)}
 	}
 	all := figures.Total
-	return fmt.Sprintf("%d of %d machines are compliant", all.Compliant, all.Agents), []string{
-		fmt.Sprintf("machines with missing security updates: %d, of these overdue: %d", all.Lacking, all.Overdue),
-		fmt.Sprintf("machines whose state is unknown: %d", all.Unknown),
-		fmt.Sprintf("security updates installed in the last 31 days: %d", all.Fixed.Count),
+	headline = fmt.Sprintf("%d of %d machines are compliant", all.Compliant, all.Agents) // nodes up to 1.1.0 have no conditions
+	if len(figures.Conditions) > 0 {
+		headline = fmt.Sprintf("%d of %d machines are up to date", upToDate(figures.Conditions), all.Agents)
 	}
+	return headline, append(conditionLines(figures.Conditions), fmt.Sprintf("security updates installed in the last 31 days: %d", all.Fixed.Count))
+}
+
+func upToDate(groups []api.ConditionGroup) int {
+	for _, g := range groups {
+		if g.Code == api.ConditionUpToDate {
+			return g.Agents
+		}
+	}
+	return 0
+}
+
+// conditionLines names the first machines of each condition.
+func conditionLines(groups []api.ConditionGroup) (lines []string) {
+	for _, g := range groups {
+		var names []string
+		for _, m := range g.Examples {
+			names = append(names, m.Agent)
+		}
+		lines = append(lines, text.OneLine(fmt.Sprintf("%s: %d (%.300s)", g.Code.Words(), g.Agents, text.Some(names, g.Agents, maxNamed))))
+	}
+	return lines
 }
 
 // policyLines says when the standing policies have run, and will run.

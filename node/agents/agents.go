@@ -21,12 +21,20 @@ import (
 type Agents struct {
 	// Unfinished returns the unfinished commands of an agent, with their waits. Set it before the first request.
 	Unfinished func(ctx context.Context, agentID string) []api.Command
+	// Conditions decides whether machines are all right. Set it before the first request.
+	Conditions Conditions
 
 	replica  *replica.Replica
 	nodes    *nodes.Nodes
 	presence *presence.Registry
 	metadata *metadata.Metadata
 	log      hclog.Logger
+}
+
+// Conditions is the part of package conditions that listings show.
+type Conditions interface {
+	Groups(context.Context, api.Selector) []api.ConditionGroup
+	Lookup(context.Context) func(*api.Agent) api.Condition
 }
 
 // Config configures Agents. Every field is required.
@@ -56,6 +64,7 @@ func (ag *Agents) ShowAgent(r *http.Request) (any, error) {
 	a.Commands = ag.Unfinished(r.Context(), id)
 	shown := []api.Agent{a}
 	ag.addPolls(r.Context(), shown)
+	addConditions(shown, ag.Conditions.Lookup(r.Context()))
 	return shown[0], nil
 }
 
@@ -68,6 +77,12 @@ func (ag *Agents) addPolls(ctx context.Context, agents []api.Agent) {
 		if p := agents[i].Presence; p != nil {
 			agents[i].Conditions = p.Readiness.Conditions()
 		}
+	}
+}
+
+func addConditions(agents []api.Agent, conditionOf func(*api.Agent) api.Condition) {
+	for i := range agents {
+		agents[i].Condition = new(conditionOf(&agents[i]))
 	}
 }
 

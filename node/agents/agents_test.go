@@ -31,7 +31,17 @@ func serve(t *testing.T) (*replicatest.Replica, *presence.Registry, *api.Client)
 	seen := presence.New(r.Replica, others, log)
 	ag := New(Config{Replica: r.Replica, Nodes: others, Presence: seen, Logger: log})
 	ag.Unfinished = func(context.Context, string) []api.Command { return nil }
+	ag.Conditions = byLabel{}
 	return r, seen, replicatest.Serve(t, map[string]web.Handler{"GET /v1/agents": web.With(web.PageLimit, ag.ListAgents), "GET /v1/agents/{id}": ag.ShowAgent})
+}
+
+// byLabel takes the condition of an agent from its label.
+type byLabel struct{}
+
+func (byLabel) Groups(context.Context, api.Selector) []api.ConditionGroup { return nil }
+
+func (byLabel) Lookup(context.Context) func(*api.Agent) api.Condition {
+	return func(a *api.Agent) api.Condition { return api.Condition{Code: api.ConditionCode(a.Labels["condition"])} }
 }
 
 // Agents that have missed their last polls can be listed, and are shown as silent.

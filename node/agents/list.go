@@ -1,6 +1,7 @@
 package agents
 
 import (
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -12,7 +13,8 @@ import (
 
 // ListAgents returns a page of the agents that match a query, with their last polls.
 func (ag *Agents) ListAgents(r *http.Request, limit int) (any, error) {
-	match, err := ag.filter(r)
+	conditionOf := ag.Conditions.Lookup(r.Context())
+	match, err := ag.filter(r, conditionOf)
 	if err != nil {
 		return nil, err
 	}
@@ -24,6 +26,7 @@ func (ag *Agents) ListAgents(r *http.Request, limit int) (any, error) {
 		return nil, err
 	}
 	ag.addPolls(r.Context(), page.Items)
+	addConditions(page.Items, conditionOf)
 	if q.Get("scan") == "true" {
 		ag.addScans(page.Items)
 	}
@@ -33,13 +36,17 @@ func (ag *Agents) ListAgents(r *http.Request, limit int) (any, error) {
 	return page, nil
 }
 
-// filter returns a function that reports whether an agent meets all conditions of a query.
-func (ag *Agents) filter(r *http.Request) (func(*api.Agent) bool, error) {
+// filter returns a function that reports whether an agent matches a query.
+func (ag *Agents) filter(r *http.Request, conditionOf func(*api.Agent) api.Condition) (func(*api.Agent) bool, error) {
 	selector, err := web.SelectorOf(r)
 	if err != nil {
 		return nil, err
 	}
 	q := r.URL.Query()
+	wanted, err := ag.withCondition(api.ConditionCode(q.Get("condition")), conditionOf)
+	if err != nil {
+		return nil, err
+	}
 	words := strings.Fields(strings.ToLower(q.Get("search")))
 	var differing, online map[string]bool
 	if q.Get("differing") == "true" {
@@ -50,8 +57,29 @@ func (ag *Agents) filter(r *http.Request) (func(*api.Agent) bool, error) {
 	}
 	return func(a *api.Agent) bool {
 		lacks := func(word string) bool { return !strings.Contains(strings.ToLower(a.ID), word) }
-		return selector.Matches(a) && !slices.ContainsFunc(words, lacks) && !online[a.ID] && (differing == nil || differing[a.ID])
+		if online[a.ID] || !isAmong(differing, a.ID) || !isAmong(wanted, a.ID) {
+			return false
+		}
+		return selector.Matches(a) && !slices.ContainsFunc(words, lacks)
 	}, nil
+}
+
+// isAmong takes a nil set for all agents.
+func isAmong(set map[string]bool, id string) bool { return set == nil || set[id] }
+
+// withCondition returns the agents that have a condition, or nil without a code.
+func (ag *Agents) withCondition(code api.ConditionCode, conditionOf func(*api.Agent) api.Condition) (map[string]bool, error) {
+	if code == "" {
+		return nil, nil //nolint:nilnil // see isAmong
+	}
+	if !slices.Contains(api.ConditionCodes, code) {
+		return nil, api.Errorf(api.CodeInvalid, "%.40q is not a condition", string(code)).WithHint("use one of %s", strings.Trim(fmt.Sprint(api.ConditionCodes), "[]"))
+	}
+	found := map[string]bool{}
+	for a := range ag.replica.AgentsAfter("") {
+		found[a.ID] = conditionOf(a).Code == code
+	}
+	return found, nil
 }
 
 func setOf(ids []string) map[string]bool {

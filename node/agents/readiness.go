@@ -11,10 +11,10 @@ import (
 	"redflag/node/nodes"
 )
 
-// conditions counts machines by region and condition, such as ready.
-type conditions map[string]map[string]int
+// readinessCounts counts machines by region, and by a word of api.Conditions.
+type readinessCounts map[string]map[string]int
 
-func (c conditions) add(region, condition string, n int) {
+func (c readinessCounts) add(region, condition string, n int) {
 	if c[region] == nil {
 		c[region] = map[string]int{}
 	}
@@ -25,7 +25,7 @@ func (c conditions) add(region, condition string, n int) {
 func (ag *Agents) SummarizeReadiness(r *http.Request, selector api.Selector) (any, error) {
 	ag.warnOfOffline(r.Context(), selector)
 	all := ag.readinessHere(selector)
-	for _, a := range nodes.Ask[conditions](r.Context(), ag.nodes, nodes.Request{Path: "/v1/mesh/readiness", Body: selector}) {
+	for _, a := range nodes.Ask[readinessCounts](r.Context(), ag.nodes, nodes.Request{Path: "/v1/mesh/readiness", Body: selector}) {
 		for region, counts := range a.Value {
 			for condition, c := range counts {
 				all.add(region, condition, c)
@@ -44,8 +44,8 @@ func (ag *Agents) MeshReadiness(_ *http.Request, selector api.Selector) (any, er
 	return ag.readinessHere(selector), nil
 }
 
-func (ag *Agents) readinessHere(selector api.Selector) conditions {
-	out := conditions{}
+func (ag *Agents) readinessHere(selector api.Selector) readinessCounts {
+	out := readinessCounts{}
 	isShut := ag.windowShut(selector)
 	ag.presence.EachOnline(selector, func(a *api.Agent, p *api.Presence) {
 		r := p.Readiness

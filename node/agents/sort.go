@@ -67,6 +67,8 @@ func (ag *Agents) sortKey(ctx context.Context, column string) (func(*api.Agent) 
 		return func(a *api.Agent) string { return a.ID }, nil
 	case "region":
 		return func(a *api.Agent) string { return a.Region }, nil
+	case "condition":
+		return ag.conditionKey(ctx), nil
 	case "activity":
 		return ag.activityKey(ctx), nil
 	case "system":
@@ -77,7 +79,16 @@ func (ag *Agents) sortKey(ctx context.Context, column string) (func(*api.Agent) 
 		}), nil
 	}
 	return nil, api.Errorf(api.CodeInvalid, "agents cannot be sorted by %.40q", column).
-		WithHint("use id, region, activity, system or updates; -updates is the reverse order")
+		WithHint("use id, region, condition, activity, system or updates; -updates is the reverse order")
+}
+
+// conditionKey sorts the most urgent condition first.
+func (ag *Agents) conditionKey(ctx context.Context) func(*api.Agent) string {
+	keys, conditionOf := map[string]string{}, ag.Conditions.Lookup(ctx)
+	for a := range ag.replica.AgentsAfter("") {
+		keys[a.ID] = fmt.Sprintf("%02d", slices.Index(api.ConditionCodes, conditionOf(a).Code))
+	}
+	return func(a *api.Agent) string { return keys[a.ID] }
 }
 
 // scanKey sorts by a value of the last scan. Agents without a scan come first.

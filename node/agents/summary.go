@@ -11,7 +11,9 @@ import (
 
 // SummarizeAgents returns the number of agents that match a selector, by region.
 func (ag *Agents) SummarizeAgents(r *http.Request, selector api.Selector) (any, error) {
-	return summary(ag.replica.CountAgents(selector), ag.presence.CountEverywhere(r.Context(), selector)), nil
+	s := summary(ag.replica.CountAgents(selector), ag.presence.CountEverywhere(r.Context(), selector))
+	s.Conditions = ag.Conditions.Groups(r.Context(), selector)
+	return s, nil
 }
 
 // summary combines the enrolled agents with the online ones. An agent that has just changed its

@@ -38,6 +38,8 @@ type Events struct {
 	Own func() []state.Finding
 	// Lacking returns, by agent, the time since which the machine has lacked a security update.
 	Lacking func(context.Context) (map[string]time.Time, error)
+	// Conditions returns a function that gives the present condition of an agent.
+	Conditions func(context.Context) func(*api.Agent) api.Condition
 	// Sites returns the findings about sites.
 	Sites   func() ([]state.Finding, error)
 	results results
@@ -177,6 +179,7 @@ func (ev *Events) list(r *http.Request) (api.EventList, error) {
 			break
 		}
 	}
+	ev.addConditions(ctx, list.Items)
 	return list, nil
 }
 
@@ -190,7 +193,26 @@ func (ev *Events) Show(r *http.Request) (any, error) {
 	if !ok {
 		return nil, noEvent(r.PathValue("id"))
 	}
-	return ev.withWait(r.Context(), shown), nil
+	one := []api.FleetEvent{ev.withWait(r.Context(), shown)}
+	ev.addConditions(r.Context(), one)
+	return one[0], nil
+}
+
+// addConditions adds to events the present conditions of their first machines.
+func (ev *Events) addConditions(ctx context.Context, events []api.FleetEvent) {
+	if !slices.ContainsFunc(events, func(e api.FleetEvent) bool { return len(e.Agents) > 0 }) {
+		return
+	}
+	conditionOf := ev.Conditions(ctx)
+	for i := range events {
+		e := &events[i]
+		e.Conditions = map[string]api.Condition{}
+		for _, id := range e.Agents[:min(len(e.Agents), listedAgents)] {
+			if a, _, ok := ev.cfg.Replica.State().Member(id); ok {
+				e.Conditions[id] = conditionOf(&a)
+			}
+		}
+	}
 }
 
 // withWait adds to the event of a running rollout that waits what it waits for now.

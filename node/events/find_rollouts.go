@@ -49,6 +49,7 @@ type activity struct {
 
 func (w *rolloutWatch) noteActivity(st *state.Machine, seen observations, now time.Time) {
 	w.stuck.notePolls(seen)
+	w.stuck.alwaysOff = alwaysOff(st, seen)
 	downloaded := map[string]int64{}
 	for _, o := range seen {
 		for id, n := range o.Downloaded {

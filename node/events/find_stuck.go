@@ -6,9 +6,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/RoaringBitmap/roaring/v2"
+
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/internal/waits"
+	"redflag/node/presence"
 )
 
 // A rollout is stuck if one of its commands waits for a person. It then has an event of the kind
@@ -40,6 +43,10 @@ var stuckWords = map[api.WaitCode]wording{
 		"{rollout} waits, because a broken machine stops its neighbours",
 		seeMachines + "; repair that machine, and then, or to go on without it: redflag rollout resume {subject}",
 	},
+	presence.MissedWindows: {
+		"{agents} {has} been off during three maintenance windows although online in between, so {rollout} is not installed{names}",
+		"choose a window in which the machine is on: redflag settings set maintenance.windows='daily 12:00-13:00 local' --agent {first}",
+	},
 	waits.Disk:        {"{rollout} waits for machines whose disks have no room", seeMachines + "; free some space" + abortRollout},
 	waits.Degraded:    {"{rollout} waits for machines that are degraded", seeMachines + "; repair them" + abortRollout},
 	waits.Missing:     {"{rollout} waits for a file that no node has", seeMachines + abortRollout},
@@ -55,6 +62,7 @@ type stuckWatch struct {
 	polled    map[string]api.WaitCode // what the last polls say
 	forecasts map[string]outlook
 	since     map[string]time.Time
+	alwaysOff *roaring.Bitmap // see the function; nil until the nodes have been heard
 }
 
 // outlook is what the last forecast of a rollout has said.
@@ -92,9 +100,13 @@ func (w *stuckWatch) noteForecasts(ctx context.Context, seen observations, waitO
 // find returns the findings about stuck rollouts. A cause must last for a while, because a person may be at work already.
 func (w *stuckWatch) find(st *state.Machine, all []api.Rollout, now time.Time) (out []state.Finding) {
 	since := map[string]time.Time{}
+	missing := alwaysOffByRollout(st, w.alwaysOff)
 	for i := range all {
 		r := &all[i]
 		cause := w.causeOf(st, r, all)
+		if agents := missing[r.ID]; agents != nil && cause == "" && r.State == api.RolloutRunning {
+			out = append(out, about(ofStuck(r, presence.MissedWindows), agents))
+		}
 		if cause == "" {
 			continue
 		}

@@ -39,6 +39,8 @@ type Observation struct {
 	Scheduled map[string]bool `json:"scheduled"`
 	// Stuck has the rollouts with a command that waits for a person, and why.
 	Stuck map[string]api.WaitCode `json:"stuck,omitempty"`
+	// AlwaysOff has the agents that have missed three windows, although they were online in between.
+	AlwaysOff []byte `json:"always_off,omitempty"`
 	// Own is what the node has found by itself: see ownKinds.
 	Own []state.Finding `json:"own"`
 }
@@ -57,6 +59,9 @@ func (ev *Events) lookPause() time.Duration { return ev.fleetRound() / 2 }
 func (ev *Events) observation() Observation {
 	o := observe(ev.cfg.Replica.State(), ev.cfg.Presence.Polls(), time.Now())
 	o.Own = ev.Own()
+	if agents := ev.cfg.Presence.AlwaysOffInWindow(); len(agents) > 0 {
+		o.AlwaysOff = encode(ev.cfg.Replica.State(), agents)
+	}
 	return o
 }
 

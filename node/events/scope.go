@@ -62,6 +62,8 @@ func (ev *Events) narrowToRollout(v *view.View, own *state.Event, count int) boo
 		own.Part = ""
 	}
 	switch {
+	case IsAboutMissedWindows(own):
+		return own.Count > 0
 	case own.Kind == api.EventRolloutFailed || own.Kind == api.EventRolloutHarmed: // these name their agents
 		if own.Kind == api.EventRolloutHarmed {
 			own.Count = max(own.Count, r.Lost+r.Unwell)

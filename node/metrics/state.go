@@ -9,6 +9,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/durable"
+	"redflag/node/conditions"
 	"redflag/node/health"
 	"redflag/node/logs"
 	"redflag/node/mirror"
@@ -33,6 +34,7 @@ type Parts struct {
 	Health           *health.Monitor
 	Logs             *logs.Logs
 	Compliance       *compliance.Compliance
+	Conditions       *conditions.Conditions
 	Bills            func() []api.Site
 	Upload, Download *ratelimit.Bucket // the node's caps
 	StartedAt        time.Time
@@ -104,7 +106,7 @@ var stateDescs = []*prometheus.Desc{
 	descQueued, descCommands, descOldest, descAgents, descPolling, descReadiness, descCap, descWire, descWAN,
 	descPlainSent, descPlainPeers, descPlainAnnounces, descPlainRefused, descSiteBytes, descSites, descSeeding, descMissing, descChecked, descPayloads,
 	descQuota, descOver, descEvicted, descMirrorBytes, descMirrorRequests, descMirrorReceived, descMirrorAgents, descMirrorRefused, descDiskFree, descFsync, descLogsLost, descLogStore,
-	descEvents, descEventAgents, descCompliance,
+	descEvents, descEventAgents, descCompliance, descConditions,
 }
 
 // Describe implements prometheus.Collector.
@@ -137,6 +139,7 @@ func (c stateCollector) Collect(out chan<- prometheus.Metric) {
 	c.collectHealth(g)
 	c.collectEvents(g)
 	c.collectCompliance(g)
+	c.collectConditions(g)
 }
 
 func (c stateCollector) collectRaft(g gauges) {

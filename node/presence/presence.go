@@ -21,6 +21,7 @@ type Registry struct {
 	log       hclog.Logger
 	last      *lastPolls
 	copies    copies
+	misses    misses
 	startedAt time.Time
 }
 
@@ -33,10 +34,14 @@ func New(r *replica.Replica, n *nodes.Nodes, log hclog.Logger) *Registry {
 func (g *Registry) Sweep(now time.Time) {
 	g.last.sweep(now)
 	g.copies.sweep(now)
+	g.misses.sweep(g.last)
 }
 
 // Put replaces the last poll of an agent. The caller must not change p afterwards.
-func (g *Registry) Put(p *api.Presence) { g.last.put(p) }
+func (g *Registry) Put(p *api.Presence) {
+	g.noteWindows(g.replica.State(), g.last.one(p.AgentID), p)
+	g.last.put(p)
+}
 
 // Last returns the last poll that this node has received from an agent, or nil. The caller must
 // not change it.

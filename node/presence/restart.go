@@ -21,8 +21,9 @@ const (
 )
 
 type saved struct {
-	At    time.Time                `json:"at"`
-	Polls map[string]*api.Presence `json:"polls"`
+	At     time.Time                `json:"at"`
+	Polls  map[string]*api.Presence `json:"polls"`
+	Misses map[string]miss          `json:"misses,omitempty"`
 }
 
 // Save writes the last polls for Load, if this is the cluster's only node. Otherwise its agents move to
@@ -31,7 +32,7 @@ func (g *Registry) Save() error {
 	if len(g.replica.State().Nodes()) != 1 {
 		return nil
 	}
-	return durable.WriteJSON(g.replica.Path(fileSaved), saved{At: time.Now(), Polls: g.Here()})
+	return durable.WriteJSON(g.replica.Path(fileSaved), saved{At: time.Now(), Polls: g.Here(), Misses: g.misses.all()})
 }
 
 // Load reads and deletes what Save has written, so that agents do not look silent after a restart of
@@ -51,7 +52,8 @@ func (g *Registry) Load() error {
 	}
 	for _, p := range s.Polls {
 		if p != nil {
-			g.Put(p)
+			g.last.put(p)
+			g.misses.set(p.AgentID, s.Misses[p.AgentID])
 		}
 	}
 	return nil

@@ -40,7 +40,16 @@ func (s *Sites) list(r *http.Request) (any, error) {
 func (s *Sites) visible(ctx context.Context) (*layout, []api.SiteDetail) {
 	v := view.Of(ctx, s.cfg.Replica)
 	l, all := s.survey(ctx)
-	return l, slices.DeleteFunc(all, func(d api.SiteDetail) bool { return !v.Has(d.Agents...) })
+	all = slices.DeleteFunc(all, func(d api.SiteDetail) bool { return !v.Has(d.Agents...) })
+	conditionOf := s.Conditions(ctx)
+	for i := range all {
+		all[i].Conditions = map[api.ConditionCode]int{}
+		for _, id := range all[i].Agents {
+			a, _, _ := s.cfg.Replica.State().Member(id)
+			all[i].Conditions[conditionOf(&a).Code]++
+		}
+	}
+	return l, all
 }
 
 // pageSites is large because each page takes a survey of the fleet. It still fits into api.MaxBody.

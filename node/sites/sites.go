@@ -6,6 +6,7 @@
 package sites
 
 import (
+	"context"
 	"net/netip"
 	"sync"
 	"sync/atomic"
@@ -43,6 +44,9 @@ type Config struct {
 
 // Sites has an account for each machine, and adds them up by site. It is safe for concurrent use.
 type Sites struct {
+	// Conditions returns a function that gives the present condition of an agent. Set it before the first request.
+	Conditions func(context.Context) func(*api.Agent) api.Condition
+
 	cfg     Config
 	store   *observed.Store
 	started time.Time

@@ -40,7 +40,7 @@ const under = { getParentRoute: () => root };
 
 const overview = createRoute({ ...under, path: '/', component: lazyRouteComponent(() => import('./pages/Overview'), 'Overview') });
 export const agentsRoute = createRoute({
-  ...under, path: '/agents', validateSearch: pick('select', 'after', 'differing', 'silent', 'sort'), component: lazyRouteComponent(() => import('./pages/Agents'), 'Agents'),
+  ...under, path: '/agents', validateSearch: pick('select', 'after', 'differing', 'silent', 'condition', 'sort'), component: lazyRouteComponent(() => import('./pages/Agents'), 'Agents'),
 });
 export const agentRoute = createRoute({
   ...under, path: '/agents/$id', validateSearch: pick('tab'), component: lazyRouteComponent(() => import('./pages/Agent'), 'AgentPage'),

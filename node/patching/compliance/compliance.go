@@ -7,8 +7,8 @@
 package compliance
 
 import (
+	"cmp"
 	"context"
-	"math"
 	"net/http"
 	"strconv"
 	"strings"
@@ -45,7 +45,9 @@ type Compliance struct {
 	Commands func(ctx context.Context, filter api.CommandList, f func(*api.Command)) error
 	// Visible is that of package metadata. Only readers with a scope need it.
 	Visible func(context.Context) func(name, version string) bool
-	Logger  hclog.Logger
+	// Conditions gives the present conditions of machines. It is set later, because they depend on the history.
+	Conditions Conditions
+	Logger     hclog.Logger
 
 	approved sync.Map               // keys of the approvals that are already stored
 	reasoned atomic.Pointer[string] // key of the newest rollout that saveReasons has looked at
@@ -59,6 +61,12 @@ type Compliance struct {
 	once       sync.Once
 	readers    chan struct{} // one element for each request that reads the history
 	notRunning atomic.Pointer[notRunning]
+}
+
+// Conditions is the part of package conditions that figures and reports show.
+type Conditions interface {
+	Groups(context.Context, api.Selector) []api.ConditionGroup
+	Lookup(context.Context) func(*api.Agent) api.Condition
 }
 
 // readerPatience is how long a request waits for its turn.
@@ -120,7 +128,12 @@ func (c *Compliance) Show(r *http.Request) (any, error) {
 	}
 	defer done()
 	machines, err := c.machines(r.Context(), q)
-	return summarize(q, machines), err
+	c.noteUndone(machines, q, false)
+	figures := summarize(q, machines)
+	if q.endsNow() {
+		figures.Conditions = c.Conditions.Groups(r.Context(), q.selector)
+	}
+	return figures, err
 }
 
 // period starts at the beginning of a day in UTC. Its end is inclusive.
@@ -136,12 +149,15 @@ type query struct {
 	now       time.Time
 	selector  api.Selector
 	label     string // the label to group machines by; empty to group them by region
-	limitDays int
+	limitDays float64
 }
 
+// endsNow reports whether the period includes the present.
+func (q query) endsNow() bool { return q.to == q.now.Unix() }
+
 // limitDays returns the number of days after which a machine that lacks a security update is overdue.
-func (c *Compliance) limitDays() int {
-	return int(math.Ceil(c.Replica.Settings().Duration(api.SettingSecurityAfter).Seconds() / day))
+func (c *Compliance) limitDays() float64 {
+	return c.Replica.Settings().Duration(api.SettingSecurityAfter).Seconds() / day
 }
 
 func (c *Compliance) queryOf(r *http.Request, now time.Time) (q query, err error) {
@@ -154,9 +170,11 @@ func (c *Compliance) queryOf(r *http.Request, now time.Time) (q query, err error
 			return q, api.Errorf(api.CodeInvalid, "machines cannot be grouped by %.40q", by).WithHint("use region or label:KEY")
 		}
 	}
-	if q.limitDays, err = daysOf(r, "limit_days", c.limitDays()); err != nil {
+	limit, err := daysOf(r, "limit_days", 0)
+	if err != nil {
 		return q, err
 	}
+	q.limitDays = cmp.Or(float64(limit), c.limitDays())
 	if month := r.URL.Query().Get("month"); month != "" {
 		q.period, err = monthOf(month, now)
 		return q, err

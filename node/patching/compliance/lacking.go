@@ -25,7 +25,7 @@ func (c *Compliance) readLacking(ctx context.Context, now time.Time) (map[string
 	out, acceptances := map[string]time.Time{}, c.Replica.State().Acceptances()
 	for a := range c.Replica.AgentsAfter("") {
 		m := h.machine(a, acceptances)
-		if _, _, since := m.at(now.Unix(), maxDays); since != 0 {
+		if _, _, since := m.at(now.Unix(), noLimit); since != 0 {
 			out[a.ID] = utc(since)
 		}
 	}

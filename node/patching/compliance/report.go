@@ -26,6 +26,7 @@ type report struct {
 	failures    []failure
 	restarts    []restart
 	acceptances []api.Acceptance // that held at some time of the period
+	conditions  []condition      // empty if the period has ended
 }
 
 // failure is an install of a patch set that has failed on a machine.
@@ -41,12 +42,19 @@ type restart struct {
 	At                    int64 // since when
 }
 
+// condition is the present condition of a machine.
+type condition struct {
+	Agent, Region string
+	api.Condition
+}
+
 // finding is an update that a machine installed during the period, or still lacks at the end of the period.
 type finding struct {
 	fix
 	agent        *api.Agent
 	since, until int64           // until is 0 for a missing update
 	accepted     *api.Acceptance // nil unless a missing update is accepted
+	undone       bool            // the update was installed, and rolled back
 }
 
 // Report returns the report of a period as a file.
@@ -95,6 +103,10 @@ func (c *Compliance) report(ctx context.Context, q query) (rep *report, err erro
 	if rep.machines, err = c.machines(ctx, q); err != nil {
 		return nil, err
 	}
+	c.noteUndone(rep.machines, q, true)
+	if q.endsNow() {
+		rep.conditions = c.conditions(ctx, q.selector)
+	}
 	for f := range rep.findings() {
 		if _, ok := rep.fixes[f.fix]; !ok {
 			fixes := c.Advisories.Fixes(ctx, f.ID, f.Installed)
@@ -115,6 +127,20 @@ func (c *Compliance) report(ctx context.Context, q query) (rep *report, err erro
 	rep.restarts = rep.restartsDue()
 	rep.failures, err = c.failures(ctx, q)
 	return rep, err
+}
+
+// conditions returns the conditions of the selected machines, the most urgent first.
+func (c *Compliance) conditions(ctx context.Context, selector api.Selector) (all []condition) {
+	conditionOf := c.Conditions.Lookup(ctx)
+	for a := range c.Replica.AgentsAfter("") {
+		if selector.Matches(a) {
+			all = append(all, condition{a.ID, a.Region, conditionOf(a)})
+		}
+	}
+	slices.SortStableFunc(all, func(a, b condition) int {
+		return slices.Index(api.ConditionCodes, a.Code) - slices.Index(api.ConditionCodes, b.Code)
+	})
+	return all
 }
 
 // restartsDue returns the machines that had to restart at the end of the period.
@@ -160,6 +186,7 @@ func (rep *report) findings() iter.Seq[finding] {
 						found.until, found.Version, found.accepted = 0, cmp.Or(f.Version, f.Needed), m.acceptance(f, rep.to)
 					} else {
 						found.Kept = ""
+						found.undone = m.isUndone(&g, f)
 					}
 					if !yield(found) {
 						return

@@ -23,7 +23,7 @@ type row struct {
 	cause, until                                       string
 }
 
-// writeCSV writes a row for each machine, finding, pending restart, acceptance, approval, reason and failure.
+// writeCSV writes a row for each machine, condition, finding, pending restart, acceptance, approval, reason and failure.
 func (rep *report) writeCSV(w io.Writer) error {
 	out := csv.NewWriter(w)
 	write := func(r row) { // out.Error reports a failure
@@ -39,6 +39,13 @@ func (rep *report) writeCSV(w io.Writer) error {
 			c := m.caveat(rep.to)
 			write(row{record: "machine", agent: m.ID, region: m.Region, status: string(s), since: stamp(since), at: stamp(rep.to), note: c.Reason, cause: string(c.Cause)})
 		}
+	}
+	for _, c := range rep.conditions {
+		r := row{record: "condition", agent: c.Agent, region: c.Region, status: string(c.Code), at: stamp(rep.to), note: c.Cause}
+		if !c.Since.IsZero() {
+			r.since = stamp(c.Since.Unix())
+		}
+		write(r)
 	}
 	for f := range rep.findings() {
 		write(rep.rowOf(f))
@@ -82,9 +89,12 @@ func (rep *report) rowOf(f finding) row {
 	if f.until == 0 {
 		r.record = "missing"
 	}
+	if f.undone {
+		r.record = "rolled_back"
+	}
 	if a := f.accepted; a != nil {
 		r.status, r.operator, r.note, r.until = string(api.CaveatAccepted), a.By, a.Reason, stamp(a.Until.Unix())
-	} else if end-f.since > int64(rep.limitDays)*day {
+	} else if isOverdue(end-f.since, rep.limitDays) {
 		r.status = string(overdue)
 	}
 	return r

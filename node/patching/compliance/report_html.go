@@ -22,6 +22,8 @@ type updateRow struct {
 	Machines int
 	Since    int64 // the earliest time among these machines
 	Longest  int64 // seconds
+
+	lastAgent string
 }
 
 // machineRow is a machine at the end of the period.
@@ -43,10 +45,12 @@ func (rep *report) writeHTML(w io.Writer) error {
 	return page.Execute(text.Escaper{To: w}, map[string]any{
 		"Summary": summarize(rep.query, rep.machines), "From": rep.from, "To": rep.to, "Written": rep.now.Unix(),
 		"Selector": rep.selector.String(), "By": cmp.Or(rep.label, "region"), "ScanDays": scanLife / day,
-		"Missing":  rep.updateRows(func(f finding) bool { return f.until == 0 && f.accepted == nil }),
-		"Accepted": rep.updateRows(func(f finding) bool { return f.accepted != nil }),
-		"Patched":  rep.updateRows(func(f finding) bool { return f.until != 0 }),
-		"Machines": rep.machineRows(), "Acceptances": rep.acceptances, "Strict": rep.strictSince(),
+		"Missing":    rep.updateRows(func(f finding) bool { return f.until == 0 && f.accepted == nil }),
+		"Accepted":   rep.updateRows(func(f finding) bool { return f.accepted != nil }),
+		"Patched":    rep.updateRows(func(f finding) bool { return f.until != 0 && !f.undone }),
+		"Undone":     rep.updateRows(func(f finding) bool { return f.undone }),
+		"Conditions": rep.conditions,
+		"Machines":   rep.machineRows(), "Acceptances": rep.acceptances, "Strict": rep.strictSince(),
 		"Approvals": rep.approvals, "Reasons": rep.reasons, "Failures": rep.failures, "Restarts": rep.restarts,
 	})
 }
@@ -59,11 +63,17 @@ func (rep *report) updateRows(wanted func(finding) bool) []*updateRow {
 			continue
 		}
 		key := f.fix
-		if key.Needed = ""; rows[key] == nil {
+		key.Needed = ""
+		if rows[key] == nil {
 			rows[key] = &updateRow{Fix: key, Fixes: rep.fixes[f.fix], Since: f.since}
 		}
 		r := rows[key]
-		r.Machines, r.Since, r.Longest = r.Machines+1, min(r.Since, f.since), max(r.Longest, cmp.Or(f.until, rep.to)-f.since)
+		if r.lastAgent != f.agent.ID { // the findings of an agent follow each other
+			r.Machines++
+			r.lastAgent = f.agent.ID
+		}
+		r.Since = min(r.Since, f.since)
+		r.Longest = max(r.Longest, cmp.Or(f.until, rep.to)-f.since)
 	}
 	return slices.SortedFunc(maps.Values(rows), func(a, b *updateRow) int {
 		return cmp.Or(cmp.Compare(a.Since, b.Since), compareFixes(a.Fix, b.Fix))

@@ -103,6 +103,8 @@ type standing struct {
 	Revoked  int64 `cbor:"10,keyasint,omitempty"`
 	// Former has the last standings of the machines that had the ID before, oldest first.
 	Former []standing `cbor:"11,keyasint,omitempty"`
+	// Fixed is when the last gap ended. Earlier versions left it 0.
+	Fixed int64 `cbor:"12,keyasint,omitempty"`
 }
 
 // spellAt returns the spell at a time, which has no cause if there is none.
@@ -160,7 +162,7 @@ type offer struct {
 
 // advance returns the standing after a scan, and the gaps that the scan ends.
 func (s standing) advance(sc *scan, now int64) (next standing, closed []gap) {
-	next = standing{Scan: sc.stamp, Seen: s.Seen, Known: s.Known, Spells: s.Spells, Strict: s.Strict, Restart: s.Restart}
+	next = standing{Scan: sc.stamp, Seen: s.Seen, Known: s.Known, Spells: s.Spells, Strict: s.Strict, Restart: s.Restart, Fixed: s.Fixed}
 	next.Enrolled, next.Former = cmp.Or(sc.enrolled, s.Enrolled), s.formerAt(now)
 	if s.Scan == 0 {
 		next.Restart = s.formerRestart()
@@ -197,6 +199,9 @@ func (s standing) advance(sc *scan, now int64) (next standing, closed []gap) {
 		}
 	}
 	next.Open = oldestFixes(next.Open, maxOpen)
+	if len(closed) > 0 {
+		next.Fixed = now
+	}
 	if s.outdatedBy(sc, now) || (len(closed) > 0 && s.spellAt(now).Restart != 0) { // the inventory can come after the scan
 		from, until := now, now+scanLife
 		if sc.stamp == s.Scan {

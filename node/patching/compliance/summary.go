@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -65,7 +66,7 @@ func (q query) groupOf(a *api.Agent) string {
 
 func summarize(q query, machines []machine) api.Compliance {
 	out := api.Compliance{
-		From: utc(q.from), To: utc(q.to), LimitDays: q.limitDays, Total: tally(q, "", machines),
+		From: utc(q.from), To: utc(q.to), LimitDays: int(math.Ceil(q.limitDays)), Total: tally(q, "", machines),
 		Groups: []api.ComplianceGroup{}, Overdue: []api.OverdueAgent{}, Caveats: caveats(q.to, machines),
 	}
 	groups := map[string][]machine{}
@@ -134,14 +135,20 @@ func tally(q query, name string, machines []machine) api.ComplianceGroup {
 	return g
 }
 
-// fixTimes returns the percentiles, by nearest rank, of the gaps that have ended in a period.
+// fixTimes returns the percentiles, by nearest rank, of the gaps that have ended in a period. Updates that were
+// rolled back do not count.
 func fixTimes(p period, machines []machine) (out api.FixTimes) {
 	took := map[int64]int{}
 	for _, m := range machines {
 		for _, g := range m.gaps {
-			if p.has(g.Until) {
-				took[g.Until-g.Since] += len(g.fixes)
-				out.Count += len(g.fixes)
+			if !p.has(g.Until) {
+				continue
+			}
+			for _, f := range g.fixes {
+				if !m.isUndone(&g, f) {
+					took[g.Until-g.Since]++
+					out.Count++
+				}
 			}
 		}
 	}

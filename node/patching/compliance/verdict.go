@@ -30,6 +30,7 @@ type machine struct {
 	standing
 	gaps        []gap // closed and open
 	acceptances []*api.Acceptance
+	undone      map[install]bool // see noteUndone
 }
 
 // machine returns the machine that has an agent's ID now.
@@ -101,7 +102,7 @@ func (m *machine) acceptance(f fix, at int64) *api.Acceptance {
 
 // at returns the status at a time, the number of missing updates, and since when the machine has lacked the oldest
 // that is not accepted, or has had to restart.
-func (m *machine) at(at int64, limitDays int) (s status, packages int, since int64) {
+func (m *machine) at(at int64, limitDays float64) (s status, packages int, since int64) {
 	if at < m.EnrolledAt.Unix() || (!m.RevokedAt.IsZero() && at >= m.RevokedAt.Unix()) {
 		return absent, 0, 0
 	}
@@ -115,7 +116,7 @@ func (m *machine) at(at int64, limitDays int) (s status, packages int, since int
 		}
 	}
 	switch {
-	case since != 0 && at-since > int64(limitDays)*day:
+	case since != 0 && isOverdue(at-since, limitDays):
 		return overdue, packages, since
 	case since != 0 || packages > 0:
 		return lacking, packages, since
@@ -145,7 +146,7 @@ func (m *machine) caveat(at int64) api.Caveat {
 		}
 	}
 	sp := m.spellAt(at)
-	switch s, packages, _ := m.at(at, maxDays); {
+	switch s, packages, _ := m.at(at, noLimit); {
 	case s == absent || s == compliant:
 	case sp.Cause.Blind():
 		return sp.Caveat
@@ -159,14 +160,24 @@ func (m *machine) caveat(at int64) api.Caveat {
 	case m.knownAt(at):
 		return api.Caveat{Cause: api.CaveatAccepted, Reason: someOf(accepted)}
 	default:
-		reason := fmt.Sprintf("no scan of the last %d days has shown its updates", scanLife/day)
-		if m.restartAt(at) != 0 {
-			reason += ", and at its last scan it needed a reboot"
-		}
-		return api.Caveat{Cause: api.CaveatNoScan, Reason: reason}
+		return m.oldScan(at)
 	}
 	return api.Caveat{}
 }
+
+// oldScan is the caveat of a machine whose scans are too old at a time.
+func (m *machine) oldScan(at int64) api.Caveat {
+	reason := fmt.Sprintf("no scan of the last %d days has shown its updates", scanLife/day)
+	if m.restartAt(at) != 0 {
+		reason += ", and at its last scan it needed a reboot"
+	}
+	return api.Caveat{Cause: api.CaveatNoScan, Reason: reason}
+}
+
+// noLimit is a limit in days that the history cannot exceed.
+const noLimit = float64(maxDays)
+
+func isOverdue(seconds int64, limitDays float64) bool { return float64(seconds) > limitDays*day }
 
 func someOf(names []string) string {
 	return text.Some(names, len(names), maxNamed)

@@ -22,15 +22,19 @@ const (
 	longestText   = 300 // bytes
 )
 
+// Verdict is the first line of an overview.
+func Verdict(problems []Problem) string {
+	if len(problems) == 0 {
+		return "All is well."
+	}
+	return "Needs attention: " + Counted(len(problems), "problem") + "."
+}
+
 // PrintOverview answers "is all well?": with a verdict, the facts, and the first problems.
-func PrintOverview(w io.Writer, facts []Fact, problems []Problem) error {
+func PrintOverview(w io.Writer, verdict string, facts []Fact, problems []Problem) error {
 	width := cmp.Or(terminalWidth(w), usualWidth)
 	var out strings.Builder
-	if len(problems) == 0 {
-		out.WriteString("All is well.\n\n")
-	} else {
-		fmt.Fprintf(&out, "Needs attention: %s.\n\n", Counted(len(problems), "problem"))
-	}
+	out.WriteString(hanging("", Plain(verdict), width) + "\n")
 	for _, f := range facts {
 		out.WriteString(hanging(fmt.Sprintf("%-18s", f.Name), ClippedTo(longestText, Plain(f.Text)), width))
 	}

@@ -41,7 +41,7 @@ func TestScriptsGetEachRowOnOneLine(t *testing.T) {
 func TestOverviewFitsOneScreen(t *testing.T) {
 	var out strings.Builder
 	problems := slices.Repeat([]Problem{{strings.Repeat("bad\x1b\n", 900), "redflag events"}}, 40)
-	require.NoError(t, PrintOverview(&out, nil, problems))
+	require.NoError(t, PrintOverview(&out, Verdict(problems), nil, problems))
 	require.LessOrEqual(t, strings.Count(out.String(), "\n"), 24)
 	require.Contains(t, out.String(), "and 35 more")
 	require.NotContains(t, out.String(), "\x1b")

@@ -40,7 +40,7 @@ The exit code is 0 whenever there is a status to show. Scripts read "problems" o
 				return explainNoStatus(dataDir, err)
 			}
 			return cli.Print(cmd, machineStatus{s, machineProblems(s, time.Now())}, func(m machineStatus) error {
-				return cli.PrintOverview(cmd.OutOrStdout(), machineFacts(s), m.Problems)
+				return cli.PrintOverview(cmd.OutOrStdout(), cli.Verdict(m.Problems), machineFacts(s), m.Problems)
 			})
 		},
 	}

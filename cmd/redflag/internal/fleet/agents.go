@@ -16,13 +16,19 @@ import (
 
 func newAgentsCommand() *cobra.Command {
 	var selectors []string
-	var search, order string
+	var search, order, condition string
 	var differing, silent bool
 	cmd := &cobra.Command{
 		Use:     "agents [ID]",
 		GroupID: "operate",
 		Short:   "List agents, or show one agent",
+		Long: `List agents, or show one agent.
+
+CONDITION says whether a machine is all right: broken, silent, overdue, needs restart, needs
+updates, unknown, scheduled, not managed, up to date or revoked. With --condition, the list shows
+since when, why, and what to do next.`,
 		Example: `  redflag agents --select region:eu-west --select label:role=kiosk
+  redflag agents --condition needs_restart
   redflag agents --silent --csv
   redflag agents --search berlin --sort activity
   redflag agents kiosk-17 --json`,
@@ -37,6 +43,9 @@ func newAgentsCommand() *cobra.Command {
 			}
 			if order != "" {
 				query.Set("sort", order)
+			}
+			if condition != "" {
+				query.Set("condition", strings.NewReplacer("-", "_", " ", "_").Replace(condition))
 			}
 			if differing {
 				query.Set("differing", "true")
@@ -53,6 +62,9 @@ func newAgentsCommand() *cobra.Command {
 			}
 			if cli.WantsCSV(cmd) {
 				return cli.PrintCSV(cmd.OutOrStdout(), agents, agentCSV)
+			}
+			if condition != "" {
+				return printConditions(cmd, agents)
 			}
 			rows := make([][]string, 0, len(agents))
 			for _, a := range agents {
@@ -76,7 +88,8 @@ func newAgentsCommand() *cobra.Command {
 	cli.AddCSVFlag(cmd)
 	cmd.Flags().StringArrayVar(&selectors, "select", nil, cli.SelectHelp)
 	cmd.Flags().StringVar(&search, "search", "", "only agents whose ID contains this text")
-	cmd.Flags().StringVar(&order, "sort", "", "sort by id (the default), region, activity, system or updates; a leading minus, as in -updates, reverses the order")
+	cmd.Flags().StringVar(&order, "sort", "", "sort by id (the default), region, condition, activity, system or updates; a leading minus, as in -updates, reverses the order")
+	cmd.Flags().StringVar(&condition, "condition", "", "only machines with this condition, such as needs_restart, each with its cause and next step")
 	cmd.Flags().BoolVar(&silent, "silent", false, "only agents that have missed their last polls")
 	cmd.Flags().BoolVar(&differing, "differing", false, "only agents that are online but have not installed a version that is assigned to them; redflag desired --agent ID says why")
 	cli.AddClientFlags(cmd)
@@ -91,13 +104,13 @@ func isBusy(a api.Agent) bool {
 }
 
 // agentColumns are the headings of agentRow.
-var agentColumns = []string{"AGENT", "REGION", "LABELS", "ACTIVITY", "LAST POLL", "NODE", "NOT READY", "INSTALLED"}
+var agentColumns = []string{"AGENT", "REGION", "LABELS", "ACTIVITY", "LAST POLL", "NODE", "CONDITION", "NOT READY", "INSTALLED"}
 
 func agentRow(a api.Agent) []string {
-	row := []string{a.ID, a.Region, cli.OrDash(cli.LabelText(a.Labels)), "silent", "never", "-", "-", "-"}
+	row := []string{a.ID, a.Region, cli.OrDash(cli.LabelText(a.Labels)), "silent", "never", "-", cli.OrDash(conditionOf(a).Code.Words()), "-", "-"}
 	if p := a.Presence; p != nil {
 		row[3], row[4], row[5] = string(p.Activity), cli.Ago(p.LastPoll), p.Node
-		row[6], row[7] = cli.OrDash(obstaclesCell(p)), cli.OrDash(installedCell(p))
+		row[7], row[8] = cli.OrDash(obstaclesCell(p)), cli.OrDash(installedCell(p))
 	}
 	if !a.RevokedAt.IsZero() {
 		row[3] = "revoked"
@@ -116,6 +129,30 @@ func agentCSV(r *cli.Row, a api.Agent) {
 	r.Add("not_ready", obstaclesCell(p))
 	r.Add("installed", installedCell(p))
 	r.Add("agent_version", p.Version)
+	c := conditionOf(a)
+	r.Add("condition", c.Code)
+	r.Add("condition_since", c.Since)
+	r.Add("condition_cause", c.Cause)
+	r.Add("condition_next", c.Next)
+}
+
+// conditionOf returns the zero value if the node is of an earlier version.
+func conditionOf(a api.Agent) *api.Condition { return cmp.Or(a.Condition, &api.Condition{}) }
+
+func printConditions(cmd *cobra.Command, agents []api.Agent) error {
+	var rows [][]string
+	for _, a := range agents {
+		c := conditionOf(a)
+		rows = append(rows, []string{a.ID, cli.OrDash(c.Code.Words()), cli.OrDash(sinceText(c)), cli.OrDash(c.Cause), cli.OrDash(c.Next)})
+	}
+	return cli.PrintTable(cmd.OutOrStdout(), "No agents match.", []string{"AGENT", "CONDITION", "SINCE", "CAUSE", "NEXT"}, rows)
+}
+
+func sinceText(c *api.Condition) string {
+	if c.Since.IsZero() {
+		return ""
+	}
+	return cli.Ago(c.Since)
 }
 
 func obstaclesCell(p *api.Presence) string {

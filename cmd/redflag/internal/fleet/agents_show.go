@@ -22,7 +22,7 @@ import (
 func newAgentsShow() *cobra.Command {
 	return patches.WithPackages(&cobra.Command{
 		Use:     "show ID",
-		Short:   "Show an agent: its readiness, installed versions and the result of its last scan",
+		Short:   "Show an agent: its condition, readiness, installed versions and the result of its last scan",
 		Example: "  redflag agents show kiosk-17",
 		Args:    cli.ExactArgs("ID"),
 		RunE: cli.Connected(func(cmd *cobra.Command, client *api.Client, args []string) error {
@@ -45,6 +45,11 @@ func showAgent(cmd *cobra.Command, client *api.Client, id string) error {
 		}
 	}
 	line("agent", a.ID+" in "+a.Region)
+	if c := a.Condition; c != nil {
+		line("condition", c.String())
+		line("since", sinceText(c))
+		line("next", c.Next)
+	}
 	line("labels", cli.LabelText(a.Labels))
 	if own := ownLabels(a); own != "" {
 		line("own labels", own)
@@ -125,7 +130,9 @@ func showReadiness(r *api.Readiness, line func(name, value string)) {
 	}
 	line("power", either(r.OnBattery, "battery", "mains")+battery)
 	line("package lock", either(r.PackageLock, "held", "free"))
-	line("reboot", either(r.RebootPending, "pending", "not needed"))
+	if r.RebootPending != nil && *r.RebootPending { // otherwise services may still need one, which the condition says
+		line("reboot", "pending")
+	}
 	line("link", either(r.Metered, "metered", "not metered"))
 	if r.WindowOpen != nil {
 		line("own window", either(r.WindowOpen, "open", "closed"))

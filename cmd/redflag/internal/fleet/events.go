@@ -95,11 +95,12 @@ func listEvents(cmd *cobra.Command, client *api.Client, q url.Values) error {
 		return notify.Explain(err)
 	}
 	empty := "No events match."
+	showsAllUnresolved := q.Get("state") == string(api.EventUnresolved) && q.Get("severity") == string(api.SeverityInfo)
+	if showsAllUnresolved {
+		empty = "No event is unresolved; --since 24h shows what has happened."
+	}
 	if q.Get("state") == string(api.EventUnresolved) {
 		slices.SortStableFunc(events, func(a, b api.FleetEvent) int { return b.Urgency() - a.Urgency() })
-		if q.Get("severity") == string(api.SeverityInfo) {
-			empty = "Nothing needs attention; --since 24h shows what has happened."
-		}
 	}
 	if events = cli.FirstOf(cmd, events); cli.WantsJSON(cmd) {
 		return cli.PrintJSON(cmd.OutOrStdout(), events)
@@ -110,6 +111,11 @@ func listEvents(cmd *cobra.Command, client *api.Client, q url.Values) error {
 	}
 	if err := cli.PrintTable(cmd.OutOrStdout(), empty, []string{"ID", "SEVERITY", "STATE", "OPENED", "EVENT"}, rows); err != nil {
 		return err
+	}
+	if showsAllUnresolved {
+		if err := printVerdict(cmd, client); err != nil {
+			return err
+		}
 	}
 	if len(events) > 0 && events[0].State == api.EventOpen {
 		fmt.Fprintf(cmd.ErrOrStderr(), "  next: redflag events show %d\n", events[0].ID)

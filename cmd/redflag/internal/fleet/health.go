@@ -18,16 +18,21 @@ func newHealthCommand() *cobra.Command {
 		Short:   "Show the health checks that do not pass; exit code 0 ok, 1 warn, 2 critical",
 		Example: "  redflag health && echo healthy\n  redflag health --all",
 		Args:    cli.ExactArgs(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		RunE: cli.Connected(func(cmd *cobra.Command, client *api.Client, _ []string) error {
 			var nodes []api.Health
-			if err := cli.Do(cmd, http.MethodGet, "/v1/cluster/health", nil, &nodes); err != nil {
+			if err := client.Do(cmd.Context(), http.MethodGet, "/v1/cluster/health", nil, &nodes); err != nil {
 				return err
 			}
 			if err := ShowHealth(cmd, nodes, all); err != nil {
 				return err
 			}
+			if !cli.WantsJSON(cmd) {
+				if err := printVerdict(cmd, client); err != nil {
+					return err
+				}
+			}
 			return HealthExit(nodes)
-		},
+		}),
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "also show the checks that pass")
 	cli.AddClientFlags(cmd)

@@ -26,7 +26,7 @@ func newSitesCommand() *cobra.Command {
 A site is the machines behind one link; a machine that is alone is a site, too. Its name
 is the label "site", or else the address of its network, or the ID of its only machine.
 
-  MISSING    machines that are missing an assigned version, updates or security updates; unknown without a scan
+  CONDITIONS how many machines have each condition; see redflag agents --help
   LIMITS     the rate limits site.download_limit and site.upload_limit, or what site.schedule says now
   RATE       how fast downloads have crossed the link
   USED       bytes over the link in this billing period, both directions, with headers
@@ -81,11 +81,11 @@ func printSites(w io.Writer, sites []api.Site) error {
 }
 
 // siteColumns are the headings of siteRow.
-var siteColumns = []string{"SITE", "REGION", "ONLINE", "MISSING", "LIMITS", "RATE", "USED", "FORECAST", "DATA CAP", "SAVED", "NOTES"}
+var siteColumns = []string{"SITE", "REGION", "ONLINE", "CONDITIONS", "LIMITS", "RATE", "USED", "FORECAST", "DATA CAP", "SAVED", "NOTES"}
 
 func siteRow(s *api.Site) []string {
 	return []string{
-		s.Name, s.Region, fmt.Sprintf("%d of %d", s.Online, s.Machines), cli.OrDash(siteLacks(s.Lacks)), cli.OrDash(siteCaps(s)), cli.RateOf(s.Rate),
+		s.Name, s.Region, fmt.Sprintf("%d of %d", s.Online, s.Machines), cli.OrDash(cli.ConditionCounts(s.Conditions)), cli.OrDash(siteCaps(s)), cli.RateOf(s.Rate),
 		meter.Format(s.Bill.Total), meter.Format(s.Forecast), cli.OrDash(usedAllowance(s)), meter.Format(s.Bill.Saved), cli.OrDash(siteNotes(s)),
 	}
 }
@@ -101,15 +101,6 @@ func (p *phrases) addIf(applies bool, format string, args ...any) {
 
 func (p *phrases) String() string { return strings.Join(*p, ", ") }
 
-func siteLacks(l api.SiteLacks) string {
-	var p phrases
-	p.addIf(l.Versions > 0, "version on %d", l.Versions)
-	p.addIf(l.Updates > 0, "updates on %d", l.Updates)
-	p.addIf(l.Security > 0, "security on %d", l.Security)
-	p.addIf(l.Unknown > 0, "unknown on %d", l.Unknown)
-	return p.String()
-}
-
 func siteCaps(s *api.Site) string {
 	var p phrases
 	p.addIf(s.DownloadLimit != api.Unlimited, "%s down", s.DownloadLimit)
@@ -119,6 +110,7 @@ func siteCaps(s *api.Site) string {
 
 func siteNotes(s *api.Site) string {
 	var p phrases
+	p.addIf(s.Lacks.Versions > 0, "version missing on %d", s.Lacks.Versions)
 	p.addIf(s.Waiting > 0, "%d waiting", s.Waiting)
 	p.addIf(s.Uncounted > 0, "%d not counted", s.Uncounted)
 	p.addIf(len(s.Warnings) > 0, "%s", cli.Counted(len(s.Warnings), "warning"))

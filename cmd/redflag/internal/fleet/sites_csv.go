@@ -29,6 +29,7 @@ func printSitesCSV(w io.Writer, sites []api.Site) error {
 		r.Add("upload_limit", s.UploadLimit)
 		r.Add("rate_bits_per_second", int64(s.Rate))
 		r.Add("warnings", strings.Join(s.Warnings, " | "))
+		r.Add("conditions", cli.ConditionCounts(s.Conditions))
 	})
 }
 

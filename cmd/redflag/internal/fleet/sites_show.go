@@ -77,7 +77,10 @@ func printSiteFacts(w io.Writer, s *api.SiteDetail) {
 	fact("region", s.Region)
 	fact("machines", fmt.Sprintf("%d of %d online: %s", s.Online, s.Machines, cli.ClippedTo(200, strings.Join(s.Agents, ", "))))
 	fact("nodes", strings.Join(s.Nodes, ", "))
-	fact("missing", siteLacks(s.Lacks))
+	fact("conditions", cli.ConditionCounts(s.Conditions))
+	if s.Lacks.Versions > 0 {
+		fact("missing", "an assigned version on "+cli.Counted(s.Lacks.Versions, "machine"))
+	}
 	fact("rate limit", cmp.Or(siteCaps(&s.Site), "none"))
 	fact("rate", cli.RateOf(s.Rate))
 	if s.Copies > 0 {

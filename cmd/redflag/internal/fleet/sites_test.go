@@ -23,6 +23,7 @@ func harbour() *api.SiteDetail {
 	return &api.SiteDetail{
 		Site: api.Site{
 			Name: "harbour", Region: "eu", Machines: 4, Online: 3, Uncounted: 1, Lacks: api.SiteLacks{Versions: 2, Unknown: 1},
+			Conditions:    map[api.ConditionCode]int{api.ConditionUpToDate: 3, api.ConditionUnknown: 1},
 			DownloadLimit: 2e6, UploadLimit: api.Unlimited, Rate: 1_912_345, Bill: bill(begin, month(1), 1700e6, 2e6), Forecast: 1730e6,
 			MonthlyLimit: 2e9, Reserve: 48e6, Left: 250e6, Waiting: 2, Warnings: []string{"two\x1b[2K networks"},
 		},
@@ -35,8 +36,8 @@ func TestSiteRow(t *testing.T) {
 	row := siteRow(&harbour().Site)
 	require.Len(t, row, len(siteColumns))
 	require.Equal(t, []string{
-		"harbour", "eu", "3 of 4", "version on 2, unknown on 1", "2mbit down", "1.91mbit", "1.7 GB", "1.73 GB", "85 % of 2 GB", "5.1 GB",
-		"2 waiting, 1 not counted, 1 warning",
+		"harbour", "eu", "3 of 4", "unknown: 1, up to date: 3", "2mbit down", "1.91mbit", "1.7 GB", "1.73 GB", "85 % of 2 GB", "5.1 GB",
+		"version missing on 2, 2 waiting, 1 not counted, 1 warning",
 	}, row)
 }
 

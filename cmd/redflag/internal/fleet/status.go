@@ -16,8 +16,9 @@ func newStatusCommand() *cobra.Command {
 		Use:     "status",
 		GroupID: "operate",
 		Short:   "Show the status of the fleet on one screen",
-		Long: `Show the status of the fleet on one screen: the machines, missing security updates, the next
-patch day, the last backup, the next renewal, and what needs a person.
+		Long: `Show the status of the fleet on one screen: the machines and their conditions, the next
+patch day, the last backup, the next renewal, and what needs a person. It says "All is well" only
+if nothing needs a person and every machine is up to date.
 
 The exit code is 0 whenever a node has answered. Scripts read "problems" of --json.
 On a machine, use redflag agent status.`,
@@ -28,7 +29,12 @@ On a machine, use redflag agent status.`,
 			if err != nil {
 				return err
 			}
-			return cli.Print(cmd, s, func(s *fleetStatus) error { return cli.PrintOverview(cmd.OutOrStdout(), s.facts(), s.Problems) })
+			if cli.WantsJSON(cmd) {
+				s.readCompliance(cmd.Context(), client)
+			}
+			return cli.Print(cmd, s, func(s *fleetStatus) error {
+				return cli.PrintOverview(cmd.OutOrStdout(), s.verdict(), s.facts(), s.Problems)
+			})
 		}),
 	}
 	cli.AddClientFlags(cmd)
@@ -46,11 +52,9 @@ type fleetStatus struct {
 	Renewal    string                `json:"renewal,omitempty"`
 	Notifiers  string                `json:"notifiers,omitempty"`
 
-	later     api.Upcoming // beyond 24 hours, if changes wait that long
-	events    []api.FleetEvent
-	nodes     []api.Health
-	readiness []api.ReadinessCounts
-	caveats   []api.CaveatGroup
+	later  api.Upcoming // beyond 24 hours, if changes wait that long
+	events []api.FleetEvent
+	nodes  []api.Health
 }
 
 // readStatus fails if the first request does. Later failures become problems, so that the rest is still shown.
@@ -63,17 +67,6 @@ func readStatus(ctx context.Context, client *api.Client) (*fleetStatus, error) {
 	}
 	s.events, err = api.List[api.FleetEvent](ctx, client, "/v1/events", url.Values{"state": {string(api.EventUnresolved)}}, 0)
 	s.noteUnread("events", err)
-
-	var compliance api.Compliance
-	err = get("/v1/compliance?days=1", &compliance)
-	s.noteUnread("compliance", err)
-	if err == nil {
-		s.Compliance = &compliance.Total.ComplianceCounts
-		s.caveats = compliance.Caveats
-	}
-
-	err = get("/v1/agent-readiness", &s.readiness)
-	s.noteUnread("agents readiness", err)
 
 	err = get("/v1/upcoming?within=24h", &s.Upcoming)
 	if err == nil && s.Upcoming != nil && s.Upcoming.Later > 0 {
@@ -90,6 +83,16 @@ func readStatus(ctx context.Context, client *api.Client) (*fleetStatus, error) {
 	s.Renewal = s.renewalText()
 	s.findProblems()
 	return s, ctx.Err()
+}
+
+// readCompliance adds the figures that scripts read.
+func (s *fleetStatus) readCompliance(ctx context.Context, client *api.Client) {
+	var compliance api.Compliance
+	err := client.Do(ctx, http.MethodGet, "/v1/compliance?days=1", nil, &compliance)
+	s.noteUnread("compliance", err)
+	if err == nil {
+		s.Compliance = &compliance.Total.ComplianceCounts
+	}
 }
 
 // noteUnread adds a problem if what a command shows could not be read.

@@ -15,27 +15,13 @@ const notKnown = "unknown"
 func (s *fleetStatus) facts() []cli.Fact {
 	return []cli.Fact{
 		{Name: "Machines", Text: fmt.Sprintf("%d of %d online", s.Machines.Online, s.Machines.Agents)},
-		{Name: "Security updates", Text: complianceText(s.Compliance)},
+		{Name: "Conditions", Text: cmp.Or(s.countConditions(), notKnown)},
 		{Name: "Next 24 hours", Text: upcomingText(s.Upcoming, s.later.Changes)},
 		{Name: "Next patch day", Text: patchDayText(s.Upcoming)},
 		{Name: "Last backup", Text: cmp.Or(s.Backup, notKnown)},
 		{Name: "Next renewal", Text: cmp.Or(s.Renewal, notKnown)},
 		{Name: "Notifications", Text: cmp.Or(s.Notifiers, notKnown)},
 	}
-}
-
-func complianceText(c *api.ComplianceCounts) string {
-	if c == nil {
-		return notKnown
-	}
-	text := fmt.Sprintf("complete on %d of %s", c.Compliant, cli.Counted(c.Agents, "machine"))
-	if c.Lacking > 0 {
-		text += fmt.Sprintf(", missing on %d (%d overdue)", c.Lacking, c.Overdue)
-	}
-	if c.Unknown > 0 {
-		text += fmt.Sprintf(", unknown on %d", c.Unknown)
-	}
-	return text
 }
 
 func upcomingText(u *api.Upcoming, later []api.UpcomingChange) string {

@@ -7,7 +7,6 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/waits"
 	"redflag/node/health"
 	"redflag/policy"
 )
@@ -33,9 +32,7 @@ func (s *fleetStatus) findProblems() {
 	} else if s.Machines.Online == 0 {
 		s.addProblem("no machine is online", "to see why, run on an enrolled machine: sudo redflag agent status")
 	}
-	if s.Compliance != nil {
-		s.addUnpatched()
-	}
+	s.addConditions()
 	if s.Backup == health.NoBackup {
 		s.addProblem("the cluster has no backup", "on the server: sudo redflag backup /var/backups/redflag.backup")
 	}
@@ -90,33 +87,6 @@ func (s *fleetStatus) addFirstRuns() {
 		if state.Hint != "" && !told {
 			s.addProblem("policy "+p.Name+": "+state.Message, state.Hint)
 		}
-	}
-}
-
-// addUnpatched adds the machines that may stay without security updates. Those that wait for patch day need nobody.
-func (s *fleetStatus) addUnpatched() {
-	unplanned := s.Upcoming != nil && len(s.Upcoming.Policies)+len(s.Upcoming.Changes)+s.Upcoming.Later == 0
-	if s.Compliance.Lacking > 0 && unplanned {
-		s.addProblem("security updates are missing, and nothing is planned to install them", "schedule regular patching: redflag patches setup")
-	}
-	mayNotPatch := 0
-	for _, region := range s.readiness {
-		mayNotPatch += region.Counts["may_not_patch"]
-	}
-	if s.Compliance.Lacking > 0 && mayNotPatch > 0 {
-		s.addProblem(cli.Counted(mayNotPatch, "machine")+" may not patch: the agent there lacks permission to install updates; see redflag agents", waits.AllowPatching)
-	}
-	if s.Compliance.Overdue > 0 && !s.hasEvent(api.EventSecurityOverdue) {
-		s.addProblem("security updates are overdue on "+cli.Counted(s.Compliance.Overdue, "machine"), "see which machines: redflag compliance")
-	}
-	unknown := s.Compliance.Unknown
-	for _, group := range s.caveats {
-		if group.Cause == api.CaveatNoManager { // such as Windows, where nobody can change that
-			unknown -= group.Agents
-		}
-	}
-	if unknown > 0 && !s.hasEvent(api.EventSecurityUnknown) {
-		s.addProblem("it is unknown which updates are missing on "+cli.Counted(unknown, "machine")+", because no scan has given a reliable result", "see why: redflag compliance")
 	}
 }
 

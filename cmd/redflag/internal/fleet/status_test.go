@@ -20,32 +20,35 @@ func TestStatusNamesEachProblemOnce(t *testing.T) {
 		checks := []api.Check{{Name: name, Status: status, Detail: detail}}
 		return []api.Health{{Node: "n1", Checks: checks}, {Node: "n2", Checks: checks}}
 	}
-	counted := func(c api.ComplianceCounts) api.Compliance {
-		return api.Compliance{Total: api.ComplianceGroup{ComplianceCounts: c}}
+	having := func(code api.ConditionCode, withoutEvent int) api.AgentSummary {
+		group := api.ConditionGroup{Code: code, Agents: 2, WithoutEvent: withoutEvent}
+		for _, id := range []string{"till-1", "till-2"} {
+			group.Examples = append(group.Examples, api.AgentCondition{Agent: id, Condition: api.Condition{Code: code, Cause: "a cause"}})
+		}
+		return api.AgentSummary{Agents: 2, Online: 2, Conditions: []api.ConditionGroup{group}}
 	}
 	stopped := api.Upcoming{Later: 1, Stopped: []api.UpcomingChange{{Rollout: "r-1", Wait: &api.Wait{Reason: "paused"}}}}
 	for want, changed := range map[string]answers{
-		"":                   nil,
-		"no machine":         {"/v1/agent-counts": api.AgentSummary{}},
-		"is online":          {"/v1/agent-counts": api.AgentSummary{Agents: 30}},
-		"incomplete":         {"/v1/compliance": "not an object"},
-		"no scan":            {"/v1/compliance": counted(api.ComplianceCounts{Unknown: 1})},
-		"overdue":            {"/v1/compliance": counted(api.ComplianceCounts{Lacking: 1, Overdue: 1})},
-		"nothing is planned": {"/v1/upcoming": api.Upcoming{}},
-		"r-1 waits: paused":  {"/v1/upcoming": stopped},
-		"may not patch":      {"/v1/agent-readiness": []api.ReadinessCounts{{Counts: map[string]int{"may_not_patch": 1}}}},
-		"no backup":          {"/v1/cluster/health": checked("backup", api.StatusOK, health.NoBackup)},
-		"no leader":          {"/v1/cluster/health": checked("raft", api.StatusCritical, "no leader")},
+		"":                           nil,
+		"no machine":                 {"/v1/agent-counts": api.AgentSummary{}},
+		"is online":                  {"/v1/agent-counts": api.AgentSummary{Agents: 30}},
+		"incomplete":                 {"/v1/upcoming": "not an object"},
+		"till-1: unknown: a cause":   {"/v1/agent-counts": having(api.ConditionUnknown, 1)},
+		"till-1, till-2: overdue":    {"/v1/agent-counts": having(api.ConditionOverdue, 2)},
+		"till-1: of a later version": {"/v1/agent-counts": having("of_a_later_version", 1)},
+		"r-1 waits: paused":          {"/v1/upcoming": stopped},
+		"no backup":                  {"/v1/cluster/health": checked("backup", api.StatusOK, health.NoBackup)},
+		"no leader":                  {"/v1/cluster/health": checked("raft", api.StatusCritical, "no leader")},
 		"the canary failed": {
 			"/v1/events":         api.EventList{Items: []api.FleetEvent{{Rollout: "r-1", Summary: "the canary failed"}}},
 			"/v1/cluster/health": checked("queue", api.StatusWarn, "rollout r-1 has halted"),
 			"/v1/upcoming":       stopped,
+			"/v1/agent-counts":   having(api.ConditionBroken, 0),
 		},
 	} {
 		all := answers{
-			"/v1/agent-counts":   api.AgentSummary{Agents: 1, Online: 1},
+			"/v1/agent-counts":   having(api.ConditionScheduled, 2),
 			"/v1/events":         api.EventList{},
-			"/v1/compliance":     counted(api.ComplianceCounts{Agents: 1, Lacking: 1}),
 			"/v1/upcoming":       api.Upcoming{Policies: []api.PolicyStatus{{Name: "monthly"}}},
 			"/v1/cluster/health": checked("backup", api.StatusOK, "made today"),
 		}
@@ -56,6 +59,7 @@ func TestStatusNamesEachProblemOnce(t *testing.T) {
 		require.NoError(t, err)
 		if want == "" {
 			require.Empty(t, s.Problems, "updates that wait for patch day need nobody")
+			require.Equal(t, "Nothing needs attention, but not every machine is up to date (scheduled: 2).", s.verdict())
 			continue
 		}
 		require.Len(t, s.Problems, 1, want)

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"maps"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -19,7 +17,7 @@ import (
 const (
 	trendWidth   = 30 // characters
 	shownOverdue = 20
-	shownReasons = 5 // for each cause
+	shownReasons = 5 // for each condition
 )
 
 func newComplianceCommand() *cobra.Command {
@@ -32,8 +30,8 @@ func newComplianceCommand() *cobra.Command {
 
 A machine is compliant if a scan of the last 8 days shows that it can see its security updates,
 has them, and runs them. It counts under MISSING UPDATES (the status "lacking") if it still
-needs an update or a reboot, and as unknown if it cannot see its updates. The causes follow the
-table.
+needs an update or a reboot, and as unknown if it cannot see its updates. The machines'
+conditions follow the table, with their causes.
 
 TREND is the compliant share over the period, today on the right; --json has each day.
 FIXED counts the security updates that machines have installed in the period, and MEDIAN
@@ -75,7 +73,7 @@ func printCompliance(w io.Writer, by string, c api.Compliance) error {
 	if err := cli.PrintTable(w, "No machine is selected.", header, rows); err != nil {
 		return err
 	}
-	printCaveats(w, c.Caveats)
+	printConditions(w, c.Conditions)
 	if len(c.Overdue) == 0 {
 		return nil
 	}
@@ -87,32 +85,22 @@ func printCompliance(w io.Writer, by string, c api.Compliance) error {
 	return cli.PrintTable(w, "", []string{"AGENT", "REGION", "SECURITY", "SINCE"}, rows)
 }
 
-// remedies says what to do about each cause.
-var remedies = map[api.CaveatCause]string{
-	api.CaveatNoScan:      "to scan the machines, run: redflag rollout create --kind scan --to all",
-	api.CaveatScanFailed:  "repair the package manager, and scan again",
-	api.CaveatNoSource:    "add the distribution's repository for security updates on the machine, and scan again",
-	api.CaveatOldLists:    "if a repository reports an error, repair or remove that repository and scan again. If the error says that the release was renamed, run apt-get update --allow-releaseinfo-change on the machine. If there is no error, allow the repositories so that the machines can refresh the package lists: redflag mirror origins --allow-all",
-	api.CaveatHeldLists:   "raise the site's monthly data cap (the setting site.monthly_limit), or run one scan that may exceed the cap: redflag rollout create --kind scan --urgent --to agent:NAME",
-	api.CaveatFixed:       "change the machine's repositories to the current release",
-	api.CaveatUnsupported: "upgrade the machine's operating system to a supported release",
-	api.CaveatUnread:      "install the update. Or check that its repository is allowed, so that RedFlag can read in the changelog whether it is a security update: redflag mirror origins",
-	api.CaveatUnjudged:    "install these updates. Or, to count every update from these repositories as a security update, run redflag settings set patches.security_sources=SOURCE,SOURCE and then scan again",
-	api.CaveatKeptBack:    "remove what keeps the update back on the machine (such as an apt-mark hold), or record an exception: see redflag patches accept --help",
-	api.CaveatRestart:     "reboot, and scan again",
-}
-
-func printCaveats(w io.Writer, groups []api.CaveatGroup) {
+// printConditions names the first machines of each condition. Machines with the same next step share a line for it.
+func printConditions(w io.Writer, groups []api.ConditionGroup) {
 	for _, g := range groups {
-		fmt.Fprintf(w, "\n%s: %s\n", cli.Plain(g.Cause.Words()), machines(g.Agents))
-		for _, agent := range slices.Sorted(maps.Keys(g.Reasons))[:min(len(g.Reasons), shownReasons)] {
-			fmt.Fprintf(w, "  %s: %s\n", agent, cli.Plain(g.Reasons[agent]))
+		fmt.Fprintf(w, "\n%s: %s\n", cli.Plain(g.Code.Words()), machines(g.Agents))
+		if g.Code == api.ConditionUpToDate || g.Code == api.ConditionRevoked {
+			continue
 		}
-		if more := g.Agents - shownReasons; more > 0 {
-			fmt.Fprintf(w, "  and %d more; redflag report lists all\n", more)
+		shown := g.Examples[:min(len(g.Examples), shownReasons)]
+		for i, m := range shown {
+			fmt.Fprintf(w, "  %s: %s\n", cli.Plain(m.Agent), cli.Plain(m.Cause))
+			if isShared := i+1 < len(shown) && shown[i+1].Next == m.Next; m.Next != "" && !isShared {
+				fmt.Fprintln(w, "  next:", cli.Plain(m.Next))
+			}
 		}
-		if next := remedies[g.Cause]; next != "" {
-			fmt.Fprintln(w, "  next:", next)
+		if more := g.Agents - len(shown); more > 0 {
+			fmt.Fprintf(w, "  and %d more: redflag agents --condition %s\n", more, cli.Plain(g.Code))
 		}
 	}
 }

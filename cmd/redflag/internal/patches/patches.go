@@ -14,6 +14,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
+	"redflag/node/conditions"
 )
 
 // patchesFlags select patches and machines.
@@ -200,7 +201,7 @@ func printPatches(cmd *cobra.Command, list api.PatchList) error {
 
 // printPatchTotals says how many machines lack updates, and what the list may miss.
 func printPatchTotals(cmd *cobra.Command, w io.Writer, list api.PatchList) error {
-	text := fmt.Sprintf("\n%d of %d scanned machines are up to date, %d are missing security updates", list.Scanned-list.Outdated-list.BlindOnly-list.RestartOnly, list.Scanned, list.Insecure)
+	text := fmt.Sprintf("\n%d of %d scanned machines have all their updates, %d are missing security updates", list.Scanned-list.Outdated-list.BlindOnly-list.RestartOnly, list.Scanned, list.Insecure)
 	if !list.InsecureSince.IsZero() {
 		text += ", the oldest known for " + strings.TrimSuffix(cli.Ago(list.InsecureSince), " ago")
 	}
@@ -225,7 +226,7 @@ func printPatchTotals(cmd *cobra.Command, w io.Writer, list api.PatchList) error
 	}
 	_, err := fmt.Fprintf(w, "%s\noldest scan: %s; oldest package lists on any machine: %s\n", text, cli.Ago(list.OldestScan), cli.Ago(list.OldestLists))
 	if !list.OldestLists.IsZero() && time.Since(list.OldestLists) > api.EvidenceLife {
-		cli.Warn(cmd, "at least one machine has old package lists, so its scan may not show all missing updates", remedies[api.CaveatOldLists])
+		cli.Warn(cmd, "at least one machine has old package lists, so its scan may not show all missing updates", conditions.Remedy(api.CaveatOldLists, "NAME"))
 	}
 	return err
 }
@@ -286,7 +287,7 @@ func listPatchAgents(cmd *cobra.Command, client *api.Client, flags patchesFlags)
 		}
 		if a.Problem == "" && a.Caveat.Cause != "" && a.Caveat.Cause != api.CaveatRestart {
 			row[3] += " or more"
-			cli.Warn(cmd, a.Agent+" may be missing more updates than are listed: "+cli.Plain(a.Caveat.Cause.Words()+": "+a.Caveat.Reason), remedies[a.Caveat.Cause])
+			cli.Warn(cmd, a.Agent+" may be missing more updates than are listed: "+cli.Plain(a.Caveat.Cause.Words()+": "+a.Caveat.Reason), conditions.Remedy(a.Caveat.Cause, a.Agent))
 		}
 		rows = append(rows, row)
 	}

@@ -63,7 +63,7 @@ export const anyFailure = 'any failure';
 
 const stateOf = ({ state, ...f }: CommandFilter) => ({ ...f, ...(state === anyFailure ? { failed: 'true' } : { state }) });
 
-export interface AgentFilter { search?: string; differing?: string; silent?: string; sort?: string; scan?: string; caps?: string }
+export interface AgentFilter { search?: string; differing?: string; silent?: string; condition?: string; sort?: string; scan?: string; caps?: string }
 
 export const queries = {
   health: () => query<T.Health[]>('/v1/cluster/health'),

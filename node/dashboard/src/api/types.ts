@@ -16,6 +16,7 @@ export interface Bill { from: string; until: string; traffic: Traffic; total: nu
 export interface SiteLacks { versions: number; updates: number; security: number; unknown: number }
 export interface Site {
   name: string; region: string; machines: number; online: number; uncounted?: number; nodes?: string[]; lacks: SiteLacks;
+  conditions?: Record<string, number>;
   download_limit: string; upload_limit: string; rate?: string; bill: Bill; forecast: number;
   monthly_limit?: number; reserve?: number; left?: number; margin?: number; waiting?: number; warnings?: string[];
 }
@@ -71,9 +72,14 @@ export interface Readiness {
   may_not_patch?: boolean;
 }
 export interface Machine { os?: string; arch?: string; labels?: Record<string, string> }
+/** Condition answers "is this machine all right?". */
+export interface Condition { code: string; since?: string; cause: string; next?: string }
+export interface AgentCondition extends Condition { agent: string }
+export interface ConditionGroup { code: string; agents: number; without_event: number; examples: AgentCondition[] }
+
 export interface Agent {
   id: string; region: string; labels?: Record<string, string>; enrolled_at: string; key_id: string; presence?: Presence;
-  inventory?: Inventory; commands?: Command[]; conditions?: string[]; caps?: AgentCaps;
+  inventory?: Inventory; commands?: Command[]; conditions?: string[]; caps?: AgentCaps; condition?: Condition; revoked_at?: string;
 }
 export interface AgentCaps { download: string; upload: string; schedule?: string }
 /** The fields of a scan that pages use. */
@@ -93,7 +99,7 @@ export interface AgentCounts {
   region: string; agents: number; online: number;
   activities?: Partial<Record<Activity, number>>;
 }
-export interface AgentSummary { agents: number; online: number; regions: AgentCounts[] }
+export interface AgentSummary { agents: number; online: number; regions: AgentCounts[]; conditions?: ConditionGroup[] }
 
 export interface Delta { from_version: string; length: number; compact?: { length: number } }
 
@@ -250,8 +256,7 @@ export interface ComplianceGroup {
   name: string; agents: number; compliant: number; lacking: number; overdue: number; unknown: number; fixed: FixTimes; days: ComplianceDay[];
 }
 export interface OverdueAgent { agent: string; region: string; since: string; packages: number }
-export interface CaveatGroup { cause: string; meaning: string; agents: number; reasons: Record<string, string> }
-export interface Compliance { limit_days: number; total: ComplianceGroup; groups: ComplianceGroup[]; overdue: OverdueAgent[]; caveats?: CaveatGroup[] }
+export interface Compliance { limit_days: number; total: ComplianceGroup; groups: ComplianceGroup[]; overdue: OverdueAgent[]; conditions?: ConditionGroup[] }
 export interface Acceptance { id: number; packages: string[]; selector: Selector; reason: string; by: string; until: string; withdrawn_by?: string }
 
 export interface FleetEvent {

@@ -4,7 +4,7 @@ import { Link, useNavigate } from '@tanstack/react-router';
 import type { ReactNode } from 'react';
 import { call } from '../api/client';
 import { queries } from '../api/queries';
-import type { Agent, Desired, Installed } from '../api/types';
+import type { Agent, Condition, Desired, Installed } from '../api/types';
 import { agentRoute } from '../router';
 import { agentState } from '../ui/agents';
 import { Ago } from '../ui/Ago';
@@ -13,6 +13,7 @@ import { WillBlock } from '../ui/Blocks';
 import { Card, Facts } from '../ui/Card';
 import { CopyCli, CopyIcon } from '../ui/Cli';
 import { CommandTable } from '../ui/CommandTable';
+import { ConditionStatus } from '../ui/Condition';
 import { ConfirmButton } from '../ui/Confirm';
 import { Empty } from '../ui/Empty';
 import { bytes, isTime, plain } from '../ui/format';
@@ -39,7 +40,8 @@ export function AgentPage() {
   const commands = useQuery(queries.commands({ agent: id, limit: 50 }));
   if (agent.data === undefined && agent.isError) return <Page title={id} name={id}><ProblemNote error={agent.error} /></Page>;
   return (
-    <Page title={id} name={id} actions={<AgentActions id={id} />}>
+    <Page title={id} name={id} actions={<AgentActions id={id} revoked={agent.data?.revoked_at !== undefined} />}>
+      {agent.data?.condition && <ConditionCard of={agent.data.condition} />}
       {agent.data && <Unfinished agent={agent.data} latest={commands.data?.items ?? []} />}
       <Settled query={agent} what="this agent">
         {(a) => (
@@ -68,6 +70,13 @@ export function AgentPage() {
       <LatestLogs id={id} />
     </Page>
   );
+}
+
+function ConditionCard({ of: c }: { of: Condition }) {
+  const rows: [string, ReactNode][] = [['Now', <ConditionStatus key="c" of={c} />], ['Cause', c.cause]];
+  if (c.since) rows.push(['Since', <Ago key="s" at={c.since} />]);
+  if (c.next) rows.push(['Next step', c.next]);
+  return <Card title="Condition"><Facts rows={rows} /></Card>;
 }
 
 /** Differing lists the assigned versions that the agent does not have, and why. */
@@ -111,7 +120,8 @@ function Scan({ agent }: { agent: Agent }) {
   );
 }
 
-function AgentActions({ id }: { id: string }) {
+function AgentActions({ id, revoked }: { id: string; revoked: boolean }) {
+  if (revoked) return <CopyCli command={`redflag agents ${id}`} />;
   return (
     <>
       <CopyCli command={`redflag agents ${id}`} />
@@ -201,7 +211,7 @@ function ReadinessFacts({ agent: a }: { agent: Agent }) {
     ['Power', <span key="p">{yesNo(r.on_battery, 'battery', 'mains')}{r.battery !== undefined && `, ${r.battery} % charged`}</span>],
     ['Link', yesNo(r.metered, 'metered', 'not metered')],
     ['Package manager', yesNo(r.package_lock, 'locked by another program', 'not locked')],
-    ['Reboot', yesNo(r.reboot_pending, 'pending', 'not needed')],
+    ...(r.reboot_pending ? [['Reboot', 'pending'] as [string, ReactNode]] : []),
     ...(r.window_open !== undefined ? [['Own window', r.window_open ? 'open' : 'closed'] as [string, ReactNode]] : []),
   ];
   return <Facts rows={rows} />;

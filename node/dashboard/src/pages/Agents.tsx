@@ -7,6 +7,7 @@ import { queries } from '../api/queries';
 import { agentsRoute } from '../router';
 import { Card } from '../ui/Card';
 import { CopyCli } from '../ui/Cli';
+import { conditionCodes, conditionWords } from '../ui/Condition';
 import { Empty } from '../ui/Empty';
 import { Filter } from '../ui/Filter';
 import { count, plural } from '../ui/format';
@@ -21,20 +22,20 @@ import { AddMachines } from './tokens/NewToken';
 
 export function Agents() {
   const given = agentsRoute.useSearch();
-  const { select = '', after, differing, silent, sort } = given;
+  const { select = '', after, differing, silent, condition, sort } = given;
   const navigate = useNavigate({ from: '/agents' });
   const change = (to: typeof given) => void navigate({ search: (s) => ({ ...s, after: undefined, ...to }) });
   const typed = select.split(/\s+/).filter((t) => t !== '');
   const terms = parseTerms(typed.filter(isTerm).join(' '));
   const search = typed.filter((t) => !isTerm(t)).join(' ') || undefined;
   // A selector cannot express these filters, so neither counts nor rollouts can use them.
-  const narrowed = (search ?? differing ?? silent) !== undefined;
+  const narrowed = (search ?? differing ?? silent ?? condition) !== undefined;
   const filtered = narrowed || terms.length > 0;
-  const agents = useQuery(queries.agents(terms, after, 50, { search, differing, silent, sort, scan: 'true', caps: 'true' }));
+  const agents = useQuery(queries.agents(terms, after, 50, { search, differing, silent, condition, sort, scan: 'true', caps: 'true' }));
   const summary = useQuery(queries.agentSummary(terms)).data;
   const regions = useQuery(queries.agentSummary([])).data?.regions.map((r) => r.region) ?? [];
   const [chosen, setChosen] = useState<string[]>([]);
-  const cli = `redflag agents${flags('select', terms)}${flags('search', [search])}${flags('sort', [sort])}${differing ? ' --differing' : ''}${silent ? ' --silent' : ''}`;
+  const cli = `redflag agents${flags('select', terms)}${flags('search', [search])}${flags('condition', [condition])}${flags('sort', [sort])}${differing ? ' --differing' : ''}${silent ? ' --silent' : ''}`;
   return (
     <Page
       title="Agents" name="Agents"
@@ -46,6 +47,11 @@ export function Agents() {
           aria-label="Region" placeholder="Every region" clearable w={140} clearButtonProps={{ 'aria-label': 'Every region' }}
           data={regions} value={regions.find((r) => terms.includes(`region:${r}`)) ?? null}
           onChange={(v) => change({ select: [...typed.filter((t) => !t.startsWith('region:')), ...(v ? [`region:${v}`] : [])].join(' ') || undefined })}
+        />
+        <Select
+          aria-label="Condition" placeholder="Every condition" clearable w={160} clearButtonProps={{ 'aria-label': 'Every condition' }}
+          data={conditionCodes.map((code) => ({ value: code, label: conditionWords(code) }))} value={condition ?? null}
+          onChange={(v) => change({ condition: v ?? undefined })}
         />
         <Checkbox label="Without their assigned version" checked={differing !== undefined} onChange={() => change({ differing: differing ? undefined : 'true' })} />
         <Checkbox label="Silent" checked={silent !== undefined} onChange={() => change({ silent: silent ? undefined : 'true' })} />

@@ -5,11 +5,11 @@ import { anyFailure, queries } from '../api/queries';
 import type { Activity, AgentSummary, Health, Node, Rollout } from '../api/types';
 import { useMay, useSeesAll } from '../auth/session';
 import { Card, Stat } from '../ui/Card';
+import { UpToDate } from '../ui/Condition';
 import { Empty } from '../ui/Empty';
 import { count } from '../ui/format';
 import { Page } from '../ui/Page';
 import { goesOn, rolloutName, RolloutTable } from '../ui/RolloutTable';
-import { Insecure } from '../ui/Scan';
 import { Settled } from '../ui/Settled';
 import { Status } from '../ui/Status';
 import { Table } from '../ui/Table';
@@ -53,14 +53,13 @@ export function Overview() {
 }
 
 function Figures({ nodes, agents, active }: { nodes: Node[] | undefined; agents: AgentSummary | undefined; active: Rollout[] | undefined }) {
-  const patches = useQuery(queries.patches({ select: [] }, '', 1)).data;
   const silent = agents ? agents.agents - agents.online : 0;
   const halted = active?.filter((r) => r.state === 'halted').length ?? 0;
   const leader = nodes?.find((n) => n.leader)?.id;
   const seesAll = useSeesAll();
   return (
     <SimpleGrid cols={{ base: 2, md: seesAll ? 4 : 3 }} spacing="sm">
-      <Insecure list={patches} />
+      <UpToDate select={[]} />
       <Stat
         label="Agents online" value={agents ? `${count(agents.online)} of ${count(agents.agents)}` : '…'}
         note={silent > 0 && <Link to="/agents" search={{ silent: 'true' }} className="rf-link"><Status state="silent" label={`${count(silent)} silent`} /></Link>}

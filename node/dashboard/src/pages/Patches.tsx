@@ -10,8 +10,9 @@ import { Blocks } from '../ui/Blocks';
 import { Stat } from '../ui/Card';
 import { CopyCli } from '../ui/Cli';
 import { Filter } from '../ui/Filter';
-import { count, percent } from '../ui/format';
+import { count } from '../ui/format';
 import { Page } from '../ui/Page';
+import { UpToDate } from '../ui/Condition';
 import { Policies } from '../ui/Policies';
 import { Insecure, ScanButton } from '../ui/Scan';
 import { parseSelector } from '../ui/Selectors';
@@ -71,12 +72,11 @@ function PoliciesTab({ select }: { select: string[] }) {
 }
 
 function Figures({ list: l, select }: { list: PatchList; select: string[] }) {
-  const current = l.scanned - l.outdated - (l.blind_only ?? 0) - (l.restart_only ?? 0);
   const failed = <Link to="/patches" search={(s) => ({ select: s.select, by: 'machine' })} className="rf-link rf-bad">scan failed on {count(l.unknown ?? 0)}</Link>;
   return (
     <SimpleGrid cols={{ base: 2, md: 4 }} spacing="sm">
+      <UpToDate select={select} />
       <Insecure list={l} />
-      <Stat label="Up to date" value={l.scanned > 0 ? `${count(current)} of ${count(l.scanned)}` : 'unknown'} note={l.scanned > 0 && `${percent(current, l.scanned)} of the scanned`} />
       <Stat label="Should reboot" value={<Group justify="space-between" gap={4}>{count(l.reboot)}{l.reboot > 0 && <Restart select={select} />}</Group>} note="to use their updates" />
       <Stat label="Not scanned" value={count(l.agents - l.scanned)} note={l.unknown ? failed : l.scanned > 0 && <>oldest scan <Ago at={l.oldest_scan} /></>} />
     </SimpleGrid>

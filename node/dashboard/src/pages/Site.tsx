@@ -8,13 +8,14 @@ import { siteRoute } from '../router';
 import { AgentLink } from '../ui/AgentLink';
 import { Card, Facts, Stat } from '../ui/Card';
 import { CopyCli } from '../ui/Cli';
+import { ConditionCounts } from '../ui/Condition';
 import { billed, count, plural, sentence, shellQuote } from '../ui/format';
 import { IfSeesAll } from '../ui/IfSeesAll';
 import { Page } from '../ui/Page';
 import { rate } from '../ui/rates';
 import { Settled } from '../ui/Settled';
 import { date, Days, Earlier, lastDay, Purposes } from './sites/Bills';
-import { caps, isLow, lacking, measured, notCounted, usedAllowance } from './sites/facts';
+import { caps, isLow, measured, notCounted, usedAllowance } from './sites/facts';
 
 /** most is the number of machines that the page names. */
 const most = 30;
@@ -79,7 +80,8 @@ function About({ site: s }: { site: SiteDetail }) {
         ['Rate limits', caps(s) || 'none'],
         ['Nodes inside', s.nodes?.join(', ') ?? 'none'],
         ['Online', `${count(s.online)} of ${plural(s.machines, 'machine')}`],
-        ['Missing', lacking(s) || 'nothing'],
+        ['Conditions', <ConditionCounts key="c" counts={s.conditions} />],
+        ['Missing an assigned version', s.lacks.versions > 0 ? plural(s.lacks.versions, 'machine') : 'no machine'],
         ['Machines', (
           <Group key="m" gap="sm" style={{ rowGap: 4 }}>
             {agents.slice(0, most).map((id) => <AgentLink key={id} id={id} />)}

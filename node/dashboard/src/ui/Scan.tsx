@@ -31,14 +31,14 @@ export function ScanButton({ of, machines }: { of: Selector; machines: number })
   );
 }
 
-/** Missing says which updates a machine lacks. Only a scan without a caveat can say "up to date". */
+/** Missing says which updates a machine lacks. Whether it is all right is for its condition to say. */
 export function Missing({ agent: { id, inventory: i } }: { agent: Agent }) {
   if (i === undefined) return <span className="rf-calm">not scanned</span>;
   if (i.problem) return <span title={i.problem}><Status state="critical" label="scan failed" /></span>;
   if (i.manager === undefined) return <span className="rf-calm" title="The machine has no supported package manager">not supported</span>;
   const restart = i.reboot ?? i.services?.join(', ');
   const caveat = i.blind ?? (restart === undefined ? undefined : { cause: 'restart_needed', reason: restart });
-  if (i.pending === 0) return caveat ? <CaveatStatus of={caveat} /> : <Status state="ok" label="up to date" />;
+  if (i.pending === 0) return caveat ? <CaveatStatus of={caveat} /> : <span className="rf-calm">none missing</span>;
   return (
     <>
       <Link to="/patches" search={{ select: `agent:${id}` }} className="rf-link">
@@ -49,20 +49,13 @@ export function Missing({ agent: { id, inventory: i } }: { agent: Agent }) {
   );
 }
 
-/** Insecure counts the machines that lack security updates. It is green only if all machines have been scanned, and can see them. */
-export function Insecure({ list: l }: { list: PatchList | undefined }) {
-  const label = 'Need security updates';
-  if (l === undefined) return <Stat label={label} value="…" />;
-  const unknown = l.agents - l.scanned + (l.blind ?? 0);
-  const state = l.insecure > 0 ? 'warn' : unknown > 0 || l.scanned === 0 ? 'unknown' : 'ok';
+/** Insecure counts the machines that lack security updates. */
+export function Insecure({ list: l }: { list: PatchList }) {
+  const figure = l.scanned > 0 ? `${count(l.insecure)} of ${count(l.scanned)}` : 'unknown';
   return (
     <Stat
-      label={label} note={l.insecure > 0 ? <>oldest <Ago at={l.insecure_since} never="unknown" />{unknown > 0 && `, ${count(unknown)} unknown`}</> : unknown > 0 && `${count(unknown)} unknown`}
-      value={(
-        <Link to="/patches" search={(s) => ({ select: s.select, security: 'true' })} className="rf-link">
-          <Status state={state} label={l.scanned > 0 ? `${count(l.insecure)} of ${count(l.scanned)}` : 'unknown'} />
-        </Link>
-      )}
+      label="Missing security updates" note={l.insecure > 0 ? <>oldest <Ago at={l.insecure_since} never="unknown" /></> : 'by their last scans'}
+      value={<Link to="/patches" search={(s) => ({ select: s.select, security: 'true' })} className="rf-link">{figure}</Link>}
     />
   );
 }

@@ -1,6 +1,6 @@
 import {
   IconAlertTriangle, IconArrowBackUp, IconCircleCheck, IconCircleDashed, IconCircleMinus, IconCircleX, IconClockX,
-  IconDownload, IconEyeCheck, IconHourglass, IconInfoCircle, IconLoader2, IconPackage, IconPlayerPause, IconPlayerPlay, IconPlugConnectedX, IconSend, IconUserExclamation, type Icon,
+  IconDownload, IconEyeCheck, IconHourglass, IconInfoCircle, IconLoader2, IconPackage, IconPlayerPause, IconPlayerPlay, IconPlugConnectedX, IconSend, IconUserExclamation, IconZzz, type Icon,
 } from '@tabler/icons-react';
 import { words } from './format';
 
@@ -33,7 +33,7 @@ const looks: Record<string, [Tone, Icon]> = {
   paused: ['warn', IconPlayerPause],
   held: ['warn', IconPlayerPause],
   halted: ['bad', IconAlertTriangle],
-  idle: ['ok', IconCircleCheck],
+  idle: ['calm', IconZzz],
   downloading: ['busy', IconDownload],
   installing: ['busy', IconPackage],
   verifying: ['busy', IconLoader2],

@@ -2,6 +2,7 @@ import type { Agent } from '../api/types';
 
 /** agentState returns the activity of an agent, or that all its commands wait. */
 export function agentState(a: Agent): string {
+  if (a.revoked_at !== undefined) return 'revoked';
   if (a.presence === undefined) return 'unknown';
   const { activity, progress = [] } = a.presence;
   const busy = activity === 'downloading' || activity === 'installing';

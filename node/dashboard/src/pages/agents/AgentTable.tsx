@@ -4,6 +4,7 @@ import { useMay } from '../../auth/session';
 import { AgentLink } from '../../ui/AgentLink';
 import { agentState, obstacles } from '../../ui/agents';
 import { Ago } from '../../ui/Ago';
+import { ConditionStatus } from '../../ui/Condition';
 import { plain } from '../../ui/format';
 import { Missing } from '../../ui/Scan';
 import { Status } from '../../ui/Status';
@@ -31,8 +32,9 @@ const whole = (text: string | undefined) => <span title={text}>{text}</span>;
 
 const columns: Column<Agent>[] = [
   { name: 'Agent', sort: 'id', wraps: true, cell: (a) => <AgentLink id={a.id} /> },
+  { name: 'Condition', sort: 'condition', width: 'min(8rem, 32vw)', cell: (a) => <ConditionStatus of={a.condition} /> },
   { name: 'State', sort: 'activity', width: 'min(8rem, 20vw)', cell: (a) => <State agent={a} /> },
-  { name: 'Updates', sort: '-updates', width: 'min(9rem, 28vw)', cell: (a) => <Missing agent={a} /> },
+  { name: 'Updates', sort: '-updates', wide: true, width: '9rem', cell: (a) => <Missing agent={a} /> },
   { name: 'System', sort: 'system', wide: true, width: '10%', cell: (a) => whole((a.inventory?.os.name ?? a.presence?.machine?.os)?.replace(/ GNU\/Linux| \(.*\)/g, '')) },
   { name: 'Region', sort: 'region', wide: true, width: '8%', cell: (a) => whole(a.region) },
   { name: 'Labels', wide: true, width: '14%', cell: (a) => whole(Object.entries(a.labels ?? {}).filter(([k]) => k !== 'arch').map(([k, v]) => `${k}=${v}`).join(' ')) },

@@ -4,10 +4,11 @@ import { Link } from '@tanstack/react-router';
 import { useState, type ReactNode } from 'react';
 import { call } from '../../api/client';
 import { queries } from '../../api/queries';
-import type { Assignment, FleetEvent, Health, Rollout } from '../../api/types';
+import type { Assignment, ConditionGroup, FleetEvent, Health, Rollout } from '../../api/types';
 import { useMay, useSeesAll } from '../../auth/session';
 import { Ago } from '../../ui/Ago';
 import { Card, Fold } from '../../ui/Card';
+import { conditionWords, needsPerson, notUpToDate } from '../../ui/Condition';
 import { count, plain, plural, sentence, shortID } from '../../ui/format';
 import { goesOn } from '../../ui/RolloutTable';
 import { ProblemNote } from '../../ui/Settled';
@@ -27,19 +28,39 @@ export function Attention() {
   const health = useQuery({ ...queries.health(), enabled: seesAll });
   const rollouts = useQuery(queries.rollouts()).data ?? [];
   const desired = useQuery(queries.desired()).data ?? [];
+  const machines = useQuery(queries.agentSummary([]));
+  const groups = machines.data?.conditions ?? [];
   const [all, setAll] = useState(false);
   const known = events.data ?? [];
-  const list = [...known.map(ofEvent), ...ofChecks(health.data ?? [], known), ...ofAssignments(desired, rollouts, known)].toSorted((a, b) => rank(a) - rank(b));
-  const unanswered = (seesAll ? [events, health] : [events]).find((q) => q.data === undefined);
+  const list = [...known.map(ofEvent), ...ofConditions(groups), ...ofChecks(health.data ?? [], known), ...ofAssignments(desired, rollouts, known)].toSorted((a, b) => rank(a) - rank(b));
+  const unanswered = (seesAll ? [events, machines, health] : [events, machines]).find((q) => q.data === undefined);
   return (
     <Card title="Needs attention" flush>
       <Concerns list={all ? list : list.slice(0, most)} />
       {!all && list.length > most && <Button variant="subtle" m={6} onClick={() => setAll(true)}>Show {count(list.length - most)} more</Button>}
       {unanswered?.isError && <ProblemNote title="This list is not complete" error={unanswered.error} />}
       {unanswered?.isPending && <Text size="sm" p="sm" c="dimmed" aria-busy>Waiting for the nodes…</Text>}
-      {!unanswered && list.length === 0 && <Text size="sm" p="sm"><Status state="ok" label={seesAll ? 'Nothing. All checks pass.' : 'Nothing about your machines.'} /></Text>}
+      {!unanswered && list.length === 0 && <Text size="sm" p="sm"><Nothing groups={groups} /></Text>}
     </Card>
   );
+}
+
+/** Nothing is green only if every machine is up to date. */
+function Nothing({ groups }: { groups: ConditionGroup[] }) {
+  const seesAll = useSeesAll();
+  if (notUpToDate(groups).length > 0) return <Status state="waiting" label="Nothing, but not every machine is up to date." />;
+  return <Status state="ok" label={seesAll ? 'Nothing. All checks pass.' : 'Nothing about your machines.'} />;
+}
+
+/** ofConditions returns the conditions that need a person, unless events tell of all their machines. */
+function ofConditions(groups: ConditionGroup[]): Concern[] {
+  return groups.filter((g) => needsPerson(g.code) && g.without_event > 0).flatMap((g) => g.examples.slice(0, 1).map((first) => ({
+    key: g.code, severity: 'warning',
+    what: g.without_event === 1
+      ? `Machine ${first.agent}, ${conditionWords(g.code)}: ${first.cause}`
+      : `${plural(g.without_event, 'machine')}, ${conditionWords(g.code)}; on ${first.agent}, ${first.cause}`,
+    next: <Link to="/agents" search={{ condition: g.code }} className="rf-link">Show machines</Link>,
+  })));
 }
 
 /** Resolved lists the latest events that need nobody any more. */

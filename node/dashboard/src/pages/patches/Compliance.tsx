@@ -7,6 +7,7 @@ import type { Compliance, ComplianceGroup } from '../../api/types';
 import { AgentLink } from '../../ui/AgentLink';
 import { Ago } from '../../ui/Ago';
 import { Card } from '../../ui/Card';
+import { ConditionList } from '../../ui/Condition';
 import { Download } from '../../ui/Download';
 import { Filter } from '../../ui/Filter';
 import { count, percent, plural, span } from '../../ui/format';
@@ -14,7 +15,6 @@ import { Settled } from '../../ui/Settled';
 import { Status } from '../../ui/Status';
 import { Table, type Column } from '../../ui/Table';
 import { Acceptances } from './Accept';
-import { Caveats } from './Caveats';
 import { useView } from './view';
 
 const days = 90;
@@ -41,7 +41,7 @@ export function ComplianceTab() {
           )}
         </Settled>
       </Card>
-      {compliance.data?.caveats && <Caveats groups={compliance.data.caveats} />}
+      {compliance.data?.conditions && <Card title="Conditions"><ConditionList groups={compliance.data.conditions} select={terms} /></Card>}
       {compliance.data && <Overdue of={compliance.data} />}
       <Acceptances select={terms} />
       <Report select={terms} />

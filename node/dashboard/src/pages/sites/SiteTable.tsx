@@ -1,11 +1,12 @@
 import { Link } from '@tanstack/react-router';
 import type { Site } from '../../api/types';
 import { PartBar } from '../../ui/Bar';
+import { ConditionCounts } from '../../ui/Condition';
 import { billed, count } from '../../ui/format';
 import { rate } from '../../ui/rates';
 import { Status } from '../../ui/Status';
 import { Table, type Column, type Order } from '../../ui/Table';
-import { caps, concerns, isLow, lacking, measured, usedAllowance, usedShare } from './facts';
+import { caps, concerns, isLow, measured, usedAllowance, usedShare } from './facts';
 
 const byText = new Intl.Collator('en', { numeric: true }).compare;
 const byName = (a: Site, b: Site) => byText(a.name, b.name);
@@ -35,7 +36,7 @@ const columns: Column<Site>[] = [
   { name: 'Site', sort: 'name', width: '22%', cell: (s) => <Name site={s} /> },
   { name: 'Region', sort: 'region', wide: true, cell: (s) => <span className="rf-nowrap">{s.region}</span> },
   { name: 'Online', sort: '-offline', right: true, cell: (s) => `${count(s.online)} of ${count(s.machines)}` },
-  { name: 'Missing', wide: true, cell: lacking },
+  { name: 'Conditions', wide: true, cell: (s) => <ConditionCounts counts={s.conditions} /> },
   { name: 'Rate limits', extra: true, cell: (s) => caps(s) || <span className="rf-calm">none</span> },
   { name: 'Rate', sort: 'rate', wide: true, right: true, cell: (s) => s.rate && rate(measured(s)) },
   { name: 'Used', sort: '-used', right: true, cell: (s) => <b>{billed(s.bill.total)}</b> },

@@ -27,13 +27,6 @@ export const concerns = (s: Site) => present([
   s.warnings?.length && plural(s.warnings.length, 'warning'),
 ]);
 
-export const lacking = ({ lacks: l }: Site) => present([
-  l.versions && `version on ${count(l.versions)}`,
-  l.updates && `updates on ${count(l.updates)}`,
-  l.security && `security on ${count(l.security)}`,
-  l.unknown && `unknown on ${count(l.unknown)}`,
-]).join(', ');
-
 export function caps(s: Site): string {
   const [down, up] = [bits(s.download_limit), bits(s.upload_limit)];
   return present([down && `${rate(down)} down`, up && `${rate(up)} up`]).join(', ');

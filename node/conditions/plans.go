@@ -1,0 +1,130 @@
+package conditions
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/RoaringBitmap/roaring/v2"
+
+	"redflag/api"
+	"redflag/consensus/state"
+	"redflag/internal/waits"
+	"redflag/node/patching/compliance"
+)
+
+// plan says what will bring a machine its updates or its restart, or why nothing will.
+type plan struct {
+	words string
+	// next is what a person has to do. It is empty if the plan needs nobody.
+	next string
+	// rollout is the one that words name.
+	rollout  string
+	hasEvent bool
+}
+
+func (p plan) needsPerson() bool { return p.next != "" }
+
+// planForUpdates returns the plan for the missing security updates of a machine. One update without a plan decides.
+func (f *fleet) planForUpdates(a *api.Agent, missing []compliance.Update) plan {
+	if i := slices.IndexFunc(missing, func(u compliance.Update) bool { return u.Kept != "" }); i >= 0 {
+		return plan{words: missing[i].Name + " is kept back (" + missing[i].Kept.Words() + ")", next: Remedy(api.CaveatKeptBack, a.ID)}
+	}
+	if f.mayNotPatch()[a.ID] {
+		return plan{words: "its agent may not install updates", next: waits.AllowPatching}
+	}
+	rollout, rest := broughtBy(f.st.ComingSets(a.ID), missing)
+	if len(rest) == 0 {
+		return plan{words: "rollout " + rollout + " will install them", rollout: rollout}
+	}
+	if i := slices.IndexFunc(rest, func(u compliance.Update) bool { return f.isBlocked(a, u) }); i >= 0 {
+		return plan{
+			words: "a stopped patch set blocks " + rest[i].Name, next: "see what has stopped it: redflag patches sets",
+			hasEvent: f.hasEvent(api.EventUpdatesBlocked),
+		}
+	}
+	return f.planOfPolicies(a)
+}
+
+// broughtBy returns the updates that no coming set has, and the rollout that brings the first of the others.
+func broughtBy(sets []state.ComingSet, missing []compliance.Update) (rollout string, rest []compliance.Update) {
+	for _, u := range missing {
+		i := slices.IndexFunc(sets, func(s state.ComingSet) bool { return slices.ContainsFunc(u.Versions(), s.Has) })
+		if i < 0 {
+			rest = append(rest, u)
+			continue
+		}
+		rollout = cmp.Or(rollout, sets[i].Rollout)
+	}
+	return rollout, rest
+}
+
+func (f *fleet) isBlocked(a *api.Agent, u compliance.Update) bool {
+	for i := range f.blocks {
+		b := &f.blocks[i]
+		inScope := b.Scope == nil || b.Scope.Matches(a)
+		released := slices.ContainsFunc(b.Released, func(s api.Selector) bool { return s.Matches(a) })
+		if inScope && !released && slices.Contains(b.Versions, u.PackageVersion) {
+			return true
+		}
+	}
+	return false
+}
+
+// planOfPolicies returns the next patch day of a machine. A policy that has stopped running plans nothing.
+func (f *fleet) planOfPolicies(a *api.Agent) plan {
+	best := plan{words: "nothing is planned to install them", next: "schedule regular patching: redflag patches setup"}
+	var first time.Time
+	for i := range f.policies {
+		p := &f.policies[i]
+		if p.Selector.IsEmpty() || !p.Selector.Matches(a) {
+			continue
+		}
+		if p.Silent || !p.Missed.IsZero() || p.Failure.Message != "" {
+			if best.needsPerson() {
+				best = plan{
+					words: "its policy does not run as it should", next: "see why: redflag upcoming",
+					hasEvent: f.hasEvent(api.EventPolicyFailed, api.EventPolicyMissed),
+				}
+			}
+			continue
+		}
+		if len(p.Next) > 0 && (first.IsZero() || p.Next[0].Before(first)) {
+			first = p.Next[0]
+			best = plan{words: "its next patch day is " + first.Format(time.DateOnly)}
+		}
+	}
+	return best
+}
+
+// restartingCourse is an unfinished rollout that can restart its machines.
+type restartingCourse struct {
+	state.Course
+	members *roaring.Bitmap
+}
+
+func restartingCourses(st *state.Machine, restarts func(api.Kind, string, string) api.RebootPolicy) (all []restartingCourse) {
+	for _, c := range st.Courses("") {
+		if restarts(c.Kind, c.Artifact, cmp.Or(c.Undoes, c.Version)) == api.RebootNever {
+			continue
+		}
+		members := c.Released.Clone()
+		for _, wave := range c.Later {
+			members.Or(wave.Candidates)
+		}
+		all = append(all, restartingCourse{c, members})
+	}
+	return all
+}
+
+// planForRestart returns the plan for a machine that runs old code. The next patch day is none, because a machine
+// without new updates gets no set.
+func (f *fleet) planForRestart(a *api.Agent, ordinal uint32) plan {
+	for i := range f.restarts {
+		c := &f.restarts[i]
+		if c.members.Contains(ordinal) && c.Verdict(ordinal, f.now).EndsBy != api.EndsByPerson {
+			return plan{words: "rollout " + c.ID + " can restart it", rollout: c.ID}
+		}
+	}
+	return plan{words: "no restart is planned", next: Remedy(api.CaveatRestart, a.ID)}
+}

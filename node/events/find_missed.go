@@ -1,0 +1,48 @@
+package events
+
+import (
+	"github.com/RoaringBitmap/roaring/v2"
+
+	"redflag/api"
+	"redflag/consensus/state"
+	"redflag/node/presence"
+)
+
+// IsAboutMissedWindows reports whether an event names machines that are always off in their windows.
+func IsAboutMissedWindows(e *state.Event) bool {
+	return e.Kind == api.EventRolloutWaiting && e.Part == presence.MissedWindows
+}
+
+// alwaysOff returns the machines that have missed three windows. The node that an agent polls has the say, and an
+// absent agent stays as it was.
+func alwaysOff(st *state.Machine, seen observations) *roaring.Bitmap {
+	found := roaring.New()
+	for _, e := range st.UnresolvedEvents() {
+		if IsAboutMissedWindows(e) {
+			found.Or(decode(e.Agents))
+		}
+	}
+	for _, o := range seen {
+		found.AndNot(decode(o.Punctual))
+	}
+	for _, o := range seen {
+		found.Or(roaring.And(decode(o.AlwaysOff), decode(o.Punctual)))
+	}
+	return found
+}
+
+// alwaysOffByRollout assigns each of these machines to the first rollout that waits for it, so that it has one event.
+func alwaysOffByRollout(st *state.Machine, agents *roaring.Bitmap) map[string]*roaring.Bitmap {
+	all := map[string]*roaring.Bitmap{}
+	if agents == nil || st.Level() < state.LevelConditions { // earlier nodes take a count in this event for a pause
+		return all
+	}
+	for ordinal, a := range st.AgentsOf(agents) {
+		rollout := presence.FirstChange(st, a.ID)
+		if all[rollout] == nil {
+			all[rollout] = roaring.New()
+		}
+		all[rollout].Add(ordinal)
+	}
+	return all
+}
