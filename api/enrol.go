@@ -221,6 +221,8 @@ type RoleStatus struct {
 	Keys []string `json:"keys"`
 	// MinVersion is the lowest version that the next metadata may have, after a restore from a backup.
 	MinVersion int64 `json:"min_version,omitempty"`
+	// Level is that of TrustStatus. Nodes up to 1.1.0 do not send it.
+	Level int `json:"level,omitempty"`
 }
 
 // RoleUpdate is the next metadata of the targets role or of a delegated role. It renews the role, or withdraws

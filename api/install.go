@@ -67,6 +67,9 @@ type Install struct {
 	// and in entries.
 	UnpackedSize  int64 `json:"unpacked_size,omitempty"`
 	UnpackedFiles int   `json:"unpacked_files,omitempty"`
+	// Restart names the systemd services that the machine restarts before the checks, and after a rollback.
+	// Agents up to 1.1.0 would ignore it, so nodes do not send them such a version.
+	Restart []string `json:"restart,omitempty"`
 	// Checks must all pass within CheckWithin after the install, or the machine
 	// rolls back to the previous version.
 	Checks      []HealthCheck `json:"checks,omitempty"`
@@ -212,6 +215,9 @@ func (i *Install) Validate() error {
 	}
 	if i.Preserve && i.Kind() != InstallArchive && i.Kind() != InstallExec {
 		return Errorf(CodeInvalid, "a payload of type %s has no owners and permissions to preserve", i.Kind()).WithHint("leave --preserve out, or use --type archive")
+	}
+	if err := i.validateRestart(); err != nil {
+		return err
 	}
 	if err := i.validateMetaData(); err != nil {
 		return err

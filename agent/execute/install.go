@@ -107,6 +107,11 @@ func (e *Executor) startInstall(ctx context.Context, t *task, record versions.Re
 // containers, and one of them may need its lock to start.
 const containersStop = time.Minute
 
+// startsApplication reports whether an install waits for containers or services to start. See containersStop.
+func startsApplication(how *api.Install) bool {
+	return how != nil && len(how.Images)+len(how.Restart) > 0
+}
+
 // continueInstall continues the install from its recorded progress until it finishes.
 func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 	e.setPhase(t, api.PhaseInstalling)
@@ -137,7 +142,7 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 			e.setPhase(t, phaseOf(s))
 			if s == install.StageApplying || s == install.StageReverting { // neither waits for an application
 				e.takeLocks(t)
-				if r.Install != nil && len(r.Install.Images) > 0 {
+				if startsApplication(r.Install) || t.Install.Old != nil && startsApplication(t.Install.Old.Install) {
 					freeing.Reset(containersStop)
 				}
 			} else if phaseOf(s) == api.PhaseChecking { // a check may need the application at work

@@ -27,6 +27,7 @@ func (e *Engine) checkAndConfirm(ctx context.Context, job *Job) error {
 	if checks := len(job.how().Checks); checks > 0 {
 		job.Log.Info("health gate passed", "checks", checks)
 	}
+	e.nameOldProcesses(ctx, job)
 	onTrial := job.Trial.New != job.Trial.Previous && job.Trial.New == e.Host.Machine.RunningKernel() // after a restart that seemed refused
 	unchangedSinceContact := job.Confirmed && job.Restart == RestartNone && !onTrial
 	if !job.needsContact() || unchangedSinceContact {

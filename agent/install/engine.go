@@ -110,6 +110,9 @@ func (e *Engine) advance(ctx context.Context, how installer, job *Job) (done boo
 	steady := context.WithoutCancel(ctx)
 	switch job.Stage {
 	case StageNew:
+		if err := e.canRestartUnits(job); err != nil {
+			return false, err
+		}
 		if err := how.stage(ctx, job); err != nil {
 			e.abandon(steady, how, job)
 			return false, e.explain(job, err)
@@ -133,6 +136,7 @@ func (e *Engine) advance(ctx context.Context, how installer, job *Job) (done boo
 			}
 			return false, err
 		}
+		e.noteInvocations(steady, job)
 		return false, e.to(job, StageApplying)
 	case StageApplying:
 		return false, e.apply(steady, how, job)
@@ -198,6 +202,9 @@ func (e *Engine) apply(ctx context.Context, how installer, job *Job) error {
 	restart, err := how.apply(ctx, job)
 	if errors.Is(err, transaction.ErrDetached) {
 		return err
+	}
+	if err == nil {
+		err = e.restartUnits(ctx, job)
 	}
 	if err != nil {
 		return e.back(job, err)

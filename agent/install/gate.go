@@ -27,6 +27,9 @@ const (
 // verify has the installer look at the machine. If it finds stopped services, and does not undo the set for
 // that, the health checks still run, because their failure would.
 func (e *Engine) verify(ctx context.Context, how installer, job *Job) error {
+	if err := e.unitsKeepRunning(context.WithoutCancel(ctx), job); err != nil {
+		return err
+	}
 	err := how.verify(context.WithoutCancel(ctx), job)
 	down, ok := errors.AsType[servicesError](err)
 	if !ok || job.Victims != nil {

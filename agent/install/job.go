@@ -52,6 +52,8 @@ type Progress struct {
 	Restart Restart `json:"restart,omitempty"`
 	BootID  string  `json:"boot_id,omitempty"` // of the boot that a reboot should end
 	Tries   int     `json:"tries,omitempty"`   // reboots or starts requested in this stage
+	// Invocations has the run of each unit of the health checks before the install, as systemd names it.
+	Invocations map[string]string `json:"invocations,omitempty"`
 	// Awaits says that the module has not been called for its restart yet.
 	Awaits bool `json:"awaits,omitempty"`
 	// Late says that the job has waited for a restart that was given up, or for a node, so that the machine must not change any more.

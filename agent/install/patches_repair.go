@@ -135,18 +135,15 @@ func inStartOrder(r *workloads.Record) []workloads.Workload {
 
 // start restarts a container or an enabled service. That also resets its count of restarts.
 func (e *Engine) start(ctx context.Context, w workloads.Workload) error {
-	var commands [][]string
 	switch {
 	case w.Engine != "":
-		commands = [][]string{{e.Host.Machine.EngineProgram(w.Engine), "restart", "--", w.Container()}}
-	case w.Enabled: // systemd refuses to start a service that has just failed too often
-		commands = [][]string{{"systemctl", "reset-failed", "--", w.Name}, {"systemctl", "restart", "--", w.Name}}
+		argv := []string{e.Host.Machine.EngineProgram(w.Engine), "restart", "--", w.Container()}
+		_, err := process.Ask(ctx, process.Question{Argv: argv, Timeout: startTime})
+		return err
+	case w.Enabled:
+		return restartUnit(ctx, w.Name, startTime)
 	}
-	var err error
-	for _, argv := range commands {
-		_, err = process.Ask(ctx, process.Question{Argv: argv, Timeout: startTime})
-	}
-	return err
+	return nil
 }
 
 // HasHelped waits until the victims of a set run again, and says whether they do. Each must run at two looks without a restart

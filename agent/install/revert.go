@@ -79,6 +79,9 @@ func (e *Engine) revert(ctx context.Context, how installer, job *Job) error {
 	} else if job.Old != nil {
 		job.Log.Info("previous version restored", "version", job.Old.Version)
 	}
+	if err == nil {
+		e.restartAfterRevert(ctx, job)
+	}
 	if r, ok := how.(revertRestarter); ok && r.revertNeedsRestart(ctx, job) {
 		job.Restart = RestartSystem
 		job.BootID, _ = e.Host.BootID() // reboot reports the error

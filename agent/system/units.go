@@ -50,7 +50,8 @@ func (s Service) Daemon() bool { return !s.Task && (s.Enabled || !s.OnDemand) }
 // Down reports whether a daemon that was running has stopped for a reason other than being idle or removed.
 func (s Service) Down() bool { return !s.Running && !s.Removed && (s.Failed || !s.OnDemand) }
 
-func (s *System) hasSystemd() bool { return s.Exists("run/systemd/system") }
+// HasSystemd reports whether the machine has booted with systemd.
+func (s *System) HasSystemd() bool { return s.Exists("run/systemd/system") }
 
 func systemctl(ctx context.Context, args ...string) (string, error) {
 	return process.Ask(ctx, process.Question{Argv: append([]string{"systemctl", "--no-pager"}, args...), Timeout: systemctlTime})
@@ -59,12 +60,21 @@ func systemctl(ctx context.Context, args ...string) (string, error) {
 // Services returns the services that systemd has loaded, and those that are named, by each of their
 // names. It returns none on a machine without systemd.
 func (s *System) Services(ctx context.Context, named ...string) (map[string]Service, error) {
-	if !s.hasSystemd() {
+	if !s.HasSystemd() {
 		return map[string]Service{}, nil
 	}
 	const properties = "Id,Names,LoadState,ActiveState,SubState,Type,Job,NRestarts,WantedBy,RequiredBy,TriggeredBy,Transient,StopWhenUnneeded,BusName,Restart,RestartPreventExitStatus,Result,ExecMainStatus"
 	out, err := systemctl(ctx, slices.Concat([]string{"show", "--all", "--property=" + properties, "--", "*.service"}, named)...)
 	return parseServices(out), err
+}
+
+// Invocation returns the ID of a unit's present run, which changes with each start. It is empty if that is not known.
+func (s *System) Invocation(ctx context.Context, unit string) string {
+	if !s.HasSystemd() {
+		return ""
+	}
+	out, _ := systemctl(ctx, "show", "--property=InvocationID", "--value", "--", unit) // it prints nothing after an error
+	return strings.TrimSpace(out)
 }
 
 // endsByItself matches the services that look like daemons, and end when their work is done.
@@ -117,7 +127,7 @@ func (s *System) UnitsChanged() time.Time {
 // startsOnUse reports whether systemd listens for a daemon that is not running, so that a request would
 // start it.
 func (s *System) startsOnUse(ctx context.Context, daemon string) bool {
-	if !s.hasSystemd() {
+	if !s.HasSystemd() {
 		return false
 	}
 	out, err := systemctl(ctx, "show", "--property=ActiveState", "--value", daemon+".socket", daemon+".service")

@@ -21,6 +21,7 @@ redflag rollout create feature --version 4 --to all --watch
 redflag rollout create feature --rollback --to all --watch`)
 	r.open("docs/modules.md").rest(you)
 	r.open("windows.md").rest(you)
+	runsAService(you, kiosk)
 	you.run("cp /usr/bin/true till")
 	r.open("docs/payloads.md").with("n3", "eu1").rest(you)
 	you.run("redflag rollout create till@1 --to agent:kiosk-17 --watch") // its check would fail on the device, which enrols later
@@ -111,4 +112,14 @@ func servesOtherPrograms(you *machine) {
 cp /var/lib/redflag-node/identity/ca.pem /etc/redflag/otlp-ca.pem`)
 	p.start("redflag node", you)
 	you.awaitNode("eu1", "leader")
+}
+
+// runsAService types the example of a plain program with a unit.
+func runsAService(you, kiosk *machine) {
+	kiosk.fetch(".", repository+"/examples/service/clock.service")
+	you.fetch(".", repository+"/examples/service/clock")
+	p := you.open("examples/service/README.md")
+	p.through("systemctl enable", kiosk)
+	p.rest(you)
+	kiosk.run("systemctl is-active clock.service")
 }

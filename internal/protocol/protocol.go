@@ -18,9 +18,11 @@ const (
 	// Releases is the number from which an agent skips the indexes of a patch set that are for other releases, and
 	// reports api.PatchVersions. It obeys the stops of a node that is cut off.
 	Releases = 4
+	// Restarts is the number from which an agent restarts the services of api.Install.Restart.
+	Restarts = 5
 
 	// Current is the number of this version.
-	Current = Releases
+	Current = Restarts
 )
 
 // LevelWithdrawals is the level of the log from which nodes follow withdrawals, and the limit of a role that signs only
@@ -32,6 +34,9 @@ const LevelBlocks = 12
 
 // LevelCompactDeltas is the level of the log from which nodes keep and serve the compact format of signed deltas.
 const LevelCompactDeltas = 12
+
+// LevelRestarts is the level of the log from which nodes keep a version that restarts services from agents below Restarts.
+const LevelRestarts = 13
 
 // Of returns the number of the other side: the one that it has sent, or else by whether it knows the features of Terms.
 func Of(sent int, terms bool) int {

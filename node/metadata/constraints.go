@@ -21,6 +21,14 @@ func (md *Metadata) Constraints(name, version string) *api.TargetFor {
 	return md.signed()[api.TargetPath(name, version)].For
 }
 
+// RestartsServices returns the services that the install of a version restarts.
+func (md *Metadata) RestartsServices(name, version string) []string {
+	if how := md.signed()[api.TargetPath(name, version)].Install; how != nil {
+		return how.Restart
+	}
+	return nil
+}
+
 // Restarts says whether a command restarts its machine. Without a version, any of the artifact may be meant.
 func (md *Metadata) Restarts(kind api.Kind, artifact, version string) api.RebootPolicy {
 	switch {

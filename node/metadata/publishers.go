@@ -28,7 +28,8 @@ func (md *Metadata) Role(r *http.Request) (any, error) {
 		return nil, api.Errorf(api.CodeNotFound, "there is no delegated role %.80q with your keys, or it has signed versions outside of your scope", role).
 			WithHint("an admin gives each scope a role of its own with redflag keys delegate, and a new copy of targets.json")
 	}
-	return api.RoleStatus{Targets: file, Keys: roles[i].Keys, MinVersion: md.replica.State().LastRestore().MinVersion}, nil
+	st := md.replica.State()
+	return api.RoleStatus{Targets: file, Keys: roles[i].Keys, MinVersion: st.LastRestore().MinVersion, Level: st.Level()}, nil
 }
 
 // SignedInside reports whether a version is signed only for machines that the reader of a request sees.

@@ -22,6 +22,8 @@ type gate struct {
 	// hasOldForms says that the settings of the agent are those of waits.OldSettings.
 	hasOldForms bool
 	restarts    func(kind api.Kind, artifact, version string) api.RebootPolicy
+	// restartsServices is that of metadata.Metadata.
+	restartsServices func(artifact, version string) []string
 	// hasForeignSource and isUpgrade are those of state.Machine.
 	hasForeignSource func(agentID, set string) bool
 	isUpgrade        func(set string) bool
@@ -47,6 +49,9 @@ func (g *gate) closed(c *api.Command, plan *api.Plan, payload int64) api.Wait {
 	case g.wouldCrossRelease(c):
 		g.timed[c.ID] = func(time.Time) bool { return false }
 		return waits.Because(waits.Unsupported, crossesRelease)
+	case g.wouldNotRestart(c):
+		g.timed[c.ID] = func(time.Time) bool { return false }
+		return waits.Because(waits.Unsupported, cannotRestart(g.restartsServices(c.Artifact, c.Version)))
 	case g.isBlind(plan) && g.needsCalendar(c, plan):
 		g.timed[c.ID] = func(time.Time) bool { return false } // an upgraded agent polls at once
 		return waits.For(waits.Unsupported)

@@ -3,6 +3,7 @@ package polls
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"redflag/api"
 	"redflag/internal/protocol"
@@ -61,6 +62,16 @@ const rejectsUpgrade = "the agent is too old for a release upgrade; upgrade the 
 func (g *gate) wouldRejectUpgrade(c *api.Command) bool {
 	readsSet := c.Artifact == api.PatchesArtifact && c.Kind.NeedsVersion()
 	return readsSet && g.seen.Protocol < protocol.Releases && g.isUpgrade(c.Version)
+}
+
+// wouldNotRestart reports whether an agent below protocol.Restarts would install a version, and leave the old one running.
+func (g *gate) wouldNotRestart(c *api.Command) bool {
+	isOld := g.seen.Protocol < protocol.Restarts
+	return isOld && c.Kind == api.KindInstall && len(g.restartsServices(c.Artifact, c.Version)) > 0
+}
+
+func cannotRestart(services []string) string {
+	return "the agent is too old to restart " + strings.Join(services, ", ") + "; upgrade the agent"
 }
 
 // oldForms are the bits of a version of settings that say for which year waits.OldSettings has made them. No log index has

@@ -11,9 +11,12 @@ import (
 	"redflag/internal/waits"
 )
 
+func noServices(string, string) []string { return nil }
+
 // gateAt returns the reasons of a gate for an agent of this version, or of the first.
 func gateAt(r *api.Readiness, s api.Settings, current bool, now time.Time) func(*api.Command, *api.Plan, int64) string {
 	g := &gate{seen: &api.Presence{Readiness: r, LastPoll: now, Protocol: protocol.First}, settings: s, followsTerms: current, timed: openings{}}
+	g.restartsServices = noServices
 	if current {
 		g.seen.Protocol = protocol.Current
 	}
@@ -59,7 +62,7 @@ func TestAgentThatDoesNotKnowAWindowGetsItsCommandOnlyInside(t *testing.T) {
 		require.NoError(t, err)
 		g := &gate{
 			seen: &api.Presence{LastPoll: at, Protocol: protocol.Terms}, followsTerms: true, timed: openings{},
-			restarts: func(api.Kind, string, string) api.RebootPolicy { return restarts },
+			restarts: func(api.Kind, string, string) api.RebootPolicy { return restarts }, restartsServices: noServices,
 		}
 		c := &api.Command{Kind: api.KindInstall}
 		why := g.closed(c, &api.Plan{Windows: windows, FetchAhead: true}, 0)

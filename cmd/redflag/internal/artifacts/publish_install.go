@@ -26,6 +26,7 @@ type InstallFlags struct {
 	metaData            string // path of a file
 	params              map[string]string
 	Checks              []string
+	restart             []string
 	Within, StepTimeout time.Duration
 	unpack, preserve    bool
 	noRollback          bool
@@ -41,6 +42,7 @@ func (i *InstallFlags) add(f *pflag.FlagSet) {
 	f.StringVar(&i.metaData, "meta-data", "", "with --type module: file with a JSON object that the module gets as its meta-data, instead of the --param values")
 	f.BoolVar(&i.preserve, "preserve", false, "preserve owners, setuid, setgid and sticky bits, extended attributes and capabilities of an archive; the owners must exist on the machines")
 	f.StringArrayVar(&i.Checks, "check", nil, "health check after the install: command:LINE, http:URL, tcp:HOST:PORT, unit:NAME, or contact (the machine still reaches a node); a check command runs in the directory /, and finds the installed file or archive in /var/lib/redflag-agent/artifacts/NAME/current; may be repeated")
+	f.StringArrayVar(&i.restart, "restart", nil, "systemd service that machines restart before the checks, and after a rollback; may be repeated")
 	f.DurationVar(&i.Within, "check-within", 0, "time within which every check must pass (default 1m; 10m for contact)")
 	f.DurationVar(&i.StepTimeout, "step-timeout", 0, "timeout of each script and each call of a package manager; dpkg may take twelve times as long while it makes progress (default 10m; 1h for --type compose)")
 	f.BoolVar(&i.noRollback, "no-rollback", false, "install a package even if the previous one cannot be kept for a rollback, for --type deb")
@@ -89,7 +91,7 @@ func (i *InstallFlags) ContactTime() time.Duration {
 // Install returns the install options that the flags describe, or nil for a plain file with default options.
 func (i *InstallFlags) Install() (*api.Install, error) {
 	how := &api.Install{
-		Type: api.InstallType(i.Kind), Module: i.module, Params: i.params,
+		Type: api.InstallType(i.Kind), Module: i.module, Params: i.params, Restart: i.restart,
 		CheckWithin: api.Duration(i.Within), StepTimeout: api.Duration(i.StepTimeout), Preserve: i.preserve, NoRollback: i.noRollback,
 	}
 	i.platform.addTo(how)

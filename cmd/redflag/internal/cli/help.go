@@ -49,7 +49,7 @@ var GroupsOf = map[string][]FlagNames{
 		{"Signing", "keys role passphrase-file"},
 	},
 	"publish": {
-		{commonFlags, "name version type check"},
+		{commonFlags, "name version type restart check"},
 		{"How machines install", "check-within step-timeout param preserve no-rollback"},
 		{"Which machines accept it", "os arch hardware label min-installed"},
 		{"Update modules", "module unpack meta-data"},
