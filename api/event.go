@@ -17,8 +17,15 @@ type FleetEvent struct {
 	Subject  string     `json:"subject"`
 	Severity Severity   `json:"severity"` // never changes
 	State    EventState `json:"state"`
-	Summary  string     `json:"summary"` // one sentence
-	Advice   string     `json:"advice,omitempty"`
+	// Summary begins with the machines concerned, if there are any, and says what is wrong with them.
+	Summary string `json:"summary"`
+	// Advice is the next step, and at most one alternative.
+	Advice string `json:"advice,omitempty"`
+	// Incident is the same for all events that have one cause, such as a halt and the versions that it blocks. Nodes up
+	// to 1.1.0 send none.
+	Incident string `json:"incident,omitempty" cbor:"-"`
+	// Secondary means that another unresolved event stands for the incident.
+	Secondary bool `json:"secondary,omitempty" cbor:"-"`
 
 	Rollout string `json:"rollout,omitempty"`
 	Region  string `json:"region,omitempty"`
@@ -130,7 +137,7 @@ const (
 	// EventRolloutHarmed (critical) opens when agents are lost or unwell after their change. It is resolved when the
 	// agents are back or the rollout is aborted; after its end, by "redflag events resolve".
 	EventRolloutHarmed EventKind = "rollout_harmed"
-	// EventUpdatesBlocked (critical if security updates are missing, else warning) opens when a stopped patch set
+	// EventUpdatesBlocked (critical if security updates are missing and a person has yet to act, else warning) opens when a stopped patch set
 	// blocks versions that machines lack, or for which another set waits. It is resolved when the stopped rollout is
 	// resumed, when a set that passes the block has proved the versions, or when nothing needs them any more.
 	EventUpdatesBlocked EventKind = "updates_blocked"

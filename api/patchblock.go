@@ -41,7 +41,9 @@ type PatchBlock struct {
 	// Only the selected machines for which the block holds count.
 	Missing  bool `json:"missing"`
 	Security bool `json:"security"`
-	// Advice says what an operator can do, with the commands.
+	// AwaitsFix means that an operator has done all that can be done, and that only a newer version helps.
+	AwaitsFix bool `json:"awaits_fix,omitempty"`
+	// Advice is the next step, with its command.
 	Advice string `json:"advice"`
 }
 

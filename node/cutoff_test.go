@@ -89,7 +89,7 @@ func TestThreeDaysCutOff(t *testing.T) {
 	shore = shore.again()
 	shore.awaitCluster()
 	cut := shore.event(api.EventRegionSilent, api.EventOpen)
-	require.Equal(t, "region eu is cut off: its nodes (n2) and 2 of 2 agents do not answer", cut.Summary)
+	require.Regexp(t, `^\w+, \w+: region eu is cut off: its nodes \(n2\) and 2 of 2 machines do not answer$`, cut.Summary)
 	require.Equal(t, api.StateTimedOut, shore.show("held:a1").State)
 	for e := range shore.node.replica.State().Events(0, false) {
 		require.True(t, e.ID <= earlier || e.ID == cut.ID || e.Kind == api.EventRolloutFailed, "%s %s", e.Kind, e.Subject)

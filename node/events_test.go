@@ -45,14 +45,14 @@ func TestHealthAgreesWithRollouts(t *testing.T) {
 	r.order("failed", api.Plan{}, m.id)
 	require.Equal(t, api.StatusOK, r.check("rollouts").Status)
 	m.fails("failed")
-	require.Equal(t, "rollout failed (scan) failed on 1 of 1 agent: a1", r.check("rollouts").Detail, "without a delay")
+	require.Equal(t, "a1: exit 3 (the machine has undone the update by itself); rollout failed (scan) failed on 1 of 1 machine", r.check("rollouts").Detail, "without a delay")
 	r.becomes("rollouts", api.StatusWarn)
 	e := r.event(api.EventRolloutFailed, api.EventOpen)
 	_, metrics := r.ask(http.MethodGet, "/metrics", nil)
 	require.Contains(t, string(metrics), `redflag_events{kind="rollout_failed",state="open"} 1`)
 	r.do(fmt.Sprintf("/v1/events/%d/acknowledge", e.ID), nil, &e)
 	require.Equal(t, api.Founder, e.AcknowledgedBy)
-	r.says("rollouts", api.StatusOK, "acknowledged: rollout failed")
+	r.says("rollouts", api.StatusOK, "acknowledged: a1: exit 3")
 
 	r.order("halted", api.Plan{MaxFailurePercent: 10}, m.id, other.id)
 	m.fails("halted")
@@ -70,7 +70,7 @@ func TestRestartLoopIsInHealthAndFeeds(t *testing.T) {
 		m.client.Instance = fmt.Sprint("process-", i)
 		m.poll(api.PollRequest{})
 	}
-	const summary = "1 agent in eu is restarting in a loop: a1"
+	const summary = "a1: the RedFlag agent is restarting in a loop"
 	require.Equal(t, summary, r.says("agents", api.StatusWarn, summary).Detail)
 
 	_, b := r.ask(http.MethodGet, "/v1/events", nil)
@@ -114,7 +114,7 @@ func TestOverdueSecurityUpdate(t *testing.T) {
 	scans("s1", api.PackageUpdate{Name: "libssl3", Installed: "1", Candidate: "2", Security: true})
 	clock.by.Store(int64(8 * day))
 	r.event(api.EventSecurityOverdue, api.EventOpen)
-	require.Regexp(t, "^1 agent in eu has overdue security updates, .*: a1", r.becomes("patches", api.StatusWarn).Detail)
+	require.Regexp(t, "^a1 has overdue security updates, ", r.becomes("patches", api.StatusWarn).Detail)
 	scans("s2")
 	r.event(api.EventSecurityOverdue, api.EventResolved)
 }
@@ -131,7 +131,7 @@ func TestBlindAndAccepted(t *testing.T) {
 		At: time.Now(), Manager: "apt", Pending: 1, Security: 1, Blind: api.Caveat{Cause: api.CaveatUnsupported, Reason: "since 2022"},
 		Updates: []api.PackageUpdate{{Name: "libssl3", Installed: "1", Candidate: "2", Security: true, Kept: api.KeptPin}},
 	}}))
-	require.Equal(t, "1 agent in eu cannot see all security updates (no longer supported): a1", r.event(api.EventSecurityUnknown, api.EventOpen).Summary)
+	require.Equal(t, "a1 cannot see all security updates (no longer supported)", r.event(api.EventSecurityUnknown, api.EventOpen).Summary)
 	clock.by.Store(int64(8 * day))
 	r.event(api.EventSecurityOverdue, api.EventOpen)
 

@@ -176,8 +176,8 @@ func (r *run) readRollouts(ctx context.Context) error {
 	return err
 }
 
-// afterStop is the hint for a stopped rollout. Resume comes last, because it sends the set to further machines.
-const afterStop = "redflag rollout show %s; then name the bad package with except: and roll the set back or abort it, or resume it if it is safe"
+// afterStop is the hint for a stopped rollout.
+const afterStop = "see why, and what to do: redflag rollout show %s"
 
 // checkStops returns an error while a rollout of the policy is paused. A halt only blocks versions, if the cluster can do that.
 func (r *run) checkStops() error {

@@ -11,6 +11,7 @@ import (
 	"redflag/agent/journal"
 	"redflag/agent/workloads"
 	"redflag/api"
+	"redflag/internal/failures"
 	"redflag/internal/telemetry"
 )
 
@@ -44,7 +45,7 @@ func (e *Executor) repairAfter(s *activeSoak) string {
 	case err != nil:
 		return s.Problem + "; the machine could not undo the set: " + err.Error()
 	case en == nil || en.Final == nil:
-		return s.Problem + "; the machine will try to undo the set"
+		return s.Problem + "; " + failures.RepairBegun
 	case en.Repair == nil: // an agent of 1.1.0, which the rollback has brought back, has finished it
 		return s.Problem
 	}

@@ -15,6 +15,7 @@ import (
 	"redflag/agent/workloads"
 	"redflag/api"
 	"redflag/internal/telemetry"
+	"redflag/internal/text"
 )
 
 const (
@@ -211,6 +212,7 @@ func (e *Executor) look(ctx context.Context, s *activeSoak) bool {
 	id, looked, restarted, had := s.entry.Command.ID, s.Looked, s.Restarted, s.Problem
 	well := !busy && s.Look(ctx)
 	if s.Problem != had {
+		s.Problem = e.withLastLines(ctx, s.Problem, s.Broken())
 		e.log.Warn("machine failed its soak", telemetry.KeyCommand, id, "problem", s.Problem)
 		if err := e.engine.SoakFailed(context.WithoutCancel(ctx), s.version, s.Broken()); err != nil {
 			e.log.Warn("harm of the patch set not recorded", telemetry.KeyCommand, id, telemetry.KeyError, err)
@@ -230,4 +232,17 @@ func (e *Executor) look(ctx context.Context, s *activeSoak) bool {
 		e.requestPoll()
 	}
 	return known
+}
+
+// withLastLines adds to the problem of a soak what the broken services and containers have last printed.
+func (e *Executor) withLastLines(ctx context.Context, problem string, broken []workloads.Workload) string {
+	var names []string
+	for _, w := range broken {
+		names = append(names, w.Name)
+	}
+	lines := text.OneLine(workloads.LastLines(ctx, e.system.System, slices.Compact(names)...))
+	if lines == "" {
+		return problem
+	}
+	return problem + "; " + lines
 }

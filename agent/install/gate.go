@@ -12,6 +12,7 @@ import (
 	"redflag/agent/install/checks"
 	"redflag/agent/packages/transaction"
 	"redflag/agent/process"
+	"redflag/agent/workloads"
 	"redflag/api"
 	"redflag/internal/backoff"
 )
@@ -32,7 +33,11 @@ func (e *Engine) verify(ctx context.Context, how installer, job *Job) error {
 	}
 	err := how.verify(context.WithoutCancel(ctx), job)
 	down, ok := errors.AsType[servicesError](err)
-	if !ok || job.Victims != nil {
+	if !ok {
+		return err
+	}
+	defer job.out.add(workloads.LastLines(ctx, e.Host.Machine.System, down...)) // after the checks, which replace the output
+	if job.Victims != nil {
 		return err
 	}
 	if slices.ContainsFunc(job.how().Checks, down.fails) { // a service that keeps crashing could pass one round

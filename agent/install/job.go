@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -166,6 +167,13 @@ func (o *output) Write(p []byte) (int, error) {
 		return 0, err
 	}
 	return o.Tail.Write(p)
+}
+
+// add appends text, unless the output has it already.
+func (o *output) add(text string) {
+	if !strings.Contains(o.String(), text) {
+		_, _ = io.WriteString(o, text) // a Tail takes everything
+	}
 }
 
 // Output returns the end of what scripts, modules and package managers printed.

@@ -20,6 +20,7 @@ import (
 	"redflag/api"
 	"redflag/internal/backoff"
 	"redflag/internal/durable"
+	"redflag/internal/failures"
 	"redflag/internal/telemetry"
 )
 
@@ -169,9 +170,9 @@ func (e *Engine) HasHelped(ctx context.Context, victims *workloads.Record) strin
 		}
 		switch {
 		case len(down) == 0:
-			return "that has helped: what had died runs again"
+			return failures.RepairHelped
 		case !mayRecover || time.Now().After(deadline):
-			return "that has not helped: still down: " + strings.Join(down, ", ")
+			return failures.RepairFailed + ": " + strings.Join(down, ", ")
 		}
 		last = now
 	}

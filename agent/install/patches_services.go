@@ -15,6 +15,7 @@ import (
 	"redflag/api"
 	"redflag/internal/backoff"
 	"redflag/internal/durable"
+	"redflag/internal/failures"
 )
 
 // Files in a version's directory that describe the services and containers before its install.
@@ -246,7 +247,7 @@ func (w *serviceWait) isDown(name string, now workloads.Snapshot) bool {
 type servicesError []string
 
 func (e servicesError) Error() string {
-	return "services have failed since the install: " + strings.Join(e, ", ")
+	return failures.ServicesFailed + ": " + strings.Join(e, ", ")
 }
 
 // fails reports whether a health check asks for one of the services.

@@ -48,8 +48,9 @@ func (x *index) publicBlock(b *block) api.PatchBlock {
 	out := api.PatchBlock{
 		ID: b.id(), Rollout: b.Rollout, Set: b.Set, Policy: b.Policy, Cause: b.Cause, Since: b.Since,
 		Versions: append([]api.PackageVersion{}, b.Versions...), Scope: b.Scope, Released: slices.Clone(b.Released),
-		Advice: waits.BlockAdvice(b.Rollout),
+		AwaitsFix: x.awaitsFix(b),
 	}
+	out.Advice = waits.BlockAdvice(&out)
 	if b.Stop != nil {
 		out.Reason = b.Stop.reason()
 	}
@@ -60,6 +61,20 @@ func (x *index) publicBlock(b *block) api.PatchBlock {
 		out.Failure = cmp.Or(b.Failure, "there is no report of how its change has ended")
 	}
 	return out
+}
+
+// awaitsFix reports whether the rollout of a block has ended, and the bad package is known: the block has no other, or
+// a later set of the same approver has passed the block.
+func (x *index) awaitsFix(b *block) bool {
+	if b.Cause == api.BlockHalted || b.Cause == api.BlockPaused || len(b.Versions) == 0 {
+		return false
+	}
+	for _, s := range x.sets {
+		if s.row.Policy == b.Policy && slices.Contains(s.row.Passes, b.id()) {
+			return true
+		}
+	}
+	return b.Versions[0].Name == b.Versions[len(b.Versions)-1].Name
 }
 
 // heldBy returns all agents for which holdsFor returns true.

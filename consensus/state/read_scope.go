@@ -34,6 +34,16 @@ func (m *Machine) MembersOf(rolloutID string) *roaring.Bitmap {
 	return v.members
 }
 
+// UnfinishedOf returns the members on which a rollout has yet to finish.
+func (m *Machine) UnfinishedOf(rolloutID string) *roaring.Bitmap {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if a := m.index.byID[rolloutID]; a != nil {
+		return roaring.And(roaring.Or(a.unfinishedSet(), a.waiting), m.index.all)
+	}
+	return roaring.New()
+}
+
 // Recount replaces the figures of a rollout by those of some of its members. A rollout that has finished on these is done.
 func (m *Machine) Recount(r *api.Rollout, members *roaring.Bitmap) {
 	c := recount{Rollout: r, regions: map[string]*api.RegionCounts{}}

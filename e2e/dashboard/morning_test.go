@@ -15,7 +15,7 @@ import (
 // answersEvents finds the failed rollout and the silent machine on the first page.
 func (b *browser) answersEvents(m *harness.Mesh, bad *harness.PrivateRoot) {
 	b.open("/")
-	b.see("(install patches 2026.10) failed on 1 of 2 agents: " + bad.Agent)
+	b.see("(install patches 2026.10) failed on 1 of 2 machines")
 	b.see("silent: till-paris-1")
 	b.see("4 unknown")
 	b.shoot("fleet-overview")

@@ -85,10 +85,10 @@ func TestNotify(t *testing.T) {
 
 	write("app.bin", "broken")
 	m.Run("publish", m.Path("app.bin"), "--name", "app", "--version", "1", "--check", "command:false", "--check-within", "1s")
-	failed := m.RollOut("--version", "1", "--to", "all")
+	m.RollOut("--version", "1", "--to", "all")
 	fires("rollout_failed")
-	mailed("critical: rollout " + failed.ID)
-	require.Contains(t, read("mailbox"), "Subject: [RedFlag] critical: rollout "+failed.ID+" (install app 1) failed on 1 of 1 agent: a1")
+	mailed("critical: a1: ")
+	require.Regexp(t, `Subject: \[RedFlag\] critical: a1: the health checks did not pass .*command:false.* \(the machine has undone the update by itself\)`, read("mailbox"))
 	m.Eventually("the command runs", func() bool { return read("got") != "" })
 	<-runner.Done
 	runner.Start()
@@ -123,7 +123,7 @@ func TestNotify(t *testing.T) {
 	m.Publish("2", []byte("fixed"))
 	m.RollOut("--version", "2", "--to", "all")
 	fires("rollout_finished")
-	titles := []string{"critical: rollout", "critical: node", "resolved: node", "resolved: rollout", "info: rollout"}
+	titles := []string{"critical: a1: ", "critical: node", "resolved: node", "resolved: a1: ", "info: rollout"}
 	for _, title := range titles {
 		mailed(title)
 		m.Eventually("events --follow prints "+title, func() bool { return strings.Contains(m.Log("follow"), title) })

@@ -49,7 +49,7 @@ printf 'Id=shop.service\nWantedBy=multi-user.target\nActiveState=%s\n' $state
 			r.Approve(set, "--to", "agent:"+r.Agent, "--check", "services", "--check-within", "1s", "--reboot", "always", "--rehearse-within", "0s")
 			got := r.RollOut("patches", set)
 			r.WantState("rolled_back", got)
-			require.Contains(t, got.Failure.Message, "shop.service; the machine has undone the set, and that has helped")
+			require.Regexp(t, "(?s)shop.service;.* the machine has undone the set, and that has helped", got.Failure.Message)
 			require.Equal(t, []string{"1.0", "2.0", "1.0"}, boots(r))
 		})
 	}

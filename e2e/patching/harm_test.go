@@ -157,7 +157,7 @@ func runtimeStopsContainers(t *testing.T) {
 	other := s.boot("other")
 	for _, r := range s.machines {
 		useDocker(t, r)
-		r.Must(runContainer("till", "always", "exec busybox sleep 1d") + runContainer("db", "unless-stopped", "exec busybox sleep 1d"))
+		r.Must(runContainer("till", "always", "exec busybox sleep 1d") + runContainer("db", "unless-stopped", "echo db is ready; exec busybox sleep 1d"))
 	}
 	const writeRuntime = "printf '#!/bin/sh\\n%s\\n' >/usr/local/bin/runtime "
 	s.have("runtime", harness.Deb{Name: "runtime", Postinst: writeRuntime + `'exec runc "$@"'`}) // it restarts nothing, as runc does not
@@ -166,7 +166,9 @@ func runtimeStopsContainers(t *testing.T) {
 	s.awaitEnd(api.RolloutHalted)
 	got := s.command()
 	s.canary.WantState("rolled_back", got)
-	require.Contains(t, got.Failure.Message, "container db, container till; the machine has undone the set, and that has helped")
+	require.Contains(t, got.Failure.Message, "container db, container till;")
+	require.Contains(t, got.Failure.Message, "last lines of container db:\ndb is ready")
+	require.Contains(t, got.Failure.Message, "; the machine has undone the set, and that has helped")
 	for _, r := range s.machines {
 		require.Equal(t, "1.0", version(r, "runtime"))
 		require.Equal(t, "db\ntill", r.Must("docker ps --filter status=running --format '{{.Names}}' | sort"))
@@ -212,7 +214,7 @@ func rebootEndsService(t *testing.T) {
 	i := slices.IndexFunc(open, func(e api.FleetEvent) bool { return e.Kind == api.EventServicesEnded })
 	require.GreaterOrEqual(t, i, 0, "the report itself opens the event: %s", s.Run("commands", "show", s.rollout.ID+":canary"))
 	event := open[i]
-	require.Equal(t, "a reboot has ended what was running but is not enabled (vault.service) on 1 agent: canary", event.Summary)
+	require.Equal(t, "canary: a reboot has ended what was running but is not enabled (vault.service)", event.Summary)
 	require.Contains(t, event.Advice, "systemctl enable --now vault.service")
 	s.awaitEnd(api.RolloutDone)
 	require.False(t, isActive(s.canary, "vault"), "a cluster manager may own it")
@@ -256,7 +258,7 @@ func serviceDiesInTheSoak(t *testing.T) {
 
 	s.Run("settings", "set", "maintenance.windows=daily 00:00-24:00")
 	s.awaitProblem("services have stopped: web.service; the machine has undone the set, and that has helped: what had died runs again")
-	require.Contains(t, s.Run("rollout", "show", s.rollout.ID), "it failed on canary: services have stopped: web.service; the machine has undone the set, and")
+	require.Regexp(t, "it failed on canary: services have stopped: web.service.*; the machine has undone the set, and", s.Run("rollout", "show", s.rollout.ID))
 	require.Equal(t, old, s.canary.Must("cat /osrelease"))
 	require.NoFileExists(t, s.canary.Path("boot/vmlinuz-"+updated))
 }
@@ -271,11 +273,11 @@ func serviceIsStoppedInTheSoak(t *testing.T) {
 	t.Helper()
 	s := newShop(t)
 	s.have("web", daemon("web", "exec sleep 1d"))
-	s.offer(daemon("web", "exec sleep 1d"))
+	s.offer(daemon("web", "echo serving; exec sleep 1d"))
 	s.rollOut("1h")
 	s.awaitSoak()
 	s.canary.Must("systemctl stop web")
-	require.Equal(t, "services have stopped: web.service", s.awaitEnd(api.RolloutHalted).Concerns[0].Problem)
+	require.Equal(t, "services have stopped: web.service; last lines of web.service: serving", s.awaitEnd(api.RolloutHalted).Concerns[0].Problem)
 	require.Equal(t, "2.0", version(s.canary, "web"))
 	require.False(t, isActive(s.canary, "web"))
 }
@@ -289,11 +291,13 @@ func oldVersionIsLost(t *testing.T) {
 	s.have("tool")
 	tooLargeToSave.Version = "1.0"
 	s.canary.InstallByHand(s.canary.Pack(tooLargeToSave))
-	s.offer(daemon("web", "exit 1"), harness.Deb{Name: "tool"})
+	s.offer(daemon("web", "echo no paper; exit 1"), harness.Deb{Name: "tool"})
 	s.rollOut("1h")
 	s.awaitEnd(api.RolloutHalted)
 	got := s.command()
 	s.canary.WantState("failed", got)
 	require.Contains(t, got.Failure.Message, "web.service; the machine has not undone the set, because it cannot restore all old versions")
+	require.Contains(t, got.Failure.Message, "last lines of web.service:\nno paper")
+	require.Regexp(t, "next: .*redflag rollout rollback", s.Run("commands", "show", got.ID))
 	require.Equal(t, "2.0", version(s.canary, "tool"))
 }

@@ -3,6 +3,7 @@
 package patching
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
@@ -163,8 +164,13 @@ func (s *shop) awaitEnd(want api.RolloutState) api.Rollout {
 // awaitProblem waits until the rollout gives a reason why the canary has failed its soak.
 func (s *shop) awaitProblem(want string) {
 	s.t.Helper()
-	s.await("the canary reports: "+want, func(r *api.Rollout) bool { return len(r.Concerns) > 0 && r.Concerns[0].Problem == want })
+	s.await("the canary reports: "+want, func(r *api.Rollout) bool {
+		return len(r.Concerns) > 0 && quotedLines.ReplaceAllString(r.Concerns[0].Problem, "; the machine") == want
+	})
 }
+
+// quotedLines matches the lines of a service between a problem and the outcome of its repair.
+var quotedLines = regexp.MustCompile(`; last lines of .*?; the machine`)
 
 func (s *shop) command() harness.Command { return s.CommandOf(s.rollout, "canary") }
 

@@ -5,6 +5,7 @@ package rollouts
 import (
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -52,7 +53,7 @@ func TestDeadCanaryStopsTheRollout(t *testing.T) {
 	canary := r.Concerns[0].AgentID
 	require.Regexp(t, canary+` has been silent for \d+ s since it began to install, and counts as failed`, m.Run("rollout", "show", "r1"))
 	m.Eventually("an event names the canary", func() bool {
-		return strings.Contains(m.Run("events"), " silent or unhealthy: "+canary)
+		return regexp.MustCompile(canary + ": .* silent or unhealthy").MatchString(m.Run("events"))
 	})
 
 	m.Sh("touch " + m.Path("harmless") + "; kill -CONT $(cat " + m.Path("frozen") + ")")

@@ -225,11 +225,11 @@ func (y *years) oneBadOfTwenty() {
 	y.fix(slices.DeleteFunc(twenty(), func(name string) bool { return name == bad.Name })...)
 	rollback := remedy.FindString(y.awaitAdvice(api.EventRolloutHalted))
 	require.Contains(y.T, rollback, "rollback")
-	require.Contains(y.T, y.awaitAdvice(api.EventUpdatesBlocked), "except")
 	y.requireRules()
 
 	require.NotContains(y.T, y.follow(rollback), simtest.FailureMark)
 	y.within(1, "the rollback", func() bool { return !y.Machine(canary).Record().Unhealthy() })
+	require.Contains(y.T, y.awaitAdvice(api.EventUpdatesBlocked), "name the bad package under except:")
 	y.playAll("policy monthly except=" + bad.Name)
 	y.requireFixes(3)
 	for _, c := range y.newJudge().installs(bad, time.Now()) {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/incidents"
 	"redflag/internal/text"
 )
 
@@ -76,13 +77,22 @@ func (m *Mail) Deliver(ctx context.Context, notices []Notice) error {
 	return m.via.send(ctx, cmp.Or(m.from, &mail.Address{}).Address, m.to, message)
 }
 
-// compose returns the message. The most urgent event comes first and is also the subject. The message has
-// local line endings, which is what sendmail expects.
+// longestSubject limits the part of a subject that comes from an event, in bytes.
+const longestSubject = 200
+
+// compose returns the message, with a paragraph for each incident. The most urgent one comes first and is also the
+// subject. The message has local line endings, which is what sendmail expects.
 func (m *Mail) compose(notices []Notice) ([]byte, error) {
-	notices = slices.SortedStableFunc(slices.Values(notices), func(a, b Notice) int { return b.Urgency() - a.Urgency() })
-	subject := fmt.Sprintf("[RedFlag] %.160s", text.OneLine(notices[0].Title()))
-	if len(notices) > 1 {
-		subject += fmt.Sprintf(" (+%d more)", len(notices)-1)
+	events := make([]api.FleetEvent, len(notices))
+	byKey := map[string]*Notice{}
+	for i := range notices {
+		events[i] = notices[i].FleetEvent
+		byKey[keyOf(&events[i])] = &notices[i]
+	}
+	all := incidents.Group(events)
+	subject := "[RedFlag] " + all[0].Headline(longestSubject)
+	if len(all) > 1 {
+		subject += fmt.Sprintf(" (+%d more)", len(all)-1)
 	}
 	var b bytes.Buffer
 	if m.from != nil && m.from.Name != "" {
@@ -94,18 +104,27 @@ func (m *Mail) compose(notices []Notice) ([]byte, error) {
 		strings.ReplaceAll(mime.QEncoding.Encode("utf-8", subject), "?= =?", "?=\n =?"), time.Now().Format(time.RFC1123Z))
 	b.WriteString("Auto-Submitted: auto-generated\nMIME-Version: 1.0\nContent-Type: text/plain; charset=utf-8\nContent-Transfer-Encoding: quoted-printable\n\n")
 	body := quotedprintable.NewWriter(&b)
-	for i := range notices {
-		writeNotice(body, &notices[i])
+	for _, incident := range all {
+		writeIncident(body, incident, byKey[keyOf(&incident[0])])
 	}
 	_, err := fmt.Fprintf(body, "Sent by redflag notify for the cluster %s.\n", text.OneLine(notices[0].Cluster))
 	err = errors.Join(err, body.Close())
 	return bytes.ReplaceAll(b.Bytes(), []byte("\r\n"), []byte("\n")), err
 }
 
-func writeNotice(w io.Writer, n *Notice) {
+// writeIncident writes a paragraph about an incident. first is the notice of its first event.
+func writeIncident(w io.Writer, incident incidents.Incident, first *Notice) {
+	n := *first
+	n.FleetEvent = incident[0]
 	fmt.Fprintln(w, text.OneLine(n.Title()))
 	for _, line := range n.Details {
 		fmt.Fprintf(w, "  %s\n", text.OneLine(line))
+	}
+	for _, machine := range incident.Machines() {
+		fmt.Fprintf(w, "  now:      %s\n", text.OneLine(machine))
+	}
+	if n.Advice != "" {
+		fmt.Fprintf(w, "  next:     %s\n", text.OneLine(n.Advice))
 	}
 	if n.Kind != KindSummary {
 		fmt.Fprintf(w, "  since:    %s\n", n.OpenedAt.Format(time.RFC3339))
@@ -113,8 +132,8 @@ func writeNotice(w io.Writer, n *Notice) {
 	if n.State == api.EventResolved && n.Severity != api.SeverityInfo {
 		fmt.Fprintf(w, "  resolved: %s\n", n.ResolvedAt.Format(time.RFC3339))
 	}
-	if n.Advice != "" {
-		fmt.Fprintf(w, "  next:     %s\n", text.OneLine(n.Advice))
+	for _, e := range incident[1:] {
+		fmt.Fprintf(w, "  also:     %s [event %d]\n", text.OneLine(e.Title()), e.ID)
 	}
 	if n.ID != 0 {
 		fmt.Fprintf(w, "  details:  redflag events show %d\n", n.ID)

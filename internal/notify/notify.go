@@ -117,6 +117,9 @@ func (n *Notifier) Close() (err error) {
 // Run polls until ctx ends. It logs a failure once, and tries again with each poll.
 func (n *Notifier) Run(ctx context.Context) error {
 	n.cfg.Logger.Info("passing events on", "destinations", len(n.relays), "interval", n.cfg.Interval.String(), "dir", n.cfg.Dir)
+	for _, r := range n.relays {
+		r.pollsAgain = n.cfg.Interval <= longestGathering/gatherPolls
+	}
 	for failure := ""; ctx.Err() == nil; backoff.Sleep(ctx, n.cfg.Interval) {
 		switch err := n.Poll(ctx); {
 		case ctx.Err() != nil:

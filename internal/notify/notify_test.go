@@ -28,14 +28,9 @@ type poller struct {
 	dir string
 }
 
-// poll returns what a command gets from a node that has these events and has applied the log up to
-// seq. With seq 0 the node is unavailable.
-func (p poller) poll(seq uint64, events ...api.FleetEvent) string {
-	p.t.Helper()
-	if runtime.GOOS == "windows" {
-		p.t.Skip("the command needs sh")
-	}
-	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+// feedOf starts a node that has some events, and has applied the log up to seq.
+func feedOf(seq uint64, events []api.FleetEvent) *httptest.Server {
+	return httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		list := api.EventList{Cluster: "c1", Seq: seq}
 		after, _ := strconv.ParseUint(r.FormValue("after"), 10, 64)
 		for _, e := range events {
@@ -48,6 +43,16 @@ func (p poller) poll(seq uint64, events ...api.FleetEvent) string {
 		}
 		json.NewEncoder(w).Encode(list)
 	}))
+}
+
+// poll returns what a command gets from a node that has these events and has applied the log up to
+// seq. With seq 0 the node is unavailable.
+func (p poller) poll(seq uint64, events ...api.FleetEvent) string {
+	p.t.Helper()
+	if runtime.GOOS == "windows" {
+		p.t.Skip("the command needs sh")
+	}
+	node := feedOf(seq, events)
 	defer node.Close()
 	got := filepath.Join(p.dir, "got")
 	require.NoError(p.t, os.WriteFile(got, nil, 0o600))

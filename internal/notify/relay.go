@@ -22,6 +22,9 @@ type relay struct {
 	to      Destination
 	record  *record
 	summary *Notice // not yet accepted
+	// pollsAgain means that another poll follows soon. gathered counts the polls for which news have waited for it.
+	pollsAgain bool
+	gathered   int
 	pollState
 }
 
@@ -69,9 +72,14 @@ func (r *relay) poll(ctx context.Context, c *api.Client) error {
 		return nil
 	}
 	last := news.Items[len(news.Items)-1].Seq
-	if err := r.deliver(ctx, slices.DeleteFunc(news.Items, r.unwanted)); err != nil {
+	due := r.byIncident(slices.DeleteFunc(news.Items, r.unwanted), unresolved.Items)
+	if r.gathers(due) {
+		return nil
+	}
+	if err := r.deliver(ctx, due); err != nil {
 		return err
 	}
+	r.gathered = 0
 	rec.Seq = last
 	return nil
 }
@@ -191,7 +199,7 @@ func (r *relay) endExcept(ctx context.Context, unresolved []api.FleetEvent) erro
 	for _, key := range slices.Sorted(maps.Keys(gone)) {
 		due = append(due, resolved(gone[key]))
 	}
-	return r.deliver(ctx, due)
+	return r.deliver(ctx, r.byIncident(due, unresolved))
 }
 
 func ownEvent(kind api.EventKind, severity api.Severity, since time.Time, summary string) api.FleetEvent {

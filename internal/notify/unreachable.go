@@ -40,9 +40,9 @@ func (r *relay) unreachable(ctx context.Context, cause error) error {
 func remedyFor(cause error) string {
 	switch api.CodeOf(cause) {
 	case api.CodeUnauthenticated, api.CodeDenied:
-		return "the nodes refuse the credential of redflag notify; if it has expired, renew it: redflag keys renew, or redflag operator renew NAME --out FILE"
+		return "renew the credential of redflag notify, which the nodes refuse: redflag keys renew; if that does not extend it: redflag operator renew NAME --out FILE"
 	case api.CodeUnavailable:
-		return "check the network, and start the nodes that are down: systemctl start redflag-node; then: redflag health"
+		return "start the nodes (RedFlag servers) that are down: systemctl start redflag-node; if they run, check the network"
 	default:
 		return "check the nodes, and the credential of redflag notify: redflag health"
 	}

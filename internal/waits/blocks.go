@@ -26,16 +26,39 @@ func NameVersions(versions []api.PackageVersion) string {
 	return text.Head(text.Some(names, len(names), namedVersions), maxVersionsText)
 }
 
-// BlockAdvice says what an operator can do about the versions that a stopped rollout blocks.
-func BlockAdvice(rolloutID string) string {
-	return "see why: redflag patches sets; newer versions are not blocked; if a policy has approved the set, name the bad package " +
-		"in its except:, and the others go on, but remove that line when a fix is out, because it keeps out every version; " +
-		"if all are good, unblock them: redflag rollout resume " + rolloutID
+// BlockAdvice returns the next step for the versions that a stopped rollout blocks. It moves on with each step taken:
+// from the rollback to leaving out the bad package, and from there to waiting for its fix.
+func BlockAdvice(b *api.PatchBlock) string {
+	resume := "redflag rollout resume " + b.Rollout
+	unblock := "; if no package is to blame, unblock all: " + resume
+	switch {
+	case b.Cause == api.BlockPaused:
+		return "if the updates are good, go on with them: " + resume
+	case b.Cause == api.BlockHalted:
+		return HaltAdvice(b.Rollout, true)
+	case b.AwaitsFix && b.Policy != "":
+		return "wait for a newer version, which policy " + b.Policy + " installs unless its except: names the package" + unblock
+	case b.AwaitsFix:
+		return "wait for a newer version, which is not blocked" + unblock
+	case b.Policy != "":
+		return "name the bad package under except: in the file of policy " + b.Policy + ", so that the other updates go on" + unblock
+	}
+	return "approve the other updates: redflag patches approve NAME --security --except BAD-PACKAGE" + unblock
+}
+
+// HaltAdvice returns the next step for a rollout that has halted for failures. It names the resume last, because that
+// sends the version to further machines.
+func HaltAdvice(rolloutID string, canRollBack bool) string {
+	step := "end the rollout: redflag rollout abort "
+	if canRollBack {
+		step = "undo the update on all machines: redflag rollout rollback "
+	}
+	return step + rolloutID + "; if the update is not to blame, go on instead: redflag rollout resume " + rolloutID
 }
 
 // UnprovedAdvice says what an operator can do about a rollout that has halted for lack of proof. It names neither abort
 // nor rollback: nothing has failed, and both would block all versions of a patch set.
 func UnprovedAdvice(rolloutID string) string {
-	return "see why: redflag commands --rollout " + rolloutID + "; then try the change on other canaries, with a new rollout; " +
-		"to go on after that, or without proof: redflag rollout resume " + rolloutID
+	return "try the update on other canaries (test machines), with a new rollout; " +
+		"to go on after that, or without a test: redflag rollout resume " + rolloutID
 }

@@ -167,11 +167,13 @@ func (ev *Events) list(r *http.Request) (api.EventList, error) {
 	cluster, _ := st.Cluster()
 	list := api.EventList{Items: []api.FleetEvent{}, Cluster: cluster.ID, Seq: st.Applied()}
 	v := view.Of(ctx, rp)
+	incidents := ev.incidentsFor(v)
 	for e := range q.candidates(st) {
 		if !q.matches(e) {
 			continue
 		}
 		if shown, ok := ev.describeFor(v, e, listedAgents); ok {
+			incidents.mark(&shown, e)
 			list.Items = append(list.Items, ev.withWait(ctx, shown))
 		}
 		if len(list.Items) == q.limit {
@@ -189,10 +191,12 @@ func (ev *Events) Show(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	shown, ok := ev.describeFor(view.Of(r.Context(), ev.cfg.Replica), e, shownAgents)
+	v := view.Of(r.Context(), ev.cfg.Replica)
+	shown, ok := ev.describeFor(v, e, shownAgents)
 	if !ok {
 		return nil, noEvent(r.PathValue("id"))
 	}
+	ev.incidentsFor(v).mark(&shown, e)
 	one := []api.FleetEvent{ev.withWait(r.Context(), shown)}
 	ev.addConditions(r.Context(), one)
 	return one[0], nil

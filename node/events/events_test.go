@@ -117,15 +117,17 @@ func TestSilentRegionIsTwoEvents(t *testing.T) {
 		}
 	}
 	told = append(told, f.after(threePolls)...)
-	require.Equal(t, []string{"warning: 1 agent in eu is silent: a0", "critical: region eu has lost contact with 5001 of 10000 agents"}, told)
+	require.Len(t, told, 2)
+	require.Equal(t, "warning: a0 is silent (not reporting to RedFlag)", told[0])
+	require.Regexp(t, "^critical: a.* and 4996 more are silent: region eu has lost contact with 5001 of 10000 machines$", told[1])
 	require.Equal(t, 10_000, Unresolved(f.State())[0].Count)
 	require.Less(t, len(f.State().UnresolvedEvents()[0].Agents), 100, "bytes")
 
 	f.newLeader()
 	f.tells(threePolls)
 	told = f.round(time.Hour)
-	require.Len(t, told, 1, "the agents that were not announced yet")
-	require.Regexp(t, "10000 agents in eu are silent: .* and 9995 more", told[0])
+	require.Len(t, told, 2, "the agents that were not announced yet")
+	require.Regexp(t, " and 9995 more are silent", told[0])
 	f.tells(time.Hour)
 	for i := range 10_000 {
 		f.on(fmt.Sprint("a", i))
@@ -157,8 +159,8 @@ func ship(t *testing.T, agents int) (f *fleet, round func(d time.Duration, aboar
 }
 
 func TestCutOffRegionIsOneEvent(t *testing.T) {
-	f, round := ship(t, 6)
-	summary := "region eu is cut off: its nodes (" + f.ID + ") and 6 of 6 agents do not answer"
+	f, round := ship(t, 5)
+	summary := "a0, a1, a2, a3, a4: region eu is cut off: its nodes (" + f.ID + ") and 5 of 5 machines do not answer"
 	told := round(0, f.polls, nil)
 	for i := range 3 * 24 * 6 {
 		if told = append(told, round(10*time.Minute, nil, nil)...); i == 100 {
@@ -181,13 +183,13 @@ func TestAcknowledgementHidesNoOtherAgent(t *testing.T) {
 	f := newFleet(t, 3)
 	delete(f.polls, "a0")
 	f.tells(time.Minute) // the time that an agent needs to find another node
-	f.tells(threePolls, "warning: 1 agent in eu is silent: a0")
+	f.tells(threePolls, "warning: a0 is silent (not reporting to RedFlag)")
 	f.Must(state.TypeHandleEvent, state.HandleEvent{ID: 1, By: "ops"})
 	f.tells(threePolls)
 	delete(f.polls, "a1")
-	f.tells(threePolls, "warning: 2 agents in eu are silent: a0, a1")
+	f.tells(threePolls, "warning: a0, a1 are silent (not reporting to RedFlag)")
 	f.Must(state.TypeEditSettings, state.EditSettings{Layer: "cluster", Values: map[api.SettingKey]string{api.SettingSilentAfter: "72h"}})
-	f.tells(0, "resolved: 2 agents in eu are silent: a0, a1")
+	f.tells(0, "resolved: a0, a1 are silent (not reporting to RedFlag)")
 }
 
 func TestFlappingAgentStaysOneEvent(t *testing.T) {
@@ -210,8 +212,8 @@ func TestBrokenAgents(t *testing.T) {
 	f.polls["a1"].Process.Restarts = 4
 	f.polls["a2"].Copies = []string{"192.0.2.1", "192.0.2.2"}
 	f.polls["a3"].Process.Restarts = 1
-	f.tells(0, "warning: 1 agent in eu is degraded and cannot install anything: a0",
-		"warning: 1 agent in eu is restarting in a loop: a1", "warning: 1 agent in eu has been cloned: a2")
+	f.tells(0, "warning: a0 cannot install anything: a disk is full or read-only (degraded)",
+		"warning: a1: the RedFlag agent is restarting in a loop", "warning: a2 has been cloned: two computers report under one name")
 	clear(f.polls) // the node has restarted
 	f.tells(time.Minute)
 }
@@ -231,7 +233,7 @@ func TestOnlyALongHoldIsAnEvent(t *testing.T) {
 	f.polls["a0"].Progress = []api.Progress{{CommandID: "r1:a0", Phase: api.PhaseHeld, Waiting: "held by till.lock"}}
 	f.polls["a1"].Readiness = &api.Readiness{Blocked: []api.Blocked{{Gate: api.GateHold}}} // no change waits
 	f.tells(30 * time.Minute)
-	f.tells(31*time.Minute, "warning: 1 agent in eu is held, so that a change cannot begin: a0")
+	f.tells(31*time.Minute, "warning: a0 is held by a person or a program there, so that an update cannot begin")
 }
 
 func TestNodeSpeaksOnlyOfItself(t *testing.T) {

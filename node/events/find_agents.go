@@ -118,8 +118,8 @@ func byRegion(regions map[string]*roaring.Bitmap, kind api.EventKind, agents *ro
 func outages(st *state.Machine, regions map[string]*roaring.Bitmap, silent *roaring.Bitmap) []state.Finding {
 	var out []state.Finding
 	for region, agents := range regions {
-		f := finding(api.EventRegionSilent, region, api.SeverityCritical)
-		f.Count, f.Of = int(silent.AndCardinality(agents)), int(agents.GetCardinality())
+		f := about(finding(api.EventRegionSilent, region, api.SeverityCritical), roaring.And(silent, agents))
+		f.Of = int(agents.GetCardinality())
 		if f.Count >= minOutage && 2*f.Count > f.Of || 4*f.Count > f.Of && IsUnresolved(st, f.Kind, region) {
 			out = append(out, f)
 		}

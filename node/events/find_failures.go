@@ -27,6 +27,12 @@ type result struct {
 	failed, succeeded  *roaring.Bitmap
 }
 
+// nextRound forgets the results that the last round has not used.
+func (rs *results) nextRound() {
+	rs.last = rs.this
+	rs.this = map[string]result{}
+}
+
 func (rs *results) of(st *state.Machine, r *api.Rollout) (result, error) {
 	res := cmp.Or(rs.this[r.ID], rs.last[r.ID])
 	if res.failed == nil || res.finished != Finished(r) || res.failures != r.Failures() {
@@ -57,7 +63,7 @@ func (ev *Events) Failures(rollouts []api.Rollout) ([]api.FleetEvent, error) {
 func (rs *results) findFailed(st *state.Machine, all []api.Rollout, now time.Time) ([]state.Finding, error) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	rs.last, rs.this = rs.this, map[string]result{}
+	rs.nextRound()
 	rs.lastJournals, rs.journals = rs.journals, map[string]journalCheck{}
 	found, origins := map[string]state.Finding{}, map[string]string{}
 	old, err := rs.outliving(st, api.EventRolloutFailed, all)
@@ -94,12 +100,18 @@ func (rs *results) findFailed(st *state.Machine, all []api.Rollout, now time.Tim
 // originOf returns the rollout that r follows up or retries, or else r itself. It adds the result to
 // origins, which holds the origins of older rollouts.
 func originOf(r *api.Rollout, origins map[string]string) string {
-	parent := cmp.Or(r.FollowUpOf, r.RetryOf)
-	if rollout, _, ok := api.SplitCommandID(parent); ok {
-		parent = rollout
-	}
+	parent := parentOf(r)
 	origins[r.ID] = cmp.Or(origins[parent], parent, r.ID)
 	return origins[r.ID]
+}
+
+// parentOf returns the rollout that r follows up or retries, or "".
+func parentOf(r *api.Rollout) string {
+	parent := cmp.Or(r.FollowUpOf, r.RetryOf)
+	if rollout, _, ok := api.SplitCommandID(parent); ok {
+		return rollout
+	}
+	return parent
 }
 
 // needsAttention reports whether a rollout has failures that no resolved event covers. Aborted rollouts

@@ -44,8 +44,7 @@ func (rs *results) findOldHarm(st *state.Machine, all []api.Rollout) ([]state.Fi
 }
 
 // outlivedAdvice replaces advice that names a deleted rollout.
-const outlivedAdvice = "the history no longer has all of this rollout; check the machines: redflag agents show {first}; " +
-	"then start a new rollout, or: redflag events resolve {id}"
+const outlivedAdvice = "check the machines: redflag agents show {first}; if they work, close this alert: redflag events resolve {id}"
 
 // outlivesRollout reports whether an event is about the failures of a rollout that the history no longer has.
 func outlivesRollout(st *state.Machine, e *state.Event) bool {

@@ -26,7 +26,7 @@ func findPolicies(st *state.Machine, now time.Time) (found []state.Finding) {
 		found = append(found, f)
 	}
 	for _, p := range st.Policies(now) {
-		if p.Failure.Message != "" {
+		if p.Failure.Message != "" && !isDealtWith(st, p.Failure.Message) {
 			add(finding(api.EventPolicyFailed, p.Name, api.SeverityCritical), p.Failure.Message, time.Time{})
 		}
 		if p.LeftOut.Message != "" {
@@ -40,6 +40,23 @@ func findPolicies(st *state.Machine, now time.Time) (found []state.Finding) {
 		}
 	}
 	return found
+}
+
+// stoppedRollout matches the failure of a run that has found one of its rollouts stopped.
+var stoppedRollout = regexp.MustCompile(`^(?:nothing starts while )?rollout (\S+) is (?:halted|paused)`)
+
+// stoppedBy returns the stopped rollout for which a run has failed, or "".
+func stoppedBy(failure string) string {
+	if m := stoppedRollout.FindStringSubmatch(failure); m != nil {
+		return m[1]
+	}
+	return ""
+}
+
+// isDealtWith reports whether a run has failed for a rollout that is no longer stopped. The next run may be an hour away.
+func isDealtWith(st *state.Machine, failure string) bool {
+	r, known := st.Rollout(stoppedBy(failure))
+	return known && r.State != api.RolloutHalted && r.State != api.RolloutPaused
 }
 
 // lockedOut returns the ID of an operator if its credential no longer works, and otherwise "". Its runs cannot report that.
@@ -64,30 +81,52 @@ func hasNewCause(last *state.Event, f *state.Finding) bool {
 
 // policyWords returns the wording of a policy's event. The remedy of a run's problem is in the last report.
 func policyWords(st *state.Machine, e *state.Event) wording {
-	const readLog = "see why on the timer's machine: journalctl -u redflag-patches"
-	const forget = "; if you have removed the policy: redflag events resolve {id}"
+	const readLog = "see why, on the computer that runs the policy: journalctl -u redflag-patches"
 	name, missed := strings.CutSuffix(e.Subject, missedDate)
+	report := st.PolicyReport(name)
+	policy := policyMachines(st, &report) + "policy {subject}"
 	if e.Kind == api.EventPolicyFailed {
-		return wording{"policy {subject} has failed: {part}", cmp.Or(st.PolicyReport(name).Failure.Hint, readLog) + forget}
+		return wording{policy + " has failed: {part}", orForget(cmp.Or(report.Failure.Hint, readLog))}
 	}
 	if e.Kind == api.EventPolicyIncomplete {
-		return wording{"policy {subject} is incomplete: {part}", cmp.Or(st.PolicyReport(name).LeftOut.Hint, readLog)}
+		return wording{policy + " is incomplete: {part}", cmp.Or(report.LeftOut.Hint, readLog)}
 	}
-	summary := "policy {subject} has not run since {time}"
+	summary := policy + " has not run since {time}"
 	if missed {
-		summary = "policy {subject} has not run for its date {time}"
+		summary = policy + " has not run for its date {time}"
 	}
 	if e.Part != "" {
-		return wording{summary + ": the credential of {part} has expired or is revoked", lockedOutAdvice(st, e.Part) + forget}
+		return wording{summary + ": the credential of {part} has expired or is revoked", orForget(lockedOutAdvice(st, e.Part))}
 	}
-	return wording{summary + ": its timer is off, or does not reach the cluster", timerAdvice + forget}
+	return wording{summary + ": its timer is off, or does not reach the cluster", orForget(timerAdvice)}
 }
 
-const timerAdvice = "on the timer's machine: systemctl enable --now redflag-patches.timer, and read journalctl -u redflag-patches"
+// policyMachines begins the summary of a policy's event with its machines. It is empty if no run has reported them.
+func policyMachines(st *state.Machine, report *api.PolicyReport) string {
+	if report.Selector.Validate() != nil {
+		return ""
+	}
+	machines := st.Selected(report.Selector)
+	if machines.IsEmpty() {
+		return ""
+	}
+	return nameMachines(firstMachines(st, machines), int(machines.GetCardinality())) + " may miss scheduled updates: "
+}
+
+// orForget adds the way out for a policy that was removed, unless the advice has an alternative already.
+func orForget(advice string) string {
+	if strings.Contains(advice, "; ") {
+		return advice
+	}
+	return advice + "; if you have removed the policy: redflag events resolve {id}"
+}
+
+const timerAdvice = "on the computer that runs the policy: systemctl enable --now redflag-patches.timer"
 
 func lockedOutAdvice(st *state.Machine, id string) string {
 	if o, ok := st.Operator(id); ok && o.RevokedAt.IsZero() {
-		return CredentialAdvice(&o.Operator)
+		renew, _, _ := strings.Cut(CredentialAdvice(&o.Operator), "; ")
+		return renew
 	}
 	return "give the timer a new credential: redflag operator create NAME --role operator --ttl 1y --out FILE"
 }

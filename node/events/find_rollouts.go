@@ -5,6 +5,8 @@ import (
 	"maps"
 	"time"
 
+	"github.com/RoaringBitmap/roaring/v2"
+
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/internal/waits"
@@ -32,6 +34,7 @@ const (
 type rolloutWatch struct {
 	activities map[string]activity // by rollout
 	results    *results
+	unfinished results // of rollouts that have halted or are failing
 	stuck      stuckWatch
 	all        replica.Memo[uint64, []api.Rollout] // by the applied index
 }
@@ -84,6 +87,7 @@ func (w *rolloutWatch) find(st *state.Machine, now time.Time) ([]state.Finding, 
 	}
 	out = append(out, harm...)
 	out = append(out, w.stuck.find(st, all, now)...) // these come first, because the first finding of a kind counts
+	w.unfinished.nextRound()
 	for i := range all {
 		r := &all[i]
 		if f, ok := findHarm(st, r, now); ok {
@@ -91,13 +95,14 @@ func (w *rolloutWatch) find(st *state.Machine, now time.Time) ([]state.Finding, 
 		}
 		switch {
 		case r.State == api.RolloutHalted && !stoppedWithOriginal(r, all):
-			out = append(out, findHalt(r, all))
+			out = append(out, w.withFailed(st, findHalt(r, all), withFollowUps(r, all)))
 		case Failing(st, r) && now.Sub(r.CreatedAt) >= failingAfter:
-			out = append(out, ofRollout(api.EventRolloutFailing, api.SeverityWarning, r, r.Failures(), Finished(r)))
+			f := ofRollout(api.EventRolloutFailing, api.SeverityWarning, r, r.Failures(), Finished(r))
+			out = append(out, w.withFailed(st, f, []*api.Rollout{r}))
 		case Stalled(st, r, now) && now.Sub(w.activities[r.ID].moved) > patience(st):
 			f := ofRollout(api.EventRolloutWaiting, api.SeverityWarning, r, 0, 0)
 			f.Time = latest(r.CreatedAt, r.MovedAt, w.activities[r.ID].moved)
-			out = append(out, f)
+			out = append(out, naming(f, st.UnfinishedOf(r.ID)))
 		case newlyFinished(st, r, now):
 			out = append(out, ofRollout(api.EventRolloutFinished, api.SeverityInfo, r, succeeded(r), r.Agents))
 		}
@@ -105,13 +110,38 @@ func (w *rolloutWatch) find(st *state.Machine, now time.Time) ([]state.Finding, 
 	return out, nil
 }
 
-// findHalt returns the finding about a halted rollout. It counts the machines of its follow-ups too, which can halt it.
-func findHalt(r *api.Rollout, all []api.Rollout) state.Finding {
-	failed, finished := r.Failures(), Finished(r)
+// withFailed returns f with the machines on which some rollouts have failed.
+func (w *rolloutWatch) withFailed(st *state.Machine, f state.Finding, rollouts []*api.Rollout) state.Finding {
+	failed := roaring.New()
+	for _, r := range rollouts {
+		if r.Failures() == 0 {
+			continue
+		}
+		failed.Or(decode(encode(st, harmedBy(r))))
+		if res, err := w.unfinished.of(st, r); err == nil { // the event must open without the names too
+			failed.Or(res.failed)
+		}
+	}
+	return naming(f, failed)
+}
+
+// withFollowUps returns r and those of its follow-ups that can halt it.
+func withFollowUps(r *api.Rollout, all []api.Rollout) []*api.Rollout {
+	parts := []*api.Rollout{r}
 	for i := range all {
 		if late := &all[i]; late.FollowUpOf == r.ID && late.Kind == r.Kind && late.RetryOf == "" {
-			failed, finished = failed+late.Failures(), finished+Finished(late)
+			parts = append(parts, late)
 		}
+	}
+	return parts
+}
+
+// findHalt returns the finding about a halted rollout. It counts the machines of its follow-ups too.
+func findHalt(r *api.Rollout, all []api.Rollout) state.Finding {
+	var failed, finished int
+	for _, part := range withFollowUps(r, all) {
+		failed += part.Failures()
+		finished += Finished(part)
 	}
 	f := ofRollout(api.EventRolloutHalted, api.SeverityCritical, r, failed, finished)
 	if failed == 0 && r.Cause == api.RolloutByFailures { // such as those of a catch-up, which is another rollout
@@ -124,12 +154,7 @@ func findHalt(r *api.Rollout, all []api.Rollout) state.Finding {
 // finding lasts until the agents are back or the rollout is aborted. For a finished rollout it lasts
 // until an operator resolves it.
 func findHarm(st *state.Machine, r *api.Rollout, now time.Time) (state.Finding, bool) {
-	var ids []string
-	for _, c := range r.Concerns {
-		if c.Kind == api.ConcernLost || c.Kind == api.ConcernUnwell {
-			ids = append(ids, c.AgentID)
-		}
-	}
+	ids := harmedBy(r)
 	if len(ids) == 0 || r.State == api.RolloutCancelled {
 		return state.Finding{}, false
 	}
@@ -140,6 +165,16 @@ func findHarm(st *state.Machine, r *api.Rollout, now time.Time) (state.Finding, 
 	f := ofRollout(api.EventRolloutHarmed, api.SeverityCritical, r, max(len(ids), r.Lost+r.Unwell), r.Released)
 	f.Agents, _ = st.AgentSet(ids) // the count is right without the names
 	return f, true
+}
+
+// harmedBy returns the first agents that a rollout has lost, or that have failed their soak.
+func harmedBy(r *api.Rollout) (ids []string) {
+	for _, c := range r.Concerns {
+		if c.Kind == api.ConcernLost || c.Kind == api.ConcernUnwell {
+			ids = append(ids, c.AgentID)
+		}
+	}
+	return ids
 }
 
 // allRollouts returns the rollouts, newest first. Log entries can be applied between pages.

@@ -1,6 +1,7 @@
 package events
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -25,41 +26,55 @@ const (
 
 const (
 	seeRollout   = "see why: redflag rollout show {subject}"
-	seeMachines  = "see which, and why: redflag commands --rollout {subject}"
-	abortRollout = "; to give up: redflag rollout abort {subject}"
+	abortRollout = "; to give up instead: redflag rollout abort {subject}"
 )
 
 // stuckWords has the words for each cause. Every command in the advice that changes the rollout ends the wait.
 var stuckWords = map[api.WaitCode]wording{
 	stuckPaused: {
-		"{rollout} is paused, so no further machine gets its version",
-		seeRollout + abortRollout + "; to go on: redflag rollout resume {subject}",
+		"{who}{rollout} is paused, so no further machine gets its version",
+		"go on with it: redflag rollout resume {subject}" + abortRollout,
 	},
 	stuckUndone: {
-		"{rollout} waits, because its version was rolled back for some of its machines",
-		seeMachines + abortRollout + "; to install the version again: redflag rollout resume {subject}",
+		"{who}{rollout} waits, because its version was rolled back for some of its machines",
+		"give it up: redflag rollout abort {subject}; to install the version again instead: redflag rollout resume {subject}",
 	},
 	waits.Broken: {
-		"{rollout} waits, because a broken machine stops its neighbours",
-		seeMachines + "; repair that machine, and then, or to go on without it: redflag rollout resume {subject}",
+		"{who}broken by an update, so {rollout} waits on the other machines at that location",
+		"repair the broken machine; afterwards, or to go on without it: redflag rollout resume {subject}",
 	},
 	presence.MissedWindows: {
-		"{agents} {has} been off during three maintenance windows although online in between, so {rollout} is not installed{names}",
+		"{machines} {has} been off during three maintenance windows although online in between, so {rollout} is not installed",
 		"choose a window in which the machine is on: redflag settings set maintenance.windows='daily 12:00-13:00 local' --agent {first}",
 	},
-	waits.Disk:        {"{rollout} waits for machines whose disks have no room", seeMachines + "; free some space" + abortRollout},
-	waits.Degraded:    {"{rollout} waits for machines that are degraded", seeMachines + "; repair them" + abortRollout},
-	waits.Missing:     {"{rollout} waits for a file that no node has", seeMachines + abortRollout},
-	waits.Unsupported: {"{rollout} waits for agents that are too old for it", seeMachines + "; upgrade them" + abortRollout},
-	waits.Never:       {"{rollout} waits for machines that have no window left", seeMachines + "; change their windows" + abortRollout},
+	waits.Disk:        {"{who}no room on the disk, so {rollout} waits", "free some disk space there" + abortRollout},
+	waits.Degraded:    {"{who}the disk is full or read-only (degraded), so {rollout} waits", "free some disk space there, or make the disk writable" + abortRollout},
+	waits.Missing:     {"{who}{rollout} waits for a file that no node has", "see how to replace the file: redflag commands --rollout {subject}" + abortRollout},
+	waits.Unsupported: {"{who}the RedFlag agent is too old, so {rollout} waits", "upgrade the agent there" + abortRollout},
+	waits.Never:       {"{who}{rollout} waits for machines that have no maintenance window left", "change their windows, in the setting maintenance.windows" + abortRollout},
+}
+
+// stuckKey is a rollout with a cause for which it is stuck.
+type stuckKey struct {
+	rollout string
+	cause   api.WaitCode
+}
+
+// atFault returns the machine that needs a person if a command of an agent has a wait.
+func atFault(agent string, w api.Wait) string {
+	if w.Code == waits.Broken {
+		return w.Machine
+	}
+	return agent
 }
 
 // forecastEvery is the time between two forecasts for a rollout that waits for its windows. Each asks all nodes.
 const forecastEvery = time.Hour
 
-// stuckWatch finds the rollouts that are stuck. All maps are by rollout.
+// stuckWatch finds the rollouts that are stuck. Strings are the IDs of rollouts.
 type stuckWatch struct {
-	polled    map[string]api.WaitCode // what the last polls say
+	polled    map[string]api.WaitCode      // what the last polls say
+	machines  map[stuckKey]*roaring.Bitmap // likewise
 	forecasts map[string]outlook
 	since     map[string]time.Time
 	alwaysOff *roaring.Bitmap // see the function; nil until the nodes have been heard
@@ -73,7 +88,14 @@ type outlook struct {
 
 func (w *stuckWatch) notePolls(seen observations) {
 	w.polled = map[string]api.WaitCode{}
+	w.machines = map[stuckKey]*roaring.Bitmap{}
 	for _, o := range seen {
+		for id, byCause := range o.StuckOn {
+			for cause, machines := range byCause {
+				key := stuckKey{id, cause}
+				w.machines[key] = roaring.Or(cmp.Or(w.machines[key], roaring.New()), decode(machines))
+			}
+		}
 		for id, code := range o.Stuck {
 			w.polled[id] = max(w.polled[id], code) // the same one in every round
 		}
@@ -116,7 +138,7 @@ func (w *stuckWatch) find(st *state.Machine, all []api.Rollout, now time.Time) (
 		}
 		looksFinished := r.Unfinished()+r.Soaking == 0 // and yet it keeps its version from new machines
 		if looksFinished || now.Sub(since[r.ID]) > patience(st) || IsUnresolved(st, api.EventRolloutWaiting, r.ID) {
-			out = append(out, ofStuck(r, cause))
+			out = append(out, naming(ofStuck(r, cause), w.machinesOf(st, stuckKey{r.ID, cause})))
 		}
 	}
 	w.since = since
@@ -135,6 +157,19 @@ func (w *stuckWatch) causeOf(st *state.Machine, r *api.Rollout, all []api.Rollou
 		return waits.Never
 	}
 	return w.polled[r.ID]
+}
+
+// machinesOf returns the machines that the event of a stuck rollout names. Nodes up to 1.1.0 report none.
+func (w *stuckWatch) machinesOf(st *state.Machine, key stuckKey) *roaring.Bitmap {
+	switch {
+	case w.machines[key] != nil:
+		return w.machines[key]
+	case key.cause == stuckUndone:
+		return st.UndoneIn(key.rollout)
+	case key.cause == stuckPaused, key.cause == waits.Never:
+		return st.UnfinishedOf(key.rollout)
+	}
+	return roaring.New()
 }
 
 func ofStuck(r *api.Rollout, cause api.WaitCode) state.Finding {

@@ -14,11 +14,11 @@ import (
 func TestSilenceEndsNoRestartLoop(t *testing.T) {
 	f := newFleet(t, 1)
 	f.polls["a0"].Process.Restarts = 4
-	f.tells(0, "warning: 1 agent in eu is restarting in a loop: a0")
+	f.tells(0, "warning: a0: the RedFlag agent is restarting in a loop")
 	clear(f.polls)
-	f.tells(threePolls, "warning: 1 agent in eu is silent: a0")
+	f.tells(threePolls, "warning: a0 is silent (not reporting to RedFlag)")
 	f.on("a0")
-	f.tells(0, "resolved: 1 agent in eu is restarting in a loop: a0", "resolved: 1 agent in eu is silent: a0")
+	f.tells(0, "resolved: a0: the RedFlag agent is restarting in a loop", "resolved: a0 is silent (not reporting to RedFlag)")
 }
 
 func TestFailuresOutliveTheirRollout(t *testing.T) {
@@ -32,7 +32,7 @@ func TestFailuresOutliveTheirRollout(t *testing.T) {
 
 			f.start(state.CreateRollout{ID: "r2"}, "a0")
 			f.reports("r2", "a0", success)
-			f.tells(0, "info: rollout r2 (reboot) has finished on 1 of 1 agent")
+			f.tells(0, "info: rollout r2 (reboot) has finished on 1 of 1 machine")
 			e := Unresolved(f.State())[0]
 			require.Equal(t, []string{"a1"}, e.Agents)
 			require.Contains(t, e.Advice, "redflag events resolve 1")
@@ -71,23 +71,23 @@ func TestRestartProvesNothing(t *testing.T) {
 	}
 	restart()
 	f.tells(9 * time.Minute)
-	f.tells(time.Minute, "resolved: 1 agent in eu is restarting in a loop: a0", "resolved: 1 agent in eu has been cloned: a1")
+	f.tells(time.Minute, "resolved: a0: the RedFlag agent is restarting in a loop", "resolved: a1 has been cloned: two computers report under one name")
 	f.tells(12 * time.Hour)
 	restart()
-	f.tells(12*time.Hour, "resolved: 1 agent in eu has found payloads that had gone bad on disk: a2")
+	f.tells(12*time.Hour, "resolved: a2 may have a failing disk: stored update files had gone bad on disk")
 }
 
 func TestSilenceEndsNoClone(t *testing.T) {
 	f := newFleet(t, 1)
 	f.polls["a0"].Copies = []string{"192.0.2.1", "192.0.2.2"}
-	f.tells(0, "warning: 1 agent in eu has been cloned: a0")
+	f.tells(0, "warning: a0 has been cloned: two computers report under one name")
 	clear(f.polls)
-	f.tells(threePolls, "warning: 1 agent in eu is silent: a0")
+	f.tells(threePolls, "warning: a0 is silent (not reporting to RedFlag)")
 }
 
 func TestLostJournalIsAnEventAtOnce(t *testing.T) {
 	f := newFleet(t, 2)
 	f.start(state.CreateRollout{ID: "r1"})
 	f.reports("r1", "a0", api.Report{State: api.StateFailed, Failure: &api.Failure{Class: api.ErrorJournal, Message: "lost"}})
-	f.tells(0, "critical: rollout r1 (reboot) failed on 1 of 2 agents: a0")
+	f.tells(0, "critical: a0: lost (not repaired yet); rollout r1 (reboot) failed on 1 of 2 machines")
 }

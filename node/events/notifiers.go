@@ -36,7 +36,7 @@ var notifierWords = map[string]wording{
 	},
 	notifierLockedOut: {
 		"the notifier cannot read the events, because the credential of {subject} has expired or is revoked",
-		"extend a yearly one: redflag keys renew; or replace its file: redflag operator renew {subject} --out FILE" + forgetNotifier,
+		"replace its credential file: redflag operator renew {subject} --out FILE" + forgetNotifier,
 	},
 }
 

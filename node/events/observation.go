@@ -41,6 +41,8 @@ type Observation struct {
 	Stuck map[string]api.WaitCode `json:"stuck,omitempty"`
 	// AlwaysOff has the agents that have missed three windows, although they were online in between.
 	AlwaysOff []byte `json:"always_off,omitempty"`
+	// StuckOn has, by rollout and cause, the machines that need the person.
+	StuckOn map[string]map[api.WaitCode][]byte `json:"stuck_on,omitempty"`
 	// Own is what the node has found by itself: see ownKinds.
 	Own []state.Finding `json:"own"`
 }
@@ -71,6 +73,7 @@ func observe(st *state.Machine, polls []*api.Presence, now time.Time) Observatio
 	idle := st.Settings().Duration(api.SettingPollIdle)
 	punctual, returning := make([]string, 0, len(polls)), []string(nil)
 	problems := map[api.EventKind][]string{}
+	stuck := map[stuckKey][]string{}
 	for _, p := range polls {
 		id := p.AgentID
 		kinds, returns := problemsOf(st, p)
@@ -84,17 +87,25 @@ func observe(st *state.Machine, polls []*api.Presence, now time.Time) Observatio
 		if returns {
 			returning = append(returning, id)
 		}
-		o.noteCommands(st, p)
+		o.noteCommands(st, p, stuck)
 	}
 	o.Punctual, o.Returning = encode(st, punctual), encode(st, returning)
 	o.Unproved = unprovedAgents(st, polls)
 	for kind, ids := range problems {
 		o.Problems[kind] = encode(st, ids)
 	}
+	o.StuckOn = map[string]map[api.WaitCode][]byte{}
+	for key, ids := range stuck {
+		if o.StuckOn[key.rollout] == nil {
+			o.StuckOn[key.rollout] = map[api.WaitCode][]byte{}
+		}
+		o.StuckOn[key.rollout][key.cause] = encode(st, ids)
+	}
 	return o
 }
 
-func (o *Observation) noteCommands(st *state.Machine, p *api.Presence) {
+// noteCommands notes what the commands of an agent do, and adds to machines those that keep one stuck.
+func (o *Observation) noteCommands(st *state.Machine, p *api.Presence, machines map[stuckKey][]string) {
 	for _, progress := range p.Progress {
 		if rollout, _, _ := api.SplitCommandID(progress.CommandID); st.Correlation(rollout) != "" { // an agent can claim any command ID
 			o.Downloaded[rollout] += progress.Transfer.Done
@@ -105,6 +116,8 @@ func (o *Observation) noteCommands(st *state.Machine, p *api.Presence) {
 		rollout, _, _ := api.SplitCommandID(commandID)
 		if _, stuck := stuckWords[code]; stuck && st.Correlation(rollout) != "" {
 			o.Stuck[rollout] = max(o.Stuck[rollout], code)
+			key := stuckKey{rollout, code}
+			machines[key] = append(machines[key], atFault(p.AgentID, s.Wait))
 		}
 		if waits.IsCalendar(code) || code == waits.FetchWindow || code == waits.Hold { // a hold has its own event
 			if !o.Scheduled[rollout] && st.RolloutSize(rollout) > 0 {

@@ -28,17 +28,17 @@ func TestFailedPolicyIsToldWithItsCause(t *testing.T) {
 		f.policyReports(api.PolicyReport{Failure: api.PolicyProblem{Message: why, Hint: "repair it"}})
 	}
 	fails("no canary")
-	require.Equal(t, []string{"critical: policy monthly has failed: no canary"}, f.policyNews(0))
+	require.Equal(t, []string{"critical: a0 may miss scheduled updates: policy monthly has failed: no canary"}, f.policyNews(0))
 	require.Equal(t, "repair it; if you have removed the policy: redflag events resolve 1", Unresolved(f.State())[0].Advice)
 	fails("no answer on port 40001")
-	require.Equal(t, []string{"critical: policy monthly has failed: no answer on port 40001"}, f.policyNews(0))
+	require.Equal(t, []string{"critical: a0 may miss scheduled updates: policy monthly has failed: no answer on port 40001"}, f.policyNews(0))
 	fails("no answer on port 40002")
 	require.Empty(t, f.policyNews(48*time.Hour))
 	fails("no key")
-	require.Equal(t, []string{"critical: policy monthly has failed: no key"}, f.policyNews(48*time.Hour))
+	require.Equal(t, []string{"critical: a0 may miss scheduled updates: policy monthly has failed: no key"}, f.policyNews(48*time.Hour))
 
 	f.policyReports(api.PolicyReport{LeftOut: api.PolicyProblem{Message: "a source is left out"}})
-	require.Equal(t, []string{"warning: policy monthly is incomplete: a source is left out", "resolved: policy monthly has failed: no key"}, f.policyNews(0))
+	require.Equal(t, []string{"warning: a0 may miss scheduled updates: policy monthly is incomplete: a source is left out", "resolved: a0 may miss scheduled updates: policy monthly has failed: no key"}, f.policyNews(0))
 	_, err := f.Propose(t.Context(), state.TypeHandleEvent, state.HandleEvent{ID: 2, By: "bob", Resolve: true})
 	require.Equal(t, api.CodeConflict, api.CodeOf(err))
 }
@@ -48,9 +48,9 @@ func TestMissingPolicyIsToldUntilItIsForgotten(t *testing.T) {
 	f := newFleet(t, 1)
 	f.policyReports(api.PolicyReport{Next: []time.Time{f.now.Add(20 * day)}})
 	require.Empty(t, f.policyNews(6*day))
-	require.Regexp(t, `^\[warning: policy monthly has not run since`, f.policyNews(8*day))
+	require.Regexp(t, `^\[warning: a0 may miss scheduled updates: policy monthly has not run since`, f.policyNews(8*day))
 	require.Empty(t, f.policyNews(20*day+5*time.Hour))
-	require.Regexp(t, `^\[critical: policy monthly has not run for its date .* the credential of timer`, f.policyNews(20*day+7*time.Hour))
+	require.Regexp(t, `^\[critical: a0 may miss scheduled updates: policy monthly has not run for its date .* the credential of timer`, f.policyNews(20*day+7*time.Hour))
 	require.Empty(t, f.policyNews(1000*day))
 	require.Len(t, Unresolved(f.State()), 2)
 

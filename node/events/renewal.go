@@ -18,10 +18,10 @@ const yearlyRenewal = "on the computer with the signing keys: redflag keys renew
 func CredentialAdvice(op *api.Operator) string {
 	renew := op.RenewCommand() + ", and replace the old one wherever it is used"
 	if state.CanExtend(op, time.Now()) {
-		renew = yearlyRenewal + "; or " + renew
+		renew = yearlyRenewal
 	}
-	if op.Role == api.OperatorAdmin && op.Scope == nil {
-		renew += "; without any admin: redflag operator recover"
+	if op.Role == api.OperatorAdmin && op.Scope == nil && !op.Live(time.Now()) {
+		return renew + "; without any admin: redflag operator recover"
 	}
 	return renew + "; if nobody needs it any more: redflag operator revoke " + op.ID
 }
@@ -31,7 +31,7 @@ func MetadataAdvice(role string, delegations []trust.Delegation) string {
 	hasPolicy := slices.ContainsFunc(delegations, func(d trust.Delegation) bool { return d.PatchSetsOnly })
 	switch {
 	case role == state.RoleSnapshot || role == state.RoleTimestamp:
-		return "the leader should have renewed it; read why in its log"
+		return "read in the log of the leading node why it has not renewed this"
 	case hasPolicy && (role == state.RoleRoot || role == state.RoleTargets):
 		return yearlyRenewal
 	case role == state.RoleRoot:
@@ -40,7 +40,7 @@ func MetadataAdvice(role string, delegations []trust.Delegation) string {
 		return "redflag keys renew targets" // and the root with it, if that has expired
 	case RenewedByPolicy(role, delegations):
 		return "the runs of its policy renew it, so see why they have stopped: systemctl status redflag-patches.timer redflag-patches; " +
-			"without a timer: redflag keys renew " + role
+			"if there is no timer: redflag keys renew " + role
 	}
 	return "publish anything of it, or: redflag keys renew " + role
 }

@@ -41,19 +41,19 @@ func TestFailedRolloutIsOpenUntilFixed(t *testing.T) {
 	f.reports("r1", "a0", failure)
 	f.tells(0)
 	f.reports("r1", "a1", failure)
-	f.tells(0, "critical: rollout r1 (reboot) failed on 2 of 2 agents: a0, a1")
+	f.tells(0, "critical: a0, a1: exit 3 (not repaired yet); rollout r1 (reboot) failed on 2 of 2 machines")
 
 	f.start(state.CreateRollout{ID: "r2", RetryOf: "r1"})
 	f.reports("r2", "a0", success)
 	f.reports("r2", "a1", failure)
 	f.newLeader()
 	f.tells(0)
-	require.Equal(t, "rollout r1 (reboot) failed on 1 of 2 agents: a1", Unresolved(f.State())[0].Summary)
+	require.Equal(t, "a1: exit 3 (not repaired yet); rollout r1 (reboot) failed on 1 of 2 machines", Unresolved(f.State())[0].Summary)
 	require.Contains(t, Unresolved(f.State())[0].Advice, "rollout retry r2")
 
 	f.start(state.CreateRollout{ID: "r3"}, "a1")
 	f.reports("r3", "a1", success)
-	f.tells(0, "resolved: rollout r1 (reboot) failed on 1 of 2 agents: a1", "info: rollout r3 (reboot) has finished on 1 of 1 agent")
+	f.tells(0, "resolved: a1: exit 3; rollout r1 (reboot) failed on 1 of 2 machines", "info: rollout r3 (reboot) has finished on 1 of 1 machine")
 	f.newLeader()
 	f.tells(time.Minute)
 }
@@ -64,10 +64,10 @@ func TestFailureBesideAnOfflineAgent(t *testing.T) {
 	f.start(state.CreateRollout{ID: "r1"})
 	f.reports("r1", "a0", failure)
 	f.Must(state.TypeSetOffline, state.SetOffline{Rollout: "r1", Agents: encode(f.State(), []string{"a1"})})
-	f.tells(0, "critical: rollout r1 (reboot) failed on 1 of 2 agents: a0")
+	f.tells(0, "critical: a0: exit 3 (not repaired yet); rollout r1 (reboot) failed on 1 of 2 machines")
 	f.Must(state.TypeHandleEvent, state.HandleEvent{ID: 1, By: "ops", Resolve: true})
 	f.reports("r1", "a1", success)
-	f.tells(time.Minute, "resolved: rollout r1 (reboot) failed on 1 of 2 agents: a0")
+	f.tells(time.Minute, "resolved: a0: exit 3; rollout r1 (reboot) failed on 1 of 2 machines")
 }
 
 func TestHaltedAndFailingRollouts(t *testing.T) {
@@ -76,10 +76,10 @@ func TestHaltedAndFailingRollouts(t *testing.T) {
 	f.start(state.CreateRollout{ID: "r2"})
 	f.reports("r1", "a0", failure)
 	f.reports("r2", "a0", failure)
-	f.tells(2*failingAfter, "critical: rollout r1 (reboot) has halted in wave 1: it failed on 1 of 1 agent",
-		"warning: rollout r2 (reboot) has failed on 1 of 1 agent so far, and continues")
+	f.tells(2*failingAfter, "critical: a0: exit 3 (not repaired yet); rollout r1 (reboot) has halted in wave 1: it failed on 1 of 1 machine",
+		"warning: a0: exit 3 (not repaired yet); rollout r2 (reboot) has failed on 1 of 1 machine so far, and continues")
 	f.Must(state.TypeCancelRollout, state.CancelRollout{ID: "r1"})
-	f.tells(0, "resolved: rollout r1 (reboot) has halted in wave 1: it failed on 1 of 1 agent")
+	f.tells(0, "resolved: a0: exit 3; rollout r1 (reboot) has halted in wave 1: it failed on 1 of 1 machine")
 }
 
 func TestSlowDownloadIsNoEvent(t *testing.T) {
@@ -89,7 +89,7 @@ func TestSlowDownloadIsNoEvent(t *testing.T) {
 		f.polls["a0"].Progress = []api.Progress{{CommandID: "r1:a0", Transfer: api.Transfer{Done: done + 1}}}
 		f.tells(30 * time.Minute)
 	}
-	require.Regexp(t, `^\[warning: rollout r1 \(reboot\) has been waiting in wave 1 since .* UTC\]$`, f.after(time.Hour))
+	require.Regexp(t, `^\[warning: a0: rollout r1 \(reboot\) has been waiting in wave 1 since .* UTC\]$`, f.after(time.Hour))
 	f.newLeader()
 	f.tells(time.Minute)
 }
@@ -125,21 +125,21 @@ func TestWithdrawnVersion(t *testing.T) {
 		f.reports("r1", id, success)
 		p.Installed = []api.Installed{{Name: "app", Version: "2"}}
 	}
-	f.tells(threePolls, "info: rollout r1 (install app 2) has finished on 2 of 2 agents")
+	f.tells(threePolls, "info: rollout r1 (install app 2) has finished on 2 of 2 machines")
 
 	f.start(state.CreateRollout{ID: "r2", Kind: api.KindRollback, Artifact: "app", RollbackOf: "r1", Members: encode(f.State(), []string{"a0", "a1"})})
 	f.reports("r2", "a0", success)
 	f.on("a0")
 	f.tells(threePolls) // the rollback is on its way
 	f.reports("r2", "a1", failure)
-	f.tells(threePolls, "warning: rollout r2 (rollback app 2) failed on 1 of 2 agents: a1",
-		"warning: 1 agent in eu still has a version that was withdrawn by a rollback: a1")
+	f.tells(threePolls, "warning: a1: exit 3 (not repaired yet); rollout r2 (rollback app 2) failed on 1 of 2 machines",
+		"warning: a1 still has a version that was withdrawn by a rollback")
 	f.on("a1")
-	f.tells(0, "resolved: 1 agent in eu still has a version that was withdrawn by a rollback: a1")
+	f.tells(0, "resolved: a1 still has a version that was withdrawn by a rollback")
 }
 
 func TestLaterSetFixesNoUnhealthyMachine(t *testing.T) {
-	const failed = "rollout r1 (install patches 1) failed on 1 of 1 agent: a0"
+	const failed = "rollout r1 (install patches 1) failed on 1 of 1 machine"
 	f := newFleet(t, 1)
 	installs := func(set int64, r api.Report, unhealthy string) {
 		version := strconv.FormatInt(set, 10)
@@ -152,9 +152,10 @@ func TestLaterSetFixesNoUnhealthyMachine(t *testing.T) {
 		f.reports("r"+version, "a0", r)
 	}
 	installs(1, failure, "")
-	f.tells(0, "critical: "+failed)
+	f.tells(0, "critical: a0: exit 3 (still broken, the update is not undone); "+failed)
 	installs(2, success, "till.service")
-	require.NotContains(t, f.after(0), "resolved: "+failed)
+	f.after(0)
+	require.True(t, IsUnresolved(f.State(), api.EventRolloutFailed, "r1"))
 	installs(3, success, "")
-	require.Contains(t, f.after(0), "resolved: "+failed)
+	require.Contains(t, f.after(0), "resolved: a0: exit 3; "+failed)
 }

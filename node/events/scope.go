@@ -1,7 +1,7 @@
 package events
 
 import (
-	"strings"
+	"slices"
 
 	"github.com/RoaringBitmap/roaring/v2"
 
@@ -12,10 +12,23 @@ import (
 
 // scopedWords replace the words that count or name what a reader with a scope does not see.
 var scopedWords = map[api.EventKind]wording{
-	api.EventRolloutHalted:   {"{rollout} has halted in wave {wave}", seeRollout},
+	api.EventRolloutHalted:   {"{fault}{rollout} has halted in wave {wave}", seeRollout},
 	api.EventRegionSilent:    regionWords[api.EventRegionSilent], // without the names of nodes
-	api.EventSecurityOverdue: {"{agents} {has} overdue security updates{names}", regionWords[api.EventSecurityOverdue].advice},
-	api.EventServicesEnded:   {"a reboot has ended what was running but is not enabled on {count}{names}", "redflag commands show names it; find the command: redflag commands --agent {first}"},
+	api.EventSecurityOverdue: {"{machines} {has} overdue security updates", regionWords[api.EventSecurityOverdue].advice},
+	api.EventServicesEnded:   {"{who}a reboot has ended what was running but is not enabled", "see which services, in the output of the reboot: redflag commands --agent {first}"},
+}
+
+// incidentsFor returns the incidents as a reader sees them, so that no event hides behind one of other machines.
+func (ev *Events) incidentsFor(v *view.View) *incidents {
+	st := ev.cfg.Replica.State()
+	unresolved := st.UnresolvedEvents()
+	if !v.Whole() {
+		unresolved = slices.DeleteFunc(unresolved, func(e *state.Event) bool {
+			_, visible := ev.describeFor(v, e, 0)
+			return !visible
+		})
+	}
+	return newIncidents(st, unresolved)
 }
 
 // describeFor is describe for a reader. ok is false if the event is not about the reader's agents. Kinds that this
@@ -27,13 +40,14 @@ func (ev *Events) describeFor(v *view.View, e *state.Event, limit int) (_ api.Fl
 	}
 	own, affected := *e, roaring.And(decode(e.Agents), v.Agents())
 	own.Finding = about(e.Finding, affected)
-	subject, _, _ := strings.Cut(e.Subject, "/")
+	subject := headOf(e)
 	switch {
 	case rolloutWords[e.Kind] != wording{}:
 		own.Finding = about(e.Finding, v.Among(affected, e.Subject, e.OpenedAt))
 		ok = !v.Foreign(e.Subject) && ev.narrowToRollout(v, &own, e.Count)
 	case e.Kind == api.EventUpdatesBlocked:
-		return describeBlock(st, v, e)
+		own.Finding = about(e.Finding, v.Among(affected, subject, e.OpenedAt))
+		return describeBlock(st, v, &own, limit)
 	case regionWords[e.Kind] != wording{}:
 		if inRegion := st.EnrolledByRegion()[subject]; inRegion != nil {
 			own.Of = int(inRegion.AndCardinality(v.Agents()))

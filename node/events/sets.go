@@ -30,6 +30,14 @@ func about(f state.Finding, agents *roaring.Bitmap) state.Finding {
 	return f
 }
 
+// naming is about for the kinds whose Count says something else, which it keeps.
+func naming(f state.Finding, agents *roaring.Bitmap) state.Finding {
+	if !agents.IsEmpty() {
+		f.Agents = about(f, agents).Agents
+	}
+	return f
+}
+
 // agentIDs returns the IDs of up to limit agents of a set.
 func agentIDs(st *state.Machine, set *roaring.Bitmap, limit int) []string {
 	var ids []string

@@ -56,12 +56,16 @@ func withSource(st *state.Machine, e *api.FleetEvent, words wording) wording {
 	case cause == string(api.CaveatOldLists) && failed >= 0:
 		s := inv.SourceStatus[failed]
 		words.summary += "; on " + e.Agents[0] + ", the source " + s.Name + ": " + s.Error
-		words.advice = "repair or remove the source on the machines (install its new key, or accept its new name with " +
-			"apt-get update --allow-releaseinfo-change), and scan again; " + words.advice
+		words.advice = "repair or remove that source on the machines: install its new key, or accept its new name with " +
+			"apt-get update --allow-releaseinfo-change"
 	case cause == string(api.CaveatUnjudged) && unjudged >= 0:
 		u := inv.Updates[unjudged]
 		words.summary += "; " + u.Vendor + " does not say whether its update of " + strconv.Quote(u.Name) + " is one"
-		words.advice = "install the updates, or add the source to the setting " + string(api.SettingSecuritySources) + "; " + words.advice
+		words.advice = "install the update; if all updates of that source matter, add it to the setting " + string(api.SettingSecuritySources)
+	case cause == string(api.CaveatUnsupported):
+		words.advice = "upgrade the operating system to a release that still gets security updates"
+	case cause == string(api.CaveatNoSource):
+		words.advice = "add the distribution's security repository to the package sources of the machines"
 	}
 	return words
 }

@@ -20,10 +20,11 @@ func TestEveryWaitForAPersonIsAnEvent(t *testing.T) {
 		if waits.For(code).EndsBy != api.EndsByPerson || waits.IsVerdict(code) { // the state says these
 			continue
 		}
-		f.polls["a0"].Waiting = []api.Waiting{waits.Of("r1:a0", waits.For(code))}
+		f.polls["a0"].Waiting = []api.Waiting{{CommandID: "r1:a0", Code: code, Reason: waits.For(code).Reason, Machine: "a0"}}
 		f.tells(time.Minute)
 		require.Len(t, f.after(time.Hour), 1, code)
 		require.Regexp(t, "redflag rollout (abort|resume) r1$", Unresolved(f.State())[0].Advice)
+		require.Regexp(t, "^a0: ", Unresolved(f.State())[0].Summary)
 		f.newLeader()
 		f.tells(time.Minute)
 		f.on("a0")
@@ -32,7 +33,7 @@ func TestEveryWaitForAPersonIsAnEvent(t *testing.T) {
 }
 
 func TestLongPauseIsAnEvent(t *testing.T) {
-	const paused = "rollout r1 (reboot) is paused, so no further machine gets its version"
+	const paused = "a0: rollout r1 (reboot) is paused, so no further machine gets its version"
 	f := newFleet(t, 1)
 	f.start(state.CreateRollout{ID: "r1"})
 	f.Must(state.TypeChangeRollout, state.ChangeRollout{ID: "r1", Action: api.RolloutPause})
@@ -47,14 +48,14 @@ func TestWindowThatNeverOpensIsAnEvent(t *testing.T) {
 	f.start(state.CreateRollout{ID: "r1"})
 	never := func(context.Context, string) *api.Wait { return new(waits.For(waits.Never)) }
 	f.rollouts.stuck.noteForecasts(t.Context(), observations{f.ID: {Scheduled: map[string]bool{"r1": true}}}, never, f.now)
-	f.tells(2*time.Hour, "warning: rollout r1 (reboot) waits for machines that have no window left")
+	f.tells(2*time.Hour, "warning: a0: rollout r1 (reboot) waits for machines that have no maintenance window left")
 }
 
 func TestAdviceAfterAHaltNamesTheResumeLast(t *testing.T) {
 	f := newFleet(t, 1)
 	for kind, undo := range map[api.Kind]string{api.KindInstall: "rollback", api.KindReboot: "abort"} {
 		halt := state.Event{Finding: ofRollout(api.EventRolloutHalted, api.SeverityCritical, &api.Rollout{ID: "r1", Kind: kind}, 1, 1)}
-		require.Regexp(t, "rollout show r1.*rollout "+undo+" r1.*rollout resume r1$", describe(f.State(), &halt, 0).Advice)
+		require.Regexp(t, "rollout "+undo+" r1.*rollout resume r1$", describe(f.State(), &halt, 0).Advice)
 	}
 }
 

@@ -50,7 +50,9 @@ func (ev *Events) Watch(ctx context.Context) {
 		if !Recorded(st) {
 			continue
 		}
-		if !now.Before(nextFleet) {
+		isFleetRound := !now.Before(nextFleet)
+		var blocks, policies []state.Finding
+		if isFleetRound {
 			nextFleet = now.Add(ev.fleetRound())
 			seen := ev.gather(ctx, others)
 			rollouts.noteActivity(st, seen, ev.cfg.Clock())
@@ -58,8 +60,8 @@ func (ev *Events) Watch(ctx context.Context) {
 			rec.record(ctx, now, AgentKinds, agents.find(st, seen, ev.clonesAcross(ctx, seen), now))
 			rec.record(ctx, now, ownKinds, findOwn(st, seen))
 			rec.record(ctx, now, []api.EventKind{api.EventNotifierSilent}, notifiers.find(st, ev.cfg.Clock()))
-			rec.record(ctx, now, []api.EventKind{api.EventUpdatesBlocked}, findBlocks(st))
-			rec.record(ctx, now, PolicyKinds, findPolicies(st, ev.cfg.Clock()))
+			blocks = findBlocks(st)
+			policies = findPolicies(st, ev.cfg.Clock())
 			if found, err := ev.Sites(); ev.checked(ctx, err) {
 				rec.record(ctx, now, []api.EventKind{api.EventAllowanceLow, api.EventAllowanceWaiting, api.EventSiteCopies}, found)
 			}
@@ -77,6 +79,10 @@ func (ev *Events) Watch(ctx context.Context) {
 		rec.record(ctx, now, []api.EventKind{api.EventNodeLost}, lost.find(st, ev.cfg.Nodes.All(), agents.cutOff, now))
 		if found, err := rollouts.find(st, ev.cfg.Clock()); ev.checked(ctx, err) {
 			rec.record(ctx, now, rolloutKinds, found)
+		}
+		if isFleetRound { // after the halt that causes them, which a reader must get first
+			rec.record(ctx, now, []api.EventKind{api.EventUpdatesBlocked}, blocks)
+			rec.record(ctx, now, PolicyKinds, policies)
 		}
 		if next.Within(time.Until(nextFleet)); len(lost) > 0 || rec.takeFailed() {
 			next.Again()

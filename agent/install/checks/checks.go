@@ -13,6 +13,8 @@ import (
 	"regexp"
 	"time"
 
+	"redflag/agent/system"
+	"redflag/agent/workloads"
 	"redflag/api"
 	"redflag/internal/secreturl"
 )
@@ -21,7 +23,7 @@ import (
 const timeout = 10 * time.Second
 
 // Run runs all checks once, and returns the errors of those that do not pass. out gets what
-// programs print.
+// programs print, and the last lines of a service that does not run.
 func Run(ctx context.Context, all []api.HealthCheck, out io.Writer) error {
 	var errs []error
 	for i, c := range all {
@@ -54,7 +56,11 @@ func once(ctx context.Context, c api.HealthCheck, out io.Writer) error {
 	case api.CheckCommand:
 		return runLine(ctx, c.Target, out)
 	case api.CheckUnit:
-		return serviceRuns(ctx, c.Target, out)
+		err := serviceRuns(ctx, c.Target, out)
+		if err != nil && out != io.Discard {
+			_, _ = io.WriteString(out, workloads.LastLines(ctx, &system.System{}, c.Target))
+		}
+		return err
 	case api.CheckTCP:
 		conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", c.Target)
 		if err != nil {

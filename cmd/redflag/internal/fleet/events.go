@@ -13,6 +13,7 @@ import (
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/internal/backoff"
+	"redflag/internal/incidents"
 	"redflag/internal/notify"
 )
 
@@ -100,7 +101,7 @@ func listEvents(cmd *cobra.Command, client *api.Client, q url.Values) error {
 		empty = "No event is unresolved; --since 24h shows what has happened."
 	}
 	if q.Get("state") == string(api.EventUnresolved) {
-		slices.SortStableFunc(events, func(a, b api.FleetEvent) int { return b.Urgency() - a.Urgency() })
+		slices.SortStableFunc(events, incidents.Compare)
 	}
 	if events = cli.FirstOf(cmd, events); cli.WantsJSON(cmd) {
 		return cli.PrintJSON(cmd.OutOrStdout(), events)

@@ -1,9 +1,11 @@
 package fleet
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 	"time"
 
@@ -11,6 +13,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/incidents"
 )
 
 func newEventsShow() *cobra.Command {
@@ -42,9 +45,34 @@ func showEvent(cmd *cobra.Command, args []string) error {
 	line("acknowledged", doneBy(e.AcknowledgedAt, e.AcknowledgedBy))
 	line("resolved", doneBy(e.ResolvedAt, e.ResolvedBy))
 	line("agents", strings.Join(e.Agents, " "))
+	for _, machine := range (incidents.Incident{e}).Machines() {
+		line("now", machine)
+	}
 	line("next", e.Advice)
+	if e.Rollout != "" {
+		line("details", "redflag rollout show "+e.Rollout)
+	}
 	_, err = fmt.Fprint(cmd.OutOrStdout(), b.String())
 	return err
+}
+
+// longestHeadline leaves room for the IDs in a line of status.
+const longestHeadline = 260 // bytes
+
+// problemOf returns the one line that status has for an incident. It ends with the IDs of all its events.
+func problemOf(incident incidents.Incident) cli.Problem {
+	var ids []string
+	for _, e := range incident {
+		ids = append(ids, strconv.FormatUint(e.ID, 10))
+	}
+	events := "event "
+	if len(ids) > 1 {
+		events = "events "
+	}
+	return cli.Problem{
+		Summary: incident.Headline(longestHeadline) + " [" + events + strings.Join(ids, ", ") + "]",
+		Advice:  cmp.Or(incident[0].Advice, "redflag events show "+ids[0]),
+	}
 }
 
 func doneBy(at time.Time, by string) string {

@@ -1,12 +1,12 @@
 package fleet
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/incidents"
 	"redflag/node/health"
 	"redflag/policy"
 )
@@ -18,9 +18,8 @@ func (s *fleetStatus) addProblem(summary, advice string) {
 // findProblems collects what the nodes have found, the most urgent first, and then what they do not warn about.
 func (s *fleetStatus) findProblems() {
 	s.addChecks(api.StatusCritical)
-	slices.SortStableFunc(s.events, func(a, b api.FleetEvent) int { return b.Urgency() - a.Urgency() })
-	for _, e := range s.events {
-		s.addProblem(e.Title(), fmt.Sprintf("redflag events show %d", e.ID))
+	for _, incident := range incidents.Group(s.events) {
+		s.Problems = append(s.Problems, problemOf(incident))
 	}
 	s.addChecks(api.StatusWarn)
 	if s.Upcoming != nil {

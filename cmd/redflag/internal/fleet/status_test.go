@@ -39,6 +39,9 @@ func TestStatusNamesEachProblemOnce(t *testing.T) {
 		"r-1 waits: paused":          {"/v1/upcoming": stopped},
 		"no backup":                  {"/v1/cluster/health": checked("backup", api.StatusOK, health.NoBackup)},
 		"no leader":                  {"/v1/cluster/health": checked("raft", api.StatusCritical, "no leader")},
+		"halted [events 2, 1]": {"/v1/events": api.EventList{Items: []api.FleetEvent{
+			{ID: 1, Incident: "a", Secondary: true, Summary: "blocked"}, {ID: 2, Incident: "a", Summary: "halted"},
+		}}},
 		"the canary failed": {
 			"/v1/events":         api.EventList{Items: []api.FleetEvent{{Rollout: "r-1", Summary: "the canary failed"}}},
 			"/v1/cluster/health": checked("queue", api.StatusWarn, "rollout r-1 has halted"),

@@ -13,6 +13,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/failures"
 )
 
 func newCommandsCommand() *cobra.Command {
@@ -236,8 +237,19 @@ func printCommand(cmd *cobra.Command, c api.CommandDetail) {
 		printPatchResult(out, c.Log.Patches)
 	}
 	if c.State.Failed() && (c.Late == nil || c.Late.State.Failed()) {
-		fmt.Fprintf(out, "  next: redflag commands retry %s\n", c.ID)
+		fmt.Fprintf(out, "  next: %s\n", afterFailure(&c.Command))
 	}
+}
+
+// afterFailure returns the next step for a failed command. A version that has failed a check would fail it again.
+func afterFailure(c *api.Command) string {
+	switch {
+	case !failures.FailsCheck(c):
+		return "redflag commands retry " + c.ID
+	case c.State == api.StateRolledBack:
+		return "fix the cause that the failure shows, in the update or on the machine, which has undone the update by itself"
+	}
+	return "if the machine still has this version, undo it on all machines: redflag rollout rollback " + c.RolloutID
 }
 
 func lateText(l *api.LateResult) string {

@@ -242,7 +242,7 @@ export interface PackageVersion { name: string; arch: string; version: string }
 /** PatchBlock has the suspect versions of a stopped patch set. Its failure is that of the first agent, and waiting lists rollouts. */
 export interface PatchBlock {
   id: string; rollout: string; set: string; policy?: string; cause: string; since: string; reason?: string; agents?: string[]; failure?: string;
-  versions: PackageVersion[]; scope?: Selector; released?: Selector[]; waiting?: string[]; missing: boolean; security: boolean;
+  versions: PackageVersion[]; scope?: Selector; released?: Selector[]; waiting?: string[]; missing: boolean; security: boolean; advice?: string;
 }
 
 export interface Package { kind: string; name: string; version: string; arch?: string; source?: string }
@@ -262,7 +262,7 @@ export interface Acceptance { id: number; packages: string[]; selector: Selector
 export interface FleetEvent {
   id: number; kind: string; severity: 'info' | 'warning' | 'critical'; state: 'open' | 'acknowledged' | 'resolved'; summary: string; advice?: string;
   rollout?: string; region?: string; site?: string; count?: number; agents?: string[]; opened_at: string; acknowledged_by?: string; resolved_at?: string;
-  wait?: Wait;
+  wait?: Wait; incident?: string; secondary?: boolean;
 }
 
 /** The fields of a TUF metadata file that pages use. */

@@ -65,12 +65,7 @@ function Block({ block: b }: { block: PatchBlock }) {
       <Why block={b} />
       {b.released && <Text size="sm">Unblocked for {b.released.map((s) => terms(s).join(' ')).join('; ')}.</Text>}
       {b.waiting && <Text size="sm">Rollouts that wait: {b.waiting.map((id, i) => <span key={id}>{i > 0 && ', '}<RolloutLink id={id} /></span>)}</Text>}
-      {b.policy && b.cause !== 'paused' && total > 1 && (
-        <Text size="sm" c="dimmed">
-          Name the bad package under <span className="rf-mono">except:</span> in the policy {b.policy}, and it tries the others again.
-          Remove that line when a fix is out, because it keeps out every version.
-        </Text>
-      )}
+      {b.advice && <Text size="sm" c="dimmed">Next: {plain(b.advice)}</Text>}
     </Stack>
   );
 }

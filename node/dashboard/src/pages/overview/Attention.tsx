@@ -16,7 +16,7 @@ import { Status } from '../../ui/Status';
 import { WaitText } from '../../ui/Wait';
 
 /** Concern is an event, or something else that an operator should know. */
-interface Concern { key: string; severity: string; what: string; next?: ReactNode; event?: FleetEvent }
+interface Concern { key: string; severity: string; what: string; next?: ReactNode; event?: FleetEvent; related?: FleetEvent[] }
 
 /** most is the number of concerns that are shown until the user asks for all. */
 const most = 8;
@@ -32,7 +32,7 @@ export function Attention() {
   const groups = machines.data?.conditions ?? [];
   const [all, setAll] = useState(false);
   const known = events.data ?? [];
-  const list = [...known.map(ofEvent), ...ofConditions(groups), ...ofChecks(health.data ?? [], known), ...ofAssignments(desired, rollouts, known)].toSorted((a, b) => rank(a) - rank(b));
+  const list = [...ofIncidents(known), ...ofConditions(groups), ...ofChecks(health.data ?? [], known), ...ofAssignments(desired, rollouts, known)].toSorted((a, b) => rank(a) - rank(b));
   const unanswered = (seesAll ? [events, machines, health] : [events, machines]).find((q) => q.data === undefined);
   return (
     <Card title="Needs attention" flush>
@@ -73,6 +73,12 @@ const rank = (c: Concern) => (c.event?.state === 'acknowledged' ? 3 : 0) + ['cri
 
 const ofEvent = (e: FleetEvent): Concern => ({ key: String(e.id), severity: e.severity, what: e.rollout ? e.summary.replace(e.rollout, shortID(e.rollout)) : e.summary, next: nextStep(e), event: e });
 
+/** ofIncidents returns one concern for each incident. The node has said which event stands for the others. */
+function ofIncidents(events: FleetEvent[]): Concern[] {
+  const leadOf = (e: FleetEvent) => (e.secondary && events.find((other) => !other.secondary && other.incident === e.incident)) || e;
+  return events.filter((e) => leadOf(e) === e).map((lead) => ({ ...ofEvent(lead), related: events.filter((e) => e !== lead && leadOf(e) === lead) }));
+}
+
 function nextStep(e: FleetEvent): ReactNode {
   if (e.kind === 'updates_blocked' && e.state !== 'resolved') return <Link to="/patches" search={{ tab: 'sets' }} className="rf-link">Show blocked versions</Link>;
   if (e.rollout) return <Link to="/rollouts/$id" params={{ id: e.rollout }} className="rf-link">Show rollout</Link>;
@@ -111,16 +117,17 @@ function ofAssignments(desired: Assignment[], rollouts: Rollout[], events: Fleet
 function Concerns({ list }: { list: Concern[] }) {
   return (
     <ul className="rf-concerns">
-      {list.map(({ key, severity, what, next, event: e }) => (
+      {list.map(({ key, severity, what, next, event: e, related = [] }) => (
         <li key={key} className={e?.state === 'acknowledged' ? 'rf-dimmed' : undefined}>
           <div className="rf-break">
             {e?.state !== 'resolved' && <Status state={e?.state === 'acknowledged' ? e.state : severity} label={`${severity}:`} />} {sentence(plain(what))}
             {e?.wait && <div className="rf-calm">Now: <WaitText wait={e.wait} /></div>}
+            {related.map((other) => <div key={other.id} className="rf-calm">Also: {plain(ofEvent(other).what)} {other.kind === 'updates_blocked' && nextStep(other)}</div>)}
           </div>
           <Group gap="sm" style={{ rowGap: 4 }}>
             {e && <span className="rf-calm"><Ago at={e.resolved_at ?? e.opened_at} />{e.state === 'acknowledged' && `, acknowledged by ${e.acknowledged_by}`}</span>}
             <span className="rf-break">{next}</span>
-            {e && <Answer event={e} />}
+            {e && <Answer event={e} related={related} />}
           </Group>
         </li>
       ))}
@@ -131,11 +138,14 @@ function Concerns({ list }: { list: Concern[] }) {
 /** The kinds that an operator can resolve. Other events end with their cause. */
 const resolvable = new Set<string>(['rollout_failed', 'rollout_harmed', 'cluster_restored', 'notifier_silent', 'services_ended']);
 
-/** Answer acknowledges an event, and can then resolve it. */
-function Answer({ event: e }: { event: FleetEvent }) {
+/** Answer acknowledges the events of an incident, and can then resolve the first. */
+function Answer({ event: e, related }: { event: FleetEvent; related: FleetEvent[] }) {
   const client = useQueryClient();
   const open = e.state === 'open';
-  const run = useMutation({ mutationFn: () => call('POST', `/v1/events/${e.id}/${open ? 'acknowledge' : 'resolve'}`), onSuccess: () => client.invalidateQueries({ queryKey: ['events'] }) });
+  const answer = async () => {
+    for (const { id } of open ? [e, ...related.filter((other) => other.state === 'open')] : [e]) await call('POST', `/v1/events/${id}/${open ? 'acknowledge' : 'resolve'}`);
+  };
+  const run = useMutation({ mutationFn: answer, onSettled: () => client.invalidateQueries({ queryKey: ['events'] }) });
   if (!useMay('operator', true) || e.state === 'resolved' || (!open && !resolvable.has(e.kind))) return null;
   return (
     <>
