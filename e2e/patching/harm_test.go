@@ -298,6 +298,6 @@ func oldVersionIsLost(t *testing.T) {
 	s.canary.WantState("failed", got)
 	require.Contains(t, got.Failure.Message, "web.service; the machine has not undone the set, because it cannot restore all old versions")
 	require.Contains(t, got.Failure.Message, "last lines of web.service:\nno paper")
-	require.Regexp(t, "next: .*redflag rollout rollback", s.Run("commands", "show", got.ID))
+	require.Regexp(t, "next: .*redflag rollout rollback", s.Run("commands", "show", api.CommandID(s.rollout.ID, "canary")))
 	require.Equal(t, "2.0", version(s.canary, "tool"))
 }
