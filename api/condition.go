@@ -37,7 +37,7 @@ const (
 	ConditionNeedsUpdates ConditionCode = "needs_updates"
 	// ConditionUnknown says that no recent scan shows which security updates the machine lacks.
 	ConditionUnknown ConditionCode = "unknown"
-	// ConditionScheduled says that the machine lacks security updates or a restart, and that this is planned or accepted.
+	// ConditionScheduled says that the machine waits for planned updates or a planned restart, or that a lack is accepted.
 	ConditionScheduled ConditionCode = "scheduled"
 	// ConditionNotManaged says that RedFlag cannot read the updates of the machine's system, or may not examine its services.
 	ConditionNotManaged ConditionCode = "not_managed"

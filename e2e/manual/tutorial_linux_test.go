@@ -82,7 +82,7 @@ func followsTheTutorial(r *reader) {
 
 	s.canary.patience = time.Until(deadline)
 	s.canary.await("dpkg-query --show openssl", fixed)
-	const settled = "(?s)^All is well.*complete on 1 of 2.*last run.*only local.*alerts are sent"
+	const settled = "(?s)^Nothing needs attention.*scheduled: 1, up to date: 1.*last run.*only local.*alerts are sent"
 	p.until("redflag status", you, settled)
 	p.rest(you)
 	require.Equal(r.t, outdated, s.other.version("openssl"), "it waits for the soak")

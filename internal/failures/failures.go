@@ -4,9 +4,11 @@
 package failures
 
 import (
+	"slices"
 	"strings"
 
 	"redflag/api"
+	"redflag/internal/text"
 )
 
 // ServicesFailed begins the failure of an install that has stopped services or containers.
@@ -25,4 +27,33 @@ func FailsCheck(c *api.Command) bool {
 		return false
 	}
 	return c.Failure.Class == api.ErrorHealth || strings.HasPrefix(c.Failure.Message, ServicesFailed)
+}
+
+// damaging lists the failures after which a machine is not as it was before.
+var damaging = []api.ErrorClass{api.ErrorInstall, api.ErrorHealth, api.ErrorBoot, api.ErrorHook, api.ErrorJournal}
+
+// LeavesDamage reports whether a command has failed, and its machine has not returned to how it was before.
+func LeavesDamage(c *api.Command) bool {
+	switch {
+	case c.Failure == nil, HasRecovered(c.Failure.Message):
+		return false
+	case strings.Contains(c.Failure.Message, RepairFailed):
+		return true
+	}
+	return c.State == api.StateFailed && slices.Contains(damaging, c.Failure.Class)
+}
+
+// HasRecovered reports whether a failure ends with a repair that has helped.
+func HasRecovered(message string) bool { return strings.Contains(message, RepairHelped) }
+
+// maxGist limits a Gist, in bytes.
+const maxGist = 120
+
+// Gist returns what has failed in one line, without the output of programs.
+func Gist(message string) string {
+	clause, _, _ := strings.Cut(text.OneLine(message), "; ")
+	if len(clause) > maxGist {
+		return text.Head(clause, maxGist) + "…"
+	}
+	return clause
 }

@@ -19,6 +19,8 @@ type facts struct {
 	// events has the unresolved events that name the machine.
 	events  []*state.Event
 	setback *setback // nil unless a change has left the machine damaged
+	// comingSet is a rollout of a patch set that has yet to reach the machine, or "".
+	comingSet string
 	// These cost more, and most machines need none of them.
 	lastPoll                       func() time.Time
 	planForUpdates, planForRestart func() plan
@@ -52,7 +54,7 @@ type fleet struct {
 	setbacks map[string]*setback // by agent
 	policies []api.PolicyStatus
 	blocks   []api.PatchBlock
-	restarts []restartingCourse
+	courses  []course
 	// mayNotPatch returns the agents that lack the permission to install packages.
 	mayNotPatch func() map[string]bool
 	// lastPolls returns when the agents of silentAgents have last polled, as far as a node remembers that.
@@ -65,7 +67,7 @@ type eventWithAgents struct {
 }
 
 func readFleet(st *state.Machine, restarts func(api.Kind, string, string) api.RebootPolicy, now time.Time) *fleet {
-	f := &fleet{st: st, now: now, policies: st.Policies(now), blocks: st.Blocks(nil), restarts: restartingCourses(st, restarts)}
+	f := &fleet{st: st, now: now, policies: st.Policies(now), blocks: st.Blocks(nil), courses: readCourses(st, restarts)}
 	for _, e := range st.UnresolvedEvents() {
 		if agents, err := state.DecodeAgents(e.Agents); err == nil {
 			f.events = append(f.events, eventWithAgents{e, agents})
@@ -78,6 +80,7 @@ func readFleet(st *state.Machine, restarts func(api.Kind, string, string) api.Re
 func (f *fleet) factsOf(a *api.Agent, r *compliance.Record) *facts {
 	ordinal, _ := f.st.Ordinal(a.ID)
 	m := &facts{id: a.ID, Record: r, setback: f.setbacks[a.ID]}
+	m.comingSet = f.coming(ordinal, (*course).installsPatches)
 	m.lastPoll = func() time.Time { return f.lastPolls()[a.ID] }
 	m.planForUpdates = func() plan { return f.planForUpdates(a, r.Missing) }
 	m.planForRestart = func() plan { return f.planForRestart(a, ordinal) }

@@ -97,34 +97,47 @@ func (f *fleet) planOfPolicies(a *api.Agent) plan {
 	return best
 }
 
-// restartingCourse is an unfinished rollout that can restart its machines.
-type restartingCourse struct {
+// course is an unfinished rollout that changes machines.
+type course struct {
 	state.Course
-	members *roaring.Bitmap
+	members  *roaring.Bitmap
+	restarts bool
 }
 
-func restartingCourses(st *state.Machine, restarts func(api.Kind, string, string) api.RebootPolicy) (all []restartingCourse) {
+func (c *course) installsPatches() bool {
+	return c.Kind == api.KindInstall && c.Artifact == api.PatchesArtifact
+}
+
+func readCourses(st *state.Machine, restarts func(api.Kind, string, string) api.RebootPolicy) (all []course) {
 	for _, c := range st.Courses("") {
-		if restarts(c.Kind, c.Artifact, cmp.Or(c.Undoes, c.Version)) == api.RebootNever {
+		if !c.Kind.ChangesMachine() {
 			continue
 		}
 		members := c.Released.Clone()
 		for _, wave := range c.Later {
 			members.Or(wave.Candidates)
 		}
-		all = append(all, restartingCourse{c, members})
+		all = append(all, course{c, members, restarts(c.Kind, c.Artifact, cmp.Or(c.Undoes, c.Version)) != api.RebootNever})
 	}
 	return all
+}
+
+// coming returns the first fitting rollout that will reach a machine without a person's help, or "".
+func (f *fleet) coming(ordinal uint32, fits func(*course) bool) string {
+	for i := range f.courses {
+		c := &f.courses[i]
+		if fits(c) && c.members.Contains(ordinal) && c.Verdict(ordinal, f.now).EndsBy != api.EndsByPerson {
+			return c.ID
+		}
+	}
+	return ""
 }
 
 // planForRestart returns the plan for a machine that runs old code. The next patch day is none, because a machine
 // without new updates gets no set.
 func (f *fleet) planForRestart(a *api.Agent, ordinal uint32) plan {
-	for i := range f.restarts {
-		c := &f.restarts[i]
-		if c.members.Contains(ordinal) && c.Verdict(ordinal, f.now).EndsBy != api.EndsByPerson {
-			return plan{words: "rollout " + c.ID + " can restart it", rollout: c.ID}
-		}
+	if id := f.coming(ordinal, func(c *course) bool { return c.restarts }); id != "" {
+		return plan{words: "rollout " + id + " can restart it", rollout: id}
 	}
 	return plan{words: "no restart is planned", next: Remedy(api.CaveatRestart, a.ID)}
 }

@@ -23,7 +23,7 @@ type verdict struct {
 }
 
 func newVerdict(code api.ConditionCode, since time.Time, cause, next string) verdict {
-	return verdict{Condition: api.Condition{Code: code, Since: since, Cause: cause, Next: next}}
+	return verdict{Condition: api.Condition{Code: code, Since: since, Cause: text.OneLine(cause), Next: next}}
 }
 
 func (v verdict) withoutCommand() verdict {
@@ -44,7 +44,9 @@ var rules = []func(*facts) verdict{
 	withoutPlan,
 	unknown,
 	scheduled,
+	accepted,
 	notManaged,
+	awaitsPatchSet,
 }
 
 // decide returns the verdict on a machine that is not revoked.
@@ -152,10 +154,24 @@ func withoutPlan(f *facts) verdict {
 }
 
 func scheduled(f *facts) verdict {
-	if v, _ := lacks(f); v.Code != "" {
+	v, _ := lacks(f)
+	if v.Code != "" {
 		v.Code = api.ConditionScheduled
-		return v
 	}
+	return v
+}
+
+// awaitsPatchSet keeps a machine from being green while a set may have updates that its last scan is too old for.
+func awaitsPatchSet(f *facts) verdict {
+	if f.comingSet == "" {
+		return verdict{}
+	}
+	v := newVerdict(api.ConditionScheduled, f.Scanned, "its last scan shows no missing security update; rollout "+f.comingSet+" will bring it a patch set", "")
+	v.command = &api.Command{AgentID: f.id, RolloutID: f.comingSet}
+	return v
+}
+
+func accepted(f *facts) verdict {
 	if len(f.Accepted) == 0 {
 		return verdict{}
 	}

@@ -9,13 +9,12 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/text"
+	"redflag/internal/failures"
+	"redflag/node/events"
 )
 
-const (
-	commandPage = 1000
-	maxFailure  = 300 // bytes of a failure in a cause
-)
+// commandPage is the number of commands that are read at a time.
+const commandPage = 1000
 
 // setback is a change that has left a machine damaged.
 type setback struct {
@@ -26,17 +25,11 @@ type setback struct {
 	hasEvent bool
 }
 
-// damaging lists the failures after which a machine is not as it was before.
-var damaging = []api.ErrorClass{api.ErrorInstall, api.ErrorHealth, api.ErrorBoot, api.ErrorHook, api.ErrorJournal}
-
-// failureKinds are the events about rollouts that may have damaged machines.
-var failureKinds = []api.EventKind{api.EventRolloutHalted, api.EventRolloutFailing, api.EventRolloutFailed, api.EventRolloutHarmed}
-
 // findSetbacks returns the setbacks by agent. The state knows which machines are unhealthy. Other failures count while
 // an event tells of them, unless the machine has undone the change or has finished a later one.
-func findSetbacks(st *state.Machine, events []eventWithAgents) map[string]*setback {
+func findSetbacks(st *state.Machine, unresolved []eventWithAgents) map[string]*setback {
 	unhealthy := st.UnhealthyByArtifact()
-	failed := failedByArtifact(st, events)
+	failed := failedByArtifact(st, unresolved)
 	artifacts := slices.Concat(slices.Collect(maps.Keys(unhealthy)), slices.Collect(maps.Keys(failed)))
 	slices.Sort(artifacts)
 	found := map[string]*setback{}
@@ -51,7 +44,7 @@ func findSetbacks(st *state.Machine, events []eventWithAgents) map[string]*setba
 			}
 		}
 	}
-	addConcerns(st, events, found)
+	addConcerns(st, unresolved, found)
 	return found
 }
 
@@ -63,10 +56,10 @@ func orNone(set *roaring.Bitmap) *roaring.Bitmap {
 }
 
 // failedByArtifact returns the machines of whose failures the events tell.
-func failedByArtifact(st *state.Machine, events []eventWithAgents) map[string]*roaring.Bitmap {
+func failedByArtifact(st *state.Machine, unresolved []eventWithAgents) map[string]*roaring.Bitmap {
 	all := map[string]*roaring.Bitmap{}
-	for _, e := range events {
-		if !slices.Contains(failureKinds, e.Kind) {
+	for _, e := range unresolved {
+		if !slices.Contains(events.FailureKinds, e.Kind) {
 			continue
 		}
 		all[e.Artifact] = roaring.Or(orNone(all[e.Artifact]), e.agents)
@@ -114,8 +107,8 @@ func setbackOf(c *api.Command, artifact string, unhealthy bool) *setback {
 		s.since = c.EndedAt
 	}
 	switch {
-	case c != nil && c.State == api.StateFailed && c.Failure != nil && slices.Contains(damaging, c.Failure.Class):
-		s.what = "has failed, and is not undone: " + quote(c.Failure.Message)
+	case c != nil && failures.LeavesDamage(c):
+		s.what = "has failed, and the machine is not repaired: " + failures.Gist(c.Failure.Message)
 	case unhealthy:
 		s.what = "has left a service or a check failing"
 	default:
@@ -125,8 +118,8 @@ func setbackOf(c *api.Command, artifact string, unhealthy bool) *setback {
 }
 
 // addConcerns adds the machines that are lost, and says what is wrong with those that have failed their soak.
-func addConcerns(st *state.Machine, events []eventWithAgents, found map[string]*setback) {
-	for _, e := range events {
+func addConcerns(st *state.Machine, unresolved []eventWithAgents, found map[string]*setback) {
+	for _, e := range unresolved {
 		if e.Kind != api.EventRolloutHarmed {
 			continue
 		}
@@ -139,13 +132,11 @@ func addConcerns(st *state.Machine, events []eventWithAgents, found map[string]*
 			case concern.Kind == api.ConcernLost:
 				s.what = "has begun, and the machine has been silent since"
 				found[concern.AgentID] = s
+			case failures.HasRecovered(concern.Problem):
 			case concern.Kind == api.ConcernUnwell && found[concern.AgentID] != nil:
-				s.what = "has succeeded, and then the machine has failed a check: " + quote(concern.Problem)
+				s.what = "has succeeded, and then the machine has failed a check: " + failures.Gist(concern.Problem)
 				found[concern.AgentID] = s
 			}
 		}
 	}
 }
-
-// quote makes a machine's words fit for one line.
-func quote(s string) string { return text.Head(text.OneLine(s), maxFailure) }

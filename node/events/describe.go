@@ -86,7 +86,7 @@ func placeholders(st *state.Machine, e *state.Event, agents *roaring.Bitmap) *st
 		first = named[0]
 		who = machines + ": "
 	}
-	if len(named) > 0 && slices.Contains(failureKinds, e.Kind) {
+	if len(named) > 0 && slices.Contains(FailureKinds, e.Kind) {
 		fault = who + faultText(st, e, named, total) + "; "
 	}
 	what := strings.TrimSpace(string(e.Action) + " " + e.Artifact + " " + e.Version)

@@ -8,17 +8,13 @@ import (
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/internal/failures"
-	"redflag/internal/text"
 	"redflag/internal/waits"
 )
 
 // This file says what a rollout has done to a machine, and what has become of that since.
 
-// failureKinds are the kinds of event whose agents have failed in a rollout.
-var failureKinds = []api.EventKind{api.EventRolloutHalted, api.EventRolloutHarmed, api.EventRolloutFailed, api.EventRolloutFailing}
-
-// maxFault limits the part of a failure that a summary quotes, in bytes.
-const maxFault = 120
+// FailureKinds are the kinds of event whose agents have failed in a rollout.
+var FailureKinds = []api.EventKind{api.EventRolloutHalted, api.EventRolloutHarmed, api.EventRolloutFailed, api.EventRolloutFailing}
 
 // fate says whether a machine still has its fault.
 type fate string
@@ -116,7 +112,7 @@ func faultIn(st *state.Machine, rolloutID, agent string) (_ fault, found bool) {
 	}
 	switch {
 	case concern.Kind == api.ConcernUnwell:
-		f.what = firstClause(concern.Problem)
+		f.what = failures.Gist(concern.Problem)
 		f.fate = cmp.Or(ownRepair(concern.Problem), fateBroken)
 	case concern.Kind == api.ConcernLost:
 		f.what = "no report since the update began"
@@ -129,19 +125,10 @@ func faultIn(st *state.Machine, rolloutID, agent string) (_ fault, found bool) {
 		f.what = "the update has not finished in time"
 		f.fate = fateFailed
 	default:
-		f.what = firstClause(c.Failure.Message)
+		f.what = failures.Gist(c.Failure.Message)
 		f.fate = cmp.Or(ownRepair(c.Failure.Message), fateAfter(&c))
 	}
 	return f, true
-}
-
-// firstClause returns what has failed, without the output of programs, which is too long for a subject.
-func firstClause(message string) string {
-	clause, _, _ := strings.Cut(text.OneLine(message), "; ")
-	if len(clause) > maxFault {
-		return text.Head(clause, maxFault) + "…"
-	}
-	return clause
 }
 
 // ownRepair returns what a machine says of its own repair, or "".
@@ -149,7 +136,7 @@ func ownRepair(message string) fate {
 	switch {
 	case strings.Contains(message, failures.RepairFailed):
 		return fateStillDown
-	case strings.Contains(message, failures.RepairHelped):
+	case failures.HasRecovered(message):
 		return fateRecovered
 	case strings.Contains(message, failures.RepairBegun):
 		return fateUndoing
@@ -198,7 +185,7 @@ func withRepair(st *state.Machine, f fault, later []api.Command) fault {
 	return f
 }
 
-// failureAdvice returns the next step for an unresolved event of failureKinds, by the fault of its first machine.
+// failureAdvice returns the next step for an unresolved event of FailureKinds, by the fault of its first machine.
 func failureAdvice(st *state.Machine, e *state.Event) string {
 	const closeEvent = "redflag events resolve {id}"
 	var f fault

@@ -15,7 +15,7 @@ import (
 // if the event has any. Advice has one step, and after a semicolon at most one alternative or what ends the event.
 type wording struct{ summary, advice string }
 
-// rolloutWords has no advice for failureKinds: see failureAdvice.
+// rolloutWords has no advice for FailureKinds: see failureAdvice.
 var rolloutWords = map[api.EventKind]wording{
 	api.EventRolloutHalted:   {"{fault}{rollout} has halted in wave {wave}: it failed on {share}", ""},
 	api.EventRolloutFailing:  {"{fault}{rollout} has failed on {share} so far, and continues", ""},
@@ -163,7 +163,7 @@ func wordsOfRollout(st *state.Machine, e *state.Event) wording {
 	case e.Kind == api.EventRolloutWaiting:
 		return cmp.Or(stuckWords[api.WaitCode(e.Part)], words)
 	}
-	if slices.Contains(failureKinds, e.Kind) && e.State() != api.EventResolved {
+	if slices.Contains(FailureKinds, e.Kind) && e.State() != api.EventResolved {
 		words.advice = failureAdvice(st, e)
 	}
 	return words

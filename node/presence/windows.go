@@ -1,6 +1,7 @@
 package presence
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"sync"
@@ -78,21 +79,22 @@ func isBack(before, p *api.Presence) bool {
 	return waiting
 }
 
-// after returns the count after a poll.
+// after returns the count after a poll. It outlasts a rollout, which may expire and come again, and ends when the
+// machine is on in a window.
 func (m miss) after(st *state.Machine, before, p *api.Presence) miss {
-	rollout := FirstChange(st, p.AgentID)
-	kind, plan, ok := st.PlanOf(rollout)
-	if !ok {
+	kind, plan, hasWork := st.PlanOf(FirstChange(st, p.AgentID))
+	agent, _, _ := st.Member(p.AgentID)
+	calendar := waits.NewCalendar(cmp.Or(kind, api.KindInstall), plan.Urgent, plan.Windows, st.SettingsFor(agent.Target()), p.Machine)
+	if calendar.Open(p.LastPoll) {
 		return miss{}
 	}
-	agent, _, _ := st.Member(p.AgentID)
-	calendar := waits.NewCalendar(kind, plan.Urgent, plan.Windows, st.SettingsFor(agent.Target()), p.Machine)
 	if windows := windowsOf(st, p); windows != m.Windows {
 		m = miss{Windows: windows}
 	}
-	opened, _ := calendar.Next(before.LastPoll)
-	hasPassed := !opened.IsZero() && opened.Before(p.LastPoll) && !calendar.Open(p.LastPoll)
-	if hasPassed && isBack(before, p) {
+	if !hasWork || !isBack(before, p) {
+		return m
+	}
+	if opened, _ := calendar.Next(before.LastPoll); !opened.IsZero() && opened.Before(p.LastPoll) {
 		m.Count++
 	}
 	return m

@@ -3,6 +3,7 @@ package compliance
 import (
 	"cmp"
 	"context"
+	"strings"
 	"time"
 
 	"redflag/api"
@@ -68,7 +69,7 @@ func (c *Compliance) EachRecord(ctx context.Context, now time.Time, f func(*api.
 	}
 	scans := map[string]lastScan{}
 	st.EachScan(func(id string, inv *api.Inventory, _ []*state.Patch) {
-		scans[id] = lastScan{inv.At.UTC(), inv.Restart(), inv.ServicesUnknown}
+		scans[id] = lastScan{inv.At.UTC(), restartWords(inv), inv.ServicesUnknown}
 	})
 	acceptances, limit := st.Acceptances(), c.limitDays()
 	for a := range c.Replica.AgentsAfter("") {
@@ -85,6 +86,14 @@ func (c *Compliance) EachRecord(ctx context.Context, now time.Time, f func(*api.
 		f(a, r)
 	}
 	return nil
+}
+
+// restartWords is Inventory.Restart in words that can stand alone.
+func restartWords(inv *api.Inventory) string {
+	if inv.Reboot != "" {
+		return "it has to reboot: " + strings.TrimSuffix(inv.Reboot, ":")
+	}
+	return inv.Restart()
 }
 
 func (m *machine) record(now int64, limitDays float64) *Record {

@@ -62,7 +62,7 @@ function Figures({ nodes, agents, active }: { nodes: Node[] | undefined; agents:
       <UpToDate select={[]} />
       <Stat
         label="Agents online" value={agents ? `${count(agents.online)} of ${count(agents.agents)}` : '…'}
-        note={silent > 0 && <Link to="/agents" search={{ silent: 'true' }} className="rf-link"><Status state="silent" label={`${count(silent)} silent`} /></Link>}
+        note={silent > 0 && <Link to="/agents" search={{ silent: 'true' }} className="rf-link"><Status state="silent" label={`${count(silent)} offline`} /></Link>}
       />
       <Stat
         label="Active rollouts" value={active ? count(active.length) : '…'}
@@ -99,7 +99,7 @@ function Regions({ summary, nodes }: { summary: AgentSummary; nodes: Node[] }) {
             return (
               <Text span size="sm" style={{ display: 'flex', gap: 12, flexWrap: 'wrap' }}>
                 {parts.map((a) => <Status key={a} state={a} label={`${count(g.activities?.[a] ?? 0)} ${a}`} />)}
-                {g.agents > g.online && <Status state="silent" label={`${count(g.agents - g.online)} silent`} />}
+                {g.agents > g.online && <Status state="silent" label={`${count(g.agents - g.online)} offline`} />}
               </Text>
             );
           },

@@ -1,0 +1,76 @@
+package simulation
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+	"redflag/e2e/simtest"
+	"redflag/internal/tier"
+)
+
+func (s *story) conditionOf(machine string) api.Condition {
+	return *get[api.Agent](&s.operator, "/v1/agents/"+machine).Condition
+}
+
+// awaitHour lets the time pass until the next full hour of a day.
+func awaitHour(hour int) {
+	now := time.Now().UTC()
+	next := now.Truncate(simtest.Day).Add(time.Duration(hour) * time.Hour)
+	if !next.After(now) {
+		next = next.Add(simtest.Day)
+	}
+	time.Sleep(next.Sub(now))
+}
+
+// The machine in shop-1 is off each night. The one in kiosk-1 misses as many windows, but in one holiday.
+func TestMachineThatIsAlwaysOffInItsWindow(t *testing.T) {
+	tier.CI(t, "simulates a fleet for days")
+	simtest.RunFleet(t, func(f *simtest.Fleet) {
+		s := newStory(f)
+		s.playAll("redflag settings set poll.idle=10m events.silent_after=200h", "machines shop-1 kiosk-1")
+		f.Set("", api.SettingWindows, "daily 02:00-05:00")
+		awaitHour(9)
+		s.playAll("publish patches 2 openssl=2", "redflag rollout create 2 --to all --rollout-id set")
+		for night := 1; night <= 3; night++ {
+			awaitHour(18)
+			require.Equal(t, api.ConditionScheduled, s.conditionOf("shop-1").Code, "before night %d", night)
+			s.playAll("off shop-1")
+			if night == 1 {
+				s.playAll("off kiosk-1")
+			}
+			awaitHour(8)
+			s.playAll("on shop-1")
+		}
+		s.playAll("on kiosk-1")
+		awaitHour(9)
+		require.Equal(t, api.ConditionScheduled, s.conditionOf("kiosk-1").Code)
+		requireTold := func() {
+			t.Helper()
+			c := s.conditionOf("shop-1")
+			require.Equal(t, api.ConditionOverdue, c.Code)
+			require.Contains(t, c.Cause, "off during three of its maintenance windows")
+			events := get[api.EventList](&s.operator, "/v1/events?state=unresolved").Items
+			require.Len(t, events, 1)
+			require.Equal(t, []string{"shop-1"}, events[0].Agents)
+			require.Contains(t, events[0].Advice, "maintenance.windows=")
+		}
+		requireTold()
+
+		s.playAll("off node")
+		awaitHour(10) // the node forgets the last polls
+		s.playAll("on node")
+		awaitHour(11)
+		requireTold()
+
+		f.Set("shop-1", api.SettingWindows, "daily 13:00-14:00")
+		awaitHour(12)
+		require.Equal(t, api.ConditionScheduled, s.conditionOf("shop-1").Code, "the advice has been followed")
+		require.Empty(t, get[api.EventList](&s.operator, "/v1/events?state=unresolved").Items)
+		awaitHour(15)
+		require.Equal(t, "2", s.Machine("shop-1").Record().Packages["openssl"])
+		require.Equal(t, api.ConditionUpToDate, s.conditionOf("shop-1").Code)
+	})
+}

@@ -1,0 +1,54 @@
+package compliance
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+	"redflag/internal/sources/pkgversion"
+)
+
+func TestReportCountsMachinesAndShowsRollbacks(t *testing.T) {
+	t.Parallel()
+	rep := &report{query: query{period: period{on(1) / day * day, on(20)}, limitDays: 14}}
+	for _, m := range []struct {
+		id        string
+		installed string // at the end of the period
+		scans     []*scan
+	}{
+		{"again", "2", []*scan{found(3, "1", "2"), found(4, "2", ""), found(5, "1", "2"), found(6, "2", ""), found(7, "1", "2"), found(8, "2", "")}},
+		{"back", "1", []*scan{found(3, "1", "2"), found(4, "2", ""), found(5, "1", "2")}},
+		{"pulled", "1", []*scan{found(3, "1", "2"), found(4, "2", ""), found(5, "1", "")}}, // the source no longer offers it
+		{"twice", "3", []*scan{found(3, "1", "2"), found(4, "2", ""), found(9, "2", "3"), found(10, "3", "")}},
+	} {
+		var s standing
+		var ended []gap
+		for _, sc := range m.scans {
+			next, closed := s.advance(sc, sc.at)
+			s = next
+			ended = append(ended, closed...)
+		}
+		one := newMachine(&api.Agent{ID: m.id, EnrolledAt: utc(on(1))}, s, ended, nil)
+		one.findUndone(rep.period, pkgversion.Debian, map[[2]string]string{{"openssl", ""}: m.installed})
+		rep.machines = append(rep.machines, one)
+	}
+	machinesByVersion := func(undone bool) map[string]int {
+		counts := map[string]int{}
+		for _, row := range rep.updateRows(func(f finding) bool { return f.until != 0 && f.undone == undone }) {
+			counts[row.Fix.Version] += row.Machines
+		}
+		return counts
+	}
+	require.Equal(t, map[string]int{"2": 2, "3": 1}, machinesByVersion(false))
+	require.Equal(t, map[string]int{"2": 3}, machinesByVersion(true))
+	require.Equal(t, 3, fixTimes(rep.period, rep.machines).Count)
+
+	var page, table strings.Builder
+	require.NoError(t, rep.writeHTML(&page))
+	require.Contains(t, page.String(), "<h2>Rolled back</h2>")
+	require.NoError(t, rep.writeCSV(&table))
+	require.Contains(t, table.String(), "\nrolled_back,back,")
+	require.Equal(t, 3, strings.Count(table.String(), "\npatched,"))
+}
