@@ -202,6 +202,9 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	var byHand workloads.ByHand
 	pollCfg.Readiness = func() *api.Readiness {
 		r := poll.Readiness(ctx, a.cfg.DataDir, peers.Seeded(), machine, a.cfg.Windows, held.Current())
+		if !a.cfg.AllowReboot {
+			r.NoSafetyNet = append(r.NoSafetyNet, machine.WithoutReboots()...)
+		}
 		r.Damage = peers.Damage()
 		r.NotEnabled = byHand.Of(ctx, machine.System)
 		return r

@@ -59,6 +59,9 @@ type PackageIndex struct {
 	// Lists are the names of the lists of packages in that file, such as
 	// main/binary-amd64/Packages. dnf has none.
 	Lists []string `json:"lists,omitempty" cbor:"2,keyasint,omitempty"`
+	// Unchecked says that the machine accepts packages from the source without a signature, as with gpgcheck=0 or
+	// trusted=yes. Nodes of entry level 13 and higher keep it.
+	Unchecked bool `json:"unchecked,omitempty" cbor:"3,keyasint,omitempty"`
 }
 
 // SourceStatus says whether a scan had recent lists of one package source.
@@ -101,8 +104,8 @@ type Inventory struct {
 	// Failed is when the last scan failed, if it did. All other fields except Problem then come from
 	// the last successful scan, and At is zero if there was none. Nodes set Failed.
 	Failed time.Time `json:"failed,omitzero" cbor:"20,keyasint,omitzero"`
-	// SelfUpgrades names the program that installs updates on the machine without approval, such as
-	// unattended-upgrades.
+	// SelfUpgrades names the programs that install updates on the machine without approval, such as
+	// "unattended-upgrades, snapd".
 	SelfUpgrades string `json:"self_upgrades,omitempty" cbor:"21,keyasint,omitempty"`
 	// Fingerprint is the same on machines that have the same packages in the same versions.
 	Fingerprint string `json:"fingerprint,omitempty" cbor:"22,keyasint,omitempty"`
@@ -172,7 +175,7 @@ func (i *Inventory) Trim() *Inventory {
 	out.Sources, out.Services = heads(i.Sources, maxSourceHosts), heads(i.Services, maxServices)
 	for _, x := range i.Indexes[:min(len(i.Indexes), maxIndexes)] {
 		if len(x.URL) <= maxInventoryText*2 { // a part of an address is useless
-			out.Indexes = append(out.Indexes, PackageIndex{URL: strings.ToValidUTF8(x.URL, ""), Lists: heads(x.Lists, maxIndexLists)})
+			out.Indexes = append(out.Indexes, PackageIndex{URL: strings.ToValidUTF8(x.URL, ""), Lists: heads(x.Lists, maxIndexLists), Unchecked: x.Unchecked})
 		}
 	}
 	for _, a := range i.Artifacts[:min(len(i.Artifacts), MaxArtifacts)] {

@@ -273,6 +273,9 @@ type PatchPending struct {
 	FixesCVE bool `json:"fixes_cve,omitempty"`
 	// SecuritySource says that a source in SettingSecuritySources offers the update.
 	SecuritySource bool `json:"security_source,omitempty"`
+	// Unchecked lists some of the machines that have a source of the package with PackageIndex.Unchecked. In a set
+	// with Install.Confined, they keep the package back unless they can verify its signature.
+	Unchecked []string `json:"unchecked,omitempty"`
 	// For is the update that needs this package, if the package is in the set only for that reason.
 	For string `json:"for,omitempty"`
 	// BroughtBy lists the rollouts that together already bring the version to all of these machines, if there are such.

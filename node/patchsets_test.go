@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/protocol"
 	"redflag/internal/tier"
 )
 
@@ -177,6 +178,16 @@ func TestNoSafetyNetIsKnownForEachMachine(t *testing.T) {
 	}
 	got := r.node.presence.NoSafetyNet(t.Context(), api.Selector{Agents: []string{"a1", "a2", "a3"}})
 	require.Equal(t, map[string][]string{"LVM": {"a1", "a3"}, "passphrase": {"a3"}}, got)
+}
+
+func TestAgentWithoutTrialBootsHasNoSafetyNet(t *testing.T) {
+	t.Parallel()
+	r := start(t)
+	for id, number := range map[string]int{"old": protocol.Calendars, "new": protocol.Releases} {
+		r.member(id).poll(api.PollRequest{Protocol: number, Readiness: &api.Readiness{PackageLock: new(false)}})
+	}
+	want := map[string][]string{"a new kernel gets no trial boot: the agent is too old for that; upgrade the agent": {"old"}}
+	require.Equal(t, want, r.node.presence.NoSafetyNet(t.Context(), api.Selector{All: true}))
 }
 
 func TestNodeKnowsWhichMachinesMayNotPatch(t *testing.T) {

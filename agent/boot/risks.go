@@ -12,9 +12,12 @@ const maxMounts = 4 << 20 // bytes
 // readOnlyBoot matches in an fstab. The mounts would not tell: all are read-only in the agent's sandbox.
 var readOnlyBoot = regexp.MustCompile(`(?m)^[^#\s]+\s+/boot\s+\S+\s+(\S+,)?ro\b`)
 
+// Boots reports whether the machine boots a kernel of its own, which a container does not.
+func (g GRUB) Boots() bool { return !g.sys.InContainer() && g.sys.Exists("proc/cmdline") }
+
 // Risks says why a restart after an update could need a person at the machine. A container has no such risk.
 func (g GRUB) Risks() (risks []string) {
-	if g.sys.InContainer() || !g.sys.Exists("proc/cmdline") {
+	if !g.Boots() {
 		return nil
 	}
 	if _, err := g.entryOf(g.running()); err != nil {

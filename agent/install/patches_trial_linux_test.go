@@ -344,3 +344,10 @@ func TestBrokenDpkgIsNoSafetyNet(t *testing.T) {
 	b.e.Host.Machine = packages.With(b.e.Host.Machine.System, b.e.Host.Machine.Manager()) // its cache does not watch a private root
 	require.Equal(t, []string{"dpkg has half-installed packages, which dpkg --audit lists"}, b.e.Host.Machine.NoSafetyNet(t.Context()))
 }
+
+func TestAgentThatMayNotRebootHasNoSafetyNet(t *testing.T) {
+	m := newGrubBox(t, "works").e.Host.Machine
+	require.Len(t, m.WithoutReboots(), 1)
+	require.NoError(t, os.WriteFile(m.Path(".dockerenv"), nil, 0o644))
+	require.Empty(t, m.WithoutReboots(), "a container has no kernel")
+}

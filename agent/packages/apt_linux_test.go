@@ -98,6 +98,6 @@ func TestScanNamesFiles(t *testing.T) {
 	probe.Vendor = strings.TrimPrefix(source.URL, "http://")
 	require.ElementsMatch(t, []api.PackageUpdate{probe, update("redflag-new", "")}, inv.Updates)
 	require.Equal(t, 1, inv.Pending)
-	require.Equal(t, []api.PackageIndex{{URL: source.URL + "/./InRelease", Lists: []string{"Packages"}}}, inv.Indexes)
+	require.Equal(t, []api.PackageIndex{{URL: source.URL + "/./InRelease", Lists: []string{"Packages"}, Unchecked: true}}, inv.Indexes)
 	require.Equal(t, []string{strings.TrimPrefix(source.URL, "http://")}, inv.Sources)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/url"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"redflag/agent/system"
 	"redflag/api"
 	"redflag/internal/secreturl"
+	"redflag/internal/waits"
 )
 
 // Machine is a machine with its package managers. It is safe for concurrent use.
@@ -68,6 +70,7 @@ func (m *Machine) Scan(ctx context.Context, securitySources ...string) *api.Inve
 	inv := &api.Inventory{At: time.Now().UTC(), OS: m.Facts()}
 	inv.Services, inv.ServicesUnknown = m.OutdatedServices()
 	inv.Images, inv.ImagesUnknown = m.Images(ctx)
+	inv.SelfUpgrades = strings.Join(m.Updaters(ctx), ", ")
 	if why := m.rebootReason(ctx); why != nil {
 		inv.Reboot = *why
 	}
@@ -76,7 +79,7 @@ func (m *Machine) Scan(ctx context.Context, securitySources ...string) *api.Inve
 		var err error
 		manager = m.withNewerLists(ctx, manager)
 		sources, listsErr := m.sourcesOf(ctx, manager) // first, because lists that are refreshed meanwhile must not vouch for this scan
-		inv.Manager, inv.SelfUpgrades = manager.Name(), manager.SelfUpgrades(ctx)
+		inv.Manager = manager.Name()
 		if inv.Updates, err = manager.Updates(ctx); err != nil {
 			inv.SetProblem(secreturl.Error(err))
 		}
@@ -105,6 +108,19 @@ func (m *Machine) Scan(ctx context.Context, securitySources ...string) *api.Inve
 		}
 	}
 	return inv.Trim()
+}
+
+// Updaters names the programs that install updates without approval.
+func (m *Machine) Updaters(ctx context.Context) (names []string) {
+	if manager := m.Manager(); manager != nil {
+		if name := manager.SelfUpgrades(ctx); name != "" {
+			names = append(names, name)
+		}
+	}
+	if m.SnapsUpdate() {
+		names = append(names, waits.Snapd)
+	}
+	return names
 }
 
 // hosts returns the hosts of indexes, and of sources that have no lists yet, sorted. The agent fetches such lists only once

@@ -32,6 +32,14 @@ func (m *Machine) NoSafetyNet(ctx context.Context) []string {
 	return reasons
 }
 
+// WithoutReboots returns the further reason for NoSafetyNet of an agent that may patch this machine, but not reboot it.
+func (m *Machine) WithoutReboots() []string {
+	if m.Manager() == nil || m.MayNotPatch() || !boot.Of(m.System).Boots() {
+		return nil
+	}
+	return []string{"a new kernel gets no trial boot: the agent may not reboot the machine; repeat the enrolment command with --allow-reboot"}
+}
+
 // dpkgBroken reports whether dpkg has left work unfinished. While it runs, that is normal.
 func (m *Machine) dpkgBroken(ctx context.Context, manager Manager) bool {
 	user, ok := manager.(DpkgUser)

@@ -62,6 +62,7 @@ const (
 	levelEndedServices = 13 // a report opens the event about the services that a reboot has ended
 	levelRepairs       = 13 // a machine that has failed its soak can add what has come of its rollback
 	levelUnchanged     = 13 // a failure that has changed nothing and names no package blocks no version
+	levelUnchecked     = 13 // scans keep which sources need no signature
 	levelEitherOrder   = 13 // a rollback blocks its set at once, and neither it nor an abort holds up the correction
 
 	// LevelConditions is the level from which the event of a waiting rollout can name machines that miss their windows.

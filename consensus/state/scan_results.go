@@ -37,6 +37,12 @@ func (t *tx) putScan(agentID string, r *api.Report, known *KnownParts) {
 	if !t.uses(LevelBlocks) {
 		inv.OS.Codename = ""
 	}
+	if !t.uses(levelUnchecked) {
+		inv.Indexes = slices.Clone(inv.Indexes)
+		for i := range inv.Indexes {
+			inv.Indexes[i].Unchecked = false
+		}
+	}
 	if !t.uses(levelSourceStatus) {
 		inv.SourceStatus = nil
 		inv.Updates = slices.Clone(inv.Updates)

@@ -36,3 +36,11 @@ func TestFailedScanKeepsTheLastAnswer(t *testing.T) {
 	r.refuses(api.CodeNotFound, scheduled("stranger", good))
 	scans(t, levelImages).refuses(api.CodeInvalid, scheduled("a1", good))
 }
+
+func TestUncheckedSourcesAreKeptFromTheirLevel(t *testing.T) {
+	for _, level := range []int{LevelBlocks, Level} {
+		r := heldAt(t, level, 1)
+		r.must(scheduled(agentName(0), api.Inventory{At: r.now, Manager: "apt", Indexes: []api.PackageIndex{{URL: debianIndex, Unchecked: true}}}))
+		require.Equal(t, level == Level, r.Machine.index.systems[0].Indexes[0].Unchecked)
+	}
+}

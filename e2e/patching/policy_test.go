@@ -54,6 +54,20 @@ func TestPatchDayRunsItself(t *testing.T) {
 	r.Must("systemctl start " + packaging.PatchesUnit) // it fails if the run does
 }
 
+func TestDryRunNamesWhatThePolicysKeyKeepsBack(t *testing.T) {
+	t.Parallel()
+	r, s := newDnfSystem(t, "", "shop")
+	r.Must("sed -i s/gpgcheck=1/gpgcheck=0/ /etc/yum.repos.d/test.repo")
+	s.Publish("2.0", map[string]int{"shop": 1})
+	r.Must("dnf -qy makecache")
+	r.Scan()
+	policy := filepath.Join(t.TempDir(), "unchecked.yaml")
+	require.NoError(t, os.WriteFile(policy, []byte("when: daily 00:00-24:00\nsecurity: false\nto: agent:"+r.Agent+"\n"), 0o644))
+	_, warnings, err := r.Try("patches", "run", "-f", policy, "--dry-run")
+	require.NoError(t, err, warnings)
+	require.Regexp(t, "the policy's key keeps these updates back on "+r.Agent+" .*: shop .*2.0", warnings)
+}
+
 // thief returns a function that approves what a machine lacks with a key for patch sets, and returns the name of the set.
 func thief(r *harness.PrivateRoot) func() string {
 	prefix, sets := newSet(), 0

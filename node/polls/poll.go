@@ -136,7 +136,7 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 	}
 	seen := &api.Presence{
 		AgentID: id.ID, Node: pl.replica.ID, LastPoll: time.Now().UTC(), Activity: req.Activity,
-		Version: req.AgentVersion, Installed: req.Installed, Progress: req.Progress, Readiness: req.Readiness, Machine: req.Machine,
+		Version: req.AgentVersion, Installed: req.Installed, Progress: req.Progress, Readiness: withOldRisks(req.Readiness, req.protocol()), Machine: req.Machine,
 		StartedBy: req.StartedBy, Signed: req.Trust.Signed, Protocol: req.protocol(), SettingsVersion: req.SettingsVersion &^ oldForms,
 	}
 	resp := api.PollResponse{Protocol: protocol.Current, Nodes: pl.nodes.NodesFor(id.Region), Now: seen.LastPoll}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 
 	"redflag/api"
@@ -40,6 +41,31 @@ func withoutInsecure(sources string) string {
 		}
 		return strings.TrimSuffix(found, option) + "x-" + option
 	})
+}
+
+// emptyLine ends a stanza, and comment matches what apt ignores in a list of sources.
+var (
+	emptyLine = regexp.MustCompile(`\n(\r?\n)+`)
+	comment   = regexp.MustCompile(`(?m)^#.*\n?|[ \t]#.*`)
+)
+
+// needsNoSignature reports whether a source has such an option. entry is FILE:NUMBER, which counts lines or stanzas.
+func needsNoSignature(entry string) bool {
+	at := strings.LastIndex(entry, ":")
+	number, err := strconv.Atoi(entry[at+1:])
+	if at < 0 || err != nil {
+		return false
+	}
+	text, _ := durable.ReadFile(entry[:at], api.MaxPatchSet) // without it there is no such option
+	entries := strings.Split(string(text), "\n")
+	if filepath.Ext(entry[:at]) == ".sources" {
+		entries = emptyLine.Split(strings.TrimSpace(comment.ReplaceAllString(string(text), "")), -1)
+	}
+	if number < 1 || number > len(entries) {
+		return false
+	}
+	source := comment.ReplaceAllString(entries[number-1], "")
+	return withoutInsecure(source) != source
 }
 
 // confineSources copies the machine's sources into the directory of the job.

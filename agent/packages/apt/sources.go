@@ -85,18 +85,19 @@ var variant = regexp.MustCompile(`(\d)v\d[\d.]*`)
 
 // Indexes returns the signed indexes of the machine's sources that name lists of packages.
 func (m *Manager) Indexes(ctx context.Context) ([]api.PackageIndex, error) {
-	out, err := process.Ask(ctx, process.Question{Argv: m.call("indextargets", "--format", "$(BASE_URI) $(METAKEY)", "Created-By: Packages")})
+	out, err := process.Ask(ctx, process.Question{Argv: m.call("indextargets", "--format", "$(BASE_URI) $(METAKEY) $(SOURCESENTRY)", "Created-By: Packages")})
 	if err != nil {
 		return nil, err
 	}
 	return parseIndexes(strings.NewReader(out))
 }
 
-// parseIndexes reads lines of the form "BASE LIST". Lists with the same base are in one index.
+// parseIndexes reads lines of the form "BASE LIST ENTRY". Lists with the same base are in one index.
 func parseIndexes(r io.Reader) ([]api.PackageIndex, error) {
 	var out []api.PackageIndex
 	err := process.Lines(r, func(line string) {
 		base, list, ok := strings.Cut(line, " ")
+		list, entry, _ := strings.Cut(list, " ")
 		address := webAddress(base)
 		if !ok || address == "" {
 			return
@@ -104,7 +105,7 @@ func parseIndexes(r io.Reader) ([]api.PackageIndex, error) {
 		address = strings.TrimSuffix(address, "/") + "/InRelease"
 		i := slices.IndexFunc(out, func(x api.PackageIndex) bool { return x.URL == address })
 		if i < 0 {
-			i, out = len(out), append(out, api.PackageIndex{URL: address})
+			i, out = len(out), append(out, api.PackageIndex{URL: address, Unchecked: needsNoSignature(entry)})
 		}
 		if !slices.Contains(out[i].Lists, list) {
 			out[i].Lists = append(out[i].Lists, list)

@@ -28,8 +28,8 @@ func (m *Manager) downloads(pid int) bool {
 	return !slices.Contains(daemons, filepath.Base(argv[0]))
 }
 
-// automaticDownloads reports whether dnf5-automatic(8) does more than report updates.
-func (m *Manager) automaticDownloads(argv []string) bool {
+// automaticSwitches returns what the automatic.conf files switch on.
+func (m *Manager) automaticSwitches() map[string]bool {
 	on := map[string]bool{"download_updates": true}
 	for _, dir := range automaticConfigs {
 		config, _ := durable.ReadFile(m.Path(dir, "automatic.conf"), maxConfig) // each is optional
@@ -37,6 +37,12 @@ func (m *Manager) automaticDownloads(argv []string) bool {
 			on[found[1]] = slices.Contains([]string{"yes", "true", "on", "1"}, strings.ToLower(found[2]))
 		}
 	}
+	return on
+}
+
+// automaticDownloads reports whether dnf5-automatic(8) does more than report updates.
+func (m *Manager) automaticDownloads(argv []string) bool {
+	on := m.automaticSwitches()
 	enabled := func(key, flag string) bool {
 		return slices.Contains(argv, "--"+flag) || on[key] && !slices.Contains(argv, "--no-"+flag)
 	}

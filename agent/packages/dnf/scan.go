@@ -17,7 +17,6 @@ import (
 	"redflag/agent/process"
 	"redflag/agent/system"
 	"redflag/api"
-	"redflag/internal/durable"
 )
 
 // Manager is dnf on one machine.
@@ -144,13 +143,11 @@ func (m *Manager) Writable() error { return rpm.Writable() }
 // SelfUpgrades implements packages.Scanner.
 func (m *Manager) SelfUpgrades(context.Context) string {
 	timers := []string{"dnf-automatic-install.timer"}
-	if config, _ := durable.ReadFile(m.Path("etc/dnf/automatic.conf"), maxConfig); appliesUpdates.Match(config) {
+	if m.automaticSwitches()["apply_updates"] {
 		timers = append(timers, "dnf*-automatic.timer")
 	}
 	return rpm.EnabledTimer(m.System, timers...)
 }
-
-var appliesUpdates = regexp.MustCompile(`(?im)^apply_updates\s*=\s*(yes|true|on|1)`)
 
 // ofOtherVendor reports whether an update comes from another vendor than the installed package, as those do
 // that one repository excludes in favour of another.

@@ -73,6 +73,12 @@ func (r *Repository) Skipped(reason string) api.SkippedSource {
 	return s
 }
 
+// isUnchecked reports whether the repository's packages need no signature. byDefault is the machine's own gpgcheck.
+func (r *Repository) isUnchecked(byDefault string) bool {
+	check := cmp.Or(r.Value("pkg_gpgcheck"), r.Value("gpgcheck"), byDefault)
+	return slices.Contains([]string{"0", "no", "false", "off"}, strings.ToLower(check))
+}
+
 // addURL adds a baseurl or a mirror.
 func (r *Repository) addURL(baseurl string) {
 	address, ok := repomd.ParseAddress(baseurl)
@@ -131,10 +137,16 @@ func Repositories(ctx context.Context, s *system.System, in Folders) (repos []Re
 // beginning of a long list.
 func Sources(ctx context.Context, s *system.System, in Folders) (urls []api.PackageIndex) {
 	all := Repositories(ctx, s, in)
+	var byDefault string
+	for _, section := range parseRepos(read(s.Path("etc/dnf/dnf.conf"))) {
+		if section.id == "main" {
+			byDefault = section.values["gpgcheck"]
+		}
+	}
 	for rank := range maxMirrors {
 		for _, r := range all {
 			if rank < len(r.Addresses) {
-				urls = append(urls, api.PackageIndex{URL: r.Addresses[rank].Root() + repomd.IndexPath})
+				urls = append(urls, api.PackageIndex{URL: r.Addresses[rank].Root() + repomd.IndexPath, Unchecked: r.isUnchecked(byDefault)})
 			}
 		}
 	}

@@ -16,6 +16,7 @@ func TestSourcesAreWhatNodesFetchFrom(t *testing.T) {
 	root := t.TempDir()
 	for path, text := range map[string]string{
 		"etc/os-release":    "ID=almalinux\nVERSION_ID=9\n",
+		"etc/dnf/dnf.conf":  "[main]\ngpgcheck=False\n",
 		"etc/dnf/vars/site": "berlin\n",
 		"etc/yum.repos.d/a.repo": `# a comment
 [base]
@@ -27,7 +28,9 @@ enabled=0
 [fedora]
 metalink=https://mirrors.example.org/metalink?repo=fedora-$releasever
 enabled=1
+gpgcheck=1
 [epel]
+gpgcheck=0
 mirrorlist=https://mirrors.example.org/list
 `,
 		"var/cache/dnf/fedora-0123/metalink.xml": `<metalink xmlns="http://www.metalinker.org/"><files><file name="repomd.xml"><resources>
@@ -42,10 +45,10 @@ mirrorlist=https://mirrors.example.org/list
 	}
 	require.NoError(t, os.Chtimes(filepath.Join(root, "var/cache/dnf/epel-0000/mirrorlist"), time.Time{}, time.Unix(1, 0)))
 	require.Equal(t, []api.PackageIndex{
-		{URL: "https://berlin.example.org/9/os/repodata/repomd.xml"},
+		{URL: "https://berlin.example.org/9/os/repodata/repomd.xml", Unchecked: true},
 		{URL: "https://m1.example.org/x/repodata/repomd.xml"},
-		{URL: "http://m2.example.org/epel/9/repodata/repomd.xml"},
-		{URL: "http://b.example.org/repodata/repomd.xml"},
+		{URL: "http://m2.example.org/epel/9/repodata/repomd.xml", Unchecked: true},
+		{URL: "http://b.example.org/repodata/repomd.xml", Unchecked: true},
 	}, Sources(t.Context(), &system.System{Root: root}, Folders{Repos: []string{"etc/yum.repos.d"}, Vars: []string{"etc/dnf/vars"}, Mirrors: "var/cache/dnf"}))
 }
 

@@ -159,6 +159,7 @@ func (p *PatchSets) make(ctx context.Context, req api.PatchDraftRequest, sha512 
 			}
 			continue
 		}
+		u.Unchecked = lacks.uncheckedOn(u)
 		for _, file := range u.files() {
 			out.Set.Packages = append(out.Set.Packages, api.PatchPackage{Name: u.Name, Arch: u.Arch, Version: u.Candidate, Security: u.Security, Content: file})
 			out.Pending = append(out.Pending, u.PatchPending)

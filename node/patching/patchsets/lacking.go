@@ -12,6 +12,7 @@ import (
 	"redflag/consensus/state"
 	"redflag/internal/sources"
 	"redflag/internal/sources/repomd"
+	"redflag/internal/waits"
 	"redflag/node/patching/advisories"
 )
 
@@ -47,6 +48,8 @@ type source struct {
 	users []string            // the agents that have the source
 	named []string            // examples of these agents
 	lists map[string][]string // some agents, by the name of the list that they use
+	// unchecked has some of the agents that need no signature from the source.
+	unchecked []string
 	// systems has some agents of each operating system, without its kernel.
 	systems map[api.OSFacts][]string
 }
@@ -166,7 +169,7 @@ func (l *lacking) add(id, region string, inv *api.Inventory, patches []*state.Pa
 	} else if c := inv.BlindAt(time.Now()); c.Cause != "" {
 		l.blind = some(l.blind, id+" ("+c.Cause.Words()+")")
 	}
-	if inv.SelfUpgrades != "" {
+	if inv.SelfUpgrades != "" && inv.SelfUpgrades != waits.Snapd { // no set has snaps
 		l.selfUpgrading = some(l.selfUpgrading, id)
 	}
 	l.join(id, inv, patches)
@@ -233,11 +236,26 @@ func (l *lacking) addSource(agent string, system api.OSFacts, index api.PackageI
 		l.sources[index.URL] = s
 	}
 	s.users, s.named = append(s.users, agent), some(s.named, agent)
+	if index.Unchecked {
+		s.unchecked = some(s.unchecked, agent)
+	}
 	system.Kernel = ""
 	s.systems[system] = some(s.systems[system], agent)
 	for _, name := range index.Lists {
 		s.lists[name] = some(s.lists[name], agent)
 	}
+}
+
+// uncheckedOn returns some of the agents that need no signature from a source of an update.
+func (l *lacking) uncheckedOn(u *update) (agents []string) {
+	for url, s := range l.sources {
+		if len(s.unchecked) > 0 && slices.ContainsFunc(u.suppliers, func(i api.PackageIndex) bool { return sameSource(i.URL, url) }) {
+			agents = append(agents, s.unchecked...)
+		}
+	}
+	slices.Sort(agents)
+	agents = slices.Compact(agents)
+	return agents[:min(len(agents), maxNamed)]
 }
 
 // some adds a name to a list of examples.

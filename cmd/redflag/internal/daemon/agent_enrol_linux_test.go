@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/agent/packages"
+	"redflag/agent/packages/dnf"
 	"redflag/agent/packages/zypper"
 	"redflag/agent/system"
 )
@@ -55,4 +56,22 @@ func TestEachUpdateTimerIsSwitchedOff(t *testing.T) {
 	require.Contains(t, describeAutoUpdates(t.Context(), m), "are on")
 	require.NoError(t, switchOffAutoUpdates(t.Context(), m))
 	require.Contains(t, describeAutoUpdates(t.Context(), m), "are off")
+}
+
+func TestEnrolmentNamesWhatStillUpdatesByItself(t *testing.T) {
+	const wants = "etc/systemd/system/timers.target.wants/"
+	s := &system.System{Root: t.TempDir()}
+	m := packages.With(s, dnf.New(s))
+	for _, path := range []string{"usr/bin/dnf", "usr/bin/rpm", wants + "dnf5-automatic.timer"} {
+		layOut(t, s, path, "")
+	}
+	layOut(t, s, "usr/bin/systemctl", "#!/bin/sh\nrm "+s.Path(wants)+"/$2")
+	require.Empty(t, m.Updaters(t.Context()), "the timer only downloads")
+	layOut(t, s, "etc/dnf/dnf5-plugins/automatic.conf", "[commands]\napply_updates = yes\n")
+	layOut(t, s, "usr/bin/snap", "")
+	layOut(t, s, "var/lib/snapd/snaps/lxd_31333.snap", "")
+	require.Contains(t, describeAutoUpdates(t.Context(), m), "are on (dnf5-automatic.timer)")
+	require.NoError(t, switchOffAutoUpdates(t.Context(), m))
+	require.Equal(t, []string{"snapd"}, m.Updaters(t.Context()))
+	require.Contains(t, describeAutoUpdates(t.Context(), m), "snap refresh --hold")
 }

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"redflag/agent/packages"
 	"redflag/api"
 	"redflag/internal/durable"
+	"redflag/internal/waits"
 )
 
 const (
@@ -61,8 +63,13 @@ func describeAutoUpdates(ctx context.Context, m *packages.Machine) string {
 	if manager == nil {
 		return "This machine gets no patch sets (operating system updates from RedFlag), because it has none of the supported package managers: " + strings.Join(m.Names(), ", ") + "."
 	}
-	if name := manager.SelfUpgrades(ctx); name != "" {
-		return "Its automatic updates are on (" + name + "). To switch them off, repeat the command with --no-auto-updates."
+	var lines []string
+	for _, name := range m.Updaters(ctx) {
+		if name == waits.Snapd {
+			lines = append(lines, "Its snaps update automatically (snapd), whatever the maintenance window and the data cap say. To stop that, "+waits.StopUpdater(name)+".")
+		} else {
+			lines = append(lines, "Its automatic updates are on ("+name+"). To switch them off, repeat the command with --no-auto-updates.")
+		}
 	}
-	return "Its automatic updates are off."
+	return cmp.Or(strings.Join(lines, "\n"), "Its automatic updates are off.")
 }

@@ -202,7 +202,9 @@ func showInventory(id string, inv *api.Inventory, line func(name, value string))
 	for _, s := range inv.SourceStatus {
 		line("source", s.Name+": "+cmp.Or(s.Error, "refreshed"))
 	}
-	line("upgraded by", inv.SelfUpgrades)
+	for _, name := range waits.Updaters(inv.SelfUpgrades) {
+		line("upgraded by", name+", without approval; to stop that, on the machine "+waits.StopUpdater(name))
+	}
 	line("problem", inv.Problem)
 	if c := inv.Blind; c.Cause != "" {
 		line("may need more", c.Cause.Words()+": "+c.Reason)

@@ -73,6 +73,7 @@ func (p *preview) printNotes(cmd *cobra.Command) {
 	} else if p.Rehearsal != nil {
 		p.printRehearsal(cmd)
 	}
+	p.printUnchecked(cmd)
 	p.printRisks(cmd.ErrOrStderr())
 	all := func(names []string) string { return cli.Plain(strings.Join(names, ", ")) }
 	for _, w := range []struct{ names, text, next string }{
@@ -96,6 +97,28 @@ func (p *preview) printNotes(cmd *cobra.Command) {
 		cli.Warn(cmd, "never scanned: "+machines(p.Unscanned), "to include their updates, scan the machines and then approve again; to scan, run: redflag rollout create --kind scan --to all")
 	}
 	p.printBlocks(cmd)
+}
+
+// unchecked returns the updates that machines may refuse from a policy's key, and some of these machines.
+func (p *preview) unchecked() (updates, agents []string) {
+	for i, x := range p.Set.Packages {
+		if p.ofPolicy && len(p.Pending[i].Unchecked) > 0 {
+			updates = append(updates, x.Name+" "+x.Version)
+			agents = append(agents, p.Pending[i].Unchecked...)
+		}
+	}
+	slices.Sort(agents)
+	return slices.Compact(updates), slices.Compact(agents)
+}
+
+// printUnchecked names these updates. The machines' own dry run cannot, because it downloads no package.
+func (p *preview) printUnchecked(cmd *cobra.Command) {
+	updates, agents := p.unchecked()
+	if len(updates) == 0 {
+		return
+	}
+	cli.Warn(cmd, cli.Plain("the policy's key keeps these updates back on "+someOf(agents)+" unless they have a signature that the machine can verify: "+strings.Join(updates, ", ")),
+		"their repository has gpgcheck=0 or trusted=yes there; give the machines its signing key and remove that option, or approve these updates by hand with redflag patches approve")
 }
 
 // printRisks names the machines on which a bad set might not undo itself.
@@ -229,11 +252,18 @@ func (p *preview) printSources(cmd *cobra.Command) {
 // printRehearsal shows what machines would do, starting with the largest group of machines.
 func (p *preview) printRehearsal(cmd *cobra.Command) {
 	out, fits, all := cmd.ErrOrStderr(), 0, p.Rehearsal.Unasked
+	unknown := p.Rehearsal.Unasked
+	_, unchecked := p.unchecked()
 	for _, a := range p.Rehearsal.Answers {
 		if a.Result == nil {
 			continue
 		}
-		if all += a.Agents; len(a.Result.Kept) == 0 {
+		all += a.Agents
+		switch {
+		case len(a.Result.Kept) > 0:
+		case slices.ContainsFunc(a.Members, func(id string) bool { return slices.Contains(unchecked, id) }):
+			unknown += a.Agents
+		default:
 			fits += a.Agents
 		}
 	}
@@ -242,7 +272,7 @@ func (p *preview) printRehearsal(cmd *cobra.Command) {
 		unable = fmt.Sprintf(", %d may not patch", len(p.MayNotPatch))
 	}
 	fmt.Fprintf(out, "dry run: %d of %d machines would install all their updates from the set, %d would keep some back, %d are not known%s\n",
-		fits, all+len(p.MayNotPatch), all-fits-p.Rehearsal.Unasked, p.Rehearsal.Unasked, unable)
+		fits, all+len(p.MayNotPatch), all-fits-unknown, unknown, unable)
 	for _, a := range p.Rehearsal.Answers {
 		who := membersOf(a)
 		if a.Result == nil {

@@ -22,6 +22,25 @@ func TestPreviewSaysWhereThereIsNoSafetyNet(t *testing.T) {
 	require.Contains(t, out.String(), "repair it on site")
 }
 
+func TestPolicysPreviewDoesNotPromiseUncheckedUpdates(t *testing.T) {
+	answer := func(id string) ceremony.Answer {
+		return ceremony.Answer{PatchGroup: api.PatchGroup{Agents: 1, Members: []string{id}}, Result: &api.PatchResult{}}
+	}
+	for ofPolicy, want := range map[bool]string{
+		true:  `(?s)1 of 2 machines would install all.* 1 are not known.*keeps these updates back on till-7 .*: shop 2\n`,
+		false: "2 of 2 machines would install all",
+	} {
+		p := preview{Draft: &ceremony.Draft{}, Rehearsal: &ceremony.Rehearsal{Answers: []ceremony.Answer{answer("till-7"), answer("till-9")}}, ofPolicy: ofPolicy}
+		p.Set.Packages = []api.PatchPackage{{Name: "openssl", Version: "2"}, {Name: "shop", Version: "2"}}
+		p.Pending = []api.PatchPending{{}, {Unchecked: []string{"till-7"}}}
+		var out strings.Builder
+		cmd := &cobra.Command{}
+		cmd.SetErr(&out)
+		p.printNotes(cmd)
+		require.Regexp(t, want, out.String())
+	}
+}
+
 func TestPreviewNamesMachinesThatMayNotPatch(t *testing.T) {
 	fits := ceremony.Answer{PatchGroup: api.PatchGroup{Agents: 1}, Result: &api.PatchResult{}}
 	p := preview{Draft: &ceremony.Draft{}, Rehearsal: &ceremony.Rehearsal{Answers: []ceremony.Answer{fits}}}

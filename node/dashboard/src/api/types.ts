@@ -86,7 +86,7 @@ export interface AgentCaps { download: string; upload: string; schedule?: string
 export interface Inventory {
   at: string; os: { name?: string; kernel?: string }; manager?: string; refreshed?: string; pending: number; security: number;
   problem?: string; reboot?: string; services?: string[]; services_unknown?: boolean; blind?: Caveat;
-  source_status?: { name: string; error?: string }[];
+  self_upgrades?: string; source_status?: { name: string; error?: string }[];
 }
 export interface ChangedPackage { name: string; arch?: string; from?: string; to?: string }
 /** A change that only a scan has found has no command, and lies between since and at. */

@@ -100,6 +100,11 @@ function Differing({ id }: { id: string }) {
   );
 }
 
+function stopUpdater(name: string): string {
+  if (name === 'snapd') return 'run snap refresh --hold, and update the snaps by hand, because RedFlag does not';
+  return 'repeat the enrolment command with --no-auto-updates';
+}
+
 /** Scan shows what the last scan of the machine has found. */
 function Scan({ agent }: { agent: Agent }) {
   const i = agent.inventory;
@@ -112,6 +117,7 @@ function Scan({ agent }: { agent: Agent }) {
         ...(i.source_status ? [['Repositories', i.source_status.map((s) => <div key={s.name} className="rf-break">{s.name}: {s.error ? <span className="rf-bad">{s.error}</span> : 'refreshed'}</div>)] as [string, ReactNode]] : []),
         ...(i.reboot ? [['Should reboot', i.reboot] as [string, ReactNode]] : []),
         ...(i.services?.length ? [['Services with replaced code', i.services.join(', ')] as [string, ReactNode]] : []),
+        ...(i.self_upgrades ? [['Updates by itself', i.self_upgrades.split(', ').map((name) => <div key={name}>{name}, without approval. To stop that, on the machine {stopUpdater(name)}.</div>)] as [string, ReactNode]] : []),
         ...(i.services_unknown ? [['Not examined', 'whether services run replaced code; that takes an agent with --system'] as [string, ReactNode]] : []),
         [i.problem ? 'Last good scan' : 'Scanned', <><Ago at={i.at} />{isTime(i.at) && isTime(i.refreshed) && <>, with package lists from <Ago at={i.refreshed} /></>}</>],
       ]}
