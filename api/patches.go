@@ -69,6 +69,8 @@ type PatchAgent struct {
 	Since    time.Time `json:"since,omitzero"`   // since when it has lacked updates
 	Reboot   string    `json:"reboot,omitempty"` // why the machine needs a reboot, if it does
 	Scanned  time.Time `json:"scanned"`          // when it was last scanned
+	// Services are those of Inventory.
+	Services []string `json:"services,omitempty"`
 	// Problem is why the last scan failed. The other fields come from the last successful scan.
 	Problem string `json:"problem,omitempty"`
 	// Caveat says why the machine is not compliant even with the listed updates.
@@ -82,4 +84,12 @@ type PatchAgent struct {
 	NamedAgain bool `json:"named_again,omitempty"`
 	// NotRunning says that these updates are installed, and that the machine or a service has to restart since.
 	NotRunning bool `json:"not_running,omitempty"`
+}
+
+// Restart says why the machine or one of its services has to restart to use installed updates, or is "".
+func (a *PatchAgent) Restart() string {
+	if a.Caveat.Cause == CaveatRestart { // nodes up to 1.1.0 send no Services
+		return a.Caveat.Reason
+	}
+	return (&Inventory{Reboot: a.Reboot, Services: a.Services}).Restart()
 }

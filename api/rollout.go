@@ -255,6 +255,9 @@ type Plan struct {
 	OverrideHoldsAfter Duration `json:"override_holds_after,omitempty" cbor:"18,keyasint,omitempty"`
 	// NoTurns keeps a rollback from inheriting PerSite and PerLabel from the install that it undoes.
 	NoTurns bool `json:"no_turns,omitempty" cbor:"19,keyasint,omitempty"`
+	// IgnoreWindows lifts SettingWindows for this rollout and its retries, but not for its follow-ups. It needs the role
+	// admin, as that setting does. Freezes, holds and an agent's own windows still count, and agents up to 1.1.0 ignore it.
+	IgnoreWindows bool `json:"ignore_windows,omitempty" cbor:"20,keyasint,omitempty"`
 }
 
 // Defaults of Plan.Timeout and Plan.Expiry.

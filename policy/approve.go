@@ -3,20 +3,11 @@ package policy
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"net/url"
-	"time"
 
 	"redflag/api"
-	"redflag/internal/backoff"
 	"redflag/publish"
 	"redflag/publish/ceremony"
-)
-
-const (
-	// scanTime is how long a run waits for scans, and scanLife how long machines may take to begin one.
-	scanTime = 30 * time.Minute
-	scanLife = time.Hour
 )
 
 // approve signs the set of the last date, if the machines lack anything. Otherwise it sets the result.
@@ -94,45 +85,17 @@ func (r *run) sign(ctx context.Context, approval *ceremony.Approval, draft *cere
 		}
 	}
 	r.Show(draft, rehearsal)
-	p := &publish.Publisher{Client: r.Client, Keys: r.Keys.Repo, Dir: r.Keys.Dir, Role: r.role.Role, Level: r.Level, Warn: r.warn}
-	p.ApprovedFor = &r.Approval.Machines
+	return r.publish(ctx, r.role.Role, r.warn, approval, draft, set, r.Install)
+}
+
+// publish signs a draft as a role.
+func (r *Runner) publish(ctx context.Context, role string, warn func(message, next string), approval *ceremony.Approval, draft *ceremony.Draft, set string, how *api.Install) error {
+	p := &publish.Publisher{Client: r.Client, Keys: r.Keys.Repo, Dir: r.Keys.Dir, Role: role, Level: r.Level, Warn: warn}
+	p.ApprovedFor = &approval.Machines
 	if err := approval.Resupply(ctx); err != nil {
 		return err
 	}
-	_, err = p.PatchSet(ctx, &draft.Set, set, r.Install)
-	return err
-}
-
-// scan has machines scan once for each ID, and waits for those that are online. fresh is false if an earlier run has begun the scan.
-func (r *run) scan(ctx context.Context, id string, machines api.Selector) (fresh bool, err error) {
-	scan, err := get[api.Rollout](ctx, r.Client, "/v1/rollouts/"+id)
-	fresh = api.CodeOf(err) == api.CodeNotFound
-	if fresh {
-		plan := api.Plan{Expiry: api.Duration(scanLife), Retries: api.RetryPolicy{"none": {Tries: 1}}} // agents repeat a failed scan by themselves
-		scan, err = r.Client.CreateRollout(ctx, api.CreateRolloutRequest{ID: id, Kind: api.KindScan, Selector: machines, Plan: plan})
-	}
-	if err != nil {
-		return false, err
-	}
-	return fresh, r.awaitScan(ctx, scan)
-}
-
-func (r *run) awaitScan(ctx context.Context, scan api.Rollout) (err error) {
-	id, began := scan.ID, time.Now()
-	for pause := (backoff.Backoff{Base: time.Second, Limit: 15 * time.Second}); err == nil && !scan.State.Ended(); {
-		if scan.OnlyOffline() { // or their commands would be listed as failures on each date
-			_ = r.Client.Do(ctx, http.MethodPost, "/v1/rollouts/"+id+"/cancel", nil, nil) // it also ends by itself
-			return nil
-		}
-		if time.Since(began) > scanTime {
-			r.warn(fmt.Sprintf("%d machines have not scanned yet, so their previous scans are used", scan.Unfinished()), "redflag rollout show "+id)
-			return nil
-		}
-		if !backoff.Sleep(ctx, pause.Next()) {
-			return ctx.Err()
-		}
-		scan, err = get[api.Rollout](ctx, r.Client, "/v1/rollouts/"+id)
-	}
+	_, err := p.PatchSet(ctx, &draft.Set, set, how)
 	return err
 }
 

@@ -38,12 +38,17 @@ func (r *run) extraDraft(ctx context.Context, approval *ceremony.Approval) (*cer
 
 // readSet downloads a set that the role has signed, and verifies it: an extra set is signed because of its content.
 func (r *run) readSet(ctx context.Context, version string) (*api.PatchSet, error) {
-	t, ok := r.signed.Targets[api.TargetPath(api.PatchesArtifact, version)]
+	return readSigned(ctx, r.Client, r.signed, version)
+}
+
+// readSigned downloads a set, and verifies it against verified metadata.
+func readSigned(ctx context.Context, client *api.Client, signed trust.TargetsSummary, version string) (*api.PatchSet, error) {
+	t, ok := signed.Targets[api.TargetPath(api.PatchesArtifact, version)]
 	if !ok || t.Length > api.MaxPatchSet {
 		return nil, api.Errorf(api.CodeNotFound, "%s is not signed as a patch set", version)
 	}
 	var payload bytes.Buffer
-	err := r.Client.Download(ctx, "/v1/payloads/"+t.SHA256, func(body io.Reader, _ int64) error {
+	err := client.Download(ctx, "/v1/payloads/"+t.SHA256, func(body io.Reader, _ int64) error {
 		payload.Reset()
 		return trust.CopyVerified(&payload, body, t.Length, t.SHA256)
 	})

@@ -1,8 +1,8 @@
 // Package policy carries out standing policies: on each of its dates, a policy approves the updates that its machines
-// lack, and rolls them out.
+// lack, and rolls them out. Between two dates, a person can send a Fix with the same rules.
 //
 // A run reads all that it needs from the cluster, and every step can be repeated. The package must never keep a state
-// of its own, nor sign with a key that can sign more than patch sets.
+// of its own, and a run must never sign with a key that can sign more than patch sets.
 package policy
 
 import (

@@ -243,7 +243,7 @@ func (r *run) send(ctx context.Context, req api.CreateRolloutRequest, approve fu
 	if r.dry {
 		return true, nil
 	}
-	if err := r.awaitRegions(ctx, req.Version); err != nil {
+	if err := awaitRegions(ctx, r.Approval, req.Version, r.warn); err != nil {
 		return false, err
 	}
 	if err := cmp.Or(r.readRollouts(ctx), r.checkStops()); err != nil { // the steps above can take an hour
@@ -256,11 +256,11 @@ func (r *run) send(ctx context.Context, req api.CreateRolloutRequest, approve fu
 // regionTime is how long a rollout waits until all regions have the files of its set. Machines can wait for the rest.
 const regionTime = 10 * time.Minute
 
-func (r *run) awaitRegions(ctx context.Context, set string) error {
+func awaitRegions(ctx context.Context, approval *ceremony.Approval, set string, warn func(message, next string)) error {
 	limited, cancel := context.WithTimeout(ctx, regionTime)
 	defer cancel()
-	if status, err := r.Approval.Wait(limited, set); ctx.Err() == nil && (err != nil || !status.Complete()) {
-		r.warn("not all regions have the files of "+set+" yet", "the nodes try again; redflag patches sets shows the progress")
+	if status, err := approval.Wait(limited, set); ctx.Err() == nil && (err != nil || !status.Complete()) {
+		warn("not all regions have the files of "+set+" yet", "the nodes try again; redflag patches sets shows the progress")
 	}
 	return ctx.Err()
 }

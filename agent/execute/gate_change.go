@@ -142,7 +142,8 @@ func (e *Executor) overridesHolds(t *task) bool {
 // forms that the agent's protocol has.
 func (e *Executor) calendar(t *task) *waits.Calendar {
 	ofRollout, _ := api.ParseWindows(t.cmd.Windows)
-	return waits.NewCalendar(t.cmd.Kind, t.terms.Urgent, ofRollout, e.settings(), api.Machine{Zone: e.zone(), Windows: api.FormatWindows(e.windows)})
+	machine := api.Machine{Zone: e.zone(), Windows: api.FormatWindows(e.windows)}
+	return waits.NewCalendar(t.cmd.Kind, t.terms.Urgent, ofRollout, e.settings(), machine).IgnoreWindows(t.terms.IgnoreWindows)
 }
 
 // closedByReadiness checks the gates of the rollout, and the package manager's lock for a change that needs it

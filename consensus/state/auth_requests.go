@@ -273,6 +273,9 @@ func (t *tx) authorize(by api.Operator, signed *Signed, change body) *api.Error 
 			WithHint("if it should, add it to the requests of consensus/state")
 	case by.Role.Rank() < rule.role.Rank():
 		return api.Errorf(api.CodeDenied, "%s is a %s, this needs the role %s", by.ID, by.Role, rule.role)
+	case liftsWindows(change) && by.Role.Rank() < api.OperatorAdmin.Rank():
+		return api.Errorf(api.CodeDenied, "%s has the role %s, and a rollout that ignores %s needs the role %s", by.ID, by.Role, api.SettingWindows, api.OperatorAdmin).
+			WithHint("ask an admin, or create a rollout that waits for the windows")
 	case by.Scope != nil && (rule.scopedFrom == 0 || !t.uses(rule.scopedFrom)):
 		return api.Errorf(api.CodeDenied, "%s has a scope, and this is about all agents", by.ID)
 	case !check(t, by, signed, id, change):
@@ -280,6 +283,13 @@ func (t *tx) authorize(by api.Operator, signed *Signed, change body) *api.Error 
 			WithHint("the node that proposed it has changed it, or runs another version")
 	}
 	return t.machine.checkScope(t.get, by.Scope, r, t.now)
+}
+
+// liftsWindows reports whether a change does for one rollout what a change of api.SettingWindows would do. A retry does too,
+// because it keeps the plan.
+func liftsWindows(change body) bool {
+	rollout, ok := change.(CreateRollout)
+	return ok && rollout.plan().IgnoreWindows
 }
 
 // RequestRule returns which operators can make the request of a route, by its pattern. ok is

@@ -10,6 +10,7 @@ import (
 	"github.com/RoaringBitmap/roaring/v2"
 
 	"redflag/api"
+	"redflag/internal/protocol"
 	"redflag/internal/waits"
 )
 
@@ -40,6 +41,9 @@ type CreateRollout struct {
 
 // level implements withLevel.
 func (e CreateRollout) level() int {
+	if e.plan().IgnoreWindows {
+		return protocol.LevelIgnoreWindows
+	}
 	if e.Reason != "" {
 		return LevelAccess
 	}

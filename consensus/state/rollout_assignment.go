@@ -262,6 +262,7 @@ func (t *tx) assign(r *activeRollout, wave *roaring.Bitmap) {
 // latePlan returns the plan for the machines that come after a rollout.
 func latePlan(plan api.Plan) api.Plan {
 	plan.Waves, plan.RegionOrder, plan.Dynamic, plan.Urgent = nil, nil, false, false
+	plan.IgnoreWindows = false
 	plan.Expiry = max(plan.Expiry, api.DefaultExpiry)
 	return plan
 }

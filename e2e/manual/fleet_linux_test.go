@@ -97,7 +97,8 @@ func (f *fleet) enrol() {
 func (f *fleet) scan(source *machine) {
 	hosts := strings.Fields(f.through("indextargets", f.tills[0]))
 	f.with("deb.example.org", strings.Join(append(hosts, source.ip, f.you.ip), ","))
-	require.NotContains(f.t, f.through("redflag patches", f.you), text.WarningPrefix)
+	printed := f.through("patches scan", f.you) + f.through("redflag patches", f.you)
+	require.NotContains(f.t, printed, text.WarningPrefix)
 }
 
 // requireSafetyNets requires that each machine could undo a bad patch set by itself.

@@ -33,22 +33,22 @@ func patchesMachines(r *reader) {
 	p.through("sudo", kiosk)
 	p.rest(you)
 
-	you.run("redflag agents label kiosk-17 role=kiosk; redflag agents outdated; redflag rollout create --kind scan --to all --watch")
-	you.awaitRollout(r.open("patching.md").skipTo("approve 2026-12.1").through("create 2026-12.1", you))
+	you.run("redflag agents label kiosk-17 role=kiosk; redflag agents outdated; redflag patches scan")
+	r.open("patching.md").skipTo("patches fix").rest(you)
 	require.Equal(r.t, "3.0.17-1", version("openssl"))
 
 	release("openssl=3.0.22-1 libssl3=3.0.22-1")
-	you.run("redflag rollout create --kind scan --to all --watch")
+	you.run("redflag patches scan")
 	you.await("redflag patches", "^libssl3 .*CVE-2026-54874.*\nopenssl .*CVE-2026-54874")
-	r.open("inventory.md").with("2026-12.1", "2026-12.2").rest(you)
+	r.open("inventory.md").rest(you)
 	require.Equal(r.t, "3.0.22-1", version("libssl3"))
 
 	release("openssl=3.0.23-1 shop=2.4-1")
 	actsAfterAHalt(you, kiosk)
 
 	release("xz-utils=5.6.3-1 linux-image-generic=2")
-	p = r.open("patching.md").skipTo("--kind scan").with(`"sat`, `"`+closedDay())
-	canaries := rolloutIn(p.through("ring=canary --watch", you))
+	p = r.open("patching.md").skipTo("patches scan").with(`"sat`, `"`+closedDay()).with("--soak 30m --watch", "--soak 1s --watch")
+	canaries := rolloutIn(p.through("--watch", you))
 	require.Equal(r.t, []string{"5.6.3-1", "1"}, []string{version("xz-utils"), version("linux-image-generic")})
 	p.through("--success-threshold", you)
 	you.run("redflag patches prefetch 2026-12 --to all --window '" + closedDay() + " 20:00-22:00'")
@@ -67,7 +67,7 @@ func patchesMachines(r *reader) {
 func actsAfterAHalt(you, kiosk *machine) {
 	kiosk.write("/usr/bin/shop-selftest", "#!/bin/sh\ndpkg-query --show shop | grep -F 2.3-1")
 	kiosk.run("chmod +x /usr/bin/shop-selftest")
-	you.run(`redflag rollout create --kind scan --to all --watch
+	you.run(`redflag patches scan
 redflag patches approve 2027-01 --security --check command:shop-selftest --check-within 2s --yes
 redflag rollout create 2027-01 --to all --wave label:ring=canary --rollout-id r-01K9`)
 	you.await("redflag patches sets", "^blocked: ")

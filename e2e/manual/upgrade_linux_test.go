@@ -20,7 +20,7 @@ busybox httpd -h www`)
 	till.run("echo edited >/etc/nginx/nginx.conf")
 	you.run("redflag settings set mirror.origins=deb.example.org," + source.ip)
 	you.enrol(till, "role=till --label ring=canary")
-	you.run("redflag rollout create --kind scan --to all --watch")
+	you.run("redflag patches scan")
 
 	p := r.open("release-upgrade.md").with("nginx.service", "redflag-agent.service --reboot never") // a container cannot restart
 	p.through("patches approve", you)

@@ -55,7 +55,8 @@ systemd-run systemd-inhibit --what=shutdown --who=backup --why=copying sleep 1d`
 	t.Log("what says nothing about the set fails nothing, and an inhibitor leaves the reboot pending")
 	approve("2031.1", "systemctl stop idle; systemctl start once network-wait-online at-every-boot; touch /run/reboot-required", "--step-timeout", "1h")
 	r.Eventually("the inhibitor holds", func() bool { return strings.Contains(r.Must("systemd-inhibit --list"), "backup") })
-	r.WantState("succeeded", r.RollOut("patches", "2031.1"))
+	watched := r.Run("rollout", "create", "2031.1", "--to", "agent:"+r.Agent, "--no-retry", "--watch")
+	require.Regexp(t, `(?s)done: 1 succeeded.*\nold code is still running on `+r.Agent+`; [^\n]*$`, watched)
 	require.Equal(t, "2031.1 install ok installed", r.Dpkg("web"))
 	var agent api.Agent
 	r.RunJSON(&agent, "agents", "show", r.Agent)

@@ -69,7 +69,7 @@ func TestInventoryDoc(t *testing.T) {
 	require.NotContains(t, m.Run("patches", "--cve", "CVE-2026-0020"), r.Agent, "the machine has that fix")
 
 	steps := harness.ShBlocks(t, harness.Repository+"/docs/operations/inventory.md")
-	want := []string{`(?s)xz-utils +5.6.1-1 .*,libssl3,3.0.20-1,`, r.Agent + ` .* libssl3, openssl`, `2026-12.1: 2 packages`, `eu +1 +0 % +1 +0 +0 +2 `, `(?s)linux-image.* valid .* withdrawn by `, `wrote`}
+	want := []string{`(?s)xz-utils +5.6.1-1 .*,libssl3,3.0.20-1,`, r.Agent + ` .* libssl3, openssl`, `The fix for CVE-2026-54874 is running on 1 machine`, `eu +1 +0 % +1 +0 +0 +2 `, `(?s)linux-image.* valid .* withdrawn by `, `wrote`}
 	var printed []string
 	for _, step := range steps {
 		printed = append(printed, m.Sh("cd "+m.Dir+"\n"+step))
@@ -79,7 +79,7 @@ func TestInventoryDoc(t *testing.T) {
 	}
 	require.Equal(t, "3.0.22-1 install ok installed", r.Dpkg("libssl3"))
 	require.Len(t, s.Requests("libssl3", "3.0.22-1"), 1, "one download for the changelog and the install")
-	require.Contains(t, m.Sh("cat "+m.Path("audit.csv")), "published patches 2026-12.1")
+	require.Regexp(t, `published patches \S+-fix.cve-2026-54874`, m.Sh("cat "+m.Path("audit.csv")))
 	require.Equal(t, "[]", m.Run("audit", "--json", "--since", time.Now().Add(time.Hour).Format(time.RFC3339)))
 	r.Approve("2026-12.2", "--rehearse-within", "0")
 	r.WantState("failed", r.RollOut("patches", "2026-12.2"))
@@ -100,7 +100,7 @@ func TestInventoryDoc(t *testing.T) {
 	}
 	for _, row := range []string{
 		`patched,root\d+,eu,,libssl3,all,3.0.20-1,3.0.22-1,high,CVE-2026-54874 CVE-2026-0021,`,
-		`missing,root\d+,eu,,xz-utils,`, `approved,.*,2026-12.1,\w+,`, `failed,root\d+,.*,2026-12.2,`,
+		`missing,root\d+,eu,,xz-utils,`, `approved,.*-fix.cve-2026-54874.\w+,\w+,`, `failed,root\d+,.*,2026-12.2,`,
 	} {
 		require.Regexp(t, row, strings.Join(tables, "\n"))
 	}

@@ -89,7 +89,8 @@ func TestPatchDay(t *testing.T) {
 	m.Run("agents", "label", canary.Agent, "ring=canary")
 
 	steps := harness.ShBlocks(t, harness.Repository+"/docs/operations/patching.md")
-	require.Len(t, steps, 6)
+	require.Len(t, steps, 5)
+	rollOut := strings.Replace(steps[4], "--soak 30m", "--soak 1s", 1)
 	m.Sh("redflag settings set mirror.origins=127.0.0.0/8\n" + strings.Join(steps[:3], "")) // the sources are not on the internet
 	preview := m.Sh(steps[3])
 	t.Log(preview)
@@ -101,7 +102,7 @@ func TestPatchDay(t *testing.T) {
 		require.Contains(t, preview, want)
 	}
 	const kernel = " linux-generic=1 linux-image-1=1 linux-image-generic=1 "
-	m.Sh(steps[4])
+	m.Sh(strings.Replace(rollOut, "--to all", "--to label:ring=canary", 1))
 	require.Equal(t, "db=2 driver=1 libgl=2 libgl=2 libshop2=2"+kernel+"shop=2", debs(canary)) //nolint:dupword // two architectures
 	require.Equal(t, "libshop2 linux-image-1 linux-image-generic", canary.Must("apt-mark showauto | xargs"))
 	require.Equal(t, "iU shop=0.8", debs(older), "a rehearsal changes nothing")
@@ -109,7 +110,7 @@ func TestPatchDay(t *testing.T) {
 
 	s.Sh("rm www/pool/*_2_all.deb")
 	require.NoError(t, s.Ln.Close())
-	m.Sh(steps[5])
+	m.Sh(rollOut)
 	require.Equal(t, "shop=0.9", debs(older))
 	require.Equal(t, "db=1 legacy=1 libshop1=1"+kernel+"shop=1", debs(late))
 	require.Contains(t, m.Run("commands", "--agent", late.Agent, "--state", "kept_back"), "shop 2: legacy would be removed")

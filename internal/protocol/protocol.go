@@ -20,6 +20,8 @@ const (
 	Releases = 4
 	// Restarts is the number from which an agent restarts the services of api.Install.Restart.
 	Restarts = 5
+	// Fixes is the number from which an agent follows api.Terms.IgnoreWindows.
+	Fixes = Restarts
 
 	// Current is the number of this version.
 	Current = Restarts
@@ -37,6 +39,9 @@ const LevelCompactDeltas = 12
 
 // LevelRestarts is the level of the log from which nodes keep a version that restarts services from agents below Restarts.
 const LevelRestarts = 13
+
+// LevelIgnoreWindows is the level of the log from which a rollout can lift the maintenance windows.
+const LevelIgnoreWindows = 13
 
 // Of returns the number of the other side: the one that it has sent, or else by whether it knows the features of Terms.
 func Of(sent int, terms bool) int {

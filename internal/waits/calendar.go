@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/protocol"
 )
 
 // Horizon is how long lists of windows get to meet. It has each month and each change of the clocks.
@@ -43,6 +44,20 @@ func NewCalendar(kind api.Kind, urgent bool, ofRollout []api.Window, settings ap
 	c.lists[2] = listOf(OwnWindow, own, machine.Zone)
 	c.freezes.Values = map[api.SettingKey]string{api.SettingFreeze: freezesIn(settings.Get(api.SettingFreeze), machine.Zone)}
 	return c
+}
+
+// IgnoreWindows takes api.SettingWindows out of the calendar if ignore is set, and returns the calendar.
+func (c *Calendar) IgnoreWindows(ignore bool) *Calendar {
+	if ignore {
+		c.lists[1] = windows{}
+	}
+	return c
+}
+
+// IgnoresWindows reports whether a plan lifts api.SettingWindows for an agent with a number of package protocol. An agent
+// that no node has seen is taken to be of this version.
+func IgnoresWindows(plan *api.Plan, number int) bool {
+	return plan.IgnoreWindows && (number == 0 || number >= protocol.Fixes)
 }
 
 func listOf(code api.WaitCode, all []api.Window, zone string) windows {

@@ -31,3 +31,14 @@ func TestNextOpening(t *testing.T) {
 		require.True(t, api.WindowsOpen(list, opens), c)
 	}
 }
+
+func TestIgnoreWindowsKeepsThoseOfTheMachine(t *testing.T) {
+	noon := time.Date(2026, time.March, 2, 12, 0, 0, 0, time.UTC)
+	nights := api.Settings{Values: map[api.SettingKey]string{api.SettingWindows: "daily 02:00-05:00 UTC"}}
+	closed := func(own string, ignore bool) api.WaitCode {
+		return NewCalendar(api.KindInstall, false, nil, nights, api.Machine{Windows: own}).IgnoreWindows(ignore).Closed(noon).Code
+	}
+	require.Equal(t, Window, closed("", false))
+	require.Empty(t, closed("", true))
+	require.Equal(t, OwnWindow, closed("daily 03:00-04:00 UTC", true))
+}

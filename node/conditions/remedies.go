@@ -13,7 +13,7 @@ var remedies = map[api.CaveatCause]string{
 	api.CaveatNoSource:   "add the distribution's repository for security updates on the machine, and scan again: " + scanAgent,
 	api.CaveatOldLists: "if a repository reports an error, repair or remove it on the machine, and scan again. " +
 		"If none does, let the machines refresh their package lists: redflag mirror origins --allow-all",
-	api.CaveatHeldLists:   "raise the site's data cap (the setting site.monthly_limit), or run one scan that may exceed it: redflag rollout create --kind scan --urgent --to agent:{agent}",
+	api.CaveatHeldLists:   "raise the site's data cap (the setting site.monthly_limit), or run one scan that may exceed it: redflag patches scan --urgent --to agent:{agent}",
 	api.CaveatFixed:       "change the machine's repositories to the current release",
 	api.CaveatUnsupported: "upgrade the machine's operating system to a supported release",
 	api.CaveatUnread:      "install the update, or allow its repository, so that RedFlag can read whether it is a security update: redflag mirror origins",

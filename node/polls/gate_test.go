@@ -100,3 +100,15 @@ func TestUrgentCommandWaitsForABindingFreeze(t *testing.T) {
 	seen.LastPoll = seen.LastPoll.AddDate(0, 0, 1)
 	require.Empty(t, wait("scoped"), "it passes the scope's own freeze")
 }
+
+func TestIgnoreWindowsLiftsOnlyTheSetting(t *testing.T) {
+	noon := time.Date(2026, time.December, 24, 12, 0, 0, 0, time.UTC)
+	install, now := &api.Command{Kind: api.KindInstall}, &api.Plan{IgnoreWindows: true}
+	nights := api.Settings{Values: map[api.SettingKey]string{api.SettingWindows: "daily 02:00-05:00 UTC"}}
+	require.Contains(t, gateAt(nil, nights, true, noon)(install, &api.Plan{}, 0), "window")
+	require.Empty(t, gateAt(nil, nights, true, noon)(install, now, 0))
+	require.Contains(t, gateAt(nil, nights, false, noon)(install, now, 0), "window", "an earlier agent keeps its windows")
+
+	nights.Values[api.SettingFreeze] = "2026-12-24"
+	require.Contains(t, gateAt(nil, nights, true, noon)(install, now, 0), "frozen")
+}

@@ -195,7 +195,7 @@ func (ro *Rollouts) unproven(e *state.CreateRollout, waves []state.PlannedWave, 
 	}
 	if !ro.eachPackage(canaries, func(name string) { delete(untried, name) }) {
 		return fmt.Sprintf("whether the first wave can prove the set is not known: there is no list of packages for its %s; "+
-			"to get one: redflag rollout create --kind scan --to %s", ro.machines(canaries), e.Plan.Waves[0])
+			"to get one: redflag patches scan --to %s", ro.machines(canaries), e.Plan.Waves[0])
 	}
 	var names []string
 	if len(untried) > 0 {

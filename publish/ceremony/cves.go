@@ -36,13 +36,13 @@ func (p *patience) over(now time.Time, left int) bool {
 // operator sees them before signing, and their files come from the package sources.
 func (a *Approval) findFixes(ctx context.Context) error {
 	for _, cve := range a.CVEs {
-		list, err := a.awaitChangelogs(ctx, url.Values{"cve": {cve}})
+		list, err := a.FixesOf(ctx, cve)
 		if err != nil {
 			return err
 		}
-		if len(list.Items) == 0 || list.Items[0].CVECount == 0 { // earlier versions ignore the filter
-			return api.Errorf(api.CodeNotFound, "no update that these machines are missing is known to fix %s", cve).
-				WithHint("see why with: redflag patches --cve %s; or name the packages with --only", cve)
+		if len(list.Items) == 0 {
+			return api.Errorf(api.CodeNotFound, "no update that these machines are missing is known to fix %s; %s", cve, oldestScan(&list)).
+				WithHint("scan again with redflag patches scan --urgent, or name the packages with --only")
 		}
 		a.Unsure = list.Unsure
 		for _, p := range list.Items {
@@ -50,6 +50,22 @@ func (a *Approval) findFixes(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+func oldestScan(list *api.PatchList) string {
+	if list.OldestScan.IsZero() {
+		return "none of them has a successful scan"
+	}
+	return "their oldest scan is from " + list.OldestScan.Local().Format("2006-01-02 15:04 MST")
+}
+
+// FixesOf returns the updates for a CVE that the machines lack, after the nodes have read all changelogs.
+func (a *Approval) FixesOf(ctx context.Context, cve string) (api.PatchList, error) {
+	list, err := a.awaitChangelogs(ctx, url.Values{"cve": {cve}})
+	if err == nil && len(list.Items) > 0 && list.Items[0].CVECount == 0 { // earlier versions ignore the filter
+		err = api.Errorf(api.CodeNotFound, "the node is too old to know which updates fix %s", cve).WithHint("upgrade the nodes, or name the packages")
+	}
+	return list, err
 }
 
 // awaitChangelogs returns the updates that a filter selects, after the nodes have read all changelogs.

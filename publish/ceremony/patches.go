@@ -24,6 +24,8 @@ type Approval struct {
 	CVEs []string
 	// Unsure is set by Draft to the number of updates for which the nodes cannot tell whether they fix the CVEs.
 	Unsure int
+	// SameRelease leaves out the sources for another release than a machine's own, as Policy and Rule.Security do.
+	SameRelease bool
 	// Remove are the names of packages that machines may remove for the updates.
 	Remove []string
 	// KeepUnused keeps old kernels, and packages that only the replaced versions needed.
@@ -171,7 +173,7 @@ func (a *Approval) Draft(ctx context.Context) (*Draft, error) {
 func (a *Approval) request(ctx context.Context) (api.PatchDraft, error) {
 	req := api.PatchDraftRequest{Selector: a.Machines, Tested: a.Tested}
 	if a.blocks != nil { // an earlier node would refuse the field
-		req.SameRelease = a.Policy != "" || a.Rule.Security
+		req.SameRelease = a.SameRelease || a.Policy != "" || a.Rule.Security
 	}
 	if a.Base.catchesUp() {
 		req.Selector.Agents = a.Base.Late

@@ -29,6 +29,7 @@ func (p *Patches) ListAgents(r *http.Request, selector api.Selector) (any, error
 			return
 		}
 		m := api.PatchAgent{Agent: a.ID, Region: a.Region, Outdated: inv.Pending, Security: inv.Security, Reboot: inv.Reboot, Scanned: inv.At, Problem: inv.Problem}
+		m.Services = inv.Services
 		m.Caveat = p.caveat(ctx, inv, lacks)
 		found := m.Caveat.Cause.Blind() || m.Caveat.Cause == api.CaveatNoScan // such a machine may lack any patch
 		found = found || (m.Caveat.Cause != "" && wanted.name == "" && len(wanted.cves) == 0)

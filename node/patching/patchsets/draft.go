@@ -202,7 +202,7 @@ func (p *PatchSets) fromSources(ctx context.Context, req api.PatchDraftRequest, 
 func (p *PatchSets) freeze(ctx context.Context, files sources.Mirror, lacks *lacking, set *api.PatchSet, sha512 bool, progress func(done, total int)) error {
 	if len(lacks.sources) == 0 {
 		return api.Errorf(api.CodeConflict, "the repositories of these machines are not known").
-			WithHint("scan the machines first: redflag rollout create --kind scan --to all")
+			WithHint("scan the machines first: redflag patches scan")
 	}
 	set.Frozen = time.Now().UTC()
 	set.Indexes, set.Skipped = p.freezeAll(ctx, files, lacks, sha512, progress)

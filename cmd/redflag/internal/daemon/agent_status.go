@@ -100,7 +100,7 @@ func machineProblems(s *status.Status, now time.Time) []cli.Problem {
 		add("security updates are missing, and the agent is not allowed to patch this machine", waits.AllowPatching)
 	}
 	if s.Scan == nil {
-		add("this machine has no scan result, so it is unknown which updates are missing", "an operator can start a scan with: redflag rollout create --kind scan --to agent:"+s.Agent)
+		add("this machine has no scan result, so it is unknown which updates are missing", "an operator can start a scan with: redflag patches scan --to agent:"+s.Agent)
 	} else if blind := s.Scan.BlindAt(now); blind.Cause != "" {
 		add("more security updates may be missing than the last scan shows: "+blind.Reason, "an operator can see the details with: redflag compliance --select agent:"+s.Agent)
 	}

@@ -176,7 +176,7 @@ func notReady(r *api.Readiness) []string {
 
 func showInventory(id string, inv *api.Inventory, line func(name, value string)) {
 	if inv == nil {
-		line("scan", "none yet; start one with redflag rollout create --kind scan --to agent:"+id)
+		line("scan", "none yet; start one with redflag patches scan --to agent:"+id)
 		return
 	}
 	line("system", strings.Join(strings.Fields(inv.OS.Name+" ("+inv.OS.ID+" "+inv.OS.Version+") "+inv.OS.Kernel+" "+inv.OS.Arch), " "))

@@ -27,7 +27,7 @@ The list comes from the last scan of each machine, and shows the images of Docke
 Podman, if the agent may query them. With an IMAGE it shows every digest under that
 name, or with a tag under exactly that tag, and the machines that have images but not this one. Images of Compose projects have
 the tags that their Compose files name.`,
-		Example: `  redflag rollout create --kind scan --to all --watch
+		Example: `  redflag patches scan
   redflag images
   redflag images ghcr.io/example/shop
   redflag images prefetch ghcr.io/example/shop:2.1 --to label:site=berlin`,
@@ -74,7 +74,7 @@ func listImages(cmd *cobra.Command, client *api.Client, args []string) error {
 		for _, u := range uses {
 			rows = append(rows, []string{u.Name, cmp.Or(u.Digest, "missing"), strconv.Itoa(u.Machines), cli.Clipped(strings.Join(u.Agents, " "))})
 		}
-		return cli.PrintTable(cmd.OutOrStdout(), "No scan has found images yet.\n  next: to scan the machines, run: redflag rollout create --kind scan --to all",
+		return cli.PrintTable(cmd.OutOrStdout(), "No scan has found images yet.\n  next: to scan the machines, run: redflag patches scan",
 			[]string{"IMAGE", "DIGEST", "MACHINES", "AGENTS"}, rows)
 	})
 	if err != nil {

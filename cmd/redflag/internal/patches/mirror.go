@@ -141,7 +141,7 @@ is allowed too, such as 10.20.0.0/16.`,
 				}
 				rows = append(rows, []string{u.Host, allowed, strconv.Itoa(u.Agents), strings.Join(u.Regions, ", ")})
 			}
-			return cli.PrintTable(cmd.OutOrStdout(), "No scan has found repositories yet.\n  next: to scan the machines, run: redflag rollout create --kind scan --to all",
+			return cli.PrintTable(cmd.OutOrStdout(), "No scan has found repositories yet.\n  next: to scan the machines, run: redflag patches scan",
 				[]string{"HOST", "ALLOWED", "MACHINES", "REGIONS"}, rows)
 		}),
 	}

@@ -38,9 +38,10 @@ func newPatchesCommand() *cobra.Command {
 The list comes from the last scan of each machine, and a scan knows only what is in the
 package lists of its machine. Agents scan once a day (agent.scan_interval) and after each
 patch set. A machine whose last scan failed, or that cannot see all security updates, is
-"unknown". To scan now:
+"unknown". To scan now, and to install the fix for one CVE without waiting for patch day:
 
-  redflag rollout create --kind scan --to all
+  redflag patches scan
+  redflag patches fix CVE-2024-3094
 
 SINCE is when a scan first found this version. INSTALLED is the version that most of
 these machines have, "-" if an update of another package needs a new one.
@@ -88,9 +89,11 @@ have openssl 3.0.17, see the examples.`,
 			}
 			if len(flags.cves) > 0 {
 				err = explainCVEs(cmd, &totals, flags.cves)
+			} else if len(totals.Items) == 0 {
+				printEvidence(cmd.ErrOrStderr(), &totals)
 			}
 			if n := totals.Agents - totals.Scanned; n > 0 {
-				cli.Warn(cmd, fmt.Sprintf("this list may be incomplete, because there is no successful scan of %s", machines(n)), "to scan the machines, run: redflag rollout create --kind scan --to all")
+				cli.Warn(cmd, fmt.Sprintf("this list may be incomplete, because there is no successful scan of %s", machines(n)), "to scan the machines, run: redflag patches scan")
 			}
 			return err
 		},
@@ -107,7 +110,7 @@ have openssl 3.0.17, see the examples.`,
 	cli.AddClientFlags(cmd)
 	cli.AddCSVFlag(cmd)
 	cmd.PersistentFlags().Bool("json", false, "print JSON instead of a table")
-	cmd.AddCommand(newPatchesAccept(), newPatchesApprove(), newPatchesPrefetch(), newPatchesRun(), newPatchesSets(), newPatchesSetup())
+	cmd.AddCommand(newPatchesAccept(), newPatchesApprove(), newPatchesFix(), newPatchesPrefetch(), newPatchesRun(), newPatchesScan(), newPatchesSets(), newPatchesSetup())
 	return cmd
 }
 
@@ -190,7 +193,7 @@ func printPatches(cmd *cobra.Command, list api.PatchList) error {
 	}
 	empty := "No machine is missing such an update."
 	if list.Scanned+list.Unknown == 0 {
-		empty = "No machine has been scanned.\n  next: to scan the machines, run: redflag rollout create --kind scan --to all"
+		empty = "No machine has been scanned.\n  next: to scan the machines, run: redflag patches scan"
 	}
 	if err := cli.PrintTable(cmd.OutOrStdout(), empty, []string{"PACKAGE", "INSTALLED", "CANDIDATE", "SECURITY", "MACHINES", "SINCE", "SEVERITY", "FIXES"}, rows); err != nil || list.Scanned+list.Unknown == 0 {
 		return err
@@ -268,7 +271,7 @@ func listPatchAgents(cmd *cobra.Command, client *api.Client, flags patchesFlags)
 	}
 	rows := make([][]string, 0, len(agents))
 	for _, a := range agents {
-		row := []string{a.Agent, a.Region, strconv.Itoa(a.Outdated), strconv.Itoa(a.Security), agoOrDash(a.Since), cli.YesOrDash(a.Reboot != "" || a.Caveat.Cause == api.CaveatRestart), cli.Ago(a.Scanned)}
+		row := []string{a.Agent, a.Region, strconv.Itoa(a.Outdated), strconv.Itoa(a.Security), agoOrDash(a.Since), cli.YesOrDash(a.Restart() != ""), cli.Ago(a.Scanned)}
 		if flags.name != "" {
 			row = append(row, cli.OrDash(a.Installed), a.Candidate)
 		}
@@ -283,7 +286,7 @@ func listPatchAgents(cmd *cobra.Command, client *api.Client, flags patchesFlags)
 		}
 		if a.Problem != "" {
 			row[2], row[3] = "unknown", "unknown"
-			cli.Warn(cmd, "the last scan of "+a.Agent+" failed: "+cli.Plain(a.Problem), "fix that error on the machine, then scan again: redflag rollout create --kind scan --to agent:"+a.Agent)
+			cli.Warn(cmd, "the last scan of "+a.Agent+" failed: "+cli.Plain(a.Problem), "fix that error on the machine, then scan again: redflag patches scan --to agent:"+a.Agent)
 		}
 		if a.Problem == "" && a.Caveat.Cause != "" && a.Caveat.Cause != api.CaveatRestart {
 			row[3] += " or more"

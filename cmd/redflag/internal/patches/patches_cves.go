@@ -93,18 +93,20 @@ func onlyNamedAgain(patches []api.Patch, cves []string) bool {
 func explainCVEs(cmd *cobra.Command, list *api.PatchList, cves []string) error {
 	w := cmd.ErrOrStderr()
 	if list.NotRunning > 0 {
-		fmt.Fprintf(w, "\nThe fix is installed on %s, but the old code may run until a reboot.\n  next: to reboot a machine, run: redflag rollout create --kind reboot --to agent:ID\n", machines(list.NotRunning))
+		fmt.Fprintf(w, "\nThe fix is installed on %s, but the old code may run until a reboot.\n  next: to reboot them by their policy's rules, run: redflag patches fix %s\n", machines(list.NotRunning), strings.Join(cves, " "))
 	}
 	switch {
 	case len(list.Items) == 0 && list.NotRunning > 0:
+		fmt.Fprintln(w, evidenceAge(list.OldestScan, list.OldestLists))
 	case len(list.Items) == 0:
-		fmt.Fprintln(w, "This does not prove that the machines are safe: they may already have the fix, but it is also possible that their distribution has not released a fix yet.")
+		fmt.Fprintln(w, provesNothing)
+		printEvidence(w, list)
 	case list.Items[0].CVECount == 0:
 		return api.Errorf(api.CodeInvalid, "the RedFlag server (node) that answered is too old to support CVEs, and has ignored --cve").WithHint("upgrade RedFlag on the nodes; redflag nodes lists them with their versions")
 	case onlyNamedAgain(list.Items, cves):
 		fmt.Fprintln(w, "\nThe changelogs of the installed versions already mention this CVE. The changelogs of the updates mention the CVE again, so the updates may repair, complete or revert the earlier fix. Read the changelog of each update to decide whether you need it.")
 	default:
-		fmt.Fprintf(w, "\nThese machines are missing an update that fixes the CVE, according to its changelog. A changelog does not say whether the machines are vulnerable.\n  next: to approve the update, run: redflag patches approve VERSION --cve %s\n", strings.Join(cves, ","))
+		fmt.Fprintf(w, "\nThese machines are missing an update that fixes the CVE, according to its changelog. A changelog does not say whether the machines are vulnerable.\n  next: to install the update, run: redflag patches fix %s\n", strings.Join(cves, " "))
 	}
 	warnUnsure(cmd, list.Unsure)
 	if n := list.Reboot - list.NotRunning; n > 0 {
@@ -113,8 +115,13 @@ func explainCVEs(cmd *cobra.Command, list *api.PatchList, cves []string) error {
 	return nil
 }
 
+// printEvidence follows the answer that no machine lacks an update.
+func printEvidence(w io.Writer, list *api.PatchList) {
+	fmt.Fprintf(w, "%s\n  next: %s\n", evidenceAge(list.OldestScan, list.OldestLists), scanAgain)
+}
+
 func warnUnsure(cmd *cobra.Command, updates int) {
 	if updates > 0 {
-		cli.Warn(cmd, fmt.Sprintf("--cve can miss a fix, because the changelog is not fully known for %s", cli.Counted(updates, "update")), "redflag patches marks these updates with ? and says why")
+		cli.Warn(cmd, fmt.Sprintf("the search for a CVE can miss a fix, because the changelog is not fully known for %s", cli.Counted(updates, "update")), "redflag patches marks these updates with ? and says why")
 	}
 }

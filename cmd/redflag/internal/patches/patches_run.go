@@ -69,7 +69,7 @@ func newPatchesRun() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error { return runPolicies(cmd, paths, dry) },
 	}
 	f := cmd.Flags()
-	f.StringArrayVarP(&paths, "file", "f", []string{"/etc/redflag/policies"}, "policy, or directory whose .yaml files are policies; may be repeated")
+	f.StringArrayVarP(&paths, "file", "f", []string{policyDir}, "policy, or directory whose .yaml files are policies; may be repeated")
 	f.BoolVar(&dry, "dry-run", false, "print the next dates, what would be approved today, and what would fail; needs no signing key, and sends no command to any machine")
 	f.String("keys", keys.DefaultDir(), "directory of the signing keys")
 	keys.AddPassphraseFlags(cmd)

@@ -18,6 +18,9 @@ import (
 	"redflag/policy"
 )
 
+// policyDir has the policies of this computer's timer.
+const policyDir = "/etc/redflag/policies"
+
 // policyFlags are the flags of "patches approve" that are keys of a policy too.
 var policyFlags = []string{
 	"to", "security", "older-than", "only", "except", "from", "reboot", "check", "check-within", "step-timeout", "allow-remove", "keep-unused",
@@ -40,7 +43,7 @@ func policyFiles(paths []string) (files []string, err error) {
 			return nil, cli.WrongUsage(err)
 		}
 		for _, e := range entries {
-			if ext := strings.ToLower(filepath.Ext(e.Name())); (ext == ".yaml" || ext == ".yml") && !strings.HasPrefix(e.Name(), ".") {
+			if isPolicyFile(e) {
 				files = append(files, filepath.Join(path, e.Name()))
 			}
 		}
@@ -49,6 +52,11 @@ func policyFiles(paths []string) (files []string, err error) {
 		return nil, cli.Usagef("there is no policy in %s\n  next: create a policy with redflag patches setup, or see redflag patches run --help to write your own", strings.Join(paths, ", "))
 	}
 	return files, nil
+}
+
+func isPolicyFile(e os.DirEntry) bool {
+	ext := strings.ToLower(filepath.Ext(e.Name()))
+	return (ext == ".yaml" || ext == ".yml") && !strings.HasPrefix(e.Name(), ".")
 }
 
 // readPolicy reads a policy with the flags of the commands that it stands for, so that both take the same values.

@@ -17,6 +17,9 @@ import (
 // patchHours are the hours of a patch day for which the operator names none.
 const patchHours = "06:00-09:00"
 
+// defaultSoak is how long the canary is watched unless the operator says otherwise.
+const defaultSoak = 30 * time.Minute
+
 // policyStep writes the policy, and gives its timer a key and a credential.
 type policyStep struct {
 	given  string
@@ -27,7 +30,7 @@ type policyStep struct {
 
 func (p *policyStep) flags(f *pflag.FlagSet) {
 	f.StringVar(&p.given, "when", "", "the patch day (default: second tuesday "+patchHours+" in your time zone)")
-	f.DurationVar(&p.soak, "soak", 30*time.Minute, "how long the canary must stay healthy before the other machines get the updates")
+	f.DurationVar(&p.soak, "soak", defaultSoak, "how long the canary must stay healthy before the other machines get the updates")
 }
 
 func (p *policyStep) ask(ctx context.Context, s *setup) error {

@@ -12,6 +12,7 @@ import (
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/internal/backoff"
+	"redflag/policy"
 )
 
 // rescanTime is how long setup waits for machines to fetch their package lists.
@@ -47,8 +48,7 @@ func (s *setup) scansAreComplete(ctx context.Context) (bool, error) {
 
 func (s *setup) scan(ctx context.Context) error {
 	id := "scan-setup-" + strings.ToLower(rand.Text()[:8])
-	plan := api.Plan{Expiry: api.Duration(time.Hour), Retries: api.RetryPolicy{"none": {Tries: 1}}}
-	scan, err := s.client.CreateRollout(ctx, api.CreateRolloutRequest{ID: id, Kind: api.KindScan, Selector: api.Selector{All: true}, Plan: plan})
+	scan, err := s.client.CreateRollout(ctx, policy.ScanRequest(id, api.Selector{All: true}))
 	for err == nil && !scan.State.Ended() {
 		if scan.OnlyOffline() {
 			return s.client.Do(ctx, http.MethodPost, "/v1/rollouts/"+id+"/cancel", nil, nil)

@@ -165,7 +165,7 @@ gates and deadlines. Its command has the first one's ID in retry_of.`,
 			if err := cli.Do(cmd, http.MethodPost, path, req, &r); err != nil {
 				return err
 			}
-			return printRollout(cmd, r)
+			return Print(cmd, r)
 		},
 	}
 	cmd.Flags().StringVar(&req.ID, "rollout-id", "", rolloutIDHelp)

@@ -59,7 +59,7 @@ func newRolloutCreate() *cobra.Command {
       --window "mon-fri 22:00-04:00 Europe/Berlin" --gate disk=2GiB,power
   redflag rollout create 2026-12 --to all --wave label:ring=canary --wave 25% --soak 24h --window "sat 02:00-05:00 Europe/Berlin"
   redflag rollout create app@1.4.0 --to label:role=till --fetch-ahead --window "sun 02:00-05:00" --per-site 1
-  redflag rollout create --kind scan --to label:role=kiosk`,
+  redflag rollout create --kind scan --to label:role=kiosk --window "daily 22:00-04:00"`,
 		Args: cli.AtMostOneArg,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var err error
@@ -88,6 +88,7 @@ func newRolloutCreate() *cobra.Command {
 			if err := completeVersion(cmd, &req); err != nil {
 				return err
 			}
+			warnCannotHalt(cmd, &req)
 			if dry {
 				return dryRun(cmd, req, to)
 			}
@@ -136,7 +137,7 @@ func startRollout(cmd *cobra.Command, req api.CreateRolloutRequest, watch bool) 
 		return explainUnpublished(cmd, req, err)
 	}
 	if !watch {
-		return printRollout(cmd, r)
+		return Print(cmd, r)
 	}
 	return watchRollout(cmd, client, r.ID)
 }
@@ -156,7 +157,7 @@ func newRolloutShow() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return printRollout(cmd, r)
+			return Print(cmd, r)
 		}),
 	}
 	cmd.Flags().BoolVar(&watch, "watch", false, watchHelp)
@@ -200,14 +201,31 @@ func getForecast(ctx context.Context, client *api.Client, id string) string {
 	return s.Forecast.Summary
 }
 
-// watchRollout shows progress until the rollout has finished or halted, is paused without a command
-// left, or has only offline or lost agents left. The exit code is 1 if any agent failed, or the rollout was aborted or halted.
+// watchRollout shows progress, and then the rollout.
 func watchRollout(cmd *cobra.Command, client *api.Client, id string) error {
 	defer func() {
 		if cmd.Context().Err() != nil {
 			fmt.Fprintf(cmd.ErrOrStderr(), "\nstopped watching; the rollout goes on\n  next: redflag rollout show %s --watch to watch again, or redflag rollout abort %[1]s to end the rollout\n", id)
 		}
 	}()
+	r, err := Await(cmd, client, id)
+	if err != nil {
+		return err
+	}
+	return cmp.Or(Print(cmd, r), ExitCodeOf(r))
+}
+
+// ExitCodeOf returns the exit code 1 if any agent has failed, or the rollout was aborted or has halted.
+func ExitCodeOf(r api.Rollout) error {
+	if r.Failures() > 0 || r.State == api.RolloutCancelled || r.State == api.RolloutHalted {
+		return cli.ExitWith(cli.ExitFailed)
+	}
+	return nil
+}
+
+// Await shows progress until the rollout has finished or halted, is paused without a command left, or has only offline
+// or lost agents left.
+func Await(cmd *cobra.Command, client *api.Client, id string) (api.Rollout, error) {
 	screen := NewRegionScreen(os.Stderr)
 	answered := true
 	var forecastAt time.Time
@@ -215,7 +233,7 @@ func watchRollout(cmd *cobra.Command, client *api.Client, id string) error {
 	for {
 		r, err := getRollout(cmd.Context(), client, id)
 		if err != nil && api.CodeOf(err) != api.CodeUnavailable {
-			return err
+			return r, err
 		}
 		if err != nil && answered {
 			fmt.Fprintf(cmd.ErrOrStderr(), "%v; retrying\n", err)
@@ -230,27 +248,23 @@ func watchRollout(cmd *cobra.Command, client *api.Client, id string) error {
 			}
 			screen.Draw(r)
 			if r.State.Ended() || r.State == api.RolloutHalted || r.OnlyOffline() || r.Unfinished()+r.Soaking == 0 && r.State == api.RolloutPaused {
-				if err := printRollout(cmd, r); err != nil {
-					return err
-				}
-				if r.Failures() > 0 || r.State == api.RolloutCancelled || r.State == api.RolloutHalted {
-					return cli.ExitWith(cli.ExitFailed)
-				}
-				return nil
+				return r, nil
 			}
 		}
 		select {
 		case <-cmd.Context().Done():
-			return cmd.Context().Err()
+			return r, cmd.Context().Err()
 		case <-time.After(time.Second):
 		}
 	}
 }
 
-func printRollout(cmd *cobra.Command, r api.Rollout) error {
+// Print shows a rollout, with what to do next.
+func Print(cmd *cobra.Command, r api.Rollout) error {
 	blocks := blocksOf(cmd, r)
+	oldCode := oldCodeAfter(cmd, &r)
 	if cli.WantsJSON(cmd) {
-		return cli.PrintJSON(cmd.OutOrStdout(), shownRollout{r, blocks})
+		return cli.PrintJSON(cmd.OutOrStdout(), shownRollout{r, blocks, oldCode})
 	}
 	out := cmd.OutOrStdout()
 	what := strings.TrimSpace(string(r.Kind) + " " + artifactText(r.Artifact, cmp.Or(r.Version, r.Undoes)))
@@ -294,6 +308,9 @@ func printRollout(cmd *cobra.Command, r api.Rollout) error {
 		fmt.Fprintf(out, "  what was kept back, and why: redflag commands --state kept_back --rollout %s\n", r.ID)
 	}
 	cli.PrintBlocks(cmd, blocks, cli.SomeVersions)
+	if len(oldCode) > 0 {
+		fmt.Fprintln(out, oldCodeText(oldCode))
+	}
 	return nil
 }
 

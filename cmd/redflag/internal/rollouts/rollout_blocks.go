@@ -26,6 +26,8 @@ type shownRollout struct {
 
 	// Blocks has the blocks that the rollout has caused, or for which it waits.
 	Blocks []api.PatchBlock `json:"blocks,omitempty"`
+	// OldCode has the machines of a patch rollout that have yet to restart for what they have installed.
+	OldCode []string `json:"old_code,omitempty"`
 }
 
 // blocksOf returns the blocks that a rollout has caused, or for which it waits.

@@ -14,9 +14,9 @@ import (
 	"redflag/cmd/redflag/internal/cli"
 )
 
-// stagedFailures is the default of --max-failure-ratio for a rollout with several waves. The
+// StagedFailures is the default of --max-failure-ratio for a rollout with several waves. The
 // dashboard has the same.
-const stagedFailures = 10
+const StagedFailures = 10
 
 // planFlags are the flags for the plan of a rollout.
 type planFlags struct {
@@ -42,7 +42,7 @@ func (p *planFlags) addCommon(cmd *cobra.Command) {
 	f.StringSliceVar(&p.waves, "wave", nil, "size of a wave, as a number or percentage of agents that includes the earlier waves (10 or 25%), or a label whose agents go first (label:ring=canary); repeat for each wave; the remaining agents form a final wave")
 	f.StringSliceVar(&p.regions, "region-order", nil, "regions to update first, in this order; without --wave each region is a wave")
 	f.IntVar(&p.success, "success-threshold", 100, "percentage of a wave that must succeed before the next wave opens")
-	f.IntVar(&p.failures, "max-failure-ratio", 0, fmt.Sprintf("halt the rollout if more than this percentage of a wave fails; 0 disables this; with --wave or --region-order the default is 100 minus --success-threshold, but at least %d", stagedFailures))
+	f.IntVar(&p.failures, "max-failure-ratio", 0, fmt.Sprintf("halt the rollout if more than this percentage of a wave fails; 0 disables this; with --wave or --region-order the default is 100 minus --success-threshold, but at least %d", StagedFailures))
 	f.DurationVar(&p.soak, "soak", 0, "time for which the agents of a wave must stay healthy before the next wave opens, such as 30m; healthy means that the agents stay online, their health checks pass, their services keep running, and nothing restarts in a loop")
 	f.StringArrayVar(&p.windows, "window", nil, `maintenance window, such as "mon-fri 22:00-04:00 Europe/Berlin" or "second tuesday 02:00-05:00"; may be repeated`)
 	f.StringSliceVar(&p.gates, "gate", nil, "condition that a machine must meet: disk=2GiB (free space in addition to the payload), load=150 (maximum load, in percent per CPU), power (on mains power), battery=50 (on mains power, or at least this percentage of charge), lock (package manager not locked), unmetered (download only over an unmetered link)")
@@ -59,7 +59,7 @@ func (p *planFlags) plan() (api.Plan, error) {
 		Timeout: api.Duration(p.timeout), Expiry: api.Duration(p.expiry), Soak: api.Duration(p.soak),
 	}
 	if len(p.waves)+len(p.regions) > 0 && !p.cmd.Flags().Changed("max-failure-ratio") {
-		plan.MaxFailurePercent = max(stagedFailures, 100-p.success)
+		plan.MaxFailurePercent = max(StagedFailures, 100-p.success)
 	}
 	if !p.cmd.Flags().Changed("expires") {
 		plan.Expiry = 0 // the node knows whether sites have allowances

@@ -83,7 +83,7 @@ func rolloutAction(use, short, example, action string, body func(id string) any)
 			if watch, err := cmd.Flags().GetBool("watch"); err == nil && watch {
 				return watchRollout(cmd, client, r.ID)
 			}
-			return printRollout(cmd, r)
+			return Print(cmd, r)
 		}),
 	}
 }

@@ -60,6 +60,9 @@ func printTerms(out io.Writer, r *api.Rollout) {
 	if plan.Urgent {
 		fmt.Fprintln(out, "urgent")
 	}
+	if plan.IgnoreWindows {
+		fmt.Fprintln(out, "this rollout does not wait for maintenance.windows")
+	}
 	if plan.KeepEarlier {
 		fmt.Fprintln(out, "this rollout does not cancel pending installs of earlier versions")
 	}

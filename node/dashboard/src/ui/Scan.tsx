@@ -19,7 +19,7 @@ export function ScanButton({ of, machines }: { of: Selector; machines: number })
   const some = `${scope ? 'up to ' : ''}${plural(machines, 'machine')}`;
   return (
     <ConfirmButton
-      bounded disabled={machines === 0} title={`Scan ${some}?`} action={`Scan ${some}`} cli={`redflag rollout create --kind scan${flags('to', terms(selector))}`}
+      bounded disabled={machines === 0} title={`Scan ${some}?`} action={`Scan ${some}`} cli={`redflag patches scan${flags('to', terms(selector))}`}
       body={<Text size="sm">Each machine asks its package manager for missing updates. A scan installs nothing.</Text>}
       onConfirm={async (id) => {
         await call('POST', '/v1/rollouts', { id, kind: 'scan', selector });

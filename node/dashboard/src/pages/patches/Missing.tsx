@@ -58,10 +58,11 @@ export function Updates() {
 function Nothing({ list }: { list: PatchList }) {
   const { cve, package: name } = useView();
   if (list.scanned === 0) return <Empty title="No machine has been scanned">A scan finds the missing updates.</Empty>;
-  if (list.not_running) return <Empty title={`The fix is installed, but waits for a reboot on ${plural(list.not_running, 'machine')}`} />;
-  if (cve) return <Empty title="No missing update names this CVE">That does not prove that machines are safe: the distribution may have no fix yet.</Empty>;
-  if (name) return <Empty title={`No machine is missing an update of ${name}`}>The name must be complete. The tab Installed shows which machines have a package.</Empty>;
-  return <Empty title="No scanned machine is missing such an update" />;
+  const age = <>The oldest scan was <Ago at={list.oldest_scan} />{list.oldest_lists && <>, and the oldest package lists were fetched <Ago at={list.oldest_lists} /></>}. Scan again to find newer updates.</>;
+  if (list.not_running) return <Empty title={`The fix is installed, but waits for a reboot on ${plural(list.not_running, 'machine')}`}>{age}</Empty>;
+  if (cve) return <Empty title="No missing update names this CVE">That does not prove that machines are safe: their package lists may have no fix yet. {age}</Empty>;
+  if (name) return <Empty title={`No machine is missing an update of ${name}`}>The name must be complete. The tab Installed shows which machines have a package. {age}</Empty>;
+  return <Empty title="No scanned machine is missing such an update">{age}</Empty>;
 }
 
 function Name({ patch: p }: { patch: Patch }) {

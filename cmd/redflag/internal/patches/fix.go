@@ -1,0 +1,272 @@
+package patches
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"redflag/api"
+	"redflag/cmd/redflag/internal/artifacts"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/cmd/redflag/internal/keys"
+	"redflag/cmd/redflag/internal/rollouts"
+	"redflag/policy"
+)
+
+const fixLong = `Install the fix for a CVE, or the update of a package, without waiting for patch day.
+
+The command does all steps, and asks once before it changes anything:
+
+  1. The machines fetch their package lists and scan, even beyond a monthly data cap.
+  2. It shows the machines that are missing the fix, and the updates that it would approve.
+  3. It signs these updates with your keys, and rolls them out, the canary first.
+  4. It waits, scans again, and shows each machine's condition.
+
+The name of a source package, such as openssl, includes all that is built from it, such as libssl3.
+
+Each machine gets the checks, reboots, waves and exceptions of its policy. They come from the policy's
+file on this computer. Without the file, the checks and reboots come from the last set that the policy
+has signed, and the waves from that set's rollout; except: is then not known. A machine with several
+policies follows the one with the fewest machines. A machine without one gets the rules that patches
+setup would write. If no canary is both affected and online, one other machine goes first.
+
+A machine that has the fix and still runs the old code is rebooted, if its policy would do that.
+A machine that is offline gets the same set as the others of its policy when it is back.
+
+Machines wait for their maintenance windows, and the command says when those are. --now lifts
+maintenance.windows and the policy's window for this fix alone. It needs the role admin, as a change
+of that setting does. Holds, freezes and an agent's own --window still count.
+
+You can interrupt the command at any time: a rollout that has started goes on. Repeat the command to
+continue, also with --now. It never resumes a halted rollout, and with --yes it installs no blocked version.
+
+The exit code is 0 only if no machine is left that lacks the fix, has yet to restart, or is unknown.`
+
+// fixFlags are the flags of "patches fix".
+type fixFlags struct {
+	policy.Fix
+
+	to, files []string
+	dry       bool
+}
+
+func newPatchesFix() *cobra.Command {
+	var x fixFlags
+	cmd := &cobra.Command{
+		Use:   "fix CVE|PACKAGE...",
+		Short: "Install the fix for a CVE, or the update of a package, without waiting for patch day",
+		Long:  fixLong,
+		Example: `  redflag patches fix CVE-2024-3094
+  redflag patches fix CVE-2024-3094 --now
+  redflag patches fix openssl --to label:role=till --dry-run`,
+		RunE: cli.Connected(x.run),
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return cli.Usagef("missing argument: a CVE or a package\n  next: redflag patches --security lists the missing updates, with their CVEs")
+			}
+			for _, target := range args {
+				if err := x.Want(target); err != nil {
+					return err
+				}
+			}
+			return nil
+		},
+	}
+	f := cmd.Flags()
+	f.StringArrayVar(&x.to, "to", []string{"all"}, cli.ToHelp)
+	f.BoolVar(&x.Now, "now", false, "do not wait for maintenance windows, so machines may reboot at once; needs the role admin")
+	f.BoolVar(&x.Urgent, "urgent", false, "ignore the setting maintenance.freeze and the sites' monthly data caps, as rollout create does")
+	f.StringArrayVarP(&x.files, "file", "f", nil, "use only this policy, or this directory of policies; may be repeated (default: "+policyDir+", and the policies' last signed sets)")
+	f.BoolVar(&x.dry, "dry-run", false, "scan, and show what would be done; sign and install nothing")
+	f.BoolVar(&x.Unattended, "yes", false, "do not ask for confirmation")
+	f.String("keys", keys.DefaultDir(), "directory of the signing keys")
+	f.StringVar(&x.Role, "role", "", "delegated role to sign as (default: targets)")
+	keys.AddPassphraseFlags(cmd)
+	return cmd
+}
+
+// fixReport is what patches fix prints as JSON.
+type fixReport struct {
+	// Fixed says that no machine lacks the fix, has yet to restart, or is unknown.
+	Fixed bool `json:"fixed"`
+	*policy.Finding
+
+	Steps    []*policy.Step `json:"steps"`
+	Problems []string       `json:"problems"`
+}
+
+func (x *fixFlags) run(cmd *cobra.Command, client *api.Client, _ []string) error {
+	ctx, bar := api.WithCorrelation(cmd.Context(), ""), cli.NewBar(cmd.ErrOrStderr())
+	if err := x.prepare(ctx, cmd, client, bar); err != nil {
+		return err
+	}
+	fmt.Fprintln(cmd.ErrOrStderr(), "The machines now fetch their package lists and scan. This takes up to five minutes.")
+	found, err := x.Find(ctx)
+	bar.Done()
+	if err != nil {
+		return err
+	}
+	warnUnsure(cmd, found.Unsure)
+	report := &fixReport{Finding: found, Steps: []*policy.Step{}, Problems: []string{}}
+	steps, problems, err := x.Plan(ctx, found)
+	bar.Done()
+	if err != nil {
+		return err
+	}
+	report.Steps = append(report.Steps, steps...)
+	for _, problem := range problems {
+		report.fail(cmd, problem)
+	}
+	if len(steps) > 0 {
+		if err := x.carryOut(ctx, cmd, report); err != nil {
+			return err
+		}
+	}
+	return x.finish(cmd, report)
+}
+
+// prepare finds all that is wrong with the command before any machine has to scan.
+func (x *fixFlags) prepare(ctx context.Context, cmd *cobra.Command, client *api.Client, bar *cli.Bar) (err error) {
+	x.Runner = newRunner(cmd, client)
+	if x.Machines, err = api.ParseSelector(x.to...); err != nil {
+		return err
+	}
+	if err := x.Check(ctx); err != nil {
+		return err
+	}
+	if x.Default, err = defaultPolicy(client, bar); err != nil {
+		return err
+	}
+	if err := x.readLocal(cmd, client); err != nil {
+		return err
+	}
+	x.Keys, err = keys.Ceremony(cmd)
+	return err
+}
+
+// readLocal reads the policies on this computer. One that is invalid is an error, because its rules would be lost.
+func (x *fixFlags) readLocal(cmd *cobra.Command, client *api.Client) error {
+	x.OnlyLocal = len(x.files) > 0
+	paths := x.files
+	if !x.OnlyLocal {
+		entries, err := os.ReadDir(policyDir)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			cli.Warn(cmd, "this computer's policies are not used: "+err.Error(), "pass a copy with --file")
+		}
+		if !slices.ContainsFunc(entries, isPolicyFile) {
+			return nil
+		}
+		paths = []string{policyDir}
+	}
+	files, err := policyFiles(paths)
+	if err != nil {
+		return err
+	}
+	var invalid []invalidFile
+	x.Local, invalid = readPolicies(files, client, cmd.ErrOrStderr())
+	if len(invalid) > 0 {
+		return invalid[0].err
+	}
+	return nil
+}
+
+// defaultPolicy returns the rules that patches setup writes into a new policy.
+func defaultPolicy(client *api.Client, bar *cli.Bar) (p *policy.Policy, err error) {
+	a := &approval{}
+	a.command() // for the defaults of its flags
+	a.rebootForServices = true
+	a.how.Checks = []string{artifacts.CheckServices}
+	canaries := api.Wave{Labels: map[string]string{ringLabel: canaryRing}}
+	p = &policy.Policy{Plan: api.Plan{Waves: []api.Wave{canaries}, Soak: api.Duration(defaultSoak), MaxFailurePercent: rollouts.StagedFailures}}
+	if p.Install, err = a.install(); err != nil {
+		return nil, err
+	}
+	p.Approval, err = a.ceremony(client, bar)
+	return p, err
+}
+
+// carryOut shows the steps and, if the operator agrees, takes them. The report then has what has come of them.
+func (x *fixFlags) carryOut(ctx context.Context, cmd *cobra.Command, report *fixReport) (err error) {
+	if err := printAffected(cmd.ErrOrStderr(), report.Finding); err != nil {
+		return err
+	}
+	for _, s := range report.Steps {
+		x.printStep(cmd, s)
+	}
+	if x.dry {
+		return nil
+	}
+	if slices.ContainsFunc(report.Steps, func(s *policy.Step) bool { return !s.Started }) {
+		if err := cli.Confirm(cmd, x.Unattended, "Roll out this fix?", "nothing was signed or rolled out"); err != nil {
+			return err
+		}
+	}
+	defer func() {
+		if ctx.Err() != nil {
+			fmt.Fprintln(cmd.ErrOrStderr(), "\nRollouts that have started go on.\n  next: repeat the command to continue")
+		}
+	}()
+	var started []string
+	for _, s := range report.Steps {
+		if err := x.Start(ctx, s); err != nil {
+			report.fail(cmd, err)
+		} else {
+			started = append(started, s.Rollout.ID)
+		}
+	}
+	if len(started) == 0 {
+		return ctx.Err()
+	}
+	x.printWaits(cmd, started)
+	for _, id := range started {
+		if err := x.await(cmd, id, report); err != nil {
+			return err
+		}
+	}
+	report.Finding, err = x.Review(ctx, report.Finding)
+	return err
+}
+
+// await waits for a rollout, and shows it unless it has succeeded everywhere.
+func (x *fixFlags) await(cmd *cobra.Command, id string, report *fixReport) error {
+	r, err := rollouts.Await(cmd, x.Client, id)
+	if err != nil || r.State == api.RolloutDone && r.Counts[api.StateSucceeded] == r.Agents && r.Failures() == 0 {
+		return err
+	}
+	if r.Failures() > 0 || r.State != api.RolloutRunning && r.State != api.RolloutDone {
+		report.Problems = append(report.Problems, "rollout "+id+": "+r.Outcome())
+	}
+	if cli.WantsJSON(cmd) {
+		return nil
+	}
+	return rollouts.Print(cmd, r)
+}
+
+func (r *fixReport) fail(cmd *cobra.Command, problem error) {
+	cli.Report(cmd.ErrOrStderr(), problem)
+	r.Problems = append(r.Problems, problem.Error())
+}
+
+// finish prints the result, and returns the exit code.
+func (x *fixFlags) finish(cmd *cobra.Command, report *fixReport) (err error) {
+	report.Fixed = len(report.In(policy.FixRunning)) == len(report.Machines) && len(report.Problems) == 0
+	switch {
+	case cli.WantsJSON(cmd):
+		err = cli.PrintJSON(cmd.OutOrStdout(), report)
+	case x.dry && len(report.Steps) > 0:
+		err = cli.Printf(cmd, "Nothing was signed or rolled out.\n")
+	default:
+		err = printResult(cmd.OutOrStdout(), report, strings.Join(x.Targets(), ", "))
+	}
+	planned := x.dry && len(report.Problems) == 0
+	if err == nil && !report.Fixed && !planned {
+		return cli.ExitWith(cli.ExitFailed)
+	}
+	return err
+}

@@ -1,0 +1,283 @@
+package policy
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"redflag/api"
+	"redflag/internal/blocked"
+	"redflag/internal/text"
+	"redflag/publish"
+	"redflag/publish/ceremony"
+	"redflag/trust"
+)
+
+// Step is one rollout of a fix: an install or a reboot, for machines with the same rules.
+type Step struct {
+	// Policy is empty for machines without one. The rules come from File, or from the signed set FromSet.
+	Policy  string `json:"policy,omitempty"`
+	File    string `json:"file,omitempty"`
+	FromSet string `json:"from_set,omitempty"`
+	// Install and RebootForServices are the rules that a new set is signed with.
+	Install           *api.Install `json:"install"`
+	RebootForServices bool         `json:"reboot_for_services,omitempty"`
+
+	Agents  []string                 `json:"agents"`
+	Rollout api.CreateRolloutRequest `json:"rollout"`
+	// Started says that the rollout exists already.
+	Started bool `json:"started,omitempty"`
+	// Draft is nil unless a set has to be signed.
+	Draft     *ceremony.Draft     `json:"draft,omitempty"`
+	Rehearsal *ceremony.Rehearsal `json:"rehearsal,omitempty"`
+
+	approval *ceremony.Approval
+	// replaces is a slower rollout that would reboot the machines a second time.
+	replaces string
+}
+
+// planning is the work of Fix.Plan for one group.
+type planning struct {
+	*Fix
+
+	group   *group
+	finding *Finding
+	signed  trust.TargetsSummary // by the role of the fix
+	all     []api.Rollout        // the newest first
+}
+
+// Plan returns what is left to do. A problem keeps the fix from some machines, but not from those of other policies.
+func (f *Fix) Plan(ctx context.Context, d *Finding) (steps []*Step, problems []error, err error) {
+	if len(inState(d.Machines, FixMissing, FixNotRunning)) == 0 {
+		return nil, nil, nil
+	}
+	groups, err := f.groups(ctx, d)
+	if err != nil {
+		return nil, nil, err
+	}
+	p := planning{Fix: f, finding: d}
+	if p.signed, err = f.ownSets(ctx); err != nil {
+		return nil, nil, err
+	}
+	if p.all, err = api.List[api.Rollout](ctx, f.Client, "/v1/rollouts", nil, 0); err != nil {
+		return nil, nil, err
+	}
+	for i := range groups {
+		p.group = &groups[i]
+		install, err := p.install(ctx)
+		if err != nil {
+			problems = append(problems, err)
+		}
+		steps = append(steps, install, p.reboot(install))
+	}
+	return slices.DeleteFunc(steps, func(s *Step) bool { return s == nil }), problems, ctx.Err()
+}
+
+// ownSets returns what the role of the fix has signed.
+func (f *Fix) ownSets(ctx context.Context) (trust.TargetsSummary, error) {
+	repo := f.Keys.Repo
+	if f.Role == "" {
+		return trust.CheckTargets(repo.Root(), repo.Targets(), time.Time{})
+	}
+	files, err := publish.Delegated(ctx, f.Client, repo)
+	if err != nil || files[f.Role] == nil {
+		return trust.TargetsSummary{}, err
+	}
+	return trust.CheckDelegated(repo.Targets(), f.Role, files[f.Role], time.Time{})
+}
+
+var notInSetName = regexp.MustCompile(`[^a-z0-9-]+`)
+
+// mark returns what follows the date in the names of the group's sets and rollouts. It is the same for the same fix with the same rules.
+func (p *planning) mark() string {
+	const longest = 40
+	of := p.group.Approval
+	purpose, _ := json.Marshal([]any{p.Targets(), p.Machines, p.group.Name, p.group.Install, of.RebootForServices, of.Remove, of.KeepUnused}) // plain values
+	sum := sha256.Sum256(purpose)
+	subject := notInSetName.ReplaceAllString(strings.ToLower(p.Targets()[0]), "-")
+	return fmt.Sprintf("-fix.%s.%x", subject[:min(len(subject), longest)], sum[:3])
+}
+
+// unused returns a name that no set and no rollout has: the given one, or that with a number.
+func (p *planning) unused(name string) string {
+	for n, candidate := 2, name; ; n++ {
+		path := api.TargetPath(api.PatchesArtifact, candidate)
+		_, signed := p.signed.Targets[path]
+		if !signed && !slices.Contains(p.signed.Withdrawn, path) && !slices.ContainsFunc(p.all, func(o api.Rollout) bool { return o.ID == candidate }) {
+			return candidate
+		}
+		candidate = fmt.Sprintf("%s.%d", name, n)
+	}
+}
+
+func (p *planning) newStep(kind api.Kind, members []*FixMachine) *Step {
+	g := p.group
+	s := &Step{Policy: g.Name, File: g.File, FromSet: g.set, Install: g.Install, RebootForServices: g.Approval.RebootForServices, Agents: namesOf(members)}
+	s.Rollout = api.CreateRolloutRequest{
+		Kind: kind, Selector: p.selectorOf(g, p.finding, members), Plan: p.planFor(g.Plan, members), Reason: "fix " + text.Some(p.Targets(), len(p.Targets()), 3),
+	}
+	return s
+}
+
+// unfinished returns the rollouts of a kind that an earlier call has created for the group, and that have not ended.
+func (p *planning) unfinished(kind api.Kind) []api.Rollout {
+	mark := p.mark()
+	return slices.DeleteFunc(slices.Clone(p.all), func(o api.Rollout) bool {
+		return o.Kind != kind || o.State.Ended() || o.FollowUpOf != "" || o.RetryOf != "" || !strings.Contains(o.ID, mark)
+	})
+}
+
+// takeOver makes a step continue an earlier rollout, and reports whether that will do for some machines. A stopped
+// rollout always does, so that repeating the command never passes a halt. An install that is too slow gets a faster
+// rollout beside it: an abort would block its versions, and it finds nothing left to do.
+func (p *planning) takeOver(s *Step, o *api.Rollout, machines []*FixMachine) bool {
+	running := o.State == api.RolloutRunning
+	if running && slices.ContainsFunc(machines, func(m *FixMachine) bool { return !o.Selector.Matches(m.record) }) {
+		return false
+	}
+	s.Rollout.Version = o.Version
+	if running && p.isSlower(o) {
+		s.Rollout.ID = p.unused(o.ID)
+		s.Rollout.Selector = o.Selector // with its canaries, which may have the fix without having proved it
+		s.Rollout.Plan.Waves = o.Plan.Waves
+		return true
+	}
+	s.Started = true
+	s.Rollout = api.CreateRolloutRequest{ID: o.ID, Kind: o.Kind, Artifact: o.Artifact, Version: o.Version, Selector: o.Selector, Plan: o.Plan}
+	return true
+}
+
+// install returns the step for the machines that lack the fix, or nil. Those of which nothing is known get it too: a set
+// changes nothing on a machine that does not need it.
+func (p *planning) install(ctx context.Context) (*Step, error) {
+	missing := inState(p.group.machines, FixMissing)
+	s := p.newStep(api.KindInstall, inState(p.group.machines, FixMissing, FixUnknown))
+	s.Rollout.Artifact = api.PatchesArtifact
+	earlier := p.unfinished(api.KindInstall)
+	if len(missing) == 0 { // a machine may be between its install and its reboot
+		if len(earlier) > 0 && p.takeOver(s, &earlier[0], nil) {
+			return s, nil
+		}
+		return nil, nil //nolint:nilnil // documented
+	}
+	s.approval = p.approvalFor(s.Rollout.Selector)
+	draft, err := s.approval.Draft(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if len(wanted(draft)) == 0 {
+		p.Show(draft, nil)
+		return nil, api.Errorf(api.CodeConflict, "no update of the fix can be installed on %s", text.Some(s.Agents, len(s.Agents), mostNamed)).
+			WithHint("see the warnings above; otherwise the package is on hold (redflag patches says so), or the policy leaves it out with except:")
+	}
+	for _, o := range earlier {
+		set, err := readSigned(ctx, p.Client, p.signed, o.Version)
+		if err == nil && hasAll(set, draft) && p.takeOver(s, &o, missing) {
+			return s, nil
+		}
+	}
+	if name := p.signedInVain(ctx, draft); name != "" {
+		s.Rollout.ID = name
+		s.Rollout.Version = name
+		return s, nil
+	}
+	return p.withNewSet(ctx, s, draft)
+}
+
+// approvalFor returns the approval of a person who follows the group's policy. Of the policy's choice of updates only its
+// exceptions count: the fix is wanted now, however young it is.
+func (p *planning) approvalFor(machines api.Selector) *ceremony.Approval {
+	approval := *p.group.Approval
+	approval.Machines = machines
+	if len(machines.Agents) > mostListed { // they would not fit into a URL
+		approval.Machines = p.Machines
+	}
+	approval.Tested = nil
+	approval.SameRelease = true
+	approval.Progress = p.Default.Approval.Progress
+	approval.Rule = publish.PatchRule{Except: approval.Rule.Except, Updates: p.finding.updates}
+	return &approval
+}
+
+// signedInVain returns a recent set with all of a draft that an interrupted call has signed and not rolled out, or "".
+func (p *planning) signedInVain(ctx context.Context, draft *ceremony.Draft) string {
+	mark := p.mark()
+	for _, name := range newestSets(p.signed) {
+		if !strings.Contains(name, mark) || slices.ContainsFunc(p.all, func(o api.Rollout) bool { return o.Version == name }) {
+			continue
+		}
+		set, err := readSigned(ctx, p.Client, p.signed, name)
+		if err == nil && time.Since(set.Frozen) < day && hasAll(set, draft) && slices.Equal(set.Passes, draft.Set.Passes) {
+			return name
+		}
+	}
+	return ""
+}
+
+func (p *planning) withNewSet(ctx context.Context, s *Step, draft *ceremony.Draft) (_ *Step, err error) {
+	if s.approval.Within > 0 {
+		if s.Rehearsal, err = s.approval.Rehearse(ctx, draft); err != nil {
+			return nil, err
+		}
+	}
+	if p.Unattended && len(draft.Passed) > 0 {
+		b := draft.Passed[0]
+		return nil, api.Errorf(api.CodeConflict, "the fix is blocked: %s, because %s", blocked.Versions(b, mostNamed), blocked.Why(b)).
+			WithHint("read redflag rollout show %s; to install these versions anyway, repeat the command without --yes", b.Rollout)
+	}
+	s.Draft = draft
+	s.Rollout.ID = p.unused(time.Now().Format(time.DateOnly) + p.mark())
+	s.Rollout.Version = s.Rollout.ID
+	return s, nil
+}
+
+// reboot returns the step for the machines that have the fix and do not run it, or nil. install may be nil.
+func (p *planning) reboot(install *Step) *Step {
+	members := slices.DeleteFunc(inState(p.group.machines, FixNotRunning), func(m *FixMachine) bool {
+		installing := install != nil && install.Draft == nil && install.Rollout.Selector.Matches(m.record)
+		return installing || !p.group.reboots(m)
+	})
+	if len(members) == 0 {
+		return nil
+	}
+	s := p.newStep(api.KindReboot, members)
+	s.Rollout.Selector = api.Selector{Agents: s.Agents} // however many they are, no other machine may reboot
+	for _, o := range p.unfinished(api.KindReboot) {
+		if o.State == api.RolloutRunning && p.isSlower(&o) {
+			s.replaces = o.ID
+		} else if p.takeOver(s, &o, members) {
+			return s
+		}
+	}
+	s.Rollout.ID = p.unused(time.Now().Format(time.DateOnly) + p.mark() + ".reboot")
+	return s
+}
+
+// Start signs the set of a step and creates its rollout, as far as that is still to do.
+func (f *Fix) Start(ctx context.Context, s *Step) error {
+	if s.Started {
+		return nil
+	}
+	if s.Draft != nil {
+		if err := f.publish(ctx, f.Role, f.Warn, s.approval, s.Draft, s.Rollout.Version, s.Install); err != nil {
+			return err
+		}
+		if err := awaitRegions(ctx, s.approval, s.Rollout.Version, f.Warn); err != nil {
+			return err
+		}
+	}
+	if s.replaces != "" {
+		if err := f.Client.Do(ctx, http.MethodPost, "/v1/rollouts/"+s.replaces+"/cancel", nil, nil); err != nil {
+			return err
+		}
+	}
+	_, err := f.Client.CreateRollout(ctx, s.Rollout)
+	s.Started = err == nil
+	return err
+}
