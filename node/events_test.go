@@ -1,6 +1,7 @@
 package node
 
 import (
+	"encoding/json"
 	"encoding/xml"
 	"fmt"
 	"net/http"
@@ -160,4 +161,30 @@ func TestStoppedNotifierIsInHealth(t *testing.T) {
 	r.says("notifiers", api.StatusOK, "alerts are sent")
 	clock.by.Store(int64(2 * day))
 	require.Contains(t, r.says("notifiers", api.StatusWarn, "has not read the events").Advice, "systemctl restart redflag-notify")
+}
+
+func TestHaltNamesItsMachineOnlyToThoseWhoSeeIt(t *testing.T) {
+	t.Parallel()
+	r := start(t)
+	r.set(map[api.SettingKey]string{api.SettingPollIdle: "1s"})
+	canary, till := r.member("canary"), r.member("till")
+	r.order("january", api.Plan{MaxFailurePercent: 10}, canary.id, till.id)
+	canary.fails("january")
+	e := r.event(api.EventRolloutHalted, api.EventOpen)
+	require.Regexp(t, "^canary: exit 3 ", e.Summary)
+	require.Equal(t, "rollout/january", e.Incident)
+	require.Contains(t, e.Conditions, "canary")
+
+	eventsOf := func(machine string) string {
+		reader := r.create(api.CreateOperatorRequest{
+			ID: "of-" + machine, Role: api.OperatorRuns, Scope: &api.Selector{Agents: []string{machine}}, ScopeOnly: true, TTL: api.Duration(time.Hour),
+		})
+		var answer json.RawMessage
+		require.NoError(t, reader.Do(t.Context(), http.MethodGet, "/v1/events", nil, &answer))
+		return string(answer)
+	}
+	require.Contains(t, eventsOf(canary.id), "canary: exit 3 ")
+	others := eventsOf(till.id)
+	require.Contains(t, others, api.EventRolloutHalted)
+	require.NotRegexp(t, "canary|exit", others)
 }

@@ -29,7 +29,7 @@ const (
 // that, the health checks still run, because their failure would.
 func (e *Engine) verify(ctx context.Context, how installer, job *Job) error {
 	if err := e.unitsKeepRunning(context.WithoutCancel(ctx), job); err != nil {
-		return err
+		return e.quoteUnits(ctx, job, err)
 	}
 	err := how.verify(context.WithoutCancel(ctx), job)
 	down, ok := errors.AsType[servicesError](err)
@@ -62,7 +62,16 @@ func (e *Engine) check(ctx context.Context, job *Job) error {
 	if len(wanted) == 0 {
 		return nil
 	}
-	return gate(ctx, job.checkWithin(), &job.out.Tail, func(ctx context.Context, out io.Writer) error { return checks.Run(ctx, wanted, out) })
+	err := gate(ctx, job.checkWithin(), &job.out.Tail, func(ctx context.Context, out io.Writer) error { return checks.Run(ctx, wanted, out) })
+	return e.quoteUnits(ctx, job, err)
+}
+
+// quoteUnits returns err. Unless that is nil, it adds the last lines of the restarted services to the job's output.
+func (e *Engine) quoteUnits(ctx context.Context, job *Job, err error) error {
+	if err != nil {
+		job.out.add(workloads.LastLines(ctx, e.Host.Machine.System, job.units()...))
+	}
+	return err
 }
 
 func (j *Job) checkWithin() time.Duration {

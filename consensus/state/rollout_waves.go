@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/RoaringBitmap/roaring/v2"
@@ -72,7 +73,8 @@ func (x *index) labelSteps(plan *api.Plan, members *roaring.Bitmap) (steps []int
 		if len(w.Labels) > 0 {
 			with := roaring.And(members, x.selected(api.Selector{Labels: w.Labels}))
 			if with.IsEmpty() {
-				return nil, 0, api.Errorf(api.CodeInvalid, "no agent of the rollout has %s", w).WithHint("redflag agents label ID KEY=VALUE")
+				return nil, 0, api.Errorf(api.CodeInvalid, "no agent of the rollout has %s", w).
+					WithHint("give that label to a machine that shall go first: redflag agents label MACHINE %s", strings.TrimPrefix(w.String(), "label:"))
 			}
 			chosen.Or(with)
 			n = int(chosen.GetCardinality())

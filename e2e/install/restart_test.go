@@ -21,7 +21,7 @@ func TestOwnProgramIsRestarted(t *testing.T) {
 	unit, err := os.ReadFile(filepath.Join(harness.Repository, "examples/service/clock.service"))
 	require.NoError(t, err)
 	r.Write("/etc/systemd/system/clock.service", string(unit), 0o644)
-	r.Must("rm -r /etc/systemd/system/redflag-agent.service.d && systemctl daemon-reload && systemctl restart redflag-agent")
+	r.Must("rm -r /etc/systemd/system/redflag-agent.service.d && systemctl daemon-reload && systemctl restart systemd-journald redflag-agent")
 	publish := func(version, script string, flags ...string) string {
 		path := filepath.Join(t.TempDir(), "clock")
 		require.NoError(t, os.WriteFile(path, []byte("#!/bin/sh\n"+script+"\n"), 0o755))
@@ -42,10 +42,11 @@ func TestOwnProgramIsRestarted(t *testing.T) {
 	r.Succeeds("clock", "1")
 	require.Equal(t, "sleep 1001", strings.TrimSpace(running()))
 
-	publish("2", "exit 1", "--restart", "clock.service")
+	publish("2", "echo no time zone; exit 1", "--restart", "clock.service")
 	crashed := r.RollOut("clock", "2")
 	r.WantState("rolled_back", crashed)
 	require.Contains(t, crashed.Failure.Message, "clock.service did not keep running")
+	require.Regexp(t, "(?s)last lines of clock.service:.*no time zone", crashed.Failure.Message)
 	require.Equal(t, "sleep 1001", strings.TrimSpace(running()))
 
 	require.Contains(t, publish("3", "exec sleep 1003"), "its check sees only the old process")

@@ -272,6 +272,7 @@ func closedWindow() string {
 func serviceIsStoppedInTheSoak(t *testing.T) {
 	t.Helper()
 	s := newShop(t)
+	s.canary.Must("systemctl start systemd-journald")
 	s.have("web", daemon("web", "exec sleep 1d"))
 	s.offer(daemon("web", "echo serving; exec sleep 1d"))
 	s.rollOut("1h")
@@ -285,6 +286,7 @@ func serviceIsStoppedInTheSoak(t *testing.T) {
 func oldVersionIsLost(t *testing.T) {
 	t.Helper()
 	s := newShop(t)
+	s.canary.Must("systemctl start systemd-journald")
 	tooLargeToSave := daemon("web", "exec sleep 1d")
 	tooLargeToSave.Fields = "Installed-Size: 2000000000\n"
 	s.source.Release("1.0", harness.Deb{Name: "tool"})

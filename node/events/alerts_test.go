@@ -60,7 +60,7 @@ func variants(kind api.EventKind) (all []state.Finding) {
 			add("shop", string(cause), 1)
 		}
 	case api.EventSecurityUnknown:
-		for _, cause := range []api.CaveatCause{api.CaveatNoScan, api.CaveatUnsupported, api.CaveatNoSource} {
+		for _, cause := range []api.CaveatCause{api.CaveatNoScan, api.CaveatOldLists, api.CaveatUnjudged} {
 			add("eu/"+string(cause), "", 1)
 		}
 	case api.EventPolicyFailed, api.EventPolicyMissed, api.EventPolicyIncomplete:

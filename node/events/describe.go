@@ -74,7 +74,10 @@ func idOf(e *state.Event) string {
 func placeholders(st *state.Machine, e *state.Event, agents *roaring.Bitmap) *strings.Replacer {
 	subject, name, _ := strings.Cut(e.Subject, "/")
 	named := firstMachines(st, agents)
-	total := cmp.Or(int(agents.GetCardinality()), e.Count)
+	total := int(agents.GetCardinality())
+	if e.Kind != api.EventRolloutWaiting { // that of a pause counts all machines of its rollout
+		total = max(total, e.Count)
+	}
 	machines := nameMachines(named, total)
 	is, has := "are", "have"
 	if total == 1 {

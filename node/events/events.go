@@ -216,7 +216,23 @@ func (ev *Events) addConditions(ctx context.Context, events []api.FleetEvent) {
 				e.Conditions[id] = conditionOf(&a)
 			}
 		}
+		e.Advice = cmp.Or(adviceOfCondition(e), e.Advice)
 	}
+}
+
+// adviceOfCondition returns the next step of an event's first machine, if the event only tells of that condition.
+func adviceOfCondition(e *api.FleetEvent) string {
+	if e.State == api.EventResolved || len(e.Agents) == 0 {
+		return ""
+	}
+	c := e.Conditions[e.Agents[0]]
+	switch {
+	case e.Kind == api.EventSecurityOverdue && c.Code == api.ConditionOverdue:
+		return c.Next
+	case e.Kind == api.EventSecurityUnknown && c.Code == api.ConditionUnknown && !namesSource(e):
+		return c.Next
+	}
+	return ""
 }
 
 // withWait adds to the event of a running rollout that waits what it waits for now.

@@ -40,7 +40,7 @@ var stuckWords = map[api.WaitCode]wording{
 		"give it up: redflag rollout abort {subject}; to install the version again instead: redflag rollout resume {subject}",
 	},
 	waits.Broken: {
-		"{who}broken by an update, so {rollout} waits on the other machines at that location",
+		"{who}an update has broken a machine, so {rollout} waits on the others at its location",
 		"repair the broken machine; afterwards, or to go on without it: redflag rollout resume {subject}",
 	},
 	presence.MissedWindows: {

@@ -62,10 +62,12 @@ func withSource(st *state.Machine, e *api.FleetEvent, words wording) wording {
 		u := inv.Updates[unjudged]
 		words.summary += "; " + u.Vendor + " does not say whether its update of " + strconv.Quote(u.Name) + " is one"
 		words.advice = "install the update; if all updates of that source matter, add it to the setting " + string(api.SettingSecuritySources)
-	case cause == string(api.CaveatUnsupported):
-		words.advice = "upgrade the operating system to a release that still gets security updates"
-	case cause == string(api.CaveatNoSource):
-		words.advice = "add the distribution's security repository to the package sources of the machines"
 	}
 	return words
+}
+
+// namesSource reports whether an api.EventSecurityUnknown has a cause for which withSource knows the remedy.
+func namesSource(e *api.FleetEvent) bool {
+	_, cause, _ := strings.Cut(e.Subject, "/")
+	return cause == string(api.CaveatOldLists) || cause == string(api.CaveatUnjudged)
 }

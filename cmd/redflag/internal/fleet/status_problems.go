@@ -26,9 +26,10 @@ func (s *fleetStatus) findProblems() {
 		s.addStopped()
 		s.addFirstRuns()
 	}
+	silenceIsTold := s.hasEvent(api.EventAgentsSilent) || s.hasEvent(api.EventRegionSilent)
 	if s.Machines.Agents == 0 {
 		s.addProblem("no machine is enrolled", "to add machines, get an enrolment command to run on each: redflag token create --allow-reboot")
-	} else if s.Machines.Online == 0 {
+	} else if s.Machines.Online == 0 && !silenceIsTold {
 		s.addProblem("no machine is online", "to see why, run on an enrolled machine: sudo redflag agent status")
 	}
 	s.addConditions()
@@ -42,7 +43,8 @@ func (s *fleetStatus) addChecks(status api.Status) {
 	seen := map[string]bool{}
 	for _, node := range s.nodes {
 		for _, c := range node.Checks {
-			if c.Status != status || seen[c.Detail] || s.repeatsEvents(c.Detail) {
+			hasEvent := s.repeatsEvents(c.Detail) || s.followsFromEvent(c)
+			if c.Status != status || seen[c.Detail] || hasEvent {
 				continue
 			}
 			seen[c.Detail] = true
@@ -62,6 +64,14 @@ func (s *fleetStatus) repeatsEvents(detail string) bool {
 		}
 	}
 	return true
+}
+
+// followsFromEvent reports whether a check says in other words what an event says.
+func (s *fleetStatus) followsFromEvent(c api.Check) bool {
+	if c.Name == "gossip" || c.Name == "reachable" {
+		return s.hasEvent(api.EventNodeLost) || s.hasEvent(api.EventRegionSilent)
+	}
+	return strings.HasPrefix(c.Detail, health.SeveralProcesses) && s.hasEvent(api.EventAgentsCloned)
 }
 
 // addStopped adds the rollouts that wait for a person, and have no event yet.

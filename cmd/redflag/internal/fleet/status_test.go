@@ -42,6 +42,10 @@ func TestStatusNamesEachProblemOnce(t *testing.T) {
 		"halted [events 2, 1]": {"/v1/events": api.EventList{Items: []api.FleetEvent{
 			{ID: 1, Incident: "a", Secondary: true, Summary: "blocked"}, {ID: 2, Incident: "a", Summary: "halted"},
 		}}},
+		"n2 is lost": {
+			"/v1/events":         api.EventList{Items: []api.FleetEvent{{Kind: api.EventNodeLost, Summary: "n2 is lost"}}},
+			"/v1/cluster/health": checked("reachable", api.StatusCritical, "does not answer"),
+		},
 		"the canary failed": {
 			"/v1/events":         api.EventList{Items: []api.FleetEvent{{Rollout: "r-1", Summary: "the canary failed"}}},
 			"/v1/cluster/health": checked("queue", api.StatusWarn, "rollout r-1 has halted"),

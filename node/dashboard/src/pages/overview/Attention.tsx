@@ -98,6 +98,7 @@ function nextStep(e: FleetEvent): ReactNode {
 /** ofChecks returns the failing checks of nodes, each once. They work without a leader, which events do not. */
 function ofChecks(health: Health[], events: FleetEvent[]): Concern[] {
   const repeats = (name: string, detail: string) => (['rollouts', 'agents', 'patches', 'notifiers'].includes(name) && events.some((e) => detail.includes(e.summary)))
+    || (detail.startsWith('several processes poll as agent') && events.some((e) => e.kind === 'agents_cloned'))
     || events.some((e) => (['node_lost', 'region_silent'].includes(e.kind) && ['gossip', 'reachable'].includes(name)) || (name === 'queue' && e.rollout !== undefined && detail.includes(e.rollout)));
   const failing = health.flatMap((h) => h.checks.filter((c) => c.status !== 'ok' && !repeats(c.name, c.detail)).map((c) => ({
     key: c.detail, severity: c.status === 'warn' ? 'warning' : c.status, what: `Node ${h.node}, ${c.name}: ${c.detail}`, next: c.advice,
