@@ -24,6 +24,7 @@ var leadOrder = []api.EventKind{
 var causes = map[api.EventKind][]api.EventKind{
 	api.EventAgentsSilent:     {api.EventRolloutHarmed},
 	api.EventAgentsRestarting: {api.EventRolloutHarmed},
+	api.EventSecurityUnknown:  {api.EventRolloutFailed},
 	api.EventAgentsWithdrawn:  {api.EventRolloutFailed},
 	api.EventRolloutWaiting:   {api.EventAgentsDegraded, api.EventAgentsHeld, api.EventAllowanceWaiting},
 }
@@ -108,6 +109,8 @@ func (in *incidents) causeOf(e *state.Event) *state.Event {
 		return in.first(api.EventRegionSilent, func(outage *state.Event) bool { return outage.Subject == node.Region })
 	case e.Kind == api.EventRolloutWaiting && e.Part == string(waits.Missing):
 		return in.first(api.EventFileMissing, func(file *state.Event) bool { return file.Subject == e.Artifact+"/"+e.Version })
+	case e.Kind == api.EventSecurityUnknown && !strings.HasSuffix(e.Subject, "/"+string(api.CaveatScanFailed)):
+		return nil
 	case len(causes[e.Kind]) == 0:
 		return nil
 	}

@@ -32,14 +32,14 @@ const whole = (text: string | undefined) => <span title={text}>{text}</span>;
 
 const columns: Column<Agent>[] = [
   { name: 'Agent', sort: 'id', wraps: true, cell: (a) => <AgentLink id={a.id} /> },
-  { name: 'Condition', sort: 'condition', width: 'min(8rem, 32vw)', cell: (a) => <ConditionStatus of={a.condition} /> },
-  { name: 'State', sort: 'activity', width: 'min(8rem, 20vw)', cell: (a) => <State agent={a} /> },
-  { name: 'Updates', sort: '-updates', wide: true, width: '9rem', cell: (a) => <Missing agent={a} /> },
-  { name: 'System', sort: 'system', wide: true, width: '10%', cell: (a) => whole((a.inventory?.os.name ?? a.presence?.machine?.os)?.replace(/ GNU\/Linux| \(.*\)/g, '')) },
-  { name: 'Region', sort: 'region', wide: true, width: '8%', cell: (a) => whole(a.region) },
-  { name: 'Labels', wide: true, width: '14%', cell: (a) => whole(Object.entries(a.labels ?? {}).filter(([k]) => k !== 'arch').map(([k, v]) => `${k}=${v}`).join(' ')) },
-  { name: 'Installed', extra: true, width: '11%', cell: (a) => whole(a.presence?.installed?.map((i) => `${i.name} ${i.sha256 === '' ? 'incomplete' : plain(i.version)}`).join(', ')) },
-  { name: 'Limit', extra: true, width: '6%', cell: (a) => <Cap agent={a} /> },
+  { name: 'Condition', sort: 'condition', width: '9rem', cell: (a) => <ConditionStatus of={a.condition} /> },
+  { name: 'State', sort: 'activity', wide: true, width: '7.5rem', cell: (a) => <State agent={a} /> },
+  { name: 'Updates', sort: '-updates', wide: true, width: '8.5rem', cell: (a) => <Missing agent={a} /> },
+  { name: 'System', sort: 'system', wide: true, width: '8%', cell: (a) => whole((a.inventory?.os.name ?? a.presence?.machine?.os)?.replace(/ GNU\/Linux| \(.*\)/g, '')) },
+  { name: 'Region', sort: 'region', wide: true, width: '7%', cell: (a) => whole(a.region) },
+  { name: 'Labels', wide: true, width: '10%', cell: (a) => whole(Object.entries(a.labels ?? {}).filter(([k]) => k !== 'arch').map(([k, v]) => `${k}=${v}`).join(' ')) },
+  { name: 'Installed', extra: true, width: '9%', cell: (a) => whole(a.presence?.installed?.map((i) => `${i.name} ${i.sha256 === '' ? 'incomplete' : plain(i.version)}`).join(', ')) },
+  { name: 'Limit', extra: true, width: '5%', cell: (a) => <Cap agent={a} /> },
   { name: 'Last poll', wide: true, right: true, width: 100, cell: (a) => <Ago at={a.presence?.last_poll} /> },
 ];
 

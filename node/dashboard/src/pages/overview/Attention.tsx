@@ -115,13 +115,18 @@ function ofAssignments(desired: Assignment[], rollouts: Rollout[], events: Fleet
   }));
 }
 
+/** asSentence leaves the name of a machine as it is, if a text begins with one. */
+function asSentence(what: string, e: FleetEvent | undefined): string {
+  return e?.agents?.some((id) => what.startsWith(id)) ? `${what}.` : sentence(what);
+}
+
 function Concerns({ list }: { list: Concern[] }) {
   return (
     <ul className="rf-concerns">
       {list.map(({ key, severity, what, next, event: e, related = [] }) => (
         <li key={key} className={e?.state === 'acknowledged' ? 'rf-dimmed' : undefined}>
           <div className="rf-break">
-            {e?.state !== 'resolved' && <Status state={e?.state === 'acknowledged' ? e.state : severity} label={`${severity}:`} />} {sentence(plain(what))}
+            {e?.state !== 'resolved' && <Status state={e?.state === 'acknowledged' ? e.state : severity} label={`${severity}:`} />} {asSentence(plain(what), e)}
             {e?.wait && <div className="rf-calm">Now: <WaitText wait={e.wait} /></div>}
             {related.map((other) => <div key={other.id} className="rf-calm">Also: {plain(ofEvent(other).what)} {other.kind === 'updates_blocked' && nextStep(other)}</div>)}
           </div>
