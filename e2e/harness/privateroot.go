@@ -19,6 +19,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/e2e/systemdtest"
 	"redflag/internal/testwait"
 	"redflag/internal/tier"
 )
@@ -112,10 +113,10 @@ func NewPrivateSystem(m *Mesh, on Runner, system, agent string, flags ...string)
 		flags = append(flags, "--node", r.First.Runtime.Mesh)
 	}
 	args := append([]string{
-		"--mount", "--propagation", "private", "--pid", "--fork", "--kill-child", "sh", "-c", makeRoot, "sh", dir, r.Bin, system,
+		systemdtest.Priority, "unshare", "--mount", "--propagation", "private", "--pid", "--fork", "--kill-child", "sh", "-c", makeRoot, "sh", dir, r.Bin, system,
 		"--id", r.Agent, "--data-dir", "/var/lib/redflag-agent", "--token", r.Run("token", "create"),
 	}, flags...)
-	r.holder = CommandOn(context.Background(), on, "unshare", args...)
+	r.holder = CommandOn(context.Background(), on, "nice", args...)
 	r.holder.Env = append(os.Environ(), "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")
 	r.holder.Stderr = os.Stderr
 	hold, err := r.holder.StdinPipe()

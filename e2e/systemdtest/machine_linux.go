@@ -28,6 +28,11 @@ var bootScript string
 // Log is the file on a machine that receives the standard error of all its services.
 const Log = "/var/log/services.log"
 
+// Priority is the option of nice that gives a machine three times the processor time of other processes. An install
+// is a dozen calls of a package manager in a row, each with one thread. Beside the tens of threads of the clusters in
+// other tests, each call would take up to forty times as long as on a machine of its own.
+const Priority = "--adjustment=-5"
+
 // Config describes a machine.
 type Config struct {
 	Name    string   // its host name
@@ -56,7 +61,7 @@ func Boot(t *testing.T, c Config) *Machine {
 	version2 := c.System != "" || c.Containers
 	m.Holder = exec.CommandContext(context.WithoutCancel(t.Context()), "sh", append([]string{
 		"-c", `echo 0 >"$0/cgroup.procs" && exec "$@"`, controlGroup(t, version2),
-		"nsenter", "--net=" + cmp.Or(c.Network, "/proc/self/ns/net"),
+		"nice", Priority, "nsenter", "--net=" + cmp.Or(c.Network, "/proc/self/ns/net"),
 		"unshare", "--mount", "--propagation", "private", "--pid", "--fork", "--kill-child", "--cgroup", "--uts", "--ipc",
 		"sh", "-c", bootScript, "sh", dir, c.Name, cmp.Or(c.System, "/"),
 	}, c.Shared...)...)
