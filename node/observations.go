@@ -51,7 +51,7 @@ func (n *Node) openObservations(ctx context.Context) (*observed.Store, error) {
 	n.conditions = &conditions.Conditions{Replica: n.replica, Presence: n.presence, Compliance: n.compliance, Restarts: n.metadata.Restarts}
 	n.agents.Conditions = n.conditions
 	n.compliance.Conditions = n.conditions
-	n.events.Conditions = n.conditions.Lookup
+	n.events.Conditions = n.conditions.RoutineLookup
 	n.sites.Conditions = n.conditions.Lookup
 	var stored backoff.Signal
 	store.Watch(func(observed.Record) { stored.Notify() })

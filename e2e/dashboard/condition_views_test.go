@@ -73,6 +73,11 @@ var conditionViews = []struct {
 		v.shows(v.Run("sites", "--csv"), members(all), `(?m)^shop-of-{agent},.*,{words}: 1\r?$`)
 		v.shows(v.Run("sites", "show", "shop-of-"+all[0].Agent), all[:1], `(?m)^conditions {words}: 1$`)
 	}},
+	{"patches fix", []string{"policy/fix_find.go", "patches/fix_print.go"}, func(v *viewer, all machines) {
+		lacking := only(all, func(m api.AgentCondition) bool { return m.Agent == conditionRows[api.ConditionNeedsUpdates].agent })
+		text := v.Run("patches", "fix", "shop", "--to", "agent:"+lacking[0].Agent, "--dry-run", "--json")
+		v.shows(text, lacking, `(?s)"agent": "{agent}".*"code": "{code}"`)
+	}},
 	{"report", []string{"compliance/report"}, func(v *viewer, all machines) {
 		v.shows(v.get("/v1/report?format=csv"), all, `(?m)^condition,{agent},eu,{code},`)
 		v.shows(v.get("/v1/report"), all, `<span>{agent}</span><td><span>{words}</span>`)
@@ -133,7 +138,7 @@ var conditionViews = []struct {
 	}},
 }
 
-// noViews has the files that decide or define conditions, and those that have a test of their own.
+// noViews has the files that decide or define conditions.
 var noViews = []string{"node/conditions/", "node/observations.go", "node/lifecycle.go", "ui/Condition.tsx"}
 
 // showsConditions matches the code of a view. api.Conditions and Readiness.Conditions are about readiness.

@@ -74,3 +74,23 @@ func TestMachineThatIsAlwaysOffInItsWindow(t *testing.T) {
 		require.Equal(t, api.ConditionUpToDate, s.conditionOf("shop-1").Code)
 	})
 }
+
+// What becomes of a rollout says nothing about the machine that it has broken.
+func TestMachineStaysBrokenUntilItIsRepaired(t *testing.T) {
+	tier.CI(t, "simulates a fleet for hours")
+	simtest.RunFleet(t, func(f *simtest.Fleet) {
+		s := patchNight(f, "crashes", "--no-retry")
+		s.playAll("wait 3h")
+		require.Equal(t, api.RolloutHalted, get[api.Rollout](&s.operator, "/v1/rollouts/set").State)
+		broken := s.conditionOf("depot-1")
+		require.Equal(t, api.ConditionBroken, broken.Code, broken.Cause)
+
+		s.playAll("redflag rollout resume set", "redflag rollout abort set", "wait 1h")
+		require.Equal(t, broken, s.conditionOf("depot-1"))
+
+		s.playAll("redflag rollout rollback set --rollout-id back")
+		require.Equal(t, broken, s.conditionOf("depot-1"), "the rollback has not run yet")
+		s.playAll("wait 3h")
+		require.NotEqual(t, api.ConditionBroken, s.conditionOf("depot-1").Code)
+	})
+}

@@ -19,8 +19,9 @@ const (
 	// machinePause times the number of machines, whatever has changed.
 	largeFleet   = 1000
 	machinePause = 500 * time.Microsecond
-	// scrapeLife is how long metrics go without asking the other nodes, whose links may be metered.
-	scrapeLife = 15 * time.Minute
+	// routineLife is how long metrics and notifiers, which never stop asking, go without asking the other nodes. Their
+	// links may be metered.
+	routineLife = 15 * time.Minute
 )
 
 // Conditions decides the conditions of machines. Every exported field is required. It is safe for concurrent use.
@@ -31,9 +32,9 @@ type Conditions struct {
 	// Restarts says whether a command restarts its machine.
 	Restarts func(kind api.Kind, artifact, version string) api.RebootPolicy
 
-	mu   sync.Mutex
-	last *reading
-
+	mu          sync.Mutex // guards all that follows
+	last        *reading
+	failed      failedRollouts
 	mayNotPatch hearsay[bool]
 	lastPolls   hearsay[time.Time]
 }
@@ -60,26 +61,31 @@ func (r *reading) holds(version compliance.Version, now time.Time) bool {
 func (c *Conditions) read(ctx context.Context, hearsayLife time.Duration) (map[string]verdict, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	now := time.Now().Round(0) // the wall clock also counts a suspension
+	ctx = context.WithoutCancel(ctx) // other requests wait for this reading, and use it
+	now := time.Now().Round(0)       // the wall clock also counts a suspension
 	version := c.Compliance.Version()
 	if c.last != nil && c.last.holds(version, now) {
 		return c.last.verdicts, nil
 	}
-	fleet := readFleet(c.Replica.State(), c.Restarts, now)
+	st := c.Replica.State()
+	failed, err := c.failed.read(st)
+	if err != nil {
+		return nil, err
+	}
+	fleet := readFleet(st, c.Restarts, now)
+	fleet.setbacks = findSetbacks(st, failed)
 	fleet.mayNotPatch = c.mayNotPatch.onDemand(ctx, hearsayLife, c.askPermissions)
 	fleet.lastPolls = c.lastPolls.onDemand(ctx, hearsayLife, func(ctx context.Context) map[string]time.Time {
 		return c.askLastPolls(ctx, fleet.silentAgents())
 	})
 	verdicts := map[string]verdict{}
-	err := c.Compliance.EachRecord(ctx, now, func(a *api.Agent, r *compliance.Record) {
+	err = c.Compliance.EachRecord(ctx, now, func(a *api.Agent, r *compliance.Record) {
 		verdicts[a.ID] = decide(fleet.factsOf(a, r))
 	})
 	if err != nil {
 		return nil, err
 	}
-	if ctx.Err() == nil { // otherwise the other nodes had no chance to answer
-		c.last = &reading{at: now, version: version, verdicts: verdicts}
-	}
+	c.last = &reading{at: now, version: version, verdicts: verdicts}
 	return verdicts, nil
 }
 
@@ -89,6 +95,7 @@ func (c *Conditions) lookup(ctx context.Context, hearsayLife time.Duration) func
 	v := view.Of(ctx, c.Replica)
 	return func(a *api.Agent) verdict {
 		found, known := verdicts[a.ID]
+		found.hasEvent = found.hasEvent || (found.hasFleetEvent && v.Whole())
 		switch {
 		case !a.RevokedAt.IsZero():
 			return revoked(a)
@@ -105,6 +112,14 @@ func (c *Conditions) lookup(ctx context.Context, hearsayLife time.Duration) func
 
 // Lookup returns a function that gives the condition of an agent. That function is not safe for concurrent use.
 func (c *Conditions) Lookup(ctx context.Context) func(*api.Agent) api.Condition {
-	of := c.lookup(ctx, answerLife)
-	return func(a *api.Agent) api.Condition { return of(a).Condition }
+	return conditionsOf(c.lookup(ctx, answerLife))
+}
+
+// RoutineLookup is Lookup for what programs request all day.
+func (c *Conditions) RoutineLookup(ctx context.Context) func(*api.Agent) api.Condition {
+	return conditionsOf(c.lookup(ctx, routineLife))
+}
+
+func conditionsOf(verdictOf func(*api.Agent) verdict) func(*api.Agent) api.Condition {
+	return func(a *api.Agent) api.Condition { return verdictOf(a).Condition }
 }

@@ -73,7 +73,6 @@ func readFleet(st *state.Machine, restarts func(api.Kind, string, string) api.Re
 			f.events = append(f.events, eventWithAgents{e, agents})
 		}
 	}
-	f.setbacks = findSetbacks(st, f.events)
 	return f
 }
 

@@ -18,7 +18,7 @@ func (c *Conditions) Groups(ctx context.Context, selector api.Selector) []api.Co
 
 // Counts is Groups for the metrics of the whole fleet.
 func (c *Conditions) Counts(ctx context.Context) []api.ConditionGroup {
-	return c.groups(ctx, api.Selector{All: true}, scrapeLife)
+	return c.groups(ctx, api.Selector{All: true}, routineLife)
 }
 
 func (c *Conditions) groups(ctx context.Context, selector api.Selector, hearsayLife time.Duration) []api.ConditionGroup {

@@ -43,7 +43,7 @@ func (f *fleet) planForUpdates(a *api.Agent, missing []compliance.Update) plan {
 			hasEvent: f.hasEvent(api.EventUpdatesBlocked),
 		}
 	}
-	return f.planOfPolicies(a)
+	return f.planOfPolicies(a, rest[0])
 }
 
 // broughtBy returns the updates that no coming set has, and the rollout that brings the first of the others.
@@ -71,8 +71,9 @@ func (f *fleet) isBlocked(a *api.Agent, u compliance.Update) bool {
 	return false
 }
 
-// planOfPolicies returns the next patch day of a machine. A policy that has stopped running plans nothing.
-func (f *fleet) planOfPolicies(a *api.Agent) plan {
+// planOfPolicies returns the next patch day of a machine, given its oldest update. A policy that has stopped running
+// plans nothing, and neither does one that has left that update out.
+func (f *fleet) planOfPolicies(a *api.Agent, oldest compliance.Update) plan {
 	best := plan{words: "nothing is planned to install them", next: "schedule regular patching: redflag patches setup"}
 	var first time.Time
 	for i := range f.policies {
@@ -80,12 +81,9 @@ func (f *fleet) planOfPolicies(a *api.Agent) plan {
 		if p.Selector.IsEmpty() || !p.Selector.Matches(a) {
 			continue
 		}
-		if p.Silent || !p.Missed.IsZero() || p.Failure.Message != "" {
+		if obstacle := f.obstacleOf(p, oldest); obstacle.needsPerson() {
 			if best.needsPerson() {
-				best = plan{
-					words: "its policy does not run as it should", next: "see why: redflag upcoming",
-					hasEvent: f.hasEvent(api.EventPolicyFailed, api.EventPolicyMissed),
-				}
+				best = obstacle
 			}
 			continue
 		}
@@ -95,6 +93,24 @@ func (f *fleet) planOfPolicies(a *api.Agent) plan {
 		}
 	}
 	return best
+}
+
+// longestDelay is how old an update may be on a patch day that leaves it for the next one, for example to let it age.
+const longestDelay = 14 * 24 * time.Hour
+
+// obstacleOf returns why a policy will not install an update. It needs no person if the policy may.
+func (f *fleet) obstacleOf(p *api.PolicyStatus, u compliance.Update) plan {
+	if p.Silent || !p.Missed.IsZero() || p.Failure.Message != "" {
+		return plan{
+			words: "its policy does not run as it should", next: "see why: redflag upcoming",
+			hasEvent: f.hasEvent(api.EventPolicyFailed, api.EventPolicyMissed),
+		}
+	}
+	day, err := time.Parse(time.DateOnly, p.Date)
+	if err == nil && p.Result != "" && day.Sub(u.Since) > longestDelay {
+		return plan{words: "its policy has left out " + u.Name + " on " + p.Date, next: "see why, on the computer that runs the policy: redflag patches run --dry-run"}
+	}
+	return plan{}
 }
 
 // course is an unfinished rollout that changes machines.

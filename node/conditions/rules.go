@@ -7,6 +7,7 @@ import (
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/internal/text"
+	"redflag/node/events"
 	"redflag/node/patching/compliance"
 )
 
@@ -18,6 +19,8 @@ type verdict struct {
 	api.Condition
 	// hasEvent says that an unresolved event tells of the same thing.
 	hasEvent bool
+	// hasFleetEvent says so of an event that names no machine, and which a reader with a scope may not see.
+	hasFleetEvent bool
 	// command is the one that the words name. A reader may not see what an earlier owner of the machine has done.
 	command *api.Command
 }
@@ -70,7 +73,7 @@ func damagedByChange(f *facts) verdict {
 		v.Next = "see what has happened: redflag commands show " + s.command.ID
 	}
 	v.command = s.command
-	v.hasEvent = s.hasEvent
+	v.hasEvent = f.event(events.FailureKinds...) != nil
 	return v
 }
 
@@ -197,7 +200,7 @@ func lacks(f *facts) (verdict, plan) {
 
 func withPlan(f *facts, code api.ConditionCode, cause string, p plan) verdict {
 	v := newVerdict(code, f.Since, cause+"; "+p.words, p.next)
-	v.hasEvent = p.hasEvent
+	v.hasFleetEvent = p.hasEvent
 	if p.rollout != "" {
 		v.command = &api.Command{AgentID: f.id, RolloutID: p.rollout}
 	}

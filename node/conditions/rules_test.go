@@ -16,7 +16,7 @@ func TestRules(t *testing.T) {
 	t.Parallel()
 	now := time.Date(2027, 1, 4, 12, 0, 0, 0, time.UTC)
 	openssl := api.PackageVersion{Name: "openssl", Arch: "amd64", Version: "2"}
-	lacking := compliance.Record{Missing: []compliance.Update{{PackageVersion: openssl}}}
+	lacking := compliance.Record{Missing: []compliance.Update{{PackageVersion: openssl, Since: now.AddDate(0, 0, -39)}}}
 	with := func(change func(*compliance.Record)) compliance.Record {
 		r := lacking
 		change(&r)
@@ -25,6 +25,9 @@ func TestRules(t *testing.T) {
 	monthly := api.PolicyStatus{PolicyReport: api.PolicyReport{Selector: api.Selector{All: true}, Next: []time.Time{now.AddDate(0, 0, 8)}}}
 	dead, foreign := monthly, monthly
 	dead.Silent = true
+	patient, excluding := monthly, monthly
+	patient.Date, patient.Result = "2026-12-01", "rolled_out"
+	excluding.Date, excluding.Result = "2026-12-29", "rolled_out"
 	foreign.Selector = api.Selector{Regions: []string{"elsewhere"}}
 	oldLists := api.Caveat{Cause: api.CaveatOldLists, Reason: "404"}
 
@@ -36,11 +39,13 @@ func TestRules(t *testing.T) {
 		code        api.ConditionCode
 		cause       string
 	}{
-		"patch day is ahead":       {record: lacking, policies: []api.PolicyStatus{monthly}, code: api.ConditionScheduled, cause: "next patch day is 2027-01-12"},
-		"the policy has died":      {record: lacking, policies: []api.PolicyStatus{dead}, code: api.ConditionNeedsUpdates, cause: "policy does not run"},
-		"another policy runs":      {record: lacking, policies: []api.PolicyStatus{monthly, dead}, code: api.ConditionScheduled},
-		"the policy is for others": {record: lacking, policies: []api.PolicyStatus{foreign}, code: api.ConditionNeedsUpdates, cause: "nothing is planned"},
-		"the agent may not patch":  {record: lacking, policies: []api.PolicyStatus{monthly}, mayNotPatch: true, code: api.ConditionNeedsUpdates, cause: "may not install"},
+		"patch day is ahead":              {record: lacking, policies: []api.PolicyStatus{monthly}, code: api.ConditionScheduled, cause: "next patch day is 2027-01-12"},
+		"the policy has died":             {record: lacking, policies: []api.PolicyStatus{dead}, code: api.ConditionNeedsUpdates, cause: "policy does not run"},
+		"another policy runs":             {record: lacking, policies: []api.PolicyStatus{monthly, dead}, code: api.ConditionScheduled},
+		"the policy is for others":        {record: lacking, policies: []api.PolicyStatus{foreign}, code: api.ConditionNeedsUpdates, cause: "nothing is planned"},
+		"the agent may not patch":         {record: lacking, policies: []api.PolicyStatus{monthly}, mayNotPatch: true, code: api.ConditionNeedsUpdates, cause: "may not install"},
+		"the update was new on patch day": {record: lacking, policies: []api.PolicyStatus{patient}, code: api.ConditionScheduled},
+		"the policy leaves it out":        {record: lacking, policies: []api.PolicyStatus{excluding}, code: api.ConditionNeedsUpdates, cause: "left out openssl on 2026-12-29"},
 		"the version is blocked": {
 			record: lacking, policies: []api.PolicyStatus{monthly}, blocks: []api.PatchBlock{{Versions: []api.PackageVersion{openssl}}},
 			code: api.ConditionNeedsUpdates, cause: "blocks openssl",

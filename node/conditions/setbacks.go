@@ -1,6 +1,7 @@
 package conditions
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -10,7 +11,6 @@ import (
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/internal/failures"
-	"redflag/node/events"
 )
 
 // commandPage is the number of commands that are read at a time.
@@ -22,29 +22,39 @@ type setback struct {
 	artifact string
 	since    time.Time
 	what     string // words that follow the name of the change
-	hasEvent bool
 }
 
-// findSetbacks returns the setbacks by agent. The state knows which machines are unhealthy. Other failures count while
-// an event tells of them, unless the machine has undone the change or has finished a later one.
-func findSetbacks(st *state.Machine, unresolved []eventWithAgents) map[string]*setback {
+// findSetbacks returns the setbacks by agent. A failure counts until the machine has undone the change or has finished
+// a later one of the same artifact, whatever becomes of its rollout. A person can end that by resolving its event,
+// unless the state knows that the machine is unhealthy.
+func findSetbacks(st *state.Machine, failed []failedRollout) map[string]*setback {
 	unhealthy := st.UnhealthyByArtifact()
-	failed := failedByArtifact(st, unresolved)
-	artifacts := slices.Concat(slices.Collect(maps.Keys(unhealthy)), slices.Collect(maps.Keys(failed)))
-	slices.Sort(artifacts)
+	suspects := maps.Clone(unhealthy)
+	byID := map[string]*failedRollout{}
+	for i := range failed {
+		r := &failed[i]
+		byID[r.ID] = r
+		suspects[r.Artifact] = roaring.Or(orNone(suspects[r.Artifact]), r.agents)
+	}
 	found := map[string]*setback{}
-	for _, artifact := range slices.Compact(artifacts) {
-		sick, told := orNone(unhealthy[artifact]), orNone(failed[artifact])
-		suspects := roaring.And(roaring.Or(sick, told), st.Enrolled())
-		last := lastChanges(st, artifact, suspects)
-		for ordinal, a := range st.AgentsOf(suspects) {
-			if s := setbackOf(last[a.ID], artifact, sick.Contains(ordinal)); s != nil {
-				s.hasEvent = told.Contains(ordinal)
-				found[a.ID] = s
+	for _, artifact := range slices.Sorted(maps.Keys(suspects)) {
+		agents := roaring.And(suspects[artifact], st.Enrolled())
+		last := lastChanges(st, artifact, agents)
+		for ordinal, a := range st.AgentsOf(agents) {
+			c := last[a.ID]
+			var s *setback
+			if c != nil && byID[c.RolloutID] != nil {
+				s = byID[c.RolloutID].setbackOf(st, c)
 			}
+			if s == nil && orNone(unhealthy[artifact]).Contains(ordinal) {
+				s = unhealthySetback(c, artifact)
+			}
+			found[a.ID] = cmp.Or(s, found[a.ID])
 		}
 	}
-	addConcerns(st, unresolved, found)
+	for i := range failed {
+		failed[i].addLost(st, found)
+	}
 	return found
 }
 
@@ -53,25 +63,6 @@ func orNone(set *roaring.Bitmap) *roaring.Bitmap {
 		return roaring.New()
 	}
 	return set
-}
-
-// failedByArtifact returns the machines of whose failures the events tell.
-func failedByArtifact(st *state.Machine, unresolved []eventWithAgents) map[string]*roaring.Bitmap {
-	all := map[string]*roaring.Bitmap{}
-	for _, e := range unresolved {
-		if !slices.Contains(events.FailureKinds, e.Kind) {
-			continue
-		}
-		all[e.Artifact] = roaring.Or(orNone(all[e.Artifact]), e.agents)
-		if !e.agents.IsEmpty() {
-			continue
-		}
-		members, _, _ := st.FailedOf(e.Subject) // a rollout that is gone has none
-		if agents, err := state.DecodeAgents(members); err == nil {
-			all[e.Artifact].Or(agents)
-		}
-	}
-	return all
 }
 
 // lastChanges returns the last change of an artifact that each of some agents has finished.
@@ -83,7 +74,11 @@ func lastChanges(st *state.Machine, artifact string, agents *roaring.Bitmap) map
 			break
 		}
 		for i := range page {
-			if c := &page[i]; c.Artifact == artifact && hasRun(c) && last[c.AgentID] == nil {
+			c := &page[i]
+			if c.Artifact != artifact || !hasRun(c) {
+				continue
+			}
+			if known := last[c.AgentID]; known == nil || c.EndedAt.After(known.EndedAt) {
 				last[c.AgentID] = c
 			}
 		}
@@ -92,51 +87,49 @@ func lastChanges(st *state.Machine, artifact string, agents *roaring.Bitmap) map
 	return last
 }
 
-// hasRun reports whether a command has tried to change its machine. A failed script says nothing about the machine.
+// canDamage reports whether a failure of a kind says something about the machine. That of a script does not.
+func canDamage(kind api.Kind) bool { return kind.ChangesMachine() && kind != api.KindRunModule }
+
+// hasRun reports whether a command has tried to change its machine.
 func hasRun(c *api.Command) bool {
-	if !c.Kind.ChangesMachine() || c.Kind == api.KindRunModule {
-		return false
-	}
-	return c.State.Terminal() && c.State != api.StateCancelled && c.State != api.StateTimedOut
+	return canDamage(c.Kind) && c.State.Terminal() && c.State != api.StateCancelled && c.State != api.StateTimedOut
 }
 
-// setbackOf returns what the last change has done to a machine, or nil if it has left no damage.
-func setbackOf(c *api.Command, artifact string, unhealthy bool) *setback {
-	s := &setback{command: c, artifact: artifact}
-	if c != nil {
-		s.since = c.EndedAt
+func unhealthySetback(last *api.Command, artifact string) *setback {
+	s := &setback{command: last, artifact: artifact, what: "has left a service or a check failing"}
+	if last != nil {
+		s.since = last.EndedAt
 	}
+	return s
+}
+
+// setbackOf returns what a command of the rollout has done to its machine, or nil if it has left no damage.
+func (r *failedRollout) setbackOf(st *state.Machine, c *api.Command) *setback {
+	s := &setback{command: c, artifact: r.Artifact, since: c.EndedAt}
+	concern := r.concernOf(c.AgentID)
 	switch {
-	case c != nil && failures.LeavesDamage(c):
+	case failures.LeavesDamage(c):
 		s.what = "has failed, and the machine is not repaired: " + failures.Gist(c.Failure.Message)
-	case unhealthy:
-		s.what = "has left a service or a check failing"
+	case concern.Kind == api.ConcernUnwell && !failures.HasRecovered(concern.Problem):
+		s.what = "has succeeded, and then the machine has failed a check: " + failures.Gist(concern.Problem)
+		s.since = concern.Since
 	default:
+		return nil
+	}
+	if r.isDismissed(st, s.since) {
 		return nil
 	}
 	return s
 }
 
-// addConcerns adds the machines that are lost, and says what is wrong with those that have failed their soak.
-func addConcerns(st *state.Machine, unresolved []eventWithAgents, found map[string]*setback) {
-	for _, e := range unresolved {
-		if e.Kind != api.EventRolloutHarmed {
+// addLost adds the machines that have not come back from their change. A rollout that has ended no longer follows them.
+func (r *failedRollout) addLost(st *state.Machine, found map[string]*setback) {
+	for _, concern := range r.Concerns {
+		if concern.Kind != api.ConcernLost || r.State.Ended() {
 			continue
 		}
-		r, _ := st.Rollout(e.Subject)
-		for _, concern := range r.Concerns {
-			c, ok := st.Command(api.CommandID(r.ID, concern.AgentID))
-			s := &setback{command: &c, artifact: r.Artifact, since: concern.Since, hasEvent: true}
-			switch {
-			case !ok:
-			case concern.Kind == api.ConcernLost:
-				s.what = "has begun, and the machine has been silent since"
-				found[concern.AgentID] = s
-			case failures.HasRecovered(concern.Problem):
-			case concern.Kind == api.ConcernUnwell && found[concern.AgentID] != nil:
-				s.what = "has succeeded, and then the machine has failed a check: " + failures.Gist(concern.Problem)
-				found[concern.AgentID] = s
-			}
+		if c, ok := st.Command(api.CommandID(r.ID, concern.AgentID)); ok {
+			found[concern.AgentID] = &setback{command: &c, artifact: r.Artifact, since: concern.Since, what: "has begun, and the machine has been silent since"}
 		}
 	}
 }

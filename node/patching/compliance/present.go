@@ -36,7 +36,8 @@ type Record struct {
 // Update is a missing security update, in its newest version.
 type Update struct {
 	api.PackageVersion
-	Kept api.KeptCause
+	Kept  api.KeptCause
+	Since time.Time // since when the machine has lacked it
 	// needed is the first version that had the fix.
 	needed string
 }
@@ -117,7 +118,9 @@ func (m *machine) record(now int64, limitDays float64) *Record {
 func (m *machine) addUpdates(r *Record, now int64) {
 	for _, g := range m.Open {
 		for _, f := range g.fixes {
-			u := Update{PackageVersion: api.PackageVersion{Name: f.Name, Arch: f.Arch, Version: f.Version}, Kept: f.at(now).Kept, needed: f.Needed}
+			u := Update{PackageVersion: api.PackageVersion{Name: f.Name, Arch: f.Arch, Version: f.Version}, needed: f.Needed}
+			u.Kept = f.at(now).Kept
+			u.Since = utc(g.Since)
 			a := m.acceptance(f, now)
 			if a == nil {
 				r.Missing = append(r.Missing, u)

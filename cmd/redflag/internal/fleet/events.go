@@ -114,7 +114,7 @@ func listEvents(cmd *cobra.Command, client *api.Client, q url.Values) error {
 		return err
 	}
 	if showsAllUnresolved {
-		if err := printVerdict(cmd, client); err != nil {
+		if err := printVerdict(cmd, client, nil); err != nil {
 			return err
 		}
 	}

@@ -16,6 +16,10 @@ func newHealthCommand() *cobra.Command {
 		Use:     "health",
 		GroupID: "operate",
 		Short:   "Show the health checks that do not pass; exit code 0 ok, 1 warn, 2 critical",
+		Long: `Show the health checks of the nodes that do not pass. The exit code is 0 if all pass, 1 for a
+warning, and 2 for a critical one.
+
+The last line is the verdict of redflag status on the whole fleet. It does not affect the exit code.`,
 		Example: "  redflag health && echo healthy\n  redflag health --all",
 		Args:    cli.ExactArgs(),
 		RunE: cli.Connected(func(cmd *cobra.Command, client *api.Client, _ []string) error {
@@ -27,7 +31,7 @@ func newHealthCommand() *cobra.Command {
 				return err
 			}
 			if !cli.WantsJSON(cmd) {
-				if err := printVerdict(cmd, client); err != nil {
+				if err := printVerdict(cmd, client, nodes); err != nil {
 					return err
 				}
 			}

@@ -25,7 +25,7 @@ On a machine, use redflag agent status.`,
 		Example: "  redflag status",
 		Args:    cli.ExactArgs(),
 		RunE: cli.Connected(func(cmd *cobra.Command, client *api.Client, _ []string) error {
-			s, err := readStatus(cmd.Context(), client)
+			s, err := readStatus(cmd.Context(), client, nil)
 			if err != nil {
 				return err
 			}
@@ -58,8 +58,9 @@ type fleetStatus struct {
 }
 
 // readStatus fails if the first request does. Later failures become problems, so that the rest is still shown.
-func readStatus(ctx context.Context, client *api.Client) (*fleetStatus, error) {
-	s := &fleetStatus{Problems: []cli.Problem{}}
+// It reads the health of the nodes unless the caller has it.
+func readStatus(ctx context.Context, client *api.Client, nodes []api.Health) (*fleetStatus, error) {
+	s := &fleetStatus{Problems: []cli.Problem{}, nodes: nodes}
 	get := func(path string, into any) error { return client.Do(ctx, http.MethodGet, path, nil, into) }
 	err := get("/v1/agent-counts", &s.Machines)
 	if err != nil {
@@ -74,9 +75,11 @@ func readStatus(ctx context.Context, client *api.Client) (*fleetStatus, error) {
 	}
 	s.noteUnread("upcoming", err)
 
-	err = get("/v1/cluster/health", &s.nodes)
-	if api.CodeOf(err) != api.CodeDenied { // the nodes are not the concern of an operator who sees only some machines
-		s.noteUnread("health", err)
+	if nodes == nil {
+		err = get("/v1/cluster/health", &s.nodes)
+		if api.CodeOf(err) != api.CodeDenied { // the nodes are not the concern of an operator who sees only some machines
+			s.noteUnread("health", err)
+		}
 	}
 	s.Backup = s.worstCheck("backup").Detail
 	s.Notifiers = s.worstCheck("notifiers").Detail

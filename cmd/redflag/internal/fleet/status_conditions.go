@@ -17,11 +17,14 @@ const (
 	// namedMachines is the number of machines that a problem names.
 	namedMachines = 3
 	// verdictTimeout keeps a node that does not answer from holding up a command that has shown its result.
-	verdictTimeout = 10 * time.Second
+	verdictTimeout = 5 * time.Second
 )
 
 // addConditions adds a problem for each condition that needs a person, unless events tell of all its machines.
 func (s *fleetStatus) addConditions() {
+	if s.Machines.Agents > 0 && len(s.Machines.Conditions) == 0 {
+		s.addProblem("the node is of an earlier version, which does not say whether the machines are all right", "upgrade the nodes; until then, see redflag compliance")
+	}
 	for _, g := range s.Machines.Conditions {
 		if !g.Code.NeedsPerson() || g.WithoutEvent == 0 || len(g.Examples) == 0 {
 			continue
@@ -59,17 +62,16 @@ func (s *fleetStatus) verdict() string {
 		return cli.Verdict(s.Problems)
 	case others != "":
 		return "Nothing needs attention, but not every machine is up to date (" + others + ")."
-	case len(s.Machines.Conditions) == 0:
-		return "Nothing needs attention, but the node is too old to say whether the machines are up to date."
 	}
 	return cli.Verdict(nil)
 }
 
-// printVerdict ends a command that shows only a part of the status with the verdict on all of it.
-func printVerdict(cmd *cobra.Command, client *api.Client) error {
+// printVerdict ends a command that shows only a part of the status with the verdict on all of it. nodes has their
+// health if the command has read it.
+func printVerdict(cmd *cobra.Command, client *api.Client, nodes []api.Health) error {
 	ctx, cancel := context.WithTimeout(cmd.Context(), verdictTimeout)
 	defer cancel()
-	s, err := readStatus(ctx, client)
+	s, err := readStatus(ctx, client, nodes)
 	switch {
 	case err != nil:
 		return cli.Printf(cmd, "Whether all is well is not known: %s\n", cli.Plain(err))

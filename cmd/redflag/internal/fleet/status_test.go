@@ -31,7 +31,8 @@ func TestStatusNamesEachProblemOnce(t *testing.T) {
 	for want, changed := range map[string]answers{
 		"":                           nil,
 		"no machine":                 {"/v1/agent-counts": api.AgentSummary{}},
-		"is online":                  {"/v1/agent-counts": api.AgentSummary{Agents: 30}},
+		"is online":                  {"/v1/agent-counts": api.AgentSummary{Agents: 2, Conditions: having(api.ConditionUpToDate, 2).Conditions}},
+		"earlier version":            {"/v1/agent-counts": api.AgentSummary{Agents: 2, Online: 2}},
 		"incomplete":                 {"/v1/upcoming": "not an object"},
 		"till-1: unknown: a cause":   {"/v1/agent-counts": having(api.ConditionUnknown, 1)},
 		"till-1, till-2: overdue":    {"/v1/agent-counts": having(api.ConditionOverdue, 2)},
@@ -62,7 +63,7 @@ func TestStatusNamesEachProblemOnce(t *testing.T) {
 		maps.Copy(all, changed)
 		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { json.NewEncoder(w).Encode(all[r.URL.Path]) }))
 		t.Cleanup(node.Close)
-		s, err := readStatus(t.Context(), &api.Client{Servers: []string{node.URL}, HTTP: node.Client()})
+		s, err := readStatus(t.Context(), &api.Client{Servers: []string{node.URL}, HTTP: node.Client()}, nil)
 		require.NoError(t, err)
 		if want == "" {
 			require.Empty(t, s.Problems, "updates that wait for patch day need nobody")
