@@ -17,6 +17,20 @@ const gatherPolls = 2
 // longestGathering limits that wait. Polls that are further apart find an incident at once anyway.
 const longestGathering = 2 * time.Minute
 
+// sameMoment is how long after an event a further one can be part of the same news.
+const sameMoment = 5 * time.Minute
+
+// followers are the kinds of event that only follow from the stop of a rollout, if they are in its incident.
+var followers = []api.EventKind{api.EventUpdatesBlocked, api.EventPolicyFailed}
+
+// harms has the kinds of event that can mean a damaged machine, each with the only kinds that may stand for it.
+var harms = map[api.EventKind][]api.EventKind{
+	api.EventRolloutHarmed:    nil,
+	api.EventRolloutHalted:    {api.EventRolloutHarmed},
+	api.EventAgentsRestarting: {api.EventRolloutHarmed},
+	api.EventAgentsSilent:     {api.EventRolloutHarmed, api.EventRegionSilent},
+}
+
 // gathers reports whether news should wait for the next poll, which may find the rest of their incident.
 func (r *relay) gathers(news []api.FleetEvent) bool {
 	_, isMail := r.to.(*Mail)
@@ -69,18 +83,32 @@ func (r *relay) isUntold(e *api.FleetEvent) bool {
 	return !delivered && !r.record.isRefused(*e)
 }
 
-// isCovered reports whether a delivered event of the same incident stands for a new one: it is unresolved, at least as
-// severe, and has all of its machines.
+// isCovered reports whether a delivered event of the same incident stands for a new one.
 func (r *relay) isCovered(e *api.FleetEvent, unresolved []api.FleetEvent) bool {
 	if e.Incident == "" || e.State == api.EventResolved || !r.isUntold(e) {
 		return false
 	}
+	isAboutNoMachine := len(e.Agents) == 0 // so nothing shows that it is the same trouble
+	if isAboutNoMachine && e.Severity == api.SeverityCritical && !slices.Contains(followers, e.Kind) {
+		return false
+	}
 	return slices.ContainsFunc(unresolved, func(other api.FleetEvent) bool {
-		if other.Incident != e.Incident || other.Severity.Rank() < e.Severity.Rank() {
-			return false
-		}
 		_, delivered := r.record.Unresolved[keyOf(&other)]
-		isNew := func(id string) bool { return !slices.Contains(other.Agents, id) }
-		return delivered && e.Count <= other.Count && !slices.ContainsFunc(e.Agents, isNew)
+		return delivered && standsFor(&other, e)
 	})
+}
+
+// standsFor reports whether the mail about an event makes one about a later event needless.
+func standsFor(mailed, later *api.FleetEvent) bool {
+	kinds, isHarm := harms[later.Kind]
+	switch {
+	case mailed.Incident != later.Incident, mailed.State != api.EventOpen:
+		return false
+	case later.ChangedAt.Sub(mailed.OpenedAt) > sameMoment, later.Severity.Rank() > mailed.Severity.Rank():
+		return false
+	case isHarm && !slices.Contains(kinds, mailed.Kind):
+		return false
+	}
+	isNew := func(id string) bool { return !slices.Contains(mailed.Agents, id) }
+	return later.Count <= mailed.Count && !slices.ContainsFunc(later.Agents, isNew)
 }

@@ -113,3 +113,41 @@ func TestWarningWaitsForTheRestOfItsIncident(t *testing.T) {
 	require.Empty(t, poll(silent, outage, other)+poll(silent, outage, other))
 	require.Contains(t, poll(silent, outage, other), "warning: other")
 }
+
+func TestWhichLaterEventOfAnIncidentGetsAMail(t *testing.T) {
+	till := []string{"till7"}
+	for name, c := range map[string]struct {
+		first, later api.EventKind
+		machines     []string
+		after        time.Duration
+		acknowledged bool
+		wantsMail    bool
+	}{
+		"a lost node after its check":  {first: api.EventNodeUnhealthy, later: api.EventNodeLost, wantsMail: true},
+		"a second check":               {first: api.EventNodeUnhealthy, later: api.EventNodeUnhealthy, wantsMail: true},
+		"a harm after a failure":       {first: api.EventRolloutFailed, later: api.EventRolloutHarmed, machines: till, wantsMail: true},
+		"silence after a failure":      {first: api.EventRolloutFailed, later: api.EventAgentsSilent, machines: till, wantsMail: true},
+		"silence after a harm":         {first: api.EventRolloutHarmed, later: api.EventAgentsSilent, machines: till},
+		"a policy after a halt":        {first: api.EventRolloutHalted, later: api.EventPolicyFailed},
+		"a block soon after a halt":    {first: api.EventRolloutHalted, later: api.EventUpdatesBlocked, after: time.Minute},
+		"a block long after a halt":    {first: api.EventRolloutHalted, later: api.EventUpdatesBlocked, after: time.Hour, wantsMail: true},
+		"a block after a handled halt": {first: api.EventRolloutHalted, later: api.EventUpdatesBlocked, acknowledged: true, wantsMail: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			poll := mailer(t, false)
+			first := partOfIncident(1, api.SeverityCritical, "the first", c.machines...)
+			first.Kind = c.first
+			first.OpenedAt = time.Now()
+			later := partOfIncident(2, api.SeverityCritical, "the later", c.machines...)
+			later.Kind = c.later
+			later.OpenedAt = first.OpenedAt.Add(c.after)
+			later.ChangedAt = later.OpenedAt
+			require.Contains(t, poll(first), "the first")
+			if c.acknowledged {
+				first.State = api.EventAcknowledged
+			}
+			require.Equal(t, c.wantsMail, strings.Contains(poll(first, later), "the later"))
+			require.Empty(t, poll(first, later))
+		})
+	}
+}
