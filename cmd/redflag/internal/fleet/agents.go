@@ -104,7 +104,7 @@ func isBusy(a api.Agent) bool {
 }
 
 // agentColumns are the headings of agentRow.
-var agentColumns = []string{"AGENT", "REGION", "LABELS", "ACTIVITY", "LAST POLL", "NODE", "CONDITION", "NOT READY", "INSTALLED"}
+var agentColumns = []string{"AGENT", "REGION", "LABELS", "STATE", "POLLED", "NODE", "CONDITION", "NOT READY", "INSTALLED"}
 
 func agentRow(a api.Agent) []string {
 	row := []string{a.ID, a.Region, cli.OrDash(cli.LabelText(a.Labels)), "silent", "never", "-", cli.OrDash(conditionOf(a).Code.Words()), "-", "-"}
