@@ -55,8 +55,8 @@ func TestBlockIsShownAndItsAdviceEndsIt(t *testing.T) {
 	require.Len(t, blocks, 1)
 	require.Equal(t, "exit 3", blocks[0].Failure)
 	e := r.event(api.EventUpdatesBlocked, api.EventOpen)
-	require.Equal(t, "canary had failed with an update, so no machine gets openssl 2; "+
-		"rollout monday (install patches monday) was stopped, and blocks that in all later updates", e.Summary)
+	require.Equal(t, "canary: an update failed there, so RedFlag no longer installs openssl 2; "+
+		"the update was rollout monday (install patches monday)", e.Summary)
 	require.Contains(t, e.Advice, "redflag rollout resume monday")
 
 	sam := r.create(api.CreateOperatorRequest{ID: "sam", Role: api.OperatorRuns, Scope: &api.Selector{Agents: []string{till.id}}, ScopeOnly: true, TTL: api.Duration(time.Hour)})

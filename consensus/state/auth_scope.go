@@ -140,11 +140,11 @@ func (m *Machine) eventInside(get getter, id uint64, scope *api.Selector) bool {
 		return false
 	}
 	x := m.index
+	rollout, _, _ := strings.Cut(e.Subject, "/")
 	switch e.Kind {
 	case api.EventRolloutHalted, api.EventRolloutFailing, api.EventRolloutWaiting, api.EventRolloutFinished:
-		return m.steerable(get, e.Subject, scope)
+		return m.steerable(get, rollout, scope)
 	case api.EventUpdatesBlocked:
-		rollout, _, _ := strings.Cut(e.Subject, "/")
 		wider := func(b *block) bool { return b.Rollout == rollout && !x.liesInside(b, scope) }
 		return m.steerable(get, rollout, scope) && !slices.ContainsFunc(x.blocks, wider)
 	case api.EventRegionSilent: // it stands for the region's nodes too

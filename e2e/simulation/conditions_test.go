@@ -65,6 +65,15 @@ func TestMachineThatIsAlwaysOffInItsWindow(t *testing.T) {
 		awaitHour(11)
 		requireTold()
 
+		s.playAll("redflag rollout pause set", "wait 20m") // a second cause for which the rollout waits
+		var subjects []string
+		for _, e := range get[api.EventList](&s.operator, "/v1/events?state=unresolved").Items {
+			subjects = append(subjects, e.Subject)
+		}
+		require.Contains(t, subjects, "set/missed_windows")
+		s.playAll("redflag rollout resume set", "wait 20m")
+		requireTold()
+
 		f.Set("shop-1", api.SettingWindows, "daily 13:00-14:00")
 		awaitHour(12)
 		require.Equal(t, api.ConditionScheduled, s.conditionOf("shop-1").Code, "the advice has been followed")

@@ -52,7 +52,7 @@ func (r released) checkSets() {
 	if r.version != lastWithoutBlocks {
 		return
 	}
-	r.awaitOutput([]string{"events"}, regexp.MustCompile(`openssl 2.* rollout halted-set .* blocks that`))
+	r.awaitOutput([]string{"events"}, regexp.MustCompile(`no longer installs openssl 2.* rollout halted-set `))
 	require.Contains(r.T, r.Run("rollout", "show", "running-set"), "openssl 2 is blocked, because rollout halted-set has halted")
 	_, _, err := r.Try("rollout", "resume", "aborted-set")
 	require.Error(r.T, err, "it has nothing to release")

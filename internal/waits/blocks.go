@@ -43,7 +43,7 @@ func BlockAdvice(b *api.PatchBlock) string {
 	case b.Policy != "":
 		return "name the bad package under except: in the file of policy " + b.Policy + ", so that the other updates go on" + unblock
 	}
-	return "approve the other updates: redflag patches approve NAME --security --except BAD-PACKAGE" + unblock
+	return "approve the updates again without the bad package: redflag patches approve NAME --security --except BAD-PACKAGE" + unblock
 }
 
 // HaltAdvice returns the next step for a rollout that has halted for failures. It names the resume last, because that

@@ -81,7 +81,7 @@ func TestEveryAlertBeginsWithItsMachineAndHasOneStep(t *testing.T) {
 	for _, kind := range api.EventKinds {
 		for _, found := range variants(kind) {
 			for _, words := range []map[api.EventKind]wording{nil, scopedWords} {
-				e := describeWith(f.State(), &state.Event{Finding: found}, listedAgents, words)
+				e := describeWith(f.State(), &state.Event{Finding: found}, listedAgents, words, seesAll)
 				if !slices.Contains(withoutMachines, kind) {
 					require.Regexp(t, "^a0[: ]", e.Summary, kind)
 				}
@@ -107,6 +107,8 @@ func TestAdviceForABlockMovesOn(t *testing.T) {
 		advice := waits.BlockAdvice(&b)
 		requireOneStep(t, advice)
 		require.Regexp(t, "^[^;]*"+want+".*redflag rollout resume r1$", advice)
+		b.Advice = advice
+		require.NotContains(t, stepOfBlock(&b), ";")
 	}
 }
 
@@ -174,6 +176,23 @@ func TestAdviceToRetryEndsWithTheRetry(t *testing.T) {
 	require.Equal(t, "wait for its result: redflag rollout show r2 --watch", Unresolved(f.State())[0].Advice)
 }
 
+func TestAlertNamesNoRolloutThatItsReaderDoesNotSee(t *testing.T) {
+	f := newFleet(t, 1)
+	f.start(state.CreateRollout{ID: "first"})
+	f.reports("first", "a0", failure)
+	f.round(0)
+	f.start(state.CreateRollout{ID: "second", RetryOf: "first"})
+	only := func(id string) sight { return func(other string) bool { return other == id } }
+
+	failed := describeWith(f.State(), f.State().UnresolvedEvents()[0], listedAgents, scopedWords, only("first"))
+	require.Contains(t, failed.Summary, fateRetrying)
+	require.Equal(t, "wait for its result: redflag agents show a0", failed.Advice)
+
+	harm := &state.Event{Finding: finding(api.EventRolloutHarmed, "second", api.SeverityCritical)}
+	require.Equal(t, "rollout/first", newIncidents(f.State(), nil, seesAll).nameOf(harm))
+	require.Equal(t, "rollout/second", newIncidents(f.State(), nil, only("second")).nameOf(harm))
+}
+
 func TestWhichEventsAreOneIncident(t *testing.T) {
 	f := newFleet(t, 2)
 	f.start(state.CreateRollout{ID: "r1"})
@@ -201,7 +220,7 @@ func TestWhichEventsAreOneIncident(t *testing.T) {
 		add(api.EventPolicyFailed, "weekly", "no canary", critical): nil,
 	}
 	slices.Reverse(all)
-	in := newIncidents(f.State(), all)
+	in := newIncidents(f.State(), all, seesAll)
 	got := map[uint64][]uint64{}
 	for _, e := range slices.Backward(all) {
 		var shown api.FleetEvent

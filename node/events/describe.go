@@ -18,11 +18,11 @@ import (
 
 // describe returns an event with readable text and up to limit of its agents.
 func describe(st *state.Machine, e *state.Event, limit int) api.FleetEvent {
-	return describeWith(st, e, limit, nil)
+	return describeWith(st, e, limit, nil, seesAll)
 }
 
-// describeWith is describe with other words for some kinds.
-func describeWith(st *state.Machine, e *state.Event, limit int, other map[api.EventKind]wording) api.FleetEvent {
+// describeWith is describe with other words for some kinds, and for a reader who may not see all rollouts.
+func describeWith(st *state.Machine, e *state.Event, limit int, other map[api.EventKind]wording, sees sight) api.FleetEvent {
 	agents := decode(e.Agents)
 	out := api.FleetEvent{
 		ID: e.ID, Seq: e.Seq, Kind: e.Kind, Subject: e.Subject, Severity: e.Severity, State: e.State(),
@@ -31,8 +31,8 @@ func describeWith(st *state.Machine, e *state.Event, limit int, other map[api.Ev
 		ResolvedAt: e.ResolvedAt, ResolvedBy: e.ResolvedBy,
 	}
 	setSubject(&out, headOf(e))
-	words := cmp.Or(other[e.Kind], wordsFor(st, e, &out))
-	fill := placeholders(st, e, agents)
+	words := cmp.Or(other[e.Kind], wordsFor(st, e, &out, sees))
+	fill := placeholders(st, e, agents, sees)
 	out.Summary = text.OneLine(fill.Replace(words.summary)) // the values of an event are only the leader's claims
 	if out.State != api.EventResolved {
 		out.Advice = text.OneLine(fill.Replace(words.advice))
@@ -71,7 +71,7 @@ func idOf(e *state.Event) string {
 
 // placeholders fills in a wording. {machines} is the subject of a sentence. {who} and {fault} come before a whole
 // sentence, and are empty if the event names no machine.
-func placeholders(st *state.Machine, e *state.Event, agents *roaring.Bitmap) *strings.Replacer {
+func placeholders(st *state.Machine, e *state.Event, agents *roaring.Bitmap, sees sight) *strings.Replacer {
 	subject, name, _ := strings.Cut(e.Subject, "/")
 	named := firstMachines(st, agents)
 	total := int(agents.GetCardinality())
@@ -90,7 +90,7 @@ func placeholders(st *state.Machine, e *state.Event, agents *roaring.Bitmap) *st
 		who = machines + ": "
 	}
 	if len(named) > 0 && slices.Contains(FailureKinds, e.Kind) {
-		fault = who + faultText(st, e, named, total) + "; "
+		fault = who + faultText(st, e, named, total, sees) + "; "
 	}
 	what := strings.TrimSpace(string(e.Action) + " " + e.Artifact + " " + e.Version)
 	return strings.NewReplacer(

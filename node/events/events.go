@@ -237,10 +237,13 @@ func adviceOfCondition(e *api.FleetEvent) string {
 
 // withWait adds to the event of a running rollout that waits what it waits for now.
 func (ev *Events) withWait(ctx context.Context, e api.FleetEvent) api.FleetEvent {
-	if e.Kind == api.EventRolloutWaiting && e.State != api.EventResolved {
-		if e.Wait = ev.cfg.WaitOf(ctx, e.Subject); e.Wait != nil && e.Wait.Code != waits.Stopped { // the summary names a pause
-			e.Summary += ": " + e.Wait.In(time.UTC)
-		}
+	if e.Kind != api.EventRolloutWaiting || e.State == api.EventResolved {
+		return e
+	}
+	e.Wait = ev.cfg.WaitOf(ctx, e.Rollout)
+	isAboutAll := e.Subject == e.Rollout                             // the wait may be that of other machines than those that miss their windows
+	if isAboutAll && e.Wait != nil && e.Wait.Code != waits.Stopped { // the summary names a pause
+		e.Summary += ": " + e.Wait.In(time.UTC)
 	}
 	return e
 }

@@ -52,9 +52,9 @@ func (f fault) String() string {
 
 // faultText says what is wrong with some machines of an event, of which there are total. It names the machine if the
 // others may have another fault.
-func faultText(st *state.Machine, e *state.Event, machines []string, total int) string {
-	first := faultOf(st, e, machines[0]).String()
-	differs := func(id string) bool { return faultOf(st, e, id).String() != first }
+func faultText(st *state.Machine, e *state.Event, machines []string, total int, sees sight) string {
+	first := faultOf(st, e, machines[0], sees).String()
+	differs := func(id string) bool { return faultOf(st, e, id, sees).String() != first }
 	if total > len(machines) || slices.ContainsFunc(machines[1:], differs) {
 		return "on " + machines[0] + ", " + first
 	}
@@ -63,7 +63,7 @@ func faultText(st *state.Machine, e *state.Event, machines []string, total int) 
 
 // faultOf returns the fault of one of an event's machines. That of a resolved event has no fate, because the machine's
 // condition says how it is now.
-func faultOf(st *state.Machine, e *state.Event, agent string) fault {
+func faultOf(st *state.Machine, e *state.Event, agent string, sees sight) fault {
 	f, found := faultIn(st, e.Part, agent)
 	if !found {
 		f, found = faultIn(st, e.Subject, agent)
@@ -73,7 +73,7 @@ func faultOf(st *state.Machine, e *state.Event, agent string) fault {
 	}
 	since := commandsSince(st, e, agent)
 	for i := 0; i < len(since) && !found; i++ { // the halt of a follow-up
-		if origin(st, since[i].RolloutID) == e.Subject {
+		if origin(st, since[i].RolloutID, seesAll) == e.Subject && sees(since[i].RolloutID) {
 			f, found = faultIn(st, since[i].RolloutID, agent)
 		}
 	}
@@ -186,11 +186,11 @@ func withRepair(st *state.Machine, f fault, later []api.Command) fault {
 }
 
 // failureAdvice returns the next step for an unresolved event of FailureKinds, by the fault of its first machine.
-func failureAdvice(st *state.Machine, e *state.Event) string {
+func failureAdvice(st *state.Machine, e *state.Event, sees sight) string {
 	const closeEvent = "redflag events resolve {id}"
 	var f fault
 	if machines := firstMachines(st, decode(e.Agents)); len(machines) > 0 {
-		f = faultOf(st, e, machines[0])
+		f = faultOf(st, e, machines[0], sees)
 	}
 	r, _ := st.Rollout(e.Subject)
 	failed, _ := st.Command(f.command)
@@ -202,6 +202,8 @@ func failureAdvice(st *state.Machine, e *state.Event) string {
 		return outlivedAdvice
 	case f.command == "":
 		return seeRollout
+	case f.repair != "" && !sees(f.repair):
+		return "wait for its result: redflag agents show {first}"
 	case f.repair != "":
 		return "wait for its result: redflag rollout show " + f.repair + " --watch"
 	case f.fate == fateSilent:

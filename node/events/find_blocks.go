@@ -2,6 +2,7 @@ package events
 
 import (
 	"slices"
+	"strings"
 
 	"redflag/api"
 	"redflag/consensus/state"
@@ -31,18 +32,27 @@ func findBlocks(st *state.Machine) (found []state.Finding) {
 
 // blockWords returns the words for api.EventUpdatesBlocked. The advice is that of the block as it is now.
 func blockWords(st *state.Machine, e *state.Event) wording {
-	words := wording{summary: "machines do not get {part}: {rollout} was stopped, and blocks that in all later updates"}
+	words := wording{summary: "RedFlag no longer installs {part}, because {rollout} was stopped"}
 	if e.Count > 0 {
-		words.summary = "{machines} had failed with an update, so no machine gets {part}; {rollout} was stopped, and blocks that in all later updates"
+		words.summary = "{machines}: an update failed there, so RedFlag no longer installs {part}; the update was {rollout}"
 	}
 	if e.State() == api.EventResolved {
 		return words
 	}
 	blocks := st.Blocks(nil)
 	if i := slices.IndexFunc(blocks, func(b api.PatchBlock) bool { return b.Rollout == headOf(e) }); i >= 0 {
-		words.advice = blocks[i].Advice
+		words.advice = stepOfBlock(&blocks[i])
 	}
 	return words
+}
+
+// stepOfBlock returns the next step for a block. Its alternative, to lift the block, comes only while another rollout waits.
+func stepOfBlock(b *api.PatchBlock) string {
+	if len(b.Waiting) > 0 {
+		return b.Advice
+	}
+	step, _, _ := strings.Cut(b.Advice, "; ")
+	return step
 }
 
 // describeBlock is describeFor for the event of a block and a reader with a scope. e has only the reader's agents.

@@ -13,6 +13,14 @@ func IsAboutMissedWindows(e *state.Event) bool {
 	return e.Kind == api.EventRolloutWaiting && e.Part == presence.MissedWindows
 }
 
+// ofMissedWindows returns the finding about such machines. It has its own subject, because their rollout can be stuck
+// for another cause too.
+func ofMissedWindows(r *api.Rollout, agents *roaring.Bitmap) state.Finding {
+	f := ofStuck(r, presence.MissedWindows)
+	f.Subject += "/" + presence.MissedWindows
+	return about(f, agents)
+}
+
 // alwaysOff returns the machines that have missed three windows. The node that an agent polls has the say, and an
 // absent agent stays as it was.
 func alwaysOff(st *state.Machine, seen observations) *roaring.Bitmap {

@@ -126,8 +126,8 @@ func (w *stuckWatch) find(st *state.Machine, all []api.Rollout, now time.Time) (
 	for i := range all {
 		r := &all[i]
 		cause := w.causeOf(st, r, all)
-		if agents := missing[r.ID]; agents != nil && cause == "" && r.State == api.RolloutRunning {
-			out = append(out, about(ofStuck(r, presence.MissedWindows), agents))
+		if agents := missing[r.ID]; agents != nil && !r.State.Ended() {
+			out = append(out, ofMissedWindows(r, agents))
 		}
 		if cause == "" {
 			continue

@@ -32,12 +32,13 @@ var causes = map[api.EventKind][]api.EventKind{
 // incidents assigns events to incidents, by the unresolved events that a reader sees.
 type incidents struct {
 	st     *state.Machine
+	sees   sight
 	byKind map[api.EventKind][]*state.Event
 	leads  map[string]*state.Event // by incident
 }
 
-func newIncidents(st *state.Machine, unresolved []*state.Event) *incidents {
-	in := &incidents{st: st, byKind: map[api.EventKind][]*state.Event{}, leads: map[string]*state.Event{}}
+func newIncidents(st *state.Machine, unresolved []*state.Event, sees sight) *incidents {
+	in := &incidents{st: st, sees: sees, byKind: map[api.EventKind][]*state.Event{}, leads: map[string]*state.Event{}}
 	for _, e := range unresolved {
 		in.byKind[e.Kind] = append(in.byKind[e.Kind], e)
 	}
@@ -81,10 +82,11 @@ func (in *incidents) nameOf(e *state.Event) string {
 	_, ofRollout := rolloutWords[e.Kind]
 	switch {
 	case e.Kind == api.EventRolloutFinished: // good news, which is part of no trouble
+	case IsAboutMissedWindows(e): // the cause is the machine's schedule
 	case ofRollout, e.Kind == api.EventUpdatesBlocked:
-		return "rollout/" + origin(in.st, headOf(e))
+		return "rollout/" + origin(in.st, headOf(e), in.sees)
 	case e.Kind == api.EventPolicyFailed && stoppedBy(e.Part) != "":
-		return "rollout/" + origin(in.st, stoppedBy(e.Part))
+		return "rollout/" + origin(in.st, stoppedBy(e.Part), in.sees)
 	case e.Kind == api.EventPolicyMissed:
 		return "policy/" + headOf(e)
 	case e.Kind == api.EventRegionSilent, e.Kind == api.EventAgentsSilent:
@@ -111,7 +113,7 @@ func (in *incidents) causeOf(e *state.Event) *state.Event {
 		return in.first(api.EventFileMissing, func(file *state.Event) bool { return file.Subject == e.Artifact+"/"+e.Version })
 	case e.Kind == api.EventSecurityUnknown && !strings.HasSuffix(e.Subject, "/"+string(api.CaveatScanFailed)):
 		return nil
-	case len(causes[e.Kind]) == 0:
+	case len(causes[e.Kind]) == 0, IsAboutMissedWindows(e):
 		return nil
 	}
 	machines := decode(e.Agents)
@@ -133,13 +135,13 @@ func (in *incidents) first(kind api.EventKind, fits func(*state.Event) bool) *st
 	return nil
 }
 
-// origin returns the rollout that a follow-up or a retry belongs to, or else the rollout itself.
-func origin(st *state.Machine, id string) string {
+// origin returns the rollout that a follow-up or a retry belongs to, as far as the reader sees, or else the rollout itself.
+func origin(st *state.Machine, id string, sees sight) string {
 	const longestChain = 100 // the ID of a deleted rollout can be used again, which could close a circle
 	for range longestChain {
 		r, _ := st.Rollout(id)
 		parent := parentOf(&r)
-		if parent == "" {
+		if parent == "" || !sees(parent) {
 			break
 		}
 		id = parent

@@ -18,6 +18,21 @@ var scopedWords = map[api.EventKind]wording{
 	api.EventServicesEnded:   {"{who}a reboot has ended what was running but is not enabled", "see which services, in the output of the reboot: redflag commands --agent {first}"},
 }
 
+// sight reports whether a reader may learn of a rollout.
+type sight func(rolloutID string) bool
+
+func seesAll(string) bool { return true }
+
+func sightOf(v *view.View) sight {
+	if v.Whole() {
+		return seesAll
+	}
+	return func(rolloutID string) bool {
+		_, err := v.Rollout(rolloutID)
+		return err == nil
+	}
+}
+
 // incidentsFor returns the incidents as a reader sees them, so that no event hides behind one of other machines.
 func (ev *Events) incidentsFor(v *view.View) *incidents {
 	st := ev.cfg.Replica.State()
@@ -28,7 +43,7 @@ func (ev *Events) incidentsFor(v *view.View) *incidents {
 			return !visible
 		})
 	}
-	return newIncidents(st, unresolved)
+	return newIncidents(st, unresolved, sightOf(v))
 }
 
 // describeFor is describe for a reader. ok is false if the event is not about the reader's agents. Kinds that this
@@ -43,8 +58,8 @@ func (ev *Events) describeFor(v *view.View, e *state.Event, limit int) (_ api.Fl
 	subject := headOf(e)
 	switch {
 	case rolloutWords[e.Kind] != wording{}:
-		own.Finding = about(e.Finding, v.Among(affected, e.Subject, e.OpenedAt))
-		ok = !v.Foreign(e.Subject) && ev.narrowToRollout(v, &own, e.Count)
+		own.Finding = about(e.Finding, v.Among(affected, subject, e.OpenedAt))
+		ok = !v.Foreign(subject) && ev.narrowToRollout(v, &own, e.Count)
 	case e.Kind == api.EventUpdatesBlocked:
 		own.Finding = about(e.Finding, v.Among(affected, subject, e.OpenedAt))
 		return describeBlock(st, v, &own, limit)
@@ -64,13 +79,13 @@ func (ev *Events) describeFor(v *view.View, e *state.Event, limit int) (_ api.Fl
 	}
 	own.AcknowledgedBy = v.Author(own.AcknowledgedBy)
 	own.ResolvedBy = v.Author(own.ResolvedBy)
-	return describeWith(st, &own, limit, scopedWords), true
+	return describeWith(st, &own, limit, scopedWords, sightOf(v)), true
 }
 
 // narrowToRollout counts the event of a rollout again, and reports whether it concerns the reader. own has the reader's
 // affected agents already, and count is that of the whole event.
 func (ev *Events) narrowToRollout(v *view.View, own *state.Event, count int) bool {
-	r, err := v.Rollout(own.Subject)
+	r, err := v.Rollout(headOf(own))
 	namesCause := own.Kind == api.EventRolloutWaiting || own.Kind == api.EventRolloutHalted
 	if _, err := v.Rollout(own.Part); err != nil && !namesCause {
 		own.Part = ""

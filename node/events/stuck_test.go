@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/RoaringBitmap/roaring/v2"
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
@@ -30,6 +31,22 @@ func TestEveryWaitForAPersonIsAnEvent(t *testing.T) {
 		f.on("a0")
 		require.Len(t, f.after(0), 1, code)
 	}
+}
+
+func TestMissedWindowsOutlastAnotherMachinesFullDisk(t *testing.T) {
+	f := newFleet(t, 2)
+	f.start(state.CreateRollout{ID: "r1"})
+	f.rollouts.stuck.alwaysOff = roaring.BitmapOf(0)
+	f.rollouts.stuck.polled = map[string]api.WaitCode{"r1": waits.Disk}
+	subjectsAfter := func(d time.Duration) (subjects []string) {
+		for _, found := range f.rollouts.stuck.find(f.State(), allRollouts(f.State()), f.now.Add(d)) {
+			require.Equal(t, "r1", describe(f.State(), &state.Event{Finding: found}, listedAgents).Rollout)
+			subjects = append(subjects, found.Subject)
+		}
+		return subjects
+	}
+	require.Equal(t, []string{"r1/missed_windows"}, subjectsAfter(0))
+	require.Equal(t, []string{"r1/missed_windows", "r1"}, subjectsAfter(2*time.Hour))
 }
 
 func TestLongPauseIsAnEvent(t *testing.T) {

@@ -115,10 +115,10 @@ var expiryWords = map[Expiring]wording{
 }
 
 // wordsFor returns the wording of an event. shown has the first of its agents.
-func wordsFor(st *state.Machine, e *state.Event, shown *api.FleetEvent) wording {
+func wordsFor(st *state.Machine, e *state.Event, shown *api.FleetEvent, sees sight) wording {
 	switch {
 	case rolloutWords[e.Kind] != wording{}:
-		return wordsOfRollout(st, e)
+		return wordsOfRollout(st, e, sees)
 	case e.Kind == api.EventUpdatesBlocked:
 		return blockWords(st, e)
 	case regionWords[e.Kind] != wording{} && e.Count == 0:
@@ -149,7 +149,7 @@ func wordsFor(st *state.Machine, e *state.Event, shown *api.FleetEvent) wording 
 
 var unknownWords = wording{"{kind}: {subject}", "a node of a newer version has recorded this event: ask that node"}
 
-func wordsOfRollout(st *state.Machine, e *state.Event) wording {
+func wordsOfRollout(st *state.Machine, e *state.Event, sees sight) wording {
 	words := rolloutWords[e.Kind]
 	switch {
 	case e.Kind == api.EventRolloutHalted && e.Part == string(api.RolloutByFailures):
@@ -164,7 +164,7 @@ func wordsOfRollout(st *state.Machine, e *state.Event) wording {
 		return cmp.Or(stuckWords[api.WaitCode(e.Part)], words)
 	}
 	if slices.Contains(FailureKinds, e.Kind) && e.State() != api.EventResolved {
-		words.advice = failureAdvice(st, e)
+		words.advice = failureAdvice(st, e, sees)
 	}
 	return words
 }
