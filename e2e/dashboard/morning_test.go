@@ -16,8 +16,8 @@ import (
 func (b *browser) answersEvents(m *harness.Mesh, bad *harness.PrivateRoot) {
 	b.open("/")
 	b.see("(install patches 2026.10) failed on 1 of 2 machines")
-	b.see("silent: till-paris-1")
-	b.see("4 unknown")
+	b.see("till-paris-1 is silent")
+	b.see("silent: 1")
 	b.shoot("fleet-overview")
 	press := func(button string) {
 		b.run(button, chromedp.Click(`//li[contains(., "patches 2026.10")]//button[normalize-space(.)="`+button+`"]`, chromedp.NodeVisible))
