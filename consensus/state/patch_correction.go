@@ -36,10 +36,17 @@ func (s *patchSet) isCorrection(b *block) bool {
 	return b.Rollback != nil && (s.exceptsFrom(b) || s.answersStop(b))
 }
 
-// exceptsFrom reports whether a person has excluded a package of a block, between its rollout and its rollback.
+// exceptsFrom reports whether a person has excluded a package of a block, between its rollout and its rollback. If a
+// halt has named suspects, that must be one of them.
 func (s *patchSet) exceptsFrom(b *block) bool {
+	suspects := b.Rollback.Suspects
+	if len(suspects) == 0 {
+		suspects = b.Versions
+	} else if s.hasAll(suspects) {
+		return false
+	}
 	between := s.row.Published > b.Decided && s.row.Published < b.Index
-	return between && slices.ContainsFunc(b.Versions, func(v api.PackageVersion) bool { return slices.Contains(s.row.Excepted, v.Name) })
+	return between && slices.ContainsFunc(suspects, func(v api.PackageVersion) bool { return slices.Contains(s.row.Excepted, v.Name) })
 }
 
 // answersStop reports whether a set was approved in view of the stop before a rollback, and leaves out a suspect.

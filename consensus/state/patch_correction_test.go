@@ -101,6 +101,21 @@ func TestOnlyACorrectionPassesALaterRollback(t *testing.T) {
 	}
 }
 
+func TestExceptionOfAnotherPackageThanTheSuspectCorrectsNothing(t *testing.T) {
+	for way, back := range waysBack {
+		for _, excepted := range []string{"driver", "shop"} { // the latter for one of its architectures
+			r := held(t, 2)
+			r.rollsOutSet("a", setWith("driver 2", "shop 2"))
+			b := setWith("shop 2")
+			b.Excepted = []string{excepted}
+			r.rollsOutSet("b", b)
+			r.installsSet("a", 0, api.StateFailed, changing(1))
+			r.rollsBackSet(back)
+			require.Equal(t, waits.Blocked, r.waitCode("b", 1), "%s, except %s", way, excepted)
+		}
+	}
+}
+
 func TestNoNewMachineGetsASetThatIsRolledBack(t *testing.T) {
 	for way, back := range waysBack {
 		for _, end := range []api.State{api.StateFailed, api.StateSucceeded} {
