@@ -65,6 +65,9 @@ type Rollout struct {
 	RetryOf    string `json:"retry_of,omitempty"`
 	// NoRollback means that the rollout installs a release upgrade, which cannot be rolled back.
 	NoRollback bool `json:"no_rollback,omitempty"`
+	// InstallsDeb means that the artifact is a Debian package, after which machines scan, as they do after a patch set.
+	// Listings omit it.
+	InstallsDeb bool `json:"installs_deb,omitempty"`
 	// Undoes is the version that a rollback removes. Empty means whichever version each agent has.
 	Undoes string `json:"undoes,omitempty"`
 	// FollowUpOf is the rollout whose version this one installs on agents that do not
@@ -255,9 +258,12 @@ type Plan struct {
 	OverrideHoldsAfter Duration `json:"override_holds_after,omitempty" cbor:"18,keyasint,omitempty"`
 	// NoTurns keeps a rollback from inheriting PerSite and PerLabel from the install that it undoes.
 	NoTurns bool `json:"no_turns,omitempty" cbor:"19,keyasint,omitempty"`
-	// IgnoreWindows lifts SettingWindows for this rollout and its retries, but not for its follow-ups. It needs the role
-	// admin, as that setting does. Freezes, holds and an agent's own windows still count, and agents up to 1.1.0 ignore it.
+	// IgnoreWindows lifts SettingWindows, Windows and FetchWindows for 24 hours from the creation of this rollout or of a
+	// retry, but not for follow-ups. It needs the role admin, as that setting does. Freezes, holds and an agent's own windows
+	// still count, and agents up to 1.1.0 ignore it.
 	IgnoreWindows bool `json:"ignore_windows,omitempty" cbor:"20,keyasint,omitempty"`
+	// IgnoreWindowsUntil is when IgnoreWindows ends. Nodes set it in their answers; leave it out of a request.
+	IgnoreWindowsUntil time.Time `json:"ignore_windows_until,omitzero" cbor:"-"`
 }
 
 // Defaults of Plan.Timeout and Plan.Expiry.

@@ -55,7 +55,7 @@ func (r *Rollout) WaitingFor(now time.Time) string {
 		return fmt.Sprintf("an agent to come back: all %d%s are offline", r.Offline, wave)
 	case working == 0:
 		return fmt.Sprintf("%s, which will follow with the next poll", agents(r.Offline, "offline "))
-	case !slices.ContainsFunc(r.Plan.Windows, func(w Window) bool { return w.Zone == ZoneLocal || w.Open(now) }) && len(r.Plan.Windows) > 0 && (!r.Plan.FetchAhead || r.Ready >= working):
+	case r.Plan.windowsClosed(now) && (!r.Plan.FetchAhead || r.Ready >= working):
 		return "its maintenance window"
 	case r.Offline > 0:
 		return fmt.Sprintf("%s%s; %d offline will follow", agents(working, ""), wave, r.Offline)
@@ -75,4 +75,10 @@ func agents(n int, which string) string {
 		return "1 " + which + "agent"
 	}
 	return fmt.Sprintf("%d %sagents", n, which)
+}
+
+// windowsClosed reports whether the plan's own windows keep every machine waiting.
+func (p *Plan) windowsClosed(now time.Time) bool {
+	mayBeOpen := func(w Window) bool { return w.Zone == ZoneLocal || w.Open(now) }
+	return len(p.Windows) > 0 && !slices.ContainsFunc(p.Windows, mayBeOpen) && !now.Before(p.IgnoreWindowsUntil)
 }

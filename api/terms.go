@@ -10,8 +10,8 @@ type Terms struct {
 	FetchAhead   bool   `json:"fetch_ahead,omitempty"`
 	FetchWindows string `json:"fetch_windows,omitempty"`
 	Urgent       bool   `json:"urgent,omitempty"`
-	// IgnoreWindows is that of the Plan.
-	IgnoreWindows bool `json:"ignore_windows,omitempty"`
+	// IgnoreWindowsUntil is that of the Plan.
+	IgnoreWindowsUntil time.Time `json:"ignore_windows_until,omitzero"`
 	// Turn means that the change needs the turn of the machine's site, which only a node can give.
 	Turn bool `json:"turn,omitempty"`
 	// Timeout limits the time that the command works. Waiting does not count.

@@ -21,7 +21,7 @@ type FixState string
 const (
 	FixMissing    FixState = "missing"
 	FixNotRunning FixState = "not_running" // installed, but the machine or a service has yet to restart
-	FixUnknown    FixState = "unknown"     // the machine has not scanned, or its scan may lack updates
+	FixUnknown    FixState = "unknown"     // the machine has not scanned, or its scan may lack updates or services
 	FixRunning    FixState = "running"
 )
 
@@ -37,6 +37,14 @@ type FixMachine struct {
 	record *api.Agent
 	// scanned says that the machine has answered the scan, and needsReboot that more than its services has to restart.
 	scanned, needsReboot bool
+	// hidesServices says that the machine is unknown only because its agent cannot see which code its services run.
+	hidesServices bool
+	isCanary      bool
+}
+
+// showsUpdates reports whether it is known which updates of the fix the machine lacks.
+func (m *FixMachine) showsUpdates() bool {
+	return m.scanned && (m.Fix != FixUnknown || m.hidesServices)
 }
 
 // Finding says which machines lack a fix.
@@ -44,6 +52,8 @@ type Finding struct {
 	// Selected counts all machines, and Machines has those that the fix concerns, sorted by name.
 	Selected int           `json:"selected"`
 	Machines []*FixMachine `json:"machines"`
+	// Unmanaged names the machines without a package manager that RedFlag can read. They are not in Machines.
+	Unmanaged []string `json:"unmanaged,omitempty"`
 	// OldestScan and OldestLists are those of api.PatchCounts, and Unsure is that of api.PatchList.
 	OldestScan  time.Time `json:"oldest_scan,omitzero"`
 	OldestLists time.Time `json:"oldest_lists,omitzero"`
@@ -51,6 +61,8 @@ type Finding struct {
 
 	all     map[string]*FixMachine
 	updates [][2]string // by name and version
+	// packages has the names of the fix, also of those that are installed already.
+	packages []string
 }
 
 // In returns the names of the machines that are in a state.
@@ -130,6 +142,7 @@ func (f *Fix) look(ctx context.Context, scanned map[string]bool, treated []*FixM
 	if err != nil {
 		return nil, err
 	}
+	d.packages = packages
 	filters, err := f.findUpdates(ctx, d, packages)
 	if err != nil {
 		return nil, err
@@ -143,10 +156,14 @@ func (f *Fix) look(ctx context.Context, scanned map[string]bool, treated []*FixM
 		}
 		concerned = append(concerned, holders[name]...)
 	}
+	slices.Sort(concerned)
 	if err := f.findDoubts(ctx, d, concerned); err != nil {
 		return nil, err
 	}
 	if err := f.findAffected(ctx, d, filters); err != nil {
+		return nil, err
+	}
+	if err := f.findHiddenServices(ctx, d, concerned); err != nil {
 		return nil, err
 	}
 	for _, a := range agents {
@@ -205,6 +222,7 @@ func (f *Fix) findUpdates(ctx context.Context, d *Finding, packages []string) (f
 	add := func(list *api.PatchList, filter url.Values) {
 		for _, p := range list.Items {
 			d.updates = append(d.updates, [2]string{p.Package, p.Candidate})
+			d.packages = append(d.packages, p.Package)
 		}
 		d.OldestScan = list.OldestScan
 		d.OldestLists = list.OldestLists
@@ -230,34 +248,6 @@ func (f *Fix) findUpdates(ctx context.Context, d *Finding, packages []string) (f
 	return filters, nil
 }
 
-// findDoubts notes the machines whose scans prove nothing, and those of holders that still run old code. No scan says
-// from which package that code is, so it may be that of the fix.
-func (f *Fix) findDoubts(ctx context.Context, d *Finding, holders []string) error {
-	listed, err := api.List[api.PatchAgent](ctx, f.Client, "/v1/patches/agents", f.query(), 0)
-	slices.Sort(holders)
-	for id, m := range d.all {
-		if !m.scanned {
-			d.note(id, FixUnknown, "it has not answered the scan")
-		}
-	}
-	for _, a := range listed {
-		_, holds := slices.BinarySearch(holders, a.Agent)
-		if holds && a.Restart() != "" {
-			d.noteRestart(&a)
-		} else if a.Caveat.Cause.Blind() {
-			d.note(a.Agent, FixUnknown, a.Caveat.Cause.Words()+": "+a.Caveat.Reason)
-		}
-	}
-	return err
-}
-
-func (d *Finding) noteRestart(a *api.PatchAgent) {
-	d.note(a.Agent, FixNotRunning, a.Restart())
-	if m := d.all[a.Agent]; m != nil {
-		m.needsReboot = a.Reboot != ""
-	}
-}
-
 // findAffected notes the machines that lack an update of the fix, or a restart for it.
 func (f *Fix) findAffected(ctx context.Context, d *Finding, filters []url.Values) error {
 	missing := map[string][]string{}
@@ -270,6 +260,7 @@ func (f *Fix) findAffected(ctx context.Context, d *Finding, filters []url.Values
 			switch {
 			case a.NotRunning:
 				d.noteRestart(&a)
+				d.packages = append(d.packages, strings.Split(a.Fixing, ", ")...)
 			case a.Fixing != "":
 				missing[a.Agent] = append(missing[a.Agent], strings.Split(a.Fixing, ", ")...)
 			case a.Candidate != "":

@@ -3,6 +3,7 @@ package policy
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"redflag/api"
 )
@@ -38,7 +39,7 @@ func (f *Fix) planFor(plan api.Plan, members []*FixMachine) api.Plan {
 	labelled := func(w api.Wave) bool { return len(w.Labels) > 0 }
 	useless := func(w api.Wave) bool {
 		canaries := api.Selector{Labels: w.Labels}
-		canProve := func(m *FixMachine) bool { return m.scanned && m.Fix != FixUnknown && canaries.Matches(m.record) }
+		canProve := func(m *FixMachine) bool { return m.showsUpdates() && canaries.Matches(m.record) }
 		return labelled(w) && !slices.ContainsFunc(members, canProve)
 	}
 	hadCanaries := plan.HasLabelWaves()
@@ -47,7 +48,7 @@ func (f *Fix) planFor(plan api.Plan, members []*FixMachine) api.Plan {
 	if first := (api.Wave{Agents: 1}); needsFirst && len(members) > 1 {
 		plan.Waves = slices.Insert(plan.Waves, 0, first)
 	}
-	if len(members) == 1 { // it is the last wave, for which nobody waits
+	if len(members) == 1 { // it is the last wave, for which nobody waits; but see putCanariesFirst
 		plan.Soak = 0
 	}
 	plan.MaxFailurePercent = cmp.Or(plan.MaxFailurePercent, f.Default.Plan.MaxFailurePercent)
@@ -57,17 +58,14 @@ func (f *Fix) planFor(plan api.Plan, members []*FixMachine) api.Plan {
 // hurried returns a plan with what Now and Urgent lift.
 func (f *Fix) hurried(plan api.Plan) api.Plan {
 	plan.Urgent = plan.Urgent || f.Urgent
-	if f.Now {
-		plan.IgnoreWindows = true
-		plan.Windows = nil
-		plan.FetchWindows = nil
-	}
+	plan.IgnoreWindows = f.Now // the windows stay in the plan, for the machines that come later
 	return plan
 }
 
 // isSlower reports whether a rollout waits for something that the fix lifts.
 func (f *Fix) isSlower(o *api.Rollout) bool {
-	return f.Now && !o.Plan.IgnoreWindows || f.Urgent && !o.Plan.Urgent
+	lifted := time.Now().Before(o.Plan.IgnoreWindowsUntil)
+	return f.Now && !lifted || f.Urgent && !o.Plan.Urgent
 }
 
 // reboots reports whether a policy would reboot a machine that has the fix, and does not run it.

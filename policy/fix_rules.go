@@ -19,6 +19,8 @@ type rules struct {
 
 	// set is the signed set from which they are taken; empty for a file and for the default.
 	set string
+	// unknownPlan says why the plan that belongs to that set is not known, or is nil.
+	unknownPlan error
 }
 
 // group is the machines of a fix that have the same rules.
@@ -34,21 +36,52 @@ func (f *Fix) groups(ctx context.Context, d *Finding) ([]group, error) {
 	for _, p := range f.Local {
 		known = append(known, rules{Policy: p})
 	}
-	signed, unverified := f.signedRules(ctx)
-	groups := divide(append(known, signed...), f.Default, d.all)
-	if unverified == nil {
-		return groups, nil
-	}
-	message, _ := warning(unverified)
-	if slices.ContainsFunc(groups, func(g group) bool { return g.Policy == f.Default }) {
-		return nil, api.Errorf(api.CodeConflict, "the rules of the machines' policy cannot be verified: %s", message).WithHint("pass a copy of the policy with --file")
-	}
-	f.Warn("only this computer's policies are used, because the rules of others cannot be verified: "+message, "redflag keys status shows the signatures")
-	return groups, nil
+	signed, silent, unverified := f.signedRules(ctx)
+	known = append(known, signed...)
+	f.markCanaries(known, d)
+	groups := divide(known, f.Default, d.all)
+	return groups, f.checkRules(groups, silent, unverified)
 }
 
-// divide returns the groups that have a machine which lacks the fix. Of several policies, a machine gets the one with the
-// fewest machines, because that was written for it. A policy for only some packages comes last.
+const useFileHint = "pass a copy of the policy with --file"
+
+// checkRules returns an error if machines might get laxer rules than those of their policy. silent has the roles for
+// patch sets of which the node shows no file.
+func (f *Fix) checkRules(groups []group, silent []string, unverified error) error {
+	usesDefault := false
+	for _, g := range groups {
+		if !g.lacksFix() {
+			continue
+		}
+		if g.unknownPlan != nil {
+			return g.unknownPlan
+		}
+		usesDefault = usesDefault || g.Policy == f.Default
+	}
+	if unverified != nil {
+		message, _ := warning(unverified)
+		if usesDefault {
+			return api.Errorf(api.CodeConflict, "the rules of the machines' policy cannot be verified: %s", message).WithHint(useFileHint)
+		}
+		f.Warn("only this computer's policies are used, because the rules of others cannot be verified: "+message, "redflag keys status shows the signatures")
+	}
+	if !usesDefault || len(silent) == 0 {
+		return nil
+	}
+	doubt := "the machines may have a policy whose rules are not known: the node shows nothing that the role " + silent[0] + " has signed"
+	if f.Unattended {
+		return api.Errorf(api.CodeConflict, "%s", doubt).WithHint(useFileHint + "; to use the default rules, repeat the command without --yes")
+	}
+	f.Warn(doubt, useFileHint)
+	return nil
+}
+
+// lacksFix reports whether a machine of the group is known to lack the fix, or a restart for it.
+func (g *group) lacksFix() bool { return len(inState(g.machines, FixMissing, FixNotRunning)) > 0 }
+
+// divide returns the groups that lack the fix, or have a canary, whose rollout may be unfinished. Of several policies, a
+// machine gets the one with the fewest machines, because that was written for it. Files come before signed sets, whose
+// policy may be retired, and a policy for only some packages comes last.
 func divide(known []rules, fallback *Policy, machines map[string]*FixMachine) []group {
 	rank := map[*Policy]int{}
 	for _, r := range known {
@@ -57,8 +90,11 @@ func divide(known []rules, fallback *Policy, machines map[string]*FixMachine) []
 				rank[r.Policy]++
 			}
 		}
-		if len(r.Approval.Rule.Only) > 0 {
+		if r.set != "" {
 			rank[r.Policy] += len(machines)
+		}
+		if len(r.Approval.Rule.Only) > 0 {
+			rank[r.Policy] += 2 * len(machines)
 		}
 	}
 	var groups []group
@@ -72,20 +108,21 @@ func divide(known []rules, fallback *Policy, machines map[string]*FixMachine) []
 		i := slices.IndexFunc(groups, func(g group) bool { return g.Policy == fallback || g.Approval.Machines.Matches(m.record) })
 		groups[i].machines = append(groups[i].machines, m)
 	}
-	return slices.DeleteFunc(groups, func(g group) bool { return len(inState(g.machines, FixMissing, FixNotRunning)) == 0 })
+	return slices.DeleteFunc(groups, func(g group) bool { return !g.lacksFix() && len(g.canaries()) == 0 })
 }
 
 // setOfADate matches the name of the set that a policy signs on one of its dates.
 var setOfADate = regexp.MustCompile(`^\d{4}-\d\d-\d\d-([A-Za-z0-9][A-Za-z0-9-]*)$`)
 
-// signedRules returns the rules in the last signed set of each policy that has no local file.
-func (f *Fix) signedRules(ctx context.Context) (all []rules, err error) {
+// signedRules returns the rules in the last signed set of each policy that has no local file, and the roles for patch sets
+// that have no file.
+func (f *Fix) signedRules(ctx context.Context) (all []rules, silent []string, err error) {
 	if f.OnlyLocal {
-		return nil, nil
+		return nil, nil, nil
 	}
 	files, err := publish.Delegated(ctx, f.Client, f.Keys.Repo)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	seen := map[string]bool{}
 	for _, p := range f.Local {
@@ -93,15 +130,19 @@ func (f *Fix) signedRules(ctx context.Context) (all []rules, err error) {
 	}
 	roles, err := trust.Delegations(f.Keys.Repo.Targets())
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	for _, role := range roles {
-		if !role.PatchSetsOnly || files[role.Role] == nil {
+		if !role.PatchSetsOnly {
+			continue
+		}
+		if files[role.Role] == nil {
+			silent = append(silent, role.Role)
 			continue
 		}
 		signed, err := trust.CheckDelegated(f.Keys.Repo.Targets(), role.Role, files[role.Role], time.Now())
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		for _, name := range newestSets(signed) {
 			parts := setOfADate.FindStringSubmatch(name)
@@ -110,16 +151,16 @@ func (f *Fix) signedRules(ctx context.Context) (all []rules, err error) {
 			}
 			set, err := readSigned(ctx, f.Client, signed, name)
 			if err != nil {
-				return nil, err
+				return nil, nil, err
 			}
 			if policy := parts[1]; set.Policy == policy || signed.Policies[policy] != "" { // a set of 1.0.0 names no policy
 				seen[policy] = true
 				target := signed.Targets[api.TargetPath(api.PatchesArtifact, name)]
-				all = append(all, rules{f.policyOf(ctx, policy, &target.Custom, set), name})
+				all = append(all, f.rulesOf(ctx, policy, &target.Custom, set))
 			}
 		}
 	}
-	return all, nil
+	return all, silent, nil
 }
 
 // newestSets returns the names of the signed patch sets, the latest date first.
@@ -134,20 +175,21 @@ func newestSets(signed trust.TargetsSummary) (names []string) {
 	return names
 }
 
-// policyOf returns what a verified set says of its policy.
-func (f *Fix) policyOf(ctx context.Context, name string, signed *api.TargetCustom, set *api.PatchSet) *Policy {
+// rulesOf returns what a verified set says of its policy.
+func (f *Fix) rulesOf(ctx context.Context, name string, signed *api.TargetCustom, set *api.PatchSet) rules {
 	approval := *f.Default.Approval
 	approval.Machines = *cmp.Or(signed.ApprovedFor, &api.Selector{All: true})
 	approval.Remove = set.Removals
 	approval.KeepUnused = !set.RemoveUnused
 	approval.RebootForServices = set.RebootForServices
-	how := *cmp.Or(signed.Install, f.Default.Install)
-	how.Confined = false // that follows from the key that signs
-	p := &Policy{Name: name, Approval: &approval, Install: &how, Plan: f.Default.Plan}
-	if last, err := get[api.Rollout](ctx, f.Client, "/v1/rollouts/"+signed.Version); err == nil {
-		p.Plan = paceOf(&last.Plan)
+	approval.ConfirmedOnly = true // as in every policy that does not say otherwise, which no set records
+	last, err := get[api.Rollout](ctx, f.Client, "/v1/rollouts/"+signed.Version)
+	if api.CodeOf(err) == api.CodeNotFound {
+		err = api.Errorf(api.CodeNotFound, "the waves and windows of the policy %s are not known, because its last set %s has no rollout", name, signed.Version).
+			WithHint(useFileHint)
 	}
-	return p
+	p := &Policy{Name: name, Approval: &approval, Install: cmp.Or(signed.Install, f.Default.Install), Plan: paceOf(&last.Plan)}
+	return rules{Policy: p, set: signed.Version, unknownPlan: err}
 }
 
 // paceOf returns the parts of a plan that make machines wait. No set has a plan, so this one is a node's word. A node

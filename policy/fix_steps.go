@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
-	"net/http"
 	"regexp"
 	"slices"
 	"strings"
@@ -33,6 +32,10 @@ type Step struct {
 	Rollout api.CreateRolloutRequest `json:"rollout"`
 	// Started says that the rollout exists already.
 	Started bool `json:"started,omitempty"`
+	// After has the rollouts of the steps with canaries, which must have succeeded before this step starts.
+	After []string `json:"after,omitempty"`
+	// Beside is a slower rollout of the same set, which stays open.
+	Beside string `json:"beside,omitempty"`
 	// Draft is nil unless a set has to be signed.
 	Draft     *ceremony.Draft     `json:"draft,omitempty"`
 	Rehearsal *ceremony.Rehearsal `json:"rehearsal,omitempty"`
@@ -40,6 +43,9 @@ type Step struct {
 	approval *ceremony.Approval
 	// replaces is a slower rollout that would reboot the machines a second time.
 	replaces string
+	// hasCanary says that the rollout has a canary, and soak is that of the policy.
+	hasCanary bool
+	soak      api.Duration
 }
 
 // planning is the work of Fix.Plan for one group.
@@ -50,6 +56,7 @@ type planning struct {
 	finding *Finding
 	signed  trust.TargetsSummary // by the role of the fix
 	all     []api.Rollout        // the newest first
+	blocks  []api.PatchBlock
 }
 
 // Plan returns what is left to do. A problem keeps the fix from some machines, but not from those of other policies.
@@ -68,15 +75,46 @@ func (f *Fix) Plan(ctx context.Context, d *Finding) (steps []*Step, problems []e
 	if p.all, err = api.List[api.Rollout](ctx, f.Client, "/v1/rollouts", nil, 0); err != nil {
 		return nil, nil, err
 	}
+	if p.blocks, err = blocked.List(ctx, f.Client); err != nil {
+		return nil, nil, err
+	}
+	steps, problems = p.stepsFor(ctx, groups)
+	return steps, problems, ctx.Err()
+}
+
+// stepsFor returns the steps of all groups, those with canaries first.
+func (p *planning) stepsFor(ctx context.Context, groups []group) (steps []*Step, problems []error) {
+	var stuck []*FixMachine // canaries
 	for i := range groups {
 		p.group = &groups[i]
-		install, err := p.install(ctx)
+		planned, err := p.steps(ctx)
 		if err != nil {
 			problems = append(problems, err)
 		}
-		steps = append(steps, install, p.reboot(install))
+		if err != nil && !slices.ContainsFunc(planned, func(s *Step) bool { return s.hasCanary }) {
+			stuck = append(stuck, inState(p.group.canaries(), FixMissing)...)
+		}
+		steps = append(steps, planned...)
 	}
-	return slices.DeleteFunc(steps, func(s *Step) bool { return s == nil }), problems, ctx.Err()
+	steps, err := putCanariesFirst(steps, stuck)
+	if err != nil {
+		problems = append(problems, err)
+	}
+	return steps, problems
+}
+
+// steps returns the steps of the group. An error of the install rules out the reboot, and one of the reboot leaves the install.
+func (p *planning) steps(ctx context.Context) ([]*Step, error) {
+	install, err := p.install(ctx)
+	if err != nil {
+		return nil, err
+	}
+	reboot, err := p.reboot(install)
+	steps := slices.DeleteFunc([]*Step{install, reboot}, func(s *Step) bool { return s == nil })
+	for _, s := range steps {
+		s.hasCanary = slices.ContainsFunc(p.group.canaries(), func(m *FixMachine) bool { return s.Rollout.Selector.Matches(m.record) })
+	}
+	return steps, err
 }
 
 // ownSets returns what the role of the fix has signed.
@@ -119,6 +157,7 @@ func (p *planning) unused(name string) string {
 func (p *planning) newStep(kind api.Kind, members []*FixMachine) *Step {
 	g := p.group
 	s := &Step{Policy: g.Name, File: g.File, FromSet: g.set, Install: g.Install, RebootForServices: g.Approval.RebootForServices, Agents: namesOf(members)}
+	s.soak = g.Plan.Soak
 	s.Rollout = api.CreateRolloutRequest{
 		Kind: kind, Selector: p.selectorOf(g, p.finding, members), Plan: p.planFor(g.Plan, members), Reason: "fix " + text.Some(p.Targets(), len(p.Targets()), 3),
 	}
@@ -129,7 +168,15 @@ func (p *planning) newStep(kind api.Kind, members []*FixMachine) *Step {
 func (p *planning) unfinished(kind api.Kind) []api.Rollout {
 	mark := p.mark()
 	return slices.DeleteFunc(slices.Clone(p.all), func(o api.Rollout) bool {
-		return o.Kind != kind || o.State.Ended() || o.FollowUpOf != "" || o.RetryOf != "" || !strings.Contains(o.ID, mark)
+		return o.Kind != kind || o.State.Ended() || o.FollowUpOf != "" || o.RetryOf != "" || !strings.Contains(o.ID, mark) || p.isOvertaken(&o)
+	})
+}
+
+// isOvertaken reports whether a running install has nothing left to do, because the faster one beside it is done.
+func (p *planning) isOvertaken(o *api.Rollout) bool {
+	return o.Kind == api.KindInstall && o.State == api.RolloutRunning && slices.ContainsFunc(p.all, func(faster api.Rollout) bool {
+		isBeside := strings.HasPrefix(faster.ID, o.ID+".") && faster.Version == o.Version && faster.FollowUpOf+faster.RetryOf == ""
+		return isBeside && faster.State == api.RolloutDone && faster.Failures() == 0
 	})
 }
 
@@ -146,18 +193,26 @@ func (p *planning) takeOver(s *Step, o *api.Rollout, machines []*FixMachine) boo
 		s.Rollout.ID = p.unused(o.ID)
 		s.Rollout.Selector = o.Selector // with its canaries, which may have the fix without having proved it
 		s.Rollout.Plan.Waves = o.Plan.Waves
+		s.Rollout.Plan.Soak = o.Plan.Soak
+		s.Beside = o.ID
 		return true
 	}
+	s.continues(o)
+	return true
+}
+
+// continues makes a step that of an existing rollout.
+func (s *Step) continues(o *api.Rollout) {
 	s.Started = true
 	s.Rollout = api.CreateRolloutRequest{ID: o.ID, Kind: o.Kind, Artifact: o.Artifact, Version: o.Version, Selector: o.Selector, Plan: o.Plan}
-	return true
 }
 
 // install returns the step for the machines that lack the fix, or nil. Those of which nothing is known get it too: a set
 // changes nothing on a machine that does not need it.
 func (p *planning) install(ctx context.Context) (*Step, error) {
 	missing := inState(p.group.machines, FixMissing)
-	s := p.newStep(api.KindInstall, inState(p.group.machines, FixMissing, FixUnknown))
+	members := slices.DeleteFunc(inState(p.group.machines, FixMissing, FixUnknown), func(m *FixMachine) bool { return m.hidesServices })
+	s := p.newStep(api.KindInstall, members)
 	s.Rollout.Artifact = api.PatchesArtifact
 	earlier := p.unfinished(api.KindInstall)
 	if len(missing) == 0 { // a machine may be between its install and its reboot
@@ -171,6 +226,7 @@ func (p *planning) install(ctx context.Context) (*Step, error) {
 	if err != nil {
 		return nil, err
 	}
+	draft.Set.Excepted = nil // the exceptions are the policy's, so they name no culprit
 	if len(wanted(draft)) == 0 {
 		p.Show(draft, nil)
 		return nil, api.Errorf(api.CodeConflict, "no update of the fix can be installed on %s", text.Some(s.Agents, len(s.Agents), mostNamed)).
@@ -237,28 +293,6 @@ func (p *planning) withNewSet(ctx context.Context, s *Step, draft *ceremony.Draf
 	return s, nil
 }
 
-// reboot returns the step for the machines that have the fix and do not run it, or nil. install may be nil.
-func (p *planning) reboot(install *Step) *Step {
-	members := slices.DeleteFunc(inState(p.group.machines, FixNotRunning), func(m *FixMachine) bool {
-		installing := install != nil && install.Draft == nil && install.Rollout.Selector.Matches(m.record)
-		return installing || !p.group.reboots(m)
-	})
-	if len(members) == 0 {
-		return nil
-	}
-	s := p.newStep(api.KindReboot, members)
-	s.Rollout.Selector = api.Selector{Agents: s.Agents} // however many they are, no other machine may reboot
-	for _, o := range p.unfinished(api.KindReboot) {
-		if o.State == api.RolloutRunning && p.isSlower(&o) {
-			s.replaces = o.ID
-		} else if p.takeOver(s, &o, members) {
-			return s
-		}
-	}
-	s.Rollout.ID = p.unused(time.Now().Format(time.DateOnly) + p.mark() + ".reboot")
-	return s
-}
-
 // Start signs the set of a step and creates its rollout, as far as that is still to do.
 func (f *Fix) Start(ctx context.Context, s *Step) error {
 	if s.Started {
@@ -273,7 +307,7 @@ func (f *Fix) Start(ctx context.Context, s *Step) error {
 		}
 	}
 	if s.replaces != "" {
-		if err := f.Client.Do(ctx, http.MethodPost, "/v1/rollouts/"+s.replaces+"/cancel", nil, nil); err != nil {
+		if err := f.cancelAfterSoak(ctx, s.replaces); err != nil {
 			return err
 		}
 	}

@@ -1,6 +1,9 @@
 package policy
 
 import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -44,6 +47,146 @@ func TestEachMachineOfAFixHasOnePolicy(t *testing.T) {
 		got[g.Name] = namesOf(g.machines)
 	}
 	require.Equal(t, map[string][]string{"tills": {"till"}, "shops": {"office", "scale"}, "": {"stray"}}, got)
+}
+
+func TestAFileOutranksASignedSet(t *testing.T) {
+	known := []rules{{Policy: policyFor("live", api.Selector{All: true})}, {Policy: policyFor("retired", with("till")), set: "2026-01-01-retired"}}
+	d := findingOf(fixMachine("till", FixMissing, "till"), fixMachine("office", FixMissing))
+	groups := divide(known, policyFor("", api.Selector{All: true}), d.all)
+	require.Len(t, groups, 1)
+	require.Equal(t, "live", groups[0].Name)
+}
+
+func TestAFixNeverFallsToLaxerRules(t *testing.T) {
+	status := http.StatusOK
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(status)
+		fmt.Fprint(w, map[int]string{http.StatusOK: `{"plan":{"per_site":1}}`, http.StatusNotFound: `{"code":"not_found","message":"gone"}`}[status])
+	}))
+	defer node.Close()
+	var warned string
+	runner := &Runner{Client: &api.Client{HTTP: node.Client(), Servers: []string{node.URL}}, Warn: func(message, _ string) { warned = message }}
+	f := &Fix{Runner: runner, Default: policyFor("", api.Selector{All: true})}
+	missing := []*FixMachine{fixMachine("a", FixMissing)}
+	signed := func() group {
+		target := &api.TargetCustom{Version: "2027-01-01-monthly", Install: &api.Install{Confined: true}}
+		return group{f.rulesOf(t.Context(), "monthly", target, &api.PatchSet{}), missing}
+	}
+	g := signed()
+	require.NoError(t, f.checkRules([]group{g}, nil, nil))
+	require.Equal(t, 1, g.Plan.PerSite)
+	require.True(t, g.Install.Confined && g.Approval.ConfirmedOnly)
+
+	status = http.StatusForbidden
+	require.Error(t, f.checkRules([]group{signed()}, nil, nil))
+	status = http.StatusNotFound
+	_, next := warning(f.checkRules([]group{signed()}, nil, nil))
+	require.Equal(t, useFileHint, next)
+
+	byDefault := []group{{rules{Policy: f.Default}, missing}}
+	require.NoError(t, f.checkRules(byDefault, []string{"timer"}, nil))
+	require.Contains(t, warned, "the role timer")
+	f.Unattended = true
+	require.ErrorContains(t, f.checkRules(byDefault, []string{"timer"}, nil), "the role timer")
+	require.NoError(t, f.checkRules([]group{g}, []string{"timer"}, nil))
+}
+
+func TestOnlyEvidenceMakesAMachineFixed(t *testing.T) {
+	r := newRig(t)
+	d := findingOf(fixMachine("offline", FixUnknown))
+	ids := []string{"blind", "fine", "hidden", "offline", "restart", "unread", "windows"}
+	for _, id := range ids {
+		if d.all[id] == nil {
+			d.all[id] = fixMachine(id, FixRunning)
+		}
+	}
+	r.answers["/v1/patches/agents"] = map[string][]api.PatchAgent{"items": {
+		{Agent: "blind", Reboot: "kernel", Caveat: api.Caveat{Cause: api.CaveatOldLists}},
+		{Agent: "offline", Reboot: "kernel"},
+		{Agent: "restart", Reboot: "kernel"},
+		{Agent: "unread", Caveat: api.Caveat{Cause: api.CaveatUnread}},
+		{Agent: "windows", Caveat: api.Caveat{Cause: api.CaveatNoManager}},
+	}}
+	r.answers["/v1/agents/fine"] = api.Agent{Inventory: &api.Inventory{}}
+	r.answers["/v1/agents/hidden"] = api.Agent{Inventory: &api.Inventory{ServicesUnknown: true}}
+	f := &Fix{Runner: r.Runner, CVEs: []string{"CVE-2027-1001"}}
+	require.NoError(t, f.findDoubts(t.Context(), d, ids))
+	require.NoError(t, f.findHiddenServices(t.Context(), d, ids))
+
+	got := map[FixState][]string{}
+	for _, id := range ids {
+		got[d.all[id].Fix] = append(got[d.all[id].Fix], id)
+	}
+	require.Equal(t, map[FixState][]string{
+		FixUnknown: {"blind", "hidden", "offline", "unread"}, FixRunning: {"fine"}, FixNotRunning: {"restart"}, "": {"windows"},
+	}, got)
+	require.Equal(t, []string{"windows"}, d.Unmanaged)
+}
+
+// rebootsFor plans a fix for a canary and a till, which have a policy each, and reboot always.
+func rebootsFor(canary FixState) (*planning, []group) {
+	d := findingOf(fixMachine("canary", canary, "canary"), fixMachine("till", FixNotRunning, "till"))
+	d.packages = []string{"libtls"}
+	known := []rules{{Policy: policyFor("tills", with("till"))}, {Policy: policyFor("canaries", with("canary"))}}
+	known[0].Approval.Tested = new(with("canary"))
+	for _, r := range known {
+		r.Install.Reboot = api.RebootAlways
+		r.Plan.Soak = 7
+	}
+	f := &Fix{Packages: d.packages, Machines: api.Selector{All: true}, Default: policyFor("", api.Selector{All: true})}
+	f.markCanaries(known, d)
+	return &planning{Fix: f, finding: d}, divide(known, f.Default, d.all)
+}
+
+func TestPoliciesWithoutACanaryWait(t *testing.T) {
+	p, groups := rebootsFor(FixNotRunning)
+	steps, problems := p.stepsFor(t.Context(), groups)
+	require.Empty(t, problems)
+	first := steps[0].Rollout
+	require.Equal(t, []string{"canary"}, steps[0].Agents)
+	require.Equal(t, api.Duration(7), first.Plan.Soak)
+	require.Equal(t, []string{first.ID}, steps[1].After)
+
+	p, groups = rebootsFor("") // the command is repeated while the canary soaks
+	p.all = []api.Rollout{{ID: first.ID, Kind: first.Kind, Selector: first.Selector, State: api.RolloutRunning}}
+	steps, _ = p.stepsFor(t.Context(), groups)
+	require.True(t, steps[0].Started)
+	require.Equal(t, []string{first.ID}, steps[1].After)
+
+	p.all[0].State = api.RolloutDone
+	steps, _ = p.stepsFor(t.Context(), groups)
+	require.Len(t, steps, 1)
+	require.Empty(t, steps[0].After)
+}
+
+func TestNothingFollowsAnInstallThatCannotBePlanned(t *testing.T) {
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) }))
+	defer node.Close()
+	p, groups := rebootsFor(FixMissing)
+	canaries := &groups[1]
+	canaries.Approval.Client = &api.Client{HTTP: node.Client(), Servers: []string{node.URL}}
+	canaries.machines = append(canaries.machines, fixMachine("second", FixNotRunning))
+	steps, problems := p.stepsFor(t.Context(), groups)
+	require.Empty(t, steps)
+	require.ErrorContains(t, problems[1], "nothing is done on till, because the fix cannot be tried on canary first")
+}
+
+func TestAFixRebootsNoMachineIntoABlockedPackage(t *testing.T) {
+	p, groups := rebootsFor(FixNotRunning)
+	p.blocks = []api.PatchBlock{
+		{Versions: []api.PackageVersion{{Name: "shop"}}},
+		{Versions: []api.PackageVersion{{Name: "libtls", Version: "2"}}, Scope: new(with("till"))},
+	}
+	steps, problems := p.stepsFor(t.Context(), groups)
+	require.Len(t, steps, 1)
+	require.Equal(t, []string{"canary"}, steps[0].Agents)
+	require.ErrorContains(t, problems[0], "no reboot of till, because a package of the fix is blocked: libtls 2")
+}
+
+func TestNowKeepsTheWindowsForLateMachines(t *testing.T) {
+	nights := []api.Window{{Zone: "UTC"}}
+	plan := (&Fix{Now: true}).hurried(api.Plan{Windows: nights, FetchWindows: nights})
+	require.Equal(t, api.Plan{Windows: nights, FetchWindows: nights, IgnoreWindows: true}, plan)
 }
 
 func TestSomeMachineOfAFixGoesFirst(t *testing.T) {
@@ -93,9 +236,12 @@ func TestRepeatedFixNeverPassesAHalt(t *testing.T) {
 	require.True(t, halted.Started)
 
 	earlier.State = api.RolloutRunning
+	earlier.Plan.Soak = 7
 	require.True(t, p.takeOver(&slow, &earlier, missing))
 	require.Equal(t, "first.2", slow.Rollout.ID)
 	require.False(t, slow.Started)
+	require.Equal(t, earlier.Plan.Soak, slow.Rollout.Plan.Soak, "the canary may be in its soak")
+	require.Equal(t, "first", slow.Beside)
 
 	earlier.Selector = with("till")
 	require.False(t, p.takeOver(&Step{}, &earlier, missing), "that rollout does not have the machine")

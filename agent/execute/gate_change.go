@@ -143,7 +143,7 @@ func (e *Executor) overridesHolds(t *task) bool {
 func (e *Executor) calendar(t *task) *waits.Calendar {
 	ofRollout, _ := api.ParseWindows(t.cmd.Windows)
 	machine := api.Machine{Zone: e.zone(), Windows: api.FormatWindows(e.windows)}
-	return waits.NewCalendar(t.cmd.Kind, t.terms.Urgent, ofRollout, e.settings(), machine).IgnoreWindows(t.terms.IgnoreWindows)
+	return waits.NewCalendar(t.cmd.Kind, t.terms.Urgent, ofRollout, e.settings(), machine).IgnoreWindows(t.terms.IgnoreWindowsUntil)
 }
 
 // closedByReadiness checks the gates of the rollout, and the package manager's lock for a change that needs it

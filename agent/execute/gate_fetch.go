@@ -20,7 +20,11 @@ const (
 // fetchGate returns why a task must not use the link now, or nil.
 func (e *Executor) fetchGate(t *task) *wait {
 	windows, _ := api.ParseWindows(t.terms.FetchWindows) // the form of a newer version would block the command for ever
-	if now := time.Now(); len(windows) > 0 && !api.WindowsOpen(waits.InZone(windows, e.zone()), now) {
+	now := time.Now()
+	if now.Before(t.terms.IgnoreWindowsUntil) {
+		windows = nil
+	}
+	if len(windows) > 0 && !api.WindowsOpen(waits.InZone(windows, e.zone()), now) {
 		return &wait{Wait: waits.For(waits.FetchWindow), until: nextMinute(now)}
 	}
 	if t.terms.Gates.Unmetered {

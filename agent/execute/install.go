@@ -189,8 +189,8 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 	}
 	if t.repair != nil { // it has no report that could carry a scan
 		e.ScanSoon()
-	} else if r.Install.Kind() == api.InstallPatches && t.Install.Begun() {
-		e.scanAfterSet(ctx, t)
+	} else if changesPackages(r.Install) && t.Install.Begun() {
+		e.scanAfterChange(ctx, t)
 	}
 	if err != nil && !stopped && (install.ClassOf(err) == api.ErrorVerify || errors.Is(err, p2p.ErrDisk)) {
 		// Do not serve a payload that differs from the signed one.

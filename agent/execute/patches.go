@@ -59,16 +59,21 @@ func (e *Executor) skipSet(ctx context.Context, t *task, job *install.Job, why e
 	t.Install = &job.Progress
 	t.lacksParts = false
 	t.Log = &api.ExecutionLog{Stdout: why.Error() + "\n"}
-	e.ifStill(t, func() { e.scanAfterSet(ctx, t) })
+	e.ifStill(t, func() { e.scanAfterChange(ctx, t) })
 	return e.withoutChange(ctx, t)
 }
 
-// scanAfterSet adds a scan to the report of a patch set or its rollback, so that the operator does not have to request one.
-func (e *Executor) scanAfterSet(ctx context.Context, t *task) {
+// scanAfterChange adds a scan to the report of a patch set, a deb or their rollback, so that the operator does not have to request one.
+func (e *Executor) scanAfterChange(ctx context.Context, t *task) {
 	inv := e.inventory(ctx, t.log)
 	if ctx.Err() == nil {
 		t.Inventory = inv
 	}
+}
+
+// changesPackages reports whether an install goes through the package manager, and so may leave old code running.
+func changesPackages(how *api.Install) bool {
+	return how.Kind() == api.InstallPatches || how.Kind() == api.InstallDeb
 }
 
 // planAgain returns install.ErrUnchanged if a patch set that has fetched its packages would wait at its gate, although

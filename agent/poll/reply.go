@@ -113,7 +113,7 @@ func toLocalClock(cmds []api.Command, theirs, mine time.Time) []api.Command {
 	for i := range cmds {
 		times := []*time.Time{&cmds[i].Deadline}
 		if t := cmds[i].Terms; t != nil {
-			times = append(times, &t.AloneUntil, &t.HoldsEnd, &t.End)
+			times = append(times, &t.AloneUntil, &t.HoldsEnd, &t.End, &t.IgnoreWindowsUntil)
 		}
 		for _, at := range times {
 			if !at.IsZero() {

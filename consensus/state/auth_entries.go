@@ -34,6 +34,7 @@ func NewRetry(req api.RetryRequest, of api.Rollout, members []byte) CreateRollou
 	plan := of.Plan
 	plan.Waves, plan.RegionOrder, plan.MaxFailurePercent, plan.Dynamic = nil, nil, 0, false
 	plan.Soak = 0
+	plan.IgnoreWindowsUntil = time.Time{}
 	return CreateRollout{
 		ID: req.ID, Kind: of.Kind, Artifact: of.Artifact, Version: of.Version, Selector: of.Selector, RetryOf: of.ID, Members: members, Plan: &plan,
 	}

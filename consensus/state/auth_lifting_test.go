@@ -2,6 +2,7 @@ package state
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -25,6 +26,14 @@ func TestOnlyAnAdminLiftsTheWindows(t *testing.T) {
 	require.NoError(t, create(olga, "patient", api.Plan{}))
 	require.NoError(t, create(g.operator("sam", api.OperatorAdmin, &kiosks), "in-scope", now))
 	require.NoError(t, create(g.founder, "now", now))
+
+	_, plan, _ := g.PlanOf("now")
+	shown, _ := g.Rollout("now")
+	held := api.Command{RolloutID: "now"}
+	g.Instruct(&held)
+	for _, until := range []time.Time{plan.IgnoreWindowsUntil, shown.Plan.IgnoreWindowsUntil, held.Terms.IgnoreWindowsUntil} {
+		require.Equal(t, shown.CreatedAt.Add(24*time.Hour), until)
+	}
 
 	ask := api.RetryRequest{ID: "again"}
 	of := api.Rollout{ID: "now", Kind: api.KindInstall, Artifact: "app", Version: "1.0.0", Plan: now}

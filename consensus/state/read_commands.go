@@ -83,9 +83,9 @@ func (m *Machine) Due(agentID string, held []string, now time.Time, gate Gate, l
 		switch {
 		case gate == nil:
 		case wait.Code == "":
-			wait = gate(&c, &r.row.Plan, m.payloadLocked(r, &c))
+			wait = gate(&c, r.row.datedPlan(), m.payloadLocked(r, &c))
 		default:
-			gate(&c, &r.row.Plan, 0)
+			gate(&c, r.row.datedPlan(), 0)
 		}
 		if wait.Code == "" {
 			due = append(due, c)

@@ -6,6 +6,7 @@ import (
 	"github.com/RoaringBitmap/roaring/v2"
 
 	"redflag/api"
+	"redflag/internal/waits"
 )
 
 // maxRowsRead bounds the soaks, and the retries, whose times a Course has.
@@ -51,7 +52,7 @@ func (m *Machine) Courses(only string) (all []Course) {
 func (m *Machine) courseLocked(a *activeRollout) Course {
 	r := &a.row
 	c := Course{
-		ID: r.ID, Kind: r.Kind, Artifact: r.Artifact, Version: r.Version, Undoes: r.Undoes, Plan: r.Plan,
+		ID: r.ID, Kind: r.Kind, Artifact: r.Artifact, Version: r.Version, Undoes: r.Undoes, Plan: *r.datedPlan(),
 		Released: roaring.And(a.unfinishedSet(), m.index.all), Sent: a.open.Clone(), Restarting: a.halfway.Clone(),
 	}
 	c.Retries = map[uint32]time.Time{}
@@ -140,7 +141,15 @@ func (m *Machine) PlanOf(rolloutID string) (_ api.Kind, _ api.Plan, ok bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if a := m.index.byID[rolloutID]; a != nil {
-		return a.row.Kind, a.row.Plan, true
+		return a.row.Kind, *a.row.datedPlan(), true
 	}
 	return "", api.Plan{}, false
+}
+
+// datedPlan returns the plan for readers, with the time that is not stored. The caller must not change it.
+func (r *rolloutRow) datedPlan() *api.Plan {
+	if !r.Plan.IgnoreWindows {
+		return &r.Plan
+	}
+	return new(waits.WithLiftEnd(r.Plan, r.CreatedAt))
 }

@@ -44,9 +44,9 @@ func (m *Machine) Instruct(c *api.Command) {
 	c.Terms = &api.Terms{
 		Gates: plan.Gates, FetchAhead: plan.FetchAhead, FetchWindows: api.FormatWindows(plan.FetchWindows), Urgent: plan.Urgent,
 		Turn: plan.TakesTurns(), Timeout: api.Duration(plan.CommandTimeout()), End: a.row.end(),
-		AloneUntil:    slices.MinFunc([]time.Time{c.Deadline, a.row.ExpiresAt}, time.Time.Compare),
-		IgnoreWindows: plan.IgnoreWindows,
-		SkipsEmpty:    a.row.addsUp() && m.Level() >= LevelBlocks,
+		AloneUntil:         slices.MinFunc([]time.Time{c.Deadline, a.row.ExpiresAt}, time.Time.Compare),
+		IgnoreWindowsUntil: a.row.datedPlan().IgnoreWindowsUntil,
+		SkipsEmpty:         a.row.addsUp() && m.Level() >= LevelBlocks,
 	}
 	if plan.OverrideHoldsAfter > 0 {
 		c.Terms.HoldsEnd = a.row.CreatedAt.Add(time.Duration(plan.OverrideHoldsAfter))

@@ -82,7 +82,7 @@ func (m *Machine) rolloutLocked(id string) (api.Rollout, bool) {
 		ID: row.ID, Kind: row.Kind, Artifact: row.Artifact, Version: row.Version,
 		Selector: row.Selector, CorrelationID: row.CorrelationID, CreatedBy: row.CreatedBy, CreatedBecause: row.Because,
 		CreatedAt: row.CreatedAt, ExpiresAt: row.ExpiresAt, Renews: row.Renews, State: p.State, Reason: p.reason(),
-		Plan: row.Plan, RollbackOf: row.RollbackOf, Undoes: row.Undoes, RetryOf: row.RetryOf, FollowUpOf: row.FollowUpOf,
+		Plan: *row.datedPlan(), RollbackOf: row.RollbackOf, Undoes: row.Undoes, RetryOf: row.RetryOf, FollowUpOf: row.FollowUpOf,
 		Agents: row.Agents + p.Joined, Wave: p.Wave, Waves: len(waves(&row)), Released: p.Released, OpenWave: p.wave(),
 		Counts: map[api.State]int{}, MovedAt: p.MovedAt, Cause: causeOf(p.State, p.Reason, p.Halt),
 		Lost: p.Evidence.Lost, Unwell: p.Evidence.Unwell, Ready: p.Evidence.Ready, Absent: int(p.absent().GetCardinality()),

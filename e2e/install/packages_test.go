@@ -26,6 +26,15 @@ func TestPackageGoesBackToWhatOthersInstalled(t *testing.T) {
 	require.Equal(t, "1.5 install ok installed", r.Dpkg("moved"))
 }
 
+// TestPackageThatLeavesOldCodeRunning has a package that asks for a reboot.
+func TestPackageThatLeavesOldCodeRunning(t *testing.T) {
+	t.Parallel()
+	r := harness.NewPrivateRoot(t)
+	r.Publish(r.Pack(harness.Deb{Name: "driver", Version: "1.0", Postinst: "touch /run/reboot-required /var/run/reboot-required"}), "driver", "1.0", "--type", "deb")
+	watched := r.Run("rollout", "create", "driver", "--version", "1.0", "--to", "agent:"+r.Agent, "--watch")
+	require.Regexp(t, `\nold code is still running on `+r.Agent+`; [^\n]*$`, watched)
+}
+
 // TestRemovedPackageKeepsItsData fails an install over a package that an administrator
 // removed, but for its configuration and data.
 func TestRemovedPackageKeepsItsData(t *testing.T) {

@@ -53,6 +53,12 @@ func TestFixBetweenPatchDays(t *testing.T) {
 	require.Error(t, err)
 	require.Contains(t, refusal, "--now needs the role admin")
 
+	t.Log("a dry run succeeds, and the exceptions of a policy name no culprit")
+	require.NoError(t, os.WriteFile(m.Path("careful.yaml"), []byte(rules+s.Host+"\nexcept: tool"), 0o600))
+	planned := m.Run("patches", "fix", "CVE-2027-1001", "--dry-run", "--json", "--file", m.Path("careful.yaml"))
+	require.Regexp(t, `(?s)"fixed": ?false.*"left_out": ?\[\s*"tool`, planned)
+	require.NotContains(t, planned, `"excepted"`)
+
 	t.Log("the fix takes the rules of the signed set, and waits for the till's window")
 	first := startFix(m, "first", "CVE-2027-1001")
 	m.Eventually("the canary has the fix", func() bool { return version(canary, "libtls") == "2.0" })
@@ -87,6 +93,9 @@ func TestFixBetweenPatchDays(t *testing.T) {
 
 	t.Log("the same set by hand, without waves, gets a warning")
 	require.Contains(t, m.Sh("redflag rollout create --dry-run --to all "+report.Steps[0].Rollout.Version), "this rollout cannot halt")
+
+	require.Contains(t, second.printed(), "do not abort it")
+	require.Contains(t, m.Sh("redflag rollout create patches --rollback --dry-run --to agent:till"), "other machines still get that set")
 
 	t.Log("nothing is left to do, also by the name of the source")
 	require.Regexp(t, `(?s)None of 2 machines is missing an update for CVE-2027-1001, tls.*The oldest scan was`, m.Run("patches", "fix", "CVE-2027-1001", "tls"))
@@ -128,6 +137,39 @@ func TestFixThatFails(t *testing.T) {
 	fails("Continuing with the rollout.*halted", "--yes", "--now")
 	fails("the fix is blocked: libtls 2.0", "--yes", "--to", "agent:till")
 	require.Equal(t, "1.0", version(till, "libtls"))
+}
+
+// TestFixWaitsForTheCanariesOfAnotherPolicy has a policy for the canary, and one that takes its updates from there.
+func TestFixWaitsForTheCanariesOfAnotherPolicy(t *testing.T) {
+	tier.Release(t, "repeats another with two policies")
+	t.Parallel()
+	harness.NeedPrivateRoots(t)
+	m := harness.NewMesh(t)
+	m.Found()
+	canary := harness.NewPrivateSystem(m, nil, "/", "canary", "--swarm-listen", "127.0.0.1:0")
+	till := harness.NewPrivateSystem(m, nil, "/", "till", "--swarm-listen", "127.0.0.1:0")
+	s := harness.NewPatchSource(t, canary)
+	s.Release("1.0", harness.Deb{Name: "libtls"})
+	for _, r := range []*harness.PrivateRoot{canary, till} {
+		s.Use(r)
+		r.Must("apt-get -q update && apt-get -qy install libtls")
+	}
+	fix := []string{"patches", "fix", "libtls", "--yes"}
+	for name, machines := range map[string]string{"canaries": "to: agent:canary", "tills": "to: agent:till\nfrom: agent:canary"} {
+		require.NoError(t, os.WriteFile(m.Path(name+".yaml"), []byte("when: daily 02:00-05:00\nreboot: never\nrehearse-within: 0s\n"+machines), 0o600))
+		fix = append(fix, "--file", m.Path(name+".yaml"))
+	}
+	s.Release("2.0", harness.Deb{Name: "libtls"})
+	m.Run(fix...)
+	require.Equal(t, "2.0", version(till, "libtls"))
+
+	s.Release("3.0", harness.Deb{Name: "libtls", Postinst: "exit 1"})
+	for range 2 {
+		_, progress, err := m.Try(fix...)
+		require.Error(t, err)
+		require.Regexp(t, "nothing is done on till|the fix is blocked", progress)
+		require.NotContains(t, m.Run("commands", "--agent", "till", "--state", "failed"), "install")
+	}
 }
 
 // runningFix is a "patches fix" in the background.

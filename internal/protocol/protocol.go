@@ -20,7 +20,7 @@ const (
 	Releases = 4
 	// Restarts is the number from which an agent restarts the services of api.Install.Restart.
 	Restarts = 5
-	// Fixes is the number from which an agent follows api.Terms.IgnoreWindows.
+	// Fixes is the number from which an agent follows api.Terms.IgnoreWindowsUntil.
 	Fixes = Restarts
 
 	// Current is the number of this version.

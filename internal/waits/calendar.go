@@ -22,6 +22,8 @@ type Calendar struct {
 	urgent bool
 	// freezes has only that setting.
 	freezes api.Settings
+	// liftEnd is the time before which only the machine's own windows count.
+	liftEnd time.Time
 }
 
 // windows is a list that is open whenever one of them is. It is always open if it has no code.
@@ -46,18 +48,35 @@ func NewCalendar(kind api.Kind, urgent bool, ofRollout []api.Window, settings ap
 	return c
 }
 
-// IgnoreWindows takes api.SettingWindows out of the calendar if ignore is set, and returns the calendar.
-func (c *Calendar) IgnoreWindows(ignore bool) *Calendar {
-	if ignore {
-		c.lists[1] = windows{}
-	}
+// IgnoreWindows lifts the windows of the rollout and of the settings until a time, and returns the calendar.
+func (c *Calendar) IgnoreWindows(until time.Time) *Calendar {
+	c.liftEnd = until
 	return c
 }
 
-// IgnoresWindows reports whether a plan lifts api.SettingWindows for an agent with a number of package protocol. An agent
-// that no node has seen is taken to be of this version.
-func IgnoresWindows(plan *api.Plan, number int) bool {
-	return plan.IgnoreWindows && (number == 0 || number >= protocol.Fixes)
+// counts reports whether a list restricts the calendar at a time.
+func (c *Calendar) counts(list windows, t time.Time) bool {
+	return list.code == OwnWindow || list.code != "" && !t.Before(c.liftEnd)
+}
+
+// liftTime is how long a rollout may ignore windows. It is for tonight, so a machine that returns next week keeps its windows.
+const liftTime = 24 * time.Hour
+
+// WithLiftEnd returns a plan with the IgnoreWindowsUntil that follows from the creation of its rollout.
+func WithLiftEnd(plan api.Plan, created time.Time) api.Plan {
+	if plan.IgnoreWindows {
+		plan.IgnoreWindowsUntil = created.Add(liftTime)
+	}
+	return plan
+}
+
+// LiftEnd returns until when a plan lifts the windows for an agent with a number of package protocol; zero if it does not.
+// An agent that no node has seen is taken to be of this version.
+func LiftEnd(plan *api.Plan, number int) time.Time {
+	if number != 0 && number < protocol.Fixes {
+		return time.Time{}
+	}
+	return plan.IgnoreWindowsUntil
 }
 
 func listOf(code api.WaitCode, all []api.Window, zone string) windows {
@@ -116,7 +135,7 @@ func (c *Calendar) Open(t time.Time) bool { return c.closed(t).Code == "" }
 func (c *Calendar) closed(t time.Time) api.Wait {
 	for _, list := range c.lists {
 		switch {
-		case list.code == "":
+		case !c.counts(list, t):
 		case len(list.all) == 0:
 			return For(Unsupported)
 		case !api.WindowsOpen(list.all, t):
@@ -144,7 +163,7 @@ func (c *Calendar) withFreezeAhead(w api.Wait, t time.Time) api.Wait {
 // never if it is zero.
 func (c *Calendar) opening(t time.Time) time.Time {
 	for _, list := range c.lists {
-		if list.code != "" && !t.IsZero() {
+		if c.counts(list, t) && !t.IsZero() {
 			t = NextOpening(list.all, t)
 		}
 	}

@@ -35,10 +35,17 @@ func TestNextOpening(t *testing.T) {
 func TestIgnoreWindowsKeepsThoseOfTheMachine(t *testing.T) {
 	noon := time.Date(2026, time.March, 2, 12, 0, 0, 0, time.UTC)
 	nights := api.Settings{Values: map[api.SettingKey]string{api.SettingWindows: "daily 02:00-05:00 UTC"}}
-	closed := func(own string, ignore bool) api.WaitCode {
-		return NewCalendar(api.KindInstall, false, nil, nights, api.Machine{Windows: own}).IgnoreWindows(ignore).Closed(noon).Code
+	mornings, err := api.ParseWindows("daily 04:00-06:00 UTC")
+	require.NoError(t, err)
+	plan := WithLiftEnd(api.Plan{IgnoreWindows: true}, noon)
+	calendar := func(own string, until time.Time) *Calendar {
+		return NewCalendar(api.KindInstall, false, mornings, nights, api.Machine{Windows: own}).IgnoreWindows(until)
 	}
-	require.Equal(t, Window, closed("", false))
-	require.Empty(t, closed("", true))
-	require.Equal(t, OwnWindow, closed("daily 03:00-04:00 UTC", true))
+	require.Equal(t, RolloutWindow, calendar("", time.Time{}).Closed(noon).Code)
+	require.Equal(t, OwnWindow, calendar("daily 03:00-04:00 UTC", plan.IgnoreWindowsUntil).Closed(noon).Code)
+
+	lifted, dayLater := calendar("", plan.IgnoreWindowsUntil), noon.Add(24*time.Hour)
+	require.True(t, lifted.Open(dayLater.Add(-time.Second)))
+	next, _ := lifted.Next(dayLater)
+	require.Equal(t, dayLater.Add(16*time.Hour), next.UTC(), "the lift has ended")
 }

@@ -230,6 +230,7 @@ func Failing(st *state.Machine, r *api.Rollout) bool {
 // its maintenance window is open. Its agents may still be active, see activity.
 func Stalled(st *state.Machine, r *api.Rollout, now time.Time) bool {
 	calendar := waits.NewCalendar(r.Kind, r.Plan.Urgent, r.Plan.Windows, api.Settings{}, api.Machine{Zone: waits.AnyZone})
+	calendar.IgnoreWindows(r.Plan.IgnoreWindowsUntil)
 	return underway(r) && now.Sub(latest(r.CreatedAt, r.MovedAt, r.SoakUntil)) > patience(st) &&
 		calendar.Open(now) && calendar.Open(now.Add(-windowGrace))
 }

@@ -29,6 +29,19 @@ func (md *Metadata) RestartsServices(name, version string) []string {
 	return nil
 }
 
+// IsDeb reports whether a version is a Debian package. Without a version, any of the artifact may be meant.
+func (md *Metadata) IsDeb(artifact, version string) bool {
+	if version != "" {
+		return md.signed()[api.TargetPath(artifact, version)].Install.Kind() == api.InstallDeb
+	}
+	for _, target := range md.signed() {
+		if target.Name == artifact && target.Install.Kind() == api.InstallDeb {
+			return true
+		}
+	}
+	return false
+}
+
 // Restarts says whether a command restarts its machine. Without a version, any of the artifact may be meant.
 func (md *Metadata) Restarts(kind api.Kind, artifact, version string) api.RebootPolicy {
 	switch {

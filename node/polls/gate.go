@@ -69,12 +69,12 @@ func (g *gate) closed(c *api.Command, plan *api.Plan, payload int64) api.Wait {
 // calendar leaves out the machine's own windows: its readiness says whether they are open by its own clock.
 func (g *gate) calendar(rolloutID string, kind api.Kind, plan *api.Plan) *waits.Calendar {
 	machine := api.Machine{Zone: g.seen.Machine.Zone}
-	lifted := waits.IgnoresWindows(plan, g.seen.Protocol)
+	liftEnd := waits.LiftEnd(plan, g.seen.Protocol)
 	if freezes, bound := g.binding[rolloutID]; bound {
 		values := map[api.SettingKey]string{api.SettingWindows: g.settings.Get(api.SettingWindows), api.SettingFreeze: freezes}
-		return waits.NewCalendar(kind, false, plan.Windows, api.Settings{Values: values}, machine).IgnoreWindows(lifted)
+		return waits.NewCalendar(kind, false, plan.Windows, api.Settings{Values: values}, machine).IgnoreWindows(liftEnd)
 	}
-	return waits.NewCalendar(kind, plan.Urgent, plan.Windows, g.settings, machine).IgnoreWindows(lifted)
+	return waits.NewCalendar(kind, plan.Urgent, plan.Windows, g.settings, machine).IgnoreWindows(liftEnd)
 }
 
 // decidesAlone reports whether only the node knows the calendar of a rollout. Agents let an urgent one pass every freeze.

@@ -101,13 +101,16 @@ func TestUrgentCommandWaitsForABindingFreeze(t *testing.T) {
 	require.Empty(t, wait("scoped"), "it passes the scope's own freeze")
 }
 
-func TestIgnoreWindowsLiftsOnlyTheSetting(t *testing.T) {
+func TestIgnoreWindowsLiftsOnlyWindowsAndOnlyForADay(t *testing.T) {
 	noon := time.Date(2026, time.December, 24, 12, 0, 0, 0, time.UTC)
-	install, now := &api.Command{Kind: api.KindInstall}, &api.Plan{IgnoreWindows: true}
+	windows, err := api.ParseWindows("daily 03:00-04:00 UTC")
+	require.NoError(t, err)
+	install, now := &api.Command{Kind: api.KindInstall}, new(waits.WithLiftEnd(api.Plan{IgnoreWindows: true, Windows: windows}, noon))
 	nights := api.Settings{Values: map[api.SettingKey]string{api.SettingWindows: "daily 02:00-05:00 UTC"}}
 	require.Contains(t, gateAt(nil, nights, true, noon)(install, &api.Plan{}, 0), "window")
 	require.Empty(t, gateAt(nil, nights, true, noon)(install, now, 0))
 	require.Contains(t, gateAt(nil, nights, false, noon)(install, now, 0), "window", "an earlier agent keeps its windows")
+	require.Contains(t, gateAt(nil, nights, true, noon.Add(24*time.Hour))(install, now, 0), "window")
 
 	nights.Values[api.SettingFreeze] = "2026-12-24"
 	require.Contains(t, gateAt(nil, nights, true, noon)(install, now, 0), "frozen")

@@ -53,21 +53,24 @@ func calendarsOf(st *state.Machine, kind api.Kind, plan *api.Plan, members, alon
 	type key struct {
 		zone, windows string
 		uninformed    bool
-		lifted        bool
+		liftEnd       time.Time
+	}
+	if plan.IgnoreWindowsUntil.IsZero() { // the rollout may be yet to be created
+		plan = new(waits.WithLiftEnd(*plan, time.Now()))
 	}
 	out := calendars{of: make(map[uint32]*calendar, members.GetCardinality())}
 	for _, group := range st.ByMaintenance(members) {
 		same := map[key]*calendar{}
 		group.Agents.Iterate(func(ordinal uint32) bool {
 			s := seen(ordinal)
-			k := key{s.Zone, s.Windows, s.Uninformed && alone.Contains(ordinal), waits.IgnoresWindows(plan, s.Protocol)}
+			k := key{s.Zone, s.Windows, s.Uninformed && alone.Contains(ordinal), waits.LiftEnd(plan, s.Protocol)}
 			if same[k] == nil {
 				machine := api.Machine{Zone: k.zone, Windows: k.windows}
 				c := &calendar{agents: roaring.New(), answers: map[int64]time.Time{}, expires: group.Expires, settled: group.Settled}
-				c.afterwards = waits.NewCalendar(kind, plan.Urgent, plan.Windows, api.Settings{}, machine)
+				c.afterwards = waits.NewCalendar(kind, plan.Urgent, plan.Windows, api.Settings{}, machine).IgnoreWindows(k.liftEnd)
 				if c.Calendar, same[k] = c.afterwards, c; !k.uninformed {
-					c.Calendar = waits.NewCalendar(kind, plan.Urgent, plan.Windows, group.Settings, machine).IgnoreWindows(k.lifted)
-					c.lasting = waits.NewCalendar(kind, plan.Urgent, plan.Windows, group.Lasting, machine).IgnoreWindows(k.lifted)
+					c.Calendar = waits.NewCalendar(kind, plan.Urgent, plan.Windows, group.Settings, machine).IgnoreWindows(k.liftEnd)
+					c.lasting = waits.NewCalendar(kind, plan.Urgent, plan.Windows, group.Lasting, machine).IgnoreWindows(k.liftEnd)
 				}
 				out.all = append(out.all, same[k])
 			}

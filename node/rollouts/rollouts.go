@@ -34,6 +34,8 @@ type Rollouts struct {
 	// Sites returns a function that names the site of an agent, and Restarts is that of package metadata. Set them too.
 	Sites    func(*view.View) func(agent string) string
 	Restarts func(kind api.Kind, artifact, version string) api.RebootPolicy
+	// IsDeb is that of package metadata, or nil.
+	IsDeb func(artifact, version string) bool
 	// Usable is that of package metadata. Only readers with a scope need it.
 	Usable func(context.Context) func(name, version string) bool
 
@@ -187,6 +189,9 @@ func (ro *Rollouts) Show(r *http.Request) (any, error) {
 	}
 	ro.explainWaiting(r.Context(), &rollout)
 	ro.addRemaining(r.Context(), &rollout)
+	if ro.IsDeb != nil && rollout.Kind.ChangesMachine() {
+		rollout.InstallsDeb = ro.IsDeb(rollout.Artifact, cmp.Or(rollout.Undoes, rollout.Version))
+	}
 	return rollout, nil
 }
 

@@ -33,20 +33,27 @@ The name of a source package, such as openssl, includes all that is built from i
 Each machine gets the checks, reboots, waves and exceptions of its policy. They come from the policy's
 file on this computer. Without the file, the checks and reboots come from the last set that the policy
 has signed, and the waves from that set's rollout; except: is then not known. A machine with several
-policies follows the one with the fewest machines. A machine without one gets the rules that patches
-setup would write. If no canary is both affected and online, one other machine goes first.
+policies follows a file before a signed set, and then the one with the fewest machines. A machine
+without one gets the rules that patches setup would write. Machines whose policy has no canary wait
+until the rollouts with canaries have succeeded. If no canary is both affected and online, one other
+machine goes first.
 
-A machine that has the fix and still runs the old code is rebooted, if its policy would do that.
-A machine that is offline gets the same set as the others of its policy when it is back.
+A machine that has the fix and still runs the old code is rebooted, if its policy would do that and no
+package of the fix is blocked. A machine that is offline gets the same set as the others of its policy
+when it is back.
 
 Machines wait for their maintenance windows, and the command says when those are. --now lifts
-maintenance.windows and the policy's window for this fix alone. It needs the role admin, as a change
-of that setting does. Holds, freezes and an agent's own --window still count.
+maintenance.windows and the policy's window for this fix alone, for 24 hours from the start of each
+rollout. It needs the role admin, as a change of that setting does. Holds, freezes and an agent's own
+--window still count.
 
-You can interrupt the command at any time: a rollout that has started goes on. Repeat the command to
-continue, also with --now. It never resumes a halted rollout, and with --yes it installs no blocked version.
+You can interrupt the command at any time: a rollout that has started goes on, but one that waits for
+the canaries of another does not start. Repeat the command to continue, also with --now. It never
+resumes a halted rollout, and with --yes it installs no blocked version.
 
-The exit code is 0 only if no machine is left that lacks the fix, has yet to restart, or is unknown.`
+The exit code is 0 only if no machine is left that lacks the fix, has yet to restart, or is unknown.
+Machines without a supported package manager are named, and do not count. With --dry-run, the exit
+code 0 only means that the fix could be planned.`
 
 // fixFlags are the flags of "patches fix".
 type fixFlags struct {
@@ -80,7 +87,7 @@ func newPatchesFix() *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.StringArrayVar(&x.to, "to", []string{"all"}, cli.ToHelp)
-	f.BoolVar(&x.Now, "now", false, "do not wait for maintenance windows, so machines may reboot at once; needs the role admin")
+	f.BoolVar(&x.Now, "now", false, "for 24 hours, do not wait for maintenance windows, so machines may reboot at once; needs the role admin")
 	f.BoolVar(&x.Urgent, "urgent", false, "ignore the setting maintenance.freeze and the sites' monthly data caps, as rollout create does")
 	f.StringArrayVarP(&x.files, "file", "f", nil, "use only this policy, or this directory of policies; may be repeated (default: "+policyDir+", and the policies' last signed sets)")
 	f.BoolVar(&x.dry, "dry-run", false, "scan, and show what would be done; sign and install nothing")
@@ -209,38 +216,61 @@ func (x *fixFlags) carryOut(ctx context.Context, cmd *cobra.Command, report *fix
 	}
 	defer func() {
 		if ctx.Err() != nil {
-			fmt.Fprintln(cmd.ErrOrStderr(), "\nRollouts that have started go on.\n  next: repeat the command to continue")
+			fmt.Fprintln(cmd.ErrOrStderr(), "\nRollouts that have started go on, and no other starts.\n  next: repeat the command to continue")
 		}
 	}()
-	var started []string
-	for _, s := range report.Steps {
-		if err := x.Start(ctx, s); err != nil {
-			report.fail(cmd, err)
-		} else {
-			started = append(started, s.Rollout.ID)
-		}
+	later := slices.IndexFunc(report.Steps, func(s *policy.Step) bool { return len(s.After) > 0 })
+	if later < 0 {
+		later = len(report.Steps)
 	}
-	if len(started) == 0 {
-		return ctx.Err()
-	}
-	x.printWaits(cmd, started)
-	for _, id := range started {
-		if err := x.await(cmd, id, report); err != nil {
+	proved := map[string]bool{}
+	for _, steps := range [][]*policy.Step{report.Steps[:later], report.Steps[later:]} {
+		if err := x.take(ctx, cmd, report, steps, proved); err != nil {
 			return err
 		}
+	}
+	if len(proved) == 0 { // nothing has started
+		return ctx.Err()
 	}
 	report.Finding, err = x.Review(ctx, report.Finding)
 	return err
 }
 
-// await waits for a rollout, and shows it unless it has succeeded everywhere.
-func (x *fixFlags) await(cmd *cobra.Command, id string, report *fixReport) error {
-	r, err := rollouts.Await(cmd, x.Client, id)
-	if err != nil || r.State == api.RolloutDone && r.Counts[api.StateSucceeded] == r.Agents && r.Failures() == 0 {
-		return err
+// take starts some steps together, and waits for them. proved says by rollout whether it has succeeded.
+func (x *fixFlags) take(ctx context.Context, cmd *cobra.Command, report *fixReport, steps []*policy.Step, proved map[string]bool) error {
+	var started []string
+	for _, s := range steps {
+		if i := slices.IndexFunc(s.After, func(id string) bool { return !proved[id] }); i >= 0 {
+			report.fail(cmd, api.Errorf(api.CodeConflict, "nothing is done on %s, because the canaries' rollout %s has not succeeded", someOf(s.Agents), s.After[i]))
+		} else if err := x.Start(ctx, s); err != nil {
+			report.fail(cmd, err)
+		} else {
+			started = append(started, s.Rollout.ID)
+		}
+	}
+	if len(started) > 0 {
+		x.printWaits(cmd, started)
+	}
+	for _, id := range started {
+		r, err := rollouts.Await(cmd, x.Client, id)
+		if err != nil {
+			return err
+		}
+		proved[id] = policy.Proves(&r)
+		if err := report.note(cmd, r); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// note shows a rollout unless it has succeeded everywhere, and notes its failure.
+func (report *fixReport) note(cmd *cobra.Command, r api.Rollout) error {
+	if r.State == api.RolloutDone && r.Counts[api.StateSucceeded] == r.Agents && r.Failures() == 0 {
+		return nil
 	}
 	if r.Failures() > 0 || r.State != api.RolloutRunning && r.State != api.RolloutDone {
-		report.Problems = append(report.Problems, "rollout "+id+": "+r.Outcome())
+		report.Problems = append(report.Problems, "rollout "+r.ID+": "+r.Outcome())
 	}
 	if cli.WantsJSON(cmd) {
 		return nil
@@ -248,14 +278,15 @@ func (x *fixFlags) await(cmd *cobra.Command, id string, report *fixReport) error
 	return rollouts.Print(cmd, r)
 }
 
-func (r *fixReport) fail(cmd *cobra.Command, problem error) {
+func (report *fixReport) fail(cmd *cobra.Command, problem error) {
 	cli.Report(cmd.ErrOrStderr(), problem)
-	r.Problems = append(r.Problems, problem.Error())
+	report.Problems = append(report.Problems, problem.Error())
 }
 
 // finish prints the result, and returns the exit code.
 func (x *fixFlags) finish(cmd *cobra.Command, report *fixReport) (err error) {
-	report.Fixed = len(report.In(policy.FixRunning)) == len(report.Machines) && len(report.Problems) == 0
+	onlyUnmanaged := len(report.Unmanaged) > 0 && len(report.Unmanaged) == report.Selected
+	report.Fixed = len(report.In(policy.FixRunning)) == len(report.Machines) && len(report.Problems) == 0 && !onlyUnmanaged
 	switch {
 	case cli.WantsJSON(cmd):
 		err = cli.PrintJSON(cmd.OutOrStdout(), report)

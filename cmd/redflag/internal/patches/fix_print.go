@@ -42,6 +42,12 @@ func (x *fixFlags) printStep(cmd *cobra.Command, s *policy.Step) {
 	if s.Rollout.Kind == api.KindInstall {
 		lines = append(lines, "checks: "+checksText(s.Install), "reboot: "+rebootText(s))
 	}
+	if len(s.After) > 0 {
+		lines = append(lines, "start: once "+strings.Join(s.After, ", ")+" has succeeded, so keep this command running, or repeat it then")
+	}
+	if s.Beside != "" {
+		lines = append(lines, "earlier rollout: "+s.Beside+" stays open until the machines' windows, and then finds nothing to do; do not abort it, because that would block the fix")
+	}
 	cli.PrintIndented(out, lines)
 	if s.Draft != nil {
 		x.Show(s.Draft, s.Rehearsal)
@@ -49,7 +55,9 @@ func (x *fixFlags) printStep(cmd *cobra.Command, s *policy.Step) {
 	if s.Policy == "" {
 		cli.Warn(cmd, "no policy was found for "+someOf(s.Agents), "if they have one, pass a copy of it with --file")
 	}
-	rollouts.PrintWaveTimes(cmd, x.Client, &s.Rollout)
+	if len(s.After) == 0 { // the times are for a start now
+		rollouts.PrintWaveTimes(cmd, x.Client, &s.Rollout)
+	}
 }
 
 func sourceOfRules(s *policy.Step) string {
@@ -82,7 +90,7 @@ func orderText(plan *api.Plan) string {
 		order += "; soak " + plan.Soak.String()
 	}
 	if plan.IgnoreWindows {
-		order += "; without waiting for maintenance windows"
+		order += "; for 24 hours without waiting for maintenance windows"
 	}
 	return order
 }
@@ -122,9 +130,16 @@ func (x *fixFlags) printWaits(cmd *cobra.Command, ids []string) {
 
 // printResult shows the condition of each machine, and ends with what is left to do.
 func printResult(out io.Writer, report *fixReport, subject string) error {
+	managed := report.Selected - len(report.Unmanaged)
+	if len(report.Unmanaged) > 0 {
+		fmt.Fprintf(out, "Not checked, because RedFlag knows no package manager there: %s.\n", someOf(report.Unmanaged))
+		if managed == 0 {
+			return nil
+		}
+	}
 	if len(report.Machines) == 0 {
 		_, err := fmt.Fprintf(out, "None of %s is missing an update for %s.\n%s\n%s\n",
-			machines(report.Selected), subject, evidenceAge(report.OldestScan, report.OldestLists), provesNothing)
+			machines(managed), subject, evidenceAge(report.OldestScan, report.OldestLists), provesNothing)
 		return err
 	}
 	var rows [][]string
@@ -135,6 +150,9 @@ func printResult(out io.Writer, report *fixReport, subject string) error {
 			condition = m.Condition.String()
 		}
 		rows = append(rows, []string{m.Agent, fixWords[m.Fix], condition})
+		if m.Fix == policy.FixUnknown {
+			steps = append(steps, m.Agent+": "+m.Detail)
+		}
 		if m.Fix != policy.FixRunning && m.Condition != nil && m.Condition.Next != "" {
 			steps = append(steps, m.Agent+": "+m.Condition.Next)
 		}
@@ -144,7 +162,7 @@ func printResult(out io.Writer, report *fixReport, subject string) error {
 		return err
 	}
 	cli.PrintIndented(out, steps)
-	if others := report.Selected - len(report.Machines); others > 0 {
+	if others := managed - len(report.Machines); others > 0 {
 		fmt.Fprintf(out, "No update for it is missing on %s. %s\n", cli.Counted(others, "other machine"), evidenceAge(report.OldestScan, report.OldestLists))
 	}
 	_, err := fmt.Fprintln(out, verdict(report, subject))

@@ -23,7 +23,7 @@ func newPatchesScan() *cobra.Command {
 		Short: "Have machines look for missing updates now, and wait for the result",
 		Long: `Have machines look for missing updates now, and wait for the result.
 
-A scan changes nothing. Agents also scan by themselves, once a day and after each patch set.
+A scan changes nothing. Agents also scan by themselves, once a day and after each patch set or deb.
 The command does not wait for machines that are offline. They scan if they are back within an hour.
 
 A scan knows only what is in the package lists of its machine. If the machine refreshes those

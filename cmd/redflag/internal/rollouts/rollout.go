@@ -89,6 +89,7 @@ func newRolloutCreate() *cobra.Command {
 				return err
 			}
 			warnCannotHalt(cmd, &req)
+			warnSetGoesOn(cmd, &req)
 			if dry {
 				return dryRun(cmd, req, to)
 			}

@@ -61,7 +61,7 @@ func printTerms(out io.Writer, r *api.Rollout) {
 		fmt.Fprintln(out, "urgent")
 	}
 	if plan.IgnoreWindows {
-		fmt.Fprintln(out, "this rollout does not wait for maintenance.windows")
+		fmt.Fprintf(out, "ignores maintenance windows until %s\n", cli.Stamp(plan.IgnoreWindowsUntil))
 	}
 	if plan.KeepEarlier {
 		fmt.Fprintln(out, "this rollout does not cancel pending installs of earlier versions")
