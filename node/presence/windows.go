@@ -88,6 +88,9 @@ func (m miss) after(st *state.Machine, before, p *api.Presence) miss {
 	if calendar.Open(p.LastPoll) {
 		return miss{}
 	}
+	if before.LastPoll.Before(waits.LiftEnd(&plan, p.Protocol)) { // the windows did not count, so it has missed none
+		return m
+	}
 	if windows := windowsOf(st, p); windows != m.Windows {
 		m = miss{Windows: windows}
 	}
