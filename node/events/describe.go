@@ -97,11 +97,15 @@ func placeholders(st *state.Machine, e *state.Event, agents *roaring.Bitmap, see
 		"{machines}", machines, "{who}", who, "{fault}", fault, "{first}", first, "{is}", is, "{has}", has,
 		"{id}", idOf(e), "{kind}", string(e.Kind), "{cause}", api.CaveatCause(name).Words(), "{subject}", subject, "{name}", name,
 		"{site}", e.Subject, "{share}", fmt.Sprintf("%d of %s", e.Count, countMachines(e.Of)),
+		"{share of agents}", fmt.Sprintf("%d of %s", e.Count, countAgents(e.Of)),
 		"{rollout}", fmt.Sprintf("rollout %s (%s)", subject, what), "{part}", cmp.Or(e.Part, subject), "{wave}", strconv.Itoa(e.Wave),
 		"{problem}", copies.Cause(e.Part).Problem(), "{remedy}", copies.Cause(e.Part).Remedy(),
 		"{day}", e.Time.UTC().Format(time.DateOnly), "{time}", e.Time.UTC().Format("2006-01-02 15:04 MST"),
 	)
 }
+
+// countAgents is countMachines in the words that programs have read in finished rollouts.
+func countAgents(n int) string { return strings.Replace(countMachines(n), "machine", "agent", 1) }
 
 // firstMachines returns the machines of a set that a summary names, sorted.
 func firstMachines(st *state.Machine, set *roaring.Bitmap) []string {

@@ -218,6 +218,8 @@ func failureAdvice(st *state.Machine, e *state.Event, sees sight) string {
 		return "close this alert: " + closeEvent
 	case e.Kind == api.EventRolloutHarmed:
 		return seeRollout + "; if {first} works again, close this alert: " + closeEvent
+	case failed.State == api.StateTimedOut: // the command has no output to read
+		return "see why: redflag commands --failed --rollout {part}; then: redflag rollout retry {part}"
 	case failures.FailsCheck(&failed): // the same version would fail again
 		return readWhy + "; this alert ends when a later rollout succeeds there"
 	}

@@ -32,7 +32,7 @@ func TestFailuresOutliveTheirRollout(t *testing.T) {
 
 			f.start(state.CreateRollout{ID: "r2"}, "a0")
 			f.reports("r2", "a0", success)
-			f.tells(0, "info: rollout r2 (reboot) has finished on 1 of 1 machine")
+			f.tells(0, "info: rollout r2 (reboot) has finished on 1 of 1 agent")
 			e := Unresolved(f.State())[0]
 			require.Equal(t, []string{"a1"}, e.Agents)
 			require.Contains(t, e.Advice, "redflag events resolve 1")

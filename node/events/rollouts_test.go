@@ -53,7 +53,7 @@ func TestFailedRolloutIsOpenUntilFixed(t *testing.T) {
 
 	f.start(state.CreateRollout{ID: "r3"}, "a1")
 	f.reports("r3", "a1", success)
-	f.tells(0, "resolved: a1: exit 3; rollout r1 (reboot) failed on 1 of 2 machines", "info: rollout r3 (reboot) has finished on 1 of 1 machine")
+	f.tells(0, "resolved: a1: exit 3; rollout r1 (reboot) failed on 1 of 2 machines", "info: rollout r3 (reboot) has finished on 1 of 1 agent")
 	f.newLeader()
 	f.tells(time.Minute)
 }
@@ -125,7 +125,7 @@ func TestWithdrawnVersion(t *testing.T) {
 		f.reports("r1", id, success)
 		p.Installed = []api.Installed{{Name: "app", Version: "2"}}
 	}
-	f.tells(threePolls, "info: rollout r1 (install app 2) has finished on 2 of 2 machines")
+	f.tells(threePolls, "info: rollout r1 (install app 2) has finished on 2 of 2 agents")
 
 	f.start(state.CreateRollout{ID: "r2", Kind: api.KindRollback, Artifact: "app", RollbackOf: "r1", Members: encode(f.State(), []string{"a0", "a1"})})
 	f.reports("r2", "a0", success)

@@ -22,7 +22,7 @@ var rolloutWords = map[api.EventKind]wording{
 	api.EventRolloutWaiting:  {"{who}{rollout} has been waiting in wave {wave} since {time}", "see what it is waiting for: redflag rollout show {subject}"},
 	api.EventRolloutFailed:   {"{fault}{rollout} failed on {share}", ""},
 	api.EventRolloutHarmed:   {"{fault}{rollout} has left {share} silent or unhealthy", ""},
-	api.EventRolloutFinished: {"{rollout} has finished on {share}", ""},
+	api.EventRolloutFinished: {"{rollout} has finished on {share of agents}", ""},
 }
 
 var regionWords = map[api.EventKind]wording{
