@@ -8,8 +8,8 @@ import (
 func upgradesDebian(r *reader) {
 	r.needs("apt-ftparchive", "gpg", "busybox")
 	you := r.machine("eu1")
+	source := r.bareMachine("deb") // before the node starts: a Go program keeps /etc/hosts for five seconds
 	you.cluster()
-	source := r.bareMachine("deb")
 	source.fetch(".", "testdata/distribution.sh")
 	source.run(`SUITE=bookworm sh distribution.sh base-files=12 nginx-common=1.22
 SUITE=trixie sh distribution.sh base-files=13 nginx-common=1.26
