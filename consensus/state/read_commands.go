@@ -53,9 +53,8 @@ func (m *Machine) Correlation(rolloutID string) string {
 }
 
 // Gate decides whether a command with a payload of this many bytes may be leased
-// now. It returns why not, or no wait. It is called while the machine is
-// locked for reading, so it must not call the machine. It also sees the commands that wait for
-// another reason, so that it can note when their windows open.
+// now. It returns why not, or no wait. It also sees the commands that wait for
+// another reason, so that it can note when their windows open. It may read the machine.
 type Gate func(c *api.Command, plan *api.Plan, payload int64) api.Wait
 
 // Due returns the commands to lease to an agent at the time now, in the order of
@@ -64,36 +63,58 @@ type Gate func(c *api.Command, plan *api.Plan, payload int64) api.Wait
 // have to wait. For an agent without commands it does not access the store.
 func (m *Machine) Due(agentID string, held []string, now time.Time, gate Gate, limit int) (due []api.Command, waiting []api.Waiting) {
 	limit = page(limit)
+	commands := m.unfinishedCommands(agentID, held, now)
+	for i := range commands {
+		if len(due) == limit {
+			break
+		}
+		c := &commands[i]
+		wait := c.wait
+		if gate != nil {
+			closed := gate(&c.command, &c.plan, c.payload)
+			if wait.Code == "" {
+				wait = closed
+			}
+		}
+		if wait.Code == "" {
+			due = append(due, c.command)
+		} else if len(waiting) < limit {
+			waiting = append(waiting, waits.Of(c.command.ID, wait))
+		}
+	}
+	return due, waiting
+}
+
+// unfinishedCommand is a copy of all that a Gate needs, so that the gate can run without the machine's lock.
+type unfinishedCommand struct {
+	command api.Command
+	plan    api.Plan
+	wait    api.Wait // the state's own reason to hold the command back, if it has one
+	payload int64    // in bytes; 0 if the command waits
+}
+
+// unfinishedCommands returns the commands that an agent has yet to get, in the order of their rollouts.
+func (m *Machine) unfinishedCommands(agentID string, held []string, now time.Time) []unfinishedCommand {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	ordinal, ok := m.index.ordinals[agentID]
 	if !ok {
-		return nil, nil
+		return nil
 	}
 	region := m.index.agents[ordinal].region
+	var commands []unfinishedCommand
 	for _, r := range m.index.active {
-		if len(due) == limit {
-			break
-		}
-		found, wait, ok := m.dueLocked(r, ordinal, agentID, region, held, now)
+		command, wait, ok := m.dueLocked(r, ordinal, agentID, region, held, now)
 		if !ok {
 			continue
 		}
-		c := found // the gate moves it to the heap, which an idle poll need not pay for
-		switch {
-		case gate == nil:
-		case wait.Code == "":
-			wait = gate(&c, r.row.datedPlan(), m.payloadLocked(r, &c))
-		default:
-			gate(&c, r.row.datedPlan(), 0)
-		}
+		c := unfinishedCommand{command: command, plan: *r.row.datedPlan(), wait: wait}
 		if wait.Code == "" {
-			due = append(due, c)
-		} else if len(waiting) < limit {
-			waiting = append(waiting, waits.Of(c.ID, wait))
+			c.payload = m.payloadLocked(r, &c.command)
 		}
+		commands = append(commands, c)
 	}
-	return due, waiting
+	return commands
 }
 
 // RolloutSize returns the number of agents of a rollout that has not finished, or 0. It only reads

@@ -84,3 +84,19 @@ func TestCloseWaitsForReaders(t *testing.T) {
 	require.NoError(t, s.Close())
 	require.NoError(t, <-closed)
 }
+
+// A read lock that is taken twice hangs as soon as a write waits in between, and the gates of polls read the state.
+func TestGateRunsWithoutTheLock(t *testing.T) {
+	r := fleet(t)
+	r.must(rollout("gated", api.Selector{All: true}))
+	calls := 0
+	gate := func(*api.Command, *api.Plan, int64) api.Wait {
+		require.True(t, r.mu.TryLock(), "Due holds the lock")
+		r.mu.Unlock()
+		calls++
+		return api.Wait{}
+	}
+	due, _ := r.Due("a1", nil, r.now, gate, 0)
+	require.NotEmpty(t, due)
+	require.Equal(t, len(due), calls)
+}

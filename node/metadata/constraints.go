@@ -21,16 +21,12 @@ func (md *Metadata) Constraints(name, version string) *api.TargetFor {
 	return md.signed()[api.TargetPath(name, version)].For
 }
 
-// RestartsServices returns a function that gives the services which the install of a version restarts. That function
-// does not read the state, so it may be called while the state is locked.
-func (md *Metadata) RestartsServices() func(name, version string) []string {
-	signed := md.signed()
-	return func(name, version string) []string {
-		if how := signed[api.TargetPath(name, version)].Install; how != nil {
-			return how.Restart
-		}
-		return nil
+// RestartsServices returns the services that the install of a version restarts.
+func (md *Metadata) RestartsServices(name, version string) []string {
+	if how := md.signed()[api.TargetPath(name, version)].Install; how != nil {
+		return how.Restart
 	}
+	return nil
 }
 
 // IsDeb reports whether a version is a Debian package. Without a version, any of the artifact may be meant.

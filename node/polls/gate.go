@@ -22,7 +22,7 @@ type gate struct {
 	// hasOldForms says that the settings of the agent are those of waits.OldSettings.
 	hasOldForms bool
 	restarts    func(kind api.Kind, artifact, version string) api.RebootPolicy
-	// restartsServices is that of metadata.Metadata. It is nil for agents that can restart them.
+	// restartsServices is that of metadata.Metadata.
 	restartsServices func(artifact, version string) []string
 	// hasForeignSource and isUpgrade are those of state.Machine.
 	hasForeignSource func(agentID, set string) bool

@@ -175,9 +175,7 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 	site, turnSoon := pl.turnSite(&self, r.RemoteAddr), false
 	g := &gate{seen: seen, settings: settings, followsTerms: announces, hasOldForms: req.SettingsVersion&oldForms != 0, restarts: pl.metadata.Restarts, timed: openings{}}
 	g.hasForeignSource = pl.replica.State().HasForeignSource
-	if seen.Protocol < protocol.Restarts {
-		g.restartsServices = pl.metadata.RestartsServices()
-	}
+	g.restartsServices = pl.metadata.RestartsServices
 	g.isUpgrade = pl.replica.State().IsUpgrade
 	g.binding = pl.replica.State().BindingFreezes(id.ID, seen.LastPoll)
 	if announces {
