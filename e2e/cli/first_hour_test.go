@@ -32,6 +32,17 @@ func TestFirstHour(t *testing.T) {
 	require.NotContains(t, m.Run("audit", "--json"), token)
 	require.Contains(t, stderr("token", "revoke", "nope"), "redflag token list")
 
+	script := m.Path("enrol.sh")
+	printed, advice, err := m.Try("token", "create", "--out", script)
+	require.NoError(t, err)
+	require.Empty(t, printed)
+	require.Contains(t, advice, "ssh HOST sudo sh < "+script)
+	require.NotContains(t, advice, "rf1.")
+	var made struct{ Token string }
+	m.RunJSON(&made, "token", "create", "--out", script)
+	require.Contains(t, m.Sh("cat "+script), made.Token)
+	require.Regexp(t, `^rf1\.\S+$`, m.Run("token", "create", "--out", script, "--quiet"))
+
 	m.Publish("1.4.0", []byte("app"))
 	require.Contains(t, m.Run("artifacts"), "founder")
 	m.Agent("kiosk-17", "eu", n1)

@@ -86,7 +86,8 @@ func runsThePlaybook(you *machine) {
 func runsUserData(you, instance *machine) {
 	example, err := os.ReadFile(repository + "/examples/cloud-init/user-data.yaml")
 	require.NoError(you.t, err)
-	line := lineIn(you.run("redflag token create --seats 10 --allow-reboot --no-auto-updates --out enrol.sh"))
+	require.Empty(you.t, tokenIn(you.run("redflag token create --seats 10 --allow-reboot --no-auto-updates --out enrol.sh")))
+	line := lineIn(you.run("redflag token create --seats 10 --allow-reboot --no-auto-updates"))
 	completed := strings.Replace(string(example), "PASTE THE COMMAND HERE", strings.ReplaceAll(line, "\n", "\n    "), 1)
 	you.write("user-data.yaml", completed)
 	you.run("cloud-init schema --config-file user-data.yaml")

@@ -118,7 +118,7 @@ func inviteMachines(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	how := enrolment{allowReboot: true, noAutoUpdates: true, file: defaultLineFile(), onlyFile: true}
+	how := enrolment{allowReboot: true, noAutoUpdates: true, file: defaultLineFile()}
 	if err := printToken(cmd, token, resp, false, how); err != nil {
 		return err
 	}

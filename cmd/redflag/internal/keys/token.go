@@ -52,7 +52,8 @@ func newTokenCreate() *cobra.Command {
 		Long: `Create a token that agents or nodes enrol with; it is shown only once.
 
 The token goes to standard output. For agents, standard error has the command that enrols a
-machine. For scripts, --json has it as "lines", each without a line break.
+machine. For scripts, --json has it as "lines", each without a line break. With --out, the
+command goes to a file, and the token is printed only if you add --quiet or --json.
 
 A machine without the package fetches the binary from a node, and compares its SHA-256 with
 that of this program. For other architectures, and on macOS and Windows, name the release's
@@ -102,7 +103,7 @@ names, machines can enrol.`,
 	f.BoolVar(&how.allowReboot, "allow-reboot", false, "print enrolment commands that let RedFlag change the whole system and reboot the machine; kernel updates need this")
 	f.BoolVar(&how.noAutoUpdates, "no-auto-updates", false, "print enrolment commands that let RedFlag patch the machine, and that switch off the operating system's automatic updates")
 	f.StringVar(&release, "release", "", "directory with the Linux release archives of this RedFlag version, used to verify the binary that a machine downloads from a node; the value none skips that check (default: verify against this program)")
-	f.StringVar(&how.file, "out", "", "also save the enrolment command in this file, which only you can read; to enrol a machine with it: ssh HOST sudo sh < FILE")
+	f.StringVar(&how.file, "out", "", "save the enrolment command in this file, which only you can read, and do not print the token; to enrol a machine with it: ssh HOST sudo sh < FILE")
 	f.BoolVar(&quiet, "quiet", false, "print only the token, without the enrolment commands on standard error; this keeps the token out of a script's error log")
 	cli.AddJSONFlag(cmd)
 	return cmd
@@ -122,7 +123,7 @@ func printToken(cmd *cobra.Command, token string, resp api.CreateTokenResponse, 
 		}
 		return cli.PrintJSON(cmd.OutOrStdout(), out)
 	}
-	if how.onlyFile {
+	if how.file != "" && !quiet {
 		return how.print(cmd, cmd.ErrOrStderr(), token, resp)
 	}
 	_, err := fmt.Fprintln(cmd.OutOrStdout(), token)

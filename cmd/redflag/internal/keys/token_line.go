@@ -20,8 +20,7 @@ import (
 type enrolment struct {
 	allowReboot, noAutoUpdates bool
 	release                    enrol.Release // nil for this program, empty for none
-	file                       string        // where the line is saved, if anywhere
-	onlyFile                   bool          // neither the line nor its token is shown
+	file                       string        // where the line is saved instead of being shown, if anywhere
 }
 
 // longLived is the lifetime from which a line is likely to see an upgrade of the nodes.
@@ -79,13 +78,11 @@ func (e enrolment) print(cmd *cobra.Command, out io.Writer, token string, resp a
 	if err != nil {
 		return err
 	}
-	if e.onlyFile {
-		fmt.Fprintf(out, scriptHelp, resp.Token.Seats, cli.Stamp(resp.Token.ExpiresAt))
+	if e.file != "" {
+		fmt.Fprintf(out, scriptHelp, cli.Counted(resp.Token.Seats, "machine"), cli.Stamp(resp.Token.ExpiresAt), e.scriptEffects())
+		fmt.Fprint(out, describeLineFile(e.file))
 	} else {
 		fmt.Fprintf(out, enrolmentHelp, resp.Contact.Region, lines.Curl, e.effects(), resp.Token.Seats, cli.Stamp(resp.Token.ExpiresAt))
-	}
-	if e.file != "" {
-		fmt.Fprint(out, describeLineFile(e.file))
 	}
 	if len(release) > 0 && time.Until(resp.Token.ExpiresAt) > longLived {
 		cli.Warn(cmd, "once the nodes are upgraded, this enrolment command will fail on machines without the redflag package. Those machines download RedFlag from a node, and the command accepts only the current version",
@@ -114,10 +111,24 @@ func (e enrolment) effects() string {
 	return text
 }
 
+// scriptEffects is effects for a saved line.
+func (e enrolment) scriptEffects() string {
+	const switchesOff = ", and switches off the machine's own automatic updates.\n" +
+		"To keep those on, first open the script in an editor, and delete the word --no-auto-updates."
+	switch {
+	case e.allowReboot && e.noAutoUpdates:
+		return "It lets RedFlag patch and reboot each machine" + switchesOff
+	case e.noAutoUpdates:
+		return "It lets RedFlag patch each machine" + switchesOff
+	case e.allowReboot:
+		return "It lets RedFlag patch and reboot each machine."
+	}
+	return "To let RedFlag patch a machine, run the script with --system, or with --allow-reboot for reboots too: sudo sh -s -- --system"
+}
+
 const scriptHelp = `
-A script is ready that enrols up to %d machines, until %s.
-It lets RedFlag patch and reboot each machine, and switches off the machine's own automatic updates.
-To keep those on, first open the script in an editor, and delete the word --no-auto-updates.
+A script is ready that enrols up to %s, until %s.
+%s
 `
 
 // enrolmentHelp does not indent the command: a shell would not find the end of the here-document.
