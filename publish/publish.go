@@ -88,7 +88,7 @@ func InitTrust(ctx context.Context, client *api.Client, dir string, plan signing
 	if err != nil {
 		if _, taken := status.Versions["root"]; taken {
 			return nil, api.Errorf(api.CodeConflict, "the cluster already has signing keys, and they are not in %s", dir).
-				WithHint("pass the directory of its keys with --keys")
+				WithHint("pass the directory of its keys with --keys, or get keys of your own with redflag operator join NAME")
 		}
 		plan.Online = status.OnlineKey
 		if repo, err = signing.Init(dir, plan, opts, time.Now()); err != nil {
@@ -171,10 +171,10 @@ func (p *Publisher) sync(ctx context.Context) error {
 	return p.syncRole(ctx)
 }
 
-// syncRole makes this machine and the cluster agree on the keys of the role. Those of delegated
-// roles are in the targets metadata.
+// syncRole makes this machine and the cluster agree on the keys of the role. Those of delegated roles are in the
+// targets metadata. The targets role needs the newest file too: a colleague may have revoked the key of the local one.
 func (p *Publisher) syncRole(ctx context.Context) error {
-	if _, err := catchUp(ctx, p.Client, p.Keys, p.role()); err != nil || p.Role == "" {
+	if _, err := catchUp(ctx, p.Client, p.Keys, p.role()); err != nil {
 		return err
 	}
 	return SyncTargets(ctx, p.Client, p.Keys)

@@ -6,6 +6,7 @@ import (
 	"crypto/ed25519"
 	"crypto/x509"
 	"fmt"
+	"maps"
 	"net/http"
 	"os"
 	"slices"
@@ -59,7 +60,11 @@ func (r Result) Complete() bool {
 
 // Add adds a key to the role root or targets. A threshold of 0 keeps the current threshold.
 func (k *Keys) Add(ctx context.Context, role string, key crypto.PublicKey, threshold int) (Result, error) {
-	change := signing.RootChange{Grant: map[string][]crypto.PublicKey{role: {key}}, Threshold: thresholds(role, threshold)}
+	return k.Change(ctx, signing.RootChange{Grant: map[string][]crypto.PublicKey{role: {key}}, Threshold: thresholds(role, threshold)})
+}
+
+// Change changes the root, unless it is as wanted already.
+func (k *Keys) Change(ctx context.Context, change signing.RootChange) (Result, error) {
 	version, err := k.versionInForce(ctx, roleRoot)
 	if err != nil {
 		return Result{}, err
@@ -77,28 +82,44 @@ func thresholds(role string, n int) map[string]int {
 	return map[string]int{role: n}
 }
 
-// Revoke removes a key from every role. threshold is the new threshold of role; 0 keeps the current one.
+// Revoke removes a key, or all keys of the holder with that name, from every role. threshold is the new threshold
+// of role; 0 keeps the current one.
 func (k *Keys) Revoke(ctx context.Context, key, role string, threshold int) (Result, error) {
+	ids := k.HeldBy(key)
+	if len(ids) == 0 {
+		ids = []string{key}
+	}
+	var fromRoot []string
+	fromRoles := map[string][]string{}
+	for _, id := range ids {
+		delegated, err := k.Repo.RolesOf(id)
+		if err != nil {
+			return Result{}, err
+		}
+		inRoot, err := k.Repo.InRoot(id)
+		if err != nil {
+			return Result{}, err
+		}
+		if inRoot || len(delegated) == 0 { // stageRoot reports an unknown key
+			fromRoot = append(fromRoot, id)
+		}
+		for _, name := range delegated {
+			fromRoles[name] = append(fromRoles[name], id)
+		}
+	}
 	var staged signing.Staged
-	delegated, err := k.Repo.RolesOf(key)
-	if err != nil {
-		return Result{}, err
-	}
-	inRoot, err := k.Repo.InRoot(key)
-	if err != nil {
-		return Result{}, err
-	}
-	if inRoot || len(delegated) == 0 { // stageRoot reports an unknown key
-		c := signing.RootChange{Revoke: []string{key}}
-		if threshold > 0 && len(delegated) == 0 {
+	var err error
+	if len(fromRoot) > 0 {
+		c := signing.RootChange{Revoke: fromRoot}
+		if threshold > 0 && len(fromRoles) == 0 {
 			c.Threshold = thresholds(role, threshold)
 		}
 		if staged, err = k.stageRoot(c); err != nil {
 			return Result{}, err
 		}
 	}
-	for _, name := range delegated {
-		c := signing.DelegationChange{Role: name, Revoke: []string{key}}
+	for _, name := range slices.Sorted(maps.Keys(fromRoles)) {
+		c := signing.DelegationChange{Role: name, Revoke: fromRoles[name]}
 		if name == role {
 			c.Threshold = threshold
 		}
@@ -131,7 +152,15 @@ func (k *Keys) Rotate(ctx context.Context, role string) (Result, error) {
 		if err != nil {
 			return Result{}, err
 		}
-		return k.changeRoot(ctx, signing.RootChange{Grant: map[string][]crypto.PublicKey{role: {next}}, Revoke: []string{old}})
+		change := signing.RootChange{Grant: map[string][]crypto.PublicKey{role: {next}}, Revoke: []string{old}}
+		if holder := k.Repo.Holders()[old]; holder != "" {
+			id, err := keyID(next)
+			if err != nil {
+				return Result{}, err
+			}
+			change.Holders = map[string]string{id: holder}
+		}
+		return k.changeRoot(ctx, change)
 	}
 	// A delegated role is signed again with the new key, in the same change.
 	old, next, err := k.replace(role)
@@ -152,7 +181,7 @@ func (k *Keys) Rotate(ctx context.Context, role string) (Result, error) {
 // replace creates a successor for the first of this machine's keys of a role. Each change
 // replaces one key.
 func (k *Keys) replace(role string) (old string, next crypto.PublicKey, err error) {
-	mine, err := k.held(role)
+	mine, err := k.Held(role)
 	if err != nil {
 		return "", nil, err
 	}
@@ -170,8 +199,8 @@ func (k *Keys) replace(role string) (old string, next crypto.PublicKey, err erro
 		WithHint("run this on a machine that holds one; redflag keys status lists them")
 }
 
-// held returns the keys of a role that this machine has.
-func (k *Keys) held(role string) ([]signing.Key, error) {
+// Held returns the keys of a role that this machine has.
+func (k *Keys) Held(role string) ([]signing.Key, error) {
 	roles, err := trust.Roles(k.Repo.Root(), k.Repo.Targets())
 	if err != nil {
 		return nil, err

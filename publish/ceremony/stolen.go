@@ -139,7 +139,7 @@ func (s *Stolen) rotateOnlineKey(ctx context.Context) error {
 			return err
 		}
 	}
-	if mine, err := keys.held(roleRoot); err != nil || len(mine) == 0 {
+	if mine, err := keys.Held(roleRoot); err != nil || len(mine) == 0 {
 		s.Tell(Step{Left: fmt.Sprintf("the online key. There is no root key in %s.", keys.Dir), Next: []string{elsewhere}})
 		return nil //nolint:nilerr // damaged metadata has no keys either
 	}

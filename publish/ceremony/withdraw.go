@@ -66,7 +66,7 @@ func (k *Keys) signerOf(paths []string, signed map[string]trust.TargetsSummary) 
 		foreign := func(path string) bool {
 			return s.Targets[path].Path == "" || signed[trust.RoleTargets].Targets[path].Path != ""
 		}
-		if mine, _ := k.held(role); len(mine) > 0 && !slices.ContainsFunc(paths, foreign) {
+		if mine, _ := k.Held(role); len(mine) > 0 && !slices.ContainsFunc(paths, foreign) {
 			return role
 		}
 	}

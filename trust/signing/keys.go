@@ -29,7 +29,7 @@ import (
 var ErrKeysExist = errors.New("keys exist already")
 
 // ErrNoKeys means that a key or its metadata is missing.
-var ErrNoKeys = errors.New("there are no signing keys (make them with: redflag keys init)")
+var ErrNoKeys = errors.New("there are no signing keys (in a colleague's cluster, get your own with redflag operator join NAME; for a new cluster, run redflag keys init)")
 
 // ErrPassphrase means that the passphrase is wrong for a key.
 var ErrPassphrase = errors.New("the passphrase is wrong")

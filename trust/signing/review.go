@@ -29,6 +29,7 @@ func (r *Repository) Review(s Staged) ([]string, error) {
 		}
 		lines = append(lines, fmt.Sprintf("root %d, until %s", next.Signed.Version, next.Signed.Expires.Format(time.DateOnly)))
 		lines = append(lines, reviewRoles(&was.Signed, &next.Signed)...)
+		lines = append(lines, reviewHolders(&was.Signed, &next.Signed)...)
 		before, _ := trust.CAOf(&was.Signed)
 		if ca, ok := trust.CAOf(&next.Signed); ok && (!ca.Key.Equal(before.Key) || !ca.At.Equal(before.At)) {
 			lines = append(lines, fmt.Sprintf("  agents with a CA from before %s accept the CA with the key %x", ca.At.Format(time.RFC3339), []byte(ca.Key)))

@@ -26,6 +26,8 @@ type RootChange struct {
 	Online crypto.PublicKey
 	// CA names the cluster's CA; nil keeps what the root says.
 	CA *trust.NamedCA
+	// Holders records who holds keys, by key id.
+	Holders map[string]string
 }
 
 // ChangeRoot returns the next root, signed by the keys on this machine. It takes
@@ -80,6 +82,7 @@ func (c *RootChange) apply(root *metadata.RootType) error {
 	if c.CA != nil {
 		c.CA.AddTo(root)
 	}
+	recordHolders(root, c.Holders)
 	for role, n := range c.Threshold {
 		if root.Roles[role] == nil {
 			return unknownRole(role)

@@ -156,11 +156,14 @@ func (p *publishFlags) run(cmd *cobra.Command, arg string) error {
 	if err != nil {
 		return err
 	}
-	repo, err := signing.Open(p.keys, keys.Options(cmd))
+	client, err := cli.Connect(cmd)
 	if err != nil {
 		return err
 	}
-	client, err := cli.Connect(cmd)
+	if err := keys.CheckSigner(cmd.Context(), client, p.keys, p.role); err != nil {
+		return err
+	}
+	repo, err := signing.Open(p.keys, keys.Options(cmd))
 	if err != nil {
 		return err
 	}

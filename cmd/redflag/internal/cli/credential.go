@@ -53,7 +53,7 @@ func missingCredentialHint(path string) string {
 	case os.Getenv("SUDO_USER") != "":
 		return elsewhere
 	}
-	return "copy operator.json (your credential file) to that path, or pass --credential FILE; if you have just installed your first node, run redflag keys init --credential - and paste the line that the node has printed"
+	return "copy operator.json (your credential file) to that path, or pass --credential FILE; to join a colleague's cluster, run redflag operator join NAME; if you have just installed your first node, run redflag keys init --credential - and paste the line that the node has printed"
 }
 
 // WriteCredential replaces a credential file.

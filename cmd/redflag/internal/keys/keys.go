@@ -50,15 +50,21 @@ func Dir(cmd *cobra.Command) string {
 
 // Open opens the directory of keys and updates its metadata from the cluster.
 func Open(cmd *cobra.Command, opts signing.Options) (*signing.Repository, *api.Client, error) {
-	repo, err := signing.Open(Dir(cmd), opts)
-	if err != nil {
-		return nil, nil, err
-	}
-	client, err := cli.Connect(cmd)
+	repo, client, err := openAndConnect(cmd, opts)
 	if err != nil {
 		return nil, nil, err
 	}
 	return repo, client, publish.Sync(cmd.Context(), client, repo)
+}
+
+// openAndConnect reports missing keys before a missing credential.
+func openAndConnect(cmd *cobra.Command, opts signing.Options) (*signing.Repository, *api.Client, error) {
+	repo, notOpen := signing.Open(Dir(cmd), opts)
+	client, err := cli.Connect(cmd)
+	if notOpen != nil {
+		return nil, nil, explainMissing(cmd.Context(), client, Dir(cmd), notOpen)
+	}
+	return repo, client, err
 }
 
 func newKeysStatus() *cobra.Command {
@@ -96,6 +102,7 @@ type keysReport struct {
 	Cluster string             `json:"cluster"`
 	Roles   []keysRole         `json:"roles"`
 	Staged  []signing.Standing `json:"staged,omitempty"`
+	Holders map[string]string  `json:"holders,omitempty"` // by key id
 }
 
 type keysRole struct {
@@ -129,7 +136,7 @@ func printKeys(cmd *cobra.Command, repo *signing.Repository, status api.TrustSta
 	if err != nil {
 		return err
 	}
-	report := keysReport{Root: trust.RootHash(repo.First()), Cluster: status.ClusterID}
+	report := keysReport{Root: trust.RootHash(repo.First()), Cluster: status.ClusterID, Holders: repo.Holders()}
 	for _, r := range roles {
 		row := keysRole{RoleStatus: r, Cluster: status.Versions[r.Role], Here: []string{}}
 		for _, k := range mine {
@@ -160,6 +167,9 @@ func printKeys(cmd *cobra.Command, repo *signing.Repository, status api.TrustSta
 		}
 		for _, id := range r.Keys {
 			where := "elsewhere"
+			if holder := report.Holders[id]; holder != "" {
+				where = "by " + holder
+			}
 			if slices.Contains(r.Here, id) {
 				where = "here"
 			}

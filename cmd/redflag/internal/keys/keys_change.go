@@ -51,30 +51,6 @@ func addedKey(cmd *cobra.Command, file, name string) (crypto.PublicKey, error) {
 	return readPublicKey(file)
 }
 
-func newKeysRevoke() *cobra.Command {
-	var threshold int
-	var role string
-	cmd := &cobra.Command{
-		Use:   "revoke KEY",
-		Short: "Remove a lost or stolen key from every role",
-		Long: `Remove a lost or stolen key from every role.
-
-Agents reject its signatures as soon as the cluster has the change. The targets role is
-signed again with the remaining keys. Payloads that only this key signed for a delegated
-role become invalid: publish them again with another key of that role.`,
-		Example: "  redflag keys revoke 3f1a…",
-		Args:    cli.ExactArgs("KEY"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return changeKeys(cmd, func(ctx context.Context, k *ceremony.Keys) (ceremony.Result, error) {
-				return k.Revoke(ctx, args[0], role, threshold)
-			})
-		},
-	}
-	cmd.Flags().IntVar(&threshold, "threshold", 0, "how many keys of the role in --role must sign from now on; 0 keeps the current number")
-	cmd.Flags().StringVar(&role, "role", "targets", "role that --threshold applies to")
-	return cmd
-}
-
 func newKeysRotate() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rotate ROLE",
@@ -110,11 +86,7 @@ raised them.`,
 
 // Ceremony opens the keys of this machine, and updates their metadata from the cluster.
 func Ceremony(cmd *cobra.Command) (*ceremony.Keys, error) {
-	repo, err := signing.Open(Dir(cmd), Options(cmd))
-	if err != nil {
-		return nil, err
-	}
-	client, err := cli.Connect(cmd)
+	repo, client, err := openAndConnect(cmd, Options(cmd))
 	if err != nil {
 		return nil, err
 	}

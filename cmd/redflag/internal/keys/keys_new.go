@@ -21,7 +21,8 @@ func newKeysNew() *cobra.Command {
 		Long: `Create a key on this machine, for the holders of the root keys to add to a role.
 
 Send only the .pub file to them, for redflag keys add. They send back 1.root.json,
-root.json and targets.json: put these into the --keys directory.
+root.json and targets.json: put these into the --keys directory. For a colleague who is to do
+all that you do, redflag operator join is shorter.
 
 With --command the key is in a hardware token or a key service, and a program signs. The
 program gets the 32 bytes of a SHA-256 on its input, and prints their ECDSA P-256 signature

@@ -109,13 +109,7 @@ func printResult(cmd *cobra.Command, r ceremony.Result) error {
 		_, err := fmt.Fprintln(out, "nothing to change: the cluster has these keys and roles already")
 		return err
 	}
-	if r.SetAside != "" {
-		cli.PrintWarning(cmd, "this command replaces an earlier change that was waiting for signatures. The earlier change was not applied, and is now in "+r.SetAside+": make that change again if you still want it")
-	}
-	if r.Unchecked {
-		cli.Warn(cmd, "RedFlag cannot check whether your key directory is the latest copy, because no agent that could tell has connected since the cluster was restored. If it is an old copy, keys that you have revoked may now be valid again",
-			"run redflag keys status; if it lists a key that you had revoked, revoke that key again")
-	}
+	warnOfResult(cmd, r)
 	if r.CA != nil {
 		fmt.Fprintf(out, "your signature also confirms the certificate authority (CA) of the restored cluster (key %x). So agents that had switched to a newer CA since the backup can now connect again\n", []byte(r.CA.Key))
 	}
@@ -132,4 +126,15 @@ func printResult(cmd *cobra.Command, r ceremony.Result) error {
 	}
 	_, err := fmt.Fprintln(out, "  next:", next)
 	return err
+}
+
+// warnOfResult prints what a change has done besides its purpose.
+func warnOfResult(cmd *cobra.Command, r ceremony.Result) {
+	if r.SetAside != "" {
+		cli.PrintWarning(cmd, "this command replaces an earlier change that was waiting for signatures. The earlier change was not applied, and is now in "+r.SetAside+": make that change again if you still want it")
+	}
+	if r.Unchecked {
+		cli.Warn(cmd, "RedFlag cannot check whether your key directory is the latest copy, because no agent that could tell has connected since the cluster was restored. If it is an old copy, keys that you have revoked may now be valid again",
+			"run redflag keys status; if it lists a key that you had revoked, revoke that key again")
+	}
 }

@@ -60,7 +60,7 @@ operator who can make changes has a key, the cluster accepts only signed changes
 			return cli.UpgradeCredential(cmd, path)
 		},
 	}
-	cmd.AddCommand(newOperatorCreate(), newOperatorRenew(), newOperatorRecover(), list, self, upgrade, newOperatorRevoke())
+	cmd.AddCommand(newOperatorCreate(), newOperatorJoin(), newOperatorAdd(), newOperatorRenew(), newOperatorRecover(), list, self, upgrade, newOperatorRevoke())
 	return cmd
 }
 
@@ -77,7 +77,8 @@ func newOperatorCreate() *cobra.Command {
 		Long: `Create an operator with a credential file, or with an API token.
 
 --out writes a credential file for a person. Without it the command prints an API token for
-a program. The key is created by this command; the cluster only gets its public half.`,
+a program. The key is created by this command; the cluster only gets its public half.
+A colleague who is to approve updates needs signing keys too: see redflag operator join.`,
 		Example: `  redflag operator create alice --role operator --scope region:eu-west --ttl 30d --out alice.json
   redflag operator create prometheus --ttl 1y`,
 		Args: cli.ExactArgs("NAME"),

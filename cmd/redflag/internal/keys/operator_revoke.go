@@ -39,6 +39,7 @@ and the credentials and rollouts that NAME has created.`,
 			for _, line := range revocationLines(&ended) {
 				fmt.Fprintln(cmd.OutOrStdout(), cli.Plain(line))
 			}
+			adviseOnKeysOf(cmd, ended.Revoked.ID)
 			return nil
 		},
 	}

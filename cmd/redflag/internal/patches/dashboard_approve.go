@@ -2,6 +2,7 @@ package patches
 
 import (
 	"context"
+	"errors"
 	"io"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"redflag/api"
 	"redflag/cmd/redflag/internal/approvals"
 	"redflag/cmd/redflag/internal/cli"
+	"redflag/cmd/redflag/internal/keys"
 	"redflag/trust"
 	"redflag/trust/signing"
 )
@@ -43,7 +45,7 @@ func (p pageApprover) prepare(ctx context.Context, req approvals.Request, progre
 			}
 		}
 	}
-	if err := p.check(req.Version); err != nil {
+	if err := p.check(ctx, req.Version); err != nil {
 		return nil, err
 	}
 	how, err := a.install()
@@ -77,12 +79,13 @@ func (p pageApprover) prepare(ctx context.Context, req approvals.Request, progre
 }
 
 // check finds problems that would prevent signing, before machines spend minutes on a rehearsal.
-func (p pageApprover) check(version string) error {
+func (p pageApprover) check(ctx context.Context, version string) error {
 	if trust.CheckVersion(version) != nil {
 		return api.Errorf(api.CodeInvalid, badSetName, version).WithHint(setNameHint)
 	}
-	if _, err := signing.Open(p.keys, signing.Options{}); err != nil {
-		return api.Errorf(api.CodeInvalid, "%v", err).WithHint("if the keys are in another directory, start redflag dashboard with --keys DIR")
+	err := keys.CheckSigner(ctx, p.client(), p.keys, p.role)
+	if missing, ok := errors.AsType[*keys.MissingError](err); ok {
+		return api.Errorf(api.CodeInvalid, "%s", missing.Message).WithHint("%s; then start redflag dashboard again", missing.Hint)
 	}
-	return nil
+	return err
 }

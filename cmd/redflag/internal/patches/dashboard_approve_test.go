@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/api"
 	"redflag/cmd/redflag/internal/approvals"
 )
 
@@ -15,7 +16,7 @@ func TestDashboardApprovesWithKnownFlagsOnly(t *testing.T) {
 		"keys": "has an invalid value", "role": "has an invalid value", "rehearse-within": "has an invalid value", "only": "no signing keys",
 	} {
 		req := approvals.Request{Version: "2026-12", Flags: map[string][]string{flag: {"0"}}}
-		_, err := pageApprover{keys: t.TempDir()}.prepare(t.Context(), req, nil)
+		_, err := pageApprover{keys: t.TempDir(), client: func() *api.Client { return nil }}.prepare(t.Context(), req, nil)
 		require.ErrorContains(t, err, want, flag)
 	}
 }

@@ -154,7 +154,10 @@ func (x *fixFlags) prepare(ctx context.Context, cmd *cobra.Command, client *api.
 		return err
 	}
 	x.Keys, err = keys.Ceremony(cmd)
-	return err
+	if err != nil || x.dry {
+		return err
+	}
+	return keys.CheckSigner(ctx, client, keys.Dir(cmd), x.Role)
 }
 
 // readLocal reads the policies on this computer. One that is invalid is an error, because its rules would be lost.

@@ -135,6 +135,11 @@ func (a *approval) run(cmd *cobra.Command, version string) error {
 	if err != nil {
 		return err
 	}
+	if !a.dryRun {
+		if err := keys.CheckSigner(ctx, client, a.keys, a.role); err != nil {
+			return err
+		}
+	}
 	shown, err := a.preview(ctx, of)
 	bar.Done()
 	if err != nil {

@@ -82,6 +82,9 @@ func newPatchesSetup() *cobra.Command {
 			if err := s.stage.open(ctx, cmd); err != nil {
 				return err
 			}
+			if err := s.checkSigner(ctx); err != nil {
+				return err
+			}
 			if err := s.run(ctx, steps); err != nil {
 				return err
 			}
