@@ -64,4 +64,6 @@ type MissingError struct{ Message, Hint string }
 
 func (e *MissingError) Error() string { return e.Message + "\n  next: " + e.Hint }
 
+func (e *MissingError) Unwrap() error { return signing.ErrNoKeys }
+
 func noKeys(message, hint string) error { return &MissingError{Message: message, Hint: hint} }
