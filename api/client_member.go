@@ -7,7 +7,6 @@ import (
 	"errors"
 	"net/http"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -69,13 +68,11 @@ func (r receiver) remember(fields []string) {
 	refusedFields.by[r] = refusal{fields, time.Now().Add(refusalLasts)}
 }
 
-var unknownField = regexp.MustCompile(`json: unknown field "(\w{1,64})"$`)
-
 // asTooOld explains the refusal of a field that this version has sent. It returns other errors as they are.
 func asTooOld(err error, server string) error {
-	if e, ok := errors.AsType[*Error](err); ok && e.Code == CodeInvalid {
-		if named := unknownField.FindStringSubmatch(e.Message); named != nil {
-			return Errorf(CodeInvalid, "the node at %s runs an earlier version, which does not know %q", server, named[1]).
+	if e, ok := errors.AsType[*Error](err); ok {
+		if field := refusedField(e); field != "" {
+			return Errorf(CodeInvalid, "the node at %s runs an earlier version, which does not know %q", server, field).
 				WithHint("upgrade the nodes, or leave that option out")
 		}
 	}
@@ -89,14 +86,14 @@ func (c *Client) tryKnown(ctx context.Context, method, path string, to receiver,
 	for sent := without(body, to.request, fields); ; {
 		err := c.try(ctx, method, to.server+path, bytes.NewReader(sent), int64(len(sent)), out)
 		e, ok := errors.AsType[*Error](err)
-		if !ok || e.Code != CodeInvalid {
+		if !ok {
 			return err
 		}
-		named := unknownField.FindStringSubmatch(e.Message)
-		if named == nil {
+		field := refusedField(e)
+		if field == "" {
 			return err
 		}
-		fields = append(slices.Clip(fields), named[1])
+		fields = append(slices.Clip(fields), field)
 		shorter := without(body, to.request, fields)
 		if len(shorter) >= len(sent) {
 			return e.WithHint("the node runs an earlier version: upgrade it")

@@ -82,6 +82,8 @@ type Error struct {
 	Code    Code   `json:"code" cbor:"1,keyasint"`
 	Message string `json:"message" cbor:"2,keyasint"`
 	Hint    string `json:"hint,omitempty" cbor:"3,keyasint,omitempty"`
+	// Reason is set if a program may need to tell this error from others with the same Code. Read it with ReasonOf.
+	Reason Reason `json:"reason,omitempty" cbor:"4,keyasint,omitempty"`
 	// RetryAfter is how long the caller should wait before it calls this server
 	// again. HTTP carries it in the header of that name.
 	RetryAfter Duration `json:"-" cbor:"-"`

@@ -128,6 +128,8 @@ type Check struct {
 	Status Status `json:"status"`
 	Detail string `json:"detail"` // what the check has found
 	Advice string `json:"advice,omitempty"`
+	// Reason is set for the few results on which a program acts.
+	Reason Reason `json:"reason,omitempty"`
 	// Since is when the check changed to this status, by the node's clock.
 	Since time.Time `json:"since,omitzero"`
 }

@@ -300,7 +300,7 @@ func Spec(key SettingKey) (SettingSpec, bool) {
 func CheckSetting(key SettingKey, value string) error {
 	spec, ok := Spec(key)
 	if !ok {
-		return Errorf(CodeInvalid, "setting %q is not known", key).WithHint("list the settings: redflag settings")
+		return Errorf(CodeInvalid, "setting %q is not known", key).WithReason(ReasonUnknownSetting).WithHint("list the settings: redflag settings")
 	}
 	if spec.Type == SettingText {
 		return spec.checkText(value)

@@ -81,5 +81,5 @@ func (n *Node) admit(r web.Route) web.Handler {
 }
 
 func notFound(r *http.Request) (any, error) {
-	return nil, api.Errorf(api.CodeNotFound, "there is no %s %s here", r.Method, r.URL.Path)
+	return nil, api.Errorf(api.CodeNotFound, "there is no %s %s here", r.Method, r.URL.Path).WithReason(api.ReasonUnknownRoute)
 }

@@ -9,13 +9,13 @@ import (
 	"net/url"
 	"path"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/theupdateframework/go-tuf/v2/metadata"
 
 	"redflag/api"
 	"redflag/internal/protocol"
+	"redflag/internal/text"
 	"redflag/trust"
 	"redflag/trust/signing"
 )
@@ -155,6 +155,6 @@ func warning(err error) (message, next string) {
 	if e, ok := errors.AsType[*api.Error](err); ok {
 		return e.Message, e.Hint
 	}
-	message, next, _ = strings.Cut(err.Error(), "\n  next: ")
+	message, next, _ = text.CutNextStep(err.Error())
 	return message, next
 }

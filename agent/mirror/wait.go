@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"redflag/api"
@@ -80,7 +79,7 @@ func asNoLink(err error) error {
 // lostBehindNode reports whether err may mean that a node inside the site has lost the link, which a command waits for too.
 func (m *Mirror) lostBehindNode(ctx context.Context, err error) bool {
 	unavailable := err != nil && api.CodeOf(err) == api.CodeUnavailable && !errors.Is(err, errUndelivered)
-	return unavailable && m.Patient(ctx) && m.cfg.Nodes.OnDemand() && !strings.Contains(err.Error(), contentstore.ErrNoRoom.Error())
+	return unavailable && m.Patient(ctx) && m.cfg.Nodes.OnDemand() && api.ReasonOf(err) != api.ReasonNoRoom
 }
 
 // cutOff reports whether the agent's node is inside the site, and has no link to its cluster.

@@ -31,7 +31,7 @@ func (e AdmitAgent) admit(t *tx) *api.Error {
 		have.Agent.Labels = a.Labels
 		t.replaceAgent(&have, &a)
 	case t.get(idKey(keyNode, a.ID), &api.Node{}):
-		return nameTaken(a.ID, "a node")
+		return nameTaken(a.ID, "a node").WithReason(api.ReasonNameOfNode)
 	default:
 		t.addAgent(&a, "")
 	}

@@ -73,7 +73,7 @@ func (e EnrolAgent) enrol(t *tx) *api.Error {
 		return nil
 	}
 	if t.get(idKey(keyNode, e.Agent.ID), &api.Node{}) {
-		return nameTaken(e.Agent.ID, "a node")
+		return nameTaken(e.Agent.ID, "a node").WithReason(api.ReasonNameOfNode)
 	}
 	if err := checkLabels(labels); err != nil {
 		return refusal(err)

@@ -37,7 +37,7 @@ func LeavesDamage(c *api.Command) bool {
 	switch {
 	case c.Failure == nil, HasRecovered(c.Failure.Message):
 		return false
-	case strings.Contains(c.Failure.Message, RepairFailed):
+	case IsStillDown(c.Failure.Message):
 		return true
 	}
 	return c.State == api.StateFailed && slices.Contains(damaging, c.Failure.Class)
@@ -45,6 +45,12 @@ func LeavesDamage(c *api.Command) bool {
 
 // HasRecovered reports whether a failure ends with a repair that has helped.
 func HasRecovered(message string) bool { return strings.Contains(message, RepairHelped) }
+
+// IsStillDown reports whether a failure ends with a repair that has not helped.
+func IsStillDown(message string) bool { return strings.Contains(message, RepairFailed) }
+
+// IsRepairing reports whether a failure announces that the machine will undo the patch set by itself.
+func IsRepairing(message string) bool { return strings.Contains(message, RepairBegun) }
 
 // maxGist limits a Gist, in bytes.
 const maxGist = 120

@@ -3,7 +3,6 @@ package events
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"redflag/api"
 	"redflag/consensus/state"
@@ -134,11 +133,11 @@ func faultIn(st *state.Machine, rolloutID, agent string) (_ fault, found bool) {
 // ownRepair returns what a machine says of its own repair, or "".
 func ownRepair(message string) fate {
 	switch {
-	case strings.Contains(message, failures.RepairFailed):
+	case failures.IsStillDown(message):
 		return fateStillDown
 	case failures.HasRecovered(message):
 		return fateRecovered
-	case strings.Contains(message, failures.RepairBegun):
+	case failures.IsRepairing(message):
 		return fateUndoing
 	}
 	return ""

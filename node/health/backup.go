@@ -9,9 +9,6 @@ import (
 	"redflag/internal/text"
 )
 
-// NoBackup is the detail of the check before the first backup. redflag status recognizes it, also from earlier nodes.
-const NoBackup = "redflag backup has not been used in this cluster"
-
 const retryDaily = "on the node's host, read journalctl -u redflag-backup, and then: sudo systemctl restart redflag-backup"
 
 // checkBackup says what is left to do after a restore, and whether the last backup is still of use.
@@ -33,8 +30,10 @@ func checkBackup(mon *Monitor, v *healthView) Finding {
 	}
 	switch {
 	case ok:
+	case daily.At.IsZero() && len(problems) == 0:
+		return OK("redflag backup has not been used in this cluster").withReason(api.ReasonNoBackup)
 	case daily.At.IsZero():
-		return summarize(problems, NoBackup)
+		return summarize(problems, "")
 	case current:
 		return summarize(problems, "none yet: the daily backup begins after redflag keys init, and is only local")
 	default:

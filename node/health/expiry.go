@@ -99,8 +99,9 @@ func checkCertificates(mon *Monitor, v *healthView) Finding {
 		return Warn(detail, ends[pressing].advice)
 	case len(mon.cfg.Presence.Copied()) > 0:
 		p := mon.cfg.Presence.Copied()[0]
-		return Warn(fmt.Sprintf(SeveralProcesses+" %s, from %s: its data directory was copied", p.AgentID, strings.Join(p.Copies, " and ")),
-			"give the copy an identity of its own: stop its agent, run redflag agent reset-identity there, and start it with a token and another ID")
+		return Warn(fmt.Sprintf("several processes poll as agent %s, from %s: its data directory was copied", p.AgentID, strings.Join(p.Copies, " and ")),
+			"give the copy an identity of its own: stop its agent, run redflag agent reset-identity there, and start it with a token and another ID").
+			withReason(api.ReasonAgentCloned)
 	case len(lacking) > 0:
 		return Warn("these operators have an API token of an earlier version: "+strings.Join(lacking, ", ")+". Until they have keys, one stolen node can change everything",
 			"redflag operator upgrade --credential FILE, with the file of each; or revoke them: redflag operator revoke "+lacking[0])
@@ -306,6 +307,3 @@ func CertificateEnd(b []byte) (time.Time, error) {
 	}
 	return cert.NotAfter, nil
 }
-
-// SeveralProcesses begins the detail of a check that has found a cloned agent.
-const SeveralProcesses = "several processes poll as agent"

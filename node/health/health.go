@@ -72,6 +72,7 @@ type healthCheck struct {
 type Finding struct {
 	Status         api.Status
 	Detail, Advice string
+	Reason         api.Reason // for programs; usually empty
 }
 
 // OK returns a finding without a problem.
@@ -79,12 +80,17 @@ func OK(detail string) Finding { return Finding{Status: api.StatusOK, Detail: de
 
 // Warn returns a finding that an operator should look at.
 func Warn(detail, advice string) Finding {
-	return Finding{api.StatusWarn, detail, advice}
+	return Finding{Status: api.StatusWarn, Detail: detail, Advice: advice}
 }
 
 // Critical returns a finding that an operator must act on now.
 func Critical(detail, advice string) Finding {
-	return Finding{api.StatusCritical, detail, advice}
+	return Finding{Status: api.StatusCritical, Detail: detail, Advice: advice}
+}
+
+func (f Finding) withReason(reason api.Reason) Finding {
+	f.Reason = reason
+	return f
 }
 
 // healthChecks lists all checks in the order of api.HealthChecks.
@@ -279,7 +285,7 @@ func (mon *Monitor) runChecks() []api.Check {
 			continue
 		}
 		f := c.find(mon, v)
-		checks = append(checks, api.Check{Name: c.name, Status: f.Status, Detail: f.Detail, Advice: f.Advice, Since: v.now.UTC()})
+		checks = append(checks, api.Check{Name: c.name, Status: f.Status, Detail: f.Detail, Advice: f.Advice, Reason: f.Reason, Since: v.now.UTC()})
 	}
 	mon.mu.Lock()
 	defer mon.mu.Unlock()

@@ -19,7 +19,8 @@ func (m *Mirror) reserve(sha256 string, size int64) (release func(), err error) 
 	if !errors.Is(err, contentstore.ErrNoRoom) {
 		return release, err
 	}
-	answer := api.Errorf(api.CodeUnavailable, "node %s: %v", m.replica.ID, err).WithHint("raise the setting %s", api.SettingNodeMirror)
+	answer := api.Errorf(api.CodeUnavailable, "node %s: %v", m.replica.ID, err).WithReason(api.ReasonNoRoom).
+		WithHint("raise the setting %s", api.SettingNodeMirror)
 	if size > m.replica.FreeDisk() && size <= m.replica.Settings().Bytes(api.SettingNodeMirror) {
 		answer = answer.WithHint("free space on the disk of its data directory")
 	}

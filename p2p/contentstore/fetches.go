@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -31,10 +30,11 @@ var ErrHeld = errors.New("held back by RedFlag")
 var ErrDeclined = errors.New("there is no cheaper way to the content")
 
 // ErrNoLink means that a request or its answer was lost on the way. It says nothing about the content.
-var ErrNoLink = errors.New("no node answers")
+// Wrap it with %w, so that its reason reaches other processes.
+var ErrNoLink error = api.Errorf(api.CodeUnavailable, "no node answers").WithReason(api.ReasonNoLink)
 
-// IsNoLink reports whether an error is ErrNoLink, also one that another process has sent as text.
-func IsNoLink(err error) bool { return err != nil && strings.Contains(err.Error(), ErrNoLink.Error()) }
+// IsNoLink reports whether err is ErrNoLink, from this process or from another one.
+func IsNoLink(err error) bool { return api.ReasonOf(err) == api.ReasonNoLink }
 
 // Fetches runs at most one fetch of each content, whatever the number of callers that need
 // it. It is safe for concurrent use.

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/oklog/ulid/v2"
@@ -162,8 +161,7 @@ func (a *Approval) ask(ctx context.Context, set *api.PatchSet, answers []*Answer
 // noteRefusals takes the machines that may not patch out of the group. Agents up to 1.0.0 say so only when asked.
 func (a *Answer) noteRefusals(commands []api.Command) {
 	for _, c := range commands {
-		refused := c.Failure != nil && strings.Contains(c.Failure.Message, waits.MayNotChange)
-		if refused && slices.Contains(a.Online, c.AgentID) && !slices.Contains(a.refused, c.AgentID) {
+		if lacksPermission(c.Failure) && slices.Contains(a.Online, c.AgentID) && !slices.Contains(a.refused, c.AgentID) {
 			a.refused = append(a.refused, c.AgentID)
 			a.Members = slices.DeleteFunc(slices.Clone(a.Members), func(id string) bool { return id == c.AgentID })
 			a.Agents--
@@ -231,7 +229,7 @@ const tooOldToRehearse = "the agent is too old to compare its plan with the set,
 // problemOf returns why a command produced no plan, or "" if it may still produce one.
 func problemOf(c api.Command) string {
 	switch {
-	case c.Failure != nil && strings.Contains(c.Failure.Message, string(api.KindRehearsePatches)):
+	case knowsNoDryRun(c.Failure):
 		return tooOldToRehearse
 	case c.Failure != nil:
 		return c.Failure.Message

@@ -86,7 +86,7 @@ func (a *Approval) readPlans(answers []*Answer) (sound []plan, err error) {
 	var plans []plan
 	for _, answer := range answers {
 		switch {
-		case strings.Contains(answer.Problem, "a patch set has 1 to"), answer.Problem == tooOldToRehearse:
+		case answer.knowsNoUpgrade():
 			answer.reject("the agent is too old for a release upgrade: update it first")
 		case answer.Result == nil:
 		case answer.Result.Upgrade == nil:

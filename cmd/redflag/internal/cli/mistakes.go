@@ -24,8 +24,9 @@ func WithNextStep(cmd *cobra.Command, err error) error {
 		next = fmt.Sprintf("list the %s: redflag %s", objects[0].plural, cmp.Or(objects[0].listing, objects[0].plural))
 	}
 	e, ok := errors.AsType[*api.Error](err)
+	_, _, hasNext := text.CutNextStep(err.Error())
 	switch {
-	case ok && e.Hint != "", strings.Contains(err.Error(), "\n  next: "):
+	case ok && e.Hint != "", hasNext:
 		return err
 	case !ok:
 		return fmt.Errorf("%w\n  next: %s", err, next)

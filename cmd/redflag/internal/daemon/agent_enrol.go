@@ -125,7 +125,7 @@ func enrolMachine(cmd *cobra.Command, cfg agent.Config, timeout time.Duration) e
 		}
 	}
 	id, fresh, err := enrolWithin(cmd, cfg, timeout)
-	if cfg.ID == "" && isNameOfNode(err) {
+	if cfg.ID == "" && api.ReasonOf(err) == api.ReasonNameOfNode {
 		host, _ := os.Hostname() // the first attempt has read it
 		cfg.ID = host + "-host"
 		fmt.Fprintf(cmd.OutOrStdout(), "the host name %s is already the name of a node, so in RedFlag this machine is called %s\n", host, cfg.ID)
@@ -151,11 +151,6 @@ func enrolMachine(cmd *cobra.Command, cfg agent.Config, timeout time.Duration) e
 		err = switchOn(service.ConfigFile(), "no-override-holds")
 	}
 	return err
-}
-
-// isNameOfNode reports whether the cluster has refused an ID because a node has it, as on that node's own host.
-func isNameOfNode(err error) bool {
-	return err != nil && api.CodeOf(err) == api.CodeConflict && strings.Contains(err.Error(), "is the name of a node")
 }
 
 // enrolWithin tries to enrol until the timeout. Of the attempts that fail, it shows only the first.

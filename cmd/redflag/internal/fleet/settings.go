@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -205,12 +204,21 @@ func changeSettings(cmd *cobra.Command, change api.SettingsChange, on layerFlags
 // it may be newer than this program.
 func explainUnknownSetting(change api.SettingsChange, err error) error {
 	e, ok := errors.AsType[*api.Error](err)
+	if !ok || api.ReasonOf(err) != api.ReasonUnknownSetting {
+		return err
+	}
+	var unknown []string
 	for key := range change.Values {
-		if _, known := api.Spec(key); ok && !known && strings.Contains(e.Message, strconv.Quote(string(key))) {
-			return &api.Error{Code: e.Code, Message: e.Message + cli.DidYouMean(string(key), "", cli.SettingNames()), Hint: e.Hint}
+		if _, known := api.Spec(key); !known {
+			unknown = append(unknown, string(key))
 		}
 	}
-	return err
+	if len(unknown) != 1 { // the node names only one of several
+		return err
+	}
+	explained := *e
+	explained.Message += cli.DidYouMean(unknown[0], "", cli.SettingNames())
+	return &explained
 }
 
 func printSettings(cmd *cobra.Command, view api.SettingsView) error {

@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/node/health"
 )
 
 func TestStatusNamesEachProblemOnce(t *testing.T) {
@@ -38,7 +37,8 @@ func TestStatusNamesEachProblemOnce(t *testing.T) {
 		"till-1, till-2: overdue":    {"/v1/agent-counts": having(api.ConditionOverdue, 2)},
 		"till-1: of a later version": {"/v1/agent-counts": having("of_a_later_version", 1)},
 		"r-1 waits: paused":          {"/v1/upcoming": stopped},
-		"no backup":                  {"/v1/cluster/health": checked("backup", api.StatusOK, health.NoBackup)},
+		"no backup":                  {"/v1/cluster/health": checked("backup", api.StatusOK, "redflag backup has not been used in this cluster")}, // a node of 1.1.0
+		"has no backup":              {"/v1/cluster/health": []api.Health{{Checks: []api.Check{{Name: "backup", Status: api.StatusOK, Reason: api.ReasonNoBackup}}}}},
 		"no leader":                  {"/v1/cluster/health": checked("raft", api.StatusCritical, "no leader")},
 		"halted [events 2, 1]": {"/v1/events": api.EventList{Items: []api.FleetEvent{
 			{ID: 1, Incident: "a", Secondary: true, Summary: "blocked"}, {ID: 2, Incident: "a", Summary: "halted"},

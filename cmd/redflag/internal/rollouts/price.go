@@ -9,7 +9,6 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -75,9 +74,8 @@ func printForecast(out io.Writer, price *api.Price) {
 
 // GetPrice returns the answer of GET /v1/price, or nil if the node is too old to have that route.
 func GetPrice(ctx context.Context, client *api.Client, query url.Values) (price *api.Price, err error) {
-	const path = "/v1/price"
-	err = client.Do(ctx, http.MethodGet, path+"?"+query.Encode(), nil, &price)
-	if api.CodeOf(err) == api.CodeNotFound && strings.Contains(err.Error(), "there is no GET "+path) {
+	err = client.Do(ctx, http.MethodGet, "/v1/price?"+query.Encode(), nil, &price)
+	if api.ReasonOf(err) == api.ReasonUnknownRoute {
 		err = nil
 	}
 	return price, err
