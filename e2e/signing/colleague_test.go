@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -75,8 +76,11 @@ func (c computer) changed(file string, change func(content map[string]any)) stri
 func TestColleagueTakesOver(t *testing.T) {
 	t.Parallel()
 	m := withOldAgent(t)
-	founder, bob, carol := computerOf(m, "founder"), computerOf(m, "bob"), computerOf(m, "carol")
+	founder := computerOf(m, "founder")
+	bob := computerOf(m, "bob")
+	carol := computerOf(m, "carol")
 	founder.publishes("1.0.0")
+	require.Regexp(t, "^redflag: you cannot sign.*\n.*operator join NAME", founder.fails("patches", "setup", "--out", "timer", "--keys", "none"), "before the first question")
 	bob.joins(founder)
 	secret := string(harness.Must(os.ReadFile(m.Path("bob", "operator.json"))))
 	secret = regexp.MustCompile(`rfk\.[\w.-]+\.(\w+)`).FindStringSubmatch(secret)[1]
@@ -103,11 +107,19 @@ func TestColleagueTakesOver(t *testing.T) {
 	require.Contains(t, warning, "redflag keys revoke founder")
 	require.Regexp(t, `^revoked 2 signing keys of founder\n.*\n  root \w+$`, bob.Run("keys", "revoke", "founder"), "the recovery key stays")
 	require.Contains(t, bob.fails("publish", "bob.reply", "--name", "app", "--version", "9", "--keys", m.Path("keys")), "no key that the cluster accepts")
-	require.Regexp(t, `(?s)credential of bob is valid.*next renewal is due`, carol.Run("keys", "renew", "--yes"))
 	bob.Run("keys", "delegate", "patches", "--patch-sets-only", "--name", "timer")
+	require.Regexp(t, `(?s)credential of bob is valid.*next renewal is due`, carol.Run("keys", "renew", "--yes"))
 	carol.publishes("2.0.0")
 	bob.RollOut("--version", "2.0.0", "--to", "all")
 	require.Equal(t, []string{"carol 2.0.0", "carol 2.0.0"}, []string{m.Installed("a1"), m.Installed("old")})
+
+	dave := computerOf(m, "dave")
+	dave.joins(carol)
+	var self struct {
+		ExpiresAt time.Time `json:"expires_at"`
+	}
+	require.NoError(t, json.Unmarshal([]byte(dave.Run("operator", "whoami")), &self))
+	require.Greater(t, time.Until(self.ExpiresAt), 399*24*time.Hour, "a new credential lasts until the next renewal is due")
 
 	require.Contains(t, bob.Run("keys", "revoke", "carol"), "redflag operator revoke carol")
 	bob.Run("operator", "recover", "rita", "--out", "rita.json", "--keys", m.Path("keys", "recovery"))
@@ -117,7 +129,9 @@ func TestJoiningRefusesMistakes(t *testing.T) {
 	t.Parallel()
 	m := harness.NewMesh(t)
 	m.Found()
-	founder, bob, other := computerOf(m, "founder"), computerOf(m, "bob"), computerOf(m, "other")
+	founder := computerOf(m, "founder")
+	bob := computerOf(m, "bob")
+	other := computerOf(m, "other")
 
 	t.Log("a person without keys is told before anything else, here before the lack of machines")
 	require.NoError(t, os.Mkdir(m.Path("bob"), 0o700))
@@ -167,7 +181,9 @@ func TestJoiningWaitsForTheSecondRootKey(t *testing.T) {
 	t.Parallel()
 	m := harness.NewMesh(t)
 	m.Found()
-	founder, bob, carol := computerOf(m, "founder"), computerOf(m, "bob"), computerOf(m, "carol")
+	founder := computerOf(m, "founder")
+	bob := computerOf(m, "bob")
+	carol := computerOf(m, "carol")
 	bob.joins(founder)
 	founder.Run("keys", "add", "root", "--public-key", m.Path("bob", "keys", "keys", "bob-root.pub"), "--threshold", "2")
 	founder.Run("keys", "status")
@@ -184,5 +200,6 @@ func TestJoiningWaitsForTheSecondRootKey(t *testing.T) {
 	require.NoError(t, err)
 	require.Contains(t, review, "is held by carol")
 	founder.Run("keys", "push")
+	require.Contains(t, carol.Run("operator", "join", "carol", "--reply", "carol.reply", "--yes"), "a change of the root needs the signatures of 2 keys")
 	carol.publishes("1.0.0")
 }

@@ -40,7 +40,7 @@ func (k *Keys) Anchor() (Anchor, error) {
 }
 
 // Admission returns the change of the root that gives a colleague's keys their roles. It also records that this
-// machine's keys are held by self, unless that is empty, so that either person's keys can be revoked by name.
+// machine's keys are held by self, so that either person's keys can be revoked by name.
 func (k *Keys) Admission(c Colleague, self string) (signing.RootChange, error) {
 	change := signing.RootChange{Grant: map[string][]crypto.PublicKey{}, Holders: map[string]string{}}
 	holders := k.Repo.Holders()
@@ -60,7 +60,7 @@ func (k *Keys) Admission(c Colleague, self string) (signing.RootChange, error) {
 		change.Grant[role] = []crypto.PublicKey{public}
 		change.Holders[id] = c.Name
 	}
-	if self == "" || filepath.Base(k.Dir) == "recovery" { // the key in the safe outlasts any person
+	if filepath.Base(k.Dir) == "recovery" { // the key in the safe outlasts any person
 		return change, nil
 	}
 	mine, err := k.Repo.Keys()

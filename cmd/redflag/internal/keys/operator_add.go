@@ -2,6 +2,7 @@ package keys
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -102,8 +103,9 @@ func planAdmission(cmd *cobra.Command, k *ceremony.Keys, c ceremony.Colleague) (
 		return change, api.Errorf(api.CodeConflict, "nobody was added: %s is your own name", c.Name).
 			WithHint("each computer needs a name of its own: on the other one, run redflag operator join %s-2", c.Name)
 	}
-	if self.Provider != "" { // the name of a session means nothing tomorrow
-		holder = ""
+	if self.Provider != "" {
+		return change, api.Errorf(api.CodeDenied, "nobody was added: a single sign-on session cannot give anybody an admin's key").
+			WithHint("pass an admin's credential file with --credential")
 	}
 	rootKeys, err := k.Held("root")
 	if err != nil {
@@ -120,9 +122,9 @@ func planAdmission(cmd *cobra.Command, k *ceremony.Keys, c ceremony.Colleague) (
 func createAdmin(ctx context.Context, client *api.Client, c ceremony.Colleague) (admin api.Operator, err error) {
 	req := api.CreateOperatorRequest{ID: c.Name, Role: api.OperatorAdmin, TTL: api.Duration(365 * cli.Day), PublicKey: c.Credential}
 	err = client.Do(ctx, http.MethodPost, "/v1/operators", req, &admin)
-	if api.CodeOf(err) == api.CodeConflict {
-		err = api.Errorf(api.CodeConflict, "nobody was added: an operator named %s has another credential already", c.Name).
-			WithHint("if that is the same person, run redflag operator revoke %s and repeat this command; otherwise ask for a request with another name", c.Name)
+	if refusal, ok := errors.AsType[*api.Error](err); ok && refusal.Code == api.CodeConflict {
+		err = api.Errorf(api.CodeConflict, "nobody was added: %s", refusal.Message).
+			WithHint("if that is an earlier credential of the same person, run redflag operator revoke %s and repeat this command; otherwise ask for a request with another name", c.Name)
 	}
 	return admin, err
 }

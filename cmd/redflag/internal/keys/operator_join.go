@@ -18,6 +18,7 @@ import (
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/node/identity"
 	"redflag/publish/ceremony"
+	"redflag/trust"
 	"redflag/trust/signing"
 )
 
@@ -256,6 +257,15 @@ func printJoined(cmd *cobra.Command, k *ceremony.Keys, name string) error {
 	can := "you can approve updates, and renew and change keys"
 	if len(held) == 0 {
 		can = "you cannot sign until enough holders of root keys have signed the change that adds your keys, and one has run redflag keys push"
+	}
+	roles, err := trust.Roles(k.Repo.Root(), nil)
+	if err != nil {
+		return err
+	}
+	for _, role := range roles {
+		if role.Threshold > 1 {
+			can += fmt.Sprintf("\na change of the %s needs the signatures of %d keys, so others must sign yours with redflag keys sign", role.Role, role.Threshold)
+		}
 	}
 	return cli.Printf(cmd, "you are the admin %s, and your credential is in %s\n%s\n  keep: a backup of %s, and the passphrase\n  next: redflag status\n",
 		name, credentialPath(cmd), can, Dir(cmd))
