@@ -16,8 +16,8 @@ import (
 	"redflag/p2p/workaround"
 )
 
-// Announcer announces this machine to the tracker of a swarm. left is how many
-// bytes of the payload it still misses. The answer lists peers.
+// Announcer announces this machine to the tracker of a swarm, and returns the tracker's list of peers. left is how
+// many bytes of the payload this machine still lacks.
 type Announcer func(ctx context.Context, infoHash string, left int64) (api.AnnounceResponse, error)
 
 const (
@@ -25,7 +25,7 @@ const (
 	// the delay doubles up to maxAnnounceRetry.
 	minAnnounceRetry = 500 * time.Millisecond
 	maxAnnounceRetry = 15 * time.Second
-	// maxAnnounced bounds the peers that are taken from one answer.
+	// maxAnnounced limits the peers that are taken from one answer.
 	maxAnnounced = 200
 	// neighbourWait is how long a download waits for its neighbours if one is in the swarm.
 	// searchWait is how long it waits for a neighbour that only might have the payload.
@@ -33,23 +33,24 @@ const (
 	searchWait    = 500 * time.Millisecond
 )
 
-// announceLoop announces one payload again and again. From the answers it adds
-// peers and sets the order of pieces.
+// announceLoop announces one payload to the tracker at intervals. It adds the peers from each answer to the torrent,
+// and sets the priorities of the pieces.
 type announceLoop struct {
 	sh       *share
 	announce Announcer
 
 	failures    int
-	rank, size  int // that the present priorities follow from
+	rank, size  int // from the tracker's last answer; the piece priorities are computed from them
 	prioritized bool
-	steady      steady
+	pause       announcePause
 	uploads     lastUploads
 }
 
 // run announces until ctx ends.
 func (a *announceLoop) run(ctx context.Context) {
 	t := a.sh.torrent.Load()
-	complete, gotInfo := a.sh.payload.Completed, t.GotInfo()
+	complete := a.sh.payload.Completed
+	gotInfo := t.GotInfo()
 	fetched := false // the last announce said that pieces were missing
 	for ctx.Err() == nil {
 		left := a.sh.payload.Length - a.sh.payload.Done()
@@ -57,20 +58,21 @@ func (a *announceLoop) run(ctx context.Context) {
 			a.uploads = a.sh.closeUnused(a.uploads)
 		}
 		if left == 0 && !fetched {
-			if a.rest(ctx); ctx.Err() != nil {
+			a.waitWhileListed(ctx)
+			if ctx.Err() != nil {
 				return
 			}
 		}
 		fetched = left > 0
 		timer := time.NewTimer(a.announceOnce(ctx, left))
 		if left == 0 {
-			complete = nil // the tracker knows
+			complete = nil // this announce has told the tracker that the payload is complete
 		}
 		select {
 		case <-timer.C:
 		case <-complete:
-		case <-a.sh.entrance.stranger:
-			a.steady = steady{}
+		case <-a.sh.conns.stranger:
+			a.pause = announcePause{}
 		case <-gotInfo:
 			gotInfo = nil
 			a.prioritize(t)
@@ -85,12 +87,16 @@ func (a *announceLoop) run(ctx context.Context) {
 	}
 }
 
-// rest waits while a complete payload needs no announces. A peer that connects ends that: only an announce
-// tells whether it is a neighbour, and gets a share of the site's caps.
-func (a *announceLoop) rest(ctx context.Context) {
-	sh, s := a.sh, a.sh.s
-	for range backoff.Rounds(ctx, 0, &s.stirred, s.cfg.Relisted) {
-		if s.cfg.Listed == nil || !s.cfg.Listed() || sh.entrance.visited.Load() || len(sh.entrance.all()) > 0 || !sh.payload.IsComplete() {
+// waitWhileListed blocks while a complete payload needs no announces, because the tracker lists this machine anyway.
+// It returns when a peer connects: only an announce tells whether that peer is in the same site, and gets a share of
+// the site's rate limits.
+func (a *announceLoop) waitWhileListed(ctx context.Context) {
+	sh := a.sh
+	s := a.sh.s
+	for range backoff.Rounds(ctx, 0, &s.changed, s.cfg.Relisted) {
+		listed := s.cfg.Listed != nil && s.cfg.Listed()
+		hasPeers := sh.conns.visited.Load() || len(sh.conns.all()) > 0
+		if !listed || hasPeers || !sh.payload.IsComplete() {
 			return
 		}
 	}
@@ -98,12 +104,13 @@ func (a *announceLoop) rest(ctx context.Context) {
 
 // announceOnce announces and returns the time until the next announce.
 func (a *announceLoop) announceOnce(ctx context.Context, left int64) time.Duration {
-	asked, conns := time.Now(), a.sh.entrance.all()
-	if left > 0 && a.steady.holds(conns, asked) {
+	asked := time.Now()
+	conns := a.sh.conns.all()
+	if left > 0 && a.pause.isActive(conns, asked) {
 		return time.Second
 	}
-	a.steady = steady{}
-	a.sh.entrance.visited.Store(false) // this announce is for that peer too
+	a.pause = announcePause{}
+	a.sh.conns.visited.Store(false) // this announce covers the peers that have connected so far
 	resp, err := a.announce(ctx, a.sh.hex, left)
 	if err != nil {
 		if ctx.Err() == nil {
@@ -114,21 +121,27 @@ func (a *announceLoop) announceOnce(ctx context.Context, left int64) time.Durati
 		return jitter(delay)
 	}
 	a.failures = 0
-	a.steady = a.sh.steadyAfter(resp, conns, asked)
+	a.pause = a.sh.pauseAfter(resp, conns, asked)
 	t := a.sh.torrent.Load()
-	found := a.learn(resp)
-	a.sh.stayInSite(resp.SiteOnly, asked)
+	found := a.recordPeers(resp)
+	a.sh.setSiteOnly(resp.SiteOnly, asked)
 	if left > 0 {
 		t.AddPeers(found)
-		a.rank, a.size, a.prioritized = resp.Rank, resp.Size, a.prioritized && a.rank == resp.Rank && a.size == resp.Size
+		if a.rank != resp.Rank || a.size != resp.Size {
+			a.prioritized = false
+		}
+		a.rank = resp.Rank
+		a.size = resp.Size
 		a.prioritize(t)
 	}
 	return jitter(plan.NextAnnounce(time.Duration(resp.Interval), left > 0, t.Stats().ActivePeers))
 }
 
-// learn records what the tracker says about peers, and returns the peers for the library.
-func (a *announceLoop) learn(resp api.AnnounceResponse) []torrent.PeerInfo {
-	listed, wait := resp.Peers, searchWait
+// recordPeers stores the peers of a tracker's answer in the registry, and returns them in the form that the
+// BitTorrent library needs.
+func (a *announceLoop) recordPeers(resp api.AnnounceResponse) []torrent.PeerInfo {
+	listed := resp.Peers
+	wait := searchWait
 	if resp.SiteOnly {
 		wait = neighbourWait
 	}
@@ -141,9 +154,9 @@ func (a *announceLoop) learn(resp api.AnnounceResponse) []torrent.PeerInfo {
 		}
 		a.sh.s.registry.AddListed(p)
 		if p.SameSite && a.sh.s.registry.Banned(p.ID) {
-			a.sh.ledger.avoids(p.ID)
+			a.sh.ledger.addBanned(p.ID)
 		}
-		if a.sh.entrance.division != nil && p.SameSite {
+		if a.sh.conns.division != nil && p.SameSite {
 			near = append(near, p.ID)
 			a.sh.reconnectNear(p.ID)
 		}
@@ -157,16 +170,16 @@ func (a *announceLoop) learn(resp api.AnnounceResponse) []torrent.PeerInfo {
 		}
 	}
 	if len(near) > 0 {
-		a.sh.entrance.division.Expect(wait, near...)
+		a.sh.conns.division.Expect(wait, near...)
 	}
 	if len(nodes) > 0 {
-		a.sh.redial.listed(nodes, time.Now())
+		a.sh.redial.setNodes(nodes, time.Now())
 	}
 	return found
 }
 
-// prioritize requests all pieces, those of this agent's slice first. Otherwise
-// agents with the same view of the swarm would fetch the same pieces.
+// prioritize marks all pieces as wanted, and gives this agent's share of them a high priority. Otherwise all agents
+// would fetch the same pieces first, and have nothing to exchange.
 func (a *announceLoop) prioritize(t *torrent.Torrent) {
 	if !workaround.HasInfo(t) || a.prioritized {
 		return
@@ -185,6 +198,6 @@ func (a *announceLoop) prioritize(t *torrent.Torrent) {
 // spread out.
 func jitter(d time.Duration) time.Duration {
 	var b [2]byte
-	_, _ = rand.Read(b[:]) // never fails: it ends the program instead
+	_, _ = rand.Read(b[:]) // rand.Read never returns an error
 	return d*9/10 + d/5*time.Duration(binary.BigEndian.Uint16(b[:]))/(1<<16)
 }

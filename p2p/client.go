@@ -16,19 +16,17 @@ import (
 )
 
 const (
-	// falseInfoPenalty is how long a peer is refused that sent a false info
-	// dictionary. It is short, because with a dictionary of several parts the
-	// wrong peer may be blamed.
+	// falseInfoPenalty is how long a peer is refused after it has sent a false info dictionary. It is short, because
+	// several peers may have sent parts of the dictionary, and the wrong one may be blamed.
 	falseInfoPenalty = time.Minute
-	// maxPeers bounds the connections of one torrent.
+	// maxPeers limits the connections of one torrent.
 	maxPeers = 50
-	// uploadBuffer bounds the payload that waits to be sent to one peer, in
-	// bytes.
+	// uploadBuffer limits the payload that waits to be sent to one peer, in bytes.
 	uploadBuffer = 256 << 10
 )
 
-// clientConfig configures the library to use the connections of this package
-// only, and no other source of peers or payload.
+// clientConfig returns the configuration of the BitTorrent library. It turns off the library's own sockets, DHT,
+// trackers and webseeds, so that all connections and peers come from this package.
 func (s *Swarm) clientConfig() *torrent.ClientConfig {
 	self := peers.AddressOf(s.cfg.Self.ID)
 	id := peers.ClientID(s.cfg.Self.ID)
@@ -42,8 +40,7 @@ func (s *Swarm) clientConfig() *torrent.ClientConfig {
 	c.DisableWebtorrent = true
 	c.DisableWebseeds = true
 	c.NoDefaultPortForwarding = true
-	// TLS encrypts the stream already. Without this setting the library dials
-	// every peer twice.
+	// TLS encrypts the stream already. Without this setting the BitTorrent library dials every peer twice.
 	c.HeaderObfuscationPolicy = torrent.HeaderObfuscationPolicy{RequirePreferred: true, Preferred: false}
 
 	c.PeerID = string(id[:])
@@ -76,8 +73,8 @@ func (s *Swarm) clientConfig() *torrent.ClientConfig {
 	return c
 }
 
-// The callbacks run with the library's lock held. They may take leaf locks only,
-// and must not call a function of the library that locks.
+// The callbacks run with the BitTorrent library's lock held. They may take leaf locks only, and must not call a
+// function of the library that locks.
 
 func (s *Swarm) onPeerAdded(c *torrent.PeerConn) {
 	c.LocalLtepProtocolMap = &workaround.Extensions
@@ -86,9 +83,11 @@ func (s *Swarm) onPeerAdded(c *torrent.PeerConn) {
 	}
 }
 
-// onExtendedHandshake limits what a peer may claim and how many requests it gets.
+// onExtendedHandshake removes unchecked values from a peer's extended handshake (BEP 10), and limits the number of
+// requests that are sent to the peer at a time.
 func (s *Swarm) onExtendedHandshake(c *torrent.PeerConn, m *pp.ExtendedHandshakeMessage) {
-	sh, infoSize := s.share(c.Torrent().InfoHash()), 0
+	sh := s.share(c.Torrent().InfoHash())
+	infoSize := 0
 	if sh != nil {
 		infoSize = sh.infoSize
 	}
@@ -109,7 +108,7 @@ func (s *Swarm) onExtendedHandshake(c *torrent.PeerConn, m *pp.ExtendedHandshake
 func (sh *share) firstWindow(pc *torrent.PeerConn) int {
 	c := sh.connOf(&pc.Peer)
 	switch {
-	case c == nil, c.distantNode():
+	case c == nil, c.isDistantNode():
 		return requests.MinAhead
 	case c.peer.Region == sh.s.cfg.Self.Region:
 		return sh.window.Add(pc, sh.s.requestBudget())
@@ -140,7 +139,7 @@ func (s *Swarm) onPeerClosed(c *torrent.PeerConn) {
 // last.
 func (s *Swarm) onExtensionMessage(e torrent.PeerConnReadExtensionMessageEvent) {
 	sh := s.share(e.PeerConn.Torrent().InfoHash())
-	if sh == nil { // the torrent is being dropped
+	if sh == nil { // the torrent is being removed
 		return
 	}
 	if !sh.guard.AllowExtension(e) {
@@ -155,14 +154,14 @@ func (s *Swarm) onExtensionMessage(e torrent.PeerConnReadExtensionMessageEvent) 
 	}
 }
 
-// onBlock counts a block that this machine did not have.
+// onBlock updates the statistics and the request window after a block has arrived that this machine did not have.
 func (s *Swarm) onBlock(e torrent.ReceivedUsefulDataEvent) {
 	sh := s.share(e.Peer.Torrent().InfoHash())
 	peer, known := s.registry.Identity(e.Peer.RemoteAddr.String())
 	if sh != nil {
 		sh.stalls.BlockReceived(e.Peer.RemoteAddr.String())
-		sh.window.Follow(time.Now(), s.requestBudget())
-		if d := sh.entrance.division; d != nil && peer.Near {
+		sh.window.ResizeIfDue(time.Now(), s.requestBudget())
+		if d := sh.conns.division; d != nil && peer.Near {
 			d.NeighbourSent()
 		}
 		if !peer.Near {
@@ -170,26 +169,27 @@ func (s *Swarm) onBlock(e torrent.ReceivedUsefulDataEvent) {
 		}
 	}
 	if sh != nil && known {
-		sh.ledger.received(e.Message.Index.Int(), peer, int64(len(e.Message.Piece)))
+		sh.ledger.addReceived(e.Message.Index.Int(), peer, int64(len(e.Message.Piece)))
 	}
 }
 
-// onBlockFromOutside records that a block has crossed the link of the site.
+// onBlockFromOutside records that a peer outside this machine's site has delivered a block, and requests more if
+// that peer is a distant node.
 func (sh *share) onBlockFromOutside(from *torrent.Peer) {
 	c := sh.connOf(from)
 	if c == nil {
 		return
 	}
-	if d := sh.entrance.division; d != nil {
-		d.Delivers(c)
+	if d := sh.conns.division; d != nil {
+		d.RecordDelivery(c)
 	}
-	if pc, ok := from.TryAsPeerConn(); ok && c.distantNode() {
-		c.keepAhead(pc)
+	if pc, ok := from.TryAsPeerConn(); ok && c.isDistantNode() {
+		c.refillRequests(pc)
 	}
 }
 
-// onBadInfo runs when a false info dictionary is complete. The library closes the
-// connection that it came by, and Fetch opens the torrent again.
+// onBadInfo handles an info dictionary that does not match its info hash. It refuses the last sender for a while,
+// and signals Fetch to open the torrent again. The BitTorrent library closes the sender's connection.
 func (s *Swarm) onBadInfo(h metainfo.Hash) {
 	sh := s.share(h)
 	if sh == nil {

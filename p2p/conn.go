@@ -21,10 +21,11 @@ import (
 	"redflag/ratelimit"
 )
 
-// handshakeTimeout bounds the TLS handshake and the identification of a peer, on a link without delay.
+// handshakeTimeout limits the TLS handshake and the identification of a peer, on a link without delay.
 const handshakeTimeout = 10 * time.Second
 
-// slowestHandshake bounds the steps of the library, whose limits cannot follow the link.
+// slowestHandshake is the timeout for the BitTorrent library's dials and handshakes. It suits the slowest link,
+// because the library cannot adapt it to each connection.
 const slowestHandshake = 40 * time.Second
 
 // handshakeSize is the size of a BitTorrent handshake, in bytes. Its last 20
@@ -41,8 +42,8 @@ type secureConn interface {
 	NetConn() net.Conn
 }
 
-// conn is a connection to an identified peer. The library sees the peer's made-up
-// address.
+// conn is a connection to a peer whose certificate has been checked. The BitTorrent library sees a synthetic address
+// for the peer instead of its real one.
 type conn struct {
 	net.Conn
 	wire          *ratelimit.Conn
@@ -53,32 +54,32 @@ type conn struct {
 	dialled       bool          // by this machine
 	distance      time.Duration // the round trip if it is long, and otherwise 0
 
-	// For callbacks of the library, if the peer is a distant node.
-	answered int // requests since they were last refilled
+	// This field is used only in callbacks of the BitTorrent library, and only if the peer is a distant node.
+	answered int // blocks received since more requests were last sent
 
-	// For the reader only.
+	// These fields are used only by the goroutine that calls Read.
 	handshake []byte        // received part of the peer's handshake; nil once it was checked
-	hash      metainfo.Hash // of the payload that the handshake names
-	share     *share        // of that payload
+	hash      metainfo.Hash // info hash of the payload that the peer's handshake names
+	share     *share        // the payload with that info hash
 	inbound   workaround.Inbound
-	filtered  []byte // the last output of inbound, of which unread is what is left
+	filtered  []byte // the last output of inbound; unread is the part that Read has not returned yet
 	unread    []byte
-	releases  releases    // released pieces, if the peer is outside the site
+	releases  releases    // pieces that may now be requested from the peer, if it is outside the site
 	woken     atomic.Bool // the read deadline was set so that Read delivers released pieces
 
 	// siteNumber is the peer's number for workaround.ExtensionSite; 0 if the peer lacks the extension.
 	siteNumber atomic.Uint32
-	telling    atomic.Bool // a site message is being written; stays set for a node
+	telling    atomic.Bool // a message of the site extension is being written; a node gets only one, so it stays set
 	spoke      atomic.Bool // the library has read past the handshake
 
 	writeMu       sync.Mutex
 	handshakeLeft int       // bytes of this side's handshake that are still to be written
-	heldHaves     []byte    // have messages that wait in holdHaves; needs writeMu
+	heldHaves     []byte    // have messages that holdHaves has delayed; guarded by writeMu
 	wrote         lastWrite // needs writeMu
 
 	swarm     *Swarm
 	uploads   *uplink.Peer
-	entered   atomic.Pointer[share]     // the share whose entrance holds this connection
+	entered   atomic.Pointer[share]     // the payload in whose connection list this connection is
 	offers    atomic.Pointer[offerConn] // nil unless the peer gets offers of single pieces
 	closed    chan struct{}
 	closeOnce sync.Once
@@ -93,7 +94,7 @@ func (c *conn) RemoteAddr() net.Addr { return c.remote }
 // Read implements net.Conn. It ends the connection if the BitTorrent peer id does
 // not follow from the peer's certificate.
 func (c *conn) Read(p []byte) (int, error) {
-	if c.handshake == nil && c.share == nil { // the download has begun between the handshake and the library's search for it
+	if c.handshake == nil && c.share == nil { // this machine began to fetch the payload only after the peer's handshake was checked
 		if err := c.enterShare(); err != nil {
 			return 0, err
 		}
@@ -101,7 +102,7 @@ func (c *conn) Read(p []byte) (int, error) {
 	for {
 		if len(c.unread) == 0 && c.handshake == nil {
 			c.spoke.Store(true)
-			c.filtered = c.releases.show(c.filtered[:0], &c.inbound, c)
+			c.filtered = c.releases.appendHaves(c.filtered[:0], &c.inbound, c)
 			c.unread = c.filtered
 		}
 		if len(c.unread) > 0 {
@@ -138,7 +139,8 @@ func (c *conn) Read(p []byte) (int, error) {
 	}
 }
 
-// checkHandshake checks the complete handshake of the peer.
+// checkHandshake verifies that the peer ID in a BitTorrent handshake matches the peer's certificate, and that the
+// peer may fetch the payload. It then attaches the connection to that payload.
 func (c *conn) checkHandshake() error {
 	want := peers.ClientID(c.peer.ID)
 	if !bytes.Equal(c.handshake[handshakeSize-len(want):handshakeSize], want[:]) {
@@ -148,10 +150,10 @@ func (c *conn) checkHandshake() error {
 	if connected := c.swarm.cfg.Connected; connected != nil {
 		connected(c.Conn, c.peer, hash.HexString())
 	}
-	if !c.swarm.serves(c.peer, hash) {
+	if !c.swarm.mayServe(c.peer, hash) {
 		return fmt.Errorf("read handshake of %s: %w", c.peer.ID, errNoAccess)
 	}
-	c.swarm.wake(hash) // the library looks for the torrent after this read
+	c.swarm.openIfDormant(hash) // reopen a closed payload now, because the library looks for its torrent right after this read
 	if p := c.swarm.offersFor(c.peer, hash); p != nil {
 		c.offers.Store(newOfferConn(c.swarm, c, p))
 	}
@@ -169,20 +171,20 @@ func (c *conn) enterShare() error {
 	if c.share == nil {
 		return nil
 	}
-	c.share.entrance.visited.Store(true)
-	defer c.swarm.stirred.Notify()
-	if c.share.siteOnly.Load() && c.swarm.far(c.peer) {
+	c.share.conns.visited.Store(true)
+	defer c.swarm.changed.Notify()
+	if c.share.siteOnly.Load() && c.swarm.isInOtherSite(c.peer) {
 		return fmt.Errorf("read handshake of %s: %w", c.peer.ID, errOtherSite)
 	}
-	if !c.share.gives(c.peer) {
+	if !c.share.mayUploadTo(c.peer) {
 		return fmt.Errorf("read handshake of %s: %w", c.peer.ID, errNoAccess)
 	}
-	c.share.replace(c)
-	c.share.entrance.enter(c)
+	c.share.closeOldConn(c)
+	c.share.conns.add(c)
 	c.entered.Store(c.share)
 	select {
 	case <-c.closed:
-		c.leaveEntrance()
+		c.leaveShare()
 	default:
 	}
 	return nil
@@ -197,7 +199,8 @@ func (c *conn) Write(p []byte) (int, error) {
 	if o := c.offers.Load(); o != nil && !o.hidden {
 		p = o.hidePieces(p, skip)
 	}
-	if c.handshakeLeft == 0 && skip == 0 && (c.needless(p) || c.holdHaves(p)) {
+	afterHandshake := c.handshakeLeft == 0 && skip == 0
+	if afterHandshake && (c.isNeedlessKeepAlive(p) || c.holdHaves(p)) {
 		return len(p), nil
 	}
 	received, _ := c.wire.Bytes()
@@ -211,19 +214,18 @@ func (c *conn) Write(p []byte) (int, error) {
 	return max(0, n-held), err
 }
 
-// Close closes the TCP connection at once. A TLS close message would wait for the
-// bandwidth cap, and no peer needs one.
+// Close closes the TCP connection at once. A TLS close message would wait for the rate limit, and no peer needs one.
 func (c *conn) Close() error {
 	c.closeOnce.Do(func() {
 		close(c.closed)
 		c.uploads.Leave()
-		c.leaveEntrance()
+		c.leaveShare()
 	})
 	return c.wire.Close()
 }
 
-// admit completes the handshake of a connection, identifies the peer and applies
-// the caps. It closes a connection that it refuses.
+// admit completes the TLS handshake of a connection, identifies the peer and applies the rate limits. It closes the
+// connection if the peer is refused.
 func (s *Swarm) admit(ctx context.Context, nc net.Conn) (*conn, error) {
 	c, err := s.identify(ctx, nc)
 	if err != nil {
@@ -265,7 +267,7 @@ func (s *Swarm) identify(ctx context.Context, nc net.Conn) (*conn, error) {
 		return nil, errSelf
 	}
 	near, known := s.registry.SameSite(peer.ID)
-	if !known || near && !s.registry.ListedAt(peer.ID, nc.RemoteAddr()) { // a neighbour may have moved since
+	if !known || (near && !s.registry.ListedAt(peer.ID, nc.RemoteAddr())) { // the peer may have moved to another site since the tracker listed it
 		near = peers.SameSite(nc.LocalAddr(), nc.RemoteAddr())
 	}
 	peer.Near = near && !s.cfg.Self.Node && !peer.Node

@@ -49,7 +49,7 @@ func TestDownloadBeginsDuringAHandshake(t *testing.T) {
 	require.NoError(t, err)
 
 	division := plan.NewDivision("till-1", 1, func(int) bool { return false })
-	s.shares = map[metainfo.Hash]*share{{}: {entrance: entrance{division: division}}}
+	s.shares = map[metainfo.Hash]*share{{}: {conns: connSet{division: division}}}
 	_, err = io.ReadAll(c)
 	require.NoError(t, err)
 	require.Equal(t, 1, division.Neighbours())

@@ -28,7 +28,7 @@ func TestCopyThatHasGoneBadIsNotSent(t *testing.T) {
 				got := make([]byte, len(want)-5)
 				require.NoError(t, owner.Read(torrent.InfoHash, 5, got))
 				require.Equal(t, want[5:], got)
-				require.Zero(t, owner.Checked(), "requests do not make the owner verify all of its copy")
+				require.Zero(t, owner.RecheckedBytes(), "requests do not make the owner verify all of its copy")
 			}
 			want[500_000] ^= 1
 			require.NoError(t, os.WriteFile(filepath.Join(owner.Dir, torrent.InfoHash, "data"), want, 0o600))

@@ -15,13 +15,14 @@ import (
 // in parallel (RFC 8305).
 const dialStagger = 250 * time.Millisecond
 
-// dialer connects to the peers behind made-up addresses.
+// dialer opens connections for the BitTorrent library. It translates the synthetic address that the library knows
+// into the real addresses of the peer.
 type dialer struct{ s *Swarm }
 
-// DialerNetwork implements the library's Dialer.
+// DialerNetwork implements the BitTorrent library's Dialer.
 func (dialer) DialerNetwork() string { return peers.Address{}.Network() }
 
-// Dial implements the library's Dialer.
+// Dial implements the BitTorrent library's Dialer.
 func (d dialer) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	c, err := d.dial(ctx, addr)
 	if err != nil {
@@ -36,16 +37,16 @@ func (d dialer) dial(ctx context.Context, addr string) (*conn, error) {
 	if len(at) == 0 {
 		return nil, errUnknownPeer
 	}
-	c, from, err := firstOf(ctx, at, func(ctx context.Context, at string) (*conn, error) { return d.connect(ctx, id, at) })
+	c, from, err := dialFirst(ctx, at, func(ctx context.Context, at string) (*conn, error) { return d.connect(ctx, id, at) })
 	if err != nil {
 		return nil, err
 	}
-	d.s.registry.Reached(addr, from)
+	d.s.registry.SetReached(addr, from)
 	return c, nil
 }
 
-// connect connects to the peer id at an address. Another machine may have the same address in
-// another local network; the certificate reveals such a mix-up.
+// connect dials the address at, and verifies that the peer there has the given ID. In another local network the same
+// address can belong to another machine.
 func (d dialer) connect(ctx context.Context, id, at string) (*conn, error) {
 	dialling, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
@@ -65,9 +66,9 @@ func (d dialer) connect(ctx context.Context, id, at string) (*conn, error) {
 	return c, nil
 }
 
-// firstOf connects to several addresses and returns the first connection, and its address. It
-// tries the next one when an address has failed, or takes longer than dialStagger.
-func firstOf(ctx context.Context, addrs []string, connect func(context.Context, string) (*conn, error)) (*conn, string, error) {
+// dialFirst tries several addresses, and returns the first connection that succeeds, with its address. It dials the
+// next address when the previous one has failed, or has taken longer than dialStagger.
+func dialFirst(ctx context.Context, addrs []string, connect func(context.Context, string) (*conn, error)) (*conn, string, error) {
 	type result struct {
 		c    *conn
 		addr string
@@ -91,7 +92,8 @@ func firstOf(ctx context.Context, addrs []string, connect func(context.Context, 
 		stagger := time.NewTimer(dialStagger)
 		if next < len(addrs) {
 			addr := addrs[next]
-			next, running = next+1, running+1
+			next = next + 1
+			running = running + 1
 			go func() {
 				c, err := connect(ctx, addr)
 				results <- result{c, addr, err}

@@ -23,12 +23,12 @@ func TestDialerTriesAllAddresses(t *testing.T) {
 			return nil, errors.New(at + " refuses")
 		}
 	}
-	c, at, err := firstOf(t.Context(), []string{"closed", "silent", "good"}, connect)
+	c, at, err := dialFirst(t.Context(), []string{"closed", "silent", "good"}, connect)
 	require.NoError(t, err)
 	require.NotNil(t, c)
 	require.Equal(t, "good", at)
 	<-late
-	_, _, err = firstOf(t.Context(), []string{"closed", "wrong"}, connect)
+	_, _, err = dialFirst(t.Context(), []string{"closed", "wrong"}, connect)
 	require.ErrorContains(t, err, "closed refuses")
 	require.ErrorContains(t, err, "wrong refuses")
 }

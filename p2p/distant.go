@@ -11,15 +11,16 @@ import (
 	"redflag/p2p/workaround"
 )
 
-// The requests to a distant node follow the link, see requests.Streams. Other connections share a small budget, see
-// requests.Window.
+// The number of outstanding requests to a distant node adapts to the link, see requests.Streams. All other
+// connections share a small fixed number, see requests.Window.
 
 const (
-	// longRoundTrip is the round trip from which a peer is distant.
+	// longRoundTrip is the shortest round-trip time at which a peer counts as distant.
 	longRoundTrip = 20 * time.Millisecond
-	// refillShare is the part of the requests to a distant node that is replaced at once.
+	// More requests are sent to a distant node each time that 1/refillShare of the outstanding ones are answered.
 	refillShare = 8
-	// A handshake that takes slowHandshake has crossed a long link, even if a proxy acknowledges at once.
+	// A peer also counts as distant if its TLS handshake takes slowHandshake. A proxy can hide the real round-trip
+	// time from TCP, but not from TLS.
 	slowHandshake = 400 * time.Millisecond
 )
 
@@ -35,20 +36,21 @@ func (c *conn) measureDistance(handshake time.Duration) time.Duration {
 	return 0
 }
 
-// distantNode reports whether the peer is a node behind a long link.
-func (c *conn) distantNode() bool { return c.peer.Node && c.distance > 0 }
+// isDistantNode reports whether the peer is a node, and the round-trip time to it is long.
+func (c *conn) isDistantNode() bool { return c.peer.Node && c.distance > 0 }
 
-// connOf returns the connection beneath one of the library, or nil if it is closed.
+// connOf returns this package's connection for a peer of the BitTorrent library, or nil if the connection is closed.
 func (sh *share) connOf(p *torrent.Peer) *conn {
-	conns := sh.entrance.to(p.RemoteAddr.String())
+	conns := sh.conns.byAddr(p.RemoteAddr.String())
 	if i := slices.IndexFunc(conns, func(c *conn) bool { return c.spoke.Load() }); i >= 0 {
 		return conns[i]
 	}
 	return nil
 }
 
-// keepAhead requests more from a distant node after a block has arrived. It runs in a callback of the library.
-func (c *conn) keepAhead(pc *torrent.PeerConn) {
+// refillRequests keeps the pipeline to a distant node full: after a block has arrived, it updates the request limit
+// and sends more requests. It runs in a callback of the BitTorrent library.
+func (c *conn) refillRequests(pc *torrent.PeerConn) {
 	stream := requests.Stream{Node: c.peer.ID, Opened: c.since, RoundTrip: c.distance}
 	pc.PeerMaxRequests = c.swarm.streams.Arrived(stream, time.Now())
 	if c.peer.Region != c.swarm.cfg.Self.Region {

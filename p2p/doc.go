@@ -15,8 +15,7 @@
 // It must never decide whether a payload may be installed. It delivers the bytes
 // that an info hash names.
 //
-// The BitTorrent library identifies peers by IP address: it bans addresses, and
-// connects to each address once. All machines behind one NAT share an address. So
-// the library gets a made-up address for each peer, and the dialer maps it to the
-// real one.
+// The BitTorrent library identifies peers by IP address: it bans addresses, and connects to each address once. All
+// machines behind one NAT share an address. So the library gets a synthetic address for each peer, and the dialer
+// maps it to the real one.
 package p2p

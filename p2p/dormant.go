@@ -11,9 +11,9 @@ import (
 	"redflag/p2p/piecestore"
 )
 
-// A node keeps every version, and few of them are still fetched. With Config.CloseIdle the others are dormant: they have
-// no torrent, goroutine or open file. A payload moves between Swarm.shares and Swarm.dormant in one step, so it never
-// seems to be missing.
+// A node stores every published version, but only a few of them are still downloaded. With Config.CloseIdle the
+// others are closed ("dormant"): they have no torrent, goroutine or open file. A payload moves between Swarm.shares
+// and Swarm.dormant under one lock, so it is always in one of them.
 
 // dormant is what a swarm remembers of a complete payload that is closed. It never changes.
 type dormant struct {
@@ -21,21 +21,23 @@ type dormant struct {
 	stats Stats
 }
 
-// find returns a payload in the form that it has now. At least one of the results is nil.
+// find looks up a payload by its info hash. It returns the share if the payload is open, the dormant record if it is
+// closed, and two nils if it is unknown.
 func (s *Swarm) find(h metainfo.Hash) (*share, *dormant) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.shares[h], s.dormant[h]
 }
 
-// holdings returns all open and all dormant payloads.
-func (s *Swarm) holdings() ([]*share, map[metainfo.Hash]*dormant) {
+// openAndDormant returns all open and all dormant payloads.
+func (s *Swarm) openAndDormant() ([]*share, map[metainfo.Hash]*dormant) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Collect(maps.Values(s.shares)), maps.Clone(s.dormant)
 }
 
-// addComplete shares a payload that the store has just loaded. announce may be nil. It needs ops.
+// addComplete makes a complete payload available to peers, and announces it unless announce is nil. With
+// Config.CloseIdle the payload stays closed until a peer asks for it. The caller must hold Swarm.ops.
 func (s *Swarm) addComplete(h metainfo.Hash, p *piecestore.Payload, announce Announcer) {
 	if !s.cfg.CloseIdle {
 		sh := s.open(h, p)
@@ -53,9 +55,9 @@ func (s *Swarm) addComplete(h metainfo.Hash, p *piecestore.Payload, announce Ann
 	s.dormant[h] = d
 }
 
-// wake opens a payload if it is dormant, and keeps it open for at least changeInterval. Callbacks of the library
-// must not call it.
-func (s *Swarm) wake(h metainfo.Hash) {
+// openIfDormant reopens a payload that was closed for being idle, and keeps it open for at least changeInterval.
+// Callbacks of the BitTorrent library must not call it.
+func (s *Swarm) openIfDormant(h metainfo.Hash) {
 	if !s.cfg.CloseIdle {
 		return
 	}
@@ -88,7 +90,7 @@ func (s *Swarm) markUsed(h metainfo.Hash) {
 	}
 }
 
-// dropDormant forgets a dormant payload and leaves it on disk. It needs ops.
+// dropDormant forgets a dormant payload and leaves it on disk. The caller must hold Swarm.ops.
 func (s *Swarm) dropDormant(h metainfo.Hash) {
 	s.mu.Lock()
 	delete(s.dormant, h)
@@ -96,24 +98,25 @@ func (s *Swarm) dropDormant(h metainfo.Hash) {
 	s.cfg.Dropped.Notify()
 }
 
-// closeIdle makes the payloads dormant that nobody has used since the last call.
+// closeIdle closes the complete payloads that no peer has used since the last call.
 func (s *Swarm) closeIdle() {
 	if !s.cfg.CloseIdle {
 		return
 	}
-	if !s.ops.TryLock() { // Close holds it while it waits for the caller
+	if !s.ops.TryLock() { // Close holds the lock while it waits for this goroutine, so blocking would deadlock
 		return
 	}
 	defer s.ops.Unlock()
 	for _, sh := range s.all() {
-		if !sh.busy() {
+		if !sh.isBusy() {
 			s.closeUnlessUsed(sh)
 		}
 	}
 }
 
-// busy reports whether this machine or a connected peer still fetches the payload, or a check of it is due. It needs ops.
-func (sh *share) busy() bool {
+// isBusy reports whether this machine or a connected peer is still downloading the payload, or the payload has
+// failed and must be verified. The caller must hold Swarm.ops.
+func (sh *share) isBusy() bool {
 	if sh.waiters > 0 || !sh.payload.IsComplete() || sh.payload.Err() != nil {
 		return true
 	}
@@ -122,7 +125,8 @@ func (sh *share) busy() bool {
 	})
 }
 
-// closeUnlessUsed makes a payload dormant, or else clears its mark of use. It needs ops.
+// closeUnlessUsed closes a payload if it was not used since the last call. Otherwise it only resets the used flag.
+// The caller must hold Swarm.ops.
 func (s *Swarm) closeUnlessUsed(sh *share) {
 	d := &dormant{stamp: sh.payload.Stamp(), stats: sh.stats()}
 	d.stats.Peers = 0

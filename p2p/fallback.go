@@ -27,13 +27,12 @@ type Source interface {
 	Range(ctx context.Context, infoHash string, at int64, b []byte) error
 }
 
-// Fallback makes a Fetch use a Source while the swarm is too slow. The swarm
-// stays connected, and once it is fast enough the Source is no longer used.
+// Fallback lets a Fetch download pieces over HTTPS from a Source while BitTorrent is too slow. The peers stay
+// connected, and the Source is no longer used once they are fast enough.
 type Fallback struct {
 	Source Source
-	// Limits returns how long the swarm may deliver less than the least rate. A
-	// patience of zero turns the fallback off. It is called repeatedly, because
-	// settings change.
+	// Limits returns the lowest acceptable BitTorrent rate, and how long the rate may stay below it. A patience of
+	// zero turns the fallback off. Limits is called repeatedly, because settings change.
 	Limits func() (patience time.Duration, least api.Rate)
 }
 
@@ -46,12 +45,12 @@ const (
 	// delay doubles up to maxSourceRetry.
 	minSourceRetry = time.Second
 	maxSourceRetry = 30 * time.Second
-	// verifyTimeout bounds the hashing of a piece.
+	// verifyTimeout limits the hashing of a piece.
 	verifyTimeout = 10 * time.Second
 	storeInterval = 2 * time.Millisecond
 )
 
-// fallbackRun is the fallback of one Fetch.
+// fallbackRun is the state of the HTTPS fallback during one call of Fetch.
 type fallbackRun struct {
 	sh         *share
 	fallback   *Fallback
@@ -64,10 +63,10 @@ type fallbackRun struct {
 func (g *fallbackRun) run(ctx context.Context) {
 	for ctx.Err() == nil && !g.sh.payload.IsComplete() {
 		patience, least := g.fallback.Limits()
-		if g.sh.nodeDelivers(patience) {
+		if g.sh.isNodeDelivering(patience) {
 			g.throughput = throughput{}
 		}
-		slow := patience > 0 && g.throughput.below(time.Now(), g.sh.receivedBytes(), patience, least)
+		slow := patience > 0 && g.throughput.isBelow(time.Now(), g.sh.receivedBytes(), patience, least)
 		g.logChange(ctx, slow)
 		if !slow {
 			backoff.Sleep(ctx, fallbackInterval)
@@ -84,10 +83,10 @@ func (g *fallbackRun) run(ctx context.Context) {
 	}
 }
 
-// nodeDelivers reports whether a node has requests of this download, and has answered one within patience. Then the link
-// is what is slow, and a second connection to the node would only fetch pieces twice.
-func (sh *share) nodeDelivers(patience time.Duration) bool {
-	return slices.ContainsFunc(sh.entrance.all(), func(c *conn) bool { return c.peer.Node && sh.stalls.Delivers(c.key, patience) })
+// isNodeDelivering reports whether a node has outstanding requests of this download, and has answered one within
+// patience. In that case the link itself is slow, and an HTTPS connection to the node would only fetch pieces twice.
+func (sh *share) isNodeDelivering(patience time.Duration) bool {
+	return slices.ContainsFunc(sh.conns.all(), func(c *conn) bool { return c.peer.Node && sh.stalls.IsDelivering(c.key, patience) })
 }
 
 // logChange logs when the source comes into use and when the swarm is fast
@@ -112,7 +111,7 @@ func (g *fallbackRun) fetchPiece(ctx context.Context) error {
 		return g.fetchInfo(ctx, t)
 	}
 	i := g.sh.pickMissing(t)
-	if d := g.sh.entrance.division; d != nil && d.Active() {
+	if d := g.sh.conns.division; d != nil && d.Active() {
 		i = d.Take(g)
 		defer d.Remove(g)
 		g.sh.s.divideSoon()
@@ -134,7 +133,7 @@ func (g *fallbackRun) fetchPiece(ctx context.Context) error {
 		return err
 	}
 	if !l.Matches(i, b) {
-		g.sh.ledger.wasted(int64(len(b)))
+		g.sh.ledger.addCorruptFallback(int64(len(b)))
 		return fmt.Errorf("piece %d: %w", i, errBadPiece)
 	}
 	return g.sh.storePiece(ctx, i, b)
@@ -149,7 +148,7 @@ func (g *fallbackRun) fetchInfo(ctx context.Context, t *torrent.Torrent) error {
 	if metainfo.HashBytes(b) != g.sh.hash {
 		return infodict.ErrWrongHash
 	}
-	if _, err := infodict.Parse(b); err != nil { // the hash may be a node's claim, and the library's decoder has no limits
+	if _, err := infodict.Parse(b); err != nil { // the hash may come from an untrusted node, and the library's decoder has no size limits
 		return err
 	}
 	g.sh.s.ops.Lock()
@@ -164,7 +163,8 @@ func (g *fallbackRun) fetchInfo(ctx context.Context, t *torrent.Torrent) error {
 // block has arrived; -1 if there is none. The choice is random so that agents can
 // exchange pieces once they reach each other again.
 func (sh *share) pickMissing(t *torrent.Torrent) int {
-	begun, n := -1, sh.payload.Pieces
+	begun := -1
+	n := sh.payload.Pieces
 	start := rand.IntN(n)
 	for k := range n {
 		i := (start + k) % n
@@ -182,9 +182,8 @@ func (sh *share) pickMissing(t *torrent.Torrent) int {
 	return begun
 }
 
-// storePiece writes a piece and has the library verify it, so that the library
-// announces it to peers. It holds ops, so the torrent cannot be dropped
-// meanwhile.
+// storePiece writes a piece and has the BitTorrent library verify it, so that the library announces it to peers. It
+// holds ops, so the torrent cannot be dropped meanwhile.
 func (sh *share) storePiece(ctx context.Context, i int, b []byte) error {
 	sh.s.ops.Lock()
 	defer sh.s.ops.Unlock()
@@ -223,9 +222,9 @@ type sample struct {
 	bytes int64
 }
 
-// below adds the number of bytes received so far. It reports whether the average
-// rate over all of patience was lower than least.
-func (p *throughput) below(now time.Time, bytes int64, patience time.Duration, least api.Rate) bool {
+// isBelow records the total number of bytes received so far, and reports whether the average rate during the last
+// period of length patience was lower than least.
+func (p *throughput) isBelow(now time.Time, bytes int64, patience time.Duration, least api.Rate) bool {
 	if n := len(p.samples); n == 0 || now.Sub(p.samples[n-1].at) >= fallbackInterval/2 {
 		p.samples = append(p.samples, sample{now, bytes})
 	}

@@ -15,8 +15,8 @@ import (
 // progressInterval is the time between two calls of a Fetch's progress function.
 const progressInterval = 500 * time.Millisecond
 
-// FetchSpec describes a payload to fetch. The dimensions come from the signed
-// target, and the info dictionary from peers must agree with them.
+// FetchSpec describes a payload to fetch. The lengths come from signed metadata, and the info dictionary that peers
+// send must agree with them.
 type FetchSpec struct {
 	InfoHash    string // lower-case hex
 	Length      int64  // bytes
@@ -36,11 +36,11 @@ type FetchSpec struct {
 // announcer of the first. Errors are ErrDisk, ErrInfoMismatch, ErrInvalid,
 // ErrClosed and those of ctx. Without peers or a tracker Fetch waits.
 func (s *Swarm) Fetch(ctx context.Context, spec FetchSpec, progress func(api.Transfer)) (api.Transfer, error) {
-	sh, err := s.join(ctx, spec)
+	sh, err := s.beginFetch(ctx, spec)
 	if err != nil {
 		return api.Transfer{}, fmt.Errorf("fetch %s: %w", spec.InfoHash, err)
 	}
-	defer s.leave(sh)
+	defer s.endFetch(sh)
 	if progress == nil {
 		progress = func(api.Transfer) {}
 	}
@@ -57,7 +57,7 @@ func (s *Swarm) Fetch(ctx context.Context, spec FetchSpec, progress func(api.Tra
 	return got, nil
 }
 
-// startFallback runs f beside the download. The share must stay open until stop
+// startFallback starts the HTTPS fallback f in a goroutine, unless f is nil. The payload must stay open until stop
 // has returned.
 func (sh *share) startFallback(ctx context.Context, f *Fallback) (stop func()) {
 	if f == nil {
@@ -98,9 +98,9 @@ func (sh *share) wait(ctx context.Context, progress func(api.Transfer)) error {
 	}
 }
 
-// join returns the share of a payload, which it opens if necessary, and counts
-// the caller as a waiter.
-func (s *Swarm) join(ctx context.Context, spec FetchSpec) (*share, error) {
+// beginFetch opens a payload if necessary, starts announcing it, and counts the caller as one of those that wait for
+// it.
+func (s *Swarm) beginFetch(ctx context.Context, spec FetchSpec) (*share, error) {
 	hash, err := infodict.ParseHash(spec.InfoHash)
 	if err != nil {
 		return nil, err
@@ -108,7 +108,7 @@ func (s *Swarm) join(ctx context.Context, spec FetchSpec) (*share, error) {
 	if err := infodict.Check(spec.Length, spec.PieceLength); err != nil {
 		return nil, err
 	}
-	s.wake(hash)
+	s.openIfDormant(hash)
 	if err := s.waitForRecheck(ctx, hash, false); err != nil {
 		return nil, err
 	}
@@ -117,7 +117,7 @@ func (s *Swarm) join(ctx context.Context, spec FetchSpec) (*share, error) {
 	if s.ctx.Err() != nil {
 		return nil, ErrClosed
 	}
-	sh, err := s.obtain(hash, spec)
+	sh, err := s.openShare(hash, spec)
 	if err != nil {
 		return nil, err
 	}
@@ -128,7 +128,7 @@ func (s *Swarm) join(ctx context.Context, spec FetchSpec) (*share, error) {
 	return sh, nil
 }
 
-func (s *Swarm) obtain(hash metainfo.Hash, spec FetchSpec) (*share, error) {
+func (s *Swarm) openShare(hash metainfo.Hash, spec FetchSpec) (*share, error) {
 	if sh := s.share(hash); sh != nil {
 		if sh.payload.Length != spec.Length || sh.payload.PieceLength != spec.PieceLength {
 			return nil, ErrInfoMismatch
@@ -142,8 +142,9 @@ func (s *Swarm) obtain(hash metainfo.Hash, spec FetchSpec) (*share, error) {
 	return s.open(hash, p), nil
 }
 
-// leave ends a call of Fetch. The last one closes an unfinished download.
-func (s *Swarm) leave(sh *share) {
+// endFetch removes the caller from those that wait for a payload. If it was the last one, an unfinished download is
+// stopped.
+func (s *Swarm) endFetch(sh *share) {
 	s.ops.Lock()
 	defer s.ops.Unlock()
 	sh.waiters--

@@ -10,25 +10,27 @@ import (
 const (
 	prefixSize = 4 // bytes of the length before each message
 	haveSize   = 9 // bytes of a have message, with its length
-	// maxHaveDelay is how long a have message to an agent may wait for others.
-	// Every agent announces every piece to every other, and alone in a TLS record
-	// and a packet the nine bytes become a hundred on the wire.
+	// maxHaveDelay is how long a have message to an agent is delayed, so that several are sent together. Every agent
+	// announces every piece to all others, and a single message of nine bytes costs a hundred bytes with TLS and
+	// TCP.
 	maxHaveDelay = 100 * time.Millisecond
-	// nodeHaveDelay is the same for a distant node that shows all its pieces.
+	// nodeHaveDelay is how long a have message is delayed if it goes to a distant node that has announced all its
+	// pieces.
 	nodeHaveDelay = 10 * time.Second
-	// maxHeldHaves bounds the have messages that wait, in bytes.
+	// maxHeldHaves limits the have messages that wait, in bytes.
 	maxHeldHaves = 64 * haveSize
 )
 
-// holdHaves takes p if it consists of have messages only. They are written with
-// the next message, or after maxHaveDelay. A node that offers single pieces gets them at once,
-// because its offers follow from them. It needs writeMu.
+// holdHaves buffers p if it consists only of have messages, and reports whether it did. They are written together
+// with the next message, or after a delay. A node that offers single pieces gets them at once, because it needs them
+// to choose its next offer. The caller must hold writeMu.
 func (c *conn) holdHaves(p []byte) bool {
 	delay := maxHaveDelay
 	if c.peer.Node {
 		delay = nodeHaveDelay
 	}
-	if c.peer.Node && !c.needsNoOffers() || len(c.heldHaves)+len(p) > maxHeldHaves || !onlyHaves(p) {
+	urgent := c.peer.Node && !c.needsNoOffers()
+	if urgent || len(c.heldHaves)+len(p) > maxHeldHaves || !onlyHaves(p) {
 		return false
 	}
 	if len(c.heldHaves) == 0 {
@@ -38,10 +40,11 @@ func (c *conn) holdHaves(p []byte) bool {
 	return true
 }
 
-// needsNoOffers reports whether a download has told a distant node that it divides the pieces with its neighbours.
+// needsNoOffers reports whether the peer is a distant node that announces all its pieces at once. A node does so
+// after this machine has told it that the machines of the site divide the download among themselves.
 func (c *conn) needsNoOffers() bool {
 	sh := c.entered.Load()
-	return c.distantNode() && c.telling.Load() && sh != nil && !sh.payload.IsComplete()
+	return c.isDistantNode() && c.telling.Load() && sh != nil && !sh.payload.IsComplete()
 }
 
 // writeHaves writes the have messages that still wait.
@@ -54,7 +57,7 @@ func (c *conn) writeHaves() {
 		return
 	}
 	if _, err := c.Conn.Write(p); err != nil {
-		_ = c.Close() // the library has nothing to write that would fail
+		_ = c.Close() // close it here, because the library may not write again and would not notice the error
 	}
 }
 

@@ -14,21 +14,22 @@ const (
 	idleInterval = 200 * time.Millisecond
 	// idleTicks is the number of idleIntervals between checks when there was no reject.
 	idleTicks = 5
-	// maxWakes is how many times in a row a connection is woken. After that it is closed, and
-	// the next announce opens it again.
+	// maxWakes is how many times in a row the BitTorrent library is prompted to send requests on an idle connection.
+	// After that the connection is closed, and the next announce opens it again.
 	maxWakes = 5
 )
 
-// watchIdle keeps downloads from stalling until ctx ends: it wakes connections that have
-// no requests, although their peers have pieces that have not been requested from any peer.
+// watchIdle restarts idle connections until ctx ends, so that downloads do not stall. A connection is idle if it has
+// no outstanding requests, although its peer has a missing piece that is not requested anywhere.
 func (s *Swarm) watchIdle(ctx context.Context) {
 	woken := make(map[*torrent.PeerConn]int) // consecutive wakes per connection
 	tick := 0
 	for range s.whileFetching(ctx, idleInterval, nil) {
 		tick++
-		regular, idle := tick%idleTicks == 0, make(map[*torrent.PeerConn]int)
+		regular := tick%idleTicks == 0
+		idle := make(map[*torrent.PeerConn]int)
 		for _, sh := range s.all() {
-			if sh.payload.IsComplete() || !sh.rejected.Swap(false) && !regular {
+			if sh.payload.IsComplete() || (!sh.rejected.Swap(false) && !regular) {
 				continue
 			}
 			for _, c := range sh.wakeIdle() {
@@ -45,11 +46,12 @@ func (s *Swarm) watchIdle(ctx context.Context) {
 	}
 }
 
-// wakeIdle wakes the connections that have no requests, although their peers have a piece
-// of which no block is requested. It returns those connections.
+// wakeIdle makes the BitTorrent library send requests on the idle connections of a download, and returns those
+// connections. A connection is idle if it has no outstanding requests, although its peer has a missing piece that is
+// not requested anywhere.
 func (sh *share) wakeIdle() (idle []*torrent.PeerConn) {
 	t := sh.torrent.Load()
-	if t == nil || !workaround.HasInfo(t) || sh.payload.Err() != nil { // a share is listed before it has its torrent
+	if t == nil || !workaround.HasInfo(t) || sh.payload.Err() != nil { // the torrent is set a moment after the payload is registered
 		return nil
 	}
 	var free []uint32 // missing pieces that are not requested

@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// The library writes a keep-alive every second, see workaround.Configure. With its acknowledgement each is 130 bytes
-// on the link, so most are left out. Those that remain during a download let the kernel measure the link's delay.
+// The BitTorrent library writes a keep-alive message every second, see workaround.Configure. Each costs 130 bytes
+// with its acknowledgement, so most are dropped here. The few that are sent during a download let the kernel measure
+// the round-trip time.
 
 const (
 	// A keep-alive is sent once keepAliveBytes have arrived since the last message, or after longestSilence.
@@ -14,14 +15,15 @@ const (
 	longestSilence = readTimeout / 5
 )
 
-// lastWrite describes the last message of the library that a connection has sent.
+// lastWrite describes the last message of the BitTorrent library that a connection has sent.
 type lastWrite struct {
 	at       time.Time
-	received int64 // bytes until then
+	received int64 // total bytes received on the connection at that time
 }
 
-// needless reports whether p is a keep-alive that need not cross the link. It needs writeMu.
-func (c *conn) needless(p []byte) bool {
+// isNeedlessKeepAlive reports whether p is a keep-alive message that can be dropped to save traffic to a peer
+// outside the site. The caller must hold writeMu.
+func (c *conn) isNeedlessKeepAlive(p []byte) bool {
 	if c.peer.Near || len(p) != prefixSize || binary.BigEndian.Uint32(p) != 0 {
 		return false
 	}

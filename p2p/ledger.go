@@ -13,14 +13,12 @@ import (
 const (
 	// suspicionTime is how long a suspected peer is disconnected.
 	suspicionTime = 5 * time.Second
-	// minCorrupt is the number of corrupt pieces from which on a peer is
-	// suspected.
+	// minCorrupt is how many corrupt pieces a peer must have contributed to before it is disconnected as a suspect.
 	minCorrupt = 2
 )
 
-// ledger counts payload bytes by sender. Bytes count once their piece is
-// verified; those of corrupt pieces are counted separately. It is safe for
-// concurrent use, and its lock is a leaf.
+// ledger counts payload bytes by sender. Bytes count once their piece is verified; those of corrupt pieces are
+// counted separately. It is safe for concurrent use, and takes no other lock while it holds its own.
 type ledger struct {
 	self peers.Peer
 
@@ -34,7 +32,7 @@ type ledger struct {
 	sums         Stats
 }
 
-// record is the total of one peer.
+// record holds the totals of what one peer has sent.
 type record struct {
 	id       string
 	node     bool
@@ -58,8 +56,8 @@ func (l *ledger) record(id string) *record {
 	return r
 }
 
-// received records n bytes of a piece that is not verified yet.
-func (l *ledger) received(piece int, from peers.Peer, n int64) {
+// addReceived records n bytes of a piece that is not verified yet.
+func (l *ledger) addReceived(piece int, from peers.Peer, n int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	by := l.pending[piece]
@@ -99,11 +97,10 @@ func (l *ledger) verified(piece int) {
 // corrupt discards the bytes of a piece. It returns the peers that had sent them,
 // and the one to disconnect for suspicionTime, if any.
 //
-// With several senders, the sender of the corrupt bytes is unknown until the
-// piece is correct, and a fast one can corrupt the piece every time. So the peers
-// are disconnected one at a time. Without the corrupt sender, pieces become
-// correct and the library bans it for the blocks that differ. Without an honest
-// peer, the corrupt one is the only sender of a piece and is banned for that.
+// With several senders, the sender of the corrupt bytes is unknown until the piece is correct, and a fast one can
+// corrupt the piece every time. So the peers are disconnected one at a time. Without the corrupt sender, pieces
+// become correct and the BitTorrent library bans it for the blocks that differ. Without an honest peer, the corrupt
+// one is the only sender of a piece and is banned for that.
 func (l *ledger) corrupt(piece int) (senders []string, suspect string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -126,18 +123,18 @@ func (l *ledger) corrupt(piece int) (senders []string, suspect string) {
 	return senders, worst.id
 }
 
-// moreSuspicious reports whether a is more likely than b to send corrupt data:
-// the peer with fewer verified bytes is.
+// moreSuspicious reports whether peer a is more likely than peer b to send corrupt data. The peer that has sent
+// fewer verified bytes is the more suspicious one.
 func moreSuspicious(a, b *record) bool {
 	return cmp.Or(cmp.Compare(a.verified, b.verified), cmp.Compare(b.corrupt, a.corrupt), cmp.Compare(a.id, b.id)) < 0
 }
 
-// avoids records that a neighbour is in the swarm, and is banned.
-func (l *ledger) avoids(id string) {
+// addBanned adds a banned machine of the same site to the payload's statistics.
+func (l *ledger) addBanned(id string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.sums.Banned) < api.MaxSources && !slices.Contains(l.sums.Banned, id) {
-		l.sums.Banned = append(slices.Clip(l.sums.Banned), id) // totals shares the slice
+		l.sums.Banned = append(slices.Clip(l.sums.Banned), id) // copy on append, because earlier results of totals share the slice
 	}
 }
 
@@ -148,8 +145,8 @@ func (l *ledger) receivedFallback(piece int, n int64) {
 	l.fallback[piece] = n
 }
 
-// wasted counts corrupt bytes from the fallback.
-func (l *ledger) wasted(n int64) {
+// addCorruptFallback counts n bytes from the HTTPS fallback that failed their hash check.
+func (l *ledger) addCorruptFallback(n int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.sums.Corrupt += n

@@ -13,13 +13,13 @@ func TestLedgerSetsTheLikelyLiarAside(t *testing.T) {
 	honest := peers.Peer{ID: "a-honest", Region: "eu"}
 	far := peers.Peer{ID: "far", Region: "us", Node: true}
 	liar := peers.Peer{ID: "liar", Region: "eu"}
-	l.received(0, honest, 10)
-	l.received(0, far, 5)
+	l.addReceived(0, honest, 10)
+	l.addReceived(0, far, 5)
 	l.verified(0)
 
 	for piece := range 3 {
-		l.received(piece, honest, 10)
-		l.received(piece, liar, 10)
+		l.addReceived(piece, honest, 10)
+		l.addReceived(piece, liar, 10)
 	}
 	senders, suspect := l.corrupt(0)
 	require.Equal(t, []string{"a-honest", "liar"}, senders)

@@ -11,10 +11,10 @@ import (
 	"redflag/p2p/peers"
 )
 
-// maxHandshakes bounds the incoming connections that are not identified yet.
+// maxHandshakes limits the incoming connections that are not identified yet.
 const maxHandshakes = 32
 
-// listener passes identified connections to the library.
+// listener passes identified connections to the BitTorrent library.
 type listener struct {
 	s     *Swarm
 	ready chan *conn
@@ -57,8 +57,8 @@ func (l *listener) receive(ctx context.Context, nc net.Conn) {
 	}
 }
 
-// Accept implements the library's Listener. It returns an error only once the
-// swarm is closed, because the library calls it again at once.
+// Accept implements the BitTorrent library's Listener. It returns an error only once the swarm is closed, because
+// the library calls it again at once.
 func (l *listener) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.ready:
@@ -68,5 +68,5 @@ func (l *listener) Accept() (net.Conn, error) {
 	}
 }
 
-// Addr implements the library's Listener.
+// Addr implements the BitTorrent library's Listener.
 func (l *listener) Addr() net.Addr { return peers.AddressOf(l.s.cfg.Self.ID) }

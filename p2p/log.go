@@ -15,8 +15,8 @@ const (
 	keyPiece    = "piece"
 )
 
-// libraryLog passes warnings of the library on as debug lines. This package logs
-// what operators need to know.
+// libraryLog passes warnings of the BitTorrent library on as debug lines. This package logs what operators need to
+// know.
 type libraryLog struct{ to hclog.Logger }
 
 // Enabled implements slog.Handler.

@@ -16,27 +16,27 @@ import (
 	"redflag/p2p/workaround"
 )
 
-// offerConn is a node's connection to an agent that gets offers of single pieces
-// (BEP 16, super-seeding). The library cannot do that: it announces all pieces at
-// once. offerConn replaces that announcement by "have none" and writes the offers
-// of the plan between the library's messages.
+// offerConn is a node's connection to an agent that gets offers of single pieces (BEP 16, super-seeding). The
+// BitTorrent library cannot do that: it announces all pieces at once. offerConn replaces that announcement by "have
+// none" and writes the offers of the plan between the library's messages.
 type offerConn struct {
 	c      *conn
 	offers *plan.Offers
 
-	all    atomic.Bool // the agent sees all pieces and is not part of the plan
-	hidden bool        // the library's announcement was replaced; needs conn.writeMu
+	all    atomic.Bool // all pieces were announced to the agent, so it gets no single offers
+	hidden bool        // the library's "have all" was replaced by "have none"; guarded by conn.writeMu
 
-	queueMu sync.Mutex // a leaf
+	queueMu sync.Mutex // no other lock is taken while it is held
 	queue   []int
 	wake    chan struct{}
 }
 
-// newOfferConn joins the plan until the connection is closed.
+// newOfferConn registers an agent's connection with the super-seeding plan p, and sends it the plan's offers until
+// the connection is closed.
 func newOfferConn(s *Swarm, c *conn, p *plan.Offers) *offerConn {
 	o := &offerConn{c: c, offers: p, wake: make(chan struct{}, 1)}
 	p.Join(c.peer.ID, o)
-	p.Distant(c.peer.ID, c.distance)
+	p.SetRoundTrip(c.peer.ID, c.distance)
 	s.work.Go(func() {
 		defer p.Leave(c.peer.ID, o)
 		o.run(s.ctx)
@@ -44,9 +44,8 @@ func newOfferConn(s *Swarm, c *conn, p *plan.Offers) *offerConn {
 	return o
 }
 
-// hidePieces returns b with "have all" replaced by "have none". The first skip
-// bytes belong to the handshake. The library writes whole messages. It needs
-// conn.writeMu.
+// hidePieces returns b with "have all" replaced by "have none". The first skip bytes belong to the handshake. The
+// BitTorrent library writes whole messages. The caller must hold conn.writeMu.
 func (o *offerConn) hidePieces(b []byte, skip int) []byte {
 	for at := skip; at+5 <= len(b); {
 		length := int(binary.BigEndian.Uint32(b[at:]))
@@ -70,8 +69,9 @@ func (o *offerConn) Offer(piece int) {
 	o.notify()
 }
 
-// showAll offers every piece to an agent that divides them with the machines of its site.
-func (o *offerConn) showAll(pieces int) {
+// offerAll announces every piece to an agent, instead of one at a time. It is used for agents that divide the
+// download with the other machines of their site.
+func (o *offerConn) offerAll(pieces int) {
 	if o.all.Swap(true) {
 		return
 	}
@@ -106,7 +106,8 @@ func (o *offerConn) run(ctx context.Context) {
 	}
 }
 
-// flush writes the queued offers, once the announcement was replaced.
+// flush sends the queued offers as have messages, but only after "have none" was sent. It returns false if the write
+// fails.
 func (o *offerConn) flush() bool {
 	o.c.writeMu.Lock()
 	defer o.c.writeMu.Unlock()
@@ -128,9 +129,8 @@ func (o *offerConn) flush() bool {
 	return err == nil
 }
 
-// offersFor returns the plan for a connection; nil if the peer may see all
-// pieces. Only a node with the complete payload offers single pieces, and only to
-// agents of its region.
+// offersFor returns the super-seeding plan that decides which pieces a peer is offered, or nil if the peer may see
+// all pieces. Only a node with the complete payload offers single pieces, and only to agents of its region.
 func (s *Swarm) offersFor(peer peers.Peer, h metainfo.Hash) *plan.Offers {
 	if !s.cfg.Self.Node || peer.Node || peer.Region != s.cfg.Self.Region {
 		return nil
@@ -142,7 +142,7 @@ func (s *Swarm) offersFor(peer peers.Peer, h metainfo.Hash) *plan.Offers {
 	return sh.openOffers()
 }
 
-// openOffers returns the plan of the payload, which it creates if necessary.
+// openOffers returns the super-seeding plan of the payload, and creates it on first use.
 func (sh *share) openOffers() *plan.Offers {
 	sh.offersMu.Lock()
 	defer sh.offersMu.Unlock()
@@ -152,8 +152,8 @@ func (sh *share) openOffers() *plan.Offers {
 	return sh.offers
 }
 
-// onMessage passes a message through the protocol guard. A node reports the pieces that
-// the sender announces to the plan.
+// onMessage checks each message from a peer with the protocol guard. On a node, it also tells the super-seeding plan
+// which pieces the sender has.
 func (s *Swarm) onMessage(c *torrent.PeerConn, m *pp.Message) {
 	if m.Keepalive { // such a message has no type
 		return
@@ -170,7 +170,7 @@ func (s *Swarm) onMessage(c *torrent.PeerConn, m *pp.Message) {
 		sh.rejected.Store(true)
 	}
 	if !sh.payload.IsComplete() {
-		if from := sh.connOf(&c.Peer); from != nil && from.distantNode() {
+		if from := sh.connOf(&c.Peer); from != nil && from.isDistantNode() {
 			workaround.OpenWindow(c)
 		}
 	}
@@ -195,7 +195,7 @@ func announcesPieces(t pp.MessageType) bool {
 	return t == pp.Have || t == pp.Bitfield || t == pp.HaveAll || t == pp.HaveNone
 }
 
-// reportPieces tells the plan which pieces an agent announces.
+// reportPieces tells the super-seeding plan which pieces an agent has, according to a have or bitfield message.
 func reportPieces(p *plan.Offers, id string, m *pp.Message) {
 	switch m.Type {
 	case pp.Have:
@@ -216,23 +216,23 @@ func reportPieces(p *plan.Offers, id string, m *pp.Message) {
 	}
 }
 
-// LimitCopies sets how often this node sends a payload to the agents of its region at
-// most, unless some of them get it from nobody else; 0 is no limit. Without a call it is
-// plan.NodeCopies.
+// LimitCopies sets the maximum number of copies of a payload that this node uploads to the agents of its region; 0
+// means no limit. Agents that no peer serves are exempt. The default is plan.NodeCopies.
 func (s *Swarm) LimitCopies(copies float64) { s.copies.Store(&copies) }
 
-// tickOffers calls Tick of every plan until ctx ends.
+// tickOffers updates the super-seeding plans at regular intervals, until ctx ends.
 func (s *Swarm) tickOffers(ctx context.Context) {
 	for now := range s.whileActive(ctx, plan.Tick) {
 		s.updateOffers(now)
 	}
 }
 
-// updateOffers passes time, progress and the limit of copies to every plan. As long as
-// one payload has pieces that no agent was offered, the others are not repeated more
-// than necessary.
+// updateOffers passes the time, the uploaded bytes and the limit of copies to the super-seeding plan of each
+// payload. While one payload still has pieces that were never offered, all other payloads get the lowest limit, so
+// that they leave it the uplink.
 func (s *Swarm) updateOffers(now time.Time) {
-	plans, spreading := make(map[*share]*plan.Offers), make(map[*share]bool)
+	plans := make(map[*share]*plan.Offers)
+	spreading := make(map[*share]bool)
 	for _, sh := range s.all() {
 		sh.offersMu.Lock()
 		p := sh.offers
@@ -247,7 +247,7 @@ func (s *Swarm) updateOffers(now time.Time) {
 	}
 	for sh, p := range plans {
 		copies := *s.copies.Load()
-		if len(spreading) > 1 || len(spreading) == 1 && !spreading[sh] {
+		if len(spreading) > 1 || (len(spreading) == 1 && !spreading[sh]) {
 			copies = plan.NodeCopies
 		}
 		p.Limit(copies)

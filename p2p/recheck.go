@@ -14,11 +14,11 @@ import (
 	"redflag/p2p/piecestore"
 )
 
-// changeInterval is the time between two looks whether payloads have changed on disk.
+// changeInterval is the time between two checks for payloads that have changed on disk.
 const changeInterval = time.Minute
 
-// watchChanges looks for payloads that have changed on disk until ctx ends: regularly, and after a bad read.
-// It also closes idle ones.
+// watchChanges checks for payloads that have changed on disk, at intervals and after each failed read, until ctx
+// ends. It also closes idle payloads.
 func (s *Swarm) watchChanges(ctx context.Context) {
 	ticker := time.NewTicker(changeInterval)
 	defer ticker.Stop()
@@ -34,7 +34,8 @@ func (s *Swarm) watchChanges(ctx context.Context) {
 	}
 }
 
-// read fills b with a block for a peer. A block that has gone bad is not sent, and its payload is verified again.
+// read fills b with a block for a peer. A block that has become corrupt is not sent, and its payload is verified
+// again.
 func (sh *share) read(b []byte, piece, offset int) error {
 	if sh.s.cfg.Unchecked {
 		return sh.payload.ReadBlock(b, piece, offset)
@@ -49,18 +50,21 @@ func (sh *share) read(b []byte, piece, offset int) error {
 	return err
 }
 
-// Read fills b from an offset of a complete payload, with the same checks as for peers.
+// Read fills b from an offset of a complete payload. It verifies the checksum of each block, as for blocks that are
+// sent to peers.
 func (s *Swarm) Read(infoHash string, at int64, b []byte) error {
 	hash, err := infodict.ParseHash(infoHash)
 	if err != nil {
 		return fmt.Errorf("read payload: %w", err)
 	}
-	s.wake(hash)
+	s.openIfDormant(hash)
 	sh := s.share(hash)
-	if sh == nil || !sh.payload.IsComplete() || at < 0 || at+int64(len(b)) > sh.payload.Length {
+	complete := sh != nil && sh.payload.IsComplete()
+	if !complete || at < 0 || at+int64(len(b)) > sh.payload.Length {
 		return fmt.Errorf("read payload %s: %w", infoHash, ErrNotComplete)
 	}
-	p, buf := sh.payload, make([]byte, infodict.BlockSize)
+	p := sh.payload
+	buf := make([]byte, infodict.BlockSize)
 	for len(b) > 0 {
 		start := at - at%infodict.BlockSize
 		block := buf[:min(infodict.BlockSize, p.Length-start)]
@@ -68,25 +72,26 @@ func (s *Swarm) Read(infoHash string, at int64, b []byte) error {
 			return err
 		}
 		n := copy(b, block[at-start:])
-		at, b = at+int64(n), b[n:]
+		at = at + int64(n)
+		b = b[n:]
 	}
 	return nil
 }
 
-// Damage describes a payload that was complete, and of which a part has gone bad on disk. A Fetch of
-// the payload downloads only that part.
+// Damage describes a payload that was complete, but has become partly corrupt on disk. A Fetch of the payload
+// downloads only the corrupt pieces.
 type Damage struct {
 	FetchSpec       // without Announce and Fallback
 	Lost      int64 // bytes of the bad pieces
 }
 
-// reportDamage tells the owner of the swarm about a payload that has failed its verification.
+// reportDamage calls Config.Damaged for a payload that has failed its verification.
 func (s *Swarm) reportDamage(h metainfo.Hash) {
 	l, err := s.store.Layout(h)
 	if err != nil || s.cfg.Damaged == nil {
 		return
 	}
-	stored := s.store.Stored(h) // it counts the last piece as a whole one
+	stored := s.store.Stored(h) // Stored counts a short last piece as a whole one
 	lost := min(l.Length, int64(infodict.CountPieces(l.Length, l.PieceLength))*l.PieceLength-stored)
 	s.cfg.Damaged(Damage{FetchSpec{InfoHash: h.HexString(), Length: l.Length, PieceLength: l.PieceLength}, lost})
 }
@@ -94,7 +99,7 @@ func (s *Swarm) reportDamage(h metainfo.Hash) {
 // recheckChanged stops sharing complete payloads whose data has changed on disk, and verifies
 // them again.
 func (s *Swarm) recheckChanged() {
-	if !s.ops.TryLock() { // Close holds it while it waits for the caller
+	if !s.ops.TryLock() { // Close holds the lock while it waits for this goroutine, so blocking would deadlock
 		return
 	}
 	defer s.ops.Unlock()
@@ -102,7 +107,7 @@ func (s *Swarm) recheckChanged() {
 		return
 	}
 	var changed []*recheck
-	open, closed := s.holdings()
+	open, closed := s.openAndDormant()
 	for h, d := range closed {
 		if s.store.Changed(h, d.stamp) {
 			s.log.Warn("payload has changed on disk", keyInfoHash, h.HexString())
@@ -123,8 +128,8 @@ func (s *Swarm) recheckChanged() {
 // recheck is the verification of one payload after a start, or after a change on disk.
 type recheck struct {
 	hash     metainfo.Hash
-	announce Announcer       // nil for that of SeedAll
-	ctx      context.Context //nolint:containedctx // of the check, which others may end
+	announce Announcer       // if nil, the announcer of SeedAll is used
+	ctx      context.Context //nolint:containedctx // lets other goroutines cancel the check
 	cancel   context.CancelFunc
 	done     chan struct{}
 }
@@ -134,7 +139,8 @@ func (s *Swarm) newRecheck(h metainfo.Hash, announce Announcer) *recheck {
 	return &recheck{hash: h, announce: announce, ctx: ctx, cancel: cancel, done: make(chan struct{})}
 }
 
-// recheckLater verifies payloads one after the other. It needs ops, except in New.
+// recheckLater starts a goroutine that verifies the payloads one after the other. The caller must hold Swarm.ops,
+// except in New.
 func (s *Swarm) recheckLater(queue []*recheck) {
 	if len(queue) == 0 {
 		return
@@ -151,8 +157,8 @@ func (s *Swarm) recheckLater(queue []*recheck) {
 	})
 }
 
-// recheck shares a doubtful payload if it proves to be complete, and announces it
-// if SeedAll was called meanwhile.
+// recheck hashes a payload that may have changed on disk. If all pieces are correct, it shares and announces the
+// payload again.
 func (s *Swarm) recheck(c *recheck) {
 	defer close(c.done)
 	defer c.cancel()
@@ -186,8 +192,8 @@ func (s *Swarm) recheck(c *recheck) {
 	s.addComplete(c.hash, p, c.announce)
 }
 
-// waitForRecheck waits until a payload is not being verified any more. end
-// cancels the verification, for callers that replace or remove the payload.
+// waitForRecheck waits until a running verification of the payload has ended. If end is true, it cancels the
+// verification first, as callers do that replace or remove the payload.
 func (s *Swarm) waitForRecheck(ctx context.Context, h metainfo.Hash, end bool) error {
 	s.mu.Lock()
 	c := s.rechecks[h]
@@ -208,7 +214,7 @@ func (s *Swarm) waitForRecheck(ctx context.Context, h metainfo.Hash, end bool) e
 
 // cancelRechecks cancels all verifications and waits until they have ended.
 func (s *Swarm) cancelRechecks() {
-	s.ops.Lock() // whoever holds it may be adding one
+	s.ops.Lock() // wait for a goroutine that may be adding a verification
 	s.mu.Lock()
 	open := slices.Collect(maps.Values(s.rechecks))
 	s.mu.Unlock()
@@ -219,6 +225,6 @@ func (s *Swarm) cancelRechecks() {
 	}
 }
 
-// Checked returns how many bytes this process has hashed because no stamp vouched
-// for their payload at the start.
-func (s *Swarm) Checked() int64 { return s.recheckedBytes.Load() }
+// RecheckedBytes returns how many bytes this process has hashed to verify stored payloads whose files may have
+// changed.
+func (s *Swarm) RecheckedBytes() int64 { return s.recheckedBytes.Load() }

@@ -11,32 +11,36 @@ import (
 )
 
 const (
-	// A download that has lost its node dials it again after a redialShare of the time without it, within these bounds.
+	// A download that has lost its node dials it again after minRedial plus 1/redialShare of the time since the
+	// loss, but at least every maxRedial.
 	minRedial, maxRedial = 2 * time.Second, time.Minute
 	redialShare          = 50
-	// The library gets replaceTimeout to forget a replaced connection, and is asked every replaceInterval.
+	// After closing an old connection, closeOldConn checks every replaceInterval, for up to replaceTimeout, whether
+	// the BitTorrent library has removed it.
 	replaceTimeout, replaceInterval = time.Second, 5 * time.Millisecond
 )
 
-// redial holds the nodes that a download dials while its announces get no answer. So it continues as soon as a lost
-// link is back. It is safe for concurrent use.
+// redial remembers the nodes from the tracker's last answer, so that a download can dial them again while the
+// tracker is unreachable. The download then continues as soon as the link is back. redial is safe for concurrent
+// use.
 type redial struct {
-	mu    sync.Mutex // a leaf lock
+	mu    sync.Mutex // no other lock is taken while it is held
 	nodes []torrent.PeerInfo
 	seen  time.Time // when a node was last listed or connected
 	tried time.Time
 }
 
-// listed records the nodes in a tracker's answer.
-func (r *redial) listed(nodes []torrent.PeerInfo, now time.Time) {
+// setNodes records the nodes in a tracker's answer.
+func (r *redial) setNodes(nodes []torrent.PeerInfo, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.nodes = nodes
-	r.seen, r.tried = now, now
+	r.seen = now
+	r.tried = now
 }
 
-// due returns the nodes to dial now.
-func (r *redial) due(connected bool, now time.Time) []torrent.PeerInfo {
+// nodesToDial returns the nodes to dial now.
+func (r *redial) nodesToDial(connected bool, now time.Time) []torrent.PeerInfo {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if connected {
@@ -50,19 +54,20 @@ func (r *redial) due(connected bool, now time.Time) []torrent.PeerInfo {
 	return r.nodes
 }
 
-// reconnect dials the nodes of a download that is connected to none.
+// reconnect dials the nodes again if a download has no connection to any node, and the next attempt is due.
 func (sh *share) reconnect(now time.Time) {
-	connected := slices.ContainsFunc(sh.entrance.all(), func(c *conn) bool { return c.peer.Node })
-	if nodes := sh.redial.due(connected, now); len(nodes) > 0 {
+	connected := slices.ContainsFunc(sh.conns.all(), func(c *conn) bool { return c.peer.Node })
+	if nodes := sh.redial.nodesToDial(connected, now); len(nodes) > 0 {
 		sh.torrent.Load().AddPeers(nodes)
 	}
 }
 
-// replace closes the connection that a peer has opened for the payload before c. The peer has given it up, for example
-// because its router has a new address, and the library would refuse the new one in its favour.
-func (sh *share) replace(c *conn) {
+// closeOldConn closes earlier incoming connections from the same peer as c, and waits until the BitTorrent library
+// has removed them. The peer has abandoned them, for example because its router got a new address, but the library
+// would reject c as a duplicate.
+func (sh *share) closeOldConn(c *conn) {
 	t := sh.torrent.Load()
-	for _, old := range sh.entrance.to(c.key) {
+	for _, old := range sh.conns.byAddr(c.key) {
 		if t == nil || c.dialled || old.dialled {
 			continue
 		}

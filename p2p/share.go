@@ -27,19 +27,19 @@ type share struct {
 	payload   *piecestore.Payload
 	ledger    *ledger
 	infoSize  int           // size of the info dictionary, in bytes
-	infoFrom  atomic.Value  // string: made-up address of the peer that sent a part of it last
+	infoFrom  atomic.Value  // string: synthetic address of the peer that last sent a part of the info dictionary
 	dropped   chan struct{} // closed when the share is dropped
 	falseInfo chan struct{} // receives when a peer has sent a false info dictionary
 
 	torrent atomic.Pointer[torrent.Torrent] // set soon after the share is visible
 
-	entrance entrance
+	conns    connSet
 	redial   redial
 	siteOnly atomic.Bool // exchange no pieces with agents of other sites
 
 	sent     atomic.Int64  // bytes of blocks, to all peers
 	sentNear atomic.Int64  // the part of sent that went to machines of the same site
-	sentShow atomic.Int64  // on a node: the part of sent that went to agents that see all pieces
+	sentShow atomic.Int64  // on a node: the part of sent that went to agents to which all pieces were announced
 	audience atomic.Int32  // an Audience
 	started  []atomic.Bool // by piece: a block has arrived
 	// requested counts, for each piece, the blocks that were requested and have not arrived yet.
@@ -48,14 +48,14 @@ type share struct {
 	window    requests.Window
 	stalls    requests.Stalls
 	guard     *workaround.Guard
-	offersMu  sync.Mutex   // a leaf lock
+	offersMu  sync.Mutex   // no other lock is taken while it is held
 	offers    *plan.Offers // nil until an agent connects to a node
 
-	earlier *Stats // from before the payload was dormant; nil if it never was
-	used    bool   // since the last closeIdle; needs Swarm.mu
+	earlier *Stats // statistics from before the payload was closed as idle; nil if it never was
+	used    bool   // a peer has asked for the payload since the last closeIdle; guarded by Swarm.mu
 
-	// The fields below need Swarm.ops.
-	waiters          int           // calls of Fetch
+	// The fields below are guarded by Swarm.ops.
+	waiters          int           // number of running calls of Fetch
 	announce         Announcer     // nil if the payload was never announced
 	resumeAnnouncing func()        // announces again as before
 	cancelAnnouncing func()        // nil if nothing is announced
@@ -64,7 +64,7 @@ type share struct {
 
 var _ piecestore.Watcher = (*share)(nil)
 
-// open adds a payload to the library. It needs ops.
+// open adds a payload to the BitTorrent library. The caller must hold Swarm.ops.
 func (s *Swarm) open(h metainfo.Hash, p *piecestore.Payload) *share {
 	sh := &share{
 		s:         s,
@@ -78,10 +78,10 @@ func (s *Swarm) open(h metainfo.Hash, p *piecestore.Payload) *share {
 		dropped:   make(chan struct{}),
 		falseInfo: make(chan struct{}, 1),
 		used:      true,
-		entrance:  entrance{stranger: make(chan struct{}, 1)},
+		conns:     connSet{stranger: make(chan struct{}, 1)},
 	}
 	if !s.cfg.Self.Node {
-		sh.entrance.division = plan.NewDivision(s.cfg.Self.ID, p.Pieces, p.Has)
+		sh.conns.division = plan.NewDivision(s.cfg.Self.ID, p.Pieces, p.Has)
 	}
 	sh.guard = workaround.NewGuard(p.Length, p.PieceLength, sh.infoSize)
 	p.Watcher = sh
@@ -90,15 +90,15 @@ func (s *Swarm) open(h metainfo.Hash, p *piecestore.Payload) *share {
 	}
 	s.mu.Lock()
 	delete(s.dormant, h)
-	s.shares[h] = sh // callbacks of the library look here
+	s.shares[h] = sh // register it first, because the library's callbacks look it up
 	s.mu.Unlock()
-	s.stirred.Notify()
+	s.changed.Notify()
 
 	sh.addTorrent()
 	return sh
 }
 
-// addTorrent adds the torrent to the library.
+// addTorrent adds the torrent to the BitTorrent library.
 func (sh *share) addTorrent() {
 	t, _ := sh.s.client.AddTorrentOpt(torrent.AddTorrentOpts{
 		InfoHash:                 sh.hash,
@@ -109,9 +109,8 @@ func (sh *share) addTorrent() {
 	sh.torrent.Store(t)
 }
 
-// reopen removes the torrent from the library and adds it again. Once the library
-// was offered a false info dictionary, it accepts no other: see package
-// workaround.
+// reopen removes the torrent from the BitTorrent library and adds it again. That is needed after a peer has sent a
+// false info dictionary, because the library then accepts no other one.
 func (s *Swarm) reopen(sh *share) {
 	s.ops.Lock()
 	defer s.ops.Unlock()
@@ -124,13 +123,13 @@ func (s *Swarm) reopen(sh *share) {
 	sh.resumeAnnouncing()
 }
 
-// drop stops sharing a payload and leaves it on disk. It needs ops.
+// drop stops sharing a payload and leaves it on disk. The caller must hold Swarm.ops.
 func (s *Swarm) drop(sh *share) {
 	s.release(sh)
 	s.cfg.Dropped.Notify()
 }
 
-// release removes a payload from the library and closes its file. It needs ops.
+// release removes a payload from the BitTorrent library and closes its file. The caller must hold Swarm.ops.
 func (s *Swarm) release(sh *share) {
 	sh.stopAnnouncing()
 	sh.torrent.Load().Drop()
@@ -154,14 +153,14 @@ const (
 // String returns the name of the audience in logs.
 func (a Audience) String() string { return [...]string{"everybody", "neighbours", "nobody"}[a] }
 
-// gives reports whether a peer belongs to the payload's audience.
-func (sh *share) gives(to peers.Peer) bool {
+// mayUploadTo reports whether a peer is allowed to download the payload from this machine.
+func (sh *share) mayUploadTo(to peers.Peer) bool {
 	a := Audience(sh.audience.Load())
-	return a == Everybody || a == Neighbours && to.Near
+	return a == Everybody || (a == Neighbours && to.Near)
 }
 
-// Give sets the audience of a complete payload, and reports whether the audience changed. The
-// payload stays on disk.
+// Give sets which peers may download a complete payload from this machine, and reports whether that has changed. It
+// disconnects all other peers. The payload stays on disk.
 func (s *Swarm) Give(infoHash string, to Audience) (changed bool, err error) {
 	hash, err := infodict.ParseHash(infoHash)
 	if err != nil {
@@ -182,15 +181,15 @@ func (s *Swarm) Give(infoHash string, to Audience) (changed bool, err error) {
 	} else if changed && sh.resumeAnnouncing != nil && sh.cancelAnnouncing == nil {
 		sh.resumeAnnouncing()
 	}
-	for _, c := range sh.entrance.all() {
-		if !sh.gives(c.peer) {
+	for _, c := range sh.conns.all() {
+		if !sh.mayUploadTo(c.peer) {
 			_ = c.Close()
 		}
 	}
 	return changed, nil
 }
 
-// stopAnnouncing waits until the announce loop has ended. It needs ops.
+// stopAnnouncing waits until the announce loop has ended. The caller must hold Swarm.ops.
 func (sh *share) stopAnnouncing() {
 	if sh.cancelAnnouncing != nil {
 		sh.cancelAnnouncing()
@@ -199,8 +198,8 @@ func (sh *share) stopAnnouncing() {
 	}
 }
 
-// startAnnouncing starts the announce loop. It needs ops. The loop keeps the
-// values of ctx and ignores its end.
+// startAnnouncing starts a goroutine that announces the payload to the tracker. The goroutine uses the values of
+// ctx, but runs until stopAnnouncing. The caller must hold Swarm.ops.
 func (s *Swarm) startAnnouncing(ctx context.Context, sh *share, call Announcer) {
 	sh.announce = call
 	sh.resumeAnnouncing = func() { s.startAnnouncing(ctx, sh, call) }
@@ -214,10 +213,9 @@ func (s *Swarm) startAnnouncing(ctx context.Context, sh *share, call Announcer) 
 	})
 }
 
-// PieceStarted implements piecestore.Watcher. With a single peer, it makes the
-// library finish started pieces first, because partial pieces are lost in a
-// crash. With more peers the higher priority would make the library request the
-// same blocks from several. The library's lock is not held.
+// PieceStarted implements piecestore.Watcher. With a single peer, it makes the BitTorrent library finish started
+// pieces first, because partial pieces are lost in a crash. With more peers the higher priority would make the
+// library request the same blocks from several. The library's lock is not held.
 func (sh *share) PieceStarted(index int) {
 	t := sh.torrent.Load()
 	if t == nil || sh.started[index].Swap(true) || t.Stats().ActivePeers > 1 {
@@ -226,18 +224,18 @@ func (sh *share) PieceStarted(index int) {
 	t.Piece(index).SetPriority(torrent.PiecePriorityNext)
 }
 
-// pieceVerified implements pieceWatcher.
+// PieceVerified implements piecestore.Watcher.
 func (sh *share) PieceVerified(index int) {
 	sh.ledger.verified(index)
-	if d := sh.entrance.division; d != nil {
+	if d := sh.conns.division; d != nil {
 		d.Has(index)
 		sh.s.divideSoon()
 	}
 }
 
-// PieceCorrupt implements piecestore.Watcher. The library's lock is not held.
+// PieceCorrupt implements piecestore.Watcher. The BitTorrent library's lock is not held.
 func (sh *share) PieceCorrupt(index int) {
-	sh.s.stirred.Notify() // the payload may have been complete
+	sh.s.changed.Notify() // wake the watchers, which sleep while all payloads are complete
 	senders, suspect := sh.ledger.corrupt(index)
 	if len(senders) == 0 {
 		return
@@ -255,7 +253,7 @@ func (sh *share) PieceCorrupt(index int) {
 // fetch.
 const accessInterval = 2 * time.Second
 
-func (s *Swarm) serves(peer peers.Peer, h metainfo.Hash) bool {
+func (s *Swarm) mayServe(peer peers.Peer, h metainfo.Hash) bool {
 	return s.cfg.Serves == nil || s.cfg.Serves(s.ctx, peer, h.HexString())
 }
 
@@ -269,7 +267,7 @@ func (s *Swarm) watchAccess(ctx context.Context) {
 				continue // it is being opened
 			}
 			for _, c := range t.PeerConns() {
-				if peer, ok := s.registry.Identity(c.RemoteAddr.String()); ok && !s.serves(peer, sh.hash) {
+				if peer, ok := s.registry.Identity(c.RemoteAddr.String()); ok && !s.mayServe(peer, sh.hash) {
 					_ = c.Close()
 				}
 			}

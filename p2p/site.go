@@ -12,35 +12,38 @@ import (
 	"redflag/p2p/workaround"
 )
 
-// The machines of a site divide the pieces among themselves, so that each crosses the site's link
-// once. The library requests whatever a peer announces. So conn hides what nodes and other sites
-// announce, and shows the library the pieces that plan.Division releases.
+// The machines of a site (a local network) divide the pieces among themselves, so that each piece crosses the site's
+// link once. The BitTorrent library would request any piece that a peer announces. So conn hides the announcements
+// of nodes and other sites, and shows the library only the pieces that plan.Division assigns to this machine.
 
 const (
-	// divisionInterval is the longest time between two rounds of releasing pieces.
+	// divisionInterval is the longest time between two checks for pieces that this machine may request from outside
+	// its site.
 	divisionInterval = 100 * time.Millisecond
-	// readTimeout is how long a peer may be silent. The library uses the same timeout.
+	// readTimeout is how long a peer may be silent. The BitTorrent library uses the same timeout.
 	readTimeout = 150 * time.Second
 )
 
-// entrance holds the connections of one payload, and decides which pieces this machine fetches for the site.
-type entrance struct {
+// connSet holds the connections of one payload, and the division that decides which pieces this machine fetches for
+// its site.
+type connSet struct {
 	division *plan.Division // nil on a node, which has no site
 
 	// stranger is signalled when an agent connects that no tracker has listed: the agent may be a new
 	// machine of this site.
 	stranger chan struct{}
-	// visited says that a peer has asked for the payload since the last announce.
+	// visited is true if a peer has connected for this payload since the last announce.
 	visited atomic.Bool
 
-	mu    sync.Mutex // a leaf lock
+	mu    sync.Mutex // no other lock is taken while it is held
 	conns []*conn    // a peer has two while both sides connect at once
-	asked bool       // stranger was signalled while no neighbours were known
+	asked bool       // the channel stranger has been signalled at least once
 }
 
-// enter adds a connection whose handshake names the payload.
-func (e *entrance) enter(c *conn) {
-	stranger := c.swarm.stranger(c.peer)
+// add adds a connection to the payload's set, and registers its peer with the division. If no tracker has listed the
+// peer, it triggers an announce.
+func (e *connSet) add(c *conn) {
+	stranger := c.swarm.hasUnknownSite(c.peer)
 	e.mu.Lock()
 	e.conns = append(e.conns, c)
 	if stranger && (!e.asked || c.share.siteOnly.Load()) {
@@ -54,13 +57,13 @@ func (e *entrance) enter(c *conn) {
 	if e.division != nil && c.peer.Near {
 		e.division.Join(c.peer.ID)
 	}
-	if e.division != nil && c.distantNode() {
-		e.division.Distant(c.distance)
+	if e.division != nil && c.isDistantNode() {
+		e.division.SetRoundTrip(c.distance)
 	}
 }
 
-// exit removes a closed connection.
-func (e *entrance) exit(c *conn) {
+// remove removes a closed connection.
+func (e *connSet) remove(c *conn) {
 	e.mu.Lock()
 	e.conns = slices.DeleteFunc(e.conns, func(o *conn) bool { return o == c })
 	e.mu.Unlock()
@@ -73,8 +76,8 @@ func (e *entrance) exit(c *conn) {
 	}
 }
 
-// to returns the connections to the peer that has the made-up address addr.
-func (e *entrance) to(addr string) (list []*conn) {
+// byAddr returns the connections to the peer that has the synthetic address addr.
+func (e *connSet) byAddr(addr string) (list []*conn) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, c := range e.conns {
@@ -85,34 +88,36 @@ func (e *entrance) to(addr string) (list []*conn) {
 	return list
 }
 
-func (e *entrance) all() []*conn {
+func (e *connSet) all() []*conn {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return slices.Clone(e.conns)
 }
 
-// divide releases pieces of all payloads that are being fetched, until ctx ends.
-func (s *Swarm) divide(ctx context.Context) {
+// runDivisions repeatedly lets each unfinished download request the pieces that it has claimed for its site, until
+// ctx ends.
+func (s *Swarm) runDivisions(ctx context.Context) {
 	for range s.whileFetching(ctx, divisionInterval, s.arrived) {
 		for _, sh := range s.all() {
-			if !sh.payload.IsComplete() && sh.entrance.division.Active() {
-				sh.release()
+			if !sh.payload.IsComplete() && sh.conns.division.Active() {
+				sh.releasePieces()
 			}
 		}
 	}
 }
 
-// release shows the library the pieces that it may request now.
-func (sh *share) release() {
-	for _, r := range sh.entrance.division.Next() {
+// releasePieces shows the BitTorrent library the pieces that this machine may now request from outside its site, and
+// sends the changed claims to the machines of the site.
+func (sh *share) releasePieces() {
+	for _, r := range sh.conns.division.Next() {
 		if c, ok := r.From.(*conn); ok && c.entered.Load() != nil {
 			c.releases.add(r.Piece)
 		} else { // the connection was closed while the peer was announcing pieces
-			sh.entrance.division.Remove(r.From)
+			sh.conns.division.Remove(r.From)
 		}
 	}
-	for _, c := range sh.entrance.all() {
-		sh.tell(c)
+	for _, c := range sh.conns.all() {
+		sh.sendClaims(c)
 		if c.releases.pending() {
 			c.woken.Store(true)
 			_ = c.SetReadDeadline(time.Now()) // wakes Read, which delivers the released pieces
@@ -120,9 +125,9 @@ func (sh *share) release() {
 	}
 }
 
-// releases are pieces of a peer that the library may see from now on.
+// releases holds the pieces of a peer that were hidden from the BitTorrent library, and that it may now request.
 type releases struct {
-	mu     sync.Mutex // a leaf lock
+	mu     sync.Mutex // no other lock is taken while it is held
 	pieces []int
 	waits  bool // some pieces could not be shown yet
 }
@@ -139,15 +144,17 @@ func (r *releases) pending() bool {
 	return r.waits || len(r.pieces) > 0
 }
 
-// show appends released pieces to b, which the library reads next.
-func (r *releases) show(b []byte, in *workaround.Inbound, h workaround.Handler) []byte {
+// appendHaves appends a have message for each released piece to b, which the BitTorrent library reads next as if the
+// peer had sent it.
+func (r *releases) appendHaves(b []byte, in *workaround.Inbound, h workaround.Handler) []byte {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.waits && len(r.pieces) == 0 {
 		return b
 	}
 	b, done := in.Announce(b, r.pieces, h)
-	r.pieces, r.waits = nil, !done
+	r.pieces = nil
+	r.waits = !done
 	return b
 }
 
@@ -157,31 +164,34 @@ func (c *conn) Have(piece uint32) bool {
 	case d == nil:
 	case c.peer.Near:
 		d.NeighbourHas(c.peer.ID, int(piece))
-	case c.exclusive():
-	case d.Active() && (!c.peer.Node || c.siteNumber.Load() != 0): // a node of an old version offers each piece to one agent
+	case c.isForeignNode():
+	case d.Active() && (!c.peer.Node || c.siteNumber.Load() != 0): // the pieces of an old node are never hidden, because it offers each to only one agent
 		d.Add(c, int(piece))
 		return false
 	case c.peer.Node:
-		d.Fetches(c, int(piece))
+		d.MarkFetching(c, int(piece))
 	}
 	return true
 }
 
-// exclusive reports whether the peer is a node of another region, from which no neighbour fetches: the
-// tracker shows such a node only to the region's WAN fetcher, which fetches all pieces.
-func (c *conn) exclusive() bool {
+// isForeignNode reports whether this machine is an agent and the peer is a node of another region. The tracker lists
+// such a node for only one agent, which must therefore fetch all pieces itself.
+func (c *conn) isForeignNode() bool {
 	return c.peer.Node && !c.swarm.cfg.Self.Node && c.peer.Region != c.swarm.cfg.Self.Region
 }
 
 // HaveMany implements workaround.Handler.
 func (c *conn) HaveMany(bitfield []byte) bool {
 	d := c.division()
-	if d == nil || !c.peer.Near && !d.Active() || c.exclusive() {
+	if d == nil || c.isForeignNode() {
+		return true
+	}
+	if !c.peer.Near && !d.Active() {
 		return true
 	}
 	var pieces []int
 	for i := range c.share.payload.Pieces {
-		if bitfield == nil || i/8 < len(bitfield) && bitfield[i/8]>>(7-i%8)&1 == 1 {
+		if bitfield == nil || (i/8 < len(bitfield) && bitfield[i/8]>>(7-i%8)&1 == 1) {
 			pieces = append(pieces, i)
 		}
 	}
@@ -193,56 +203,57 @@ func (c *conn) HaveMany(bitfield []byte) bool {
 	return false
 }
 
-// division returns the division of the payload; nil on a node.
+// division returns the plan by which the machines of this site divide the connection's payload. It is nil on a node.
 func (c *conn) division() *plan.Division {
 	if c.share == nil {
 		return nil
 	}
-	return c.share.entrance.division
+	return c.share.conns.division
 }
 
-// leaveEntrance removes a closed connection from the payload named in its handshake.
-func (c *conn) leaveEntrance() {
+// leaveShare removes a closed connection from the connection set of its payload.
+func (c *conn) leaveShare() {
 	if sh := c.entered.Swap(nil); sh != nil {
-		sh.entrance.exit(c)
+		sh.conns.remove(c)
 	}
 }
 
-// far reports whether a peer is an agent of another site, according to a tracker.
-func (s *Swarm) far(p peers.Peer) bool {
+// isInOtherSite reports whether a tracker has listed the peer as an agent of another site.
+func (s *Swarm) isInOtherSite(p peers.Peer) bool {
 	near, known := s.registry.SameSite(p.ID)
 	return !p.Node && !p.Near && known && !near
 }
 
-// stranger reports whether the peer is an agent whose site is unknown.
-func (s *Swarm) stranger(p peers.Peer) bool {
+// hasUnknownSite reports whether the peer is an agent whose site is unknown.
+func (s *Swarm) hasUnknownSite(p peers.Peer) bool {
 	_, known := s.registry.SameSite(p.ID)
 	return !p.Node && !p.Near && !known
 }
 
-// otherSitePenalty is how long an agent of another site is refused: until its next announce, whose
-// answer no longer lists this machine.
+// otherSitePenalty is how long an agent of another site is refused. By then it has announced again, and the tracker
+// no longer lists this machine for it.
 const otherSitePenalty = 3 * time.Second
 
-// stayInSite sets whether pieces are exchanged only with agents of the same site, as a tracker decided.
-// asked is when the tracker was called. Its answer would have listed any neighbour that was connected
-// by then.
-func (sh *share) stayInSite(only bool, asked time.Time) {
+// setSiteOnly records whether the tracker restricts this download to agents of the same site, and if so disconnects
+// all other agents. asked is the time of the announce: an agent that was connected by then and is not listed must be
+// in another site.
+func (sh *share) setSiteOnly(only bool, asked time.Time) {
 	sh.siteOnly.Store(only)
 	if !only {
 		return
 	}
-	for _, c := range sh.entrance.all() {
-		if sh.s.far(c.peer) || sh.s.stranger(c.peer) && c.since.Before(asked) {
+	for _, c := range sh.conns.all() {
+		if sh.s.isInOtherSite(c.peer) || (sh.s.hasUnknownSite(c.peer) && c.since.Before(asked)) {
 			sh.s.registry.Refuse(c.peer.ID, otherSitePenalty)
 			_ = c.Close()
 		}
 	}
 }
 
-// reconnectNear closes the connection to a neighbour that was mistaken for a peer of another site.
+// reconnectNear closes the connections to a machine of this site that were opened while it was thought to be in
+// another site. The next connection then treats it as local.
 func (sh *share) reconnectNear(id string) {
-	for _, c := range sh.entrance.to(sh.s.registry.Address(id).String()) {
+	for _, c := range sh.conns.byAddr(sh.s.registry.Address(id).String()) {
 		if !c.peer.Near {
 			_ = c.Close()
 		}

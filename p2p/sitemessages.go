@@ -7,18 +7,21 @@ import (
 	pp "github.com/anacrolix/torrent/peer_protocol"
 )
 
-// tell informs a peer about the division. A node is told once that the pieces are divided; a
-// neighbour gets the changes to this machine's claims. tell does not block.
-func (sh *share) tell(c *conn) {
+// sendClaims sends the pending changes of this machine's piece claims to a peer in the same site. A node instead
+// gets a single empty message, which says that the site divides the download. sendClaims does not block.
+func (sh *share) sendClaims(c *conn) {
 	number := c.siteNumber.Load()
-	if number == 0 || !c.peer.Node && !c.peer.Near || c.telling.Swap(true) {
+	if number == 0 || (!c.peer.Node && !c.peer.Near) {
+		return
+	}
+	if alreadySending := c.telling.Swap(true); alreadySending {
 		return
 	}
 	if c.peer.Node {
 		sh.s.work.Go(func() { c.writeExtension(number, nil) })
 		return
 	}
-	news := sh.entrance.division.News(c.peer.ID)
+	news := sh.conns.division.NextMessage(c.peer.ID)
 	if len(news) == 0 {
 		c.telling.Store(false)
 		return
@@ -36,35 +39,36 @@ func (c *conn) writeExtension(number uint32, body []byte) {
 	_ = c.write(append(b, body...)) // a failure closes the connection
 }
 
-// onSiteExtension records a peer's number for workaround.ExtensionSite, which is 0 if the peer lacks
-// the extension. It runs in a callback of the library.
+// onSiteExtension records the message number that a peer has chosen for workaround.ExtensionSite (BEP 10), or 0 if
+// the peer does not support it. It runs in a callback of the BitTorrent library.
 func (sh *share) onSiteExtension(from *torrent.PeerConn, number pp.ExtensionNumber) {
-	for _, c := range sh.entrance.to(from.RemoteAddr.String()) {
+	for _, c := range sh.conns.byAddr(from.RemoteAddr.String()) {
 		if !c.spoke.Load() { // a second connection, which the library does not use yet
 			continue
 		}
 		c.siteNumber.Store(uint32(number))
-		if d := sh.entrance.division; d != nil && c.peer.Near {
-			d.Greeted(c.peer.ID, number != 0)
+		if d := sh.conns.division; d != nil && c.peer.Near {
+			d.HandshakeDone(c.peer.ID, number != 0)
 			sh.s.divideSoon()
 		}
 	}
 }
 
-// onSiteMessage records the claims of a neighbour. On a node, it shows all pieces to the sender. It runs in a
-// callback of the library.
+// onSiteMessage handles a message of the site extension. An agent records the piece claims in it, and a node
+// announces all its pieces to the sender. It runs in a callback of the BitTorrent library.
 func (sh *share) onSiteMessage(from *torrent.PeerConn, body []byte) {
-	for _, c := range sh.entrance.to(from.RemoteAddr.String()) {
+	for _, c := range sh.conns.byAddr(from.RemoteAddr.String()) {
 		if o := c.offers.Load(); o != nil {
-			o.showAll(sh.payload.Pieces)
+			o.offerAll(sh.payload.Pieces)
 		}
-		if d := sh.entrance.division; d != nil && d.TakeNews(c.peer.ID, body) {
+		if d := sh.conns.division; d != nil && d.HandleMessage(c.peer.ID, body) {
 			sh.s.divideSoon()
 		}
 	}
 }
 
-// divideSoon releases pieces and tells neighbours without waiting for divisionInterval.
+// divideSoon wakes the goroutine that divides downloads within the site, so that it does not wait for its next
+// interval.
 func (s *Swarm) divideSoon() {
 	select {
 	case s.arrived <- struct{}{}:

@@ -38,7 +38,7 @@ func TestRestartHashesNothing(t *testing.T) {
 		require.NoError(t, before.Close())
 		after := w.Join(before.Peer, p2ptest.Options{Dir: before.Dir})
 		requirePayload(t, after, torrent, want)
-		require.Zero(t, after.Checked(), "%s reads nothing to give it again", after.Peer.ID)
+		require.Zero(t, after.RecheckedBytes(), "%s reads nothing to give it again", after.Peer.ID)
 		require.NoError(t, after.SeedAll(after.Announce))
 	}
 	late := w.Join(agent(2), p2ptest.Options{})
@@ -91,7 +91,7 @@ func TestPayloadWithoutAFittingStampIsHashedAgain(t *testing.T) {
 			again := w.Join(m.Peer, p2ptest.Options{Dir: m.Dir})
 			require.NoError(t, again.SeedAll(again.Announce))
 			require.Eventually(t, func() bool { return again.Has(torrent.InfoHash) }, testwait.Patience, time.Millisecond)
-			require.EqualValues(t, len(want), again.Checked())
+			require.EqualValues(t, len(want), again.RecheckedBytes())
 			requirePayload(t, again, torrent, want)
 			require.Eventually(t, func() bool {
 				left, ok := w.Tracker.Left(torrent.InfoHash, m.Peer.ID)
@@ -101,7 +101,7 @@ func TestPayloadWithoutAFittingStampIsHashedAgain(t *testing.T) {
 			require.NoError(t, again.Close())
 			third := w.Join(m.Peer, p2ptest.Options{Dir: m.Dir})
 			requirePayload(t, third, torrent, want)
-			require.Zero(t, third.Checked(), "once is enough")
+			require.Zero(t, third.RecheckedBytes(), "once is enough")
 		})
 	}
 }
@@ -132,14 +132,14 @@ func TestCorruptedPayloadIsNotGiven(t *testing.T) {
 	again := w.Join(m.Peer, p2ptest.Options{Dir: m.Dir})
 	got, err := again.Fetch(t.Context(), again.Spec(torrent), nil)
 	require.NoError(t, err)
-	require.EqualValues(t, len(want), again.Checked())
+	require.EqualValues(t, len(want), again.RecheckedBytes())
 	require.Equal(t, torrent.PieceLength, got.FromNodes, "one piece was bad")
 	requirePayload(t, again, torrent, want)
 
 	require.NoError(t, again.Close())
 	third := w.Join(m.Peer, p2ptest.Options{Dir: m.Dir})
 	requirePayload(t, third, torrent, want)
-	require.Zero(t, third.Checked())
+	require.Zero(t, third.RecheckedBytes())
 }
 
 // TestPayloadDamagedWhileItIsShared changes a byte on disk while a node shares the payload. The

@@ -19,7 +19,7 @@ type Stats struct {
 	FromSite int64
 	// ToSite is the part of ToPeers that went to the same site.
 	ToSite int64
-	// SiteOnly says that pieces are exchanged with machines of the same site only.
+	// SiteOnly is true if pieces are exchanged with machines of the same site only.
 	SiteOnly bool
 	// Neighbours is the number of connected machines of the same site.
 	Neighbours int
@@ -44,10 +44,11 @@ func (s *Swarm) Shares() []string {
 	return found
 }
 
-// Neighbours returns the largest number of neighbours that one download is connected to, and false without a download.
+// Neighbours returns the largest number of machines in this site that any running download is connected to.
+// downloading is false if no download is running.
 func (s *Swarm) Neighbours() (most int, downloading bool) {
 	for _, sh := range s.all() {
-		if d := sh.entrance.division; d != nil && !sh.payload.IsComplete() {
+		if d := sh.conns.division; d != nil && !sh.payload.IsComplete() {
 			most = max(most, d.Neighbours())
 			downloading = true
 		}
@@ -73,7 +74,7 @@ func (s *Swarm) Stats(infoHash string) (Stats, bool) {
 
 func (sh *share) stats() Stats {
 	sums := sh.ledger.totals(sh.payload.IsComplete())
-	if sh.earlier != nil { // nothing has been received since
+	if sh.earlier != nil { // the payload was complete when it was reopened, so it has received nothing since
 		sums = *sh.earlier
 	}
 	sums.Total = sh.payload.Length
@@ -81,7 +82,7 @@ func (sh *share) stats() Stats {
 	sums.ToPeers += sh.sent.Load()
 	sums.ToSite += sh.sentNear.Load()
 	sums.SiteOnly = sh.siteOnly.Load()
-	if d := sh.entrance.division; d != nil {
+	if d := sh.conns.division; d != nil {
 		sums.Neighbours = d.Neighbours()
 	}
 	if t := sh.torrent.Load(); t != nil {
@@ -100,7 +101,7 @@ func (s *Swarm) Awaits(infoHash string) bool {
 		return false
 	}
 	sh := s.share(hash)
-	return sh != nil && sh.entrance.division != nil && sh.entrance.division.Awaits()
+	return sh != nil && sh.conns.division != nil && sh.conns.division.Awaits()
 }
 
 // Info returns the bencoded info dictionary of a complete payload.
@@ -113,7 +114,7 @@ func (s *Swarm) Info(infoHash string) ([]byte, error) {
 	if d != nil {
 		layout, err := s.store.Layout(hash)
 		if err != nil {
-			s.wake(hash) // it fails too, and has the payload verified
+			s.openIfDormant(hash) // opening fails too, which starts a verification of the payload
 			return nil, err
 		}
 		return layout.Encode(), nil

@@ -48,13 +48,13 @@ type Config struct {
 	// when the peer connects and every two seconds afterwards, and it may block.
 	// Nil allows every peer.
 	Serves func(ctx context.Context, peer peers.Peer, infoHash string) bool
-	// Upload and Download cap all connections of the swarm together; nil is
-	// unlimited.
+	// Upload and Download limit the rate of all connections of the swarm together; nil is unlimited.
 	Upload, Download *ratelimit.Bucket
-	// Limit, if not nil, applies caps to a connection in their place. Download still sizes the request window.
+	// Limit, if not nil, applies rate limits to a connection instead of Upload and Download. Download still
+	// determines how many requests are outstanding.
 	Limit func(*ratelimit.Conn)
-	// SiteUpload and SiteDownload replace them on connections between agents of
-	// one site: as the tracker says, or else of the same /24 or /64.
+	// SiteUpload and SiteDownload replace Upload and Download on connections between agents of one site. The tracker
+	// says who is in the site; otherwise it is the same /24 or /64 network.
 	SiteUpload, SiteDownload *ratelimit.Bucket
 	// Connected, if not nil, is called when a peer has named the payload of a connection. It must not block.
 	Connected func(c net.Conn, peer peers.Peer, infoHash string)
@@ -64,23 +64,23 @@ type Config struct {
 	// Banned, if not nil, is called each time that a peer is banned for corrupt
 	// data. It must not block.
 	Banned func(peerID string)
-	// Damaged, if not nil, is called when a complete payload has gone bad on disk, and is no longer
-	// shared. It must not block, and must not call the swarm.
+	// Damaged, if not nil, is called when a complete payload has become corrupt on disk, and is no longer shared. It
+	// must not block, and must not call the swarm.
 	Damaged func(Damage)
 	// Dropped, if not nil, is notified when a payload is no longer shared, for whatever reason.
 	Dropped *backoff.Signal
-	// Listed, if not nil, reports whether trackers list this machine for the payloads of Offered without
-	// announces. Such a payload is then announced only while peers connect. It must not block.
+	// Listed, if not nil, reports whether trackers list this machine as a seed even without announces. While they
+	// do, a complete payload is announced only when peers connect. It must not block.
 	Listed func() bool
-	// Relisted reports that the result of Listed may have changed. It is nil if that never happens.
+	// Relisted is notified when the result of Listed may have changed. It is nil if that never happens.
 	Relisted *backoff.Signal
-	// Pace, if not nil, is called with each announce. A download that has its node announces again only once
-	// tooSoon reports false. Neither may block.
+	// Pace, if not nil, slows down announces. It is called after each announce of a download that is connected to a
+	// node, and the next announce waits until the returned function reports false. Neither may block.
 	Pace func() (tooSoon func() bool)
-	// CloseIdle keeps a complete payload open only while somebody fetches it. It is for nodes, whose payloads need no
-	// announces: Seed and SeedAll skip closed payloads, and Give and Offered do not know them.
+	// CloseIdle closes complete payloads while no peer downloads them. It is meant for nodes, which need not
+	// announce their payloads: Seed, SeedAll, Give and Offered ignore closed payloads.
 	CloseIdle bool
-	// Unchecked sends blocks without checking them, so that a test can have a peer that lies.
+	// Unchecked turns off the check of outgoing blocks, so that a test can have a peer that sends corrupt data.
 	Unchecked bool
 	Logger    hclog.Logger
 }
@@ -94,10 +94,10 @@ type Swarm struct {
 	store    *piecestore.Store
 	client   *torrent.Client
 
-	uplink uplink.Queue // to peers of other sites
-	toSite uplink.Queue // to peers of this site: over another link
+	uplink uplink.Queue // upload queue for peers of other sites
+	toSite uplink.Queue // upload queue for peers of this site, which use another link
 
-	streams requests.Streams // from distant nodes; for callbacks of the library
+	streams requests.Streams // request limits for distant nodes; used only in callbacks of the library
 
 	stallTimeout atomic.Int64            // requests.StallTimeout, or less in a test
 	copies       atomic.Pointer[float64] // see LimitCopies
@@ -106,27 +106,27 @@ type Swarm struct {
 	stop context.CancelFunc
 	work sync.WaitGroup // goroutines of this package
 
-	// ops serializes opening and dropping of torrents. Calls to the library are
-	// made with ops held; callbacks of the library must not take it.
+	// ops serializes opening and dropping of torrents. Calls to the BitTorrent library are made with ops held;
+	// callbacks of the library must not take it.
 	ops sync.Mutex
 
-	seedAll Announcer // set by SeedAll; needs ops
+	seedAll Announcer // set by SeedAll; guarded by ops
 
-	stirred backoff.Signal // reports that a share was added, has lost a piece or has got a peer
+	changed backoff.Signal // notified when a payload was added, has lost a piece or has got a peer
 	arrived chan struct{}  // signalled when a piece or a neighbour has arrived
-	badRead chan struct{}  // signalled when a block for a peer could not be read, or had gone bad
+	badRead chan struct{}  // signalled when a block for a peer could not be read, or had become corrupt
 
 	recheckedBytes atomic.Int64 // bytes
 
-	mu       sync.Mutex // a leaf
+	mu       sync.Mutex // no other lock is taken while it is held
 	shares   map[metainfo.Hash]*share
 	dormant  map[metainfo.Hash]*dormant
-	rechecks map[metainfo.Hash]*recheck // that have not ended
+	rechecks map[metainfo.Hash]*recheck // the verifications that are queued or running
 }
 
-// New opens the store and shares the complete payloads in it. Payloads whose
-// stamp does not fit are hashed again in the background, and shared once they
-// prove to be complete. Nothing is announced before Seed, SeedAll or Fetch.
+// New opens the piece store and shares the complete payloads in it. Payloads whose files may have changed are hashed
+// again in the background, and shared once they prove to be correct. Nothing is announced before Seed, SeedAll or
+// Fetch.
 func New(cfg Config) (*Swarm, error) {
 	s := &Swarm{
 		cfg:      cfg,
@@ -139,10 +139,12 @@ func New(cfg Config) (*Swarm, error) {
 		badRead:  make(chan struct{}, 1),
 	}
 	var err error
-	if s.store, err = piecestore.Open(cfg.Dir, s.onBadInfo); err != nil {
+	s.store, err = piecestore.Open(cfg.Dir, s.onBadInfo)
+	if err != nil {
 		return nil, err
 	}
-	if s.client, err = torrent.NewClient(s.clientConfig()); err != nil {
+	s.client, err = torrent.NewClient(s.clientConfig())
+	if err != nil {
 		_ = s.store.Close()
 		return nil, fmt.Errorf("open swarm: %w", err)
 	}
@@ -174,7 +176,7 @@ func New(cfg Config) (*Swarm, error) {
 	if cfg.Self.Node {
 		s.work.Go(func() { s.tickOffers(s.ctx) })
 	} else {
-		s.work.Go(func() { s.divide(s.ctx) })
+		s.work.Go(func() { s.runDivisions(s.ctx) })
 	}
 	return s, nil
 }
@@ -300,13 +302,13 @@ func (s *Swarm) Has(infoHash string) bool {
 		return false
 	}
 	sh, d := s.find(hash)
-	return d != nil || sh != nil && sh.payload.IsComplete()
+	return d != nil || (sh != nil && sh.payload.IsComplete())
 }
 
 // Complete returns the info hashes of the complete payloads, in no order.
 func (s *Swarm) Complete() []string {
 	var found []string
-	open, closed := s.holdings()
+	open, closed := s.openAndDormant()
 	for h := range closed {
 		found = append(found, h.HexString())
 	}
@@ -413,8 +415,7 @@ func (s *Swarm) Remove(infoHash string) error {
 	return s.store.Remove(hash)
 }
 
-// reportBans reports each ban once. The library bans a peer whose
-// blocks differ from the verified ones.
+// reportBans reports each ban once. The BitTorrent library bans a peer whose blocks differ from the verified ones.
 func (s *Swarm) reportBans() {
 	for _, ip := range s.client.BadPeerIPs() {
 		addr := net.JoinHostPort(ip, strconv.Itoa(peers.Port))

@@ -6,10 +6,10 @@ import (
 	"github.com/anacrolix/torrent"
 )
 
-// unusedTime is how long a peer may take nothing of a complete payload and keep its connection.
+// unusedTime is how long a peer may download nothing of a complete payload before its connection is closed.
 const unusedTime = 2 * time.Minute
 
-// lastUploads has the bytes that each connection has uploaded, and since when they have not grown.
+// lastUploads records for each connection how many bytes were uploaded, and when that number last changed.
 type lastUploads map[*torrent.PeerConn]lastUpload
 
 type lastUpload struct {
@@ -17,9 +17,9 @@ type lastUpload struct {
 	at    time.Time
 }
 
-// closeUnused closes the connections of a complete payload whose peers are complete too, or take nothing. The
-// library can leave two seeders interested in each other, and their keep-alives and announces would never end.
-// It returns the argument for the next call.
+// closeUnused closes the connections of a complete payload whose peers are complete too, or have downloaded nothing
+// for unusedTime. The BitTorrent library can leave two seeds connected for ever, with endless keep-alives and
+// announces. The caller passes the result to the next call.
 func (sh *share) closeUnused(before lastUploads) lastUploads {
 	open := lastUploads{}
 	for _, pc := range sh.torrent.Load().PeerConns() {
@@ -28,12 +28,13 @@ func (sh *share) closeUnused(before lastUploads) lastUploads {
 		if bytes := stats.BytesWrittenData.Int64(); !known || bytes != last.bytes {
 			last = lastUpload{bytes, time.Now()}
 		}
-		// The first call leaves time for the last have messages, which tell a node that this machine is complete.
-		if !known || stats.RemotePieceCount < sh.payload.Pieces && time.Since(last.at) < unusedTime {
+		// Keep a connection that is seen for the first time, so that the last have messages can tell a node that
+		// this machine is complete.
+		if !known || (stats.RemotePieceCount < sh.payload.Pieces && time.Since(last.at) < unusedTime) {
 			open[pc] = last
 			continue
 		}
-		for _, c := range sh.entrance.to(pc.RemoteAddr.String()) {
+		for _, c := range sh.conns.byAddr(pc.RemoteAddr.String()) {
 			_ = c.Close()
 		}
 	}

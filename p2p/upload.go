@@ -25,9 +25,9 @@ var (
 	_ uplink.Sender      = (*conn)(nil)
 )
 
-// Busy implements workaround.Handler: have messages must not disturb a peer that has
-// requests to answer. The window of a distant node is kept open instead.
-func (c *conn) Busy() bool { return c.share != nil && !c.distantNode() && c.share.stalls.Busy(c.key) }
+// Busy implements workaround.Handler. It reports whether the peer has many requests to answer, so that its have
+// messages should be delayed. It is false for a distant node, whose request pipeline is refilled instead.
+func (c *conn) Busy() bool { return c.share != nil && !c.isDistantNode() && c.share.stalls.Busy(c.key) }
 
 // Request implements workaround.Handler.
 func (c *conn) Request(r workaround.Request) error {
@@ -60,10 +60,10 @@ var messages = sync.Pool{New: func() any { return new([blockHeader + infodict.Bl
 
 // Send implements uplink.Sender.
 func (c *conn) Send(b uplink.Block) error {
-	buf := messages.Get().(*[blockHeader + infodict.BlockSize]byte) //nolint:forcetypeassert // New makes no other
+	buf := messages.Get().(*[blockHeader + infodict.BlockSize]byte) //nolint:forcetypeassert // the pool holds only this type
 	defer messages.Put(buf)
 	m := buf[:blockHeader+b.Length]
-	if !c.share.gives(c.peer) || c.share.read(m[blockHeader:], b.Piece, b.Offset) != nil {
+	if !c.share.mayUploadTo(c.peer) || c.share.read(m[blockHeader:], b.Piece, b.Offset) != nil {
 		return c.Reject([]uplink.Block{b})
 	}
 	binary.BigEndian.PutUint32(m, uint32(len(m)-prefixSize))
@@ -84,12 +84,13 @@ func (c *conn) Send(b uplink.Block) error {
 	return nil
 }
 
-// write writes whole messages between those of the library.
+// write sends complete protocol messages of this package, without interleaving them with the BitTorrent library's
+// messages.
 func (c *conn) write(p []byte) error {
 	c.writeMu.Lock()
 	defer c.writeMu.Unlock()
 	if _, err := c.Conn.Write(p); err != nil {
-		_ = c.Close() // the library may have nothing to write that would fail
+		_ = c.Close() // close it here, because the library may not write again and would not notice the error
 		return err
 	}
 	return nil

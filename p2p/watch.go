@@ -13,22 +13,25 @@ import (
 	"redflag/p2p/requests"
 )
 
-// whileFetching yields after each period, and for each value of early, while a payload is not complete, until ctx ends.
+// whileFetching returns a sequence of ticks that runs only while a payload is incomplete. It ticks after each period
+// and whenever early receives a value, until ctx ends.
 func (s *Swarm) whileFetching(ctx context.Context, period time.Duration, early <-chan struct{}) iter.Seq[time.Time] {
-	return s.while(ctx, func(sh *share) bool { return !sh.payload.IsComplete() }, period, early)
+	return s.tickWhile(ctx, func(sh *share) bool { return !sh.payload.IsComplete() }, period, early)
 }
 
-// whileActive yields after each period while a payload is not complete or has a peer, until ctx ends.
+// whileActive returns a sequence of ticks that runs only while a payload is incomplete or has a connected peer. It
+// ticks after each period, until ctx ends.
 func (s *Swarm) whileActive(ctx context.Context, period time.Duration) iter.Seq[time.Time] {
-	return s.while(ctx, func(sh *share) bool { return !sh.payload.IsComplete() || len(sh.entrance.all()) > 0 }, period, nil)
+	return s.tickWhile(ctx, func(sh *share) bool { return !sh.payload.IsComplete() || len(sh.conns.all()) > 0 }, period, nil)
 }
 
-// while runs a ticker only while a share is busy. Swarm.stirred must report whatever makes one busy.
-func (s *Swarm) while(ctx context.Context, busy func(*share) bool, period time.Duration, early <-chan struct{}) iter.Seq[time.Time] {
+// tickWhile returns a sequence of ticks that runs only while busy is true for some payload, so that an idle process
+// does not wake up. Any change that can make a payload busy must notify Swarm.changed.
+func (s *Swarm) tickWhile(ctx context.Context, busy func(*share) bool, period time.Duration, early <-chan struct{}) iter.Seq[time.Time] {
 	return func(yield func(time.Time) bool) {
 		ticker := time.NewTicker(period)
 		defer ticker.Stop()
-		for range backoff.Rounds(ctx, 0, &s.stirred) {
+		for range backoff.Rounds(ctx, 0, &s.changed) {
 			for ticker.Reset(period); slices.ContainsFunc(s.all(), busy); {
 				select {
 				case <-ctx.Done():
@@ -63,11 +66,11 @@ func (sh *share) disconnectStalled(passed time.Duration) {
 	for _, addr := range sh.stalls.Tick(passed, time.Duration(sh.s.stallTimeout.Load())) {
 		peer, known := sh.s.registry.Identity(addr)
 		penalty := requests.StallPenalty
-		if sh.behindLink(peer) {
-			if sh.stalls.Delivers(addr, readTimeout) {
+		if sh.isOnlySource(peer) {
+			if sh.stalls.IsDelivering(addr, readTimeout) {
 				continue
 			}
-			penalty = 0 // the site has no other source
+			penalty = 0 // let the node reconnect at once, because the site has no other source
 		}
 		sh.stalls.Forget(addr)
 		if known {
@@ -77,10 +80,11 @@ func (sh *share) disconnectStalled(passed time.Duration) {
 	}
 }
 
-// behindLink reports whether a peer is the node of a site. That neighbours are faster says nothing about it.
-func (sh *share) behindLink(peer peers.Peer) bool { return peer.Node && sh.siteOnly.Load() }
+// isOnlySource reports whether the peer is a node, and the site's only source of the payload. Such a peer is not
+// stalled just because local peers are faster.
+func (sh *share) isOnlySource(peer peers.Peer) bool { return peer.Node && sh.siteOnly.Load() }
 
-// The callbacks below run with the library's lock held.
+// The callbacks below run with the BitTorrent library's lock held.
 
 func (s *Swarm) onSent(e torrent.PeerRequestEvent) {
 	if sh := s.share(e.Peer.Torrent().InfoHash()); sh != nil {

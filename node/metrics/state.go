@@ -265,7 +265,7 @@ func (c stateCollector) collectSwarm(g gauges) {
 	g.set(descQuota, limit)
 	g.set(descOver, float64(over))
 	g.total(descEvicted, float64(evicted))
-	g.total(descChecked, float64(c.Payloads.Swarm.Checked()))
+	g.total(descChecked, float64(c.Payloads.Swarm.RecheckedBytes()))
 }
 
 func (c stateCollector) collectMirror(g gauges) {

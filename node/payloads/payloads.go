@@ -92,7 +92,7 @@ type Swarm interface {
 	Remove(infoHash string) error
 	Shares() []string
 	Stats(infoHash string) (p2p.Stats, bool)
-	Checked() int64
+	RecheckedBytes() int64
 	Close() error
 }
 

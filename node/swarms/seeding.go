@@ -49,7 +49,7 @@ func (s *seeders) put(id string, v *seeder) {
 func (s *seeders) sweep(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	maps.DeleteFunc(s.by, func(_ string, v *seeder) bool { return !v.member.Standing.Holds(now.Add(-reportExpiry)) })
+	maps.DeleteFunc(s.by, func(_ string, v *seeder) bool { return !v.member.Listing.IsValid(now.Add(-reportExpiry)) })
 }
 
 // maxSeedingText bounds the digest and each address in bytes.
@@ -71,16 +71,16 @@ func (t *Tracker) TakeSeeding(r *http.Request, id pki.Identity, s *api.Seeding, 
 	}}
 	t.reports.locate(id.ID, next.member.Site)
 	switch {
-	case last != nil && last.digest == s.Digest && last.member.Standing.Holds(now) && samePlace(&last.member, &next.member):
-		last.member.Standing.Until(until)
+	case last != nil && last.digest == s.Digest && last.member.Listing.IsValid(now) && samePlace(&last.member, &next.member):
+		last.member.Listing.SetExpiry(until)
 		return true
 	case last != nil && last.digest == s.Digest:
 		next.infoHashes = last.infoHashes
 	case s.Digest != "" && len(s.InfoHashes) == 0:
 		return false
 	}
-	next.member.Standing = &tracker.Standing{}
-	next.member.Standing.Until(until)
+	next.member.Listing = &tracker.Listing{}
+	next.member.Listing.SetExpiry(until)
 	listed := map[string]bool{}
 	for hash := range slices.Chunk(next.infoHashes, sha1.Size) {
 		listed[string(hash)] = true
@@ -91,7 +91,7 @@ func (t *Tracker) TakeSeeding(r *http.Request, id pki.Identity, s *api.Seeding, 
 		t.members.Record(api.SiteSwarm, inSite, now)
 	}
 	if t.seeders.put(id.ID, &next); last != nil {
-		last.member.Standing.Until(time.Time{})
+		last.member.Listing.SetExpiry(time.Time{})
 		for hash := range slices.Chunk(last.infoHashes, sha1.Size) {
 			if !listed[string(hash)] { // at once, or an agent could fill the memory with invented ones
 				t.members.Withdraw(hex.EncodeToString(hash), id.ID)

@@ -125,7 +125,7 @@ func (t *Tracker) announce(ctx context.Context, hash string, a forwardedAnnounce
 		return t.complete(hash, a, t.announceSite(ctx, hash, a, now), now)
 	}
 	if home := t.homeNode(hash, a.Region); home.ID != t.replica.ID {
-		a.Seeded = t.members.Seeded(hash, a.Region, now)
+		a.Seeded = t.members.HasListedSeed(hash, a.Region, now)
 		if resp, ok := t.forward(ctx, home, hash, a); ok {
 			if a.Seeded { // only this node knows the seeders that poll it
 				resp.Peers = withPeers(resp.Peers, t.members.Announce(hash, a.member(), now).Peers)
@@ -157,7 +157,7 @@ func (t *Tracker) announceSite(ctx context.Context, hash string, a forwardedAnno
 			resp = all
 		}
 	}
-	if a.Neighbours == 0 && t.members.Newcomer(hash, a.ID, now) {
+	if a.Neighbours == 0 && t.members.IsNewMember(hash, a.ID, now) {
 		more = append(more, t.forwardToEach(ctx, slices.DeleteFunc(t.otherNodes(), func(m gossip.Member) bool { return m.ID == home.ID }), hash, a)...)
 	}
 	for _, other := range more {

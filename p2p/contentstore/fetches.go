@@ -19,14 +19,15 @@ const (
 	// failureTTL is how long a failed fetch is remembered, so that not every caller
 	// starts another one.
 	failureTTL = 15 * time.Second
-	// maxFetches bounds the fetches that run or wait, and the failures remembered.
+	// maxFetches limits the fetches that run or wait, and the failures remembered.
 	maxFetches = 4096
 )
 
 // ErrHeld means that content must not be fetched now, neither through the mesh nor from its origin.
 var ErrHeld = errors.New("held back by RedFlag")
 
-// ErrDeclined ends a fetch whose caller has another way to the same bytes. It is no failure.
+// ErrDeclined ends a fetch because the caller prefers to get the same bytes in another way. It is not logged as a
+// failure.
 var ErrDeclined = errors.New("there is no cheaper way to the content")
 
 // ErrNoLink means that a request or its answer was lost on the way. It says nothing about the content.
@@ -42,7 +43,7 @@ type Fetches struct {
 	cfg   FetchesConfig
 	moved atomic.Int64 // grows with every byte of every fetch
 
-	ctx     context.Context //nolint:containedctx // of all fetches, which outlive the requests for them
+	ctx     context.Context //nolint:containedctx // the parent of all fetches, which outlive the requests that started them
 	stop    context.CancelFunc
 	work    sync.WaitGroup
 	mu      sync.Mutex
@@ -54,8 +55,8 @@ type FetchesConfig struct {
 	Store *Store
 	// Fetch gets content and adds it to Store. It returns the source for the log.
 	Fetch func(ctx context.Context, c api.Content, p *Progress) (from string, err error)
-	// Early reports whether large content is ready for callers as soon as its torrent is known,
-	// because they join the swarm.
+	// Early reports whether callers may use large content before it is complete here. They can if they download it
+	// through BitTorrent, for which they need only its torrent.
 	Early  func() bool
 	Logger hclog.Logger
 }
@@ -78,31 +79,31 @@ func (f *Fetches) Close() {
 type Progress struct {
 	all   *Fetches
 	done  atomic.Int64 // bytes of this content
-	ready *verdict     // the content can be used, or the fetch has failed
-	ended *verdict     // the fetch has returned
+	ready *outcome     // the content can be used, or the fetch has failed
+	ended *outcome     // the fetch has returned
 
 	cancel  context.CancelFunc
-	callers atomic.Int32 // that wait for it now
+	callers atomic.Int32 // number of callers that are waiting for this fetch
 }
 
-// verdict is an outcome that callers wait for.
-type verdict struct {
+// outcome is a result that is set once, and that several goroutines can wait for.
+type outcome struct {
 	once  sync.Once
 	known chan struct{}
 	err   error // valid once known is closed
 }
 
-func newVerdict() *verdict { return &verdict{known: make(chan struct{})} }
+func newOutcome() *outcome { return &outcome{known: make(chan struct{})} }
 
-// give sets the outcome. Only the first call has an effect.
-func (v *verdict) give(err error) {
+// set sets the outcome. Only the first call has an effect.
+func (v *outcome) set(err error) {
 	v.once.Do(func() {
 		v.err = err
 		close(v.known)
 	})
 }
 
-// Add records that work was done: n bytes have arrived, for example.
+// Add records that n more bytes of the content have been processed, usually downloaded.
 func (p *Progress) Add(n int64) {
 	p.all.moved.Add(n)
 	p.done.Add(n)
@@ -111,12 +112,13 @@ func (p *Progress) Add(n int64) {
 // Done returns how many bytes of the content have arrived.
 func (p *Progress) Done() int64 { return p.done.Load() }
 
-// Moved returns a number that grows with the progress of any fetch.
+// Moved returns a counter that grows whenever any fetch makes progress. Callers compare two readings to detect a
+// stall.
 func (f *Fetches) Moved() int64 { return f.moved.Load() }
 
-// Settle ends the wait of all callers: with an error, or because the content can be used.
-// Only the first call has an effect.
-func (p *Progress) Settle(err error) { p.ready.give(err) }
+// Settle wakes all callers that wait for the content. A nil err tells them that the content can be used. Only the
+// first call has an effect.
+func (p *Progress) Settle(err error) { p.ready.set(err) }
 
 // State returns the state of content, and whether it is ready.
 func (f *Fetches) State(c api.Content) (api.ContentState, bool) {
@@ -124,24 +126,25 @@ func (f *Fetches) State(c api.Content) (api.ContentState, bool) {
 	if !ok || item.Size != c.Size {
 		return api.ContentState{}, false
 	}
-	if !f.cfg.Store.Ready(item) && (!f.early() || !f.Runs(c.SHA256)) {
+	if !f.cfg.Store.Ready(item) && (!f.isEarlyEnabled() || !f.Runs(c.SHA256)) {
 		return api.ContentState{}, false
 	}
 	f.cfg.Store.Use(c.SHA256)
 	return api.ContentState{Ready: true, InfoHash: item.InfoHash, PieceLength: item.PieceLength, Modified: f.cfg.Store.Modified(c.SHA256)}, true
 }
 
-func (f *Fetches) early() bool { return f.cfg.Early != nil && f.cfg.Early() }
+func (f *Fetches) isEarlyEnabled() bool { return f.cfg.Early != nil && f.cfg.Early() }
 
-// Runs reports whether content is being fetched, or could not be fetched a moment ago.
+// Runs reports whether a fetch of the content is running, or has failed within the last failureTTL.
 func (f *Fetches) Runs(sha256 string) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.running[sha256] != nil
 }
 
-// Obtain starts a fetch if content is neither here nor being fetched. It returns when the
-// content is ready or, after wait, the progress. The fetch continues when ctx ends.
+// Obtain returns the state of content, and starts a fetch if the content is neither stored nor being fetched. It
+// blocks until the content is ready, but at most for wait; then the state has only the progress. The fetch continues
+// when ctx ends.
 func (f *Fetches) Obtain(ctx context.Context, c api.Content, wait time.Duration) (api.ContentState, error) {
 	if state, ok := f.State(c); ok {
 		return state, nil
@@ -154,17 +157,18 @@ func (f *Fetches) Obtain(ctx context.Context, c api.Content, wait time.Duration)
 	defer p.callers.Add(-1)
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
-	// Content that was ready early is removed again if its swarm fails. Then the rest of the fetch decides.
-	for _, v := range []*verdict{p.ready, p.ended} {
+	// Wait until the content is ready. If it is gone again by then, because its download has failed, wait for the
+	// result of the whole fetch.
+	for _, v := range []*outcome{p.ready, p.ended} {
 		select {
 		case <-v.known:
 		case <-timer.C:
-			// While this content waits for its turn, the others show that work is done.
+			// Report the progress of all fetches, so that the caller sees no stall while this one is queued.
 			return api.ContentState{Progress: f.moved.Load(), Done: min(p.done.Load(), c.Size)}, nil
 		case <-ctx.Done():
 			return api.ContentState{}, ctx.Err()
 		}
-		if errors.Is(v.err, context.Canceled) && f.ctx.Err() == nil { // by StopUnwanted; the next call starts it again
+		if errors.Is(v.err, context.Canceled) && f.ctx.Err() == nil { // StopUnwanted has cancelled it; the next call starts it again
 			return api.ContentState{Progress: f.moved.Load()}, nil
 		}
 		if v.err != nil && v == p.ended { // the content exists, so the caller should try another member
@@ -191,7 +195,8 @@ func (f *Fetches) StopUnwanted() {
 	}
 }
 
-// Forget lets the next caller start another fetch of content, if the last one has failed.
+// Forget removes the record of a finished fetch, so that the next caller retries at once instead of getting the
+// remembered error.
 func (f *Fetches) Forget(sha256 string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -214,9 +219,9 @@ func (f *Fetches) start(ctx context.Context, c api.Content) (*Progress, error) {
 	if len(f.running) >= maxFetches || f.ctx.Err() != nil {
 		return nil, api.Errorf(api.CodeRateLimited, "too many contents are being fetched")
 	}
-	work, cancel := context.WithCancel(context.WithoutCancel(ctx)) // it keeps the correlation ID
+	work, cancel := context.WithCancel(context.WithoutCancel(ctx)) // the new context keeps the correlation ID for the log
 	stop := context.AfterFunc(f.ctx, cancel)                       //nolint:contextcheck // the work outlives the request, not the mirror
-	p := &Progress{all: f, ready: newVerdict(), ended: newVerdict(), cancel: cancel}
+	p := &Progress{all: f, ready: newOutcome(), ended: newOutcome(), cancel: cancel}
 	f.running[c.SHA256] = p
 	f.work.Go(func() {
 		defer cancel()
@@ -228,17 +233,19 @@ func (f *Fetches) start(ctx context.Context, c api.Content) (*Progress, error) {
 
 // run fetches content and logs the result.
 func (f *Fetches) run(ctx context.Context, c api.Content, p *Progress) {
-	log, began := telemetry.For(ctx, f.cfg.Logger).With("name", ItemOf(c).Name, "sha256", c.SHA256, "bytes", c.Size), time.Now()
+	log := telemetry.For(ctx, f.cfg.Logger).With("name", ItemOf(c).Name, "sha256", c.SHA256, "bytes", c.Size)
+	began := time.Now()
 	from, err := f.cfg.Fetch(ctx, c, p)
-	if err == nil { // before the callers look, so that they find it
+	if err == nil { // log before the callers wake up, so that they find the line
 		log.Info(telemetry.MessageContentFetched, "from", from, "ms", time.Since(began).Milliseconds())
 	}
-	// A hold can end at any moment, and a caller that is declined asks again at once in another way.
+	// Remember a failure for a while, except ErrHeld and ErrDeclined: a hold can end at any moment, and a declined
+	// caller retries at once in another way.
 	remember := err != nil && ctx.Err() == nil && !errors.Is(err, ErrHeld) && !errors.Is(err, ErrDeclined)
 	if !remember {
 		f.remove(c.SHA256, p)
 	}
-	p.ended.give(err) // first, because a caller that Settle wakes may call Forget
+	p.ended.set(err) // first, because a caller that Settle wakes may call Forget
 	p.Settle(err)
 	if remember {
 		log.Warn("content not fetched", "from", from, telemetry.KeyError, err)
@@ -247,7 +254,7 @@ func (f *Fetches) run(ctx context.Context, c api.Content, p *Progress) {
 	}
 }
 
-// remove forgets a fetch, unless another has taken its place.
+// remove deletes p from the running fetches, unless a newer fetch of the same content has replaced it.
 func (f *Fetches) remove(sha256 string, p *Progress) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

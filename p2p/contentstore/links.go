@@ -8,8 +8,8 @@ import (
 	"os"
 )
 
-// A hard link lets the store and a package manager have the same content for one write. While a file has another name,
-// the store leaves its modification time alone.
+// Hard links let the store and a package manager share a file that is written to disk only once. The store does not
+// change the modification time of a file that has a second link.
 
 // LinkTo verifies content, and makes path a hard link to it. The payloads of the swarm cannot be linked.
 func (s *Store) LinkTo(sum, path string) error {

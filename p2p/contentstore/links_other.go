@@ -2,5 +2,5 @@
 
 package contentstore
 
-// isLinked reports false: only apt asks for links.
+// isLinked always reports false on this system, because only apt on Linux uses hard links into the store.
 func isLinked(string) bool { return false }

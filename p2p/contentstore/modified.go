@@ -17,7 +17,7 @@ func (s *Store) SetModified(sha256 string, at time.Time) {
 	}
 }
 
-// Modified returns what SetModified has recorded, or zero.
+// Modified returns the Last-Modified time that SetModified has recorded for the content, or the zero time.
 func (s *Store) Modified(sha256 string) time.Time {
 	info, err := os.Stat(s.path(sha256 + modifiedSuffix))
 	if err != nil {

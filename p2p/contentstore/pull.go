@@ -24,11 +24,12 @@ const PathContents = "/v1/contents"
 // PathImages is the route at which a node describes an object of a registry.
 const PathImages = "/v1/images"
 
-// ErrStalled means that a member does not answer or makes no progress with content.
+// ErrStalled means that the node or agent that should deliver content does not answer, or makes no progress.
 var ErrStalled = errors.New("no progress with the content")
 
-// Await repeats a request for content until that is ready. It returns ErrStalled if the
-// other member makes no progress for patience. The request is an api.Content, or embeds one.
+// Await asks another node or agent for content repeatedly, until it answers that the content is ready. Await returns
+// ErrStalled if the answers show no progress for the duration of patience. The request is an api.Content, or embeds
+// one.
 func Await(ctx context.Context, member *api.Client, request any, patience time.Duration, progress func(done int64)) (api.ContentState, error) {
 	state, done, err := Source{Client: member, Patience: func() time.Duration { return patience }}.await(ctx, request, progress)
 	if err == nil {
@@ -37,15 +38,17 @@ func Await(ctx context.Context, member *api.Client, request any, patience time.D
 	return state, err
 }
 
-// await is Await with a turn for each request. Unless it fails, the caller has the last turn until it calls done.
+// await polls the source until the content is ready there. Each request takes a slot of the concurrency limit
+// RequestTurn. On success the caller keeps the last slot, and must call done to release it.
 func (from Source) await(ctx context.Context, request any, progress func(done int64)) (state api.ContentState, done func(), err error) {
-	last, moved := int64(-1), time.Now()
+	last := int64(-1)
+	moved := time.Now()
 	for {
 		done, err = from.RequestTurn.take(ctx)
 		if err != nil {
 			return state, nil, err
 		}
-		state, err = from.ask(ctx, request)
+		state, err = from.requestOnce(ctx, request)
 		if err == nil && state.Ready {
 			return state, done, nil
 		}
@@ -54,7 +57,8 @@ func (from Source) await(ctx context.Context, request any, progress func(done in
 		case err != nil:
 			return state, nil, err
 		case state.Progress != last:
-			last, moved = state.Progress, time.Now()
+			last = state.Progress
+			moved = time.Now()
 			progress(state.Done)
 		case time.Since(moved) >= from.Patience():
 			return state, nil, ErrStalled
@@ -62,8 +66,8 @@ func (from Source) await(ctx context.Context, request any, progress func(done in
 	}
 }
 
-// ask sends one request for content.
-func (from Source) ask(ctx context.Context, request any) (state api.ContentState, err error) {
+// requestOnce sends one request for content.
+func (from Source) requestOnce(ctx context.Context, request any) (state api.ContentState, err error) {
 	ctx, watch := WatchStall(ctx, from.Patience)
 	defer watch.Stop()
 	err = from.Client.Do(ctx, http.MethodPost, PathContents, request, &state)
@@ -73,7 +77,8 @@ func (from Source) ask(ctx context.Context, request any) (state api.ContentState
 	return state, nil
 }
 
-// Turn waits until the caller may use the link. Unless it fails, the caller must call done, at least once. A nil Turn never waits.
+// Turn is a concurrency limit: it blocks until the caller may use the network link. On success the caller must call
+// done at least once, to release its slot. A nil Turn never blocks.
 type Turn func(context.Context) (done func(), err error)
 
 func (t Turn) take(ctx context.Context) (done func(), err error) {
@@ -88,30 +93,32 @@ type Request struct {
 	api.Content
 	// InRegion forbids a node to ask other regions for the content, because its SHA-256 is a secret.
 	InRegion bool `json:"in_region,omitempty"`
-	// StateOnly says that the caller needs only the api.ContentState, so that a node inside a site need not fetch the content.
+	// StateOnly is true if the caller needs only the api.ContentState, so that a node inside a site need not fetch
+	// the content.
 	StateOnly bool `json:"state_only,omitempty"`
 }
 
-// Source is another member that has content or can get it.
+// Source is another node or agent that has content, or can get it.
 type Source struct {
 	Client *api.Client
 	// Announce returns the peers that have large content.
 	Announce p2p.Announcer
 	// Fallback serves large content while the swarm is too slow; nil for none.
 	Fallback *p2p.Fallback
-	// Patience returns how long the member may make no progress.
+	// Patience returns how long the source may make no progress before the download counts as stalled.
 	Patience func() time.Duration
-	// Awaits reports whether a piece of large content is on its way, which counts as progress. It is
-	// optional.
+	// Awaits reports whether a piece of large content is in flight, which counts as progress. It is optional.
 	Awaits func(infoHash string) bool
-	// Stalled is called when the swarm has made no progress for Patience. The download goes on meanwhile, and also
-	// afterwards if the result is nil. It is optional.
+	// Stalled is called when the BitTorrent download has made no progress for the duration of Patience. The download
+	// continues during the call, and ends only if Stalled returns an error. It is optional.
 	Stalled func(context.Context) error
-	// RequestTurn is the turn for a request, with the download of small content. SwarmTurn is that for large content.
+	// RequestTurn limits concurrent requests, including the download of small content. SwarmTurn limits concurrent
+	// BitTorrent downloads of large content.
 	RequestTurn, SwarmTurn Turn
-	// Lead is how long before the expected end of a download its SwarmTurn ends, so that the next one can connect meanwhile.
+	// Lead is how long before its expected end a download releases its slot of SwarmTurn, so that the next download
+	// can connect meanwhile.
 	Lead time.Duration
-	// InRegion is Request.InRegion.
+	// InRegion forbids the source to ask other regions for the content.
 	InRegion bool
 }
 
@@ -136,17 +143,20 @@ func (s *Store) Pull(ctx context.Context, from Source, c api.Content, p *Progres
 	}
 	defer endTurn()
 	item := ItemOf(c)
-	item.InfoHash, item.PieceLength = state.InfoHash, state.PieceLength
+	item.InfoHash = state.InfoHash
+	item.PieceLength = state.PieceLength
 	if err := s.AddShared(item); err != nil {
 		return api.Transfer{}, err
 	}
 	s.SetModified(c.SHA256, state.Modified)
-	if p.all.early() {
+	if p.all.isEarlyEnabled() {
 		p.Settle(nil)
 	}
-	got, err := s.join(ctx, from, item, p, sync.OnceFunc(endTurn))
-	// An interrupted download keeps its pieces, unless callers would take its record for content that is ready.
-	if err != nil && ctx.Err() != nil || errors.Is(err, ErrStalled) && !p.all.early() {
+	got, err := s.downloadFromSwarm(ctx, from, item, p, sync.OnceFunc(endTurn))
+	// An interrupted download keeps its pieces. A stalled one is removed if FetchesConfig.Early is on, because
+	// callers would take its record for content that is ready.
+	cancelled := err != nil && ctx.Err() != nil
+	if cancelled || (errors.Is(err, ErrStalled) && !p.all.isEarlyEnabled()) {
 		return got, err
 	}
 	if err != nil {
@@ -160,7 +170,7 @@ func (s *Store) download(ctx context.Context, from Source, c api.Content, modifi
 	ctx, watch := WatchStall(ctx, from.Patience)
 	defer watch.Stop()
 	err := s.Receive(ctx, c, p, from.Patience, func(ctx context.Context, at int64) (*http.Response, error) {
-		defer watch.Disarm() // Receive watches the body
+		defer watch.Disarm() // from here on, Receive detects a stall of the body
 		return from.Get(ctx, c, at)
 	})
 	if err == nil {
@@ -190,13 +200,13 @@ func (from Source) Get(ctx context.Context, c api.Content, at int64) (*http.Resp
 	}
 	defer resp.Body.Close()
 	refusal := api.Errorf(api.CodeUnavailable, "the member answers %s", resp.Status)
-	_ = json.NewDecoder(io.LimitReader(resp.Body, api.MaxBody)).Decode(refusal) // or else the status is the reason
+	_ = json.NewDecoder(io.LimitReader(resp.Body, api.MaxBody)).Decode(refusal) // if the body is no api.Error, the HTTP status is reported
 	return nil, refusal
 }
 
-// join gets large content from the swarm, and reads it once: the other member may have
-// named the torrent of something else.
-func (s *Store) join(ctx context.Context, from Source, item Item, p *Progress, endTurn func()) (api.Transfer, error) {
+// downloadFromSwarm downloads large content through BitTorrent, and then verifies its SHA-256, because the source
+// may have named the torrent of other content.
+func (s *Store) downloadFromSwarm(ctx context.Context, from Source, item Item, p *Progress, endTurn func()) (api.Transfer, error) {
 	spec := p2p.FetchSpec{
 		InfoHash: item.InfoHash, Length: item.Size, PieceLength: item.PieceLength, Announce: from.Announce, Fallback: from.Fallback,
 	}
@@ -225,14 +235,15 @@ func (s *Store) join(ctx context.Context, from Source, item Item, p *Progress, e
 	return got, s.check(item.SHA256)
 }
 
-// check reads content once. Read removes it if it is wrong.
+// check verifies the SHA-256 of stored content by reading all of it. Damaged content is removed.
 func (s *Store) check(sha256 string) error {
 	r, err := s.Read(sha256)
 	if err != nil {
 		return err
 	}
 	defer r.Close()
-	if _, err = io.Copy(io.Discard, r); err != nil {
+	_, err = io.Copy(io.Discard, r)
+	if err != nil {
 		return err
 	}
 	s.mu.Lock()

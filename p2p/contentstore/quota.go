@@ -24,14 +24,15 @@ func (s *Store) Reserve(sha256 string, size int64) (release func(), err error) {
 	reserve := func(size int64) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.change(sha256, func() {
-			if s.reserved[sha256] += size; s.reserved[sha256] == 0 {
+		s.updateUsage(sha256, func() {
+			s.reserved[sha256] += size
+			if s.reserved[sha256] == 0 {
 				delete(s.reserved, sha256)
 			}
 		})
 	}
 	reserve(size)
-	s.countPartial(sha256 + restrictedPart) // the reservation includes it
+	s.countPartial(sha256 + restrictedPart) // the partial file now counts as a part of the reservation
 	release = sync.OnceFunc(func() {
 		reserve(-size)
 		s.countPartial(sha256, sha256+restrictedPart)
@@ -46,8 +47,8 @@ func (s *Store) Reserve(sha256 string, size int64) (release func(), err error) {
 // trimInterval is the time between two calls of trim.
 const trimInterval = 10 * time.Second
 
-// Run keeps the store within the quota and the free disk space until ctx ends: both change. It sleeps while the
-// store is empty.
+// Run evicts content at intervals until ctx ends, because the quota and the free disk space can shrink at any time.
+// It sleeps while the store is empty.
 func (s *Store) Run(ctx context.Context) {
 	for round := range backoff.Rounds(ctx, trimInterval, s.cfg.Changes) {
 		s.trim()
@@ -57,8 +58,8 @@ func (s *Store) Run(ctx context.Context) {
 	}
 }
 
-// trim evicts contents that exceed a lowered quota, or take disk space that others need since
-// they were stored. It also removes partial files that nobody continues.
+// trim evicts content if the store exceeds its quota, or if the disk has less free space than Config.Spare. It also
+// removes abandoned partial files.
 func (s *Store) trim() {
 	s.removePartial()
 	s.countPartial()
@@ -75,8 +76,8 @@ func (s *Store) trim() {
 	}
 }
 
-// GiveWay evicts contents that nobody needs until others may write size bytes to the disk. It evicts none if that would not
-// be enough.
+// GiveWay evicts unneeded content until size bytes are free on the disk. It evicts nothing if even all unneeded
+// content would not free that much.
 func (s *Store) GiveWay(size int64) {
 	missing := func() int64 { return size - s.cfg.Free() }
 	all := slices.Concat(s.evictable(s.cfg.Quota()))
@@ -107,7 +108,7 @@ func (s *Store) removePartial() {
 		}
 		content, _, _ := strings.Cut(f.Name(), ".")
 		info, err := f.Info()
-		if err != nil || info.Size() > 0 && s.lacks(strings.TrimSuffix(f.Name(), partialSuffix)) {
+		if err != nil || (info.Size() > 0 && s.isResumable(strings.TrimSuffix(f.Name(), partialSuffix))) {
 			continue
 		}
 		s.mu.Lock()
@@ -118,8 +119,9 @@ func (s *Store) removePartial() {
 	}
 }
 
-// lacks reports whether name is that of the partial file of content that is not complete here.
-func (s *Store) lacks(name string) bool {
+// isResumable reports whether a partial file with this name belongs to content that is not complete yet, so that a
+// fetch can continue it.
+func (s *Store) isResumable(name string) bool {
 	name = strings.TrimSuffix(name, restrictedPart)
 	item, known := s.Get(name)
 	complete := known && s.Ready(item)
@@ -128,7 +130,7 @@ func (s *Store) lacks(name string) bool {
 
 // isNeeded reports whether a fetch is using content, or a command waits for it.
 func (s *Store) isNeeded(sha256 string) bool {
-	return s.isReserved(sha256) || s.cfg.Pinned != nil && s.cfg.Pinned(sha256)
+	return s.isReserved(sha256) || (s.cfg.Pinned != nil && s.cfg.Pinned(sha256))
 }
 
 // countPartial records the sizes of the named partial files, which count against the quota. Without
@@ -152,8 +154,9 @@ func (s *Store) countPartial(names ...string) {
 			size = info.Size()
 		}
 		s.mu.Lock()
-		s.change(name, func() {
-			if s.partial[name] = size; size == 0 {
+		s.updateUsage(name, func() {
+			s.partial[name] = size
+			if size == 0 {
 				delete(s.partial, name)
 			}
 		})
@@ -161,8 +164,8 @@ func (s *Store) countPartial(names ...string) {
 	}
 }
 
-// dropPartial deletes partial files that nobody needs, largest first, until enough space is
-// free: they are worth less than complete files.
+// dropPartial deletes unneeded partial files, largest first, until missing returns zero or less. They are deleted
+// before complete files, which are worth more.
 func (s *Store) dropPartial(missing func() int64) {
 	s.mu.Lock()
 	sizes := maps.Clone(s.partial)
@@ -179,12 +182,12 @@ func (s *Store) dropPartial(missing func() int64) {
 	}
 }
 
-// change runs f, which changes the item or the reservation of content, and keeps s.used correct.
-// The caller holds mu, or nobody else has the store yet.
-func (s *Store) change(sha256 string, f func()) {
+// updateUsage runs f, which changes the item or the reservation of content, and then adjusts s.used by the
+// difference. The caller must hold mu, unless the store is still being opened.
+func (s *Store) updateUsage(sha256 string, f func()) {
 	bytes := func() int64 {
 		if item := s.items[sha256]; item != nil {
-			return item.Size // also while it is being fetched
+			return item.Size // an item counts in full, even while it is being fetched
 		}
 		return max(s.reserved[sha256], s.partial[sha256])
 	}
@@ -211,12 +214,13 @@ func (s *Store) makeRoom(size int64) error {
 		used, _ := s.Used()
 		return max(used-quota, size-s.cfg.Free())
 	}
-	if s.dropPartial(missing); missing() <= 0 {
+	s.dropPartial(missing)
+	if missing() <= 0 {
 		return nil
 	}
 	idle, recent, bases := s.evictable(quota)
 	items := slices.Concat(idle, recent)
-	if all := slices.Concat(items, bases); size == 0 || sizeOf(all) >= missing() { // bases do not go for nothing
+	if all := slices.Concat(items, bases); size == 0 || sizeOf(all) >= missing() { // evict the bases of future deltas only if that frees enough space
 		items = all
 	}
 	s.evict(items, missing)
@@ -226,13 +230,13 @@ func (s *Store) makeRoom(size int64) error {
 	return nil
 }
 
-// evict removes items in their order, for as long as space is missing.
+// evict removes items in the given order, until missing returns zero or less.
 func (s *Store) evict(items []Item, missing func() int64) {
 	for _, item := range items {
 		if missing() <= 0 {
 			return
 		}
-		if s.isReserved(item.SHA256) { // meanwhile
+		if s.isReserved(item.SHA256) { // a fetch has reserved it since the list was made
 			continue
 		}
 		if err := s.Remove(item.SHA256); err != nil {
@@ -247,23 +251,26 @@ func (s *Store) evict(items []Item, missing func() int64) {
 }
 
 const (
-	// baseAge is how long other content outranks a base that is not pinned: it may be part of a running update.
+	// baseAge is how long after its last use other content is worth as much as the base of a future delta, because a
+	// running update may still need it.
 	baseAge = 24 * time.Hour
-	// baseShare is the part of the quota, as a divisor, for pinned bases. The rest is for the update itself.
+	// Pinned bases of future deltas may use at most 1/baseShare of the quota. The rest is for the update itself.
 	baseShare = 2
 )
 
-// evictable returns the items that nobody needs now in the order of their eviction: those that were not used for
-// baseAge, the others, and the pinned bases.
+// evictable returns the items that are not needed now, in three lists in the order of eviction: items that were not
+// used for baseAge, the other items, and the pinned bases of future deltas.
 func (s *Store) evictable(quota int64) (idle, recent, bases []Item) {
 	used, _ := s.Used()
-	items, room := s.Items(), (used+min(quota-used, s.cfg.Free()))/baseShare            // the disk may be smaller than the quota
+	items := s.Items()
+	room := (used + min(quota-used, s.cfg.Free())) / baseShare                          // the disk may be smaller than the quota
 	slices.SortFunc(items, func(a, b Item) int { return b.LastUse.Compare(a.LastUse) }) // the newest bases are pinned
 	for _, item := range items {
 		switch isBase := s.cfg.IsBase != nil && s.cfg.IsBase(item.SHA256); {
 		case s.isNeeded(item.SHA256):
 		case isBase && s.cfg.PinBases && item.Size <= room:
-			bases, room = append(bases, item), room-item.Size
+			bases = append(bases, item)
+			room = room - item.Size
 		case !isBase && time.Since(item.LastUse) > baseAge:
 			idle = append(idle, item)
 		default:

@@ -43,8 +43,8 @@ func (s *Store) open(item Item) (io.ReadSeekCloser, error) {
 	return os.Open(s.file(&item))
 }
 
-// Open opens content for reading in any order. It verifies all of it first, unless that was
-// done within the last verifiedTTL: a caller gets no wrong byte.
+// Open opens content for random access. It first verifies the SHA-256 of the whole content, unless that was done
+// within the last verifiedTTL, so that the caller reads no damaged bytes.
 func (s *Store) Open(sum string) (io.ReadSeekCloser, error) {
 	item, ok := s.Get(sum)
 	if !ok {
@@ -100,7 +100,9 @@ func (r *verifiedReader) Read(p []byte) (int, error) {
 	r.sum.Write(p[:n])
 	r.n += int64(n)
 	ended := errors.Is(err, io.EOF)
-	if (ended && r.n != r.item.Size) || r.n > r.item.Size || (r.n == r.item.Size && hex.EncodeToString(r.sum.Sum(nil)) != r.item.SHA256) {
+	wrongSize := r.n > r.item.Size || (ended && r.n < r.item.Size)
+	wrongHash := r.n == r.item.Size && hex.EncodeToString(r.sum.Sum(nil)) != r.item.SHA256
+	if wrongSize || wrongHash {
 		r.err = fmt.Errorf("%w: %s", ErrCorrupt, r.item.SHA256)
 		r.corrupt()
 		return 0, r.err
@@ -108,7 +110,7 @@ func (r *verifiedReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Verify reads all complete contents, and calls each with the result. Damaged ones are
+// Verify checks the SHA-256 of every complete item, and passes each result to the function each. Damaged items are
 // removed.
 func (s *Store) Verify(ctx context.Context, each func(Item, error)) error {
 	for _, item := range s.Items() {

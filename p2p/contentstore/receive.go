@@ -15,14 +15,16 @@ import (
 	"redflag/api"
 )
 
-// ErrNoResume comes with ErrStalled if the server had started again from the first byte.
+// ErrNoResume means that the server ignored a range request and sent the file from its first byte. It is returned
+// together with ErrStalled.
 var ErrNoResume = errors.New("the server cannot continue a download")
 
 // Opener requests a file from an offset on. It returns an error unless the answer has the status 206, or 200 with the whole file.
 type Opener func(ctx context.Context, at int64) (*http.Response, error)
 
-// Receive downloads content over HTTP and adds it to the store. It continues the part that earlier calls have left,
-// from whichever server. The error is ErrStalled if the connection breaks, or brings nothing for patience.
+// Receive downloads content over HTTP and adds it to the store. It resumes from the partial file of earlier calls,
+// even if they used another server. It returns ErrStalled if the connection breaks, or delivers nothing for the
+// duration of patience.
 func (s *Store) Receive(ctx context.Context, c api.Content, p *Progress, patience func() time.Duration, open Opener) error {
 	path := s.PartOf(c)
 	file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
@@ -33,7 +35,7 @@ func (s *Store) Receive(ctx context.Context, c api.Content, p *Progress, patienc
 	here, err := io.Copy(part.sum, file)
 	part.size = here
 	if err == nil && here < c.Size {
-		err = part.complete(ctx, c.Size, patience, open)
+		err = part.downloadRest(ctx, c.Size, patience, open)
 	}
 	err = errors.Join(err, file.Close())
 	if err != nil {
@@ -46,17 +48,17 @@ func (s *Store) Receive(ctx context.Context, c api.Content, p *Progress, patienc
 	if err := os.Remove(path); err != nil {
 		return fmt.Errorf("discard partial content: %w", err)
 	}
-	if here > 0 { // the earlier part may be the wrong one
+	if here > 0 { // the bytes from an earlier call may be the wrong ones, so start again without them
 		return s.Receive(ctx, c, p, patience, open)
 	}
 	return fmt.Errorf("%w: %s", ErrCorrupt, c.SHA256)
 }
 
-// restrictedPart ends the name of the partial file of restricted content. With a common file, a neighbour could ask
-// for that content as public, supply its end, and get the whole.
+// restrictedPart is the suffix of the partial file of restricted content. If public and restricted downloads shared
+// a partial file, another machine could request the content as public, supply only its end, and receive all of it.
 const restrictedPart = ".restricted"
 
-// PartOf returns the file in which Receive keeps the beginning of content.
+// PartOf returns the path of the partial file in which Receive keeps the bytes of content that have arrived so far.
 func (s *Store) PartOf(c api.Content) string {
 	if c.Restricted() {
 		return s.Partial(c.SHA256 + restrictedPart)
@@ -64,17 +66,18 @@ func (s *Store) PartOf(c api.Content) string {
 	return s.Partial(c.SHA256)
 }
 
-// partialFile is the beginning of content.
+// partialFile is a download in progress: the bytes that have arrived so far, and their hash.
 type partialFile struct {
 	file     *os.File
 	size     int64
 	sum      hash.Hash
-	modified time.Time // as the server has said
+	modified time.Time // from the server's Last-Modified header
 	progress *Progress
 }
 
-// complete appends what one request brings, up to a size.
-func (f *partialFile) complete(ctx context.Context, size int64, patience func() time.Duration, open Opener) error {
+// downloadRest requests the missing bytes once, and appends them until the file has size bytes or the connection
+// breaks.
+func (f *partialFile) downloadRest(ctx context.Context, size int64, patience func() time.Duration, open Opener) error {
 	ctx, hangUp := context.WithCancel(ctx)
 	defer hangUp()
 	resp, err := open(ctx, f.size)

@@ -16,13 +16,14 @@ type StallWatch struct {
 	disarm context.CancelFunc
 }
 
-// WatchStall returns a context that ends after patience without a call of Moved. It calls patience again before it
-// gives up, because the link may have become slower. The caller must call Stop.
+// WatchStall returns a context that is cancelled if Moved is not called for the duration that patience returns. It
+// calls patience again before it cancels, because the link may have become slower. The caller must call Stop.
 func WatchStall(ctx context.Context, patience func() time.Duration) (context.Context, *StallWatch) {
 	return watchStall(ctx, patience, nil)
 }
 
-// watchStall is WatchStall with a Source.Stalled.
+// watchStall is like WatchStall, but if stalled is not nil, it calls stalled first, and cancels the context only if
+// that returns an error.
 func watchStall(ctx context.Context, patience func() time.Duration, stalled func(context.Context) error) (context.Context, *StallWatch) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	armed, disarm := context.WithCancel(ctx)
@@ -51,10 +52,10 @@ func (w *StallWatch) run(ctx context.Context, patience func() time.Duration, sta
 	}
 }
 
-// Moved records progress.
+// Moved records that the transfer has made progress, which restarts the timeout.
 func (w *StallWatch) Moved() { w.moved.Store(new(time.Now())) }
 
-// Disarm ends the watch, and lets its context go on.
+// Disarm stops watching for stalls, without cancelling the context.
 func (w *StallWatch) Disarm() { w.disarm() }
 
 // Stop ends the watch and its context.

@@ -56,15 +56,15 @@ type Config struct {
 	Quota func() int64
 	// Free returns the number of bytes that the store may still write to the disk.
 	Free func() int64
-	// Spare returns how much of Free the store should leave to others. For that it evicts only content that is no base, and
-	// was not used for a day; nil for nothing.
+	// Spare returns how many bytes of the disk the store should keep free for other uses; nil means none. To free
+	// them, the store evicts only content that was not used for a day and is not the base of a delta.
 	Spare func() int64
 	// Pinned reports whether content is needed and must not be evicted; nil for none.
 	Pinned func(sha256 string) bool
 	// IsBase reports whether content is the base of a future delta. It is evicted after all other content that
 	// was not used for a day; nil for none.
 	IsBase func(sha256 string) bool
-	// PinBases keeps bases, up to half of the quota, unless there is no other way to make room.
+	// PinBases keeps the bases of future deltas, up to half of the quota, unless there is no other way to make room.
 	PinBases bool
 	// Changes is notified when an item, a reservation or a partial file changes.
 	Changes *backoff.Signal
@@ -80,8 +80,8 @@ type Store struct {
 	mu     sync.Mutex
 	items  map[string]*Item // by SHA-256
 	byInfo map[string]*Item // large contents by info hash
-	// reserved has the sizes of contents that are being fetched, by SHA-256. A large one
-	// is an item, too.
+	// reserved holds the sizes of the contents that are being fetched, by SHA-256. Large content is also in items
+	// while it is fetched.
 	reserved map[string]int64
 	// partial holds the sizes of partial files that no fetch is using, by SHA-256.
 	partial map[string]int64
@@ -98,11 +98,11 @@ type Item struct {
 	// InfoHash and PieceLength describe the torrent of large content.
 	InfoHash    string `json:"info_hash,omitempty"`
 	PieceLength int64  `json:"piece_length,omitempty"`
-	// Restricted says that the content's origin decides who may have it.
+	// Restricted is true if the content's origin decides who may have it.
 	Restricted bool      `json:"restricted,omitempty"`
 	LastUse    time.Time `json:"-"`
 
-	verified time.Time // when all of it was last read and had its SHA-256
+	verified time.Time // when its SHA-256 was last verified
 }
 
 // ItemOf returns the item for content, without a torrent.
@@ -123,7 +123,7 @@ const (
 	// restrictedSuffix marks small content that is restricted.
 	restrictedSuffix = ".restricted"
 	maxRecord        = 4 << 10 // bytes
-	// keepPartial is how long a partial file stays that no download can continue.
+	// keepPartial is how long a partial file is kept if no download can resume it.
 	keepPartial = 24 * time.Hour
 	// useInterval is how precisely the time of the last use is stored.
 	useInterval = time.Minute
@@ -166,7 +166,8 @@ func (s *Store) load(f fs.DirEntry) (*Item, bool) {
 	}
 	item := &Item{LastUse: info.ModTime()}
 	err = durable.ReadJSON(s.path(f.Name()), maxRecord, item)
-	if err != nil || item.SHA256 != sum || item.Size <= 0 || item.InfoHash == "" {
+	valid := item.SHA256 == sum && item.Size > 0 && item.InfoHash != ""
+	if err != nil || !valid {
 		s.log.Warn("unreadable record removed from the package cache", "file", f.Name(), telemetry.KeyError, err)
 		_ = os.Remove(s.path(f.Name()))
 		return nil, false
@@ -176,9 +177,9 @@ func (s *Store) load(f fs.DirEntry) (*Item, bool) {
 
 func (s *Store) path(name string) string { return filepath.Join(s.cfg.Dir, name) }
 
-// put adds an item; the caller holds mu, or nobody else has the store yet.
+// put adds an item to the maps. The caller must hold mu, unless the store is still being opened.
 func (s *Store) put(item *Item) {
-	s.change(item.SHA256, func() { s.items[item.SHA256] = item })
+	s.updateUsage(item.SHA256, func() { s.items[item.SHA256] = item })
 	if item.InfoHash != "" {
 		s.byInfo[item.InfoHash] = item
 	}
@@ -261,7 +262,7 @@ func (s *Store) Use(sha256 string) {
 
 // AddFile moves a file with verified content into the store. The path is one of Partial.
 func (s *Store) AddFile(path string, item Item) error {
-	if paused, _ := s.Get(item.SHA256); paused.InfoHash != "" { // its record would hide the file after a restart
+	if paused, _ := s.Get(item.SHA256); paused.InfoHash != "" { // the record of an unfinished BitTorrent download would hide the file after a restart
 		if err := s.Remove(item.SHA256); err != nil {
 			return err
 		}
@@ -274,8 +275,8 @@ func (s *Store) AddFile(path string, item Item) error {
 	return nil
 }
 
-// AddShared records content whose payload is, or is about to be, in the swarm. To record it
-// first means that no payload is forgotten on the disk after a crash.
+// AddShared records large content that is stored as a BitTorrent payload. Call it before the download begins, so
+// that a crash leaves no payload on disk without a record.
 func (s *Store) AddShared(item Item) error {
 	if err := durable.WriteJSON(s.path(item.SHA256+recordSuffix), item); err != nil {
 		return fmt.Errorf("add content to package cache: %w", err)
@@ -295,7 +296,7 @@ func (s *Store) add(item *Item) {
 }
 
 func (s *Store) forget(item *Item) {
-	s.change(item.SHA256, func() { delete(s.items, item.SHA256) })
+	s.updateUsage(item.SHA256, func() { delete(s.items, item.SHA256) })
 	delete(s.byInfo, item.InfoHash)
 }
 

@@ -14,7 +14,7 @@ const (
 	// MinPieceLength is the shortest piece of a payload, in bytes.
 	MinPieceLength = 128 << 10
 	maxPieceLength = 16 << 20
-	// targetPieces is the number of pieces up to which pieces stay small.
+	// targetPieces is the preferred maximum number of pieces. A payload that would have more gets longer pieces.
 	targetPieces = 1024
 	maxPieces    = 1 << 16
 	// HashSize is the length of a piece's SHA-1 hash (BEP 3), in bytes.
@@ -25,7 +25,7 @@ const (
 	// Name is the name in every info dictionary. It is constant, so that the same
 	// bytes have the same info hash wherever the torrent is made.
 	Name = "payload"
-	// MaxSize bounds an info dictionary, in bytes.
+	// MaxSize limits an info dictionary, in bytes.
 	MaxSize = maxPieces*HashSize + 512
 )
 
@@ -52,7 +52,7 @@ func CountPieces(length, pieceLength int64) int {
 	return int((length + pieceLength - 1) / pieceLength)
 }
 
-// Check returns an error for dimensions that no torrent of this mesh has.
+// Check returns an error if the length of a payload or of its pieces is outside the supported range.
 func Check(length, pieceLength int64) error {
 	switch {
 	case length <= 0:
@@ -110,8 +110,9 @@ func Parse(b []byte) (Layout, error) {
 	return l, nil
 }
 
-// IsPart reports whether an info dictionary of size bytes can have b at offset. The part at 0 must reach the
-// first hash. Parts that pass make up a dictionary in the form of Encode.
+// IsPart reports whether b can be the part at offset of a valid info dictionary of size bytes. The part at offset 0
+// must include all fields before the piece hashes. If all parts pass, the whole dictionary has the form that Encode
+// produces.
 func IsPart(b []byte, offset, size int) bool {
 	if offset == 0 {
 		l, err := parseDimensions(b)

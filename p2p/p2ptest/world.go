@@ -38,8 +38,7 @@ func NewWorld(tb testing.TB) *World {
 	}
 }
 
-// Options configure a machine. The zero value is a machine without caps and with
-// an empty store.
+// Options configure a machine. The zero value is a machine without rate limits and with an empty store.
 type Options struct {
 	Dir              string
 	Upload, Download api.Rate
@@ -47,7 +46,7 @@ type Options struct {
 	Banned           func(peerID string)
 	Damaged          func(p2p.Damage)
 	CloseIdle        bool
-	// Lies makes the machine send false data instead of noticing it.
+	// Lies turns off the check of outgoing blocks, so that the machine sends corrupt data to its peers.
 	Lies bool
 	// HoldAfter, if not zero, is how many bytes the machine sends before Release. It applies to
 	// incoming connections, the only kind that a seed has.
@@ -61,7 +60,7 @@ type Machine struct {
 	Dir      string
 	Addr     string
 	Announce p2p.Announcer
-	// Release lifts the upload cap and Options.HoldAfter. It may be called more than once.
+	// Release lifts the upload rate limit and Options.HoldAfter. It may be called more than once.
 	Release func()
 }
 
@@ -77,7 +76,8 @@ func (w *World) Join(peer peers.Peer, o Options) *Machine {
 	inner, err := net.Listen("tcp", "127.0.0.1:0") //nolint:noctx // a test harness
 	require.NoError(w.tb, err)
 	settings := w.ca.issue(w.tb, peer)
-	upload, h := ratelimit.NewBucket(o.Upload), &hold{released: make(chan struct{})}
+	upload := ratelimit.NewBucket(o.Upload)
+	h := &hold{released: make(chan struct{})}
 	h.left.Store(int64(o.HoldAfter))
 	ln := limited{Listener: inner}
 	if o.HoldAfter > 0 {
@@ -157,7 +157,7 @@ func MakeTorrent(tb testing.TB, content []byte) infodict.Torrent {
 	return t
 }
 
-// limited returns connections that are counted and can be capped.
+// limited is a listener whose connections count their bytes and can be rate-limited.
 type limited struct {
 	net.Listener
 	hold *hold // nil if uploads are not held

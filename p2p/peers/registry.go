@@ -12,20 +12,19 @@ import (
 )
 
 const (
-	// maxEntries bounds the peers that are remembered. Beyond it any are
-	// forgotten.
+	// maxEntries is the maximum number of peers in the registry. When it is full, arbitrary entries are removed.
 	maxEntries = 1 << 14
-	// A peer's first ban lasts firstBan, and each further one twice as long, up to longestBan. A peer whose
-	// data was bad by accident soon shares again, and a liar spoils few pieces.
+	// A peer's first ban lasts firstBan, and each further ban twice as long, up to longestBan. So a peer that sent
+	// bad data by accident can soon share again, and a malicious peer can corrupt only a few pieces.
 	firstBan   = time.Minute
 	longestBan = 24 * time.Hour
 )
 
-// Registry maps made-up addresses to peers. It is safe for concurrent use, and
-// its lock is a leaf.
+// Registry maps synthetic addresses to peers. It is safe for concurrent use, and takes no other lock while it holds
+// its own.
 type Registry struct {
 	mu      sync.Mutex
-	entries map[string]*entry // by Address.String: the first address of each peer, and its present one
+	entries map[string]*entry // by synthetic address; each peer is listed under its first and its current address
 	ban     time.Duration     // firstBan, or less in a test
 }
 
@@ -38,7 +37,7 @@ type entry struct {
 	near    bool     // in this machine's site, according to the tracker
 	refused time.Time
 
-	addr        Address   // the present made-up address
+	addr        Address   // the present synthetic address
 	bans        int       // how often the peer was banned
 	bannedUntil time.Time // zero unless the library has banned addr
 }
@@ -69,8 +68,8 @@ func (r *Registry) entry(id string) *entry {
 	return e
 }
 
-// Address returns the made-up address of a peer. The library never forgets a banned address, so a
-// peer gets a new one when its ban has ended.
+// Address returns the synthetic address of a peer. The BitTorrent library never forgets a banned address, so a peer
+// gets a new one when its ban has ended.
 func (r *Registry) Address(id string) Address {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -79,7 +78,8 @@ func (r *Registry) Address(id string) Address {
 		if e.addr != AddressOf(id) {
 			delete(r.entries, e.addr.String())
 		}
-		e.addr, e.bannedUntil = AddressOf(id+"\x00"+strconv.Itoa(e.bans)), time.Time{}
+		e.addr = AddressOf(id + "\x00" + strconv.Itoa(e.bans))
+		e.bannedUntil = time.Time{}
 	}
 	r.entries[e.addr.String()] = e
 	return e.addr
@@ -98,7 +98,9 @@ func (r *Registry) AddListed(p api.SwarmPeer) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e := r.entry(p.ID)
-	e.dial, e.near, e.local = p.Addr, p.SameSite, nil
+	e.dial = p.Addr
+	e.near = p.SameSite
+	e.local = nil
 	if p.SameSite {
 		e.local = p.Local[:min(len(p.Local), api.MaxLocal)]
 	}
@@ -116,7 +118,8 @@ func (r *Registry) SameSite(id string) (near, known bool) {
 	return e.near, true
 }
 
-// ListedAt reports whether a tracker has listed a peer with the host of addr. Loopback counts as one host.
+// ListedAt reports whether the IP address of addr is one that a tracker has listed for the peer. A loopback address
+// always matches.
 func (r *Registry) ListedAt(id string, addr net.Addr) bool {
 	from, _ := netip.ParseAddrPort(addr.String())
 	_, listed := r.DialTargets(AddressOf(id).String())
@@ -143,8 +146,8 @@ func (r *Registry) Refuse(id string, d time.Duration) {
 	r.entry(id).refused = time.Now().Add(d)
 }
 
-// DialTargets returns the ID and the real addresses of the peer behind a made-up address, in
-// the order in which to try them. It returns no addresses if it is not known where the peer listens.
+// DialTargets returns the ID and the real addresses of the peer behind a synthetic address, in the order in which to
+// try them. It returns no addresses if it is not known where the peer listens.
 func (r *Registry) DialTargets(addr string) (id string, at []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -164,8 +167,9 @@ func (r *Registry) DialTargets(addr string) (id string, at []string) {
 	return e.id, at
 }
 
-// Reached records at which of its addresses a peer was reached.
-func (r *Registry) Reached(addr, at string) {
+// SetReached records the real address at which the peer with the synthetic address addr was reached, so that it is
+// tried first next time.
+func (r *Registry) SetReached(addr, at string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if e := r.entries[addr]; e != nil {
@@ -173,7 +177,7 @@ func (r *Registry) Reached(addr, at string) {
 	}
 }
 
-// Identity returns the certified identity of the peer behind a made-up address.
+// Identity returns the certified identity of the peer behind a synthetic address.
 func (r *Registry) Identity(addr string) (Peer, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -184,7 +188,7 @@ func (r *Registry) Identity(addr string) (Peer, bool) {
 	return e.peer, true
 }
 
-// MarkBanned records that the library has banned an address. It returns the peer's ID and how long the
+// MarkBanned records that the BitTorrent library has banned an address. It returns the peer's ID and how long the
 // ban lasts, or zero if the ban is not new.
 func (r *Registry) MarkBanned(addr string) (id string, lasts time.Duration) {
 	r.mu.Lock()
@@ -194,6 +198,7 @@ func (r *Registry) MarkBanned(addr string) (id string, lasts time.Duration) {
 		return "", 0
 	}
 	lasts = min(r.ban<<min(e.bans, 16), longestBan)
-	e.bans, e.bannedUntil = e.bans+1, time.Now().Add(lasts)
+	e.bans = e.bans + 1
+	e.bannedUntil = time.Now().Add(lasts)
 	return e.id, lasts
 }

@@ -12,9 +12,9 @@ import (
 	"redflag/p2p/infodict"
 )
 
-// Data can go bad on disk without a change of the file's times. So each block is checked before it is
-// sent, and no peer has to complain. A piece is hashed when its first block is read, which also yields a
-// checksum of each block for all later reads. However often peers ask, a piece is hashed once.
+// Data can become corrupt on disk without any change of the file's times, so each block is checked before it is
+// sent. A piece is hashed once, when its first block is read. That also yields a checksum for each of its blocks,
+// against which all later reads are checked.
 
 // errDamaged means that data which was verified no longer has its hash.
 var errDamaged = errors.New("the data has gone bad on disk")
@@ -28,8 +28,8 @@ type checks struct {
 	pieces map[int]func() ([]uint32, error) // each hashes its piece once
 }
 
-// ReadChecked is ReadBlock for a block of a verified piece. If the data has gone bad, it fails the payload,
-// which Changed then reports.
+// ReadChecked reads a block of a verified piece, like ReadBlock, and checks it against its checksum. If the data is
+// corrupt, it marks the payload as failed, and Changed returns true from then on.
 func (p *Payload) ReadChecked(b []byte, i, offset int) error {
 	if err := p.Err(); err != nil {
 		return err
@@ -44,7 +44,7 @@ func (p *Payload) ReadChecked(b []byte, i, offset int) error {
 	if !errors.Is(err, errDamaged) {
 		return err
 	}
-	// Whoever opens the payload next must not trust the piece. If the disk refuses this, the next read finds the damage again.
+	// Record on disk that the piece can no longer be trusted. If that fails, the next read finds the damage again.
 	if p.IsComplete() {
 		_ = os.Remove(filepath.Join(p.dir, fileStamp))
 	} else {
@@ -65,7 +65,8 @@ func (p *Payload) checksums(i int) func() ([]uint32, error) {
 		if err != nil {
 			return func() ([]uint32, error) { return nil, err }
 		}
-		c.hashes, c.pieces = l.Hashes, map[int]func() ([]uint32, error){}
+		c.hashes = l.Hashes
+		c.pieces = map[int]func() ([]uint32, error){}
 	}
 	if c.pieces[i] == nil {
 		want := c.hashes[i*infodict.HashSize : (i+1)*infodict.HashSize]
@@ -76,7 +77,8 @@ func (p *Payload) checksums(i int) func() ([]uint32, error) {
 
 // hashBlocks returns the checksums of the blocks of piece i, if the piece has the hash want.
 func (p *Payload) hashBlocks(i int, want []byte) (sums []uint32, err error) {
-	sum, size := newHash(), int(p.PieceSize(i))
+	sum := newHash()
+	size := int(p.PieceSize(i))
 	block := make([]byte, infodict.BlockSize)
 	for at := 0; at < size; at += len(block) {
 		block = block[:min(len(block), size-at)]

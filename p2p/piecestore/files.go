@@ -40,7 +40,8 @@ func (s *Store) StoredBytes(h metainfo.Hash, length, pieceLength int64) (bytes i
 	return min(bytes, length)
 }
 
-// Stored is StoredBytes for a payload whose info dictionary is on disk, and zero for others.
+// Stored returns how many bytes of a payload are verified and on disk, or zero if its info dictionary is not on
+// disk.
 func (s *Store) Stored(h metainfo.Hash) int64 {
 	info, err := readInfo(s.dir(h), h)
 	if err != nil {

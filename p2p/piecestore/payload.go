@@ -23,8 +23,8 @@ type Payload struct {
 	PieceLength int64
 	Pieces      int
 
-	// Watcher is called when the state of a piece changes. It must be set before
-	// the library uses the payload.
+	// Watcher is called when the state of a piece changes. It must be set before the BitTorrent library uses the
+	// payload.
 	Watcher Watcher
 	// Completed is closed when every piece is on disk. Failed is closed when the
 	// disk has failed, or the info dictionary is not the expected one; Err says
@@ -35,26 +35,25 @@ type Payload struct {
 	checks checks
 
 	syncMu sync.Mutex // held while data is synced; taken before mu
-	// syncErr is the error of the first failed sync. A later sync would succeed
-	// and mean nothing, because the system may have dropped what it could not
-	// write. It needs syncMu.
+	// syncErr is the error of the first failed fsync. It is permanent, because the kernel may have dropped the
+	// unwritten data, and a later fsync would succeed regardless. It is guarded by syncMu.
 	syncErr error
 
 	mu           sync.Mutex
 	info         []byte    // nil until it is known
 	verified     []byte    // by piece, as in BEP 3: bit i is bit 7-i%8 of byte i/8
-	synced       []byte    // the same for pieces whose data is synced
+	synced       []byte    // like verified, but only the pieces whose data is synced to disk
 	unsynced     []int     // verified pieces that are not synced yet
 	lastSync     time.Time // when data was last synced
 	missing      int       // pieces that are not verified
-	stampedAs    []byte    // the stamp of a complete payload
+	stampedAs    []byte    // content of the stamp file, once the payload is complete
 	completeOnce sync.Once // closes Completed
 	err          error     // why Failed is closed
 }
 
-// Verified pieces are synced together, because a sync takes the disk's time and
-// wears out cheap flash. After a loss of power the pieces that were not synced
-// are fetched again. After the death of the process none are: see recoverPieces.
+// Verified pieces are synced in batches, because each fsync is slow and wears out cheap flash memory. After a power
+// failure, the pieces that were not synced are fetched again. After a crash of the process alone they are found
+// again: see recoverPieces.
 const (
 	syncBytes = 8 << 20
 	syncTime  = time.Second
@@ -64,9 +63,9 @@ const (
 type Watcher interface {
 	// PieceStarted is called after each write of a block.
 	PieceStarted(index int)
-	// PieceVerified is called when a piece has its hash.
+	// PieceVerified is called when a piece has passed its hash check.
 	PieceVerified(index int)
-	// PieceCorrupt is called when a piece does not have its hash.
+	// PieceCorrupt is called when a piece has failed its hash check.
 	PieceCorrupt(index int)
 }
 
@@ -85,8 +84,7 @@ func newPayload(dir string, length, pieceLength int64) *Payload {
 	}
 }
 
-// create opens the data file for writing. A new one gets its final length and no
-// blocks.
+// create opens the data file for writing. A new file is created as a sparse file of its final length.
 func (p *Payload) create() error {
 	f, err := os.OpenFile(filepath.Join(p.dir, fileData), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
@@ -102,7 +100,7 @@ func (p *Payload) create() error {
 	return diskError("sync payload directory", durable.SyncDir(p.dir))
 }
 
-// acceptInfo stores the info dictionary that the library has received.
+// acceptInfo stores the info dictionary that the BitTorrent library has received.
 func (p *Payload) acceptInfo(l infodict.Layout) error {
 	if l.Length != p.Length || l.PieceLength != p.PieceLength {
 		return fmt.Errorf("%w: peers say %d bytes in pieces of %d, expected %d in pieces of %d",
@@ -131,8 +129,8 @@ func (p *Payload) Info() []byte {
 	return p.info
 }
 
-// storedBits returns the bits on disk. It returns nil if they do not fit the
-// payload, or if the data is missing.
+// storedBits reads the bitfield of verified pieces from disk. It returns nil if the bitfield has the wrong length,
+// or if the data file is missing.
 func (p *Payload) storedBits() ([]byte, error) {
 	st, err := os.Stat(filepath.Join(p.dir, fileData))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -141,7 +139,7 @@ func (p *Payload) storedBits() ([]byte, error) {
 	usable := err == nil && st.Size() == p.Length
 	b, err := durable.ReadFile(filepath.Join(p.dir, filePieces), int64(len(p.verified)))
 	if err != nil || len(b) != len(p.verified) || !usable {
-		return nil, nil //nolint:nilerr // they are written anew
+		return nil, nil //nolint:nilerr // the caller writes a new bitfield
 	}
 	if rest := p.Pieces % 8; rest != 0 {
 		b[len(b)-1] &= 0xff << (8 - rest)
@@ -149,7 +147,7 @@ func (p *Payload) storedBits() ([]byte, error) {
 	return b, nil
 }
 
-// readBits loads the bits from disk, or writes new ones.
+// readBits loads the bitfield of verified pieces from disk. If there is no usable one, it writes an empty one.
 func (p *Payload) readBits() error {
 	b, err := p.storedBits()
 	if err != nil {
@@ -160,7 +158,8 @@ func (p *Payload) readBits() error {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.verified, p.synced = b, slices.Clone(b)
+	p.verified = b
+	p.synced = slices.Clone(b)
 	for _, x := range b {
 		p.missing -= bits.OnesCount8(x)
 	}
@@ -177,7 +176,7 @@ func (p *Payload) clearBits() error {
 	return p.writeBits()
 }
 
-// writeBits replaces the file of bits.
+// writeBits atomically replaces the file that holds the bitfield of synced pieces.
 func (p *Payload) writeBits() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -218,8 +217,8 @@ func (p *Payload) markVerified(i int) error {
 	return p.sync()
 }
 
-// sync writes verified pieces to disk: the data first, then the bits, so that
-// there is never a bit without data.
+// sync flushes the verified pieces to disk. It syncs the data before it updates the bitfield file, so that a crash
+// never leaves a piece marked whose data is lost.
 func (p *Payload) sync() error {
 	p.syncMu.Lock()
 	defer p.syncMu.Unlock()
@@ -246,7 +245,7 @@ func (p *Payload) sync() error {
 	}
 	p.unsynced = slices.Delete(p.unsynced, 0, fresh)
 	if p.missing == 0 && len(p.unsynced) == 0 {
-		if err := p.stamp(); err != nil {
+		if err := p.writeStamp(); err != nil {
 			return err
 		}
 		_ = p.markUsed(time.Now()) // only the order of eviction depends on it
@@ -262,14 +261,14 @@ func (p *Payload) signalIfComplete() {
 	p.signalComplete()
 }
 
-// signalComplete closes Completed if every piece is on disk. It needs mu.
+// signalComplete closes Completed if every piece is on disk. The caller must hold mu.
 func (p *Payload) signalComplete() {
 	if p.isSynced() {
 		p.completeOnce.Do(func() { close(p.Completed) })
 	}
 }
 
-// isSynced reports whether every piece is verified and synced. It needs mu.
+// isSynced reports whether every piece is verified and synced. The caller must hold mu.
 func (p *Payload) isSynced() bool { return p.missing == 0 && len(p.unsynced) == 0 }
 
 // markMissing records that piece i is not, or no longer, correct.
@@ -288,8 +287,8 @@ func (p *Payload) markMissing(i int) error {
 	return p.writeSynced()
 }
 
-// writeSynced writes the bits in place. It needs mu. A partial write does no
-// harm, because each bit stands for itself.
+// writeSynced overwrites the bitfield file in place. A partial write does no harm, because each bit is independent
+// of the others. The caller must hold mu.
 func (p *Payload) writeSynced() error {
 	f, err := os.OpenFile(filepath.Join(p.dir, filePieces), os.O_WRONLY, 0)
 	if err != nil {
@@ -300,7 +299,7 @@ func (p *Payload) writeSynced() error {
 	return diskError("write piece bits", err)
 }
 
-// Fail closes Failed. The first error is kept.
+// Fail marks the payload as failed, and closes the channel Failed. Only the first error is kept.
 func (p *Payload) Fail(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -310,7 +309,7 @@ func (p *Payload) Fail(err error) {
 	}
 }
 
-// Err returns why Failed is closed; nil before that.
+// Err returns the error with which the payload has failed, or nil.
 func (p *Payload) Err() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -345,10 +344,12 @@ func (p *Payload) close() {
 // PieceSize returns the length of piece i, in bytes.
 func (p *Payload) PieceSize(i int) int64 { return min(p.PieceLength, p.Length-int64(i)*p.PieceLength) }
 
-// HasBlock reports whether length bytes at an offset of piece i are a block, and the
-// piece is verified.
+// HasBlock reports whether piece i is verified, and offset and length describe exactly one of its blocks.
 func (p *Payload) HasBlock(i, offset, length int) bool {
-	if i < 0 || i >= p.Pieces || offset < 0 || offset%infodict.BlockSize != 0 {
+	if i < 0 || i >= p.Pieces {
+		return false
+	}
+	if offset < 0 || offset%infodict.BlockSize != 0 {
 		return false
 	}
 	left := p.PieceSize(i) - int64(offset)
@@ -365,7 +366,7 @@ func (p *Payload) ReadBlock(b []byte, i, offset int) error {
 	return err
 }
 
-// WritePiece writes the data of piece i. The piece is not verified by that.
+// WritePiece writes the data of piece i. It does not verify the piece or mark it as complete.
 func (p *Payload) WritePiece(i int, b []byte) error {
 	_, err := p.data.WriteAt(b, int64(i)*p.PieceLength)
 	if err != nil {

@@ -78,7 +78,7 @@ func TestVerifiedPiecesAreKeptTogether(t *testing.T) {
 		require.NoError(t, again.markVerified(i))
 	}
 	require.True(t, again.IsComplete())
-	require.True(t, again.stamped())
+	require.True(t, again.hasValidStamp())
 	last := open(dir)
 	require.True(t, last.IsComplete())
 	require.EqualValues(t, length, last.Done())

@@ -9,7 +9,7 @@ import (
 	"github.com/anacrolix/torrent/storage"
 )
 
-// piece implements the library's access to one piece of a payload.
+// piece implements the BitTorrent library's access to one piece of a payload.
 type piece struct {
 	p  *Payload
 	at metainfo.Piece
@@ -17,12 +17,12 @@ type piece struct {
 
 var _ storage.PieceImpl = (*piece)(nil)
 
-// ReadAt implements io.ReaderAt, for hashing. An error ends the fetch: the library
-// would take the piece for corrupt and fetch it again, for ever.
+// ReadAt implements io.ReaderAt. The BitTorrent library uses it to hash the piece. A read error fails the whole
+// payload, because the library would otherwise treat the piece as corrupt and download it again endlessly.
 func (c *piece) ReadAt(b []byte, off int64) (int, error) {
 	n, err := c.p.data.ReadAt(b, c.at.Offset()+off)
 	if err != nil && !errors.Is(err, io.EOF) {
-		c.failed("read payload", err)
+		c.failOnDiskError("read payload", err)
 	}
 	return n, err
 }
@@ -31,7 +31,7 @@ func (c *piece) ReadAt(b []byte, off int64) (int, error) {
 func (c *piece) WriteAt(b []byte, off int64) (int, error) {
 	n, err := c.p.data.WriteAt(b, c.at.Offset()+off)
 	if err != nil {
-		c.failed("write payload", err)
+		c.failOnDiskError("write payload", err)
 		return n, err
 	}
 	c.p.Watcher.PieceStarted(c.at.Index())
@@ -43,7 +43,7 @@ func (c *piece) MarkComplete() error {
 	c.p.Watcher.PieceVerified(c.at.Index())
 	err := c.p.markVerified(c.at.Index())
 	if err != nil {
-		c.failed("mark piece", err)
+		c.failOnDiskError("mark piece", err)
 	}
 	return err
 }
@@ -53,20 +53,20 @@ func (c *piece) MarkNotComplete() error {
 	err := c.p.markMissing(c.at.Index())
 	c.p.Watcher.PieceCorrupt(c.at.Index())
 	if err != nil {
-		c.failed("unmark piece", err)
+		c.failOnDiskError("unmark piece", err)
 	}
 	return err
 }
 
-// Completion implements storage.PieceImpl. It is always known, so that the
-// library does not hash existing data at a start.
+// Completion implements storage.PieceImpl. It always gives a definite answer, so that the BitTorrent library does
+// not hash existing data at startup.
 func (c *piece) Completion() storage.Completion {
 	return storage.Completion{Ok: true, Complete: c.p.Has(c.at.Index())}
 }
 
-// failed records a failure of the disk. A closed file is not one: connections may
-// still deliver blocks of a torrent that was just dropped.
-func (c *piece) failed(op string, err error) {
+// failOnDiskError marks the payload as failed after a disk error. It ignores os.ErrClosed, because connections may
+// still deliver blocks of a torrent that was just removed.
+func (c *piece) failOnDiskError(op string, err error) {
 	if !errors.Is(err, os.ErrClosed) {
 		c.p.Fail(diskError(op, err))
 	}

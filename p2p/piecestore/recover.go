@@ -24,8 +24,8 @@ func (p *Payload) recoverPieces(hashes []byte) error {
 		if !good {
 			continue
 		}
-		// Write the piece again: after a failed sync, the system takes data for
-		// written that is not on disk.
+		// Write the piece again, because after a failed fsync the kernel may treat pages as clean that are not on
+		// disk.
 		if _, err := io.Copy(io.NewOffsetWriter(p.data, int64(i)*p.PieceLength), p.section(i)); err != nil {
 			return diskError("write piece", err)
 		}
@@ -36,7 +36,7 @@ func (p *Payload) recoverPieces(hashes []byte) error {
 	return p.sync()
 }
 
-func newHash() hash.Hash { return sha1.New() } //nolint:gosec // see above
+func newHash() hash.Hash { return sha1.New() } //nolint:gosec // BEP 3 requires SHA-1
 
 func (p *Payload) section(i int) *io.SectionReader {
 	return io.NewSectionReader(p.data, int64(i)*p.PieceLength, p.PieceSize(i))

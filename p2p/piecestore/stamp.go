@@ -17,16 +17,15 @@ import (
 	"redflag/p2p/infodict"
 )
 
-// fileStamp is the file that vouches for a complete payload: every piece was
-// verified and synced while the data file had the properties that the stamp
-// lists. At a start, a payload whose stamp is missing or differs in any byte is
-// hashed again before it is shared. The stamp is compared, never parsed.
+// fileStamp is the name of the stamp file. It records the size, times and inode that the data file had when all
+// pieces were verified. At startup, a payload whose stamp is missing or differs in any byte is hashed again before
+// it is shared. The stamp is only compared, never parsed.
 const (
 	fileStamp = "stamp"
 	maxStamp  = 4 << 10
 )
 
-// stampText returns the stamp that fits the data file as it is now.
+// stampText returns the stamp for the current state of the data file: a text with its size, times and inode.
 func (p *Payload) stampText() ([]byte, error) {
 	st, err := os.Stat(filepath.Join(p.dir, fileData))
 	if err != nil {
@@ -36,9 +35,9 @@ func (p *Payload) stampText() ([]byte, error) {
 		filepath.Base(p.dir), p.Pieces, p.PieceLength, st.Size(), st.ModTime().UnixNano(), fileIdentity(st)), nil
 }
 
-// stamp writes the stamp of a payload whose data is synced. A crash before the
-// end leaves no stamp, or an old one that does not fit.
-func (p *Payload) stamp() error {
+// writeStamp records the current size, times and inode of the data file, so that the next start need not hash it
+// again. The data must be synced. A crash meanwhile leaves no stamp, or an old one that does not match.
+func (p *Payload) writeStamp() error {
 	text, err := p.stampText()
 	if err == nil {
 		err = durable.WriteFile(filepath.Join(p.dir, fileStamp), text, 0o600)
@@ -47,8 +46,8 @@ func (p *Payload) stamp() error {
 	return diskError("stamp payload", err)
 }
 
-// stamped reports whether the stamp on disk fits the data file.
-func (p *Payload) stamped() bool {
+// hasValidStamp reports whether the data file still has the size, times and inode that its stamp file records.
+func (p *Payload) hasValidStamp() bool {
 	text, err := p.stampText()
 	if err != nil {
 		return false
@@ -70,7 +69,8 @@ func (p *Payload) Changed() bool {
 	return p.err != nil || err != nil || !bytes.Equal(p.stampedAs, text)
 }
 
-// Stamp is the little that must stay in memory to notice a change of a released payload.
+// Stamp is a fingerprint of the metadata of a payload's data file. It is kept in memory to detect changes while the
+// payload is closed.
 type Stamp struct {
 	pieces      int
 	pieceLength int64
@@ -84,17 +84,16 @@ func (p *Payload) Stamp() Stamp {
 	return Stamp{pieces: p.Pieces, pieceLength: p.PieceLength, sum: sha256.Sum256(p.stampedAs)}
 }
 
-// Changed is Payload.Changed for a released payload.
+// Changed reports whether the data file of a closed payload has changed since the stamp was taken.
 func (s *Store) Changed(h metainfo.Hash, since Stamp) bool {
 	p := Payload{dir: s.dir(h), Pieces: since.pieces, PieceLength: since.pieceLength}
 	text, err := p.stampText()
 	return err != nil || sha256.Sum256(text) != since.sum
 }
 
-// Recheck hashes a payload that is marked as complete but has no fitting stamp.
-// It writes the stamp if the payload is correct, and marks bad pieces as missing
-// otherwise. The payload must not be in use. read is the number of bytes that
-// were hashed.
+// Recheck hashes a payload that is marked as complete but has no valid stamp file. It writes a new stamp if all
+// pieces are correct, and otherwise marks the bad pieces as missing. The payload must not be in use. read is the
+// number of bytes that were hashed.
 func (s *Store) Recheck(ctx context.Context, h metainfo.Hash) (read int64, err error) {
 	info, err := readInfo(s.dir(h), h)
 	if err != nil {
@@ -104,7 +103,8 @@ func (s *Store) Recheck(ctx context.Context, h metainfo.Hash) (read int64, err e
 	if err := p.readBits(); err != nil {
 		return 0, err
 	}
-	if p.data, err = os.OpenFile(filepath.Join(p.dir, fileData), os.O_RDWR, 0); err != nil {
+	p.data, err = os.OpenFile(filepath.Join(p.dir, fileData), os.O_RDWR, 0)
+	if err != nil {
 		return 0, diskError("open payload", err)
 	}
 	defer p.close()
@@ -140,11 +140,11 @@ func (s *Store) Recheck(ctx context.Context, h metainfo.Hash) (read int64, err e
 	if after, err := p.stampText(); err != nil || !bytes.Equal(before, after) {
 		return read, errors.Join(errNoStamp, err)
 	}
-	return read, p.stamp()
+	return read, p.writeStamp()
 }
 
-// matches reports whether the data of piece i has its hash. A piece with an unreadable sector
-// has not: a disk replaces such a sector when it is written again.
+// matches reports whether the data of piece i has the expected hash. A piece with an unreadable sector counts as
+// corrupt and not as an error, because a disk replaces such a sector when the piece is written again.
 func (p *Payload) matches(i int, hashes []byte) (bool, error) {
 	sum := newHash()
 	if _, err := io.Copy(sum, p.section(i)); errors.Is(err, syscall.EIO) {

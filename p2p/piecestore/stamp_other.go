@@ -4,5 +4,6 @@ package piecestore
 
 import "io/fs"
 
-// fileIdentity returns nothing beyond size and modification time on this system.
+// fileIdentity returns a constant, because on this system a file is identified only by its size and modification
+// time.
 func fileIdentity(fs.FileInfo) string { return "inode unknown" }

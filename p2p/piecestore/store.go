@@ -21,11 +21,11 @@ const (
 	fileData   = "data"   // the payload itself, sparse until complete
 	fileInfo   = "info"   // the bencoded info dictionary
 	filePieces = "pieces" // one bit per piece: verified and on disk
-	// fileStamp is there too, once the payload is complete.
+	// A complete payload also has the file fileStamp.
 )
 
-// Store keeps payloads in directories, and is the storage of the BitTorrent library.
-// Its lock is a leaf: the library calls with its own lock held.
+// Store keeps each payload in a directory, and implements the storage interface of the BitTorrent library. It takes
+// no other lock while it holds its own, because the library calls it with the library's lock held.
 type Store struct {
 	root      string
 	falseInfo func(metainfo.Hash) // called when a peer has sent a false info dictionary
@@ -36,8 +36,8 @@ type Store struct {
 
 var _ storage.ClientImplCloser = (*Store)(nil)
 
-// Open opens the store in a directory, which it creates if necessary. falseInfo is called
-// when a peer has sent a false info dictionary, with the library's lock held.
+// Open opens the store in a directory, which it creates if necessary. falseInfo is called when a peer has sent a
+// false info dictionary, with the BitTorrent library's lock held.
 func Open(root string, falseInfo func(metainfo.Hash)) (*Store, error) {
 	// Payloads may contain files for a single user, which other users of the machine
 	// must not read here.
@@ -73,8 +73,8 @@ func (s *Store) Release(h metainfo.Hash) {
 	}
 }
 
-// LoadComplete opens each complete payload and passes it to take. doubtful lists those that are marked
-// as complete but have no fitting stamp; they need a Recheck.
+// LoadComplete opens each complete payload and passes it to take. It returns the payloads that are marked as
+// complete but have no valid stamp file; the caller must Recheck them.
 func (s *Store) LoadComplete(take func(metainfo.Hash, *Payload)) (doubtful []metainfo.Hash, err error) {
 	dirs, err := os.ReadDir(s.root)
 	if err != nil {
@@ -110,11 +110,12 @@ func (s *Store) Load(h metainfo.Hash) (*Payload, error) {
 	if !p.IsComplete() {
 		return nil, ErrNotComplete
 	}
-	if !p.stamped() {
+	if !p.hasValidStamp() {
 		return nil, errNoStamp
 	}
 	p.signalIfComplete()
-	if p.data, err = os.Open(filepath.Join(p.dir, fileData)); err != nil {
+	p.data, err = os.Open(filepath.Join(p.dir, fileData))
+	if err != nil {
 		return nil, diskError("open payload", err)
 	}
 	s.put(h, p)
@@ -139,7 +140,7 @@ func (s *Store) Prepare(h metainfo.Hash, length, pieceLength int64) (*Payload, e
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, infodict.ErrInvalid):
 		err = p.writeBits() // no piece can have been verified without an info dictionary
 	}
-	if err == nil && p.IsComplete() && !p.stamped() {
+	if err == nil && p.IsComplete() && !p.hasValidStamp() {
 		err = p.clearBits()
 	}
 	if err == nil {
@@ -165,8 +166,7 @@ func (s *Store) Import(h metainfo.Hash, t infodict.Torrent, path string) (*Paylo
 	}
 	p := newPayload(dir, t.Length, t.PieceLength)
 	p.setAllBits()
-	// The bits and the stamp come last: after a crash before that, the payload is
-	// fetched, imported or hashed again.
+	// The bitfield and the stamp are written last, so that after a crash the payload does not count as complete.
 	steps := []func() error{
 		func() error { return durable.SyncFile(path) },
 		func() error { return removeIfExists(filepath.Join(dir, filePieces)) },
@@ -174,7 +174,7 @@ func (s *Store) Import(h metainfo.Hash, t infodict.Torrent, path string) (*Paylo
 		func() error { return os.Rename(path, filepath.Join(dir, fileData)) },
 		func() error { return p.setInfo(t.Info) },
 		p.writeBits,
-		p.stamp,
+		p.writeStamp,
 		func() error { return durable.SyncDir(s.root) },
 	}
 	for _, step := range steps {
@@ -185,7 +185,8 @@ func (s *Store) Import(h metainfo.Hash, t infodict.Torrent, path string) (*Paylo
 	return s.Load(h)
 }
 
-// Remove deletes a payload from disk, its bits first.
+// Remove deletes a payload from disk. It deletes the bitfield first, so that a crash leaves no piece marked without
+// its data.
 func (s *Store) Remove(h metainfo.Hash) error {
 	s.Release(h)
 	if err := removeIfExists(filepath.Join(s.dir(h), filePieces)); err != nil {
@@ -197,9 +198,8 @@ func (s *Store) Remove(h metainfo.Hash) error {
 	return nil
 }
 
-// OpenTorrent implements storage.ClientImpl. The library calls it as soon as it
-// has an info dictionary, from disk or from peers. It checks the hash of the
-// dictionary, which the library does not: see package workaround.
+// OpenTorrent implements storage.ClientImpl. The BitTorrent library calls it as soon as it has an info dictionary,
+// from disk or from peers. It checks the hash of the dictionary, which the library does not: see package workaround.
 func (s *Store) OpenTorrent(_ context.Context, info *metainfo.Info, h metainfo.Hash) (storage.TorrentImpl, error) {
 	p := s.Get(h)
 	if p == nil {

@@ -21,7 +21,7 @@ const (
 	// number, and maxPeers the maximum.
 	defaultPeers = 50
 	maxPeers     = 100
-	// maxQuery bounds the query of an announce in bytes.
+	// maxQuery limits the query of an announce in bytes.
 	maxQuery = 2 << 10
 )
 
@@ -52,7 +52,8 @@ func parseAnnounce(query string) (req request, err error) {
 		return req, errors.New("info_hash has not 20 bytes")
 	}
 	req.infoHash = hex.EncodeToString([]byte(hash))
-	if req.peerID = v.Get("peer_id"); len(req.peerID) != 20 {
+	req.peerID = v.Get("peer_id")
+	if len(req.peerID) != 20 {
 		return req, errors.New("peer_id has not 20 bytes")
 	}
 	port, err := strconv.ParseUint(v.Get("port"), 10, 16)
@@ -62,7 +63,8 @@ func parseAnnounce(query string) (req request, err error) {
 	req.port = uint16(port)
 	req.left = 1
 	if s := v.Get("left"); s != "" {
-		if req.left, err = strconv.ParseInt(s, 10, 64); err != nil || req.left < 0 {
+		req.left, err = strconv.ParseInt(s, 10, 64)
+		if err != nil || req.left < 0 {
 			return req, errors.New("left is no number of bytes")
 		}
 	}
@@ -102,14 +104,13 @@ func (s *Server) announce(w http.ResponseWriter, r *http.Request) {
 			a.peers = append([]client{{at: here, id: string(s.peerID[:])}}, a.peers...)
 		}
 	}
-	a.complete++ // this node
+	a.complete++ // count this node as a seed
 	s.stats.announces.Add(1)
 	_, _ = w.Write(a.encode(req.compact)) //nolint:gosec // bencoding, of text/plain
 }
 
-// seedAddress returns the address at which a client reached this node, where it
-// also finds the seed. That is the Host header if it is an address, because
-// behind NAT this end of the connection has another one.
+// seedAddress returns the address at which the client can reach this node's seed. It prefers the Host header if that
+// is an IP address and port, because behind NAT the local address of the connection is not reachable.
 func seedAddress(r *http.Request) netip.AddrPort {
 	if at, err := netip.ParseAddrPort(r.Host); err == nil && at.Port() != 0 && !at.Addr().IsUnspecified() {
 		return netip.AddrPortFrom(at.Addr().Unmap().WithZone(""), at.Port())

@@ -42,8 +42,8 @@ func sourceOf(a netip.Addr) netip.Prefix {
 	return p
 }
 
-// enter reports whether a connection is admitted. Each admitted one needs a
-// leave.
+// enter reports whether a new connection from an address is within the limits, and counts it if so. The caller must
+// call leave when an admitted connection ends.
 func (g *gate) enter(from netip.Addr, now time.Time) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -14,10 +14,9 @@ const (
 	// handshakeSize is the size of a handshake: the protocol's name, 8 reserved
 	// bytes, the info hash and the peer id.
 	handshakeSize = len(protocolName) + 8 + 20 + 20
-	// maxMessage bounds a message from a peer, in bytes. The longest useful one
-	// is a bitfield of 65536 pieces.
+	// maxMessage limits a message from a peer, in bytes. The longest useful one is a bitfield of 65536 pieces.
 	maxMessage = 16 << 10
-	// maxBlock bounds a requested block, in bytes. Clients request 16 KiB.
+	// maxBlock limits a requested block, in bytes. Clients request 16 KiB.
 	maxBlock = 128 << 10
 )
 
@@ -89,15 +88,15 @@ func readMessage(r *bufio.Reader) (b block, wanted bool, err error) {
 // block is not a part of it.
 func (b block) offset(length, pieceLength int64) (offset int64, err error) {
 	offset = int64(b.index)*pieceLength + int64(b.begin)
-	if b.length == 0 || b.length > maxBlock || int64(b.begin)+int64(b.length) > pieceLength || offset+int64(b.length) > length {
+	fits := int64(b.begin)+int64(b.length) <= pieceLength && offset+int64(b.length) <= length
+	if b.length == 0 || b.length > maxBlock || !fits {
 		return 0, fmt.Errorf("%w: block %+v is no part of the payload", errProtocol, b)
 	}
 	return offset, nil
 }
 
-// firstMessages returns the first messages of a seed: the handshake, a full
-// bitfield and unchoke. The seed never chokes, because the caps and the gate
-// limit it already.
+// firstMessages returns the first messages of a seed: the handshake, a full bitfield and unchoke. The seed never
+// chokes, because the rate limits and the gate limit it already.
 func firstMessages(infoHash string, peerID [20]byte, pieces int64) ([]byte, error) {
 	hash, err := hex.DecodeString(infoHash)
 	if err != nil {

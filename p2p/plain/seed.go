@@ -15,11 +15,11 @@ import (
 const (
 	// idleTimeout is how long a peer may send no request.
 	idleTimeout = 3 * time.Minute
-	// blockTimeout bounds the sending of one block. It is long, because under a
-	// narrow cap all connections wait for each other.
+	// blockTimeout is the time limit for sending one block. It is long, because under a low rate limit all
+	// connections wait for each other.
 	blockTimeout = 10 * time.Minute
-	// maxQueue bounds the blocks that a peer may request ahead. With a full queue
-	// the server stops reading from the peer.
+	// maxQueue limits the blocks that a peer may request ahead. With a full queue the server stops reading from the
+	// peer.
 	maxQueue = 256
 )
 

@@ -21,15 +21,14 @@ import (
 )
 
 const (
-	// handshakeTimeout bounds the time until a client has sent its first message.
+	// handshakeTimeout limits the time until a client has sent its first message.
 	handshakeTimeout = 10 * time.Second
 	// acceptPause is the delay after a failed Accept, most likely for lack of file
 	// descriptors.
 	acceptPause = 50 * time.Millisecond
-	// answerTimeout bounds the answer to an announce.
+	// answerTimeout limits the answer to an announce.
 	answerTimeout = time.Minute
-	// maxHeader bounds the header of an announce, in bytes, as net/http counts
-	// them.
+	// maxHeader limits the header of an announce, in bytes, as net/http counts them.
 	maxHeader = 4 << 10
 )
 
@@ -87,7 +86,7 @@ type Stats struct {
 // New returns a server that does nothing until Serve.
 func New(cfg Config) *Server {
 	s := &Server{cfg: cfg, log: cfg.Logger.Named("plain")}
-	_, _ = rand.Read(s.peerID[:]) // never fails; it aborts the program
+	_, _ = rand.Read(s.peerID[:]) // rand.Read never returns an error
 	copy(s.peerID[:], "-RF0001-") // BEP 20
 	return s
 }
@@ -146,8 +145,7 @@ func (s *Server) refuse(c net.Conn, why string) {
 	_ = c.Close()
 }
 
-// receive applies the caps to a connection, detects its protocol and serves it
-// until it is closed.
+// receive applies the rate limits to a connection, detects its protocol and serves it until it is closed.
 func (s *Server) receive(ctx context.Context, raw net.Conn, requests *httpListener) {
 	wire := ratelimit.NewConn(raw)
 	s.cfg.Caps.Limit(wire)

@@ -12,11 +12,10 @@ const (
 	// between two sweeps.
 	peerExpiry = 5 * interval / 2
 	sweepEvery = interval / 4
-	// maxListed bounds the peers of one payload, and maxListedPerSource those of
-	// one source.
+	// maxListed limits the peers of one payload, and maxListedPerSource those of one source.
 	maxListed          = 2000
 	maxListedPerSource = 50
-	// maxCandidates bounds the clients that are considered for one answer.
+	// maxCandidates limits the clients that are considered for one answer.
 	maxCandidates = 2 * maxPeers
 )
 
@@ -37,7 +36,7 @@ type swarm struct {
 	seeds    int
 }
 
-// client is a client, as described by its last announce.
+// client is a BitTorrent client, as described by its last announce.
 type client struct {
 	at    netip.AddrPort
 	id    string // 20 bytes
@@ -59,12 +58,13 @@ func (t *table) announce(req request, self netip.AddrPort, now time.Time) (a ans
 	s.drop(self)
 	seed := req.left == 0
 	if !req.stopped {
-		a.peers = s.draw(req.numWant, !seed) // seeds need no other seeds
+		a.peers = s.pickRandom(req.numWant, !seed) // seeds need no other seeds
 		if req.port != 0 && len(s.clients) < maxListed && s.bySource[sourceOf(self.Addr())] < maxListedPerSource {
 			s.add(&client{at: self, id: req.peerID, seed: seed, seen: now})
 		}
 	}
-	a.complete, a.incomplete = s.seeds, len(s.clients)-s.seeds
+	a.complete = s.seeds
+	a.incomplete = len(s.clients) - s.seeds
 	if len(s.clients) == 0 {
 		delete(t.swarms, req.infoHash)
 	}
@@ -87,7 +87,8 @@ func (s *swarm) drop(at netip.AddrPort) {
 		return
 	}
 	last := s.clients[len(s.clients)-1]
-	s.clients[p.index], last.index = last, p.index
+	s.clients[p.index] = last
+	last.index = p.index
 	s.clients = s.clients[:len(s.clients)-1]
 	delete(s.byAddr, at)
 	if source := sourceOf(at.Addr()); s.bySource[source] > 1 {
@@ -100,12 +101,13 @@ func (s *swarm) drop(at netip.AddrPort) {
 	}
 }
 
-// draw returns up to n random clients. It considers at most maxCandidates.
-func (s *swarm) draw(n int, seeds bool) (picked []client) {
+// pickRandom returns up to n random clients. It considers at most maxCandidates.
+func (s *swarm) pickRandom(n int, seeds bool) (picked []client) {
 	for i := 0; i < min(len(s.clients), maxCandidates) && len(picked) < n; i++ {
 		j := i + rand.IntN(len(s.clients)-i)
 		s.clients[i], s.clients[j] = s.clients[j], s.clients[i]
-		s.clients[i].index, s.clients[j].index = i, j
+		s.clients[i].index = i
+		s.clients[j].index = j
 		if p := s.clients[i]; seeds || !p.seed {
 			picked = append(picked, *p)
 		}
@@ -113,7 +115,8 @@ func (s *swarm) draw(n int, seeds bool) (picked []client) {
 	return picked
 }
 
-// sweep removes silent clients now and then. It needs mu.
+// sweep removes the clients that have not announced for peerExpiry. It does so at most once per sweepEvery. The
+// caller must hold mu.
 func (t *table) sweep(now time.Time) {
 	if t.swarms == nil {
 		t.swarms = map[string]*swarm{}

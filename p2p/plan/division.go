@@ -12,12 +12,13 @@ const (
 	// at once: one in transit, and others queued behind it so that the link is never idle.
 	minWindow = 3
 	maxWindow = 256
-	// manyNeighbours is the number of neighbours that keep the link busy if each uses a third of its window.
+	// From manyNeighbours machines in a site on, each uses only a third of its window, which is enough to keep the
+	// site's link busy.
 	manyNeighbours = 12
-	// While pieces take less than fastPiece, a machine fetches more of them at a time, and while
-	// they take more than slowPiece, fewer. Both thresholds grow with the round-trip time.
+	// A machine fetches more pieces at a time while a piece takes less than fastPiece, and fewer while it takes more
+	// than slowPiece. Both thresholds grow with the round-trip time.
 	fastPiece, slowPiece = time.Second, 3 * time.Second
-	// Behind a piece that takes verySlowPiece, one more is enough for any round trip.
+	// If a piece takes longer than verySlowPiece, one more queued piece is enough to keep the link busy.
 	verySlowPiece = 10 * time.Second
 	// A piece is late after lateFactor times the usual time per piece, but no earlier than minLate. While
 	// the usual time is not known, it is late after firstLate.
@@ -46,7 +47,7 @@ type Release struct {
 // one piece. There is no coordinator: a neighbour's claims end when its connection closes, or when
 // the neighbour is late.
 //
-// Division is safe for concurrent use, and its mutex is a leaf lock.
+// Division is safe for concurrent use, and takes no other lock while it holds its own.
 type Division struct {
 	seed uint64 // seeds this machine's weights
 	now  func() time.Time
@@ -57,16 +58,16 @@ type Division struct {
 	sources    map[Source][]bool // by piece: the source has the piece, and it has not been released
 	claims     map[int]*claim
 	window     int           // maximum number of claims
-	pieceTime  time.Duration // usual time from the release of a piece to its arrival
-	fastest    time.Duration // shortest time from release to arrival
-	pause      time.Duration // for which a working connection over the link can be silent
+	pieceTime  time.Duration // usual time from the request of a piece to its arrival
+	fastest    time.Duration // shortest time that a piece has taken
+	pause      time.Duration // how long a working connection over the site's link can be silent
 	active     bool          // this machine has, or had, neighbours
 	waitUntil  time.Time     // end of the wait for neighbours
 	expected   []string      // IDs of the machines that may be fetching already
 	waited     bool          // this machine has already waited for neighbours to return
 	neighbours map[string]*neighbour
 	nearby     []int     // by piece: how many neighbours have it
-	owedSince  time.Time // since when neighbours have had needed pieces but sent nothing; or zero
+	owedSince  time.Time // since when neighbours have had missing pieces without sending any; zero if they have none
 }
 
 // NewDivision returns the division of a payload for the machine with the ID self. has reports which
@@ -77,7 +78,8 @@ func NewDivision(self string, pieces int, has func(int) bool) *Division {
 		neighbours: map[string]*neighbour{}, sources: map[Source][]bool{}, claims: map[int]*claim{},
 	}
 	for i := range d.have {
-		if d.have[i] = has(i); !d.have[i] {
+		d.have[i] = has(i)
+		if !d.have[i] {
 			d.order = append(d.order, i)
 		}
 	}
@@ -85,16 +87,17 @@ func NewDivision(self string, pieces int, has func(int) bool) *Division {
 	return d
 }
 
-// Active reports whether the pieces are divided. If so, every piece that a source announces has to
-// be passed to Add, and may be requested only when Next returns it.
+// Active reports whether this machine divides the download with other machines of its site. If so, the caller must
+// pass every piece that a source announces to Add, and may request a piece only when Next returns it.
 func (d *Division) Active() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.active
 }
 
-// Distant records the round trip of the site's link.
-func (d *Division) Distant(roundTrip time.Duration) {
+// SetRoundTrip records the round-trip time of the site's link. The longer it is, the more time a claimed piece gets
+// to arrive.
+func (d *Division) SetRoundTrip(roundTrip time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.pause = min(pauseTrips*roundTrip, firstLate)
@@ -105,24 +108,24 @@ func (d *Division) Add(from Source, pieces ...int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if len(d.sources) == 0 {
-		d.excuseNeighbours()
+		d.restartClaimTimers()
 	}
 	if d.sources[from] == nil {
 		d.sources[from] = make([]bool, len(d.have))
 	}
 	for _, i := range pieces {
-		if d.misses(i) {
+		if d.isMissing(i) {
 			d.sources[from][i] = true
 		}
 	}
 }
 
-// Fetches records a piece that this machine requests although Next has not returned it, for
-// instance before the machine learned of its neighbours.
-func (d *Division) Fetches(from Source, piece int) {
+// MarkFetching claims a piece that this machine is already requesting although Next has not returned it, for example
+// because it did not know the other machines of its site yet.
+func (d *Division) MarkFetching(from Source, piece int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.misses(piece) {
+	if d.isMissing(piece) {
 		d.claim(piece, from, Fetching)
 	}
 }
@@ -144,27 +147,28 @@ func (d *Division) Has(piece int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if c := d.claims[piece]; c != nil && c.state == Fetching {
-		d.measure(d.now().Sub(c.since))
+		d.adaptWindow(d.now().Sub(c.since))
 	}
 	d.have[piece] = true
-	delete(d.claims, piece) // for neighbours the claim holds until the piece is announced
+	delete(d.claims, piece) // no withdrawal is sent, because the have message for the piece ends the claim
 	for _, n := range d.neighbours {
 		delete(n.claims, piece)
 	}
 }
 
-// Awaits reports whether a piece is on its way into the site, and is not late yet.
+// Awaits reports whether this machine or another one in the site is fetching a piece that is not overdue.
 func (d *Division) Awaits() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return slices.ContainsFunc(d.order, func(i int) bool {
 		c := d.claims[i]
-		return c != nil && !d.late(c) || d.claimedNearby(i, true)
+		return (c != nil && !d.isOverdue(c)) || d.isClaimedByNeighbour(i, true)
 	})
 }
 
-// measure adapts the window to the time that a piece took. It needs mu.
-func (d *Division) measure(took time.Duration) {
+// adaptWindow adjusts how many pieces are fetched at a time, according to how long the last piece took. The caller
+// must hold mu.
+func (d *Division) adaptWindow(took time.Duration) {
 	d.pieceTime = max(took, (3*d.pieceTime+took)/4)
 	d.fastest = min(cmp.Or(d.fastest, took), took)
 	switch {
@@ -175,8 +179,8 @@ func (d *Division) measure(took time.Duration) {
 	}
 }
 
-// late reports whether a piece should have arrived by now. It needs mu.
-func (d *Division) late(c *claim) bool {
+// isOverdue reports whether a piece should have arrived by now. The caller must hold mu.
+func (d *Division) isOverdue(c *claim) bool {
 	limit := firstLate
 	if d.pieceTime > 0 {
 		limit = max(minLate, lateFactor*d.pieceTime) + d.pause
@@ -184,5 +188,5 @@ func (d *Division) late(c *claim) bool {
 	return d.now().Sub(c.moved) > limit || d.now().Sub(c.since) > slowFactor*limit
 }
 
-// misses reports whether i is the index of a piece that this machine lacks. It needs mu.
-func (d *Division) misses(i int) bool { return i >= 0 && i < len(d.have) && !d.have[i] }
+// isMissing reports whether i is the index of a piece that this machine lacks. The caller must hold mu.
+func (d *Division) isMissing(i int) bool { return i >= 0 && i < len(d.have) && !d.have[i] }

@@ -42,10 +42,10 @@ func (s *shop) join(id string) *Division {
 	d.Add("node", d.order...)
 	for other, o := range s.machines {
 		o.Join(id)
-		o.Greeted(id, true)
+		o.HandshakeDone(id, true)
 		d.Join(other)
-		d.Greeted(other, true)
-		d.NeighbourHas(other, slices.DeleteFunc(slices.Clone(d.order), o.misses)...)
+		d.HandshakeDone(other, true)
+		d.NeighbourHas(other, slices.DeleteFunc(slices.Clone(d.order), o.isMissing)...)
 	}
 	s.machines[id] = d
 	return d
@@ -58,7 +58,7 @@ func (s *shop) step(ticks int) {
 			for _, r := range d.Next() {
 				s.link = append(s.link, transit{id, r.Piece})
 			}
-			d.Delivers("node")
+			d.RecordDelivery("node")
 		}
 		s.exchange() // claims
 		s.exchange() // confirmations
@@ -76,7 +76,7 @@ func (s *shop) exchange() {
 	for id, d := range s.machines {
 		for other, o := range s.machines {
 			if id != s.busy && other != s.busy {
-				o.TakeNews(id, d.News(other))
+				o.HandleMessage(id, d.NextMessage(other))
 			}
 		}
 	}
@@ -131,7 +131,7 @@ func TestANeighbourOfAnOldVersionIsAwaitedOnlyOnce(t *testing.T) {
 	s := newShop(20)
 	d := s.join("a")
 	d.Join("old")
-	d.Greeted("old", true)
+	d.HandshakeDone("old", true)
 	s.finish(t, confirmTime+time.Second)
 }
 
@@ -162,10 +162,10 @@ func TestClaimsAreRepeatedWhenOneOfTwoConnectionsCloses(t *testing.T) {
 	a := s.machines["a"]
 	a.Join("b")
 	a.Next()
-	lost := a.News("b")
+	lost := a.NextMessage("b")
 	require.NotEmpty(t, lost)
 	a.Leave("b")
-	require.Len(t, a.News("b"), len(lost))
+	require.Len(t, a.NextMessage("b"), len(lost))
 }
 
 func TestNeighboursTakeOverFromADeadMachine(t *testing.T) {
@@ -250,7 +250,7 @@ func TestANewcomerWaitsForItsNeighbours(t *testing.T) {
 
 func TestWhatTheFirstMachineHasBegunIsNotFetchedAgain(t *testing.T) {
 	s := newShop(1)
-	s.join("first").Fetches("node", 0)
+	s.join("first").MarkFetching("node", 0)
 	second := s.join("second")
 	s.step(10)
 	require.Zero(t, s.crossed)
@@ -292,9 +292,9 @@ func FuzzNews(f *testing.F) {
 		s := newShop(2)
 		d := s.join("a")
 		d.Join("b")
-		d.Greeted("b", true)
+		d.HandshakeDone("b", true)
 		for range slowFactor + 1 {
-			d.TakeNews("b", message)
+			d.HandleMessage("b", message)
 			s.step(5 + int(confirmTime/shopTick))
 			s.elapsed += firstLate
 		}

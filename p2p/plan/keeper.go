@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// Keeper returns the member that is responsible for a key: the first by rendezvous hashing (Thaler
-// and Ravishankar, 1998). If members see only some of the others, several may be responsible, but
-// never none: the member that ranks first overall also ranks first in every subset that contains it.
+// Keeper returns the member that is responsible for a key, chosen by rendezvous hashing (Thaler and Ravishankar,
+// 1998). If members have different views of the group, several may consider themselves responsible, but at least one
+// always does.
 func Keeper(key string, members []string) string {
 	if len(members) == 0 {
 		return ""

@@ -7,11 +7,11 @@ import (
 )
 
 const (
-	// owedTime is how long neighbours may send none of the pieces that they have before a machine fetches
-	// those pieces from outside the site.
+	// owedTime is how long a machine waits for pieces that other machines of its site have but do not send. After
+	// that it fetches them from outside the site.
 	owedTime = 5 * time.Second
-	// returnTime is how long a machine waits, once, for neighbours that have left with many pieces.
-	// Neighbours close a newcomer's connection when they learn that the newcomer belongs to their site.
+	// returnTime is how long a machine waits, once, for a disconnected neighbour that has many missing pieces. Such
+	// a neighbour usually reconnects: it closes a connection when it learns that the peer is in its own site.
 	returnTime = 4 * time.Second
 	// claimSize is the size in bytes of a claim in a message to a neighbour: the piece index
 	// (4 bytes, big-endian) and the ClaimState.
@@ -29,16 +29,16 @@ type neighbour struct {
 	claims  map[int]*claim
 	news    map[int]ClaimState // claim changes not yet sent to the neighbour; nil for old versions
 
-	toConfirm map[int]bool // its Intended claims that this machine has not confirmed yet
-	awaited   bool         // false from a confirmation that was too late until one that is in time
+	toConfirm map[int]bool // the neighbour's Intended claims that this machine has not confirmed yet
+	awaited   bool         // whether this machine waits for the neighbour's confirmations; false after a late one
 }
 
-// Expect records that the site has other machines, and how long they may take to connect. It has no effect once this
-// machine has waited, or shares the work: a machine that comes later waits for this one.
+// Expect tells the division that the machines ids are in the same site, and delays claims for up to wait until they
+// have connected. It has no effect if this machine has waited before or has claimed pieces already.
 func (d *Division) Expect(wait time.Duration, ids ...string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if !d.waitUntil.IsZero() || d.active && len(d.claims) > 0 {
+	if !d.waitUntil.IsZero() || (d.active && len(d.claims) > 0) {
 		return
 	}
 	d.active = true
@@ -57,27 +57,29 @@ func (d *Division) Join(id string) {
 	d.neighbours[id].conns++
 }
 
-// Greeted records that the handshake with a neighbour is complete. divides is true if the neighbour
-// supports claims; old versions do not.
-func (d *Division) Greeted(id string, divides bool) {
+// HandshakeDone records that the handshake with a machine of the same site is complete. divides is true if that
+// machine supports claims; old versions do not.
+func (d *Division) HandshakeDone(id string, divides bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	n := d.neighbours[id]
 	if n == nil {
 		return
 	}
-	if n.greeted = true; !divides {
+	n.greeted = true
+	if !divides {
 		return
 	}
 	if n.news == nil {
 		n.news = map[int]ClaimState{}
 		n.awaited = true
 	}
-	d.tellAll(n)
+	d.queueAllClaims(n)
 }
 
-// tellAll adds all claims and confirmations to the news for a neighbour. It needs mu.
-func (d *Division) tellAll(n *neighbour) {
+// queueAllClaims queues all of this machine's claims and confirmations to be sent to a neighbour. The caller must
+// hold mu.
+func (d *Division) queueAllClaims(n *neighbour) {
 	if n.news == nil {
 		return
 	}
@@ -99,8 +101,9 @@ func (d *Division) Leave(id string) {
 	if n == nil {
 		return
 	}
-	if n.conns--; n.conns > 0 {
-		d.tellAll(n) // the last message may be lost with its connection
+	n.conns--
+	if n.conns > 0 {
+		d.queueAllClaims(n) // send everything again, because the last message may be lost with the closed connection
 		return
 	}
 	delete(d.neighbours, id)
@@ -110,12 +113,14 @@ func (d *Division) Leave(id string) {
 		if !has {
 			continue
 		}
-		if d.nearby[i]--; d.nearby[i] == 0 && !d.have[i] {
+		d.nearby[i]--
+		if d.nearby[i] == 0 && !d.have[i] {
 			lost++
 		}
 	}
 	if lost > d.window && len(d.neighbours) == 0 && !d.waited {
-		d.waitUntil, d.waited = d.now().Add(returnTime), true
+		d.waitUntil = d.now().Add(returnTime)
+		d.waited = true
 		d.expected = nil
 	}
 }
@@ -133,7 +138,7 @@ func (d *Division) NeighbourHas(id string, pieces ...int) {
 	defer d.mu.Unlock()
 	n := d.neighbours[id]
 	for _, i := range pieces {
-		if n != nil && d.misses(i) && !n.has[i] {
+		if n != nil && d.isMissing(i) && !n.has[i] {
 			n.has[i] = true
 			d.nearby[i]++
 			delete(n.claims, i)
@@ -148,9 +153,9 @@ func (d *Division) NeighbourSent() {
 	d.owedSince = time.Time{}
 }
 
-// News returns the message that tells a neighbour how this machine's claims have changed since the
-// last call, and confirms the neighbour's claims; empty if there is nothing to tell.
-func (d *Division) News(id string) (message []byte) {
+// NextMessage returns the next message for a machine of the same site, or nothing if there is nothing to send. It
+// has the changes to this machine's claims since the last call, and confirmations of the other machine's claims.
+func (d *Division) NextMessage(id string) (message []byte) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	n := d.neighbours[id]
@@ -176,10 +181,10 @@ func appendClaim(message []byte, piece int, state ClaimState) []byte {
 	return append(binary.BigEndian.AppendUint32(message, uint32(piece)), byte(state))
 }
 
-// TakeNews records a message that a neighbour built with News. A claim keeps the time of the neighbour's
-// first claim to that piece, so that repeating the claim cannot hold the piece back for ever.
-// It reports whether the neighbour waits for News.
-func (d *Division) TakeNews(id string, message []byte) (waits bool) {
+// HandleMessage records the claims and confirmations in a message from a machine of the same site, and reports
+// whether that machine now waits for a confirmation. A repeated claim keeps its first time, so that repeating it
+// cannot block a piece for ever.
+func (d *Division) HandleMessage(id string, message []byte) (waits bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	n := d.neighbours[id]
@@ -187,11 +192,12 @@ func (d *Division) TakeNews(id string, message []byte) (waits bool) {
 		return false
 	}
 	for b := range slices.Chunk(message, claimSize) {
-		i, state := int(binary.BigEndian.Uint32(b)), ClaimState(b[claimSize-1])
+		i := int(binary.BigEndian.Uint32(b))
+		state := ClaimState(b[claimSize-1])
 		if state == Confirmed {
 			d.confirm(id, i)
 		}
-		if !d.misses(i) || n.has[i] || state > Fetching {
+		if !d.isMissing(i) || n.has[i] || state > Fetching {
 			continue
 		}
 		if state == Intended {
@@ -206,7 +212,7 @@ func (d *Division) TakeNews(id string, message []byte) (waits bool) {
 	return len(n.toConfirm) > 0
 }
 
-// confirm records that a neighbour knows this machine's claim to a piece. It needs mu.
+// confirm records that a neighbour knows this machine's claim to a piece. The caller must hold mu.
 func (d *Division) confirm(id string, piece int) {
 	if c := d.claims[piece]; c != nil && c.state == Intended && !slices.Contains(c.confirmedBy, id) {
 		d.neighbours[id].awaited = true
@@ -214,9 +220,10 @@ func (d *Division) confirm(id string, piece int) {
 	}
 }
 
-// excuseNeighbours starts the time of their claims again. While this machine had no source, the link was probably
-// lost for them too. It needs mu.
-func (d *Division) excuseNeighbours() {
+// restartClaimTimers gives the claims of all neighbours their full time again. It is called when this machine gets
+// its first source, because until then the site's link was probably down for the neighbours too. The caller must
+// hold mu.
+func (d *Division) restartClaimTimers() {
 	for _, n := range d.neighbours {
 		for _, c := range n.claims {
 			c.since = d.now()
@@ -224,8 +231,9 @@ func (d *Division) excuseNeighbours() {
 	}
 }
 
-// waits reports whether this machine still waits for an expected neighbour, or for its first one. It needs mu.
-func (d *Division) waits() bool {
+// isWaitingForNeighbours reports whether this machine still delays its claims until the expected machines of its
+// site have connected. The caller must hold mu.
+func (d *Division) isWaitingForNeighbours() bool {
 	if !d.now().Before(d.waitUntil) {
 		return false
 	}
@@ -242,8 +250,9 @@ func (d *Division) waits() bool {
 	return true
 }
 
-// tell adds a claim to the news for all neighbours. It needs mu.
-func (d *Division) tell(piece int, state ClaimState) {
+// queueClaim queues a change of this machine's claim to be sent to all machines of the site. The caller must hold
+// mu.
+func (d *Division) queueClaim(piece int, state ClaimState) {
 	for _, n := range d.neighbours {
 		if n.news != nil {
 			n.news[piece] = state
@@ -251,36 +260,44 @@ func (d *Division) tell(piece int, state ClaimState) {
 	}
 }
 
-// claimedNearby reports whether a neighbour claims a piece. If inTime is set, late claims are ignored.
-// It needs mu.
-func (d *Division) claimedNearby(piece int, inTime bool) bool {
-	for _, n := range d.neighbours {
-		if c := n.claims[piece]; c != nil && c.state != Withdrawn && (!inTime || !d.late(c)) {
-			return true
-		}
-	}
-	return false
-}
-
-// outranked reports whether a neighbour's claim to a piece beats this machine's Intended claim.
-// It needs mu.
-func (d *Division) outranked(piece int) bool {
+// isClaimedByNeighbour reports whether a neighbour claims a piece. If inTime is set, late claims are ignored. The caller
+// must hold mu.
+func (d *Division) isClaimedByNeighbour(piece int, inTime bool) bool {
 	for _, n := range d.neighbours {
 		c := n.claims[piece]
-		if c != nil && !d.late(c) && (c.state == Fetching || c.state == Intended && weight(n.seed, piece) > weight(d.seed, piece)) {
+		if c == nil || c.state == Withdrawn {
+			continue
+		}
+		if !inTime || !d.isOverdue(c) {
 			return true
 		}
 	}
 	return false
 }
 
-// expectedNearby reports whether a neighbour has a piece, and is likely to send it. It needs mu.
-func (d *Division) expectedNearby(piece int) bool {
+// isOutranked reports whether a neighbour's claim to a piece beats this machine's Intended claim. The caller must hold
+// mu.
+func (d *Division) isOutranked(piece int) bool {
+	for _, n := range d.neighbours {
+		c := n.claims[piece]
+		if c == nil || d.isOverdue(c) {
+			continue
+		}
+		if c.state == Fetching || (c.state == Intended && weight(n.seed, piece) > weight(d.seed, piece)) {
+			return true
+		}
+	}
+	return false
+}
+
+// isExpectedFromNeighbour reports whether a neighbour has a piece, and is likely to send it. The caller must hold mu.
+func (d *Division) isExpectedFromNeighbour(piece int) bool {
 	return d.nearby[piece] > 0 && (d.owedSince.IsZero() || d.now().Sub(d.owedSince) < owedTime)
 }
 
-// noteOwed updates owedSince. It needs mu.
-func (d *Division) noteOwed() {
+// updateOwedSince starts the timer owedSince if a machine of the site has a piece that this machine lacks, and
+// clears it otherwise. The caller must hold mu.
+func (d *Division) updateOwedSince() {
 	switch {
 	case !slices.ContainsFunc(d.order, func(i int) bool { return !d.have[i] && d.nearby[i] > 0 }):
 		d.owedSince = time.Time{}

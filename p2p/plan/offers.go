@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -8,40 +9,37 @@ import (
 )
 
 const (
-	// minOpenOffers is how many offers an agent has at least that it has not
-	// fetched yet: one to fetch, and one to fetch next.
+	// minOpenOffers is how many offered pieces an agent may always have outstanding: one to fetch now, and one to
+	// fetch next.
 	minOpenOffers = 2
-	// isolationTimeout is how long an agent may have no open offer and receive no
-	// piece before the node takes it for isolated: behind a firewall, or without
-	// peers that send. The node then offers it every piece that it misses. Until
-	// its first piece an agent gets additional time, in which the node can send
-	// one piece to each.
+	// isolationTimeout is how long an agent may go without an offer or a new piece before the node treats it as
+	// isolated, for example behind a firewall. The node then offers it every piece that it lacks. Before its first
+	// piece, an agent gets as much more time as the node needs to send one piece to every agent.
 	isolationTimeout = 5 * time.Second
 	// isolatedOffers is how many open offers an isolated agent has.
 	isolatedOffers = 4
-	// unplanned is how much the node sends beyond the first copy and the repeats, as
-	// a share of the payload: the last pieces, and those of isolated agents.
+	// unplanned is the share of a payload that the node is expected to upload outside the plan: the last pieces, and
+	// the pieces for isolated agents.
 	unplanned = 0.06
-	// finalShare is the share of the payload that all agents together may miss
-	// when the node sends the rest at once: peers would forward it piece by
-	// piece.
+	// Once all agents together lack no more than finalShare of the payload, the node sends the rest itself, because
+	// peers would forward it slowly, piece by piece.
 	finalShare = 1. / 16
-	// finalBytes is the same for small payloads, in bytes: sending them takes
-	// less time than finding peers.
+	// The node also sends the rest itself once the agents lack no more than finalBytes, because that is faster than
+	// finding peers.
 	finalBytes = 1 << 20
-	// maxTransit bounds the additional offers to a distant agent, in bytes: that pieces have arrived is only its claim.
+	// maxTransit limits the additional offers to a distant agent, in bytes. They depend on the agent's own report of
+	// arrived pieces, which may be false.
 	maxTransit = 16 << 20
-	// startDivisor divides the number of slots while an agent has no piece to
-	// exchange yet.
+	// While an agent has no piece yet, the number of outstanding offers is divided by startDivisor, so that the
+	// first pieces complete sooner.
 	startDivisor = 3
 	// Tick is the interval of calls to Offers.Tick.
 	Tick = 500 * time.Millisecond
-	// minSlots is how many offers may be open at least, over all agents. It is
-	// small, so that the first copies are soon complete and can be exchanged.
+	// minSlots is the initial number of offers that may be outstanding over all agents. It is small, so that the
+	// first pieces complete soon and agents can exchange them.
 	minSlots = 4
-	// slotTime is how long the node's uplink needs to send the open offers, at
-	// its highest rate so far. It is long, because agents fetch from many peers
-	// at once.
+	// The node keeps as many offers outstanding as its uplink can send in slotTime, at the highest rate so far.
+	// slotTime is long, because agents fetch from many peers at once.
 	slotTime = 1500 * time.Millisecond
 )
 
@@ -54,7 +52,7 @@ type Receiver interface{ Offer(piece int) }
 // agent before it offers any a second time. So agents soon have pieces to
 // exchange, and the node sends the payload about once.
 //
-// Offers is safe for concurrent use, and its lock is a leaf.
+// Offers is safe for concurrent use, and takes no other lock while it holds its own.
 type Offers struct {
 	pieces      int
 	pieceLength int64 // bytes
@@ -71,7 +69,7 @@ type Offers struct {
 	owners     []int // by piece: how many agents have it
 
 	repeating       bool  // pieces are offered a second time
-	missingAtRepeat int   // pieces that agents missed when that began, in sum, with those of later agents
+	missingAtRepeat int   // total pieces that agents lacked when repeating began, plus those of agents that joined later
 	sentAtRepeat    int64 // payload bytes that the node had sent or offered when that began
 
 	agents map[string]*agent
@@ -87,11 +85,12 @@ type agent struct {
 	unshared  map[int]bool // received from the node, and no other agent has it yet
 	isolated  bool         // no peer sends it anything
 	lastPiece time.Time    // when it last received a piece
-	transit   Transit      // of offered pieces
+	transit   Transit      // counts the offered pieces that are in flight
 }
 
-// open returns the offers that wait for the node's uplink. The others are on their way over a long link.
-func (a *agent) open() int { return max(0, len(a.offered)-a.transit.Count()) }
+// queuedOffers returns how many pieces offered to the agent still wait for the node's uplink. Pieces that are in
+// flight on a long link are not counted.
+func (a *agent) queuedOffers() int { return max(0, len(a.offered)-a.transit.Count()) }
 
 // NewOffers returns the offers of a payload, without agents. pieceLength is in
 // bytes.
@@ -107,7 +106,10 @@ func NewOffers(pieces int, pieceLength int64) *Offers {
 
 // Simulate replaces the clock and the source of random numbers, so that a run can
 // be repeated. It must be called before the first agent joins.
-func (p *Offers) Simulate(now func() time.Time, intN func(n int) int) { p.now, p.intN = now, intN }
+func (p *Offers) Simulate(now func() time.Time, intN func(n int) int) {
+	p.now = now
+	p.intN = intN
+}
 
 // Join adds an agent without pieces.
 func (p *Offers) Join(id string, to Receiver) {
@@ -123,9 +125,9 @@ func (p *Offers) Join(id string, to Receiver) {
 	p.missingAtRepeat += p.pieces
 }
 
-// Distant records the round trip to an agent. An offer takes two of them: the offer and the request, then the piece
-// and its confirmation. Offers for half a round trip more let the rate grow.
-func (p *Offers) Distant(id string, roundTrip time.Duration) {
+// SetRoundTrip records the round-trip time to an agent. An offered piece takes two round trips: offer and request,
+// then piece and have message. The agent gets offers for another half round trip, so that its rate can grow.
+func (p *Offers) SetRoundTrip(id string, roundTrip time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if a := p.agents[id]; a != nil {
@@ -142,7 +144,7 @@ func (p *Offers) Leave(id string, to Receiver) {
 	}
 }
 
-// remove removes an agent and its open offers. It needs mu.
+// remove removes an agent and its open offers. The caller must hold mu.
 func (p *Offers) remove(id string) {
 	a := p.agents[id]
 	if a == nil {
@@ -161,13 +163,13 @@ func (p *Offers) remove(id string) {
 		if has {
 			p.owners[i]--
 			if p.owners[i] == 0 {
-				p.offerCount[i] = p.pendingOffers(i) // the other copies left with the agent
+				p.offerCount[i] = p.pendingOffers(i) // no agent has the piece any more, so only the pending offers count
 			}
 		}
 	}
 }
 
-// pendingOffers returns how many agents a piece is offered to. It needs mu.
+// pendingOffers returns how many agents a piece is offered to. The caller must hold mu.
 func (p *Offers) pendingOffers(piece int) (n int) {
 	for _, a := range p.order {
 		if a.offered[piece] {
@@ -201,7 +203,7 @@ func (p *Offers) HasAll(id string) {
 	p.Has(id, all...)
 }
 
-// addPiece records one piece of an agent. It needs mu.
+// addPiece records one piece of an agent. The caller must hold mu.
 func (p *Offers) addPiece(a *agent, piece int) {
 	if piece < 0 || piece >= p.pieces || a.has[piece] {
 		return
@@ -231,10 +233,10 @@ func (p *Offers) addPiece(a *agent, piece int) {
 	}
 }
 
-// fillSlots offers pieces until all slots are in use. It needs mu.
+// fillSlots offers pieces to agents until the limit of outstanding offers is reached. The caller must hold mu.
 func (p *Offers) fillSlots() {
 	for _, a := range p.order {
-		for a.isolated && a.open() < isolatedOffers {
+		for a.isolated && a.queuedOffers() < isolatedOffers {
 			piece, _ := p.nextPiece(a)
 			if piece < 0 {
 				break
@@ -242,13 +244,15 @@ func (p *Offers) fillSlots() {
 			p.offer(a, piece)
 		}
 	}
-	open, known, slots := 0, 0, p.slots
+	open := 0
+	known := 0
+	slots := p.slots
 	inTransit := 0
 	for _, a := range p.order {
 		open += len(a.offered)
-		inTransit += p.beyondSlots(a)
+		inTransit += p.exemptOffers(a)
 		known += a.pieces
-		if a.pieces == 0 { // its uplink is idle until it has a first piece
+		if a.pieces == 0 { // this agent cannot upload before it has a piece, so let the first pieces complete sooner
 			slots = max(minSlots, p.slots/startDivisor)
 		}
 	}
@@ -272,25 +276,23 @@ func (p *Offers) fillSlots() {
 	}
 }
 
-// beyondSlots returns how many offers to a distant agent take no slot. If its link fails, it holds no more slots than
-// another agent would. It needs mu.
-func (p *Offers) beyondSlots(a *agent) int {
+// exemptOffers returns how many offers to a distant agent do not count against the limit of outstanding offers. So a
+// distant agent whose link fails blocks no more of that limit than any other agent. The caller must hold mu.
+func (p *Offers) exemptOffers(a *agent) int {
 	if a.transit.Delay == 0 {
 		return 0
 	}
-	return max(min(a.transit.Count(), p.pieces-a.pieces), len(a.offered)-p.slotsOfEach())
+	return max(min(a.transit.Count(), p.pieces-a.pieces), len(a.offered)-p.slotsPerAgent())
 }
 
-// slotsOfEach returns how many slots one agent may use. It needs mu.
-func (p *Offers) slotsOfEach() int { return max(minOpenOffers, p.slots/max(1, len(p.agents))) }
+// slotsPerAgent returns how many offers one agent may have outstanding. The caller must hold mu.
+func (p *Offers) slotsPerAgent() int { return max(minOpenOffers, p.slots/max(1, len(p.agents))) }
 
-// mayRepeat reports whether a piece may be offered a second time. known is the
-// number of pieces that agents have, in sum, and open that of open offers.
+// mayRepeat reports whether the node may offer a piece that it has offered before. known is the total number of
+// pieces that agents have, and open the number of outstanding offers.
 //
-// A limited number of repeats is spread evenly, from the end of the first offers
-// until all agents are complete: during that time the agents' uplinks together carry
-// a little less than their downlinks, and bursts into a full link cost other flows
-// more than they gain. It needs mu.
+// The allowed repeats are spread evenly over the rest of the distribution. In that phase the agents' downlinks are
+// nearly full, so a burst would slow other transfers more than it helps. The caller must hold mu.
 func (p *Offers) mayRepeat(known, open int) bool {
 	left := p.pieces*len(p.order) - known
 	lacking := float64(left) * float64(p.pieceLength)
@@ -299,23 +301,23 @@ func (p *Offers) mayRepeat(known, open int) bool {
 	}
 	promised := p.sent + int64(open)*p.pieceLength
 	if !p.repeating {
-		p.repeating, p.missingAtRepeat, p.sentAtRepeat = true, left, promised
+		p.repeating = true
+		p.missingAtRepeat = left
+		p.sentAtRepeat = promised
 	}
 	progress := 1 - float64(left)/float64(max(1, p.missingAtRepeat))
 	return float64(promised-p.sentAtRepeat) <= (p.copies-1-unplanned)*progress*float64(p.pieces)*float64(p.pieceLength)
 }
 
-// canReceive reports whether an agent may get another offer. The fewer agents,
-// the more offers each may have: a fast link must not wait until one piece is
-// verified before it gets the next. It needs mu.
+// canReceive reports whether an agent may get another offer. The fewer agents, the more offers each may have: a fast
+// link must not wait until one piece is verified before it gets the next. The caller must hold mu.
 func (p *Offers) canReceive(a *agent) bool {
-	return a.open() < p.slotsOfEach() && a.pieces+len(a.offered) < p.pieces
+	return a.queuedOffers() < p.slotsPerAgent() && a.pieces+len(a.offered) < p.pieces
 }
 
-// slowestPeer returns the agent with the fewest pieces of those that may get
-// another offer; a if there is none with fewer. Peers send to all agents alike,
-// so a slow one cannot catch up, and the last agent ends the rollout. It needs
-// mu.
+// slowestPeer returns the agent with the fewest pieces among those that can take another offer, or a if none has
+// fewer than a. Peers serve all agents equally, so only the node can help a slow agent to catch up. The caller must
+// hold mu.
 func (p *Offers) slowestPeer(a *agent) *agent {
 	for _, o := range p.order {
 		if p.canReceive(o) && o.pieces+len(o.offered) < a.pieces+len(a.offered) {
@@ -325,15 +327,14 @@ func (p *Offers) slowestPeer(a *agent) *agent {
 	return a
 }
 
-// leastLoaded returns the agent with the least to do of those that may get
-// another offer. An agent with pieces that no other agent has is busy sending
-// them, the longer the slower its uplink is. It needs mu.
+// leastLoaded returns the least busy agent that can take another offer, or nil. An agent counts as busy with the
+// pieces that it was offered, and with those that only it has and must upload. The caller must hold mu.
 func (p *Offers) leastLoaded() (best *agent) {
 	for _, a := range p.order {
 		if !p.canReceive(a) {
 			continue
 		}
-		if best == nil || a.load() < best.load() || (a.load() == best.load() && a.pieces < best.pieces) {
+		if best == nil || cmp.Or(cmp.Compare(a.load(), best.load()), cmp.Compare(a.pieces, best.pieces)) < 0 {
 			best = a
 		}
 	}
@@ -343,15 +344,15 @@ func (p *Offers) leastLoaded() (best *agent) {
 // load returns the number of pieces that an agent has to fetch or to send on.
 func (a *agent) load() int { return len(a.offered) + len(a.unshared) }
 
-// offer offers a piece to an agent. It needs mu.
+// offer offers a piece to an agent. The caller must hold mu.
 func (p *Offers) offer(a *agent, piece int) {
 	p.offerCount[piece]++
 	a.offered[piece] = true
 	a.receiver.Offer(piece)
 }
 
-// nextPiece returns the piece that was offered least of those that the agent
-// misses; -1 if there is none. fresh says that it was never offered. It needs mu.
+// nextPiece returns the least offered piece that the agent lacks, or -1 if there is none. fresh is true if no agent
+// has the piece or was offered it. The caller must hold mu.
 func (p *Offers) nextPiece(a *agent) (piece int, fresh bool) {
 	piece = -1
 	start := p.intN(p.pieces)
@@ -370,9 +371,9 @@ func (p *Offers) nextPiece(a *agent) (piece int, fresh bool) {
 // rank orders pieces: least offered first, then rarest.
 func (p *Offers) rank(i int) int { return max(p.offerCount[i], p.owners[i])*1024 + p.owners[i] }
 
-// Limit sets how often the node sends the payload to the agents at most, unless some
-// of them get it from nobody else. 0 is no limit: the node repeats pieces as long as
-// that helps an agent. NodeCopies is the least that does not delay agents.
+// Limit sets the maximum number of copies of the payload that the node uploads; agents that no peer serves are
+// exempt. With 0 the node repeats pieces as long as that helps an agent. NodeCopies is the lowest limit that does
+// not delay agents.
 func (p *Offers) Limit(copies float64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -405,8 +406,7 @@ func (p *Offers) Tick(now time.Time, sent int64) {
 	p.fillSlots()
 }
 
-// roundTime returns how long the node needs to send one piece to each agent. It
-// needs mu.
+// roundTime returns how long the node needs to send one piece to each agent. The caller must hold mu.
 func (p *Offers) roundTime() time.Duration {
 	if p.maxRate <= 0 {
 		return 0
@@ -414,8 +414,7 @@ func (p *Offers) roundTime() time.Duration {
 	return time.Duration(float64(len(p.order)) * float64(p.pieceLength) / p.maxRate * float64(time.Second))
 }
 
-// updateSlots adapts the number of slots to the highest upload rate so far. It
-// needs mu.
+// updateSlots adapts the number of slots to the highest upload rate so far. The caller must hold mu.
 func (p *Offers) updateSlots(now time.Time, sent int64) {
 	elapsed := now.Sub(p.lastTick)
 	if !p.lastTick.IsZero() && elapsed > 0 {
@@ -423,5 +422,6 @@ func (p *Offers) updateSlots(now time.Time, sent int64) {
 		perSlotTime := float64(sent-p.sent) * float64(slotTime) / float64(elapsed)
 		p.slots = max(p.slots, int(perSlotTime/float64(p.pieceLength)))
 	}
-	p.lastTick, p.sent = now, sent
+	p.lastTick = now
+	p.sent = sent
 }

@@ -195,7 +195,7 @@ func TestOffersGrowWithALongLink(t *testing.T) {
 	p.Simulate(func() time.Time { return now }, func(int) int { return 0 })
 	var ship taker
 	p.Join("ship", &ship)
-	p.Distant("ship", roundTrip)
+	p.SetRoundTrip("ship", roundTrip)
 	p.Has("ship")
 	for range 3 {
 		now = now.Add(2 * roundTrip)

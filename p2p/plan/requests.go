@@ -3,8 +3,7 @@ package plan
 import "time"
 
 const (
-	// enoughPeers is the number of connections from which on a download announces
-	// at the tracker's interval.
+	// A download with at least enoughPeers connections announces at the interval that the tracker asks for.
 	enoughPeers = 10
 	// searchInterval is the announce interval of a download with fewer peers.
 	searchInterval = 2 * time.Second
@@ -33,10 +32,9 @@ func NextAnnounce(tracker time.Duration, missing bool, peers int) time.Duration 
 	return interval
 }
 
-// InSlice reports whether a piece belongs to the slice that an agent fetches
-// first, by its rank among size agents. Without slices, agents with the same view
-// of the swarm would fetch the same pieces from the seed and have nothing to
-// exchange.
+// InSlice reports whether a piece is among those that an agent fetches first. The agent is number rank of size
+// agents, and takes every size-th piece. Otherwise all agents would fetch the same pieces from the seed, and have
+// nothing to exchange.
 func InSlice(piece, rank, size int) bool { return size > 1 && piece%size == rank }
 
 // Requests returns how many blocks may be requested from each of a number of

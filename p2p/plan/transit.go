@@ -2,14 +2,14 @@ package plan
 
 import "time"
 
-// Transit tells how many blocks or pieces a long link holds: its rate times its delay, which is as many as have
-// arrived during that delay. It is not safe for concurrent use.
+// Transit estimates how many blocks or pieces are in flight on a link (its bandwidth-delay product), by counting
+// those that arrived during the last Delay. It is not safe for concurrent use.
 type Transit struct {
 	Delay    time.Duration
 	arrivals []time.Time
 }
 
-// Arrived records an arrival.
+// Arrived records that a block or piece has arrived at the time now.
 func (t *Transit) Arrived(now time.Time) {
 	t.arrivals = append(t.arrivals, now)
 	t.Expire(now)
@@ -22,5 +22,5 @@ func (t *Transit) Expire(now time.Time) {
 	}
 }
 
-// Count returns how many the link held at the last call of Arrived or Expire.
+// Count returns the number of arrivals within Delay before the last call of Arrived or Expire.
 func (t *Transit) Count() int { return len(t.arrivals) }

@@ -9,9 +9,8 @@ const (
 	// StallTimeout is how long a peer may hold requests without delivering a
 	// block.
 	StallTimeout = 20 * time.Second
-	// minReceived is how many blocks per connected peer others must have
-	// delivered meanwhile: under a narrow cap all peers are slow, and none is at
-	// fault.
+	// A peer counts as stalled only if the other peers have meanwhile delivered minReceived blocks per connected
+	// peer. Under a low rate limit all peers are slow, and none is at fault.
 	minReceived = 8
 	// StallPenalty is how long a stalled peer is refused.
 	StallPenalty = 2 * time.Minute
@@ -19,19 +18,18 @@ const (
 	StallInterval = time.Second
 )
 
-// Stalls finds peers that accept requests for a payload and deliver nothing, or
-// one byte at a time. The library gives their requests to other peers only when
-// it runs out of work, and keeps the connection. Stalls is safe for concurrent
-// use, and its lock is a leaf. The zero value is ready.
+// Stalls finds peers that accept requests for a payload and deliver nothing, or one byte at a time. The BitTorrent
+// library gives their requests to other peers only when it runs out of work, and keeps the connection. Stalls is
+// safe for concurrent use, and takes no other lock while it holds its own. The zero value is ready.
 type Stalls struct {
 	mu    sync.Mutex
-	peers map[string]*outstanding // by made-up address
+	peers map[string]*outstanding // by synthetic address
 }
 
-// outstanding is what a peer owes.
+// outstanding tracks the unanswered requests to one peer.
 type outstanding struct {
 	open     int           // requests that are not answered
-	peak     int           // the most requests since there were none
+	peak     int           // highest value of open since it was last zero
 	waited   time.Duration // time with unanswered requests since the last block
 	received int           // blocks that other peers delivered meanwhile
 }
@@ -85,8 +83,8 @@ func (s *Stalls) Idle(addr string) bool {
 	return a == nil || a.open == 0
 }
 
-// Delivers reports whether a peer has requests, and has been silent for less than patience.
-func (s *Stalls) Delivers(addr string, patience time.Duration) bool {
+// IsDelivering reports whether a peer has outstanding requests, and has been silent for less than patience.
+func (s *Stalls) IsDelivering(addr string, patience time.Duration) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	a := s.peers[addr]
@@ -100,7 +98,8 @@ func (s *Stalls) BlockReceived(addr string) {
 	for other, a := range s.peers {
 		switch {
 		case other == addr:
-			a.waited, a.received = 0, 0
+			a.waited = 0
+			a.received = 0
 		case a.open > 0:
 			a.received++
 		}
@@ -114,8 +113,8 @@ func (s *Stalls) Forget(addr string) {
 	delete(s.peers, addr)
 }
 
-// Tick lets d pass and returns the addresses of peers that have stalled for
-// longer than patience.
+// Tick adds d to the waiting time of each peer with outstanding requests, and returns the addresses of the peers
+// that have stalled for longer than patience.
 func (s *Stalls) Tick(d, patience time.Duration) (stalled []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -123,7 +122,8 @@ func (s *Stalls) Tick(d, patience time.Duration) (stalled []string) {
 		if a.open == 0 {
 			continue
 		}
-		if a.waited += d; a.waited >= patience && a.received >= minReceived*len(s.peers) {
+		a.waited += d
+		if a.waited >= patience && a.received >= minReceived*len(s.peers) {
 			stalled = append(stalled, addr)
 		}
 	}

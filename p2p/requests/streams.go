@@ -6,20 +6,23 @@ import (
 	"redflag/p2p/plan"
 )
 
-// The connections to a distant node together keep as many requests outstanding as the link holds, and half as many
-// again, so that their rate can grow. More would overflow the queue, and TCP takes minutes to recover from a loss on
-// such a link.
+// The connections to a distant node together keep 1.5 times the link's bandwidth-delay product requested, so that
+// their rate can grow. More would overflow the link's queue, and on such a link TCP takes minutes to recover from a
+// loss.
 
 const (
 	// MinAhead is the number of requests with which a connection to a distant node begins.
 	MinAhead = 4
-	// Connections to the same node divide MinAhead, and each keeps minShared.
+	// Connections to the same node share MinAhead requests, but each gets at least minShared.
 	minShared = 2
-	// maxAhead carries 90 Mbit/s over a satellite.
+	// maxAhead is the maximum number of outstanding requests on one connection. It is enough for 90 Mbit/s over a
+	// satellite link.
 	maxAhead = 512
-	// leastDelay replaces a shorter round trip, because jitter and busy machines lengthen it many times.
+	// leastDelay is the shortest round-trip time that is assumed, because jitter and busy machines can multiply a
+	// shorter one.
 	leastDelay = 200 * time.Millisecond
-	// A connection's share of the link is taken over shareTrips round trips. Within one, each can seem to have it all.
+	// A connection's share of the link is measured over shareTrips round trips, because within a single one each
+	// connection can appear to use the whole link.
 	shareTrips = 3
 )
 
@@ -27,7 +30,7 @@ const (
 type Stream struct {
 	Node      string
 	Opened    time.Time
-	RoundTrip time.Duration // when it was opened
+	RoundTrip time.Duration // measured when the connection was opened
 }
 
 // Streams divides the requests to distant nodes among their connections. The zero value is ready. It is not safe
@@ -36,7 +39,8 @@ type Streams struct {
 	active map[Stream]*arrivals
 }
 
-// arrivals has the blocks of a stream in the last round trip, and in the last shareTrips.
+// arrivals counts the blocks that a connection has received in the last round trip, and in the last shareTrips round
+// trips.
 type arrivals struct{ last, recent plan.Transit }
 
 func (a *arrivals) setRoundTrip(d time.Duration) {
@@ -44,9 +48,10 @@ func (a *arrivals) setRoundTrip(d time.Duration) {
 	a.recent.Delay = shareTrips * d
 }
 
-// Arrived records a block of a stream, and returns how many requests that stream may have outstanding.
+// Arrived records that a block has arrived on a connection, and returns how many requests that connection may have
+// outstanding.
 func (s *Streams) Arrived(on Stream, now time.Time) int {
-	own := s.of(on)
+	own := s.arrivalsOf(on)
 	own.last.Arrived(now)
 	own.recent.Arrived(now)
 	var streams, held, recent int
@@ -60,14 +65,14 @@ func (s *Streams) Arrived(on Stream, now time.Time) int {
 			streams++
 			held += other.last.Count()
 			recent += other.recent.Count()
-			own.setRoundTrip(min(own.last.Delay, other.last.Delay)) // a later stream has measured the queue too
+			own.setRoundTrip(min(own.last.Delay, other.last.Delay)) // use the shortest round trip, because a later connection's includes queueing delay
 		}
 	}
 	share := held * 3 * own.recent.Count() / (2 * recent)
 	return min(max(MinAhead/streams, minShared)+share, maxAhead)
 }
 
-func (s *Streams) of(stream Stream) *arrivals {
+func (s *Streams) arrivalsOf(stream Stream) *arrivals {
 	if s.active == nil {
 		s.active = map[Stream]*arrivals{}
 	}

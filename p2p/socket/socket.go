@@ -13,18 +13,17 @@ const (
 	tlsHeader = 5
 	// tlsHandshake is the type of the first record of every session.
 	tlsHandshake = 22
-	// minWait is the least number of missing bytes that is worth a change of the
-	// low-water mark: setting and resetting it costs as much as being woken
-	// twice.
+	// minWait is the smallest number of missing bytes for which the socket's low-water mark is raised. Raising and
+	// resetting the mark costs as much as two extra wake-ups.
 	minWait = 4 << 10
 )
 
-// sendBuffer bounds the bytes that the kernel takes from one connection, where
-// WaitSent cannot ask how many it holds.
+// sendBuffer is the size of the socket's send buffer on systems where WaitSent cannot query the number of unsent
+// bytes.
 const sendBuffer = 32 << 10
 
-// Wrap prepares a TCP connection for TLS on top of it. The result counts bytes,
-// can be capped, and wakes its reader only when a TLS record is complete.
+// Wrap prepares a TCP connection for TLS on top of it. The result counts bytes, can be rate-limited, and wakes its
+// reader only when a TLS record is complete.
 func Wrap(c net.Conn) *ratelimit.Conn {
 	if b, ok := c.(interface{ SetWriteBuffer(bytes int) error }); ok && !tellsUnsent {
 		_ = b.SetWriteBuffer(sendBuffer) // without it, transfers are slower but correct
@@ -73,7 +72,7 @@ type tlsRecords struct {
 	notTLS      bool
 }
 
-// consume takes the next bytes of the stream.
+// consume parses the next bytes of the stream, to track how much of the current TLS record is still missing.
 func (r *tlsRecords) consume(p []byte) {
 	for len(p) > 0 && !r.notTLS {
 		if r.bodyLeft > 0 {
@@ -93,6 +92,7 @@ func (r *tlsRecords) consume(p []byte) {
 			return
 		}
 		r.started = true
-		r.headerBytes, r.bodyLeft = 0, int(r.header[3])<<8|int(r.header[4])
+		r.headerBytes = 0
+		r.bodyLeft = int(r.header[3])<<8 | int(r.header[4])
 	}
 }

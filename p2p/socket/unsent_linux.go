@@ -11,17 +11,17 @@ import (
 const (
 	// lowUnsent is how many bytes the kernel may still hold when WaitSent returns.
 	lowUnsent = 4 << 10
-	// minPoll is the least time between two looks at the socket.
+	// minPoll is the shortest time between two queries of the socket's unsent bytes.
 	minPoll = time.Millisecond
-	// From longWait on, that time grows only slowly.
+	// After WaitSent has waited for longWait, the time between its queries grows only slowly.
 	longWait = 20 * time.Millisecond
 )
 
-// tellsUnsent says that the kernel tells how many bytes it holds.
+// tellsUnsent is true because Linux can report the number of unsent bytes of a socket.
 const tellsUnsent = true
 
-// WaitSent waits until the link has taken most of what was written, or closed is
-// closed.
+// WaitSent blocks until the kernel has sent all but lowUnsent of the bytes written to c, or until the channel closed
+// is closed.
 func WaitSent(c net.Conn, closed <-chan struct{}) {
 	s, ok := c.(syscall.Conn)
 	if !ok {
@@ -35,10 +35,11 @@ func WaitSent(c net.Conn, closed <-chan struct{}) {
 		_ = raw.Control(func(fd uintptr) { n, _ = unix.IoctlGetInt(int(fd), unix.SIOCOUTQNSD) })
 		return n
 	}
-	first, start := unsent(), time.Now()
+	first := unsent()
+	start := time.Now()
 	for left := first; left > lowUnsent; left = unsent() {
-		// Look again when the rest should be sent, at the rate so far, and at the latest
-		// after twice the time. A long wait is one for acknowledgements, which come all at once.
+		// Estimate from the rate so far when the rest will be sent, but wait no longer than has been waited already.
+		// Long waits grow slowly, because they end suddenly when acknowledgements arrive.
 		waited := time.Since(start)
 		wait := min(waited, longWait+waited/16)
 		if done := float64(first - left); done > 0 {

@@ -7,15 +7,16 @@ import (
 	"redflag/internal/sockets"
 )
 
-// A connection that has been silent for firstProbe gets up to probes of them, because a lossy link drops some.
+// TCP keep-alive probes begin after firstProbe of silence, and repeat every nextProbe. Several are sent, because a
+// lossy link drops some.
 const (
 	firstProbe, nextProbe = 8 * time.Second, 3 * time.Second
 	probes                = 4
 )
 
-// WatchLink has the kernel check a silent connection. A machine that only receives would not notice for minutes that
-// its link is lost, or that its router has a new address.
+// WatchLink turns on frequent TCP keep-alive probes. Without them, a machine that only receives would not notice for
+// minutes that its link is down, or that its router has a new address.
 func WatchLink(c net.Conn) {
 	sockets.KeepAlive(c, net.KeepAliveConfig{Enable: true, Idle: firstProbe, Interval: nextProbe, Count: probes})
-	allowSilence(c, firstProbe+probes*nextProbe)
+	raiseUserTimeout(c, firstProbe+probes*nextProbe)
 }

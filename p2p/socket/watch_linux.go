@@ -8,8 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// allowSilence raises a shorter TCP_USER_TIMEOUT, which overrides the number of keep-alive probes.
-func allowSilence(c net.Conn, d time.Duration) {
+// raiseUserTimeout raises the socket's TCP_USER_TIMEOUT to d if it is set and shorter. Otherwise that timeout would
+// end the connection before all keep-alive probes are sent.
+func raiseUserTimeout(c net.Conn, d time.Duration) {
 	s, ok := c.(syscall.Conn)
 	if !ok {
 		return

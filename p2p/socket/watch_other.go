@@ -7,5 +7,5 @@ import (
 	"time"
 )
 
-// allowSilence does nothing: here only the keep-alives limit a silence.
-func allowSilence(net.Conn, time.Duration) {}
+// raiseUserTimeout does nothing, because only Linux has TCP_USER_TIMEOUT.
+func raiseUserTimeout(net.Conn, time.Duration) {}

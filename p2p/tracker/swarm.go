@@ -6,7 +6,7 @@ import "time"
 type swarm struct {
 	byID   map[string]*Member
 	groups map[location]*group
-	// fetchers holds the WAN fetcher of each region or site.
+	// fetchers holds, for each region or site, the member that is elected to download from another region.
 	fetchers map[location]wanFetcher
 }
 
@@ -33,7 +33,7 @@ func (c *group) member(i int) *Member {
 	return c.seeds[i-len(c.leechers)]
 }
 
-// list returns the list that a member belongs to.
+// list returns the group's list of leechers or of seeds, whichever m belongs in.
 func (c *group) list(m *Member) *[]*Member {
 	if m.Left > 0 {
 		return &c.leechers
@@ -47,12 +47,13 @@ func (c *group) add(m *Member, in int) {
 	*l = append(*l, m)
 }
 
-// remove moves the last member to the place of m.
+// remove removes m from the group, by moving the last member of its list into its place.
 func (c *group) remove(m *Member, in int) {
 	l := c.list(m)
 	last := len(*l) - 1
 	moved := (*l)[last]
-	(*l)[m.index[in]], (*l)[last] = moved, nil
+	(*l)[m.index[in]] = moved
+	(*l)[last] = nil
 	moved.index[in] = m.index[in]
 	*l = (*l)[:last]
 }
@@ -66,26 +67,31 @@ func (s *swarm) group(p location) *group {
 	return c
 }
 
-// record records an announce, and returns the stored member with its groups.
+// record stores an announce, and returns the stored member with the groups of its region and of its site.
 func (s *swarm) record(m Member, now time.Time) (self *Member, region, site *group) {
 	self = s.update(m, now)
-	region, site = s.group(location{region: m.Region}), &group{}
+	region = s.group(location{region: m.Region})
+	site = &group{}
 	if m.Site != "" {
 		site = s.group(location{m.Region, m.Site})
 	}
-	self.inSite = self.counts(site.size()-1, now)
+	self.inSite = self.canRelyOnSite(site.size()-1, now)
 	return self, region, site
 }
 
 // update stores an announce and returns the stored member.
 func (s *swarm) update(m Member, now time.Time) *Member {
-	m.lastSeen, m.joined, m.lastProgress, m.lastNeighbour = now, now, now, now
+	m.lastSeen = now
+	m.joined = now
+	m.lastProgress = now
+	m.lastNeighbour = now
 	o := s.byID[m.ID]
-	if o != nil && m.Standing == nil {
-		m.Standing = o.Standing
+	if o != nil && m.Listing == nil {
+		m.Listing = o.Listing
 	}
 	if o != nil && now.Sub(o.lastSeen) <= fetcherExpiry {
-		m.joined, m.inSite = o.joined, o.inSite
+		m.joined = o.joined
+		m.inSite = o.inSite
 		if m.Left >= o.Left {
 			m.lastProgress = o.lastProgress
 		}
@@ -93,7 +99,8 @@ func (s *swarm) update(m Member, now time.Time) *Member {
 			m.lastNeighbour = o.lastNeighbour
 		}
 	}
-	if o != nil && o.Region == m.Region && o.Site == m.Site && (o.Left > 0) == (m.Left > 0) {
+	sameLocation := o != nil && o.Region == m.Region && o.Site == m.Site
+	if sameLocation && (o.Left > 0) == (m.Left > 0) {
 		m.index = o.index
 		*o = m
 		return o

@@ -2,16 +2,16 @@ package tracker
 
 import "time"
 
-// wanFetcher is the member that fetches a file from another region.
-// withoutNode says that its region had no living node when it was elected.
+// wanFetcher is the member that is elected to download a file from another region. withoutNode is true if its own
+// region had no reachable node at the election.
 type wanFetcher struct {
 	id          string
 	withoutNode bool
 }
 
-// WANFetcher returns the ID of the member that may fetch a file from a node of another region for the member asker, which
-// may be asker itself; empty for none. withNodes says that their region has a living node. Then one member fetches for the
-// whole region. Otherwise one fetches for each site, because sites behind routers cannot reach each other.
+// WANFetcher returns the ID of the member that may download a file from another region on behalf of asker, or "" if
+// none may. The result can be asker itself. If the region has a reachable node (withNodes), one member downloads for
+// the whole region. Otherwise one downloads for each site, because sites behind routers cannot reach each other.
 func (t *Tracker) WANFetcher(infoHash, region, asker string, withNodes bool, wait time.Duration, now time.Time) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -28,26 +28,29 @@ func (t *Tracker) WANFetcher(infoHash, region, asker string, withNodes bool, wai
 	return elected
 }
 
-// elect returns the WAN fetcher of a region or a site.
+// elect returns the ID of the member of a region or site that may download from another region, or "" if none may.
 //
-// It elects one when no member has received anything for the
-// duration of wait, so that a restarted node can continue first. The fetcher
-// stays the only one until it is silent or has the complete file, or until a
-// region without a living node has one again. Members with a complete copy among them need
-// no fetcher. But a copy that is not announced may be on a machine that was switched off hours ago, so it
-// only makes the wait longer.
+// A member is elected once no member has made progress for the duration of wait, so that a restarted node gets the
+// first chance. It stays elected until it falls silent or has the whole file, or until the region has a node again.
+// Nobody is elected while a seed announces. A seed that is only listed merely prolongs the wait, because its machine
+// may have been switched off hours ago.
 func (s *swarm) elect(at location, withNodes bool, wait time.Duration, now time.Time) string {
-	cur, first, came, moved := s.fetchers[at], "", now, time.Time{}
-	stays, seeded := false, false
+	cur := s.fetchers[at]
+	first := ""
+	came := now
+	moved := time.Time{}
+	stays := false
+	seeded := false
 	c := s.group(at)
 	for i := range c.size() {
 		o := c.member(i)
 		silent := now.Sub(o.lastSeen)
-		if o.Left == 0 && silent <= memberExpiry { // a seed announces rarely
+		if o.Left == 0 && silent <= memberExpiry { // seeds announce rarely, so they get the longer expiry
 			delete(s.fetchers, at)
 			return ""
 		}
-		if seeded = seeded || o.Seeded || (o.Left == 0 && o.present(now)); silent > fetcherExpiry || o.Left == 0 {
+		seeded = seeded || o.Seeded || (o.Left == 0 && o.isPresent(now))
+		if silent > fetcherExpiry || o.Left == 0 {
 			continue
 		}
 		stays = stays || (o.ID == cur.id && (!cur.withoutNode || !withNodes))
@@ -69,7 +72,7 @@ func (s *swarm) elect(at location, withNodes bool, wait time.Duration, now time.
 		wait = max(wait, memberExpiry)
 	}
 	if moved.Before(came) || (!withNodes && !seeded) {
-		moved = came // pieces that members of a region without nodes still exchange do not count
+		moved = came // in a region without nodes, ignore progress from pieces that members exchange among themselves
 	}
 	if first == "" || now.Sub(moved) < wait {
 		return ""

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// maxRequests bounds the requests of one peer that are not answered. The peers of
-// this swarm keep at most a thousand outstanding.
+// maxRequests limits the requests of one peer that are not answered. The peers of this swarm keep at most a thousand
+// outstanding.
 const maxRequests = 2048
 
 // ErrTooMany means that a peer requests more blocks than it may have outstanding,
@@ -26,13 +26,13 @@ type Sender interface {
 	Reject([]Block) error
 }
 
-// Queue holds the requests of all peers. It is safe for concurrent use, and its
-// lock is a leaf.
+// Queue holds the requests of all peers. It is safe for concurrent use, and takes no other lock while it holds its
+// own.
 type Queue struct {
 	mu      sync.Mutex
-	waiting []*Peer // in turn, those without a block on its way
+	waiting []*Peer // round-robin queue of the peers that have requests and no block in flight
 	window  window
-	retry   *time.Timer // runs start when a block is late; nil if nobody waits
+	retry   *time.Timer // calls start again when a block is overdue; nil if no peer is waiting
 }
 
 // Peer holds the requests of one peer.
@@ -40,21 +40,23 @@ type Peer struct {
 	queue *Queue
 	to    Sender
 
-	// The fields below need Queue.mu.
+	// The fields below are guarded by Queue.mu.
 	requests []Block
-	rejects  []Block // were requested and then cancelled
-	active   bool    // waits for its turn, or is being served
+	rejects  []Block // cancelled requests, which must be answered with a reject message
+	active   bool    // the peer is in Queue.waiting, or is being served
 	gone     bool
 }
 
-// Join adds a peer. It has to leave once its connection is closed.
+// Join adds a peer to the upload queue. The caller must call Leave when the peer's connection is closed.
 func (q *Queue) Join(to Sender) *Peer { return &Peer{queue: q, to: to} }
 
 // Leave removes the peer and its requests.
 func (p *Peer) Leave() {
 	p.queue.mu.Lock()
 	defer p.queue.mu.Unlock()
-	p.gone, p.requests, p.rejects = true, nil, nil
+	p.gone = true
+	p.requests = nil
+	p.rejects = nil
 }
 
 // Request queues a block for the peer.
@@ -69,8 +71,7 @@ func (p *Peer) Request(b Block) error {
 	return nil
 }
 
-// Cancel rejects a queued block, as BEP 6 demands. It does nothing if the block is
-// on its way.
+// Cancel rejects a queued block, as BEP 6 demands. It does nothing if the block is in flight.
 func (p *Peer) Cancel(b Block) {
 	p.queue.mu.Lock()
 	defer p.queue.mu.Unlock()
@@ -81,8 +82,7 @@ func (p *Peer) Cancel(b Block) {
 	}
 }
 
-// add puts a peer at the end of the queue if there is something to send to it. It
-// needs mu.
+// add puts a peer at the end of the queue if there is something to send to it. The caller must hold mu.
 func (q *Queue) add(p *Peer) {
 	if p.active || p.gone || len(p.requests)+len(p.rejects) == 0 {
 		return
@@ -92,16 +92,17 @@ func (q *Queue) add(p *Peer) {
 	q.start()
 }
 
-// start serves the next peers while the window is open. It needs mu.
+// start begins to send a block to each waiting peer, for as long as the window allows more blocks in flight. The
+// caller must hold mu.
 func (q *Queue) start() {
 	now := time.Now()
-	for len(q.waiting) > 0 && q.window.open(now) {
+	for len(q.waiting) > 0 && q.window.hasRoom(now) {
 		p := q.waiting[0]
 		q.waiting = slices.Delete(q.waiting, 0, 1)
 		go q.serve(p, q.window.enter(now))
 	}
 	if len(q.waiting) > 0 && q.retry == nil {
-		q.retry = time.AfterFunc(q.window.patience(), func() {
+		q.retry = time.AfterFunc(q.window.blockTimeout(), func() {
 			q.mu.Lock()
 			defer q.mu.Unlock()
 			q.retry = nil
@@ -110,8 +111,8 @@ func (q *Queue) start() {
 	}
 }
 
-// serve sends one block to a peer, after the rejects that it waits for.
-func (q *Queue) serve(p *Peer, on *passage) {
+// serve sends a peer its pending reject messages and one block, and then queues the peer again.
+func (q *Queue) serve(p *Peer, on *blockInFlight) {
 	q.mu.Lock()
 	rejects := p.rejects
 	p.rejects = nil

@@ -158,8 +158,8 @@ func TestLateBlocks(t *testing.T) {
 		w.enter(now)
 	}
 	now = now.Add(2 * minWindow * time.Second / 10)
-	require.False(t, w.open(now))
-	require.True(t, w.open(now.Add(maxPatience)))
+	require.False(t, w.hasRoom(now))
+	require.True(t, w.hasRoom(now.Add(maxPatience)))
 }
 
 func TestCancel(t *testing.T) {

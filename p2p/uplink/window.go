@@ -3,33 +3,32 @@ package uplink
 import "time"
 
 const (
-	// minWindow is how many blocks may be on their way at least: one that the link
-	// sends, and two behind it, so that it is never idle.
+	// minWindow is the smallest limit of blocks in flight: one that is being sent, and two queued behind it, so that
+	// the link is never idle.
 	minWindow = 3
-	// maxWindow is more than there are peers.
+	// maxWindow is the largest limit of blocks in flight. It exceeds any number of peers.
 	maxWindow = 1 << 10
 	// A window is measured for at least minPeriod and minSent blocks.
 	minPeriod = time.Second
 	minSent   = 16
-	// trialInterval is the time between trials of other windows.
+	// trialInterval is the time between two experiments with a larger or smaller window.
 	trialInterval = 10 * time.Second
-	// worthwhile is how much more twice the window has to carry to be kept, and
-	// harmless how much half of it has to carry, relative to the window.
+	// A doubled window is kept if it reaches worthwhile times the usual rate. A halved window is kept if it still
+	// reaches harmless times the usual rate.
 	worthwhile, harmless = 1.25, 0.9
-	// lateFactor is how long a block may take, relative to the average with as many on
-	// their way, before the next one goes ahead of it; maxPatience bounds that time.
+	// A block is overdue after lateFactor times the average time per block, and then no longer counts against the
+	// window. That time is kept between minPatience and maxPatience.
 	lateFactor               = 2
 	minPatience, maxPatience = 20 * time.Millisecond, 3 * time.Second
 )
 
-// window bounds how many blocks are on their way to all peers together. The link
-// does not say whether it is the uplink that is full, or the downlinks of the peers.
-// So the window tries: if twice as many blocks at a time carry more, the uplink has
-// room; if half as many carry as much, they would only wait in it.
+// window limits how many blocks are in flight to all peers together. It finds the limit by experiment, because it
+// cannot see whether this uplink or the peers' downlinks are the bottleneck. If twice as many blocks raise the rate,
+// the uplink has room. If half as many keep the rate, the others were only queueing.
 //
 // The zero value is ready.
 type window struct {
-	sending map[*passage]struct{}
+	sending map[*blockInFlight]struct{}
 	trial   trial
 	usual   int       // window outside of trials; 0 is minWindow
 	rate    float64   // blocks per second with that window; 0 is unknown
@@ -40,7 +39,7 @@ type window struct {
 	sent  int // blocks
 }
 
-// trial is the window that is being measured.
+// trial says which window size is being measured: the usual one, twice that, or half of it.
 type trial int
 
 const (
@@ -49,10 +48,10 @@ const (
 	halved
 )
 
-// passage is one block on its way.
-type passage struct{ since time.Time }
+// blockInFlight is one block that is being sent.
+type blockInFlight struct{ since time.Time }
 
-// size returns how many blocks may be on their way.
+// size returns how many blocks may be in flight.
 func (w *window) size() int {
 	n := max(w.usual, minWindow)
 	switch w.trial {
@@ -65,11 +64,10 @@ func (w *window) size() int {
 	return min(max(n, minWindow), maxWindow)
 }
 
-// patience returns how long a block may take before it is late. A late block is one
-// to a peer that receives slowly, and must not keep others waiting. The more blocks share
-// the link, the longer each takes: without regard to that, one late block would let others
-// in until all are late.
-func (w *window) patience() time.Duration {
+// blockTimeout returns how long a block may take before it is overdue and no longer counts against the window, so
+// that a slow peer does not hold up others. The timeout grows with the number of blocks in flight. Otherwise each
+// overdue block would let in another, until all are overdue.
+func (w *window) blockTimeout() time.Duration {
 	if w.rate == 0 {
 		return maxPatience
 	}
@@ -77,9 +75,10 @@ func (w *window) patience() time.Duration {
 	return min(max(lateFactor*average, minPatience), maxPatience)
 }
 
-// open reports whether another block may be sent.
-func (w *window) open(now time.Time) bool {
-	on, patience := 0, w.patience()
+// hasRoom reports whether another block may be sent.
+func (w *window) hasRoom(now time.Time) bool {
+	on := 0
+	patience := w.blockTimeout()
 	for p := range w.sending {
 		if now.Sub(p.since) < patience {
 			on++
@@ -88,58 +87,65 @@ func (w *window) open(now time.Time) bool {
 	return on < w.size()
 }
 
-// enter records that a block is sent.
-func (w *window) enter(now time.Time) *passage {
+// enter records that the sending of a block has begun.
+func (w *window) enter(now time.Time) *blockInFlight {
 	if w.sending == nil {
-		w.sending = make(map[*passage]struct{})
+		w.sending = make(map[*blockInFlight]struct{})
 	}
-	p := &passage{since: now}
+	p := &blockInFlight{since: now}
 	w.sending[p] = struct{}{}
 	return p
 }
 
-// leave records that a block was sent, or failed to be. wanted says that others have
-// been waiting.
-func (w *window) leave(p *passage, now time.Time, wanted bool) {
+// leave records that the sending of a block has ended, and updates the measurement of the upload rate. wanted is
+// true if other peers were waiting for the window.
+func (w *window) leave(p *blockInFlight, now time.Time, wanted bool) {
 	delete(w.sending, p)
-	if !wanted && w.trial == asUsual { // the window limits nobody
+	if !wanted && w.trial == asUsual { // the window is not the bottleneck, so there is nothing to measure
 		w.since = time.Time{}
 		if !now.Before(w.next) {
-			w.usual, w.next = w.usual/2, now.Add(trialInterval)
+			w.usual = w.usual / 2
+			w.next = now.Add(trialInterval)
 		}
 		return
 	}
 	if w.since.IsZero() {
-		w.since, w.sent = now, -len(w.sending)
+		w.since = now
+		w.sent = -len(w.sending)
 	}
 	w.sent++
-	if w.sent == 0 { // the blocks so far have entered another window
+	if w.sent == 0 { // the blocks so far were started under the previous window size
 		w.since = now
 	}
 	if took := now.Sub(w.since); took >= minPeriod && w.sent >= minSent {
-		w.measured(float64(w.sent)/took.Seconds(), now)
+		w.finishTrial(float64(w.sent)/took.Seconds(), now)
 		w.since = time.Time{}
 	}
 }
 
-// measured takes the rate of the present trial, in blocks per second, and decides
-// what to try next.
-func (w *window) measured(rate float64, now time.Time) {
+// finishTrial compares the measured rate, in blocks per second, with the usual one. It keeps the tried window size
+// if that was better, and chooses the next size to try.
+func (w *window) finishTrial(rate float64, now time.Time) {
 	size := w.size()
 	switch {
 	case w.trial == doubled && rate > worthwhile*w.rate, w.trial == halved && rate > harmless*w.rate:
-		w.usual, w.rate = size, rate // and try the same again
+		w.usual = size
+		w.rate = rate // keep this size, and try another step in the same direction
 	case w.trial == doubled:
 		w.trial = halved
 	case w.trial == halved:
-		w.trial, w.next = asUsual, now.Add(trialInterval)
+		w.trial = asUsual
+		w.next = now.Add(trialInterval)
 	default:
 		w.rate = rate
 		if !now.Before(w.next) {
 			w.trial = doubled
 		}
 	}
-	if w.trial == halved && w.usual <= minWindow || w.trial == doubled && w.usual >= maxWindow {
-		w.trial, w.next = asUsual, now.Add(trialInterval)
+	tooSmall := w.trial == halved && w.usual <= minWindow
+	tooLarge := w.trial == doubled && w.usual >= maxWindow
+	if tooSmall || tooLarge {
+		w.trial = asUsual
+		w.next = now.Add(trialInterval)
 	}
 }

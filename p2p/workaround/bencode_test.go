@@ -57,7 +57,7 @@ func TestGuardProtectsTheDecoder(t *testing.T) {
 	}
 }
 
-// FuzzSafeToDecode compares the verdict with what the library decodes.
+// FuzzSafeToDecode compares the outcome with what the library decodes.
 func FuzzSafeToDecode(f *testing.F) {
 	for _, seed := range []string{"d1:md11:ut_metadatai1eee", "l4:llllli-1eee", "9:short", "e", nested(maxNesting), nested(maxNesting + 1)} {
 		f.Add(seed)

@@ -1,12 +1,10 @@
-// Package workaround answers defects of the BitTorrent library that the module
-// pins, github.com/anacrolix/torrent v1.61.0. It owns every answer that can stand
-// on its own, and a test for each defect, also for those that other packages answer.
-// v1.62.0 cannot be used yet: it requires a module that cannot be downloaded. Until then,
+// Package workaround works around defects of the pinned BitTorrent library, github.com/anacrolix/torrent v1.61.0. It
+// has every workaround that can stand on its own, and a test for each defect, including those that other packages
+// handle. v1.62.0 cannot be used yet: it requires a module that cannot be downloaded. Until then,
 // packaging/vulnerabilities.json has an exception for GO-2026-6894.
 //
-// The tests run the bare library and show the defect. So after an upgrade a test
-// that fails names an answer that can be deleted. The numbers are issues and
-// pull requests of the library:
+// The tests run the bare library and show the defect. So after an upgrade, a failing test names a workaround that
+// can be deleted. The numbers are issues and pull requests of the BitTorrent library:
 //
 //	defect                                               thread        answer
 //	some messages end the process                        #1054, #788   Guard
@@ -21,7 +19,7 @@
 //	peers are refused until pieces are wanted                          Configure
 //	a have message closes the window of requests                       Inbound
 //	requests go in batches, which leave a long link idle               OpenWindow, Refill
-//	a dead connection keeps out its successor                          p2p: share.replace
+//	a dead connection keeps out its successor                          p2p: share.closeOldConn
 //	after a reject a connection gets no more requests                  Wake
 //	an info dictionary is not checked against its hash                 piecestore: Store.OpenTorrent
 //	a false info dictionary keeps out the right one                    p2p: Swarm.reopen

@@ -21,14 +21,14 @@ const (
 	maxInfoRepeats = 3
 	// infoPart is the length of such a part, in bytes (BEP 9).
 	infoPart = 16 << 10
-	// unknownType is the type of no message: the library closes the connection.
+	// unknownType is an invalid message type. The BitTorrent library closes a connection on which it reads one.
 	unknownType pp.MessageType = 0xff
 )
 
-// Guard is the protocol guard of one torrent. It refuses messages that make the
-// library panic, and messages that the library would answer or count without a
-// bound: any peer could end the process with one. A refused message ends its
-// connection. Guard is safe for concurrent use, and its lock is a leaf.
+// Guard is the protocol guard of one torrent. It refuses messages that make the BitTorrent library panic, and
+// messages that the library would answer or count without a bound: any peer could end the process with one. A
+// refused message ends its connection. Guard is safe for concurrent use, and takes no other lock while it holds its
+// own.
 type Guard struct {
 	length, pieceLength int64 // bytes
 	infoSize            int   // bytes
@@ -51,7 +51,7 @@ func NewGuard(length, pieceLength int64, infoSize int) *Guard {
 	return &Guard{length: length, pieceLength: pieceLength, infoSize: infoSize, peers: make(map[*torrent.PeerConn]*history)}
 }
 
-// Add takes up a connection. It must run before anything is read from it.
+// Add registers a new connection. It must be called before anything is read from the connection.
 func (g *Guard) Add(c *torrent.PeerConn) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -66,8 +66,8 @@ func (g *Guard) Remove(c *torrent.PeerConn) {
 	delete(g.peers, c)
 }
 
-// Allow reports whether the library may handle a message. It makes a refused one
-// unreadable.
+// Allow reports whether the BitTorrent library may handle a message. It gives a refused message an invalid type, so
+// that the library closes the connection.
 func (g *Guard) Allow(c *torrent.PeerConn, m *pp.Message) bool {
 	ok := g.allow(c, m)
 	if !ok {
@@ -111,8 +111,8 @@ func (g *Guard) Unchoked(c *torrent.PeerConn) bool {
 	return h != nil && h.unchoked
 }
 
-// AllowExtension reports whether the library may handle an extension message. It
-// makes a refused one unreadable.
+// AllowExtension reports whether the BitTorrent library may handle an extension message. It zeroes the payload of a
+// refused message, so that the library cannot decode it and closes the connection.
 func (g *Guard) AllowExtension(e torrent.PeerConnReadExtensionMessageEvent) bool {
 	ok := g.allowExtension(e)
 	if !ok {
@@ -155,8 +155,8 @@ func (g *Guard) allowExtension(e torrent.PeerConnReadExtensionMessageEvent) bool
 	return h.infoRequests <= maxInfoRepeats*parts
 }
 
-// hasInfoPart reports whether a message ends with the part of an info dictionary that its header announces.
-// The library decodes the joined parts before any hash is checked, so their form is checked here.
+// hasInfoPart reports whether a message ends with the part of an info dictionary that its header announces. The
+// BitTorrent library decodes the joined parts before any hash is checked, so their form is checked here.
 func (g *Guard) hasInfoPart(header pp.ExtendedMetadataRequestMsg, message []byte) bool {
 	begin := len(message) - header.PieceSize()
 	return header.TotalSize == g.infoSize && begin >= 0 && infodict.IsPart(message[begin:], header.Piece*infoPart, g.infoSize)
@@ -171,9 +171,9 @@ func (g *Guard) isBlock(piece, begin, length int64) bool {
 	return left > 0 && length == min(infodict.BlockSize, left)
 }
 
-// TrimHandshake removes from an extended handshake what the library would keep
-// without a check: the names of extensions, which it counts for as long as the
-// process runs, and the size of the info dictionary if it is not infoSize.
+// TrimHandshake removes from an extended handshake what the BitTorrent library would keep without a check: the names
+// of extensions, which it counts for as long as the process runs, and the size of the info dictionary if it is not
+// infoSize.
 func TrimHandshake(m *pp.ExtendedHandshakeMessage, infoSize int) {
 	maps.DeleteFunc(m.M, func(name pp.ExtensionName, _ pp.ExtensionNumber) bool {
 		return !slices.Contains(Extensions.Index, name)

@@ -11,9 +11,9 @@ import (
 const (
 	prefixSize = 4 // bytes of the length before each message
 	haveSize   = 9 // bytes of a have message, with its length
-	// requestSize is the same for a request and for its cancellation.
+	// requestSize is the size of a request or cancel message in bytes, with its length prefix.
 	requestSize = 17
-	// maxHeld bounds the have messages that Inbound holds back, in bytes.
+	// maxHeld limits the have messages that Inbound holds back, in bytes.
 	maxHeld = 1 << 12
 	// maxBitfield is the maximum size of a bitfield message in bytes, including the type byte.
 	maxBitfield = 1<<13 + 1
@@ -31,34 +31,33 @@ type Request struct {
 	Piece, Offset, Length uint32
 }
 
-// Handler decides on what a peer sends.
+// Handler receives the requests and piece announcements of a peer from Inbound, and decides which announcements the
+// BitTorrent library sees.
 type Handler interface {
 	// Busy reports whether have messages have to wait.
 	Busy() bool
-	// Request takes a request. An error ends the connection.
+	// Request handles a peer's request for a block. An error ends the connection.
 	Request(r Request) error
-	// Have records a piece that the peer announces, and reports whether the library may see the announcement.
+	// Have records a piece that the peer announces, and reports whether the BitTorrent library may see the
+	// announcement.
 	Have(piece uint32) bool
 	// HaveMany is like Have for all pieces of the peer, given as a bitfield (BEP 3); nil means that
 	// the peer has every piece.
 	HaveMany(bitfield []byte) bool
 }
 
-// Inbound is what a peer sends after its handshake, on its way to the library. It
-// answers two defects:
+// Inbound filters the bytes that a peer sends after its handshake, before the BitTorrent library reads them. It
+// works around two defects:
 //
-// The library computes its requests to a peer when none is outstanding, and at
-// every have message. From then on it keeps no more outstanding than twice what it
-// has just added: one have message in the middle of a window closes the window to
-// one block, and a distant peer, or one with a narrow uplink, takes long for each.
-// So Inbound holds have messages back while the peer is busy with requests.
+// The BitTorrent library recomputes its requests to a peer at every have message, and then keeps at most twice as
+// many outstanding as it has just added. So one have message can shrink the request window to a single block, which
+// is slow with a distant peer. Inbound therefore delays have messages while the peer is busy with requests.
 //
-// The library answers the requests of each peer without regard to the others, and
-// also those of a peer that reads nothing. So Inbound takes all requests out of the
-// stream.
+// The BitTorrent library serves each peer's requests without regard to other peers, even if the peer reads nothing.
+// Inbound therefore removes all requests from the stream, and passes them to the Handler.
 //
-// The Handler also decides which of the peer's pieces the library sees, and when: Announce
-// reveals hidden pieces later.
+// The Handler also decides which of the peer's pieces the BitTorrent library sees, and when: Announce reveals hidden
+// pieces later.
 //
 // The zero value is ready. Inbound is not safe for concurrent use.
 type Inbound struct {
@@ -67,17 +66,20 @@ type Inbound struct {
 	haves []byte // the have messages that are held back
 }
 
-// Filter appends to out what the library may see of p, the next bytes from the
-// peer. Have messages wait, in their order, as long as the peer is busy.
+// Filter parses p, the next bytes from the peer, and appends to out the messages that the BitTorrent library may
+// see. Have messages are delayed, in their order, while the peer is busy.
 func (in *Inbound) Filter(out, p []byte, h Handler) ([]byte, error) {
 	for len(p) > 0 {
 		if in.left > 0 {
 			n := min(in.left, int64(len(p)))
-			out, p, in.left = append(out, p[:n]...), p[n:], in.left-n
+			out = append(out, p[:n]...)
+			p = p[n:]
+			in.left = in.left - n
 			continue
 		}
 		n := min(in.missing(), len(p))
-		in.head, p = append(in.head, p[:n]...), p[n:]
+		in.head = append(in.head, p[:n]...)
+		p = p[n:]
 		if in.missing() > 0 {
 			continue
 		}
@@ -91,7 +93,8 @@ func (in *Inbound) Filter(out, p []byte, h Handler) ([]byte, error) {
 			}
 		}
 		if len(in.haves) > 0 && (len(in.haves) >= maxHeld || !h.Busy()) {
-			out, in.haves = append(out, in.haves...), in.haves[:0]
+			out = append(out, in.haves...)
+			in.haves = in.haves[:0]
 		}
 		if len(in.head) > 0 {
 			in.left = prefixSize + int64(binary.BigEndian.Uint32(in.head)) - int64(len(in.head))
@@ -102,8 +105,8 @@ func (in *Inbound) Filter(out, p []byte, h Handler) ([]byte, error) {
 	return out, nil
 }
 
-// handle processes the message that begins with in.head. done is true if the message is withheld from
-// the library, for now or for good.
+// handle processes the message that begins with in.head. done is true if the message is withheld from the BitTorrent
+// library, for now or for good.
 func (in *Inbound) handle(length int64, h Handler) (done bool, err error) {
 	body := in.head[prefixSize+1:]
 	switch kind := pp.MessageType(in.head[prefixSize]); kind {
@@ -134,22 +137,23 @@ func (in *Inbound) handle(length int64, h Handler) (done bool, err error) {
 	return false, nil
 }
 
-// Announce appends have messages to out, so that the library can request pieces that the peer announced earlier.
-// The messages are queued until the current message ends, and while the peer is busy. If pieces is
-// empty, Announce appends only the queued messages. It reports whether the queue is empty.
+// Announce appends have messages to out, so that the BitTorrent library can request pieces that the peer announced
+// earlier. The messages are queued until the current message ends, and while the peer is busy. If pieces is empty,
+// Announce appends only the queued messages. It reports whether the queue is empty.
 func (in *Inbound) Announce(out []byte, pieces []int, h Handler) (_ []byte, done bool) {
 	for _, i := range pieces {
 		in.haves = append(in.haves, haveHeader...)
 		in.haves = binary.BigEndian.AppendUint32(in.haves, uint32(i))
 	}
 	if in.left == 0 && len(in.head) == 0 && !h.Busy() {
-		out, in.haves = append(out, in.haves...), in.haves[:0]
+		out = append(out, in.haves...)
+		in.haves = in.haves[:0]
 	}
 	return out, len(in.haves) == 0
 }
 
-// missing returns how many bytes of a message are needed to handle it: its length,
-// its type unless it is a keep-alive, and all of a have message or a request.
+// missing returns how many more bytes must arrive before the current message can be handled. Its length and type are
+// always needed, and the whole body of a have, request, cancel or bitfield message.
 func (in *Inbound) missing() int {
 	have := len(in.head)
 	switch {

@@ -6,9 +6,9 @@ import (
 	"github.com/anacrolix/torrent"
 )
 
-// The library requests blocks in batches. It begins with one block, doubles that each time, and sends the next batch
-// when the last has arrived. So the link is idle for one round trip after each batch. There is no option for that, so
-// these functions set private fields. They must run in a callback of the library, which holds its lock.
+// The BitTorrent library requests blocks in batches. It begins with one block, doubles that each time, and sends the
+// next batch when the last has arrived. So the link is idle for one round trip after each batch. There is no option
+// for that, so these functions set private fields. They must run in a callback of the library, which holds its lock.
 
 var (
 	fieldPeak   = fieldOf("peakRequests")
@@ -16,17 +16,18 @@ var (
 	fieldWriter = fieldOf("messageWriter", "writeCond")
 )
 
-// OpenWindow lets the next batch fill all of c.PeerMaxRequests.
+// OpenWindow lets the BitTorrent library send up to c.PeerMaxRequests requests in its next batch, instead of
+// starting small.
 func OpenWindow(c *torrent.PeerConn) { fieldPeak.in(c).SetInt(int64(c.PeerMaxRequests)) }
 
-// Refill makes the library add requests to those that are outstanding, up to c.PeerMaxRequests.
+// Refill makes the BitTorrent library add requests to those that are outstanding, up to c.PeerMaxRequests.
 func Refill(c *torrent.PeerConn) {
 	OpenWindow(c)
 	fieldUpdate.in(c).SetString("refill")
-	fieldWriter.in(c).Addr().Interface().(interface{ Broadcast() }).Broadcast() //nolint:forcetypeassert // TestRefill shows it
+	fieldWriter.in(c).Addr().Interface().(interface{ Broadcast() }).Broadcast() //nolint:forcetypeassert // TestRefill checks the type
 }
 
-// field is the way to a field of a torrent.PeerConn.
+// field is the index path of a private field of torrent.PeerConn, for reflect.Value.FieldByIndex.
 type field []int
 
 func fieldOf(names ...string) (way field) {
