@@ -17,25 +17,27 @@ import (
 )
 
 const (
-	// fileConffiles is in a version's directory, and has the configuration from before its install.
+	// fileConffiles is the file in a version's directory that holds the configuration files from before its install.
 	fileConffiles = ".conffiles"
-	// fileRestoring has the conffiles.Rollback that is under way.
+	// fileRestoring is the file that holds the plan (a conffiles.Rollback) while configuration files are being
+	// restored.
 	fileRestoring = "restoring.json"
 	maxConffiles  = 1 << 30 // bytes
 )
 
-// configuration keeps the configuration files of Debian packages for a job. The zero value is for machines
-// without dpkg, and keeps nothing.
+// configuration saves and restores the configuration files of Debian packages for a job. The zero value does
+// nothing, and is used on machines without dpkg.
 type configuration struct {
 	store *versions.Store
 	db    dpkg.Database
 	job   *Job
-	// immediate is passed to conffiles.Plan.
+	// immediate is true if a failed install is rolled back at once, and not later by a command.
 	immediate bool
 }
 
-// saved returns the configuration from before the install of r. Agents up to 1.0.0 have saved none.
-func (c configuration) saved(r *versions.Record) (all []conffiles.Package, err error) {
+// readSaved returns the configuration files that were saved before r was installed. It returns nothing if an agent
+// up to 1.0.0 installed r, because those saved none.
+func (c configuration) readSaved(r *versions.Record) (all []conffiles.Package, err error) {
 	err = durable.ReadJSON(c.store.Files(r, fileConffiles), maxConffiles, &all)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -43,7 +45,8 @@ func (c configuration) saved(r *versions.Record) (all []conffiles.Package, err e
 	return all, err
 }
 
-// save adds the configuration of the packages that will change to what earlier tries of the version have saved.
+// save stores the current configuration files of the packages that are about to change. It keeps those that earlier
+// attempts to install the same version have saved.
 func (c configuration) save(ctx context.Context, changes []api.PackageChange, debs []string) error {
 	all, err := conffiles.Read(ctx, c.db, changes, debs)
 	if err != nil {
@@ -56,7 +59,7 @@ func (c configuration) save(ctx context.Context, changes []api.PackageChange, de
 	if last == nil || last.Version != c.job.New.Version {
 		last = &c.job.New
 	}
-	earlier, err := c.saved(last)
+	earlier, err := c.readSaved(last)
 	if err != nil {
 		return err
 	}
@@ -68,8 +71,9 @@ func (c configuration) save(ctx context.Context, changes []api.PackageChange, de
 	return durable.WriteJSON(c.store.Files(&c.job.New, fileConffiles), all)
 }
 
-// rollBack calls run, which undoes the install of a version with the given changes, and restores the configuration.
-// After a restart of the agent it continues with the decisions of the first call.
+// rollBack calls run, which downgrades the packages, and restores the configuration files that were saved before the
+// version undone was installed. It stores its plan first, so that it continues the same way after a restart of the
+// agent.
 func (c configuration) rollBack(ctx context.Context, undone *versions.Record, changes []api.PackageChange, run func() error) error {
 	if c.store == nil {
 		return run()
@@ -94,7 +98,7 @@ func (c configuration) rollBack(ctx context.Context, undone *versions.Record, ch
 }
 
 func (c configuration) begin(ctx context.Context, undone *versions.Record, changes []api.PackageChange, file string) (*conffiles.Rollback, error) {
-	saved, err := c.saved(undone)
+	saved, err := c.readSaved(undone)
 	if err != nil {
 		return nil, err
 	}
@@ -105,6 +109,6 @@ func (c configuration) begin(ctx context.Context, undone *versions.Record, chang
 	if err := durable.WriteJSON(file, r); err != nil {
 		return nil, err
 	}
-	_ = r.Begin(ctx, c.db) // End tries again, and reports a failure
+	_ = r.Begin(ctx, c.db) // End repeats this work, and reports a failure
 	return r, nil
 }

@@ -13,12 +13,11 @@ import (
 	"redflag/api"
 )
 
-// dirTransaction holds the call of the package manager that is under way.
+// dirTransaction is the directory that holds the state of a running call of the package manager.
 const dirTransaction = "transaction"
 
-// debInstaller installs a Debian package. What dpkg has of the package, and not what
-// this store recorded, decides what is installed, whether that worked and what a
-// rollback restores: administrators and other tools install packages too.
+// debInstaller installs a Debian package. It relies on dpkg's database, and not on RedFlag's own records, to learn
+// what is installed and what a rollback must restore, because administrators and other tools install packages too.
 type debInstaller struct {
 	fileInstaller
 	host *Host
@@ -26,9 +25,10 @@ type debInstaller struct {
 
 func (d *debInstaller) database() dpkg.Database { return dpkg.Database{Args: d.host.Dpkg} }
 
-// stage keeps all that a rollback needs, or refuses the install.
+// stage checks that the package may be installed, and saves everything that a rollback needs. It refuses the install
+// if either fails.
 func (d *debInstaller) stage(ctx context.Context, job *Job) error {
-	if err := d.clear(job); err != nil { // of an install that never came to its end
+	if err := d.removeWorkFiles(job); err != nil { // remove the leftovers of an install that never finished
 		return err
 	}
 	if err := d.fileInstaller.stage(ctx, job); err != nil {
@@ -42,18 +42,18 @@ func (d *debInstaller) stage(ctx context.Context, job *Job) error {
 	if err != nil {
 		return err
 	}
-	if err := d.mayReplace(ctx, job, now, next); err != nil {
+	if err := d.checkReplaceable(ctx, job, now, next); err != nil {
 		return err
 	}
-	if err := d.proveAgent(ctx, job, now); err != nil {
+	if err := d.testPackagedAgent(ctx, job, now); err != nil {
 		return err
 	}
-	return d.keepBefore(ctx, job, now)
+	return d.saveStateBefore(ctx, job, now)
 }
 
-// proveAgent has the agent of a package that brings one poll a node, beside the agent that
-// runs: nobody could roll an agent back that does not poll.
-func (d *debInstaller) proveAgent(ctx context.Context, job *Job, now dpkg.Package) error {
+// testPackagedAgent checks a package that upgrades the RedFlag agent itself: it runs the new agent beside the
+// current one, and fails unless that polls a node. An agent that cannot poll could never be told to roll back.
+func (d *debInstaller) testPackagedAgent(ctx context.Context, job *Job, now dpkg.Package) error {
 	if !now.Status.Complete() || d.host.ServiceBinary == "" {
 		return nil
 	}
@@ -73,8 +73,9 @@ func (d *debInstaller) proveAgent(ctx context.Context, job *Job, now dpkg.Packag
 	return nil
 }
 
-// mayReplace refuses to undo what an administrator or another tool has decided.
-func (d *debInstaller) mayReplace(ctx context.Context, job *Job, now dpkg.Package, next dpkg.Control) error {
+// checkReplaceable returns an error if installing the package would override somebody else's decision, such as a
+// hold or a newer version.
+func (d *debInstaller) checkReplaceable(ctx context.Context, job *Job, now dpkg.Package, next dpkg.Control) error {
 	if now.Hold && now.Version != next.Version {
 		return api.Failf(api.ErrorRefused, "%s is on hold at version %s on this machine; to allow the install, run there: apt-mark unhold %s", now.Name, now.Version, now.Name)
 	}
@@ -83,7 +84,7 @@ func (d *debInstaller) mayReplace(ctx context.Context, job *Job, now dpkg.Packag
 		if err != nil && job.Kept {
 			return err
 		}
-		if err == nil && old.Package != next.Package { // else somebody has deleted the kept file
+		if err == nil && old.Package != next.Package { // an error here only means that the stored file was deleted
 			return fmt.Errorf("the package is %s, the one before is %s; publish it under a name of its own", next.Package, old.Package)
 		}
 		if job.Kept && (now.Version != old.Version || !now.Status.Complete()) {
@@ -113,8 +114,8 @@ func (d *debInstaller) changeTo(ctx context.Context, job *Job, r *versions.Recor
 	return []api.PackageChange{{Name: control.Package, Arch: control.Architecture, Version: control.Version}}, err
 }
 
-// begun implements beginner. It saves the configuration.
-func (d *debInstaller) begun(ctx context.Context, job *Job) error {
+// afterHooks implements afterHooker. It saves the configuration files of the package.
+func (d *debInstaller) afterHooks(ctx context.Context, job *Job) error {
 	changes, err := d.changeTo(ctx, job, &job.New)
 	if err != nil {
 		return err
@@ -124,7 +125,7 @@ func (d *debInstaller) begun(ctx context.Context, job *Job) error {
 
 func (d *debInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
 	install := func() error {
-		done, err := d.finishedAlone(ctx, job)
+		done, err := d.finishedWithoutAgent(ctx, job)
 		if err != nil || done {
 			return err
 		}
@@ -145,10 +146,10 @@ func (d *debInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
 	return d.fileInstaller.apply(ctx, job)
 }
 
-// finishedAlone reports whether dpkg has installed the package although its helper was
-// ended together with the agent, as by a script that ends all processes of RedFlag. To
-// run that script again would end the agent again.
-func (d *debInstaller) finishedAlone(ctx context.Context, job *Job) (bool, error) {
+// finishedWithoutAgent reports whether dpkg has completed the install while the agent and its helper process were
+// dead. That happens if a package's script kills all RedFlag processes; running the script again would kill the
+// agent again.
+func (d *debInstaller) finishedWithoutAgent(ctx context.Context, job *Job) (bool, error) {
 	if !job.resumed || transaction.Pending(d.transactionDir(job)) {
 		return false, nil
 	}
@@ -157,18 +158,18 @@ func (d *debInstaller) finishedAlone(ctx context.Context, job *Job) (bool, error
 	if err := transaction.AwaitLock(ctx, d.database().Lock()); err != nil {
 		return false, err
 	}
-	return d.has(ctx, job.New) == nil, nil
+	return d.checkPackage(ctx, job.New) == nil, nil
 }
 
 func (d *debInstaller) verify(ctx context.Context, job *Job) error {
-	if err := d.finish(ctx, job); err != nil {
+	if err := d.configurePending(ctx, job); err != nil {
 		return err
 	}
-	return d.has(ctx, job.New)
+	return d.checkPackage(ctx, job.New)
 }
 
-// has returns nil if a kept package is the one that is installed, completely.
-func (d *debInstaller) has(ctx context.Context, r versions.Record) error {
+// checkPackage returns an error unless dpkg has fully installed exactly the package version that is stored as r.
+func (d *debInstaller) checkPackage(ctx context.Context, r versions.Record) error {
 	want, err := dpkg.ReadControl(ctx, d.file(r))
 	if err != nil {
 		return err
@@ -180,7 +181,7 @@ func (d *debInstaller) has(ctx context.Context, r versions.Record) error {
 	return err
 }
 
-// revert brings back what dpkg had before, whoever had installed it.
+// revert restores the state that dpkg had before the install, even if RedFlag had not installed that version.
 func (d *debInstaller) revert(ctx context.Context, job *Job) error {
 	b, err := d.readBefore(ctx, job)
 	if err != nil {
@@ -204,14 +205,14 @@ func (d *debInstaller) revertPackage(ctx context.Context, job *Job, b *debBefore
 	case b.Lost != "":
 		return fmt.Errorf("%w: %s", errNoRollback, b.Lost)
 	case b.Package.Status == dpkg.ConfigFiles:
-		err = d.backToConfigFiles(ctx, job, b.Package.Qualified())
+		err = d.restoreRemovedState(ctx, job, b.Package.Qualified())
 	default:
 		err = d.remove(ctx, job)
 	}
 	if errors.Is(err, transaction.ErrDetached) {
 		return err
 	}
-	if finishErr := d.finish(ctx, job); errors.Is(finishErr, transaction.ErrDetached) {
+	if finishErr := d.configurePending(ctx, job); errors.Is(finishErr, transaction.ErrDetached) {
 		return finishErr
 	}
 	for _, f := range b.Files {
@@ -220,15 +221,15 @@ func (d *debInstaller) revertPackage(ctx context.Context, job *Job, b *debBefore
 		}
 	}
 	if job.Old != nil {
-		// dpkg may report a failure of a script and have the package in place, or the
-		// other way round.
-		err = d.has(ctx, *job.Old)
+		// Trust dpkg's database and not its exit code: the package may be in place although a script has failed, or
+		// the other way round.
+		err = d.checkPackage(ctx, *job.Old)
 	}
 	return err
 }
 
-// remove removes a package that the install has brought. Its purge script does not
-// run: it may delete data that was there before the package.
+// remove uninstalls a package that was not on the machine before this install. It does not run the package's purge
+// script, which might delete data that is older than the package.
 func (d *debInstaller) remove(ctx context.Context, job *Job) error {
 	brought, err := dpkg.ReadControl(ctx, d.file(job.New))
 	if err != nil {
@@ -243,7 +244,8 @@ func (d *debInstaller) remove(ctx context.Context, job *Job) error {
 		if err := d.dpkg(ctx, job, "--force-remove-reinstreq", "--remove", name); err != nil {
 			return err
 		}
-		if now, err = d.database().Package(ctx, name, ""); err != nil || now.Status == dpkg.NotInstalled {
+		now, err = d.database().Package(ctx, name, "")
+		if err != nil || now.Status == dpkg.NotInstalled {
 			return err
 		}
 	}
@@ -251,28 +253,30 @@ func (d *debInstaller) remove(ctx context.Context, job *Job) error {
 	if err != nil || script {
 		return err
 	}
-	return d.dpkg(ctx, job, "--purge", name) // which deletes configuration files only
+	return d.dpkg(ctx, job, "--purge", name) // without a postrm script, this only deletes the configuration files
 }
 
-// backToConfigFiles brings a package back that was removed but for its configuration.
-func (d *debInstaller) backToConfigFiles(ctx context.Context, job *Job, name string) error {
+// restoreRemovedState returns a package to dpkg's state "config-files", in which it is removed but its configuration
+// remains.
+func (d *debInstaller) restoreRemovedState(ctx context.Context, job *Job, name string) error {
 	if err := d.dpkg(ctx, job, "--force-depends", "--unpack", d.store.Path(job.New.Name, dirBefore, fileRemoved)); err != nil {
 		return err
 	}
 	return d.dpkg(ctx, job, "--force-remove-reinstreq", "--remove", name)
 }
 
-// failed reports what dpkg has not finished: apt refuses to work until it is.
-func (d *debInstaller) failed(ctx context.Context, job *Job) error {
+// afterRevert adds dpkg's unfinished work to the failure message, because apt refuses to run until that work is
+// done.
+func (d *debInstaller) afterRevert(ctx context.Context, job *Job) error {
 	if problem := d.database().Problem(ctx); problem != "" && job.Cause != nil {
-		job.Cause.Message = clip(job.Cause.Message + "; " + problem)
+		job.Cause.Message = clipCause(job.Cause.Message + "; " + problem)
 	}
 	return nil
 }
 
-// finish has dpkg configure what this install has left half-way, such as packages whose
+// configurePending makes dpkg configure the packages that this install has left unfinished, such as those whose
 // triggers it has activated.
-func (d *debInstaller) finish(ctx context.Context, job *Job) error {
+func (d *debInstaller) configurePending(ctx context.Context, job *Job) error {
 	b, err := d.readBefore(ctx, job)
 	if err != nil {
 		return err
@@ -284,7 +288,8 @@ func (d *debInstaller) finish(ctx context.Context, job *Job) error {
 	args := []string{"--force-confold", "--force-confdef", "--configure"}
 	options := len(args)
 	for _, p := range left {
-		if !b.unfinished(p) && (p.Status == dpkg.TriggersPending || p.Status == dpkg.TriggersAwaited || p.Status == dpkg.Unpacked) {
+		configurable := p.Status == dpkg.TriggersPending || p.Status == dpkg.TriggersAwaited || p.Status == dpkg.Unpacked
+		if configurable && !b.wasUnfinished(p) {
 			args = append(args, p.Qualified())
 		}
 	}
@@ -299,10 +304,10 @@ func (d *debInstaller) cleanup(_ context.Context, job *Job) error {
 		job.Log.Warn("what was there before the install is kept", "path", d.store.Path(job.New.Name, dirBefore))
 		return nil
 	}
-	return d.clear(job)
+	return d.removeWorkFiles(job)
 }
 
-func (d *debInstaller) clear(job *Job) error {
+func (d *debInstaller) removeWorkFiles(job *Job) error {
 	return errors.Join(os.RemoveAll(d.store.Path(job.New.Name, dirBefore)), os.RemoveAll(d.store.Path(job.New.Name, fileRestoring)), os.RemoveAll(d.transactionDir(job)))
 }
 
@@ -310,8 +315,8 @@ func (d *debInstaller) install(ctx context.Context, job *Job, r versions.Record)
 	return d.dpkg(ctx, job, "--force-confold", "--force-confdef", "--install", d.file(r))
 }
 
-// dpkg runs dpkg once. If the agent stops meanwhile, the result is there for the next
-// start, which calls dpkg with the same arguments.
+// dpkg runs dpkg with args in a helper process. If the agent stops meanwhile, dpkg continues, and the same call
+// after the agent's next start returns its result.
 func (d *debInstaller) dpkg(ctx context.Context, job *Job, args ...string) error {
 	ctx, cancel := transaction.UntilStop(ctx, job.Stop)
 	defer cancel()
@@ -331,10 +336,10 @@ func (d *debInstaller) transactionDir(job *Job) string {
 	return d.store.Path(job.New.Name, dirTransaction)
 }
 
-// holds asks dpkg for the package and for all its files: administrators and other tools
-// remove and replace them too.
-func (d *debInstaller) holds(ctx context.Context, job *Job) error {
-	if err := d.has(ctx, job.New); err != nil {
+// checkInstalled returns an error unless dpkg has the package and all its files are unchanged. Administrators and
+// other tools may have removed or replaced them.
+func (d *debInstaller) checkInstalled(ctx context.Context, job *Job) error {
+	if err := d.checkPackage(ctx, job.New); err != nil {
 		return err
 	}
 	pkg, err := dpkg.ReadControl(ctx, d.file(job.New))

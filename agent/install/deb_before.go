@@ -20,11 +20,11 @@ import (
 )
 
 const (
-	// dirBefore holds what dpkg had of a package when an install of it began.
+	// dirBefore is the directory that holds the package's state from before the install, for a rollback.
 	dirBefore  = "before"
 	fileBefore = "before.json"
-	// fileRemoved is a package that brings back one that was removed but for its
-	// configuration.
+	// fileRemoved is a rebuilt .deb file, with which a rollback restores a package that was removed but still had
+	// its configuration.
 	fileRemoved = "removed.deb"
 
 	maxBefore = 4 << 20
@@ -32,44 +32,48 @@ const (
 	aptArchives = "var/cache/apt/archives"
 )
 
-// debBefore is what dpkg had of a package when an install of it began.
+// debBefore is dpkg's state of a package at the start of an install.
 type debBefore struct {
 	Package dpkg.Package `json:"package"`
-	// Unfinished are the packages that were half-way before.
+	// Unfinished lists the packages that were already half-installed before the install.
 	Unfinished []dpkg.Package `json:"unfinished,omitempty"`
 	// Files is only written by agents up to 1.0.0.
 	Files []savedFile `json:"files,omitempty"`
-	// Lost is why the package cannot be brought back, "" if it can.
+	// Lost says why a rollback cannot restore the package. It is empty if a rollback can.
 	Lost string `json:"lost,omitempty"`
 }
 
-func (b *debBefore) unfinished(p dpkg.Package) bool {
+func (b *debBefore) wasUnfinished(p dpkg.Package) bool {
 	return slices.ContainsFunc(b.Unfinished, func(u dpkg.Package) bool { return u.Name == p.Name && u.Arch == p.Arch })
 }
 
-// keepBefore keeps the package that is installed now, from wherever it can be had.
-func (d *debInstaller) keepBefore(ctx context.Context, job *Job, now dpkg.Package) error {
+// saveStateBefore saves the currently installed package and dpkg's state, so that a rollback can restore them. It
+// fails if the package cannot be saved, unless the payload was published with --no-rollback.
+func (d *debInstaller) saveStateBefore(ctx context.Context, job *Job, now dpkg.Package) error {
 	dir := d.store.Path(job.New.Name, dirBefore)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("make directory for what is installed now: %w", err)
 	}
 	b := &debBefore{Package: now}
-	err := d.keepPackage(ctx, job, now)
-	if err != nil && ctx.Err() == nil && job.how().NoRollback {
+	err := d.saveInstalledPackage(ctx, job, now)
+	if err != nil && ctx.Err() == nil && job.spec().NoRollback {
 		job.Log.Warn("package before the install cannot be kept; its publisher allows that", "package", now.String(), telemetry.KeyError, err)
-		b.Lost, job.Old, err = err.Error(), nil, nil
+		b.Lost = err.Error()
+		job.Old = nil
+		err = nil
 	}
 	if err != nil {
 		return api.Failf(api.ErrorNoPrevious, "%s cannot be kept for a rollback, so nothing was changed: %w; repair the package on the machine, or publish with --no-rollback", now, err)
 	}
-	if b.Unfinished, err = d.database().Unfinished(ctx); err != nil {
+	b.Unfinished, err = d.database().Unfinished(ctx)
+	if err != nil {
 		return err
 	}
 	return durable.WriteJSON(filepath.Join(dir, fileBefore), b)
 }
 
-// readBefore returns what keepBefore kept. An older agent kept nothing but the version
-// before.
+// readBefore returns dpkg's state from before the install. If an older agent began the install and saved none, it
+// assumes that the package was not installed.
 func (d *debInstaller) readBefore(ctx context.Context, job *Job) (*debBefore, error) {
 	b := &debBefore{}
 	err := durable.ReadJSON(d.store.Path(job.New.Name, dirBefore, fileBefore), maxBefore, b)
@@ -84,10 +88,12 @@ func (d *debInstaller) readBefore(ctx context.Context, job *Job) (*debBefore, er
 	return b, nil
 }
 
-// keepPackage makes job.Old the package that is installed now, nil for none.
-func (d *debInstaller) keepPackage(ctx context.Context, job *Job, now dpkg.Package) error {
+// saveInstalledPackage makes sure that the store has the currently installed version of the package, and sets
+// job.Old to it, or to nil if none is installed.
+func (d *debInstaller) saveInstalledPackage(ctx context.Context, job *Job, now dpkg.Package) error {
 	if !now.Status.Complete() {
-		job.Old, job.New.Previous = nil, ""
+		job.Old = nil
+		job.New.Previous = ""
 		if err := d.store.SaveRecord(job.New); err != nil || now.Status == dpkg.NotInstalled {
 			return err
 		}
@@ -99,12 +105,12 @@ func (d *debInstaller) keepPackage(ctx context.Context, job *Job, now dpkg.Packa
 			return nil
 		}
 	}
-	return d.adopt(ctx, job, now)
+	return d.importInstalled(ctx, job, now)
 }
 
-// adopt puts a package that something else has installed into the store: the file that
-// apt still has, or one that is rebuilt from what is installed.
-func (d *debInstaller) adopt(ctx context.Context, job *Job, now dpkg.Package) error {
+// importInstalled adds a package that RedFlag did not install to the store, so that a rollback can return to it. It
+// copies the .deb file from apt's cache, or rebuilds one from the installed files.
+func (d *debInstaller) importInstalled(ctx context.Context, job *Job, now dpkg.Package) error {
 	old := versions.Record{
 		Name: job.New.Name, Version: ownversion.Adopted(now.Version), FileName: "package.deb",
 		Install: &api.Install{Type: api.InstallDeb},
@@ -123,6 +129,7 @@ func (d *debInstaller) adopt(ctx context.Context, job *Job, now dpkg.Package) er
 		return err
 	}
 	job.Log.Info("package before the install is kept", "package", now.String())
-	job.Old, job.New.Previous = &old, old.FolderName()
+	job.Old = &old
+	job.New.Previous = old.FolderName()
 	return d.store.SaveRecord(job.New)
 }

@@ -36,8 +36,8 @@ func (b box) byHand(t *testing.T, deb []byte) {
 	b.Dpkg(t, "--install", b.Path("hand.deb"))
 }
 
-// unhealthy is a package whose health check fails.
-func unhealthy(version string, deb []byte) versions.Record {
+// describeBreakage is a package whose health check fails.
+func describeBreakage(version string, deb []byte) versions.Record {
 	r := recordFor(api.InstallDeb, version, deb)
 	r.Install.Checks, r.Install.CheckWithin = []api.HealthCheck{{Kind: api.CheckCommand, Target: "false"}}, api.Duration(10*time.Millisecond)
 	return r
@@ -57,7 +57,7 @@ func TestDebRollbackRestoresWhatOthersInstalled(t *testing.T) {
 	require.NoError(t, os.Chmod(b.Path("root/etc/probe.conf"), 0o640))
 
 	next := installtest.DebWith(t, "1:2.0", conf("port=2"))
-	requireRolledBack(t, b.install(t, unhealthy("2.0", next), next))
+	requireRolledBack(t, b.install(t, describeBreakage("2.0", next), next))
 	require.Equal(t, "1:1.5 install installed", b.status(t))
 	require.Equal(t, "port=9", read(t, b.Path("root/etc/probe.conf")))
 	info, err := os.Stat(b.Path("root/etc/probe.conf"))
@@ -89,7 +89,7 @@ func TestDebRollbackKeepsDataFromBefore(t *testing.T) {
 		"DEBIAN/postrm":    "#!/bin/sh\ntest \"$1\" != purge || rm -r \"$DPKG_ROOT/var/lib/probe\"\n",
 		"DEBIAN/conffiles": "/etc/probe.conf\n", "etc/probe.conf": "theirs",
 	})
-	requireRolledBack(t, b.install(t, unhealthy("1.0", next), next))
+	requireRolledBack(t, b.install(t, describeBreakage("1.0", next), next))
 	require.Equal(t, "customers", read(t, b.Path("root/var/lib/probe/db")))
 	require.Equal(t, "mine", read(t, b.Path("root/etc/probe.conf")))
 	require.Equal(t, "1.0 deinstall config-files", b.status(t))
@@ -107,7 +107,7 @@ func TestDebKeepsRemovedPackageRemoved(t *testing.T) {
 	require.NoError(t, os.WriteFile(b.Path("root/etc/probe.conf"), []byte("mine"), 0o600))
 	b.Dpkg(t, "--remove", "redflag-probe")
 	next := installtest.DebWith(t, "2.0", files)
-	requireRolledBack(t, b.install(t, unhealthy("2.0", next), next))
+	requireRolledBack(t, b.install(t, describeBreakage("2.0", next), next))
 	require.Equal(t, "1.0 deinstall config-files", b.status(t))
 	require.Equal(t, "mine", read(t, b.Path("root/etc/probe.conf")))
 	require.NoFileExists(t, b.Path("root/usr/share/redflag-probe/version"))

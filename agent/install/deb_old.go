@@ -7,18 +7,19 @@ import (
 	"redflag/internal/durable"
 )
 
-// savedFile is a configuration file that an agent up to 1.0.0 has kept when it began an install.
+// savedFile is a configuration file that an agent up to 1.0.0 saved before an install.
 type savedFile struct {
 	conffiles.File
 
-	// Copy names the kept content, "" where there was no file.
+	// Copy is the name of the saved copy, or "" if the file did not exist.
 	Copy string `json:"copy,omitempty"`
 }
 
 func (f savedFile) restore(dir string) (err error) {
 	f.Missing = f.Copy == ""
 	if !f.Missing {
-		if f.Content, err = durable.ReadFile(filepath.Join(dir, f.Copy), conffiles.MaxFile); err != nil {
+		f.Content, err = durable.ReadFile(filepath.Join(dir, f.Copy), conffiles.MaxFile)
+		if err != nil {
 			return err
 		}
 	}

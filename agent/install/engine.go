@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	// maxTries caps reboots in a row, and starts of a new binary.
+	// maxTries limits how often a reboot, the start of a new agent binary or a similar step is tried in a row.
 	maxTries = 3
-	// rebootWait is how long a machine may take to go down.
+	// rebootWait is how long a machine may take to shut down after the reboot command.
 	rebootWait = 10 * time.Minute
 	// refusalWait is how long the agent waits after a reboot command has failed. The command can fail
 	// because the shutdown has begun.
@@ -28,7 +28,8 @@ const (
 	// revertTries is how often a rollback is tried before it is reported as failed.
 	revertTries = 3
 	revertPause = 2 * time.Second
-	// maxCause bounds the message of a failure, in bytes: it is replicated.
+	// maxCause is the maximum length of a failure message in bytes. It is small, because all nodes store the
+	// message.
 	maxCause = 1024
 )
 
@@ -37,18 +38,20 @@ type Engine struct {
 	Store *versions.Store
 	Host  Host
 
-	// step is called around each durable step; tests crash there.
+	// step is called before and after each write to the journal, so that tests can simulate a crash there.
 	step func(name string) error
 }
 
-// OnStep makes the engine and its store call f around each durable step.
-// Tests crash there.
-func (e *Engine) OnStep(f func(name string) error) { e.step, e.Store.Step = f, f }
+// OnStep makes the engine and its store call f before and after each durable write. Tests use it to simulate a crash
+// at that point.
+func (e *Engine) OnStep(f func(name string) error) {
+	e.step = f
+	e.Store.Step = f
+}
 
-// Run runs a job until its outcome. It returns nil if the new version runs, a
-// *RolledBackError if the old one is restored, another error if nothing was changed or
-// the rollback failed, and ErrRestart if the agent must restart. When the agent stops
-// the job is held for its next start, and Run returns the context's cause.
+// Run runs an install job to its end. It returns nil if the new version is installed, a *RolledBackError if the old
+// one was restored, ErrRestart if the agent must restart, and another error if nothing was changed or the rollback
+// failed. If the agent stops, Run returns the context's cause, and the job continues at the agent's next start.
 func (e *Engine) Run(ctx context.Context, job *Job) error {
 	how, err := e.installer(job)
 	if err != nil {
@@ -66,8 +69,8 @@ func (e *Engine) Run(ctx context.Context, job *Job) error {
 	}
 }
 
-// Prefetch does the part of a job that fetches files and changes nothing. They stay in the
-// mirror of the agent until it needs the room.
+// Prefetch downloads the files that a job needs, without changing the machine. The files stay in the agent's package
+// cache until it needs the space.
 func (e *Engine) Prefetch(ctx context.Context, job *Job) error {
 	how, err := e.installer(job)
 	if err != nil {
@@ -76,13 +79,12 @@ func (e *Engine) Prefetch(ctx context.Context, job *Job) error {
 	job.ahead = true
 	err = how.stage(ctx, job)
 	e.abandon(context.WithoutCancel(ctx), how, job)
-	return e.explain(job, err)
+	return e.withOutput(job, err)
 }
 
-// Holds returns nil if the machine is as a record of the store says: the install succeeded,
-// its files or packages are in place, and the version's health checks pass. An install that
-// failed without a rollback may have put all files in place: its next try must not succeed
-// because of them.
+// Holds returns nil if the version r is still properly installed: its install succeeded, its files or packages are
+// in place, and its health checks pass. A failed install never counts, even if it has left all files in place, so
+// that a retry runs it again.
 func (e *Engine) Holds(ctx context.Context, r versions.Record, log hclog.Logger) error {
 	if r.Unproven {
 		return errors.New("its last install has failed")
@@ -92,70 +94,72 @@ func (e *Engine) Holds(ctx context.Context, r versions.Record, log hclog.Logger)
 	if err != nil {
 		return err
 	}
-	err = how.holds(ctx, job)
+	err = how.checkInstalled(ctx, job)
 	if err == nil {
 		err = checks.Run(ctx, e.checksOf(job), &job.out)
 	}
-	return e.explain(job, err)
+	return e.withOutput(job, err)
 }
 
-// advance does the work of one stage and journals the next.
+// advance runs the current stage of a job, and writes the next stage to the journal. done is true once the job has
+// finished.
 func (e *Engine) advance(ctx context.Context, how installer, job *Job) (done bool, err error) {
-	if job.Begun() { // each stage has a time-out of its own, so the command's deadline no longer counts
+	if job.Begun() { // once the machine is being changed, only each stage's own timeout applies, not the command's deadline
 		var cancel context.CancelFunc
 		ctx, cancel = transaction.UntilStop(ctx, job.Stop)
 		defer cancel()
 	}
-	// A shutdown does not interrupt work that changes the machine: it has time-outs.
+	// Work that changes the machine is not cancelled when the agent stops. It has its own timeouts.
 	steady := context.WithoutCancel(ctx)
 	switch job.Stage {
 	case StageNew:
-		if err := e.canRestartUnits(job); err != nil {
+		if err := e.checkCanRestartUnits(job); err != nil {
 			return false, err
 		}
 		if err := how.stage(ctx, job); err != nil {
 			e.abandon(steady, how, job)
-			return false, e.explain(job, err)
+			return false, e.withOutput(job, err)
 		}
-		return false, e.to(job, StageStaged)
+		return false, e.enterStage(job, StageStaged)
 	case StageStaged:
 		err := context.Cause(ctx)
 		if err == nil {
 			err = job.begin()
 		}
-		if b, ok := how.(beginner); ok && err == nil {
-			err = b.begun(ctx, job)
+		if b, ok := how.(afterHooker); ok && err == nil {
+			err = b.afterHooks(ctx, job)
 		}
 		if err != nil {
-			if !held(ctx) {
-				// Journalled first: the next start must not apply deleted files.
-				if err := e.to(job, StageNew); err != nil {
+			if !isAgentStopping(ctx) {
+				// Reset the journal before the files are deleted, so that the next start does not try to install
+				// them.
+				if err := e.enterStage(job, StageNew); err != nil {
 					return false, err
 				}
 				e.abandon(steady, how, job)
 			}
 			return false, err
 		}
-		e.noteInvocations(steady, job)
-		return false, e.to(job, StageApplying)
+		e.recordInvocations(steady, job)
+		return false, e.enterStage(job, StageApplying)
 	case StageApplying:
 		return false, e.apply(steady, how, job)
 	case StageRebooting:
-		return false, e.confirmBeforeWait(ctx, job, e.reboot(ctx, how, job))
+		return false, e.checkContactBeforeWait(ctx, job, e.reboot(ctx, how, job))
 	case StageProving:
-		return false, e.prove(ctx, job)
+		return false, e.awaitNewAgentPoll(ctx, job)
 	case StageVerifying:
-		return false, e.try(job, StageChecking, e.verify(ctx, how, job))
+		return false, e.nextOrRollBack(job, StageChecking, e.verify(ctx, how, job))
 	case StageChecking:
-		if job.resumed && job.Trial.Started && !job.Healthy { // the machine may be on its previous kernel again
-			return false, e.to(job, StageVerifying)
+		if job.resumed && job.Trial.Started && !job.Healthy { // a reboot during the checks may have returned the machine to its previous kernel
+			return false, e.enterStage(job, StageVerifying)
 		}
-		return false, e.checkAndConfirm(ctx, job)
+		return false, e.checkHealthAndContact(ctx, job)
 	case StageCommitting:
 		if job.resumed && !how.repeatable() {
-			return false, e.back(job, errInterrupted)
+			return false, e.startRollback(job, errInterrupted)
 		}
-		return false, e.try(job, StageCleaning, how.commit(steady, job))
+		return false, e.nextOrRollBack(job, StageCleaning, how.commit(steady, job))
 	case StageCleaning:
 		if job.Cause == nil {
 			job.New.Unproven = false
@@ -171,7 +175,7 @@ func (e *Engine) advance(ctx context.Context, how installer, job *Job) (done boo
 		}
 		return true, job.outcome()
 	case StageReverting:
-		if err := e.confirmRest(ctx, job); err != nil {
+		if err := e.checkContactAfterFailure(ctx, job); err != nil {
 			return false, err
 		}
 		return false, e.revertStage(ctx, how, job)
@@ -180,9 +184,9 @@ func (e *Engine) advance(ctx context.Context, how installer, job *Job) (done boo
 	}
 }
 
-// held reports whether ctx ended because the agent stops, so that the job continues with
-// its next start. A deadline or a cancelled command does not hold a job.
-func held(ctx context.Context) bool {
+// isAgentStopping reports whether ctx was cancelled because the agent is stopping, in which case the job continues
+// at its next start. It is false if a deadline has passed or the command was cancelled.
+func isAgentStopping(ctx context.Context) bool {
 	return ctx.Err() != nil && errors.Is(context.Cause(ctx), context.Canceled)
 }
 
@@ -197,7 +201,7 @@ var errInterrupted = errors.New("the install was interrupted")
 
 func (e *Engine) apply(ctx context.Context, how installer, job *Job) error {
 	if job.resumed && !how.repeatable() {
-		return e.back(job, errInterrupted)
+		return e.startRollback(job, errInterrupted)
 	}
 	restart, err := how.apply(ctx, job)
 	if errors.Is(err, transaction.ErrDetached) {
@@ -207,80 +211,83 @@ func (e *Engine) apply(ctx context.Context, how installer, job *Job) error {
 		err = e.restartUnits(ctx, job)
 	}
 	if err != nil {
-		return e.back(job, err)
+		return e.startRollback(job, err)
 	}
-	job.Restart, job.Awaits = restart, restart == RestartModule
+	job.Restart = restart
+	job.Awaits = restart == RestartModule
 	job.Log.Info("version switched", "to", job.New.Version, "restart", string(restart))
 	switch restart {
 	case RestartAgent:
-		if err := e.to(job, StageProving); err != nil {
+		if err := e.enterStage(job, StageProving); err != nil {
 			return err
 		}
 		return ErrRestart
 	case RestartSystem, RestartModule:
-		return e.to(job, StageRebooting)
+		return e.enterStage(job, StageRebooting)
 	default:
-		return e.to(job, StageVerifying)
+		return e.enterStage(job, StageVerifying)
 	}
 }
 
-// try enters the next stage if err is nil, and rolls back otherwise. A stage whose work
-// continues without the agent is entered again with the agent's next start.
-func (e *Engine) try(job *Job, next Stage, err error) error {
+// nextOrRollBack enters the stage next if err is nil, and otherwise starts the rollback. If err says that the
+// package manager is still running without the agent, the job stays in its stage until the agent's next start.
+func (e *Engine) nextOrRollBack(job *Job, next Stage, err error) error {
 	if errors.Is(err, transaction.ErrDetached) {
 		return err
 	}
 	if errors.Is(err, errRestartAgain) {
-		return e.to(job, StageRebooting)
+		return e.enterStage(job, StageRebooting)
 	}
 	if err != nil {
-		return e.back(job, err)
+		return e.startRollback(job, err)
 	}
-	return e.to(job, next)
+	return e.enterStage(job, next)
 }
 
-// back journals that the install is rolled back, and why.
-func (e *Engine) back(job *Job, cause error) error {
-	cause = e.explain(job, cause)
+// startRollback records cause as the reason why the install failed, and moves the job to the rollback stage.
+func (e *Engine) startRollback(job *Job, cause error) error {
+	cause = e.withOutput(job, cause)
 	job.Log.Warn("install failed, rolling back", "stage", string(job.Stage), telemetry.KeyError, cause)
-	job.Cause = &api.Failure{Class: ClassOf(cause), Message: clip(cause.Error())}
-	return e.to(job, StageReverting)
+	job.Cause = &api.Failure{Class: ClassOf(cause), Message: clipCause(cause.Error())}
+	return e.enterStage(job, StageReverting)
 }
 
-// to journals the next stage.
-func (e *Engine) to(job *Job, next Stage) error {
-	job.Stage, job.resumed, job.Tries = next, false, 0
+// enterStage moves the job to the stage next, and writes that to the journal.
+func (e *Engine) enterStage(job *Job, next Stage) error {
+	job.Stage = next
+	job.resumed = false
+	job.Tries = 0
 	job.Healthy = false
 	return e.save(job)
 }
 
 func (e *Engine) save(job *Job) error {
 	name := string(job.Stage)
-	if err := e.mark("before " + name + " is journalled"); err != nil {
+	if err := e.callTestHook("before " + name + " is journalled"); err != nil {
 		return err
 	}
 	if err := job.Save(&job.Progress); err != nil {
 		return err
 	}
-	return e.mark(name + " journalled")
+	return e.callTestHook(name + " journalled")
 }
 
-func (e *Engine) mark(name string) error {
+func (e *Engine) callTestHook(name string) error {
 	if e.step == nil {
 		return nil
 	}
 	return e.step(name)
 }
 
-// abandon removes the files of a job that has changed nothing.
+// abandon removes the staged files of a job that has not changed the machine.
 func (e *Engine) abandon(ctx context.Context, how installer, job *Job) {
 	if err := errors.Join(how.cleanup(ctx, job), e.Store.Discard(job.New.Name)); err != nil {
 		job.Log.Warn("leftovers of the install not removed", telemetry.KeyError, err)
 	}
 }
 
-// explain adds the output of scripts and tools to err.
-func (e *Engine) explain(job *Job, err error) error {
+// withOutput appends the recent output of scripts and tools to err, if there is any.
+func (e *Engine) withOutput(job *Job, err error) error {
 	out := strings.TrimSpace(job.out.String())
 	if err == nil || out == "" {
 		return err
@@ -303,10 +310,10 @@ func (j *Job) outcome() error {
 	}
 }
 
-func clip(s string) string { return Clip(s, maxCause) }
+func clipCause(s string) string { return Clip(s, maxCause) }
 
-// Clip shortens s to at most limit bytes. It keeps the beginning, which says what failed,
-// and more of the end: a program prints the reason last. URLs lose their secret parts.
+// Clip shortens s to at most limit bytes by cutting out its middle, and removes secrets from URLs. It keeps the
+// beginning, which says what failed, and more of the end, where programs print the reason.
 func Clip(s string, limit int) string {
 	s = strings.ToValidUTF8(secreturl.Redact(s), "")
 	if len(s) <= limit {

@@ -11,13 +11,12 @@ import (
 	"redflag/internal/telemetry"
 )
 
-// dirRenewed holds the bundle from Host.Renew while a step of that bundle runs.
+// dirRenewed is the directory for the replacement scripts from Host.Renew, while one of them runs.
 const dirRenewed = "renewed"
 
-// execInstaller runs the scripts of a signed bundle. A step is a program at the
-// root of the archive; only install must exist. An interrupted install is
-// reverted, so rollback must cope with an install that stopped anywhere.
-// docs/operations/bundles.md has the whole contract.
+// execInstaller installs a signed bundle of scripts by running them. Each step is a program at the root of the
+// archive, and only the step install is required. An interrupted install is rolled back, so the step rollback must
+// cope with an install that stopped at any point. See docs/operations/bundles.md.
 type execInstaller struct {
 	archiveInstaller
 	host *Host
@@ -29,10 +28,10 @@ func (x *execInstaller) stage(ctx context.Context, job *Job) error {
 	if err := x.archiveInstaller.stage(ctx, job); err != nil {
 		return err
 	}
-	if x.path(job, "install") == "" {
+	if x.stepPath(job, "install") == "" {
 		return fmt.Errorf("the bundle has no install step for %s", runtime.GOOS)
 	}
-	return x.run(ctx, job, "pre") // it may refuse the install, and changes nothing
+	return x.run(ctx, job, "pre") // the step pre may refuse the install, and must not change the machine
 }
 
 func (x *execInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
@@ -46,9 +45,9 @@ func (x *execInstaller) verify(ctx context.Context, job *Job) error {
 	return x.run(ctx, job, "verify")
 }
 
-// holds has the bundle itself say whether it is installed, where it has a verify step.
-func (x *execInstaller) holds(ctx context.Context, job *Job) error {
-	if err := x.archiveInstaller.holds(ctx, job); err != nil {
+// checkInstalled verifies the bundle's files, and then runs its verify script if it has one.
+func (x *execInstaller) checkInstalled(ctx context.Context, job *Job) error {
+	if err := x.archiveInstaller.checkInstalled(ctx, job); err != nil {
 		return err
 	}
 	return x.run(ctx, job, "verify")
@@ -59,7 +58,7 @@ func (x *execInstaller) commit(ctx context.Context, job *Job) error {
 }
 
 func (x *execInstaller) revert(ctx context.Context, job *Job) error {
-	if x.path(job, "rollback") == "" {
+	if x.stepPath(job, "rollback") == "" {
 		return fmt.Errorf("%w: the bundle has no rollback step", errNoRollback)
 	}
 	if err := x.run(ctx, job, "rollback"); err != nil {
@@ -68,15 +67,15 @@ func (x *execInstaller) revert(ctx context.Context, job *Job) error {
 	return x.archiveInstaller.revert(ctx, job)
 }
 
-// path returns the program of a step, or "".
-func (x *execInstaller) path(job *Job, step string) string {
+// stepPath returns the path of the bundle's program for a step, or "" if the bundle has none.
+func (x *execInstaller) stepPath(job *Job, step string) string {
 	return findStep(x.store.Files(&job.New), step)
 }
 
-// ready has the bundle as it was signed before a step of it runs as root. After a restart
-// of the agent a bundle that has changed is unpacked again from its payload.
-func (x *execInstaller) ready(job *Job) error {
-	err := x.archiveInstaller.ready(job)
+// ensureIntact makes sure that the bundle's files match the signed payload, before one of them runs as root. If they
+// have changed on disk, it unpacks the bundle again.
+func (x *execInstaller) ensureIntact(job *Job) error {
+	err := x.archiveInstaller.ensureIntact(job)
 	if err == nil || job.Fill == nil {
 		return err
 	}
@@ -88,12 +87,12 @@ func (x *execInstaller) ready(job *Job) error {
 	return nil
 }
 
-// run runs a step. One that the bundle does not have succeeds.
+// run runs the bundle's script for a step. It returns nil if the bundle has no such script.
 func (x *execInstaller) run(ctx context.Context, job *Job, step string) error {
-	if err := x.ready(job); err != nil {
+	if err := x.ensureIntact(job); err != nil {
 		return fmt.Errorf("cannot run step %s: %w", step, err)
 	}
-	path := x.path(job, step)
+	path := x.stepPath(job, step)
 	if path == "" {
 		return nil
 	}
@@ -113,14 +112,14 @@ func (x *execInstaller) run(ctx context.Context, job *Job, step string) error {
 	return runStep(ctx, x.store, x.host, job, path, &job.out)
 }
 
-// env returns the variables of a step. docs/operations/bundles.md lists them.
+// env returns the environment variables for a bundle's script. docs/operations/bundles.md lists them.
 func (j *Job) env(step, state string, labels map[string]string) []string {
 	env := []string{
 		"REDFLAG_STEP=" + step, "REDFLAG_NAME=" + j.New.Name, "REDFLAG_VERSION=" + j.New.Version,
 		"REDFLAG_PREVIOUS=" + j.oldVersion(), "REDFLAG_STATE_DIR=" + state,
 	}
 	name := strings.NewReplacer("-", "_", ".", "_", "+", "_", "/", "_")
-	for k, v := range j.how().Params {
+	for k, v := range j.spec().Params {
 		env = append(env, "REDFLAG_PARAM_"+name.Replace(k)+"="+v)
 	}
 	for k, v := range labels {

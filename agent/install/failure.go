@@ -12,10 +12,10 @@ import (
 	"redflag/trust"
 )
 
-// ClassOf returns the class of an error. A full disk comes first, whichever step hit it.
-// An error without another explanation belongs to the install.
+// ClassOf returns the failure class that is reported for an error. Disk errors take precedence over all other
+// classes. An error of no known kind gets api.ErrorInstall.
 func ClassOf(err error) api.ErrorClass {
-	if durable.DiskFailed(err) || errors.Is(err, p2p.ErrDisk) { // also for files that the piece store has lost
+	if durable.DiskFailed(err) || errors.Is(err, p2p.ErrDisk) { // p2p.ErrDisk also covers files that have vanished from the piece store
 		return api.ErrorDisk
 	}
 	if class := api.ClassOf(err); class != "" {
@@ -36,6 +36,6 @@ func ClassOf(err error) api.ErrorClass {
 	return api.ErrorInstall
 }
 
-// IsUnwritable reports whether err was caused by a full or read-only disk. The agent keeps polling
-// through both, and continues when the disk takes writes again.
+// IsUnwritable reports whether err was caused by a full or read-only disk. In both cases the agent keeps polling,
+// and continues once the disk is writable again.
 func IsUnwritable(err error) bool { return durable.IsFull(err) || durable.IsReadOnly(err) }

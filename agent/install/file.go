@@ -13,31 +13,33 @@ import (
 )
 
 const (
-	// filePayload holds the payload of an archive while it is unpacked. It starts with a
-	// dot, and no payload's own name does.
+	// filePayload is the temporary name of an archive while it is unpacked. It starts with a dot, so that it cannot
+	// collide with the name of a payload.
 	filePayload = ".payload"
 )
 
-// fileInstaller puts one file in place: the switch of a link is the install.
+// fileInstaller installs a single file. It writes the new version beside the old one, and then switches a link to
+// it.
 type fileInstaller struct{ store *versions.Store }
 
 func (f *fileInstaller) repeatable() bool { return true }
 
 func (f *fileInstaller) stage(_ context.Context, job *Job) error {
-	return f.put(job, job.writeFile)
+	return f.writeVersion(job, job.writeFile)
 }
 
-// writeFile writes a payload that is one file into dir.
+// writeFile writes the job's payload, which is a single file, into dir.
 func (j *Job) writeFile(dir string) error {
 	path := filepath.Join(dir, j.New.FileName)
 	if err := durable.WriteSynced(path, versions.ModePrivate, j.Fill); err != nil {
 		return err
 	}
-	return os.Chmod(path, j.New.Mode()) // whatever the agent's umask is
+	return os.Chmod(path, j.New.Mode()) // set the mode explicitly, so that the agent's umask has no effect
 }
 
-// put stages the new version, unless the store keeps it already, as it was signed.
-func (f *fileInstaller) put(job *Job, fill func(dir string) error) error {
+// writeVersion writes the new version into the store with fill. A rollback skips that if the stored copy still
+// matches the signed payload.
+func (f *fileInstaller) writeVersion(job *Job, fill func(dir string) error) error {
 	job.New.Unproven = true
 	write := f.store.Put
 	if job.Kept {
@@ -56,9 +58,9 @@ func (f *fileInstaller) put(job *Job, fill func(dir string) error) error {
 	return nil
 }
 
-// ready returns nil if the files of the new version are as they were signed. They have
-// lain on disk since an earlier run of the agent if this one did not write them.
-func (f *fileInstaller) ready(job *Job) error {
+// ensureIntact returns an error unless the new version's files match the signed payload. It reads them only if this
+// process has not written or verified them yet, as after a restart of the agent.
+func (f *fileInstaller) ensureIntact(job *Job) error {
 	if job.intact {
 		return nil
 	}
@@ -70,17 +72,20 @@ func (f *fileInstaller) ready(job *Job) error {
 }
 
 func (f *fileInstaller) apply(_ context.Context, job *Job) (Restart, error) {
-	if err := f.ready(job); err != nil {
+	if err := f.ensureIntact(job); err != nil {
 		return RestartNone, err
 	}
 	return RestartNone, f.store.SwitchTo(job.New.Name, job.New.FolderName())
 }
 
-func (f *fileInstaller) verify(ctx context.Context, job *Job) error { return f.holds(ctx, job) }
-func (f *fileInstaller) commit(context.Context, *Job) error         { return nil }
+func (f *fileInstaller) verify(ctx context.Context, job *Job) error {
+	return f.checkInstalled(ctx, job)
+}
+func (f *fileInstaller) commit(context.Context, *Job) error { return nil }
 
-// holds compares what is current on disk with what was signed.
-func (f *fileInstaller) holds(_ context.Context, job *Job) error {
+// checkInstalled returns an error unless the job's version is the current one, and its files match the signed
+// payload.
+func (f *fileInstaller) checkInstalled(_ context.Context, job *Job) error {
 	cur, err := f.store.Current(job.New.Name)
 	if err != nil {
 		return err
@@ -91,8 +96,8 @@ func (f *fileInstaller) holds(_ context.Context, job *Job) error {
 	return f.store.Intact(&job.New)
 }
 
-// revert switches back to the directory that was current before the install. Its files are
-// as they were then, also where an administrator had changed them.
+// revert switches the link back to the directory that was current before the install. That directory is untouched,
+// so it still has any changes that an administrator made.
 func (f *fileInstaller) revert(_ context.Context, job *Job) error {
 	if job.Old == nil {
 		return f.store.Clear(job.New.Name)
@@ -100,24 +105,24 @@ func (f *fileInstaller) revert(_ context.Context, job *Job) error {
 	return f.store.SwitchTo(job.Old.Name, job.Old.FolderName())
 }
 
-func (f *fileInstaller) failed(context.Context, *Job) error  { return nil }
-func (f *fileInstaller) cleanup(context.Context, *Job) error { return nil }
+func (f *fileInstaller) afterRevert(context.Context, *Job) error { return nil }
+func (f *fileInstaller) cleanup(context.Context, *Job) error     { return nil }
 
-// archiveInstaller puts a directory in place of a file.
+// archiveInstaller is like fileInstaller, but unpacks an archive into the version's directory.
 type archiveInstaller struct{ fileInstaller }
 
 func (a *archiveInstaller) stage(_ context.Context, job *Job) error {
-	return a.put(job, func(dir string) error { return unpack(job, dir) })
+	return a.writeVersion(job, func(dir string) error { return unpack(job, dir) })
 }
 
-// unpack verifies the payload as a whole before any of it is read as an
-// archive, and unpacks it into dir.
+// unpack writes the job's payload into dir, and extracts it there. The whole payload is verified before any of it is
+// parsed as an archive.
 func unpack(job *Job, dir string) error {
 	packed := filepath.Join(dir, filePayload)
 	if err := durable.WriteSynced(packed, 0o600, job.Fill); err != nil {
 		return err
 	}
-	how := job.how()
+	how := job.spec()
 	err := durable.WriteSynced(filepath.Join(dir, versions.FileList), 0o600, func(list io.Writer) error {
 		return archive.Unpack(packed, dir, archive.Options{
 			Limits: archive.Limits{Bytes: how.UnpackedSize, Files: how.UnpackedFiles}, Preserve: how.Preserve,

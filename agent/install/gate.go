@@ -18,34 +18,33 @@ import (
 )
 
 const (
-	// gateWithin is how long checks may take to pass, unless the payload says
-	// otherwise.
+	// gateWithin is the default time within which the health checks must pass.
 	gateWithin = time.Minute
-	// gateEvery is the pause between two rounds.
+	// gateEvery is the pause between two rounds of health checks.
 	gateEvery = time.Second
 )
 
-// verify has the installer look at the machine. If it finds stopped services, and does not undo the set for
-// that, the health checks still run, because their failure would.
+// verify lets the installer check the machine after an install. If a patch set has stopped services, that alone need
+// not roll it back, so verify also runs the health checks, whose failure does.
 func (e *Engine) verify(ctx context.Context, how installer, job *Job) error {
-	if err := e.unitsKeepRunning(context.WithoutCancel(ctx), job); err != nil {
-		return e.quoteUnits(ctx, job, err)
+	if err := e.checkUnitsKeepRunning(context.WithoutCancel(ctx), job); err != nil {
+		return e.addUnitLogs(ctx, job, err)
 	}
 	err := how.verify(context.WithoutCancel(ctx), job)
 	down, ok := errors.AsType[servicesError](err)
 	if !ok {
 		return err
 	}
-	defer job.out.add(workloads.LastLines(ctx, e.Host.Machine.System, down...)) // after the checks, which replace the output
+	defer job.out.add(workloads.LastLines(ctx, e.Host.Machine.System, down...)) // deferred, because the health checks overwrite the output
 	if job.Victims != nil {
 		return err
 	}
-	if slices.ContainsFunc(job.how().Checks, down.fails) { // a service that keeps crashing could pass one round
+	if slices.ContainsFunc(job.spec().Checks, down.affectsCheck) { // fail now, because a service that keeps crashing could pass a single round of checks
 		return api.Failf(api.ErrorHealth, "%w", err)
 	}
-	unhealthy := e.check(ctx, job)
+	unhealthy := e.runHealthChecks(ctx, job)
 	if ctx.Err() != nil {
-		return transaction.ErrDetached // the agent's next start looks again
+		return transaction.ErrDetached // the agent is stopping, and repeats this stage at its next start
 	}
 	if unhealthy != nil {
 		return fmt.Errorf("%w; %w", err, unhealthy)
@@ -53,46 +52,50 @@ func (e *Engine) verify(ctx context.Context, how installer, job *Job) error {
 	return err
 }
 
-// check is the health gate: it returns nil once all checks pass in one round.
-func (e *Engine) check(ctx context.Context, job *Job) error {
-	if err := e.reachesNode(ctx, job); err != nil {
+// runHealthChecks repeats the job's health checks until all of them pass in one round, and returns an error if the
+// time limit passes first.
+func (e *Engine) runHealthChecks(ctx context.Context, job *Job) error {
+	if err := e.awaitFirstPoll(ctx, job); err != nil {
 		return err
 	}
 	wanted := e.checksOf(job)
 	if len(wanted) == 0 {
 		return nil
 	}
-	err := gate(ctx, job.checkWithin(), &job.out.Tail, func(ctx context.Context, out io.Writer) error { return checks.Run(ctx, wanted, out) })
-	return e.quoteUnits(ctx, job, err)
+	err := retryChecks(ctx, job.checkWithin(), &job.out.Tail, func(ctx context.Context, out io.Writer) error { return checks.Run(ctx, wanted, out) })
+	return e.addUnitLogs(ctx, job, err)
 }
 
-// quoteUnits returns err. Unless that is nil, it adds the last lines of the restarted services to the job's output.
-func (e *Engine) quoteUnits(ctx context.Context, job *Job, err error) error {
+// addUnitLogs adds the last log lines of the restarted services to the job's output if err is not nil. It returns
+// err unchanged.
+func (e *Engine) addUnitLogs(ctx context.Context, job *Job, err error) error {
 	if err != nil {
-		job.out.add(workloads.LastLines(ctx, e.Host.Machine.System, job.units()...))
+		job.out.add(workloads.LastLines(ctx, e.Host.Machine.System, job.unitsToRestart()...))
 	}
 	return err
 }
 
 func (j *Job) checkWithin() time.Duration {
-	return cmp.Or(time.Duration(j.how().CheckWithin), gateWithin)
+	return cmp.Or(time.Duration(j.spec().CheckWithin), gateWithin)
 }
 
-// gate repeats a round of checks until it passes or the time is over. out gets the output of the
-// round that is reported.
-func gate(ctx context.Context, within time.Duration, out *process.Tail, run func(context.Context, io.Writer) error) (err error) {
+// retryChecks calls run repeatedly until it succeeds or the time within has passed. out receives the output of the
+// attempt whose result is returned.
+func retryChecks(ctx context.Context, within time.Duration, out *process.Tail, run func(context.Context, io.Writer) error) (err error) {
 	ctx, stop := context.WithTimeout(ctx, within)
 	defer stop()
 	pause := min(gateEvery, within/4)
-	var took time.Duration // how long the reported round ran
+	var took time.Duration // duration of the attempt whose result is kept in err
 	for {
-		began, output := time.Now(), process.Tail{Keep: out.Keep}
+		began := time.Now()
+		output := process.Tail{Keep: out.Keep}
 		round := run(ctx, &output)
-		// A round that the end of the gate has cut short says less than the previous round. It is only
-		// reported if it ran clearly longer, because it then names a check that hangs.
+		// If the time limit has interrupted this attempt, keep the previous result, which says more. Report this one
+		// only if it ran clearly longer, because it then names a check that hangs.
 		cutShort := round != nil && ctx.Err() != nil && time.Since(began) < took+pause
 		if err == nil || !cutShort {
-			err, took = round, time.Since(began)
+			err = round
+			took = time.Since(began)
 			out.Reset()
 			_, _ = io.WriteString(out, output.String())
 		}
@@ -105,10 +108,10 @@ func gate(ctx context.Context, within time.Duration, out *process.Tail, run func
 	}
 }
 
-// reachesNode waits for the first poll from a new system image. A device that confirmed an image
-// without a working network could never be updated again.
-func (e *Engine) reachesNode(ctx context.Context, job *Job) error {
-	if !job.how().Kind().UsesSlots() {
+// awaitFirstPoll waits until the agent has polled a node after the device booted a new system image. A device that
+// kept an image without a working network could never be updated again.
+func (e *Engine) awaitFirstPoll(ctx context.Context, job *Job) error {
+	if !job.spec().Kind().UsesSlots() {
 		return nil
 	}
 	ctx, stop := context.WithTimeout(ctx, job.timeout())

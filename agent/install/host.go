@@ -14,8 +14,8 @@ import (
 	"redflag/api"
 )
 
-// Host is the machine as installers see it. Fields that are empty have the defaults of a
-// real machine; tests set them.
+// Host describes the machine to the installers. Empty fields default to the values of a real machine; tests set
+// them.
 type Host struct {
 	// AgentID and DeviceType are given to update modules.
 	AgentID    string
@@ -26,40 +26,40 @@ type Host struct {
 	Dpkg []string
 	// RebootCommand restarts the machine. The default is the system's own command.
 	RebootCommand []string
-	// BootIDFile changes with each boot of the machine.
+	// BootIDFile is the path of a file whose content changes with each boot. If it is empty, the system's boot ID is
+	// used.
 	BootIDFile string
-	// DownWithin is how long the machine may take to go down.
+	// DownWithin is how long the machine may take to shut down after the reboot command.
 	DownWithin time.Duration
 	// RevertPause is the pause between two tries of a rollback.
 	RevertPause time.Duration
-	// Prove runs the agent's binary at path as an agent of this machine and
-	// returns nil if a node has answered its poll.
+	// Prove runs the agent binary at path with this machine's identity, and returns nil if a node has answered its
+	// poll.
 	Prove func(ctx context.Context, path string) error
 	// Polled waits until this process has polled a node.
 	Polled func(ctx context.Context) error
-	// ServiceBinary is the agent that the machine's service starts, which a package may
-	// have brought.
+	// ServiceBinary is the path of the agent binary that the system service starts. It may belong to a package.
 	ServiceBinary string
 	// Executable is the file that this process runs.
 	Executable string
-	// Flags names the flags that are set for this agent. Another binary must know them to replace it.
+	// Flags lists the flags that are set for this agent. A new agent binary is refused unless it knows all of them.
 	Flags []string
-	// Contents is the socket at which the agent serves the contents of the mesh.
+	// Contents is the path of the local socket on which the agent serves downloads to package managers.
 	Contents string
 	// Machine provides the package manager that installs patch sets.
 	Machine *packages.Machine
 	// Labels returns the machine's own labels, which are passed to scripts; nil means no labels. No node can
 	// change them.
 	Labels func() (map[string]string, error)
-	// Renew replaces scripts that an earlier version of RedFlag has generated. If bundle has such
-	// scripts, it creates dir with the bundle to run instead, and returns true. It may be nil.
+	// Renew, if not nil, replaces scripts that an earlier version of RedFlag has generated. If the directory bundle
+	// has such scripts, Renew writes their replacement into dir and returns true.
 	Renew func(ctx context.Context, artifact, bundle, dir string) (bool, error)
 }
 
 // DefaultModulesDir is the directory of update modules.
 const DefaultModulesDir = "/usr/lib/redflag/modules/v3"
 
-// BootID names the current boot of the machine.
+// BootID returns an ID that changes each time the machine boots.
 func (h *Host) BootID() (string, error) {
 	if h.BootIDFile == "" {
 		return systemBootID()
@@ -75,8 +75,8 @@ func readBootID(path string) (string, error) {
 	return strings.TrimSpace(string(b)), nil
 }
 
-// Reboot starts a reboot of the machine, and does not wait for it. The error has the command's
-// output, which names an inhibitor.
+// Reboot starts a reboot of the machine, and does not wait for it. An error includes the command's output, which
+// names the program that blocks the reboot, if any.
 func (h *Host) Reboot(ctx context.Context) error {
 	argv := h.RebootCommand
 	if len(argv) == 0 {
@@ -90,10 +90,10 @@ func (h *Host) Reboot(ctx context.Context) error {
 	return err
 }
 
-// closesPrograms reports whether Reboot would close the programs of a user by force.
-func (h *Host) closesPrograms() bool { return len(h.RebootCommand) == 0 && userLoggedOn() }
+// rebootWouldClosePrograms reports whether Reboot would close the programs of a user by force.
+func (h *Host) rebootWouldClosePrograms() bool { return len(h.RebootCommand) == 0 && userLoggedOn() }
 
-// GoesDownWithin is how long a machine may take to stop after Reboot.
+// GoesDownWithin returns how long the machine may take to shut down after Reboot.
 func (h *Host) GoesDownWithin() time.Duration {
 	if h.DownWithin > 0 {
 		return h.DownWithin
@@ -116,44 +116,43 @@ func (h *Host) labels() (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := api.CheckLabels(labels); err != nil { // earlier versions took them from a node as they came
+	if err := api.CheckLabels(labels); err != nil { // earlier versions stored labels from a node without checking them
 		return nil, api.Failf(api.ErrorRefused, "%w; remove it on the machine: redflag agent label KEY-", err)
 	}
 	return labels, nil
 }
 
-func (h *Host) pause() time.Duration {
+func (h *Host) pauseBetweenReverts() time.Duration {
 	if h.RevertPause > 0 {
 		return h.RevertPause
 	}
 	return revertPause
 }
 
-// proveWithin is how long a new binary may take to poll, unless the payload
-// says otherwise.
+// proveWithin is the default time within which a new agent binary must poll a node.
 const proveWithin = 2 * time.Minute
 
-// prove waits until this process, which is the new binary now, has polled. It rolls back
-// a binary that ends maxTries times before that.
-func (e *Engine) prove(ctx context.Context, job *Job) error {
+// awaitNewAgentPoll waits until this process, which should be the newly installed agent binary, has polled a node.
+// It starts the rollback if the poll does not succeed in time, or if the binary has already exited maxTries times.
+func (e *Engine) awaitNewAgentPoll(ctx context.Context, job *Job) error {
 	sum, err := versions.HashFile(e.Host.Executable)
 	if err != nil {
-		return e.back(job, err)
+		return e.startRollback(job, err)
 	}
 	if sum != job.New.SHA256 {
 		if job.Old == nil || sum == job.Old.SHA256 {
-			job.Restart = RestartNone // the old binary runs already
+			job.Restart = RestartNone // the old binary is still running, so the rollback needs no restart
 		}
-		return e.back(job, errors.New("the new binary was not started"))
+		return e.startRollback(job, errors.New("the new binary was not started"))
 	}
 	if job.Tries >= maxTries {
-		return e.back(job, fmt.Errorf("the new binary did not poll in %d starts", job.Tries))
+		return e.startRollback(job, fmt.Errorf("the new binary did not poll in %d starts", job.Tries))
 	}
 	job.Tries++
 	if err := e.save(job); err != nil {
 		return err
 	}
-	within := time.Duration(job.how().CheckWithin)
+	within := time.Duration(job.spec().CheckWithin)
 	if within == 0 {
 		within = proveWithin
 	}
@@ -166,5 +165,5 @@ func (e *Engine) prove(ctx context.Context, job *Job) error {
 	if err != nil {
 		err = api.Failf(api.ErrorHealth, "the new binary has not polled within %s: %w", within, err)
 	}
-	return e.try(job, StageVerifying, err)
+	return e.nextOrRollBack(job, StageVerifying, err)
 }

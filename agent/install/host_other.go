@@ -15,8 +15,8 @@ func systemReboot() []string {
 	return []string{"systemctl", "reboot"}
 }
 
-// noteRestart does nothing: package managers record a pending restart themselves.
-func noteRestart(string) error { return nil }
+// notePendingReboot does nothing on this system, because package managers record a pending reboot themselves.
+func notePendingReboot(string) error { return nil }
 
-// userLoggedOn only matters on Windows.
+// userLoggedOn always returns false, because only on Windows does a logged-on user delay a reboot.
 func userLoggedOn() bool { return false }

@@ -28,15 +28,16 @@ func systemBootID() (string, error) {
 	return id, err
 }
 
-// systemReboot gives users a minute's notice. With any delay, Windows closes programs by force.
-// The reason is "Application: Installation (Planned)".
+// systemReboot returns the command that reboots Windows after a minute's notice to users. With any delay, Windows
+// closes programs by force. The reason code p:4:2 is "Application: Installation (Planned)".
 func systemReboot() []string {
 	const notice = "RedFlag restarts this machine in one minute to finish an update. Save your work now: programs will be closed without asking."
 	return []string{"shutdown.exe", "/r", "/t", "60", "/d", "p:4:2", "/c", notice}
 }
 
-// noteRestart records why a restart is due. The record lasts until the restart.
-func noteRestart(reason string) error {
+// notePendingReboot records in the registry why the machine needs a reboot. The key is volatile, so the reboot
+// clears it.
+func notePendingReboot(reason string) error {
 	key, err := openBootKey()
 	if err != nil {
 		return err
@@ -58,7 +59,8 @@ func openBootKey() (key registry.Key, err error) {
 	return key, nil
 }
 
-// userLoggedOn reports whether a session has a user, whose unsaved work a restart would lose. In doubt it has.
+// userLoggedOn reports whether a user is logged on, whose unsaved work a reboot would lose. It returns true if it
+// cannot tell.
 func userLoggedOn() bool {
 	var list *windows.WTS_SESSION_INFO
 	var count uint32
@@ -67,7 +69,7 @@ func userLoggedOn() bool {
 	}
 	defer windows.WTSFreeMemory(uintptr(unsafe.Pointer(list)))
 	for _, s := range unsafe.Slice(list, count) {
-		if s.SessionID == 0 || (s.State != windows.WTSActive && s.State != windows.WTSDisconnected) { // 0 has the services
+		if s.SessionID == 0 || (s.State != windows.WTSActive && s.State != windows.WTSDisconnected) { // session 0 runs the services
 			continue
 		}
 		var user windows.Token

@@ -86,7 +86,7 @@ func TestGateTellsASlowCheckFromOneThatHangs(t *testing.T) {
 		"deadline exceeded": {time.Second, time.Hour},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			err := gate(t.Context(), 10*time.Second, &process.Tail{}, func(ctx context.Context, _ io.Writer) error {
+			err := retryChecks(t.Context(), 10*time.Second, &process.Tail{}, func(ctx context.Context, _ io.Writer) error {
 				if !backoff.Sleep(ctx, rounds[0]) {
 					return ctx.Err()
 				}

@@ -18,7 +18,7 @@ import (
 	"redflag/api"
 )
 
-// Stage is the progress of an install. It is journalled before its work begins.
+// Stage is a step of an install. Each stage is written to the journal before its work begins.
 type Stage string
 
 // The stages, in their order; the last four are those of a rollback.
@@ -27,135 +27,145 @@ const (
 	StageStaged     Stage = "staged"     // the new version is on disk, beside the running one
 	StageApplying   Stage = "applying"   // the new version replaces the running one
 	StageRebooting  Stage = "rebooting"  // the machine, or a part of it, restarts
-	StageProving    Stage = "proving"    // the agent's new binary must show that it polls
+	StageProving    Stage = "proving"    // the new agent binary must poll a node
 	StageVerifying  Stage = "verifying"  // the installer checks the machine
-	StageChecking   Stage = "checking"   // the health gate
+	StageChecking   Stage = "checking"   // the health checks run
 	StageCommitting Stage = "committing" // after this only an operator can roll back
 	StageCleaning   Stage = "cleaning"   // the outcome is final; leftovers are removed
 
 	StageReverting       Stage = "reverting"
 	StageRevertRebooting Stage = "revert_rebooting"
 	StageRevertVerifying Stage = "revert_verifying"
-	StageFailing         Stage = "failing" // the installer is told of the failure
+	StageFailing         Stage = "failing" // the installer runs its failure handler
 )
 
-// Progress is all that must survive a crash in the middle of an install.
+// Progress is the state of an install that is kept in the journal, so that the install can continue after a crash.
 type Progress struct {
 	Stage Stage            `json:"stage"`
 	New   versions.Record  `json:"new"`
-	Old   *versions.Record `json:"old,omitempty"` // what was current; nil for nothing
-	// Kept says that New is in the store already: a rollback by command.
+	Old   *versions.Record `json:"old,omitempty"` // the version that was current before; nil if there was none
+	// Kept is true if the job is an operator's rollback to the version New, which is still in the store.
 	Kept bool `json:"kept,omitempty"`
-	// Earlier says that New is older than Old and not in the store. This happens in a rollback command on a
-	// machine that has not kept the previous version.
+	// Earlier is true if the job is an operator's rollback to the version New, which is no longer in the store and
+	// must be downloaded.
 	Earlier bool `json:"earlier,omitempty"`
 	// Restart is what the new version needs to restart, if anything.
 	Restart Restart `json:"restart,omitempty"`
-	BootID  string  `json:"boot_id,omitempty"` // of the boot that a reboot should end
+	BootID  string  `json:"boot_id,omitempty"` // ID of the boot in which the reboot was requested
 	Tries   int     `json:"tries,omitempty"`   // reboots or starts requested in this stage
-	// Invocations has the run of each unit of the health checks before the install, as systemd names it.
+	// Invocations holds systemd's invocation ID of each checked service from before the install. An unchanged ID
+	// shows that the service was not restarted.
 	Invocations map[string]string `json:"invocations,omitempty"`
-	// Awaits says that the module has not been called for its restart yet.
+	// Awaits is true if an update module has asked for a restart, and has not been called to perform it yet.
 	Awaits bool `json:"awaits,omitempty"`
-	// Late says that the job has waited for a restart that was given up, or for a node, so that the machine must not change any more.
+	// Late is true if the job continues after a long wait for a reboot or a node. It must then make no further
+	// changes to the machine.
 	Late bool `json:"late,omitempty"`
-	// Healthy says that the health checks have passed, and only the contact with a node is missing.
+	// Healthy is true if the health checks have passed, and the job only waits until a node is reachable.
 	Healthy bool `json:"healthy,omitempty"`
-	// Confirmed says that the packages have left the network intact, and their restart has had to wait.
+	// Confirmed is true if a node was reachable after the packages were installed, while the reboot had to wait.
 	Confirmed bool `json:"confirmed,omitempty"`
-	// Cause is why the install is rolled back, and Stuck why that failed.
+	// Cause is the failure that started the rollback. Stuck says why the rollback has failed too, if it has.
 	Cause *api.Failure `json:"cause,omitempty"`
 	Stuck string       `json:"stuck,omitempty"`
 	// Patches is what a patch set has changed, observed afterwards.
 	Patches *api.PatchResult `json:"patches,omitempty"`
-	// Release is that of the operating system before a patch set, which may change it. Agents up to 1.0.0 have noted none.
+	// Release is the release of the operating system before the patch set, which may change it. Agents up to 1.0.0
+	// did not record it.
 	Release string `json:"release,omitempty"`
-	// Upgrade says that a patch set is a release upgrade, and Switched that it has changed the machine's package sources.
+	// Upgrade is true if the patch set is a release upgrade. Switched is true once it has changed the machine's
+	// repositories.
 	Upgrade  bool `json:"upgrade,omitempty"`
 	Switched bool `json:"switched,omitempty"`
-	// Empty says that a patch set changes no package. Stays is then the directory of the set that remains current, if any.
+	// Empty is true if the patch set changes no package. Stays is then the directory of the earlier set, which
+	// remains the current one.
 	Empty bool   `json:"empty,omitempty"`
 	Stays string `json:"stays,omitempty"`
-	// Broken lists the packages of a patch set that could not be configured, and are undone.
+	// Broken lists the packages of a patch set that failed to configure, and are rolled back.
 	Broken []api.PackageChange `json:"broken,omitempty"`
-	// ForKernel says that a patch set restarts the machine for a newer kernel.
+	// ForKernel is true if the patch set reboots the machine to start a newer kernel.
 	ForKernel bool `json:"for_kernel,omitempty"`
-	// Victims has the services and containers for whose death a patch set is undone. KernelWaits says that the
-	// maintenance window was closed then, so that this rollback leaves the running kernel.
+	// Victims lists the services and containers whose failure has caused the rollback of a patch set. KernelWaits is
+	// true if the maintenance window was closed at that time, so that the rollback does not reboot into the previous
+	// kernel.
 	Victims     *workloads.Record `json:"victims,omitempty"`
 	KernelWaits bool              `json:"kernel_waits,omitempty"`
-	// Trial is what a patch set has asked of the boot loader.
+	// Trial is the state of the trial boot of a new kernel.
 	Trial Trial `json:"trial,omitzero"`
 	// Origin is the device's boot state before a system image was written.
 	Origin *slots.Origin `json:"origin,omitempty"`
 	// Found is the state of a Windows installer's product before the install.
 	Found setup.State `json:"found,omitempty"`
-	// Unlisted says that such an installer has succeeded, and that Windows does not list its product.
+	// Unlisted is true if a Windows installer has reported success, but Windows does not list its product as
+	// installed.
 	Unlisted bool `json:"unlisted,omitempty"`
 }
 
-// Begun reports whether the running version may have been touched, so that the
-// job must be brought to its outcome whatever else is wanted.
+// Begun reports whether the job may have changed the running version. From then on it must be finished or rolled
+// back, and cannot simply be dropped.
 func (p *Progress) Begun() bool {
 	return p != nil && p.Stage != StageNew && p.Stage != StageStaged
 }
 
-// Restart is what has to restart before the next stage can run.
+// Restart says what must be restarted before an install can continue.
 type Restart string
 
 // The ways to restart.
 const (
 	RestartNone   Restart = ""
 	RestartSystem Restart = "system" // the machine; the engine reboots it
-	RestartModule Restart = "module" // what the update module owns; the module restarts it
-	RestartAgent  Restart = "agent"  // the agent, as another binary
+	RestartModule Restart = "module" // something that an update module manages; the module restarts it
+	RestartAgent  Restart = "agent"  // the agent, which then runs its new binary
 )
 
 // Job is one install.
 type Job struct {
 	Progress
-	// Fill writes the payload to w and fails unless it is the signed one. It may be
-	// called again after a restart, where the files on disk were changed.
+	// Fill writes the payload to w, and fails if it does not match the signed hash. It may be called again after a
+	// restart, if the files on disk have changed.
 	Fill func(w io.Writer) error
-	// Save makes Progress durable.
+	// Save writes the Progress to the journal.
 	Save func(*Progress) error
-	// Begin is called before the new version takes over, and before a repair of the package manager. An
-	// error stops the install; it may be nil.
+	// Begin, if not nil, is called right before the job first changes the machine, including a repair of the package
+	// database. An error stops the install.
 	Begin func() error
-	// Stop is closed when the agent stops, which holds the job also where the
-	// context of Run has ended for another reason; it may be nil.
+	// Stop, if not nil, is closed when the agent stops. The job then pauses until the next start, even if the
+	// context of Run has already ended for another reason.
 	Stop <-chan struct{}
-	// BeforeRestart is called right before the machine, or what a module owns, restarts; it may be nil. undo is
-	// true in a rollback, which ignores the result. Otherwise a StayUpError skips the restart, and any other error ends Run:
-	// the next Run continues here.
+	// BeforeRestart, if not nil, is called right before a reboot or a module's restart. undo is true in a rollback,
+	// which ignores the result. Otherwise a StayUpError skips the reboot, and any other error ends Run, so that the
+	// next Run continues at this point.
 	BeforeRestart func(ctx context.Context, undo bool) error
-	// NoReboot says that the machine's owner allows no restart for a patch set.
+	// NoReboot is true if the agent's configuration forbids patch sets to reboot the machine.
 	NoReboot bool
 	// WindowOpen reports whether the machine's maintenance window is open now; nil means that it always is.
 	WindowOpen func() bool
-	// SkipsEmpty allows ErrUnchanged; see api.Terms.
+	// SkipsEmpty is true if a patch set that changes nothing may end early with ErrUnchanged. See api.Terms.
 	SkipsEmpty bool
-	// Confirm returns an api.ErrorHealth if the change has cut the machine off from the nodes; it may be nil. With patient
-	// it waits out an outage. Any other error ends Run, and the next Run continues here.
+	// Confirm, if not nil, checks that a node is reachable, and returns an api.ErrorHealth if the change has cut the
+	// machine off. If patient is true, it waits for the end of a network outage. Any other error ends Run, so that
+	// the next Run continues at this point.
 	Confirm func(ctx context.Context, patient bool) error
 	// OnlyNewer refuses a binary of the agent that is older than the running one.
 	OnlyNewer bool
-	// Afford is called before a patch set fetches its packages; it may be nil.
+	// Afford, if not nil, is called before a patch set downloads its packages, to check that they fit into the data
+	// cap.
 	Afford patchset.Afford
 	// Watch is called with each stage; it may be nil.
 	Watch func(Stage)
 	Log   hclog.Logger
-	// Skipped is set by the staging of a patch set: the number of package sources that it has left out.
+	// Skipped is the number of repositories that the patch set has left out. Staging sets it.
 	Skipped int
 
-	resumed bool   // the stage was entered by an earlier run of this process
-	ahead   bool   // the job only fetches
-	intact  bool   // this process has found the new version's files as they were signed
-	refusal error  // of the last reboot command
-	out     output // of scripts and tools
+	resumed bool   // an earlier call of Run entered the current stage, for example before a crash
+	ahead   bool   // the job only downloads, and installs nothing
+	intact  bool   // this process has verified the new version's files against the signed hash
+	refusal error  // the error of the last reboot command
+	out     output // the output of scripts and tools
 }
 
-// output keeps the end of what programs print: since it was reset last, and of all.
+// output keeps the last part of what programs print, in two buffers: the embedded one can be reset, and all never
+// is.
 type output struct {
 	process.Tail
 	all process.Tail
@@ -172,15 +182,15 @@ func (o *output) Write(p []byte) (int, error) {
 // add appends text, unless the output has it already.
 func (o *output) add(text string) {
 	if !strings.Contains(o.String(), text) {
-		_, _ = io.WriteString(o, text) // a Tail takes everything
+		_, _ = io.WriteString(o, text) // writing to a Tail never fails
 	}
 }
 
 // Output returns the end of what scripts, modules and package managers printed.
 func (j *Job) Output() string { return j.out.all.String() }
 
-// countTry journals another run of a program that may terminate the agent, for example by restarting
-// the machine. It fails after maxTries, to break such a loop.
+// countTry records in the journal that a program is about to run which may kill the agent, for example by rebooting.
+// It returns an error after maxTries attempts, to prevent an endless loop.
 func (j *Job) countTry() error {
 	if j.Tries >= maxTries {
 		return errInterrupted
@@ -189,25 +199,25 @@ func (j *Job) countTry() error {
 	return j.Save(&j.Progress)
 }
 
-// how is never nil.
-func (j *Job) how() *api.Install {
+// spec returns the install options of the job's payload, or empty options if it has none.
+func (j *Job) spec() *api.Install {
 	if j.New.Install == nil {
 		return &api.Install{}
 	}
 	return j.New.Install
 }
 
-// ErrRestart says that the agent must restart as the binary that is now current. The
-// job continues afterwards.
+// ErrRestart means that the agent must restart to run its newly installed binary. The job continues after the
+// restart.
 var ErrRestart = errors.New("the agent restarts as its new version")
 
-// StayUpError says why a restart is left out.
+// StayUpError is the reason why a reboot is skipped. Job.BeforeRestart returns it.
 type StayUpError string
 
 // Error implements error.
 func (e StayUpError) Error() string { return string(e) }
 
-// RolledBackError says that the install failed and that the version before is restored.
+// RolledBackError means that the install failed, and the previous version was restored.
 type RolledBackError struct{ Cause *api.Failure }
 
 // Error implements error.
@@ -216,12 +226,11 @@ func (e *RolledBackError) Error() string { return e.Cause.Message }
 // Class returns the class of the failure.
 func (e *RolledBackError) Class() api.ErrorClass { return e.Cause.Class }
 
-// errNoRollback says that an installer cannot restore the version before.
+// errNoRollback means that an installer cannot restore the previous version.
 var errNoRollback = errors.New("no rollback is possible")
 
-// installer installs payloads of one type. A method may be called again after a crash
-// in the middle of it, except apply and commit of an installer that is not repeatable:
-// the engine rolls those back.
+// installer installs payloads of one type. After a crash the interrupted method is called again. The exceptions are
+// apply and commit if repeatable returns false: the engine then rolls back instead.
 type installer interface {
 	repeatable() bool
 	// stage writes the new version to disk and does not change the running one.
@@ -229,48 +238,48 @@ type installer interface {
 	// apply makes the new version the running one.
 	apply(ctx context.Context, job *Job) (Restart, error)
 	verify(ctx context.Context, job *Job) error
-	// holds looks at the machine, and returns nil if it is as job.New says.
-	holds(ctx context.Context, job *Job) error
+	// checkInstalled inspects the machine, and returns nil if the version job.New is properly installed.
+	checkInstalled(ctx context.Context, job *Job) error
 	commit(ctx context.Context, job *Job) error
-	// revert makes the old version the running one, whatever part of apply is done.
+	// revert restores the old version, however far apply has got.
 	revert(ctx context.Context, job *Job) error
-	// failed is called after revert.
-	failed(ctx context.Context, job *Job) error
+	// afterRevert is called when a failed install has been rolled back, or its rollback has failed.
+	afterRevert(ctx context.Context, job *Job) error
 	// cleanup removes what only the install needed.
 	cleanup(ctx context.Context, job *Job) error
 }
 
-// beginner is an installer that looks at the machine again after Job.Begin, which runs the owner's hooks.
-type beginner interface {
-	begun(ctx context.Context, job *Job) error
+// afterHooker is an installer that records the machine's state after Job.Begin has run the administrator's hooks.
+type afterHooker interface {
+	afterHooks(ctx context.Context, job *Job) error
 }
 
-// rebooter is an installer that restarts what it owns.
+// rebooter is an installer that performs its own restarts, instead of letting the engine reboot the machine.
 type rebooter interface {
 	reboot(ctx context.Context, job *Job) error
 	revertReboot(ctx context.Context, job *Job) error
 }
 
-// postponer is an installer whose result is usable if the machine refuses to restart.
+// postponer is an installer whose install stays valid if the machine refuses to reboot.
 type postponer interface {
-	// postpone records that the restart is pending, and why.
+	// postpone records that a reboot is still needed, and why it has not happened.
 	postpone(job *Job, why error)
 }
 
-// revertRestarter is an installer whose rollback can need a restart of the machine, even if it has failed.
+// revertRestarter is an installer whose rollback can need a reboot, even if the rollback has failed.
 type revertRestarter interface {
 	revertNeedsRestart(ctx context.Context, job *Job) bool
 }
 
-// restartPreparer is an installer that sets up the boot which follows its install.
+// restartPreparer is an installer that configures the boot loader before the reboot of an install.
 type restartPreparer interface {
 	prepareRestart(ctx context.Context, job *Job) error
 }
 
-// returner is an installer whose rollback can have a second part, after its restart.
+// returner is an installer whose rollback can continue after its reboot.
 type returner interface {
-	// returned reports whether that part is due.
-	returned(job *Job) bool
+	// isBackOnOldKernel reports whether the rollback has rebooted into the previous kernel, and must now continue.
+	isBackOnOldKernel(job *Job) bool
 }
 
 // revertVerifier is an installer that checks the machine after the restart of a rollback.
@@ -278,12 +287,11 @@ type revertVerifier interface {
 	verifyRevert(ctx context.Context, job *Job) error
 }
 
-// stepTimeout bounds one script, tool or module call, unless the payload says
-// otherwise.
+// stepTimeout is the default time limit for one call of a script, tool or module.
 const stepTimeout = 10 * time.Minute
 
 func (j *Job) timeout() time.Duration {
-	if d := j.how().StepTimeout; d > 0 {
+	if d := j.spec().StepTimeout; d > 0 {
 		return time.Duration(d)
 	}
 	return stepTimeout

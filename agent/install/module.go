@@ -14,9 +14,9 @@ import (
 	"redflag/api"
 )
 
-// moduleInstaller runs an update module of the machine by version 3 of the update
-// modules' file protocol: MODULE STATE DIR, where DIR is the tree that module_tree.go
-// makes. Modules that were written for other clients of that protocol run unmodified.
+// moduleInstaller installs a payload by calling an update module, a program on the machine. It speaks version 3 of
+// Mender's module protocol: MODULE STATE DIR, where DIR is the tree that module_tree.go creates. Existing modules
+// run unmodified.
 type moduleInstaller struct {
 	fileInstaller
 	host *Host
@@ -30,16 +30,16 @@ func (m *moduleInstaller) tree(job *Job) string {
 
 func (m *moduleInstaller) stage(ctx context.Context, job *Job) error {
 	if _, err := os.Stat(m.program(job)); err != nil {
-		return api.Failf(api.ErrorUnsupported, "update module %s is not on this machine: %w", job.how().Module, err)
+		return api.Failf(api.ErrorUnsupported, "update module %s is not on this machine: %w", job.spec().Module, err)
 	}
 	write := job.writeFile
 	if job.New.Unpacked() {
 		write = func(dir string) error { return unpack(job, dir) }
 	}
-	if err := m.put(job, write); err != nil {
+	if err := m.writeVersion(job, write); err != nil {
 		return err
 	}
-	if err := m.layOut(job); err != nil {
+	if err := m.createTree(job); err != nil {
 		return fmt.Errorf("lay out module's files: %w", err)
 	}
 	return m.download(ctx, job)
@@ -99,7 +99,7 @@ func (m *moduleInstaller) verifyRevert(ctx context.Context, job *Job) error {
 	return m.call(ctx, job, "ArtifactVerifyRollbackReboot", nil)
 }
 
-func (m *moduleInstaller) failed(ctx context.Context, job *Job) error {
+func (m *moduleInstaller) afterRevert(ctx context.Context, job *Job) error {
 	return m.call(ctx, job, "ArtifactFailure", nil)
 }
 
@@ -119,12 +119,13 @@ func (m *moduleInstaller) program(job *Job) string {
 	if dir == "" {
 		dir = DefaultModulesDir
 	}
-	return filepath.Join(dir, job.how().Module)
+	return filepath.Join(dir, job.spec().Module)
 }
 
-// call runs the module in a state. Its output goes to the job's log.
+// call runs the update module for one state of the protocol, such as ArtifactInstall. Its output goes to the job's
+// log.
 func (m *moduleInstaller) call(ctx context.Context, job *Job, state string, started func() func()) error {
-	job.Log.Debug("module called", "module", job.how().Module, "state", state)
+	job.Log.Debug("module called", "module", job.spec().Module, "state", state)
 	err := m.exec(ctx, job, state, &job.out, nil, started)
 	if err != nil {
 		return fmt.Errorf("%s: module %w", state, err)
@@ -148,7 +149,7 @@ func (m *moduleInstaller) exec(ctx context.Context, job *Job, state string, out,
 	})
 }
 
-// limited drops what is written beyond its bound.
+// limited is a writer that passes on the first left bytes, and silently drops the rest.
 type limited struct {
 	w    io.Writer
 	left int

@@ -7,8 +7,8 @@ import (
 	"redflag/agent/install/streams"
 )
 
-// download runs the state in which the module may read the payload from pipes,
-// and keeps the payload as files if it does not.
+// download runs the module's Download state, in which it may read the payload from named pipes. If the module does
+// not read them, the payload is copied into its directory as files.
 func (m *moduleInstaller) download(ctx context.Context, job *Job) error {
 	files, err := m.moduleFiles(job)
 	if err != nil {
@@ -34,7 +34,7 @@ func (m *moduleInstaller) download(ctx context.Context, job *Job) error {
 	}
 	switch {
 	case !s.Asked:
-		return m.keepFiles(job, files)
+		return m.copyFiles(job, files)
 	case s.Err != nil:
 		return fmt.Errorf("%s: %w", state, s.Err)
 	}

@@ -39,8 +39,9 @@ func (m *moduleInstaller) moduleFiles(job *Job) ([]streams.File, error) {
 	return files, nil
 }
 
-// layOut makes the module's tree anew.
-func (m *moduleInstaller) layOut(job *Job) error {
+// createTree creates the directory tree that the module protocol defines, with the header files. It replaces an
+// existing one.
+func (m *moduleInstaller) createTree(job *Job) error {
 	tree := m.tree(job)
 	if err := os.RemoveAll(tree); err != nil {
 		return err
@@ -55,9 +56,9 @@ func (m *moduleInstaller) layOut(job *Job) error {
 	if job.Old != nil {
 		current = artifactName(job.Old.Name, job.Old.Version) + "\n"
 	}
-	group := job.how().Params["artifact_group"]
+	group := job.spec().Params["artifact_group"]
 	info := map[string]any{
-		"payloads":          []any{map[string]string{"type": job.how().Module}},
+		"payloads":          []any{map[string]string{"type": job.spec().Module}},
 		"artifact_provides": map[string]string{"artifact_name": name, "artifact_group": group},
 		"artifact_depends":  map[string][]string{"device_type": {m.host.DeviceType}},
 	}
@@ -68,9 +69,9 @@ func (m *moduleInstaller) layOut(job *Job) error {
 		"current_device_type":    m.host.DeviceType + "\n",
 		"header/artifact_name":   name,
 		"header/artifact_group":  group,
-		"header/payload_type":    job.how().Module,
+		"header/payload_type":    job.spec().Module,
 		"header/header-info":     info,
-		"header/type-info":       map[string]string{"type": job.how().Module},
+		"header/type-info":       map[string]string{"type": job.spec().Module},
 		"header/meta-data":       job.metadata(),
 	} {
 		text, ok := content.(string)
@@ -89,9 +90,9 @@ func (m *moduleInstaller) layOut(job *Job) error {
 	return syncTree(tree)
 }
 
-// metadata is what a module finds in header/meta-data.
+// metadata returns the content of the module's file header/meta-data.
 func (j *Job) metadata() any {
-	switch how := j.how(); {
+	switch how := j.spec(); {
 	case how.MetaData != "":
 		return how.MetaData
 	case how.Params != nil:
@@ -103,9 +104,9 @@ func (j *Job) metadata() any {
 
 func artifactName(name, version string) string { return name + "-" + version }
 
-// keepFiles puts the payload into the files tree: the module has not read the
-// streams.
-func (m *moduleInstaller) keepFiles(job *Job, files []streams.File) error {
+// copyFiles copies the payload into the module's directory "files". It is used if the module has not read the
+// payload from the pipes.
+func (m *moduleInstaller) copyFiles(job *Job, files []streams.File) error {
 	dir := filepath.Join(m.tree(job), "files")
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
@@ -119,7 +120,7 @@ func (m *moduleInstaller) keepFiles(job *Job, files []streams.File) error {
 	return syncTree(m.tree(job))
 }
 
-// syncTree makes the names in dir and below durable.
+// syncTree calls fsync on dir and on every directory below it.
 func syncTree(dir string) error {
 	return filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || !d.IsDir() {
@@ -129,7 +130,8 @@ func syncTree(dir string) error {
 	})
 }
 
-// DeviceType is what update modules are told when the machine says nothing else.
+// DeviceType returns the device type that is passed to update modules: the label device_type if it is valid, and
+// otherwise fallback.
 func DeviceType(labels map[string]string, fallback string) string {
 	if t := labels["device_type"]; t != "" && api.ValidID(t) {
 		return t

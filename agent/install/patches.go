@@ -20,17 +20,18 @@ import (
 const (
 	// dirPatches is the directory of the package manager's files during the install of a patch set.
 	dirPatches = "packages"
-	// dirSaved holds the packages that a rollback installs, and fileSaved names those of one record.
+	// dirSaved is the directory of the old package files that a rollback installs. fileSaved lists those that one
+	// patch set needs.
 	dirSaved  = "saved"
 	fileSaved = "saved.json"
 	// fileHistory lists the versions of packages that patch sets have installed.
 	fileHistory = "history.json"
 )
 
-// patchInstaller installs a patch set. Packages that were replaced without a problem stay,
-// also when another one fails: an older version of a whole system is a larger risk than one
-// package that does not work. A failed health check and an operator's rollback return to
-// the versions before, as far as the package manager has saved them or the sources still have them.
+// patchInstaller installs a patch set (an approved list of OS updates). If one package fails, the others stay
+// upgraded, because downgrading the whole system is the larger risk. After a failed health check, or on an
+// operator's command, all packages are rolled back, as far as their old versions were saved or are still in the
+// repositories.
 type patchInstaller struct {
 	fileInstaller
 	host *Host
@@ -49,7 +50,8 @@ func (p *patchInstaller) manager() (packages.Manager, error) {
 	return nil, api.Failf(api.ErrorUnsupported, "this machine has no supported package manager: RedFlag needs one of %s", strings.Join(p.host.Machine.Names(), ", "))
 }
 
-// patchJob returns what a package manager needs to know to install a record.
+// patchJob reads the patch set that is stored as r, and returns the package manager's job for installing it. back is
+// true for a rollback.
 func (p *patchInstaller) patchJob(job *Job, r versions.Record, back bool) (*patchset.Job, error) {
 	file := p.store.Files(&r, r.FileName)
 	set, err := readSet(file)
@@ -60,12 +62,12 @@ func (p *patchInstaller) patchJob(job *Job, r versions.Record, back bool) (*patc
 		Set: set, File: file, Back: back, Dir: p.store.Path(job.New.Name, dirPatches), Binary: p.host.Executable, Socket: p.host.Contents,
 		Ahead: job.ahead, Afford: job.Afford, Stop: job.Stop, ScriptTime: job.timeout(), History: p.store.Path(job.New.Name, fileHistory),
 		Saved: p.store.Path(job.New.Name, dirSaved), Confined: r.Install != nil && r.Install.Confined,
-		FirstPlan: p.firstPlan(job.New.Name, set), Scripts: p.store.Path(job.New.Name, fileScripts),
+		FirstPlan: p.firstPlanPath(job.New.Name, set), Scripts: p.store.Path(job.New.Name, fileScripts),
 	}, nil
 }
 
-// current returns the package manager, and its job for the set that is being installed.
-func (p *patchInstaller) current(job *Job) (packages.Manager, *patchset.Job, error) {
+// managerAndJob returns the machine's package manager, and its job for the patch set that is being installed.
+func (p *patchInstaller) managerAndJob(job *Job) (packages.Manager, *patchset.Job, error) {
 	manager, err := p.manager()
 	if err != nil {
 		return nil, nil, err
@@ -86,9 +88,10 @@ func readSet(file string) (*api.PatchSet, error) {
 	return api.ReadPatchSet(f)
 }
 
-// stage fetches all that the install needs, and records what it will replace.
+// stage plans the install, downloads the packages, and records the versions that they will replace. It installs
+// nothing.
 func (p *patchInstaller) stage(ctx context.Context, job *Job) error {
-	if err := p.cleanup(ctx, job); err != nil { // of an install that never came to its end
+	if err := p.cleanup(ctx, job); err != nil { // remove the leftovers of an install that never finished
 		return err
 	}
 	if err := p.fileInstaller.stage(ctx, job); err != nil {
@@ -97,17 +100,17 @@ func (p *patchInstaller) stage(ctx context.Context, job *Job) error {
 	if !job.Kept {
 		job.Release = p.host.Machine.Facts().Release()
 	}
-	manager, work, err := p.current(job)
+	manager, work, err := p.managerAndJob(job)
 	if err != nil {
 		return err
 	}
-	if err := p.deriveHarm(ctx, job); err != nil {
+	if err := p.deriveBreakage(ctx, job); err != nil {
 		return err
 	}
 	if work.OtherRelease() {
 		return skipOtherRelease(job, work)
 	}
-	if err := p.admitUpgrade(job, manager, work); err != nil {
+	if err := p.checkUpgradeAllowed(job, manager, work); err != nil {
 		return err
 	}
 	repaired := false
@@ -121,22 +124,22 @@ func (p *patchInstaller) stage(ctx context.Context, job *Job) error {
 		}
 	}
 	if job.Kept {
-		if err := p.planReturn(ctx, job); err != nil {
+		if err := p.planKernelRollback(ctx, job); err != nil {
 			return err
 		}
 	}
-	plan, err := p.prepare(ctx, job, manager, work)
+	plan, err := p.planAndDownload(ctx, job, manager, work)
 	if err != nil && api.ClassOf(err) != "" {
 		job.out.Reset() // the error already has all the details
 	}
 	if err != nil {
-		return p.because(manager, job, err)
+		return p.withCause(manager, job, err)
 	}
 	job.out.Reset()
 	changes := plan.Changes
 	job.Skipped = len(plan.Result.Sources)
 	job.Log.Info("patch set prepared", "packages", len(changes), "kept_back", len(plan.Result.Kept))
-	finishesEarlier := repaired || (job.how().Reboot == api.RebootAlways && p.missedRestart(job))
+	finishesEarlier := repaired || (job.spec().Reboot == api.RebootAlways && p.missedReboot(job))
 	job.Empty = !job.Kept && plan.Empty() && !finishesEarlier
 	if job.Empty && job.SkipsEmpty {
 		if err := p.skipEmpty(ctx, job, plan); err != nil {
@@ -150,12 +153,12 @@ func (p *patchInstaller) stage(ctx context.Context, job *Job) error {
 		return err
 	}
 	if job.Upgrade {
-		return p.forgetBefore(job)
+		return p.forgetPreviousSet(job)
 	}
 	if !job.Kept {
-		return p.recordBefore(job, work.Set, plan)
+		return p.recordOldVersions(job, work.Set, plan)
 	}
-	return p.explainStaying(ctx, job, work, plan)
+	return p.reportUnrestorable(ctx, job, work, plan)
 }
 
 func (p *patchInstaller) configuration(job *Job, manager packages.Manager) configuration {
@@ -165,15 +168,16 @@ func (p *patchInstaller) configuration(job *Job, manager packages.Manager) confi
 	return configuration{}
 }
 
-// begun implements beginner. It records the services and the configuration as the owner's hooks have left them.
-func (p *patchInstaller) begun(ctx context.Context, job *Job) error {
-	if err := p.noteChange(job); err != nil {
+// afterHooks implements afterHooker. It records the running services and the configuration files after the
+// administrator's hooks have run, and before any package changes.
+func (p *patchInstaller) afterHooks(ctx context.Context, job *Job) error {
+	if err := p.recordBootState(job); err != nil {
 		return err
 	}
 	if err := p.recordDrained(ctx, job); err != nil {
 		return err
 	}
-	manager, work, err := p.current(job)
+	manager, work, err := p.managerAndJob(job)
 	m, ok := manager.(packages.DpkgUser)
 	if err != nil || !ok {
 		return err
@@ -182,7 +186,7 @@ func (p *patchInstaller) begun(ctx context.Context, job *Job) error {
 		return upgrader.ConfirmUpgrade(ctx, work)
 	}
 	plan, err := work.Plan()
-	if errors.Is(err, fs.ErrNotExist) { // see replan
+	if errors.Is(err, fs.ErrNotExist) { // an older agent began this install without a plan; planIfMissing makes one
 		return nil
 	}
 	if err != nil {
@@ -192,7 +196,7 @@ func (p *patchInstaller) begun(ctx context.Context, job *Job) error {
 }
 
 func (p *patchInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
-	if err := p.holdKernel(ctx, job); err != nil {
+	if err := p.pinKernel(ctx, job); err != nil {
 		return RestartNone, err
 	}
 	change := p.changePackages
@@ -202,28 +206,28 @@ func (p *patchInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
 	if err := change(ctx, job); err != nil {
 		return RestartNone, err
 	}
-	if err := p.recordMarks(ctx, job); err != nil {
+	if err := p.recordManualMarks(ctx, job); err != nil {
 		job.Log.Warn("marks of added packages not recorded", telemetry.KeyError, err)
 	}
 	if _, err := p.fileInstaller.apply(ctx, job); err != nil {
 		return RestartNone, err
 	}
-	return p.restart(ctx, job)
+	return p.decideReboot(ctx, job)
 }
 
-// verify compares the versions, the kernel and the services with what the set should have left:
-// canaries would otherwise pass on a set that breaks them.
+// verify checks that the package versions, the kernel and the services are as the patch set should have left them.
+// Otherwise a canary machine could report success for a set that has broken it.
 func (p *patchInstaller) verify(ctx context.Context, job *Job) error {
 	if err := p.verifyTrial(ctx, job); err != nil {
 		return err
 	}
-	if err := p.finishReturn(ctx, job); err != nil {
+	if err := p.finishKernelRollback(ctx, job); err != nil {
 		return err
 	}
-	if err := p.replan(ctx, job); err != nil {
+	if err := p.planIfMissing(ctx, job); err != nil {
 		return err
 	}
-	if err := p.observe(ctx, job); err != nil {
+	if err := p.compareWithPlan(ctx, job); err != nil {
 		return err
 	}
 	if err := p.verifyRollback(ctx, job); err != nil {
@@ -232,16 +236,16 @@ func (p *patchInstaller) verify(ctx context.Context, job *Job) error {
 	if err := p.verifyKernel(ctx, job); err != nil {
 		return err
 	}
-	return p.blameKernel(job, p.repairIfDied(ctx, job, p.verifyServices(ctx, job)))
+	return p.failTrialIfServicesDown(job, p.requestRepairIfDown(ctx, job, p.verifyServices(ctx, job)))
 }
 
-// commit confirms the kernel, and removes the packages that only the replaced versions needed. They are kept until now because a
-// failed check could have rolled back to those versions.
+// commit makes the new kernel the default, and removes the packages that only the replaced versions needed. Those
+// were kept until now, because a failed check could have rolled back to the replaced versions.
 func (p *patchInstaller) commit(ctx context.Context, job *Job) error {
 	if err := p.confirmKernel(ctx, job); err != nil {
 		return err
 	}
-	manager, work, err := p.current(job)
+	manager, work, err := p.managerAndJob(job)
 	if err != nil {
 		return err
 	}
@@ -252,33 +256,34 @@ func (p *patchInstaller) commit(ctx context.Context, job *Job) error {
 	if err != nil || len(plan.Unneeded) == 0 || job.Late {
 		return nil //nolint:nilerr // without a plan there is nothing to remove
 	}
-	if err := p.cleanUp(ctx, job, manager, plan.Unneeded); err != nil {
+	if err := p.tryRemoveUnneeded(ctx, job, manager, plan.Unneeded); err != nil {
 		return err
 	}
-	return p.observe(ctx, job)
+	return p.compareWithPlan(ctx, job)
 }
 
-// holds returns nil if there is nothing to do for the set. Packages that were kept back may be installable now.
-func (p *patchInstaller) holds(ctx context.Context, job *Job) error {
+// checkInstalled returns nil if the patch set is fully installed and nothing that it broke is still broken. Packages
+// that were kept back count as an error, because they may be installable now.
+func (p *patchInstaller) checkInstalled(ctx context.Context, job *Job) error {
 	if isBefore(&job.New) {
 		return nil
 	}
-	broken, err := p.ownHarm(ctx, job)
+	broken, err := p.ownBreakage(ctx, job)
 	if err != nil {
 		return err
 	}
 	if len(broken) > 0 {
 		return errors.New(broken[0].symptom)
 	}
-	err = p.observe(ctx, job)
+	err = p.compareWithPlan(ctx, job)
 	if err == nil && job.Patches != nil && len(job.Patches.Kept) > 0 {
-		err = fmt.Errorf("%d packages were kept back: %s", len(job.Patches.Kept), names(job.Patches.Kept))
+		err = fmt.Errorf("%d packages were kept back: %s", len(job.Patches.Kept), listNames(job.Patches.Kept))
 	}
 	return err
 }
 
-// names returns the first packages of a list, for people.
-func names(all []api.KeptPackage) string {
+// listNames joins the names of the first 20 packages into a text for messages.
+func listNames(all []api.KeptPackage) string {
 	const most = 20
 	var out []string
 	for _, k := range all[:min(len(all), most)] {
@@ -287,23 +292,24 @@ func names(all []api.KeptPackage) string {
 	return text.Some(out, len(all), most)
 }
 
-// failed records the state of the machine's packages after a failure, and what the set has left broken.
-func (p *patchInstaller) failed(ctx context.Context, job *Job) error {
-	err := p.observe(ctx, job)
-	if job.Patches != nil { // the cause of the failure is known
+// afterRevert records the state of the packages after a failed install, and the services and checks that it has left
+// broken.
+func (p *patchInstaller) afterRevert(ctx context.Context, job *Job) error {
+	err := p.compareWithPlan(ctx, job)
+	if job.Patches != nil { // the result is recorded; the error only repeats the known failure
 		err = nil
 	}
 	if job.Kept {
 		return err
 	}
-	return errors.Join(err, p.noteHarm(ctx, &job.New))
+	return errors.Join(err, p.recordBreakage(ctx, &job.New))
 }
 
 func (p *patchInstaller) cleanup(ctx context.Context, job *Job) error {
 	err := errors.Join(os.RemoveAll(p.store.Path(job.New.Name, dirPatches)), os.RemoveAll(p.store.Path(job.New.Name, fileRestoring)), os.RemoveAll(p.transactionDir(job)))
-	if job.Stage == StageCleaning { // a change that is put off keeps its copies
-		p.reportLoader(ctx, job)
-		err = errors.Join(err, p.releaseKernel(ctx, job), p.keepEarlier(job), p.pruneSaved(job.New.Name))
+	if job.Stage == StageCleaning { // only when the job has finished, because a postponed job still needs its saved packages
+		p.reportKeptLoader(ctx, job)
+		err = errors.Join(err, p.releaseKernel(ctx, job), p.keepEarlierSetCurrent(job), p.pruneSaved(job.New.Name))
 	}
 	return err
 }

@@ -16,24 +16,25 @@ import (
 	"redflag/internal/telemetry"
 )
 
-// A package manager can succeed, and leave a kernel that cannot boot: rpm only warns of a failed script, and an
-// initramfs is no file of a package. So no reboot begins without a look at the files that it will load.
+// A package manager can succeed and still leave a kernel that cannot boot: rpm only warns about a failed script, and
+// no package owns the initramfs. So the files in /boot are checked before every reboot.
 
-// bootFiles is what /boot had before patch sets changed it.
+// bootFiles describes the state of /boot before patch sets changed it.
 type bootFiles struct {
-	// Working are the sizes of the running kernel's files, as first seen in the boot BootID.
+	// Working holds the sizes of the running kernel's files, as they were first seen during the boot BootID.
 	Working boot.Sizes `json:"working"`
 	BootID  string     `json:"boot_id"`
-	// Damaged is the release of a default kernel that could not boot even before the last set.
+	// Damaged is the release of the default kernel if it was already unbootable before the last patch set.
 	Damaged string `json:"damaged,omitempty"`
 }
 
-// noteBootFiles records bootFiles before a set or a rollback changes packages.
-func (p *patchInstaller) noteBootFiles(job *Job) error {
-	r, _ := p.restarts(job.New.Name) // a damaged file is replaced
+// recordBootFiles saves the sizes of the running kernel's files, and whether the default kernel is already damaged.
+// It is called before packages change, so that new damage can be recognised later.
+func (p *patchInstaller) recordBootFiles(job *Job) error {
+	r, _ := p.readRebootRecord(job.New.Name) // an unreadable file is overwritten below
 	was := r.Files
 	r.Files = bootFiles{Working: p.workingSizes(job)}
-	r.Files.BootID, _ = p.host.BootID() // without one the machine does not restart
+	r.Files.BootID, _ = p.host.BootID() // errors are ignored, because without a boot ID the machine is never rebooted
 	if next := p.defaultKernel(); next.Damage(r.Files.Working) != "" {
 		r.Files.Damaged = next.Release
 	}
@@ -43,22 +44,22 @@ func (p *patchInstaller) noteBootFiles(job *Job) error {
 	return durable.WriteJSON(p.store.Path(job.New.Name, fileRestarts), r)
 }
 
-// workingSizes returns the sizes of the files with which the machine has booted.
+// workingSizes returns the sizes of the kernel and initramfs files with which the machine has booted.
 func (p *patchInstaller) workingSizes(job *Job) boot.Sizes {
-	r, _ := p.restarts(job.New.Name) // without the file, /boot tells
+	r, _ := p.readRebootRecord(job.New.Name) // if the record is missing, the files in /boot are measured
 	if now, err := p.host.BootID(); err == nil && now == r.Files.BootID {
 		return r.Files.Working
 	}
 	return p.grub().Held(p.host.Machine.RunningKernel()).Sizes()
 }
 
-// defaultKernel returns the kernel that the machine boots unless GRUB is held.
+// defaultKernel returns the kernel that GRUB boots by default, ignoring any kernel that the agent has pinned.
 func (p *patchInstaller) defaultKernel() boot.Kernel {
 	return p.grub().Installed(cmp.Or(p.grub().Default(), p.host.Machine.NewestKernel()))
 }
 
-// cannotBoot returns an error if a kernel is evidently damaged.
-func (p *patchInstaller) cannotBoot(job *Job, k boot.Kernel) error {
+// checkBootable returns an error if the files of a kernel are missing or evidently damaged.
+func (p *patchInstaller) checkBootable(job *Job, k boot.Kernel) error {
 	damage := k.Damage(p.workingSizes(job))
 	if damage == "" {
 		return nil
@@ -66,49 +67,52 @@ func (p *patchInstaller) cannotBoot(job *Job, k boot.Kernel) error {
 	return fmt.Errorf("the kernel %s cannot boot: %s", k.Release, damage)
 }
 
-// stayUp returns the failure of a job that leaves its reboot out.
-func stayUp(why error) error {
+// rebootSkippedError returns the failure that is reported when the reboot is skipped because the kernel cannot boot.
+func rebootSkippedError(why error) error {
 	return api.Failf(api.ErrorBoot, "%w, so the machine has not rebooted; check the free space in /boot, "+
 		"rebuild the initramfs or reinstall that kernel if it is still installed, and retry", why)
 }
 
-// checkDefaultKernel returns an error if the default kernel cannot boot. Damage that is new rolls the set back like a failed
-// trial, so that a power cut does not start that kernel either. Older damage only matters if the set reboots.
+// checkDefaultKernel returns an error if the default kernel cannot boot. If this patch set caused the damage, the
+// whole set is rolled back, so that an unplanned reboot cannot start that kernel. Older damage is an error only if
+// the job is about to reboot.
 func (p *patchInstaller) checkDefaultKernel(job *Job, reboots bool) error {
 	next := p.defaultKernel()
-	err := p.cannotBoot(job, next)
+	err := p.checkBootable(job, next)
 	staysHeld := p.grub().Rejects() && !job.ForKernel
 	switch {
 	case err == nil:
 		return nil
 	case !p.wasDamaged(job, next):
-		p.rejectDamaged(job, next, err)
+		p.rejectDamagedKernel(job, next, err)
 	case !reboots || staysHeld:
 		return nil
 	}
 	job.Restart = RestartNone
-	return stayUp(err)
+	return rebootSkippedError(err)
 }
 
-// wasDamaged reports whether a kernel could not boot even before the job.
+// wasDamaged reports whether a kernel was already unbootable before the job.
 func (p *patchInstaller) wasDamaged(job *Job, k boot.Kernel) bool {
-	r, _ := p.restarts(job.New.Name) // without the file, all damage counts as new
+	r, _ := p.readRebootRecord(job.New.Name) // if the record is missing, all damage counts as new
 	return r.Files.Damaged == k.Release
 }
 
-// rejectDamaged is rejectAll for a kernel that the job has left unable to boot.
-func (p *patchInstaller) rejectDamaged(job *Job, k boot.Kernel, damage error) {
-	job.rejectAll(k)
+// rejectDamagedKernel marks the whole patch set for rollback because it has left the kernel k unbootable, and
+// records that kernel's packages as the cause.
+func (p *patchInstaller) rejectDamagedKernel(job *Job, k boot.Kernel, damage error) {
+	job.requireFullRollback(k)
 	if job.Kept || job.Upgrade {
 		return
 	}
-	if err := p.blameDamage(job, k, damage); err != nil { // all changes are then suspect
+	if err := p.blameKernelPackages(job, k, damage); err != nil { // without this record, all packages of the set count as suspect
 		job.Log.Warn("packages of the damaged kernel not recorded", telemetry.KeyError, err)
 	}
 }
 
-// blameDamage counts the plan's packages of a kernel as failed, so that the other updates of the set are not blocked.
-func (p *patchInstaller) blameDamage(job *Job, k boot.Kernel, damage error) error {
+// blameKernelPackages records the packages of the kernel k as failed, so that only they are blocked and not the
+// other updates of the set.
+func (p *patchInstaller) blameKernelPackages(job *Job, k boot.Kernel, damage error) error {
 	work, plan, err := p.storedPlan(job)
 	if err != nil {
 		return err
@@ -122,8 +126,9 @@ func (p *patchInstaller) blameDamage(job *Job, k boot.Kernel, damage error) erro
 	return work.Blame(faults)
 }
 
-// scriptFailed reports whether the job has installed a kernel although one of its scripts has failed, as rpm does.
-func (p *patchInstaller) scriptFailed(job *Job, k boot.Kernel) bool {
+// kernelScriptFailed reports whether an install script of one of the kernel's packages has failed. rpm installs the
+// package regardless.
+func (p *patchInstaller) kernelScriptFailed(job *Job, k boot.Kernel) bool {
 	_, plan, err := p.storedPlan(job)
 	return err == nil && slices.ContainsFunc(packagesOf(k, plan), func(c api.PackageChange) bool {
 		fault, _ := plan.FaultOf(c.Name)
@@ -140,58 +145,61 @@ func packagesOf(k boot.Kernel, plan *patchset.Plan) []api.PackageChange {
 	})
 }
 
-// rejectAll makes a job roll its whole set back. A held GRUB stays so if the kernel cannot be removed.
-func (j *Job) rejectAll(k boot.Kernel) {
+// requireFullRollback marks the whole patch set for rollback because of the kernel k. If GRUB is pinned to the
+// previous kernel, it stays pinned for as long as k is installed.
+func (j *Job) requireFullRollback(k boot.Kernel) {
 	j.Trial.Failed = true
 	if j.Trial.Previous != "" {
 		j.Trial.New = k.Release
 	}
 }
 
-// escalate reports whether a failed install has left a machine that would not boot again. If so, the job now rolls the
-// whole set back.
-func (p *patchInstaller) escalate(ctx context.Context, job *Job) bool {
-	if job.Kept || job.Upgrade || job.Old == nil || job.undoesAll() {
+// widenRollbackIfUnbootable checks whether a failed install has left a machine that might not boot again. If so, it
+// marks the whole patch set for rollback, instead of only the failed packages, and returns true.
+func (p *patchInstaller) widenRollbackIfUnbootable(ctx context.Context, job *Job) bool {
+	canRollBack := !job.Kept && !job.Upgrade && job.Old != nil
+	if !canRollBack || job.needsFullRollback() {
 		return false
 	}
 	next := p.defaultKernel()
-	why := p.cannotBoot(job, next)
+	why := p.checkBootable(job, next)
 	switch {
 	case why != nil && !p.wasDamaged(job, next):
-		p.rejectDamaged(job, next, why)
-		why = stayUp(why)
-	case p.scriptFailed(job, next):
-		job.rejectAll(next)
+		p.rejectDamagedKernel(job, next, why)
+		why = rebootSkippedError(why)
+	case p.kernelScriptFailed(job, next):
+		job.requireFullRollback(next)
 		why = fmt.Errorf("the kernel %s may lack a driver, and must not start at the next boot", next.Release)
-	case p.mixesLoaders(ctx, job):
+	case p.hasMixedLoaders(ctx, job):
 		job.Trial.Failed = true
 		why = errors.New("the firmware may refuse a boot loader that is updated in part")
 	default:
 		return false
 	}
-	job.Cause = &api.Failure{Class: job.Cause.Class, Message: clip(job.Cause.Message + "; " + why.Error())}
-	if err := job.Save(&job.Progress); err != nil { // after a crash, the agent finds the same reason again
+	job.Cause = &api.Failure{Class: job.Cause.Class, Message: clipCause(job.Cause.Message + "; " + why.Error())}
+	if err := job.Save(&job.Progress); err != nil { // not fatal: after a crash the agent comes to the same decision again
 		job.Log.Warn("rollback of the whole set not journalled", telemetry.KeyError, err)
 	}
 	return true
 }
 
-// checkReturn implements returnChecker. If the kernel to return to is damaged, the running one stays the default.
-func (p *patchInstaller) checkReturn(ctx context.Context, job *Job) error {
+// checkOldKernel implements oldKernelChecker. It returns an error if the kernel into which a rollback would reboot
+// is damaged. The reboot is then skipped, and the running kernel stays the default.
+func (p *patchInstaller) checkOldKernel(ctx context.Context, job *Job) error {
 	next := p.defaultKernel()
 	if job.Trial.Previous != "" {
 		next = p.grub().Held(job.Trial.Previous)
-	} else if p.grub().Rejects() { // GRUB stays on a kernel that has booted since
+	} else if p.grub().Rejects() { // GRUB is pinned to a kernel that is known to boot
 		return nil
 	}
-	err := p.cannotBoot(job, next)
+	err := p.checkBootable(job, next)
 	if err == nil {
 		return nil
 	}
-	if p.leavesKernel(job) {
+	if p.mustRebootToOldKernel(job) {
 		job.Trial = Trial{Failed: job.Trial.Failed}
-		p.endHold(ctx, job)
+		p.unpinKernel(ctx, job)
 	}
 	job.Restart = RestartNone
-	return stayUp(err)
+	return rebootSkippedError(err)
 }

@@ -49,7 +49,7 @@ func (b grubBox) blamed(t *testing.T) string {
 	require.NoError(t, json.Unmarshal([]byte(read(t, b.Path("job.json"))), &done))
 	result, err := b.e.PatchResult(t.Context(), done)
 	require.NoError(t, err)
-	return names(result.Failed)
+	return listNames(result.Failed)
 }
 
 func TestKernelWithoutInitramfsIsRolledBack(t *testing.T) {

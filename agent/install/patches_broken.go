@@ -12,26 +12,27 @@ import (
 	"redflag/api"
 )
 
-// When a package fails to install, dpkg is left with work that it cannot finish, or with unmet dependencies. apt then
-// installs nothing, so the agent undoes as much of the set as it takes to repair that.
+// When a package fails to install, dpkg is left with unfinished work or unmet dependencies, and apt refuses to
+// install anything. The agent then rolls back as much of the patch set as it takes to repair that.
 
-// restorePart is restore after a failure that says nothing against the other packages of the set.
-func (p *patchInstaller) restorePart(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job) error {
+// rollBackFailedOnly handles a failure that concerns only some packages: it rolls those back, and leaves the others
+// upgraded. It normally returns a partialError that describes the resulting state.
+func (p *patchInstaller) rollBackFailedOnly(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job) error {
 	if len(job.Broken) == 0 && !stoppedHalfWay(ctx, manager, work) {
 		return errUpgradedStay
 	}
 	var err error
 	if !job.Kept {
-		err = p.backBroken(ctx, job, manager)
+		err = p.rollBackBroken(ctx, job, manager)
 	}
 	if !errors.Is(err, transaction.ErrDetached) {
-		err = p.drop(ctx, job, manager, work, err)
+		err = p.removeBrokenNewPackages(ctx, job, manager, work, err)
 	}
 	switch {
 	case errors.Is(err, transaction.ErrDetached):
 		return err
 	case len(job.Broken) > 0:
-		return p.undone(ctx, job, manager, err)
+		return p.describePartialRollback(ctx, job, manager, err)
 	case err != nil:
 		return partialError(errUpgradedStay.Error() + ", and apt needs a repair: " + err.Error())
 	}
@@ -47,17 +48,19 @@ func stoppedHalfWay(ctx context.Context, manager packages.Manager, work *patchse
 	return err == nil && len(result.Failed) > 0 && result.Installed+len(result.Removals) > 0
 }
 
-// backBroken undoes the broken packages, and journals those that it has to take along as broken too.
-func (p *patchInstaller) backBroken(ctx context.Context, job *Job, manager packages.Manager) error {
+// rollBackBroken downgrades the packages that failed to install. Other packages that must be downgraded with them
+// are added to job.Broken in the journal.
+func (p *patchInstaller) rollBackBroken(ctx context.Context, job *Job, manager packages.Manager) error {
 	work, err := p.patchJob(job, *job.Old, true)
 	if err != nil {
 		return err
 	}
-	if err := p.invert(ctx, job, manager, work); err != nil {
+	if err := p.fillRollbackJob(ctx, job, manager, work); err != nil {
 		return err
 	}
-	work.InPart, work.Broken = true, job.Broken
-	plan, err := p.planBack(ctx, job, manager, work)
+	work.InPart = true
+	work.Broken = job.Broken
+	plan, err := p.planRollback(ctx, job, manager, work)
 	if err != nil {
 		return err
 	}
@@ -70,15 +73,15 @@ func (p *patchInstaller) backBroken(ctx context.Context, job *Job, manager packa
 	if err := job.Save(&job.Progress); err != nil {
 		return err
 	}
-	err = p.configuration(job, manager).rollBack(ctx, &job.New, plan.Changes, func() error { return p.runBack(ctx, job, manager, work) })
+	err = p.configuration(job, manager).rollBack(ctx, &job.New, plan.Changes, func() error { return p.runRollback(ctx, job, manager, work) })
 	return errors.Join(err, whyKept(plan))
 }
 
-// findBroken journals the packages that are still broken after the package manager has had the chance to
-// finish them. An interrupted dpkg leaves many healthy packages that only wait for their turn, or for a
-// broken one.
+// findBroken lets the package manager finish its pending work, and then records the packages that are still
+// unfinished in job.Broken. Without that first step, an interrupted dpkg would leave many healthy packages looking
+// broken.
 func (p *patchInstaller) findBroken(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job) error {
-	if len(job.Broken) > 0 { // an earlier run of the agent is undoing them
+	if len(job.Broken) > 0 { // they were recorded before the agent restarted
 		return nil
 	}
 	stopped, cancel := transaction.UntilStop(ctx, job.Stop)
@@ -86,23 +89,24 @@ func (p *patchInstaller) findBroken(ctx context.Context, job *Job, manager packa
 	if err := transaction.Wait(stopped, p.transactionDir(job)); err != nil {
 		return err
 	}
-	if err := p.finish(ctx, job, manager); errors.Is(err, transaction.ErrDetached) {
+	if err := p.finishPending(ctx, job, manager); errors.Is(err, transaction.ErrDetached) {
 		return err
 	}
-	broken, waiting, err := unfinished(ctx, manager, work)
+	broken, waiting, err := unfinishedInPlan(ctx, manager, work)
 	if err != nil {
 		return err
 	}
-	if job.Broken = broken; len(broken) == 0 {
+	job.Broken = broken
+	if len(broken) == 0 {
 		job.Broken = waiting
 	}
 	return job.Save(&job.Progress)
 }
 
-// undone looks at the broken packages, and returns a partialError that says what has become of each. cause is
-// why some could not be undone, or nil.
-func (p *patchInstaller) undone(ctx context.Context, job *Job, manager packages.Manager, cause error) error {
-	if err := p.finish(ctx, job, manager); errors.Is(err, transaction.ErrDetached) {
+// describePartialRollback returns a partialError that lists which of the failed packages were rolled back, and which
+// are still half-installed. cause is the reason why some could not be rolled back, or nil.
+func (p *patchInstaller) describePartialRollback(ctx context.Context, job *Job, manager packages.Manager, cause error) error {
+	if err := p.finishPending(ctx, job, manager); errors.Is(err, transaction.ErrDetached) {
 		return err
 	}
 	broken, waiting, err := manager.Unfinished(ctx)
@@ -134,10 +138,11 @@ func (p *patchInstaller) undone(ctx context.Context, job *Job, manager packages.
 	return partialError(strings.Join(append(notes, "the other packages stay upgraded"), "; "))
 }
 
-// unfinished returns the plan's changes that stopped half-way. The patch set must not remove
-// other broken packages.
-func unfinished(ctx context.Context, manager packages.Manager, work *patchset.Job) (broken, waiting []api.PackageChange, err error) {
-	if broken, waiting, err = manager.Unfinished(ctx); err != nil || len(broken)+len(waiting) == 0 {
+// unfinishedInPlan returns the half-installed packages that belong to this patch set's plan. Other half-installed
+// packages are left out, because the patch set must not touch them.
+func unfinishedInPlan(ctx context.Context, manager packages.Manager, work *patchset.Job) (broken, waiting []api.PackageChange, err error) {
+	broken, waiting, err = manager.Unfinished(ctx)
+	if err != nil || len(broken)+len(waiting) == 0 {
 		return nil, nil, err
 	}
 	plan, err := work.Plan()
@@ -150,16 +155,16 @@ func unfinished(ctx context.Context, manager packages.Manager, work *patchset.Jo
 	return planned(broken), planned(waiting), nil
 }
 
-// drop removes new packages that are still half-installed, such as a kernel: they have no previous
-// version. cause is why the packages could not be rolled back, or nil.
-func (p *patchInstaller) drop(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job, cause error) error {
-	broken, waiting, err := unfinished(ctx, manager, work)
+// removeBrokenNewPackages uninstalls half-installed packages that have no previous version to return to, such as a
+// new kernel. cause is the error of the rollback so far, or nil; it is returned if they cannot be removed.
+func (p *patchInstaller) removeBrokenNewPackages(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job, cause error) error {
+	broken, waiting, err := unfinishedInPlan(ctx, manager, work)
 	left := slices.Concat(broken, waiting)
 	if err != nil || len(left) == 0 {
 		return errors.Join(cause, err)
 	}
 	if slices.ContainsFunc(left, func(c api.PackageChange) bool { return c.Installed != "" }) {
-		return cause // an upgraded package may need the new ones
+		return cause // an upgraded package is unfinished too, and may depend on the new ones
 	}
 	return p.run(ctx, job, manager.Remove(left, job.timeout()))
 }

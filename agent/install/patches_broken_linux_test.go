@@ -86,7 +86,7 @@ func TestFailedPackageTakesItsSiblingsAlong(t *testing.T) {
 			require.ErrorContains(t, err, "web: no licence; giving up")
 			require.Equal(t, c.want, b.packages(t), err)
 			b.requireInOrder(t)
-			require.Equal(t, "web", names(b.result(t).Failed))
+			require.Equal(t, "web", listNames(b.result(t).Failed))
 		})
 	}
 }

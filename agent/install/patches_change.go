@@ -19,22 +19,22 @@ import (
 )
 
 const (
-	// fileScripts lists the installed versions whose scripts have failed.
+	// fileScripts is the file that lists the installed package versions whose scripts have failed.
 	fileScripts = "scripts.json"
-	// mostFaults is the number of failed packages whose reasons an error has.
+	// mostFaults is how many failed packages an error message explains.
 	mostFaults = 3
 )
 
-// prepare plans and fetches, and repeats both if the installed packages have changed meanwhile. A
-// download can take hours, and the package manager resolves dependencies again when it installs.
-func (p *patchInstaller) prepare(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job) (*patchset.Plan, error) {
+// planAndDownload plans the install and downloads the packages. It repeats both if the installed packages have
+// changed meanwhile, because a download can take hours, and the plan would then be out of date.
+func (p *patchInstaller) planAndDownload(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job) (*patchset.Plan, error) {
 	for range maxTries {
 		before, err := manager.Packages(ctx)
 		if err != nil {
 			return nil, err
 		}
 		if job.Kept {
-			if err := p.invert(ctx, job, manager, work); err != nil {
+			if err := p.fillRollbackJob(ctx, job, manager, work); err != nil {
 				return nil, err
 			}
 		}
@@ -49,21 +49,22 @@ func (p *patchInstaller) prepare(ctx context.Context, job *Job, manager packages
 	return nil, api.Failf(api.ErrorRefused, "another program keeps changing the packages of the machine")
 }
 
-// changePackages carries out the plan, or what an earlier run of the agent has left of it.
+// changePackages runs the package manager on the plan. After an interruption, it first plans the remaining work
+// again.
 func (p *patchInstaller) changePackages(ctx context.Context, job *Job) error {
-	if err := p.replan(ctx, job); err != nil {
+	if err := p.planIfMissing(ctx, job); err != nil {
 		return err
 	}
-	if err := p.resume(ctx, job); err != nil {
+	if err := p.replanIfResumed(ctx, job); err != nil {
 		return err
 	}
-	return p.upgrade(ctx, job)
+	return p.runPackageManager(ctx, job)
 }
 
-// replan plans the rest of an install that an earlier version of the agent began without a plan: a
-// patch set can upgrade the agent's own package.
-func (p *patchInstaller) replan(ctx context.Context, job *Job) error {
-	manager, work, err := p.current(job)
+// planIfMissing makes a plan if an older agent began this install without storing one. That happens when a patch set
+// upgrades the agent's own package.
+func (p *patchInstaller) planIfMissing(ctx context.Context, job *Job) error {
+	manager, work, err := p.managerAndJob(job)
 	if err != nil {
 		return err
 	}
@@ -77,21 +78,21 @@ func (p *patchInstaller) replan(ctx context.Context, job *Job) error {
 	return err
 }
 
-// resume plans the rest of an install whose package manager died together with the agent, as in a power
-// cut. The machine is no longer in the state for which the plan was made.
-func (p *patchInstaller) resume(ctx context.Context, job *Job) error {
+// replanIfResumed plans the remaining work again if the job was interrupted, for example by a power failure. The old
+// plan no longer fits the half-upgraded machine.
+func (p *patchInstaller) replanIfResumed(ctx context.Context, job *Job) error {
 	if !job.resumed {
 		return nil
 	}
 	return p.planRest(ctx, job)
 }
 
-// planRest plans what is left to do, unless the package manager is at work.
+// planRest plans the changes that are still to be made. It does nothing while the package manager is still running.
 func (p *patchInstaller) planRest(ctx context.Context, job *Job) error {
 	if transaction.Pending(p.transactionDir(job)) {
 		return nil
 	}
-	manager, work, err := p.current(job)
+	manager, work, err := p.managerAndJob(job)
 	if err != nil {
 		return err
 	}
@@ -100,14 +101,14 @@ func (p *patchInstaller) planRest(ctx context.Context, job *Job) error {
 		return err
 	}
 	work.Begun = plan.All()
-	_, err = p.prepare(ctx, job, manager, work)
+	_, err = p.planAndDownload(ctx, job, manager, work)
 	return err
 }
 
-// upgrade runs the package manager, if there is something to do. The agent can restart
-// meanwhile.
-func (p *patchInstaller) upgrade(ctx context.Context, job *Job) error {
-	manager, work, err := p.current(job)
+// runPackageManager carries out the plan of an install or of an operator's rollback. The package manager continues
+// if the agent restarts meanwhile.
+func (p *patchInstaller) runPackageManager(ctx context.Context, job *Job) error {
+	manager, work, err := p.managerAndJob(job)
 	if err != nil {
 		return err
 	}
@@ -118,7 +119,7 @@ func (p *patchInstaller) upgrade(ctx context.Context, job *Job) error {
 	if !job.Kept {
 		return p.runAndBlame(ctx, job, manager, work, command)
 	}
-	run := func() error { return p.because(manager, job, p.run(ctx, job, command)) }
+	run := func() error { return p.withCause(manager, job, p.run(ctx, job, command)) }
 	if job.Old == nil {
 		return run()
 	}
@@ -130,7 +131,8 @@ func (p *patchInstaller) upgrade(ctx context.Context, job *Job) error {
 	return p.eraseKernels(ctx, job, err)
 }
 
-// runAndBlame runs the command that installs a set. It fails if the command does, or if a package's script has failed.
+// runAndBlame runs the package manager's install command, and finds the packages that caused a failure in its
+// output. It returns an error if the command fails, or if a package's script has failed.
 func (p *patchInstaller) runAndBlame(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job, command transaction.Command) error {
 	whole := &process.Tail{Keep: transaction.MaxOutput}
 	failure := p.run(ctx, job, command, whole)
@@ -140,7 +142,7 @@ func (p *patchInstaller) runAndBlame(ctx context.Context, job *Job, manager pack
 	output := whole.String()
 	faults, err := manager.Blame(context.WithoutCancel(ctx), work, output, failure == nil)
 	if len(faults) == 0 {
-		return errors.Join(p.because(manager, job, failure), err)
+		return errors.Join(p.withCause(manager, job, failure), err)
 	}
 	class, _ := manager.Cause(output)
 	if faults[0].Script {
@@ -149,7 +151,7 @@ func (p *patchInstaller) runAndBlame(ctx context.Context, job *Job, manager pack
 	var reasons []string
 	for _, f := range faults[:min(len(faults), mostFaults)] {
 		reasons = append(reasons, f.String())
-		fmt.Fprintln(&job.out.all, "failed:", f) // the end of the output may be about other packages
+		fmt.Fprintln(&job.out.all, "failed:", f) // name the package here, because the end of the output may be about others
 	}
 	job.out.Reset()
 	cause := api.Failf(class, "%s", text.Some(reasons, len(faults), mostFaults))
@@ -159,9 +161,9 @@ func (p *patchInstaller) runAndBlame(ctx context.Context, job *Job, manager pack
 	return errors.Join(cause, err)
 }
 
-// awaitsScripts reports whether the next boot would start a new kernel whose script has failed in an earlier set. The
-// kernel may lack a driver, so the machine does not reboot for a later set either.
-func (p *patchInstaller) awaitsScripts(job *Job) (bool, error) {
+// nextKernelHasFailedScript reports whether the next boot would start a new kernel whose install script failed in an
+// earlier patch set. Such a kernel may lack a driver, so later sets do not reboot the machine either.
+func (p *patchInstaller) nextKernelHasFailedScript(job *Job) (bool, error) {
 	next := p.defaultKernel().Release
 	if next == p.host.Machine.RunningKernel() {
 		return false, nil
@@ -173,8 +175,9 @@ func (p *patchInstaller) awaitsScripts(job *Job) (bool, error) {
 	return unfinished, err
 }
 
-// because replaces the package manager's output with the reason for the failure, if the output has one.
-func (p *patchInstaller) because(manager packages.Manager, job *Job, err error) error {
+// withCause adds the reason that the package manager printed to err, and clears the job's output. It returns err
+// unchanged if the output has no recognisable reason.
+func (p *patchInstaller) withCause(manager packages.Manager, job *Job, err error) error {
 	if err == nil || errors.Is(err, transaction.ErrDetached) {
 		return err
 	}
@@ -186,8 +189,8 @@ func (p *patchInstaller) because(manager packages.Manager, job *Job, err error) 
 	return api.Failf(class, "%s (%w)", reason, err)
 }
 
-// run runs a command of the package manager, if there is one. If the agent stops meanwhile,
-// the result is available at its next start. copies get the output too.
+// run runs a command of the package manager, unless the command is empty. If the agent stops meanwhile, the result
+// is available at its next start. The output goes to the job and to each writer in copies.
 func (p *patchInstaller) run(ctx context.Context, job *Job, command transaction.Command, copies ...io.Writer) error {
 	if len(command.Argv) == 0 {
 		return nil
@@ -201,13 +204,15 @@ func (p *patchInstaller) run(ctx context.Context, job *Job, command transaction.
 	return err
 }
 
-// observe compares the machine with the plan, and records the result.
-func (p *patchInstaller) observe(ctx context.Context, job *Job) error {
-	manager, work, err := p.current(job)
+// compareWithPlan compares the installed packages with the plan, and stores the result in job.Patches. It returns an
+// error if a package is not installed as approved.
+func (p *patchInstaller) compareWithPlan(ctx context.Context, job *Job) error {
+	manager, work, err := p.managerAndJob(job)
 	if err != nil || job.Kept {
 		return err
 	}
-	if job.Patches, err = manager.Observe(ctx, work); err != nil {
+	job.Patches, err = manager.Observe(ctx, work)
+	if err != nil {
 		return err
 	}
 	for i, k := range job.Patches.Failed {
@@ -216,7 +221,7 @@ func (p *patchInstaller) observe(ctx context.Context, job *Job) error {
 		}
 	}
 	if failed := job.Patches.Failed; len(failed) > 0 {
-		return fmt.Errorf("%d packages are not installed as approved: %s (%s: %s)", len(failed), names(failed), failed[0].Name, failed[0].Reason)
+		return fmt.Errorf("%d packages are not installed as approved: %s (%s: %s)", len(failed), listNames(failed), failed[0].Name, failed[0].Reason)
 	}
 	return nil
 }

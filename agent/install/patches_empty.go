@@ -9,31 +9,33 @@ import (
 	"redflag/api"
 )
 
-// ErrUnchanged ends the staging of a patch set that has nothing to do on this machine. The current set and its rollback stay.
+// ErrUnchanged means that a patch set has nothing to do on this machine. The previous set stays current, and can
+// still be rolled back.
 var ErrUnchanged = errors.New("nothing to do")
 
-// skipOtherRelease ends a job whose set is not for the machine's release.
+// skipOtherRelease returns the error that ends a job whose patch set was made for another release of the operating
+// system.
 func skipOtherRelease(job *Job, work *patchset.Job) error {
 	why := "the patch set is for another release than " + job.Release
-	if !job.SkipsEmpty { // these nodes would send it again and again
+	if !job.SkipsEmpty { // older nodes do not understand ErrUnchanged, and would send the set again and again
 		return api.Failf(api.ErrorRefused, "%s; leave the machine out of its rollout", why)
 	}
 	job.Patches = &api.PatchResult{Sources: work.Foreign}
 	return fmt.Errorf("%w: %s", ErrUnchanged, why)
 }
 
-// skipEmpty returns ErrUnchanged for a job whose plan is empty, unless the machine owes a restart, or the set has
-// failed here: that retry has to pass the checks.
+// skipEmpty returns ErrUnchanged for a job that changes no package. It returns nil instead if the machine still
+// needs a reboot, or if this set has failed here before, because a retry must pass the health checks.
 func (p *patchInstaller) skipEmpty(ctx context.Context, job *Job, plan *patchset.Plan) error {
 	again := job.Old != nil && job.Old.Version == job.New.Version
 	if again && job.Old.Unproven {
 		return nil
 	}
-	broken, err := p.ownHarm(ctx, job)
+	broken, err := p.ownBreakage(ctx, job)
 	if err != nil {
 		return err
 	}
-	restart, err := p.restart(ctx, job)
+	restart, err := p.decideReboot(ctx, job)
 	if err != nil {
 		return err
 	}
@@ -48,9 +50,10 @@ func (p *patchInstaller) skipEmpty(ctx context.Context, job *Job, plan *patchset
 	return nil
 }
 
-// keepEarlier makes the earlier set the current one again after a set without packages, so that it keeps its rollback.
-// That matters most after a failure: the restart has then started what the earlier set installed.
-func (p *patchInstaller) keepEarlier(job *Job) error {
+// keepEarlierSetCurrent makes the earlier patch set the current one again after a set that changed no package, so
+// that the earlier set can still be rolled back. That matters if this set's reboot has started faulty code from the
+// earlier one.
+func (p *patchInstaller) keepEarlierSetCurrent(job *Job) error {
 	if job.Stays == "" {
 		return nil
 	}

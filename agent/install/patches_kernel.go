@@ -15,35 +15,40 @@ import (
 	"redflag/internal/kernelname"
 )
 
-// fileKernel is in the record of the versions before a patch set, and has the release of the kernel that ran then.
+// fileKernel is the file that holds the release of the kernel that ran before a patch set. It is stored with the
+// previous package versions.
 const fileKernel = "kernel.json"
 
-// kernelInUse is why the package manager does not remove a kernel.
+// kernelInUse is the explanation for a kernel that the package manager has not removed.
 const kernelInUse = "one of its packages is needed, on hold, marked as manual or changed"
 
-// kernelBefore returns the content of fileKernel, or "".
+// kernelBefore returns the release of the kernel that ran before a patch set, or "" if it was not recorded.
 func (p *patchInstaller) kernelBefore(before *versions.Record) (release string) {
 	if before == nil { // a release upgrade has no such record
 		return ""
 	}
-	_ = durable.ReadJSON(p.store.Files(before, fileKernel), api.MaxPatchSet, &release) // agents up to 1.0.0 have written none
+	_ = durable.ReadJSON(p.store.Files(before, fileKernel), api.MaxPatchSet, &release) // agents up to 1.0.0 did not write this file
 	return release
 }
 
-// mayRestartBack reports whether both the patch set and the agent allow a rollback to restart the machine.
-func (j *Job) mayRestartBack() bool {
+// mayRebootInRollback reports whether both the patch set and the agent's configuration allow a rollback to reboot
+// the machine.
+func (j *Job) mayRebootInRollback() bool {
 	set, _ := j.setAndBefore()
-	return !j.NoReboot && !j.KernelWaits && set.Install != nil && (set.Install.Reboot == api.RebootIfNeeded || set.Install.Reboot == api.RebootAlways)
+	if j.NoReboot || j.KernelWaits || set.Install == nil {
+		return false
+	}
+	return set.Install.Reboot == api.RebootIfNeeded || set.Install.Reboot == api.RebootAlways
 }
 
-// whyKernelStays says why a rollback must not remove the running kernel, or "".
+// whyKernelStays returns the reason why a rollback must not remove the running kernel, or "" if it may.
 func (p *patchInstaller) whyKernelStays(job *Job) string {
 	_, before := job.setAndBefore()
 	m := p.host.Machine
 	switch old := p.kernelBefore(before); {
 	case job.KernelWaits:
 		return "its reboot waits for the maintenance window"
-	case !job.mayRestartBack():
+	case !job.mayRebootInRollback():
 		return "the patch set or the agent allows no reboot"
 	case old == "" || old == m.RunningKernel():
 		if !m.HasOlderKernel() {
@@ -52,26 +57,29 @@ func (p *patchInstaller) whyKernelStays(job *Job) string {
 	case !m.HasKernel(old):
 		return "the previous kernel " + old + " is no longer installed"
 	default:
-		if err := p.cannotBoot(job, p.grub().Installed(old)); err != nil {
+		if err := p.checkBootable(job, p.grub().Installed(old)); err != nil {
 			return err.Error()
 		}
 	}
 	return ""
 }
 
-// removesRunningKernel goes by the name: Debian's packages of a kernel's image and modules have its release in theirs.
+// removesRunningKernel reports whether a rollback step removes a package of the running kernel. It judges by the
+// name, because Debian's kernel packages have the kernel release in theirs.
 func (p *patchInstaller) removesRunningKernel(u patchset.Undo) bool {
 	release := p.host.Machine.RunningKernel()
 	return u.Version == "" && release != "" && strings.Contains(u.Name, "-"+release)
 }
 
-// spareKernels returns todo without the removals of the kernels that stay. foreign is from remaining.
-func (p *patchInstaller) spareKernels(job *Job, todo []patchset.Undo, foreign []api.PackageChange) []patchset.Undo {
+// withoutNeededKernels returns the rollback steps todo without those that would remove a kernel that must stay: the
+// running one if the machine cannot leave it yet, and any with a package in foreign, which somebody else has
+// changed.
+func (p *patchInstaller) withoutNeededKernels(job *Job, todo []patchset.Undo, foreign []api.PackageChange) []patchset.Undo {
 	stays := map[string]bool{}
 	for _, c := range foreign {
 		stays[kernelname.VersionOf(c.Name)] = true
 	}
-	if p.leavesKernel(job) || p.whyKernelStays(job) != "" {
+	if p.mustRebootToOldKernel(job) || p.whyKernelStays(job) != "" {
 		stays[kernelname.Parse(p.host.Machine.RunningKernel()).Version] = true
 		todo = slices.DeleteFunc(todo, p.removesRunningKernel)
 	}
@@ -79,18 +87,19 @@ func (p *patchInstaller) spareKernels(job *Job, todo []patchset.Undo, foreign []
 	return slices.DeleteFunc(todo, func(u patchset.Undo) bool { return u.Version == "" && stays[kernelname.VersionOf(u.Name)] })
 }
 
-// runningKernel reports whether the job's patch set has added the running kernel, and whether that has been removed since.
-// It asks dpkg, because a plan has only the work of the last try.
-func (p *patchInstaller) runningKernel(ctx context.Context, job *Job) (added, removed bool, err error) {
+// runningKernelState reports whether the job's patch set installed the running kernel (added), and whether its
+// package has been removed since (removed). It asks the package database, because the plan covers only the last
+// attempt.
+func (p *patchInstaller) runningKernelState(ctx context.Context, job *Job) (added, removed bool, err error) {
 	set, before := job.setAndBefore()
 	m, ok := p.host.Machine.Manager().(packages.DpkgUser)
 	if !ok {
-		return p.runningKernelRPM(ctx, job)
+		return p.runningKernelStateRPM(ctx, job)
 	}
 	if set == nil || before == nil {
 		return false, false, nil
 	}
-	undo, err := p.undoOf(job, set, before)
+	undo, err := p.readUndo(job, set, before)
 	undo = slices.DeleteFunc(undo, func(u patchset.Undo) bool { return !p.removesRunningKernel(u) || !kernelname.IsImage(u.Name) })
 	if err != nil || len(undo) == 0 {
 		return false, false, err
@@ -104,8 +113,8 @@ func (p *patchInstaller) runningKernel(ctx context.Context, job *Job) (added, re
 	}), nil
 }
 
-// runsUndoneBuild reports whether the job's patch set has upgraded the running kernel under its old name, and the machine
-// still runs that build although the package is back at its previous version.
+// runsUndoneBuild reports whether the machine still runs a kernel build whose package has been rolled back. That
+// happens if the patch set upgraded the kernel without changing its package name.
 func (p *patchInstaller) runsUndoneBuild(ctx context.Context, job *Job) bool {
 	set, before := job.setAndBefore()
 	m, ok := p.host.Machine.Manager().(packages.DpkgUser)
@@ -113,7 +122,7 @@ func (p *patchInstaller) runsUndoneBuild(ctx context.Context, job *Job) bool {
 		return false
 	}
 	image := "linux-image-" + p.host.Machine.RunningKernel()
-	undo, _ := p.undoOf(job, set, before) // runningKernel reports the errors
+	undo, _ := p.readUndo(job, set, before) // errors are ignored here, because runningKernelState reports them
 	for _, u := range undo {
 		upgraded := u.Name == image && u.Version != "" && u.Version != u.Installed
 		if upgraded && u.Installed == p.host.Machine.KernelBuild() {
@@ -124,12 +133,13 @@ func (p *patchInstaller) runsUndoneBuild(ctx context.Context, job *Job) bool {
 	return false
 }
 
-// restartBack restarts the machine after a rollback that leaves the running kernel, or has removed it.
-func (p *patchInstaller) restartBack(ctx context.Context, job *Job) (Restart, error) {
-	if p.leavesKernel(job) || (job.mayRestartBack() && p.runsUndoneBuild(ctx, job)) {
+// rollbackRestart returns RestartSystem if a rollback needs a reboot, because the running kernel is being or has
+// been rolled back.
+func (p *patchInstaller) rollbackRestart(ctx context.Context, job *Job) (Restart, error) {
+	if p.mustRebootToOldKernel(job) || (job.mayRebootInRollback() && p.runsUndoneBuild(ctx, job)) {
 		return RestartSystem, nil
 	}
-	if _, removed, err := p.runningKernel(ctx, job); !removed || !job.mayRestartBack() {
+	if _, removed, err := p.runningKernelState(ctx, job); !removed || !job.mayRebootInRollback() {
 		return RestartNone, err
 	}
 	return RestartSystem, nil
@@ -140,29 +150,29 @@ func (p *patchInstaller) revertNeedsRestart(ctx context.Context, job *Job) bool 
 	if job.rolledBackInPart() || (job.Kept && job.Trial.Returns) {
 		return false
 	}
-	restart, _ := p.restartBack(ctx, job) // the rollback reads the same state, and reports the error
+	restart, _ := p.rollbackRestart(ctx, job) // errors are ignored here, because the rollback reads the same state and reports them
 	return restart == RestartSystem || p.offlineAfterFallback(ctx, job)
 }
 
 // verifyRevert implements revertVerifier.
 func (p *patchInstaller) verifyRevert(ctx context.Context, job *Job) error {
-	return p.leftKernel(ctx, job, false)
+	return p.checkKernelRolledBack(ctx, job, false)
 }
 
-// leftKernel returns an error if the machine runs or has a kernel that the set has added. It accepts one that the machine
-// leaves with a restart, if that follows.
-func (p *patchInstaller) leftKernel(ctx context.Context, job *Job, restartFollows bool) error {
-	added, removed, err := p.runningKernel(ctx, job)
+// checkKernelRolledBack returns an error if a kernel of the patch set is still running or installed after a
+// rollback. If restartFollows is true, it accepts a running kernel that the coming reboot replaces.
+func (p *patchInstaller) checkKernelRolledBack(ctx context.Context, job *Job, restartFollows bool) error {
+	added, removed, err := p.runningKernelState(ctx, job)
 	switch release := p.host.Machine.RunningKernel(); {
-	case err != nil || (restartFollows && (removed || p.leavesKernel(job))):
+	case err != nil || (restartFollows && (removed || p.mustRebootToOldKernel(job))):
 		return err
-	case p.leavesKernel(job) && job.Restart != RestartSystem:
+	case p.mustRebootToOldKernel(job) && job.Restart != RestartSystem:
 		return api.Failf(api.ErrorBoot, "the machine still runs the kernel %s, which stays installed; reboot it to return to %s", release, job.Trial.Previous)
 	case !restartFollows && p.runsUndoneBuild(ctx, job):
 		return api.Failf(api.ErrorBoot, "the machine still runs the patch set's build of the kernel %s; reboot it", release)
-	case !added && !p.leavesKernel(job):
-		return p.idleKernel(ctx, job)
-	case !removed && !p.leavesKernel(job):
+	case !added && !p.mustRebootToOldKernel(job):
+		return p.checkNewKernelsRemoved(ctx, job)
+	case !removed && !p.mustRebootToOldKernel(job):
 		why := cmp.Or(p.whyKernelStays(job), kernelInUse)
 		return api.Failf(api.ErrorBoot, "the running kernel %s of the patch set stays, because %s", release, why)
 	case job.Restart == RestartSystem:
@@ -172,14 +182,15 @@ func (p *patchInstaller) leftKernel(ctx context.Context, job *Job, restartFollow
 	}
 }
 
-// idleKernel returns an error if a kernel that the set has added is still installed: a later boot could start it.
-func (p *patchInstaller) idleKernel(ctx context.Context, job *Job) error {
+// checkNewKernelsRemoved returns an error if a kernel that the patch set added is still installed, because a later
+// boot could start it.
+func (p *patchInstaller) checkNewKernelsRemoved(ctx context.Context, job *Job) error {
 	set, before := job.setAndBefore()
 	m, ok := p.host.Machine.Manager().(packages.DpkgUser)
 	if !ok || set == nil || before == nil {
 		return nil
 	}
-	undo, err := p.undoOf(job, set, before)
+	undo, err := p.readUndo(job, set, before)
 	undo = slices.DeleteFunc(undo, func(u patchset.Undo) bool {
 		return u.Version != "" || !kernelname.IsImage(u.Name) || kernelname.VersionOf(u.Name) == ""
 	})

@@ -11,11 +11,13 @@ import (
 	"redflag/internal/telemetry"
 )
 
-// A rollback keeps a signed boot loader with which the machine may have booted; patchset.IsLoader says why.
+// loaderStays is the reason why a rollback keeps a signed boot loader with which the machine may have booted. See
+// patchset.IsLoader.
 
 const loaderStays = "the firmware may refuse the previous boot loader"
 
-// newLoader says that the patch set Set has made all its changes of signed boot loaders in the boot BootID.
+// newLoader records that the patch set Set changed the signed boot loaders during the boot BootID. As long as that
+// boot lasts, the change can be rolled back.
 type newLoader struct {
 	Set    string `json:"set"`
 	BootID string `json:"boot_id"`
@@ -25,17 +27,18 @@ func signedLoaders(undo []patchset.Undo) []patchset.Undo {
 	return slices.DeleteFunc(slices.Clone(undo), func(u patchset.Undo) bool { return !patchset.IsSignedLoader(u.Name) })
 }
 
-// noteLoader records newLoader before a set changes packages, unless an earlier try of it has changed a loader too.
-func (p *patchInstaller) noteLoader(job *Job) error {
+// recordLoaderChange records the current boot ID if the patch set is about to change a signed boot loader. It
+// records nothing if an earlier attempt of the set has already changed one.
+func (p *patchInstaller) recordLoaderChange(job *Job) error {
 	if job.Kept || job.Old == nil {
 		return nil
 	}
-	undo, err := p.undoOf(job, &job.New, job.Old)
+	undo, err := p.readUndo(job, &job.New, job.Old)
 	loaders := signedLoaders(undo)
 	if err != nil || len(loaders) == 0 {
 		return err
 	}
-	_, work, err := p.current(job)
+	_, work, err := p.managerAndJob(job)
 	if err != nil {
 		return err
 	}
@@ -49,24 +52,26 @@ func (p *patchInstaller) noteLoader(job *Job) error {
 	if slices.ContainsFunc(loaders, isEarlier) {
 		return nil
 	}
-	r, _ := p.restarts(job.New.Name) // a damaged file is replaced
+	r, _ := p.readRebootRecord(job.New.Name) // an unreadable file is overwritten below
 	r.Loader.Set = job.New.Version
-	r.Loader.BootID, _ = p.host.BootID() // without one, a rollback keeps the loader
+	r.Loader.BootID, _ = p.host.BootID() // without a boot ID, a rollback keeps the new loader
 	return durable.WriteJSON(p.store.Path(job.New.Name, fileRestarts), r)
 }
 
-// mayHaveBootedLoader is false only if the machine still is in the boot in which the job's set has changed the loader.
+// mayHaveBootedLoader reports whether the machine may have booted with the boot loader that the job's patch set
+// installed. It is false only if the machine has not rebooted since that install.
 func (p *patchInstaller) mayHaveBootedLoader(job *Job) bool {
 	set, _ := job.setAndBefore()
-	r, _ := p.restarts(job.New.Name) // without the file nothing is known
+	r, _ := p.readRebootRecord(job.New.Name) // if the record is missing, assume that it has
 	now, err := p.host.BootID()
 	return err != nil || r.Loader != newLoader{Set: set.Version, BootID: now}
 }
 
-// splitUndo returns the changes that a rollback of the job's set makes, and those that it leaves out for the loader's sake.
+// splitUndo divides the steps that would roll back the job's patch set into those to carry out (undo) and those to
+// skip (stay). A signed boot loader that may have booted is skipped, with the packages that it needs.
 func (p *patchInstaller) splitUndo(ctx context.Context, job *Job) (undo, stay []patchset.Undo, err error) {
 	set, before := job.setAndBefore()
-	undo, err = p.undoOf(job, set, before)
+	undo, err = p.readUndo(job, set, before)
 	if err != nil || len(signedLoaders(undo)) == 0 || !p.mayHaveBootedLoader(job) {
 		return undo, nil, err
 	}
@@ -83,23 +88,24 @@ func (p *patchInstaller) splitUndo(ctx context.Context, job *Job) (undo, stay []
 		undo = slices.DeleteFunc(undo, stays)
 	}
 	keep(func(u patchset.Undo) bool { return patchset.IsLoader(u.Name) })
-	for i := 0; i < len(stay); i++ { // the list grows meanwhile
+	for i := 0; i < len(stay); i++ { // the loop appends to stay
 		name := stay[i].Name
 		needs, err := p.host.Machine.Needs(ctx, name)
 		if err != nil {
 			return nil, nil, err
 		}
 		keep(func(u patchset.Undo) bool {
-			isSibling := sources[name] != "" && sources[u.Name] == sources[name] // these often need each other's exact version
+			isSibling := sources[name] != "" && sources[u.Name] == sources[name] // packages from one source often need each other's exact version
 			return isSibling || needs(u.Name, u.Version)
 		})
 	}
 	return undo, stay, nil
 }
 
-// mixesLoaders reports whether the machine has the shim of the job's set without its GRUB, and can still undo that.
-func (p *patchInstaller) mixesLoaders(ctx context.Context, job *Job) bool {
-	undo, _, _ := p.splitUndo(ctx, job) // the rollback reports the errors
+// hasMixedLoaders reports whether the machine has the patch set's new shim together with the old GRUB, and can still
+// roll that back. Secure Boot may refuse that combination.
+func (p *patchInstaller) hasMixedLoaders(ctx context.Context, job *Job) bool {
+	undo, _, _ := p.splitUndo(ctx, job) // errors are ignored here, because the rollback reports them
 	loaders := signedLoaders(undo)
 	if len(loaders) == 0 {
 		return false
@@ -116,9 +122,10 @@ func (p *patchInstaller) mixesLoaders(ctx context.Context, job *Job) bool {
 	return newShim && oldGRUB
 }
 
-// reportLoader names the packages that a finished rollback has kept for the loader's sake.
-func (p *patchInstaller) reportLoader(ctx context.Context, job *Job) {
-	rolledBack := job.Kept || job.undoesAll()
+// reportKeptLoader writes to the job's output which packages were not rolled back because the boot loader has to
+// stay.
+func (p *patchInstaller) reportKeptLoader(ctx context.Context, job *Job) {
+	rolledBack := job.Kept || job.needsFullRollback()
 	if !rolledBack || job.Old == nil {
 		return
 	}
@@ -126,10 +133,11 @@ func (p *patchInstaller) reportLoader(ctx context.Context, job *Job) {
 	if err != nil {
 		job.Log.Warn("boot loader after the rollback not examined", telemetry.KeyError, err)
 	}
-	job.notePackages("not rolled back, because "+loaderStays, kept)
+	job.reportPackages("not rolled back, because "+loaderStays, kept)
 }
 
-// keptForLoader returns the versions of the set that splitUndo keeps, and that the machine has.
+// keptForLoader returns the installed packages of the patch set that a rollback skips because the boot loader has to
+// stay.
 func (p *patchInstaller) keptForLoader(ctx context.Context, job *Job) (kept []api.PackageChange, err error) {
 	_, stay, err := p.splitUndo(ctx, job)
 	if err != nil || len(stay) == 0 {
@@ -148,8 +156,8 @@ func hasVersion(installed []api.Package, name, version string) bool {
 	return slices.ContainsFunc(installed, func(x api.Package) bool { return x.Name == name && x.Version == version })
 }
 
-// foretellLoader adds the loader's packages to what a rehearsal says that a rollback would not undo.
-func foretellLoader(plan *patchset.Plan) {
+// warnLoaderStays adds the boot loader's packages to a dry run's list of changes that a rollback could not undo.
+func warnLoaderStays(plan *patchset.Plan) {
 	if !slices.ContainsFunc(plan.Changes, func(c api.PackageChange) bool { return patchset.IsSignedLoader(c.Name) }) {
 		return
 	}

@@ -12,8 +12,8 @@ import (
 	"redflag/api"
 )
 
-// deriveUndo stands in for fileUndo, which agents up to 1.0.0 have not written. Their record has the replaced versions, and
-// the plan of their last try has the other changes.
+// deriveUndo reconstructs the rollback steps for a patch set that an agent up to 1.0.0 installed without writing
+// fileUndo. It combines their record of the replaced versions with the plan of their last attempt.
 func (p *patchInstaller) deriveUndo(job *Job, set, before *versions.Record) (undo []patchset.Undo, err error) {
 	back, err := p.patchJob(job, *before, true)
 	if err != nil {
@@ -24,12 +24,12 @@ func (p *patchInstaller) deriveUndo(job *Job, set, before *versions.Record) (und
 		return nil, err
 	}
 	var planned []api.PackageChange
-	if plan, err := forth.Plan(); err == nil { // the first agents have kept none
+	if plan, err := forth.Plan(); err == nil { // the earliest agents stored no plan
 		planned = slices.Concat(plan.All(), plan.Unneeded)
 	}
 	for _, c := range planned {
 		u := patchset.Inverse(c)
-		u.Manual = c.Version == "" // the mark of a removed package is not known, and autoremove spares a manual one
+		u.Manual = c.Version == "" // the old mark of a removed package is unknown; manual protects it from autoremove
 		undo = append(undo, u)
 	}
 	for _, old := range back.Set.Packages {
@@ -43,13 +43,13 @@ func (p *patchInstaller) deriveUndo(job *Job, set, before *versions.Record) (und
 	return undo, nil
 }
 
-// deriveHarm stands in for fileHarm, which agents up to 1.0.0 have not written. If their last set has failed, its
-// record says what ran before.
-func (p *patchInstaller) deriveHarm(ctx context.Context, job *Job) error {
-	_, err := os.Stat(p.store.Path(job.New.Name, fileHarm))
+// deriveBreakage creates the record of broken services after an upgrade from an agent up to 1.0.0, which kept none.
+// If the last patch set failed, it compares the services that ran before that set with those that run now.
+func (p *patchInstaller) deriveBreakage(ctx context.Context, job *Job) error {
+	_, err := os.Stat(p.store.Path(job.New.Name, fileBreakage))
 	failed := job.Old != nil && job.Old.Unproven
 	if failed && errors.Is(err, fs.ErrNotExist) {
-		return p.noteHarm(ctx, job.Old)
+		return p.recordBreakage(ctx, job.Old)
 	}
 	return nil
 }

@@ -145,7 +145,7 @@ func TestServicesAfterAReboot(t *testing.T) {
 			var err error
 			for second, final := 0, false; !final; second += 2 {
 				now := map[string]system.Service{"web": tc.web(second), "by-hand": {}, "at-every-boot": {Failed: true, Enabled: true}}
-				final, err = w.look(workloads.Snapshot{All: asWorkloads(now)})
+				final, err = w.evaluate(workloads.Snapshot{All: asWorkloads(now)})
 				time.Sleep(servicesPause)
 			}
 			if tc.fails {

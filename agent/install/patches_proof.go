@@ -14,17 +14,19 @@ import (
 	"redflag/internal/ownversion"
 )
 
-// PatchResult returns the result of a finished install of a patch set, with the versions that it proves or makes
-// suspect. After an error the result proves nothing. ctx only ends the wait for a machine that may be recovering.
+// PatchResult returns the report for a finished install of a patch set. The report lists the package versions that
+// this machine has shown to be good or suspect. If there is an error, it marks none as good. ctx only limits the
+// wait for broken services to recover.
 func (e *Engine) PatchResult(ctx context.Context, done Progress) (*api.PatchResult, error) {
 	job := &Job{Progress: done}
 	result := *cmp.Or(job.Patches, &api.PatchResult{})
 	result.Tried = new(false)
-	if job.undoesAll() && !job.Upgrade {
+	if job.needsFullRollback() && !job.Upgrade {
 		result.Failed = e.patches().culprits(job, result.Failed)
 	}
-	if e.patches().refusedWhole(job) {
-		result.Failed, result.Unchanged = nil, true
+	if e.patches().failedWithoutChanges(job) {
+		result.Failed = nil
+		result.Unchanged = true
 	}
 	steady := context.WithoutCancel(ctx)
 	var err error
@@ -37,13 +39,13 @@ func (e *Engine) PatchResult(ctx context.Context, done Progress) (*api.PatchResu
 		return &result, err
 	}
 	result.Skipped = current == nil || current.Version != job.New.Version
-	result.Unhealthy, err = e.patches().unhealthy(ctx, job)
+	result.Unhealthy, err = e.patches().describeBreakage(ctx, job)
 	hasVersions := len(result.Versions.Changed)+len(result.Versions.Had) > 0
 	if err != nil || result.Unhealthy != "" || !hasVersions {
 		return &result, err
 	}
-	if job.Empty && !job.Begun() { // it has skipped the health gate
-		if failed := checks.Run(steady, job.how().Checks, io.Discard); failed != nil {
+	if job.Empty && !job.Begun() { // a set without changes has skipped the health checks, so run them now
+		if failed := checks.Run(steady, job.spec().Checks, io.Discard); failed != nil {
 			result.Unhealthy = "a health check fails: " + failed.Error()
 		}
 	}
@@ -51,11 +53,11 @@ func (e *Engine) PatchResult(ctx context.Context, done Progress) (*api.PatchResu
 	return &result, nil
 }
 
-// culprits returns the packages that have failed, of those that the machine lacks after a whole rollback. The others were
-// installed, and then undone.
+// culprits filters the packages that are missing after a full rollback down to those that caused the failure. The
+// others were installed successfully, and only rolled back with them.
 func (p *patchInstaller) culprits(job *Job, lacking []api.KeptPackage) []api.KeptPackage {
 	_, plan, err := p.storedPlan(job)
-	if err != nil { // dpkg's state is all that is known
+	if err != nil { // without a plan, only job.Broken identifies the failed packages
 		plan = &patchset.Plan{}
 	}
 	return slices.DeleteFunc(slices.Clone(lacking), func(k api.KeptPackage) bool {
@@ -66,7 +68,7 @@ func (p *patchInstaller) culprits(job *Job, lacking []api.KeptPackage) []api.Kep
 
 // storedPlan returns the plan of the set that is being installed, and the package manager's job for it.
 func (p *patchInstaller) storedPlan(job *Job) (*patchset.Job, *patchset.Plan, error) {
-	_, work, err := p.current(job)
+	_, work, err := p.managerAndJob(job)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -74,10 +76,13 @@ func (p *patchInstaller) storedPlan(job *Job) (*patchset.Job, *patchset.Plan, er
 	return work, plan, err
 }
 
-// refusedWhole reports whether the package manager has failed without making any change of the plan, and without naming a
-// package, as when its database is locked.
-func (p *patchInstaller) refusedWhole(job *Job) bool {
-	if job.Cause == nil || job.Patches == nil || job.Upgrade || job.undoesAll() || len(job.Broken) > 0 {
+// failedWithoutChanges reports whether the package manager has failed without changing or naming any package, for
+// example because its database was locked.
+func (p *patchInstaller) failedWithoutChanges(job *Job) bool {
+	if job.Cause == nil || job.Patches == nil {
+		return false
+	}
+	if job.Upgrade || job.needsFullRollback() || len(job.Broken) > 0 {
 		return false
 	}
 	_, plan, err := p.storedPlan(job)
@@ -88,39 +93,41 @@ func (p *patchInstaller) refusedWhole(job *Job) bool {
 	return !named && len(plan.Changes) > 0 && job.Patches.Installed+len(job.Patches.Removals) == 0
 }
 
-// StillBroken names something that a patch set has broken and that a finished rollback has not repaired, or returns "".
+// StillBroken describes something that a patch set has broken and that the finished rollback has not repaired. It
+// returns "" if there is nothing.
 func (e *Engine) StillBroken(ctx context.Context, rollback Progress) (string, error) {
-	return e.patches().unhealthy(ctx, &Job{Progress: rollback})
+	return e.patches().describeBreakage(ctx, &Job{Progress: rollback})
 }
 
-// awaitsKernel reports whether the machine has left out a restart for a kernel that may be the set's.
+// awaitsKernel reports whether a newer kernel, which this patch set may have installed, still waits for the reboot
+// that the set asked for.
 func (e *Engine) awaitsKernel(ctx context.Context, job *Job) bool {
-	policy := job.how().Reboot
+	policy := job.spec().Reboot
 	restarts := policy == api.RebootIfNeeded || policy == api.RebootAlways
 	mayBeOwn := job.ForKernel || !job.Begun()
 	return restarts && mayBeOwn && e.Host.Machine.PendingKernel(ctx) != ""
 }
 
-// unhealthy names something that a patch set has broken, or returns "". A change may be the correction, so the
-// machine then gets the time of the health gate to recover.
-func (p *patchInstaller) unhealthy(ctx context.Context, job *Job) (string, error) {
+// describeBreakage describes something that a patch set has broken and that is still broken, or returns "". If the
+// job has changed the machine, it first waits for a recovery, for up to the time limit of the health checks.
+func (p *patchInstaller) describeBreakage(ctx context.Context, job *Job) (string, error) {
 	deadline := time.Now().Add(job.checkWithin())
 	for {
-		left, err := p.reviewHarm(context.WithoutCancel(ctx), job)
+		left, err := p.reviewBreakage(context.WithoutCancel(ctx), job)
 		if err != nil {
 			return "its health is not known: " + err.Error(), err
 		}
 		if len(left) == 0 {
 			return "", nil
 		}
-		mayRecover := job.Begun() && time.Now().Before(deadline) && !slices.ContainsFunc(left, func(h harm) bool { return h.dead })
+		mayRecover := job.Begun() && time.Now().Before(deadline) && !slices.ContainsFunc(left, func(h breakage) bool { return h.dead })
 		if !mayRecover || !backoff.Sleep(ctx, servicesPause) {
 			return "since patch set " + left[0].Set + ", " + left[0].symptom, nil
 		}
 	}
 }
 
-// archsByVersion has the architectures for the name and version of each package.
+// archsByVersion maps a package's name and version to its architectures.
 type archsByVersion map[[2]string][]string
 
 func (a archsByVersion) add(name, version, arch string) {
@@ -132,9 +139,10 @@ func (a archsByVersion) has(p api.PatchPackage) bool {
 	return slices.ContainsFunc(a[[2]string{p.Name, p.Version}], func(arch string) bool { return patchset.SameArch(arch, p.Arch) })
 }
 
-// versionsOf compares a set with the machine.
+// versionsOf returns which packages of the patch set this job has changed, and which the machine already had in the
+// approved version.
 func (p *patchInstaller) versionsOf(ctx context.Context, job *Job) (*api.PatchVersions, error) {
-	manager, work, err := p.current(job)
+	manager, work, err := p.managerAndJob(job)
 	if err != nil {
 		return nil, err
 	}
@@ -164,8 +172,8 @@ func (p *patchInstaller) versionsOf(ctx context.Context, job *Job) (*api.PatchVe
 	return out, nil
 }
 
-// changedBy returns the versions that a job has set out to install. Those of the tries that it continues count too,
-// because a retry fails for their sake.
+// changedBy returns the package versions that the job planned to install. It includes those of earlier attempts of
+// the same patch set, because they can be the reason why a retry fails.
 func (p *patchInstaller) changedBy(job *Job, work *patchset.Job) (archsByVersion, error) {
 	changed := archsByVersion{}
 	if !job.Begun() {
@@ -181,7 +189,7 @@ func (p *patchInstaller) changedBy(job *Job, work *patchset.Job) (archsByVersion
 	if job.Old == nil || job.Old.Version != ownversion.Before(job.New.Version) {
 		return changed, nil
 	}
-	undo, err := p.undoOf(job, &job.New, job.Old)
+	undo, err := p.readUndo(job, &job.New, job.Old)
 	for _, u := range undo {
 		changed.add(u.Name, u.Installed, u.Arch)
 	}

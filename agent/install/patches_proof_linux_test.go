@@ -196,7 +196,7 @@ func TestMachineWithABrokenServiceProvesNothing(t *testing.T) {
 		require.Equal(t, 1, b.reboots())
 	}
 	const unhealthy = "since patch set 1, shop.service is down"
-	require.NoError(t, os.Remove(b.e.Store.Path("app", fileHarm))) // as an agent of 1.0.0 leaves the machine
+	require.NoError(t, os.Remove(b.e.Store.Path("app", fileBreakage))) // as an agent of 1.0.0 leaves the machine
 	result, err := b.patch(t, "2", "fragile", "solid")
 	require.NoError(t, err)
 	require.Equal(t, allNew, b.packages(t))
@@ -245,11 +245,11 @@ func TestFailedSoakCountsUntilTheServiceRecovers(t *testing.T) {
 
 func TestLoopEndsAfterACalm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := harm{Restarts: 4, At: time.Now()}
+		h := breakage{Restarts: 4, At: time.Now()}
 		time.Sleep(calmAfterInstall)
-		require.True(t, h.loops(5))
+		require.True(t, h.keepsRestarting(5))
 		time.Sleep(calmAfterInstall)
-		require.False(t, h.loops(5))
+		require.False(t, h.keepsRestarting(5))
 	})
 }
 

@@ -24,24 +24,25 @@ import (
 	"redflag/internal/telemetry"
 )
 
-// With api.Install.CheckServices, a machine repairs itself after a service or container has died: it undoes the patch set
-// if it can undo all of it, starts what has died, and looks whether that has helped.
+// With api.Install.CheckServices, a machine repairs itself when a patch set has stopped a service or container. If
+// it can roll back the whole set, it does so, starts the stopped workloads, and reports whether they run again.
 
 const (
-	// dirTryBack is the directory in which the rollback of a repair is planned beforehand.
+	// dirTryBack is the temporary directory for the dry run that checks whether a rollback would be complete.
 	dirTryBack = "try-back"
 	// startTime is how long the start of a service or a container may take.
 	startTime = 2 * time.Minute
 )
 
-// repairIfDied turns the result of verifyServices into the failure of a health check, which undoes the set, if the set
-// asks for that and the machine can.
-func (p *patchInstaller) repairIfDied(ctx context.Context, job *Job, result error) error {
+// requestRepairIfDown turns an error about stopped services (result) into a health failure, which makes the engine
+// roll back the whole patch set. It does so only if the set has CheckServices and all old versions can be restored.
+func (p *patchInstaller) requestRepairIfDown(ctx context.Context, job *Job, result error) error {
 	down, ok := errors.AsType[servicesError](result)
-	if !ok || !job.how().CheckServices || job.Upgrade || job.Empty || job.Kept {
+	canRollBack := !job.Upgrade && !job.Empty && !job.Kept
+	if !ok || !job.spec().CheckServices || !canRollBack {
 		return result
 	}
-	before, err := p.recorded(&job.New)
+	before, err := p.readServicesBefore(&job.New)
 	if err != nil {
 		return errors.Join(result, err)
 	}
@@ -50,7 +51,7 @@ func (p *patchInstaller) repairIfDied(ctx context.Context, job *Job, result erro
 	if err != nil || victims == nil {
 		return errors.Join(result, err)
 	}
-	if p.runsNewKernel(job) { // the trial has failed, which undoes the set in any case
+	if p.runsNewKernel(job) { // a failure on a new kernel rolls back the set in any case
 		job.Victims = victims
 		return result
 	}
@@ -65,8 +66,8 @@ func (p *patchInstaller) repairIfDied(ctx context.Context, job *Job, result erro
 	return api.Failf(api.ErrorHealth, "%w", result)
 }
 
-// checkRestorable plans the rollback of the job's set, and returns an error if a package would stay. A machine with some old
-// and some new versions is in a state that no canary has tried.
+// checkRestorable makes a dry run of the rollback, and returns an error if any package could not be restored. A mix
+// of old and new versions would be a state that no canary machine has tested.
 func (p *patchInstaller) checkRestorable(ctx context.Context, job *Job) error {
 	ctx, cancel := transaction.UntilStop(ctx, job.Stop)
 	defer cancel()
@@ -103,39 +104,40 @@ func (p *patchInstaller) whyNotRestorable(ctx context.Context, job *Job) (string
 	if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o700), durable.WriteJSON(work.File, work.Set)); err != nil {
 		return "", err
 	}
-	if err := p.invert(ctx, job, manager, work); err != nil {
+	if err := p.fillRollbackJob(ctx, job, manager, work); err != nil {
 		return "", err
 	}
 	plan, err := manager.Prepare(ctx, work, &process.Tail{})
 	if err != nil {
 		return "", err
 	}
-	return p.whyStaying(work, plan), nil
+	return p.whyIncomplete(work, plan), nil
 }
 
-// StartVictims starts what has died, after the rollback of a repair. It does not start a service that is not enabled, because
-// a cluster manager may own that.
+// StartVictims starts the services and containers that a patch set had stopped, after the set was rolled back. It
+// skips services that are not enabled, because a cluster manager may control them.
 func (e *Engine) StartVictims(ctx context.Context, victims *workloads.Record, log hclog.Logger) {
-	now, _ := victims.Look(ctx, e.Host.Machine) // what cannot be seen is started
+	now, _ := victims.Look(ctx, e.Host.Machine) // after an error, all of them count as stopped and are started
 	for _, was := range inStartOrder(victims) {
 		if w := now.All[was.Name]; w.Running && w.Restarts == 0 {
 			continue
 		}
-		if err := e.start(ctx, was); err != nil {
+		if err := e.restartWorkload(ctx, was); err != nil {
 			log.Warn("not started after the rollback", "name", was.Name, telemetry.KeyError, err)
 		}
 	}
 }
 
-// inStartOrder returns the services first, because one of them may be the container engine.
+// inStartOrder returns the workloads with services before containers, because one of the services may be the
+// container engine.
 func inStartOrder(r *workloads.Record) []workloads.Workload {
 	return slices.SortedFunc(maps.Values(r.Daemons), func(a, b workloads.Workload) int {
 		return cmp.Or(strings.Compare(a.Engine, b.Engine), strings.Compare(a.Name, b.Name))
 	})
 }
 
-// start restarts a container or an enabled service. That also resets its count of restarts.
-func (e *Engine) start(ctx context.Context, w workloads.Workload) error {
+// restartWorkload restarts a container or an enabled service, which also resets its restart count.
+func (e *Engine) restartWorkload(ctx context.Context, w workloads.Workload) error {
 	switch {
 	case w.Engine != "":
 		argv := []string{e.Host.Machine.EngineProgram(w.Engine), "restart", "--", w.Container()}
@@ -147,8 +149,9 @@ func (e *Engine) start(ctx context.Context, w workloads.Workload) error {
 	return nil
 }
 
-// HasHelped waits until the victims of a set run again, and says whether they do. Each must run at two looks without a restart
-// between them, because one look may find it right before it crashes again.
+// HasHelped waits until the services and containers that a patch set had stopped run again, and returns a sentence
+// that says whether they do. Each must be running at two checks in a row without a restart between, because a single
+// check could catch it just before it crashes again.
 func (e *Engine) HasHelped(ctx context.Context, victims *workloads.Record) string {
 	var last workloads.Snapshot
 	for deadline := time.Now().Add(gateWithin); ; {
@@ -162,7 +165,8 @@ func (e *Engine) HasHelped(ctx context.Context, victims *workloads.Record) strin
 		var down []string
 		mayRecover := last.All == nil
 		for _, was := range inStartOrder(victims) {
-			w, earlier := now.All[was.Name], last.All[was.Name]
+			w := now.All[was.Name]
+			earlier := last.All[was.Name]
 			if !w.Running || !earlier.Running || w.Restarts != earlier.Restarts {
 				down = append(down, was.Name)
 				mayRecover = mayRecover || w.Running || w.Starting || w.Retrying
@@ -178,14 +182,15 @@ func (e *Engine) HasHelped(ctx context.Context, victims *workloads.Record) strin
 	}
 }
 
-// KernelLeft reports whether a repair has left the set's kernel running, only because the maintenance window was closed.
+// KernelLeft reports whether an automatic rollback has left the patch set's kernel running, only because the
+// maintenance window was closed and allowed no reboot.
 func (e *Engine) KernelLeft(ctx context.Context, done Progress) bool {
 	job := &Job{Progress: done}
 	job.KernelWaits = false
-	if !done.KernelWaits || !job.mayRestartBack() {
+	if !done.KernelWaits || !job.mayRebootInRollback() {
 		return false
 	}
 	p := e.patches()
-	added, removed, err := p.runningKernel(ctx, job)
-	return err == nil && (added && !removed || p.runsUndoneBuild(ctx, job))
+	added, removed, err := p.runningKernelState(ctx, job)
+	return err == nil && ((added && !removed) || p.runsUndoneBuild(ctx, job))
 }

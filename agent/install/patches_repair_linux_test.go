@@ -45,7 +45,7 @@ func TestContainersAfterAReboot(t *testing.T) {
 				if second >= c.until {
 					now = container(system.Service{Running: true})
 				}
-				final, err = w.look(workloads.Snapshot{All: now})
+				final, err = w.evaluate(workloads.Snapshot{All: now})
 				time.Sleep(servicesPause)
 			}
 			require.Equal(t, c.fails, err != nil, name)

@@ -14,34 +14,39 @@ import (
 )
 
 const (
-	// fileRestarts records the restarts of patch sets that did not happen, or did not help.
+	// fileRestarts is the file in which patch sets keep what later decisions about reboots need.
 	fileRestarts = "restarts.json"
 	maxRestarts  = 64 << 10 // bytes
 )
 
-// restarts is the content of fileRestarts.
-type restarts struct {
-	// Unbooted is the pending kernel that the machine did not start when it restarted for the patch set Set.
+// rebootRecord is what the agent remembers about reboots and kernels between patch sets. It is stored in
+// fileRestarts.
+type rebootRecord struct {
+	// Unbooted is the new kernel that did not start when the machine rebooted for the patch set Set.
 	Unbooted string `json:"unbooted,omitempty"`
 	Set      string `json:"set,omitempty"`
-	// RejectedBy is the last patch set whose kernel was rolled back with GRUB.
+	// RejectedBy is the last patch set whose new kernel was rolled back after a trial boot.
 	RejectedBy string `json:"rejected_by,omitempty"`
-	// Rejected has the releases of such kernels that are still installed. The rollback of a newer one can uncover them.
+	// Rejected lists the releases of rolled-back kernels that are still installed. One of them could become GRUB's
+	// default again when a newer kernel is removed.
 	Rejected []string `json:"rejected,omitempty"`
-	// ChangedIn is the boot in which a set that always restarts has last begun to install packages.
+	// ChangedIn is the ID of the boot in which a patch set with the reboot policy "always" last began to install
+	// packages.
 	ChangedIn string `json:"changed_in,omitempty"`
-	// Refused says why the machine did not restart in the boot BootID.
+	// Refused says why the machine refused to reboot during the boot BootID.
 	Refused string `json:"refused,omitempty"`
 	BootID  string `json:"boot_id,omitempty"`
-	// Files is what the check before a reboot compares /boot with.
+	// Files is the earlier state of /boot, with which it is compared before a reboot.
 	Files bootFiles `json:"files,omitzero"`
-	// Loader tells a rollback that the machine has not booted with a new loader yet.
+	// Loader records when the boot loader was changed, so that a rollback knows whether the machine has booted with
+	// it.
 	Loader newLoader `json:"loader,omitzero"`
 }
 
-// restarts reads fileRestarts. A refusal of an earlier boot is left out.
-func (p *patchInstaller) restarts(artifact string) (r restarts, err error) {
-	if err = durable.ReadJSON(p.store.Path(artifact, fileRestarts), maxRestarts, &r); errors.Is(err, fs.ErrNotExist) {
+// readRebootRecord reads the stored record of reboots. It clears a refused reboot if the machine has rebooted since.
+func (p *patchInstaller) readRebootRecord(artifact string) (r rebootRecord, err error) {
+	err = durable.ReadJSON(p.store.Path(artifact, fileRestarts), maxRestarts, &r)
+	if errors.Is(err, fs.ErrNotExist) {
 		return r, nil
 	}
 	if boot, _ := p.host.BootID(); boot != r.BootID {
@@ -50,20 +55,21 @@ func (p *patchInstaller) restarts(artifact string) (r restarts, err error) {
 	return r, err
 }
 
-// restart decides whether the machine restarts after the install. A kernel that an earlier set could not
-// boot is no reason. The same set tries again, because an operator has asked for that.
-func (p *patchInstaller) restart(ctx context.Context, job *Job) (Restart, error) {
+// decideReboot returns whether the machine must reboot after the install. It does not reboot for a kernel that
+// failed to boot with an earlier patch set. A retry of that same set does reboot, because an operator has asked for
+// it.
+func (p *patchInstaller) decideReboot(ctx context.Context, job *Job) (Restart, error) {
 	if job.Kept {
-		return p.restartBack(ctx, job)
+		return p.rollbackRestart(ctx, job)
 	}
-	policy := job.how().Reboot
+	policy := job.spec().Reboot
 	if policy != api.RebootIfNeeded && policy != api.RebootAlways {
 		return RestartNone, nil
 	}
-	if waits, err := p.awaitsScripts(job); waits || err != nil {
+	if waits, err := p.nextKernelHasFailedScript(job); waits || err != nil {
 		return RestartNone, err
 	}
-	last, err := p.restarts(job.New.Name)
+	last, err := p.readRebootRecord(job.New.Name)
 	if err != nil {
 		return RestartNone, err
 	}
@@ -92,8 +98,9 @@ func (p *patchInstaller) restart(ctx context.Context, job *Job) (Restart, error)
 	return RestartNone, nil
 }
 
-// outdatedServices returns the services for which the set wants a restart. The agent is not among them, because its own
-// package restarts it. A machine that may not restart owes none: its scans name the services until someone restarts them.
+// outdatedServices returns the services that still run replaced code, if the patch set asks for a reboot in that
+// case. It leaves out the agent, which its own package restarts. It returns none if reboots are forbidden; scans
+// then report those services.
 func (p *patchInstaller) outdatedServices(job *Job) ([]string, error) {
 	if job.Empty || job.NoReboot {
 		return nil, nil
@@ -102,35 +109,38 @@ func (p *patchInstaller) outdatedServices(job *Job) ([]string, error) {
 	if err != nil || !set.RebootForServices {
 		return nil, err
 	}
-	services, _ := p.host.Machine.OutdatedServices() // the next scan reports if some were not examined
+	services, _ := p.host.Machine.OutdatedServices() // errors are ignored here, because the next scan reports services that could not be examined
 	return slices.DeleteFunc(services, func(name string) bool { return name == "redflag-agent.service" }), nil
 }
 
-// noteChange records what later decisions about reboots need to know of the time before a set's first change.
-func (p *patchInstaller) noteChange(job *Job) error {
-	return errors.Join(p.noteBootFiles(job), p.noteLoader(job), p.noteOwedRestart(job))
+// recordBootState saves the state of /boot and the boot ID before a patch set changes any package. Later decisions
+// about reboots and rollbacks need them.
+func (p *patchInstaller) recordBootState(job *Job) error {
+	return errors.Join(p.recordBootFiles(job), p.recordLoaderChange(job), p.recordOwedReboot(job))
 }
 
-// noteOwedRestart records that a set which always restarts begins to install packages.
-func (p *patchInstaller) noteOwedRestart(job *Job) error {
-	if job.Empty || job.how().Reboot != api.RebootAlways {
+// recordOwedReboot stores the current boot ID when a patch set with the reboot policy "always" begins, so that a
+// retry knows whether the reboot has happened.
+func (p *patchInstaller) recordOwedReboot(job *Job) error {
+	if job.Empty || job.spec().Reboot != api.RebootAlways {
 		return nil
 	}
-	r, _ := p.restarts(job.New.Name) // a damaged file is replaced
-	r.ChangedIn, _ = p.host.BootID() // without one the machine does not restart either
+	r, _ := p.readRebootRecord(job.New.Name) // an unreadable file is overwritten below
+	r.ChangedIn, _ = p.host.BootID()         // errors are ignored, because without a boot ID the machine is never rebooted
 	return durable.WriteJSON(p.store.Path(job.New.Name, fileRestarts), r)
 }
 
-// missedRestart reports whether the current set has left its packages, and has failed before its restart.
-func (p *patchInstaller) missedRestart(job *Job) bool {
-	r, _ := p.restarts(job.New.Name) // restart reports the error
+// missedReboot reports whether the previous attempt installed packages and then failed, and the machine has not
+// rebooted since.
+func (p *patchInstaller) missedReboot(job *Job) bool {
+	r, _ := p.readRebootRecord(job.New.Name) // errors are ignored here, because decideReboot reports them
 	boot, err := p.host.BootID()
 	failed := job.Old != nil && job.Old.Unproven
 	return failed && err == nil && r.ChangedIn == boot
 }
 
-// verifyKernel returns an error if the machine has restarted for a kernel, and runs an older one. Without a restart it
-// looks at the kernel that the next one will start.
+// verifyKernel returns an error if the machine has rebooted for a new kernel, but still runs an older one. If there
+// was no reboot, it checks that the default kernel could boot.
 func (p *patchInstaller) verifyKernel(ctx context.Context, job *Job) error {
 	if job.Kept {
 		return p.verifyRevert(ctx, job)
@@ -145,7 +155,7 @@ func (p *patchInstaller) verifyKernel(ctx context.Context, job *Job) error {
 	if kernel == "" {
 		return nil
 	}
-	r, _ := p.restarts(job.New.Name) // a damaged file is replaced
+	r, _ := p.readRebootRecord(job.New.Name) // an unreadable file is overwritten below
 	r.Unbooted = kernel
 	r.Set = job.New.Version
 	if err := durable.WriteJSON(p.store.Path(job.New.Name, fileRestarts), r); err != nil {
@@ -154,12 +164,14 @@ func (p *patchInstaller) verifyKernel(ctx context.Context, job *Job) error {
 	return api.Failf(api.ErrorBoot, "the machine has rebooted, and did not boot the new kernel: %s; check the default of its boot loader, then retry", kernel)
 }
 
-// postpone implements postponer. The packages work without the restart, so the set stays.
+// postpone implements postponer. It records that the machine has refused to reboot. The patch set stays installed,
+// because its packages work without the reboot.
 func (p *patchInstaller) postpone(job *Job, why error) {
 	fmt.Fprintf(&job.out.all, "the machine should reboot, and has refused: %v\n", why)
-	r, err := p.restarts(job.New.Name)
+	r, err := p.readRebootRecord(job.New.Name)
 	if err == nil {
-		r.Refused, r.BootID = clip(why.Error()), job.BootID
+		r.Refused = clipCause(why.Error())
+		r.BootID = job.BootID
 		err = durable.WriteJSON(p.store.Path(job.New.Name, fileRestarts), r)
 	}
 	if err != nil {
@@ -167,8 +179,8 @@ func (p *patchInstaller) postpone(job *Job, why error) {
 	}
 }
 
-// RefusedReboot says why the machine has not restarted for a patch set since it booted, or "".
+// RefusedReboot returns why the machine has refused a patch set's reboot since it last booted, or "" if it has not.
 func (e *Engine) RefusedReboot() string {
-	r, _ := e.patches().restarts(api.PatchesArtifact) // without the file none is known
+	r, _ := e.patches().readRebootRecord(api.PatchesArtifact) // an unreadable file counts as no refusal
 	return r.Refused
 }

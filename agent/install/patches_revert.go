@@ -21,37 +21,42 @@ import (
 	"redflag/internal/ownversion"
 )
 
-// recordBefore makes job.Old a patch set of the versions that the install will replace. If the
-// same set is current already, as in a retry, this install replaces only what the last one has
-// left: then the record of the last one is continued.
-func (p *patchInstaller) recordBefore(job *Job, set *api.PatchSet, plan *patchset.Plan) error {
-	before, saved := api.PatchSet{Frozen: set.Frozen, Indexes: set.Indexes}, plan.Saved
-	confined := job.New.Install.Confined // a rollback trusts an index no more than the set from which it has it
+// recordOldVersions stores the package versions that the install will replace as a patch set of their own, and sets
+// job.Old to it. In a retry of the current set it extends the existing record, so that a rollback undoes all
+// attempts.
+func (p *patchInstaller) recordOldVersions(job *Job, set *api.PatchSet, plan *patchset.Plan) error {
+	before := api.PatchSet{Frozen: set.Frozen, Indexes: set.Indexes}
+	saved := plan.Saved
+	confined := job.New.Install.Confined // the rollback gets the same restrictions as the set whose package indexes it uses
 	for _, c := range plan.Changes {
 		if c.Installed != "" && c.Version != "" {
 			before.Packages = append(before.Packages, api.PatchPackage{Name: c.Name, Arch: c.Arch, Version: c.Installed})
 		}
 	}
-	undo, kernel := plan.Undo, p.host.Machine.RunningKernel()
-	last, again := job.Old, job.Old != nil && job.Old.Version == job.New.Version
+	undo := plan.Undo
+	kernel := p.host.Machine.RunningKernel()
+	last := job.Old
+	again := job.Old != nil && job.Old.Version == job.New.Version
 	if again {
 		var err error
-		if last, err = p.store.Previous(job.New.Name); err != nil {
+		last, err = p.store.Previous(job.New.Name)
+		if err != nil {
 			return err
 		}
 	}
 	if last != nil {
-		if old, err := p.patchJob(job, *last, true); err == nil { // its indexes are more likely to have them
+		if old, err := p.patchJob(job, *last, true); err == nil { // prefer the previous set's indexes, which are more likely to list the old versions
 			confined = confined || old.Confined
 			before.Indexes = slices.Concat(old.Set.Indexes, slices.DeleteFunc(slices.Clone(set.Indexes), func(i api.FrozenIndex) bool {
 				return slices.ContainsFunc(old.Set.Indexes, func(o api.FrozenIndex) bool { return o.Origins[0] == i.Origins[0] })
 			}))
 			if again {
-				first, err := p.undoOf(job, job.Old, last)
+				first, err := p.readUndo(job, job.Old, last)
 				if err != nil {
 					return err
 				}
-				undo, kernel = mergeUndo(first, undo), p.kernelBefore(last)
+				undo = mergeUndo(first, undo)
+				kernel = p.kernelBefore(last)
 				saved = slices.Concat(saved, p.savedFor(last))
 				before.Packages = append(before.Packages, slices.DeleteFunc(old.Set.Packages, func(x api.PatchPackage) bool {
 					return slices.ContainsFunc(before.Packages, func(b api.PatchPackage) bool { return b.Name == x.Name && b.Arch == x.Arch })
@@ -84,14 +89,15 @@ func (p *patchInstaller) recordBefore(job *Job, set *api.PatchSet, plan *patchse
 			return err
 		}
 	}
-	job.Old, job.New.Previous = &old, old.FolderName()
+	job.Old = &old
+	job.New.Previous = old.FolderName()
 	return p.store.SaveRecord(job.New)
 }
 
-// savedFor returns the files in dirSaved that a rollback to a record needs.
+// savedFor returns the names of the saved package files that a rollback to the record before needs.
 func (p *patchInstaller) savedFor(before *versions.Record) (names []string) {
 	if before != nil {
-		_ = durable.ReadJSON(p.store.Files(before, fileSaved), api.MaxPatchSet, &names) // an earlier agent has saved none
+		_ = durable.ReadJSON(p.store.Files(before, fileSaved), api.MaxPatchSet, &names) // older agents did not write this file
 	}
 	return names
 }
@@ -103,7 +109,7 @@ func (p *patchInstaller) pruneSaved(name string) error {
 		return err
 	}
 	needed := p.savedFor(before)
-	files, _ := os.ReadDir(p.store.Path(name, dirSaved)) // only apt has the directory
+	files, _ := os.ReadDir(p.store.Path(name, dirSaved)) // the directory exists only on machines with apt
 	for _, f := range files {
 		if !slices.Contains(needed, f.Name()) {
 			err = errors.Join(err, os.Remove(p.store.Path(name, dirSaved, f.Name())))
@@ -112,12 +118,12 @@ func (p *patchInstaller) pruneSaved(name string) error {
 	return err
 }
 
-// revert returns to the versions before after a failed health check or trial boot. After another failure
-// it only repairs what dpkg has left half-way. The set is then current, although some of its
-// packages are missing: the next try and an operator's rollback continue from there.
+// revert handles a failed patch set. After a failed health check or trial boot, it restores all previous versions.
+// After any other failure, it rolls back only the packages that are half-installed. The set then counts as current,
+// so that a retry or an operator's rollback continues from that state.
 func (p *patchInstaller) revert(ctx context.Context, job *Job) error {
 	err := p.restore(ctx, job)
-	if errors.Is(err, errNoRollback) && p.escalate(ctx, job) {
+	if errors.Is(err, errNoRollback) && p.widenRollbackIfUnbootable(ctx, job) {
 		err = p.restore(ctx, job)
 	}
 	if errors.Is(err, errNoRollback) && !job.Kept {
@@ -127,7 +133,8 @@ func (p *patchInstaller) revert(ctx context.Context, job *Job) error {
 	return err
 }
 
-// partialError describes the state of a machine after a failed patch set. It matches errNoRollback.
+// partialError describes a machine on which a failed patch set was not, or not fully, rolled back. It wraps
+// errNoRollback.
 type partialError string
 
 func (e partialError) Error() string { return string(e) }
@@ -136,9 +143,10 @@ func (e partialError) Unwrap() error { return errNoRollback }
 
 const errUpgradedStay = partialError("the packages that were upgraded stay")
 
-// restore does the work of revert. A partialError says that upgraded packages stay.
+// restore rolls back all or part of a failed patch set, depending on the failure. It returns a partialError if
+// upgraded packages remain.
 func (p *patchInstaller) restore(ctx context.Context, job *Job) error {
-	manager, work, err := p.current(job)
+	manager, work, err := p.managerAndJob(job)
 	if err != nil {
 		return err
 	}
@@ -146,7 +154,7 @@ func (p *patchInstaller) restore(ctx context.Context, job *Job) error {
 		return err
 	}
 	if job.Upgrade {
-		return p.keepUpgrade(ctx, job)
+		return p.handleFailedUpgrade(ctx, job)
 	}
 	if job.rolledBackInPart() {
 		return partialError("the other changes of the rollback stay")
@@ -154,32 +162,32 @@ func (p *patchInstaller) restore(ctx context.Context, job *Job) error {
 	if job.Old == nil {
 		return errUpgradedStay
 	}
-	if !job.undoesAll() {
-		return p.restorePart(ctx, job, manager, work)
+	if !job.needsFullRollback() {
+		return p.rollBackFailedOnly(ctx, job, manager, work)
 	}
 	if !job.Kept {
-		if err := p.beginReturn(ctx, job); err != nil {
+		if err := p.beginKernelRollback(ctx, job); err != nil {
 			return err
 		}
 	}
-	err = p.backWhole(ctx, job, manager)
+	err = p.rollBackAll(ctx, job, manager)
 	if !job.Kept {
 		err = p.eraseKernels(ctx, job, err)
 	}
 	if err == nil && !job.Kept {
-		err = p.restored(ctx, job, manager)
+		err = p.checkRestored(ctx, job, manager)
 	}
 	switch {
 	case errors.Is(err, transaction.ErrDetached):
 		return err
 	case err != nil:
-		return partialError("the versions before could not be restored: " + errors.Join(err, p.finish(ctx, job, manager)).Error())
+		return partialError("the versions before could not be restored: " + errors.Join(err, p.finishPending(ctx, job, manager)).Error())
 	}
 	return p.fileInstaller.revert(ctx, job)
 }
 
-// finish lets the package manager finish the half-installed packages, if there are any.
-func (p *patchInstaller) finish(ctx context.Context, job *Job, manager packages.Manager) error {
+// finishPending lets the package manager complete half-installed packages, if there are any.
+func (p *patchInstaller) finishPending(ctx context.Context, job *Job, manager packages.Manager) error {
 	broken, waiting, err := manager.Unfinished(ctx)
 	command := manager.Finish(job.timeout())
 	if err != nil || len(broken)+len(waiting) == 0 || len(command.Argv) == 0 {
@@ -190,11 +198,12 @@ func (p *patchInstaller) finish(ctx context.Context, job *Job, manager packages.
 	return transaction.Run(ctx, p.store.Path(job.New.Name, dirPatches, "finish"), command, io.Discard)
 }
 
-// restored returns an error unless the machine has all versions from before the install.
-func (p *patchInstaller) restored(ctx context.Context, job *Job, manager packages.Manager) error {
-	missing, err := p.unrestored(ctx, job, manager)
+// checkRestored returns an error unless the machine has all package versions, and the kernel, from before the
+// install.
+func (p *patchInstaller) checkRestored(ctx context.Context, job *Job, manager packages.Manager) error {
+	missing, err := p.missingOldVersions(ctx, job, manager)
 	if err == nil {
-		err = p.leftKernel(ctx, job, job.mayRestartBack())
+		err = p.checkKernelRolledBack(ctx, job, job.mayRebootInRollback())
 	}
 	if len(missing) > 0 {
 		return errors.Join(fmt.Errorf("%s; the other packages were rolled back", patchset.Names(missing)), err)
@@ -202,37 +211,37 @@ func (p *patchInstaller) restored(ctx context.Context, job *Job, manager package
 	return err
 }
 
-// unrestored returns the versions from before the install that the machine lacks.
-func (p *patchInstaller) unrestored(ctx context.Context, job *Job, manager packages.Manager) (missing []api.PackageChange, err error) {
+// missingOldVersions returns the package versions from before the install that a rollback has not restored.
+func (p *patchInstaller) missingOldVersions(ctx context.Context, job *Job, manager packages.Manager) (missing []api.PackageChange, err error) {
 	if m, ok := manager.(packages.DpkgUser); ok {
-		return p.inverted(ctx, job, m.Database())
+		return p.missingOldVersionsDpkg(ctx, job, m.Database())
 	}
-	return p.invertedRPM(ctx, job)
+	return p.missingOldVersionsRPM(ctx, job)
 }
 
-// backWhole installs all versions before.
-func (p *patchInstaller) backWhole(ctx context.Context, job *Job, manager packages.Manager) error {
+// rollBackAll reinstalls the previous version of every package that the patch set has changed.
+func (p *patchInstaller) rollBackAll(ctx context.Context, job *Job, manager packages.Manager) error {
 	work, err := p.patchJob(job, *job.Old, true)
 	if err != nil || len(work.Set.Packages) == 0 { // the set has replaced nothing on this machine
 		return err
 	}
 	if !job.Kept {
-		if err := p.invert(ctx, job, manager, work); err != nil {
+		if err := p.fillRollbackJob(ctx, job, manager, work); err != nil {
 			return err
 		}
 	}
-	plan, err := p.planBack(ctx, job, manager, work)
+	plan, err := p.planRollback(ctx, job, manager, work)
 	if err != nil {
 		return err
 	}
 	return p.configuration(job, manager).rollBack(ctx, &job.New, plan.Changes, func() error {
 		switch {
 		case len(plan.Changes) > 0:
-			return p.runBack(ctx, job, manager, work)
+			return p.runRollback(ctx, job, manager, work)
 		case len(plan.Result.Kept) > 0:
 			return whyKept(plan)
-		case len(work.Set.Packages) == 0 || p.observe(ctx, job) != nil:
-			return nil //nolint:nilerr // an earlier run of the agent has returned to them
+		case len(work.Set.Packages) == 0 || p.compareWithPlan(ctx, job) != nil:
+			return nil //nolint:nilerr // the old versions were restored before the agent restarted
 		case job.Kept:
 			return errors.New("a rollback is not undone")
 		default:
@@ -241,9 +250,9 @@ func (p *patchInstaller) backWhole(ctx context.Context, job *Job, manager packag
 	})
 }
 
-// planBack returns the plan of an automatic rollback.
-func (p *patchInstaller) planBack(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job) (*patchset.Plan, error) {
-	if transaction.Pending(p.transactionDir(job)) { // the package manager works since an earlier run of the agent
+// planRollback plans an automatic rollback and downloads its packages.
+func (p *patchInstaller) planRollback(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job) (*patchset.Plan, error) {
+	if transaction.Pending(p.transactionDir(job)) { // the package manager is still running from before the agent restarted
 		return work.Plan()
 	}
 	if err := work.Clear(); err != nil {
@@ -257,7 +266,8 @@ func (p *patchInstaller) planBack(ctx context.Context, job *Job, manager package
 	return plan, err
 }
 
-// whyKept returns the package manager's reason for the first package that a rollback leaves out, or nil.
+// whyKept returns the package manager's reason for the first package that it cannot roll back, or nil if there is
+// none.
 func whyKept(plan *patchset.Plan) error {
 	if kept := plan.Result.Kept; len(kept) > 0 {
 		return errors.New(kept[0].Name + ": " + kept[0].Reason)
@@ -265,8 +275,8 @@ func whyKept(plan *patchset.Plan) error {
 	return nil
 }
 
-// runBack carries out the result of planBack.
-func (p *patchInstaller) runBack(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job) error {
+// runRollback runs the package manager on the plan that planRollback has made.
+func (p *patchInstaller) runRollback(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job) error {
 	out := &process.Tail{}
 	command, err := manager.Command(work, job.timeout())
 	if err != nil {

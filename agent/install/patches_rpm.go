@@ -16,22 +16,23 @@ import (
 	"redflag/api"
 )
 
-// dnf and zypper install a kernel beside the previous one, so no downgrade undoes it. A rollback removes it in a step
-// of its own, which needs no link and also follows downgrades that have failed.
+// dnf and zypper install a new kernel beside the previous one, so a downgrade does not remove it. A rollback removes
+// it in a separate step, which needs no network, and runs even if the downgrades have failed.
 
 // dirErase is the directory of the transaction that removes kernels.
 const dirErase = "erase"
 
-// rpmRollback is what remains of the job's patch set on a machine with rpm.
+// rpmRollback lists what is still to be rolled back on a machine that uses rpm.
 type rpmRollback struct {
 	rpm.Rollback
 
-	runsNew bool // the set has added the running kernel
-	hasNew  bool // and that is still installed
+	runsNew bool // the running kernel was installed by the patch set
+	hasNew  bool // that kernel's package is still installed
 }
 
-// remainingRPM is remaining for dnf and zypper. With another package manager nothing remains.
-func (p *patchInstaller) remainingRPM(ctx context.Context, job *Job) (r rpmRollback, err error) {
+// remainingRollbackRPM returns the changes of the job's patch set that are still to be rolled back with dnf or
+// zypper. On a machine with dpkg it returns nothing.
+func (p *patchInstaller) remainingRollbackRPM(ctx context.Context, job *Job) (r rpmRollback, err error) {
 	set, before := job.setAndBefore()
 	if _, ok := p.host.Machine.Manager().(packages.DpkgUser); ok || set == nil || before == nil {
 		return r, nil
@@ -55,21 +56,22 @@ func (p *patchInstaller) remainingRPM(ctx context.Context, job *Job) (r rpmRollb
 			continue
 		}
 		has := installed.Has(u.Name, u.Arch, u.Installed)
-		imageStays = imageStays || has && !patchset.Has(r.Kernels, u.PackageChange)
+		imageStays = imageStays || (has && !patchset.Has(r.Kernels, u.PackageChange))
 		if rpm.IsRelease(u.Installed, u.Arch, p.host.Machine.RunningKernel()) {
 			r.runsNew = true
 			r.hasNew = r.hasNew || has
 		}
 	}
-	if imageStays || r.hasNew && p.whyKernelStays(job) != "" { // the packages of a kernel go or stay together
+	if imageStays || (r.hasNew && p.whyKernelStays(job) != "") { // if a kernel's image stays, all its other packages stay too
 		r.Kernels = nil
 	}
 	return r, nil
 }
 
-// invertRPM is invert for dnf and zypper. It leaves the kernels to eraseKernels.
-func (p *patchInstaller) invertRPM(ctx context.Context, job *Job, work *patchset.Job) error {
-	r, err := p.remainingRPM(ctx, job)
+// fillRollbackJobRPM sets the packages of work to the downgrades that are still needed with dnf or zypper. Kernels
+// are left to eraseKernels.
+func (p *patchInstaller) fillRollbackJobRPM(ctx context.Context, job *Job, work *patchset.Job) error {
+	r, err := p.remainingRollbackRPM(ctx, job)
 	work.Set.Packages = nil
 	for _, c := range r.Downgrades {
 		work.Set.Packages = append(work.Set.Packages, api.PatchPackage{Name: c.Name, Arch: c.Arch, Version: c.Version})
@@ -77,8 +79,9 @@ func (p *patchInstaller) invertRPM(ctx context.Context, job *Job, work *patchset
 	return err
 }
 
-// eraseKernels removes the kernels that dnf or zypper have added. downgraded is the result of the rollback so far, which
-// it passes on. If rpm refuses, the job's output says why, and invertedRPM finds the kernel.
+// eraseKernels removes the kernels that the patch set has added with dnf or zypper. It returns downgraded, the error
+// of the preceding downgrades. If rpm refuses the removal, that is only written to the job's output; a later check
+// finds the kernel.
 func (p *patchInstaller) eraseKernels(ctx context.Context, job *Job, downgraded error) error {
 	if errors.Is(downgraded, transaction.ErrDetached) {
 		return downgraded
@@ -86,13 +89,13 @@ func (p *patchInstaller) eraseKernels(ctx context.Context, job *Job, downgraded 
 	dir := p.store.Path(job.New.Name, dirErase)
 	stopped, cancel := transaction.UntilStop(ctx, job.Stop)
 	defer cancel()
-	if err := transaction.Wait(stopped, dir); err != nil { // for an earlier run of the agent
+	if err := transaction.Wait(stopped, dir); err != nil { // a removal may still be running from before the agent restarted
 		return err
 	}
 	if err := os.RemoveAll(dir); err != nil {
 		return errors.Join(downgraded, err)
 	}
-	r, err := p.remainingRPM(ctx, job)
+	r, err := p.remainingRollbackRPM(ctx, job)
 	if err != nil || len(r.Kernels) == 0 {
 		return errors.Join(downgraded, err)
 	}
@@ -107,17 +110,19 @@ func (p *patchInstaller) eraseKernels(ctx context.Context, job *Job, downgraded 
 	return downgraded
 }
 
-// runningKernelRPM is runningKernel for dnf and zypper.
-func (p *patchInstaller) runningKernelRPM(ctx context.Context, job *Job) (added, removed bool, err error) {
-	r, err := p.remainingRPM(ctx, job)
+// runningKernelStateRPM reports whether the patch set installed the running kernel with dnf or zypper (added), and
+// whether its package has been removed since (removed).
+func (p *patchInstaller) runningKernelStateRPM(ctx context.Context, job *Job) (added, removed bool, err error) {
+	r, err := p.remainingRollbackRPM(ctx, job)
 	return r.runsNew, r.runsNew && !r.hasNew, err
 }
 
-// invertedRPM is inverted for dnf and zypper.
-func (p *patchInstaller) invertedRPM(ctx context.Context, job *Job) (missing []api.PackageChange, err error) {
-	r, err := p.remainingRPM(ctx, job)
+// missingOldVersionsRPM returns the changes that a rollback with dnf or zypper has not undone, and writes the
+// packages that stay to the job's output.
+func (p *patchInstaller) missingOldVersionsRPM(ctx context.Context, job *Job) (missing []api.PackageChange, err error) {
+	r, err := p.remainingRollbackRPM(ctx, job)
 	missing = slices.Concat(r.Downgrades, r.Kernels)
-	job.notePackages("removed by the patch set, and not installed again", r.Removed)
-	job.noteStaying(r.Foreign, r.Added, missing)
+	job.reportPackages("removed by the patch set, and not installed again", r.Removed)
+	job.reportNotRolledBack(r.Foreign, r.Added, missing)
 	return missing, err
 }

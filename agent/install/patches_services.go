@@ -20,46 +20,47 @@ import (
 
 // Files in a version's directory that describe the services and containers before its install.
 const (
-	// fileStopped lists the services that were not running, one on each line. Agents of earlier versions
-	// write and read it too, and a patch set can replace the agent.
+	// fileStopped lists the services that were not running, one per line. Its format must not change, because a
+	// patch set can replace the agent with another version that reads it.
 	fileStopped = ".failed-services"
 	fileRunning = ".running-services"
 	maxServices = 1 << 20 // bytes
 )
 
 const (
-	// servicesPause is the time between two looks at the services. One that crashes soon after each start
-	// does not pass two looks.
+	// servicesPause is the time between two checks of the services. A service must pass two in a row, which exposes
+	// one that crashes soon after each start.
 	servicesPause = 2 * time.Second
-	// stoppedWait is how long a service may be stopped while nothing suggests that it starts again.
+	// stoppedWait is how long the agent waits for a stopped service that shows no sign of starting again.
 	stoppedWait = 2 * servicesPause
-	// containersWait is how long a container may keep crashing after a reboot. Docker starts all at once, so one may only
-	// lack its database, and it doubles the pause after each crash.
+	// containersWait is how long a container may keep crashing after a reboot. Docker starts all containers at once,
+	// so one may only be waiting for its database, and Docker doubles the pause after each crash.
 	containersWait = 5 * time.Minute
 )
 
-// running is the content of fileRunning.
+// running records which services and containers ran before an install. It is stored in fileRunning.
 type running struct {
 	workloads.Record
 
 	BootID string `json:"boot_id"`
-	// Drained lists the daemons that the hooks have stopped. Before the checks, only a restart starts the services among
-	// them, and nothing starts the containers.
+	// Drained lists the services and containers that the administrator's hooks stopped before the install. They are
+	// not expected to run during the checks, except for services after a reboot.
 	Drained []string `json:"drained,omitempty"`
-	// Checks has the health checks of the set that passed.
+	// Checks lists the patch set's health checks that passed before the install.
 	Checks []api.HealthCheck `json:"checks,omitempty"`
 
 	stopped []string // the content of fileStopped
 }
 
-// recordServices records which services and containers run, and which checks pass, before the install. One that the same
-// set has broken earlier counts as running, and one that another set has broken does not.
+// recordServices records which services and containers run, and which health checks pass, before the install. A
+// workload that an earlier attempt of the same set has broken is recorded as running, so that the retry must fix it.
+// One that another set has broken is not.
 func (p *patchInstaller) recordServices(ctx context.Context, job *Job) error {
-	broken, err := p.reviewHarm(ctx, job)
-	if err != nil && !job.Kept { // a rollback does without
+	broken, err := p.reviewBreakage(ctx, job)
+	if err != nil && !job.Kept { // a rollback must go ahead even if the record cannot be read
 		return err
 	}
-	now, err := expecting(broken).Look(ctx, p.host.Machine)
+	now, err := workloadsOf(broken).Look(ctx, p.host.Machine)
 	if err != nil {
 		return err
 	}
@@ -67,7 +68,7 @@ func (p *patchInstaller) recordServices(ctx context.Context, job *Job) error {
 		fmt.Fprintf(&job.out.all, "containers are not checked after this install, because %v\n", now.EngineErr)
 	}
 	before := running{Record: *now.Record()}
-	before.BootID, _ = p.host.BootID() // without one the machine does not restart either
+	before.BootID, _ = p.host.BootID() // errors are ignored, because without a boot ID the machine is never rebooted
 	for _, w := range now.All {
 		if !w.Running && w.Engine == "" {
 			before.stopped = append(before.stopped, w.Name)
@@ -82,7 +83,7 @@ func (p *patchInstaller) recordServices(ctx context.Context, job *Job) error {
 			before.Demand(w)
 		}
 	}
-	for _, c := range job.how().Checks {
+	for _, c := range job.spec().Checks {
 		if runCheck(ctx, c) == nil {
 			before.Checks = append(before.Checks, c)
 		}
@@ -94,9 +95,10 @@ func (p *patchInstaller) recordServices(ctx context.Context, job *Job) error {
 	)
 }
 
-// recordDrained records which services and containers have stopped since recordServices, while the owner's hooks ran.
+// recordDrained records which services and containers the administrator's hooks have stopped, so that the install is
+// not blamed for them.
 func (p *patchInstaller) recordDrained(ctx context.Context, job *Job) error {
-	before, err := p.recorded(&job.New)
+	before, err := p.readServicesBefore(&job.New)
 	if err != nil || len(before.Daemons) == 0 {
 		return err
 	}
@@ -115,8 +117,9 @@ func (p *patchInstaller) recordDrained(ctx context.Context, job *Job) error {
 	return durable.WriteJSON(p.store.Files(&job.New, fileRunning), before)
 }
 
-// recorded reads the files of recordServices. One that is missing gives a zero value.
-func (p *patchInstaller) recorded(set *versions.Record) (*running, error) {
+// readServicesBefore returns the services and containers that were recorded before the install of a set. Missing
+// files give an empty record.
+func (p *patchInstaller) readServicesBefore(set *versions.Record) (*running, error) {
 	before := &running{}
 	if err := durable.ReadJSON(p.store.Files(set, fileRunning), maxServices, before); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
@@ -130,13 +133,14 @@ func (p *patchInstaller) recorded(set *versions.Record) (*running, error) {
 	return before, err
 }
 
-// WorkingBefore returns what a patch set has recorded when it was staged, and nil for any other change. p may be nil.
+// WorkingBefore returns the services and containers that ran before a patch set was installed. It returns nil for
+// any other kind of install, and if p is nil.
 func (e *Engine) WorkingBefore(p *Progress) *workloads.Record {
 	if p == nil || p.Stage == StageNew || p.New.Install.Kind() != api.InstallPatches {
 		return nil
 	}
-	before, err := e.patches().recorded(&p.New)
-	if err != nil { // the checks report it
+	before, err := e.patches().readServicesBefore(&p.New)
+	if err != nil { // verifyServices reports this error
 		return nil
 	}
 	return &before.Record
@@ -145,7 +149,7 @@ func (e *Engine) WorkingBefore(p *Progress) *workloads.Record {
 // verifyServices returns an error if a service or container that ran before the install does not run now, or a new service
 // has failed. It waits for those that are still starting, as they are after a reboot.
 func (p *patchInstaller) verifyServices(ctx context.Context, job *Job) error {
-	before, err := p.recorded(&job.New)
+	before, err := p.readServicesBefore(&job.New)
 	if err != nil {
 		return err
 	}
@@ -157,29 +161,30 @@ func (p *patchInstaller) verifyServices(ctx context.Context, job *Job) error {
 		now, err := before.Look(ctx, p.host.Machine)
 		final := false
 		if err == nil {
-			final, err = w.look(now)
+			final, err = w.evaluate(now)
 		}
 		switch {
 		case ctx.Err() != nil:
-			return transaction.ErrDetached // the agent's next start looks again
+			return transaction.ErrDetached // the agent is stopping, and repeats this stage at its next start
 		case final || (err != nil && time.Now().After(deadline)):
 			return err
 		}
 	}
 }
 
-// serviceWait judges the services and containers after an install, look by look.
+// serviceWait holds the state between repeated checks of the services and containers after an install.
 type serviceWait struct {
 	before   *running
 	rebooted bool
-	within   time.Duration // how long one may take to recover
+	within   time.Duration // how long a workload may take to recover
 
-	since time.Time                     // the first look, or the last one at which systemd was starting services
-	last  map[string]workloads.Workload // the previous look
-	fine  bool                          // it has found nothing
+	since time.Time                     // start of the wait: the first check, or the last one at which services were still starting
+	last  map[string]workloads.Workload // the workloads at the previous check
+	fine  bool                          // the previous check found nothing down
 }
 
-// newServiceWait takes what recordServices has recorded, and changes it.
+// newServiceWait returns the state for checking the services against before, the record from before the install. It
+// modifies before, to exempt the workloads that hooks have stopped.
 func (p *patchInstaller) newServiceWait(before *running) *serviceWait {
 	boot, _ := p.host.BootID()
 	w := &serviceWait{before: before, rebooted: before.BootID != "" && boot != before.BootID, since: time.Now()}
@@ -191,9 +196,9 @@ func (p *patchInstaller) newServiceWait(before *running) *serviceWait {
 	return w
 }
 
-// look returns an error that names the services and containers which the install may have stopped. final is true if
-// another look is not needed.
-func (w *serviceWait) look(now workloads.Snapshot) (final bool, err error) {
+// evaluate compares the current services and containers with those before the install, and returns an error that
+// names the ones that are down. final is true if the result is certain, and no further check is needed.
+func (w *serviceWait) evaluate(now workloads.Snapshot) (final bool, err error) {
 	if !w.rebooted {
 		w.before.ForgetHabits(now)
 	}
@@ -207,17 +212,22 @@ func (w *serviceWait) look(now workloads.Snapshot) (final bool, err error) {
 			continue
 		}
 		down = append(down, name)
-		if w.rebooted || s.Retrying || s.Restarts > 0 || s.Engine != "" { // an engine starts its containers one by one
+		isContainer := s.Engine != ""
+		restarting := s.Retrying || s.Restarts > 0
+		if w.rebooted || restarting || isContainer { // allow more time: these may still come up, and an engine starts its containers one by one
 			patience = max(patience, w.within)
 		}
-		if w.rebooted && s.Engine != "" && (s.Retrying || s.Running) {
+		comingUp := s.Retrying || s.Running
+		if w.rebooted && isContainer && comingUp {
 			patience = max(patience, containersWait)
 		}
 		if s.Starting && s.Restarts == 0 {
 			w.since = time.Now()
 		}
 	}
-	final, w.fine, w.last = w.fine || len(w.before.Daemons) == 0, len(down) == 0, now.All
+	final = w.fine || len(w.before.Daemons) == 0
+	w.fine = len(down) == 0
+	w.last = now.All
 	if len(down) == 0 {
 		return final, nil
 	}
@@ -225,8 +235,9 @@ func (w *serviceWait) look(now workloads.Snapshot) (final bool, err error) {
 	return time.Since(w.since) >= patience, servicesError(down)
 }
 
-// isDown reports whether a workload counts against the install. After a reboot, a new failure may be one of every boot, and a
-// workload that is not enabled has been ended by that reboot, and not by a package.
+// isDown reports whether a service or container is down in a way that the install may have caused. After a reboot it
+// ignores newly failed units, which may fail at every boot, and units that are not enabled, which the reboot itself
+// has stopped.
 func (w *serviceWait) isDown(name string, now workloads.Snapshot) bool {
 	s := now.All[name]
 	was, ran := w.before.Daemons[name]
@@ -250,7 +261,7 @@ func (e servicesError) Error() string {
 	return failures.ServicesFailed + ": " + strings.Join(e, ", ")
 }
 
-// fails reports whether a health check asks for one of the services.
-func (e servicesError) fails(c api.HealthCheck) bool {
+// affectsCheck reports whether a health check tests one of the stopped services.
+func (e servicesError) affectsCheck(c api.HealthCheck) bool {
 	return c.Kind == api.CheckUnit && (slices.Contains(e, c.Target) || slices.Contains(e, c.Target+".service"))
 }

@@ -14,74 +14,86 @@ import (
 )
 
 const (
-	// bootTime and the step's time-out together are how long a trial boot may take to start the agent.
+	// A trial boot must start the agent within bootTime plus the step timeout. Otherwise the machine falls back to
+	// its previous kernel.
 	bootTime = 5 * time.Minute
-	// fallbackPoll is how long a machine that is back on its previous kernel may take to poll after its rollback.
+	// fallbackPoll is how long the agent waits for a successful poll after the machine has fallen back to its
+	// previous kernel and rolled back.
 	fallbackPoll = time.Minute
 )
 
-// errRestartAgain says that the install continues at its restart.
+// errRestartAgain means that the trial boot must be repeated, so the job returns to its reboot stage.
 var errRestartAgain = errors.New("the trial boot is repeated")
 
-// Trial is the progress of a patch set with GRUB, which boots a new kernel once.
+// Trial is the state of a trial boot: GRUB starts a new kernel once, and falls back to the previous one unless the
+// agent confirms it.
 type Trial struct {
-	// Previous is the release of the kernel on which GRUB is held, and New that of the kernel that is tried or rolled back.
+	// Previous is the release of the kernel to which GRUB is pinned. New is the release of the kernel that is being
+	// tried or rolled back.
 	Previous string `json:"previous,omitempty"`
 	New      string `json:"new,omitempty"`
-	// Started says that the agent has run in the last trial boot. Repeats counts the trials after the first.
+	// Started is true if the agent has run during the last trial boot. Repeats counts the trial boots after the
+	// first.
 	Started bool `json:"started,omitempty"`
 	Repeats int  `json:"repeats,omitempty"`
-	// Failed says that the trial has failed, so that the whole set is rolled back.
+	// Failed is true if the trial boot has failed, in which case the whole patch set is rolled back.
 	Failed bool `json:"failed,omitempty"`
-	// Returns says that a rollback leaves the running kernel installed until the machine has restarted into Previous.
+	// Returns is true if a rollback must first reboot into Previous, and only then removes the kernel New.
 	Returns bool `json:"returns,omitempty"`
 }
 
 func (p *patchInstaller) grub() boot.GRUB { return boot.Of(p.host.Machine.System) }
 
-// ownsBoot is false if the agent's restarts are only played, beside the boot loader of a real machine.
-func (p *patchInstaller) ownsBoot() bool {
+// mayChangeBootLoader is false if reboots are only simulated, as in tests. The agent must then leave the real
+// machine's boot loader alone.
+func (p *patchInstaller) mayChangeBootLoader() bool {
 	return p.host.BootIDFile == "" || p.host.Machine.Root != ""
 }
 
-// holdKernel keeps GRUB on the kernel that works, before the package manager can make another one the default.
-func (p *patchInstaller) holdKernel(ctx context.Context, job *Job) error {
+// pinKernel pins GRUB to the running kernel before packages are installed, so that a new kernel does not become the
+// default without a trial boot. In a rollback it pins the previous kernel.
+func (p *patchInstaller) pinKernel(ctx context.Context, job *Job) error {
 	if job.Trial.Returns {
-		return p.holdForReturn(ctx, job)
+		return p.pinOldKernel(ctx, job)
 	}
 	running := p.host.Machine.RunningKernel()
-	if job.Kept || job.Trial.Previous != "" || !job.mayRestartBack() || !p.ownsBoot() || !p.grub().CanHold(running) {
+	if job.Kept || job.Trial.Previous != "" {
 		return nil
 	}
-	if err := p.grub().Hold(ctx, running); err != nil { // /boot may be writable only while apt runs
+	if !job.mayRebootInRollback() || !p.mayChangeBootLoader() || !p.grub().CanHold(running) {
+		return nil
+	}
+	if err := p.grub().Hold(ctx, running); err != nil { // not fatal: on some machines /boot is writable only while apt runs
 		job.Log.Warn("a new kernel gets no trial boot", telemetry.KeyError, err)
 		fmt.Fprintf(&job.out.all, "a new kernel gets no trial boot: %v\n", err)
-		p.endHold(ctx, job)
+		p.unpinKernel(ctx, job)
 		return nil
 	}
 	job.Trial.Previous = running
 	return job.Save(&job.Progress)
 }
 
-// holdForReturn is holdKernel for a rollback by command. If /boot cannot be written, that removes the kernel before the restart.
-func (p *patchInstaller) holdForReturn(ctx context.Context, job *Job) error {
+// pinOldKernel pins GRUB to the previous kernel for an operator's rollback. If that fails, it plans the rollback
+// again, so that the new kernel is removed before the reboot instead of after it.
+func (p *patchInstaller) pinOldKernel(ctx context.Context, job *Job) error {
 	err := p.grub().Hold(ctx, job.Trial.Previous)
 	if err == nil {
 		return nil
 	}
 	job.Log.Warn("boot loader not set to the previous kernel", telemetry.KeyError, err)
-	p.endHold(ctx, job)
+	p.unpinKernel(ctx, job)
 	job.Trial = Trial{}
 	return p.planRest(ctx, job)
 }
 
-// prepareRestart implements restartPreparer. The next boot is the trial, whoever causes it.
+// prepareRestart implements restartPreparer. It checks the new kernel, and tells GRUB to try it once at the next
+// boot, whoever causes that boot.
 func (p *patchInstaller) prepareRestart(ctx context.Context, job *Job) (err error) {
 	if job.Kept {
-		return p.checkReturn(ctx, job)
+		return p.checkOldKernel(ctx, job)
 	}
-	if waited := job.BootID != ""; waited { // a kernel may have come from elsewhere
-		if err := p.holdKernel(ctx, job); err != nil {
+	if waited := job.BootID != ""; waited { // while the reboot waited, something else may have installed a kernel
+		if err := p.pinKernel(ctx, job); err != nil {
 			return err
 		}
 	}
@@ -97,25 +109,28 @@ func (p *patchInstaller) prepareRestart(ctx context.Context, job *Job) (err erro
 	}
 	if job.Trial.New == "" {
 		job.Trial = Trial{}
-		p.endHold(ctx, job)
+		p.unpinKernel(ctx, job)
 	}
 	return nil
 }
 
-// endHold does not fail a good set: releaseKernel tries again.
-func (p *patchInstaller) endHold(ctx context.Context, job *Job) {
+// unpinKernel lets GRUB boot its own default kernel again. An error is only logged, because it must not fail a good
+// patch set, and releaseKernel tries again at the end of the job.
+func (p *patchInstaller) unpinKernel(ctx context.Context, job *Job) {
 	if err := p.grub().Release(ctx); err != nil {
 		job.Log.Warn("boot configuration not restored", telemetry.KeyError, err)
 	}
 }
 
-// runsNewKernel reports whether the kernel on trial runs, even if somebody has chosen it by hand.
+// runsNewKernel reports whether the machine runs the kernel that is on trial, even if somebody has chosen it by
+// hand.
 func (p *patchInstaller) runsNewKernel(job *Job) bool {
 	return !job.Kept && job.Trial.New != job.Trial.Previous && job.Trial.New == p.host.Machine.RunningKernel()
 }
 
-// blameKernel fails the trial if services are down with the new kernel, which would otherwise become the default.
-func (p *patchInstaller) blameKernel(job *Job, err error) error {
+// failTrialIfServicesDown marks the trial boot as failed if err says that services are down while the new kernel
+// runs. Otherwise that kernel would become the default.
+func (p *patchInstaller) failTrialIfServicesDown(job *Job, err error) error {
 	if _, down := errors.AsType[servicesError](err); !down || !p.runsNewKernel(job) {
 		return err
 	}
@@ -129,7 +144,7 @@ func (p *patchInstaller) verifyTrial(ctx context.Context, job *Job) error {
 		return nil
 	}
 	fellBack := p.grub().FellBack() && !p.runsNewKernel(job)
-	interrupted := fellBack && job.Trial.Started // many machines are switched off at night
+	interrupted := fellBack && job.Trial.Started // the trial kernel did start, so the machine was probably just switched off before the checks ended
 	missed := p.grub().Due() && job.Restart == RestartSystem && job.Trial.New != p.host.Machine.RunningKernel()
 	switch {
 	case (interrupted || missed) && job.Trial.Repeats < maxTries-1:
@@ -159,8 +174,8 @@ func (j *Job) failTrial(why string) error {
 	return api.Failf(api.ErrorBoot, "%s", why)
 }
 
-// confirmKernel lets GRUB follow its own default again. The machine may have lost its power during the checks, and
-// passed them with the previous kernel.
+// confirmKernel makes the new kernel the default by unpinning GRUB. It first checks again that the new kernel runs,
+// because after a power failure the health checks may have passed on the previous one.
 func (p *patchInstaller) confirmKernel(ctx context.Context, job *Job) error {
 	if job.Kept || job.Trial.Previous == "" {
 		return nil
@@ -168,15 +183,16 @@ func (p *patchInstaller) confirmKernel(ctx context.Context, job *Job) error {
 	if err := p.verifyTrial(ctx, job); err != nil {
 		return err
 	}
-	p.endHold(ctx, job)
+	p.unpinKernel(ctx, job)
 	p.forgetRejection(job)
 	return nil
 }
 
-// forgetRejection takes the running kernel off the list of rejected ones, because it has worked now.
+// forgetRejection removes the running kernel from the list of rolled-back kernels, because it has now proved to
+// work.
 func (p *patchInstaller) forgetRejection(job *Job) {
 	running := p.host.Machine.RunningKernel()
-	r, err := p.restarts(job.New.Name)
+	r, err := p.readRebootRecord(job.New.Name)
 	if err != nil || !slices.Contains(r.Rejected, running) {
 		return
 	}
@@ -186,21 +202,25 @@ func (p *patchInstaller) forgetRejection(job *Job) {
 	}
 }
 
-// undoesAll reports whether the failure of a patch set rolls all its packages back. Of a release upgrade, it only
-// rejects the kernel.
-func (j *Job) undoesAll() bool {
+// needsFullRollback reports whether the failure rolls back all packages of the patch set, as a failed trial boot or
+// health check does. In a release upgrade, only the kernel is rolled back.
+func (j *Job) needsFullRollback() bool {
 	return j.Trial.Failed || (j.Cause != nil && j.Cause.Class == api.ErrorHealth)
 }
 
-// planReturn decides whether a rollback restarts into the previous kernel before it removes the running one.
-func (p *patchInstaller) planReturn(ctx context.Context, job *Job) error {
-	added, removed, err := p.runningKernel(ctx, job)
+// planKernelRollback decides whether a rollback must reboot into the previous kernel before it can remove the
+// running one, and records that in job.Trial.
+func (p *patchInstaller) planKernelRollback(ctx context.Context, job *Job) error {
+	added, removed, err := p.runningKernelState(ctx, job)
 	if err != nil {
 		return err
 	}
 	_, before := job.setAndBefore()
 	old := p.kernelBefore(before)
-	if added && !removed && job.mayRestartBack() && p.ownsBoot() && p.grub().CanHold(old) && p.cannotBoot(job, p.grub().Held(old)) == nil {
+	runsAddedKernel := added && !removed
+	mayReboot := job.mayRebootInRollback() && p.mayChangeBootLoader()
+	canPin := runsAddedKernel && mayReboot && p.grub().CanHold(old)
+	if canPin && p.checkBootable(job, p.grub().Held(old)) == nil {
 		job.Trial.Previous = old
 	}
 	running := p.host.Machine.RunningKernel()
@@ -211,18 +231,19 @@ func (p *patchInstaller) planReturn(ctx context.Context, job *Job) error {
 	return nil
 }
 
-// beginReturn is planReturn for the rollback of a failed install, which usually holds the right kernel already.
-func (p *patchInstaller) beginReturn(ctx context.Context, job *Job) error {
+// beginKernelRollback cancels a pending trial boot after a failed install, and pins GRUB to the previous kernel if
+// the rollback must reboot into it.
+func (p *patchInstaller) beginKernelRollback(ctx context.Context, job *Job) error {
 	if job.Trial.Previous != "" {
 		if err := p.grub().Cancel(ctx); err != nil {
 			job.Log.Warn("trial boot not cancelled", telemetry.KeyError, err)
 		}
 	}
-	if err := p.noteBootFiles(job); err != nil { // the rollback may remove those of the running kernel
+	if err := p.recordBootFiles(job); err != nil { // record them now, because the rollback may remove the running kernel's files
 		job.Log.Warn("sizes of the running kernel's files not recorded", telemetry.KeyError, err)
 	}
 	was := job.Trial
-	if err := p.planReturn(ctx, job); err != nil || job.Trial == was {
+	if err := p.planKernelRollback(ctx, job); err != nil || job.Trial == was {
 		return err
 	}
 	if job.Trial.Previous != was.Previous {
@@ -232,32 +253,34 @@ func (p *patchInstaller) beginReturn(ctx context.Context, job *Job) error {
 		}
 	}
 	if job.Trial.Returns && !was.Returns {
-		job.Cause = &api.Failure{Class: job.Cause.Class, Message: clip("with the kernel " + job.Trial.New + ": " + job.Cause.Message)}
+		job.Cause = &api.Failure{Class: job.Cause.Class, Message: clipCause("with the kernel " + job.Trial.New + ": " + job.Cause.Message)}
 	}
 	return job.Save(&job.Progress)
 }
 
-// returned implements returner.
-func (p *patchInstaller) returned(job *Job) bool {
+// isBackOnOldKernel implements returner. It reports whether a rollback has rebooted into the previous kernel.
+func (p *patchInstaller) isBackOnOldKernel(job *Job) bool {
 	return job.Trial.Returns && job.Trial.Previous == p.host.Machine.RunningKernel()
 }
 
-// leavesKernel reports whether a rollback has yet to restart into the previous kernel.
-func (p *patchInstaller) leavesKernel(job *Job) bool { return job.Trial.Returns && !p.returned(job) }
+// mustRebootToOldKernel reports whether a rollback still has to reboot into the previous kernel.
+func (p *patchInstaller) mustRebootToOldKernel(job *Job) bool {
+	return job.Trial.Returns && !p.isBackOnOldKernel(job)
+}
 
-// finishReturn removes the kernel that a rollback by command has left with its restart.
-func (p *patchInstaller) finishReturn(ctx context.Context, job *Job) error {
-	if !p.returned(job) {
+// finishKernelRollback removes the new kernel once an operator's rollback has rebooted into the previous one.
+func (p *patchInstaller) finishKernelRollback(ctx context.Context, job *Job) error {
+	if !p.isBackOnOldKernel(job) {
 		return nil
 	}
 	if err := p.planRest(ctx, job); err != nil {
 		return err
 	}
-	return p.upgrade(ctx, job)
+	return p.runPackageManager(ctx, job)
 }
 
-// offlineAfterFallback reports whether the previous kernel has not brought the machine online. It has booted with the
-// set's other packages, which may be the cause.
+// offlineAfterFallback reports whether the machine cannot reach a node although it has fallen back to its previous
+// kernel. It booted with the patch set's other packages, so those may be the cause, and another reboot may help.
 func (p *patchInstaller) offlineAfterFallback(ctx context.Context, job *Job) bool {
 	if !job.Trial.Failed || !p.grub().FellBack() {
 		return false
@@ -267,14 +290,15 @@ func (p *patchInstaller) offlineAfterFallback(ctx context.Context, job *Job) boo
 	return p.host.Polled(ctx) != nil
 }
 
-// releaseKernel ends the hold of a finished job, or one that an earlier job has left.
+// releaseKernel unpins GRUB at the end of a job, including a pin that an earlier job has left. After a rollback,
+// GRUB stays pinned if it would otherwise boot the rolled-back kernel.
 func (p *patchInstaller) releaseKernel(ctx context.Context, job *Job) error {
 	switch {
-	case !p.ownsBoot() || job.keepsHold():
+	case !p.mayChangeBootLoader() || job.keepsKernelPinned():
 		return nil
 	case job.Kept:
 		return p.rejectKernel(ctx, job)
-	case job.undoesAll() && job.Trial.Previous != "":
+	case job.needsFullRollback() && job.Trial.Previous != "":
 		err := p.grub().RestoreInitramfs()
 		return errors.Join(err, p.rejectKernel(ctx, job))
 	default:
@@ -282,12 +306,13 @@ func (p *patchInstaller) releaseKernel(ctx context.Context, job *Job) error {
 	}
 }
 
-// rejectKernel ends the hold after a rollback, unless GRUB would then boot the kernel that was rolled back.
+// rejectKernel records that the new kernel was rolled back, and unpins GRUB unless it would then boot a rolled-back
+// kernel.
 func (p *patchInstaller) rejectKernel(ctx context.Context, job *Job) error {
 	if job.Trial.New == "" {
 		return p.grub().Release(ctx)
 	}
-	r, readErr := p.restarts(job.New.Name)
+	r, readErr := p.readRebootRecord(job.New.Name)
 	r.Rejected = append(r.Rejected, job.Trial.New)
 	if err := errors.Join(readErr, p.grub().Release(ctx, r.Rejected...)); err != nil {
 		return err

@@ -16,11 +16,12 @@ import (
 	"redflag/internal/ownversion"
 )
 
-// fileUndo is in the record of the versions before a patch set, and has the changes that lead back to them.
+// fileUndo is the file that lists the package changes which roll back a patch set. It is stored with the previous
+// versions.
 const fileUndo = "undo.json"
 
-// undoOf returns the changes that lead from a patch set to the record before it.
-func (p *patchInstaller) undoOf(job *Job, set, before *versions.Record) (undo []patchset.Undo, err error) {
+// readUndo returns the package changes that lead from the patch set back to the versions in before.
+func (p *patchInstaller) readUndo(job *Job, set, before *versions.Record) (undo []patchset.Undo, err error) {
 	err = durable.ReadJSON(p.store.Files(before, fileUndo), 2*api.MaxPatchSet, &undo)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
@@ -31,18 +32,22 @@ func (p *patchInstaller) undoOf(job *Job, set, before *versions.Record) (undo []
 	return undo, nil
 }
 
-// marker is a package manager that tells requested packages from dependencies.
+// marker is a package manager that distinguishes manually installed packages from dependencies.
 type marker interface {
 	Manual(ctx context.Context, of *patchset.Job) (func(api.PackageChange) bool, error)
 }
 
-// recordMarks notes which added packages the install itself has marked as manual, as apt does with the successor of a
-// transitional package. A rollback must not take that for an administrator's wish.
-func (p *patchInstaller) recordMarks(ctx context.Context, job *Job) error {
-	manager, work, err := p.current(job)
+// recordManualMarks records which of the added packages the install itself has marked as manually installed, as apt
+// does for the successor of a transitional package. Otherwise a rollback would keep them, assuming that an
+// administrator wants them.
+func (p *patchInstaller) recordManualMarks(ctx context.Context, job *Job) error {
+	manager, work, err := p.managerAndJob(job)
 	m, ok := manager.(marker)
-	if err != nil || !ok || job.Kept || job.Old == nil {
+	if err != nil {
 		return err
+	}
+	if !ok || job.Kept || job.Old == nil {
+		return nil
 	}
 	plan, err := work.Plan()
 	if err != nil {
@@ -56,7 +61,7 @@ func (p *patchInstaller) recordMarks(ctx context.Context, job *Job) error {
 	if err != nil {
 		return err
 	}
-	undo, err := p.undoOf(job, &job.New, job.Old)
+	undo, err := p.readUndo(job, &job.New, job.Old)
 	if err != nil {
 		return err
 	}
@@ -68,23 +73,24 @@ func (p *patchInstaller) recordMarks(ctx context.Context, job *Job) error {
 	return durable.WriteJSON(p.store.Files(job.Old, fileUndo), undo)
 }
 
-// mergeUndo returns the inverse of two tries of one patch set.
+// mergeUndo combines the rollback steps of two attempts of the same patch set into steps that undo both.
 func mergeUndo(first, second []patchset.Undo) []patchset.Undo {
 	all := slices.Clone(second)
 	for _, u := range first {
 		i := slices.IndexFunc(all, func(a patchset.Undo) bool { return a.Name == u.Name && patchset.SameArch(a.Arch, u.Arch) })
 		if i < 0 {
 			all = append(all, u)
-		} else if all[i].Version == u.Installed { // the second try has only finished the package
+		} else if all[i].Version == u.Installed { // the second attempt only completed the first one's change, so return to the original version
 			all[i].Version = u.Version
 		}
 	}
 	return all
 }
 
-// remaining compares the machine with the record before a patch set. todo are the changes that a rollback has yet to make.
-// foreign are the packages that somebody has changed or put on hold since, with their present versions.
-func (p *patchInstaller) remaining(ctx context.Context, job *Job, db dpkg.Database) (todo []patchset.Undo, foreign []api.PackageChange, err error) {
+// remainingRollback compares dpkg's database with the versions before the patch set. todo lists the changes that a
+// rollback still has to make. foreign lists the packages that somebody else has changed or put on hold since, with
+// their current versions.
+func (p *patchInstaller) remainingRollback(ctx context.Context, job *Job, db dpkg.Database) (todo []patchset.Undo, foreign []api.PackageChange, err error) {
 	undo, _, err := p.splitUndo(ctx, job)
 	if err != nil {
 		return nil, nil, err
@@ -114,7 +120,8 @@ func (p *patchInstaller) remaining(ctx context.Context, job *Job, db dpkg.Databa
 	return todo, foreign, nil
 }
 
-// setAndBefore returns the record of the job's patch set, and that of the versions before it.
+// setAndBefore returns the record of the patch set, and the record of the versions before it. For an operator's
+// rollback, these are job.Old and job.New; for an install, the other way round.
 func (j *Job) setAndBefore() (set, before *versions.Record) {
 	if j.Kept {
 		return j.Old, &j.New
@@ -122,26 +129,27 @@ func (j *Job) setAndBefore() (set, before *versions.Record) {
 	return &j.New, j.Old
 }
 
-// isBefore reports whether a record has the versions before a patch set.
+// isBefore reports whether r is the record of the versions before a patch set, rather than a patch set itself.
 func isBefore(r *versions.Record) bool {
 	_, ok := ownversion.SetAfter(r.Version)
 	return ok
 }
 
-// invert makes work the inverse of the job's patch set, as far as the machine still is as the set has left it.
-func (p *patchInstaller) invert(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job) (err error) {
+// fillRollbackJob sets the packages of work to the changes that roll back the job's patch set. It leaves out
+// packages that somebody else has changed since.
+func (p *patchInstaller) fillRollbackJob(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job) (err error) {
 	if set, _ := job.setAndBefore(); isBefore(set) {
 		return api.Failf(api.ErrorNoPrevious, "the machine has rolled back its last patch set already")
 	}
 	m, ok := manager.(packages.DpkgUser)
 	if !ok {
-		return p.invertRPM(ctx, job, work)
+		return p.fillRollbackJobRPM(ctx, job, work)
 	}
-	todo, foreign, err := p.remaining(ctx, job, m.Database())
+	todo, foreign, err := p.remainingRollback(ctx, job, m.Database())
 	if err != nil {
 		return err
 	}
-	work.Undo = p.spareKernels(job, todo, foreign)
+	work.Undo = p.withoutNeededKernels(job, todo, foreign)
 	work.Set.Packages = nil
 	work.Set.Removals = nil
 	for _, u := range work.Undo {
@@ -154,13 +162,14 @@ func (p *patchInstaller) invert(ctx context.Context, job *Job, manager packages.
 	return nil
 }
 
-// explainStaying says why a rollback by command leaves packages out. It returns an error if that leaves nothing to do.
-func (p *patchInstaller) explainStaying(ctx context.Context, job *Job, work *patchset.Job, plan *patchset.Plan) error {
-	why := p.whyStaying(work, plan)
+// reportUnrestorable writes to the job's output why an operator's rollback cannot restore some packages. It returns
+// an error if it can restore none.
+func (p *patchInstaller) reportUnrestorable(ctx context.Context, job *Job, work *patchset.Job, plan *patchset.Plan) error {
+	why := p.whyIncomplete(work, plan)
 	if why == "" {
 		return nil
 	}
-	rest, err := p.remainingRPM(ctx, job)
+	rest, err := p.remainingRollbackRPM(ctx, job)
 	if err != nil {
 		return err
 	}
@@ -171,8 +180,8 @@ func (p *patchInstaller) explainStaying(ctx context.Context, job *Job, work *pat
 	return nil
 }
 
-// whyStaying says why the plan of a rollback leaves packages out, or returns "".
-func (p *patchInstaller) whyStaying(work *patchset.Job, plan *patchset.Plan) string {
+// whyIncomplete returns why the plan of a rollback does not restore all packages, or "" if it does.
+func (p *patchInstaller) whyIncomplete(work *patchset.Job, plan *patchset.Plan) string {
 	missing := len(work.Set.Packages) - plan.Result.Installed
 	for _, u := range work.Undo {
 		if u.Unfinished() && !patchset.Has(plan.Changes, u.PackageChange) {
@@ -183,15 +192,15 @@ func (p *patchInstaller) whyStaying(work *patchset.Job, plan *patchset.Plan) str
 	case missing <= 0:
 		return ""
 	case len(kept) > 0:
-		return fmt.Sprintf("%s cannot roll back %s (%s: %s)", p.host.Machine.Manager().Name(), names(kept), kept[0].Name, kept[0].Reason)
+		return fmt.Sprintf("%s cannot roll back %s (%s: %s)", p.host.Machine.Manager().Name(), listNames(kept), kept[0].Name, kept[0].Reason)
 	}
 	return fmt.Sprintf("%d of %d packages stay: the versions before were not saved, and the repositories no longer have them", missing, len(work.Set.Packages))
 }
 
-// inverted looks at the machine after a rollback, and names the packages that stay in the job's output. It returns
-// those that lack their previous version although nobody else has changed them.
-func (p *patchInstaller) inverted(ctx context.Context, job *Job, db dpkg.Database) (missing []api.PackageChange, err error) {
-	todo, foreign, err := p.remaining(ctx, job, db)
+// missingOldVersionsDpkg returns the packages that a rollback has not restored, although nobody else has changed
+// them. It also writes all packages that stay to the job's output.
+func (p *patchInstaller) missingOldVersionsDpkg(ctx context.Context, job *Job, db dpkg.Database) (missing []api.PackageChange, err error) {
+	todo, foreign, err := p.remainingRollback(ctx, job, db)
 	var needed []api.PackageChange
 	for _, u := range todo {
 		if u.Version == "" {
@@ -200,27 +209,27 @@ func (p *patchInstaller) inverted(ctx context.Context, job *Job, db dpkg.Databas
 			missing = append(missing, u.PackageChange)
 		}
 	}
-	job.noteStaying(foreign, needed, missing)
+	job.reportNotRolledBack(foreign, needed, missing)
 	return missing, err
 }
 
-// noteStaying names the packages that a rollback has left in the job's output.
-func (j *Job) noteStaying(foreign, added, missing []api.PackageChange) {
-	j.notePackages("changed or put on hold since the patch set, and left alone", foreign)
-	j.notePackages("added by the patch set, and left installed", added)
-	j.notePackages("not restored", missing)
+// reportNotRolledBack writes the packages that a rollback has not undone to the job's output, grouped by reason.
+func (j *Job) reportNotRolledBack(foreign, added, missing []api.PackageChange) {
+	j.reportPackages("changed or put on hold since the patch set, and left alone", foreign)
+	j.reportPackages("added by the patch set, and left installed", added)
+	j.reportPackages("not restored", missing)
 }
 
-func (j *Job) notePackages(what string, list []api.PackageChange) {
+func (j *Job) reportPackages(what string, list []api.PackageChange) {
 	if len(list) > 0 {
 		fmt.Fprintf(&j.out.all, "%s: %s\n", what, patchset.Names(list))
 	}
 }
 
-// verifyRollback returns an error unless the machine has all changes that a rollback by command has planned, and
-// the previous version of each package that nobody else has changed.
+// verifyRollback returns an error unless an operator's rollback has made all planned changes, and has restored every
+// package that nobody else has changed.
 func (p *patchInstaller) verifyRollback(ctx context.Context, job *Job) error {
-	manager, work, err := p.current(job)
+	manager, work, err := p.managerAndJob(job)
 	if err != nil || !job.Kept {
 		return err
 	}
@@ -229,9 +238,9 @@ func (p *patchInstaller) verifyRollback(ctx context.Context, job *Job) error {
 		return err
 	}
 	if len(result.Failed) > 0 {
-		return fmt.Errorf("%d packages were not rolled back: %s", len(result.Failed), names(result.Failed))
+		return fmt.Errorf("%d packages were not rolled back: %s", len(result.Failed), listNames(result.Failed))
 	}
-	missing, err := p.unrestored(ctx, job, manager)
+	missing, err := p.missingOldVersions(ctx, job, manager)
 	if err != nil || len(missing) == 0 {
 		return err
 	}
@@ -239,7 +248,8 @@ func (p *patchInstaller) verifyRollback(ctx context.Context, job *Job) error {
 	return errors.Join(incomplete, p.verifyRevert(ctx, job))
 }
 
-// rolledBackInPart reports whether a rollback by command has done what it could, and has left packages or the kernel of a patch set.
+// rolledBackInPart reports whether an operator's rollback has done all that it could, but has left some packages or
+// the kernel of the patch set.
 func (j *Job) rolledBackInPart() bool {
 	if !j.Kept || j.Cause == nil || !isBefore(&j.New) {
 		return false

@@ -17,10 +17,11 @@ import (
 	"redflag/internal/telemetry"
 )
 
-// removeUnneeded removes the packages that only the replaced versions needed, unless something of them is running. A
-// package manager does not know that: it finds the PHP that serves a shop unneeded as soon as a newer one is installed.
+// removeUnneeded removes the packages that only the replaced versions needed, except those that are in use. The
+// package manager cannot tell: for example, it considers the running PHP unneeded as soon as a newer one is
+// installed.
 func (p *patchInstaller) removeUnneeded(ctx context.Context, job *Job, manager packages.Manager, unneeded []api.PackageChange) error {
-	before, err := p.recorded(&job.New) // it has the services that the hooks have stopped
+	before, err := p.readServicesBefore(&job.New) // this record includes the services that hooks have stopped
 	if err != nil {
 		return err
 	}
@@ -33,12 +34,13 @@ func (p *patchInstaller) removeUnneeded(ctx context.Context, job *Job, manager p
 	if err == nil && len(idle) > 0 {
 		err = p.run(ctx, job, manager.Remove(idle, job.timeout()))
 	}
-	job.notePackages("no longer needed by a package, and left installed because they are in use", busy)
+	job.reportPackages("no longer needed by a package, and left installed because they are in use", busy)
 	return err
 }
 
-// cleanUp is removeUnneeded for a set that has passed its checks, which a failure of the clean-up does not change.
-func (p *patchInstaller) cleanUp(ctx context.Context, job *Job, manager packages.Manager, unneeded []api.PackageChange) error {
+// tryRemoveUnneeded removes the packages that are no longer needed, and only logs a failure, because the patch set
+// has already passed its checks.
+func (p *patchInstaller) tryRemoveUnneeded(ctx context.Context, job *Job, manager packages.Manager, unneeded []api.PackageChange) error {
 	err := p.removeUnneeded(ctx, job, manager, unneeded)
 	if err != nil && !errors.Is(err, transaction.ErrDetached) {
 		job.Log.Warn("unneeded packages not removed", telemetry.KeyError, err)
@@ -47,13 +49,14 @@ func (p *patchInstaller) cleanUp(ctx context.Context, job *Job, manager packages
 	return err
 }
 
-// inUse is what runs on a machine.
+// inUse lists the services and files that are in use on a machine.
 type inUse struct {
 	services *workloads.Record
-	files    map[string]bool // programs and libraries; nil in a rehearsal, because the install restarts many of their users
+	files    map[string]bool // running programs and loaded libraries; nil in a dry run, because the install will restart many processes
 }
 
-// has reports whether a file of a package is in use. A package may list below / what a process finds below /usr.
+// has reports whether a package's file is in use: it is a running program, a loaded library, or the unit of a
+// running service. With a merged /usr, a package may list as /bin/x what a process sees as /usr/bin/x.
 func (u inUse) has(file string) bool {
 	if u.files[file] || u.files["/usr"+file] {
 		return true
@@ -73,7 +76,8 @@ func (u inUse) has(file string) bool {
 	return false
 }
 
-// splitUnneeded separates the packages that are in use, and those that they need, from the others.
+// splitUnneeded divides unneeded packages into those that can be removed (idle), and those that are in use or needed
+// by one that is (busy).
 func splitUnneeded(ctx context.Context, manager packages.Manager, unneeded []api.PackageChange, used inUse) (idle, busy []api.PackageChange, err error) {
 	m, ok := manager.(packages.DpkgUser)
 	if !ok {
@@ -102,8 +106,9 @@ func splitUnneeded(ctx context.Context, manager packages.Manager, unneeded []api
 	return idle, busy, err
 }
 
-// spareRunning takes the packages that the clean-up would leave out of the result of a rehearsal.
-func (p *patchInstaller) spareRunning(ctx context.Context, manager packages.Manager, plan *patchset.Plan) error {
+// omitPackagesInUse removes the packages that are in use from a dry run's list of packages to remove, because the
+// real install would keep them.
+func (p *patchInstaller) omitPackagesInUse(ctx context.Context, manager packages.Manager, plan *patchset.Plan) error {
 	if len(plan.Unneeded) == 0 {
 		return nil
 	}

@@ -17,18 +17,20 @@ import (
 	"redflag/internal/telemetry"
 )
 
-// A release upgrade is a patch set that only goes forward. After a failure its packages stay, and a retry continues it.
+// A release upgrade is a patch set that cannot be rolled back. After a failure its packages stay, and a retry
+// continues the upgrade.
 
-// firstPlan returns the path for patchset.Job.FirstPlan.
-func (p *patchInstaller) firstPlan(artifact string, set *api.PatchSet) string {
+// firstPlanPath returns the path of the file that keeps the original plan of a release upgrade across retries, or ""
+// for an ordinary patch set.
+func (p *patchInstaller) firstPlanPath(artifact string, set *api.PatchSet) string {
 	if set.Upgrade == nil {
 		return ""
 	}
 	return p.store.Path(artifact, "upgrade-"+set.Upgrade.To+".json")
 }
 
-// hasRelease reports whether a set is an upgrade to the machine's release, and none is unfinished.
-func (p *patchInstaller) hasRelease(work *patchset.Job) bool {
+// isAlreadyUpgraded reports whether the set is a release upgrade that the machine has already completed.
+func (p *patchInstaller) isAlreadyUpgraded(work *patchset.Job) bool {
 	if work.Set.Upgrade == nil || p.host.Machine.Codename() != work.Set.Upgrade.To {
 		return false
 	}
@@ -36,7 +38,7 @@ func (p *patchInstaller) hasRelease(work *patchset.Job) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// checkUpgrader returns an error if a set is an upgrade, and the package manager would take it for an ordinary one.
+// checkUpgrader returns an error if the set is a release upgrade, and the package manager does not support those.
 func (p *patchInstaller) checkUpgrader(manager packages.Manager, set *api.PatchSet) error {
 	if _, ok := manager.(packages.Upgrader); ok || set.Upgrade == nil {
 		return nil
@@ -45,8 +47,9 @@ func (p *patchInstaller) checkUpgrader(manager packages.Manager, set *api.PatchS
 	return api.Failf(api.ErrorRefused, "%w", cmp.Or(upgrade.Supported(), errors.New("a release upgrade needs apt")))
 }
 
-// admitUpgrade returns an error if a set is an upgrade that the job must not or need not install.
-func (p *patchInstaller) admitUpgrade(job *Job, manager packages.Manager, work *patchset.Job) error {
+// checkUpgradeAllowed sets job.Upgrade, and returns an error if the set is a release upgrade that is not allowed or
+// no longer needed.
+func (p *patchInstaller) checkUpgradeAllowed(job *Job, manager packages.Manager, work *patchset.Job) error {
 	job.Upgrade = work.Set.Upgrade != nil
 	switch {
 	case !job.Upgrade:
@@ -55,34 +58,35 @@ func (p *patchInstaller) admitUpgrade(job *Job, manager packages.Manager, work *
 		return api.Failf(api.ErrorNoPrevious, "a rollback cannot lead to %s, which is a release upgrade", job.New.Version)
 	case work.Confined:
 		return api.Failf(api.ErrorRefused, "a key for patch sets only may not change the machine's repositories; approve the upgrade with another key")
-	case p.hasRelease(work):
+	case p.isAlreadyUpgraded(work):
 		return skipOtherRelease(job, work)
 	}
 	return p.checkUpgrader(manager, work.Set)
 }
 
-// CheckRollback returns an error if a version is a release upgrade. r may be nil.
+// CheckRollback returns an error if the version r is a release upgrade, which cannot be rolled back. r may be nil.
 func (e *Engine) CheckRollback(r *versions.Record) error {
 	if r == nil || r.Install.Kind() != api.InstallPatches {
 		return nil
 	}
-	set, _ := readSet(e.Store.Files(r, r.FileName)) // the rollback reports a file that it needs and cannot read
+	set, _ := readSet(e.Store.Files(r, r.FileName)) // errors are ignored here, because the rollback reports an unreadable file itself
 	if set == nil || set.Upgrade == nil {
 		return nil
 	}
 	return api.Failf(api.ErrorNoPrevious, "%s is the upgrade to %s, which has no rollback; restore a snapshot or a backup of the machine", r.Version, set.Upgrade.To)
 }
 
-// forgetBefore stands in for recordBefore: the sets of the old release are nothing to return to.
-func (p *patchInstaller) forgetBefore(job *Job) error {
+// forgetPreviousSet records that the job has no previous version to roll back to. It is used for a release upgrade,
+// after which the patch sets of the old release are useless.
+func (p *patchInstaller) forgetPreviousSet(job *Job) error {
 	job.Old = nil
 	job.New.Previous = ""
 	return p.store.SaveRecord(job.New)
 }
 
-// upgradeRelease changes the machine's sources, and then its packages.
+// upgradeRelease switches the machine's repositories to the new release, and then upgrades its packages.
 func (p *patchInstaller) upgradeRelease(ctx context.Context, job *Job) error {
-	manager, work, err := p.current(job)
+	manager, work, err := p.managerAndJob(job)
 	if err != nil {
 		return err
 	}
@@ -101,7 +105,7 @@ func (p *patchInstaller) upgradeRelease(ctx context.Context, job *Job) error {
 	}
 	err = p.changePackages(ctx, job)
 	if err != nil && !errors.Is(err, transaction.ErrDetached) {
-		err = p.tryRest(ctx, job, err)
+		err = p.retryUpgrade(ctx, job, err)
 	}
 	if err != nil {
 		return err
@@ -112,32 +116,33 @@ func (p *patchInstaller) upgradeRelease(ctx context.Context, job *Job) error {
 	return nil
 }
 
-// tryRest gives an upgrade that has failed with cause a second try. That gets past a dpkg that was killed, and past many
-// a package that came too early.
-func (p *patchInstaller) tryRest(ctx context.Context, job *Job, cause error) error {
+// retryUpgrade plans and runs the rest of a release upgrade once more, after it has failed with cause. That often
+// helps if dpkg was killed, or if a package was configured too early.
+func (p *patchInstaller) retryUpgrade(ctx context.Context, job *Job, cause error) error {
 	job.Log.Warn("release upgrade failed, trying the rest", telemetry.KeyError, cause)
 	if err := p.planRest(ctx, job); err != nil {
 		return fmt.Errorf("%w; %w", cause, err)
 	}
-	return p.upgrade(ctx, job)
+	return p.runPackageManager(ctx, job)
 }
 
-// keepUpgrade is restore for a release upgrade. It changes no version, but an unhealthy machine returns to its previous kernel.
-func (p *patchInstaller) keepUpgrade(ctx context.Context, job *Job) error {
-	if job.undoesAll() {
-		if err := p.beginReturn(ctx, job); err != nil {
+// handleFailedUpgrade returns the error that describes a failed release upgrade, whose packages are never rolled
+// back. If the machine is unhealthy, it also arranges the return to the previous kernel.
+func (p *patchInstaller) handleFailedUpgrade(ctx context.Context, job *Job) error {
+	if job.needsFullRollback() {
+		if err := p.beginKernelRollback(ctx, job); err != nil {
 			return err
 		}
 	}
 	state := "a release upgrade has no rollback, so the new packages stay"
-	if job.keepsHold() || (job.undoesAll() && job.Trial.New != "") {
+	if job.keepsKernelPinned() || (job.needsFullRollback() && job.Trial.New != "") {
 		state += ", with the kernel " + job.Trial.Previous
 	}
 	return partialError(state + "; fix the cause, then retry to finish it")
 }
 
-// keepsHold reports whether an upgrade has failed before its trial boot. Its kernel may lack an initramfs, so GRUB stays on
-// the old one until the next patch set.
-func (j *Job) keepsHold() bool {
+// keepsKernelPinned reports whether a release upgrade has failed before its trial boot. The new kernel may then lack
+// an initramfs, so GRUB stays pinned to the old one until the next patch set.
+func (j *Job) keepsKernelPinned() bool {
 	return j.Upgrade && j.Cause != nil && j.Trial.Previous != "" && j.Trial.New == ""
 }

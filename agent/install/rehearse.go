@@ -11,14 +11,14 @@ import (
 	"redflag/api"
 )
 
-// dirRehearsal is the directory of a rehearsal, beside the installed patch sets.
+// dirRehearsal is the temporary directory of a dry run, beside the installed patch sets.
 const dirRehearsal = "rehearsal"
 
-// Rehearse reports what the machine would do with a proposed patch set, which is not signed yet. It
-// fetches the proposal from the nodes. Nothing on the machine changes.
+// Rehearse makes a dry run: it downloads a proposed patch set, which is not signed yet, and reports what installing
+// it would change. It changes nothing on the machine.
 func (e *Engine) Rehearse(ctx context.Context, proposal api.Content, out io.Writer) (*api.PatchResult, error) {
 	dir := e.Store.Path(api.PatchesArtifact, dirRehearsal)
-	if err := os.RemoveAll(dir); err != nil { // left over from a killed rehearsal
+	if err := os.RemoveAll(dir); err != nil { // left over from a dry run that was killed
 		return nil, err
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -30,16 +30,18 @@ func (e *Engine) Rehearse(ctx context.Context, proposal api.Content, out io.Writ
 		return nil, err
 	}
 	job := &patchset.Job{Rehearsal: true, File: dir + "/set.json", Dir: dir + "/" + dirPatches, Binary: e.Host.Executable, Socket: e.Host.Contents}
-	job.History, job.Saved = e.Store.Path(api.PatchesArtifact, fileHistory), e.Store.Path(api.PatchesArtifact, dirSaved)
+	job.History = e.Store.Path(api.PatchesArtifact, fileHistory)
+	job.Saved = e.Store.Path(api.PatchesArtifact, dirSaved)
 	if err := local.New(job.Socket).Get(ctx, proposal, job.File, func(int64) {}); err != nil {
 		return nil, api.Failf(api.ErrorNetwork, "fetch the proposed patch set: %w", err)
 	}
-	if job.Set, err = readSet(job.File); err != nil {
+	job.Set, err = readSet(job.File)
+	if err != nil {
 		return nil, err
 	}
 	job.LimitTo(e.Host.Machine.Facts().Release())
-	job.FirstPlan = e.patches().firstPlan(api.PatchesArtifact, job.Set)
-	if job.OtherRelease() || e.patches().hasRelease(job) {
+	job.FirstPlan = e.patches().firstPlanPath(api.PatchesArtifact, job.Set)
+	if job.OtherRelease() || e.patches().isAlreadyUpgraded(job) {
 		return &api.PatchResult{Sources: job.Foreign}, nil
 	}
 	if err := e.patches().checkUpgrader(manager, job.Set); err != nil {
@@ -50,7 +52,7 @@ func (e *Engine) Rehearse(ctx context.Context, proposal api.Content, out io.Writ
 		return nil, err
 	}
 	if job.Set.Upgrade == nil {
-		foretellLoader(plan)
+		warnLoaderStays(plan)
 	}
-	return &plan.Result, e.patches().spareRunning(ctx, manager, plan)
+	return &plan.Result, e.patches().omitPackagesInUse(ctx, manager, plan)
 }

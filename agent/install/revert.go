@@ -24,36 +24,38 @@ func (e *Engine) revertStage(ctx context.Context, how installer, job *Job) error
 	case StageRevertRebooting:
 		return e.reboot(ctx, how, job)
 	case StageRevertVerifying:
-		if r, ok := how.(returner); ok && r.returned(job) {
+		if r, ok := how.(returner); ok && r.isBackOnOldKernel(job) {
 			job.Trial.Returns = false
 			job.Restart = RestartNone
-			job.Stuck = "" // the second part finds out what is left
-			return e.to(job, StageReverting)
+			job.Stuck = "" // the rest of the rollback determines anew what could not be restored
+			return e.enterStage(job, StageReverting)
 		}
 		var err error
 		if v, ok := how.(revertVerifier); ok {
 			err = v.verifyRevert(steady, job)
 		}
 		if err == nil {
-			return e.to(job, StageFailing)
+			return e.enterStage(job, StageFailing)
 		}
 		job.Log.Warn("old version does not run after the reboot", telemetry.KeyError, err)
 		if job.Restart == RestartNone { // the machine has refused to restart
-			job.addStuck(err.Error())
-			return e.to(job, StageFailing)
+			job.addRollbackFailure(err.Error())
+			return e.enterStage(job, StageFailing)
 		}
 		if job.Tries >= maxTries {
-			job.addStuck(fmt.Sprintf("after %d reboots: %v", job.Tries, e.explain(job, err)))
-			return e.to(job, StageFailing)
+			job.addRollbackFailure(fmt.Sprintf("after %d reboots: %v", job.Tries, e.withOutput(job, err)))
+			return e.enterStage(job, StageFailing)
 		}
 		tries := job.Tries
-		job.Stage, job.resumed, job.Tries = StageRevertRebooting, false, tries
+		job.Stage = StageRevertRebooting
+		job.resumed = false
+		job.Tries = tries
 		return e.save(job)
 	case StageFailing:
-		if err := how.failed(steady, job); err != nil {
-			job.Log.Warn("failure handler failed", telemetry.KeyError, e.explain(job, err))
+		if err := how.afterRevert(steady, job); err != nil {
+			job.Log.Warn("failure handler failed", telemetry.KeyError, e.withOutput(job, err))
 		}
-		return e.to(job, StageCleaning)
+		return e.enterStage(job, StageCleaning)
 	default:
 		return fmt.Errorf("the journal names a stage %q that this agent does not know", job.Stage)
 	}
@@ -62,19 +64,20 @@ func (e *Engine) revertStage(ctx context.Context, how installer, job *Job) error
 func (e *Engine) revert(ctx context.Context, how installer, job *Job) error {
 	var err error
 	for range revertTries {
-		if err = how.revert(ctx, job); err == nil || errors.Is(err, errNoRollback) {
+		err = how.revert(ctx, job)
+		if err == nil || errors.Is(err, errNoRollback) {
 			break
 		}
 		if errors.Is(err, transaction.ErrDetached) {
 			return err
 		}
 		job.Log.Warn("rollback failed, trying again", telemetry.KeyError, err)
-		time.Sleep(e.Host.pause())
+		time.Sleep(e.Host.pauseBetweenReverts())
 	}
 	if err != nil {
-		job.Stuck = clip(e.explain(job, err).Error())
+		job.Stuck = clipCause(e.withOutput(job, err).Error())
 		if job.Kept && job.Old != nil {
-			e.staysAt(job, *job.Old)
+			e.keepCurrent(job, *job.Old)
 		}
 	} else if job.Old != nil {
 		job.Log.Info("previous version restored", "version", job.Old.Version)
@@ -84,36 +87,35 @@ func (e *Engine) revert(ctx context.Context, how installer, job *Job) error {
 	}
 	if r, ok := how.(revertRestarter); ok && r.revertNeedsRestart(ctx, job) {
 		job.Restart = RestartSystem
-		job.BootID, _ = e.Host.BootID() // reboot reports the error
+		job.BootID, _ = e.Host.BootID() // errors are ignored here, because Engine.reboot reports them
 	} else if err != nil {
-		return e.to(job, StageFailing)
+		return e.enterStage(job, StageFailing)
 	}
 	switch job.Restart {
 	case RestartSystem, RestartModule:
-		return e.to(job, StageRevertRebooting)
+		return e.enterStage(job, StageRevertRebooting)
 	case RestartAgent:
-		if err := e.to(job, StageFailing); err != nil {
+		if err := e.enterStage(job, StageFailing); err != nil {
 			return err
 		}
 		return ErrRestart
 	default:
-		return e.to(job, StageFailing)
+		return e.enterStage(job, StageFailing)
 	}
 }
 
-// addStuck adds a reason why the rollback has failed.
-func (j *Job) addStuck(why string) {
+// addRollbackFailure appends a reason why the rollback has failed to the job's record.
+func (j *Job) addRollbackFailure(why string) {
 	if j.Stuck != "" {
 		why = j.Stuck + "; " + why
 	}
-	j.Stuck = clip(why)
+	j.Stuck = clipCause(why)
 }
 
-// staysAt makes the version before a failed rollback by command the current one again, although
-// the machine may have neither version whole. Otherwise the next try would return to an even
-// older version.
-func (e *Engine) staysAt(job *Job, old versions.Record) {
-	if !job.rolledBackInPart() { // or a follow-up would install the set again
+// keepCurrent records old as the current version again after an operator's rollback has failed, although the machine
+// may have neither version completely. Otherwise a second rollback would go back one version too far.
+func (e *Engine) keepCurrent(job *Job, old versions.Record) {
+	if !job.rolledBackInPart() { // a partial rollback stays marked as good, or the next catch-up would install the set again
 		old.Unproven = true
 	}
 	if err := errors.Join(e.Store.SaveRecord(old), e.Store.SwitchTo(old.Name, old.FolderName())); err != nil {
@@ -121,18 +123,19 @@ func (e *Engine) staysAt(job *Job, old versions.Record) {
 	}
 }
 
-// reboot restarts the machine, or has the module restart what it owns, for an install or
-// for its rollback. A module that reboots the whole machine is not called again.
+// reboot reboots the machine, or lets an update module perform its restart, during an install or a rollback. If the
+// module has rebooted the whole machine, it is not called again afterwards.
 func (e *Engine) reboot(ctx context.Context, how installer, job *Job) error {
-	next, returning := StageVerifying, job.Stage == StageRevertRebooting
+	next := StageVerifying
+	returning := job.Stage == StageRevertRebooting
 	if returning {
 		next = StageRevertVerifying
 	}
 	if job.Restart == RestartModule {
 		if job.resumed && (returning || !job.Awaits) {
-			return e.rebooted(job, next)
+			return e.afterReboot(job, next)
 		}
-		r := how.(rebooter) //nolint:forcetypeassert // only a rebooter asks for this
+		r := how.(rebooter) //nolint:forcetypeassert // only a rebooter returns RestartModule
 		if err := job.beforeRestart(ctx); err != nil {
 			return err
 		}
@@ -146,43 +149,44 @@ func (e *Engine) reboot(ctx context.Context, how installer, job *Job) error {
 		if returning {
 			call = r.revertReboot
 		}
-		// A module that reboots the machine may wait for that, and must not delay the
-		// agent's own end.
+		// Use the cancellable context: a module that reboots the machine may block until then, and must not delay
+		// the agent's shutdown.
 		err := call(ctx, job)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 		if err != nil && !returning {
-			return e.back(job, err)
+			return e.startRollback(job, err)
 		}
-		return e.rebooted(job, next)
+		return e.afterReboot(job, next)
 	}
 	boot, err := e.Host.BootID()
 	if err != nil && returning { // a rollback cannot be rolled back
-		job.addStuck(err.Error())
-		return e.to(job, StageFailing)
+		job.addRollbackFailure(err.Error())
+		return e.enterStage(job, StageFailing)
 	}
 	if err != nil {
-		return e.back(job, err)
+		return e.startRollback(job, err)
 	}
 	if job.resumed && job.BootID != "" && boot != job.BootID {
-		return e.rebooted(job, next)
+		return e.afterReboot(job, next)
 	}
-	if job.how().Kind().IsSetup() && job.how().Reboot != api.RebootAlways && job.Tries == 0 && e.Host.closesPrograms() {
-		return e.leavePending(job, next)
+	mayStayPending := job.spec().Kind().IsSetup() && job.spec().Reboot != api.RebootAlways
+	if mayStayPending && job.Tries == 0 && e.Host.rebootWouldClosePrograms() {
+		return e.skipRebootForUser(job, next)
 	}
 	if job.Tries >= maxTries {
-		return e.stayedUp(how, job, next, job.notRebooted())
+		return e.afterSkippedReboot(how, job, next, job.notRebootedError())
 	}
-	if c, ok := how.(returnChecker); ok && returning {
-		if err := c.checkReturn(context.WithoutCancel(ctx), job); err != nil {
-			job.addStuck(err.Error())
-			return e.to(job, StageFailing)
+	if c, ok := how.(oldKernelChecker); ok && returning {
+		if err := c.checkOldKernel(context.WithoutCancel(ctx), job); err != nil {
+			job.addRollbackFailure(err.Error())
+			return e.enterStage(job, StageFailing)
 		}
 	}
-	if job.BootID != boot && !returning { // so that a restart by somebody else counts, if this one has to wait
+	if job.BootID != boot && !returning { // record the boot ID now, so that if this reboot has to wait, one by somebody else counts too
 		if err := prepareRestart(ctx, how, job); err != nil {
-			return e.back(job, err)
+			return e.startRollback(job, err)
 		}
 		job.BootID = boot
 		if err := e.save(job); err != nil {
@@ -192,16 +196,17 @@ func (e *Engine) reboot(ctx context.Context, how installer, job *Job) error {
 	if err := job.beforeRestart(ctx); err != nil {
 		if why, ok := errors.AsType[StayUpError](err); ok {
 			job.Late = job.resumed
-			return e.stayedUp(how, job, next, why)
+			return e.afterSkippedReboot(how, job, next, why)
 		}
 		return err
 	}
 	if job.resumed && job.Tries == 0 && !returning { // the machine may have changed during the wait
 		if err := prepareRestart(ctx, how, job); err != nil {
-			return e.back(job, err)
+			return e.startRollback(job, err)
 		}
 	}
-	job.BootID, job.Tries = boot, job.Tries+1
+	job.BootID = boot
+	job.Tries = job.Tries + 1
 	if err := e.save(job); err != nil {
 		return err
 	}
@@ -210,14 +215,16 @@ func (e *Engine) reboot(ctx context.Context, how installer, job *Job) error {
 	if err != nil {
 		job.Log.Warn("reboot failed", telemetry.KeyError, err)
 	}
-	job.resumed, job.refusal = true, err
+	job.resumed = true
+	job.refusal = err
 	wait := e.Host.GoesDownWithin()
 	_, usable := how.(postponer)
 	exit, ended := errors.AsType[*exec.ExitError](err)
-	if usable && !returning && (errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission)) {
-		return e.back(job, fmt.Errorf("the reboot command cannot be run: %w", err))
+	cannotRun := errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission)
+	if usable && !returning && cannotRun {
+		return e.startRollback(job, fmt.Errorf("the reboot command cannot be run: %w", err))
 	}
-	refused := usable && ended && exit.Exited() // a signal is the shutdown at work
+	refused := usable && ended && exit.Exited() // a command that was killed by a signal means that the shutdown has begun
 	if refused {
 		wait = min(wait, refusalWait)
 	}
@@ -225,14 +232,14 @@ func (e *Engine) reboot(ctx context.Context, how installer, job *Job) error {
 		return context.Cause(ctx)
 	}
 	if refused {
-		return e.stayedUp(how, job, next, err)
+		return e.afterSkippedReboot(how, job, next, err)
 	}
-	return nil // tried again, or given up
+	return nil // the next call tries again, or gives up after maxTries
 }
 
-// returnChecker is an installer that can tell whether the machine would come back from the restart of a rollback.
-type returnChecker interface {
-	checkReturn(ctx context.Context, job *Job) error
+// oldKernelChecker is an installer that can check, before the reboot of a rollback, that the old kernel would boot.
+type oldKernelChecker interface {
+	checkOldKernel(ctx context.Context, job *Job) error
 }
 
 func prepareRestart(ctx context.Context, how installer, job *Job) error {
@@ -242,18 +249,20 @@ func prepareRestart(ctx context.Context, how installer, job *Job) error {
 	return nil
 }
 
-// leavePending continues without the restart that a Windows installer has asked for, and reports it as pending.
-func (e *Engine) leavePending(job *Job, next Stage) error {
+// skipRebootForUser continues an install without the reboot that a Windows installer has asked for, because a user
+// is logged on. It records the reboot as pending.
+func (e *Engine) skipRebootForUser(job *Job, next Stage) error {
 	fmt.Fprintln(&job.out.all, "the machine should reboot, and has not because a user is logged on")
-	if err := noteRestart("the installer of " + job.New.Name + " needs it, and a user was logged on"); err != nil {
+	if err := notePendingReboot("the installer of " + job.New.Name + " needs it, and a user was logged on"); err != nil {
 		job.Log.Warn("pending reboot not recorded", telemetry.KeyError, err)
 	}
-	job.Restart, job.BootID = RestartNone, ""
-	return e.to(job, next)
+	job.Restart = RestartNone
+	job.BootID = ""
+	return e.enterStage(job, next)
 }
 
-// notRebooted returns the error of a job whose reboot commands have had no effect.
-func (j *Job) notRebooted() error {
+// notRebootedError returns the error for a job whose reboot commands have had no effect.
+func (j *Job) notRebootedError() error {
 	if j.refusal != nil {
 		return fmt.Errorf("the machine did not reboot in %d tries: %w", j.Tries, j.refusal)
 	}
@@ -270,26 +279,31 @@ func (j *Job) beforeRestart(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// rebooted enters the next stage after a restart. The count of tries stays, to end loops.
-func (e *Engine) rebooted(job *Job, next Stage) error {
+// afterReboot moves the job to the stage next after a reboot. It keeps the count of tries, to prevent a reboot loop.
+func (e *Engine) afterReboot(job *Job, next Stage) error {
 	tries := max(job.Tries, 1)
 	if next == StageRevertVerifying && job.Restart == RestartModule {
 		tries = job.Tries + 1
 	}
-	job.Stage, job.resumed, job.Tries, job.BootID = next, false, tries, ""
+	job.Stage = next
+	job.resumed = false
+	job.Tries = tries
+	job.BootID = ""
 	return e.save(job)
 }
 
-// stayedUp continues after the machine has not restarted. err says why.
-func (e *Engine) stayedUp(how installer, job *Job, next Stage, err error) error {
+// afterSkippedReboot handles a reboot that did not happen, for the reason err. A patch set continues with the reboot
+// pending. Any other install is rolled back, and a rollback fails.
+func (e *Engine) afterSkippedReboot(how installer, job *Job, next Stage, err error) error {
 	if p, ok := how.(postponer); ok {
 		p.postpone(job, err)
-		job.Restart, job.BootID = RestartNone, ""
-		return e.to(job, next)
+		job.Restart = RestartNone
+		job.BootID = ""
+		return e.enterStage(job, next)
 	}
 	if next == StageVerifying {
-		return e.back(job, err)
+		return e.startRollback(job, err)
 	}
-	job.Stuck = clip(err.Error())
-	return e.to(job, StageFailing)
+	job.Stuck = clipCause(err.Error())
+	return e.enterStage(job, StageFailing)
 }

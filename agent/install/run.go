@@ -17,14 +17,14 @@ import (
 const (
 	// stepRun is the program of a bundle that can be run without being installed.
 	stepRun = "run"
-	// dirRun is where a bundle is unpacked to be run. The next run removes what a crash
-	// has left there.
+	// dirRun is the directory into which a bundle is unpacked to be run. If a crash leaves it behind, the next run
+	// removes it.
 	dirRun = "running"
 )
 
-// RunScripts runs the program "run" of the bundle of scripts r, without installing it.
-// fill writes the bundle, and fails unless it is the signed one. begin is called right
-// before the program, which runs only if begin returns nil.
+// RunScripts runs the program "run" of the bundle of scripts r, without installing the bundle. fill writes the
+// bundle, and fails if it does not match the signed hash. begin is called right before the program starts, and an
+// error from it prevents that.
 func (e *Engine) RunScripts(ctx context.Context, r versions.Record, fill func(io.Writer) error, begin func() error, out io.Writer) error {
 	dir := e.Store.Path(r.Name, dirRun)
 	if err := os.RemoveAll(dir); err != nil {
@@ -58,13 +58,16 @@ func runStep(ctx context.Context, s *versions.Store, host *Host, job *Job, progr
 	if err != nil {
 		return err
 	}
-	name, c := filepath.Base(program), process.Script(program)
+	name := filepath.Base(program)
+	c := process.Script(program)
 	step, _, _ := strings.Cut(name, ".")
-	c.Env, c.Timeout, c.Out = job.env(step, state, labels), job.timeout(), out
+	c.Env = job.env(step, state, labels)
+	c.Timeout = job.timeout()
+	c.Out = out
 	switch err := process.Run(ctx, c); {
 	case err == nil:
 		return nil
-	case c.Argv[0] != program: // the error names the interpreter
+	case c.Argv[0] != program: // the error names only the interpreter, so add the script's name
 		return fmt.Errorf("step %s: %w", name, err)
 	default:
 		return fmt.Errorf("step %w", err)

@@ -2,10 +2,10 @@ package install
 
 import "redflag/api"
 
-// installer returns the way to install the job's payload.
+// installer returns the installer for the type of the job's payload.
 func (e *Engine) installer(job *Job) (installer, error) {
 	file := fileInstaller{e.Store}
-	switch kind := job.how().Kind(); kind {
+	switch kind := job.spec().Kind(); kind {
 	case api.InstallFile:
 		return &file, nil
 	case api.InstallArchive:

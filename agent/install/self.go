@@ -35,11 +35,12 @@ func (s *selfInstaller) stage(ctx context.Context, job *Job) error {
 	if last == nil {
 		last = &versions.Record{}
 	}
-	base, err := s.base(last)
+	base, err := s.serviceBinaryHash(last)
 	if err != nil {
 		return err
 	}
-	job.New.Replaces, job.New.Order = base, last.Order+1
+	job.New.Replaces = base
+	job.New.Order = last.Order + 1
 	if err := s.fileInstaller.stage(ctx, job); err != nil {
 		return err
 	}
@@ -47,7 +48,7 @@ func (s *selfInstaller) stage(ctx context.Context, job *Job) error {
 	if err := s.refuseOlder(ctx, job, path); err != nil {
 		return err
 	}
-	if err := s.knowsFlags(ctx, path); err != nil {
+	if err := s.checkFlagsSupported(ctx, path); err != nil {
 		return err
 	}
 	if err := s.host.Prove(ctx, path); err != nil {
@@ -56,7 +57,8 @@ func (s *selfInstaller) stage(ctx context.Context, job *Job) error {
 	return nil
 }
 
-// refuseOlder implements Job.OnlyNewer. It asks the binaries, because one can be published under any number.
+// refuseOlder returns an error if job.OnlyNewer is set and the new agent binary is older than the running one. It
+// asks both binaries for their version, because a binary can be published under any number.
 func (s *selfInstaller) refuseOlder(ctx context.Context, job *Job, path string) error {
 	if !job.OnlyNewer {
 		return nil
@@ -68,8 +70,9 @@ func (s *selfInstaller) refuseOlder(ctx context.Context, job *Job, path string) 
 	return nil
 }
 
-// knowsFlags refuses a binary that would not start with this agent's configuration, such as an earlier one.
-func (s *selfInstaller) knowsFlags(ctx context.Context, path string) error {
+// checkFlagsSupported returns an error if the agent binary at path does not know one of the flags that are set for
+// this agent. Such a binary, for example an older one, would not start.
+func (s *selfInstaller) checkFlagsSupported(ctx context.Context, path string) error {
 	for _, name := range s.host.Flags {
 		var out process.Tail
 		err := process.Run(ctx, process.Command{Argv: []string{path, "agent", "--help", "--" + name + "=0"}, Timeout: time.Minute, Out: &out})
@@ -80,10 +83,10 @@ func (s *selfInstaller) knowsFlags(ctx context.Context, path string) error {
 	return nil
 }
 
-// commit keeps the service's binary as the previous version, if the update has replaced it. The new
-// agent does that, because the one before may be of a version that does not.
+// commit saves the binary that the system service starts as the previous version, so that the first update of the
+// agent can be rolled back. The new agent does this, because the old one may be too old to.
 func (s *selfInstaller) commit(ctx context.Context, job *Job) error {
-	if s.host.ServiceBinary == "" || job.New.SHA256 == job.New.Replaces { // a rollback would change nothing
+	if s.host.ServiceBinary == "" || job.New.SHA256 == job.New.Replaces { // there is no different binary to roll back to
 		return nil
 	}
 	if job.Kept || job.Earlier || s.followsUpdate(&job.New) {
@@ -93,7 +96,7 @@ func (s *selfInstaller) commit(ctx context.Context, job *Job) error {
 		Name: job.New.Name, Version: ownversion.Adopted(VersionOf(ctx, s.host.ServiceBinary)), FileName: job.New.FileName,
 		SHA256: job.New.Replaces, Replaces: job.New.Replaces, Install: &api.Install{Type: api.InstallSelf},
 	}
-	if err := s.adopt(&old); err != nil {
+	if err := s.importServiceBinary(&old); err != nil {
 		job.Log.Warn("binary before the update not kept for a rollback", telemetry.KeyError, err)
 		return nil
 	}
@@ -101,7 +104,8 @@ func (s *selfInstaller) commit(ctx context.Context, job *Job) error {
 	return nil
 }
 
-// followsUpdate reports whether an earlier update ran before r, instead of the service's binary.
+// followsUpdate reports whether the agent that ran before r was itself installed by RedFlag, rather than being the
+// binary that the system service starts.
 func (s *selfInstaller) followsUpdate(r *versions.Record) bool {
 	return slices.ContainsFunc(s.store.Agents(), func(o *versions.Record) bool {
 		ran := o.Order > 0 && o.Order < r.Order && !o.Unproven
@@ -109,8 +113,8 @@ func (s *selfInstaller) followsUpdate(r *versions.Record) bool {
 	})
 }
 
-// adopt copies the service's binary into the store as r.
-func (s *selfInstaller) adopt(r *versions.Record) error {
+// importServiceBinary copies the binary that the system service starts into the store, as the version r.
+func (s *selfInstaller) importServiceBinary(r *versions.Record) error {
 	f, err := os.Open(s.host.ServiceBinary)
 	if err != nil {
 		return err
@@ -130,10 +134,10 @@ func (s *selfInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
 	return RestartAgent, err
 }
 
-// holds looks at the binary that runs. A package of the machine may have replaced the
-// installed one, and only an operator knows which of the two is wanted.
-func (s *selfInstaller) holds(ctx context.Context, job *Job) error {
-	if err := s.fileInstaller.holds(ctx, job); err != nil {
+// checkInstalled returns an error unless the running agent is the job's binary. If a package has replaced it since,
+// only an operator can decide which of the two should run.
+func (s *selfInstaller) checkInstalled(ctx context.Context, job *Job) error {
+	if err := s.fileInstaller.checkInstalled(ctx, job); err != nil {
 		return err
 	}
 	sum, err := versions.HashFile(s.host.Executable)
@@ -143,8 +147,9 @@ func (s *selfInstaller) holds(ctx context.Context, job *Job) error {
 	return err
 }
 
-// base is the hash of the binary that the machine's service starts. last is the installed agent.
-func (s *selfInstaller) base(last *versions.Record) (string, error) {
+// serviceBinaryHash returns the SHA-256 of the agent binary that the system service starts. last is the record of
+// the agent update that is installed now.
+func (s *selfInstaller) serviceBinaryHash(last *versions.Record) (string, error) {
 	if sum, err := versions.HashFile(s.host.ServiceBinary); err == nil {
 		return sum, nil
 	}
@@ -158,9 +163,9 @@ func (s *selfInstaller) base(last *versions.Record) (string, error) {
 	return sum, nil
 }
 
-// Successor returns the installed binary that runs instead of the one at executable, or
-// "" if that one should run: because nothing was installed, because a package has
-// upgraded it since, or because the installed one was changed on disk.
+// Successor returns the path of the updated agent binary that should run instead of executable. It returns "" if
+// executable itself should run: no update is installed, a package has upgraded executable since, or the update has
+// changed on disk.
 func Successor(artifactsDir, executable string) (string, error) {
 	s := &versions.Store{Dir: artifactsDir}
 	r, err := s.Agent()
@@ -176,7 +181,7 @@ func Successor(artifactsDir, executable string) (string, error) {
 		return "", err
 	}
 	if root, err := filepath.EvalSymlinks(artifactsDir); err == nil && strings.HasPrefix(own, root+string(filepath.Separator)) {
-		return "", nil // this is a successor already
+		return "", nil // executable is itself an installed update
 	}
 	sum, err := versions.HashFile(executable)
 	if err != nil || sum != r.Replaces {
@@ -185,10 +190,10 @@ func Successor(artifactsDir, executable string) (string, error) {
 	if s.Intact(r) == nil {
 		return path, nil
 	}
-	return "", nil // the machine's own binary runs until the version is installed again
+	return "", nil // the update is damaged, so the original binary runs until it is installed again
 }
 
-// LastProven returns the binary of the last successful update of the service's binary, or "".
+// LastProven returns the path of the last agent update that was installed successfully and is still intact, or "".
 func LastProven(artifactsDir string) string {
 	s := &versions.Store{Dir: artifactsDir}
 	cur, err := s.Agent()
@@ -207,8 +212,11 @@ func LastProven(artifactsDir string) string {
 func VersionOf(ctx context.Context, path string) string {
 	var out process.Tail
 	err := process.Run(ctx, process.Command{Argv: []string{path, "version"}, Timeout: time.Minute, Out: &out})
+	if err != nil {
+		return "unknown"
+	}
 	for line := range strings.Lines(out.String()) {
-		if words := strings.Fields(line); err == nil && len(words) > 1 && words[0] == "redflag" && api.ValidID(words[1]) {
+		if words := strings.Fields(line); len(words) > 1 && words[0] == "redflag" && api.ValidID(words[1]) {
 			return words[1]
 		}
 	}

@@ -48,19 +48,20 @@ func (s *setupInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
 	if _, err := s.fileInstaller.apply(ctx, job); err != nil || job.Found == setup.Installed {
 		return RestartNone, err
 	}
-	// After an interruption the installer's exit code is lost.
-	return restartFor(job, needed || job.resumed || job.how().Reboot == api.RebootAlways)
+	// After an interruption the installer's exit code is lost, so assume that it asked for a reboot.
+	return restartFor(job, needed || job.resumed || job.spec().Reboot == api.RebootAlways)
 }
 
-// restartFor returns the restart that the payload allows. A needed restart that it forbids is reported as pending.
+// restartFor returns RestartSystem if a reboot is needed and the payload allows it. If the payload forbids a needed
+// reboot, it records the reboot as pending.
 func restartFor(job *Job, needed bool) (Restart, error) {
-	switch policy := job.how().Reboot; {
+	switch policy := job.spec().Reboot; {
 	case !needed:
 		return RestartNone, nil
 	case policy == api.RebootIfNeeded || policy == api.RebootAlways:
 		return RestartSystem, nil
 	default:
-		return RestartNone, noteRestart("the installer of " + job.New.Name + " needs it")
+		return RestartNone, notePendingReboot("the installer of " + job.New.Name + " needs it")
 	}
 }
 
@@ -79,7 +80,8 @@ func (s *setupInstaller) replace(ctx context.Context, job *Job, from, to *versio
 		return false, err
 	}
 	if from != nil {
-		if restart, err = s.program(job, from).Remove(ctx); err != nil && !errors.Is(err, setup.ErrNoUninstall) {
+		restart, err = s.program(job, from).Remove(ctx)
+		if err != nil && !errors.Is(err, setup.ErrNoUninstall) {
 			return false, err
 		}
 	}
@@ -88,45 +90,48 @@ func (s *setupInstaller) replace(ctx context.Context, job *Job, from, to *versio
 }
 
 func (s *setupInstaller) verify(ctx context.Context, job *Job) error {
-	err := s.holds(ctx, job)
+	err := s.checkInstalled(ctx, job)
 	job.Unlisted = err != nil
 	return err
 }
 
-func (s *setupInstaller) holds(_ context.Context, job *Job) error {
+func (s *setupInstaller) checkInstalled(_ context.Context, job *Job) error {
 	return s.program(job, &job.New).Verify()
 }
 
 func (s *setupInstaller) revert(ctx context.Context, job *Job) error {
 	if old := job.oldSetup(); job.Unlisted && (old == nil || s.program(job, old).Verify() == nil) {
-		// There is nothing to remove and nothing to install again, whatever the installer has changed.
+		// Windows lists no new product to remove, and the old one is still intact.
 		return cmp.Or(s.fileInstaller.revert(ctx, job), errUnlisted)
 	}
-	needed, err := s.undo(ctx, job)
+	needed, err := s.restoreProduct(ctx, job)
 	if errors.Is(err, setup.ErrNoUninstall) {
 		return fmt.Errorf("%w: %w", errNoRollback, err)
 	}
 	if err != nil {
 		return err
 	}
-	if job.Restart, err = restartFor(job, needed); err != nil {
+	job.Restart, err = restartFor(job, needed)
+	if err != nil {
 		return err
 	}
 	return s.fileInstaller.revert(ctx, job)
 }
 
-// undo returns the product to the state in which the job found it.
-func (s *setupInstaller) undo(ctx context.Context, job *Job) (restart bool, err error) {
+// restoreProduct returns a Windows product to the state that it had before the job.
+func (s *setupInstaller) restoreProduct(ctx context.Context, job *Job) (restart bool, err error) {
 	switch old := job.oldSetup(); {
-	case job.Found == setup.Installed && s.holds(ctx, job) == nil: // a rollback by command may have removed it
+	case job.Found == setup.Installed && s.checkInstalled(ctx, job) == nil: // the product was there before; check again, because an operator's rollback may have removed it
 		return false, nil
 	case old != nil:
-		if restart, err = s.replace(ctx, job, &job.New, old); err != nil {
+		restart, err = s.replace(ctx, job, &job.New, old)
+		if err != nil {
 			return false, err
 		}
 		return restart, s.program(job, old).Verify()
 	case job.Found == setup.Absent:
-		if restart, err = s.program(job, &job.New).Remove(ctx); err != nil || restart {
+		restart, err = s.program(job, &job.New).Remove(ctx)
+		if err != nil || restart {
 			return restart, err
 		}
 	}

@@ -8,8 +8,9 @@ import (
 	"redflag/api"
 )
 
-// slotInstaller writes a system image to the inactive slot, and confirms that slot once
-// the device has booted it and passed the health gate. A rollback boots the untouched slot.
+// slotInstaller installs a system image on a device with two system partitions (A/B slots). It writes the inactive
+// slot, and confirms it once the device has booted it and passed the health checks. A rollback boots the other slot
+// again.
 type slotInstaller struct{ fileInstaller }
 
 // updater is the program that manages the slots of a device.
@@ -20,12 +21,12 @@ type updater interface {
 	Install(ctx context.Context, image string, from *slots.Origin) error
 	// Confirm tells the bootloader that the running slot works.
 	Confirm(ctx context.Context) error
-	// Restore makes the bootloader start the origin's slot again.
+	// Restore makes the bootloader start the slot that ran before the install.
 	Restore(ctx context.Context, to *slots.Origin) error
 }
 
 func (s *slotInstaller) updater(job *Job) updater {
-	how := job.how()
+	how := job.spec()
 	if how.Kind() == api.InstallRAUC {
 		return &slots.RAUC{Timeout: job.timeout(), Out: &job.out}
 	}
@@ -36,7 +37,7 @@ func (s *slotInstaller) stage(ctx context.Context, job *Job) error {
 	if _, err := s.updater(job).Origin(ctx); err != nil {
 		return err
 	}
-	if job.how().Kind() == api.InstallRAUC && slots.MarksItself(ctx) { // the image that removes the unit must get through
+	if job.spec().Kind() == api.InstallRAUC && slots.HasMarkGoodService(ctx) { // only a warning, because an image that removes this unit must still be installable
 		fmt.Fprintln(&job.out.all, "rauc-mark-good.service is enabled: if the new image has it too, the bootloader keeps a system in which the agent does not start")
 	}
 	return s.fileInstaller.stage(ctx, job)
@@ -55,10 +56,10 @@ func (s *slotInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
 		// would overwrite the old system.
 		return s.fileInstaller.apply(ctx, job)
 	}
-	if err := s.ready(job); err != nil {
+	if err := s.ensureIntact(job); err != nil {
 		return RestartNone, err
 	}
-	if err := job.countTry(); err != nil { // this journals the origin
+	if err := job.countTry(); err != nil { // this also writes job.Origin to the journal
 		return RestartNone, err
 	}
 	if err := s.updater(job).Install(ctx, s.store.Files(&job.New, job.New.FileName), job.Origin); err != nil {
@@ -80,11 +81,12 @@ func (s *slotInstaller) verify(ctx context.Context, job *Job) error {
 	return nil
 }
 
-func (s *slotInstaller) holds(ctx context.Context, job *Job) error {
-	return s.runs(ctx, job, job.New.Slot)
+func (s *slotInstaller) checkInstalled(ctx context.Context, job *Job) error {
+	return s.checkSlot(ctx, job, job.New.Slot)
 }
 
-// commit checks the slot again: a watchdog may have restarted the device during the checks.
+// commit tells the bootloader to keep the new slot. It first checks again that this slot runs, because a watchdog
+// may have rebooted the device during the health checks.
 func (s *slotInstaller) commit(ctx context.Context, job *Job) error {
 	if err := s.verify(ctx, job); err != nil {
 		return err
@@ -108,14 +110,14 @@ func (s *slotInstaller) revert(ctx context.Context, job *Job) error {
 
 // verifyRevert confirms the old slot if it is running, so that the bootloader stops counting boot attempts.
 func (s *slotInstaller) verifyRevert(ctx context.Context, job *Job) error {
-	if err := s.runs(ctx, job, job.Origin.Slot); err != nil {
+	if err := s.checkSlot(ctx, job, job.Origin.Slot); err != nil {
 		return err
 	}
 	return s.updater(job).Confirm(ctx)
 }
 
-// runs returns nil if the device has booted the given slot.
-func (s *slotInstaller) runs(ctx context.Context, job *Job, slot string) error {
+// checkSlot returns an error unless the device has booted the given slot.
+func (s *slotInstaller) checkSlot(ctx context.Context, job *Job, slot string) error {
 	now, err := s.updater(job).Origin(ctx)
 	if err == nil && now.Slot != slot {
 		return fmt.Errorf("the device runs slot %s, not %s", now.Slot, slot)

@@ -10,14 +10,14 @@ import (
 	"redflag/agent/versions"
 )
 
-// verifyTime limits the verify step of a bundle during a soak.
+// verifyTime is the time limit for a bundle's verify script during the soak (the observation after an install).
 const verifyTime = time.Minute
 
 // Checker returns a function that runs the health checks of an installed version, and the verify step of
 // a bundle. Unlike Holds it reads the version's files only once, so it can be called often.
 func (e *Engine) Checker(r versions.Record, log hclog.Logger) func(context.Context) error {
 	job := &Job{Progress: Progress{New: r}, Log: log}
-	how, _ := e.installer(job) // a type that is not known has only its checks
+	how, _ := e.installer(job) // for an unknown install type, only the health checks run
 	wanted := e.checksOf(job)
 	return func(ctx context.Context) error {
 		job.out.Reset()
@@ -27,6 +27,6 @@ func (e *Engine) Checker(r versions.Record, log hclog.Logger) func(context.Conte
 			defer cancel()
 			err = bundle.run(ctx, job, "verify")
 		}
-		return e.explain(job, err)
+		return e.withOutput(job, err)
 	}
 }

@@ -14,13 +14,15 @@ import (
 	"redflag/api"
 )
 
-// A program that is installed is not yet running. This file restarts the services of api.Install.Restart, and notices
-// a check that has seen no restart. The agent's sandbox allows that, as it allows a signed check to run systemctl.
+// Installing a program does not restart it. This file restarts the services that api.Install.Restart lists, and
+// warns if a health check has tested only the old process.
 
-// units returns the services that a job restarts. A rollback by command also restarts those of the version that it undoes.
-func (j *Job) units() (all []string) {
-	names := j.how().Restart
-	if (j.Kept || j.Earlier) && j.Old != nil && j.Old.Install != nil {
+// unitsToRestart returns the systemd services that a job restarts. An operator's rollback also restarts those of the
+// version that it undoes.
+func (j *Job) unitsToRestart() (all []string) {
+	names := j.spec().Restart
+	isRollback := j.Kept || j.Earlier
+	if isRollback && j.Old != nil && j.Old.Install != nil {
 		names = slices.Concat(names, j.Old.Install.Restart)
 	}
 	for _, name := range names {
@@ -32,9 +34,10 @@ func (j *Job) units() (all []string) {
 	return all
 }
 
-// canRestartUnits refuses a job whose services this agent cannot restart, before it changes anything.
-func (e *Engine) canRestartUnits(job *Job) error {
-	switch units := strings.Join(job.units(), ", "); {
+// checkCanRestartUnits returns an error if the job lists services to restart, and this agent cannot restart
+// services.
+func (e *Engine) checkCanRestartUnits(job *Job) error {
+	switch units := strings.Join(job.unitsToRestart(), ", "); {
 	case units == "":
 		return nil
 	case !e.Host.Machine.HasSystemd():
@@ -45,10 +48,10 @@ func (e *Engine) canRestartUnits(job *Job) error {
 	return nil
 }
 
-// restartUnits restarts the services of a job in their order, also those after one that fails.
+// restartUnits restarts the job's services in order. It continues after a failure, and returns all errors.
 func (e *Engine) restartUnits(ctx context.Context, job *Job) error {
 	var errs []error
-	for _, unit := range job.units() {
+	for _, unit := range job.unitsToRestart() {
 		err := restartUnit(ctx, unit, job.timeout())
 		if err == nil {
 			fmt.Fprintf(&job.out.all, "restarted %s\n", unit)
@@ -59,23 +62,25 @@ func (e *Engine) restartUnits(ctx context.Context, job *Job) error {
 	return errors.Join(errs...)
 }
 
-// isGoneWithRollback reports whether a rollback by command finds no such unit, as when the undone package has brought it.
+// isGoneWithRollback reports whether the job is an operator's rollback that has removed the unit, for example
+// together with its package.
 func (e *Engine) isGoneWithRollback(ctx context.Context, job *Job, unit string) bool {
-	now, _ := e.Host.Machine.Services(ctx, unit) // after an error it counts as there
+	now, _ := e.Host.Machine.Services(ctx, unit) // after an error, the unit counts as existing
 	return (job.Kept || job.Earlier) && now[unit].Removed
 }
 
-// restartUnit restarts or starts a service. systemd would refuse one that has just failed too often.
+// restartUnit restarts or starts a systemd service. It first resets the unit's failed state, because systemd refuses
+// to start one that has failed too often.
 func restartUnit(ctx context.Context, unit string, within time.Duration) error {
-	_, _ = process.Ask(ctx, process.Question{Argv: []string{"systemctl", "reset-failed", "--", unit}, Timeout: within}) // it fails for a unit that is not loaded
+	_, _ = process.Ask(ctx, process.Question{Argv: []string{"systemctl", "reset-failed", "--", unit}, Timeout: within}) // the error is ignored, because this fails for a unit that is not loaded
 	_, err := process.Ask(ctx, process.Question{Argv: []string{"systemctl", "restart", "--", unit}, Timeout: within})
 	return err
 }
 
-// unitsKeepRunning returns an error unless the restarted services of a job still run after a moment. For most
-// services, systemd reports success as soon as there is a process.
-func (e *Engine) unitsKeepRunning(ctx context.Context, job *Job) error {
-	units := job.units()
+// checkUnitsKeepRunning waits a moment, and returns an error if one of the restarted services has stopped again. For
+// most services, systemd reports success as soon as the process has started.
+func (e *Engine) checkUnitsKeepRunning(ctx context.Context, job *Job) error {
+	units := job.unitsToRestart()
 	if len(units) == 0 {
 		return nil
 	}
@@ -91,13 +96,15 @@ func (e *Engine) unitsKeepRunning(ctx context.Context, job *Job) error {
 	return nil
 }
 
-// hasEnded reports whether a service has stopped since its restart. A unit that does not exist has failed that restart.
+// hasEnded reports whether a service has failed, crashed or stopped since it was restarted. It is false for a unit
+// that does not exist, whose restart has reported an error already.
 func hasEnded(s system.Service) bool {
-	return s.Failed || s.Restarts > 0 || !s.Running && !s.Task && !s.Removed
+	return s.Failed || s.Restarts > 0 || (!s.Running && !s.Task && !s.Removed)
 }
 
-// restartAfterRevert brings the services back to the restored version, and reports those that stay down. After a failed
-// first install they may have nothing to run.
+// restartAfterRevert restarts the job's services so that they run the restored version, and records those that stay
+// down as a failed rollback. After a failed first install it does not check them, because there is no old version to
+// run.
 func (e *Engine) restartAfterRevert(ctx context.Context, job *Job) {
 	if err := e.restartUnits(ctx, job); err != nil {
 		fmt.Fprintf(&job.out.all, "after the rollback: %v\n", err)
@@ -105,27 +112,28 @@ func (e *Engine) restartAfterRevert(ctx context.Context, job *Job) {
 	if job.Old == nil {
 		return
 	}
-	if err := e.unitsKeepRunning(ctx, job); err != nil {
-		job.addStuck("its files are back, but " + err.Error())
+	if err := e.checkUnitsKeepRunning(ctx, job); err != nil {
+		job.addRollbackFailure("its files are back, but " + err.Error())
 	}
 }
 
-// noteInvocations records the present run of each unit that a health check asks for. A patch set has its own
-// record of old code.
-func (e *Engine) noteInvocations(ctx context.Context, job *Job) {
-	if job.how().Kind() == api.InstallPatches {
+// recordInvocations stores systemd's invocation ID of each service that a health check tests, to tell later whether
+// the service was restarted. Patch sets detect outdated processes in another way.
+func (e *Engine) recordInvocations(ctx context.Context, job *Job) {
+	if job.spec().Kind() == api.InstallPatches {
 		return
 	}
 	job.Invocations = map[string]string{}
-	for _, c := range job.how().Checks {
+	for _, c := range job.spec().Checks {
 		if c.Kind == api.CheckUnit {
 			job.Invocations[c.Target] = e.Host.Machine.Invocation(ctx, c.Target)
 		}
 	}
 }
 
-// nameOldProcesses says which checks have passed for a process from before the install.
-func (e *Engine) nameOldProcesses(ctx context.Context, job *Job) {
+// warnOfOldProcesses warns about each checked service that has not been restarted since before the install, because
+// its check has then tested the old version.
+func (e *Engine) warnOfOldProcesses(ctx context.Context, job *Job) {
 	for _, unit := range slices.Sorted(maps.Keys(job.Invocations)) {
 		before := job.Invocations[unit]
 		if before == "" || e.Host.Machine.Invocation(ctx, unit) != before {

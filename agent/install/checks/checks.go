@@ -22,19 +22,20 @@ import (
 // timeout limits one check.
 const timeout = 10 * time.Second
 
-// Run runs all checks once, and returns the errors of those that do not pass. out gets what
-// programs print, and the last lines of a service that does not run.
+// Run runs each health check once, and returns the errors of those that fail. out receives the output of programs,
+// and the last log lines of a service that is not running.
 func Run(ctx context.Context, all []api.HealthCheck, out io.Writer) error {
 	var errs []error
 	for i, c := range all {
-		if err := once(ctx, c, out); err != nil {
+		if err := runOne(ctx, c, out); err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", nameOf(c, i+1), secreturl.Error(err)))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// program matches the start of a command line if that is a plain program, and not PASSWORD=… for example.
+// program matches the first word of a command line if that is a program's name, and not an assignment such as
+// PASSWORD=….
 var program = regexp.MustCompile(`^[\w./\\:-]+( |$)`)
 
 // nameOf describes a check for logs and listings. It leaves out the arguments of a command, which may
@@ -49,14 +50,14 @@ func nameOf(c api.HealthCheck, number int) string {
 	return c.String()
 }
 
-func once(ctx context.Context, c api.HealthCheck, out io.Writer) error {
+func runOne(ctx context.Context, c api.HealthCheck, out io.Writer) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	switch c.Kind {
 	case api.CheckCommand:
 		return runLine(ctx, c.Target, out)
 	case api.CheckUnit:
-		err := serviceRuns(ctx, c.Target, out)
+		err := checkService(ctx, c.Target, out)
 		if err != nil && out != io.Discard {
 			_, _ = io.WriteString(out, workloads.LastLines(ctx, &system.System{}, c.Target))
 		}
@@ -68,20 +69,20 @@ func once(ctx context.Context, c api.HealthCheck, out io.Writer) error {
 		}
 		return conn.Close()
 	case api.CheckHTTP:
-		return get(ctx, c.Target)
+		return checkURL(ctx, c.Target)
 	default:
 		return fmt.Errorf("this agent does not know the check %q", c.Kind)
 	}
 }
 
-// client follows no redirect to another place and uses no proxy: the check
-// asks this machine's service.
+// client is the HTTP client for health checks. It follows no redirects and uses no proxy, because a check must reach
+// the service on this machine.
 var client = &http.Client{
 	Transport:     &http.Transport{DisableKeepAlives: true, Proxy: nil},
 	CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 }
 
-func get(ctx context.Context, url string) error {
+func checkURL(ctx context.Context, url string) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return err

@@ -15,8 +15,8 @@ func runLine(ctx context.Context, line string, out io.Writer) error {
 	return process.Run(ctx, process.Command{Argv: []string{"cmd.exe", "/d", "/s", "/c"}, RawArgs: `"` + line + `"`, Timeout: timeout, Out: out})
 }
 
-// serviceRuns asks the service control manager.
-func serviceRuns(_ context.Context, name string, _ io.Writer) error {
+// checkService returns an error unless the Windows service control manager reports the named service as running.
+func checkService(_ context.Context, name string, _ io.Writer) error {
 	manager, err := mgr.Connect()
 	if err != nil {
 		return err

@@ -18,8 +18,8 @@ import (
 	"redflag/internal/tier"
 )
 
-// aptOnBox runs an apt program on the machine that owns the job named in its arguments. The
-// machine's package source is the directory pool, which UseApt serves.
+// aptOnBox is a wrapper script for an apt program. It redirects apt to the test machine whose configuration file is
+// in its arguments. That machine's repository is its directory pool, which UseApt serves.
 const aptOnBox = `#!/bin/sh
 set -e
 program=PROGRAM
@@ -43,7 +43,8 @@ const source = "http://packages.test/InRelease"
 // UseApt makes this process use an apt that operates on this package's test machines.
 func UseApt(tb testing.TB) {
 	tb.Helper()
-	dir, temp := tb.TempDir(), filepath.Clean(os.TempDir())
+	dir := tb.TempDir()
+	temp := filepath.Clean(os.TempDir())
 	server := httptest.NewServer(http.FileServer(http.Dir(temp)))
 	tb.Cleanup(server.Close)
 	for _, name := range []string{"apt-get", "apt-cache", "apt-mark"} {
@@ -53,27 +54,27 @@ func UseApt(tb testing.TB) {
 		}
 		require.NoError(tb, os.WriteFile(filepath.Join(dir, name), []byte(strings.NewReplacer("PROGRAM", program, "SERVER", server.URL, "TEMP", temp).Replace(aptOnBox)), 0o755))
 	}
-	for _, engine := range []string{"docker", "podman"} { // a box has none of this machine's containers
+	for _, engine := range []string{"docker", "podman"} { // hide the containers of the real machine from the test machine
 		require.NoError(tb, os.WriteFile(filepath.Join(dir, engine), []byte("#!/bin/sh\n"), 0o755))
 	}
 	tb.Setenv("PATH", dir+":"+os.Getenv("PATH"))
 }
 
-// NeedApt makes the private root that UseApt's apt works on.
+// NeedApt creates the private root directory on which apt works in tests. It skips the test if apt is not installed.
 func (b Box) NeedApt(tb testing.TB) {
 	tb.Helper()
 	tier.Programs(tb, "apt-get", "apt-ftparchive")
 	b.NeedDpkg(tb)
 }
 
-// Offer puts a package into the package source of the machine.
+// Offer adds a .deb file to the repository of the test machine.
 func (b Box) Offer(tb testing.TB, name, version string, deb []byte) {
 	tb.Helper()
 	require.NoError(tb, os.MkdirAll(b.Path("pool"), 0o755))
 	require.NoError(tb, os.WriteFile(b.Path("pool", name+"_"+version+".deb"), deb, 0o600))
 }
 
-// PatchSet is a patch set of packages, by name with their versions.
+// PatchSet returns an encoded patch set. packages maps the name of each package to its version.
 func PatchSet(tb testing.TB, packages map[string]string) []byte {
 	tb.Helper()
 	sum := sha256.Sum256(nil)

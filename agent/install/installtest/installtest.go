@@ -1,8 +1,6 @@
-// Package installtest is a machine in a directory, and payloads for every kind of
-// installer.
+// Package installtest provides a simulated machine in a directory, and payloads for every kind of installer.
 //
-// It owns what installers touch on such a machine. It must never know how they
-// work: it is used by the tests of the engine and of the agent alike.
+// It is used by the tests of the engine and of the agent, and must never depend on how the installers work.
 package installtest
 
 import (
@@ -23,7 +21,8 @@ import (
 	"redflag/internal/tier"
 )
 
-// Package managers run in a helper process, which is this binary again: here a test.
+// The agent runs package managers through a helper process, for which it starts its own binary again. In tests that
+// is the test binary, so it must be able to act as the helper.
 func init() {
 	if n := len(transaction.HelperArgs); len(os.Args) == n+2 && slices.Equal(os.Args[1:n+1], transaction.HelperArgs) {
 		if err := transaction.Help(os.Args[n+1]); err != nil {
@@ -34,7 +33,7 @@ func init() {
 	}
 }
 
-// Box is a machine in a directory.
+// Box is a simulated machine for tests, whose files are all below Dir.
 type Box struct{ Dir string }
 
 // Path returns a path on the machine.
@@ -42,7 +41,7 @@ func (b Box) Path(elem ...string) string {
 	return filepath.Join(append([]string{b.Dir}, elem...)...)
 }
 
-// DpkgArgs make dpkg work on the private root, without waiting for the disk.
+// DpkgArgs returns the arguments that make dpkg work on the test machine's root directory, without fsync.
 func (b Box) DpkgArgs() []string {
 	return []string{"--root=" + b.Path("root"), "--force-not-root", "--force-bad-path", "--force-unsafe-io", "--force-script-chrootless"}
 }
@@ -61,7 +60,7 @@ func Bundle(tb testing.TB, files map[string]string) []byte {
 	return b.Bytes()
 }
 
-// Deb builds a package of one file that holds its version.
+// Deb builds a Debian package with a single file, whose content is the version.
 func Deb(tb testing.TB, version string) []byte {
 	tb.Helper()
 	return DebWith(tb, version, nil)
@@ -74,7 +73,7 @@ func DebWith(tb testing.TB, version string, files map[string]string) []byte {
 	return DebNamed(tb, "redflag-probe", version, files)
 }
 
-// DebNamed is DebWith for a package of another name.
+// DebNamed builds a Debian package with the given name, version and additional files.
 func DebNamed(tb testing.TB, name, version string, files map[string]string) []byte {
 	tb.Helper()
 	tier.Programs(tb, "dpkg-deb")
@@ -108,7 +107,8 @@ func (b Box) Dpkg(tb testing.TB, args ...string) {
 	require.NoError(tb, err, string(output))
 }
 
-// NeedDpkg makes the private root that dpkg works on, below root.
+// NeedDpkg creates an empty dpkg database in the test machine's root directory. It skips the test if dpkg cannot
+// run.
 func (b Box) NeedDpkg(tb testing.TB) {
 	tb.Helper()
 	tier.Programs(tb, "dpkg", "dpkg-deb")
@@ -119,7 +119,8 @@ func (b Box) NeedDpkg(tb testing.TB) {
 	require.NoError(tb, os.WriteFile(b.Path("root/var/lib/dpkg/status"), nil, 0o644))
 }
 
-// DpkgVersion is what dpkg's database and the file on disk say; they must agree.
+// DpkgVersion returns the installed version of the test package, or "none". If dpkg's database and the file on disk
+// disagree, it returns a text that begins with "between".
 func (b Box) DpkgVersion(tb testing.TB) string {
 	tb.Helper()
 	out, err := exec.CommandContext(tb.Context(), "dpkg-query", "--root="+b.Path("root"), "--show", "--showformat=${db:Status-Status} ${Version}", "redflag-probe").Output()
@@ -134,8 +135,8 @@ func (b Box) DpkgVersion(tb testing.TB) string {
 	return version
 }
 
-// FilesModule is a module by the conventions of others: it takes files/, and
-// puts them into the file live of the box.
+// FilesModule is an update module in the style of Mender's. It copies the payload from files/ into the file "live"
+// of the test machine.
 const FilesModule = `#!/bin/sh
 set -e
 STATE="$1"
@@ -157,7 +158,8 @@ esac
 exit 0
 `
 
-// Scripts is a bundle whose install is not atomic: it writes the file live.
+// Scripts returns a bundle of scripts that writes its version into the file "live" of the test machine. The write is
+// deliberately not atomic.
 func Scripts(tb testing.TB, version string) []byte {
 	tb.Helper()
 	return Bundle(tb, map[string]string{

@@ -13,7 +13,7 @@ import (
 	"redflag/api"
 )
 
-// keyApps has a key for each app that is installed for all users.
+// keyApps is the registry key that has a subkey for each app that is installed for all users.
 const keyApps = `SOFTWARE\Microsoft\Windows\CurrentVersion\Uninstall`
 
 func (p *Program) find() (product, error) {
@@ -24,7 +24,8 @@ func (p *Program) find() (product, error) {
 	if err != nil || p.How.Product == "" {
 		return pkg, err
 	}
-	// The package wraps a setup program, and Windows Installer may know nothing of the result.
+	// The .msi package wraps a setup program, whose product Windows Installer may not know. So look among the
+	// installed apps.
 	app, err := p.findApp()
 	app.install = pkg.install
 	if len(pkg.remove.Argv) > 0 {
@@ -44,13 +45,13 @@ func (p *Program) findApp() (product, error) {
 		return found, err
 	}
 	visit := func(app registry.Key) {
-		switch version := text(app, "DisplayVersion"); {
-		case !name.MatchString(text(app, "DisplayName")):
+		switch version := stringValue(app, "DisplayVersion"); {
+		case !name.MatchString(stringValue(app, "DisplayName")):
 		case !sameVersion(version, found.version):
 			found.others = append(found.others, version)
 		default:
 			found.installed = true
-			if line := text(app, "QuietUninstallString"); line != "" {
+			if line := stringValue(app, "QuietUninstallString"); line != "" {
 				found.remove = process.Command{Argv: []string{"cmd.exe", "/d", "/s", "/c"}, RawArgs: `"` + line + `"`}
 			}
 		}
@@ -80,8 +81,8 @@ func eachApp(view uint32, visit func(registry.Key)) error {
 	return err
 }
 
-// text returns a value of a key, or "".
-func text(key registry.Key, name string) string {
+// stringValue returns a string value of a registry key, or "" if it is missing.
+func stringValue(key registry.Key, name string) string {
 	value, _, _ := key.GetStringValue(name)
 	return strings.TrimSpace(value)
 }

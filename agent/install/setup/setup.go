@@ -31,7 +31,7 @@ const (
 	Installed State = "installed"
 )
 
-// ErrNoUninstall says that a product cannot be removed without user interaction.
+// ErrNoUninstall is true if a product cannot be removed without user interaction.
 var ErrNoUninstall = errors.New("the product has registered no silent uninstaller")
 
 // Exit codes of Windows Installer. Most setup programs use them too.
@@ -116,7 +116,8 @@ func (p *Program) Remove(ctx context.Context) (restart bool, err error) {
 	if len(found.remove.Argv) == 0 {
 		return false, ErrNoUninstall
 	}
-	if restart, err = p.run(ctx, found.remove); err != nil || restart {
+	restart, err = p.run(ctx, found.remove)
+	if err != nil || restart {
 		return restart, err
 	}
 	// Many uninstallers start a copy of themselves and exit immediately.
@@ -130,7 +131,9 @@ func (p *Program) Remove(ctx context.Context) (restart bool, err error) {
 
 // run runs a command line, and retries while Windows is busy with another installation.
 func (p *Program) run(ctx context.Context, c process.Command) (restart bool, err error) {
-	c.Dir, c.Timeout, c.Out = filepath.Dir(p.File), p.Timeout, p.Out
+	c.Dir = filepath.Dir(p.File)
+	c.Timeout = p.Timeout
+	c.Out = p.Out
 	for began := time.Now(); ; {
 		err := process.Run(ctx, c)
 		exit, ok := errors.AsType[*exec.ExitError](err)
@@ -143,12 +146,12 @@ func (p *Program) run(ctx context.Context, c process.Command) (restart bool, err
 		case slices.ContainsFunc(p.How.SuccessCodes, func(c int64) bool { return uint32(c) == code }):
 			return false, nil
 		case code != exitBusy || time.Since(began) > p.Timeout || !backoff.Sleep(ctx, pause):
-			return false, p.explain(err, code)
+			return false, p.withExitMeaning(err, code)
 		}
 	}
 }
 
-func (p *Program) explain(err error, code uint32) error {
+func (p *Program) withExitMeaning(err error, code uint32) error {
 	if meaning, ok := meanings[code]; ok {
 		err = fmt.Errorf("%w (%s)", err, meaning)
 	}

@@ -16,7 +16,8 @@ import (
 // serviceStart is how long RAUC's service may take to answer after a boot.
 const serviceStart = 30 * time.Second
 
-// RAUC installs bundles. The device's system.conf has the slots, the bootloader and the keyring.
+// RAUC installs system images with the program rauc. The device's system.conf defines the slots, the bootloader and
+// the keyring.
 type RAUC struct {
 	// Timeout limits each call, and Out gets its output.
 	Timeout time.Duration
@@ -24,17 +25,18 @@ type RAUC struct {
 }
 
 // HasRAUC reports whether the machine has RAUC.
-func HasRAUC() bool { return need("rauc") == nil }
+func HasRAUC() bool { return requirePrograms("rauc") == nil }
 
-// MarksItself reports whether the running system has RAUC's own unit confirm the slot at boot.
-func MarksItself(ctx context.Context) bool {
+// HasMarkGoodService reports whether rauc-mark-good.service is enabled, which confirms the slot at every boot
+// without waiting for health checks.
+func HasMarkGoodService(ctx context.Context) bool {
 	_, err := process.Ask(ctx, process.Question{Argv: []string{"systemctl", "is-enabled", "rauc-mark-good.service"}})
 	return err == nil
 }
 
 // Origin returns the running slot.
 func (r *RAUC) Origin(ctx context.Context) (*Origin, error) {
-	if err := need("rauc"); err != nil {
+	if err := requirePrograms("rauc"); err != nil {
 		return nil, err
 	}
 	booted, _, err := r.status(ctx)
@@ -43,7 +45,8 @@ func (r *RAUC) Origin(ctx context.Context) (*Origin, error) {
 
 // Install writes a bundle to the other slot, which RAUC activates.
 func (r *RAUC) Install(ctx context.Context, bundle string, from *Origin) error {
-	// The running slot needs attempts left for a fallback. A rescue system cannot be marked, and may still install.
+	// Mark the running slot as good, so that the bootloader can fall back to it. A failure is not fatal, because a
+	// rescue system cannot be marked.
 	if err := r.Confirm(ctx); err != nil {
 		fmt.Fprintln(r.Out, err)
 	}
@@ -84,7 +87,7 @@ func (r *RAUC) run(ctx context.Context, args ...string) error {
 // start, and to finish any install, which continues even if the agent is killed.
 func (r *RAUC) status(ctx context.Context) (booted, primary string, err error) {
 	for began := time.Now(); ; {
-		// JSON output is a build option of RAUC that small systems leave out.
+		// Use the shell format, because RAUC on small systems is often built without JSON output.
 		text, err := process.Ask(ctx, process.Question{Argv: []string{"rauc", "status", "--output-format=shell"}, Timeout: r.Timeout})
 		if err == nil {
 			return parseStatus(text)
@@ -100,7 +103,7 @@ func (r *RAUC) status(ctx context.Context) (booted, primary string, err error) {
 }
 
 func parseStatus(text string) (booted, primary string, err error) {
-	status := variables(strings.ReplaceAll(text, "'", ""))
+	status := parseVariables(strings.ReplaceAll(text, "'", ""))
 	for i, slot := range strings.Fields(status["RAUC_SYSTEM_SLOTS"]) {
 		if status["RAUC_SLOT_STATE_"+strconv.Itoa(i+1)] == "booted" {
 			return slot, status["RAUC_BOOT_PRIMARY"], nil

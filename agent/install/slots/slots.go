@@ -11,7 +11,8 @@ import (
 	"redflag/api"
 )
 
-// Origin is a device's boot state, with everything that a fallback needs. It is journalled.
+// Origin is a device's boot state before an install, with everything that a rollback needs. It is stored in the
+// journal.
 type Origin struct {
 	Slot string `json:"slot"`
 	// Env is the environment of the bootloader, for SWUpdate. Changed names the variables that an
@@ -20,8 +21,8 @@ type Origin struct {
 	Changed []string          `json:"changed,omitempty"`
 }
 
-// need returns an error unless the device has all the given programs.
-func need(programs ...string) error {
+// requirePrograms returns an error unless the device has all the given programs.
+func requirePrograms(programs ...string) error {
 	for _, name := range programs {
 		if _, err := exec.LookPath(name); err != nil {
 			return api.Failf(api.ErrorUnsupported, "this machine does not have the program %s; add it to the system image", name)
@@ -30,9 +31,9 @@ func need(programs ...string) error {
 	return nil
 }
 
-// variables parses lines of the form NAME=VALUE. It skips other lines, such as the rest of a
+// parseVariables parses lines of the form NAME=VALUE. It skips other lines, such as the rest of a
 // multi-line boot script.
-func variables(text string) map[string]string {
+func parseVariables(text string) map[string]string {
 	all := map[string]string{}
 	for line := range strings.SplitSeq(text, "\n") {
 		if name, value, ok := strings.Cut(line, "="); ok && name != "" && !strings.ContainsAny(name, " \t") {

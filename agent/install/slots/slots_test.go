@@ -15,7 +15,7 @@ func TestBootedSlot(t *testing.T) {
 		"root=/dev/mmcblk0p21":                                     "",
 		"root=PARTUUID=6c586e13-02":                                "",
 	} {
-		slot, err := two.booted(cmdline)
+		slot, err := two.bootedSlot(cmdline)
 		if writes == "" {
 			require.ErrorContains(t, err, "does not say which slot", cmdline)
 			continue
@@ -27,9 +27,9 @@ func TestBootedSlot(t *testing.T) {
 }
 
 func TestChangedVariables(t *testing.T) {
-	before := variables("bootcmd=run a;\n  setenv bootargs root=1\nzone=a\ngone=1\nbootcount=0\n")
-	after := variables("bootcmd=run a;\n  setenv bootargs root=2\nzone=b\nupgrade_available=1\nbootcount=1\n")
-	require.Equal(t, []string{"gone", "zone", "bootcount", "upgrade_available"}, changed(before, after))
+	before := parseVariables("bootcmd=run a;\n  setenv bootargs root=1\nzone=a\ngone=1\nbootcount=0\n")
+	after := parseVariables("bootcmd=run a;\n  setenv bootargs root=2\nzone=b\nupgrade_available=1\nbootcount=1\n")
+	require.Equal(t, []string{"gone", "zone", "bootcount", "upgrade_available"}, changedVariables(before, after))
 }
 
 func FuzzOutput(f *testing.F) {
@@ -39,7 +39,7 @@ func FuzzOutput(f *testing.F) {
 		if booted, _, err := parseStatus(text); err == nil {
 			require.NotEmpty(t, booted)
 		}
-		if slot, err := (&SWUpdate{}).booted(text); err == nil {
+		if slot, err := (&SWUpdate{}).bootedSlot(text); err == nil {
 			require.Contains(t, text, slot)
 		}
 	})

@@ -34,14 +34,14 @@ type SWUpdate struct {
 
 // Origin returns the running slot and the bootloader's environment.
 func (s *SWUpdate) Origin(ctx context.Context) (*Origin, error) {
-	if err := need("swupdate", "fw_printenv", "fw_setenv"); err != nil {
+	if err := requirePrograms("swupdate", "fw_printenv", "fw_setenv"); err != nil {
 		return nil, err
 	}
 	cmdline, err := os.ReadFile("/proc/cmdline")
 	if err != nil {
 		return nil, err
 	}
-	slot, err := s.booted(string(cmdline))
+	slot, err := s.bootedSlot(string(cmdline))
 	if err != nil {
 		return nil, err
 	}
@@ -49,15 +49,16 @@ func (s *SWUpdate) Origin(ctx context.Context) (*Origin, error) {
 	return &Origin{Slot: slot, Env: env}, err
 }
 
-// booted returns the kernel argument that identifies the running slot: one of Slots, or root=
+// bootedSlot returns the kernel argument that identifies the running slot: one of Slots, or root=
 // if Slots is empty. It never guesses, because a wrong answer would overwrite the running system.
-func (s *SWUpdate) booted(cmdline string) (string, error) {
+func (s *SWUpdate) bootedSlot(cmdline string) (string, error) {
 	known := slices.Sorted(maps.Values(s.Slots))
 	var found []string
 	overridden := map[string]bool{} // if an argument is repeated, the last one wins
 	for _, argument := range slices.Backward(strings.Fields(cmdline)) {
 		name, _, _ := strings.Cut(argument, "=")
-		if !overridden[name] && (slices.Contains(known, argument) || len(known) == 0 && name == "root") {
+		namesSlot := slices.Contains(known, argument) || (len(known) == 0 && name == "root")
+		if namesSlot && !overridden[name] {
 			found = append(found, argument)
 		}
 		overridden[name] = true
@@ -76,13 +77,14 @@ func (s *SWUpdate) Install(ctx context.Context, image string, from *Origin) erro
 	}
 	defer os.RemoveAll(s.TempDir) //nolint:errcheck // the next install removes it
 	c := s.command(image, from.Slot)
-	c.Timeout, c.Out = s.Timeout, s.Out
+	c.Timeout = s.Timeout
+	c.Out = s.Out
 	if err := process.Run(ctx, c); err != nil {
 		return err
 	}
 	env, err := readEnv(ctx)
 	if err == nil {
-		from.Changed = changed(from.Env, env)
+		from.Changed = changedVariables(from.Env, env)
 	}
 	return err
 }
@@ -108,8 +110,9 @@ func (s *SWUpdate) command(image, booted string) process.Command {
 // controlSocket matches SWUpdate's control socket in /proc/net/unix.
 var controlSocket = regexp.MustCompile(`(?m) (\S*)/sockinstctrl$`)
 
-// findDaemon reports whether SWUpdate's daemon is running, and returns the environment for its client, which
-// looks for the socket in TMPDIR. Any user can open a socket of that name, so env never leads to another user's.
+// findDaemon reports whether SWUpdate's daemon is running, and returns the TMPDIR in which its client finds the
+// socket. It returns only the directory of a socket that belongs to root or this user, because any user can create
+// one of that name.
 func findDaemon() (env []string, running bool) {
 	sockets, _ := os.ReadFile("/proc/net/unix")
 	matches := controlSocket.FindAllStringSubmatch(string(sockets), -1)
@@ -121,7 +124,7 @@ func findDaemon() (env []string, running bool) {
 	return nil, len(matches) > 0
 }
 
-// Confirm ends the trial of the running slot.
+// Confirm tells U-Boot that the running slot works, by resetting the variables that count boot attempts.
 func (s *SWUpdate) Confirm(ctx context.Context) error {
 	env, err := readEnv(ctx)
 	if err != nil {
@@ -144,7 +147,7 @@ func (s *SWUpdate) Restore(ctx context.Context, to *Origin) error {
 	if err != nil {
 		return err
 	}
-	for _, name := range changed(to.Env, env) {
+	for _, name := range changedVariables(to.Env, env) {
 		if len(to.Changed) > 0 && !slices.Contains(to.Changed, name) {
 			continue // something else has changed it since
 		}

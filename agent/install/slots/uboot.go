@@ -18,7 +18,7 @@ func readEnv(ctx context.Context) (map[string]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read U-Boot's environment (see /etc/fw_env.config): %w", err)
 	}
-	return variables(text), nil
+	return parseVariables(text), nil
 }
 
 // setEnv sets a variable, or deletes it if value is empty. The two implementations of
@@ -32,9 +32,10 @@ func setEnv(ctx context.Context, name, value string) error {
 	return err
 }
 
-// changed returns the variables that differ. The trialVariables come last, so that the bootloader
-// can still fall back if the power fails while the others are restored.
-func changed(before, after map[string]string) []string {
+// changedVariables returns the names of the variables that differ between two U-Boot environments. The
+// trialVariables come last, so that the bootloader can still fall back if the power fails while the others are
+// restored.
+func changedVariables(before, after map[string]string) []string {
 	all := maps.Clone(after)
 	maps.Copy(all, before)
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(name string) bool { return before[name] == after[name] })

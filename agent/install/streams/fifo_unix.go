@@ -11,8 +11,7 @@ import (
 
 func mkfifo(path string) error { return unix.Mkfifo(path, 0o600) }
 
-// openFIFO opens the writing end if somebody reads, and does not wait: the
-// error is ENXIO then.
+// openFIFO opens a named pipe for writing, without blocking. It fails with ENXIO if no process is reading the pipe.
 func openFIFO(path string) (*os.File, error) {
 	return os.OpenFile(path, os.O_WRONLY|syscall.O_NONBLOCK, 0)
 }

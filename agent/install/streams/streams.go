@@ -24,7 +24,7 @@ const (
 
 // File is a file of a payload.
 type File struct {
-	Name string // of its pipe
+	Name string // name of the file's pipe
 	Path string
 	Size int64 // bytes
 }
@@ -38,13 +38,13 @@ type Streams struct {
 	// Sizes adds the sizes of the files to stream-next.
 	Sizes bool
 
-	// Asked says that the module has read stream-next, and Err what went wrong. Both are
-	// valid once the function that Serve returns has returned.
+	// Asked is true if the module has read stream-next. Err is the error of the transfer, if any. Both are valid
+	// after the stop function from Serve has returned.
 	Asked bool
 	Err   error
 }
 
-// Make makes the pipes.
+// Make creates the named pipes: one for each file, and stream-next.
 func (s *Streams) Make() error {
 	if err := os.Mkdir(filepath.Join(s.Tree, "streams"), 0o700); err != nil {
 		return err
@@ -69,7 +69,7 @@ func (s *Streams) Serve(ctx context.Context) (ended func()) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		s.Err = s.hand(ctx)
+		s.Err = s.sendFiles(ctx)
 	}()
 	return func() {
 		cancel()
@@ -77,7 +77,7 @@ func (s *Streams) Serve(ctx context.Context) (ended func()) {
 	}
 }
 
-func (s *Streams) hand(ctx context.Context) error {
+func (s *Streams) sendFiles(ctx context.Context) error {
 	for _, f := range s.Files {
 		line := "streams/" + f.Name
 		if s.Sizes {
