@@ -10,11 +10,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Each message between agents and nodes is in the table of docs/architecture.md that says who may state
+// Each message between agents and nodes is in the table of docs/reference/checks.md that says who may state
 // what, and each row names tests that exist.
 func TestEveryMessageHasACheck(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile("../docs/architecture.md")
+	text, err := os.ReadFile("../docs/reference/checks.md")
 	require.NoError(t, err)
 	_, table, found := strings.Cut(string(text), "\n## Who may state what\n")
 	require.True(t, found)
@@ -54,7 +54,7 @@ func TestEveryMessageHasACheck(t *testing.T) {
 		for _, p := range paths {
 			covered = covered || strings.HasPrefix(path, p)
 		}
-		require.True(t, covered, "say in docs/architecture.md who may state what with %s", r.Pattern)
+		require.True(t, covered, "say in docs/reference/checks.md who may state what with %s", r.Pattern)
 	}
 }
 

@@ -87,7 +87,7 @@ func TestIdleCluster(t *testing.T) {
 	}
 }
 
-// The delays are those of "How soon nodes notice" in docs/architecture.md.
+// The delays are those of "How soon nodes notice" in docs/reference/timings.md.
 func TestQuietNodesStillNotice(t *testing.T) {
 	simulate(t, node.NetworkWAN, 3, func(s *simtest.Cluster) {
 		t := s.T
