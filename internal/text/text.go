@@ -39,5 +39,13 @@ func Some(names []string, total, most int) string {
 	return list
 }
 
+// Counted returns a number with its noun, such as "1 node" or "3 nodes".
+func Counted(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return strconv.Itoa(n) + " " + noun
+}
+
 // WarningPrefix begins each warning of the CLI.
 const WarningPrefix = "warning: "

@@ -15,13 +15,6 @@ import (
 // maxNamed is the number of sites that a warning names.
 const maxNamed = 3
 
-func counted(n int, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return fmt.Sprint(n, " ", noun)
-}
-
 func summary(p *api.Price) string {
 	about, free, untimed, slowest := "about", 0, 0, api.SitePrice{}
 	for _, s := range p.Sites {
@@ -33,21 +26,21 @@ func summary(p *api.Price) string {
 		}
 		free, untimed = free+web.Btoi(s.Bytes == 0 && !s.Incomplete), untimed+web.Btoi(s.Bytes > 0 && s.Seconds == 0)
 	}
-	who := counted(p.Machines, "machine") + " in " + counted(len(p.Sites), "site")
+	who := text.Counted(p.Machines, "machine") + " in " + text.Counted(len(p.Sites), "site")
 	if free == len(p.Sites) {
 		return who + ": no download over their links"
 	}
-	text := fmt.Sprintf("%s: %s %s over their links", who, about, meter.Format(p.Bytes))
+	sentence := fmt.Sprintf("%s: %s %s over their links", who, about, meter.Format(p.Bytes))
 	if free > 0 {
-		text += "; no download for " + counted(free, "site")
+		sentence += "; no download for " + text.Counted(free, "site")
 	}
 	if slowest.Seconds > 0 && len(p.Sites) > 1 {
-		text += fmt.Sprintf("; %s takes longest, %s", slowest.Site, time.Duration(slowest.Seconds)*time.Second)
+		sentence += fmt.Sprintf("; %s takes longest, %s", slowest.Site, time.Duration(slowest.Seconds)*time.Second)
 	}
 	if untimed > 0 {
-		text += "; the time is unknown for " + counted(untimed, "site") + " without a rate limit or a measured rate"
+		sentence += "; the time is unknown for " + text.Counted(untimed, "site") + " without a rate limit or a measured rate"
 	}
-	return text
+	return sentence
 }
 
 // warnings says which sites cannot afford an order, and what the operator can do.
@@ -102,17 +95,17 @@ func notes(o *order, machines fleet) (out []string) {
 		guessed, unable = guessed+web.Btoi(m.guessed), unable+web.Btoi(m.lacksPrograms)
 	}
 	if unable > 0 {
-		out = append(out, "counted without deltas: "+counted(unable, "machine")+" without xz-utils, or on Ubuntu without zstd; install that package")
+		out = append(out, "counted without deltas: "+text.Counted(unable, "machine")+" without xz-utils, or on Ubuntu without zstd; install that package")
 	}
 	if guessed > 0 {
-		out = append(out, "counted with deltas: "+counted(guessed, "machine")+" whose link is not measured yet; a fast one fetches whole files")
+		out = append(out, "counted with deltas: "+text.Counted(guessed, "machine")+" whose link is not measured yet; a fast one fetches whole files")
 	}
 	if unreported > 0 {
 		why := " without a complete scan"
 		if o.set != nil && o.set.Upgrade != nil {
 			why = " with other packages than those in the dry run"
 		}
-		out = append(out, "counted as needing every package: "+counted(unreported, "machine")+why)
+		out = append(out, "counted as needing every package: "+text.Counted(unreported, "machine")+why)
 	}
 	if incomplete {
 		out = append(out, "not included: images whose manifests this node does not have, such as private ones that no machine has pulled yet")

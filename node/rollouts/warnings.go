@@ -95,7 +95,7 @@ func (ro *Rollouts) emptyWaves(plan *api.Plan, members *roaring.Bitmap) (warning
 			total = int(labelled.AndCardinality(members))
 		} else if total <= earlier && earlier+1 < all { // a single machine that is left is a wave of its own anyway
 			warnings = append(warnings, fmt.Sprintf("--wave %s adds no machine and is left out: its number is a total, and earlier waves have %s; for one more, use --wave %d",
-				w, counted(earlier, "machine"), earlier+1))
+				w, text.Counted(earlier, "machine"), earlier+1))
 		}
 		earlier = max(earlier, total)
 	}
@@ -120,7 +120,7 @@ func (ro *Rollouts) tooLate(e *state.CreateRollout, s *schedule, waves int, now 
 	}
 	who := ro.machines(s.late)
 	if s.drawn {
-		who = fmt.Sprintf("up to %s (such as %s)", counted(min(s.atMost, int(s.late.GetCardinality())), "machine"), strings.Join(ro.names(s.late), ", "))
+		who = fmt.Sprintf("up to %s (such as %s)", text.Counted(min(s.atMost, int(s.late.GetCardinality())), "machine"), strings.Join(ro.names(s.late), ", "))
 	}
 	if s.lateWave > 0 {
 		who = fmt.Sprintf("wave %d of %d and %s", s.lateWave, waves, who)
@@ -211,7 +211,7 @@ func (ro *Rollouts) unproven(e *state.CreateRollout, waves []state.PlannedWave, 
 	}
 	slices.Sort(names)
 	return fmt.Sprintf("the first wave, with %s, does not have %s of the set that later machines have (%s), so it cannot test the whole set; give %s to a machine that has more",
-		ro.machines(canaries), counted(len(names), "package"), text.Some(names, len(names), namedPackages), e.Plan.Waves[0])
+		ro.machines(canaries), text.Counted(len(names), "package"), text.Some(names, len(names), namedPackages), e.Plan.Waves[0])
 }
 
 // eachPackage calls f with the names of the system packages that some machines have, and reports whether there are any.
@@ -232,7 +232,7 @@ func (ro *Rollouts) eachPackage(machines *roaring.Bitmap, f func(name string)) (
 // machines renders a set of machines: "5 machines (a, b, c and 2 more)".
 func (ro *Rollouts) machines(set *roaring.Bitmap) string {
 	n := int(set.GetCardinality())
-	return fmt.Sprintf("%s (%s)", counted(n, "machine"), text.Some(ro.names(set), n, namedMachines))
+	return fmt.Sprintf("%s (%s)", text.Counted(n, "machine"), text.Some(ro.names(set), n, namedMachines))
 }
 
 // names returns the IDs of the first machines of a set.
@@ -248,13 +248,6 @@ func (ro *Rollouts) names(set *roaring.Bitmap) (ids []string) {
 // explainOne returns the command that shows where the first machine of a set has its settings from.
 func (ro *Rollouts) explainOne(set *roaring.Bitmap) string {
 	return "redflag settings explain --agent " + ro.names(set)[0]
-}
-
-func counted(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
 }
 
 func stamp(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 MST") }

@@ -29,7 +29,7 @@ func (ro *Rollouts) membersOf(ctx context.Context, e *state.CreateRollout) (memb
 	}
 	if ids := ro.mayNotPatch(ctx, e.Selector, members); len(ids) > 0 {
 		warnings = append(warnings, fmt.Sprintf("%s (%s) may not change the system, so the install fails there; %s",
-			counted(len(ids), "machine"), text.Some(ids, len(ids), namedMachines), waits.AllowPatching))
+			text.Counted(len(ids), "machine"), text.Some(ids, len(ids), namedMachines), waits.AllowPatching))
 	}
 	v := view.Of(ctx, ro.replica)
 	stopping, passed := st.BlocksAhead(e.ID, e.Version, members)

@@ -128,12 +128,7 @@ func StateText(s api.State) string {
 }
 
 // Counted renders a number of things: "1 node" or "3 nodes".
-func Counted(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
-}
+func Counted(n int, noun string) string { return text.Counted(n, noun) }
 
 // FromNodes returns the bytes that came from nodes, in the swarm or over HTTPS.
 func FromNodes(t api.Transfer) api.Bytes { return api.Bytes(t.FromNodes + t.FromFallback) }
