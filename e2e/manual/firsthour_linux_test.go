@@ -135,18 +135,18 @@ func sharesKeys(r *reader) {
 	p.with("OLD_KEY", keyIn(p.through("keys new dev", you)))
 	you.run(initToken)
 	p.through("keys new token", you)
-	p.skipTo("keys new dave").before("ca rotate", you)
+	p.skipTo("keys rotate targets").before("ca rotate", you)
 	// The page has a table of the other changes of keys, which end like its example.
 	for _, change := range []string{
 		`gone=$(redflag keys status --keys ./carol | awk '$1 == "targets" && $6 == "here" { print $5 }')
 redflag keys revoke $gone --keys ./alice`,
-		"redflag keys rotate targets --keys ./alice",
+		"redflag keys new dave --keys ./dave; redflag keys add targets --public-key dave/keys/dave.pub --keys ./alice",
 		"redflag keys renew --keys ./alice || true",
 		"redflag keys renew root --keys ./alice",
 		"redflag keys renew targets --keys ./alice || true",
 	} {
 		you.run(change)
-		r.open("keys.md").skipTo("keys add targets").skipTo("keys status").through("keys push", you)
+		r.open("keys.md").skipTo("keys rotate targets").skipTo("keys status").through("keys push", you)
 	}
 	p.through("ca rotate", you)
 	you.run("while redflag ca status | grep -q stage; do sleep 1; done")

@@ -109,13 +109,7 @@ func fleetWithOpenSSL(r *reader, deb string) (s shop, you *machine) {
 		till.installFromSource("libssl3")
 	}
 	you = s.laptop(r)
-	you.run("export REDFLAG_PASSPHRASE=" + passphrase)
-	p := r.open(tutorial).with("ssh -t", "ssh").skipTo("apt install")
-	p.before("install-service", you)
-	startNode := p.take()
-	you.run(startNode + " | " + p.take())
-	you.run(hurry)
-	enrol := p.take()
+	enrol := startsTheCluster(you).take()
 	for _, till := range tills {
 		you.run(strings.Replace(enrol, "till-1", till.name, 1))
 		till.write("/reboot", rebootInPlace)

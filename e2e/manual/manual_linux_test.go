@@ -33,6 +33,7 @@ var readers = []struct {
 	{"tutorial", followsTheTutorial},
 	{"checkout", buildsInACheckout},
 	{"without a terminal", automatesTheTutorial},
+	{"hand-over", handsOver},
 	{"patches", patchesMachines},
 	{"setup by hand", patchesAFleet},
 	{"deployment", deploysServices},

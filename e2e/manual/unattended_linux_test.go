@@ -14,12 +14,7 @@ func automatesTheTutorial(r *reader) {
 	r.needs("ansible-playbook", "cloud-init")
 	s := newShop(r)
 	you := s.laptop(r)
-	you.run("export REDFLAG_PASSPHRASE=" + passphrase)
-	p := r.open(tutorial).with("ssh -t", "ssh").skipTo("apt install")
-	p.before("install-service", you)
-	startNode := p.take()
-	you.run(startNode + " | " + p.take())
-	you.run(hurry)
+	startsTheCluster(you)
 
 	runsThePlaybook(you)
 	you.await("redflag mirror origins", "^deb.example.org")
@@ -37,6 +32,17 @@ func automatesTheTutorial(r *reader) {
 	runsUserData(you, r.bareMachine("cloud-1"))
 	preparesAnotherComputer(you)
 	s.growsToThreeNodes(you)
+}
+
+// startsTheCluster types the tutorial without a terminal, and returns its place before the enrolment.
+func startsTheCluster(you *machine) *bookmark {
+	you.run("export REDFLAG_PASSPHRASE=" + passphrase)
+	p := you.open(tutorial).with("ssh -t", "ssh").skipTo("apt install")
+	p.before("install-service", you)
+	startNode := p.take()
+	you.run(startNode + " | " + p.take())
+	you.run(hurry)
+	return p
 }
 
 // repeatsTheSetup requires that a second setup changes nothing, and that a third replaces the timer's revoked key.
