@@ -75,7 +75,7 @@ func (a *announceLoop) run(ctx context.Context) {
 			a.pause = announcePause{}
 		case <-gotInfo:
 			gotInfo = nil
-			a.prioritize(t)
+			a.setPiecePriorities(t)
 			select {
 			case <-timer.C:
 			case <-complete:
@@ -132,7 +132,7 @@ func (a *announceLoop) announceOnce(ctx context.Context, left int64) time.Durati
 		}
 		a.rank = resp.Rank
 		a.size = resp.Size
-		a.prioritize(t)
+		a.setPiecePriorities(t)
 	}
 	return jitter(plan.NextAnnounce(time.Duration(resp.Interval), left > 0, t.Stats().ActivePeers))
 }
@@ -178,9 +178,9 @@ func (a *announceLoop) recordPeers(resp api.AnnounceResponse) []torrent.PeerInfo
 	return found
 }
 
-// prioritize marks all pieces as wanted, and gives this agent's share of them a high priority. Otherwise all agents
+// setPiecePriorities marks all pieces as wanted, and gives this agent's share of them a high priority. Otherwise all agents
 // would fetch the same pieces first, and have nothing to exchange.
-func (a *announceLoop) prioritize(t *torrent.Torrent) {
+func (a *announceLoop) setPiecePriorities(t *torrent.Torrent) {
 	if !workaround.HasInfo(t) || a.prioritized {
 		return
 	}

@@ -67,14 +67,14 @@ func (s *Swarm) clientConfig() *torrent.ClientConfig {
 	c.Callbacks.ReadExtendedHandshake = s.onExtendedHandshake
 	c.Callbacks.PeerConnAdded = append(c.Callbacks.PeerConnAdded, s.onPeerAdded)
 	c.Callbacks.PeerConnReadExtensionMessage = append(c.Callbacks.PeerConnReadExtensionMessage, s.onExtensionMessage)
-	c.Callbacks.SentRequest = append(c.Callbacks.SentRequest, s.onSent)
-	c.Callbacks.DeletedRequest = append(c.Callbacks.DeletedRequest, s.onDeleted)
+	c.Callbacks.SentRequest = append(c.Callbacks.SentRequest, s.onRequestSent)
+	c.Callbacks.DeletedRequest = append(c.Callbacks.DeletedRequest, s.onRequestDeleted)
 	c.Callbacks.ReceivedUsefulData = append(c.Callbacks.ReceivedUsefulData, s.onBlock)
 	return c
 }
 
-// The callbacks run with the BitTorrent library's lock held. They may take leaf locks only, and must not call a
-// function of the library that locks.
+// The callbacks run with the BitTorrent library's lock held. They may only take locks under which no other is taken,
+// and must not call a function of the library that locks.
 
 func (s *Swarm) onPeerAdded(c *torrent.PeerConn) {
 	c.LocalLtepProtocolMap = &workaround.Extensions

@@ -74,7 +74,7 @@ type conn struct {
 
 	writeMu       sync.Mutex
 	handshakeLeft int       // bytes of this side's handshake that are still to be written
-	heldHaves     []byte    // have messages that holdHaves has delayed; guarded by writeMu
+	heldHaves     []byte    // have messages that delayHaves has delayed; guarded by writeMu
 	wrote         lastWrite // needs writeMu
 
 	swarm     *Swarm
@@ -200,7 +200,7 @@ func (c *conn) Write(p []byte) (int, error) {
 		p = o.hidePieces(p, skip)
 	}
 	afterHandshake := c.handshakeLeft == 0 && skip == 0
-	if afterHandshake && (c.isNeedlessKeepAlive(p) || c.holdHaves(p)) {
+	if afterHandshake && (c.isNeedlessKeepAlive(p) || c.delayHaves(p)) {
 		return len(p), nil
 	}
 	received, _ := c.wire.Bytes()
@@ -224,9 +224,9 @@ func (c *conn) Close() error {
 	return c.wire.Close()
 }
 
-// admit completes the TLS handshake of a connection, identifies the peer and applies the rate limits. It closes the
+// admitPeer completes the TLS handshake of a connection, identifies the peer and applies the rate limits. It closes the
 // connection if the peer is refused.
-func (s *Swarm) admit(ctx context.Context, nc net.Conn) (*conn, error) {
+func (s *Swarm) admitPeer(ctx context.Context, nc net.Conn) (*conn, error) {
 	c, err := s.identify(ctx, nc)
 	if err != nil {
 		_ = nc.Close()

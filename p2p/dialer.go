@@ -54,7 +54,7 @@ func (d dialer) connect(ctx context.Context, id, at string) (*conn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("dial %s at %s: %w", id, at, err)
 	}
-	c, err := d.s.admit(ctx, nc)
+	c, err := d.s.admitPeer(ctx, nc)
 	if err != nil {
 		return nil, err
 	}
@@ -79,7 +79,7 @@ func dialFirst(ctx context.Context, addrs []string, connect func(context.Context
 	running := 0
 	defer func() {
 		cancel()
-		go func(n int) { // the remaining dials may still succeed
+		go func(n int) { // close the connections of the remaining dials, which may still succeed
 			for range n {
 				if r := <-results; r.err == nil {
 					_ = r.c.Close()

@@ -107,7 +107,7 @@ func (s *Swarm) closeIdle() {
 		return
 	}
 	defer s.ops.Unlock()
-	for _, sh := range s.all() {
+	for _, sh := range s.openShares() {
 		if !sh.isBusy() {
 			s.closeUnlessUsed(sh)
 		}
@@ -139,5 +139,5 @@ func (s *Swarm) closeUnlessUsed(sh *share) {
 	delete(s.shares, sh.hash)
 	s.dormant[sh.hash] = d
 	s.mu.Unlock()
-	s.release(sh)
+	s.closeShare(sh)
 }

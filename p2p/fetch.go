@@ -117,7 +117,7 @@ func (s *Swarm) beginFetch(ctx context.Context, spec FetchSpec) (*share, error) 
 	if s.ctx.Err() != nil {
 		return nil, ErrClosed
 	}
-	sh, err := s.openShare(hash, spec)
+	sh, err := s.findOrOpenShare(hash, spec)
 	if err != nil {
 		return nil, err
 	}
@@ -128,7 +128,7 @@ func (s *Swarm) beginFetch(ctx context.Context, spec FetchSpec) (*share, error) 
 	return sh, nil
 }
 
-func (s *Swarm) openShare(hash metainfo.Hash, spec FetchSpec) (*share, error) {
+func (s *Swarm) findOrOpenShare(hash metainfo.Hash, spec FetchSpec) (*share, error) {
 	if sh := s.share(hash); sh != nil {
 		if sh.payload.Length != spec.Length || sh.payload.PieceLength != spec.PieceLength {
 			return nil, ErrInfoMismatch
@@ -152,6 +152,6 @@ func (s *Swarm) endFetch(sh *share) {
 		return
 	}
 	if !sh.payload.IsComplete() || sh.payload.Err() != nil {
-		s.drop(sh)
+		s.stopSharing(sh)
 	}
 }

@@ -21,10 +21,10 @@ const (
 	maxHeldHaves = 64 * haveSize
 )
 
-// holdHaves buffers p if it consists only of have messages, and reports whether it did. They are written together
+// delayHaves buffers p if it consists only of have messages, and reports whether it did. They are written together
 // with the next message, or after a delay. A node that offers single pieces gets them at once, because it needs them
 // to choose its next offer. The caller must hold writeMu.
-func (c *conn) holdHaves(p []byte) bool {
+func (c *conn) delayHaves(p []byte) bool {
 	delay := maxHaveDelay
 	if c.peer.Node {
 		delay = nodeHaveDelay

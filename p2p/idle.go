@@ -28,7 +28,7 @@ func (s *Swarm) watchIdle(ctx context.Context) {
 		tick++
 		regular := tick%idleTicks == 0
 		idle := make(map[*torrent.PeerConn]int)
-		for _, sh := range s.all() {
+		for _, sh := range s.openShares() {
 			if sh.payload.IsComplete() || (!sh.rejected.Swap(false) && !regular) {
 				continue
 			}

@@ -47,7 +47,7 @@ func newLedger(self peers.Peer) *ledger {
 	}
 }
 
-func (l *ledger) record(id string) *record {
+func (l *ledger) recordOf(id string) *record {
 	r := l.records[id]
 	if r == nil {
 		r = &record{id: id}
@@ -68,13 +68,13 @@ func (l *ledger) addReceived(piece int, from peers.Peer, n int64) {
 	by[from] += n
 }
 
-// verified adds the bytes of a piece to the totals.
-func (l *ledger) verified(piece int) {
+// pieceVerified adds the bytes of a piece to the totals.
+func (l *ledger) pieceVerified(piece int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.lastVerified = time.Now()
 	for from, n := range l.pending[piece] {
-		r := l.record(from.ID)
+		r := l.recordOf(from.ID)
 		r.node = from.Node
 		r.verified += n
 		if from.Near {
@@ -94,21 +94,21 @@ func (l *ledger) verified(piece int) {
 	delete(l.fallback, piece)
 }
 
-// corrupt discards the bytes of a piece. It returns the peers that had sent them,
+// pieceCorrupt discards the bytes of a piece. It returns the peers that had sent them,
 // and the one to disconnect for suspicionTime, if any.
 //
 // With several senders, the sender of the corrupt bytes is unknown until the piece is correct, and a fast one can
 // corrupt the piece every time. So the peers are disconnected one at a time. Without the corrupt sender, pieces
 // become correct and the BitTorrent library bans it for the blocks that differ. Without an honest peer, the corrupt
 // one is the only sender of a piece and is banned for that.
-func (l *ledger) corrupt(piece int) (senders []string, suspect string) {
+func (l *ledger) pieceCorrupt(piece int) (senders []string, suspect string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var worst *record
 	for from, n := range l.pending[piece] {
 		l.sums.Corrupt += n
 		senders = append(senders, from.ID)
-		r := l.record(from.ID)
+		r := l.recordOf(from.ID)
 		r.corrupt++
 		if worst == nil || moreSuspicious(r, worst) {
 			worst = r

@@ -15,18 +15,18 @@ func TestLedgerSetsTheLikelyLiarAside(t *testing.T) {
 	liar := peers.Peer{ID: "liar", Region: "eu"}
 	l.addReceived(0, honest, 10)
 	l.addReceived(0, far, 5)
-	l.verified(0)
+	l.pieceVerified(0)
 
 	for piece := range 3 {
 		l.addReceived(piece, honest, 10)
 		l.addReceived(piece, liar, 10)
 	}
-	senders, suspect := l.corrupt(0)
+	senders, suspect := l.pieceCorrupt(0)
 	require.Equal(t, []string{"a-honest", "liar"}, senders)
 	require.Empty(t, suspect, "once is no pattern")
-	_, suspect = l.corrupt(1)
+	_, suspect = l.pieceCorrupt(1)
 	require.Equal(t, "liar", suspect)
-	_, suspect = l.corrupt(2)
+	_, suspect = l.pieceCorrupt(2)
 	require.Empty(t, suspect, "one at a time")
 
 	sums := l.totals(false)

@@ -38,14 +38,14 @@ func (l *listener) run(ctx context.Context) {
 		}
 		slots <- struct{}{}
 		l.s.work.Go(func() {
-			l.receive(ctx, nc)
+			l.handleConn(ctx, nc)
 			<-slots
 		})
 	}
 }
 
-func (l *listener) receive(ctx context.Context, nc net.Conn) {
-	c, err := l.s.admit(ctx, nc)
+func (l *listener) handleConn(ctx context.Context, nc net.Conn) {
+	c, err := l.s.admitPeer(ctx, nc)
 	if err != nil {
 		l.s.log.Debug("peer refused", "addr", nc.RemoteAddr().String(), telemetry.KeyError, err)
 		return

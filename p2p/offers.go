@@ -233,7 +233,7 @@ func (s *Swarm) tickOffers(ctx context.Context) {
 func (s *Swarm) updateOffers(now time.Time) {
 	plans := make(map[*share]*plan.Offers)
 	spreading := make(map[*share]bool)
-	for _, sh := range s.all() {
+	for _, sh := range s.openShares() {
 		sh.offersMu.Lock()
 		p := sh.offers
 		sh.offersMu.Unlock()

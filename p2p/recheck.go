@@ -34,9 +34,9 @@ func (s *Swarm) watchChanges(ctx context.Context) {
 	}
 }
 
-// read fills b with a block for a peer. A block that has become corrupt is not sent, and its payload is verified
+// readBlock fills b with a block for a peer. A block that has become corrupt is not sent, and its payload is verified
 // again.
-func (sh *share) read(b []byte, piece, offset int) error {
+func (sh *share) readBlock(b []byte, piece, offset int) error {
 	if sh.s.cfg.Unchecked {
 		return sh.payload.ReadBlock(b, piece, offset)
 	}
@@ -68,7 +68,7 @@ func (s *Swarm) Read(infoHash string, at int64, b []byte) error {
 	for len(b) > 0 {
 		start := at - at%infodict.BlockSize
 		block := buf[:min(infodict.BlockSize, p.Length-start)]
-		if err := sh.read(block, int(start/p.PieceLength), int(start%p.PieceLength)); err != nil {
+		if err := sh.readBlock(block, int(start/p.PieceLength), int(start%p.PieceLength)); err != nil {
 			return err
 		}
 		n := copy(b, block[at-start:])
@@ -118,7 +118,7 @@ func (s *Swarm) recheckChanged() {
 	for _, sh := range open {
 		if sh.waiters == 0 && sh.payload.Changed() {
 			s.log.Warn("payload has changed on disk", keyInfoHash, sh.hex)
-			s.drop(sh)
+			s.stopSharing(sh)
 			changed = append(changed, s.newRecheck(sh.hash, sh.announce))
 		}
 	}

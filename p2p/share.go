@@ -123,14 +123,14 @@ func (s *Swarm) reopen(sh *share) {
 	sh.resumeAnnouncing()
 }
 
-// drop stops sharing a payload and leaves it on disk. The caller must hold Swarm.ops.
-func (s *Swarm) drop(sh *share) {
-	s.release(sh)
+// stopSharing stops sharing a payload and leaves it on disk. The caller must hold Swarm.ops.
+func (s *Swarm) stopSharing(sh *share) {
+	s.closeShare(sh)
 	s.cfg.Dropped.Notify()
 }
 
-// release removes a payload from the BitTorrent library and closes its file. The caller must hold Swarm.ops.
-func (s *Swarm) release(sh *share) {
+// closeShare removes a payload from the BitTorrent library and closes its file. The caller must hold Swarm.ops.
+func (s *Swarm) closeShare(sh *share) {
 	sh.stopAnnouncing()
 	sh.torrent.Load().Drop()
 	s.mu.Lock()
@@ -226,7 +226,7 @@ func (sh *share) PieceStarted(index int) {
 
 // PieceVerified implements piecestore.Watcher.
 func (sh *share) PieceVerified(index int) {
-	sh.ledger.verified(index)
+	sh.ledger.pieceVerified(index)
 	if d := sh.conns.division; d != nil {
 		d.Has(index)
 		sh.s.divideSoon()
@@ -236,7 +236,7 @@ func (sh *share) PieceVerified(index int) {
 // PieceCorrupt implements piecestore.Watcher. The BitTorrent library's lock is not held.
 func (sh *share) PieceCorrupt(index int) {
 	sh.s.changed.Notify() // wake the watchers, which sleep while all payloads are complete
-	senders, suspect := sh.ledger.corrupt(index)
+	senders, suspect := sh.ledger.pieceCorrupt(index)
 	if len(senders) == 0 {
 		return
 	}
@@ -245,7 +245,7 @@ func (sh *share) PieceCorrupt(index int) {
 		sh.s.cfg.Corrupt(sh.hex, index, senders)
 	}
 	if suspect != "" {
-		sh.suspend(suspect)
+		sh.suspendPeer(suspect)
 	}
 }
 
@@ -261,7 +261,7 @@ func (s *Swarm) mayServe(peer peers.Peer, h metainfo.Hash) bool {
 // until ctx ends.
 func (s *Swarm) watchAccess(ctx context.Context) {
 	for range s.whileActive(ctx, accessInterval) {
-		for _, sh := range s.all() {
+		for _, sh := range s.openShares() {
 			t := sh.torrent.Load()
 			if t == nil {
 				continue // it is being opened
@@ -275,8 +275,8 @@ func (s *Swarm) watchAccess(ctx context.Context) {
 	}
 }
 
-// suspend disconnects a suspected peer for suspicionTime.
-func (sh *share) suspend(id string) {
+// suspendPeer disconnects a suspected peer for suspicionTime.
+func (sh *share) suspendPeer(id string) {
 	sh.s.log.Info("peer suspected of corrupt data, disconnected for a while", keyInfoHash, sh.hex, keyPeer, id)
 	sh.disconnect(id, suspicionTime)
 }

@@ -98,7 +98,7 @@ func (e *connSet) all() []*conn {
 // ctx ends.
 func (s *Swarm) runDivisions(ctx context.Context) {
 	for range s.whileFetching(ctx, divisionInterval, s.arrived) {
-		for _, sh := range s.all() {
+		for _, sh := range s.openShares() {
 			if !sh.payload.IsComplete() && sh.conns.division.Active() {
 				sh.releasePieces()
 			}

@@ -38,7 +38,7 @@ type Stats struct {
 // order.
 func (s *Swarm) Shares() []string {
 	var found []string
-	for _, sh := range s.all() {
+	for _, sh := range s.openShares() {
 		found = append(found, sh.hex)
 	}
 	return found
@@ -47,7 +47,7 @@ func (s *Swarm) Shares() []string {
 // Neighbours returns the largest number of machines in this site that any running download is connected to.
 // downloading is false if no download is running.
 func (s *Swarm) Neighbours() (most int, downloading bool) {
-	for _, sh := range s.all() {
+	for _, sh := range s.openShares() {
 		if d := sh.conns.division; d != nil && !sh.payload.IsComplete() {
 			most = max(most, d.Neighbours())
 			downloading = true

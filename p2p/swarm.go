@@ -191,7 +191,7 @@ func (s *Swarm) Close() error {
 	s.cancelRechecks()
 	s.ops.Lock()
 	defer s.ops.Unlock()
-	for _, sh := range s.all() {
+	for _, sh := range s.openShares() {
 		sh.stopAnnouncing()
 	}
 	s.client.Close()
@@ -209,7 +209,7 @@ func (s *Swarm) share(h metainfo.Hash) *share {
 	return s.shares[h]
 }
 
-func (s *Swarm) all() []*share {
+func (s *Swarm) openShares() []*share {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Collect(maps.Values(s.shares))
@@ -286,7 +286,7 @@ func (s *Swarm) SeedAll(announce Announcer) error {
 		return ErrClosed
 	}
 	s.seedAll = announce
-	for _, sh := range s.all() {
+	for _, sh := range s.openShares() {
 		if sh.payload.IsComplete() {
 			sh.stopAnnouncing()
 			s.startAnnouncing(s.ctx, sh, announce)
@@ -323,7 +323,7 @@ func (s *Swarm) Complete() []string {
 // Offered returns the info hashes of the complete payloads that everybody may fetch, in no order.
 func (s *Swarm) Offered() []string {
 	var found []string
-	for _, sh := range s.all() {
+	for _, sh := range s.openShares() {
 		if sh.payload.IsComplete() && Audience(sh.audience.Load()) == Everybody {
 			found = append(found, sh.hex)
 		}
@@ -408,7 +408,7 @@ func (s *Swarm) Remove(infoHash string) error {
 	}
 	switch sh, d := s.find(hash); {
 	case sh != nil:
-		s.drop(sh)
+		s.stopSharing(sh)
 	case d != nil:
 		s.dropDormant(hash)
 	}

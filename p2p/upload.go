@@ -63,7 +63,7 @@ func (c *conn) Send(b uplink.Block) error {
 	buf := messages.Get().(*[blockHeader + infodict.BlockSize]byte) //nolint:forcetypeassert // the pool holds only this type
 	defer messages.Put(buf)
 	m := buf[:blockHeader+b.Length]
-	if !c.share.mayUploadTo(c.peer) || c.share.read(m[blockHeader:], b.Piece, b.Offset) != nil {
+	if !c.share.mayUploadTo(c.peer) || c.share.readBlock(m[blockHeader:], b.Piece, b.Offset) != nil {
 		return c.Reject([]uplink.Block{b})
 	}
 	binary.BigEndian.PutUint32(m, uint32(len(m)-prefixSize))

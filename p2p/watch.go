@@ -32,7 +32,7 @@ func (s *Swarm) tickWhile(ctx context.Context, busy func(*share) bool, period ti
 		ticker := time.NewTicker(period)
 		defer ticker.Stop()
 		for range backoff.Rounds(ctx, 0, &s.changed) {
-			for ticker.Reset(period); slices.ContainsFunc(s.all(), busy); {
+			for ticker.Reset(period); slices.ContainsFunc(s.openShares(), busy); {
 				select {
 				case <-ctx.Done():
 					return
@@ -53,7 +53,7 @@ func (s *Swarm) tickWhile(ctx context.Context, busy func(*share) bool, period ti
 func (s *Swarm) watchStalls(ctx context.Context) {
 	for now := range s.whileActive(ctx, requests.StallInterval) {
 		s.reportBans()
-		for _, sh := range s.all() {
+		for _, sh := range s.openShares() {
 			if !sh.payload.IsComplete() {
 				sh.disconnectStalled(requests.StallInterval)
 				sh.reconnect(now)
@@ -86,14 +86,14 @@ func (sh *share) isOnlySource(peer peers.Peer) bool { return peer.Node && sh.sit
 
 // The callbacks below run with the BitTorrent library's lock held.
 
-func (s *Swarm) onSent(e torrent.PeerRequestEvent) {
+func (s *Swarm) onRequestSent(e torrent.PeerRequestEvent) {
 	if sh := s.share(e.Peer.Torrent().InfoHash()); sh != nil {
 		sh.requested[e.Index].Add(1)
 		sh.stalls.Sent(e.Peer.RemoteAddr.String())
 	}
 }
 
-func (s *Swarm) onDeleted(e torrent.PeerRequestEvent) {
+func (s *Swarm) onRequestDeleted(e torrent.PeerRequestEvent) {
 	if sh := s.share(e.Peer.Torrent().InfoHash()); sh != nil {
 		sh.requested[e.Index].Add(-1)
 		sh.stalls.Removed(e.Peer.RemoteAddr.String())

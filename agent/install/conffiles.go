@@ -82,7 +82,7 @@ func (c configuration) rollBack(ctx context.Context, undone *versions.Record, ch
 	r := &conffiles.Rollback{}
 	err := durable.ReadJSON(file, maxConffiles, r)
 	if errors.Is(err, fs.ErrNotExist) {
-		r, err = c.begin(ctx, undone, changes, file)
+		r, err = c.beginRollback(ctx, undone, changes, file)
 	}
 	if err != nil {
 		return fmt.Errorf("restore configuration: %w", err)
@@ -97,7 +97,7 @@ func (c configuration) rollBack(ctx context.Context, undone *versions.Record, ch
 	return errors.Join(err, os.Remove(file))
 }
 
-func (c configuration) begin(ctx context.Context, undone *versions.Record, changes []api.PackageChange, file string) (*conffiles.Rollback, error) {
+func (c configuration) beginRollback(ctx context.Context, undone *versions.Record, changes []api.PackageChange, file string) (*conffiles.Rollback, error) {
 	saved, err := c.readSaved(undone)
 	if err != nil {
 		return nil, err

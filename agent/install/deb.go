@@ -105,8 +105,8 @@ func (d *debInstaller) configuration(job *Job) configuration {
 	return configuration{store: d.store, db: d.database(), job: job, immediate: job.Stage == StageReverting}
 }
 
-// changeTo returns the change that installs r, or that removes the job's package if r is nil.
-func (d *debInstaller) changeTo(ctx context.Context, job *Job, r *versions.Record) ([]api.PackageChange, error) {
+// packageChangeTo returns the change that installs r, or that removes the job's package if r is nil.
+func (d *debInstaller) packageChangeTo(ctx context.Context, job *Job, r *versions.Record) ([]api.PackageChange, error) {
 	control, err := dpkg.ReadControl(ctx, d.file(*cmp.Or(r, &job.New)))
 	if r == nil {
 		control.Version = ""
@@ -116,7 +116,7 @@ func (d *debInstaller) changeTo(ctx context.Context, job *Job, r *versions.Recor
 
 // afterHooks implements afterHooker. It saves the configuration files of the package.
 func (d *debInstaller) afterHooks(ctx context.Context, job *Job) error {
-	changes, err := d.changeTo(ctx, job, &job.New)
+	changes, err := d.packageChangeTo(ctx, job, &job.New)
 	if err != nil {
 		return err
 	}
@@ -131,7 +131,7 @@ func (d *debInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
 		}
 		return d.install(ctx, job, job.New)
 	}
-	changes, err := d.changeTo(ctx, job, &job.New)
+	changes, err := d.packageChangeTo(ctx, job, &job.New)
 	if err != nil {
 		return RestartNone, err
 	}
@@ -187,7 +187,7 @@ func (d *debInstaller) revert(ctx context.Context, job *Job) error {
 	if err != nil {
 		return err
 	}
-	changes, err := d.changeTo(ctx, job, job.Old)
+	changes, err := d.packageChangeTo(ctx, job, job.Old)
 	if err != nil {
 		return err
 	}

@@ -62,7 +62,7 @@ func (e *Engine) Run(ctx context.Context, job *Job) error {
 		if job.Watch != nil {
 			job.Watch(job.Stage)
 		}
-		done, err := e.advance(ctx, how, job)
+		done, err := e.runStage(ctx, how, job)
 		if done || err != nil {
 			return err
 		}
@@ -78,7 +78,7 @@ func (e *Engine) Prefetch(ctx context.Context, job *Job) error {
 	}
 	job.ahead = true
 	err = how.stage(ctx, job)
-	e.abandon(context.WithoutCancel(ctx), how, job)
+	e.discardStaged(context.WithoutCancel(ctx), how, job)
 	return e.withOutput(job, err)
 }
 
@@ -101,9 +101,9 @@ func (e *Engine) Holds(ctx context.Context, r versions.Record, log hclog.Logger)
 	return e.withOutput(job, err)
 }
 
-// advance runs the current stage of a job, and writes the next stage to the journal. done is true once the job has
+// runStage runs the current stage of a job, and writes the next stage to the journal. done is true once the job has
 // finished.
-func (e *Engine) advance(ctx context.Context, how installer, job *Job) (done bool, err error) {
+func (e *Engine) runStage(ctx context.Context, how installer, job *Job) (done bool, err error) {
 	if job.Begun() { // once the machine is being changed, only each stage's own timeout applies, not the command's deadline
 		var cancel context.CancelFunc
 		ctx, cancel = transaction.UntilStop(ctx, job.Stop)
@@ -117,7 +117,7 @@ func (e *Engine) advance(ctx context.Context, how installer, job *Job) (done boo
 			return false, err
 		}
 		if err := how.stage(ctx, job); err != nil {
-			e.abandon(steady, how, job)
+			e.discardStaged(steady, how, job)
 			return false, e.withOutput(job, err)
 		}
 		return false, e.enterStage(job, StageStaged)
@@ -136,7 +136,7 @@ func (e *Engine) advance(ctx context.Context, how installer, job *Job) (done boo
 				if err := e.enterStage(job, StageNew); err != nil {
 					return false, err
 				}
-				e.abandon(steady, how, job)
+				e.discardStaged(steady, how, job)
 			}
 			return false, err
 		}
@@ -279,8 +279,8 @@ func (e *Engine) callTestHook(name string) error {
 	return e.step(name)
 }
 
-// abandon removes the staged files of a job that has not changed the machine.
-func (e *Engine) abandon(ctx context.Context, how installer, job *Job) {
+// discardStaged removes the staged files of a job that has not changed the machine.
+func (e *Engine) discardStaged(ctx context.Context, how installer, job *Job) {
 	if err := errors.Join(how.cleanup(ctx, job), e.Store.Discard(job.New.Name)); err != nil {
 		job.Log.Warn("leftovers of the install not removed", telemetry.KeyError, err)
 	}

@@ -24,12 +24,12 @@ type moduleInstaller struct {
 
 func (m *moduleInstaller) repeatable() bool { return false }
 
-func (m *moduleInstaller) tree(job *Job) string {
+func (m *moduleInstaller) workDir(job *Job) string {
 	return m.store.Path(job.New.Name, versions.DirModule)
 }
 
 func (m *moduleInstaller) stage(ctx context.Context, job *Job) error {
-	if _, err := os.Stat(m.program(job)); err != nil {
+	if _, err := os.Stat(m.modulePath(job)); err != nil {
 		return api.Failf(api.ErrorUnsupported, "update module %s is not on this machine: %w", job.spec().Module, err)
 	}
 	write := job.writeFile
@@ -104,7 +104,7 @@ func (m *moduleInstaller) afterRevert(ctx context.Context, job *Job) error {
 }
 
 func (m *moduleInstaller) cleanup(ctx context.Context, job *Job) error {
-	tree := m.tree(job)
+	tree := m.workDir(job)
 	if _, err := os.Stat(tree); err != nil {
 		return nil //nolint:nilerr // the module was never called, or cleaned up already
 	}
@@ -114,7 +114,7 @@ func (m *moduleInstaller) cleanup(ctx context.Context, job *Job) error {
 	return os.RemoveAll(tree)
 }
 
-func (m *moduleInstaller) program(job *Job) string {
+func (m *moduleInstaller) modulePath(job *Job) string {
 	dir := m.host.ModulesDir
 	if dir == "" {
 		dir = DefaultModulesDir
@@ -143,9 +143,9 @@ func (m *moduleInstaller) ask(ctx context.Context, job *Job, query string) (stri
 }
 
 func (m *moduleInstaller) exec(ctx context.Context, job *Job, state string, out, errOut io.Writer, started func() func()) error {
-	tree := m.tree(job)
+	tree := m.workDir(job)
 	return process.Run(ctx, process.Command{
-		Argv: []string{m.program(job), state, tree}, Dir: tree, Timeout: job.timeout(), Out: out, Err: errOut, Started: started,
+		Argv: []string{m.modulePath(job), state, tree}, Dir: tree, Timeout: job.timeout(), Out: out, Err: errOut, Started: started,
 	})
 }
 

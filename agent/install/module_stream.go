@@ -18,7 +18,7 @@ func (m *moduleInstaller) download(ctx context.Context, job *Job) error {
 	if err != nil {
 		return err
 	}
-	s := &streams.Streams{Tree: m.tree(job), Files: files, Sizes: sizes == "Yes"}
+	s := &streams.Streams{Tree: m.workDir(job), Files: files, Sizes: sizes == "Yes"}
 	if err := s.Make(); err != nil {
 		return fmt.Errorf("make pipes: %w", err)
 	}

@@ -42,7 +42,7 @@ func (m *moduleInstaller) moduleFiles(job *Job) ([]streams.File, error) {
 // createTree creates the directory tree that the module protocol defines, with the header files. It replaces an
 // existing one.
 func (m *moduleInstaller) createTree(job *Job) error {
-	tree := m.tree(job)
+	tree := m.workDir(job)
 	if err := os.RemoveAll(tree); err != nil {
 		return err
 	}
@@ -107,7 +107,7 @@ func artifactName(name, version string) string { return name + "-" + version }
 // copyFiles copies the payload into the module's directory "files". It is used if the module has not read the
 // payload from the pipes.
 func (m *moduleInstaller) copyFiles(job *Job, files []streams.File) error {
-	dir := filepath.Join(m.tree(job), "files")
+	dir := filepath.Join(m.workDir(job), "files")
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
 	}
@@ -117,7 +117,7 @@ func (m *moduleInstaller) copyFiles(job *Job, files []streams.File) error {
 			return err
 		}
 	}
-	return syncTree(m.tree(job))
+	return syncTree(m.workDir(job))
 }
 
 // syncTree calls fsync on dir and on every directory below it.

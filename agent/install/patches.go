@@ -37,7 +37,9 @@ type patchInstaller struct {
 	host *Host
 }
 
-func (e *Engine) patches() *patchInstaller { return &patchInstaller{fileInstaller{e.Store}, &e.Host} }
+func (e *Engine) patchInstaller() *patchInstaller {
+	return &patchInstaller{fileInstaller{e.Store}, &e.Host}
+}
 
 // manager returns the package manager of the machine.
 func (p *patchInstaller) manager() (packages.Manager, error) {
@@ -174,7 +176,7 @@ func (p *patchInstaller) afterHooks(ctx context.Context, job *Job) error {
 	if err := p.recordBootState(job); err != nil {
 		return err
 	}
-	if err := p.recordDrained(ctx, job); err != nil {
+	if err := p.recordStoppedByHooks(ctx, job); err != nil {
 		return err
 	}
 	manager, work, err := p.managerAndJob(job)
@@ -265,7 +267,7 @@ func (p *patchInstaller) commit(ctx context.Context, job *Job) error {
 // checkInstalled returns nil if the patch set is fully installed and nothing that it broke is still broken. Packages
 // that were kept back count as an error, because they may be installable now.
 func (p *patchInstaller) checkInstalled(ctx context.Context, job *Job) error {
-	if isBefore(&job.New) {
+	if isOldVersionsRecord(&job.New) {
 		return nil
 	}
 	broken, err := p.ownBreakage(ctx, job)

@@ -155,7 +155,7 @@ func (e *Engine) SoakFailed(ctx context.Context, set *versions.Record, broken []
 		h.InSoak = true
 		found = append(found, h)
 	}
-	return e.patches().addBreakage(set, found)
+	return e.patchInstaller().addBreakage(set, found)
 }
 
 func runCheck(ctx context.Context, c api.HealthCheck) error {
@@ -173,7 +173,7 @@ func failingChecks(ctx context.Context, all []api.HealthCheck) (found []breakage
 
 // checksOf returns the job's health checks, without those that another patch set has already broken.
 func (e *Engine) checksOf(job *Job) []api.HealthCheck {
-	known, _ := e.patches().readBreakage(job.New.Name) // if the record cannot be read, all checks apply
+	known, _ := e.patchInstaller().readBreakage(job.New.Name) // if the record cannot be read, all checks apply
 	return slices.DeleteFunc(slices.Clone(job.spec().Checks), func(c api.HealthCheck) bool {
 		return slices.ContainsFunc(known, func(h breakage) bool { return h.Check == c && h.Set != job.New.Version })
 	})

@@ -84,11 +84,11 @@ func (p *patchInstaller) replanIfResumed(ctx context.Context, job *Job) error {
 	if !job.resumed {
 		return nil
 	}
-	return p.planRest(ctx, job)
+	return p.planRemainingWork(ctx, job)
 }
 
-// planRest plans the changes that are still to be made. It does nothing while the package manager is still running.
-func (p *patchInstaller) planRest(ctx context.Context, job *Job) error {
+// planRemainingWork plans the changes that are still to be made. It does nothing while the package manager is still running.
+func (p *patchInstaller) planRemainingWork(ctx context.Context, job *Job) error {
 	if transaction.Pending(p.transactionDir(job)) {
 		return nil
 	}
@@ -117,7 +117,7 @@ func (p *patchInstaller) runPackageManager(ctx context.Context, job *Job) error 
 		return err
 	}
 	if !job.Kept {
-		return p.runAndBlame(ctx, job, manager, work, command)
+		return p.runAndFindFailures(ctx, job, manager, work, command)
 	}
 	run := func() error { return p.withCause(manager, job, p.run(ctx, job, command)) }
 	if job.Old == nil {
@@ -131,9 +131,9 @@ func (p *patchInstaller) runPackageManager(ctx context.Context, job *Job) error 
 	return p.eraseKernels(ctx, job, err)
 }
 
-// runAndBlame runs the package manager's install command, and finds the packages that caused a failure in its
+// runAndFindFailures runs the package manager's install command, and finds the packages that caused a failure in its
 // output. It returns an error if the command fails, or if a package's script has failed.
-func (p *patchInstaller) runAndBlame(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job, command transaction.Command) error {
+func (p *patchInstaller) runAndFindFailures(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job, command transaction.Command) error {
 	whole := &process.Tail{Keep: transaction.MaxOutput}
 	failure := p.run(ctx, job, command, whole)
 	if errors.Is(failure, transaction.ErrDetached) {

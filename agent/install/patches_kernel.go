@@ -34,7 +34,7 @@ func (p *patchInstaller) kernelBefore(before *versions.Record) (release string) 
 // mayRebootInRollback reports whether both the patch set and the agent's configuration allow a rollback to reboot
 // the machine.
 func (j *Job) mayRebootInRollback() bool {
-	set, _ := j.setAndBefore()
+	set, _ := j.setAndOldVersions()
 	if j.NoReboot || j.KernelWaits || set.Install == nil {
 		return false
 	}
@@ -43,7 +43,7 @@ func (j *Job) mayRebootInRollback() bool {
 
 // whyKernelStays returns the reason why a rollback must not remove the running kernel, or "" if it may.
 func (p *patchInstaller) whyKernelStays(job *Job) string {
-	_, before := job.setAndBefore()
+	_, before := job.setAndOldVersions()
 	m := p.host.Machine
 	switch old := p.kernelBefore(before); {
 	case job.KernelWaits:
@@ -91,7 +91,7 @@ func (p *patchInstaller) withoutNeededKernels(job *Job, todo []patchset.Undo, fo
 // package has been removed since (removed). It asks the package database, because the plan covers only the last
 // attempt.
 func (p *patchInstaller) runningKernelState(ctx context.Context, job *Job) (added, removed bool, err error) {
-	set, before := job.setAndBefore()
+	set, before := job.setAndOldVersions()
 	m, ok := p.host.Machine.Manager().(packages.DpkgUser)
 	if !ok {
 		return p.runningKernelStateRPM(ctx, job)
@@ -113,10 +113,10 @@ func (p *patchInstaller) runningKernelState(ctx context.Context, job *Job) (adde
 	}), nil
 }
 
-// runsUndoneBuild reports whether the machine still runs a kernel build whose package has been rolled back. That
+// runsRolledBackKernel reports whether the machine still runs a kernel build whose package has been rolled back. That
 // happens if the patch set upgraded the kernel without changing its package name.
-func (p *patchInstaller) runsUndoneBuild(ctx context.Context, job *Job) bool {
-	set, before := job.setAndBefore()
+func (p *patchInstaller) runsRolledBackKernel(ctx context.Context, job *Job) bool {
+	set, before := job.setAndOldVersions()
 	m, ok := p.host.Machine.Manager().(packages.DpkgUser)
 	if !ok || set == nil || before == nil {
 		return false
@@ -136,7 +136,7 @@ func (p *patchInstaller) runsUndoneBuild(ctx context.Context, job *Job) bool {
 // rollbackRestart returns RestartSystem if a rollback needs a reboot, because the running kernel is being or has
 // been rolled back.
 func (p *patchInstaller) rollbackRestart(ctx context.Context, job *Job) (Restart, error) {
-	if p.mustRebootToOldKernel(job) || (job.mayRebootInRollback() && p.runsUndoneBuild(ctx, job)) {
+	if p.mustRebootToOldKernel(job) || (job.mayRebootInRollback() && p.runsRolledBackKernel(ctx, job)) {
 		return RestartSystem, nil
 	}
 	if _, removed, err := p.runningKernelState(ctx, job); !removed || !job.mayRebootInRollback() {
@@ -168,7 +168,7 @@ func (p *patchInstaller) checkKernelRolledBack(ctx context.Context, job *Job, re
 		return err
 	case p.mustRebootToOldKernel(job) && job.Restart != RestartSystem:
 		return api.Failf(api.ErrorBoot, "the machine still runs the kernel %s, which stays installed; reboot it to return to %s", release, job.Trial.Previous)
-	case !restartFollows && p.runsUndoneBuild(ctx, job):
+	case !restartFollows && p.runsRolledBackKernel(ctx, job):
 		return api.Failf(api.ErrorBoot, "the machine still runs the patch set's build of the kernel %s; reboot it", release)
 	case !added && !p.mustRebootToOldKernel(job):
 		return p.checkNewKernelsRemoved(ctx, job)
@@ -185,7 +185,7 @@ func (p *patchInstaller) checkKernelRolledBack(ctx context.Context, job *Job, re
 // checkNewKernelsRemoved returns an error if a kernel that the patch set added is still installed, because a later
 // boot could start it.
 func (p *patchInstaller) checkNewKernelsRemoved(ctx context.Context, job *Job) error {
-	set, before := job.setAndBefore()
+	set, before := job.setAndOldVersions()
 	m, ok := p.host.Machine.Manager().(packages.DpkgUser)
 	if !ok || set == nil || before == nil {
 		return nil

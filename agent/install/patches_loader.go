@@ -61,7 +61,7 @@ func (p *patchInstaller) recordLoaderChange(job *Job) error {
 // mayHaveBootedLoader reports whether the machine may have booted with the boot loader that the job's patch set
 // installed. It is false only if the machine has not rebooted since that install.
 func (p *patchInstaller) mayHaveBootedLoader(job *Job) bool {
-	set, _ := job.setAndBefore()
+	set, _ := job.setAndOldVersions()
 	r, _ := p.readRebootRecord(job.New.Name) // if the record is missing, assume that it has
 	now, err := p.host.BootID()
 	return err != nil || r.Loader != newLoader{Set: set.Version, BootID: now}
@@ -70,7 +70,7 @@ func (p *patchInstaller) mayHaveBootedLoader(job *Job) bool {
 // splitUndo divides the steps that would roll back the job's patch set into those to carry out (undo) and those to
 // skip (stay). A signed boot loader that may have booted is skipped, with the packages that it needs.
 func (p *patchInstaller) splitUndo(ctx context.Context, job *Job) (undo, stay []patchset.Undo, err error) {
-	set, before := job.setAndBefore()
+	set, before := job.setAndOldVersions()
 	undo, err = p.readUndo(job, set, before)
 	if err != nil || len(signedLoaders(undo)) == 0 || !p.mayHaveBootedLoader(job) {
 		return undo, nil, err

@@ -22,15 +22,15 @@ func (e *Engine) PatchResult(ctx context.Context, done Progress) (*api.PatchResu
 	result := *cmp.Or(job.Patches, &api.PatchResult{})
 	result.Tried = new(false)
 	if job.needsFullRollback() && !job.Upgrade {
-		result.Failed = e.patches().culprits(job, result.Failed)
+		result.Failed = e.patchInstaller().onlyFailedPackages(job, result.Failed)
 	}
-	if e.patches().failedWithoutChanges(job) {
+	if e.patchInstaller().failedWithoutChanges(job) {
 		result.Failed = nil
 		result.Unchanged = true
 	}
 	steady := context.WithoutCancel(ctx)
 	var err error
-	result.Versions, err = e.patches().versionsOf(steady, job)
+	result.Versions, err = e.patchInstaller().classifyVersions(steady, job)
 	if err != nil || job.Cause != nil {
 		return &result, err
 	}
@@ -39,7 +39,7 @@ func (e *Engine) PatchResult(ctx context.Context, done Progress) (*api.PatchResu
 		return &result, err
 	}
 	result.Skipped = current == nil || current.Version != job.New.Version
-	result.Unhealthy, err = e.patches().describeBreakage(ctx, job)
+	result.Unhealthy, err = e.patchInstaller().describeBreakage(ctx, job)
 	hasVersions := len(result.Versions.Changed)+len(result.Versions.Had) > 0
 	if err != nil || result.Unhealthy != "" || !hasVersions {
 		return &result, err
@@ -49,13 +49,13 @@ func (e *Engine) PatchResult(ctx context.Context, done Progress) (*api.PatchResu
 			result.Unhealthy = "a health check fails: " + failed.Error()
 		}
 	}
-	*result.Tried = result.Unhealthy == "" && !e.awaitsKernel(steady, job)
+	*result.Tried = result.Unhealthy == "" && !e.newKernelAwaitsReboot(steady, job)
 	return &result, nil
 }
 
-// culprits filters the packages that are missing after a full rollback down to those that caused the failure. The
+// onlyFailedPackages filters the packages that are missing after a full rollback down to those that caused the failure. The
 // others were installed successfully, and only rolled back with them.
-func (p *patchInstaller) culprits(job *Job, lacking []api.KeptPackage) []api.KeptPackage {
+func (p *patchInstaller) onlyFailedPackages(job *Job, lacking []api.KeptPackage) []api.KeptPackage {
 	_, plan, err := p.storedPlan(job)
 	if err != nil { // without a plan, only job.Broken identifies the failed packages
 		plan = &patchset.Plan{}
@@ -96,12 +96,12 @@ func (p *patchInstaller) failedWithoutChanges(job *Job) bool {
 // StillBroken describes something that a patch set has broken and that the finished rollback has not repaired. It
 // returns "" if there is nothing.
 func (e *Engine) StillBroken(ctx context.Context, rollback Progress) (string, error) {
-	return e.patches().describeBreakage(ctx, &Job{Progress: rollback})
+	return e.patchInstaller().describeBreakage(ctx, &Job{Progress: rollback})
 }
 
-// awaitsKernel reports whether a newer kernel, which this patch set may have installed, still waits for the reboot
+// newKernelAwaitsReboot reports whether a newer kernel, which this patch set may have installed, still waits for the reboot
 // that the set asked for.
-func (e *Engine) awaitsKernel(ctx context.Context, job *Job) bool {
+func (e *Engine) newKernelAwaitsReboot(ctx context.Context, job *Job) bool {
 	policy := job.spec().Reboot
 	restarts := policy == api.RebootIfNeeded || policy == api.RebootAlways
 	mayBeOwn := job.ForKernel || !job.Begun()
@@ -139,9 +139,9 @@ func (a archsByVersion) has(p api.PatchPackage) bool {
 	return slices.ContainsFunc(a[[2]string{p.Name, p.Version}], func(arch string) bool { return patchset.SameArch(arch, p.Arch) })
 }
 
-// versionsOf returns which packages of the patch set this job has changed, and which the machine already had in the
+// classifyVersions returns which packages of the patch set this job has changed, and which the machine already had in the
 // approved version.
-func (p *patchInstaller) versionsOf(ctx context.Context, job *Job) (*api.PatchVersions, error) {
+func (p *patchInstaller) classifyVersions(ctx context.Context, job *Job) (*api.PatchVersions, error) {
 	manager, work, err := p.managerAndJob(job)
 	if err != nil {
 		return nil, err
@@ -150,7 +150,7 @@ func (p *patchInstaller) versionsOf(ctx context.Context, job *Job) (*api.PatchVe
 	if work.OtherRelease() {
 		return out, nil
 	}
-	changed, err := p.changedBy(job, work)
+	changed, err := p.plannedVersions(job, work)
 	if err != nil {
 		return nil, err
 	}
@@ -172,9 +172,9 @@ func (p *patchInstaller) versionsOf(ctx context.Context, job *Job) (*api.PatchVe
 	return out, nil
 }
 
-// changedBy returns the package versions that the job planned to install. It includes those of earlier attempts of
+// plannedVersions returns the package versions that the job planned to install. It includes those of earlier attempts of
 // the same patch set, because they can be the reason why a retry fails.
-func (p *patchInstaller) changedBy(job *Job, work *patchset.Job) (archsByVersion, error) {
+func (p *patchInstaller) plannedVersions(job *Job, work *patchset.Job) (archsByVersion, error) {
 	changed := archsByVersion{}
 	if !job.Begun() {
 		return changed, nil

@@ -84,7 +84,7 @@ func (p *patchInstaller) checkRestorable(ctx context.Context, job *Job) error {
 }
 
 func (p *patchInstaller) whyNotRestorable(ctx context.Context, job *Job) (string, error) {
-	_, before := job.setAndBefore()
+	_, before := job.setAndOldVersions()
 	if before == nil {
 		return "they were not recorded", nil
 	}
@@ -190,7 +190,7 @@ func (e *Engine) KernelLeft(ctx context.Context, done Progress) bool {
 	if !done.KernelWaits || !job.mayRebootInRollback() {
 		return false
 	}
-	p := e.patches()
+	p := e.patchInstaller()
 	added, removed, err := p.runningKernelState(ctx, job)
-	return err == nil && ((added && !removed) || p.runsUndoneBuild(ctx, job))
+	return err == nil && ((added && !removed) || p.runsRolledBackKernel(ctx, job))
 }

@@ -37,7 +37,7 @@ func TestContainersAfterAReboot(t *testing.T) {
 			if c.drained {
 				before.Drained = []string{workloads.ContainerName("web")}
 			}
-			w := b.engine(t).patches().newServiceWait(before)
+			w := b.engine(t).patchInstaller().newServiceWait(before)
 			w.within = time.Minute
 			var err error
 			for second, final := 0, false; !final; second += 2 {

@@ -181,6 +181,6 @@ func (p *patchInstaller) postpone(job *Job, why error) {
 
 // RefusedReboot returns why the machine has refused a patch set's reboot since it last booted, or "" if it has not.
 func (e *Engine) RefusedReboot() string {
-	r, _ := e.patches().readRebootRecord(api.PatchesArtifact) // an unreadable file counts as no refusal
+	r, _ := e.patchInstaller().readRebootRecord(api.PatchesArtifact) // an unreadable file counts as no refusal
 	return r.Refused
 }

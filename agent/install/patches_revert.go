@@ -57,7 +57,7 @@ func (p *patchInstaller) recordOldVersions(job *Job, set *api.PatchSet, plan *pa
 				}
 				undo = mergeUndo(first, undo)
 				kernel = p.kernelBefore(last)
-				saved = slices.Concat(saved, p.savedFor(last))
+				saved = slices.Concat(saved, p.savedFilesOf(last))
 				before.Packages = append(before.Packages, slices.DeleteFunc(old.Set.Packages, func(x api.PatchPackage) bool {
 					return slices.ContainsFunc(before.Packages, func(b api.PatchPackage) bool { return b.Name == x.Name && b.Arch == x.Arch })
 				})...)
@@ -94,8 +94,8 @@ func (p *patchInstaller) recordOldVersions(job *Job, set *api.PatchSet, plan *pa
 	return p.store.SaveRecord(job.New)
 }
 
-// savedFor returns the names of the saved package files that a rollback to the record before needs.
-func (p *patchInstaller) savedFor(before *versions.Record) (names []string) {
+// savedFilesOf returns the names of the saved package files that a rollback to the record before needs.
+func (p *patchInstaller) savedFilesOf(before *versions.Record) (names []string) {
 	if before != nil {
 		_ = durable.ReadJSON(p.store.Files(before, fileSaved), api.MaxPatchSet, &names) // older agents did not write this file
 	}
@@ -108,7 +108,7 @@ func (p *patchInstaller) pruneSaved(name string) error {
 	if err != nil {
 		return err
 	}
-	needed := p.savedFor(before)
+	needed := p.savedFilesOf(before)
 	files, _ := os.ReadDir(p.store.Path(name, dirSaved)) // the directory exists only on machines with apt
 	for _, f := range files {
 		if !slices.Contains(needed, f.Name()) {

@@ -33,7 +33,7 @@ type rpmRollback struct {
 // remainingRollbackRPM returns the changes of the job's patch set that are still to be rolled back with dnf or
 // zypper. On a machine with dpkg it returns nothing.
 func (p *patchInstaller) remainingRollbackRPM(ctx context.Context, job *Job) (r rpmRollback, err error) {
-	set, before := job.setAndBefore()
+	set, before := job.setAndOldVersions()
 	if _, ok := p.host.Machine.Manager().(packages.DpkgUser); ok || set == nil || before == nil {
 		return r, nil
 	}

@@ -95,9 +95,9 @@ func (p *patchInstaller) recordServices(ctx context.Context, job *Job) error {
 	)
 }
 
-// recordDrained records which services and containers the administrator's hooks have stopped, so that the install is
+// recordStoppedByHooks records which services and containers the administrator's hooks have stopped, so that the install is
 // not blamed for them.
-func (p *patchInstaller) recordDrained(ctx context.Context, job *Job) error {
+func (p *patchInstaller) recordStoppedByHooks(ctx context.Context, job *Job) error {
 	before, err := p.readServicesBefore(&job.New)
 	if err != nil || len(before.Daemons) == 0 {
 		return err
@@ -139,7 +139,7 @@ func (e *Engine) WorkingBefore(p *Progress) *workloads.Record {
 	if p == nil || p.Stage == StageNew || p.New.Install.Kind() != api.InstallPatches {
 		return nil
 	}
-	before, err := e.patches().readServicesBefore(&p.New)
+	before, err := e.patchInstaller().readServicesBefore(&p.New)
 	if err != nil { // verifyServices reports this error
 		return nil
 	}

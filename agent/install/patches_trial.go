@@ -83,7 +83,7 @@ func (p *patchInstaller) pinOldKernel(ctx context.Context, job *Job) error {
 	job.Log.Warn("boot loader not set to the previous kernel", telemetry.KeyError, err)
 	p.unpinKernel(ctx, job)
 	job.Trial = Trial{}
-	return p.planRest(ctx, job)
+	return p.planRemainingWork(ctx, job)
 }
 
 // prepareRestart implements restartPreparer. It checks the new kernel, and tells GRUB to try it once at the next
@@ -215,7 +215,7 @@ func (p *patchInstaller) planKernelRollback(ctx context.Context, job *Job) error
 	if err != nil {
 		return err
 	}
-	_, before := job.setAndBefore()
+	_, before := job.setAndOldVersions()
 	old := p.kernelBefore(before)
 	runsAddedKernel := added && !removed
 	mayReboot := job.mayRebootInRollback() && p.mayChangeBootLoader()
@@ -273,7 +273,7 @@ func (p *patchInstaller) finishKernelRollback(ctx context.Context, job *Job) err
 	if !p.isBackOnOldKernel(job) {
 		return nil
 	}
-	if err := p.planRest(ctx, job); err != nil {
+	if err := p.planRemainingWork(ctx, job); err != nil {
 		return err
 	}
 	return p.runPackageManager(ctx, job)
@@ -320,7 +320,7 @@ func (p *patchInstaller) rejectKernel(ctx context.Context, job *Job) error {
 	r.Rejected = slices.DeleteFunc(slices.Compact(r.Rejected), func(release string) bool {
 		return release == job.Trial.Previous || !p.host.Machine.HasKernel(release)
 	})
-	set, _ := job.setAndBefore()
+	set, _ := job.setAndOldVersions()
 	r.RejectedBy = set.Version
 	return durable.WriteJSON(p.store.Path(job.New.Name, fileRestarts), r)
 }

@@ -120,17 +120,17 @@ func (p *patchInstaller) remainingRollback(ctx context.Context, job *Job, db dpk
 	return todo, foreign, nil
 }
 
-// setAndBefore returns the record of the patch set, and the record of the versions before it. For an operator's
+// setAndOldVersions returns the record of the patch set, and the record of the versions before it. For an operator's
 // rollback, these are job.Old and job.New; for an install, the other way round.
-func (j *Job) setAndBefore() (set, before *versions.Record) {
+func (j *Job) setAndOldVersions() (set, before *versions.Record) {
 	if j.Kept {
 		return j.Old, &j.New
 	}
 	return &j.New, j.Old
 }
 
-// isBefore reports whether r is the record of the versions before a patch set, rather than a patch set itself.
-func isBefore(r *versions.Record) bool {
+// isOldVersionsRecord reports whether r is the record of the versions before a patch set, rather than a patch set itself.
+func isOldVersionsRecord(r *versions.Record) bool {
 	_, ok := ownversion.SetAfter(r.Version)
 	return ok
 }
@@ -138,7 +138,7 @@ func isBefore(r *versions.Record) bool {
 // fillRollbackJob sets the packages of work to the changes that roll back the job's patch set. It leaves out
 // packages that somebody else has changed since.
 func (p *patchInstaller) fillRollbackJob(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job) (err error) {
-	if set, _ := job.setAndBefore(); isBefore(set) {
+	if set, _ := job.setAndOldVersions(); isOldVersionsRecord(set) {
 		return api.Failf(api.ErrorNoPrevious, "the machine has rolled back its last patch set already")
 	}
 	m, ok := manager.(packages.DpkgUser)
@@ -251,7 +251,7 @@ func (p *patchInstaller) verifyRollback(ctx context.Context, job *Job) error {
 // rolledBackInPart reports whether an operator's rollback has done all that it could, but has left some packages or
 // the kernel of the patch set.
 func (j *Job) rolledBackInPart() bool {
-	if !j.Kept || j.Cause == nil || !isBefore(&j.New) {
+	if !j.Kept || j.Cause == nil || !isOldVersionsRecord(&j.New) {
 		return false
 	}
 	return j.Cause.Class == api.ErrorBoot || j.Cause.Class == api.ErrorNoPrevious

@@ -120,7 +120,7 @@ func (p *patchInstaller) upgradeRelease(ctx context.Context, job *Job) error {
 // helps if dpkg was killed, or if a package was configured too early.
 func (p *patchInstaller) retryUpgrade(ctx context.Context, job *Job, cause error) error {
 	job.Log.Warn("release upgrade failed, trying the rest", telemetry.KeyError, cause)
-	if err := p.planRest(ctx, job); err != nil {
+	if err := p.planRemainingWork(ctx, job); err != nil {
 		return fmt.Errorf("%w; %w", cause, err)
 	}
 	return p.runPackageManager(ctx, job)

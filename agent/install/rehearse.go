@@ -24,8 +24,8 @@ func (e *Engine) Rehearse(ctx context.Context, proposal api.Content, out io.Writ
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("make a directory for the dry run: %w", err)
 	}
-	defer os.RemoveAll(dir) //nolint:errcheck // the next rehearsal removes it
-	manager, err := e.patches().manager()
+	defer os.RemoveAll(dir) //nolint:errcheck // the next dry run removes it
+	manager, err := e.patchInstaller().manager()
 	if err != nil {
 		return nil, err
 	}
@@ -40,11 +40,11 @@ func (e *Engine) Rehearse(ctx context.Context, proposal api.Content, out io.Writ
 		return nil, err
 	}
 	job.LimitTo(e.Host.Machine.Facts().Release())
-	job.FirstPlan = e.patches().firstPlanPath(api.PatchesArtifact, job.Set)
-	if job.OtherRelease() || e.patches().isAlreadyUpgraded(job) {
+	job.FirstPlan = e.patchInstaller().firstPlanPath(api.PatchesArtifact, job.Set)
+	if job.OtherRelease() || e.patchInstaller().isAlreadyUpgraded(job) {
 		return &api.PatchResult{Sources: job.Foreign}, nil
 	}
-	if err := e.patches().checkUpgrader(manager, job.Set); err != nil {
+	if err := e.patchInstaller().checkUpgrader(manager, job.Set); err != nil {
 		return nil, err
 	}
 	plan, err := manager.Prepare(ctx, job, out)
@@ -54,5 +54,5 @@ func (e *Engine) Rehearse(ctx context.Context, proposal api.Content, out io.Writ
 	if job.Set.Upgrade == nil {
 		warnLoaderStays(plan)
 	}
-	return &plan.Result, e.patches().omitPackagesInUse(ctx, manager, plan)
+	return &plan.Result, e.patchInstaller().omitPackagesInUse(ctx, manager, plan)
 }

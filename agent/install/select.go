@@ -13,7 +13,7 @@ func (e *Engine) installer(job *Job) (installer, error) {
 	case api.InstallDeb:
 		return &debInstaller{file, &e.Host}, e.Host.mayChangePackages()
 	case api.InstallPatches:
-		return e.patches(), nil
+		return e.patchInstaller(), nil
 	case api.InstallExec:
 		return &execInstaller{archiveInstaller{file}, &e.Host}, nil
 	case api.InstallSelf:

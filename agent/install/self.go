@@ -89,7 +89,7 @@ func (s *selfInstaller) commit(ctx context.Context, job *Job) error {
 	if s.host.ServiceBinary == "" || job.New.SHA256 == job.New.Replaces { // there is no different binary to roll back to
 		return nil
 	}
-	if job.Kept || job.Earlier || s.followsUpdate(&job.New) {
+	if job.Kept || job.Earlier || s.followsEarlierUpdate(&job.New) {
 		return nil
 	}
 	old := versions.Record{
@@ -104,9 +104,9 @@ func (s *selfInstaller) commit(ctx context.Context, job *Job) error {
 	return nil
 }
 
-// followsUpdate reports whether the agent that ran before r was itself installed by RedFlag, rather than being the
+// followsEarlierUpdate reports whether the agent that ran before r was itself installed by RedFlag, rather than being the
 // binary that the system service starts.
-func (s *selfInstaller) followsUpdate(r *versions.Record) bool {
+func (s *selfInstaller) followsEarlierUpdate(r *versions.Record) bool {
 	return slices.ContainsFunc(s.store.Agents(), func(o *versions.Record) bool {
 		ran := o.Order > 0 && o.Order < r.Order && !o.Unproven
 		return ran && (o.Replaces == r.Replaces || o.SHA256 == r.Replaces)

@@ -23,7 +23,8 @@ const (
 	maxFetches = 4096
 )
 
-// ErrHeld means that content must not be fetched now, neither through the mesh nor from its origin.
+// ErrHeld means that content must not be fetched now, neither from a node nor from upstream, for example
+// because the data cap is reached.
 var ErrHeld = errors.New("held back by RedFlag")
 
 // ErrDeclined ends a fetch because the caller prefers to get the same bytes in another way. It is not logged as a
@@ -220,7 +221,7 @@ func (f *Fetches) start(ctx context.Context, c api.Content) (*Progress, error) {
 		return nil, api.Errorf(api.CodeRateLimited, "too many contents are being fetched")
 	}
 	work, cancel := context.WithCancel(context.WithoutCancel(ctx)) // the new context keeps the correlation ID for the log
-	stop := context.AfterFunc(f.ctx, cancel)                       //nolint:contextcheck // the work outlives the request, not the mirror
+	stop := context.AfterFunc(f.ctx, cancel)                       //nolint:contextcheck // the fetch outlives the request, and ends with Close
 	p := &Progress{all: f, ready: newOutcome(), ended: newOutcome(), cancel: cancel}
 	f.running[c.SHA256] = p
 	f.work.Go(func() {

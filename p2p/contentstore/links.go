@@ -17,10 +17,10 @@ func (s *Store) LinkTo(sum, path string) error {
 	if !ok || item.InfoHash != "" {
 		return ErrNotFound
 	}
-	if err := s.check(sum); err != nil {
+	if err := s.verifyHash(sum); err != nil {
 		return err
 	}
-	return os.Link(s.file(&item), path)
+	return os.Link(s.filePath(&item), path)
 }
 
 // AddLink verifies the file at path, and adds it to the store as a hard link.

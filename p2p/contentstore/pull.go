@@ -232,11 +232,11 @@ func (s *Store) downloadFromSwarm(ctx context.Context, from Source, item Item, p
 	if err != nil {
 		return got, err
 	}
-	return got, s.check(item.SHA256)
+	return got, s.verifyHash(item.SHA256)
 }
 
-// check verifies the SHA-256 of stored content by reading all of it. Damaged content is removed.
-func (s *Store) check(sha256 string) error {
+// verifyHash verifies the SHA-256 of stored content by reading all of it. Damaged content is removed.
+func (s *Store) verifyHash(sha256 string) error {
 	r, err := s.Read(sha256)
 	if err != nil {
 		return err

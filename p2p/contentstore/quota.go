@@ -101,7 +101,7 @@ func (s *Store) Evictable() int64 { return sizeOf(slices.Concat(s.evictable(s.cf
 
 // removePartial removes partial files that were not written to for keepPartial, unless a fetch can continue them.
 func (s *Store) removePartial() {
-	files, _ := os.ReadDir(s.cfg.Dir) // the next call tries again
+	files, _ := os.ReadDir(s.cfg.Dir) // errors are ignored, because this runs again later
 	for _, f := range files {
 		if !strings.HasSuffix(f.Name(), partialSuffix) {
 			continue
@@ -137,7 +137,7 @@ func (s *Store) isNeeded(sha256 string) bool {
 // names, it records the sizes of all partial files.
 func (s *Store) countPartial(names ...string) {
 	if len(names) == 0 {
-		files, _ := os.ReadDir(s.cfg.Dir) // the next call tries again
+		files, _ := os.ReadDir(s.cfg.Dir) // errors are ignored, because this runs again later
 		for _, f := range files {
 			if name, ok := strings.CutSuffix(f.Name(), partialSuffix); ok {
 				names = append(names, name)

@@ -40,7 +40,7 @@ func (s *Store) open(item Item) (io.ReadSeekCloser, error) {
 	if item.InfoHash != "" {
 		return s.cfg.Swarm.Open(item.InfoHash)
 	}
-	return os.Open(s.file(&item))
+	return os.Open(s.filePath(&item))
 }
 
 // Open opens content for random access. It first verifies the SHA-256 of the whole content, unless that was done
@@ -51,7 +51,7 @@ func (s *Store) Open(sum string) (io.ReadSeekCloser, error) {
 		return nil, ErrNotFound
 	}
 	if time.Since(item.verified) > verifiedTTL {
-		if err := s.check(sum); err != nil {
+		if err := s.verifyHash(sum); err != nil {
 			return nil, err
 		}
 	}
@@ -118,7 +118,7 @@ func (s *Store) Verify(ctx context.Context, each func(Item, error)) error {
 			return ctx.Err()
 		}
 		if s.Ready(item) {
-			each(item, s.check(item.SHA256))
+			each(item, s.verifyHash(item.SHA256))
 		}
 	}
 	return nil

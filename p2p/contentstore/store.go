@@ -185,8 +185,8 @@ func (s *Store) put(item *Item) {
 	}
 }
 
-// file returns the file that represents an item: the content itself, or its record.
-func (s *Store) file(item *Item) string {
+// filePath returns the file that represents an item: the content itself, or its record.
+func (s *Store) filePath(item *Item) string {
 	switch {
 	case item.InfoHash != "":
 		return s.path(item.SHA256 + recordSuffix)
@@ -253,7 +253,7 @@ func (s *Store) Use(sha256 string) {
 		return
 	}
 	item.LastUse = now
-	file := s.file(item)
+	file := s.filePath(item)
 	s.mu.Unlock()
 	if !isLinked(file) {
 		_ = os.Chtimes(file, now, now) // only the order of eviction depends on it
@@ -267,7 +267,7 @@ func (s *Store) AddFile(path string, item Item) error {
 			return err
 		}
 	}
-	if err := durable.Rename(path, s.file(&item)); err != nil {
+	if err := durable.Rename(path, s.filePath(&item)); err != nil {
 		return fmt.Errorf("add content to package cache: %w", err)
 	}
 	item.LastUse = time.Now()
@@ -318,7 +318,7 @@ func (s *Store) Remove(sha256 string) error {
 			return fmt.Errorf("remove content from swarm: %w", err)
 		}
 	}
-	if err := os.Remove(s.file(item)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := os.Remove(s.filePath(item)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove content from package cache: %w", err)
 	}
 	return nil

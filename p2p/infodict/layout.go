@@ -2,7 +2,7 @@ package infodict
 
 import (
 	"bytes"
-	"crypto/sha1" //nolint:gosec // BEP 3 names it; what is installed is checked by SHA-256
+	"crypto/sha1" //nolint:gosec // BEP 3 requires SHA-1; the whole payload is also checked by SHA-256
 	"encoding/hex"
 	"fmt"
 	"strings"
@@ -72,14 +72,14 @@ func (l Layout) Encode() []byte { return l.EncodeNamed(Name) }
 // EncodeNamed returns an info dictionary that suggests a file name to standard
 // BitTorrent clients. Its hash differs from that of Encode. Parse refuses it.
 func (l Layout) EncodeNamed(name string) []byte {
-	b := l.head(name)
+	b := l.encodeHeader(name)
 	b = append(b, l.Hashes...)
 	return append(b, infoTail...)
 }
 
 const infoTail = "7:privatei1ee"
 
-func (l Layout) head(name string) []byte {
+func (l Layout) encodeHeader(name string) []byte {
 	return fmt.Appendf(nil, "d6:lengthi%de4:name%d:%s12:piece lengthi%de6:pieces%d:",
 		l.Length, len(name), name, l.PieceLength, CountPieces(l.Length, l.PieceLength)*HashSize)
 }
@@ -88,7 +88,7 @@ func (l Layout) head(name string) []byte {
 // bytes.
 func Size(length, pieceLength int64) int {
 	l := Layout{Length: length, PieceLength: pieceLength}
-	return len(l.head(Name)) + CountPieces(length, pieceLength)*HashSize + len(infoTail)
+	return len(l.encodeHeader(Name)) + CountPieces(length, pieceLength)*HashSize + len(infoTail)
 }
 
 // Parse reads an info dictionary. It accepts the encoding of Encode only, so that
@@ -102,7 +102,7 @@ func Parse(b []byte) (Layout, error) {
 		return Layout{}, err
 	}
 	if len(b) == Size(l.Length, l.PieceLength) {
-		l.Hashes = b[len(l.head(Name)) : len(b)-len(infoTail)]
+		l.Hashes = b[len(l.encodeHeader(Name)) : len(b)-len(infoTail)]
 	}
 	if !bytes.Equal(l.Encode(), b) {
 		return Layout{}, fmt.Errorf("%w: info dictionary has another form than ours", ErrInvalid)
@@ -116,7 +116,7 @@ func Parse(b []byte) (Layout, error) {
 func IsPart(b []byte, offset, size int) bool {
 	if offset == 0 {
 		l, err := parseDimensions(b)
-		if err != nil || Size(l.Length, l.PieceLength) != size || !bytes.HasPrefix(b, l.head(Name)) {
+		if err != nil || Size(l.Length, l.PieceLength) != size || !bytes.HasPrefix(b, l.encodeHeader(Name)) {
 			return false
 		}
 	}
@@ -163,6 +163,6 @@ func ParseHash(s string) (metainfo.Hash, error) {
 
 // Matches reports whether b has the hash of piece i.
 func (l Layout) Matches(i int, b []byte) bool {
-	sum := sha1.Sum(b) //nolint:gosec // BEP 3 names it; what is installed is checked by SHA-256
+	sum := sha1.Sum(b) //nolint:gosec // BEP 3 requires SHA-1; the whole payload is also checked by SHA-256
 	return bytes.Equal(sum[:], l.Hashes[i*HashSize:(i+1)*HashSize])
 }

@@ -186,26 +186,26 @@ func (p *Payload) writeBits() error {
 // setAllBits marks every piece as verified and synced, in memory only.
 func (p *Payload) setAllBits() {
 	for i := range p.Pieces {
-		p.verified[i/8] |= bit(i)
-		p.synced[i/8] |= bit(i)
+		p.verified[i/8] |= bitMask(i)
+		p.synced[i/8] |= bitMask(i)
 	}
 }
 
-func bit(i int) byte { return 0x80 >> (i % 8) }
+func bitMask(i int) byte { return 0x80 >> (i % 8) }
 
 // Has reports whether piece i is verified.
 func (p *Payload) Has(i int) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.verified[i/8]&bit(i) != 0
+	return p.verified[i/8]&bitMask(i) != 0
 }
 
 // markVerified records that piece i is verified. It syncs once enough pieces or
 // time have accumulated, and after the last piece.
 func (p *Payload) markVerified(i int) error {
 	p.mu.Lock()
-	if p.verified[i/8]&bit(i) == 0 {
-		p.verified[i/8] |= bit(i)
+	if p.verified[i/8]&bitMask(i) == 0 {
+		p.verified[i/8] |= bitMask(i)
 		p.missing--
 		p.unsynced = append(p.unsynced, i)
 	}
@@ -238,7 +238,7 @@ func (p *Payload) sync() error {
 	defer p.mu.Unlock()
 	p.lastSync = time.Now()
 	for _, i := range p.unsynced[:fresh] {
-		p.synced[i/8] |= bit(i)
+		p.synced[i/8] |= bitMask(i)
 	}
 	if err := p.writeSynced(); err != nil {
 		return err
@@ -277,13 +277,13 @@ func (p *Payload) markMissing(i int) error {
 	defer p.syncMu.Unlock()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.verified[i/8]&bit(i) == 0 {
+	if p.verified[i/8]&bitMask(i) == 0 {
 		return nil
 	}
-	p.verified[i/8] &^= bit(i)
+	p.verified[i/8] &^= bitMask(i)
 	p.missing++
 	p.unsynced = slices.DeleteFunc(p.unsynced, func(f int) bool { return f == i })
-	p.synced[i/8] &^= bit(i)
+	p.synced[i/8] &^= bitMask(i)
 	return p.writeSynced()
 }
 
@@ -328,7 +328,7 @@ func (p *Payload) Done() int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	n := int64(p.Pieces-p.missing) * p.PieceLength
-	if last := p.Pieces - 1; p.verified[last/8]&bit(last) != 0 {
+	if last := p.Pieces - 1; p.verified[last/8]&bitMask(last) != 0 {
 		n -= int64(p.Pieces)*p.PieceLength - p.Length
 	}
 	return n

@@ -17,7 +17,7 @@ func (p *Payload) recoverPieces(hashes []byte) error {
 		if p.Has(i) || !p.looksWritten(i) {
 			continue
 		}
-		good, err := p.matches(i, hashes)
+		good, err := p.hasCorrectHash(i, hashes)
 		if err != nil {
 			return err
 		}

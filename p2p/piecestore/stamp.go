@@ -121,14 +121,14 @@ func (s *Store) Recheck(ctx context.Context, h metainfo.Hash) (read int64, err e
 			continue
 		}
 		read += p.section(i).Size()
-		good, err := p.matches(i, info.Hashes)
+		good, err := p.hasCorrectHash(i, info.Hashes)
 		if err != nil {
 			return read, err
 		}
 		if !good {
 			bad++
-			p.verified[i/8] &^= bit(i)
-			p.synced[i/8] &^= bit(i)
+			p.verified[i/8] &^= bitMask(i)
+			p.synced[i/8] &^= bitMask(i)
 		}
 	}
 	if bad > 0 {
@@ -143,9 +143,9 @@ func (s *Store) Recheck(ctx context.Context, h metainfo.Hash) (read int64, err e
 	return read, p.writeStamp()
 }
 
-// matches reports whether the data of piece i has the expected hash. A piece with an unreadable sector counts as
+// hasCorrectHash reports whether the data of piece i has the expected hash. A piece with an unreadable sector counts as
 // corrupt and not as an error, because a disk replaces such a sector when the piece is written again.
-func (p *Payload) matches(i int, hashes []byte) (bool, error) {
+func (p *Payload) hasCorrectHash(i int, hashes []byte) (bool, error) {
 	sum := newHash()
 	if _, err := io.Copy(sum, p.section(i)); errors.Is(err, syscall.EIO) {
 		return false, nil

@@ -89,12 +89,12 @@ func (s *Server) announce(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		s.stats.refused.Add(1)
 		s.log.Debug("announce refused", "remote", r.RemoteAddr, "error", err)
-		_, _ = w.Write(failure(err.Error())) //nolint:gosec // constant texts, and no browser reads them as a page
+		_, _ = w.Write(encodeFailure(err.Error())) //nolint:gosec // constant texts, and no browser reads them as a page
 		return
 	}
 	from, err := netip.ParseAddrPort(r.RemoteAddr)
 	if err != nil {
-		_, _ = w.Write(failure("the address of the caller is not known"))
+		_, _ = w.Write(encodeFailure("the address of the caller is not known"))
 		return
 	}
 	self := netip.AddrPortFrom(from.Addr().Unmap().WithZone(""), req.port)

@@ -50,7 +50,7 @@ func appendAddr(b []byte, at netip.AddrPort) []byte {
 	return binary.BigEndian.AppendUint16(b, at.Port())
 }
 
-func failure(reason string) []byte {
+func encodeFailure(reason string) []byte {
 	b := append([]byte("d"), "14:failure reason"...)
 	return append(appendString(b, reason), 'e')
 }

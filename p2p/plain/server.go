@@ -111,7 +111,7 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 	stop := context.AfterFunc(ctx, func() { _ = ln.Close() })
 	defer stop()
 	requests := &httpListener{addr: ln.Addr(), conns: make(chan net.Conn), done: ctx.Done()}
-	srv := s.tracker()
+	srv := s.newTrackerServer()
 	work.Go(func() { _ = srv.Serve(requests) }) // it returns when requests is closed
 	for {
 		c, err := ln.Accept()
@@ -133,7 +133,7 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 		}
 		work.Go(func() {
 			defer s.gate.leave(from)
-			s.receive(ctx, c, requests)
+			s.handleConn(ctx, c, requests)
 		})
 	}
 }
@@ -145,8 +145,8 @@ func (s *Server) refuse(c net.Conn, why string) {
 	_ = c.Close()
 }
 
-// receive applies the rate limits to a connection, detects its protocol and serves it until it is closed.
-func (s *Server) receive(ctx context.Context, raw net.Conn, requests *httpListener) {
+// handleConn applies the rate limits to a connection, detects its protocol and serves it until it is closed.
+func (s *Server) handleConn(ctx context.Context, raw net.Conn, requests *httpListener) {
 	wire := ratelimit.NewConn(raw)
 	s.cfg.Caps.Limit(wire)
 	stop := context.AfterFunc(ctx, func() { _ = wire.Close() })
@@ -175,9 +175,9 @@ func addrOf(a net.Addr) netip.Addr {
 	return at.Addr().Unmap().WithZone("")
 }
 
-// tracker returns the HTTP server of the tracker. It answers one announce per
+// newTrackerServer returns the HTTP server of the tracker. It answers one announce per
 // connection.
-func (s *Server) tracker() *http.Server {
+func (s *Server) newTrackerServer() *http.Server {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /announce", s.announce)
 	srv := &http.Server{

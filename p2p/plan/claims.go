@@ -212,9 +212,9 @@ func seedOf(id string) uint64 {
 	return h.Sum64()
 }
 
-// weight returns the rendezvous hash of a piece for the machine with the given seed. Of two machines that claim a
+// pieceWeight returns the rendezvous hash of a piece for the machine with the given seed. Of two machines that claim a
 // piece, the one with the higher weight wins.
-func weight(seed uint64, piece int) uint64 { return mix(seed ^ mix(uint64(piece)+1)) }
+func pieceWeight(seed uint64, piece int) uint64 { return mix(seed ^ mix(uint64(piece)+1)) }
 
 // mix is the finalizer of SplitMix64 (Steele, Lea and Flood, 2014).
 func mix(x uint64) uint64 {

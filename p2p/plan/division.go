@@ -83,7 +83,7 @@ func NewDivision(self string, pieces int, has func(int) bool) *Division {
 			d.order = append(d.order, i)
 		}
 	}
-	slices.SortFunc(d.order, func(a, b int) int { return cmp.Compare(weight(d.seed, b), weight(d.seed, a)) })
+	slices.SortFunc(d.order, func(a, b int) int { return cmp.Compare(pieceWeight(d.seed, b), pieceWeight(d.seed, a)) })
 	return d
 }
 

@@ -283,7 +283,7 @@ func (d *Division) isOutranked(piece int) bool {
 		if c == nil || d.isOverdue(c) {
 			continue
 		}
-		if c.state == Fetching || (c.state == Intended && weight(n.seed, piece) > weight(d.seed, piece)) {
+		if c.state == Fetching || (c.state == Intended && pieceWeight(n.seed, piece) > pieceWeight(d.seed, piece)) {
 			return true
 		}
 	}

@@ -397,7 +397,7 @@ func (p *Offers) Tick(now time.Time, sent int64) {
 		a.transit.Expire(now)
 		patience := isolationTimeout
 		if a.pieces == 0 {
-			patience += p.roundTime()
+			patience += p.timeToServeAll()
 		}
 		if a.pieces < p.pieces && len(a.offered) == 0 && now.Sub(a.lastPiece) >= patience {
 			a.isolated = true
@@ -406,8 +406,8 @@ func (p *Offers) Tick(now time.Time, sent int64) {
 	p.fillSlots()
 }
 
-// roundTime returns how long the node needs to send one piece to each agent. The caller must hold mu.
-func (p *Offers) roundTime() time.Duration {
+// timeToServeAll returns how long the node needs to send one piece to each agent. The caller must hold mu.
+func (p *Offers) timeToServeAll() time.Duration {
 	if p.maxRate <= 0 {
 		return 0
 	}

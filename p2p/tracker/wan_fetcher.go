@@ -18,9 +18,9 @@ func (t *Tracker) WANFetcher(infoHash, region, asker string, withNodes bool, wai
 	s := t.swarm(infoHash)
 	m := s.byID[asker]
 	if withNodes || m == nil || m.Site == "" {
-		return s.elect(location{region: region}, withNodes, wait, now)
+		return s.electFetcher(location{region: region}, withNodes, wait, now)
 	}
-	elected := s.elect(location{region, m.Site}, false, wait, now)
+	elected := s.electFetcher(location{region, m.Site}, false, wait, now)
 	alone := m.Divides && !m.inSite && m.Left > 0
 	if alone && now.Sub(m.joined) >= wait {
 		return asker
@@ -28,13 +28,13 @@ func (t *Tracker) WANFetcher(infoHash, region, asker string, withNodes bool, wai
 	return elected
 }
 
-// elect returns the ID of the member of a region or site that may download from another region, or "" if none may.
+// electFetcher returns the ID of the member of a region or site that may download from another region, or "" if none may.
 //
 // A member is elected once no member has made progress for the duration of wait, so that a restarted node gets the
 // first chance. It stays elected until it falls silent or has the whole file, or until the region has a node again.
 // Nobody is elected while a seed announces. A seed that is only listed merely prolongs the wait, because its machine
 // may have been switched off hours ago.
-func (s *swarm) elect(at location, withNodes bool, wait time.Duration, now time.Time) string {
+func (s *swarm) electFetcher(at location, withNodes bool, wait time.Duration, now time.Time) string {
 	cur := s.fetchers[at]
 	first := ""
 	came := now

@@ -77,10 +77,10 @@ func (in *Inbound) Filter(out, p []byte, h Handler) ([]byte, error) {
 			in.left = in.left - n
 			continue
 		}
-		n := min(in.missing(), len(p))
+		n := min(in.bytesNeeded(), len(p))
 		in.head = append(in.head, p[:n]...)
 		p = p[n:]
-		if in.missing() > 0 {
+		if in.bytesNeeded() > 0 {
 			continue
 		}
 		if length := int64(binary.BigEndian.Uint32(in.head)); length > 0 {
@@ -152,9 +152,9 @@ func (in *Inbound) Announce(out []byte, pieces []int, h Handler) (_ []byte, done
 	return out, len(in.haves) == 0
 }
 
-// missing returns how many more bytes must arrive before the current message can be handled. Its length and type are
+// bytesNeeded returns how many more bytes must arrive before the current message can be handled. Its length and type are
 // always needed, and the whole body of a have, request, cancel or bitfield message.
-func (in *Inbound) missing() int {
+func (in *Inbound) bytesNeeded() int {
 	have := len(in.head)
 	switch {
 	case have < prefixSize:

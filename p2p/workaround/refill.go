@@ -18,13 +18,13 @@ var (
 
 // OpenWindow lets the BitTorrent library send up to c.PeerMaxRequests requests in its next batch, instead of
 // starting small.
-func OpenWindow(c *torrent.PeerConn) { fieldPeak.in(c).SetInt(int64(c.PeerMaxRequests)) }
+func OpenWindow(c *torrent.PeerConn) { fieldPeak.valueIn(c).SetInt(int64(c.PeerMaxRequests)) }
 
 // Refill makes the BitTorrent library add requests to those that are outstanding, up to c.PeerMaxRequests.
 func Refill(c *torrent.PeerConn) {
 	OpenWindow(c)
-	fieldUpdate.in(c).SetString("refill")
-	fieldWriter.in(c).Addr().Interface().(interface{ Broadcast() }).Broadcast() //nolint:forcetypeassert // TestRefill checks the type
+	fieldUpdate.valueIn(c).SetString("refill")
+	fieldWriter.valueIn(c).Addr().Interface().(interface{ Broadcast() }).Broadcast() //nolint:forcetypeassert // TestRefill checks the type
 }
 
 // field is the index path of a private field of torrent.PeerConn, for reflect.Value.FieldByIndex.
@@ -43,7 +43,7 @@ func fieldOf(names ...string) (way field) {
 	return way
 }
 
-func (f field) in(c *torrent.PeerConn) reflect.Value {
+func (f field) valueIn(c *torrent.PeerConn) reflect.Value {
 	private := reflect.ValueOf(c).Elem().FieldByIndex(f)
 	return reflect.NewAt(private.Type(), private.Addr().UnsafePointer()).Elem()
 }
