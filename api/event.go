@@ -143,15 +143,20 @@ const (
 	EventUpdatesBlocked EventKind = "updates_blocked"
 
 	// EventPolicyFailed (critical) opens when a run of a policy could not do its work. It is resolved when a run
-	// succeeds; for a policy that you have removed, by "redflag events resolve".
+	// succeeds, or when the policy is removed.
 	EventPolicyFailed EventKind = "policy_failed"
 	// EventPolicyMissed (critical for a date, else warning) opens when no run has reported six hours after the start of
-	// a policy's date, or for a week. It is resolved when a run reports; for a policy that you have removed, by "redflag
-	// events resolve".
+	// a policy's date, or for a week. It is resolved when a run reports, or when the policy is removed.
 	EventPolicyMissed EventKind = "policy_missed"
 	// EventPolicyIncomplete (warning) opens when a run of a policy has left out a repository of its machines, or
 	// machines keep back an update whose file the nodes cannot get. It is resolved when a run finds neither.
 	EventPolicyIncomplete EventKind = "policy_incomplete"
+	// EventPolicyPaused (warning) opens when a policy has been paused for a week, and one of its dates waits. It is
+	// resolved when the policy is resumed or removed.
+	EventPolicyPaused EventKind = "policy_paused"
+	// EventPolicyDuplicated (warning) opens when two timers take turns at running one policy. It is resolved when the
+	// credential of one is revoked, or when only one has reported for 26 hours.
+	EventPolicyDuplicated EventKind = "policy_duplicated"
 
 	// EventRegionSilent (critical) opens when more than half of a region's agents are silent, and at least five; or
 	// when the region is cut off: for three polls and events.node_after, none of its nodes has answered and most of
@@ -232,7 +237,7 @@ const (
 // EventKinds lists the kinds that nodes of this version record.
 var EventKinds = []EventKind{
 	EventRolloutHalted, EventRolloutFailing, EventRolloutWaiting, EventRolloutFailed, EventRolloutFinished, EventRolloutHarmed,
-	EventPolicyFailed, EventPolicyMissed, EventPolicyIncomplete,
+	EventPolicyFailed, EventPolicyMissed, EventPolicyIncomplete, EventPolicyPaused, EventPolicyDuplicated,
 	EventRegionSilent, EventAgentsSilent, EventAgentsDegraded, EventAgentsRestarting, EventAgentsCloned, EventAgentsWithdrawn,
 	EventAgentsHeld, EventAgentsDamaged, EventSecurityOverdue, EventNodeLost, EventNodeUnhealthy, EventExpiryNear, EventExpiryDue, EventNotifierSilent,
 	EventClusterRestored, EventSecurityUnknown, EventAllowanceLow, EventAllowanceWaiting, EventSiteCopies, EventUpdatesBlocked,

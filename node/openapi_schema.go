@@ -51,6 +51,7 @@ var parameters = map[string]string{
 	"role":        "targets, or the name of a delegated role",
 	"security":    "true for security updates only",
 	"image":       "beginning of the name of an image, such as docker.io/library/debian",
+	"path":        "the path from which the caller has reported the policy",
 	"select":      "all, region:NAME, label:KEY=VALUE or agent:ID; may be repeated",
 	"sha256":      "SHA-256 of a payload, in hex",
 	"sha512":      "true to include repositories with SHA-512 checksums",

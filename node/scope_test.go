@@ -36,6 +36,7 @@ var closedRoutes = []string{
 	"GET /v1/targets/{name}/{file}", "GET /v1/trust", "PUT /v1/trust", "PUT /v1/trust/roles/{role}",
 	"POST /v1/trust/online-key", "GET /v1/tuf/{file}", "GET /v1/unknown-agents",
 	"GET /v1/patchsets/days", "POST /v1/patchsets/days/{id}/seen", "PUT /v1/policies/{name}/report",
+	"GET /v1/policies/{name}", "POST /v1/policies/{name}/pause", "POST /v1/policies/{name}/resume", "DELETE /v1/policies/{name}",
 }
 
 // samples has the requests for each route that is open. @ stands for the name of a customer.

@@ -84,6 +84,9 @@ func (r *run) sign(ctx context.Context, approval *ceremony.Approval, draft *cere
 			return err
 		}
 	}
+	if err := r.checkPause(ctx); err != nil { // the scan and the rehearsal take minutes
+		return err
+	}
 	r.Show(draft, rehearsal)
 	return r.publish(ctx, r.role.Role, r.warn, approval, draft, set, r.Install)
 }

@@ -28,7 +28,10 @@ var (
 // if no run follows.
 func (r *Runner) Announce(ctx context.Context, p *Policy, started bool) {
 	known, ok := r.reported(ctx)
-	last := lastReport(known, p.Name)
+	if !ok {
+		return
+	}
+	last, ok := r.lastReport(ctx, known, p.Name)
 	hasRun := !last.LastRun.IsZero() && !isAnnouncement(&last.PolicyReport)
 	if !ok || hasRun {
 		return
@@ -40,6 +43,9 @@ func (r *Runner) Announce(ctx context.Context, p *Policy, started bool) {
 	now := time.Now().UTC().Truncate(time.Second)
 	report := api.PolicyReport{
 		File: reportedPath(p.File), Selector: p.Approval.Machines, Next: []time.Time{now}, Warnings: []api.PolicyProblem{state},
+	}
+	if known.whole {
+		report.FirstWave = p.firstWave()
 	}
 	for _, at := range nextStarts(p.When, now, nextDates) {
 		report.Next = append(report.Next, at.UTC())

@@ -18,8 +18,8 @@ import (
 type Policy struct {
 	// Name is the end of the names of its patch sets and rollouts.
 	Name string
-	// File is where the policy was read from.
-	File string
+	// File is where the policy was read from, and Text is what that has. A report shows both.
+	File, Text string
 	// When has the dates. From the start of the window to its end, each run looks for updates until it finds some. If
 	// no run has, the first one afterwards looks once more.
 	When api.Window

@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"net/url"
 
 	"github.com/theupdateframework/go-tuf/v2/metadata"
 
 	"redflag/api"
-	"redflag/internal/protocol"
 	"redflag/internal/waits"
 	"redflag/publish/ceremony"
 	"redflag/trust"
@@ -29,7 +29,7 @@ func (r *run) preview(ctx context.Context) (*ceremony.Draft, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.hasBlocks = status.Level >= protocol.LevelBlocks
+	r.useLevel(status.Level)
 	r.warnOf(r.previewSigning(ctx, status))
 	r.warnOf(r.checkRestore(ctx, status))
 	if err := r.readRollouts(ctx); err != nil {
@@ -39,7 +39,13 @@ func (r *run) preview(ctx context.Context) (*ceremony.Draft, error) {
 	if r.isDone() || r.isUsed(r.setOf(r.due.date)) {
 		r.out.Result = NotDue
 	}
-	r.warnOf(cmp.Or(r.checkStops(), r.checkHalts()))
+	if err := r.checkPause(ctx); err != nil && !errors.Is(err, errPaused) {
+		return nil, err
+	}
+	if r.out.Pause == nil {
+		r.warnOf(r.checkStops())
+	}
+	r.warnOf(r.checkHalts())
 	r.warnOfFailure(r.checkPlan(ctx))
 	draft, err := r.approvalFrom(nil).Draft(ctx)
 	if err != nil {
@@ -48,7 +54,7 @@ func (r *run) preview(ctx context.Context) (*ceremony.Draft, error) {
 	if r.out.Result == Due {
 		r.warnOfFailure(r.previewDate(ctx, draft))
 	}
-	if r.hasBlocks && r.out.Result != Stopped {
+	if r.hasBlocks && r.out.Result != Stopped && r.out.Pause == nil {
 		r.previewExtras(ctx, draft)
 	}
 	return draft, nil

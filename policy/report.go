@@ -1,8 +1,10 @@
 package policy
 
 import (
+	"cmp"
 	"context"
 	"net/http"
+	"os"
 	"path/filepath"
 	"reflect"
 	"regexp"
@@ -32,8 +34,14 @@ func (r *Runner) ReportInvalid(ctx context.Context, file string, cause error, va
 	if !ok {
 		return
 	}
-	last := lastReport(known, nameOfInvalid(file, known, valid))
-	report := last.PolicyReport
+	last, ok := r.lastReport(ctx, known, nameOfInvalid(file, known.policies, valid))
+	if !ok {
+		return
+	}
+	report := last.PolicyReport // with the last valid text
+	if known.whole {
+		report.Computer = thisComputer()
+	}
 	report.File = reportedPath(file)
 	report.Failure = newProblem(warning(cause))
 	report.Next = nil
@@ -74,7 +82,10 @@ func (r *run) report(ctx context.Context, failure error) {
 	if !ok {
 		return
 	}
-	last := lastReport(known, r.Name)
+	last, ok := r.lastReport(ctx, known, r.Name)
+	if !ok {
+		return
+	}
 	report := api.PolicyReport{File: reportedPath(r.File), Selector: r.Approval.Machines, Date: r.due.date, LeftOut: last.LeftOut}
 	for _, at := range r.out.Next {
 		report.Next = append(report.Next, at.UTC())
@@ -92,8 +103,46 @@ func (r *run) report(ctx context.Context, failure error) {
 	if report.LeftOut.Message == "" {
 		report.LeftOut = r.missingFile(ctx, report.Set)
 	}
+	if known.whole {
+		report.Computer = thisComputer()
+		report.FirstWave = r.firstWave()
+		report.Signed = r.signedText(last.Signed, failure)
+	}
 	report.Warnings = r.warnings
 	r.sendReport(ctx, &last, &report)
+}
+
+// signedText returns the text for the report. A run that has failed and cannot sign leaves the last one, with its date.
+func (r *run) signedText(last *api.SignedPolicy, failure error) *api.SignedPolicy {
+	if r.Text == "" {
+		return nil
+	}
+	if r.Keys == nil {
+		return last
+	}
+	signed, err := signText(r.Policy, r.Keys.Repo, last)
+	if err != nil && failure != nil {
+		return last
+	}
+	if err != nil {
+		message, _ := warning(err)
+		r.warn("the cluster cannot show the policy "+r.Name+": "+message, "keep a copy of its file, because no other computer can get it from the cluster")
+	}
+	return signed
+}
+
+// firstWave returns the first wave of the policy's rollouts, or nil.
+func (p *Policy) firstWave() *api.Wave {
+	if len(p.Plan.Waves) == 0 {
+		return nil
+	}
+	return &p.Plan.Waves[0]
+}
+
+// thisComputer returns the name that a report gives to the timer's computer. It is never empty.
+func thisComputer() string {
+	name, _ := os.Hostname() // it only tells timers apart
+	return text.Head(text.OneLine(cmp.Or(name, "unnamed")), protocol.MaxPolicyComputer)
 }
 
 // resultOfDate returns what this run or an earlier one has done about the last date.
@@ -104,7 +153,7 @@ func (r *run) resultOfDate(last *api.PolicyReport) (result, set string) {
 		return string(r.out.Result), r.out.Set
 	case slices.ContainsFunc(r.rollouts, func(o api.Rollout) bool { return o.Version == own }):
 		return string(RolledOut), own
-	case last.Date == r.due.date && last.Result != "":
+	case last.Date == r.due.date && last.Result != "" && last.Result != string(Paused):
 		return last.Result, last.Set
 	case r.out.Result == NotDue:
 		return string(NotDue), ""
@@ -128,23 +177,37 @@ func (r *run) note(message, next string) {
 	}
 }
 
+// reports is what the cluster knows of policies. whole says that it has protocol.LevelWholePolicies.
+type reports struct {
+	policies []api.PolicyStatus
+	whole    bool
+}
+
 // reported returns the policies that the cluster knows. ok is false if it takes no reports yet, or does not answer.
-func (r *Runner) reported(ctx context.Context) (known []api.PolicyStatus, ok bool) {
+func (r *Runner) reported(ctx context.Context) (known reports, ok bool) {
 	status, err := trustStatus(ctx, r.Client)
 	if err != nil || status.Level < protocol.LevelPolicies {
 		r.warnUnreported(ctx, err)
-		return nil, false
+		return known, false
 	}
-	known, err = get[[]api.PolicyStatus](ctx, r.Client, "/v1/policies")
+	known.whole = status.Level >= protocol.LevelWholePolicies
+	known.policies, err = get[[]api.PolicyStatus](ctx, r.Client, "/v1/policies")
 	r.warnUnreported(ctx, err)
 	return known, err == nil
 }
 
-func lastReport(known []api.PolicyStatus, name string) api.PolicyStatus {
-	if i := slices.IndexFunc(known, func(p api.PolicyStatus) bool { return p.Name == name }); i >= 0 {
-		return known[i]
+// lastReport returns the last report of a policy with its text, or only the name. ok is false if the cluster does not answer.
+func (r *Runner) lastReport(ctx context.Context, known reports, name string) (_ api.PolicyStatus, ok bool) {
+	i := slices.IndexFunc(known.policies, func(p api.PolicyStatus) bool { return p.Name == name })
+	if i < 0 {
+		return api.PolicyStatus{Name: name}, true
 	}
-	return api.PolicyStatus{Name: name}
+	if !known.whole {
+		return known.policies[i], true
+	}
+	last, err := r.readPolicy(ctx, name)
+	r.warnUnreported(ctx, err)
+	return last, err == nil
 }
 
 // sendReport sends a report, unless it only repeats a recent one.

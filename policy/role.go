@@ -14,7 +14,6 @@ import (
 	"github.com/theupdateframework/go-tuf/v2/metadata"
 
 	"redflag/api"
-	"redflag/internal/protocol"
 	"redflag/internal/text"
 	"redflag/trust"
 	"redflag/trust/signing"
@@ -32,7 +31,7 @@ func (r *run) prepare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r.hasBlocks = status.Level >= protocol.LevelBlocks
+	r.useLevel(status.Level)
 	if err := r.readRole(ctx, status, r.Keys.Repo.Targets()); err != nil {
 		return err
 	}
@@ -76,23 +75,11 @@ func (r *run) renew(ctx context.Context) error {
 
 // readRole finds the role that is responsible for the policy's sets, and reads what it has signed.
 func (r *run) readRole(ctx context.Context, status api.TrustStatus, targets []byte) error {
-	roles, err := trust.Delegations(targets)
+	var err error
+	r.role, err = roleOf(r.Name, targets)
 	if err != nil {
 		return err
 	}
-	target := api.TargetPath(api.PatchesArtifact, r.setOf(time.Now().Format(time.DateOnly)))
-	i := slices.IndexFunc(roles, func(d trust.Delegation) bool {
-		return slices.ContainsFunc(d.Paths, func(pattern string) bool { ok, _ := path.Match(pattern, target); return ok })
-	})
-	switch {
-	case i < 0:
-		return api.Errorf(api.CodeDenied, "no delegated role may sign %s", target).
-			WithHint("create a key with redflag keys new, then: redflag keys delegate patches --patch-sets-only --public-key FILE")
-	case !roles[i].PatchSetsOnly:
-		return api.Errorf(api.CodeDenied, "the signing role %q may sign more than patch sets, so its key is too powerful for the unattended patch timer", roles[i].Role).
-			WithHint("redflag keys delegate %s --patch-sets-only", roles[i].Role)
-	}
-	r.role = roles[i]
 	file, err := currentFile(ctx, r.Client, status, r.role.Role)
 	if err != nil {
 		return err
@@ -116,6 +103,27 @@ func (r *run) readRole(ctx context.Context, status api.TrustStatus, targets []by
 		r.warn(crowded.Message, "add withdraw-after: 180d to the policy")
 	}
 	return nil
+}
+
+// roleOf returns the role that is responsible for the sets of a policy.
+func roleOf(policy string, targets []byte) (none trust.Delegation, _ error) {
+	roles, err := trust.Delegations(targets)
+	if err != nil {
+		return none, err
+	}
+	target := api.TargetPath(api.PatchesArtifact, (&Policy{Name: policy}).setOf(time.Now().Format(time.DateOnly)))
+	i := slices.IndexFunc(roles, func(d trust.Delegation) bool {
+		return slices.ContainsFunc(d.Paths, func(pattern string) bool { ok, _ := path.Match(pattern, target); return ok })
+	})
+	switch {
+	case i < 0:
+		return none, api.Errorf(api.CodeDenied, "no delegated role may sign %s", target).
+			WithHint("create a key with redflag keys new, then: redflag keys delegate patches --patch-sets-only --public-key FILE")
+	case !roles[i].PatchSetsOnly:
+		return none, api.Errorf(api.CodeDenied, "the signing role %q may sign more than patch sets, so its key is too powerful for the unattended patch timer", roles[i].Role).
+			WithHint("redflag keys delegate %s --patch-sets-only", roles[i].Role)
+	}
+	return roles[i], nil
 }
 
 // checkRestore returns an error until a person has looked after a restored cluster: it may have lost the stop of a rollout.

@@ -3,11 +3,13 @@ package policy
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"redflag/api"
+	"redflag/internal/protocol"
 	"redflag/internal/waits"
 	"redflag/publish/ceremony"
 	"redflag/trust"
@@ -26,6 +28,7 @@ const (
 	Blocked   Result = "blocked"    // only blocked updates are missing
 	RolledOut Result = "rolled_out" // the rollout was created
 	Stopped   Result = "stopped"    // a rollout of the policy is paused
+	Paused    Result = "paused"     // the date waits, because the policy is paused
 )
 
 // Outcome describes a run of one policy.
@@ -45,6 +48,8 @@ type Outcome struct {
 	// Renewed is the role whose signature the run has renewed, and Withdrawn has the old sets that it has withdrawn.
 	Renewed   string   `json:"renewed,omitempty"`
 	Withdrawn []string `json:"withdrawn,omitempty"`
+	// Pause is set if the policy is paused.
+	Pause *api.PolicyPause `json:"pause,omitempty"`
 }
 
 // mostNamed is the number of packages that a warning names.
@@ -79,6 +84,8 @@ type run struct {
 	rollouts []api.Rollout        // of the policy's sets, without follow-ups, the newest first
 	// hasBlocks is false until all nodes are upgraded to protocol.LevelBlocks.
 	hasBlocks bool
+	// hasPauses is the same for protocol.LevelWholePolicies.
+	hasPauses bool
 	// dry is set for a preview.
 	dry bool
 
@@ -93,11 +100,16 @@ func (r *Runner) newRun(p *Policy) *run {
 	return &run{Runner: r, Policy: p, due: due, out: Outcome{Policy: p.Name, Date: due.date, Next: nextStarts(p.When, now, nextDates)}}
 }
 
+func (r *run) useLevel(level int) {
+	r.hasBlocks = level >= protocol.LevelBlocks
+	r.hasPauses = level >= protocol.LevelWholePolicies
+}
+
 // Run does what is due for a valid policy, and reports the result to the cluster.
 func (r *Runner) Run(ctx context.Context, p *Policy) (Outcome, error) {
 	ctx = api.WithCorrelation(ctx, "")
 	one := r.newRun(p)
-	failure := one.run(ctx)
+	failure := one.firstOf(one.run(ctx))
 	halt := one.checkHalts()
 	if halt != nil { // it has its own event, and has not stopped the run
 		one.note(warning(halt))
@@ -120,6 +132,9 @@ func (r *run) run(ctx context.Context) error {
 	if err := r.readRollouts(ctx); err != nil {
 		return err
 	}
+	if err := r.checkPause(ctx); err != nil {
+		return err
+	}
 	if err := r.checkStops(); err != nil {
 		return err
 	}
@@ -133,9 +148,12 @@ func (r *run) run(ctx context.Context) error {
 	return r.firstOf(errDate, errLate, errRest)
 }
 
-// firstOf returns the first error that is not nil, and warns of the others.
+// firstOf returns the first error that is not nil, and warns of the others. It passes over errPaused.
 func (r *run) firstOf(errs ...error) (first error) {
 	for _, err := range errs {
+		if errors.Is(err, errPaused) {
+			continue
+		}
 		if first == nil {
 			first = err
 		} else {
@@ -150,6 +168,9 @@ func (r *run) dealOnce(ctx context.Context) error {
 	if r.isDone() {
 		r.out.Result = NotDue
 		return nil
+	}
+	if r.out.Pause != nil { // it has come during the catch-up
+		return errPaused
 	}
 	if err := r.deal(ctx); err != nil {
 		return err
@@ -246,7 +267,10 @@ func (r *run) send(ctx context.Context, req api.CreateRolloutRequest, approve fu
 	if err := awaitRegions(ctx, r.Approval, req.Version, r.warn); err != nil {
 		return false, err
 	}
-	if err := cmp.Or(r.readRollouts(ctx), r.checkStops()); err != nil { // the steps above can take an hour
+	if err := r.checkPause(ctx); err != nil { // the steps above can take an hour
+		return false, err
+	}
+	if err := cmp.Or(r.readRollouts(ctx), r.checkStops()); err != nil {
 		return false, err
 	}
 	_, err = r.Client.CreateRollout(ctx, req)

@@ -80,6 +80,15 @@ var requests = []request{
 	operators("PUT /v1/policies/{name}/report", derive(func(r requested[api.PolicyReport], _ ReportPolicy) (ReportPolicy, bool) {
 		return ReportPolicy{Name: r.id, By: r.by.ID, Report: r.body}, true
 	})),
+	operators("POST /v1/policies/{name}/pause", derive(func(r requested[api.PausePolicyRequest], _ PausePolicy) (PausePolicy, bool) {
+		return PausePolicy{Name: r.id, By: r.by.ID, Reason: r.body.Reason}, true
+	})),
+	operators("POST /v1/policies/{name}/resume", derive(func(r requested[none], _ PausePolicy) (PausePolicy, bool) {
+		return PausePolicy{Name: r.id, By: r.by.ID, Resume: true}, true
+	})),
+	operators("DELETE /v1/policies/{name}", derive(func(r requested[none], _ RemovePolicy) (RemovePolicy, bool) {
+		return RemovePolicy{Name: r.id, By: r.by.ID, File: r.query.Get("path")}, true
+	})),
 	operators("PUT /v1/uploads/{sha256}").withScope(levelJobs),
 	operators("POST /v1/mirror/fetch"),
 	operators("POST /v1/mirror/contents"),

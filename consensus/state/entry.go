@@ -105,6 +105,8 @@ const (
 	TypeSeeLate     EntryType = 162
 
 	TypeReportPolicy EntryType = 163
+	TypePausePolicy  EntryType = 164
+	TypeRemovePolicy EntryType = 165
 
 	TypeExtendOperator EntryType = 178
 )
@@ -186,6 +188,8 @@ var bodies = map[EntryType]func([]byte) (body, error){
 	TypeSeeLate:     decodeAs[SeeLate],
 
 	TypeReportPolicy: decodeAs[ReportPolicy],
+	TypePausePolicy:  decodeAs[PausePolicy],
+	TypeRemovePolicy: decodeAs[RemovePolicy],
 }
 
 // These contain bodies of other types. Entries for them in the initialiser of bodies

@@ -81,6 +81,9 @@ const (
 	// levelPolicies is the level from which runs report their policies.
 	levelPolicies = protocol.LevelPolicies
 
+	// levelWholePolicies is the level from which the state has the file, the timers and the pause of a policy.
+	levelWholePolicies = protocol.LevelWholePolicies
+
 	// LevelSilence is the level from which the cluster watches its notifiers, ends the commands that an agent has
 	// forgotten, and keeps the event of a rollout's failures for longer than the rollout.
 	LevelSilence = 12
@@ -140,7 +143,7 @@ var levels = map[EntryType]int{
 	TypeAccept: LevelCaveats, TypeWithdrawAcceptance: LevelCaveats,
 	TypePutProvider: LevelAccess, TypeRemoveProvider: LevelAccess, TypeWitnessKeys: LevelAccess, TypeSignIn: LevelAccess, TypeSignOut: LevelAccess,
 	TypeDescribeSet: LevelBlocks, TypeNoteLate: LevelBlocks, TypeSeeLate: LevelBlocks,
-	TypeReportPolicy: levelPolicies,
+	TypeReportPolicy: levelPolicies, TypePausePolicy: levelWholePolicies, TypeRemovePolicy: levelWholePolicies,
 }
 
 // uses reports whether the cluster uses a level, which means that all of its nodes know it.
@@ -168,7 +171,7 @@ func LevelOfBody(value any) int {
 // LevelOfEntry is LevelOfBody for an encoded entry.
 func LevelOfEntry(entry []byte) int {
 	switch typ := TypeOfEntry(entry); typ {
-	case TypePutTrust, TypePublishArtifact, TypeCreateToken, TypeRemoveNode, TypePutOperator, TypePutProvider, TypeCreateRollout, TypeFollowUp, TypeSigned: // these types are rare, and some of their fields need a higher level
+	case TypePutTrust, TypePublishArtifact, TypeCreateToken, TypeRemoveNode, TypePutOperator, TypePutProvider, TypeCreateRollout, TypeFollowUp, TypeReportPolicy, TypeSigned: // these types are rare, and some of their fields need a higher level
 		_, b, err := decodeEntry(entry)
 		if err != nil {
 			return LevelOf(typ) // it is in no log: nodes only propose what they can decode

@@ -14,6 +14,9 @@ import (
 // maxPolicies limits the policies that the cluster knows, because one response has them all.
 const maxPolicies = 500
 
+// maxFirstWave limits the first wave of a report, in bytes.
+const maxFirstWave = 8 << 10
+
 // ReportPolicy replaces the last report of a standing policy.
 type ReportPolicy struct {
 	Name   string           `cbor:"1,keyasint"`
@@ -25,9 +28,20 @@ type ReportPolicy struct {
 type policyRow struct {
 	ReportPolicy
 	At time.Time `cbor:"30,keyasint"`
+
+	Pause *api.PolicyPause `cbor:"31,keyasint,omitempty"`
+	// Timers has the last timers that have reported, the latest first.
+	Timers []seenTimer `cbor:"32,keyasint,omitempty"`
 }
 
 func (ReportPolicy) entryType() EntryType { return TypeReportPolicy }
+
+func (e ReportPolicy) level() int {
+	if r := &e.Report; r.Computer != "" || r.FirstWave != nil || r.Signed != nil {
+		return levelWholePolicies
+	}
+	return levelPolicies
+}
 
 func (e ReportPolicy) apply(t *tx) []*api.Error { return single(e.record(t)) }
 
@@ -40,7 +54,7 @@ func (e ReportPolicy) record(t *tx) *api.Error {
 	others = slices.DeleteFunc(others, func(p policyRow) bool { return p.Name == e.Name })
 	if len(others) >= maxPolicies {
 		return api.Errorf(api.CodeConflict, "the cluster knows %d policies already", maxPolicies).
-			WithHint("resolve the events of those that you have removed: redflag events")
+			WithHint("remove those whose timers are gone: redflag policies remove NAME")
 	}
 	for _, p := range others {
 		namedByFile := p.Report.Selector.IsEmpty() // no run could read its real name
@@ -48,7 +62,14 @@ func (e ReportPolicy) record(t *tx) *api.Error {
 			t.delete(idKey(keyPolicy, p.Name))
 		}
 	}
-	t.put(idKey(keyPolicy, e.Name), policyRow{ReportPolicy: e, At: t.now})
+	row := policyRow{ReportPolicy: e, At: t.now}
+	if t.uses(levelWholePolicies) {
+		var last policyRow
+		t.get(idKey(keyPolicy, e.Name), &last)
+		row.Pause = last.Pause
+		row.Timers = withTimer(last.Timers, api.PolicyTimer{By: e.By, Computer: e.Report.Computer}, t.now)
+	}
+	t.put(idKey(keyPolicy, e.Name), row)
 	return nil
 }
 
@@ -64,6 +85,9 @@ func (e ReportPolicy) check() error {
 	if slices.ContainsFunc(texts, func(s string) bool { return len(s) > protocol.MaxPolicyText }) {
 		return outOfRange("the length of a text in the policy's report")
 	}
+	if len(r.Computer) > protocol.MaxPolicyComputer || !fits(r.FirstWave, maxFirstWave) || !fits(r.Signed, protocol.MaxSignedPolicy) {
+		return outOfRange("the length of the policy's computer, first wave or file")
+	}
 	if err := checkID("name of the policy", e.Name); err != nil {
 		return err
 	}
@@ -71,6 +95,12 @@ func (e ReportPolicy) check() error {
 		return nil
 	}
 	return r.Selector.Validate()
+}
+
+// fits reports whether the encoding of a value has at most so many bytes.
+func fits(value any, most int) bool {
+	encoded, err := marshal(value)
+	return err == nil && len(encoded) <= most
 }
 
 func policyRows(db pebble.Reader) (all []policyRow, err error) {

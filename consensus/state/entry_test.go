@@ -177,6 +177,16 @@ func samplesOfLevel12() []body {
 	}
 }
 
+// samplesOfPolicies returns the entries of levelWholePolicies, which are only encoded.
+func samplesOfPolicies() []body {
+	signed := &api.SignedPolicy{Content: []byte("{}"), Signatures: map[string][]byte{"k": {1}}}
+	return []body{
+		ReportPolicy{Name: "p", By: "bob", Report: api.PolicyReport{Computer: "office", FirstWave: &api.Wave{Agents: 1}, Signed: signed}},
+		PausePolicy{Name: "p", By: "bob", Reason: "stocktaking", Resume: true},
+		RemovePolicy{Name: "p", By: "bob", File: "/p.yaml"},
+	}
+}
+
 // bob is the key of an operator, always the same one.
 var bob, _ = api.TokenKey("c1", "rfo.bob.secret")
 
@@ -219,7 +229,7 @@ func planned(e CreateRollout, p api.Plan) CreateRollout {
 func TestGoldenEntries(t *testing.T) {
 	r := newRig(t)
 	seen := map[EntryType]int{}
-	for i, b := range slices.Concat(samples(), samplesOfLevel10(), samplesOfLevel11(t, 1), samplesOfLevel12()) {
+	for i, b := range slices.Concat(samples(), samplesOfLevel10(), samplesOfLevel11(t, 1), samplesOfLevel12(), samplesOfPolicies()) {
 		entry, err := EncodeEntry(b.entryType(), epoch.Add(time.Duration(i)*time.Second), b)
 		require.NoError(t, err)
 		name := fmt.Sprintf("%02d.hex", b.entryType())

@@ -112,6 +112,8 @@ func policyLines(ctx context.Context, c *api.Client) (lines []string) {
 			line += ", and the next one is overdue"
 		case p.Failure.Message != "":
 			line += ", which failed"
+		case p.Pause != nil:
+			line += ", paused since " + p.Pause.Since.Format(time.DateOnly)
 		case len(p.Next) > 0:
 			line += ", next date " + p.Next[0].Format(time.DateOnly)
 		}

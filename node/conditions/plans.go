@@ -106,6 +106,12 @@ func (f *fleet) obstacleOf(p *api.PolicyStatus, u compliance.Update) plan {
 			hasEvent: f.hasEvent(api.EventPolicyFailed, api.EventPolicyMissed),
 		}
 	}
+	if p.Pause != nil { // without its reason, which a reader with a scope may not see
+		return plan{
+			words: "its policy " + p.Name + " is paused since " + p.Pause.Since.UTC().Format(time.DateOnly),
+			next:  "to patch again: redflag policies resume " + p.Name, hasEvent: f.hasEvent(api.EventPolicyPaused),
+		}
+	}
 	day, err := time.Parse(time.DateOnly, p.Date)
 	if err == nil && p.Result != "" && day.Sub(u.Since) > longestDelay {
 		return plan{words: "its policy has left out " + u.Name + " on " + p.Date, next: "see why, on the computer that runs the policy: redflag patches run --dry-run"}

@@ -30,7 +30,7 @@ func requireOneStep(t *testing.T, advice string) {
 // withoutMachines has the kinds that are about no particular machine, or about nothing that is wrong.
 var withoutMachines = []api.EventKind{
 	api.EventRolloutFinished, api.EventAllowanceLow, api.EventNodeLost, api.EventNodeUnhealthy, api.EventFileMissing,
-	api.EventExpiryNear, api.EventExpiryDue, api.EventNotifierSilent, api.EventClusterRestored,
+	api.EventExpiryNear, api.EventExpiryDue, api.EventNotifierSilent, api.EventClusterRestored, api.EventPolicyDuplicated,
 }
 
 // variants returns findings of a kind about the machine a0, with all causes that have their own words.
@@ -63,7 +63,7 @@ func variants(kind api.EventKind) (all []state.Finding) {
 		for _, cause := range []api.CaveatCause{api.CaveatNoScan, api.CaveatOldLists, api.CaveatUnjudged} {
 			add("eu/"+string(cause), "", 1)
 		}
-	case api.EventPolicyFailed, api.EventPolicyMissed, api.EventPolicyIncomplete:
+	case api.EventPolicyFailed, api.EventPolicyMissed, api.EventPolicyIncomplete, api.EventPolicyPaused, api.EventPolicyDuplicated:
 		add("monthly", "", 0)
 		add("monthly", "timer", 0)
 	default:

@@ -12,13 +12,19 @@ import (
 )
 
 // PolicyKinds are the kinds of event about standing policies. Their subjects begin with the policy's name.
-var PolicyKinds = []api.EventKind{api.EventPolicyFailed, api.EventPolicyMissed, api.EventPolicyIncomplete}
+var PolicyKinds = []api.EventKind{
+	api.EventPolicyFailed, api.EventPolicyMissed, api.EventPolicyIncomplete, api.EventPolicyPaused, api.EventPolicyDuplicated,
+}
 
 // missedDate ends the subject of the event for a date without a run. Mere silence has another subject, because the
 // severity of an event never changes.
 const missedDate = "/date"
 
-// findPolicies returns a finding for each policy whose run has failed, is missing, or has left out a package source.
+// longestQuietPause is how long a pause may keep back a date before somebody is reminded of it.
+const longestQuietPause = 7 * 24 * time.Hour
+
+// findPolicies returns a finding for each policy whose run has failed, is missing, or has left out a package source, whose
+// pause may be forgotten, or that has two timers.
 func findPolicies(st *state.Machine, now time.Time) (found []state.Finding) {
 	add := func(f state.Finding, cause string, at time.Time) {
 		f.Part = cause
@@ -31,6 +37,14 @@ func findPolicies(st *state.Machine, now time.Time) (found []state.Finding) {
 		}
 		if p.LeftOut.Message != "" {
 			add(finding(api.EventPolicyIncomplete, p.Name, api.SeverityWarning), p.LeftOut.Message, time.Time{})
+		}
+		if p.Pause != nil && p.Result == "paused" && now.Sub(p.Pause.Since) > longestQuietPause {
+			add(finding(api.EventPolicyPaused, p.Name, api.SeverityWarning), p.Pause.String(), time.Time{})
+		}
+		if p.OtherTimer != nil {
+			both := []string{p.Timer().String(), p.OtherTimer.String()}
+			slices.Sort(both) // they take turns
+			add(finding(api.EventPolicyDuplicated, p.Name, api.SeverityWarning), strings.Join(both, " and "), time.Time{})
 		}
 		if !p.Missed.IsZero() {
 			add(finding(api.EventPolicyMissed, p.Name+missedDate, api.SeverityCritical), lockedOut(st, p.By, now), p.Missed)
@@ -85,6 +99,13 @@ func policyWords(st *state.Machine, e *state.Event) wording {
 	name, missed := strings.CutSuffix(e.Subject, missedDate)
 	report := st.PolicyReport(name)
 	policy := policyMachines(st, &report) + "policy {subject}"
+	if e.Kind == api.EventPolicyPaused {
+		return wording{policy + " is still {part}", "to patch again: redflag policies resume " + name}
+	}
+	if e.Kind == api.EventPolicyDuplicated {
+		return wording{"policy {subject} is run by two timers, whose files may differ: {part}", twoTimersAdvice}
+	}
+	orForget := func(advice string) string { return withWayOut(advice, e.Kind, &report) }
 	if e.Kind == api.EventPolicyFailed {
 		return wording{policy + " has failed: {part}", orForget(cmp.Or(report.Failure.Hint, readLog))}
 	}
@@ -113,13 +134,22 @@ func policyMachines(st *state.Machine, report *api.PolicyReport) string {
 	return nameMachines(firstMachines(st, machines), int(machines.GetCardinality())) + " may miss scheduled updates: "
 }
 
-// orForget adds the way out for a policy that was removed, unless the advice has an alternative already.
-func orForget(advice string) string {
-	if strings.Contains(advice, "; ") {
+// withWayOut adds what to do if the policy or its timer is gone, unless the advice has an alternative already. A timer
+// up to 1.1.0 does not tell the cluster of a removed file, and has left no text that the setup could offer.
+func withWayOut(advice string, kind api.EventKind, report *api.PolicyReport) string {
+	switch {
+	case strings.Contains(advice, "; "):
 		return advice
+	case report.Computer == "":
+		return advice + "; if you have removed the policy: redflag events resolve {id}"
+	case kind == api.EventPolicyMissed:
+		return advice + "; if that computer is gone, on another one: redflag patches setup"
 	}
-	return advice + "; if you have removed the policy: redflag events resolve {id}"
+	return advice
 }
+
+const twoTimersAdvice = "on the computer that should not run it: sudo systemctl disable --now redflag-patches.timer; " +
+	"if each has its own credential, you can revoke one: redflag operator revoke NAME"
 
 const timerAdvice = "on the computer that runs the policy: systemctl enable --now redflag-patches.timer"
 

@@ -39,5 +39,9 @@ func (v *View) policy(p api.PolicyStatus) api.PolicyStatus {
 	}
 	p.PolicyReport = own
 	p.By = ""
+	p.OtherTimer = nil
+	if p.Pause != nil {
+		p.Pause = &api.PolicyPause{Since: p.Pause.Since}
+	}
 	return p
 }

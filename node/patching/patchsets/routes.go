@@ -33,6 +33,22 @@ func (p *PatchSets) Routes() []web.Route {
 			ID: "reportPolicy", Summary: "Say how a run of a policy has ended, and when its next dates are. Nodes never start a run.",
 			In: api.PolicyReport{}, Out: api.PolicyReport{},
 		}},
+		{Pattern: "GET /v1/policies/{name}", Caller: web.Operators, Handler: p.Policy, Doc: web.Doc{
+			ID: "getPolicy", Summary: "A policy with its file, as its timer has signed it. The reader must verify the signature.",
+			Out: api.PolicyStatus{},
+		}},
+		{Pattern: "POST /v1/policies/{name}/pause", Caller: web.Runners, Handler: web.WithBody(p.PausePolicy), Doc: web.Doc{
+			ID: "pausePolicy", Summary: "Tell the timer of a policy to approve nothing. No package is blocked, and rollouts go on.",
+			In: api.PausePolicyRequest{}, Out: api.PolicyStatus{},
+		}},
+		{Pattern: "POST /v1/policies/{name}/resume", Caller: web.Runners, Handler: p.ResumePolicy, Doc: web.Doc{
+			ID: "resumePolicy", Summary: "End the pause of a policy. Its next run deals with the last date, if no run has.",
+			Out: api.PolicyStatus{},
+		}},
+		{Pattern: "DELETE /v1/policies/{name}", Caller: web.Runners, Handler: p.RemovePolicy, Doc: web.Doc{
+			ID: "removePolicy", Summary: "Forget a policy, with its file and its pause. With path, only if the caller has reported it from that file.",
+			Query: []string{"path"},
+		}},
 		{Pattern: "POST /v1/patchsets/draft", Caller: web.Operators, Sight: web.Scoped, Handler: web.WithBody(p.Draft), Doc: web.Doc{
 			ID: "draftPatchSet", Summary: "Freeze the repositories of machines, and list their missing updates. Repeat the request until the answer is ready.",
 			In: api.PatchDraftRequest{}, Out: api.PatchDraft{}, Query: []string{querySHA512},

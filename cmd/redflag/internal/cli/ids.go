@@ -39,6 +39,7 @@ var (
 	siteObject      = object{plural: "sites", list: paged("/v1/sites", func(s api.Site) string { return s.Name })}
 	operatorObject  = object{plural: "operators", listing: "operator list", list: unpaged("/v1/operators", func(o api.Operator) string { return o.ID })}
 	providerObject  = object{plural: "providers", listing: "provider list", list: unpaged("/v1/providers", func(p api.ProviderStatus) string { return p.Name })}
+	policyObject    = object{plural: "policies", list: unpaged("/v1/policies", func(p api.PolicyStatus) string { return p.Name })}
 	artifactObject  = object{plural: "artifacts", list: paged("/v1/artifacts", ArtifactName)}
 	rolloutObject   = object{plural: "rollouts", listing: "rollout list", list: paged("/v1/rollouts", func(r api.Rollout) string { return r.ID }), prefix: "r-", length: 28}
 	tokenObject     = object{plural: "tokens", listing: "token list", list: paged("/v1/tokens", func(t api.Token) string { return t.ID }), prefix: "t-", length: 18}
@@ -59,6 +60,7 @@ var ArgumentsOf = map[string][]object{
 	"rollout retry": {rolloutObject}, "rollout rollback": {rolloutObject}, "swarm show": {rolloutObject}, "desired remove": {rolloutObject},
 	"commands": {commandObject}, "commands show": {commandObject}, "commands retry": {commandObject}, "commands cancel": {commandObject},
 	"settings set": {settingObject}, "settings unset": {settingObject}, "settings explain": {settingObject},
+	"policies show": {policyObject}, "policies pause": {policyObject}, "policies resume": {policyObject}, "policies remove": {policyObject},
 	"sites": {siteObject}, "sites show": {siteObject},
 	"nodes remove": {nodeObject}, "operator revoke": {operatorObject}, "token revoke": {tokenObject}, "provider remove": {providerObject},
 }

@@ -3,6 +3,7 @@ package fleet
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	"redflag/api"
@@ -51,7 +52,7 @@ func upcomingText(u *api.Upcoming, later []api.UpcomingChange) string {
 	return cli.Counted(len(machines), "machine") + " can change; see redflag upcoming"
 }
 
-// patchDayText names the earliest date of any policy.
+// patchDayText names the earliest date of any policy that is not paused, and then the pauses.
 func patchDayText(u *api.Upcoming) string {
 	if u == nil {
 		return notKnown
@@ -61,7 +62,12 @@ func patchDayText(u *api.Upcoming) string {
 	}
 	text := "unknown: automatic patching is set up, but no policy has reported its next date; see redflag upcoming"
 	var first time.Time
+	var pauses []string
 	for _, p := range u.Policies {
+		if p.Pause != nil {
+			pauses = append(pauses, "the policy "+p.Name+" is "+p.Pause.String())
+			continue
+		}
 		last := "last run " + cli.Ago(p.LastRun)
 		if _, pending := policy.FirstRun(&p, u.From); pending {
 			last = "set up " + cli.Ago(p.LastRun)
@@ -73,7 +79,10 @@ func patchDayText(u *api.Upcoming) string {
 			}
 		}
 	}
-	return text
+	if len(pauses) == len(u.Policies) {
+		text = "none"
+	}
+	return strings.Join(append([]string{text}, pauses...), "; ")
 }
 
 func (s *fleetStatus) renewalText() string {

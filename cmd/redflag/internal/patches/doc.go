@@ -7,6 +7,6 @@ import "github.com/spf13/cobra"
 // Commands returns the commands that this package adds to the root.
 func Commands() []*cobra.Command {
 	return []*cobra.Command{
-		newPatchesCommand(), newInventoryCommand(), newComplianceCommand(), newReportCommand(), newMirrorCommand(), newImagesCommand(),
+		newPatchesCommand(), newPoliciesCommand(), newInventoryCommand(), newComplianceCommand(), newReportCommand(), newMirrorCommand(), newImagesCommand(),
 	}
 }

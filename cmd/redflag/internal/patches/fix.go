@@ -178,6 +178,9 @@ func (x *fixFlags) readLocal(cmd *cobra.Command, client *api.Client) error {
 	if err != nil {
 		return err
 	}
+	if len(files) == 0 {
+		return noPolicyIn(paths)
+	}
 	var invalid []invalidFile
 	x.Local, invalid = readPolicies(files, client, cmd.ErrOrStderr())
 	if len(invalid) > 0 {

@@ -53,8 +53,9 @@ new and returning machines to the last patch day with one install.
 A run fails if something needs a person: a rollout of the policy is paused, and then nothing new starts;
 or one is halted, or root, targets or the credential expire soon, and then it does its work first.
 
-Runs report to the cluster: redflag upcoming shows each policy, and an event opens if a run fails,
-is missing, or leaves out a repository.`
+Runs report to the cluster, with the text of each policy: redflag policies shows them, and can pause one.
+An event opens if a run fails, is missing, or leaves out a repository. If you delete or rename a file in
+a directory, the next run tells the cluster.`
 
 func newPatchesRun() *cobra.Command {
 	var paths []string
@@ -81,6 +82,17 @@ type runReport struct {
 	Policies []policyReport `json:"policies"`
 	// Problems has all that has failed, or needs a person.
 	Problems []string `json:"problems"`
+	// Removed has the policies that the cluster has forgotten, because this timer no longer has them.
+	Removed []string `json:"removed,omitempty"`
+}
+
+func (r *runReport) printRemoved(cmd *cobra.Command) {
+	if cli.WantsJSON(cmd) {
+		return
+	}
+	for _, name := range r.Removed {
+		fmt.Fprintln(cmd.OutOrStdout(), name+": this timer no longer has the policy, so the cluster has forgotten it")
+	}
 }
 
 type policyReport struct {
@@ -97,11 +109,22 @@ func runPolicies(cmd *cobra.Command, paths []string, dry bool) error {
 		return err
 	}
 	client, err := cli.Connect(cmd)
+	if len(files) == 0 && (dry || err != nil) {
+		return noPolicyIn(paths)
+	}
 	if err != nil {
 		return err
 	}
 	policies, invalid := readPolicies(files, client, cmd.ErrOrStderr())
 	runner := newRunner(cmd, client)
+	report := runReport{Policies: []policyReport{}, Problems: []string{}}
+	if !dry {
+		report.Removed = runner.ReportRemoved(cmd.Context(), &policy.Listing{Paths: paths, Files: files, Valid: policies})
+		report.printRemoved(cmd)
+	}
+	if len(files) == 0 && len(report.Removed) == 0 {
+		return noPolicyIn(paths)
+	}
 	var problems []error
 	for _, file := range invalid {
 		problems = append(problems, file.err)
@@ -119,7 +142,6 @@ func runPolicies(cmd *cobra.Command, paths []string, dry bool) error {
 			policies = nil
 		}
 	}
-	report := runReport{Policies: []policyReport{}, Problems: []string{}}
 	for _, p := range policies {
 		var one policyReport
 		if dry {
@@ -210,7 +232,12 @@ func (r *policyReport) print(cmd *cobra.Command, runner *policy.Runner) {
 		say("nothing new is missing for " + r.Date + ": " + r.Set + " already contains all updates that the policy selects")
 	case policy.RolledOut:
 		say("approved " + r.Set + ", and created its rollout: redflag rollout show " + r.Set)
+	case policy.Paused:
+		say("the patch day " + r.Date + " waits until the policy is resumed")
 	case policy.Stopped: // an error or a warning says so
+	}
+	if r.Pause != nil {
+		say(r.Pause.String() + ", so nothing is approved; to patch again: redflag policies resume " + r.Policy)
 	}
 	sayExtra := func(what, set string) {
 		switch {

@@ -15,6 +15,7 @@ import (
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/cmd/redflag/internal/rollouts"
+	"redflag/internal/textfile"
 	"redflag/policy"
 )
 
@@ -27,7 +28,7 @@ var policyFlags = []string{
 	"contact-within", "keyring", "source-urls", "confirmed-only", "rehearse-within", "reboot-for-services",
 }
 
-// policyFiles returns the files that paths name. Of a directory these are its YAML files.
+// policyFiles returns the files that paths name. Of a directory these are its YAML files, which may be none.
 func policyFiles(paths []string) (files []string, err error) {
 	for _, path := range paths {
 		info, err := os.Stat(path)
@@ -48,10 +49,11 @@ func policyFiles(paths []string) (files []string, err error) {
 			}
 		}
 	}
-	if len(files) == 0 {
-		return nil, cli.Usagef("there is no policy in %s\n  next: create a policy with redflag patches setup, or see redflag patches run --help to write your own", strings.Join(paths, ", "))
-	}
 	return files, nil
+}
+
+func noPolicyIn(paths []string) error {
+	return cli.Usagef("there is no policy in %s\n  next: create a policy with redflag patches setup, or see redflag patches run --help to write your own", strings.Join(paths, ", "))
 }
 
 func isPolicyFile(e os.DirEntry) bool {
@@ -77,6 +79,13 @@ func readPolicy(file string, client *api.Client, warnings io.Writer) (*policy.Po
 	cli.ReadValues(keys)
 	if err := cli.ApplyFile(keys, file); err != nil {
 		return nil, err
+	}
+	if info, err := os.Stat(file); err == nil && info.Mode().IsRegular() { // a pipe cannot be read twice
+		text, err := textfile.Read(file, textfile.MaxSize)
+		if err != nil {
+			return nil, cli.WrongUsage(err)
+		}
+		p.Text = string(text)
 	}
 	if when == "" {
 		return nil, cli.Usagef("the policy %s does not say when to patch\n  next: add a line such as \"when: second tuesday 02:00-05:00 Europe/Berlin\"", file)
