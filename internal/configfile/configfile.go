@@ -5,6 +5,7 @@ package configfile
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -29,6 +30,11 @@ func Read(path string, into any) error {
 	if err != nil {
 		return err
 	}
+	return Decode(b, into)
+}
+
+// Decode is Read for the text of a file.
+func Decode(b []byte, into any) error {
 	all, err := parse(b)
 	if err != nil {
 		return err
@@ -49,11 +55,14 @@ func With(path string, values map[string]any) ([]byte, error) {
 	}
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		entry := entryOf(all, key)
-		anchor := entry.Anchor
+		before := *entry
 		if err := entry.Encode(values[key]); err != nil {
 			return nil, err
 		}
-		entry.Anchor = anchor
+		entry.Anchor = before.Anchor
+		if entry.Kind == yaml.ScalarNode {
+			entry.LineComment = before.LineComment
+		}
 	}
 	return yaml.Marshal(all)
 }
@@ -86,6 +95,8 @@ func parse(b []byte) (*yaml.Node, error) {
 		for _, top := range document.Content {
 			if top.Kind == yaml.MappingNode {
 				all.Content = append(all.Content, top.Content...)
+				all.HeadComment = cmp.Or(all.HeadComment, document.HeadComment, top.HeadComment)
+				all.FootComment = cmp.Or(document.FootComment, top.FootComment, all.FootComment)
 			} else if top.ShortTag() != "!!null" {
 				return nil, fmt.Errorf("line %d is not KEY: VALUE", top.Line)
 			}

@@ -55,6 +55,8 @@ type Options struct {
 	// new keys are not encrypted, and encrypted keys cannot be used. A byte order
 	// mark is not part of a passphrase, and UTF-16 is converted.
 	Passphrase func() (string, error)
+	// Again is called for another passphrase after a wrong one, twice at most. It may be nil.
+	Again func() (string, error)
 	// Signers are keys outside of the directory, such as a hardware token (PKCS
 	// #11) or a key service. They sign for the roles that the root metadata gives
 	// them.
@@ -184,10 +186,30 @@ func (k *keyring) seal(plain []byte) ([]byte, error) {
 	return out.Bytes(), nil
 }
 
+// passphraseTries is how many passphrases are tried for a key.
+const passphraseTries = 3
+
 func (k *keyring) open(sealed []byte) ([]byte, error) {
 	phrase, err := k.passphrase()
 	if err != nil {
 		return nil, err
+	}
+	for try := 1; ; try++ {
+		plain, err := decrypt(sealed, phrase)
+		if !errors.Is(err, ErrPassphrase) || k.opts.Again == nil || try == passphraseTries {
+			return plain, err
+		}
+		phrase, err = k.opts.Again()
+		if err != nil {
+			return nil, err
+		}
+		k.phrase = phrase
+	}
+}
+
+func decrypt(sealed []byte, phrase string) ([]byte, error) {
+	if phrase == "" {
+		return nil, ErrPassphrase
 	}
 	for _, form := range textfile.Passphrases(phrase) {
 		id, err := age.NewScryptIdentity(form)

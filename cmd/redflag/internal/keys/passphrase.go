@@ -37,7 +37,17 @@ func AddPassphraseFlagFor(cmd *cobra.Command, of string) {
 // Options takes the passphrase from the flags, the environment or the terminal, but
 // only if a key is encrypted.
 func Options(cmd *cobra.Command) signing.Options {
-	return signing.Options{Passphrase: func() (string, error) { return Passphrase(cmd, signingKeys, false) }}
+	opts := signing.Options{Passphrase: func() (string, error) { return Passphrase(cmd, signingKeys, false) }}
+	if isTyped(cmd) {
+		opts.Again = func() (string, error) { return ask(cmd, "That passphrase is wrong. Try again: ") }
+	}
+	return opts
+}
+
+// isTyped reports whether the passphrase comes from the terminal.
+func isTyped(cmd *cobra.Command) bool {
+	path, _ := cmd.Flags().GetString("passphrase-file")
+	return path == "" && os.Getenv(passphraseEnv) == "" && term.IsTerminal(int(os.Stdin.Fd()))
 }
 
 // newKeyOptions is Options for new keys: the terminal asks for the passphrase
@@ -65,7 +75,24 @@ func Passphrase(cmd *cobra.Command, of string, twice bool) (string, error) {
 		return "", api.Errorf(api.CodeInvalid, "a passphrase is needed for %s, and standard input is not a terminal", of).
 			WithHint("set %s, or pass --passphrase-file FILE", passphraseEnv)
 	}
+	for try := 1; ; try++ {
+		phrase, err := askOnce(cmd, of, twice)
+		if api.CodeOf(err) != api.CodeInvalid || try == typingTries {
+			return phrase, err
+		}
+		cli.PrintWarning(cmd, err.Error())
+	}
+}
+
+// typingTries is how often a person is asked for a passphrase that is empty, or differs from its repetition.
+const typingTries = 3
+
+// askOnce returns a CodeInvalid error for a slip of the fingers.
+func askOnce(cmd *cobra.Command, of string, twice bool) (string, error) {
 	first, err := ask(cmd, "Passphrase of "+of+": ")
+	if err == nil && first == "" {
+		err = api.Errorf(api.CodeInvalid, "the passphrase is empty")
+	}
 	if err != nil || !twice {
 		return first, err
 	}

@@ -1,6 +1,7 @@
 package patches
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -69,15 +70,15 @@ func (p *shownPolicy) verify(repo *signing.Repository) error {
 var errNoMetadata = errors.New("this computer has no metadata of the signing keys")
 
 // fetchPolicy returns a policy with its unverified signed text.
-func fetchPolicy(cmd *cobra.Command, client *api.Client, name string) (*shownPolicy, error) {
+func fetchPolicy(ctx context.Context, client *api.Client, name string) (*shownPolicy, error) {
 	var p shownPolicy
-	err := client.Do(cmd.Context(), http.MethodGet, policyPath(name), nil, &p.PolicyStatus)
+	err := client.Do(ctx, http.MethodGet, policyPath(name), nil, &p.PolicyStatus)
 	p.Name = name // not the node's word
 	return &p, err
 }
 
 func showPolicy(cmd *cobra.Command, client *api.Client, args []string) error {
-	p, err := fetchPolicy(cmd, client, args[0])
+	p, err := fetchPolicy(cmd.Context(), client, args[0])
 	if err != nil {
 		return err
 	}

@@ -56,9 +56,11 @@ func noPolicyIn(paths []string) error {
 	return cli.Usagef("there is no policy in %s\n  next: create a policy with redflag patches setup, or see redflag patches run --help to write your own", strings.Join(paths, ", "))
 }
 
-func isPolicyFile(e os.DirEntry) bool {
-	ext := strings.ToLower(filepath.Ext(e.Name()))
-	return (ext == ".yaml" || ext == ".yml") && !strings.HasPrefix(e.Name(), ".")
+func isPolicyFile(e os.DirEntry) bool { return hasPolicyName(e.Name()) }
+
+func hasPolicyName(file string) bool {
+	ext := strings.ToLower(filepath.Ext(file))
+	return (ext == ".yaml" || ext == ".yml") && !strings.HasPrefix(file, ".")
 }
 
 // readPolicy reads a policy with the flags of the commands that it stands for, so that both take the same values.

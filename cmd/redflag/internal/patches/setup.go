@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"os"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -26,7 +27,8 @@ It then changes the settings, writes the policy monthly.yaml, gives a timer a ke
 patch sets, and uses sudo to install the timer and the notifier. Without systemd, or with --out,
 it prepares a directory that installs them on another computer.
 
-You can interrupt it, and repeat it: what is set up becomes the default.`
+You can interrupt it, and repeat it: what is set up becomes the default. On a computer that has no
+policy, it verifies and offers those of the present timer, which is how you move the timer.`
 
 // setupStep is one subject of patches setup. All steps ask before the first one applies its answer.
 type setupStep interface {
@@ -46,6 +48,10 @@ func setupSteps() []setupStep {
 // setup is what the steps share.
 type setup struct {
 	*dialogue
+
+	// policy has the patch day, and oldTimer is nil unless the timer moves. The policy's step sets both.
+	policy   *offeredPolicy
+	oldTimer *oldTimer
 
 	client   *api.Client
 	agents   []api.Agent      // without the revoked ones
@@ -85,10 +91,16 @@ func newPatchesSetup() *cobra.Command {
 			if err := s.checkSigner(ctx); err != nil {
 				return err
 			}
+			s.earlier = openAnswers(s.stage.path(stagedAnswers))
 			if err := s.run(ctx, steps); err != nil {
 				return err
 			}
-			return s.finish(ctx, start)
+			s.earlier = answers{} // no later question is worth keeping
+			if err := s.finish(ctx, start); err != nil {
+				return err
+			}
+			s.explainOldTimer()
+			return os.RemoveAll(s.stage.path(stagedAnswers))
 		}),
 	}
 	f := cmd.Flags()

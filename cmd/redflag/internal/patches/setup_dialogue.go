@@ -35,19 +35,37 @@ type dialogue struct {
 	cmd   *cobra.Command
 	yes   bool
 	lines *bufio.Scanner
+
+	earlier answers
+	// secret belongs to the answer that is being taken.
+	secret string
+}
+
+// take passes an answer to its question, and keeps it in case the setup fails later.
+func (d *dialogue) take(q *question, text string) error {
+	d.secret = ""
+	if earlier := d.earlier.byQuestion[q.text]; earlier.Text == text {
+		d.secret = earlier.Secret
+	}
+	if err := q.take(text); err != nil {
+		delete(d.earlier.byQuestion, q.text) // its password may be the mistake
+		return err
+	}
+	return d.earlier.keep(q, answer{Text: text, Secret: d.secret})
 }
 
 // ask gets an answer that q takes. On a terminal it asks again after a wrong one.
 func (d *dialogue) ask(ctx context.Context, q question) error {
+	offered := cmp.Or(d.earlier.byQuestion[q.text].Text, q.fallback)
 	if q.given != "" || d.yes {
-		return about("--"+q.flag, q.take(cmp.Or(q.given, q.fallback)))
+		return about("--"+q.flag, d.take(&q, cmp.Or(q.given, offered)))
 	}
 	if q.intro != "" {
 		fmt.Fprintf(d.cmd.ErrOrStderr(), "\n%s\n", cli.Plain(q.intro))
 	}
 	prompt := q.text + " "
-	if q.fallback != "" {
-		prompt += "[" + q.fallback + "] "
+	if offered != "" {
+		prompt += "[" + masked(offered) + "] "
 	}
 	for {
 		fmt.Fprint(d.cmd.ErrOrStderr(), cli.Plain(prompt))
@@ -57,9 +75,9 @@ func (d *dialogue) ask(ctx context.Context, q question) error {
 			return cmp.Or(ctx.Err(), cli.Usagef("the input ended before this question was answered\n  next: give the answer with --%s, or pass --yes to accept the defaults", q.flag))
 		}
 		if isOneOf(answer, "", "y", "yes", "ok") {
-			answer = q.fallback
+			answer = offered
 		}
-		err = q.take(strings.Trim(answer, `"`))
+		err = d.take(&q, strings.Trim(answer, `"`))
 		if err == nil || d.terminal() == nil {
 			return err
 		}
@@ -95,8 +113,11 @@ func (d *dialogue) readLine() (string, error) {
 	return strings.TrimSpace(d.lines.Text()), nil
 }
 
-// askSecret reads a line from the terminal without showing it.
+// askSecret reads a line from the terminal without showing it, unless an earlier setup has got it for the same answer.
 func (d *dialogue) askSecret(ctx context.Context, prompt string) (string, error) {
+	if d.secret != "" {
+		return d.secret, nil
+	}
 	fd := int(d.terminal().Fd())
 	before, err := term.GetState(fd)
 	if err != nil {
@@ -108,6 +129,7 @@ func (d *dialogue) askSecret(ctx context.Context, prompt string) (string, error)
 		return string(b), err
 	})
 	fmt.Fprintln(d.cmd.ErrOrStderr())
+	d.secret = secret
 	return secret, cmp.Or(err, term.Restore(fd, before)) // an interrupted read has left the echo off
 }
 

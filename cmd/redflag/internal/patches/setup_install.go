@@ -46,11 +46,11 @@ func (s *setup) finish(ctx context.Context, start bool) error {
 		}
 	}
 	if !s.stage.local {
-		if err := s.preview(ctx, s.stage.path(stagedPolicy)); err != nil {
+		if err := s.preview(ctx, s.stage.path(s.policy.staged())); err != nil {
 			return err
 		}
 		s.explainStage(start)
-		return s.announce(ctx, s.stage.path(stagedPolicy), false)
+		return s.announce(ctx, s.stage.path(s.policy.staged()), false)
 	}
 	if err := s.runAsRoot(ctx, "sh", s.stage.path(stagedScript), "--no-start", "--local"); err != nil {
 		return err
@@ -58,7 +58,7 @@ func (s *setup) finish(ctx context.Context, start bool) error {
 	if err := os.RemoveAll(s.stage.dir); err != nil {
 		return err
 	}
-	if err := s.preview(ctx, installedAt[stagedPolicy]); err != nil {
+	if err := s.preview(ctx, filepath.Join(policyDir, s.policy.file)); err != nil {
 		return err
 	}
 	if running {
@@ -78,7 +78,7 @@ func (s *setup) finish(ctx context.Context, start bool) error {
 			return err
 		}
 	}
-	if err := s.announce(ctx, installedAt[stagedPolicy], start); err != nil { // before the run, whose report it must not replace
+	if err := s.announce(ctx, filepath.Join(policyDir, s.policy.file), start); err != nil { // before the run, whose report it must not replace
 		return err
 	}
 	if !start {
@@ -188,5 +188,11 @@ func (s *setup) explainStage(start bool) {
 	s.sayf(`        ssh -t HOST "sudo sh '%[1]s/%[2]s'%[3]s && rm -r '%[1]s'"`, filepath.Base(st.dir), stagedScript, flags)
 	s.sayf("        redflag status")
 	s.sayf("Or schedule the following command to run every hour on this computer (you then get no mail about problems):")
-	s.sayf(`  redflag patches run -f "%s" --keys "%s" --credential "%s"`, st.path(stagedPolicy), st.path(timerName), st.path(stagedTimerCredential))
+	var files string
+	for _, name := range []string{stagedPolicy, stagedPolicies} {
+		if st.has(name) {
+			files += ` -f "` + st.path(name) + `"`
+		}
+	}
+	s.sayf(`  redflag patches run%s --keys "%s" --credential "%s"`, files, st.path(timerName), st.path(stagedTimerCredential))
 }

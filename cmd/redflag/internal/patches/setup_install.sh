@@ -56,7 +56,9 @@ for file in root.json targets.json 1.root.json; do # the timer keeps them up to 
 	[ -e "$state/$file" ] || put "timer/$file" "$state/$file" 600 "$owner" >/dev/null
 done
 put timer/operator.json "$state/operator.json" 600 "$owner"
-put monthly.yaml "$etc/redflag/policies/monthly.yaml" 644 root
+for policy in monthly.yaml policies/*; do
+	[ ! -f "$policy" ] || put "$policy" "$etc/redflag/policies/${policy#policies/}" 644 root
+done
 
 if [ -e notify.yaml ]; then
 	[ ! -e notify.json ] || put notify.json "$etc/redflag/notify.json" 400 daemon

@@ -75,12 +75,18 @@ func (s *setup) ensureTimerKey(ctx context.Context, k *ceremony.Keys) error {
 }
 
 func hasRole(roles []trust.Delegation, public crypto.PublicKey) bool {
+	id := keyID(public)
+	return slices.ContainsFunc(roles, func(d trust.Delegation) bool { return slices.Contains(d.Keys, id) })
+}
+
+// keyID returns the ID of a key in the metadata, or "" if it cannot have one.
+func keyID(public crypto.PublicKey) string {
 	key, err := metadata.KeyFromPublicKey(public)
 	if err != nil {
-		return false
+		return ""
 	}
-	id, err := key.ID()
-	return err == nil && slices.ContainsFunc(roles, func(d trust.Delegation) bool { return slices.Contains(d.Keys, id) })
+	id, _ := key.ID()
+	return id
 }
 
 func (s *setup) addTimerKey(ctx context.Context, k *ceremony.Keys, roles []trust.Delegation) error {

@@ -3,6 +3,7 @@ package patches
 import (
 	"cmp"
 	"context"
+	"maps"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -26,6 +27,9 @@ type policyStep struct {
 	soak   time.Duration
 	values map[string]any // to write; all else in an existing policy stays
 	keys   *ceremony.Keys
+
+	offers   []*offeredPolicy // all policies of the timer
+	reported []*shownPolicy
 }
 
 func (p *policyStep) flags(f *pflag.FlagSet) {
@@ -34,20 +38,7 @@ func (p *policyStep) flags(f *pflag.FlagSet) {
 }
 
 func (p *policyStep) ask(ctx context.Context, s *setup) error {
-	current, err := s.stage.readConfig(stagedPolicy)
-	if err != nil {
-		return err
-	}
-	p.values = map[string]any{}
-	if len(current) == 0 {
-		p.values["security"] = true
-		p.values["reboot-for-services"] = true
-		p.values["check"] = []string{artifacts.CheckServices}
-		p.values["wave"] = "label:" + ringLabel + "=" + canaryRing
-	}
-	if len(current) == 0 || s.cmd.Flags().Changed("soak") {
-		p.values["soak"] = api.Duration(p.soak).String()
-	}
+	var err error
 	if s.stage.local {
 		keys.WarnOnNodeHost(s.cmd)
 	}
@@ -57,6 +48,20 @@ func (p *policyStep) ask(ctx context.Context, s *setup) error {
 	}
 	if err := s.stage.checkCluster(p.keys.Repo); err != nil {
 		return err
+	}
+	if err := p.findPolicies(ctx, s); err != nil {
+		return err
+	}
+	current := s.policy.values
+	p.values = map[string]any{}
+	if len(current) == 0 {
+		p.values["security"] = true
+		p.values["reboot-for-services"] = true
+		p.values["check"] = []string{artifacts.CheckServices}
+		p.values["wave"] = "label:" + ringLabel + "=" + canaryRing
+	}
+	if len(current) == 0 || s.cmd.Flags().Changed("soak") {
+		p.values["soak"] = api.Duration(p.soak).String()
 	}
 	fallback := cmp.Or(current.text("when"), "second tuesday "+patchHours+" "+s.zone)
 	return s.ask(ctx, question{
@@ -79,12 +84,48 @@ func (p *policyStep) ask(ctx context.Context, s *setup) error {
 	})
 }
 
-func (p *policyStep) apply(ctx context.Context, s *setup) error {
-	if err := s.stage.writeConfig(stagedPolicy, p.values); err != nil {
+// findPolicies finds what is in force, and shows it.
+func (p *policyStep) findPolicies(ctx context.Context, s *setup) error {
+	local, err := s.stage.localOffers()
+	if err != nil {
+		return err
+	}
+	p.reported, err = s.reportedPolicies(ctx, p.keys.Repo)
+	if err != nil {
+		return err
+	}
+	p.offers = offersOf(local, p.reported)
+	s.showOffers(p.offers, p.reported)
+	s.policy = patchDayOf(p.offers)
+	if s.policy == nil {
+		s.policy = &offeredPolicy{file: stagedPolicy}
+		p.offers = append(p.offers, s.policy)
+	}
+	return nil
+}
+
+// write stages the policies. One that no answer changes stays as it is, to the byte.
+func (p *policyStep) write(s *setup) error {
+	if err := s.stage.writeOffers(p.offers); err != nil {
+		return err
+	}
+	maps.DeleteFunc(p.values, func(key string, value any) bool { return value == s.policy.values.text(key) })
+	if len(p.values) == 0 {
+		return nil
+	}
+	return s.stage.writeConfig(s.policy.staged(), p.values)
+}
+
+func (p *policyStep) apply(ctx context.Context, s *setup) (err error) {
+	if err := p.write(s); err != nil {
 		return err
 	}
 	if err := s.ensureTimerKey(ctx, p.keys); err != nil {
 		return err
 	}
-	return s.ensureCredential(ctx, stagedTimerCredential, timerName, api.OperatorRuns)
+	if err := s.ensureCredential(ctx, stagedTimerCredential, timerName, api.OperatorRuns); err != nil {
+		return err
+	}
+	s.oldTimer, err = s.findOldTimer(s.policy.name(), p.offers, p.reported)
+	return err
 }

@@ -19,6 +19,8 @@ import (
 // The files of a stage. setup_install.sh has these names too.
 const (
 	stagedPolicy           = "monthly.yaml"
+	stagedPolicies         = "policies" // the directory of all other policies
+	stagedAnswers          = "answers.json"
 	stagedNotify           = "notify.yaml"
 	stagedNotifyCredential = "notify.json"
 	stagedTimerCredential  = "timer/operator.json"
@@ -68,10 +70,26 @@ func (st stage) open(ctx context.Context, cmd *cobra.Command) error {
 	if err := st.writeInstaller(); err != nil {
 		return err
 	}
-	if err := os.MkdirAll(st.path(timerName), 0o700); err != nil || !st.local {
+	if err := os.MkdirAll(st.path(timerName), 0o700); err != nil {
 		return err
 	}
+	if !st.local {
+		return st.copyMailAnswers(ctx, cmd)
+	}
 	return st.readBack(ctx, cmd)
+}
+
+// copyMailAnswers starts a directory for another computer with the configuration of this computer's notifier, if it has one.
+func (st stage) copyMailAnswers(ctx context.Context, cmd *cobra.Command) error {
+	installed := installedAt[stagedNotify]
+	if _, missing := os.Stat(installed); missing == nil && !st.has(stagedNotify) {
+		content, err := readAsRoot(ctx, cmd, installed)
+		if err == nil {
+			return st.write(stagedNotify, content)
+		}
+		cli.Warn(cmd, "the setup cannot offer your mail settings, because reading "+installed+" needs sudo", "answer the questions about mail again")
+	}
+	return nil
 }
 
 // readBack copies the installed files into the stage.
