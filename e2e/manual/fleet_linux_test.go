@@ -51,10 +51,12 @@ func patchesAFleet(r *reader) {
 	f.you.run("redflag settings unset --label ring=canary maintenance.windows; redflag patches run --help")
 	policies := r.open("policies.md")
 	f.you.write("critical.yaml", policies.file("withdraw-after"))
-	policies.rest(f.you)
+	policies.through("--dry-run", f.you)
 	f.rest(f.you)
 	f.you.run("systemctl start redflag-patches") // as the timer would in a minute
 	other.await("dpkg-query --show openssl", "3.0.23-1")
+	f.you.await("redflag policies", "started")
+	policies.rest(f.you)
 	movesTheTimersKey(f.you)
 }
 

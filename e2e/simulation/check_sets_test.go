@@ -183,7 +183,8 @@ func (j *judge) checkCatchUp(c *change) {
 	}
 	earlier := m.before(api.PatchesArtifact, c.Began)
 	i := slices.IndexFunc(earlier, catchesUp)
-	if i < 0 || j.timerOff.Touch(arrived, arrived.Add(catchUpTime)) {
+	paused := j.policies[c.order.policy].paused.Touch(arrived, arrived.Add(catchUpTime))
+	if i < 0 || paused || j.timerOff.Touch(arrived, arrived.Add(catchUpTime)) {
 		return
 	}
 	undisturbed := j.online(m, arrived.Add(time.Minute), earlier[i].Began) && j.linked(m, arrived, c.Began) && m.Edited.IsZero()

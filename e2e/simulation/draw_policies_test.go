@@ -15,6 +15,9 @@ var patchHappenings = []feature{
 	{"", 1, func(d *drawing) { d.add("redflag artifacts withdraw patches", lastVersion) }},
 	{"", 1, func(d *drawing) { d.add("policy", pick(d, "daily", "monthly"), "except="+d.offered) }},
 	{"", 2, (*drawing).newMachines},
+	{"", 3, func(d *drawing) {
+		d.add("redflag policies", pick(d, "pause", "pause", "resume"), pick(d, "daily", "monthly"))
+	}},
 	{"resume", 2, func(d *drawing) { d.add("redflag rollout resume", lastRollout) }},
 	{"retry", 1, func(d *drawing) { d.add("redflag rollout retry", lastRollout, "--rollout-id", d.id("retry")) }},
 	{"off", 3, func(d *drawing) { d.add(pick(d, "off", "off", "on"), pick(d, d.canary, d.machine(), "timer")) }},

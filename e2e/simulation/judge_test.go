@@ -103,6 +103,7 @@ func (j *judge) check() []breach {
 	for _, o := range j.orders {
 		j.checkRepeats(o)
 	}
+	j.checkPauses()
 	j.breaches = append(j.breaches, j.uncoded...)
 	j.checkAllowances()
 	j.checkTotals()

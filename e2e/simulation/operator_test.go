@@ -110,6 +110,10 @@ func (op *operator) typed(cmd *cobra.Command) {
 				o.stop(aborted)
 			}
 		}
+	case "policies pause":
+		op.policies[args[0]].paused.Set(true)
+	case "policies resume":
+		op.policies[args[0]].paused.Set(false)
 	case "rollout pause":
 		op.orderOf(args[0]).stop("paused")
 	case "rollout abort":

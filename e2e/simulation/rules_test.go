@@ -22,6 +22,7 @@ const (
 	ruleNothing rule = "nothing to do"
 	ruleCatchUp rule = "catching up"
 	ruleRelease rule = "releases"
+	rulePaused  rule = "paused policies"
 	ruleCutOff  rule = "cut-off nodes"
 	ruleReturn  rule = "no return"
 	ruleCycle   rule = "cycles"
@@ -59,6 +60,7 @@ var rules = map[rule]string{
 	ruleNothing: "A machine with nothing to install does not restart, and a policy repeats a running set only to be faster.",
 	ruleCatchUp: "A late machine restarts once for each policy.",
 	ruleRelease: "No machine gets a package of another release.",
+	rulePaused:  "A paused policy creates no rollout, and its pause blocks nothing and fails no run.",
 	ruleCutOff:  "A node that is cut off passes on every stop that it knows.",
 	ruleReturn:  "A machine gets a version that it has rolled back only from a rollout that was created or resumed after that.",
 	ruleCycle:   "Waits form no cycle.",

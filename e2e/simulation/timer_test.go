@@ -66,6 +66,9 @@ func (r *timer) fire(flags ...string) (output string, ok bool) {
 type policyFile struct {
 	keys     map[string]string
 	excepted map[string]time.Time // by package: since when its key "except" has named it
+	paused   simtest.Spans
+	// failedPaused is when a run has last blamed its failure on the pause.
+	failedPaused time.Time
 }
 
 var errNoTimer = errors.New(`the step "timer" must come first`)
@@ -133,5 +136,10 @@ func (s *story) tick() {
 	}
 	output, _ := s.timer.fire() // a run that fails shows in what the machines lack
 	s.trace("the timer", output)
+	for name, p := range s.policies {
+		if strings.Contains(output, "error: "+name+": the policy is paused") {
+			p.failedPaused = time.Now()
+		}
+	}
 	s.timer.next = time.Now().Truncate(time.Hour).Add(time.Hour)
 }

@@ -59,3 +59,15 @@ func TestMissingPolicyIsToldUntilItIsForgotten(t *testing.T) {
 	require.Empty(t, Unresolved(f.State()))
 	require.Empty(t, f.State().Policies(f.now))
 }
+
+func TestForgottenPauseIsTold(t *testing.T) {
+	const day = 24 * time.Hour
+	f := newFleet(t, 1)
+	f.policyReports(api.PolicyReport{Computer: "laptop", Result: "paused"})
+	f.Must(state.TypePausePolicy, state.PausePolicy{Name: "monthly", By: "bob", Reason: "stocktaking"})
+	require.Empty(t, f.policyNews(6*day))
+	require.Regexp(t, `policy monthly is still paused by bob since .* \(stocktaking\)`, f.policyNews(8*day))
+	f.Must(state.TypeRemovePolicy, state.RemovePolicy{Name: "monthly", By: "bob"})
+	f.policyNews(8 * day)
+	require.Empty(t, Unresolved(f.State()))
+}

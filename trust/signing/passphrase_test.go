@@ -30,3 +30,19 @@ func TestPassphraseSavedOnWindows(t *testing.T) {
 		require.NoError(t, err, "a key of 1fa3513")
 	}
 }
+
+func TestWrongPassphraseIsAskedAgainTwice(t *testing.T) {
+	sealed, err := (&keyring{phrase: "right", opts: Options{WorkFactor: 1}}).seal([]byte("key"))
+	require.NoError(t, err)
+	open := func(later ...string) error {
+		again := func() (string, error) {
+			next := later[0]
+			later = later[1:]
+			return next, nil
+		}
+		_, err := (&keyring{phrase: "wrong", opts: Options{Again: again}}).open(sealed)
+		return err
+	}
+	require.NoError(t, open("", "right"))
+	require.ErrorIs(t, open("wrong", "wrong", "right"), ErrPassphrase)
+}

@@ -16,6 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/policy"
 	"redflag/trust"
 	"redflag/trust/signing"
 )
@@ -243,4 +245,36 @@ func TestBareMailServerKeepsTLS(t *testing.T) {
 
 	s, _ := testSetup(t, "yes\n")
 	require.False(t, s.agrees(t.Context(), "Try without TLS?"), "no person has typed it")
+}
+
+func TestFailedSetupForgetsNoAnswer(t *testing.T) {
+	first, _ := testSetup(t, "me@example.org\nme:hunter2@mail.example.org\n")
+	again, _ := testSetup(t, "\n\n")
+	var asked bytes.Buffer
+	again.cmd.SetErr(&asked)
+	for _, s := range []*setup{first, again} {
+		s.earlier = openAnswers(first.stage.path(stagedAnswers))
+		var taken []string
+		for _, text := range []string{"Address?", "Server?"} {
+			require.NoError(t, s.ask(t.Context(), question{text: text, fallback: none, take: func(answer string) error {
+				taken = append(taken, answer)
+				return nil
+			}}))
+		}
+		require.Equal(t, []string{"me@example.org", "me:hunter2@mail.example.org"}, taken)
+	}
+	require.Equal(t, "Address? [me@example.org] Server? [me:xxxxx@mail.example.org] ", asked.String())
+}
+
+func TestSetupTakesOnlyVerifiedPoliciesOfOneTimer(t *testing.T) {
+	reported := func(name, key string) *shownPolicy {
+		text := &policy.Text{File: name + ".yaml", Text: "except: node"}
+		return &shownPolicy{PolicyStatus: api.PolicyStatus{Name: name}, Text: text, Verified: key != "", signers: []string{key}}
+	}
+	all := []*shownPolicy{reported("critical", "a"), reported("elsewhere", "b"), reported("forged", ""), reported("monthly", "a")}
+	require.Equal(t, []string{"critical", "monthly"}, cli.NamesOf(offersOf(nil, all), (*offeredPolicy).name))
+
+	own, err := newOffer(stagedPolicy, "except: own", "")
+	require.NoError(t, err)
+	require.Equal(t, []*offeredPolicy{own}, offersOf([]*offeredPolicy{own}, all), "a local file wins")
 }

@@ -158,6 +158,7 @@ export interface PolicyProblem { message: string; hint?: string }
 export interface PolicyStatus {
   name: string; file?: string; selector: Selector; next?: string[]; result?: string; set?: string; last_run: string; missed?: string; silent?: boolean;
   failure?: PolicyProblem; left_out?: PolicyProblem; warnings?: PolicyProblem[];
+  by?: string; computer?: string; pause?: { by?: string; reason?: string; since: string }; other_timer?: { by: string; computer?: string };
 }
 
 export interface SitePrice {

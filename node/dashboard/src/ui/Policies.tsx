@@ -55,6 +55,8 @@ function Result({ policy: p }: { policy: PolicyStatus }) {
   if (p.missed) return <Status state="timed_out" label={`missed ${localTime(p.missed)}`} />;
   if (p.silent) return <Status state="warning" label="no run for over a week" />;
   if (p.failure) return <Status state="failed" />;
+  if (p.pause) return <Status state="paused" />;
+  if (p.result === 'paused') return <Status state="warning" label="resumed; a date is due" />;
   if (!p.result) return <Status state="unknown" />;
   return <Status state={p.left_out || p.warnings || p.result === 'blocked' ? 'warning' : 'ok'} label={results.get(p.result) ?? words(p.result)} />;
 }
@@ -67,8 +69,14 @@ function NextDate({ policy }: { policy: PolicyStatus }) {
 
 const missing: PolicyProblem = { message: 'its timer does not report', hint: 'on the timer’s machine, check redflag-patches.timer and its credential' };
 
+function pauseWords({ by, reason, since }: NonNullable<PolicyStatus['pause']>): string {
+  return `paused${by ? ` by ${by}` : ''} since ${localTime(since)}${reason ? ` (${reason})` : ''}`;
+}
+
 function problemsOf(p: PolicyStatus): (PolicyProblem & { severity: string })[] {
   const all = [];
+  if (p.pause) all.push({ message: pauseWords(p.pause), hint: `to patch again: redflag policies resume ${p.name}`, severity: 'warning' });
+  if (p.other_timer) all.push({ message: 'two timers run it', hint: 'its event says how to end one', severity: 'warning' });
   if (p.missed || p.silent) all.push({ ...missing, severity: p.missed ? 'critical' : 'warning' });
   if (p.failure) all.push({ ...p.failure, severity: 'critical' });
   if (p.left_out) all.push({ ...p.left_out, severity: 'warning' });
