@@ -72,6 +72,20 @@ type EventList struct {
 	// Seq is a feed position up to which the answering node knew all events. It advances even
 	// when there are no new events.
 	Seq uint64 `json:"seq"`
+	// Partner is what the notifier in the parameter partner has last said about its mails, if it has said so.
+	Partner *MailReceipt `json:"partner,omitempty" cbor:"-"`
+}
+
+// MailReceipt says how far a notifier has mailed the events. It is that notifier's claim.
+type MailReceipt struct {
+	// To is a digest of the recipients and of the lowest severity that they get.
+	To string `json:"to" cbor:"1,keyasint"`
+	// Start and Seq are feed positions. The recipients have all events up to Seq, except for those that were
+	// resolved by Start.
+	Start uint64 `json:"start" cbor:"2,keyasint"`
+	Seq   uint64 `json:"seq" cbor:"3,keyasint"`
+	// Reminded is when the notifier has last repeated open events, in seconds since 1970, or 0.
+	Reminded int64 `json:"reminded,omitempty" cbor:"4,keyasint,omitempty"`
 }
 
 // EventState says whether an event needs attention.
@@ -226,7 +240,8 @@ const (
 	EventExpiryDue EventKind = "expiry_due"
 
 	// EventNotifierSilent (critical) opens when "redflag notify" has not read the events for 26 hours, or has failed to
-	// pass them on for as long. It is resolved when it works again, or by "redflag events resolve" if it is gone for good.
+	// pass them on for as long; a notifier with a standby gets four days. It is resolved when it works again, or by
+	// "redflag events resolve" if it is gone for good.
 	EventNotifierSilent EventKind = "notifier_silent"
 
 	// EventClusterRestored (warning) opens when a backup or a snapshot was restored. It is resolved by "redflag events

@@ -44,6 +44,8 @@ contents:
     dst: /usr/lib/systemd/system/redflag-backup.timer
   - src: packaging/redflag-notify.service
     dst: /usr/lib/systemd/system/redflag-notify.service
+  - src: packaging/redflag-standby.service
+    dst: /usr/lib/systemd/system/redflag-standby.service
   - src: packaging/redflag-patches.service
     dst: /usr/lib/systemd/system/redflag-patches.service
   - src: packaging/redflag-patches.timer

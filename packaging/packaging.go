@@ -21,6 +21,7 @@ const (
 	BackupUnit   = "redflag-backup.service"
 	BackupTimer  = "redflag-backup.timer"
 	NotifyUnit   = "redflag-notify.service"
+	StandbyUnit  = "redflag-standby.service"
 	PatchesUnit  = "redflag-patches.service"
 	PatchesTimer = "redflag-patches.timer"
 	AgentSystem  = "redflag-agent-system.conf"
@@ -28,6 +29,9 @@ const (
 	// The scripts for machines without systemd.
 	AgentOpenRC = "redflag-agent.openrc"
 	AgentInit   = "redflag-agent.init"
+
+	// ServicePath is the environment in which systemd starts a service, as far as it matters for a program's work.
+	ServicePath = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 	packagedBinary = "/usr/bin/redflag"
 )

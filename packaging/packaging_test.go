@@ -16,7 +16,7 @@ import (
 // units name one that only an installed package brings.
 func TestUnitsVerify(t *testing.T) {
 	tier.Programs(t, "systemd-analyze")
-	for _, name := range []string{AgentUnit, NodeUnit, BackupUnit, BackupTimer, NotifyUnit, PatchesUnit, PatchesTimer} {
+	for _, name := range []string{AgentUnit, NodeUnit, BackupUnit, BackupTimer, NotifyUnit, StandbyUnit, PatchesUnit, PatchesTimer} {
 		unit, err := Unit(name, "/bin/true")
 		require.NoError(t, err)
 		require.NotContains(t, unit, packagedBinary)

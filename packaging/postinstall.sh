@@ -47,3 +47,4 @@ esac
 systemctl daemon-reload || true
 systemctl --no-block try-restart redflag-agent.service || true
 systemctl --no-block try-restart redflag-notify.service || true
+systemctl --no-block try-restart redflag-standby.service || true

@@ -22,7 +22,7 @@ end_trial() {
 
 # If the package is installed again, postinstall.sh enables the units that this notes.
 disable_units() {
-  set -- redflag-agent.service redflag-node.service redflag-notify.service redflag-patches.timer redflag-backup.timer redflag-backup.service
+  set -- redflag-agent.service redflag-node.service redflag-notify.service redflag-standby.service redflag-patches.timer redflag-backup.timer redflag-backup.service
   for unit; do
     test "$(systemctl is-enabled "$unit" 2>/dev/null)" != enabled || echo "$unit" >>/etc/redflag/enabled-units
   done

@@ -27,7 +27,7 @@ var claims = map[EntryType]claim{
 	TypeMakeWay:         {}, // changes the order of machines beside a broken one
 	TypeDescribeSet:     {}, // proves the signed hash
 	TypeNoteLate:        {}, // delays a late machine once, for hours
-	TypeNoteNotifier:    {}, // opens or postpones an event
+	TypeNoteNotifier:    {}, // opens or postpones an event, and can hold back a standby's mail
 	TypeRecoverOperator: {}, // proves the root keys
 	TypeEnrolAgent:      {}, // proves a registration token
 	TypePutNode: {from: func(e body, node string) bool { // the same, or changes the node itself

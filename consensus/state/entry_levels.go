@@ -68,6 +68,9 @@ const (
 	// LevelConditions is the level from which the event of a waiting rollout can name machines that miss their windows.
 	LevelConditions = 13
 
+	// LevelStandby is the level from which the state has the computer of a notifier, its partner, and how far it has mailed.
+	LevelStandby = 13
+
 	// LevelAgentUpdates is the level from which an update of the agent leaves an assignment, and can be rolled back.
 	LevelAgentUpdates = 12
 
@@ -171,7 +174,7 @@ func LevelOfBody(value any) int {
 // LevelOfEntry is LevelOfBody for an encoded entry.
 func LevelOfEntry(entry []byte) int {
 	switch typ := TypeOfEntry(entry); typ {
-	case TypePutTrust, TypePublishArtifact, TypeCreateToken, TypeRemoveNode, TypePutOperator, TypePutProvider, TypeCreateRollout, TypeFollowUp, TypeReportPolicy, TypeSigned: // these types are rare, and some of their fields need a higher level
+	case TypePutTrust, TypePublishArtifact, TypeCreateToken, TypeRemoveNode, TypePutOperator, TypePutProvider, TypeCreateRollout, TypeFollowUp, TypeReportPolicy, TypeNoteNotifier, TypeSigned: // these types are rare, and some of their fields need a higher level
 		_, b, err := decodeEntry(entry)
 		if err != nil {
 			return LevelOf(typ) // it is in no log: nodes only propose what they can decode

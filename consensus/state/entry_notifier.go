@@ -2,6 +2,7 @@ package state
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"redflag/api"
@@ -16,12 +17,48 @@ type Notifier struct {
 	ReadAt   time.Time `cbor:"2,keyasint"`
 	// WorkedAt is when its destinations last had all events, or else when it first read them.
 	WorkedAt time.Time `cbor:"3,keyasint"`
+	// Claims is what it has last said about itself.
+	Claims NotifierClaims `cbor:"4,keyasint,omitzero"`
 }
+
+// NotifierClaims is what a notifier says about itself, from LevelStandby on. Notifiers up to 1.1.0 say none of it.
+type NotifierClaims struct {
+	Host string `cbor:"1,keyasint,omitempty"`
+	// Partner is the operator of the notifier with which this one shares its mails. Standby means that the partner goes first.
+	Partner string          `cbor:"2,keyasint,omitempty"`
+	Standby bool            `cbor:"3,keyasint,omitempty"`
+	Mailed  api.MailReceipt `cbor:"4,keyasint,omitzero"`
+}
+
+// maxNotifierClaim is the longest text in NotifierClaims, in bytes.
+const maxNotifierClaim = 255
+
+// Validate returns a CodeInvalid error for texts that are too long, or that are no plain words.
+func (c *NotifierClaims) Validate() *api.Error {
+	for _, word := range []string{c.Host, c.Partner, c.Mailed.To} {
+		if len(word) > maxNotifierClaim || strings.ContainsFunc(word, isNoPartOfName) {
+			return api.Errorf(api.CodeInvalid, "%.40q is not a name", word)
+		}
+	}
+	return nil
+}
+
+func isNoPartOfName(r rune) bool { return r <= ' ' || r > '~' || r == '{' || r == ';' }
 
 // NoteNotifier records that a notifier has read the events.
 type NoteNotifier struct {
 	Operator string `cbor:"1,keyasint"`
 	Failing  bool   `cbor:"2,keyasint,omitempty"` // it could not pass all of them on
+
+	Claims NotifierClaims `cbor:"3,keyasint,omitzero"`
+	Gone   bool           `cbor:"4,keyasint,omitempty"` // another notifier has taken its place
+}
+
+func (e NoteNotifier) level() int {
+	if e.Gone || e.Claims != (NotifierClaims{}) {
+		return LevelStandby
+	}
+	return LevelSilence
 }
 
 func (NoteNotifier) entryType() EntryType { return TypeNoteNotifier }
@@ -31,6 +68,16 @@ func (e NoteNotifier) apply(t *tx) []*api.Error { return single(e.note(t)) }
 func (e NoteNotifier) note(t *tx) *api.Error {
 	if e.Operator != api.Founder && !t.get(idKey(keyOperator, e.Operator), &Operator{}) {
 		return api.Errorf(api.CodeNotFound, "there is no operator %.128q", e.Operator)
+	}
+	if err := e.Claims.Validate(); err != nil {
+		return err
+	}
+	if e.Claims.Mailed.Seq > t.index {
+		return api.Errorf(api.CodeInvalid, "a notifier cannot have mailed events that do not exist yet")
+	}
+	if e.Gone {
+		t.forgetNotifier(e.Operator)
+		return nil
 	}
 	var all []Notifier
 	t.get(keyNotifiers, &all)
@@ -44,6 +91,7 @@ func (e NoteNotifier) note(t *tx) *api.Error {
 		all = append(all, Notifier{Operator: e.Operator, WorkedAt: t.now})
 	}
 	all[i].ReadAt = t.now
+	all[i].Claims = e.Claims
 	if !e.Failing {
 		all[i].WorkedAt = t.now
 	}

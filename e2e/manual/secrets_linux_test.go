@@ -24,7 +24,8 @@ var (
 	privateKey  = regexp.MustCompile(`-----BEGIN PRIVATE KEY-----\n[\w+/=\n]+-----END PRIVATE KEY-----`)
 )
 
-// requireNoKeys fails if the server's disk or its daily backup has a key that signs updates or acts as an operator.
+// requireNoKeys fails if the server's disk or its daily backup has a key that signs updates or acts as an operator, other
+// than the standby notifier's, which can only read.
 func requireNoKeys(server, you *machine) {
 	t := you.t
 	const find = "sudo find .config/redflag /var/lib/redflag-patches/ "
@@ -32,6 +33,7 @@ func requireNoKeys(server, you *machine) {
 	require.GreaterOrEqual(t, strings.Count(signers, "BEGIN PUBLIC KEY"), 4, "two root keys, the targets key and the timer's")
 	salts := strings.Split(you.run(find+"-name '*.age' -exec sed -sn 2p {} +"), "\n")
 	require.Regexp(t, operatorKey, you.run("cat .config/redflag/operator.json"))
+	standbys := operatorKey.FindString(you.run("cat .config/redflag/standby.json"))
 
 	for place, data := range map[string][]byte{"backup": server.dailyBackup(), "disk": server.writtenFiles()} {
 		for _, salt := range salts {
@@ -42,7 +44,9 @@ func requireNoKeys(server, you *machine) {
 		for _, key := range keys {
 			require.NotContains(t, signers, publicKeyOf(key), "the %s has a signing key", place)
 		}
-		require.Empty(t, string(operatorKey.Find(data)), "the %s has an operator's key", place)
+		for _, key := range operatorKey.FindAll(data, -1) {
+			require.True(t, place == "disk" && string(key) == standbys, "the %s has an operator's key", place)
+		}
 	}
 }
 

@@ -54,7 +54,7 @@ func followsTheTutorial(r *reader) {
 	s.other.run("apt-get -qq update")
 	you := s.laptop(r)
 	p := r.open(tutorial)
-	require.LessOrEqual(r.t, len(p.commands), 8+1, "eight commands, and one for each machine")
+	require.LessOrEqual(r.t, len(p.commands), 9+1, "nine commands, and one for each machine")
 	deadline := time.Now().Add(10 * time.Minute)
 
 	p.skipTo("apt install").before("install-service", you)
@@ -79,10 +79,12 @@ func followsTheTutorial(r *reader) {
 		secret("Passphrase of", passphrase),
 		answer{prompt: "Start now?"})
 	require.Regexp(r.t, `(?m)^Next patch day .*\d{4}-\d\d-\d\d`, you.run("redflag status"))
+	you.await("redflag status", "only you can raise the alarm")
+	you.inTerminal(p.take())
 
 	s.canary.patience = time.Until(deadline)
 	s.canary.await("dpkg-query --show openssl", fixed)
-	const settled = "(?s)^Nothing needs attention.*scheduled: 1, up to date: 1.*last run.*only local.*alerts are sent"
+	const settled = "(?s)^Nothing needs attention.*scheduled: 1, up to date: 1.*last run.*only local.*alerts are sent from 2 places"
 	p.until("redflag status", you, settled)
 	p.rest(you)
 	require.Equal(r.t, outdated, s.other.version("openssl"), "it waits for the soak")

@@ -7,5 +7,5 @@
 // recording it.
 //
 // Its silence must mean that all is well. So it repeats open critical events weekly, sends a summary each month, and
-// tells the cluster that it works.
+// tells the cluster that it works. A second notifier can stand by for the first, and then each event is mailed by one of them.
 package notify

@@ -37,7 +37,8 @@ func (r *relay) gathers(news []api.FleetEvent) bool {
 	isUrgent := func(e api.FleetEvent) bool {
 		return e.Seq > r.record.Seq && e.State == api.EventOpen && e.Severity == api.SeverityCritical
 	}
-	if !isMail || !r.pollsAgain || len(news) == 0 || slices.ContainsFunc(news, isUrgent) {
+	hasWaited := r.hasPartner() && r.cfg.Standby
+	if !isMail || hasWaited || !r.pollsAgain || len(news) == 0 || slices.ContainsFunc(news, isUrgent) {
 		return false
 	}
 	r.gathered++

@@ -77,6 +77,17 @@ func (m *Mail) Deliver(ctx context.Context, notices []Notice) error {
 	return m.via.send(ctx, cmp.Or(m.from, &mail.Address{}).Address, m.to, message)
 }
 
+// Check reports whether the mail server would accept a mail, without sending one. A sendmail program cannot be asked.
+func (m *Mail) Check(ctx context.Context) error {
+	server, ok := m.via.(*smtpServer)
+	if !ok {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, deliveryTimeout)
+	defer cancel()
+	return server.check(ctx, m.from.Address, m.to)
+}
+
 // longestSubject limits the part of a subject that comes from an event, in bytes.
 const longestSubject = 200
 

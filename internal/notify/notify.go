@@ -53,7 +53,7 @@ type forgetful interface {
 // deliveryTimeout bounds one call of Deliver.
 const deliveryTimeout = time.Minute
 
-// Config configures a Notifier. Every field is required.
+// Config configures a Notifier. Every field is required, except for those about a partner.
 type Config struct {
 	// Connect returns a client. It is called for each poll, so that a renewed credential and new
 	// nodes are used without a restart.
@@ -67,7 +67,11 @@ type Config struct {
 	Interval time.Duration
 	// UnreachableAfter is how long polls may fail before the destinations are told; 0 for never.
 	UnreachableAfter time.Duration
-	Logger           hclog.Logger
+	// Partner is the operator of another notifier with the same recipients, or "". Standby means that the partner goes
+	// first. See partner.go.
+	Partner string
+	Standby bool
+	Logger  hclog.Logger
 }
 
 // Validate returns a CodeInvalid error for a configuration that cannot work.
@@ -77,6 +81,9 @@ func (c *Config) Validate() error {
 	}
 	if c.Interval < 100*time.Millisecond {
 		return api.Errorf(api.CodeInvalid, "an interval of %s is too short", c.Interval).WithHint("use 100ms or more, such as 30s")
+	}
+	if c.Partner != "" && !api.ValidID(c.Partner) {
+		return api.Errorf(api.CodeInvalid, "%.40q is not the name of a credential", c.Partner).WithHint("list the names: redflag operator list")
 	}
 	return c.Severity.Validate()
 }
@@ -121,6 +128,9 @@ func (n *Notifier) Run(ctx context.Context) error {
 		r.pollsAgain = n.cfg.Interval <= longestGathering/gatherPolls
 	}
 	for failure := ""; ctx.Err() == nil; backoff.Sleep(ctx, n.cfg.Interval) {
+		for _, r := range n.relays {
+			r.forgetFailuresBeforeSleep()
+		}
 		switch err := n.Poll(ctx); {
 		case ctx.Err() != nil:
 		case err != nil && err.Error() != failure:
@@ -150,7 +160,8 @@ func (n *Notifier) Poll(ctx context.Context) error {
 			} else {
 				errs[i] = r.poll(ctx, client)
 			}
-			errs[i] = errors.Join(errs[i], r.retryRefused(ctx), r.remind(ctx), r.summarize(ctx, client), r.record.save())
+			errs[i] = errors.Join(errs[i], r.retryRefused(ctx), r.remind(ctx, client), r.summarize(ctx, client), r.checkMailServer(ctx), r.record.save())
+			r.noteWork(errs[i])
 		})
 	}
 	group.Wait()
@@ -173,7 +184,11 @@ func Test(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return err
 	}
-	e := resolved(ownEvent(KindTest, api.SeverityInfo, time.Now(), "this is a test of redflag notify"))
+	summary := "this is a test of redflag notify"
+	if cfg.Standby {
+		summary += ", from the standby"
+	}
+	e := resolved(ownEvent(KindTest, api.SeverityInfo, time.Now(), summary))
 	for _, to := range cfg.Destinations {
 		err = errors.Join(err, send(ctx, to, []Notice{{FleetEvent: e, Cluster: list.Cluster}}))
 	}

@@ -44,6 +44,11 @@ type record struct {
 	FailingSince time.Time `json:"failing_since,omitzero"`
 	// BehindSince is when the end of the feed was first found to be before Seq or Start.
 	BehindSince time.Time `json:"behind_since,omitzero"`
+	// Reminded is when open events were last repeated.
+	Reminded time.Time `json:"reminded,omitzero"`
+	// NewsSince and RemindersSince are the times since which a standby has waited for its partner to mail these.
+	NewsSince      time.Time `json:"news_since,omitzero"`
+	RemindersSince time.Time `json:"reminders_since,omitzero"`
 
 	path  string
 	lock  *flock.Flock
@@ -105,11 +110,13 @@ func (r *record) note(e *api.FleetEvent) {
 }
 
 // noteTold records the time of an event's delivery.
-func (r *record) noteTold(e *api.FleetEvent) {
+func (r *record) noteTold(e *api.FleetEvent) { r.noteToldAt(e, time.Now()) }
+
+func (r *record) noteToldAt(e *api.FleetEvent, at time.Time) {
 	if r.Told == nil {
 		r.Told = map[string]time.Time{}
 	}
-	r.Told[keyOf(e)] = time.Now().UTC()
+	r.Told[keyOf(e)] = at.UTC()
 }
 
 // refusedAt returns the position of an event of the current cluster in Refused, or -1.

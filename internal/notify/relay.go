@@ -25,6 +25,9 @@ type relay struct {
 	// pollsAgain means that another poll follows soon. gathered counts the polls for which news have waited for it.
 	pollsAgain bool
 	gathered   int
+	// polledAt is when Run has last begun a poll, and workedAt when a poll has last succeeded.
+	polledAt, workedAt time.Time
+	mailServer         serverCheck
 	pollState
 }
 
@@ -65,6 +68,9 @@ func (r *relay) poll(ctx context.Context, c *api.Client) error {
 		return err
 	}
 	// The unresolved events can be compared with the record if no node was behind and nothing is new.
+	if len(news.Items) == 0 {
+		rec.NewsSince = time.Time{}
+	}
 	if len(news.Items) == 0 && rec.Seq <= unresolved.Seq && unresolved.Seq <= news.Seq {
 		return r.endExcept(ctx, unresolved.Items)
 	}
@@ -72,8 +78,9 @@ func (r *relay) poll(ctx context.Context, c *api.Client) error {
 		return nil
 	}
 	last := news.Items[len(news.Items)-1].Seq
-	due := r.byIncident(slices.DeleteFunc(news.Items, r.unwanted), unresolved.Items)
-	if r.gathers(due) {
+	left := r.withoutPartners(ctx, c, slices.DeleteFunc(news.Items, r.unwanted))
+	due := r.byIncident(left, unresolved.Items)
+	if r.standsBy(&rec.NewsSince, left) || r.gathers(due) {
 		return nil
 	}
 	if err := r.deliver(ctx, due); err != nil {
@@ -81,6 +88,7 @@ func (r *relay) poll(ctx context.Context, c *api.Client) error {
 	}
 	r.gathered = 0
 	rec.Seq = last
+	rec.NewsSince = time.Time{}
 	return nil
 }
 

@@ -15,10 +15,10 @@ const repeatEvery = 7 * 24 * time.Hour
 
 // remind sends unresolved events again: all to a destination that may have forgotten them, and the open critical ones
 // weekly to people, who may have too.
-func (r *relay) remind(ctx context.Context) error {
+func (r *relay) remind(ctx context.Context, c *api.Client) error {
 	to, ok := r.to.(forgetful)
 	if !ok {
-		return r.repeat(ctx)
+		return r.repeat(ctx, c)
 	}
 	if len(r.record.Unresolved) == 0 {
 		return nil
@@ -29,11 +29,18 @@ func (r *relay) remind(ctx context.Context) error {
 	return nil
 }
 
-func (r *relay) repeat(ctx context.Context) error {
+func (r *relay) repeat(ctx context.Context, c *api.Client) error {
 	if r.down {
 		return nil
 	}
-	for batch := range slices.Chunk(r.notices(r.dueAgain()), r.to.Batch()) {
+	if r.read != nil && len(r.dueAgain()) > 0 {
+		r.notePartnersReminders(ctx, c)
+	}
+	due := r.dueAgain()
+	if r.standsBy(&r.record.RemindersSince, due) {
+		return nil
+	}
+	for batch := range slices.Chunk(r.notices(due), r.to.Batch()) {
 		if err := r.record.save(); err != nil { // a record that cannot be written would repeat each delivery
 			return err
 		}
@@ -45,6 +52,9 @@ func (r *relay) repeat(ctx context.Context) error {
 		}
 		for i := range batch {
 			r.told(&batch[i].FleetEvent)
+		}
+		if r.read != nil {
+			r.record.Reminded = time.Now().UTC()
 		}
 	}
 	return nil

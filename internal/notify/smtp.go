@@ -11,7 +11,8 @@ import (
 	"io"
 	"mime/quotedprintable"
 	"net"
-	"os"
+	"net/textproto"
+	"slices"
 	"strings"
 
 	"github.com/emersion/go-sasl"
@@ -84,6 +85,18 @@ func parseServer(address string) (*smtpServer, error) {
 }
 
 func (s *smtpServer) send(ctx context.Context, from string, to []string, message []byte) error {
+	return s.session(ctx, func(c *smtp.Client) error { return submit(c, from, to, message) })
+}
+
+// check goes as far as send, but ends before the message.
+func (s *smtpServer) check(ctx context.Context, from string, to []string) error {
+	return s.session(ctx, func(c *smtp.Client) error {
+		_, err := envelope(c, from, to)
+		return err
+	})
+}
+
+func (s *smtpServer) session(ctx context.Context, work func(*smtp.Client) error) error {
 	conn, err := sockets.Dial(ctx, s.network, &net.Dialer{}, "tcp", s.addr)
 	if err != nil {
 		return fmt.Errorf("connect to the mail server: %w", err)
@@ -91,32 +104,61 @@ func (s *smtpServer) send(ctx context.Context, from string, to []string, message
 	defer conn.Close()
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer stop()
-	c, err := s.open(limitedConn{conn, io.LimitReader(conn, maxAnswers)})
+	c, err := s.open(readingFrom{conn, io.LimitReader(conn, maxAnswers)})
 	if err == nil {
-		err = submit(c, from, to, message)
+		err = work(c)
 	}
-	if err != nil {
-		return fmt.Errorf("mail server %s: %s", s.addr, quote(cmp.Or(ctx.Err(), err)))
+	if err == nil {
+		_ = c.Quit() // the server has accepted the mail
+		return nil
 	}
-	_ = c.Quit() // the server has accepted the mail
-	return nil
+	problem := fmt.Sprintf("mail server %s: %s", s.addr, quote(cmp.Or(ctx.Err(), err)))
+	if isAboutLogin(err) {
+		return &LoginError{Problem: problem}
+	}
+	return errors.New(problem)
+}
+
+// LoginError means that a mail server has refused a login, or demands one.
+type LoginError struct{ Problem string }
+
+func (e *LoginError) Error() string { return e.Problem + "; " + LoginAdvice }
+
+// LoginAdvice says what the two largest providers need in place of an account's own password.
+const LoginAdvice = "check the user and the password. Gmail needs an app password, not that of the account. " +
+	"Microsoft 365 takes no password by default: name your tenant's MX host without a user, as in smtp://example-org.mail.protection.outlook.com:25, " +
+	"which delivers to your own organisation, or set up a connector"
+
+// errLogin marks a failure after the server has begun to check the user.
+var errLogin = errors.New("log in")
+
+// isAboutLogin reports whether a server has refused a login, or demands one.
+func isAboutLogin(err error) bool {
+	const loginRequired = 530
+	answer, isAnswer := errors.AsType[*smtp.SMTPError](err)
+	if !isAnswer || answer.Temporary() {
+		return false
+	}
+	demandsTLS := strings.Contains(answer.Message, "TLS") // has the same code
+	return errors.Is(err, errLogin) || (answer.Code == loginRequired && !demandsTLS)
 }
 
 // open starts TLS, greets the server and logs in.
-func (s *smtpServer) open(conn net.Conn) (c *smtp.Client, err error) {
+func (s *smtpServer) open(conn net.Conn) (*smtp.Client, error) {
+	name := greetingName(conn.LocalAddr())
 	switch s.scheme {
-	case schemePlain:
-		c = smtp.NewClient(conn)
 	case schemeTLS:
-		c = smtp.NewClient(tls.Client(conn, s.tls))
-	default:
-		c, err = smtp.NewClientStartTLS(conn, s.tls)
-		if err != nil {
-			return nil, fmt.Errorf("%w; for port 465 write smtps:// instead, and smtp+insecure:// for a relay without TLS", err)
+		conn = tls.Client(conn, s.tls)
+	case schemeStartTLS:
+		if err := askForTLS(conn, name); err != nil {
+			return nil, fmt.Errorf("%w; %s", err, s.otherSchemes())
 		}
+		secured := tls.Client(conn, s.tls)
+		// The client waits for a greeting, which the server has already sent.
+		conn = readingFrom{secured, io.MultiReader(strings.NewReader("220 ready\r\n"), secured)}
 	}
-	name, _ := os.Hostname() // it is empty after an error
-	if err := c.Hello(cmp.Or(name, "localhost")); err != nil {
+	c := smtp.NewClient(conn)
+	if err := c.Hello(name); err != nil {
 		return nil, err
 	}
 	user := s.url.Reveal().User
@@ -129,28 +171,67 @@ func (s *smtpServer) open(conn net.Conn) (c *smtp.Client, err error) {
 		login = sasl.NewLoginClient(user.Username(), password)
 	}
 	if err := c.Auth(login); err != nil {
-		return nil, fmt.Errorf("log in: %w", err)
+		return nil, fmt.Errorf("%w: %w", errLogin, err)
 	}
 	return c, nil
+}
+
+func (s *smtpServer) otherSchemes() string {
+	if s.url.Reveal().User != nil {
+		return "for port 465 write smtps:// instead"
+	}
+	return "for port 465 write smtps:// instead, and smtp+insecure:// for a relay without TLS"
+}
+
+// askForTLS is the dialogue before STARTTLS. The package smtp would greet as localhost, on which some servers hang up.
+func askForTLS(conn net.Conn, name string) error {
+	const ready, accepted = 220, 250
+	server := textproto.NewConn(conn)
+	if _, _, err := server.ReadResponse(ready); err != nil {
+		return err
+	}
+	if err := server.PrintfLine("EHLO %s", name); err != nil {
+		return err
+	}
+	_, offers, err := server.ReadResponse(accepted)
+	if err != nil {
+		return err
+	}
+	if !slices.Contains(strings.Fields(strings.ToUpper(offers)), "STARTTLS") {
+		return errors.New("the server does not offer STARTTLS")
+	}
+	if err := server.PrintfLine("STARTTLS"); err != nil {
+		return err
+	}
+	_, _, err = server.ReadResponse(ready)
+	return err
+}
+
+// envelope names the sender and the recipients. It returns the errors of those that are refused for good, unless all are.
+func envelope(c *smtp.Client, from string, to []string) (refused []error, err error) {
+	if err := c.Mail(from, nil); err != nil {
+		return nil, fmt.Errorf("sender %s: %w", from, err)
+	}
+	for _, recipient := range to {
+		err := c.Rcpt(recipient, nil)
+		if answer, ok := errors.AsType[*smtp.SMTPError](err); ok && !answer.Temporary() {
+			refused = append(refused, fmt.Errorf("recipient %s: %w", recipient, err))
+		} else if err != nil {
+			return nil, fmt.Errorf("recipient %s: %w", recipient, err)
+		}
+	}
+	if len(refused) == len(to) {
+		return nil, errors.Join(refused...)
+	}
+	return refused, nil
 }
 
 // submit sends a message. A mailbox that no longer exists must not silence the others, so these get the mail with a
 // line about it.
 func submit(c *smtp.Client, from string, to []string, message []byte) error {
-	if err := c.Mail(from, nil); err != nil {
-		return fmt.Errorf("sender %s: %w", from, err)
-	}
-	var refused []error
-	for _, address := range to {
-		err := c.Rcpt(address, nil)
-		if answer, ok := errors.AsType[*smtp.SMTPError](err); ok && !answer.Temporary() {
-			refused = append(refused, fmt.Errorf("recipient %s: %w", address, err))
-		} else if err != nil {
-			return fmt.Errorf("recipient %s: %w", address, err)
-		}
-	}
-	if len(refused) == len(to) {
-		return errors.Join(refused...)
+	refused, err := envelope(c, from, to)
+	if err != nil {
+		return err
 	}
 	var whole bytes.Buffer
 	domain := from[strings.LastIndex(from, "@")+1:]
@@ -175,10 +256,10 @@ func submit(c *smtp.Client, from string, to []string, message []byte) error {
 // quote returns an error that may contain a server's answer as one short line.
 func quote(err error) string { return text.OneLine(text.Head(err.Error(), maxOutput)) }
 
-// limitedConn is a connection that reads from limited.
-type limitedConn struct {
+// readingFrom is a connection that reads from another source.
+type readingFrom struct {
 	net.Conn
-	limited io.Reader
+	source io.Reader
 }
 
-func (c limitedConn) Read(b []byte) (int, error) { return c.limited.Read(b) }
+func (c readingFrom) Read(b []byte) (int, error) { return c.source.Read(b) }

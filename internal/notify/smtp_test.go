@@ -75,12 +75,17 @@ func TestSMTP(t *testing.T) {
 		"one mailbox is gone": {prefix: "smtp://", to: ops + " " + gone, says: "refused the recipient " + gone},
 		"all are gone":        {prefix: "smtp://", to: gone, problem: "no such mailbox"},
 		"no STARTTLS":         {prefix: "smtp://" + login, to: ops, problem: "STARTTLS"},
-		"wrong password":      {server: schemeStartTLS, prefix: "smtp://me:secret2@", to: ops, problem: "log in"},
+		"wrong password":      {server: schemeStartTLS, prefix: "smtp://me:secret2@", to: ops, problem: "log in: SMTP error 535: Authentication failed; " + LoginAdvice},
 		"unknown certificate": {server: schemeStartTLS, prefix: "smtp://" + login, to: ops, untrusted: true, problem: "certificate"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got := make(inbox, 1)
-			server := smtp.NewServer(smtp.BackendFunc(func(*smtp.Conn) (smtp.Session, error) { return got, nil }))
+			server := smtp.NewServer(smtp.BackendFunc(func(c *smtp.Conn) (smtp.Session, error) {
+				if c.Hostname() == "localhost" {
+					return nil, &smtp.SMTPError{Code: 421, Message: "try again later"}
+				}
+				return got, nil
+			}))
 			server.ErrorLog = log.New(io.Discard, "", 0)
 			l := listen(t)
 			switch tc.server {
@@ -98,6 +103,8 @@ func TestSMTP(t *testing.T) {
 			}
 			m.via.(*smtpServer).tls.RootCAs = roots
 
+			require.Equal(t, tc.problem == "", m.Check(t.Context()) == nil)
+			require.Empty(t, got, "a check sends nothing")
 			err = send(t.Context(), m, []Notice{{FleetEvent: ownEvent(KindTest, api.SeverityInfo, time.Now(), "hello")}})
 			if tc.problem != "" {
 				require.ErrorContains(t, err, tc.problem)
@@ -136,4 +143,25 @@ func TestAddressesOfMailServers(t *testing.T) {
 	require.Equal(t, "mail.example.org:587", s.addr)
 	_, err = NewSMTP(nil, "smtp://mail.example.org", "", []string{"ops@example.org"})
 	require.ErrorContains(t, err, "sender")
+}
+
+func TestOwnNameGetsItsDomain(t *testing.T) {
+	const hosts = "127.0.0.1 localhost # laptop.old.example\n10.0.0.2 laptop2.example.org\n127.0.1.1\tlaptop.example.org laptop\n"
+	require.Equal(t, "laptop.example.org", qualified("laptop", hosts))
+	require.Equal(t, "desk", qualified("desk", hosts))
+	require.Equal(t, "laptop.example", qualified("laptop.example", hosts))
+}
+
+func TestStandbyFindsAMailServerThatIsGone(t *testing.T) {
+	l := listen(t)
+	m, err := NewSMTP(nil, "smtp://"+l.Addr().String(), "redflag@example.org", []string{"ops@example.org"})
+	require.NoError(t, err)
+	server := smtp.NewServer(smtp.BackendFunc(func(*smtp.Conn) (smtp.Session, error) { return make(inbox), nil }))
+	go server.Serve(l)
+	r := &relay{cfg: &Config{Standby: true}, to: m}
+	require.NoError(t, r.checkMailServer(t.Context()))
+	require.NoError(t, server.Close())
+	require.NoError(t, r.checkMailServer(t.Context()), "not each poll asks")
+	r.mailServer.at = r.mailServer.at.Add(-checkEvery)
+	require.Error(t, r.checkMailServer(t.Context()))
 }

@@ -42,7 +42,7 @@ const summaryLife = time.Hour
 func (r *relay) wantsSummary() bool {
 	switch r.to.(type) {
 	case *Mail:
-		return true
+		return !r.cfg.Standby
 	case forgetful:
 		return false
 	}

@@ -1,6 +1,7 @@
 package notify
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,6 +35,20 @@ func (r *relay) unreachable(ctx context.Context, cause error) error {
 		return cause
 	}
 	return errors.Join(cause, r.deliver(ctx, []api.FleetEvent{e}))
+}
+
+// longestPause is the time without a poll, beyond Config.Interval, from which the computer counts as having slept.
+const longestPause = 15 * time.Minute
+
+// forgetFailuresBeforeSleep starts the wait for KindUnreachable again if the computer has slept or was off. A laptop often
+// has no network for its last poll on Friday and its first on Monday, which says nothing about the time between.
+func (r *relay) forgetFailuresBeforeSleep() {
+	last := cmp.Or(r.polledAt, r.record.FailingSince)
+	r.polledAt = time.Now().UTC() // without the monotonic clock, which stands still in sleep
+	_, isTold := r.record.Unresolved[unreachableKey]
+	if !isTold && r.polledAt.Sub(last) > r.cfg.Interval+longestPause {
+		r.record.FailingSince = time.Time{}
+	}
 }
 
 // remedyFor says what to do about a poll that has failed.

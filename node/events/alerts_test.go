@@ -52,7 +52,7 @@ func variants(kind api.EventKind) (all []state.Finding) {
 			add(subject, "", 0)
 		}
 	case api.EventNotifierSilent:
-		for cause := range notifierWords {
+		for _, cause := range []string{"", notifierFails, notifierLockedOut} {
 			add("notify", cause, 0)
 		}
 	case api.EventSiteCopies:

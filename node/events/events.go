@@ -145,12 +145,18 @@ func (ev *Events) List(r *http.Request) (any, error) {
 	if !Recorded(ev.cfg.Replica.State()) {
 		web.Warn(r.Context(), "no events are recorded until all nodes run this version: see redflag nodes")
 	}
-	if says := r.URL.Query().Get("notifier"); says != "" {
-		if err := ev.noteNotifier(r.Context(), access.OperatorOf(r.Context()), says); err != nil {
+	reader := access.OperatorOf(r.Context())
+	says := r.URL.Query()
+	if says.Get("notifier") != "" {
+		if err := ev.noteNotifier(r.Context(), reader, says); err != nil {
 			return nil, err
 		}
 	}
-	return ev.list(r)
+	list, err := ev.list(r)
+	if says.Has("partner") && reader.Sight() == nil {
+		list.Partner = receiptOf(ev.cfg.Replica.State(), says.Get("partner"))
+	}
+	return list, err
 }
 
 func (ev *Events) list(r *http.Request) (api.EventList, error) {

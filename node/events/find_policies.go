@@ -151,7 +151,7 @@ func withWayOut(advice string, kind api.EventKind, report *api.PolicyReport) str
 const twoTimersAdvice = "on the computer that should not run it: sudo systemctl disable --now redflag-patches.timer; " +
 	"if each has its own credential, you can revoke one: redflag operator revoke NAME"
 
-const timerAdvice = "on the computer that runs the policy: systemctl enable --now redflag-patches.timer"
+const timerAdvice = "switch on the computer that runs the policy, and if it is on, run there: sudo systemctl enable --now redflag-patches.timer"
 
 func lockedOutAdvice(st *state.Machine, id string) string {
 	if o, ok := st.Operator(id); ok && o.RevokedAt.IsZero() {

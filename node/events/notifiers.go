@@ -1,7 +1,8 @@
 package events
 
 import (
-	"context"
+	"cmp"
+	"slices"
 	"time"
 
 	"redflag/api"
@@ -9,10 +10,10 @@ import (
 )
 
 const (
-	// noteEvery is the least time between two log entries for one notifier.
-	noteEvery = time.Hour
 	// notifierPatience is how long a notifier may be out of work. It allows for one that cron starts once a day.
 	notifierPatience = 26 * time.Hour
+	// patienceWithStandby replaces notifierPatience while another notifier sends the mails. It allows for a long weekend.
+	patienceWithStandby = 4 * 24 * time.Hour
 	// notifierGrace is the time that a notifier gets to find a cluster that was off.
 	notifierGrace = time.Minute
 )
@@ -25,55 +26,78 @@ const (
 
 const forgetNotifier = "; if it is gone for good: redflag events resolve {id}"
 
-var notifierWords = map[string]wording{
-	"": {
-		"the notifier with the credential of {subject} has not read the events since {time}, so it tells nobody",
-		"start redflag notify again on its computer: systemctl restart redflag-notify" + forgetNotifier,
-	},
-	notifierFails: {
-		"the notifier with the credential of {subject} has failed to send events since {time}",
-		"read the answer of the mail server or other destination on its computer: journalctl -u redflag-notify",
-	},
-	notifierLockedOut: {
-		"the notifier cannot read the events, because the credential of {subject} has expired or is revoked",
-		"replace its credential file: redflag operator renew {subject} --out FILE" + forgetNotifier,
-	},
+// notifierWords returns the wording of an api.EventNotifierSilent.
+func notifierWords(st *state.Machine, e *state.Event) wording {
+	n, _ := notifierOf(st.Notifiers(), e.Subject)
+	who := "the notifier with the credential of {subject}"
+	unit := "redflag-notify"
+	if n.Claims.Standby {
+		who = "the standby notifier with the credential of {subject}"
+		unit = "redflag-standby"
+	}
+	computer := cmp.Or(n.Claims.Host, "its computer")
+	switch {
+	case e.Part == notifierFails:
+		return wording{
+			who + " has failed to send events since {time}",
+			"read the answer of the mail server or other destination on " + computer + ": journalctl -u " + unit,
+		}
+	case e.Part == notifierLockedOut:
+		return wording{
+			"the notifier cannot read the events, because the credential of {subject} has expired or is revoked",
+			"replace its credential file: redflag operator renew {subject} --out FILE" + forgetNotifier,
+		}
+	case e.Part != "":
+		return unknownWords
+	case n.Claims.Host == "" || n.Claims.Partner == "":
+		return wording{
+			who + " has not read the events since {time}, so it tells nobody",
+			"start redflag notify again on " + computer + ": systemctl restart " + unit + forgetNotifier,
+		}
+	}
+	return wording{
+		computer + " is off or cannot raise the alarm: " + who + " has not read the events since {time}",
+		"switch on " + computer + ", and if it is on, run there: sudo systemctl restart " + unit + forgetNotifier,
+	}
 }
 
-// noteNotifier records what a reader of the events says about itself in the parameter notifier. The session of a
-// person is not watched, because it is meant to end.
-func (ev *Events) noteNotifier(ctx context.Context, reader api.Operator, says string) error {
-	if says != "ok" && says != "failing" {
-		return api.Errorf(api.CodeInvalid, "%.40q is not a state of a notifier", says).WithHint("use ok or failing")
+func notifierOf(all []state.Notifier, operator string) (state.Notifier, bool) {
+	i := slices.IndexFunc(all, func(n state.Notifier) bool { return n.Operator == operator })
+	if i < 0 {
+		return state.Notifier{}, false
 	}
-	st := ev.cfg.Replica.State()
-	entry := state.NoteNotifier{Operator: reader.ID, Failing: says == "failing"}
-	if st.Level() < state.LevelSilence || reader.Provider != "" || isNoted(st, entry, ev.cfg.Clock()) {
-		return nil
-	}
-	_, err := ev.cfg.Replica.Propose(ctx, state.TypeNoteNotifier, entry)
-	return err
+	return all[i], true
 }
 
-// isNoted reports whether a recent entry has said as much as this one.
-func isNoted(st *state.Machine, entry state.NoteNotifier, now time.Time) bool {
-	for _, n := range st.Notifiers() {
-		if n.Operator != entry.Operator {
-			continue
-		}
-		last := n.WorkedAt
-		if entry.Failing {
-			last = n.ReadAt
-		}
-		return now.Sub(last).Abs() < noteEvery
+// WatchedNotifiers returns the notifiers that should work. One whose credential an admin has revoked no longer counts
+// once another has taken its place, as when the timer moves to another computer.
+func WatchedNotifiers(st *state.Machine) []state.Notifier {
+	all := st.Notifiers()
+	isRevoked := func(n state.Notifier) bool {
+		op, _ := st.Operator(n.Operator)
+		return !op.RevokedAt.IsZero()
 	}
-	return false
+	return slices.DeleteFunc(slices.Clone(all), func(n state.Notifier) bool {
+		succeeds := func(other state.Notifier) bool { return other.Claims.Standby == n.Claims.Standby && !isRevoked(other) }
+		return isRevoked(n) && slices.ContainsFunc(all, succeeds)
+	})
+}
+
+// hasStandby reports whether n and a standby name each other as partners.
+func hasStandby(all []state.Notifier, n *state.Notifier) bool {
+	partner, _ := notifierOf(all, n.Claims.Partner)
+	return !n.Claims.Standby && partner.Claims.Standby && partner.Claims.Partner == n.Operator
 }
 
 // findNotifiers returns a finding for each notifier that has been out of work for too long.
 func findNotifiers(st *state.Machine, now time.Time) (found []state.Finding) {
-	for _, n := range st.Notifiers() {
-		if now.Sub(n.WorkedAt) <= notifierPatience {
+	all := WatchedNotifiers(st)
+	for _, n := range all {
+		patience := notifierPatience
+		if hasStandby(all, &n) {
+			patience = patienceWithStandby
+		}
+		if now.Sub(n.WorkedAt) <= patience {
 			continue
 		}
 		f := finding(api.EventNotifierSilent, n.Operator, api.SeverityCritical)
@@ -81,7 +105,7 @@ func findNotifiers(st *state.Machine, now time.Time) (found []state.Finding) {
 		switch op, _ := st.Operator(n.Operator); {
 		case !op.Live(now):
 			f.Part = notifierLockedOut
-		case now.Sub(n.ReadAt) <= notifierPatience:
+		case now.Sub(n.ReadAt) <= patience:
 			f.Part = notifierFails
 			f.Time = n.WorkedAt
 		}

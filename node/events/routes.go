@@ -12,7 +12,7 @@ func (ev *Events) Routes() []web.Route {
 		web.On("GET "+pathObservation, web.Nodes, longpoll.Changed(ev.lookPause, ev.MeshObservation)),
 		{Pattern: "GET /v1/events", Caller: web.Operators, Sight: web.Scoped, Handler: ev.List, Doc: web.Doc{
 			ID: "listEvents", Summary: "A page of events, the newest first. To follow them, send oldest=true, and the last seq as after.",
-			Out: api.EventList{}, Query: web.Paged("state", "severity", "since", "oldest", "notifier"),
+			Out: api.EventList{}, Query: web.Paged("state", "severity", "since", "oldest", "notifier", "computer", "partner", "standby", "mailed"),
 		}},
 		{Pattern: "GET /v1/events.atom", Caller: web.Operators, Sight: web.Scoped, Handler: ev.Feed, Basic: true, Doc: web.Doc{
 			ID: "getEventFeed", Summary: "The newest events as an Atom feed. An API token can be sent as the password of basic authentication.",

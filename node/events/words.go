@@ -134,7 +134,7 @@ func wordsFor(st *state.Machine, e *state.Event, shown *api.FleetEvent, sees sig
 	case e.Kind == api.EventServicesEnded:
 		return endedWords(e)
 	case e.Kind == api.EventNotifierSilent:
-		return cmp.Or(notifierWords[e.Part], unknownWords)
+		return notifierWords(st, e)
 	case e.Kind == api.EventClusterRestored:
 		return restoreWords
 	case isExpiry(e):

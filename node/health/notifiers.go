@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 
 	"redflag/consensus/state"
@@ -13,17 +14,26 @@ func checkNotifiers(mon *Monitor, v *healthView) Finding {
 	if st.Level() < state.LevelSilence {
 		return OK("not checked until all nodes run this version")
 	}
-	watched := len(st.Notifiers())
-	if watched == 0 {
+	watched := events.WatchedNotifiers(st)
+	if len(watched) == 0 {
 		return OK("no redflag notify has reported to this cluster")
 	}
 	var problems []Finding
 	for _, e := range events.SilentNotifiers(st, v.now) {
 		problems = append(problems, Warn(e.Summary, e.Advice))
 	}
-	working := "on: alerts are sent"
-	if watched > 1 {
-		working += fmt.Sprintf(" from %d places", watched)
+	return summarize(problems, whoAlerts(watched))
+}
+
+// whoAlerts describes notifiers that all work. A single computer is worth a note, but is no problem.
+func whoAlerts(notifiers []state.Notifier) string {
+	computers := map[string]bool{}
+	for _, n := range notifiers {
+		computers[cmp.Or(n.Claims.Host, "of "+n.Operator)] = true
 	}
-	return summarize(problems, working)
+	if len(computers) > 1 {
+		return fmt.Sprintf("on: alerts are sent from %d places", len(computers))
+	}
+	only := cmp.Or(notifiers[0].Claims.Host, "one computer")
+	return "on: alerts are sent, but only " + only + " can raise the alarm, and not while it is off; redflag patches setup prints the line that adds a standby"
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -51,14 +50,11 @@ unless you pass --join "".`,
 }
 
 func installNode(cmd *cobra.Command, cfg *node.Config) error {
-	switch {
-	case cmd.Flags().Changed("data-dir") && cfg.DataDir != serviceDataDir:
+	if cmd.Flags().Changed("data-dir") && cfg.DataDir != serviceDataDir {
 		return cli.Usagef("--data-dir cannot be changed: the service keeps its data in %s\n  next: leave out --data-dir", serviceDataDir)
-	case !exists("/run/systemd/system"):
-		return api.Errorf(api.CodeInvalid, "this computer does not run systemd").
-			WithHint("run this on a Linux server with systemd, or have your own service manager run: redflag node")
-	case os.Geteuid() != 0:
-		return api.Errorf(api.CodeDenied, "only root can install a service").WithHint("repeat the command with sudo")
+	}
+	if err := mayInstallService("node"); err != nil {
+		return err
 	}
 	dataDir := serviceState()
 	before, _ := identity.ReadRuntime(dataDir) // a node that has never run has none

@@ -7,10 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
-	"strings"
 
 	"redflag/api"
 	"redflag/internal/configfile"
@@ -84,10 +82,8 @@ func writeNodeConfig(file string, values map[string]any) (changed bool, err erro
 	if exists(file) {
 		return true, durable.Rewrite(file, after)
 	}
-	if dir := filepath.Dir(file); !exists(dir) {
-		if err := errors.Join(os.Mkdir(dir, 0o755), os.Chmod(dir, 0o755)); err != nil {
-			return false, err
-		}
+	if err := makeReadableDir(filepath.Dir(file)); err != nil {
+		return false, err
 	}
 	return true, durable.WriteFile(file, after, 0o644)
 }
@@ -119,9 +115,25 @@ func startDailyBackup(ctx context.Context) error {
 }
 
 func systemctl(ctx context.Context, args ...string) error {
-	output, err := exec.CommandContext(ctx, "systemctl", args...).CombinedOutput()
-	if err != nil {
-		return fmt.Errorf("systemctl %s: %w: %s", strings.Join(args, " "), err, bytes.TrimSpace(output))
+	return runProgram(ctx, "systemctl", args...)
+}
+
+// mayInstallService returns why a command of redflag cannot be installed as a service here, or nil.
+func mayInstallService(command string) error {
+	if !exists("/run/systemd/system") {
+		return api.Errorf(api.CodeInvalid, "this computer does not run systemd").
+			WithHint("run this on a Linux server with systemd, or have your own service manager run: redflag %s", command)
+	}
+	if os.Geteuid() != 0 {
+		return api.Errorf(api.CodeDenied, "only root can install a service").WithHint("repeat the command with sudo")
 	}
 	return nil
+}
+
+// makeReadableDir creates a missing directory that every service can enter, whatever the umask is.
+func makeReadableDir(dir string) error {
+	if exists(dir) {
+		return nil
+	}
+	return errors.Join(os.Mkdir(dir, 0o755), os.Chmod(dir, 0o755))
 }

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -29,6 +30,10 @@ events_refused.
 An open critical event is repeated weekly until you acknowledge it, and a summary is mailed each
 month. If this command stops or fails for 26 hours, redflag health and an event say so.
 
+A second notifier with the same --mail and --severity can stand by on another computer. Give each
+the name of the other's credential, in --standby and in --standby-for. The standby then mails only
+what the first has not mailed within five minutes. redflag patches setup prepares both.
+
 Mail goes to the server of --smtp, or else to sendmail. smtp:// needs STARTTLS (port 587), smtps://
 is TLS (port 465), and smtp+insecure:// is for a relay without TLS or password (port 25). Put
 USER:PASSWORD@ before the host, in the configuration file or in REDFLAG_SMTP.
@@ -50,6 +55,7 @@ func newNotifyCommand() *cobra.Command {
 	var to notifyFlags
 	var cfg notify.Config
 	var once, test bool
+	var standby, standbyFor string
 	cmd := &cobra.Command{
 		Use:     "notify",
 		GroupID: "operate",
@@ -62,6 +68,14 @@ func newNotifyCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if cfg.Destinations, err = to.destinations(cmd); err != nil {
 				return err
+			}
+			if standby != "" && standbyFor != "" {
+				return cli.Usagef("a notifier cannot both have a standby and be one\n  next: leave out --standby or --standby-for")
+			}
+			cfg.Partner = cmp.Or(standby, standbyFor)
+			cfg.Standby = standbyFor != ""
+			if cfg.Partner != "" && len(to.mail) == 0 {
+				return cli.Usagef("only mail is shared with a standby\n  next: add --mail ADDRESS")
 			}
 			cfg.Connect = func() (*api.Client, error) { return reconnect(cmd) }
 			cfg.Logger = telemetry.NewLogger("notify", cmd.ErrOrStderr(), false)
@@ -88,9 +102,12 @@ func newNotifyCommand() *cobra.Command {
 	f.DurationVar(&cfg.Interval, "interval", 30*time.Second, "time between two polls")
 	f.DurationVar(&cfg.UnreachableAfter, "unreachable-after", 5*time.Minute, "how long polls may fail before the failure is reported as a critical event; 0 for never")
 	f.StringVar(&cfg.Dir, "state-dir", filepath.Join(cli.ConfigDir(), "notify"), "directory that records which events have been sent; use a separate directory for each cluster")
+	f.StringVar(&standby, "standby", "", "name of the credential of a notifier that stands by for this one; what it has mailed while this one was off is not mailed again")
+	f.StringVar(&standbyFor, "standby-for", "", "name of the credential of the first notifier; mail only what it has not mailed within five minutes, and no summary")
 	f.BoolVar(&once, "once", false, "poll once and exit, for cron; prints only errors")
 	f.BoolVar(&test, "test", false, "send a test event to each destination and exit")
 	cli.AddClientFlags(cmd)
+	cmd.AddCommand(newStandbyService())
 	return cmd
 }
 

@@ -25,7 +25,8 @@ Enter takes the default, a flag answers its question, and --yes takes all other 
 
 It then changes the settings, writes the policy monthly.yaml, gives a timer a key that signs only
 patch sets, and uses sudo to install the timer and the notifier. Without systemd, or with --out,
-it prepares a directory that installs them on another computer.
+it prepares a directory that installs them on another computer. One printed line adds a standby
+notifier on the server.
 
 You can interrupt it, and repeat it: what is set up becomes the default. On a computer that has no
 policy, it verifies and offers those of the present timer, which is how you move the timer.`
@@ -59,6 +60,8 @@ type setup struct {
 	zone     string           // of this computer
 	stage    stage
 	applying bool // the questions are over
+	// needsStandby says that the standby notifier has yet to get the answers about mail.
+	needsStandby bool
 }
 
 func newPatchesSetup() *cobra.Command {

@@ -36,9 +36,18 @@ func (st stage) writeInstaller() error {
 	return nil
 }
 
-// finish installs the stage, shows what the first run will do, and starts the timer. If that is for another
-// computer, it says how to get it there.
+// finish installs the timer, and says what is left to do.
 func (s *setup) finish(ctx context.Context, start bool) error {
+	if err := s.installTimer(ctx, start); err != nil {
+		return err
+	}
+	s.explainStandby(ctx)
+	return nil
+}
+
+// installTimer installs the stage, shows what the first run will do, and starts the timer. If that is for another
+// computer, it says how to get it there.
+func (s *setup) installTimer(ctx context.Context, start bool) error {
 	running := s.stage.local && timerRuns(ctx)
 	if !running {
 		if err := s.rescan(ctx); err != nil {
@@ -117,7 +126,7 @@ func (s *setup) startTimer(ctx context.Context) error {
 	s.sayf("The timer has started. Leave this computer on for the next few minutes, until the first run has finished. It must also be on during patch days.")
 	s.sayf("The first rollout installs the updates that are missing today. It is named after the most recent patch day of your schedule, so its name may show an earlier date.")
 	s.sayf("This computer may sleep at night: rollouts that have started continue without it, and the timer makes up for a missed run within an hour after the computer wakes.")
-	s.sayf("But no mail is sent while this computer sleeps. To put the timer on a computer that is always on, use redflag patches setup --out DIR.")
+	s.sayf("To put the timer on a computer that is always on, use redflag patches setup --out DIR.")
 	s.sayf("  the timer's log: sudo journalctl -u redflag-patches")
 	s.sayf("  next: redflag status")
 	return nil

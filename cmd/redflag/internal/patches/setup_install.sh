@@ -32,11 +32,22 @@ if [ "${2:-}" != --local ] && [ -e "$etc/redflag/node.yaml" ]; then # on its own
 	echo "warning: this computer is a node: with the timer's key here, whoever breaks into it can sign patch sets" >&2
 fi
 
+find_redflag() {
+	binary=$(PATH=$PATH:/usr/local/bin command -v redflag) ||
+		fail "redflag is not installed" "install its package, or copy it to /usr/local/bin"
+}
+
+# test_mail FILE sends a mail as the service would: as its user, with its files, and without the caller's environment.
+test_mail() {
+	find_redflag
+	(cd / && runuser -u daemon -- env -i PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin \
+		"$binary" notify --config "$1" --test >/dev/null)
+}
+
 umask 022
 for unit in redflag-patches.service redflag-patches.timer redflag-notify.service; do
 	systemctl cat "$unit" >/dev/null 2>&1 && continue
-	binary=$(PATH=$PATH:/usr/local/bin command -v redflag) ||
-		fail "redflag is not installed" "install its package, or copy it to /usr/local/bin"
+	find_redflag
 	sed "s|@REDFLAG@|$binary|" "$unit" >"$etc/systemd/system/$unit"
 	echo "wrote $etc/systemd/system/$unit"
 done
@@ -62,6 +73,14 @@ done
 
 if [ -e notify.yaml ]; then
 	[ ! -e notify.json ] || put notify.json "$etc/redflag/notify.json" 400 daemon
+	if ! cmp -s notify.yaml "$etc/redflag/notify.yaml"; then
+		untested=$etc/redflag/notify.untested.yaml
+		trap 'rm -f "$untested"' EXIT
+		put notify.yaml "$untested" 400 daemon >/dev/null
+		test_mail "$untested" ||
+			fail "the notifier cannot send mail from this computer as the user daemon" "repeat redflag patches setup, and name another mail server"
+		echo "The notifier has sent a test mail: check that it arrives."
+	fi
 	put notify.yaml "$etc/redflag/notify.yaml" 400 daemon
 	systemctl enable --quiet redflag-notify.service
 	systemctl restart redflag-notify.service

@@ -18,7 +18,7 @@ func TestInstallScriptCanBeRepeated(t *testing.T) {
 	require.NoError(t, s.stage.write("timer/root.json", nil))
 	require.NoError(t, s.stage.write("timer/targets.json", nil))
 	root := t.TempDir()
-	for _, program := range []string{"systemctl", "chown"} {
+	for _, program := range []string{"systemctl", "chown", "runuser", "redflag"} {
 		require.NoError(t, os.WriteFile(filepath.Join(root, program), []byte("#!/bin/sh\necho \"$*\"\n"), 0o700))
 	}
 	install := func(arg string) (string, error) {
@@ -50,6 +50,15 @@ func TestInstallScriptCanBeRepeated(t *testing.T) {
 	installed, err := filepath.Glob(root + timerDir + "/keys/*.pem")
 	require.NoError(t, err)
 	require.Len(t, installed, 2, "a successor is installed, and replaces no key")
+
+	require.NoError(t, s.stage.write(stagedNotify, []byte("other")))
+	require.NoError(t, os.WriteFile(filepath.Join(root, "runuser"), []byte("#!/bin/sh\nexit 1\n"), 0o700))
+	out, err = install("")
+	require.Error(t, err)
+	require.Contains(t, out, "cannot send mail from this computer")
+	kept, err := os.ReadFile(root + installedAt[stagedNotify])
+	require.NoError(t, err)
+	require.Equal(t, stagedNotify, string(kept), "the notifier keeps the file that has worked")
 
 	require.NoError(t, s.stage.write(stagedFirstRoot, []byte("other")))
 	out, err = install("")

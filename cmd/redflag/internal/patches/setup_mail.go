@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/mail"
 	"net/url"
+	"os"
 	"os/exec"
 	"strings"
 	"time"
@@ -16,11 +17,12 @@ import (
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/internal/notify"
+	"redflag/packaging"
 )
 
 const defaultSendmail = "/usr/sbin/sendmail"
 
-// mailStep configures the notifier, once a test mail has been accepted.
+// mailStep configures the notifier, once its way to send mail has been tried.
 type mailStep struct {
 	given      []string
 	smtp, from string
@@ -55,7 +57,11 @@ func (m *mailStep) ask(ctx context.Context, s *setup) (err error) {
 	_, missing := exec.LookPath(defaultSendmail)
 	hasSendmail := m.current.text("sendmail") != "" || missing == nil
 	if server == "" && s.stage.local && hasSendmail {
-		return m.test(ctx, s, "", m.from)
+		err := m.testSendmail(ctx, s)
+		if err == nil || ctx.Err() != nil {
+			return err
+		}
+		s.sayf("sendmail does not work for the user daemon, as which the notifier runs, so a mail server is needed: %v", err)
 	}
 	shown := withoutPassword(server)
 	return s.ask(ctx, question{
@@ -126,15 +132,25 @@ func (m *mailStep) takeServer(ctx context.Context, s *setup, answer string) erro
 // testBare tries a server that was named without a scheme. It gives up TLS only if a person agrees.
 func (m *mailStep) testBare(ctx context.Context, s *setup, server url.URL, from string) (err error) {
 	s.sayf("Looking for a port with TLS on the mail server. It is normal for some attempts to fail.")
+	var refusal error
 	for _, candidate := range withTLS(server) {
 		s.sayf("  trying %s", candidate.Redacted())
 		err = m.test(ctx, s, candidate.String(), from)
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
+		if isAboutLogin(err) {
+			refusal = err
+		}
+		if refusal != nil && server.User != nil { // the port was right, and more attempts could lock the account
+			return refusal
+		}
 		if failed, ok := errors.AsType[*api.Error](err); ok { // without its hint, because the search goes on
 			s.sayf("    %s", failed.Message)
 		}
+	}
+	if refusal != nil {
+		return refusal
 	}
 	if server.User != nil || !s.agrees(ctx, "Try without TLS? Others on the network could then read the mails.") {
 		return err
@@ -160,31 +176,72 @@ func withTLS(server url.URL) (candidates []url.URL) {
 	return candidates
 }
 
-// test sends a test mail through a server, or through sendmail if that is "".
-func (m *mailStep) test(ctx context.Context, s *setup, server, from string) (err error) {
-	var to *notify.Mail
-	if server == "" {
-		to, err = notify.NewMail(cmp.Or(m.current.text("sendmail"), defaultSendmail), from, m.to)
-	} else {
-		m.values["smtp"] = server
-		to, err = notify.NewSMTP(cli.Sockets(s.cmd), server, from, m.to)
+// testSendmail sends a test mail as the service's user, who has neither the operator's files nor their environment.
+func (m *mailStep) testSendmail(ctx context.Context, s *setup) error {
+	asService := "runuser -u daemon -- env -i " + packaging.ServicePath + " "
+	if os.Geteuid() != 0 {
+		asService = "sudo " + asService
 	}
+	to, err := notify.NewMail(asService+cmp.Or(m.current.text("sendmail"), defaultSendmail), m.from, m.to)
 	if err != nil {
 		return err
 	}
-	if from != "" {
-		m.values["mail-from"] = from
+	if err := sendTestMail(ctx, s, to); err != nil {
+		return err
 	}
-	err = notify.Test(ctx, notify.Config{
+	if m.from != "" {
+		m.values["mail-from"] = m.from
+	}
+	s.sayf("sendmail has accepted a mail to %s from the notifier's user", strings.Join(m.to, ", "))
+	return nil
+}
+
+// test tries a mail server. The test mail comes from install.sh, which sends it as the service. If that will run
+// elsewhere and later, this computer sends one too.
+func (m *mailStep) test(ctx context.Context, s *setup, server, from string) error {
+	to, err := notify.NewSMTP(cli.Sockets(s.cmd), server, from, m.to)
+	if err != nil {
+		return err
+	}
+	m.values["smtp"] = server
+	m.values["mail-from"] = from
+	outcome := "the mail server accepts mail to %s"
+	if s.stage.local {
+		err = to.Check(ctx)
+	} else {
+		err = sendTestMail(ctx, s, to)
+		outcome = "sent a test mail to %s: check that it arrives"
+	}
+	if err != nil {
+		return explainMailError(err, server)
+	}
+	s.sayf(outcome, strings.Join(m.to, ", "))
+	return nil
+}
+
+func sendTestMail(ctx context.Context, s *setup, to *notify.Mail) error {
+	return notify.Test(ctx, notify.Config{
 		Destinations: []notify.Destination{to}, Severity: api.SeverityWarning, Interval: time.Minute,
 		Connect: func() (*api.Client, error) { return s.client, nil },
 	})
-	if err != nil {
-		return api.Errorf(api.CodeUnavailable, "the test mail was not sent: %v", err).
-			WithHint("name another server (--smtp). For a relay without TLS, use smtp+insecure://HOST. To continue without mail, use \"none\"")
+}
+
+// explainMailError adds the next step to a failed test.
+func explainMailError(err error, server string) error {
+	const failed = "the test mail was not sent: %v"
+	if refusal, ok := errors.AsType[*notify.LoginError](err); ok {
+		return api.Errorf(api.CodeUnavailable, failed, refusal.Problem).WithHint(notify.LoginAdvice)
 	}
-	s.sayf("sent a test mail to %s: check that it arrives", strings.Join(m.to, ", "))
-	return nil
+	relay := " For a relay without TLS, use smtp+insecure://HOST."
+	if strings.Contains(server, "@") {
+		relay = ""
+	}
+	return api.Errorf(api.CodeUnavailable, failed, err).WithHint("name another server (--smtp).%s To continue without mail, use \"none\"", relay)
+}
+
+func isAboutLogin(err error) bool {
+	failed, ok := errors.AsType[*api.Error](err)
+	return ok && failed.Hint == notify.LoginAdvice
 }
 
 func (m *mailStep) apply(ctx context.Context, s *setup) error {
@@ -209,6 +266,9 @@ func (m *mailStep) apply(ctx context.Context, s *setup) error {
 	if cmp.Or(m.current.text("credential"), usual) == usual {
 		m.values["credential"] = usual
 		if err := s.ensureCredential(ctx, stagedNotifyCredential, "notify", api.OperatorViewer); err != nil {
+			return err
+		}
+		if err := m.prepareStandby(ctx, s); err != nil {
 			return err
 		}
 	}
