@@ -23,7 +23,7 @@ import (
 var layers = [][]string{
 	{"internal/bringproto", "internal/copies", "internal/memory", "internal/protocol", "internal/rpmfile", "internal/secreturl"},
 	{"api", "internal/backoff", "internal/deltas/chunkdiff", "internal/deltas/compact", "internal/deltas/gziptokens", "internal/lan", "internal/rootoffer", "internal/sockets", "internal/text", "packaging"},
-	{"internal/blocked", "internal/durable", "internal/failover", "internal/failures", "internal/idtoken", "internal/incidents", "internal/netlab", "internal/outbound", "internal/waits", "ratelimit"},
+	{"internal/blocked", "internal/durable", "internal/excluded", "internal/failover", "internal/failures", "internal/idtoken", "internal/incidents", "internal/netlab", "internal/outbound", "internal/waits", "ratelimit"},
 	{"internal/caps", "internal/issuer", "internal/meter", "internal/telemetry", "internal/textfile"},
 	{"internal/configfile", "internal/shortpoll"},
 	{"trust"},

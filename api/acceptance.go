@@ -13,29 +13,49 @@ const (
 	maxAcceptanceReason = 500 // bytes
 )
 
-// AcceptRequest accepts that machines keep security updates back.
+// AcceptRequest accepts that machines keep security updates back, or with Exclude makes them do so.
 type AcceptRequest struct {
-	// Packages are names, or patterns with *.
+	// Packages are names, or patterns with *. In an exclusion each may end with =VERSION, and then means only that version.
 	Packages []string  `json:"packages" cbor:"1,keyasint"`
 	Selector Selector  `json:"selector" cbor:"2,keyasint"`
 	Reason   string    `json:"reason" cbor:"3,keyasint"`
-	Until    time.Time `json:"until" cbor:"4,keyasint"` // when the acceptance ends
+	Until    time.Time `json:"until,omitzero" cbor:"4,keyasint"` // when the acceptance ends; an exclusion needs no end
+	// Exclude makes it an exclusion: no patch set installs the packages on the machines.
+	Exclude bool `json:"exclude,omitempty" cbor:"5,keyasint,omitempty"`
 }
 
 // Validate returns a CodeInvalid error if the request is incomplete or too long.
 func (r AcceptRequest) Validate() error {
+	noun := "exception"
+	if r.Exclude {
+		noun = "exclusion"
+	}
 	if len(r.Packages) == 0 || len(r.Packages) > maxAcceptedPackages {
-		return Errorf(CodeInvalid, "an exception names 1 to %d packages", maxAcceptedPackages).WithHint("use a pattern, such as 'linux-*'")
+		return Errorf(CodeInvalid, "an %s names 1 to %d packages", noun, maxAcceptedPackages).WithHint("use a pattern, such as 'linux-*'")
 	}
 	for _, p := range r.Packages {
-		if len(p) > MaxIDLength || !ValidPackage(strings.ReplaceAll(p, "*", "x")) {
-			return Errorf(CodeInvalid, "%.130q is not the name of a package", p).WithHint("list what is kept back: redflag patches --security")
+		if err := r.validatePackage(p); err != nil {
+			return err
 		}
 	}
 	if strings.TrimSpace(r.Reason) == "" || len(r.Reason) > maxAcceptanceReason || strings.ContainsFunc(r.Reason, unicode.IsControl) {
-		return Errorf(CodeInvalid, "an exception needs a reason: one line of up to %d bytes", maxAcceptanceReason).WithHint("tell auditors why, with --reason")
+		return Errorf(CodeInvalid, "an %s needs a reason: one line of up to %d bytes", noun, maxAcceptanceReason).WithHint("tell auditors why, with --reason")
 	}
 	return r.Selector.Validate()
+}
+
+func (r AcceptRequest) validatePackage(entry string) error {
+	isName := func(name string) bool {
+		return len(name) <= MaxIDLength && ValidPackage(strings.ReplaceAll(name, "*", "x"))
+	}
+	name, version, hasVersion := strings.Cut(entry, "=")
+	switch {
+	case !r.Exclude && !isName(entry):
+		return Errorf(CodeInvalid, "%.130q is not the name of a package", entry).WithHint("list what is kept back: redflag patches --security")
+	case !isName(name), hasVersion && !ValidPackageVersion(version):
+		return Errorf(CodeInvalid, "%.130q is neither the name of a package nor NAME=VERSION", entry).WithHint("list the missing updates: redflag patches")
+	}
+	return nil
 }
 
 // Acceptance is an operator's decision to live without updates that machines keep back. These machines
@@ -49,9 +69,21 @@ type Acceptance struct {
 	WithdrawnBy string `json:"withdrawn_by,omitempty" cbor:"13,keyasint,omitempty"`
 }
 
-// Covers reports whether the acceptance holds for a package at a time, on the machines that it selects.
+// Exclusion is an Acceptance with Exclude that is in force.
+type Exclusion struct {
+	Acceptance
+	// OldAgents lists some of its machines whose agent is too old to leave a package out of a patch set.
+	OldAgents []string `json:"old_agents,omitempty"`
+	// Waiting lists the rollouts that wait on such machines, because their sets have an excluded version.
+	Waiting []string `json:"waiting,omitempty"`
+}
+
+// EndedAt reports whether the acceptance is over at a time.
+func (a *Acceptance) EndedAt(at time.Time) bool { return !a.Until.IsZero() && !at.Before(a.Until) }
+
+// Covers reports whether the acceptance holds for every version of a package at a time, on the machines that it selects.
 func (a *Acceptance) Covers(name string, at time.Time) bool {
-	return !at.Before(a.From) && at.Before(a.Until) && slices.ContainsFunc(a.Packages, func(pattern string) bool {
+	return !at.Before(a.From) && !a.EndedAt(at) && slices.ContainsFunc(a.Packages, func(pattern string) bool {
 		ok, _ := path.Match(pattern, name) // Validate allows no malformed pattern
 		return ok
 	})

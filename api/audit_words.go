@@ -85,6 +85,13 @@ func (r auditedRequest) agents(field, preposition string) string {
 	return preposition + " " + s.String()
 }
 
+func acceptanceWords(r auditedRequest) string {
+	if r.text("exclude", "") != "true" {
+		return "accepted updates that are kept back: " + r.text("reason", "")
+	}
+	return "excluded " + strings.Trim(r.text("packages", "packages"), "[]") + r.agents("selector", " on") + r.phrase(": ", "reason")
+}
+
 func about(text string) func(auditedRequest) string {
 	return func(r auditedRequest) string { return strings.ReplaceAll(text, "{}", r.id) }
 }
@@ -159,7 +166,7 @@ var auditWords = map[string]func(auditedRequest) string{
 	"issuer keys":                     func(r auditedRequest) string { return "stated the keys of the provider " + r.id + ": " + r.detail },
 	"operator recovered":              about("recovered the operator {}"),
 
-	"POST /v1/acceptances":        func(r auditedRequest) string { return "accepted updates that are kept back: " + r.text("reason", "") },
+	"POST /v1/acceptances":        acceptanceWords,
 	"DELETE /v1/acceptances/{id}": about("withdrew the acceptance {}"),
 
 	"POST /v1/events/{id}/acknowledge": about("acknowledged the event {}"),

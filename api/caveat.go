@@ -29,6 +29,7 @@ const (
 	// With these, it lacks them.
 	CaveatKeptBack CaveatCause = "kept_back"
 	CaveatAccepted CaveatCause = "accepted" // all that it lacks is kept back, and has an Acceptance
+	CaveatExcluded CaveatCause = "excluded" // likewise, and one of these is an exclusion
 	CaveatRestart  CaveatCause = "restart_needed"
 )
 
@@ -51,6 +52,7 @@ var caveatMeanings = map[CaveatCause]string{
 	CaveatUnjudged:    "It is missing an update from a source that does not say which of its updates are security updates.",
 	CaveatKeptBack:    "A security update exists, and a setting or a dependency prevents its installation.",
 	CaveatAccepted:    "It is missing only updates that are kept back, and an operator has recorded a temporary exception for them.",
+	CaveatExcluded:    "It is missing only updates that an operator has excluded, or for which there is an exception.",
 	CaveatRestart:     "Updates are installed, but the old code runs until the machine reboots or a service restarts.",
 }
 

@@ -38,7 +38,7 @@ type PatchBlock struct {
 	// Waiting lists the rollouts of other sets that the block keeps from a machine.
 	Waiting []string `json:"waiting,omitempty"`
 	// Missing means that a scan still lists one of Versions as an update, and Security as a security update.
-	// Only the selected machines for which the block holds count.
+	// Only the selected machines for which the block holds count, and no version that is excluded on all of them.
 	Missing  bool `json:"missing"`
 	Security bool `json:"security"`
 	// AwaitsFix means that an operator has done all that can be done, and that only a newer version helps.

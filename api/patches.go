@@ -13,6 +13,8 @@ type Patch struct {
 	Security  bool     `json:"security"`
 	Agents    int      `json:"agents"` // that lack it
 	Held      int      `json:"held"`   // of these, those whose administrator keeps the old version
+	// Excluded counts those of them on which the version is excluded.
+	Excluded int `json:"excluded,omitempty"`
 	// Kept says why the package managers of some of these machines would not install it.
 	Kept []KeptCause `json:"kept,omitempty"`
 	// Since is when a scan first found this version; zero if that is not known.

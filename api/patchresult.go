@@ -67,14 +67,15 @@ type KeptCause string
 
 // The causes. Later versions may add more.
 const (
-	KeptHold    KeptCause = "hold"    // an administrator of the machine keeps the package at its version
-	KeptPin     KeptCause = "pin"     // a pin on the machine keeps the package at its version
-	KeptNeeds   KeptCause = "needs"   // the update needs packages that are not in the set, or in no source; see Companions
-	KeptRemoves KeptCause = "removes" // the update would remove packages; see Removals
-	KeptNewer   KeptCause = "newer"   // the machine has a newer version: something else upgrades the package
-	KeptSource  KeptCause = "source"  // the machine cannot use the package source that offers the update
-	KeptPhased  KeptCause = "phased"  // the distribution offers the update only to some machines so far
-	KeptOther   KeptCause = "other"
+	KeptHold     KeptCause = "hold"     // an administrator of the machine keeps the package at its version
+	KeptPin      KeptCause = "pin"      // a pin on the machine keeps the package at its version
+	KeptNeeds    KeptCause = "needs"    // the update needs packages that are not in the set, or in no source; see Companions
+	KeptRemoves  KeptCause = "removes"  // the update would remove packages; see Removals
+	KeptNewer    KeptCause = "newer"    // the machine has a newer version: something else upgrades the package
+	KeptSource   KeptCause = "source"   // the machine cannot use the package source that offers the update
+	KeptPhased   KeptCause = "phased"   // the distribution offers the update only to some machines so far
+	KeptExcluded KeptCause = "excluded" // an exclusion keeps the version from the machine
+	KeptOther    KeptCause = "other"
 )
 
 // Words returns the cause as people read it.
@@ -88,6 +89,8 @@ func (c KeptCause) Words() string {
 		return "blocked by a dependency"
 	case KeptPhased:
 		return "phased"
+	case KeptExcluded:
+		return "excluded"
 	default:
 		return "kept back"
 	}

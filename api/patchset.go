@@ -263,6 +263,8 @@ type PatchPending struct {
 	Agents  int      `json:"agents"`
 	OnHold  int      `json:"on_hold,omitempty"` // of these, with the package on hold
 	Regions []string `json:"regions"`           // the regions of these machines
+	// Excluded counts those of them on which the version is excluded. They are not in OnHold.
+	Excluded int `json:"excluded,omitempty"`
 	// Installed has some of the versions that the machines have. It is empty for a new package.
 	Installed []string `json:"installed,omitempty"`
 	// Since is when the mesh first saw the version.

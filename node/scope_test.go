@@ -56,6 +56,7 @@ var samples = map[string][]string{
 	"GET /v1/report":                   {"?format=html", "?format=csv", "?format=csv&select=customer%3D@"},
 	"GET /v1/acceptances":              {""},
 	"GET /v1/patchsets":                {""},
+	"GET /v1/exclusions":               {"", "?select=customer%3D@"},
 	"GET /v1/patchsets/blocks":         {"", "?select=customer%3D@"},
 	"GET /v1/policies":                 {"", "?select=customer%3D@"},
 	"GET /v1/packages":                 {"", "?name=lib@"},
@@ -227,6 +228,7 @@ func TestCustomersSeeOnlyTheirOwn(t *testing.T) {
 		require.NoError(t, r.operator.Do(t.Context(), http.MethodPatch, "/v1/agents/"+id+"/labels", api.LabelRequest{Set: map[string]string{"site": "hq"}}, nil))
 	}
 	r.do("/v1/acceptances", api.AcceptRequest{Packages: []string{"openssl"}, Selector: both, Reason: "rival says so", Until: time.Now().Add(time.Hour)}, nil)
+	r.do("/v1/acceptances", api.AcceptRequest{Packages: []string{"driver"}, Selector: both, Reason: "rival says so", Exclude: true}, nil)
 	r.do("/v1/rollouts", api.CreateRolloutRequest{ID: "both", Kind: api.KindScan, Selector: both, Reason: "for rival", Plan: api.Plan{PerSite: 1}}, nil)
 	r.do("/v1/rollouts/both/pause", map[string]string{"reason": "rival is down"}, nil)
 	for i, reason := range []string{"rival-3 of site hq has the turn", "the rollout is paused: rival is down"} { // as released agents repeat them

@@ -126,7 +126,7 @@ func wanted(d *ceremony.Draft) (positions []int) {
 	partial := len(d.Blocked) > 0 || d.Set.Base != "" // it may have a new package without the update that needs it
 	for i, pending := range d.Pending {
 		companion := pending.For != "" || partial && len(pending.Installed) == 0
-		if !companion && pending.Agents > pending.OnHold {
+		if !companion && pending.Agents > pending.OnHold+pending.Excluded {
 			positions = append(positions, i)
 		}
 	}

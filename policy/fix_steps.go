@@ -230,7 +230,7 @@ func (p *planning) install(ctx context.Context) (*Step, error) {
 	if len(wanted(draft)) == 0 {
 		p.Show(draft, nil)
 		return nil, api.Errorf(api.CodeConflict, "no update of the fix can be installed on %s", text.Some(s.Agents, len(s.Agents), mostNamed)).
-			WithHint("see the warnings above; otherwise the package is on hold (redflag patches says so), or the policy leaves it out with except:")
+			WithHint("see the warnings above; otherwise the package is on hold or excluded (redflag patches says so), or the policy leaves it out with except:")
 	}
 	for _, o := range earlier {
 		set, err := readSigned(ctx, p.Client, p.signed, o.Version)

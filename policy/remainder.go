@@ -9,6 +9,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/blocked"
+	"redflag/internal/excluded"
 	"redflag/publish/ceremony"
 )
 
@@ -16,6 +17,7 @@ import (
 const remainderTime = 90 * day
 
 // sendRemainder warns of the policy's blocks, and rolls out what its blocked sets have besides the blocked versions.
+// It does the same for a set that waits on an agent which is too old to leave out an excluded package.
 func (r *run) sendRemainder(ctx context.Context) error {
 	blocks, err := blocked.List(ctx, r.Client, r.terms()...)
 	if err != nil {
@@ -29,12 +31,20 @@ func (r *run) sendRemainder(ctx context.Context) error {
 	if r.out.Result == RolledOut { // that set has it all
 		return nil
 	}
-	for _, name := range r.blockedSets(blocks) {
+	exclusions, err := excluded.List(ctx, r.Client, r.Approval.Machines)
+	if err != nil {
+		return err
+	}
+	var onOldAgents []string
+	for _, e := range exclusions {
+		onOldAgents = append(onOldAgents, e.Waiting...)
+	}
+	for _, name := range r.blockedSets(blocks, onOldAgents) {
 		base, err := r.readSet(ctx, name)
 		if err != nil {
 			return err
 		}
-		free, stops := r.unblocked(base, blocks)
+		free, stops := r.unblocked(base, blocks, exclusions)
 		req := r.rollout(r.extraSetOf(name, "rest", fmt.Sprint(free, stops)))
 		stopped := slices.ContainsFunc(blocks, func(b api.PatchBlock) bool { return b.Set == req.Version }) // its rollout may be forgotten
 		if len(free) == 0 || stopped || r.isUsed(req.Version) {
@@ -48,7 +58,7 @@ func (r *run) sendRemainder(ctx context.Context) error {
 			continue
 		}
 		sent, err := r.send(ctx, req, func() (bool, error) {
-			return r.approveRemainder(ctx, req.Version, &ceremony.Base{Name: name, Set: base}, free)
+			return r.approveRemainder(ctx, req.Version, &ceremony.Base{Name: name, Set: base}, free, slices.Contains(r.blockedSets(nil, onOldAgents), name))
 		})
 		if sent {
 			r.out.Remainder = req.Version
@@ -70,19 +80,21 @@ func (r *run) isForgotten(ctx context.Context, set string) (bool, error) {
 	return slices.ContainsFunc(sets, func(s api.PatchSetStatus) bool { return s.Version == set && time.Since(s.Approved) > day }), err
 }
 
-// blockedSets returns the sets of the dates on which one of the policy's rollouts has caused a block or waits for one,
-// the newest first.
-func (r *run) blockedSets(blocks []api.PatchBlock) (sets []string) {
+// blockedSets returns the sets of the dates on which one of the policy's rollouts has caused a block, waits for one, or
+// is among waiting. The newest comes first.
+func (r *run) blockedSets(blocks []api.PatchBlock, waiting []string) (sets []string) {
+	rollouts := slices.Clone(waiting)
 	for _, b := range blocks {
-		for _, rollout := range append([]string{b.Set}, b.Waiting...) {
-			date, own := r.dateOf(rollout)
-			set := r.setOf(date.Format(time.DateOnly))
-			withdrawn := slices.ContainsFunc(blocks, func(b api.PatchBlock) bool { return b.Set == set && b.Cause == api.BlockWithdrawn })
-			withdrawn = withdrawn || slices.Contains(r.out.Withdrawn, set)
-			recent := own && time.Since(date) < remainderTime
-			if recent && r.isSigned(set) && !withdrawn {
-				sets = append(sets, set)
-			}
+		rollouts = append(append(rollouts, b.Set), b.Waiting...)
+	}
+	for _, rollout := range rollouts {
+		date, own := r.dateOf(rollout)
+		set := r.setOf(date.Format(time.DateOnly))
+		withdrawn := slices.ContainsFunc(blocks, func(b api.PatchBlock) bool { return b.Set == set && b.Cause == api.BlockWithdrawn })
+		withdrawn = withdrawn || slices.Contains(r.out.Withdrawn, set)
+		recent := own && time.Since(date) < remainderTime
+		if recent && r.isSigned(set) && !withdrawn {
+			sets = append(sets, set)
 		}
 	}
 	slices.Sort(sets)
@@ -91,8 +103,9 @@ func (r *run) blockedSets(blocks []api.PatchBlock) (sets []string) {
 }
 
 // unblocked returns the versions of a set that the policy may still approve, and the blocks that it passes for them.
-func (r *run) unblocked(set *api.PatchSet, blocks []api.PatchBlock) (free []api.PackageVersion, passed []string) {
+func (r *run) unblocked(set *api.PatchSet, blocks []api.PatchBlock, exclusions []api.Exclusion) (free []api.PackageVersion, passed []string) {
 	approval := r.approvalFrom(&ceremony.Base{Set: set})
+	approval.Exclusions = exclusions
 	barred := map[api.PackageVersion]bool{}
 	for _, b := range blocks {
 		versions := approval.Barred(b)
@@ -104,14 +117,15 @@ func (r *run) unblocked(set *api.PatchSet, blocks []api.PatchBlock) (free []api.
 		}
 	}
 	for _, p := range set.Packages {
-		if !barred[p.PackageVersion()] && !approval.Rule.Excludes(p.Name) {
+		if !barred[p.PackageVersion()] && !approval.Omits(p.PackageVersion()) {
 			free = append(free, p.PackageVersion())
 		}
 	}
 	return free, passed
 }
 
-func (r *run) approveRemainder(ctx context.Context, set string, base *ceremony.Base, free []api.PackageVersion) (approved bool, err error) {
+// approveRemainder signs a remainder, unless it is needless. With onOldAgents the base counts as coming, but does not come.
+func (r *run) approveRemainder(ctx context.Context, set string, base *ceremony.Base, free []api.PackageVersion, onOldAgents bool) (approved bool, err error) {
 	missing, err := api.List[api.Patch](ctx, r.Client, "/v1/patches", url.Values{"select": r.terms()}, 0)
 	isFree := func(p api.Patch) bool {
 		return slices.ContainsFunc(free, func(v api.PackageVersion) bool { return v.Name == p.Package })
@@ -121,7 +135,7 @@ func (r *run) approveRemainder(ctx context.Context, set string, base *ceremony.B
 	}
 	approval := r.approvalFrom(base)
 	draft, err := r.extraDraft(ctx, approval)
-	if err != nil || isComing(draft) {
+	if err != nil || len(wanted(draft)) == 0 || isComing(draft) && !onOldAgents {
 		return false, err
 	}
 	return true, r.sign(ctx, approval, draft, set)

@@ -28,7 +28,7 @@ type rig struct {
 
 func newRig(t *testing.T) *rig {
 	t.Helper()
-	r := &rig{answers: map[string]any{"/v1/patchsets/blocks": []api.PatchBlock{}}}
+	r := &rig{answers: map[string]any{"/v1/patchsets/blocks": []api.PatchBlock{}, "/v1/exclusions": []api.Exclusion{}}}
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		answer, ok := r.answers[req.URL.Path]
 		if !ok {

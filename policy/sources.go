@@ -23,7 +23,7 @@ func (r *run) checkSources(draft *ceremony.Draft) error {
 	}
 	source := draft.Set.Skipped[0]
 	return api.Errorf(api.CodeUnavailable, "no repository that can be approved has %s; %s is left out: %s", lacking[0], source.URL, source.Reason).
-		WithHint("repair the repository, or leave the package out with except:; runs after %s approve any other updates", r.due.start.Add(sourceTime).Format("15:04 MST"))
+		WithHint("repair the repository, or leave the package out with redflag patches exclude; runs after %s approve any other updates", r.due.start.Add(sourceTime).Format("15:04 MST"))
 }
 
 // noteSources keeps for the report which sources a draft from today's indexes leaves out.

@@ -38,6 +38,9 @@ func (e *Executor) beforeChange(ctx context.Context, t *task, step api.Phase) er
 	if err := e.takeMachine(t); err != nil { // the answer, a scan and the hooks have taken time
 		return err
 	}
+	if e.plannedWithOtherExclusions(t) {
+		return e.changeLater(t)
+	}
 	if held := e.takeLocks(t); held && !e.overridesHolds(t) {
 		return e.changeLater(t)
 	}

@@ -161,6 +161,9 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 			return err
 		},
 	}
+	if job.Stage == install.StageNew && installsSet(t.Entry) {
+		job.Excluded = e.excluded()
+	}
 	job.Confirm = func(ctx context.Context, patient bool) error { return e.confirm(ctx, t, job, patient) }
 	err := e.blame(t, e.runJob(ctx, t, job))
 	t.routeDue = time.Time{}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 
 	"redflag/agent/install"
 	"redflag/agent/journal"
@@ -12,6 +13,7 @@ import (
 	"redflag/agent/process"
 	"redflag/agent/versions"
 	"redflag/api"
+	"redflag/internal/excluded"
 	"redflag/internal/telemetry"
 )
 
@@ -29,13 +31,22 @@ func (e *Executor) prefetchPatches(ctx context.Context, t *task) error {
 		return err
 	}
 	err = e.stageAhead(ctx, t, &install.Job{
-		Progress: install.Progress{New: record}, Log: t.log, Afford: e.affordPackages(t), SkipsEmpty: true,
+		Progress: install.Progress{New: record, Excluded: e.excluded()}, Log: t.log, Afford: e.affordPackages(t), SkipsEmpty: true,
 		Fill: func(w io.Writer) error { return e.copyPayload(w, &record) },
 	})
 	if errors.Is(err, install.ErrUnchanged) {
 		return nil
 	}
 	return err
+}
+
+// excluded returns the packages that are excluded on the machine now.
+func (e *Executor) excluded() excluded.Packages { return excluded.In(e.settings()) }
+
+// plannedWithOtherExclusions reports whether a patch set has to be planned again before it begins.
+func (e *Executor) plannedWithOtherExclusions(t *task) bool {
+	staged := installsSet(t.Entry) && t.Install.Stage == install.StageStaged
+	return staged && !slices.Equal(t.Install.Excluded, e.excluded())
 }
 
 // rehearsePatches reports what the machine would do with a proposed patch set.
@@ -46,7 +57,7 @@ func (e *Executor) rehearsePatches(ctx context.Context, t *task) error {
 	}
 	e.setPhase(t, api.PhaseChecking)
 	out := &process.Tail{}
-	result, err := e.engine.Rehearse(ctx, proposal, out)
+	result, err := e.engine.Rehearse(ctx, proposal, e.excluded(), out)
 	t.Log = &api.ExecutionLog{Stdout: out.String(), Patches: result}
 	if err == nil {
 		t.log.Info("dry run of patch set finished", "packages", result.Installed, "kept_back", len(result.Kept))

@@ -16,6 +16,7 @@ import (
 	"redflag/agent/versions"
 	"redflag/agent/workloads"
 	"redflag/api"
+	"redflag/internal/excluded"
 )
 
 // Stage is a step of an install. Each stage is written to the journal before its work begins.
@@ -73,6 +74,8 @@ type Progress struct {
 	// Release is the release of the operating system before the patch set, which may change it. Agents up to 1.0.0
 	// did not record it.
 	Release string `json:"release,omitempty"`
+	// Excluded are the exclusions with which a patch set is planned. They stay the same once it has begun.
+	Excluded excluded.Packages `json:"excluded,omitempty"`
 	// Upgrade is true if the patch set is a release upgrade. Switched is true once it has changed the machine's
 	// repositories.
 	Upgrade  bool `json:"upgrade,omitempty"`

@@ -75,10 +75,16 @@ func (p *patchInstaller) managerAndJob(job *Job) (packages.Manager, *patchset.Jo
 		return nil, nil, err
 	}
 	work, err := p.patchJob(job, job.New, job.Kept)
-	if err == nil && job.Release != "" {
+	if err != nil {
+		return nil, nil, err
+	}
+	if job.Release != "" {
 		work.LimitTo(job.Release)
 	}
-	return manager, work, err
+	if !job.Kept { // a rollback restores what the machine had
+		work.Excluded = job.Excluded
+	}
+	return manager, work, nil
 }
 
 func readSet(file string) (*api.PatchSet, error) {

@@ -9,6 +9,7 @@ import (
 	"redflag/agent/local"
 	"redflag/agent/packages/patchset"
 	"redflag/api"
+	"redflag/internal/excluded"
 )
 
 // dirRehearsal is the temporary directory of a dry run, beside the installed patch sets.
@@ -16,7 +17,7 @@ const dirRehearsal = "rehearsal"
 
 // Rehearse makes a dry run: it downloads a proposed patch set, which is not signed yet, and reports what installing
 // it would change. It changes nothing on the machine.
-func (e *Engine) Rehearse(ctx context.Context, proposal api.Content, out io.Writer) (*api.PatchResult, error) {
+func (e *Engine) Rehearse(ctx context.Context, proposal api.Content, unwanted excluded.Packages, out io.Writer) (*api.PatchResult, error) {
 	dir := e.Store.Path(api.PatchesArtifact, dirRehearsal)
 	if err := os.RemoveAll(dir); err != nil { // left over from a dry run that was killed
 		return nil, err
@@ -32,6 +33,7 @@ func (e *Engine) Rehearse(ctx context.Context, proposal api.Content, out io.Writ
 	job := &patchset.Job{Rehearsal: true, File: dir + "/set.json", Dir: dir + "/" + dirPatches, Binary: e.Host.Executable, Socket: e.Host.Contents}
 	job.History = e.Store.Path(api.PatchesArtifact, fileHistory)
 	job.Saved = e.Store.Path(api.PatchesArtifact, dirSaved)
+	job.Excluded = unwanted
 	if err := local.New(job.Socket).Get(ctx, proposal, job.File, func(int64) {}); err != nil {
 		return nil, api.Failf(api.ErrorNetwork, "fetch the proposed patch set: %w", err)
 	}

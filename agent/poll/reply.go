@@ -32,6 +32,7 @@ func (p *Poller) handleReply(ctx context.Context, req *api.PollRequest, resp *ap
 	}
 	p.membership.RemoveIncidents(len(req.Incidents))
 	p.updateTrust(ctx, resp)
+	p.takeSettings(resp.Settings) // first, because they have the exclusions for a change that the reply allows
 	accepted, err := p.journal.Accept(toLocalClock(p.membership.VerifyCommands(resp.Commands), resp.Now, time.Now()))
 	if install.IsUnwritable(err) { // the node sends them again
 		p.log.Warn("commands not stored: the disk is full or read-only", telemetry.KeyError, err)
@@ -69,20 +70,31 @@ func (p *Poller) handleReply(ctx context.Context, req *api.PollRequest, resp *ap
 	p.lastIndex, p.cutOff = resp.Index, resp.CutOff
 	changed := p.client.Nodes.Update(resp.Nodes) || resp.StartSpread != p.spread
 	p.spread = resp.StartSpread
-	if resp.Settings != nil && resp.Settings.Version != p.settings.Version {
-		p.settings = *resp.Settings
-		p.cfg.Limits.Apply(p.settings)
-		p.cfg.Logs.Apply(p.settings.Settings())
-		p.Executor.Wake()
-		changed = true
+	if changed {
+		p.saveLastPoll()
 	}
-	if !changed {
-		return nil
-	}
+	return nil
+}
+
+// saveLastPoll keeps the nodes and the settings for the agent's next start. The caller holds p.mu.
+func (p *Poller) saveLastPoll() {
 	if err := p.cfg.Save(nodes.LastPoll{Nodes: p.client.Nodes.FromPolls(), Settings: p.settings, StartSpread: p.spread}); err != nil {
 		p.log.Warn("writing the last poll failed", telemetry.KeyError, err)
 	}
-	return nil
+}
+
+// takeSettings applies the settings of a reply, if they are new.
+func (p *Poller) takeSettings(s *api.AgentSettings) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if s == nil || s.Version == p.settings.Version {
+		return
+	}
+	p.settings = *s
+	p.cfg.Limits.Apply(p.settings)
+	p.cfg.Logs.Apply(p.settings.Settings())
+	p.saveLastPoll()
+	p.Executor.Wake()
 }
 
 // settledReports returns the IDs of the reports that the node has accepted or rejected.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/protocol"
 )
 
 const (
@@ -26,6 +27,13 @@ type Accept struct {
 
 func (Accept) entryType() EntryType { return TypeAccept }
 
+func (e Accept) level() int {
+	if e.Request.Exclude {
+		return protocol.LevelExclusions
+	}
+	return 1
+}
+
 func (e Accept) apply(t *tx) []*api.Error { return single(e.accept(t)) }
 
 func (e Accept) accept(t *tx) *api.Error {
@@ -35,8 +43,8 @@ func (e Accept) accept(t *tx) *api.Error {
 	if encoded, err := marshal(e); err != nil || len(encoded) > maxAcceptanceSize {
 		return api.Errorf(api.CodeInvalid, "the exception is longer than %d bytes", maxAcceptanceSize).WithHint("select the machines by a label")
 	}
-	if left := e.Request.Until.Sub(t.now); left <= 0 || left > longestAcceptance {
-		return api.Errorf(api.CodeInvalid, "an exception must end in the future, and within a year").WithHint("choose another date with --until")
+	if err := e.checkEnd(t.now); err != nil {
+		return err
 	}
 	var all []api.Acceptance
 	t.get(keyAcceptances, &all)
@@ -44,12 +52,26 @@ func (e Accept) accept(t *tx) *api.Error {
 	if len(all) > 0 {
 		next.ID = all[len(all)-1].ID + 1
 	}
-	all = slices.DeleteFunc(all, func(a api.Acceptance) bool { return t.now.Sub(a.Until) > acceptanceKept })
+	all = slices.DeleteFunc(all, func(a api.Acceptance) bool { return a.EndedAt(t.now) && t.now.Sub(a.Until) > acceptanceKept })
 	if len(all) >= maxAcceptances {
 		return api.Errorf(api.CodeConflict, "the cluster has %d exceptions, which it keeps for reports", maxAcceptances).
 			WithHint("each is removed 400 days after its end; accept several packages and machines at a time")
 	}
 	t.put(keyAcceptances, append(all, next))
+	if next.Exclude {
+		t.putExclusions(append(slices.Clone(t.machine.index.exclusions.InForce), next))
+	}
+	return nil
+}
+
+func (e Accept) checkEnd(now time.Time) *api.Error {
+	left := e.Request.Until.Sub(now)
+	switch {
+	case !e.Request.Exclude && (left <= 0 || left > longestAcceptance):
+		return api.Errorf(api.CodeInvalid, "an exception must end in the future, and within a year").WithHint("choose another date with --until")
+	case left <= 0 && !e.Request.Until.IsZero():
+		return api.Errorf(api.CodeInvalid, "an exclusion must end in the future").WithHint("choose another date, or leave out --until")
+	}
 	return nil
 }
 
@@ -68,9 +90,10 @@ func (e WithdrawAcceptance) apply(t *tx) []*api.Error {
 	if i < 0 {
 		return single(api.Errorf(api.CodeNotFound, "there is no exception %d", e.ID).WithHint("list them: redflag patches accept"))
 	}
-	if t.now.Before(all[i].Until) {
+	if !all[i].EndedAt(t.now) {
 		all[i].Until, all[i].WithdrawnBy = t.now.Truncate(time.Second), e.By
 		t.put(keyAcceptances, all)
+		t.endExclusions(func(a api.Acceptance) bool { return a.ID == e.ID })
 	}
 	return single(nil)
 }

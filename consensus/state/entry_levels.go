@@ -174,7 +174,7 @@ func LevelOfBody(value any) int {
 // LevelOfEntry is LevelOfBody for an encoded entry.
 func LevelOfEntry(entry []byte) int {
 	switch typ := TypeOfEntry(entry); typ {
-	case TypePutTrust, TypePublishArtifact, TypeCreateToken, TypeRemoveNode, TypePutOperator, TypePutProvider, TypeCreateRollout, TypeFollowUp, TypeReportPolicy, TypeNoteNotifier, TypeSigned: // these types are rare, and some of their fields need a higher level
+	case TypeAccept, TypePutTrust, TypePublishArtifact, TypeCreateToken, TypeRemoveNode, TypePutOperator, TypePutProvider, TypeCreateRollout, TypeFollowUp, TypeReportPolicy, TypeNoteNotifier, TypeSigned: // these types are rare, and some of their fields need a higher level
 		_, b, err := decodeEntry(entry)
 		if err != nil {
 			return LevelOf(typ) // it is in no log: nodes only propose what they can decode

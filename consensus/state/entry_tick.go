@@ -17,6 +17,7 @@ func (Tick) entryType() EntryType { return TypeTick }
 func (Tick) apply(t *tx) []*api.Error {
 	t.put(keyTick, tickRow{At: t.now})
 	t.expireSettings()
+	t.endExclusions(endedAt(t.now))
 	t.stopAwaitingRuns()
 	t.trim(t.expire(trimPerTick))
 	return single(nil)
@@ -34,6 +35,9 @@ func (m *Machine) TickDue(now time.Time) bool {
 		return false
 	}
 	if next := m.index.settings.nextExpiry; !next.IsZero() && !now.Before(next) {
+		return true
+	}
+	if slices.ContainsFunc(m.index.exclusions.InForce, endedAt(now)) {
 		return true
 	}
 	if slices.ContainsFunc(m.index.assignments, func(a *assignment) bool { return a.awaitedInVain(now) }) {

@@ -196,7 +196,7 @@ func (t *tx) caughtUp(r *rolloutRow, ordinal uint32) {
 		if !a.leadsTo(day) || x.blocking(a.delivery(), ordinal) != nil {
 			continue
 		}
-		omitted := a.set.omittedBy(catchUp)
+		omitted := withoutExcluded(a.set.omittedBy(catchUp), x.exclusions.on(&x.rows[ordinal].Agent))
 		brings := a.set.bringsOneOf(omitted)
 		mayLack := scan.At.IsZero() || slices.ContainsFunc(updates, func(u *Patch) bool { return brings(&u.PackageUpdate) })
 		if len(omitted) > 0 && mayLack {

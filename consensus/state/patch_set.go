@@ -91,6 +91,9 @@ func (x *index) loadPatches(r pebble.Reader) error {
 	if err := x.loadScans(r); err != nil {
 		return err
 	}
+	if err := x.loadExclusions(r); err != nil {
+		return err
+	}
 	if err := x.loadBlocks(r); err != nil {
 		return err
 	}

@@ -34,7 +34,11 @@ func (m *Machine) Blocks(among *api.Selector) []api.PatchBlock {
 		if !agents.Equals(x.all) {
 			missing = missingIn(x.listedBy(agents))
 		}
+		unwanted := x.excludedOnAll(agents)
 		for _, v := range b.Versions {
+			if unwanted.Has(v.Name, v.Version) {
+				continue
+			}
 			security, lacked := missing[v]
 			one.Missing = one.Missing || lacked
 			one.Security = one.Security || security

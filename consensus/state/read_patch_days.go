@@ -62,7 +62,8 @@ func (m *Machine) HasMissed(agentID, rolloutID string) bool {
 type ComingSet struct {
 	Rollout string
 	Set     string
-	Has     func(api.PackageVersion) bool
+	// Has is false for a version that is excluded on the machine.
+	Has func(api.PackageVersion) bool
 }
 
 // ComingSets returns the described sets that will reach an agent without a person's help, now or in a later wave.
@@ -74,7 +75,10 @@ func (m *Machine) ComingSets(agentID string) (sets []ComingSet) {
 	for _, a := range m.index.assignments {
 		bringsUpdates := a.set != nil && !a.set.upgrades()
 		if known && bringsUpdates && m.index.isComing(a, ordinal) {
-			sets = append(sets, ComingSet{Rollout: a.row.Rollout, Set: a.row.Version, Has: a.set.has})
+			set := a.set
+			kept := m.index.exclusions.on(&m.index.rows[ordinal].Agent)
+			has := func(v api.PackageVersion) bool { return set.has(v) && !kept.Has(v.Name, v.Version) }
+			sets = append(sets, ComingSet{Rollout: a.row.Rollout, Set: a.row.Version, Has: has})
 		}
 	}
 	return sets

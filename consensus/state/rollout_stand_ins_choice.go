@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"strings"
 
 	"github.com/RoaringBitmap/roaring/v2"
 
@@ -43,14 +44,22 @@ func falseFirst(a, b bool) int {
 // that have no scan too.
 func (t *tx) lackers(a *activeRollout, wanted map[api.PackageVersion]bool, unscanned bool) (all []lacker) {
 	x := t.machine.index
-	count := t.updateCounter(x.setOf(&a.row).bringsOneOf(wanted))
+	counters := map[string]func(string, listedUpdates) int{} // by the exclusions of a machine, which cannot prove those
+	count := func(agent *api.Agent, listed listedUpdates) int {
+		kept := x.exclusions.on(agent)
+		key := strings.Join(kept, " ")
+		if counters[key] == nil {
+			counters[key] = t.updateCounter(x.setOf(&a.row).bringsOneOf(withoutExcluded(wanted, kept)))
+		}
+		return counters[key](agent.ID, listed)
+	}
 	next := x.nextNamedWave(a)
 	for _, ordinal := range roaring.And(a.waiting, x.all).ToArray() {
 		agent := &x.rows[ordinal].Agent
 		l := lacker{ordinal: ordinal, offline: a.offline.Contains(ordinal), late: !next.Contains(ordinal)}
 		listed, scanned := x.updates[ordinal]
 		if scanned {
-			l.lacks = count(agent.ID, listed)
+			l.lacks = count(agent, listed)
 		}
 		unknown := unscanned && !scanned
 		if l.lacks == 0 && !unknown {

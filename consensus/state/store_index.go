@@ -33,6 +33,8 @@ type index struct {
 	down         *downIndex
 	shared       *sharedIndex
 
+	exclusions exclusionsRow // replaced, never changed
+
 	sets     map[string]*patchSet    // the described ones, by name
 	blocks   []*block                // the oldest first
 	systems  map[uint32]*systemFacts // of each agent's last scan

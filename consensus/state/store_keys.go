@@ -64,6 +64,7 @@ var (
 	keyAuditHead   = metaKey("audit_head")
 	keyAuditSpan   = metaKey("audit_span")
 	keyBackup      = metaKey("backup")
+	keyExclusions  = metaKey("exclusions")
 	keyCluster     = metaKey("cluster")
 	keyEventHead   = metaKey("event_head")
 	keyFirstLevel  = metaKey("first_level")

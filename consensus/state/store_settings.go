@@ -238,7 +238,7 @@ func (m *Machine) SettingsFor(t api.SettingsTarget) api.Settings {
 	x := m.index.settings
 	version := x.version()
 	if ordinal, ok := m.index.ordinals[t.Agent]; ok {
-		version = max(version, m.index.rows[ordinal].Settings)
+		version = max(version, m.index.rows[ordinal].Settings, m.index.exclusions.Changed)
 	}
 	if cluster, ok := x.rows[string(api.LayerCluster)]; ok && len(x.rows) == 1 { // a poll asks four times
 		return api.Settings{Version: version, Values: cluster.row.Values}

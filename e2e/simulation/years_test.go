@@ -229,14 +229,13 @@ func (y *years) oneBadOfTwenty() {
 
 	require.NotContains(y.T, y.follow(rollback), simtest.FailureMark)
 	y.within(1, "the rollback", func() bool { return !y.Machine(canary).Record().Unhealthy() })
-	require.Contains(y.T, y.awaitAdvice(api.EventUpdatesBlocked), "name the bad package under except:")
-	y.playAll("policy monthly except=" + bad.Name)
+	require.Contains(y.T, y.awaitAdvice(api.EventUpdatesBlocked), "redflag patches exclude PACKAGE=VERSION")
+	y.playAll("redflag patches exclude " + bad.Name + "=" + fmt.Sprint(bad.Version) + " --to all --reason crashes")
 	y.requireFixes(3)
 	for _, c := range y.newJudge().installs(bad, time.Now()) {
 		require.Equal(y.T, canary, c.on.Name, "no second machine fails")
 	}
 	y.requireRules()
-	y.playAll("policy monthly except=")
 	y.fix(bad.Name) // for the next patch day
 }
 

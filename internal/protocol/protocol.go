@@ -22,6 +22,8 @@ const (
 	Restarts = 5
 	// Fixes is the number from which an agent follows api.Terms.IgnoreWindowsUntil.
 	Fixes = Restarts
+	// Exclusions is the number from which an agent keeps the packages back that are excluded on its machine.
+	Exclusions = Restarts
 
 	// Current is the number of this version.
 	Current = Restarts
@@ -42,6 +44,9 @@ const LevelRestarts = 13
 
 // LevelIgnoreWindows is the level of the log from which a rollout can lift the maintenance windows.
 const LevelIgnoreWindows = 13
+
+// LevelExclusions is the level of the log from which nodes know exclusions.
+const LevelExclusions = 13
 
 // Of returns the number of the other side: the one that it has sent, or else by whether it knows the features of Terms.
 func Of(sent int, terms bool) int {

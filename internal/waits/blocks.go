@@ -26,6 +26,8 @@ func NameVersions(versions []api.PackageVersion) string {
 	return text.Head(text.Some(names, len(names), namedVersions), maxVersionsText)
 }
 
+const excludeBad = "redflag patches exclude PACKAGE=VERSION --to all --reason TEXT"
+
 // BlockAdvice returns the next step for the versions that a stopped rollout blocks. It moves on with each step taken:
 // from the rollback to leaving out the bad package, and from there to waiting for its fix.
 func BlockAdvice(b *api.PatchBlock) string {
@@ -37,13 +39,13 @@ func BlockAdvice(b *api.PatchBlock) string {
 	case b.Cause == api.BlockHalted:
 		return HaltAdvice(b.Rollout, true)
 	case b.AwaitsFix && b.Policy != "":
-		return "wait for a newer version, which policy " + b.Policy + " installs unless its except: names the package" + unblock
+		return "wait for a newer version, which policy " + b.Policy + " installs unless the whole package is excluded" + unblock
 	case b.AwaitsFix:
 		return "wait for a newer version, which is not blocked" + unblock
 	case b.Policy != "":
-		return "name the bad package under except: in the file of policy " + b.Policy + ", so that the other updates go on" + unblock
+		return "exclude the bad version, so that policy " + b.Policy + " goes on with the other updates: " + excludeBad + unblock
 	}
-	return "approve the updates again without the bad package: redflag patches approve NAME --security --except BAD-PACKAGE" + unblock
+	return "exclude the bad version, and approve the other updates again: " + excludeBad + unblock
 }
 
 // HaltAdvice returns the next step for a rollout that has halted for failures. It names the resume last, because that

@@ -48,6 +48,7 @@ var rules = []func(*facts) verdict{
 	unknown,
 	scheduled,
 	accepted,
+	excluded,
 	notManaged,
 	awaitsPatchSet,
 }
@@ -179,6 +180,22 @@ func accepted(f *facts) verdict {
 		return verdict{}
 	}
 	return newVerdict(api.ConditionScheduled, f.Since, missingWords(f.Accepted)+"; an operator has accepted that until "+f.AcceptedUntil.Format(time.DateOnly), "")
+}
+
+func excluded(f *facts) verdict {
+	if len(f.Excluded) == 0 {
+		return verdict{}
+	}
+	return newVerdict(api.ConditionScheduled, f.Since, exclusionWords(f), "")
+}
+
+// exclusionWords leaves out the reason, which not every reader may see.
+func exclusionWords(f *facts) string {
+	words := missingWords(f.Excluded) + "; an operator has excluded that"
+	if len(f.Excluded) == 1 && !f.Exclusion.Until.IsZero() {
+		words += " until " + f.Exclusion.Until.Format(time.DateOnly)
+	}
+	return words + " (see redflag patches exclude)"
 }
 
 // lacks returns what a machine lacks as if there were no plan for it, and the plan. A restart that nobody has planned

@@ -34,7 +34,7 @@ func (pl *Polls) turnSite(agent *api.Agent, addr string) state.Site {
 func (pl *Polls) takeChanges(ctx context.Context, g *gate, site state.Site, progress []api.Progress, resp *api.PollResponse) (soon bool, err error) {
 	budget := maxChanges
 	for _, p := range progress {
-		outside := pl.outside(g, p.CommandID)
+		outside := pl.stopsOld(g, p.CommandID)
 		if p.Change == nil && p.Waiting == "" { // one that is downloading must know of a stop before it loses its link
 			if why := cmp.Or(pl.replica.State().Verdict(p.CommandID, nil), outside); why.Code != "" {
 				resp.Waiting = append(resp.Waiting, waits.Of(p.CommandID, why))

@@ -1,6 +1,7 @@
 package polls
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -24,7 +25,8 @@ type gate struct {
 	restarts    func(kind api.Kind, artifact, version string) api.RebootPolicy
 	// restartsServices is that of metadata.Metadata.
 	restartsServices func(artifact, version string) []string
-	// hasForeignSource and isUpgrade are those of state.Machine.
+	// hasForeignSource, isUpgrade and excludedIn are those of state.Machine.
+	excludedIn       func(agentID, set string) string
 	hasForeignSource func(agentID, set string) bool
 	isUpgrade        func(set string) bool
 	// binding is the result of state.Machine.BindingFreezes.
@@ -42,7 +44,11 @@ func (g *gate) closed(c *api.Command, plan *api.Plan, payload int64) api.Wait {
 	} else if g.followsTerms && readiness != nil && readiness.WindowOpen != nil && !*readiness.WindowOpen {
 		g.timed[c.ID] = func(time.Time) bool { return false } // the agent polls when its own window opens
 	}
+	tooOld := g.wouldIgnoreExclusion(c.Kind, c.Artifact, c.Version)
 	switch {
+	case tooOld.Code != "":
+		g.timed[c.ID] = func(time.Time) bool { return false }
+		return tooOld
 	case g.wouldRejectUpgrade(c):
 		g.timed[c.ID] = func(time.Time) bool { return false }
 		return waits.Because(waits.Unsupported, rejectsUpgrade)
@@ -102,6 +108,18 @@ func (pl *Polls) outside(g *gate, commandID string) api.Wait {
 		return g.calendar(rolloutID, kind, &plan).Closed(g.seen.LastPoll)
 	}
 	return api.Wait{}
+}
+
+// stopsOld returns why an agent that has a command already must not begin it, for a reason that it cannot know.
+func (pl *Polls) stopsOld(g *gate, commandID string) api.Wait {
+	if g.seen.Protocol >= protocol.Exclusions {
+		return pl.outside(g, commandID)
+	}
+	set := pl.replica.State().SetOfCommand(commandID)
+	if set == "" {
+		return pl.outside(g, commandID)
+	}
+	return cmp.Or(g.wouldIgnoreExclusion(api.KindInstall, api.PatchesArtifact, set), pl.outside(g, commandID))
 }
 
 // mustAsk makes such an agent begin its new commands only with a node's answer.

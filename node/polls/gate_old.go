@@ -74,12 +74,35 @@ func cannotRestart(services []string) string {
 	return "the agent is too old to restart " + strings.Join(services, ", ") + "; upgrade the agent"
 }
 
+// wouldIgnoreExclusion returns why an agent below protocol.Exclusions must not begin a command, or no wait.
+func (g *gate) wouldIgnoreExclusion(kind api.Kind, artifact, version string) api.Wait {
+	installsSet := kind == api.KindInstall && artifact == api.PatchesArtifact
+	if !installsSet || g.seen.Protocol >= protocol.Exclusions {
+		return api.Wait{}
+	}
+	what := g.excludedIn(g.seen.AgentID, version)
+	if what == "" {
+		return api.Wait{}
+	}
+	return waits.Because(waits.Unsupported, "the agent is too old to leave out "+what+", which is excluded; upgrade the agent, or use a set without it")
+}
+
 // oldForms are the bits of a version of settings that say for which year waits.OldSettings has made them. No log index has
 // these. So an agent gets its settings again each year, and when it is upgraded.
 const (
 	oldFormsShift = 52
 	oldForms      = (1<<11 - 1) << oldFormsShift
 )
+
+// settingsToSend returns the settings of an agent with its exclusions, or nil if it has that version of them. The
+// exclusions are read after the version, so they are never older than it says.
+func (pl *Polls) settingsToSend(seen *api.Presence, settings api.Settings, has uint64) *api.AgentSettings {
+	out := newSettings(seen, settings, has)
+	if out != nil {
+		pl.replica.State().Excluded(seen.AgentID).AddTo(out)
+	}
+	return out
+}
 
 // newSettings returns the settings of an agent in a form that it knows, or nil if it has that version of them.
 func newSettings(seen *api.Presence, settings api.Settings, has uint64) *api.AgentSettings {

@@ -176,6 +176,7 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 	g := &gate{seen: seen, settings: settings, followsTerms: announces, hasOldForms: req.SettingsVersion&oldForms != 0, restarts: pl.metadata.Restarts, timed: openings{}}
 	g.hasForeignSource = pl.replica.State().HasForeignSource
 	g.restartsServices = pl.metadata.RestartsServices
+	g.excludedIn = pl.replica.State().ExcludedIn
 	g.isUpgrade = pl.replica.State().IsUpgrade
 	g.binding = pl.replica.State().BindingFreezes(id.ID, seen.LastPoll)
 	if announces {
@@ -214,7 +215,8 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 	if err := pl.members.SignCommands(&resp); err != nil {
 		return nil, err
 	}
-	resp.Settings = newSettings(seen, settings, req.SettingsVersion)
+	// Read again: a change that this answer lets begin must know every exclusion that was recorded before.
+	resp.Settings = pl.settingsToSend(seen, pl.replica.State().SettingsFor(self.Target()), req.SettingsVersion)
 	pl.schedule(seen, settings, delays{inLine: inLine, waiting: waiting, timed: g.timed, turnSoon: turnSoon}, &resp)
 	if !soakEnds.IsZero() { // only a poll can end the soak
 		resp.NextPoll = min(resp.NextPoll, api.Duration(max(soakEnds.Sub(seen.LastPoll), settings.Duration(api.SettingPollPending))))

@@ -26,7 +26,7 @@ func (a *Approval) readBlocks(ctx context.Context) (err error) {
 }
 
 // passes reports whether the approval goes on in spite of a block. A person's does, after a warning. A policy's does only
-// if the block is its own, and a person has named the culprit in its exceptions.
+// if the block is its own, and a person has named the culprit.
 func (a *Approval) passes(b api.PatchBlock) bool {
 	switch {
 	case a.Policy == "":
@@ -36,7 +36,7 @@ func (a *Approval) passes(b api.PatchBlock) bool {
 	case a.Base.catchesUp() && !slices.Contains(a.Base.Set.Passes, b.ID): // a catch-up has no canaries
 		return false
 	}
-	return slices.ContainsFunc(b.Versions, func(v api.PackageVersion) bool { return a.Rule.Excludes(v.Name) })
+	return slices.ContainsFunc(b.Versions, func(v api.PackageVersion) bool { return a.blames(b, v) })
 }
 
 // Barred returns the versions of a block that the approval must leave out.
@@ -45,7 +45,7 @@ func (a *Approval) Barred(b api.PatchBlock) []api.PackageVersion {
 	case a.Policy == "":
 		return nil
 	case a.passes(b):
-		return slices.DeleteFunc(slices.Clone(b.Versions), func(v api.PackageVersion) bool { return !a.Rule.Excludes(v.Name) })
+		return slices.DeleteFunc(slices.Clone(b.Versions), func(v api.PackageVersion) bool { return !a.blames(b, v) })
 	case a.Base == nil && a.outOfScope(b):
 		return nil
 	}
@@ -142,7 +142,7 @@ func (a *Approval) notePasses(d *Draft) {
 // so they name no culprit.
 func (a *Approval) excepted(d *Draft) (names []string) {
 	for _, p := range d.Set.Packages {
-		if a.Policy == "" && a.Rule.Excludes(p.Name) {
+		if a.Policy == "" && (a.Rule.Excludes(p.Name) || a.namesAsBad(p)) {
 			names = append(names, p.Name)
 		}
 	}

@@ -41,10 +41,10 @@ func (a *Approval) fileOf(x offer, hint api.Content) api.Content {
 }
 
 // grow adds to a draft the updates that belong to one of its packages, including packages that grow
-// has just added, and returns the added updates. The operator's exceptions, canaries and blocks still apply.
+// has just added, and returns the added updates. The operator's exceptions, exclusions, canaries and blocks still apply.
 func (a *Approval) grow(d *api.PatchDraft, updates []update, belongs func(u update, x, to offer) bool) (added []update) {
 	updates = slices.DeleteFunc(slices.Clone(updates), func(u update) bool {
-		withheld := a.Rule.Excludes(u.Name) || u.pending.Untested || a.barredBy(u.PatchPackage) != ""
+		withheld := a.omitsUpdate(u) || u.pending.Untested || a.barredBy(u.PatchPackage) != ""
 		return withheld || len(a.offered.find(u.PatchPackage)) == 0
 	})
 	for i := 0; i < len(d.Set.Packages); i++ {

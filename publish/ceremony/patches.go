@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/excluded"
 	"redflag/internal/failover"
 	"redflag/internal/sources/repomd"
 	"redflag/publish"
@@ -51,6 +52,8 @@ type Approval struct {
 	Policy string
 	// Base is nil unless the policy approves from the indexes of an earlier set.
 	Base *Base
+	// Exclusions is set by Draft to those in force for any of Machines.
+	Exclusions []api.Exclusion
 
 	blocks   []api.PatchBlock
 	barred   map[suspect]string // the ID of the block
@@ -86,6 +89,8 @@ type Draft struct {
 	// Versions of each are these updates.
 	Blocked []api.PatchBlock `json:"blocked,omitempty"`
 	Passed  []api.PatchBlock `json:"passed,omitempty"`
+	// Excluded has the exclusions for which updates are left out. The Packages of each are these updates.
+	Excluded []api.Exclusion `json:"excluded,omitempty"`
 }
 
 // drop removes packages from a draft, and returns them.
@@ -124,8 +129,12 @@ func (a *Approval) Draft(ctx context.Context) (*Draft, error) {
 	if err := a.readBlocks(ctx); err != nil {
 		return nil, err
 	}
+	var err error
+	if a.Exclusions, err = excluded.List(ctx, a.Client, a.Machines); err != nil {
+		return nil, err
+	}
 	var d api.PatchDraft
-	err := failover.Do(ctx, a.Client, func() (err error) {
+	err = failover.Do(ctx, a.Client, func() (err error) {
 		d, err = a.request(ctx)
 		return err
 	})
@@ -154,6 +163,7 @@ func (a *Approval) Draft(ctx context.Context) (*Draft, error) {
 	for _, p := range out.drop(a.stopped) {
 		out.Stopped = append(out.Stopped, p.Name+" "+p.Version)
 	}
+	a.dropExcluded(out)
 	a.dropBlocked(out)
 	a.complete(&out.PatchDraft)
 	a.account(out)

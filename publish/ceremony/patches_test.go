@@ -29,9 +29,10 @@ import (
 // lyingNode answers an operator who approves updates. It sends the indexes and package lists of the
 // sources, and may claim something else in its draft.
 type lyingNode struct {
-	files  map[string][]byte // by SHA-256
-	draft  api.PatchDraft
-	blocks []api.PatchBlock
+	exclusions []api.Exclusion
+	files      map[string][]byte // by SHA-256
+	draft      api.PatchDraft
+	blocks     []api.PatchBlock
 	// answer returns the result of the machines that rehearse.
 	answer func(proposed *api.PatchSet) *api.PatchResult
 
@@ -52,6 +53,8 @@ func (n *lyingNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		answer(n.draft)
 	case r.URL.Path == "/v1/patchsets/blocks":
 		answer(n.blocks)
+	case r.URL.Path == "/v1/exclusions":
+		answer(n.exclusions)
 	case r.URL.Path == "/v1/patchsets/proposal":
 		b, _ := io.ReadAll(r.Body)
 		n.proposed = api.PatchSet{}

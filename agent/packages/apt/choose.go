@@ -94,7 +94,7 @@ func (j *job) choose(ctx context.Context) (take []choice, err error) {
 // chooseNew chooses the version of a package that an update may need.
 func (j *job) chooseNew(key string, set approved, p policy) {
 	if at := p.rank(p.candidate); at >= 0 { // no candidate means that the machine's preferences forbid the package
-		if v := set.newest(p.versions, p.versions[at].priority); v != "" {
+		if v := set.newest(p.versions, p.versions[at].priority); v != "" && !j.Excluded.Has(set[0].Name, v) {
 			j.newPackages[key] = v
 		}
 	}
@@ -113,6 +113,9 @@ func (j *job) chooseFor(have dpkg.Package, set approved, p policy) api.PackageCh
 		c.Version = set.newest(upgrades, upgrades[0].priority)
 	}
 	switch {
+	case j.Excludes(c):
+		j.plan.KeepExcluded(c)
+		c.Version = ""
 	case c.Version != "" && have.Hold:
 		j.plan.KeepBack(c, api.KeptHold, "on hold: apt-mark unhold "+j.key(c.Name, c.Arch)+" allows the update")
 		c.Version = ""

@@ -32,7 +32,7 @@ func (j *job) explain(ctx context.Context, c *choice) bool {
 		return false
 	}
 	if needs, removes := j.Beyond(changes); len(needs)+len(removes) > 0 {
-		j.plan.KeepBeyond(c.PackageChange, needs, removes)
+		j.KeepBeyond(j.plan, c.PackageChange, needs, removes)
 		return false
 	}
 	if c.removes = slices.DeleteFunc(changes, func(x api.PackageChange) bool { return x.Version != "" }); len(c.removes) == 0 {

@@ -77,6 +77,9 @@ func (j *job) planUpgrade(ctx context.Context) error {
 	if len(j.plan.Changes) == 0 {
 		return j.notReady("apt would keep the old release: check the machine's sources and its pins in /etc/apt/preferences.d")
 	}
+	if unwanted := j.ExcludedOf(j.plan.Changes); len(unwanted) > 0 {
+		return j.notReady("apt would install " + patchset.Names(unwanted) + ", which is excluded: withdraw the exclusion, or leave the machine out")
+	}
 	needs, err := j.measure(ctx)
 	if err != nil {
 		return err

@@ -21,10 +21,14 @@ func (j *Job) Beyond(changes []api.PackageChange) (needs, removes []api.PackageC
 	return needs, removes
 }
 
-// Allows reports whether the operator's signature covers a change.
+// Allows reports whether the operator's signature covers a change, and no exclusion forbids it. A release upgrade cannot
+// leave a package out, so its exclusions are checked once, before it begins.
 func (j *Job) Allows(c api.PackageChange) bool {
 	if c.Version == "" {
 		return slices.Contains(j.Set.Removals, c.Name)
+	}
+	if j.Excludes(c) && j.Set.Upgrade == nil {
+		return false
 	}
 	return c.Installed == "" && !j.Set.Closed || slices.ContainsFunc(j.Set.Packages, func(p api.PatchPackage) bool {
 		return p.Name == c.Name && p.Version == c.Version && SameArch(p.Arch, c.Arch)
@@ -68,7 +72,11 @@ func (p *Plan) Fail(c api.PackageChange, reason string) {
 }
 
 // KeepBeyond notes an update that needs changes beyond the set.
-func (p *Plan) KeepBeyond(c api.PackageChange, needs, removes []api.PackageChange) {
+func (j *Job) KeepBeyond(p *Plan, c api.PackageChange, needs, removes []api.PackageChange) {
+	if unwanted := j.ExcludedOf(needs); len(unwanted) > 0 {
+		p.KeepBack(c, api.KeptNeeds, "needs "+Names(unwanted)+", which is excluded")
+		return
+	}
 	for _, changes := range [][]api.PackageChange{needs, removes} {
 		for i := range changes {
 			changes[i].For = c.Name

@@ -40,7 +40,10 @@ func (j *Job) KeepLoneShim(p *Plan, offered []api.PackageChange) (shim []api.Pac
 		return nil, ""
 	}
 	cause, advice := api.KeptOther, "shim follows once the machine can install that"
-	if needs, _ := j.Beyond(lacking); len(needs) > 0 {
+	if len(j.ExcludedOf(lacking)) > 0 {
+		cause = api.KeptNeeds
+		advice = "that is excluded"
+	} else if needs, _ := j.Beyond(lacking); len(needs) > 0 {
 		cause, advice = api.KeptNeeds, "approve that too"
 		for i := range needs {
 			needs[i].For = shim[0].Name

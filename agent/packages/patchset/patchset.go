@@ -15,6 +15,7 @@ import (
 
 	"redflag/agent/local"
 	"redflag/api"
+	"redflag/internal/excluded"
 )
 
 const (
@@ -33,6 +34,8 @@ type Job struct {
 	Foreign []api.SkippedSource
 	// Confined says that only packages count that the machine verifies with its own keys; see api.Install.
 	Confined bool
+	// Excluded are the packages that the machine keeps back, although Set may have them.
+	Excluded excluded.Packages
 	// Back says that the versions are older than the installed ones.
 	Back bool
 	// Undo is what remains to be done of a whole rollback. Set allows exactly these changes.

@@ -25,6 +25,10 @@ func (j *job) solve(ctx context.Context) error {
 		return nil
 	}
 	wanted, err := j.solver.Choose(ctx, offered)
+	for _, c := range j.ExcludedOf(wanted) {
+		j.plan.KeepExcluded(c)
+	}
+	wanted = slices.DeleteFunc(wanted, j.Excludes)
 	for err == nil && len(wanted) > 0 {
 		if err := j.planAnew(ctx, wanted); err != nil {
 			return fmt.Errorf("plan the upgrade: %w", err)
@@ -180,7 +184,7 @@ func (j *job) fit(ctx context.Context, some []api.PackageChange) error {
 	if t.problem != "" || t.refused != "" {
 		j.plan.KeepBack(some[0], api.KeptOther, problem)
 	} else {
-		j.plan.KeepBeyond(some[0], t.needs, t.removes)
+		j.KeepBeyond(j.plan, some[0], t.needs, t.removes)
 	}
 	return nil
 }

@@ -23,11 +23,7 @@ func (c *Compliance) acceptances(ctx context.Context) []api.Acceptance {
 	v := view.Of(ctx, c.Replica)
 	all := slices.DeleteFunc(c.Replica.State().Acceptances(), func(a api.Acceptance) bool { return !v.Any(a.Selector.Matches) })
 	for i := range all {
-		if a := &all[i]; !v.Owned(a.Selector, a.From) {
-			a.By = v.Author(a.By)
-			a.WithdrawnBy = v.Author(a.WithdrawnBy)
-			a.Selector, a.Reason = v.Selector(a.Selector), view.Withheld
-		}
+		all[i] = v.Acceptance(all[i])
 	}
 	return all
 }
@@ -59,7 +55,7 @@ func (c *Compliance) Accept(r *http.Request, req api.AcceptRequest) (any, error)
 		return nil, err
 	}
 	for _, a := range slices.Backward(c.Replica.State().Acceptances()) {
-		if a.By == entry.By && a.Reason == req.Reason && slices.Equal(a.Packages, req.Packages) {
+		if a.By == entry.By && a.Exclude == req.Exclude && a.Reason == req.Reason && slices.Equal(a.Packages, req.Packages) {
 			return a, nil
 		}
 	}
@@ -68,9 +64,9 @@ func (c *Compliance) Accept(r *http.Request, req api.AcceptRequest) (any, error)
 
 // repeats reports whether req asks for what an acceptance in force already says.
 func repeats(req api.AcceptRequest, a *api.Acceptance, now time.Time) bool {
-	inForce := a.WithdrawnBy == "" && now.Before(a.Until)
+	inForce := a.WithdrawnBy == "" && !a.EndedAt(now)
 	sameSubject := slices.Equal(a.Packages, req.Packages) && a.Selector.Contains(req.Selector) && req.Selector.Contains(a.Selector)
-	sameTerms := a.Reason == req.Reason && a.Until.Equal(req.Until)
+	sameTerms := a.Exclude == req.Exclude && a.Reason == req.Reason && a.Until.Equal(req.Until)
 	return inForce && sameSubject && sameTerms
 }
 

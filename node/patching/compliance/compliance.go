@@ -103,15 +103,15 @@ func (c *Compliance) Routes() []web.Route {
 			Media: "application/octet-stream", Query: []string{"select", "by", "days", "month", "limit_days", "format"},
 		}},
 		{Pattern: "GET /v1/acceptances", Caller: web.Operators, Sight: web.Scoped, Handler: c.ListAcceptances, Doc: web.Doc{
-			ID: "listAcceptances", Summary: "The decisions to live without updates that machines keep back, also those that have ended",
+			ID: "listAcceptances", Summary: "The decisions to live without updates that machines keep back, and the exclusions, also those that have ended",
 			Out: []api.Acceptance{},
 		}},
 		{Pattern: "POST /v1/acceptances", Caller: web.Operators, Sight: web.Scoped, Handler: web.WithBody(c.Accept), Doc: web.Doc{
-			ID: "createAcceptance", Summary: "Accept until a date that machines keep security updates back",
+			ID: "createAcceptance", Summary: "Accept until a date that machines keep security updates back, or exclude packages",
 			In: api.AcceptRequest{}, Out: api.Acceptance{},
 		}},
 		{Pattern: "DELETE /v1/acceptances/{id}", Caller: web.Operators, Sight: web.Scoped, Handler: c.WithdrawAcceptance, Doc: web.Doc{
-			ID: "withdrawAcceptance", Summary: "End an exception now",
+			ID: "withdrawAcceptance", Summary: "End an exception or an exclusion now",
 		}},
 	}
 }

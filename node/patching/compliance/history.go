@@ -102,6 +102,9 @@ func (h *history) share(gaps []gap) {
 			if f.Kept != "" {
 				fmt.Fprintln(sum, f.Kept, f.KeptSince, f.KeptUntil)
 			}
+			if f.Replaced != "" {
+				fmt.Fprintln(sum, f.Replaced, f.ReplacedAt)
+			}
 		}
 		if g.Set = base64.RawURLEncoding.EncodeToString(sum.Sum(nil)[:12]); h.sets[g.Set] == nil {
 			h.sets[g.Set] = g.fixes

@@ -15,10 +15,12 @@ const NeverScanned = "it has not been scanned yet"
 
 // Record is what the history says about a machine at present.
 type Record struct {
-	// Missing has the security updates that the machine lacks, the oldest first, except for those in Accepted.
-	Missing, Accepted []Update
+	// Missing has the security updates that the machine lacks, the oldest first, except for those in Accepted and Excluded.
+	Missing, Accepted, Excluded []Update
 	// AcceptedUntil is when the first exception ends.
 	AcceptedUntil time.Time
+	// Exclusion is that of the first update in Excluded.
+	Exclusion *api.Acceptance
 	// Restart says why installed updates do not run yet, or is "".
 	Restart string
 	// Since is when the machine began to lack one of these updates or the restart. Overdue says that this is too long ago.
@@ -37,7 +39,7 @@ type Record struct {
 type Update struct {
 	api.PackageVersion
 	Kept  api.KeptCause
-	Since time.Time // since when the machine has lacked it
+	Since time.Time // since when the machine has lacked it, not counting the time of exclusions
 	// needed is the first version that had the fix.
 	needed string
 }
@@ -123,11 +125,17 @@ func (m *machine) addUpdates(r *Record, now int64) {
 			u.Since = utc(g.Since)
 			a := m.acceptance(f, now)
 			if a == nil {
+				u.Since = utc(m.clockStart(&g, f, now))
 				r.Missing = append(r.Missing, u)
 				continue
 			}
-			if len(r.Accepted) == 0 {
+			if len(r.Accepted)+len(r.Excluded) == 0 {
 				r.Since = utc(g.Since)
+			}
+			if a.Exclude {
+				r.Exclusion = cmp.Or(r.Exclusion, a)
+				r.Excluded = append(r.Excluded, u)
+				continue
 			}
 			if len(r.Accepted) == 0 || a.Until.Before(r.AcceptedUntil) {
 				r.AcceptedUntil = a.Until

@@ -53,6 +53,7 @@ type finding struct {
 	fix
 	agent        *api.Agent
 	since, until int64           // until is 0 for a missing update
+	clock        int64           // see machine.clockStart; 0 unless the update is missing
 	accepted     *api.Acceptance // nil unless a missing update is accepted
 	undone       bool            // the update was installed, and rolled back
 }
@@ -122,7 +123,7 @@ func (c *Compliance) report(ctx context.Context, q query) (rep *report, err erro
 		return nil, err
 	}
 	rep.acceptances = slices.DeleteFunc(c.acceptances(ctx), func(a api.Acceptance) bool {
-		return a.From.Unix() > q.to || a.Until.Unix() < q.from || !slices.ContainsFunc(rep.machines, func(m machine) bool { return a.Selector.Matches(m.Agent) })
+		return a.From.Unix() > q.to || a.EndedAt(utc(q.from-1)) || !slices.ContainsFunc(rep.machines, func(m machine) bool { return a.Selector.Matches(m.Agent) })
 	})
 	rep.restarts = rep.restartsDue()
 	rep.failures, err = c.failures(ctx, q)
@@ -183,6 +184,7 @@ func (rep *report) findings() iter.Seq[finding] {
 				for _, f := range g.fixes {
 					found := finding{fix: f.at(rep.to), agent: m.Agent, since: g.Since, until: g.Until}
 					if missing {
+						found.clock = m.clockStart(&g, f, rep.to)
 						found.until, found.Version, found.accepted = 0, cmp.Or(f.Version, f.Needed), m.acceptance(f, rep.to)
 					} else {
 						found.Kept = ""

@@ -55,8 +55,8 @@ func (rep *report) writeCSV(w io.Writer) error {
 	}
 	for _, a := range rep.acceptances {
 		write(row{
-			record: "acceptance", agent: a.Selector.String(), name: strings.Join(a.Packages, " "), operator: a.By, note: a.Reason,
-			at: stamp(a.From.Unix()), until: stamp(a.Until.Unix()),
+			record: recordOf(&a), agent: a.Selector.String(), name: strings.Join(a.Packages, " "), operator: a.By, note: a.Reason,
+			at: stamp(a.From.Unix()), until: endOf(&a),
 		})
 	}
 	write(row{record: "scope", note: "not covered: software that apt, dnf or zypper do not manage, such as snaps, and fixes in sources that a machine does not have, such as Ubuntu Pro"})
@@ -93,8 +93,11 @@ func (rep *report) rowOf(f finding) row {
 		r.record = "rolled_back"
 	}
 	if a := f.accepted; a != nil {
-		r.status, r.operator, r.note, r.until = string(api.CaveatAccepted), a.By, a.Reason, stamp(a.Until.Unix())
-	} else if isOverdue(end-f.since, rep.limitDays) {
+		r.status, r.operator, r.note, r.until = string(api.CaveatAccepted), a.By, a.Reason, endOf(a)
+		if a.Exclude {
+			r.status = string(api.CaveatExcluded)
+		}
+	} else if isOverdue(end-max(f.since, f.clock), rep.limitDays) {
 		r.status = string(overdue)
 	}
 	return r
@@ -108,3 +111,18 @@ func stamp(at int64) string {
 }
 
 func days(seconds int64) string { return fmt.Sprintf("%.1f", float64(seconds)/day) }
+
+func recordOf(a *api.Acceptance) string {
+	if a.Exclude {
+		return "exclusion"
+	}
+	return "acceptance"
+}
+
+// endOf returns "" for an exclusion without an end.
+func endOf(a *api.Acceptance) string {
+	if a.Until.IsZero() {
+		return ""
+	}
+	return stamp(a.Until.Unix())
+}

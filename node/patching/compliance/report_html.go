@@ -46,11 +46,14 @@ func (rep *report) writeHTML(w io.Writer) error {
 		"Summary": summarize(rep.query, rep.machines), "From": rep.from, "To": rep.to, "Written": rep.now.Unix(),
 		"Selector": rep.selector.String(), "By": cmp.Or(rep.label, "region"), "ScanDays": scanLife / day,
 		"Missing":    rep.updateRows(func(f finding) bool { return f.until == 0 && f.accepted == nil }),
-		"Accepted":   rep.updateRows(func(f finding) bool { return f.accepted != nil }),
+		"Accepted":   rep.updateRows(func(f finding) bool { return f.accepted != nil && !f.accepted.Exclude }),
+		"Excluded":   rep.updateRows(func(f finding) bool { return f.accepted != nil && f.accepted.Exclude }),
+		"Exclusions": slices.DeleteFunc(slices.Clone(rep.acceptances), func(a api.Acceptance) bool { return !a.Exclude }),
 		"Patched":    rep.updateRows(func(f finding) bool { return f.until != 0 && !f.undone }),
 		"Undone":     rep.updateRows(func(f finding) bool { return f.undone }),
 		"Conditions": rep.conditions,
-		"Machines":   rep.machineRows(), "Acceptances": rep.acceptances, "Strict": rep.strictSince(),
+		"Machines":   rep.machineRows(), "Acceptances": slices.DeleteFunc(slices.Clone(rep.acceptances), func(a api.Acceptance) bool { return a.Exclude }),
+		"Strict":    rep.strictSince(),
 		"Approvals": rep.approvals, "Reasons": rep.reasons, "Failures": rep.failures, "Restarts": rep.restarts,
 	})
 }

@@ -35,6 +35,9 @@ type fix struct {
 	Kept      api.KeptCause `cbor:"7,keyasint,omitempty"`
 	KeptSince int64         `cbor:"8,keyasint,omitempty"`
 	KeptUntil int64         `cbor:"9,keyasint,omitempty"`
+	// Replaced is the update that was offered before Version, until the start of the day ReplacedAt.
+	Replaced   string `cbor:"10,keyasint,omitempty"`
+	ReplacedAt int64  `cbor:"11,keyasint,omitempty"`
 }
 
 // at returns the fix as it was at a time.
@@ -49,7 +52,14 @@ func (f fix) at(at int64) fix {
 // continuing returns the fix of a new scan with what is known about its earlier form.
 func (f fix) continuing(before fix, now int64) fix {
 	f.Needed, f.KeptSince = before.Needed, before.KeptSince
-	switch today := now / day * day; {
+	today := now / day * day
+	f.Replaced = before.Replaced
+	f.ReplacedAt = before.ReplacedAt
+	if f.Version != before.Version {
+		f.Replaced = before.Version
+		f.ReplacedAt = today
+	}
+	switch {
 	case f.Kept != "" && before.Kept == "": // a break between two holds counts as a part of them
 		f.KeptSince = today
 	case f.Kept == "" && before.Kept != "":

@@ -90,10 +90,13 @@ func newMachine(a *api.Agent, s standing, closed []gap, acceptances []api.Accept
 	return m
 }
 
-// acceptance returns the acceptance of a missing update at a time, or nil.
+// acceptance returns the exception or the exclusion of a missing update at a time, or nil.
 func (m *machine) acceptance(f fix, at int64) *api.Acceptance {
 	for _, a := range m.acceptances {
-		if f.at(at).Kept != "" && a.Covers(f.Name, utc(at)) {
+		if from, until := excludedDuring(a, f); from <= at && at < until {
+			return a
+		}
+		if !a.Exclude && f.at(at).Kept != "" && a.Covers(f.Name, utc(at)) {
 			return a
 		}
 	}
@@ -110,8 +113,8 @@ func (m *machine) at(at int64, limitDays float64) (s status, packages int, since
 	for i := range m.gaps {
 		if g := &m.gaps[i]; g.covers(at) {
 			packages += len(g.fixes)
-			if len(m.acceptances) == 0 || slices.ContainsFunc(g.fixes, func(f fix) bool { return m.acceptance(f, at) == nil }) {
-				since = min(cmp.Or(since, g.Since), g.Since)
+			if start := m.lackingSince(g, at); start != 0 {
+				since = min(cmp.Or(since, start), start)
 			}
 		}
 	}
@@ -126,6 +129,20 @@ func (m *machine) at(at int64, limitDays float64) (s status, packages int, since
 	return unknown, 0, 0
 }
 
+// lackingSince returns the earliest clockStart of the updates of a gap that are not accepted at a time, or 0.
+func (m *machine) lackingSince(g *gap, at int64) (since int64) {
+	if len(m.acceptances) == 0 {
+		return g.Since
+	}
+	for _, f := range g.fixes {
+		if m.acceptance(f, at) == nil {
+			start := m.clockStart(g, f, at)
+			since = min(cmp.Or(since, start), start)
+		}
+	}
+	return since
+}
+
 func (m *machine) knownAt(at int64) bool {
 	return slices.ContainsFunc(m.Known, func(k [2]int64) bool { return k[0] <= at && at < k[1] })
 }
@@ -133,14 +150,20 @@ func (m *machine) knownAt(at int64) bool {
 // caveat returns why the machine is not compliant at a time, unless it only has to install updates.
 func (m *machine) caveat(at int64) api.Caveat {
 	var kept, accepted []string
+	allAccepted := api.CaveatAccepted
 	for _, g := range m.gaps {
+		if !g.covers(at) {
+			continue
+		}
 		for _, f := range g.fixes {
-			if f = f.at(at); !g.covers(at) || f.Kept == "" {
-				continue
-			}
-			if a := m.acceptance(f, at); a != nil {
+			f = f.at(at)
+			switch a := m.acceptance(f, at); {
+			case a != nil && a.Exclude:
+				accepted = append(accepted, fmt.Sprintf("%s (exclusion %d)", f.Name, a.ID))
+				allAccepted = api.CaveatExcluded
+			case a != nil:
 				accepted = append(accepted, fmt.Sprintf("%s (exception %d)", f.Name, a.ID))
-			} else {
+			case f.Kept != "":
 				kept = append(kept, fmt.Sprintf("%s (%s)", f.Name, f.Kept.Words()))
 			}
 		}
@@ -158,7 +181,7 @@ func (m *machine) caveat(at int64) api.Caveat {
 	case sp.Cause != "":
 		return sp.Caveat
 	case m.knownAt(at):
-		return api.Caveat{Cause: api.CaveatAccepted, Reason: someOf(accepted)}
+		return api.Caveat{Cause: allAccepted, Reason: someOf(accepted)}
 	default:
 		return m.oldScan(at)
 	}

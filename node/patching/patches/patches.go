@@ -69,10 +69,12 @@ func (p *Patches) List(r *http.Request, selector api.Selector) (any, error) {
 	}
 	tallies := map[*verdict]*tally{}
 	found := map[[2]string]*missing{} // by name and candidate
+	excludedOn := p.replica.State().Excluder()
 	p.each(selector, func(a *api.Agent, inv *api.Inventory, lacks []*state.Patch) {
 		out.NotRunning += web.Btoi(len(wanted.notRunning[a.ID]) > 0)
 		count(&out.PatchCounts, inv, p.caveat(ctx, inv, lacks))
 		security := inv.Security
+		unwanted := excludedOn(a)
 		for _, u := range lacks {
 			v := wanted.judge(ctx, inv, u)
 			security += unreported(u, v)
@@ -94,6 +96,7 @@ func (p *Patches) List(r *http.Request, selector api.Selector) (any, error) {
 				t.in.last = out.Scanned + out.Unknown
 				t.in.Agents++
 				t.in.Held += web.Btoi(u.Held)
+				t.in.Excluded += web.Btoi(unwanted.Has(u.Name, u.Candidate))
 			}
 		}
 		out.Insecure += web.Btoi(security > 0 && !inv.Unknown())

@@ -3,6 +3,7 @@ package patchsets
 import (
 	"redflag/api"
 	"redflag/consensus/state"
+	"slices"
 )
 
 // noteComing notes which of the sets that are on their way to a machine bring its updates. If its scan has a newer
@@ -24,6 +25,15 @@ func (l *lacking) noteComing(drafted, scanned []*state.Patch, coming []state.Com
 			u.BroughtBy = nil
 		}
 	}
+}
+
+// wantedOn returns the updates of a machine that are not excluded on it.
+func (l *lacking) wantedOn(agent string, updates []*state.Patch) []*state.Patch {
+	unwanted := l.excluded[agent]
+	if len(unwanted) == 0 {
+		return updates
+	}
+	return slices.DeleteFunc(slices.Clone(updates), func(u *state.Patch) bool { return unwanted.Has(u.Name, u.Candidate) })
 }
 
 func versionOf(u *state.Patch) api.PackageVersion {

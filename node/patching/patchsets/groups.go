@@ -40,7 +40,7 @@ func (l *lacking) join(id string, inv *api.Inventory, patches []*state.Patch) {
 		all = append(all, update{u.Name, u.Installed, u.Candidate, u.Arch, u.Held})
 	}
 	slices.SortFunc(all, func(a, b update) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Arch, b.Arch)) })
-	b, err := json.Marshal([]any{inv.Manager, inv.OS.ID, inv.OS.Version, inv.OS.Arch, inv.Indexes, inv.Fingerprint, inv.Unknown(), all})
+	b, err := json.Marshal([]any{inv.Manager, inv.OS.ID, inv.OS.Version, inv.OS.Arch, inv.Indexes, inv.Fingerprint, inv.Unknown(), all, l.excluded[id]})
 	if err != nil { // marshalling these types cannot fail
 		return
 	}

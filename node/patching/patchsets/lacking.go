@@ -10,6 +10,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/excluded"
 	"redflag/internal/sources"
 	"redflag/internal/sources/repomd"
 	"redflag/internal/waits"
@@ -25,10 +26,11 @@ type lacking struct {
 	updates               map[string]*update // by key
 	groups                map[string]*group
 	additions             []addition
+	excluded              map[string]excluded.Packages // by agent
 }
 
 func newLacking(agents int) *lacking {
-	return &lacking{agents: agents, sources: map[string]*source{}, updates: map[string]*update{}, groups: map[string]*group{}}
+	return &lacking{agents: agents, sources: map[string]*source{}, updates: map[string]*update{}, groups: map[string]*group{}, excluded: map[string]excluded.Packages{}}
 }
 
 // addition has the new packages of a machine whose package lists do not say which update needs them.
@@ -145,6 +147,11 @@ func (p *PatchSets) selected(selector api.Selector) map[string]string {
 func (p *PatchSets) lacking(selector api.Selector, revise func(*api.Inventory, []*state.Patch) []*state.Patch) *lacking {
 	region := p.selected(selector)
 	out := newLacking(len(region))
+	for id := range region {
+		if packages := p.Replica.State().Excluded(id); len(packages) > 0 {
+			out.excluded[id] = packages
+		}
+	}
 	p.Replica.State().EachScan(func(id string, inv *api.Inventory, scanned []*state.Patch) {
 		if region[id] == "" {
 			return
@@ -154,7 +161,7 @@ func (p *PatchSets) lacking(selector api.Selector, revise func(*api.Inventory, [
 			patches = revise(inv, scanned)
 		}
 		out.add(id, region[id], inv, patches)
-		out.noteComing(patches, scanned, p.Replica.State().ComingSets(id))
+		out.noteComing(out.wantedOn(id, patches), scanned, p.Replica.State().ComingSets(id))
 	})
 	return out
 }
@@ -186,7 +193,7 @@ func (l *lacking) add(id, region string, inv *api.Inventory, patches []*state.Pa
 			l.updates[k] = &update{PackageUpdate: u.PackageUpdate, PatchPending: api.PatchPending{Regions: []string{}, Since: u.Since}, from: map[string]bool{}}
 		}
 		l.updates[k].local = l.updates[k].local || sources.OfManager(inv.Manager).ScansNameFiles && u.URL == ""
-		l.updates[k].count(region, systemOf(inv), u)
+		l.updates[k].count(region, systemOf(inv), u, l.excluded[id])
 		if u.New() {
 			more.added = append(more.added, l.updates[k])
 		} else if !u.Security {
@@ -276,7 +283,7 @@ func (l *lacking) byUse(a, b string) int {
 }
 
 // count counts a machine that lacks the update.
-func (u *update) count(region, system string, lacks *state.Patch) {
+func (u *update) count(region, system string, lacks *state.Patch, unwanted excluded.Packages) {
 	u.systems = some(u.systems, system)
 	u.Security = u.Security || lacks.Security
 	u.unsure = u.unsure || lacks.Vendor != ""
@@ -285,7 +292,9 @@ func (u *update) count(region, system string, lacks *state.Patch) {
 		u.PatchPending.Installed = some(u.PatchPending.Installed, lacks.Installed)
 	}
 	u.Agents++
-	if lacks.Held {
+	if unwanted.Has(lacks.Name, lacks.Candidate) {
+		u.Excluded++
+	} else if lacks.Held {
 		u.OnHold++
 	}
 	if !slices.Contains(u.Regions, region) {

@@ -17,6 +17,10 @@ func (p *PatchSets) Routes() []web.Route {
 			ID: "listPatchBlocks", Summary: "The package versions that stopped patch sets block, with the failures. A resume of the stopped rollout releases them.",
 			Out: []api.PatchBlock{}, Query: []string{"select"},
 		}},
+		{Pattern: "GET /v1/exclusions", Caller: web.Operators, Sight: web.Scoped, Handler: p.Exclusions, Doc: web.Doc{
+			ID: "listExclusions", Summary: "The exclusions in force, with the agents that are too old to obey them. They are created and ended as acceptances.",
+			Out: []api.Exclusion{}, Query: []string{"select"},
+		}},
 		{Pattern: "GET /v1/patchsets/days", Caller: web.Operators, Handler: p.Days, Doc: web.Doc{
 			ID: "listPatchDays", Summary: "The last proved patch day of each policy, and the machines that have enrolled or returned since",
 			Out: []api.PatchDay{},

@@ -129,7 +129,11 @@ func (c regionChange) blocks(ctx context.Context, client *api.Client) ([]string,
 
 func (c regionChange) acceptances(ctx context.Context, client *api.Client) ([]string, error) {
 	return findIn(ctx, client, "/v1/acceptances", func(a api.Acceptance) (bool, string) {
-		return time.Now().Before(a.Until) && c.leaves(&a.Selector), fmt.Sprintf("exception %d for %s; make it for the new region too", a.ID, a.Selector)
+		noun := "exception"
+		if a.Exclude {
+			noun = "exclusion"
+		}
+		return !a.EndedAt(time.Now()) && c.leaves(&a.Selector), fmt.Sprintf("%s %d for %s; make it for the new region too", noun, a.ID, a.Selector)
 	})
 }
 

@@ -110,7 +110,7 @@ have openssl 3.0.17, see the examples.`,
 	cli.AddClientFlags(cmd)
 	cli.AddCSVFlag(cmd)
 	cmd.PersistentFlags().Bool("json", false, "print JSON instead of a table")
-	cmd.AddCommand(newPatchesAccept(), newPatchesApprove(), newPatchesFix(), newPatchesPrefetch(), newPatchesRun(), newPatchesScan(), newPatchesSets(), newPatchesSetup())
+	cmd.AddCommand(newPatchesAccept(), newPatchesApprove(), newPatchesExclude(), newPatchesFix(), newPatchesPrefetch(), newPatchesRun(), newPatchesScan(), newPatchesSets(), newPatchesSetup())
 	return cmd
 }
 
@@ -239,6 +239,9 @@ func keptNote(p api.Patch) string {
 	var notes []string
 	if p.Held > 0 && !slices.Contains(p.Kept, api.KeptPin) {
 		notes = append(notes, fmt.Sprintf("%d on hold", p.Held))
+	}
+	if p.Excluded > 0 {
+		notes = append(notes, fmt.Sprintf("%d excluded", p.Excluded))
 	}
 	for _, cause := range p.Kept {
 		if cause != api.KeptHold || slices.Contains(p.Kept, api.KeptPin) {

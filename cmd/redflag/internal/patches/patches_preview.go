@@ -55,6 +55,7 @@ func (p *preview) printNotes(cmd *cobra.Command) {
 	if len(p.LeftOut) > 0 {
 		fmt.Fprintln(cmd.ErrOrStderr(), cli.Plain("not selected: "+strings.Join(p.LeftOut, ", ")))
 	}
+	p.printExclusions(cmd)
 	if len(p.Phased) > 0 {
 		fmt.Fprintln(cmd.ErrOrStderr(), cli.Plain("the distribution is still releasing these updates in phases, but this set installs them on all machines: "+strings.Join(p.Phased, ", ")))
 	}
@@ -143,7 +144,7 @@ func (p *preview) printBlocks(cmd *cobra.Command) {
 			next = "if you sign, machines install these versions with this upgrade, despite the block"
 		}
 		if p.Set.Policy != "" {
-			next = "no action is needed: the policy now excludes the faulty package (in its except list), so the other blocked packages are tried again"
+			next = "no action is needed: the faulty package is now excluded, so the other blocked packages are tried again"
 		}
 		cli.Warn(cmd, "this set has blocked versions: "+blocked.Versions(b, len(b.Versions))+"; "+blocked.Why(b), next)
 	}

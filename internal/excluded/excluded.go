@@ -1,0 +1,58 @@
+// Package excluded says which versions the packages of an exclusion mean, in the same way for agents, nodes and the
+// operator's programs.
+//
+// It must never decide which exclusions apply to a machine: the replicated state does.
+package excluded
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"path"
+	"slices"
+	"strings"
+
+	"redflag/api"
+)
+
+// Packages are the entries of exclusions. Each is a name or a pattern with *, and may end with =VERSION.
+type Packages []string
+
+// Has reports whether a version of a package is excluded.
+func (p Packages) Has(name, version string) bool {
+	return slices.ContainsFunc(p, func(entry string) bool {
+		pattern, only, _ := strings.Cut(entry, "=")
+		matches, _ := path.Match(pattern, name) // a malformed pattern matches nothing
+		return matches && (only == "" || only == version)
+	})
+}
+
+// Versions returns the entries that name one version.
+func (p Packages) Versions() Packages {
+	return slices.DeleteFunc(slices.Clone(p), func(entry string) bool { return !strings.Contains(entry, "=") })
+}
+
+// setting is the key under which an agent gets its exclusions with its settings. No layer can have it. Agents of
+// earlier versions store it too, so they know their exclusions as soon as they are upgraded.
+const setting api.SettingKey = "patches.excluded"
+
+// AddTo adds the packages to the settings of an agent.
+func (p Packages) AddTo(s *api.AgentSettings) {
+	if len(p) > 0 {
+		s.Values[setting] = strings.Join(p, " ")
+	}
+}
+
+// In returns the packages that AddTo has added.
+func In(s api.Settings) Packages { return strings.Fields(s.Values[setting]) }
+
+// List returns the exclusions in force for any machine of a selector. A node that is too old for them has none.
+func List(ctx context.Context, client *api.Client, machines api.Selector) ([]api.Exclusion, error) {
+	var all []api.Exclusion
+	query := url.Values{"select": strings.Fields(machines.String())}
+	err := client.Do(ctx, http.MethodGet, "/v1/exclusions?"+query.Encode(), nil, &all)
+	if api.CodeOf(err) == api.CodeNotFound {
+		return nil, nil
+	}
+	return all, err
+}
