@@ -98,7 +98,7 @@ func TestAdviceForABlockMovesOn(t *testing.T) {
 	for want, b := range map[string]api.PatchBlock{
 		"go on with them":       {Cause: api.BlockPaused},
 		"rollout rollback r1":   {Cause: api.BlockHalted, Policy: "monthly"},
-		"name the bad package":  {Cause: api.BlockRolledBack, Policy: "monthly"},
+		"exclude the bad version":  {Cause: api.BlockRolledBack, Policy: "monthly"},
 		"patches approve":       {Cause: api.BlockAborted},
 		"which policy monthly":  {Cause: api.BlockRolledBack, Policy: "monthly", AwaitsFix: true},
 		"which is not blocked;": {Cause: api.BlockRolledBack, AwaitsFix: true},
