@@ -145,6 +145,9 @@ var auditWords = map[string]func(auditedRequest) string{
 	"POST /v1/agents/{id}/revoke":  about("revoked the agent {}"),
 	"DELETE /v1/nodes/{id}":        about("removed the node {}"),
 	"POST /v1/tokens": func(r auditedRequest) string {
+		if old := r.text("replaces", ""); old != "" {
+			return "created a token that replaces the agent " + old
+		}
 		return fmt.Sprintf("created a token for %s %ss", r.text("seats", "1"), r.text("kind", "agent"))
 	},
 	"DELETE /v1/tokens/{id}": about("revoked the token {}"),

@@ -32,6 +32,9 @@ type Token struct {
 	// Region and IDPrefix restrict who can enrol; if they are empty, any region and ID can.
 	Region   string `json:"region,omitempty" cbor:"10,keyasint,omitempty"`
 	IDPrefix string `json:"id_prefix,omitempty" cbor:"11,keyasint,omitempty"`
+	// Replaces is the ID of an agent. The machine that enrols with the token gets that ID and its labels, and the
+	// agent's present key is revoked.
+	Replaces string `json:"replaces,omitempty" cbor:"12,keyasint,omitempty"`
 }
 
 // LabelArch is the label with the processor architecture of a machine, as GOARCH names it. Every
@@ -46,6 +49,10 @@ const AnyLabel = "*"
 // can enrol with the token. Selectors, settings and pools go by these, so a machine must
 // not choose them freely.
 func (t *Token) CheckMember(id, region string, labels map[string]string) error {
+	if t.Replaces != "" && t.Replaces != id {
+		return Errorf(CodeDenied, "token %s is for the machine that replaces %s", t.ID, t.Replaces).
+			WithHint("pass --id %s, or create another token: redflag token create", t.Replaces)
+	}
 	if t.Region != "" && t.Region != region {
 		return Errorf(CodeDenied, "token %s is for region %s, not %s", t.ID, t.Region, region).
 			WithHint("pass --region %s, or create a token for the other region: redflag token create --region", t.Region)
@@ -73,6 +80,7 @@ type CreateTokenRequest struct {
 	AllowLabels []string          `json:"allow_labels,omitempty"` // the keys of labels that a machine may choose
 	Region      string            `json:"region,omitempty"`
 	IDPrefix    string            `json:"id_prefix,omitempty"` // what the ID of each member must begin with
+	Replaces    string            `json:"replaces,omitempty"`  // the ID of the agent whose place the new machine takes
 }
 
 // Validate returns a CodeInvalid error for a token that cannot be created.
@@ -96,6 +104,9 @@ func (r *CreateTokenRequest) Validate() error {
 			return err
 		}
 	}
+	if err := r.validateReplacement(); err != nil {
+		return err
+	}
 	allowed := make(map[string]string, len(r.AllowLabels))
 	for _, key := range r.AllowLabels {
 		allowed[key] = "any"
@@ -104,6 +115,18 @@ func (r *CreateTokenRequest) Validate() error {
 		return err
 	}
 	return CheckLabels(r.Labels)
+}
+
+func (r *CreateTokenRequest) validateReplacement() error {
+	switch {
+	case r.Replaces == "":
+		return nil
+	case r.Kind != TokenAgent || r.Seats != 1:
+		return Errorf(CodeInvalid, "a token that replaces a machine is for exactly one agent").WithHint("leave out --kind and --seats")
+	case !strings.HasPrefix(r.Replaces, r.IDPrefix):
+		return Errorf(CodeInvalid, "a replacement gets the ID of the machine that it replaces").WithHint("leave out --id-prefix")
+	}
+	return CheckID("agent id", r.Replaces)
 }
 
 // CreateTokenResponse carries the secret. It is the only time that a node sends it.
@@ -130,6 +153,8 @@ type EnrolContact struct {
 	Certificate string   `json:"certificate"` // the cluster's CA certificate, in PEM
 	// Version is that of the answering node. Nodes up to 1.0.0 leave it out.
 	Version string `json:"version,omitempty"`
+	// AgentID is the only ID with which a machine can enrol, if the token is for a replacement.
+	AgentID string `json:"agent_id,omitempty"`
 }
 
 // EnrolLines are shell commands that enrol a Linux machine and start its agent. They contain the

@@ -44,6 +44,7 @@ var scopedChanges = []scopedChange{
 	{api.OperatorAdmin, "POST /v1/settings/history/{change}/undo", "#change", ""},
 	{api.OperatorAdmin, "PATCH /v1/settings", "", `{"layer":"label:customer=@","values":{"maintenance.windows":"daily 02:00-05:00"}}`},
 	{api.OperatorAdmin, "POST /v1/tokens", "", `{"kind":"agent","seats":1,"ttl":"1h","labels":{"customer":"@"}}`},
+	{api.OperatorAdmin, "POST /v1/tokens", "", `{"kind":"agent","seats":1,"ttl":"1h","replaces":"@-2"}`},
 	{api.OperatorAdmin, "DELETE /v1/tokens/{id}", "#token", ""},
 	{api.OperatorAdmin, "PATCH /v1/agents/{id}/labels", "@-1", `{"set":{"ring":"canary"}}`},
 	{api.OperatorAdmin, "PUT /v1/agents/{id}/region", "@-1", `{"region":"north"}`},

@@ -41,6 +41,10 @@ case "$1" in
       disable_units || true
     fi
     end_trial || true
+    if test -f "$DPKG_ROOT/etc/apt/apt.conf.d/99no-unattended" || test -f "$DPKG_ROOT/etc/redflag/disabled-timers"; then
+      echo "This machine's automatic updates stay off, so nothing patches it. To switch them on, delete" \
+        "/etc/apt/apt.conf.d/99no-unattended, or enable the timers in /etc/redflag/disabled-timers." >&2
+    fi
     ;;
 esac
 exit 0

@@ -197,6 +197,17 @@ func TestHoldOutlastsARejectedDefault(t *testing.T) {
 	require.NoDirExists(t, m.sys.Path(dirOwn))
 }
 
+func TestDefaultIsUnprovenUntilItRuns(t *testing.T) {
+	m := newMachine(t)
+	require.Empty(t, m.Unproven(), "nothing is held")
+	m.try()
+	require.Equal(t, newer, m.Unproven())
+	require.NoError(t, m.Release(t.Context(), newer))
+	require.Equal(t, newer, m.Unproven(), "it has failed")
+	m.write("proc/sys/kernel/osrelease", newer)
+	require.Empty(t, m.Unproven())
+}
+
 func TestHoldOutlastsEachRejectedKernel(t *testing.T) {
 	const newest = "6.12.130+deb13-cloud-amd64"
 	m := newMachine(t)

@@ -139,6 +139,24 @@ func (g GRUB) Rejects() bool {
 // runsInstalled reports whether the machine has booted a release from /boot, and not from the copies of a hold.
 func (g GRUB) runsInstalled(release string) bool { return release == g.running() && !g.runsHeld() }
 
+// Unproven returns the release of GRUB's own default if only the hold keeps the machine from booting it,
+// because it is untested or has failed. Otherwise it returns "".
+func (g GRUB) Unproven() string {
+	h, holdErr := g.hold()
+	_, next, menuErr := g.read()
+	switch {
+	case holdErr != nil || menuErr != nil:
+		return "" // Release removes such a hold too
+	case g.Rejects():
+		return next.release()
+	case next.release() != h.Previous.release() && !g.runsInstalled(next.release()):
+		return next.release()
+	case next.release() == h.Previous.release() && slices.ContainsFunc(h.Previous.copies(), g.replaced):
+		return next.release()
+	}
+	return ""
+}
+
 // Cancel takes back a boot that Try has asked for, if GRUB has not made it yet. The hold stays.
 func (g GRUB) Cancel(ctx context.Context) error {
 	if !g.Due() {

@@ -64,7 +64,7 @@ func Of(dataDir string) Machine { return Machine{dataDir} }
 
 // MakeFolders creates the folders for holds and hooks.
 func (m Machine) MakeFolders() error {
-	return errors.Join(os.MkdirAll(filepath.Join(m.dataDir, dirHolds), 0o755), os.MkdirAll(filepath.Join(m.dataDir, dirHooks), 0o755))
+	return errors.Join(os.MkdirAll(filepath.Join(m.dataDir, dirHolds), 0o755), os.MkdirAll(HooksDir(m.dataDir), 0o755))
 }
 
 // Check returns an error unless an agent that respects holds has run on the data directory.

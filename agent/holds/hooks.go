@@ -34,7 +34,7 @@ const (
 // Hooks returns the programs in the folder of hooks, sorted by name. It leaves out what editors and package
 // managers leave behind, and notes.
 func (m Machine) Hooks() (programs []string, err error) {
-	dir := filepath.Join(m.dataDir, dirHooks)
+	dir := HooksDir(m.dataDir)
 	files, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -132,3 +132,6 @@ func failed(when, output string, err error) error {
 	}
 	return fmt.Errorf("a hook failed %s the change: %w", when, err)
 }
+
+// HooksDir returns the directory in which an admin puts the hooks.
+func HooksDir(dataDir string) string { return filepath.Join(dataDir, dirHooks) }

@@ -34,7 +34,8 @@ type plan struct {
 	mode         fs.FileMode
 	enable       [][]string // the commands that start the service with each boot
 	start        []string
-	logs         string // the command that shows its log
+	disable      [][]string // the commands that stop the service, and undo enable
+	logs         string     // the command that shows its log
 }
 
 // plainPath matches the paths that need no quoting in a unit or a script.
@@ -121,16 +122,20 @@ func planFor(init, dir string) (plan, error) {
 			path: filepath.Join(cmp.Or(dir, "/etc/systemd/system"), packaging.AgentUnit), source: packaging.AgentUnit, mode: 0o644,
 			enable: [][]string{{"systemctl", "daemon-reload"}, {"systemctl", "enable", Name}},
 			start:  []string{"systemctl", "start", Name}, logs: "journalctl -u " + Name,
+			disable: [][]string{{"systemctl", "disable", "--now", Name}},
 		}, nil
 	case "openrc":
 		return plan{
 			path: script, source: packaging.AgentOpenRC, mode: 0o755,
 			enable: [][]string{{"rc-update", "add", Name, "default"}}, start: []string{"rc-service", Name, "start"}, logs: syslog,
+			disable: [][]string{{"rc-service", "--ifstarted", Name, "stop"}, {"rm", "-f", "/etc/runlevels/default/" + Name}},
 		}, nil
 	case "script":
 		p := plan{path: script, source: packaging.AgentInit, mode: 0o755, start: []string{script, "start"}, logs: syslog}
+		p.disable = [][]string{{script, "stop"}, {"rm", "-f", "/etc/init.d/S90" + Name}}
 		if onPath("update-rc.d") {
 			p.enable = [][]string{{"update-rc.d", Name, "defaults"}}
+			p.disable = append(p.disable, []string{"update-rc.d", "-f", Name, "remove"})
 		} else if rcS, _ := os.ReadFile("/etc/init.d/rcS"); strings.Contains(string(rcS), "/etc/init.d/S") { // as in Buildroot
 			p.enable = [][]string{{"ln", "-sf", script, "/etc/init.d/S90" + Name}}
 		}

@@ -225,6 +225,16 @@ func (s *Store) Agent() (last *Record, err error) {
 	return last, nil
 }
 
+// IsOperators reports whether an artifact is the operator's own software, and neither a patch set nor the agent itself.
+// One whose record cannot be read counts as the operator's.
+func (s *Store) IsOperators(name string) bool {
+	if name == api.PatchesArtifact || name == api.ProposalArtifact {
+		return false
+	}
+	r, err := s.Current(name)
+	return err != nil || r == nil || r.Install.Kind() != api.InstallSelf
+}
+
 // Agents returns the readable records of the agent's own binary, current or kept. The one that was installed last comes first.
 func (s *Store) Agents() (all []*Record) {
 	names, _ := os.ReadDir(s.Dir)

@@ -117,6 +117,12 @@ func (b border) createToken(_ string, req api.CreateTokenRequest) *api.Error {
 	if req.Kind != api.TokenAgent {
 		return beyondScope("an admin with a scope enrols agents only")
 	}
+	if req.Replaces != "" {
+		var old agentRow // the index lacks revoked agents
+		if !b.get(idKey(keyAgent, req.Replaces), &old) || !b.scope.Matches(&old.Agent) {
+			return notInScope("agent", req.Replaces)
+		}
+	}
 	req = TokenWithin(req, b.scope)
 	if !TokenInside(NewToken(req, "", nil).Token, b.scope) {
 		return beyondScope("the token could enrol machines outside of your scope").WithHint("choose --label and --region inside %s", b.scope)

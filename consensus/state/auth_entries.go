@@ -93,6 +93,7 @@ func NewSettings(req api.SettingsChange, by, correlationID string) EditSettings 
 func NewToken(req api.CreateTokenRequest, id string, secretHash []byte) CreateToken {
 	return CreateToken{Token: api.Token{
 		ID: id, Kind: req.Kind, Seats: req.Seats, Labels: req.Labels, AllowLabels: req.AllowLabels, Region: req.Region, IDPrefix: req.IDPrefix,
+		Replaces: req.Replaces,
 	}, SecretHash: secretHash, TTL: time.Duration(req.TTL)}
 }
 

@@ -79,7 +79,7 @@ var comparedRequests = map[string]map[EntryType]check{
 	"POST /v1/tokens": compared(allow(func(r requested[api.CreateTokenRequest], e CreateToken) bool {
 		return e.Token.Kind == r.body.Kind && e.Token.Seats == r.body.Seats && e.TTL == time.Duration(r.body.TTL) &&
 			maps.Equal(e.Token.Labels, r.body.Labels) && slices.Equal(e.Token.AllowLabels, r.body.AllowLabels) &&
-			e.Token.Region == r.body.Region && e.Token.IDPrefix == r.body.IDPrefix
+			e.Token.Region == r.body.Region && e.Token.IDPrefix == r.body.IDPrefix && e.Token.Replaces == r.body.Replaces
 	})),
 	"DELETE /v1/tokens/{id}": compared(allow(func(r requested[none], e RevokeToken) bool { return e.ID == r.id })),
 	"PUT /v1/trust": compared(allow(func(r requested[api.TrustUpdate], e PutTrust) bool {

@@ -10,7 +10,7 @@ import (
 
 // EnrolAgent adds an agent to the cluster. Repeating it with the same key is
 // accepted and does not use another seat of the token. An id that belongs to a
-// node, or to an agent with another key, is a conflict. The labels of the token
+// node, or to an agent with another key, is a conflict, unless the token replaces that agent. The labels of the token
 // override those of the agent, which can only choose what the token allows.
 type EnrolAgent struct {
 	Agent           api.Agent `cbor:"1,keyasint"` // EnrolledAt is ignored
@@ -36,13 +36,15 @@ func (e EnrolAgent) enrol(t *tx) *api.Error {
 			return refusal(err)
 		}
 	}
-	labels := maps.Clone(e.Agent.Labels)
-	if labels == nil {
-		labels = map[string]string{}
-	}
-	maps.Copy(labels, token.Token.Labels)
 	var have agentRow
 	known := t.get(idKey(keyAgent, e.Agent.ID), &have)
+	replaces := token.Token.Replaces != "" && have.Agent.KeyID != e.Agent.KeyID
+	labels := map[string]string{}
+	if replaces {
+		maps.Copy(labels, have.Agent.Labels)
+	}
+	maps.Copy(labels, e.Agent.Labels)
+	maps.Copy(labels, token.Token.Labels)
 	if known && token.Scope != nil && !token.Scope.Matches(&have.Agent) { // it would inherit that agent's history
 		return nameTaken(e.Agent.ID, "another machine")
 	}
@@ -51,6 +53,9 @@ func (e EnrolAgent) enrol(t *tx) *api.Error {
 		if err := b.staysApart(&have.Agent, &api.Agent{ID: e.Agent.ID, Region: e.Agent.Region, Labels: labels}); err != nil {
 			return err
 		}
+	}
+	if replaces {
+		return e.replace(t, &token.Token, labels)
 	}
 	if known && !have.Agent.RevokedAt.IsZero() {
 		if limited { // the labels of the revoked agent are not for whoever takes its ID
@@ -68,7 +73,7 @@ func (e EnrolAgent) enrol(t *tx) *api.Error {
 		}
 		if have.Agent.KeyID != e.Agent.KeyID {
 			return api.Errorf(api.CodeConflict, "agent %s is enrolled with another key", e.Agent.ID).
-				WithHint("if this machine was wiped or replaces that one: redflag agents revoke %s, then start the agent again; otherwise choose another --id", e.Agent.ID)
+				WithHint("if this machine was wiped or replaces that one, enrol it with the command from: redflag token create --replaces %s; otherwise choose another --id", e.Agent.ID)
 		}
 		return nil
 	}

@@ -105,15 +105,20 @@ func (e RevokeAgent) apply(t *tx) []*api.Error {
 	if !t.get(idKey(keyAgent, e.ID), &row) {
 		return single(api.Errorf(api.CodeNotFound, "agent %q is not known", e.ID))
 	}
+	t.revokeAgent(&row, e.Until)
+	return single(nil)
+}
+
+// revokeAgent revokes the key of an agent, unless it is revoked already.
+func (t *tx) revokeAgent(row *agentRow, until time.Time) {
 	if !row.Agent.RevokedAt.IsZero() {
-		return single(nil)
+		return
 	}
 	row.Agent.RevokedAt = t.now
-	t.putAgent(row)
+	t.putAgent(*row)
 	t.machine.index.removeAgent(&row.Agent, row.Ordinal)
-	t.deleteInventory(e.ID)
-	t.revoke(row.Agent.KeyID, e.Until)
-	return single(nil)
+	t.deleteInventory(row.Agent.ID)
+	t.revoke(row.Agent.KeyID, until)
 }
 
 // revocation is a revoked key.

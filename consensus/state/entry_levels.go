@@ -65,6 +65,9 @@ const (
 	levelUnchecked     = 13 // scans keep which sources need no signature
 	levelEitherOrder   = 13 // a rollback blocks its set at once, and neither it nor an abort holds up the correction
 
+	// levelReplacements is the level from which a token can give a new machine the place of an enrolled one.
+	levelReplacements = 13
+
 	// LevelConditions is the level from which the event of a waiting rollout can name machines that miss their windows.
 	LevelConditions = 13
 

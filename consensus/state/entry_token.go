@@ -22,6 +22,9 @@ type CreateToken struct {
 func (CreateToken) entryType() EntryType { return TypeCreateToken }
 
 func (e CreateToken) level() int {
+	if e.Token.Replaces != "" {
+		return levelReplacements
+	}
 	if len(e.Token.AllowLabels) > 0 || e.Token.Region != "" || e.Token.IDPrefix != "" {
 		return LevelTokenLimits
 	}
@@ -44,7 +47,7 @@ func (e CreateToken) create(t *tx) *api.Error {
 	}
 	asked := api.CreateTokenRequest{
 		Kind: e.Token.Kind, Seats: e.Token.Seats, Labels: e.Token.Labels, TTL: api.Duration(e.TTL),
-		AllowLabels: e.Token.AllowLabels, Region: e.Token.Region, IDPrefix: e.Token.IDPrefix,
+		AllowLabels: e.Token.AllowLabels, Region: e.Token.Region, IDPrefix: e.Token.IDPrefix, Replaces: e.Token.Replaces,
 	}
 	if err := checkToken(&asked); err != nil {
 		return refusal(err)
@@ -53,6 +56,9 @@ func (e CreateToken) create(t *tx) *api.Error {
 		return api.Errorf(api.CodeInvalid, "the token's hash is not a SHA-256")
 	}
 	if err := t.refuseSession("add nodes, which have the cluster's keys"); err != nil && e.Token.Kind == api.TokenNode {
+		return err
+	}
+	if err := t.checkReplaceable(&e.Token); err != nil {
 		return err
 	}
 	token := e.Token
@@ -70,6 +76,7 @@ func (e CreateToken) matches(row *tokenRow) bool {
 		maps.Equal(e.Token.Labels, row.Token.Labels) &&
 		slices.Equal(e.Token.AllowLabels, row.Token.AllowLabels) &&
 		e.Token.Region == row.Token.Region && e.Token.IDPrefix == row.Token.IDPrefix &&
+		e.Token.Replaces == row.Token.Replaces &&
 		subtle.ConstantTimeCompare(e.SecretHash, row.SecretHash) == 1
 }
 

@@ -26,13 +26,17 @@ func (e WithdrawAgent) withdraw(t *tx) *api.Error {
 	if agent.Agent.RevokedAt.IsZero() {
 		return api.Errorf(api.CodeConflict, "agent %s is not revoked", e.AgentID).WithHint("redflag agents revoke %s", e.AgentID)
 	}
+	t.withdrawAgent(agent.Ordinal)
+	return nil
+}
+
+func (t *tx) withdrawAgent(ordinal uint32) {
 	for _, a := range slices.Clone(t.machine.index.active) {
-		if a.unfinished(agent.Ordinal) {
-			t.withdraw(a, agent.Ordinal)
+		if a.unfinished(ordinal) {
+			t.withdraw(a, ordinal)
 		}
 	}
-	t.clearDown(agent.Ordinal)
-	return nil
+	t.clearDown(ordinal)
 }
 
 // unfinished reports whether an agent has an unfinished command of the rollout.

@@ -47,7 +47,7 @@ func withFlags(command, flags string) string {
 func inBash(command string) string { return "bash <<'TYPED'\n" + command + "\nTYPED" }
 
 // A machine with the real systemd is enrolled by each of the two lines. At the end it is cleaned
-// with the commands of uninstall.md.
+// with the command of uninstall.md.
 func TestOneLineEnrols(t *testing.T) {
 	t.Parallel()
 	tier.Programs(t, "curl", "systemctl", "dpkg-deb", "sudo", "gzip")
@@ -99,6 +99,41 @@ func TestOneLineEnrols(t *testing.T) {
 	r.Must("set -e; sudo() { \"$@\"; }\n" + strings.Join(harness.ShBlocks(t, harness.Repository+"/docs/operations/uninstall.md"), ""))
 	require.Empty(t, r.Must("find /etc /usr/local/bin /var/lib -maxdepth 4 -name '*redflag*'"))
 	refused(lines.Curl, "no uses left")
+}
+
+// A wiped canary takes its own place again, under another host name. Later it leaves RedFlag for good.
+func TestMachineIsReplacedAndRemoved(t *testing.T) {
+	t.Parallel()
+	tier.Programs(t, "curl", "systemctl", "dpkg-deb", "sudo", "gzip")
+	const aptOff = "/etc/apt/apt.conf.d/99no-unattended"
+	r := harness.BootPrivateRoot(t, harness.AgentPackage(t, harness.Binary(t), "1.0"))
+	till := r.Agent + "-till"
+	wipe := func() { r.Must("systemctl stop redflag-agent && rm -r /etc/redflag /var/lib/redflag-agent") }
+	wipe()
+	r.Must(withFlags(enrolLines(r.Mesh).Package, "--id "+till))
+	r.Run("agents", "label", till, "ring=first")
+	r.Run("settings", "set", "maintenance.windows=daily 02:00-05:00 UTC", "--agent", till)
+	before := r.AgentView(till)
+	wipe()
+
+	out := r.Must(enrolLines(r.Mesh, "--replaces", till, "--no-auto-updates").Package)
+	require.Contains(t, out, "enrolled as "+till)
+	r.Eventually("the new machine scans", func() bool { return r.AgentView(till).Inventory != nil })
+	after := r.AgentView(till)
+	require.NotEqual(t, before.KeyID, after.KeyID)
+	require.Equal(t, "first", after.Labels["ring"])
+	require.Contains(t, r.Run("settings", "--agent", till), "daily 02:00-05:00 UTC")
+
+	r.Must("test -f " + aptOff + " && redflag agent packages enable")
+	r.Write("/var/lib/redflag-agent/artifacts/till/versions/1/till.bin", "the shop's program", 0o755)
+	_, err := r.Sh("echo no | redflag agent uninstall")
+	require.Error(t, err)
+	r.Must("systemctl is-active redflag-agent")
+	out = r.Must("echo yes | redflag agent uninstall")
+	require.Contains(t, out, "redflag agents revoke "+till)
+	r.Must("! test -e " + aptOff + " && ! dpkg --status redflag && ! systemctl is-active redflag-agent")
+	require.Equal(t, "/var/lib/redflag-agent", r.Must("find /etc /usr/bin /usr/lib /usr/local/bin /var/lib -maxdepth 3 -name '*redflag*'"))
+	require.Equal(t, "./artifacts/till/versions/1/till.bin", r.Must("cd /var/lib/redflag-agent && find . ! -type d"))
 }
 
 // Another server at the node's address neither gets the token nor has its script run, even though the machine

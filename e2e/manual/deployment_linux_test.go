@@ -45,7 +45,7 @@ func deploysServices(r *reader) {
 	upgrades(you, kiosk, us1, eu1)
 	losesNodes(you, eu1, us1, spare)
 
-	r.open("uninstall.md").skipTo("daemon-reload").rest(us1)
+	r.open("uninstall.md").skipTo("/var/backups/redflag").rest(us1)
 	require.Empty(r.t, us1.run("find /etc /usr/bin /var/lib -maxdepth 4 -name '*redflag*'"))
 }
 

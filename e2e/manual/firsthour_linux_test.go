@@ -39,9 +39,10 @@ redflag swarm`)
 	}
 
 	p := r.open("uninstall.md")
+	p.through("agent uninstall", kiosk)
 	p.through("agents revoke", you)
-	p.skipTo("packages disable").through("daemon-reload", kiosk)
-	require.Empty(r.t, kiosk.run("find /etc /usr/local/bin /var/lib -maxdepth 4 -name '*redflag*'"))
+	require.Equal(r.t, "/var/lib/redflag-agent", strings.TrimSpace(kiosk.run("find /etc /usr/local/bin /var/lib -maxdepth 4 -name '*redflag*'")))
+	kiosk.run("grep payload /var/lib/redflag-agent/artifacts/app/current/app-1.4.0.bin")
 }
 
 // followsTheQuickStart types the page of the practice cluster into one shell. Before the end, it types the pages that use its cluster.

@@ -42,6 +42,10 @@ func (m *Members) addLines(resp *api.CreateTokenResponse) {
 		return
 	}
 	at := api.EnrolContact{Region: cmp.Or(resp.Token.Region, m.replica.Region), Certificate: string(certificate), Version: m.replica.Version}
+	if old, ok := m.replica.State().Agent(resp.Token.Replaces); ok {
+		at.AgentID = old.ID
+		at.Region = old.Region
+	}
 	nearness := func(n api.Node) int { return 2*web.Btoi(n.Region == at.Region) + web.Btoi(n.ID == m.replica.ID) }
 	nodes := slices.SortedStableFunc(slices.Values(m.replica.State().Nodes()), func(a, b api.Node) int { return nearness(b) - nearness(a) })
 	for _, n := range nodes[:min(len(nodes), maxContacts)] {

@@ -84,13 +84,17 @@ func Paste(token string, at api.EnrolContact, more ...string) (api.EnrolLines, e
 	return Release{}.Paste(token, at, more...)
 }
 
-// flagsOf returns the flags of "redflag agent enrol" that say where to enrol.
+// flagsOf returns the flags of "redflag agent enrol" that say where to enrol, and as which machine.
 func flagsOf(at api.EnrolContact) string {
 	nodes := strings.Join(at.Nodes, ",")
 	if strings.Contains(nodes, "[") {
 		nodes = "'" + nodes + "'"
 	}
-	return fmt.Sprintf("--node %s --region %s", nodes, at.Region)
+	flags := fmt.Sprintf("--node %s --region %s", nodes, at.Region)
+	if at.AgentID != "" {
+		flags += " --id " + at.AgentID
+	}
+	return flags
 }
 
 // check refuses parts that a shell would interpret, and a certificate that does not belong to the token's CA.
@@ -112,6 +116,11 @@ func check(token string, at api.EnrolContact) error {
 	}
 	if all, err := pki.Bundle([]byte(at.Certificate)); err != nil || len(all) != 1 || !all[0].Key.Equal(parsed.CA) {
 		return api.Errorf(api.CodeInvalid, "the certificate does not belong to the token's CA")
+	}
+	if at.AgentID != "" {
+		if err := api.CheckID("agent id", at.AgentID); err != nil {
+			return err
+		}
 	}
 	return api.CheckID("region", at.Region)
 }

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"io"
 	"os"
 	"path/filepath"
 	"testing"
@@ -52,10 +53,35 @@ func TestEachUpdateTimerIsSwitchedOff(t *testing.T) {
 	for _, path := range []string{"usr/bin/zypper", "usr/bin/rpm", wants + "os-update.timer", wants + "transactional-update.timer"} {
 		layOut(t, s, path, "")
 	}
-	layOut(t, s, "usr/bin/systemctl", "#!/bin/sh\nrm "+s.Path(wants)+"/$2")
+	layOut(t, s, "usr/bin/systemctl", "#!/bin/sh\ncd "+s.Path(wants)+"; case $1 in disable) rm $2;; enable) touch $2;; esac")
 	require.Contains(t, describeAutoUpdates(t.Context(), m), "are on")
 	require.NoError(t, switchOffAutoUpdates(t.Context(), m))
 	require.Contains(t, describeAutoUpdates(t.Context(), m), "are off")
+
+	layOut(t, s, "usr/lib/systemd/system/transactional-update.timer", "") // the package of the other one is gone
+	require.NoError(t, switchOffAutoUpdates(t.Context(), m), "a second enrolment finds nothing to disable")
+	require.NoError(t, restoreAutoUpdates(t.Context(), m))
+	require.Equal(t, []string{s.Path(wants, "transactional-update.timer")}, matching(s, wants+"*"))
+}
+
+func TestEditedFileOfAptIsNotDeleted(t *testing.T) {
+	m := packages.Of(&system.System{Root: t.TempDir()})
+	layOut(t, m.System, aptOffFile, aptOff+`Acquire::http::Proxy "http://proxy:3128";`)
+	require.NoError(t, restoreAutoUpdates(t.Context(), m))
+	require.FileExists(t, m.Path(aptOffFile))
+}
+
+func TestProgramStaysForANode(t *testing.T) {
+	s := &system.System{Root: t.TempDir()}
+	layOut(t, s, "usr/local/bin/redflag", "")
+	layOut(t, s, "etc/redflag/node.yaml", "")
+	u := &uninstall{out: io.Discard, machine: packages.Of(s)}
+	require.NoError(t, u.removeProgram(t.Context()))
+	require.FileExists(t, s.Path("usr/local/bin/redflag"))
+
+	require.NoError(t, os.Remove(s.Path("etc/redflag/node.yaml")))
+	require.NoError(t, u.removeProgram(t.Context()))
+	require.Empty(t, matching(s, "usr/local/bin/*", "etc/*"))
 }
 
 func TestEnrolmentNamesWhatStillUpdatesByItself(t *testing.T) {

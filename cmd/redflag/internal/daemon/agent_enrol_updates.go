@@ -7,9 +7,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"redflag/agent/packages"
+	"redflag/agent/system"
 	"redflag/api"
 	"redflag/internal/durable"
 	"redflag/internal/waits"
@@ -21,6 +23,8 @@ const (
 APT::Periodic::Update-Package-Lists "0";
 APT::Periodic::Unattended-Upgrade "0";
 `
+	// disabledTimers lists the timers that switchOffAutoUpdates has disabled, one on each line.
+	disabledTimers = "etc/redflag/disabled-timers"
 )
 
 // switchOffAutoUpdates stops a machine from updating itself; an update that is under way finishes. This code is outside of
@@ -46,16 +50,76 @@ func switchOffAutoUpdates(ctx context.Context, m *packages.Machine) error {
 				WithHint("switch the automatic updates off by hand; with apt, look for a file that overrides /%s", aptOffFile)
 		}
 		tried[name] = true
-		args := []string{"disable", name}
-		if m.Exists("run/systemd/system") {
-			args = append(args, "--now")
+		if err := noteDisabledTimer(m, name); err != nil { // first, so that no crash can lose it
+			return err
 		}
-		out, err := exec.CommandContext(ctx, m.Program("systemctl"), args...).CombinedOutput()
-		if err != nil {
-			return fmt.Errorf("systemctl disable %s: %w: %s", name, err, out)
+		if err := switchTimer(ctx, m, "disable", name); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+func noteDisabledTimer(m *packages.Machine, name string) error {
+	text, _ := m.Fact(disabledTimers) // usually there is none yet
+	names := strings.Fields(text)
+	if slices.Contains(names, name) {
+		return nil
+	}
+	path := m.Path(disabledTimers)
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return err
+	}
+	return durable.WriteFile(path, []byte(strings.Join(append(names, name), "\n")+"\n"), 0o644)
+}
+
+// switchTimer enables or disables a timer, and starts or stops it if systemd is running.
+func switchTimer(ctx context.Context, m *packages.Machine, verb, name string) error {
+	args := []string{verb, name}
+	if m.Exists("run/systemd/system") {
+		args = append(args, "--now")
+	}
+	out, err := exec.CommandContext(ctx, m.Program("systemctl"), args...).CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("systemctl %s %s: %w: %s", verb, name, err, out)
+	}
+	return nil
+}
+
+// restoreAutoUpdates undoes switchOffAutoUpdates. It leaves alone what an admin has switched off, or has added to apt's file.
+func restoreAutoUpdates(ctx context.Context, m *packages.Machine) error {
+	if text, _ := m.Fact(aptOffFile); slices.Equal(aptSettings(text), aptSettings(aptOff)) {
+		if err := os.Remove(m.Path(aptOffFile)); err != nil {
+			return err
+		}
+	}
+	text, _ := m.Fact(disabledTimers) // there is none with apt
+	for name := range strings.FieldsSeq(text) {
+		if !hasUnitFile(m.System, name) { // its package has been removed since
+			continue
+		}
+		if err := switchTimer(ctx, m, "enable", name); err != nil {
+			return err
+		}
+	}
+	return os.RemoveAll(m.Path(disabledTimers))
+}
+
+// aptSettings returns the lines of a file of apt's configuration, without the comments.
+func aptSettings(text string) (settings []string) {
+	for line := range strings.Lines(text) {
+		line = strings.TrimSpace(line)
+		if line != "" && !strings.HasPrefix(line, "//") {
+			settings = append(settings, line)
+		}
+	}
+	return settings
+}
+
+func hasUnitFile(s *system.System, name string) bool {
+	return slices.ContainsFunc([]string{"etc", "usr/lib", "lib"}, func(dir string) bool {
+		return s.Exists(filepath.Join(dir, "systemd/system", name))
+	})
 }
 
 func describeAutoUpdates(ctx context.Context, m *packages.Machine) string {

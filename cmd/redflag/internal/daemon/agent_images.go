@@ -207,36 +207,38 @@ func newAgentImagesDisable() *cobra.Command {
 		Args:    cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			engines := f.engines(images.Engines)
-			addr, err := loopback.Address(images.AddressFile(f.dataDir))
-			if err != nil {
+			if err := f.disable(cmd, engines); err != nil || f.dryRun {
 				return err
-			}
-			err = eachEngine(engines, func(engine images.Engine) error {
-				p, err := images.Disable("/", engine, cmp.Or(addr, images.DefaultAddress))
-				if err != nil {
-					return err
-				}
-				printNotes(cmd.OutOrStdout(), p)
-				return f.apply(cmd.Context(), cmd.OutOrStdout(), engine, p)
-			})
-			if err != nil || f.dryRun {
-				return err
-			}
-			if !images.OthersMayPull("/", engines) {
-				err := errors.Join(
-					loopback.Disable(images.AddressFile(f.dataDir)),
-					loopback.Disable(images.CredentialsFile(f.dataDir)),
-					images.SetAddedRegistries(f.dataDir, nil),
-				)
-				if err != nil {
-					return err
-				}
 			}
 			return cli.Printf(cmd, "%s: images are now pulled directly from the registries\n", joined(engines))
 		},
 	}
 	f.add(cmd)
 	return cmd
+}
+
+// disable takes the agent out of the configuration of each engine.
+func (f *imagesFlags) disable(cmd *cobra.Command, engines []images.Engine) error {
+	addr, err := loopback.Address(images.AddressFile(f.dataDir))
+	if err != nil {
+		return err
+	}
+	err = eachEngine(engines, func(engine images.Engine) error {
+		p, err := images.Disable("/", engine, cmp.Or(addr, images.DefaultAddress))
+		if err != nil {
+			return err
+		}
+		printNotes(cmd.OutOrStdout(), p)
+		return f.apply(cmd.Context(), cmd.OutOrStdout(), engine, p)
+	})
+	if err != nil || f.dryRun || images.OthersMayPull("/", engines) {
+		return err
+	}
+	return errors.Join(
+		loopback.Disable(images.AddressFile(f.dataDir)),
+		loopback.Disable(images.CredentialsFile(f.dataDir)),
+		images.SetAddedRegistries(f.dataDir, nil),
+	)
 }
 
 // apply makes the changes for an engine, or prints them.

@@ -22,8 +22,8 @@ func newAgentReset() *cobra.Command {
 Use it on a machine that was cloned from another one, before you make an image of a
 machine, to move it to another region, or if others may have read its key. Stop the agent
 first. Payloads and installed versions stay. The next start needs --token, and an ID that no
-other agent has: by default the host name. To use its former ID in the same region, run
-redflag agents revoke ID first.`,
+other agent has: by default the host name. To keep its former ID and labels, use the token of
+redflag token create --replaces ID.`,
 		Example: "  redflag agent reset-identity --data-dir /var/lib/redflag-agent",
 		Args:    cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -17,8 +17,8 @@ func newAgentsRevoke() *cobra.Command {
 		Short: "Revoke an agent: nodes and peers refuse its certificate",
 		Long: `Revoke an agent: nodes and peers refuse its certificate.
 
-Nodes refuse the agent at once, and peers after their next poll. The same ID can
-enrol again, with a new key and a new token.`,
+Nodes refuse the agent at once, and peers after their next poll. To give its place and
+its labels to another machine, use redflag token create --replaces ID, before or afterwards.`,
 		Example: "  redflag agents revoke kiosk-17 --reason stolen",
 		Args:    cli.ExactArgs("ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {

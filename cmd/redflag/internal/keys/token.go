@@ -66,9 +66,14 @@ enrols.
 A machine gets the labels of its token, and cannot choose others, since selectors, settings
 and pools depend on them. With --allow-label KEY it can choose the value of KEY itself
 (redflag agent --label KEY=VALUE). --region and --id-prefix limit where, and under which
-names, machines can enrol.`,
+names, machines can enrol.
+
+With --replaces ID, the token is for one machine that takes the place of another, or of itself
+after a wipe. It gets that ID, its labels, its settings and its software. The old machine works
+until the new one enrols, and is then revoked.`,
 		Example: `  redflag token create --seats 100 --ttl 3d --label site=berlin
   redflag token create --seats 40 --region eu --id-prefix kiosk- --allow-label hardware
+  redflag token create --replaces till-3 --allow-reboot --no-auto-updates --out till-3.sh
   redflag token create --kind node`,
 		Args: cli.ExactArgs(),
 		RunE: cli.Connected(func(cmd *cobra.Command, client *api.Client, _ []string) error {
@@ -99,6 +104,7 @@ names, machines can enrol.`,
 	f.StringSliceVar(&req.AllowLabels, "allow-label", nil, "label KEY whose value each machine may set for itself when it enrols; may be repeated")
 	f.StringVar(&req.Region, "region", "", "the only region in which agents or nodes can enrol with the token (default any)")
 	f.StringVar(&req.IDPrefix, "id-prefix", "", "enrol only agents or nodes whose ID starts with this text (default any)")
+	f.StringVar(&req.Replaces, "replaces", "", "ID of the machine whose place the new one takes, with its labels, windows and data cap")
 	f.StringVar(&keys, "keys", DefaultDir(), "directory of your signing keys; agents that enrol with the token will trust these keys")
 	f.BoolVar(&how.allowReboot, "allow-reboot", false, "print enrolment commands that let RedFlag change the whole system and reboot the machine; kernel updates need this")
 	f.BoolVar(&how.noAutoUpdates, "no-auto-updates", false, "print enrolment commands that let RedFlag patch the machine, and that switch off the operating system's automatic updates")

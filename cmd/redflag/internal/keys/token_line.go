@@ -84,6 +84,9 @@ func (e enrolment) print(cmd *cobra.Command, out io.Writer, token string, resp a
 	} else {
 		fmt.Fprintf(out, enrolmentHelp, resp.Contact.Region, lines.Curl, e.effects(), resp.Token.Seats, cli.Stamp(resp.Token.ExpiresAt))
 	}
+	if id := resp.Contact.AgentID; id != "" { // Paste has checked it
+		fmt.Fprintf(out, "The machine takes the place of %s, with its labels, settings and software. The old machine is then revoked.\n", id)
+	}
 	if len(release) > 0 && time.Until(resp.Token.ExpiresAt) > longLived {
 		cli.Warn(cmd, "once the nodes are upgraded, this enrolment command will fail on machines without the redflag package. Those machines download RedFlag from a node, and the command accepts only the current version",
 			"create a new token after each upgrade; or create one with --release none, so that machines run the node's binary without verifying it")

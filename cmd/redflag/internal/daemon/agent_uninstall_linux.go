@@ -1,0 +1,149 @@
+package daemon
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"redflag/agent"
+	"redflag/agent/boot"
+	"redflag/agent/identity"
+	"redflag/agent/images"
+	"redflag/agent/packages"
+	"redflag/agent/service"
+	"redflag/agent/status"
+	"redflag/agent/system"
+	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/waits"
+)
+
+// uninstall removes the agent from a machine. Each step can be repeated.
+type uninstall struct {
+	cmd     *cobra.Command
+	out     io.Writer
+	machine *packages.Machine
+	dataDir string
+}
+
+func uninstallAgent(cmd *cobra.Command, dataDir string, yes bool) error {
+	if os.Geteuid() != 0 {
+		return cannotUninstall()
+	}
+	u := &uninstall{cmd: cmd, out: cmd.OutOrStdout(), machine: packages.Of(&system.System{}), dataDir: cmp.Or(dataDir, service.DataDir())}
+	if err := cli.Confirm(cmd, yes, "Remove RedFlag's agent, its identity and its data from this machine?", "nothing was removed"); err != nil {
+		return err
+	}
+	if err := u.checkIdle(cmd.Context()); err != nil {
+		return err
+	}
+	return u.run(cmd.Context())
+}
+
+// checkIdle refuses while the machine needs its agent to finish a change, or to undo it.
+func (u *uninstall) checkIdle(ctx context.Context) error {
+	if s, err := status.Read(ctx, u.dataDir); err == nil { // a stopped agent does not answer
+		for _, c := range s.Commands {
+			if c.State == api.StateRunning {
+				return api.Errorf(api.CodeConflict, "nothing was removed, because the agent is at work: %s", c.What).
+					WithHint("repeat the command when redflag agent status shows that it has finished; an operator can end it with: redflag commands cancel %s", c.ID)
+			}
+		}
+	}
+	if locked := u.machine.PackageLocked(); locked != nil && *locked {
+		return api.Errorf(api.CodeConflict, "nothing was removed, because the package manager is at work").WithHint("repeat the command when it has finished")
+	}
+	if release := boot.Of(u.machine.System).Unproven(); release != "" {
+		return api.Errorf(api.CodeConflict, "nothing was removed, because GRUB would then boot the kernel %s, which is untested or has failed", release).
+			WithHint("let RedFlag finish its reboot, or remove that kernel's package; then repeat the command")
+	}
+	return nil
+}
+
+// run gives the machine its own updates back before it deletes anything, and removes the program last.
+func (u *uninstall) run(ctx context.Context) error {
+	id := "ID"
+	if creds, err := identity.Load(u.dataDir); err == nil { // an earlier run may have deleted it
+		id = creds.Identity().ID
+	}
+	if err := service.Stop(ctx); err != nil {
+		return err
+	}
+	steps := []func(context.Context) error{u.restoreUpdates, u.downloadDirectly, u.releaseGRUB, u.removeData, u.removeService, u.removeProgram}
+	for _, step := range steps {
+		if err := step(ctx); err != nil {
+			return fmt.Errorf("the removal is not complete; correct this, and repeat the command: %w", err)
+		}
+	}
+	u.describeUpdates(ctx)
+	fmt.Fprintf(u.out, "  next: so that this machine is not reported as silent, run on your computer: redflag agents revoke %s\n", id)
+	return nil
+}
+
+func (u *uninstall) restoreUpdates(ctx context.Context) error {
+	return restoreAutoUpdates(ctx, u.machine)
+}
+
+func (u *uninstall) downloadDirectly(context.Context) error {
+	if _, err := u.machine.Disable(); err != nil {
+		return err
+	}
+	return (&imagesFlags{dataDir: u.dataDir}).disable(u.cmd, images.Engines)
+}
+
+func (u *uninstall) releaseGRUB(ctx context.Context) error {
+	return boot.Of(u.machine.System).Release(ctx)
+}
+
+// removeData empties only the default directory. One that an admin has chosen may hold other things too.
+func (u *uninstall) removeData(context.Context) error {
+	if _, err := os.Stat(u.dataDir); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if u.dataDir != service.DefaultDataDir {
+		fmt.Fprintf(u.out, "kept %s, which you have chosen as the data directory; only the agent's identity is deleted there\n", u.dataDir)
+		return agent.ResetIdentity(u.dataDir)
+	}
+	kept, err := agent.RemoveData(u.dataDir)
+	for _, path := range kept {
+		fmt.Fprintf(u.out, "kept %s, which has your own files\n", path)
+	}
+	return err
+}
+
+func (u *uninstall) removeService(ctx context.Context) error {
+	if err := os.RemoveAll(u.machine.Path(configDir, "agent.env")); err != nil {
+		return err
+	}
+	return service.Remove(ctx)
+}
+
+// describeUpdates looks at the machine, because it may have had no automatic updates before RedFlag either.
+func (u *uninstall) describeUpdates(ctx context.Context) {
+	updaters := slices.DeleteFunc(u.machine.Updaters(ctx), func(name string) bool { return name == waits.Snapd })
+	switch {
+	case len(updaters) > 0:
+		fmt.Fprintf(u.out, "Its automatic updates are on (%s).\n", updaters[0])
+	case u.machine.Manager() != nil:
+		fmt.Fprintf(u.out, "Its automatic updates are off, so nothing patches it now. To switch them on, %s.\n", u.howToSwitchOn())
+	}
+}
+
+func (u *uninstall) howToSwitchOn() string {
+	switch {
+	case u.machine.Exists(aptOffFile):
+		return "delete /" + aptOffFile + ", which somebody has edited"
+	case u.machine.Manager().Name() == "apt":
+		return "install unattended-upgrades, and run dpkg-reconfigure unattended-upgrades"
+	case u.machine.Manager().Name() == "dnf":
+		return "install dnf-automatic, set apply_updates = yes, and enable its timer"
+	}
+	return "enable os-update.timer or transactional-update.timer"
+}
