@@ -11,34 +11,48 @@ import (
 )
 
 const (
-	patchDay  = "first monday 06:00-09:00 Europe/Berlin"
-	mailFlags = " --mail you@example.org --smtp " + mailRelay
+	patchDay   = "first monday 06:00-09:00 Europe/Berlin"
+	policyFile = "/etc/redflag/policies/monthly.yaml"
+	mailFlags  = " --mail you@example.org --smtp " + mailRelay
 )
 
 // handsOver moves everything from the tutorial's laptop to Bob's computer, and destroys the laptop.
 func handsOver(r *reader) {
 	s := newShop(r)
 	tills := []*machine{s.canary, s.other}
-	you := s.patched(r)
+	you := s.patchedExceptTheScale(r)
+	policy := you.run("cat " + policyFile)
+	require.Contains(r.t, policy, patchDay)
+
 	bob := r.machine("bob").asUser()
+	s.server.run("echo '" + bob.run("cat .ssh/id_ed25519.pub") + "' >>.ssh/authorized_keys")
 	p := r.open("hand-over.md")
 	addsBob(p, you, bob)
 	bobsRootKey := bob.ownRootKey()
 	yourRootKey := you.ownRootKey()
 
+	status := p.through("keys status", bob)
+	oldTimer := keyIn(status[strings.Index(status, "\npatches "):])
+	p.through("systemctl disable", you)
 	you.destroy()
-	p.through("operator revoke founder", bob)
+
+	const setup = "redflag patches setup"
+	bob.runsStandbyLine(p.with(setup, setup+" --yes"+mailFlags).through(setup, bob))
+	bob.run("sudo systemctl start redflag-patches") // it joins the first run
+	p.until("policies show", bob, `(?s)Timer: .*bob.*verified`)
+	require.Equal(r.t, policy, bob.run("cat "+policyFile), "patch day, soak and all else are as before")
+	p.with("OLD_KEY", oldTimer).through("operator revoke founder", bob)
 	bob.run("redflag audit --who founder")
 
 	s.source.run("sh distribution.sh openssl=3.0.23-1")
-	p.through("patches fix", bob)
+	require.Contains(r.t, p.through("patches fix", bob), "soak 2s")
 	require.Equal(r.t, []string{"3.0.23-1", "3.0.23-1"}, []string{s.canary.version("openssl"), s.other.version("openssl")})
 	before := s.canary.run(rootOnMachine)
 	p.rest(bob)
 
 	// Machines accept this set only under the renewed root.
 	s.source.run("sh distribution.sh openssl=3.0.24-1 scale=3")
-	bob.run("redflag patches scan; redflag patches approve 2099-01 --security --except scale --rehearse-within 0; redflag rollout create 2099-01 --to all --watch")
+	bob.run("redflag patches scan; redflag patches approve 2099-01 --security --rehearse-within 0; redflag rollout create 2099-01 --to all --watch")
 	for _, till := range tills {
 		require.Equal(r.t, []string{"3.0.24-1", "1"}, []string{till.version("openssl"), till.version("scale")}, till.name)
 		root := till.run(rootOnMachine)
@@ -46,6 +60,8 @@ func handsOver(r *reader) {
 		require.Contains(r.t, root, `"signatures":[{"keyid":"`+bobsRootKey)
 		require.NotContains(r.t, root, yourRootKey)
 	}
+	bob.run("sudo systemctl start redflag-patches; sudo systemctl is-active redflag-patches.timer redflag-notify")
+	s.server.run("systemctl is-active redflag-standby")
 }
 
 func (m *machine) ownRootKey() string {
@@ -57,13 +73,14 @@ func (m *machine) ownRootKey() string {
 // rootOnMachine prints the root that an agent trusts.
 const rootOnMachine = "find /var/lib/redflag-agent -name root.json -exec cat {} +"
 
-// patched follows the tutorial with a patch day and a soak of its own.
-func (s shop) patched(r *reader) (you *machine) {
+// patchedExceptTheScale follows the tutorial with a patch day and a soak of its own, and excludes one package.
+func (s shop) patchedExceptTheScale(r *reader) (you *machine) {
 	tills := []*machine{s.canary, s.other}
 	s.source.run("sh distribution.sh scale=1")
 	for _, till := range tills {
 		till.installFromSource("scale")
 	}
+	s.source.run("sh distribution.sh scale=2")
 	you = s.laptop(r)
 	enrol := startsTheCluster(you).take()
 	for _, till := range tills {
@@ -71,10 +88,18 @@ func (s shop) patched(r *reader) (you *machine) {
 		you.run(strings.Replace(enrol, "till-1", till.name, 1))
 	}
 	you.await("redflag mirror origins", "^deb.example.org")
-	you.run("redflag patches setup --yes --sources deb.example.org --canary till-1 --soak 2s --window 'daily 00:00-24:00' --when '" + patchDay + "'" + mailFlags)
+	you.run("redflag patches exclude scale --to all --reason 'the tills need version 1'")
+	you.runsStandbyLine(you.run("redflag patches setup --yes --sources deb.example.org --canary till-1 --soak 2s --window 'daily 00:00-24:00' --when '" + patchDay + "'" + mailFlags))
 	s.other.await("dpkg-query --show openssl", fixed)
 	you.run("sudo systemctl start redflag-patches") // it waits for the end of the first run
 	return you
+}
+
+// runsStandbyLine runs the line that the setup has printed for the server's notifier.
+func (m *machine) runsStandbyLine(printed string) {
+	line := regexp.MustCompile(`scp .*notify install-service.*`).FindString(printed)
+	require.NotEmpty(m.t, line)
+	m.run(strings.Replace(line, "ssh -t", "ssh", 1))
 }
 
 // addsBob types the three commands in terminals, and requires that only public files travel.
