@@ -230,7 +230,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 		return err
 	}
 	engines := images.New(images.Config{
-		Mirror: contents, Origins: registry.WithCertsOf("/", peers.OriginTransport()), Plain: registry.PlainOn("/"),
+		Mirror: contents, Origins: registry.WithCertsOf("/", peers.OriginTransport()), Plain: registry.PlainOn(machine.Path("/")),
 		DataDir: a.cfg.DataDir, Settings: limits.Settings, Logger: a.log,
 	})
 	p.onClose(engines.Close)

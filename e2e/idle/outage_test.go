@@ -9,6 +9,7 @@ import (
 	"log"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"strings"
 	"sync/atomic"
@@ -30,6 +31,8 @@ import (
 
 const (
 	originIP = "127.72.9.3"
+	// machinesNet is how the addresses of all simulated machines begin.
+	machinesNet = "127.72.1."
 	// smallSize is that of a file which is in no swarm.
 	smallSize = 900_000
 )
@@ -49,6 +52,19 @@ func (o *origin) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	o.ServeMux.ServeHTTP(w, r)
 }
 
+// withOpenRanges lets the library's registry answer requests for the rest of a file, as real registries do.
+func withOpenRanges(registry http.Handler) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if !strings.HasSuffix(r.Header.Get("Range"), "-") {
+			registry.ServeHTTP(w, r)
+			return
+		}
+		whole := httptest.NewRecorder()
+		registry.ServeHTTP(whole, httptest.NewRequest(r.Method, r.URL.Path, nil))
+		http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(whole.Body.Bytes()))
+	}
+}
+
 type countingWriter struct {
 	http.ResponseWriter
 	sum *atomic.Int64
@@ -63,8 +79,9 @@ func (c countingWriter) Write(b []byte) (int, error) {
 type voyage struct {
 	*shop
 	origin  *origin
-	line    *line  // of the kiosk
-	rollout string // the ID of the latest one
+	line    *line    // of the kiosk
+	rollout string   // the ID of the latest one
+	agents  []string // that get the next rollouts; nil for all
 }
 
 // line can lose the bytes that are on their way. The simulated network takes a whole file from its sender at once, and
@@ -72,6 +89,7 @@ type voyage struct {
 type line struct {
 	sockets.Network
 	received atomic.Int64 // bytes
+	crossed  atomic.Int64 // those of the bytes that are not from a neighbour
 	drops    atomic.Int32
 }
 
@@ -97,6 +115,9 @@ func (c droppable) Read(p []byte) (int, error) {
 	}
 	n, err := c.Conn.Read(p)
 	c.line.received.Add(int64(n))
+	if !strings.HasPrefix(c.RemoteAddr().String(), machinesNet) {
+		c.line.crossed.Add(int64(n))
+	}
 	return n, err
 }
 
@@ -119,7 +140,7 @@ func simulateVoyage(t *testing.T, f func(*voyage)) {
 		node, err := url.Parse(s.Node.Operator.Servers[0])
 		require.NoError(s.T, err)
 		v := &voyage{shop: s, origin: &origin{ServeMux: http.NewServeMux(), node: node.Hostname()}}
-		v.origin.Handle("/v2/", server.New(server.Logger(log.New(io.Discard, "", 0))))
+		v.origin.Handle("/v2/", withOpenRanges(server.New(server.Logger(log.New(io.Discard, "", 0)))))
 		ln, err := s.Net.Host(originIP).Listen(s.T.Context(), &net.ListenConfig{}, "tcp", originIP+":80")
 		require.NoError(s.T, err)
 		srv := &http.Server{Handler: v.origin}
@@ -134,7 +155,7 @@ func simulateVoyage(t *testing.T, f func(*voyage)) {
 func (v *voyage) create(kind api.Kind, artifact, version string) {
 	v.rollout += "r"
 	v.Node.Do(http.MethodPost, "/v1/rollouts", api.CreateRolloutRequest{
-		ID: v.rollout, Kind: kind, Artifact: artifact, Version: version, Selector: api.Selector{All: true},
+		ID: v.rollout, Kind: kind, Artifact: artifact, Version: version, Selector: api.Selector{All: v.agents == nil, Agents: v.agents},
 		Plan: api.Plan{Retries: api.RetryPolicy{api.ErrorNetwork: {Tries: 1}}},
 	}, nil)
 }

@@ -32,6 +32,7 @@ type Machine struct {
 
 	fleet *Fleet
 	ip    string
+	root  string // the system's files in this boot
 	// power has an element while somebody switches the machine. A mutex would stop the simulated clock.
 	power chan struct{}
 	boot  *boot // nil while the machine is off
@@ -114,7 +115,8 @@ func (m *Machine) start() {
 		cfg.Sockets = port{m.Host, m}
 	}
 	if cfg.Machine == nil {
-		cfg.Machine = packages.With(&system.System{Root: m.newRoot(), Metered: new(false)}, &manager{boot: b})
+		m.root = m.newRoot()
+		cfg.Machine = packages.With(&system.System{Root: m.root, Metered: new(false)}, &manager{boot: b})
 	}
 	running, err := agent.New(cfg)
 	require.NoError(m.fleet.T, err)
@@ -230,6 +232,13 @@ func (m *Machine) Hold(d time.Duration) error {
 // Lock lets another program hold the lock of the package manager.
 func (m *Machine) Lock(d time.Duration) {
 	m.note(func(r *Record) { r.Locked.lastUntil(time.Now().Add(d)) })
+}
+
+// WriteFile gives the machine's system a file until its next boot.
+func (m *Machine) WriteFile(path, text string) {
+	path = filepath.Join(m.root, path)
+	require.NoError(m.fleet.T, os.MkdirAll(filepath.Dir(path), 0o700))
+	require.NoError(m.fleet.T, os.WriteFile(path, []byte(text), 0o600))
 }
 
 // Pin keeps a package at its version.
