@@ -51,7 +51,7 @@ var rooms = map[string][][]string{
 		{"packages/debian", "soak"},
 		{"packages/apt", "packages/dnf", "packages/zypper"},
 		{"packages"},
-		{"bring", "install", "inventory", "mirror"},
+		{"bring", "install", "inventory", "fetch"},
 		{"images", "journal"},
 		{"execute"},
 		{"poll"},

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"redflag/agent/contact"
+	"redflag/agent/fetch"
 	"redflag/agent/identity"
 	"redflag/agent/install"
-	"redflag/agent/mirror"
 	"redflag/agent/nodes"
 	"redflag/agent/packages"
 	"redflag/agent/poll"
@@ -50,7 +50,7 @@ func (a *Agent) host(id string, p *poll.Poller, machine *packages.Machine) (inst
 		AgentID:       id,
 		DeviceType:    install.DeviceType(a.cfg.Labels, runtime.GOOS+"-"+runtime.GOARCH),
 		ModulesDir:    a.cfg.ModulesDir,
-		Contents:      mirror.CommandSocket(a.cfg.DataDir),
+		Contents:      fetch.CommandSocket(a.cfg.DataDir),
 		Machine:       machine,
 		Renew:         compose.Renew,
 		Labels: func() (map[string]string, error) {

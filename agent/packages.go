@@ -5,7 +5,7 @@ import (
 	"os"
 	"strings"
 
-	"redflag/agent/mirror"
+	"redflag/agent/fetch"
 	"redflag/agent/packages"
 	"redflag/agent/swarm"
 	"redflag/api"
@@ -44,7 +44,7 @@ func (a *Agent) switchPackages(ctx context.Context, machine *packages.Machine, w
 				return err
 			}
 		}
-		managers, err := machine.Enable(ctx, exe, mirror.Socket(a.cfg.DataDir))
+		managers, err := machine.Enable(ctx, exe, fetch.Socket(a.cfg.DataDir))
 		if err != nil {
 			return err
 		}

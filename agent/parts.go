@@ -13,6 +13,7 @@ import (
 
 	"redflag/agent/bring"
 	"redflag/agent/execute"
+	"redflag/agent/fetch"
 	"redflag/agent/holds"
 	"redflag/agent/identity"
 	"redflag/agent/images"
@@ -20,7 +21,6 @@ import (
 	"redflag/agent/journal"
 	"redflag/agent/link"
 	"redflag/agent/loopback"
-	"redflag/agent/mirror"
 	"redflag/agent/nodes"
 	"redflag/agent/poll"
 	"redflag/agent/status"
@@ -167,7 +167,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	}
 
 	rebuilt := execute.NewRebuilt(store)
-	contents, err := mirror.Open(ctx, mirror.Config{
+	contents, err := fetch.Open(ctx, fetch.Config{
 		DataDir: a.cfg.DataDir, ID: id.ID, Region: id.Region, Swarm: peers, Limits: limits, Nodes: client.Nodes, Sockets: a.cfg.Sockets, Logger: a.log,
 		Memory: machine.SpareMemory, Metered: metered, Payloads: rebuilt, Meter: a.meter, Link: pollCfg.Link,
 		Free: func() int64 {

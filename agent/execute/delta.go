@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"io"
 
-	"redflag/agent/mirror"
+	"redflag/agent/fetch"
 	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/deltas/rebuild"
@@ -88,7 +88,7 @@ func (e *Executor) downloadDelta(ctx context.Context, t *task, d trust.Target, c
 	// Verify the installed payload before downloading anything: it may have been changed.
 	base, done, err := e.openBase(cur)
 	if err != nil {
-		return fmt.Errorf("%w: read version %s: %w", mirror.ErrBaseChanged, cur.Version, err)
+		return fmt.Errorf("%w: read version %s: %w", fetch.ErrBaseChanged, cur.Version, err)
 	}
 	defer done()
 	if err := e.download(ctx, t, d); err != nil {

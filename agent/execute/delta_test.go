@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"redflag/agent/mirror"
+	"redflag/agent/fetch"
 	"redflag/api"
 )
 
@@ -18,7 +18,7 @@ func TestFailingDiskIsNoChangedBase(t *testing.T) {
 		syscall.ENOSPC: {Unable: 1},
 		syscall.EIO:    {Unable: 1},
 	} {
-		err := fmt.Errorf("%w: %w", mirror.ErrBaseChanged, &fs.PathError{Op: "copy", Path: "app-1", Err: cause})
-		assert.Equal(t, want, mirror.NoDelta(err), cause)
+		err := fmt.Errorf("%w: %w", fetch.ErrBaseChanged, &fs.PathError{Op: "copy", Path: "app-1", Err: cause})
+		assert.Equal(t, want, fetch.NoDelta(err), cause)
 	}
 }

@@ -8,9 +8,9 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"redflag/agent/fetch"
 	"redflag/agent/install"
 	"redflag/agent/journal"
-	"redflag/agent/mirror"
 	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/telemetry"
@@ -72,7 +72,7 @@ func (e *Executor) downloadVersion(ctx context.Context, t *task, target trust.Ta
 			return record, err
 		}
 		t.Transfer.Saved = 0
-		why, level := mirror.NoDelta(err), hclog.Warn
+		why, level := fetch.NoDelta(err), hclog.Warn
 		if why.Off+why.FastLink > 0 { // as intended
 			level = hclog.Info
 		}

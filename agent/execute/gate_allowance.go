@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"redflag/agent/fetch"
 	"redflag/agent/link"
 	"redflag/agent/local"
-	"redflag/agent/mirror"
 	"redflag/agent/packages/patchset"
 	"redflag/api"
 	"redflag/internal/meter"
@@ -42,7 +42,7 @@ func (t *task) uses(purpose meter.Purpose) bool {
 	return t.has(useOfFiles) && (slices.Contains(kinds, t.cmd.Kind) || t.payload == api.InstallPatches)
 }
 
-// Priority implements mirror.Commands.
+// Priority implements fetch.Commands.
 func (e *Executor) Priority(purpose meter.Purpose) (highest link.Priority, ok bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -59,7 +59,7 @@ func (e *Executor) Priority(purpose meter.Purpose) (highest link.Priority, ok bo
 	return highest, ok
 }
 
-// Postpone implements mirror.Commands.
+// Postpone implements fetch.Commands.
 func (e *Executor) Postpone(purpose meter.Purpose, held *link.OverAllowanceError) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -132,12 +132,12 @@ func (e *Executor) payFor(ctx context.Context, t *task, target trust.Target) (*l
 // fetches for later.
 func (e *Executor) affordPackages(t *task) patchset.Afford {
 	return func(ctx context.Context, set *api.PatchSet, changes []api.PackageChange, request func(api.PatchPackage) local.Request) error {
-		var files []mirror.Needed
+		var files []fetch.Needed
 		var size int64
 		for _, c := range changes {
 			same := func(p api.PatchPackage) bool { return p.Name == c.Name && p.Arch == c.Arch && p.Version == c.Version }
 			if i := slices.IndexFunc(set.Packages, same); i >= 0 {
-				files = append(files, mirror.Package(set.Packages[i], request))
+				files = append(files, fetch.Package(set.Packages[i], request))
 				size += set.Packages[i].Size
 			}
 		}

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"redflag/agent/mirror"
+	"redflag/agent/fetch"
 	"redflag/api"
 	"redflag/internal/deltas/rebuild"
 	"redflag/internal/meter"
@@ -43,7 +43,7 @@ type Mirror interface {
 	FetchesWhole(sha256 string, does bool)
 	ComesWhole(ctx context.Context, payload api.Content) bool
 	// Afford returns an error if files do not fit into the site's allowance.
-	Afford(context.Context, meter.Purpose, []mirror.Needed) error
+	Afford(context.Context, meter.Purpose, []fetch.Needed) error
 	// Has reports whether the machine has a file.
 	Has(api.Content) bool
 	// Transfer returns what the mirror has fetched since the start, and what deltas have saved.
@@ -57,7 +57,7 @@ func (noMirror) Pays(int64, int64, bool) error                                  
 func (noMirror) PrefersCompact(int64, int64) bool                                   { return false }
 func (noMirror) Alone(_ context.Context, _ rebuild.Needs, f func() error) error     { return f() }
 func (noMirror) AwaitMemory(_ context.Context, _ api.Content, f func() error) error { return f() }
-func (noMirror) Afford(context.Context, meter.Purpose, []mirror.Needed) error       { return nil }
+func (noMirror) Afford(context.Context, meter.Purpose, []fetch.Needed) error        { return nil }
 func (noMirror) Has(api.Content) bool                                               { return false }
 func (noMirror) Follow(context.Context, string, string)                             {}
 func (noMirror) FetchesWhole(string, bool)                                          {}

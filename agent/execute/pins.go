@@ -4,8 +4,8 @@ import (
 	"maps"
 	"sync"
 
+	"redflag/agent/fetch"
 	"redflag/agent/journal"
-	"redflag/agent/mirror"
 	"redflag/api"
 )
 
@@ -37,7 +37,7 @@ func (p *pins) set(command string, files map[string]int64) {
 }
 
 // pin adds packages of a set to the pins of a task, with the lists that their install reads.
-func (e *Executor) pin(t *task, set *api.PatchSet, packages []mirror.Needed) {
+func (e *Executor) pin(t *task, set *api.PatchSet, packages []fetch.Needed) {
 	files := map[string]int64{}
 	maps.Copy(files, t.Pinned)
 	for _, p := range packages {
@@ -54,7 +54,7 @@ func (e *Executor) pin(t *task, set *api.PatchSet, packages []mirror.Needed) {
 	e.pins.set(t.cmd.ID, files)
 }
 
-// Pinned implements mirror.Commands.
+// Pinned implements fetch.Commands.
 func (e *Executor) Pinned(sha256 string) bool {
 	e.pins.mu.Lock()
 	defer e.pins.mu.Unlock()
@@ -66,7 +66,7 @@ func (e *Executor) Pinned(sha256 string) bool {
 	return false
 }
 
-// PinnedBytes implements mirror.Commands.
+// PinnedBytes implements fetch.Commands.
 func (e *Executor) PinnedBytes() (sum int64) {
 	e.pins.mu.Lock()
 	defer e.pins.mu.Unlock()

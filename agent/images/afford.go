@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"redflag/agent/mirror"
+	"redflag/agent/fetch"
 	"redflag/api"
 	"redflag/internal/meter"
 	"redflag/internal/registry"
@@ -27,12 +27,12 @@ func (h *Handler) Afford(ctx context.Context, pinned []string) error {
 }
 
 func (h *Handler) afford(ctx context.Context, blobs []registry.Part) error {
-	var files []mirror.Needed
+	var files []fetch.Needed
 	for _, b := range blobs {
 		c := b.Content()
-		if !slices.ContainsFunc(files, func(f mirror.Needed) bool { return f.SHA256 == c.SHA256 }) {
+		if !slices.ContainsFunc(files, func(f fetch.Needed) bool { return f.SHA256 == c.SHA256 }) {
 			fetching := func(ctx context.Context) context.Context { return h.withBase(h.authorized(ctx, b.Object), b.Object) }
-			files = append(files, mirror.Needed{Content: c, Context: fetching})
+			files = append(files, fetch.Needed{Content: c, Context: fetching})
 		}
 	}
 	return h.cfg.Mirror.Afford(ctx, meter.Images, files)

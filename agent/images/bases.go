@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"redflag/agent/mirror"
+	"redflag/agent/fetch"
 	"redflag/api"
 	"redflag/internal/registry"
 )
@@ -93,7 +93,7 @@ func (h *Handler) withBase(ctx context.Context, o api.ImageObject) context.Conte
 		return ctx
 	}
 	own, _ := h.memory.images(o)
-	return mirror.WithBase(ctx, h.baseOf(o), own)
+	return fetch.WithBase(ctx, h.baseOf(o), own)
 }
 
 // baseOf returns the layer that o replaces, or zero. If the mirror has none of those that it may replace, it returns

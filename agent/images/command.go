@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"os"
 
-	"redflag/agent/mirror"
+	"redflag/agent/fetch"
 	"redflag/api"
 	"redflag/internal/meter"
 	"redflag/internal/registry"
@@ -14,7 +14,7 @@ import (
 // forCommand returns the context in which the mesh gets an object. Engines do not say for whom they pull, so
 // each object counts as that of a command while one needs images. size is 0 if it is not known.
 func (h *Handler) forCommand(ctx context.Context, o api.ImageObject, size int64) context.Context {
-	return h.cfg.Mirror.ForCommand(ctx, meter.Images, &mirror.Origin{
+	return h.cfg.Mirror.ForCommand(ctx, meter.Images, &fetch.Origin{
 		Content:   api.Content{SHA256: o.SHA256(), Size: size, Origins: []string{o.URL()}},
 		Open:      func(ctx context.Context, at int64) (*http.Response, error) { return h.registries.Get(ctx, o, at, -1) },
 		Private:   h.registries.HasLogin(o) || registry.HasClientCert("/", o.Registry),

@@ -15,7 +15,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"redflag/agent/mirror"
+	"redflag/agent/fetch"
 	"redflag/api"
 	"redflag/internal/meter"
 	"redflag/internal/registry"
@@ -41,16 +41,16 @@ type Mesh interface {
 	// Open returns content whose bytes are verified.
 	Open(ctx context.Context, c api.Content) (io.ReadSeekCloser, error)
 	// ForCommand returns a context in which Open turns to an origin if a command needs what no node delivers.
-	ForCommand(context.Context, meter.Purpose, *mirror.Origin) context.Context
+	ForCommand(context.Context, meter.Purpose, *fetch.Origin) context.Context
 	// Patient reports whether a context is that of a command which waits for a lost link.
 	Patient(context.Context) bool
 	Has(c api.Content) bool
 	Add(ctx context.Context, c api.Content, from io.Reader) error
-	Afford(context.Context, meter.Purpose, []mirror.Needed) error
+	Afford(context.Context, meter.Purpose, []fetch.Needed) error
 	Quota() int64 // in bytes
 }
 
-var _ Mesh = (*mirror.Mirror)(nil)
+var _ Mesh = (*fetch.Mirror)(nil)
 
 // Config configures a Handler. Every field is required.
 type Config struct {

@@ -28,7 +28,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
-	"redflag/agent/mirror"
+	"redflag/agent/fetch"
 	"redflag/api"
 	"redflag/internal/meter"
 	"redflag/internal/testwait"
@@ -43,7 +43,7 @@ type file struct{ *bytes.Reader }
 
 func (file) Close() error { return nil }
 
-func (*alone) Afford(context.Context, meter.Purpose, []mirror.Needed) error { return nil }
+func (*alone) Afford(context.Context, meter.Purpose, []fetch.Needed) error { return nil }
 
 func (*alone) Quota() int64 { return 100_000 }
 
@@ -54,7 +54,7 @@ type (
 
 func (*alone) Patient(ctx context.Context) bool { return ctx.Value(commandKey{}) != nil }
 
-func (*alone) ForCommand(ctx context.Context, _ meter.Purpose, origin *mirror.Origin) context.Context {
+func (*alone) ForCommand(ctx context.Context, _ meter.Purpose, origin *fetch.Origin) context.Context {
 	return context.WithValue(ctx, originKey{}, origin)
 }
 
@@ -69,7 +69,7 @@ func (m *alone) Has(c api.Content) bool {
 
 func (m *alone) Open(ctx context.Context, c api.Content) (io.ReadSeekCloser, error) {
 	if m.Patient(ctx) && !m.Has(c) {
-		resp, err := ctx.Value(originKey{}).(*mirror.Origin).Open(ctx, 0)
+		resp, err := ctx.Value(originKey{}).(*fetch.Origin).Open(ctx, 0)
 		if err != nil {
 			return nil, err
 		}

@@ -17,8 +17,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/fetch"
 	"redflag/agent/local"
-	"redflag/agent/mirror"
 	"redflag/api"
 	"redflag/e2e/simtest"
 	"redflag/stick"
@@ -37,7 +37,7 @@ func (v *voyage) writeStick() (dir, output string) {
 func (v *voyage) importStick(m *simtest.Machine, dir string) string {
 	v.T.Helper()
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return m.Host.DialContext(ctx, "unix", mirror.Socket(m.Config.DataDir))
+		return m.Host.DialContext(ctx, "unix", fetch.Socket(m.Config.DataDir))
 	}
 	agent := api.MemberClient(&http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}, "http://agent")
 	files, _, err := stick.Folder{Dir: dir}.List()

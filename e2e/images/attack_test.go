@@ -20,8 +20,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/fetch"
 	"redflag/agent/images"
-	"redflag/agent/mirror"
 	"redflag/api"
 	"redflag/e2e/harness"
 	"redflag/internal/meter"
@@ -37,7 +37,7 @@ type stolenMesh struct {
 
 func (*stolenMesh) Patient(context.Context) bool { return false }
 
-func (*stolenMesh) ForCommand(ctx context.Context, _ meter.Purpose, _ *mirror.Origin) context.Context {
+func (*stolenMesh) ForCommand(ctx context.Context, _ meter.Purpose, _ *fetch.Origin) context.Context {
 	return ctx
 }
 
@@ -89,7 +89,7 @@ func (m *stolenMesh) Has(api.Content) bool { return false }
 
 func (m *stolenMesh) Add(context.Context, api.Content, io.Reader) error { return nil }
 
-func (m *stolenMesh) Afford(context.Context, meter.Purpose, []mirror.Needed) error { return nil }
+func (m *stolenMesh) Afford(context.Context, meter.Purpose, []fetch.Needed) error { return nil }
 
 func (m *stolenMesh) Quota() int64 { return 1 << 30 }
 

@@ -16,9 +16,9 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/fetch"
 	"redflag/agent/images"
 	"redflag/agent/local"
-	"redflag/agent/mirror"
 	"redflag/api"
 	"redflag/e2e/harness"
 	"redflag/internal/deltas/deltaproto"
@@ -103,7 +103,7 @@ func TestRebuiltLayersStayPrivate(t *testing.T) {
 	// A machine that knows both digests, but has no credentials.
 	m.Agent("a3", "eu", m.First)
 	m.Run("agents", "label", "a3", "site=shop")
-	stranger := local.New(mirror.Socket(m.Path("a3")))
+	stranger := local.New(fetch.Socket(m.Path("a3")))
 	m.Eventually("the agent listens", func() bool { _, err := stranger.Limit(t.Context()); return err == nil })
 	creds := harness.Must(pki.LoadCredentials(m.Path("a3", "identity")))
 	node := api.MemberClient(&http.Client{Transport: &http.Transport{TLSClientConfig: creds.NodeClientTLS(pki.ALPNHTTP)}}, "https://"+m.First.Runtime.Mesh)

@@ -21,8 +21,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/fetch"
 	"redflag/agent/images"
-	"redflag/agent/mirror"
 	"redflag/api"
 	"redflag/e2e/harness"
 	"redflag/internal/testport"
@@ -126,7 +126,7 @@ func TestImagesOfOneMachine(t *testing.T) {
 	// An agent that knows only the digest does not get it from the node.
 	neighbour := &api.Client{Servers: []string{"http://agent"}, HTTP: &http.Client{Transport: &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return (&net.Dialer{}).DialContext(ctx, "unix", mirror.Socket(m.Path("a2")))
+			return (&net.Dialer{}).DialContext(ctx, "unix", fetch.Socket(m.Path("a2")))
 		},
 	}}}
 	manifest, err := img.Manifest()

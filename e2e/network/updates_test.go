@@ -148,7 +148,7 @@ func imageUpdate(t *testing.T) *update {
 		shell(t, dir, `for deb; do dpkg-deb -x $deb system; done`, download(t, slices.Concat(changed, unchanged)...)...)
 	}
 	shell(t, old, `install -D "$1" app/program`, harness.Binary(t))
-	shell(t, harness.Repository, `file=$PWD/agent/mirror/doc.go; { cat $file; printf %s "$2"; } >$1/changed.go
+	shell(t, harness.Repository, `file=$PWD/agent/fetch/doc.go; { cat $file; printf %s "$2"; } >$1/changed.go
 		echo "{\"Replace\": {\"$file\": \"$1/changed.go\"}}" >$1/overlay.json
 		CGO_ENABLED=0 go build -trimpath -gcflags=all=-dwarf=false -overlay $1/overlay.json -ldflags '-s -w' -o $1/app/program ./cmd/redflag`,
 		fresh, "func init() {\n\tprintln(\"changed\")\n}\n")

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"redflag/agent/fetch"
 	"redflag/agent/local"
-	"redflag/agent/mirror"
 	"redflag/agent/packages"
 	"redflag/agent/packages/lists"
 	"redflag/agent/packages/patchset"
@@ -147,7 +147,7 @@ func (m *manager) Prepare(ctx context.Context, job *patchset.Job, _ io.Writer) (
 
 // Fetch asks the agent's mirror for a file, as a package manager does, and returns when the mirror has it.
 func (m *Machine) Fetch(ctx context.Context, c api.Content) error {
-	return m.fetch(ctx, mirror.Socket(m.Config.DataDir), c)
+	return m.fetch(ctx, fetch.Socket(m.Config.DataDir), c)
 }
 
 func (m *Machine) fetch(ctx context.Context, socket string, c api.Content) error {

@@ -22,7 +22,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/agent"
-	"redflag/agent/mirror"
+	"redflag/agent/fetch"
 	"redflag/agent/nodes"
 	"redflag/api"
 	"redflag/internal/testwait"
@@ -354,7 +354,7 @@ func (w *world) kill(stop func()) {
 	w.t.Helper()
 	image := filepath.Join(w.t.TempDir(), "agent")
 	sockets := []string{
-		mirror.Socket(w.dataDir), mirror.CommandSocket(w.dataDir),
+		fetch.Socket(w.dataDir), fetch.CommandSocket(w.dataDir),
 		filepath.Join(w.dataDir, "images", "address.sock"), filepath.Join(w.dataDir, "status.sock"),
 	}
 	for _, socket := range sockets { // CopyFS refuses them

@@ -16,8 +16,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"redflag/agent/fetch"
 	"redflag/agent/local"
-	"redflag/agent/mirror"
 	"redflag/agent/service"
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
@@ -63,7 +63,7 @@ is 1 if a file was damaged, or did not fit. The command can be repeated.`,
 				printIgnored(cmd, ignored)
 				return api.Errorf(api.CodeNotFound, "nothing was imported, because the folder %s has no updates", args[0]).WithHint("pass the path of the folder that you created with redflag stick")
 			}
-			agent := local.New(mirror.Socket(dataDir))
+			agent := local.New(fetch.Socket(dataDir))
 			if _, err := agent.Limit(cmd.Context()); err != nil {
 				return noAgent(dataDir, err)
 			}
@@ -91,7 +91,7 @@ is 1 if a file was damaged, or did not fit. The command can be repeated.`,
 
 func noAgent(dataDir string, err error) error {
 	hint := "start the agent, or name its data directory with --data-dir"
-	if _, err := os.Stat(mirror.Socket(dataDir)); errors.Is(err, fs.ErrPermission) {
+	if _, err := os.Stat(fetch.Socket(dataDir)); errors.Is(err, fs.ErrPermission) {
 		hint = "put sudo in front of the command"
 	}
 	return api.Errorf(api.CodeUnavailable, "nothing was imported, because the agent with the data directory %s does not answer: %v", dataDir, err).WithHint("%s", hint)

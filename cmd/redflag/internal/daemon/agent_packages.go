@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"redflag/agent/mirror"
+	"redflag/agent/fetch"
 	"redflag/agent/packages"
 	"redflag/agent/packages/apt"
 	"redflag/agent/system"
@@ -51,7 +51,7 @@ func newAgentPackagesEnable() *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("find own binary: %w", err)
 			}
-			managers, err := packages.Of(&system.System{}).Enable(cmd.Context(), binary, mirror.Socket(dir))
+			managers, err := packages.Of(&system.System{}).Enable(cmd.Context(), binary, fetch.Socket(dir))
 			if err != nil {
 				return err
 			}
@@ -116,7 +116,7 @@ func newAptMethod() *cobra.Command {
 			return apt.Run(cmd.Context(), cfg)
 		},
 	}
-	cmd.Flags().StringVar(&cfg.Socket, "socket", mirror.Socket("/var/lib/redflag-agent"), "socket of the agent")
+	cmd.Flags().StringVar(&cfg.Socket, "socket", fetch.Socket("/var/lib/redflag-agent"), "socket of the agent")
 	cmd.Flags().StringVar(&cfg.PatchSet, "patch-set", "", "file with the patch set that apt installs")
 	cmd.Flags().StringVar(&cfg.Own, "own", "", "apt's own program for the scheme (default: in /usr/lib/apt/methods)")
 	return cmd
@@ -136,7 +136,7 @@ func newPluginCommands() (all []*cobra.Command) {
 				return plugin.RunPlugin(cmd.Context(), socket, cmd.InOrStdin(), cli.Raw(cmd.OutOrStdout()))
 			},
 		}
-		cmd.Flags().StringVar(&socket, "socket", mirror.Socket("/var/lib/redflag-agent"), "socket of the agent")
+		cmd.Flags().StringVar(&socket, "socket", fetch.Socket("/var/lib/redflag-agent"), "socket of the agent")
 		all = append(all, cmd)
 	}
 	return all

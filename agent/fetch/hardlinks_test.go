@@ -1,0 +1,22 @@
+package fetch
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/agent/local"
+	"redflag/api"
+)
+
+func TestLinksStayInTheDataDirectory(t *testing.T) {
+	dir := t.TempDir()
+	m := &Mirror{cfg: Config{DataDir: dir}}
+	c := api.Content{SHA256: strings.Repeat("a", 64), Size: 1}
+	require.NoError(t, m.checkHardLink(local.Link{Content: c, Path: filepath.Join(dir, "lists", "Packages")}))
+	for _, path := range []string{"", "Packages", dir + "2/Packages", dir + "/../Packages"} {
+		require.Equal(t, api.CodeDenied, api.CodeOf(m.checkHardLink(local.Link{Content: c, Path: path})), path)
+	}
+}

@@ -1,0 +1,146 @@
+package fetch
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"redflag/agent/link"
+	"redflag/api"
+	"redflag/internal/meter"
+	"redflag/p2p/contentstore"
+)
+
+// Each download from a swarm has several pieces on their way. With many downloads on a thin link, a piece
+// takes so long that neighbours give up on it and fetch it again. So large files wait for their turn.
+
+const (
+	// A file does not wait for one that is muchLarger times its size.
+	muchLarger = 8
+	// ratePerTurn is the speed that this machine needs for each download beside the first.
+	ratePerTurn api.Rate = 512_000
+	// After each overdueTime, a waiting file accepts one more download beside it: package managers have timeouts.
+	overdueTime = 10 * time.Minute
+	// queueInterval is how often a waiting file checks the speed and the time.
+	queueInterval = 250 * time.Millisecond
+	// siteInterval is how often it asks whether a neighbour has it by now.
+	siteInterval = 5 * time.Second
+)
+
+// queue limits the downloads that run at the same time. The smallest file is next, so that the machines of a site
+// work on the same files. It is safe for concurrent use.
+type queue struct {
+	speed func() api.Rate // 0 if unknown
+	extra int             // turns beside those that the speed allows
+
+	mu      sync.Mutex
+	running []*waiter
+	waiting []*waiter
+}
+
+type waiter struct {
+	size     int64
+	priority func() link.Priority // changes with the commands
+	rank     link.Priority        // its last result
+	since    time.Time
+	admitted chan struct{}
+}
+
+// wait returns when a file may be downloaded. One that is in the site does not cross the link, and needs no turn.
+// Unless it fails, the caller must call done.
+func (q *queue) wait(ctx context.Context, size int64, priority func() link.Priority, inSite func() bool) (done func(), _ error) {
+	w := &waiter{size: size, priority: priority, since: time.Now(), admitted: make(chan struct{})}
+	q.mu.Lock()
+	q.waiting = append(q.waiting, w)
+	q.mu.Unlock()
+	done = func() { q.leave(w) }
+	for asked := (time.Time{}); ; {
+		q.admit()
+		select {
+		case <-w.admitted:
+			return done, nil
+		default:
+		}
+		if time.Since(asked) >= siteInterval {
+			if asked = time.Now(); inSite() {
+				done()
+				return func() {}, nil
+			}
+		}
+		select {
+		case <-w.admitted:
+		case <-ctx.Done():
+			done()
+			return nil, context.Cause(ctx)
+		case <-time.After(queueInterval):
+		}
+	}
+}
+
+func (q *queue) leave(w *waiter) {
+	q.mu.Lock()
+	leaves := func(other *waiter) bool { return other == w }
+	q.running, q.waiting = slices.DeleteFunc(q.running, leaves), slices.DeleteFunc(q.waiting, leaves)
+	q.mu.Unlock()
+	q.admit()
+}
+
+func (q *queue) admit() {
+	turns := 1 + q.extra + int(q.speed()/ratePerTurn)
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, w := range slices.Concat(q.running, q.waiting) {
+		w.rank = w.priority()
+	}
+	slices.SortStableFunc(q.waiting, func(a, b *waiter) int {
+		return cmp.Or(cmp.Compare(b.rank, a.rank), cmp.Compare(a.size, b.size))
+	})
+	var still []*waiter
+	for _, w := range q.waiting {
+		if q.ahead(w) >= turns+int(time.Since(w.since)/overdueTime) {
+			still = append(still, w)
+			continue
+		}
+		close(w.admitted)
+		q.running = append(q.running, w)
+	}
+	q.waiting = still
+}
+
+// ahead counts the running downloads for which a file has to wait. The caller holds mu.
+func (q *queue) ahead(w *waiter) (n int) {
+	for _, other := range q.running {
+		if other.rank >= w.rank && other.size/muchLarger < w.size {
+			n++
+		}
+	}
+	return n
+}
+
+// The sizes with which requests to nodes wait: those that bring no file go first.
+const (
+	shortRequest int64 = iota + 1
+	longRequest
+)
+
+// requestTurn returns the turn for a request to a node. Each further request at a time would cost a handshake.
+func (m *Mirror) requestTurn(purpose meter.Purpose, length int64) contentstore.Turn {
+	return func(ctx context.Context) (func(), error) {
+		done, err := m.requests.wait(ctx, length, m.ranking(purpose), func() bool { return false })
+		if err == nil && m.lost() { // a request ahead of this one has found that out
+			done()
+			return nil, m.errNoNode()
+		}
+		return done, err
+	}
+}
+
+// ranking returns the priority of a file in a queue.
+func (m *Mirror) ranking(purpose meter.Purpose) func() link.Priority {
+	return func() link.Priority {
+		p, _ := m.rank(purpose)
+		return p
+	}
+}

@@ -1,0 +1,208 @@
+package fetch
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"redflag/agent/local"
+	"redflag/api"
+	"redflag/internal/deltas/deltaproto"
+	"redflag/internal/meter"
+	"redflag/internal/secreturl"
+	"redflag/internal/sockets"
+	"redflag/internal/telemetry"
+	"redflag/p2p/contentstore"
+)
+
+const (
+	// answerWait is how long the agent holds a request for content that it is fetching. A
+	// package manager that gets no answer for longer fetches by itself.
+	answerWait = time.Second
+	// maxRequest bounds the body of a local request, in bytes.
+	maxRequest = 64 << 10
+)
+
+// Socket returns the path of the local socket of the agent with this data directory. Only
+// the agent's user and root can open its directory.
+func Socket(dataDir string) string { return filepath.Join(dataDir, "mirror", "socket") }
+
+// CommandSocket returns the path of the socket for the package managers that the agent itself runs. It has the same routes.
+func CommandSocket(dataDir string) string {
+	return filepath.Join(dataDir, "mirror", local.CommandSocket)
+}
+
+// Run serves package managers on the local sockets until ctx ends.
+func (m *Mirror) Run(ctx context.Context) error {
+	go m.store.Run(ctx)
+	go m.keepImports(ctx)
+	go m.report(ctx, m.sendUsage)
+	routes := m.routes()
+	forCommands := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		routes.ServeHTTP(w, r.WithContext(m.ForCommand(r.Context(), meter.Packages, nil)))
+	})
+	var servers sync.WaitGroup
+	servers.Go(func() { m.serve(ctx, m.forCommands, forCommands) })
+	servers.Go(func() { m.serve(ctx, m.listen(ctx, Socket(m.cfg.DataDir)), routes) })
+	servers.Wait()
+	<-ctx.Done()
+	return nil
+}
+
+func (m *Mirror) routes() http.Handler {
+	mux := http.NewServeMux()
+	mux.HandleFunc("POST "+contentstore.PathContents, m.request)
+	mux.HandleFunc("GET "+contentstore.PathContents+"/{sha256}", m.data)
+	mux.HandleFunc("PUT "+contentstore.PathContents+"/{sha256}", m.take)
+	mux.HandleFunc("POST "+local.PathLinkIn, withBody(m.linkIn))
+	mux.HandleFunc("POST "+local.PathLinkOut, withBody(m.linkOut))
+	mux.HandleFunc("POST "+local.PathOrigin, withBody(acrossOutages(m, m.currentIndex)))
+	mux.HandleFunc("POST "+deltaproto.PathIndex, withBody(acrossOutages(m, m.indexPatch)))
+	mux.HandleFunc("GET "+local.PathLimit, func(w http.ResponseWriter, _ *http.Request) { answer(w, m.cfg.Limits.Download(), nil) })
+	mux.HandleFunc("GET "+local.PathDeltas, func(w http.ResponseWriter, _ *http.Request) {
+		answer(w, m.Pays(1<<20, deltaproto.ExpectedSaving(1<<20), true) == nil, nil)
+	})
+	mux.HandleFunc("POST "+local.PathLimit, m.slow)
+	mux.HandleFunc("POST "+local.PathRepository, m.fromRepository)
+	mux.HandleFunc("POST "+local.PathFetched, withBody(m.countFetched))
+	m.importRoutes(mux)
+	return mux
+}
+
+// listen opens a socket, or returns nil. Without the socket, package managers fetch by themselves, so a failure is
+// logged and does not stop the agent.
+func (m *Mirror) listen(ctx context.Context, path string) net.Listener {
+	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) { // left by a crash; the agent holds the lock of the directory
+		m.log.Warn("old socket not removed", telemetry.KeyError, err)
+	}
+	ln, err := sockets.Listen(ctx, m.cfg.Sockets, &net.ListenConfig{}, "unix", path)
+	if err != nil {
+		m.log.Warn("package managers are not served: socket not opened", "path", path, telemetry.KeyError, err)
+		return nil
+	}
+	return ln
+}
+
+// serve answers on a socket, if it is open, until ctx ends.
+func (m *Mirror) serve(ctx context.Context, ln net.Listener, routes http.Handler) {
+	if ln == nil {
+		return
+	}
+	srv := &http.Server{
+		Handler: routes, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: time.Minute,
+		ErrorLog: m.log.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
+	}
+	stop := context.AfterFunc(ctx, func() { _ = srv.Close() })
+	defer stop()
+	if err := srv.Serve(ln); !errors.Is(err, http.ErrServerClosed) {
+		m.log.Warn("package managers are no longer served", telemetry.KeyError, err)
+	}
+}
+
+// request makes content available to a local package manager.
+func (m *Mirror) request(w http.ResponseWriter, r *http.Request) {
+	var c local.Request
+	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequest)).Decode(&c)
+	if err == nil {
+		err = c.Validate()
+	}
+	if err != nil {
+		answer(w, nil, api.Errorf(api.CodeInvalid, "%v", err))
+		return
+	}
+	if slices.ContainsFunc(c.Origins, secreturl.HasSecretPath) { // the package manager then fetches it itself
+		answer(w, nil, api.Errorf(api.CodeDenied, "the address has a secret, which nodes must not get"))
+		return
+	}
+	ctx := api.WithCorrelation(r.Context(), api.CorrelationFromHeader(r.Header))
+	if c.List != nil {
+		ctx = context.WithValue(ctx, hintKey{}, hint{list: c.List})
+	}
+	errandOf(ctx).origin.Store(m.webOrigin(c))
+	state, err := m.obtain(withInstalled(ctx, c), c.Content)
+	if err != nil && r.Context().Err() == nil && c.List == nil && !errors.Is(err, contentstore.ErrHeld) {
+		m.count(api.MirrorUsage{Refused: 1})
+	}
+	answer(w, state, err)
+}
+
+// slow applies a package manager's download limit for as long as its request stays open.
+func (m *Mirror) slow(w http.ResponseWriter, r *http.Request) {
+	bits, err := strconv.ParseInt(r.URL.Query().Get("bits"), 10, 64)
+	if err != nil || bits <= 0 {
+		answer(w, nil, api.Errorf(api.CodeInvalid, "the limit is not a number of bits per second"))
+		return
+	}
+	release := m.cfg.Limits.Slow(api.Rate(bits))
+	defer release()
+	if http.NewResponseController(w).Flush() == nil {
+		<-r.Context().Done()
+	}
+}
+
+// data sends content to a local package manager. The sender verifies it while it reads, and
+// breaks the connection before the end if the content is damaged.
+func (m *Mirror) data(w http.ResponseWriter, r *http.Request) {
+	sum := r.PathValue("sha256")
+	item, _ := m.store.Get(sum)
+	content, err := m.store.Read(sum)
+	if err != nil {
+		answer(w, nil, api.Errorf(api.CodeNotFound, "content %.64q is not here: %v", sum, err))
+		return
+	}
+	defer content.Close()
+	w.Header().Set("Content-Type", "application/octet-stream")
+	w.Header().Set("Content-Length", strconv.FormatInt(item.Size, 10))
+	if _, err := io.Copy(w, content); err != nil {
+		panic(http.ErrAbortHandler)
+	}
+}
+
+// withBody returns a handler that answers a small request in JSON with the result of f.
+func withBody[In, Out any](f func(context.Context, In) (Out, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		var in In
+		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequest)).Decode(&in); err != nil {
+			answer(w, nil, api.Errorf(api.CodeInvalid, "%v", err))
+			return
+		}
+		out, err := f(r.Context(), in)
+		answer(w, out, err)
+	}
+}
+
+// answer writes a value or an error in the form that api.Client reads.
+func answer(w http.ResponseWriter, value any, err error) {
+	status := http.StatusOK
+	if err != nil {
+		e, ok := errors.AsType[*api.Error](err)
+		if !ok {
+			e = api.Errorf(api.CodeUnavailable, "%v", err)
+		}
+		status = e.Code.HTTPStatus()
+		if code := local.RefusalCode(err); code != "" {
+			e = api.Errorf(code, "%v", err) // programs up to 1.0.0 go by the text
+		}
+		value = e
+	}
+	b, err := json.Marshal(value)
+	if err != nil {
+		status, b = http.StatusInternalServerError, fmt.Appendf(nil, `{"code":%q}`, api.CodeInternal)
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	_, _ = w.Write(b)
+}
