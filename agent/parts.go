@@ -166,10 +166,10 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 		return err
 	}
 
-	rebuilt := execute.NewRebuilt(store)
-	contents, err := fetch.Open(ctx, fetch.Config{
+	fetcher, err := fetch.Open(ctx, fetch.Config{
 		DataDir: a.cfg.DataDir, ID: id.ID, Region: id.Region, Swarm: peers, Limits: limits, Nodes: client.Nodes, Sockets: a.cfg.Sockets, Logger: a.log,
-		Memory: machine.SpareMemory, Metered: metered, Payloads: rebuilt, Meter: a.meter, Link: pollCfg.Link,
+		Memory: machine.SpareMemory, Metered: metered, Meter: a.meter, Link: pollCfg.Link,
+		Payloads: peers, Versions: store, Targets: targets, Journal: commands, Retry: fetch.NewRetryLimits(a.cfg.NetworkTimeout), RequestPoll: pollCfg.Requests.Poll,
 		Free: func() int64 {
 			free, total, err := durable.DiskSpace(a.cfg.DataDir)
 			if err != nil {
@@ -181,10 +181,10 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	if err != nil {
 		return err
 	}
-	p.onClose(contents.Close)
+	p.onClose(fetcher.Close)
 	pollCfg.Sharing = func(ctx context.Context, report *api.Link) {
 		peers.Sharing(ctx, report)
-		report.Deltas = string(contents.WantedForm())
+		report.Deltas = string(fetcher.WantedForm())
 	}
 
 	logs, err := poll.OpenLogs(a.cfg.DataDir, id.ID, a.cfg.LogOutput, client, a.log)
@@ -212,9 +212,9 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	var polled backoff.Signal
 	pollCfg.Seeding = func() *api.Seeding { return peers.Seeding(ctx) }
 	firstScan := sync.OnceFunc(func() { scanIfRequested(a.cfg.DataDir, poller.Executor.ScanSoon) })
-	pollCfg.BeforeCommands = contents.Polled
+	pollCfg.BeforeCommands = fetcher.Polled
 	bringer := bring.New(bring.Config{
-		Files: bring.Files{Target: targets.Target, Installed: store.Installed, Swarm: peers, OpenRebuilt: rebuilt.OpenRebuilt, Contents: contents.Store()},
+		Files: bring.Files{Target: targets.Target, Installed: store.Installed, Swarm: peers, OpenRebuilt: fetcher.OpenRebuilt, Contents: fetcher.Store()},
 		HTTP:  peers.UploadClient(), Link: pollCfg.Link, Meter: a.meter, Metered: metered, RequestPoll: pollCfg.Requests.Poll, Logger: a.log,
 	})
 	pollCfg.OnAnswer = func(from api.NodeAddr, resp *api.PollResponse) {
@@ -230,11 +230,11 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 		return err
 	}
 	engines := images.New(images.Config{
-		Mirror: contents, Origins: registry.WithCertsOf("/", peers.OriginTransport()), Plain: registry.PlainOn(machine.Path("/")),
+		Mirror: fetcher, Origins: registry.WithCertsOf("/", peers.OriginTransport()), Plain: registry.PlainOn(machine.Path("/")),
 		DataDir: a.cfg.DataDir, Settings: limits.Settings, Logger: a.log,
 	})
 	p.onClose(engines.Close)
-	contents.KeepBases(engines.IsBase)
+	fetcher.KeepBases(engines.IsBase)
 	installed := inventory.New(inventory.Config{
 		DataDir: a.cfg.DataDir, Machine: machine, Payloads: store.Installed, Send: client.ReportPackages, Logger: a.log,
 		OnDowngrade: func() { poller.Executor.ScanSoon() },
@@ -242,18 +242,17 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	// The two need each other: installers test a new binary with a poll, and a poll
 	// reports what the executor does.
 	poller.Executor = execute.New(execute.Config{
-		Journal: commands, Versions: store, Payloads: peers, Images: engines, Mirror: contents, Rebuilt: rebuilt, Logger: a.log,
-		Targets: targets, Link: pollCfg.Link, Meter: a.meter, Network: a.probe(client, peers),
+		Journal: commands, Versions: store, Images: engines, Fetcher: fetcher, Logger: a.log,
+		Targets: targets, Link: pollCfg.Link, Network: a.probe(client, peers),
 		Host: host, Machine: pollCfg.Machine, System: machine, Readiness: pollCfg.Readiness,
 		AllowReboot: a.cfg.AllowReboot, NoOverrideHolds: a.cfg.NoOverrideHolds, Windows: a.cfg.Windows, NetworkTimeout: a.cfg.NetworkTimeout,
-		Settings: limits.Settings, Holds: held, StopFetches: contents.StopUnwanted, RequestPoll: poller.RequestPoll, OnIncident: member.AddIncident, OnScan: installed.Scanned, OnAnswer: installed.Polled,
+		Settings: limits.Settings, Holds: held, RequestPoll: poller.RequestPoll, OnIncident: member.AddIncident, OnScan: installed.Scanned, OnAnswer: installed.Polled,
 	})
 
-	contents.ServeCommands(poller.Executor)
 	forEngines := &loopback.Listener{File: images.AddressFile(a.cfg.DataDir), Logger: a.log.Named("images"), Handler: engines, Sockets: a.cfg.Sockets, Awake: &polled}
 	p.loops = append(p.loops,
 		poller.Run, poller.Executor.Run, poller.Executor.RunSoaks, pollCfg.Link.Run,
-		client.RetryFailed, limits.Run, peers.RunSeeding, peers.RunYield, peers.RunRate, contents.Run, bringer.Run, installed.Run, forEngines.Run,
+		client.RetryFailed, limits.Run, peers.RunSeeding, peers.RunYield, peers.RunRate, fetcher.Run, bringer.Run, installed.Run, forEngines.Run,
 		func(ctx context.Context) error { return a.followPackages(ctx, machine, limits) },
 		func(ctx context.Context) error { return a.serveStatus(ctx, poller) },
 	)

@@ -22,7 +22,7 @@ const (
 	linkWait = 2 * time.Minute
 )
 
-// announcement is what a task and the nodes have told each other.
+// announcement is what a task has told the nodes about its next step, and what they have answered.
 type announcement struct {
 	told     api.Phase     // the last wait that was announced; empty after the announcement of a step
 	answered chan struct{} // ends the wait for the answer to progress.Change
@@ -30,20 +30,22 @@ type announcement struct {
 	leave    journal.Leave
 }
 
-// announce tells the nodes that a step is about to change the machine, so that they know what its silence
-// means if it never returns. It waits briefly for their answer, and reports whether the step may follow.
-// If they take the command back, ctx ends.
+// announce tells the nodes that a step is about to change the machine, so that they know why if the agent never reports back.
+// It waits briefly for their answer, and reports whether the step may begin. If the nodes take the command back, ctx ends.
 func (e *Executor) announce(ctx context.Context, t *task, change api.Change) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if t.cmd.Announce == "" || (change.Asks && time.Since(t.granted) < grantLasts) {
 		return true
 	}
-	answered, limit := make(chan struct{}), announceWait
-	if change.Asks && e.needsLeave(t) {
+	answered := make(chan struct{})
+	limit := announceWait
+	if change.Asks && e.needsPermission(t) {
 		limit = askWait
 	}
-	t.progress.Change, t.told, t.answered = &change, "", answered
+	t.progress.Change = &change
+	t.told = ""
+	t.answered = answered
 	e.requestPoll()
 	if !e.unreachable {
 		e.mu.Unlock()
@@ -54,16 +56,16 @@ func (e *Executor) announce(ctx context.Context, t *task, change api.Change) boo
 	if t.progress.Change == nil || ctx.Err() != nil {
 		return true
 	}
-	if change.Asks && e.needsLeave(t) {
+	if change.Asks && e.needsPermission(t) {
 		return false
 	}
 	t.progress.Change = &api.Change{Phase: change.Phase} // later polls still tell, and no longer ask
 	return true
 }
 
-// needsLeave reports whether a task must not begin its change without a node's answer. A new agent and a new
-// system image only count as working once they have reached a node. The caller holds e.mu.
-func (e *Executor) needsLeave(t *task) bool {
+// needsPermission reports whether a task must wait for a node's permission before it changes the machine. For example, a new
+// agent or system image needs it, because it counts as working only once it has reached a node. The caller holds e.mu.
+func (e *Executor) needsPermission(t *task) bool {
 	starting := time.Now().Before(e.awaitsLink)
 	expired := t.cmd.Terms != nil && time.Now().After(t.terms.AloneUntil)
 	provesByPoll := t.terms.FetchAhead && (t.payload == api.InstallSelf || t.payload.UsesSlots())
@@ -71,14 +73,15 @@ func (e *Executor) needsLeave(t *task) bool {
 	return t.cmd.Announce != "" && (asks || t.terms.Turn || t.leave.Refusal != "" || expired || provesByPoll || starting || t.Contact.Repeats())
 }
 
-// askForLeave makes the polls ask whether a task that waits may begin. It returns nil once the task may.
-// The caller holds e.mu.
-func (e *Executor) askForLeave(t *task) *wait {
-	if t.has(noReturn) || !e.needsLeave(t) || time.Since(t.granted) < grantLasts {
+// askForPermission makes the next polls ask the nodes whether a waiting task may begin its change. It returns the reason to
+// wait, or nil once the task may begin. The caller holds e.mu.
+func (e *Executor) askForPermission(t *task) *wait {
+	if t.has(noReturn) || !e.needsPermission(t) || time.Since(t.granted) < grantLasts {
 		return nil
 	}
 	if t.progress.Change == nil || t.told != "" {
-		t.progress.Change, t.told = &api.Change{Phase: firstStep(t.cmd.Kind), Asks: true}, ""
+		t.progress.Change = &api.Change{Phase: firstStep(t.cmd.Kind), Asks: true}
+		t.told = ""
 		e.requestPoll()
 	}
 	until := nextMinute(time.Now())
@@ -92,6 +95,7 @@ func (e *Executor) askForLeave(t *task) *wait {
 	return &wait{Wait: why, until: until, asks: true}
 }
 
+// firstStep returns the phase in which a kind of command first changes the machine.
 func firstStep(kind api.Kind) api.Phase {
 	switch kind {
 	case api.KindReboot:
@@ -103,46 +107,52 @@ func firstStep(kind api.Kind) api.Phase {
 	}
 }
 
-// announceWait makes the next poll say that a task waits, so that the nodes stop its timeout and take back its
-// turn. The caller holds e.mu.
+// announceWait makes the next poll tell the nodes that a task is waiting. They then stop its timeout, and let another machine
+// take its place in the rollout. The caller holds e.mu.
 func (t *task) announceWait(phase api.Phase) {
 	if t.cmd.Terms != nil && t.told != phase {
 		untouched := !t.has(noReturn) && !t.Contact.Repeats() // a change that is under suspicion keeps its place and its turn
-		t.progress.Change, t.told, t.granted = &api.Change{Phase: phase, Asks: untouched}, phase, time.Time{}
+		t.progress.Change = &api.Change{Phase: phase, Asks: untouched}
+		t.told = phase
+		t.granted = time.Time{}
 	}
 }
 
-// Answered takes what a node has answered about the changes, waits and soaks in a poll.
+// Answered processes a node's answer to a poll: which commands may begin, which must wait, and which soaks to check.
 func (e *Executor) Answered(req *api.PollRequest, resp *api.PollResponse) {
 	if e.onAnswer != nil {
 		e.onAnswer()
 	}
 	e.soaks.delivered(req.Soaks)
-	e.soaks.follow(resp.Soak)
+	e.soaks.setWanted(resp.Soak)
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	news := e.unreachable
 	e.answeredAt = time.Now()
-	e.unreachable, e.awaitsLink, e.nudge.open = false, time.Time{}, false
+	e.unreachable = false
+	e.awaitsLink = time.Time{}
+	e.notePoll(true)
 	for _, p := range req.Progress {
 		if t := e.taskOf(p.CommandID); t != nil {
 			news = t.takeAnswer(p.Change, resp) || news
 		}
 	}
 	if news {
-		e.tellTasks()
+		e.wakeTasks()
 	}
 }
 
-// takeAnswer takes the answer to a poll that had the announcement sent, and reports whether it is news. The
-// caller holds e.mu.
+// takeAnswer applies a node's answer to one task. sent is the announcement that the poll had for the task. It reports whether
+// the answer changes what the task may do. The caller holds e.mu.
 func (t *task) takeAnswer(sent *api.Change, resp *api.PollResponse) bool {
-	id, before := t.cmd.ID, t.leave
+	id := t.cmd.ID
+	before := t.leave
 	if slices.Contains(resp.GiveBack, id) && !t.has(noReturn) {
 		t.cancel(errAbandoned)
 		return false
 	}
-	t.leave.Refusal, t.leave.Code = "", ""
+	t.leave.Refusal = ""
+	t.leave.Code = ""
 	if i := slices.IndexFunc(resp.Waiting, func(w api.Waiting) bool { return w.CommandID == id }); i >= 0 {
 		t.refuse(resp.Waiting[i])
 	}
@@ -168,7 +178,8 @@ func (t *task) refuse(w api.Waiting) {
 	t.leave.Code = why.Code
 }
 
-// Refused takes the refusals of a node that is cut off. Only an answer of the cluster ends them.
+// Refused records which commands a node forbids to begin while it is cut off from its cluster. The refusals last until the
+// cluster answers a poll.
 func (e *Executor) Refused(refusals []api.Waiting) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -179,21 +190,30 @@ func (e *Executor) Refused(refusals []api.Waiting) {
 		}
 		t.refuse(w)
 		t.granted = time.Time{}
-		e.tellTasks()
+		e.wakeTasks()
 	}
 }
 
-// Unanswered says that a poll has reached no node, or one that is cut off. A change that needs no answer then goes ahead.
+// Unanswered records that a poll has reached no node, or only one that is cut off from its cluster. Changes that need no
+// permission then stop waiting for an answer.
 func (e *Executor) Unanswered() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.unreachable = true
+	e.notePoll(false)
 	for _, t := range e.tasks {
 		t.endWait()
 	}
 }
 
-// endWait lets announce return. The caller holds e.mu.
+// notePoll tells the fetcher whether the cluster has answered a poll. An agent on a read-only disk has no fetcher.
+func (e *Executor) notePoll(answered bool) {
+	if e.fetcher != nil {
+		e.fetcher.NotePoll(answered)
+	}
+}
+
+// endWait wakes the task if it is waiting for the answer to its announcement. The caller holds e.mu.
 func (t *task) endWait() {
 	if t.answered != nil {
 		close(t.answered)

@@ -26,9 +26,8 @@ func (e *Executor) Abandon(commandID string) {
 	}
 }
 
-// Cancel carries out the request of an operator, or of a newer version. The command stops and
-// finishes as cancelled. One that is past the point of no return continues, and the
-// agent reports that it does.
+// Cancel stops a command at the request of an operator, or because a newer version replaces it. The command finishes as
+// cancelled. If it has already begun to change the machine, it continues, and the agent reports that.
 func (e *Executor) Cancel(commandID string) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -67,11 +67,13 @@ func splitText(text string, size int) []string {
 		if at == 0 {
 			at = size
 		}
-		out, text = append(out, text[:at]), text[at:]
+		out = append(out, text[:at])
+		text = text[at:]
 	}
 	return append(out, text)
 }
 
+// processPart describes the agent's process for the diagnostics: platform, start time, goroutines and memory.
 func (e *Executor) processPart(context.Context) string {
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
@@ -82,8 +84,10 @@ func (e *Executor) processPart(context.Context) string {
 
 var processStart = time.Now()
 
+// readinessPart returns the machine's readiness for changes as JSON, for the diagnostics.
 func (e *Executor) readinessPart(context.Context) string { return asText(e.readiness()) }
 
+// journalPart returns the unfinished commands and the number of unsent reports as JSON, for the diagnostics.
 func (e *Executor) journalPart(context.Context) string {
 	held, err := e.journal.Held()
 	if err != nil {
@@ -96,6 +100,7 @@ func (e *Executor) journalPart(context.Context) string {
 	return asText(map[string]any{"commands_held": held, "reports_waiting": len(waiting)})
 }
 
+// artifactsPart returns the installed versions as JSON, for the diagnostics.
 func (e *Executor) artifactsPart(context.Context) string {
 	installed, err := e.versions.Installed()
 	if err != nil {
@@ -104,6 +109,7 @@ func (e *Executor) artifactsPart(context.Context) string {
 	return asText(installed)
 }
 
+// asText returns a value as JSON, or the error's text if it cannot be encoded.
 func asText(v any) string {
 	b, err := json.Marshal(v)
 	if err != nil {

@@ -26,7 +26,7 @@ const (
 	// The pauses between tries to reach a node: at first, and in an outage, whose link may be metered.
 	reachPause  = 3 * time.Second
 	outagePause = time.Minute
-	// routePause is the time between two looks at the route while a restart waits.
+	// routePause is the time between two checks of the route while a reboot waits.
 	routePause = 10 * time.Minute
 	// longLoss outlasts the outages of a link that comes and goes. A loss that lasts so long waits for no window either.
 	longLoss = 24 * time.Hour
@@ -38,11 +38,13 @@ const (
 	waitsForContact = "installed; it counts as done once a node can be reached"
 )
 
-// errLinkAtFault ends an attempt whose change was undone in an outage.
+// errLinkAtFault ends an attempt whose change was rolled back because no node could be reached, although an outage may have
+// been the cause.
 var errLinkAtFault = errors.New("the link may have been at fault")
 
-// noteNetwork records what works right before a change. A machine that is offline needs no confirmation.
-func (e *Executor) noteNetwork(ctx context.Context, t *task, how *api.Install) {
+// recordNetwork records how the machine's network works right before a change, for a comparison afterwards. It records nothing
+// if the version does not ask for that check, or if the machine is offline already.
+func (e *Executor) recordNetwork(ctx context.Context, t *task, how *api.Install) {
 	if how == nil || how.ContactWithin == 0 || t.cmd.Kind == api.KindRollback {
 		return
 	}
@@ -57,14 +59,14 @@ func (e *Executor) noteNetwork(ctx context.Context, t *task, how *api.Install) {
 	}
 }
 
-// noteNetworkAgain is noteNetwork for a restart that has waited: the machine may be in another network by now, or in none.
-// If only the nodes are away, the new kernel must still keep the machine's own network working.
-func (e *Executor) noteNetworkAgain(ctx context.Context, t *task, how *api.Install) {
-	if t.Install.Trial.Repeats > 0 { // what is broken now may be the work of the first restart
+// recordNetworkBeforeReboot records the state of the network again before a reboot that had to wait, because the machine may be
+// in another network by now. If no node can be reached, it still records the route, which the new kernel must keep working.
+func (e *Executor) recordNetworkBeforeReboot(ctx context.Context, t *task, how *api.Install) {
+	if t.Install.Trial.Repeats > 0 { // what is broken now may be the work of the first reboot
 		return
 	}
 	earlier := t.Contact
-	e.noteNetwork(ctx, t, how)
+	e.recordNetwork(ctx, t, how)
 	if earlier == nil || t.Contact != nil {
 		return
 	}
@@ -74,16 +76,16 @@ func (e *Executor) noteNetworkAgain(ctx context.Context, t *task, how *api.Insta
 	}
 }
 
-// followNetwork keeps the record of the network current while a restart waits, because anybody may restart the machine.
-// It returns when to call it again, at the latest at until, which may be zero.
-func (e *Executor) followNetwork(ctx context.Context, t *task, until time.Time) time.Time {
+// refreshNetworkRecord updates the record of the machine's network while a reboot waits, because anybody may reboot the machine
+// meanwhile. It returns when to call it again, which is no later than until, unless that is zero.
+func (e *Executor) refreshNetworkRecord(ctx context.Context, t *task, until time.Time) time.Time {
 	if t.routeDue.IsZero() {
 		return until
 	}
 	if !time.Now().Before(t.routeDue) {
 		t.routeDue = time.Now().Add(routePause)
-		if e.hasMoved(ctx, t.Contact) {
-			e.noteNetworkAgain(ctx, t, t.Install.New.Install)
+		if e.routeHasChanged(ctx, t.Contact) {
+			e.recordNetworkBeforeReboot(ctx, t, t.Install.New.Install)
 			e.save(t)
 		}
 	}
@@ -93,15 +95,17 @@ func (e *Executor) followNetwork(ctx context.Context, t *task, until time.Time) 
 	return until
 }
 
-// hasMoved reports whether a machine has another route than in c, which is nil if it had none.
-func (e *Executor) hasMoved(ctx context.Context, c *journal.Contact) bool {
+// routeHasChanged reports whether the machine's route differs from the recorded one. If c is nil the machine was offline, and
+// it reports whether it is online now.
+func (e *Executor) routeHasChanged(ctx context.Context, c *journal.Contact) bool {
 	if c == nil {
 		return !e.offline()
 	}
 	return e.network.Route(ctx, c.Before.Hop) != c.Before.Route
 }
 
-// contactWithin returns the signed time, which must leave a machine that has restarted the time to bring up its network.
+// contactWithin returns how soon after a change the machine must reach a node. That is the signed time, but after a reboot at
+// least the time that a network needs to come up.
 func (t *task) contactWithin() time.Duration {
 	within := time.Duration(t.Install.New.Install.ContactWithin)
 	if t.Install.Restart == install.RestartSystem {
@@ -110,8 +114,10 @@ func (t *task) contactWithin() time.Duration {
 	return within
 }
 
-// confirm implements install.Job.Confirm.
-func (e *Executor) confirm(ctx context.Context, t *task, job *install.Job, patient bool) error {
+// confirmByContact checks after a change that the machine can still reach a node, and waits for that. An error makes the
+// install roll back. If patient is false, the change also counts as confirmed without a node, provided that the machine's own
+// network works as before.
+func (e *Executor) confirmByContact(ctx context.Context, t *task, job *install.Job, patient bool) error {
 	c := t.Contact
 	if c == nil {
 		return nil
@@ -126,18 +132,23 @@ func (e *Executor) confirm(ctx context.Context, t *task, job *install.Job, patie
 	if job.Stage == install.StageReverting {
 		defer e.takeLocks(t)
 	}
-	defer e.update(func() { t.progress.Waiting, t.progress.Code = "", "" })
+	defer e.update(func() { t.showWait("", "") })
 	if err := e.awaitContact(ctx, t, patient); err != nil {
 		return err
 	}
-	c.Since, c.LostAt = time.Time{}, time.Time{} // a restart may follow
+	c.Since = time.Time{} // a reboot may follow
+	c.LostAt = time.Time{}
 	job.Late = job.Late || c.Overdue
 	return nil
 }
 
+// awaitContact waits until the machine reaches a node after a change. It returns an error if the change has damaged the
+// machine's own network and may be rolled back now. In a mere outage it goes on waiting, unless patient is false or another
+// change is held up.
 func (e *Executor) awaitContact(ctx context.Context, t *task, patient bool) error {
-	c, within := t.Contact, t.contactWithin()
-	rest := min(within, max(2*networkStart, within-time.Since(c.Since))) // a watchdog may restart the machine again and again
+	c := t.Contact
+	within := t.contactWithin()
+	rest := min(within, max(2*networkStart, within-time.Since(c.Since))) // a watchdog may reboot the machine again and again
 	for pause := reachPause; !e.network.Await(ctx, rest, pause); rest, pause = within, outagePause {
 		loss := e.network.Lost(ctx, c.Before)
 		if e.network.Reach(ctx) { // the link may be back by now, or too slow for the signed time
@@ -157,14 +168,15 @@ func (e *Executor) awaitContact(ctx context.Context, t *task, patient bool) erro
 			c.Skipped = true
 			return nil
 		}
-		if err := e.waitOn(t); err != nil { //nolint:contextcheck // hooks are not interrupted
+		if err := e.resumeServiceWhileWaiting(t); err != nil { //nolint:contextcheck // hooks are not interrupted
 			return err
 		}
 	}
 	return nil
 }
 
-// mayUndo reports whether a change is undone now. A machine that is back in service waits for its window, and asks its hooks.
+// mayUndo reports whether a change that has damaged the network should be rolled back now. If the machine is back in service,
+// the rollback waits for the maintenance window and the owner's hooks, unless the loss has lasted a day.
 func (e *Executor) mayUndo(ctx context.Context, t *task, loss *contact.Loss) bool {
 	switch lasts := time.Since(t.Contact.LostAt); {
 	case lasts >= longLoss:
@@ -180,28 +192,30 @@ func (e *Executor) mayUndo(ctx context.Context, t *task, loss *contact.Loss) boo
 	return hold == nil && err == nil
 }
 
-// holdsUpAChange reports whether another change waits for a task, such as one from a stick.
+// holdsUpAChange reports whether another command that would change the machine is waiting for this task.
 func (e *Executor) holdsUpAChange(t *task) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return slices.ContainsFunc(e.tasks, func(o *task) bool { return o.behind == t && o.cmd.Kind.ChangesMachine() })
 }
 
-// waitOn puts the machine back into service, because the outage may last for days.
-func (e *Executor) waitOn(t *task) error {
+// resumeServiceWhileWaiting runs the owner's hooks that put the machine back into service, and shows that the command waits for
+// a node. The outage may last for days.
+func (e *Executor) resumeServiceWhileWaiting(t *task) error {
 	if !t.Contact.Overdue {
 		t.log.Info("command waits", "reason", waitsForContact)
 	}
 	t.Contact.Overdue = true
-	err := e.afterPutOff(t)
+	err := e.afterPostponedChange(t)
 	e.save(t)
-	e.update(func() { t.progress.Waiting, t.progress.Code = waitsForContact, waits.NoNode })
+	e.update(func() { t.showWait(waitsForContact, waits.NoNode) })
 	return err
 }
 
-// blame returns the result of an install that has ended with err. If it was undone for lack of contact, that is
-// errLinkAtFault unless the rollback shows that the change was.
-func (e *Executor) blame(t *task, err error) error {
+// judgeRollback decides whether the change or an outage was at fault, after an install was rolled back because no node could be
+// reached. If the rollback has restored contact, it returns the install's error err. Otherwise it returns errLinkAtFault, so
+// that the install is tried again. Any other err is returned as it is.
+func (e *Executor) judgeRollback(t *task, err error) error {
 	c := t.Contact
 	if err == nil || c == nil || c.Cause == nil || t.Install.Stage != install.StageCleaning {
 		return err
@@ -230,7 +244,7 @@ func (e *Executor) blame(t *task, err error) error {
 	return fmt.Errorf("%w: %w", errLinkAtFault, err)
 }
 
-// stillCutOff says that a failed change has left the machine without contact.
+// stillCutOff returns the words for a failure message that say that the machine still reaches no node.
 func (t *task) stillCutOff() string {
 	if t.Install.Upgrade {
 		return "contact has not returned"
@@ -238,7 +252,8 @@ func (t *task) stillCutOff() string {
 	return "the rollback brought no contact either"
 }
 
-// beginAgain makes a task forget the change that it has undone. needsLeave lets it begin only once a node has answered.
+// beginAgain resets a task whose change was rolled back during an outage, so that it tries the change again once a node has
+// answered.
 func (e *Executor) beginAgain(t *task) {
 	last := t.Contact
 	t.Contact = &journal.Contact{Before: last.Before, Undone: last.Undone + 1, Patience: last.Patience, Earlier: last.Cause.What}
@@ -246,8 +261,9 @@ func (e *Executor) beginAgain(t *task) {
 	t.Log = nil
 	t.HookFailure = ""
 	t.Worked = 0
-	t.Prefetched = false // the mirror may lose them meanwhile
-	t.ready, t.restartWaits = false, false
+	t.Prefetched = false // the cache may lose them meanwhile
+	t.ready = false
+	t.rebootWaits = false
 	e.update(func() {
 		e.changes++
 		t.needs = needsNode
@@ -255,7 +271,8 @@ func (e *Executor) beginAgain(t *task) {
 	})
 }
 
-// noteOutage tells the operator what the nodes have not seen.
+// noteOutage adds to a command's output what the nodes could not see: that it went on without reaching a node, or that an
+// earlier try was rolled back for that reason.
 func noteOutage(t *task) {
 	if t.Contact != nil && t.Contact.Skipped {
 		t.Log.Stdout += "went on without contact: the machine reached no node, and its network worked as before\n"

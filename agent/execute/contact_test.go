@@ -39,7 +39,7 @@ func TestRestartThatHasWaitedWhileNoNodeAnswers(t *testing.T) {
 		route := func(context.Context, netip.AddrPort) contact.Route { return contact.Route{Device: tc.device} }
 		e := &Executor{network: &contact.Probe{Nodes: silentNodes{}, Route: route}}
 		entry := &journal.Entry{Contact: through("eth0"), Install: &install.Progress{Trial: install.Trial{Repeats: tc.repeats}}}
-		e.noteNetworkAgain(t.Context(), &task{Entry: entry}, &api.Install{ContactWithin: 1})
+		e.recordNetworkBeforeReboot(t.Context(), &task{Entry: entry}, &api.Install{ContactWithin: 1})
 		require.Equal(t, tc.want, entry.Contact, name)
 	}
 }
@@ -58,12 +58,12 @@ func TestWaitingRestartFollowsTheNetwork(t *testing.T) {
 		Install: &install.Progress{New: set},
 	}}
 
-	next := e.followNetwork(t.Context(), waiting, time.Now().Add(24*time.Hour))
+	next := e.refreshNetworkRecord(t.Context(), waiting, time.Now().Add(24*time.Hour))
 	require.WithinDuration(t, time.Now().Add(routePause), next, time.Minute)
 	require.NotNil(t, waiting.Contact)
 
 	route = contact.Route{}
 	waiting.routeDue = time.Now()
-	e.followNetwork(t.Context(), waiting, time.Time{})
+	e.refreshNetworkRecord(t.Context(), waiting, time.Time{})
 	require.Nil(t, waiting.Contact)
 }

@@ -166,7 +166,7 @@ func (s subject) matrix(t *testing.T, well bool, found *crashes) {
 		require.NoError(t, os.WriteFile(origin.Path("payload-"+v), s.payload(t, v), 0o600))
 	}
 	s.order(t, origin, "1.0")
-	require.Equal(t, api.StateSucceeded, s.work(t, origin, true, nil).State)
+	require.Equal(t, api.StateSucceeded, s.attemptUntilDone(t, origin, true, nil).State)
 	require.Equal(t, "1.0", s.probe(origin, t))
 	s.order(t, origin, "2.0")
 
@@ -180,7 +180,7 @@ func (s subject) matrix(t *testing.T, well bool, found *crashes) {
 			break
 		}
 		kills++
-		report := s.work(t, b, well, nil)
+		report := s.attemptUntilDone(t, b, well, nil)
 		end, ok := map[string]string{"1.0": "old", "2.0": "new"}[s.probe(b, t)]
 		require.True(t, ok, "killed at %q the machine is between: %s", step, s.probe(b, t))
 		require.Equal(t, end == "new", report.State == api.StateSucceeded, "killed at %q the machine is on the %s version, the report says %s", step, end, report.State)
@@ -222,9 +222,9 @@ func (s subject) shelf(t *testing.T, b installtest.Box, well bool) *shelf {
 	return shelf
 }
 
-// work runs the agent on its journal, restarting as often as it asks for, and returns the
+// attemptUntilDone runs the agent on its journal, restarting as often as it asks for, and returns the
 // report of the last command.
-func (s subject) work(t *testing.T, b installtest.Box, well bool, step func(string) error) api.Report {
+func (s subject) attemptUntilDone(t *testing.T, b installtest.Box, well bool, step func(string) error) api.Report {
 	t.Helper()
 	shelf := s.shelf(t, b, well)
 	for {
@@ -297,7 +297,7 @@ func TestCrashChild(t *testing.T) {
 		if string(s.kind) != kind {
 			continue
 		}
-		s.work(t, b, !unwell, func(step string) error {
+		s.attemptUntilDone(t, b, !unwell, func(step string) error {
 			seen[step]++
 			if !killsAt(step, !unwell, seen["before "+string(install.StageReverting)+" is journalled"] > 0) {
 				return nil

@@ -14,29 +14,30 @@ import (
 // returnTime is how long after the checks a cluster manager may take to start its services again.
 const returnTime = 30 * time.Second
 
-// workingBefore returns what was working before the next step of a task. If its restart has waited, the machine has been in
-// service since the install.
+// workingBefore returns the services and containers that were running before a task's next step. It uses the record from before
+// the install, unless the reboot has had to wait: the machine has been in service since, so it looks again.
 func (e *Executor) workingBefore(ctx context.Context, t *task) *workloads.Record {
-	if recorded := e.engine.WorkingBefore(t.Install); recorded != nil && !t.restartWaits {
+	if recorded := e.engine.WorkingBefore(t.Install); recorded != nil && !t.rebootWaits {
 		return recorded
 	}
 	return workloads.Take(ctx, e.system)
 }
 
-// noteNotEnabled records what the restart that follows would end for good.
+// noteNotEnabled records, before a reboot, the running services that are not enabled and so will not start again.
 func (e *Executor) noteNotEnabled(ctx context.Context, t *task) {
 	boot, err := e.engine.Host.BootID()
-	if err != nil || (t.NotEnabled != nil && t.NotEnabled.BootID != boot) { // an earlier restart of the task has ended them
+	if err != nil || (t.NotEnabled != nil && t.NotEnabled.BootID != boot) { // an earlier reboot of the task has ended them
 		return
 	}
 	t.NotEnabled = nil
 	if some := e.workingBefore(ctx, t).NotEnabled(); some != nil {
-		t.NotEnabled = &journal.NotEnabled{BootID: boot, Record: some} // the restart journals it
+		t.NotEnabled = &journal.NotEnabled{BootID: boot, Record: some} // the reboot journals it
 	}
 }
 
-// noteEnded adds to a task's result what its restart has ended. It follows the hooks, which may start services again.
-func (e *Executor) noteEnded(t *task) {
+// reportEndedServices adds to a command's result the services that its reboot has stopped because they are not enabled. It runs
+// after the owner's hooks, which may start them again.
+func (e *Executor) reportEndedServices(t *task) {
 	before := t.NotEnabled
 	t.NotEnabled = nil
 	if boot, _ := e.engine.Host.BootID(); before == nil || before.BootID == boot {

@@ -10,7 +10,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -20,6 +19,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"redflag/agent/contact"
+	"redflag/agent/fetch"
 	"redflag/agent/holds"
 	"redflag/agent/install"
 	"redflag/agent/journal"
@@ -27,7 +27,6 @@ import (
 	"redflag/agent/packages"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/internal/meter"
 	"redflag/internal/waits"
 	"redflag/trust"
 )
@@ -35,14 +34,10 @@ import (
 const (
 	// DefaultNetworkTimeout is the usual value of Config.NetworkTimeout.
 	DefaultNetworkTimeout = 30 * time.Minute
-	// staleNodeTimeout is how long a command retries when a node serves older metadata
-	// than the agent has seen: the node may not have caught up yet.
-	staleNodeTimeout = 5 * time.Second
 	// failingPeriod is how long the agent polls at the short interval after a failure,
 	// because an operator is likely to send the next command soon.
 	failingPeriod = 10 * time.Minute
 	retryBase     = time.Second
-	retryLimit    = time.Minute
 	// maxTasks limits the commands that work or wait at a time. Later ones stay in the journal meanwhile.
 	maxTasks = 64
 )
@@ -56,43 +51,19 @@ type Targets interface {
 	Versions(ctx context.Context, path string) ([]string, error)
 }
 
-// Payloads downloads and stores payloads, by info hash.
-type Payloads interface {
-	// Fetch returns when the payload is complete. It calls progress regularly, also while
-	// no data arrives.
-	Fetch(ctx context.Context, t trust.Target, progress func(api.Transfer)) (api.Transfer, error)
-	// MakeRoom removes complete payloads other than keep, which are only there for peers,
-	// unless the disk has this many bytes free.
-	MakeRoom(free int64, keep ...string) error
-	// Stored returns how many bytes of a payload are here. InSite reports whether a neighbour has all of it.
-	Stored(infoHash string) int64
-	InSite(ctx context.Context, infoHash string) bool
-	Open(infoHash string) (io.ReadSeekCloser, error)
-	Remove(infoHash string) error
-	// Retain removes complete payloads that keep does not list, and partial ones that
-	// have not been continued for long.
-	Retain(keep []string) error
-}
-
 // Executor carries out the commands in the journal.
 type Executor struct {
 	journal         *journal.Journal
 	versions        *versions.Store
 	engine          *install.Engine
 	targets         Targets
-	payloads        Payloads
-	contents        *contentStore
+	fetcher         *fetch.Fetcher
 	images          Images
-	mirror          Mirror
-	rebuilt         *Rebuilt
 	link            *link.Link
 	network         *contact.Probe
-	meter           *meter.Meter
-	mirrored        mirrored
 	holds           *holds.Watch
 	log             hclog.Logger
 	requestPoll     func()
-	stopFetches     func()
 	soaks           soaks
 	onIncident      func(api.Incident)
 	onScan          func(context.Context, *api.Inventory)
@@ -106,15 +77,13 @@ type Executor struct {
 	windows         []api.Window
 	readiness       func() *api.Readiness
 	settings        func() api.Settings
-	pins            *pins
 	scans           schedule
 
-	networkTimeout, staleNodeTimeout time.Duration
-	retryBase                        time.Duration
+	networkTimeout time.Duration
+	retryBase      time.Duration
 
 	wake     chan struct{} // signalled when there may be a new command
 	scanning sync.Mutex    // held during a scan, so that a change can wait for its end
-	keeping  sync.Mutex    // held while downloads are recorded or removed
 
 	mu          sync.Mutex
 	tasks       []*task       // the oldest first
@@ -123,22 +92,17 @@ type Executor struct {
 	failedAt    time.Time     // when the last command failed; zero if it did not
 	unreachable bool          // the last poll has failed
 	answeredAt  time.Time     // of the last poll that has not
-	prefetched  []string      // see notePrefetch
-	nudge       nudge
-	awaitsLink  time.Time // until when no change begins without a node; zero once one has answered
+	awaitsLink  time.Time     // until when no change begins without a node; zero once one has answered
 }
 
-// Config holds what an executor needs. Only Mirror, Rebuilt, Link, Meter, Host and Settings are optional.
+// Config holds what an executor needs. Only Link, Host and Settings are optional.
 type Config struct {
 	Journal  *journal.Journal
 	Versions *versions.Store
 	Targets  Targets
-	Payloads Payloads
+	Fetcher  *fetch.Fetcher
 	Images   Images
-	Mirror   Mirror
-	Rebuilt  *Rebuilt
 	Link     *link.Link
-	Meter    *meter.Meter
 	Logger   hclog.Logger
 	// Network looks at the network around a change that a node must confirm.
 	Network *contact.Probe
@@ -166,8 +130,6 @@ type Config struct {
 	OnIncident func(api.Incident)
 	// RequestPoll requests a poll at once, for a report or an announcement.
 	RequestPoll func()
-	// StopFetches ends the downloads of packages and images that no program waits for. It may be nil.
-	StopFetches func()
 	// OnScan is called with each scan before it is reported. It may be nil.
 	OnScan func(context.Context, *api.Inventory)
 	// OnAnswer is called after each poll that the cluster has answered. It must not block, and may be nil.
@@ -181,18 +143,15 @@ func New(cfg Config) *Executor {
 			return api.Settings{Values: map[api.SettingKey]string{api.SettingAgentScan: "0s"}}
 		}
 	}
-	if cfg.Mirror == nil {
-		cfg.Mirror = noMirror{}
-	}
 	return &Executor{
-		mirror: cfg.Mirror, pins: loadPins(cfg.Journal), link: cfg.Link, network: cfg.Network, meter: cfg.Meter, rebuilt: cmp.Or(cfg.Rebuilt, NewRebuilt(cfg.Versions)),
+		fetcher: cfg.Fetcher, link: cfg.Link, network: cfg.Network,
 		journal: cfg.Journal, versions: cfg.Versions, engine: &install.Engine{Store: cfg.Versions, Host: cfg.Host},
-		targets: cfg.Targets, payloads: cfg.Payloads, contents: &contentStore{versions: cfg.Versions, payloads: cfg.Payloads}, images: cfg.Images, onScan: cfg.OnScan, onAnswer: cfg.OnAnswer,
+		targets: cfg.Targets, images: cfg.Images, onScan: cfg.OnScan, onAnswer: cfg.OnAnswer,
 		log: cfg.Logger, wake: make(chan struct{}, 1), news: make(chan struct{}), onIncident: cfg.OnIncident,
 		machine: cfg.Machine, system: cfg.System, readiness: cfg.Readiness, settings: cfg.Settings, scans: newSchedule(),
 		requestPoll: cfg.RequestPoll, soaks: soaks{wake: make(chan struct{}, 1), results: map[string]soakResult{}},
-		allowReboot: cfg.AllowReboot, noOverrideHolds: cfg.NoOverrideHolds, windows: cfg.Windows, holds: cfg.Holds, stopFetches: cfg.StopFetches,
-		networkTimeout: cfg.NetworkTimeout, staleNodeTimeout: staleNodeTimeout, retryBase: retryBase, awaitsLink: time.Now().Add(linkWait),
+		allowReboot: cfg.AllowReboot, noOverrideHolds: cfg.NoOverrideHolds, windows: cfg.Windows, holds: cfg.Holds,
+		networkTimeout: cfg.NetworkTimeout, retryBase: retryBase, awaitsLink: time.Now().Add(linkWait),
 	}
 }
 
@@ -227,6 +186,8 @@ func (e *Executor) Run(parent context.Context) error {
 			case <-ctx.Done():
 				return nil
 			case <-e.wake:
+			case <-e.fetcher.NewImports():
+				e.retryAfterImport()
 			}
 		}
 	})
@@ -273,22 +234,26 @@ func (e *Executor) Wake() {
 	}
 }
 
-// update calls f with e.mu held, and then makes all tasks check their gates.
+// update calls f with e.mu held, and then wakes all waiting tasks so that they check whether they can go on.
 func (e *Executor) update(f func()) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	f()
-	e.tellTasks()
+	e.wakeTasks()
 }
 
-// tellTasks makes all tasks check their gates. The caller holds e.mu.
-func (e *Executor) tellTasks() {
+// wakeTasks wakes all waiting tasks so that they check whether they can go on, and updates the terms of their downloads. The
+// caller holds e.mu.
+func (e *Executor) wakeTasks() {
+	for _, t := range e.tasks {
+		t.updateTerms()
+	}
 	close(e.news)
 	e.news = make(chan struct{})
 }
 
-// nextNews returns a channel that is closed by the next update.
-func (e *Executor) nextNews() <-chan struct{} {
+// nextUpdate returns a channel that is closed the next time that the waiting tasks are woken.
+func (e *Executor) nextUpdate() <-chan struct{} {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.news
@@ -303,7 +268,11 @@ func (e *Executor) Activity() (activity api.Activity, progress []api.Progress) {
 		activity = api.ActivityFailing
 	}
 	for _, t := range e.tasks {
-		progress = append(progress, e.progressOf(t))
+		status := t.job.Status()
+		p := t.progress
+		p.Transfer = status.Transfer
+		p.Phase = cmp.Or(status.Phase, p.Phase)
+		progress = append(progress, p)
 	}
 	has := func(f func(p api.Progress) bool) bool { return slices.ContainsFunc(progress, f) }
 	switch {
@@ -317,7 +286,7 @@ func (e *Executor) Activity() (activity api.Activity, progress []api.Progress) {
 	for i, t := range e.tasks {
 		if t.stalled { // it still counts as a download, so that polls stay frequent
 			progress[i].Waiting, progress[i].Code = waitsForLink, waits.NoNode
-		} else if e.waitsForMemory(t) {
+		} else if t.job.Status().WaitsForMemory {
 			progress[i].Waiting = waits.For(waits.Memory).Reason
 			progress[i].Code = waits.Memory
 		}

@@ -18,6 +18,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/fetch"
+	"redflag/agent/fetch/fetchtest"
 	"redflag/agent/holds"
 	"redflag/agent/identity"
 	"redflag/agent/install"
@@ -42,6 +44,7 @@ type shelf struct {
 	onTarget  func() error
 	onFetch   func(ctx context.Context, progress func(api.Transfer)) error
 	readError error
+	retry     *fetch.RetryLimits // of the last executor
 	// takes is how long the download of a payload takes, by info hash. It shrinks as the download goes on.
 	takes map[string]time.Duration
 }
@@ -145,8 +148,19 @@ func (s *shelf) Retain(keep []string) error {
 
 // testExecutor returns an executor whose journal and store are in one data directory.
 func testExecutor(j *journal.Journal, store *versions.Store, s *shelf, host install.Host) *Executor {
+	dir := filepath.Dir(store.Dir)
+	n := fetchtest.Offline(dir)
+	s.retry = fetch.NewRetryLimits(time.Minute)
+	fetcher, err := fetch.Open(context.Background(), fetch.Config{
+		DataDir: dir, Swarm: n.Swarm, Limits: n.Limits, Nodes: n.Nodes, Sockets: n, Logger: hclog.NewNullLogger(),
+		Journal: j, Versions: store, Targets: s, Payloads: s, Retry: s.retry,
+		Free: func() int64 { return 1 << 30 }, Memory: func() (int64, bool) { return 0, false }, Metered: func() bool { return false },
+	})
+	if err != nil {
+		panic(err) // some callers are the main function of a process
+	}
 	return New(Config{
-		Journal: j, Versions: store, Targets: s, Payloads: s, Host: host, Logger: hclog.NewNullLogger(), System: packages.Of(&system.System{Root: filepath.Dir(store.Dir)}),
+		Journal: j, Versions: store, Targets: s, Fetcher: fetcher, Host: host, Logger: hclog.NewNullLogger(), System: packages.Of(&system.System{Root: filepath.Dir(store.Dir)}),
 		Machine: func() (api.Machine, error) { return identity.Machine(filepath.Dir(store.Dir)) }, Readiness: func() *api.Readiness { return nil },
 		NetworkTimeout: time.Minute, RequestPoll: func() {}, Holds: &holds.Watch{Machine: holds.Of(filepath.Dir(store.Dir))}, OnIncident: func(api.Incident) {},
 	})
@@ -212,7 +226,8 @@ func (m *machine) boot() {
 	j := testJournal(m.t, filepath.Join(m.dir, "journal.db"))
 	m.Executor = testExecutor(j, testStore(m.t, filepath.Join(m.dir, "artifacts")), m.shelf, install.Host{})
 	m.retryBase = time.Millisecond
-	m.staleNodeTimeout = 20 * time.Millisecond
+	m.shelf.retry.FirstPause = time.Millisecond
+	m.shelf.retry.StaleNode = 20 * time.Millisecond
 }
 
 func (m *machine) order(kind api.Kind, version string) {
@@ -262,6 +277,7 @@ func TestFailureClasses(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				m := newMachine(t, "1.0", "2.0")
 				m.networkTimeout = 50 * time.Millisecond
+				m.shelf.retry.Network = m.networkTimeout
 				require.Equal(t, api.StateSucceeded, m.install("1.0").State)
 				tc.spoil(m.shelf)
 				r := m.install("2.0")
@@ -307,6 +323,7 @@ func TestStalledDownloadFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMachine(t, "1.0")
 		m.networkTimeout = 50 * time.Millisecond
+		m.shelf.retry.Network = m.networkTimeout
 		m.shelf.onFetch = func(ctx context.Context, progress func(api.Transfer)) error {
 			progress(api.Transfer{Total: 10})
 			<-ctx.Done()

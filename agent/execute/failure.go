@@ -8,7 +8,6 @@ import (
 	"redflag/api"
 	"redflag/internal/durable"
 	"redflag/p2p"
-	"redflag/trust"
 )
 
 // maxMessage bounds the message of a failure in bytes, because it is replicated.
@@ -31,13 +30,7 @@ func diskHint(commandID string, err error) string {
 	}
 }
 
-// nodeMayLag reports whether err may only mean that the node has not received the newest
-// metadata yet.
-func nodeMayLag(err error) bool {
-	return errors.Is(err, trust.ErrRollback) || errors.Is(err, trust.ErrUnknownTarget)
-}
-
-// failureOf turns the error of a command into the failure of its report.
+// failureOf converts the error of a command into the class and message that its report carries.
 func failureOf(commandID string, err error) *api.Failure {
 	hint := diskHint(commandID, err)
 	return &api.Failure{Class: install.ClassOf(err), Message: install.Clip(err.Error(), maxMessage-len(hint)) + hint}

@@ -12,13 +12,13 @@ import (
 	"redflag/internal/waits"
 )
 
-// beforeChange is the one way to a step that changes the machine: an install, a module's run or a restart. It
-// returns nil if the step may follow at once, and the command can then no longer be cancelled. It returns errLater
-// if the command has to wait. Undoing a failed install does not come here.
+// beforeChange must precede each step that changes the machine: an install, a module's run or a reboot. It checks the windows
+// and holds, tells the nodes, and runs the owner's hooks. If it returns nil, the step may begin and the command can no longer
+// be cancelled. It returns errLater if the command has to wait. The rollback of a failed install does not call it.
 func (e *Executor) beforeChange(ctx context.Context, t *task, step api.Phase) error {
 	first := !t.Irreversible()
 	if step == api.PhaseRebooting {
-		if err := e.stayUp(t); err != nil {
+		if err := e.reasonToSkipReboot(t); err != nil {
 			return err
 		}
 	}
@@ -31,7 +31,7 @@ func (e *Executor) beforeChange(ctx context.Context, t *task, step api.Phase) er
 	if first && t.cmd.Soaks {
 		t.Soak = soak.Begin(e.workingBefore(ctx, t)) // the step journals it
 	}
-	e.awaitStill()
+	e.awaitScansAndChecks()
 	if err := e.beforeHooks(ctx, t); err != nil {
 		return err
 	}
@@ -57,13 +57,14 @@ func (e *Executor) beforeChange(ctx context.Context, t *task, step api.Phase) er
 	return nil
 }
 
-// takeLocks keeps the machine's applications from beginning their work until freeLocks, at the latest until the
-// attempt ends. It reports whether something holds the machine.
+// takeLocks takes the locks that keep the machine's applications from starting new work, until freeLocks or the end of the
+// attempt. It reports whether an application or a person holds the machine.
 func (e *Executor) takeLocks(t *task) (held bool) {
 	t.hasLocks = true
 	return len(e.holds.Take()) > 0
 }
 
+// freeLocks releases the applications' locks, if the task has taken them.
 func (e *Executor) freeLocks(t *task) {
 	if t.hasLocks {
 		t.hasLocks = false
@@ -73,17 +74,17 @@ func (e *Executor) freeLocks(t *task) {
 
 const errNoReboot = install.StayUpError("its agent runs without --allow-reboot")
 
-// stayUp returns why a task leaves its restart out, or nil. Only reboot commands and patch sets need the owner's
-// permission. A patch set works without its restart, so it also gives that up to let a rollback or an urgent set pass.
-func (e *Executor) stayUp(t *task) error {
+// reasonToSkipReboot returns why a task must not reboot the machine, or nil. Reboot commands and patch sets need the owner's
+// permission. A patch set also gives up a waiting reboot if a rollback or an urgent set arrives, or if its rollout ends.
+func (e *Executor) reasonToSkipReboot(t *task) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	patches := t.payload == api.InstallPatches && t.has(noReturn)
 	switch {
 	case !e.allowReboot && (patches || t.cmd.Kind == api.KindReboot):
 		return errNoReboot
-	case !patches || !t.restartWaits:
-	case slices.ContainsFunc(e.tasks, func(o *task) bool { return o.behind == t && o.hurries() && sameFiles(o, t) }):
+	case !patches || !t.rebootWaits:
+	case slices.ContainsFunc(e.tasks, func(o *task) bool { return o.behind == t && o.isUrgent() && sameFiles(o, t) }):
 		return install.StayUpError("a rollback or an urgent patch set came while the reboot was waiting")
 	case !t.terms.End.IsZero() && time.Now().After(t.terms.End):
 		return install.StayUpError("the rollout ended while the reboot was waiting")
@@ -91,11 +92,12 @@ func (e *Executor) stayUp(t *task) error {
 	return nil
 }
 
-// takeMachine gives a task the machine if the gate is open and no other task has it. Otherwise it returns errLater.
+// takeMachine gives a task the exclusive right to change the machine. It returns errLater if changes are not allowed now, or if
+// another task has that right.
 func (e *Executor) takeMachine(t *task) error {
 	open := e.changeGate(t) == nil
 	e.update(func() {
-		open = open && (t.has(useOfMachine) || e.changer(t) == nil)
+		open = open && (t.has(useOfMachine) || e.changingTask(t) == nil)
 		if open {
 			t.on(machineTaken)
 		}
@@ -106,9 +108,11 @@ func (e *Executor) takeMachine(t *task) error {
 	return nil
 }
 
+// changeLater ends a task's attempt because its change has to wait, and returns errLater.
 func (e *Executor) changeLater(t *task) error {
-	t.ready, t.restartWaits = !t.lacksParts, t.Irreversible()
-	return e.later(t, needsChange)
+	t.ready = !t.lacksParts
+	t.rebootWaits = t.Irreversible()
+	return e.endAttempt(t, needsChange)
 }
 
 // changeGate returns why a task must not change the machine now, or nil.
@@ -126,9 +130,12 @@ func (e *Executor) changeGate(t *task) *wait {
 	return nil
 }
 
+// closedByCalendar returns the maintenance window or freeze that forbids a task's change now. Its Code is empty if there is
+// none.
 func (e *Executor) closedByCalendar(t *task) api.Wait { return e.calendar(t).Closed(time.Now()) }
 
-// heldBy says who holds a task back, and why a rollout that would override that does not.
+// heldBy returns the reason to show for a task that waits for a hold. If the rollout would override the hold, it adds that the
+// machine's owner forbids that.
 func (e *Executor) heldBy(t *task, h fmt.Stringer) api.Wait {
 	if e.noOverrideHolds && !t.terms.HoldsEnd.IsZero() {
 		return waits.Because(waits.Hold, "held by "+h.String()+"; the machine's owner allows no override")
@@ -141,23 +148,24 @@ func (e *Executor) overridesHolds(t *task) bool {
 	return !e.noOverrideHolds && !t.terms.HoldsEnd.IsZero() && !time.Now().Before(t.terms.HoldsEnd)
 }
 
-// calendar returns the windows of the rollout, of the settings and of the machine, and the freezes. Nodes send only
-// forms that the agent's protocol has.
+// calendar returns the times at which a task may change the machine, from the windows of the rollout, the settings and the
+// machine, and from the freezes. It ignores parse errors, because nodes send only forms that this agent knows.
 func (e *Executor) calendar(t *task) *waits.Calendar {
 	ofRollout, _ := api.ParseWindows(t.cmd.Windows)
 	machine := api.Machine{Zone: e.zone(), Windows: api.FormatWindows(e.windows)}
 	return waits.NewCalendar(t.cmd.Kind, t.terms.Urgent, ofRollout, e.settings(), machine).IgnoreWindows(t.terms.IgnoreWindowsUntil)
 }
 
-// closedByReadiness checks the gates of the rollout, and the package manager's lock for a change that needs it
-// or would interrupt its holder. The load and the disk space that the command itself causes do not count.
+// closedByReadiness returns why the machine's condition forbids a task's change now: one of the rollout's gates, or another
+// program that holds the package manager's lock. The load and the disk space that the command itself causes do not count.
 func (e *Executor) closedByReadiness(t *task) api.Wait {
 	e.mu.Lock()
 	payload := t.payload
 	working := t.has(useOfMachine)
 	begun := t.has(noReturn)
 	e.mu.Unlock()
-	r, gates := e.measured(), t.terms.Gates
+	r := e.measuredReadiness()
+	gates := t.terms.Gates
 	gates.Unmetered = false
 	if working {
 		gates.LoadPercent = 0
@@ -170,13 +178,15 @@ func (e *Executor) closedByReadiness(t *task) api.Wait {
 	return waits.AtGates(gates, r, 0)
 }
 
-// measured returns the machine's readiness without what has a check of its own: windows, holds and a full or read-only disk.
-func (e *Executor) measured() *api.Readiness {
+// measuredReadiness returns the machine's readiness for changes, without the parts that are checked elsewhere: windows, holds,
+// and a full or read-only disk.
+func (e *Executor) measuredReadiness() *api.Readiness {
 	var r api.Readiness
 	if got := e.readiness(); got != nil {
 		r = *got
 	}
-	r.Blocked, r.Degraded = nil, ""
+	r.Blocked = nil
+	r.Degraded = ""
 	return &r
 }
 

@@ -11,13 +11,14 @@ import (
 )
 
 const (
-	// maxDownloads is the number of commands that download at a time, not counting those that hurry.
+	// maxDownloads is the number of commands that download at a time, not counting urgent ones.
 	maxDownloads = 8
-	// hangUpTime is how long the mirror may take to notice that a program has gone.
+	// hangUpTime is how long the cache may take to notice that a program has gone.
 	hangUpTime = 2 * time.Second
 )
 
-// fetchGate returns why a task must not use the link now, or nil.
+// fetchGate returns why a task must not download now, or nil: its download window is closed, the link is metered, its rollout
+// has stopped, or other downloads go first.
 func (e *Executor) fetchGate(t *task) *wait {
 	windows, _ := api.ParseWindows(t.terms.FetchWindows) // the form of a newer version would block the command for ever
 	now := time.Now()
@@ -28,7 +29,7 @@ func (e *Executor) fetchGate(t *task) *wait {
 		return &wait{Wait: waits.For(waits.FetchWindow), until: nextMinute(now)}
 	}
 	if t.terms.Gates.Unmetered {
-		if why := waits.AtGates(api.Gates{Unmetered: true}, e.measured(), 0); why.Code != "" {
+		if why := waits.AtGates(api.Gates{Unmetered: true}, e.measuredReadiness(), 0); why.Code != "" {
 			return &wait{Wait: why, until: time.Now().Add(lookPause)}
 		}
 	}
@@ -41,41 +42,46 @@ func (e *Executor) fetchGate(t *task) *wait {
 	}
 	downloads := 0
 	for _, o := range e.tasks {
-		urgent := o.terms.Urgent && o.has(useOfFiles) && !o.has(useOfMachine) && !o.cmd.Kind.OnlyReads() && !t.hurries()
-		if urgent || (o.behind == t && passes(o, t)) {
+		urgent := o.terms.Urgent && o.has(useOfFiles) && !o.has(useOfMachine) && !o.cmd.Kind.OnlyReads() && !t.isUrgent()
+		if urgent || (o.behind == t && mayInterrupt(o, t)) {
 			return behind(o)
 		}
 		if o.has(useOfLink) {
 			downloads++
 		}
 	}
-	if downloads >= maxDownloads && !t.has(useOfLink) && !t.hurries() {
+	if downloads >= maxDownloads && !t.has(useOfLink) && !t.isUrgent() {
 		return &wait{Wait: waits.Because(waits.Behind, fmt.Sprintf("behind %d other downloads", downloads))}
 	}
 	return nil
 }
 
-// stopsDownload reports whether a node's refusal means that the command's files may never be needed.
+// stopsDownload reports whether a node's reason to refuse a command means that its files may never be needed, so that their
+// download should stop too.
 func stopsDownload(code api.WaitCode) bool {
 	return slices.Contains([]api.WaitCode{waits.Stopped, waits.Blocked, waits.Release, waits.CatchUp}, code)
 }
 
-// useLink lets a task download until it calls done, which it may do more than once. If the gate is closed, or
-// closes meanwhile, the attempt ends with errLater. What the mirror fetches meanwhile counts for the task.
+// useLink lets a task download until it calls done, which it may do more than once. If the task must not download, now or
+// later, its attempt ends with errLater.
 func (e *Executor) useLink(attempt context.Context, t *task) (done func(), err error) {
 	if e.fetchGate(t) != nil {
-		return nil, e.later(t, needsLink)
+		return nil, e.endAttempt(t, needsLink)
 	}
-	e.update(func() { t.on(fetchBegins) })
+	e.update(func() {
+		t.countsBytes = t.lacksParts || t.cmd.Kind == api.KindPrefetchPatches || t.cmd.Kind == api.KindPrefetchImage
+		t.on(fetchBegins)
+	})
 	ctx, stop := context.WithCancel(attempt)
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
 		defer e.update(func() { t.on(fetchEnds) })
 		for ctx.Err() == nil {
-			news, until := e.nextNews(), time.Time{}
+			news := e.nextUpdate()
+			until := time.Time{}
 			if e.fetchGate(t) != nil {
-				_ = e.later(t, needsLink)
+				_ = e.endAttempt(t, needsLink)
 			}
 			if t.terms.Gates.Unmetered || t.terms.FetchWindows != "" {
 				until = time.Now().Add(lookPause)
@@ -83,20 +89,21 @@ func (e *Executor) useLink(attempt context.Context, t *task) (done func(), err e
 			sleep(ctx, news, until)
 		}
 	}()
-	counted := e.countMirror(t)
 	stopWatch := e.watchLink(attempt, t)
 	return func() {
 		stopWatch()
-		counted()
-		if attempt.Err() != nil && e.stopFetches != nil { // the mirror would finish what apt or an engine has asked for
-			time.AfterFunc(hangUpTime, e.stopFetches)
+		e.update(func() { t.countsBytes = false })
+		t.Transfer = t.job.Transfer()
+		if attempt.Err() != nil { // the cache would finish what apt or an engine has asked for
+			time.AfterFunc(hangUpTime, e.fetcher.StopUnwanted)
 		}
 		stop()
 		<-ended
 	}, nil
 }
 
-// withLink runs f within useLink.
+// withLink calls f, which downloads something, if the task may download now. If it may not, now or while f runs, its attempt
+// ends with errLater.
 func (e *Executor) withLink(ctx context.Context, t *task, f func() error) error {
 	done, err := e.useLink(ctx, t)
 	if err != nil {

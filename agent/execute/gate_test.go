@@ -52,7 +52,7 @@ func newTill(t *testing.T, kind api.InstallType) *till {
 	}
 	if m.probe != nil {
 		m.order(t, m.Box, "1.0")
-		require.Equal(t, api.StateSucceeded, m.work(t, m.Box, true, nil).State)
+		require.Equal(t, api.StateSucceeded, m.attemptUntilDone(t, m.Box, true, nil).State)
 	}
 	return m
 }
@@ -212,7 +212,7 @@ func TestNoChangeWhileTheGateIsClosed(t *testing.T) {
 		case kind.ChangesMachine(): // a new kind fails here until it has what it needs to change something
 			run(string(kind), api.InstallFile, func(m *till) {
 				m.order(m.t, m.Box, "2.0")
-				m.work(m.t, m.Box, true, nil)
+				m.attemptUntilDone(m.t, m.Box, true, nil)
 				m.write("run", "#!/bin/sh\necho ' ran' >>"+m.Path("did"))
 				if cmd.Artifact = "app"; kind == api.KindRunModule {
 					cmd.Artifact, cmd.Version = "tool", "1"

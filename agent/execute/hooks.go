@@ -15,8 +15,9 @@ import (
 // longestHookPause is the longest time between two calls of hooks that put a change off.
 const longestHookPause = 5 * time.Minute
 
-// beforeHooks calls the owner's hooks before a change. An install and a restart that follows at once are one change.
-// A hook that fails stops a command that has changed nothing, and makes the restart of any other wait.
+// beforeHooks runs the owner's hooks before a change, and ends the attempt with errLater if one of them says "not now". They
+// run once for an install and the reboot right after it. A hook that fails makes the command fail if nothing has changed yet,
+// and otherwise makes its reboot wait.
 func (e *Executor) beforeHooks(ctx context.Context, t *task) error {
 	hold, err := e.askHooks(ctx, t)
 	if hold == nil {
@@ -26,7 +27,8 @@ func (e *Executor) beforeHooks(ctx context.Context, t *task) error {
 	return e.changeLater(t)
 }
 
-// askHooks does the work of beforeHooks, and returns the hold if the change is put off.
+// askHooks runs the owner's hooks before a change, unless they have already agreed to it. It returns a hold if one of them
+// postpones the change.
 func (e *Executor) askHooks(ctx context.Context, t *task) (hold *holds.Hold, err error) {
 	hooks, err := e.holds.Hooks()
 	if t.prepared || ctx.Err() != nil || (len(hooks) == 0 && err == nil) {
@@ -51,17 +53,17 @@ func (e *Executor) askHooks(ctx context.Context, t *task) (hold *holds.Hold, err
 	return hold, nil
 }
 
-// withoutChange ends a command that finds nothing to change. If the hooks have failed after the last change, the
-// machine may still be out of service, so they run again, and their result is the command's.
-func (e *Executor) withoutChange(ctx context.Context, t *task) error {
+// finishWithoutChange finishes a command that has nothing to change. If the owner's hooks have failed after the last change,
+// the machine may still be out of service, so they run again and decide the command's result.
+func (e *Executor) finishWithoutChange(ctx context.Context, t *task) error {
 	if hooks, err := e.holds.Hooks(); (len(hooks) == 0 && err == nil) || !e.holds.AfterFailed() {
 		return nil
 	}
 	return e.beforeChange(ctx, t, api.PhaseInstalling)
 }
 
-// afterChange calls the hooks after a change that has ended with err. It returns the command's result: a
-// machine that a hook could not put back into service has not succeeded.
+// afterChange runs the owner's hooks after a change that has ended with err, and returns the command's result. The command
+// fails if a hook cannot put the machine back into service.
 func (e *Executor) afterChange(t *task, err error) error {
 	failed := e.afterHooks(t, string(cmp.Or(stateOf(t, err), api.StateCancelled)))
 	if failed == nil && t.HookFailure != "" {
@@ -81,9 +83,9 @@ func (e *Executor) afterChange(t *task, err error) error {
 	return err
 }
 
-// afterPutOff calls the hooks after a change that has to wait. If one fails, so does the command: at once, or
-// when the install that it has begun is complete.
-func (e *Executor) afterPutOff(t *task) error {
+// afterPostponedChange runs the owner's hooks that put the machine back into service, after a change was postponed. If one
+// fails, the command fails too: at once, or after the install that it has begun is complete.
+func (e *Executor) afterPostponedChange(t *task) error {
 	failed := e.afterHooks(t, holds.ResultLater)
 	switch {
 	case failed == nil:
@@ -97,20 +99,22 @@ func (e *Executor) afterPutOff(t *task) error {
 	return nil
 }
 
+// afterHooks runs the owner's "after" hooks with the result of a change, if the "before" hooks have run.
 func (e *Executor) afterHooks(t *task, result string) error {
 	if !t.Hooked {
 		return nil
 	}
 	err := e.holds.After(context.WithoutCancel(t.agent), &t.cmd, result)
-	t.Hooked, t.prepared = false, false
+	t.Hooked = false
+	t.prepared = false
 	if err != nil {
 		t.log.Warn("hook failed", telemetry.KeyError, err)
 	}
 	return err
 }
 
-// noteRollback records whether a rollback that names no version has failed in its hooks. Its retry must then only
-// run those, and not go back one more version.
+// noteRollback records whether the hooks have failed after a rollback to the previous version. If so, a retry must only run the
+// hooks again, and not go back one more version.
 func (e *Executor) noteRollback(t *task, failed bool) {
 	cur, err := e.versions.Current(t.cmd.Artifact)
 	if err == nil && cur != nil && cur.AwaitsHooks != failed {

@@ -13,7 +13,7 @@ type Images interface {
 	Prefetch(ctx context.Context, manifest api.ImageObject, progress func(api.Transfer)) error
 	// Serves reports whether the machine's engines pull through the agent.
 	Serves() bool
-	// Afford returns an error if pinned images do not fit into the site's allowance.
+	// Afford returns an error if pinned images do not fit into the site's data cap.
 	Afford(ctx context.Context, pinned []string) error
 }
 
@@ -24,10 +24,8 @@ func (e *Executor) prefetchImage(ctx context.Context, t *task) error {
 		return err
 	}
 	e.setPhase(t, api.PhaseDownloading)
+	t.job.SetProgress(t.Transfer.Total, t.Transfer.Done)
 	return e.withLink(ctx, t, func() error {
-		return e.images.Prefetch(ctx, manifest, func(x api.Transfer) {
-			t.Transfer.Total, t.Transfer.Done = x.Total, x.Done
-			e.setTransfer(t, t.Transfer)
-		})
+		return e.images.Prefetch(ctx, manifest, func(x api.Transfer) { t.job.SetProgress(x.Total, x.Done) })
 	})
 }

@@ -49,12 +49,12 @@ func (e *Executor) install(ctx context.Context, t *task) error {
 		return err
 	}
 	if order == 0 {
-		switch ok, err := e.present(ctx, t.log, target, cur); {
+		switch ok, err := e.isInstalledAsSigned(ctx, t.log, target, cur); {
 		case err != nil:
 			return err
 		case ok:
 			t.Install = &install.Progress{New: *cur}
-			return e.withoutChange(ctx, t)
+			return e.finishWithoutChange(ctx, t)
 		}
 	}
 	record, err := e.obtain(ctx, t, target, cur)
@@ -67,9 +67,9 @@ func (e *Executor) install(ctx context.Context, t *task) error {
 	return e.startInstall(ctx, t, record, cur)
 }
 
-// present checks the machine, and reports whether it has the signed version of target. A
-// version that has been removed or changed since is installed again.
-func (e *Executor) present(ctx context.Context, log hclog.Logger, target trust.Target, cur *versions.Record) (bool, error) {
+// isInstalledAsSigned checks the machine, and reports whether it really has the signed version of target. It reports false if
+// the version's files have been removed or changed, so that it is installed again.
+func (e *Executor) isInstalledAsSigned(ctx context.Context, log hclog.Logger, target trust.Target, cur *versions.Record) (bool, error) {
 	if _, signed := target.Content(); cur.SHA256 != "" && cur.SHA256 != signed {
 		return false, api.Failf(api.ErrorVerify, "the installed %s %s differs from the signed one; publish the new content with a higher version", cur.Name, cur.Version)
 	}
@@ -103,11 +103,11 @@ func (e *Executor) startInstall(ctx context.Context, t *task, record versions.Re
 	return e.continueInstall(ctx, t)
 }
 
-// containersStop is how long the change of a Compose project keeps the applications' locks. Its script also waits for the new
-// containers, and one of them may need its lock to start.
+// containersStop is how long the change of a Compose project keeps the applications' locks. They are released that early
+// because the install waits for the new containers, and one of them may need its lock to start.
 const containersStop = time.Minute
 
-// startsApplication reports whether an install waits for containers or services to start. See containersStop.
+// startsApplication reports whether an install starts containers or restarts services, and waits for them.
 func startsApplication(how *api.Install) bool {
 	return how != nil && len(how.Images)+len(how.Restart) > 0
 }
@@ -115,13 +115,15 @@ func startsApplication(how *api.Install) bool {
 // continueInstall continues the install from its recorded progress until it finishes.
 func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 	e.setPhase(t, api.PhaseInstalling)
-	r, freeing := t.Install.New, time.AfterFunc(math.MaxInt64, e.holds.Free)
+	r := t.Install.New
+	freeing := time.AfterFunc(math.MaxInt64, e.holds.Free)
 	defer freeing.Stop()
 	job := &install.Job{
-		Progress: *t.Install, OnlyNewer: t.cmd.OnlyNewer, Log: t.log, Afford: e.affordPackages(t),
-		Fill: func(w io.Writer) error { return e.copyPayload(w, &r) },
+		Progress: *t.Install, OnlyNewer: t.cmd.OnlyNewer, Log: t.log, Afford: e.packageCheck(t),
+		Fill: func(w io.Writer) error { return e.fetcher.CopyPayload(w, &r) },
 		Save: func(p *install.Progress) error {
-			progress, before := *p, t.Install
+			progress := *p
+			before := t.Install
 			t.Install = &progress
 			err := e.journal.Save(t.Entry)
 			if err == nil {
@@ -156,7 +158,7 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 			}
 			err := e.beforeChange(ctx, t, api.PhaseRebooting)
 			if err == nil && t.Install.Confirmed {
-				e.noteNetworkAgain(context.WithoutCancel(ctx), t, r.Install)
+				e.recordNetworkBeforeReboot(context.WithoutCancel(ctx), t, r.Install)
 			}
 			return err
 		},
@@ -164,8 +166,8 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 	if job.Stage == install.StageNew && installsSet(t.Entry) {
 		job.Excluded = e.excluded()
 	}
-	job.Confirm = func(ctx context.Context, patient bool) error { return e.confirm(ctx, t, job, patient) }
-	err := e.blame(t, e.runJob(ctx, t, job))
+	job.Confirm = func(ctx context.Context, patient bool) error { return e.confirmByContact(ctx, t, job, patient) }
+	err := e.judgeRollback(t, e.runJob(ctx, t, job))
 	t.routeDue = time.Time{}
 	if errors.Is(err, errLater) && t.Install.Confirmed && t.Install.Trial.Repeats == 0 {
 		t.routeDue = time.Now().Add(routePause)
@@ -197,16 +199,16 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 	}
 	if err != nil && !stopped && (install.ClassOf(err) == api.ErrorVerify || errors.Is(err, p2p.ErrDisk)) {
 		// Do not serve a payload that differs from the signed one.
-		if err := errors.Join(e.payloads.Remove(r.InfoHash), e.contents.remove(&r)); err != nil {
+		if err := e.fetcher.RemovePayload(&r); err != nil {
 			t.log.Warn("removing the payload failed", telemetry.KeyError, err)
 		}
 	}
 	return err
 }
 
-// runJob runs the job of an install. Its staging notes the state of the machine, so it normally happens while
-// the task has the machine. Patch sets and bundles with images download as they stage: they do that ahead if
-// the change has to wait, and otherwise stage again only if another command has changed the machine meanwhile.
+// runJob runs an install: it stages the new version, and then changes the machine. Staging records the machine's state, so it
+// normally happens while no other task may change the machine. Patch sets and bundles with images download as they stage, so
+// they stage without that exclusive right, or ahead of time if the change has to wait.
 func (e *Executor) runJob(ctx context.Context, t *task, job *install.Job) error {
 	how := job.New.Install
 	e.update(func() { t.payload, t.pulls = how.Kind(), how != nil && len(how.Images) > 0 })
@@ -219,28 +221,29 @@ func (e *Executor) runJob(ctx context.Context, t *task, job *install.Job) error 
 			e.update(func() { t.on(repairBegins) })
 			e.freeLocks(t) // a download of hours may follow
 		} else if err == nil {
-			e.noteNetwork(context.WithoutCancel(ctx), t, how)
+			e.recordNetwork(context.WithoutCancel(ctx), t, how)
 		}
 		return err
 	}
 	if job.Begun() {
 		return e.engine.Run(ctx, job)
 	}
-	if err := e.planAgain(ctx, t, job); err != nil {
+	if err := e.checkStillNeeded(ctx, t, job); err != nil {
 		return err
 	}
 	t.lacksParts = !t.Prefetched && how != nil && (how.Kind() == api.InstallPatches || len(how.Images) > 0)
 	if t.lacksParts && len(how.Images) > 0 {
-		if err := e.affordImages(ctx, t, how.Images); err != nil {
+		if err := e.checkImagesFit(ctx, t, how.Images); err != nil {
 			return err
 		}
 	}
 	if t.lacksParts && (t.terms.Turn || e.changeGate(t) != nil) {
-		err := e.stageAhead(ctx, t, job)
+		err := e.downloadAhead(ctx, t, job)
 		if err != nil && (ctx.Err() != nil || !errors.Is(err, patchset.ErrUnfinished)) { // else the change repairs, and fetches then
 			return err
 		}
-		t.Prefetched, t.lacksParts = err == nil, err != nil
+		t.Prefetched = err == nil
+		t.lacksParts = err != nil
 	}
 	if t.lacksParts && e.changeGate(t) == nil {
 		return e.stageAndRun(ctx, t, job)
@@ -251,18 +254,19 @@ func (e *Executor) runJob(ctx context.Context, t *task, job *install.Job) error 
 	return e.engine.Run(ctx, job)
 }
 
-// stageAhead downloads what the staging of an install would, and changes nothing.
-func (e *Executor) stageAhead(ctx context.Context, t *task, job *install.Job) error {
+// downloadAhead downloads the packages or images of an install, and does not change the machine.
+func (e *Executor) downloadAhead(ctx context.Context, t *task, job *install.Job) error {
 	e.setPhase(t, api.PhaseDownloading)
 	return e.withLink(ctx, t, func() error {
-		skipped, err := e.prefetch(ctx, job, job.Afford)
+		skipped, err := e.stageCopy(ctx, job, job.Afford)
 		t.Skipped = skipped
 		return err
 	})
 }
 
-// prefetch stages a copy of a job, and returns its Skipped. The job takes the copy's progress only if nothing is left to do.
-func (e *Executor) prefetch(ctx context.Context, job *install.Job, afford patchset.Afford) (skipped int, err error) {
+// stageCopy stages a copy of an install, which downloads its files, and returns how many repositories it has skipped. If the
+// machine turns out to need no change, the original job takes over the copy's progress.
+func (e *Executor) stageCopy(ctx context.Context, job *install.Job, afford patchset.Afford) (skipped int, err error) {
 	ahead := &install.Job{Progress: job.Progress, Log: job.Log, Afford: afford, Fill: job.Fill, NoReboot: job.NoReboot, SkipsEmpty: job.SkipsEmpty}
 	err = e.engine.Prefetch(ctx, ahead)
 	if errors.Is(err, install.ErrUnchanged) {
@@ -271,14 +275,16 @@ func (e *Executor) prefetch(ctx context.Context, job *install.Job, afford patchs
 	return ahead.Skipped, err
 }
 
-// stageAndRun runs a job that uses the link until it has staged, and takes the machine only then.
+// stageAndRun runs an install that downloads while it stages, and takes the exclusive right to change the machine only after
+// that. If another command has changed the machine meanwhile, the attempt ends with errLater, so that it stages again.
 func (e *Executor) stageAndRun(ctx context.Context, t *task, job *install.Job) error {
 	changes := func() int {
 		e.mu.Lock()
 		defer e.mu.Unlock()
 		return e.changes
 	}
-	before, begin := changes(), job.Begin
+	before := changes()
+	begin := job.Begin
 	done, err := e.useLink(ctx, t)
 	if err != nil {
 		return err
@@ -287,7 +293,9 @@ func (e *Executor) stageAndRun(ctx context.Context, t *task, job *install.Job) e
 	job.Begin = func() error {
 		if job.Stage == install.StageStaged {
 			done()
-			t.Prefetched, t.lacksParts, t.Skipped = true, false, job.Skipped
+			t.Prefetched = true
+			t.lacksParts = false
+			t.Skipped = job.Skipped
 		}
 		if err := e.takeMachine(t); err != nil {
 			return err
@@ -298,16 +306,6 @@ func (e *Executor) stageAndRun(ctx context.Context, t *task, job *install.Job) e
 		return begin()
 	}
 	return e.engine.Run(ctx, job)
-}
-
-// copyPayload writes the payload of a version, and returns an error unless it is the signed one.
-func (e *Executor) copyPayload(w io.Writer, r *versions.Record) error {
-	src, err := e.contents.open(r)
-	if err != nil {
-		return err
-	}
-	defer src.Close()
-	return trust.CopyVerified(w, src, r.Length, r.SHA256)
 }
 
 // errNotJournalled says that a started install could not record its progress. The command
@@ -323,13 +321,5 @@ func phaseOf(s install.Stage) api.Phase {
 		return api.PhaseReverting
 	default:
 		return api.PhaseInstalling
-	}
-}
-
-func recordOf(target trust.Target) versions.Record {
-	length, sum := target.Content()
-	return versions.Record{
-		Name: target.Custom.Name, Version: target.Custom.Version, FileName: target.Custom.FileName,
-		Length: length, SHA256: sum, InfoHash: target.Custom.InfoHash, Coding: target.Custom.Coding, Install: target.Custom.Install,
 	}
 }

@@ -75,11 +75,13 @@ func (e *Executor) newestSeen(name string) (string, error) {
 	return cur.Version, err
 }
 
+// runOnce runs a module's program, and stores its output for the report. It records the run in the journal first, so that a
+// crash never repeats it.
 func (e *Executor) runOnce(ctx context.Context, t *task, record versions.Record) error {
 	e.setPhase(t, api.PhaseRunning)
 	output := &process.Tail{}
 	err := e.engine.RunScripts(ctx, record,
-		func(w io.Writer) error { return e.copyPayload(w, &record) },
+		func(w io.Writer) error { return e.fetcher.CopyPayload(w, &record) },
 		func() error {
 			if err := e.beforeChange(ctx, t, api.PhaseRunning); err != nil {
 				return err

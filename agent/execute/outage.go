@@ -2,14 +2,12 @@ package execute
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
 
 	"redflag/agent/install"
 	"redflag/api"
 	"redflag/internal/backoff"
-	"redflag/internal/meter"
 )
 
 // A lost link is a wait, and no failure. During a short outage the attempt stays as it is, so that it goes on within seconds.
@@ -36,9 +34,10 @@ type workClock struct {
 	timeout *time.Timer // nil without a limit
 }
 
+// worked returns how long the attempt has worked, without its waits for the link.
 func (c *workClock) worked() time.Duration { return max(0, time.Since(c.began)) }
 
-// credit takes the time of a wait off the clock.
+// credit excludes the time of a wait from the attempt's working time, and postpones its timeout by as much.
 func (c *workClock) credit(waited time.Duration) {
 	c.began = c.began.Add(waited)
 	if c.timeout != nil {
@@ -46,21 +45,22 @@ func (c *workClock) credit(waited time.Duration) {
 	}
 }
 
-// watchLink lets the downloads of a task wait for a lost link, until the caller calls stop. A rollback and a change that
-// has begun do without what they cannot get.
+// watchLink makes a task's downloads wait for a lost link instead of failing, until the caller calls stop. It does nothing for
+// a rollback or for a change that has begun, which must go on without the files that they cannot get.
 func (e *Executor) watchLink(ctx context.Context, t *task) (stop func()) {
 	if t.cmd.Kind == api.KindRollback || t.Irreversible() {
 		return func() {}
 	}
 	e.mu.Lock()
-	t.patient = true
+	t.mayWaitForLink = true
+	t.updateTerms()
 	e.mu.Unlock()
 	ctx, cancel := context.WithCancel(ctx)
 	watch := &linkWatch{e: e, t: t, began: time.Now(), moved: time.Now()}
 	var watching sync.WaitGroup
 	watching.Go(func() {
 		for range backoff.Every(ctx, outageInterval) {
-			watch.look()
+			watch.checkProgress()
 		}
 	})
 	return sync.OnceFunc(func() {
@@ -68,11 +68,13 @@ func (e *Executor) watchLink(ctx context.Context, t *task) (stop func()) {
 		watching.Wait()
 		e.mu.Lock()
 		defer e.mu.Unlock()
-		t.patient, t.stalled = false, false
+		t.mayWaitForLink = false
+		t.stalled = false
+		t.updateTerms()
 	})
 }
 
-// linkWatch follows the link for one download of a task.
+// linkWatch tracks whether one download of a task is held up by a lost link.
 type linkWatch struct {
 	e     *Executor
 	t     *task
@@ -82,16 +84,27 @@ type linkWatch struct {
 	lost  time.Duration // how long the present outage has lasted
 }
 
-func (w *linkWatch) look() {
-	e, t := w.e, w.t
+// checkProgress runs once a second during a download. While the link is lost, it stops the command's timeout and shows the
+// wait. After a long outage it ends the attempt, so that the task waits for a node.
+func (w *linkWatch) checkProgress() {
+	e := w.e
+	t := w.t
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	blocked, bytes := e.blocked(t)
+	defer t.updateTerms()
+	status := t.job.Status()
+	blocked := status.WaitsForLink
+	bytes := status.Moved
+	if status.Preparing && !blocked { // to wait for a neighbour or to apply a delta is no download
+		w.began = time.Now()
+		w.moved = time.Now()
+	}
 	if bytes != w.bytes {
-		w.bytes, w.moved = bytes, time.Now()
+		w.bytes = bytes
+		w.moved = time.Now()
 		blocked = false
 	}
-	if time.Since(w.began) >= longDownload && bytes > 0 && t.mayTakeTimeout() {
+	if time.Since(w.began) >= longDownload && bytes > 0 && t.mayAnnounceWait() {
 		t.announceWait(api.PhaseQueued)
 	}
 	if !blocked {
@@ -104,7 +117,8 @@ func (w *linkWatch) look() {
 	w.lost += outageInterval
 	if w.lost >= stillTime && !t.stalled {
 		t.log.Info("command waits", "reason", waitsForLink)
-		t.stalled, t.metOutage = true, true
+		t.stalled = true
+		t.metOutage = true
 	}
 	limit := min(longOutage, e.networkTimeout/2)
 	if t.cmd.Kind == api.KindRehearsePatches { // no install can begin beside it
@@ -116,34 +130,14 @@ func (w *linkWatch) look() {
 	}
 }
 
-// blocked reports whether a task needs the link while that is lost. bytes changes with its progress. The caller holds e.mu.
-func (e *Executor) blocked(t *task) (blocked bool, bytes int64) {
-	if !t.retrying {
-		for _, purpose := range []meter.Purpose{meter.Packages, meter.Images} {
-			if t.uses(purpose) {
-				return e.mirror.WaitsForLink(purpose)
-			}
-		}
-	}
-	return t.retrying && e.unreachable, t.progress.Transfer.Done
-}
-
-// waitsForMemory reports whether a task's download waits for the memory to apply a delta. The caller holds e.mu.
-func (e *Executor) waitsForMemory(t *task) bool {
-	if t.starved.Load() {
-		return true
-	}
-	return t.patient && t.uses(meter.Packages) && e.mirror.WaitsForMemory()
-}
-
-// mayTakeTimeout reports whether a task has told the nodes nothing that the announcement of a wait would take back.
-// The caller holds e.mu.
-func (t *task) mayTakeTimeout() bool {
+// mayAnnounceWait reports whether a task can tell the nodes that it waits, which stops their timeout for it. It cannot once it
+// has announced a change or been allowed one, because that would be withdrawn. The caller holds e.mu.
+func (t *task) mayAnnounceWait() bool {
 	return t.told == "" && t.progress.Change == nil && t.granted.IsZero() && !t.has(useOfMachine) && !t.has(noReturn)
 }
 
-// failedByOutage reports whether a lost link explains the error of an attempt. A container engine has time limits
-// of its own, and its errors have no class.
+// failedByOutage reports whether a lost link explains the error of an attempt. After an outage any error of a container engine
+// counts, because engines have their own time limits and their errors cannot be classified.
 func (e *Executor) failedByOutage(t *task, err error) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -153,14 +147,7 @@ func (e *Executor) failedByOutage(t *task, err error) bool {
 	return e.unreachable && install.ClassOf(err) == api.ErrorNetwork || t.metOutage && t.pulls && t.lacksParts
 }
 
-// Patient implements mirror.Commands.
-func (e *Executor) Patient(purpose meter.Purpose) bool {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return slices.ContainsFunc(e.tasks, func(t *task) bool { return t.patient && t.uses(purpose) })
-}
-
-// LastAnswer implements mirror.Commands.
+// LastAnswer returns when the cluster answered the last poll. It is zero if that poll has failed.
 func (e *Executor) LastAnswer() time.Time {
 	e.mu.Lock()
 	defer e.mu.Unlock()

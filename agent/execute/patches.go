@@ -17,7 +17,7 @@ import (
 	"redflag/internal/telemetry"
 )
 
-// prefetchPatches gets what the install of a patch set needs, and changes nothing.
+// prefetchPatches downloads the packages that the install of a patch set will need, and does not change the machine.
 func (e *Executor) prefetchPatches(ctx context.Context, t *task) error {
 	target, err := e.verify(ctx, t, t.cmd.Version)
 	if err != nil {
@@ -30,9 +30,9 @@ func (e *Executor) prefetchPatches(ctx context.Context, t *task) error {
 	if err != nil {
 		return err
 	}
-	err = e.stageAhead(ctx, t, &install.Job{
-		Progress: install.Progress{New: record, Excluded: e.excluded()}, Log: t.log, Afford: e.affordPackages(t), SkipsEmpty: true,
-		Fill: func(w io.Writer) error { return e.copyPayload(w, &record) },
+	err = e.downloadAhead(ctx, t, &install.Job{
+		Progress: install.Progress{New: record, Excluded: e.excluded()}, Log: t.log, Afford: e.packageCheck(t), SkipsEmpty: true,
+		Fill: func(w io.Writer) error { return e.fetcher.CopyPayload(w, &record) },
 	})
 	if errors.Is(err, install.ErrUnchanged) {
 		return nil
@@ -49,8 +49,8 @@ func (e *Executor) plannedWithOtherExclusions(t *task) bool {
 	return staged && !slices.Equal(t.Install.Excluded, e.excluded())
 }
 
-// rehearsePatches reports what the machine would do with a proposed patch set.
-func (e *Executor) rehearsePatches(ctx context.Context, t *task) error {
+// dryRunPatches reports what the machine would do with a proposed patch set, without changing anything.
+func (e *Executor) dryRunPatches(ctx context.Context, t *task) error {
 	proposal, err := api.ParseProposal(t.cmd.Version)
 	if err != nil {
 		return err
@@ -65,13 +65,14 @@ func (e *Executor) rehearsePatches(ctx context.Context, t *task) error {
 	return err
 }
 
-// skipSet ends the install of a patch set that has nothing to do. It scans, because the nodes have expected otherwise.
+// skipSet finishes the install of a patch set that has nothing to change. It adds a scan to the report, because the nodes
+// believed that updates were missing.
 func (e *Executor) skipSet(ctx context.Context, t *task, job *install.Job, why error) error {
 	t.Install = &job.Progress
 	t.lacksParts = false
 	t.Log = &api.ExecutionLog{Stdout: why.Error() + "\n"}
-	e.ifStill(t, func() { e.scanAfterChange(ctx, t) })
-	return e.withoutChange(ctx, t)
+	e.runIfUnchanged(t, func() { e.scanAfterChange(ctx, t) })
+	return e.finishWithoutChange(ctx, t)
 }
 
 // scanAfterChange adds a scan to the report of a patch set, a deb or their rollback, so that the operator does not have to request one.
@@ -87,9 +88,9 @@ func changesPackages(how *api.Install) bool {
 	return how.Kind() == api.InstallPatches || how.Kind() == api.InstallDeb
 }
 
-// planAgain returns install.ErrUnchanged if a patch set that has fetched its packages would wait at its gate, although
-// the machine has got them since. It downloads no package, and leaves other errors to the install.
-func (e *Executor) planAgain(ctx context.Context, t *task, job *install.Job) error {
+// checkStillNeeded returns install.ErrUnchanged if a patch set would wait for its window although the machine has meanwhile got
+// its packages in another way. It downloads no package, and leaves other errors to the install.
+func (e *Executor) checkStillNeeded(ctx context.Context, t *task, job *install.Job) error {
 	maySkip := job.SkipsEmpty && t.Prefetched && installsSet(t.Entry)
 	if !maySkip || e.changeGate(t) == nil {
 		return nil
@@ -97,14 +98,14 @@ func (e *Executor) planAgain(ctx context.Context, t *task, job *install.Job) err
 	noPackages := func(context.Context, *api.PatchSet, []api.PackageChange, func(api.PatchPackage) local.Request) error {
 		return errLater
 	}
-	if _, err := e.prefetch(ctx, job, noPackages); errors.Is(err, install.ErrUnchanged) {
+	if _, err := e.stageCopy(ctx, job, noPackages); errors.Is(err, install.ErrUnchanged) {
 		return err
 	}
 	return nil
 }
 
-// wakeSets gives the patch sets that wait for their change another attempt after that of done, which may have left
-// them nothing to do. The caller holds e.mu.
+// wakeSets lets the waiting patch sets try again after the task done has changed packages, because they may have nothing left
+// to do. The caller holds e.mu.
 func (e *Executor) wakeSets(done *task) {
 	for _, t := range e.tasks {
 		ready := t.state == stateWaiting && t.needs == needsChange
@@ -115,13 +116,14 @@ func (e *Executor) wakeSets(done *task) {
 	}
 }
 
+// installsSet reports whether a journal entry is the install of a patch set that has got as far as staging.
 func installsSet(en *journal.Entry) bool {
 	return en.Command.Kind == api.KindInstall && en.Install != nil && en.Install.New.Install.Kind() == api.InstallPatches
 }
 
-// noteProof completes the result of a patch set whose command has ended with outcome. It follows the hooks, which may
-// start services again.
-func (e *Executor) noteProof(t *task, outcome error) {
+// addPatchResult compares the machine with a patch set whose command has ended with outcome, and adds the result to the report.
+// It runs after the owner's hooks, which may start services again.
+func (e *Executor) addPatchResult(t *task, outcome error) {
 	if outcome != nil && !t.Install.Begun() {
 		e.noteUnchanged(t)
 		return
@@ -140,7 +142,8 @@ func (e *Executor) noteProof(t *task, outcome error) {
 	t.Log.Patches = result
 }
 
-// noteUnchanged reports that a patch set has failed before any change, so that the nodes block none of its versions.
+// noteUnchanged adds to the report of a failed patch set that it has changed nothing, so that the nodes block none of its
+// package versions.
 func (e *Executor) noteUnchanged(t *task) {
 	e.mu.Lock()
 	changed := t.has(noReturn)
@@ -151,7 +154,7 @@ func (e *Executor) noteUnchanged(t *task) {
 	}
 }
 
-// noteStillBroken adds to the result of a successful rollback what it has not repaired of a patch set's harm.
+// noteStillBroken checks the machine after the successful rollback of a patch set, and adds to the report what is still broken.
 func (e *Executor) noteStillBroken(t *task, outcome error) {
 	if t.cmd.Kind != api.KindRollback || t.cmd.Artifact != api.PatchesArtifact || outcome != nil {
 		return

@@ -8,15 +8,12 @@ import (
 	"redflag/api"
 )
 
-// ahead returns the task that has to go first, or nil. Commands pass each other, except that only one
-// changes the machine at a time, and that the commands for one artifact share its files. The caller
-// holds e.mu.
-//
-// A task that must finish first is preferred to one that is using the files: that one would interrupt its download
-// for t, although t cannot begin.
-func (e *Executor) ahead(t *task) *task {
-	if t.has(noReturn) || t.needs == needsChange || t.needs == needsStill {
-		if o := e.changer(t); o != nil {
+// taskAhead returns the task that t has to wait for, or nil. Commands may overtake each other, except that only one changes the
+// machine at a time, and only one uses the files of an artifact. If there are several, it prefers a task that must finish first
+// to one that only uses the files: that one would interrupt its download for t in vain. The caller holds e.mu.
+func (e *Executor) taskAhead(t *task) *task {
+	if t.has(noReturn) || t.needs == needsChange || t.needs == needsNoChange {
+		if o := e.changingTask(t); o != nil {
 			return o
 		}
 	}
@@ -26,7 +23,8 @@ func (e *Executor) ahead(t *task) *task {
 	var hasFiles *task
 	position := slices.Index(e.tasks, t)
 	for i, o := range e.tasks {
-		earlier, waits := i < position, e.waits(o)
+		earlier := i < position
+		waits := e.waitsForOutside(o)
 		switch {
 		case o == t:
 		case t.cmd.Kind == api.KindReboot && earlier && !waits && o.cmd.Kind.ChangesMachine(): // it is likely meant for that change
@@ -36,25 +34,27 @@ func (e *Executor) ahead(t *task) *task {
 			return o
 		case o.has(useOfFiles) || o.has(noReturn):
 			hasFiles = cmp.Or(hasFiles, o)
-		case earlier && !waits && !t.hurries():
+		case earlier && !waits && !t.isUrgent():
 			return cmp.Or(hasFiles, o)
 		}
 	}
 	return hasFiles
 }
 
-// passes reports whether a task interrupts the download of another, to get the files of their artifact.
-func passes(t, other *task) bool {
-	return (t.cmd.Kind == api.KindRollback || (t.terms.Urgent && !other.hurries())) && sameFiles(t, other) && !mustPrecede(other, t)
+// mayInterrupt reports whether the task t may interrupt the download of another task for the same artifact. A rollback may, and
+// an urgent command may interrupt one that is not.
+func mayInterrupt(t, other *task) bool {
+	return (t.cmd.Kind == api.KindRollback || (t.terms.Urgent && !other.isUrgent())) && sameFiles(t, other) && !mustPrecede(other, t)
 }
 
-// makesWayFor reports whether a task would give up its attempt for another. The caller holds e.mu.
+// makesWayFor reports whether a task would give up its running attempt so that another one can go first. The caller holds e.mu.
 func (t *task) makesWayFor(other *task) bool {
-	return passes(other, t) && !t.has(noReturn) && t.state != stateBeginning
+	return mayInterrupt(other, t) && !t.has(noReturn) && t.state != stateBeginning
 }
 
-// waits reports whether a task waits for more than the work of other tasks. The caller holds e.mu.
-func (e *Executor) waits(t *task) bool {
+// waitsForOutside reports whether a task waits for something other than the work of other tasks, such as a window. That
+// includes a task that is queued behind such a task. The caller holds e.mu.
+func (e *Executor) waitsForOutside(t *task) bool {
 	for range e.tasks { // two tasks can be behind each other for a moment
 		if t.behind != nil {
 			t = t.behind
@@ -63,11 +63,12 @@ func (e *Executor) waits(t *task) bool {
 	return t.behind == nil && t.progress.Waiting != ""
 }
 
-// behindChanges makes a reboot wait for the earlier commands whose gate has opened together with its own.
+// behindChanges makes a reboot command wait for earlier commands that may also change the machine now, for example because the
+// same window has opened for them. It returns nil if there is none.
 func (e *Executor) behindChanges(reboot *task) *wait {
 	e.mu.Lock()
 	earlier := slices.DeleteFunc(slices.Clone(e.tasks[:slices.Index(e.tasks, reboot)]), func(o *task) bool {
-		return o.needs != needsChange || o.leave.Refusal != "" || (o.behind != nil && e.waits(o))
+		return o.needs != needsChange || o.leave.Refusal != "" || (o.behind != nil && e.waitsForOutside(o))
 	})
 	e.mu.Unlock()
 	for _, o := range earlier {
@@ -80,14 +81,14 @@ func (e *Executor) behindChanges(reboot *task) *wait {
 	return nil
 }
 
-// changer returns another task that has the machine, or nil. That includes a change that a restart of the agent
-// has interrupted, and a system image that waits for its restart: changes to the old system would be lost. The
+// changingTask returns a task other than t that is changing the machine, or nil. That includes a change that a restart of the
+// agent has interrupted, and a system image that waits for its reboot, because changes to the old system would be lost. The
 // caller holds e.mu.
-func (e *Executor) changer(t *task) *task {
+func (e *Executor) changingTask(t *task) *task {
 	for _, o := range e.tasks {
-		unfinished := (o.state == stateInterrupted || o.state == stateAtRestart) && o.cmd.Kind.ChangesMachine()
+		unfinished := (o.state == stateInterrupted || o.state == stateAtReboot) && o.cmd.Kind.ChangesMachine()
 		image := o.has(noReturn) && o.payload.UsesSlots() && t != nil && t.cmd.Kind.ChangesMachine() && t.cmd.Kind != api.KindReboot
-		first := t == nil || !t.has(noReturn) || (t.state == stateAtRestart && o.state == stateInterrupted)
+		first := t == nil || !t.has(noReturn) || (t.state == stateAtReboot && o.state == stateInterrupted)
 		if o != t && (o.has(useOfMachine) || (unfinished && first) || (image && !t.has(noReturn))) {
 			return o
 		}
@@ -100,42 +101,43 @@ func sameFiles(a, b *task) bool {
 	return a.usesFiles() && b.usesFiles() && a.cmd.Artifact == b.cmd.Artifact
 }
 
+// usesFiles reports whether a task's command works with the stored versions of a published artifact.
 func (t *task) usesFiles() bool {
 	k := t.cmd.Kind
 	return k.NeedsArtifact() && k.NeedsPublished() && api.CheckID("artifact", t.cmd.Artifact) == nil
 }
 
-// mustPrecede reports whether a task must finish before a later one for the same artifact, however long it
-// waits. Versions are installed in turn, unless a node cancels the earlier one. Patch sets have no order.
+// mustPrecede reports whether a task must finish before a later one for the same artifact, however long it waits. Different
+// versions are installed in the order of their commands, but patch sets in any order.
 func mustPrecede(earlier, later *task) bool {
 	if earlier.cmd.Kind == api.KindRollback {
-		return !earlier.waitsWithKernel()
+		return !earlier.isKernelRollback()
 	}
 	return later.cmd.Kind != api.KindRollback && later.cmd.Artifact != api.PatchesArtifact && later.cmd.Version != earlier.cmd.Version
 }
 
-// hurries reports whether a task may interrupt the download of another.
-func (t *task) hurries() bool { return t.terms.Urgent || t.cmd.Kind == api.KindRollback }
+// isUrgent reports whether a task is an urgent command or a rollback. Those go ahead of other downloads.
+func (t *task) isUrgent() bool { return t.terms.Urgent || t.cmd.Kind == api.KindRollback }
 
-// whileStill runs f, which reads the machine's packages, while no command changes them. t is nil for a
-// scheduled scan. The error is errLater if the machine is changing.
-func (e *Executor) whileStill(t *task, f func() error) (err error) {
-	ran := e.ifStill(t, func() { err = f() })
+// whileUnchanged runs f, which reads the machine's packages, and keeps other commands from changing them meanwhile. It returns
+// errLater if one is changing them now. t is nil for a scheduled scan.
+func (e *Executor) whileUnchanged(t *task, f func() error) (err error) {
+	ran := e.runIfUnchanged(t, func() { err = f() })
 	switch {
 	case ran:
 		return err
 	case t == nil:
 		return errLater
 	}
-	return e.later(t, needsStill)
+	return e.endAttempt(t, needsNoChange)
 }
 
-// ifStill runs f unless another task than t is changing the machine, and reports whether it has.
-func (e *Executor) ifStill(t *task, f func()) bool {
+// runIfUnchanged runs f, unless a task other than t is changing the machine. It reports whether it has run f.
+func (e *Executor) runIfUnchanged(t *task, f func()) bool {
 	e.scanning.Lock()
 	defer e.scanning.Unlock()
 	e.mu.Lock()
-	still := e.changer(t) == nil
+	still := e.changingTask(t) == nil
 	e.mu.Unlock()
 	if still {
 		f()
@@ -143,9 +145,9 @@ func (e *Executor) ifStill(t *task, f func()) bool {
 	return still
 }
 
-// awaitStill returns when no scan and no look of a soak is in progress.
-func (e *Executor) awaitStill() {
+// awaitScansAndChecks returns when no scan and no health check of a soak is running.
+func (e *Executor) awaitScansAndChecks() {
 	e.scanning.Lock()
 	defer e.scanning.Unlock()
-	e.soaks.awaitLook()
+	e.soaks.awaitCheck()
 }

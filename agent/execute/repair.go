@@ -19,7 +19,7 @@ import (
 // beside other commands, and with the owner's holds and hooks. It needs no node, and only its reboot waits for the maintenance
 // window. If that is closed, the repair leaves the running kernel, and a second one removes it in the window.
 
-// orderRepair adds the rollback of the set that a command has installed.
+// orderRepair adds a rollback command to the agent's own journal, for the patch set that the command "of" has installed.
 func (e *Executor) orderRepair(of *api.Command, r journal.Repair) error {
 	cmd := api.Command{
 		Kind: api.KindRollback, Artifact: of.Artifact, Undoes: cmp.Or(of.Undoes, of.Version), Windows: of.Windows, CorrelationID: of.CorrelationID,
@@ -28,8 +28,8 @@ func (e *Executor) orderRepair(of *api.Command, r journal.Repair) error {
 	return e.journal.AddRepair(cmd, r)
 }
 
-// repairAfter repairs the machine after a failed soak, if the command has installed a set that asks for that. It returns the
-// soak's problem, and what has come of the repair so far: the rollout must not wait for its end to halt.
+// repairAfter starts the rollback of a patch set whose soak has failed, if the set asks for that. It returns the soak's problem
+// together with the rollback's state so far, so that the rollout can halt before the rollback ends.
 func (e *Executor) repairAfter(s *activeSoak) string {
 	done := s.entry.Install
 	installed := installsSet(s.entry) && done.Begun() && !done.Empty && !done.Upgrade
@@ -52,18 +52,20 @@ func (e *Executor) repairAfter(s *activeSoak) string {
 	return s.Problem + "; " + en.Repair.Outcome
 }
 
-// windowOpen reports whether the calendar lets a task change the machine now.
+// windowOpen reports whether the maintenance windows and freezes let a task change the machine now.
 func (e *Executor) windowOpen(t *task) bool { return e.closedByCalendar(t).Code == "" }
 
-// skipsCalendar reports whether a task is a repair that has yet to begin. The machine is broken now.
+// skipsCalendar reports whether a task may ignore windows and freezes. That is so for the start of a rollback that the agent
+// has ordered itself, because the machine is broken now.
 func (e *Executor) skipsCalendar(t *task) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return t.repair != nil && !t.repair.Kernel && !t.has(noReturn)
 }
 
-// victims returns what has died, if a task has rolled back for that.
-func (t *task) victims() *workloads.Record {
+// brokenServices returns the services and containers that a patch set has broken, if the task has begun a rollback because of
+// them. Otherwise it returns nil.
+func (t *task) brokenServices() *workloads.Record {
 	switch {
 	case !t.Install.Begun():
 		return nil
@@ -73,20 +75,21 @@ func (t *task) victims() *workloads.Record {
 	return t.Install.Victims
 }
 
-// startVictims starts what has died. It also comes before a wait for the reboot, which may last for days.
-func (e *Executor) startVictims(t *task) {
-	if victims := t.victims(); victims != nil {
+// startBrokenServices starts the services and containers that a rolled-back patch set had broken. It is also called before a
+// wait for the reboot, which may last for days.
+func (e *Executor) startBrokenServices(t *task) {
+	if victims := t.brokenServices(); victims != nil {
 		e.engine.StartVictims(t.agent, victims, t.log)
 	}
 }
 
-// endRepair starts what has died, after a rollback that has ended with err, and adds to the result whether that has helped.
-// It precedes the hooks, which may wait for a service.
+// endRepair finishes the rollback of a patch set that has broken services. It starts them again, and adds to the result whether
+// that has helped. err is the result of the rollback. It runs before the owner's hooks, which may wait for a service.
 func (e *Executor) endRepair(t *task, err error) error {
 	outcome := "the machine has not undone the set, because another one has followed it"
-	switch victims := t.victims(); {
+	switch victims := t.brokenServices(); {
 	case victims != nil:
-		e.startVictims(t)
+		e.startBrokenServices(t)
 		outcome = e.describeRollback(t, err) + ", and " + e.engine.HasHelped(t.agent, victims)
 	case t.repair == nil:
 		return err
@@ -107,7 +110,8 @@ func (e *Executor) endRepair(t *task, err error) error {
 	return err
 }
 
-// completeOutcome adds to a repair's outcome what the report of another command would have. err is the result after the hooks.
+// completeOutcome adds failures of hooks, and services that the reboot has stopped, to the outcome of a rollback that the agent
+// has ordered itself. Such a rollback has no report that could carry them. err is the result after the hooks.
 func (t *task) completeOutcome(err error) {
 	if t.repair == nil {
 		return
@@ -123,14 +127,16 @@ func (t *task) completeOutcome(err error) {
 	}
 }
 
-// tellOutcome makes the next polls correct the report about the soak that has led to a finished repair. en may be nil.
-func (e *Executor) tellOutcome(en *journal.Entry) {
+// reportRepairOutcome makes the next polls tell the nodes how a rollback after a failed soak has ended. en is its journal
+// entry, and may be nil.
+func (e *Executor) reportRepairOutcome(en *journal.Entry) {
 	if en != nil && en.Repair != nil && en.Repair.Problem != "" {
 		e.soaks.correct(api.SoakReport{CommandID: en.Repair.Of, Problem: install.Clip(en.Repair.Problem+"; "+en.Repair.Outcome, maxMessage)})
 	}
 }
 
-// describeRollback says how far the rollback of a repair has got, and orders the rest if only the kernel is left.
+// describeRollback returns a sentence that says how far the rollback of a harmful patch set has got. If only the kernel is
+// left, it also orders a second rollback for that.
 func (e *Executor) describeRollback(t *task, err error) string {
 	if e.engine.KernelLeft(context.WithoutCancel(t.agent), *t.Install) {
 		rest := *cmp.Or(t.repair, &journal.Repair{Of: t.cmd.ID, Victims: t.Install.Victims})
@@ -151,14 +157,15 @@ func (e *Executor) describeRollback(t *task, err error) string {
 	return "the machine has tried to undo the set (" + err.Error() + ")"
 }
 
-// waitsWithKernel reports whether a task is the second part of a repair.
-func (t *task) waitsWithKernel() bool { return t.repair != nil && t.repair.Kernel }
+// isKernelRollback reports whether a task is the second part of an automatic rollback, which removes the kernel in a
+// maintenance window.
+func (t *task) isKernelRollback() bool { return t.repair != nil && t.repair.Kernel }
 
-// supersedeRepairs cancels the repairs that wait with a kernel, because a task begins to change the same packages. They
-// would undo what an operator has asked for since. The caller holds e.mu.
+// supersedeRepairs cancels automatic rollbacks of a kernel that are still waiting, because the task "by" begins to change the
+// same packages. They would undo what an operator has asked for since. The caller holds e.mu.
 func (e *Executor) supersedeRepairs(by *task) {
 	for _, t := range e.tasks {
-		if t != by && t.waitsWithKernel() && sameFiles(t, by) && !t.has(noReturn) {
+		if t != by && t.isKernelRollback() && sameFiles(t, by) && !t.has(noReturn) {
 			t.cancel(errCancelled)
 		}
 	}

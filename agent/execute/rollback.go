@@ -31,7 +31,7 @@ func (e *Executor) rollback(ctx context.Context, t *task) error {
 	}
 	if undoes := t.cmd.Undoes; undoes != "" && (cur == nil || cur.Version != undoes) {
 		t.log.Info("nothing to roll back: the machine does not have the version", "version", undoes)
-		return e.withoutChange(ctx, t)
+		return e.finishWithoutChange(ctx, t)
 	}
 	if err := e.engine.CheckRollback(cur); err != nil {
 		return err
@@ -70,7 +70,8 @@ func (e *Executor) rollback(ctx context.Context, t *task) error {
 			return fmt.Errorf("version %s has been changed on this machine's disk, and downloading it again failed: %w", prev.Version, err)
 		}
 	}
-	prev.Newest, prev.AwaitsHooks = newestOf(cur), false
+	prev.Newest = newestOf(cur)
+	prev.AwaitsHooks = false
 	t.Install = &install.Progress{New: *prev, Old: cur, Kept: true}
 	if t.repair != nil && !t.repair.Kernel {
 		t.Install.Victims = t.repair.Victims
@@ -79,8 +80,9 @@ func (e *Executor) rollback(ctx context.Context, t *task) error {
 	return e.continueInstall(ctx, t)
 }
 
-// newsTime is how long a rollback waits for the newest metadata. It must also work without a link.
-const newsTime = 30 * time.Second
+// metadataWait is how long a rollback waits for the newest metadata. The time is short, because a rollback must also work
+// without a link.
+const metadataWait = 30 * time.Second
 
 // isWithdrawn reports whether a kept version was withdrawn, as far as the machine can find out.
 func (e *Executor) isWithdrawn(ctx context.Context, r *versions.Record) bool {
@@ -89,15 +91,15 @@ func (e *Executor) isWithdrawn(ctx context.Context, r *versions.Record) bool {
 	}
 	path := api.TargetPath(r.Name, r.Version)
 	if !e.offline() {
-		ctx, cancel := context.WithTimeout(ctx, newsTime)
+		ctx, cancel := context.WithTimeout(ctx, metadataWait)
 		defer cancel()
 		_, _ = e.targets.Target(ctx, path) // only its refresh matters: a kept version needs no valid signature
 	}
 	return e.targets.CheckWithdrawn(path) != nil
 }
 
-// returnTo installs the previous version on a machine that has not kept that version, or never
-// had it.
+// returnTo downloads and installs the earlier version that a rollback names, on a machine that has not kept that version or
+// never had it.
 func (e *Executor) returnTo(ctx context.Context, t *task, cur *versions.Record) error {
 	version := t.cmd.ReturnTo
 	if err := api.CheckID("version", version); err != nil {
@@ -130,7 +132,8 @@ func (e *Executor) checkReturn(ctx context.Context, target trust.Target, cur *ve
 	if err != nil {
 		return err
 	}
-	back, to := 0, target.Custom.Version
+	back := 0
+	to := target.Custom.Version
 	for _, v := range signed {
 		after, err := trust.CompareVersions(v, to)
 		if err != nil {
@@ -169,11 +172,11 @@ func (e *Executor) fetchAgain(ctx context.Context, t *task, r *versions.Record) 
 	if _, signed := target.Content(); signed != r.SHA256 {
 		return api.Failf(api.ErrorVerify, "%s %s has since been signed with other content", r.Name, r.Version)
 	}
-	if stored, ok, err := e.fromStick(ctx, t, target); ok || err != nil {
-		r.InfoHash, r.Coding = stored.InfoHash, stored.Coding
+	stored, err := e.getPayload(ctx, t, target, nil)
+	if err != nil {
 		return err
 	}
-	r.InfoHash, r.Coding = target.Custom.InfoHash, target.Custom.Coding
-	defer e.mirror.FetchesWhole(r.SHA256, false)
-	return e.download(ctx, t, target)
+	r.InfoHash = stored.InfoHash
+	r.Coding = stored.Coding
+	return nil
 }

@@ -31,14 +31,14 @@ func (e *Executor) scan(ctx context.Context, t *task) error {
 	return nil
 }
 
-// refreshLists fetches package lists for the next scan, if those of the machine are old. It can take long on a thin
-// link, so it runs outside of whileStill. The scan reports the sources that have failed.
+// refreshLists downloads new package lists for the next scan if the machine's own are old, and reports whether that has failed.
+// It can take long on a thin link, so it does not block changes meanwhile.
 func (e *Executor) refreshLists(ctx context.Context, log hclog.Logger, pause time.Duration, urgent bool) (failed bool) {
 	origins, err := api.ParseOrigins(e.settings().Get(api.SettingMirrorOrigins))
 	if err == nil {
 		err = e.system.Refresh(ctx, packages.Refresh{
 			Binary: e.engine.Host.Executable, Socket: e.engine.Host.Contents, Origins: origins, Pause: pause,
-			Eager: urgent || e.link.Limited(), // the allowance may have stopped the machine's own refresh, and nobody would know
+			Eager: urgent || e.link.Limited(), // the data cap may have stopped the machine's own refresh, and nobody would know
 		})
 	}
 	if err != nil && ctx.Err() == nil {
@@ -47,6 +47,7 @@ func (e *Executor) refreshLists(ctx context.Context, log hclog.Logger, pause tim
 	return err != nil
 }
 
+// logScan logs how many updates a scan has found, or why it has failed.
 func logScan(log hclog.Logger, inv *api.Inventory) {
 	if inv.Unknown() {
 		log.Warn("package manager query failed", telemetry.KeyError, inv.Problem)
@@ -55,45 +56,50 @@ func logScan(log hclog.Logger, inv *api.Inventory) {
 	log.Info("machine scanned", "manager", inv.Manager, "pending", inv.Pending, "security", inv.Security)
 }
 
-// inventory scans the machine for a report.
+// inventory scans the machine for a command's report, and records the scan as the latest one.
 func (e *Executor) inventory(ctx context.Context, log hclog.Logger) *api.Inventory {
-	inv := e.survey(ctx, log)
-	e.scanned(ctx, inv)
+	inv := e.scanMachine(ctx, log)
+	e.recordScan(ctx, inv)
 	return inv
 }
 
-func (e *Executor) scanned(ctx context.Context, inv *api.Inventory) {
+// recordScan remembers a scan as the latest one, and passes it to Config.OnScan.
+func (e *Executor) recordScan(ctx context.Context, inv *api.Inventory) {
 	e.lastScan.Store(new(outcomeOf(inv)))
 	if e.onScan != nil {
 		e.onScan(ctx, inv)
 	}
 }
 
-// outcome is what operators learn from a scan, without its times.
+// outcome is a digest of a scan without its times, by which the agent sees whether a new scan differs.
 type outcome struct {
 	at      time.Time
 	unknown bool
 	digest  [sha256.Size]byte // of the rest; zero if unknown, because the text of one problem may vary
 }
 
+// outcomeOf returns the digest of a scan. It leaves out the scan's times, so that two scans of an unchanged machine are equal.
 func outcomeOf(inv *api.Inventory) outcome {
 	if inv.Unknown() {
 		return outcome{at: time.Now(), unknown: true}
 	}
 	timeless := *inv
-	timeless.At, timeless.Refreshed = time.Time{}, time.Time{}
+	timeless.At = time.Time{}
+	timeless.Refreshed = time.Time{}
 	b, _ := json.Marshal(timeless) // it has no value that JSON lacks
 	return outcome{at: time.Now(), digest: sha256.Sum256(b)}
 }
 
-func (e *Executor) survey(ctx context.Context, log hclog.Logger) *api.Inventory {
+// scanMachine collects the machine's inventory: missing updates, installed artifacts and images, and whether it needs a reboot.
+func (e *Executor) scanMachine(ctx context.Context, log hclog.Logger) *api.Inventory {
 	e.scanOutdated.Store(false)
 	inv := e.system.Scan(ctx, e.settings().SecuritySources()...)
 	installed, err := e.versions.Installed()
 	if err != nil {
 		log.Warn("reading installed artifacts failed", telemetry.KeyError, err)
 	}
-	inv.Artifacts, inv.Images = installed, system.WithComposeTags(inv.Images, e.bundlesWithImages(installed))
+	inv.Artifacts = installed
+	inv.Images = system.WithComposeTags(inv.Images, e.bundlesWithImages(installed))
 	if why := e.engine.RefusedReboot(); why != "" {
 		inv.Reboot = cmp.Or(inv.Reboot, "a patch set needs it") + "; the machine has refused to reboot: " + why
 	}

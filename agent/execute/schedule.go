@@ -33,6 +33,7 @@ type schedule struct {
 	tried     bool          // since is the time of a scan
 }
 
+// newSchedule returns the schedule of an agent that has just started. Its first scan comes after a random delay.
 func newSchedule() schedule { return schedule{since: time.Now(), pause: scanDelay + rand.N(scanDelay)} }
 
 // wait returns the time until the next scan. last is the time of the last scan that got a result.
@@ -48,20 +49,21 @@ func (s schedule) wait(now, last time.Time, interval time.Duration) time.Duratio
 // downloads whose retry has not come.
 func (e *Executor) runRoutine(ctx context.Context) {
 	for pruned := time.Now(); ctx.Err() == nil; {
-		news, wait := e.nextNews(), scanRetry
+		news := e.nextUpdate()
+		wait := scanRetry
 		if interval := e.settings().Duration(api.SettingAgentScan); interval > 0 {
 			wait = min(wait, e.untilScan(max(interval, time.Second)))
 		}
 		if time.Since(pruned) >= prunePause {
 			pruned = time.Now()
-			e.prunePayloads()
+			e.fetcher.PrunePayloads()
 		}
 		if wait <= 0 && !e.scans.refreshed {
 			e.scheduledRefresh(ctx)
 		}
 		if wait > 0 {
 			sleep(ctx, news, time.Now().Add(wait))
-		} else if e.whileStill(nil, func() error { e.scheduledScan(ctx); return nil }) == nil {
+		} else if e.whileUnchanged(nil, func() error { e.scheduledScan(ctx); return nil }) == nil {
 			e.scans = schedule{since: time.Now(), pause: scanRetry, offline: e.scans.offline, tried: true}
 		} else {
 			sleep(ctx, news, time.Time{})
@@ -81,29 +83,23 @@ func (e *Executor) untilScan(interval time.Duration) time.Duration {
 		return min(scanSoonPause, interval) - time.Since(e.scans.since)
 	case outdated:
 		return 0
-	case e.scans.offline && !e.isUnreachable():
+	case e.scans.offline && !e.offline():
 		return e.scans.wait(time.Now(), time.Time{}, interval)
 	}
 	last, _ := e.journal.LastScan() // an unreadable time counts as never scanned
 	return e.scans.wait(time.Now(), last, interval)
 }
 
-// scheduledRefresh prepares the lists for a scheduled scan. A refresh that an outage has spoiled is repeated once the
-// link is back, or the machine would be unknown for days.
+// scheduledRefresh downloads the package lists for a scheduled scan. It records whether an outage has made that fail, so that
+// it is repeated once the link is back. Otherwise the machine's updates would be unknown for days.
 func (e *Executor) scheduledRefresh(ctx context.Context) {
 	pause := e.refreshPause(ctx)
 	if e.scans.offline {
 		pause = 0
 	}
 	failed := e.refreshLists(ctx, e.log, pause, e.scanOutdated.Load()) // the machine's lists may have gone back too
-	e.scans.offline = failed && e.isUnreachable()
+	e.scans.offline = failed && e.offline()
 	e.scans.refreshed = true
-}
-
-func (e *Executor) isUnreachable() bool {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.unreachable
 }
 
 // refreshPause returns the least time between two refreshes of package lists without a command. On a metered
@@ -120,13 +116,13 @@ func (e *Executor) refreshPause(ctx context.Context) time.Duration {
 	return api.EvidenceLife - 2*24*time.Hour
 }
 
-// scheduledScan scans the machine and reports the result. Only news is logged and gets a poll of its own: an
-// unchanged result waits for the next poll, and a scan that keeps failing is reported once per interval.
+// scheduledScan scans the machine and queues the result for the nodes. Only a changed result is logged and sent at once. An
+// unchanged one waits for the next poll, and a scan that keeps failing is reported once per interval.
 func (e *Executor) scheduledScan(ctx context.Context) {
 	if locked := e.system.PackageLocked(); locked != nil && *locked {
 		return // packages are partly installed right now, so the machine would look broken
 	}
-	inv := e.survey(ctx, e.log)
+	inv := e.scanMachine(ctx, e.log)
 	if ctx.Err() != nil {
 		return
 	}
@@ -135,7 +131,7 @@ func (e *Executor) scheduledScan(ctx context.Context) {
 	if !news && last.unknown && time.Since(last.at) < e.settings().Duration(api.SettingAgentScan) {
 		return
 	}
-	e.scanned(ctx, inv)
+	e.recordScan(ctx, inv)
 	if err := e.journal.ReportScan(inv); err != nil {
 		e.lastScan.Store(last)
 		e.log.Warn("scan not reported", telemetry.KeyError, err)

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// The pause between two looks is a tenth of the soak so far, within these limits. It is the shortest one
+	// The pause between two checks is a tenth of the soak so far, within these limits. It is the shortest one
 	// while the result is in doubt.
 	shortestLookPause = 2 * time.Second
 	longestLookPause  = time.Minute
@@ -48,11 +48,12 @@ type soakResult struct {
 	at time.Time
 }
 
-// follow sets the commands whose soak has not ended.
-func (s *soaks) follow(ids []string) {
+// setWanted sets the commands whose soak the nodes still want checked, and forgets the results of all others.
+func (s *soaks) setWanted(ids []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if ids = ids[:min(len(ids), maxSoaks)]; slices.Equal(ids, s.wanted) {
+	ids = ids[:min(len(ids), maxSoaks)]
+	if slices.Equal(ids, s.wanted) {
 		return
 	}
 	s.wanted = ids
@@ -63,13 +64,15 @@ func (s *soaks) follow(ids []string) {
 	}
 }
 
+// current returns the IDs of the commands whose soak the nodes want checked.
 func (s *soaks) current() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.wanted
 }
 
-// set records the result of a look, and reports whether it is news.
+// set records the result of a soak's check, and reports whether it differs from the last one. If known is false, it forgets the
+// last result.
 func (s *soaks) set(r api.SoakReport, known bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -82,7 +85,7 @@ func (s *soaks) set(r api.SoakReport, known bool) bool {
 	return r != before.SoakReport
 }
 
-// correct adds a report that replaces an earlier one.
+// correct queues a report that replaces the earlier result of a soak, until a poll has delivered it.
 func (s *soaks) correct(r api.SoakReport) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -91,15 +94,15 @@ func (s *soaks) correct(r api.SoakReport) {
 	delete(s.results, r.CommandID)
 }
 
-// delivered forgets the corrections that a poll has had.
+// delivered forgets the corrected reports that an answered poll has carried to the nodes.
 func (s *soaks) delivered(reports []api.SoakReport) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.corrected = slices.DeleteFunc(s.corrected, func(r api.SoakReport) bool { return slices.Contains(reports, r) })
 }
 
-// awaitLook returns when no look is in progress.
-func (s *soaks) awaitLook() {
+// awaitCheck returns when no check of a soak is running.
+func (s *soaks) awaitCheck() {
 	s.looking.Lock()
 	defer s.looking.Unlock()
 }
@@ -126,19 +129,21 @@ type activeSoak struct {
 	began   time.Time
 }
 
-// RunSoaks checks the machine for as long as the nodes list soaks, until ctx ends. Without any it does nothing.
+// RunSoaks checks the machine's health after changes, for as long as the nodes ask for that, until ctx ends.
 func (e *Executor) RunSoaks(ctx context.Context) error {
 	last, _ := e.journal.LastChange() // Run reports a journal that cannot be read
-	e.tellOutcome(last)               // the agent may have stopped before a node had it
-	active, started := map[string]*activeSoak{}, time.Now()
+	e.reportRepairOutcome(last)       // the agent may have stopped before a node had it
+	active := map[string]*activeSoak{}
+	started := time.Now()
 	for {
-		wanted, pause := e.soaks.current(), longestLookPause
+		wanted := e.soaks.current()
+		pause := longestLookPause
 		maps.DeleteFunc(active, func(id string, _ *activeSoak) bool { return !slices.Contains(wanted, id) })
 		for _, id := range wanted {
 			if active[id] == nil {
 				active[id] = e.openSoak(ctx, id, started)
 			}
-			if s := active[id]; e.look(ctx, s) {
+			if s := active[id]; e.checkProgress(ctx, s) {
 				pause = min(pause, max(time.Since(s.began)/10, shortestLookPause))
 			} else {
 				pause = shortestLookPause
@@ -160,7 +165,8 @@ func (e *Executor) RunSoaks(ctx context.Context) error {
 // openSoak begins or continues the soak of a command. started is when the agent started.
 func (e *Executor) openSoak(ctx context.Context, id string, started time.Time) *activeSoak {
 	s := &activeSoak{began: time.Now(), entry: &journal.Entry{Command: api.Command{ID: id}}}
-	s.Machine, s.Check = e.system, func(context.Context) error { return nil }
+	s.Machine = e.system
+	s.Check = func(context.Context) error { return nil }
 	en, err := e.journal.Get(id)
 	if err != nil || en == nil || en.Final == nil {
 		s.Problem = "the agent has no record of the command, so it cannot check the result"
@@ -191,7 +197,8 @@ func (e *Executor) openSoak(ctx context.Context, id string, started time.Time) *
 	return s
 }
 
-// soakedVersion returns the version whose checks the soak of a command runs, or nil. A patch set need not be the current one.
+// soakedVersion returns the version whose health checks the soak of a command runs, or nil. For a patch set that is the
+// command's own set, even if a later one is installed.
 func (e *Executor) soakedVersion(en *journal.Entry) (*versions.Record, error) {
 	if installsSet(en) {
 		return &en.Install.New, nil
@@ -199,17 +206,20 @@ func (e *Executor) soakedVersion(en *journal.Entry) (*versions.Record, error) {
 	return e.versions.Current(en.Command.Artifact)
 }
 
-// look looks at the machine for a soak, and reports whether the result is known. It is not while another
-// command changes the machine, or prepares another version of the same artifact.
-func (e *Executor) look(ctx context.Context, s *activeSoak) bool {
+// checkSoak checks the machine's health once for a soak, records the result for the next poll, and reports whether there is
+// one. There is none while another command changes the machine, or prepares another version of the same artifact.
+func (e *Executor) checkProgress(ctx context.Context, s *activeSoak) bool {
 	e.soaks.looking.Lock()
 	defer e.soaks.looking.Unlock()
 	e.mu.Lock()
-	busy := e.changer(nil) != nil || slices.ContainsFunc(e.tasks, func(t *task) bool {
+	busy := e.changingTask(nil) != nil || slices.ContainsFunc(e.tasks, func(t *task) bool {
 		return (t.has(useOfFiles) || t.has(noReturn)) && t.usesFiles() && t.cmd.Artifact == s.entry.Command.Artifact
 	})
 	e.mu.Unlock()
-	id, looked, restarted, had := s.entry.Command.ID, s.Looked, s.Restarted, s.Problem
+	id := s.entry.Command.ID
+	looked := s.Looked
+	restarted := s.Restarted
+	had := s.Problem
 	well := !busy && s.Look(ctx)
 	if s.Problem != had {
 		s.Problem = e.withLastLines(ctx, s.Problem, s.Broken())
@@ -224,9 +234,11 @@ func (e *Executor) look(ctx context.Context, s *activeSoak) bool {
 			e.log.Warn("soak not journalled", telemetry.KeyCommand, id, telemetry.KeyError, err)
 		}
 	}
-	problem, known := "", well
+	problem := ""
+	known := well
 	if s.Problem != "" {
-		problem, known = e.repairAfter(s), true
+		problem = e.repairAfter(s)
+		known = true
 	}
 	if e.soaks.set(api.SoakReport{CommandID: id, Problem: install.Clip(problem, maxMessage)}, known) && problem != "" {
 		e.requestPoll()
@@ -234,7 +246,7 @@ func (e *Executor) look(ctx context.Context, s *activeSoak) bool {
 	return known
 }
 
-// withLastLines adds to the problem of a soak what the broken services and containers have last printed.
+// withLastLines appends the last output of the broken services and containers to the description of a soak's problem.
 func (e *Executor) withLastLines(ctx context.Context, problem string, broken []workloads.Workload) string {
 	var names []string
 	for _, w := range broken {

@@ -16,7 +16,7 @@ func TestAnOldLookIsNoGoodNews(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMachine(t)
 		bad := api.SoakReport{CommandID: "c2", Problem: "web.service has restarted 2 times"}
-		m.soaks.follow([]string{"c1", "c2"})
+		m.soaks.setWanted([]string{"c1", "c2"})
 		m.soaks.set(api.SoakReport{CommandID: "c1"}, true)
 		m.soaks.set(bad, true)
 		time.Sleep(longestLookPause)

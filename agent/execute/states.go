@@ -5,19 +5,20 @@ import (
 	"redflag/agent/journal"
 )
 
-// taskState says what a task is doing, and so what it keeps from other tasks. It is not journalled: stateAtStart derives it.
+// taskState says what a task is doing, and so which resources it keeps from other tasks. It is not stored in the journal:
+// stateAtStart derives it.
 type taskState int
 
 const (
-	stateWaiting      taskState = iota // between two attempts; task.needs says for what
-	stateWorking                       // an attempt verifies, plans or scans
-	stateFetching                      // an attempt downloads
-	stateRepairing                     // an attempt downloads, and has had to finish the work of an interrupted dpkg for that
-	stateBeginning                     // an attempt stages its change, and asks the nodes and the hooks
-	stateChanging                      // an attempt installs, restarts, checks or undoes
-	stateRestartWaits                  // the install is done, and the machine is in service until it may restart
-	stateInterrupted                   // the agent has stopped during the change
-	stateAtRestart                     // the agent has stopped at the change's restart, which may have happened
+	stateWaiting     taskState = iota // between two attempts; task.needs says for what
+	stateWorking                      // an attempt verifies, plans or scans
+	stateFetching                     // an attempt downloads
+	stateRepairing                    // an attempt downloads, and has had to finish the work of an interrupted dpkg for that
+	stateBeginning                    // an attempt stages its change, and asks the nodes and the hooks
+	stateChanging                     // an attempt installs, reboots, checks or undoes
+	stateRebootWaits                  // the install is done, and the machine is in service until it may reboot
+	stateInterrupted                  // the agent has stopped during the change
+	stateAtReboot                     // the agent has stopped at the change's reboot, which may have happened
 )
 
 // event moves a task to another state.
@@ -31,10 +32,10 @@ const (
 	changeBegins
 	repairBegins // the change is only a repair, after which the command can still be stopped
 	changePutOff // nothing has changed, or all is undone
-	restartPutOff
+	rebootPutOff
 )
 
-// right is something that a task has in some states.
+// right is a resource or a guarantee that a task has in some of its states.
 type right int
 
 const (
@@ -52,34 +53,36 @@ var states = [...]struct {
 	rights right
 	next   moves
 }{
-	stateWaiting:      {0, moves{attemptBegins: stateWorking}},
-	stateWorking:      {useOfFiles, moves{fetchBegins: stateFetching, machineTaken: stateBeginning, changePutOff: stateWaiting}},
-	stateFetching:     {useOfFiles | useOfLink, moves{fetchEnds: stateWorking, machineTaken: stateRepairing}},
-	stateRepairing:    {useOfFiles | useOfLink | useOfMachine, moves{fetchEnds: stateBeginning}},
-	stateBeginning:    {useOfFiles | useOfMachine, moves{fetchBegins: stateFetching, changeBegins: stateChanging, changePutOff: stateWaiting}},
-	stateChanging:     {useOfFiles | useOfMachine | noReturn, moves{repairBegins: stateBeginning, changePutOff: stateWaiting, restartPutOff: stateRestartWaits}},
-	stateRestartWaits: {noReturn, moves{attemptBegins: stateChanging}},
-	stateInterrupted:  {noReturn, moves{attemptBegins: stateChanging}},
-	stateAtRestart:    {noReturn, moves{attemptBegins: stateChanging}},
+	stateWaiting:     {0, moves{attemptBegins: stateWorking}},
+	stateWorking:     {useOfFiles, moves{fetchBegins: stateFetching, machineTaken: stateBeginning, changePutOff: stateWaiting}},
+	stateFetching:    {useOfFiles | useOfLink, moves{fetchEnds: stateWorking, machineTaken: stateRepairing}},
+	stateRepairing:   {useOfFiles | useOfLink | useOfMachine, moves{fetchEnds: stateBeginning}},
+	stateBeginning:   {useOfFiles | useOfMachine, moves{fetchBegins: stateFetching, changeBegins: stateChanging, changePutOff: stateWaiting}},
+	stateChanging:    {useOfFiles | useOfMachine | noReturn, moves{repairBegins: stateBeginning, changePutOff: stateWaiting, rebootPutOff: stateRebootWaits}},
+	stateRebootWaits: {noReturn, moves{attemptBegins: stateChanging}},
+	stateInterrupted: {noReturn, moves{attemptBegins: stateChanging}},
+	stateAtReboot:    {noReturn, moves{attemptBegins: stateChanging}},
 }
 
-// stateAtStart returns the state of a task that begins with what the journal has.
+// stateAtStart returns the state in which a task begins, from what its journal entry says about an interrupted change.
 func stateAtStart(en *journal.Entry) taskState {
 	switch {
 	case !en.Irreversible():
 		return stateWaiting
 	case en.Install != nil && en.Install.Stage == install.StageRebooting:
-		return stateAtRestart
+		return stateAtReboot
 	}
 	return stateInterrupted
 }
 
-// on applies an event. The caller holds Executor.mu.
+// on moves a task to the state that follows an event. An event that its state does not expect changes nothing. The caller holds
+// Executor.mu.
 func (t *task) on(ev event) {
 	if next, ok := states[t.state].next[ev]; ok {
 		t.state = next
 	}
+	t.updateTerms()
 }
 
-// has reports whether the task has a right now. The caller holds Executor.mu.
+// has reports whether the task's current state gives it a right, such as the use of the link. The caller holds Executor.mu.
 func (t *task) has(r right) bool { return states[t.state].rights&r != 0 }

@@ -25,7 +25,7 @@ func TestStateFollowsFromTheJournal(t *testing.T) {
 		`{"prefetched":true}`:               stateWaiting,
 		`{"install":{"stage":"staged"}}`:    stateWaiting,
 		`{"install":{"stage":"applying"}}`:  stateInterrupted,
-		`{"install":{"stage":"rebooting"}}`: stateAtRestart,
+		`{"install":{"stage":"rebooting"}}`: stateAtReboot,
 		`{"reboot":{"boot_id":"one"}}`:      stateInterrupted,
 		`{"ran":true}`:                      stateInterrupted,
 	} {

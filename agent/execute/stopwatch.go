@@ -14,23 +14,27 @@ type stopwatch struct {
 
 // next ends the current step and begins another. It continues the current step if the
 // name is the same, as in a repeated attempt.
-func (s *stopwatch) next(name string) {
+func (s *stopwatch) next(name string) { s.nextAt(name, time.Now()) }
+
+// nextAt is like next for a step that began at an earlier time.
+func (s *stopwatch) nextAt(name string, at time.Time) {
 	if n := len(s.steps); n > 0 && s.steps[n-1].Name == name {
 		return
 	}
-	s.lap()
+	s.lap(at)
 	s.steps = append(s.steps, api.Step{Name: name})
-	s.started = time.Now()
+	s.started = at
 }
 
-func (s *stopwatch) lap() {
+// lap records the duration of the current step, which ends at a time.
+func (s *stopwatch) lap(end time.Time) {
 	if n := len(s.steps); n > 0 {
-		s.steps[n-1].Millis = time.Since(s.started).Milliseconds()
+		s.steps[n-1].Millis = end.Sub(s.started).Milliseconds()
 	}
 }
 
 // stop ends the last step and returns all steps.
 func (s *stopwatch) stop() []api.Step {
-	s.lap()
+	s.lap(time.Now())
 	return s.steps[:min(len(s.steps), api.MaxSteps)]
 }

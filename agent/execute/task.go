@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"runtime/debug"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
+	"redflag/agent/fetch"
 	"redflag/agent/install"
 	"redflag/agent/journal"
 	"redflag/agent/link"
@@ -20,55 +20,50 @@ import (
 	"redflag/internal/waits"
 )
 
-// task is an unfinished command, with a goroutine of its own. It works in attempts. An attempt that meets a
-// closed gate ends with errLater and keeps only its downloads. The next one starts from the beginning, as
-// after a restart of the agent, so nothing that was decided before the wait is taken for granted.
+// task is an unfinished command, with a goroutine of its own. It works in attempts. An attempt that has to wait ends with
+// errLater, and keeps only its downloads. The next one starts from the beginning, as after a restart of the agent, so it checks
+// everything again.
 type task struct {
 	cmd    api.Command
 	terms  api.Terms       // empty if the node is of an earlier version
 	repair *journal.Repair // nil unless the agent has ordered the command itself
 	log    hclog.Logger
+	job    *fetch.Job // has its downloads
 	// agent ends when the agent stops. ctx also ends by cancel, and at the command's deadline.
 	agent, ctx context.Context
 	cancel     context.CancelCauseFunc
 
 	// Only the task's goroutine uses these.
 	*journal.Entry
-	rest         *wait           // a wait that only time ends
-	ready        bool            // the task has all that it needs, and its change has had to wait
-	restartWaits bool            // the install is done, and the restart has had to wait
-	routeDue     time.Time       // of the next look at the route; zero unless a restart has had to wait in this boot
-	lacksParts   bool            // packages or images are still to be fetched
-	prepared     bool            // the hooks have agreed to the change
-	hasLocks     bool            // the task has taken the locks of the applications
-	hookPause    backoff.Backoff // between two calls of hooks that put the change off
-	fullPause    backoff.Backoff // between two attempts on a full disk
-	fullSince    time.Time
-	ticket       *link.Ticket // waits for the allowance
-	ticketEnds   time.Time
+	rest        *wait           // a wait that only time ends
+	ready       bool            // the task has all that it needs, and its change has had to wait
+	rebootWaits bool            // the install is done, and the reboot has had to wait
+	routeDue    time.Time       // of the next look at the route; zero unless a reboot has had to wait in this boot
+	lacksParts  bool            // packages or images are still to be fetched
+	prepared    bool            // the hooks have agreed to the change
+	hasLocks    bool            // the task has taken the locks of the applications
+	hookPause   backoff.Backoff // between two calls of hooks that put the change off
+	fullPause   backoff.Backoff // between two attempts on a full disk
+	fullSince   time.Time
+	ticket      *link.Ticket             // waits for the data cap
+	overCap     *link.OverAllowanceError // why the last attempt has ended, until there is a ticket
+	ticketEnds  time.Time
 
 	// Executor.mu guards these.
-	state         taskState
-	progress      api.Progress
-	steps         stopwatch
-	needs         need                     // what the last attempt has lacked
-	pause         context.CancelCauseFunc  // ends the running attempt
-	payload       api.InstallType          // empty until the command has one
-	pulls         bool                     // its version has container images
-	overAllowance *link.OverAllowanceError // why the last attempt has ended, until there is a ticket
-	follows       bool                     // it uses no delta, so no neighbour should wait for it
-	overdrawn     bool                     // a download has not waited for the allowance
-	behind        *task                    // the only thing that the task waits for
-	clock         workClock                // of the running attempt
-	patient       bool                     // its downloads wait for a lost link
-	retrying      bool                     // it is fetching a payload or metadata
-	stalled       bool                     // the attempt waits for the link
-	metOutage     bool                     // the attempt has waited for the link
-	stickBase     string                   // the imported version from which its delta leads
+	state          taskState
+	progress       api.Progress
+	steps          stopwatch
+	needs          need                    // what the last attempt has lacked
+	pause          context.CancelCauseFunc // ends the running attempt
+	payload        api.InstallType         // empty until the command has one
+	pulls          bool                    // its version has container images
+	behind         *task                   // the only thing that the task waits for
+	clock          workClock               // of the running attempt
+	mayWaitForLink bool                    // its downloads wait for a lost link
+	stalled        bool                    // the attempt waits for the link
+	metOutage      bool                    // the attempt has waited for the link
+	countsBytes    bool                    // the packages and layers that arrive count for this task
 	announcement
-
-	whole   api.Content // the payload that it downloads, also as a delta; only its goroutine uses this
-	starved atomic.Bool // the delta to that payload waits for memory
 }
 
 // addTask creates the task of an entry. The caller holds e.mu.
@@ -76,21 +71,23 @@ func (e *Executor) addTask(ctx context.Context, en *journal.Entry) *task {
 	ctx = api.WithCorrelation(ctx, en.Command.CorrelationID)
 	t := &task{
 		cmd: en.Command, Entry: en, agent: ctx, state: stateAtStart(en), announcement: announcement{leave: en.Leave},
-		progress:  api.Progress{CommandID: en.Command.ID, Phase: api.PhaseVerifying, Transfer: en.Transfer},
+		progress:  api.Progress{CommandID: en.Command.ID, Phase: api.PhaseVerifying},
 		hookPause: backoff.Backoff{Base: 15 * e.retryBase, Limit: longestHookPause},
 		fullPause: backoff.Backoff{Base: e.retryBase, Limit: longestFullPause},
 	}
 	t.log = telemetry.For(ctx, e.log).With(telemetry.KeyCommand, t.cmd.ID, "kind", t.cmd.Kind, "artifact", t.cmd.Artifact, "version", t.cmd.Version)
+	t.job = e.fetcher.Begin(t.cmd, en.Transfer, t.log)
 	if en.Repair != nil {
 		t.repair = new(*en.Repair)
 	}
 	if en.Install != nil {
 		t.payload = en.Install.New.Install.Kind()
-		t.restartWaits = t.state == stateAtRestart && en.Install.Tries == 0
+		t.rebootWaits = t.state == stateAtReboot && en.Install.Tries == 0
 	}
 	deadline := en.Deadline
 	if t.cmd.Terms != nil {
-		t.terms, deadline = *t.cmd.Terms, t.cmd.Terms.End
+		t.terms = *t.cmd.Terms
+		deadline = t.cmd.Terms.End
 	}
 	// The deadline's context is the parent. As the child, it could be stopped before the cause has reached it.
 	stop := func() {}
@@ -99,8 +96,10 @@ func (e *Executor) addTask(ctx context.Context, en *journal.Entry) *task {
 	}
 	work, cancel := context.WithCancelCause(ctx)
 	context.AfterFunc(work, stop)
-	t.ctx, t.cancel = work, cancel
+	t.ctx = work
+	t.cancel = cancel
 	e.tasks = append(e.tasks, t)
+	t.updateTerms()
 	return t
 }
 
@@ -113,7 +112,7 @@ func (e *Executor) run(t *task) error {
 			return err
 		}
 		t.log.Warn("the journal cannot be written", "reason", diskWait(err), telemetry.KeyError, err)
-		e.update(func() { t.progress.Waiting, t.progress.Code = diskWait(err), waits.Disk })
+		e.update(func() { t.showWait(diskWait(err), waits.Disk) })
 		if !backoff.Sleep(t.agent, longestFullPause) {
 			return nil
 		}
@@ -124,8 +123,8 @@ func (e *Executor) run(t *task) error {
 	}
 }
 
-// execute runs a command until it finishes. Otherwise the command stays in the journal, and its task keeps
-// the machine from other commands until the agent has stopped.
+// execute runs a command until it finishes, and records its result. If the agent stops first, the command stays in the journal,
+// and no other command changes the machine until the process has ended.
 func (e *Executor) execute(t *task) error {
 	resumed := t.State == api.StateRunning
 	if err := e.journal.Start(t.Entry); errors.Is(err, journal.ErrFinished) { // it was cancelled before it started
@@ -135,33 +134,34 @@ func (e *Executor) execute(t *task) error {
 		return err
 	}
 	t.log.Info("command started", "resumed", resumed)
-	err := e.work(t)
+	err := e.attemptUntilDone(t)
 	if errors.Is(err, install.ErrRestart) || errors.Is(err, errNotJournalled) {
 		return err
 	}
 	if t.agent.Err() == nil {
 		err = e.endRepair(t, err)
 	}
-	repairs := t.repair != nil || t.victims() != nil // what has died may not have been started yet
+	repairs := t.repair != nil || t.brokenServices() != nil // what has died may not have been started yet
 	if (err != nil || repairs) && t.agent.Err() != nil {
 		t.log.Info("command continues at the next start", telemetry.KeyError, err)
 		return nil //nolint:nilerr // the end was asked for; the journal has the command
 	}
 	err = e.afterChange(t, err)
-	e.noteEnded(t)
+	e.reportEndedServices(t)
 	t.completeOutcome(err)
-	e.noteProof(t, err)
+	e.addPatchResult(t, err)
 	e.noteStillBroken(t, err)
 	if err := e.finish(t, err); err != nil {
 		return err
 	}
-	e.tellOutcome(t.Entry)
+	e.reportRepairOutcome(t.Entry)
 	e.removeTask(t)
 	debug.FreeOSMemory() // a download leaves buffers that an idle agent does not need
 	e.requestPoll()
 	return nil
 }
 
+// removeTask removes a finished task, ends its downloads, and wakes the tasks that were waiting for it.
 func (e *Executor) removeTask(t *task) {
 	e.update(func() {
 		if t.has(useOfMachine) {
@@ -170,33 +170,34 @@ func (e *Executor) removeTask(t *task) {
 		}
 		e.tasks = slices.DeleteFunc(e.tasks, func(o *task) bool { return o == t })
 	})
-	e.pins.set(t.cmd.ID, nil)
+	t.job.End()
 	t.cancel(nil)
 	e.Wake()
 }
 
-// putOff gives up what an attempt has had to itself. The caller holds e.mu.
-func (e *Executor) putOff(t *task) {
+// releaseAfterAttempt releases the files and the machine after an attempt that has to wait, so that other tasks can use them.
+// The caller holds e.mu.
+func (e *Executor) releaseAfterAttempt(t *task) {
 	if !t.Irreversible() {
 		t.on(changePutOff)
 		return
 	}
 	e.changes++
-	t.on(restartPutOff)
+	t.on(rebootPutOff)
 }
 
-// work makes attempts until one has a result.
-func (e *Executor) work(t *task) error {
+// attemptUntilDone waits until a task may go on and makes an attempt, again and again, until the command succeeds or fails.
+func (e *Executor) attemptUntilDone(t *task) error {
 	defer t.endTicket()
 	for {
-		if err := e.await(t); err != nil {
+		if err := e.awaitNextAttempt(t); err != nil {
 			return err
 		}
-		if err := e.attempt(t); !e.goesOnLater(t, err) {
+		if err := e.attempt(t); !e.shouldTryAgain(t, err) {
 			return err
 		}
-		e.startVictims(t)
-		if err := e.afterPutOff(t); err != nil {
+		e.startBrokenServices(t)
+		if err := e.afterPostponedChange(t); err != nil {
 			return err
 		}
 		if t.Install != nil && !t.Install.Begun() {
@@ -204,11 +205,12 @@ func (e *Executor) work(t *task) error {
 			e.pruneVersions(t)
 		}
 		e.save(t)
-		e.update(func() { e.putOff(t) })
+		e.update(func() { e.releaseAfterAttempt(t) })
 	}
 }
 
-// save journals what a task knows about its waits. Without it, the task only repeats work after a restart.
+// save writes a task's entry to the journal. It only logs an error, because without the entry the task merely repeats some work
+// after a restart.
 func (e *Executor) save(t *task) {
 	if err := e.journal.Save(t.Entry); err != nil {
 		t.log.Warn("wait not journalled", telemetry.KeyError, err)
@@ -228,17 +230,22 @@ func (e *Executor) attempt(t *task) error {
 			pause(errDeadline)
 		}
 	}
+	t.job.BeginAttempt(pause)
 	e.update(func() {
 		t.pause = pause
 		t.clock = clock
 		t.metOutage = false
 	})
-	e.soaks.awaitLook()
+	e.soaks.awaitCheck()
 	if !t.Install.Begun() {
 		t.Install = nil // what was staged before a restart is staged again
 	}
 	again := t.ready
 	err := e.perform(ctx, t)
+	t.overCap = t.job.Status().OverCap
+	if t.overCap != nil {
+		_ = e.endAttempt(t, needsLink)
+	}
 	if !again { // to try the change in vain is a part of waiting
 		e.mu.Lock()
 		t.Worked += t.clock.worked()
@@ -250,6 +257,7 @@ func (e *Executor) attempt(t *task) error {
 	return err
 }
 
+// perform does the work of a command according to its kind, or continues an install that has begun.
 func (e *Executor) perform(ctx context.Context, t *task) error {
 	if e.isUpToDate(ctx, t) {
 		return e.skipUpdate(ctx, t)
@@ -268,15 +276,15 @@ func (e *Executor) perform(ctx context.Context, t *task) error {
 	case api.KindScan:
 		if e.fetchGate(t) == nil {
 			stop := e.watchLink(ctx, t)
-			e.refreshLists(ctx, t.log, 0, t.hurries())
+			e.refreshLists(ctx, t.log, 0, t.isUrgent())
 			stop()
 		}
 		fallthrough
 	case api.KindCollectSpecs:
-		return e.whileStill(t, func() error { return e.scan(ctx, t) })
+		return e.whileUnchanged(t, func() error { return e.scan(ctx, t) })
 	case api.KindRehearsePatches:
 		defer e.watchLink(ctx, t)()
-		return e.whileStill(t, func() error { return e.rehearsePatches(ctx, t) })
+		return e.whileUnchanged(t, func() error { return e.dryRunPatches(ctx, t) })
 	case api.KindPrefetchPatches:
 		return e.prefetchPatches(ctx, t)
 	case api.KindPrefetchImage:
@@ -300,20 +308,22 @@ func (e *Executor) finish(t *task, err error) error {
 	}
 	noteOutage(t)
 	e.update(func() {
-		t.Log.Steps, e.failedAt = t.steps.stop(), time.Time{}
-		if t.overdrawn {
+		t.Log.Steps = t.steps.stop()
+		e.failedAt = time.Time{}
+		if t.job.Status().ExceededCap {
 			t.log.Warn("download went beyond the site's monthly data cap")
-			t.Log.Stdout += beyondAllowance
+			t.Log.Stdout += beyondDataCap
 		}
 		if state == api.StateSucceeded {
-			e.notePrefetch(&t.cmd)
+			t.job.NoteSuccess()
 		}
 		if state.Failed() {
 			e.failedAt = time.Now()
 		}
 	})
 	e.cleanUp(t, state)
-	t.Fetched, t.Fetching = nil, nil
+	t.Fetched = nil
+	t.Fetching = nil
 	switch state {
 	case api.StateSucceeded:
 		t.log.Info("command succeeded", "from_peers", t.Transfer.FromPeers, "from_nodes", t.Transfer.FromNodes, "from_fallback", t.Transfer.FromFallback)
@@ -360,8 +370,12 @@ func (e *Executor) setPhase(t *task, p api.Phase) {
 	t.steps.next(string(p))
 }
 
-func (e *Executor) setTransfer(t *task, x api.Transfer) {
+// addPhases adds the phases of a finished download to the steps of a task. The last one becomes the task's phase.
+func (e *Executor) addPhases(t *task, phases []fetch.PhaseStart) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	t.progress.Transfer = x
+	for _, p := range phases {
+		t.progress.Phase = p.Phase
+		t.steps.nextAt(string(p.Phase), p.At)
+	}
 }

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"redflag/agent/fetch"
 	"redflag/agent/install"
 	"redflag/api"
 	"redflag/internal/durable"
@@ -16,7 +17,7 @@ import (
 )
 
 const (
-	// lookPause is the time between two looks at what sends no news: gates, locks and holds.
+	// lookPause is the time between two checks of what sends no news: gates, locks and holds.
 	lookPause = 2 * time.Second
 	// longestFullPause is the longest time between two attempts while the disk is full or read-only.
 	longestFullPause = 10 * time.Second
@@ -34,6 +35,7 @@ func diskWait(err error) string {
 	return waitsForRoom
 }
 
+// isDiskWait reports whether a reason to wait is a full or read-only disk.
 func isDiskWait(reason string) bool { return reason == waitsForRoom || reason == waitsForWrites }
 
 // waitsForDisk reports whether a command waits for the disk after err. It does not wait for other file
@@ -45,18 +47,18 @@ func (e *Executor) waitsForDisk(err error) bool {
 	return errors.Is(err, p2p.ErrDisk) || durable.ReadOnly(filepath.Dir(e.versions.Dir))
 }
 
-// errLater ends an attempt that has met a closed gate.
-var errLater = errors.New("the command has to wait")
+// errLater ends an attempt that has to wait, for example for a window or for the data cap.
+var errLater = fetch.ErrLater
 
-// need is what the last attempt of a task has lacked.
+// need is what a task must wait for before its next attempt.
 type need int
 
 const (
-	needsNothing need = iota
-	needsLink         // fetchGate or allowanceGate is closed
-	needsChange       // changeGate is closed, another command has the machine, or no node has agreed
-	needsStill        // the machine is changing, so a scan would be wrong
-	needsNode         // the attempt has failed while no node could be reached
+	needsNothing  need = iota
+	needsLink          // fetchGate or dataCapGate is closed
+	needsChange        // changeGate is closed, another command has the machine, or no node has agreed
+	needsNoChange      // the machine is changing, so a scan would be wrong
+	needsNode          // the attempt has failed while no node could be reached
 )
 
 // wait is why a task cannot go on.
@@ -66,8 +68,8 @@ type wait struct {
 	asks  bool      // the task waits for the answer to its announcement, or keeps the one that it has
 }
 
-// later ends the running attempt of a task, which the next one follows once it has what it needs.
-func (e *Executor) later(t *task, needs need) error {
+// endAttempt ends the running attempt of a task, records what the task must wait for, and returns errLater.
+func (e *Executor) endAttempt(t *task, needs need) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	t.needs = needs
@@ -75,8 +77,9 @@ func (e *Executor) later(t *task, needs need) error {
 	return errLater
 }
 
-// goesOnLater reports whether an attempt that has ended with err is followed by another.
-func (e *Executor) goesOnLater(t *task, err error) bool {
+// shouldTryAgain reports whether a command makes another attempt after one that has ended with err, and records what it waits
+// for. It does after a postponement, a full disk, or an outage.
+func (e *Executor) shouldTryAgain(t *task, err error) bool {
 	switch {
 	case errors.Is(err, errLater):
 		return true
@@ -95,39 +98,41 @@ func (e *Executor) goesOnLater(t *task, err error) bool {
 		return time.Since(t.fullSince) <= e.networkTimeout
 	case t.terms.FetchAhead && e.offline(), e.failedByOutage(t, err):
 		t.log.Info("command waits for a node", telemetry.KeyError, err)
-		t.Prefetched, t.ready = false, false // the mirror may have lost them
-		_ = e.later(t, needsNode)
+		t.Prefetched = false // the cache may have lost them
+		t.ready = false
+		_ = e.endAttempt(t, needsNode)
 		return true
 	}
 	return false
 }
 
+// offline reports whether the agent's last poll has reached no node.
 func (e *Executor) offline() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.unreachable
 }
 
-// await returns nil once a task may make its next attempt, and has claimed what it needs for that. Only the
-// agent's end stops the wait of a command that has begun to change the machine.
-func (e *Executor) await(t *task) error {
+// awaitNextAttempt waits until a task may make its next attempt, and claims what it needs for that. A cancellation ends the
+// wait, unless the command has begun to change the machine: then only the agent's stop does.
+func (e *Executor) awaitNextAttempt(t *task) error {
 	ctx := t.ctx
 	if t.Irreversible() {
 		ctx = t.agent
 	}
 	for ctx.Err() == nil {
-		news := e.nextNews()
-		w := e.obstacle(t)
+		news := e.nextUpdate()
+		w := e.tryBeginAttempt(t)
 		if w == nil {
 			return nil
 		}
 		e.setWait(t, w)
-		sleep(ctx, news, e.followNetwork(context.WithoutCancel(ctx), t, w.until))
+		sleep(ctx, news, e.refreshNetworkRecord(context.WithoutCancel(ctx), t, w.until))
 	}
 	return context.Cause(ctx)
 }
 
-// sleep returns when ctx ends, at the news, or at a time unless that is zero.
+// sleep waits until ctx ends, the channel news is closed, or the time until has come. A zero time means no limit.
 func sleep(ctx context.Context, news <-chan struct{}, until time.Time) {
 	var timer <-chan time.Time
 	if !until.IsZero() {
@@ -140,19 +145,21 @@ func sleep(ctx context.Context, news <-chan struct{}, until time.Time) {
 	}
 }
 
-// obstacle returns what keeps a task from its next attempt. If nothing does, the attempt has begun.
-func (e *Executor) obstacle(t *task) (w *wait) {
+// tryBeginAttempt returns what a task has to wait for before its next attempt. If there is nothing, it marks the attempt as
+// begun and returns nil.
+func (e *Executor) tryBeginAttempt(t *task) (w *wait) {
 	e.mu.Lock()
 	needs := t.needs
 	e.mu.Unlock()
 	switch {
-	case t.Irreversible() && e.stayUp(t) != nil: // it goes on without its restart
+	case t.Irreversible() && e.reasonToSkipReboot(t) != nil: // it goes on without its restart
 	case t.rest != nil && time.Now().Before(t.rest.until):
 		w = t.rest
 	case needs == needsLink:
-		w = cmp.Or(e.allowanceGate(t), e.fetchGate(t))
+		w = cmp.Or(e.dataCapGate(t), e.fetchGate(t))
 	case needs == needsChange:
-		if w = e.changeGate(t); w == nil && t.cmd.Kind == api.KindReboot {
+		w = e.changeGate(t)
+		if w == nil && t.cmd.Kind == api.KindReboot {
 			w = e.behindChanges(t)
 		}
 	case needs == needsNode && e.offline():
@@ -162,23 +169,24 @@ func (e *Executor) obstacle(t *task) (w *wait) {
 	defer e.mu.Unlock()
 	var ahead *task
 	if w == nil {
-		ahead = e.ahead(t)
+		ahead = e.taskAhead(t)
 	}
 	// A task that would interrupt a download asks first. Otherwise the download would stop and start until a node agrees.
 	asks := w == nil && needs == needsChange && (ahead == nil || ahead.makesWayFor(t))
 	if asks {
-		if w = e.askForLeave(t); w != nil {
+		w = e.askForPermission(t)
+		if w != nil {
 			ahead = nil
 		}
 	}
 	if ahead != t.behind {
 		t.behind = ahead
-		e.tellTasks() // a download may have to make way
+		e.wakeTasks() // a download may have to make way
 	}
 	if ahead != nil {
 		w = behind(ahead)
 		w.asks = asks
-		if asks && e.needsLeave(t) && !t.has(noReturn) {
+		if asks && e.needsPermission(t) && !t.has(noReturn) {
 			w.until = t.granted.Add(grantLasts) // to ask again
 		}
 	}
@@ -189,7 +197,9 @@ func (e *Executor) obstacle(t *task) (w *wait) {
 	if needs == needsChange {
 		t.on(machineTaken)
 	}
-	t.needs, t.overAllowance, t.progress.Waiting, t.progress.Code = needsNothing, nil, "", ""
+	t.needs = needsNothing
+	t.overCap = nil
+	t.showWait("", "")
 	return nil
 }
 
@@ -208,11 +218,11 @@ func (e *Executor) setWait(t *task, w *wait) {
 	if w.Code == waits.Hold {
 		t.progress.Phase = api.PhaseHeld
 	}
-	t.progress.Waiting, t.progress.Code = install.Clip(w.Reason, maxWaiting), w.Code
+	t.showWait(install.Clip(w.Reason, maxWaiting), w.Code)
 	t.steps.next(string(api.PhaseWaiting))
 	leave := t.leave
 	if first {
-		e.tellTasks() // others need not wait for a task that waits
+		e.wakeTasks() // others need not wait for a task that waits
 	}
 	e.mu.Unlock()
 	if first && !isDiskWait(w.Reason) {
@@ -224,9 +234,17 @@ func (e *Executor) setWait(t *task, w *wait) {
 	}
 }
 
+// showWait sets the reason for which a task waits, as operators see it. An empty reason ends the wait. The caller holds Executor.mu.
+func (t *task) showWait(reason string, code api.WaitCode) {
+	t.progress.Waiting = reason
+	t.progress.Code = code
+	t.updateTerms()
+}
+
 // maxWaiting is the length of a reason that nodes accept, in bytes.
 const maxWaiting = 512
 
+// behind returns the wait of a task that is queued behind another one.
 func behind(other *task) *wait {
 	return &wait{Wait: waits.Because(waits.Behind, "behind "+other.cmd.What())}
 }

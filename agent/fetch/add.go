@@ -13,30 +13,32 @@ import (
 	"redflag/p2p/contentstore"
 )
 
-// Quota returns the disk space of the mirror in bytes.
-func (m *Mirror) Quota() int64 { return m.cfg.Limits.Settings().Bytes(api.SettingAgentMirror) }
+// Quota returns how many bytes the cache of packages and images may use on the disk.
+func (f *Fetcher) Quota() int64 { return f.cfg.Limits.Settings().Bytes(api.SettingAgentMirror) }
 
 // Add stores content from a source outside the mesh. It returns an error if the bytes do not
 // match c.
-func (m *Mirror) Add(ctx context.Context, c api.Content, from io.Reader) error {
-	release, err := m.store.Reserve(c.SHA256, c.Size)
+func (f *Fetcher) Add(ctx context.Context, c api.Content, from io.Reader) error {
+	release, err := f.store.Reserve(c.SHA256, c.Size)
 	if err != nil {
 		return err
 	}
 	defer release()
-	return m.add(ctx, c, func(w io.Writer) error { _, err := io.Copy(w, io.LimitReader(from, c.Size+1)); return err })
+	return f.addWritten(ctx, c, func(w io.Writer) error { _, err := io.Copy(w, io.LimitReader(from, c.Size+1)); return err })
 }
 
-// adding returns a function that adds what it reads as c, and counts that as progress.
-func (m *Mirror) adding(ctx context.Context, c api.Content, p *contentstore.Progress) func(io.Reader) error {
+// verifyAndAdd returns a function that reads a file, verifies that it is c, and adds it to the cache. The bytes count as
+// progress.
+func (f *Fetcher) verifyAndAdd(ctx context.Context, c api.Content, p *contentstore.Progress) func(io.Reader) error {
 	return func(r io.Reader) error {
-		return m.add(ctx, c, func(w io.Writer) error { _, err := io.Copy(counted{w, p}, r); return err })
+		return f.addWritten(ctx, c, func(w io.Writer) error { _, err := io.Copy(counted{w, p}, r); return err })
 	}
 }
 
-// add stores what fill writes if that is c, for which the caller has reserved room.
-func (m *Mirror) add(ctx context.Context, c api.Content, fill func(io.Writer) error) error {
-	file, err := m.store.CreatePartial(c.SHA256)
+// addWritten adds the bytes that fill writes to the cache, if they have the size and hash of c. The caller has reserved the
+// room.
+func (f *Fetcher) addWritten(ctx context.Context, c api.Content, fill func(io.Writer) error) error {
+	file, err := f.store.CreatePartial(c.SHA256)
 	if err != nil {
 		return fmt.Errorf("create content: %w", err)
 	}
@@ -47,8 +49,9 @@ func (m *Mirror) add(ctx context.Context, c api.Content, fill func(io.Writer) er
 	if err == nil && (n != c.Size || hex.EncodeToString(sum.Sum(nil)) != c.SHA256) {
 		err = fmt.Errorf("%w: %s", contentstore.ErrCorrupt, c.SHA256)
 	}
-	if err = errors.Join(err, ctx.Err(), file.Sync(), file.Close()); err == nil && !m.Has(c) {
-		return m.store.AddFile(file.Name(), contentstore.ItemOf(c))
+	err = errors.Join(err, ctx.Err(), file.Sync(), file.Close())
+	if err == nil && !f.Has(c) {
+		return f.store.AddFile(file.Name(), contentstore.ItemOf(c))
 	}
 	return errors.Join(err, os.Remove(file.Name()))
 }

@@ -1,7 +1,6 @@
 package fetch
 
 import (
-	"context"
 	"errors"
 	"testing"
 	"testing/synctest"
@@ -17,11 +16,6 @@ import (
 	"redflag/p2p/contentstore"
 )
 
-// downloading is a command that waits for its files.
-type downloading struct{ Commands }
-
-func (downloading) Patient(meter.Purpose) bool { return true }
-
 func TestPaidDeltaWaitsForMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kernel := api.Content{SHA256: deltaproto.SumOf(nil)}
@@ -30,23 +24,26 @@ func TestPaidDeltaWaitsForMemory(t *testing.T) {
 		notes.begin(kernel, form) // before a restart
 
 		began := time.Now()
-		m := &Mirror{log: hclog.NewNullLogger(), begun: notes, rebuilding: make(chan struct{}, 1)}
-		m.cfg.Memory = func() (int64, bool) { return int64(time.Since(began).Minutes()) << 20, true }
-		m.ServeCommands(downloading{})
-		require.Equal(t, form, m.formFor(kernel))
-		apply := func(ctx context.Context, mib int64) error {
+		f := &Fetcher{log: hclog.NewNullLogger(), begun: notes, rebuilding: make(chan struct{}, 1)}
+		f.fetches = contentstore.NewFetches(contentstore.FetchesConfig{})
+		f.cfg.Memory = func() (int64, bool) { return int64(time.Since(began).Minutes()) << 20, true }
+		job := f.Begin(api.Command{}, api.Transfer{}, f.log)
+		job.SetTerms(Terms{Packages: true, WaitsForLink: true})
+		require.Equal(t, form, f.formFor(kernel))
+		ctx := t.Context()
+		apply := func(d *download, mib int64) error {
 			notes.begin(kernel, form)
 			fine := func() error { return nil }
-			return m.outlastShortage(ctx, kernel, func() error { return m.Alone(ctx, rebuild.Needs{Memory: mib << 20}, fine) }, fine)
+			return f.applyWhenMemoryAllows(ctx, d, kernel, func() error { return f.rebuildAlone(ctx, rebuild.Needs{Memory: mib << 20}, fine) }, fine)
 		}
-		require.ErrorIs(t, apply(t.Context(), 60), contentstore.ErrHeld, "a person does not wait")
+		require.ErrorIs(t, apply(&download{}, 60), contentstore.ErrHeld, "a person does not wait")
 
-		command := m.ForCommand(t.Context(), meter.Packages, nil)
+		command := commandDownload(meter.Packages, File{})
 		told := make(chan bool, 1)
-		time.AfterFunc(memoryPause/2, func() { told <- m.WaitsForMemory() })
+		time.AfterFunc(memoryPause/2, func() { told <- job.Status().WaitsForMemory })
 		require.NoError(t, apply(command, 60))
 		require.True(t, <-told)
-		require.False(t, m.WaitsForMemory())
+		require.False(t, job.Status().WaitsForMemory)
 		require.Equal(t, time.Hour, time.Since(began))
 
 		err := apply(command, 800)
@@ -58,14 +55,14 @@ func TestPaidDeltaWaitsForMemory(t *testing.T) {
 
 func TestIdlePollsKeepTheReadingOfMemory(t *testing.T) {
 	spare := int64(8 << 30)
-	m := &Mirror{}
-	m.cfg.Memory = func() (int64, bool) { return spare, true }
-	first := m.lastMemory()
+	f := &Fetcher{}
+	f.cfg.Memory = func() (int64, bool) { return spare, true }
+	first := f.lastMemory()
 	spare = 1 << 20
-	m.Polled(&api.PollResponse{})
-	require.Equal(t, first, m.lastMemory())
-	m.Polled(&api.PollResponse{Commands: make([]api.Command, 1)})
-	require.Equal(t, spare, m.lastMemory())
+	f.Polled(&api.PollResponse{})
+	require.Equal(t, first, f.lastMemory())
+	f.Polled(&api.PollResponse{Commands: make([]api.Command, 1)})
+	require.Equal(t, spare, f.lastMemory())
 }
 
 func TestLighterFormOnlyIfItHelps(t *testing.T) {
@@ -76,7 +73,7 @@ func TestLighterFormOnlyIfItHelps(t *testing.T) {
 		want bool
 	}{
 		{opened, rebuild.ErrOtherBytes, true},
-		{opened, hasPrograms("none"), true},
+		{opened, checkPrograms("none"), true},
 		{opened, rebuild.ErrMemory, true},
 		{opened, errFastLink, false},
 		{opened, errOvertaken, false},
@@ -86,10 +83,10 @@ func TestLighterFormOnlyIfItHelps(t *testing.T) {
 		{"", rebuild.ErrMemory, false}, // from a node of 1.0.0
 	} {
 		o := offered{Answer: deltaproto.Answer{Form: tc.got}, req: deltaproto.Request{Form: opened}}
-		require.Equal(t, tc.want, o.lighterMayDo(tc.err), "%s: %v", tc.got, tc.err)
+		require.Equal(t, tc.want, o.simplerFormMayWork(tc.err), "%s: %v", tc.got, tc.err)
 		require.False(t, o.failsForKernel(nil))
 		require.False(t, o.failsForKernel(errors.Join(contentstore.ErrHeld, tc.err)))
 		o.req.Form = deltaproto.Quick
-		require.False(t, o.lighterMayDo(tc.err), "whatever the node answers")
+		require.False(t, o.simplerFormMayWork(tc.err), "whatever the node answers")
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"os/exec"
 	"path/filepath"
 
-	"redflag/agent/local"
 	"redflag/api"
 	"redflag/internal/deltas/deltaproto"
 	"redflag/internal/deltas/pkgbase"
@@ -35,7 +34,7 @@ var (
 // ErrBaseChanged means that the machine no longer has the earlier version as it was.
 var ErrBaseChanged = errors.New("the earlier version is missing or changed")
 
-// NoDelta returns the count for a file that is fetched whole because of err.
+// NoDelta classifies the error that has prevented the use of a delta. The result counts one file under that reason.
 func NoDelta(err error) api.NoDelta {
 	switch {
 	case errors.Is(err, errOff):
@@ -68,44 +67,26 @@ type base struct {
 	images [][]api.Content
 }
 
-// hint is what the caller of a fetch knows besides the content. It travels in the context, which a fetch keeps.
-type hint struct {
-	base   *base       // nil for none
-	list   *local.List // nil unless the content is an unpacked list
-	secret bool        // neither neighbours nor other regions must be asked
-	delta  bool        // the content is a delta; it is secret if that leads to a layer
-}
+// KeepBases tells the cache which files are likely bases of future deltas, so that it evicts them last.
+func (f *Fetcher) KeepBases(isBase func(sha256 string) bool) { f.isBase.Store(&isBase) }
 
-func (h hint) purpose(c api.Content) meter.Purpose {
-	return meter.OfContent(h.secret || c.Restricted())
-}
-
-type hintKey struct{}
-
-// WithBase returns a context in which Open may rebuild content from a delta to an earlier layer. That is zero for a
-// layer without a base, which is then counted. images has the layers of each known image of the repository.
-func WithBase(ctx context.Context, layer api.Content, images [][]api.Content) context.Context {
-	return context.WithValue(ctx, hintKey{}, hint{base: &base{file: layer, images: images}})
-}
-
-// KeepBases makes the mirror keep the files for which isBase returns true longer than others.
-func (m *Mirror) KeepBases(isBase func(sha256 string) bool) { m.isBase.Store(&isBase) }
-
-// Pays returns nil if this machine should rebuild a file in order to save bytes. program says that the rebuild needs xz or zstd.
-func (m *Mirror) Pays(size, saving int64, program bool) error {
-	if err := m.worthRebuilding(size, saving, program); err != nil || !program {
+// checkDeltaPaysOff returns an error unless it is worthwhile to rebuild a file of size bytes in order to save a number of bytes
+// on the link. program says that the rebuild needs xz or zstd, and so also needs memory.
+func (f *Fetcher) checkDeltaPaysOff(size, saving int64, program bool) error {
+	if err := f.checkWorthRebuilding(size, saving, program); err != nil || !program {
 		return err
 	}
-	return fits(rebuild.ProgramMemory, m.memoryWhenIdle())
+	return checkMemory(rebuild.ProgramMemory, f.memoryWhenIdle())
 }
 
-// worthRebuilding is Pays without regard to memory.
-func (m *Mirror) worthRebuilding(size, saving int64, program bool) error {
+// checkWorthRebuilding returns an error unless the settings allow deltas, and a rebuild takes less time than the download that
+// it saves. program says that the rebuild needs xz or zstd. Memory is not checked.
+func (f *Fetcher) checkWorthRebuilding(size, saving int64, program bool) error {
 	perMB := rebuild.TimeWithTokens
 	if program {
 		perMB = rebuild.TimeWithProgram
 	}
-	choice := m.linkChoice()
+	choice := f.linkChoice()
 	switch {
 	case choice.Mode == api.DeltasNever:
 		return errOff
@@ -114,34 +95,36 @@ func (m *Mirror) worthRebuilding(size, saving int64, program bool) error {
 	case !program:
 		return nil
 	}
-	if hasPrograms("xz") != nil && hasPrograms("zstd") != nil {
+	if checkPrograms("xz") != nil && checkPrograms("zstd") != nil {
 		return fmt.Errorf("%w: it has neither xz nor zstd", errUnable)
 	}
 	return nil
 }
 
-// thrifty reports whether the site's link must be spared, however fast the machine's downloads are. Behind a node that
-// fetches on demand, they show only the speed of the local network.
-func (m *Mirror) thrifty() bool { return m.cfg.Metered() || m.cfg.Nodes.OnDemand() }
+// mustSpareLink reports whether bytes on the site's link should be saved, however fast downloads seem. That is so on a metered
+// link, and behind a node that fetches on demand, where downloads show only the speed of the local network.
+func (f *Fetcher) mustSpareLink() bool { return f.cfg.Metered() || f.cfg.Nodes.OnDemand() }
 
-// mayRebuild returns nil if this machine should ask for a delta from b to content.
-func (m *Mirror) mayRebuild(c api.Content, b *base) error {
-	pays := m.Pays
-	if m.begun.has(c) {
-		pays = m.worthRebuilding
+// checkMayRebuild returns an error unless this machine should ask for a delta from the base b to the file c: the delta must pay
+// off, and the base must be here.
+func (f *Fetcher) checkMayRebuild(c api.Content, b *base) error {
+	pays := f.checkDeltaPaysOff
+	if f.begun.has(c) {
+		pays = f.checkWorthRebuilding
 	}
 	switch err := pays(c.Size, deltaproto.ExpectedSaving(c.Size), b.installed != nil || b.archive != nil); {
 	case err != nil || b.installed != nil || b.onStick:
 		return err
 	case b.file.SHA256 == "":
 		return errNoLayer
-	case !m.Has(b.file):
+	case !f.Has(b.file):
 		return errEvicted
 	}
 	return nil
 }
 
-// memoryFor returns the bytes that a rebuild takes. Nodes up to 1.0.0 name only its programs.
+// memoryFor returns how many bytes of memory a rebuild takes. Nodes up to 1.0.0 name only its programs, so it estimates the
+// memory for those.
 func memoryFor(needs rebuild.Needs) int64 {
 	if needs.Memory == 0 && len(needs.Programs) > 0 {
 		return rebuild.ProgramMemory
@@ -149,8 +132,8 @@ func memoryFor(needs rebuild.Needs) int64 {
 	return needs.Memory
 }
 
-// fits returns rebuild.ErrMemory if a rebuild needs more bytes than the machine can spare.
-func fits(needed, spare int64) error {
+// checkMemory returns rebuild.ErrMemory if a rebuild needs more bytes than the machine can spare.
+func checkMemory(needed, spare int64) error {
 	spare = max(spare, 0)
 	if needed > spare {
 		return fmt.Errorf("%w: the rebuild takes %s, and it can spare %s", rebuild.ErrMemory, api.Bytes(needed), api.Bytes(spare))
@@ -158,7 +141,8 @@ func fits(needed, spare int64) error {
 	return nil
 }
 
-func hasPrograms(names ...string) error {
+// checkPrograms returns an error unless each of the named programs is xz or zstd, and is installed.
+func checkPrograms(names ...string) error {
 	for _, name := range names {
 		if _, err := exec.LookPath(name); name != "xz" && name != "zstd" || err != nil {
 			return fmt.Errorf("%w: it does not have the program %.20q", errUnable, name)
@@ -167,118 +151,125 @@ func hasPrograms(names ...string) error {
 	return nil
 }
 
-// Alone runs a rebuild with these needs when no other one runs.
-func (m *Mirror) Alone(ctx context.Context, needs rebuild.Needs, f func() error) error {
+// rebuildAlone waits until no other rebuild runs, checks that the machine has the programs and the memory that this one needs,
+// and then calls run.
+func (f *Fetcher) rebuildAlone(ctx context.Context, needs rebuild.Needs, run func() error) error {
 	select {
-	case m.rebuilding <- struct{}{}:
-		defer func() { <-m.rebuilding }()
+	case f.rebuilding <- struct{}{}:
+		defer func() { <-f.rebuilding }()
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	if err := hasPrograms(needs.Programs...); err != nil {
+	if err := checkPrograms(needs.Programs...); err != nil {
 		return err
 	}
-	if spare, known := m.cfg.Memory(); known {
-		if err := fits(memoryFor(needs), spare); err != nil {
+	if spare, known := f.cfg.Memory(); known {
+		if err := checkMemory(memoryFor(needs), spare); err != nil {
 			return err
 		}
 	}
-	return f()
+	return run()
 }
 
-// scratch returns the path of the file that a rebuild uses.
-func (m *Mirror) scratch() string { return filepath.Join(m.cfg.DataDir, "mirror", "scratch") }
+// scratchPath returns the path of the temporary file that a rebuild uses.
+func (f *Fetcher) scratchPath() string { return filepath.Join(f.cfg.DataDir, "mirror", "scratch") }
 
-// rebuild gets content as a delta to b. The caller has reserved room for the content.
-func (m *Mirror) rebuild(ctx context.Context, c api.Content, b *base, p *contentstore.Progress) error {
-	o, err := m.offer(ctx, c, b, m.formFor(c))
+// getAsDelta requests a delta from the base b to the file c, and rebuilds c from it. If that fails because the delta unpacks a
+// kernel image, it tries a simpler delta. The caller has reserved room for c.
+func (f *Fetcher) getAsDelta(ctx context.Context, d *download, c api.Content, b *base, p *contentstore.Progress) error {
+	o, err := f.requestDelta(ctx, d, c, b, f.formFor(c))
 	if err != nil {
 		return err
 	}
-	err = m.accept(ctx, o, b, p)
+	err = f.fetchAndApply(ctx, d, o, b, p)
 	if ctx.Err() != nil || !o.failsForKernel(err) {
 		return err
 	}
-	o, err = m.offer(ctx, c, b, deltaproto.Compact) // that costs far less than the whole file
+	o, err = f.requestDelta(ctx, d, c, b, deltaproto.Compact) // that costs far less than the whole file
 	if err != nil {
 		return err
 	}
-	return m.accept(ctx, o, b, p)
+	return f.fetchAndApply(ctx, d, o, b, p)
 }
 
-// accept fetches a delta, and adds its result to the store.
-func (m *Mirror) accept(ctx context.Context, o *offered, b *base, p *contentstore.Progress) error {
+// fetchAndApply downloads the delta that a node has offered, applies it to the base b, and adds the result to the cache. It
+// tells the node if the delta is wrong.
+func (f *Fetcher) fetchAndApply(ctx context.Context, d *download, o *offered, b *base, p *contentstore.Progress) error {
 	c := o.req.Result
 	if o.req.Installed != nil {
-		m.begun.begin(c, o.Form.Known())
+		f.begun.begin(c, o.Form.Known())
 	}
-	if err := m.fetchDelta(ctx, o.Delta, c.Restricted()); err != nil {
+	if err := f.fetchDelta(ctx, d, o.Delta, c.Restricted()); err != nil {
 		return fmt.Errorf("get the delta: %w", err)
 	}
 	opened := false // a delta that this machine's disk has damaged may be good for the others
-	err := m.store.Section(o.Delta.SHA256, func(patch *io.SectionReader) error {
+	err := f.store.Section(o.Delta.SHA256, func(patch *io.SectionReader) error {
 		opened = true
-		apply := func() error { return m.applyInTurn(ctx, o, b, patch, p) }
-		return m.outlastShortage(ctx, c, apply, func() error { return m.stillNeeded(ctx, c) })
+		apply := func() error { return f.applyInTurn(ctx, o, b, patch, p) }
+		return f.applyWhenMemoryAllows(ctx, d, c, apply, func() error { return f.checkStillNeeded(ctx, c) })
 	})
 	if ctx.Err() != nil || errors.Is(err, contentstore.ErrHeld) {
 		return err // the next fetch finds the delta
 	}
-	m.begun.end(c)
-	_ = m.store.Remove(o.Delta.SHA256) // or else it is evicted later
-	if opened && isWrong(err) {
+	f.begun.end(c)
+	_ = f.store.Remove(o.Delta.SHA256) // or else it is evicted later
+	if opened && isDeltaWrong(err) {
 		o.req.Failed = true
-		_, _ = m.postDelta(ctx, o.node, &o.req) // if this is lost, the next machine reports it
+		_, _ = f.postDelta(ctx, o.node, &o.req) // if this is lost, the next machine reports it
 	}
 	if err == nil {
-		m.count(api.MirrorUsage{Rebuilt: 1, Saved: c.Size - o.Delta.Size})
-		telemetry.For(ctx, m.log).Info("content rebuilt from a delta", "sha256", c.SHA256, "bytes", c.Size, "delta_bytes", o.Delta.Size, "form", string(o.Form.Known()))
+		f.count(meter.OfContent(c.Restricted()), api.MirrorUsage{Rebuilt: 1, Saved: c.Size - o.Delta.Size})
+		telemetry.For(ctx, f.log).Info("content rebuilt from a delta", "sha256", c.SHA256, "bytes", c.Size, "delta_bytes", o.Delta.Size, "form", string(o.Form.Known()))
 	}
 	return err
 }
 
-// applyInTurn applies a delta when no other rebuild runs.
-func (m *Mirror) applyInTurn(ctx context.Context, o *offered, b *base, patch *io.SectionReader, p *contentstore.Progress) (err error) {
+// applyInTurn waits until no other rebuild runs, checks again that the delta is worth applying, and applies it.
+func (f *Fetcher) applyInTurn(ctx context.Context, o *offered, b *base, patch *io.SectionReader, p *contentstore.Progress) (err error) {
 	c := o.req.Result
 	o.Needs, err = rebuild.ReadNeeds(io.NewSectionReader(patch, 0, patch.Size()), c.Size) // it may need more than the node has said
 	if err != nil {
 		return err
 	}
-	return m.Alone(ctx, o.Needs, func() error {
+	return f.rebuildAlone(ctx, o.Needs, func() error {
 		// The delta has waited for its turn, and its download may have shown a fast link.
-		if err := m.canApply(c, o.Answer, c.Size); err != nil {
+		if err := f.checkCanApply(c, o.Answer, c.Size); err != nil {
 			return err
 		}
-		return m.apply(ctx, &o.req, b, io.NewSectionReader(patch, 0, patch.Size()), p)
+		return f.applyToBase(ctx, &o.req, b, io.NewSectionReader(patch, 0, patch.Size()), p)
 	})
 }
 
-// stillNeeded returns an error once a rebuild that has to wait is no longer the best way to content.
-func (m *Mirror) stillNeeded(ctx context.Context, c api.Content) error {
-	if s := m.survey(ctx, c, nil); s.holder != "" && s.role != roleRebuilds {
+// checkStillNeeded returns an error if a rebuild that waits for memory should be given up, because a neighbour has the file by
+// now, or the rebuild no longer pays off.
+func (f *Fetcher) checkStillNeeded(ctx context.Context, c api.Content) error {
+	if s := f.survey(ctx, c, nil); s.holder != "" && s.role != roleRebuilds {
 		return errOvertaken
 	}
-	return m.worthRebuilding(c.Size, c.Size, true)
+	return f.checkWorthRebuilding(c.Size, c.Size, true)
 }
 
-// isWrong reports whether a rebuild has failed because of its delta.
-func isWrong(err error) bool { return rebuild.Wrong(err) || errors.Is(err, contentstore.ErrCorrupt) }
+// isDeltaWrong reports whether a rebuild has failed because its delta is wrong, and not because of this machine.
+func isDeltaWrong(err error) bool {
+	return rebuild.Wrong(err) || errors.Is(err, contentstore.ErrCorrupt)
+}
 
-// canApply returns an error unless this machine has the disk space and programs for a delta, and a rebuild is worth a saving.
-func (m *Mirror) canApply(c api.Content, a deltaproto.Answer, saving int64) error {
-	if free := m.cfg.Free(); a.Needs.Scratch > free-c.Size-a.Delta.Size {
+// checkCanApply returns an error unless this machine has the disk space and the programs for a delta, and the rebuild is worth
+// the bytes that it saves.
+func (f *Fetcher) checkCanApply(c api.Content, a deltaproto.Answer, saving int64) error {
+	if free := f.cfg.Free(); a.Needs.Scratch > free-c.Size-a.Delta.Size {
 		return fmt.Errorf("%w: the disk has %s free", errUnable, api.Bytes(max(free, 0)))
 	}
-	return cmp.Or(m.worthRebuilding(c.Size, saving, len(a.Needs.Programs) > 0), hasPrograms(a.Needs.Programs...))
+	return cmp.Or(f.checkWorthRebuilding(c.Size, saving, len(a.Needs.Programs) > 0), checkPrograms(a.Needs.Programs...))
 }
 
-// fetchDelta gets a delta like any content: in a large site, several machines may rebuild a file. Neighbours must
-// not hear of a delta to a layer.
-func (m *Mirror) fetchDelta(ctx context.Context, delta api.Content, secret bool) error {
+// fetchDelta downloads a delta into the cache like any other file, because several machines of a large site may need it. secret
+// says that the delta leads to a layer, so that neighbours must not be asked for it.
+func (f *Fetcher) fetchDelta(ctx context.Context, d *download, delta api.Content, secret bool) error {
 	for {
-		state, err := m.obtain(context.WithValue(ctx, hintKey{}, hint{secret: secret, delta: true}), delta)
+		state, err := f.startOrJoin(ctx, d, File{Content: delta, secret: secret, isDelta: true})
 		if ctx.Err() != nil {
-			m.fetches.StopUnwanted()
+			f.fetches.StopUnwanted()
 		}
 		if err != nil || state.Ready {
 			return err
@@ -286,18 +277,18 @@ func (m *Mirror) fetchDelta(ctx context.Context, delta api.Content, secret bool)
 	}
 }
 
-// apply adds the result of a delta to the store.
-func (m *Mirror) apply(ctx context.Context, req *deltaproto.Request, b *base, patch io.Reader, p *contentstore.Progress) (err error) {
+// applyToBase applies a delta to an installed package or to a cached file, and adds the result to the cache.
+func (f *Fetcher) applyToBase(ctx context.Context, req *deltaproto.Request, b *base, patch io.Reader, p *contentstore.Progress) (err error) {
 	from := func(base rebuild.Base) error {
-		return m.add(ctx, req.Result, func(w io.Writer) error {
-			return rebuild.Apply(ctx, counted{w, p}, base, req.Result.Size, patch, m.scratch())
+		return f.addWritten(ctx, req.Result, func(w io.Writer) error {
+			return rebuild.Apply(ctx, counted{w, p}, base, req.Result.Size, patch, f.scratchPath())
 		})
 	}
 	if b.installed != nil {
 		err = from(rebuild.Unpacked(func(add func(*io.SectionReader) error) error { return b.installed.Each(ctx, req.Installed, add) }))
 	} else {
-		opening := m.store.Section(b.file.SHA256, func(file *io.SectionReader) error {
-			err = m.withFileAsBase(ctx, file, req.Installed, from)
+		opening := f.store.Section(b.file.SHA256, func(file *io.SectionReader) error {
+			err = f.withFileAsBase(ctx, file, req.Installed, from)
 			return nil
 		})
 		if durable.DiskFailed(opening) {
@@ -307,26 +298,27 @@ func (m *Mirror) apply(ctx context.Context, req *deltaproto.Request, b *base, pa
 			return fmt.Errorf("%w: %s", ErrBaseChanged, opening.Error()) // a damaged base says nothing about the delta
 		}
 	}
-	if err != nil && !isWrong(err) {
+	if err != nil && !isDeltaWrong(err) {
 		return fmt.Errorf("%w: %w", errUnable, err)
 	}
 	return err
 }
 
-// reserve makes room for content, and keeps the layer that it replaces if there is room for both.
-func (m *Mirror) reserve(c api.Content, b *base) (release func(), err error) {
+// reserve makes room in the cache for the file c. If there is room for both, it also keeps the base b from being evicted. The
+// caller must call release.
+func (f *Fetcher) reserve(c api.Content, b *base) (release func(), err error) {
 	if b != nil && b.installed == nil && b.file.SHA256 != "" {
-		if letGo, err := m.store.Reserve(b.file.SHA256, 1); err == nil {
-			if release, err := m.store.Reserve(c.SHA256, c.Size); err == nil {
+		if letGo, err := f.store.Reserve(b.file.SHA256, 1); err == nil {
+			if release, err := f.store.Reserve(c.SHA256, c.Size); err == nil {
 				return func() { release(); letGo() }, nil
 			}
 			letGo()
 		}
 	}
-	return m.store.Reserve(c.SHA256, c.Size)
+	return f.store.Reserve(c.SHA256, c.Size)
 }
 
-// counted is a writer that counts as progress.
+// counted is a writer that reports each byte as the progress of a download.
 type counted struct {
 	w io.Writer
 	p *contentstore.Progress

@@ -1,13 +1,11 @@
-// Package fetch gets packages of the operating system for the package manager of this
-// machine: from its own cache, from peers, or from a node, of its region if possible. It serves
-// them on a local socket, at the same routes as a node.
+// Package fetch gets every file that an agent needs: payloads, packages of the operating system, and parts of container
+// images. It tries the sources in one order, the cheapest first: the machine's own store, a USB stick that the site has
+// imported, a neighbour, a delta, a node, and the file's origin. That order is in sources.go.
 //
-// Where it pays, one machine of a site fetches a delta instead, and rebuilds the file for all.
+// Each command has a Job, which knows the terms of its downloads, their bytes, and why they wait. Payloads are stored beside
+// the installed versions. Packages and images go to a cache, which the package serves to package managers on a local socket,
+// and to the site's other machines. Where it pays off, one machine of a site fetches a delta, and rebuilds the file for all.
 //
-// The files of a command wait for a lost link, and come from their origin only if no node delivers them over a
-// link that works: wait.go decides that.
-//
-// It must never know a package manager, and never make that of a person wait without progress: it
-// can fetch everything by itself. Deltas are the exception to both: the mirror passes
-// an installed package on to pkgbase, and waits a limited time for a node or a neighbour that is at work.
+// The package must never call the executor of commands, and never make a person's package manager wait for a lost link: that
+// program can fetch everything by itself.
 package fetch

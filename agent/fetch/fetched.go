@@ -14,21 +14,23 @@ import (
 // lookupTime limits the search for the address of a server that a package manager has just used.
 const lookupTime = 10 * time.Second
 
-// countFetched bills a download of a package manager, which does not wait for that.
-func (m *Mirror) countFetched(ctx context.Context, f local.Fetched) (struct{}, error) {
-	if f.Bytes <= 0 {
+// countFetched adds a download that a package manager has made by itself to the site's usage. It returns at once, and looks up
+// the server in the background.
+func (f *Fetcher) countFetched(ctx context.Context, file local.Fetched) (struct{}, error) {
+	if file.Bytes <= 0 {
 		return struct{}{}, api.Errorf(api.CodeInvalid, "the download has no size")
 	}
 	go func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lookupTime)
 		defer cancel()
-		own, server := routeTo(ctx, f.Host)
-		m.cfg.Meter.CountForeign(meter.Packages, own, server, f.Bytes)
+		own, server := routeTo(ctx, file.Host)
+		f.cfg.Meter.CountForeign(meter.Packages, own, server, file.Bytes)
 	}()
 	return struct{}{}, nil
 }
 
-// routeTo returns both ends of a connection to a host, or zero addresses. It sends nothing to that host.
+// routeTo returns this machine's address and the server's address for a connection to a host, or zero addresses if there is no
+// route. It sends nothing to that host.
 func routeTo(ctx context.Context, host string) (own, server netip.Addr) {
 	conn, err := (&net.Dialer{}).DialContext(ctx, "udp", net.JoinHostPort(host, "80"))
 	if err != nil {

@@ -9,73 +9,76 @@ import (
 	"redflag/internal/protocol"
 )
 
-// formFacts has what the choice of a form must remember. It is safe for concurrent use.
+// formFacts has the facts that decide in which format this machine requests deltas. It is safe for concurrent use.
 type formFacts struct {
 	mixed atomic.Bool           // deltaproto.Choice.Mixed
 	spare atomic.Pointer[int64] // bytes of memory; nil before the first reading
 }
 
-// Polled takes the answer to a poll. An earlier node does not say which agents the site has.
-func (m *Mirror) Polled(resp *api.PollResponse) {
-	m.forms.mixed.Store(resp.MixedSite || resp.Protocol < protocol.Releases)
+// Polled reads from the answer to a poll whether the site has agents of earlier versions, which limits the formats of deltas.
+// If commands arrive, it also measures the free memory again.
+func (f *Fetcher) Polled(resp *api.PollResponse) {
+	f.forms.mixed.Store(resp.MixedSite || resp.Protocol < protocol.Releases)
 	if len(resp.Commands) > 0 { // their reports take a whole poll anyway
-		m.memoryWhenIdle()
+		f.memoryWhenIdle()
 	}
 }
 
-// WantedForm returns the form for api.Link.Deltas. Each change costs a whole poll, so it takes the memory as the last
-// command or download has found it.
-func (m *Mirror) WantedForm() deltaproto.Form {
-	c := m.formChoice(m.lastMemory())
+// WantedForm returns the format of deltas that the agent reports to the nodes as its preference. It uses the last reading of
+// the free memory, because each change of the report costs a full poll.
+func (f *Fetcher) WantedForm() deltaproto.Form {
+	c := f.formChoice(f.lastMemory())
 	c.Mixed = false // the node knows that first
 	return c.Form()
 }
 
-// PrefersCompact reports whether this machine should get a payload of size bytes by its compact delta, which is
+// prefersCompact reports whether this machine should get a payload of size bytes by its compact delta, which is
 // saving bytes shorter than the quick one.
-func (m *Mirror) PrefersCompact(size, saving int64) bool {
-	return m.formChoice(m.memoryWhenIdle()).PrefersCompact(size, saving)
+func (f *Fetcher) prefersCompact(size, saving int64) bool {
+	return f.formChoice(f.memoryWhenIdle()).PrefersCompact(size, saving)
 }
 
-// linkChoice returns the facts that decide between a delta and the whole file.
-func (m *Mirror) linkChoice() deltaproto.Choice {
+// linkChoice returns the facts about settings and link that decide between a delta and the whole file.
+func (f *Fetcher) linkChoice() deltaproto.Choice {
 	return deltaproto.Choice{
-		Mode:    m.cfg.Limits.Settings().Get(api.SettingAgentDeltas),
-		Metered: m.thrifty(), Speed: float64(m.cfg.Limits.Speed()) / 8,
+		Mode:    f.cfg.Limits.Settings().Get(api.SettingAgentDeltas),
+		Metered: f.mustSpareLink(), Speed: float64(f.cfg.Limits.Speed()) / 8,
 	}
 }
 
-// formChoice adds the facts that decide the form, for a machine that can spare some bytes of memory.
-func (m *Mirror) formChoice(spare int64) deltaproto.Choice {
-	c := m.linkChoice()
-	c.Mixed = m.forms.mixed.Load()
+// formChoice returns the facts that decide the format of a delta, for a machine with spare bytes of free memory.
+func (f *Fetcher) formChoice(spare int64) deltaproto.Choice {
+	c := f.linkChoice()
+	c.Mixed = f.forms.mixed.Load()
 	c.Slowness = deltaproto.Slowness()
 	c.Memory = spare
-	c.Zstd = hasPrograms("zstd") == nil
+	c.Zstd = checkPrograms("zstd") == nil
 	return c
 }
 
-// memoryWhenIdle reads how many bytes the machine can spare. During a rebuild it returns the last reading.
-func (m *Mirror) memoryWhenIdle() int64 {
-	if len(m.rebuilding) > 0 {
-		return m.lastMemory()
+// memoryWhenIdle returns how many bytes of memory the machine can spare. While a rebuild is using memory, it returns the
+// reading from before.
+func (f *Fetcher) memoryWhenIdle() int64 {
+	if len(f.rebuilding) > 0 {
+		return f.lastMemory()
 	}
-	return m.readMemory()
+	return f.readMemory()
 }
 
-// lastMemory returns the last result of readMemory, or else the first.
-func (m *Mirror) lastMemory() int64 {
-	if spare := m.forms.spare.Load(); spare != nil {
+// lastMemory returns the last reading of the spare memory in bytes. It takes a reading if there is none yet.
+func (f *Fetcher) lastMemory() int64 {
+	if spare := f.forms.spare.Load(); spare != nil {
 		return *spare
 	}
-	return m.readMemory()
+	return f.readMemory()
 }
 
-func (m *Mirror) readMemory() int64 {
-	spare, known := m.cfg.Memory()
+// readMemory measures how many bytes of memory the machine can spare, and remembers the result.
+func (f *Fetcher) readMemory() int64 {
+	spare, known := f.cfg.Memory()
 	if !known { // enough for all but the image of a kernel
 		spare = rebuild.OwnMemory + rebuild.ProgramMemory
 	}
-	m.forms.spare.Store(&spare)
+	f.forms.spare.Store(&spare)
 	return spare
 }

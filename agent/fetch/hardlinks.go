@@ -10,36 +10,37 @@ import (
 	"redflag/p2p/contentstore"
 )
 
-// linkIn adds a file to the store as a hard link.
-func (m *Mirror) linkIn(_ context.Context, l local.Link) (none struct{}, err error) {
-	if err := m.checkHardLink(l); err != nil {
+// linkIn adds a file on this machine to the cache as a hard link, so that it takes no more space.
+func (f *Fetcher) linkIn(_ context.Context, l local.Link) (none struct{}, err error) {
+	if err := f.checkHardLink(l); err != nil {
 		return none, err
 	}
-	if m.Has(l.Content) {
+	if f.Has(l.Content) {
 		return none, nil
 	}
 	info, err := os.Stat(l.Path)
 	if err != nil {
 		return none, err
 	}
-	if err := m.store.AddLink(l.Path, contentstore.ItemOf(l.Content)); err != nil {
+	if err := f.store.AddLink(l.Path, contentstore.ItemOf(l.Content)); err != nil {
 		return none, err
 	}
-	m.store.SetModified(l.Content.SHA256, info.ModTime())
+	f.store.SetModified(l.Content.SHA256, info.ModTime())
 	return none, nil
 }
 
-// linkOut creates a file as a hard link to content of the store.
-func (m *Mirror) linkOut(_ context.Context, l local.Link) (none struct{}, err error) {
-	if err := m.checkHardLink(l); err != nil {
+// linkOut creates a hard link to a cached file at the path that the caller names.
+func (f *Fetcher) linkOut(_ context.Context, l local.Link) (none struct{}, err error) {
+	if err := f.checkHardLink(l); err != nil {
 		return none, err
 	}
-	return none, m.store.LinkTo(l.Content.SHA256, l.Path)
+	return none, f.store.LinkTo(l.Content.SHA256, l.Path)
 }
 
-// checkHardLink refuses a file outside the data directory, where apt hands files over to an unprivileged user.
-func (m *Mirror) checkHardLink(l local.Link) error {
-	within, err := filepath.Rel(m.cfg.DataDir, l.Path)
+// checkHardLink returns an error unless a path is within the agent's data directory. Elsewhere apt hands files over to an
+// unprivileged user, who could then change the cache.
+func (f *Fetcher) checkHardLink(l local.Link) error {
+	within, err := filepath.Rel(f.cfg.DataDir, l.Path)
 	if err != nil || !filepath.IsLocal(within) {
 		return api.Errorf(api.CodeDenied, "%q is outside the agent's data directory; copy it instead", l.Path)
 	}

@@ -10,6 +10,7 @@ import (
 	"redflag/api"
 	"redflag/internal/backoff"
 	"redflag/internal/meter"
+	"redflag/internal/registry"
 	"redflag/p2p/contentstore"
 )
 
@@ -19,28 +20,30 @@ const imageWait = 8200 * time.Millisecond
 
 // Image describes an object of a container registry, as a node of the region sees it. It
 // returns an error with CodeNotFound if the registry does not give the object to everybody.
-func (m *Mirror) Image(ctx context.Context, o api.ImageObject) (d api.ImageDescriptor, err error) {
-	if !m.Patient(ctx) {
+func (f *Fetcher) Image(ctx context.Context, o api.ImageObject, file File) (d api.ImageDescriptor, err error) {
+	ctx = registry.WithToken(ctx, file.Token)
+	if !f.WaitsForLink(meter.Images) {
 		ctx, cancel := context.WithTimeoutCause(ctx, imageWait, contentstore.ErrStalled)
 		defer cancel()
-		return m.describeImage(ctx, o)
+		return f.describeImage(ctx, o)
 	}
-	err = m.overLink(ctx, func(ctx context.Context) (err error) {
-		d, err = m.awaitImage(ctx, o)
+	err = f.retryOverLink(ctx, commandDownload(meter.Images, file), func(ctx context.Context) (err error) {
+		d, err = f.awaitImage(ctx, o)
 		return err
 	})
 	if errors.Is(err, errNodesDown) {
-		if d, ok := m.describeInOtherRegion(ctx, o); ok {
+		if d, ok := f.describeInOtherRegion(ctx, o); ok {
 			return d, nil
 		}
 	}
 	return d, err
 }
 
-// awaitImage is describeImage for as long as the node expects the object from another machine.
-func (m *Mirror) awaitImage(ctx context.Context, o api.ImageObject) (api.ImageDescriptor, error) {
+// awaitImage asks the nodes to describe an object of a registry. It asks again for as long as a node answers that another
+// machine is about to upload the object.
+func (f *Fetcher) awaitImage(ctx context.Context, o api.ImageObject) (api.ImageDescriptor, error) {
 	for {
-		d, err := m.describeImage(ctx, o)
+		d, err := f.describeImage(ctx, o)
 		e, _ := errors.AsType[*api.Error](err)
 		if e == nil || e.Code != api.CodeIndeterminate || e.RetryAfter <= 0 {
 			return d, err
@@ -51,13 +54,13 @@ func (m *Mirror) awaitImage(ctx context.Context, o api.ImageObject) (api.ImageDe
 	}
 }
 
-// describeImage asks the nodes once.
-func (m *Mirror) describeImage(ctx context.Context, o api.ImageObject) (d api.ImageDescriptor, err error) {
-	ctx, watch := contentstore.WatchStall(m.cfg.Meter.WithPurpose(ctx, meter.Images), m.cfg.Swarm.Patience)
+// describeImage asks the region's nodes, one after the other, for the hash and size of an object of a registry.
+func (f *Fetcher) describeImage(ctx context.Context, o api.ImageObject) (d api.ImageDescriptor, err error) {
+	ctx, watch := contentstore.WatchStall(f.cfg.Meter.WithPurpose(ctx, meter.Images), f.cfg.Swarm.Patience)
 	defer watch.Stop()
-	err = m.errNoNode()
-	for _, addr := range m.usableNodes() {
-		client := m.node(addr)
+	err = f.errNoNode()
+	for _, addr := range f.usableNodes() {
+		client := f.node(addr)
 		err = client.Do(ctx, http.MethodPost, contentstore.PathImages, o, &d)
 		if code := api.CodeOf(err); err == nil || ctx.Err() != nil || code == api.CodeDenied || code == api.CodeInvalid {
 			break // another node cannot help
@@ -66,26 +69,27 @@ func (m *Mirror) describeImage(ctx context.Context, o api.ImageObject) (d api.Im
 	return d, err
 }
 
-// Open gets content, unless it is here, and opens it for reading in any order. Each byte is
-// verified.
-func (m *Mirror) Open(ctx context.Context, c api.Content) (io.ReadSeekCloser, error) {
+// Open downloads a part of an image unless the cache has it, and opens it for reading in any order. Each byte is verified.
+func (f *Fetcher) Open(ctx context.Context, file File) (io.ReadSeekCloser, error) {
+	c := file.Content
+	d := commandDownload(meter.Images, file) // an engine does not say whether it pulls for a command
 	for {
-		state, err := m.obtain(ctx, c)
-		if errors.Is(err, contentstore.ErrNoRoom) && c.Size > m.Quota() {
-			m.cfg.Link.NoteOversize(c.Size)
+		state, err := f.startOrJoin(ctx, d, file)
+		if errors.Is(err, contentstore.ErrNoRoom) && c.Size > f.Quota() {
+			f.cfg.Link.NoteOversize(c.Size)
 		}
 		if err != nil {
-			m.count(api.MirrorUsage{Refused: 1})
+			f.count(meter.Images, api.MirrorUsage{Refused: 1})
 			return nil, err
 		}
 		if state.Ready {
-			return m.store.Open(c.SHA256)
+			return f.store.Open(c.SHA256)
 		}
 	}
 }
 
-// Has reports whether content is here.
-func (m *Mirror) Has(c api.Content) bool {
-	_, ok := m.fetches.State(c)
+// Has reports whether the cache has a file.
+func (f *Fetcher) Has(c api.Content) bool {
+	_, ok := f.fetches.State(c)
 	return ok
 }

@@ -16,19 +16,19 @@ import (
 )
 
 // The signed index of a package source says what is current, so only its origin can name it. The agent asks there for
-// the package manager, so that the request is in the site's bill. Like a poll, it never waits for the allowance:
+// the package manager, so that the request is in the site's usage. Like a poll, it never waits for the data cap:
 // without it, nobody would know that a list is held back.
 
-// currentIndex sends a request to the origin of an index. It refuses what only the package manager can do right, such as
-// passwords and redirects.
-func (m *Mirror) currentIndex(ctx context.Context, r local.OriginRequest) (a local.OriginAnswer, err error) {
-	ctx, cancel := context.WithTimeout(m.cfg.Meter.WithPurpose(ctx, meter.Packages), local.IndexTime)
+// currentIndex fetches the signed index of a package source from its origin, for a package manager. It refuses addresses with
+// passwords, and follows no redirect: the package manager handles those itself.
+func (f *Fetcher) currentIndex(ctx context.Context, r local.OriginRequest) (a local.OriginAnswer, err error) {
+	ctx, cancel := context.WithTimeout(f.cfg.Meter.WithPurpose(ctx, meter.Packages), local.IndexTime)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, r.URL, nil)
 	if err != nil {
 		return a, secreturl.Error(err)
 	}
-	allowed, _ := api.ParseOrigins(m.cfg.Limits.Settings().Get(api.SettingMirrorOrigins)) // a value of a later version allows nothing
+	allowed, _ := api.ParseOrigins(f.cfg.Limits.Settings().Get(api.SettingMirrorOrigins)) // a value of a later version allows nothing
 	if !allowed.Allows(req.URL) || secreturl.From(req.URL).HasSecret() || secreturl.HasSecretPath(r.URL) {
 		return a, api.Errorf(api.CodeDenied, "the mesh does not serve that source")
 	}
@@ -40,7 +40,7 @@ func (m *Mirror) currentIndex(ctx context.Context, r local.OriginRequest) (a loc
 	if r.Tail > 0 {
 		req.Header.Set("Range", fmt.Sprintf("bytes=-%d", r.Tail))
 	}
-	resp, err := m.origins.Transport.RoundTrip(req)
+	resp, err := f.origins.Transport.RoundTrip(req)
 	if err != nil {
 		return a, err
 	}
@@ -48,7 +48,8 @@ func (m *Mirror) currentIndex(ctx context.Context, r local.OriginRequest) (a loc
 	return readIndex(resp, !r.Since.IsZero())
 }
 
-// readIndex reads an index, its last bytes, or the answer to a conditional request that it is unchanged.
+// readIndex reads an origin's response with an index, or with its last bytes. If a conditional request finds the index
+// unchanged, the answer is empty.
 func readIndex(resp *http.Response, conditional bool) (a local.OriginAnswer, err error) {
 	if resp.StatusCode == http.StatusNotModified && conditional {
 		return a, nil
@@ -74,32 +75,36 @@ func readIndex(resp *http.Response, conditional bool) (a local.OriginAnswer, err
 	return a, nil
 }
 
-// indexPatch passes a request on to a node. It is always the same node while that responds, because it keeps the base.
-func (m *Mirror) indexPatch(ctx context.Context, r deltaproto.IndexRequest) (a deltaproto.IndexAnswer, err error) {
-	if m.cfg.Limits.Settings().Get(api.SettingAgentDeltas) == api.DeltasNever {
+// indexPatch asks a node for the delta between two versions of a package index. It always asks the same node while that
+// responds, because that node keeps the earlier version.
+func (f *Fetcher) indexPatch(ctx context.Context, r deltaproto.IndexRequest) (a deltaproto.IndexAnswer, err error) {
+	if f.cfg.Limits.Settings().Get(api.SettingAgentDeltas) == api.DeltasNever {
 		return a, errOff
 	}
-	ctx, cancel := context.WithTimeout(m.cfg.Meter.WithPurpose(ctx, meter.Packages), local.IndexTime)
+	ctx, cancel := context.WithTimeout(f.cfg.Meter.WithPurpose(ctx, meter.Packages), local.IndexTime)
 	defer cancel()
-	err = m.errNoNode()
-	for _, addr := range m.usableNodes() {
-		if err = m.node(addr).Do(ctx, http.MethodPost, deltaproto.PathIndex, r, &a); !interrupted(err) {
+	err = f.errNoNode()
+	for _, addr := range f.usableNodes() {
+		err = f.node(addr).Do(ctx, http.MethodPost, deltaproto.PathIndex, r, &a)
+		if !interrupted(err) {
 			break
 		}
 	}
 	return a, err
 }
 
-// acrossOutages repeats a command's request for an index that has failed because the link was lost.
-func acrossOutages[In, Out any](m *Mirror, request func(context.Context, In) (Out, error)) func(context.Context, In) (Out, error) {
+// retryAfterOutages wraps a request for a package index. If the request is for a command and fails because the link is lost,
+// the wrapper waits for the link and repeats it.
+func retryAfterOutages[In, Out any](f *Fetcher, forCommand bool, request func(context.Context, In) (Out, error)) func(context.Context, In) (Out, error) {
 	return func(ctx context.Context, in In) (Out, error) {
+		d := localDownload(forCommand, File{})
 		for tries := 1; ; tries++ {
 			out, err := request(ctx, in)
 			_, unreached := errors.AsType[net.Error](err)
-			if !unreached && !interrupted(err) || !m.Patient(ctx) {
+			if !unreached && !interrupted(err) || !f.mayWait(d) {
 				return out, err
 			}
-			if !m.outlastOutage(ctx) && tries >= originTries {
+			if !f.waitIfLinkLost(ctx, d) && tries >= originTries {
 				return out, err
 			}
 		}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/meter"
 	"redflag/p2p/contentstore"
 	"redflag/p2p/infodict"
 )
@@ -23,17 +24,17 @@ const publicTime = time.Minute
 // paramProof is the parameter with the result of proofFor.
 const paramProof = "proof"
 
-// proofFor shows one lender that the caller knows the info hash of a layer, with which it could get the layer from
-// any swarm too. A machine that only claims to lend the layer learns nothing from it.
+// proofFor returns the proof, for one neighbour, that this machine knows the info hash of a layer. With that hash it could get
+// the layer from any swarm too. The proof does not reveal the hash to a neighbour that only claims to have the layer.
 func proofFor(lender, infoHash string) string {
 	mac := hmac.New(sha256.New, []byte(infoHash))
 	mac.Write([]byte(lender))
 	return hex.EncodeToString(mac.Sum(nil))
 }
 
-// lending serves content that is in no swarm to neighbours. It is safe for concurrent use.
+// lending answers the requests of neighbours for files that are in no swarm. It is safe for concurrent use.
 type lending struct {
-	*Mirror
+	*Fetcher
 	// describe asks a node for an object of a registry.
 	describe func(context.Context, api.ImageObject) (api.ImageDescriptor, error)
 
@@ -53,7 +54,7 @@ func (l *lending) handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST "+contentstore.PathContents, func(w http.ResponseWriter, r *http.Request) {
 		r.Body = http.MaxBytesReader(w, r.Body, maxRequest)
-		state, err := l.lend(r)
+		state, err := l.answerNeighbour(r)
 		answer(w, state, err)
 	})
 	mux.HandleFunc("GET "+contentstore.PathContents+"/{sha256}", func(w http.ResponseWriter, r *http.Request) {
@@ -61,9 +62,9 @@ func (l *lending) handler() http.Handler {
 		c := api.Content{SHA256: item.SHA256, Size: item.Size, Origins: r.URL.Query()["origin"]}
 		switch {
 		case !ok:
-			l.payload(w, r.PathValue("sha256"))
-		case l.mayLend(r.Context(), c) == nil, item.Size > api.SmallContent && l.store.Ready(item) && (l.isOpen(item) || l.proves(r.URL.Query().Get(paramProof), item)):
-			l.data(w, r)
+			l.sendPayload(w, r.PathValue("sha256"))
+		case l.checkMayLend(r.Context(), c) == nil, item.Size > api.SmallContent && l.store.Ready(item) && (l.isPublic(item) || l.isValidProof(r.URL.Query().Get(paramProof), item)):
+			l.sendContent(w, r)
 		default:
 			answer(w, nil, errNotHere())
 		}
@@ -73,49 +74,53 @@ func (l *lending) handler() http.Handler {
 	return mux
 }
 
-// isOpen reports whether every neighbour may have a file, without the word of a node.
-func (l *lending) isOpen(item contentstore.Item) bool {
+// isPublic reports whether every neighbour may have a cached file without a node's permission: it is a package, or a registry
+// has sent it without a login.
+func (l *lending) isPublic(item contentstore.Item) bool {
 	_, public := l.public.Load(item.SHA256)
 	return public || !item.Restricted
 }
 
-// inNoSwarm reports whether a file is large, and did not come from a swarm.
+// inNoSwarm reports whether a cached file is large enough for a swarm but has none, for example because it was rebuilt from a
+// delta.
 func inNoSwarm(item contentstore.Item) bool {
 	return item.Size > api.SmallContent && item.InfoHash == ""
 }
 
-// proves reports whether a neighbour knows the info hash of a file.
-func (l *lending) proves(proof string, item contentstore.Item) bool {
-	f, err := l.store.Peek(item)
+// isValidProof reports whether a neighbour's proof shows that it knows the info hash of a cached file.
+func (l *lending) isValidProof(proof string, item contentstore.Item) bool {
+	file, err := l.store.Peek(item)
 	if err != nil {
 		return false
 	}
-	defer f.Close()
-	torrent, err := infodict.Make(f, item.Size)
+	defer file.Close()
+	torrent, err := infodict.Make(file, item.Size)
 	return err == nil && hmac.Equal([]byte(proof), []byte(proofFor(l.cfg.ID, torrent.InfoHash)))
 }
 
-// payload sends a payload that this machine has rebuilt. Every agent may have every payload.
-func (l *lending) payload(w http.ResponseWriter, sum string) {
-	f, err := l.cfg.Payloads.OpenRebuilt(sum)
+// sendPayload sends a neighbour a payload that this machine has rebuilt from a delta. It checks no permission, because every
+// agent may have every payload.
+func (l *lending) sendPayload(w http.ResponseWriter, sum string) {
+	file, err := l.OpenRebuilt(sum)
 	if err != nil {
 		answer(w, nil, errNotHere())
 		return
 	}
-	defer f.Close()
+	defer file.Close()
 	w.Header().Set("Content-Type", "application/octet-stream")
-	_, _ = io.Copy(w, f) // the neighbour verifies it
+	_, _ = io.Copy(w, file) // the neighbour verifies it
 }
 
-// holds says whether this machine has content, or is going to.
-func (l *lending) holds(c api.Content) (holding, error) {
+// describeHolding tells a neighbour whether this machine has a file, is downloading it, or is rebuilding it. Otherwise it
+// returns a "not found" error.
+func (l *lending) describeHolding(c api.Content) (holding, error) {
 	// A role ends after its file has arrived, so this order misses neither.
 	r, hasRole := l.roles.Load(c.SHA256)
 	_, coming := l.fromNodes.Load(c.SHA256)
 	if hasRole && (r != roleAsks || !coming) {
-		return holding{Role: r.(role), Done: l.errandFor(c).done()}, nil //nolint:forcetypeassert // roles has no other
+		return holding{Role: r.(role), Done: l.downloadOf(c).done()}, nil //nolint:forcetypeassert // roles has no other
 	}
-	if l.cfg.Payloads.Rebuilds(c.SHA256) {
+	if l.isRebuilding(c.SHA256) {
 		return holding{Role: roleRebuilds}, nil
 	}
 	if item, _ := l.store.Get(c.SHA256); inNoSwarm(item) && l.Has(c) {
@@ -124,43 +129,45 @@ func (l *lending) holds(c api.Content) (holding, error) {
 	if has := l.Has(c); has || coming {
 		return holding{Seeds: has}, nil
 	}
-	if l.cfg.Payloads.HasRebuilt(c.SHA256) {
+	if l.hasRebuilt(c.SHA256) {
 		return holding{Role: roleLends}, nil
 	}
 	return holding{}, errNotHere()
 }
 
+// errNotHere returns the answer to a neighbour that asks for a file which this machine lacks or must not give it.
 func errNotHere() error {
 	return api.Errorf(api.CodeNotFound, "this machine does not lend that content")
 }
 
-// lend makes content available to a neighbour. With the parameter "have", it only reports whether the
-// content is here, or on its way.
-func (l *lending) lend(r *http.Request) (_ any, err error) {
+// answerNeighbour downloads a small file on behalf of a neighbour, and returns its state. With the parameter "have", it only
+// reports whether the file is here or on its way.
+func (l *lending) answerNeighbour(r *http.Request) (_ any, err error) {
 	var c api.Content
-	if err = json.NewDecoder(r.Body).Decode(&c); err == nil {
+	err = json.NewDecoder(r.Body).Decode(&c)
+	if err == nil {
 		err = c.Validate()
 	}
 	if err != nil {
 		return nil, api.Errorf(api.CodeInvalid, "%v", err)
 	}
 	if r.URL.Query().Has("have") {
-		return l.holds(c)
+		return l.describeHolding(c)
 	}
-	if err := l.mayLend(r.Context(), c); err != nil {
+	if err := l.checkMayLend(r.Context(), c); err != nil {
 		return nil, err
 	}
-	return l.obtain(r.Context(), c)
+	return l.startOrJoin(r.Context(), &download{purpose: meter.OfContent(c.Restricted())}, File{Content: c})
 }
 
-// mayLend returns nil if neighbours may have small content. They get a part of an image only if it is
-// public at its registry: a machine never sees another machine's credentials.
-func (l *lending) mayLend(ctx context.Context, c api.Content) error {
+// checkMayLend returns an error unless a file is small and neighbours may have it. They get a part of an image only if it is
+// public at its registry, so that no machine profits from another one's login.
+func (l *lending) checkMayLend(ctx context.Context, c api.Content) error {
 	if c.Size > api.SmallContent {
 		return errNotHere()
 	}
 	item, _ := l.store.Get(c.SHA256)
-	if l.isOpen(contentstore.Item{SHA256: c.SHA256, Restricted: item.Restricted || c.Restricted()}) {
+	if l.isPublic(contentstore.Item{SHA256: c.SHA256, Restricted: item.Restricted || c.Restricted()}) {
 		return nil
 	}
 	if len(c.Origins) == 0 {
@@ -182,7 +189,8 @@ func (l *lending) mayLend(ctx context.Context, c api.Content) error {
 	return nil
 }
 
-// verdictOn returns the verdict on an object. It asks a node once on behalf of all neighbours.
+// verdictOn returns the check of whether an object of a registry is public. The check asks a node once, and all neighbours
+// share its result for publicTime.
 func (l *lending) verdictOn(ctx context.Context, o api.ImageObject) verdict {
 	l.verdictsMu.Lock()
 	defer l.verdictsMu.Unlock()

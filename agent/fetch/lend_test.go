@@ -6,8 +6,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
-	"errors"
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -31,11 +29,10 @@ func TestWhatNeighboursGet(t *testing.T) {
 		Dir: t.TempDir(), Quota: func() int64 { return 1 << 20 }, Free: func() int64 { return 1 << 30 }, Logger: log,
 	})
 	require.NoError(t, err)
-	m := &Mirror{cfg: Config{Payloads: noPayloads{}}, store: store, log: log}
-	m.fetches = contentstore.NewFetches(contentstore.FetchesConfig{Store: store, Logger: log, Fetch: func(context.Context, api.Content, *contentstore.Progress) (string, error) {
-		return "n1", errors.New("the node is away")
-	}})
-	t.Cleanup(m.fetches.Close)
+	f := offlineFetcher(t)
+	f.store = store
+	f.fetches = contentstore.NewFetches(contentstore.FetchesConfig{Store: store, Logger: log})
+	t.Cleanup(f.fetches.Close)
 	content := func(text string) api.Content {
 		sum := sha256.Sum256([]byte(text))
 		return api.Content{SHA256: hex.EncodeToString(sum[:]), Size: int64(len(text)), Origins: []string{"https://deb.example.org/" + text}}
@@ -44,7 +41,7 @@ func TestWhatNeighboursGet(t *testing.T) {
 	require.NoError(t, os.WriteFile(store.Partial(here.SHA256), []byte("here"), 0o600))
 	require.NoError(t, store.AddFile(store.Partial(here.SHA256), contentstore.ItemOf(here)))
 
-	handler := (&lending{Mirror: m, describe: func(_ context.Context, o api.ImageObject) (d api.ImageDescriptor, err error) {
+	handler := (&lending{Fetcher: f, describe: func(_ context.Context, o api.ImageObject) (d api.ImageDescriptor, err error) {
 		if o.Repository != "public" {
 			err = errNotHere()
 		}
@@ -74,7 +71,7 @@ func TestWhatNeighboursGet(t *testing.T) {
 	require.NotEqual(t, http.StatusOK, code)
 	code, _ = request(http.MethodPost, contentstore.PathContents+"?have=true", away)
 	require.Equal(t, http.StatusNotFound, code, "a fetch counts only while it is with a node")
-	m.fromNodes.Store(large.SHA256, meter.Packages)
+	f.fromNodes.Store(large.SHA256, meter.Packages)
 	code, body = request(http.MethodPost, contentstore.PathContents+"?have=true", large)
 	require.Equal(t, http.StatusOK, code)
 	require.JSONEq(t, `{}`, body, "a neighbour must still wait for its turn: the file has not crossed the link")
@@ -111,7 +108,7 @@ func TestLargeLayersNeedAProof(t *testing.T) {
 	torrent, err := infodict.Make(bytes.NewReader(layer), item.Size)
 	require.NoError(t, err)
 
-	handler := (&lending{Mirror: &Mirror{cfg: Config{ID: "a1"}, store: store, log: log}}).handler()
+	handler := (&lending{Fetcher: &Fetcher{cfg: Config{ID: "a1"}, store: store, log: log}}).handler()
 	for proof, want := range map[string]int{
 		proofFor("a1", torrent.InfoHash): http.StatusOK,
 		proofFor("a2", torrent.InfoHash): http.StatusNotFound, // a2 has claimed to lend it
@@ -124,9 +121,3 @@ func TestLargeLayersNeedAProof(t *testing.T) {
 		require.Equal(t, want == http.StatusOK, bytes.Equal(layer, w.Body.Bytes()))
 	}
 }
-
-type noPayloads struct{}
-
-func (noPayloads) HasRebuilt(string) bool                    { return false }
-func (noPayloads) Rebuilds(string) bool                      { return false }
-func (noPayloads) OpenRebuilt(string) (io.ReadCloser, error) { return nil, os.ErrNotExist }

@@ -13,6 +13,7 @@ import (
 	"redflag/agent/local"
 	"redflag/api"
 	"redflag/internal/deltas/deltaproto"
+	"redflag/internal/meter"
 	"redflag/p2p/contentstore"
 	"redflag/payload/delta"
 )
@@ -21,66 +22,94 @@ import (
 // that form, so a machine gets it from itself, from a neighbour or from a delta, and otherwise not at all: its
 // package manager then asks for the packed list, which is content like any other.
 
-// take adds a file that this machine has to the store.
-func (m *Mirror) take(w http.ResponseWriter, r *http.Request) {
+// storeUpload handles a package manager's upload of a file that it already has, such as its current list of packages, and adds
+// the file to the cache.
+func (f *Fetcher) storeUpload(w http.ResponseWriter, r *http.Request) {
 	size, _ := strconv.ParseInt(r.URL.Query().Get(local.ParamSize), 10, 64) // Validate refuses 0
 	c := api.Content{SHA256: r.PathValue("sha256"), Size: size}
 	err := c.Validate()
-	if err == nil && m.Has(c) {
+	if err == nil && f.Has(c) {
 		_, err = io.Copy(io.Discard, io.LimitReader(r.Body, size))
 	} else if err == nil {
-		if err = m.Add(r.Context(), c, r.Body); err == nil {
+		err = f.Add(r.Context(), c, r.Body)
+		if err == nil {
 			modified, _ := time.Parse(time.RFC3339, r.URL.Query().Get(local.ParamModified))
-			m.store.SetModified(c.SHA256, modified)
+			f.store.SetModified(c.SHA256, modified)
 		}
 	}
 	answer(w, struct{}{}, err)
 }
 
-// fetchList gets an unpacked list, or returns contentstore.ErrDeclined.
-func (m *Mirror) fetchList(ctx context.Context, c api.Content, l *local.List, p *contentstore.Progress) (from string, err error) {
-	if m.Has(l.Packed) {
-		return "", contentstore.ErrDeclined
-	}
-	var whyWhole error
-	able := l.Packed.Size >= deltaproto.LeastSize && m.Has(l.Base)
-	if able {
-		whyWhole = m.Pays(0, 0, false) // on any link: a patch takes less time than the unpacking that it replaces
-		able = whyWhole == nil
-	}
-	s := m.elect(ctx, c, able, m.adding(ctx, c, p))
-	defer m.roles.Delete(c.SHA256)
-	if s.role == roleLends {
-		m.count(api.MirrorUsage{Contents: 1, FromPeers: l.Packed.Size})
-		m.store.SetModified(c.SHA256, s.modified)
-		from = s.holder
-	} else if s.holder != "" {
-		from = m.fromNeighbour(ctx, c, s, p)
-	}
-	if from == "" && able && !m.atHand(ctx, Needed{Content: l.Packed}) {
-		if whyWhole = m.patchList(ctx, c, l, p); whyWhole == nil {
-			from = "delta"
-		}
-	}
-	if from != "" {
-		m.cfg.Meter.Got(l.Packed.Size)
-		return from, nil
-	}
-	if whyWhole != nil && ctx.Err() == nil && !errors.Is(whyWhole, contentstore.ErrHeld) {
-		m.noDelta(ctx, l.Packed, whyWhole)
-	}
-	return "", contentstore.ErrDeclined
+// unpackedList is an unpacked list of packages on its way into the cache. It implements wantedFile. Only a neighbour or a
+// delta can provide it. Otherwise the download ends with contentstore.ErrDeclined, and the caller asks for the packed list.
+type unpackedList struct{ *cachedFile }
+
+// importHelps reports whether a USB stick has brought the packed form of the list.
+func (l unpackedList) importHelps(ctx context.Context) bool {
+	return l.isOnStick(ctx, l.file.list.Packed)
 }
 
-// patchList adds a list to the store, which it makes from the base and a delta.
-func (m *Mirror) patchList(ctx context.Context, c api.Content, l *local.List, p *contentstore.Progress) error {
+// fromLocalStore finds the list in the cache. If the cache has the packed list, it declines the download, because the caller
+// can unpack that.
+func (l unpackedList) fromLocalStore(ctx context.Context) (Source, error) {
+	if l.Has(l.file.list.Packed) {
+		return tryNext, contentstore.ErrDeclined
+	}
+	return l.cachedFile.fromLocalStore(ctx)
+}
+
+// fromStick does nothing, because a stick carries only packed lists.
+func (unpackedList) fromStick(context.Context) (Source, error) { return tryNext, nil }
+
+// fromNeighbour copies the list from a neighbour that has it. Otherwise it agrees with the neighbours on whether this machine
+// fetches the delta.
+func (l unpackedList) fromNeighbour(ctx context.Context) (from Source, _ error) {
+	list := l.file.list
+	if list.Packed.Size >= deltaproto.LeastSize && l.Has(list.Base) {
+		l.inSite.whyWhole = l.checkDeltaPaysOff(0, 0, false) // on any link: a patch takes less time than the unpacking that it replaces
+		l.inSite.rebuilds = l.inSite.whyWhole == nil
+	}
+	s := l.electRebuilder(ctx, l.download, l.file.Content, l.inSite.rebuilds, l.addToCache(ctx))
+	if s.role == roleLends {
+		l.countCopy(list.Packed.Size)
+		l.store.SetModified(l.file.SHA256, s.modified)
+		from = Source{Neighbour, s.holder}
+	} else if s.holder != "" {
+		from = l.fromHolderOrKeeper(ctx, s)
+	}
+	if from != tryNext {
+		l.cfg.Meter.Got(list.Packed.Size)
+	}
+	return from, nil
+}
+
+// fromDelta rebuilds the list from a delta, unless the site has the packed list. It is the last source: without a delta it
+// declines the download.
+func (l unpackedList) fromDelta(ctx context.Context) (Source, error) {
+	list := l.file.list
+	whyWhole := l.inSite.whyWhole
+	if l.inSite.rebuilds && !l.siteHas(ctx, list.Packed) {
+		whyWhole = l.patchList(ctx, l.download, l.file.Content, list, l.progress)
+		if whyWhole == nil {
+			l.cfg.Meter.Got(list.Packed.Size)
+			return Source{Kind: Delta}, nil
+		}
+	}
+	if whyWhole != nil && ctx.Err() == nil && !errors.Is(whyWhole, contentstore.ErrHeld) {
+		l.recordNoDelta(ctx, list.Packed, whyWhole)
+	}
+	return tryNext, contentstore.ErrDeclined
+}
+
+// patchList asks a node for the delta from an earlier list of packages to the list c, applies it, and adds c to the cache.
+func (f *Fetcher) patchList(ctx context.Context, d *download, c api.Content, l *local.List, p *contentstore.Progress) error {
 	req := deltaproto.Request{Result: l.Packed, Base: l.BasePacked, Unpacked: true}
 	var node string
 	var a deltaproto.Answer
-	err := m.overLink(ctx, func(ctx context.Context) (err error) {
-		asking, stop := m.whileWorthIt(ctx, l.Packed.Size)
+	err := f.retryOverLink(ctx, d, func(ctx context.Context) (err error) {
+		asking, stop := f.withDeltaTimeout(ctx, l.Packed.Size)
 		defer stop()
-		node, a, err = m.askForDelta(asking, &req)
+		node, a, err = f.askForDelta(asking, &req)
 		if err != nil {
 			return cmp.Or(context.Cause(asking), err)
 		}
@@ -92,35 +121,37 @@ func (m *Mirror) patchList(ctx context.Context, c api.Content, l *local.List, p 
 	if !a.Unpacked {
 		return errors.New("the node makes no deltas for lists; upgrade it")
 	}
-	if err := m.fetchDelta(ctx, a.Delta, false); err != nil {
+	if err := f.fetchDelta(ctx, d, a.Delta, false); err != nil {
 		return fmt.Errorf("get the delta: %w", err)
 	}
 	var applying error // unlike the errors of Section, it may be the fault of the delta
-	err = m.store.Section(a.Delta.SHA256, func(patch *io.SectionReader) error {
-		return m.store.Section(l.Base.SHA256, func(base *io.SectionReader) error {
-			applying = m.add(ctx, c, func(w io.Writer) error { return delta.Apply(counted{w, p}, base, base.Size(), c.Size, patch) })
+	err = f.store.Section(a.Delta.SHA256, func(patch *io.SectionReader) error {
+		return f.store.Section(l.Base.SHA256, func(base *io.SectionReader) error {
+			applying = f.addWritten(ctx, c, func(w io.Writer) error { return delta.Apply(counted{w, p}, base, base.Size(), c.Size, patch) })
 			return applying
 		})
 	})
-	if req.Failed = isWrong(applying); req.Failed {
-		_, _ = m.postDelta(ctx, node, &req) // if this is lost, the next machine reports it
+	req.Failed = isDeltaWrong(applying)
+	if req.Failed {
+		_, _ = f.postDelta(ctx, node, &req) // if this is lost, the next machine reports it
 	}
 	if err != nil {
 		return err
 	}
-	m.store.SetModified(c.SHA256, a.Modified)
-	m.count(api.MirrorUsage{Rebuilt: 1, Saved: l.Packed.Size - a.Delta.Size})
+	f.store.SetModified(c.SHA256, a.Modified)
+	f.count(meter.Packages, api.MirrorUsage{Rebuilt: 1, Saved: l.Packed.Size - a.Delta.Size})
 	return nil
 }
 
 // listPatience is how long a node may take for the delta to a list, beyond the time of the whole download.
 const listPatience = time.Minute
 
-// whileWorthIt limits the wait for a node that is busy with other deltas, unless the bytes cost money.
-func (m *Mirror) whileWorthIt(ctx context.Context, size int64) (context.Context, context.CancelFunc) {
-	if m.thrifty() || m.cfg.Limits.Settings().Get(api.SettingAgentDeltas) == api.DeltasAlways {
+// withDeltaTimeout limits how long to wait for a node to make the delta to a list of size bytes: a little longer than the whole
+// download would take. There is no limit if bytes on the link must be saved.
+func (f *Fetcher) withDeltaTimeout(ctx context.Context, size int64) (context.Context, context.CancelFunc) {
+	if f.mustSpareLink() || f.cfg.Limits.Settings().Get(api.SettingAgentDeltas) == api.DeltasAlways {
 		return context.WithCancel(ctx)
 	}
-	speed := cmp.Or(m.cfg.Limits.Speed(), ratePerTurn).BytesPerSecond()
+	speed := cmp.Or(f.cfg.Limits.Speed(), ratePerTurn).BytesPerSecond()
 	return context.WithTimeoutCause(ctx, listPatience+time.Duration(float64(size)/speed*float64(time.Second)), errFastLink)
 }

@@ -29,7 +29,8 @@ const (
 	maxNeighbours = 16
 )
 
-// holding is the answer of a machine that has content, or is going to. Without a role it gets the whole file.
+// holding is the answer of a neighbour that has a file or is getting it. If Role is empty, it downloads or has downloaded the
+// whole file.
 type holding struct {
 	Role role `json:"role,omitempty"`
 	// Seeds says that the whole file has arrived. Agents up to 0.4.0 never say so.
@@ -53,45 +54,46 @@ type survey struct {
 	asking              bool // one has the role roleAsks
 }
 
-// fromNeighbour gets small content from the neighbour that has it, or else from its keeper. id is "" if this
-// machine has to fetch it.
-func (m *Mirror) fromNeighbour(ctx context.Context, c api.Content, s survey, p *contentstore.Progress) (id string) {
-	id = cmp.Or(s.holder, plan.Keeper(c.SHA256, append(s.answering, m.cfg.ID)))
-	if c.Size > api.SmallContent || id == m.cfg.ID {
-		return ""
+// fromHolderOrKeeper copies a small file from the neighbour that has it. If none has, it asks the neighbour that all machines
+// of the site choose for this file by its hash. It returns tryNext if that is this machine, or if the copy fails.
+func (c *cachedFile) fromHolderOrKeeper(ctx context.Context, s survey) Source {
+	id := cmp.Or(s.holder, plan.Keeper(c.file.SHA256, append(s.answering, c.cfg.ID)))
+	if c.file.Size > api.SmallContent || id == c.cfg.ID {
+		return tryNext
 	}
-	err := m.overLink(ctx, func(ctx context.Context) error {
-		err := m.pullFrom(ctx, s.addrs[id], c, p)
-		if interrupted(err) && m.Patient(ctx) {
-			_ = m.checkLink(ctx) // the neighbour's word is not enough for a wait
+	err := c.retryOverLink(ctx, c.download, func(ctx context.Context) error {
+		err := c.pullFrom(ctx, s.addrs[id], c.file.Content, c.progress)
+		if interrupted(err) && c.mayWait(c.download) {
+			_ = c.checkLink(ctx) // the neighbour's word is not enough for a wait
 		}
 		return err
 	})
 	if err != nil {
-		return ""
+		return tryNext
 	}
-	m.count(api.MirrorUsage{Contents: 1, FromPeers: c.Size})
-	return id
+	c.countCopy(c.file.Size)
+	return Source{Neighbour, id}
 }
 
-// pullFrom gets small content from a neighbour, at which it may have to wait for its turn. The neighbour has failed
-// after siteTime in which this machine has got no file at all.
-func (m *Mirror) pullFrom(ctx context.Context, addr string, c api.Content, p *contentstore.Progress) error {
+// pullFrom downloads a small file from a neighbour, which may first have to fetch it. It gives up once this machine has
+// received no file at all for siteTime.
+func (f *Fetcher) pullFrom(ctx context.Context, addr string, c api.Content, p *contentstore.Progress) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	go func() {
-		for got := int64(-1); got != m.Transfer().Done && ctx.Err() == nil; {
-			got = m.Transfer().Done
+		for got := int64(-1); got != f.received.Load() && ctx.Err() == nil; {
+			got = f.received.Load()
 			backoff.Sleep(ctx, siteTime)
 		}
 		cancel(errUndelivered)
 	}()
-	_, err := m.store.Pull(ctx, contentstore.Source{Client: m.neighbour(addr), Patience: m.cfg.Swarm.Patience}, c, p)
+	_, err := f.store.Pull(ctx, contentstore.Source{Client: f.neighbour(addr), Patience: f.cfg.Swarm.Patience}, c, p)
 	return err
 }
 
-func (m *Mirror) neighbour(addr string) *api.Client {
-	return api.MemberClient(m.neighbours, "https://"+addr)
+// neighbour returns a client for the neighbour at an address.
+func (f *Fetcher) neighbour(addr string) *api.Client {
+	return api.MemberClient(f.neighbours, "https://"+addr)
 }
 
 // reply is what a neighbour has said about content.
@@ -101,17 +103,17 @@ type reply struct {
 	err error
 }
 
-// askAll asks the neighbours about content, except for those in skip. It returns their addresses by ID, and their
-// replies as they arrive.
-func (m *Mirror) askAll(ctx context.Context, c api.Content, skip []string) (map[string]string, iter.Seq[reply]) {
-	addrs := m.cfg.Swarm.Neighbours(ctx)
-	maps.DeleteFunc(addrs, func(id, addr string) bool { return m.paused(addr) || slices.Contains(skip, id) })
+// askAll asks up to maxNeighbours neighbours at once whether they have a file, except for those in skip. It returns their
+// addresses by ID, and their replies as they arrive.
+func (f *Fetcher) askAll(ctx context.Context, c api.Content, skip []string) (map[string]string, iter.Seq[reply]) {
+	addrs := f.cfg.Swarm.Neighbours(ctx)
+	maps.DeleteFunc(addrs, func(id, addr string) bool { return f.isSkipped(addr) || slices.Contains(skip, id) })
 	ids := plan.Ranked(c.SHA256, slices.Collect(maps.Keys(addrs)))
 	ids = ids[:min(len(ids), maxNeighbours)]
 	replies := make(chan reply, len(ids))
 	for _, id := range ids {
 		go func() {
-			h, err := m.ask(ctx, addrs[id], c)
+			h, err := f.askAboutFile(ctx, addrs[id], c)
 			replies <- reply{id, h, err}
 		}()
 	}
@@ -124,10 +126,10 @@ func (m *Mirror) askAll(ctx context.Context, c api.Content, skip []string) (map[
 	}
 }
 
-// seededInSite reports whether a neighbour has all of large content. If neighbours only wait for it too, or are
-// downloading it, it still has to cross the link.
-func (m *Mirror) seededInSite(ctx context.Context, c api.Content) bool {
-	_, replies := m.askAll(ctx, c, nil)
+// seededInSite reports whether a neighbour has the whole of a large file. One that is still downloading it does not count,
+// because the file has yet to cross the site's link.
+func (f *Fetcher) seededInSite(ctx context.Context, c api.Content) bool {
+	_, replies := f.askAll(ctx, c, nil)
 	for r := range replies {
 		if r.err == nil && r.Seeds {
 			return true
@@ -137,14 +139,14 @@ func (m *Mirror) seededInSite(ctx context.Context, c api.Content) bool {
 }
 
 // survey asks the neighbours about content, except for those in skip.
-func (m *Mirror) survey(ctx context.Context, c api.Content, skip []string) survey {
-	return surveyOf(m.askAll(ctx, c, skip))
+func (f *Fetcher) survey(ctx context.Context, c api.Content, skip []string) survey {
+	return surveyOf(f.askAll(ctx, c, skip))
 }
 
-// surveyWithoutNodes is survey for content that no node delivers. A neighbour that has it must lend it, because there is
-// no swarm. One that still expects it from a node is no help.
-func (m *Mirror) surveyWithoutNodes(ctx context.Context, c api.Content, skip []string) survey {
-	addrs, replies := m.askAll(ctx, c, skip)
+// surveyWithoutNodes asks the neighbours about a file that no node delivers. Without a node there is no swarm, so a neighbour
+// that has the file counts as one to copy it from. One that still expects it from a node is ignored.
+func (f *Fetcher) surveyWithoutNodes(ctx context.Context, c api.Content, skip []string) survey {
+	addrs, replies := f.askAll(ctx, c, skip)
 	return surveyOf(addrs, func(yield func(reply) bool) {
 		for r := range replies {
 			if r.Seeds {
@@ -157,16 +159,21 @@ func (m *Mirror) surveyWithoutNodes(ctx context.Context, c api.Content, skip []s
 	})
 }
 
+// surveyOf sums up the neighbours' replies about a file. It stops at the first neighbour that has the file or is getting it.
 func surveyOf(addrs map[string]string, replies iter.Seq[reply]) survey {
 	s := survey{addrs: addrs}
 	for a := range replies {
 		switch {
 		case a.err == nil && a.Role == roleOffers:
-			s.offering, s.answering = append(s.offering, a.id), append(s.answering, a.id)
+			s.offering = append(s.offering, a.id)
+			s.answering = append(s.answering, a.id)
 		case a.err == nil && a.Role == roleAsks:
-			s.asking, s.answering = true, append(s.answering, a.id)
+			s.asking = true
+			s.answering = append(s.answering, a.id)
 		case a.err == nil:
-			s.holder, s.role, s.modified = a.id, a.Role, a.Modified
+			s.holder = a.id
+			s.role = a.Role
+			s.modified = a.Modified
 			return s
 		case api.CodeOf(a.err) == api.CodeNotFound:
 			s.answering = append(s.answering, a.id)
@@ -175,27 +182,27 @@ func surveyOf(addrs map[string]string, replies iter.Seq[reply]) survey {
 	return s
 }
 
-// ask returns no error if a neighbour has the content.
-func (m *Mirror) ask(ctx context.Context, addr string, c api.Content) (h holding, err error) {
-	err = m.askNeighbour(ctx, addr, http.MethodPost, contentstore.PathContents+"?have=true", c, &h)
+// askAboutFile asks one neighbour whether it has a file or is getting it. If it does neither, the error has api.CodeNotFound.
+func (f *Fetcher) askAboutFile(ctx context.Context, addr string, c api.Content) (h holding, err error) {
+	err = f.askNeighbour(ctx, addr, http.MethodPost, contentstore.PathContents+"?have=true", c, &h)
 	return h, err
 }
 
-// askNeighbour sends a small request. A machine that is switched off must not delay every
-// package, so the request outlives the fetch, and a neighbour that is too slow is skipped for a while, or until it answers.
-func (m *Mirror) askNeighbour(ctx context.Context, addr, method, path string, in, out any) error {
+// askNeighbour sends a small request to a neighbour, and waits up to neighbourWait even if ctx ends. A neighbour that is too
+// slow is then skipped for a while, so that a machine that is switched off does not delay every package.
+func (f *Fetcher) askNeighbour(ctx context.Context, addr, method, path string, in, out any) error {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), neighbourWait)
 	defer cancel()
-	err := m.neighbour(addr).Do(ctx, method, path, in, out)
-	m.mu.Lock()
-	defer m.mu.Unlock()
+	err := f.neighbour(addr).Do(ctx, method, path, in, out)
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	switch {
 	case err == nil, api.CodeOf(err) == api.CodeNotFound:
-		delete(m.silent, addr)
+		delete(f.silent, addr)
 	case time.Since(began) > neighbourWait/2:
-		maps.DeleteFunc(m.silent, func(_ string, until time.Time) bool { return began.After(until) })
-		m.silent[addr] = time.Now().Add(neighbourPause)
+		maps.DeleteFunc(f.silent, func(_ string, until time.Time) bool { return began.After(until) })
+		f.silent[addr] = time.Now().Add(neighbourPause)
 	}
 	return err
 }

@@ -23,24 +23,26 @@ const (
 	makeTimePerMB = 10 * time.Second
 )
 
-// offered is a node's answer, with the request and the node's address.
+// offered is a delta that a node has offered, with the request for it and the node's address.
 type offered struct {
 	deltaproto.Answer
 	req  deltaproto.Request
 	node string
 }
 
-// failsForKernel reports whether a delta may have failed only because it opens the image of a kernel.
+// failsForKernel reports whether an error may be due only to the fact that the delta unpacks a kernel image, so that a simpler
+// delta could work.
 func (o *offered) failsForKernel(err error) bool {
 	if o.Form.Memory() == 0 || errors.Is(err, contentstore.ErrHeld) || errors.Is(err, errOvertaken) {
 		return false
 	}
 	why := NoDelta(err)
-	return why.Unable+why.Compressor > 0 || isWrong(err)
+	return why.Unable+why.Compressor > 0 || isDeltaWrong(err)
 }
 
-// lighterMayDo reports whether a lighter form may avoid the error for which an offer is of no use.
-func (o *offered) lighterMayDo(err error) bool {
+// simplerFormMayWork reports whether a delta in a format that needs less memory may avoid the error for which this offer is
+// unusable.
+func (o *offered) simplerFormMayWork(err error) bool {
 	if !o.req.Form.IsCompact() {
 		return false
 	}
@@ -50,14 +52,14 @@ func (o *offered) lighterMayDo(err error) bool {
 	return o.failsForKernel(err) || o.Form.IsCompact() && errors.Is(err, rebuild.ErrMemory)
 }
 
-// offer returns the delta from b to content that a node offers, if this machine can apply it. It does not fetch it.
-// The delta to a package has form, or a lighter one.
-func (m *Mirror) offer(ctx context.Context, c api.Content, b *base, form deltaproto.Form) (_ *offered, err error) {
+// requestDelta asks a node for a delta from the base b to the file c, and checks that this machine can apply it. It does not
+// download the delta. For a package it asks for the given format first, and then for simpler ones.
+func (f *Fetcher) requestDelta(ctx context.Context, d *download, c api.Content, b *base, form deltaproto.Form) (_ *offered, err error) {
 	req := deltaproto.Request{Result: c, Base: b.file, Version: rebuild.Version}
 	if b.installed != nil {
 		req.Installed, err = b.installed.Check(ctx)
 	} else if b.onStick {
-		req.Installed, err = m.takeBase(ctx, b)
+		req.Installed, err = f.cacheImportedBase(ctx, b)
 	}
 	if err != nil {
 		return nil, err
@@ -67,35 +69,36 @@ func (m *Mirror) offer(ctx context.Context, c api.Content, b *base, form deltapr
 	}
 	for {
 		o := &offered{req: req}
-		err := m.overLink(ctx, func(ctx context.Context) (err error) {
-			o.node, o.Answer, err = m.askForDelta(ctx, &req)
+		err := f.retryOverLink(ctx, d, func(ctx context.Context) (err error) {
+			o.node, o.Answer, err = f.askForDelta(ctx, &req)
 			return err
 		})
 		if err == nil {
-			err = m.checkOffer(ctx, o)
+			err = f.checkOffer(ctx, o)
 		}
-		if err == nil || !o.lighterMayDo(err) {
+		if err == nil || !o.simplerFormMayWork(err) {
 			return o, err
 		}
 		req.Form = req.Form.Lighter()
 	}
 }
 
-// checkOffer returns an error unless this machine should fetch a delta.
-func (m *Mirror) checkOffer(ctx context.Context, o *offered) error {
+// checkOffer returns an error unless this machine has the disk space, memory and compressors to apply an offered delta, and the
+// delta is worth it.
+func (f *Fetcher) checkOffer(ctx context.Context, o *offered) error {
 	c := o.req.Result
-	if err := m.canApply(c, o.Answer, c.Size-o.Delta.Size); err != nil {
+	if err := f.checkCanApply(c, o.Answer, c.Size-o.Delta.Size); err != nil {
 		return err
 	}
 	probe := func() error { return rebuild.Check(ctx, o.Probes) }
-	err := fits(memoryFor(o.Needs), m.memoryWhenIdle())
+	err := checkMemory(memoryFor(o.Needs), f.memoryWhenIdle())
 	if err == nil {
 		err = probe()
 	}
 	if errors.Is(err, rebuild.ErrMemory) { // another rebuild may be using it
-		err = m.Alone(ctx, o.Needs, probe)
+		err = f.rebuildAlone(ctx, o.Needs, probe)
 	}
-	if errors.Is(err, rebuild.ErrMemory) && m.begun.has(c) {
+	if errors.Is(err, rebuild.ErrMemory) && f.begun.has(c) {
 		return nil // the delta waits for memory
 	}
 	return err
@@ -103,14 +106,14 @@ func (m *Mirror) checkOffer(ctx context.Context, o *offered) error {
 
 // askForDelta waits until a node has a delta, and returns the address of that node with its answer. All machines of
 // a region ask the same node about a file, so that each delta is made once.
-func (m *Mirror) askForDelta(ctx context.Context, req *deltaproto.Request) (addr string, a deltaproto.Answer, err error) {
+func (f *Fetcher) askForDelta(ctx context.Context, req *deltaproto.Request) (addr string, a deltaproto.Answer, err error) {
 	ctx, cancel := context.WithTimeout(ctx, makeTime+makeTimePerMB*time.Duration(req.Result.Size>>20))
 	defer cancel()
-	addrs := maps.Collect(m.usableNodes())
-	err = m.errNoNode()
+	addrs := maps.Collect(f.usableNodes())
+	err = f.errNoNode()
 	for _, id := range plan.Ranked(req.Result.SHA256, slices.Collect(maps.Keys(addrs))) {
 		addr = addrs[id]
-		a, err = m.awaitDelta(ctx, addr, req)
+		a, err = f.awaitDelta(ctx, addr, req)
 		if err == nil || ctx.Err() != nil || !interrupted(err) {
 			break
 		}
@@ -130,10 +133,11 @@ func (m *Mirror) askForDelta(ctx context.Context, req *deltaproto.Request) (addr
 	return addr, a, err
 }
 
-func (m *Mirror) awaitDelta(ctx context.Context, addr string, req *deltaproto.Request) (deltaproto.Answer, error) {
+// awaitDelta asks one node for a delta, once a second at most, until the node has finished making it.
+func (f *Fetcher) awaitDelta(ctx context.Context, addr string, req *deltaproto.Request) (deltaproto.Answer, error) {
 	for {
 		next := time.Now().Add(time.Second) // a node that does not hold requests must not fill the link with them
-		a, err := m.postDelta(ctx, addr, req)
+		a, err := f.postDelta(ctx, addr, req)
 		if err != nil || a.Outcome != deltaproto.Pending {
 			return a, err
 		}
@@ -141,14 +145,15 @@ func (m *Mirror) awaitDelta(ctx context.Context, addr string, req *deltaproto.Re
 	}
 }
 
-func (m *Mirror) postDelta(ctx context.Context, addr string, req *deltaproto.Request) (a deltaproto.Answer, err error) {
-	done, err := m.requestTurn(meter.OfContent(req.Result.Restricted()), shortRequest)(ctx)
+// postDelta sends one request for a delta to a node, when it is this request's turn on the link.
+func (f *Fetcher) postDelta(ctx context.Context, addr string, req *deltaproto.Request) (a deltaproto.Answer, err error) {
+	done, err := f.requestTurn(meter.OfContent(req.Result.Restricted()), shortRequest)(ctx)
 	if err != nil {
 		return a, err
 	}
 	defer done()
-	ctx, watch := contentstore.WatchStall(ctx, func() time.Duration { return deltaproto.HoldTime + m.cfg.Swarm.Patience() })
+	ctx, watch := contentstore.WatchStall(ctx, func() time.Duration { return deltaproto.HoldTime + f.cfg.Swarm.Patience() })
 	defer watch.Stop()
-	err = m.node(addr).Do(ctx, http.MethodPost, deltaproto.Path, req, &a)
+	err = f.node(addr).Do(ctx, http.MethodPost, deltaproto.Path, req, &a)
 	return a, err
 }

@@ -1,6 +1,7 @@
 package fetch
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -11,34 +12,33 @@ import (
 	"redflag/agent/link"
 	"redflag/agent/local"
 	"redflag/api"
-	"redflag/internal/registry"
 	"redflag/internal/secreturl"
 	"redflag/p2p/contentstore"
 )
 
-// Origin is where the agent itself gets a command's file if no node delivers it. Only programs of this machine name
-// one: a neighbour must not make the agent send requests to other hosts.
+// Origin is the upstream repository or registry from which the agent gets a command's file if no node delivers it. Only
+// programs of this machine may name one, so that a neighbour cannot make the agent send requests to other hosts.
 type Origin struct {
 	Content api.Content
 	// Open requests the file. An *api.Error is a refusal, except with api.CodeUnavailable.
 	Open contentstore.Opener
 	// Private says that Open may use credentials of this machine, so that neighbours must not get the file.
 	Private bool
-	// Authorize adds a current token for nodes to a context: a wait can outlast the last one. It is optional.
-	Authorize func(context.Context) context.Context
+	// NewToken returns a current File.Token, or "": a wait can outlast the last one. It is optional.
+	NewToken func(context.Context) string
 }
 
-// authorize calls o.Authorize, but not without a link: the failure would be remembered. It keeps the last token if it gets no other.
-func (m *Mirror) authorize(ctx context.Context, o *Origin) context.Context {
-	if o == nil || o.Authorize == nil || m.lost() {
-		return ctx
+// currentToken returns the registry token for a download's next request to a node. It asks for a new one, but not without a
+// link, because the failure would be remembered. If it gets none, it returns the token with which the download began.
+func (f *Fetcher) currentToken(ctx context.Context, d *download) string {
+	o := d.origin.Load()
+	if o == nil || o.NewToken == nil || f.allNodesSilent() {
+		return d.token
 	}
-	if renewed := o.Authorize(ctx); registry.TokenOf(renewed) != "" {
-		return renewed
-	}
-	return ctx
+	return cmp.Or(o.NewToken(ctx), d.token)
 }
 
+// host returns the host name of the origin, or "" if there is no origin.
 func (o *Origin) host() string {
 	if o == nil {
 		return ""
@@ -50,8 +50,9 @@ func (o *Origin) host() string {
 	return u.Host
 }
 
-// answers reports whether the origin offers the file now. The login page of a hotspot does not count.
-func (o *Origin) answers(ctx context.Context) bool {
+// offersFile reports whether the origin serves the file right now, by requesting its last byte. The login page of a hotspot
+// does not count.
+func (o *Origin) offersFile(ctx context.Context) bool {
 	if o == nil {
 		return false
 	}
@@ -64,8 +65,9 @@ func (o *Origin) answers(ctx context.Context) bool {
 	return resp.StatusCode == http.StatusPartialContent || resp.ContentLength == o.Content.Size || o.Content.Size == 0
 }
 
-// webOrigin returns the origin of a package or a list, or nil if only the package manager can go there.
-func (m *Mirror) webOrigin(r local.Request) *Origin {
+// webOrigin returns the upstream repository of a package or a list as an Origin. It returns nil if the address needs a proxy or
+// a login, which only the package manager has.
+func (f *Fetcher) webOrigin(r local.Request) *Origin {
 	c := r.Content
 	if r.List != nil {
 		c = r.List.Packed
@@ -83,50 +85,53 @@ func (m *Mirror) webOrigin(r local.Request) *Origin {
 			return nil, err
 		}
 		req.Header.Set("User-Agent", "redflag")
-		return m.openAt(req, at, u.Host)
+		return f.openAt(req, at, u.Host)
 	}}
 }
 
-// fromOrigin gets content from its origin, once for the site: the machines elect one as they do for a rebuild.
-func (m *Mirror) fromOrigin(ctx context.Context, c api.Content, h hint, origin *Origin, p *contentstore.Progress) (from string, err error) {
-	d := link.Download{Name: c.SHA256, Priority: m.priority(h.purpose(c)), Missing: func() int64 {
-		if part, err := os.Stat(m.store.PartOf(c)); err == nil {
+// fromOrigin downloads a file from its origin, within the site's data cap. Unless the file is private, the site's machines
+// choose one of them for that, and the others copy the file from it.
+func (f *Fetcher) fromOrigin(ctx context.Context, d *download, file File, origin *Origin, p *contentstore.Progress) (Source, error) {
+	c := file.Content
+	cost := link.Download{Name: c.SHA256, Priority: f.priority(file.purpose()), Missing: func() int64 {
+		if part, err := os.Stat(f.store.PartOf(c)); err == nil {
 			return max(0, c.Size-part.Size())
 		}
 		return c.Size
 	}}
 	if origin.Private {
-		d.Name += " " + m.cfg.ID // the site pays for each machine
+		cost.Name += " " + f.cfg.ID // the site pays for each machine
 	} else {
-		s := m.electBy(ctx, m.surveyWithoutNodes, c, true, m.adding(ctx, c, p))
-		defer m.roles.Delete(c.SHA256)
+		s := f.electBy(ctx, d, f.surveyWithoutNodes, c, true, f.verifyAndAdd(ctx, c, p))
+		defer f.roles.Delete(c.SHA256)
 		if s.role == roleLends {
-			m.count(api.MirrorUsage{Contents: 1, FromPeers: c.Size})
-			m.cfg.Swarm.NoteFile(ctx, c.SHA256, c.Size, 0)
-			return s.holder, nil
+			f.count(file.purpose(), api.MirrorUsage{Contents: 1, FromPeers: c.Size})
+			f.cfg.Swarm.NoteFile(ctx, c.SHA256, c.Size, 0)
+			return Source{Neighbour, s.holder}, nil
 		}
 	}
-	err = m.withTicket(ctx, h.purpose(c), d, func(ctx context.Context) error { return m.receive(ctx, c, origin, p) })
+	err := f.withinDataCap(ctx, nil, file.purpose(), cost, func(ctx context.Context) error { return f.downloadFromOrigin(ctx, d, c, origin, p) })
 	if err != nil {
-		return "", err
+		return tryNext, err
 	}
 	if c.Restricted() && !origin.Private {
-		m.public.Store(c.SHA256, true)
+		f.public.Store(c.SHA256, true)
 	}
 	if !origin.Private {
-		m.cfg.Swarm.NoteFile(ctx, c.SHA256, c.Size, c.Size)
+		f.cfg.Swarm.NoteFile(ctx, c.SHA256, c.Size, c.Size)
 	}
-	m.count(api.MirrorUsage{Refused: 1})
-	m.fromRepositories.Add(c.Size)
-	return "origin", nil
+	f.count(file.purpose(), api.MirrorUsage{Refused: 1})
+	f.countUpstream(file.purpose(), c.Size)
+	return Source{Kind: Upstream}, nil
 }
 
-// receive downloads content from its origin, and waits while the link is lost.
-func (m *Mirror) receive(ctx context.Context, c api.Content, origin *Origin, p *contentstore.Progress) error {
+// downloadFromOrigin downloads a file from its origin into the cache. It continues after interruptions, and waits while the
+// link is lost.
+func (f *Fetcher) downloadFromOrigin(ctx context.Context, d *download, c api.Content, origin *Origin, p *contentstore.Progress) error {
 	most := int64(0)
 	repeats := 0
 	for tries := 1; ; tries++ {
-		err := m.store.Receive(ctx, c, p, m.cfg.Swarm.Patience, origin.Open)
+		err := f.store.Receive(ctx, c, p, f.cfg.Swarm.Patience, origin.Open)
 		_, unreached := errors.AsType[*url.Error](err)
 		if err == nil || ctx.Err() != nil || !unreached && !interrupted(err) && api.CodeOf(err) != api.CodeUnavailable {
 			return err
@@ -141,10 +146,10 @@ func (m *Mirror) receive(ctx context.Context, c api.Content, origin *Origin, p *
 			most = p.Done()
 			tries = 0
 		}
-		if m.outlastOutage(ctx) {
+		if f.waitIfLinkLost(ctx, d) {
 			tries = 0
 		}
-		if tries == originTries || !m.Patient(ctx) {
+		if tries == originTries || !f.mayWait(d) {
 			return err
 		}
 	}
@@ -153,11 +158,12 @@ func (m *Mirror) receive(ctx context.Context, c api.Content, origin *Origin, p *
 // originTries is how often in a row an origin may fail without progress while the link works.
 const originTries = 2
 
-// outlastOutage finds out whether the link is lost, and then waits for it. It reports whether the nodes are back after that.
-func (m *Mirror) outlastOutage(ctx context.Context) bool {
-	if !m.Patient(ctx) || m.checkLink(ctx) == nil {
+// waitIfLinkLost checks whether the link is lost, and if so waits for it, provided that the download is for a command. It
+// returns true only if it has waited and the nodes answer again.
+func (f *Fetcher) waitIfLinkLost(ctx context.Context, d *download) bool {
+	if !f.mayWait(d) || f.checkLink(ctx) == nil {
 		return false
 	}
-	m.outage.forget() // the link may have failed after the nodes
-	return m.awaitLink(ctx) == nil
+	f.outage.forget() // the link may have failed after the nodes
+	return f.awaitLink(ctx, d) == nil
 }

@@ -15,10 +15,10 @@ import (
 // it. If that node has no room or is out of reach, and the origin fails too, a command's file comes from another region directly.
 
 // otherNodes returns clients of the nodes of other regions that are not silent, the best first.
-func (m *Mirror) otherNodes() iter.Seq[*api.Client] {
+func (f *Fetcher) otherNodes() iter.Seq[*api.Client] {
 	return func(yield func(*api.Client) bool) {
-		for _, n := range m.cfg.Nodes.Others() {
-			if m.reach.silentSince(n.Addr).IsZero() && !yield(m.node(n.Addr)) {
+		for _, n := range f.cfg.Nodes.Others() {
+			if f.reach.silentSince(n.Addr).IsZero() && !yield(f.node(n.Addr)) {
 				return
 			}
 		}
@@ -27,33 +27,38 @@ func (m *Mirror) otherNodes() iter.Seq[*api.Client] {
 
 var errNoOtherRegion = errors.New("no node of another region has the file")
 
-// fromOtherRegion gets content from the nearest node of another region that has it, in the same way as from an origin.
-func (m *Mirror) fromOtherRegion(ctx context.Context, c api.Content, h hint, p *contentstore.Progress) (from string, err error) {
-	ctx = m.authorize(ctx, errandOf(ctx).origin.Load())
-	for node := range m.otherNodes() {
-		if !m.nodeHas(ctx, node, c) {
+// fromOtherRegion downloads a file from the nearest node of another region that has it. It treats that node like an origin, so
+// that the site downloads the file once.
+func (f *Fetcher) fromOtherRegion(ctx context.Context, d *download, file File, p *contentstore.Progress) (Source, error) {
+	c := file.Content
+	token := f.currentToken(ctx, d)
+	ctx = registry.WithToken(ctx, token)
+	for node := range f.otherNodes() {
+		if !f.nodeHas(ctx, node, c) {
 			continue
 		}
-		source := &Origin{Content: c, Private: registry.TokenOf(ctx) != "", Open: func(ctx context.Context, at int64) (*http.Response, error) {
+		source := &Origin{Content: c, Private: token != "", Open: func(ctx context.Context, at int64) (*http.Response, error) {
 			return contentstore.Source{Client: node}.Get(ctx, c, at)
 		}}
-		_, err := m.fromOrigin(ctx, c, h, source, p)
-		return "another region", err
+		_, err := f.fromOrigin(ctx, d, file, source, p)
+		return Source{Kind: OtherRegion}, err
 	}
-	return "", errNoOtherRegion
+	return tryNext, errNoOtherRegion
 }
 
-func (m *Mirror) nodeHas(ctx context.Context, node *api.Client, c api.Content) (has bool) {
-	ctx, watch := contentstore.WatchStall(ctx, m.cfg.Swarm.Patience)
+// nodeHas asks a node whether it has the whole of a file. No answer counts as no.
+func (f *Fetcher) nodeHas(ctx context.Context, node *api.Client, c api.Content) (has bool) {
+	ctx, watch := contentstore.WatchStall(ctx, f.cfg.Swarm.Patience)
 	defer watch.Stop()
 	return node.Do(ctx, http.MethodGet, contentstore.PathContents+"/"+c.SHA256+"/complete", nil, &has) == nil && has
 }
 
-// describeInOtherRegion asks the nearest node of another region that answers about an object of a registry.
-func (m *Mirror) describeInOtherRegion(ctx context.Context, o api.ImageObject) (d api.ImageDescriptor, ok bool) {
-	ctx, watch := contentstore.WatchStall(ctx, m.cfg.Swarm.Patience)
+// describeInOtherRegion asks the nodes of other regions, the nearest first, for the hash and size of an object of a registry.
+// The first node that answers decides.
+func (f *Fetcher) describeInOtherRegion(ctx context.Context, o api.ImageObject) (d api.ImageDescriptor, ok bool) {
+	ctx, watch := contentstore.WatchStall(ctx, f.cfg.Swarm.Patience)
 	defer watch.Stop()
-	for node := range m.otherNodes() {
+	for node := range f.otherNodes() {
 		err := node.Do(ctx, http.MethodPost, contentstore.PathImages, o, &d)
 		if !interrupted(err) {
 			return d, err == nil

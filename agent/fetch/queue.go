@@ -48,8 +48,8 @@ type waiter struct {
 	admitted chan struct{}
 }
 
-// wait returns when a file may be downloaded. One that is in the site does not cross the link, and needs no turn.
-// Unless it fails, the caller must call done.
+// wait blocks until it is a file's turn to be downloaded. A file that a neighbour has, as inSite reports, does not cross the
+// link and goes ahead at once. Unless wait fails, the caller must call done.
 func (q *queue) wait(ctx context.Context, size int64, priority func() link.Priority, inSite func() bool) (done func(), _ error) {
 	w := &waiter{size: size, priority: priority, since: time.Now(), admitted: make(chan struct{})}
 	q.mu.Lock()
@@ -64,7 +64,8 @@ func (q *queue) wait(ctx context.Context, size int64, priority func() link.Prior
 		default:
 		}
 		if time.Since(asked) >= siteInterval {
-			if asked = time.Now(); inSite() {
+			asked = time.Now()
+			if inSite() {
 				done()
 				return func() {}, nil
 			}
@@ -79,14 +80,18 @@ func (q *queue) wait(ctx context.Context, size int64, priority func() link.Prior
 	}
 }
 
+// leave removes a download from the queue, and lets waiting ones take its place.
 func (q *queue) leave(w *waiter) {
 	q.mu.Lock()
 	leaves := func(other *waiter) bool { return other == w }
-	q.running, q.waiting = slices.DeleteFunc(q.running, leaves), slices.DeleteFunc(q.waiting, leaves)
+	q.running = slices.DeleteFunc(q.running, leaves)
+	q.waiting = slices.DeleteFunc(q.waiting, leaves)
 	q.mu.Unlock()
 	q.admit()
 }
 
+// admit starts as many waiting downloads as the speed of the link allows: the highest priority first, and then the smallest
+// file.
 func (q *queue) admit() {
 	turns := 1 + q.extra + int(q.speed()/ratePerTurn)
 	q.mu.Lock()
@@ -109,7 +114,8 @@ func (q *queue) admit() {
 	q.waiting = still
 }
 
-// ahead counts the running downloads for which a file has to wait. The caller holds mu.
+// ahead counts the running downloads for which a file has to wait: those of at least its priority that are not much larger. The
+// caller holds mu.
 func (q *queue) ahead(w *waiter) (n int) {
 	for _, other := range q.running {
 		if other.rank >= w.rank && other.size/muchLarger < w.size {
@@ -125,22 +131,23 @@ const (
 	longRequest
 )
 
-// requestTurn returns the turn for a request to a node. Each further request at a time would cost a handshake.
-func (m *Mirror) requestTurn(purpose meter.Purpose, length int64) contentstore.Turn {
+// requestTurn returns a function that waits until a request may be sent to a node. Requests take turns because each additional
+// connection would cost a TLS handshake.
+func (f *Fetcher) requestTurn(purpose meter.Purpose, length int64) contentstore.Turn {
 	return func(ctx context.Context) (func(), error) {
-		done, err := m.requests.wait(ctx, length, m.ranking(purpose), func() bool { return false })
-		if err == nil && m.lost() { // a request ahead of this one has found that out
+		done, err := f.requests.wait(ctx, length, f.priorityFunc(purpose), func() bool { return false })
+		if err == nil && f.allNodesSilent() { // a request ahead of this one has found that out
 			done()
-			return nil, m.errNoNode()
+			return nil, f.errNoNode()
 		}
 		return done, err
 	}
 }
 
-// ranking returns the priority of a file in a queue.
-func (m *Mirror) ranking(purpose meter.Purpose) func() link.Priority {
+// priorityFunc returns a function that gives the current priority of packages or images in a queue.
+func (f *Fetcher) priorityFunc(purpose meter.Purpose) func() link.Priority {
 	return func() link.Priority {
-		p, _ := m.rank(purpose)
+		p, _ := f.highestPriority(purpose)
 		return p
 	}
 }

@@ -25,8 +25,8 @@ const (
 	interestTime = 30 * time.Second
 )
 
-// reach knows which nodes have left a request unanswered, and calls those until they answer again. So one small
-// packet at a time looks for the link, however many files wait. It is safe for concurrent use.
+// reach records which nodes have left a request unanswered, and probes each of them until it answers again. So a single small
+// packet at a time tests the link, however many files wait. It is safe for concurrent use.
 type reach struct {
 	// connect opens and closes a connection to a node, and greet sends it a small request.
 	connect, greet func(ctx context.Context, addr string) error
@@ -43,8 +43,8 @@ type silentNode struct {
 	stop   context.CancelFunc
 }
 
-// failed records that a node has not answered.
-func (r *reach) failed(addr string) {
+// markSilent records that a node has not answered, and starts to probe it.
+func (r *reach) markSilent(addr string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.silent[addr] != nil {
@@ -54,10 +54,10 @@ func (r *reach) failed(addr string) {
 	ctx, stop := context.WithCancel(r.ctx)
 	n := &silentNode{since: time.Now(), wanted: time.Now(), stop: stop}
 	r.silent[addr] = n
-	go r.knock(ctx, addr, n)
+	go r.probeUntilAnswer(ctx, addr, n)
 }
 
-// clear lets fetches use a node again.
+// clear records that a node is no longer silent, and stops probing it.
 func (r *reach) clear(addr string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -67,7 +67,8 @@ func (r *reach) clear(addr string) {
 	}
 }
 
-// silentSince returns since when a node does not answer, or zero.
+// silentSince returns since when a node has not answered, or zero if it answers. The call also keeps the probes of that node
+// going.
 func (r *reach) silentSince(addr string) time.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -79,8 +80,9 @@ func (r *reach) silentSince(addr string) time.Time {
 	return n.since
 }
 
-// knock calls a node until it answers, or no fetch needs it. The calls overlap, because TCP repeats a lost one ever more slowly.
-func (r *reach) knock(ctx context.Context, addr string, n *silentNode) {
+// probeUntilAnswer tries to connect to a silent node again and again, until it answers or no download needs it. The tries
+// overlap, because TCP repeats a lost packet ever more slowly.
+func (r *reach) probeUntilAnswer(ctx context.Context, addr string, n *silentNode) {
 	var greeting sync.Mutex // a handshake costs some kilobytes
 	for r.isWanted(n) {
 		go func() {
@@ -97,13 +99,14 @@ func (r *reach) knock(ctx context.Context, addr string, n *silentNode) {
 	r.clear(addr)
 }
 
+// isWanted reports whether a download has recently asked about a silent node, so that it is still worth probing.
 func (r *reach) isWanted(n *silentNode) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return time.Since(n.wanted) < interestTime
 }
 
-// watched tells reach which nodes answer.
+// watched is an HTTP transport that records in reach which nodes answer and which do not.
 type watched struct {
 	http.RoundTripper
 	reach *reach
@@ -120,48 +123,51 @@ func (w watched) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	w.CloseIdleConnections()   // they have used the same link
-	w.reach.failed(r.URL.Host) //nolint:contextcheck // the calls outlive the request
+	w.reach.markSilent(r.URL.Host) //nolint:contextcheck // the calls outlive the request
 	return nil, api.Errorf(api.CodeUnavailable, "%v: %v", contentstore.ErrNoLink, err)
 }
 
-// CloseIdleConnections is what http.Client.CloseIdleConnections looks for.
+// CloseIdleConnections closes the idle connections of the wrapped transport. http.Client calls it.
 func (w watched) CloseIdleConnections() {
 	(&http.Client{Transport: w.RoundTripper}).CloseIdleConnections()
 }
 
-func (m *Mirror) node(addr string) *api.Client { return api.MemberClient(m.http, "https://"+addr) }
+// node returns a client for the node at an address.
+func (f *Fetcher) node(addr string) *api.Client { return api.MemberClient(f.http, "https://"+addr) }
 
-// connect is reach.connect.
-func (m *Mirror) connect(ctx context.Context, addr string) error {
-	conn, err := m.cfg.Nodes.Dialer(nil).DialContext(ctx, "tcp", addr)
+// connect opens a TCP connection to a node and closes it again, to test whether the node can be reached.
+func (f *Fetcher) connect(ctx context.Context, addr string) error {
+	conn, err := f.cfg.Nodes.Dialer(nil).DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return err
 	}
 	return conn.Close()
 }
 
-// greet is reach.greet. It asks for a file that does not exist: any answer will do.
-func (m *Mirror) greet(ctx context.Context, addr string) error {
-	ctx, watch := contentstore.WatchStall(ctx, m.cfg.Swarm.Patience)
+// pingNode sends a small request to a node, to test whether it answers. It asks for a file that does not exist, because any
+// answer will do.
+func (f *Fetcher) pingNode(ctx context.Context, addr string) error {
+	ctx, watch := contentstore.WatchStall(ctx, f.cfg.Swarm.Patience)
 	defer watch.Stop()
-	return m.node(addr).Do(ctx, http.MethodGet, contentstore.PathContents+"/0/complete", nil, nil)
+	return f.node(addr).Do(ctx, http.MethodGet, contentstore.PathContents+"/0/complete", nil, nil)
 }
 
 // usableNodes returns the IDs and addresses of the nodes of the region that are not silent, the best first.
-func (m *Mirror) usableNodes() iter.Seq2[string, string] {
+func (f *Fetcher) usableNodes() iter.Seq2[string, string] {
 	return func(yield func(id, addr string) bool) {
-		for _, n := range m.cfg.Nodes.Sources() {
-			if m.reach.silentSince(n.Addr).IsZero() && !yield(n.ID, n.Addr) {
+		for _, n := range f.cfg.Nodes.Sources() {
+			if f.reach.silentSince(n.Addr).IsZero() && !yield(n.ID, n.Addr) {
 				return
 			}
 		}
 	}
 }
 
-// lostSince returns since when all nodes of the region are silent. It is zero if one is not, or if the region has none.
-func (m *Mirror) lostSince() (latest time.Time) {
-	for _, n := range m.cfg.Nodes.Sources() {
-		since := m.reach.silentSince(n.Addr)
+// nodesSilentSince returns since when all nodes of the region have been silent. It is zero if one of them answers, or if the
+// region has none.
+func (f *Fetcher) nodesSilentSince() (latest time.Time) {
+	for _, n := range f.cfg.Nodes.Sources() {
+		since := f.reach.silentSince(n.Addr)
 		if since.IsZero() {
 			return since
 		}
@@ -172,28 +178,29 @@ func (m *Mirror) lostSince() (latest time.Time) {
 	return latest
 }
 
-func (m *Mirror) lost() bool { return !m.lostSince().IsZero() }
+// allNodesSilent reports whether no node of the region answers, which mostly means that the link is lost.
+func (f *Fetcher) allNodesSilent() bool { return !f.nodesSilentSince().IsZero() }
 
 // checkLink sends a request to find out whether a node answers. It returns nil if one does, or if the region has none.
-func (m *Mirror) checkLink(ctx context.Context) error {
-	_, _, _ = m.checking.Do("", func() (any, error) {
-		for _, addr := range m.usableNodes() {
-			if !interrupted(m.greet(ctx, addr)) {
+func (f *Fetcher) checkLink(ctx context.Context) error {
+	_, _, _ = f.checking.Do("", func() (any, error) {
+		for _, addr := range f.usableNodes() {
+			if !interrupted(f.pingNode(ctx, addr)) {
 				break
 			}
 		}
 		return struct{}{}, nil
 	})
-	if m.lost() {
-		return m.errNoNode()
+	if f.allNodesSilent() {
+		return f.errNoNode()
 	}
 	return nil
 }
 
-// errNoNode returns the error of a request for which usableNodes has no node.
-func (m *Mirror) errNoNode() error {
-	if len(m.cfg.Nodes.Sources()) == 0 {
-		return api.Errorf(api.CodeUnavailable, "no node of region %s is known", m.cfg.Region)
+// errNoNode returns the error for a request that no node can take, because none is known or all are silent.
+func (f *Fetcher) errNoNode() error {
+	if len(f.cfg.Nodes.Sources()) == 0 {
+		return api.Errorf(api.CodeUnavailable, "no node of region %s is known", f.cfg.Region)
 	}
-	return api.Errorf(api.CodeUnavailable, "%v in region %s", contentstore.ErrNoLink, m.cfg.Region)
+	return api.Errorf(api.CodeUnavailable, "%v in region %s", contentstore.ErrNoLink, f.cfg.Region)
 }

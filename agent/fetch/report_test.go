@@ -10,15 +10,16 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/meter"
 )
 
 func TestNewCountsAreReportedAfterARest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m, sent := &Mirror{log: hclog.NewNullLogger()}, make(chan api.MirrorUsage, 10)
-		go m.report(t.Context(), func(_ context.Context, u api.MirrorUsage) error { sent <- u; return nil })
+		f, sent := &Fetcher{log: hclog.NewNullLogger()}, make(chan api.MirrorUsage, 10)
+		go f.reportUsage(t.Context(), func(_ context.Context, u api.MirrorUsage) error { sent <- u; return nil })
 		time.Sleep(time.Hour)
 		for range 3 {
-			m.count(api.MirrorUsage{Saved: 1})
+			f.count(meter.Packages, api.MirrorUsage{Saved: 1})
 			time.Sleep(time.Second)
 		}
 		time.Sleep(reportInterval)

@@ -19,28 +19,28 @@ import (
 	"redflag/internal/sources/repomd"
 )
 
-// fromRepository passes a file from the machine's own repository to a local program. The mirror does not keep
-// it: the repository has granted it to this machine, and not to its neighbours.
-func (m *Mirror) fromRepository(w http.ResponseWriter, r *http.Request) {
-	var f local.RepositoryFile
-	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequest)).Decode(&f)
-	from, ok := repomd.ParseAddress(f.BaseURL)
-	if err != nil || !ok || f.Size <= 0 {
+// fromRepository downloads a file from a repository for which this machine has its own credentials, and streams it to a local
+// program. The file is not cached, because the repository has granted it to this machine and not to its neighbours.
+func (f *Fetcher) fromRepository(w http.ResponseWriter, r *http.Request, d *download) {
+	var file local.RepositoryFile
+	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequest)).Decode(&file)
+	from, ok := repomd.ParseAddress(file.BaseURL)
+	if err != nil || !ok || file.Size <= 0 {
 		answer(w, nil, api.Errorf(api.CodeInvalid, "the request names no file of a repository")) // err may quote the secret
 		return
 	}
 	_, _ = io.Copy(io.Discard, r.Body) // only then does the server notice a caller that has gone
 	w.Header().Set("Trailer", local.TrailerError+", "+local.TrailerCode)
 	var received atomic.Int64
-	d := link.Download{
-		Name:     m.cfg.ID + " " + f.URL, // the site pays for each machine
-		Priority: m.priority(meter.Packages), Missing: func() int64 { return max(0, f.Size-received.Load()) },
+	cost := link.Download{
+		Name:     f.cfg.ID + " " + file.URL, // the site pays for each machine
+		Priority: f.priority(meter.Packages), Missing: func() int64 { return max(0, file.Size-received.Load()) },
 	}
-	err = m.withTicket(m.cfg.Meter.WithPurpose(r.Context(), meter.Packages), meter.Packages, d, func(ctx context.Context) error {
-		body := outbound.NewReader(ctx, 0, f.Size, func(ctx context.Context, at int64) (*http.Response, error) {
+	err = f.withinDataCap(f.cfg.Meter.WithPurpose(r.Context(), meter.Packages), nil, meter.Packages, cost, func(ctx context.Context) error {
+		body := outbound.NewReader(ctx, 0, file.Size, func(ctx context.Context, at int64) (*http.Response, error) {
 			for {
-				resp, err := m.openInRepository(ctx, from, f.URL, at)
-				if _, unreached := errors.AsType[*url.Error](err); !unreached || !m.outlastOutage(ctx) {
+				resp, err := f.openInRepository(ctx, from, file.URL, at)
+				if _, unreached := errors.AsType[*url.Error](err); !unreached || !f.waitIfLinkLost(ctx, d) {
 					return resp, err
 				}
 			}
@@ -61,22 +61,24 @@ func (m *Mirror) fromRepository(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set(local.TrailerCode, string(code))
 		return
 	}
-	m.cfg.Meter.Got(f.Size)
-	m.fromRepositories.Add(f.Size)
+	f.cfg.Meter.Got(file.Size)
+	f.countUpstream(meter.Packages, file.Size)
 }
 
-func (m *Mirror) openInRepository(ctx context.Context, from repomd.Address, file string, at int64) (*http.Response, error) {
+// openInRepository requests a file of a repository from an offset on, with the repository's credentials.
+func (f *Fetcher) openInRepository(ctx context.Context, from repomd.Address, file string, at int64) (*http.Response, error) {
 	req, err := from.Request(ctx, file)
 	if err != nil {
 		return nil, err
 	}
-	return m.openAt(req, at, from.String())
+	return f.openAt(req, at, from.String())
 }
 
-// openAt sends the request for a file from an offset on. server names its receiver in errors.
-func (m *Mirror) openAt(req *http.Request, at int64, server string) (*http.Response, error) {
+// openAt sends the request for a file from an offset on, and turns a refusal into an *api.Error. server is the name to use in
+// that error.
+func (f *Fetcher) openAt(req *http.Request, at int64, server string) (*http.Response, error) {
 	outbound.SetRange(req, at)
-	resp, err := m.origins.Do(req)
+	resp, err := f.origins.Do(req)
 	if err != nil || resp.StatusCode == http.StatusOK || resp.StatusCode == http.StatusPartialContent {
 		return resp, err
 	}

@@ -49,13 +49,15 @@ func TestFileOfARepositoryIsBilledAndNeedsRoom(t *testing.T) {
 	})
 	allowance.Answered(allowance.Report(), &api.Allowance{Limit: 1e6, Left: 3 * size / 2, Share: 3 * size / 2})
 	allowance.Unanswered()
-	m := &Mirror{cfg: Config{Meter: counts, Link: allowance}, log: log}
-	m.origins = &http.Client{Transport: swarm.New(swarm.Config{Meter: counts, Nodes: &nodes.Client{}, Limits: swarm.NewLimits(swarm.LimitsConfig{Logger: log})}).OriginTransport()}
+	f := &Fetcher{cfg: Config{Meter: counts, Link: allowance}, log: log}
+	job := f.Begin(api.Command{}, api.Transfer{}, log)
+	job.SetTerms(Terms{Priority: link.Normal, Packages: true, CountsBytes: true})
+	f.origins = &http.Client{Transport: swarm.New(swarm.Config{Meter: counts, Nodes: &nodes.Client{}, Limits: swarm.NewLimits(swarm.LimitsConfig{Logger: log})}).OriginTransport()}
 	t.Chdir(t.TempDir()) // on macOS, the whole path would be too long for a socket
 	const socket = "s"
 	ln, err := net.Listen("unix", socket)
 	require.NoError(t, err)
-	srv := &httptest.Server{Listener: ln, Config: &http.Server{Handler: http.HandlerFunc(m.fromRepository)}}
+	srv := &httptest.Server{Listener: ln, Config: &http.Server{Handler: f.routes(false)}}
 	srv.Start()
 	defer srv.Close()
 	path := filepath.Join(t.TempDir(), "curl.rpm")
@@ -67,7 +69,7 @@ func TestFileOfARepositoryIsBilledAndNeedsRoom(t *testing.T) {
 	got, _ := os.ReadFile(path)
 	require.True(t, bytes.Equal(content, got))
 	require.InEpsilon(t, size, counts.Read().Bytes[meter.Packages][meter.Down], 0.1, "the download has continued")
-	require.EqualValues(t, size, m.Transfer().Total)
+	require.EqualValues(t, size, job.Transfer().Total)
 
 	require.True(t, local.IsHeld(get(token, "/curl.rpm", size)))
 	require.EqualValues(t, 2, requests.Load())

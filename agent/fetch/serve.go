@@ -46,74 +46,82 @@ func CommandSocket(dataDir string) string {
 }
 
 // Run serves package managers on the local sockets until ctx ends.
-func (m *Mirror) Run(ctx context.Context) error {
-	go m.store.Run(ctx)
-	go m.keepImports(ctx)
-	go m.report(ctx, m.sendUsage)
-	routes := m.routes()
-	forCommands := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		routes.ServeHTTP(w, r.WithContext(m.ForCommand(r.Context(), meter.Packages, nil)))
-	})
+func (f *Fetcher) Run(ctx context.Context) error {
+	go f.store.Run(ctx)
+	go f.keepImports(ctx)
+	go f.reportUsage(ctx, f.sendUsage)
 	var servers sync.WaitGroup
-	servers.Go(func() { m.serve(ctx, m.forCommands, forCommands) })
-	servers.Go(func() { m.serve(ctx, m.listen(ctx, Socket(m.cfg.DataDir)), routes) })
+	servers.Go(func() { f.serve(ctx, f.forCommands, f.routes(true)) })
+	servers.Go(func() { f.serve(ctx, f.listen(ctx, Socket(f.cfg.DataDir)), f.routes(false)) })
 	servers.Wait()
 	<-ctx.Done()
 	return nil
 }
 
-func (m *Mirror) routes() http.Handler {
+// localDownload returns the download for a package manager's request. forCommand says that the request has come through
+// CommandSocket, and not from a person.
+func localDownload(forCommand bool, file File) *download {
+	if forCommand {
+		return commandDownload(meter.Packages, file)
+	}
+	return &download{purpose: file.purpose()}
+}
+
+// routes returns the handler of a local socket. forCommand says that only the agent's own commands use that socket.
+func (f *Fetcher) routes(forCommand bool) http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("POST "+contentstore.PathContents, m.request)
-	mux.HandleFunc("GET "+contentstore.PathContents+"/{sha256}", m.data)
-	mux.HandleFunc("PUT "+contentstore.PathContents+"/{sha256}", m.take)
-	mux.HandleFunc("POST "+local.PathLinkIn, withBody(m.linkIn))
-	mux.HandleFunc("POST "+local.PathLinkOut, withBody(m.linkOut))
-	mux.HandleFunc("POST "+local.PathOrigin, withBody(acrossOutages(m, m.currentIndex)))
-	mux.HandleFunc("POST "+deltaproto.PathIndex, withBody(acrossOutages(m, m.indexPatch)))
-	mux.HandleFunc("GET "+local.PathLimit, func(w http.ResponseWriter, _ *http.Request) { answer(w, m.cfg.Limits.Download(), nil) })
+	mux.HandleFunc("POST "+contentstore.PathContents, func(w http.ResponseWriter, r *http.Request) { f.requestContent(w, r, forCommand) })
+	mux.HandleFunc("GET "+contentstore.PathContents+"/{sha256}", f.sendContent)
+	mux.HandleFunc("PUT "+contentstore.PathContents+"/{sha256}", f.storeUpload)
+	mux.HandleFunc("POST "+local.PathLinkIn, withBody(f.linkIn))
+	mux.HandleFunc("POST "+local.PathLinkOut, withBody(f.linkOut))
+	mux.HandleFunc("POST "+local.PathOrigin, withBody(retryAfterOutages(f, forCommand, f.currentIndex)))
+	mux.HandleFunc("POST "+deltaproto.PathIndex, withBody(retryAfterOutages(f, forCommand, f.indexPatch)))
+	mux.HandleFunc("GET "+local.PathLimit, func(w http.ResponseWriter, _ *http.Request) { answer(w, f.cfg.Limits.Download(), nil) })
 	mux.HandleFunc("GET "+local.PathDeltas, func(w http.ResponseWriter, _ *http.Request) {
-		answer(w, m.Pays(1<<20, deltaproto.ExpectedSaving(1<<20), true) == nil, nil)
+		answer(w, f.checkDeltaPaysOff(1<<20, deltaproto.ExpectedSaving(1<<20), true) == nil, nil)
 	})
-	mux.HandleFunc("POST "+local.PathLimit, m.slow)
-	mux.HandleFunc("POST "+local.PathRepository, m.fromRepository)
-	mux.HandleFunc("POST "+local.PathFetched, withBody(m.countFetched))
-	m.importRoutes(mux)
+	mux.HandleFunc("POST "+local.PathLimit, f.limitRate)
+	mux.HandleFunc("POST "+local.PathRepository, func(w http.ResponseWriter, r *http.Request) {
+		f.fromRepository(w, r, localDownload(forCommand, File{}))
+	})
+	mux.HandleFunc("POST "+local.PathFetched, withBody(f.countFetched))
+	f.importRoutes(mux)
 	return mux
 }
 
 // listen opens a socket, or returns nil. Without the socket, package managers fetch by themselves, so a failure is
 // logged and does not stop the agent.
-func (m *Mirror) listen(ctx context.Context, path string) net.Listener {
+func (f *Fetcher) listen(ctx context.Context, path string) net.Listener {
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) { // left by a crash; the agent holds the lock of the directory
-		m.log.Warn("old socket not removed", telemetry.KeyError, err)
+		f.log.Warn("old socket not removed", telemetry.KeyError, err)
 	}
-	ln, err := sockets.Listen(ctx, m.cfg.Sockets, &net.ListenConfig{}, "unix", path)
+	ln, err := sockets.Listen(ctx, f.cfg.Sockets, &net.ListenConfig{}, "unix", path)
 	if err != nil {
-		m.log.Warn("package managers are not served: socket not opened", "path", path, telemetry.KeyError, err)
+		f.log.Warn("package managers are not served: socket not opened", "path", path, telemetry.KeyError, err)
 		return nil
 	}
 	return ln
 }
 
 // serve answers on a socket, if it is open, until ctx ends.
-func (m *Mirror) serve(ctx context.Context, ln net.Listener, routes http.Handler) {
+func (f *Fetcher) serve(ctx context.Context, ln net.Listener, routes http.Handler) {
 	if ln == nil {
 		return
 	}
 	srv := &http.Server{
 		Handler: routes, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: time.Minute,
-		ErrorLog: m.log.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
+		ErrorLog: f.log.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
 	}
 	stop := context.AfterFunc(ctx, func() { _ = srv.Close() })
 	defer stop()
 	if err := srv.Serve(ln); !errors.Is(err, http.ErrServerClosed) {
-		m.log.Warn("package managers are no longer served", telemetry.KeyError, err)
+		f.log.Warn("package managers are no longer served", telemetry.KeyError, err)
 	}
 }
 
-// request makes content available to a local package manager.
-func (m *Mirror) request(w http.ResponseWriter, r *http.Request) {
+// requestContent handles a package manager's request for a file. It starts or joins the download, and answers with its state.
+func (f *Fetcher) requestContent(w http.ResponseWriter, r *http.Request, forCommand bool) {
 	var c local.Request
 	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequest)).Decode(&c)
 	if err == nil {
@@ -128,37 +136,35 @@ func (m *Mirror) request(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	ctx := api.WithCorrelation(r.Context(), api.CorrelationFromHeader(r.Header))
-	if c.List != nil {
-		ctx = context.WithValue(ctx, hintKey{}, hint{list: c.List})
-	}
-	errandOf(ctx).origin.Store(m.webOrigin(c))
-	state, err := m.obtain(withInstalled(ctx, c), c.Content)
+	file := requestedFile(c)
+	file.Origin = f.webOrigin(c)
+	state, err := f.startOrJoin(ctx, localDownload(forCommand, file), file)
 	if err != nil && r.Context().Err() == nil && c.List == nil && !errors.Is(err, contentstore.ErrHeld) {
-		m.count(api.MirrorUsage{Refused: 1})
+		f.count(meter.Packages, api.MirrorUsage{Refused: 1})
 	}
 	answer(w, state, err)
 }
 
-// slow applies a package manager's download limit for as long as its request stays open.
-func (m *Mirror) slow(w http.ResponseWriter, r *http.Request) {
+// limitRate lowers the machine's download rate limit to that of a package manager, for as long as its request stays open.
+func (f *Fetcher) limitRate(w http.ResponseWriter, r *http.Request) {
 	bits, err := strconv.ParseInt(r.URL.Query().Get("bits"), 10, 64)
 	if err != nil || bits <= 0 {
 		answer(w, nil, api.Errorf(api.CodeInvalid, "the limit is not a number of bits per second"))
 		return
 	}
-	release := m.cfg.Limits.Slow(api.Rate(bits))
+	release := f.cfg.Limits.Slow(api.Rate(bits))
 	defer release()
 	if http.NewResponseController(w).Flush() == nil {
 		<-r.Context().Done()
 	}
 }
 
-// data sends content to a local package manager. The sender verifies it while it reads, and
-// breaks the connection before the end if the content is damaged.
-func (m *Mirror) data(w http.ResponseWriter, r *http.Request) {
+// sendContent sends a cached file to a package manager or a neighbour. It verifies the file while it reads, and breaks the
+// connection before the end if the file is damaged.
+func (f *Fetcher) sendContent(w http.ResponseWriter, r *http.Request) {
 	sum := r.PathValue("sha256")
-	item, _ := m.store.Get(sum)
-	content, err := m.store.Read(sum)
+	item, _ := f.store.Get(sum)
+	content, err := f.store.Read(sum)
 	if err != nil {
 		answer(w, nil, api.Errorf(api.CodeNotFound, "content %.64q is not here: %v", sum, err))
 		return
@@ -171,15 +177,15 @@ func (m *Mirror) data(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// withBody returns a handler that answers a small request in JSON with the result of f.
-func withBody[In, Out any](f func(context.Context, In) (Out, error)) http.HandlerFunc {
+// withBody returns a handler that answers a small request in JSON with the result of handle.
+func withBody[In, Out any](handle func(context.Context, In) (Out, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var in In
 		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequest)).Decode(&in); err != nil {
 			answer(w, nil, api.Errorf(api.CodeInvalid, "%v", err))
 			return
 		}
-		out, err := f(r.Context(), in)
+		out, err := handle(r.Context(), in)
 		answer(w, out, err)
 	}
 }
@@ -200,7 +206,8 @@ func answer(w http.ResponseWriter, value any, err error) {
 	}
 	b, err := json.Marshal(value)
 	if err != nil {
-		status, b = http.StatusInternalServerError, fmt.Appendf(nil, `{"code":%q}`, api.CodeInternal)
+		status = http.StatusInternalServerError
+		b = fmt.Appendf(nil, `{"code":%q}`, api.CodeInternal)
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)

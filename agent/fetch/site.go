@@ -2,7 +2,6 @@ package fetch
 
 import (
 	"context"
-	"errors"
 	"io"
 	"net/url"
 	"sync"
@@ -10,7 +9,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/backoff"
-	"redflag/internal/deltas/deltaproto"
+	"redflag/internal/meter"
 	"redflag/internal/telemetry"
 	"redflag/p2p/contentstore"
 	"redflag/p2p/plan"
@@ -21,7 +20,7 @@ import (
 // offer if a neighbour with a higher rank offers too, and begins only when no other offer is open. A machine without
 // a base says in the same way that it asks for a large file, and withdraws that for any offer.
 
-// role is the part of a machine in the rebuild of a file.
+// role is what a machine tells its neighbours that it does about a file.
 type role string
 
 const (
@@ -46,89 +45,35 @@ const (
 	siteTimePerMB = 10 * time.Second
 )
 
-// inSite gets content without a download of the whole file by this machine: from a neighbour, or as a delta.
-// from is "" if it has not. An error means that the delta does not fit into the allowance, or that the link is lost.
-func (m *Mirror) inSite(ctx context.Context, c api.Content, b *base, p *contentstore.Progress) (from string, _ error) {
-	if m.FromStick(ctx, c, m.adding(ctx, c, p)) {
-		m.count(api.MirrorUsage{Contents: 1, FromPeers: c.Size})
-		return "stick", nil
-	}
-	if m.atNode(ctx, c) {
-		return "", nil
-	}
-	return m.rebuiltInSite(ctx, c, m.bestBase(ctx, c, b), b, p)
+// recordNoDelta logs and counts why a file is downloaded whole instead of as a delta.
+func (f *Fetcher) recordNoDelta(ctx context.Context, c api.Content, why error) {
+	telemetry.For(ctx, f.log).Info(telemetry.MessageWholeFile, "name", contentstore.ItemOf(c).Name, telemetry.KeyError, why)
+	f.count(meter.OfContent(c.Restricted()), api.MirrorUsage{NoDelta: NoDelta(why)})
 }
 
-// rebuiltInSite is inSite for content that no stick has. own is the base to try if b is another one, and gives no delta.
-func (m *Mirror) rebuiltInSite(ctx context.Context, c api.Content, b, own *base, p *contentstore.Progress) (from string, _ error) {
-	var whyWhole error
-	if c.Size < deltaproto.LeastSize {
-		b = nil
-	} else if b != nil {
-		whyWhole = m.mayRebuild(c, b)
-	}
-	able := b != nil && whyWhole == nil
-	s := m.elect(ctx, c, able, m.adding(ctx, c, p))
-	if s.role == roleLends {
-		m.count(api.MirrorUsage{Contents: 1, FromPeers: c.Size})
-		return s.holder, nil
-	}
-	if s.holder != "" {
-		if from = m.fromNeighbour(ctx, c, s, p); from != "" || c.Size > api.SmallContent {
-			return from, nil // the swarm has large content
-		}
-	}
-	if able {
-		whyWhole = m.rebuild(ctx, c, b, p)
-		if whyWhole != nil && !errors.Is(whyWhole, contentstore.ErrHeld) && own != nil && own != b && m.mayRebuild(c, own) == nil {
-			whyWhole = m.rebuild(ctx, c, own, p)
-		}
-		if m.roles.Delete(c.SHA256); whyWhole == nil {
-			return "delta", nil
-		}
-		if errors.Is(whyWhole, contentstore.ErrHeld) || interrupted(whyWhole) && m.lost() {
-			return "", whyWhole
-		}
-		if m.makeWay(ctx, s, whyWhole) {
-			if from, _ = m.rebuiltInSite(ctx, c, nil, nil, p); from != "" {
-				return from, nil
-			}
-		}
-	}
-	if whyWhole != nil && ctx.Err() == nil {
-		m.noDelta(ctx, c, whyWhole)
-	}
-	if s.holder != "" {
-		return "", nil
-	}
-	return m.fromNeighbour(ctx, c, s, p), nil
+// electRebuilder agrees with the neighbours on which machine rebuilds a file from a delta. able says whether this machine
+// could. If a neighbour is chosen, electRebuilder waits for it, and passes its copy to take, which must verify it. The returned
+// survey has the role roleLends only if take has succeeded. If the survey has no holder, this machine now has the role
+// roleRebuilds if it is able, and else may have roleAsks. The caller must delete that role.
+func (f *Fetcher) electRebuilder(ctx context.Context, d *download, c api.Content, able bool, take func(io.Reader) error) survey {
+	return f.electBy(ctx, d, f.survey, c, able, take)
 }
 
-// noDelta logs and counts why content is fetched whole.
-func (m *Mirror) noDelta(ctx context.Context, c api.Content, why error) {
-	telemetry.For(ctx, m.log).Info(telemetry.MessageWholeFile, "name", contentstore.ItemOf(c).Name, telemetry.KeyError, why)
-	m.count(api.MirrorUsage{NoDelta: NoDelta(why)})
-}
-
-// elect waits while a neighbour rebuilds content, and passes what one lends to take, which must verify it. It returns
-// the last survey, which has the role roleLends only if take has succeeded. If that has no holder, this machine
-// has the role roleRebuilds if it is able, and else may have roleAsks. The caller must delete the role.
-func (m *Mirror) elect(ctx context.Context, c api.Content, able bool, take func(io.Reader) error) survey {
-	return m.electBy(ctx, m.survey, c, able, take)
-}
-
-// electBy is elect with another kind of survey.
-func (m *Mirror) electBy(ctx context.Context, ask func(context.Context, api.Content, []string) survey, c api.Content, able bool, take func(io.Reader) error) (s survey) {
+// electBy runs the election of electRebuilder, with ask as the way to survey the neighbours. It repeats the survey until this
+// machine is chosen, a neighbour has provided the file, or no neighbour is going to.
+func (f *Fetcher) electBy(ctx context.Context, d *download, ask func(context.Context, api.Content, []string) survey, c api.Content, able bool, take func(io.Reader) error) (s survey) {
 	var skip []string
-	offers, offersEnd := able, time.Now().Add(offerTime)
+	offers := able
+	offersEnd := time.Now().Add(offerTime)
 	within := func() time.Time { return time.Now().Add(siteTime + siteTimePerMB*time.Duration(c.Size>>20)) }
-	waitEnds, copyEnds := within(), sync.OnceValue(within)
+	waitEnds := within()
+	copyEnds := sync.OnceValue(within)
 	mustAsk := !able && c.Size > api.SmallContent // small content has a keeper
 	for asks := mustAsk; ctx.Err() == nil; asks = mustAsk && len(s.offering) == 0 {
 		if offers {
-			m.roles.Store(c.SHA256, roleOffers)
+			f.roles.Store(c.SHA256, roleOffers)
 		} else if asks {
-			m.roles.Store(c.SHA256, roleAsks)
+			f.roles.Store(c.SHA256, roleAsks)
 		}
 		s = ask(ctx, c, skip)
 		settled := s.holder == "" && (len(s.offering) == 0 && (!able || !s.asking) || time.Now().After(offersEnd))
@@ -136,11 +81,12 @@ func (m *Mirror) electBy(ctx context.Context, ask func(context.Context, api.Cont
 			return s
 		}
 		if settled && offers {
-			m.roles.Store(c.SHA256, roleRebuilds)
+			f.roles.Store(c.SHA256, roleRebuilds)
 			return s
 		}
-		if offers = able && s.holder == "" && (settled || plan.Keeper(c.SHA256, append(s.offering, m.cfg.ID)) == m.cfg.ID); !offers {
-			m.roles.Delete(c.SHA256)
+		offers = able && s.holder == "" && (settled || plan.Keeper(c.SHA256, append(s.offering, f.cfg.ID)) == f.cfg.ID)
+		if !offers {
+			f.roles.Delete(c.SHA256)
 		}
 		switch {
 		case s.holder != "" && s.role == "":
@@ -148,30 +94,30 @@ func (m *Mirror) electBy(ctx context.Context, ask func(context.Context, api.Cont
 		case s.holder == "":
 			backoff.Sleep(ctx, offerPause)
 		case s.role == roleRebuilds && time.Now().Before(waitEnds):
-			waitEnds = m.awaitRebuild(ctx, s.addrs[s.holder], c, waitEnds)
+			waitEnds = f.awaitRebuild(ctx, d, s.addrs[s.holder], c, waitEnds)
 			offersEnd = time.Now().Add(offerTime)
-		case s.role == roleLends && m.copyFrom(ctx, s, c, copyEnds(), take) == nil:
+		case s.role == roleLends && f.copyFrom(ctx, d, s, c, copyEnds(), take) == nil:
 			return s
 		default:
 			skip = append(skip, s.holder)
 		}
 	}
-	m.roles.Delete(c.SHA256)
+	f.roles.Delete(c.SHA256)
 	return survey{}
 }
 
 // leastAdvance is the progress in bytes for which a neighbour gets another siteTime.
 const leastAdvance = 1 << 20
 
-// awaitRebuild returns when a neighbour no longer rebuilds content, or at a time. It puts that time off while the
-// neighbour's download advances or the link is lost, and returns it.
-func (m *Mirror) awaitRebuild(ctx context.Context, addr string, c api.Content, until time.Time) time.Time {
+// awaitRebuild waits until a neighbour has stopped rebuilding a file, or until a deadline. It extends the deadline while the
+// neighbour's download advances or the link is lost, and returns the last deadline.
+func (f *Fetcher) awaitRebuild(ctx context.Context, d *download, addr string, c api.Content, until time.Time) time.Time {
 	var credited int64
 	heard := time.Now()
 	for began := time.Now(); ctx.Err() == nil; {
 		backoff.Sleep(ctx, min(offerPause+time.Since(began)/10, rebuildPause))
-		h, err := m.ask(ctx, addr, c)
-		if err != nil && m.paused(addr) && time.Since(heard) < rebuildSilence {
+		h, err := f.askAboutFile(ctx, addr, c)
+		if err != nil && f.isSkipped(addr) && time.Since(heard) < rebuildSilence {
 			continue
 		}
 		if err != nil || h.Role != roleRebuilds {
@@ -182,7 +128,7 @@ func (m *Mirror) awaitRebuild(ctx context.Context, addr string, c api.Content, u
 			continue
 		}
 		done := min(h.Done, c.Size)
-		if (done < credited+leastAdvance || !m.Patient(ctx)) && !m.outlastOutage(ctx) {
+		if (done < credited+leastAdvance || !f.mayWait(d)) && !f.waitIfLinkLost(ctx, d) {
 			break
 		}
 		credited = max(credited, done)
@@ -191,27 +137,28 @@ func (m *Mirror) awaitRebuild(ctx context.Context, addr string, c api.Content, u
 	return until
 }
 
-// copyFrom passes the file that the holder of a survey lends to take, and gives up at a time.
-func (m *Mirror) copyFrom(ctx context.Context, s survey, c api.Content, until time.Time, take func(io.Reader) error) error {
+// copyFrom downloads a file from the neighbour that a survey has found, and passes it to take. It gives up at a deadline.
+func (f *Fetcher) copyFrom(ctx context.Context, d *download, s survey, c api.Content, until time.Time, take func(io.Reader) error) error {
 	ctx, end := context.WithDeadline(ctx, until)
 	defer end()
 	path := contentstore.PathContents + "/" + c.SHA256
 	if c.Restricted() {
 		// Without a node there is no proof. The neighbour then lends only what the registry gives to everybody.
-		if infoHash, err := m.infoHashOf(ctx, c); err == nil {
+		if infoHash, err := f.infoHashOf(ctx, d, c); err == nil {
 			path += "?" + url.Values{paramProof: {proofFor(s.holder, infoHash)}}.Encode()
 		}
 	}
-	return m.download(ctx, s.addrs[s.holder], path, c.Size, take)
+	return f.receiveFrom(ctx, s.addrs[s.holder], path, c.Size, take)
 }
 
-// download passes a file of a neighbour to take.
-func (m *Mirror) download(ctx context.Context, addr, path string, size int64, take func(io.Reader) error) error {
+// receiveFrom requests a file from a neighbour, and passes the response to take. It gives up if nothing arrives for
+// lendPatience.
+func (f *Fetcher) receiveFrom(ctx context.Context, addr, path string, size int64, take func(io.Reader) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	watch := time.AfterFunc(lendPatience, func() { cancel(contentstore.ErrStalled) })
 	defer watch.Stop()
-	return m.neighbour(addr).Download(ctx, path, func(body io.Reader, _ int64) error {
+	return f.neighbour(addr).Download(ctx, path, func(body io.Reader, _ int64) error {
 		return take(io.TeeReader(io.LimitReader(body, size+1), resets{watch}))
 	})
 }
@@ -219,7 +166,7 @@ func (m *Mirror) download(ctx context.Context, addr, path string, size int64, ta
 // lendPatience is how long a neighbour may send nothing of a large file, which it may have to read first.
 const lendPatience = time.Minute
 
-// resets is a writer that keeps a timer from firing.
+// resets is a writer that restarts a timeout at each write.
 type resets struct{ timer *time.Timer }
 
 // Write implements io.Writer.
@@ -228,34 +175,12 @@ func (r resets) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// infoHashOf returns the info hash of a layer, which a node tells only those who may have the layer.
-func (m *Mirror) infoHashOf(ctx context.Context, c api.Content) (string, error) {
+// infoHashOf asks a node for the info hash of a layer. A node tells it only to machines that may have the layer.
+func (f *Fetcher) infoHashOf(ctx context.Context, d *download, c api.Content) (string, error) {
 	var state api.ContentState
-	err := m.overLink(ctx, func(ctx context.Context) (err error) {
-		state, err = m.stateOf(ctx, contentstore.Request{Content: c, StateOnly: true})
+	err := f.retryOverLink(ctx, d, func(ctx context.Context) (err error) {
+		state, err = f.awaitFileAtNode(ctx, contentstore.Request{Content: c, StateOnly: true})
 		return err
 	})
 	return state.InfoHash, err
-}
-
-// Payloads has the payloads that a machine has rebuilt from deltas. No swarm has these, because a swarm
-// carries the compressed payload.
-type Payloads interface {
-	// Rebuilds reports whether the machine is getting a payload as a delta.
-	Rebuilds(sha256 string) bool
-	// HasRebuilt reports whether it has one, without reading it.
-	HasRebuilt(sha256 string) bool
-	// OpenRebuilt opens a payload. The caller closes it.
-	OpenRebuilt(sha256 string) (io.ReadCloser, error)
-}
-
-var errNotLent = errors.New("no neighbour has rebuilt the payload")
-
-// Borrow passes a payload that a neighbour has rebuilt to take, which must verify it. It waits for a
-// neighbour that is rebuilding it.
-func (m *Mirror) Borrow(ctx context.Context, payload api.Content, take func(io.Reader) error) error {
-	if m.elect(ctx, payload, false, take).role != roleLends {
-		return errNotLent
-	}
-	return nil
 }

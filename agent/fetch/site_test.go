@@ -44,10 +44,10 @@ func TestWaitForANeighbourThatRebuilds(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				began := time.Now()
 				neighbour := rebuilder{began.Add(c.silence), began.Add(rebuild)}
-				m := &Mirror{neighbours: &http.Client{Transport: neighbour}, silent: map[string]time.Time{}}
-				m.awaitRebuild(t.Context(), addr, api.Content{}, began.Add(siteTime))
+				f := &Fetcher{neighbours: &http.Client{Transport: neighbour}, silent: map[string]time.Time{}}
+				f.awaitRebuild(t.Context(), &download{}, addr, api.Content{}, began.Add(siteTime))
 				require.WithinDuration(t, began.Add(c.waits), time.Now(), neighbourWait)
-				require.Equal(t, c.skipped, m.paused(addr))
+				require.Equal(t, c.skipped, f.isSkipped(addr))
 			})
 		})
 	}

@@ -24,7 +24,7 @@ import (
 // pathBases is the route at which a machine tells neighbours its imported.Store.Bases.
 const pathBases = local.PathImports + "/bases"
 
-// knownBases remembers a list of bases for importersLife, or until the next import.
+// knownBases caches a list of the imported files that can be bases of deltas, for importersLife or until the next import.
 type knownBases struct {
 	mu      sync.Mutex
 	list    []imported.Base
@@ -32,31 +32,34 @@ type knownBases struct {
 	imports int64
 }
 
+// get returns the cached list. It calls read for a new one if the list is old, or if the number of imports has changed.
 func (k *knownBases) get(imports int64, read func() []imported.Base) []imported.Base {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.imports != imports || time.Since(k.at) > importersLife {
 		k.list = read()
-		k.at, k.imports = time.Now(), imports
+		k.at = time.Now()
+		k.imports = imports
 	}
 	return k.list
 }
 
-func (m *Mirror) ownBases() []imported.Base {
-	return m.importers.own.get(m.importers.count.Load(), m.imported.Bases)
+// ownBases returns the files that this machine has imported and that can be bases of deltas.
+func (f *Fetcher) ownBases() []imported.Base {
+	return f.importers.own.get(f.importers.count.Load(), f.imported.Bases)
 }
 
-// siteBases returns the bases of this machine and, as claims, those of its neighbours.
-func (m *Mirror) siteBases(ctx context.Context) []imported.Base {
-	if m.imported.Empty() && len(m.importers.list()) == 0 {
+// siteBases returns the imported files of the whole site that can be bases of deltas. What neighbours say is not verified here.
+func (f *Fetcher) siteBases(ctx context.Context) []imported.Base {
+	if f.imported.Empty() && len(f.importers.list()) == 0 {
 		return nil
 	}
-	return m.importers.site.get(m.importers.count.Load(), func() []imported.Base {
-		all := slices.Clone(m.ownBases())
-		for _, id := range m.importers.list() {
+	return f.importers.site.get(f.importers.count.Load(), func() []imported.Base {
+		all := slices.Clone(f.ownBases())
+		for _, id := range f.importers.list() {
 			var theirs []imported.Base
-			addr := m.cfg.Swarm.Neighbours(ctx)[id]
-			if addr != "" && !m.paused(addr) && m.askNeighbour(ctx, addr, http.MethodGet, pathBases, nil, &theirs) == nil {
+			addr := f.cfg.Swarm.Neighbours(ctx)[id]
+			if addr != "" && !f.isSkipped(addr) && f.askNeighbour(ctx, addr, http.MethodGet, pathBases, nil, &theirs) == nil {
 				all = append(all, theirs...)
 			}
 		}
@@ -64,29 +67,30 @@ func (m *Mirror) siteBases(ctx context.Context) []imported.Base {
 	})
 }
 
-// HasImports reports whether a machine of the site has imported files.
-func (m *Mirror) HasImports(ctx context.Context) bool {
-	if !m.imported.Empty() {
+// siteHasImports reports whether a machine of the site has imported files.
+func (f *Fetcher) siteHasImports(ctx context.Context) bool {
+	if !f.imported.Empty() {
 		return true
 	}
-	m.askForImports(ctx)
-	return len(m.importers.list()) > 0
+	f.askForImports(ctx)
+	return len(f.importers.list()) > 0
 }
 
-// bestBase returns a base for content among the site's imported files if one is likely to be better than own, and
-// otherwise own, which may be nil.
-func (m *Mirror) bestBase(ctx context.Context, c api.Content, own *base) *base {
-	b := importedPackage(m.siteBases(ctx), c, own)
+// bestBase chooses the base for a delta to the file c: a file from an imported USB stick if that is likely to be closer to c,
+// and otherwise own, the machine's own earlier version, which may be nil.
+func (f *Fetcher) bestBase(ctx context.Context, c api.Content, own *base) *base {
+	b := importedPackage(f.siteBases(ctx), c, own)
 	if c.Restricted() {
-		b = m.importedLayer(m.siteBases(ctx), c, own)
+		b = f.importedLayer(f.siteBases(ctx), c, own)
 	}
-	if b == nil || b.file.Validate() != nil || !m.stickHas(ctx, b.file) {
+	if b == nil || b.file.Validate() != nil || !f.stickHas(ctx, b.file) {
 		return own
 	}
 	return b
 }
 
-// importedPackage returns the newest imported version of a package, if that is newer than the installed one.
+// importedPackage returns the newest version of the package c among the imported files, as the base for a delta. It returns nil
+// if there is none that is newer than the installed version.
 func importedPackage(bases []imported.Base, c api.Content, own *base) (best *base) {
 	for _, b := range bases {
 		p := b.Package
@@ -102,7 +106,7 @@ func importedPackage(bases []imported.Base, c api.Content, own *base) (best *bas
 	return best
 }
 
-// isFileOf reports whether content has the usual file name of a version of a package.
+// isFileOf reports whether the file name of c is that of a version of the package p.
 func isFileOf(c api.Content, p pkgbase.Package) bool {
 	pattern := p.Name + "_*_" + p.Arch + ".deb"
 	if p.RPM {
@@ -112,9 +116,9 @@ func isFileOf(c api.Content, p pkgbase.Package) bool {
 	return matches
 }
 
-// importedLayer returns the layer that content most likely replaces, among the imported images. One that the machine
-// knows counts only if it has no other base.
-func (m *Mirror) importedLayer(bases []imported.Base, c api.Content, own *base) *base {
+// importedLayer returns the layer among the imported images that the layer c most likely replaces, or nil. An image that this
+// machine has already pulled counts only if its own base is no longer cached.
+func (f *Fetcher) importedLayer(bases []imported.Base, c api.Content, own *base) *base {
 	object, ok := api.ImageOrigin(c.Origins[0])
 	if !ok || own == nil {
 		return nil
@@ -123,7 +127,7 @@ func (m *Mirror) importedLayer(bases []imported.Base, c api.Content, own *base) 
 	var images [][]api.Content
 	for _, b := range bases {
 		pulled := slices.ContainsFunc(own.images, func(image []api.Content) bool { return slices.EqualFunc(image, b.Layers, same) })
-		if !pulled || !m.Has(own.file) {
+		if !pulled || !f.Has(own.file) {
 			images = append(images, b.Layers)
 		}
 	}
@@ -140,14 +144,15 @@ func (m *Mirror) importedLayer(bases []imported.Base, c api.Content, own *base) 
 	return nil
 }
 
-// takeBase copies a base from the site's imported files into the store. For a package it returns the name by which nodes know it.
-func (m *Mirror) takeBase(ctx context.Context, b *base) (name *pkgbase.Name, err error) {
-	if !m.Has(b.file) && !m.FromStick(ctx, b.file, func(r io.Reader) error { return m.Add(ctx, b.file, r) }) {
+// cacheImportedBase copies the base of a delta from the site's imported files into the cache. For a package it returns the name
+// by which nodes know it.
+func (f *Fetcher) cacheImportedBase(ctx context.Context, b *base) (name *pkgbase.Name, err error) {
+	if !f.Has(b.file) && !f.copyFromStick(ctx, b.file, func(r io.Reader) error { return f.Add(ctx, b.file, r) }) {
 		return nil, ErrBaseChanged
 	}
 	if b.archive != nil {
 		name = &pkgbase.Name{Package: *b.archive}
-		err = m.store.Section(b.file.SHA256, func(file *io.SectionReader) (err error) {
+		err = f.store.Section(b.file.SHA256, func(file *io.SectionReader) (err error) {
 			name.List, err = pkgbase.ListOf(ctx, file)
 			return err
 		})
@@ -155,12 +160,13 @@ func (m *Mirror) takeBase(ctx context.Context, b *base) (name *pkgbase.Name, err
 	return name, err
 }
 
-// withFileAsBase calls use with a file of the store or, if name is not nil, with the files of that package.
-func (m *Mirror) withFileAsBase(ctx context.Context, file *io.SectionReader, name *pkgbase.Name, use func(rebuild.Base) error) error {
+// withFileAsBase calls use with the base of a delta. That is the file itself or, if name is not nil, the unpacked files of the
+// package in it.
+func (f *Fetcher) withFileAsBase(ctx context.Context, file *io.SectionReader, name *pkgbase.Name, use func(rebuild.Base) error) error {
 	if name == nil {
 		return use(rebuild.File(file))
 	}
-	archive, err := pkgbase.Unpack(ctx, file, m.baseScratch())
+	archive, err := pkgbase.Unpack(ctx, file, f.baseScratch())
 	if err != nil {
 		return err
 	}
@@ -169,4 +175,4 @@ func (m *Mirror) withFileAsBase(ctx context.Context, file *io.SectionReader, nam
 }
 
 // baseScratch returns the path of the file into which a package is unpacked as a base.
-func (m *Mirror) baseScratch() string { return m.scratch() + ".base" }
+func (f *Fetcher) baseScratch() string { return f.scratchPath() + ".base" }

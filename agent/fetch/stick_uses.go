@@ -24,21 +24,22 @@ const (
 	maxStatus = 600
 )
 
-// endImport makes the site's commands look at the imported files, and says what they do with the versions of the stick.
-func (m *Mirror) endImport(ctx context.Context, carried local.Carried) (local.Imported, error) {
-	m.noteImport()
-	m.ownBases() // neighbours would not wait for the first reading
-	done := local.Imported{Neighbours: m.tellOfImports(ctx)}
+// endImport finishes the import of a USB stick. It wakes the downloads of this machine and its neighbours, and reports what the
+// machines do with each version on the stick.
+func (f *Fetcher) endImport(ctx context.Context, carried local.Carried) (local.Imported, error) {
+	f.noteImport()
+	f.ownBases() // neighbours would not wait for the first reading
+	done := local.Imported{Neighbours: f.tellOfImports(ctx)}
 	if len(carried.Versions) == 0 {
 		return done, nil
 	}
 	backoff.Sleep(ctx, settleTime)
-	statuses, _ := m.ownUses(ctx, carried) // it does not fail
+	statuses, _ := f.ownUses(ctx, carried) // it does not fail
 	if slices.Contains(statuses, "") {
-		m.addUsesOfNeighbours(ctx, carried, statuses)
+		f.addUsesOfNeighbours(ctx, carried, statuses)
 	}
 	unasked := local.Unasked + " yet; the files are used when one arrives"
-	if m.pollsFail() {
+	if f.pollsFail() {
 		unasked = local.Unasked + ", and none can arrive until the link is back; the files are used then"
 	}
 	for i, v := range carried.Versions {
@@ -48,29 +49,28 @@ func (m *Mirror) endImport(ctx context.Context, carried local.Carried) (local.Im
 	return done, nil
 }
 
-// ownUses returns Commands.UseOf for each version.
-func (m *Mirror) ownUses(_ context.Context, carried local.Carried) ([]string, error) {
+// ownUses returns, for each version on a USB stick, what this machine does with it, or "".
+func (f *Fetcher) ownUses(_ context.Context, carried local.Carried) ([]string, error) {
 	statuses := make([]string, len(carried.Versions))
-	if commands := m.commands.Load(); commands != nil {
-		for i, v := range carried.Versions {
-			statuses[i] = (*commands).UseOf(v.Artifact, v.Version)
-		}
+	for i, v := range carried.Versions {
+		statuses[i] = f.useOf(v.Artifact, v.Version)
 	}
 	return statuses, nil
 }
 
-// addUsesOfNeighbours fills the empty statuses with what a neighbour says.
-func (m *Mirror) addUsesOfNeighbours(ctx context.Context, carried local.Carried, statuses []string) {
+// addUsesOfNeighbours asks the neighbours what they do with the versions on a USB stick, and fills the empty statuses with
+// their answers.
+func (f *Fetcher) addUsesOfNeighbours(ctx context.Context, carried local.Carried, statuses []string) {
 	var mu sync.Mutex
 	var all errgroup.Group
 	all.SetLimit(maxNeighbours)
-	for id, addr := range m.cfg.Swarm.Neighbours(ctx) {
-		if m.paused(addr) {
+	for id, addr := range f.cfg.Swarm.Neighbours(ctx) {
+		if f.isSkipped(addr) {
 			continue
 		}
 		all.Go(func() error {
 			var theirs []string
-			_ = m.askNeighbour(ctx, addr, http.MethodPost, pathUses, carried, &theirs) // earlier versions do not know the question
+			_ = f.askNeighbour(ctx, addr, http.MethodPost, pathUses, carried, &theirs) // earlier versions do not know the question
 			mu.Lock()
 			defer mu.Unlock()
 			for i, status := range theirs[:min(len(theirs), len(statuses))] {

@@ -8,7 +8,8 @@ import (
 
 	"redflag/api"
 	"redflag/internal/backoff"
-	"redflag/internal/meter"
+	"redflag/internal/registry"
+	"redflag/internal/waits"
 	"redflag/p2p/contentstore"
 )
 
@@ -27,7 +28,8 @@ var (
 	errUndelivered = errors.New("the node does not deliver the file")
 )
 
-// interrupted reports whether a step has failed on the way, and was not refused.
+// interrupted reports whether a request has failed because the link or the peer was silent, and not because the peer has
+// refused it.
 func interrupted(err error) bool {
 	if err == nil || errors.Is(err, errNodesDown) || errors.Is(err, errUndelivered) {
 		return false
@@ -35,30 +37,29 @@ func interrupted(err error) bool {
 	return contentstore.IsNoLink(err) || errors.Is(err, contentstore.ErrStalled) || api.CodeOf(err) == api.CodeIndeterminate
 }
 
-// overLink runs a step that needs the site's link, and decides what follows an interruption. For a command it waits
-// for the link, and repeats the step. Others get contentstore.ErrNoLink, unless the step has made progress.
-func (m *Mirror) overLink(ctx context.Context, step func(context.Context) error) error {
-	e := errandOf(ctx)
-	most := e.done()
+// retryOverLink runs a step that needs the site's link, and repeats it after an interruption. For a command it first waits for
+// the link to return. For other callers it repeats the step only after progress, and otherwise returns contentstore.ErrNoLink.
+func (f *Fetcher) retryOverLink(ctx context.Context, d *download, step func(context.Context) error) error {
+	most := d.done()
 	for tries := 1; ; tries++ {
-		err := step(m.authorize(ctx, e.origin.Load()))
-		if ctx.Err() != nil || !interrupted(err) && !m.lostBehindNode(ctx, err) {
+		err := step(registry.WithToken(ctx, f.currentToken(ctx, d)))
+		if ctx.Err() != nil || !interrupted(err) && !f.lostBehindNode(ctx, d, err) {
 			return err
 		}
-		if done := e.done(); done > most && (m.Patient(ctx) || !m.lost()) {
+		if done := d.done(); done > most && (f.mayWait(d) || !f.allNodesSilent()) {
 			most = done
 			tries = 0
 			continue
 		}
-		if !m.Patient(ctx) {
+		if !f.mayWait(d) {
 			return asNoLink(err)
 		}
 		began := time.Now()
-		if err := m.awaitLink(ctx); err != nil {
+		if err := f.awaitLink(ctx, d); err != nil {
 			return err
 		}
 		switch waited := time.Since(began); {
-		case waited > m.cfg.Swarm.Patience(): // an outage, and not just the time of a call
+		case waited > f.cfg.Swarm.Patience(): // an outage, and not just the time of a call
 			tries = 0
 		case tries == maxTries:
 			return fmt.Errorf("%w: %w", errUndelivered, err)
@@ -68,7 +69,7 @@ func (m *Mirror) overLink(ctx context.Context, step func(context.Context) error)
 	}
 }
 
-// asNoLink returns an interruption in the form in which other processes recognise it.
+// asNoLink converts an interruption into the error by which other processes recognise that no node answers.
 func asNoLink(err error) error {
 	if contentstore.IsNoLink(err) {
 		return err
@@ -76,32 +77,30 @@ func asNoLink(err error) error {
 	return api.Errorf(api.CodeUnavailable, "%v in time: %v", contentstore.ErrNoLink, err)
 }
 
-// lostBehindNode reports whether err may mean that a node inside the site has lost the link, which a command waits for too.
-func (m *Mirror) lostBehindNode(ctx context.Context, err error) bool {
+// lostBehindNode reports whether an error may mean that the agent's node is inside the site and has itself lost the link. It is
+// true only for a command, which then waits as for its own link.
+func (f *Fetcher) lostBehindNode(ctx context.Context, d *download, err error) bool {
 	unavailable := err != nil && api.CodeOf(err) == api.CodeUnavailable && !errors.Is(err, errUndelivered)
-	return unavailable && m.Patient(ctx) && m.cfg.Nodes.OnDemand() && api.ReasonOf(err) != api.ReasonNoRoom
+	return unavailable && f.mayWait(d) && f.cfg.Nodes.OnDemand() && api.ReasonOf(err) != api.ReasonNoRoom
 }
 
-// cutOff reports whether the agent's node is inside the site, and has no link to its cluster.
-func (m *Mirror) cutOff() bool { return m.cfg.Nodes.OnDemand() && m.pollsFail() }
+// nodeIsCutOff reports whether the agent's node is inside the site, and has no link to its cluster.
+func (f *Fetcher) nodeIsCutOff() bool { return f.cfg.Nodes.OnDemand() && f.pollsFail() }
 
-func (m *Mirror) pollsFail() bool {
-	commands := m.commands.Load()
-	return commands != nil && (*commands).LastAnswer().IsZero()
-}
+// pollsFail reports whether the cluster has not answered the agent's last poll.
+func (f *Fetcher) pollsFail() bool { return f.lastAnswer().IsZero() }
 
-// awaitLink returns nil when a node answers. It returns an error once no command waits, or if only the nodes are down.
-func (m *Mirror) awaitLink(ctx context.Context) error {
-	e := errandOf(ctx)
-	e.waiting.Add(1)
-	defer e.waiting.Add(-1)
-	m.waiting.Store(&e, e.purpose)
-	defer m.waiting.Delete(&e)
-	for m.lost() || m.cutOff() {
-		if !m.Patient(ctx) {
-			return m.errNoNode()
+// awaitLink waits until a node of the region answers again. It returns an error if no command needs the download any more, or
+// if the link works and only the nodes are down.
+func (f *Fetcher) awaitLink(ctx context.Context, d *download) error {
+	d.waiting.Add(1)
+	defer d.waiting.Add(-1)
+	defer f.beginPause(d, waits.NoNode)()
+	for f.allNodesSilent() || f.nodeIsCutOff() {
+		if !f.mayWait(d) {
+			return f.errNoNode()
 		}
-		if m.onlyNodesDown(ctx, e) {
+		if f.onlyNodesDown(ctx, d) {
 			return errNodesDown
 		}
 		if !backoff.Sleep(ctx, linkInterval) {
@@ -111,32 +110,26 @@ func (m *Mirror) awaitLink(ctx context.Context) error {
 	return nil
 }
 
-// WaitsForLink reports whether a command's file waits for the link. moved grows while any file makes progress.
-func (m *Mirror) WaitsForLink(purpose meter.Purpose) (waits bool, moved int64) {
-	for _, p := range m.waiting.Range {
-		waits = waits || p == purpose
-	}
-	return waits, m.fetches.Moved()
-}
-
-// whenStalled returns the contentstore.Source.Stalled of a download. It requests the file again, because the node may
-// have evicted it. A command stays in the swarm during an outage: to join again would cost its unfinished pieces.
-func (m *Mirror) whenStalled(request contentstore.Request) func(context.Context) error {
+// whenStalled returns the function that the cache calls when a swarm delivers nothing. For a command that function waits for
+// the link, and asks a node for the file again, because the node may have evicted it. The download stays in the swarm
+// meanwhile, so that it keeps its unfinished pieces.
+func (f *Fetcher) whenStalled(d *download, request contentstore.Request) func(context.Context) error {
 	var since time.Time
 	done := int64(-1)
 	return func(ctx context.Context) error {
-		if !m.Patient(ctx) {
-			return m.errNoNode()
+		if !f.mayWait(d) {
+			return f.errNoNode()
 		}
-		err := m.overLink(ctx, func(ctx context.Context) error {
-			_, err := m.stateOf(ctx, request)
-			if m.lost() {
+		err := f.retryOverLink(ctx, d, func(ctx context.Context) error {
+			_, err := f.awaitFileAtNode(ctx, request)
+			if f.allNodesSilent() {
 				done = -1
 			}
 			return err
 		})
-		if now := errandOf(ctx).done(); now != done {
-			done, since = now, time.Now()
+		if now := d.done(); now != done {
+			done = now
+			since = time.Now()
 		}
 		if err == nil && time.Since(since) > barrenTime {
 			return errUndelivered
@@ -145,11 +138,11 @@ func (m *Mirror) whenStalled(request contentstore.Request) func(context.Context)
 	}
 }
 
-// stateOf waits until a node has content.
-func (m *Mirror) stateOf(ctx context.Context, request contentstore.Request) (state api.ContentState, err error) {
-	err = m.errNoNode()
-	for _, addr := range m.usableNodes() {
-		state, err = contentstore.Await(ctx, m.node(addr), request, m.cfg.Swarm.Patience(), func(int64) {})
+// awaitFileAtNode asks the region's nodes for a file, one after the other, and waits until one of them has it.
+func (f *Fetcher) awaitFileAtNode(ctx context.Context, request contentstore.Request) (state api.ContentState, err error) {
+	err = f.errNoNode()
+	for _, addr := range f.usableNodes() {
+		state, err = contentstore.Await(ctx, f.node(addr), request, f.cfg.Swarm.Patience(), func(int64) {})
 		if err == nil {
 			break
 		}

@@ -31,8 +31,10 @@ func (h *Handler) afford(ctx context.Context, blobs []registry.Part) error {
 	for _, b := range blobs {
 		c := b.Content()
 		if !slices.ContainsFunc(files, func(f fetch.Needed) bool { return f.SHA256 == c.SHA256 }) {
-			fetching := func(ctx context.Context) context.Context { return h.withBase(h.authorized(ctx, b.Object), b.Object) }
-			files = append(files, fetch.Needed{Content: c, Context: fetching})
+			describe := func(ctx context.Context) fetch.File {
+				return h.withBase(fetch.File{Content: c, Token: registry.TokenOf(h.authorized(ctx, b.Object))}, b.Object)
+			}
+			files = append(files, fetch.Needed{Content: c, Describe: describe})
 		}
 	}
 	return h.cfg.Mirror.Afford(ctx, meter.Images, files)

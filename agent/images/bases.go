@@ -1,7 +1,6 @@
 package images
 
 import (
-	"context"
 	"maps"
 	"slices"
 	"strings"
@@ -87,13 +86,13 @@ func (h *Handler) IsBase(sha256 string) bool {
 	return false
 }
 
-// withBase returns a context in which the mirror may rebuild a layer from the one that it replaces.
-func (h *Handler) withBase(ctx context.Context, o api.ImageObject) context.Context {
+// withBase adds to a layer the earlier one from which the mesh may rebuild it.
+func (h *Handler) withBase(file fetch.File, o api.ImageObject) fetch.File {
 	if o.Kind != api.ImageBlobs {
-		return ctx
+		return file
 	}
 	own, _ := h.memory.images(o)
-	return fetch.WithBase(ctx, h.baseOf(o), own)
+	return file.WithBase(h.baseOf(o), own)
 }
 
 // baseOf returns the layer that o replaces, or zero. If the mirror has none of those that it may replace, it returns

@@ -37,20 +37,18 @@ func AddressFile(dataDir string) string { return filepath.Join(dataDir, "images"
 
 // Mesh fetches content to this machine. The descriptors that it returns are only claims by nodes.
 type Mesh interface {
-	Image(ctx context.Context, o api.ImageObject) (api.ImageDescriptor, error)
+	Image(ctx context.Context, o api.ImageObject, file fetch.File) (api.ImageDescriptor, error)
 	// Open returns content whose bytes are verified.
-	Open(ctx context.Context, c api.Content) (io.ReadSeekCloser, error)
-	// ForCommand returns a context in which Open turns to an origin if a command needs what no node delivers.
-	ForCommand(context.Context, meter.Purpose, *fetch.Origin) context.Context
-	// Patient reports whether a context is that of a command which waits for a lost link.
-	Patient(context.Context) bool
+	Open(ctx context.Context, file fetch.File) (io.ReadSeekCloser, error)
+	// WaitsForLink reports whether a command needs such files, and waits for a lost link.
+	WaitsForLink(meter.Purpose) bool
 	Has(c api.Content) bool
 	Add(ctx context.Context, c api.Content, from io.Reader) error
 	Afford(context.Context, meter.Purpose, []fetch.Needed) error
 	Quota() int64 // in bytes
 }
 
-var _ Mesh = (*fetch.Mirror)(nil)
+var _ Mesh = (*fetch.Fetcher)(nil)
 
 // Config configures a Handler. Every field is required.
 type Config struct {

@@ -10,7 +10,9 @@ import (
 	"io"
 	"time"
 
+	"redflag/agent/fetch"
 	"redflag/api"
+	"redflag/internal/meter"
 	"redflag/internal/registry"
 	"redflag/internal/telemetry"
 )
@@ -71,13 +73,12 @@ func (h *Handler) describe(ctx context.Context, o api.ImageObject) (d api.ImageD
 	// A node knows the images of published versions, even those that the registry has deleted. A false
 	// size from a node is harmless for a manifest, whose text is verified as a whole.
 	if ok || o.Kind == api.ImageManifests {
-		ctx := h.forCommand(ctx, o, known.Size)
-		answer, err := h.cfg.Mirror.Image(ctx, o)
+		answer, err := h.cfg.Mirror.Image(ctx, o, h.fileOf(ctx, o, known.Size))
 		if err == nil && answer.SHA256 == d.SHA256 {
 			d.Size = cmp.Or(known.Size, answer.Size)
 			return d, nil
 		}
-		if err != nil && !ok && !h.registries.HasLogin(o) && !h.promised(o) && !h.cfg.Mirror.Patient(ctx) {
+		if err != nil && !ok && !h.registries.HasLogin(o) && !h.promised(o) && !h.cfg.Mirror.WaitsForLink(meter.Images) {
 			return d, err // the engine asks the registry itself
 		}
 	}
@@ -90,15 +91,16 @@ func (h *Handler) read(ctx context.Context, o api.ImageObject, c api.Content) ([
 	if c.Size > registry.MaxManifest {
 		return nil, api.Errorf(api.CodeTooLarge, "manifest %s has %s", o.URL(), api.Bytes(c.Size))
 	}
-	ctx = h.forCommand(ctx, o, c.Size)
-	b, meshErr := h.readMesh(ctx, c, meshWait)
+	file := h.fileOf(ctx, o, c.Size)
+	file.Content = c
+	b, meshErr := h.readMesh(ctx, file, meshWait)
 	if meshErr == nil {
 		return b, nil
 	}
 	telemetry.For(ctx, h.log).Debug("fetching the manifest from the registry", "object", o.URL(), telemetry.KeyError, meshErr)
 	b, err := h.readRegistry(ctx, o, c)
 	if err != nil && errors.Is(meshErr, context.DeadlineExceeded) { // the link is slow, and only the mesh has the manifest
-		return h.readMesh(ctx, c, meshPatience)
+		return h.readMesh(ctx, file, meshPatience)
 	}
 	return b, err
 }
@@ -122,13 +124,13 @@ func (h *Handler) readRegistry(ctx context.Context, o api.ImageObject, c api.Con
 	return b, nil
 }
 
-func (h *Handler) readMesh(ctx context.Context, c api.Content, wait time.Duration) ([]byte, error) {
-	if !h.cfg.Mirror.Patient(ctx) {
+func (h *Handler) readMesh(ctx context.Context, wanted fetch.File, wait time.Duration) ([]byte, error) {
+	if !h.cfg.Mirror.WaitsForLink(meter.Images) {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, wait)
 		defer cancel()
 	}
-	file, err := h.cfg.Mirror.Open(ctx, c) // Open verifies the content
+	file, err := h.cfg.Mirror.Open(ctx, wanted) // Open verifies the content
 	if err != nil {
 		return nil, err
 	}

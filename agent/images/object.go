@@ -126,11 +126,13 @@ func (b *object) await(p []byte) (int, error) {
 
 // start requests the object through the mesh.
 func (b *object) start() {
-	ctx, cancel := context.WithCancel(b.h.withBase(b.h.forCommand(b.ctx, b.object, b.content.Size), b.object))
+	wanted := b.h.withBase(b.h.fileOf(b.ctx, b.object, b.content.Size), b.object)
+	wanted.Content = b.content
+	ctx, cancel := context.WithCancel(b.ctx)
 	result := make(chan opened, 1)
 	b.result, b.cancel = result, cancel
 	go func() {
-		file, err := b.h.cfg.Mirror.Open(ctx, b.content)
+		file, err := b.h.cfg.Mirror.Open(ctx, wanted)
 		result <- opened{file, err}
 	}()
 }

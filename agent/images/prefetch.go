@@ -111,7 +111,7 @@ func (h *Handler) fetch(ctx context.Context, b registry.Part) error {
 	if _, err := h.describe(ctx, b.Object); err != nil {
 		return err
 	}
-	file, err := h.cfg.Mirror.Open(h.withBase(h.forCommand(ctx, b.Object, b.Size), b.Object), b.Content())
+	file, err := h.cfg.Mirror.Open(ctx, h.withBase(h.fileOf(ctx, b.Object, b.Size), b.Object))
 	if err != nil {
 		return err
 	}

@@ -35,7 +35,10 @@ import (
 )
 
 // alone is the mirror of a machine that reaches no node.
-type alone struct{ contents sync.Map }
+type alone struct {
+	contents sync.Map
+	command  atomic.Bool // a command is running
+}
 
 var errNoNode = errors.New("no node responds")
 
@@ -47,18 +50,9 @@ func (*alone) Afford(context.Context, meter.Purpose, []fetch.Needed) error { ret
 
 func (*alone) Quota() int64 { return 100_000 }
 
-type (
-	commandKey struct{}
-	originKey  struct{}
-)
+func (m *alone) WaitsForLink(meter.Purpose) bool { return m.command.Load() }
 
-func (*alone) Patient(ctx context.Context) bool { return ctx.Value(commandKey{}) != nil }
-
-func (*alone) ForCommand(ctx context.Context, _ meter.Purpose, origin *fetch.Origin) context.Context {
-	return context.WithValue(ctx, originKey{}, origin)
-}
-
-func (*alone) Image(context.Context, api.ImageObject) (api.ImageDescriptor, error) {
+func (*alone) Image(context.Context, api.ImageObject, fetch.File) (api.ImageDescriptor, error) {
 	return api.ImageDescriptor{}, errNoNode
 }
 
@@ -67,9 +61,10 @@ func (m *alone) Has(c api.Content) bool {
 	return ok
 }
 
-func (m *alone) Open(ctx context.Context, c api.Content) (io.ReadSeekCloser, error) {
-	if m.Patient(ctx) && !m.Has(c) {
-		resp, err := ctx.Value(originKey{}).(*fetch.Origin).Open(ctx, 0)
+func (m *alone) Open(ctx context.Context, wanted fetch.File) (io.ReadSeekCloser, error) {
+	c := wanted.Content
+	if m.command.Load() && !m.Has(c) {
+		resp, err := wanted.Origin.Open(ctx, 0)
 		if err != nil {
 			return nil, err
 		}
@@ -125,7 +120,10 @@ func newSite(t *testing.T) *site {
 }
 
 func (s *site) prefetch() error {
-	return s.Prefetch(context.WithValue(s.Context(), commandKey{}, true), s.tag, func(api.Transfer) {})
+	command := &s.cfg.Mirror.(*alone).command
+	command.Store(true)
+	defer command.Store(false)
+	return s.Prefetch(s.Context(), s.tag, func(api.Transfer) {})
 }
 
 func (s *site) answer(status func(*http.Request) int) { s.status.Store(&status) }

@@ -35,11 +35,7 @@ type stolenMesh struct {
 	parts map[string][]byte // by SHA-256
 }
 
-func (*stolenMesh) Patient(context.Context) bool { return false }
-
-func (*stolenMesh) ForCommand(ctx context.Context, _ meter.Purpose, _ *fetch.Origin) context.Context {
-	return ctx
-}
+func (*stolenMesh) WaitsForLink(meter.Purpose) bool { return false }
 
 func newStolenMesh(t *testing.T, evil v1.Image) *stolenMesh {
 	t.Helper()
@@ -65,7 +61,7 @@ func newStolenMesh(t *testing.T, evil v1.Image) *stolenMesh {
 	return m
 }
 
-func (m *stolenMesh) Image(_ context.Context, o api.ImageObject) (api.ImageDescriptor, error) {
+func (m *stolenMesh) Image(_ context.Context, o api.ImageObject, _ fetch.File) (api.ImageDescriptor, error) {
 	d := m.evil
 	if sum := o.SHA256(); sum != "" {
 		d.SHA256, d.Size = sum, int64(len(m.parts[sum]))+1
@@ -78,7 +74,7 @@ type opened struct{ *bytes.Reader }
 func (opened) Close() error { return nil }
 
 // Open verifies content, as the agent's mirror does.
-func (m *stolenMesh) Open(_ context.Context, c api.Content) (io.ReadSeekCloser, error) {
+func (m *stolenMesh) Open(_ context.Context, c fetch.File) (io.ReadSeekCloser, error) {
 	if b, ok := m.parts[c.SHA256]; ok {
 		return opened{bytes.NewReader(b)}, nil
 	}

@@ -51,11 +51,14 @@ type Fetches struct {
 	running map[string]*Progress // by SHA-256
 }
 
-// FetchesConfig configures Fetches. Every field is required, except Early.
+// FetchFunc gets content and adds it to the store. It returns the source for the log.
+type FetchFunc func(ctx context.Context, c api.Content, p *Progress) (from string, err error)
+
+// FetchesConfig configures Fetches. Store and Logger are required.
 type FetchesConfig struct {
 	Store *Store
-	// Fetch gets content and adds it to Store. It returns the source for the log.
-	Fetch func(ctx context.Context, c api.Content, p *Progress) (from string, err error)
+	// Fetch is what Obtain calls. A caller that only uses ObtainWith needs none.
+	Fetch FetchFunc
 	// Early reports whether callers may use large content before it is complete here. They can if they download it
 	// through BitTorrent, for which they need only its torrent.
 	Early  func() bool
@@ -147,10 +150,15 @@ func (f *Fetches) Runs(sha256 string) bool {
 // blocks until the content is ready, but at most for wait; then the state has only the progress. The fetch continues
 // when ctx ends.
 func (f *Fetches) Obtain(ctx context.Context, c api.Content, wait time.Duration) (api.ContentState, error) {
+	return f.ObtainWith(ctx, c, wait, f.cfg.Fetch)
+}
+
+// ObtainWith is like Obtain, but a new fetch calls the given function instead of FetchesConfig.Fetch.
+func (f *Fetches) ObtainWith(ctx context.Context, c api.Content, wait time.Duration, fetch FetchFunc) (api.ContentState, error) {
 	if state, ok := f.State(c); ok {
 		return state, nil
 	}
-	p, err := f.start(ctx, c)
+	p, err := f.start(ctx, c, fetch)
 	if err != nil {
 		return api.ContentState{}, err
 	}
@@ -211,7 +219,7 @@ func (f *Fetches) Forget(sha256 string) {
 }
 
 // start returns the running fetch of content, or starts one.
-func (f *Fetches) start(ctx context.Context, c api.Content) (*Progress, error) {
+func (f *Fetches) start(ctx context.Context, c api.Content, fetch FetchFunc) (*Progress, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if p := f.running[c.SHA256]; p != nil {
@@ -227,16 +235,16 @@ func (f *Fetches) start(ctx context.Context, c api.Content) (*Progress, error) {
 	f.work.Go(func() {
 		defer cancel()
 		defer stop()
-		f.run(work, c, p)
+		f.run(work, c, p, fetch)
 	})
 	return p, nil
 }
 
 // run fetches content and logs the result.
-func (f *Fetches) run(ctx context.Context, c api.Content, p *Progress) {
+func (f *Fetches) run(ctx context.Context, c api.Content, p *Progress, fetch FetchFunc) {
 	log := telemetry.For(ctx, f.cfg.Logger).With("name", ItemOf(c).Name, "sha256", c.SHA256, "bytes", c.Size)
 	began := time.Now()
-	from, err := f.cfg.Fetch(ctx, c, p)
+	from, err := fetch(ctx, c, p)
 	if err == nil { // log before the callers wake up, so that they find the line
 		log.Info(telemetry.MessageContentFetched, "from", from, "ms", time.Since(began).Milliseconds())
 	}

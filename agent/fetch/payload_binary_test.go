@@ -1,15 +1,14 @@
-package execute
+package fetch
 
 import (
 	"io"
 	"os"
 	"testing"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
-	"redflag/agent/install"
 	"redflag/agent/install/installtest"
-	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/trust/trusttest"
 )
@@ -17,18 +16,15 @@ import (
 func TestOwnBinaryIsABaseOnlyForTheAgent(t *testing.T) {
 	b := installtest.Box{Dir: t.TempDir()}
 	require.NoError(t, os.WriteFile(b.Path("base"), []byte("first"), 0o755))
-	store, err := versions.Open(b.Path("artifacts"))
-	require.NoError(t, err)
-	j := testJournal(t, b.Path("journal.db"))
-	defer j.Close()
-	e := testExecutor(j, store, newShelf(), install.Host{Executable: b.Path("base")})
+	job := offlineFetcher(t).Begin(api.Command{}, api.Transfer{}, hclog.NewNullLogger())
+	p := job.newPayload(Payload{Executable: b.Path("base")})
 	target := trusttest.Target("redflag", "1.0", "redflag", []byte("first"), "info", 1<<18)
-	require.Nil(t, e.ownBinary(target))
+	require.Nil(t, p.ownBinary(target))
 
 	target.Custom.Install = &api.Install{Type: api.InstallSelf}
-	own := e.ownBinary(target)
+	own := p.ownBinary(target)
 	require.Equal(t, target.SHA256, own.SHA256)
-	f, done, err := e.openBase(own)
+	f, done, err := p.openBase(own)
 	require.NoError(t, err)
 	defer done()
 	got, err := io.ReadAll(f)

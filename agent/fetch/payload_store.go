@@ -1,4 +1,4 @@
-package execute
+package fetch
 
 import (
 	"context"
@@ -27,25 +27,26 @@ const (
 	suffixPartial = ".half"
 )
 
-// contentStore reads payloads in their installed form, whatever form the swarm stores.
+// payloadStore reads payloads in their installed form, whatever form the swarm stores.
 // Payloads that were rebuilt from a delta have a directory of their own, with their SHA-256
 // as file name. They stay there while no other copy exists, because the next delta may
 // build on them.
-type contentStore struct {
+type payloadStore struct {
 	versions *versions.Store
-	payloads Payloads
+	swarm    Payloads
 }
 
-func (c *contentStore) path(sha256 string) string {
+// path returns the file in which a rebuilt payload is stored.
+func (c *payloadStore) path(sha256 string) string {
 	return filepath.Join(filepath.Dir(c.versions.Dir), dirContents, sha256)
 }
 
 // open opens a downloaded payload. The caller verifies what it reads, and closes it.
-func (c *contentStore) open(r *versions.Record) (io.ReadCloser, error) {
+func (c *payloadStore) open(r *versions.Record) (io.ReadCloser, error) {
 	if r.Coding != nil && r.Coding.Method == api.CodingDelta {
 		return os.Open(c.path(r.SHA256))
 	}
-	src, err := c.payloads.Open(r.InfoHash)
+	src, err := c.swarm.Open(r.InfoHash)
 	if err != nil || r.Coding == nil {
 		return src, err
 	}
@@ -54,12 +55,6 @@ func (c *contentStore) open(r *versions.Record) (io.ReadCloser, error) {
 		return nil, errors.Join(err, src.Close())
 	}
 	return &unpackedReader{z, src}, nil
-}
-
-// has reports whether a downloaded payload is still there.
-func (c *contentStore) has(r *versions.Record) bool {
-	f, err := c.open(r)
-	return err == nil && f.Close() == nil
 }
 
 // unpackedReader decompresses a payload, and closes both readers.
@@ -72,7 +67,7 @@ type unpackedReader struct {
 func (u *unpackedReader) Close() error { return errors.Join(u.Reader.Close(), u.src.Close()) }
 
 // openInstalled verifies and opens the payload of a version that was installed as one file.
-func (c *contentStore) openInstalled(r *versions.Record) (*os.File, error) {
+func (c *payloadStore) openInstalled(r *versions.Record) (*os.File, error) {
 	f, err := os.Open(c.versions.Files(r, r.FileName))
 	if err != nil {
 		return nil, err
@@ -85,7 +80,7 @@ func (c *contentStore) openInstalled(r *versions.Record) (*os.File, error) {
 
 // openBase verifies the payload of an installed version and opens it for random access.
 // The caller calls done to close it.
-func (c *contentStore) openBase(r *versions.Record) (f *os.File, done func(), err error) {
+func (c *payloadStore) openBase(r *versions.Record) (f *os.File, done func(), err error) {
 	if f, err = c.openInstalled(r); err == nil {
 		return f, func() { _ = f.Close() }, nil
 	}
@@ -110,10 +105,11 @@ func (c *contentStore) openBase(r *versions.Record) (f *os.File, done func(), er
 
 // applyDelta applies a delta to an installed payload. It keeps the result only if it has
 // the signed hash.
-func (c *contentStore) applyDelta(ctx context.Context, base io.ReaderAt, patch io.Reader, how *api.Coding) error {
+func (c *payloadStore) applyDelta(ctx context.Context, base io.ReaderAt, patch io.Reader, how *api.Coding) error {
 	path := c.path(how.SHA256)
 	err := c.write(path+suffixPartial, func(w io.Writer) error {
-		sum, from := sha256.New(), io.NewSectionReader(base, 0, how.From.Length)
+		sum := sha256.New()
+		from := io.NewSectionReader(base, 0, how.From.Length)
 		if err := rebuild.ApplyFile(ctx, io.MultiWriter(w, sum), from, how.Length, patch, path+".flat"+suffixPartial); err != nil {
 			return err
 		}
@@ -129,7 +125,7 @@ func (c *contentStore) applyDelta(ctx context.Context, base io.ReaderAt, patch i
 }
 
 // write writes a file and syncs it to disk. After an error no file is left.
-func (c *contentStore) write(path string, fill func(io.Writer) error) error {
+func (c *payloadStore) write(path string, fill func(io.Writer) error) error {
 	dir := filepath.Dir(path)
 	if err := errors.Join(os.MkdirAll(dir, 0o700), os.Chmod(dir, 0o700)); err != nil {
 		return fmt.Errorf("create payload directory: %w", err)
@@ -141,7 +137,8 @@ func (c *contentStore) write(path string, fill func(io.Writer) error) error {
 	return err
 }
 
-func (c *contentStore) remove(r *versions.Record) error {
+// remove deletes the rebuilt payload of a version, if there is one.
+func (c *payloadStore) remove(r *versions.Record) error {
 	if err := os.Remove(c.path(r.SHA256)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -150,7 +147,7 @@ func (c *contentStore) remove(r *versions.Record) error {
 
 // retain removes partial files, payloads of versions that are no longer installed, and
 // payloads that the version store also has as a file. It leaves all files with the hashes in inUse.
-func (c *contentStore) retain(inUse []string) error {
+func (c *payloadStore) retain(inUse []string) error {
 	entries, err := os.ReadDir(c.path(""))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -171,7 +168,9 @@ func (c *contentStore) retain(inUse []string) error {
 	return errors.Join(errs...)
 }
 
-func (c *contentStore) needed() (map[string]bool, error) {
+// needed returns the hashes of the rebuilt payloads that must stay, because they are the only copy of an installed version's
+// payload.
+func (c *payloadStore) needed() (map[string]bool, error) {
 	installed, err := c.versions.Installed()
 	if err != nil {
 		return nil, err
@@ -188,4 +187,25 @@ func (c *contentStore) needed() (map[string]bool, error) {
 		}
 	}
 	return needed, nil
+}
+
+// HasPayload reports whether the downloaded payload of a version is still on the disk.
+func (f *Fetcher) HasPayload(r *versions.Record) bool {
+	file, err := f.payloads.open(r)
+	return err == nil && file.Close() == nil
+}
+
+// CopyPayload writes the downloaded payload of a version to w. It returns an error unless the bytes are the signed ones.
+func (f *Fetcher) CopyPayload(w io.Writer, r *versions.Record) error {
+	src, err := f.payloads.open(r)
+	if err != nil {
+		return err
+	}
+	defer src.Close()
+	return trust.CopyVerified(w, src, r.Length, r.SHA256)
+}
+
+// RemovePayload deletes the downloaded payload of a version, so that peers no longer get it from this machine.
+func (f *Fetcher) RemovePayload(r *versions.Record) error {
+	return errors.Join(f.cfg.Payloads.Remove(r.InfoHash), f.payloads.remove(r))
 }

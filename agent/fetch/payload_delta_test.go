@@ -1,4 +1,4 @@
-package execute
+package fetch
 
 import (
 	"fmt"
@@ -8,7 +8,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"redflag/agent/fetch"
 	"redflag/api"
 )
 
@@ -18,7 +17,7 @@ func TestFailingDiskIsNoChangedBase(t *testing.T) {
 		syscall.ENOSPC: {Unable: 1},
 		syscall.EIO:    {Unable: 1},
 	} {
-		err := fmt.Errorf("%w: %w", fetch.ErrBaseChanged, &fs.PathError{Op: "copy", Path: "app-1", Err: cause})
-		assert.Equal(t, want, fetch.NoDelta(err), cause)
+		err := fmt.Errorf("%w: %w", ErrBaseChanged, &fs.PathError{Op: "copy", Path: "app-1", Err: cause})
+		assert.Equal(t, want, NoDelta(err), cause)
 	}
 }

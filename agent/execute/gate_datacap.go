@@ -1,0 +1,82 @@
+package execute
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"redflag/agent/fetch"
+	"redflag/agent/local"
+	"redflag/agent/packages/patchset"
+	"redflag/api"
+	"redflag/internal/meter"
+	"redflag/internal/waits"
+)
+
+// dataCapPause is the longest time that a command waits for the data cap at once. It then checks again what it needs.
+const dataCapPause = 24 * time.Hour
+
+// beyondDataCap is in the output of a command whose download has gone beyond the data cap.
+const beyondDataCap = "The download did not fit into the site's monthly data cap. It went ahead, as urgent commands and rollbacks do.\n"
+
+// dataCapGate returns why a task must wait for room in the site's monthly data cap, or nil if it may download again. Only the
+// task's goroutine calls it.
+func (e *Executor) dataCapGate(t *task) *wait {
+	held := t.overCap
+	t.overCap = nil
+	if held != nil {
+		t.endTicket()
+		t.ticket = e.link.Wait(held)
+		t.ticketEnds = time.Now().Add(dataCapPause)
+	}
+	if t.ticket != nil && time.Now().Before(t.ticketEnds) {
+		if reason := t.ticket.Waits(); reason != "" {
+			return &wait{Wait: waits.Because(waits.Allowance, reason), until: t.ticketEnds}
+		}
+	}
+	t.endTicket()
+	return nil
+}
+
+// endTicket gives up the task's place among the downloads that wait for the data cap.
+func (t *task) endTicket() {
+	t.ticket.End()
+	t.ticket = nil
+}
+
+// packageCheck returns the function that a patch set calls before it downloads packages. That function checks that they fit
+// into the cache and the site's data cap, and pins those that are fetched ahead of their install.
+func (e *Executor) packageCheck(t *task) patchset.Afford {
+	return func(ctx context.Context, set *api.PatchSet, changes []api.PackageChange, request func(api.PatchPackage) local.Request) error {
+		var files []fetch.Needed
+		var size int64
+		for _, c := range changes {
+			same := func(p api.PatchPackage) bool { return p.Name == c.Name && p.Arch == c.Arch && p.Version == c.Version }
+			if i := slices.IndexFunc(set.Packages, same); i >= 0 {
+				files = append(files, fetch.Package(set.Packages[i], request))
+				size += set.Packages[i].Size
+			}
+		}
+		if t.cmd.Kind == api.KindPrefetchPatches {
+			if quota := e.settings().Bytes(api.SettingAgentMirror); size > quota {
+				return api.Failf(api.ErrorDisk, "the packages need %s, but the package cache of this machine is limited to %s; raise the setting %s, or use redflag rollout create --fetch-ahead", api.Bytes(size), api.Bytes(quota), api.SettingAgentMirror)
+			}
+		} else if t.terms.FetchAhead || set.Upgrade != nil { // an upgrade can exceed the quota, and would be fetched twice
+			t.Pinned = t.job.Pin(t.Pinned, set, files)
+		}
+		if !e.link.Limited() {
+			return nil
+		}
+		return e.fetcher.Afford(ctx, meter.Packages, files)
+	}
+}
+
+// checkImagesFit ends a task's attempt with errLater if the images of its version do not fit into the site's data cap. It also
+// fetches their manifests, which helps without a data cap too: a container engine soon gives up on a slow manifest, and goes to
+// the registry.
+func (e *Executor) checkImagesFit(ctx context.Context, t *task, pinned []string) error {
+	if t.cmd.Kind == api.KindRollback || !e.link.Limited() && (e.images == nil || !e.images.Serves() || e.offline()) {
+		return nil
+	}
+	return e.withLink(ctx, t, func() error { return e.images.Afford(ctx, pinned) })
+}

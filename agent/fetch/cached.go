@@ -1,0 +1,274 @@
+package fetch
+
+import (
+	"context"
+	"errors"
+	"io"
+
+	"redflag/agent/local"
+	"redflag/api"
+	"redflag/internal/deltas/deltaproto"
+	"redflag/internal/durable"
+	"redflag/internal/registry"
+	"redflag/internal/secreturl"
+	"redflag/internal/telemetry"
+	"redflag/p2p/contentstore"
+)
+
+// cachedFile is a package, a layer or a delta on its way into the cache. It implements wantedFile.
+type cachedFile struct {
+	*Fetcher
+	file     File
+	download *download
+	progress *contentstore.Progress
+
+	inSite  siteState
+	nodeErr error // why the nodes of the region have not delivered the file
+}
+
+// siteState is what fromNeighbour and fromDelta have found out for the steps after them.
+type siteState struct {
+	survey    survey
+	base      *base // the best base for a delta; nil without one
+	rebuilds  bool  // this machine gets the delta
+	askLeader bool  // a neighbour may still get the file first
+	whyWhole  error // why no delta is used; nil if none was expected
+}
+
+// getIntoCache makes room for a file in the cache, and downloads it from its cheapest source.
+func (f *Fetcher) getIntoCache(ctx context.Context, d *download, file File, p *contentstore.Progress) (Source, error) {
+	release, err := f.reserve(file.Content, file.base)
+	if err != nil {
+		return tryNext, err
+	}
+	defer release()
+	defer f.register(d, file.Content, p)()
+	ctx = f.cfg.Meter.WithPurpose(registry.WithToken(ctx, d.token), file.purpose()) // for the HTTP transports
+	c := &cachedFile{Fetcher: f, file: file, download: d, progress: p}
+	if file.list != nil {
+		return f.get(ctx, file.SHA256, unpackedList{c})
+	}
+	from, err := f.get(ctx, file.SHA256, c)
+	if err != nil || file.isDelta {
+		return from, err
+	}
+	throughMesh := c.nodeErr == nil && from.Kind != LocalStore
+	if throughMesh && mayGoToNodes(d, file, from) {
+		f.store.SetCommon(file.SHA256)
+	}
+	f.cfg.Meter.Got(file.Size)
+	return from, nil
+}
+
+// mayGoToNodes reports whether every machine could have got a file that has come through the mesh. Only such a file may be uploaded to a
+// node that has lost it. A stick can carry private images.
+func mayGoToNodes(d *download, file File, from Source) bool {
+	if file.secret {
+		return false
+	}
+	if !file.Restricted() {
+		return true
+	}
+	origin := d.origin.Load()
+	public := d.token == "" && origin != nil && !origin.Private
+	return public && from.Kind != Stick
+}
+
+// addToCache verifies what it reads, and adds it to the cache as the wanted file.
+func (c *cachedFile) addToCache(ctx context.Context) func(io.Reader) error {
+	return c.verifyAndAdd(ctx, c.file.Content, c.progress)
+}
+
+// countCopy counts the file as received from within the site.
+func (c *cachedFile) countCopy(size int64) {
+	c.count(c.file.purpose(), api.MirrorUsage{Contents: 1, FromPeers: size})
+}
+
+// importHelps reports whether a USB stick has brought the file. A better base for a delta also counts, until half of the file
+// has arrived.
+func (c *cachedFile) importHelps(ctx context.Context) bool {
+	if c.file.isDelta { // the download of its result checks that
+		return false
+	}
+	if c.isOnStick(ctx, c.file.Content) {
+		return true
+	}
+	return c.progress.Done() < c.file.Size/2 && c.bestBase(ctx, c.file.Content, c.file.base) != c.file.base
+}
+
+// fromLocalStore finds a file that another program has added to the cache since the download began. It also forgets what an
+// earlier pass through the sources has found.
+func (c *cachedFile) fromLocalStore(context.Context) (Source, error) {
+	c.inSite = siteState{}
+	c.nodeErr = nil
+	if c.Has(c.file.Content) {
+		return Source{Kind: LocalStore}, nil
+	}
+	return tryNext, nil
+}
+
+// fromStick copies the file from a USB stick that a machine of the site has imported.
+func (c *cachedFile) fromStick(ctx context.Context) (Source, error) {
+	if c.file.secret || !c.copyFromStick(ctx, c.file.Content, c.addToCache(ctx)) {
+		return tryNext, nil
+	}
+	c.countCopy(c.file.Size)
+	return Source{Kind: Stick}, nil
+}
+
+// fromNeighbour copies the file from a machine of the site that has it. Otherwise it agrees with those machines on whether this
+// one fetches a delta. A node inside the site that has the file makes both unnecessary.
+func (c *cachedFile) fromNeighbour(ctx context.Context) (Source, error) {
+	content := c.file.Content
+	if c.file.secret || c.nodeInSiteHas(ctx, content) {
+		return tryNext, nil
+	}
+	site := &c.inSite
+	site.base = c.bestBase(ctx, content, c.file.base)
+	able := site.base != nil && content.Size >= deltaproto.LeastSize
+	if able {
+		site.whyWhole = c.checkMayRebuild(content, site.base)
+		able = site.whyWhole == nil
+	}
+	from, s := c.electAndCopy(ctx, able)
+	site.survey = s
+	if large := content.Size > api.SmallContent; from == tryNext && (s.holder == "" || !large) { // otherwise the holder is in the swarm
+		site.rebuilds = able
+		site.askLeader = true
+	}
+	return from, nil
+}
+
+// electAndCopy agrees with the neighbours on who rebuilds the file, and copies the file if one of them has it. able says
+// whether this machine could rebuild it. The survey has the neighbours' last answers.
+func (c *cachedFile) electAndCopy(ctx context.Context, able bool) (Source, survey) {
+	s := c.electRebuilder(ctx, c.download, c.file.Content, able, c.addToCache(ctx))
+	switch {
+	case s.role == roleLends:
+		c.countCopy(c.file.Size)
+		c.recordLinkBytes(ctx, c.file, 0)
+		return Source{Neighbour, s.holder}, s
+	case s.holder != "":
+		return c.copySmall(ctx, s), s
+	}
+	return tryNext, s
+}
+
+// copySmall copies a small file from the neighbour that has it or is to fetch it, and records that for the site's statistics.
+func (c *cachedFile) copySmall(ctx context.Context, s survey) Source {
+	from := c.fromHolderOrKeeper(ctx, s)
+	if from != tryNext {
+		c.recordLinkBytes(ctx, c.file, 0)
+	}
+	return from
+}
+
+// fromDelta rebuilds the file from a delta, if the site has chosen this machine for that. If the delta fails, the next source
+// is tried, unless the data cap or a lost link is the cause.
+func (c *cachedFile) fromDelta(ctx context.Context) (Source, error) {
+	site := &c.inSite
+	if !site.rebuilds {
+		return tryNext, nil
+	}
+	content := c.file.Content
+	err := c.getAsDelta(ctx, c.download, content, site.base, c.progress)
+	own := c.file.base // to try next if the best base is from a stick
+	hasOther := own != nil && own != site.base
+	if err != nil && !errors.Is(err, contentstore.ErrHeld) && hasOther && c.checkMayRebuild(content, own) == nil {
+		err = c.getAsDelta(ctx, c.download, content, own, c.progress)
+	}
+	c.roles.Delete(content.SHA256)
+	site.whyWhole = err
+	switch {
+	case err == nil:
+		return Source{Kind: Delta}, nil
+	case errors.Is(err, contentstore.ErrHeld):
+		return tryNext, err
+	case interrupted(err) && c.allNodesSilent():
+		return tryNext, gaveUpEarlyError{err}
+	}
+	return tryNext, nil
+}
+
+// fromLeader gets the file from a neighbour that fetches it for the site: one that rebuilds it after this machine has failed
+// to, or the one that is responsible for a small file.
+func (c *cachedFile) fromLeader(ctx context.Context) (Source, error) {
+	site := &c.inSite
+	if !site.askLeader {
+		return tryNext, nil
+	}
+	if site.rebuilds && c.letNeighboursRebuild(ctx, site.survey, site.whyWhole) {
+		from, s := c.electAndCopy(ctx, false)
+		if s.holder == "" {
+			from = c.copySmall(ctx, s)
+		}
+		if from != tryNext {
+			return from, nil
+		}
+	}
+	if site.whyWhole != nil && ctx.Err() == nil {
+		c.recordNoDelta(ctx, c.file.Content, site.whyWhole)
+	}
+	if site.survey.holder != "" {
+		return tryNext, nil
+	}
+	return c.copySmall(ctx, site.survey), nil
+}
+
+// fromNode downloads the whole file with the help of a node of the region, if it fits into the site's data cap. After a
+// failure, only a command goes on to the next source.
+func (c *cachedFile) fromNode(ctx context.Context) (from Source, err error) {
+	file := c.file
+	err = c.withinDataCap(ctx, nil, file.purpose(), c.costFromNode(file), func(ctx context.Context) error {
+		c.fromNodes.Store(file.SHA256, file.purpose())
+		defer c.fromNodes.Delete(file.SHA256)
+		return c.retryOverLink(ctx, c.download, func(ctx context.Context) (err error) {
+			from, err = c.pullFromNodes(ctx, c.download, file, c.progress)
+			return err
+		})
+	})
+	if err == nil {
+		c.recordLinkBytes(ctx, file, file.Size)
+	}
+	c.roles.CompareAndDelete(file.SHA256, roleAsks)
+	switch {
+	case isFinal(ctx, err):
+		return from, err
+	case !c.mayWait(c.download):
+		return tryNext, gaveUpEarlyError{err}
+	}
+	c.nodeErr = err
+	return tryNext, nil
+}
+
+// fromOutside gets a command's file from its origin, or else from a node of another region. If both fail it returns the
+// error of the region's nodes, because that says what operators can change.
+func (c *cachedFile) fromOutside(ctx context.Context) (Source, error) {
+	if c.file.isDelta { // only the node that has made it has it
+		return tryNext, c.nodeErr
+	}
+	log := telemetry.For(ctx, c.log).With("name", contentstore.ItemOf(c.file.Content).Name)
+	if origin := c.download.origin.Load(); origin != nil {
+		log.Info("fetching from the upstream repository", telemetry.KeyError, c.nodeErr)
+		from, err := c.fromOrigin(ctx, c.download, c.file, origin, c.progress)
+		if isFinal(ctx, err) {
+			return from, err
+		}
+		log.Warn("content not received from upstream", telemetry.KeyError, secreturl.Error(err))
+	}
+	if local.NodesLack(c.nodeErr) {
+		return tryNext, c.nodeErr
+	}
+	from, err := c.fromOtherRegion(ctx, c.download, c.file, c.progress)
+	if isFinal(ctx, err) {
+		return from, err
+	}
+	log.Info("content not received from another region", telemetry.KeyError, err)
+	return tryNext, c.nodeErr
+}
+
+// isFinal reports whether no other source should be tried: the download has succeeded, was cancelled, is held back, or the disk
+// has failed.
+func isFinal(ctx context.Context, err error) bool {
+	return err == nil || ctx.Err() != nil || errors.Is(err, contentstore.ErrHeld) || durable.DiskFailed(err)
+}

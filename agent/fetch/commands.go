@@ -1,0 +1,126 @@
+package fetch
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"redflag/agent/versions"
+	"redflag/api"
+)
+
+const (
+	// extraPollPause is the least time between two polls on behalf of neighbours, and extraPollWait how long neighbours
+	// wait for the answer to one.
+	extraPollPause = time.Minute
+	extraPollWait  = 15 * time.Second
+	// maxCommands limits the commands that are read from the journal for a neighbour, and the prefetches that are remembered.
+	maxCommands = 64
+)
+
+// extraPoll is the last poll that the question of a neighbour has caused.
+type extraPoll struct {
+	at   time.Time
+	open bool // it has no answer yet
+}
+
+// isLeader reports whether neighbours should wait for this machine, because it is about to fetch a version and may use a
+// delta for that. The command may still be waiting at the node for this machine's next poll, so isLeader requests that poll.
+func (f *Fetcher) isLeader(artifact, version string) bool {
+	if api.CheckID("artifact", artifact) != nil {
+		return false
+	}
+	if cur, err := f.cfg.Versions.Current(artifact); err != nil || cur == nil || cur.Version == version {
+		return false
+	}
+	wanted := func(c *api.Command) bool {
+		installs := c.Kind == api.KindInstall || c.Kind == api.KindUpdateAgent
+		return installs && c.Artifact == artifact && c.Version == version
+	}
+	f.jobs.mu.Lock()
+	defer f.jobs.mu.Unlock()
+	for _, j := range f.jobs.all {
+		if wanted(&j.cmd) {
+			return !j.follows && j.terms.Waiting == "" && !j.terms.Changing
+		}
+	}
+	if f.journalHas(wanted) { // a poll stores its commands before they have jobs
+		return true
+	}
+	if f.jobs.pollFailed {
+		return false
+	}
+	poll := &f.jobs.extraPoll
+	if time.Since(poll.at) >= extraPollPause {
+		*poll = extraPoll{time.Now(), true}
+		f.cfg.RequestPoll()
+	}
+	return poll.open && time.Since(poll.at) < extraPollWait
+}
+
+// journalHas reports whether the journal has an unfinished command that matches. It reports false if there are too many to read.
+func (f *Fetcher) journalHas(matches func(*api.Command) bool) bool {
+	ids, _ := f.cfg.Journal.Held()
+	return len(ids) <= maxCommands && slices.ContainsFunc(ids, func(id string) bool {
+		entry, _ := f.cfg.Journal.Get(id)
+		return entry != nil && matches(&entry.Command)
+	})
+}
+
+// useOf tells the person who imports a USB stick what this machine does with a version on it. It returns "" if the machine
+// neither has the version nor a command for it.
+func (f *Fetcher) useOf(artifact, version string) string {
+	if use := f.useByJob(artifact, version); use != "" {
+		return use
+	}
+	var cur *versions.Record
+	if api.CheckID("artifact", artifact) == nil { // the name of an image is no valid ID
+		cur, _ = f.cfg.Versions.Current(artifact)
+	}
+	f.jobs.mu.Lock()
+	defer f.jobs.mu.Unlock()
+	switch {
+	case cur != nil && cur.Version == version:
+		return "installed"
+	case cur != nil && artifact != api.PatchesArtifact && versionOrder(cur.Version, version) > 0:
+		return "the later version " + cur.Version + " is installed"
+	case slices.Contains(f.jobs.prefetched, artifact+" "+version):
+		return "fetched for later"
+	}
+	return ""
+}
+
+// useByJob describes what the running commands do with a version. It returns "" if none is about its artifact.
+func (f *Fetcher) useByJob(artifact, version string) (use string) {
+	f.jobs.mu.Lock()
+	defer f.jobs.mu.Unlock()
+	for _, j := range f.jobs.all {
+		switch waiting := cmp.Or(j.terms.Stalled, j.terms.Waiting); {
+		case j.cmd.Artifact != artifact || j.cmd.Version == "":
+		case j.stickBase == version:
+			use = "the base for version " + j.cmd.Version + ", of which only a delta crosses the link"
+		case j.cmd.Version != version:
+			use = cmp.Or(use, "a command asks for version "+j.cmd.Version+" instead; the files are used where they are the same, or a delta builds on them")
+		case waiting != "":
+			return "waiting: " + waiting
+		case j.cmd.Kind.ChangesMachine():
+			return "installing"
+		default:
+			return "fetching it for later"
+		}
+	}
+	return use
+}
+
+// NoteSuccess records that the job's command has succeeded. After a prefetch, the import of a USB stick can then say that
+// the machine already has the version.
+func (j *Job) NoteSuccess() {
+	if j.cmd.Kind != api.KindPrefetchImage && j.cmd.Kind != api.KindPrefetchPatches {
+		return
+	}
+	jobs := &j.fetcher.jobs
+	j.locked(func() {
+		jobs.prefetched = append(jobs.prefetched, j.cmd.Artifact+" "+j.cmd.Version)
+		jobs.prefetched = jobs.prefetched[max(0, len(jobs.prefetched)-maxCommands):]
+	})
+}

@@ -1,0 +1,215 @@
+package fetch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"redflag/agent/link"
+	"redflag/agent/local"
+	"redflag/api"
+	"redflag/internal/deltas/deltaproto"
+	"redflag/internal/meter"
+	"redflag/internal/registry"
+	"redflag/p2p/contentstore"
+)
+
+// highestPriority returns the highest priority among the jobs that need packages or images, as purpose says. Without such a
+// job it returns link.Normal and false.
+func (f *Fetcher) highestPriority(purpose meter.Purpose) (link.Priority, bool) {
+	var scans, others []link.Priority
+	f.eachJob(nil, purpose, func(j *Job) {
+		if j.cmd.Kind == api.KindScan {
+			scans = append(scans, j.terms.Priority)
+		} else {
+			others = append(others, j.terms.Priority)
+		}
+	})
+	switch {
+	case len(scans) > 0 && len(others) > 0: // an urgent scan must not take a patch set past the data cap
+		return max(link.Normal, slices.Max(others)), true
+	case len(scans) > 0:
+		return slices.Max(scans), true
+	case len(others) > 0:
+		return slices.Max(others), true
+	}
+	return link.Normal, false
+}
+
+// priority returns the priority with which a package or an image competes for the site's data cap.
+func (f *Fetcher) priority(purpose meter.Purpose) link.Priority {
+	p, hasJob := f.highestPriority(purpose)
+	if !hasJob && purpose == meter.Images { // an engine would go to the registry, where nothing is shared or counted
+		return link.Urgent
+	}
+	return p
+}
+
+// postpone ends the attempts of the jobs whose download does not fit into the data cap. An urgent job goes on, and only
+// records that. postpone returns the error for package managers. owner and purpose select the jobs: see Job.owns.
+func (f *Fetcher) postpone(owner *Job, purpose meter.Purpose, held *link.OverAllowanceError) error {
+	f.eachJob(owner, purpose, func(j *Job) {
+		switch {
+		case j.cmd.Kind == api.KindScan: // it reports the lists that are held back
+		case j.terms.Priority == link.Urgent:
+			j.exceededCap = true
+		case j.overCap == nil && j.stopAttempt != nil && held.Download.Priority != link.Urgent:
+			j.overCap = held
+			j.stopAttempt(ErrLater)
+		}
+	})
+	return fmt.Errorf("%w: %w", contentstore.ErrHeld, held)
+}
+
+// withinDataCap calls fetch if a download fits into the site's monthly data cap, and interrupts fetch if the cap is used up
+// meanwhile. In both cases the download's jobs have to wait. owner and purpose select the jobs: see Job.owns.
+func (f *Fetcher) withinDataCap(ctx context.Context, owner *Job, purpose meter.Purpose, cost link.Download, fetch func(context.Context) error) error {
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	ticket, err := f.cfg.Link.Begin(ctx, cost, func(held *link.OverAllowanceError) { stop(held) })
+	if err == nil {
+		defer ticket.End()
+		err = fetch(ctx)
+	}
+	if held, ok := errors.AsType[*link.OverAllowanceError](errors.Join(err, context.Cause(ctx))); ok && err != nil {
+		return f.postpone(owner, purpose, held)
+	}
+	return err
+}
+
+// costFromNode describes for the data cap what it costs to get a file from a node.
+func (f *Fetcher) costFromNode(file File) link.Download {
+	c := file.Content
+	cost := link.Download{Name: c.SHA256, Priority: f.priority(file.purpose()), Missing: func() int64 { return max(0, c.Size-f.bytesInSwarm(c)) }}
+	if !file.secret {
+		cost.Imported = func(ctx context.Context) bool { return f.stickHas(ctx, c) }
+		cost.InSite = func(ctx context.Context) bool { // a small file would have come from a neighbour
+			return f.nodeInSiteHas(ctx, c) || (c.Size > api.SmallContent && f.inSwarmOfSite(ctx, c))
+		}
+	}
+	return cost
+}
+
+// Needed is a file that a command is about to fetch.
+type Needed struct {
+	api.Content
+	// Describe returns the file with its base for a delta. That takes time, so it is called only if needed. It may be nil.
+	Describe func(context.Context) File
+}
+
+// Package describes a package of a patch set as a needed file. request adds the installed version of the package.
+func Package(p api.PatchPackage, request func(api.PatchPackage) local.Request) Needed {
+	return Needed{p.Content, func(context.Context) File { return requestedFile(request(p)) }}
+}
+
+// inSwarmOfSite reports whether a neighbour has a large file or is downloading it, so that the site's data cap is already
+// charged for it.
+func (f *Fetcher) inSwarmOfSite(ctx context.Context, c api.Content) bool {
+	s := f.survey(ctx, c, nil)
+	return s.holder != "" && s.role == ""
+}
+
+// Afford checks that all files together fit into the site's data cap, because a part of them would use it up for nothing. If
+// they do not, it makes the commands wait and returns contentstore.ErrHeld. It asks neighbours and nodes for cheaper sources
+// only if the whole files do not fit.
+func (f *Fetcher) Afford(ctx context.Context, purpose meter.Purpose, files []Needed) error {
+	var sizes []int64
+	for _, file := range files {
+		sizes = append(sizes, file.Size)
+	}
+	if f.cfg.Link.Afford(f.totalCost(purpose, files, sizes)) == nil {
+		return nil
+	}
+	var asking errgroup.Group
+	asking.SetLimit(maxAsking)
+	for i, file := range files {
+		asking.Go(func() error {
+			sizes[i] = f.estimateLinkBytes(f.cfg.Meter.WithPurpose(ctx, purpose), purpose, file)
+			return context.Cause(ctx)
+		})
+	}
+	if err := asking.Wait(); err != nil {
+		return err
+	}
+	d := f.totalCost(purpose, files, sizes)
+	held := f.cfg.Link.Afford(d)
+	if held == nil {
+		return nil
+	}
+	err := f.postpone(nil, purpose, held)
+	if d.Priority == link.Urgent {
+		return nil
+	}
+	return err
+}
+
+// maxAsking is the number of files that Afford asks about at a time.
+const maxAsking = 4
+
+// estimateLinkBytes returns how many bytes must cross the site's link for a file: none if the site has it, the size of a delta
+// if a node offers one, or else the whole size.
+func (f *Fetcher) estimateLinkBytes(ctx context.Context, purpose meter.Purpose, file Needed) int64 {
+	if f.siteHas(ctx, file.Content) {
+		return 0
+	}
+	if file.Describe == nil || file.Size < deltaproto.LeastSize {
+		return file.Size
+	}
+	described := file.Describe(ctx)
+	own := described.base
+	d := commandDownload(purpose, File{Token: described.Token})
+	ctx = registry.WithToken(ctx, d.token)
+	b := f.bestBase(ctx, file.Content, own)
+	if b == nil || f.checkMayRebuild(file.Content, b) != nil {
+		return file.Size
+	}
+	form := f.formFor(file.Content)
+	a, err := f.requestDelta(ctx, d, file.Content, b, form)
+	if err != nil && own != nil && own != b && f.checkMayRebuild(file.Content, own) == nil {
+		a, err = f.requestDelta(ctx, d, file.Content, own, form)
+	}
+	if err == nil {
+		size := a.Delta.Size
+		for _, p := range a.Probes { // they come again with the delta
+			size += int64(len(p.Sample))
+		}
+		return size
+	}
+	for range f.usableNodes() {
+		return file.Size
+	}
+	return file.Size - deltaproto.ExpectedSaving(file.Size) // no node responds, and a command that waits for the whole size asks again only after a day
+}
+
+// totalCost describes several files as one download for the data cap. sizes has the bytes that cross the link for each.
+func (f *Fetcher) totalCost(purpose meter.Purpose, files []Needed, sizes []int64) link.Download {
+	var size int64
+	for _, s := range sizes {
+		size += s + meter.PerFile(s, 1) // whether neighbours fetch it at the same time is not known
+	}
+	return link.Download{
+		Name: fmt.Sprint(purpose, size), Priority: f.priority(purpose), Missing: func() int64 { return size },
+		InSite: func(ctx context.Context) bool {
+			return !slices.ContainsFunc(files, func(file Needed) bool { return !f.siteHas(ctx, file.Content) })
+		},
+	}
+}
+
+// stickHas reports whether an imported USB stick has a file, and the cache has room for it.
+func (f *Fetcher) stickHas(ctx context.Context, c api.Content) bool {
+	return c.Size <= min(f.room(), f.cfg.Free()) && f.isOnStick(ctx, c)
+}
+
+// nodeInSiteHas reports whether the agent's node is inside the site and has a file.
+func (f *Fetcher) nodeInSiteHas(ctx context.Context, c api.Content) bool {
+	return f.cfg.Swarm.AtNodeInside(ctx, contentstore.PathContents+"/"+c.SHA256+"/complete")
+}
+
+// siteHas reports whether a file is within the site: in this machine's cache, on an imported USB stick, at a neighbour or at a
+// node there.
+func (f *Fetcher) siteHas(ctx context.Context, c api.Content) bool {
+	return f.Has(c) || f.stickHas(ctx, c) || f.survey(ctx, c, nil).holder != "" || f.nodeInSiteHas(ctx, c)
+}

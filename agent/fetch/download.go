@@ -1,0 +1,163 @@
+package fetch
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"redflag/agent/local"
+	"redflag/api"
+	"redflag/internal/meter"
+	"redflag/p2p/contentstore"
+)
+
+// File describes a package, a list of packages or a part of an image, with what is known besides its hash and size.
+type File struct {
+	api.Content
+	// Origin is where a command gets the file if no node delivers it. It may be nil.
+	Origin *Origin
+	// Token lets nodes read a private image from its registry. It is empty for other files.
+	Token string
+
+	base    *base       // the earlier version for a delta; nil without one
+	list    *local.List // nil unless the file is an unpacked list
+	secret  bool        // neither neighbours nor other regions must be asked
+	isDelta bool        // the file is itself a delta; it is secret if its result is a layer
+}
+
+// WithBase returns a layer that may be rebuilt from a delta to an earlier layer. If earlier is zero, the layer is counted as
+// one without a base. images has the layers of each known image of the repository.
+func (file File) WithBase(earlier api.Content, images [][]api.Content) File {
+	file.base = &base{file: earlier, images: images}
+	return file
+}
+
+// requestedFile converts the request of a package manager to a File, with the installed version as the base for a delta.
+func requestedFile(r local.Request) File {
+	file := File{Content: r.Content, list: r.List}
+	if r.Installed != nil {
+		file.list = nil
+		file.base = &base{file: r.InstalledFile, installed: r.Installed}
+	}
+	return file
+}
+
+// purpose returns whether the file's bytes count as packages or as images.
+func (file File) purpose() meter.Purpose { return meter.OfContent(file.secret || file.Restricted()) }
+
+// download is one caller's request for one file. It says who the caller is: a command waits for a lost link, while a
+// person or a neighbour gets an error at once. It is safe for concurrent use.
+type download struct {
+	job     *Job // nil unless the file is a payload; see Job.owns
+	purpose meter.Purpose
+	token   string // File.Token
+	// A command also sets these two when it joins the download of another caller.
+	forCommand atomic.Bool
+	origin     atomic.Pointer[Origin] // nil if the agent cannot go there
+
+	progress atomic.Pointer[contentstore.Progress] // of the file, or of its delta while that is fetched
+	waiting  atomic.Int32                          // the number of steps that wait for the link
+}
+
+// commandDownload returns a download on behalf of the commands that need packages or images, as purpose says.
+func commandDownload(purpose meter.Purpose, file File) *download {
+	d := &download{purpose: purpose, token: file.Token}
+	d.forCommand.Store(true)
+	d.origin.Store(file.Origin)
+	return d
+}
+
+// done returns how many bytes have arrived.
+func (d *download) done() int64 {
+	if p := d.progress.Load(); p != nil {
+		return p.Done()
+	}
+	return 0
+}
+
+// mayWait reports whether a package or layer is for a command that waits for a lost link instead of failing.
+func (f *Fetcher) mayWait(d *download) bool { return d.forCommand.Load() && f.WaitsForLink(d.purpose) }
+
+// pause is a download that stands still, with the reason.
+type pause struct {
+	download *download
+	reason   api.WaitCode
+}
+
+// beginPause makes Job.Status report that a download waits, until the caller calls end.
+func (f *Fetcher) beginPause(d *download, reason api.WaitCode) (end func()) {
+	p := &pause{d, reason}
+	f.pauses.Store(p, true)
+	return func() { f.pauses.Delete(p) }
+}
+
+// runningDownload is a download with the file as its first caller has described it.
+type runningDownload struct {
+	download *download
+	content  api.Content
+}
+
+// register lets later callers find the download of a file and read its progress, until the caller calls end.
+func (f *Fetcher) register(d *download, c api.Content, p *contentstore.Progress) (end func()) {
+	before := d.progress.Swap(p)
+	f.downloads.Store(c.SHA256, runningDownload{d, c})
+	return func() {
+		f.downloads.Delete(c.SHA256)
+		d.progress.Store(before)
+	}
+}
+
+// joinAsCommand turns the running download of a file into that of a command, with the command's origin. It does nothing if
+// the first caller has described the file differently: that may be a neighbour, which must not profit from this machine's login.
+func (f *Fetcher) joinAsCommand(command *download, c api.Content) {
+	running, _ := f.downloads.Load(c.SHA256)
+	r, ok := running.(runningDownload)
+	if ok && r.content.Size == c.Size && slices.Equal(r.content.Origins, c.Origins) {
+		r.download.origin.CompareAndSwap(nil, command.origin.Load())
+		r.download.forCommand.Store(true)
+	}
+}
+
+// downloadOf returns the running download of a file, or an empty one if there is none.
+func (f *Fetcher) downloadOf(c api.Content) *download {
+	running, _ := f.downloads.Load(c.SHA256)
+	if r, ok := running.(runningDownload); ok {
+		return r.download
+	}
+	return &download{}
+}
+
+// gaveUpEarlyError is the failure of a download that no command was waiting for. For a command it would have waited for the
+// link, and tried the origin.
+type gaveUpEarlyError struct{ error }
+
+func (e gaveUpEarlyError) Unwrap() error { return e.error }
+
+// startOrJoin starts the download of a file into the cache, or joins a running one. It returns when the file is ready, or with
+// the progress after answerWait.
+func (f *Fetcher) startOrJoin(ctx context.Context, d *download, file File) (api.ContentState, error) {
+	c := file.Content
+	mayWait := f.mayWait(d)
+	if mayWait {
+		f.joinAsCommand(d, c)
+	} else if f.downloadOf(c).waiting.Load() > 0 {
+		return api.ContentState{}, f.errNoNode()
+	}
+	state, err := f.fetches.ObtainWith(ctx, c, answerWait, func(ctx context.Context, _ api.Content, p *contentstore.Progress) (string, error) {
+		from, err := f.getIntoCache(ctx, d, file, p)
+		return from.String(), err
+	})
+	if _, early := errors.AsType[gaveUpEarlyError](err); early && mayWait {
+		f.fetches.Forget(c.SHA256)
+		err = nil // the caller asks again, and that starts a download for its command
+	}
+	if contentstore.IsNoLink(err) { // the link can return at any moment
+		f.fetches.Forget(c.SHA256)
+	}
+	if err == nil && !state.Ready {
+		state.Progress = time.Now().UnixNano() // the fetcher watches the progress itself
+	}
+	return state, err
+}

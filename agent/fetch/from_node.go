@@ -1,0 +1,71 @@
+package fetch
+
+import (
+	"context"
+	"time"
+
+	"redflag/api"
+	"redflag/p2p/contentstore"
+)
+
+const (
+	// leadTrips is the number of round trips from the turn of a large file to its first piece, and maxLead their longest time.
+	leadTrips = 8
+	maxLead   = 15 * time.Second
+)
+
+// recordLinkBytes records for the site's statistics how many bytes of a small file have crossed the site's link. It skips parts
+// of images, which each machine may have to fetch, and large files, which the swarm records.
+func (f *Fetcher) recordLinkBytes(ctx context.Context, file File, crossed int64) {
+	c := file.Content
+	if c.Size <= api.SmallContent && !file.secret && !c.Restricted() {
+		f.cfg.Swarm.NoteFile(ctx, c.SHA256, c.Size, crossed)
+	}
+}
+
+// nodeSource describes the node at addr as a source for the cache, with the queues and time limits of this download.
+func (f *Fetcher) nodeSource(ctx context.Context, addr string, d *download, file File) contentstore.Source {
+	c := file.Content
+	length := longRequest
+	if c.Size > api.SmallContent {
+		length = shortRequest
+	}
+	return contentstore.Source{
+		Client: f.node(addr), InRegion: file.secret,
+		Patience: f.cfg.Swarm.Patience,
+		Awaits: func(infoHash string) bool { // a piece that a neighbour has claimed must not hide an outage from a command
+			return f.cfg.Swarm.Awaits(infoHash) && (!f.mayWait(d) || !f.pollsFail())
+		},
+		Stalled:     f.whenStalled(d, contentstore.Request{Content: c, InRegion: file.secret}),
+		RequestTurn: f.requestTurn(file.purpose(), length),
+		SwarmTurn: func(ctx context.Context) (func(), error) {
+			return f.queue.wait(ctx, c.Size, f.priorityFunc(file.purpose()), func() bool { return !file.secret && f.seededInSite(ctx, c) })
+		},
+		Lead: min(leadTrips*f.cfg.Swarm.RoundTrip(), maxLead),
+	}
+}
+
+// pullFromNodes downloads a file from the first node of the region that delivers it, or with that node's help from the swarm.
+func (f *Fetcher) pullFromNodes(ctx context.Context, d *download, file File, p *contentstore.Progress) (from Source, err error) {
+	c := file.Content
+	err = f.errNoNode()
+	for id, addr := range f.usableNodes() {
+		var got api.Transfer
+		got, err = f.store.Pull(ctx, f.nodeSource(ctx, addr, d, file), c, p)
+		if earlier, ok := f.unfinished.LoadAndDelete(c.SHA256); ok {
+			got.Add(earlier.(api.Transfer)) //nolint:forcetypeassert // it has no other
+		}
+		if err != nil && got.Done > 0 && c.Size > api.SmallContent {
+			f.unfinished.Store(c.SHA256, got)
+		}
+		if err == nil {
+			f.count(file.purpose(), api.MirrorUsage{Contents: 1, FromPeers: got.FromPeers, FromNodes: got.FromNodes + got.FromFallback})
+			return Source{Node, id}, nil
+		}
+		// Another node may keep an image that its registry has deleted.
+		if code := api.CodeOf(err); ctx.Err() != nil || code == api.CodeDenied || code == api.CodeNotFound && !c.Restricted() || code == api.CodeTooLarge {
+			break // another node cannot help
+		}
+	}
+	return tryNext, err
+}

@@ -1,0 +1,221 @@
+package fetch
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"redflag/agent/link"
+	"redflag/api"
+	"redflag/internal/meter"
+	"redflag/internal/waits"
+)
+
+// ErrLater ends an attempt of a command that has to wait. The command makes another attempt afterwards.
+var ErrLater = errors.New("the command has to wait")
+
+// Terms say how a job's downloads are treated. They change while its command runs.
+type Terms struct {
+	Priority link.Priority
+	// Packages and Images say that the command may be running a package manager or a container engine. Such programs do
+	// not say for which command they work, so each of their downloads belongs to all jobs with that flag.
+	Packages, Images bool
+	// CountsBytes says that the bytes of those downloads are added to the job's transfer.
+	CountsBytes bool
+	// WaitsForLink makes downloads wait for a lost link instead of failing.
+	WaitsForLink bool
+	// Changing says that the command has its files, and has begun to change the machine.
+	Changing bool
+	// Waiting is the reason for which the command waits between two attempts, and Stalled the reason within one.
+	Waiting, Stalled string
+}
+
+// Job is the downloads of one command. It is safe for concurrent use.
+type Job struct {
+	fetcher *Fetcher
+	cmd     api.Command
+	log     hclog.Logger
+
+	// Fetcher.jobs.mu guards these.
+	terms       Terms
+	transfer    api.Transfer
+	knowsSize   bool                     // SetProgress provides Total and Done of transfer
+	stopAttempt context.CancelCauseFunc  // nil before the first attempt
+	overCap     *link.OverAllowanceError // the download that has ended the attempt
+	exceededCap bool                     // an urgent download has gone beyond the data cap
+	retrying    bool                     // Retry is running
+	getsPayload bool                     // GetPayload is running
+	inSwarm     bool                     // GetPayload is downloading from the swarm
+	phases      []PhaseStart             // of the running GetPayload
+	follows     bool                     // the job uses no delta, so no neighbour should wait for it
+	stickBase   string                   // the imported version that is the base of the job's delta
+}
+
+// jobs has the running jobs, and what the agent's polls have shown about the link.
+type jobs struct {
+	mu         sync.Mutex
+	all        []*Job    // the oldest first
+	pollFailed bool      // the last poll has reached no node
+	answeredAt time.Time // when the cluster last answered a poll
+	extraPoll  extraPoll
+	prefetched []string // "artifact version" of the last prefetch commands that have succeeded
+}
+
+// Begin starts the job of a command, which has already transferred some bytes if it resumes. The caller must call End.
+func (f *Fetcher) Begin(cmd api.Command, earlier api.Transfer, log hclog.Logger) *Job {
+	j := &Job{fetcher: f, cmd: cmd, log: log, transfer: earlier}
+	j.locked(func() { f.jobs.all = append(f.jobs.all, j) })
+	return j
+}
+
+// End removes a job whose command has finished, and lets the cache evict the files that the job has pinned.
+func (j *Job) End() {
+	all := &j.fetcher.jobs.all
+	j.locked(func() { *all = slices.DeleteFunc(*all, func(other *Job) bool { return other == j }) })
+	j.fetcher.pins.set(j.cmd.ID, nil)
+}
+
+// locked calls run while it holds the lock that guards all jobs.
+func (j *Job) locked(run func()) {
+	j.fetcher.jobs.mu.Lock()
+	defer j.fetcher.jobs.mu.Unlock()
+	run()
+}
+
+// SetTerms replaces the terms of a job. They also apply to downloads that are already running.
+func (j *Job) SetTerms(terms Terms) { j.locked(func() { j.terms = terms }) }
+
+// BeginAttempt registers the function that stops the command's current attempt. The job calls it with ErrLater if a
+// download does not fit into the site's data cap.
+func (j *Job) BeginAttempt(stop context.CancelCauseFunc) {
+	j.locked(func() {
+		j.stopAttempt = stop
+		j.overCap = nil
+	})
+}
+
+// SetProgress sets the total and the finished bytes, for a command that knows the size of all its files.
+func (j *Job) SetProgress(total, done int64) {
+	j.locked(func() {
+		j.knowsSize = true
+		j.transfer.Total = total
+		j.transfer.Done = done
+	})
+}
+
+// Transfer returns the bytes that a job has received so far, by source.
+func (j *Job) Transfer() (transfer api.Transfer) {
+	j.locked(func() { transfer = j.transfer })
+	return transfer
+}
+
+// Status is what a job is doing at one moment.
+type Status struct {
+	Transfer api.Transfer
+	// Moved changes whenever the job's downloads make progress.
+	Moved int64
+	// Phase is that of the payload which the job is getting, or "".
+	Phase api.Phase
+	// Preparing says that the job is getting a payload, but is not receiving it from the swarm right now.
+	Preparing bool
+	// WaitsForLink and WaitsForMemory say why a running download stands still.
+	WaitsForLink, WaitsForMemory bool
+	// OverCap is the download that has ended the last attempt, because it does not fit into the data cap. It may be nil.
+	OverCap *link.OverAllowanceError
+	// ExceededCap says that an urgent download has gone beyond the data cap.
+	ExceededCap bool
+}
+
+// Status returns the progress of a job, and its reason to wait.
+func (j *Job) Status() Status {
+	f := j.fetcher
+	f.jobs.mu.Lock()
+	defer f.jobs.mu.Unlock()
+	s := Status{Transfer: j.transfer, Moved: j.transfer.Done, OverCap: j.overCap, ExceededCap: j.exceededCap, Preparing: j.getsPayload && !j.inSwarm}
+	if n := len(j.phases); n > 0 {
+		s.Phase = j.phases[n-1].Phase
+	}
+	for key := range f.pauses.Range {
+		p := key.(*pause) //nolint:forcetypeassert // the map has no other keys
+		if j.owns(p.download.job, p.download.purpose) {
+			s.WaitsForLink = s.WaitsForLink || p.reason == waits.NoNode
+			s.WaitsForMemory = s.WaitsForMemory || p.reason == waits.Memory
+		}
+	}
+	if j.retrying {
+		s.WaitsForLink = f.jobs.pollFailed
+	} else if j.terms.Packages || j.terms.Images {
+		s.Moved = f.fetches.Moved()
+	}
+	return s
+}
+
+// owns reports whether a download belongs to this job. A payload names its job as owner. For packages and images owner is
+// nil, and their purpose decides. The caller holds Fetcher.jobs.mu.
+func (j *Job) owns(owner *Job, purpose meter.Purpose) bool {
+	switch {
+	case owner != nil:
+		return owner == j
+	case purpose == meter.Images:
+		return j.terms.Images
+	}
+	return j.terms.Packages
+}
+
+// eachJob calls visit for each job to which a download belongs (see Job.owns), the oldest first, with the jobs locked.
+func (f *Fetcher) eachJob(owner *Job, purpose meter.Purpose, visit func(*Job)) {
+	f.jobs.mu.Lock()
+	defer f.jobs.mu.Unlock()
+	for _, j := range f.jobs.all {
+		if j.owns(owner, purpose) {
+			visit(j)
+		}
+	}
+}
+
+// addToJob adds the bytes of a package or layer to the oldest job that counts such files, so that each byte counts once.
+func (f *Fetcher) addToJob(purpose meter.Purpose, bytes api.Transfer) {
+	added := false
+	f.eachJob(nil, purpose, func(j *Job) {
+		if added || !j.terms.CountsBytes || j.getsPayload {
+			return
+		}
+		if j.knowsSize {
+			bytes.Total = 0
+			bytes.Done = 0
+		}
+		j.transfer.Add(bytes)
+		added = true
+	})
+}
+
+// WaitsForLink reports whether a running command needs packages or images, as purpose says, and would wait for a lost link.
+func (f *Fetcher) WaitsForLink(purpose meter.Purpose) (mayWait bool) {
+	f.eachJob(nil, purpose, func(j *Job) { mayWait = mayWait || j.terms.WaitsForLink })
+	return mayWait
+}
+
+// NotePoll records whether the cluster has answered the agent's last poll. Downloads use that to recognise a lost link.
+func (f *Fetcher) NotePoll(answered bool) {
+	f.jobs.mu.Lock()
+	defer f.jobs.mu.Unlock()
+	f.jobs.pollFailed = !answered
+	if answered {
+		f.jobs.answeredAt = time.Now()
+		f.jobs.extraPoll.open = false
+	}
+}
+
+// lastAnswer returns when the cluster answered the last poll. It is zero if that poll has failed, or before the first one.
+func (f *Fetcher) lastAnswer() time.Time {
+	f.jobs.mu.Lock()
+	defer f.jobs.mu.Unlock()
+	if f.jobs.pollFailed {
+		return time.Time{}
+	}
+	return f.jobs.answeredAt
+}

@@ -1,0 +1,160 @@
+package fetch
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"redflag/agent/versions"
+	"redflag/api"
+	"redflag/internal/deltas/deltaproto"
+	"redflag/internal/deltas/rebuild"
+	"redflag/internal/telemetry"
+	"redflag/trust"
+)
+
+// findDelta returns the signed delta from the installed version to target, if there is
+// one that is shorter than the whole payload.
+func (p *payload) findDelta(ctx context.Context, target trust.Target, cur *versions.Record) (trust.Target, bool) {
+	if cur == nil {
+		return trust.Target{}, false
+	}
+	name := api.DeltaPath(target.Custom.Name, target.Custom.Version, cur.SHA256)
+	d, err := p.cfg.Targets.Target(ctx, name)
+	if errors.Is(err, trust.ErrUnavailable) && !p.cfg.Payloads.InSite(ctx, target.Custom.InfoHash) { // the whole payload needs the link too
+		d, err = p.awaitTarget(ctx, name)
+	}
+	if errors.Is(err, trust.ErrUnknownTarget) || ctx.Err() != nil {
+		return d, false
+	}
+	if err != nil {
+		p.job.log.Warn("delta lookup failed", telemetry.KeyError, err)
+		return d, false
+	}
+	if !d.DeltaOf(&target, cur.SHA256) || d.Custom.Coding.From.Length != cur.Length || d.Length >= target.Length {
+		p.job.log.Warn("delta not used: it does not match the installed version", "path", name)
+		return d, false
+	}
+	return p.inBestFormat(ctx, d), true
+}
+
+// inBestFormat chooses between the quick and the compact format of a delta. It keeps to a format that this machine or its site
+// has already downloaded, even in part.
+func (p *payload) inBestFormat(ctx context.Context, quick trust.Target) trust.Target {
+	compact, ok := quick.Compact()
+	switch {
+	case !ok, p.cfg.Payloads.Stored(quick.Custom.InfoHash) > 0:
+		return quick
+	case p.cfg.Payloads.Stored(compact.Custom.InfoHash) > 0:
+		return compact
+	case p.cfg.Payloads.InSite(ctx, quick.Custom.InfoHash):
+		return quick
+	case p.prefersCompact(quick.Custom.Coding.Length, quick.Length-compact.Length), p.cfg.Payloads.InSite(ctx, compact.Custom.InfoHash):
+		return compact
+	}
+	return quick
+}
+
+// downloadDelta downloads a delta and applies it to the installed version. After any
+// error the whole payload can still be downloaded.
+func (p *payload) downloadDelta(ctx context.Context, d trust.Target, cur *versions.Record) error {
+	how := d.Custom.Coding
+	if rebuild.NeedsProgram(d.Custom.FileName) {
+		if err := p.checkDeltaPaysOff(how.Length, how.Length-d.Length, true); err != nil {
+			return err
+		}
+	}
+	if err := p.keep(cur.SHA256, how.SHA256); err != nil {
+		return err
+	}
+	p.rebuildingPayloads.Store(how.SHA256, true)
+	defer p.rebuildingPayloads.Delete(how.SHA256)
+	// Verify the installed payload before downloading anything: it may have been changed.
+	base, done, err := p.openBase(cur)
+	if err != nil {
+		return fmt.Errorf("%w: read version %s: %w", ErrBaseChanged, cur.Version, err)
+	}
+	defer done()
+	if err := p.fromSwarm(ctx, d); err != nil {
+		return err
+	}
+	p.job.setPhase(api.PhaseVerifying)
+	patch, err := p.cfg.Payloads.Open(d.Custom.InfoHash)
+	if err != nil {
+		return err
+	}
+	defer patch.Close()
+	needs, err := p.makeScratchRoom(d, patch)
+	if err != nil {
+		return err
+	}
+	apply := func() error { return p.payloads.applyDelta(ctx, base, patch, how) }
+	err = p.applyOrWait(ctx, api.Content{SHA256: how.SHA256, Size: how.Length}, func() error {
+		if _, err := patch.Seek(0, io.SeekStart); err != nil {
+			return err
+		}
+		if needs.Scratch == 0 { // a plain patch is quick, and must not wait for a kernel
+			return apply()
+		}
+		return p.rebuildAlone(ctx, needs, apply)
+	})
+	if err != nil {
+		return fmt.Errorf("apply delta from %s: %w", cur.Version, err)
+	}
+	p.job.log.Info("payload rebuilt from delta", "from_version", cur.Version, "delta_length", d.Length, "length", how.Length)
+	return nil
+}
+
+// makeScratchRoom reads from a delta what its rebuild needs, and frees disk space for the temporary file.
+func (p *payload) makeScratchRoom(d trust.Target, patch io.Reader) (rebuild.Needs, error) {
+	needs, err := rebuild.ReadNeeds(patch, d.Custom.Coding.Length)
+	if err == nil && needs.Scratch > 0 {
+		err = p.makeRoom(d, needs.Scratch)
+	}
+	return needs, err
+}
+
+// awaitTarget looks up a signed target, and retries until a node or a neighbour answers.
+func (p *payload) awaitTarget(ctx context.Context, path string) (target trust.Target, err error) {
+	unanswered := p.job.Retry(ctx, func() error {
+		target, err = p.cfg.Targets.Target(ctx, path)
+		if errors.Is(err, trust.ErrUnavailable) {
+			return err
+		}
+		return nil
+	})
+	return target, cmp.Or(unanswered, err)
+}
+
+// applyOrWait calls apply, which rebuilds a payload from a delta. The site has paid for the delta, so a command that is not
+// urgent waits if the machine lacks the memory, until deltas are turned off.
+func (p *payload) applyOrWait(ctx context.Context, result api.Content, apply func() error) error {
+	if p.urgent() {
+		return apply()
+	}
+	if !p.begun.has(result) {
+		p.begun.begin(result, deltaproto.Compact) // any form will do: the store of payloads knows which one it has
+	}
+	err := p.applyWhenMemoryAllows(ctx, p.download, result, apply, func() error {
+		if p.cfg.Limits.Settings().Get(api.SettingAgentDeltas) == api.DeltasNever {
+			return errOff
+		}
+		return nil
+	})
+	if ctx.Err() == nil {
+		p.begun.end(result)
+	}
+	return err
+}
+
+// siteGetsWhole reports whether the site has the whole payload or is downloading it, so that a delta would only add to the
+// cost. It reports false for an urgent command, which must not wait for that, and for a delta that has begun.
+func (p *payload) siteGetsWhole(ctx context.Context, target, delta trust.Target) bool {
+	if p.urgent() || target.Length <= api.SmallContent || p.cfg.Payloads.Stored(delta.Custom.InfoHash) > 0 {
+		return false
+	}
+	length, sum := target.Content()
+	return p.neighbourGetsWhole(ctx, api.Content{SHA256: sum, Size: length}) || p.cfg.Payloads.InSite(ctx, target.Custom.InfoHash)
+}

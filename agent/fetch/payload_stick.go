@@ -1,0 +1,101 @@
+package fetch
+
+import (
+	"context"
+	"io"
+	"slices"
+
+	"redflag/agent/install"
+	"redflag/agent/versions"
+	"redflag/api"
+	"redflag/payload/pack"
+	"redflag/trust"
+)
+
+// maxStickBases is how many versions before the wanted one are looked for among the imported files. Each costs a request.
+const maxStickBases = 5
+
+// fileOf returns the hash and size of a target's published file, by which it is found on a USB stick.
+func fileOf(target trust.Target) api.Content {
+	return api.Content{SHA256: target.SHA256, Size: target.Length}
+}
+
+// copyImported copies a payload from a USB stick that the site has imported, and reports whether that has succeeded. It returns
+// an error only if the disk fails.
+func (p *payload) copyImported(ctx context.Context, target trust.Target) (ok bool, err error) {
+	ok = p.copyFromStick(ctx, fileOf(target), func(from io.Reader) error {
+		p.job.setPhase(api.PhaseDownloading)
+		if coding := target.Custom.Coding; coding != nil {
+			unpacked, err := pack.NewReader(from, coding.Length)
+			if err != nil {
+				return err
+			}
+			defer unpacked.Close() //nolint:errcheck // it has nothing to lose
+			from = unpacked
+		}
+		err = p.storeCopy(target, from)
+		return err
+	})
+	if err != nil && install.ClassOf(err) == api.ErrorDisk {
+		return false, err
+	}
+	return ok, nil
+}
+
+// stickBase looks on the imported USB sticks for the newest version between cur and target, and returns it with its signed
+// delta to target. ok is false unless that delta is shorter than what is missing of the whole payload. Any goroutine may call
+// it.
+func (p *payload) stickBase(ctx context.Context, target trust.Target, cur *versions.Record) (base, delta trust.Target, ok bool) {
+	if target.Length <= api.SmallContent || !p.siteHasImports(ctx) {
+		return base, delta, false
+	}
+	name := target.Custom.Name
+	wanted := target.Custom.Version
+	between, _ := p.cfg.Targets.Versions(ctx, target.Path) // without them, the download is as without a stick
+	between = slices.DeleteFunc(between, func(v string) bool {
+		return versionOrder(v, wanted) >= 0 || cur != nil && versionOrder(v, cur.Version) <= 0
+	})
+	slices.SortFunc(between, func(a, b string) int { return versionOrder(b, a) })
+	for _, version := range between[:min(len(between), maxStickBases)] {
+		base, err := p.cfg.Targets.Target(ctx, api.TargetPath(name, version))
+		if err != nil || !p.isOnStick(ctx, fileOf(base)) {
+			continue
+		}
+		_, sum := base.Content()
+		delta, err := p.cfg.Targets.Target(ctx, api.DeltaPath(name, wanted, sum))
+		if err != nil || !delta.DeltaOf(&target, sum) {
+			continue
+		}
+		delta = p.inBestFormat(ctx, delta)
+		if p.missingBytes(delta) < p.missingBytes(target) {
+			return base, delta, true
+		}
+	}
+	return base, delta, false
+}
+
+// versionOrder compares two versions, and returns a negative number, 0 or a positive number. Versions that cannot be compared
+// give 0.
+func versionOrder(a, b string) int {
+	order, _ := trust.CompareVersions(a, b)
+	return order
+}
+
+// missingBytes returns how many bytes of a target are still to be downloaded.
+func (p *payload) missingBytes(target trust.Target) int64 {
+	return target.Length - p.cfg.Payloads.Stored(target.Custom.InfoHash)
+}
+
+// chooseDelta returns the delta to target that costs the link least, with its base: the installed version, or an imported one.
+func (p *payload) chooseDelta(ctx context.Context, target trust.Target, cur *versions.Record) (trust.Target, *versions.Record, bool) {
+	own, local, found := p.findLocalDelta(ctx, target, cur)
+	base, delta, imported := p.stickBase(ctx, target, cur)
+	if imported && (!found || p.missingBytes(delta) < p.missingBytes(own)) && !p.cfg.Payloads.InSite(ctx, target.Custom.InfoHash) {
+		stored, _ := p.copyImported(ctx, base) // a disk without room for the base may have it for the payload
+		if stored {
+			p.job.locked(func() { p.job.stickBase = base.Custom.Version })
+			return delta, new(asCopy(recordOf(base))), true
+		}
+	}
+	return own, local, found && !p.siteGetsWhole(ctx, target, own)
+}
