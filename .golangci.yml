@@ -83,7 +83,7 @@ linters:
           files: ["**/consensus/state/*.go", "!$test"]
           deny:
             - { pkg: github.com/hashicorp, desc: "the state machine knows neither raft nor a logger" }
-            - { pkg: redflag/internal/telemetry, desc: "the state machine does not log" }
+            - { pkg: redflag/internal/base/telemetry, desc: "the state machine does not log" }
         consensus:
           files: ["**/consensus/*.go"]
           deny:

@@ -61,7 +61,7 @@ $(PAGES): $(shell find $(DASHBOARD)/src $(DASHBOARD)/public $(DASHBOARD)/*.* -ty
 demo: build ## Run a whole mesh on this machine (ARGS="--once --json --chaos")
 	@bin/redflag demo $(ARGS)
 
-# Tests have three tiers: make test, .ci/run and make test-release. See internal/tier.
+# Tests have three tiers: make test, .ci/run and make test-release. See internal/testing/tier.
 #
 # RUN_TESTS takes variables, flags of go test, packages, and how many packages with real timers run at a time; see
 # .ci/go-test. The results of each target stay in .bin/results. The linters include all checks of go vet. The time
@@ -74,7 +74,7 @@ TESTERS  := build $(GOBIN)/gotestsum
 # go test starts packages in the order of its arguments: those that take longest are first.
 RELATIVE    = sed -e "s|^$$(go list -m -f '{{.Dir}}')|.|"
 ALL_TESTED  = $(shell go list -e -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' ./... | $(RELATIVE))
-LONGEST    := ./e2e/simulation ./e2e/upgrade ./e2e/network ./e2e/patching ./e2e/idle ./packaging ./e2e/release ./e2e/rollouts ./e2e/packages ./e2e/images ./e2e/cluster ./e2e/transfer ./e2e/monitoring ./internal/compose ./agent/install ./node ./agent/execute ./consensus ./p2p ./agent ./trust/attack ./internal/deltas/rebuild ./internal/sources .
+LONGEST    := ./e2e/simulation ./e2e/upgrade ./e2e/network ./e2e/patching ./e2e/idle ./packaging ./e2e/release ./e2e/rollouts ./e2e/packages ./e2e/images ./e2e/cluster ./e2e/transfer ./e2e/monitoring ./internal/containers/compose ./agent/install ./node ./agent/execute ./consensus ./p2p ./agent ./trust/attack ./internal/deltas/rebuild ./internal/distro/sources .
 in-order    = $(if $(1),,$(error go list finds no packages)) $(filter $(1),$(LONGEST)) $(filter-out $(LONGEST),$(1))
 # These directories of e2e have targets of their own, and those of SLOW are parts of their own in make test-release.
 SLOW       := simulation network upgrade patching scale
@@ -191,7 +191,7 @@ vulncheck: ## Look for known vulnerabilities in what a release uses (VULNDB=DIR 
 fmt: $(GOBIN)/golangci-lint ## Format every file
 	$(GOBIN)/golangci-lint fmt ./...
 
-# The tests that compare these pages with the code write them instead. See internal/referencetest.
+# The tests that compare these pages with the code write them instead. See internal/testing/referencetest.
 .PHONY: reference
 reference: ## Write docs/reference from the code: commands, settings, metrics and events
 	REDFLAG_REFERENCE=write go test -vet=off -count=1 ./cmd/redflag ./api ./node ./node/events -run 'Documented$$|^TestMetrics$$/^documented$$'
@@ -244,18 +244,18 @@ fuzz: ## Run each fuzz target for FUZZTIME (default 10s)
 # nodes to agents. Each runs a number of inputs, which takes seconds. With a time limit
 # instead, slow machines fail with "context deadline exceeded" (golang/go#75804, until
 # Go 1.27).
-FUZZ_CI := internal/sources/repomd:FuzzParseIndex:30000 internal/sources/repomd:FuzzPackages:20000 internal/sources:FuzzRelease:30000 internal/sources:FuzzPackages:50000 api:FuzzPatchSet:30000 api:FuzzStrangersBody:30000 api:FuzzContent:30000 api:FuzzImageObject:30000 api:FuzzCorrelation:30000 \
-  api:FuzzSignatureOf:30000 internal/registry:FuzzManifest:20000 api:FuzzOperatorKey:30000 api:FuzzValues:20000 \
-  api:FuzzPackageReport:20000 internal/sources/repomd:FuzzAdvisories:20000 internal/sources/changelog:FuzzDeb:10000 internal/sources/changelog:FuzzRPM:20000 \
+FUZZ_CI := internal/distro/sources/repomd:FuzzParseIndex:30000 internal/distro/sources/repomd:FuzzPackages:20000 internal/distro/sources:FuzzRelease:30000 internal/distro/sources:FuzzPackages:50000 api:FuzzPatchSet:30000 api:FuzzStrangersBody:30000 api:FuzzContent:30000 api:FuzzImageObject:30000 api:FuzzCorrelation:30000 \
+  api:FuzzSignatureOf:30000 internal/containers/registry:FuzzManifest:20000 api:FuzzOperatorKey:30000 api:FuzzValues:20000 \
+  api:FuzzPackageReport:20000 internal/distro/sources/repomd:FuzzAdvisories:20000 internal/distro/sources/changelog:FuzzDeb:10000 internal/distro/sources/changelog:FuzzRPM:20000 \
   trust/pki:FuzzParseRegistrationToken:30000 trust/pki:FuzzSign:30000 \
   trust/pki:FuzzParseIdentity:30000 trust/pki:FuzzVerifyCommand:30000 internal/notify:FuzzMail:5000 \
-  node/access:FuzzAuditedAddress:2000 internal/secreturl:FuzzRedact:5000 internal/configfile:FuzzParse:5000 \
+  node/access:FuzzAuditedAddress:2000 internal/base/secreturl:FuzzRedact:5000 internal/base/configfile:FuzzParse:5000 \
   agent/swarm:FuzzDiscovery:30000 p2p/plan:FuzzNews:20000 p2p/workaround:FuzzSafeToDecode:10000 p2p/plain:FuzzParseAnnounce:30000 p2p/plain:FuzzReadMessage:30000 p2p/socket:FuzzTLSRecords:30000 \
-  agent/boot:FuzzMenu:5000 agent/boot:FuzzInitramfs:2000 internal/sources/debrelease:FuzzRewrite:2000 agent/install/slots:FuzzOutput:20000 node/snapshots:FuzzExtract:1000 internal/rootoffer:FuzzFind:2000 internal/shortpoll:FuzzForms:20000 \
-  internal/deltas/compact:FuzzDecode:2000 internal/deltas/compact:FuzzChanges:1000 \
+  agent/boot:FuzzMenu:5000 agent/boot:FuzzInitramfs:2000 internal/distro/sources/debrelease:FuzzRewrite:2000 agent/install/slots:FuzzOutput:20000 node/snapshots:FuzzExtract:1000 internal/wire/rootoffer:FuzzFind:2000 internal/wire/shortpoll:FuzzForms:20000 \
+  payload/internal/compact:FuzzDecode:2000 payload/internal/compact:FuzzChanges:1000 \
   internal/deltas/chunkdiff:FuzzDelta:2000 internal/deltas/gziptokens:FuzzConvert:20000 internal/deltas/rebuild:FuzzApply:2000 internal/deltas/rebuild:FuzzMake:500 internal/deltas/rebuild:FuzzCheck:2000 internal/deltas/rebuild:FuzzKernel:2000 internal/deltas/pkgbase:FuzzUnpack:2000 internal/deltas/archives:FuzzListing:2000 \
   cmd/redflag/internal/patches:FuzzPolicy:1000 agent/packages/apt:FuzzWithoutInsecure:5000 agent/packages/rpm:FuzzFaults:1000 trust/signing:FuzzParseCommand:5000 \
-  internal/idtoken:FuzzToken:20000 publish:FuzzBundle:40000 trust:FuzzCheckRootUpdate:7000 trust:FuzzCheckTargets:7000 trust:FuzzTarget:1500
+  internal/oidc/idtoken:FuzzToken:20000 publish:FuzzBundle:40000 trust:FuzzCheckRootUpdate:7000 trust:FuzzCheckTargets:7000 trust:FuzzTarget:1500
 
 # Only the package with the decoder is compiled for the fuzzer, which looks for new paths in it.
 # `make fuzz` includes all dependencies, and compiles them for minutes.

@@ -19,23 +19,23 @@ import (
 var dialling = map[string]string{
 	"node/mesh/dial.go": "other nodes, and it refuses any other address",
 
-	"node/identity/join.go":           "the nodes of --join",
-	"node/identity/other_cluster.go":  "the nodes of --join",
-	"node/members/reachable.go":       "a node that joins with a valid token for nodes",
-	"node/mirror/outward.go":          "the sources and registries that an operator has allowed",
-	"internal/issuer/issuer.go":       "the providers that an operator has added",
-	"internal/telemetry/otlp/post.go": "the collector that an operator has set",
+	"node/identity/join.go":                "the nodes of --join",
+	"node/identity/other_cluster.go":       "the nodes of --join",
+	"node/members/reachable.go":            "a node that joins with a valid token for nodes",
+	"node/mirror/outward.go":               "the sources and registries that an operator has allowed",
+	"internal/oidc/issuer/issuer.go":       "the providers that an operator has added",
+	"internal/base/telemetry/otlp/post.go": "the collector that an operator has set",
 
 	"node/validate.go":          "for a command on the node's server: other nodes",
 	"node/snapshots/backup.go":  "for a command on the node's server: its own node",
 	"node/snapshots/restore.go": "for a command on the node's server: the nodes of a backup",
 
-	"api/client.go":               "no node: it gives each client the way to dial",
-	"api/client_load.go":          "no node: it is for programs of operators",
-	"trust/pki/resume.go":         "no node: it is for agents",
-	"internal/meter/network.go":   "whatever its caller dials",
-	"internal/outbound/dialer.go": "whatever its caller dials",
-	"internal/sockets/sockets.go": "whatever its caller dials",
+	"api/client.go":                   "no node: it gives each client the way to dial",
+	"api/client_load.go":              "no node: it is for programs of operators",
+	"trust/pki/resume.go":             "no node: it is for agents",
+	"internal/net/meter/network.go":   "whatever its caller dials",
+	"internal/net/outbound/dialer.go": "whatever its caller dials",
+	"internal/net/sockets/sockets.go": "whatever its caller dials",
 }
 
 // opensConnections matches the names with which Go code dials, or gets a client that does.

@@ -25,7 +25,7 @@ var mayReadMessages = map[string]string{
 	"cmd/redflag/command/root.go":                   foreignText,
 	"agent/local/refusals.go":                       "it reads the output of a package manager, which passes on no reasons",
 	"api/audit_words.go":                            "audit records are stored, so their form never changes",
-	"internal/failures/failures.go":                 "failures are stored, so the words in this package never change",
+	"internal/wire/failures/failures.go":            "failures are stored, so the words in this package never change",
 	"cmd/redflag/internal/fleet/status_problems.go": "it hides a line that is on the screen already, and expects no particular words",
 }
 

@@ -21,17 +21,17 @@ import (
 // layers lists the directories of the product, the lowest layer first. A package may depend on
 // its own directory and on lower layers, and not on other directories of its layer.
 var layers = [][]string{
-	{"internal/bringproto", "internal/copies", "internal/memory", "internal/protocol", "internal/rpmfile", "internal/secreturl"},
-	{"api", "internal/backoff", "internal/deltas/chunkdiff", "internal/deltas/compact", "internal/deltas/gziptokens", "internal/lan", "internal/rootoffer", "internal/sockets", "internal/text", "packaging"},
-	{"internal/blocked", "internal/durable", "internal/excluded", "internal/failover", "internal/failures", "internal/idtoken", "internal/incidents", "internal/netlab", "internal/outbound", "internal/waits", "ratelimit"},
-	{"internal/caps", "internal/issuer", "internal/meter", "internal/telemetry", "internal/textfile"},
-	{"internal/configfile", "internal/shortpoll"},
+	{"internal/wire/bringproto", "internal/wire/copies", "internal/base/memory", "internal/wire/protocol", "internal/distro/rpmfile", "internal/base/secreturl"},
+	{"api", "internal/base/backoff", "internal/deltas/chunkdiff", "payload/internal/compact", "internal/deltas/gziptokens", "internal/net/lan", "internal/wire/rootoffer", "internal/net/sockets", "internal/base/text", "packaging"},
+	{"policy/blocked", "internal/base/durable", "internal/distro/excluded", "internal/net/failover", "internal/wire/failures", "internal/oidc/idtoken", "internal/notify/incidents", "internal/testing/netlab", "internal/net/outbound", "internal/wire/waits", "ratelimit"},
+	{"internal/net/caps", "internal/oidc/issuer", "internal/net/meter", "internal/base/telemetry", "internal/base/textfile"},
+	{"internal/base/configfile", "internal/wire/shortpoll"},
 	{"trust"},
-	{"internal/ownversion", "payload", "stick"},
+	{"internal/wire/ownversion", "payload", "stick"},
 	{"consensus/state", "internal/deltas/rebuild"},
-	{"consensus", "internal/registry", "internal/sources", "p2p", "regions"},
-	{"internal/kernelname"},
-	{"internal/compose", "internal/deltas/pkgbase"},
+	{"consensus", "internal/containers/registry", "internal/distro/sources", "p2p", "regions"},
+	{"internal/distro/kernelname"},
+	{"internal/containers/compose", "internal/deltas/pkgbase"},
 	{"internal/deltas/archives", "internal/deltas/deltaproto"},
 	{"agent", "node"},
 	{"internal/notify", "publish"},
@@ -89,7 +89,7 @@ var rooms = map[string][][]string{
 
 // tools lists the directories of programs and packages for tests and measurements. They
 // may depend on everything, and no part of the product may depend on them.
-var tools = []string{"bench", "e2e", "examples", "internal/memnet", "internal/testissuer", "internal/testport", "internal/testwait", "internal/tier", "packaging/compress", "trust/attack"}
+var tools = []string{"bench", "e2e", "examples", "internal/testing/memnet", "internal/testing/testissuer", "internal/testing/testport", "internal/testing/testwait", "internal/testing/tier", "packaging/compress", "trust/attack"}
 
 // forbidden lists further dependencies that must not exist, direct or not.
 var forbidden = []struct{ from, to, reason string }{
@@ -97,11 +97,11 @@ var forbidden = []struct{ from, to, reason string }{
 	{"agent", "trust/signing", "an agent must not be able to sign what may be installed"},
 	{"agent", "trust/online", "an agent must not be able to sign metadata"},
 	{"agent", "consensus", "an agent has no replicated state"},
-	{"node", "internal/netlab", "a node must not change networks"},
-	{"agent", "internal/netlab", "an agent must not change networks"},
+	{"node", "internal/testing/netlab", "a node must not change networks"},
+	{"agent", "internal/testing/netlab", "an agent must not change networks"},
 	{"trust/pki", "trust/signing", "members have no offline keys"},
 	{"trust/online", "trust/signing", "nodes have no offline keys"},
-	{"internal/idtoken", "github.com", "an upgrade of a library must not change which sign-ins of the log apply"},
+	{"internal/oidc/idtoken", "github.com", "an upgrade of a library must not change which sign-ins of the log apply"},
 	{"consensus/state", "github.com/hashicorp", "the state machine must not know Raft, and must not log"},
 }
 
@@ -208,7 +208,7 @@ func TestRules(t *testing.T) {
 		require.Empty(t, checkAll(allowed[0], allowed[1]))
 	}
 	for _, refused := range [][2]string{
-		{"api", "redflag/internal/telemetry"},
+		{"api", "redflag/internal/base/telemetry"},
 		{"agent", "redflag/node"},
 		{"node/replica", "redflag/agent/nodes"},
 		{"consensus", "redflag/p2p/plan"},

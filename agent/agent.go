@@ -14,10 +14,10 @@ import (
 	"redflag/agent/nodes"
 	"redflag/agent/poll"
 	"redflag/agent/process"
-	"redflag/internal/backoff"
-	"redflag/internal/lan"
-	"redflag/internal/meter"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/net/lan"
+	"redflag/internal/net/meter"
 	"redflag/trust/pki"
 )
 

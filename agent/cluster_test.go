@@ -20,7 +20,7 @@ import (
 
 	"redflag/agent/swarm"
 	"redflag/api"
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testwait"
 	"redflag/p2p"
 	"redflag/p2p/infodict"
 	"redflag/ratelimit"

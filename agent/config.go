@@ -15,8 +15,8 @@ import (
 	"redflag/agent/process"
 	"redflag/agent/system"
 	"redflag/api"
-	"redflag/internal/sockets"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/net/sockets"
 	"redflag/trust/pki"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"redflag/agent/identity"
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/meter"
+	"redflag/internal/base/durable"
+	"redflag/internal/net/meter"
 	"redflag/trust/pki"
 )
 

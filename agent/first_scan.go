@@ -4,7 +4,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // fileScanWanted is in the data directory from RequestScan until the agent has reached a node.

@@ -18,9 +18,9 @@ import (
 	"redflag/agent/packages"
 	"redflag/agent/poll"
 	"redflag/api"
-	"redflag/internal/compose"
-	"redflag/internal/durable"
-	"redflag/internal/sockets"
+	"redflag/internal/base/durable"
+	"redflag/internal/containers/compose"
+	"redflag/internal/net/sockets"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // errLocked says that another process has locked the data directory.

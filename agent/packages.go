@@ -9,8 +9,8 @@ import (
 	"redflag/agent/packages"
 	"redflag/agent/swarm"
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/telemetry"
 )
 
 // followPackages makes package managers use the agent, or not, as the setting agent.packages says, until

@@ -28,12 +28,12 @@ import (
 	"redflag/agent/versions"
 	"redflag/agent/workloads"
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/durable"
-	"redflag/internal/lan"
-	"redflag/internal/meter"
-	"redflag/internal/registry"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/containers/registry"
+	"redflag/internal/net/lan"
+	"redflag/internal/net/meter"
 	"redflag/trust/pki"
 )
 

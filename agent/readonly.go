@@ -10,8 +10,8 @@ import (
 	"redflag/agent/poll"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/durable"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/durable"
 )
 
 // errWritable ends the parts of buildReadOnly, so that the agent starts all its parts.

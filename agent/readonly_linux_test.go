@@ -9,8 +9,8 @@ import (
 
 	"redflag/agent/poll"
 	"redflag/api"
-	"redflag/internal/testwait"
-	"redflag/internal/tier"
+	"redflag/internal/testing/testwait"
+	"redflag/internal/testing/tier"
 )
 
 // The file system becomes read-only under a running agent, and is still so at its next start.

@@ -9,7 +9,7 @@ import (
 	"redflag/agent/link"
 	"redflag/agent/nodes"
 	"redflag/agent/swarm"
-	"redflag/internal/meter"
+	"redflag/internal/net/meter"
 )
 
 // ResetIdentity removes from a data directory what makes the machine a member of the cluster:

@@ -14,9 +14,9 @@ import (
 	"redflag/agent/journal"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/durable"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/telemetry"
 )
 
 // fileSlots holds the slotRecord.

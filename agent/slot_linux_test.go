@@ -11,7 +11,7 @@ import (
 
 	"redflag/agent/holds"
 	"redflag/agent/journal"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // The real RAUC is in e2e/platforms. This one has always booted slot A.

@@ -8,7 +8,7 @@ import (
 
 	"redflag/agent/status"
 	"redflag/api"
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testwait"
 )
 
 func TestStatusWithoutALink(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 
 	"redflag/agent/identity"
 	"redflag/api"
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testwait"
 	"redflag/trust/pki"
 )
 

@@ -13,7 +13,7 @@ import (
 	"redflag/agent/install"
 	"redflag/agent/service"
 	"redflag/agent/versions"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // Restart replaces this process with the binary that the machine's service starts. That binary

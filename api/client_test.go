@@ -11,8 +11,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/testport"
-	_ "redflag/internal/testwait" // these tests have real timers
+	"redflag/internal/testing/testport"
+	_ "redflag/internal/testing/testwait" // these tests have real timers
 )
 
 // TestClientTellsUnsentFromUnknown: a change that no server can have received

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/referencetest"
+	"redflag/internal/testing/referencetest"
 )
 
 func TestEverySettingHasAGoodDefault(t *testing.T) {

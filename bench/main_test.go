@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/bench/row"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 func TestChoose(t *testing.T) {

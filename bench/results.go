@@ -6,7 +6,7 @@ import (
 	"os"
 
 	"redflag/bench/row"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 const (

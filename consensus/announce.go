@@ -7,8 +7,8 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/backoff"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/telemetry"
 )
 
 // announcePause is the delay between two attempts to announce. After refusals it grows to longestAnnouncePause.

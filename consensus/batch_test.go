@@ -9,7 +9,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testwait"
 )
 
 // collected returns a batcher whose batches the test answers itself.

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"redflag/consensus/state"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 )
 
 // Cluster is this node's member of the Raft cluster. All methods are safe for

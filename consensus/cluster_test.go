@@ -19,7 +19,7 @@ import (
 	"redflag/consensus"
 	"redflag/consensus/consensustest"
 	"redflag/consensus/state"
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testwait"
 )
 
 // write stores version n of the root metadata. Versions must be in order, which

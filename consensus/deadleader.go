@@ -12,8 +12,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"redflag/internal/backoff"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/telemetry"
 )
 
 // A follower normally waits one to three timeouts before it suspects a silent

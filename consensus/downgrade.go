@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/durable"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/telemetry"
 )
 
 // Once the level of the cluster has risen, the previous version cannot open the state. So an upgraded node saves a

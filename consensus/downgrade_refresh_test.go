@@ -15,8 +15,8 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/memnet"
-	"redflag/internal/tier"
+	"redflag/internal/testing/memnet"
+	"redflag/internal/testing/tier"
 )
 
 // The other node, n2, exists only in the state, and is upgraded an hour later.

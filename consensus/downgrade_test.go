@@ -12,7 +12,7 @@ import (
 	"redflag/consensus"
 	"redflag/consensus/consensustest"
 	"redflag/consensus/state"
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testwait"
 )
 
 func TestLevelRisesOnlyAfterEachNodeHasSavedItsState(t *testing.T) {

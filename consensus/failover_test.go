@@ -16,9 +16,9 @@ import (
 	"redflag/bench/row"
 	"redflag/consensus/consensustest"
 	"redflag/consensus/state"
-	"redflag/internal/backoff"
-	"redflag/internal/testwait"
-	"redflag/internal/tier"
+	"redflag/internal/base/backoff"
+	"redflag/internal/testing/testwait"
+	"redflag/internal/testing/tier"
 )
 
 // prepare creates agents and an artifact, so that the test can create rollouts and

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"redflag/consensus/state"
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 )
 
 // fsm adapts the state machine to Raft. Raft calls all methods but Persist from one

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 )
 
 // leadership tracks whether this node leads, and signals each change.

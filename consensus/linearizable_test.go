@@ -22,8 +22,8 @@ import (
 	"redflag/api"
 	"redflag/consensus/consensustest"
 	"redflag/consensus/state"
-	"redflag/internal/testwait"
-	"redflag/internal/tier"
+	"redflag/internal/testing/testwait"
+	"redflag/internal/testing/tier"
 )
 
 var (

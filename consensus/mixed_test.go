@@ -13,7 +13,7 @@ import (
 	"redflag/consensus"
 	"redflag/consensus/consensustest"
 	"redflag/consensus/state"
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testwait"
 )
 
 // fleet enrols agents and starts a rollout to all of them.

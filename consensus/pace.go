@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 )
 
 // The leader's transport delays or leaves out messages that say nothing new. It never invents an

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/consensus/state"
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testwait"
 )
 
 // openAlone starts a cluster of one node whose state is on a file system that can

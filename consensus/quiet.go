@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"redflag/consensus/state"
-	"redflag/internal/backoff"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/telemetry"
 )
 
 // A quiet node is one that must not vote. No election and no lease depends on it, so it gets no

@@ -14,7 +14,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"redflag/consensus/state"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // A snapshot file consists of a magic number, the length of the header (4 bytes,

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 	autopilot "github.com/hashicorp/raft-autopilot"
 
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 )
 
 // Member is a node as the caller of Supervise knows it.

@@ -17,7 +17,7 @@ import (
 	"redflag/consensus"
 	"redflag/consensus/consensustest"
 	"redflag/consensus/state"
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testwait"
 )
 
 // crew is a cluster whose leader runs Supervise, as a node's leader does.

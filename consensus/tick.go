@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"redflag/consensus/state"
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/memnet"
+	"redflag/internal/testing/memnet"
 	"redflag/trust/pki"
 )
 

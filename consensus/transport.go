@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 )
 
 const (

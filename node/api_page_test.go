@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // examplesOfAPIPage returns the code blocks of one language.

@@ -12,8 +12,8 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/protocol"
-	"redflag/internal/waits"
+	"redflag/internal/wire/protocol"
+	"redflag/internal/wire/waits"
 )
 
 // rollsOutSet publishes and describes a set, and rolls it out to one agent under its name.

@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
-	"redflag/internal/sockets"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/net/sockets"
 	"redflag/node/identity"
 )
 

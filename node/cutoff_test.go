@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/testport"
-	"redflag/internal/tier"
+	"redflag/internal/testing/testport"
+	"redflag/internal/testing/tier"
 	"redflag/node/commandarchive"
 	"redflag/node/web"
 )

@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/internal/telemetry/otlp"
-	"redflag/internal/textfile"
+	"redflag/internal/base/telemetry/otlp"
+	"redflag/internal/base/textfile"
 	"redflag/node/replica"
 )
 

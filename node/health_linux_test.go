@@ -12,9 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/telemetry/logstore"
-	"redflag/internal/tier"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/telemetry/logstore"
+	"redflag/internal/testing/tier"
 	"redflag/trust/pki"
 )
 

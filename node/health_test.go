@@ -17,9 +17,9 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/testport"
-	"redflag/internal/testwait"
-	"redflag/internal/tier"
+	"redflag/internal/testing/testport"
+	"redflag/internal/testing/testwait"
+	"redflag/internal/testing/tier"
 	"redflag/node/replica"
 )
 

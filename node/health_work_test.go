@@ -16,7 +16,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 	"redflag/node/payloads"
 	"redflag/p2p/infodict"
 	"redflag/trust"

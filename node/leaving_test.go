@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/testissuer"
+	"redflag/internal/testing/testissuer"
 )
 
 func TestRevokingSaysWhatEndedAndWhatIsLeft(t *testing.T) {

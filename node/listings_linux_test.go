@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/testport"
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testport"
+	"redflag/internal/testing/testwait"
 	"redflag/regions/gossip"
 )
 

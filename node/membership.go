@@ -8,9 +8,9 @@ import (
 	"slices"
 
 	"redflag/api"
-	"redflag/internal/meter"
-	"redflag/internal/sockets"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/net/meter"
+	"redflag/internal/net/sockets"
 	"redflag/node/identity"
 	"redflag/node/replica"
 	"redflag/trust/pki"

@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/testport"
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testport"
+	"redflag/internal/testing/testwait"
 	"redflag/node/identity"
 	"redflag/trust/pki"
 )

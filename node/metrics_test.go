@@ -20,9 +20,9 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/referencetest"
-	"redflag/internal/testwait"
-	"redflag/internal/tier"
+	"redflag/internal/testing/referencetest"
+	"redflag/internal/testing/testwait"
+	"redflag/internal/testing/tier"
 )
 
 // scrape returns the page that Prometheus scrapes.

@@ -26,7 +26,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testwait"
 	"redflag/node/identity"
 	"redflag/node/replica"
 	"redflag/node/web"

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
-	"redflag/internal/backoff"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/telemetry"
 	"redflag/node/conditions"
 	"redflag/node/deltas"
 	"redflag/node/files"

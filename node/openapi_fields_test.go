@@ -16,7 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/referencetest"
+	"redflag/internal/testing/referencetest"
 )
 
 // commonFields describes the fields that need no comment, by name and type.

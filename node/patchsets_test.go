@@ -19,8 +19,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/protocol"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
+	"redflag/internal/wire/protocol"
 )
 
 // packageSource serves one file at every path. Until open is called it refuses all requests.

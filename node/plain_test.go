@@ -17,7 +17,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testwait"
 	"redflag/p2p/infodict"
 	"redflag/p2p/tracker"
 )

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"redflag/api"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 )
 
 // BenchmarkPoll measures the polls of 64 agents over connections that are kept, with both ends in

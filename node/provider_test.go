@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/testissuer"
+	"redflag/internal/testing/testissuer"
 )
 
 func TestWitnessThatCannotFetchIsNamed(t *testing.T) {

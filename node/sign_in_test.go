@@ -11,7 +11,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/testissuer"
+	"redflag/internal/testing/testissuer"
 	"redflag/node/web"
 )
 

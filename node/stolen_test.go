@@ -17,8 +17,8 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/testissuer"
-	"redflag/internal/tier"
+	"redflag/internal/testing/testissuer"
+	"redflag/internal/testing/tier"
 	"redflag/node/replica"
 	"redflag/trust/pki"
 )

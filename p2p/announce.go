@@ -9,8 +9,8 @@ import (
 	"github.com/anacrolix/torrent"
 
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/telemetry"
 	"redflag/p2p/peers"
 	"redflag/p2p/plan"
 	"redflag/p2p/workaround"

@@ -16,9 +16,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/telemetry"
-	"redflag/internal/testwait"
-	"redflag/internal/tier"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/testing/testwait"
+	"redflag/internal/testing/tier"
 	"redflag/p2p"
 	"redflag/p2p/p2ptest"
 )

@@ -13,8 +13,8 @@ import (
 
 	"github.com/anacrolix/torrent/metainfo"
 
-	"redflag/internal/caps"
-	"redflag/internal/sockets"
+	"redflag/internal/net/caps"
+	"redflag/internal/net/sockets"
 	"redflag/p2p/peers"
 	"redflag/p2p/uplink"
 	"redflag/p2p/workaround"

@@ -7,7 +7,7 @@ import (
 	"net"
 	"time"
 
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 	"redflag/p2p/peers"
 )
 

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"redflag/api"
-	"redflag/internal/testwait"
-	"redflag/internal/tier"
+	"redflag/internal/testing/testwait"
+	"redflag/internal/testing/tier"
 	"redflag/p2p"
 	"redflag/p2p/infodict"
 	"redflag/p2p/p2ptest"

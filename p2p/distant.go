@@ -6,7 +6,7 @@ import (
 
 	"github.com/anacrolix/torrent"
 
-	"redflag/internal/sockets"
+	"redflag/internal/net/sockets"
 	"redflag/p2p/requests"
 	"redflag/p2p/workaround"
 )

@@ -7,7 +7,7 @@ import (
 	"github.com/anacrolix/torrent"
 	"github.com/anacrolix/torrent/metainfo"
 
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 	"redflag/p2p/piecestore"
 )
 

@@ -12,8 +12,8 @@ import (
 	"github.com/anacrolix/torrent/metainfo"
 
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/telemetry"
 	"redflag/p2p/infodict"
 	"redflag/p2p/workaround"
 )

@@ -8,7 +8,7 @@ import (
 	"github.com/anacrolix/torrent/metainfo"
 
 	"redflag/api"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 	"redflag/p2p/infodict"
 )
 

@@ -6,8 +6,8 @@ import (
 	"net"
 	"time"
 
-	"redflag/internal/backoff"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/telemetry"
 	"redflag/p2p/peers"
 )
 

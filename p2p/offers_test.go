@@ -3,7 +3,7 @@ package p2p_test
 import (
 	"testing"
 
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 	"redflag/p2p/p2ptest"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/anacrolix/torrent"
 
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 )
 
 const (

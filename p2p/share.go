@@ -10,7 +10,7 @@ import (
 	"github.com/anacrolix/torrent"
 	"github.com/anacrolix/torrent/metainfo"
 
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 	"redflag/p2p/infodict"
 	"redflag/p2p/peers"
 	"redflag/p2p/piecestore"

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 	"redflag/p2p/p2ptest"
 	"redflag/p2p/peers"
 )

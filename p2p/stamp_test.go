@@ -15,8 +15,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/testwait"
-	"redflag/internal/tier"
+	"redflag/internal/testing/testwait"
+	"redflag/internal/testing/tier"
 	"redflag/p2p/p2ptest"
 	"redflag/p2p/peers"
 )

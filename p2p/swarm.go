@@ -17,8 +17,8 @@ import (
 	"github.com/anacrolix/torrent/metainfo"
 	"github.com/hashicorp/go-hclog"
 
-	"redflag/internal/backoff"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/telemetry"
 	"redflag/p2p/infodict"
 	"redflag/p2p/peers"
 	"redflag/p2p/piecestore"

@@ -19,8 +19,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"redflag/api"
-	"redflag/internal/telemetry"
-	"redflag/internal/testwait"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/testing/testwait"
 	"redflag/p2p"
 	"redflag/p2p/infodict"
 	"redflag/p2p/p2ptest"

@@ -8,7 +8,7 @@ import (
 
 	"github.com/anacrolix/torrent"
 
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 	"redflag/p2p/peers"
 	"redflag/p2p/requests"
 )

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // TestPackagesAreCompressedForDeltas checks that release.sh has run packaging/compress, whose tests show the rest.

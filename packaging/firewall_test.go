@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/copies"
+	"redflag/internal/wire/copies"
 )
 
 func TestFirewallProfilesHaveTheAgentsPorts(t *testing.T) {

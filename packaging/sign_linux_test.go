@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // TestReleasesFollowEachOther publishes tiny releases, replaces the key on the way, and installs them with apt and dnf.

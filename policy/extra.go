@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/text"
+	"redflag/internal/base/text"
 	"redflag/payload/pack"
 	"redflag/publish/ceremony"
 	"redflag/trust"

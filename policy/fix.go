@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/internal/protocol"
+	"redflag/internal/wire/protocol"
 )
 
 // Fix brings the updates for some CVEs or packages to the machines that lack them, between two dates and with the rules

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"redflag/api"
-	"redflag/internal/text"
+	"redflag/internal/base/text"
 )
 
 // markCanaries notes the machines that go first in any policy, or from which one takes its updates. A machine of which

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/blocked"
-	"redflag/internal/text"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/text"
+	"redflag/policy/blocked"
 )
 
 // reboot returns the step for the machines that have the fix and do not run it, or nil. install may be nil.

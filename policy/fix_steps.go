@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/blocked"
-	"redflag/internal/text"
+	"redflag/internal/base/text"
+	"redflag/policy/blocked"
 	"redflag/publish"
 	"redflag/publish/ceremony"
 	"redflag/trust"

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/blocked"
-	"redflag/internal/excluded"
+	"redflag/internal/distro/excluded"
+	"redflag/policy/blocked"
 	"redflag/publish/ceremony"
 )
 

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/protocol"
-	"redflag/internal/secreturl"
-	"redflag/internal/text"
+	"redflag/internal/base/secreturl"
+	"redflag/internal/base/text"
+	"redflag/internal/wire/protocol"
 )
 
 // reportEvery is the age from which a run repeats a report without news. Each report is an entry of the audit log.

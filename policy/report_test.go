@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/protocol"
+	"redflag/internal/wire/protocol"
 )
 
 func TestReportHasNoSecretAndFits(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 	"github.com/theupdateframework/go-tuf/v2/metadata"
 
 	"redflag/api"
-	"redflag/internal/text"
+	"redflag/internal/base/text"
 	"redflag/trust"
 	"redflag/trust/signing"
 )

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/protocol"
-	"redflag/internal/waits"
+	"redflag/internal/wire/protocol"
+	"redflag/internal/wire/waits"
 	"redflag/publish/ceremony"
 	"redflag/trust"
 	"redflag/trust/signing"

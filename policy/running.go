@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/blocked"
-	"redflag/internal/waits"
+	"redflag/internal/wire/waits"
+	"redflag/policy/blocked"
 	"redflag/publish/ceremony"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 )
 
 const (

@@ -16,8 +16,8 @@ import (
 	"github.com/theupdateframework/go-tuf/v2/metadata"
 
 	"redflag/api"
-	"redflag/internal/protocol"
-	"redflag/internal/secreturl"
+	"redflag/internal/base/secreturl"
+	"redflag/internal/wire/protocol"
 	"redflag/trust"
 	"redflag/trust/signing"
 )

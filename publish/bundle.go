@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/text"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/text"
 	"redflag/trust"
 )
 

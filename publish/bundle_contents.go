@@ -13,8 +13,8 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/internal/failover"
-	"redflag/internal/registry"
+	"redflag/internal/containers/registry"
+	"redflag/internal/net/failover"
 	"redflag/payload/pack"
 	"redflag/stick"
 	"redflag/trust"

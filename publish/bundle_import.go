@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/failover"
+	"redflag/internal/net/failover"
 	"redflag/trust"
 )
 

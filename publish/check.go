@@ -14,8 +14,8 @@ import (
 	"unicode"
 
 	"redflag/api"
-	"redflag/internal/secreturl"
-	"redflag/internal/text"
+	"redflag/internal/base/secreturl"
+	"redflag/internal/base/text"
 	"redflag/payload/archive"
 	"redflag/trust"
 )

@@ -7,7 +7,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/deltas/rebuild"
-	"redflag/internal/protocol"
+	"redflag/internal/wire/protocol"
 	"redflag/trust"
 )
 

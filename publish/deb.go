@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/internal/sources/deb"
+	"redflag/internal/distro/sources/deb"
 )
 
 // debArch maps Debian's names of architectures to Go's, where they differ.

@@ -13,8 +13,8 @@ import (
 
 	"redflag/api"
 	"redflag/internal/deltas/rebuild"
-	"redflag/internal/failover"
-	"redflag/internal/protocol"
+	"redflag/internal/net/failover"
+	"redflag/internal/wire/protocol"
 	"redflag/payload/pack"
 	"redflag/trust"
 )

@@ -14,7 +14,7 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"redflag/api"
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 )
 
 // patchWait is the time between two looks at the progress of a patch set.

@@ -22,7 +22,7 @@ import (
 	"github.com/theupdateframework/go-tuf/v2/metadata"
 
 	"redflag/api"
-	"redflag/internal/failover"
+	"redflag/internal/net/failover"
 	"redflag/p2p/infodict"
 	"redflag/payload/archive"
 	"redflag/trust"

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/internal/protocol"
+	"redflag/internal/wire/protocol"
 )
 
 // checkRestart refuses a version that restarts services while a node would send it to agents that ignore that.

@@ -8,7 +8,7 @@ import (
 	"github.com/theupdateframework/go-tuf/v2/metadata"
 
 	"redflag/api"
-	"redflag/internal/protocol"
+	"redflag/internal/wire/protocol"
 	"redflag/trust"
 	"redflag/trust/signing"
 )

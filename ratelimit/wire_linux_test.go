@@ -17,9 +17,9 @@ import (
 
 	"redflag/api"
 	"redflag/bench/row"
-	"redflag/internal/netlab"
-	_ "redflag/internal/testwait" // these tests have real timers
-	"redflag/internal/tier"
+	"redflag/internal/testing/netlab"
+	_ "redflag/internal/testing/testwait" // these tests have real timers
+	"redflag/internal/testing/tier"
 )
 
 // wire is two hosts with one connection, and the counters of the first host's

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"redflag/internal/durable"
-	"redflag/internal/text"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/text"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	"redflag/internal/text"
+	"redflag/internal/base/text"
 )
 
 // File is what a folder claims to be the content with a SHA-256.

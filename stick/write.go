@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 	"redflag/trust"
 )
 

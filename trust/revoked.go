@@ -12,7 +12,7 @@ import (
 
 	"github.com/theupdateframework/go-tuf/v2/metadata"
 
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 	"redflag/trust/internal/grants"
 )
 

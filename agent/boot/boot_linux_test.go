@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/agent/system"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // testdata/grub.cfg is from Debian 13 with these kernels.

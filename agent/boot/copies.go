@@ -7,7 +7,7 @@ import (
 	"os"
 
 	"redflag/agent/versions"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // RestoreInitramfs gives the held kernel the initramfs that it had at Hold. A rollback of packages does not rebuild

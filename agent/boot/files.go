@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 
 	"redflag/agent/system"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // ImagePrefixes are what distributions put before the release in the name of a kernel's image.

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"redflag/agent/system"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 const (

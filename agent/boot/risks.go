@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"strings"
 
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 const maxMounts = 4 << 20 // bytes

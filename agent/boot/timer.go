@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 const (

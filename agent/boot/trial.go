@@ -12,7 +12,7 @@ import (
 
 	"redflag/agent/process"
 	"redflag/agent/versions"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 const (

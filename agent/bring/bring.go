@@ -21,10 +21,10 @@ import (
 
 	"redflag/agent/link"
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/bringproto"
-	"redflag/internal/meter"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/net/meter"
+	"redflag/internal/wire/bringproto"
 	"redflag/p2p/contentstore"
 )
 

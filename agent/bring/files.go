@@ -9,8 +9,8 @@ import (
 	"slices"
 
 	"redflag/api"
-	"redflag/internal/bringproto"
-	"redflag/internal/registry"
+	"redflag/internal/containers/registry"
+	"redflag/internal/wire/bringproto"
 	"redflag/p2p/contentstore"
 	"redflag/payload/pack"
 	"redflag/trust"

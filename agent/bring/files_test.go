@@ -19,7 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/bringproto"
+	"redflag/internal/wire/bringproto"
 	"redflag/p2p/contentstore"
 	"redflag/trust"
 )

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/net/icmp"
 	"golang.org/x/net/ipv4"
 
-	"redflag/internal/lan"
+	"redflag/internal/net/lan"
 )
 
 // Route is how far the machine gets on its way to a host.

@@ -8,7 +8,7 @@ import (
 	"redflag/agent/install"
 	"redflag/agent/journal"
 	"redflag/api"
-	"redflag/internal/waits"
+	"redflag/internal/wire/waits"
 )
 
 const (

@@ -2,7 +2,7 @@ package execute
 
 import (
 	"redflag/api"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 )
 
 // cleanUp removes the versions and payloads that are no longer needed after a command has finished. Errors are only logged,

@@ -11,7 +11,7 @@ import (
 	"redflag/agent/install"
 	"redflag/agent/journal"
 	"redflag/api"
-	"redflag/internal/waits"
+	"redflag/internal/wire/waits"
 )
 
 // A change is confirmed by contact with a node. Without it, the change is undone only if the machine's own network works

@@ -22,7 +22,7 @@ import (
 	"redflag/agent/system"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 	"redflag/trust/trusttest"
 )
 

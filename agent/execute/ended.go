@@ -8,7 +8,7 @@ import (
 	"redflag/agent/journal"
 	"redflag/agent/workloads"
 	"redflag/api"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 )
 
 // returnTime is how long after the checks a cluster manager may take to start its services again.

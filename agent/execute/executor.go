@@ -27,7 +27,7 @@ import (
 	"redflag/agent/packages"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/internal/waits"
+	"redflag/internal/wire/waits"
 	"redflag/trust"
 )
 

@@ -28,7 +28,7 @@ import (
 	"redflag/agent/system"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 	"redflag/p2p"
 	"redflag/trust"
 	"redflag/trust/trusttest"

@@ -6,7 +6,7 @@ import (
 
 	"redflag/agent/install"
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 	"redflag/p2p"
 )
 

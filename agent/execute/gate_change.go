@@ -9,7 +9,7 @@ import (
 	"redflag/agent/install"
 	"redflag/agent/soak"
 	"redflag/api"
-	"redflag/internal/waits"
+	"redflag/internal/wire/waits"
 )
 
 // beforeChange must precede each step that changes the machine: an install, a module's run or a reboot. It checks the windows

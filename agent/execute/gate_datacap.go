@@ -9,8 +9,8 @@ import (
 	"redflag/agent/local"
 	"redflag/agent/packages/patchset"
 	"redflag/api"
-	"redflag/internal/meter"
-	"redflag/internal/waits"
+	"redflag/internal/net/meter"
+	"redflag/internal/wire/waits"
 )
 
 // dataCapPause is the longest time that a command waits for the data cap at once. It then checks again what it needs.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/waits"
+	"redflag/internal/wire/waits"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"redflag/agent/holds"
 	"redflag/agent/install"
 	"redflag/api"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 )
 
 // longestHookPause is the longest time between two calls of hooks that put a change off.

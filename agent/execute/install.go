@@ -15,8 +15,8 @@ import (
 	"redflag/agent/packages/patchset"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/internal/secreturl"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/secreturl"
+	"redflag/internal/base/telemetry"
 	"redflag/p2p"
 	"redflag/trust"
 )

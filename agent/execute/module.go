@@ -9,7 +9,7 @@ import (
 	"redflag/agent/process"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 	"redflag/trust"
 )
 

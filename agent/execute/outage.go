@@ -7,7 +7,7 @@ import (
 
 	"redflag/agent/install"
 	"redflag/api"
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 )
 
 // A lost link is a wait, and no failure. During a short outage the attempt stays as it is, so that it goes on within seconds.

@@ -13,8 +13,8 @@ import (
 	"redflag/agent/process"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/internal/excluded"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/distro/excluded"
 )
 
 // prefetchPatches downloads the packages that the install of a patch set will need, and does not change the machine.

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testwait"
 )
 
 // kernel is a machine with a boot ID and a reboot command that logs its calls.

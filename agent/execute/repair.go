@@ -11,8 +11,8 @@ import (
 	"redflag/agent/journal"
 	"redflag/agent/workloads"
 	"redflag/api"
-	"redflag/internal/failures"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/wire/failures"
 )
 
 // A machine repairs itself by a rollback that it adds to its own journal, so that it works like any other: after a crash,

@@ -13,7 +13,7 @@ import (
 	"redflag/agent/system"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 )
 
 // scan collects the inventory of the machine, which is sent with the final report.

@@ -7,8 +7,8 @@ import (
 
 	"redflag/agent/packages"
 	"redflag/api"
+	"redflag/internal/base/telemetry"
 	"redflag/internal/deltas/deltaproto"
-	"redflag/internal/telemetry"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"redflag/agent/install"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/internal/ownversion"
+	"redflag/internal/wire/ownversion"
 )
 
 // isUpToDate reports whether a follow-up brings the version of the agent that runs, or an earlier one. A package

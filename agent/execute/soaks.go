@@ -14,8 +14,8 @@ import (
 	"redflag/agent/versions"
 	"redflag/agent/workloads"
 	"redflag/api"
-	"redflag/internal/telemetry"
-	"redflag/internal/text"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/base/text"
 )
 
 const (

@@ -15,9 +15,9 @@ import (
 	"redflag/agent/journal"
 	"redflag/agent/link"
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/telemetry"
-	"redflag/internal/waits"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/wire/waits"
 )
 
 // task is an unfinished command, with a goroutine of its own. It works in attempts. An attempt that has to wait ends with

@@ -10,9 +10,9 @@ import (
 	"redflag/agent/fetch"
 	"redflag/agent/install"
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/telemetry"
-	"redflag/internal/waits"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/wire/waits"
 	"redflag/p2p"
 )
 

@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/telemetry"
 	"redflag/internal/deltas/deltaproto"
 	"redflag/internal/deltas/rebuild"
-	"redflag/internal/durable"
-	"redflag/internal/telemetry"
-	"redflag/internal/waits"
+	"redflag/internal/wire/waits"
 	"redflag/p2p/contentstore"
 )
 

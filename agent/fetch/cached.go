@@ -7,11 +7,11 @@ import (
 
 	"redflag/agent/local"
 	"redflag/api"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/secreturl"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/containers/registry"
 	"redflag/internal/deltas/deltaproto"
-	"redflag/internal/durable"
-	"redflag/internal/registry"
-	"redflag/internal/secreturl"
-	"redflag/internal/telemetry"
 	"redflag/p2p/contentstore"
 )
 

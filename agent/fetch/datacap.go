@@ -11,9 +11,9 @@ import (
 	"redflag/agent/link"
 	"redflag/agent/local"
 	"redflag/api"
+	"redflag/internal/containers/registry"
 	"redflag/internal/deltas/deltaproto"
-	"redflag/internal/meter"
-	"redflag/internal/registry"
+	"redflag/internal/net/meter"
 	"redflag/p2p/contentstore"
 )
 

@@ -10,12 +10,12 @@ import (
 	"path/filepath"
 
 	"redflag/api"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/telemetry"
 	"redflag/internal/deltas/deltaproto"
 	"redflag/internal/deltas/pkgbase"
 	"redflag/internal/deltas/rebuild"
-	"redflag/internal/durable"
-	"redflag/internal/meter"
-	"redflag/internal/telemetry"
+	"redflag/internal/net/meter"
 	"redflag/p2p/contentstore"
 )
 

@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/meter"
+	"redflag/internal/net/meter"
 )
 
 // A neighbour may ask for a private layer as if it were public. That fetch must not get the login of a command.

@@ -8,7 +8,7 @@ import (
 
 	"redflag/agent/local"
 	"redflag/api"
-	"redflag/internal/meter"
+	"redflag/internal/net/meter"
 )
 
 // lookupTime limits the search for the address of a server that a package manager has just used.

@@ -14,7 +14,7 @@ import (
 	"redflag/agent/journal"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/internal/meter"
+	"redflag/internal/net/meter"
 )
 
 func TestIdleMirrorRepeatsNoReport(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"redflag/api"
 	"redflag/internal/deltas/deltaproto"
 	"redflag/internal/deltas/rebuild"
-	"redflag/internal/protocol"
+	"redflag/internal/wire/protocol"
 )
 
 // formFacts has the facts that decide in which format this machine requests deltas. It is safe for concurrent use.

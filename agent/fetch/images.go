@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/meter"
-	"redflag/internal/registry"
+	"redflag/internal/base/backoff"
+	"redflag/internal/containers/registry"
+	"redflag/internal/net/meter"
 	"redflag/p2p/contentstore"
 )
 

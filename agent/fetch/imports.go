@@ -9,9 +9,9 @@ import (
 	"redflag/agent/imported"
 	"redflag/agent/local"
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/durable"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/telemetry"
 )
 
 // importRoutes adds the local routes with which the machine's administrator imports a stick.

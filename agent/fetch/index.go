@@ -10,9 +10,9 @@ import (
 
 	"redflag/agent/local"
 	"redflag/api"
+	"redflag/internal/base/secreturl"
 	"redflag/internal/deltas/deltaproto"
-	"redflag/internal/meter"
-	"redflag/internal/secreturl"
+	"redflag/internal/net/meter"
 )
 
 // The signed index of a package source says what is current, so only its origin can name it. The agent asks there for

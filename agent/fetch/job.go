@@ -11,8 +11,8 @@ import (
 
 	"redflag/agent/link"
 	"redflag/api"
-	"redflag/internal/meter"
-	"redflag/internal/waits"
+	"redflag/internal/net/meter"
+	"redflag/internal/wire/waits"
 )
 
 // ErrLater ends an attempt of a command that has to wait. The command makes another attempt afterwards.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/meter"
+	"redflag/internal/net/meter"
 	"redflag/p2p/contentstore"
 	"redflag/p2p/infodict"
 )

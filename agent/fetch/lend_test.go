@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/meter"
+	"redflag/internal/net/meter"
 	"redflag/p2p/contentstore"
 	"redflag/p2p/infodict"
 )

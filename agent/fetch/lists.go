@@ -13,7 +13,7 @@ import (
 	"redflag/agent/local"
 	"redflag/api"
 	"redflag/internal/deltas/deltaproto"
-	"redflag/internal/meter"
+	"redflag/internal/net/meter"
 	"redflag/p2p/contentstore"
 	"redflag/payload/delta"
 )

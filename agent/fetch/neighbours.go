@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 	"redflag/p2p/contentstore"
 	"redflag/p2p/plan"
 )

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 	"redflag/internal/deltas/deltaproto"
 	"redflag/internal/deltas/rebuild"
-	"redflag/internal/meter"
+	"redflag/internal/net/meter"
 	"redflag/p2p/contentstore"
 	"redflag/p2p/plan"
 )

@@ -12,7 +12,7 @@ import (
 	"redflag/agent/link"
 	"redflag/agent/local"
 	"redflag/api"
-	"redflag/internal/secreturl"
+	"redflag/internal/base/secreturl"
 	"redflag/p2p/contentstore"
 )
 

@@ -7,7 +7,7 @@ import (
 	"net/http"
 
 	"redflag/api"
-	"redflag/internal/registry"
+	"redflag/internal/containers/registry"
 	"redflag/p2p/contentstore"
 )
 

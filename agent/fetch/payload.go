@@ -13,8 +13,8 @@ import (
 	"redflag/agent/link"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/internal/meter"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/net/meter"
 	"redflag/trust"
 )
 

@@ -9,9 +9,9 @@ import (
 
 	"redflag/agent/versions"
 	"redflag/api"
+	"redflag/internal/base/telemetry"
 	"redflag/internal/deltas/deltaproto"
 	"redflag/internal/deltas/rebuild"
-	"redflag/internal/telemetry"
 	"redflag/trust"
 )
 

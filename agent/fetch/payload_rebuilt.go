@@ -7,7 +7,7 @@ import (
 
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 	"redflag/trust"
 )
 

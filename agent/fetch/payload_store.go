@@ -15,8 +15,8 @@ import (
 
 	"redflag/agent/versions"
 	"redflag/api"
+	"redflag/internal/base/durable"
 	"redflag/internal/deltas/rebuild"
-	"redflag/internal/durable"
 	"redflag/payload/pack"
 	"redflag/trust"
 )

@@ -10,8 +10,8 @@ import (
 	"redflag/agent/install"
 	"redflag/agent/link"
 	"redflag/api"
-	"redflag/internal/meter"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/net/meter"
 	"redflag/trust"
 )
 

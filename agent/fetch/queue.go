@@ -9,7 +9,7 @@ import (
 
 	"redflag/agent/link"
 	"redflag/api"
-	"redflag/internal/meter"
+	"redflag/internal/net/meter"
 	"redflag/p2p/contentstore"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/registry"
+	"redflag/internal/base/backoff"
+	"redflag/internal/containers/registry"
 	"redflag/p2p/contentstore"
 )
 
@@ -122,7 +122,7 @@ func (w watched) RoundTrip(r *http.Request) (*http.Response, error) {
 	if cause := context.Cause(r.Context()); cause != nil && !errors.Is(cause, contentstore.ErrStalled) { // the caller has gone
 		return nil, err
 	}
-	w.CloseIdleConnections()   // they have used the same link
+	w.CloseIdleConnections()       // they have used the same link
 	w.reach.markSilent(r.URL.Host) //nolint:contextcheck // the calls outlive the request
 	return nil, api.Errorf(api.CodeUnavailable, "%v: %v", contentstore.ErrNoLink, err)
 }

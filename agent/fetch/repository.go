@@ -12,11 +12,11 @@ import (
 	"redflag/agent/link"
 	"redflag/agent/local"
 	"redflag/api"
-	"redflag/internal/meter"
-	"redflag/internal/outbound"
-	"redflag/internal/secreturl"
-	"redflag/internal/sources"
-	"redflag/internal/sources/repomd"
+	"redflag/internal/base/secreturl"
+	"redflag/internal/distro/sources"
+	"redflag/internal/distro/sources/repomd"
+	"redflag/internal/net/meter"
+	"redflag/internal/net/outbound"
 )
 
 // fromRepository downloads a file from a repository for which this machine has its own credentials, and streams it to a local

@@ -19,8 +19,8 @@ import (
 	"redflag/agent/nodes"
 	"redflag/agent/swarm"
 	"redflag/api"
-	"redflag/internal/lan"
-	"redflag/internal/meter"
+	"redflag/internal/net/lan"
+	"redflag/internal/net/meter"
 )
 
 func TestFileOfARepositoryIsBilledAndNeedsRoom(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 
 	"redflag/agent/install"
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/telemetry"
 	"redflag/trust"
 )
 

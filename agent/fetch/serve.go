@@ -20,11 +20,11 @@ import (
 
 	"redflag/agent/local"
 	"redflag/api"
+	"redflag/internal/base/secreturl"
+	"redflag/internal/base/telemetry"
 	"redflag/internal/deltas/deltaproto"
-	"redflag/internal/meter"
-	"redflag/internal/secreturl"
-	"redflag/internal/sockets"
-	"redflag/internal/telemetry"
+	"redflag/internal/net/meter"
+	"redflag/internal/net/sockets"
 	"redflag/p2p/contentstore"
 )
 

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/meter"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/net/meter"
 	"redflag/p2p/contentstore"
 	"redflag/p2p/plan"
 )

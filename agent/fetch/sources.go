@@ -6,7 +6,7 @@ import (
 	"errors"
 	"time"
 
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 )
 
 // SourceKind is a kind of place from which a file can come. The zero value means that the file has not arrived.

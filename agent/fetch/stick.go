@@ -16,8 +16,8 @@ import (
 
 	"redflag/agent/local"
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/telemetry"
 	"redflag/p2p/contentstore"
 	"redflag/p2p/plan"
 	"redflag/trust/pki"

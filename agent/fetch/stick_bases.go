@@ -12,9 +12,9 @@ import (
 	"redflag/agent/imported"
 	"redflag/agent/local"
 	"redflag/api"
+	"redflag/internal/containers/registry"
 	"redflag/internal/deltas/pkgbase"
 	"redflag/internal/deltas/rebuild"
-	"redflag/internal/registry"
 	"redflag/p2p/contentstore"
 )
 

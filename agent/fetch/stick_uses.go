@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"redflag/agent/local"
-	"redflag/internal/backoff"
-	"redflag/internal/text"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/text"
 )
 
 const (

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/registry"
-	"redflag/internal/waits"
+	"redflag/internal/base/backoff"
+	"redflag/internal/containers/registry"
+	"redflag/internal/wire/waits"
 	"redflag/p2p/contentstore"
 )
 

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"redflag/api"
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testwait"
 )
 
 func newMachine(t *testing.T) Machine {

@@ -15,9 +15,9 @@ import (
 
 	"redflag/agent/process"
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/secreturl"
-	"redflag/internal/text"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/secreturl"
+	"redflag/internal/base/text"
 )
 
 const (

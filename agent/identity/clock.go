@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // clockInterval is how far time moves on before the lower bound is written again. Each write costs an SD card

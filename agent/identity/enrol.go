@@ -22,10 +22,10 @@ import (
 
 	"redflag/agent/nodes"
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/sockets"
-	"redflag/internal/telemetry"
-	"redflag/internal/textfile"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/base/textfile"
+	"redflag/internal/net/sockets"
 	"redflag/trust"
 	"redflag/trust/pki"
 )

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/outbound"
+	"redflag/internal/base/durable"
+	"redflag/internal/net/outbound"
 	"redflag/trust/pki"
 )
 

@@ -19,9 +19,9 @@ import (
 
 	"redflag/agent/nodes"
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/sockets"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/net/sockets"
 	"redflag/trust/pki"
 )
 

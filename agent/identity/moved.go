@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // fileLeft stores the region that the machine's configuration still names after an operator has moved

@@ -14,9 +14,9 @@ import (
 
 	"redflag/agent/nodes"
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/rootoffer"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/wire/rootoffer"
 	"redflag/trust"
 	"redflag/trust/pki"
 )

@@ -16,7 +16,7 @@ import (
 
 	"redflag/agent/nodes"
 	"redflag/api"
-	"redflag/internal/rootoffer"
+	"redflag/internal/wire/rootoffer"
 	"redflag/trust"
 	"redflag/trust/pki"
 	"redflag/trust/trusttest"

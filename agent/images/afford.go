@@ -6,8 +6,8 @@ import (
 
 	"redflag/agent/fetch"
 	"redflag/api"
-	"redflag/internal/meter"
-	"redflag/internal/registry"
+	"redflag/internal/containers/registry"
+	"redflag/internal/net/meter"
 )
 
 // Afford returns an error if the site's allowance has no room for images that an engine is about to pull. They

@@ -7,7 +7,7 @@ import (
 
 	"redflag/agent/fetch"
 	"redflag/api"
-	"redflag/internal/registry"
+	"redflag/internal/containers/registry"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 
 	"redflag/agent/fetch"
 	"redflag/api"
-	"redflag/internal/registry"
+	"redflag/internal/containers/registry"
 )
 
 // fileOf describes an object for the mesh, with its registry as the origin. ctx is the result of authorized. size is 0 if it

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"redflag/internal/registry"
+	"redflag/internal/containers/registry"
 )
 
 const (

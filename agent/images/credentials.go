@@ -11,9 +11,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/registry"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/containers/registry"
 )
 
 // CredentialsFile returns the path of a pointer file. Its first line is the path of the credentials for

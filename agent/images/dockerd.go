@@ -16,7 +16,7 @@ import (
 	"syscall"
 
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // process is a running Docker daemon.

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // Engine is a program that pulls images.

@@ -17,9 +17,9 @@ import (
 
 	"redflag/agent/fetch"
 	"redflag/api"
-	"redflag/internal/meter"
-	"redflag/internal/registry"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/containers/registry"
+	"redflag/internal/net/meter"
 )
 
 // promiseTTL is how long a pull may take after its first manifest.

@@ -12,9 +12,9 @@ import (
 
 	"redflag/agent/fetch"
 	"redflag/api"
-	"redflag/internal/meter"
-	"redflag/internal/registry"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/containers/registry"
+	"redflag/internal/net/meter"
 )
 
 // meshWait is how long the mesh may take to deliver a manifest (a few kilobytes) before the agent asks

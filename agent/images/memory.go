@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/telemetry"
 )
 
 const (

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/telemetry"
 	"redflag/p2p/contentstore"
 )
 

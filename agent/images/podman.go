@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/internal/registry"
+	"redflag/internal/containers/registry"
 )
 
 func enablePodman(root, addr string, registries []string) (p Plan, err error) {

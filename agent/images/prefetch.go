@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"redflag/api"
-	"redflag/internal/registry"
+	"redflag/internal/containers/registry"
 	"redflag/p2p/contentstore"
 )
 

@@ -30,8 +30,8 @@ import (
 
 	"redflag/agent/fetch"
 	"redflag/api"
-	"redflag/internal/meter"
-	"redflag/internal/testwait"
+	"redflag/internal/net/meter"
+	"redflag/internal/testing/testwait"
 )
 
 // alone is the mirror of a machine that reaches no node.

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 func registriesFile(dataDir string) string { return filepath.Join(dataDir, "images", "registries") }

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 )
 
 // registryWait is how long to wait for a registry when this machine could also answer by itself. For

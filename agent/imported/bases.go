@@ -5,8 +5,8 @@ import (
 	"os"
 
 	"redflag/api"
+	"redflag/internal/containers/registry"
 	"redflag/internal/deltas/pkgbase"
-	"redflag/internal/registry"
 )
 
 // Base is an imported file from which deltas can lead to later versions: a package, or the manifest of an image.

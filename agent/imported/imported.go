@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 	"redflag/trust"
 )
 

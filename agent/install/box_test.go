@@ -18,7 +18,7 @@ import (
 	"redflag/agent/system"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // box is a machine in a directory with a store and a journal of one job.

@@ -13,7 +13,7 @@ import (
 	"redflag/agent/packages/transaction"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"context"
 
 	"redflag/api"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 )
 
 func (j *Job) needsContact() bool { return j.Confirm != nil && j.spec().ContactWithin > 0 }

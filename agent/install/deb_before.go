@@ -14,9 +14,9 @@ import (
 	"redflag/agent/packages/dpkg"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/ownversion"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/wire/ownversion"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 
 	"redflag/agent/packages/conffiles"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // savedFile is a configuration file that an agent up to 1.0.0 saved before an install.

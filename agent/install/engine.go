@@ -13,8 +13,8 @@ import (
 	"redflag/agent/packages/transaction"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/internal/secreturl"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/secreturl"
+	"redflag/internal/base/telemetry"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 )
 
 // dirRenewed is the directory for the replacement scripts from Host.Renew, while one of them runs.

@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 	"redflag/p2p"
 	"redflag/payload/archive"
 	"redflag/payload/delta"

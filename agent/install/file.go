@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 
 	"redflag/agent/versions"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 	"redflag/payload/archive"
 )
 

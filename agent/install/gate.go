@@ -14,7 +14,7 @@ import (
 	"redflag/agent/process"
 	"redflag/agent/workloads"
 	"redflag/api"
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 	"redflag/agent/install/installtest"
 	"redflag/agent/process"
 	"redflag/api"
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 )
 
 func TestDebUpgradesAndGoesBack(t *testing.T) {

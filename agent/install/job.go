@@ -16,7 +16,7 @@ import (
 	"redflag/agent/versions"
 	"redflag/agent/workloads"
 	"redflag/api"
-	"redflag/internal/excluded"
+	"redflag/internal/distro/excluded"
 )
 
 // Stage is a step of an install. Each stage is written to the journal before its work begins.

@@ -17,7 +17,7 @@ import (
 	"redflag/agent/install/installtest"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testwait"
 )
 
 // streamModule is a module by the conventions of others: it asks for sizes,

@@ -12,7 +12,7 @@ import (
 	"redflag/agent/install/streams"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // moduleFiles lists the payload as the module sees it: one file, or every file

@@ -13,8 +13,8 @@ import (
 	"redflag/agent/packages/patchset"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/internal/telemetry"
-	"redflag/internal/text"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/base/text"
 )
 
 const (

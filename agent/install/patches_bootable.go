@@ -11,9 +11,9 @@ import (
 	"redflag/agent/packages/patchset"
 	"redflag/agent/packages/rpm"
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/kernelname"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/distro/kernelname"
 )
 
 // A package manager can succeed and still leave a kernel that cannot boot: rpm only warns about a failed script, and

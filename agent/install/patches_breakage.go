@@ -14,7 +14,7 @@ import (
 	"redflag/agent/versions"
 	"redflag/agent/workloads"
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // The agent remembers each service, container or health check that a patch set has broken, until it works again or

@@ -12,7 +12,7 @@ import (
 
 	"redflag/agent/install/installtest"
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 func control(name, version, fields string) string {

@@ -15,7 +15,7 @@ import (
 	"redflag/agent/packages/transaction"
 	"redflag/agent/process"
 	"redflag/api"
-	"redflag/internal/text"
+	"redflag/internal/base/text"
 )
 
 const (

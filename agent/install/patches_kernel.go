@@ -11,8 +11,8 @@ import (
 	"redflag/agent/packages/patchset"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/kernelname"
+	"redflag/internal/base/durable"
+	"redflag/internal/distro/kernelname"
 )
 
 // fileKernel is the file that holds the release of the kernel that ran before a patch set. It is stored with the

@@ -7,8 +7,8 @@ import (
 
 	"redflag/agent/packages/patchset"
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/telemetry"
 )
 
 // loaderStays is the reason why a rollback keeps a signed boot loader with which the machine may have booted. See

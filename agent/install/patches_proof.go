@@ -10,8 +10,8 @@ import (
 	"redflag/agent/install/checks"
 	"redflag/agent/packages/patchset"
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/ownversion"
+	"redflag/internal/base/backoff"
+	"redflag/internal/wire/ownversion"
 )
 
 // PatchResult returns the report for a finished install of a patch set. The report lists the package versions that

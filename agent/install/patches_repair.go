@@ -18,10 +18,10 @@ import (
 	"redflag/agent/process"
 	"redflag/agent/workloads"
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/durable"
-	"redflag/internal/failures"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/wire/failures"
 )
 
 // With api.Install.CheckServices, a machine repairs itself when a patch set has stopped a service or container. If

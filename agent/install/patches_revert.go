@@ -17,8 +17,8 @@ import (
 	"redflag/agent/process"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/ownversion"
+	"redflag/internal/base/durable"
+	"redflag/internal/wire/ownversion"
 )
 
 // recordOldVersions stores the package versions that the install will replace as a patch set of their own, and sets

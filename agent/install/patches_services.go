@@ -13,9 +13,9 @@ import (
 	"redflag/agent/versions"
 	"redflag/agent/workloads"
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/durable"
-	"redflag/internal/failures"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/durable"
+	"redflag/internal/wire/failures"
 )
 
 // Files in a version's directory that describe the services and containers before its install.

@@ -9,8 +9,8 @@ import (
 
 	"redflag/agent/boot"
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/telemetry"
 )
 
 const (

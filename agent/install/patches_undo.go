@@ -12,8 +12,8 @@ import (
 	"redflag/agent/packages/patchset"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/ownversion"
+	"redflag/internal/base/durable"
+	"redflag/internal/wire/ownversion"
 )
 
 // fileUndo is the file that lists the package changes which roll back a patch set. It is stored with the previous

@@ -17,7 +17,7 @@ import (
 
 	"redflag/agent/install/installtest"
 	"redflag/api"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // apt runs a program of apt as an administrator does.

@@ -14,7 +14,7 @@ import (
 	"redflag/agent/packages/transaction"
 	"redflag/agent/workloads"
 	"redflag/api"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 )
 
 // removeUnneeded removes the packages that only the replaced versions needed, except those that are in use. The

@@ -14,7 +14,7 @@ import (
 	"redflag/agent/packages/transaction"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 )
 
 // A release upgrade is a patch set that cannot be rolled back. After a failure its packages stay, and a retry

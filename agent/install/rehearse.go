@@ -9,7 +9,7 @@ import (
 	"redflag/agent/local"
 	"redflag/agent/packages/patchset"
 	"redflag/api"
-	"redflag/internal/excluded"
+	"redflag/internal/distro/excluded"
 )
 
 // dirRehearsal is the temporary directory of a dry run, beside the installed patch sets.

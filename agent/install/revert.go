@@ -11,8 +11,8 @@ import (
 	"redflag/agent/packages/transaction"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/telemetry"
 )
 
 // revertStage does the work of one stage of a rollback.

@@ -11,7 +11,7 @@ import (
 	"redflag/agent/process"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 const (

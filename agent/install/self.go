@@ -14,8 +14,8 @@ import (
 	"redflag/agent/process"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/internal/ownversion"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/wire/ownversion"
 	"redflag/trust"
 )
 

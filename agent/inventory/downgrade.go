@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"redflag/api"
-	"redflag/internal/sources"
+	"redflag/internal/distro/sources"
 )
 
 // noteDowngrade calls OnDowngrade if packages have gone back since the last report: the last scan then vouches for

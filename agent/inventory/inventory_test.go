@@ -18,7 +18,7 @@ import (
 	"redflag/agent/packages/apt"
 	"redflag/agent/system"
 	"redflag/api"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // TestOnlyChangesCrossTheLink follows a machine with dpkg through a day.

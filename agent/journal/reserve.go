@@ -5,7 +5,7 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // reserve is the free space in bytes inside the journal's file. With it the agent can still

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"redflag/api"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // Another program fills the disk while a command runs.

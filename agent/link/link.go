@@ -15,11 +15,11 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/lan"
-	"redflag/internal/meter"
-	"redflag/internal/shortpoll"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/net/lan"
+	"redflag/internal/net/meter"
+	"redflag/internal/wire/shortpoll"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/lan"
-	"redflag/internal/meter"
+	"redflag/internal/net/lan"
+	"redflag/internal/net/meter"
 )
 
 const mb = 1_000_000

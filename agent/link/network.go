@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/lan"
-	"redflag/internal/meter"
+	"redflag/internal/net/lan"
+	"redflag/internal/net/meter"
 )
 
 // The allowance of a machine with a SIM is meant for the SIM, and not for the Wi-Fi of its depot. But "not metered" is

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/lan"
+	"redflag/internal/net/lan"
 )
 
 // roaming is a machine that changes its network.

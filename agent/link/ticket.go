@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/meter"
+	"redflag/internal/net/meter"
 )
 
 // smallShare is the part of a machine's share, as a divisor, up to which a download begins without a poll.

@@ -21,10 +21,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/durable"
-	"redflag/internal/sockets"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/net/sockets"
 )
 
 const (

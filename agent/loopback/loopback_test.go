@@ -15,10 +15,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/backoff"
-	"redflag/internal/memnet"
-	"redflag/internal/testport"
-	"redflag/internal/testwait"
+	"redflag/internal/base/backoff"
+	"redflag/internal/testing/memnet"
+	"redflag/internal/testing/testport"
+	"redflag/internal/testing/testwait"
 )
 
 func TestListenerFollowsItsFile(t *testing.T) {

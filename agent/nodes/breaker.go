@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 )
 
 const (

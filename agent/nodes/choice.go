@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 )
 
 // choice says why the agent sends its requests to another node than before.

@@ -12,8 +12,8 @@ import (
 	"syscall"
 
 	"redflag/api"
-	"redflag/internal/outbound"
-	"redflag/internal/text"
+	"redflag/internal/base/text"
+	"redflag/internal/net/outbound"
 	"redflag/trust/pki"
 )
 

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/meter"
-	"redflag/internal/sockets"
+	"redflag/internal/net/meter"
+	"redflag/internal/net/sockets"
 	"redflag/regions"
 )
 

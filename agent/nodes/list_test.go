@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testwait"
 )
 
 var errTest = errors.New("connection refused")

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"redflag/api"
+	"redflag/internal/base/telemetry"
 	"redflag/internal/deltas/chunkdiff"
-	"redflag/internal/telemetry"
 )
 
 // Metadata fetches a file of the TUF repository.

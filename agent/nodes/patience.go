@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
-	"redflag/internal/outbound"
-	"redflag/internal/sockets"
+	"redflag/internal/net/outbound"
+	"redflag/internal/net/sockets"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/meter"
+	"redflag/internal/base/backoff"
+	"redflag/internal/net/meter"
 )
 
 // Polled says that a poll has succeeded.

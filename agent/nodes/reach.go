@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 )
 
 // headStart is how long Reach tries the best node alone.

@@ -14,10 +14,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
-	"redflag/internal/outbound"
-	"redflag/internal/shortpoll"
-	"redflag/internal/sockets"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/net/outbound"
+	"redflag/internal/net/sockets"
+	"redflag/internal/wire/shortpoll"
 	"redflag/trust/pki"
 )
 

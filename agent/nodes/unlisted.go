@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // FileUnlisted is the name of the file in the data directory with the configured addresses that nodes do

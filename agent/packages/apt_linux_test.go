@@ -16,7 +16,7 @@ import (
 	"redflag/agent/install/installtest"
 	"redflag/agent/system"
 	"redflag/api"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // aptRoot is a private root with version 1.0 of a package, and a source of the

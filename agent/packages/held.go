@@ -11,7 +11,7 @@ import (
 	"redflag/agent/local"
 	"redflag/agent/packages/lists"
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // fileHeld has the last refresh that the allowance has stopped, until one reaches all sources.

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"redflag/agent/boot"
-	"redflag/internal/kernelname"
+	"redflag/internal/distro/kernelname"
 )
 
 // kernelReplacer is a package manager that can upgrade a kernel without changing the kernel's name.

@@ -12,8 +12,8 @@ import (
 	"redflag/agent/packages/lists"
 	"redflag/agent/system"
 	"redflag/api"
-	"redflag/internal/secreturl"
-	"redflag/internal/waits"
+	"redflag/internal/base/secreturl"
+	"redflag/internal/wire/waits"
 )
 
 // Machine is a machine with its package managers. It is safe for concurrent use.

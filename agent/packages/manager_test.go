@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/agent/system"
-	"redflag/internal/sources"
+	"redflag/internal/distro/sources"
 )
 
 // Nodes find the format of a machine's packages by the name of its manager.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"redflag/agent/packages/lists"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 const (

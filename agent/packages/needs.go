@@ -5,7 +5,7 @@ import (
 	"regexp"
 
 	"redflag/agent/process"
-	"redflag/internal/sources/pkgversion"
+	"redflag/internal/distro/sources/pkgversion"
 )
 
 // dependency matches one in dpkg's form, "NAME:any (>= VERSION)", or in rpm's, "NAME(x86-64) >= VERSION".

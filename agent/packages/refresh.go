@@ -13,8 +13,8 @@ import (
 	"redflag/agent/packages/patchset"
 	"redflag/agent/system"
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/secreturl"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/secreturl"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"redflag/agent/boot"
-	"redflag/internal/text"
+	"redflag/internal/base/text"
 )
 
 const (

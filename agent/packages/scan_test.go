@@ -12,7 +12,7 @@ import (
 
 	"redflag/agent/system"
 	"redflag/api"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // root lays out files below a directory of their own; a file in a directory named bin

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"redflag/agent/packages/lists"
-	"redflag/internal/durable"
-	"redflag/internal/secreturl"
-	"redflag/internal/text"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/secreturl"
+	"redflag/internal/base/text"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 
 	"redflag/agent/journal"
 	"redflag/api"
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 )
 
 // After an outage of the cluster, 10,000 agents do not return at the same time: the

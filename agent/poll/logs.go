@@ -14,7 +14,7 @@ import (
 
 	"redflag/agent/nodes"
 	"redflag/api"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 )
 
 const (

@@ -21,11 +21,11 @@ import (
 	"redflag/agent/swarm"
 	"redflag/agent/versions"
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/protocol"
-	"redflag/internal/shortpoll"
-	"redflag/internal/telemetry"
-	"redflag/internal/waits"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/wire/protocol"
+	"redflag/internal/wire/shortpoll"
+	"redflag/internal/wire/waits"
 	"redflag/trust/pki"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"redflag/agent/link"
 	"redflag/api"
-	"redflag/internal/lan"
-	"redflag/internal/meter"
+	"redflag/internal/net/lan"
+	"redflag/internal/net/meter"
 )
 
 func TestInventoryWaitsForAPollOfItsOwn(t *testing.T) {

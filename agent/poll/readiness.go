@@ -7,8 +7,8 @@ import (
 	"redflag/agent/holds"
 	"redflag/agent/packages"
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/waits"
+	"redflag/internal/base/durable"
+	"redflag/internal/wire/waits"
 )
 
 // minFree is the free disk space in bytes below which the machine is degraded.

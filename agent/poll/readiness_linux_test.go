@@ -9,7 +9,7 @@ import (
 	"redflag/agent/packages"
 	"redflag/agent/system"
 	"redflag/api"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // A machine whose disk is full of seeded payloads gets commands: the first one removes them.

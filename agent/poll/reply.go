@@ -8,8 +8,8 @@ import (
 	"redflag/agent/install"
 	"redflag/agent/nodes"
 	"redflag/api"
-	"redflag/internal/protocol"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/wire/protocol"
 )
 
 // takeAllowance passes on what a reply says about the site's allowance. Nodes up to 1fa3513 know neither

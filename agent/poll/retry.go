@@ -7,7 +7,7 @@ import (
 
 	"redflag/agent/nodes"
 	"redflag/api"
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"redflag/agent/journal"
 	"redflag/agent/status"
 	"redflag/api"
-	"redflag/internal/waits"
+	"redflag/internal/wire/waits"
 )
 
 // noteContact keeps the result of a poll for Status. It stays in memory, so that polls do not wear the disk.

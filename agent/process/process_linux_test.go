@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testwait"
 )
 
 // TestBackgroundProcessKeepsItsOutput leaves a process behind that writes more than a

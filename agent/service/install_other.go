@@ -16,7 +16,7 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 	"redflag/packaging"
 )
 

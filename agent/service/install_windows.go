@@ -17,8 +17,8 @@ import (
 	"golang.org/x/sys/windows/svc/mgr"
 
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/durable"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/durable"
 )
 
 // The configuration inherits the access list of its directory: the system and administrators.

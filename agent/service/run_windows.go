@@ -15,9 +15,9 @@ import (
 	"golang.org/x/sys/windows/svc/eventlog"
 
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/configfile"
-	"redflag/internal/durable"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/configfile"
+	"redflag/internal/base/durable"
 )
 
 // stopWait is how long the agent may take to finish the current step of an install.

@@ -11,8 +11,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"redflag/internal/configfile"
-	"redflag/internal/durable"
+	"redflag/internal/base/configfile"
+	"redflag/internal/base/durable"
 )
 
 // Name is the name of the service on every system.

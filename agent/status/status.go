@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/sockets"
+	"redflag/internal/base/backoff"
+	"redflag/internal/net/sockets"
 )
 
 const (

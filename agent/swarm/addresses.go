@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/lan"
+	"redflag/internal/net/lan"
 )
 
 // addressTTL is how long the machine's addresses are cached.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 )
 
 const (

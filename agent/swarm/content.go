@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"redflag/internal/sockets"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/net/sockets"
 	"redflag/p2p/socket"
 	"redflag/ratelimit"
 	"redflag/trust/pki"

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testwait"
 	"redflag/p2p"
 )
 

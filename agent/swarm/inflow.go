@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 )
 
 const (

@@ -11,10 +11,10 @@ import (
 
 	"redflag/agent/yield"
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/caps"
-	"redflag/internal/meter"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/net/caps"
+	"redflag/internal/net/meter"
 	"redflag/ratelimit"
 )
 

@@ -15,8 +15,8 @@ import (
 
 	"redflag/agent/yield"
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/meter"
+	"redflag/internal/base/backoff"
+	"redflag/internal/net/meter"
 	"redflag/ratelimit"
 )
 

@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 
 	"redflag/api"
-	"redflag/internal/meter"
-	"redflag/internal/sockets"
+	"redflag/internal/net/meter"
+	"redflag/internal/net/sockets"
 	"redflag/p2p"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/sockets"
+	"redflag/internal/net/sockets"
 )
 
 // ports has the addresses that are taken. The real default port may belong to an agent of this machine.

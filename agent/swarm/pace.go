@@ -3,7 +3,7 @@ package swarm
 import (
 	"time"
 
-	"redflag/internal/sockets"
+	"redflag/internal/net/sockets"
 )
 
 // Polls, announces and searches for neighbours share the link with the downloads that they are about. At fixed

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/sockets"
+	"redflag/internal/net/sockets"
 	"redflag/p2p/infodict"
 )
 

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"redflag/api"
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 )
 
 // The machines of a site divide a download in any shares, so none of them sees the rate of the link. Each asks its

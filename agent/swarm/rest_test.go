@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/memnet"
-	"redflag/internal/meter"
+	"redflag/internal/net/meter"
+	"redflag/internal/testing/memnet"
 	"redflag/p2p"
 )
 

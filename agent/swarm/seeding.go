@@ -8,8 +8,8 @@ import (
 
 	"redflag/agent/yield"
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/telemetry"
 	"redflag/p2p"
 )
 

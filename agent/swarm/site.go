@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 )
 
 // An agent knows its neighbours from its node, which lists the machines of each site, and from the

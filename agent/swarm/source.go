@@ -10,9 +10,9 @@ import (
 
 	"redflag/agent/nodes"
 	"redflag/api"
-	"redflag/internal/meter"
-	"redflag/internal/outbound"
-	"redflag/internal/sockets"
+	"redflag/internal/net/meter"
+	"redflag/internal/net/outbound"
+	"redflag/internal/net/sockets"
 	"redflag/p2p"
 	"redflag/p2p/socket"
 	"redflag/trust/pki"

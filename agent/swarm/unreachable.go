@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/meter"
-	"redflag/internal/sockets"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/net/meter"
+	"redflag/internal/net/sockets"
 )
 
 // After a download over the link, an agent tests whether its neighbours accept connections. It tests those that do not

@@ -13,9 +13,9 @@ import (
 	"redflag/agent/yield"
 	"redflag/api"
 	"redflag/bench/row"
-	"redflag/internal/meter"
-	"redflag/internal/netlab"
-	"redflag/internal/tier"
+	"redflag/internal/net/meter"
+	"redflag/internal/testing/netlab"
+	"redflag/internal/testing/tier"
 )
 
 // TestYieldOnTheWire shares a link of 20 Mbit/s between a transfer with four connections

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/text"
+	"redflag/internal/base/text"
 )
 
 // maxText bounds the length of each text, in bytes.

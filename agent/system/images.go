@@ -12,7 +12,7 @@ import (
 
 	"redflag/agent/process"
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // engineTime is how long a container engine may take to answer.

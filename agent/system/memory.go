@@ -3,7 +3,7 @@ package system
 import (
 	"os"
 
-	"redflag/internal/memory"
+	"redflag/internal/base/memory"
 )
 
 // FreeMemory returns how many bytes programs can take without swapping, and false if the system does not say.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"redflag/agent/process"
-	"redflag/internal/lan"
+	"redflag/internal/net/lan"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // maxSnapState bounds snapd's state file, in bytes.

@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // maxFact bounds a file that is read for one fact, in bytes.

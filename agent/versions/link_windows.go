@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/windows"
 
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // filePointer contains the path of the current version's directory. Symlinks need a privilege on

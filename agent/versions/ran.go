@@ -6,7 +6,7 @@ import (
 	"io/fs"
 
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // fileRan contains the newest version that was run.

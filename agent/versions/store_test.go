@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 func testStore(t *testing.T, dir string) *Store {

@@ -8,7 +8,7 @@ import (
 
 	"redflag/agent/system"
 	"redflag/api"
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 )
 
 // A service that somebody has started but not enabled does not come back from a reboot. The agent never starts it,

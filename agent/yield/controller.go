@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/meter"
+	"redflag/internal/net/meter"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/meter"
+	"redflag/internal/net/meter"
 )
 
 // link simulates one direction of an access link that the transfer shares with a

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"redflag/internal/meter"
+	"redflag/internal/net/meter"
 )
 
 const (

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"redflag/internal/backoff"
-	"redflag/internal/meter"
+	"redflag/internal/base/backoff"
+	"redflag/internal/net/meter"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/meter"
+	"redflag/internal/net/meter"
 )
 
 // A download of one minute meets a long queue. Either its connections show that, or only probes do.

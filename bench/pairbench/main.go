@@ -24,7 +24,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 //go:embed fetch.sh

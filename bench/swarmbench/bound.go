@@ -5,7 +5,7 @@ package main
 import (
 	"time"
 
-	"redflag/internal/netlab"
+	"redflag/internal/testing/netlab"
 	"redflag/p2p/plan"
 )
 

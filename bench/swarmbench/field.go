@@ -18,7 +18,7 @@ import (
 	"syscall"
 	"time"
 
-	"redflag/internal/netlab"
+	"redflag/internal/testing/netlab"
 	"redflag/p2p/infodict"
 	"redflag/trust/pki"
 )

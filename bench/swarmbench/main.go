@@ -23,7 +23,7 @@ import (
 
 	"redflag/api"
 	"redflag/bench/row"
-	"redflag/internal/netlab"
+	"redflag/internal/testing/netlab"
 	"redflag/p2p/plan"
 )
 

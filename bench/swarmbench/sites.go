@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"redflag/bench/row"
-	"redflag/internal/netlab"
+	"redflag/internal/testing/netlab"
 )
 
 // siteSize is the size of the payload for sites, in bytes.

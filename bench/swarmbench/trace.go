@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"redflag/internal/netlab"
+	"redflag/internal/testing/netlab"
 )
 
 // trace prints the use of the uplinks for each second of a race. It shows whether

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // TestDocumentsBuildWhatThereIs tries the make and go commands from all pages in this checkout,

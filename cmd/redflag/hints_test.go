@@ -65,7 +65,7 @@ func TestAgentsNameOnlyTheirOwnFlags(t *testing.T) {
 	// The code of agents, and of the routes that they call.
 	for _, pattern := range []string{
 		"agent", "p2p", "payload", "ratelimit", "regions", "api/client*.go", "api/enrol.go", "trust/*.go", "trust/pki",
-		"internal/durable", "internal/outbound", "internal/registry", "internal/telemetry",
+		"internal/base/durable", "internal/net/outbound", "internal/containers/registry", "internal/base/telemetry",
 		"node/polls", "node/swarms", "node/mirror", "node/members/member*.go", "node/members/enrol*.go", "node/web/http.go",
 	} {
 		roots, err := filepath.Glob("../../" + pattern)

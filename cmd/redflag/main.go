@@ -16,7 +16,7 @@ import (
 
 	"redflag/cmd/redflag/command"
 	"redflag/cmd/redflag/internal/daemon"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // version is set at link time.

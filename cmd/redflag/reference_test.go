@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/referencetest"
+	"redflag/internal/testing/referencetest"
 )
 
 const (

@@ -18,7 +18,7 @@ import (
 	"redflag/api"
 	"redflag/consensus"
 	"redflag/consensus/state"
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testwait"
 )
 
 const (

@@ -20,7 +20,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testwait"
 )
 
 // Processes is a cluster whose nodes are separate processes, so that a test can

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/internal/idtoken"
+	"redflag/internal/oidc/idtoken"
 )
 
 // The rules of a provider give a role and a scope to the holder of a token. This file decides which.

@@ -7,8 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/idtoken"
-	"redflag/internal/testissuer"
+	"redflag/internal/oidc/idtoken"
+	"redflag/internal/testing/testissuer"
 )
 
 func parsedScope(t *testing.T, text string) *api.Selector {

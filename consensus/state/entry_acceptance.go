@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/protocol"
+	"redflag/internal/wire/protocol"
 )
 
 const (

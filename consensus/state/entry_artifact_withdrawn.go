@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"redflag/api"
-	"redflag/internal/protocol"
+	"redflag/internal/wire/protocol"
 )
 
 // A withdrawal has no entry of its own. It is part of the signed metadata of a role, so it takes effect however that

@@ -1,6 +1,6 @@
 package state
 
-import "redflag/internal/protocol"
+import "redflag/internal/wire/protocol"
 
 // Every node applies the same log, so all nodes must change the state in the same way, even while
 // their versions differ. Levels ensure this: each version knows one level, each node

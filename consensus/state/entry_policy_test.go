@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/protocol"
+	"redflag/internal/wire/protocol"
 )
 
 func policyReport(name string) ReportPolicy {

@@ -10,8 +10,8 @@ import (
 	"github.com/RoaringBitmap/roaring/v2"
 
 	"redflag/api"
-	"redflag/internal/protocol"
-	"redflag/internal/waits"
+	"redflag/internal/wire/protocol"
+	"redflag/internal/wire/waits"
 )
 
 // CreateRollout creates a rollout to the agents that match Selector. Repeating it

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/idtoken"
+	"redflag/internal/oidc/idtoken"
 )
 
 // tokenAge is how far the time at which an ID token was issued may be from the time of the log.

@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/idtoken"
+	"redflag/internal/oidc/idtoken"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files of the current entry schema")

@@ -6,8 +6,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/tier"
-	"redflag/internal/waits"
+	"redflag/internal/testing/tier"
+	"redflag/internal/wire/waits"
 )
 
 func pauseOf(id string) ChangeRollout  { return ChangeRollout{ID: id, Action: api.RolloutPause} }

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"redflag/api"
-	"redflag/internal/waits"
+	"redflag/internal/wire/waits"
 )
 
 // delivery is an operator's decision to install a patch set, as a block judges it.

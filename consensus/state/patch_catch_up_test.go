@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/waits"
+	"redflag/internal/wire/waits"
 )
 
 func ofPolicy(packages ...string) api.PatchSet {

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/waits"
+	"redflag/internal/wire/waits"
 )
 
 // waysBack has the rollbacks of the set "a", which the first agent has.

@@ -9,7 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"redflag/api"
-	"redflag/internal/excluded"
+	"redflag/internal/distro/excluded"
 )
 
 // An exclusion is an acceptance that also keeps its packages from its machines. No set is edited for it: each agent gets

@@ -6,7 +6,7 @@ import (
 	"github.com/RoaringBitmap/roaring/v2"
 
 	"redflag/api"
-	"redflag/internal/waits"
+	"redflag/internal/wire/waits"
 )
 
 // maxRowsRead bounds the soaks, and the retries, whose times a Course has.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"redflag/api"
-	"redflag/internal/waits"
+	"redflag/internal/wire/waits"
 )
 
 // Standing says whether a command may begin its change.

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/internal/waits"
+	"redflag/internal/wire/waits"
 )
 
 // A plan can limit how many machines of a group change at a time. A group is a site, or the machines

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/waits"
+	"redflag/internal/wire/waits"
 )
 
 // shop returns n agents that have their commands of a rollout with one turn for each site.

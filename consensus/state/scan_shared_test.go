@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // scans returns a fleet whose nodes all know level.

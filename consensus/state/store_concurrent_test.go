@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testwait"
 )
 
 // Reads continue while entries are applied and the whole state is replaced. Each

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/internal/idtoken"
+	"redflag/internal/oidc/idtoken"
 )
 
 // A session keeps the claims of its token, so that a change of the rules ends it only if its access changes, and so that

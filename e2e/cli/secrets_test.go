@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
-	"redflag/internal/testport"
+	"redflag/internal/testing/testport"
 )
 
 // controls would clear a terminal, and reverse the text after it.

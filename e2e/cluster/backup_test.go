@@ -13,7 +13,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // TestFirstNodeKeepsNoKey follows the guides: the operator copies the credential, creates keys and backs up.

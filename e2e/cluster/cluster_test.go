@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
-	"redflag/internal/testport"
+	"redflag/internal/testing/testport"
 )
 
 // TestLeaderComesBackElsewhere: the leader is killed; the others elect another

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 )
 
 // TestRecoveredNodeServes: two of three nodes are gone for good. The third one,

@@ -14,7 +14,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 	"redflag/node/health"
 	"redflag/node/identity"
 	"redflag/trust/signing"

@@ -85,7 +85,7 @@ var conditionViews = []struct {
 	{"metrics", []string{"node/metrics/"}, func(v *viewer, all machines) {
 		v.shows(v.get("/metrics"), all, `(?m)^redflag_machines\{condition="{code}"\} 1$`)
 	}},
-	{"mail", []string{"internal/notify/", "internal/incidents/"}, func(v *viewer, all machines) {
+	{"mail", []string{"internal/notify/"}, func(v *viewer, all machines) {
 		var events []api.FleetEvent
 		v.RunJSON(&events, "events")
 		alerts, summary := v.mails()

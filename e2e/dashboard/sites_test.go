@@ -10,7 +10,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/meter"
+	"redflag/internal/net/meter"
 )
 
 // readsBills follows an event to a site that has nearly used its allowance, and finds that site in the list.

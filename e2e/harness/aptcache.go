@@ -10,8 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/netlab"
-	"redflag/internal/tier"
+	"redflag/internal/testing/netlab"
+	"redflag/internal/testing/tier"
 )
 
 // AptCache starts apt-cacher-ng on a host for the sources at these addresses, and returns its URL.

@@ -21,7 +21,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // AptSource is a signed package source that the test serves over HTTP.

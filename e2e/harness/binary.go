@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // Binary returns the path of redflag: REDFLAG_BINARY, or else a build of this checkout. It keeps the test out of make test.

@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/systemdtest"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 	"redflag/packaging"
 )
 

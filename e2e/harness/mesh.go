@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"redflag/internal/testport"
+	"redflag/internal/testing/testport"
 )
 
 // Mesh is a cluster of processes under one directory.

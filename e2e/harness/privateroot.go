@@ -20,8 +20,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/systemdtest"
-	"redflag/internal/testwait"
-	"redflag/internal/tier"
+	"redflag/internal/testing/testwait"
+	"redflag/internal/testing/tier"
 )
 
 // PrivateRoot is a machine of its own for one test: an agent that runs as root

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testwait"
 )
 
 // Runner makes commands that run on a machine of a test network.

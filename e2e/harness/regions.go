@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"redflag/api"
-	"redflag/internal/netlab"
+	"redflag/internal/testing/netlab"
 )
 
 const (

@@ -29,9 +29,9 @@ import (
 
 	"redflag/agent/images"
 	"redflag/agent/loopback"
-	"redflag/internal/netlab"
-	"redflag/internal/testwait"
-	"redflag/internal/tier"
+	"redflag/internal/testing/netlab"
+	"redflag/internal/testing/testwait"
+	"redflag/internal/testing/tier"
 )
 
 // ImageRegistry is a running docker-registry.

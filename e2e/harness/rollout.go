@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testwait"
 )
 
 // Publish signs payload as version of "app".

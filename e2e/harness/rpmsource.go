@@ -19,7 +19,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // WithDnf and WithZypper give a machine another package manager. Debian's rpm would keep its database in the home directory.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"time"
 
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testwait"
 )
 
 // The pause between two checks of a condition grows from firstPause to longestPause. Most checks

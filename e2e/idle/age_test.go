@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 	"redflag/trust"
 	"redflag/trust/trusttest"
 )

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/memnet"
+	"redflag/internal/testing/memnet"
 )
 
 // idleRow is a row of the table in docs/operations/bandwidth.md. Each machine has a payload, and scans once a day.

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/memnet"
+	"redflag/internal/testing/memnet"
 )
 
 // isolating is a network that can refuse the connections between machines.

@@ -12,8 +12,8 @@ import (
 	"redflag/api"
 	"redflag/consensus"
 	"redflag/e2e/simtest"
-	"redflag/internal/memnet"
-	"redflag/internal/tier"
+	"redflag/internal/testing/memnet"
+	"redflag/internal/testing/tier"
 	"redflag/node"
 	"redflag/node/replica"
 )

@@ -25,8 +25,8 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/simtest"
-	"redflag/internal/sockets"
-	"redflag/internal/tier"
+	"redflag/internal/net/sockets"
+	"redflag/internal/testing/tier"
 )
 
 const (

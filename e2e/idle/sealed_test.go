@@ -12,9 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/memnet"
-	"redflag/internal/shortpoll"
-	"redflag/internal/sockets"
+	"redflag/internal/net/sockets"
+	"redflag/internal/testing/memnet"
+	"redflag/internal/wire/shortpoll"
 )
 
 // firewall is the link of a machine. It sees the sealed polls, and can drop them.

@@ -24,8 +24,8 @@ import (
 	"redflag/agent/images"
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/meter"
-	"redflag/internal/testport"
+	"redflag/internal/net/meter"
+	"redflag/internal/testing/testport"
 )
 
 // stolenMesh is a mesh whose nodes belong to an attacker. They claim that every tag names the image

@@ -12,7 +12,7 @@ import (
 	"redflag/agent/images"
 	"redflag/bench/row"
 	"redflag/e2e/harness"
-	"redflag/internal/netlab"
+	"redflag/internal/testing/netlab"
 )
 
 // TestImagesBehindOneLink measures how long the machines of one site need for the same image:

@@ -23,9 +23,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
-	"redflag/internal/compose/composetest"
-	"redflag/internal/testport"
-	"redflag/internal/tier"
+	"redflag/internal/containers/compose/composetest"
+	"redflag/internal/testing/testport"
+	"redflag/internal/testing/tier"
 )
 
 // pushServer uploads an image whose container serves a text at an address, or ends at once if

@@ -21,10 +21,10 @@ import (
 	"redflag/agent/local"
 	"redflag/api"
 	"redflag/e2e/harness"
+	"redflag/internal/base/telemetry"
 	"redflag/internal/deltas/deltaproto"
-	"redflag/internal/telemetry"
-	"redflag/internal/testport"
-	"redflag/internal/tier"
+	"redflag/internal/testing/testport"
+	"redflag/internal/testing/tier"
 	"redflag/trust/pki"
 )
 

@@ -25,9 +25,9 @@ import (
 	"redflag/agent/images"
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/testport"
-	"redflag/internal/testwait"
-	"redflag/internal/tier"
+	"redflag/internal/testing/testport"
+	"redflag/internal/testing/testwait"
+	"redflag/internal/testing/tier"
 	"redflag/p2p/contentstore"
 )
 

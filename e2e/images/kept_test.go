@@ -18,8 +18,8 @@ import (
 
 	"redflag/agent/images"
 	"redflag/e2e/harness"
-	"redflag/internal/telemetry"
-	"redflag/internal/testport"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/testing/testport"
 )
 
 // deleteFrom removes manifests or blobs from a repository.

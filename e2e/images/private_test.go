@@ -16,7 +16,7 @@ import (
 
 	"redflag/agent/images"
 	"redflag/e2e/harness"
-	"redflag/internal/testport"
+	"redflag/internal/testing/testport"
 )
 
 // tokenGuarded serves a registry at another port, where each request needs a token that only owner:secret

@@ -14,9 +14,9 @@ import (
 	"redflag/agent/images"
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/netlab"
-	"redflag/internal/testwait"
-	"redflag/internal/tier"
+	"redflag/internal/testing/netlab"
+	"redflag/internal/testing/testwait"
+	"redflag/internal/testing/tier"
 )
 
 // TestImagesByTheMesh pulls an image on all machines of two regions at once, from a registry

@@ -10,7 +10,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // makeImage creates a system in /srv/$name that has the programs of its machine, but no RedFlag, /proc or /run.

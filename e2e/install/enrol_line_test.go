@@ -23,8 +23,8 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/text"
-	"redflag/internal/tier"
+	"redflag/internal/base/text"
+	"redflag/internal/testing/tier"
 )
 
 // enrolLines creates a token, and returns the line that the command prints, and the manual's for the package.

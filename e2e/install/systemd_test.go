@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // TestAgentUpgradesItsOwnPackage rolls out the package that the agent came with. Its

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/qemutest"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 )
 
 // bootedImage is the folder that a script of qemutest has filled.

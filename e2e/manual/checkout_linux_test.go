@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // copyCheckout copies the files that git knows or would add to $0. The machine has no network, so
@@ -50,9 +50,9 @@ func buildsInACheckout(r *reader) {
 	p := r.open("CONTRIBUTING.md")
 	test := p.take() + " -vet=off" // vet would first analyse the standard library
 	you.run(test)
-	you.run(`sed -i 's/ more"/ others"/' internal/text/text.go`)
+	you.run(`sed -i 's/ more"/ others"/' internal/base/text/text.go`)
 	require.Contains(r.t, you.run(test+" || true"), "a, b and 1 more")
-	you.run("git restore internal/text")
+	you.run("git restore internal/base/text")
 	p.skipTo("make build")
 	you.run(`export ARGS="--payload README.md"`) // a small payload
 	p.start("make demo", you)

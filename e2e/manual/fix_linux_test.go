@@ -13,7 +13,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // fetchOpenSSL downloads the two newest versions of libssl3 from this machine's sources, and prints a CVE that only the newer names.

@@ -9,7 +9,7 @@ import (
 	"redflag/api"
 	"redflag/e2e/harness"
 	"redflag/e2e/systemdtest"
-	"redflag/internal/text"
+	"redflag/internal/base/text"
 )
 
 // fleet is set up by the tutorial as far as the enrolment. Its other methods type "The same by hand" of setup.md.

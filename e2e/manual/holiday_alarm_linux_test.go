@@ -19,7 +19,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // TestAlarmOutlivesTheLaptop follows the tutorial on a moved calendar, with the real units and a mail server.

@@ -20,9 +20,9 @@ import (
 
 	"redflag/e2e/harness"
 	"redflag/e2e/systemdtest"
-	"redflag/internal/netlab"
-	"redflag/internal/testwait"
-	"redflag/internal/tier"
+	"redflag/internal/testing/netlab"
+	"redflag/internal/testing/testwait"
+	"redflag/internal/testing/tier"
 )
 
 // readers are the paths through the manual, longest first. Each has a network of its own.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // These are the steps of the tutorial of 1.0.0. The policy has a patch day on each date of the timer's time zone.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/text"
+	"redflag/internal/base/text"
 )
 
 const (

@@ -21,9 +21,9 @@ import (
 	"redflag/agent"
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/telemetry"
-	"redflag/internal/testwait"
-	"redflag/internal/tier"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/testing/testwait"
+	"redflag/internal/testing/tier"
 	"redflag/node/identity"
 )
 

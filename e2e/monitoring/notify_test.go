@@ -14,8 +14,8 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/testport"
-	"redflag/internal/tier"
+	"redflag/internal/testing/testport"
+	"redflag/internal/testing/tier"
 )
 
 // startReceiver starts another program, and waits until it listens at addr.

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
-	"redflag/internal/telemetry/otlp/otlptest"
+	"redflag/internal/base/telemetry/otlp/otlptest"
 )
 
 // asleep is a listener that closes what it accepts until it is up.

@@ -13,7 +13,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/netlab"
+	"redflag/internal/testing/netlab"
 )
 
 // aptRoot returns a machine whose apt fetches through an agent.

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"redflag/e2e/harness"
-	"redflag/internal/netlab"
+	"redflag/internal/testing/netlab"
 )
 
 // lastWithOneFormat is 1.0.0, whose agents know only the first format of deltas.

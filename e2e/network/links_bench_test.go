@@ -13,7 +13,7 @@ import (
 
 	"redflag/bench/row"
 	"redflag/e2e/harness"
-	"redflag/internal/netlab"
+	"redflag/internal/testing/netlab"
 )
 
 // These packages of Debian 12 have about 3, 6 and 9 MB.

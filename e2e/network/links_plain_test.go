@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 )
 
 // plainLimit ends a download without RedFlag, because three copies take over 20 minutes on some links.

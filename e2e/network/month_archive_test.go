@@ -22,7 +22,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
-	"redflag/internal/netlab"
+	"redflag/internal/testing/netlab"
 )
 
 const (

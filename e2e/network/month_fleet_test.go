@@ -19,7 +19,7 @@ import (
 	"redflag/agent/images"
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/netlab"
+	"redflag/internal/testing/netlab"
 )
 
 const agentDir = "/var/lib/redflag-agent"

@@ -14,7 +14,7 @@ import (
 	"redflag/bench/row"
 	"redflag/e2e/harness"
 	"redflag/internal/deltas/archives/archivestest"
-	"redflag/internal/netlab"
+	"redflag/internal/testing/netlab"
 )
 
 // The own payload of the month is redflag, from one release to the next.

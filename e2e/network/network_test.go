@@ -24,8 +24,8 @@ import (
 
 	"redflag/agent/images"
 	"redflag/e2e/harness"
-	"redflag/internal/netlab"
-	"redflag/internal/tier"
+	"redflag/internal/testing/netlab"
+	"redflag/internal/testing/tier"
 )
 
 // newOffice returns a network with a node on its internet, and a site behind a router.

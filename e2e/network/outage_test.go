@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testwait"
 )
 
 // lastPolls tells where and when each agent polled last.

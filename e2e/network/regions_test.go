@@ -11,7 +11,7 @@ import (
 
 	"redflag/bench/row"
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // TestOneCopyCrossesTheWAN publishes in one region of three, and looks at what

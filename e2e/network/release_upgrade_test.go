@@ -10,7 +10,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/netlab"
+	"redflag/internal/testing/netlab"
 )
 
 // cutPower is a package's script that kills the agent, the processes between the agent and the script, and itself.

@@ -19,7 +19,7 @@ import (
 	"redflag/e2e/harness"
 	"redflag/internal/deltas/pkgbase"
 	"redflag/internal/deltas/rebuild"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // These tests pack Debian's real updates as other distributions would.

@@ -16,7 +16,7 @@ import (
 
 	"redflag/agent/images"
 	"redflag/e2e/harness"
-	"redflag/internal/netlab"
+	"redflag/internal/testing/netlab"
 )
 
 var satellite = netlab.Link{Up: 512_000, Down: 512_000}

@@ -21,8 +21,8 @@ import (
 	"redflag/agent/images"
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/netlab"
-	"redflag/internal/tier"
+	"redflag/internal/testing/netlab"
+	"redflag/internal/testing/tier"
 )
 
 func TestNodeOnBoardCostsLittleMore(t *testing.T) {

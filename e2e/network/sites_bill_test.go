@@ -16,8 +16,8 @@ import (
 	"redflag/agent/images"
 	"redflag/api"
 	"redflag/e2e/harness"
-	usage "redflag/internal/meter"
-	"redflag/internal/netlab"
+	usage "redflag/internal/net/meter"
+	"redflag/internal/testing/netlab"
 )
 
 // addNodes makes a cluster of three voters, and returns the new ones.

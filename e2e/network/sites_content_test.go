@@ -13,8 +13,8 @@ import (
 
 	"redflag/agent/images"
 	"redflag/e2e/harness"
-	"redflag/internal/netlab"
-	"redflag/internal/tier"
+	"redflag/internal/testing/netlab"
+	"redflag/internal/testing/tier"
 )
 
 // contentSite returns a site "shop" of four machines, a host outside, and the sizes of what the

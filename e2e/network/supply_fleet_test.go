@@ -15,7 +15,7 @@ import (
 	"redflag/agent/images"
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/netlab"
+	"redflag/internal/testing/netlab"
 )
 
 // supplySize is the size of the payload, of the large package and of the layer.

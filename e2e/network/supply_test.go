@@ -10,7 +10,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/waits"
+	"redflag/internal/wire/waits"
 )
 
 // TestEveryVersionOutlivesItsNode has machines behind NAT, and upstream sources that no longer have the files. Like every lab

@@ -12,7 +12,7 @@ import (
 	"redflag/agent/images"
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/netlab"
+	"redflag/internal/testing/netlab"
 )
 
 // startAgents gives the shop a node outside, and machines that fetch through their agents. They poll often until rest

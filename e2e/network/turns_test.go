@@ -13,7 +13,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/netlab"
+	"redflag/internal/testing/netlab"
 )
 
 // TestOneMachineOfEachSiteAtATime has three sites of three machines, which the nodes know only by their addresses.

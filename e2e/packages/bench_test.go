@@ -14,7 +14,7 @@ import (
 
 	"redflag/bench/row"
 	"redflag/e2e/harness"
-	"redflag/internal/netlab"
+	"redflag/internal/testing/netlab"
 )
 
 // TestPackagesBehindOneLink measures how long the machines of one site need for the same

@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
-	"redflag/internal/telemetry"
-	"redflag/internal/tier"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/testing/tier"
 )
 
 // outdatedMachine returns a machine that lacks a new kernel and an update of a package that it got without the mesh,

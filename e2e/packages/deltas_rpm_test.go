@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // TestRPMAsDelta upgrades a package with a patch set, and then by hand.

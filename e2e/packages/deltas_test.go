@@ -19,9 +19,9 @@ import (
 
 	"redflag/agent/local"
 	"redflag/e2e/harness"
+	"redflag/internal/base/telemetry"
 	"redflag/internal/deltas/deltaproto"
-	"redflag/internal/telemetry"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // TestEveryDoubtEndsInTheRightFile upgrades one package again and again, each time with another obstacle.

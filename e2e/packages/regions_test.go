@@ -17,9 +17,9 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/netlab"
-	"redflag/internal/testwait"
-	"redflag/internal/tier"
+	"redflag/internal/testing/netlab"
+	"redflag/internal/testing/testwait"
+	"redflag/internal/testing/tier"
 )
 
 // TestUpgradeByTheMesh upgrades all machines of two regions at once, from a package source

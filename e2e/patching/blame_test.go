@@ -14,7 +14,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 func namesOf(packages []api.KeptPackage) (names []string) {

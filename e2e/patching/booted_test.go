@@ -11,7 +11,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // units are the services of the booted machine.

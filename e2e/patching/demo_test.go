@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // The demo finds the update that its machine lacks, and writes nothing outside its own directory, even as root.

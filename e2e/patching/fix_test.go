@@ -14,7 +14,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // TestFixBetweenPatchDays has a policy whose file is on another computer, and whose monthly set still waits for the

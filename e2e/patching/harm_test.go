@@ -13,7 +13,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // situation is something that happens around an update. A harm has a test of its own. The harmless ones all happen on one

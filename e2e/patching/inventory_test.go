@@ -14,7 +14,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // fixes waits until the nodes have read which fixes an agent lacks, and returns them by package.

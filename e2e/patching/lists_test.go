@@ -13,8 +13,8 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/telemetry"
-	"redflag/internal/tier"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/testing/tier"
 )
 
 // TestListsCrossToASiteOnce scans three machines of one site that have no lists, one after another as

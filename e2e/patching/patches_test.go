@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
-	"redflag/internal/testwait"
-	"redflag/internal/tier"
+	"redflag/internal/testing/testwait"
+	"redflag/internal/testing/tier"
 )
 
 // TestPatchSetWithABrokenPackage halts the rollout at the canary. That has a working package

@@ -16,7 +16,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // TestReleaseUpgradeOfARealDesktop compares the set that would be signed with the plan of apt-get dist-upgrade. The set has

@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // upgradeTime limits one run of dpkg over all updates.

@@ -12,8 +12,8 @@ import (
 	"redflag/api"
 	"redflag/e2e/harness"
 	"redflag/e2e/systemdtest"
-	"redflag/internal/netlab"
-	"redflag/internal/tier"
+	"redflag/internal/testing/netlab"
+	"redflag/internal/testing/tier"
 )
 
 // shop is a node with a package source, and machines with the real systemd, in a network of their own.

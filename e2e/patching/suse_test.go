@@ -12,7 +12,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // suseMachine returns a machine that gets its repositories from services: the address of paid from an index

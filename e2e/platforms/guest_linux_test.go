@@ -18,8 +18,8 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/testwait"
-	"redflag/internal/tier"
+	"redflag/internal/testing/testwait"
+	"redflag/internal/testing/tier"
 )
 
 // platformTest skips a test outside of make test-platforms or without its programs, and returns the

@@ -12,7 +12,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // slotDevice is a guest with two slots. RAUC, SWUpdate and U-Boot's tools are real, and a script

@@ -16,7 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/netlab"
+	"redflag/internal/testing/netlab"
 )
 
 // Patience bounds what a machine does in one step. An emulated processor is ten times as slow as a real one.

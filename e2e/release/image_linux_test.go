@@ -22,10 +22,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
-	"redflag/internal/compose/composetest"
-	"redflag/internal/testport"
-	"redflag/internal/testwait"
-	"redflag/internal/tier"
+	"redflag/internal/containers/compose/composetest"
+	"redflag/internal/testing/testport"
+	"redflag/internal/testing/testwait"
+	"redflag/internal/testing/tier"
 )
 
 // container is a node in a container, with the options that docs/release.md had in 1.0.0.

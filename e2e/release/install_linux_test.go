@@ -7,8 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/systemdtest"
-	"redflag/internal/netlab"
-	"redflag/internal/tier"
+	"redflag/internal/testing/netlab"
+	"redflag/internal/testing/tier"
 )
 
 // makeInstall runs make install with the binary that other tests are using.

@@ -13,7 +13,7 @@ import (
 
 	"redflag/e2e/harness"
 	"redflag/e2e/systemdtest"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // machine is a booted system without RedFlag and without package sources.

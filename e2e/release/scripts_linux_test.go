@@ -8,8 +8,8 @@ import (
 
 	"redflag/e2e/harness"
 	"redflag/e2e/systemdtest"
-	"redflag/internal/testwait"
-	"redflag/internal/tier"
+	"redflag/internal/testing/testwait"
+	"redflag/internal/testing/tier"
 )
 
 // idleNotifier starts the notifier's unit with a program that needs no cluster.

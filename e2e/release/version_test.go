@@ -11,7 +11,7 @@ import (
 
 	"redflag/e2e/compat"
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 	"redflag/trust"
 )
 

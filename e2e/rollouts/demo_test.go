@@ -10,7 +10,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // TestDemo is the main job end to end, with the leader and an agent killed on

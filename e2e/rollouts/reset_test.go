@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 )
 
 // followHint runs the commands that the last error in the log of an agent names, in their order.

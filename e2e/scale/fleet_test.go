@@ -20,7 +20,7 @@ import (
 
 	"redflag/bench/row"
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // The values of REDFLAG_FLEET that select a measurement other than the rollout.

@@ -14,8 +14,8 @@ import (
 
 	"redflag/bench/row"
 	"redflag/e2e/harness"
-	"redflag/internal/netlab"
-	"redflag/internal/testport"
+	"redflag/internal/testing/netlab"
+	"redflag/internal/testing/testport"
 )
 
 // TestHerds: after a restart of the node, and after a restart of all agents, every agent polls again

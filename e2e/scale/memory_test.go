@@ -15,7 +15,7 @@ import (
 
 	"redflag/bench/row"
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // peakOfAgent bounds what an agent may ever hold of a payload of any size, and

@@ -12,7 +12,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // TestManySites lists sites of five machines with an allowance, at the node that they poll and at another one.

@@ -16,8 +16,8 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/testport"
-	"redflag/internal/tier"
+	"redflag/internal/testing/testport"
+	"redflag/internal/testing/tier"
 	"redflag/node/identity"
 	"redflag/publish"
 	"redflag/trust"

@@ -13,7 +13,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 	"redflag/trust"
 	"redflag/trust/signing"
 	"redflag/trust/trusttest"

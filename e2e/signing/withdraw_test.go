@@ -12,7 +12,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 	"redflag/trust"
 	"redflag/trust/signing"
 	"redflag/trust/trusttest"

@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/memnet"
+	"redflag/internal/testing/memnet"
 	"redflag/node"
 	"redflag/node/identity"
 	"redflag/trust/pki"

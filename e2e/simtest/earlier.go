@@ -2,7 +2,7 @@ package simtest
 
 import (
 	"redflag/api"
-	"redflag/internal/protocol"
+	"redflag/internal/wire/protocol"
 )
 
 // Age makes the machine's agent poll like that of 1.0.0 from now on. It still installs like the present one.

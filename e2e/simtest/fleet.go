@@ -18,8 +18,8 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/command"
-	"redflag/internal/durable"
-	"redflag/internal/sockets"
+	"redflag/internal/base/durable"
+	"redflag/internal/net/sockets"
 	"redflag/node"
 	"redflag/publish"
 	"redflag/trust/signing"

@@ -19,7 +19,7 @@ import (
 	"redflag/agent/packages"
 	"redflag/agent/system"
 	"redflag/api"
-	"redflag/internal/memnet"
+	"redflag/internal/testing/memnet"
 	"redflag/publish"
 )
 

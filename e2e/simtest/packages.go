@@ -18,7 +18,7 @@ import (
 	"redflag/agent/packages/patchset"
 	"redflag/agent/packages/transaction"
 	"redflag/api"
-	"redflag/internal/ownversion"
+	"redflag/internal/wire/ownversion"
 	"redflag/p2p/contentstore"
 	"redflag/trust"
 )

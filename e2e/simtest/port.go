@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"redflag/internal/memnet"
-	"redflag/internal/sockets"
+	"redflag/internal/net/sockets"
+	"redflag/internal/testing/memnet"
 )
 
 // port is the network port of a machine. It records the bytes that arrive from outside the site.

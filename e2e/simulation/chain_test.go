@@ -19,7 +19,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/simtest"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // link is one way in which a fleet that nobody watches stops being patched.

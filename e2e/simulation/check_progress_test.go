@@ -9,7 +9,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/simtest"
-	"redflag/internal/waits"
+	"redflag/internal/wire/waits"
 )
 
 // This file has the checks that each wait can end.

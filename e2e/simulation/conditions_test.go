@@ -8,7 +8,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/simtest"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 func (s *story) conditionOf(machine string) api.Condition {

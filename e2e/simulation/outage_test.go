@@ -10,7 +10,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/simtest"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 func (s *story) playAll(steps ...string) {

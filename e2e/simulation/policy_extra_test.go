@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // TestPolicySendsTheRestOfAStoppedSet names the bad package between two dates, while the source has moved on.

@@ -12,7 +12,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/simtest"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 func (r *timer) reported() (all []api.PolicyStatus) {

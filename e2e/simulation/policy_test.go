@@ -18,8 +18,8 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/simtest"
-	"redflag/internal/memnet"
-	"redflag/internal/tier"
+	"redflag/internal/testing/memnet"
+	"redflag/internal/testing/tier"
 	"redflag/trust/signing"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/simtest"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // TestPausedPolicyMakesUpForItsDate pauses a policy across a date, and then renames and removes it.

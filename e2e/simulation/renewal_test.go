@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/simtest"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // One command brings a timer back two weeks after everything has expired, and lasts for a year without a warning.

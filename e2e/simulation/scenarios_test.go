@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/simtest"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 func TestMain(m *testing.M) {

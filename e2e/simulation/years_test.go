@@ -12,7 +12,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/simtest"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // years is a fleet with a daily and a monthly policy, whose people only renew keys and do what critical events tell them.

@@ -22,7 +22,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testwait"
 )
 
 // soakJournal is the file in which the scripts of a payload note their runs.

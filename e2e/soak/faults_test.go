@@ -17,7 +17,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testwait"
 )
 
 // fault is one thing that was done to the mesh.

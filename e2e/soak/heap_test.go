@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 )
 
 // flatHeap is how much a flat heap may rise, in bytes: the store has one or two tables in memory, and the node

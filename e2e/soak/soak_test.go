@@ -23,7 +23,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 	"redflag/node/identity"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 	"redflag/p2p/infodict"
 )
 

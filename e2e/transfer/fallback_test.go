@@ -18,7 +18,7 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/testport"
+	"redflag/internal/testing/testport"
 )
 
 // firewall passes connections on to a node, but for those that speak the swarm's

@@ -23,9 +23,9 @@ import (
 
 	"redflag/api"
 	"redflag/e2e/harness"
-	"redflag/internal/netlab"
-	"redflag/internal/testwait"
-	"redflag/internal/tier"
+	"redflag/internal/testing/netlab"
+	"redflag/internal/testing/testwait"
+	"redflag/internal/testing/tier"
 )
 
 // btClient is a BitTorrent client that is not ours.

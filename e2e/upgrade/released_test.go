@@ -21,7 +21,7 @@ import (
 	"redflag/api"
 	"redflag/e2e/compat"
 	"redflag/e2e/harness"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 	"redflag/trust"
 )
 

@@ -17,8 +17,8 @@ import (
 	"redflag/consensus/state"
 	"redflag/e2e/compat"
 	"redflag/e2e/harness"
-	"redflag/internal/testport"
-	"redflag/internal/tier"
+	"redflag/internal/testing/testport"
+	"redflag/internal/testing/tier"
 )
 
 // TestUpgradeNodeByNode upgrades a cluster of each released version, with rollouts at each step:

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/shortpoll"
+	"redflag/internal/wire/shortpoll"
 	"redflag/trust/pki"
 )
 

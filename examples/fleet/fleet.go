@@ -18,7 +18,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"redflag/api"
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 	"redflag/trust/pki"
 )
 

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/meter"
+	"redflag/internal/net/meter"
 	"redflag/trust/pki"
 )
 

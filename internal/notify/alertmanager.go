@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/secreturl"
-	"redflag/internal/text"
+	"redflag/internal/base/secreturl"
+	"redflag/internal/base/text"
 )
 
 const (

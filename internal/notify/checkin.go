@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 )
 
 // checkInEvery is the least time between two equal check-ins.

@@ -11,8 +11,8 @@ import (
 	"strconv"
 	"time"
 
-	"redflag/internal/secreturl"
-	"redflag/internal/text"
+	"redflag/internal/base/secreturl"
+	"redflag/internal/base/text"
 )
 
 // Command is a shell command that runs once for each event. It gets the Notice as one line of JSON

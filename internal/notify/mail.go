@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/incidents"
-	"redflag/internal/text"
+	"redflag/internal/base/text"
+	"redflag/internal/notify/incidents"
 )
 
 // Mail sends the events of each poll as one email.

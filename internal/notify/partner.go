@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 )
 
 // Two notifiers that mail the same recipients can be partners: the first one, and its standby. This file decides which

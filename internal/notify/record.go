@@ -16,7 +16,7 @@ import (
 	"github.com/gofrs/flock"
 
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 const maxRecord = 32 << 20 // bytes

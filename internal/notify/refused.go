@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/telemetry"
-	"redflag/internal/text"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/base/text"
 )
 
 // An error does not say whether a destination is down or refuses one event: curl exits with 22 for both.

@@ -19,7 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // picky is a destination together with the cluster whose events it gets. Each poll opens the record anew.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 )
 
 // rewindAfter is how long a node may be behind the record before the record is rewound to match its feed.

@@ -19,9 +19,9 @@ import (
 	"github.com/emersion/go-smtp"
 
 	"redflag/api"
-	"redflag/internal/secreturl"
-	"redflag/internal/sockets"
-	"redflag/internal/text"
+	"redflag/internal/base/secreturl"
+	"redflag/internal/base/text"
+	"redflag/internal/net/sockets"
 )
 
 // The schemes of a mail server's address.

@@ -18,7 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	_ "redflag/internal/testwait" // these tests have real timers
+	_ "redflag/internal/testing/testwait" // these tests have real timers
 )
 
 // inbox is a session of a mail server, which has no mailbox for gone@example.org.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/text"
+	"redflag/internal/base/text"
 )
 
 // summarize sends KindSummary with the first good poll of each month, except in the month of the first poll.

@@ -17,9 +17,9 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/backoff"
-	"redflag/internal/secreturl"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/secreturl"
+	"redflag/internal/base/telemetry"
 	"redflag/node/replica"
 	"redflag/node/web"
 )

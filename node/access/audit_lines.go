@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/telemetry"
 )
 
 // Every node writes each record of the audit log to its own log, from where it can be exported. The node that has

@@ -13,7 +13,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testwait"
 	"redflag/node/replica/replicatest"
 	"redflag/node/web"
 	"redflag/trust/pki"

@@ -9,7 +9,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 	"redflag/node/replica"
 	"redflag/node/web"
 )

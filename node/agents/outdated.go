@@ -11,7 +11,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/ownversion"
+	"redflag/internal/wire/ownversion"
 	"redflag/node/nodes"
 	"redflag/node/web"
 	"redflag/trust"

@@ -12,8 +12,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
-	"redflag/internal/durable/sqlite"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/durable/sqlite"
+	"redflag/internal/base/telemetry"
 )
 
 // file is the name of the database in the archive's directory.

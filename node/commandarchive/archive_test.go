@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 const noLimit = 1 << 40

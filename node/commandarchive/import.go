@@ -15,8 +15,8 @@ import (
 	"strings"
 	"time"
 
-	"redflag/internal/durable"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/telemetry"
 )
 
 // Earlier versions stored the archive in numbered files of JSON lines, called

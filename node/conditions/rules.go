@@ -6,7 +6,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/text"
+	"redflag/internal/base/text"
 	"redflag/node/events"
 	"redflag/node/patching/compliance"
 )

@@ -10,7 +10,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/failures"
+	"redflag/internal/wire/failures"
 )
 
 // commandPage is the number of commands that are read at a time.

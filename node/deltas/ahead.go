@@ -15,13 +15,13 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/secreturl"
 	"redflag/internal/deltas/archives"
 	"redflag/internal/deltas/deltaproto"
 	"redflag/internal/deltas/pkgbase"
 	"redflag/internal/deltas/rebuild"
-	"redflag/internal/secreturl"
-	"redflag/internal/sources"
+	"redflag/internal/distro/sources"
 	"redflag/node/nodes"
 )
 

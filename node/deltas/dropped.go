@@ -12,11 +12,11 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/telemetry"
 	"redflag/internal/deltas/archives"
 	"redflag/internal/deltas/deltaproto"
 	"redflag/internal/deltas/pkgbase"
-	"redflag/internal/telemetry"
 )
 
 // On a first patch day, sources have dropped most installed versions, and none has passed through the mirror.

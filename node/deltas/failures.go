@@ -5,8 +5,8 @@ import (
 	"context"
 	"slices"
 
+	"redflag/internal/base/telemetry"
 	"redflag/internal/deltas/deltaproto"
-	"redflag/internal/telemetry"
 	"redflag/node/access"
 )
 

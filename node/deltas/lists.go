@@ -7,7 +7,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/deltas/deltaproto"
-	"redflag/internal/sources/bounded"
+	"redflag/internal/distro/sources/bounded"
 	"redflag/payload/delta"
 )
 

@@ -14,12 +14,12 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/telemetry"
 	"redflag/internal/deltas/deltaproto"
 	"redflag/internal/deltas/pkgbase"
 	"redflag/internal/deltas/rebuild"
-	"redflag/internal/durable"
-	"redflag/internal/telemetry"
 	"redflag/p2p/contentstore"
 )
 

@@ -6,9 +6,9 @@ import (
 	"strconv"
 	"time"
 
+	"redflag/internal/base/durable"
 	"redflag/internal/deltas/deltaproto"
 	"redflag/internal/deltas/rebuild"
-	"redflag/internal/durable"
 )
 
 const (

@@ -12,9 +12,9 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/copies"
-	"redflag/internal/failures"
-	"redflag/internal/waits"
+	"redflag/internal/wire/copies"
+	"redflag/internal/wire/failures"
+	"redflag/internal/wire/waits"
 )
 
 // requireOneStep requires advice of at most two short sentences, of which the second is no further step.
@@ -96,12 +96,12 @@ func TestEveryAlertBeginsWithItsMachineAndHasOneStep(t *testing.T) {
 
 func TestAdviceForABlockMovesOn(t *testing.T) {
 	for want, b := range map[string]api.PatchBlock{
-		"go on with them":       {Cause: api.BlockPaused},
-		"rollout rollback r1":   {Cause: api.BlockHalted, Policy: "monthly"},
-		"exclude the bad version":  {Cause: api.BlockRolledBack, Policy: "monthly"},
-		"patches approve":       {Cause: api.BlockAborted},
-		"which policy monthly":  {Cause: api.BlockRolledBack, Policy: "monthly", AwaitsFix: true},
-		"which is not blocked;": {Cause: api.BlockRolledBack, AwaitsFix: true},
+		"go on with them":         {Cause: api.BlockPaused},
+		"rollout rollback r1":     {Cause: api.BlockHalted, Policy: "monthly"},
+		"exclude the bad version": {Cause: api.BlockRolledBack, Policy: "monthly"},
+		"patches approve":         {Cause: api.BlockAborted},
+		"which policy monthly":    {Cause: api.BlockRolledBack, Policy: "monthly", AwaitsFix: true},
+		"which is not blocked;":   {Cause: api.BlockRolledBack, AwaitsFix: true},
 	} {
 		b.Rollout = "r1"
 		advice := waits.BlockAdvice(&b)

@@ -12,8 +12,8 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/copies"
-	"redflag/internal/text"
+	"redflag/internal/base/text"
+	"redflag/internal/wire/copies"
 )
 
 // describe returns an event with readable text and up to limit of its agents.

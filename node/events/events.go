@@ -14,7 +14,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/waits"
+	"redflag/internal/wire/waits"
 	"redflag/node/access"
 	"redflag/node/nodes"
 	"redflag/node/presence"

@@ -20,8 +20,8 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/referencetest"
-	"redflag/internal/tier"
+	"redflag/internal/testing/referencetest"
+	"redflag/internal/testing/tier"
 	"redflag/node/replica/replicatest"
 	"redflag/trust/pki"
 )

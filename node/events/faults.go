@@ -6,8 +6,8 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/failures"
-	"redflag/internal/waits"
+	"redflag/internal/wire/failures"
+	"redflag/internal/wire/waits"
 )
 
 // This file says what a rollout has done to a machine, and what has become of that since.

@@ -8,7 +8,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/text"
+	"redflag/internal/base/text"
 )
 
 const (

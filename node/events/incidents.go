@@ -9,7 +9,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/waits"
+	"redflag/internal/wire/waits"
 )
 
 // One cause can open several events. They form an incident, of which a reader gets one mail and one line.

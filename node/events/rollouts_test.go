@@ -10,7 +10,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/waits"
+	"redflag/internal/wire/waits"
 )
 
 // start creates a rollout, by default a reboot of all agents.

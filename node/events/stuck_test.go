@@ -10,7 +10,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/waits"
+	"redflag/internal/wire/waits"
 )
 
 func TestEveryWaitForAPersonIsAnEvent(t *testing.T) {

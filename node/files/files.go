@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"redflag/api"
-	"redflag/internal/registry"
+	"redflag/internal/containers/registry"
 	"redflag/node/access"
 	"redflag/node/images"
 	"redflag/node/mirror"

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/internal/sources"
+	"redflag/internal/distro/sources"
 	"redflag/node/mirror"
 )
 

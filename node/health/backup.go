@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/text"
+	"redflag/internal/base/text"
 )
 
 const retryDaily = "on the node's host, read journalctl -u redflag-backup, and then: sudo systemctl restart redflag-backup"

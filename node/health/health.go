@@ -12,9 +12,9 @@ import (
 
 	"redflag/api"
 	"redflag/consensus"
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/durable"
 	"redflag/internal/deltas/archives"
-	"redflag/internal/durable"
 	"redflag/node/access"
 	"redflag/node/events"
 	"redflag/node/logs"

@@ -8,7 +8,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 	"redflag/node/nodes"
 )
 

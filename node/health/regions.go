@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/internal/text"
+	"redflag/internal/base/text"
 )
 
 // checkRegions warns about regions that have machines and no living node. The setting that turns this check off

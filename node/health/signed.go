@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"redflag/consensus/state"
-	"redflag/internal/protocol"
-	"redflag/internal/text"
+	"redflag/internal/base/text"
+	"redflag/internal/wire/protocol"
 	"redflag/trust"
 )
 

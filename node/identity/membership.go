@@ -19,9 +19,9 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/durable"
-	"redflag/internal/sockets"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/net/sockets"
 	"redflag/node/replica"
 	"redflag/trust/online"
 	"redflag/trust/pki"

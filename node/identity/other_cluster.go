@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/sockets"
+	"redflag/internal/net/sockets"
 	"redflag/trust/pki"
 )
 

@@ -5,7 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // Runtime has the addresses of a running node. The node writes it to runtime.json in its

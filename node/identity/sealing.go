@@ -11,7 +11,7 @@ import (
 	"sync"
 
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 	"redflag/trust/pki"
 )
 

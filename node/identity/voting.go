@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/telemetry"
 	"redflag/node/nodes"
 )
 

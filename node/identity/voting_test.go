@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	_ "redflag/internal/testwait" // these tests have real timers
+	_ "redflag/internal/testing/testwait" // these tests have real timers
 	"redflag/node/nodes"
 	"redflag/node/replica"
 )

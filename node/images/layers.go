@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"redflag/api"
-	"redflag/internal/registry"
+	"redflag/internal/containers/registry"
 )
 
 // Layers returns the blobs of an image for an architecture, or nil if this node lacks the manifests. It sends no requests.

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/registry"
+	"redflag/internal/containers/registry"
 )
 
 // A pipeline publishes many versions, and operators roll out a few of them.

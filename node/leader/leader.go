@@ -11,7 +11,7 @@ import (
 	"redflag/api"
 	"redflag/consensus"
 	"redflag/consensus/state"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 	"redflag/node/events"
 	"redflag/node/members"
 	"redflag/node/metadata"

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/telemetry/logstore"
+	"redflag/internal/base/telemetry/logstore"
 	"redflag/node/nodes"
 	"redflag/node/view"
 	"redflag/node/web"

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/memnet"
+	"redflag/internal/testing/memnet"
 	"redflag/node/longpoll"
 	"redflag/node/web"
 	"redflag/ratelimit"

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 	"redflag/node/mesh"
 	"redflag/node/replica"
 	"redflag/trust/pki"

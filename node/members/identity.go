@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"redflag/consensus/state"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 	"redflag/node/replica"
 	"redflag/trust/pki"
 )

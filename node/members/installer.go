@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/caps"
+	"redflag/internal/net/caps"
 	"redflag/node/web"
 	"redflag/trust/enrol"
 	"redflag/trust/pki"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/sockets"
+	"redflag/internal/net/sockets"
 )
 
 // reachPatience is how long a node waits for a connection to a node that wants to join. That node waits longer for

@@ -8,7 +8,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 	"redflag/node/identity"
 	"redflag/node/nodes"
 	"redflag/node/replica"

@@ -11,7 +11,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 	"redflag/node/nodes"
 	"redflag/node/web"
 	"redflag/trust/pki"

@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testwait"
 )
 
 // The last answer waits for what ends the session, and both are one write.

@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"time"
 
-	"redflag/internal/sockets"
+	"redflag/internal/net/sockets"
 	"redflag/p2p/socket"
 	"redflag/trust/pki"
 )

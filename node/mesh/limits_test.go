@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"redflag/internal/shortpoll"
+	"redflag/internal/wire/shortpoll"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"

@@ -14,9 +14,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/time/rate"
 
-	"redflag/internal/rootoffer"
-	"redflag/internal/shortpoll"
-	"redflag/internal/sockets"
+	"redflag/internal/net/sockets"
+	"redflag/internal/wire/rootoffer"
+	"redflag/internal/wire/shortpoll"
 	"redflag/node/web"
 	"redflag/p2p/socket"
 	"redflag/trust/pki"

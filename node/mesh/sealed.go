@@ -7,7 +7,7 @@ import (
 	"runtime/debug"
 	"time"
 
-	"redflag/internal/shortpoll"
+	"redflag/internal/wire/shortpoll"
 )
 
 // Sealed returns the answer to a sealed poll from an address, or nil if the agent must use TLS; see package

@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/memnet"
+	"redflag/internal/testing/memnet"
 	"redflag/trust/pki"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/internal/ownversion"
+	"redflag/internal/wire/ownversion"
 	"redflag/trust"
 )
 

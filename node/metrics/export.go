@@ -3,7 +3,7 @@ package metrics
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"redflag/internal/telemetry/otlp"
+	"redflag/internal/base/telemetry/otlp"
 )
 
 // FollowExport adds counters of the export to an OpenTelemetry collector.

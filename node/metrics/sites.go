@@ -10,7 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"redflag/api"
-	"redflag/internal/meter"
+	"redflag/internal/net/meter"
 )
 
 // billPause, times the number of machines, is how long scrapes reuse the bills. That keeps their

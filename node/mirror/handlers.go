@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/registry"
+	"redflag/internal/containers/registry"
 	"redflag/node/access"
 	"redflag/node/missing"
 	"redflag/p2p/contentstore"

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"redflag/api"
-	"redflag/internal/sources/repomd"
+	"redflag/internal/distro/sources/repomd"
 )
 
 // Identify fetches a file of which the SHA-512 is known, unless this node has it. It returns c with its SHA-256.

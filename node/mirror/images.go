@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/registry"
+	"redflag/internal/containers/registry"
 	"redflag/node/access"
 	"redflag/node/nodes"
 	"redflag/trust/pki"

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/durable"
-	"redflag/internal/registry"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/durable"
+	"redflag/internal/containers/registry"
 	"redflag/node/missing"
 	"redflag/trust/pki"
 )

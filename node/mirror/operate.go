@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/secreturl"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/secreturl"
+	"redflag/internal/base/telemetry"
 	"redflag/node/nodes"
 	"redflag/p2p/contentstore"
 	"redflag/regions/gossip"

@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/outbound"
-	"redflag/internal/secreturl"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/secreturl"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/net/outbound"
 	"redflag/p2p/contentstore"
 	"redflag/p2p/infodict"
 )

@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/caps"
-	"redflag/internal/outbound"
-	"redflag/internal/sockets"
+	"redflag/internal/net/caps"
+	"redflag/internal/net/outbound"
+	"redflag/internal/net/sockets"
 	"redflag/p2p/socket"
 )
 

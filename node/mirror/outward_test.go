@@ -15,9 +15,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/caps"
-	"redflag/internal/testport"
-	"redflag/internal/testwait"
+	"redflag/internal/net/caps"
+	"redflag/internal/testing/testport"
+	"redflag/internal/testing/testwait"
 )
 
 func newTestOutward(t *testing.T, origins string) *outward {

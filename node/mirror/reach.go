@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/outbound"
+	"redflag/internal/net/outbound"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"redflag/internal/bringproto"
+	"redflag/internal/wire/bringproto"
 )
 
 // board has the files that this node lacks, and all that is known about who has them. It sends no requests and reads no

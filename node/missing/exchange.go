@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/bringproto"
+	"redflag/internal/wire/bringproto"
 	"redflag/node/nodes"
 	"redflag/node/replica"
 )

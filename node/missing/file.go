@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/bringproto"
-	"redflag/internal/waits"
+	"redflag/internal/wire/bringproto"
+	"redflag/internal/wire/waits"
 )
 
 // File is a file that a signed version names.

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/bringproto"
-	"redflag/internal/registry"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/containers/registry"
+	"redflag/internal/wire/bringproto"
 	"redflag/node/access"
 	"redflag/node/web"
 	"redflag/trust"

@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/bringproto"
+	"redflag/internal/wire/bringproto"
 	"redflag/node/access"
 	"redflag/node/replica"
 	"redflag/trust/pki"

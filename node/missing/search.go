@@ -11,9 +11,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/bringproto"
-	"redflag/internal/caps"
+	"redflag/internal/base/backoff"
+	"redflag/internal/net/caps"
+	"redflag/internal/wire/bringproto"
 	"redflag/node/nodes"
 	"redflag/node/replica"
 )

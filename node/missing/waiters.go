@@ -9,9 +9,9 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/bringproto"
-	"redflag/internal/text"
-	"redflag/internal/waits"
+	"redflag/internal/base/text"
+	"redflag/internal/wire/bringproto"
+	"redflag/internal/wire/waits"
 )
 
 const (

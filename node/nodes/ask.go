@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 	"redflag/node/access"
 	"redflag/node/web"
 	"redflag/regions/gossip"

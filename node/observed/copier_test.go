@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/testwait"
+	"redflag/internal/base/backoff"
+	"redflag/internal/testing/testwait"
 	"redflag/node/observed"
 	"redflag/node/replica/replicatest"
 	"redflag/node/web"

@@ -16,8 +16,8 @@ import (
 	"github.com/fxamacker/cbor/v2"
 	"github.com/hashicorp/go-hclog"
 
-	"redflag/internal/durable/sqlite"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/durable/sqlite"
+	"redflag/internal/base/telemetry"
 )
 
 const schema = `

@@ -19,8 +19,8 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/durable"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/telemetry"
 	"redflag/node/access"
 	"redflag/node/metadata"
 	"redflag/node/replica"

@@ -14,9 +14,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/caps"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/net/caps"
 	"redflag/node/access"
 	"redflag/node/metadata"
 	"redflag/node/missing"

@@ -11,7 +11,7 @@ import (
 	"github.com/anacrolix/torrent/metainfo"
 
 	"redflag/api"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 	"redflag/node/replica"
 	"redflag/p2p/infodict"
 	"redflag/p2p/plain"

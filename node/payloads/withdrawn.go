@@ -2,7 +2,7 @@ package payloads
 
 import (
 	"redflag/api"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 )
 
 // dropWithdrawn deletes the payloads of withdrawn versions and of their deltas, unless a published version has the same

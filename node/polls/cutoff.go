@@ -7,8 +7,8 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/protocol"
-	"redflag/internal/waits"
+	"redflag/internal/wire/protocol"
+	"redflag/internal/wire/waits"
 )
 
 // withoutLeader answers a poll while this node's state is out of date. Even if it refuses, the node shows the

@@ -7,9 +7,9 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/ownversion"
-	"redflag/internal/telemetry"
-	"redflag/internal/text"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/base/text"
+	"redflag/internal/wire/ownversion"
 	"redflag/node/presence"
 )
 

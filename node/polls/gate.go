@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/protocol"
-	"redflag/internal/waits"
+	"redflag/internal/wire/protocol"
+	"redflag/internal/wire/waits"
 )
 
 // openings has a function for each command, by its ID, that cannot go ahead at this time of day. The function

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/internal/protocol"
-	"redflag/internal/waits"
+	"redflag/internal/wire/protocol"
+	"redflag/internal/wire/waits"
 )
 
 // An agent below protocol.Calendars gets windows that it knows, which are open more often than the real ones. The node

@@ -9,9 +9,9 @@ import (
 	"sync"
 
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/protocol"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/wire/protocol"
 	"redflag/node/replica"
 )
 

@@ -11,9 +11,9 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/protocol"
-	"redflag/internal/shortpoll"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/wire/protocol"
+	"redflag/internal/wire/shortpoll"
 	"redflag/node/access"
 	"redflag/node/members"
 	"redflag/node/metadata"

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"redflag/api"
-	"redflag/internal/protocol"
+	"redflag/internal/wire/protocol"
 )
 
 const noTrialBoot = "a new kernel gets no trial boot: the agent is too old for that; upgrade the agent"

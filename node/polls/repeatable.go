@@ -4,7 +4,7 @@ import (
 	"sync"
 
 	"redflag/api"
-	"redflag/internal/shortpoll"
+	"redflag/internal/wire/shortpoll"
 )
 
 // repeatable has the last whole poll and the last pass of each agent. The zero value is ready, and safe for

@@ -1,7 +1,7 @@
 package polls
 
 import (
-	"redflag/internal/shortpoll"
+	"redflag/internal/wire/shortpoll"
 	"redflag/node/web"
 )
 

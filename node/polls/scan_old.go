@@ -2,8 +2,8 @@ package polls
 
 import (
 	"redflag/api"
-	"redflag/internal/secreturl"
-	"redflag/internal/sources"
+	"redflag/internal/base/secreturl"
+	"redflag/internal/distro/sources"
 )
 
 // dropSecrets removes the tokens of repositories, which agents up to 1fa3513 report. inv may be nil.

@@ -9,7 +9,7 @@ import (
 	"unique"
 
 	"redflag/api"
-	"redflag/internal/shortpoll"
+	"redflag/internal/wire/shortpoll"
 	"redflag/node/access"
 	"redflag/trust/pki"
 )

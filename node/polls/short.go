@@ -12,8 +12,8 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/protocol"
-	"redflag/internal/shortpoll"
+	"redflag/internal/wire/protocol"
+	"redflag/internal/wire/shortpoll"
 	"redflag/node/access"
 	"redflag/node/web"
 	"redflag/trust/pki"

@@ -6,8 +6,8 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/backoff"
-	"redflag/internal/waits"
+	"redflag/internal/base/backoff"
+	"redflag/internal/wire/waits"
 )
 
 const (

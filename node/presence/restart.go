@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/waits"
+	"redflag/internal/wire/waits"
 )
 
 // MissedWindows is the Part of an api.EventRolloutWaiting about machines that are always off in their windows.

@@ -7,11 +7,11 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/containers/registry"
 	"redflag/internal/deltas/deltaproto"
 	"redflag/internal/deltas/rebuild"
-	"redflag/internal/registry"
-	"redflag/internal/sources"
-	"redflag/internal/sources/pkgversion"
+	"redflag/internal/distro/sources"
+	"redflag/internal/distro/sources/pkgversion"
 	"redflag/node/deltas"
 )
 

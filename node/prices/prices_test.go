@@ -14,7 +14,7 @@ import (
 	"redflag/api"
 	"redflag/internal/deltas/deltaproto"
 	"redflag/internal/deltas/rebuild"
-	"redflag/internal/meter"
+	"redflag/internal/net/meter"
 	"redflag/node/deltas"
 	"redflag/node/replica/replicatest"
 )

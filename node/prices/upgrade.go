@@ -6,7 +6,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/sources/debrelease"
+	"redflag/internal/distro/sources/debrelease"
 	"redflag/node/patching/patchsets"
 )
 

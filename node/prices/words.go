@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/meter"
-	"redflag/internal/text"
+	"redflag/internal/base/text"
+	"redflag/internal/net/meter"
 	"redflag/node/web"
 )
 

@@ -9,8 +9,8 @@ import (
 	"redflag/api"
 	"redflag/consensus"
 	"redflag/consensus/state"
-	"redflag/internal/backoff"
-	"redflag/internal/telemetry/otlp"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/telemetry/otlp"
 )
 
 // Replica gives access to the replicated state. It is safe for concurrent use.

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // MinDiskFree is the disk space in bytes that uploads and downloads must leave free for the

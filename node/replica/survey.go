@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 )
 
 const (

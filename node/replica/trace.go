@@ -10,7 +10,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/telemetry/otlp"
+	"redflag/internal/base/telemetry/otlp"
 	"redflag/node/web"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"redflag/api"
-	"redflag/internal/text"
+	"redflag/internal/base/text"
 	"redflag/node/web"
 )
 

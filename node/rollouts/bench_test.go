@@ -14,8 +14,8 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/protocol"
-	"redflag/internal/waits"
+	"redflag/internal/wire/protocol"
+	"redflag/internal/wire/waits"
 	"redflag/node/presence"
 	"redflag/node/replica/replicatest"
 	"redflag/node/view"

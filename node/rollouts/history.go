@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/telemetry"
 	"redflag/node/commandarchive"
 	"redflag/node/nodes"
 	"redflag/node/web"

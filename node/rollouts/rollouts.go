@@ -11,8 +11,8 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/telemetry"
-	"redflag/internal/waits"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/wire/waits"
 	"redflag/node/access"
 	"redflag/node/commandarchive"
 	"redflag/node/nodes"

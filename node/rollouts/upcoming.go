@@ -12,7 +12,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/waits"
+	"redflag/internal/wire/waits"
 	"redflag/node/presence"
 	"redflag/node/view"
 )

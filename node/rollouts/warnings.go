@@ -12,8 +12,8 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/text"
-	"redflag/internal/waits"
+	"redflag/internal/base/text"
+	"redflag/internal/wire/waits"
 	"redflag/trust"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/text"
-	"redflag/internal/waits"
+	"redflag/internal/base/text"
+	"redflag/internal/wire/waits"
 	"redflag/node/view"
 )
 

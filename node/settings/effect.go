@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"redflag/api"
-	"redflag/internal/text"
+	"redflag/internal/base/text"
 	"redflag/node/view"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 	"redflag/node/access"
 	"redflag/node/view"
 	"redflag/node/web"

@@ -13,8 +13,8 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/issuer"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/oidc/issuer"
 	"redflag/node/access"
 	"redflag/node/nodes"
 	"redflag/node/replica"

@@ -13,9 +13,9 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/idtoken"
-	"redflag/internal/issuer"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/oidc/idtoken"
+	"redflag/internal/oidc/issuer"
 	"redflag/node/nodes"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/deltas/deltaproto"
-	"redflag/internal/meter"
+	"redflag/internal/net/meter"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/meter"
+	"redflag/internal/net/meter"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"redflag/api"
-	"redflag/internal/meter"
+	"redflag/internal/net/meter"
 )
 
 // bypassWarnings names the machines whose downloads can get around the allowance or the caps of their site.

@@ -9,7 +9,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/copies"
+	"redflag/internal/wire/copies"
 )
 
 const (

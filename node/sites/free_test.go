@@ -8,7 +8,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/meter"
+	"redflag/internal/net/meter"
 )
 
 // roam reports from behind a router, as a machine that calls others free.

@@ -10,7 +10,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/text"
+	"redflag/internal/base/text"
 	"redflag/node/view"
 	"redflag/node/web"
 )

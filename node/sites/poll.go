@@ -10,8 +10,8 @@ import (
 
 	"redflag/api"
 	"redflag/internal/deltas/deltaproto"
-	"redflag/internal/lan"
-	"redflag/internal/meter"
+	"redflag/internal/net/lan"
+	"redflag/internal/net/meter"
 )
 
 // maxText bounds each text of a link in bytes.

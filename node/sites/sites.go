@@ -16,9 +16,9 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/backoff"
-	"redflag/internal/lan"
-	"redflag/internal/meter"
+	"redflag/internal/base/backoff"
+	"redflag/internal/net/lan"
+	"redflag/internal/net/meter"
 	"redflag/node/metadata"
 	"redflag/node/nodes"
 	"redflag/node/observed"

@@ -12,7 +12,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/meter"
+	"redflag/internal/net/meter"
 	"redflag/node/observed"
 	"redflag/node/replica/replicatest"
 )

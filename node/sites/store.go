@@ -10,9 +10,9 @@ import (
 	"sync"
 	"time"
 
-	"redflag/internal/backoff"
-	"redflag/internal/meter"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/net/meter"
 	"redflag/node/observed"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"redflag/api"
-	"redflag/internal/meter"
-	"redflag/internal/text"
+	"redflag/internal/base/text"
+	"redflag/internal/net/meter"
 )
 
 // maxNamed is how many machines or sites a warning names.

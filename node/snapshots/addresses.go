@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 	"redflag/node/identity"
 )
 

@@ -17,8 +17,8 @@ import (
 
 	"redflag/api"
 	"redflag/consensus"
-	"redflag/internal/durable"
-	"redflag/internal/durable/sqlite"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/durable/sqlite"
 	"redflag/node/identity"
 	"redflag/trust/pki"
 )

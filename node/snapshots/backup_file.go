@@ -16,8 +16,8 @@ import (
 	"filippo.io/age"
 
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/textfile"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/textfile"
 )
 
 // A backup is a tar archive, encrypted with age and a passphrase. It holds the snapshot, and files of the

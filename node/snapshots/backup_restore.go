@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/durable/sqlite"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/durable/sqlite"
 	"redflag/node/identity"
 	"redflag/trust/pki"
 )

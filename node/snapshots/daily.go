@@ -11,7 +11,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 	"redflag/node/replica"
 	"redflag/node/web"
 )

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // removeReplacedKey deletes the credential file at path if the founder has got another key, current, since it was written.

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 func TestOnlyAReplacedKeyIsRemoved(t *testing.T) {

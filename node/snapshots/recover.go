@@ -13,7 +13,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 	"redflag/node/identity"
 )
 

@@ -17,7 +17,7 @@ import (
 	"redflag/api"
 	"redflag/consensus"
 	"redflag/consensus/state"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 	"redflag/node/identity"
 	"redflag/node/replica"
 	"redflag/trust/pki"

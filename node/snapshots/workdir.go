@@ -10,7 +10,7 @@ import (
 	"github.com/gofrs/flock"
 
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 const (

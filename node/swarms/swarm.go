@@ -9,9 +9,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/caps"
-	"redflag/internal/meter"
+	"redflag/internal/base/backoff"
+	"redflag/internal/net/caps"
+	"redflag/internal/net/meter"
 	"redflag/node/access"
 	"redflag/node/mirror"
 	"redflag/node/missing"

@@ -6,7 +6,7 @@ import (
 	"net"
 	"time"
 
-	"redflag/internal/caps"
+	"redflag/internal/net/caps"
 	"redflag/ratelimit"
 )
 

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/outbound"
+	"redflag/internal/net/outbound"
 	"redflag/p2p"
 )
 

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/telemetry"
 )
 
 // Reserve makes room for content of a size, within the quota and on the disk. The content is

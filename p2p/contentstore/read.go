@@ -11,7 +11,7 @@ import (
 	"os"
 	"time"
 
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 )
 
 // Read opens content. The reader verifies the SHA-256 while the caller reads, and returns

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 )
 
 // StallWatch ends a context with ErrStalled when a transfer makes no progress. It is safe for concurrent use.

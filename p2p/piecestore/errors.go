@@ -3,7 +3,7 @@ package piecestore
 import (
 	"errors"
 
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 var (

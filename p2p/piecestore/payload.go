@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 	"redflag/p2p/infodict"
 )
 

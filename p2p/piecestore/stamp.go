@@ -13,7 +13,7 @@ import (
 
 	"github.com/anacrolix/torrent/metainfo"
 
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 	"redflag/p2p/infodict"
 )
 

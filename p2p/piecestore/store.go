@@ -12,7 +12,7 @@ import (
 	"github.com/anacrolix/torrent/metainfo"
 	"github.com/anacrolix/torrent/storage"
 
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 	"redflag/p2p/infodict"
 )
 

@@ -23,8 +23,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/caps"
-	"redflag/internal/testwait"
+	"redflag/internal/net/caps"
+	"redflag/internal/testing/testwait"
 	"redflag/ratelimit"
 )
 

@@ -15,8 +15,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"redflag/internal/backoff"
-	"redflag/internal/caps"
+	"redflag/internal/base/backoff"
+	"redflag/internal/net/caps"
 	"redflag/ratelimit"
 )
 

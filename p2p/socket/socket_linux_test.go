@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	_ "redflag/internal/testwait" // these tests have real timers
+	_ "redflag/internal/testing/testwait" // these tests have real timers
 )
 
 // counted counts how often its reader was woken.

@@ -4,7 +4,7 @@ import (
 	"net"
 	"time"
 
-	"redflag/internal/sockets"
+	"redflag/internal/net/sockets"
 )
 
 // TCP keep-alive probes begin after firstProbe of silence, and repeat every nextProbe. Several are sent, because a

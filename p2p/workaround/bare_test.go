@@ -19,7 +19,7 @@ import (
 	"github.com/anacrolix/torrent/storage"
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testwait"
 	"redflag/p2p/infodict"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/anacrolix/torrent/storage"
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testwait"
 )
 
 // These tests show messages that make the library panic. Guard refuses them.

@@ -16,8 +16,8 @@ import (
 	"github.com/anacrolix/torrent/storage"
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/testwait"
-	"redflag/internal/tier"
+	"redflag/internal/testing/testwait"
+	"redflag/internal/testing/tier"
 )
 
 // TestLibraryMissesWakeUps has a peer send the next request as soon as it has an

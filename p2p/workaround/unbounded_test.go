@@ -9,7 +9,7 @@ import (
 	pp "github.com/anacrolix/torrent/peer_protocol"
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testwait"
 )
 
 // TestLibraryCountsWhatPeersName shows counters that any peer can add, and that

@@ -13,7 +13,7 @@ import (
 
 	"redflag/internal/deltas/pkgbase"
 	"redflag/internal/deltas/rebuild"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // build returns a package with the project's own configuration, and a part of this program as its only file.

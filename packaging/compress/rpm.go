@@ -9,7 +9,7 @@ import (
 	"errors"
 	"fmt"
 
-	"redflag/internal/rpmfile"
+	"redflag/internal/distro/rpmfile"
 )
 
 // The names of the compressor and of its options follow each other in the header. Both pairs have the same length,

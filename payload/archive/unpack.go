@@ -15,7 +15,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // Limits bound what an archive may become. Both must be set.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"redflag/internal/deltas/compact"
+	"redflag/payload/internal/compact"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"io"
 
-	"redflag/internal/deltas/compact"
+	"redflag/payload/internal/compact"
 )
 
 // MakeCompact writes a patch from old to fresh in the second format. For programs it is

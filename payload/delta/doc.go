@@ -21,5 +21,5 @@
 // addresses, and the same differences occur again and again.
 //
 // A patch of MakeCompact starts with "RFD2" and the same lengths. It predicts the
-// differences instead of listing them; redflag/internal/deltas/compact describes how.
+// differences instead of listing them; redflag/payload/internal/compact describes how.
 package delta

@@ -13,7 +13,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 	"redflag/payload/delta"
 )
 

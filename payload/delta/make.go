@@ -8,7 +8,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"redflag/internal/deltas/compact"
+	"redflag/payload/internal/compact"
 )
 
 // minGain is the number of additional equal bytes that justifies a step to another

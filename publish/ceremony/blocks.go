@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/internal/blocked"
+	"redflag/policy/blocked"
 )
 
 // readBlocks reads the blocks that concern the approval. A person may roll out a set to any machine later.

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 	"redflag/node/nodetest"
 	"redflag/publish"
 	"redflag/publish/ceremony"

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/sources"
+	"redflag/internal/distro/sources"
 )
 
 // originTime is how long a package source may take to confirm its index.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/excluded"
+	"redflag/internal/distro/excluded"
 )
 
 // Exclusions are a node's word, so they only ever take updates out of what the rule selects. An update that is excluded on

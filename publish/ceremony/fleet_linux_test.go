@@ -17,8 +17,8 @@ import (
 	"redflag/agent/packages"
 	"redflag/agent/packages/apt/apttest"
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/testwait"
+	"redflag/internal/base/backoff"
+	"redflag/internal/testing/testwait"
 	"redflag/node/nodetest"
 	"redflag/trust/pki"
 )

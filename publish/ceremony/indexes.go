@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // readSources fetches the frozen indexes by their hash and reads what they offer. This way no node or

@@ -7,9 +7,9 @@ import (
 	"slices"
 
 	"redflag/api"
-	"redflag/internal/sources"
-	"redflag/internal/sources/bounded"
-	"redflag/internal/sources/repomd"
+	"redflag/internal/distro/sources"
+	"redflag/internal/distro/sources/bounded"
+	"redflag/internal/distro/sources/repomd"
 )
 
 // offered holds the packages of the frozen package sources, as read by the operator's machine. It has only

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/excluded"
-	"redflag/internal/failover"
-	"redflag/internal/sources/repomd"
+	"redflag/internal/distro/excluded"
+	"redflag/internal/distro/sources/repomd"
+	"redflag/internal/net/failover"
 	"redflag/publish"
 )
 

@@ -23,7 +23,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/sources"
+	"redflag/internal/distro/sources"
 )
 
 // lyingNode answers an operator who approves updates. It sends the indexes and package lists of the

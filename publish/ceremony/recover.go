@@ -8,8 +8,8 @@ import (
 	"os"
 
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/textfile"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/textfile"
 	"redflag/trust/signing"
 )
 

@@ -11,9 +11,9 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/failover"
-	"redflag/internal/waits"
+	"redflag/internal/base/backoff"
+	"redflag/internal/net/failover"
+	"redflag/internal/wire/waits"
 )
 
 const (

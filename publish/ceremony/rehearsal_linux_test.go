@@ -12,7 +12,7 @@ import (
 
 	"redflag/agent/packages/apt/apttest"
 	"redflag/api"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 func origins(urls ...string) string {

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/internal/waits"
+	"redflag/internal/wire/waits"
 )
 
 // lacksPermission reports whether a dry run has failed because the agent may not install packages. Agents up to

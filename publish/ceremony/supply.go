@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/failover"
-	"redflag/internal/secreturl"
-	"redflag/internal/sources"
-	"redflag/internal/sources/bounded"
-	"redflag/internal/sources/repomd"
+	"redflag/internal/base/secreturl"
+	"redflag/internal/distro/sources"
+	"redflag/internal/distro/sources/bounded"
+	"redflag/internal/distro/sources/repomd"
+	"redflag/internal/net/failover"
 	"redflag/publish"
 )
 

@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/internal/sources"
-	"redflag/internal/sources/debrelease"
-	"redflag/internal/text"
+	"redflag/internal/base/text"
+	"redflag/internal/distro/sources"
+	"redflag/internal/distro/sources/debrelease"
 	"redflag/publish"
 )
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/sources/deb"
+	"redflag/internal/distro/sources/deb"
 	"redflag/stick"
 )
 

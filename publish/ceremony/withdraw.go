@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/protocol"
+	"redflag/internal/wire/protocol"
 	"redflag/publish"
 	"redflag/trust"
 	"redflag/trust/signing"

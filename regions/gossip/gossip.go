@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"redflag/api"
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 )
 
 // resolveTimeout bounds the DNS lookup of a mesh address.

@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/backoff"
-	"redflag/internal/memnet"
+	"redflag/internal/base/backoff"
+	"redflag/internal/testing/memnet"
 )
 
 func TestMemberlistStartsAtTheFirstContact(t *testing.T) {

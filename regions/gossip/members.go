@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"redflag/api"
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 )
 
 // Member is a node of the cluster.

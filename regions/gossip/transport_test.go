@@ -12,8 +12,8 @@ import (
 	"github.com/hashicorp/memberlist"
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/testport"
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testport"
+	"redflag/internal/testing/testwait"
 )
 
 type dialFunc = func(ctx context.Context, addr string) (net.Conn, error)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/memnet"
+	"redflag/internal/testing/memnet"
 )
 
 // The test runs the real memberlist, so it also fails if that changes its messages.

@@ -19,7 +19,7 @@ import (
 	"github.com/theupdateframework/go-tuf/v2/metadata"
 
 	"redflag/api"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 	"redflag/p2p/infodict"
 	"redflag/trust"
 	"redflag/trust/pki"

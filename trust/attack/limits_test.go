@@ -22,9 +22,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/telemetry"
-	"redflag/internal/testwait"
-	"redflag/internal/tier"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/testing/testwait"
+	"redflag/internal/testing/tier"
 )
 
 // TestAttackOnOthers attacks a real node with the credentials of another node, of an

@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testwait"
 	"redflag/p2p/contentstore"
 )
 

@@ -25,7 +25,7 @@ import (
 	"redflag/agent/fetch"
 	"redflag/agent/nodes"
 	"redflag/api"
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testwait"
 	"redflag/p2p"
 	"redflag/p2p/infodict"
 	"redflag/p2p/socket"

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // paste runs a line as a user other than root, as far as the line can tell. It returns what its script has

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // The files of a member's credentials.

@@ -13,7 +13,7 @@ import (
 	"runtime"
 
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 const (

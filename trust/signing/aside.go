@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // SetAside moves a key to the directory recovery, with copies of the metadata, so that the

@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/textfile"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/textfile"
 	"redflag/trust/internal/tufsign"
 )
 

@@ -20,8 +20,8 @@ import (
 	"filippo.io/age/armor"
 
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/textfile"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/textfile"
 	"redflag/trust/internal/tufsign"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"redflag/agent/nodes"
 	"redflag/agent/swarm"
-	"redflag/internal/meter"
+	"redflag/internal/net/meter"
 )
 
 // Network has the parts of an agent that a fetcher needs to reach other machines.

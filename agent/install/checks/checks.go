@@ -16,7 +16,7 @@ import (
 	"redflag/agent/system"
 	"redflag/agent/workloads"
 	"redflag/api"
-	"redflag/internal/secreturl"
+	"redflag/internal/base/secreturl"
 )
 
 // timeout limits one check.

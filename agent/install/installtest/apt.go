@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // aptOnBox is a wrapper script for an apt program. It redirects apt to the test machine whose configuration file is

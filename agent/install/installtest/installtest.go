@@ -18,7 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/agent/packages/transaction"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // The agent runs package managers through a helper process, for which it starts its own binary again. In tests that

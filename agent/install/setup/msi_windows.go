@@ -11,7 +11,7 @@ import (
 
 	"redflag/agent/process"
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // ownUpgradeCode is the upgrade code of RedFlag's own .msi package, as in packaging/redflag.wxs.

@@ -18,7 +18,7 @@ import (
 
 	"redflag/agent/process"
 	"redflag/api"
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 )
 
 // State says whether a product is installed on a machine.

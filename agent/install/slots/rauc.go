@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"redflag/agent/process"
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 )
 
 // serviceStart is how long RAUC's service may take to answer after a boot.

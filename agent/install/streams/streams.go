@@ -13,7 +13,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 )
 
 const (

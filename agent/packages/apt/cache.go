@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // apt writes its whole cache again when any list has changed: 36 MB for Debian, which would wear out an SD card. So the cache

@@ -10,7 +10,7 @@ import (
 	"redflag/agent/process"
 	"redflag/api"
 	"redflag/internal/deltas/pkgbase"
-	"redflag/internal/sources/pkgversion"
+	"redflag/internal/distro/sources/pkgversion"
 )
 
 // choice is an update of the set that suits the machine.

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // A patch set names the index of each source. Where the machine trusts a source without a signature, the signer of the

@@ -15,8 +15,8 @@ import (
 	"redflag/agent/packages/patchset"
 	"redflag/agent/process"
 	"redflag/api"
-	"redflag/internal/secreturl"
-	"redflag/internal/sources"
+	"redflag/internal/base/secreturl"
+	"redflag/internal/distro/sources"
 )
 
 // fetch downloads the packages of the plan into the job's own directory, and plans again without those that their source

@@ -14,9 +14,9 @@ import (
 
 	"redflag/agent/local"
 	"redflag/api"
+	"redflag/internal/base/durable"
 	"redflag/internal/deltas/deltaproto"
-	"redflag/internal/durable"
-	"redflag/internal/sources"
+	"redflag/internal/distro/sources"
 )
 
 // optionOtherLists is the list in apt's configuration with further directories in which the machine has lists.

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // Paths below the root of a machine.

@@ -18,7 +18,7 @@ import (
 
 	"redflag/agent/local"
 	"redflag/api"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // reportsTo listens at a socket as an agent that delivers nothing, and returns the downloads that it is told of.

@@ -11,7 +11,7 @@ import (
 
 	"redflag/agent/process"
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // Since apt 3.1 a source can have Include or Exclude. apt then knows nothing of its other packages, so finding them

@@ -11,8 +11,8 @@ import (
 
 	"redflag/agent/packages/lists"
 	"redflag/agent/process"
-	"redflag/internal/secreturl"
-	"redflag/internal/sources"
+	"redflag/internal/base/secreturl"
+	"redflag/internal/distro/sources"
 )
 
 // longestUpdate is how long apt-get update may go on after its last download.

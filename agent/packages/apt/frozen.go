@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // maxRelease bounds the index of a package source, in bytes.

@@ -13,9 +13,9 @@ import (
 
 	"redflag/agent/local"
 	"redflag/api"
+	"redflag/internal/base/durable"
 	"redflag/internal/deltas/deltaproto"
-	"redflag/internal/durable"
-	"redflag/internal/sources"
+	"redflag/internal/distro/sources"
 	"redflag/payload/delta"
 )
 

@@ -14,8 +14,8 @@ import (
 	"redflag/agent/packages/patchset"
 	"redflag/agent/process"
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/secreturl"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/secreturl"
 )
 
 // update has apt fetch the frozen indexes, and finds out which of the machine's package sources it

@@ -15,7 +15,7 @@ import (
 
 	"redflag/agent/process"
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 const kibibyte = 1024

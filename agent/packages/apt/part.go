@@ -9,7 +9,7 @@ import (
 
 	"redflag/agent/packages/patchset"
 	"redflag/api"
-	"redflag/internal/kernelname"
+	"redflag/internal/distro/kernelname"
 )
 
 // After a failed install, a rollback undoes as little as it can: the broken packages, and those other changes of the set

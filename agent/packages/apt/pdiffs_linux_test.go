@@ -18,7 +18,7 @@ import (
 
 	"redflag/agent/local"
 	"redflag/api"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // updateTwice has apt fetch a source with pdiffs from $1, and after a change again through the test binary $0.

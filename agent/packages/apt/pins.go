@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // Priorities of package versions, see apt_preferences(5).

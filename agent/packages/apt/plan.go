@@ -9,7 +9,7 @@ import (
 	"redflag/agent/packages/dpkg"
 	"redflag/agent/packages/patchset"
 	"redflag/api"
-	"redflag/internal/kernelname"
+	"redflag/internal/distro/kernelname"
 )
 
 // solve has apt plan the upgrade, and compares every line with the set. Changes outside the set are

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"redflag/agent/process"
-	"redflag/internal/sources"
+	"redflag/internal/distro/sources"
 )
 
 // namesPerCall limits the length of a command line.

@@ -12,7 +12,7 @@ import (
 
 	"redflag/agent/packages/patchset"
 	"redflag/agent/process"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // options returns the arguments that come first in each call of a scan.

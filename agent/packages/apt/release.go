@@ -14,7 +14,7 @@ import (
 	"redflag/agent/packages/patchset"
 	"redflag/agent/packages/transaction"
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // A release upgrade is one dist-upgrade, with a private copy of the machine's sources that names the new release. Unlike

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"redflag/agent/packages/patchset"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // HandOverLists implements packages.Upgrader.

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // followRenamed gives the agent's directory of lists the machine's index of each source whose new name an administrator

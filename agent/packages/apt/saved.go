@@ -12,7 +12,7 @@ import (
 	"redflag/agent/packages/dpkg"
 	"redflag/agent/packages/patchset"
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // Distributions offer one version of a package, so after an update its previous version is gone from the source. A job

@@ -11,7 +11,7 @@ import (
 
 	"redflag/agent/process"
 	"redflag/api"
-	"redflag/internal/secreturl"
+	"redflag/internal/base/secreturl"
 )
 
 // aptVersion is a version of a package in apt's lists.

@@ -8,7 +8,7 @@ import (
 	"redflag/agent/packages/patchset"
 	"redflag/agent/process"
 	"redflag/api"
-	"redflag/internal/kernelname"
+	"redflag/internal/distro/kernelname"
 )
 
 // noteUndo adds the inverse of the plan to it.

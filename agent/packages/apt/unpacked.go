@@ -11,8 +11,8 @@ import (
 
 	"redflag/agent/local"
 	"redflag/api"
+	"redflag/internal/base/durable"
 	"redflag/internal/deltas/deltaproto"
-	"redflag/internal/durable"
 )
 
 // apt asks for a list in one compressed form after the other, and at last for the unpacked one. The signed index names

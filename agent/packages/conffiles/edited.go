@@ -8,7 +8,7 @@ import (
 
 	"redflag/agent/packages/dpkg"
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // Edited returns the configuration files that differ from their defaults, and whose packages the changes upgrade,

@@ -8,7 +8,7 @@ import (
 	"reflect"
 	"syscall"
 
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // MaxFile bounds a file that is kept, in bytes. A larger one is left to dpkg.

@@ -9,7 +9,7 @@ import (
 	"redflag/agent/packages/dpkg"
 	"redflag/agent/packages/patchset"
 	"redflag/agent/packages/transaction"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // restoreSums writes the checksums into dpkg's status file. dpkg has no command for that. It takes a checksum

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"redflag/internal/sources/pkgversion"
+	"redflag/internal/distro/sources/pkgversion"
 )
 
 // grubDisks finds what would make a script of GRUB fail half-way. A cloned machine, for example, remembers the disk of

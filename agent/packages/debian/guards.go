@@ -9,7 +9,7 @@ import (
 	"redflag/agent/packages/patchset"
 	"redflag/agent/system"
 	"redflag/api"
-	"redflag/internal/kernelname"
+	"redflag/internal/distro/kernelname"
 )
 
 // Unsafe returns the changes of an ordinary plan that would fail half-way and endanger the boot, each with the reason and

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"redflag/internal/secreturl"
-	"redflag/internal/sources"
-	"redflag/internal/sources/debrelease"
+	"redflag/internal/base/secreturl"
+	"redflag/internal/distro/sources"
+	"redflag/internal/distro/sources/debrelease"
 )
 
 // The dry run verifies the new sources with the old apt. The new one is stricter, and the machine would silently get no

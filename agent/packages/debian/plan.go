@@ -7,8 +7,8 @@ import (
 
 	"redflag/agent/packages/dpkg"
 	"redflag/api"
-	"redflag/internal/kernelname"
-	"redflag/internal/sources/pkgversion"
+	"redflag/internal/distro/kernelname"
+	"redflag/internal/distro/sources/pkgversion"
 )
 
 // Plan is what apt would do for the upgrade.

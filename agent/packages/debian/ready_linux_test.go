@@ -9,7 +9,7 @@ import (
 
 	"redflag/agent/packages/patchset"
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // record returns a package in dpkg's database. edits are pairs of old and new text.

@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"redflag/agent/process"
-	"redflag/internal/durable"
-	"redflag/internal/sources/debrelease"
+	"redflag/internal/base/durable"
+	"redflag/internal/distro/sources/debrelease"
 )
 
 // maxFile bounds each file that the package reads, in bytes.

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/agent/system"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // tree has the texts of files by their paths. A text that begins with "-> " makes a link.

@@ -8,8 +8,8 @@ import (
 
 	"redflag/agent/boot"
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/kernelname"
+	"redflag/internal/base/durable"
+	"redflag/internal/distro/kernelname"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // Switch rewrites the machine's own files, after it has copied them to /var/backups/redflag-apt-CODENAME. After an error

@@ -9,7 +9,7 @@ import (
 
 	"redflag/agent/packages/dpkg"
 	"redflag/agent/system"
-	"redflag/internal/sources/debrelease"
+	"redflag/internal/distro/sources/debrelease"
 )
 
 // Upgrade is the step of one machine from a release to the next.

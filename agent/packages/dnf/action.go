@@ -12,8 +12,8 @@ import (
 	"redflag/agent/local"
 	"redflag/agent/packages/rpm"
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/sources/repomd"
+	"redflag/internal/base/durable"
+	"redflag/internal/distro/sources/repomd"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // daemons make plans only to show which updates there are, and an action cannot tell those from an install.

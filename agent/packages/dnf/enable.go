@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // plugin is the plugin of dnf, with names instead of the paths of this machine.

@@ -15,7 +15,7 @@ import (
 	"redflag/agent/local"
 	"redflag/agent/packages/rpm"
 	"redflag/api"
-	"redflag/internal/secreturl"
+	"redflag/internal/base/secreturl"
 )
 
 const (

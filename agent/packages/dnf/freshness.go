@@ -13,7 +13,7 @@ import (
 	"redflag/agent/packages/lists"
 	"redflag/agent/packages/rpm"
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 var (

@@ -7,8 +7,8 @@ import (
 
 	"redflag/agent/packages/rpm"
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/sources/repomd"
+	"redflag/internal/base/durable"
+	"redflag/internal/distro/sources/repomd"
 )
 
 func readIndex(dir string) ([]repomd.File, error) {

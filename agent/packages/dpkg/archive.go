@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"redflag/agent/process"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // Control is what a .deb file says of itself.

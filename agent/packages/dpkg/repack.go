@@ -16,7 +16,7 @@ import (
 	"strconv"
 	"strings"
 
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // placeholder stands in a rebuilt package for a configuration file that an

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"redflag/api"
-	"redflag/internal/sources"
+	"redflag/internal/distro/sources"
 )
 
 // Judge makes a security update of each update from one of securitySources, and sets the Vendor of those whose source

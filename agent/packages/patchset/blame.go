@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/secreturl"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/secreturl"
 )
 
 const (

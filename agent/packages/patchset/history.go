@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // remember adds the versions of a plan to the history. A version in the history was approved, so it

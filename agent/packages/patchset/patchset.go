@@ -15,7 +15,7 @@ import (
 
 	"redflag/agent/local"
 	"redflag/api"
-	"redflag/internal/excluded"
+	"redflag/internal/distro/excluded"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // suffixPlan is the suffix of the plan's file, which is stored next to the patch set's file.

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/internal/sources"
+	"redflag/internal/distro/sources"
 )
 
 // NotFrozen returns why the set lacks a package source of the machine. url is the URL of the source's index,

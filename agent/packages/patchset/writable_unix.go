@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"redflag/api"
-	"redflag/internal/waits"
+	"redflag/internal/wire/waits"
 )
 
 // Writable returns an error if this process may not write to a directory of the system, as in a

@@ -7,7 +7,7 @@ import (
 	"redflag/api"
 	"redflag/internal/deltas/deltaproto"
 	"redflag/internal/deltas/pkgbase"
-	"redflag/internal/sources/repomd"
+	"redflag/internal/distro/sources/repomd"
 )
 
 // Bases finds the installed packages that downloads replace, from which the agent may rebuild them.

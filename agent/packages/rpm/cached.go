@@ -7,7 +7,7 @@ import (
 
 	"redflag/agent/local"
 	"redflag/agent/packages/patchset"
-	"redflag/internal/sources/repomd"
+	"redflag/internal/distro/sources/repomd"
 )
 
 // GiveCached passes those lists of a patch set to the agent that the machine has already, so that they do not cross the

@@ -9,7 +9,7 @@ import (
 
 	"redflag/agent/local"
 	"redflag/api"
-	"redflag/internal/sources/repomd"
+	"redflag/internal/distro/sources/repomd"
 )
 
 // errRefused means that a repository does not give a package to this machine, lacks it, or has a wrong file.

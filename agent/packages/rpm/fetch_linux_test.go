@@ -14,7 +14,7 @@ import (
 
 	"redflag/agent/local"
 	"redflag/api"
-	"redflag/internal/sources/repomd"
+	"redflag/internal/distro/sources/repomd"
 	"redflag/p2p/contentstore"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"redflag/agent/local"
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/sources/repomd"
+	"redflag/internal/base/durable"
+	"redflag/internal/distro/sources/repomd"
 )
 
 // MaxConcurrent is the number of files that the agent gets for a package manager at the same time.

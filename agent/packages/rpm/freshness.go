@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"redflag/agent/packages/lists"
-	"redflag/internal/sources/repomd"
+	"redflag/internal/distro/sources/repomd"
 )
 
 // firstTimestamp is the lowest revision of an index that is a time. Some distributions write their version there.

@@ -22,9 +22,9 @@ import (
 	"redflag/agent/local"
 	"redflag/agent/packages/patchset"
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/sources/bounded"
-	"redflag/internal/sources/repomd"
+	"redflag/internal/base/durable"
+	"redflag/internal/distro/sources/bounded"
+	"redflag/internal/distro/sources/repomd"
 )
 
 // frozenHost is the host in the URLs of frozen repositories. No DNS has it.

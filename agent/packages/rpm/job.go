@@ -11,7 +11,7 @@ import (
 	"redflag/agent/packages/patchset"
 	"redflag/agent/process"
 	"redflag/api"
-	"redflag/internal/secreturl"
+	"redflag/internal/base/secreturl"
 )
 
 // Solver is a package manager that works on frozen repositories.

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"redflag/internal/secreturl"
-	"redflag/internal/sources/bounded"
+	"redflag/internal/base/secreturl"
+	"redflag/internal/distro/sources/bounded"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 	"redflag/agent/process"
 	"redflag/agent/system"
 	"redflag/api"
-	"redflag/internal/sources/repomd"
+	"redflag/internal/distro/sources/repomd"
 )
 
 // Packages has the installed versions of each package by NAME.ARCH. A kernel can have several.

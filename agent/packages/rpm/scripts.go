@@ -12,7 +12,7 @@ import (
 	"redflag/agent/packages/patchset"
 	"redflag/agent/process"
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // rpm counts a package as installed although its script has failed, so a retry would find nothing to do. The agent

@@ -16,9 +16,9 @@ import (
 	"redflag/agent/process"
 	"redflag/agent/system"
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/secreturl"
-	"redflag/internal/sources/repomd"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/secreturl"
+	"redflag/internal/distro/sources/repomd"
 )
 
 const (

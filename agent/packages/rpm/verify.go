@@ -4,7 +4,7 @@ import (
 	"errors"
 	"os"
 
-	"redflag/internal/sources/repomd"
+	"redflag/internal/distro/sources/repomd"
 )
 
 // Verify removes a file that does not match its SHA-256: package managers do not check lists of

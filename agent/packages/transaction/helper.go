@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"redflag/agent/process"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // lockPatience is how long another package manager may hold its lock.

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 )
 
 // lockEvery is how often a lock is tried that another package manager holds.

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"redflag/internal/durable"
-	"redflag/internal/sources"
-	"redflag/internal/text"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/text"
+	"redflag/internal/distro/sources"
 )
 
 // aptPrograms is where apt keeps programs of its own, such as those that download.

@@ -23,8 +23,8 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/durable"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/durable"
 )
 
 // Command is one call of a package manager.

@@ -15,8 +15,8 @@ import (
 	"redflag/agent/install/installtest" // makes this test the helper, too
 	"redflag/agent/packages/transaction"
 	"redflag/agent/process"
-	"redflag/internal/testwait"
-	"redflag/internal/tier"
+	"redflag/internal/testing/testwait"
+	"redflag/internal/testing/tier"
 )
 
 func shell(script string) transaction.Command {

@@ -16,7 +16,7 @@ import (
 	"redflag/agent/packages/rpm"
 	"redflag/agent/system"
 	"redflag/api"
-	"redflag/internal/sources/repomd"
+	"redflag/internal/distro/sources/repomd"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // pluginFile is the plugin, which zypper starts for each installation.

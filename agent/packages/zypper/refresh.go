@@ -17,9 +17,9 @@ import (
 	"redflag/agent/packages/patchset"
 	"redflag/agent/packages/rpm"
 	"redflag/agent/process"
-	"redflag/internal/durable"
-	"redflag/internal/sources/bounded"
-	"redflag/internal/sources/repomd"
+	"redflag/internal/base/durable"
+	"redflag/internal/distro/sources/bounded"
+	"redflag/internal/distro/sources/repomd"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/agent/system"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // TestRefreshWithoutTheMesh has the real zypper refresh a repository whose lists the agent cannot get.

@@ -16,7 +16,7 @@ import (
 	"redflag/agent/process"
 	"redflag/agent/system"
 	"redflag/api"
-	"redflag/internal/sources/repomd"
+	"redflag/internal/distro/sources/repomd"
 )
 
 // Manager is zypper on one machine.

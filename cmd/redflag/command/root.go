@@ -20,8 +20,8 @@ import (
 	"redflag/cmd/redflag/internal/login"
 	"redflag/cmd/redflag/internal/patches"
 	"redflag/cmd/redflag/internal/rollouts"
-	"redflag/internal/outbound"
-	"redflag/internal/sockets"
+	"redflag/internal/net/outbound"
+	"redflag/internal/net/sockets"
 )
 
 const rootLong = `RedFlag distributes signed updates to machines in many regions.

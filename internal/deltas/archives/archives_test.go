@@ -25,7 +25,7 @@ import (
 	"redflag/api"
 	"redflag/internal/deltas/archives/archivestest"
 	"redflag/internal/deltas/pkgbase"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 const (

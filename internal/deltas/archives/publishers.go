@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/sources"
+	"redflag/internal/distro/sources"
 )
 
 const (

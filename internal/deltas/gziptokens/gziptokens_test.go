@@ -19,7 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/internal/deltas/gziptokens"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 type encoder func(tb testing.TB, content []byte) []byte

@@ -10,8 +10,8 @@ import (
 	"os"
 
 	"redflag/internal/deltas/rebuild"
-	"redflag/internal/rpmfile"
-	"redflag/internal/sources/deb"
+	"redflag/internal/distro/rpmfile"
+	"redflag/internal/distro/sources/deb"
 )
 
 // Limits of an unpacked package: its files, and its bytes for each byte of the package file, plus a megabyte.

@@ -12,8 +12,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"redflag/internal/durable"
-	"redflag/internal/sources/deb"
+	"redflag/internal/base/durable"
+	"redflag/internal/distro/sources/deb"
 )
 
 // maxControl bounds a control file, in bytes.

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"redflag/internal/kernelname"
-	"redflag/internal/sources/pkgversion"
+	"redflag/internal/distro/kernelname"
+	"redflag/internal/distro/sources/pkgversion"
 )
 
 // A Debian package has a version in its name if machines can have several at once: kernels their release, and libraries

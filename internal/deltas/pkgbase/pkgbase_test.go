@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/internal/deltas/pkgbase"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 const install = `

@@ -10,9 +10,9 @@ import (
 	"os/exec"
 	"time"
 
-	"redflag/internal/rpmfile"
-	"redflag/internal/sources/bounded"
-	"redflag/internal/sources/repomd"
+	"redflag/internal/distro/rpmfile"
+	"redflag/internal/distro/sources/bounded"
+	"redflag/internal/distro/sources/repomd"
 )
 
 // queryTime limits a query of rpm's database.

@@ -13,7 +13,7 @@ import (
 	"strconv"
 	"strings"
 
-	"redflag/internal/rpmfile"
+	"redflag/internal/distro/rpmfile"
 )
 
 const (

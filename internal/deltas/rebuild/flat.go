@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"redflag/internal/rpmfile"
+	"redflag/internal/distro/rpmfile"
 )
 
 // Base is what a delta starts from.

@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/internal/deltas/rebuild"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // The files are longer than what a check compresses.

@@ -8,7 +8,7 @@ import (
 	"io"
 	"os"
 
-	"redflag/internal/rpmfile"
+	"redflag/internal/distro/rpmfile"
 	"redflag/payload/delta"
 )
 

@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"redflag/internal/memory"
+	"redflag/internal/base/memory"
 )
 
 // ErrMemory means that a rebuild was stopped to leave the memory to the machine's own programs.

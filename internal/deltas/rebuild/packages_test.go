@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/internal/deltas/rebuild"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 	"redflag/payload/delta"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/internal/deltas/rebuild"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 func zipped(tb testing.TB, method uint16, files ...[]byte) []byte {

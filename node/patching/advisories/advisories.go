@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/sources"
-	"redflag/internal/sources/changelog"
+	"redflag/internal/distro/sources"
+	"redflag/internal/distro/sources/changelog"
 	"redflag/node/observed"
 	"redflag/node/replica"
 )

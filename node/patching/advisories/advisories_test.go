@@ -13,8 +13,8 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/sources"
-	"redflag/internal/sources/changelog"
+	"redflag/internal/distro/sources"
+	"redflag/internal/distro/sources/changelog"
 	"redflag/node/observed"
 	"redflag/node/replica/replicatest"
 )

@@ -9,7 +9,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/text"
+	"redflag/internal/base/text"
 )
 
 // Caveat is inv.Caveat, and also reports pending updates that may be security updates without anybody knowing.

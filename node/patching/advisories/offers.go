@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/internal/sources"
-	"redflag/internal/sources/repomd"
+	"redflag/internal/distro/sources"
+	"redflag/internal/distro/sources/repomd"
 	"redflag/node/observed"
 )
 

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"redflag/api"
-	"redflag/internal/sources"
+	"redflag/internal/distro/sources"
 )
 
 const (

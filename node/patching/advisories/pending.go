@@ -7,7 +7,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/sources"
+	"redflag/internal/distro/sources"
 	"redflag/node/web"
 )
 

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/time/rate"
 
 	"redflag/api"
-	"redflag/internal/backoff"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/telemetry"
 	"redflag/node/mirror"
 	"redflag/node/nodes"
 	"redflag/node/replica"

@@ -12,9 +12,9 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"redflag/api"
-	"redflag/internal/sources"
-	"redflag/internal/sources/changelog"
-	"redflag/internal/text"
+	"redflag/internal/base/text"
+	"redflag/internal/distro/sources"
+	"redflag/internal/distro/sources/changelog"
 	"redflag/node/observed"
 )
 

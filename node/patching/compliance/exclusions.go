@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"redflag/api"
-	"redflag/internal/excluded"
+	"redflag/internal/distro/excluded"
 )
 
 // excludedDuring returns the time in which an exclusion applies to a missing update, which may be empty. One that names a

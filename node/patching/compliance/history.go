@@ -12,8 +12,8 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/sources"
-	"redflag/internal/text"
+	"redflag/internal/base/text"
+	"redflag/internal/distro/sources"
 	"redflag/node/observed"
 	"redflag/node/patching/advisories"
 )

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"redflag/internal/backoff"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/backoff"
+	"redflag/internal/base/telemetry"
 	"redflag/node/observed"
 	"redflag/node/replica"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"redflag/api"
-	"redflag/internal/sources/pkgversion"
+	"redflag/internal/distro/sources/pkgversion"
 	"redflag/node/observed"
 )
 

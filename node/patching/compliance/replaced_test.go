@@ -9,7 +9,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testwait"
 	"redflag/node/patching/advisories"
 	"redflag/node/replica/replicatest"
 )

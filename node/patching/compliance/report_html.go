@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"redflag/api"
-	"redflag/internal/text"
+	"redflag/internal/base/text"
 )
 
 //go:embed report.html

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/sources/pkgversion"
+	"redflag/internal/distro/sources/pkgversion"
 	"redflag/node/observed"
 )
 

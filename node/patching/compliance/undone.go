@@ -5,8 +5,8 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/sources"
-	"redflag/internal/sources/pkgversion"
+	"redflag/internal/distro/sources"
+	"redflag/internal/distro/sources/pkgversion"
 )
 
 // install names an update that has ended a gap.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/ownversion"
+	"redflag/internal/wire/ownversion"
 	"redflag/node/patching/inventory"
 	"redflag/node/replica"
 	"redflag/node/view"

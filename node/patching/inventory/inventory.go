@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/sources"
+	"redflag/internal/distro/sources"
 	"redflag/node/observed"
 	"redflag/node/replica"
 	"redflag/node/web"

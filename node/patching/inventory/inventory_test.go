@@ -12,7 +12,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testwait"
 	"redflag/node/replica/replicatest"
 	"redflag/node/web"
 )

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/internal/sources"
-	"redflag/internal/sources/pkgversion"
+	"redflag/internal/distro/sources"
+	"redflag/internal/distro/sources/pkgversion"
 	"redflag/node/web"
 )
 

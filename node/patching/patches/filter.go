@@ -7,8 +7,8 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/sources"
-	"redflag/internal/sources/pkgversion"
+	"redflag/internal/distro/sources"
+	"redflag/internal/distro/sources/pkgversion"
 	"redflag/node/patching/advisories"
 	"redflag/node/web"
 )

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/sources/changelog"
+	"redflag/internal/distro/sources/changelog"
 	"redflag/node/observed"
 	"redflag/node/patching/advisories"
 	"redflag/node/replica/replicatest"

@@ -6,8 +6,8 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/sources"
-	"redflag/internal/sources/bounded"
+	"redflag/internal/distro/sources"
+	"redflag/internal/distro/sources/bounded"
 )
 
 // catalog has all versions that some indexes offer of the packages that machines lack, by name. A draft needs it if

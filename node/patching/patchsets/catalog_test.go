@@ -10,7 +10,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/sources"
+	"redflag/internal/distro/sources"
 )
 
 const stable = "http://deb/dists/stable/InRelease"

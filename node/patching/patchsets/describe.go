@@ -6,7 +6,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
 	"redflag/node/nodes"
 )
 

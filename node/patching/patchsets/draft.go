@@ -14,8 +14,8 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/sources"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/distro/sources"
 	"redflag/node/access"
 	"redflag/node/web"
 )

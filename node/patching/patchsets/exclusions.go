@@ -8,7 +8,7 @@ import (
 	"github.com/RoaringBitmap/roaring/v2"
 
 	"redflag/api"
-	"redflag/internal/protocol"
+	"redflag/internal/wire/protocol"
 	"redflag/node/view"
 	"redflag/node/web"
 )

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"redflag/api"
-	"redflag/internal/sources/repomd"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/distro/sources/repomd"
 	"redflag/node/mirror"
 )
 

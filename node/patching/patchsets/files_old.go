@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"redflag/api"
-	"redflag/internal/sources"
+	"redflag/internal/distro/sources"
 )
 
 // querySHA512 is the parameter with which the caller of a draft says that it reads SHA-512. It is not in the

@@ -10,10 +10,10 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/excluded"
-	"redflag/internal/sources"
-	"redflag/internal/sources/repomd"
-	"redflag/internal/waits"
+	"redflag/internal/distro/excluded"
+	"redflag/internal/distro/sources"
+	"redflag/internal/distro/sources/repomd"
+	"redflag/internal/wire/waits"
 	"redflag/node/patching/advisories"
 )
 

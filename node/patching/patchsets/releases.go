@@ -9,7 +9,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/sources"
+	"redflag/internal/distro/sources"
 )
 
 // nameReleases gives each index of a draft the releases of its users. With same, it leaves out those that the index would

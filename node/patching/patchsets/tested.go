@@ -7,7 +7,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/sources"
+	"redflag/internal/distro/sources"
 )
 
 // markUntested marks the updates that canaries still lack. It returns an error unless all canaries

@@ -8,8 +8,8 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/sources"
-	"redflag/internal/sources/debrelease"
+	"redflag/internal/distro/sources"
+	"redflag/internal/distro/sources/debrelease"
 )
 
 // forUpgrade gives a draft the indexes that the machines would use after an upgrade to another release. The result

@@ -21,7 +21,7 @@ import (
 	"redflag/consensus"
 	"redflag/consensus/consensustest"
 	"redflag/consensus/state"
-	"redflag/internal/testwait"
+	"redflag/internal/testing/testwait"
 	"redflag/node/observed"
 	"redflag/node/replica"
 	"redflag/node/web"

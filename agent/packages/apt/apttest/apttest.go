@@ -26,7 +26,7 @@ import (
 	"redflag/agent/packages/patchset"
 	"redflag/agent/system"
 	"redflag/api"
-	"redflag/internal/tier"
+	"redflag/internal/testing/tier"
 )
 
 // Parse reads a package of the form "NAME[:ARCH] VERSION[; FIELD: VALUE]...".

@@ -10,7 +10,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 	"redflag/p2p/workaround"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/compose"
-	"redflag/internal/textfile"
+	"redflag/internal/base/textfile"
+	"redflag/internal/containers/compose"
 )
 
 // maxMetaData is the maximum size of the file of --meta-data, in bytes. The limit for

@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"redflag/api"
-	"redflag/internal/blocked"
+	"redflag/policy/blocked"
 )
 
 // SomeVersions is the number of a block's versions that most commands name.

@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v4"
 
-	"redflag/internal/configfile"
+	"redflag/internal/base/configfile"
 )
 
 // ApplyConfig sets the flags that are not on the command line, from the environment or

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v4"
 
-	"redflag/internal/configfile"
+	"redflag/internal/base/configfile"
 )
 
 // ApplyFile sets the flags of cmd from a YAML file alone, such as a policy. Unlike --config it refuses a key without a

@@ -16,8 +16,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"redflag/api"
-	"redflag/internal/outbound"
-	"redflag/internal/sockets"
+	"redflag/internal/net/outbound"
+	"redflag/internal/net/sockets"
 	"redflag/node/identity"
 	"redflag/trust/pki"
 )

@@ -13,8 +13,8 @@ import (
 
 	"redflag/agent/service"
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/textfile"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/textfile"
 	"redflag/node/identity"
 )
 

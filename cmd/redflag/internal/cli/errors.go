@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/internal/secreturl"
+	"redflag/internal/base/secreturl"
 )
 
 // Exit codes, as --help documents them.

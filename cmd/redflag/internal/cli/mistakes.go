@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"redflag/api"
-	"redflag/internal/text"
+	"redflag/internal/base/text"
 )
 
 // WithNextStep adds a next step to a usage, not-found or conflict error that does not have one yet.

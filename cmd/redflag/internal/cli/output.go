@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"redflag/internal/text"
+	"redflag/internal/base/text"
 )
 
 // HasLog is the annotation of a command that writes its warnings to a structured log.

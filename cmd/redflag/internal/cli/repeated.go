@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"redflag/internal/secreturl"
+	"redflag/internal/base/secreturl"
 )
 
 // once is a flag that takes one value, or one value per key. A second value replaces the first, which is

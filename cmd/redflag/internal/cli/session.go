@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/idtoken"
+	"redflag/internal/base/durable"
+	"redflag/internal/oidc/idtoken"
 	"redflag/node/identity"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/internal/issuer"
+	"redflag/internal/oidc/issuer"
 	"redflag/node/identity"
 )
 

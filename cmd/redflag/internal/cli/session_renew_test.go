@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/idtoken"
-	"redflag/internal/testissuer"
+	"redflag/internal/oidc/idtoken"
+	"redflag/internal/testing/testissuer"
 	"redflag/node/identity"
 )
 

@@ -17,9 +17,9 @@ import (
 	"redflag/agent/service"
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/outbound"
-	"redflag/internal/secreturl"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/secreturl"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/net/outbound"
 )
 
 func newAgentCommand() *cobra.Command {

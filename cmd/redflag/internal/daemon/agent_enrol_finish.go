@@ -15,8 +15,8 @@ import (
 	"redflag/agent/service"
 	"redflag/agent/system"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/configfile"
-	"redflag/internal/textfile"
+	"redflag/internal/base/configfile"
+	"redflag/internal/base/textfile"
 )
 
 // finishEnrolment starts the agent of an enrolled machine, and says what the machine may do.

@@ -13,8 +13,8 @@ import (
 	"redflag/agent/packages"
 	"redflag/agent/system"
 	"redflag/api"
-	"redflag/internal/durable"
-	"redflag/internal/waits"
+	"redflag/internal/base/durable"
+	"redflag/internal/wire/waits"
 )
 
 const (

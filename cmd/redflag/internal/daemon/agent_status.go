@@ -16,8 +16,8 @@ import (
 	"redflag/agent/status"
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/durable"
-	"redflag/internal/waits"
+	"redflag/internal/base/durable"
+	"redflag/internal/wire/waits"
 )
 
 func newAgentStatus() *cobra.Command {

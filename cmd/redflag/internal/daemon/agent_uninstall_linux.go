@@ -22,7 +22,7 @@ import (
 	"redflag/agent/system"
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/waits"
+	"redflag/internal/wire/waits"
 )
 
 // uninstall removes the agent from a machine. Each step can be repeated.

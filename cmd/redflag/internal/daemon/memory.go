@@ -7,7 +7,7 @@ import (
 	"runtime/metrics"
 	"time"
 
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 )
 
 const (

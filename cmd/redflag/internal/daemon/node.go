@@ -9,8 +9,8 @@ import (
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/cmd/redflag/internal/fleet"
-	"redflag/internal/outbound"
-	"redflag/internal/telemetry"
+	"redflag/internal/base/telemetry"
+	"redflag/internal/net/outbound"
 	"redflag/node"
 )
 

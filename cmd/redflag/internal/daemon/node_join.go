@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"redflag/api"
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 	"redflag/node"
 	"redflag/packaging"
 	"redflag/trust/pki"

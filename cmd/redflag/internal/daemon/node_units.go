@@ -11,8 +11,8 @@ import (
 	"regexp"
 
 	"redflag/api"
-	"redflag/internal/configfile"
-	"redflag/internal/durable"
+	"redflag/internal/base/configfile"
+	"redflag/internal/base/durable"
 	"redflag/packaging"
 )
 

@@ -14,8 +14,8 @@ import (
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/cmd/redflag/internal/fleet"
+	"redflag/internal/base/telemetry"
 	"redflag/internal/notify"
-	"redflag/internal/telemetry"
 )
 
 const notifyLong = `Send notifications by mail, to Alertmanager, or to a command such as a webhook call.

@@ -17,9 +17,9 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/textfile"
 	"redflag/internal/notify"
-	"redflag/internal/textfile"
 	"redflag/node/identity"
 	"redflag/packaging"
 )

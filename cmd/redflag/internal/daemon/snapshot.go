@@ -17,7 +17,7 @@ import (
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/consensus"
 	"redflag/consensus/state"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 	"redflag/node/snapshots"
 )
 

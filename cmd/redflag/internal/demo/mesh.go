@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 	"redflag/node/identity"
 	"redflag/publish"
 	"redflag/trust/signing"

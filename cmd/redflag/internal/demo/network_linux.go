@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/internal/netlab"
+	"redflag/internal/testing/netlab"
 )
 
 // network has one site behind a router for each region. The nodes are outside the sites. The zero

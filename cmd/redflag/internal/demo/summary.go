@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/internal/meter"
+	"redflag/internal/net/meter"
 )
 
 // Summary is what the demo measured.

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 
 	"redflag/api"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // Update is what the demo measured of the second version.

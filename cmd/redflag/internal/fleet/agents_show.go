@@ -15,8 +15,8 @@ import (
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/cmd/redflag/internal/patches"
-	"redflag/internal/ownversion"
-	"redflag/internal/waits"
+	"redflag/internal/wire/ownversion"
+	"redflag/internal/wire/waits"
 )
 
 func newAgentsShow() *cobra.Command {

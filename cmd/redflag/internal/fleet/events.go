@@ -12,9 +12,9 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/backoff"
-	"redflag/internal/incidents"
+	"redflag/internal/base/backoff"
 	"redflag/internal/notify"
+	"redflag/internal/notify/incidents"
 )
 
 const eventsLong = `Show what needs attention: rollouts that have halted or failed, agents that are silent, broken or

@@ -13,7 +13,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/incidents"
+	"redflag/internal/notify/incidents"
 )
 
 func newEventsShow() *cobra.Command {

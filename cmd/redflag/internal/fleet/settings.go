@@ -13,7 +13,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/waits"
+	"redflag/internal/wire/waits"
 )
 
 func newSettingsCommand() *cobra.Command {

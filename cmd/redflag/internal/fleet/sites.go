@@ -10,7 +10,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/meter"
+	"redflag/internal/net/meter"
 )
 
 // notCounted follows every bill, because the provider's figure can be higher.

@@ -7,7 +7,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/meter"
+	"redflag/internal/net/meter"
 )
 
 func printSitesCSV(w io.Writer, sites []api.Site) error {

@@ -13,7 +13,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/meter"
+	"redflag/internal/net/meter"
 )
 
 // chartWidth is the length of the longest bar, in characters.

@@ -10,7 +10,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/text"
+	"redflag/internal/base/text"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/incidents"
+	"redflag/internal/notify/incidents"
 	"redflag/policy"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/durable"
-	"redflag/internal/textfile"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/textfile"
 	"redflag/publish/ceremony"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/outbound"
+	"redflag/internal/net/outbound"
 	"redflag/node/identity"
 )
 

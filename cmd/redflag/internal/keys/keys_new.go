@@ -9,7 +9,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/textfile"
+	"redflag/internal/base/textfile"
 	"redflag/trust/signing"
 )
 

@@ -11,9 +11,9 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/durable"
-	"redflag/internal/text"
-	"redflag/internal/textfile"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/text"
+	"redflag/internal/base/textfile"
 	"redflag/trust/signing"
 )
 

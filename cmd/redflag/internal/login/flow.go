@@ -20,8 +20,8 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/idtoken"
-	"redflag/internal/issuer"
+	"redflag/internal/oidc/idtoken"
+	"redflag/internal/oidc/issuer"
 	"redflag/node/identity"
 )
 

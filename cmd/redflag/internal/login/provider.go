@@ -16,7 +16,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/issuer"
+	"redflag/internal/oidc/issuer"
 	"redflag/node/identity"
 )
 

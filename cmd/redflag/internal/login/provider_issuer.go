@@ -12,7 +12,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/issuer"
+	"redflag/internal/oidc/issuer"
 )
 
 // readCA takes only the certificates from --issuer-ca, because everybody can read a provider.

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/idtoken"
+	"redflag/internal/oidc/idtoken"
 )
 
 // providerSkew is how far the clocks of a provider's servers may differ from each other.

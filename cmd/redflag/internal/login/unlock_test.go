@@ -6,8 +6,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/idtoken"
-	"redflag/internal/testissuer"
+	"redflag/internal/oidc/idtoken"
+	"redflag/internal/testing/testissuer"
 )
 
 func TestUnlockNeedsAFreshSignIn(t *testing.T) {

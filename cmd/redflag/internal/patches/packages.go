@@ -14,7 +14,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/sources"
+	"redflag/internal/distro/sources"
 )
 
 func newInventoryCommand() *cobra.Command {

@@ -11,7 +11,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/text"
+	"redflag/internal/base/text"
 )
 
 // namedAgain marks a CVE that the installed version names already.

@@ -14,8 +14,8 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/excluded"
-	"redflag/internal/protocol"
+	"redflag/internal/distro/excluded"
+	"redflag/internal/wire/protocol"
 )
 
 func newPatchesExclude() *cobra.Command {

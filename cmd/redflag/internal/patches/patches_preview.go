@@ -13,9 +13,9 @@ import (
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/cmd/redflag/internal/rollouts"
-	"redflag/internal/blocked"
-	"redflag/internal/meter"
-	"redflag/internal/waits"
+	"redflag/internal/net/meter"
+	"redflag/internal/wire/waits"
+	"redflag/policy/blocked"
 	"redflag/publish/ceremony"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/blocked"
+	"redflag/policy/blocked"
 )
 
 // listedSet is a patch set with the blocks that its stops have caused.

@@ -15,7 +15,7 @@ import (
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/cmd/redflag/internal/rollouts"
-	"redflag/internal/textfile"
+	"redflag/internal/base/textfile"
 	"redflag/policy"
 )
 

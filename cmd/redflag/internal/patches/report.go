@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 func newReportCommand() *cobra.Command {

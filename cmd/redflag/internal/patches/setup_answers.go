@@ -5,7 +5,7 @@ import (
 	"os"
 	"strings"
 
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 )
 
 // answer is what the operator has said to a question, with the password that it has needed.

@@ -11,8 +11,8 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/configfile"
-	"redflag/internal/textfile"
+	"redflag/internal/base/configfile"
+	"redflag/internal/base/textfile"
 	"redflag/policy"
 	"redflag/trust/signing"
 )

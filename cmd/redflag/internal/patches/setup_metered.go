@@ -12,7 +12,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/meter"
+	"redflag/internal/net/meter"
 )
 
 const siteLabel = "site"

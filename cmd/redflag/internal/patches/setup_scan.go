@@ -11,7 +11,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 	"redflag/policy"
 )
 

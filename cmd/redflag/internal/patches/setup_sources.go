@@ -14,7 +14,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/backoff"
+	"redflag/internal/base/backoff"
 )
 
 const (

@@ -12,8 +12,8 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/configfile"
-	"redflag/internal/durable"
+	"redflag/internal/base/configfile"
+	"redflag/internal/base/durable"
 )
 
 // The files of a stage. setup_install.sh has these names too.

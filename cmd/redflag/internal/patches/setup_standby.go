@@ -13,7 +13,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/durable"
+	"redflag/internal/base/durable"
 	"redflag/internal/notify"
 	"redflag/node/identity"
 )

@@ -13,7 +13,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/failures"
+	"redflag/internal/wire/failures"
 )
 
 func newCommandsCommand() *cobra.Command {

@@ -6,7 +6,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/waits"
+	"redflag/internal/wire/waits"
 )
 
 var commandColumns = []string{"COMMAND", "WHAT", "STATE", "SINCE", "REASON"}

@@ -15,8 +15,8 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/meter"
-	"redflag/internal/waits"
+	"redflag/internal/net/meter"
+	"redflag/internal/wire/waits"
 )
 
 // maxPriced is the number of sites in the table of a price.

@@ -19,8 +19,8 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/text"
-	"redflag/internal/waits"
+	"redflag/internal/base/text"
+	"redflag/internal/wire/waits"
 )
 
 // Descriptions of flags that several commands have.

@@ -10,7 +10,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/blocked"
+	"redflag/policy/blocked"
 )
 
 // blocksHelp ends the help of the commands that stop a rollout.

@@ -10,7 +10,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/text"
+	"redflag/internal/base/text"
 )
 
 // warnCannotHalt warns of a patch rollout that reaches all of its machines however many fail. The node warns of waves without a limit.

@@ -12,7 +12,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/waits"
+	"redflag/internal/wire/waits"
 )
 
 // termFlags are the flags that say when machines fetch, and when they may change.

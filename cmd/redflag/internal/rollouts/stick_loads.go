@@ -11,7 +11,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/text"
+	"redflag/internal/base/text"
 )
 
 // stickLoad is what some machines lack for one rollout.

@@ -10,7 +10,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/waits"
+	"redflag/internal/wire/waits"
 )
 
 // PrintWaveTimes says when the waves of a rollout could begin. Its set need not be signed yet: the forecast is that of a

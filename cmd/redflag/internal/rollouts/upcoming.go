@@ -13,7 +13,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/text"
+	"redflag/internal/base/text"
 )
 
 // namedInRow is the number of machines that a row names.
