@@ -112,7 +112,7 @@ linters:
           files: ["**/agent/{journal,nodes,identity,versions,install,system,yield,process}/*.go", "!$test"]
           deny:
             - { pkg: redflag/agent/execute, desc: "imports run down" }
-            - { pkg: redflag/agent/swarm, desc: "imports run down" }
+            - { pkg: redflag/agent/fetch/swarm, desc: "imports run down" }
         dashboard:
           files: ["**/node/dashboard/*.go", "!$test"]
           deny:

@@ -18,12 +18,12 @@ const foreignText = "the text is of another program or of a library, which offer
 // mayReadMessages lists the files that may look into a message, and why. So may every file that ends in _old.go.
 var mayReadMessages = map[string]string{
 	"agent/install/slots/rauc.go":                   foreignText,
-	"agent/nodes/intercepted.go":                    foreignText,
-	"agent/nodes/transport.go":                      foreignText,
+	"agent/cluster/nodes/intercepted.go":            foreignText,
+	"agent/cluster/nodes/transport.go":              foreignText,
 	"agent/packages/dnf/scan.go":                    foreignText,
 	"agent/packages/zypper/kept.go":                 foreignText,
 	"cmd/redflag/command/root.go":                   foreignText,
-	"agent/local/refusals.go":                       "it reads the output of a package manager, which passes on no reasons",
+	"agent/fetch/local/refusals.go":                 "it reads the output of a package manager, which passes on no reasons",
 	"api/audit_words.go":                            "audit records are stored, so their form never changes",
 	"internal/wire/failures/failures.go":            "failures are stored, so the words in this package never change",
 	"cmd/redflag/internal/fleet/status_problems.go": "it hides a line that is on the screen already, and expects no particular words",

@@ -18,7 +18,7 @@ const maxMethods = 8
 // largeInterfaces are the exceptions, with their reasons.
 var largeInterfaces = map[string]string{
 	"agent/install.installer": "only its own package implements and uses it",
-	"agent/swarm.peers":       "it hides the types of p2p from the compiler, and no other package of the agent sees it",
+	"agent/fetch/swarm.peers": "it hides the types of p2p from the compiler, and no other package of the agent sees it",
 	"agent/packages.Manager":  "it is the sum of four roles that each package manager has, each within the limit",
 	"agent/packages.Plugin":   "it is a Manager",
 }
@@ -80,7 +80,7 @@ func TestInterfacesOfTheAgentAreSmall(t *testing.T) {
 
 func TestDownloadsTakeNoArgumentFromAContext(t *testing.T) {
 	all := agentFiles(t)
-	for _, path := range []string{"agent/execute", "agent/fetch", "agent/images"} {
+	for _, path := range []string{"agent/execute", "agent/fetch", "agent/fetch/images"} {
 		require.NotEmpty(t, all[path])
 		for _, file := range all[path] {
 			for node := range ast.Preorder(file) {

@@ -210,13 +210,13 @@ func TestRules(t *testing.T) {
 	for _, refused := range [][2]string{
 		{"api", "redflag/internal/base/telemetry"},
 		{"agent", "redflag/node"},
-		{"node/replica", "redflag/agent/nodes"},
+		{"node/replica", "redflag/agent/cluster/nodes"},
 		{"consensus", "redflag/p2p/plan"},
 		{"consensus/state", "redflag/consensus"},
 		{"consensus/state", "github.com/hashicorp/raft"},
 		{"agent/execute", "redflag/trust/signing"},
-		{"agent/nodes", "redflag/agent/execute"},
-		{"agent/nodes", "redflag/agent"},
+		{"agent/cluster/nodes", "redflag/agent/execute"},
+		{"agent/cluster/nodes", "redflag/agent"},
 		{"node", "redflag/trust/trusttest"},
 		{"node", "redflag/unknown"},
 	} {

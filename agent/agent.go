@@ -10,10 +10,10 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"redflag/agent/cluster/nodes"
+	"redflag/agent/host/process"
 	"redflag/agent/install"
-	"redflag/agent/nodes"
 	"redflag/agent/poll"
-	"redflag/agent/process"
 	"redflag/internal/base/backoff"
 	"redflag/internal/base/telemetry"
 	"redflag/internal/net/lan"

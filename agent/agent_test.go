@@ -15,9 +15,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/cluster/nodes"
+	"redflag/agent/fetch/swarm"
 	"redflag/agent/journal"
-	"redflag/agent/nodes"
-	"redflag/agent/swarm"
 	"redflag/api"
 	"redflag/internal/base/telemetry"
 	"redflag/internal/testing/testwait"

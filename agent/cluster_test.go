@@ -18,7 +18,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
-	"redflag/agent/swarm"
+	"redflag/agent/fetch/swarm"
 	"redflag/api"
 	"redflag/internal/testing/testwait"
 	"redflag/p2p"

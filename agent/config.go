@@ -8,12 +8,12 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"redflag/agent/contact"
+	"redflag/agent/cluster/nodes"
 	"redflag/agent/execute"
-	"redflag/agent/nodes"
+	"redflag/agent/host/contact"
+	"redflag/agent/host/process"
+	"redflag/agent/host/system"
 	"redflag/agent/packages"
-	"redflag/agent/process"
-	"redflag/agent/system"
 	"redflag/api"
 	"redflag/internal/base/telemetry"
 	"redflag/internal/net/sockets"

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"redflag/agent/identity"
+	"redflag/agent/cluster/identity"
 	"redflag/api"
 	"redflag/internal/base/durable"
 	"redflag/internal/net/meter"

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"redflag/agent/fetch"
+	"redflag/agent/fetch/swarm"
 	"redflag/agent/packages"
-	"redflag/agent/swarm"
 	"redflag/api"
 	"redflag/internal/base/backoff"
 	"redflag/internal/base/telemetry"

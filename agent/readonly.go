@@ -6,9 +6,9 @@ import (
 	"path/filepath"
 
 	"redflag/agent/execute"
+	"redflag/agent/host/versions"
 	"redflag/agent/packages"
 	"redflag/agent/poll"
-	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/base/backoff"
 	"redflag/internal/base/durable"

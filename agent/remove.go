@@ -8,8 +8,8 @@ import (
 	"slices"
 	"syscall"
 
-	"redflag/agent/holds"
-	"redflag/agent/versions"
+	"redflag/agent/host/holds"
+	"redflag/agent/host/versions"
 )
 
 // RemoveData empties a data directory, except for what belongs to the operator: the software that was rolled out,

@@ -6,9 +6,9 @@ import (
 	"os"
 	"path/filepath"
 
-	"redflag/agent/link"
-	"redflag/agent/nodes"
-	"redflag/agent/swarm"
+	"redflag/agent/cluster/nodes"
+	"redflag/agent/fetch/link"
+	"redflag/agent/fetch/swarm"
 	"redflag/internal/net/meter"
 )
 

@@ -8,11 +8,11 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"redflag/agent/holds"
+	"redflag/agent/host/holds"
+	"redflag/agent/host/versions"
 	"redflag/agent/install"
 	"redflag/agent/install/slots"
 	"redflag/agent/journal"
-	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/base/backoff"
 	"redflag/internal/base/durable"

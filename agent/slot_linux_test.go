@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
-	"redflag/agent/holds"
+	"redflag/agent/host/holds"
 	"redflag/agent/journal"
 	"redflag/internal/base/durable"
 )

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
-	"redflag/agent/identity"
+	"redflag/agent/cluster/identity"
 	"redflag/api"
 	"redflag/internal/testing/testwait"
 	"redflag/trust/pki"

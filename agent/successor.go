@@ -10,9 +10,9 @@ import (
 	"path/filepath"
 	"strconv"
 
+	"redflag/agent/host/service"
+	"redflag/agent/host/versions"
 	"redflag/agent/install"
-	"redflag/agent/service"
-	"redflag/agent/versions"
 	"redflag/internal/base/durable"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/agent/versions"
+	"redflag/agent/host/versions"
 	"redflag/api"
 )
 

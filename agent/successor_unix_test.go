@@ -9,8 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/host/versions"
 	"redflag/agent/install"
-	"redflag/agent/versions"
 	"redflag/api"
 )
 

@@ -5,7 +5,7 @@
 # a program that is gone.
 set -e
 
-# Without the agent nothing would confirm a new kernel, so GRUB follows its own default again. See agent/boot.
+# Without the agent nothing would confirm a new kernel, so GRUB follows its own default again. See agent/host/boot.
 end_trial() {
   grub=$DPKG_ROOT/boot/grub
   test -d "$grub/redflag" || return 0

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"redflag/agent/contact"
+	"redflag/agent/host/contact"
 	"redflag/agent/install"
 	"redflag/agent/journal"
 	"redflag/api"

@@ -10,10 +10,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
-	"redflag/agent/contact"
+	"redflag/agent/host/contact"
+	"redflag/agent/host/versions"
 	"redflag/agent/install"
 	"redflag/agent/journal"
-	"redflag/agent/versions"
 	"redflag/api"
 )
 

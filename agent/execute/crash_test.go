@@ -16,11 +16,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/host/system"
+	"redflag/agent/host/versions"
 	"redflag/agent/install"
 	"redflag/agent/install/installtest"
 	"redflag/agent/packages"
-	"redflag/agent/system"
-	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/testing/tier"
 	"redflag/trust/trusttest"

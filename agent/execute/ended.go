@@ -5,8 +5,8 @@ import (
 	"context"
 	"time"
 
+	"redflag/agent/host/workloads"
 	"redflag/agent/journal"
-	"redflag/agent/workloads"
 	"redflag/api"
 	"redflag/internal/base/telemetry"
 )

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"redflag/agent/host/soak"
 	"redflag/agent/install"
-	"redflag/agent/soak"
 	"redflag/api"
 	"redflag/internal/wire/waits"
 )

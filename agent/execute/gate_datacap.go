@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"redflag/agent/fetch"
-	"redflag/agent/local"
+	"redflag/agent/fetch/local"
 	"redflag/agent/packages/patchset"
 	"redflag/api"
 	"redflag/internal/net/meter"

@@ -19,11 +19,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/agent/holds"
+	"redflag/agent/host/holds"
+	"redflag/agent/host/system"
 	"redflag/agent/install"
 	"redflag/agent/install/installtest"
 	"redflag/agent/packages"
-	"redflag/agent/system"
 	"redflag/api"
 	"redflag/trust/trusttest"
 )

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"time"
 
-	"redflag/agent/holds"
+	"redflag/agent/host/holds"
 	"redflag/agent/install"
 	"redflag/api"
 	"redflag/internal/base/telemetry"

@@ -11,9 +11,9 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"redflag/agent/host/versions"
 	"redflag/agent/install"
 	"redflag/agent/packages/patchset"
-	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/base/secreturl"
 	"redflag/internal/base/telemetry"

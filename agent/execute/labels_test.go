@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/agent/identity"
+	"redflag/agent/cluster/identity"
 	"redflag/api"
 	"redflag/trust/pki"
 )

@@ -6,8 +6,8 @@ import (
 	"io"
 	"os/exec"
 
-	"redflag/agent/process"
-	"redflag/agent/versions"
+	"redflag/agent/host/process"
+	"redflag/agent/host/versions"
 	"redflag/api"
 	"redflag/internal/base/telemetry"
 	"redflag/trust"

@@ -5,8 +5,8 @@ import (
 	"errors"
 
 	"redflag/agent/fetch"
+	"redflag/agent/host/versions"
 	"redflag/agent/journal"
-	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/trust"
 )

@@ -9,13 +9,13 @@ import (
 	"path/filepath"
 	"time"
 
+	"redflag/agent/host/system"
 	"redflag/agent/install/installtest"
 	"redflag/agent/packages"
 	"redflag/agent/packages/apt"
 	"redflag/agent/packages/dpkg"
 	"redflag/agent/packages/patchset"
 	"redflag/agent/packages/transaction"
-	"redflag/agent/system"
 	"redflag/api"
 )
 

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"strings"
 
+	"redflag/agent/host/workloads"
 	"redflag/agent/install"
 	"redflag/agent/journal"
-	"redflag/agent/workloads"
 	"redflag/api"
 	"redflag/internal/base/telemetry"
 	"redflag/internal/wire/failures"

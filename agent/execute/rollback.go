@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"redflag/agent/host/versions"
 	"redflag/agent/install"
-	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/base/telemetry"
 	"redflag/trust"

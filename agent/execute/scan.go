@@ -9,9 +9,9 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"redflag/agent/host/system"
+	"redflag/agent/host/versions"
 	"redflag/agent/packages"
-	"redflag/agent/system"
-	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/base/telemetry"
 )

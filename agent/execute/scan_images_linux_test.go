@@ -8,10 +8,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/host/system"
+	"redflag/agent/host/versions"
 	"redflag/agent/install"
 	"redflag/agent/packages"
-	"redflag/agent/system"
-	"redflag/agent/versions"
 	"redflag/api"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/host/system"
 	"redflag/agent/packages"
-	"redflag/agent/system"
 	"redflag/api"
 )
 

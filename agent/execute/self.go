@@ -3,8 +3,8 @@ package execute
 import (
 	"context"
 
+	"redflag/agent/host/versions"
 	"redflag/agent/install"
-	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/wire/ownversion"
 )

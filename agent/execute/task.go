@@ -11,9 +11,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/agent/fetch"
+	"redflag/agent/fetch/link"
 	"redflag/agent/install"
 	"redflag/agent/journal"
-	"redflag/agent/link"
 	"redflag/api"
 	"redflag/internal/base/backoff"
 	"redflag/internal/base/telemetry"

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"redflag/agent/fetch"
-	"redflag/agent/link"
+	"redflag/agent/fetch/link"
 	"redflag/api"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/agent/holds"
+	"redflag/agent/host/holds"
 	"redflag/api"
 	"redflag/trust"
 	"redflag/trust/trusttest"

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"io"
 
-	"redflag/agent/local"
+	"redflag/agent/fetch/local"
 	"redflag/api"
 	"redflag/internal/base/durable"
 	"redflag/internal/base/secreturl"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"redflag/agent/versions"
+	"redflag/agent/host/versions"
 	"redflag/api"
 )
 

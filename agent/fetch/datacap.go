@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"redflag/agent/link"
-	"redflag/agent/local"
+	"redflag/agent/fetch/link"
+	"redflag/agent/fetch/local"
 	"redflag/api"
 	"redflag/internal/containers/registry"
 	"redflag/internal/deltas/deltaproto"

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"redflag/agent/local"
+	"redflag/agent/fetch/local"
 	"redflag/api"
 	"redflag/internal/net/meter"
 	"redflag/p2p/contentstore"

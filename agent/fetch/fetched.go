@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"time"
 
-	"redflag/agent/local"
+	"redflag/agent/fetch/local"
 	"redflag/api"
 	"redflag/internal/net/meter"
 )

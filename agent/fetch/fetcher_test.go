@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/agent/fetch/fetchtest"
+	"redflag/agent/host/versions"
 	"redflag/agent/journal"
-	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/net/meter"
 )

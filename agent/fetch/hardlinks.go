@@ -5,7 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"redflag/agent/local"
+	"redflag/agent/fetch/local"
 	"redflag/api"
 	"redflag/p2p/contentstore"
 )

@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"time"
 
-	"redflag/agent/imported"
-	"redflag/agent/local"
+	"redflag/agent/fetch/imported"
+	"redflag/agent/fetch/local"
 	"redflag/api"
 	"redflag/internal/base/backoff"
 	"redflag/internal/base/durable"

@@ -8,7 +8,7 @@ import (
 	"net"
 	"net/http"
 
-	"redflag/agent/local"
+	"redflag/agent/fetch/local"
 	"redflag/api"
 	"redflag/internal/base/secreturl"
 	"redflag/internal/deltas/deltaproto"

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"redflag/agent/link"
+	"redflag/agent/fetch/link"
 	"redflag/api"
 	"redflag/internal/net/meter"
 	"redflag/internal/wire/waits"

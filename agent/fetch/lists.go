@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"time"
 
-	"redflag/agent/local"
+	"redflag/agent/fetch/local"
 	"redflag/api"
 	"redflag/internal/deltas/deltaproto"
 	"redflag/internal/net/meter"

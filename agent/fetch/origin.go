@@ -9,8 +9,8 @@ import (
 	"net/url"
 	"os"
 
-	"redflag/agent/link"
-	"redflag/agent/local"
+	"redflag/agent/fetch/link"
+	"redflag/agent/fetch/local"
 	"redflag/api"
 	"redflag/internal/base/secreturl"
 	"redflag/p2p/contentstore"

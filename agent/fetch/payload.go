@@ -9,9 +9,9 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"redflag/agent/fetch/link"
+	"redflag/agent/host/versions"
 	"redflag/agent/install"
-	"redflag/agent/link"
-	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/base/telemetry"
 	"redflag/internal/net/meter"

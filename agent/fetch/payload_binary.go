@@ -4,7 +4,7 @@ import (
 	"context"
 	"os"
 
-	"redflag/agent/versions"
+	"redflag/agent/host/versions"
 	"redflag/api"
 	"redflag/trust"
 )

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"io"
 
-	"redflag/agent/versions"
+	"redflag/agent/host/versions"
 	"redflag/api"
 	"redflag/internal/base/telemetry"
 	"redflag/internal/deltas/deltaproto"

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"redflag/agent/link"
+	"redflag/agent/fetch/link"
 	"redflag/api"
 	"redflag/internal/deltas/rebuild"
 	"redflag/trust"

@@ -5,7 +5,7 @@ import (
 	"io"
 	"os"
 
-	"redflag/agent/versions"
+	"redflag/agent/host/versions"
 	"redflag/api"
 	"redflag/internal/base/durable"
 	"redflag/trust"

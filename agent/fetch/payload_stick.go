@@ -5,8 +5,8 @@ import (
 	"io"
 	"slices"
 
+	"redflag/agent/host/versions"
 	"redflag/agent/install"
-	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/payload/pack"
 	"redflag/trust"

@@ -13,7 +13,7 @@ import (
 	"slices"
 	"strings"
 
-	"redflag/agent/versions"
+	"redflag/agent/host/versions"
 	"redflag/api"
 	"redflag/internal/base/durable"
 	"redflag/internal/deltas/rebuild"

@@ -7,8 +7,8 @@ import (
 	"io"
 	"time"
 
+	"redflag/agent/fetch/link"
 	"redflag/agent/install"
-	"redflag/agent/link"
 	"redflag/api"
 	"redflag/internal/base/telemetry"
 	"redflag/internal/net/meter"

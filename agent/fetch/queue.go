@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"redflag/agent/link"
+	"redflag/agent/fetch/link"
 	"redflag/api"
 	"redflag/internal/net/meter"
 	"redflag/p2p/contentstore"

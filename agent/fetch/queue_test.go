@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/agent/link"
+	"redflag/agent/fetch/link"
 	"redflag/api"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"redflag/agent/local"
+	"redflag/agent/fetch/local"
 	"redflag/api"
 	"redflag/internal/base/backoff"
 	"redflag/internal/base/telemetry"

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"redflag/agent/imported"
-	"redflag/agent/local"
+	"redflag/agent/fetch/imported"
+	"redflag/agent/fetch/local"
 	"redflag/api"
 	"redflag/internal/containers/registry"
 	"redflag/internal/deltas/pkgbase"

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"redflag/agent/local"
+	"redflag/agent/fetch/local"
 	"redflag/internal/base/backoff"
 	"redflag/internal/base/text"
 )

@@ -13,10 +13,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/host/system"
+	"redflag/agent/host/versions"
 	"redflag/agent/install/installtest"
 	"redflag/agent/packages"
-	"redflag/agent/system"
-	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/base/durable"
 )

@@ -8,10 +8,10 @@ import (
 	"os"
 	"slices"
 
+	"redflag/agent/host/versions"
 	"redflag/agent/packages/conffiles"
 	"redflag/agent/packages/dpkg"
 	"redflag/agent/packages/transaction"
-	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/base/durable"
 )

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"os"
 
+	"redflag/agent/host/versions"
 	"redflag/agent/packages/dpkg"
 	"redflag/agent/packages/transaction"
-	"redflag/agent/versions"
 	"redflag/api"
 )
 

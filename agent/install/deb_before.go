@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 
+	"redflag/agent/host/versions"
 	"redflag/agent/packages/dpkg"
-	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/base/durable"
 	"redflag/internal/base/telemetry"

@@ -9,9 +9,9 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"redflag/agent/host/versions"
 	"redflag/agent/install/checks"
 	"redflag/agent/packages/transaction"
-	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/base/secreturl"
 	"redflag/internal/base/telemetry"

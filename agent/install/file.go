@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"redflag/agent/versions"
+	"redflag/agent/host/versions"
 	"redflag/internal/base/durable"
 	"redflag/payload/archive"
 )

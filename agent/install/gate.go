@@ -9,10 +9,10 @@ import (
 	"slices"
 	"time"
 
+	"redflag/agent/host/process"
+	"redflag/agent/host/workloads"
 	"redflag/agent/install/checks"
 	"redflag/agent/packages/transaction"
-	"redflag/agent/process"
-	"redflag/agent/workloads"
 	"redflag/api"
 	"redflag/internal/base/backoff"
 )

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"redflag/agent/host/process"
+	"redflag/agent/host/versions"
 	"redflag/agent/packages"
-	"redflag/agent/process"
-	"redflag/agent/versions"
 	"redflag/api"
 )
 

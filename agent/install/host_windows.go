@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/windows"
 	"golang.org/x/sys/windows/registry"
 
-	"redflag/agent/system"
+	"redflag/agent/host/system"
 )
 
 // systemBootID returns a random ID that lasts until Windows restarts. The boot time is not

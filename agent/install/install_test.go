@@ -11,9 +11,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/host/process"
 	"redflag/agent/install/checks"
 	"redflag/agent/install/installtest"
-	"redflag/agent/process"
 	"redflag/api"
 	"redflag/internal/base/backoff"
 )

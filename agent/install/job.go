@@ -9,12 +9,12 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"redflag/agent/host/process"
+	"redflag/agent/host/versions"
+	"redflag/agent/host/workloads"
 	"redflag/agent/install/setup"
 	"redflag/agent/install/slots"
 	"redflag/agent/packages/patchset"
-	"redflag/agent/process"
-	"redflag/agent/versions"
-	"redflag/agent/workloads"
 	"redflag/api"
 	"redflag/internal/distro/excluded"
 )

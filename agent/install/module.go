@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"redflag/agent/process"
-	"redflag/agent/versions"
+	"redflag/agent/host/process"
+	"redflag/agent/host/versions"
 	"redflag/api"
 )
 

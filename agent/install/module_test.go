@@ -14,8 +14,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/host/versions"
 	"redflag/agent/install/installtest"
-	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/testing/testwait"
 )

@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"redflag/agent/host/versions"
 	"redflag/agent/install/streams"
-	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/base/durable"
 )

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
+	"redflag/agent/host/versions"
 	"redflag/agent/packages"
 	"redflag/agent/packages/patchset"
-	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/base/telemetry"
 	"redflag/internal/base/text"

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"redflag/agent/boot"
+	"redflag/agent/host/boot"
 	"redflag/agent/packages/patchset"
 	"redflag/agent/packages/rpm"
 	"redflag/api"

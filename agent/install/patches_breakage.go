@@ -9,10 +9,10 @@ import (
 	"slices"
 	"time"
 
+	"redflag/agent/host/system"
+	"redflag/agent/host/versions"
+	"redflag/agent/host/workloads"
 	"redflag/agent/install/checks"
-	"redflag/agent/system"
-	"redflag/agent/versions"
-	"redflag/agent/workloads"
 	"redflag/api"
 	"redflag/internal/base/durable"
 )

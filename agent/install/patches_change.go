@@ -9,11 +9,11 @@ import (
 	"io/fs"
 	"slices"
 
+	"redflag/agent/host/process"
 	"redflag/agent/packages"
 	"redflag/agent/packages/patchset"
 	"redflag/agent/packages/rpm"
 	"redflag/agent/packages/transaction"
-	"redflag/agent/process"
 	"redflag/api"
 	"redflag/internal/base/text"
 )

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
+	"redflag/agent/host/versions"
 	"redflag/agent/packages"
 	"redflag/agent/packages/dpkg"
 	"redflag/agent/packages/patchset"
-	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/base/durable"
 	"redflag/internal/distro/kernelname"

@@ -8,11 +8,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/host/system"
+	"redflag/agent/host/versions"
 	"redflag/agent/install/installtest"
 	"redflag/agent/packages"
 	"redflag/agent/packages/apt"
-	"redflag/agent/system"
-	"redflag/agent/versions"
 	"redflag/api"
 )
 

@@ -7,8 +7,8 @@ import (
 	"os"
 	"slices"
 
+	"redflag/agent/host/versions"
 	"redflag/agent/packages/patchset"
-	"redflag/agent/versions"
 	"redflag/api"
 )
 

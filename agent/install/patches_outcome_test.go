@@ -16,10 +16,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/host/system"
+	"redflag/agent/host/workloads"
 	"redflag/agent/install/installtest"
 	"redflag/agent/packages"
-	"redflag/agent/system"
-	"redflag/agent/workloads"
 	"redflag/api"
 )
 

@@ -14,9 +14,9 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"redflag/agent/host/process"
+	"redflag/agent/host/workloads"
 	"redflag/agent/packages/transaction"
-	"redflag/agent/process"
-	"redflag/agent/workloads"
 	"redflag/api"
 	"redflag/internal/base/backoff"
 	"redflag/internal/base/durable"

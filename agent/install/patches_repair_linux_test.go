@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/agent/system"
-	"redflag/agent/workloads"
+	"redflag/agent/host/system"
+	"redflag/agent/host/workloads"
 )
 
 func container(s system.Service) map[string]workloads.Workload {

@@ -13,8 +13,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/host/versions"
 	"redflag/agent/install/installtest"
-	"redflag/agent/versions"
 	"redflag/api"
 )
 

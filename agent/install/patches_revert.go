@@ -11,11 +11,11 @@ import (
 	"slices"
 	"strings"
 
+	"redflag/agent/host/process"
+	"redflag/agent/host/versions"
 	"redflag/agent/packages"
 	"redflag/agent/packages/patchset"
 	"redflag/agent/packages/transaction"
-	"redflag/agent/process"
-	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/base/durable"
 	"redflag/internal/wire/ownversion"

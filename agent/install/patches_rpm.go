@@ -8,11 +8,11 @@ import (
 	"slices"
 	"strings"
 
+	"redflag/agent/host/process"
 	"redflag/agent/packages"
 	"redflag/agent/packages/patchset"
 	"redflag/agent/packages/rpm"
 	"redflag/agent/packages/transaction"
-	"redflag/agent/process"
 	"redflag/api"
 )
 

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
+	"redflag/agent/host/versions"
+	"redflag/agent/host/workloads"
 	"redflag/agent/packages/transaction"
-	"redflag/agent/versions"
-	"redflag/agent/workloads"
 	"redflag/api"
 	"redflag/internal/base/backoff"
 	"redflag/internal/base/durable"

@@ -13,9 +13,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/host/versions"
 	"redflag/agent/install/installtest"
 	"redflag/agent/packages/transaction"
-	"redflag/agent/versions"
 	"redflag/api"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"redflag/agent/boot"
+	"redflag/agent/host/boot"
 	"redflag/api"
 	"redflag/internal/base/durable"
 	"redflag/internal/base/telemetry"

@@ -15,9 +15,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/host/system"
 	"redflag/agent/install/installtest"
 	"redflag/agent/packages"
-	"redflag/agent/system"
 	"redflag/api"
 )
 

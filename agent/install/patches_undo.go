@@ -7,10 +7,10 @@ import (
 	"io/fs"
 	"slices"
 
+	"redflag/agent/host/versions"
 	"redflag/agent/packages"
 	"redflag/agent/packages/dpkg"
 	"redflag/agent/packages/patchset"
-	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/base/durable"
 	"redflag/internal/wire/ownversion"

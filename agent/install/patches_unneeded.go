@@ -8,11 +8,11 @@ import (
 	"slices"
 	"strings"
 
+	"redflag/agent/host/workloads"
 	"redflag/agent/packages"
 	"redflag/agent/packages/dpkg"
 	"redflag/agent/packages/patchset"
 	"redflag/agent/packages/transaction"
-	"redflag/agent/workloads"
 	"redflag/api"
 	"redflag/internal/base/telemetry"
 )

@@ -8,11 +8,11 @@ import (
 	"io/fs"
 	"os"
 
+	"redflag/agent/host/versions"
 	"redflag/agent/packages"
 	"redflag/agent/packages/debian"
 	"redflag/agent/packages/patchset"
 	"redflag/agent/packages/transaction"
-	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/base/telemetry"
 )

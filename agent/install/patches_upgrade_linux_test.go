@@ -17,10 +17,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/host/system"
 	"redflag/agent/install/installtest"
 	"redflag/agent/packages"
 	"redflag/agent/packages/patchset"
-	"redflag/agent/system"
 	"redflag/api"
 )
 

@@ -6,7 +6,7 @@ import (
 	"io"
 	"os"
 
-	"redflag/agent/local"
+	"redflag/agent/fetch/local"
 	"redflag/agent/packages/patchset"
 	"redflag/api"
 	"redflag/internal/distro/excluded"

@@ -8,8 +8,8 @@ import (
 	"os/exec"
 	"time"
 
+	"redflag/agent/host/versions"
 	"redflag/agent/packages/transaction"
-	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/base/backoff"
 	"redflag/internal/base/telemetry"

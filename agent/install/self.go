@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"redflag/agent/process"
-	"redflag/agent/versions"
+	"redflag/agent/host/process"
+	"redflag/agent/host/versions"
 	"redflag/api"
 	"redflag/internal/base/telemetry"
 	"redflag/internal/wire/ownversion"

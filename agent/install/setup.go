@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 
+	"redflag/agent/host/versions"
 	"redflag/agent/install/setup"
-	"redflag/agent/versions"
 	"redflag/api"
 )
 

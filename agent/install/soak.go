@@ -6,8 +6,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"redflag/agent/host/versions"
 	"redflag/agent/install/checks"
-	"redflag/agent/versions"
 )
 
 // verifyTime is the time limit for a bundle's verify script during the soak (the observation after an install).

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"redflag/agent/process"
-	"redflag/agent/system"
+	"redflag/agent/host/process"
+	"redflag/agent/host/system"
 	"redflag/api"
 )
 

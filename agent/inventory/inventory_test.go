@@ -14,9 +14,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/host/system"
 	"redflag/agent/packages"
 	"redflag/agent/packages/apt"
-	"redflag/agent/system"
 	"redflag/api"
 	"redflag/internal/testing/tier"
 )

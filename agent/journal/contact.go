@@ -3,7 +3,7 @@ package journal
 import (
 	"time"
 
-	"redflag/agent/contact"
+	"redflag/agent/host/contact"
 )
 
 // Contact is the record of a change that a node must confirm.

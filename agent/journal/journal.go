@@ -14,10 +14,10 @@ import (
 	"github.com/oklog/ulid/v2"
 	bolt "go.etcd.io/bbolt"
 
+	"redflag/agent/host/soak"
+	"redflag/agent/host/versions"
+	"redflag/agent/host/workloads"
 	"redflag/agent/install"
-	"redflag/agent/soak"
-	"redflag/agent/versions"
-	"redflag/agent/workloads"
 	"redflag/api"
 	"redflag/trust"
 )

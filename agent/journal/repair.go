@@ -6,7 +6,7 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
-	"redflag/agent/workloads"
+	"redflag/agent/host/workloads"
 	"redflag/api"
 )
 

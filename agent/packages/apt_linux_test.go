@@ -13,8 +13,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/host/system"
 	"redflag/agent/install/installtest"
-	"redflag/agent/system"
 	"redflag/api"
 	"redflag/internal/testing/tier"
 )

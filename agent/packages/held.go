@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"redflag/agent/local"
+	"redflag/agent/fetch/local"
 	"redflag/agent/packages/lists"
 	"redflag/api"
 	"redflag/internal/base/durable"

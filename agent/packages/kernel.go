@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"redflag/agent/boot"
+	"redflag/agent/host/boot"
 	"redflag/internal/distro/kernelname"
 )
 

@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"redflag/agent/host/system"
 	"redflag/agent/packages/apt"
 	"redflag/agent/packages/lists"
-	"redflag/agent/system"
 	"redflag/api"
 	"redflag/internal/base/secreturl"
 	"redflag/internal/wire/waits"

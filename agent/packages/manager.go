@@ -12,6 +12,7 @@ import (
 	"io"
 	"time"
 
+	"redflag/agent/host/system"
 	"redflag/agent/packages/apt"
 	"redflag/agent/packages/dnf"
 	"redflag/agent/packages/dpkg"
@@ -19,7 +20,6 @@ import (
 	"redflag/agent/packages/patchset"
 	"redflag/agent/packages/transaction"
 	"redflag/agent/packages/zypper"
-	"redflag/agent/system"
 	"redflag/api"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/agent/system"
+	"redflag/agent/host/system"
 	"redflag/internal/distro/sources"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"regexp"
 
-	"redflag/agent/process"
+	"redflag/agent/host/process"
 	"redflag/internal/distro/sources/pkgversion"
 )
 

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"time"
 
+	"redflag/agent/host/system"
 	"redflag/agent/packages/lists"
 	"redflag/agent/packages/patchset"
-	"redflag/agent/system"
 	"redflag/api"
 	"redflag/internal/base/durable"
 	"redflag/internal/base/secreturl"

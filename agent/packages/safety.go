@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"redflag/agent/boot"
+	"redflag/agent/host/boot"
 	"redflag/internal/base/text"
 )
 

@@ -10,11 +10,11 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/cluster/identity"
+	"redflag/agent/cluster/nodes"
 	"redflag/agent/execute"
-	"redflag/agent/identity"
+	"redflag/agent/fetch/swarm"
 	"redflag/agent/journal"
-	"redflag/agent/nodes"
-	"redflag/agent/swarm"
 	"redflag/api"
 	"redflag/trust/pki"
 )

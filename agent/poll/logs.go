@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/time/rate"
 
-	"redflag/agent/nodes"
+	"redflag/agent/cluster/nodes"
 	"redflag/api"
 	"redflag/internal/base/telemetry"
 )

@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
-	"redflag/agent/link"
+	"redflag/agent/fetch/link"
 	"redflag/api"
 	"redflag/internal/net/lan"
 	"redflag/internal/net/meter"

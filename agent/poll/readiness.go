@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"redflag/agent/holds"
+	"redflag/agent/host/holds"
 	"redflag/agent/packages"
 	"redflag/api"
 	"redflag/internal/base/durable"

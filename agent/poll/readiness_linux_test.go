@@ -6,8 +6,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"redflag/agent/host/system"
 	"redflag/agent/packages"
-	"redflag/agent/system"
 	"redflag/api"
 	"redflag/internal/testing/tier"
 )

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"redflag/agent/cluster/nodes"
 	"redflag/agent/install"
-	"redflag/agent/nodes"
 	"redflag/api"
 	"redflag/internal/base/telemetry"
 	"redflag/internal/wire/protocol"

@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"redflag/agent/nodes"
+	"redflag/agent/cluster/nodes"
 	"redflag/api"
 	"redflag/internal/base/backoff"
 )

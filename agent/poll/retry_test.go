@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/agent/nodes"
+	"redflag/agent/cluster/nodes"
 	"redflag/api"
 )
 

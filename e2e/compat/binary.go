@@ -18,7 +18,7 @@ import (
 // expire, and history is trimmed. Its agents report machine as their api.Agent.Machine,
 // because nodes refuse an agent's data on any other machine.
 func BuildAsRecorded(ctx context.Context, dir string, shift time.Duration, machine string) (string, error) {
-	identity, err := insertCode(ctx, dir, Edit{"redflag/agent/identity", "machine.go", "func MachineID() string {", fmt.Sprintf("return %q", machine)})
+	identity, err := insertCode(ctx, dir, Edit{"redflag/agent/cluster/identity", "machine.go", "func MachineID() string {", fmt.Sprintf("return %q", machine)})
 	if err != nil {
 		return "", err
 	}

@@ -27,8 +27,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 	"github.com/stretchr/testify/require"
 
-	"redflag/agent/images"
-	"redflag/agent/loopback"
+	"redflag/agent/fetch/images"
+	"redflag/agent/fetch/loopback"
 	"redflag/internal/testing/netlab"
 	"redflag/internal/testing/testwait"
 	"redflag/internal/testing/tier"

@@ -13,9 +13,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/host/system"
 	"redflag/agent/packages"
 	"redflag/agent/packages/lists"
-	"redflag/agent/system"
 	"redflag/api"
 	"redflag/e2e/simtest"
 )

@@ -18,7 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/agent/fetch"
-	"redflag/agent/local"
+	"redflag/agent/fetch/local"
 	"redflag/api"
 	"redflag/e2e/simtest"
 	"redflag/stick"

@@ -17,8 +17,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/agent/fetch"
-	"redflag/agent/images"
-	"redflag/agent/local"
+	"redflag/agent/fetch/images"
+	"redflag/agent/fetch/local"
 	"redflag/api"
 	"redflag/e2e/harness"
 	"redflag/internal/base/telemetry"

@@ -16,7 +16,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 	"github.com/stretchr/testify/require"
 
-	"redflag/agent/images"
+	"redflag/agent/fetch/images"
 	"redflag/e2e/harness"
 	"redflag/internal/base/telemetry"
 	"redflag/internal/testing/testport"

@@ -14,7 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/agent/images"
+	"redflag/agent/fetch/images"
 	"redflag/e2e/harness"
 	"redflag/internal/testing/testport"
 )

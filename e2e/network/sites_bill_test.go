@@ -13,7 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/agent/images"
+	"redflag/agent/fetch/images"
 	"redflag/api"
 	"redflag/e2e/harness"
 	usage "redflag/internal/net/meter"

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
-	"redflag/agent/images"
+	"redflag/agent/fetch/images"
 	"redflag/e2e/harness"
 	"redflag/internal/testing/netlab"
 	"redflag/internal/testing/tier"

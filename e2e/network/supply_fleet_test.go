@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/agent/images"
+	"redflag/agent/fetch/images"
 	"redflag/api"
 	"redflag/e2e/harness"
 	"redflag/internal/testing/netlab"

@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
-	"redflag/agent/local"
+	"redflag/agent/fetch/local"
 	"redflag/e2e/harness"
 	"redflag/internal/base/telemetry"
 	"redflag/internal/deltas/deltaproto"

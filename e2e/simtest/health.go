@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"redflag/agent/process"
+	"redflag/agent/host/process"
 	"redflag/api"
 )
 

@@ -14,10 +14,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/agent"
-	"redflag/agent/contact"
-	"redflag/agent/holds"
+	"redflag/agent/host/contact"
+	"redflag/agent/host/holds"
+	"redflag/agent/host/system"
 	"redflag/agent/packages"
-	"redflag/agent/system"
 	"redflag/api"
 	"redflag/internal/testing/memnet"
 	"redflag/publish"

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"redflag/agent/fetch"
-	"redflag/agent/local"
+	"redflag/agent/fetch/local"
 	"redflag/agent/packages"
 	"redflag/agent/packages/lists"
 	"redflag/agent/packages/patchset"

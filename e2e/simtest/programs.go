@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"redflag/agent/process"
+	"redflag/agent/host/process"
 	"redflag/api"
 	"redflag/trust"
 )

@@ -22,8 +22,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/agent"
+	"redflag/agent/cluster/nodes"
 	"redflag/agent/fetch"
-	"redflag/agent/nodes"
 	"redflag/api"
 	"redflag/internal/testing/testwait"
 	"redflag/p2p"

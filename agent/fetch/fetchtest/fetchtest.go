@@ -10,8 +10,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"redflag/agent/nodes"
-	"redflag/agent/swarm"
+	"redflag/agent/cluster/nodes"
+	"redflag/agent/fetch/swarm"
 	"redflag/internal/net/meter"
 )
 

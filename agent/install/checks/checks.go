@@ -13,8 +13,8 @@ import (
 	"regexp"
 	"time"
 
-	"redflag/agent/system"
-	"redflag/agent/workloads"
+	"redflag/agent/host/system"
+	"redflag/agent/host/workloads"
 	"redflag/api"
 	"redflag/internal/base/secreturl"
 )

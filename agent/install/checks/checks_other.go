@@ -7,7 +7,7 @@ import (
 	"io"
 	"os"
 
-	"redflag/agent/process"
+	"redflag/agent/host/process"
 )
 
 func runLine(ctx context.Context, line string, out io.Writer) error {

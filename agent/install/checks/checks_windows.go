@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/windows/svc"
 	"golang.org/x/sys/windows/svc/mgr"
 
-	"redflag/agent/process"
+	"redflag/agent/host/process"
 )
 
 func runLine(ctx context.Context, line string, out io.Writer) error {

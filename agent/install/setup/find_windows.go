@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/windows/registry"
 
-	"redflag/agent/process"
+	"redflag/agent/host/process"
 	"redflag/api"
 )
 

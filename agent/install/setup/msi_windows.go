@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/windows"
 
-	"redflag/agent/process"
+	"redflag/agent/host/process"
 	"redflag/api"
 	"redflag/internal/base/durable"
 )

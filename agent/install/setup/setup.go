@@ -16,7 +16,7 @@ import (
 	"strings"
 	"time"
 
-	"redflag/agent/process"
+	"redflag/agent/host/process"
 	"redflag/api"
 	"redflag/internal/base/backoff"
 )

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"redflag/agent/process"
+	"redflag/agent/host/process"
 	"redflag/api"
 )
 

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"redflag/agent/process"
+	"redflag/agent/host/process"
 )
 
 // trialVariables make U-Boot count the boot attempts of a new slot, and fall back after too many. They

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"sync"
 
-	"redflag/agent/local"
+	"redflag/agent/fetch/local"
+	"redflag/agent/host/process"
 	"redflag/agent/packages/dpkg"
-	"redflag/agent/process"
 	"redflag/api"
 	"redflag/internal/deltas/deltaproto"
 	"redflag/internal/deltas/pkgbase"

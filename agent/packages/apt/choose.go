@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"redflag/agent/host/process"
 	"redflag/agent/packages/dpkg"
-	"redflag/agent/process"
 	"redflag/api"
 	"redflag/internal/deltas/pkgbase"
 	"redflag/internal/distro/sources/pkgversion"

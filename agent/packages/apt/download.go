@@ -11,9 +11,9 @@ import (
 	"strconv"
 	"strings"
 
-	"redflag/agent/local"
+	"redflag/agent/fetch/local"
+	"redflag/agent/host/process"
 	"redflag/agent/packages/patchset"
-	"redflag/agent/process"
 	"redflag/api"
 	"redflag/internal/base/secreturl"
 	"redflag/internal/distro/sources"

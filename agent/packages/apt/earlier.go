@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"redflag/agent/local"
+	"redflag/agent/fetch/local"
 	"redflag/api"
 	"redflag/internal/base/durable"
 	"redflag/internal/deltas/deltaproto"

@@ -4,7 +4,7 @@ import (
 	"net/url"
 	"strconv"
 
-	"redflag/agent/local"
+	"redflag/agent/fetch/local"
 )
 
 // fetched returns the download whose end a message of apt's own transport reports, and false for any other message.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"redflag/agent/process"
+	"redflag/agent/host/process"
 	"redflag/api"
 	"redflag/internal/base/durable"
 )

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"redflag/agent/host/process"
 	"redflag/agent/packages/lists"
-	"redflag/agent/process"
 	"redflag/internal/base/secreturl"
 	"redflag/internal/distro/sources"
 )

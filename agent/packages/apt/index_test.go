@@ -18,7 +18,7 @@ import (
 	"github.com/ProtonMail/go-crypto/openpgp/packet"
 	"github.com/stretchr/testify/require"
 
-	"redflag/agent/local"
+	"redflag/agent/fetch/local"
 	"redflag/internal/deltas/deltaproto"
 	"redflag/payload/delta"
 )

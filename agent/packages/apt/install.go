@@ -9,11 +9,11 @@ import (
 	"slices"
 	"time"
 
+	"redflag/agent/host/process"
 	"redflag/agent/packages/debian"
 	"redflag/agent/packages/dpkg"
 	"redflag/agent/packages/patchset"
 	"redflag/agent/packages/transaction"
-	"redflag/agent/process"
 	"redflag/api"
 )
 

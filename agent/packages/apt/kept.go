@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"redflag/agent/host/process"
 	"redflag/agent/packages/dpkg"
-	"redflag/agent/process"
 	"redflag/api"
 )
 

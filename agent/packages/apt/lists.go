@@ -10,9 +10,9 @@ import (
 	"slices"
 	"strings"
 
-	"redflag/agent/local"
+	"redflag/agent/fetch/local"
+	"redflag/agent/host/process"
 	"redflag/agent/packages/patchset"
-	"redflag/agent/process"
 	"redflag/api"
 	"redflag/internal/base/durable"
 	"redflag/internal/base/secreturl"

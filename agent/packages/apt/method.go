@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"redflag/agent/local"
+	"redflag/agent/fetch/local"
 	"redflag/api"
 )
 

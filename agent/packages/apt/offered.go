@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"redflag/agent/process"
+	"redflag/agent/host/process"
 	"redflag/api"
 )
 

@@ -13,7 +13,7 @@ import (
 	"strconv"
 	"strings"
 
-	"redflag/agent/process"
+	"redflag/agent/host/process"
 	"redflag/api"
 	"redflag/internal/base/durable"
 )

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"redflag/agent/process"
+	"redflag/agent/host/process"
 	"redflag/internal/distro/sources"
 )
 

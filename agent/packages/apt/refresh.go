@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
+	"redflag/agent/host/process"
 	"redflag/agent/packages/patchset"
-	"redflag/agent/process"
 	"redflag/internal/base/durable"
 )
 

@@ -7,9 +7,9 @@ import (
 	"strconv"
 	"strings"
 
+	"redflag/agent/host/process"
 	"redflag/agent/packages/conffiles"
 	"redflag/agent/packages/debian"
-	"redflag/agent/process"
 	"redflag/api"
 )
 

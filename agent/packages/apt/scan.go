@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
+	"redflag/agent/host/process"
+	"redflag/agent/host/system"
 	"redflag/agent/packages/dpkg"
-	"redflag/agent/process"
-	"redflag/agent/system"
 	"redflag/api"
 )
 

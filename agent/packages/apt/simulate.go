@@ -5,7 +5,7 @@ import (
 	"errors"
 	"strings"
 
-	"redflag/agent/process"
+	"redflag/agent/host/process"
 	"redflag/api"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"redflag/agent/process"
+	"redflag/agent/host/process"
 	"redflag/api"
 	"redflag/internal/base/secreturl"
 )

@@ -6,7 +6,7 @@ import (
 	"os"
 	"strconv"
 
-	"redflag/agent/local"
+	"redflag/agent/fetch/local"
 	"redflag/api"
 )
 

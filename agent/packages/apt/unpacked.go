@@ -9,7 +9,7 @@ import (
 	"regexp"
 	"strings"
 
-	"redflag/agent/local"
+	"redflag/agent/fetch/local"
 	"redflag/api"
 	"redflag/internal/base/durable"
 	"redflag/internal/deltas/deltaproto"

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
+	"redflag/agent/host/system"
 	"redflag/agent/packages/dpkg"
 	"redflag/agent/packages/patchset"
-	"redflag/agent/system"
 	"redflag/api"
 	"redflag/internal/distro/kernelname"
 )

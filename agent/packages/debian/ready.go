@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"redflag/agent/host/system"
 	"redflag/agent/packages/dpkg"
-	"redflag/agent/system"
 )
 
 // machine is what the checks look at. Each check returns its reasons against the upgrade.

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"redflag/agent/process"
+	"redflag/agent/host/process"
 	"redflag/internal/base/durable"
 	"redflag/internal/distro/sources/debrelease"
 )

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/agent/system"
+	"redflag/agent/host/system"
 	"redflag/internal/testing/tier"
 )
 

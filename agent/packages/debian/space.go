@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"redflag/agent/boot"
+	"redflag/agent/host/boot"
 	"redflag/api"
 	"redflag/internal/base/durable"
 	"redflag/internal/distro/kernelname"

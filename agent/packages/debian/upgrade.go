@@ -7,8 +7,8 @@ package debian
 import (
 	"errors"
 
+	"redflag/agent/host/system"
 	"redflag/agent/packages/dpkg"
-	"redflag/agent/system"
 	"redflag/internal/distro/sources/debrelease"
 )
 

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"redflag/agent/local"
+	"redflag/agent/fetch/local"
 	"redflag/agent/packages/rpm"
 	"redflag/api"
 	"redflag/internal/base/durable"

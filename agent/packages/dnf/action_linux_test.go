@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/agent/system"
+	"redflag/agent/host/system"
 )
 
 func managerWith(t *testing.T, files map[string]string) *Manager {

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"redflag/agent/local"
+	"redflag/agent/fetch/local"
 	"redflag/agent/packages/rpm"
 	"redflag/api"
 	"redflag/internal/base/secreturl"

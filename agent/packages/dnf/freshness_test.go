@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/host/system"
 	"redflag/agent/packages/lists"
-	"redflag/agent/system"
 	"redflag/api"
 )
 

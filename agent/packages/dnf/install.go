@@ -11,10 +11,10 @@ import (
 	"strings"
 	"time"
 
+	"redflag/agent/host/process"
 	"redflag/agent/packages/patchset"
 	"redflag/agent/packages/rpm"
 	"redflag/agent/packages/transaction"
-	"redflag/agent/process"
 	"redflag/api"
 )
 

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"redflag/agent/host/process"
 	"redflag/agent/packages/rpm"
-	"redflag/agent/process"
 )
 
 // ask runs a dnf query against the lists of packages that dnf already has. codes are additional exit codes that count as success.

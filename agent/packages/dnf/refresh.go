@@ -8,9 +8,9 @@ import (
 	"regexp"
 	"strings"
 
+	"redflag/agent/host/process"
 	"redflag/agent/packages/patchset"
 	"redflag/agent/packages/rpm"
-	"redflag/agent/process"
 )
 
 // Refresh implements packages.Fetcher.

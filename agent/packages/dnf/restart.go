@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"redflag/agent/process"
+	"redflag/agent/host/process"
 )
 
 const restartTime = time.Minute

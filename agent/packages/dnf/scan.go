@@ -13,9 +13,9 @@ import (
 	"strings"
 	"sync"
 
+	"redflag/agent/host/process"
+	"redflag/agent/host/system"
 	"redflag/agent/packages/rpm"
-	"redflag/agent/process"
-	"redflag/agent/system"
 	"redflag/api"
 )
 

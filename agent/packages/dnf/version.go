@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"redflag/agent/process"
+	"redflag/agent/host/process"
 )
 
 // versionLife is how long the version of dnf is remembered while no package changes.

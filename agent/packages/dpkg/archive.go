@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"redflag/agent/process"
+	"redflag/agent/host/process"
 	"redflag/internal/base/durable"
 )
 

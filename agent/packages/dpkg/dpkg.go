@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"redflag/agent/process"
+	"redflag/agent/host/process"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 	"slices"
 	"time"
 
-	"redflag/agent/local"
+	"redflag/agent/fetch/local"
 	"redflag/api"
 	"redflag/internal/distro/excluded"
 )

@@ -3,7 +3,7 @@ package rpm
 import (
 	"strings"
 
-	"redflag/agent/local"
+	"redflag/agent/fetch/local"
 	"redflag/api"
 	"redflag/internal/deltas/deltaproto"
 	"redflag/internal/deltas/pkgbase"

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"strconv"
 
-	"redflag/agent/local"
+	"redflag/agent/fetch/local"
 	"redflag/api"
 	"redflag/internal/distro/sources/repomd"
 )

@@ -19,7 +19,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"redflag/agent/local"
+	"redflag/agent/fetch/local"
 	"redflag/agent/packages/patchset"
 	"redflag/api"
 	"redflag/internal/base/durable"

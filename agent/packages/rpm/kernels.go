@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"redflag/agent/host/process"
 	"redflag/agent/packages/transaction"
-	"redflag/agent/process"
 	"redflag/api"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	version "github.com/knqyf263/go-rpm-version"
 
+	"redflag/agent/host/process"
 	"redflag/agent/packages/patchset"
-	"redflag/agent/process"
 	"redflag/api"
 )
 

@@ -12,9 +12,9 @@ import (
 
 	version "github.com/knqyf263/go-rpm-version"
 
+	"redflag/agent/host/process"
+	"redflag/agent/host/system"
 	"redflag/agent/packages/patchset"
-	"redflag/agent/process"
-	"redflag/agent/system"
 	"redflag/api"
 	"redflag/internal/distro/sources/repomd"
 )

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"redflag/agent/host/process"
 	"redflag/agent/packages/patchset"
-	"redflag/agent/process"
 	"redflag/api"
 	"redflag/internal/base/durable"
 )

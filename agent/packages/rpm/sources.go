@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"redflag/agent/process"
-	"redflag/agent/system"
+	"redflag/agent/host/process"
+	"redflag/agent/host/system"
 	"redflag/api"
 	"redflag/internal/base/durable"
 	"redflag/internal/base/secreturl"

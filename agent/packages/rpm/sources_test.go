@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/agent/system"
+	"redflag/agent/host/system"
 	"redflag/api"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"redflag/agent/process"
+	"redflag/agent/host/process"
 	"redflag/internal/base/durable"
 )
 

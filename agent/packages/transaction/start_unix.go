@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"redflag/agent/process"
+	"redflag/agent/host/process"
 )
 
 // start starts the helper in a session of its own and, with unit on a machine that

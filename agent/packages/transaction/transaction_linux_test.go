@@ -12,9 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"redflag/agent/host/process"
 	"redflag/agent/install/installtest" // makes this test the helper, too
 	"redflag/agent/packages/transaction"
-	"redflag/agent/process"
 	"redflag/internal/testing/testwait"
 	"redflag/internal/testing/tier"
 )

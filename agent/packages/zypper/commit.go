@@ -12,9 +12,9 @@ import (
 	"strings"
 	"time"
 
-	"redflag/agent/local"
+	"redflag/agent/fetch/local"
+	"redflag/agent/host/system"
 	"redflag/agent/packages/rpm"
-	"redflag/agent/system"
 	"redflag/api"
 	"redflag/internal/distro/sources/repomd"
 )

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"redflag/agent/host/process"
 	"redflag/agent/packages/rpm"
-	"redflag/agent/process"
 	"redflag/api"
 )
 

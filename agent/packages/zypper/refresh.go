@@ -13,10 +13,10 @@ import (
 	"strings"
 	"time"
 
-	"redflag/agent/local"
+	"redflag/agent/fetch/local"
+	"redflag/agent/host/process"
 	"redflag/agent/packages/patchset"
 	"redflag/agent/packages/rpm"
-	"redflag/agent/process"
 	"redflag/internal/base/durable"
 	"redflag/internal/distro/sources/bounded"
 	"redflag/internal/distro/sources/repomd"

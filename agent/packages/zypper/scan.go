@@ -11,10 +11,10 @@ import (
 	"strconv"
 	"strings"
 
+	"redflag/agent/host/process"
+	"redflag/agent/host/system"
 	"redflag/agent/packages/lists"
 	"redflag/agent/packages/rpm"
-	"redflag/agent/process"
-	"redflag/agent/system"
 	"redflag/api"
 	"redflag/internal/distro/sources/repomd"
 )

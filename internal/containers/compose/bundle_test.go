@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v4"
 
-	"redflag/agent/system"
+	"redflag/agent/host/system"
 	"redflag/api"
 )
 

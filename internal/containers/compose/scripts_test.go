@@ -23,8 +23,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/host/versions"
 	"redflag/agent/install"
-	"redflag/agent/versions"
 	"redflag/api"
 	"redflag/internal/containers/compose/composetest"
 	"redflag/internal/testing/testport"

@@ -22,9 +22,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/host/system"
 	"redflag/agent/packages/apt"
 	"redflag/agent/packages/patchset"
-	"redflag/agent/system"
 	"redflag/api"
 	"redflag/internal/testing/tier"
 )

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"redflag/agent/service"
+	"redflag/agent/host/service"
 	"redflag/api"
 	"redflag/internal/base/durable"
 	"redflag/internal/base/textfile"

@@ -11,10 +11,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"redflag/agent"
+	"redflag/agent/host/service"
 	"redflag/agent/install"
 	"redflag/agent/packages"
 	"redflag/agent/packages/transaction"
-	"redflag/agent/service"
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/internal/base/secreturl"

@@ -20,8 +20,8 @@ import (
 	"golang.org/x/term"
 
 	"redflag/agent"
-	"redflag/agent/identity"
-	"redflag/agent/service"
+	"redflag/agent/cluster/identity"
+	"redflag/agent/host/service"
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/internal/base/configfile"

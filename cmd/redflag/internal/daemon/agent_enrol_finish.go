@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"redflag/agent"
+	"redflag/agent/host/service"
+	"redflag/agent/host/system"
 	"redflag/agent/packages"
-	"redflag/agent/service"
-	"redflag/agent/system"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/internal/base/configfile"
 	"redflag/internal/base/textfile"

@@ -8,10 +8,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/host/system"
 	"redflag/agent/packages"
 	"redflag/agent/packages/dnf"
 	"redflag/agent/packages/zypper"
-	"redflag/agent/system"
 )
 
 func layOut(t *testing.T, s *system.System, path, content string) {

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
+	"redflag/agent/host/system"
 	"redflag/agent/packages"
-	"redflag/agent/system"
 	"redflag/api"
 	"redflag/internal/base/durable"
 	"redflag/internal/wire/waits"

@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"redflag/agent/holds"
-	"redflag/agent/service"
+	"redflag/agent/host/holds"
+	"redflag/agent/host/service"
 	"redflag/cmd/redflag/internal/cli"
 )
 

@@ -13,8 +13,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"redflag/agent/images"
-	"redflag/agent/loopback"
+	"redflag/agent/fetch/images"
+	"redflag/agent/fetch/loopback"
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
 )

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"redflag/agent/images"
+	"redflag/agent/fetch/images"
 )
 
 func TestImagesEnableRecallsItsFlags(t *testing.T) {

@@ -17,8 +17,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"redflag/agent/fetch"
-	"redflag/agent/local"
-	"redflag/agent/service"
+	"redflag/agent/fetch/local"
+	"redflag/agent/host/service"
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/stick"

@@ -3,7 +3,7 @@ package daemon
 import (
 	"github.com/spf13/cobra"
 
-	"redflag/agent/identity"
+	"redflag/agent/cluster/identity"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/cmd/redflag/internal/fleet"
 )

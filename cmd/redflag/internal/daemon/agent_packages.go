@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"redflag/agent/fetch"
+	"redflag/agent/host/system"
 	"redflag/agent/packages"
 	"redflag/agent/packages/apt"
-	"redflag/agent/system"
 	"redflag/cmd/redflag/internal/cli"
 )
 

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"redflag/agent"
-	"redflag/agent/service"
+	"redflag/agent/host/service"
 	"redflag/cmd/redflag/internal/cli"
 )
 

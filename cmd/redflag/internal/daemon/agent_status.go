@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"redflag/agent"
+	"redflag/agent/host/service"
 	"redflag/agent/poll"
-	"redflag/agent/service"
 	"redflag/agent/status"
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"redflag/agent/system"
+	"redflag/agent/host/system"
 )
 
 const configDir = "etc/redflag"

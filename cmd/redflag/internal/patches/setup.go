@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"redflag/agent/system"
+	"redflag/agent/host/system"
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/cmd/redflag/internal/keys"

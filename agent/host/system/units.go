@@ -1,0 +1,136 @@
+package system
+
+import (
+	"context"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"redflag/agent/host/process"
+)
+
+// systemctlTime is how long systemd may take to answer.
+const systemctlTime = time.Minute
+
+// terminatedStatus is the exit code with which programs such as Java answer a request to stop.
+const terminatedStatus = "143"
+
+// Service is a service as systemd describes it.
+type Service struct {
+	Name string `json:"name"`
+	// Running means that a process of the service runs, Failed that it has crashed or could not start, and
+	// Starting that systemd is starting or stopping it, or is about to.
+	Running  bool `json:"running,omitempty"`
+	Failed   bool `json:"failed,omitempty"`
+	Starting bool `json:"starting,omitempty"`
+	// Retrying means that the service has Failed, and that systemd starts it again after a pause.
+	Retrying bool `json:"retrying,omitempty"`
+	// EndedWell means that the service has Failed without a crash: it waits to run again after a success, or has obeyed a
+	// request to stop with an exit code other than 0.
+	EndedWell bool `json:"ended_well,omitempty"`
+	// Restarts counts the automatic restarts since somebody last started the service.
+	Restarts int `json:"restarts,omitempty"`
+	// Enabled means that the service starts with the machine.
+	Enabled bool `json:"enabled,omitempty"`
+	// ByHand means that no other unit starts the service, not even a device.
+	ByHand bool `json:"by_hand,omitempty"`
+	// OnDemand means that a socket, a timer or a client starts the service when it is needed.
+	OnDemand bool `json:"on_demand,omitempty"`
+	// Task means that the service is expected to end: it runs once, or belongs to a login.
+	Task bool `json:"task,omitempty"`
+	// Removed means that the machine no longer has the unit.
+	Removed bool `json:"removed,omitempty"`
+}
+
+// Daemon reports whether the service is meant to keep running.
+func (s Service) Daemon() bool { return !s.Task && (s.Enabled || !s.OnDemand) }
+
+// Down reports whether a daemon that was running has stopped for a reason other than being idle or removed.
+func (s Service) Down() bool { return !s.Running && !s.Removed && (s.Failed || !s.OnDemand) }
+
+// HasSystemd reports whether the machine has booted with systemd.
+func (s *System) HasSystemd() bool { return s.Exists("run/systemd/system") }
+
+func systemctl(ctx context.Context, args ...string) (string, error) {
+	return process.Ask(ctx, process.Question{Argv: append([]string{"systemctl", "--no-pager"}, args...), Timeout: systemctlTime})
+}
+
+// Services returns the services that systemd has loaded, and those that are named, by each of their
+// names. It returns none on a machine without systemd.
+func (s *System) Services(ctx context.Context, named ...string) (map[string]Service, error) {
+	if !s.HasSystemd() {
+		return map[string]Service{}, nil
+	}
+	const properties = "Id,Names,LoadState,ActiveState,SubState,Type,Job,NRestarts,WantedBy,RequiredBy,TriggeredBy,Transient,StopWhenUnneeded,BusName,Restart,RestartPreventExitStatus,Result,ExecMainStatus"
+	out, err := systemctl(ctx, slices.Concat([]string{"show", "--all", "--property=" + properties, "--", "*.service"}, named)...)
+	return parseServices(out), err
+}
+
+// Invocation returns the ID of a unit's present run, which changes with each start. It is empty if that is not known.
+func (s *System) Invocation(ctx context.Context, unit string) string {
+	if !s.HasSystemd() {
+		return ""
+	}
+	out, _ := systemctl(ctx, "show", "--property=InvocationID", "--value", "--", unit) // it prints nothing after an error
+	return strings.TrimSpace(out)
+}
+
+// endsByItself matches the services that look like daemons, and end when their work is done.
+var endsByItself = regexp.MustCompile(`-wait-online\.service$|^user@|^cloud-init`)
+
+// parseServices reads the output of systemctl show: lines of KEY=VALUE, and an empty line after each unit.
+func parseServices(out string) map[string]Service {
+	all := map[string]Service{}
+	for unit := range strings.SplitSeq(out, "\n\n") {
+		is := map[string]string{}
+		for line := range strings.Lines(unit) {
+			key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
+			is[key] = value
+		}
+		name := is["Id"]
+		if !strings.HasSuffix(name, ".service") {
+			continue
+		}
+		restarts, _ := strconv.Atoi(is["NRestarts"]) // systemd before 235 does not count
+		crashed := strings.HasPrefix(is["SubState"], "auto-restart")
+		s := Service{
+			Name: name, Restarts: restarts, Retrying: crashed, Removed: is["LoadState"] == "not-found",
+			Running:  is["ActiveState"] == "reloading" || (is["ActiveState"] == "active" && is["SubState"] != "exited"),
+			Failed:   is["ActiveState"] == "failed" || crashed,
+			Starting: !crashed && (is["ActiveState"] == "activating" || is["ActiveState"] == "deactivating" || strings.Trim(is["Job"], "0") != ""),
+			Enabled:  strings.Contains(is["WantedBy"]+is["RequiredBy"], ".target") || strings.Contains(is["WantedBy"]+is["RequiredBy"], ".service"),
+			Task:     is["Type"] == "oneshot" || is["Transient"] == "yes" || endsByItself.MatchString(name),
+		}
+		s.EndedWell = (crashed && is["Result"] == "success") || (is["ActiveState"] == "failed" && is["ExecMainStatus"] == terminatedStatus)
+		s.ByHand = is["WantedBy"]+is["RequiredBy"] == ""
+		permanent := s.Enabled && is["Restart"] == "always" && is["RestartPreventExitStatus"] == "" // Docker is, despite its socket; snapd is not
+		s.OnDemand = (is["TriggeredBy"] != "" && !permanent) || is["StopWhenUnneeded"] == "yes" || (is["BusName"] != "" && !s.Enabled)
+		all[name] = s
+		for alias := range strings.FieldsSeq(is["Names"]) {
+			all[alias] = s
+		}
+	}
+	return all
+}
+
+// UnitsChanged returns a time that changes when a unit starts or stops, and when one is enabled in the usual way.
+func (s *System) UnitsChanged() time.Time {
+	started, enabled := s.Changed("run/systemd/units"), s.Changed("etc/systemd/system/multi-user.target.wants")
+	if enabled.After(started) {
+		return enabled
+	}
+	return started
+}
+
+// startsOnUse reports whether systemd listens for a daemon that is not running, so that a request would
+// start it.
+func (s *System) startsOnUse(ctx context.Context, daemon string) bool {
+	if !s.HasSystemd() {
+		return false
+	}
+	out, err := systemctl(ctx, "show", "--property=ActiveState", "--value", daemon+".socket", daemon+".service")
+	states := strings.Fields(out)
+	return err != nil || (len(states) == 2 && states[0] == "active" && states[1] != "active")
+}
