@@ -83,7 +83,7 @@ APART      := ./e2e/dashboard ./e2e/manual ./e2e/platforms ./e2e/soak $(if $(fil
 # is not built with the race detector.
 STARTS_GO  := '^[[:space:]]+go [a-z]|\.Go\('
 # These compute so much that only make test-release runs them with the race detector.
-COMPUTING  := $(if $(filter release,$(REDFLAG_TESTS)),,./internal/deltas/rebuild ./trust/attack ./publish/ceremony)
+COMPUTING  := $(if $(filter release,$(REDFLAG_TESTS)),,./internal/deltas/rebuild ./trust/attack ./publish/ceremony ./policy/drafting)
 CONCURRENT  = $(filter-out ./e2e/% $(COMPUTING),$(patsubst %/,%,$(sort $(dir $(shell \
   grep -lE $(STARTS_GO) /dev/null $(ALL_TESTED:%=%/*.go))))))
 # Outside of e2e, make test runs all tests of the packages that are not among these.

@@ -6,8 +6,8 @@ import (
 	"net/url"
 
 	"redflag/api"
+	"redflag/policy/drafting"
 	"redflag/publish"
-	"redflag/publish/ceremony"
 )
 
 // approve signs the set of the last date, if the machines lack anything. Otherwise it sets the result.
@@ -46,7 +46,7 @@ func (r *run) approve(ctx context.Context, set string) (approved bool, err error
 
 // freshDraft is draft after a scan. The runs of a date share one, but the sources may have replaced a version since, and the update
 // would then be left out until the next date. So a later run scans again before it settles on a draft, once for each draft.
-func (r *run) freshDraft(ctx context.Context, approval *ceremony.Approval, set string) (*ceremony.Draft, error) {
+func (r *run) freshDraft(ctx context.Context, approval *drafting.Approval, set string) (*drafting.Draft, error) {
 	if !r.Scan {
 		return r.draft(ctx, approval)
 	}
@@ -72,12 +72,12 @@ func (r *run) freshDraft(ctx context.Context, approval *ceremony.Approval, set s
 }
 
 // sign has machines rehearse a draft, and publishes it. A preview only shows it.
-func (r *run) sign(ctx context.Context, approval *ceremony.Approval, draft *ceremony.Draft, set string) (err error) {
+func (r *run) sign(ctx context.Context, approval *drafting.Approval, draft *drafting.Draft, set string) (err error) {
 	if r.dry {
 		r.Show(draft, nil)
 		return nil
 	}
-	var rehearsal *ceremony.Rehearsal
+	var rehearsal *drafting.Rehearsal
 	if approval.Within > 0 {
 		rehearsal, err = approval.Rehearse(ctx, draft)
 		if err != nil {
@@ -92,7 +92,7 @@ func (r *run) sign(ctx context.Context, approval *ceremony.Approval, draft *cere
 }
 
 // publish signs a draft as a role.
-func (r *Runner) publish(ctx context.Context, role string, warn func(message, next string), approval *ceremony.Approval, draft *ceremony.Draft, set string, how *api.Install) error {
+func (r *Runner) publish(ctx context.Context, role string, warn func(message, next string), approval *drafting.Approval, draft *drafting.Draft, set string, how *api.Install) error {
 	p := &publish.Publisher{Client: r.Client, Keys: r.Keys.Repo, Dir: r.Keys.Dir, Role: role, Level: r.Level, Warn: warn}
 	p.ApprovedFor = &approval.Machines
 	if err := approval.Resupply(ctx); err != nil {
@@ -104,7 +104,7 @@ func (r *Runner) publish(ctx context.Context, role string, warn func(message, ne
 
 // draft returns what the policy would approve. It is nil if the scans show that nothing is missing, so that an hourly
 // run need not fetch the package sources.
-func (r *run) draft(ctx context.Context, approval *ceremony.Approval) (*ceremony.Draft, error) {
+func (r *run) draft(ctx context.Context, approval *drafting.Approval) (*drafting.Draft, error) {
 	list, err := get[api.PatchList](ctx, r.Client, "/v1/patches?"+url.Values{"select": r.terms(), "limit": {"1"}}.Encode())
 	if err != nil {
 		return nil, err
@@ -122,7 +122,7 @@ func (r *run) draft(ctx context.Context, approval *ceremony.Approval) (*ceremony
 }
 
 // wanted returns the positions of the updates in a draft that a machine would install.
-func wanted(d *ceremony.Draft) (positions []int) {
+func wanted(d *drafting.Draft) (positions []int) {
 	partial := len(d.Blocked) > 0 || d.Set.Base != "" // it may have a new package without the update that needs it
 	for i, pending := range d.Pending {
 		companion := pending.For != "" || partial && len(pending.Installed) == 0

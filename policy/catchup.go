@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"redflag/api"
-	"redflag/publish/ceremony"
+	"redflag/policy/drafting"
 )
 
 // catchUp brings the machines that have enrolled or returned to the policy's last patch day, with one set.
@@ -77,7 +77,7 @@ func (r *run) approveCatchUp(ctx context.Context, set, base string, late []strin
 	if err != nil {
 		return false, err
 	}
-	approval := r.approvalFrom(&ceremony.Base{Name: base, Set: frozen, Late: late})
+	approval := r.approvalFrom(&drafting.Base{Name: base, Set: frozen, Late: late})
 	draft, err := r.extraDraft(ctx, approval)
 	if err != nil || len(wanted(draft)) == 0 {
 		return false, err

@@ -11,7 +11,7 @@ import (
 	"redflag/api"
 	"redflag/internal/base/text"
 	"redflag/payload/pack"
-	"redflag/publish/ceremony"
+	"redflag/policy/drafting"
 	"redflag/trust"
 )
 
@@ -27,7 +27,7 @@ func (p *Policy) extraSetOf(base, kind, purpose string) string {
 }
 
 // extraDraft makes the draft of an extra set, and reports the updates that it can no longer have.
-func (r *run) extraDraft(ctx context.Context, approval *ceremony.Approval) (*ceremony.Draft, error) {
+func (r *run) extraDraft(ctx context.Context, approval *drafting.Approval) (*drafting.Draft, error) {
 	draft, err := approval.Draft(ctx)
 	if err == nil && len(draft.NoFile) > 0 {
 		r.warn("neither the nodes nor the repositories still have "+text.Some(draft.NoFile, len(draft.NoFile), mostNamed), "these packages wait for the policy's next patch day")

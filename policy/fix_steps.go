@@ -13,8 +13,8 @@ import (
 	"redflag/api"
 	"redflag/internal/base/text"
 	"redflag/policy/blocked"
+	"redflag/policy/drafting"
 	"redflag/publish"
-	"redflag/publish/ceremony"
 	"redflag/trust"
 )
 
@@ -37,10 +37,10 @@ type Step struct {
 	// Beside is a slower rollout of the same set, which stays open.
 	Beside string `json:"beside,omitempty"`
 	// Draft is nil unless a set has to be signed.
-	Draft     *ceremony.Draft     `json:"draft,omitempty"`
-	Rehearsal *ceremony.Rehearsal `json:"rehearsal,omitempty"`
+	Draft     *drafting.Draft     `json:"draft,omitempty"`
+	Rehearsal *drafting.Rehearsal `json:"rehearsal,omitempty"`
 
-	approval *ceremony.Approval
+	approval *drafting.Approval
 	// replaces is a slower rollout that would reboot the machines a second time.
 	replaces string
 	// hasCanary says that the rollout has a canary, and soak is that of the policy.
@@ -248,7 +248,7 @@ func (p *planning) install(ctx context.Context) (*Step, error) {
 
 // approvalFor returns the approval of a person who follows the group's policy. Of the policy's choice of updates only its
 // exceptions count: the fix is wanted now, however young it is.
-func (p *planning) approvalFor(machines api.Selector) *ceremony.Approval {
+func (p *planning) approvalFor(machines api.Selector) *drafting.Approval {
 	approval := *p.group.Approval
 	approval.Machines = machines
 	if len(machines.Agents) > mostListed { // they would not fit into a URL
@@ -262,7 +262,7 @@ func (p *planning) approvalFor(machines api.Selector) *ceremony.Approval {
 }
 
 // signedInVain returns a recent set with all of a draft that an interrupted call has signed and not rolled out, or "".
-func (p *planning) signedInVain(ctx context.Context, draft *ceremony.Draft) string {
+func (p *planning) signedInVain(ctx context.Context, draft *drafting.Draft) string {
 	mark := p.mark()
 	for _, name := range newestSets(p.signed) {
 		if !strings.Contains(name, mark) || slices.ContainsFunc(p.all, func(o api.Rollout) bool { return o.Version == name }) {
@@ -276,7 +276,7 @@ func (p *planning) signedInVain(ctx context.Context, draft *ceremony.Draft) stri
 	return ""
 }
 
-func (p *planning) withNewSet(ctx context.Context, s *Step, draft *ceremony.Draft) (_ *Step, err error) {
+func (p *planning) withNewSet(ctx context.Context, s *Step, draft *drafting.Draft) (_ *Step, err error) {
 	if s.approval.Within > 0 {
 		if s.Rehearsal, err = s.approval.Rehearse(ctx, draft); err != nil {
 			return nil, err

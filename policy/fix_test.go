@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/policy/drafting"
 	"redflag/publish"
-	"redflag/publish/ceremony"
 )
 
 func fixMachine(id string, state FixState, labels ...string) *FixMachine {
@@ -22,7 +22,7 @@ func fixMachine(id string, state FixState, labels ...string) *FixMachine {
 }
 
 func policyFor(name string, machines api.Selector) *Policy {
-	return &Policy{Name: name, Approval: &ceremony.Approval{Machines: machines}, Install: &api.Install{}}
+	return &Policy{Name: name, Approval: &drafting.Approval{Machines: machines}, Install: &api.Install{}}
 }
 
 func with(label string) api.Selector { return api.Selector{Labels: map[string]string{label: "yes"}} }

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/publish/ceremony"
+	"redflag/policy/drafting"
 )
 
 // Policy says when to approve which updates, and how to roll them out.
@@ -28,7 +28,7 @@ type Policy struct {
 	// WithdrawAfter is the age from which the policy withdraws those of its sets that are no longer assigned; 0 for never.
 	WithdrawAfter time.Duration
 	// Approval selects the machines and the updates.
-	Approval *ceremony.Approval
+	Approval *drafting.Approval
 	Install  *api.Install
 	Plan     api.Plan
 }
@@ -77,7 +77,7 @@ func (p *Policy) rollout(set string) api.CreateRolloutRequest {
 func (p *Policy) terms() []string { return strings.Fields(p.Approval.Machines.String()) }
 
 // approvalFrom returns the approval for one draft of the policy. base is nil for the set of a date.
-func (p *Policy) approvalFrom(base *ceremony.Base) *ceremony.Approval {
+func (p *Policy) approvalFrom(base *drafting.Base) *drafting.Approval {
 	approval := *p.Approval
 	approval.Policy = p.Name
 	approval.Base = base

@@ -11,20 +11,20 @@ import (
 
 	"redflag/api"
 	"redflag/internal/wire/waits"
-	"redflag/publish/ceremony"
+	"redflag/policy/drafting"
 	"redflag/trust"
 )
 
 // Preview returns where a valid policy stands, and what it would approve now. It signs nothing, commands no machine, and
 // sends no report. It fails only if it cannot make a draft, and warns of all else that would fail a run.
-func (r *Runner) Preview(ctx context.Context, p *Policy) (Outcome, *ceremony.Draft, error) {
+func (r *Runner) Preview(ctx context.Context, p *Policy) (Outcome, *drafting.Draft, error) {
 	one := r.newRun(p)
 	one.dry = true
 	draft, err := one.preview(ctx)
 	return one.out, draft, err
 }
 
-func (r *run) preview(ctx context.Context) (*ceremony.Draft, error) {
+func (r *run) preview(ctx context.Context) (*drafting.Draft, error) {
 	status, err := trustStatus(ctx, r.Client)
 	if err != nil {
 		return nil, err
@@ -110,7 +110,7 @@ func (r *run) checkPlan(ctx context.Context) error {
 }
 
 // previewDate checks the draft for a date that is due, and names the running set that makes it needless, if any.
-func (r *run) previewDate(ctx context.Context, draft *ceremony.Draft) error {
+func (r *run) previewDate(ctx context.Context, draft *drafting.Draft) error {
 	err := r.checkSources(draft)
 	if err != nil || len(wanted(draft)) == 0 {
 		return err
@@ -120,7 +120,7 @@ func (r *run) previewDate(ctx context.Context, draft *ceremony.Draft) error {
 }
 
 // previewExtras shows the extra sets of the next run. draft is what that would approve if a date is due.
-func (r *run) previewExtras(ctx context.Context, draft *ceremony.Draft) {
+func (r *run) previewExtras(ctx context.Context, draft *drafting.Draft) {
 	r.warnOf(r.catchUp(ctx))
 	if r.out.Result == NotDue || isComing(draft) {
 		r.warnOf(r.sendRemainder(ctx))

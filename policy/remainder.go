@@ -10,7 +10,7 @@ import (
 	"redflag/api"
 	"redflag/internal/distro/excluded"
 	"redflag/policy/blocked"
-	"redflag/publish/ceremony"
+	"redflag/policy/drafting"
 )
 
 // remainderTime is the age up to which a blocked set gets a remainder. The dates since then have brought its updates.
@@ -58,7 +58,7 @@ func (r *run) sendRemainder(ctx context.Context) error {
 			continue
 		}
 		sent, err := r.send(ctx, req, func() (bool, error) {
-			return r.approveRemainder(ctx, req.Version, &ceremony.Base{Name: name, Set: base}, free, slices.Contains(r.blockedSets(nil, onOldAgents), name))
+			return r.approveRemainder(ctx, req.Version, &drafting.Base{Name: name, Set: base}, free, slices.Contains(r.blockedSets(nil, onOldAgents), name))
 		})
 		if sent {
 			r.out.Remainder = req.Version
@@ -104,7 +104,7 @@ func (r *run) blockedSets(blocks []api.PatchBlock, waiting []string) (sets []str
 
 // unblocked returns the versions of a set that the policy may still approve, and the blocks that it passes for them.
 func (r *run) unblocked(set *api.PatchSet, blocks []api.PatchBlock, exclusions []api.Exclusion) (free []api.PackageVersion, passed []string) {
-	approval := r.approvalFrom(&ceremony.Base{Set: set})
+	approval := r.approvalFrom(&drafting.Base{Set: set})
 	approval.Exclusions = exclusions
 	barred := map[api.PackageVersion]bool{}
 	for _, b := range blocks {
@@ -125,7 +125,7 @@ func (r *run) unblocked(set *api.PatchSet, blocks []api.PatchBlock, exclusions [
 }
 
 // approveRemainder signs a remainder, unless it is needless. With onOldAgents the base counts as coming, but does not come.
-func (r *run) approveRemainder(ctx context.Context, set string, base *ceremony.Base, free []api.PackageVersion, onOldAgents bool) (approved bool, err error) {
+func (r *run) approveRemainder(ctx context.Context, set string, base *drafting.Base, free []api.PackageVersion, onOldAgents bool) (approved bool, err error) {
 	missing, err := api.List[api.Patch](ctx, r.Client, "/v1/patches", url.Values{"select": r.terms()}, 0)
 	isFree := func(p api.Patch) bool {
 		return slices.ContainsFunc(free, func(v api.PackageVersion) bool { return v.Name == p.Package })

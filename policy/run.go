@@ -11,6 +11,7 @@ import (
 	"redflag/api"
 	"redflag/internal/wire/protocol"
 	"redflag/internal/wire/waits"
+	"redflag/policy/drafting"
 	"redflag/publish/ceremony"
 	"redflag/trust"
 	"redflag/trust/signing"
@@ -68,7 +69,7 @@ type Runner struct {
 	// Warn reports a problem that does not stop a run, and the next step.
 	Warn func(message, next string)
 	// Show gets each draft that a run makes, with its rehearsal or nil.
-	Show func(*ceremony.Draft, *ceremony.Rehearsal)
+	Show func(*drafting.Draft, *drafting.Rehearsal)
 }
 
 // run is one run of one policy.
@@ -280,7 +281,7 @@ func (r *run) send(ctx context.Context, req api.CreateRolloutRequest, approve fu
 // regionTime is how long a rollout waits until all regions have the files of its set. Machines can wait for the rest.
 const regionTime = 10 * time.Minute
 
-func awaitRegions(ctx context.Context, approval *ceremony.Approval, set string, warn func(message, next string)) error {
+func awaitRegions(ctx context.Context, approval *drafting.Approval, set string, warn func(message, next string)) error {
 	limited, cancel := context.WithTimeout(ctx, regionTime)
 	defer cancel()
 	if status, err := approval.Wait(limited, set); ctx.Err() == nil && (err != nil || !status.Complete()) {

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/publish/ceremony"
+	"redflag/policy/drafting"
 	"redflag/trust"
 )
 
@@ -41,7 +41,7 @@ func newRig(t *testing.T) *rig {
 	}))
 	t.Cleanup(node.Close)
 	client := &api.Client{HTTP: node.Client(), Servers: []string{node.URL}}
-	approval := &ceremony.Approval{Client: client, Machines: api.Selector{All: true}}
+	approval := &drafting.Approval{Client: client, Machines: api.Selector{All: true}}
 	r.run = &run{Runner: &Runner{Client: client}, Policy: &Policy{Name: "daily", Approval: approval}, hasBlocks: true}
 	r.today = r.setOf(time.Now().Format(time.DateOnly))
 	r.packages = []api.PatchPackage{{Name: "curl", Arch: "all", Version: "2"}, {Name: "sudo", Arch: "all", Version: "2"}}
@@ -76,7 +76,7 @@ func TestKeptBackPackageDoesNotRepeatARunningSet(t *testing.T) {
 	r := newRig(t)
 	repeated := func(state api.RolloutState, version string) string {
 		r.rollouts = []api.Rollout{{ID: r.today, Version: r.today, Selector: r.Approval.Machines, State: state, Counts: map[api.State]int{api.StateKeptBack: 1}}}
-		d := &ceremony.Draft{}
+		d := &drafting.Draft{}
 		d.Set.Packages = []api.PatchPackage{{Name: "curl", Arch: "all", Version: version}}
 		d.Pending = []api.PatchPending{{Agents: 1}}
 		rollout, err := r.repeated(t.Context(), d)
@@ -99,12 +99,12 @@ func TestPreviewNamesExtraSetsAndChangesNothing(t *testing.T) {
 	late := r.extraSetOf(r.today, "late", r.today+"[spare]")
 	r.signed.Targets[api.TargetPath(api.PatchesArtifact, late)] = trust.Target{}
 	r.answers["/v1/patchsets/days"] = []api.PatchDay{{Set: r.today, Rollout: r.today, Late: []string{"spare"}, Unscanned: []string{"laptop"}}}
-	r.previewExtras(t.Context(), &ceremony.Draft{})
+	r.previewExtras(t.Context(), &drafting.Draft{})
 	require.Equal(t, Outcome{Remainder: rest, CatchUp: late}, r.out)
 
 	shown := 0
-	r.Show = func(*ceremony.Draft, *ceremony.Rehearsal) { shown++ }
-	require.NoError(t, r.sign(t.Context(), r.Approval, &ceremony.Draft{}, late), "it needs no key")
+	r.Show = func(*drafting.Draft, *drafting.Rehearsal) { shown++ }
+	require.NoError(t, r.sign(t.Context(), r.Approval, &drafting.Draft{}, late), "it needs no key")
 	require.Equal(t, 1, shown)
 }
 

@@ -11,16 +11,16 @@ import (
 	"redflag/api"
 	"redflag/internal/wire/waits"
 	"redflag/policy/blocked"
-	"redflag/publish/ceremony"
+	"redflag/policy/drafting"
 )
 
 // isComing reports whether running sets bring all that a draft would install.
-func isComing(d *ceremony.Draft) bool {
+func isComing(d *drafting.Draft) bool {
 	return !slices.ContainsFunc(wanted(d), func(i int) bool { return len(d.Pending[i].BroughtBy) == 0 })
 }
 
 // repeated returns a rollout that makes a draft needless, or "". A policy repeats running sets only to be a day faster.
-func (r *run) repeated(ctx context.Context, d *ceremony.Draft) (rollout string, err error) {
+func (r *run) repeated(ctx context.Context, d *drafting.Draft) (rollout string, err error) {
 	if !r.hasBlocks {
 		return r.repeatedWithoutBlocks(ctx, d), nil
 	}
@@ -45,7 +45,7 @@ func (r *run) repeated(ctx context.Context, d *ceremony.Draft) (rollout string, 
 
 // keptBackIn returns a running rollout of the policy that has all of a draft, and of which machines have kept something
 // back, or "". These machines get their next try when it has ended, or one pinned package would repeat it on each date.
-func (r *run) keptBackIn(ctx context.Context, d *ceremony.Draft) (rollout string, err error) {
+func (r *run) keptBackIn(ctx context.Context, d *drafting.Draft) (rollout string, err error) {
 	for _, o := range r.rollouts {
 		onlyKeptBack := o.Counts[api.StateKeptBack] > 0 && o.Failures() == 0
 		if o.State != api.RolloutRunning || !onlyKeptBack || o.Selector.String() != r.Approval.Machines.String() {
@@ -67,7 +67,7 @@ func (r *run) keptBackIn(ctx context.Context, d *ceremony.Draft) (rollout string
 }
 
 // hasAll reports whether a set has all that a draft would install.
-func hasAll(set *api.PatchSet, d *ceremony.Draft) bool {
+func hasAll(set *api.PatchSet, d *drafting.Draft) bool {
 	has := map[api.PackageVersion]bool{}
 	for _, p := range set.Packages {
 		has[p.PackageVersion()] = true
@@ -76,7 +76,7 @@ func hasAll(set *api.PatchSet, d *ceremony.Draft) bool {
 }
 
 // arrival returns the change with which running sets bring the last update of a draft to the last machine.
-func arrival(d *ceremony.Draft, upcoming *api.Upcoming) (last api.UpcomingChange) {
+func arrival(d *drafting.Draft, upcoming *api.Upcoming) (last api.UpcomingChange) {
 	changes := slices.Clone(upcoming.Changes) // the earliest first
 	for _, c := range upcoming.Stopped {
 		if c.Wait != nil && c.Wait.Code == waits.Never {

@@ -5,13 +5,13 @@ import (
 	"slices"
 
 	"redflag/api"
-	"redflag/publish/ceremony"
+	"redflag/policy/drafting"
 )
 
 // repeatedWithoutBlocks is repeated for a cluster below protocol.LevelBlocks, which does not know what its sets contain.
 // It returns the policy's last set if a draft adds nothing to it. That set may wait for a window, or for machines that
 // are off, or a person has taken it back. If it has failed or was kept back, a new one is another try.
-func (r *run) repeatedWithoutBlocks(ctx context.Context, draft *ceremony.Draft) string {
+func (r *run) repeatedWithoutBlocks(ctx context.Context, draft *drafting.Draft) string {
 	if len(r.rollouts) == 0 || r.rollouts[0].Selector.String() != r.Approval.Machines.String() {
 		return ""
 	}

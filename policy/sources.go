@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/publish/ceremony"
+	"redflag/policy/drafting"
 )
 
 // sourceTime is how long after a date's start runs fail rather than approve without a package source that has updates.
@@ -15,7 +15,7 @@ import (
 const sourceTime = 2 * time.Hour
 
 // checkSources returns an error if the draft of a date must not be approved because it leaves out a source with updates.
-func (r *run) checkSources(draft *ceremony.Draft) error {
+func (r *run) checkSources(draft *drafting.Draft) error {
 	lacking := slices.Concat(draft.NoFile, draft.Unknown)
 	othersGoOn := len(wanted(draft)) > 0 && time.Since(r.due.start) >= sourceTime // without others, the date would pass for quiet
 	if len(draft.Set.Skipped) == 0 || len(lacking) == 0 || othersGoOn {

@@ -52,7 +52,7 @@ func (p pageApprover) prepare(ctx context.Context, req approvals.Request, progre
 	if err != nil {
 		return nil, err
 	}
-	of, err := a.ceremony(p.client(), cli.NewBar(io.Discard))
+	of, err := a.toApproval(p.client(), cli.NewBar(io.Discard))
 	if err != nil {
 		return nil, err
 	}

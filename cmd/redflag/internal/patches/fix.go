@@ -200,7 +200,7 @@ func defaultPolicy(client *api.Client, bar *cli.Bar) (p *policy.Policy, err erro
 	if p.Install, err = a.install(); err != nil {
 		return nil, err
 	}
-	p.Approval, err = a.ceremony(client, bar)
+	p.Approval, err = a.toApproval(client, bar)
 	return p, err
 }
 

@@ -23,8 +23,8 @@ import (
 	"redflag/internal/base/textfile"
 	"redflag/internal/distro/sources/repomd"
 	"redflag/internal/net/failover"
+	"redflag/policy/drafting"
 	"redflag/publish"
-	"redflag/publish/ceremony"
 	"redflag/trust"
 	"redflag/trust/signing"
 )
@@ -131,7 +131,7 @@ func (a *approval) run(cmd *cobra.Command, version string) error {
 		return err
 	}
 	ctx, bar := api.WithCorrelation(cmd.Context(), ""), cli.NewBar(cmd.ErrOrStderr())
-	of, err := a.ceremony(client, bar)
+	of, err := a.toApproval(client, bar)
 	if err != nil {
 		return err
 	}
@@ -225,13 +225,13 @@ func (a *approval) install() (*api.Install, error) {
 	return how, how.Validate()
 }
 
-// ceremony returns the approval that the flags describe.
-func (a *approval) ceremony(client *api.Client, bar *cli.Bar) (*ceremony.Approval, error) {
+// toApproval returns the approval that the flags describe.
+func (a *approval) toApproval(client *api.Client, bar *cli.Bar) (*drafting.Approval, error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		cache = os.TempDir()
 	}
-	of := &ceremony.Approval{Client: client, Progress: bar.Count, Remove: splitLists(a.remove), Within: a.within, Cache: filepath.Join(cache, "redflag", "package-lists")}
+	of := &drafting.Approval{Client: client, Progress: bar.Count, Remove: splitLists(a.remove), Within: a.within, Cache: filepath.Join(cache, "redflag", "package-lists")}
 	if of.Machines, err = api.ParseSelector(a.to...); err != nil {
 		return nil, err
 	}
@@ -278,7 +278,7 @@ func readSourceURLs(file string) (all []repomd.Address, err error) {
 }
 
 // preview makes the draft and has machines rehearse it.
-func (a *approval) preview(ctx context.Context, of *ceremony.Approval) (*preview, error) {
+func (a *approval) preview(ctx context.Context, of *drafting.Approval) (*preview, error) {
 	if a.given("release") {
 		return a.previewUpgrade(ctx, of)
 	}
@@ -325,7 +325,7 @@ const forecastTime = 10 * time.Minute
 
 // waitForRegions waits until the nodes have the files of a set, and warns about files that
 // they cannot get.
-func waitForRegions(ctx context.Context, cmd *cobra.Command, of *ceremony.Approval, version string, bar *cli.Bar) error {
+func waitForRegions(ctx context.Context, cmd *cobra.Command, of *drafting.Approval, version string, bar *cli.Bar) error {
 	status, err := of.Wait(ctx, version)
 	bar.Done()
 	for _, r := range status.Regions {

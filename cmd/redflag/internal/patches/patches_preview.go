@@ -16,14 +16,14 @@ import (
 	"redflag/internal/net/meter"
 	"redflag/internal/wire/waits"
 	"redflag/policy/blocked"
-	"redflag/publish/ceremony"
+	"redflag/policy/drafting"
 )
 
 // preview is what an operator sees before signing a patch set.
 type preview struct {
-	*ceremony.Draft
+	*drafting.Draft
 
-	Rehearsal *ceremony.Rehearsal `json:"rehearsal,omitempty"`
+	Rehearsal *drafting.Rehearsal `json:"rehearsal,omitempty"`
 	Deltas    []api.DeltaForecast `json:"deltas,omitempty"`
 	Price     *api.Price          `json:"price,omitempty"`
 
@@ -306,7 +306,7 @@ func (p *preview) planLines(r *api.PatchResult) []string {
 	return append(lines, rollouts.RemovedLines("would remove unused ", r.Unused)...)
 }
 
-func membersOf(a ceremony.Answer) string { return machines(a.Agents) + " (" + someOf(a.Members) + ")" }
+func membersOf(a drafting.Answer) string { return machines(a.Agents) + " (" + someOf(a.Members) + ")" }
 
 func machines(n int) string { return cli.Counted(n, "machine") }
 

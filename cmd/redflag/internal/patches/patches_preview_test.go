@@ -8,11 +8,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/publish/ceremony"
+	"redflag/policy/drafting"
 )
 
 func TestPreviewSaysWhereThereIsNoSafetyNet(t *testing.T) {
-	p := preview{Draft: &ceremony.Draft{}}
+	p := preview{Draft: &drafting.Draft{}}
 	p.NoSafetyNet = map[string][]string{"GRUB is on LVM": {"till-7", "till-9"}}
 	var out strings.Builder
 	cmd := &cobra.Command{}
@@ -23,14 +23,14 @@ func TestPreviewSaysWhereThereIsNoSafetyNet(t *testing.T) {
 }
 
 func TestPolicysPreviewDoesNotPromiseUncheckedUpdates(t *testing.T) {
-	answer := func(id string) ceremony.Answer {
-		return ceremony.Answer{PatchGroup: api.PatchGroup{Agents: 1, Members: []string{id}}, Result: &api.PatchResult{}}
+	answer := func(id string) drafting.Answer {
+		return drafting.Answer{PatchGroup: api.PatchGroup{Agents: 1, Members: []string{id}}, Result: &api.PatchResult{}}
 	}
 	for ofPolicy, want := range map[bool]string{
 		true:  `(?s)1 of 2 machines would install all.* 1 are not known.*keeps these updates back on till-7 .*: shop 2\n`,
 		false: "2 of 2 machines would install all",
 	} {
-		p := preview{Draft: &ceremony.Draft{}, Rehearsal: &ceremony.Rehearsal{Answers: []ceremony.Answer{answer("till-7"), answer("till-9")}}, ofPolicy: ofPolicy}
+		p := preview{Draft: &drafting.Draft{}, Rehearsal: &drafting.Rehearsal{Answers: []drafting.Answer{answer("till-7"), answer("till-9")}}, ofPolicy: ofPolicy}
 		p.Set.Packages = []api.PatchPackage{{Name: "openssl", Version: "2"}, {Name: "shop", Version: "2"}}
 		p.Pending = []api.PatchPending{{}, {Unchecked: []string{"till-7"}}}
 		var out strings.Builder
@@ -42,8 +42,8 @@ func TestPolicysPreviewDoesNotPromiseUncheckedUpdates(t *testing.T) {
 }
 
 func TestPreviewNamesMachinesThatMayNotPatch(t *testing.T) {
-	fits := ceremony.Answer{PatchGroup: api.PatchGroup{Agents: 1}, Result: &api.PatchResult{}}
-	p := preview{Draft: &ceremony.Draft{}, Rehearsal: &ceremony.Rehearsal{Answers: []ceremony.Answer{fits}}}
+	fits := drafting.Answer{PatchGroup: api.PatchGroup{Agents: 1}, Result: &api.PatchResult{}}
+	p := preview{Draft: &drafting.Draft{}, Rehearsal: &drafting.Rehearsal{Answers: []drafting.Answer{fits}}}
 	p.MayNotPatch = []string{"till-2"}
 	var out strings.Builder
 	cmd := &cobra.Command{}

@@ -10,6 +10,7 @@ import (
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/cmd/redflag/internal/keys"
 	"redflag/policy"
+	"redflag/policy/drafting"
 	"redflag/publish/ceremony"
 	"redflag/trust/signing"
 )
@@ -99,7 +100,7 @@ type policyReport struct {
 	policy.Outcome
 
 	// Draft is what a dry run would approve.
-	Draft *ceremony.Draft `json:"draft,omitempty"`
+	Draft *drafting.Draft `json:"draft,omitempty"`
 }
 
 // runPolicies runs each valid policy, whatever becomes of the others.
@@ -166,7 +167,7 @@ func runPolicies(cmd *cobra.Command, paths []string, dry bool) error {
 func newRunner(cmd *cobra.Command, client *api.Client) *policy.Runner {
 	return &policy.Runner{
 		Client: client, Level: patchSetLevel, Warn: func(message, next string) { cli.Warn(cmd, message, next) },
-		Show: func(d *ceremony.Draft, r *ceremony.Rehearsal) {
+		Show: func(d *drafting.Draft, r *drafting.Rehearsal) {
 			_ = (&preview{Draft: d, Rehearsal: r, ofPolicy: true}).print(cmd)
 		}, // it is only for the log
 	}

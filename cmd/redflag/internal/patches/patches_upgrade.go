@@ -12,7 +12,7 @@ import (
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/cmd/redflag/internal/rollouts"
-	"redflag/publish/ceremony"
+	"redflag/policy/drafting"
 )
 
 // notForUpgrades are the flags of "patches approve" that choose among packages. Debian supports no partial upgrade.
@@ -31,7 +31,7 @@ func (a *approval) checkUpgrade() error {
 }
 
 // previewUpgrade is preview for --release.
-func (a *approval) previewUpgrade(ctx context.Context, of *ceremony.Approval) (*preview, error) {
+func (a *approval) previewUpgrade(ctx context.Context, of *drafting.Approval) (*preview, error) {
 	if err := a.checkUpgrade(); err != nil {
 		return nil, err
 	}
@@ -70,7 +70,7 @@ func (p *preview) printUpgrade(cmd *cobra.Command) {
 		"take a snapshot of each machine before the upgrade, and begin with machines that somebody can repair on site")
 }
 
-func upgradeLines(a ceremony.Answer) []string {
+func upgradeLines(a drafting.Answer) []string {
 	plan := a.Result.Upgrade
 	lines := []string{"would install " + cli.Counted(plan.Install.Len(), "package")}
 	if len(plan.Remove) > 0 {
@@ -84,7 +84,7 @@ func upgradeLines(a ceremony.Answer) []string {
 }
 
 // editedLines names the edited configuration files, except those whose default stays the same.
-func editedLines(a ceremony.Answer) (lines []string) {
+func editedLines(a drafting.Answer) (lines []string) {
 	var changed, unknown []string
 	for _, f := range a.Result.Upgrade.Edited {
 		switch isNew, compared := a.NewDefaults[f.Path]; {

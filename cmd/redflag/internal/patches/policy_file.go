@@ -96,7 +96,7 @@ func readPolicy(file string, client *api.Client, warnings io.Writer) (*policy.Po
 	var errs [4]error
 	p.When, errs[0] = policy.ParseWhen(when)
 	p.Install, errs[1] = a.install()
-	p.Approval, errs[2] = a.ceremony(client, cli.NewBar(io.Discard))
+	p.Approval, errs[2] = a.toApproval(client, cli.NewBar(io.Discard))
 	p.Plan, errs[3] = plan()
 	err := cmp.Or(errs[:]...)
 	if err == nil {
