@@ -158,7 +158,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 			return append(installed, spare...), errors.Join(err, errInstalled)
 		},
 		Metadata: targets.Stored, Sockets: a.cfg.Sockets,
-		OnListen: pollCfg.Requests.Poll, Metered: metered, Allowance: pollCfg.Link.Current, Meter: a.meter,
+		OnListen: pollCfg.Requests.Poll, Metered: metered, DataCap: pollCfg.Link.Current, Meter: a.meter,
 	})
 	p.onClose(func() { _ = peers.Close() })
 	targets.Neighbours, pollCfg.Signed = peers.MetadataSources, targets.Seen

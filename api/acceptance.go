@@ -10,7 +10,7 @@ import (
 
 const (
 	maxAcceptedPackages = 20
-	maxAcceptanceReason = 500 // bytes
+	maxExceptionReason  = 500 // bytes
 )
 
 // AcceptRequest accepts that machines keep security updates back, or with Exclude makes them do so.
@@ -38,8 +38,8 @@ func (r AcceptRequest) Validate() error {
 			return err
 		}
 	}
-	if strings.TrimSpace(r.Reason) == "" || len(r.Reason) > maxAcceptanceReason || strings.ContainsFunc(r.Reason, unicode.IsControl) {
-		return Errorf(CodeInvalid, "an %s needs a reason: one line of up to %d bytes", noun, maxAcceptanceReason).WithHint("tell auditors why, with --reason")
+	if strings.TrimSpace(r.Reason) == "" || len(r.Reason) > maxExceptionReason || strings.ContainsFunc(r.Reason, unicode.IsControl) {
+		return Errorf(CodeInvalid, "an %s needs a reason: one line of up to %d bytes", noun, maxExceptionReason).WithHint("tell auditors why, with --reason")
 	}
 	return r.Selector.Validate()
 }

@@ -85,7 +85,7 @@ func (r auditedRequest) agents(field, preposition string) string {
 	return preposition + " " + s.String()
 }
 
-func acceptanceWords(r auditedRequest) string {
+func exceptionWords(r auditedRequest) string {
 	if r.text("exclude", "") != "true" {
 		return "accepted updates that are kept back: " + r.text("reason", "")
 	}
@@ -169,7 +169,7 @@ var auditWords = map[string]func(auditedRequest) string{
 	"issuer keys":                     func(r auditedRequest) string { return "stated the keys of the provider " + r.id + ": " + r.detail },
 	"operator recovered":              about("recovered the operator {}"),
 
-	"POST /v1/acceptances":        acceptanceWords,
+	"POST /v1/acceptances":        exceptionWords,
 	"DELETE /v1/acceptances/{id}": about("withdrew the acceptance {}"),
 
 	"POST /v1/events/{id}/acknowledge": about("acknowledged the event {}"),

@@ -122,9 +122,9 @@ func (r *CreateTokenRequest) validateReplacement() error {
 	case r.Replaces == "":
 		return nil
 	case r.Kind != TokenAgent || r.Seats != 1:
-		return Errorf(CodeInvalid, "a token that replaces a machine is for exactly one agent").WithHint("leave out --kind and --seats")
+		return Errorf(CodeInvalid, "a token that replaces a machine is for exactly one agent").WithHint("run redflag token create without --kind and --seats")
 	case !strings.HasPrefix(r.Replaces, r.IDPrefix):
-		return Errorf(CodeInvalid, "a replacement gets the ID of the machine that it replaces").WithHint("leave out --id-prefix")
+		return Errorf(CodeInvalid, "a replacement gets the ID of the machine that it replaces").WithHint("run redflag token create without --id-prefix")
 	}
 	return CheckID("agent id", r.Replaces)
 }

@@ -400,7 +400,7 @@ func (s SettingSpec) number(value string) (int64, error) {
 	default:
 		parse := ParseBytes
 		if s.Key == SettingSiteMonthlyLimit {
-			parse = parseAllowance
+			parse = parseDataCap
 		}
 		b, err := parse(value)
 		return int64(b), err

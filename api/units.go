@@ -187,8 +187,8 @@ func ParseBytes(s string) (Bytes, error) {
 // perMonth matches the end of "2GB/month".
 var perMonth = regexp.MustCompile(`(?i)\s*(/|\sper\s|\sa\s)\s*month\s*$`)
 
-// parseAllowance is ParseBytes for SettingSiteMonthlyLimit, where 0 means that there is no limit.
-func parseAllowance(s string) (Bytes, error) {
+// parseDataCap is ParseBytes for SettingSiteMonthlyLimit, where 0 means that there is no limit.
+func parseDataCap(s string) (Bytes, error) {
 	switch strings.ToLower(strings.TrimSpace(s)) {
 	case "unlimited", "no limit", "none", "off":
 		return 0, nil

@@ -63,7 +63,7 @@ func TestOnlyACleanCommitIsRecorded(t *testing.T) {
 }
 
 func TestThePatchDayFillsThreeSections(t *testing.T) {
-	all := numbered(slices.Concat(idleBill.rows, patchDay.rows, imageUpdate.rows))
+	all := numbered(slices.Concat(idleUsage.rows, patchDay.rows, imageUpdate.rows))
 	sections, err := patchDay.divide(all)
 	require.NoError(t, err)
 	require.Len(t, sections, 3)

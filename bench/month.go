@@ -62,7 +62,7 @@ Debian 12 after their updates, and redflag after a change of three lines.`,
 	rows: updateRows("layers"),
 }
 
-var idleBill = suite{
+var idleUsage = suite{
 	id: "idle-bill", title: "Traffic of idle machines and nodes in a month", partOf: "patch-day",
 	about: `One cluster has three voters with --network lan, and a shop for each machine. Another has three voters with
 --network wan, a node without a vote and one more shop. After 200 s without work, the IP bytes of both directions are

@@ -42,7 +42,7 @@ func (r results) readmeFigures() []string {
 	}
 	patchSet := func(column string) string { return r.mb(month.id, column+": a patch set with a kernel") }
 	shop := []string{"RedFlag", "caches in the shop", "each machine for itself"}
-	idle := r.Suites[idleBill.id].Rows[0]
+	idle := r.Suites[idleUsage.id].Rows[0]
 	return []string{
 		cells(r.monthOf, shop...),
 		cells(patchSet, shop...),
@@ -77,7 +77,7 @@ func TestSitesPageHasTheMeasuredFigures(t *testing.T) {
 	require.NoError(t, err)
 	for _, cell := range []string{
 		r.monthOf("RedFlag"), r.monthOf("RedFlag, one machine"),
-		r.monthOf("RedFlag, metered") + ", plus " + r.mb(idleBill.id, "a node without a vote") + " if it has its own node",
+		r.monthOf("RedFlag, metered") + ", plus " + r.mb(idleUsage.id, "a node without a vote") + " if it has its own node",
 	} {
 		require.Contains(t, string(page), "| "+cell+" |")
 	}

@@ -237,24 +237,24 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandar
 	})
 	n.members = members.New(members.Config{
 		Replica: n.replica, Nodes: n.nodes, Guard: n.guard, Audit: n.audit, Guesses: guesses, Port: n.port, Identity: n.identity, Logger: n.log,
-		Binaries: members.Binaries{Dir: filepath.Join(n.cfg.DataDir, "binaries"), Caps: n.caps},
+		Binaries: members.Binaries{Dir: filepath.Join(n.cfg.DataDir, "binaries"), RateLimits: n.rateLimits},
 	})
 	n.port.OfferRoots(n.metadata.RootForStrangers)
-	n.search = missing.New(missing.Config{Replica: n.replica, Nodes: n.nodes, Caps: n.caps, Logger: n.log})
+	n.search = missing.New(missing.Config{Replica: n.replica, Nodes: n.nodes, RateLimits: n.rateLimits, Logger: n.log})
 	n.payloads = payloads.New(payloads.Config{
 		Replica: n.replica, Nodes: n.nodes, Metadata: n.metadata, Audit: n.audit, Search: n.search,
-		Caps: n.caps, PlainListen: n.cfg.PlainListen, Reachable: n.reachable, Logger: n.log,
+		RateLimits: n.rateLimits, PlainListen: n.cfg.PlainListen, Reachable: n.reachable, Logger: n.log,
 	})
 	n.mirror = mirror.New(mirror.Config{
 		Replica: n.replica, Nodes: n.nodes, Payloads: n.payloads, Search: n.search, Meter: n.meter,
-		Dial: func(ctx context.Context, addr string) (net.Conn, error) { return n.port.Dial(ctx, addr, pki.ALPNHTTP) },
-		Caps: n.caps, Logger: n.log,
+		Dial:       func(ctx context.Context, addr string) (net.Conn, error) { return n.port.Dial(ctx, addr, pki.ALPNHTTP) },
+		RateLimits: n.rateLimits, Logger: n.log,
 	})
 	n.images = images.New(images.Config{Replica: n.replica, Nodes: n.nodes, Metadata: n.metadata, Mirror: n.mirror, Search: n.search, Logger: n.log})
 	n.mirror.ServePublished(n.images.Published)
 	n.swarms = swarms.New(swarms.Config{
 		Replica: n.replica, Nodes: n.nodes, Payloads: n.payloads, Mirror: n.mirror, Search: n.search, Members: n.tracker, Sites: n.sites, Meter: n.meter,
-		Caps: n.caps, Logger: n.log,
+		RateLimits: n.rateLimits, Logger: n.log,
 	})
 	n.agents = agents.New(agents.Config{Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Metadata: n.metadata, Logger: n.log})
 	n.polls = polls.New(polls.Config{
@@ -265,7 +265,7 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandar
 	n.rollouts = rollouts.New(rollouts.Config{
 		Replica: n.replica, Nodes: n.nodes, Guard: n.guard, Presence: n.presence, Archive: history, Logger: n.log,
 	})
-	n.rollouts.Sites, n.rollouts.Restarts, n.agents.Unfinished = n.sites.Namer, n.metadata.Restarts, n.rollouts.Unfinished
+	n.rollouts.Sites, n.rollouts.Reboots, n.agents.Unfinished = n.sites.Namer, n.metadata.Reboots, n.rollouts.Unfinished
 	n.rollouts.IsDeb = n.metadata.IsDeb
 	n.rollouts.Usable = n.metadata.Usable
 	n.logs = logs.New(lines, n.replica, n.nodes, n.log)
@@ -303,7 +303,7 @@ func (n *Node) sealingKey() ([]byte, error) {
 }
 
 func (n *Node) openSwarm() error {
-	n.restoreCaps()
+	n.restoreRateLimits()
 	return n.payloads.Open(p2p.Config{
 		Self:     p2p.Peer{ID: n.cfg.ID, Region: n.cfg.Region, Node: true},
 		Listener: n.port.Listener(pki.ALPNSwarm), Dial: n.port.Dialer(pki.ALPNSwarm), Identify: identify,
@@ -335,7 +335,7 @@ func identify(c net.Conn) (p2p.Peer, error) {
 func (n *Node) runParts(ctx context.Context, apiLn net.Listener) error {
 	n.metrics.Follow(metrics.Parts{
 		Replica: n.replica, Nodes: n.nodes, Payloads: n.payloads, Swarms: n.swarms, Mirror: n.mirror, Presence: n.presence, Health: n.health, Logs: n.logs,
-		Compliance: n.compliance, Conditions: n.conditions, Bills: n.sites.Bills, Upload: n.caps.Upload, Download: n.caps.Download, StartedAt: n.startedAt, Clock: n.cfg.Clock,
+		Compliance: n.compliance, Conditions: n.conditions, Usages: n.sites.Usages, Upload: n.rateLimits.Upload, Download: n.rateLimits.Download, StartedAt: n.startedAt, Clock: n.cfg.Clock,
 	})
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error {

@@ -20,9 +20,9 @@ import (
 	"redflag/internal/base/durable"
 	"redflag/internal/base/telemetry"
 	"redflag/internal/base/telemetry/otlp"
-	"redflag/internal/net/caps"
 	"redflag/internal/net/lan"
 	"redflag/internal/net/meter"
+	"redflag/internal/net/ratelimits"
 	"redflag/internal/net/sockets"
 	"redflag/node/access"
 	"redflag/node/agents"
@@ -66,10 +66,10 @@ type Node struct {
 	self      replica.Self
 	apiURL    string
 
-	metrics *metrics.Metrics
-	export  *otlp.Exporter
-	caps    caps.Caps
-	tracker *tracker.Tracker // lists the agents of each swarm
+	metrics    *metrics.Metrics
+	export     *otlp.Exporter
+	rateLimits ratelimits.RateLimits
+	tracker    *tracker.Tracker // lists the agents of each swarm
 
 	meter    *meter.Meter
 	identity *identity.Identity
@@ -122,7 +122,7 @@ func New(cfg Config) (*Node, error) {
 		cfg: cfg, log: cfg.Logger, startedAt: time.Now().UTC(), metrics: metrics.New(), tracker: tracker.New(),
 		meter: meter.New(cfg.Sockets, (&lan.View{Loopback: true}).Inside),
 	}
-	n.caps = caps.New(n.meter.Crosses)
+	n.rateLimits = ratelimits.New(n.meter.Crosses)
 	n.web = web.NewServer(cfg.ID, n.log, n.metrics.Observe)
 	if err := n.openExport(); err != nil {
 		return nil, err

@@ -9,6 +9,7 @@ import (
 	"redflag/internal/base/telemetry"
 	"redflag/node/conditions"
 	"redflag/node/deltas"
+	"redflag/node/estimates"
 	"redflag/node/files"
 	"redflag/node/observed"
 	"redflag/node/patching/advisories"
@@ -17,7 +18,6 @@ import (
 	"redflag/node/patching/inventory"
 	"redflag/node/patching/patches"
 	"redflag/node/patching/patchsets"
-	"redflag/node/prices"
 )
 
 // observations are the parts of a node whose data is outside the replicated log.
@@ -28,7 +28,7 @@ type observations struct {
 	compliance *compliance.Compliance
 	conditions *conditions.Conditions
 	history    *history.History
-	prices     *prices.Prices
+	estimates  *estimates.Estimates
 	files      *files.Files
 }
 
@@ -47,8 +47,8 @@ func (n *Node) openObservations(ctx context.Context) (*observed.Store, error) {
 		Current: n.hasObservations, Visible: n.metadata.Visible,
 	}
 	n.patches = patches.New(n.replica, fixes, n.compliance)
-	n.events.Lacking = n.compliance.Lacking
-	n.conditions = &conditions.Conditions{Replica: n.replica, Presence: n.presence, Compliance: n.compliance, Restarts: n.metadata.Restarts}
+	n.events.MissingSince = n.compliance.Lacking
+	n.conditions = &conditions.Conditions{Replica: n.replica, Presence: n.presence, Compliance: n.compliance, Reboots: n.metadata.Reboots}
 	n.agents.Conditions = n.conditions
 	n.compliance.Conditions = n.conditions
 	n.events.Conditions = n.conditions.RoutineLookup
@@ -72,12 +72,12 @@ func (n *Node) openObservations(ctx context.Context) (*observed.Store, error) {
 		Replica: n.replica, Changes: n.inventory.Changes, Commands: n.rollouts.EachCommand, PatchSet: n.patchsets.ApprovedVersion,
 		Signed: n.metadata.SignedVersions, Current: n.hasObservations,
 	}
-	n.prices = &prices.Prices{
+	n.estimates = &estimates.Estimates{
 		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Metadata: n.metadata, PatchSets: n.patchsets, Images: n.images, Deltas: n.deltas,
 		Sites: n.sites.All, Installed: n.inventory.Each, FormOf: n.sites.FormOf, Mixed: n.sites.Mixed, Preview: n.rollouts.Preview,
 	}
-	n.files = &files.Files{Replica: n.replica, Prices: n.prices, Payloads: n.payloads, Mirror: n.mirror, Images: n.images}
-	n.rollouts.Allowances, n.rollouts.PatchSet, n.rollouts.Installed = n.prices.Allowances, n.patchsets.Approved, n.inventory.Each
+	n.files = &files.Files{Replica: n.replica, Estimates: n.estimates, Payloads: n.payloads, Mirror: n.mirror, Images: n.images}
+	n.rollouts.DataCaps, n.rollouts.PatchSet, n.rollouts.Installed = n.estimates.DataCaps, n.patchsets.Approved, n.inventory.Each
 	if err := errors.Join(n.inventory.Load(ctx), n.sites.Open(ctx, store)); err != nil {
 		return nil, errors.Join(err, store.Close())
 	}

@@ -17,7 +17,7 @@ func (n *Node) routes() []web.Route {
 		n.health.Routes(), n.events.Routes(), n.logs.Routes(), n.metrics.Routes(), n.nodes.Routes(), n.leader.Routes(), n.presence.Routes(),
 		n.agents.Routes(), n.polls.Routes(), n.rollouts.Routes(), n.payloads.Routes(), n.swarms.Routes(), n.settings.Routes(),
 		n.metadata.Routes(), n.members.Routes(), n.guard.Routes(), n.signIn.Routes(), n.audit.Routes(), n.snapshots.Routes(),
-		n.patches.Routes(), n.patchsets.Routes(), n.mirror.Routes(), n.search.Routes(), n.deltas.Routes(), n.prices.Routes(), n.files.Routes(),
+		n.patches.Routes(), n.patchsets.Routes(), n.mirror.Routes(), n.search.Routes(), n.deltas.Routes(), n.estimates.Routes(), n.files.Routes(),
 		[]web.Route{n.mirror.Relayed(deltaproto.Path, web.WithBody(n.deltas.Request)), n.mirror.Relayed(deltaproto.PathIndex, web.WithBody(n.deltas.Index))},
 
 		n.copier.Routes(), n.inventory.Routes(), n.compliance.Routes(), n.history.Routes(), n.sites.Routes(),

@@ -25,7 +25,7 @@ func (n *Node) followSettings(ctx context.Context) error {
 		want := rates{Upload: s.Rate(api.SettingNodeUpload).Lower(up), Download: s.Rate(api.SettingNodeDownload).Lower(down)}
 		if s.Version != version || want != applied {
 			version, applied = s.Version, want
-			n.applyCaps(want)
+			n.applyRateLimits(want)
 			n.payloads.Swarm.LimitCopies(float64(s.Int(api.SettingNodeSeedRatio)) / 100)
 			telemetry.SetDebug(n.log, n.cfg.Debug || s.Bool(api.SettingDebug))
 		}
@@ -43,9 +43,9 @@ type rates struct {
 	Download api.Rate `json:"download"`
 }
 
-func (n *Node) applyCaps(c rates) {
-	n.caps.Upload.SetRate(c.Upload)
-	n.caps.Download.SetRate(c.Download)
+func (n *Node) applyRateLimits(c rates) {
+	n.rateLimits.Upload.SetRate(c.Upload)
+	n.rateLimits.Download.SetRate(c.Download)
 	b, err := json.Marshal(c)
 	if err == nil {
 		err = durable.WriteFile(n.self.Path("caps.json"), b, 0o600)
@@ -55,10 +55,10 @@ func (n *Node) applyCaps(c rates) {
 	}
 }
 
-func (n *Node) restoreCaps() {
+func (n *Node) restoreRateLimits() {
 	var c rates
 	if b, err := os.ReadFile(n.self.Path("caps.json")); err == nil && json.Unmarshal(b, &c) == nil {
-		n.caps.Upload.SetRate(c.Upload)
-		n.caps.Download.SetRate(c.Download)
+		n.rateLimits.Upload.SetRate(c.Upload)
+		n.rateLimits.Download.SetRate(c.Download)
 	}
 }

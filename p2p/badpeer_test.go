@@ -31,26 +31,26 @@ func TestCorruption(t *testing.T) {
 	w := p2ptest.NewWorld(t)
 	want := content(t, tier.Size(4, 6, 12)<<20)
 	torrent := p2ptest.MakeTorrent(t, want)
-	caps := p2ptest.Options{Upload: 60_000_000}
+	rateLimits := p2ptest.Options{Upload: 60_000_000}
 	seed := halfSeed(t, w, torrent, want) // so that the agents cannot finish without meeting the liar
 	spoiled := slices.Clone(want)
 	for at := 0; at < len(spoiled); at += 20 * chunk {
 		spoiled[at+rand.IntN(chunk)] ^= 1 << rand.IntN(8)
 	}
-	w.Join(agent(8), p2ptest.Options{Upload: caps.Upload, Lies: true}).Seed(t, torrent, spoiled)
+	w.Join(agent(8), p2ptest.Options{Upload: rateLimits.Upload, Lies: true}).Seed(t, torrent, spoiled)
 
 	var mu sync.Mutex
 	banned := map[string]int{}
-	caps.Banned = func(id string) {
+	rateLimits.Banned = func(id string) {
 		mu.Lock()
 		defer mu.Unlock()
 		banned[id]++
 	}
 	logs, logger := debugLog()
-	caps.Logger = logger
+	rateLimits.Logger = logger
 	var honest []*p2ptest.Machine
 	for i := range tier.Size(3, 4, 7) {
-		honest = append(honest, w.Join(agent(i+1), caps))
+		honest = append(honest, w.Join(agent(i+1), rateLimits))
 	}
 	wait := startFetching(t, torrent, honest...)
 	awaitLog(t, logs, "piece failed its hash")

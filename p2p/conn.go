@@ -13,7 +13,7 @@ import (
 
 	"github.com/anacrolix/torrent/metainfo"
 
-	"redflag/internal/net/caps"
+	"redflag/internal/net/ratelimits"
 	"redflag/internal/net/sockets"
 	"redflag/p2p/peers"
 	"redflag/p2p/uplink"
@@ -234,11 +234,11 @@ func (s *Swarm) admitPeer(ctx context.Context, nc net.Conn) (*conn, error) {
 	}
 	switch {
 	case c.peer.Near:
-		caps.Caps{Download: s.cfg.SiteDownload, Upload: s.cfg.SiteUpload}.Limit(c.wire)
+		ratelimits.RateLimits{Download: s.cfg.SiteDownload, Upload: s.cfg.SiteUpload}.Limit(c.wire)
 	case s.cfg.Limit != nil:
 		s.cfg.Limit(c.wire)
 	default:
-		caps.Caps{Download: s.cfg.Download, Upload: s.cfg.Upload}.Limit(c.wire)
+		ratelimits.RateLimits{Download: s.cfg.Download, Upload: s.cfg.Upload}.Limit(c.wire)
 	}
 	return c, nil
 }

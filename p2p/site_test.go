@@ -48,8 +48,8 @@ func TestSitesSpareTheirUplinks(t *testing.T) {
 	w := p2ptest.NewWorld(t)
 	want := content(t, 6<<20)
 	torrent := p2ptest.MakeTorrent(t, want)
-	caps := p2ptest.Options{Upload: 15_000_000}
-	w.Join(node("node-1", "eu"), caps).Seed(t, torrent, want)
+	rateLimits := p2ptest.Options{Upload: 15_000_000}
+	w.Join(node("node-1", "eu"), rateLimits).Seed(t, torrent, want)
 	var g errgroup.Group
 	var all []*p2ptest.Machine
 	for i := range 4 {

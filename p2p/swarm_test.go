@@ -95,14 +95,14 @@ func fetchAll(tb testing.TB, t infodict.Torrent, machines []*p2ptest.Machine) []
 func TestCapsLimitASwarm(t *testing.T) {
 	t.Parallel()
 	const limit = api.Rate(16_000_000)
-	for name, caps := range map[string][2]p2ptest.Options{"upload": {{Upload: limit}, {}}, "download": {{}, {Download: limit}}} {
+	for name, rateLimits := range map[string][2]p2ptest.Options{"upload": {{Upload: limit}, {}}, "download": {{}, {Download: limit}}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := p2ptest.NewWorld(t)
 			want := content(t, 2<<20)
 			torrent := p2ptest.MakeTorrent(t, want)
-			w.Join(agent(1), caps[0]).Seed(t, torrent, want)
-			m := w.Join(agent(2), caps[1])
+			w.Join(agent(1), rateLimits[0]).Seed(t, torrent, want)
+			m := w.Join(agent(2), rateLimits[1])
 			start := time.Now()
 			fetchAll(t, torrent, []*p2ptest.Machine{m})
 			// A bucket that was idle admits 40 ms of its rate at once.
@@ -114,14 +114,14 @@ func TestCapsLimitASwarm(t *testing.T) {
 func TestSwarmTakesMoreFromPeersThanFromTheNode(t *testing.T) {
 	t.Parallel()
 	w := p2ptest.NewWorld(t)
-	caps := p2ptest.Options{Upload: 32_000_000, Download: 64_000_000}
+	rateLimits := p2ptest.Options{Upload: 32_000_000, Download: 64_000_000}
 	want := content(t, 8<<20+12345)
 	torrent := p2ptest.MakeTorrent(t, want)
-	seed := w.Join(node("node-1", "eu"), caps)
+	seed := w.Join(node("node-1", "eu"), rateLimits)
 	seed.Seed(t, torrent, want)
 	var agents []*p2ptest.Machine
 	for i := range 4 {
-		agents = append(agents, w.Join(agent(i), caps))
+		agents = append(agents, w.Join(agent(i), rateLimits))
 	}
 	start := time.Now()
 	var sum api.Transfer
@@ -134,7 +134,7 @@ func TestSwarmTakesMoreFromPeersThanFromTheNode(t *testing.T) {
 	}
 	took := time.Since(start).Seconds()
 	t.Logf("from peers %d, from the node %d; makespan / T_min = %.2f", sum.FromPeers, sum.FromNodes,
-		took/(float64(len(want))/caps.Upload.BytesPerSecond()))
+		took/(float64(len(want))/rateLimits.Upload.BytesPerSecond()))
 	require.Greater(t, sum.FromPeers, sum.FromNodes)
 
 	require.Eventually(t, func() bool {
@@ -148,15 +148,15 @@ func TestCorruptPeerIsBannedAlone(t *testing.T) {
 	w := p2ptest.NewWorld(t)
 	want := content(t, 3<<20)
 	torrent := p2ptest.MakeTorrent(t, want)
-	caps := p2ptest.Options{Upload: 40_000_000}
+	rateLimits := p2ptest.Options{Upload: 40_000_000}
 	seed := halfSeed(t, w, torrent, want) // so that the agents cannot finish without meeting the liar
-	w.Join(agent(9), p2ptest.Options{Upload: caps.Upload, Lies: true}).Seed(t, torrent, content(t, len(want)))
+	w.Join(agent(9), p2ptest.Options{Upload: rateLimits.Upload, Lies: true}).Seed(t, torrent, content(t, len(want)))
 
 	var logs lockedBuffer
 	logger := hclog.New(&hclog.LoggerOptions{Output: &logs, Level: hclog.Info})
 	var agents []*p2ptest.Machine
 	for i := range 3 {
-		agents = append(agents, w.Join(agent(i), p2ptest.Options{Upload: caps.Upload, Logger: logger}))
+		agents = append(agents, w.Join(agent(i), p2ptest.Options{Upload: rateLimits.Upload, Logger: logger}))
 	}
 	wait := startFetching(t, torrent, agents...)
 	awaitLog(t, &logs, telemetry.MessagePieceCorrupt)

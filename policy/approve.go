@@ -77,9 +77,9 @@ func (r *run) sign(ctx context.Context, approval *drafting.Approval, draft *draf
 		r.Show(draft, nil)
 		return nil
 	}
-	var rehearsal *drafting.Rehearsal
+	var dryRun *drafting.DryRun
 	if approval.Within > 0 {
-		rehearsal, err = approval.Rehearse(ctx, draft)
+		dryRun, err = approval.DryRun(ctx, draft)
 		if err != nil {
 			return err
 		}
@@ -87,7 +87,7 @@ func (r *run) sign(ctx context.Context, approval *drafting.Approval, draft *draf
 	if err := r.checkPause(ctx); err != nil { // the scan and the rehearsal take minutes
 		return err
 	}
-	r.Show(draft, rehearsal)
+	r.Show(draft, dryRun)
 	return r.publish(ctx, r.role.Role, r.warn, approval, draft, set, r.Install)
 }
 

@@ -25,14 +25,14 @@ func (f *Fix) findDoubts(ctx context.Context, d *Finding, holders []string) erro
 		case cause.Blind(), cause == api.CaveatNoScan, cause == api.CaveatUnread && len(f.CVEs) > 0:
 			d.note(a.Agent, FixUnknown, cause.Words()+": "+a.Caveat.Reason)
 		case holds && a.Restart() != "":
-			d.noteRestart(&a)
+			d.noteReboot(&a)
 		}
 	}
 	return err
 }
 
-// noteRestart notes that a machine has yet to restart, unless its scan does not prove that it has the fix.
-func (d *Finding) noteRestart(a *api.PatchAgent) {
+// noteReboot notes that a machine has yet to restart, unless its scan does not prove that it has the fix.
+func (d *Finding) noteReboot(a *api.PatchAgent) {
 	m := d.all[a.Agent]
 	if m == nil || m.Fix == FixUnknown {
 		return

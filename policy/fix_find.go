@@ -259,7 +259,7 @@ func (f *Fix) findAffected(ctx context.Context, d *Finding, filters []url.Values
 		for _, a := range listed {
 			switch {
 			case a.NotRunning:
-				d.noteRestart(&a)
+				d.noteReboot(&a)
 				d.packages = append(d.packages, strings.Split(a.Fixing, ", ")...)
 			case a.Fixing != "":
 				missing[a.Agent] = append(missing[a.Agent], strings.Split(a.Fixing, ", ")...)

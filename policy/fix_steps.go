@@ -37,8 +37,8 @@ type Step struct {
 	// Beside is a slower rollout of the same set, which stays open.
 	Beside string `json:"beside,omitempty"`
 	// Draft is nil unless a set has to be signed.
-	Draft     *drafting.Draft     `json:"draft,omitempty"`
-	Rehearsal *drafting.Rehearsal `json:"rehearsal,omitempty"`
+	Draft  *drafting.Draft  `json:"draft,omitempty"`
+	DryRun *drafting.DryRun `json:"rehearsal,omitempty"`
 
 	approval *drafting.Approval
 	// replaces is a slower rollout that would reboot the machines a second time.
@@ -278,7 +278,7 @@ func (p *planning) signedInVain(ctx context.Context, draft *drafting.Draft) stri
 
 func (p *planning) withNewSet(ctx context.Context, s *Step, draft *drafting.Draft) (_ *Step, err error) {
 	if s.approval.Within > 0 {
-		if s.Rehearsal, err = s.approval.Rehearse(ctx, draft); err != nil {
+		if s.DryRun, err = s.approval.DryRun(ctx, draft); err != nil {
 			return nil, err
 		}
 	}

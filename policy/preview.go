@@ -102,8 +102,8 @@ func (r *run) checkPlan(ctx context.Context) error {
 		return err
 	}
 	query := url.Values{"select": r.terms(), "kind": {string(api.KindReboot)}, "plan": {string(encoded)}}
-	price, err := get[api.Price](ctx, r.Client, "/v1/price?"+query.Encode())
-	for _, w := range price.Warnings {
+	estimate, err := get[api.Price](ctx, r.Client, "/v1/price?"+query.Encode())
+	for _, w := range estimate.Warnings {
 		r.warn(w, "")
 	}
 	return err

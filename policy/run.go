@@ -69,7 +69,7 @@ type Runner struct {
 	// Warn reports a problem that does not stop a run, and the next step.
 	Warn func(message, next string)
 	// Show gets each draft that a run makes, with its rehearsal or nil.
-	Show func(*drafting.Draft, *drafting.Rehearsal)
+	Show func(*drafting.Draft, *drafting.DryRun)
 }
 
 // run is one run of one policy.

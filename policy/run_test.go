@@ -103,7 +103,7 @@ func TestPreviewNamesExtraSetsAndChangesNothing(t *testing.T) {
 	require.Equal(t, Outcome{Remainder: rest, CatchUp: late}, r.out)
 
 	shown := 0
-	r.Show = func(*drafting.Draft, *drafting.Rehearsal) { shown++ }
+	r.Show = func(*drafting.Draft, *drafting.DryRun) { shown++ }
 	require.NoError(t, r.sign(t.Context(), r.Approval, &drafting.Draft{}, late), "it needs no key")
 	require.Equal(t, 1, shown)
 }

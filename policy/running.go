@@ -116,6 +116,6 @@ func (r *run) forecast(ctx context.Context, set string) (time.Time, error) {
 		return time.Time{}, err
 	}
 	query := url.Values{"select": r.terms(), "kind": {string(api.KindInstall)}, "artifact": {api.PatchesArtifact}, "version": {set}, "plan": {string(plan)}}
-	price, err := get[api.Price](ctx, r.Client, "/v1/price?"+query.Encode())
-	return price.End, err
+	estimate, err := get[api.Price](ctx, r.Client, "/v1/price?"+query.Encode())
+	return estimate.End, err
 }

@@ -290,16 +290,16 @@ func TestCrashChild(t *testing.T) {
 	}
 	last, err := strconv.Atoi(os.Getenv(envCrashStep))
 	require.NoError(t, err)
-	kind, _, unwell := strings.Cut(os.Getenv(envCrashKind), "/")
+	kind, _, unhealthy := strings.Cut(os.Getenv(envCrashKind), "/")
 	seen := map[string]int{}
 	n := 0
 	for _, s := range subjects {
 		if string(s.kind) != kind {
 			continue
 		}
-		s.attemptUntilDone(t, b, !unwell, func(step string) error {
+		s.attemptUntilDone(t, b, !unhealthy, func(step string) error {
 			seen[step]++
-			if !killsAt(step, !unwell, seen["before "+string(install.StageReverting)+" is journalled"] > 0) {
+			if !killsAt(step, !unhealthy, seen["before "+string(install.StageReverting)+" is journalled"] > 0) {
 				return nil
 			}
 			if n++; n == last {

@@ -25,23 +25,23 @@ func (e *Executor) dataCapGate(t *task) *wait {
 	held := t.overCap
 	t.overCap = nil
 	if held != nil {
-		t.endTicket()
-		t.ticket = e.link.Wait(held)
-		t.ticketEnds = time.Now().Add(dataCapPause)
+		t.endReservation()
+		t.reservation = e.link.Wait(held)
+		t.reservationEnds = time.Now().Add(dataCapPause)
 	}
-	if t.ticket != nil && time.Now().Before(t.ticketEnds) {
-		if reason := t.ticket.Waits(); reason != "" {
-			return &wait{Wait: waits.Because(waits.Allowance, reason), until: t.ticketEnds}
+	if t.reservation != nil && time.Now().Before(t.reservationEnds) {
+		if reason := t.reservation.Waits(); reason != "" {
+			return &wait{Wait: waits.Because(waits.DataCap, reason), until: t.reservationEnds}
 		}
 	}
-	t.endTicket()
+	t.endReservation()
 	return nil
 }
 
-// endTicket gives up the task's place among the downloads that wait for the data cap.
-func (t *task) endTicket() {
-	t.ticket.End()
-	t.ticket = nil
+// endReservation gives up the task's place among the downloads that wait for the data cap.
+func (t *task) endReservation() {
+	t.reservation.End()
+	t.reservation = nil
 }
 
 // packageCheck returns the function that a patch set calls before it downloads packages. That function checks that they fit

@@ -57,7 +57,7 @@ func (e *Executor) dryRunPatches(ctx context.Context, t *task) error {
 	}
 	e.setPhase(t, api.PhaseChecking)
 	out := &process.Tail{}
-	result, err := e.engine.Rehearse(ctx, proposal, e.excluded(), out)
+	result, err := e.engine.DryRun(ctx, proposal, e.excluded(), out)
 	t.Log = &api.ExecutionLog{Stdout: out.String(), Patches: result}
 	if err == nil {
 		t.log.Info("dry run of patch set finished", "packages", result.Installed, "kept_back", len(result.Kept))

@@ -35,19 +35,19 @@ type task struct {
 
 	// Only the task's goroutine uses these.
 	*journal.Entry
-	rest        *wait           // a wait that only time ends
-	ready       bool            // the task has all that it needs, and its change has had to wait
-	rebootWaits bool            // the install is done, and the reboot has had to wait
-	routeDue    time.Time       // of the next look at the route; zero unless a reboot has had to wait in this boot
-	lacksParts  bool            // packages or images are still to be fetched
-	prepared    bool            // the hooks have agreed to the change
-	hasLocks    bool            // the task has taken the locks of the applications
-	hookPause   backoff.Backoff // between two calls of hooks that put the change off
-	fullPause   backoff.Backoff // between two attempts on a full disk
-	fullSince   time.Time
-	ticket      *link.Ticket             // waits for the data cap
-	overCap     *link.OverAllowanceError // why the last attempt has ended, until there is a ticket
-	ticketEnds  time.Time
+	rest            *wait           // a wait that only time ends
+	ready           bool            // the task has all that it needs, and its change has had to wait
+	rebootWaits     bool            // the install is done, and the reboot has had to wait
+	routeDue        time.Time       // of the next look at the route; zero unless a reboot has had to wait in this boot
+	lacksParts      bool            // packages or images are still to be fetched
+	prepared        bool            // the hooks have agreed to the change
+	hasLocks        bool            // the task has taken the locks of the applications
+	hookPause       backoff.Backoff // between two calls of hooks that put the change off
+	fullPause       backoff.Backoff // between two attempts on a full disk
+	fullSince       time.Time
+	reservation     *link.Reservation      // waits for the data cap
+	overCap         *link.OverDataCapError // why the last attempt has ended, until there is a ticket
+	reservationEnds time.Time
 
 	// Executor.mu guards these.
 	state          taskState
@@ -188,7 +188,7 @@ func (e *Executor) releaseAfterAttempt(t *task) {
 
 // attemptUntilDone waits until a task may go on and makes an attempt, again and again, until the command succeeds or fails.
 func (e *Executor) attemptUntilDone(t *task) error {
-	defer t.endTicket()
+	defer t.endReservation()
 	for {
 		if err := e.awaitNextAttempt(t); err != nil {
 			return err

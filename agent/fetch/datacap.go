@@ -50,7 +50,7 @@ func (f *Fetcher) priority(purpose meter.Purpose) link.Priority {
 
 // postpone ends the attempts of the jobs whose download does not fit into the data cap. An urgent job goes on, and only
 // records that. postpone returns the error for package managers. owner and purpose select the jobs: see Job.owns.
-func (f *Fetcher) postpone(owner *Job, purpose meter.Purpose, held *link.OverAllowanceError) error {
+func (f *Fetcher) postpone(owner *Job, purpose meter.Purpose, held *link.OverDataCapError) error {
 	f.eachJob(owner, purpose, func(j *Job) {
 		switch {
 		case j.cmd.Kind == api.KindScan: // it reports the lists that are held back
@@ -69,12 +69,12 @@ func (f *Fetcher) postpone(owner *Job, purpose meter.Purpose, held *link.OverAll
 func (f *Fetcher) withinDataCap(ctx context.Context, owner *Job, purpose meter.Purpose, cost link.Download, fetch func(context.Context) error) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	ticket, err := f.cfg.Link.Begin(ctx, cost, func(held *link.OverAllowanceError) { stop(held) })
+	reservation, err := f.cfg.Link.Begin(ctx, cost, func(held *link.OverDataCapError) { stop(held) })
 	if err == nil {
-		defer ticket.End()
+		defer reservation.End()
 		err = fetch(ctx)
 	}
-	if held, ok := errors.AsType[*link.OverAllowanceError](errors.Join(err, context.Cause(ctx))); ok && err != nil {
+	if held, ok := errors.AsType[*link.OverDataCapError](errors.Join(err, context.Cause(ctx))); ok && err != nil {
 		return f.postpone(owner, purpose, held)
 	}
 	return err

@@ -205,7 +205,7 @@ func (f *Fetcher) fetchAndApply(ctx context.Context, d *download, o *offered, b 
 	opened := false // a delta that this machine's disk has damaged may be good for the others
 	err := f.store.Section(o.Delta.SHA256, func(patch *io.SectionReader) error {
 		opened = true
-		apply := func() error { return f.applyInTurn(ctx, o, b, patch, p) }
+		apply := func() error { return f.applyAlone(ctx, o, b, patch, p) }
 		return f.applyWhenMemoryAllows(ctx, d, c, apply, func() error { return f.checkStillNeeded(ctx, c) })
 	})
 	if ctx.Err() != nil || errors.Is(err, contentstore.ErrHeld) {
@@ -224,8 +224,8 @@ func (f *Fetcher) fetchAndApply(ctx context.Context, d *download, o *offered, b 
 	return err
 }
 
-// applyInTurn waits until no other rebuild runs, checks again that the delta is worth applying, and applies it.
-func (f *Fetcher) applyInTurn(ctx context.Context, o *offered, b *base, patch *io.SectionReader, p *contentstore.Progress) (err error) {
+// applyAlone waits until no other rebuild runs, checks again that the delta is worth applying, and applies it.
+func (f *Fetcher) applyAlone(ctx context.Context, o *offered, b *base, patch *io.SectionReader, p *contentstore.Progress) (err error) {
 	c := o.req.Result
 	o.Needs, err = rebuild.ReadNeeds(io.NewSectionReader(patch, 0, patch.Size()), c.Size) // it may need more than the node has said
 	if err != nil {

@@ -234,7 +234,7 @@ func (f *Fetcher) reportUsage(ctx context.Context, send func(context.Context, ap
 // sendUsage reports the cache's counts to the best node of the region. It tries no second node, because after a lost answer
 // that one would count them again.
 func (f *Fetcher) sendUsage(ctx context.Context, u api.MirrorUsage) error {
-	done, err := f.requestTurn(meter.Packages, shortRequest)(ctx)
+	done, err := f.requestLimiter(meter.Packages, shortRequest)(ctx)
 	if err != nil {
 		return err
 	}

@@ -36,9 +36,9 @@ func (f *Fetcher) nodeSource(ctx context.Context, addr string, d *download, file
 		Awaits: func(infoHash string) bool { // a piece that a neighbour has claimed must not hide an outage from a command
 			return f.cfg.Swarm.Awaits(infoHash) && (!f.mayWait(d) || !f.pollsFail())
 		},
-		Stalled:     f.whenStalled(d, contentstore.Request{Content: c, InRegion: file.secret}),
-		RequestTurn: f.requestTurn(file.purpose(), length),
-		SwarmTurn: func(ctx context.Context) (func(), error) {
+		Stalled:        f.whenStalled(d, contentstore.Request{Content: c, InRegion: file.secret}),
+		RequestLimiter: f.requestLimiter(file.purpose(), length),
+		SwarmLimiter: func(ctx context.Context) (func(), error) {
 			return f.queue.wait(ctx, c.Size, f.priorityFunc(file.purpose()), func() bool { return !file.secret && f.seededInSite(ctx, c) })
 		},
 		Lead: min(leadTrips*f.cfg.Swarm.RoundTrip(), maxLead),

@@ -43,16 +43,16 @@ type Job struct {
 	// Fetcher.jobs.mu guards these.
 	terms       Terms
 	transfer    api.Transfer
-	knowsSize   bool                     // SetProgress provides Total and Done of transfer
-	stopAttempt context.CancelCauseFunc  // nil before the first attempt
-	overCap     *link.OverAllowanceError // the download that has ended the attempt
-	exceededCap bool                     // an urgent download has gone beyond the data cap
-	retrying    bool                     // Retry is running
-	getsPayload bool                     // GetPayload is running
-	inSwarm     bool                     // GetPayload is downloading from the swarm
-	phases      []PhaseStart             // of the running GetPayload
-	follows     bool                     // the job uses no delta, so no neighbour should wait for it
-	stickBase   string                   // the imported version that is the base of the job's delta
+	knowsSize   bool                    // SetProgress provides Total and Done of transfer
+	stopAttempt context.CancelCauseFunc // nil before the first attempt
+	overCap     *link.OverDataCapError  // the download that has ended the attempt
+	exceededCap bool                    // an urgent download has gone beyond the data cap
+	retrying    bool                    // Retry is running
+	getsPayload bool                    // GetPayload is running
+	inSwarm     bool                    // GetPayload is downloading from the swarm
+	phases      []PhaseStart            // of the running GetPayload
+	follows     bool                    // the job uses no delta, so no neighbour should wait for it
+	stickBase   string                  // the imported version that is the base of the job's delta
 }
 
 // jobs has the running jobs, and what the agent's polls have shown about the link.
@@ -125,7 +125,7 @@ type Status struct {
 	// WaitsForLink and WaitsForMemory say why a running download stands still.
 	WaitsForLink, WaitsForMemory bool
 	// OverCap is the download that has ended the last attempt, because it does not fit into the data cap. It may be nil.
-	OverCap *link.OverAllowanceError
+	OverCap *link.OverDataCapError
 	// ExceededCap says that an urgent download has gone beyond the data cap.
 	ExceededCap bool
 }

@@ -152,6 +152,6 @@ func (f *Fetcher) withDeltaTimeout(ctx context.Context, size int64) (context.Con
 	if f.mustSpareLink() || f.cfg.Limits.Settings().Get(api.SettingAgentDeltas) == api.DeltasAlways {
 		return context.WithCancel(ctx)
 	}
-	speed := cmp.Or(f.cfg.Limits.Speed(), ratePerTurn).BytesPerSecond()
+	speed := cmp.Or(f.cfg.Limits.Speed(), ratePerDownload).BytesPerSecond()
 	return context.WithTimeoutCause(ctx, listPatience+time.Duration(float64(size)/speed*float64(time.Second)), errFastLink)
 }

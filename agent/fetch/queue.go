@@ -19,8 +19,8 @@ import (
 const (
 	// A file does not wait for one that is muchLarger times its size.
 	muchLarger = 8
-	// ratePerTurn is the speed that this machine needs for each download beside the first.
-	ratePerTurn api.Rate = 512_000
+	// ratePerDownload is the speed that this machine needs for each download beside the first.
+	ratePerDownload api.Rate = 512_000
 	// After each overdueTime, a waiting file accepts one more download beside it: package managers have timeouts.
 	overdueTime = 10 * time.Minute
 	// queueInterval is how often a waiting file checks the speed and the time.
@@ -93,7 +93,7 @@ func (q *queue) leave(w *waiter) {
 // admit starts as many waiting downloads as the speed of the link allows: the highest priority first, and then the smallest
 // file.
 func (q *queue) admit() {
-	turns := 1 + q.extra + int(q.speed()/ratePerTurn)
+	turns := 1 + q.extra + int(q.speed()/ratePerDownload)
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, w := range slices.Concat(q.running, q.waiting) {
@@ -131,9 +131,9 @@ const (
 	longRequest
 )
 
-// requestTurn returns a function that waits until a request may be sent to a node. Requests take turns because each additional
+// requestLimiter returns a function that waits until a request may be sent to a node. Requests take turns because each additional
 // connection would cost a TLS handshake.
-func (f *Fetcher) requestTurn(purpose meter.Purpose, length int64) contentstore.Turn {
+func (f *Fetcher) requestLimiter(purpose meter.Purpose, length int64) contentstore.Limiter {
 	return func(ctx context.Context) (func(), error) {
 		done, err := f.requests.wait(ctx, length, f.priorityFunc(purpose), func() bool { return false })
 		if err == nil && f.allNodesSilent() { // a request ahead of this one has found that out

@@ -43,13 +43,13 @@ func TestFileOfARepositoryIsBilledAndNeedsRoom(t *testing.T) {
 	defer origin.Close()
 
 	log, counts := hclog.NewNullLogger(), meter.New(nil, func(net.Addr) bool { return false })
-	allowance := link.Open(link.Config{
+	dataCap := link.Open(link.Config{
 		DataDir: t.TempDir(), Meter: counts, Logger: log, Router: func() lan.Router { return lan.Router{} },
 		Metered: func() (*bool, bool) { return nil, false }, RequestPoll: func() {},
 	})
-	allowance.Answered(allowance.Report(), &api.Allowance{Limit: 1e6, Left: 3 * size / 2, Share: 3 * size / 2})
-	allowance.Unanswered()
-	f := &Fetcher{cfg: Config{Meter: counts, Link: allowance}, log: log}
+	dataCap.Answered(dataCap.Report(), &api.Allowance{Limit: 1e6, Left: 3 * size / 2, Share: 3 * size / 2})
+	dataCap.Unanswered()
+	f := &Fetcher{cfg: Config{Meter: counts, Link: dataCap}, log: log}
 	job := f.Begin(api.Command{}, api.Transfer{}, log)
 	job.SetTerms(Terms{Priority: link.Normal, Packages: true, CountsBytes: true})
 	f.origins = &http.Client{Transport: swarm.New(swarm.Config{Meter: counts, Nodes: &nodes.Client{}, Limits: swarm.NewLimits(swarm.LimitsConfig{Logger: log})}).OriginTransport()}

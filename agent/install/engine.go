@@ -235,7 +235,7 @@ func (e *Engine) nextOrRollBack(job *Job, next Stage, err error) error {
 	if errors.Is(err, transaction.ErrDetached) {
 		return err
 	}
-	if errors.Is(err, errRestartAgain) {
+	if errors.Is(err, errRebootAgain) {
 		return e.enterStage(job, StageRebooting)
 	}
 	if err != nil {

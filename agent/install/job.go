@@ -269,14 +269,14 @@ type postponer interface {
 	postpone(job *Job, why error)
 }
 
-// revertRestarter is an installer whose rollback can need a reboot, even if the rollback has failed.
-type revertRestarter interface {
-	revertNeedsRestart(ctx context.Context, job *Job) bool
+// revertRebooter is an installer whose rollback can need a reboot, even if the rollback has failed.
+type revertRebooter interface {
+	revertNeedsReboot(ctx context.Context, job *Job) bool
 }
 
-// restartPreparer is an installer that configures the boot loader before the reboot of an install.
-type restartPreparer interface {
-	prepareRestart(ctx context.Context, job *Job) error
+// rebootPreparer is an installer that configures the boot loader before the reboot of an install.
+type rebootPreparer interface {
+	prepareReboot(ctx context.Context, job *Job) error
 }
 
 // returner is an installer whose rollback can continue after its reboot.

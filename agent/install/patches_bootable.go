@@ -41,7 +41,7 @@ func (p *patchInstaller) recordBootFiles(job *Job) error {
 	if r.Files == was {
 		return nil
 	}
-	return durable.WriteJSON(p.store.Path(job.New.Name, fileRestarts), r)
+	return durable.WriteJSON(p.store.Path(job.New.Name, fileReboots), r)
 }
 
 // workingSizes returns the sizes of the kernel and initramfs files with which the machine has booted.

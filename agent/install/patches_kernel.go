@@ -145,8 +145,8 @@ func (p *patchInstaller) rollbackRestart(ctx context.Context, job *Job) (Restart
 	return RestartSystem, nil
 }
 
-// revertNeedsRestart implements revertRestarter.
-func (p *patchInstaller) revertNeedsRestart(ctx context.Context, job *Job) bool {
+// revertNeedsReboot implements revertRestarter.
+func (p *patchInstaller) revertNeedsReboot(ctx context.Context, job *Job) bool {
 	if job.rolledBackInPart() || (job.Kept && job.Trial.Returns) {
 		return false
 	}

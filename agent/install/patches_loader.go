@@ -55,7 +55,7 @@ func (p *patchInstaller) recordLoaderChange(job *Job) error {
 	r, _ := p.readRebootRecord(job.New.Name) // an unreadable file is overwritten below
 	r.Loader.Set = job.New.Version
 	r.Loader.BootID, _ = p.host.BootID() // without a boot ID, a rollback keeps the new loader
-	return durable.WriteJSON(p.store.Path(job.New.Name, fileRestarts), r)
+	return durable.WriteJSON(p.store.Path(job.New.Name, fileReboots), r)
 }
 
 // mayHaveBootedLoader reports whether the machine may have booted with the boot loader that the job's patch set

@@ -98,7 +98,7 @@ func (p *patchInstaller) whyNotRestorable(ctx context.Context, job *Job) (string
 	}
 	dir := p.store.Path(job.New.Name, dirTryBack)
 	defer os.RemoveAll(dir) //nolint:errcheck // the next call removes it
-	work.Rehearsal = true
+	work.DryRun = true
 	work.File = filepath.Join(dir, before.FileName)
 	work.Dir = filepath.Join(dir, dirPatches)
 	if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o700), durable.WriteJSON(work.File, work.Set)); err != nil {

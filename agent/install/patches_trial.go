@@ -22,8 +22,8 @@ const (
 	fallbackPoll = time.Minute
 )
 
-// errRestartAgain means that the trial boot must be repeated, so the job returns to its reboot stage.
-var errRestartAgain = errors.New("the trial boot is repeated")
+// errRebootAgain means that the trial boot must be repeated, so the job returns to its reboot stage.
+var errRebootAgain = errors.New("the trial boot is repeated")
 
 // Trial is the state of a trial boot: GRUB starts a new kernel once, and falls back to the previous one unless the
 // agent confirms it.
@@ -86,9 +86,9 @@ func (p *patchInstaller) pinOldKernel(ctx context.Context, job *Job) error {
 	return p.planRemainingWork(ctx, job)
 }
 
-// prepareRestart implements restartPreparer. It checks the new kernel, and tells GRUB to try it once at the next
+// prepareReboot implements restartPreparer. It checks the new kernel, and tells GRUB to try it once at the next
 // boot, whoever causes that boot.
-func (p *patchInstaller) prepareRestart(ctx context.Context, job *Job) (err error) {
+func (p *patchInstaller) prepareReboot(ctx context.Context, job *Job) (err error) {
 	if job.Kept {
 		return p.checkOldKernel(ctx, job)
 	}
@@ -151,7 +151,7 @@ func (p *patchInstaller) verifyTrial(ctx context.Context, job *Job) error {
 		job.Trial.Started = false
 		job.Trial.Repeats++
 		job.Restart = RestartSystem
-		return errRestartAgain
+		return errRebootAgain
 	case job.Trial.Repeats > 0 && job.Restart != RestartSystem:
 		return job.failTrial("the trial boot of the kernel " + job.Trial.New + " was interrupted, and the machine has not rebooted for another")
 	case missed:
@@ -197,7 +197,7 @@ func (p *patchInstaller) forgetRejection(job *Job) {
 		return
 	}
 	r.Rejected = slices.DeleteFunc(r.Rejected, func(release string) bool { return release == running })
-	if err := durable.WriteJSON(p.store.Path(job.New.Name, fileRestarts), r); err != nil {
+	if err := durable.WriteJSON(p.store.Path(job.New.Name, fileReboots), r); err != nil {
 		job.Log.Warn("working kernel not recorded", telemetry.KeyError, err)
 	}
 }
@@ -322,5 +322,5 @@ func (p *patchInstaller) rejectKernel(ctx context.Context, job *Job) error {
 	})
 	set, _ := job.setAndOldVersions()
 	r.RejectedBy = set.Version
-	return durable.WriteJSON(p.store.Path(job.New.Name, fileRestarts), r)
+	return durable.WriteJSON(p.store.Path(job.New.Name, fileReboots), r)
 }

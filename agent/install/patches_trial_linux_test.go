@@ -214,10 +214,10 @@ func TestTrialKeepsTheRunningKernelIfTheReturnIsRefused(t *testing.T) {
 	b.requireBoots(t, "new", "old")
 
 	const record = `"rejected":`
-	require.Contains(t, read(t, b.e.Store.Path("app", fileRestarts)), record)
+	require.Contains(t, read(t, b.e.Store.Path("app", fileReboots)), record)
 	require.NoError(t, os.Remove(b.Path("inhibited")))
 	require.NoError(t, b.patch(t))
-	require.NotContains(t, read(t, b.e.Store.Path("app", fileRestarts)), record, "the kernel has worked in the retry")
+	require.NotContains(t, read(t, b.e.Store.Path("app", fileReboots)), record, "the kernel has worked in the retry")
 }
 
 func TestTrialOfAKernelThatCannotBeRemoved(t *testing.T) {

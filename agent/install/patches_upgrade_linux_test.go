@@ -151,8 +151,8 @@ func TestUpgradeInstallsWhatItHasRehearsed(t *testing.T) {
 	b.set(t, "root/etc/motd", "edited")
 	manager := b.e.Host.Machine.Manager()
 	proposal := &api.PatchSet{Upgrade: b.approved.Upgrade, Closed: true}
-	rehearsal := &patchset.Job{Set: proposal, Rehearsal: true, Binary: b.e.Host.Executable, File: b.Path("proposal"), Dir: b.Path("rehearsal")}
-	plan, err := manager.Prepare(t.Context(), rehearsal, io.Discard)
+	dryRun := &patchset.Job{Set: proposal, DryRun: true, Binary: b.e.Host.Executable, File: b.Path("proposal"), Dir: b.Path("rehearsal")}
+	plan, err := manager.Prepare(t.Context(), dryRun, io.Discard)
 	require.NoError(t, err)
 	found := plan.Result.Upgrade
 	require.Equal(t, len(b.approved.Packages), found.Install.Len())

@@ -85,7 +85,7 @@ func (e *Engine) revert(ctx context.Context, how installer, job *Job) error {
 	if err == nil {
 		e.restartAfterRevert(ctx, job)
 	}
-	if r, ok := how.(revertRestarter); ok && r.revertNeedsRestart(ctx, job) {
+	if r, ok := how.(revertRebooter); ok && r.revertNeedsReboot(ctx, job) {
 		job.Restart = RestartSystem
 		job.BootID, _ = e.Host.BootID() // errors are ignored here, because Engine.reboot reports them
 	} else if err != nil {
@@ -185,7 +185,7 @@ func (e *Engine) reboot(ctx context.Context, how installer, job *Job) error {
 		}
 	}
 	if job.BootID != boot && !returning { // record the boot ID now, so that if this reboot has to wait, one by somebody else counts too
-		if err := prepareRestart(ctx, how, job); err != nil {
+		if err := prepareReboot(ctx, how, job); err != nil {
 			return e.startRollback(job, err)
 		}
 		job.BootID = boot
@@ -201,7 +201,7 @@ func (e *Engine) reboot(ctx context.Context, how installer, job *Job) error {
 		return err
 	}
 	if job.resumed && job.Tries == 0 && !returning { // the machine may have changed during the wait
-		if err := prepareRestart(ctx, how, job); err != nil {
+		if err := prepareReboot(ctx, how, job); err != nil {
 			return e.startRollback(job, err)
 		}
 	}
@@ -242,9 +242,9 @@ type oldKernelChecker interface {
 	checkOldKernel(ctx context.Context, job *Job) error
 }
 
-func prepareRestart(ctx context.Context, how installer, job *Job) error {
-	if p, ok := how.(restartPreparer); ok {
-		return p.prepareRestart(context.WithoutCancel(ctx), job)
+func prepareReboot(ctx context.Context, how installer, job *Job) error {
+	if p, ok := how.(rebootPreparer); ok {
+		return p.prepareReboot(context.WithoutCancel(ctx), job)
 	}
 	return nil
 }

@@ -28,7 +28,7 @@ func (m *Machine) PendingKernel(ctx context.Context) string {
 	if !ok {
 		return ""
 	}
-	return *m.kernel.GetFor(m.PackagesChanged(), restartLife, func() *string { return new(manager.ReplacedKernel(ctx)) })
+	return *m.kernel.GetFor(m.PackagesChanged(), rebootAnswerLife, func() *string { return new(manager.ReplacedKernel(ctx)) })
 }
 
 // RunningKernel returns the release of the running kernel, or "" if it is not known.

@@ -23,7 +23,7 @@ type Machine struct {
 	managers   []Manager
 	own        *Machine              // reads the agent's own lists; nil if it keeps none
 	refreshing chan struct{}         // has an element during a refresh
-	restart    system.Cached[string] // why replaced packages need a reboot
+	reboot     system.Cached[string] // why replaced packages need a reboot
 	kernel     system.Cached[string] // how the package of the running kernel has changed
 	ownsKernel atomic.Bool           // the running kernel has been seen among the installed ones
 

@@ -304,7 +304,7 @@ func (p *Poller) poll(ctx context.Context) (time.Duration, error) {
 		close(p.polled)
 		p.cfg.OnFirstPoll()
 	})
-	p.takeAllowance(req, &resp)                                           // before the commands that it applies to
+	p.takeDataCap(req, &resp)                                             // before the commands that it applies to
 	if err := p.handleReply(ctx, req, &resp); install.IsUnwritable(err) { // the node repeats its reply
 		p.log.Warn("reply not stored: the disk is full or read-only", telemetry.KeyError, err)
 	} else if err != nil {

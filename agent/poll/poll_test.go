@@ -34,16 +34,16 @@ func TestEarlierNodeErasesNoAllowance(t *testing.T) {
 		Router: func() lan.Router { return lan.Router{} }, Metered: func() (*bool, bool) { return nil, false },
 	})
 	p, req := New(Config{Link: l}), &api.PollRequest{Link: l.Report()}
-	p.takeAllowance(req, &api.PollResponse{Allowance: &api.Allowance{Limit: 100, Share: 10}})
+	p.takeDataCap(req, &api.PollResponse{Allowance: &api.Allowance{Limit: 100, Share: 10}})
 	for range 2 {
-		p.takeAllowance(req, &api.PollResponse{})
+		p.takeDataCap(req, &api.PollResponse{})
 		require.False(t, l.Limited(), "that node would grant nothing")
 	}
 	l.Unanswered()
 	require.EqualValues(t, 10, l.Current().Share)
 
-	p.takeAllowance(req, &api.PollResponse{})
-	p.takeAllowance(req, &api.PollResponse{Repeat: "a1"})
+	p.takeDataCap(req, &api.PollResponse{})
+	p.takeDataCap(req, &api.PollResponse{Repeat: "a1"})
 	l.Unanswered()
 	require.False(t, l.Limited(), "the operator has removed the limit")
 }

@@ -12,9 +12,9 @@ import (
 	"redflag/internal/wire/protocol"
 )
 
-// takeAllowance passes on what a reply says about the site's allowance. Nodes up to 1fa3513 know neither
+// takeDataCap passes on what a reply says about the site's allowance. Nodes up to 1fa3513 know neither
 // allowances nor short polls, so their replies cannot say that there is no allowance.
-func (p *Poller) takeAllowance(req *api.PollRequest, resp *api.PollResponse) {
+func (p *Poller) takeDataCap(req *api.PollRequest, resp *api.PollResponse) {
 	if protocol.Of(resp.Protocol, resp.Allowance != nil || resp.Repeat != "") < protocol.Terms {
 		p.cfg.Link.AnsweredByEarlier()
 		return

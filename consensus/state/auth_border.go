@@ -140,7 +140,7 @@ func (b border) revokeToken(id string) *api.Error {
 }
 
 func (b border) accept(_ string, req api.AcceptRequest) *api.Error {
-	if _, err := NewAcceptance(req, api.Operator{Scope: b.scope}); err != nil {
+	if _, err := NewException(req, api.Operator{Scope: b.scope}); err != nil {
 		return refusal(err)
 	}
 	for _, id := range req.Selector.Agents {
@@ -151,9 +151,9 @@ func (b border) accept(_ string, req api.AcceptRequest) *api.Error {
 	return nil
 }
 
-func (b border) withdrawAcceptance(id string) *api.Error {
+func (b border) withdrawException(id string) *api.Error {
 	var all []api.Acceptance
-	b.get(keyAcceptances, &all)
+	b.get(keyExceptions, &all)
 	for _, a := range all {
 		if strconv.Itoa(a.ID) == id && b.index.owned(a.Selector, b.scope) {
 			return nil

@@ -109,8 +109,8 @@ func NewAdmission(agentID string, req api.AdmitRequest) AdmitAgent {
 	return AdmitAgent{api.Agent{ID: agentID, Region: req.Region, Labels: req.Labels, KeyID: req.KeyID, Machine: req.Machine}}
 }
 
-// NewAcceptance returns the acceptance that an operator has requested, narrowed to the operator's scope.
-func NewAcceptance(req api.AcceptRequest, by api.Operator) (Accept, error) {
+// NewException returns the acceptance that an operator has requested, narrowed to the operator's scope.
+func NewException(req api.AcceptRequest, by api.Operator) (Accept, error) {
 	var err error
 	req.Selector, err = req.Selector.Within(by.Scope)
 	return Accept{Request: req, By: by.ID}, err

@@ -67,13 +67,13 @@ var requests = []request{
 	operators("POST /v1/events/{id}/acknowledge", handlesEvent(false)).withScope(levelScopes),
 	operators("POST /v1/events/{id}/resolve", handlesEvent(true)).withScope(levelScopes),
 	operators("POST /v1/acceptances", derive(func(r requested[api.AcceptRequest], _ Accept) (Accept, bool) {
-		want, err := NewAcceptance(r.body, r.by)
+		want, err := NewException(r.body, r.by)
 		return want, err == nil
 	})).within(byBody(border.accept)),
-	operators("DELETE /v1/acceptances/{id}", derive(func(r requested[none], _ WithdrawAcceptance) (WithdrawAcceptance, bool) {
+	operators("DELETE /v1/acceptances/{id}", derive(func(r requested[none], _ WithdrawException) (WithdrawException, bool) {
 		id, err := strconv.Atoi(r.id)
-		return WithdrawAcceptance{id, r.by.ID}, err == nil
-	})).within(byID(border.withdrawAcceptance)),
+		return WithdrawException{id, r.by.ID}, err == nil
+	})).within(byID(border.withdrawException)),
 	operators("POST /v1/patchsets/days/{id}/seen", derive(func(r requested[api.SeenLateRequest], _ SeeLate) (SeeLate, bool) {
 		return SeeLate{Rollout: r.id, Agents: r.body.Agents}, true
 	})),

@@ -91,8 +91,8 @@ const (
 	TypeRecordBackup  EntryType = 131
 	TypeAdmitAgent    EntryType = 132
 
-	TypeAccept             EntryType = 140
-	TypeWithdrawAcceptance EntryType = 141
+	TypeAccept            EntryType = 140
+	TypeWithdrawException EntryType = 141
 
 	TypePutProvider    EntryType = 150
 	TypeRemoveProvider EntryType = 151
@@ -174,8 +174,8 @@ var bodies = map[EntryType]func([]byte) (body, error){
 	TypeRecordBackup:  decodeAs[RecordBackup],
 	TypeAdmitAgent:    decodeAs[AdmitAgent],
 
-	TypeAccept:             decodeAs[Accept],
-	TypeWithdrawAcceptance: decodeAs[WithdrawAcceptance],
+	TypeAccept:            decodeAs[Accept],
+	TypeWithdrawException: decodeAs[WithdrawException],
 
 	TypePutProvider:    decodeAs[PutProvider],
 	TypeRemoveProvider: decodeAs[RemoveProvider],

@@ -10,13 +10,13 @@ import (
 
 const (
 	day = 24 * time.Hour
-	// longestAcceptance makes somebody look at each acceptance once a year.
-	longestAcceptance = 366 * day
-	// acceptanceKept is how long an acceptance stays after its end: as long as reports reach back.
-	acceptanceKept = 400 * day
+	// longestException makes somebody look at each acceptance once a year.
+	longestException = 366 * day
+	// exceptionKept is how long an acceptance stays after its end: as long as reports reach back.
+	exceptionKept = 400 * day
 	// All acceptances are in one row, and in one response.
-	maxAcceptances    = 400
-	maxAcceptanceSize = 2000 // bytes
+	maxExceptions    = 400
+	maxExceptionSize = 2000 // bytes
 )
 
 // Accept records an api.Acceptance.
@@ -40,24 +40,24 @@ func (e Accept) accept(t *tx) *api.Error {
 	if err := e.Request.Validate(); err != nil {
 		return api.Errorf(api.CodeInvalid, "%v", err)
 	}
-	if encoded, err := marshal(e); err != nil || len(encoded) > maxAcceptanceSize {
-		return api.Errorf(api.CodeInvalid, "the exception is longer than %d bytes", maxAcceptanceSize).WithHint("select the machines by a label")
+	if encoded, err := marshal(e); err != nil || len(encoded) > maxExceptionSize {
+		return api.Errorf(api.CodeInvalid, "the exception is longer than %d bytes", maxExceptionSize).WithHint("select the machines by a label")
 	}
 	if err := e.checkEnd(t.now); err != nil {
 		return err
 	}
 	var all []api.Acceptance
-	t.get(keyAcceptances, &all)
+	t.get(keyExceptions, &all)
 	next := api.Acceptance{AcceptRequest: e.Request, ID: 1, By: e.By, From: t.now.Truncate(time.Second)}
 	if len(all) > 0 {
 		next.ID = all[len(all)-1].ID + 1
 	}
-	all = slices.DeleteFunc(all, func(a api.Acceptance) bool { return a.EndedAt(t.now) && t.now.Sub(a.Until) > acceptanceKept })
-	if len(all) >= maxAcceptances {
-		return api.Errorf(api.CodeConflict, "the cluster has %d exceptions, which it keeps for reports", maxAcceptances).
+	all = slices.DeleteFunc(all, func(a api.Acceptance) bool { return a.EndedAt(t.now) && t.now.Sub(a.Until) > exceptionKept })
+	if len(all) >= maxExceptions {
+		return api.Errorf(api.CodeConflict, "the cluster has %d exceptions, which it keeps for reports", maxExceptions).
 			WithHint("each is removed 400 days after its end; accept several packages and machines at a time")
 	}
-	t.put(keyAcceptances, append(all, next))
+	t.put(keyExceptions, append(all, next))
 	if next.Exclude {
 		t.putExclusions(append(slices.Clone(t.machine.index.exclusions.InForce), next))
 	}
@@ -67,7 +67,7 @@ func (e Accept) accept(t *tx) *api.Error {
 func (e Accept) checkEnd(now time.Time) *api.Error {
 	left := e.Request.Until.Sub(now)
 	switch {
-	case !e.Request.Exclude && (left <= 0 || left > longestAcceptance):
+	case !e.Request.Exclude && (left <= 0 || left > longestException):
 		return api.Errorf(api.CodeInvalid, "an exception must end in the future, and within a year").WithHint("choose another date with --until")
 	case left <= 0 && !e.Request.Until.IsZero():
 		return api.Errorf(api.CodeInvalid, "an exclusion must end in the future").WithHint("choose another date, or leave out --until")
@@ -75,32 +75,32 @@ func (e Accept) checkEnd(now time.Time) *api.Error {
 	return nil
 }
 
-// WithdrawAcceptance ends an acceptance now.
-type WithdrawAcceptance struct {
+// WithdrawException ends an acceptance now.
+type WithdrawException struct {
 	ID int    `cbor:"1,keyasint"`
 	By string `cbor:"2,keyasint"`
 }
 
-func (WithdrawAcceptance) entryType() EntryType { return TypeWithdrawAcceptance }
+func (WithdrawException) entryType() EntryType { return TypeWithdrawException }
 
-func (e WithdrawAcceptance) apply(t *tx) []*api.Error {
+func (e WithdrawException) apply(t *tx) []*api.Error {
 	var all []api.Acceptance
-	t.get(keyAcceptances, &all)
+	t.get(keyExceptions, &all)
 	i := slices.IndexFunc(all, func(a api.Acceptance) bool { return a.ID == e.ID })
 	if i < 0 {
 		return single(api.Errorf(api.CodeNotFound, "there is no exception %d", e.ID).WithHint("list them: redflag patches accept"))
 	}
 	if !all[i].EndedAt(t.now) {
 		all[i].Until, all[i].WithdrawnBy = t.now.Truncate(time.Second), e.By
-		t.put(keyAcceptances, all)
+		t.put(keyExceptions, all)
 		t.endExclusions(func(a api.Acceptance) bool { return a.ID == e.ID })
 	}
 	return single(nil)
 }
 
-// Acceptances returns all acceptances, also those that have ended, oldest first.
-func (m *Machine) Acceptances() []api.Acceptance {
+// Exceptions returns all acceptances, also those that have ended, oldest first.
+func (m *Machine) Exceptions() []api.Acceptance {
 	all := []api.Acceptance{}
-	m.read(keyAcceptances, &all)
+	m.read(keyExceptions, &all)
 	return all
 }

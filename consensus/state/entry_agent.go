@@ -85,7 +85,7 @@ func (e EnrolAgent) enrol(t *tx) *api.Error {
 	}
 	a := e.Agent
 	a.Labels = labels
-	if err := t.takeSeat(api.TokenAgent, e.TokenID, e.TokenSecretHash); err != nil {
+	if err := t.spendUse(api.TokenAgent, e.TokenID, e.TokenSecretHash); err != nil {
 		return err
 	}
 	t.addAgent(&a, e.TokenID)
@@ -107,7 +107,7 @@ func (e EnrolAgent) enrolAgain(t *tx, have *agentRow) *api.Error {
 		return api.Errorf(api.CodeDenied, "agent %s was revoked with this key", e.Agent.ID).
 			WithHint("remove its data directory, and enrol it with a new key")
 	}
-	if err := t.takeSeat(api.TokenAgent, e.TokenID, e.TokenSecretHash); err != nil {
+	if err := t.spendUse(api.TokenAgent, e.TokenID, e.TokenSecretHash); err != nil {
 		return err
 	}
 	t.replaceAgent(have, &e.Agent)

@@ -35,7 +35,7 @@ func (e EnrolAgent) replace(t *tx, token *api.Token, labels map[string]string) *
 	if err := checkLabels(labels); err != nil {
 		return refusal(err)
 	}
-	if err := t.takeSeat(api.TokenAgent, e.TokenID, e.TokenSecretHash); err != nil {
+	if err := t.spendUse(api.TokenAgent, e.TokenID, e.TokenSecretHash); err != nil {
 		return err
 	}
 	t.revokeAgent(&row, t.now.Add(maxCertificateLife))

@@ -146,7 +146,7 @@ var levels = map[EntryType]int{
 	TypeAnnounceChange: LevelEvidence, TypeEndSoak: LevelEvidence, TypeSetSilent: LevelEvidence, TypeReplaceCommand: LevelEvidence,
 	TypeMakeWay: levelCorrections, TypeExtendOperator: levelExtensions,
 	TypeRecordRestore: levelRestores, TypeRecordBackup: levelRestores, TypeAdmitAgent: levelRestores,
-	TypeAccept: LevelCaveats, TypeWithdrawAcceptance: LevelCaveats,
+	TypeAccept: LevelCaveats, TypeWithdrawException: LevelCaveats,
 	TypePutProvider: LevelAccess, TypeRemoveProvider: LevelAccess, TypeWitnessKeys: LevelAccess, TypeSignIn: LevelAccess, TypeSignOut: LevelAccess,
 	TypeDescribeSet: LevelBlocks, TypeNoteLate: LevelBlocks, TypeSeeLate: LevelBlocks,
 	TypeReportPolicy: levelPolicies, TypePausePolicy: levelWholePolicies, TypeRemovePolicy: levelWholePolicies,

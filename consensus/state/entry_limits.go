@@ -20,7 +20,7 @@ const (
 	maxSetPackages = 20_000
 	maxSetIndexes  = 256
 
-	maxSeats     = 100_000
+	maxTokenUses = 100_000
 	minTokenLife = time.Minute
 	maxTokenLife = 366 * 24 * time.Hour
 
@@ -55,7 +55,7 @@ func checkLabels(labels map[string]string) error {
 }
 
 func checkToken(r *api.CreateTokenRequest) error {
-	if ttl := time.Duration(r.TTL); r.Seats < 1 || r.Seats > maxSeats || ttl < minTokenLife || ttl > maxTokenLife {
+	if ttl := time.Duration(r.TTL); r.Seats < 1 || r.Seats > maxTokenUses || ttl < minTokenLife || ttl > maxTokenLife {
 		return outOfRange("the number of uses or the lifetime of the token")
 	}
 	return r.Validate()

@@ -39,7 +39,7 @@ func TestLimits(t *testing.T) {
 		"id":     func(extra int) error { return checkID("x", strings.Repeat("x", maxID+extra)) },
 		"labels": func(extra int) error { return checkLabels(labels(maxLabels + extra)) },
 		"label":  func(extra int) error { return checkLabels(map[string]string{"k": strings.Repeat("x", maxID+extra)}) },
-		"seats":  func(extra int) error { return token(maxSeats+extra, time.Hour) },
+		"seats":  func(extra int) error { return token(maxTokenUses+extra, time.Hour) },
 		"life":   func(extra int) error { return token(1, maxTokenLife+time.Duration(extra)) },
 		"waves": func(extra int) error {
 			return rollout(func(r *api.CreateRolloutRequest) { r.Plan.Waves = waves(maxWaves + extra) })

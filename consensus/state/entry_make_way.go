@@ -28,7 +28,7 @@ type way int
 const (
 	noWay way = iota
 	pullNeighbour
-	yieldPlace
+	giveUpPlace
 )
 
 func (e MakeWay) apply(t *tx) []*api.Error {
@@ -43,7 +43,7 @@ func (e MakeWay) apply(t *tx) []*api.Error {
 	if chosen == pullNeighbour {
 		t.releaseEarly(a, p, x.ordinals[e.Neighbour])
 	} else {
-		t.yield(a, p, x.ordinals[e.AgentID])
+		t.displace(a, p, x.ordinals[e.AgentID])
 	}
 	return single(nil)
 }
@@ -77,7 +77,7 @@ func (e MakeWay) choose(x *index, r pebble.Reader) (way, error) {
 		return pullNeighbour, nil
 	case released(neighbour) && !a.offline.Contains(neighbour): // its repair is under way
 		return noWay, nil
-	case !a.mayYield(agent):
+	case !a.mayLeaveWave(agent):
 		return noWay, nil
 	}
 	var row executionRow
@@ -85,29 +85,29 @@ func (e MakeWay) choose(x *index, r pebble.Reader) (way, error) {
 	if err != nil || row.bad() { // this rollout has failed there, so a person decides
 		return noWay, err
 	}
-	return yieldPlace, nil
+	return giveUpPlace, nil
 }
 
-// mayYield reports whether an agent was drawn for the open wave, has changed nothing, and can be replaced.
-func (a *activeRollout) mayYield(ordinal uint32) bool {
+// mayLeaveWave reports whether an agent was drawn for the open wave, has changed nothing, and can be replaced.
+func (a *activeRollout) mayLeaveWave(ordinal uint32) bool {
 	drawn := !a.named() && a.current.Contains(ordinal) && !slices.Contains(a.standIns, ordinal)
 	untouched := !a.begun.Contains(ordinal) && !a.offline.Contains(ordinal)
 	return drawn && untouched && !roaring.AndNot(a.waiting, a.offline).IsEmpty()
 }
 
-// yield takes an agent out of the open wave until a later one opens, and draws another if that leaves a vacancy.
-func (t *tx) yield(a *activeRollout, p *progressRow, ordinal uint32) {
+// displace takes an agent out of the open wave until a later one opens, and draws another if that leaves a vacancy.
+func (t *tx) displace(a *activeRollout, p *progressRow, ordinal uint32) {
 	a.current.Remove(ordinal)
-	a.yielded.Add(ordinal)
-	p.Yielded = a.yielded.ToArray()
+	a.displaced.Add(ordinal)
+	p.Yielded = a.displaced.ToArray()
 	p.Size--
 	t.putBitmap(idKey(keyWave, a.row.ID), a.current)
 	t.replaceOffline(a, p)
 }
 
-// yieldRepaired takes the agents out of the open wave that have joined it for a repair which they no longer need.
+// displaceRepaired takes the agents out of the open wave that have joined it for a repair which they no longer need.
 // Otherwise a working machine would try the version before the canaries.
-func (t *tx) yieldRepaired(a *activeRollout) {
+func (t *tx) displaceRepaired(a *activeRollout) {
 	if a.current == nil {
 		return
 	}
@@ -120,23 +120,23 @@ func (t *tx) yieldRepaired(a *activeRollout) {
 		if a.offline.Contains(ordinal) {
 			t.countAgain(a, p, ordinal)
 		}
-		t.yield(a, p, ordinal)
+		t.displace(a, p, ordinal)
 	}
 }
 
-// admitYielded lets the agents that have yielded follow with the wave that opens. A named wave admits only its own
+// rejoinDisplaced lets the agents that have yielded follow with the wave that opens. A named wave admits only its own
 // agents, and waits for their results.
-func (a *activeRollout) admitYielded(p *progressRow) {
+func (a *activeRollout) rejoinDisplaced(p *progressRow) {
 	named := a.current != nil && a.named()
 	for _, ordinal := range p.Yielded {
 		if named && slices.Contains(p.Early, ordinal) {
 			continue
 		}
-		a.yielded.Remove(ordinal)
+		a.displaced.Remove(ordinal)
 		if named && a.unfinished(ordinal) {
 			a.current.Add(ordinal)
 			p.Size++
 		}
 	}
-	p.Yielded = a.yielded.ToArray()
+	p.Yielded = a.displaced.ToArray()
 }

@@ -78,7 +78,7 @@ func (e PutNode) admit(t *tx) *api.Error {
 	if first {
 		return nil
 	}
-	return t.takeSeat(api.TokenNode, e.TokenID, e.TokenSecretHash)
+	return t.spendUse(api.TokenNode, e.TokenID, e.TokenSecretHash)
 }
 
 func (e PutNode) validate() *api.Error {

@@ -36,7 +36,7 @@ func (e SetOffline) set(t *tx) *api.Error {
 		return nil //nolint:nilerr // Apply returns it
 	}
 	if t.uses(LevelEvidence) {
-		offline.AndNot(roaring.Or(a.begun, a.yielded))
+		offline.AndNot(roaring.Or(a.begun, a.displaced))
 	}
 	released := a.unfinishedSet()
 	counted := a.working()
@@ -229,12 +229,12 @@ func (m *Machine) Missing(online ...[]byte) ([]SetOffline, error) {
 		released := a.unfinishedSet()
 		offline := roaring.AndNot(roaring.Or(released, a.waiting), here)
 		if m.Level() >= LevelEvidence {
-			offline.AndNot(roaring.Or(a.begun, a.yielded))
+			offline.AndNot(roaring.Or(a.begun, a.displaced))
 		}
 		left := !roaring.AndNot(roaring.And(released, offline), a.offline).IsEmpty()
 		// A waiting agent that is back can take the place of one that is not.
 		draws := a.wave < len(a.waves) && (!a.named() || m.index.takesStandIns(a))
-		stuck := draws && roaring.AndNot(released, roaring.Or(a.offline, a.yielded)).IsEmpty()
+		stuck := draws && roaring.AndNot(released, roaring.Or(a.offline, a.displaced)).IsEmpty()
 		back := stuck && !roaring.AndNot(roaring.And(a.waiting, a.offline), offline).IsEmpty()
 		if !left && !back {
 			continue

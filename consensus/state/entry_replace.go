@@ -77,7 +77,7 @@ func (r *rolloutRow) hasVersions() bool {
 
 // reaches reports whether an agent has its command of a rollout, or may get it.
 func (x *index) reaches(a *activeRollout, ordinal uint32) bool {
-	released := a.unfinished(ordinal) && !a.waiting.Contains(ordinal) && !a.yielded.Contains(ordinal)
+	released := a.unfinished(ordinal) && !a.waiting.Contains(ordinal) && !a.displaced.Contains(ordinal)
 	wanted := a.state == api.RolloutRunning && !a.cancelRequested(ordinal) && !x.isUndone(a, ordinal)
 	return released && wanted
 }

@@ -49,8 +49,8 @@ func (e EndSoak) end(t *tx) *api.Error {
 
 // hasOtherProblem reports whether the command has failed its soak, for a reason that a newer one would replace.
 func (c *command) hasOtherProblem(newer string) bool {
-	unwell := c.row != nil && !c.superseded() && c.row.Evidence.Concern == api.ConcernUnwell
-	return unwell && newer != "" && truncate(newer, maxProblem) != c.row.Evidence.Problem
+	unhealthy := c.row != nil && !c.superseded() && c.row.Evidence.Concern == api.ConcernUnwell
+	return unhealthy && newer != "" && truncate(newer, maxProblem) != c.row.Evidence.Problem
 }
 
 // replaceProblem changes only the words about a failed soak, also in the blocks that quote them.

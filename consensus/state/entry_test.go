@@ -128,7 +128,7 @@ func samplesOfLevel10() []body {
 		AdmitAgent{api.Agent{ID: "a9", Region: "eu", Labels: map[string]string{"site": "berlin"}, KeyID: hexDigest("a9"), Machine: "m"}},
 		PutTrust{EarlierRoots: []Metadata{{2, []byte("root 2")}}, Root: &Metadata{3, []byte("root 3")}},
 		Accept{api.AcceptRequest{Packages: []string{"linux-*"}, Selector: api.Selector{All: true}, Reason: "a driver", Until: epoch.Add(day)}, "bob"},
-		WithdrawAcceptance{1, "bob"},
+		WithdrawException{1, "bob"},
 	}
 }
 

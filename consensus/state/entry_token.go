@@ -143,8 +143,8 @@ func invalidToken() *api.Error {
 		WithHint("redflag token create makes one")
 }
 
-// takeSeat uses one seat of a token.
-func (t *tx) takeSeat(kind api.TokenKind, id string, secretHash []byte) *api.Error {
+// spendUse uses one seat of a token.
+func (t *tx) spendUse(kind api.TokenKind, id string, secretHash []byte) *api.Error {
 	row, err := t.token(kind, id, secretHash)
 	if err != nil {
 		return err

@@ -27,7 +27,7 @@ type Course struct {
 
 	// Released have not finished their commands. Sent are those of them that have got them, and Restarting those that
 	// only have their restart left.
-	Released, Sent, Restarting *roaring.Bitmap
+	Released, Sent, Rebooting *roaring.Bitmap
 	// Retries has the earliest time of the next try, for the first of those that wait for one.
 	Retries map[uint32]time.Time
 	// Refills is that of the open wave, and Later are the waves after it.
@@ -53,7 +53,7 @@ func (m *Machine) courseLocked(a *activeRollout) Course {
 	r := &a.row
 	c := Course{
 		ID: r.ID, Kind: r.Kind, Artifact: r.Artifact, Version: r.Version, Undoes: r.Undoes, Plan: *r.datedPlan(),
-		Released: roaring.And(a.unfinishedSet(), m.index.all), Sent: a.open.Clone(), Restarting: a.halfway.Clone(),
+		Released: roaring.And(a.unfinishedSet(), m.index.all), Sent: a.open.Clone(), Rebooting: a.halfway.Clone(),
 	}
 	c.Retries = map[uint32]time.Time{}
 	for it := a.retries.Iterator(); it.HasNext() && len(c.Retries) < maxRowsRead; {

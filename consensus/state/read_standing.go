@@ -7,8 +7,8 @@ import (
 	"redflag/internal/wire/waits"
 )
 
-// Standing says whether a command may begin its change.
-type Standing struct {
+// Clearance says whether a command may begin its change.
+type Clearance struct {
 	// Over means that the command has finished, or is not known.
 	Over bool
 	// The verdict is in NoTurn if the agent lacks only its turn, and otherwise in Stopped.
@@ -21,7 +21,7 @@ type Standing struct {
 
 // Answer returns the announcement to replicate, if any, for a command that waits or has announced change. It
 // also returns why the command must not begin. A command that asks in vain is recorded as ready, once.
-func (s Standing) Answer(change *api.Change) (replicate *api.Change, reason api.Wait) {
+func (s Clearance) Answer(change *api.Change) (replicate *api.Change, reason api.Wait) {
 	if change != nil && !change.Asks {
 		return change, reason
 	}
@@ -42,31 +42,31 @@ func (s Standing) Answer(change *api.Change) (replicate *api.Change, reason api.
 	return &api.Change{Phase: api.PhaseWaiting, Asks: true}, reason
 }
 
-// StandingOf returns the standing of a command of an agent in a site.
-func (m *Machine) StandingOf(commandID string, site Site) Standing {
+// ClearanceOf returns the standing of a command of an agent in a site.
+func (m *Machine) ClearanceOf(commandID string, site Site) Clearance {
 	rolloutID, agentID, try, _ := api.SplitTryID(commandID)
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if m.closed {
-		return Standing{}
+		return Clearance{}
 	}
 	a := m.index.byID[rolloutID]
 	ordinal, known := m.index.ordinals[agentID]
 	if a == nil || !known {
-		return Standing{Over: true}
+		return Clearance{Over: true}
 	}
 	row := &executionRow{}
 	if try > 1 || !a.pending.Contains(ordinal) { // a pending command has no row, and to find that out takes longest
 		c, err := m.index.command(m.db, rolloutID, agentID, try)
 		m.fail(err)
 		if c == nil || c.state().Terminal() {
-			return Standing{Over: err == nil}
+			return Clearance{Over: err == nil}
 		}
 		row = cmp.Or(c.row, row)
 	}
 	machine := m.candidateLocked(a, ordinal)
 	machine.site = &site
-	s := Standing{Ready: row.Evidence.Ready, Ends: machine.losesCommand(row)}
+	s := Clearance{Ready: row.Evidence.Ready, Ends: machine.losesCommand(row)}
 	if why := m.index.verdict(machine); why.Code == waits.Turn || why.Code == waits.Broken {
 		s.NoTurn = why
 	} else {

@@ -61,9 +61,9 @@ func (e RevokeOperator) inEffect(m *Machine) bool {
 	return m.readLocked(idKey(keyOperator, e.ID), &row) && !row.RevokedAt.IsZero() && !row.TakenOver
 }
 
-func (e WithdrawAcceptance) inEffect(m *Machine) bool {
+func (e WithdrawException) inEffect(m *Machine) bool {
 	var all []api.Acceptance
-	m.readLocked(keyAcceptances, &all)
+	m.readLocked(keyExceptions, &all)
 	return slices.ContainsFunc(all, func(a api.Acceptance) bool { return a.ID == e.ID && a.WithdrawnBy != "" })
 }
 

@@ -80,8 +80,8 @@ func (t *tx) expireRollout(a *activeRollout) {
 	if t.uses(LevelEvidence) && row.Kind.ChangesMachine() && a.isFull(p) {
 		t.endReplaced(a)
 	}
-	if !a.yielded.IsEmpty() {
-		t.endUnproven(a, roaring.And(roaring.AndNot(a.yielded, a.begun), a.unfinishedSet()))
+	if !a.displaced.IsEmpty() {
+		t.endUnproven(a, roaring.And(roaring.AndNot(a.displaced, a.begun), a.unfinishedSet()))
 	}
 	for _, ordinal := range roaring.And(a.lost, a.retries).ToArray() { // so that they do not count twice
 		t.expirePosition(position{rollout: row.ID, ordinal: ordinal})

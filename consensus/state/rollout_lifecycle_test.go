@@ -49,8 +49,8 @@ func (r *rig) reopened() {
 		require.Equal(r, want.cancels.ToArray(), got.cancels.ToArray(), "cancels of %s", want.row.ID)
 		require.Equal(r, want.refused.ToArray(), got.refused.ToArray(), "refused of %s", want.row.ID)
 		require.Equal(r, want.offline.ToArray(), got.offline.ToArray(), "offline of %s", want.row.ID)
-		require.Equal(r, fmt.Sprint(want.current, want.begun, want.paused, want.soaking, want.lost, want.silent, want.turns, want.early, want.yielded, want.standIns),
-			fmt.Sprint(got.current, got.begun, got.paused, got.soaking, got.lost, got.silent, got.turns, got.early, got.yielded, got.standIns), "evidence of %s", want.row.ID)
+		require.Equal(r, fmt.Sprint(want.current, want.begun, want.paused, want.soaking, want.lost, want.silent, want.turns, want.early, want.displaced, want.standIns),
+			fmt.Sprint(got.current, got.begun, got.paused, got.soaking, got.lost, got.silent, got.turns, got.early, got.displaced, got.standIns), "evidence of %s", want.row.ID)
 	}
 	require.Equal(r, r.Machine.index.clusterSettings(), x.clusterSettings())
 	require.Equal(r, r.Machine.index.agents, x.agents)

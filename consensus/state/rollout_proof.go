@@ -109,7 +109,7 @@ func (a *activeRollout) discount(p *progressRow) {
 // command without a change.
 func (a *activeRollout) unproven(p *progressRow) bool {
 	left := p.Size == 0 && a.current != nil && !a.current.IsEmpty()
-	needsProof := !a.waiting.IsEmpty() || !a.yielded.IsEmpty() || a.succeeded.IsEmpty()
+	needsProof := !a.waiting.IsEmpty() || !a.displaced.IsEmpty() || a.succeeded.IsEmpty()
 	return a.row.Stops && left && needsProof && p.Accepted != p.Wave
 }
 

@@ -89,7 +89,7 @@ func (t *tx) seekFirstProof(a *activeRollout, p *progressRow) bool {
 	if len(p.Proved) > 0 {
 		return false
 	}
-	if !a.yielded.IsEmpty() {
+	if !a.displaced.IsEmpty() {
 		t.halt(a, p, haltRow{Cause: haltUntried, Wave: p.Wave})
 		return true
 	}

@@ -29,7 +29,7 @@ func shopAt(t *testing.T, level, n int, plan api.Plan) (r *rig, ids []string) {
 // noTurn returns why a command cannot take the turn of the site berlin.
 func (r *rig) noTurn(commandID string) string {
 	r.reopened()
-	return r.StandingOf(commandID, Site{Name: "berlin"}).NoTurn.Reason
+	return r.ClearanceOf(commandID, Site{Name: "berlin"}).NoTurn.Reason
 }
 
 func begins(commandID string) AnnounceChange {
@@ -94,7 +94,7 @@ func TestTroubleStopsTheSite(t *testing.T) {
 		r.must(begins(ids[0]))
 		cause(r, ids[0])
 		require.Contains(t, r.noTurn(ids[1]), agentName(0)+" of site berlin "+trouble)
-		require.Equal(t, waits.Broken, r.StandingOf(ids[1], Site{Name: "berlin"}).NoTurn.Code)
+		require.Equal(t, waits.Broken, r.ClearanceOf(ids[1], Site{Name: "berlin"}).NoTurn.Code)
 		r.must(ChangeRollout{ID: "r1", Action: api.RolloutResume})
 		require.Empty(t, r.noTurn(ids[1]), "the operator goes on without it")
 	}
@@ -114,9 +114,9 @@ func TestDownMachineStopsItsSiteAtANewAddress(t *testing.T) {
 	r.must(begins(ids[0]))
 	r.reports(ids[0], api.StateRolledBack, api.ErrorHealth)
 	moved := Site{Name: "198.51.100.7", Machines: []string{agentName(0), agentName(1)}}
-	require.Contains(t, r.StandingOf(ids[1], moved).NoTurn.Reason, agentName(0)+" of site 198.51.100.7 has failed")
-	require.Empty(t, r.StandingOf(ids[1], Site{Name: moved.Name, Machines: moved.Machines[1:]}).NoTurn)
-	require.Equal(t, "its site is not known yet", r.StandingOf(ids[1], Site{}).NoTurn.Reason)
+	require.Contains(t, r.ClearanceOf(ids[1], moved).NoTurn.Reason, agentName(0)+" of site 198.51.100.7 has failed")
+	require.Empty(t, r.ClearanceOf(ids[1], Site{Name: moved.Name, Machines: moved.Machines[1:]}).NoTurn)
+	require.Equal(t, "its site is not known yet", r.ClearanceOf(ids[1], Site{}).NoTurn.Reason)
 }
 
 func TestNoClaimFreesAMachineFromTheSiteOfItsLabel(t *testing.T) {
@@ -154,9 +154,9 @@ func TestPauseStopsCommandsThatHaveNotBegun(t *testing.T) {
 	r, ids := shop(t, 2, api.Plan{})
 	r.must(waitsAgain(ids[0]), ChangeRollout{ID: "r1", Action: api.RolloutPause})
 	asks := &api.Change{Phase: api.PhaseInstalling, Asks: true}
-	replicate, reason := r.StandingOf(ids[0], Site{}).Answer(asks)
+	replicate, reason := r.ClearanceOf(ids[0], Site{}).Answer(asks)
 	require.Equal(t, []any{(*api.Change)(nil), "the rollout is paused"}, []any{replicate, reason.Reason})
-	replicate, reason = r.StandingOf(ids[1], Site{}).Answer(asks)
+	replicate, reason = r.ClearanceOf(ids[1], Site{}).Answer(asks)
 	require.Equal(t, []any{&api.Change{Phase: api.PhaseWaiting, Asks: true}, "the rollout is paused"}, []any{replicate, reason.Reason})
 }
 
@@ -205,7 +205,7 @@ func TestReadyCanaryHasMoreThanItsRestartLeft(t *testing.T) {
 	r := held(t, 4)
 	r.must(planned(version("r1", "1.0.0"), api.Plan{Waves: []api.Wave{{Agents: 1}}, FetchAhead: true}))
 	waiting := waitsAgain(r.downloads(r.due(4)[0]))
-	restarts := func() bool { return !r.courseLocked(r.Machine.index.byID["r1"]).Restarting.IsEmpty() }
+	restarts := func() bool { return !r.courseLocked(r.Machine.index.byID["r1"]).Rebooting.IsEmpty() }
 	r.must(waiting)
 	require.False(t, restarts(), "a pause still stops it")
 	waiting.Asks = false // it has installed without a node

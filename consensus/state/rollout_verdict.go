@@ -95,7 +95,7 @@ func (x *index) waitForWave(c candidate) api.Wait {
 	case r == nil:
 	case r.waiting.Contains(c.ordinal):
 		return r.laterWave()
-	case r.yielded.Contains(c.ordinal) && !x.repairs(r, c.ordinal):
+	case r.displaced.Contains(c.ordinal) && !x.repairs(r, c.ordinal):
 		if slices.Contains(r.early, c.ordinal) {
 			return r.laterWave()
 		}

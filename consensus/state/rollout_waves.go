@@ -100,7 +100,7 @@ func (t *tx) openNextWave(a *activeRollout, p *progressRow) {
 	if p.Wave < len(a.waves) && t.uses(LevelEvidence) {
 		a.current = roaring.New()
 	}
-	a.admitYielded(p)
+	a.rejoinDisplaced(p)
 	t.release(a, next)
 }
 

@@ -71,9 +71,9 @@ type activeRollout struct {
 	// wave that opened below LevelEvidence.
 	current *roaring.Bitmap
 	// early, yielded and standIns are those of progressRow.
-	early    []uint32
-	yielded  *roaring.Bitmap
-	standIns []uint32
+	early     []uint32
+	displaced *roaring.Bitmap
+	standIns  []uint32
 	watched
 }
 
@@ -81,7 +81,7 @@ func newActive(row *rolloutRow) *activeRollout {
 	return &activeRollout{
 		row: *row, pending: roaring.New(), waiting: roaring.New(), retries: roaring.New(),
 		open: roaring.New(), cancels: roaring.New(), refused: roaring.New(), offline: roaring.New(),
-		yielded: roaring.New(), watched: newWatched(),
+		displaced: roaring.New(), watched: newWatched(),
 	}
 }
 
@@ -93,7 +93,7 @@ func (a *activeRollout) unfinishedSet() *roaring.Bitmap {
 // nobodyWorks reports whether all released members have finished, except for those that are
 // offline or lost, or have yielded. It is called for every report.
 func (a *activeRollout) nobodyWorks() bool {
-	if a.offline.IsEmpty() && a.lost.IsEmpty() && a.yielded.IsEmpty() {
+	if a.offline.IsEmpty() && a.lost.IsEmpty() && a.displaced.IsEmpty() {
 		return a.pending.IsEmpty() && a.open.IsEmpty() && a.retries.IsEmpty()
 	}
 	return a.working().IsEmpty()
@@ -101,7 +101,7 @@ func (a *activeRollout) nobodyWorks() bool {
 
 // working returns the released members that have not finished or yielded, and are neither offline nor lost.
 func (a *activeRollout) working() *roaring.Bitmap {
-	return roaring.AndNot(a.unfinishedSet(), roaring.FastOr(a.offline, a.lost, a.yielded))
+	return roaring.AndNot(a.unfinishedSet(), roaring.FastOr(a.offline, a.lost, a.displaced))
 }
 
 // setAside returns the number of released members that are offline.
@@ -361,7 +361,7 @@ func (x *index) loadRollout(r pebble.Reader, id string) error {
 	a := newActive(&row)
 	a.state, a.reason, a.wave, a.waves = p.State, p.reason(), p.Wave, waves(&row)
 	a.early = p.Early
-	a.yielded.AddMany(p.Yielded)
+	a.displaced.AddMany(p.Yielded)
 	a.standIns = p.StandIns
 	err := a.loadMembers(r)
 	if err == nil {

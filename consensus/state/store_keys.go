@@ -58,7 +58,7 @@ const (
 )
 
 var (
-	keyAcceptances = metaKey("acceptances")
+	keyExceptions  = metaKey("acceptances")
 	keyApplied     = metaKey("applied")
 	keyRevocations = metaKey("revocations")
 	keyAuditHead   = metaKey("audit_head")

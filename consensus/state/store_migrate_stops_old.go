@@ -93,9 +93,9 @@ func (t *tx) pausesInAudit() map[string]bool {
 
 // migrateRollout gives an unfinished rollout the rules of LevelStops. The machines that stop its sites are down.
 func (t *tx) migrateRollout(a *activeRollout) {
-	const withAllowance = api.Duration(45 * 24 * time.Hour) // nodes chose this or the default if the request had no expiry
+	const withDataCap = api.Duration(45 * 24 * time.Hour) // nodes chose this or the default if the request had no expiry
 	row, turns := &a.row, maps.Clone(a.turns)
-	chosen := row.Plan.Expiry == api.DefaultExpiry || row.Plan.Expiry == withAllowance
+	chosen := row.Plan.Expiry == api.DefaultExpiry || row.Plan.Expiry == withDataCap
 	row.Stops, row.Renews = true, row.Kind == api.KindInstall && (chosen || (row.FollowUpOf != "" && row.RetryOf == ""))
 	t.put(idKey(keyRollout, row.ID), row)
 	for ordinal, held := range turns {

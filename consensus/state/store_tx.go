@@ -104,7 +104,7 @@ func (t *tx) progressOf(rolloutID string) *progressRow {
 // applied index, and commits everything at once.
 func (t *tx) finish() error {
 	for _, a := range t.machine.index.active {
-		t.yieldRepaired(a)
+		t.displaceRepaired(a)
 	}
 	for _, a := range t.offline {
 		t.putOffline(a)

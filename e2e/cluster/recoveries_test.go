@@ -32,7 +32,7 @@ func TestRecoveries(t *testing.T) {
 	}{
 		{"keys expired", []string{health.StateExpiredKeys}, expiredKeys},
 		{"keys and admins lost", []string{health.StateNoAdmin}, lostKeys},
-		{"nodes lost", []string{health.StateNodeStolen, health.StateNoMajority}, lostNodes},
+		{"nodes lost", []string{health.StateNodeStolen, health.StateNoQuorum}, lostNodes},
 		{"no files left", []string{health.StateNoFiles}, noFiles},
 	} {
 		for _, s := range tc.states {

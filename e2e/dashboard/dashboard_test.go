@@ -60,7 +60,7 @@ func TestDashboard(t *testing.T) {
 	b.keyboard()
 	b.everyPage()
 	b.readsDelegatedKey(m)
-	b.readsBills(m)
+	b.readsUsages(m)
 	b.viewer(m)
 	b.requireQuiet()
 

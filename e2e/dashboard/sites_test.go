@@ -13,8 +13,8 @@ import (
 	"redflag/internal/net/meter"
 )
 
-// readsBills follows an event to a site that has nearly used its allowance, and finds that site in the list.
-func (b *browser) readsBills(m *harness.Mesh) {
+// readsUsages follows an event to a site that has nearly used its allowance, and finds that site in the list.
+func (b *browser) readsUsages(m *harness.Mesh) {
 	const name = "station"
 	m.Run("agents", "label", "kiosk-6", "site=ferry")
 	m.Run("settings", "set", "site.billing_day="+time.Now().UTC().AddDate(0, 0, -10).Format("2")) // no period ends meanwhile

@@ -89,9 +89,9 @@ func (m *Mesh) DelegatePatchSets(role, pattern string) (dir string) {
 
 // Preview is the JSON of an approval's dry run.
 type Preview struct {
-	Set       api.PatchSet
-	Deltas    []api.DeltaForecast
-	Rehearsal struct {
+	Set    api.PatchSet
+	Deltas []api.DeltaForecast
+	DryRun struct {
 		Answers []struct{ Result *api.PatchResult }
 	}
 }

@@ -25,7 +25,7 @@ type idleRow struct {
 func TestIdleDayOfAgents(t *testing.T) {
 	forAWholeDay(t)
 	simulateShops(t, func(s *shops) {
-		s.bill(day, func() { s.Node.Do(http.MethodPost, "/v1/agents/revoked/revoke", struct{}{}, nil) },
+		s.usage(day, func() { s.Node.Do(http.MethodPost, "/v1/agents/revoked/revoke", struct{}{}, nil) },
 			idleRow{id: "quarter", idle: "15m", mb: 10, messages: 2 * 120},
 			idleRow{id: "daily", idle: "24h", mb: 3, messages: 36},
 			idleRow{id: "revoked", idle: "1m", mb: 3, messages: 28},
@@ -39,7 +39,7 @@ func TestIdleHourOfAgents(t *testing.T) {
 		closed, err := api.ParseWindows(time.Now().UTC().Add(4 * day).Format("Mon 02:00-03:00 UTC"))
 		require.NoError(s.T, err)
 		s.Set("", api.SettingAgentScan, "0s")
-		s.bill(time.Hour, func() { s.roll(api.Selector{Agents: []string{"window"}}, "2", api.Plan{Windows: closed}) },
+		s.usage(time.Hour, func() { s.roll(api.Selector{Agents: []string{"window"}}, "2", api.Plan{Windows: closed}) },
 			idleRow{id: "default", idle: "1m", mb: 19, messages: 2 * 73},
 			idleRow{id: "window", idle: "1m", mb: 19, messages: 2 * 73},
 			idleRow{id: "nat", idle: "1m", forgets: 30 * time.Second, mb: 29, messages: 2 * 73},
@@ -47,8 +47,8 @@ func TestIdleHourOfAgents(t *testing.T) {
 	})
 }
 
-// bill starts a machine for each row, calls prepare, and compares what crosses their links in a period with the rows.
-func (s *shops) bill(period time.Duration, prepare func(), rows ...idleRow) {
+// usage starts a machine for each row, calls prepare, and compares what crosses their links in a period with the rows.
+func (s *shops) usage(period time.Duration, prepare func(), rows ...idleRow) {
 	t := s.T
 	for _, row := range rows {
 		s.addAgent(row.id, row.id).Forget(row.forgets)

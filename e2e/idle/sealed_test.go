@@ -78,7 +78,7 @@ func (s *shops) answers(frame []byte) bool {
 
 func TestIdleHourWithoutAConnection(t *testing.T) {
 	simulateCrowd(t, func(s *shops) {
-		s.bill(time.Hour, func() {}, idleRow{id: "crowded", idle: "1m", mb: 34, messages: 2 * 73})
+		s.usage(time.Hour, func() {}, idleRow{id: "crowded", idle: "1m", mb: 34, messages: 2 * 73})
 		within(s.T, 100*time.Second, "a command arrives with the next poll", s.roll(api.Selector{All: true}, "2", api.Plan{}))
 	})
 }

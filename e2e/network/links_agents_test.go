@@ -95,24 +95,24 @@ func (f *remoteFleet) hasLogged(text string) bool {
 
 // patch installs the approved set. The time ends when one machine has all files, and the bytes when all have
 // reported. billError is in percent of these bytes.
-func (f *remoteFleet) patch(u *update) (c cost, billError float64) {
+func (f *remoteFleet) patch(u *update) (c cost, usageError float64) {
 	f.T.Helper()
-	billed := f.bill("remote").Bill.Total
+	metered := f.usage("remote").Bill.Total
 	link := newMeter(f.T, f.router().Gateway())
 	f.start("2027-01")
 	c.seconds = f.flapUntil(f.began, func() bool { return slices.ContainsFunc(f.roots, u.isOn) || f.finished() }).Seconds()
 	f.flapUntil(f.began, f.finished)
 	c.bytes = link.bytes()
-	site := f.bill("remote")
-	billed = site.Bill.Total - billed
-	f.T.Logf("%d bytes of packages: router %.0f, bill %d, %.0f s, rate %s", u.size(), c.bytes, billed, c.seconds, site.Rate)
+	site := f.usage("remote")
+	metered = site.Bill.Total - metered
+	f.T.Logf("%d bytes of packages: router %.0f, bill %d, %.0f s, rate %s", u.size(), c.bytes, metered, c.seconds, site.Rate)
 
 	want := shell(f.T, "/", `for deb; do dpkg-deb --show $deb; done`, u.fresh...)
 	for _, root := range f.roots {
 		installed := root.Must(`dpkg-query --show --showformat='${Package}\t${Version}\n'`)
 		require.Subset(f.T, strings.Split(installed, "\n"), strings.Split(want, "\n"))
 	}
-	return c, 100 * math.Abs(float64(billed)/c.bytes-1)
+	return c, 100 * math.Abs(float64(metered)/c.bytes-1)
 }
 
 // isOn reports whether the agent of a machine has all new packages, or apt has begun to install them.

@@ -48,9 +48,9 @@ type trial struct {
 	packages            []string
 	bytesGoal, timeGoal string // for whole files
 
-	set        *update
-	costs      [len(wayNames)]cost
-	billErrors [len(wayNames)]float64
+	set         *update
+	costs       [len(wayNames)]cost
+	usageErrors [len(wayNames)]float64
 }
 
 // largePayload is the download of a payload over satelliteLink.
@@ -130,7 +130,7 @@ func (tr *trial) withRedFlag(way int, after time.Duration, settings ...string) s
 		f.approve(tr.set)
 		ready()
 		time.Sleep(after)
-		tr.costs[way], tr.billErrors[way] = f.patch(tr.set)
+		tr.costs[way], tr.usageErrors[way] = f.patch(tr.set)
 	}
 }
 
@@ -177,5 +177,5 @@ func (tr *trial) leaveComparison(t *testing.T) {
 	} else {
 		harness.LeaveRow(t, name, whole/curl, "times", tr.timeGoal)
 	}
-	harness.LeaveRow(t, tr.name+": error of the bill", slices.Max(tr.billErrors[:]), "%", "≤ 5")
+	harness.LeaveRow(t, tr.name+": error of the bill", slices.Max(tr.usageErrors[:]), "%", "≤ 5")
 }

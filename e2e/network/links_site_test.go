@@ -28,7 +28,7 @@ type badLink struct {
 
 // remoteSite is the site "remote" behind a badLink, in an internet of its own with a package source.
 type remoteSite struct {
-	*billedMesh
+	*meteredMesh
 	link   badLink
 	wire   *netlab.Wire
 	source *harness.AptSource
@@ -40,7 +40,7 @@ type remoteSite struct {
 func newRemoteSite(t *testing.T, link badLink) *remoteSite {
 	t.Helper()
 	tier.Programs(t, "nft")
-	s := &remoteSite{billedMesh: &billedMesh{siteMesh: newEmptySiteMesh(t), network: "lan"}, link: link}
+	s := &remoteSite{meteredMesh: &meteredMesh{siteMesh: newEmptySiteMesh(t), network: "lan"}, link: link}
 	origin := harness.Must(s.internet.Host(netlab.Link{}))
 	s.sendAsUsual(origin)
 	s.source = harness.NewAptSource(t, harness.Listen(t, origin, origin.IP+":8080"))

@@ -39,13 +39,13 @@ func (s *remoteSite) patchOnce(u *update) float64 {
 	s.CommandTime = 5 * time.Minute
 	f := s.startAgents()
 	f.approve(u)
-	c, billError := f.patch(u)
+	c, usageError := f.patch(u)
 	for _, name := range u.names(s.T) {
 		require.Len(s.T, s.source.Requests(name, "2"), 1, "only the node fetches %s from its origin", name)
 	}
-	require.Less(s.T, billError, 10.0)
+	require.Less(s.T, usageError, 10.0)
 	s.Eventually("the site shows the rate of its link", func() bool {
-		share := float64(f.bill("remote").Rate) / float64(s.link.Rate)
+		share := float64(f.usage("remote").Rate) / float64(s.link.Rate)
 		return share > 0.5 && share < 1.25
 	})
 	return c.bytes / float64(u.size())

@@ -26,14 +26,14 @@ const agentDir = "/var/lib/redflag-agent"
 
 // outside is an internet with the month's package sources and registry.
 type outside struct {
-	*billedMesh
+	*meteredMesh
 	origin   *origin
 	registry *harness.ImageRegistry
 }
 
 func (m *month) newOutside(t *testing.T) outside {
 	t.Helper()
-	o := outside{billedMesh: &billedMesh{siteMesh: newEmptySiteMesh(t), network: "lan"}}
+	o := outside{meteredMesh: &meteredMesh{siteMesh: newEmptySiteMesh(t), network: "lan"}}
 	host := harness.Must(o.internet.Host(netlab.Link{}))
 	sendRealPackets(t, host)
 	o.origin, o.registry = m.serve(t, host), harness.NewImageRegistry(t, host, host.IP+":5000", "")
@@ -185,30 +185,30 @@ func (f *fleet) hurry() {
 	f.awaitPollsAfter(time.Now())
 }
 
-// finalPrice repeats the preview while that says that deltas are not made yet: the node shares its processor with all machines.
-func (f *fleet) finalPrice() (price api.Price) {
+// finalEstimate repeats the preview while that says that deltas are not made yet: the node shares its processor with all machines.
+func (f *fleet) finalEstimate() (estimate api.Price) {
 	f.T.Helper()
 	const mostPreviews = 4
 	for range mostPreviews {
 		var preview struct {
-			Price  api.Price
-			Deltas []api.DeltaForecast
+			Estimate api.Price
+			Deltas   []api.DeltaForecast
 		}
 		require.NoError(f.T, json.Unmarshal([]byte(f.Run("patches", "approve", "2026-12", "--reboot", "never", "--dry-run", "--json")), &preview))
 		f.T.Logf("deltas of the preview: %+v", preview.Deltas)
-		price = preview.Price
+		estimate = preview.Estimate
 		if !slices.ContainsFunc(preview.Deltas, func(d api.DeltaForecast) bool { return d.Pending > 0 }) {
 			break
 		}
 	}
-	return price
+	return estimate
 }
 
 // patchDay approves and installs a patch set, without restarts. It returns the price of a site, and what that has paid.
-func (f *fleet) patchDay(site string) (p priced) {
+func (f *fleet) patchDay(site string) (p estimated) {
 	f.T.Helper()
-	sites := f.finalPrice().Sites
-	p.price = float64(sites[slices.IndexFunc(sites, func(s api.SitePrice) bool { return s.Site == site })].Bytes)
+	sites := f.finalEstimate().Sites
+	p.estimate = float64(sites[slices.IndexFunc(sites, func(s api.SitePrice) bool { return s.Site == site })].Bytes)
 	_, shown, err := f.Try("patches", "approve", "2026-12", "--reboot", "never", "--yes")
 	require.NoError(f.T, err, shown)
 	f.T.Log(shown)
@@ -218,7 +218,7 @@ func (f *fleet) patchDay(site string) (p priced) {
 	before := f.routed(site)
 	f.roll("2026-12", "--wave", "label:ring=canary", "--soak", "1m")
 	p.paid = float64(f.routed(site) - before)
-	f.T.Logf("%s: price %.2f MB, paid %.2f MB", site, p.price/1e6, p.paid/1e6)
+	f.T.Logf("%s: price %.2f MB, paid %.2f MB", site, p.estimate/1e6, p.paid/1e6)
 	for _, s := range f.servers {
 		require.Subset(f.T, strings.Fields(s.Must(`dpkg-query --show --showformat='${Package}=${Version} '`)), f.origin.updates)
 	}

@@ -29,8 +29,8 @@ type way struct {
 	pointRelease                         float64 // not a part of the month
 }
 
-// priced compares the price of a patch set with what the site has then paid for its rollout.
-type priced struct{ price, paid float64 }
+// estimated compares the price of a patch set with what the site has then paid for its rollout.
+type estimated struct{ estimate, paid float64 }
 
 // month has the results of all sites. Each figure is written by one story.
 type month struct {
@@ -41,8 +41,8 @@ type month struct {
 
 	shop, kiosk, cached, alone way
 	idle, meteredIdle          float64 // of the shop
-	billed, routed             float64 // the shop's events
-	set, firstSet              priced
+	metered, routed            float64 // the shop's events
+	set, firstSet              estimated
 	firstDay, withSnapshots    float64
 
 	// crowded counts the stories that keep all processors busy with a month of lists.
@@ -77,7 +77,7 @@ func (m *month) withRedFlag(t *testing.T, ready func()) {
 	f.release("1", m.payload.old[0])
 	f.slowDown()
 
-	billed := f.bill("shop").Bill.Total
+	billed := f.usage("shop").Bill.Total
 	measure := func(name string, ofShop, ofKiosk *float64, event func()) {
 		links := []*meter{newMeter(t, shop), newMeter(t, kiosk)}
 		event()
@@ -97,9 +97,9 @@ func (m *month) withRedFlag(t *testing.T, ready func()) {
 	measure("payload", &m.shop.payload, &m.kiosk.payload, func() { f.release("2", m.payload.fresh[0]) })
 	measure("patches", &m.shop.patches, &m.kiosk.patches, func() { m.set = f.patchDay("shop") })
 	f.hurry()
-	m.billed = float64(f.bill("shop").Bill.Total - billed)
+	m.metered = float64(f.usage("shop").Bill.Total - billed)
 	m.routed = m.shop.lists + m.shop.pointRelease + m.shop.image + m.shop.payload + m.shop.patches
-	t.Logf("bill %.2f MB, router %.2f MB", m.billed/1e6, m.routed/1e6)
+	t.Logf("bill %.2f MB, router %.2f MB", m.metered/1e6, m.routed/1e6)
 }
 
 // firstPatchDay is that of one machine whose installed versions no source has any more.
@@ -124,7 +124,7 @@ func (m *month) firstPatchDayWithSnapshots(t *testing.T, ready func()) {
 }
 
 // firstPatchDay enrols and patches one machine. It returns all bytes of its link, and those of the rollout.
-func (f *fleet) firstPatchDay() (bytes float64, set priced) {
+func (f *fleet) firstPatchDay() (bytes float64, set estimated) {
 	f.T.Helper()
 	f.origin.dropped.Store(true)
 	f.Run("settings", "set", "agent.deltas=always") // as on a thin link, without the wait
@@ -148,7 +148,7 @@ func (m *month) whileIdle(t *testing.T, ready func()) {
 		meteredCounting = 2 * meteredPoll
 	)
 	ready()
-	s := &billedMesh{siteMesh: newEmptySiteMesh(t), network: "lan"}
+	s := &meteredMesh{siteMesh: newEmptySiteMesh(t), network: "lan"}
 	s.found()
 	shops := []string{"north", "south", "east", "west", "centre"}
 	meteredShops := []string{"harbour", "island", "summit", "valley"}
@@ -229,12 +229,12 @@ func (m *month) leaveRows(t *testing.T, finished map[string]bool) {
 	column("plain", "plain", "each machine for itself", m.alone, "", "")
 	column("shop", "idle", "RedFlag, one machine", m.kiosk, "", "≤ 55")
 	off := func(claim, truth float64) float64 { return 100 * math.Abs(claim/truth-1) }
-	leave("shop", "error of the bill", off(m.billed, m.routed), "%", "≤ 5")
-	leave("shop", "error of the patch set's price", off(m.set.price, m.set.paid), "%", "≤ 20")
+	leave("shop", "error of the bill", off(m.metered, m.routed), "%", "≤ 5")
+	leave("shop", "error of the patch set's price", off(m.set.estimate, m.set.paid), "%", "≤ 20")
 	leave("shop", "the lists of a point release", m.shop.pointRelease/1e6, "MB", "≤ 2")
 	leave("plain", "the same with caches in the shop", m.cached.pointRelease/1e6, "MB", "")
 	leave("plain", "the same, each machine for itself", m.alone.pointRelease/1e6, "MB", "")
 	leave("first", "a first patch day with that set", m.firstDay/1e6, "MB", "")
-	leave("first", "error of its price", off(m.firstSet.price, m.firstSet.paid), "%", "≤ 20")
+	leave("first", "error of its price", off(m.firstSet.estimate, m.firstSet.paid), "%", "≤ 20")
 	leave("snapshots", "a first patch day with an archive", m.withSnapshots/1e6, "MB", "≤ 25")
 }

@@ -45,9 +45,9 @@ func TestReleaseUpgradeOfASite(t *testing.T) {
 	}
 	m.Run("rollout", "create", "--kind", "scan", "--to", "all", "--no-retry", "--watch")
 
-	var preview struct{ Price api.Price }
+	var preview struct{ Estimate api.Price }
 	m.RunJSON(&preview, "patches", "approve", "13", "--release", "trixie", "--dry-run")
-	require.Len(t, preview.Price.Sites, 1)
+	require.Len(t, preview.Estimate.Sites, 1)
 	debian.Approve("13", "--release", "trixie", "--reboot", "never")
 
 	killed := tills[1]
@@ -57,7 +57,7 @@ func TestReleaseUpgradeOfASite(t *testing.T) {
 	m.Run("rollout", "create", "13", "--to", "all", "--no-retry", "--watch")
 	copies, _ := crossed()
 	paid := m.routed("shop") - before
-	t.Logf("%.3f copies down; price %d bytes, paid %d", copies, preview.Price.Bytes, paid)
+	t.Logf("%.3f copies down; price %d bytes, paid %d", copies, preview.Estimate.Bytes, paid)
 
 	require.FileExists(t, killed.Path("/run/power-was-cut"))
 	require.Equal(t, "2", killed.Must(`grep -c '"agent started"' /var/log/agent.log`))
@@ -65,5 +65,5 @@ func TestReleaseUpgradeOfASite(t *testing.T) {
 		debian.RequireUpgraded(till, sources[i])
 	}
 	require.LessOrEqual(t, copies, mostCopies)
-	require.InEpsilon(t, paid, preview.Price.Bytes, 0.2)
+	require.InEpsilon(t, paid, preview.Estimate.Bytes, 0.2)
 }

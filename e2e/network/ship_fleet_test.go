@@ -33,7 +33,7 @@ func newShips(t *testing.T) *ships {
 	t.Helper()
 	harness.NeedPrivateRoots(t)
 	s := &ships{crews: map[string][]server{}}
-	s.billedMesh = &billedMesh{siteMesh: newEmptySiteMesh(t), network: "wan"}
+	s.meteredMesh = &meteredMesh{siteMesh: newEmptySiteMesh(t), network: "wan"}
 	s.found()
 	s.beginPeriodEarlier()
 	sendRealPackets(t, s.Operator)
@@ -68,7 +68,7 @@ func (s *ships) offer(version int) {
 
 // addNode adds a node without a vote to a site, with a region of its own, and returns its address. Nodes must reach each
 // other, so the router stops translating addresses.
-func (s *billedMesh) addNode(site string, host *netlab.Host) string {
+func (s *meteredMesh) addNode(site string, host *netlab.Host) string {
 	s.T.Helper()
 	router := s.sites[site].Gateway()
 	run(s.T, router, "nft flush ruleset")

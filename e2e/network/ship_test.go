@@ -51,14 +51,14 @@ func TestNodeOnBoardCostsLittleMore(t *testing.T) {
 	s.fresh("3", 2<<20)
 	require.Equal(t, "done", s.AwaitRollout(s.install("3", "label:site=boat")).State)
 	require.Less(t, s.routed("ship")-idle, int64(100_000), "the payload is for another site")
-	s.awaitTrueBill("ship")
+	s.awaitTrueUsage("ship")
 }
 
 // The node is in another VLAN than the machine.
 func TestCapsOfASiteApplyToItsNode(t *testing.T) {
 	t.Parallel()
 	const size, limit = 2 << 20, 2_000_000
-	m := &billedMesh{siteMesh: newEmptySiteMesh(t), network: "wan"}
+	m := &meteredMesh{siteMesh: newEmptySiteMesh(t), network: "wan"}
 	m.found()
 	m.beginPeriodEarlier()
 	sendRealPackets(t, m.Operator)
@@ -92,7 +92,7 @@ func TestCapsOfASiteApplyToItsNode(t *testing.T) {
 	first.Kill()
 	board("galley")
 	m.Eventually("the second machine has the payload", func() bool { return m.has(payload, "galley") })
-	m.awaitTrueBill("ship")
+	m.awaitTrueUsage("ship")
 }
 
 func TestMachineBehindAForwardedPort(t *testing.T) {
@@ -122,14 +122,14 @@ func TestUpdatesOnAStick(t *testing.T) {
 	s.addShip("ship", 3, false)
 	s.begin()
 	s.Run("settings", "set", "site.monthly_limit=1MB", "--label", "site=ship")
-	s.Eventually("the allowance is used up", func() bool { return s.bill("ship").Left == 0 })
+	s.Eventually("the allowance is used up", func() bool { return s.usage("ship").Left == 0 })
 	s.awaitPollsAfter(time.Now())
 	_, warning, err := s.Try("rollout", "create", "app", "--version", "2", "--to", "all", "--dry-run")
 	require.NoError(t, err)
 	require.Contains(t, warning, "redflag stick")
 	s.Run("settings", "set", "poll.idle=5s")
 	before, rollouts := s.routed("ship"), s.update("all")
-	s.Eventually("all machines wait", func() bool { return s.bill("ship").Waiting == 3 })
+	s.Eventually("all machines wait", func() bool { return s.usage("ship").Waiting == 3 })
 
 	stick := s.Path("stick")
 	write := func() {

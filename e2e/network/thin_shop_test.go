@@ -22,7 +22,7 @@ var (
 
 // shop is the site "shop" in an internet of its own, with a package source and a registry outside.
 type shop struct {
-	*billedMesh
+	*meteredMesh
 	updates
 	source   *harness.AptSource
 	registry *harness.ImageRegistry
@@ -34,7 +34,7 @@ type shop struct {
 // newShop returns a shop without machines, whose sources offer both versions of some updates.
 func newShop(t *testing.T, all updates, offered ...*update) *shop {
 	t.Helper()
-	s := &shop{billedMesh: &billedMesh{siteMesh: newEmptySiteMesh(t), network: "lan"}, updates: all}
+	s := &shop{meteredMesh: &meteredMesh{siteMesh: newEmptySiteMesh(t), network: "lan"}, updates: all}
 	origin := harness.Must(s.internet.Host(netlab.Link{}))
 	sendRealPackets(t, origin)
 	s.source = harness.NewAptSource(t, harness.Listen(t, origin, origin.IP+":8080"))

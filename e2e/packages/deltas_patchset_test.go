@@ -51,9 +51,9 @@ func TestPatchSetAsDeltas(t *testing.T) {
 	m, r, _ := outdatedMachine(t)
 	preview := r.Approve("2026-12")
 	require.Contains(t, preview, "region eu has deltas for 2 of 3 packages")
-	const price = `1 machine in 1 site: about \d\d?(\.\d+)? kB` // the whole packages have over 200 kB
-	require.Regexp(t, price, preview)
-	require.Regexp(t, price, m.Run("rollout", "create", "2026-12", "--to", "all", "--dry-run"))
+	const estimate = `1 machine in 1 site: about \d\d?(\.\d+)? kB` // the whole packages have over 200 kB
+	require.Regexp(t, estimate, preview)
+	require.Regexp(t, estimate, m.Run("rollout", "create", "2026-12", "--to", "all", "--dry-run"))
 	require.Equal(t, 2, strings.Count(m.Log("n1"), `"delta made"`))
 	done := m.Finish("rollout", "create", "2026-12", "--to", "all")
 	require.Equal(t, "2.0 install ok installed", r.Dpkg("shop"))

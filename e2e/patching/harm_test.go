@@ -188,7 +188,7 @@ func cleanUpMeetsServingPHP(t *testing.T) {
 	s.canary.Must("systemctl restart php8.3-fpm")
 	s.offer(daemon("php8.4-fpm", "exec sleep 1d"), harness.Deb{Name: "php-fpm", Depends: "php8.4-fpm"})
 	var unused []string
-	for _, c := range s.canary.Preview("1", "--to", "all").Rehearsal.Answers[0].Result.Unused {
+	for _, c := range s.canary.Preview("1", "--to", "all").DryRun.Answers[0].Result.Unused {
 		unused = append(unused, c.Name)
 	}
 	require.ElementsMatch(t, []string{"php8.3-doc", "php8.3-worker"}, unused, "which programs run is known only after the install")

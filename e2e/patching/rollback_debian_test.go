@@ -101,7 +101,7 @@ func TestRollbackOfRealUpdates(t *testing.T) {
 	}
 	before := stateOf(r)
 	r.Scan()
-	plan := r.Preview("2027.1", "--to", "agent:server").Rehearsal.Answers[0].Result
+	plan := r.Preview("2027.1", "--to", "agent:server").DryRun.Answers[0].Result
 	require.True(t, plan.Saves)
 	require.Empty(t, plan.Unsaved)
 	r.Approve("2027.1", "--to", "agent:server", "--reboot", "never")

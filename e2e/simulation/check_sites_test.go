@@ -122,13 +122,13 @@ func (j *judge) checkRollbacksCome(m *machine) {
 // download is the number of bytes in a minute from which they count as a download, and not as polls.
 const download = 100_000
 
-// checkAllowances adds up what each site has downloaded in each month while it had an allowance.
-func (j *judge) checkAllowances() {
-	type bill struct {
+// checkDataCaps adds up what each site has downloaded in each month while it had an allowance.
+func (j *judge) checkDataCaps() {
+	type usage struct {
 		site  string
 		month time.Month
 	}
-	used, reported := map[bill]int64{}, map[bill]bool{}
+	used, reported := map[usage]int64{}, map[usage]bool{}
 	passes := map[string]int64{}
 	for _, m := range j.machines {
 		for _, o := range j.orders {
@@ -143,10 +143,10 @@ func (j *judge) checkAllowances() {
 			if n < download || len(values) == 0 {
 				continue
 			}
-			b, limit := bill{m.site, at.Month()}, values[len(values)-1]
+			b, limit := usage{m.site, at.Month()}, values[len(values)-1]
 			if used[b] += n; used[b] > int64(must(api.ParseBytes(limit)))+passes[m.site] && !reported[b] {
 				reported[b] = true
-				j.breach(ruleAllowance, "%s downloaded more than %s in %s", m.site, limit, b.month)
+				j.breach(ruleDataCap, "%s downloaded more than %s in %s", m.site, limit, b.month)
 			}
 		}
 	}

@@ -105,7 +105,7 @@ func (j *judge) check() []breach {
 	}
 	j.checkPauses()
 	j.breaches = append(j.breaches, j.uncoded...)
-	j.checkAllowances()
+	j.checkDataCaps()
 	j.checkTotals()
 	return j.breaches
 }

@@ -28,18 +28,18 @@ const (
 	ruleCycle   rule = "cycles"
 	rulePerson  rule = "remedies"
 
-	ruleWindow    rule = "windows"
-	ruleFreeze    rule = "freezes"
-	ruleHold      rule = "holds"
-	ruleGate      rule = "gates"
-	ruleTurn      rule = "turns"
-	ruleOnce      rule = "once"
-	ruleAllowance rule = "allowances"
-	ruleTotals    rule = "totals"
-	ruleCode      rule = "codes"
-	ruleForecast  rule = "forecasts"
-	rulePrompt    rule = "promptness"
-	ruleEnd       rule = "the end"
+	ruleWindow   rule = "windows"
+	ruleFreeze   rule = "freezes"
+	ruleHold     rule = "holds"
+	ruleGate     rule = "gates"
+	ruleTurn     rule = "turns"
+	ruleOnce     rule = "once"
+	ruleDataCap  rule = "allowances"
+	ruleTotals   rule = "totals"
+	ruleCode     rule = "codes"
+	ruleForecast rule = "forecasts"
+	rulePrompt   rule = "promptness"
+	ruleEnd      rule = "the end"
 )
 
 // rules has the words of each rule.
@@ -66,18 +66,18 @@ var rules = map[rule]string{
 	ruleCycle:   "Waits form no cycle.",
 	rulePerson:  "Each wait for a person has an open event, which names a command that ends it.",
 
-	ruleWindow:    "No change begins outside a window.",
-	ruleFreeze:    "Only rollbacks and urgent installs begin during a freeze.",
-	ruleHold:      "No change begins during a hold.",
-	ruleGate:      "No change begins while one of its gates is closed.",
-	ruleTurn:      "No more machines of a site change at a time than it has turns.",
-	ruleOnce:      "No command runs twice, and none that nobody has ordered.",
-	ruleAllowance: "No site downloads more than its allowance, but for rollbacks and urgent installs.",
-	ruleTotals:    "The totals of a rollout add up, and agree with its machines.",
-	ruleCode:      "Each command that waits has a code.",
-	ruleForecast:  "No machine changes before the time that redflag upcoming has shown, unless an operator acts.",
-	rulePrompt:    "A machine that is online and waits only for its calendar begins within two polls of that time.",
-	ruleEnd:       "In the end, with all links up, each machine has its version or shows a true reason.",
+	ruleWindow:   "No change begins outside a window.",
+	ruleFreeze:   "Only rollbacks and urgent installs begin during a freeze.",
+	ruleHold:     "No change begins during a hold.",
+	ruleGate:     "No change begins while one of its gates is closed.",
+	ruleTurn:     "No more machines of a site change at a time than it has turns.",
+	ruleOnce:     "No command runs twice, and none that nobody has ordered.",
+	ruleDataCap:  "No site downloads more than its allowance, but for rollbacks and urgent installs.",
+	ruleTotals:   "The totals of a rollout add up, and agree with its machines.",
+	ruleCode:     "Each command that waits has a code.",
+	ruleForecast: "No machine changes before the time that redflag upcoming has shown, unless an operator acts.",
+	rulePrompt:   "A machine that is online and waits only for its calendar begins within two polls of that time.",
+	ruleEnd:      "In the end, with all links up, each machine has its version or shows a true reason.",
 }
 
 // broken lists the rules that the product breaks. Seeds ignore their breaches, and testdata/broken has a

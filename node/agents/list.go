@@ -31,7 +31,7 @@ func (ag *Agents) ListAgents(r *http.Request, limit int) (any, error) {
 		ag.addScans(page.Items)
 	}
 	if q.Get("caps") == "true" {
-		ag.addCaps(page.Items)
+		ag.addRateLimits(page.Items)
 	}
 	return page, nil
 }
@@ -90,8 +90,8 @@ func setOf(ids []string) map[string]bool {
 	return set
 }
 
-// addCaps adds to each agent the caps that its polls get.
-func (ag *Agents) addCaps(agents []api.Agent) {
+// addRateLimits adds to each agent the caps that its polls get.
+func (ag *Agents) addRateLimits(agents []api.Agent) {
 	for i := range agents {
 		settings := ag.replica.State().SettingsFor(agents[i].Target())
 		agents[i].Caps = &api.AgentCaps{

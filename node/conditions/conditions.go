@@ -29,8 +29,8 @@ type Conditions struct {
 	Replica    *replica.Replica
 	Presence   *presence.Registry
 	Compliance *compliance.Compliance
-	// Restarts says whether a command restarts its machine.
-	Restarts func(kind api.Kind, artifact, version string) api.RebootPolicy
+	// Reboots says whether a command restarts its machine.
+	Reboots func(kind api.Kind, artifact, version string) api.RebootPolicy
 
 	mu          sync.Mutex // guards all that follows
 	last        *reading
@@ -72,7 +72,7 @@ func (c *Conditions) read(ctx context.Context, hearsayLife time.Duration) (map[s
 	if err != nil {
 		return nil, err
 	}
-	fleet := readFleet(st, c.Restarts, now)
+	fleet := readFleet(st, c.Reboots, now)
 	fleet.setbacks = findSetbacks(st, failed)
 	fleet.mayNotPatch = c.mayNotPatch.onDemand(ctx, hearsayLife, c.askPermissions)
 	fleet.lastPolls = c.lastPolls.onDemand(ctx, hearsayLife, func(ctx context.Context) map[string]time.Time {

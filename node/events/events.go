@@ -36,8 +36,8 @@ type Events struct {
 	// Own returns what the health checks of this node have found, see Expiry and Unhealthy. Like
 	// Lacking, it comes from a part that is created after Events, and must be set before the first request.
 	Own func() []state.Finding
-	// Lacking returns, by agent, the time since which the machine has lacked a security update.
-	Lacking func(context.Context) (map[string]time.Time, error)
+	// MissingSince returns, by agent, the time since which the machine has lacked a security update.
+	MissingSince func(context.Context) (map[string]time.Time, error)
 	// Conditions returns a function that gives the present condition of an agent.
 	Conditions func(context.Context) func(*api.Agent) api.Condition
 	// Sites returns the findings about sites.

@@ -14,21 +14,21 @@ import (
 	"redflag/api"
 	"redflag/internal/containers/registry"
 	"redflag/node/access"
+	"redflag/node/estimates"
 	"redflag/node/images"
 	"redflag/node/mirror"
 	"redflag/node/payloads"
-	"redflag/node/prices"
 	"redflag/node/replica"
 	"redflag/node/web"
 )
 
 // Files is the part of a node that serves these requests. Every exported field is required.
 type Files struct {
-	Replica  *replica.Replica
-	Prices   *prices.Prices
-	Payloads *payloads.Store
-	Mirror   *mirror.Mirror
-	Images   *images.Keeper
+	Replica   *replica.Replica
+	Estimates *estimates.Estimates
+	Payloads  *payloads.Store
+	Mirror    *mirror.Mirror
+	Images    *images.Keeper
 
 	taking singleflight.Group // by SHA-256
 }
@@ -60,7 +60,7 @@ func (f *Files) ofRollout(r *http.Request, selector api.Selector) (any, error) {
 	if selector, err = selector.Within(access.OperatorOf(r.Context()).Scope); err != nil {
 		return nil, err
 	}
-	lack, err := f.Prices.Lacks(r.Context(), &rollout, selector)
+	lack, err := f.Estimates.Lacks(r.Context(), &rollout, selector)
 	if err != nil {
 		return nil, err
 	}
@@ -68,14 +68,14 @@ func (f *Files) ofRollout(r *http.Request, selector api.Selector) (any, error) {
 }
 
 func (f *Files) ofVersion(r *http.Request) (any, error) {
-	lack, err := f.Prices.Everything(r.Context(), r.PathValue("name"), r.PathValue("version"))
+	lack, err := f.Estimates.Everything(r.Context(), r.PathValue("name"), r.PathValue("version"))
 	if err != nil {
 		return nil, err
 	}
 	return f.list(r.Context(), &lack), nil
 }
 
-func (f *Files) list(ctx context.Context, lack *prices.Lack) api.Files {
+func (f *Files) list(ctx context.Context, lack *estimates.Lack) api.Files {
 	out := api.Files{Machines: lack.Machines, LeftOut: lack.LeftOut, Payloads: []api.Content{}, Contents: []api.Content{}}
 	if a := lack.Payload; a != nil {
 		out.Payloads = append(out.Payloads, api.Content{SHA256: a.SHA256, Size: a.Length, Origins: []string{}})

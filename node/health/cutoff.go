@@ -29,7 +29,7 @@ func (mon *Monitor) cutOff(v *healthView) Finding {
 		detail += ". It renews certificates until its CA expires, on " + authorities[0].NotAfter.UTC().Format(time.DateOnly)
 	}
 	return Critical(detail, "wait for the link, or start the other voters again: see redflag nodes; only if a majority is lost for good, stop this node, and then: "+
-		strings.Replace(adviceFor(StateNoMajority), "DIR", mon.replica.DataDir, 1))
+		strings.Replace(adviceFor(StateNoQuorum), "DIR", mon.replica.DataDir, 1))
 }
 
 // metadataEnd returns when the first of the files expires that every download needs.

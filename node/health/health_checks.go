@@ -29,7 +29,7 @@ func checkRaft(mon *Monitor, v *healthView) Finding {
 			detail += "; " + q.loss()
 		}
 		return Critical(detail, "start the other voters again: see redflag nodes; if a majority is lost for good, stop this node, and then: "+
-			strings.Replace(adviceFor(StateNoMajority), "DIR", mon.replica.DataDir, 1))
+			strings.Replace(adviceFor(StateNoQuorum), "DIR", mon.replica.DataDir, 1))
 	case v.stale > replica.MaxStale:
 		return Critical(mon.replica.Silence(), "check the network between this node and "+v.raft.LeaderID)
 	case v.overdue > lastContactFactor*mon.cfg.RaftTimeout:

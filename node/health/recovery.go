@@ -15,7 +15,7 @@ type Recovery struct {
 const (
 	StateExpiredKeys = "the signed root or targets metadata has expired"
 	StateNoAdmin     = "no admin is left"
-	StateNoMajority  = "a majority of the voters is lost"
+	StateNoQuorum    = "a majority of the voters is lost"
 	StateNodeStolen  = "a node was stolen"
 	StateNoFiles     = "a node cannot open more files or connections"
 )
@@ -25,7 +25,7 @@ const (
 var Recoveries = []Recovery{
 	{StateExpiredKeys, events.MetadataAdvice(state.RoleRoot, nil)},
 	{StateNoAdmin, "redflag operator recover NAME --out FILE"},
-	{StateNoMajority, "redflag node recover --data-dir DIR"},
+	{StateNoQuorum, "redflag node recover --data-dir DIR"},
 	{StateNodeStolen, "redflag nodes remove NODE --stolen"},
 	{StateNoFiles, "prlimit --pid PID --nofile=LIMIT"},
 }

@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/net/caps"
+	"redflag/internal/net/ratelimits"
 	"redflag/node/web"
 	"redflag/trust/enrol"
 	"redflag/trust/pki"
@@ -28,8 +28,8 @@ import (
 // Binaries says how a node serves the binary to new machines.
 type Binaries struct {
 	// Dir holds binaries for platforms other than the node's own, with names such as redflag-linux-arm64.
-	Dir  string
-	Caps caps.Caps // the node's caps
+	Dir        string
+	RateLimits ratelimits.RateLimits // the node's caps
 }
 
 // maxContacts is the number of nodes in an enrolment command.
@@ -129,7 +129,7 @@ func (m *Members) resumable(r *http.Request, out web.Stream, content io.ReaderAt
 	}
 	rest := io.NewSectionReader(content, size-out.Size, out.Size)
 	out.Write = func(w io.Writer) error { _, err := io.Copy(w, rest); return err }
-	web.Limit(r.Context(), m.binaries.Caps)
+	web.Limit(r.Context(), m.binaries.RateLimits)
 	return out
 }
 
@@ -152,8 +152,8 @@ func (m *Members) openBinary(platform string) (*os.File, error) {
 // binariesPerMinute limits the requests for binaries from one address. Each request reads a whole file.
 const binariesPerMinute = 60
 
-// withSeat admits callers whose agent token has a free seat.
-func (m *Members) withSeat(h web.Handler) web.Handler {
+// withUseLeft admits callers whose agent token has a free seat.
+func (m *Members) withUseLeft(h web.Handler) web.Handler {
 	return m.Recorded(func(r *http.Request) (any, error) {
 		token, err := pki.ParseRegistrationToken(strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer "))
 		if err != nil {

@@ -13,9 +13,9 @@ func (m *Members) Routes() []web.Route {
 		web.On("POST /v1/enrol/renew", web.Strangers, m.Recorded(web.WithBody(m.RenewExpired))),
 		web.On("GET /v1/enrol/ca", web.Strangers, m.serveAuthority),
 		web.On("GET /v1/enrol/install.sh", web.Strangers, serveScript),
-		web.On("GET /v1/enrol/binaries/{platform}", web.Strangers, m.withSeat(m.serveBinary)),
-		web.On("GET /v1/enrol/binaries/{platform}/gzip", web.Strangers, m.withSeat(m.serveGzip)),
-		web.On("GET /v1/enrol/binaries/{platform}/sha256", web.Strangers, m.withSeat(m.serveBinaryHash)),
+		web.On("GET /v1/enrol/binaries/{platform}", web.Strangers, m.withUseLeft(m.serveBinary)),
+		web.On("GET /v1/enrol/binaries/{platform}/gzip", web.Strangers, m.withUseLeft(m.serveGzip)),
+		web.On("GET /v1/enrol/binaries/{platform}/sha256", web.Strangers, m.withUseLeft(m.serveBinaryHash)),
 		web.On("GET /v1/mesh/sealing-key/{id}", web.Nodes, m.GiveSealingKey),
 		web.On("POST /v1/mesh/sealing-key", web.Nodes, web.WithBody(m.TakeSealingKey)),
 		{Pattern: "GET /v1/nodes/{id}/theft", Caller: web.Operators, Handler: m.ShowTheft, Doc: web.Doc{

@@ -42,25 +42,25 @@ func (md *Metadata) IsDeb(artifact, version string) bool {
 	return false
 }
 
-// Restarts says whether a command restarts its machine. Without a version, any of the artifact may be meant.
-func (md *Metadata) Restarts(kind api.Kind, artifact, version string) api.RebootPolicy {
+// Reboots says whether a command restarts its machine. Without a version, any of the artifact may be meant.
+func (md *Metadata) Reboots(kind api.Kind, artifact, version string) api.RebootPolicy {
 	switch {
 	case kind == api.KindReboot:
 		return api.RebootAlways
 	case !kind.ChangesMachine():
 		return api.RebootNever
 	case version != "":
-		return restartsOf(md.signed()[api.TargetPath(artifact, version)].Install)
+		return rebootsOf(md.signed()[api.TargetPath(artifact, version)].Install)
 	}
 	for _, target := range md.signed() {
-		if target.Name == artifact && restartsOf(target.Install) != api.RebootNever {
+		if target.Name == artifact && rebootsOf(target.Install) != api.RebootNever {
 			return api.RebootIfNeeded
 		}
 	}
 	return api.RebootNever
 }
 
-func restartsOf(how *api.Install) api.RebootPolicy {
+func rebootsOf(how *api.Install) api.RebootPolicy {
 	switch {
 	case how == nil:
 		return api.RebootNever

@@ -13,22 +13,22 @@ import (
 	"redflag/internal/net/meter"
 )
 
-// billPause, times the number of machines, is how long scrapes reuse the bills. That keeps their
+// usagePause, times the number of machines, is how long scrapes reuse the bills. That keeps their
 // share of the processor the same for every size of fleet.
-const billPause = time.Millisecond
+const usagePause = time.Millisecond
 
 var (
 	descSiteUsed      = desc("site_used_bytes", "Bytes over the link of a site in its billing period, headers included, down and up for each purpose: payloads, packages, images, polls and cluster.", "site", "purpose", "direction")
 	descSiteForecast  = desc("site_forecast_bytes", "Bytes that a site is expected to have used at the end of its billing period.", "site")
 	descSiteSaved     = desc("site_saved_bytes", "Bytes that sharing and deltas have saved a site in its billing period.", "site")
-	descSiteAllowance = desc("site_allowance_bytes", "The setting site.monthly_limit; +Inf without a monthly data cap, and for the site other.", "site")
+	descSiteDataCap   = desc("site_allowance_bytes", "The setting site.monthly_limit; +Inf without a monthly data cap, and for the site other.", "site")
 	descSiteWaiting   = desc("site_waiting_machines", "Machines with a download that does not fit into the monthly data cap of their site.", "site")
 	descSiteUncounted = desc("site_uncounted_machines", "Machines whose traffic is missing from the data usage of their site.", "site")
 )
 
 // siteCollector reads the bills of sites.
 type siteCollector struct {
-	bills func() []api.Site
+	usages func() []api.Site
 
 	mu     sync.Mutex
 	values map[siteSeries]float64
@@ -43,7 +43,7 @@ type siteSeries struct {
 
 // Describe implements prometheus.Collector.
 func (*siteCollector) Describe(out chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{descSiteUsed, descSiteForecast, descSiteSaved, descSiteAllowance, descSiteWaiting, descSiteUncounted} {
+	for _, d := range []*prometheus.Desc{descSiteUsed, descSiteForecast, descSiteSaved, descSiteDataCap, descSiteWaiting, descSiteUncounted} {
 		out <- d
 	}
 }
@@ -67,8 +67,8 @@ func (c *siteCollector) Collect(out chan<- prometheus.Metric) {
 
 // refresh names the sites that are nearest to their allowance, and then those with the most traffic.
 func (c *siteCollector) refresh() {
-	all := c.bills()
-	share := func(s *api.Site) float64 { return float64(s.Bill.Total) / allowance(s) }
+	all := c.usages()
+	share := func(s *api.Site) float64 { return float64(s.Bill.Total) / dataCap(s) }
 	slices.SortFunc(all, func(a, b api.Site) int {
 		return cmp.Or(cmp.Compare(share(&b), share(&a)), cmp.Compare(b.Bill.Total, a.Bill.Total), cmp.Compare(a.Name, b.Name))
 	})
@@ -79,7 +79,7 @@ func (c *siteCollector) refresh() {
 			s.Name = api.MetricOther
 		}
 		c.add(&s)
-		c.until = c.until.Add(time.Duration(s.Machines) * billPause)
+		c.until = c.until.Add(time.Duration(s.Machines) * usagePause)
 	}
 }
 
@@ -91,9 +91,9 @@ func (c *siteCollector) add(s *api.Site) {
 	add := func(d *prometheus.Desc, v float64) { c.values[siteSeries{desc: d, site: s.Name}] += v }
 	add(descSiteForecast, float64(s.Forecast))
 	add(descSiteSaved, float64(s.Bill.Saved))
-	add(descSiteAllowance, allowance(s))
+	add(descSiteDataCap, dataCap(s))
 	add(descSiteWaiting, float64(s.Waiting))
 	add(descSiteUncounted, float64(s.Uncounted))
 }
 
-func allowance(s *api.Site) float64 { return cmp.Or(float64(s.MonthlyLimit), math.Inf(1)) }
+func dataCap(s *api.Site) float64 { return cmp.Or(float64(s.MonthlyLimit), math.Inf(1)) }

@@ -25,7 +25,7 @@ func TestManySitesHaveFewSeries(t *testing.T) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		registry := prometheus.NewPedanticRegistry()
-		registry.MustRegister(&siteCollector{bills: func() []api.Site { return slices.Clone(sites) }})
+		registry.MustRegister(&siteCollector{usages: func() []api.Site { return slices.Clone(sites) }})
 		page := scrape(t, registry)
 		require.Equal(t, maxSites, strings.Count(page, "redflag_site_saved_bytes{"))
 		require.Contains(t, page, `redflag_site_allowance_bytes{site="ship"} 10`+"\n")

@@ -35,7 +35,7 @@ type Parts struct {
 	Logs             *logs.Logs
 	Compliance       *compliance.Compliance
 	Conditions       *conditions.Conditions
-	Bills            func() []api.Site
+	Usages           func() []api.Site
 	Upload, Download *ratelimit.Bucket // the node's caps
 	StartedAt        time.Time
 	Clock            func() time.Time
@@ -44,7 +44,7 @@ type Parts struct {
 // Follow adds the values of the parts to the metrics. It must be called once, before Run.
 func (m *Metrics) Follow(p Parts) {
 	m.parts = p
-	m.registry.MustRegister(stateCollector{p, m}, &siteCollector{bills: p.Bills})
+	m.registry.MustRegister(stateCollector{p, m}, &siteCollector{usages: p.Usages})
 }
 
 // stateCollector reads the values of the parts at each scrape.
@@ -74,7 +74,7 @@ var (
 	descAgents         = desc("agents_enrolled", "Enrolled agents, by region. The same on every node.", "region")
 	descPolling        = desc("agents_polling", "Agents that polled this node recently, by region and activity.", "region", "activity")
 	descReadiness      = desc("agents_readiness", "Agents that polled this node recently, by the readiness of their machine: ready, blocked by its own policy, or degraded.", "readiness")
-	descCap            = desc("cap_bytes_per_second", "This node's rate limit for swarm traffic; +Inf without a limit.", "direction")
+	descRateLimit      = desc("cap_bytes_per_second", "This node's rate limit for swarm traffic; +Inf without a limit.", "direction")
 	descWire           = desc("wire_bytes_total", "Bytes of swarm traffic that count against this node's rate limits, headers included. Its rate divided by redflag_cap_bytes_per_second is the used share of a limit.", "direction")
 	descWAN            = desc("wan_bytes_total", "Payload bytes that this node has received from other regions.")
 	descPlainSent      = desc("plain_sent_bytes_total", "Payload bytes that this node has sent to standard BitTorrent clients.")
@@ -103,7 +103,7 @@ var (
 
 var stateDescs = []*prometheus.Desc{
 	descBuild, descHealth, descLeader, descCoord, descTerm, descCommit, descApplied, descVoters, descStale, descSlowest,
-	descQueued, descCommands, descOldest, descAgents, descPolling, descReadiness, descCap, descWire, descWAN,
+	descQueued, descCommands, descOldest, descAgents, descPolling, descReadiness, descRateLimit, descWire, descWAN,
 	descPlainSent, descPlainPeers, descPlainAnnounces, descPlainRefused, descSiteBytes, descSites, descSeeding, descMissing, descChecked, descPayloads,
 	descQuota, descOver, descEvicted, descMirrorBytes, descMirrorRequests, descMirrorReceived, descMirrorAgents, descMirrorRefused, descDiskFree, descFsync, descLogsLost, descLogStore,
 	descEvents, descEventAgents, descCompliance, descConditions,
@@ -235,8 +235,8 @@ func readinessOf(r *api.Readiness) string {
 }
 
 func (c stateCollector) collectSwarm(g gauges) {
-	g.set(descCap, capValue(c.Upload.Rate()), "upload")
-	g.set(descCap, capValue(c.Download.Rate()), "download")
+	g.set(descRateLimit, rateLimitValue(c.Upload.Rate()), "upload")
+	g.set(descRateLimit, rateLimitValue(c.Download.Rate()), "download")
 	g.total(descWire, float64(c.Upload.Passed()), "upload")
 	g.total(descWire, float64(c.Download.Passed()), "download")
 	var wan int64
@@ -310,7 +310,7 @@ func statusValue(s api.Status) float64 {
 	}
 }
 
-func capValue(r api.Rate) float64 {
+func rateLimitValue(r api.Rate) float64 {
 	if r == api.Unlimited {
 		return math.Inf(1)
 	}

@@ -27,7 +27,7 @@ func (m *Mirror) Data(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	web.Limit(r.Context(), m.caps)
+	web.Limit(r.Context(), m.rateLimits)
 	stream := web.Stream{Name: item.SHA256, Close: content.Close}
 	var at int64
 	if _, err = fmt.Sscanf(r.Header.Get("Range"), "bytes=%d-\n", &at); err != nil || at <= 0 || at >= item.Size {

@@ -13,8 +13,8 @@ import (
 	"redflag/api"
 	"redflag/internal/base/telemetry"
 	"redflag/internal/containers/registry"
-	"redflag/internal/net/caps"
 	"redflag/internal/net/meter"
+	"redflag/internal/net/ratelimits"
 	"redflag/node/nodes"
 	"redflag/node/payloads"
 	"redflag/node/web"
@@ -34,7 +34,7 @@ const (
 
 // newNodeClient returns a client for contents on other nodes, within this node's caps. The
 // nodes' other requests use connections without caps.
-func newNodeClient(dial func(context.Context, string) (net.Conn, error), limits caps.Caps, counts *meter.Meter) *http.Client {
+func newNodeClient(dial func(context.Context, string) (net.Conn, error), limits ratelimits.RateLimits, counts *meter.Meter) *http.Client {
 	return &http.Client{Transport: authorizing{&http.Transport{
 		DialTLSContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
 			conn, err := dial(ctx, addr)
@@ -182,7 +182,7 @@ func (m *Mirror) fromNode(ctx context.Context, holder gossip.Member, c api.Conte
 	ctx = m.meter.WithPurpose(ctx, meter.OfContent(c.Restricted() || inRegion(ctx)))
 	busy, wasBusy := m.payloads.LinkBusy(), m.payloads.LinkBusy()
 	from := contentstore.Source{
-		Client: nodes.Client(m.capped, holder.MeshAddr), Announce: announce(holder), InRegion: inRegion(ctx),
+		Client: nodes.Client(m.rateLimited, holder.MeshAddr), Announce: announce(holder), InRegion: inRegion(ctx),
 		Patience: func() time.Duration { return payloads.FetchPatience },
 		Awaits:   func(string) bool { return busy() },
 	}

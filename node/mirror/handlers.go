@@ -128,7 +128,7 @@ func (m *Mirror) obtain(ctx context.Context, c api.Content) (any, error) {
 		return nil, err
 	}
 	if !state.Ready && m.payloads.BehindThinLink() {
-		state.Progress += m.caps.Blocks()
+		state.Progress += m.rateLimits.Blocks()
 	}
 	return state, nil
 }

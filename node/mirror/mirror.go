@@ -14,8 +14,8 @@ import (
 	"redflag/api"
 	"redflag/internal/base/backoff"
 	"redflag/internal/containers/registry"
-	"redflag/internal/net/caps"
 	"redflag/internal/net/meter"
+	"redflag/internal/net/ratelimits"
 	"redflag/node/missing"
 	"redflag/node/nodes"
 	"redflag/node/payloads"
@@ -27,20 +27,20 @@ import (
 
 // Mirror keeps contents for the agents of its region. It is safe for concurrent use.
 type Mirror struct {
-	replica    *replica.Replica
-	nodes      *nodes.Nodes
-	payloads   *payloads.Store
-	search     *missing.Search
-	reach      *reach
-	origins    *http.Client
-	registries *registry.Client
-	capped     *http.Client // fetches content from other nodes, within the caps of this node
-	caps       caps.Caps
-	meter      *meter.Meter
-	pins       pins
-	isBase     func(sha256 string) bool
-	published  func(api.ImageObject) (PublishedPart, bool)
-	log        hclog.Logger
+	replica     *replica.Replica
+	nodes       *nodes.Nodes
+	payloads    *payloads.Store
+	search      *missing.Search
+	reach       *reach
+	origins     *http.Client
+	registries  *registry.Client
+	rateLimited *http.Client // fetches content from other nodes, within the caps of this node
+	rateLimits  ratelimits.RateLimits
+	meter       *meter.Meter
+	pins        pins
+	isBase      func(sha256 string) bool
+	published   func(api.ImageObject) (PublishedPart, bool)
+	log         hclog.Logger
 
 	store   *contentstore.Store
 	changes backoff.Signal
@@ -66,10 +66,10 @@ type Config struct {
 	Payloads *payloads.Store
 	Search   *missing.Search
 	// Dial connects to the mesh port of another node, for HTTP.
-	Dial   func(ctx context.Context, addr string) (net.Conn, error)
-	Caps   caps.Caps
-	Meter  *meter.Meter
-	Logger hclog.Logger
+	Dial       func(ctx context.Context, addr string) (net.Conn, error)
+	RateLimits ratelimits.RateLimits
+	Meter      *meter.Meter
+	Logger     hclog.Logger
 }
 
 // maxTransfers is the number of contents that a node receives from origins and other
@@ -79,14 +79,14 @@ const maxTransfers = 8
 // New returns a Mirror. It has no contents until Open is called.
 func New(cfg Config) *Mirror {
 	m := &Mirror{
-		replica: cfg.Replica, nodes: cfg.Nodes, payloads: cfg.Payloads, search: cfg.Search, caps: cfg.Caps, meter: cfg.Meter, log: cfg.Logger.Named("mirror"),
+		replica: cfg.Replica, nodes: cfg.Nodes, payloads: cfg.Payloads, search: cfg.Search, rateLimits: cfg.RateLimits, meter: cfg.Meter, log: cfg.Logger.Named("mirror"),
 		slots: make(chan struct{}, maxTransfers), warming: map[string]*warming{},
 	}
 	m.ctx, m.stop = context.WithCancel(context.Background())
 	m.reach = newReach(m.ctx, &m.work)
-	m.origins = newOriginClient(m.allowed, newOutward(cfg.Meter.Network(meter.Packages), m.allowed, m.reach, cfg.Caps, connsPerHost))
-	m.registries = registry.New(registryTransport{newOutward(cfg.Meter.Network(meter.Images), m.allowed, m.reach, cfg.Caps, maxTransfers+connsPerHost), m.allowed}, func(host string) bool { return m.allowed().AllowsPlain(host) })
-	m.capped = newNodeClient(cfg.Dial, cfg.Caps, cfg.Meter)
+	m.origins = newOriginClient(m.allowed, newOutward(cfg.Meter.Network(meter.Packages), m.allowed, m.reach, cfg.RateLimits, connsPerHost))
+	m.registries = registry.New(registryTransport{newOutward(cfg.Meter.Network(meter.Images), m.allowed, m.reach, cfg.RateLimits, maxTransfers+connsPerHost), m.allowed}, func(host string) bool { return m.allowed().AllowsPlain(host) })
+	m.rateLimited = newNodeClient(cfg.Dial, cfg.RateLimits, cfg.Meter)
 	return m
 }
 
@@ -130,7 +130,7 @@ func (m *Mirror) Close() error {
 	m.fetches.Close()
 	m.work.Wait()
 	m.origins.CloseIdleConnections()
-	m.capped.CloseIdleConnections()
+	m.rateLimited.CloseIdleConnections()
 	return nil
 }
 

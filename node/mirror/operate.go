@@ -86,7 +86,7 @@ func (m *Mirror) Fetch(r *http.Request, req api.MirrorFetchRequest) (any, error)
 		return nil, api.Errorf(api.CodeUnavailable, "region %q has no living node", req.Region).WithHint("list the regions: redflag regions")
 	}
 	var state api.MirrorFetch
-	err := nodes.Client(m.capped, alive[i].MeshAddr).Do(r.Context(), http.MethodPost, "/v1/mesh/mirror/fetch", req, &state)
+	err := nodes.Client(m.rateLimited, alive[i].MeshAddr).Do(r.Context(), http.MethodPost, "/v1/mesh/mirror/fetch", req, &state)
 	return state, err
 }
 

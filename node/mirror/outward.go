@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/net/caps"
 	"redflag/internal/net/outbound"
+	"redflag/internal/net/ratelimits"
 	"redflag/internal/net/sockets"
 	"redflag/p2p/socket"
 )
@@ -35,7 +35,7 @@ type outward struct {
 }
 
 // newOutward returns an outward with at most connsPerHost connections to each host.
-func newOutward(n sockets.Network, allowed func() api.Origins, reach *reach, limits caps.Caps, connsPerHost int) *outward {
+func newOutward(n sockets.Network, allowed func() api.Origins, reach *reach, limits ratelimits.RateLimits, connsPerHost int) *outward {
 	transport := func(d *outbound.Dialer) *http.Transport {
 		return &http.Transport{
 			DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {

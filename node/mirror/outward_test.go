@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/net/caps"
+	"redflag/internal/net/ratelimits"
 	"redflag/internal/testing/testport"
 	"redflag/internal/testing/testwait"
 )
@@ -27,7 +27,7 @@ func newTestOutward(t *testing.T, origins string) *outward {
 	var work sync.WaitGroup
 	ctx, stop := context.WithCancel(t.Context())
 	t.Cleanup(func() { stop(); work.Wait() })
-	o := newOutward(nil, func() api.Origins { return allowed }, newReach(ctx, &work), caps.Caps{}, 1)
+	o := newOutward(nil, func() api.Origins { return allowed }, newReach(ctx, &work), ratelimits.RateLimits{}, 1)
 	o.proxy = func(*http.Request) (*url.URL, error) { return nil, nil } //nolint:nilnil // no proxy
 	return o
 }

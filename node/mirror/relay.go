@@ -31,7 +31,7 @@ func (m *Mirror) Relay(ctx context.Context, key, path string, in, out any) error
 	if !ok || m.replica.State().Level() < state.LevelRelay {
 		return ErrNoSupplier
 	}
-	return nodes.Client(m.capped, supplier.MeshAddr).Do(ctx, http.MethodPost, pathRelay+caller.ID+path, in, out)
+	return nodes.Client(m.rateLimited, supplier.MeshAddr).Do(ctx, http.MethodPost, pathRelay+caller.ID+path, in, out)
 }
 
 // Relayed returns the route at which a supplier answers the requests for a path of agents. A node that fetches on demand

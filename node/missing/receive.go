@@ -133,7 +133,7 @@ func (s *Search) Receive(r *http.Request) (any, error) {
 		return nil, err
 	}
 	defer s.endReceiving()
-	web.Limit(ctx, s.cfg.Caps)
+	web.Limit(ctx, s.cfg.RateLimits)
 	err = s.append(to, r.Body, r.ContentLength)
 	if err == nil {
 		err = s.take(ctx, k, to)

@@ -12,7 +12,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/base/backoff"
-	"redflag/internal/net/caps"
+	"redflag/internal/net/ratelimits"
 	"redflag/internal/wire/bringproto"
 	"redflag/node/nodes"
 	"redflag/node/replica"
@@ -29,10 +29,10 @@ const (
 
 // Config configures a Search. Every field is required.
 type Config struct {
-	Replica *replica.Replica
-	Nodes   *nodes.Nodes
-	Caps    caps.Caps
-	Logger  hclog.Logger
+	Replica    *replica.Replica
+	Nodes      *nodes.Nodes
+	RateLimits ratelimits.RateLimits
+	Logger     hclog.Logger
 }
 
 // Search is the part of a node that looks for missing files. It is safe for concurrent use.

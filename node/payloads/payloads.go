@@ -16,7 +16,7 @@ import (
 	"redflag/api"
 	"redflag/internal/base/backoff"
 	"redflag/internal/base/telemetry"
-	"redflag/internal/net/caps"
+	"redflag/internal/net/ratelimits"
 	"redflag/node/access"
 	"redflag/node/metadata"
 	"redflag/node/missing"
@@ -48,14 +48,14 @@ var errStalled = fmt.Errorf("no data received for %s", FetchPatience)
 // swarm: the coordinator of each region fetches from other regions, and the other
 // nodes of the region fetch from the coordinator. Store is safe for concurrent use.
 type Store struct {
-	replica  *replica.Replica
-	nodes    *nodes.Nodes
-	metadata *metadata.Metadata
-	audit    *access.Audit
-	search   *missing.Search
-	caps     caps.Caps
-	plain    *plainMode
-	log      hclog.Logger
+	replica    *replica.Replica
+	nodes      *nodes.Nodes
+	metadata   *metadata.Metadata
+	audit      *access.Audit
+	search     *missing.Search
+	rateLimits ratelimits.RateLimits
+	plain      *plainMode
+	log        hclog.Logger
 
 	// Swarm stores the payloads and uploads them to peers.
 	Swarm Swarm
@@ -98,12 +98,12 @@ type Swarm interface {
 
 // Config configures a Store. Every field except PlainListen is required.
 type Config struct {
-	Replica  *replica.Replica
-	Nodes    *nodes.Nodes
-	Metadata *metadata.Metadata
-	Audit    *access.Audit
-	Search   *missing.Search
-	Caps     caps.Caps
+	Replica    *replica.Replica
+	Nodes      *nodes.Nodes
+	Metadata   *metadata.Metadata
+	Audit      *access.Audit
+	Search     *missing.Search
+	RateLimits ratelimits.RateLimits
 	// PlainListen is the host:port for standard BitTorrent clients. If it is empty,
 	// they are not served.
 	PlainListen string
@@ -116,7 +116,7 @@ type Config struct {
 func New(cfg Config) *Store {
 	p := &Store{
 		replica: cfg.Replica, nodes: cfg.Nodes, metadata: cfg.Metadata, audit: cfg.Audit, search: cfg.Search,
-		caps: cfg.Caps, log: cfg.Logger.Named("payloads"),
+		rateLimits: cfg.RateLimits, log: cfg.Logger.Named("payloads"),
 		known: map[string]api.Artifact{}, active: map[string]struct{}{},
 		cache: cache{requested: map[string]time.Time{}, uploaded: map[string]int64{}},
 	}
@@ -133,8 +133,8 @@ func (p *Store) Open(cfg p2p.Config) error {
 	if err := p.removePartialUploads(); err != nil {
 		return err
 	}
-	cfg.Dir, cfg.Upload, cfg.Download = p.replica.Path("swarm"), p.caps.Upload, p.caps.Download
-	cfg.Limit = p.caps.Limit
+	cfg.Dir, cfg.Upload, cfg.Download = p.replica.Path("swarm"), p.rateLimits.Upload, p.rateLimits.Download
+	cfg.Limit = p.rateLimits.Limit
 	cfg.Listed = func() bool { return true } // a node is the tracker, and needs no peers for a complete payload
 	cfg.CloseIdle = true
 	cfg.Dropped = &p.dropped
@@ -153,12 +153,12 @@ func (p *Store) OnDemand() bool { return p.nodes.OnDemand(p.replica.ID) }
 
 // BehindThinLink reports whether this node's downloads must share the link of a site.
 func (p *Store) BehindThinLink() bool {
-	return p.OnDemand() || p.caps.LinkDownload.Rate() != api.Unlimited
+	return p.OnDemand() || p.rateLimits.LinkDownload.Rate() != api.Unlimited
 }
 
 // LinkBusy returns a function that reports whether such downloads have moved since its last call.
 func (p *Store) LinkBusy() func() bool {
-	busy := p.caps.Busy()
+	busy := p.rateLimits.Busy()
 	return func() bool { return busy() && p.BehindThinLink() }
 }
 

@@ -38,7 +38,7 @@ func newPlainMode(p *Store, cfg Config) *plainMode {
 		listen: cfg.PlainListen, reachable: cfg.Reachable,
 		artifacts: map[string]api.Artifact{}, indexed: map[string]bool{},
 		server: plain.New(plain.Config{
-			Payloads: plainPayloads{p}, Caps: p.caps, Logger: cfg.Logger,
+			Payloads: plainPayloads{p}, RateLimits: p.rateLimits, Logger: cfg.Logger,
 		}),
 	}
 }

@@ -41,7 +41,7 @@ func (pl *Polls) takeChanges(ctx context.Context, g *gate, site state.Site, prog
 			}
 			continue
 		}
-		s := pl.replica.State().StandingOf(p.CommandID, site)
+		s := pl.replica.State().ClearanceOf(p.CommandID, site)
 		s.Stopped = cmp.Or(s.Stopped, outside)
 		change, reason := s.Answer(p.Change)
 		if change != nil && budget > 0 {
@@ -53,7 +53,7 @@ func (pl *Polls) takeChanges(ctx context.Context, g *gate, site state.Site, prog
 			}
 			// After a refusal the same response cancels the command, or leases it again after a restore of the
 			// cluster. If another agent was quicker to take the turn, this one hears that below.
-			s = pl.replica.State().StandingOf(p.CommandID, site)
+			s = pl.replica.State().ClearanceOf(p.CommandID, site)
 			granted := res.Err() == nil && change == p.Change && !s.Over
 			if granted || !change.Asks {
 				resp.Proceed = append(resp.Proceed, p.CommandID)

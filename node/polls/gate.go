@@ -22,7 +22,7 @@ type gate struct {
 	followsTerms bool
 	// hasOldForms says that the settings of the agent are those of waits.OldSettings.
 	hasOldForms bool
-	restarts    func(kind api.Kind, artifact, version string) api.RebootPolicy
+	reboots     func(kind api.Kind, artifact, version string) api.RebootPolicy
 	// restartsServices is that of metadata.Metadata.
 	restartsServices func(artifact, version string) []string
 	// hasForeignSource, isUpgrade and excludedIn are those of state.Machine.

@@ -25,7 +25,7 @@ func (g *gate) isBlind(plan *api.Plan) bool {
 // needsCalendar reports whether a command has a step for which an agent does not ask: a restart after its install, or a download
 // in a window.
 func (g *gate) needsCalendar(c *api.Command, plan *api.Plan) bool {
-	return len(plan.FetchWindows) > 0 || (c.Kind != api.KindReboot && g.restarts(c.Kind, c.Artifact, cmp.Or(c.Undoes, c.Version)) != api.RebootNever)
+	return len(plan.FetchWindows) > 0 || (c.Kind != api.KindReboot && g.reboots(c.Kind, c.Artifact, cmp.Or(c.Undoes, c.Version)) != api.RebootNever)
 }
 
 // windowsFor returns the windows of a rollout in a form that the agent knows. One of protocol.First gets those in which

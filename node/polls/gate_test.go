@@ -62,7 +62,7 @@ func TestAgentThatDoesNotKnowAWindowGetsItsCommandOnlyInside(t *testing.T) {
 		require.NoError(t, err)
 		g := &gate{
 			seen: &api.Presence{LastPoll: at, Protocol: protocol.Terms}, followsTerms: true, timed: openings{},
-			restarts: func(api.Kind, string, string) api.RebootPolicy { return restarts }, restartsServices: noServices,
+			reboots: func(api.Kind, string, string) api.RebootPolicy { return restarts }, restartsServices: noServices,
 		}
 		c := &api.Command{Kind: api.KindInstall}
 		why := g.closed(c, &api.Plan{Windows: windows, FetchAhead: true}, 0)

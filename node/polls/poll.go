@@ -173,7 +173,7 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 	}
 	announces := req.protocol() >= protocol.Terms && pl.replica.State().Level() >= state.LevelEvidence
 	site, turnSoon := pl.turnSite(&self, r.RemoteAddr), false
-	g := &gate{seen: seen, settings: settings, followsTerms: announces, hasOldForms: req.SettingsVersion&oldForms != 0, restarts: pl.metadata.Restarts, timed: openings{}}
+	g := &gate{seen: seen, settings: settings, followsTerms: announces, hasOldForms: req.SettingsVersion&oldForms != 0, reboots: pl.metadata.Reboots, timed: openings{}}
 	g.hasForeignSource = pl.replica.State().HasForeignSource
 	g.restartsServices = pl.metadata.RestartsServices
 	g.excludedIn = pl.replica.State().ExcludedIn

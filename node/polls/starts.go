@@ -72,7 +72,7 @@ func (pl *Polls) schedule(seen *api.Presence, settings api.Settings, w delays, r
 	case w.inLine:
 		seen.NextPoll = pl.pace.sendAway(seen.AgentID, pl.starts.book(usual, now), now)
 	case seen.Activity == api.ActivityIdle && len(seen.Waiting) == 0 && len(seen.Progress) == 0:
-		if longer := min(pl.starts.yield(pl.pace.rate(), now), longestLine*idle); longer > 0 {
+		if longer := min(pl.starts.idlePause(pl.pace.rate(), now), longestLine*idle); longer > 0 {
 			seen.NextPoll = pl.pace.sendAway(seen.AgentID, time.Duration(seen.NextPoll)+longer, now)
 		}
 	}

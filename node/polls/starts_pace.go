@@ -102,9 +102,9 @@ func (s *starts) book(interval time.Duration, now time.Time) time.Duration {
 	return at.Sub(now)
 }
 
-// yield returns how long an idle agent should stay away for those that wait. That is only worth it while agents
+// idlePause returns how long an idle agent should stay away for those that wait. That is only worth it while agents
 // are held back, and if the fleet's polls per second outnumber the starts.
-func (s *starts) yield(polls float64, now time.Time) time.Duration {
+func (s *starts) idlePause(polls float64, now time.Time) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if polls <= s.recent || now.Sub(s.refused) > startMemory {

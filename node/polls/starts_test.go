@@ -84,12 +84,12 @@ func saturated(t *testing.T, now time.Time) *starts {
 func TestNobodyIsSentAwayForLong(t *testing.T) {
 	now := time.Now()
 	s := saturated(t, now)
-	require.Zero(t, s.yield(1000, now))
+	require.Zero(t, s.idlePause(1000, now))
 	for range 10_000 {
 		require.LessOrEqual(t, s.book(10*time.Second, now), longestLine*10*time.Second)
 	}
-	require.Positive(t, s.yield(1000, now))
-	require.Zero(t, s.yield(0.1, now), "so few polls are no burden")
+	require.Positive(t, s.idlePause(1000, now))
+	require.Zero(t, s.idlePause(0.1, now), "so few polls are no burden")
 	require.True(t, s.admit(10, false, now.Add(time.Minute)), "the pace ends with the rush")
 }
 
@@ -99,7 +99,7 @@ func TestPaceEndsWithThePressure(t *testing.T) {
 	s := saturated(t, now)
 	s.book(15*time.Minute, now)
 	now = now.Add(3 * time.Second)
-	require.Zero(t, s.yield(1000, now))
+	require.Zero(t, s.idlePause(1000, now))
 	for range 1000 {
 		require.True(t, s.admit(0, false, now))
 	}

@@ -88,7 +88,7 @@ func BenchmarkUpcoming(b *testing.B) {
 		})
 	}
 	ro := New(Config{Replica: r.Replica, Presence: polls})
-	ro.Restarts = func(api.Kind, string, string) api.RebootPolicy { return api.RebootAlways }
+	ro.Reboots = func(api.Kind, string, string) api.RebootPolicy { return api.RebootAlways }
 	ro.Sites = func(*view.View) func(string) string {
 		return func(agent string) string { a, _, _ := r.State().Member(agent); return a.Labels["site"] }
 	}

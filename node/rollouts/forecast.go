@@ -96,7 +96,7 @@ func (f *forecast) waitOf(m member) api.Wait {
 		return waits.For(waits.Unsupported)
 	case !ok:
 		return waits.For(waits.Never)
-	case !f.Expires.IsZero() && at.After(f.Expires) && !f.Restarting.Contains(m.ordinal):
+	case !f.Expires.IsZero() && at.After(f.Expires) && !f.Rebooting.Contains(m.ordinal):
 		return waits.Because(waits.Never, w.Reason+", and the rollout expires before the machine may change")
 	case at.After(f.now):
 		w.NotBefore = at.UTC()
@@ -108,7 +108,7 @@ func (f *forecast) waitOf(m member) api.Wait {
 func (f *forecast) reasonOf(m member) api.Wait {
 	told := m.step.Wait
 	var verdict api.Wait
-	if !f.Restarting.Contains(m.ordinal) { // nothing stops a change that has begun
+	if !f.Rebooting.Contains(m.ordinal) { // nothing stops a change that has begun
 		verdict = f.Verdict(m.ordinal, f.now)
 	}
 	stops := verdict.EndsBy == api.EndsByPerson

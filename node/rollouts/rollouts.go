@@ -24,16 +24,16 @@ import (
 
 // Rollouts has the handlers for rollouts, commands and pool tasks. It is safe for concurrent use.
 type Rollouts struct {
-	// Allowances reports whether a new rollout downloads to a site with an allowance, and warns about the sites that
+	// DataCaps reports whether a new rollout downloads to a site with an allowance, and warns about the sites that
 	// cannot afford it. Set it before the first request.
-	Allowances func(context.Context, api.CreateRolloutRequest) (limited bool, warnings []string)
+	DataCaps func(context.Context, api.CreateRolloutRequest) (limited bool, warnings []string)
 	// PatchSet reads an approved set, and Installed calls each with the packages of the selected machines. Set them
 	// before the first request too.
 	PatchSet  func(api.Artifact) (*api.PatchSet, error)
 	Installed func(selected func(agent string) bool, each func(*api.Package))
 	// Sites returns a function that names the site of an agent, and Restarts is that of package metadata. Set them too.
-	Sites    func(*view.View) func(agent string) string
-	Restarts func(kind api.Kind, artifact, version string) api.RebootPolicy
+	Sites   func(*view.View) func(agent string) string
+	Reboots func(kind api.Kind, artifact, version string) api.RebootPolicy
 	// IsDeb is that of package metadata, or nil.
 	IsDeb func(artifact, version string) bool
 	// Usable is that of package metadata. Only readers with a scope need it.
@@ -61,7 +61,7 @@ type Config struct {
 func New(cfg Config) *Rollouts {
 	return &Rollouts{
 		replica: cfg.Replica, nodes: cfg.Nodes, guard: cfg.Guard, presence: cfg.Presence, archive: cfg.Archive, log: cfg.Logger,
-		Allowances: func(context.Context, api.CreateRolloutRequest) (bool, []string) { return false, nil },
+		DataCaps: func(context.Context, api.CreateRolloutRequest) (bool, []string) { return false, nil },
 	}
 }
 
@@ -114,7 +114,7 @@ func (ro *Rollouts) Create(r *http.Request, req api.CreateRolloutRequest) (any, 
 		return nil, err
 	}
 	entry.Renews = ro.renews(entry)
-	warnings := ro.planForAllowances(r.Context(), entry)
+	warnings := ro.planForDataCaps(r.Context(), entry)
 	members, ofSet := ro.membersOf(r.Context(), &entry)
 	warnings = append(warnings, ofSet...)
 	warnings = append(warnings, ro.foresee(entry, members, time.Now())...)

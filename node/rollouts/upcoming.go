@@ -131,7 +131,7 @@ func (ro *Rollouts) changesOf(v *view.View, f *forecast, members *roaring.Bitmap
 		wait            api.Wait
 	}
 	groups, siteOf := map[key]*api.UpcomingChange{}, ro.Sites(v)
-	restarts := ro.Restarts(f.Kind, f.Artifact, cmp.Or(f.Undoes, f.Version))
+	restarts := ro.Reboots(f.Kind, f.Artifact, cmp.Or(f.Undoes, f.Version))
 	for ordinal, agent := range ro.replica.State().AgentsOf(members) {
 		m := seen.member(f.ID, ordinal)
 		m.step.Wait = v.Wait(m.step.Wait, f.ID)
@@ -179,7 +179,7 @@ func (f *forecast) dependsOn(m member, code api.WaitCode) (words string) {
 	add("hold", code == waits.Hold || m.Held)
 	add("link", !m.Online || code == waits.NoNode || code == waits.Busy)
 	add("setting", f.calendars.of[m.ordinal] != nil && !f.calendars.of[m.ordinal].expires.IsZero())
-	add("turn", f.Plan.TakesTurns() && !f.Restarting.Contains(m.ordinal))
+	add("turn", f.Plan.TakesTurns() && !f.Rebooting.Contains(m.ordinal))
 	add("wave", !f.Released.Contains(m.ordinal))
 	return words
 }

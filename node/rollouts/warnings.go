@@ -25,7 +25,7 @@ const (
 
 // Preview adds to the price of a valid request the times of its waves and the warnings that Create would give, or returns
 // its refusal. limited says whether the rollout downloads to a site with an allowance.
-func (ro *Rollouts) Preview(ctx context.Context, req api.CreateRolloutRequest, limited bool, price *api.Price) error {
+func (ro *Rollouts) Preview(ctx context.Context, req api.CreateRolloutRequest, limited bool, estimate *api.Price) error {
 	e, err := state.NewRollout(req, nil)
 	if err != nil {
 		return err
@@ -34,19 +34,19 @@ func (ro *Rollouts) Preview(ctx context.Context, req api.CreateRolloutRequest, l
 		return err
 	}
 	members, ofSet := ro.membersOf(ctx, &e)
-	price.Warnings = append(price.Warnings, ofSet...)
+	estimate.Warnings = append(estimate.Warnings, ofSet...)
 	waves, err := ro.replica.State().PlannedWaves(e.Plan, members)
 	if err != nil || members.IsEmpty() {
 		return err
 	}
 	if e.Renews = ro.renews(e); limited {
-		awaitAllowance(e.Plan)
+		awaitDataCap(e.Plan)
 	}
 	now := time.Now()
-	price.Warnings = append(price.Warnings, ro.foresee(e, members, now)...)
-	price.Warnings = append(price.Warnings, withoutFailureLimit(e)...)
+	estimate.Warnings = append(estimate.Warnings, ro.foresee(e, members, now)...)
+	estimate.Warnings = append(estimate.Warnings, withoutFailureLimit(e)...)
 	calendars := calendarsOf(ro.replica.State(), e.Kind, e.Plan, members, roaring.New(), ro.survey(ctx).sighting)
-	price.Waves, price.End = forecastOfPlan(e.Plan, waves, calendars, now)
+	estimate.Waves, estimate.End = forecastOfPlan(e.Plan, waves, calendars, now)
 	return nil
 }
 

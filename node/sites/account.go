@@ -201,7 +201,7 @@ func (t *tally) addAll(entries []entry, stay uint8, p period) {
 	}
 }
 
-func (t *tally) bill(p period) api.Bill {
+func (t *tally) usage(p period) api.Bill {
 	return api.Bill{
 		From: p.from.start(), Until: p.until.start(), Traffic: t.counts.Traffic(), Total: t.counts.Total(), Saved: max(0, t.files-t.counts.Downloads()),
 	}

@@ -103,7 +103,7 @@ func (s *Sites) spent(st *site, p period) (sum tally) {
 }
 
 func (b *balance) begin(d api.LinkDownload) {
-	b.running[d.Key] = max(b.running[d.Key], meter.Price(d.Bytes))
+	b.running[d.Key] = max(b.running[d.Key], meter.Estimate(d.Bytes))
 }
 
 // margin is the part of the allowance above lowPercent.
@@ -119,8 +119,8 @@ func (b *balance) left() int64 { return max(0, b.limit-b.reserve()-b.spent.count
 // free returns the bytes for new downloads.
 func (b *balance) free() int64 {
 	free := b.left()
-	for _, price := range b.running {
-		free = max(0, free-price)
+	for _, estimate := range b.running {
+		free = max(0, free-estimate)
 	}
 	return free
 }
@@ -132,5 +132,5 @@ func (b *balance) fits(d api.LinkDownload) bool {
 		room -= b.margin() - b.reserve()
 	}
 	rest := b.running[d.Key]
-	return b.limit == 0 || meter.Price(d.Bytes) <= room || rest > 0 && rest <= b.left()
+	return b.limit == 0 || meter.Estimate(d.Bytes) <= room || rest > 0 && rest <= b.left()
 }

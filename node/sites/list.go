@@ -95,10 +95,10 @@ func (s *Sites) All(ctx context.Context) []api.SiteDetail {
 	return all
 }
 
-// Bills returns the sites by name as this node knows them, without Online and Lacks. It sends no request.
-func (s *Sites) Bills() []api.Site { return s.bills(s.current()) }
+// Usages returns the sites by name as this node knows them, without Online and Lacks. It sends no request.
+func (s *Sites) Usages() []api.Site { return s.usages(s.current()) }
 
-func (s *Sites) bills(l *layout) (all []api.Site) {
+func (s *Sites) usages(l *layout) (all []api.Site) {
 	now := s.cfg.Clock()
 	for _, name := range slices.Sorted(maps.Keys(l.sites)) {
 		all = append(all, s.describe(l.sites[name], now))
@@ -114,7 +114,7 @@ func (s *Sites) survey(ctx context.Context) (l *layout, all []api.SiteDetail) {
 	if web.ScopeOf(ctx) != nil { // these name other sites and their machines
 		warnings = nil
 	}
-	for _, site := range s.bills(l) {
+	for _, site := range s.usages(l) {
 		d := api.SiteDetail{Site: site}
 		d.Warnings = append(d.Warnings, warnings[d.Name]...)
 		d.Warnings = append(d.Warnings, s.bypassWarnings(l.sites[d.Name], &site, scans)...)
@@ -148,14 +148,14 @@ func (s *Sites) describe(st *site, now time.Time) api.Site {
 	b := s.balanceOf(st, now)
 	out := api.Site{
 		Name: st.name, Region: st.host().Region, Machines: len(st.machines), Nodes: st.nodes, Rate: s.rate(st),
-		Bill: b.spent.bill(b.period), Forecast: s.forecast(st, &b, now),
+		Bill: b.spent.usage(b.period), Forecast: s.forecast(st, &b, now),
 		MonthlyLimit: b.limit, Reserve: b.reserve(), Left: b.free(), Margin: b.margin(), Waiting: len(s.waiting(st, &b, now)),
 	}
 	out.DownloadLimit, out.UploadLimit = s.cfg.Replica.State().SettingsFor(st.host().SettingsTarget).SiteCaps(now)
 	for _, m := range st.machines {
 		out.Uncounted += web.Btoi(!m.counted)
 	}
-	out.Warnings = append(billWarnings(&out, &b), s.voterWarnings(&out)...)
+	out.Warnings = append(usageWarnings(&out, &b), s.voterWarnings(&out)...)
 	if f := s.lastSpread(st, now); f != nil {
 		out.Rate = f.linkRate(out.Rate)
 	}
@@ -215,11 +215,11 @@ func (s *Sites) withHistory(ctx context.Context, st *site, d api.SiteDetail) (ap
 		}
 	}
 	for i := range days {
-		d.Days = append(d.Days, days[i].bill(period{first + day(i), first + day(i) + 1}))
+		d.Days = append(d.Days, days[i].usage(period{first + day(i), first + day(i) + 1}))
 	}
 	d.Earlier = []api.Bill{}
 	for p, sum := range earlier {
-		d.Earlier = append(d.Earlier, sum.bill(p))
+		d.Earlier = append(d.Earlier, sum.usage(p))
 	}
 	slices.SortFunc(d.Earlier, func(a, b api.Bill) int { return b.From.Compare(a.From) })
 	return d, nil

@@ -52,7 +52,7 @@ func (s *Sites) Polled(ctx context.Context, agent *api.Agent, addr string, link 
 	if decides {
 		s.decide(ctx, st, agent.ID, link.Downloads)
 	}
-	a := s.allowance(st, agent.ID)
+	a := s.dataCap(st, agent.ID)
 	a.Standby, a.Undecided = standby, asks && !decides
 	return a
 }

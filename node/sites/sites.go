@@ -127,8 +127,8 @@ func (s *Sites) Earlier(agent string) bool {
 	return a != nil && !a.counted()
 }
 
-// Caps returns the caps of the site that an agent is in. Those in its own settings may be meant for another site.
-func (s *Sites) Caps(agent *api.Agent, now time.Time) (down, up api.Rate) {
+// RateLimits returns the caps of the site that an agent is in. Those in its own settings may be meant for another site.
+func (s *Sites) RateLimits(agent *api.Agent, now time.Time) (down, up api.Rate) {
 	l, st := s.current(), s.cfg.Replica.State()
 	down, up = st.SettingsFor(agent.Target()).SiteCaps(now)
 	if m := l.machines[agent.ID]; m != nil && m.label() != m.site {
@@ -150,7 +150,7 @@ func (s *Sites) Behind(node string) string {
 		return ""
 	}
 	l := s.current()
-	if st := l.nodes[node]; st != nil && (!st.isHub() || s.hasAllowance(st)) {
+	if st := l.nodes[node]; st != nil && (!st.isHub() || s.hasDataCap(st)) {
 		return st.name
 	}
 	if addr, err := netip.ParseAddrPort(enrolled.MeshAddr); l.served[enrolled.Region] || err == nil && addr.Addr().IsLoopback() {
@@ -159,7 +159,7 @@ func (s *Sites) Behind(node string) string {
 	return nodeAccount(node)
 }
 
-func (s *Sites) hasAllowance(st *site) bool {
+func (s *Sites) hasDataCap(st *site) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.termsOf(st).limit > 0
@@ -204,7 +204,7 @@ func (s *Sites) Findings() (found []state.Finding, _ error) {
 	for _, st := range s.current().sites {
 		found = append(found, s.copiesFindings(st, now)...)
 		if limited {
-			found = append(found, s.allowanceFindings(st, now)...)
+			found = append(found, s.dataCapFindings(st, now)...)
 		}
 	}
 	return found, nil

@@ -155,10 +155,10 @@ func TestWhatFits(t *testing.T) {
 	b.begin(api.LinkDownload{Key: "a", Bytes: 40 * mb})
 	require.True(t, b.fits(api.LinkDownload{Key: "a", Bytes: 40 * mb}), "neighbours share it")
 	require.False(t, b.fits(api.LinkDownload{Key: "b", Bytes: 40 * mb}))
-	require.Empty(t, billWarnings(&api.Site{}, &b))
+	require.Empty(t, usageWarnings(&api.Site{}, &b))
 	b.upkeep = 70 * mb
 	require.EqualValues(t, 20*mb, b.reserve())
-	require.Contains(t, billWarnings(&api.Site{}, &b)[0], "poll.idle")
+	require.Contains(t, usageWarnings(&api.Site{}, &b)[0], "poll.idle")
 }
 
 func TestGrantIsWithdrawnForThatOfAnotherNode(t *testing.T) {
@@ -174,12 +174,12 @@ func TestGrantIsWithdrawnForThatOfAnotherNode(t *testing.T) {
 	other.At, other.Via, other.Downloads = other.At+1, "n2", []api.LinkDownload{{Key: "b", Bytes: 20 * mb, Begun: true}}
 	b.take("till2", other)
 	b.grant(st, "till1", asked, true)
-	require.Empty(t, b.allowance(st, "till1").Granted)
-	require.Equal(t, api.EventAllowanceWaiting, b.allowanceFindings(st, b.now)[0].Kind)
+	require.Empty(t, b.dataCap(st, "till1").Granted)
+	require.Equal(t, api.EventAllowanceWaiting, b.dataCapFindings(st, b.now)[0].Kind)
 
 	b.now = b.now.Add(grantLife + time.Second)
 	b.grant(st, "till1", asked, false)
-	require.Equal(t, []string{"a"}, b.allowance(st, "till1").Granted, "the other machine is switched off")
+	require.Equal(t, []string{"a"}, b.dataCap(st, "till1").Granted, "the other machine is switched off")
 }
 
 func TestClaimsAreBounded(t *testing.T) {
@@ -258,7 +258,7 @@ func TestSiteWarnsThatAVoterIgnoresItsDataCap(t *testing.T) {
 	agent, _ := b.replica.State().Agent("till")
 	warnings := func() []string {
 		b.Polled(t.Context(), &agent, "192.168.1.7:4711", &api.Link{Router: "r", Addrs: []string{"192.168.1.7"}, Meter: api.LinkMeter{Epoch: 1}})
-		return b.bills(b.regroup())[0].Warnings
+		return b.usages(b.regroup())[0].Warnings
 	}
 	require.Empty(t, warnings())
 	b.set("till", api.SettingSiteMonthlyLimit, "100GB")

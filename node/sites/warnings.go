@@ -15,8 +15,8 @@ const maxNamed = 3
 
 func some(names []string) string { return text.Some(names, len(names), maxNamed) }
 
-// billWarnings says why the bill of a site may be too low, or its allowance may not hold.
-func billWarnings(site *api.Site, b *balance) (warnings []string) {
+// usageWarnings says why the bill of a site may be too low, or its allowance may not hold.
+func usageWarnings(site *api.Site, b *balance) (warnings []string) {
 	if site.Uncounted > 0 {
 		warnings = append(warnings, fmt.Sprintf("the data usage and the data cap leave out %d of %d machines, which have not reported their traffic: start or upgrade their agents",
 			site.Uncounted, site.Machines))

@@ -43,7 +43,7 @@ func (t *Tracker) DataRange(r *http.Request) (any, error) {
 		busy.RetryAfter = api.Duration(rangePause)
 		return nil, busy
 	}
-	web.Limit(r.Context(), t.caps)
+	web.Limit(r.Context(), t.rateLimits)
 	t.payloads.Use(a.InfoHash, time.Now())
 	return web.Stream{
 		Name: a.Name + "-" + a.Version, Size: to - from,

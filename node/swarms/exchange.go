@@ -40,5 +40,5 @@ func (s *saturation) observe(sent int64, limit api.Rate, now time.Time) bool {
 // It should do so only while this node cannot fill the sites' links, and only over an uplink that the
 // operators have offered and that is not metered.
 func (t *Tracker) exchanges(s api.Settings, metered bool, now time.Time) bool {
-	return s.Bool(api.SettingSiteShareUplink) && !metered && t.saturation.observe(t.caps.Upload.Passed(), t.caps.Upload.Rate(), now)
+	return s.Bool(api.SettingSiteShareUplink) && !metered && t.saturation.observe(t.rateLimits.Upload.Passed(), t.rateLimits.Upload.Rate(), now)
 }

@@ -143,27 +143,27 @@ func forecast(members []api.SwarmMember, site func(agent string) string, now tim
 		regions[region].left += s.left
 	}
 	f := &api.SwarmForecast{}
-	var caps, links []limit
+	var rateLimits, links []limit
 	for _, key := range slices.Sorted(maps.Keys(regions)) {
 		r := regions[key]
 		f.Agents += r.agents
-		caps = append(caps, limit{r.left / uplinks[key], "the upload limits of " + r.name})
+		rateLimits = append(rateLimits, limit{r.left / uplinks[key], "the upload limits of " + r.name})
 	}
 	for _, key := range slices.Sorted(maps.Keys(sites)) {
 		s := sites[key]
 		if s.shared > 0 {
 			s.slowest = max(s.slowest, s.left/s.shared)
 		}
-		caps = append(caps, limit{s.slowest, "the download limits of " + s.name})
+		rateLimits = append(rateLimits, limit{s.slowest, "the download limits of " + s.name})
 		if s.now > 0 {
 			links = append(links, limit{s.left / s.now, "the links of " + s.name})
 		}
 	}
 	longest := func(a, b limit) int { return cmp.Compare(a.seconds, b.seconds) }
-	if len(caps) == 0 {
+	if len(rateLimits) == 0 {
 		return nil
 	}
-	last := slices.MaxFunc(caps, longest)
+	last := slices.MaxFunc(rateLimits, longest)
 	if len(links) > 0 {
 		if l := slices.MaxFunc(links, longest); last.seconds < explains*l.seconds {
 			last = l

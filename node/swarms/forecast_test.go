@@ -23,7 +23,7 @@ func TestForecast(t *testing.T) {
 	site := func(agent string) string { return map[string]string{"b1": "berlin", "b2": "berlin"}[agent] }
 	node := api.SwarmMember{ID: "n1", Region: "eu", Node: true, Upload: api.SwarmRate{Cap: 8 * mbit}}
 	now := func(r api.Rate) api.SwarmRate { return api.SwarmRate{Now: r} }
-	capped := func(r, c api.Rate) api.SwarmRate { return api.SwarmRate{Now: r, Cap: c} }
+	rateLimited := func(r, c api.Rate) api.SwarmRate { return api.SwarmRate{Now: r, Cap: c} }
 	old := at("a9", "eu", 0, now(mbit), now(0))
 	old.Seen = time.Now().Add(-time.Hour)
 	for name, c := range map[string]struct {
@@ -37,11 +37,11 @@ func TestForecast(t *testing.T) {
 			&api.SwarmForecast{Agents: 3, Left: api.Duration(120 * time.Second), Limit: "the links of site berlin", Summary: "3 agents download now: done in about 2 min, limited by the links of site berlin"},
 		},
 		"download caps": {
-			[]api.SwarmMember{node, at("a1", "eu", 30, now(8*mbit), now(0)), at("b1", "eu", 0, capped(3*mbit, 4*mbit), now(0))},
+			[]api.SwarmMember{node, at("a1", "eu", 30, now(8*mbit), now(0)), at("b1", "eu", 0, rateLimited(3*mbit, 4*mbit), now(0))},
 			&api.SwarmForecast{Agents: 2, Left: api.Duration(160 * time.Second), Limit: "the download limits of site berlin", Summary: "2 agents download now: done in about 3 min, limited by the download limits of site berlin"},
 		},
 		"upload caps, before the first rate": {
-			[]api.SwarmMember{node, at("a1", "eu", 0, now(0), capped(0, 4*mbit)), at("a2", "eu", 0, now(0), capped(0, 4*mbit))},
+			[]api.SwarmMember{node, at("a1", "eu", 0, now(0), rateLimited(0, 4*mbit)), at("a2", "eu", 0, now(0), rateLimited(0, 4*mbit))},
 			&api.SwarmForecast{Agents: 2, Left: api.Duration(60 * time.Second), Limit: "the upload limits of region eu", Summary: "2 agents download now: done in about 1 min, limited by the upload limits of region eu"},
 		},
 	} {

@@ -25,7 +25,7 @@ func (t *Tracker) lease(a *forwardedAnnounce, interval time.Duration) *api.Lease
 		return nil
 	}
 	now := time.Now()
-	down, up := t.sites.Caps(&agent, now)
+	down, up := t.sites.RateLimits(&agent, now)
 	if down == api.Unlimited && up == api.Unlimited {
 		return nil
 	}
@@ -63,8 +63,8 @@ func (t *Tracker) takeShare(own sites.Own, now time.Time) (all bool) {
 	self := "node:" + t.replica.ID
 	down := t.siteDownload.Lease(own.Name, self, own.Download, ownLease, now)
 	up := t.siteUpload.Lease(own.Name, self, own.Upload, ownLease, now)
-	t.caps.LinkDownload.SetRate(down)
-	t.caps.LinkUpload.SetRate(up)
+	t.rateLimits.LinkDownload.SetRate(down)
+	t.rateLimits.LinkUpload.SetRate(up)
 	return down == own.Download && up == own.Upload
 }
 

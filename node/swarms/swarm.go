@@ -10,8 +10,8 @@ import (
 
 	"redflag/api"
 	"redflag/internal/base/backoff"
-	"redflag/internal/net/caps"
 	"redflag/internal/net/meter"
+	"redflag/internal/net/ratelimits"
 	"redflag/node/access"
 	"redflag/node/mirror"
 	"redflag/node/missing"
@@ -27,16 +27,16 @@ import (
 // Tracker tells agents that fetch the same payload about each other, and serves byte
 // ranges of payloads over HTTPS. It is safe for concurrent use.
 type Tracker struct {
-	replica  *replica.Replica
-	nodes    *nodes.Nodes
-	payloads *payloads.Store
-	mirror   *mirror.Mirror
-	search   *missing.Search
-	members  *tracker.Tracker
-	sites    *sites.Sites
-	meter    *meter.Meter
-	caps     caps.Caps
-	log      hclog.Logger
+	replica    *replica.Replica
+	nodes      *nodes.Nodes
+	payloads   *payloads.Store
+	mirror     *mirror.Mirror
+	search     *missing.Search
+	members    *tracker.Tracker
+	sites      *sites.Sites
+	meter      *meter.Meter
+	rateLimits ratelimits.RateLimits
+	log        hclog.Logger
 
 	reports                  *reports
 	seeders                  seeders
@@ -56,17 +56,17 @@ type Config struct {
 	Mirror *mirror.Mirror
 	Search *missing.Search
 	// Members lists the agents of each swarm.
-	Members *tracker.Tracker
-	Sites   *sites.Sites
-	Meter   *meter.Meter
-	Caps    caps.Caps
-	Logger  hclog.Logger
+	Members    *tracker.Tracker
+	Sites      *sites.Sites
+	Meter      *meter.Meter
+	RateLimits ratelimits.RateLimits
+	Logger     hclog.Logger
 }
 
 // New returns a Tracker.
 func New(cfg Config) *Tracker {
 	return &Tracker{
-		replica: cfg.Replica, nodes: cfg.Nodes, payloads: cfg.Payloads, mirror: cfg.Mirror, search: cfg.Search, members: cfg.Members, caps: cfg.Caps,
+		replica: cfg.Replica, nodes: cfg.Nodes, payloads: cfg.Payloads, mirror: cfg.Mirror, search: cfg.Search, members: cfg.Members, rateLimits: cfg.RateLimits,
 		sites: cfg.Sites, meter: cfg.Meter, log: cfg.Logger, reports: newReports(), seeders: seeders{by: map[string]*seeder{}}, siteDownload: ratelimit.NewBudget(), siteUpload: ratelimit.NewBudget(),
 	}
 }

@@ -79,7 +79,7 @@ func (t *Tracker) swarmHere(hash string) map[string]api.SwarmMember {
 			InfoHash: hash, ID: t.replica.ID, Region: t.replica.Region, Node: true, Seen: time.Now().UTC(),
 			Transfer: s.Transfer, Wasted: s.Wasted, Corrupt: s.Corrupt, Peers: s.Peers, Sources: s.Sources,
 			Took:     api.Duration(s.Took),
-			Download: api.SwarmRate{Cap: t.caps.DownloadRate()}, Upload: api.SwarmRate{Cap: t.caps.Upload.Rate()},
+			Download: api.SwarmRate{Cap: t.rateLimits.DownloadRate()}, Upload: api.SwarmRate{Cap: t.rateLimits.Upload.Rate()},
 		}
 	}
 	return members

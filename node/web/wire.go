@@ -6,7 +6,7 @@ import (
 	"net"
 	"time"
 
-	"redflag/internal/net/caps"
+	"redflag/internal/net/ratelimits"
 	"redflag/ratelimit"
 )
 
@@ -33,7 +33,7 @@ func WithWire(ctx context.Context, c net.Conn) context.Context {
 
 // Limit applies the node's caps to the connection of a request, also for later requests:
 // agents and nodes use separate connections for payloads.
-func Limit(ctx context.Context, c caps.Caps) {
+func Limit(ctx context.Context, c ratelimits.RateLimits) {
 	if wire, ok := Wire(ctx); ok {
 		c.Limit(wire)
 	}

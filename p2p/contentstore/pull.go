@@ -39,12 +39,12 @@ func Await(ctx context.Context, member *api.Client, request any, patience time.D
 }
 
 // await polls the source until the content is ready there. Each request takes a slot of the concurrency limit
-// RequestTurn. On success the caller keeps the last slot, and must call done to release it.
+// RequestLimiter. On success the caller keeps the last slot, and must call done to release it.
 func (from Source) await(ctx context.Context, request any, progress func(done int64)) (state api.ContentState, done func(), err error) {
 	last := int64(-1)
 	moved := time.Now()
 	for {
-		done, err = from.RequestTurn.take(ctx)
+		done, err = from.RequestLimiter.take(ctx)
 		if err != nil {
 			return state, nil, err
 		}
@@ -77,11 +77,11 @@ func (from Source) requestOnce(ctx context.Context, request any) (state api.Cont
 	return state, nil
 }
 
-// Turn is a concurrency limit: it blocks until the caller may use the network link. On success the caller must call
+// Limiter is a concurrency limit: it blocks until the caller may use the network link. On success the caller must call
 // done at least once, to release its slot. A nil Turn never blocks.
-type Turn func(context.Context) (done func(), err error)
+type Limiter func(context.Context) (done func(), err error)
 
-func (t Turn) take(ctx context.Context) (done func(), err error) {
+func (t Limiter) take(ctx context.Context) (done func(), err error) {
 	if t == nil {
 		return func() {}, nil
 	}
@@ -112,10 +112,10 @@ type Source struct {
 	// Stalled is called when the BitTorrent download has made no progress for the duration of Patience. The download
 	// continues during the call, and ends only if Stalled returns an error. It is optional.
 	Stalled func(context.Context) error
-	// RequestTurn limits concurrent requests, including the download of small content. SwarmTurn limits concurrent
+	// RequestLimiter limits concurrent requests, including the download of small content. SwarmLimiter limits concurrent
 	// BitTorrent downloads of large content.
-	RequestTurn, SwarmTurn Turn
-	// Lead is how long before its expected end a download releases its slot of SwarmTurn, so that the next download
+	RequestLimiter, SwarmLimiter Limiter
+	// Lead is how long before its expected end a download releases its slot of SwarmLimiter, so that the next download
 	// can connect meanwhile.
 	Lead time.Duration
 	// InRegion forbids the source to ask other regions for the content.
@@ -137,7 +137,7 @@ func (s *Store) Pull(ctx context.Context, from Source, c api.Content, p *Progres
 		return api.Transfer{FromNodes: c.Size}, s.download(ctx, from, c, state.Modified, p)
 	}
 	endRequest()
-	endTurn, err := from.SwarmTurn.take(ctx)
+	endTurn, err := from.SwarmLimiter.take(ctx)
 	if err != nil {
 		return api.Transfer{}, err
 	}

@@ -23,7 +23,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
-	"redflag/internal/net/caps"
+	"redflag/internal/net/ratelimits"
 	"redflag/internal/testing/testwait"
 	"redflag/ratelimit"
 )
@@ -53,7 +53,7 @@ func serve(t *testing.T, length int, upload *ratelimit.Bucket) (s *Server, addr 
 	t.Helper()
 	content = make([]byte, length)
 	_, _ = rand.Read(content)
-	s = New(Config{Payloads: memory(content), Caps: caps.Caps{Upload: upload}, Logger: hclog.NewNullLogger()})
+	s = New(Config{Payloads: memory(content), RateLimits: ratelimits.RateLimits{Upload: upload}, Logger: hclog.NewNullLogger()})
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(context.Background())

@@ -16,7 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/internal/base/backoff"
-	"redflag/internal/net/caps"
+	"redflag/internal/net/ratelimits"
 	"redflag/ratelimit"
 )
 
@@ -53,9 +53,9 @@ type Payloads interface {
 // Config configures a Server.
 type Config struct {
 	Payloads Payloads
-	// Caps apply to all connections together.
-	Caps   caps.Caps
-	Logger hclog.Logger
+	// RateLimits apply to all connections together.
+	RateLimits ratelimits.RateLimits
+	Logger     hclog.Logger
 }
 
 // Server is a seed and a tracker. It is safe for concurrent use.
@@ -148,7 +148,7 @@ func (s *Server) refuse(c net.Conn, why string) {
 // handleConn applies the rate limits to a connection, detects its protocol and serves it until it is closed.
 func (s *Server) handleConn(ctx context.Context, raw net.Conn, requests *httpListener) {
 	wire := ratelimit.NewConn(raw)
-	s.cfg.Caps.Limit(wire)
+	s.cfg.RateLimits.Limit(wire)
 	stop := context.AfterFunc(ctx, func() { _ = wire.Close() })
 	defer stop()
 	defer func() { _ = wire.Close() }()

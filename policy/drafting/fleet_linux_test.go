@@ -82,7 +82,7 @@ func (k *kind) plan(ctx context.Context, node *api.Client, version string) (*api
 	if err != nil {
 		return nil, err
 	}
-	plan, err := k.machine.Rehearse(ctx, set)
+	plan, err := k.machine.DryRun(ctx, set)
 	if err != nil {
 		return nil, err
 	}

@@ -222,7 +222,7 @@ func TestRehearsalCompletesTheSet(t *testing.T) {
 	a.Rule.Except = []string{"linux-image*"}
 	d, err := a.Draft(t.Context())
 	require.NoError(t, err)
-	r, err := a.Rehearse(t.Context(), d)
+	r, err := a.DryRun(t.Context(), d)
 	require.NoError(t, err)
 	require.Equal(t, []api.PackageChange{{Name: "libssl-dev", Arch: "amd64", Version: "2", For: "libssl3"}}, r.Added)
 	require.Len(t, d.Set.Packages, 2)

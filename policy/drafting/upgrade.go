@@ -17,12 +17,12 @@ import (
 
 // Upgrade returns the draft of an upgrade to a release of Debian, with its rehearsal. One machine of each kind plans
 // the upgrade, and the draft has all that these plans install and remove. Rules and CVEs do not apply.
-func (a *Approval) Upgrade(ctx context.Context, release string) (*Draft, *Rehearsal, error) {
+func (a *Approval) Upgrade(ctx context.Context, release string) (*Draft, *DryRun, error) {
 	d, err := a.draftUpgrade(ctx, release)
 	if err != nil {
 		return nil, nil, err
 	}
-	out, asked := newRehearsal(d)
+	out, asked := newDryRun(d)
 	if len(asked) > 0 {
 		if err := a.ask(ctx, &d.Set, asked); err != nil {
 			return nil, nil, err
@@ -198,7 +198,7 @@ func byFingerprint(packages []api.PatchPackage, plans []plan) map[string]api.Pac
 }
 
 // noneReady returns the error for an upgrade that no machine has planned.
-func noneReady(d *Draft, r *Rehearsal) error {
+func noneReady(d *Draft, r *DryRun) error {
 	const named = 5
 	var reasons []string
 	for _, answer := range r.Answers {

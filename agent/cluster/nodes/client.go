@@ -40,7 +40,7 @@ type Client struct {
 	transport *transport
 	instance  string // random; names this process to the nodes
 
-	turn    chan struct{}             // held by the request that uses the open connection
+	inUse   chan struct{}             // held by the request that uses the open connection
 	polled  chan struct{}             // signalled after each successful poll
 	pollRTT atomic.Pointer[roundTrip] // of the last poll
 
@@ -55,7 +55,7 @@ func NewClient(list *List, conf func(addr string) *tls.Config, log hclog.Logger)
 	transport := newTransport(dialer, conf, log)
 	return &Client{
 		Nodes: list, dialer: dialer, transport: transport, http: &http.Client{Transport: transport}, log: log, Timeout: CallTimeout,
-		instance: rand.Text(), polled: make(chan struct{}, 1), turn: make(chan struct{}, 1),
+		instance: rand.Text(), polled: make(chan struct{}, 1), inUse: make(chan struct{}, 1),
 	}
 }
 
@@ -144,7 +144,7 @@ func (m *Client) Call(ctx context.Context, n api.NodeAddr, call func(context.Con
 
 // attempt is Call, and reports whether it had a connection. With hurry it gives up if it has none after shortPatience.
 func (m *Client) attempt(ctx context.Context, n api.NodeAddr, hurry bool, call func(context.Context, api.NodeAddr, *api.Client) error) (bool, error) {
-	defer m.takeTurn(ctx)()
+	defer m.awaitConnection(ctx)()
 	times := max(1, int(m.Nodes.usualPatience(n.Addr)/outbound.DefaultPatience))
 	ctx, cancel := context.WithTimeout(ctx, sockets.Patience(time.Duration(times)*m.Timeout, m.Nodes.RoundTrip()))
 	defer cancel()
@@ -173,13 +173,13 @@ func (m *Client) attempt(ctx context.Context, n api.NodeAddr, hurry bool, call f
 	return connected.Load(), err
 }
 
-// takeTurn waits for the request that is using the open connection, but no longer than a second connection would
+// awaitConnection waits for the request that is using the open connection, but no longer than a second connection would
 // take. Its handshake costs more bytes than most requests. The caller must call done.
-func (m *Client) takeTurn(ctx context.Context) (done func()) {
+func (m *Client) awaitConnection(ctx context.Context) (done func()) {
 	const handshakeTrips = 3
 	select {
-	case m.turn <- struct{}{}:
-		return func() { <-m.turn }
+	case m.inUse <- struct{}{}:
+		return func() { <-m.inUse }
 	case <-time.After(min(handshakeTrips*m.Nodes.RoundTrip(), CallTimeout)):
 	case <-ctx.Done():
 	}

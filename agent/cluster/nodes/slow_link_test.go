@@ -51,10 +51,10 @@ func TestARequestWaitsForTheConnectionNoLongerThanAHandshake(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := clientBehind(time.Second, "192.0.2.1:7420", nil)
 		began := time.Now()
-		time.AfterFunc(time.Second, m.takeTurn(t.Context()))
-		defer m.takeTurn(t.Context())()
+		time.AfterFunc(time.Second, m.awaitConnection(t.Context()))
+		defer m.awaitConnection(t.Context())()
 		require.Equal(t, time.Second, time.Since(began), "the second request follows the first")
-		m.takeTurn(t.Context())()
+		m.awaitConnection(t.Context())()
 		require.Equal(t, 4*time.Second, time.Since(began), "the third opens a connection of its own")
 	})
 }

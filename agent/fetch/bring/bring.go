@@ -190,12 +190,12 @@ func (b *Bringer) upload(ctx context.Context, node *api.Client, f file, next bri
 	rest := &sending{Reader: io.LimitReader(content, f.Size-next.Offset)}
 	rest.left.Store(f.Size - next.Offset)
 	cost := link.Download{Name: "upload " + f.SHA256, Priority: link.Prefetch, Missing: rest.left.Load}
-	ticket, err := b.cfg.Link.Begin(ctx, cost, func(over *link.OverAllowanceError) { stop(over) })
+	reservation, err := b.cfg.Link.Begin(ctx, cost, func(over *link.OverDataCapError) { stop(over) })
 	if err == nil {
-		defer ticket.End()
+		defer reservation.End()
 		err = rest.send(ctx, node, bringproto.PathFiles+next.Key+"?"+bringproto.QueryOffset+"="+strconv.FormatInt(next.Offset, 10))
 	}
-	if over, ok := errors.AsType[*link.OverAllowanceError](errors.Join(err, context.Cause(ctx))); ok && err != nil {
+	if over, ok := errors.AsType[*link.OverDataCapError](errors.Join(err, context.Cause(ctx))); ok && err != nil {
 		return fmt.Errorf("%w: %w", errUnable, over)
 	}
 	return err

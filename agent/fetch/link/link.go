@@ -53,19 +53,19 @@ type Link struct {
 
 	mu sync.Mutex
 	known
-	saved    known
-	unsaved  bool // the last write has failed
-	tickets  []*Ticket
-	reported int64 // the meter's bytes for downloads in the poll that Allowance answers
-	offline  bool  // the last poll has failed
+	saved        known
+	unsaved      bool // the last write has failed
+	reservations []*Reservation
+	reported     int64 // the meter's bytes for downloads in the poll that Allowance answers
+	offline      bool  // the last poll has failed
 }
 
 // known is what a Link remembers across a restart.
 type known struct {
-	Router    string        `json:"router,omitempty"`
-	Oversize  oversize      `json:"oversize,omitzero"`
-	Networks  networks      `json:"networks,omitzero"`
-	Allowance api.Allowance `json:"allowance,omitzero"` // with Limit 0 for none
+	Router   string        `json:"router,omitempty"`
+	Oversize oversize      `json:"oversize,omitzero"`
+	Networks networks      `json:"networks,omitzero"`
+	DataCap  api.Allowance `json:"allowance,omitzero"` // with Limit 0 for none
 	// Standby takes the place of Allowance when a poll fails. It is set while the node that answers holds nothing back.
 	// On a free network it is the allowance of the metered one, and takes that place only when the machine leaves.
 	Standby api.Allowance `json:"standby,omitzero"`
@@ -84,7 +84,7 @@ func Open(cfg Config) *Link {
 // save writes what has changed. The caller holds mu.
 func (l *Link) save() {
 	same := func(a, b *api.Allowance) bool { return shortpoll.Coarse(a) == shortpoll.Coarse(b) }
-	if l.Router == l.saved.Router && l.Oversize == l.saved.Oversize && l.Networks.equal(l.saved.Networks) && same(&l.Allowance, &l.saved.Allowance) && same(&l.Standby, &l.saved.Standby) {
+	if l.Router == l.saved.Router && l.Oversize == l.saved.Oversize && l.Networks.equal(l.saved.Networks) && same(&l.DataCap, &l.saved.DataCap) && same(&l.Standby, &l.saved.Standby) {
 		return
 	}
 	if err := durable.WriteJSON(filepath.Join(l.cfg.DataDir, File), l.known); err != nil {
@@ -106,7 +106,7 @@ func (l *Link) Current() api.Allowance {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.Allowance
+	return l.DataCap
 }
 
 // Limited reports whether the site has an allowance.
@@ -121,8 +121,8 @@ func (l *Link) Report() *api.Link {
 	out := &api.Link{Addrs: ownAddresses()}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, t := range l.tickets {
-		if t.sent = l.Allowance.Limit > 0 && len(out.Downloads) < meter.MaxDownloads; t.sent {
+	for _, t := range l.reservations {
+		if t.sent = l.DataCap.Limit > 0 && len(out.Downloads) < meter.MaxDownloads; t.sent {
 			out.Downloads = append(out.Downloads, t.report())
 		}
 	}
@@ -151,8 +151,8 @@ func (l *Link) Answered(report *api.Link, answer *api.Allowance) {
 		if !free && slices.Contains(report.FreeRouters, report.Router) {
 			return // the answer is about the free network, which the machine has left meanwhile
 		}
-		l.Allowance, l.Standby = *answer, api.Allowance{}
-		l.Allowance.Granted, l.Allowance.Undecided, l.Allowance.Standby = nil, false, false
+		l.DataCap, l.Standby = *answer, api.Allowance{}
+		l.DataCap.Granted, l.DataCap.Undecided, l.DataCap.Standby = nil, false, false
 		if answer.Standby {
 			l.standBy()
 		}
@@ -168,8 +168,8 @@ func (l *Link) AnsweredByEarlier() { l.takeAnswer(&api.Allowance{}, l.standBy) }
 
 // standBy sets the allowance aside until a poll fails. The caller holds mu.
 func (l *Link) standBy() {
-	if l.Allowance.Limit > 0 {
-		l.Allowance, l.Standby = api.Allowance{}, l.Allowance
+	if l.DataCap.Limit > 0 {
+		l.DataCap, l.Standby = api.Allowance{}, l.DataCap
 	}
 }
 
@@ -184,8 +184,8 @@ func (l *Link) takeAnswer(answer *api.Allowance, update func()) {
 	l.settle(func() {
 		update()
 		l.offline = false
-		for _, t := range l.tickets {
-			if unlimited := l.Allowance.Limit == 0; t.sent || unlimited {
+		for _, t := range l.reservations {
+			if unlimited := l.DataCap.Limit == 0; t.sent || unlimited {
 				t.undecided = answer.Undecided
 				t.decide(unlimited || slices.Contains(answer.Granted, t.key))
 			}
@@ -201,9 +201,9 @@ func (l *Link) Unanswered() {
 	l.settle(func() {
 		l.offline = true
 		if l.Standby.Limit > 0 && !l.isFree() {
-			l.Allowance, l.Standby = l.Standby, api.Allowance{}
+			l.DataCap, l.Standby = l.Standby, api.Allowance{}
 		}
-		for _, t := range l.tickets {
+		for _, t := range l.reservations {
 			t.decideAlone()
 		}
 	})
@@ -214,7 +214,7 @@ func (l *Link) settle(f func()) {
 	l.mu.Lock()
 	f()
 	l.save()
-	room := slices.ContainsFunc(l.tickets, func(t *Ticket) bool { return t.state == due })
+	room := slices.ContainsFunc(l.reservations, func(t *Reservation) bool { return t.state == due })
 	l.mu.Unlock()
 	if l.wake(); room {
 		l.cfg.OnRoom()

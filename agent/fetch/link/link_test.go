@@ -38,8 +38,8 @@ func TestMachineWithoutANodeKeepsToItsShare(t *testing.T) {
 	begin := func(d Download) error {
 		l = Open(cfg) // a restart gives nothing back
 		l.Unanswered()
-		ticket, err := l.Begin(t.Context(), d, nil)
-		ticket.End()
+		reservation, err := l.Begin(t.Context(), d, nil)
+		reservation.End()
 		return err
 	}
 	require.Error(t, begin(sized(mb, Prefetch)))
@@ -55,24 +55,24 @@ func TestEachAnswerDecidesAgainAboutAWait(t *testing.T) {
 	l := Open(config(t))
 	full := api.Allowance{Limit: 30 * mb}
 	l.Answered(l.Report(), &full)
-	ticket := l.Wait(l.Afford(sized(20*mb, Normal)))
+	reservation := l.Wait(l.Afford(sized(20*mb, Normal)))
 	report := l.Report()
 	l.Answered(report, &api.Allowance{Limit: 90 * mb, Granted: []string{report.Downloads[0].Key}})
-	require.Empty(t, ticket.Waits())
+	require.Empty(t, reservation.Waits())
 	l.Answered(l.Report(), &full)
-	require.NotEmpty(t, ticket.Waits(), "the limit was lowered again")
+	require.NotEmpty(t, reservation.Waits(), "the limit was lowered again")
 	l.Answered(l.Report(), nil)
-	require.Empty(t, ticket.Waits())
+	require.Empty(t, reservation.Waits())
 	require.Empty(t, l.Report().Downloads)
 }
 
 func TestSumMustFitBesideRunningDownloads(t *testing.T) {
 	l := Open(config(t))
 	l.Answered(l.Report(), &api.Allowance{Limit: 30 * mb, Left: 25 * mb})
-	ticket, err := l.Begin(t.Context(), sized(20*mb, Urgent), nil)
+	reservation, err := l.Begin(t.Context(), sized(20*mb, Urgent), nil)
 	require.NoError(t, err)
 	require.NotNil(t, l.Afford(sized(20*mb, Normal)))
-	ticket.End()
+	reservation.End()
 	require.Nil(t, l.Afford(sized(20*mb, Normal)))
 }
 
@@ -115,13 +115,13 @@ func TestUndecidedIsNotFull(t *testing.T) {
 	<-polls
 	answer.Undecided = true
 	l.Answered(l.Report(), &answer)
-	var held *OverAllowanceError
+	var held *OverDataCapError
 	require.ErrorAs(t, <-refused, &held)
 	require.ErrorContains(t, held, "cannot tell yet")
-	ticket := l.Wait(held)
-	require.Equal(t, held.Error(), ticket.Waits())
+	reservation := l.Wait(held)
+	require.Equal(t, held.Error(), reservation.Waits())
 	l.Answered(l.Report(), &api.Allowance{Limit: 30 * mb})
-	require.Contains(t, ticket.Waits(), "no room")
+	require.Contains(t, reservation.Waits(), "no room")
 }
 
 func TestFailedSaveIsRepeated(t *testing.T) {

@@ -93,8 +93,8 @@ func (l *Link) locate() bool {
 		}
 	}
 	free, moved := l.isFree(), l.Router != before
-	if free && !wasFree && l.Allowance.Limit > 0 {
-		l.Standby = l.Allowance // for the way back; a node decides whether it applies here
+	if free && !wasFree && l.DataCap.Limit > 0 {
+		l.Standby = l.DataCap // for the way back; a node decides whether it applies here
 	} else if wasFree && !free {
 		l.leaveFree()
 	}
@@ -128,15 +128,15 @@ func (l *Link) hasFreeBytes(most int64) bool {
 // leaveFree applies the allowance again without waiting for a node, also to the downloads that run. The caller holds mu.
 func (l *Link) leaveFree() {
 	if l.Standby.Limit > 0 {
-		l.Allowance, l.Standby = l.Standby, api.Allowance{}
+		l.DataCap, l.Standby = l.Standby, api.Allowance{}
 	}
-	for _, t := range l.tickets {
+	for _, t := range l.reservations {
 		if t.state != running || t.of.Priority == Urgent {
 			continue
 		}
 		t.state, t.free = stopped, false // it must not compete with itself, and its neighbours are gone
 		if t.fitsShare() {
-			t.state, l.Allowance.Share = running, l.Allowance.Share-t.price()
+			t.state, l.DataCap.Share = running, l.DataCap.Share-t.estimate()
 		} else {
 			go t.stop(l.held(t.of))
 		}

@@ -100,7 +100,7 @@ func TestAllowanceReturnsWithTheSIM(t *testing.T) {
 				go l.Run(t.Context())
 				l.Unanswered()
 				stopped := make(chan error, 1)
-				_, err := l.Begin(t.Context(), sized(8*mb, Normal), func(held *OverAllowanceError) { stopped <- held })
+				_, err := l.Begin(t.Context(), sized(8*mb, Normal), func(held *OverDataCapError) { stopped <- held })
 				require.NoError(t, err, "the Wi-Fi is free without a node too")
 
 				late := l.Report()

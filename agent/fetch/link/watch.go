@@ -43,29 +43,29 @@ func (l *Link) Run(ctx context.Context) error {
 func (l *Link) downloads() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.ContainsFunc(l.tickets, func(t *Ticket) bool { return t.state == running })
+	return slices.ContainsFunc(l.reservations, func(t *Reservation) bool { return t.state == running })
 }
 
 // enforce stops the downloads for which nothing is left, and reports whether any were running.
 func (l *Link) enforce() (active bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.Allowance.Limit == 0 || len(l.tickets) == 0 {
+	if l.DataCap.Limit == 0 || len(l.reservations) == 0 {
 		return false
 	}
 	now := l.downloaded()
 	unreported := now - l.reported
-	for _, t := range l.tickets {
+	for _, t := range l.reservations {
 		if t.state != running || t.of.Priority == Urgent {
 			continue
 		}
 		active = true
-		if unreported >= l.Allowance.Left && now-t.before > slack && t.price() > l.Allowance.Limit/finishShare {
+		if unreported >= l.DataCap.Left && now-t.before > slack && t.estimate() > l.DataCap.Limit/finishShare {
 			t.state, t.of.InSite = stopped, nil // the neighbours have not helped
 			go t.stop(l.held(t.of))
 		}
 	}
-	if active && unreported > max(slack, l.Allowance.Left/reportShare) {
+	if active && unreported > max(slack, l.DataCap.Left/reportShare) {
 		l.cfg.RequestPoll()
 	}
 	return active
@@ -76,7 +76,7 @@ func (l *Link) enforce() (active bool) {
 func (l *Link) lookInSite(ctx context.Context) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, t := range l.tickets {
+	for _, t := range l.reservations {
 		if t.state != waiting || t.of.InSite == nil || time.Since(t.looked) <= t.looked.Sub(t.made) {
 			continue
 		}
@@ -96,7 +96,7 @@ func (l *Link) LookAgain() {
 		return
 	}
 	l.settle(func() {
-		for _, t := range l.tickets {
+		for _, t := range l.reservations {
 			if t.state == waiting {
 				t.free, t.state = true, due
 			}

@@ -115,7 +115,7 @@ func (s *Swarm) announce(ctx context.Context, infoHash string, left int64) (api.
 	if err == nil { // a site that is cut off from the nodes keeps all its known neighbours
 		s.site.see(resp.Peers, time.Now())
 	}
-	if s.cfg.Allowance().Limit > 0 {
+	if s.cfg.DataCap().Limit > 0 {
 		keepToSite(&resp, left)
 	}
 	if err == nil && resp.Lease != nil {

@@ -13,8 +13,8 @@ import (
 	"redflag/api"
 	"redflag/internal/base/backoff"
 	"redflag/internal/base/telemetry"
-	"redflag/internal/net/caps"
 	"redflag/internal/net/meter"
+	"redflag/internal/net/ratelimits"
 	"redflag/ratelimit"
 )
 
@@ -42,7 +42,7 @@ type Limits struct {
 	passed    int64     // bytes over the link at the last call of needsLease
 	crossed   time.Time // when that had last grown
 	// otherTraffic is the bandwidth that other traffic on the link leaves.
-	otherTraffic yield.Caps
+	otherTraffic yield.RateLimits
 	// allowed is the download limit without the yielding that happens by default.
 	allowed api.Rate
 	// slowed has the download limits of the package managers that are running.
@@ -103,7 +103,7 @@ func (l *Limits) refresh(now time.Time) {
 	for _, rate := range l.slowed {
 		down = down.Lower(rate)
 	}
-	var inside yield.Caps
+	var inside yield.RateLimits
 	if l.yieldMode(now) == yield.Strict {
 		inside = l.otherTraffic
 	}
@@ -120,9 +120,9 @@ func (l *Limits) refresh(now time.Time) {
 // limit applies the limits to a connection with a node, an origin or an agent of another site.
 func (l *Limits) limit(wire *ratelimit.Conn) {
 	if l.meter.Crosses(wire) {
-		caps.Caps{Download: l.download, Upload: l.upload}.Limit(wire)
+		ratelimits.RateLimits{Download: l.download, Upload: l.upload}.Limit(wire)
 	} else {
-		caps.Caps{Download: l.insideDownload, Upload: l.insideUpload}.Limit(wire)
+		ratelimits.RateLimits{Download: l.insideDownload, Upload: l.insideUpload}.Limit(wire)
 	}
 }
 

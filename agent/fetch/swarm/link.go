@@ -83,7 +83,7 @@ func (s *Swarm) InSite(ctx context.Context, infoHash string) bool {
 // AtNodeInside reports whether the agent's node is inside the site, and says at a route that it has all of a file.
 func (s *Swarm) AtNodeInside(ctx context.Context, route string) bool {
 	ranked := s.cfg.Nodes.Nodes.Ranked()
-	if len(ranked) == 0 || !s.cfg.Allowance().NodeInside && !ranked[0].OnDemand {
+	if len(ranked) == 0 || !s.cfg.DataCap().NodeInside && !ranked[0].OnDemand {
 		return false
 	}
 	var has bool

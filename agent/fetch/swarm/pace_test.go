@@ -19,7 +19,7 @@ func TestRoutineRequestsSlowDownWithTheLink(t *testing.T) {
 			l := NewLimits(LimitsConfig{Logger: hclog.NewNullLogger()})
 			node, machine := net.Pipe()
 			defer node.Close()
-			go func() { _, _ = io.Copy(io.Discard, capped(machine, l)) }()
+			go func() { _, _ = io.Copy(io.Discard, rateLimited(machine, l)) }()
 			began := time.Now()
 			tooSoon := l.Pace()
 			for waits := true; waits; waits = tooSoon() {

@@ -35,7 +35,7 @@ func receive(t *testing.T, l *Limits, network *memnet.Net, size, part int) {
 	raw, err := l.meter.Network(meter.Payloads).Dial(t.Context(), &net.Dialer{}, "tcp", ln.Addr().String())
 	require.NoError(t, err)
 	defer raw.Close()
-	_, err = io.CopyN(io.Discard, capped(raw, l), int64(size))
+	_, err = io.CopyN(io.Discard, rateLimited(raw, l), int64(size))
 	require.NoError(t, err)
 }
 

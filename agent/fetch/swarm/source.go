@@ -37,28 +37,28 @@ func newSource(list *nodes.List, client *http.Client, limits *Limits) *source {
 	return &source{nodes: list, limits: limits, http: client}
 }
 
-// capped limits the traffic of a connection.
-func capped(raw net.Conn, limits *Limits) net.Conn {
+// rateLimited limits the traffic of a connection.
+func rateLimited(raw net.Conn, limits *Limits) net.Conn {
 	socket.WatchLink(raw)
 	wire := socket.Wrap(raw)
 	limits.limit(wire)
 	return wire
 }
 
-// cappedClient returns a client for nodes whose connections are within the limits, at most
+// rateLimitedClient returns a client for nodes whose connections are within the limits, at most
 // conns to each node.
-func cappedClient(cfg *Config, conns int) *http.Client {
-	return &http.Client{Transport: patient{cappedTransport(cfg, conns), cfg.patience}}
+func rateLimitedClient(cfg *Config, conns int) *http.Client {
+	return &http.Client{Transport: patient{rateLimitedTransport(cfg, conns), cfg.patience}}
 }
 
-func cappedTransport(cfg *Config, conns int) *http.Transport {
+func rateLimitedTransport(cfg *Config, conns int) *http.Transport {
 	creds, limits := cfg.Credentials, cfg.Limits
 	dialer := &outbound.Dialer{Sockets: cfg.network(meter.Packages), Patience: func(string) time.Duration {
 		return sockets.Patience(outbound.DefaultPatience, cfg.Nodes.Nodes.RoundTrip())
 	}}
 	dial := func(ctx context.Context, _, addr string) (conn net.Conn, err error) {
 		err = nodes.Secure(ctx, dialer, addr, func(ctx context.Context, raw net.Conn) error {
-			secure := tls.Client(capped(raw, limits), creds.NodeClientTLS(pki.ALPNHTTP))
+			secure := tls.Client(rateLimited(raw, limits), creds.NodeClientTLS(pki.ALPNHTTP))
 			conn = secure
 			return secure.HandshakeContext(ctx)
 		})

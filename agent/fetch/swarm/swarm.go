@@ -56,10 +56,10 @@ type Config struct {
 	OnIncident func(api.Incident)
 	// OnListen is called when the machine begins to listen for peers, which Seeding then says. It is optional.
 	OnListen func()
-	// Allowance returns that of the site. It is optional.
-	Allowance func() api.Allowance
-	Sockets   sockets.Network // optional
-	Meter     *meter.Meter    // optional
+	// DataCap returns that of the site. It is optional.
+	DataCap func() api.Allowance
+	Sockets sockets.Network // optional
+	Meter   *meter.Meter    // optional
 }
 
 // Swarm joins the swarm when it is first needed: a machine that has installed nothing
@@ -117,15 +117,15 @@ func New(cfg Config) *Swarm {
 	if cfg.OnListen == nil {
 		cfg.OnListen = func() {}
 	}
-	if cfg.Allowance == nil {
-		cfg.Allowance = func() api.Allowance { return api.Allowance{} }
+	if cfg.DataCap == nil {
+		cfg.DataCap = func() api.Allowance { return api.Allowance{} }
 	}
 	if cfg.Metered == nil {
 		cfg.Metered = func() bool { return false }
 	}
 	s := &Swarm{
 		cfg:    cfg,
-		source: newSource(cfg.Nodes.Nodes, cappedClient(&cfg, 1), cfg.Limits),
+		source: newSource(cfg.Nodes.Nodes, rateLimitedClient(&cfg, 1), cfg.Limits),
 	}
 	if err := s.unreachable.load(filepath.Join(cfg.DataDir, UnreachableFile)); err != nil {
 		cfg.Logger.Warn("unreachable neighbours are not known until the next download", telemetry.KeyError, err)
@@ -301,12 +301,12 @@ func (s *Swarm) FetchShared(ctx context.Context, spec p2p.FetchSpec, progress fu
 // HTTPClient returns a client for nodes whose connections are within the agent's limits.
 // It opens at most conns connections to one node.
 func (s *Swarm) HTTPClient(conns int) *http.Client {
-	return cappedClient(&s.cfg, conns)
+	return rateLimitedClient(&s.cfg, conns)
 }
 
 // UploadClient is HTTPClient for requests that take long to send. The caller must limit their time.
 func (s *Swarm) UploadClient() *http.Client {
-	return &http.Client{Transport: cappedTransport(&s.cfg, 1)}
+	return &http.Client{Transport: rateLimitedTransport(&s.cfg, 1)}
 }
 
 // OriginTransport returns a transport for hosts outside the cluster whose connections are
@@ -320,7 +320,7 @@ func (s *Swarm) OriginTransport() *http.Transport {
 			if err != nil {
 				return nil, err
 			}
-			return capped(raw, s.cfg.Limits), nil
+			return rateLimited(raw, s.cfg.Limits), nil
 		},
 		IdleConnTimeout: time.Minute, DisableCompression: true,
 	}

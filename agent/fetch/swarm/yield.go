@@ -69,9 +69,9 @@ func (l *Limits) yieldMode(now time.Time) yield.Mode {
 }
 
 // setOtherTraffic sets the bandwidth that other traffic leaves.
-func (l *Limits) setOtherTraffic(caps yield.Caps) {
+func (l *Limits) setOtherTraffic(rateLimits yield.RateLimits) {
 	l.mu.Lock()
-	l.otherTraffic = caps
+	l.otherTraffic = rateLimits
 	l.mu.Unlock()
 	l.refresh(l.now())
 }

@@ -31,7 +31,7 @@ func TestWhatYields(t *testing.T) {
 
 func TestByDefaultOnlyTheLinkOfTheSiteYields(t *testing.T) {
 	l := NewLimits(LimitsConfig{Logger: hclog.NewNullLogger()})
-	l.setOtherTraffic(yield.Caps{Down: 100_000})
+	l.setOtherTraffic(yield.RateLimits{Down: 100_000})
 	require.Equal(t, api.Rate(100_000), l.download.Rate())
 	require.Equal(t, api.Unlimited, l.siteDownload.Rate())
 	require.Equal(t, api.Unlimited, l.insideDownload.Rate())

@@ -45,8 +45,8 @@ type Sample struct {
 // Bytes counts both directions.
 type Bytes struct{ Down, Up int64 }
 
-// Caps are the limits for the transfer. Zero means no limit.
-type Caps struct{ Down, Up api.Rate }
+// RateLimits are the limits for the transfer. Zero means no limit.
+type RateLimits struct{ Down, Up api.Rate }
 
 // Controller computes limits from samples. The zero value is ready to use, by one
 // goroutine.
@@ -58,7 +58,7 @@ type Controller struct {
 
 // Step processes the next sample, at most a few seconds after the previous one. It returns the
 // new limits.
-func (c *Controller) Step(s Sample) Caps {
+func (c *Controller) Step(s Sample) RateLimits {
 	prev := c.last
 	c.last = s
 	if s.Delay.Took > 0 {
@@ -70,7 +70,7 @@ func (c *Controller) Step(s Sample) Caps {
 		c.down.step(s.Own.Down-prev.Own.Down, s.All.Down-prev.All.Down, took, link)
 		c.up.step(s.Own.Up-prev.Own.Up, s.All.Up-prev.All.Up, took, link)
 	}
-	return Caps{c.down.limit(), c.up.limit()}
+	return RateLimits{c.down.limit(), c.up.limit()}
 }
 
 // condition is the state of the link at one step.

@@ -27,7 +27,7 @@ type link struct {
 	elsewhere  bool // the foreground runs on another machine
 
 	mine, theirs float64 // in the last second
-	caps         Caps
+	rateLimits   RateLimits
 }
 
 func newLink() *link {
@@ -55,8 +55,8 @@ func (l *link) run(seconds int) (mine, theirs float64) {
 
 func (l *link) second() {
 	most := l.capacity
-	if l.caps.Down > 0 {
-		most = min(most, l.caps.Down.BytesPerSecond())
+	if l.rateLimits.Down > 0 {
+		most = min(most, l.rateLimits.Down.BytesPerSecond())
 	}
 	fair := l.capacity * l.flows / (l.flows + 1)
 	l.mine = min(most, max(fair, l.capacity-l.foreground))
@@ -81,7 +81,7 @@ func (l *link) second() {
 	if l.deaf {
 		s.Delay.Took = 0
 	}
-	l.caps = l.c.Step(s)
+	l.rateLimits = l.c.Step(s)
 }
 
 func TestAForegroundFlowGetsTheLinkAndGivesItBack(t *testing.T) {
@@ -127,7 +127,7 @@ func TestAnIdleMachineHasNoCaps(t *testing.T) {
 	var c Controller
 	now := time.Unix(1_800_000_000, 0)
 	for i := range 100 {
-		require.Equal(t, Caps{}, c.Step(Sample{At: now.Add(time.Duration(i) * time.Second)}))
+		require.Equal(t, RateLimits{}, c.Step(Sample{At: now.Add(time.Duration(i) * time.Second)}))
 	}
 }
 
@@ -144,8 +144,8 @@ func TestTheFloorHolds(t *testing.T) {
 			s.All.Down += rnd.Int64N(20_000_000) - 1_000_000
 			s.All.Up += rnd.Int64N(1000)
 			s.Delay.Took = time.Duration(rnd.Int64N(int64(2 * time.Second)))
-			caps := c.Step(s)
-			for _, r := range []api.Rate{caps.Down, caps.Up} {
+			rateLimits := c.Step(s)
+			for _, r := range []api.Rate{rateLimits.Down, rateLimits.Up} {
 				require.True(t, r == api.Unlimited || r >= siteFloor, "%s", r)
 			}
 		}
@@ -164,7 +164,7 @@ func TestAnotherNodeIsMeasuredAnew(t *testing.T) {
 		if i >= 20 {
 			s.Delay.To, s.Delay.Took = "far", 800*time.Millisecond
 		}
-		require.Equal(t, Caps{}, c.Step(s))
+		require.Equal(t, RateLimits{}, c.Step(s))
 	}
 }
 

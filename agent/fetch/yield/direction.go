@@ -43,7 +43,7 @@ const (
 // transfer takes less until the queue has drained, resumes just below its share, and speeds up until the next
 // queue. So the queue is empty most of the time, which also keeps the round trip of the empty link known.
 type direction struct {
-	cap         float64 // 0 for none
+	rateLimit   float64 // 0 for none
 	mine, total average
 	peak        float64 // highest recent total
 	// lately is the highest rate of the transfer in the last moments. Nothing can be read behind a lost packet, nor
@@ -57,7 +57,7 @@ type direction struct {
 	since time.Duration // the time since then, or since the queue has drained
 }
 
-func (d *direction) limit() api.Rate { return api.Rate(d.cap * 8) }
+func (d *direction) limit() api.Rate { return api.Rate(d.rateLimit * 8) }
 
 func (d *direction) floor(link condition) float64 {
 	return max(floorShare*d.peak, siteFloor.BytesPerSecond()/link.machines, machineFloor.BytesPerSecond())
@@ -73,27 +73,27 @@ func (d *direction) step(own, all int64, took time.Duration, link condition) {
 	floor := d.floor(link)
 	crowded := total-mine >= busyShare*d.peak
 	full := crowded && total >= fullShare*d.peak
-	short := d.cap == 0 || mine < starvedShare*d.cap
+	short := d.rateLimit == 0 || mine < starvedShare*d.rateLimit
 	long := func(wait time.Duration) bool {
 		return wait >= link.target && wait.Seconds()*d.peak*link.machines >= burst
 	}
 	switch {
-	case long(link.queued) && (d.cap > 0 || mine > floor):
+	case long(link.queued) && (d.rateLimit > 0 || mine > floor):
 		d.drain(mine, link)
 	case d.share > 0:
-		d.cap = restShare * d.share
+		d.rateLimit = restShare * d.share
 		d.share = 0
 		d.since = 0
 	case full && short && mine > floor:
-		d.cap = starvedKeep * mine
+		d.rateLimit = starvedKeep * mine
 		d.before = 0
 		d.since = 0
 	case long(link.latest): // the next round trips will tell
 	case !crowded || d.since >= growthDelay:
 		d.raise(took, link)
 	}
-	if d.cap > 0 {
-		d.cap = max(d.cap, floor)
+	if d.rateLimit > 0 {
+		d.rateLimit = max(d.rateLimit, floor)
 	}
 }
 
@@ -102,7 +102,7 @@ func (d *direction) drain(mine float64, link condition) {
 	judged := d.since >= 2*(link.reaction()+link.queued) && link.roundTrips >= d.seen.roundTrips+recent
 	switch {
 	case d.share == 0:
-		d.before = min(d.lately, cmp.Or(d.cap, d.lately))
+		d.before = min(d.lately, cmp.Or(d.rateLimit, d.lately))
 		d.setShare((d.before+min(mine, d.before))/2, link)
 	case judged && link.queued < d.seen.queued*3/4:
 		d.setShare(d.share, link)
@@ -110,7 +110,7 @@ func (d *direction) drain(mine float64, link condition) {
 		d.setShare(contendedShare*d.share, link)
 	}
 	emptying := 1 - link.queued.Seconds()/(2*link.reaction().Seconds())
-	d.cap = d.share * min(max(emptying, minDrain), maxDrain)
+	d.rateLimit = d.share * min(max(emptying, minDrain), maxDrain)
 }
 
 func (d *direction) setShare(share float64, link condition) {
@@ -123,12 +123,12 @@ func (d *direction) setShare(share float64, link condition) {
 func (d *direction) raise(took time.Duration, link condition) {
 	reaction := link.reaction().Seconds()
 	growth := min(firstGrowth*math.Pow(acceleration, d.since.Seconds()/reaction), maxGrowth)
-	if d.cap < maxDrain*d.before {
+	if d.rateLimit < maxDrain*d.before {
 		growth = maxGrowth
 	}
-	d.cap *= math.Pow(1+growth, took.Seconds()/reaction)
-	if d.cap > 2*d.peak { // such a limit has no effect
-		d.cap = 0
+	d.rateLimit *= math.Pow(1+growth, took.Seconds()/reaction)
+	if d.rateLimit > 2*d.peak { // such a limit has no effect
+		d.rateLimit = 0
 	}
 }
 

@@ -38,7 +38,7 @@ type Link struct {
 	// of connections, and for long answers, during which the machine sends nothing.
 	Probe func(context.Context) (meter.Delay, error)
 	// Set applies new limits.
-	Set func(Caps)
+	Set func(RateLimits)
 }
 
 // Run sets limits during each transfer, until ctx ends. It sleeps between transfers.
@@ -52,7 +52,7 @@ func Run(ctx context.Context, l Link) error {
 		}
 		c := Controller{delay: delays{least: known.least}}
 		l.follow(ctx, &c, mode)
-		l.Set(Caps{})
+		l.Set(RateLimits{})
 		known = c.delay
 		last = l.Own(mode)
 	}
@@ -63,7 +63,7 @@ func Run(ctx context.Context, l Link) error {
 func (l Link) follow(ctx context.Context, c *Controller, mode Mode) {
 	moved := l.sample(mode) // the last sample with new traffic
 	measured := moved       // and the last with a round trip
-	var current Caps
+	var current RateLimits
 	for l.Mode() == mode && time.Since(moved.At) < activePeriod && backoff.Sleep(ctx, interval) {
 		s := l.sample(mode)
 		unmeasured := s.Own.Down + s.Own.Up - measured.Own.Down - measured.Own.Up
@@ -76,9 +76,9 @@ func (l Link) follow(ctx context.Context, c *Controller, mode Mode) {
 		if s.Own != moved.Own {
 			moved = s
 		}
-		if caps := c.Step(s); caps != current {
-			current = caps
-			l.Set(caps)
+		if rateLimits := c.Step(s); rateLimits != current {
+			current = rateLimits
+			l.Set(rateLimits)
 		}
 	}
 }

@@ -21,7 +21,7 @@ func TestRunYieldsDuringATransferAndThenSleeps(t *testing.T) {
 			began := time.Now()
 			var probes int
 			var looked time.Duration
-			var set []Caps
+			var set []RateLimits
 			require.NoError(t, Run(ctx, Link{
 				Mode:       func() Mode { return Downloads },
 				Neighbours: func() int { return 0 },
@@ -36,11 +36,11 @@ func TestRunYieldsDuringATransferAndThenSleeps(t *testing.T) {
 					return meter.Delay{}, false
 				},
 				Probe: func(context.Context) (meter.Delay, error) { probes++; return long, nil },
-				Set:   func(c Caps) { set = append(set, c) },
+				Set:   func(c RateLimits) { set = append(set, c) },
 			}))
 			require.Equal(t, measures, probes == 0)
-			require.Contains(t, set, Caps{Down: siteFloor})
-			require.Equal(t, Caps{}, set[len(set)-1])
+			require.Contains(t, set, RateLimits{Down: siteFloor})
+			require.Equal(t, RateLimits{}, set[len(set)-1])
 			require.LessOrEqual(t, looked, time.Minute+activePeriod)
 		})
 	}

@@ -26,7 +26,7 @@ func (s shop) download() (api.Rate, time.Duration) {
 	const steps, deepest = int(time.Hour / interval), 4 * time.Second
 	rnd := rand.New(rand.NewPCG(1, 2))
 	controllers := make([]Controller, s.machines)
-	caps := make([]api.Rate, s.machines)
+	rateLimits := make([]api.Rate, s.machines)
 	got := make([]Bytes, s.machines)
 	now := time.Unix(1_800_000_000, 0)
 	var queue time.Duration
@@ -35,9 +35,9 @@ func (s shop) download() (api.Rate, time.Duration) {
 	for step := range steps {
 		now = now.Add(interval)
 		var sent float64
-		for i := range caps {
-			caps[i] = caps[i].Lower(2 * s.rate)
-			sent += float64(caps[i])
+		for i := range rateLimits {
+			rateLimits[i] = rateLimits[i].Lower(2 * s.rate)
+			sent += float64(rateLimits[i])
 		}
 		before := queue
 		queue = min(max(0, queue+time.Duration((sent/float64(s.rate)-1)*float64(interval))), deepest)
@@ -47,12 +47,12 @@ func (s shop) download() (api.Rate, time.Duration) {
 			carried = min(sent, float64(s.rate))
 		}
 		for i := range controllers {
-			got[i].Down += int64(caps[i].BytesPerSecond() * carried / sent * interval.Seconds())
+			got[i].Down += int64(rateLimits[i].BytesPerSecond() * carried / sent * interval.Seconds())
 			trip := meter.Delay{Took: s.base + before + time.Duration(rnd.Float64()*float64(s.jitter))}
 			if s.filled {
 				trip.Least = s.base
 			}
-			caps[i] = controllers[i].Step(Sample{At: now, Mode: Downloads, Own: got[i], All: got[i], Delay: trip, Neighbours: s.machines - 1}).Down
+			rateLimits[i] = controllers[i].Step(Sample{At: now, Mode: Downloads, Own: got[i], All: got[i], Delay: trip, Neighbours: s.machines - 1}).Down
 		}
 		if step >= steps/2 {
 			sum += carried

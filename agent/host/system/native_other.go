@@ -14,6 +14,6 @@ func (s *System) nativeFacts() api.OSFacts {
 	return api.OSFacts{ID: runtime.GOOS, Arch: runtime.GOARCH, Kernel: clip(kernel)}
 }
 
-// RestartReason says why Windows needs a restart. It is nil on other systems, where package
+// RebootReason says why Windows needs a restart. It is nil on other systems, where package
 // managers provide the reason.
-func (s *System) RestartReason() *string { return nil }
+func (s *System) RebootReason() *string { return nil }

@@ -36,8 +36,8 @@ func (s *System) nativeFacts() api.OSFacts {
 	}
 }
 
-// RestartReason says why Windows needs a restart, or "" if it needs none.
-func (s *System) RestartReason() *string {
+// RebootReason says why Windows needs a restart, or "" if it needs none.
+func (s *System) RebootReason() *string {
 	for _, key := range []string{`Component Based Servicing\RebootPending`, `WindowsUpdate\Auto Update\RebootRequired`} {
 		if _, exists := registryValue(`SOFTWARE\Microsoft\Windows\CurrentVersion\`+key, ""); exists {
 			return new("Windows updates need it")

@@ -36,9 +36,9 @@ var ErrNoUninstall = errors.New("the product has registered no silent uninstalle
 
 // Exit codes of Windows Installer. Most setup programs use them too.
 const (
-	exitBusy           = 1618 // another installation is running
-	exitRestartStarted = 1641
-	exitRestartNeeded  = 3010
+	exitBusy          = 1618 // another installation is running
+	exitRebootStarted = 1641
+	exitRebootNeeded  = 3010
 )
 
 // meanings explains the exit codes that operators meet most often.
@@ -141,7 +141,7 @@ func (p *Program) run(ctx context.Context, c process.Command) (restart bool, err
 			return false, err
 		}
 		switch code := uint32(exit.ExitCode()); {
-		case code == exitRestartNeeded || code == exitRestartStarted:
+		case code == exitRebootNeeded || code == exitRebootStarted:
 			return true, nil
 		case slices.ContainsFunc(p.How.SuccessCodes, func(c int64) bool { return uint32(c) == code }):
 			return false, nil

@@ -117,7 +117,7 @@ func TestPlanIsTheContract(t *testing.T) {
 			for _, spec := range s.approved {
 				set.Packages = append(set.Packages, apttest.Parse(spec))
 			}
-			plan, err := m.Rehearse(t.Context(), set)
+			plan, err := m.DryRun(t.Context(), set)
 			require.NoError(t, err)
 			var got list
 			for _, c := range plan.Changes {
@@ -163,7 +163,7 @@ func TestScanFindsFixesBelowTheCandidate(t *testing.T) {
 func TestBrokenDependenciesAreNamed(t *testing.T) {
 	t.Parallel()
 	m := apttest.NewMachine(t, list{apttest.Source(t, "Suite: stable", "tool 2")}, "tool 1", "forced 1; Depends: gone")
-	_, err := m.Rehearse(t.Context(), &api.PatchSet{Packages: []api.PatchPackage{apttest.Parse("tool 2")}})
+	_, err := m.DryRun(t.Context(), &api.PatchSet{Packages: []api.PatchPackage{apttest.Parse("tool 2")}})
 	require.ErrorContains(t, err, "forced : Depends: gone")
 }
 
@@ -176,7 +176,7 @@ func TestManyUpdatesNeedTheSamePackage(t *testing.T) {
 		installed, offered = append(installed, name+" 1"), append(offered, name+" 2; Depends: new")
 		set.Packages = append(set.Packages, apttest.Parse(name+" 2"))
 	}
-	plan, err := apttest.NewMachine(t, list{apttest.Source(t, "Suite: stable", offered...)}, installed...).Rehearse(t.Context(), set)
+	plan, err := apttest.NewMachine(t, list{apttest.Source(t, "Suite: stable", offered...)}, installed...).DryRun(t.Context(), set)
 	require.NoError(t, err)
 	require.Len(t, plan.Result.Kept, len(installed))
 	require.Len(t, plan.Result.Companions, 1)
@@ -195,7 +195,7 @@ func TestManyLibrariesAreRenamed(t *testing.T) {
 		set.Packages = append(set.Packages, apttest.Parse(app+" 2"), apttest.Parse(lib+"t64 2"))
 		set.Removals = append(set.Removals, lib)
 	}
-	plan, err := apttest.NewMachine(t, list{apttest.Source(t, "Suite: stable", offered...)}, installed...).Rehearse(t.Context(), set)
+	plan, err := apttest.NewMachine(t, list{apttest.Source(t, "Suite: stable", offered...)}, installed...).DryRun(t.Context(), set)
 	require.NoError(t, err)
 	require.Empty(t, plan.Result.Kept)
 	require.Len(t, plan.Result.Removals, programs)
@@ -206,7 +206,7 @@ func TestFrozenListsAreNoRefresh(t *testing.T) {
 	t.Parallel()
 	m := apttest.NewMachine(t, list{apttest.Source(t, "Suite: stable", "tool 2")}, "tool 1")
 	m.Append(apttest.Config, `APT::Update::Post-Invoke-Success { "touch `+m.Path("stamp")+`"; };`)
-	_, err := m.Rehearse(t.Context(), &api.PatchSet{})
+	_, err := m.DryRun(t.Context(), &api.PatchSet{})
 	require.NoError(t, err)
 	require.NoFileExists(t, m.Path("stamp"))
 }
@@ -214,7 +214,7 @@ func TestFrozenListsAreNoRefresh(t *testing.T) {
 func TestRehearsalNamesWhatItCannotSave(t *testing.T) {
 	t.Parallel()
 	m := apttest.NewMachine(t, list{apttest.Source(t, "Suite: stable", "huge 2", "small 2")}, "huge 1; Installed-Size: 2000000000", "small 1; Installed-Size: 10")
-	plan, err := m.Rehearse(t.Context(), &api.PatchSet{Packages: []api.PatchPackage{apttest.Parse("huge 2"), apttest.Parse("small 2")}})
+	plan, err := m.DryRun(t.Context(), &api.PatchSet{Packages: []api.PatchPackage{apttest.Parse("huge 2"), apttest.Parse("small 2")}})
 	require.NoError(t, err)
 	require.True(t, plan.Result.Saves)
 	require.Len(t, plan.Result.Unsaved, 1)

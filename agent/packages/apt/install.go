@@ -50,7 +50,7 @@ func (m *Manager) Prepare(ctx context.Context, of *patchset.Job, out io.Writer) 
 	if of.Set.Upgrade != nil {
 		return m.prepareUpgrade(ctx, of, out)
 	}
-	if !of.Rehearsal && !of.Ahead && (!of.Back || m.database().Interrupted() || slices.ContainsFunc(of.Undo, patchset.Undo.Unfinished)) {
+	if !of.DryRun && !of.Ahead && (!of.Back || m.database().Interrupted() || slices.ContainsFunc(of.Undo, patchset.Undo.Unfinished)) {
 		if err := m.repair(ctx, of); err != nil {
 			return nil, err
 		}
@@ -65,12 +65,12 @@ func (m *Manager) Prepare(ctx context.Context, of *patchset.Job, out io.Writer) 
 			return nil, j.unrepaired(ctx, err)
 		}
 	}
-	if !of.Rehearsal {
+	if !of.DryRun {
 		if err := j.fetch(ctx, out); err != nil {
 			return nil, err
 		}
 	}
-	if len(j.plan.Changes) == 0 && !of.Rehearsal { // with changes, apt either finishes the unfinished packages or fails
+	if len(j.plan.Changes) == 0 && !of.DryRun { // with changes, apt either finishes the unfinished packages or fails
 		for _, c := range j.unfinished {
 			j.plan.Fail(c, "it is installed half-way: dpkg --configure -a on the machine says why")
 		}

@@ -47,7 +47,7 @@ func (m *Manager) prepareUpgrade(ctx context.Context, of *patchset.Job, out io.W
 	if err != nil {
 		return nil, err
 	}
-	if of.Rehearsal {
+	if of.DryRun {
 		err = j.describeUpgrade(ctx)
 	} else if !j.interrupted() {
 		err = j.fetch(ctx, out)
@@ -132,7 +132,7 @@ func (j *job) planWith(ctx context.Context, command ...string) error {
 	if len(downgrades) > 0 {
 		return j.notReady("apt would downgrade to " + patchset.Names(downgrades) + ": remove the pin that asks for it")
 	}
-	if !j.Rehearsal { // it finds out what there is to sign
+	if !j.DryRun { // it finds out what there is to sign
 		if err := j.notReady(j.unsigned(changes)...); err != nil {
 			return err
 		}

@@ -68,7 +68,7 @@ func (j *job) measure(ctx context.Context) (debian.Plan, error) {
 	if err != nil {
 		return debian.Plan{}, err
 	}
-	if j.Rehearsal { // the agent's mirror and apt each keep a copy; later the mirror may have its own already
+	if j.DryRun { // the agent's mirror and apt each keep a copy; later the mirror may have its own already
 		download *= 2
 	}
 	_, freed, err := j.sizes(ctx, going)

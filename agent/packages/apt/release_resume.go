@@ -32,7 +32,7 @@ func (j *job) hasBegun(first *patchset.Plan) bool {
 
 // continueUpgrade plans the rest of an upgrade that was interrupted or has failed.
 func (j *job) continueUpgrade(ctx context.Context, first *patchset.Plan) error {
-	if !j.Rehearsal && !j.Ahead {
+	if !j.DryRun && !j.Ahead {
 		if err := j.repair(ctx, j.Job); err != nil {
 			return err
 		}
@@ -89,7 +89,7 @@ func (j *job) remainder(changes []api.PackageChange) (args []string) {
 
 // noteMarks fills Plan.Marks.
 func (j *job) noteMarks(ctx context.Context) error {
-	if j.Rehearsal || j.Ahead {
+	if j.DryRun || j.Ahead {
 		return nil
 	}
 	manual, err := j.manual(ctx)

@@ -96,7 +96,7 @@ func (j *job) saveOne(ctx context.Context, p dpkg.Package, file string, installe
 		return 0, fmt.Errorf("it is %s", p.Status)
 	case installed > room: // the copy is about half as large, and is written twice
 		return 0, fmt.Errorf("the disk of the agent has no room for its %s", api.Bytes(installed))
-	case j.Rehearsal:
+	case j.DryRun:
 		return installed / 2, nil
 	}
 	partial := filepath.Join(j.Saved, "partial")

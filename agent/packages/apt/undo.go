@@ -13,7 +13,7 @@ import (
 
 // noteUndo adds the inverse of the plan to it.
 func (j *job) noteUndo(ctx context.Context) error {
-	if j.Back || j.Ahead || j.Rehearsal || len(j.plan.Changes) == 0 {
+	if j.Back || j.Ahead || j.DryRun || len(j.plan.Changes) == 0 {
 		return nil
 	}
 	manual, err := j.manual(ctx)

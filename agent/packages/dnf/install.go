@@ -47,7 +47,7 @@ type job struct {
 // Prepare implements packages.Patcher.
 func (m *Manager) Prepare(ctx context.Context, of *patchset.Job, _ io.Writer) (*patchset.Plan, error) {
 	d := &job{Job: of, dialect: m.dialect(ctx), plan: &patchset.Plan{}}
-	if !of.Rehearsal && !of.Ahead && !of.Back {
+	if !of.DryRun && !of.Ahead && !of.Back {
 		if err := d.findDuplicates(ctx); err != nil {
 			return nil, err
 		}

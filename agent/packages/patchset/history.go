@@ -14,7 +14,7 @@ func (j *Job) remember(p *Plan) error {
 	// A damaged history only adds a note to the result.
 	_ = durable.ReadJSON(j.History, api.MaxPatchSet, &history)
 	p.Result.Kept = slices.DeleteFunc(p.Result.Kept, func(k api.KeptPackage) bool { return k.Cause == api.KeptNewer && history[k.Name] == k.Installed })
-	if j.Rehearsal || j.Ahead || len(p.Changes) == 0 {
+	if j.DryRun || j.Ahead || len(p.Changes) == 0 {
 		return nil
 	}
 	for _, c := range p.Changes {

@@ -43,8 +43,8 @@ type Job struct {
 	// InPart limits Undo to the packages in Broken, and to what the machine needs besides to meet all dependencies.
 	InPart bool
 	Broken []api.PackageChange
-	// Rehearsal says that the job only plans, and fetches no packages.
-	Rehearsal bool
+	// DryRun says that the job only plans, and fetches no packages.
+	DryRun bool
 	// Ahead says that the job fetches packages for a later job, and changes nothing.
 	Ahead bool
 	// BeforeRepair is called before Prepare finishes the work of an interrupted package manager, which changes

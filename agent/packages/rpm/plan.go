@@ -33,7 +33,7 @@ func (j *job) solve(ctx context.Context) error {
 		if err := j.planAnew(ctx, wanted); err != nil {
 			return fmt.Errorf("plan the upgrade: %w", err)
 		}
-		if j.Rehearsal || len(j.plan.Wanted) == 0 {
+		if j.DryRun || len(j.plan.Wanted) == 0 {
 			return nil
 		}
 		if err := j.MayFetch(ctx, j.plan, j.frozen.bases.Request); err != nil {

@@ -108,7 +108,7 @@ func IsUnfinishedKernel(file, release string) (bool, error) {
 
 // planRepeats adds the installed versions of the set to the plan whose scripts have to run again, and fetches them.
 func (j *job) planRepeats(ctx context.Context) error {
-	if j.Back || j.Rehearsal {
+	if j.Back || j.DryRun {
 		return nil
 	}
 	unfinished, err := readUnfinished(j.Scripts)

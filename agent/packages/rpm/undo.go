@@ -51,7 +51,7 @@ func (k Kernels) cameWithImage(added api.PackageChange, undo []patchset.Undo) bo
 
 // noteUndo adds the inverse of the plan to it. A rehearsal notes what a rollback would not undo instead.
 func (j *job) noteUndo(ctx context.Context) error {
-	if j.Rehearsal {
+	if j.DryRun {
 		return j.noteLasting(ctx)
 	}
 	for _, c := range j.plan.Changes {

@@ -46,7 +46,7 @@ type job struct {
 // Prepare implements packages.Patcher.
 func (m *Manager) Prepare(ctx context.Context, of *patchset.Job, _ io.Writer) (*patchset.Plan, error) {
 	z := &job{Job: of, plan: &patchset.Plan{}}
-	if !of.Rehearsal && !of.Ahead && !of.Back {
+	if !of.DryRun && !of.Ahead && !of.Back {
 		if err := z.findDuplicates(ctx); err != nil {
 			return nil, err
 		}

@@ -49,9 +49,9 @@ func (c Counts) Traffic() api.Traffic {
 	return api.Traffic{Payloads: flow(Payloads), Packages: flow(Packages), Images: flow(Images), Polls: flow(Polls), Cluster: flow(Cluster)}
 }
 
-// Price returns the bytes that a download costs a link. Headers and acknowledgements add about 8 %. The size of
+// Estimate returns the bytes that a download costs a link. Headers and acknowledgements add about 8 %. The size of
 // a download of many files includes PerFile for each.
-func Price(size int64) int64 { return size + size/12 }
+func Estimate(size int64) int64 { return size + size/12 }
 
 // PerFile returns the bytes that a file adds to a download besides its size, if some machines of a site fetch it at the
 // same time. One of them requests a small file for all. A large one has a swarm of its own, for which each machine

@@ -29,6 +29,6 @@ func TestPriceOfManyFiles(t *testing.T) {
 		{4, 1, 5_002_000, 1.16},
 		{4, 1, 70_700_000, 1.10},
 	} {
-		require.InEpsilon(t, c.copies*float64(c.files*c.size), Price(c.files*(c.size+PerFile(c.size, c.machines))), 0.12, "%+v", c)
+		require.InEpsilon(t, c.copies*float64(c.files*c.size), Estimate(c.files*(c.size+PerFile(c.size, c.machines))), 0.12, "%+v", c)
 	}
 }

@@ -48,8 +48,8 @@ func (s *Sender) gauges(req *api.PollRequest) Gauges {
 	return g
 }
 
-// CoarseAllowance is an allowance without the changes that are not worth a whole answer.
-type CoarseAllowance struct {
+// CoarseDataCap is an allowance without the changes that are not worth a whole answer.
+type CoarseDataCap struct {
 	site, granted      string
 	limit, until       int64
 	share              int
@@ -58,10 +58,10 @@ type CoarseAllowance struct {
 }
 
 // Coarse returns what matters of an allowance. A share counts as changed when it differs by up to a quarter.
-func Coarse(a *api.Allowance) CoarseAllowance {
+func Coarse(a *api.Allowance) CoarseDataCap {
 	steps := 0
 	for rest := a.Share; rest > leastShare; rest -= rest / 4 {
 		steps++
 	}
-	return CoarseAllowance{a.Site, strings.Join(a.Granted, " "), a.Limit, a.Until.Unix(), steps, a.Low, a.NodeInside, a.Undecided, a.Standby}
+	return CoarseDataCap{a.Site, strings.Join(a.Granted, " "), a.Limit, a.Until.Unix(), steps, a.Low, a.NodeInside, a.Undecided, a.Standby}
 }

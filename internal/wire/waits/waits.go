@@ -19,7 +19,7 @@ const (
 	OwnWindow     api.WaitCode = "own_window"
 	Freeze        api.WaitCode = "freeze"
 	FetchWindow   api.WaitCode = "fetch_window"
-	Allowance     api.WaitCode = "allowance"
+	DataCap       api.WaitCode = "allowance"
 	Retry         api.WaitCode = "retry"
 	NextPoll      api.WaitCode = "next_poll"
 	CatchUp       api.WaitCode = "catch_up"
@@ -58,7 +58,7 @@ var table = map[api.WaitCode]struct {
 	OwnWindow:     {api.EndsByTime, "the machine's own maintenance window is closed"},
 	Freeze:        {api.EndsByTime, "changes are frozen"},
 	FetchWindow:   {api.EndsByTime, "the fetch window of the rollout is closed"},
-	Allowance:     {api.EndsByTime, "the download does not fit into the site's data cap (its monthly allowance)"},
+	DataCap:       {api.EndsByTime, "the download does not fit into the site's data cap (its monthly allowance)"},
 	Retry:         {api.EndsByTime, "it failed and will be retried"},
 	NextPoll:      {api.EndsByTime, "it goes on with the agent's next poll"},
 	CatchUp:       {api.EndsByTime, "the machine is late, and its policy's next run can replace its sets by one"},

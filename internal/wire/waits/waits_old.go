@@ -25,7 +25,7 @@ var phrases = []struct {
 	{"window of the agent", Window},
 	{"own maintenance window", OwnWindow},
 	{"frozen", Freeze},
-	{"allowance", Allowance},
+	{"allowance", DataCap},
 	{"will be retried", Retry},
 	{"wave", Wave},
 	{"has the turn", Turn},

@@ -52,7 +52,7 @@ type Compliance struct {
 	approved sync.Map               // keys of the approvals that are already stored
 	reasoned atomic.Pointer[string] // key of the newest rollout that saveReasons has looked at
 
-	lacking replica.Memo[[2]uint64, map[string]time.Time] // by the positions of the state and of Store
+	missingUpdate replica.Memo[[2]uint64, map[string]time.Time] // by the positions of the state and of Store
 
 	counting     sync.Mutex
 	counts       []Count
@@ -102,7 +102,7 @@ func (c *Compliance) Routes() []web.Route {
 			ID: "getReport", Summary: "A report for auditors as a file: what was patched, what is missing and since when, who approved, and what failed",
 			Media: "application/octet-stream", Query: []string{"select", "by", "days", "month", "limit_days", "format"},
 		}},
-		{Pattern: "GET /v1/acceptances", Caller: web.Operators, Sight: web.Scoped, Handler: c.ListAcceptances, Doc: web.Doc{
+		{Pattern: "GET /v1/acceptances", Caller: web.Operators, Sight: web.Scoped, Handler: c.ListExceptions, Doc: web.Doc{
 			ID: "listAcceptances", Summary: "The decisions to live without updates that machines keep back, and the exclusions, also those that have ended",
 			Out: []api.Acceptance{},
 		}},
@@ -110,7 +110,7 @@ func (c *Compliance) Routes() []web.Route {
 			ID: "createAcceptance", Summary: "Accept until a date that machines keep security updates back, or exclude packages",
 			In: api.AcceptRequest{}, Out: api.Acceptance{},
 		}},
-		{Pattern: "DELETE /v1/acceptances/{id}", Caller: web.Operators, Sight: web.Scoped, Handler: c.WithdrawAcceptance, Doc: web.Doc{
+		{Pattern: "DELETE /v1/acceptances/{id}", Caller: web.Operators, Sight: web.Scoped, Handler: c.WithdrawException, Doc: web.Doc{
 			ID: "withdrawAcceptance", Summary: "End an exception or an exclusion now",
 		}},
 	}

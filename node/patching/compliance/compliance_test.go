@@ -52,7 +52,7 @@ func november(t *testing.T) (*Compliance, *report) {
 		for _, sc := range m.scans {
 			h, err := c.load(t.Context(), time.Time{})
 			require.NoError(t, err)
-			next, closed := h.standings[m.id].advance(sc, sc.at)
+			next, closed := h.scanRecords[m.id].advance(sc, sc.at)
 			h.put(m.id, next, closed)
 			require.NoError(t, c.save(t.Context(), h, []string{m.id}))
 		}
@@ -111,12 +111,12 @@ func TestExpire(t *testing.T) {
 	h.eachGap(func(g *gap) { require.Len(t, g.fixes, 1) })
 	h = after(maxDays + 1)
 	require.Empty(t, h.closed)
-	require.Empty(t, h.standings)
+	require.Empty(t, h.scanRecords)
 }
 
 func TestScansWithoutAnAnswerDoNotPileUp(t *testing.T) {
 	t.Parallel()
-	var s standing
+	var s scanRecord
 	for date := 1; date <= 4; date++ {
 		sc := found(date, "", "")
 		sc.answered = false

@@ -30,9 +30,9 @@ func (c *Compliance) Counts(ctx context.Context) []Count {
 		return nil
 	}
 	limit := c.limitDays()
-	acceptances, found, all := c.Replica.State().Acceptances(), map[Count]int{{Status: string(compliant)}: 0}, 0
+	exceptions, found, all := c.Replica.State().Exceptions(), map[Count]int{{Status: string(compliant)}: 0}, 0
 	for a := range c.Replica.AgentsAfter("") {
-		m := h.machine(a, acceptances)
+		m := h.machine(a, exceptions)
 		if s, _, _ := m.at(now.Unix(), limit); s != absent {
 			found[Count{Status: string(s), Cause: m.caveat(now.Unix()).Cause}]++
 			all++

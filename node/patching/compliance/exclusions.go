@@ -38,7 +38,7 @@ func excludedDuring(e *api.Acceptance, f fix) (from, until int64) {
 // their end must not make a machine overdue at once, and a short one must not hide that it is.
 func (m *machine) clockStart(g *gap, f fix, at int64) int64 {
 	var periods [][2]int64
-	for _, a := range m.acceptances {
+	for _, a := range m.exceptions {
 		if from, until := excludedDuring(a, f); from < until {
 			periods = append(periods, [2]int64{from, min(until, at)})
 		}

@@ -20,28 +20,28 @@ import (
 
 // The key prefixes of records.
 const (
-	keyStanding = "standing/" // followed by an agent's ID
-	keySet      = "fixes/"    // followed by gap.Set
-	keyClosed   = "closed/"   // followed by random text; holds gaps that ended together, by agent
-	keyApproval = "approval/" // followed by the version of a patch set
-	keyReason   = "reason/"   // followed by the ID of a rollout
+	keyScanRecord = "standing/" // followed by an agent's ID
+	keySet        = "fixes/"    // followed by gap.Set
+	keyClosed     = "closed/"   // followed by random text; holds gaps that ended together, by agent
+	keyApproval   = "approval/" // followed by the version of a patch set
+	keyReason     = "reason/"   // followed by the ID of a rollout
 )
 
 // history is an in-memory copy of stored records.
 type history struct {
-	sets      map[string][]fix
-	standings map[string]standing
-	closed    map[string][]gap
-	read      uint64 // one more than Advisories.Changes at the last catchUp
+	sets        map[string][]fix
+	scanRecords map[string]scanRecord
+	closed      map[string][]gap
+	read        uint64 // one more than Advisories.Changes at the last catchUp
 }
 
 // load reads all standings, and the gaps that have ended since a time.
 func (c *Compliance) load(ctx context.Context, since time.Time) (*history, error) {
-	h := &history{sets: map[string][]fix{}, standings: map[string]standing{}, closed: map[string][]gap{}}
+	h := &history{sets: map[string][]fix{}, scanRecords: map[string]scanRecord{}, closed: map[string][]gap{}}
 	err := errors.Join( // read in the reverse order of writing, so that no record refers to a missing one
-		c.Store.Each(ctx, keyStanding, func(r observed.Record) {
-			if s := (standing{}); r.Decode(&s) {
-				h.standings[strings.TrimPrefix(r.Key, keyStanding)] = s
+		c.Store.Each(ctx, keyScanRecord, func(r observed.Record) {
+			if s := (scanRecord{}); r.Decode(&s) {
+				h.scanRecords[strings.TrimPrefix(r.Key, keyScanRecord)] = s
 			}
 		}),
 		c.Store.EachSince(ctx, keyClosed, since, func(r observed.Record) {
@@ -63,7 +63,7 @@ func (c *Compliance) load(ctx context.Context, since time.Time) (*history, error
 }
 
 func (h *history) eachGap(f func(*gap)) {
-	for agent, s := range h.standings {
+	for agent, s := range h.scanRecords {
 		all := [][]gap{s.Open, h.closed[agent]}
 		for _, former := range s.Former {
 			all = append(all, former.Open)
@@ -86,11 +86,11 @@ func (h *history) addClosed(agent string, gaps []gap) {
 }
 
 // put replaces the standing of an agent, and adds the gaps that have ended.
-func (h *history) put(agent string, s standing, closed []gap) {
+func (h *history) put(agent string, s scanRecord, closed []gap) {
 	h.share(s.Open)
 	h.share(closed)
 	h.addClosed(agent, closed)
-	h.standings[agent] = s
+	h.scanRecords[agent] = s
 }
 
 // share names the sets of gaps, and keeps each set in memory once.
@@ -119,15 +119,15 @@ func (c *Compliance) catchUp(ctx context.Context, h *history, now time.Time) (ch
 	read := c.Advisories.Changes() + 1
 	news := read != h.read
 	h.read = read
-	for agent, s := range h.standings {
+	for agent, s := range h.scanRecords {
 		if a, _, ok := st.Member(agent); ok {
 			if next, differs := s.following(&a); differs {
-				h.standings[agent], changed = next, append(changed, agent)
+				h.scanRecords[agent], changed = next, append(changed, agent)
 			}
 		}
 	}
 	st.EachScan(func(agent string, inv *api.Inventory, patches []*state.Patch) {
-		before := h.standings[agent]
+		before := h.scanRecords[agent]
 		if before.Scan == stampOf(inv) && !before.Doubt && (!news || before.spellAt(now.Unix()).Cause == "") { // other causes hide an unread changelog
 			return
 		}
@@ -195,8 +195,8 @@ func (c *Compliance) Expire(ctx context.Context, now time.Time) error {
 		c.Store.Expire(ctx, keyApproval, before, nil),
 		c.Store.Expire(ctx, keyReason, before, nil),
 		c.Store.Expire(ctx, keySet, now.Add(-2*setRefresh), func(key string) bool { return used[key] }),
-		c.Store.Expire(ctx, keyStanding, before, func(key string) bool {
-			a, _, ok := c.Replica.State().Member(strings.TrimPrefix(key, keyStanding))
+		c.Store.Expire(ctx, keyScanRecord, before, func(key string) bool {
+			a, _, ok := c.Replica.State().Member(strings.TrimPrefix(key, keyScanRecord))
 			return ok && (a.RevokedAt.IsZero() || a.RevokedAt.After(before))
 		}),
 	)

@@ -40,7 +40,7 @@ func (c *Compliance) findNotRunning(ctx context.Context, cves []string) (map[str
 	now := time.Now()
 	h, err := c.load(ctx, now)
 	oldest := now.Unix()
-	for _, s := range h.standings {
+	for _, s := range h.scanRecords {
 		oldest = min(oldest, s.restartDueSince(now.Unix()))
 	}
 	if err == nil && oldest < now.Unix() {
@@ -51,7 +51,7 @@ func (c *Compliance) findNotRunning(ctx context.Context, cves []string) (map[str
 	}
 	c.catchUp(ctx, h, now)
 	out := map[string][]string{}
-	for agent, s := range h.standings {
+	for agent, s := range h.scanRecords {
 		for _, g := range h.closed[agent] {
 			if s.Restart == 0 || g.Until < s.restartDueSince(now.Unix()) {
 				continue
@@ -68,7 +68,7 @@ func (c *Compliance) findNotRunning(ctx context.Context, cves []string) (map[str
 }
 
 // restartDueSince returns when the scans began that have all found a restart due, or now if the last has not.
-func (s *standing) restartDueSince(now int64) int64 {
+func (s *scanRecord) restartDueSince(now int64) int64 {
 	since := now
 	for _, sp := range slices.Backward(s.Spells) {
 		restarted := slices.ContainsFunc(s.Known, func(k [2]int64) bool { return sp.Until < k[1] })

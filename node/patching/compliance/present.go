@@ -74,12 +74,12 @@ func (c *Compliance) EachRecord(ctx context.Context, now time.Time, f func(*api.
 	st.EachScan(func(id string, inv *api.Inventory, _ []*state.Patch) {
 		scans[id] = lastScan{inv.At.UTC(), restartWords(inv), inv.ServicesUnknown}
 	})
-	acceptances, limit := st.Acceptances(), c.limitDays()
+	exceptions, limit := st.Exceptions(), c.limitDays()
 	for a := range c.Replica.AgentsAfter("") {
 		if !a.RevokedAt.IsZero() {
 			continue
 		}
-		m := h.machine(a, acceptances)
+		m := h.machine(a, exceptions)
 		r := m.record(max(now.Unix(), m.EnrolledAt.Unix()), limit) // the leader's clock may be ahead
 		r.Scanned = scans[a.ID].at
 		r.ServicesUnknown = scans[a.ID].servicesUnknown
@@ -123,7 +123,7 @@ func (m *machine) addUpdates(r *Record, now int64) {
 			u := Update{PackageVersion: api.PackageVersion{Name: f.Name, Arch: f.Arch, Version: f.Version}, needed: f.Needed}
 			u.Kept = f.at(now).Kept
 			u.Since = utc(g.Since)
-			a := m.acceptance(f, now)
+			a := m.exception(f, now)
 			if a == nil {
 				u.Since = utc(m.clockStart(&g, f, now))
 				r.Missing = append(r.Missing, u)

@@ -65,12 +65,12 @@ func (c *Compliance) Run(ctx context.Context) error {
 // save stores the changes of the given agents, and any new approvals.
 func (c *Compliance) save(ctx context.Context, h *history, agents []string) error {
 	for batch := range slices.Chunk(agents, batchSize) {
-		var standings []observed.Entry
+		var scanRecords []observed.Entry
 		var gaps []gap
 		closed := map[string][]gap{}
 		for _, agent := range batch {
-			standings = append(standings, observed.Entry{Key: keyStanding + agent, Value: h.standings[agent]})
-			gaps = slices.Concat(gaps, h.standings[agent].Open, h.closed[agent])
+			scanRecords = append(scanRecords, observed.Entry{Key: keyScanRecord + agent, Value: h.scanRecords[agent]})
+			gaps = slices.Concat(gaps, h.scanRecords[agent].Open, h.closed[agent])
 			if len(h.closed[agent]) > 0 {
 				closed[agent] = h.closed[agent]
 			}
@@ -82,7 +82,7 @@ func (c *Compliance) save(ctx context.Context, h *history, agents []string) erro
 		if len(closed) > 0 {
 			entries = append(entries, observed.Entry{Key: keyClosed + rand.Text(), Value: closed})
 		}
-		if err := c.Store.Put(ctx, append(entries, standings...)...); err != nil {
+		if err := c.Store.Put(ctx, append(entries, scanRecords...)...); err != nil {
 			return err
 		}
 	}

@@ -14,13 +14,13 @@ const maxFormer = 10
 
 // following returns the standing after what has happened to its agent, and whether that has changed it. The state
 // forgets a revoked machine when another enrols under its ID, so the history has to keep when it came and went.
-func (s standing) following(a *api.Agent) (_ standing, changed bool) {
+func (s scanRecord) following(a *api.Agent) (_ scanRecord, changed bool) {
 	if s.predates(a) {
 		former := s
 		former.Former, former.Revoked = nil, cmp.Or(s.Revoked, a.EnrolledAt.Unix())
 		former.Enrolled = cmp.Or(s.Enrolled, utc(s.firstNoted()).UnixMicro())
 		kept := s.Former[max(0, len(s.Former)-maxFormer+1):]
-		s, changed = standing{Enrolled: a.EnrolledAt.UnixMicro(), Former: append(slices.Clone(kept), former)}, true
+		s, changed = scanRecord{Enrolled: a.EnrolledAt.UnixMicro(), Former: append(slices.Clone(kept), former)}, true
 	}
 	if revoked := max(0, a.RevokedAt.Unix()); revoked != s.Revoked {
 		s.Enrolled, s.Revoked, changed = a.EnrolledAt.UnixMicro(), revoked, true
@@ -30,7 +30,7 @@ func (s standing) following(a *api.Agent) (_ standing, changed bool) {
 
 // lackedBefore returns the fix that a machine has lacked before it enrolled again and still lacks, and since when. The
 // search ends at the last machine with a scan that could see all updates.
-func (s *standing) lackedBefore(o offer, older pkgversion.Order) (_ fix, since int64, ok bool) {
+func (s *scanRecord) lackedBefore(o offer, older pkgversion.Order) (_ fix, since int64, ok bool) {
 	if s.Seen != 0 {
 		return fix{}, 0, false
 	}
@@ -57,7 +57,7 @@ func (f fix) neededAtMost(version string, older pkgversion.Order) fix {
 }
 
 // formerRestart returns Restart of the last scan before the machine enrolled again.
-func (s *standing) formerRestart() int64 {
+func (s *scanRecord) formerRestart() int64 {
 	for _, former := range slices.Backward(s.Former) {
 		if former.Scan != 0 {
 			return former.Restart
@@ -67,7 +67,7 @@ func (s *standing) formerRestart() int64 {
 }
 
 // predates reports whether the standing is that of an earlier machine with the agent's ID.
-func (s *standing) predates(a *api.Agent) bool {
+func (s *scanRecord) predates(a *api.Agent) bool {
 	if s.Enrolled != 0 {
 		return s.Enrolled < a.EnrolledAt.UnixMicro()
 	}
@@ -79,7 +79,7 @@ func (s *standing) predates(a *api.Agent) bool {
 }
 
 // firstNoted returns the earliest time about which the standing says something.
-func (s *standing) firstNoted() int64 {
+func (s *scanRecord) firstNoted() int64 {
 	first := s.Seen
 	note := func(at int64) { first = min(cmp.Or(first, at), at) }
 	for _, k := range s.Known {
@@ -95,6 +95,6 @@ func (s *standing) firstNoted() int64 {
 }
 
 // formerAt returns the replaced machines that the history still keeps at a time.
-func (s *standing) formerAt(now int64) []standing {
-	return slices.DeleteFunc(slices.Clone(s.Former), func(f standing) bool { return f.Revoked < now-int64(observed.Retention.Seconds()) })
+func (s *scanRecord) formerAt(now int64) []scanRecord {
+	return slices.DeleteFunc(slices.Clone(s.Former), func(f scanRecord) bool { return f.Revoked < now-int64(observed.Retention.Seconds()) })
 }

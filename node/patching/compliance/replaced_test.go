@@ -28,7 +28,7 @@ func TestNewMachineDoesNotInheritTheStanding(t *testing.T) {
 		if sc.at, sc.offers[0].since = yesterday, yesterday; stamped {
 			sc.enrolled = first.EnrolledAt.UnixMicro()
 		}
-		s, _ := standing{}.advance(sc, yesterday)
+		s, _ := scanRecord{}.advance(sc, yesterday)
 		h.put("till", s, nil)
 		require.NoError(t, c.save(t.Context(), h, []string{"till"}))
 		r.Must(state.TypeRevokeAgent, state.RevokeAgent{ID: "till"})
@@ -39,19 +39,19 @@ func TestNewMachineDoesNotInheritTheStanding(t *testing.T) {
 		require.NoError(t, c.save(t.Context(), h, c.catchUp(t.Context(), h, time.Now())))
 		h, err = c.load(t.Context(), time.Time{})
 		require.NoError(t, err)
-		require.Empty(t, h.standings["till"].Open, name)
-		require.Len(t, h.standings["till"].Former[0].Open[0].fixes, 1, name)
+		require.Empty(t, h.scanRecords["till"].Open, name)
+		require.Len(t, h.scanRecords["till"].Former[0].Open[0].fixes, 1, name)
 	}
 }
 
 func TestReplacedMachineKeepsItsHistory(t *testing.T) {
 	t.Parallel()
-	h := &history{sets: map[string][]fix{}, standings: map[string]standing{}, closed: map[string][]gap{}}
+	h := &history{sets: map[string][]fix{}, scanRecords: map[string]scanRecord{}, closed: map[string][]gap{}}
 	a := &api.Agent{ID: "till", Region: "eu", EnrolledAt: utc(on(1))}
 	record := func(scans ...*scan) {
-		h.standings[a.ID], _ = h.standings[a.ID].following(a)
+		h.scanRecords[a.ID], _ = h.scanRecords[a.ID].following(a)
 		for _, sc := range scans {
-			next, closed := h.standings[a.ID].advance(sc, sc.at)
+			next, closed := h.scanRecords[a.ID].advance(sc, sc.at)
 			h.put(a.ID, next, closed)
 		}
 	}
@@ -82,7 +82,7 @@ func TestReplacedMachineKeepsItsHistory(t *testing.T) {
 // 0.3.0 has kept no time for a machine whose scans have all failed.
 func TestStandingWithoutTimesIsTheMachinesOwn(t *testing.T) {
 	t.Parallel()
-	_, changed := standing{Scan: 1}.following(&api.Agent{EnrolledAt: utc(on(1))})
+	_, changed := scanRecord{Scan: 1}.following(&api.Agent{EnrolledAt: utc(on(1))})
 	require.False(t, changed)
 }
 
@@ -106,13 +106,13 @@ func TestEnrollingAgainKeepsTheOverdueDays(t *testing.T) {
 		"has not restarted": {unrestarted(3), unrestarted(20), on(2)},
 		"has restarted":     {unrestarted(3), found(20, "2", ""), 0},
 	} {
-		h := &history{sets: map[string][]fix{}, standings: map[string]standing{}, closed: map[string][]gap{}}
+		h := &history{sets: map[string][]fix{}, scanRecords: map[string]scanRecord{}, closed: map[string][]gap{}}
 		a := &api.Agent{ID: "till"}
 		enrol := func(date int, scans ...*scan) {
 			a.EnrolledAt = utc(on(date))
-			h.standings[a.ID], _ = h.standings[a.ID].following(a)
+			h.scanRecords[a.ID], _ = h.scanRecords[a.ID].following(a)
 			for _, sc := range scans {
-				next, closed := h.standings[a.ID].advance(sc, sc.at)
+				next, closed := h.scanRecords[a.ID].advance(sc, sc.at)
 				h.put(a.ID, next, closed)
 			}
 		}

@@ -19,14 +19,14 @@ import (
 // report holds the data of a period, for both output formats.
 type report struct {
 	query
-	machines    []machine
-	fixes       map[fix]api.Fixes
-	approvals   []approval
-	reasons     []reason
-	failures    []failure
-	restarts    []restart
-	acceptances []api.Acceptance // that held at some time of the period
-	conditions  []condition      // empty if the period has ended
+	machines   []machine
+	fixes      map[fix]api.Fixes
+	approvals  []approval
+	reasons    []reason
+	failures   []failure
+	restarts   []restart
+	exceptions []api.Acceptance // that held at some time of the period
+	conditions []condition      // empty if the period has ended
 }
 
 // failure is an install of a patch set that has failed on a machine.
@@ -122,7 +122,7 @@ func (c *Compliance) report(ctx context.Context, q query) (rep *report, err erro
 	if rep.reasons, err = c.reasons(ctx, rep); err != nil {
 		return nil, err
 	}
-	rep.acceptances = slices.DeleteFunc(c.acceptances(ctx), func(a api.Acceptance) bool {
+	rep.exceptions = slices.DeleteFunc(c.exceptions(ctx), func(a api.Acceptance) bool {
 		return a.From.Unix() > q.to || a.EndedAt(utc(q.from-1)) || !slices.ContainsFunc(rep.machines, func(m machine) bool { return a.Selector.Matches(m.Agent) })
 	})
 	rep.restarts = rep.restartsDue()
@@ -185,7 +185,7 @@ func (rep *report) findings() iter.Seq[finding] {
 					found := finding{fix: f.at(rep.to), agent: m.Agent, since: g.Since, until: g.Until}
 					if missing {
 						found.clock = m.clockStart(&g, f, rep.to)
-						found.until, found.Version, found.accepted = 0, cmp.Or(f.Version, f.Needed), m.acceptance(f, rep.to)
+						found.until, found.Version, found.accepted = 0, cmp.Or(f.Version, f.Needed), m.exception(f, rep.to)
 					} else {
 						found.Kept = ""
 						found.undone = m.isUndone(&g, f)

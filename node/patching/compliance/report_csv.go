@@ -53,7 +53,7 @@ func (rep *report) writeCSV(w io.Writer) error {
 	for _, r := range rep.restarts {
 		write(row{record: "restart", agent: r.Agent, region: r.Region, at: stamp(r.At), note: r.Reason})
 	}
-	for _, a := range rep.acceptances {
+	for _, a := range rep.exceptions {
 		write(row{
 			record: recordOf(&a), agent: a.Selector.String(), name: strings.Join(a.Packages, " "), operator: a.By, note: a.Reason,
 			at: stamp(a.From.Unix()), until: endOf(&a),

@@ -48,11 +48,11 @@ func (rep *report) writeHTML(w io.Writer) error {
 		"Missing":    rep.updateRows(func(f finding) bool { return f.until == 0 && f.accepted == nil }),
 		"Accepted":   rep.updateRows(func(f finding) bool { return f.accepted != nil && !f.accepted.Exclude }),
 		"Excluded":   rep.updateRows(func(f finding) bool { return f.accepted != nil && f.accepted.Exclude }),
-		"Exclusions": slices.DeleteFunc(slices.Clone(rep.acceptances), func(a api.Acceptance) bool { return !a.Exclude }),
+		"Exclusions": slices.DeleteFunc(slices.Clone(rep.exceptions), func(a api.Acceptance) bool { return !a.Exclude }),
 		"Patched":    rep.updateRows(func(f finding) bool { return f.until != 0 && !f.undone }),
 		"Undone":     rep.updateRows(func(f finding) bool { return f.undone }),
 		"Conditions": rep.conditions,
-		"Machines":   rep.machineRows(), "Acceptances": slices.DeleteFunc(slices.Clone(rep.acceptances), func(a api.Acceptance) bool { return a.Exclude }),
+		"Machines":   rep.machineRows(), "Acceptances": slices.DeleteFunc(slices.Clone(rep.exceptions), func(a api.Acceptance) bool { return a.Exclude }),
 		"Strict":    rep.strictSince(),
 		"Approvals": rep.approvals, "Reasons": rep.reasons, "Failures": rep.failures, "Restarts": rep.restarts,
 	})
@@ -91,7 +91,7 @@ func (rep *report) machineRows() (rows []machineRow) {
 			rows = append(rows, r)
 		}
 	}
-	order := []status{overdue, lacking, unknown, compliant}
+	order := []status{overdue, missingUpdate, unknown, compliant}
 	slices.SortStableFunc(rows, func(a, b machineRow) int {
 		return cmp.Or(cmp.Compare(slices.Index(order, a.Status), slices.Index(order, b.Status)), cmp.Compare(a.Since, b.Since))
 	})

@@ -35,11 +35,11 @@ func (c *Compliance) machines(ctx context.Context, q query) (all []machine, err 
 		return nil, err
 	}
 	c.catchUp(ctx, h, q.now)
-	acceptances := c.acceptances(ctx)
+	exceptions := c.exceptions(ctx)
 	v := view.Of(ctx, c.Replica)
 	for a := range c.Replica.AgentsAfter("") {
 		if q.selector.Matches(a) {
-			all = append(all, ownedSince(h.machines(a, acceptances), v.OwnedSince(a.ID))...)
+			all = append(all, ownedSince(h.machines(a, exceptions), v.OwnedSince(a.ID))...)
 		}
 	}
 	return all, nil
@@ -123,7 +123,7 @@ func tally(q query, name string, machines []machine) api.ComplianceGroup {
 			s, _, _ := machines[i].at(min(start+day-1, q.to), q.limitDays)
 			c.Agents += web.Btoi(s != absent)
 			c.Compliant += web.Btoi(s == compliant)
-			c.Lacking += web.Btoi(s == lacking || s == overdue)
+			c.Lacking += web.Btoi(s == missingUpdate || s == overdue)
 			c.Overdue += web.Btoi(s == overdue)
 			c.Unknown += web.Btoi(s == unknown)
 		}

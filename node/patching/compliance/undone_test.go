@@ -23,7 +23,7 @@ func TestReportCountsMachinesAndShowsRollbacks(t *testing.T) {
 		{"pulled", "1", []*scan{found(3, "1", "2"), found(4, "2", ""), found(5, "1", "")}}, // the source no longer offers it
 		{"twice", "3", []*scan{found(3, "1", "2"), found(4, "2", ""), found(9, "2", "3"), found(10, "3", "")}},
 	} {
-		var s standing
+		var s scanRecord
 		var ended []gap
 		for _, sc := range m.scans {
 			next, closed := s.advance(sc, sc.at)

@@ -14,11 +14,11 @@ import (
 type status string
 
 const (
-	absent    status = "" // not enrolled yet, or revoked
-	compliant status = "compliant"
-	lacking   status = "lacking"
-	overdue   status = "overdue"
-	unknown   status = "unknown"
+	absent        status = "" // not enrolled yet, or revoked
+	compliant     status = "compliant"
+	missingUpdate status = "lacking"
+	overdue       status = "overdue"
+	unknown       status = "unknown"
 )
 
 // maxNamed is the number of packages in a reason.
@@ -27,21 +27,21 @@ const maxNamed = 5
 // machine is an agent with its history.
 type machine struct {
 	*api.Agent
-	standing
-	gaps        []gap // closed and open
-	acceptances []*api.Acceptance
-	undone      map[install]bool // see noteUndone
+	scanRecord
+	gaps       []gap // closed and open
+	exceptions []*api.Acceptance
+	undone     map[install]bool // see noteUndone
 }
 
 // machine returns the machine that has an agent's ID now.
-func (h *history) machine(a *api.Agent, acceptances []api.Acceptance) machine {
-	all := h.machines(a, acceptances)
+func (h *history) machine(a *api.Agent, exceptions []api.Acceptance) machine {
+	all := h.machines(a, exceptions)
 	return all[len(all)-1]
 }
 
 // machines returns all machines that have had an agent's ID, oldest first.
-func (h *history) machines(a *api.Agent, acceptances []api.Acceptance) (all []machine) {
-	s, _ := h.standings[a.ID].following(a)
+func (h *history) machines(a *api.Agent, exceptions []api.Acceptance) (all []machine) {
+	s, _ := h.scanRecords[a.ID].following(a)
 	closed := h.closed[a.ID]
 	var gone time.Time // when the machine before has left; a restored state may have an earlier enrolment
 	from := func(enrolled time.Time) *api.Agent {
@@ -60,12 +60,12 @@ func (h *history) machines(a *api.Agent, acceptances []api.Acceptance) (all []ma
 				later = append(later, g)
 			}
 		}
-		all, closed = append(all, newMachine(was, former, own, acceptances)), later
+		all, closed = append(all, newMachine(was, former, own, exceptions)), later
 	}
 	if len(all) > 0 {
 		a = from(a.EnrolledAt)
 	}
-	all = append(all, newMachine(a, s, closed, acceptances))
+	all = append(all, newMachine(a, s, closed, exceptions))
 	all[0].beginAtEnrolment()
 	return all
 }
@@ -80,19 +80,19 @@ func (m *machine) beginAtEnrolment() {
 	}
 }
 
-func newMachine(a *api.Agent, s standing, closed []gap, acceptances []api.Acceptance) machine {
-	m := machine{Agent: a, standing: s, gaps: slices.Concat(closed, s.Open)}
-	for i := range acceptances {
-		if acceptances[i].Selector.Matches(a) {
-			m.acceptances = append(m.acceptances, &acceptances[i])
+func newMachine(a *api.Agent, s scanRecord, closed []gap, exceptions []api.Acceptance) machine {
+	m := machine{Agent: a, scanRecord: s, gaps: slices.Concat(closed, s.Open)}
+	for i := range exceptions {
+		if exceptions[i].Selector.Matches(a) {
+			m.exceptions = append(m.exceptions, &exceptions[i])
 		}
 	}
 	return m
 }
 
-// acceptance returns the exception or the exclusion of a missing update at a time, or nil.
-func (m *machine) acceptance(f fix, at int64) *api.Acceptance {
-	for _, a := range m.acceptances {
+// exception returns the exception or the exclusion of a missing update at a time, or nil.
+func (m *machine) exception(f fix, at int64) *api.Acceptance {
+	for _, a := range m.exceptions {
 		if from, until := excludedDuring(a, f); from <= at && at < until {
 			return a
 		}
@@ -113,7 +113,7 @@ func (m *machine) at(at int64, limitDays float64) (s status, packages int, since
 	for i := range m.gaps {
 		if g := &m.gaps[i]; g.covers(at) {
 			packages += len(g.fixes)
-			if start := m.lackingSince(g, at); start != 0 {
+			if start := m.missingUpdatesSince(g, at); start != 0 {
 				since = min(cmp.Or(since, start), start)
 			}
 		}
@@ -122,20 +122,20 @@ func (m *machine) at(at int64, limitDays float64) (s status, packages int, since
 	case since != 0 && isOverdue(at-since, limitDays):
 		return overdue, packages, since
 	case since != 0 || packages > 0:
-		return lacking, packages, since
+		return missingUpdate, packages, since
 	case m.knownAt(at):
 		return compliant, 0, 0
 	}
 	return unknown, 0, 0
 }
 
-// lackingSince returns the earliest clockStart of the updates of a gap that are not accepted at a time, or 0.
-func (m *machine) lackingSince(g *gap, at int64) (since int64) {
-	if len(m.acceptances) == 0 {
+// missingUpdatesSince returns the earliest clockStart of the updates of a gap that are not accepted at a time, or 0.
+func (m *machine) missingUpdatesSince(g *gap, at int64) (since int64) {
+	if len(m.exceptions) == 0 {
 		return g.Since
 	}
 	for _, f := range g.fixes {
-		if m.acceptance(f, at) == nil {
+		if m.exception(f, at) == nil {
 			start := m.clockStart(g, f, at)
 			since = min(cmp.Or(since, start), start)
 		}
@@ -157,7 +157,7 @@ func (m *machine) caveat(at int64) api.Caveat {
 		}
 		for _, f := range g.fixes {
 			f = f.at(at)
-			switch a := m.acceptance(f, at); {
+			switch a := m.exception(f, at); {
 			case a != nil && a.Exclude:
 				accepted = append(accepted, fmt.Sprintf("%s (exclusion %d)", f.Name, a.ID))
 				allAccepted = api.CaveatExcluded

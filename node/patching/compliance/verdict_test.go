@@ -21,13 +21,13 @@ func (sc *scan) pinned() *scan {
 }
 
 // scanned returns a machine that had a standing, and then these scans.
-func scanned(s standing, acceptances []api.Acceptance, scans ...*scan) machine {
-	h := &history{sets: map[string][]fix{}, standings: map[string]standing{"a1": s}, closed: map[string][]gap{}}
+func scanned(s scanRecord, exceptions []api.Acceptance, scans ...*scan) machine {
+	h := &history{sets: map[string][]fix{}, scanRecords: map[string]scanRecord{"a1": s}, closed: map[string][]gap{}}
 	for _, sc := range scans {
-		next, closed := h.standings["a1"].advance(sc, sc.at)
+		next, closed := h.scanRecords["a1"].advance(sc, sc.at)
 		h.put("a1", next, closed)
 	}
-	return h.machine(&api.Agent{ID: "a1", Region: "eu", EnrolledAt: utc(on(1))}, acceptances)
+	return h.machine(&api.Agent{ID: "a1", Region: "eu", EnrolledAt: utc(on(1))}, exceptions)
 }
 
 func accepted(pattern, region string, from, until int) []api.Acceptance {
@@ -45,9 +45,9 @@ func TestVerdicts(t *testing.T) {
 	beforeInventory, afterInventory := found(20, "1", "").with(api.CaveatRestart), found(20, "2", "").with(api.CaveatRestart)
 	afterInventory.at++
 	for name, tc := range map[string]struct {
-		scans       []*scan
-		acceptances []api.Acceptance
-		want        map[int]string // by date
+		scans      []*scan
+		exceptions []api.Acceptance
+		want       map[int]string // by date
 	}{
 		"blind for a while": {
 			scans: []*scan{found(1, "1", ""), found(3, "1", "").with(api.CaveatOldLists), found(5, "1", "")},
@@ -78,11 +78,11 @@ func TestVerdicts(t *testing.T) {
 			want:  map[int]string{21: "overdue restart_needed"},
 		},
 		"a hold that has ended": {
-			scans: []*scan{found(1, "1", "2").pinned(), found(18, "1", "2").pinned(), found(22, "1", "2")}, acceptances: accepted("*", "eu", 1, 30),
+			scans: []*scan{found(1, "1", "2").pinned(), found(18, "1", "2").pinned(), found(22, "1", "2")}, exceptions: accepted("*", "eu", 1, 30),
 			want: map[int]string{20: "lacking accepted", 23: "overdue"},
 		},
 		"a new hold excuses nothing earlier": {
-			scans: []*scan{found(1, "1", "2"), found(22, "1", "2").pinned()}, acceptances: accepted("*", "eu", 1, 40),
+			scans: []*scan{found(1, "1", "2"), found(22, "1", "2").pinned()}, exceptions: accepted("*", "eu", 1, 40),
 			want: map[int]string{20: "overdue", 23: "lacking accepted", 35: "lacking no_recent_scan"},
 		},
 		"reading does not renew a scan": {
@@ -90,19 +90,19 @@ func TestVerdicts(t *testing.T) {
 			want:  map[int]string{2: "unknown changelog_not_read", 4: "compliant", 10: "unknown no_recent_scan"},
 		},
 		"accepted for a time": {
-			scans: []*scan{found(1, "1", "2").pinned(), found(19, "1", "2").pinned()}, acceptances: accepted("open*", "eu", 5, 25),
+			scans: []*scan{found(1, "1", "2").pinned(), found(19, "1", "2").pinned()}, exceptions: accepted("open*", "eu", 5, 25),
 			want: map[int]string{2: "lacking kept_back", 20: "lacking accepted", 26: "overdue kept_back"},
 		},
 		"accepted elsewhere": {
-			scans: []*scan{found(1, "1", "2").pinned()}, acceptances: accepted("openssl", "us", 5, 25),
+			scans: []*scan{found(1, "1", "2").pinned()}, exceptions: accepted("openssl", "us", 5, 25),
 			want: map[int]string{20: "overdue kept_back"},
 		},
 		"only what is kept back can be accepted": {
-			scans: []*scan{found(1, "1", "2")}, acceptances: accepted("*", "eu", 5, 25),
+			scans: []*scan{found(1, "1", "2")}, exceptions: accepted("*", "eu", 5, 25),
 			want: map[int]string{20: "overdue"},
 		},
 	} {
-		m := scanned(standing{}, tc.acceptances, tc.scans...)
+		m := scanned(scanRecord{}, tc.exceptions, tc.scans...)
 		for date, want := range tc.want {
 			s, _, _ := m.at(on(date), 14)
 			require.Equal(t, want, strings.TrimSpace(string(s)+" "+string(m.caveat(on(date)).Cause)), "%s, day %d", name, date)
@@ -112,12 +112,12 @@ func TestVerdicts(t *testing.T) {
 
 func TestReportKeepsEarlierHistoryAndListsAcceptancesApart(t *testing.T) {
 	t.Parallel()
-	earlier := standing{Scan: 1, Seen: on(1), Known: [][2]int64{{on(1), on(9)}}}
-	acceptances := accepted("openssl", "eu", 5, 40)
-	m := scanned(earlier, acceptances, found(4, "1", "2").pinned())
+	earlier := scanRecord{Scan: 1, Seen: on(1), Known: [][2]int64{{on(1), on(9)}}}
+	exceptions := accepted("openssl", "eu", 5, 40)
+	m := scanned(earlier, exceptions, found(4, "1", "2").pinned())
 	month, err := monthOf("2026-11", utc(on(50)))
 	require.NoError(t, err)
-	rep := &report{query: query{period: month, limitDays: 14, now: time.Unix(on(50), 0)}, machines: []machine{m}, acceptances: acceptances}
+	rep := &report{query: query{period: month, limitDays: 14, now: time.Unix(on(50), 0)}, machines: []machine{m}, exceptions: exceptions}
 	days := summarize(rep.query, rep.machines).Total.Days
 	require.Equal(t, api.ComplianceCounts{Agents: 1, Compliant: 1}, days[1].ComplianceCounts)
 	require.Equal(t, api.ComplianceCounts{Agents: 1, Lacking: 1}, days[29].ComplianceCounts)
@@ -132,7 +132,7 @@ func TestReportKeepsEarlierHistoryAndListsAcceptancesApart(t *testing.T) {
 
 func TestSpellsAreLimited(t *testing.T) {
 	t.Parallel()
-	var s standing
+	var s scanRecord
 	for i := range int64(3 * maxSpells) {
 		s.note(api.Caveat{Cause: []api.CaveatCause{api.CaveatRestart, api.CaveatOldLists}[i%2]}, on(1)+i, on(9))
 	}
@@ -148,7 +148,7 @@ func TestRestartIsDueSinceTheFirstScanThatSaidSo(t *testing.T) {
 		7:  {due(3), found(5, "2", ""), due(7)},
 		10: {due(3), found(5, "2", "")},
 	} {
-		m := scanned(standing{}, nil, scans...)
+		m := scanned(scanRecord{}, nil, scans...)
 		require.Equal(t, on(want), m.restartDueSince(on(10)), want)
 	}
 }

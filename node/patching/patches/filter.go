@@ -56,7 +56,7 @@ func (p *Patches) filterOf(ctx context.Context, q url.Values) (f *filter, err er
 		}
 		f.cves = append(f.cves, id)
 	}
-	if len(f.cves) > 0 && p.anyMustRestart() { // the history is slow to read
+	if len(f.cves) > 0 && p.anyMustReboot() { // the history is slow to read
 		if f.notRunning, err = p.history.NotRunning(ctx, f.cves); err != nil {
 			return nil, err
 		}
@@ -116,7 +116,7 @@ func (f *filter) doubts() (unsure, unread int) {
 	return len(incomplete), len(reading)
 }
 
-func (p *Patches) anyMustRestart() (found bool) {
+func (p *Patches) anyMustReboot() (found bool) {
 	p.replica.State().EachScan(func(_ string, inv *api.Inventory, _ []*state.Patch) {
 		found = found || inv.Reboot != "" || len(inv.Services) > 0
 	})

@@ -10,7 +10,7 @@ import (
 
 // fromBase gives a draft the indexes of an approved set, and returns what the machines lack of them. Scans supply only
 // the names, so no machine can bring a version forward.
-func (p *PatchSets) fromBase(ctx context.Context, req api.PatchDraftRequest, out *api.PatchDraft) (*lacking, error) {
+func (p *PatchSets) fromBase(ctx context.Context, req api.PatchDraftRequest, out *api.PatchDraft) (*missingUpdates, error) {
 	base, err := p.ApprovedVersion(req.Base)
 	if err != nil {
 		return nil, err
@@ -23,11 +23,11 @@ func (p *PatchSets) fromBase(ctx context.Context, req api.PatchDraftRequest, out
 	}
 	out.Set.Frozen = base.Frozen
 	out.Set.Indexes = base.Indexes
-	offered, err := readCatalog(base.Indexes, p.lacking(req.Selector, nil), p.Mirror.Content)
+	offered, err := readCatalog(base.Indexes, p.missingUpdates(req.Selector, nil), p.Mirror.Content)
 	if err != nil {
 		return nil, err
 	}
-	lacks := p.lacking(req.Selector, offered.updatesOf)
+	lacks := p.missingUpdates(req.Selector, offered.updatesOf)
 	offered.offerTo(lacks)
 	draftFiles{Mirror: p.Mirror}.identify(ctx, lacks, p.Logger)
 	markGone(ctx, lacks, p.Mirror.Keep)
@@ -36,7 +36,7 @@ func (p *PatchSets) fromBase(ctx context.Context, req api.PatchDraftRequest, out
 
 // markGone finds the updates whose files neither a node nor their source has any more. One of them would fail the
 // whole set. After other errors the nodes try again.
-func markGone(ctx context.Context, lacks *lacking, fetch func(context.Context, api.Content) error) {
+func markGone(ctx context.Context, lacks *missingUpdates, fetch func(context.Context, api.Content) error) {
 	var work errgroup.Group
 	work.SetLimit(maxWorkers)
 	for _, u := range lacks.updates {

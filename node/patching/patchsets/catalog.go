@@ -20,7 +20,7 @@ type listing struct {
 	index *api.FrozenIndex
 }
 
-func readCatalog(indexes []api.FrozenIndex, lacks *lacking, open sources.Open) (catalog, error) {
+func readCatalog(indexes []api.FrozenIndex, lacks *missingUpdates, open sources.Open) (catalog, error) {
 	all := catalog{}
 	for _, u := range lacks.updates {
 		all[u.Name] = nil
@@ -78,7 +78,7 @@ func uses(inv *api.Inventory, index string) bool {
 }
 
 // offerTo gives the updates their files.
-func (c catalog) offerTo(lacks *lacking) {
+func (c catalog) offerTo(lacks *missingUpdates) {
 	for _, listings := range c {
 		for _, l := range listings {
 			url := l.index.Origins[0]

@@ -28,8 +28,8 @@ func lack(name, installed, candidate string) *state.Patch {
 	return &state.Patch{PackageUpdate: api.PackageUpdate{Name: name, Installed: installed, Candidate: candidate}}
 }
 
-func lackingNothing() *lacking {
-	return &lacking{sources: map[string]*source{}, updates: map[string]*update{}, groups: map[string]*group{}}
+func missingNothing() *missingUpdates {
+	return &missingUpdates{sources: map[string]*source{}, updates: map[string]*update{}, groups: map[string]*group{}}
 }
 
 func TestScansSupplyNamesAndTheBaseVersions(t *testing.T) {
@@ -52,13 +52,13 @@ func TestScansSupplyNamesAndTheBaseVersions(t *testing.T) {
 func TestOnlyAFileThatNobodyHasIsGone(t *testing.T) {
 	for code, gone := range map[api.Code]bool{api.CodeNotFound: true, api.CodeUnavailable: false} {
 		u := &update{file: api.Content{SHA256: "a"}}
-		markGone(t.Context(), &lacking{updates: map[string]*update{"": u}}, func(context.Context, api.Content) error { return api.Errorf(code, "no") })
+		markGone(t.Context(), &missingUpdates{updates: map[string]*update{"": u}}, func(context.Context, api.Content) error { return api.Errorf(code, "no") })
 		require.Equal(t, gone, u.gone, code)
 	}
 }
 
 func TestIndexNamesItsReleases(t *testing.T) {
-	lacks := lackingNothing()
+	lacks := missingNothing()
 	lacks.add("old", "eu", machineWith(bookworm), nil)
 	lacks.add("new", "eu", machineWith(trixie), nil)
 	named := func(codename string, same bool) (d api.PatchDraft) {
@@ -105,7 +105,7 @@ func TestCrossingARelease(t *testing.T) {
 }
 
 func TestAnUpdateIsBroughtOnlyIfItReachesAllMachines(t *testing.T) {
-	lacks := lackingNothing()
+	lacks := missingNothing()
 	brings := func(rollout, version string) []string {
 		drafted := []*state.Patch{lack("curl", "1", "2")}
 		set := state.ComingSet{Rollout: rollout, Has: func(v api.PackageVersion) bool { return v.Version == version }}

@@ -8,7 +8,7 @@ import (
 
 // noteComing notes which of the sets that are on their way to a machine bring its updates. If its scan has a newer
 // candidate than the draft, a set that brings that one counts too.
-func (l *lacking) noteComing(drafted, scanned []*state.Patch, coming []state.ComingSet) {
+func (l *missingUpdates) noteComing(drafted, scanned []*state.Patch, coming []state.ComingSet) {
 	for _, lacked := range drafted {
 		u := l.updates[key(lacked.Name, lacked.Candidate, lacked.Arch)]
 		if u == nil || u.unserved || lacked.Held {
@@ -28,7 +28,7 @@ func (l *lacking) noteComing(drafted, scanned []*state.Patch, coming []state.Com
 }
 
 // wantedOn returns the updates of a machine that are not excluded on it.
-func (l *lacking) wantedOn(agent string, updates []*state.Patch) []*state.Patch {
+func (l *missingUpdates) wantedOn(agent string, updates []*state.Patch) []*state.Patch {
 	unwanted := l.excluded[agent]
 	if len(unwanted) == 0 {
 		return updates

@@ -126,7 +126,7 @@ func (p *PatchSets) forgetDrafts() bool {
 // make fetches the indexes that the selected machines use, and lists their updates.
 func (p *PatchSets) make(ctx context.Context, req api.PatchDraftRequest, sha512 bool, progress func(done, total int)) (api.PatchDraft, error) {
 	out := api.PatchDraft{Ready: true, Pending: []api.PatchPending{}, Set: api.PatchSet{Packages: []api.PatchPackage{}}}
-	var lacks *lacking
+	var lacks *missingUpdates
 	var err error
 	switch {
 	case req.Release != "":
@@ -177,8 +177,8 @@ func (p *PatchSets) make(ctx context.Context, req api.PatchDraftRequest, sha512 
 }
 
 // fromSources gives a draft the indexes that the machines' sources have now, and returns what the machines lack of them.
-func (p *PatchSets) fromSources(ctx context.Context, req api.PatchDraftRequest, out *api.PatchDraft, sha512 bool, progress func(done, total int)) (*lacking, error) {
-	lacks := p.lacking(req.Selector, nil)
+func (p *PatchSets) fromSources(ctx context.Context, req api.PatchDraftRequest, out *api.PatchDraft, sha512 bool, progress func(done, total int)) (*missingUpdates, error) {
+	lacks := p.missingUpdates(req.Selector, nil)
 	files, err := p.filesWith(req.Supplied)
 	if err != nil {
 		return nil, err
@@ -199,7 +199,7 @@ func (p *PatchSets) fromSources(ctx context.Context, req api.PatchDraftRequest, 
 }
 
 // freeze gives a set the indexes of the machines' sources, and fails if there is none.
-func (p *PatchSets) freeze(ctx context.Context, files sources.Mirror, lacks *lacking, set *api.PatchSet, sha512 bool, progress func(done, total int)) error {
+func (p *PatchSets) freeze(ctx context.Context, files sources.Mirror, lacks *missingUpdates, set *api.PatchSet, sha512 bool, progress func(done, total int)) error {
 	if len(lacks.sources) == 0 {
 		return api.Errorf(api.CodeConflict, "the repositories of these machines are not known").
 			WithHint("scan the machines first: redflag patches scan")
@@ -226,7 +226,7 @@ var errTooMany = fmt.Errorf("a patch set has the %d repositories that most machi
 
 // freezeAll fetches the indexes of the machines' package sources, sorted by URL. Those that cannot
 // be fetched are skipped: their packages stay as they are.
-func (p *PatchSets) freezeAll(ctx context.Context, files sources.Mirror, lacks *lacking, sha512 bool, progress func(done, total int)) (frozen []api.FrozenIndex, skipped []api.SkippedSource) {
+func (p *PatchSets) freezeAll(ctx context.Context, files sources.Mirror, lacks *missingUpdates, sha512 bool, progress func(done, total int)) (frozen []api.FrozenIndex, skipped []api.SkippedSource) {
 	var work errgroup.Group
 	work.SetLimit(maxFreezing)
 	var mu sync.Mutex

@@ -23,7 +23,7 @@ func (p *PatchSets) Exclusions(r *http.Request) (any, error) {
 	v := view.Of(ctx, p.Replica)
 	all := p.Replica.State().Exclusions(among, func() *roaring.Bitmap { return p.tooOldToExclude(ctx, among) })
 	for i := range all {
-		all[i].Acceptance = v.Acceptance(all[i].Acceptance)
+		all[i].Acceptance = v.Exception(all[i].Acceptance)
 		all[i].Waiting = slices.DeleteFunc(all[i].Waiting, func(id string) bool {
 			_, err := v.Rollout(id)
 			return err != nil && !v.Whole()

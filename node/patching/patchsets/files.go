@@ -61,7 +61,7 @@ func (f draftFiles) Latest(ctx context.Context, url string) (api.Content, error)
 
 // identify fetches the updates whose sources state only a SHA-512, to learn their SHA-256. Machines fetch
 // an update that stays without one from its source.
-func (f draftFiles) identify(ctx context.Context, lacks *lacking, log hclog.Logger) {
+func (f draftFiles) identify(ctx context.Context, lacks *missingUpdates, log hclog.Logger) {
 	var work errgroup.Group
 	work.SetLimit(maxWorkers)
 	for _, u := range lacks.updates {

@@ -30,7 +30,7 @@ type group struct {
 }
 
 // join adds a machine to its group.
-func (l *lacking) join(id string, inv *api.Inventory, patches []*state.Patch) {
+func (l *missingUpdates) join(id string, inv *api.Inventory, patches []*state.Patch) {
 	type update struct {
 		Name, Installed, Candidate, Arch string
 		Held                             bool
@@ -53,7 +53,7 @@ func (l *lacking) join(id string, inv *api.Inventory, patches []*state.Patch) {
 }
 
 // ungroup takes agents out of their groups, so that no other machine rehearses for them.
-func (l *lacking) ungroup(sorted []string) {
+func (l *missingUpdates) ungroup(sorted []string) {
 	for key, g := range l.groups {
 		g.agents = slices.DeleteFunc(g.agents, func(id string) bool {
 			_, found := slices.BinarySearch(sorted, id)
@@ -66,7 +66,7 @@ func (l *lacking) ungroup(sorted []string) {
 }
 
 // groupsOf returns the groups, largest first. online lists the agents that are currently polling.
-func (l *lacking) groupsOf(online []string) []api.PatchGroup {
+func (l *missingUpdates) groupsOf(online []string) []api.PatchGroup {
 	polls := map[string]bool{}
 	for _, id := range online {
 		polls[id] = true

@@ -14,7 +14,7 @@ import (
 
 // nameReleases gives each index of a draft the releases of its users. With same, it leaves out those that the index would
 // upgrade to another release, drops an index that nobody may use, and reports whether it has left out any.
-func nameReleases(out *api.PatchDraft, lacks *lacking, open sources.Open, same bool) (leftOut bool) {
+func nameReleases(out *api.PatchDraft, lacks *missingUpdates, open sources.Open, same bool) (leftOut bool) {
 	var usable []api.FrozenIndex
 	for _, index := range out.Set.Indexes {
 		own, others := releasesOf(&index, lacks.sourceOf(&index), open)
@@ -39,7 +39,7 @@ func nameReleases(out *api.PatchDraft, lacks *lacking, open sources.Open, same b
 
 // withinReleases reads the scans again. A machine that may not use one of its frozen sources lacks only what the set has
 // for its release.
-func (p *PatchSets) withinReleases(machines api.Selector, lacks *lacking, frozen []api.FrozenIndex, set *api.PatchSet) (*lacking, error) {
+func (p *PatchSets) withinReleases(machines api.Selector, lacks *missingUpdates, frozen []api.FrozenIndex, set *api.PatchSet) (*missingUpdates, error) {
 	if len(set.Indexes) == 0 {
 		last := set.Skipped[len(set.Skipped)-1]
 		return nil, api.Errorf(api.CodeConflict, "no repository can be approved: %s: %s", last.URL, last.Reason).
@@ -49,7 +49,7 @@ func (p *PatchSets) withinReleases(machines api.Selector, lacks *lacking, frozen
 	if err != nil {
 		return nil, err
 	}
-	lacks = p.lacking(machines, func(inv *api.Inventory, scanned []*state.Patch) []*state.Patch {
+	lacks = p.missingUpdates(machines, func(inv *api.Inventory, scanned []*state.Patch) []*state.Patch {
 		for _, index := range frozen {
 			usable := func(i api.FrozenIndex) bool { return i.Origins[0] == index.Origins[0] && i.AppliesTo(inv.OS.Release()) }
 			if uses(inv, index.Origins[0]) && !slices.ContainsFunc(set.Indexes, usable) {

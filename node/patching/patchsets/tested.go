@@ -12,7 +12,7 @@ import (
 
 // markUntested marks the updates that canaries still lack. It returns an error unless all canaries
 // have reported what they lack, because a machine without such a report cannot count as a test.
-func (p *PatchSets) markUntested(lacks *lacking, canaries api.Selector) error {
+func (p *PatchSets) markUntested(lacks *missingUpdates, canaries api.Selector) error {
 	silent := p.selected(canaries)
 	if len(silent) == 0 {
 		return api.Errorf(api.CodeConflict, "--from selects no machine, so nothing is tested").WithHint("redflag agents lists the machines and their labels")
@@ -54,7 +54,7 @@ func (p *PatchSets) markUntested(lacks *lacking, canaries api.Selector) error {
 
 // markOlder marks the updates for which a canary has an older version. The canary's scan omits an update if
 // its package lists predate the update, or if a pin or a phased update withholds it.
-func (p *PatchSets) markOlder(lacks *lacking, canary string, inv *api.Inventory) {
+func (p *PatchSets) markOlder(lacks *missingUpdates, canary string, inv *api.Inventory) {
 	for _, u := range lacks.updates {
 		if !u.Untested && slices.Contains(u.systems, systemOf(inv)) {
 			have := p.Installed(canary, u.Name, u.Arch)

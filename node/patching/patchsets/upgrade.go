@@ -14,13 +14,13 @@ import (
 
 // forUpgrade gives a draft the indexes that the machines would use after an upgrade to another release. The result
 // has no updates, because scans know nothing of that release.
-func (p *PatchSets) forUpgrade(ctx context.Context, req api.PatchDraftRequest, out *api.PatchDraft, progress func(done, total int)) (*lacking, error) {
+func (p *PatchSets) forUpgrade(ctx context.Context, req api.PatchDraftRequest, out *api.PatchDraft, progress func(done, total int)) (*missingUpdates, error) {
 	if p.Replica.State().Level() < state.LevelBlocks {
 		return nil, api.Errorf(api.CodeConflict, "not all nodes know release upgrades yet").WithHint("upgrade the nodes first")
 	}
 	rewriter := debrelease.Rewriter{From: debrelease.Previous(req.Release), To: req.Release, Official: p.mirrorsOfDebian(ctx)}
 	region := p.selected(req.Selector)
-	lacks := newLacking(len(region))
+	lacks := newMissingUpdates(len(region))
 	out.NotUpgraded = map[string][]string{}
 	p.Replica.State().EachScan(func(id string, scan *api.Inventory, patches []*state.Patch) {
 		if region[id] == "" {

@@ -133,8 +133,8 @@ func (m *Machine) Update() {
 	require.NoError(m.tb, err, "%s", out)
 }
 
-// Rehearse returns what the machine would do with a set. apt reads the sources directly.
-func (m *Machine) Rehearse(ctx context.Context, set *api.PatchSet) (*patchset.Plan, error) {
-	job := &patchset.Job{Set: set, Binary: m.Path("redflag"), Rehearsal: true, File: m.Path("set"), Dir: m.Path("job"), Saved: m.Path("saved")}
+// DryRun returns what the machine would do with a set. apt reads the sources directly.
+func (m *Machine) DryRun(ctx context.Context, set *api.PatchSet) (*patchset.Plan, error) {
+	job := &patchset.Job{Set: set, Binary: m.Path("redflag"), DryRun: true, File: m.Path("set"), Dir: m.Path("job"), Saved: m.Path("saved")}
 	return apt.New(m.System).Prepare(ctx, job, io.Discard)
 }

@@ -27,7 +27,7 @@ type Request struct {
 type Proposal struct {
 	Packages []api.PatchPackage `json:"packages"`
 	Pending  []api.PatchPending `json:"pending"` // in the order of Packages
-	Price    *api.Price         `json:"price,omitempty"`
+	Estimate *api.Price         `json:"price,omitempty"`
 	// Notes is what the CLI prints below the packages: sources, rehearsal and warnings.
 	Notes string `json:"notes"`
 	// Sign signs and publishes exactly this set, and returns warnings.

@@ -35,8 +35,8 @@ func (m *Mesh) RollOut(ctx context.Context) (Summary, error) {
 		return Summary{}, fmt.Errorf("the demo has stopped because the published file has not reached these nodes: %s", strings.Join(missing, ", "))
 	}
 	m.Say("every region has a copy of the published file")
-	caps := settings{api.SettingAgentDownload: m.Limit, api.SettingAgentUpload: m.Limit, api.SettingNodeUpload: m.Limit}
-	if err := m.set(ctx, api.SettingsLayer{}, caps); err != nil {
+	rateLimits := settings{api.SettingAgentDownload: m.Limit, api.SettingAgentUpload: m.Limit, api.SettingNodeUpload: m.Limit}
+	if err := m.set(ctx, api.SettingsLayer{}, rateLimits); err != nil {
 		return Summary{}, err
 	}
 	start, before := time.Now(), m.net.crossed()

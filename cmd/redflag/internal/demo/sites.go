@@ -30,16 +30,16 @@ func (m *Mesh) ShowSites(ctx context.Context, s *Summary) (err error) {
 	if s.Update, err = m.update(ctx); err != nil {
 		return err
 	}
-	if err := m.setAllowance(ctx); err != nil {
+	if err := m.setDataCap(ctx); err != nil {
 		return err
 	}
 	s.Sites, err = api.List[api.Site](ctx, m.client, "/v1/sites", nil, 0)
 	return err
 }
 
-// setAllowance also slows the polls down, and lets the billing periods end tomorrow night: a month of
+// setDataCap also slows the polls down, and lets the billing periods end tomorrow night: a month of
 // polls every second would dwarf the payload in every forecast.
-func (m *Mesh) setAllowance(ctx context.Context) error {
+func (m *Mesh) setDataCap(ctx context.Context) error {
 	billingDay := strconv.Itoa(time.Now().UTC().AddDate(0, 0, 2).Day())
 	if err := m.set(ctx, api.SettingsLayer{}, settings{api.SettingSiteBillingDay: billingDay, api.SettingPollIdle: "5s"}); err != nil {
 		return err

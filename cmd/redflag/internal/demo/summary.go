@@ -63,14 +63,14 @@ func (s *Summary) Print(w io.Writer, chaos bool) {
 		fmt.Fprintf(w, "update     %s is installed on %d agents of site %s; with delta updates, each downloaded %s instead of the full %s\n", u.Version, u.Installed, u.Site, api.Bytes(u.FetchedBytes), api.Bytes(u.PayloadBytes))
 	}
 	for _, site := range s.Sites {
-		fmt.Fprintf(w, "data usage %-14s  %s\n", site.Name, billOf(site))
+		fmt.Fprintf(w, "data usage %-14s  %s\n", site.Name, usageOf(site))
 	}
 	for _, f := range s.Failures {
 		fmt.Fprintf(w, "failed     %s\n", f)
 	}
 }
 
-func billOf(s api.Site) string {
+func usageOf(s api.Site) string {
 	used := meter.Format(s.Bill.Total)
 	if s.MonthlyLimit > 0 {
 		used += " of its data cap of " + meter.Format(s.MonthlyLimit)

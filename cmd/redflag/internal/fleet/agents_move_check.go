@@ -25,7 +25,7 @@ func (c regionChange) confirm(cmd *cobra.Command, client *api.Client, yes bool) 
 	var all []string
 	denied := false
 	for _, find := range []func(context.Context, *api.Client) ([]string, error){
-		c.settings, c.tokens, c.rollouts, c.assignments, c.policies, c.blocks, c.acceptances, c.operators, c.providers,
+		c.settings, c.tokens, c.rollouts, c.assignments, c.policies, c.blocks, c.exceptions, c.operators, c.providers,
 	} {
 		found, err := find(cmd.Context(), client)
 		switch {
@@ -127,7 +127,7 @@ func (c regionChange) blocks(ctx context.Context, client *api.Client) ([]string,
 	})
 }
 
-func (c regionChange) acceptances(ctx context.Context, client *api.Client) ([]string, error) {
+func (c regionChange) exceptions(ctx context.Context, client *api.Client) ([]string, error) {
 	return findIn(ctx, client, "/v1/acceptances", func(a api.Acceptance) (bool, string) {
 		noun := "exception"
 		if a.Exclude {

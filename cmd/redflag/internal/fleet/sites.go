@@ -85,8 +85,8 @@ var siteColumns = []string{"SITE", "REGION", "ONLINE", "CONDITIONS", "LIMITS", "
 
 func siteRow(s *api.Site) []string {
 	return []string{
-		s.Name, s.Region, fmt.Sprintf("%d of %d", s.Online, s.Machines), cli.OrDash(cli.ConditionCounts(s.Conditions)), cli.OrDash(siteCaps(s)), cli.RateOf(s.Rate),
-		meter.Format(s.Bill.Total), meter.Format(s.Forecast), cli.OrDash(usedAllowance(s)), meter.Format(s.Bill.Saved), cli.OrDash(siteNotes(s)),
+		s.Name, s.Region, fmt.Sprintf("%d of %d", s.Online, s.Machines), cli.OrDash(cli.ConditionCounts(s.Conditions)), cli.OrDash(siteRateLimits(s)), cli.RateOf(s.Rate),
+		meter.Format(s.Bill.Total), meter.Format(s.Forecast), cli.OrDash(usedDataCap(s)), meter.Format(s.Bill.Saved), cli.OrDash(siteNotes(s)),
 	}
 }
 
@@ -101,7 +101,7 @@ func (p *phrases) addIf(applies bool, format string, args ...any) {
 
 func (p *phrases) String() string { return strings.Join(*p, ", ") }
 
-func siteCaps(s *api.Site) string {
+func siteRateLimits(s *api.Site) string {
 	var p phrases
 	p.addIf(s.DownloadLimit != api.Unlimited, "%s down", s.DownloadLimit)
 	p.addIf(s.UploadLimit != api.Unlimited, "%s up", s.UploadLimit)
@@ -117,8 +117,8 @@ func siteNotes(s *api.Site) string {
 	return p.String()
 }
 
-// usedAllowance renders "85 % of 2 GB", and nothing for a site without an allowance.
-func usedAllowance(s *api.Site) string {
+// usedDataCap renders "85 % of 2 GB", and nothing for a site without an allowance.
+func usedDataCap(s *api.Site) string {
 	if s.MonthlyLimit == 0 {
 		return ""
 	}

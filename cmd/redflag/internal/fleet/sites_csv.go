@@ -12,7 +12,7 @@ import (
 
 func printSitesCSV(w io.Writer, sites []api.Site) error {
 	return cli.PrintCSV(w, sites, func(r *cli.Row, s api.Site) {
-		addBill(r, s.Name, s.Bill)
+		addUsage(r, s.Name, s.Bill)
 		r.Add("forecast", s.Forecast)
 		r.Add("monthly_limit", s.MonthlyLimit)
 		r.Add("left", s.Left)
@@ -35,12 +35,12 @@ func printSitesCSV(w io.Writer, sites []api.Site) error {
 
 // printHistoryCSV prints the oldest bill first. No day is in two rows, so that columns can be added up.
 func printHistoryCSV(w io.Writer, s *api.SiteDetail) error {
-	bills := slices.Concat(s.Earlier, s.Days)
-	slices.Reverse(bills[:len(s.Earlier)])
-	return cli.PrintCSV(w, bills, func(r *cli.Row, b api.Bill) { addBill(r, s.Name, b) })
+	usages := slices.Concat(s.Earlier, s.Days)
+	slices.Reverse(usages[:len(s.Earlier)])
+	return cli.PrintCSV(w, usages, func(r *cli.Row, b api.Bill) { addUsage(r, s.Name, b) })
 }
 
-func addBill(r *cli.Row, site string, b api.Bill) {
+func addUsage(r *cli.Row, site string, b api.Bill) {
 	r.Add("site", site)
 	r.Add("first_day", date(b.From))
 	r.Add("last_day", lastDay(b))

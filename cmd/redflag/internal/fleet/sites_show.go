@@ -54,7 +54,7 @@ func showSite(cmd *cobra.Command, args []string) error {
 
 func printSite(w io.Writer, s *api.SiteDetail) error {
 	printSiteFacts(w, s)
-	for _, table := range [][][]string{purposeTable(s.Bill), billChart("DAY", joinEmpty(s.Days)), billChart("EARLIER", s.Earlier)} {
+	for _, table := range [][][]string{purposeTable(s.Bill), usageChart("DAY", joinEmpty(s.Days)), usageChart("EARLIER", s.Earlier)} {
 		if len(table) == 1 {
 			continue
 		}
@@ -81,7 +81,7 @@ func printSiteFacts(w io.Writer, s *api.SiteDetail) {
 	if s.Lacks.Versions > 0 {
 		fact("missing", "an assigned version on "+cli.Counted(s.Lacks.Versions, "machine"))
 	}
-	fact("rate limit", cmp.Or(siteCaps(&s.Site), "none"))
+	fact("rate limit", cmp.Or(siteRateLimits(&s.Site), "none"))
 	fact("rate", cli.RateOf(s.Rate))
 	if s.Copies > 0 {
 		fact("copies", fmt.Sprintf("a file that all machines need is expected to cross the site's link %g times", s.Copies))
@@ -90,7 +90,7 @@ func printSiteFacts(w io.Writer, s *api.SiteDetail) {
 	fact("used", meter.Format(s.Bill.Total))
 	fact("forecast", meter.Format(s.Forecast)+" by the end of the period")
 	fact("saved", meter.Format(s.Bill.Saved)+" by sharing and deltas")
-	fact("data cap", allowanceOf(&s.Site))
+	fact("data cap", dataCapOf(&s.Site))
 	if s.Reserve > 0 && len(s.Nodes) > 0 {
 		fact("reserve", "the reserved part of the data cap also covers the traffic of this site's node; RedFlag assumes about 250 MB a month for the node until it has measured that traffic")
 	}
@@ -103,11 +103,11 @@ func printSiteFacts(w io.Writer, s *api.SiteDetail) {
 	}
 }
 
-func allowanceOf(s *api.Site) string {
+func dataCapOf(s *api.Site) string {
 	if s.MonthlyLimit == 0 {
 		return fmt.Sprintf("none; set one with the setting %s", api.SettingSiteMonthlyLimit)
 	}
-	return fmt.Sprintf("%s used, %s left for downloads, %s reserved so that agents can still contact a node", usedAllowance(s), meter.Format(s.Left), meter.Format(s.Reserve))
+	return fmt.Sprintf("%s used, %s left for downloads, %s reserved so that agents can still contact a node", usedDataCap(s), meter.Format(s.Left), meter.Format(s.Reserve))
 }
 
 // purposeTable returns headings, and a row for each purpose.
@@ -119,14 +119,14 @@ func purposeTable(b api.Bill) [][]string {
 	return table
 }
 
-// billChart returns headings, and a row with a bar for each bill. Only a bill without traffic has no bar.
-func billChart(heading string, bills []api.Bill) [][]string {
+// usageChart returns headings, and a row with a bar for each bill. Only a bill without traffic has no bar.
+func usageChart(heading string, usages []api.Bill) [][]string {
 	most := int64(1)
-	for _, b := range bills {
+	for _, b := range usages {
 		most = max(most, b.Total)
 	}
 	table := [][]string{{heading, "SAVED", "USED", ""}}
-	for _, b := range bills {
+	for _, b := range usages {
 		length := math.Ceil(chartWidth * float64(max(0, b.Total)) / float64(most))
 		table = append(table, []string{daysOf(b), meter.Format(b.Saved), meter.Format(b.Total), strings.Repeat("#", int(length))})
 	}

@@ -14,7 +14,7 @@ import (
 // harbour is a site on the fourth day of a period that begins on the 15th.
 func harbour() *api.SiteDetail {
 	begin := time.Date(2025, time.March, 15, 0, 0, 0, 0, time.UTC)
-	bill := func(from, until time.Time, payloads, polls int64) api.Bill {
+	usage := func(from, until time.Time, payloads, polls int64) api.Bill {
 		traffic := api.Traffic{Payloads: api.Flow{Down: payloads}, Polls: api.Flow{Up: polls}}
 		return api.Bill{From: from, Until: until, Traffic: traffic, Total: payloads + polls, Saved: 3 * payloads}
 	}
@@ -24,11 +24,11 @@ func harbour() *api.SiteDetail {
 		Site: api.Site{
 			Name: "harbour", Region: "eu", Machines: 4, Online: 3, Uncounted: 1, Lacks: api.SiteLacks{Versions: 2, Unknown: 1},
 			Conditions:    map[api.ConditionCode]int{api.ConditionUpToDate: 3, api.ConditionUnknown: 1},
-			DownloadLimit: 2e6, UploadLimit: api.Unlimited, Rate: 1_912_345, Bill: bill(begin, month(1), 1700e6, 2e6), Forecast: 1730e6,
+			DownloadLimit: 2e6, UploadLimit: api.Unlimited, Rate: 1_912_345, Bill: usage(begin, month(1), 1700e6, 2e6), Forecast: 1730e6,
 			MonthlyLimit: 2e9, Reserve: 48e6, Left: 250e6, Waiting: 2, Warnings: []string{"two\x1b[2K networks"},
 		},
-		Days:    []api.Bill{bill(day(0), day(1), 1700e6, 1e6), bill(day(1), day(2), 0, 0), bill(day(2), day(3), 0, 0), bill(day(3), day(4), 0, 1e6)},
-		Earlier: []api.Bill{bill(month(-1), begin, 400e6, 0), bill(month(-2), month(-1), 800e6, 0)},
+		Days:    []api.Bill{usage(day(0), day(1), 1700e6, 1e6), usage(day(1), day(2), 0, 0), usage(day(2), day(3), 0, 0), usage(day(3), day(4), 0, 1e6)},
+		Earlier: []api.Bill{usage(month(-1), begin, 400e6, 0), usage(month(-2), month(-1), 800e6, 0)},
 	}
 }
 

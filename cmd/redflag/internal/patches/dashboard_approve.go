@@ -75,7 +75,7 @@ func (p pageApprover) prepare(ctx context.Context, req approvals.Request, progre
 		_, err = publisher.PatchSet(api.WithCorrelation(ctx, ""), &shown.Set, req.Version, how)
 		return warnings, err
 	}
-	return &approvals.Proposal{Packages: shown.Set.Packages, Pending: shown.Pending, Price: shown.Price, Notes: notes.String(), Sign: sign}, nil
+	return &approvals.Proposal{Packages: shown.Set.Packages, Pending: shown.Pending, Estimate: shown.Estimate, Notes: notes.String(), Sign: sign}, nil
 }
 
 // check finds problems that would prevent signing, before machines spend minutes on a rehearsal.

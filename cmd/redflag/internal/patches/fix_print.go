@@ -50,7 +50,7 @@ func (x *fixFlags) printStep(cmd *cobra.Command, s *policy.Step) {
 	}
 	cli.PrintIndented(out, lines)
 	if s.Draft != nil {
-		x.Show(s.Draft, s.Rehearsal)
+		x.Show(s.Draft, s.DryRun)
 	}
 	if s.Policy == "" {
 		cli.Warn(cmd, "no policy was found for "+someOf(s.Agents), "if they have one, pass a copy of it with --file")

@@ -16,7 +16,7 @@ import (
 )
 
 func newPatchesAccept() *cobra.Command {
-	var flags acceptanceFlags
+	var flags exceptionFlags
 	cmd := &cobra.Command{
 		Use:   "accept [PACKAGE...]",
 		Short: "Record a temporary exception for security updates that machines keep back",
@@ -43,22 +43,22 @@ Without a package the command lists all exceptions.`,
 	return cmd
 }
 
-// acceptanceFlags are those of patches accept, and with exclude of patches exclude.
-type acceptanceFlags struct {
+// exceptionFlags are those of patches accept, and with exclude of patches exclude.
+type exceptionFlags struct {
 	exclude       bool
 	to            []string
 	reason, until string
 	withdraw      int
 }
 
-func (f *acceptanceFlags) noun() string {
+func (f *exceptionFlags) noun() string {
 	if f.exclude {
 		return "exclusion"
 	}
 	return "exception"
 }
 
-func (f *acceptanceFlags) run(cmd *cobra.Command, packages []string) error {
+func (f *exceptionFlags) run(cmd *cobra.Command, packages []string) error {
 	withdraws := cmd.Flags().Changed("withdraw")
 	creates := len(packages) > 0 || len(f.to) > 0 || f.reason+f.until != ""
 	if withdraws && creates {
@@ -79,14 +79,14 @@ func (f *acceptanceFlags) run(cmd *cobra.Command, packages []string) error {
 	return cli.Print(cmd, all, func(all []api.Acceptance) error { return f.print(cmd, all...) })
 }
 
-func (f *acceptanceFlags) list(cmd *cobra.Command) ([]api.Acceptance, error) {
+func (f *exceptionFlags) list(cmd *cobra.Command) ([]api.Acceptance, error) {
 	var all []api.Acceptance
 	err := cli.Do(cmd, http.MethodGet, "/v1/acceptances", nil, &all)
 	return slices.DeleteFunc(all, func(a api.Acceptance) bool { return a.Exclude != f.exclude }), err
 }
 
 // end checks the kind first: exceptions and exclusions share their numbers, and a typing mistake must not end the other.
-func (f *acceptanceFlags) end(cmd *cobra.Command) error {
+func (f *exceptionFlags) end(cmd *cobra.Command) error {
 	all, err := f.list(cmd)
 	if err != nil {
 		return err
@@ -103,7 +103,7 @@ func (f *acceptanceFlags) end(cmd *cobra.Command) error {
 	return nil
 }
 
-func (f *acceptanceFlags) request(cmd *cobra.Command, packages []string) (req api.AcceptRequest, err error) {
+func (f *exceptionFlags) request(cmd *cobra.Command, packages []string) (req api.AcceptRequest, err error) {
 	switch {
 	case f.exclude && len(f.to) == 0:
 		return req, cli.Usagef("an exclusion needs --to (the machines that must not get the packages)\n  next: for example, add --to all")
@@ -128,7 +128,7 @@ func (f *acceptanceFlags) request(cmd *cobra.Command, packages []string) (req ap
 	return req, nil
 }
 
-func (f *acceptanceFlags) create(cmd *cobra.Command, packages []string) error {
+func (f *exceptionFlags) create(cmd *cobra.Command, packages []string) error {
 	req, err := f.request(cmd, packages)
 	if err != nil {
 		return err
@@ -185,7 +185,7 @@ func notInstalled(ctx context.Context, client *api.Client, machines api.Selector
 	return unmatched
 }
 
-func (f *acceptanceFlags) print(cmd *cobra.Command, all ...api.Acceptance) error {
+func (f *exceptionFlags) print(cmd *cobra.Command, all ...api.Acceptance) error {
 	var rows [][]string
 	for _, a := range all {
 		state := "valid"

@@ -292,31 +292,31 @@ func (a *approval) preview(ctx context.Context, of *drafting.Approval) (*preview
 	}
 	p.Deltas, p.noForecast = of.Forecast(ctx, draft, 0) // the nodes make them while the machines rehearse
 	if a.within > 0 {
-		if p.Rehearsal, err = of.Rehearse(ctx, draft); err != nil {
+		if p.DryRun, err = of.DryRun(ctx, draft); err != nil {
 			return p, err
 		}
 		p.Deltas, p.noForecast = of.Forecast(ctx, draft, forecastTime)
 	}
-	p.Price, p.noPrice = a.price(ctx, of.Client, &draft.Set)
+	p.Estimate, p.noEstimate = a.estimate(ctx, of.Client, &draft.Set)
 	return p, nil
 }
 
-// price returns what a rollout of the set would cost the sites, or nil if the node is too old to know.
-func (a *approval) price(ctx context.Context, client *api.Client, set *api.PatchSet) (*api.Price, error) {
+// estimate returns what a rollout of the set would cost the sites, or nil if the node is too old to know.
+func (a *approval) estimate(ctx context.Context, client *api.Client, set *api.PatchSet) (*api.Price, error) {
 	text, err := set.Encode()
 	if err != nil {
 		return nil, err
 	}
-	var price *api.Price
+	var estimate *api.Price
 	err = failover.Do(ctx, client, func() error {
 		var proposal api.Content
 		err := failover.Upload(ctx, client, "/v1/patchsets/proposal", bytes.NewReader(text), int64(len(text)), &proposal)
 		if err == nil {
-			price, err = rollouts.GetPrice(ctx, client, url.Values{"select": a.to, "proposal": {api.ProposalVersion(proposal)}})
+			estimate, err = rollouts.GetEstimate(ctx, client, url.Values{"select": a.to, "proposal": {api.ProposalVersion(proposal)}})
 		}
 		return err
 	})
-	return price, err
+	return estimate, err
 }
 
 // forecastTime is how long a preview waits for deltas after the rehearsal. Without them its price would be that of whole

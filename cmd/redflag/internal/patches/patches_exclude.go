@@ -19,7 +19,7 @@ import (
 )
 
 func newPatchesExclude() *cobra.Command {
-	flags := acceptanceFlags{exclude: true}
+	flags := exceptionFlags{exclude: true}
 	cmd := &cobra.Command{
 		Use:   "exclude [PACKAGE[=VERSION]...]",
 		Short: "Keep a package, or one version of it, away from machines",

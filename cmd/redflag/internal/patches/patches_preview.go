@@ -23,13 +23,13 @@ import (
 type preview struct {
 	*drafting.Draft
 
-	Rehearsal *drafting.Rehearsal `json:"rehearsal,omitempty"`
-	Deltas    []api.DeltaForecast `json:"deltas,omitempty"`
-	Price     *api.Price          `json:"price,omitempty"`
+	DryRun   *drafting.DryRun    `json:"rehearsal,omitempty"`
+	Deltas   []api.DeltaForecast `json:"deltas,omitempty"`
+	Estimate *api.Price          `json:"price,omitempty"`
 
 	ofPolicy   bool  // its options are keys of a file, not flags
 	noForecast error // why Deltas is empty
-	noPrice    error // why Price is nil
+	noEstimate error // why Price is nil
 }
 
 func (p *preview) print(cmd *cobra.Command) error {
@@ -37,10 +37,10 @@ func (p *preview) print(cmd *cobra.Command) error {
 		return err
 	}
 	p.printNotes(cmd)
-	if p.Price == nil {
+	if p.Estimate == nil {
 		return nil
 	}
-	return rollouts.PrintPrice(cmd, cmd.ErrOrStderr(), p.Price)
+	return rollouts.PrintEstimate(cmd, cmd.ErrOrStderr(), p.Estimate)
 }
 
 // printNotes shows everything that an operator must know besides the packages and the price. The dashboard shows it too.
@@ -66,13 +66,13 @@ func (p *preview) printNotes(cmd *cobra.Command) {
 	if p.noForecast != nil {
 		cli.Warn(cmd, "the node gave no estimate of how much deltas (downloads of only the changed parts) will save: "+p.noForecast.Error(), "you can approve without this estimate; after the rollout, redflag rollout show says how much the deltas have saved")
 	}
-	if p.noPrice != nil {
-		cli.Warn(cmd, "the sites' downloads cannot be estimated: "+p.noPrice.Error(), "you can approve without this estimate, and get it afterwards with redflag rollout create --dry-run")
+	if p.noEstimate != nil {
+		cli.Warn(cmd, "the sites' downloads cannot be estimated: "+p.noEstimate.Error(), "you can approve without this estimate, and get it afterwards with redflag rollout create --dry-run")
 	}
 	if p.Set.Upgrade != nil {
 		p.printUpgrade(cmd)
-	} else if p.Rehearsal != nil {
-		p.printRehearsal(cmd)
+	} else if p.DryRun != nil {
+		p.printDryRun(cmd)
 	}
 	p.printUnchecked(cmd)
 	p.printRisks(cmd.ErrOrStderr())
@@ -250,12 +250,12 @@ func (p *preview) printSources(cmd *cobra.Command) {
 	}
 }
 
-// printRehearsal shows what machines would do, starting with the largest group of machines.
-func (p *preview) printRehearsal(cmd *cobra.Command) {
-	out, fits, all := cmd.ErrOrStderr(), 0, p.Rehearsal.Unasked
-	unknown := p.Rehearsal.Unasked
+// printDryRun shows what machines would do, starting with the largest group of machines.
+func (p *preview) printDryRun(cmd *cobra.Command) {
+	out, fits, all := cmd.ErrOrStderr(), 0, p.DryRun.Unasked
+	unknown := p.DryRun.Unasked
 	_, unchecked := p.unchecked()
-	for _, a := range p.Rehearsal.Answers {
+	for _, a := range p.DryRun.Answers {
 		if a.Result == nil {
 			continue
 		}
@@ -274,7 +274,7 @@ func (p *preview) printRehearsal(cmd *cobra.Command) {
 	}
 	fmt.Fprintf(out, "dry run: %d of %d machines would install all their updates from the set, %d would keep some back, %d are not known%s\n",
 		fits, all+len(p.MayNotPatch), all-fits-unknown, unknown, unable)
-	for _, a := range p.Rehearsal.Answers {
+	for _, a := range p.DryRun.Answers {
 		who := membersOf(a)
 		if a.Result == nil {
 			cli.Warn(cmd, "the result of the dry run is not known for "+who+": "+cli.Plain(a.Problem), "you can still sign the patch set; to preview the changes on these machines before you sign, repeat the command later or with a longer --rehearse-within")

@@ -30,7 +30,7 @@ func TestPolicysPreviewDoesNotPromiseUncheckedUpdates(t *testing.T) {
 		true:  `(?s)1 of 2 machines would install all.* 1 are not known.*keeps these updates back on till-7 .*: shop 2\n`,
 		false: "2 of 2 machines would install all",
 	} {
-		p := preview{Draft: &drafting.Draft{}, Rehearsal: &drafting.Rehearsal{Answers: []drafting.Answer{answer("till-7"), answer("till-9")}}, ofPolicy: ofPolicy}
+		p := preview{Draft: &drafting.Draft{}, DryRun: &drafting.DryRun{Answers: []drafting.Answer{answer("till-7"), answer("till-9")}}, ofPolicy: ofPolicy}
 		p.Set.Packages = []api.PatchPackage{{Name: "openssl", Version: "2"}, {Name: "shop", Version: "2"}}
 		p.Pending = []api.PatchPending{{}, {Unchecked: []string{"till-7"}}}
 		var out strings.Builder
@@ -43,7 +43,7 @@ func TestPolicysPreviewDoesNotPromiseUncheckedUpdates(t *testing.T) {
 
 func TestPreviewNamesMachinesThatMayNotPatch(t *testing.T) {
 	fits := drafting.Answer{PatchGroup: api.PatchGroup{Agents: 1}, Result: &api.PatchResult{}}
-	p := preview{Draft: &drafting.Draft{}, Rehearsal: &drafting.Rehearsal{Answers: []drafting.Answer{fits}}}
+	p := preview{Draft: &drafting.Draft{}, DryRun: &drafting.DryRun{Answers: []drafting.Answer{fits}}}
 	p.MayNotPatch = []string{"till-2"}
 	var out strings.Builder
 	cmd := &cobra.Command{}

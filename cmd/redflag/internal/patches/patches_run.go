@@ -167,8 +167,8 @@ func runPolicies(cmd *cobra.Command, paths []string, dry bool) error {
 func newRunner(cmd *cobra.Command, client *api.Client) *policy.Runner {
 	return &policy.Runner{
 		Client: client, Level: patchSetLevel, Warn: func(message, next string) { cli.Warn(cmd, message, next) },
-		Show: func(d *drafting.Draft, r *drafting.Rehearsal) {
-			_ = (&preview{Draft: d, Rehearsal: r, ofPolicy: true}).print(cmd)
+		Show: func(d *drafting.Draft, r *drafting.DryRun) {
+			_ = (&preview{Draft: d, DryRun: r, ofPolicy: true}).print(cmd)
 		}, // it is only for the log
 	}
 }

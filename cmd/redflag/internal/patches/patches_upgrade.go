@@ -35,13 +35,13 @@ func (a *approval) previewUpgrade(ctx context.Context, of *drafting.Approval) (*
 	if err := a.checkUpgrade(); err != nil {
 		return nil, err
 	}
-	draft, rehearsal, err := of.Upgrade(ctx, strings.ToLower(a.release))
+	draft, dryRun, err := of.Upgrade(ctx, strings.ToLower(a.release))
 	if err != nil {
 		return nil, err
 	}
-	p := &preview{Draft: draft, Rehearsal: rehearsal}
+	p := &preview{Draft: draft, DryRun: dryRun}
 	p.Deltas, p.noForecast = of.Forecast(ctx, draft, forecastTime)
-	p.Price, p.noPrice = a.price(ctx, of.Client, &draft.Set)
+	p.Estimate, p.noEstimate = a.estimate(ctx, of.Client, &draft.Set)
 	return p, nil
 }
 
@@ -49,7 +49,7 @@ func (a *approval) previewUpgrade(ctx context.Context, of *drafting.Approval) (*
 func (p *preview) printUpgrade(cmd *cobra.Command) {
 	out := cmd.ErrOrStderr()
 	ready := 0
-	for _, a := range p.Rehearsal.Answers {
+	for _, a := range p.DryRun.Answers {
 		if a.Result != nil {
 			ready += a.Agents
 			fmt.Fprintf(out, "%s with %s:\n", membersOf(a), cli.Plain(a.System))
@@ -57,7 +57,7 @@ func (p *preview) printUpgrade(cmd *cobra.Command) {
 		}
 	}
 	fmt.Fprintf(out, "dry run: %d of %s would go from %s to %s\n", ready, machines(p.Agents), p.Set.Upgrade.From, p.Set.Upgrade.To)
-	for _, a := range p.Rehearsal.Answers {
+	for _, a := range p.DryRun.Answers {
 		if a.Result == nil {
 			cli.Warn(cmd, "not ready: "+membersOf(a)+": "+cli.Plain(a.Problem),
 				"the patch set may lack packages that these machines need: leave the machines out of the rollout, or fix the problem and approve again; if the dry run timed out on a slow link, use a longer --rehearse-within")

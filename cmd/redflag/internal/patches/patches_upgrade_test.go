@@ -17,7 +17,7 @@ import (
 func TestPreviewOfAnUpgrade(t *testing.T) {
 	plan := &api.UpgradePlan{Remove: []string{"libssl3"}, Edited: []api.EditedFile{{Path: "/etc/changed"}, {Path: "/etc/same"}, {Path: "/etc/generated"}}}
 	compared := map[string]bool{"/etc/changed": true, "/etc/same": false}
-	p := preview{Draft: &drafting.Draft{}, Rehearsal: &drafting.Rehearsal{Answers: []drafting.Answer{
+	p := preview{Draft: &drafting.Draft{}, DryRun: &drafting.DryRun{Answers: []drafting.Answer{
 		{PatchGroup: api.PatchGroup{Agents: 2, Members: []string{"web", "www"}}, Agent: "web", Result: &api.PatchResult{Upgrade: plan}, NewDefaults: compared},
 		{PatchGroup: api.PatchGroup{Agents: 1, Members: []string{"till"}}, Problem: "shop is held"},
 	}}}

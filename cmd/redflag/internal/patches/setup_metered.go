@@ -17,19 +17,19 @@ import (
 
 const siteLabel = "site"
 
-// looseAllowance captures the number and the unit in what follows a name, as in "ship = 2 GB a month".
-var looseAllowance = regexp.MustCompile(`(?i)(?:\s*[=:]\s*|\s+)([\d.]+)\s*([kmgt]i?b)s?\b(?:\s*(?:/|per|a)\s*month)?`)
+// looseDataCap captures the number and the unit in what follows a name, as in "ship = 2 GB a month".
+var looseDataCap = regexp.MustCompile(`(?i)(?:\s*[=:]\s*|\s+)([\d.]+)\s*([kmgt]i?b)s?\b(?:\s*(?:/|per|a)\s*month)?`)
 
 // meteredStep gives a monthly allowance to sites that pay for their traffic. Other sites keep what they have.
 type meteredStep struct {
-	given      []string
-	sites      []api.Site
-	allowances []allowance
+	given    []string
+	sites    []api.Site
+	dataCaps []dataCap
 	// apart are the machines that have a link of their own, and become a site of their own.
 	apart []string
 }
 
-type allowance struct {
+type dataCap struct {
 	layer api.SettingsLayer
 	size  string
 }
@@ -80,12 +80,12 @@ func isUnmetered(a api.Agent) bool {
 }
 
 func (m *meteredStep) take(ctx context.Context, s *setup, answer string) error {
-	m.allowances = nil
+	m.dataCaps = nil
 	m.apart = nil
 	if isOneOf(answer, "keep") {
 		return nil
 	}
-	answer = looseAllowance.ReplaceAllString(strings.ReplaceAll(answer, " = ", "="), "=$1$2")
+	answer = looseDataCap.ReplaceAllString(strings.ReplaceAll(answer, " = ", "="), "=$1$2")
 	for _, item := range itemsOf(answer) {
 		name, size, _ := strings.Cut(item, "=")
 		_, err := api.ParseBytes(size)
@@ -101,7 +101,7 @@ func (m *meteredStep) take(ctx context.Context, s *setup, answer string) error {
 			return err
 		}
 		for _, layer := range layers {
-			m.allowances = append(m.allowances, allowance{layer, size})
+			m.dataCaps = append(m.dataCaps, dataCap{layer, size})
 		}
 	}
 	return nil
@@ -180,7 +180,7 @@ func (m *meteredStep) apply(ctx context.Context, s *setup) error {
 		}
 		s.sayf("%s now has the label %s=%s, which makes it a site of its own: other machines no longer count towards its data cap", id, siteLabel, id)
 	}
-	for _, a := range m.allowances {
+	for _, a := range m.dataCaps {
 		if err := s.set(ctx, a.layer, api.SettingSiteMonthlyLimit, a.size); err != nil {
 			return err
 		}

@@ -17,15 +17,15 @@ func rolloutRow(r api.Rollout) []string {
 	}
 	outcome := r.Outcome()
 	results := resultsCell(r)
-	if isAnsweredRehearsal(&r) {
+	if isAnsweredDryRun(&r) {
 		outcome = string(api.RolloutDone)
 		results = fmt.Sprintf("%d answered of %d", r.Counts[api.StateSucceeded], r.Agents)
 	}
 	return []string{r.ID, whatCell(r.Kind, r.Artifact, r.Version), to, outcome, results, cli.Ago(r.CreatedAt)}
 }
 
-// isAnsweredRehearsal reports the usual end of a rehearsal: one machine answers for those like it, and the rest is cancelled.
-func isAnsweredRehearsal(r *api.Rollout) bool {
+// isAnsweredDryRun reports the usual end of a rehearsal: one machine answers for those like it, and the rest is cancelled.
+func isAnsweredDryRun(r *api.Rollout) bool {
 	answered := r.Counts[api.StateSucceeded] > 0 && r.Failures() == 0
 	return r.Kind == api.KindRehearsePatches && r.State == api.RolloutCancelled && answered
 }

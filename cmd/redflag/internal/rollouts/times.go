@@ -20,14 +20,14 @@ func PrintWaveTimes(cmd *cobra.Command, client *api.Client, req *api.CreateRollo
 	query.Set("kind", string(api.KindReboot))
 	plan, err := json.Marshal(req.Plan)
 	query.Set("plan", string(plan))
-	var price *api.Price
+	var estimate *api.Price
 	if err == nil {
-		price, err = GetPrice(cmd.Context(), client, query)
+		estimate, err = GetEstimate(cmd.Context(), client, query)
 	}
 	if err != nil {
 		cli.PrintWarning(cmd, "it is not known when the waves can begin: "+err.Error())
-	} else if price != nil {
-		printForecast(cmd.ErrOrStderr(), price)
+	} else if estimate != nil {
+		printForecast(cmd.ErrOrStderr(), estimate)
 	}
 }
 
