@@ -11,21 +11,21 @@
 // After a crash the store is at an earlier applied index, consistent as a whole,
 // and the log is replayed from there. Flush makes the current state durable.
 //
-// All rules share one transaction, so they are in one package. Files named entry_ have the entry types, and those named
-// read_ the queries. Files that end in _old.go have what only the logs of earlier versions need.
+// All rules share one transaction, so they are in one package. The name of a file begins with its subject.
+// Files that end in _old.go have what only the logs of earlier versions need.
 //
 // # Rollouts
 //
 // A rollout is a batch of commands. Its assignment outlasts it, and brings the version to machines that come later.
 //
 //   - Whether a machine may begin: rollout_verdict.go. Start here.
-//   - Which version a machine shall have: rollout_assignment.go, entry_follow_up.go, read_desired.go.
+//   - Which version a machine shall have: rollout_assignment.go, rollout_catch_up.go, rollout_desired.go.
 //   - Pauses, halts and aborts: rollout_switch.go, rollout_halt.go, and rollout_tally.go for late machines.
-//   - Which machines go first: rollout_waves.go, entry_offline.go, entry_make_way.go, rollout_stand_ins.go.
+//   - Which machines go first: rollout_waves.go, rollout_offline.go, rollout_make_way.go, rollout_stand_ins.go.
 //   - What counts as a success: rollout_evidence.go, rollout_proof.go, rollout_absent.go.
 //   - One machine of a site at a time: rollout_turns.go, rollout_down.go.
 //   - Rollbacks: rollout_rollback.go, rollout_undone.go.
-//   - The life of a command: entry_lease.go, entry_announce_change.go, entry_reports.go, rollout_expiry.go,
+//   - The life of a command: command_lease.go, command_announce.go, command_reports.go, rollout_expiry.go,
 //     rollout_history.go.
 //
 // # Patching
@@ -38,13 +38,13 @@
 // # Members and trust
 //
 //   - Who may propose an entry: auth_requests.go for operators, auth_claims.go for nodes.
-//   - Members: entry_node.go, entry_agent.go, entry_token.go, entry_operator.go, entry_sign_in.go.
-//   - Keys and signed metadata: entry_ca.go, entry_trust.go, entry_artifact.go.
-//   - Settings, events and the audit log: store_settings.go, entry_event.go, entry_audit.go.
+//   - Members: member_node.go, member_agent.go, member_token.go, member_operator.go, signin_entries.go.
+//   - Keys and signed metadata: trust_ca.go, trust_metadata.go, trust_artifact.go.
+//   - Settings, events and the audit log: settings_store.go, event_record.go, audit_log.go.
 //
 // # Storage
 //
 //   - Entries, and the levels that keep versions in step: entry.go, entry_levels.go.
 //   - Transactions, keys, rows, and the index in memory: store_tx.go, store_keys.go, store_rows.go, store_index.go.
-//   - Snapshots and backups: snapshot.go, snapshot_restore.go, entry_restore.go.
+//   - Snapshots and backups: snapshot.go, snapshot_restore.go, snapshot_after_restore.go.
 package state
