@@ -171,6 +171,9 @@ const (
 	// EventPolicyDuplicated (warning) opens when two timers take turns at running one policy. It is resolved when the
 	// credential of one is revoked, or when only one has reported for 26 hours.
 	EventPolicyDuplicated EventKind = "policy_duplicated"
+	// EventPolicyWithoutCanary (warning) opens when no machine of a policy has the label of its canaries. It is resolved
+	// when one has the label, or when the policy is removed.
+	EventPolicyWithoutCanary EventKind = "policy_without_canary"
 
 	// EventRegionSilent (critical) opens when more than half of a region's agents are silent, and at least five; or
 	// when the region is cut off: for three polls and events.node_after, none of its nodes has answered and most of
@@ -252,7 +255,7 @@ const (
 // EventKinds lists the kinds that nodes of this version record.
 var EventKinds = []EventKind{
 	EventRolloutHalted, EventRolloutFailing, EventRolloutWaiting, EventRolloutFailed, EventRolloutFinished, EventRolloutHarmed,
-	EventPolicyFailed, EventPolicyMissed, EventPolicyIncomplete, EventPolicyPaused, EventPolicyDuplicated,
+	EventPolicyFailed, EventPolicyMissed, EventPolicyIncomplete, EventPolicyPaused, EventPolicyDuplicated, EventPolicyWithoutCanary,
 	EventRegionSilent, EventAgentsSilent, EventAgentsDegraded, EventAgentsRestarting, EventAgentsCloned, EventAgentsWithdrawn,
 	EventAgentsHeld, EventAgentsDamaged, EventSecurityOverdue, EventNodeLost, EventNodeUnhealthy, EventExpiryNear, EventExpiryDue, EventNotifierSilent,
 	EventClusterRestored, EventSecurityUnknown, EventAllowanceLow, EventAllowanceWaiting, EventSiteCopies, EventUpdatesBlocked,

@@ -66,6 +66,8 @@ func variants(kind api.EventKind) (all []state.Finding) {
 	case api.EventPolicyFailed, api.EventPolicyMissed, api.EventPolicyIncomplete, api.EventPolicyPaused, api.EventPolicyDuplicated:
 		add("monthly", "", 0)
 		add("monthly", "timer", 0)
+	case api.EventPolicyWithoutCanary:
+		add("monthly", "ring=canary", 0)
 	default:
 		add("r1", "", 1)
 		add("deleted", "web.service container:db", 1)

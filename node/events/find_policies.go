@@ -14,6 +14,7 @@ import (
 // PolicyKinds are the kinds of event about standing policies. Their subjects begin with the policy's name.
 var PolicyKinds = []api.EventKind{
 	api.EventPolicyFailed, api.EventPolicyMissed, api.EventPolicyIncomplete, api.EventPolicyPaused, api.EventPolicyDuplicated,
+	api.EventPolicyWithoutCanary,
 }
 
 // missedDate ends the subject of the event for a date without a run. Mere silence has another subject, because the
@@ -24,7 +25,7 @@ const missedDate = "/date"
 const longestQuietPause = 7 * 24 * time.Hour
 
 // findPolicies returns a finding for each policy whose run has failed, is missing, or has left out a package source, whose
-// pause may be forgotten, or that has two timers.
+// pause may be forgotten, that has two timers, or that has no canary.
 func findPolicies(st *state.Machine, now time.Time) (found []state.Finding) {
 	add := func(f state.Finding, cause string, at time.Time) {
 		f.Part = cause
@@ -46,6 +47,10 @@ func findPolicies(st *state.Machine, now time.Time) (found []state.Finding) {
 			slices.Sort(both) // they take turns
 			add(finding(api.EventPolicyDuplicated, p.Name, api.SeverityWarning), strings.Join(both, " and "), time.Time{})
 		}
+		if hasNoCanary(st, &p.PolicyReport) {
+			labels := strings.ReplaceAll(p.FirstWave.String(), "label:", "")
+			add(finding(api.EventPolicyWithoutCanary, p.Name, api.SeverityWarning), labels, time.Time{})
+		}
 		if !p.Missed.IsZero() {
 			add(finding(api.EventPolicyMissed, p.Name+missedDate, api.SeverityCritical), lockedOut(st, p.By, now), p.Missed)
 		}
@@ -54,6 +59,20 @@ func findPolicies(st *state.Machine, now time.Time) (found []state.Finding) {
 		}
 	}
 	return found
+}
+
+// hasNoCanary reports whether a policy has machines, and its next rollout would be refused because none of them has the
+// label of its first wave.
+func hasNoCanary(st *state.Machine, report *api.PolicyReport) bool {
+	if report.FirstWave == nil || len(report.FirstWave.Labels) == 0 {
+		return false
+	}
+	canaries := api.Selector{Labels: report.FirstWave.Labels}
+	if canaries.Validate() != nil || report.Selector.Validate() != nil {
+		return false
+	}
+	machines := st.Selected(report.Selector)
+	return !machines.IsEmpty() && !machines.Intersects(st.Selected(canaries))
 }
 
 // stoppedRollout matches the failure of a run that has found one of its rollouts stopped.
@@ -101,6 +120,12 @@ func policyWords(st *state.Machine, e *state.Event) wording {
 	policy := policyMachines(st, &report) + "policy {subject}"
 	if e.Kind == api.EventPolicyPaused {
 		return wording{policy + " is still {part}", "to patch again: redflag policies resume " + name}
+	}
+	if e.Kind == api.EventPolicyWithoutCanary {
+		return wording{
+			policy + " has no canary, because none of its machines has the label {part}",
+			"give that label to a machine that shall go first: redflag agents label MACHINE {part}",
+		}
 	}
 	if e.Kind == api.EventPolicyDuplicated {
 		return wording{"policy {subject} is run by two timers, whose files may differ: {part}", twoTimersAdvice}

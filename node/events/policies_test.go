@@ -71,3 +71,19 @@ func TestForgottenPauseIsTold(t *testing.T) {
 	f.policyNews(8 * day)
 	require.Empty(t, Unresolved(f.State()))
 }
+
+func TestLostCanaryIsToldAtOnce(t *testing.T) {
+	f := newFleet(t, 2)
+	canary := map[string]string{"ring": "canary"}
+	f.Must(state.TypeLabelAgent, state.LabelAgent{AgentID: "a0", Set: canary})
+	f.policyReports(api.PolicyReport{Computer: "laptop", FirstWave: &api.Wave{Labels: canary}})
+	require.Empty(t, f.policyNews(0))
+
+	f.Must(state.TypeRevokeAgent, state.RevokeAgent{ID: "a0", Until: f.now.Add(time.Hour)})
+	const lost = "a1 may miss scheduled updates: policy monthly has no canary, because none of its machines has the label ring=canary"
+	require.Equal(t, []string{"warning: " + lost}, f.policyNews(0))
+	require.Contains(t, Unresolved(f.State())[0].Advice, "redflag agents label MACHINE ring=canary")
+
+	f.Must(state.TypeLabelAgent, state.LabelAgent{AgentID: "a1", Set: canary})
+	require.Equal(t, []string{"resolved: " + lost}, f.policyNews(0))
+}
