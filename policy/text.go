@@ -41,7 +41,7 @@ type Text struct {
 // maxContent limits an encoded Text, and leaves room for the signatures.
 const maxContent = protocol.MaxSignedPolicy - 4<<10
 
-// secretNote matches a comment that notes a secret, up to its value. No key of a policy takes a secret.
+// secretNote matches a comment that notes a secret, up to its value.
 var secretNote = regexp.MustCompile(`(?im)(#.*?(?:pass(?:word|wd|phrase)|secret|token|\bpin)\w*[ \t]*[:=]).*$`)
 
 // textOf returns the text of a policy without secrets, because every viewer can read it.

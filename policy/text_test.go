@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/trust/online"
 	"redflag/trust/signing"
 )
 
@@ -26,7 +27,9 @@ func delegate(t *testing.T, repo *signing.Repository, change signing.DelegationC
 // newCluster returns the keys of a new cluster, with those of its timer.
 func newCluster(t *testing.T) *signing.Repository {
 	t.Helper()
-	repo, err := signing.Init(t.TempDir(), signing.Plan{}, signing.Options{}, time.Now())
+	_, public, err := online.NewKey()
+	require.NoError(t, err)
+	repo, err := signing.Init(t.TempDir(), signing.Plan{Online: public}, signing.Options{}, time.Now())
 	require.NoError(t, err)
 	key, err := repo.NewKey("timer")
 	require.NoError(t, err)
