@@ -26,7 +26,9 @@ func (h HandleEvent) handle(t *tx) *api.Error {
 		e.Known, e.AcknowledgedAt, e.AcknowledgedBy = e.Agents, t.now, h.By
 		t.put(eventKey(e.Seq), e)
 	case t.forgetsPolicy(e.Kind):
-		t.forgetPolicy(&e)
+		if err := t.forgetPolicy(&e); err != nil {
+			return err
+		}
 		t.resolveEvent(&e, h.By)
 	case e.Kind == api.EventNotifierSilent && t.uses(LevelSilence):
 		t.forgetNotifier(e.Subject)

@@ -119,8 +119,16 @@ func (t *tx) forgetsPolicy(kind api.EventKind) bool {
 	return t.uses(levelPolicies) && (kind == api.EventPolicyMissed || kind == api.EventPolicyFailed)
 }
 
-// forgetPolicy deletes the policy of an event. If it still exists, its next run reports it again.
-func (t *tx) forgetPolicy(e *Event) {
+// forgetPolicy deletes the policy of an event. If it still exists, its next run reports it again. That run would
+// know of no pause, so a paused policy stays.
+func (t *tx) forgetPolicy(e *Event) *api.Error {
 	name, _, _ := strings.Cut(e.Subject, "/")
+	var row policyRow
+	t.get(idKey(keyPolicy, name), &row)
+	if row.Pause != nil {
+		return api.Errorf(api.CodeConflict, "event %d stays open, because resolving it would end the pause of the policy %s", e.ID, name).
+			WithHint("to say that you know of it: redflag events ack %d; if the policy's timer is gone for good: redflag policies remove %s", e.ID, name)
+	}
 	t.delete(idKey(keyPolicy, name))
+	return nil
 }

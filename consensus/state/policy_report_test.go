@@ -96,6 +96,23 @@ func TestPauseOutlastsReportsAndNeedsATimerThatObeys(t *testing.T) {
 	require.Equal(t, []api.PolicyProblem{oldTimer}, g.monthly().Warnings)
 }
 
+func TestResolvedEventEndsNoPause(t *testing.T) {
+	g := govern(t)
+	g.reports(g.founder, reportFrom(api.Founder, "laptop"))
+	require.NoError(t, g.pauses("stocktaking"))
+	g.must(opening(api.EventPolicyMissed, "monthly/date", api.SeverityCritical))
+	resolve := func() error {
+		return g.proposes(g.request(g.founder, "POST", "/v1/events/1/resolve", nil), HandleEvent{ID: 1, By: api.Founder, Resolve: true})
+	}
+	require.ErrorContains(t, resolve(), "would end the pause")
+	require.NotNil(t, g.monthly().Pause)
+
+	resume := PausePolicy{Name: "monthly", By: api.Founder, Resume: true}
+	require.NoError(t, g.proposes(g.request(g.founder, "POST", "/v1/policies/monthly/resume", nil), resume))
+	require.NoError(t, resolve())
+	require.Empty(t, g.Policies(g.now))
+}
+
 func TestOnlyOnePolicyComesWithItsFile(t *testing.T) {
 	g := govern(t)
 	e := reportFrom(api.Founder, "laptop")
