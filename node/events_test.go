@@ -162,6 +162,8 @@ func TestStoppedNotifierIsInHealth(t *testing.T) {
 	second := r.create(api.CreateOperatorRequest{ID: "second", Role: api.OperatorViewer, TTL: api.Duration(9 * day)})
 	require.NoError(t, r.operator.Do(t.Context(), http.MethodGet, "/v1/events?notifier=ok&computer=laptop", nil, &api.EventList{}))
 	require.NoError(t, second.Do(t.Context(), http.MethodGet, "/v1/events?notifier=ok&computer=laptop", nil, &api.EventList{}))
+	customer := r.create(api.CreateOperatorRequest{ID: "customer", Role: api.OperatorViewer, TTL: api.Duration(day), Scope: &api.Selector{Agents: []string{"a1"}}})
+	require.NoError(t, customer.Do(t.Context(), http.MethodGet, "/v1/events?notifier=ok&computer=shop", nil, &api.EventList{}))
 	r.says("notifiers", api.StatusOK, "only laptop can raise the alarm")
 	require.NoError(t, second.Do(t.Context(), http.MethodGet, "/v1/events?notifier=ok&computer=eu1", nil, &api.EventList{}))
 	r.says("notifiers", api.StatusOK, "alerts are sent from 2 places")

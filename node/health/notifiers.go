@@ -3,6 +3,7 @@ package health
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"redflag/consensus/state"
 	"redflag/node/events"
@@ -22,11 +23,18 @@ func checkNotifiers(mon *Monitor, v *healthView) Finding {
 	for _, e := range events.SilentNotifiers(st, v.now) {
 		problems = append(problems, Warn(e.Summary, e.Advice))
 	}
-	return summarize(problems, whoAlerts(watched))
+	seesOnlySome := func(n state.Notifier) bool {
+		op, _ := st.Operator(n.Operator)
+		return op.Sight() != nil
+	}
+	return summarize(problems, whoAlerts(slices.DeleteFunc(watched, seesOnlySome)))
 }
 
-// whoAlerts describes notifiers that all work. A single computer is worth a note, but is no problem.
+// whoAlerts describes the working notifiers that see all events. A single computer is worth a note, but is no problem.
 func whoAlerts(notifiers []state.Notifier) string {
+	if len(notifiers) == 0 {
+		return "on: alerts are sent, but only with credentials that are limited to some machines"
+	}
 	computers := map[string]bool{}
 	for _, n := range notifiers {
 		computers[cmp.Or(n.Claims.Host, "of "+n.Operator)] = true
