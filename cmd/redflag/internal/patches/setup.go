@@ -60,8 +60,8 @@ type setup struct {
 	zone     string           // of this computer
 	stage    stage
 	applying bool // the questions are over
-	// needsStandby says that the standby notifier has yet to get the answers about mail.
-	needsStandby bool
+	// standby is nil unless the step for mail has prepared one.
+	standby *preparedStandby
 }
 
 func newPatchesSetup() *cobra.Command {

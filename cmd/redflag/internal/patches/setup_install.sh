@@ -4,6 +4,7 @@
 # DESTDIR is put before each path.
 set -eu
 cd "$(dirname "$0")"
+PATH=$PATH:/usr/sbin:/sbin # for runuser, which su leaves out
 etc=${DESTDIR:-}/etc
 state=${DESTDIR:-}/var/lib/redflag-patches
 

@@ -248,10 +248,13 @@ func (m *mailStep) apply(ctx context.Context, s *setup) error {
 	if err := s.setIfUnset(ctx, clusterLayer, api.SettingSecurityAfter, "40d"); err != nil {
 		return err
 	}
+	usual := installedAt[stagedNotifyCredential]
+	// Such a file has only offered the defaults. Without a credential, it would make install.sh fail.
+	isAdopted := !s.stage.local && m.current.text("credential") == usual && !s.stage.has(stagedNotifyCredential)
 	switch {
-	case len(m.to) == 0 && len(m.current) == 0:
+	case len(m.to) == 0 && (len(m.current) == 0 || isAdopted):
 		cli.Warn(s.cmd, "without mail, nobody is told when patching fails", "to get mail about failures, run: redflag patches setup --mail ADDRESS")
-		return nil
+		return os.RemoveAll(s.stage.path(stagedNotify))
 	case len(m.to) == 0:
 		s.sayf("you chose no mail, but a notifier was set up earlier, and the notifier stays as it is; to stop it: sudo systemctl disable --now redflag-notify")
 		if s.stage.has(stagedNotifyCredential) {
@@ -262,7 +265,6 @@ func (m *mailStep) apply(ctx context.Context, s *setup) error {
 	case len(m.current) == 0:
 		m.values["severity"] = string(api.SeverityWarning)
 	}
-	usual := installedAt[stagedNotifyCredential]
 	if cmp.Or(m.current.text("credential"), usual) == usual {
 		m.values["credential"] = usual
 		if err := s.ensureCredential(ctx, stagedNotifyCredential, "notify", api.OperatorViewer); err != nil {

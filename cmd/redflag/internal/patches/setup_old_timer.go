@@ -53,6 +53,7 @@ func (s *setup) explainOldTimer() {
 		s.sayf("    that also stops its policy %s, which the new timer does not have", name)
 	}
 	s.sayf("  on its computer, if you still have it: sudo systemctl disable --now %s %s", packaging.PatchesTimer, packaging.NotifyUnit)
+	s.sayf("  if it had a notifier, revoke that credential too, or an alert will say that it is off: redflag operator revoke NAME")
 	s.sayf("  wait until this names the new timer, or the old key's patch sets become invalid: redflag policies show %s", old.of.Name)
 	for _, id := range old.keys {
 		s.sayf("  then revoke the old key: redflag keys revoke %s", id)

@@ -82,14 +82,24 @@ func (st stage) open(ctx context.Context, cmd *cobra.Command) error {
 // copyMailAnswers starts a directory for another computer with the configuration of this computer's notifier, if it has one.
 func (st stage) copyMailAnswers(ctx context.Context, cmd *cobra.Command) error {
 	installed := installedAt[stagedNotify]
-	if _, missing := os.Stat(installed); missing == nil && !st.has(stagedNotify) {
-		content, err := readAsRoot(ctx, cmd, installed)
-		if err == nil {
-			return st.write(stagedNotify, content)
-		}
-		cli.Warn(cmd, "the setup cannot offer your mail settings, because reading "+installed+" needs sudo", "answer the questions about mail again")
+	_, missing := os.Stat(installed)
+	if isWanted := missing == nil && !st.has(stagedNotify); !isWanted {
+		return nil
 	}
+	content, unreadable := readAsRoot(ctx, cmd, installed)
+	if unreadable == nil {
+		return st.adoptNotifier(content)
+	}
+	cli.Warn(cmd, "the setup cannot offer your mail settings, because reading "+installed+" needs sudo", "answer the questions about mail again")
 	return nil
+}
+
+// adoptNotifier stages the configuration of this computer's notifier for another computer, which gets its own credential.
+func (st stage) adoptNotifier(content []byte) error {
+	if err := st.write(stagedNotify, content); err != nil {
+		return err
+	}
+	return st.writeConfig(stagedNotify, map[string]any{"credential": installedAt[stagedNotifyCredential]})
 }
 
 // readBack copies the installed files into the stage.

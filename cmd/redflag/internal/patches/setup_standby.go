@@ -19,14 +19,27 @@ import (
 )
 
 const (
-	// standbyFile is the name of a cli.Standby beside the operator's credential. It stays there, so that a repeated setup
-	// creates no further credential.
+	// standbyFile is the name of a cli.Standby. It outlasts the setup, so that a repeated one creates no further credential.
 	standbyFile = "standby.json"
 	// stagedStandbyCredential is in the stage only until standbyFile has it.
 	stagedStandbyCredential = "standby-credential.json"
 )
 
-func standbyPath() string { return filepath.Join(cli.ConfigDir(), standbyFile) }
+// standbyPath returns the place of standbyFile. A timer for another computer gets a standby credential of its own, because
+// the credentials of the old timer are revoked after a move.
+func (st stage) standbyPath() string {
+	if st.local { // the stage is removed
+		return filepath.Join(cli.ConfigDir(), standbyFile)
+	}
+	return st.path(standbyFile)
+}
+
+// preparedStandby says that the setup has written standbyFile.
+type preparedStandby struct {
+	// seemsInstalled means that the file is unchanged, and that a standby has used its credential. That standby may
+	// still have older answers, or be gone.
+	seemsInstalled bool
+}
 
 // prepareStandby writes the file for a standby with the same recipients, and names the standby in m.values.
 func (m *mailStep) prepareStandby(ctx context.Context, s *setup) error {
@@ -34,7 +47,8 @@ func (m *mailStep) prepareStandby(ctx context.Context, s *setup) error {
 	if err != nil || first.Key == nil {
 		return err
 	}
-	before, _ := os.ReadFile(standbyPath()) // there is none the first time
+	path := s.stage.standbyPath()
+	before, _ := os.ReadFile(path) // there is none the first time
 	cred, err := s.standbyCredential(ctx, before, first.Cluster())
 	if err != nil {
 		return err
@@ -46,15 +60,12 @@ func (m *mailStep) prepareStandby(ctx context.Context, s *setup) error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(cli.ConfigDir(), 0o700); err != nil {
-		return err
-	}
-	if err := durable.WriteFile(standbyPath(), content, 0o600); err != nil {
+	if err := durable.WriteFile(path, content, 0o600); err != nil {
 		return err
 	}
 	m.values["standby"] = cred.Key.Operator
-	receipt, _ := notify.ReceiptOf(ctx, s.client, cred.Key.Operator) // in doubt, the line is printed again
-	s.needsStandby = receipt == nil || !bytes.Equal(before, content)
+	receipt, _ := notify.ReceiptOf(ctx, s.client, cred.Key.Operator) // in doubt, the line is asked for again
+	s.standby = &preparedStandby{seemsInstalled: receipt != nil && bytes.Equal(before, content)}
 	return os.Remove(s.stage.path(stagedStandbyCredential))
 }
 
@@ -75,21 +86,27 @@ func (s *setup) standbyCredential(ctx context.Context, earlierFile []byte, clust
 	return cli.ReadCredential(staged)
 }
 
-// explainStandby prints the line that installs the standby, unless that runs with these answers already.
+// explainStandby prints the line that installs the standby.
 func (s *setup) explainStandby(ctx context.Context) {
-	if !s.needsStandby {
+	if s.standby == nil {
 		return
 	}
 	s.sayf("")
-	s.sayf("No mail is sent while the timer's computer is off. The line below adds a standby notifier, which sends it then.")
-	s.sayf("The standby gets a viewer's credential and no signing key. But its server then has your mail password, if there is one, so use a mail account that can only send.")
+	lead := "next: "
+	if s.standby.seemsInstalled {
+		s.sayf("You have installed a standby notifier. If you have changed the answers about mail since, or replaced its server, run this line again:")
+		lead = ""
+	} else {
+		s.sayf("Without a standby notifier, no mail is sent while the timer's computer is off. The line below installs or updates one.")
+		s.sayf("The standby gets a viewer's credential and no signing key. But its server then has your mail password, if there is one, so use a mail account that can only send.")
+	}
 	host := "HOST"
 	if server, err := url.Parse(s.client.Server()); err == nil && !cli.IsThisHost(ctx, server.Hostname()) {
 		host = server.Hostname()
 	} else {
 		s.sayf("Replace HOST with a Linux computer that has redflag and is always on.")
 	}
-	s.sayf("  next: %s", standbyLine(standbyPath(), host))
+	s.sayf("  %s%s", lead, standbyLine(s.stage.standbyPath(), host))
 }
 
 // standbyLine has no secret, and works if sudo asks for a password.
