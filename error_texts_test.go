@@ -22,6 +22,7 @@ var mayReadMessages = map[string]string{
 	"agent/cluster/nodes/transport.go":              foreignText,
 	"agent/packages/dnf/scan.go":                    foreignText,
 	"agent/packages/zypper/kept.go":                 foreignText,
+	"internal/notify/smtp.go":                       foreignText,
 	"cmd/redflag/command/root.go":                   foreignText,
 	"agent/fetch/local/refusals.go":                 "it reads the output of a package manager, which passes on no reasons",
 	"api/audit_words.go":                            "audit records are stored, so their form never changes",

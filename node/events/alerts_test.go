@@ -101,7 +101,7 @@ func TestAdviceForABlockMovesOn(t *testing.T) {
 		"go on with them":         {Cause: api.BlockPaused},
 		"rollout rollback r1":     {Cause: api.BlockHalted, Policy: "monthly"},
 		"exclude the bad version": {Cause: api.BlockRolledBack, Policy: "monthly"},
-		"patches approve":         {Cause: api.BlockAborted},
+		"the other updates again": {Cause: api.BlockAborted},
 		"which policy monthly":    {Cause: api.BlockRolledBack, Policy: "monthly", AwaitsFix: true},
 		"which is not blocked;":   {Cause: api.BlockRolledBack, AwaitsFix: true},
 	} {
