@@ -25,7 +25,7 @@ import (
 // TestAlarmOutlivesTheLaptop follows the tutorial on a moved calendar, with the real units and a mail server.
 func TestAlarmOutlivesTheLaptop(t *testing.T) {
 	if os.Getenv("REDFLAG_MANUAL") == "" {
-		t.Skip("make test-manual runs this test")
+		t.Skip("make test-manual runs this test, with REDFLAG_TESTS=release")
 	}
 	tier.Release(t, "builds redflag with a calendar, and restarts a fleet on many dates")
 	const day = 24 * time.Hour
@@ -173,6 +173,7 @@ func (f *alarmFleet) skipTo(at time.Time) {
 	for _, till := range []*machine{f.canary, f.other} {
 		till.run("systemctl stop redflag-agent")
 	}
+	skipsDays := time.Until(at)-f.ahead > 24*time.Hour
 	f.calendar.Jump(at)
 	f.ahead = time.Until(at)
 	if !f.serverOff {
@@ -182,6 +183,9 @@ func (f *alarmFleet) skipTo(at time.Time) {
 	}
 	for _, till := range []*machine{f.canary, f.other} {
 		till.run("systemctl start redflag-agent")
+	}
+	if skipsDays { // machines scan daily by themselves, but not within the seconds that a date lasts here
+		f.you.run("redflag patches scan")
 	}
 	if !f.laptopOff {
 		f.you.run("sudo systemctl start redflag-notify")
