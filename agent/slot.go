@@ -77,6 +77,16 @@ func (a *Agent) addMarkGood(commands *journal.Journal, ranBefore bool, p *parts)
 	return err
 }
 
+// SlotRecord returns the file which shows that the agent marks the booted slot of a RAUC device as good, or "" if it does not.
+func SlotRecord(dataDir string) string {
+	path := filepath.Join(dataDir, fileSlots)
+	var record slotRecord
+	if durable.ReadJSON(path, 1<<10, &record) != nil || record.Foreign {
+		return ""
+	}
+	return path
+}
+
 // hasInstalledBundle reports whether the current version of an artifact is a RAUC bundle.
 func hasInstalledBundle(dataDir string) bool {
 	store := &versions.Store{Dir: filepath.Join(dataDir, dirArtifacts)}

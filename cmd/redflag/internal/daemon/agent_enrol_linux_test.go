@@ -64,6 +64,35 @@ func TestEachUpdateTimerIsSwitchedOff(t *testing.T) {
 	require.Equal(t, []string{s.Path(wants, "transactional-update.timer")}, matching(s, wants+"*"))
 }
 
+func TestMaskedTimerDoesNotStopTheRemoval(t *testing.T) {
+	m := packages.Of(&system.System{Root: t.TempDir()})
+	layOut(t, m.System, disabledTimers, "os-update.timer")
+	layOut(t, m.System, "usr/lib/systemd/system/os-update.timer", "")
+	layOut(t, m.System, "usr/bin/systemctl", "#!/bin/sh\nexit 1")
+	require.Error(t, restoreAutoUpdates(t.Context(), m))
+
+	require.NoError(t, os.MkdirAll(m.Path("etc/systemd/system"), 0o755))
+	require.NoError(t, os.Symlink(os.DevNull, m.Path("etc/systemd/system/os-update.timer")))
+	require.NoError(t, restoreAutoUpdates(t.Context(), m))
+}
+
+func TestNobodyIsToldToRemoveTheRunningKernel(t *testing.T) {
+	require.Contains(t, unprovenKernel("6.1.0-31", "6.1.0-30").Hint, "remove that kernel's package")
+	require.Contains(t, unprovenKernel("6.1.0-30", "6.1.0-30").Hint, "Do not remove that kernel")
+}
+
+func TestAgentStaysUntilAnotherMarksTheSlot(t *testing.T) {
+	s := &system.System{Root: t.TempDir()}
+	u := &uninstall{machine: packages.Of(s), dataDir: s.Path("data")}
+	require.NoError(t, u.checkSlots(), "the machine has no slots")
+	layOut(t, s, "data/slots.json", `{"foreign":true}`)
+	require.NoError(t, u.checkSlots())
+	layOut(t, s, "data/slots.json", `{"boot":"1"}`)
+	require.ErrorContains(t, u.checkSlots(), "would stop booting")
+	layOut(t, s, "etc/systemd/system/multi-user.target.wants/rauc-mark-good.service", "")
+	require.NoError(t, u.checkSlots())
+}
+
 func TestEditedFileOfAptIsNotDeleted(t *testing.T) {
 	m := packages.Of(&system.System{Root: t.TempDir()})
 	layOut(t, m.System, aptOffFile, aptOff+`Acquire::http::Proxy "http://proxy:3128";`)

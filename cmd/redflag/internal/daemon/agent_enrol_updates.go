@@ -95,7 +95,7 @@ func restoreAutoUpdates(ctx context.Context, m *packages.Machine) error {
 	}
 	text, _ := m.Fact(disabledTimers) // there is none with apt
 	for name := range strings.FieldsSeq(text) {
-		if !hasUnitFile(m.System, name) { // its package has been removed since
+		if !hasUnitFile(m.System, name) || isMasked(m.System, name) { // an admin has removed or masked it since
 			continue
 		}
 		if err := switchTimer(ctx, m, "enable", name); err != nil {
@@ -114,6 +114,11 @@ func aptSettings(text string) (settings []string) {
 		}
 	}
 	return settings
+}
+
+func isMasked(s *system.System, name string) bool {
+	target, _ := os.Readlink(s.Path("etc/systemd/system", name)) // usually there is no link
+	return target == os.DevNull
 }
 
 func hasUnitFile(s *system.System, name string) bool {

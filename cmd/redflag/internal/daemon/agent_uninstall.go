@@ -23,7 +23,8 @@ Everything that RedFlag has installed stays: packages, containers, and your own 
 the data directory. The program stays if the machine also runs a node, a timer or a notifier.
 
 The command refuses while the agent is carrying out a command, or while GRUB is held because a
-new kernel is untested or has failed. If it is interrupted, repeat it.`,
+new kernel is untested or has failed. On a RAUC device, first enable rauc-mark-good.service.
+If the command is interrupted, repeat it.`,
 		Example: "  sudo redflag agent uninstall\n  sudo redflag agent uninstall --yes",
 		Args:    cli.ExactArgs(),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return uninstallAgent(cmd, dataDir, yes) },

@@ -60,11 +60,36 @@ func (u *uninstall) checkIdle(ctx context.Context) error {
 	if locked := u.machine.PackageLocked(); locked != nil && *locked {
 		return api.Errorf(api.CodeConflict, "nothing was removed, because the package manager is at work").WithHint("repeat the command when it has finished")
 	}
-	if release := boot.Of(u.machine.System).Unproven(); release != "" {
-		return api.Errorf(api.CodeConflict, "nothing was removed, because GRUB would then boot the kernel %s, which is untested or has failed", release).
-			WithHint("let RedFlag finish its reboot, or remove that kernel's package; then repeat the command")
+	return cmp.Or(u.checkKernel(), u.checkSlots())
+}
+
+// checkSlots refuses while only the agent marks the slot of a RAUC device as good. The bootloader would give up on both slots.
+func (u *uninstall) checkSlots() error {
+	record := agent.SlotRecord(u.dataDir)
+	if record == "" || len(matching(u.machine.System, "etc/systemd/system/*.wants/rauc-mark-good.service")) > 0 {
+		return nil
 	}
-	return nil
+	return api.Errorf(api.CodeConflict, "nothing was removed, because the agent marks this device's slot as good, and without that it would stop booting").
+		WithHint("run systemctl enable rauc-mark-good.service, and repeat the command; if another program marks the slot, delete %s instead", record)
+}
+
+// checkKernel refuses while only RedFlag's hold keeps GRUB from a kernel that may not boot.
+func (u *uninstall) checkKernel() error {
+	release := boot.Of(u.machine.System).Unproven()
+	if release == "" {
+		return nil
+	}
+	running, _ := u.machine.Fact("proc/sys/kernel/osrelease") // a machine with a hold has /proc
+	return unprovenKernel(release, running)
+}
+
+func unprovenKernel(release, running string) *api.Error {
+	if release == running { // it may be the machine's only kernel
+		return api.Errorf(api.CodeConflict, "RedFlag must stay, because GRUB would boot a new build or initramfs of the kernel %s, which is untested or has failed", release).
+			WithHint("let RedFlag finish its reboot, or repair the cause and run redflag rollout retry ID; then repeat the command. Do not remove that kernel, because the machine runs on it")
+	}
+	return api.Errorf(api.CodeConflict, "RedFlag must stay, because GRUB would boot the kernel %s, which is untested or has failed", release).
+		WithHint("let RedFlag finish its reboot, or remove that kernel's package; then repeat the command")
 }
 
 // run gives the machine its own updates back before it deletes anything, and removes the program last.
@@ -99,6 +124,9 @@ func (u *uninstall) downloadDirectly(context.Context) error {
 }
 
 func (u *uninstall) releaseGRUB(ctx context.Context) error {
+	if err := u.checkKernel(); err != nil { // the agent may have begun a command before it stopped
+		return err
+	}
 	return boot.Of(u.machine.System).Release(ctx)
 }
 
