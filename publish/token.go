@@ -29,6 +29,7 @@ func Token(ctx context.Context, client *api.Client, req api.CreateTokenRequest, 
 		_ = client.Do(ctx, http.MethodDelete, "/v1/tokens/"+url.PathEscape(resp.Token.ID), nil, nil)
 		return "", resp, err
 	}
+	resp.Contact.AgentID = req.Replaces // a stolen node must not choose whose name a machine gets
 	t := pki.RegistrationToken{ID: resp.Token.ID, Secret: resp.Secret, CA: resp.Authority, RootHash: pin}
 	return t.Encode(), resp, nil
 }

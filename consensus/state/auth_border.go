@@ -117,18 +117,28 @@ func (b border) createToken(_ string, req api.CreateTokenRequest) *api.Error {
 	if req.Kind != api.TokenAgent {
 		return beyondScope("an admin with a scope enrols agents only")
 	}
+	req = TokenWithin(req, b.scope)
 	if req.Replaces != "" {
-		var old agentRow // the index lacks revoked agents
-		if !b.get(idKey(keyAgent, req.Replaces), &old) || !b.scope.Matches(&old.Agent) {
-			return notInScope("agent", req.Replaces)
+		if err := b.replace(req.Replaces, req.Labels); err != nil {
+			return err
 		}
 	}
-	req = TokenWithin(req, b.scope)
 	if !TokenInside(NewToken(req, "", nil).Token, b.scope) {
 		return beyondScope("the token could enrol machines outside of your scope").WithHint("choose --label and --region inside %s", b.scope)
 	}
 	enrolled := api.Agent{ID: "*", Region: req.Region, Labels: req.Labels}
 	return cmp.Or(b.pool(req.Labels, req.AllowLabels), b.staysApart(&api.Agent{}, &enrolled))
+}
+
+// replace refuses a replacement that would inherit a place in the pool, or whose new labels end a wider freeze.
+func (b border) replace(id string, newLabels map[string]string) *api.Error {
+	var old agentRow // the index lacks revoked agents
+	if !b.get(idKey(keyAgent, id), &old) || !b.scope.Matches(&old.Agent) {
+		return notInScope("agent", id)
+	}
+	next := old.Agent
+	next.Labels = relabelled(old.Agent.Labels, newLabels, nil)
+	return cmp.Or(b.pool(next.Labels, nil), b.keepsFreezes(&old.Agent, &next))
 }
 
 func (b border) revokeToken(id string) *api.Error {

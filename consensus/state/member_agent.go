@@ -55,7 +55,7 @@ func (e EnrolAgent) enrol(t *tx) *api.Error {
 		}
 	}
 	if replaces {
-		return e.replace(t, &token.Token, labels)
+		return e.replace(t, &token, labels)
 	}
 	if known && !have.Agent.RevokedAt.IsZero() {
 		if limited { // the labels of the revoked agent are not for whoever takes its ID

@@ -22,15 +22,21 @@ func (t *tx) checkReplaceable(token *api.Token) *api.Error {
 }
 
 // replace revokes the agent that the token replaces, and enrols the new machine in its place.
-func (e EnrolAgent) replace(t *tx, token *api.Token, labels map[string]string) *api.Error {
-	key := idKey(keyAgent, token.Replaces)
+func (e EnrolAgent) replace(t *tx, stored *tokenRow, labels map[string]string) *api.Error {
+	token := &stored.Token
 	var row agentRow
-	if !t.get(key, &row) {
+	if !t.get(idKey(keyAgent, token.Replaces), &row) {
 		return api.Errorf(api.CodeNotFound, "agent %q is not known", token.Replaces)
 	}
 	if row.Agent.EnrolledAt.After(token.CreatedAt) {
 		return api.Errorf(api.CodeDenied, "another machine has enrolled as %s since token %s was created", token.Replaces, token.ID).
 			WithHint("to replace that one too: redflag token create --replaces %s", token.Replaces)
+	}
+	if stored.Scope != nil { // labels and freezes may have changed since the token was created
+		b := border{t.machine.index, t.get, stored.Scope, t.now}
+		if err := b.replace(token.Replaces, labels); err != nil {
+			return err
+		}
 	}
 	if err := checkLabels(labels); err != nil {
 		return refusal(err)

@@ -77,3 +77,48 @@ func TestReplacementIsForOneMachine(t *testing.T) {
 	require.Equal(t, hexDigest("a2first"), a.KeyID)
 	require.False(t, r.Revoked(a.KeyID))
 }
+
+// replacement asks for a token, as an admin with a scope or without one.
+func replacement(agentID string, labels map[string]string) api.CreateTokenRequest {
+	return api.CreateTokenRequest{Kind: api.TokenAgent, Seats: 1, TTL: api.Duration(time.Hour), Replaces: agentID, Labels: labels}
+}
+
+func TestStolenNodeChoosesNoPlaceForAToken(t *testing.T) {
+	g := govern(t)
+	for signed, proposed := range map[string]string{"": "a2", "a1": "a2"} {
+		request := g.request(g.founder, "POST", "/v1/tokens", replacement(signed, nil))
+		err := g.proposes(request, NewToken(replacement(proposed, nil), "swap", digest("swap")))
+		require.Equal(t, api.CodeDenied, api.CodeOf(err), "signed for %q", signed)
+	}
+	ask := replacement("a2", nil)
+	require.NoError(t, g.proposes(g.request(g.founder, "POST", "/v1/tokens", ask), NewToken(ask, "swap", digest("swap"))))
+}
+
+func TestReplacementStaysWithinTheScope(t *testing.T) {
+	g := govern(t)
+	kiosks := &api.Selector{Labels: map[string]string{"role": "kiosk"}}
+	sam := g.operator("sam", api.OperatorAdmin, kiosks)
+	creates := func(id string, ask api.CreateTokenRequest) error {
+		return g.proposes(g.request(sam, "POST", "/v1/tokens", ask), NewToken(TokenWithin(ask, kiosks), id, digest(id)))
+	}
+	label := func(key, value string) {
+		set := map[string]string{key: value}
+		require.NoError(t, g.proposes(g.request(g.founder, "PATCH", "/v1/agents/a1/labels", api.LabelRequest{Set: set}), LabelAgent{AgentID: "a1", Set: set}))
+	}
+	require.Equal(t, api.CodeNotFound, api.CodeOf(creates("other", replacement("a2", nil))))
+
+	label("ring", "late")
+	freeze := api.SettingsChange{
+		Layer:  api.SettingsLayer{Kind: api.LayerLabel, Labels: map[string]string{"ring": "late"}},
+		Values: map[api.SettingKey]string{api.SettingFreeze: g.now.UTC().Format(time.DateOnly)},
+	}
+	require.NoError(t, g.proposes(g.request(g.founder, "PATCH", "/v1/settings", freeze), NewSettings(freeze, api.Founder, "")))
+	require.ErrorContains(t, creates("thaw", replacement("a1", map[string]string{"ring": "early"})), "out of the freeze")
+	require.NoError(t, creates("swap", replacement("a1", nil)))
+
+	label("pool", "server")
+	require.ErrorContains(t, creates("pool", replacement("a1", nil)), "join the pool")
+	g.refuses(api.CodeDenied, newMachine("a1", "swap"))
+	label("pool", "none")
+	g.must(newMachine("a1", "swap"))
+}
