@@ -122,7 +122,13 @@ func TestColleagueTakesOver(t *testing.T) {
 	require.Greater(t, time.Until(self.ExpiresAt), 399*24*time.Hour, "a new credential lasts until the next renewal is due")
 
 	require.Contains(t, bob.Run("keys", "revoke", "carol"), "redflag operator revoke carol")
-	bob.Run("operator", "recover", "rita", "--out", "rita.json", "--keys", m.Path("keys", "recovery"))
+	require.NoError(t, os.Rename(m.Path("keys", "recovery"), m.Path("safe")))
+	bob.Run("operator", "recover", "rita", "--out", "rita.json", "--keys", m.Path("safe"))
+
+	t.Log("whoever borrows the recovery key does not become its holder")
+	computerOf(m, "erin").Run("operator", "join", "erin")
+	bob.Run("operator", "add", "erin.request", "--yes", "--keys", m.Path("safe"))
+	require.Contains(t, dave.Run("keys", "revoke", "bob"), "revoked 2 signing keys of bob")
 }
 
 func TestJoiningRefusesMistakes(t *testing.T) {

@@ -6,7 +6,6 @@ import (
 	"crypto/x509"
 	"fmt"
 	"net/http"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -60,8 +59,9 @@ func (k *Keys) Admission(c Colleague, self string) (signing.RootChange, error) {
 		change.Grant[role] = []crypto.PublicKey{public}
 		change.Holders[id] = c.Name
 	}
-	if filepath.Base(k.Dir) == "recovery" { // the key in the safe outlasts any person
-		return change, nil
+	signers, err := k.Held(trust.RoleTargets)
+	if err != nil || len(signers) == 0 { // a root key alone may be the recovery key, which outlasts any person
+		return change, err
 	}
 	mine, err := k.Repo.Keys()
 	for _, key := range mine {
