@@ -34,7 +34,8 @@ func deploysServices(r *reader) {
 	p.through("reset-identity", spare)
 	you.run("redflag agents revoke spare")
 	spare.run("cp /usr/bin/redflag /usr/local/bin; hash -r")
-	r.open("uninstall.md").skipTo("apt purge").through("apt purge", spare)
+	removal := r.open("uninstall.md").skipTo("apt purge")
+	removal.through("apt purge", spare)
 	p.through("install-service", spare)
 	you.awaitAgent("spare")
 	spare.run("systemctl stop redflag-agent")
@@ -45,7 +46,7 @@ func deploysServices(r *reader) {
 	upgrades(you, kiosk, us1, eu1)
 	losesNodes(you, eu1, us1, spare)
 
-	r.open("uninstall.md").skipTo("/var/backups/redflag").rest(us1)
+	removal.rest(us1)
 	require.Empty(r.t, us1.run("find /etc /usr/bin /var/lib -maxdepth 4 -name '*redflag*'"))
 }
 

@@ -27,6 +27,7 @@ func handsOver(r *reader) {
 	bob := r.machine("bob").asUser()
 	s.server.run("echo '" + bob.run("cat .ssh/id_ed25519.pub") + "' >>.ssh/authorized_keys")
 	p := r.open("hand-over.md")
+	p.until("redflag status", you, "alerts are sent from 2 places")
 	addsBob(p, you, bob)
 	bobsRootKey := bob.ownRootKey()
 	yourRootKey := you.ownRootKey()
@@ -62,6 +63,7 @@ func handsOver(r *reader) {
 	}
 	bob.run("sudo systemctl start redflag-patches; sudo systemctl is-active redflag-patches.timer redflag-notify")
 	s.server.run("systemctl is-active redflag-standby")
+	bob.await("redflag status", "(?s)^Nothing needs attention.*alerts are sent from 2 places")
 }
 
 func (m *machine) ownRootKey() string {
