@@ -23,7 +23,9 @@ import (
 // with dpkg, and plans nothing. Tests that kill an agent a hundred times have no time for apt.
 func poolMachine(b installtest.Box) *packages.Machine {
 	s := &system.System{Dpkg: b.DpkgArgs()}
-	return packages.With(s, pool{apt.New(s), b.Path("pool")})
+	manager := packages.Apt(s)
+	manager.Patcher = pool{apt.New(s), b.Path("pool")}
+	return packages.With(s, manager)
 }
 
 type pool struct {

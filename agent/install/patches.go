@@ -44,12 +44,12 @@ func (e *Engine) patchInstaller() *patchInstaller {
 // manager returns the package manager of the machine.
 func (p *patchInstaller) manager() (packages.Manager, error) {
 	if err := p.host.mayChangePackages(); err != nil {
-		return nil, err
+		return packages.Manager{}, err
 	}
 	if m := p.host.Machine.Manager(); m != nil {
-		return m, nil
+		return *m, nil
 	}
-	return nil, api.Failf(api.ErrorUnsupported, "this machine has no supported package manager: RedFlag needs one of %s", strings.Join(p.host.Machine.Names(), ", "))
+	return packages.Manager{}, api.Failf(api.ErrorUnsupported, "this machine has no supported package manager: RedFlag needs one of %s", strings.Join(p.host.Machine.Names(), ", "))
 }
 
 // patchJob reads the patch set that is stored as r, and returns the package manager's job for installing it. back is
@@ -72,11 +72,11 @@ func (p *patchInstaller) patchJob(job *Job, r versions.Record, back bool) (*patc
 func (p *patchInstaller) managerAndJob(job *Job) (packages.Manager, *patchset.Job, error) {
 	manager, err := p.manager()
 	if err != nil {
-		return nil, nil, err
+		return manager, nil, err
 	}
 	work, err := p.patchJob(job, job.New, job.Kept)
 	if err != nil {
-		return nil, nil, err
+		return manager, nil, err
 	}
 	if job.Release != "" {
 		work.LimitTo(job.Release)
@@ -170,7 +170,7 @@ func (p *patchInstaller) stage(ctx context.Context, job *Job) error {
 }
 
 func (p *patchInstaller) configuration(job *Job, manager packages.Manager) configuration {
-	if m, ok := manager.(packages.DpkgUser); ok {
+	if m, ok := manager.Patcher.(packages.DpkgUser); ok {
 		return configuration{store: p.store, db: m.Database(), job: job}
 	}
 	return configuration{}
@@ -186,11 +186,11 @@ func (p *patchInstaller) afterHooks(ctx context.Context, job *Job) error {
 		return err
 	}
 	manager, work, err := p.managerAndJob(job)
-	m, ok := manager.(packages.DpkgUser)
+	m, ok := manager.Patcher.(packages.DpkgUser)
 	if err != nil || !ok {
 		return err
 	}
-	if upgrader, ok := manager.(packages.Upgrader); ok && job.Upgrade {
+	if upgrader, ok := manager.Patcher.(packages.Upgrader); ok && job.Upgrade {
 		return upgrader.ConfirmUpgrade(ctx, work)
 	}
 	plan, err := work.Plan()

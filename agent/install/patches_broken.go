@@ -41,7 +41,7 @@ func (p *patchInstaller) rollBackFailedOnly(ctx context.Context, job *Job, manag
 
 // stoppedHalfWay reports whether dpkg has made some changes of the plan, and not others.
 func stoppedHalfWay(ctx context.Context, manager packages.Manager, work *patchset.Job) bool {
-	if _, ok := manager.(packages.DpkgUser); !ok {
+	if _, ok := manager.Patcher.(packages.DpkgUser); !ok {
 		return false
 	}
 	result, err := manager.Observe(ctx, work)

@@ -92,7 +92,7 @@ func (p *patchInstaller) withoutNeededKernels(job *Job, todo []patchset.Undo, fo
 // attempt.
 func (p *patchInstaller) runningKernelState(ctx context.Context, job *Job) (added, removed bool, err error) {
 	set, before := job.setAndOldVersions()
-	m, ok := p.host.Machine.Manager().(packages.DpkgUser)
+	m, ok := p.host.Machine.Patcher().(packages.DpkgUser)
 	if !ok {
 		return p.runningKernelStateRPM(ctx, job)
 	}
@@ -117,7 +117,7 @@ func (p *patchInstaller) runningKernelState(ctx context.Context, job *Job) (adde
 // happens if the patch set upgraded the kernel without changing its package name.
 func (p *patchInstaller) runsRolledBackKernel(ctx context.Context, job *Job) bool {
 	set, before := job.setAndOldVersions()
-	m, ok := p.host.Machine.Manager().(packages.DpkgUser)
+	m, ok := p.host.Machine.Patcher().(packages.DpkgUser)
 	if !ok || set == nil || before == nil {
 		return false
 	}
@@ -186,7 +186,7 @@ func (p *patchInstaller) checkKernelRolledBack(ctx context.Context, job *Job, re
 // boot could start it.
 func (p *patchInstaller) checkNewKernelsRemoved(ctx context.Context, job *Job) error {
 	set, before := job.setAndOldVersions()
-	m, ok := p.host.Machine.Manager().(packages.DpkgUser)
+	m, ok := p.host.Machine.Patcher().(packages.DpkgUser)
 	if !ok || set == nil || before == nil {
 		return nil
 	}

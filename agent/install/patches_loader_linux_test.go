@@ -12,7 +12,6 @@ import (
 	"redflag/agent/host/versions"
 	"redflag/agent/install/installtest"
 	"redflag/agent/packages"
-	"redflag/agent/packages/apt"
 	"redflag/api"
 )
 
@@ -113,7 +112,7 @@ func TestShimWaitsForItsGRUB(t *testing.T) {
 func (b grubBox) guarded(t *testing.T, files map[string]string) {
 	t.Helper()
 	sys := b.e.Host.Machine.System
-	b.e.Host.Machine = packages.With(sys, apt.New(&system.System{Root: sys.Root, Dpkg: b.DpkgArgs()}))
+	b.e.Host.Machine = packages.With(sys, packages.Apt(&system.System{Root: sys.Root, Dpkg: b.DpkgArgs()}))
 	require.NoError(t, os.Symlink("/usr", sys.Path("usr"))) // for its programs
 	for name, text := range files {
 		require.NoError(t, os.MkdirAll(filepath.Dir(sys.Path(name)), 0o700))

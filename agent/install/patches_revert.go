@@ -213,7 +213,7 @@ func (p *patchInstaller) checkRestored(ctx context.Context, job *Job, manager pa
 
 // missingOldVersions returns the package versions from before the install that a rollback has not restored.
 func (p *patchInstaller) missingOldVersions(ctx context.Context, job *Job, manager packages.Manager) (missing []api.PackageChange, err error) {
-	if m, ok := manager.(packages.DpkgUser); ok {
+	if m, ok := manager.Patcher.(packages.DpkgUser); ok {
 		return p.missingOldVersionsDpkg(ctx, job, m.Database())
 	}
 	return p.missingOldVersionsRPM(ctx, job)

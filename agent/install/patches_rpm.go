@@ -34,7 +34,7 @@ type rpmRollback struct {
 // zypper. On a machine with dpkg it returns nothing.
 func (p *patchInstaller) remainingRollbackRPM(ctx context.Context, job *Job) (r rpmRollback, err error) {
 	set, before := job.setAndOldVersions()
-	if _, ok := p.host.Machine.Manager().(packages.DpkgUser); ok || set == nil || before == nil {
+	if _, ok := p.host.Machine.Patcher().(packages.DpkgUser); ok || set == nil || before == nil {
 		return r, nil
 	}
 	undo, _, err := p.splitUndo(ctx, job)

@@ -42,7 +42,7 @@ type marker interface {
 // administrator wants them.
 func (p *patchInstaller) recordManualMarks(ctx context.Context, job *Job) error {
 	manager, work, err := p.managerAndJob(job)
-	m, ok := manager.(marker)
+	m, ok := manager.Patcher.(marker)
 	if err != nil {
 		return err
 	}
@@ -141,7 +141,7 @@ func (p *patchInstaller) fillRollbackJob(ctx context.Context, job *Job, manager 
 	if set, _ := job.setAndOldVersions(); isOldVersionsRecord(set) {
 		return api.Failf(api.ErrorNoPrevious, "the machine has rolled back its last patch set already")
 	}
-	m, ok := manager.(packages.DpkgUser)
+	m, ok := manager.Patcher.(packages.DpkgUser)
 	if !ok {
 		return p.fillRollbackJobRPM(ctx, job, work)
 	}

@@ -79,7 +79,7 @@ func (u inUse) has(file string) bool {
 // splitUnneeded divides unneeded packages into those that can be removed (idle), and those that are in use or needed
 // by one that is (busy).
 func splitUnneeded(ctx context.Context, manager packages.Manager, unneeded []api.PackageChange, used inUse) (idle, busy []api.PackageChange, err error) {
-	m, ok := manager.(packages.DpkgUser)
+	m, ok := manager.Patcher.(packages.DpkgUser)
 	if !ok {
 		return unneeded, nil, nil
 	}

@@ -40,7 +40,7 @@ func (p *patchInstaller) isAlreadyUpgraded(work *patchset.Job) bool {
 
 // checkUpgrader returns an error if the set is a release upgrade, and the package manager does not support those.
 func (p *patchInstaller) checkUpgrader(manager packages.Manager, set *api.PatchSet) error {
-	if _, ok := manager.(packages.Upgrader); ok || set.Upgrade == nil {
+	if _, ok := manager.Patcher.(packages.Upgrader); ok || set.Upgrade == nil {
 		return nil
 	}
 	upgrade := debian.Upgrade{System: p.host.Machine.System, From: set.Upgrade.From, To: set.Upgrade.To}
@@ -90,7 +90,7 @@ func (p *patchInstaller) upgradeRelease(ctx context.Context, job *Job) error {
 	if err != nil {
 		return err
 	}
-	m, ok := manager.(packages.Upgrader)
+	m, ok := manager.Patcher.(packages.Upgrader)
 	if !ok {
 		return p.checkUpgrader(manager, work.Set)
 	}

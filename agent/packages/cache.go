@@ -8,8 +8,8 @@ type caching interface {
 // holdCache keeps a cache of the agent's own lists until release is called. Whatever reads these lists must hold it,
 // or another reader could remove it meanwhile.
 func (m *Machine) holdCache() (release func()) {
-	if m.own != nil {
-		if manager, ok := m.own.Manager().(caching); ok {
+	if m.own != nil && m.own.Manager() != nil {
+		if manager, ok := m.own.Manager().Scanner.(caching); ok {
 			return manager.HoldCache()
 		}
 	}

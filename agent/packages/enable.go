@@ -31,7 +31,7 @@ func (m *Machine) Enable(ctx context.Context, binary, socket string) (all []Enab
 			return all, err
 		}
 		e := Enabled{Name: manager.Name()}
-		if b, ok := manager.(bypassing); ok {
+		if b, ok := manager.Fetcher.(bypassing); ok {
 			e.Bypass = b.Bypass(ctx)
 		}
 		all = append(all, e)

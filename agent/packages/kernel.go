@@ -24,7 +24,7 @@ func (m *Machine) PendingKernel(ctx context.Context) string {
 	if next := m.nextKernel(running); next != running {
 		return "kernel " + next + " is installed, and " + running + " is running"
 	}
-	manager, ok := m.Manager().(kernelReplacer)
+	manager, ok := m.Patcher().(kernelReplacer)
 	if !ok {
 		return ""
 	}

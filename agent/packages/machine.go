@@ -20,7 +20,7 @@ import (
 type Machine struct {
 	*system.System
 
-	managers   []Manager
+	managers   []*Manager
 	own        *Machine              // reads the agent's own lists; nil if it keeps none
 	refreshing chan struct{}         // has an element during a refresh
 	reboot     system.Cached[string] // why replaced packages need a reboot
@@ -41,16 +41,25 @@ func Guest(dir string) *Machine {
 }
 
 // With returns the machine with the given package managers.
-func With(s *system.System, managers ...Manager) *Machine {
+func With(s *system.System, managers ...*Manager) *Machine {
 	return &Machine{System: s, managers: managers}
 }
 
 // Manager returns the machine's package manager, or nil if the machine has no supported one.
-func (m *Machine) Manager() Manager {
+func (m *Machine) Manager() *Manager {
 	for _, manager := range m.managers {
 		if manager.Present() {
 			return manager
 		}
+	}
+	return nil
+}
+
+// Patcher returns the part of the machine's package manager that installs patch sets, or nil if the machine has no
+// supported one.
+func (m *Machine) Patcher() Patcher {
+	if manager := m.Manager(); manager != nil {
+		return manager.Patcher
 	}
 	return nil
 }

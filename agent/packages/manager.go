@@ -2,7 +2,7 @@
 // manager the machine has.
 //
 // It owns the list of package managers and what all of them have in common. Each manager
-// is a package below this one that implements Manager; nothing else in the agent may know
+// is a package below this one that implements the roles of Manager; nothing else in the agent may know
 // which one the machine has. Package managers keep their own sources, keys and settings: this
 // package must never install what the machine's manager has not verified.
 package packages
@@ -24,27 +24,44 @@ import (
 )
 
 // managers returns all package managers. A machine uses the first one that is present.
-func managers(s *system.System) []Manager {
-	return []Manager{
-		apt.New(s),
-		dnf.New(s),
-		zypper.New(s),
-	}
+func managers(s *system.System) []*Manager { return []*Manager{Apt(s), Dnf(s), Zypper(s)} }
+
+// Apt returns apt on a system.
+func Apt(s *system.System) *Manager {
+	m := apt.New(s)
+	return &Manager{Program: m, Lister: m, Scanner: m, Fetcher: m, Patcher: m}
 }
 
-// Manager is a package manager. TestPackageManagers in e2e defines what every manager must do.
-type Manager interface {
+// Dnf returns dnf on a system.
+func Dnf(s *system.System) *Manager {
+	m := dnf.New(s)
+	return &Manager{Program: m, Lister: m, Scanner: m, Fetcher: m, Patcher: m}
+}
+
+// Zypper returns zypper on a system.
+func Zypper(s *system.System) *Manager {
+	m := zypper.New(s)
+	return &Manager{Program: m, Lister: m, Scanner: m, Fetcher: m, Patcher: m}
+}
+
+// Manager is a package manager, with one field for each of its roles. TestPackageManagers in e2e defines what every
+// manager must do.
+type Manager struct {
+	Program
+	Lister
+	Scanner
+	Fetcher
+	Patcher
+}
+
+// Program describes a package manager as a program on the machine.
+type Program interface {
 	// Name is the name that people know it by.
 	Name() string
 	// Present reports whether the machine has this package manager.
 	Present() bool
 	// Locked reports whether another program is changing packages, or nil if unknown.
 	Locked() *bool
-
-	Lister
-	Scanner
-	Fetcher
-	Patcher
 }
 
 // Scanner finds out what the machine lacks. It changes nothing, does not wait long for a lock, and fetches
@@ -78,7 +95,7 @@ type Fetcher interface {
 
 // Plugin is a manager whose plugin starts a hidden redflag command.
 type Plugin interface {
-	Manager
+	Program
 	// PluginCommand returns the name of the hidden command.
 	PluginCommand() string
 	// RunPlugin runs the hidden command. It gets files from the agent at socket; in and out are
@@ -89,7 +106,7 @@ type Plugin interface {
 // Plugins returns the managers that have a plugin, whether or not this machine has them.
 func Plugins() (all []Plugin) {
 	for _, m := range managers(&system.System{}) {
-		if plugin, ok := m.(Plugin); ok {
+		if plugin, ok := m.Fetcher.(Plugin); ok {
 			all = append(all, plugin)
 		}
 	}
@@ -137,7 +154,7 @@ type Upgrader interface {
 
 var _ Upgrader = (*apt.Manager)(nil)
 
-// DpkgUser is a manager that installs with dpkg.
+// DpkgUser is a Patcher that installs with dpkg.
 type DpkgUser interface {
 	Database() dpkg.Database
 	// Fetched returns the files of the packages that Prepare has downloaded.

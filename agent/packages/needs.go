@@ -14,7 +14,7 @@ var dependency = regexp.MustCompile(`(?m)(?:^|[,|] )([\w+.-]+)[^\s,]*(?: \(?>?[>
 // Needs returns a function that reports whether an installed package depends on more than a version of another
 // package. The version "" stands for its absence.
 func (m *Machine) Needs(ctx context.Context, name string) (func(other, version string) bool, error) {
-	if user, ok := m.Manager().(DpkgUser); ok {
+	if user, ok := m.Patcher().(DpkgUser); ok {
 		text, err := user.Database().Dependencies(ctx, name)
 		return needsIn(text, pkgversion.Debian), err
 	}

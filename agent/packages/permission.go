@@ -8,6 +8,6 @@ type guarded interface {
 
 // MayNotPatch reports whether this process lacks the permission to install packages.
 func (m *Machine) MayNotPatch() bool {
-	manager, ok := m.Manager().(guarded)
+	manager, ok := m.Patcher().(guarded)
 	return ok && manager.Writable() != nil
 }

@@ -41,7 +41,10 @@ type thrifty interface {
 // HasListDeltas reports whether the lists of all of the machine's sources can come as deltas.
 func (m *Machine) HasListDeltas(ctx context.Context, origins api.Origins) bool {
 	manager := m.Manager()
-	if _, ok := manager.(thrifty); !ok {
+	if manager == nil {
+		return false
+	}
+	if _, ok := manager.Fetcher.(thrifty); !ok {
 		return false
 	}
 	sources, err := manager.Lists(ctx)
@@ -81,7 +84,7 @@ func (m *Machine) Refresh(ctx context.Context, how Refresh) error {
 	}
 	sources, _ := manager.Lists(ctx) // the scan reports an error
 	last, fresh := m.lastRefresh(), freshLists
-	if timer, ok := manager.(thrifty); how.Eager || ok && timer.TimerOff(ctx) {
+	if timer, ok := manager.Fetcher.(thrifty); how.Eager || ok && timer.TimerOff(ctx) {
 		fresh = 0
 	}
 	failed := m.readErrors()
@@ -169,7 +172,7 @@ func allowed(s lists.Source, origins api.Origins) bool {
 
 // withNewerLists returns the manager that reads the agent's own lists if these are newer for most sources,
 // and otherwise the given one.
-func (m *Machine) withNewerLists(ctx context.Context, manager Manager) Manager {
+func (m *Machine) withNewerLists(ctx context.Context, manager *Manager) *Manager {
 	ours := m.ownLists(ctx)
 	if len(ours) == 0 {
 		return manager

@@ -19,13 +19,17 @@ import (
 
 // fakeLists is a package manager with two sources.
 type fakeLists struct {
-	Manager
+	Program
+	Scanner
+	Fetcher
 
 	checked [2]time.Time
 	err     error
 	none    bool // it names no source
 	refresh func() error
 }
+
+func (f *fakeLists) manager() *Manager { return &Manager{Program: f, Scanner: f, Fetcher: f} }
 
 func (*fakeLists) Present() bool { return true }
 
@@ -74,10 +78,10 @@ func TestRefreshesOnAMeteredLink(t *testing.T) {
 				origins, err := api.ParseOrigins("deb.example.org")
 				require.NoError(t, err)
 				theirs, ours := &fakeLists{}, &fakeLists{}
-				m := With(&system.System{Root: t.TempDir()}, theirs)
+				m := With(&system.System{Root: t.TempDir()}, theirs.manager())
 				require.NoError(t, os.Mkdir(m.Path("usr"), 0o755))
 				m.KeepListsIn(m.Path("lists"))
-				m.own = With(m.System, ours)
+				m.own = With(m.System, ours.manager())
 				refresh := func(today oneDay, pause time.Duration) (fetched bool) {
 					ours.refresh = func() error {
 						fetched, ours.err, ours.none = true, nil, today.empty
@@ -126,17 +130,17 @@ func TestRefreshesOnAMeteredLink(t *testing.T) {
 func TestHeldListsAreNamedUntilTheyArrive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		machine, own := &fakeLists{checked: [2]time.Time{time.Now(), time.Now()}}, &fakeLists{}
-		m := With(&system.System{Root: t.TempDir()}, machine)
+		m := With(&system.System{Root: t.TempDir()}, machine.manager())
 		require.NoError(t, os.Mkdir(m.Path("usr"), 0o755))
 		m.KeepListsIn(t.TempDir())
-		m.own = With(m.own.System, own)
+		m.own = With(m.own.System, own.manager())
 		origins, err := api.ParseOrigins("deb.example.org")
 		require.NoError(t, err)
 		refresh := func(after time.Duration, result func() error) api.Caveat {
 			time.Sleep(after)
 			own.refresh = result
 			_ = m.Refresh(t.Context(), Refresh{Origins: origins, Eager: true})
-			sources, _ := m.withNewerLists(t.Context(), machine).Lists(t.Context())
+			sources, _ := m.withNewerLists(t.Context(), machine.manager()).Lists(t.Context())
 			return m.blind(sources, time.Now())
 		}
 		dead := errors.New("E: Failed to fetch http://deb.example.org/vendor/InRelease  404")

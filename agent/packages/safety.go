@@ -41,8 +41,8 @@ func (m *Machine) WithoutReboots() []string {
 }
 
 // dpkgBroken reports whether dpkg has left work unfinished. While it runs, that is normal.
-func (m *Machine) dpkgBroken(ctx context.Context, manager Manager) bool {
-	user, ok := manager.(DpkgUser)
+func (m *Machine) dpkgBroken(ctx context.Context, manager *Manager) bool {
+	user, ok := manager.Patcher.(DpkgUser)
 	if !ok {
 		return false
 	}

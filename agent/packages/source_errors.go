@@ -65,14 +65,14 @@ func (m *Machine) noteErrors(result error, sources []lists.Source, open missed) 
 }
 
 // sourcesOf returns the sources of a manager with their errors.
-func (m *Machine) sourcesOf(ctx context.Context, manager Manager) ([]lists.Source, error) {
+func (m *Machine) sourcesOf(ctx context.Context, manager *Manager) ([]lists.Source, error) {
 	sources, err := manager.Lists(ctx)
 	if err != nil {
 		return nil, err
 	}
 	last := m.readErrors()
 	var unreadable map[string]string
-	if s, ok := manager.(skipper); ok {
+	if s, ok := manager.Scanner.(skipper); ok {
 		unreadable = s.Unreadable(ctx)
 	}
 	for i := range sources {

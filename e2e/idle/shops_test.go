@@ -50,7 +50,7 @@ func (s *shops) addAgent(id, site string) *firewall {
 	s.T.Helper()
 	m := s.NewMachine(id, site)
 	link := &firewall{Host: m.Host}
-	m.Config.Sockets, m.Config.Machine = link, packages.With(&system.System{Root: s.T.TempDir(), Metered: new(false)}, &aging{since: time.Now()})
+	m.Config.Sockets, m.Config.Machine = link, packages.With(&system.System{Root: s.T.TempDir(), Metered: new(false)}, newAging())
 	m.SetUp(nil)
 	return link
 }
@@ -74,8 +74,12 @@ func (s *shops) install(to api.Selector, version string) {
 
 // aging is the package manager of a machine with 600 packages, which lacks 120 updates and three more each day.
 type aging struct {
-	packages.Manager
 	since time.Time
+}
+
+func newAging() *packages.Manager {
+	m := &aging{since: time.Now()}
+	return &packages.Manager{Program: m, Lister: m, Scanner: m}
 }
 
 func (*aging) Name() string                                        { return "apt" }

@@ -116,7 +116,7 @@ func (m *Machine) start() {
 	}
 	if cfg.Machine == nil {
 		m.root = m.newRoot()
-		cfg.Machine = packages.With(&system.System{Root: m.root, Metered: new(false)}, &manager{boot: b})
+		cfg.Machine = packages.With(&system.System{Root: m.root, Metered: new(false)}, newManager(b))
 	}
 	running, err := agent.New(cfg)
 	require.NoError(m.fleet.T, err)

@@ -56,8 +56,16 @@ func Older(version, than string) bool {
 
 // manager is the package manager of a machine. Its packages have no dependencies and no files.
 type manager struct {
-	packages.Manager // an agent that calls anything else fails the test
+	packages.Scanner // an agent that calls anything else fails the test
+	packages.Fetcher
+	packages.Patcher
 	*boot
+}
+
+// newManager returns the package manager of a machine for one boot.
+func newManager(b *boot) *packages.Manager {
+	m := &manager{boot: b}
+	return &packages.Manager{Program: m, Lister: m, Scanner: m, Fetcher: m, Patcher: m}
 }
 
 func (*manager) Name() string                             { return "apt" }

@@ -75,7 +75,7 @@ func (s *Swarm) Damage() string {
 
 // repair fetches the bad pieces of a payload again. The copy is only there for peers and for a retry, so it is
 // not worth the cost of a metered link: the good pieces stay, as those of an unfinished download.
-func (s *Swarm) repair(ctx context.Context, sw peers, d p2p.Damage, tooMany bool) {
+func (s *Swarm) repair(ctx context.Context, sw *peers, d p2p.Damage, tooMany bool) {
 	log := s.cfg.Logger.With("info_hash", d.InfoHash, "lost", d.Lost)
 	log.Warn("stored payload has gone bad: check the disk")
 	const givenUp = "the agent no longer shares that copy"

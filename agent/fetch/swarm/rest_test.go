@@ -64,7 +64,9 @@ func TestTrafficWakesTheLimits(t *testing.T) {
 
 // seeded is a swarm with one complete payload. It records the payload's audience.
 type seeded struct {
-	peers
+	transfers
+	seeder
+	storage
 	audience atomic.Int32
 	removed  atomic.Bool
 }
@@ -87,7 +89,7 @@ func TestSeedingWakesForEachChange(t *testing.T) {
 		var free atomic.Int64
 		free.Store(1 << 40)
 		l, sw := meteredLimits(&network), &seeded{}
-		s := &Swarm{opened: sw, site: site{ended: time.Now()}, cfg: Config{
+		s := &Swarm{opened: &peers{sw, sw, sw}, site: site{ended: time.Now()}, cfg: Config{
 			Limits: l, Logger: hclog.NewNullLogger(), Metered: metered.Load,
 			DiskFree:  func() (int64, bool) { return free.Load(), true },
 			Installed: func() ([]string, error) { return sw.Complete(), nil },

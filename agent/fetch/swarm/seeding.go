@@ -105,7 +105,7 @@ func (s *Swarm) rest() time.Duration {
 	return rest
 }
 
-func (s *Swarm) seed(sw peers, now time.Time) {
+func (s *Swarm) seed(sw *peers, now time.Time) {
 	policy, metered := s.cfg.Limits.seedPolicy(), s.cfg.Metered()
 	for _, hash := range sw.Complete() {
 		stats, ok := sw.Stats(hash)
@@ -129,7 +129,7 @@ func (s *Swarm) seed(sw peers, now time.Time) {
 
 // enforceQuota removes payloads of installed versions until the others fit the quota. It keeps
 // those that were used after settled.
-func (s *Swarm) enforceQuota(sw peers, quota int64, settled time.Time) {
+func (s *Swarm) enforceQuota(sw *peers, quota int64, settled time.Time) {
 	if quota == 0 || s.size(sw, sw.Complete()) <= quota {
 		return
 	}
@@ -140,7 +140,7 @@ func (s *Swarm) enforceQuota(sw peers, quota int64, settled time.Time) {
 // leaveDiskSpace removes payloads of installed versions while the disk is nearly full: without
 // space the agent cannot even accept the command that would free some. It keeps those that were
 // used after settled. The mirror removes its payloads itself.
-func (s *Swarm) leaveDiskSpace(sw peers, settled time.Time) {
+func (s *Swarm) leaveDiskSpace(sw *peers, settled time.Time) {
 	if s.diskHas(roomMargin) {
 		return
 	}
@@ -149,7 +149,7 @@ func (s *Swarm) leaveDiskSpace(sw peers, settled time.Time) {
 
 // installed returns the complete payloads of installed versions. Any other complete payload
 // belongs to the mirror, or still waits for its install.
-func (s *Swarm) installed(sw peers) []string {
+func (s *Swarm) installed(sw *peers) []string {
 	installed, err := s.cfg.Installed()
 	if err != nil {
 		s.cfg.Logger.Warn("no payload removed: reading the installed versions failed", telemetry.KeyError, err)
@@ -159,7 +159,7 @@ func (s *Swarm) installed(sw peers) []string {
 }
 
 // size returns the size of complete payloads in bytes.
-func (s *Swarm) size(sw peers, hashes []string) (sum int64) {
+func (s *Swarm) size(sw *peers, hashes []string) (sum int64) {
 	for _, hash := range hashes {
 		if stats, ok := sw.Stats(hash); ok {
 			sum += stats.Total
@@ -175,12 +175,12 @@ func (s *Swarm) diskHas(free int64) bool {
 }
 
 // unusedSince returns the payloads that were not used after a time.
-func unusedSince(sw peers, hashes []string, at time.Time) []string {
+func unusedSince(sw *peers, hashes []string, at time.Time) []string {
 	return slices.DeleteFunc(slices.Clone(hashes), func(hash string) bool { return sw.LastUse(hash).After(at) })
 }
 
 // evict removes payloads while needed returns true, the least recently used first.
-func (s *Swarm) evict(sw peers, hashes []string, reason string, needed func() bool) {
+func (s *Swarm) evict(sw *peers, hashes []string, reason string, needed func() bool) {
 	slices.SortFunc(hashes, func(a, b string) int { return sw.LastUse(a).Compare(sw.LastUse(b)) })
 	for _, hash := range hashes {
 		if !needed() {

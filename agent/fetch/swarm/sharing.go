@@ -60,7 +60,7 @@ func (s *Swarm) NoteFile(ctx context.Context, name string, size, crossed int64) 
 }
 
 // fetchAndNote fetches a file from the swarm, and calls NoteFile unless the machine had it.
-func (s *Swarm) fetchAndNote(ctx context.Context, sw peers, spec p2p.FetchSpec, progress func(api.Transfer)) (api.Transfer, error) {
+func (s *Swarm) fetchAndNote(ctx context.Context, sw *peers, spec p2p.FetchSpec, progress func(api.Transfer)) (api.Transfer, error) {
 	had := sw.Has(spec.InfoHash)
 	x, err := sw.Fetch(ctx, spec, progress)
 	stats, known := sw.Stats(spec.InfoHash)

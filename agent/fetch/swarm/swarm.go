@@ -86,30 +86,45 @@ type Swarm struct {
 
 	mu      sync.Mutex
 	lan     *discovery // nil if no peer can connect from the local network
-	opened  peers
+	opened  *peers
 	listens net.TCPAddr
 }
 
 // peers is what an agent needs of p2p.Swarm. Packages that refer to a Swarm would otherwise
 // compile the generic types of the BitTorrent library again, each for several seconds.
-type peers interface {
+type peers struct {
+	transfers
+	seeder
+	storage
+}
+
+// transfers runs the downloads and uploads of payloads.
+type transfers interface {
 	Fetch(ctx context.Context, spec p2p.FetchSpec, progress func(api.Transfer)) (api.Transfer, error)
+	Awaits(infoHash string) bool
+	Shares() []string
+	Neighbours() (most int, downloading bool)
+	Stats(infoHash string) (p2p.Stats, bool)
+	Close() error
+}
+
+// seeder decides which peers may download the stored payloads.
+type seeder interface {
 	SeedAll(announce p2p.Announcer) error
 	Give(infoHash string, to p2p.Audience) (changed bool, err error)
-	Awaits(infoHash string) bool
+	Offered() []string
+}
+
+// storage keeps the payloads on the disk.
+type storage interface {
 	Has(infoHash string) bool
 	Complete() []string
-	Offered() []string
 	Unfinished(before time.Time) []string
 	Stored(infoHash string) int64
 	Open(infoHash string) (*os.File, error)
 	Use(infoHash string, at time.Time) error
 	LastUse(infoHash string) time.Time
 	Remove(infoHash string) error
-	Shares() []string
-	Neighbours() (most int, downloading bool)
-	Stats(infoHash string) (p2p.Stats, bool)
-	Close() error
 }
 
 // New returns the agent's side of the swarm. It does not listen yet.
@@ -133,7 +148,7 @@ func New(cfg Config) *Swarm {
 	return s
 }
 
-func (s *Swarm) join(ctx context.Context) (peers, error) {
+func (s *Swarm) join(ctx context.Context) (*peers, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.opened != nil {
@@ -162,13 +177,14 @@ func (s *Swarm) join(ctx context.Context) (peers, error) {
 		_ = ln.Close()
 		return nil, fmt.Errorf("open swarm: %w", err)
 	}
-	s.opened, s.listens = opened, *ln.Addr().(*net.TCPAddr)
+	s.opened = &peers{transfers: opened, seeder: opened, storage: opened}
+	s.listens = *ln.Addr().(*net.TCPAddr)
 	go s.serveContent(accepted)
 	s.findNeighbours(dial) //nolint:contextcheck // it outlives the call
 	s.cfg.Logger.Info("swarm opened", "port", s.listens.Port)
 	s.cfg.OnListen()
 	s.changed.Notify()
-	return opened, nil
+	return s.opened, nil
 }
 
 // reportCorrupt reports the senders of a piece with the wrong hash.

@@ -30,10 +30,10 @@ const (
 	aptArchivesLock = "var/cache/apt/archives/lock"
 )
 
-// Name implements packages.Manager.
+// Name implements packages.Program.
 func (m *Manager) Name() string { return "apt" }
 
-// Present implements packages.Manager.
+// Present implements packages.Program.
 func (m *Manager) Present() bool { return m.Program("apt-get") != "" }
 
 // SelfUpgrades implements packages.Scanner.
@@ -50,7 +50,7 @@ func (m *Manager) SelfUpgrades(ctx context.Context) string {
 	return "unattended-upgrades"
 }
 
-// Locked implements packages.Manager.
+// Locked implements packages.Program.
 func (m *Manager) Locked() *bool {
 	return m.System.Locked("var/lib/dpkg/lock-frontend", "var/lib/dpkg/lock", aptListsLock, aptArchivesLock)
 }

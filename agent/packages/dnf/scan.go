@@ -41,10 +41,10 @@ const (
 	maxConfig = 1 << 20 // bytes
 )
 
-// Name implements packages.Manager.
+// Name implements packages.Program.
 func (m *Manager) Name() string { return "dnf" }
 
-// Present implements packages.Manager.
+// Present implements packages.Program.
 func (m *Manager) Present() bool { return m.Program("dnf") != "" }
 
 // Locked looks at the locks of rpm and dnf 5, and at the files into which dnf 4 writes its process id.

@@ -39,10 +39,10 @@ const (
 	skippedRepository = 106 // the answer covers the remaining repositories
 )
 
-// Name implements packages.Manager.
+// Name implements packages.Program.
 func (m *Manager) Name() string { return "zypper" }
 
-// Present implements packages.Manager.
+// Present implements packages.Program.
 func (m *Manager) Present() bool { return m.Program("zypper") != "" }
 
 // Locked looks at rpm's locks, and at the file into which zypper writes its process ID.

@@ -10,8 +10,6 @@ import (
 
 	"redflag/agent/host/system"
 	"redflag/agent/packages"
-	"redflag/agent/packages/dnf"
-	"redflag/agent/packages/zypper"
 )
 
 func layOut(t *testing.T, s *system.System, path, content string) {
@@ -49,7 +47,7 @@ func TestSwitchingOffAptIsChecked(t *testing.T) {
 func TestEachUpdateTimerIsSwitchedOff(t *testing.T) {
 	const wants = "etc/systemd/system/timers.target.wants/"
 	s := &system.System{Root: t.TempDir()}
-	m := packages.With(s, zypper.New(s))
+	m := packages.With(s, packages.Zypper(s))
 	for _, path := range []string{"usr/bin/zypper", "usr/bin/rpm", wants + "os-update.timer", wants + "transactional-update.timer"} {
 		layOut(t, s, path, "")
 	}
@@ -116,7 +114,7 @@ func TestProgramStaysForANode(t *testing.T) {
 func TestEnrolmentNamesWhatStillUpdatesByItself(t *testing.T) {
 	const wants = "etc/systemd/system/timers.target.wants/"
 	s := &system.System{Root: t.TempDir()}
-	m := packages.With(s, dnf.New(s))
+	m := packages.With(s, packages.Dnf(s))
 	for _, path := range []string{"usr/bin/dnf", "usr/bin/rpm", wants + "dnf5-automatic.timer"} {
 		layOut(t, s, path, "")
 	}
