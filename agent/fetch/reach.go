@@ -124,7 +124,7 @@ func (w watched) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	w.CloseIdleConnections()       // they have used the same link
 	w.reach.markSilent(r.URL.Host) //nolint:contextcheck // the calls outlive the request
-	return nil, api.Errorf(api.CodeUnavailable, "%v: %v", contentstore.ErrNoLink, err)
+	return nil, noLinkf("no node answers: %v", err)
 }
 
 // CloseIdleConnections closes the idle connections of the wrapped transport. http.Client calls it.
@@ -202,5 +202,11 @@ func (f *Fetcher) errNoNode() error {
 	if len(f.cfg.Nodes.Sources()) == 0 {
 		return api.Errorf(api.CodeUnavailable, "no node of region %s is known", f.cfg.Region)
 	}
-	return api.Errorf(api.CodeUnavailable, "%v in region %s", contentstore.ErrNoLink, f.cfg.Region)
+	return noLinkf("no node answers in region %s", f.cfg.Region)
+}
+
+// noLinkf returns an error with the reason api.ReasonNoLink, by which other processes too recognise a lost link. Agents up
+// to 1.1.0 know no reasons, so the message must contain "no node answers" for them.
+func noLinkf(format string, args ...any) error {
+	return api.Errorf(api.CodeUnavailable, format, args...).WithReason(api.ReasonNoLink)
 }

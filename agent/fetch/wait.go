@@ -71,10 +71,10 @@ func (f *Fetcher) retryOverLink(ctx context.Context, d *download, step func(cont
 
 // asNoLink converts an interruption into the error by which other processes recognise that no node answers.
 func asNoLink(err error) error {
-	if contentstore.IsNoLink(err) {
+	if e, ok := errors.AsType[*api.Error](err); ok && e.Reason == api.ReasonNoLink {
 		return err
 	}
-	return api.Errorf(api.CodeUnavailable, "%v in time: %v", contentstore.ErrNoLink, err)
+	return noLinkf("no node answers in time: %v", err)
 }
 
 // lostBehindNode reports whether an error may mean that the agent's node is inside the site and has itself lost the link. It is
