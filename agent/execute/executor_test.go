@@ -47,6 +47,8 @@ type shelf struct {
 	retry     *fetch.RetryLimits // of the last executor
 	// takes is how long the download of a payload takes, by info hash. It shrinks as the download goes on.
 	takes map[string]time.Duration
+	// roomTakes is how long it takes to make room on the disk.
+	roomTakes time.Duration
 }
 
 // set calls f with the shelf locked.
@@ -116,7 +118,7 @@ func (s *shelf) Fetch(ctx context.Context, t trust.Target, progress func(api.Tra
 
 func (s *shelf) Stored(string) int64                 { return 0 }
 func (s *shelf) InSite(context.Context, string) bool { return false }
-func (s *shelf) MakeRoom(int64, ...string) error     { return nil }
+func (s *shelf) MakeRoom(int64, ...string) error     { time.Sleep(s.roomTakes); return nil }
 
 func (s *shelf) Open(infoHash string) (io.ReadSeekCloser, error) {
 	if s.readError != nil {

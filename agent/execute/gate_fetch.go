@@ -1,6 +1,7 @@
 package execute
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -19,7 +20,20 @@ const (
 
 // fetchGate returns why a task must not download now, or nil: its download window is closed, the link is metered, its rollout
 // has stopped, or other downloads go first.
-func (e *Executor) fetchGate(t *task) *wait {
+func (e *Executor) fetchGate(t *task) *wait { return cmp.Or(e.linkGate(t), e.queueGate(t)) }
+
+// mustStopFetching reports whether a task has to interrupt getting its files. A closed download window or a metered link does
+// not interrupt work that needs no link, such as a copy from a USB stick.
+func (e *Executor) mustStopFetching(t *task) bool {
+	if t.job.Status().NeedsNoLink {
+		return e.queueGate(t) != nil
+	}
+	return e.fetchGate(t) != nil
+}
+
+// linkGate returns why a task's rollout forbids the use of the link now, or nil: its download window is closed, or the link is
+// metered.
+func (e *Executor) linkGate(t *task) *wait {
 	windows, _ := api.ParseWindows(t.terms.FetchWindows) // the form of a newer version would block the command for ever
 	now := time.Now()
 	if now.Before(t.terms.IgnoreWindowsUntil) {
@@ -33,6 +47,11 @@ func (e *Executor) fetchGate(t *task) *wait {
 			return &wait{Wait: why, until: time.Now().Add(lookPause)}
 		}
 	}
+	return nil
+}
+
+// queueGate returns why a task must not get its files now, or nil: its rollout has stopped, or other commands go first.
+func (e *Executor) queueGate(t *task) *wait {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	// A command without terms could not tell the nodes that it waits, and would time out.
@@ -80,7 +99,7 @@ func (e *Executor) useLink(attempt context.Context, t *task) (done func(), err e
 		for ctx.Err() == nil {
 			news := e.nextUpdate()
 			until := time.Time{}
-			if e.fetchGate(t) != nil {
+			if e.mustStopFetching(t) {
 				_ = e.endAttempt(t, needsLink)
 			}
 			if t.terms.Gates.Unmetered || t.terms.FetchWindows != "" {

@@ -23,6 +23,9 @@ func (e *Executor) obtain(ctx context.Context, t *task, target trust.Target, cur
 	e.save(t)
 	record, err := e.getPayload(ctx, t, target, cur)
 	if err != nil {
+		if t.agent.Err() != nil { // the agent stops, and the bytes so far must still count after its next start
+			e.save(t)
+		}
 		return record, err
 	}
 	t.Fetching = nil

@@ -243,7 +243,7 @@ func (e *Executor) attempt(t *task) error {
 	again := t.ready
 	err := e.perform(ctx, t)
 	t.overCap = t.job.Status().OverCap
-	if t.overCap != nil {
+	if t.overCap != nil && !t.Irreversible() { // a change that has begun never waits for the data cap
 		_ = e.endAttempt(t, needsLink)
 	}
 	if !again { // to try the change in vain is a part of waiting

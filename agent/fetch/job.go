@@ -50,6 +50,7 @@ type Job struct {
 	retrying    bool                    // Retry is running
 	getsPayload bool                    // GetPayload is running
 	inSwarm     bool                    // GetPayload is downloading from the swarm
+	inSite      bool                    // GetPayload is copying from a stick, or applying a delta
 	phases      []PhaseStart            // of the running GetPayload
 	follows     bool                    // the job uses no delta, so no neighbour should wait for it
 	stickBase   string                  // the imported version that is the base of the job's delta
@@ -122,6 +123,8 @@ type Status struct {
 	Phase api.Phase
 	// Preparing says that the job is getting a payload, but is not receiving it from the swarm right now.
 	Preparing bool
+	// NeedsNoLink says that the job is copying its payload from a USB stick, or rebuilding it from a delta that has arrived.
+	NeedsNoLink bool
 	// WaitsForLink and WaitsForMemory say why a running download stands still.
 	WaitsForLink, WaitsForMemory bool
 	// OverCap is the download that has ended the last attempt, because it does not fit into the data cap. It may be nil.
@@ -135,7 +138,10 @@ func (j *Job) Status() Status {
 	f := j.fetcher
 	f.jobs.mu.Lock()
 	defer f.jobs.mu.Unlock()
-	s := Status{Transfer: j.transfer, Moved: j.transfer.Done, OverCap: j.overCap, ExceededCap: j.exceededCap, Preparing: j.getsPayload && !j.inSwarm}
+	s := Status{
+		Transfer: j.transfer, Moved: j.transfer.Done, OverCap: j.overCap, ExceededCap: j.exceededCap,
+		Preparing: j.getsPayload && !j.inSwarm, NeedsNoLink: j.inSite,
+	}
 	if n := len(j.phases); n > 0 {
 		s.Phase = j.phases[n-1].Phase
 	}

@@ -60,6 +60,12 @@ func (j *Job) setPhase(phase api.Phase) {
 	j.locked(func() { j.phases = append(j.phases, PhaseStart{phase, time.Now()}) })
 }
 
+// beginWorkInSite makes Status report that the job does not use the site's link, until the caller calls end.
+func (j *Job) beginWorkInSite() (end func()) {
+	j.locked(func() { j.inSite = true })
+	return func() { j.locked(func() { j.inSite = false }) }
+}
+
 // GetPayload gets a payload from its cheapest source, and stores it for Fetcher.CopyPayload. A job gets one payload at a time.
 func (j *Job) GetPayload(ctx context.Context, wanted Payload) (result Result, err error) {
 	p := j.newPayload(wanted)
