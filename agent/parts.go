@@ -212,7 +212,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	var polled backoff.Signal
 	pollCfg.Seeding = func() *api.Seeding { return peers.Seeding(ctx) }
 	firstScan := sync.OnceFunc(func() { scanIfRequested(a.cfg.DataDir, poller.Executor.ScanSoon) })
-	pollCfg.BeforeCommands = fetcher.Polled
+	pollCfg.BeforeCommands = fetcher.HandlePoll
 	bringer := bring.New(bring.Config{
 		Files: bring.Files{Target: targets.Target, Installed: store.Installed, Swarm: peers, OpenRebuilt: fetcher.OpenRebuilt, Contents: fetcher.Store()},
 		HTTP:  peers.UploadClient(), Link: pollCfg.Link, Meter: a.meter, Metered: metered, RequestPoll: pollCfg.Requests.Poll, Logger: a.log,

@@ -12,10 +12,10 @@ import (
 )
 
 const (
-	// announceWait is how long a change waits for a poll that it does not depend on, and askWait for one that it does.
+	// announceWait is how long a change waits for the nodes to hear of it, and askWait how long it waits for their permission.
 	announceWait = 15 * time.Second
 	askWait      = 2 * time.Minute
-	// grantLasts is how long a node's answer lets a command begin.
+	// grantLasts is how long a node's permission to begin a change stays valid.
 	grantLasts = time.Minute
 	// linkWait is how long after its start an agent waits for the first answer of a node, before it begins a change
 	// without one. The link of a machine often comes up after its agent, and the rollout may have been stopped.
@@ -24,10 +24,10 @@ const (
 
 // announcement is what a task has told the nodes about its next step, and what they have answered.
 type announcement struct {
-	told     api.Phase     // the last wait that was announced; empty after the announcement of a step
-	answered chan struct{} // ends the wait for the answer to progress.Change
-	granted  time.Time     // when a node let the change begin
-	leave    journal.Leave
+	told       api.Phase     // the last wait that was announced; empty after the announcement of a step
+	answered   chan struct{} // ends the wait for the answer to progress.Change
+	granted    time.Time     // when a node let the change begin
+	permission journal.Leave // whether the nodes let the change begin
 }
 
 // announce tells the nodes that a step is about to change the machine, so that they know why if the agent never reports back.
@@ -59,7 +59,7 @@ func (e *Executor) announce(ctx context.Context, t *task, change api.Change) boo
 	if change.Asks && e.needsPermission(t) {
 		return false
 	}
-	t.progress.Change = &api.Change{Phase: change.Phase} // later polls still tell, and no longer ask
+	t.progress.Change = &api.Change{Phase: change.Phase} // later polls report the step without asking for permission
 	return true
 }
 
@@ -69,18 +69,18 @@ func (e *Executor) needsPermission(t *task) bool {
 	starting := time.Now().Before(e.awaitsLink)
 	expired := t.cmd.Terms != nil && time.Now().After(t.terms.AloneUntil)
 	provesByPoll := t.terms.FetchAhead && (t.payload == api.InstallSelf || t.payload.UsesSlots())
-	asks := t.cmd.Announce == api.AnnounceAsk && !t.leave.Alone
-	return t.cmd.Announce != "" && (asks || t.terms.Turn || t.leave.Refusal != "" || expired || provesByPoll || starting || t.Contact.Repeats())
+	asks := t.cmd.Announce == api.AnnounceAsk && !t.permission.Alone
+	return t.cmd.Announce != "" && (asks || t.terms.Turn || t.permission.Refusal != "" || expired || provesByPoll || starting || t.Contact.Repeats())
 }
 
 // askForPermission makes the next polls ask the nodes whether a waiting task may begin its change. It returns the reason to
 // wait, or nil once the task may begin. The caller holds e.mu.
 func (e *Executor) askForPermission(t *task) *wait {
-	if t.has(noReturn) || !e.needsPermission(t) || time.Since(t.granted) < grantLasts {
+	if t.has(uncancellable) || !e.needsPermission(t) || time.Since(t.granted) < grantLasts {
 		return nil
 	}
 	if t.progress.Change == nil || t.told != "" {
-		t.progress.Change = &api.Change{Phase: firstStep(t.cmd.Kind), Asks: true}
+		t.progress.Change = &api.Change{Phase: firstChangePhase(t.cmd.Kind), Asks: true}
 		t.told = ""
 		e.requestPoll()
 	}
@@ -89,14 +89,14 @@ func (e *Executor) askForPermission(t *task) *wait {
 		until = e.awaitsLink
 	}
 	why := waits.Because(waits.NoNode, "it needs the answer of a node before it begins")
-	if t.leave.Refusal != "" {
-		why = waits.Told(t.leave.Code, t.leave.Refusal)
+	if t.permission.Refusal != "" {
+		why = waits.Told(t.permission.Code, t.permission.Refusal)
 	}
 	return &wait{Wait: why, until: until, asks: true}
 }
 
-// firstStep returns the phase in which a kind of command first changes the machine.
-func firstStep(kind api.Kind) api.Phase {
+// firstChangePhase returns the phase in which a kind of command first changes the machine.
+func firstChangePhase(kind api.Kind) api.Phase {
 	switch kind {
 	case api.KindReboot:
 		return api.PhaseRebooting
@@ -111,7 +111,7 @@ func firstStep(kind api.Kind) api.Phase {
 // take its place in the rollout. The caller holds e.mu.
 func (t *task) announceWait(phase api.Phase) {
 	if t.cmd.Terms != nil && t.told != phase {
-		untouched := !t.has(noReturn) && !t.Contact.Repeats() // a change that is under suspicion keeps its place and its turn
+		untouched := !t.has(uncancellable) && !t.Contact.Repeats() // a change that was rolled back keeps its place in the rollout
 		t.progress.Change = &api.Change{Phase: phase, Asks: untouched}
 		t.told = phase
 		t.granted = time.Time{}
@@ -123,7 +123,7 @@ func (e *Executor) Answered(req *api.PollRequest, resp *api.PollResponse) {
 	if e.onAnswer != nil {
 		e.onAnswer()
 	}
-	e.soaks.delivered(req.Soaks)
+	e.soaks.forgetDelivered(req.Soaks)
 	e.soaks.setWanted(resp.Soak)
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -131,10 +131,10 @@ func (e *Executor) Answered(req *api.PollRequest, resp *api.PollResponse) {
 	e.answeredAt = time.Now()
 	e.unreachable = false
 	e.awaitsLink = time.Time{}
-	e.notePoll(true)
+	e.tellFetcherOfPoll(true)
 	for _, p := range req.Progress {
 		if t := e.taskOf(p.CommandID); t != nil {
-			news = t.takeAnswer(p.Change, resp) || news
+			news = t.applyAnswer(p.Change, resp) || news
 		}
 	}
 	if news {
@@ -142,40 +142,40 @@ func (e *Executor) Answered(req *api.PollRequest, resp *api.PollResponse) {
 	}
 }
 
-// takeAnswer applies a node's answer to one task. sent is the announcement that the poll had for the task. It reports whether
+// applyAnswer applies a node's answer to one task. sent is the announcement that the poll had for the task. It reports whether
 // the answer changes what the task may do. The caller holds e.mu.
-func (t *task) takeAnswer(sent *api.Change, resp *api.PollResponse) bool {
+func (t *task) applyAnswer(sent *api.Change, resp *api.PollResponse) bool {
 	id := t.cmd.ID
-	before := t.leave
-	if slices.Contains(resp.GiveBack, id) && !t.has(noReturn) {
+	before := t.permission
+	if slices.Contains(resp.GiveBack, id) && !t.has(uncancellable) {
 		t.cancel(errAbandoned)
 		return false
 	}
-	t.leave.Refusal = ""
-	t.leave.Code = ""
+	t.permission.Refusal = ""
+	t.permission.Code = ""
 	if i := slices.IndexFunc(resp.Waiting, func(w api.Waiting) bool { return w.CommandID == id }); i >= 0 {
-		t.refuse(resp.Waiting[i])
+		t.recordRefusal(resp.Waiting[i])
 	}
 	proceeds := slices.Contains(resp.Proceed, id)
-	if sent == nil || sent != t.progress.Change || (!proceeds && t.leave.Refusal == "") { // no answer to the latest announcement
-		return t.leave != before
+	if sent == nil || sent != t.progress.Change || (!proceeds && t.permission.Refusal == "") { // no answer to the latest announcement
+		return t.permission != before
 	}
-	t.endWait()
+	t.stopWaitingForAnswer()
 	if proceeds {
 		t.progress.Change = nil
-		t.leave.Alone = t.leave.Alone || (t.told == api.PhaseWaiting && t.terms.FetchAhead)
+		t.permission.Alone = t.permission.Alone || (t.told == api.PhaseWaiting && t.terms.FetchAhead)
 		if t.told == "" {
 			t.granted = time.Now()
 		}
 	}
-	return proceeds || t.leave != before
+	return proceeds || t.permission != before
 }
 
-// refuse records why a node does not let a task begin. The caller holds e.mu.
-func (t *task) refuse(w api.Waiting) {
+// recordRefusal records why a node does not let a task begin. The caller holds e.mu.
+func (t *task) recordRefusal(w api.Waiting) {
 	why := waits.Told(w.Code, w.Reason)
-	t.leave.Refusal = install.Clip(why.Reason, maxWaiting)
-	t.leave.Code = why.Code
+	t.permission.Refusal = install.Clip(why.Reason, maxWaiting)
+	t.permission.Code = why.Code
 }
 
 // Refused records which commands a node forbids to begin while it is cut off from its cluster. The refusals last until the
@@ -185,10 +185,10 @@ func (e *Executor) Refused(refusals []api.Waiting) {
 	defer e.mu.Unlock()
 	for _, w := range refusals {
 		t := e.taskOf(w.CommandID)
-		if t == nil || t.has(noReturn) || stopsDownload(t.leave.Code) { // another reason would let its download go on
+		if t == nil || t.has(uncancellable) || stopsDownload(t.permission.Code) { // another reason would let its download go on
 			continue
 		}
-		t.refuse(w)
+		t.recordRefusal(w)
 		t.granted = time.Time{}
 		e.wakeTasks()
 	}
@@ -200,21 +200,21 @@ func (e *Executor) Unanswered() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.unreachable = true
-	e.notePoll(false)
+	e.tellFetcherOfPoll(false)
 	for _, t := range e.tasks {
-		t.endWait()
+		t.stopWaitingForAnswer()
 	}
 }
 
-// notePoll tells the fetcher whether the cluster has answered a poll. An agent on a read-only disk has no fetcher.
-func (e *Executor) notePoll(answered bool) {
+// tellFetcherOfPoll tells the fetcher whether the cluster has answered a poll. An agent on a read-only disk has no fetcher.
+func (e *Executor) tellFetcherOfPoll(answered bool) {
 	if e.fetcher != nil {
-		e.fetcher.NotePoll(answered)
+		e.fetcher.RecordPoll(answered)
 	}
 }
 
-// endWait wakes the task if it is waiting for the answer to its announcement. The caller holds e.mu.
-func (t *task) endWait() {
+// stopWaitingForAnswer wakes the task if it is waiting for the answer to its announcement. The caller holds e.mu.
+func (t *task) stopWaitingForAnswer() {
 	if t.answered != nil {
 		close(t.answered)
 		t.answered = nil

@@ -35,7 +35,7 @@ func (e *Executor) Cancel(commandID string) error {
 	if t == nil {
 		return e.journal.Cancel(commandID)
 	}
-	if !t.has(noReturn) {
+	if !t.has(uncancellable) {
 		t.cancel(errCancelled)
 		return nil
 	}

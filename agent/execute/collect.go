@@ -36,10 +36,10 @@ func (e *Executor) collectLogs(ctx context.Context, t *task) error {
 		name string
 		text func(context.Context) string
 	}{
-		{"process", e.processPart},
-		{"readiness", e.readinessPart},
-		{"journal", e.journalPart},
-		{"artifacts", e.artifactsPart},
+		{"process", e.describeProcess},
+		{"readiness", e.describeReadiness},
+		{"journal", e.describeJournal},
+		{"artifacts", e.describeArtifacts},
 		{"service_log", serviceLog},
 	} {
 		text := part.text(ctx)
@@ -73,8 +73,8 @@ func splitText(text string, size int) []string {
 	return append(out, text)
 }
 
-// processPart describes the agent's process for the diagnostics: platform, start time, goroutines and memory.
-func (e *Executor) processPart(context.Context) string {
+// describeProcess describes the agent's process for the diagnostics: platform, start time, goroutines and memory.
+func (e *Executor) describeProcess(context.Context) string {
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	return fmt.Sprintf("%s/%s %s, started %s, %d goroutines, heap %s of %s from the system, %d collections",
@@ -84,11 +84,11 @@ func (e *Executor) processPart(context.Context) string {
 
 var processStart = time.Now()
 
-// readinessPart returns the machine's readiness for changes as JSON, for the diagnostics.
-func (e *Executor) readinessPart(context.Context) string { return asText(e.readiness()) }
+// describeReadiness returns the machine's readiness for changes as JSON, for the diagnostics.
+func (e *Executor) describeReadiness(context.Context) string { return asJSON(e.readiness()) }
 
-// journalPart returns the unfinished commands and the number of unsent reports as JSON, for the diagnostics.
-func (e *Executor) journalPart(context.Context) string {
+// describeJournal returns the unfinished commands and the number of unsent reports as JSON, for the diagnostics.
+func (e *Executor) describeJournal(context.Context) string {
 	held, err := e.journal.Held()
 	if err != nil {
 		return err.Error()
@@ -97,20 +97,20 @@ func (e *Executor) journalPart(context.Context) string {
 	if err != nil {
 		return err.Error()
 	}
-	return asText(map[string]any{"commands_held": held, "reports_waiting": len(waiting)})
+	return asJSON(map[string]any{"commands_held": held, "reports_waiting": len(waiting)})
 }
 
-// artifactsPart returns the installed versions as JSON, for the diagnostics.
-func (e *Executor) artifactsPart(context.Context) string {
+// describeArtifacts returns the installed versions as JSON, for the diagnostics.
+func (e *Executor) describeArtifacts(context.Context) string {
 	installed, err := e.versions.Installed()
 	if err != nil {
 		return err.Error()
 	}
-	return asText(installed)
+	return asJSON(installed)
 }
 
-// asText returns a value as JSON, or the error's text if it cannot be encoded.
-func asText(v any) string {
+// asJSON returns a value as JSON, or the error's text if it cannot be encoded.
+func asJSON(v any) string {
 	b, err := json.Marshal(v)
 	if err != nil {
 		return err.Error()

@@ -14,12 +14,12 @@ import (
 	"redflag/internal/wire/waits"
 )
 
-// A change is confirmed by contact with a node. Without it, the change is undone only if the machine's own network works
-// worse than before. If the rollback brings no contact either, the link was at fault, and the command begins again.
-// Of a release upgrade only the kernel is undone, and tried again.
+// A change counts as working once the machine has reached a node. If it reaches none, the change is rolled back only if the
+// machine's own network works worse than before. If it reaches no node after the rollback either, an outage was the cause, and
+// the command begins again. After a release upgrade, only the kernel is rolled back and tried again.
 
 const (
-	// recentAnswer is how old the answer to a poll may be that shows a machine to be online.
+	// recentAnswer is how long a machine counts as online after a node has answered its poll.
 	recentAnswer = 2 * time.Minute
 	// networkStart is how long a network that works takes to come up.
 	networkStart = time.Minute
@@ -28,11 +28,11 @@ const (
 	outagePause = time.Minute
 	// routePause is the time between two checks of the route while a reboot waits.
 	routePause = 10 * time.Minute
-	// longLoss outlasts the outages of a link that comes and goes. A loss that lasts so long waits for no window either.
+	// longLoss is longer than the outages of an unreliable link. After that long without a node, a rollback ignores windows.
 	longLoss = 24 * time.Hour
-	// doubtFactor multiplies the signed time if the link may have returned by chance after a rollback.
+	// doubtFactor extends the time to reach a node at the next try, if the link may have returned by chance after a rollback.
 	doubtFactor = 6
-	// maxUndone is how often one command is undone.
+	// maxUndone is how often a command's change is rolled back for lack of contact before the command fails.
 	maxUndone = 3
 
 	waitsForContact = "installed; it counts as done once a node can be reached"
@@ -115,9 +115,9 @@ func (t *task) contactWithin() time.Duration {
 }
 
 // confirmByContact checks after a change that the machine can still reach a node, and waits for that. An error makes the
-// install roll back. If patient is false, the change also counts as confirmed without a node, provided that the machine's own
+// install roll back. If mustReachNode is false, the change also counts as confirmed without a node, provided that the machine's own
 // network works as before.
-func (e *Executor) confirmByContact(ctx context.Context, t *task, job *install.Job, patient bool) error {
+func (e *Executor) confirmByContact(ctx context.Context, t *task, job *install.Job, mustReachNode bool) error {
 	c := t.Contact
 	if c == nil {
 		return nil
@@ -133,7 +133,7 @@ func (e *Executor) confirmByContact(ctx context.Context, t *task, job *install.J
 		defer e.takeLocks(t)
 	}
 	defer e.update(func() { t.showWait("", "") })
-	if err := e.awaitContact(ctx, t, patient); err != nil {
+	if err := e.awaitContact(ctx, t, mustReachNode); err != nil {
 		return err
 	}
 	c.Since = time.Time{} // a reboot may follow
@@ -143,9 +143,9 @@ func (e *Executor) confirmByContact(ctx context.Context, t *task, job *install.J
 }
 
 // awaitContact waits until the machine reaches a node after a change. It returns an error if the change has damaged the
-// machine's own network and may be rolled back now. In a mere outage it goes on waiting, unless patient is false or another
+// machine's own network and may be rolled back now. In a mere outage it goes on waiting, unless mustReachNode is false or another
 // change is held up.
-func (e *Executor) awaitContact(ctx context.Context, t *task, patient bool) error {
+func (e *Executor) awaitContact(ctx context.Context, t *task, mustReachNode bool) error {
 	c := t.Contact
 	within := t.contactWithin()
 	rest := min(within, max(2*networkStart, within-time.Since(c.Since))) // a watchdog may reboot the machine again and again
@@ -158,12 +158,12 @@ func (e *Executor) awaitContact(ctx context.Context, t *task, patient bool) erro
 			return context.Cause(ctx)
 		}
 		c.Note(loss)
-		if loss != nil && e.mayUndo(ctx, t, loss) {
+		if loss != nil && e.shouldRollBackNow(ctx, t, loss) {
 			c.Cause = loss
 			return api.Failf(api.ErrorHealth, "the machine has not reached a node within %s of the change, and %s", api.Duration(within), loss.What)
 		}
 		asBefore := loss == nil || loss.Faint
-		if asBefore && (!patient || e.holdsUpAChange(t)) {
+		if asBefore && (!mustReachNode || e.blocksAnotherChange(t)) {
 			t.log.Warn("going on without contact: the machine's network works as before")
 			c.Skipped = true
 			return nil
@@ -175,9 +175,9 @@ func (e *Executor) awaitContact(ctx context.Context, t *task, patient bool) erro
 	return nil
 }
 
-// mayUndo reports whether a change that has damaged the network should be rolled back now. If the machine is back in service,
+// shouldRollBackNow reports whether a change that has damaged the network should be rolled back now. If the machine is back in service,
 // the rollback waits for the maintenance window and the owner's hooks, unless the loss has lasted a day.
-func (e *Executor) mayUndo(ctx context.Context, t *task, loss *contact.Loss) bool {
+func (e *Executor) shouldRollBackNow(ctx context.Context, t *task, loss *contact.Loss) bool {
 	switch lasts := time.Since(t.Contact.LostAt); {
 	case lasts >= longLoss:
 		return true
@@ -192,8 +192,8 @@ func (e *Executor) mayUndo(ctx context.Context, t *task, loss *contact.Loss) boo
 	return hold == nil && err == nil
 }
 
-// holdsUpAChange reports whether another command that would change the machine is waiting for this task.
-func (e *Executor) holdsUpAChange(t *task) bool {
+// blocksAnotherChange reports whether another command that would change the machine is waiting for this task.
+func (e *Executor) blocksAnotherChange(t *task) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return slices.ContainsFunc(e.tasks, func(o *task) bool { return o.behind == t && o.cmd.Kind.ChangesMachine() })
@@ -212,10 +212,10 @@ func (e *Executor) resumeServiceWhileWaiting(t *task) error {
 	return err
 }
 
-// judgeRollback decides whether the change or an outage was at fault, after an install was rolled back because no node could be
+// blameChangeOrOutage decides whether the change or an outage was at fault, after an install was rolled back because no node could be
 // reached. If the rollback has restored contact, it returns the install's error err. Otherwise it returns errLinkAtFault, so
 // that the install is tried again. Any other err is returned as it is.
-func (e *Executor) judgeRollback(t *task, err error) error {
+func (e *Executor) blameChangeOrOutage(t *task, err error) error {
 	c := t.Contact
 	if err == nil || c == nil || c.Cause == nil || t.Install.Stage != install.StageCleaning {
 		return err
@@ -235,7 +235,7 @@ func (e *Executor) judgeRollback(t *task, err error) error {
 	case back && (plain || c.Repeats()):
 		return err
 	case c.Undone+1 >= maxUndone:
-		return fmt.Errorf("%w; %s, and this was try %d: check the link", err, t.stillCutOff(), maxUndone)
+		return fmt.Errorf("%w; %s, and this was try %d: check the link", err, t.describeLostContact(), maxUndone)
 	case back:
 		c.Patience = min(doubtFactor*t.contactWithin(), longLoss)
 	default:
@@ -244,17 +244,17 @@ func (e *Executor) judgeRollback(t *task, err error) error {
 	return fmt.Errorf("%w: %w", errLinkAtFault, err)
 }
 
-// stillCutOff returns the words for a failure message that say that the machine still reaches no node.
-func (t *task) stillCutOff() string {
+// describeLostContact returns the words for a failure message that say that the machine still reaches no node.
+func (t *task) describeLostContact() string {
 	if t.Install.Upgrade {
 		return "contact has not returned"
 	}
 	return "the rollback brought no contact either"
 }
 
-// beginAgain resets a task whose change was rolled back during an outage, so that it tries the change again once a node has
+// resetForRetry resets a task whose change was rolled back during an outage, so that it tries the change again once a node has
 // answered.
-func (e *Executor) beginAgain(t *task) {
+func (e *Executor) resetForRetry(t *task) {
 	last := t.Contact
 	t.Contact = &journal.Contact{Before: last.Before, Undone: last.Undone + 1, Patience: last.Patience, Earlier: last.Cause.What}
 	t.Install = &install.Progress{}
@@ -271,9 +271,9 @@ func (e *Executor) beginAgain(t *task) {
 	})
 }
 
-// noteOutage adds to a command's output what the nodes could not see: that it went on without reaching a node, or that an
+// addOutageToOutput adds to a command's output what the nodes could not see: that it went on without reaching a node, or that an
 // earlier try was rolled back for that reason.
-func noteOutage(t *task) {
+func addOutageToOutput(t *task) {
 	if t.Contact != nil && t.Contact.Skipped {
 		t.Log.Stdout += "went on without contact: the machine reached no node, and its network worked as before\n"
 	}

@@ -14,23 +14,23 @@ import (
 // returnTime is how long after the checks a cluster manager may take to start its services again.
 const returnTime = 30 * time.Second
 
-// workingBefore returns the services and containers that were running before a task's next step. It uses the record from before
+// runningWorkloads returns the services and containers that were running before a task's next step. It uses the record from before
 // the install, unless the reboot has had to wait: the machine has been in service since, so it looks again.
-func (e *Executor) workingBefore(ctx context.Context, t *task) *workloads.Record {
+func (e *Executor) runningWorkloads(ctx context.Context, t *task) *workloads.Record {
 	if recorded := e.engine.WorkingBefore(t.Install); recorded != nil && !t.rebootWaits {
 		return recorded
 	}
 	return workloads.Take(ctx, e.system)
 }
 
-// noteNotEnabled records, before a reboot, the running services that are not enabled and so will not start again.
-func (e *Executor) noteNotEnabled(ctx context.Context, t *task) {
+// recordServicesNotEnabled records, before a reboot, the running services that are not enabled and so will not start again.
+func (e *Executor) recordServicesNotEnabled(ctx context.Context, t *task) {
 	boot, err := e.engine.Host.BootID()
-	if err != nil || (t.NotEnabled != nil && t.NotEnabled.BootID != boot) { // an earlier reboot of the task has ended them
+	if err != nil || (t.NotEnabled != nil && t.NotEnabled.BootID != boot) { // an earlier reboot by this task has already stopped them
 		return
 	}
 	t.NotEnabled = nil
-	if some := e.workingBefore(ctx, t).NotEnabled(); some != nil {
+	if some := e.runningWorkloads(ctx, t).NotEnabled(); some != nil {
 		t.NotEnabled = &journal.NotEnabled{BootID: boot, Record: some} // the reboot journals it
 	}
 }

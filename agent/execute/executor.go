@@ -91,8 +91,8 @@ type Executor struct {
 	changes     int           // counts the changes of the machine
 	failedAt    time.Time     // when the last command failed; zero if it did not
 	unreachable bool          // the last poll has failed
-	answeredAt  time.Time     // of the last poll that has not
-	awaitsLink  time.Time     // until when no change begins without a node; zero once one has answered
+	answeredAt  time.Time     // when a poll was last answered
+	awaitsLink  time.Time     // until then, changes wait for a node's first answer; zero after that answer
 }
 
 // Config holds what an executor needs. Only Link, Host and Settings are optional.
@@ -104,7 +104,7 @@ type Config struct {
 	Images   Images
 	Link     *link.Link
 	Logger   hclog.Logger
-	// Network looks at the network around a change that a node must confirm.
+	// Network checks before and after a change whether the machine can reach a node.
 	Network *contact.Probe
 	// Host describes this machine to the installers.
 	Host install.Host
@@ -124,7 +124,7 @@ type Config struct {
 	Windows []api.Window
 	// NetworkTimeout is how long a command keeps trying without receiving a byte, although its polls are answered.
 	NetworkTimeout time.Duration
-	// Holds are the holds and hooks of the machine.
+	// Holds are the locks and hooks with which the machine's owner postpones changes.
 	Holds *holds.Watch
 	// OnIncident is called with each incident for the audit log.
 	OnIncident func(api.Incident)
@@ -180,7 +180,7 @@ func (e *Executor) Run(parent context.Context) error {
 				start(func() error { return e.run(t) }) //nolint:contextcheck // the task has its context, so that a poll can cancel it
 			}
 			if first { // a change that was interrupted comes before any scan
-				start(func() error { e.runRoutine(ctx); return nil })
+				start(func() error { e.runScheduledWork(ctx); return nil })
 			}
 			select {
 			case <-ctx.Done():
@@ -259,7 +259,8 @@ func (e *Executor) nextUpdate() <-chan struct{} {
 	return e.news
 }
 
-// Activity returns what the next poll reports about the executor. Commands that wait count as idle.
+// Activity returns what the agent is doing, and the progress of each unfinished command, for the next poll. An agent whose
+// commands all wait counts as idle.
 func (e *Executor) Activity() (activity api.Activity, progress []api.Progress) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -285,7 +286,8 @@ func (e *Executor) Activity() (activity api.Activity, progress []api.Progress) {
 	}
 	for i, t := range e.tasks {
 		if t.stalled { // it still counts as a download, so that polls stay frequent
-			progress[i].Waiting, progress[i].Code = waitsForLink, waits.NoNode
+			progress[i].Waiting = waitsForLink
+			progress[i].Code = waits.NoNode
 		} else if t.job.Status().WaitsForMemory {
 			progress[i].Waiting = waits.For(waits.Memory).Reason
 			progress[i].Code = waits.Memory

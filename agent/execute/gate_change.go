@@ -14,7 +14,7 @@ import (
 
 // beforeChange must precede each step that changes the machine: an install, a module's run or a reboot. It checks the windows
 // and holds, tells the nodes, and runs the owner's hooks. If it returns nil, the step may begin and the command can no longer
-// be cancelled. It returns errLater if the command has to wait. The rollback of a failed install does not call it.
+// be cancelled. It returns errPostponed if the command has to wait. The rollback of a failed install does not call it.
 func (e *Executor) beforeChange(ctx context.Context, t *task, step api.Phase) error {
 	first := !t.Irreversible()
 	if step == api.PhaseRebooting {
@@ -22,37 +22,37 @@ func (e *Executor) beforeChange(ctx context.Context, t *task, step api.Phase) er
 			return err
 		}
 	}
-	if err := e.takeMachine(t); err != nil {
+	if err := e.claimMachine(t); err != nil {
 		return err
 	}
 	if !e.announce(ctx, t, api.Change{Phase: step, Asks: first}) {
-		return e.changeLater(t)
+		return e.postponeChange(t)
 	}
 	if first && t.cmd.Soaks {
-		t.Soak = soak.Begin(e.workingBefore(ctx, t)) // the step journals it
+		t.Soak = soak.Begin(e.runningWorkloads(ctx, t)) // the step journals it
 	}
 	e.awaitScansAndChecks()
 	if err := e.beforeHooks(ctx, t); err != nil {
 		return err
 	}
-	if err := e.takeMachine(t); err != nil { // the answer, a scan and the hooks have taken time
+	if err := e.claimMachine(t); err != nil { // the answer, a scan and the hooks have taken time
 		return err
 	}
 	if e.plannedWithOtherExclusions(t) {
-		return e.changeLater(t)
+		return e.postponeChange(t)
 	}
 	if held := e.takeLocks(t); held && !e.overridesHolds(t) {
-		return e.changeLater(t)
+		return e.postponeChange(t)
 	}
 	if step == api.PhaseRebooting {
-		e.noteNotEnabled(ctx, t)
+		e.recordServicesNotEnabled(ctx, t)
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	e.supersedeRepairs(t)
+	e.cancelKernelRollbacks(t)
 	t.on(changeBegins)
 	return nil
 }
@@ -79,7 +79,7 @@ const errNoReboot = install.StayUpError("its agent runs without --allow-reboot")
 func (e *Executor) reasonToSkipReboot(t *task) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	patches := t.payload == api.InstallPatches && t.has(noReturn)
+	patches := t.payload == api.InstallPatches && t.has(uncancellable)
 	switch {
 	case !e.allowReboot && (patches || t.cmd.Kind == api.KindReboot):
 		return errNoReboot
@@ -92,9 +92,9 @@ func (e *Executor) reasonToSkipReboot(t *task) error {
 	return nil
 }
 
-// takeMachine gives a task the exclusive right to change the machine. It returns errLater if changes are not allowed now, or if
+// claimMachine gives a task the exclusive right to change the machine. It returns errPostponed if changes are not allowed now, or if
 // another task has that right.
-func (e *Executor) takeMachine(t *task) error {
+func (e *Executor) claimMachine(t *task) error {
 	open := e.changeGate(t) == nil
 	e.update(func() {
 		open = open && (t.has(useOfMachine) || e.changingTask(t) == nil)
@@ -103,13 +103,13 @@ func (e *Executor) takeMachine(t *task) error {
 		}
 	})
 	if !open {
-		return e.changeLater(t)
+		return e.postponeChange(t)
 	}
 	return nil
 }
 
-// changeLater ends a task's attempt because its change has to wait, and returns errLater.
-func (e *Executor) changeLater(t *task) error {
+// postponeChange ends a task's attempt because its change has to wait, and returns errPostponed.
+func (e *Executor) postponeChange(t *task) error {
 	t.ready = !t.lacksParts
 	t.rebootWaits = t.Irreversible()
 	return e.endAttempt(t, needsChange)
@@ -118,14 +118,14 @@ func (e *Executor) changeLater(t *task) error {
 // changeGate returns why a task must not change the machine now, or nil.
 func (e *Executor) changeGate(t *task) *wait {
 	now := time.Now()
-	if why := e.closedByCalendar(t); why.Code != "" && !e.skipsCalendar(t) {
+	if why := e.closedByCalendar(t); why.Code != "" && !e.ignoresWindows(t) {
 		return &wait{Wait: why, until: nextMinute(now)}
 	}
 	if why := e.closedByReadiness(t); why.Code != "" {
-		return &wait{Wait: why, until: now.Add(lookPause)}
+		return &wait{Wait: why, until: now.Add(recheckPause)}
 	}
 	if all := e.holds.Current(); len(all) > 0 && !e.overridesHolds(t) {
-		return &wait{Wait: e.heldBy(t, all[0]), until: now.Add(lookPause)}
+		return &wait{Wait: e.waitForHold(t, all[0]), until: now.Add(recheckPause)}
 	}
 	return nil
 }
@@ -134,9 +134,9 @@ func (e *Executor) changeGate(t *task) *wait {
 // none.
 func (e *Executor) closedByCalendar(t *task) api.Wait { return e.calendar(t).Closed(time.Now()) }
 
-// heldBy returns the reason to show for a task that waits for a hold. If the rollout would override the hold, it adds that the
+// waitForHold returns the reason to show for a task that waits for a hold. If the rollout would override the hold, it adds that the
 // machine's owner forbids that.
-func (e *Executor) heldBy(t *task, h fmt.Stringer) api.Wait {
+func (e *Executor) waitForHold(t *task, h fmt.Stringer) api.Wait {
 	if e.noOverrideHolds && !t.terms.HoldsEnd.IsZero() {
 		return waits.Because(waits.Hold, "held by "+h.String()+"; the machine's owner allows no override")
 	}
@@ -162,7 +162,7 @@ func (e *Executor) closedByReadiness(t *task) api.Wait {
 	e.mu.Lock()
 	payload := t.payload
 	working := t.has(useOfMachine)
-	begun := t.has(noReturn)
+	begun := t.has(uncancellable)
 	e.mu.Unlock()
 	r := e.measuredReadiness()
 	gates := t.terms.Gates
@@ -192,6 +192,6 @@ func (e *Executor) measuredReadiness() *api.Readiness {
 
 // zone returns the machine's time zone, or "" if it is not known.
 func (e *Executor) zone() string {
-	here, _ := e.machine() // an error is about its labels
+	here, _ := e.machine() // an error concerns only the labels
 	return here.Zone
 }

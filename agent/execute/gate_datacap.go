@@ -44,9 +44,9 @@ func (t *task) endReservation() {
 	t.reservation = nil
 }
 
-// packageCheck returns the function that a patch set calls before it downloads packages. That function checks that they fit
+// newPackageCheck returns the function that a patch set calls before it downloads packages. That function checks that they fit
 // into the cache and the site's data cap, and pins those that are fetched ahead of their install.
-func (e *Executor) packageCheck(t *task) patchset.Afford {
+func (e *Executor) newPackageCheck(t *task) patchset.Afford {
 	return func(ctx context.Context, set *api.PatchSet, changes []api.PackageChange, request func(api.PatchPackage) local.Request) error {
 		var files []fetch.Needed
 		var size int64
@@ -71,12 +71,13 @@ func (e *Executor) packageCheck(t *task) patchset.Afford {
 	}
 }
 
-// checkImagesFit ends a task's attempt with errLater if the images of its version do not fit into the site's data cap. It also
+// checkImagesFit ends a task's attempt with errPostponed if the images of its version do not fit into the site's data cap. It also
 // fetches their manifests, which helps without a data cap too: a container engine soon gives up on a slow manifest, and goes to
 // the registry.
 func (e *Executor) checkImagesFit(ctx context.Context, t *task, pinned []string) error {
-	if t.cmd.Kind == api.KindRollback || !e.link.Limited() && (e.images == nil || !e.images.Serves() || e.offline()) {
+	manifestsHelp := e.images != nil && e.images.Serves() && !e.offline()
+	if t.cmd.Kind == api.KindRollback || (!e.link.Limited() && !manifestsHelp) {
 		return nil
 	}
-	return e.withLink(ctx, t, func() error { return e.images.Afford(ctx, pinned) })
+	return e.downloadIfAllowed(ctx, t, func() error { return e.images.Afford(ctx, pinned) })
 }

@@ -34,7 +34,7 @@ func (e *Executor) mustStopFetching(t *task) bool {
 // linkGate returns why a task's rollout forbids the use of the link now, or nil: its download window is closed, or the link is
 // metered.
 func (e *Executor) linkGate(t *task) *wait {
-	windows, _ := api.ParseWindows(t.terms.FetchWindows) // the form of a newer version would block the command for ever
+	windows, _ := api.ParseWindows(t.terms.FetchWindows) // a syntax of a newer version is ignored, or it would block the command for ever
 	now := time.Now()
 	if now.Before(t.terms.IgnoreWindowsUntil) {
 		windows = nil
@@ -44,7 +44,7 @@ func (e *Executor) linkGate(t *task) *wait {
 	}
 	if t.terms.Gates.Unmetered {
 		if why := waits.AtGates(api.Gates{Unmetered: true}, e.measuredReadiness(), 0); why.Code != "" {
-			return &wait{Wait: why, until: time.Now().Add(lookPause)}
+			return &wait{Wait: why, until: time.Now().Add(recheckPause)}
 		}
 	}
 	return nil
@@ -55,15 +55,15 @@ func (e *Executor) queueGate(t *task) *wait {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	// A command without terms could not tell the nodes that it waits, and would time out.
-	mayWait := t.cmd.Terms != nil && !t.has(noReturn) && !t.cmd.Kind.OnlyReads()
-	if mayWait && stopsDownload(t.leave.Code) {
-		return &wait{Wait: waits.Because(t.leave.Code, t.leave.Refusal)}
+	mayWait := t.cmd.Terms != nil && !t.has(uncancellable) && !t.cmd.Kind.OnlyReads()
+	if mayWait && stopsDownload(t.permission.Code) {
+		return &wait{Wait: waits.Because(t.permission.Code, t.permission.Refusal)}
 	}
 	downloads := 0
 	for _, o := range e.tasks {
 		urgent := o.terms.Urgent && o.has(useOfFiles) && !o.has(useOfMachine) && !o.cmd.Kind.OnlyReads() && !t.isUrgent()
 		if urgent || (o.behind == t && mayInterrupt(o, t)) {
-			return behind(o)
+			return waitBehind(o)
 		}
 		if o.has(useOfLink) {
 			downloads++
@@ -81,9 +81,9 @@ func stopsDownload(code api.WaitCode) bool {
 	return slices.Contains([]api.WaitCode{waits.Stopped, waits.Blocked, waits.Release, waits.CatchUp}, code)
 }
 
-// useLink lets a task download until it calls done, which it may do more than once. If the task must not download, now or
-// later, its attempt ends with errLater.
-func (e *Executor) useLink(attempt context.Context, t *task) (done func(), err error) {
+// beginDownloading lets a task download until it calls done, which it may do more than once. If the task must not download, now or
+// later, its attempt ends with errPostponed.
+func (e *Executor) beginDownloading(attempt context.Context, t *task) (done func(), err error) {
 	if e.fetchGate(t) != nil {
 		return nil, e.endAttempt(t, needsLink)
 	}
@@ -103,7 +103,7 @@ func (e *Executor) useLink(attempt context.Context, t *task) (done func(), err e
 				_ = e.endAttempt(t, needsLink)
 			}
 			if t.terms.Gates.Unmetered || t.terms.FetchWindows != "" {
-				until = time.Now().Add(lookPause)
+				until = time.Now().Add(recheckPause)
 			}
 			sleep(ctx, news, until)
 		}
@@ -121,10 +121,10 @@ func (e *Executor) useLink(attempt context.Context, t *task) (done func(), err e
 	}, nil
 }
 
-// withLink calls f, which downloads something, if the task may download now. If it may not, now or while f runs, its attempt
-// ends with errLater.
-func (e *Executor) withLink(ctx context.Context, t *task, f func() error) error {
-	done, err := e.useLink(ctx, t)
+// downloadIfAllowed calls f, which downloads something, if the task may download now. If it may not, now or while f runs, its attempt
+// ends with errPostponed.
+func (e *Executor) downloadIfAllowed(ctx context.Context, t *task, f func() error) error {
+	done, err := e.beginDownloading(ctx, t)
 	if err != nil {
 		return err
 	}

@@ -15,7 +15,7 @@ import (
 // longestHookPause is the longest time between two calls of hooks that put a change off.
 const longestHookPause = 5 * time.Minute
 
-// beforeHooks runs the owner's hooks before a change, and ends the attempt with errLater if one of them says "not now". They
+// beforeHooks runs the owner's hooks before a change, and ends the attempt with errPostponed if one of them says "not now". They
 // run once for an install and the reboot right after it. A hook that fails makes the command fail if nothing has changed yet,
 // and otherwise makes its reboot wait.
 func (e *Executor) beforeHooks(ctx context.Context, t *task) error {
@@ -23,8 +23,8 @@ func (e *Executor) beforeHooks(ctx context.Context, t *task) error {
 	if hold == nil {
 		return err
 	}
-	t.rest = &wait{Wait: e.heldBy(t, hold), until: time.Now().Add(t.hookPause.Next())}
-	return e.changeLater(t)
+	t.rest = &wait{Wait: e.waitForHold(t, hold), until: time.Now().Add(t.hookPause.Next())}
+	return e.postponeChange(t)
 }
 
 // askHooks runs the owner's hooks before a change, unless they have already agreed to it. It returns a hold if one of them
@@ -70,7 +70,7 @@ func (e *Executor) afterChange(t *task, err error) error {
 		failed = errors.New(t.HookFailure)
 	}
 	if err == nil && t.cmd.Kind == api.KindRollback && t.cmd.Undoes == "" {
-		e.noteRollback(t, failed != nil)
+		e.recordRollbackHooks(t, failed != nil)
 	}
 	switch {
 	case failed == nil:
@@ -113,9 +113,9 @@ func (e *Executor) afterHooks(t *task, result string) error {
 	return err
 }
 
-// noteRollback records whether the hooks have failed after a rollback to the previous version. If so, a retry must only run the
+// recordRollbackHooks records whether the hooks have failed after a rollback to the previous version. If so, a retry must only run the
 // hooks again, and not go back one more version.
-func (e *Executor) noteRollback(t *task, failed bool) {
+func (e *Executor) recordRollbackHooks(t *task, failed bool) {
 	cur, err := e.versions.Current(t.cmd.Artifact)
 	if err == nil && cur != nil && cur.AwaitsHooks != failed {
 		cur.AwaitsHooks = failed

@@ -17,7 +17,7 @@ type Images interface {
 	Afford(ctx context.Context, pinned []string) error
 }
 
-// prefetchImage gets an image, so that the engine's pull is local later.
+// prefetchImage downloads a container image into the cache, so that a later pull by the container engine needs no link.
 func (e *Executor) prefetchImage(ctx context.Context, t *task) error {
 	manifest, err := api.ImageManifest(t.cmd.Artifact, t.cmd.Version)
 	if err != nil {
@@ -25,7 +25,7 @@ func (e *Executor) prefetchImage(ctx context.Context, t *task) error {
 	}
 	e.setPhase(t, api.PhaseDownloading)
 	t.job.SetProgress(t.Transfer.Total, t.Transfer.Done)
-	return e.withLink(ctx, t, func() error {
+	return e.downloadIfAllowed(ctx, t, func() error {
 		return e.images.Prefetch(ctx, manifest, func(x api.Transfer) { t.job.SetProgress(x.Total, x.Done) })
 	})
 }

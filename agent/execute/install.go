@@ -44,7 +44,7 @@ func (e *Executor) install(ctx context.Context, t *task) error {
 			return api.Failf(api.ErrorDowngrade, "%s %s is older than the installed %s", cmd.Artifact, cmd.Version, cur.Version)
 		}
 	}
-	target, err := e.verify(ctx, t, cmd.Version)
+	target, err := e.verifiedTarget(ctx, t, cmd.Version)
 	if err != nil {
 		return err
 	}
@@ -57,7 +57,7 @@ func (e *Executor) install(ctx context.Context, t *task) error {
 			return e.finishWithoutChange(ctx, t)
 		}
 	}
-	record, err := e.obtain(ctx, t, target, cur)
+	record, err := e.ensurePayload(ctx, t, target, cur)
 	if err != nil {
 		return err
 	}
@@ -119,7 +119,7 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 	freeing := time.AfterFunc(math.MaxInt64, e.holds.Free)
 	defer freeing.Stop()
 	job := &install.Job{
-		Progress: *t.Install, OnlyNewer: t.cmd.OnlyNewer, Log: t.log, Afford: e.packageCheck(t),
+		Progress: *t.Install, OnlyNewer: t.cmd.OnlyNewer, Log: t.log, Afford: e.newPackageCheck(t),
 		Fill: func(w io.Writer) error { return e.fetcher.CopyPayload(w, &r) },
 		Save: func(p *install.Progress) error {
 			progress := *p
@@ -142,9 +142,9 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 		Watch: func(s install.Stage) {
 			t.log.Debug("install stage", "stage", string(s))
 			e.setPhase(t, phaseOf(s))
-			if s == install.StageApplying || s == install.StageReverting { // neither waits for an application
+			if s == install.StageApplying || s == install.StageReverting { // these stages never wait for a lock
 				e.takeLocks(t)
-				if startsApplication(r.Install) || t.Install.Old != nil && startsApplication(t.Install.Old.Install) {
+				if startsApplication(r.Install) || (t.Install.Old != nil && startsApplication(t.Install.Old.Install)) {
 					freeing.Reset(containersStop)
 				}
 			} else if phaseOf(s) == api.PhaseChecking { // a check may need the application at work
@@ -163,17 +163,19 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 			return err
 		},
 	}
-	if job.Stage == install.StageNew && installsSet(t.Entry) {
+	if job.Stage == install.StageNew && installsPatchSet(t.Entry) {
 		job.Excluded = e.excluded()
 	}
-	job.Confirm = func(ctx context.Context, patient bool) error { return e.confirmByContact(ctx, t, job, patient) }
-	err := e.judgeRollback(t, e.runJob(ctx, t, job))
+	job.Confirm = func(ctx context.Context, mustReachNode bool) error {
+		return e.confirmByContact(ctx, t, job, mustReachNode)
+	}
+	err := e.blameChangeOrOutage(t, e.runJob(ctx, t, job))
 	t.routeDue = time.Time{}
-	if errors.Is(err, errLater) && t.Install.Confirmed && t.Install.Trial.Repeats == 0 {
+	if errors.Is(err, errPostponed) && t.Install.Confirmed && t.Install.Trial.Repeats == 0 {
 		t.routeDue = time.Now().Add(routePause)
 	}
 	if errors.Is(err, install.ErrUnchanged) {
-		return e.skipSet(ctx, t, job, err)
+		return e.skipPatchSet(ctx, t, job, err)
 	}
 	if out := job.Output(); out != "" {
 		t.Log = &api.ExecutionLog{Stdout: secreturl.Redact(out)}
@@ -188,11 +190,11 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 		t.Log.Patches = t.Install.Patches
 	}
 	stopped := err != nil && ctx.Err() != nil
-	held := err != nil && t.agent.Err() != nil
-	if errors.Is(err, install.ErrRestart) || errors.Is(err, errNotJournalled) || errors.Is(err, errLater) || errors.Is(err, errLinkAtFault) || held {
+	agentStops := err != nil && t.agent.Err() != nil
+	if errors.Is(err, install.ErrRestart) || errors.Is(err, errNotJournalled) || errors.Is(err, errPostponed) || errors.Is(err, errLinkAtFault) || agentStops {
 		return err
 	}
-	if t.repair != nil { // it has no report that could carry a scan
+	if t.repair != nil { // an automatic rollback sends no report that could carry a scan
 		e.ScanSoon()
 	} else if changesPackages(r.Install) && t.Install.Begun() {
 		e.scanAfterChange(ctx, t)
@@ -211,7 +213,10 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 // they stage without that exclusive right, or ahead of time if the change has to wait.
 func (e *Executor) runJob(ctx context.Context, t *task, job *install.Job) error {
 	how := job.New.Install
-	e.update(func() { t.payload, t.pulls = how.Kind(), how != nil && len(how.Images) > 0 })
+	e.update(func() {
+		t.payload = how.Kind()
+		t.pulls = how != nil && len(how.Images) > 0
+	})
 	job.Begin = func() error {
 		if t.terms.FetchAhead && t.Prefetched && job.Skipped > t.Skipped {
 			return api.Failf(api.ErrorNetwork, "a repository no longer answers, although it did when the packages were fetched")
@@ -239,7 +244,7 @@ func (e *Executor) runJob(ctx context.Context, t *task, job *install.Job) error 
 	}
 	if t.lacksParts && (t.terms.Turn || e.changeGate(t) != nil) {
 		err := e.downloadAhead(ctx, t, job)
-		if err != nil && (ctx.Err() != nil || !errors.Is(err, patchset.ErrUnfinished)) { // else the change repairs, and fetches then
+		if err != nil && (ctx.Err() != nil || !errors.Is(err, patchset.ErrUnfinished)) { // half-installed packages are repaired during the change, which then downloads
 			return err
 		}
 		t.Prefetched = err == nil
@@ -248,7 +253,7 @@ func (e *Executor) runJob(ctx context.Context, t *task, job *install.Job) error 
 	if t.lacksParts && e.changeGate(t) == nil {
 		return e.stageAndRun(ctx, t, job)
 	}
-	if err := e.takeMachine(t); err != nil {
+	if err := e.claimMachine(t); err != nil {
 		return err
 	}
 	return e.engine.Run(ctx, job)
@@ -257,7 +262,7 @@ func (e *Executor) runJob(ctx context.Context, t *task, job *install.Job) error 
 // downloadAhead downloads the packages or images of an install, and does not change the machine.
 func (e *Executor) downloadAhead(ctx context.Context, t *task, job *install.Job) error {
 	e.setPhase(t, api.PhaseDownloading)
-	return e.withLink(ctx, t, func() error {
+	return e.downloadIfAllowed(ctx, t, func() error {
 		skipped, err := e.stageCopy(ctx, job, job.Afford)
 		t.Skipped = skipped
 		return err
@@ -276,7 +281,7 @@ func (e *Executor) stageCopy(ctx context.Context, job *install.Job, afford patch
 }
 
 // stageAndRun runs an install that downloads while it stages, and takes the exclusive right to change the machine only after
-// that. If another command has changed the machine meanwhile, the attempt ends with errLater, so that it stages again.
+// that. If another command has changed the machine meanwhile, the attempt ends with errPostponed, so that it stages again.
 func (e *Executor) stageAndRun(ctx context.Context, t *task, job *install.Job) error {
 	changes := func() int {
 		e.mu.Lock()
@@ -285,7 +290,7 @@ func (e *Executor) stageAndRun(ctx context.Context, t *task, job *install.Job) e
 	}
 	before := changes()
 	begin := job.Begin
-	done, err := e.useLink(ctx, t)
+	done, err := e.beginDownloading(ctx, t)
 	if err != nil {
 		return err
 	}
@@ -297,11 +302,11 @@ func (e *Executor) stageAndRun(ctx context.Context, t *task, job *install.Job) e
 			t.lacksParts = false
 			t.Skipped = job.Skipped
 		}
-		if err := e.takeMachine(t); err != nil {
+		if err := e.claimMachine(t); err != nil {
 			return err
 		}
 		if changes() != before {
-			return e.changeLater(t)
+			return e.postponeChange(t)
 		}
 		return begin()
 	}

@@ -38,18 +38,18 @@ func (e *Executor) runModule(ctx context.Context, t *task) error {
 			return api.Failf(api.ErrorDowngrade, "%s %s is older than %s, which this machine has had", cmd.Artifact, cmd.Version, newest)
 		}
 	}
-	target, err := e.verify(ctx, t, cmd.Version)
+	target, err := e.verifiedTarget(ctx, t, cmd.Version)
 	if err != nil {
 		return err
 	}
 	if target.Custom.Install.Kind() != api.InstallExec {
 		return api.Failf(api.ErrorVerify, "%s %s was not signed as a bundle of scripts; publish it with --type exec", cmd.Artifact, cmd.Version)
 	}
-	record, err := e.obtain(ctx, t, target, nil)
+	record, err := e.ensurePayload(ctx, t, target, nil)
 	if err != nil {
 		return err
 	}
-	if err := e.takeMachine(t); err != nil {
+	if err := e.claimMachine(t); err != nil {
 		return err
 	}
 	return e.runOnce(ctx, t, record)

@@ -10,18 +10,18 @@ import (
 	"redflag/internal/base/backoff"
 )
 
-// A lost link is a wait, and no failure. During a short outage the attempt stays as it is, so that it goes on within seconds.
-// A long one ends the attempt, before the time limits of package managers and scripts do.
+// A lost link makes a command wait instead of failing. During a short outage the attempt keeps running, so that it continues
+// within seconds. A long outage ends the attempt before package managers and scripts reach their own time limits.
 
 const (
 	// outageInterval is how often a task that downloads looks at the link.
 	outageInterval = time.Second
-	// stillTime is how long nothing must have arrived before a task says that it waits.
-	stillTime = 5 * time.Second
+	// stallTime is how long nothing must have arrived before a task says that it waits.
+	stallTime = 5 * time.Second
 	// longOutage is how long an attempt waits for the link.
 	longOutage = 10 * time.Minute
-	// longDownload is the time after which a task takes its timeout over from the nodes. They cannot tell how long a
-	// link is lost, and the task cannot tell them then.
+	// longDownload is the time after which the agent, and no longer the nodes, enforces a command's timeout. Only the agent
+	// knows for how long its link was lost, and that time must not count.
 	longDownload = 10 * time.Second
 
 	waitsForLink = "no node can be reached; the download continues where it stopped when the link is back"
@@ -37,8 +37,8 @@ type workClock struct {
 // worked returns how long the attempt has worked, without its waits for the link.
 func (c *workClock) worked() time.Duration { return max(0, time.Since(c.began)) }
 
-// credit excludes the time of a wait from the attempt's working time, and postpones its timeout by as much.
-func (c *workClock) credit(waited time.Duration) {
+// excludeWait excludes the time of a wait from the attempt's working time, and postpones its timeout by as much.
+func (c *workClock) excludeWait(waited time.Duration) {
 	c.began = c.began.Add(waited)
 	if c.timeout != nil {
 		c.timeout.Reset(c.limit - c.worked())
@@ -94,8 +94,8 @@ func (w *linkWatch) checkProgress() {
 	defer t.updateTerms()
 	status := t.job.Status()
 	blocked := status.WaitsForLink
-	bytes := status.Moved
-	if status.Preparing && !blocked { // to wait for a neighbour or to apply a delta is no download
+	bytes := status.Progress
+	if status.Preparing && !blocked { // time spent on waiting for a neighbour or on applying a delta is not download time
 		w.began = time.Now()
 		w.moved = time.Now()
 	}
@@ -112,28 +112,28 @@ func (w *linkWatch) checkProgress() {
 		t.stalled = false
 		return
 	}
-	t.clock.credit(time.Since(w.moved)) // to notice the loss was no work either
+	t.clock.excludeWait(time.Since(w.moved)) // the time until the loss was noticed does not count either
 	w.moved = time.Now()
 	w.lost += outageInterval
-	if w.lost >= stillTime && !t.stalled {
+	if w.lost >= stallTime && !t.stalled {
 		t.log.Info("command waits", "reason", waitsForLink)
 		t.stalled = true
 		t.metOutage = true
 	}
 	limit := min(longOutage, e.networkTimeout/2)
-	if t.cmd.Kind == api.KindRehearsePatches { // no install can begin beside it
-		limit = min(limit, stillTime)
+	if t.cmd.Kind == api.KindRehearsePatches { // a dry run blocks installs, so it must not wait long
+		limit = min(limit, stallTime)
 	}
 	if w.lost >= limit && e.unreachable {
 		t.needs = needsNode
-		t.pause(errLater)
+		t.pause(errPostponed)
 	}
 }
 
 // mayAnnounceWait reports whether a task can tell the nodes that it waits, which stops their timeout for it. It cannot once it
 // has announced a change or been allowed one, because that would be withdrawn. The caller holds e.mu.
 func (t *task) mayAnnounceWait() bool {
-	return t.told == "" && t.progress.Change == nil && t.granted.IsZero() && !t.has(useOfMachine) && !t.has(noReturn)
+	return t.told == "" && t.progress.Change == nil && t.granted.IsZero() && !t.has(useOfMachine) && !t.has(uncancellable)
 }
 
 // failedByOutage reports whether a lost link explains the error of an attempt. After an outage any error of a container engine
@@ -144,7 +144,9 @@ func (e *Executor) failedByOutage(t *task, err error) bool {
 	if t.cmd.Kind == api.KindRollback {
 		return false
 	}
-	return e.unreachable && install.ClassOf(err) == api.ErrorNetwork || t.metOutage && t.pulls && t.lacksParts
+	networkFailed := e.unreachable && install.ClassOf(err) == api.ErrorNetwork
+	pullFailed := t.metOutage && t.pulls && t.lacksParts
+	return networkFailed || pullFailed
 }
 
 // LastAnswer returns when the cluster answered the last poll. It is zero if that poll has failed.

@@ -19,19 +19,19 @@ import (
 
 // prefetchPatches downloads the packages that the install of a patch set will need, and does not change the machine.
 func (e *Executor) prefetchPatches(ctx context.Context, t *task) error {
-	target, err := e.verify(ctx, t, t.cmd.Version)
+	target, err := e.verifiedTarget(ctx, t, t.cmd.Version)
 	if err != nil {
 		return err
 	}
 	if target.Custom.Install.Kind() != api.InstallPatches {
 		return api.Failf(api.ErrorRefused, "%s %s is not a patch set", t.cmd.Artifact, t.cmd.Version)
 	}
-	record, err := e.obtain(ctx, t, target, nil)
+	record, err := e.ensurePayload(ctx, t, target, nil)
 	if err != nil {
 		return err
 	}
 	err = e.downloadAhead(ctx, t, &install.Job{
-		Progress: install.Progress{New: record, Excluded: e.excluded()}, Log: t.log, Afford: e.packageCheck(t), SkipsEmpty: true,
+		Progress: install.Progress{New: record, Excluded: e.excluded()}, Log: t.log, Afford: e.newPackageCheck(t), SkipsEmpty: true,
 		Fill: func(w io.Writer) error { return e.fetcher.CopyPayload(w, &record) },
 	})
 	if errors.Is(err, install.ErrUnchanged) {
@@ -43,9 +43,10 @@ func (e *Executor) prefetchPatches(ctx context.Context, t *task) error {
 // excluded returns the packages that are excluded on the machine now.
 func (e *Executor) excluded() excluded.Packages { return excluded.In(e.settings()) }
 
-// plannedWithOtherExclusions reports whether a patch set has to be planned again before it begins.
+// plannedWithOtherExclusions reports whether the machine's excluded packages have changed since a patch set was planned. The
+// set must then be planned again.
 func (e *Executor) plannedWithOtherExclusions(t *task) bool {
-	staged := installsSet(t.Entry) && t.Install.Stage == install.StageStaged
+	staged := installsPatchSet(t.Entry) && t.Install.Stage == install.StageStaged
 	return staged && !slices.Equal(t.Install.Excluded, e.excluded())
 }
 
@@ -65,9 +66,9 @@ func (e *Executor) dryRunPatches(ctx context.Context, t *task) error {
 	return err
 }
 
-// skipSet finishes the install of a patch set that has nothing to change. It adds a scan to the report, because the nodes
+// skipPatchSet finishes the install of a patch set that has nothing to change. It adds a scan to the report, because the nodes
 // believed that updates were missing.
-func (e *Executor) skipSet(ctx context.Context, t *task, job *install.Job, why error) error {
+func (e *Executor) skipPatchSet(ctx context.Context, t *task, job *install.Job, why error) error {
 	t.Install = &job.Progress
 	t.lacksParts = false
 	t.Log = &api.ExecutionLog{Stdout: why.Error() + "\n"}
@@ -91,12 +92,12 @@ func changesPackages(how *api.Install) bool {
 // checkStillNeeded returns install.ErrUnchanged if a patch set would wait for its window although the machine has meanwhile got
 // its packages in another way. It downloads no package, and leaves other errors to the install.
 func (e *Executor) checkStillNeeded(ctx context.Context, t *task, job *install.Job) error {
-	maySkip := job.SkipsEmpty && t.Prefetched && installsSet(t.Entry)
+	maySkip := job.SkipsEmpty && t.Prefetched && installsPatchSet(t.Entry)
 	if !maySkip || e.changeGate(t) == nil {
 		return nil
 	}
 	noPackages := func(context.Context, *api.PatchSet, []api.PackageChange, func(api.PatchPackage) local.Request) error {
-		return errLater
+		return errPostponed
 	}
 	if _, err := e.stageCopy(ctx, job, noPackages); errors.Is(err, install.ErrUnchanged) {
 		return err
@@ -104,9 +105,9 @@ func (e *Executor) checkStillNeeded(ctx context.Context, t *task, job *install.J
 	return nil
 }
 
-// wakeSets lets the waiting patch sets try again after the task done has changed packages, because they may have nothing left
+// wakePatchSets lets the waiting patch sets try again after the task done has changed packages, because they may have nothing left
 // to do. The caller holds e.mu.
-func (e *Executor) wakeSets(done *task) {
+func (e *Executor) wakePatchSets(done *task) {
 	for _, t := range e.tasks {
 		ready := t.state == stateWaiting && t.needs == needsChange
 		maySkip := t.payload == api.InstallPatches && t.terms.SkipsEmpty
@@ -116,8 +117,8 @@ func (e *Executor) wakeSets(done *task) {
 	}
 }
 
-// installsSet reports whether a journal entry is the install of a patch set that has got as far as staging.
-func installsSet(en *journal.Entry) bool {
+// installsPatchSet reports whether a journal entry is the install of a patch set that has got as far as staging.
+func installsPatchSet(en *journal.Entry) bool {
 	return en.Command.Kind == api.KindInstall && en.Install != nil && en.Install.New.Install.Kind() == api.InstallPatches
 }
 
@@ -125,10 +126,10 @@ func installsSet(en *journal.Entry) bool {
 // It runs after the owner's hooks, which may start services again.
 func (e *Executor) addPatchResult(t *task, outcome error) {
 	if outcome != nil && !t.Install.Begun() {
-		e.noteUnchanged(t)
+		e.reportUnchanged(t)
 		return
 	}
-	if !installsSet(t.Entry) {
+	if !installsPatchSet(t.Entry) {
 		return
 	}
 	result, err := e.engine.PatchResult(t.agent, *t.Install)
@@ -136,17 +137,17 @@ func (e *Executor) addPatchResult(t *task, outcome error) {
 		t.log.Warn("machine not compared with the patch set", telemetry.KeyError, err)
 	}
 	e.mu.Lock()
-	result.Unchanged = result.Unchanged || !t.has(noReturn)
+	result.Unchanged = result.Unchanged || !t.has(uncancellable)
 	e.mu.Unlock()
 	t.Log = cmp.Or(t.Log, &api.ExecutionLog{})
 	t.Log.Patches = result
 }
 
-// noteUnchanged adds to the report of a failed patch set that it has changed nothing, so that the nodes block none of its
+// reportUnchanged adds to the report of a failed patch set that it has changed nothing, so that the nodes block none of its
 // package versions.
-func (e *Executor) noteUnchanged(t *task) {
+func (e *Executor) reportUnchanged(t *task) {
 	e.mu.Lock()
-	changed := t.has(noReturn)
+	changed := t.has(uncancellable)
 	e.mu.Unlock()
 	if t.cmd.Kind == api.KindInstall && t.cmd.Artifact == api.PatchesArtifact && !changed {
 		t.Log = cmp.Or(t.Log, &api.ExecutionLog{})
@@ -154,8 +155,8 @@ func (e *Executor) noteUnchanged(t *task) {
 	}
 }
 
-// noteStillBroken checks the machine after the successful rollback of a patch set, and adds to the report what is still broken.
-func (e *Executor) noteStillBroken(t *task, outcome error) {
+// reportStillBroken checks the machine after the successful rollback of a patch set, and adds to the report what is still broken.
+func (e *Executor) reportStillBroken(t *task, outcome error) {
 	if t.cmd.Kind != api.KindRollback || t.cmd.Artifact != api.PatchesArtifact || outcome != nil {
 		return
 	}

@@ -11,9 +11,9 @@ import (
 	"redflag/trust"
 )
 
-// obtain gets the payload of target, unless an earlier attempt has, and returns the record that says how it is stored. cur is
+// ensurePayload gets the payload of target, unless an earlier attempt has, and returns the record that says how it is stored. cur is
 // the installed version, on which a delta may build. It may be nil.
-func (e *Executor) obtain(ctx context.Context, t *task, target trust.Target, cur *versions.Record) (versions.Record, error) {
+func (e *Executor) ensurePayload(ctx context.Context, t *task, target trust.Target, cur *versions.Record) (versions.Record, error) {
 	if f := t.Fetched; f != nil && f.Target.SHA256 == target.SHA256 && e.fetcher.HasPayload(&f.Record) {
 		f.Target = target
 		f.Record.Install = target.Custom.Install
@@ -34,11 +34,11 @@ func (e *Executor) obtain(ctx context.Context, t *task, target trust.Target, cur
 }
 
 // getPayload asks the task's job for a payload. While the task must not download, the job only looks on the machine and on
-// USB sticks. If the payload is not there, the attempt ends with errLater.
+// USB sticks. If the payload is not there, the attempt ends with errPostponed.
 func (e *Executor) getPayload(ctx context.Context, t *task, target trust.Target, cur *versions.Record) (versions.Record, error) {
 	wanted := fetch.Payload{Target: target, Installed: cur, Executable: e.engine.Host.Executable, LocalOnly: e.fetchGate(t) != nil}
 	if !wanted.LocalOnly {
-		done, err := e.useLink(ctx, t)
+		done, err := e.beginDownloading(ctx, t)
 		if err != nil {
 			return versions.Record{}, err
 		}
@@ -57,10 +57,10 @@ func (e *Executor) getPayload(ctx context.Context, t *task, target trust.Target,
 }
 
 // verify returns the signed target for a version of the command's artifact, if it is for this machine.
-func (e *Executor) verify(ctx context.Context, t *task, version string) (trust.Target, error) {
+func (e *Executor) verifiedTarget(ctx context.Context, t *task, version string) (trust.Target, error) {
 	e.setPhase(t, api.PhaseVerifying)
 	name := t.cmd.Artifact
-	target, err := e.lookUp(ctx, t, api.TargetPath(name, version))
+	target, err := e.lookUpTarget(ctx, t, api.TargetPath(name, version))
 	if err != nil {
 		return target, err
 	}
@@ -82,10 +82,10 @@ func (e *Executor) verify(ctx context.Context, t *task, version string) (trust.T
 	return target, nil
 }
 
-// lookUp returns the signed target at path. It asks again even if the command has already downloaded the payload, because a key
+// lookUpTarget returns the signed target at path. It asks again even if the command has already downloaded the payload, because a key
 // may have been revoked since. If no node answers then, it returns the target that it has verified before, unless the machine
 // knows that the version was withdrawn.
-func (e *Executor) lookUp(ctx context.Context, t *task, path string) (target trust.Target, err error) {
+func (e *Executor) lookUpTarget(ctx context.Context, t *task, path string) (target trust.Target, err error) {
 	fetched := t.Fetched != nil && t.Fetched.Target.Path == path
 	if fetched && e.offline() {
 		return t.Fetched.Target, e.targets.CheckWithdrawn(path)
@@ -107,7 +107,7 @@ func (e *Executor) lookUp(ctx context.Context, t *task, path string) (target tru
 	if fetched {
 		err = look()
 	} else {
-		err = e.withLink(ctx, t, look)
+		err = e.downloadIfAllowed(ctx, t, look)
 	}
 	return target, err
 }
@@ -120,7 +120,7 @@ func (e *Executor) machineFor(artifact string) (trust.Machine, error) {
 		return trust.Machine{}, err
 	}
 	out := trust.Machine{OS: m.OS, Arch: m.Arch, Labels: m.Labels}
-	if cur, err := e.versions.Current(artifact); err == nil && cur != nil && !cur.FirstBinary() {
+	if cur, err := e.versions.Current(artifact); err == nil && cur != nil && !cur.IsFirstBinary() {
 		out.Installed = cur.Version
 	}
 	return out, nil

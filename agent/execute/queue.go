@@ -12,12 +12,12 @@ import (
 // machine at a time, and only one uses the files of an artifact. If there are several, it prefers a task that must finish first
 // to one that only uses the files: that one would interrupt its download for t in vain. The caller holds e.mu.
 func (e *Executor) taskAhead(t *task) *task {
-	if t.has(noReturn) || t.needs == needsChange || t.needs == needsNoChange {
+	if t.has(uncancellable) || t.needs == needsChange || t.needs == needsNoChange {
 		if o := e.changingTask(t); o != nil {
 			return o
 		}
 	}
-	if t.has(noReturn) {
+	if t.has(uncancellable) {
 		return nil
 	}
 	var hasFiles *task
@@ -32,7 +32,7 @@ func (e *Executor) taskAhead(t *task) *task {
 		case !sameFiles(o, t):
 		case earlier && mustPrecede(o, t):
 			return o
-		case o.has(useOfFiles) || o.has(noReturn):
+		case o.has(useOfFiles) || o.has(uncancellable):
 			hasFiles = cmp.Or(hasFiles, o)
 		case earlier && !waits && !t.isUrgent():
 			return cmp.Or(hasFiles, o)
@@ -49,7 +49,7 @@ func mayInterrupt(t, other *task) bool {
 
 // makesWayFor reports whether a task would give up its running attempt so that another one can go first. The caller holds e.mu.
 func (t *task) makesWayFor(other *task) bool {
-	return mayInterrupt(other, t) && !t.has(noReturn) && t.state != stateBeginning
+	return mayInterrupt(other, t) && !t.has(uncancellable) && t.state != stateBeginning
 }
 
 // waitsForOutside reports whether a task waits for something other than the work of other tasks, such as a window. That
@@ -63,18 +63,18 @@ func (e *Executor) waitsForOutside(t *task) bool {
 	return t.behind == nil && t.progress.Waiting != ""
 }
 
-// behindChanges makes a reboot command wait for earlier commands that may also change the machine now, for example because the
+// waitBehindEarlierChanges makes a reboot command wait for earlier commands that may also change the machine now, for example because the
 // same window has opened for them. It returns nil if there is none.
-func (e *Executor) behindChanges(reboot *task) *wait {
+func (e *Executor) waitBehindEarlierChanges(reboot *task) *wait {
 	e.mu.Lock()
 	earlier := slices.DeleteFunc(slices.Clone(e.tasks[:slices.Index(e.tasks, reboot)]), func(o *task) bool {
-		return o.needs != needsChange || o.leave.Refusal != "" || (o.behind != nil && e.waitsForOutside(o))
+		return o.needs != needsChange || o.permission.Refusal != "" || (o.behind != nil && e.waitsForOutside(o))
 	})
 	e.mu.Unlock()
 	for _, o := range earlier {
 		if e.changeGate(o) == nil {
-			w := behind(o)
-			w.until = time.Now().Add(lookPause)
+			w := waitBehind(o)
+			w.until = time.Now().Add(recheckPause)
 			return w
 		}
 	}
@@ -87,9 +87,9 @@ func (e *Executor) behindChanges(reboot *task) *wait {
 func (e *Executor) changingTask(t *task) *task {
 	for _, o := range e.tasks {
 		unfinished := (o.state == stateInterrupted || o.state == stateAtReboot) && o.cmd.Kind.ChangesMachine()
-		image := o.has(noReturn) && o.payload.UsesSlots() && t != nil && t.cmd.Kind.ChangesMachine() && t.cmd.Kind != api.KindReboot
-		first := t == nil || !t.has(noReturn) || (t.state == stateAtReboot && o.state == stateInterrupted)
-		if o != t && (o.has(useOfMachine) || (unfinished && first) || (image && !t.has(noReturn))) {
+		image := o.has(uncancellable) && o.payload.UsesSlots() && t != nil && t.cmd.Kind.ChangesMachine() && t.cmd.Kind != api.KindReboot
+		first := t == nil || !t.has(uncancellable) || (t.state == stateAtReboot && o.state == stateInterrupted)
+		if o != t && (o.has(useOfMachine) || (unfinished && first) || (image && !t.has(uncancellable))) {
 			return o
 		}
 	}
@@ -120,14 +120,14 @@ func mustPrecede(earlier, later *task) bool {
 func (t *task) isUrgent() bool { return t.terms.Urgent || t.cmd.Kind == api.KindRollback }
 
 // whileUnchanged runs f, which reads the machine's packages, and keeps other commands from changing them meanwhile. It returns
-// errLater if one is changing them now. t is nil for a scheduled scan.
+// errPostponed if one is changing them now. t is nil for a scheduled scan.
 func (e *Executor) whileUnchanged(t *task, f func() error) (err error) {
 	ran := e.runIfUnchanged(t, func() { err = f() })
 	switch {
 	case ran:
 		return err
 	case t == nil:
-		return errLater
+		return errPostponed
 	}
 	return e.endAttempt(t, needsNoChange)
 }

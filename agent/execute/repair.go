@@ -15,12 +15,12 @@ import (
 	"redflag/internal/wire/failures"
 )
 
-// A machine repairs itself by a rollback that it adds to its own journal, so that it works like any other: after a crash,
-// beside other commands, and with the owner's holds and hooks. It needs no node, and only its reboot waits for the maintenance
-// window. If that is closed, the repair leaves the running kernel, and a second one removes it in the window.
+// A repair is an automatic rollback of a patch set that has broken services. The agent adds it to its own journal, so it
+// survives a crash and respects holds and hooks like any command. It needs no node, and only its reboot waits for the maintenance
+// window. If the window is closed, the repair leaves the running kernel, and a second repair removes it in the window.
 
-// orderRepair adds a rollback command to the agent's own journal, for the patch set that the command "of" has installed.
-func (e *Executor) orderRepair(of *api.Command, r journal.Repair) error {
+// queueRollback adds a rollback command to the agent's own journal, for the patch set that the command "of" has installed.
+func (e *Executor) queueRollback(of *api.Command, r journal.Repair) error {
 	cmd := api.Command{
 		Kind: api.KindRollback, Artifact: of.Artifact, Undoes: cmp.Or(of.Undoes, of.Version), Windows: of.Windows, CorrelationID: of.CorrelationID,
 	}
@@ -28,18 +28,18 @@ func (e *Executor) orderRepair(of *api.Command, r journal.Repair) error {
 	return e.journal.AddRepair(cmd, r)
 }
 
-// repairAfter starts the rollback of a patch set whose soak has failed, if the set asks for that. It returns the soak's problem
+// rollBackAfterSoak starts the rollback of a patch set whose soak has failed, if the set asks for that. It returns the soak's problem
 // together with the rollback's state so far, so that the rollout can halt before the rollback ends.
-func (e *Executor) repairAfter(s *activeSoak) string {
+func (e *Executor) rollBackAfterSoak(s *activeSoak) string {
 	done := s.entry.Install
-	installed := installsSet(s.entry) && done.Begun() && !done.Empty && !done.Upgrade
+	installed := installsPatchSet(s.entry) && done.Begun() && !done.Empty && !done.Upgrade
 	if s.Victims == nil || !installed || !done.New.Install.CheckServices {
 		return s.Problem
 	}
 	r := journal.Repair{Of: s.entry.Command.ID, Problem: s.Problem, Victims: s.Victims}
 	en, err := e.journal.Get(r.ID())
 	if err == nil && en == nil {
-		err = e.orderRepair(&s.entry.Command, r)
+		err = e.queueRollback(&s.entry.Command, r)
 	}
 	switch {
 	case err != nil:
@@ -55,12 +55,12 @@ func (e *Executor) repairAfter(s *activeSoak) string {
 // windowOpen reports whether the maintenance windows and freezes let a task change the machine now.
 func (e *Executor) windowOpen(t *task) bool { return e.closedByCalendar(t).Code == "" }
 
-// skipsCalendar reports whether a task may ignore windows and freezes. That is so for the start of a rollback that the agent
+// ignoresWindows reports whether a task may ignore windows and freezes. That is so for the start of a rollback that the agent
 // has ordered itself, because the machine is broken now.
-func (e *Executor) skipsCalendar(t *task) bool {
+func (e *Executor) ignoresWindows(t *task) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return t.repair != nil && !t.repair.Kernel && !t.has(noReturn)
+	return t.repair != nil && !t.repair.Kernel && !t.has(uncancellable)
 }
 
 // brokenServices returns the services and containers that a patch set has broken, if the task has begun a rollback because of
@@ -83,9 +83,9 @@ func (e *Executor) startBrokenServices(t *task) {
 	}
 }
 
-// endRepair finishes the rollback of a patch set that has broken services. It starts them again, and adds to the result whether
+// finishRepair finishes the rollback of a patch set that has broken services. It starts them again, and adds to the result whether
 // that has helped. err is the result of the rollback. It runs before the owner's hooks, which may wait for a service.
-func (e *Executor) endRepair(t *task, err error) error {
+func (e *Executor) finishRepair(t *task, err error) error {
 	outcome := "the machine has not undone the set, because another one has followed it"
 	switch victims := t.brokenServices(); {
 	case victims != nil:
@@ -110,9 +110,9 @@ func (e *Executor) endRepair(t *task, err error) error {
 	return err
 }
 
-// completeOutcome adds failures of hooks, and services that the reboot has stopped, to the outcome of a rollback that the agent
+// addToRepairOutcome adds failures of hooks, and services that the reboot has stopped, to the outcome of a rollback that the agent
 // has ordered itself. Such a rollback has no report that could carry them. err is the result after the hooks.
-func (t *task) completeOutcome(err error) {
+func (t *task) addToRepairOutcome(err error) {
 	if t.repair == nil {
 		return
 	}
@@ -131,7 +131,7 @@ func (t *task) completeOutcome(err error) {
 // entry, and may be nil.
 func (e *Executor) reportRepairOutcome(en *journal.Entry) {
 	if en != nil && en.Repair != nil && en.Repair.Problem != "" {
-		e.soaks.correct(api.SoakReport{CommandID: en.Repair.Of, Problem: install.Clip(en.Repair.Problem+"; "+en.Repair.Outcome, maxMessage)})
+		e.soaks.queueCorrection(api.SoakReport{CommandID: en.Repair.Of, Problem: install.Clip(en.Repair.Problem+"; "+en.Repair.Outcome, maxMessage)})
 	}
 }
 
@@ -141,7 +141,7 @@ func (e *Executor) describeRollback(t *task, err error) string {
 	if e.engine.KernelLeft(context.WithoutCancel(t.agent), *t.Install) {
 		rest := *cmp.Or(t.repair, &journal.Repair{Of: t.cmd.ID, Victims: t.Install.Victims})
 		rest.Kernel = true
-		if err := e.orderRepair(&t.cmd, rest); err != nil {
+		if err := e.queueRollback(&t.cmd, rest); err != nil {
 			t.log.Warn("rollback of the kernel not ordered", telemetry.KeyError, err)
 			return "the machine has undone the set except for its kernel"
 		}
@@ -161,11 +161,11 @@ func (e *Executor) describeRollback(t *task, err error) string {
 // maintenance window.
 func (t *task) isKernelRollback() bool { return t.repair != nil && t.repair.Kernel }
 
-// supersedeRepairs cancels automatic rollbacks of a kernel that are still waiting, because the task "by" begins to change the
+// cancelKernelRollbacks cancels automatic rollbacks of a kernel that are still waiting, because the task "by" begins to change the
 // same packages. They would undo what an operator has asked for since. The caller holds e.mu.
-func (e *Executor) supersedeRepairs(by *task) {
+func (e *Executor) cancelKernelRollbacks(by *task) {
 	for _, t := range e.tasks {
-		if t != by && t.isKernelRollback() && sameFiles(t, by) && !t.has(noReturn) {
+		if t != by && t.isKernelRollback() && sameFiles(t, by) && !t.has(uncancellable) {
 			t.cancel(errCancelled)
 		}
 	}

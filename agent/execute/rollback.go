@@ -13,13 +13,13 @@ import (
 	"redflag/trust"
 )
 
-// maxReturn is how many signed versions a machine may roll back from the newest version it has had,
+// maxVersionsBack is how many signed versions a machine may roll back from the newest version it has had,
 // when it has to download the earlier version. Without this limit, a stolen node could roll the machine
 // back to the oldest version that was ever signed.
-const maxReturn = 5
+const maxVersionsBack = 5
 
-// rollback returns to the version before the current one, by the current version's
-// installer and with its health checks.
+// rollback installs the previous version of an artifact again, and runs its health checks. It downloads that version if the
+// machine has no intact copy.
 func (e *Executor) rollback(ctx context.Context, t *task) error {
 	name := t.cmd.Artifact
 	if err := api.CheckID("artifact", name); err != nil {
@@ -36,7 +36,7 @@ func (e *Executor) rollback(ctx context.Context, t *task) error {
 	if err := e.engine.CheckRollback(cur); err != nil {
 		return err
 	}
-	if t.cmd.Undoes != "" && e.replacedSince(cur) {
+	if t.cmd.Undoes != "" && e.agentWasReplaced(cur) {
 		return api.Failf(api.ErrorDowngrade, "the machine runs an agent that something else has installed since %s, and keeps it", cur.Version)
 	}
 	if cur != nil && (cur.AwaitsHooks || t.OnlyHooks) && t.cmd.Undoes == "" && cmp.Or(t.cmd.Version, cur.Version) == cur.Version {
@@ -53,7 +53,7 @@ func (e *Executor) rollback(ctx context.Context, t *task) error {
 	}
 	withdrawn := prev != nil && e.isWithdrawn(ctx, prev)
 	if (prev == nil || withdrawn) && cur != nil && t.cmd.ReturnTo != "" {
-		return e.returnTo(ctx, t, cur)
+		return e.installEarlierVersion(ctx, t, cur)
 	}
 	if withdrawn {
 		return api.Failf(api.ErrorNoPrevious, "%s %s, the version before the current one, was withdrawn", name, prev.Version)
@@ -66,7 +66,7 @@ func (e *Executor) rollback(ctx context.Context, t *task) error {
 	}
 	if err := e.versions.Intact(prev); err != nil {
 		t.log.Warn("kept version differs from the signed one, downloading it again", telemetry.KeyError, err)
-		if err := e.fetchAgain(ctx, t, prev); err != nil {
+		if err := e.downloadAgain(ctx, t, prev); err != nil {
 			return fmt.Errorf("version %s has been changed on this machine's disk, and downloading it again failed: %w", prev.Version, err)
 		}
 	}
@@ -98,22 +98,22 @@ func (e *Executor) isWithdrawn(ctx context.Context, r *versions.Record) bool {
 	return e.targets.CheckWithdrawn(path) != nil
 }
 
-// returnTo downloads and installs the earlier version that a rollback names, on a machine that has not kept that version or
+// installEarlierVersion downloads and installs the earlier version that a rollback names, on a machine that has not kept that version or
 // never had it.
-func (e *Executor) returnTo(ctx context.Context, t *task, cur *versions.Record) error {
+func (e *Executor) installEarlierVersion(ctx context.Context, t *task, cur *versions.Record) error {
 	version := t.cmd.ReturnTo
 	if err := api.CheckID("version", version); err != nil {
 		return err
 	}
-	target, err := e.verify(ctx, t, version)
+	target, err := e.verifiedTarget(ctx, t, version)
 	if err != nil {
 		return err
 	}
-	if err := e.checkReturn(ctx, target, cur); err != nil {
+	if err := e.checkEarlierVersion(ctx, target, cur); err != nil {
 		return err
 	}
 	t.log.Info("the version before is not on this machine, downloading it", "version", version)
-	record, err := e.obtain(ctx, t, target, nil)
+	record, err := e.ensurePayload(ctx, t, target, nil)
 	if err != nil {
 		return err
 	}
@@ -125,9 +125,9 @@ func (e *Executor) returnTo(ctx context.Context, t *task, cur *versions.Record) 
 	return e.continueInstall(ctx, t)
 }
 
-// checkReturn returns an error unless target is a signed version that is older than the current one
-// and within the limit of maxReturn.
-func (e *Executor) checkReturn(ctx context.Context, target trust.Target, cur *versions.Record) error {
+// checkEarlierVersion returns an error unless target is older than the current version, and at most maxVersionsBack signed
+// versions behind the newest one that the machine has had.
+func (e *Executor) checkEarlierVersion(ctx context.Context, target trust.Target, cur *versions.Record) error {
 	signed, err := e.targets.Versions(ctx, target.Path)
 	if err != nil {
 		return err
@@ -147,9 +147,9 @@ func (e *Executor) checkReturn(ctx context.Context, target trust.Target, cur *ve
 			back++
 		}
 	}
-	if order, err := trust.CompareVersions(to, cur.Version); err != nil || order >= 0 || back > maxReturn {
+	if order, err := trust.CompareVersions(to, cur.Version); err != nil || order >= 0 || back > maxVersionsBack {
 		return api.Failf(api.ErrorDowngrade, "cannot roll back from %s %s to %s: the target must be an earlier version, and at most %d versions before the newest one that the machine has had, which is %s",
-			cur.Name, cur.Version, to, maxReturn, newestOf(cur))
+			cur.Name, cur.Version, to, maxVersionsBack, newestOf(cur))
 	}
 	return nil
 }
@@ -162,10 +162,10 @@ func newestOf(cur *versions.Record) string {
 	return cmp.Or(cur.Newest, cur.Version)
 }
 
-// fetchAgain downloads the payload of a kept version, so that the engine can restore its
+// downloadAgain downloads the payload of a kept version, so that the engine can restore its
 // files.
-func (e *Executor) fetchAgain(ctx context.Context, t *task, r *versions.Record) error {
-	target, err := e.verify(ctx, t, r.Version)
+func (e *Executor) downloadAgain(ctx context.Context, t *task, r *versions.Record) error {
+	target, err := e.verifiedTarget(ctx, t, r.Version)
 	if err != nil {
 		return err
 	}

@@ -9,10 +9,10 @@ import (
 )
 
 // undo carries out a rollback from one version to the one before.
-func (m *machine) undo(undoes, returnTo string) api.Report {
+func (m *machine) undo(undoes, installEarlierVersion string) api.Report {
 	m.t.Helper()
 	cmd := command(len(outbox(m.t, m.journal)) + 100)
-	cmd.Kind, cmd.Version, cmd.Undoes, cmd.ReturnTo = api.KindRollback, "", undoes, returnTo
+	cmd.Kind, cmd.Version, cmd.Undoes, cmd.ReturnTo = api.KindRollback, "", undoes, installEarlierVersion
 	accept(m.t, m.journal, cmd)
 	return m.work()
 }

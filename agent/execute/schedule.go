@@ -45,9 +45,9 @@ func (s schedule) wait(now, last time.Time, interval time.Duration) time.Duratio
 	return max(wait, last.Add(interval).Sub(now))
 }
 
-// runRoutine does the work without a command until ctx ends: scheduled scans, and the removal of
+// runScheduledWork does the work without a command until ctx ends: scheduled scans, and the removal of
 // downloads whose retry has not come.
-func (e *Executor) runRoutine(ctx context.Context) {
+func (e *Executor) runScheduledWork(ctx context.Context) {
 	for pruned := time.Now(); ctx.Err() == nil; {
 		news := e.nextUpdate()
 		wait := scanRetry
@@ -97,7 +97,7 @@ func (e *Executor) scheduledRefresh(ctx context.Context) {
 	if e.scans.offline {
 		pause = 0
 	}
-	failed := e.refreshLists(ctx, e.log, pause, e.scanOutdated.Load()) // the machine's lists may have gone back too
+	failed := e.refreshLists(ctx, e.log, pause, e.scanOutdated.Load()) // after a change from outside, the machine's lists may be old too
 	e.scans.offline = failed && e.offline()
 	e.scans.refreshed = true
 }

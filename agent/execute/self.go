@@ -9,8 +9,8 @@ import (
 	"redflag/internal/wire/ownversion"
 )
 
-// isUpToDate reports whether a follow-up brings the version of the agent that runs, or an earlier one. A package
-// may have upgraded the agent while the command waited.
+// isUpToDate reports whether a command that may only install a newer agent has nothing to do, because the running agent has
+// that version or a later one. A package may have upgraded the agent while the command waited.
 func (e *Executor) isUpToDate(ctx context.Context, t *task) bool {
 	if !t.cmd.OnlyNewer || t.Install.Begun() {
 		return false
@@ -18,14 +18,14 @@ func (e *Executor) isUpToDate(ctx context.Context, t *task) bool {
 	return ownversion.AgentAtLeast(install.VersionOf(ctx, e.engine.Host.Executable), t.cmd.Version)
 }
 
-// skipUpdate finishes a command for which isUpToDate is true.
+// skipUpdate finishes an update of the agent without installing it, because the machine already runs that version or a later one.
 func (e *Executor) skipUpdate(ctx context.Context, t *task) error {
 	t.Log = &api.ExecutionLog{Stdout: "nothing to do: the machine runs this version of the agent, or a later one\n"}
 	return e.finishWithoutChange(ctx, t)
 }
 
-// replacedSince reports whether cur is a version of the agent that a package has replaced.
-func (e *Executor) replacedSince(cur *versions.Record) bool {
+// agentWasReplaced reports whether cur is a version of the agent, and something else, such as a package, has replaced its binary since.
+func (e *Executor) agentWasReplaced(cur *versions.Record) bool {
 	if cur.Install.Kind() != api.InstallSelf {
 		return false
 	}

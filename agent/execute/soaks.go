@@ -21,25 +21,25 @@ import (
 const (
 	// The pause between two checks is a tenth of the soak so far, within these limits. It is the shortest one
 	// while the result is in doubt.
-	shortestLookPause = 2 * time.Second
-	longestLookPause  = time.Minute
-	// lookLasts is how long a look shows that the machine is well. It matters only if the next look hangs.
-	lookLasts = 2 * longestLookPause
+	shortestCheckPause = 2 * time.Second
+	longestCheckPause  = time.Minute
+	// checkLasts is how long a passed check counts as proof that the machine is healthy. It matters only if the next check hangs.
+	checkLasts = 2 * longestCheckPause
 	// bootTime is how long services may take to start after the agent has, unless the payload allows more.
 	bootTime = 5 * time.Minute
 	// maxSoaks limits the soaks that a node can request at a time.
 	maxSoaks = 16
 )
 
-// soaks holds the soaks that the nodes have requested, and their results.
+// soaks has the soaks that the nodes have requested, and their results. A soak is a period of health checks after a change.
 type soaks struct {
-	wake    chan struct{}
-	looking sync.Mutex // held during a look at the machine
+	wake     chan struct{}
+	checking sync.Mutex // held during a health check
 
 	mu      sync.Mutex
 	wanted  []string
-	results map[string]soakResult // by command; missing while the result is in doubt
-	// corrected has the results of repairs, until a node has answered a poll with them. Their soak may have ended already.
+	results map[string]soakResult // by command; missing while the result is not known
+	// corrected has the outcomes of automatic rollbacks, until a poll has delivered them. Their soak may have ended already.
 	corrected []api.SoakReport
 }
 
@@ -85,8 +85,8 @@ func (s *soaks) set(r api.SoakReport, known bool) bool {
 	return r != before.SoakReport
 }
 
-// correct queues a report that replaces the earlier result of a soak, until a poll has delivered it.
-func (s *soaks) correct(r api.SoakReport) {
+// queueCorrection queues a report that replaces the earlier result of a soak, until a poll has delivered it.
+func (s *soaks) queueCorrection(r api.SoakReport) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.corrected = slices.DeleteFunc(s.corrected, func(old api.SoakReport) bool { return old.CommandID == r.CommandID })
@@ -94,8 +94,8 @@ func (s *soaks) correct(r api.SoakReport) {
 	delete(s.results, r.CommandID)
 }
 
-// delivered forgets the corrected reports that an answered poll has carried to the nodes.
-func (s *soaks) delivered(reports []api.SoakReport) {
+// forgetDelivered forgets the corrected reports that an answered poll has carried to the nodes.
+func (s *soaks) forgetDelivered(reports []api.SoakReport) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.corrected = slices.DeleteFunc(s.corrected, func(r api.SoakReport) bool { return slices.Contains(reports, r) })
@@ -103,18 +103,18 @@ func (s *soaks) delivered(reports []api.SoakReport) {
 
 // awaitCheck returns when no check of a soak is running.
 func (s *soaks) awaitCheck() {
-	s.looking.Lock()
-	defer s.looking.Unlock()
+	s.checking.Lock()
+	defer s.checking.Unlock()
 }
 
-// Soaks returns what the next poll reports about soaks.
+// Soaks returns the results of the health checks after recent changes, for the next poll. It omits a good result that is old.
 func (e *Executor) Soaks() (reports []api.SoakReport) {
 	e.soaks.mu.Lock()
 	defer e.soaks.mu.Unlock()
 	reports = slices.Clone(e.soaks.corrected)
 	for id, r := range e.soaks.results {
 		isCorrected := slices.ContainsFunc(e.soaks.corrected, func(c api.SoakReport) bool { return c.CommandID == id })
-		if !isCorrected && (r.Problem != "" || time.Since(r.at) < lookLasts) {
+		if !isCorrected && (r.Problem != "" || time.Since(r.at) < checkLasts) {
 			reports = append(reports, r.SoakReport)
 		}
 	}
@@ -137,16 +137,16 @@ func (e *Executor) RunSoaks(ctx context.Context) error {
 	started := time.Now()
 	for {
 		wanted := e.soaks.current()
-		pause := longestLookPause
+		pause := longestCheckPause
 		maps.DeleteFunc(active, func(id string, _ *activeSoak) bool { return !slices.Contains(wanted, id) })
 		for _, id := range wanted {
 			if active[id] == nil {
 				active[id] = e.openSoak(ctx, id, started)
 			}
-			if s := active[id]; e.checkProgress(ctx, s) {
-				pause = min(pause, max(time.Since(s.began)/10, shortestLookPause))
+			if s := active[id]; e.checkSoak(ctx, s) {
+				pause = min(pause, max(time.Since(s.began)/10, shortestCheckPause))
 			} else {
-				pause = shortestLookPause
+				pause = shortestCheckPause
 			}
 		}
 		var next <-chan time.Time
@@ -162,7 +162,8 @@ func (e *Executor) RunSoaks(ctx context.Context) error {
 	}
 }
 
-// openSoak begins or continues the soak of a command. started is when the agent started.
+// openSoak prepares the health checks that follow a finished command, from its journal entry. started is when the agent
+// started: after that, services get time to come up.
 func (e *Executor) openSoak(ctx context.Context, id string, started time.Time) *activeSoak {
 	s := &activeSoak{began: time.Now(), entry: &journal.Entry{Command: api.Command{ID: id}}}
 	s.Machine = e.system
@@ -200,7 +201,7 @@ func (e *Executor) openSoak(ctx context.Context, id string, started time.Time) *
 // soakedVersion returns the version whose health checks the soak of a command runs, or nil. For a patch set that is the
 // command's own set, even if a later one is installed.
 func (e *Executor) soakedVersion(en *journal.Entry) (*versions.Record, error) {
-	if installsSet(en) {
+	if installsPatchSet(en) {
 		return &en.Install.New, nil
 	}
 	return e.versions.Current(en.Command.Artifact)
@@ -208,12 +209,12 @@ func (e *Executor) soakedVersion(en *journal.Entry) (*versions.Record, error) {
 
 // checkSoak checks the machine's health once for a soak, records the result for the next poll, and reports whether there is
 // one. There is none while another command changes the machine, or prepares another version of the same artifact.
-func (e *Executor) checkProgress(ctx context.Context, s *activeSoak) bool {
-	e.soaks.looking.Lock()
-	defer e.soaks.looking.Unlock()
+func (e *Executor) checkSoak(ctx context.Context, s *activeSoak) bool {
+	e.soaks.checking.Lock()
+	defer e.soaks.checking.Unlock()
 	e.mu.Lock()
 	busy := e.changingTask(nil) != nil || slices.ContainsFunc(e.tasks, func(t *task) bool {
-		return (t.has(useOfFiles) || t.has(noReturn)) && t.usesFiles() && t.cmd.Artifact == s.entry.Command.Artifact
+		return (t.has(useOfFiles) || t.has(uncancellable)) && t.usesFiles() && t.cmd.Artifact == s.entry.Command.Artifact
 	})
 	e.mu.Unlock()
 	id := s.entry.Command.ID
@@ -222,7 +223,7 @@ func (e *Executor) checkProgress(ctx context.Context, s *activeSoak) bool {
 	had := s.Problem
 	well := !busy && s.Look(ctx)
 	if s.Problem != had {
-		s.Problem = e.withLastLines(ctx, s.Problem, s.Broken())
+		s.Problem = e.appendLastOutput(ctx, s.Problem, s.Broken())
 		e.log.Warn("machine failed its soak", telemetry.KeyCommand, id, "problem", s.Problem)
 		if err := e.engine.SoakFailed(context.WithoutCancel(ctx), s.version, s.Broken()); err != nil {
 			e.log.Warn("harm of the patch set not recorded", telemetry.KeyCommand, id, telemetry.KeyError, err)
@@ -237,7 +238,7 @@ func (e *Executor) checkProgress(ctx context.Context, s *activeSoak) bool {
 	problem := ""
 	known := well
 	if s.Problem != "" {
-		problem = e.repairAfter(s)
+		problem = e.rollBackAfterSoak(s)
 		known = true
 	}
 	if e.soaks.set(api.SoakReport{CommandID: id, Problem: install.Clip(problem, maxMessage)}, known) && problem != "" {
@@ -246,8 +247,8 @@ func (e *Executor) checkProgress(ctx context.Context, s *activeSoak) bool {
 	return known
 }
 
-// withLastLines appends the last output of the broken services and containers to the description of a soak's problem.
-func (e *Executor) withLastLines(ctx context.Context, problem string, broken []workloads.Workload) string {
+// appendLastOutput appends the last output of the broken services and containers to the description of a soak's problem.
+func (e *Executor) appendLastOutput(ctx context.Context, problem string, broken []workloads.Workload) string {
 	var names []string
 	for _, w := range broken {
 		names = append(names, w.Name)

@@ -19,9 +19,9 @@ func TestAnOldLookIsNoGoodNews(t *testing.T) {
 		m.soaks.setWanted([]string{"c1", "c2"})
 		m.soaks.set(api.SoakReport{CommandID: "c1"}, true)
 		m.soaks.set(bad, true)
-		time.Sleep(longestLookPause)
+		time.Sleep(longestCheckPause)
 		require.Len(t, m.Soaks(), 2)
-		time.Sleep(lookLasts)
+		time.Sleep(checkLasts)
 		require.Equal(t, []api.SoakReport{bad}, m.Soaks())
 	})
 }

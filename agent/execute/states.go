@@ -39,10 +39,10 @@ const (
 type right int
 
 const (
-	useOfFiles   right = 1 << iota // of its artifact
-	useOfLink                      // as one of maxDownloads
-	useOfMachine                   // no other task changes or scans it
-	noReturn                       // nothing cancels the command
+	useOfFiles    right = 1 << iota // of its artifact
+	useOfLink                       // as one of maxDownloads
+	useOfMachine                    // no other task changes or scans it
+	uncancellable                   // nothing cancels the command
 )
 
 type moves map[event]taskState
@@ -58,10 +58,10 @@ var states = [...]struct {
 	stateFetching:    {useOfFiles | useOfLink, moves{fetchEnds: stateWorking, machineTaken: stateRepairing}},
 	stateRepairing:   {useOfFiles | useOfLink | useOfMachine, moves{fetchEnds: stateBeginning}},
 	stateBeginning:   {useOfFiles | useOfMachine, moves{fetchBegins: stateFetching, changeBegins: stateChanging, changePutOff: stateWaiting}},
-	stateChanging:    {useOfFiles | useOfMachine | noReturn, moves{repairBegins: stateBeginning, changePutOff: stateWaiting, rebootPutOff: stateRebootWaits}},
-	stateRebootWaits: {noReturn, moves{attemptBegins: stateChanging}},
-	stateInterrupted: {noReturn, moves{attemptBegins: stateChanging}},
-	stateAtReboot:    {noReturn, moves{attemptBegins: stateChanging}},
+	stateChanging:    {useOfFiles | useOfMachine | uncancellable, moves{repairBegins: stateBeginning, changePutOff: stateWaiting, rebootPutOff: stateRebootWaits}},
+	stateRebootWaits: {uncancellable, moves{attemptBegins: stateChanging}},
+	stateInterrupted: {uncancellable, moves{attemptBegins: stateChanging}},
+	stateAtReboot:    {uncancellable, moves{attemptBegins: stateChanging}},
 }
 
 // stateAtStart returns the state in which a task begins, from what its journal entry says about an interrupted change.

@@ -13,7 +13,7 @@ func TestOnlyATaskWithTheMachinePassesThePointOfNoReturn(t *testing.T) {
 	for from, row := range states {
 		require.NotEmpty(t, row.next, "state %d has no end", from)
 		for _, to := range row.next {
-			if states[to].rights&noReturn != row.rights&noReturn {
+			if states[to].rights&uncancellable != row.rights&uncancellable {
 				require.NotZero(t, row.rights&useOfMachine, "from state %d to %d", from, to)
 			}
 		}

@@ -21,32 +21,32 @@ import (
 )
 
 // task is an unfinished command, with a goroutine of its own. It works in attempts. An attempt that has to wait ends with
-// errLater, and keeps only its downloads. The next one starts from the beginning, as after a restart of the agent, so it checks
+// errPostponed, and keeps only its downloads. The next one starts from the beginning, as after a restart of the agent, so it checks
 // everything again.
 type task struct {
 	cmd    api.Command
 	terms  api.Terms       // empty if the node is of an earlier version
 	repair *journal.Repair // nil unless the agent has ordered the command itself
 	log    hclog.Logger
-	job    *fetch.Job // has its downloads
+	job    *fetch.Job // tracks its downloads
 	// agent ends when the agent stops. ctx also ends by cancel, and at the command's deadline.
 	agent, ctx context.Context
 	cancel     context.CancelCauseFunc
 
 	// Only the task's goroutine uses these.
 	*journal.Entry
-	rest            *wait           // a wait that only time ends
+	rest            *wait           // a pause of fixed length before the next attempt
 	ready           bool            // the task has all that it needs, and its change has had to wait
 	rebootWaits     bool            // the install is done, and the reboot has had to wait
-	routeDue        time.Time       // of the next look at the route; zero unless a reboot has had to wait in this boot
+	routeDue        time.Time       // when to check the network route next; zero unless a reboot has had to wait in this boot
 	lacksParts      bool            // packages or images are still to be fetched
 	prepared        bool            // the hooks have agreed to the change
 	hasLocks        bool            // the task has taken the locks of the applications
 	hookPause       backoff.Backoff // between two calls of hooks that put the change off
 	fullPause       backoff.Backoff // between two attempts on a full disk
 	fullSince       time.Time
-	reservation     *link.Reservation      // waits for the data cap
-	overCap         *link.OverDataCapError // why the last attempt has ended, until there is a ticket
+	reservation     *link.Reservation      // its place among the downloads that wait for the data cap
+	overCap         *link.OverDataCapError // the download that has ended the last attempt, until there is a reservation
 	reservationEnds time.Time
 
 	// Executor.mu guards these.
@@ -70,7 +70,7 @@ type task struct {
 func (e *Executor) addTask(ctx context.Context, en *journal.Entry) *task {
 	ctx = api.WithCorrelation(ctx, en.Command.CorrelationID)
 	t := &task{
-		cmd: en.Command, Entry: en, agent: ctx, state: stateAtStart(en), announcement: announcement{leave: en.Leave},
+		cmd: en.Command, Entry: en, agent: ctx, state: stateAtStart(en), announcement: announcement{permission: en.Leave},
 		progress:  api.Progress{CommandID: en.Command.ID, Phase: api.PhaseVerifying},
 		hookPause: backoff.Backoff{Base: 15 * e.retryBase, Limit: longestHookPause},
 		fullPause: backoff.Backoff{Base: e.retryBase, Limit: longestFullPause},
@@ -139,18 +139,18 @@ func (e *Executor) execute(t *task) error {
 		return err
 	}
 	if t.agent.Err() == nil {
-		err = e.endRepair(t, err)
+		err = e.finishRepair(t, err)
 	}
-	repairs := t.repair != nil || t.brokenServices() != nil // what has died may not have been started yet
+	repairs := t.repair != nil || t.brokenServices() != nil // broken services may still have to be started
 	if (err != nil || repairs) && t.agent.Err() != nil {
 		t.log.Info("command continues at the next start", telemetry.KeyError, err)
-		return nil //nolint:nilerr // the end was asked for; the journal has the command
+		return nil //nolint:nilerr // the agent is stopping, and the journal has the command
 	}
 	err = e.afterChange(t, err)
 	e.reportEndedServices(t)
-	t.completeOutcome(err)
+	t.addToRepairOutcome(err)
 	e.addPatchResult(t, err)
-	e.noteStillBroken(t, err)
+	e.reportStillBroken(t, err)
 	if err := e.finish(t, err); err != nil {
 		return err
 	}
@@ -166,7 +166,7 @@ func (e *Executor) removeTask(t *task) {
 	e.update(func() {
 		if t.has(useOfMachine) {
 			e.changes++
-			e.wakeSets(t)
+			e.wakePatchSets(t)
 		}
 		e.tasks = slices.DeleteFunc(e.tasks, func(o *task) bool { return o == t })
 	})
@@ -246,7 +246,7 @@ func (e *Executor) attempt(t *task) error {
 	if t.overCap != nil && !t.Irreversible() { // a change that has begun never waits for the data cap
 		_ = e.endAttempt(t, needsLink)
 	}
-	if !again { // to try the change in vain is a part of waiting
+	if !again { // an attempt that only retries a postponed change counts as waiting time
 		e.mu.Lock()
 		t.Worked += t.clock.worked()
 		e.mu.Unlock()
@@ -306,7 +306,7 @@ func (e *Executor) finish(t *task, err error) error {
 	if t.Log == nil {
 		t.Log = &api.ExecutionLog{}
 	}
-	noteOutage(t)
+	addOutageToOutput(t)
 	e.update(func() {
 		t.Log.Steps = t.steps.stop()
 		e.failedAt = time.Time{}
@@ -315,7 +315,7 @@ func (e *Executor) finish(t *task, err error) error {
 			t.Log.Stdout += beyondDataCap
 		}
 		if state == api.StateSucceeded {
-			t.job.NoteSuccess()
+			t.job.RecordSuccess()
 		}
 		if state.Failed() {
 			e.failedAt = time.Now()

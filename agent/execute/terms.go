@@ -18,7 +18,7 @@ func (t *task) updateTerms() {
 		Images:       t.has(useOfFiles) && (t.cmd.Kind == api.KindPrefetchImage || t.pulls),
 		CountsBytes:  t.countsBytes,
 		WaitsForLink: t.mayWaitForLink,
-		Changing:     t.has(useOfMachine) || t.has(noReturn),
+		Changing:     t.has(useOfMachine) || t.has(uncancellable),
 		Waiting:      t.progress.Waiting,
 	}
 	if t.stalled {
@@ -30,7 +30,7 @@ func (t *task) updateTerms() {
 // priority returns how a task's downloads compete for the link and the data cap. The caller holds e.mu.
 func (t *task) priority() link.Priority {
 	switch {
-	case t.isUrgent(), t.has(noReturn):
+	case t.isUrgent(), t.has(uncancellable):
 		return link.Urgent
 	case t.cmd.Kind == api.KindPrefetchPatches, t.cmd.Kind == api.KindPrefetchImage:
 		return link.Prefetch

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// lookPause is the time between two checks of what sends no news: gates, locks and holds.
-	lookPause = 2 * time.Second
+	// recheckPause is the time between two checks of conditions that send no notification: gates, locks and holds.
+	recheckPause = 2 * time.Second
 	// longestFullPause is the longest time between two attempts while the disk is full or read-only.
 	longestFullPause = 10 * time.Second
 
@@ -47,8 +47,8 @@ func (e *Executor) waitsForDisk(err error) bool {
 	return errors.Is(err, p2p.ErrDisk) || durable.ReadOnly(filepath.Dir(e.versions.Dir))
 }
 
-// errLater ends an attempt that has to wait, for example for a window or for the data cap.
-var errLater = fetch.ErrLater
+// errPostponed ends an attempt that has to wait, for example for a window or for the data cap.
+var errPostponed = fetch.ErrPostponed
 
 // need is what a task must wait for before its next attempt.
 type need int
@@ -64,28 +64,28 @@ const (
 // wait is why a task cannot go on.
 type wait struct {
 	api.Wait
-	until time.Time // when to look again at the latest; zero if only news can end the wait
+	until time.Time // when to check again at the latest; zero if only an update of the executor can end the wait
 	asks  bool      // the task waits for the answer to its announcement, or keeps the one that it has
 }
 
-// endAttempt ends the running attempt of a task, records what the task must wait for, and returns errLater.
+// endAttempt ends the running attempt of a task, records what the task must wait for, and returns errPostponed.
 func (e *Executor) endAttempt(t *task, needs need) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	t.needs = needs
-	t.pause(errLater)
-	return errLater
+	t.pause(errPostponed)
+	return errPostponed
 }
 
 // shouldTryAgain reports whether a command makes another attempt after one that has ended with err, and records what it waits
 // for. It does after a postponement, a full disk, or an outage.
 func (e *Executor) shouldTryAgain(t *task, err error) bool {
 	switch {
-	case errors.Is(err, errLater):
+	case errors.Is(err, errPostponed):
 		return true
 	case errors.Is(err, errLinkAtFault):
 		t.log.Warn("change undone, and tried again when a node answers", telemetry.KeyError, err)
-		e.beginAgain(t)
+		e.resetForRetry(t)
 		return true
 	case err == nil || t.Irreversible() || t.ctx.Err() != nil || errors.Is(err, errNotJournalled):
 		return false
@@ -152,7 +152,7 @@ func (e *Executor) tryBeginAttempt(t *task) (w *wait) {
 	needs := t.needs
 	e.mu.Unlock()
 	switch {
-	case t.Irreversible() && e.reasonToSkipReboot(t) != nil: // it goes on without its restart
+	case t.Irreversible() && e.reasonToSkipReboot(t) != nil: // it goes on without its reboot
 	case t.rest != nil && time.Now().Before(t.rest.until):
 		w = t.rest
 	case needs == needsLink:
@@ -160,7 +160,7 @@ func (e *Executor) tryBeginAttempt(t *task) (w *wait) {
 	case needs == needsChange:
 		w = e.changeGate(t)
 		if w == nil && t.cmd.Kind == api.KindReboot {
-			w = e.behindChanges(t)
+			w = e.waitBehindEarlierChanges(t)
 		}
 	case needs == needsNode && e.offline():
 		w = &wait{Wait: waits.Because(waits.NoNode, waitsForLink)}
@@ -184,9 +184,9 @@ func (e *Executor) tryBeginAttempt(t *task) (w *wait) {
 		e.wakeTasks() // a download may have to make way
 	}
 	if ahead != nil {
-		w = behind(ahead)
+		w = waitBehind(ahead)
 		w.asks = asks
-		if asks && e.needsPermission(t) && !t.has(noReturn) {
+		if asks && e.needsPermission(t) && !t.has(uncancellable) {
 			w.until = t.granted.Add(grantLasts) // to ask again
 		}
 	}
@@ -211,7 +211,7 @@ func (e *Executor) setWait(t *task, w *wait) {
 	}
 	e.mu.Lock()
 	first := t.progress.Waiting == ""
-	if !w.asks && (t.needs != needsNothing || !t.has(noReturn)) {
+	if !w.asks && (t.needs != needsNothing || !t.has(uncancellable)) {
 		t.announceWait(phase)
 	}
 	t.progress.Phase = phase
@@ -220,7 +220,7 @@ func (e *Executor) setWait(t *task, w *wait) {
 	}
 	t.showWait(install.Clip(w.Reason, maxWaiting), w.Code)
 	t.steps.next(string(api.PhaseWaiting))
-	leave := t.leave
+	permission := t.permission
 	if first {
 		e.wakeTasks() // others need not wait for a task that waits
 	}
@@ -228,8 +228,8 @@ func (e *Executor) setWait(t *task, w *wait) {
 	if first && !isDiskWait(w.Reason) {
 		t.log.Info("command waits", "reason", w.Reason)
 	}
-	if leave != t.Leave {
-		t.Leave = leave
+	if permission != t.Leave {
+		t.Leave = permission
 		e.save(t)
 	}
 }
@@ -244,7 +244,7 @@ func (t *task) showWait(reason string, code api.WaitCode) {
 // maxWaiting is the length of a reason that nodes accept, in bytes.
 const maxWaiting = 512
 
-// behind returns the wait of a task that is queued behind another one.
-func behind(other *task) *wait {
+// waitBehind returns the wait of a task that is queued behind another one.
+func waitBehind(other *task) *wait {
 	return &wait{Wait: waits.Because(waits.Behind, "behind "+other.cmd.What())}
 }

@@ -179,12 +179,12 @@ func TestGatesCountWhenTheyMatter(t *testing.T) {
 		metered.Store(true)
 		battery.Store(true)
 		require.Equal(t, "queued: the machine's link is metered", m.after(time.Hour, 1))
-		m.shelf.set(func() { require.InDelta(t, 40, m.shelf.takes["info of app 1"].Seconds(), lookPause.Seconds()) })
+		m.shelf.set(func() { require.InDelta(t, 40, m.shelf.takes["info of app 1"].Seconds(), recheckPause.Seconds()) })
 		metered.Store(false)
 		require.Equal(t, "waiting: power: the machine runs on battery", m.after(time.Minute, 1))
 		metered.Store(true)
 		battery.Store(false)
-		require.Equal(t, "succeeded", m.after(lookPause, 1), "the install needs no link")
+		require.Equal(t, "succeeded", m.after(recheckPause, 1), "the install needs no link")
 	})
 }
 
@@ -306,7 +306,7 @@ func TestAdministratorHoldsTheMachine(t *testing.T) {
 		m.send(m.offer(1, "app", "1", 0, api.Terms{}))
 		m.runs()
 		require.Equal(t, "held: held by an administrator since 2000-01-01 00:00 UTC until 2000-01-01 02:00 UTC: stocktaking", m.after(time.Hour, 1))
-		require.Equal(t, "succeeded", m.after(time.Hour+lookPause, 1))
+		require.Equal(t, "succeeded", m.after(time.Hour+recheckPause, 1))
 	})
 }
 

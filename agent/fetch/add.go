@@ -31,7 +31,7 @@ func (f *Fetcher) Add(ctx context.Context, c api.Content, from io.Reader) error 
 // progress.
 func (f *Fetcher) verifyAndAdd(ctx context.Context, c api.Content, p *contentstore.Progress) func(io.Reader) error {
 	return func(r io.Reader) error {
-		return f.addWritten(ctx, c, func(w io.Writer) error { _, err := io.Copy(counted{w, p}, r); return err })
+		return f.addWritten(ctx, c, func(w io.Writer) error { _, err := io.Copy(progressWriter{w, p}, r); return err })
 	}
 }
 

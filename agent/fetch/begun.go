@@ -18,13 +18,13 @@ import (
 	"redflag/p2p/contentstore"
 )
 
-// Once a machine has begun to pay for a package's delta, it keeps to that form, whatever becomes of its memory, its
-// link and its neighbours.
+// Once a machine has begun to download a package's delta, it keeps to that format, even if its free memory, its link or its
+// neighbours change. Otherwise the bytes so far would be wasted.
 
 const (
-	// begunLife covers a download that waits for the next month's data cap.
+	// begunLife is how long a record is kept. It is long enough for a download that waits for the next month's data cap.
 	begunLife = 62 * 24 * time.Hour
-	maxBegun  = 1 << 10 // bytes of a note
+	maxBegun  = 1 << 10 // bytes of a record
 	// A delta waits for memory for memoryPatience at most, because its update may be urgent. memoryPause is the time
 	// between two attempts.
 	memoryPatience = 6 * time.Hour
@@ -111,7 +111,7 @@ func (f *Fetcher) applyWhenMemoryAllows(ctx context.Context, d *download, c api.
 		if time.Since(note.ShortSince).Abs() >= memoryPatience { // the clock may have been set back
 			return err
 		}
-		if d.job == nil && !f.mayWait(d) {
+		if d.job == nil && !f.mayWaitForLink(d) {
 			return fmt.Errorf("%w: %w; try again later, or set %s=%s", contentstore.ErrHeld, err, api.SettingAgentDeltas, api.DeltasNever)
 		}
 		end := f.beginPause(d, waits.Memory)

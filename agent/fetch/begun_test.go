@@ -34,7 +34,7 @@ func TestPaidDeltaWaitsForMemory(t *testing.T) {
 		apply := func(d *download, mib int64) error {
 			notes.begin(kernel, form)
 			fine := func() error { return nil }
-			return f.applyWhenMemoryAllows(ctx, d, kernel, func() error { return f.rebuildAlone(ctx, rebuild.Needs{Memory: mib << 20}, fine) }, fine)
+			return f.applyWhenMemoryAllows(ctx, d, kernel, func() error { return f.rebuildExclusively(ctx, rebuild.Needs{Memory: mib << 20}, fine) }, fine)
 		}
 		require.ErrorIs(t, apply(&download{}, 60), contentstore.ErrHeld, "a person does not wait")
 
@@ -59,9 +59,9 @@ func TestIdlePollsKeepTheReadingOfMemory(t *testing.T) {
 	f.cfg.Memory = func() (int64, bool) { return spare, true }
 	first := f.lastMemory()
 	spare = 1 << 20
-	f.Polled(&api.PollResponse{})
+	f.HandlePoll(&api.PollResponse{})
 	require.Equal(t, first, f.lastMemory())
-	f.Polled(&api.PollResponse{Commands: make([]api.Command, 1)})
+	f.HandlePoll(&api.PollResponse{Commands: make([]api.Command, 1)})
 	require.Equal(t, spare, f.lastMemory())
 }
 
@@ -84,8 +84,8 @@ func TestLighterFormOnlyIfItHelps(t *testing.T) {
 	} {
 		o := offered{Answer: deltaproto.Answer{Form: tc.got}, req: deltaproto.Request{Form: opened}}
 		require.Equal(t, tc.want, o.simplerFormMayWork(tc.err), "%s: %v", tc.got, tc.err)
-		require.False(t, o.failsForKernel(nil))
-		require.False(t, o.failsForKernel(errors.Join(contentstore.ErrHeld, tc.err)))
+		require.False(t, o.mayBeDueToKernelImage(nil))
+		require.False(t, o.mayBeDueToKernelImage(errors.Join(contentstore.ErrHeld, tc.err)))
 		o.req.Form = deltaproto.Quick
 		require.False(t, o.simplerFormMayWork(tc.err), "whatever the node answers")
 	}

@@ -26,7 +26,7 @@ type cachedFile struct {
 	nodeErr error // why the nodes of the region have not delivered the file
 }
 
-// siteState is what fromNeighbour and fromDelta have found out for the steps after them.
+// siteState is what a download has learnt from the site's other machines, for the sources that it tries afterwards.
 type siteState struct {
 	survey    survey
 	base      *base // the best base for a delta; nil without one
@@ -53,16 +53,16 @@ func (f *Fetcher) getIntoCache(ctx context.Context, d *download, file File, p *c
 		return from, err
 	}
 	throughMesh := c.nodeErr == nil && from.Kind != LocalStore
-	if throughMesh && mayGoToNodes(d, file, from) {
+	if throughMesh && mayUploadToNodes(d, file, from) {
 		f.store.SetCommon(file.SHA256)
 	}
 	f.cfg.Meter.Got(file.Size)
 	return from, nil
 }
 
-// mayGoToNodes reports whether every machine could have got a file that has come through the mesh. Only such a file may be uploaded to a
-// node that has lost it. A stick can carry private images.
-func mayGoToNodes(d *download, file File, from Source) bool {
+// mayUploadToNodes reports whether a downloaded file is public, so that it may be uploaded to a node that has lost it. A part of an
+// image is not public if it has needed a login, or has come from a USB stick, which can carry private images.
+func mayUploadToNodes(d *download, file File, from Source) bool {
 	if file.secret {
 		return false
 	}
@@ -81,13 +81,13 @@ func (c *cachedFile) addToCache(ctx context.Context) func(io.Reader) error {
 
 // countCopy counts the file as received from within the site.
 func (c *cachedFile) countCopy(size int64) {
-	c.count(c.file.purpose(), api.MirrorUsage{Contents: 1, FromPeers: size})
+	c.recordUsage(c.file.purpose(), api.MirrorUsage{Contents: 1, FromPeers: size})
 }
 
-// importHelps reports whether a USB stick has brought the file. A better base for a delta also counts, until half of the file
+// stickHelps reports whether a USB stick has brought the file. A better base for a delta also counts, until half of the file
 // has arrived.
-func (c *cachedFile) importHelps(ctx context.Context) bool {
-	if c.file.isDelta { // the download of its result checks that
+func (c *cachedFile) stickHelps(ctx context.Context) bool {
+	if c.file.isDelta { // the download of the file that the delta rebuilds checks that
 		return false
 	}
 	if c.isOnStick(ctx, c.file.Content) {
@@ -132,7 +132,8 @@ func (c *cachedFile) fromNeighbour(ctx context.Context) (Source, error) {
 	}
 	from, s := c.electAndCopy(ctx, able)
 	site.survey = s
-	if large := content.Size > api.SmallContent; from == tryNext && (s.holder == "" || !large) { // otherwise the holder is in the swarm
+	swarmBringsIt := s.holder != "" && content.Size > api.SmallContent // a neighbour shares a large file through the swarm
+	if from == tryNext && !swarmBringsIt {
 		site.rebuilds = able
 		site.askLeader = true
 	}
@@ -156,7 +157,7 @@ func (c *cachedFile) electAndCopy(ctx context.Context, able bool) (Source, surve
 
 // copySmall copies a small file from the neighbour that has it or is to fetch it, and records that for the site's statistics.
 func (c *cachedFile) copySmall(ctx context.Context, s survey) Source {
-	from := c.fromHolderOrKeeper(ctx, s)
+	from := c.copyFromChosenNeighbour(ctx, s)
 	if from != tryNext {
 		c.recordLinkBytes(ctx, c.file, 0)
 	}
@@ -184,7 +185,7 @@ func (c *cachedFile) fromDelta(ctx context.Context) (Source, error) {
 		return Source{Kind: Delta}, nil
 	case errors.Is(err, contentstore.ErrHeld):
 		return tryNext, err
-	case interrupted(err) && c.allNodesSilent():
+	case isInterruption(err) && c.allNodesSilent():
 		return tryNext, gaveUpEarlyError{err}
 	}
 	return tryNext, nil
@@ -234,7 +235,7 @@ func (c *cachedFile) fromNode(ctx context.Context) (from Source, err error) {
 	switch {
 	case isFinal(ctx, err):
 		return from, err
-	case !c.mayWait(c.download):
+	case !c.mayWaitForLink(c.download):
 		return tryNext, gaveUpEarlyError{err}
 	}
 	c.nodeErr = err

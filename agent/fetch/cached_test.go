@@ -16,7 +16,7 @@ func TestOnlyPublicLayersMayGoBackToANode(t *testing.T) {
 	layer := api.Content{SHA256: sum, Size: 1, Origins: []string{object.URL()}}
 	mayGo := func(file File, from SourceKind) bool {
 		file.Content = layer
-		return mayGoToNodes(commandDownload(meter.Images, file), file, Source{Kind: from})
+		return mayUploadToNodes(commandDownload(meter.Images, file), file, Source{Kind: from})
 	}
 	anonymous := File{Origin: &Origin{}}
 	require.True(t, mayGo(anonymous, Node))

@@ -67,10 +67,10 @@ func (f *Fetcher) journalHas(matches func(*api.Command) bool) bool {
 	})
 }
 
-// useOf tells the person who imports a USB stick what this machine does with a version on it. It returns "" if the machine
+// describeUse tells the person who imports a USB stick what this machine does with a version on it. It returns "" if the machine
 // neither has the version nor a command for it.
-func (f *Fetcher) useOf(artifact, version string) string {
-	if use := f.useByJob(artifact, version); use != "" {
+func (f *Fetcher) describeUse(artifact, version string) string {
+	if use := f.describeUseByJobs(artifact, version); use != "" {
 		return use
 	}
 	var cur *versions.Record
@@ -90,8 +90,8 @@ func (f *Fetcher) useOf(artifact, version string) string {
 	return ""
 }
 
-// useByJob describes what the running commands do with a version. It returns "" if none is about its artifact.
-func (f *Fetcher) useByJob(artifact, version string) (use string) {
+// describeUseByJobs describes what the running commands do with a version. It returns "" if none is about its artifact.
+func (f *Fetcher) describeUseByJobs(artifact, version string) (use string) {
 	f.jobs.mu.Lock()
 	defer f.jobs.mu.Unlock()
 	for _, j := range f.jobs.all {
@@ -112,9 +112,9 @@ func (f *Fetcher) useByJob(artifact, version string) (use string) {
 	return use
 }
 
-// NoteSuccess records that the job's command has succeeded. After a prefetch, the import of a USB stick can then say that
+// RecordSuccess records that the job's command has succeeded. After a prefetch, the import of a USB stick can then say that
 // the machine already has the version.
-func (j *Job) NoteSuccess() {
+func (j *Job) RecordSuccess() {
 	if j.cmd.Kind != api.KindPrefetchImage && j.cmd.Kind != api.KindPrefetchPatches {
 		return
 	}

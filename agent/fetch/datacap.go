@@ -48,8 +48,9 @@ func (f *Fetcher) priority(purpose meter.Purpose) link.Priority {
 	return p
 }
 
-// postpone ends the attempts of the jobs whose download does not fit into the data cap. An urgent job goes on, and only
-// records that. postpone returns the error for package managers. owner and purpose select the jobs: see Job.owns.
+// postpone stops the commands whose download does not fit into the monthly data cap, and returns the error to show to a
+// package manager. An urgent command goes on, and only records that it exceeds the cap. The commands are owner's or, if that is
+// nil, all that need files for purpose.
 func (f *Fetcher) postpone(owner *Job, purpose meter.Purpose, held *link.OverDataCapError) error {
 	f.eachJob(owner, purpose, func(j *Job) {
 		switch {
@@ -58,14 +59,14 @@ func (f *Fetcher) postpone(owner *Job, purpose meter.Purpose, held *link.OverDat
 			j.exceededCap = true
 		case j.overCap == nil && j.stopAttempt != nil && held.Download.Priority != link.Urgent:
 			j.overCap = held
-			j.stopAttempt(ErrLater)
+			j.stopAttempt(ErrPostponed)
 		}
 	})
 	return fmt.Errorf("%w: %w", contentstore.ErrHeld, held)
 }
 
 // withinDataCap calls fetch if a download fits into the site's monthly data cap, and interrupts fetch if the cap is used up
-// meanwhile. In both cases the download's jobs have to wait. owner and purpose select the jobs: see Job.owns.
+// meanwhile. In both cases it postpones owner or, if that is nil, all jobs that need files for purpose.
 func (f *Fetcher) withinDataCap(ctx context.Context, owner *Job, purpose meter.Purpose, cost link.Download, fetch func(context.Context) error) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -178,10 +179,11 @@ func (f *Fetcher) estimateLinkBytes(ctx context.Context, purpose meter.Purpose, 
 		}
 		return size
 	}
-	for range f.usableNodes() {
+	for range f.usableNodes() { // a node answers, and has no delta
 		return file.Size
 	}
-	return file.Size - deltaproto.ExpectedSaving(file.Size) // no node responds, and a command that waits for the whole size asks again only after a day
+	// No node answers. Assume a delta, because a command that waits for room for the whole file would ask again only after a day.
+	return file.Size - deltaproto.ExpectedSaving(file.Size)
 }
 
 // totalCost describes several files as one download for the data cap. sizes has the bytes that cross the link for each.
@@ -200,7 +202,7 @@ func (f *Fetcher) totalCost(purpose meter.Purpose, files []Needed, sizes []int64
 
 // stickHas reports whether an imported USB stick has a file, and the cache has room for it.
 func (f *Fetcher) stickHas(ctx context.Context, c api.Content) bool {
-	return c.Size <= min(f.room(), f.cfg.Free()) && f.isOnStick(ctx, c)
+	return c.Size <= min(f.capacity(), f.cfg.Free()) && f.isOnStick(ctx, c)
 }
 
 // nodeInSiteHas reports whether the agent's node is inside the site and has a file.

@@ -57,10 +57,10 @@ func NoDelta(err error) api.NoDelta {
 
 // base is what this machine has of an earlier version of a file.
 type base struct {
-	// file is a file of the store. With installed it is the package that was installed, and may be zero.
+	// file is the earlier version in the cache. If installed is set, file names the package that was installed, and may be zero.
 	file      api.Content
 	installed *pkgbase.Installed
-	// onStick says that file is among the site's imported files. archive is the package that it is, or nil for a layer.
+	// onStick says that file is among the site's imported files. archive describes the package in it, and is nil for a layer.
 	onStick bool
 	archive *pkgbase.Package
 	// images has the layers of the images that the machine knows in the repository of a layer.
@@ -101,9 +101,9 @@ func (f *Fetcher) checkWorthRebuilding(size, saving int64, program bool) error {
 	return nil
 }
 
-// mustSpareLink reports whether bytes on the site's link should be saved, however fast downloads seem. That is so on a metered
+// mustSaveBytes reports whether bytes on the site's link should be saved, however fast downloads seem. That is so on a metered
 // link, and behind a node that fetches on demand, where downloads show only the speed of the local network.
-func (f *Fetcher) mustSpareLink() bool { return f.cfg.Metered() || f.cfg.Nodes.OnDemand() }
+func (f *Fetcher) mustSaveBytes() bool { return f.cfg.Metered() || f.cfg.Nodes.OnDemand() }
 
 // checkMayRebuild returns an error unless this machine should ask for a delta from the base b to the file c: the delta must pay
 // off, and the base must be here.
@@ -144,16 +144,17 @@ func checkMemory(needed, spare int64) error {
 // checkPrograms returns an error unless each of the named programs is xz or zstd, and is installed.
 func checkPrograms(names ...string) error {
 	for _, name := range names {
-		if _, err := exec.LookPath(name); name != "xz" && name != "zstd" || err != nil {
+		known := name == "xz" || name == "zstd"
+		if _, err := exec.LookPath(name); !known || err != nil {
 			return fmt.Errorf("%w: it does not have the program %.20q", errUnable, name)
 		}
 	}
 	return nil
 }
 
-// rebuildAlone waits until no other rebuild runs, checks that the machine has the programs and the memory that this one needs,
+// rebuildExclusively waits until no other rebuild runs, checks that the machine has the programs and the memory that this one needs,
 // and then calls run.
-func (f *Fetcher) rebuildAlone(ctx context.Context, needs rebuild.Needs, run func() error) error {
+func (f *Fetcher) rebuildExclusively(ctx context.Context, needs rebuild.Needs, run func() error) error {
 	select {
 	case f.rebuilding <- struct{}{}:
 		defer func() { <-f.rebuilding }()
@@ -182,7 +183,7 @@ func (f *Fetcher) getAsDelta(ctx context.Context, d *download, c api.Content, b 
 		return err
 	}
 	err = f.fetchAndApply(ctx, d, o, b, p)
-	if ctx.Err() != nil || !o.failsForKernel(err) {
+	if ctx.Err() != nil || !o.mayBeDueToKernelImage(err) {
 		return err
 	}
 	o, err = f.requestDelta(ctx, d, c, b, deltaproto.Compact) // that costs far less than the whole file
@@ -205,7 +206,7 @@ func (f *Fetcher) fetchAndApply(ctx context.Context, d *download, o *offered, b 
 	opened := false // a delta that this machine's disk has damaged may be good for the others
 	err := f.store.Section(o.Delta.SHA256, func(patch *io.SectionReader) error {
 		opened = true
-		apply := func() error { return f.applyAlone(ctx, o, b, patch, p) }
+		apply := func() error { return f.applyExclusively(ctx, o, b, patch, p) }
 		return f.applyWhenMemoryAllows(ctx, d, c, apply, func() error { return f.checkStillNeeded(ctx, c) })
 	})
 	if ctx.Err() != nil || errors.Is(err, contentstore.ErrHeld) {
@@ -218,20 +219,20 @@ func (f *Fetcher) fetchAndApply(ctx context.Context, d *download, o *offered, b 
 		_, _ = f.postDelta(ctx, o.node, &o.req) // if this is lost, the next machine reports it
 	}
 	if err == nil {
-		f.count(meter.OfContent(c.Restricted()), api.MirrorUsage{Rebuilt: 1, Saved: c.Size - o.Delta.Size})
+		f.recordUsage(meter.OfContent(c.Restricted()), api.MirrorUsage{Rebuilt: 1, Saved: c.Size - o.Delta.Size})
 		telemetry.For(ctx, f.log).Info("content rebuilt from a delta", "sha256", c.SHA256, "bytes", c.Size, "delta_bytes", o.Delta.Size, "form", string(o.Form.Known()))
 	}
 	return err
 }
 
-// applyAlone waits until no other rebuild runs, checks again that the delta is worth applying, and applies it.
-func (f *Fetcher) applyAlone(ctx context.Context, o *offered, b *base, patch *io.SectionReader, p *contentstore.Progress) (err error) {
+// applyExclusively waits until no other rebuild runs, checks again that the delta is worth applying, and applies it.
+func (f *Fetcher) applyExclusively(ctx context.Context, o *offered, b *base, patch *io.SectionReader, p *contentstore.Progress) (err error) {
 	c := o.req.Result
 	o.Needs, err = rebuild.ReadNeeds(io.NewSectionReader(patch, 0, patch.Size()), c.Size) // it may need more than the node has said
 	if err != nil {
 		return err
 	}
-	return f.rebuildAlone(ctx, o.Needs, func() error {
+	return f.rebuildExclusively(ctx, o.Needs, func() error {
 		// The delta has waited for its turn, and its download may have shown a fast link.
 		if err := f.checkCanApply(c, o.Answer, c.Size); err != nil {
 			return err
@@ -281,7 +282,7 @@ func (f *Fetcher) fetchDelta(ctx context.Context, d *download, delta api.Content
 func (f *Fetcher) applyToBase(ctx context.Context, req *deltaproto.Request, b *base, patch io.Reader, p *contentstore.Progress) (err error) {
 	from := func(base rebuild.Base) error {
 		return f.addWritten(ctx, req.Result, func(w io.Writer) error {
-			return rebuild.Apply(ctx, counted{w, p}, base, req.Result.Size, patch, f.scratchPath())
+			return rebuild.Apply(ctx, progressWriter{w, p}, base, req.Result.Size, patch, f.scratchPath())
 		})
 	}
 	if b.installed != nil {
@@ -318,14 +319,14 @@ func (f *Fetcher) reserve(c api.Content, b *base) (release func(), err error) {
 	return f.store.Reserve(c.SHA256, c.Size)
 }
 
-// counted is a writer that reports each byte as the progress of a download.
-type counted struct {
+// progressWriter is a writer that reports each byte as the progress of a download.
+type progressWriter struct {
 	w io.Writer
 	p *contentstore.Progress
 }
 
 // Write implements io.Writer.
-func (c counted) Write(b []byte) (int, error) {
+func (c progressWriter) Write(b []byte) (int, error) {
 	c.p.Add(int64(len(b)))
 	return c.w.Write(b)
 }

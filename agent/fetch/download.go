@@ -77,8 +77,10 @@ func (d *download) done() int64 {
 	return 0
 }
 
-// mayWait reports whether a package or layer is for a command that waits for a lost link instead of failing.
-func (f *Fetcher) mayWait(d *download) bool { return d.forCommand.Load() && f.WaitsForLink(d.purpose) }
+// mayWaitForLink reports whether a package or layer is for a command that waits for a lost link instead of failing.
+func (f *Fetcher) mayWaitForLink(d *download) bool {
+	return d.forCommand.Load() && f.WaitsForLink(d.purpose)
+}
 
 // pause is a download that stands still, with the reason.
 type pause struct {
@@ -139,8 +141,8 @@ func (e gaveUpEarlyError) Unwrap() error { return e.error }
 // the progress after answerWait.
 func (f *Fetcher) startOrJoin(ctx context.Context, d *download, file File) (api.ContentState, error) {
 	c := file.Content
-	mayWait := f.mayWait(d)
-	if mayWait {
+	mayWaitForLink := f.mayWaitForLink(d)
+	if mayWaitForLink {
 		f.joinAsCommand(d, c)
 	} else if f.downloadOf(c).waiting.Load() > 0 {
 		return api.ContentState{}, f.errNoNode()
@@ -149,7 +151,7 @@ func (f *Fetcher) startOrJoin(ctx context.Context, d *download, file File) (api.
 		from, err := f.getIntoCache(ctx, d, file, p)
 		return from.String(), err
 	})
-	if _, early := errors.AsType[gaveUpEarlyError](err); early && mayWait {
+	if _, early := errors.AsType[gaveUpEarlyError](err); early && mayWaitForLink {
 		f.fetches.Forget(c.SHA256)
 		err = nil // the caller asks again, and that starts a download for its command
 	}

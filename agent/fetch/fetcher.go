@@ -87,7 +87,7 @@ type Fetcher struct {
 	isBase     atomic.Pointer[func(sha256 string) bool]
 
 	reach     reach
-	stop      context.CancelFunc // ends the calls of reach
+	stop      context.CancelFunc // ends the probes of silent nodes
 	checking  singleflight.Group
 	outage    outage
 	downloads sync.Map // the runningDownload of each file, by SHA-256
@@ -105,11 +105,11 @@ type Fetcher struct {
 	imported   imported.Store
 	importers  importers
 
-	store    *contentstore.Store
-	fetches  *contentstore.Fetches
-	queue    queue          // of large files
-	requests queue          // of requests to nodes, with the small files that they bring
-	counted  backoff.Signal // reports a change of usage
+	store        *contentstore.Store
+	fetches      *contentstore.Fetches
+	queue        queue          // of large files
+	requests     queue          // of requests to nodes, with the small files that they bring
+	usageChanged backoff.Signal // reports a change of usage
 
 	received atomic.Int64 // the bytes of all packages and layers since the start
 
@@ -138,10 +138,10 @@ func Open(ctx context.Context, cfg Config) (*Fetcher, error) {
 	origins.ResponseHeaderTimeout = originPatience
 	f.origins = &http.Client{Transport: origins}
 	f.http = cfg.Swarm.HTTPClient(maxConns)
-	f.http.Transport = watched{f.http.Transport, &f.reach}
+	f.http.Transport = watchingTransport{f.http.Transport, &f.reach}
 	var err error
 	f.store, err = contentstore.Open(contentstore.Config{
-		Dir: filepath.Join(cfg.DataDir, "mirror"), Swarm: shared{cfg.Swarm}, Quota: f.room, Pinned: f.pins.has,
+		Dir: filepath.Join(cfg.DataDir, "mirror"), Swarm: storeSwarm{cfg.Swarm}, Quota: f.capacity, Pinned: f.pins.has,
 		Free: cfg.Free, Logger: f.log,
 		IsBase: func(sha256 string) bool { is := f.isBase.Load(); return is != nil && (*is)(sha256) },
 	})
@@ -157,7 +157,7 @@ func Open(ctx context.Context, cfg Config) (*Fetcher, error) {
 	}
 	cfg.Swarm.Spare(f.purposeOf)
 	f.fetches = contentstore.NewFetches(contentstore.FetchesConfig{Store: f.store, Logger: f.log})
-	cfg.Swarm.ServeContent((&lending{Fetcher: f, describe: f.describeImage}).handler())
+	cfg.Swarm.ServeContent((&neighbourServer{Fetcher: f, describe: f.describeImage}).handler())
 	if err := cfg.Swarm.Resume(ctx, kept); err != nil {
 		f.Close()
 		return nil, err
@@ -192,14 +192,14 @@ func (f *Fetcher) purposeOf(infoHash string) meter.Purpose {
 }
 
 // count adds the result of a download to the next report of usage, and to the job that the download was for.
-func (f *Fetcher) count(purpose meter.Purpose, u api.MirrorUsage) {
+func (f *Fetcher) recordUsage(purpose meter.Purpose, u api.MirrorUsage) {
 	bytes := u.FromPeers + u.FromNodes
 	f.received.Add(bytes)
 	f.addToJob(purpose, api.Transfer{FromPeers: u.FromPeers, FromNodes: u.FromNodes, Total: bytes, Done: bytes, Saved: u.Saved, NoDelta: u.NoDelta})
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.usage.Add(u)
-	f.counted.Notify()
+	f.usageChanged.Notify()
 }
 
 // countUpstream adds bytes that have come from an upstream repository or a registry to the job that they were for.
@@ -212,7 +212,7 @@ func (f *Fetcher) countUpstream(purpose meter.Purpose, bytes int64) {
 // until there are new ones, so that an idle agent sends nothing.
 func (f *Fetcher) reportUsage(ctx context.Context, send func(context.Context, api.MirrorUsage) error) {
 	var unsent api.MirrorUsage
-	for range backoff.Rounds(ctx, reportInterval, &f.counted) {
+	for range backoff.Rounds(ctx, reportInterval, &f.usageChanged) {
 		f.mu.Lock()
 		u := f.usage
 		f.usage = api.MirrorUsage{}
@@ -242,7 +242,7 @@ func (f *Fetcher) sendUsage(ctx context.Context, u api.MirrorUsage) error {
 	ctx, cancel := context.WithTimeout(ctx, max(nodes.CallTimeout, f.cfg.Swarm.Patience()))
 	defer cancel()
 	if nodes := f.cfg.Nodes.Sources(); len(nodes) > 0 {
-		return f.node(nodes[0].Addr).Do(ctx, http.MethodPost, "/v1/mirror/usage", u, nil)
+		return f.nodeClient(nodes[0].Addr).Do(ctx, http.MethodPost, "/v1/mirror/usage", u, nil)
 	}
 	return api.Errorf(api.CodeUnavailable, "no node of region %s is known", f.cfg.Region)
 }
@@ -255,16 +255,16 @@ func (f *Fetcher) isSkipped(addr string) bool {
 	return time.Now().Before(f.silent[addr])
 }
 
-// shared is the agent's swarm as the store uses it.
-type shared struct{ *swarm.Swarm }
+// storeSwarm adapts the agent's swarm to the interface that the cache needs.
+type storeSwarm struct{ *swarm.Swarm }
 
 // Fetch implements contentstore.Swarm.
-func (s shared) Fetch(ctx context.Context, spec p2p.FetchSpec, progress func(api.Transfer)) (api.Transfer, error) {
+func (s storeSwarm) Fetch(ctx context.Context, spec p2p.FetchSpec, progress func(api.Transfer)) (api.Transfer, error) {
 	return s.FetchShared(ctx, spec, progress)
 }
 
 // Open implements contentstore.Swarm.
-func (s shared) Open(infoHash string) (io.ReadSeekCloser, error) { return s.Swarm.Open(infoHash) }
+func (s storeSwarm) Open(infoHash string) (io.ReadSeekCloser, error) { return s.Swarm.Open(infoHash) }
 
 // StopUnwanted ends the downloads of packages and images that no program is waiting for.
 func (f *Fetcher) StopUnwanted() { f.fetches.StopUnwanted() }

@@ -25,7 +25,7 @@ func TestIdleMirrorRepeatsNoReport(t *testing.T) {
 			return api.Errorf(api.CodeUnavailable, "the node is away")
 		})
 		for want := range int64(2) {
-			f.count(meter.Packages, api.MirrorUsage{Contents: 1})
+			f.recordUsage(meter.Packages, api.MirrorUsage{Contents: 1})
 			time.Sleep(time.Minute)
 			require.Len(t, sent, 1)
 			require.Equal(t, want+1, <-sent, "no count is lost")

@@ -15,9 +15,9 @@ type formFacts struct {
 	spare atomic.Pointer[int64] // bytes of memory; nil before the first reading
 }
 
-// Polled reads from the answer to a poll whether the site has agents of earlier versions, which limits the formats of deltas.
+// HandlePoll reads from the answer to a poll whether the site has agents of earlier versions, which limits the formats of deltas.
 // If commands arrive, it also measures the free memory again.
-func (f *Fetcher) Polled(resp *api.PollResponse) {
+func (f *Fetcher) HandlePoll(resp *api.PollResponse) {
 	f.forms.mixed.Store(resp.MixedSite || resp.Protocol < protocol.Releases)
 	if len(resp.Commands) > 0 { // their reports take a whole poll anyway
 		f.memoryWhenIdle()
@@ -42,7 +42,7 @@ func (f *Fetcher) prefersCompact(size, saving int64) bool {
 func (f *Fetcher) linkChoice() deltaproto.Choice {
 	return deltaproto.Choice{
 		Mode:    f.cfg.Limits.Settings().Get(api.SettingAgentDeltas),
-		Metered: f.mustSpareLink(), Speed: float64(f.cfg.Limits.Speed()) / 8,
+		Metered: f.mustSaveBytes(), Speed: float64(f.cfg.Limits.Speed()) / 8,
 	}
 }
 

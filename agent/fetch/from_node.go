@@ -9,7 +9,8 @@ import (
 )
 
 const (
-	// leadTrips is the number of round trips from the turn of a large file to its first piece, and maxLead their longest time.
+	// leadTrips is how many round trips a large download needs before its first piece arrives. The next download starts that
+	// much earlier, but maxLead at most.
 	leadTrips = 8
 	maxLead   = 15 * time.Second
 )
@@ -31,12 +32,12 @@ func (f *Fetcher) nodeSource(ctx context.Context, addr string, d *download, file
 		length = shortRequest
 	}
 	return contentstore.Source{
-		Client: f.node(addr), InRegion: file.secret,
+		Client: f.nodeClient(addr), InRegion: file.secret,
 		Patience: f.cfg.Swarm.Patience,
 		Awaits: func(infoHash string) bool { // a piece that a neighbour has claimed must not hide an outage from a command
-			return f.cfg.Swarm.Awaits(infoHash) && (!f.mayWait(d) || !f.pollsFail())
+			return f.cfg.Swarm.Awaits(infoHash) && (!f.mayWaitForLink(d) || !f.pollsFail())
 		},
-		Stalled:        f.whenStalled(d, contentstore.Request{Content: c, InRegion: file.secret}),
+		Stalled:        f.stallHandler(d, contentstore.Request{Content: c, InRegion: file.secret}),
 		RequestLimiter: f.requestLimiter(file.purpose(), length),
 		SwarmLimiter: func(ctx context.Context) (func(), error) {
 			return f.queue.wait(ctx, c.Size, f.priorityFunc(file.purpose()), func() bool { return !file.secret && f.seededInSite(ctx, c) })
@@ -53,17 +54,19 @@ func (f *Fetcher) pullFromNodes(ctx context.Context, d *download, file File, p *
 		var got api.Transfer
 		got, err = f.store.Pull(ctx, f.nodeSource(ctx, addr, d, file), c, p)
 		if earlier, ok := f.unfinished.LoadAndDelete(c.SHA256); ok {
-			got.Add(earlier.(api.Transfer)) //nolint:forcetypeassert // it has no other
+			got.Add(earlier.(api.Transfer)) //nolint:forcetypeassert // the map has no other type
 		}
 		if err != nil && got.Done > 0 && c.Size > api.SmallContent {
 			f.unfinished.Store(c.SHA256, got)
 		}
 		if err == nil {
-			f.count(file.purpose(), api.MirrorUsage{Contents: 1, FromPeers: got.FromPeers, FromNodes: got.FromNodes + got.FromFallback})
+			f.recordUsage(file.purpose(), api.MirrorUsage{Contents: 1, FromPeers: got.FromPeers, FromNodes: got.FromNodes + got.FromFallback})
 			return Source{Node, id}, nil
 		}
 		// Another node may keep an image that its registry has deleted.
-		if code := api.CodeOf(err); ctx.Err() != nil || code == api.CodeDenied || code == api.CodeNotFound && !c.Restricted() || code == api.CodeTooLarge {
+		code := api.CodeOf(err)
+		missing := code == api.CodeNotFound && !c.Restricted()
+		if ctx.Err() != nil || missing || code == api.CodeDenied || code == api.CodeTooLarge {
 			break // another node cannot help
 		}
 	}

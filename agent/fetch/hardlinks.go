@@ -10,8 +10,8 @@ import (
 	"redflag/p2p/contentstore"
 )
 
-// linkIn adds a file on this machine to the cache as a hard link, so that it takes no more space.
-func (f *Fetcher) linkIn(_ context.Context, l local.Link) (none struct{}, err error) {
+// addHardLink adds a file on this machine to the cache as a hard link, so that it takes no more space.
+func (f *Fetcher) addHardLink(_ context.Context, l local.Link) (none struct{}, err error) {
 	if err := f.checkHardLink(l); err != nil {
 		return none, err
 	}
@@ -29,8 +29,8 @@ func (f *Fetcher) linkIn(_ context.Context, l local.Link) (none struct{}, err er
 	return none, nil
 }
 
-// linkOut creates a hard link to a cached file at the path that the caller names.
-func (f *Fetcher) linkOut(_ context.Context, l local.Link) (none struct{}, err error) {
+// createHardLink creates a hard link to a cached file at the path that the caller names.
+func (f *Fetcher) createHardLink(_ context.Context, l local.Link) (none struct{}, err error) {
 	if err := f.checkHardLink(l); err != nil {
 		return none, err
 	}

@@ -60,7 +60,7 @@ func (f *Fetcher) describeImage(ctx context.Context, o api.ImageObject) (d api.I
 	defer watch.Stop()
 	err = f.errNoNode()
 	for _, addr := range f.usableNodes() {
-		client := f.node(addr)
+		client := f.nodeClient(addr)
 		err = client.Do(ctx, http.MethodPost, contentstore.PathImages, o, &d)
 		if code := api.CodeOf(err); err == nil || ctx.Err() != nil || code == api.CodeDenied || code == api.CodeInvalid {
 			break // another node cannot help
@@ -79,7 +79,7 @@ func (f *Fetcher) Open(ctx context.Context, file File) (io.ReadSeekCloser, error
 			f.cfg.Link.NoteOversize(c.Size)
 		}
 		if err != nil {
-			f.count(meter.Images, api.MirrorUsage{Refused: 1})
+			f.recordUsage(meter.Images, api.MirrorUsage{Refused: 1})
 			return nil, err
 		}
 		if state.Ready {

@@ -14,18 +14,18 @@ import (
 	"redflag/internal/base/telemetry"
 )
 
-// importRoutes adds the local routes with which the machine's administrator imports a stick.
-func (f *Fetcher) importRoutes(mux *http.ServeMux) {
+// addLocalImportRoutes adds the local routes with which the machine's administrator imports a stick.
+func (f *Fetcher) addLocalImportRoutes(mux *http.ServeMux) {
 	withContent := func(handle func(*http.Request, api.Content) (any, error)) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
 			size, _ := strconv.ParseInt(r.URL.Query().Get(local.ParamSize), 10, 64) // the store refuses 0
 			out, err := handle(r, api.Content{SHA256: r.PathValue("sha256"), Size: size})
-			answer(w, out, err)
+			writeJSON(w, out, err)
 		}
 	}
 	mux.HandleFunc("POST "+local.PathImports+"/{sha256}", withContent(func(_ *http.Request, c api.Content) (any, error) { return f.imported.Renew(c), nil }))
 	mux.HandleFunc("PUT "+local.PathImports+"/{sha256}", withContent(f.importFile))
-	mux.HandleFunc("POST "+local.PathImports, withBody(f.endImport))
+	mux.HandleFunc("POST "+local.PathImports, jsonHandler(f.endImport))
 }
 
 // importFile stores one file of a USB stick, which is the body of the request, if the disk has room for two copies of it.
@@ -42,10 +42,10 @@ func (f *Fetcher) importFile(r *http.Request, c api.Content) (any, error) {
 	return nil, api.Errorf(api.CodeTooLarge, "it has %s and needs twice that, but the agent has %s of disk left", api.Bytes(c.Size), api.Bytes(max(free, 0)))
 }
 
-// keepImports tells the neighbours if this machine has imported files, and then removes expired ones once a day until ctx ends.
-func (f *Fetcher) keepImports(ctx context.Context) {
+// maintainImports tells the neighbours if this machine has imported files, and then removes expired ones once a day until ctx ends.
+func (f *Fetcher) maintainImports(ctx context.Context) {
 	if !f.imported.Empty() {
-		f.tellOfImports(ctx)
+		f.announceImports(ctx)
 	}
 	for range backoff.NowAndEvery(ctx, 24*time.Hour) {
 		if err := f.imported.Expire(time.Now()); err != nil {

@@ -15,9 +15,9 @@ import (
 	"redflag/internal/net/meter"
 )
 
-// The signed index of a package source says what is current, so only its origin can name it. The agent asks there for
-// the package manager, so that the request is in the site's usage. Like a poll, it never waits for the data cap:
-// without it, nobody would know that a list is held back.
+// The signed index of a package source says which packages are current, so it must come from the source itself. The agent
+// requests it on behalf of the package manager, so that the bytes count in the site's data usage. The request never waits for the
+// data cap, because without the index nobody would know that updates are held back.
 
 // currentIndex fetches the signed index of a package source from its origin, for a package manager. It refuses addresses with
 // passwords, and follows no redirect: the package manager handles those itself.
@@ -54,7 +54,8 @@ func readIndex(resp *http.Response, conditional bool) (a local.OriginAnswer, err
 	if resp.StatusCode == http.StatusNotModified && conditional {
 		return a, nil
 	}
-	if resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusPartialContent || resp.ContentLength > api.SmallContent {
+	hasBody := resp.StatusCode == http.StatusOK || resp.StatusCode == http.StatusPartialContent
+	if !hasBody || resp.ContentLength > api.SmallContent {
 		return a, fmt.Errorf("the upstream repository answers %s, with %d bytes", resp.Status, resp.ContentLength)
 	}
 	if a.Bytes, err = io.ReadAll(io.LimitReader(resp.Body, api.SmallContent+1)); err != nil {
@@ -85,8 +86,8 @@ func (f *Fetcher) indexPatch(ctx context.Context, r deltaproto.IndexRequest) (a 
 	defer cancel()
 	err = f.errNoNode()
 	for _, addr := range f.usableNodes() {
-		err = f.node(addr).Do(ctx, http.MethodPost, deltaproto.PathIndex, r, &a)
-		if !interrupted(err) {
+		err = f.nodeClient(addr).Do(ctx, http.MethodPost, deltaproto.PathIndex, r, &a)
+		if !isInterruption(err) {
 			break
 		}
 	}
@@ -101,7 +102,8 @@ func retryAfterOutages[In, Out any](f *Fetcher, forCommand bool, request func(co
 		for tries := 1; ; tries++ {
 			out, err := request(ctx, in)
 			_, unreached := errors.AsType[net.Error](err)
-			if !unreached && !interrupted(err) || !f.mayWait(d) {
+			linkFailed := unreached || isInterruption(err)
+			if !linkFailed || !f.mayWaitForLink(d) {
 				return out, err
 			}
 			if !f.waitIfLinkLost(ctx, d) && tries >= originTries {

@@ -15,8 +15,8 @@ import (
 	"redflag/internal/wire/waits"
 )
 
-// ErrLater ends an attempt of a command that has to wait. The command makes another attempt afterwards.
-var ErrLater = errors.New("the command has to wait")
+// ErrPostponed ends an attempt of a command that has to wait. The command makes another attempt afterwards.
+var ErrPostponed = errors.New("the command has to wait")
 
 // Terms say how a job's downloads are treated. They change while its command runs.
 type Terms struct {
@@ -34,7 +34,7 @@ type Terms struct {
 	Waiting, Stalled string
 }
 
-// Job is the downloads of one command. It is safe for concurrent use.
+// Job tracks the downloads of one command: their terms, their bytes and why they wait. It is safe for concurrent use.
 type Job struct {
 	fetcher *Fetcher
 	cmd     api.Command
@@ -90,7 +90,7 @@ func (j *Job) locked(run func()) {
 // SetTerms replaces the terms of a job. They also apply to downloads that are already running.
 func (j *Job) SetTerms(terms Terms) { j.locked(func() { j.terms = terms }) }
 
-// BeginAttempt registers the function that stops the command's current attempt. The job calls it with ErrLater if a
+// BeginAttempt registers the function that stops the command's current attempt. The job calls it with ErrPostponed if a
 // download does not fit into the site's data cap.
 func (j *Job) BeginAttempt(stop context.CancelCauseFunc) {
 	j.locked(func() {
@@ -117,8 +117,8 @@ func (j *Job) Transfer() (transfer api.Transfer) {
 // Status is what a job is doing at one moment.
 type Status struct {
 	Transfer api.Transfer
-	// Moved changes whenever the job's downloads make progress.
-	Moved int64
+	// Progress is a counter that changes whenever the job's downloads advance.
+	Progress int64
 	// Phase is that of the payload which the job is getting, or "".
 	Phase api.Phase
 	// Preparing says that the job is getting a payload, but is not receiving it from the swarm right now.
@@ -139,7 +139,7 @@ func (j *Job) Status() Status {
 	f.jobs.mu.Lock()
 	defer f.jobs.mu.Unlock()
 	s := Status{
-		Transfer: j.transfer, Moved: j.transfer.Done, OverCap: j.overCap, ExceededCap: j.exceededCap,
+		Transfer: j.transfer, Progress: j.transfer.Done, OverCap: j.overCap, ExceededCap: j.exceededCap,
 		Preparing: j.getsPayload && !j.inSwarm, NeedsNoLink: j.inSite,
 	}
 	if n := len(j.phases); n > 0 {
@@ -155,13 +155,13 @@ func (j *Job) Status() Status {
 	if j.retrying {
 		s.WaitsForLink = f.jobs.pollFailed
 	} else if j.terms.Packages || j.terms.Images {
-		s.Moved = f.fetches.Moved()
+		s.Progress = f.fetches.BytesFetched()
 	}
 	return s
 }
 
-// owns reports whether a download belongs to this job. A payload names its job as owner. For packages and images owner is
-// nil, and their purpose decides. The caller holds Fetcher.jobs.mu.
+// owns reports whether a download belongs to this job. The download of a payload names its job as owner. That of a package or
+// an image has no owner, and belongs to every job that needs such files now. The caller holds Fetcher.jobs.mu.
 func (j *Job) owns(owner *Job, purpose meter.Purpose) bool {
 	switch {
 	case owner != nil:
@@ -200,13 +200,13 @@ func (f *Fetcher) addToJob(purpose meter.Purpose, bytes api.Transfer) {
 }
 
 // WaitsForLink reports whether a running command needs packages or images, as purpose says, and would wait for a lost link.
-func (f *Fetcher) WaitsForLink(purpose meter.Purpose) (mayWait bool) {
-	f.eachJob(nil, purpose, func(j *Job) { mayWait = mayWait || j.terms.WaitsForLink })
-	return mayWait
+func (f *Fetcher) WaitsForLink(purpose meter.Purpose) (mayWaitForLink bool) {
+	f.eachJob(nil, purpose, func(j *Job) { mayWaitForLink = mayWaitForLink || j.terms.WaitsForLink })
+	return mayWaitForLink
 }
 
-// NotePoll records whether the cluster has answered the agent's last poll. Downloads use that to recognise a lost link.
-func (f *Fetcher) NotePoll(answered bool) {
+// RecordPoll records whether the cluster has answered the agent's last poll. Downloads use that to recognise a lost link.
+func (f *Fetcher) RecordPoll(answered bool) {
 	f.jobs.mu.Lock()
 	defer f.jobs.mu.Unlock()
 	f.jobs.pollFailed = !answered

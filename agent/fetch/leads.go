@@ -13,17 +13,17 @@ import (
 	"redflag/p2p/plan"
 )
 
-// A site should pay for the delta or for the whole file, and not for both. Commands reach its machines one after
-// the other, so a machine that can use no delta first lets those lead that can. One that comes too late for
-// that takes the whole file from its neighbours.
+// A site should download the delta or the whole file, and not both. Commands reach its machines one after the other, so a
+// machine that cannot use a delta first waits for the machines that can: the leaders. A leader that starts too late copies the
+// whole file from its neighbours instead.
 
 // pathLeads is the route at which a machine tells its neighbours whether they should wait for it. See Fetcher.isLeader.
 const pathLeads = "/v1/leads"
 
-// answerLeads tells a neighbour whether it should wait for this machine to fetch a version first.
-func (l *lending) answerLeads(w http.ResponseWriter, r *http.Request) {
+// answerIsLeader tells a neighbour whether it should wait for this machine to fetch a version first.
+func (l *neighbourServer) answerIsLeader(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
-	answer(w, l.isLeader(q.Get("artifact"), q.Get("version")), nil)
+	writeJSON(w, l.isLeader(q.Get("artifact"), q.Get("version")), nil)
 }
 
 // awaitLeaders waits for as long as a neighbour that may use deltas is fetching a version, but for siteTime at most.
@@ -59,7 +59,7 @@ func (f *Fetcher) awaitLeaders(ctx context.Context, artifact, version string) {
 func (f *Fetcher) askIsLeader(ctx context.Context, addr, path string) (leads bool) {
 	ctx, cancel := context.WithTimeout(ctx, neighbourWait)
 	defer cancel()
-	return !f.isSkipped(addr) && f.neighbour(addr).Do(ctx, http.MethodGet, path, nil, &leads) == nil && leads
+	return !f.isSkipped(addr) && f.neighbourClient(addr).Do(ctx, http.MethodGet, path, nil, &leads) == nil && leads
 }
 
 // neighbourGetsWhole reports whether a neighbour is downloading a whole payload instead of a delta. If one is only about to, it

@@ -32,8 +32,8 @@ func proofFor(lender, infoHash string) string {
 	return hex.EncodeToString(mac.Sum(nil))
 }
 
-// lending answers the requests of neighbours for files that are in no swarm. It is safe for concurrent use.
-type lending struct {
+// neighbourServer answers the requests of neighbours for files that are in no swarm. It is safe for concurrent use.
+type neighbourServer struct {
 	*Fetcher
 	// describe asks a node for an object of a registry.
 	describe func(context.Context, api.ImageObject) (api.ImageDescriptor, error)
@@ -49,13 +49,13 @@ type verdict struct {
 }
 
 // handler returns the handler for requests of neighbours.
-func (l *lending) handler() http.Handler {
+func (l *neighbourServer) handler() http.Handler {
 	l.verdicts = map[string]verdict{}
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST "+contentstore.PathContents, func(w http.ResponseWriter, r *http.Request) {
 		r.Body = http.MaxBytesReader(w, r.Body, maxRequest)
 		state, err := l.answerNeighbour(r)
-		answer(w, state, err)
+		writeJSON(w, state, err)
 	})
 	mux.HandleFunc("GET "+contentstore.PathContents+"/{sha256}", func(w http.ResponseWriter, r *http.Request) {
 		item, ok := l.store.Get(r.PathValue("sha256"))
@@ -63,32 +63,32 @@ func (l *lending) handler() http.Handler {
 		switch {
 		case !ok:
 			l.sendPayload(w, r.PathValue("sha256"))
-		case l.checkMayLend(r.Context(), c) == nil, item.Size > api.SmallContent && l.store.Ready(item) && (l.isPublic(item) || l.isValidProof(r.URL.Query().Get(paramProof), item)):
+		case l.checkMayShare(r.Context(), c) == nil, item.Size > api.SmallContent && l.store.Ready(item) && (l.isPublic(item) || l.isValidProof(r.URL.Query().Get(paramProof), item)):
 			l.sendContent(w, r)
 		default:
-			answer(w, nil, errNotHere())
+			writeJSON(w, nil, errNotHere())
 		}
 	})
-	mux.HandleFunc("GET "+pathLeads, l.answerLeads)
-	l.lendImports(mux)
+	mux.HandleFunc("GET "+pathLeads, l.answerIsLeader)
+	l.addNeighbourImportRoutes(mux)
 	return mux
 }
 
 // isPublic reports whether every neighbour may have a cached file without a node's permission: it is a package, or a registry
 // has sent it without a login.
-func (l *lending) isPublic(item contentstore.Item) bool {
+func (l *neighbourServer) isPublic(item contentstore.Item) bool {
 	_, public := l.public.Load(item.SHA256)
 	return public || !item.Restricted
 }
 
-// inNoSwarm reports whether a cached file is large enough for a swarm but has none, for example because it was rebuilt from a
+// isLargeWithoutSwarm reports whether a cached file is large enough for a swarm but has none, for example because it was rebuilt from a
 // delta.
-func inNoSwarm(item contentstore.Item) bool {
+func isLargeWithoutSwarm(item contentstore.Item) bool {
 	return item.Size > api.SmallContent && item.InfoHash == ""
 }
 
 // isValidProof reports whether a neighbour's proof shows that it knows the info hash of a cached file.
-func (l *lending) isValidProof(proof string, item contentstore.Item) bool {
+func (l *neighbourServer) isValidProof(proof string, item contentstore.Item) bool {
 	file, err := l.store.Peek(item)
 	if err != nil {
 		return false
@@ -100,10 +100,10 @@ func (l *lending) isValidProof(proof string, item contentstore.Item) bool {
 
 // sendPayload sends a neighbour a payload that this machine has rebuilt from a delta. It checks no permission, because every
 // agent may have every payload.
-func (l *lending) sendPayload(w http.ResponseWriter, sum string) {
+func (l *neighbourServer) sendPayload(w http.ResponseWriter, sum string) {
 	file, err := l.OpenRebuilt(sum)
 	if err != nil {
-		answer(w, nil, errNotHere())
+		writeJSON(w, nil, errNotHere())
 		return
 	}
 	defer file.Close()
@@ -113,8 +113,8 @@ func (l *lending) sendPayload(w http.ResponseWriter, sum string) {
 
 // describeHolding tells a neighbour whether this machine has a file, is downloading it, or is rebuilding it. Otherwise it
 // returns a "not found" error.
-func (l *lending) describeHolding(c api.Content) (holding, error) {
-	// A role ends after its file has arrived, so this order misses neither.
+func (l *neighbourServer) describeHolding(c api.Content) (holding, error) {
+	// Read the role before the cache: a role ends only after its file has arrived, so one of the two shows the file.
 	r, hasRole := l.roles.Load(c.SHA256)
 	_, coming := l.fromNodes.Load(c.SHA256)
 	if hasRole && (r != roleAsks || !coming) {
@@ -123,7 +123,7 @@ func (l *lending) describeHolding(c api.Content) (holding, error) {
 	if l.isRebuilding(c.SHA256) {
 		return holding{Role: roleRebuilds}, nil
 	}
-	if item, _ := l.store.Get(c.SHA256); inNoSwarm(item) && l.Has(c) {
+	if item, _ := l.store.Get(c.SHA256); isLargeWithoutSwarm(item) && l.Has(c) {
 		return holding{Role: roleLends, Modified: l.store.Modified(c.SHA256)}, nil
 	}
 	if has := l.Has(c); has || coming {
@@ -142,7 +142,7 @@ func errNotHere() error {
 
 // answerNeighbour downloads a small file on behalf of a neighbour, and returns its state. With the parameter "have", it only
 // reports whether the file is here or on its way.
-func (l *lending) answerNeighbour(r *http.Request) (_ any, err error) {
+func (l *neighbourServer) answerNeighbour(r *http.Request) (_ any, err error) {
 	var c api.Content
 	err = json.NewDecoder(r.Body).Decode(&c)
 	if err == nil {
@@ -154,15 +154,15 @@ func (l *lending) answerNeighbour(r *http.Request) (_ any, err error) {
 	if r.URL.Query().Has("have") {
 		return l.describeHolding(c)
 	}
-	if err := l.checkMayLend(r.Context(), c); err != nil {
+	if err := l.checkMayShare(r.Context(), c); err != nil {
 		return nil, err
 	}
 	return l.startOrJoin(r.Context(), &download{purpose: meter.OfContent(c.Restricted())}, File{Content: c})
 }
 
-// checkMayLend returns an error unless a file is small and neighbours may have it. They get a part of an image only if it is
+// checkMayShare returns an error unless a file is small and neighbours may have it. They get a part of an image only if it is
 // public at its registry, so that no machine profits from another one's login.
-func (l *lending) checkMayLend(ctx context.Context, c api.Content) error {
+func (l *neighbourServer) checkMayShare(ctx context.Context, c api.Content) error {
 	if c.Size > api.SmallContent {
 		return errNotHere()
 	}
@@ -177,8 +177,8 @@ func (l *lending) checkMayLend(ctx context.Context, c api.Content) error {
 	if !ok || o.SHA256() != c.SHA256 {
 		return errNotHere()
 	}
-	switch err := l.verdictOn(ctx, o).check(); {
-	case interrupted(err): // that is no verdict
+	switch err := l.publicCheckFor(ctx, o).check(); {
+	case isInterruption(err): // no node has answered, so the result must not be remembered
 		l.verdictsMu.Lock()
 		defer l.verdictsMu.Unlock()
 		delete(l.verdicts, o.URL())
@@ -189,9 +189,9 @@ func (l *lending) checkMayLend(ctx context.Context, c api.Content) error {
 	return nil
 }
 
-// verdictOn returns the check of whether an object of a registry is public. The check asks a node once, and all neighbours
+// publicCheckFor returns the check of whether an object of a registry is public. The check asks a node once, and all neighbours
 // share its result for publicTime.
-func (l *lending) verdictOn(ctx context.Context, o api.ImageObject) verdict {
+func (l *neighbourServer) publicCheckFor(ctx context.Context, o api.ImageObject) verdict {
 	l.verdictsMu.Lock()
 	defer l.verdictsMu.Unlock()
 	now := time.Now()

@@ -41,7 +41,7 @@ func TestWhatNeighboursGet(t *testing.T) {
 	require.NoError(t, os.WriteFile(store.Partial(here.SHA256), []byte("here"), 0o600))
 	require.NoError(t, store.AddFile(store.Partial(here.SHA256), contentstore.ItemOf(here)))
 
-	handler := (&lending{Fetcher: f, describe: func(_ context.Context, o api.ImageObject) (d api.ImageDescriptor, err error) {
+	handler := (&neighbourServer{Fetcher: f, describe: func(_ context.Context, o api.ImageObject) (d api.ImageDescriptor, err error) {
 		if o.Repository != "public" {
 			err = errNotHere()
 		}
@@ -108,7 +108,7 @@ func TestLargeLayersNeedAProof(t *testing.T) {
 	torrent, err := infodict.Make(bytes.NewReader(layer), item.Size)
 	require.NoError(t, err)
 
-	handler := (&lending{Fetcher: &Fetcher{cfg: Config{ID: "a1"}, store: store, log: log}}).handler()
+	handler := (&neighbourServer{Fetcher: &Fetcher{cfg: Config{ID: "a1"}, store: store, log: log}}).handler()
 	for proof, want := range map[string]int{
 		proofFor("a1", torrent.InfoHash): http.StatusOK,
 		proofFor("a2", torrent.InfoHash): http.StatusNotFound, // a2 has claimed to lend it

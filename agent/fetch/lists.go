@@ -18,9 +18,9 @@ import (
 	"redflag/payload/delta"
 )
 
-// Lists of packages change a little every day, and only their unpacked forms are alike. Most sources do not offer
-// that form, so a machine gets it from itself, from a neighbour or from a delta, and otherwise not at all: its
-// package manager then asks for the packed list, which is content like any other.
+// Lists of packages change a little every day, but a delta works only between their unpacked forms. Most sources do not offer
+// that form, so it can only come from the cache, a neighbour or a delta. Otherwise the package manager asks for the packed list,
+// which is downloaded like any other file.
 
 // storeUpload handles a package manager's upload of a file that it already has, such as its current list of packages, and adds
 // the file to the cache.
@@ -37,15 +37,15 @@ func (f *Fetcher) storeUpload(w http.ResponseWriter, r *http.Request) {
 			f.store.SetModified(c.SHA256, modified)
 		}
 	}
-	answer(w, struct{}{}, err)
+	writeJSON(w, struct{}{}, err)
 }
 
 // unpackedList is an unpacked list of packages on its way into the cache. It implements wantedFile. Only a neighbour or a
 // delta can provide it. Otherwise the download ends with contentstore.ErrDeclined, and the caller asks for the packed list.
 type unpackedList struct{ *cachedFile }
 
-// importHelps reports whether a USB stick has brought the packed form of the list.
-func (l unpackedList) importHelps(ctx context.Context) bool {
+// stickHelps reports whether a USB stick has brought the packed form of the list.
+func (l unpackedList) stickHelps(ctx context.Context) bool {
 	return l.isOnStick(ctx, l.file.list.Packed)
 }
 
@@ -75,7 +75,7 @@ func (l unpackedList) fromNeighbour(ctx context.Context) (from Source, _ error) 
 		l.store.SetModified(l.file.SHA256, s.modified)
 		from = Source{Neighbour, s.holder}
 	} else if s.holder != "" {
-		from = l.fromHolderOrKeeper(ctx, s)
+		from = l.copyFromChosenNeighbour(ctx, s)
 	}
 	if from != tryNext {
 		l.cfg.Meter.Got(list.Packed.Size)
@@ -127,7 +127,7 @@ func (f *Fetcher) patchList(ctx context.Context, d *download, c api.Content, l *
 	var applying error // unlike the errors of Section, it may be the fault of the delta
 	err = f.store.Section(a.Delta.SHA256, func(patch *io.SectionReader) error {
 		return f.store.Section(l.Base.SHA256, func(base *io.SectionReader) error {
-			applying = f.addWritten(ctx, c, func(w io.Writer) error { return delta.Apply(counted{w, p}, base, base.Size(), c.Size, patch) })
+			applying = f.addWritten(ctx, c, func(w io.Writer) error { return delta.Apply(progressWriter{w, p}, base, base.Size(), c.Size, patch) })
 			return applying
 		})
 	})
@@ -139,7 +139,7 @@ func (f *Fetcher) patchList(ctx context.Context, d *download, c api.Content, l *
 		return err
 	}
 	f.store.SetModified(c.SHA256, a.Modified)
-	f.count(meter.Packages, api.MirrorUsage{Rebuilt: 1, Saved: l.Packed.Size - a.Delta.Size})
+	f.recordUsage(meter.Packages, api.MirrorUsage{Rebuilt: 1, Saved: l.Packed.Size - a.Delta.Size})
 	return nil
 }
 
@@ -149,7 +149,7 @@ const listPatience = time.Minute
 // withDeltaTimeout limits how long to wait for a node to make the delta to a list of size bytes: a little longer than the whole
 // download would take. There is no limit if bytes on the link must be saved.
 func (f *Fetcher) withDeltaTimeout(ctx context.Context, size int64) (context.Context, context.CancelFunc) {
-	if f.mustSpareLink() || f.cfg.Limits.Settings().Get(api.SettingAgentDeltas) == api.DeltasAlways {
+	if f.mustSaveBytes() || f.cfg.Limits.Settings().Get(api.SettingAgentDeltas) == api.DeltasAlways {
 		return context.WithCancel(ctx)
 	}
 	speed := cmp.Or(f.cfg.Limits.Speed(), ratePerDownload).BytesPerSecond()

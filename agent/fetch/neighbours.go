@@ -15,10 +15,9 @@ import (
 	"redflag/p2p/plan"
 )
 
-// Small content is not worth a swarm, but should still cross a site's link only once. So a machine
-// requests it from a neighbour that has it or is fetching it from a node or, failing that, from the
-// content's keeper. All machines compute the same ranking, and none requests content from a keeper
-// ranked below itself, so two machines never wait for each other.
+// A small file is not worth a swarm, but should still cross a site's link only once. So a machine requests it from a neighbour
+// that has it or is downloading it. If there is none, it asks the file's keeper: the machine that ranks highest for the file's
+// hash. All machines compute the same ranking, so two of them never wait for each other.
 
 const (
 	// neighbourWait is how long neighbours may take to say whether they have content, and
@@ -37,7 +36,7 @@ type holding struct {
 	Seeds bool `json:"seeds,omitempty"`
 	// Done is how many bytes a machine with the role roleRebuilds has of the file, or of its delta.
 	Done int64 `json:"done,omitempty"`
-	// Modified is the origin's time of content that it lends.
+	// Modified is the file's modification time at its origin. It is set with the role roleLends.
 	Modified time.Time `json:"modified,omitzero"`
 }
 
@@ -54,17 +53,17 @@ type survey struct {
 	asking              bool // one has the role roleAsks
 }
 
-// fromHolderOrKeeper copies a small file from the neighbour that has it. If none has, it asks the neighbour that all machines
+// copyFromChosenNeighbour copies a small file from the neighbour that has it. If none has, it asks the neighbour that all machines
 // of the site choose for this file by its hash. It returns tryNext if that is this machine, or if the copy fails.
-func (c *cachedFile) fromHolderOrKeeper(ctx context.Context, s survey) Source {
+func (c *cachedFile) copyFromChosenNeighbour(ctx context.Context, s survey) Source {
 	id := cmp.Or(s.holder, plan.Keeper(c.file.SHA256, append(s.answering, c.cfg.ID)))
 	if c.file.Size > api.SmallContent || id == c.cfg.ID {
 		return tryNext
 	}
 	err := c.retryOverLink(ctx, c.download, func(ctx context.Context) error {
 		err := c.pullFrom(ctx, s.addrs[id], c.file.Content, c.progress)
-		if interrupted(err) && c.mayWait(c.download) {
-			_ = c.checkLink(ctx) // the neighbour's word is not enough for a wait
+		if isInterruption(err) && c.mayWaitForLink(c.download) {
+			_ = c.checkLink(ctx) // wait only if this machine cannot reach a node either
 		}
 		return err
 	})
@@ -87,12 +86,12 @@ func (f *Fetcher) pullFrom(ctx context.Context, addr string, c api.Content, p *c
 		}
 		cancel(errUndelivered)
 	}()
-	_, err := f.store.Pull(ctx, contentstore.Source{Client: f.neighbour(addr), Patience: f.cfg.Swarm.Patience}, c, p)
+	_, err := f.store.Pull(ctx, contentstore.Source{Client: f.neighbourClient(addr), Patience: f.cfg.Swarm.Patience}, c, p)
 	return err
 }
 
-// neighbour returns a client for the neighbour at an address.
-func (f *Fetcher) neighbour(addr string) *api.Client {
+// neighbourClient returns a client for the neighbour at an address.
+func (f *Fetcher) neighbourClient(addr string) *api.Client {
 	return api.MemberClient(f.neighbours, "https://"+addr)
 }
 
@@ -138,7 +137,7 @@ func (f *Fetcher) seededInSite(ctx context.Context, c api.Content) bool {
 	return false
 }
 
-// survey asks the neighbours about content, except for those in skip.
+// survey asks the neighbours, except for those in skip, whether they have a file or are getting it, and sums up their replies.
 func (f *Fetcher) survey(ctx context.Context, c api.Content, skip []string) survey {
 	return surveyOf(f.askAll(ctx, c, skip))
 }
@@ -194,7 +193,7 @@ func (f *Fetcher) askNeighbour(ctx context.Context, addr, method, path string, i
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), neighbourWait)
 	defer cancel()
-	err := f.neighbour(addr).Do(ctx, method, path, in, out)
+	err := f.neighbourClient(addr).Do(ctx, method, path, in, out)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch {

@@ -30,9 +30,9 @@ type offered struct {
 	node string
 }
 
-// failsForKernel reports whether an error may be due only to the fact that the delta unpacks a kernel image, so that a simpler
+// mayBeDueToKernelImage reports whether an error may be due only to the fact that the delta unpacks a kernel image, so that a simpler
 // delta could work.
-func (o *offered) failsForKernel(err error) bool {
+func (o *offered) mayBeDueToKernelImage(err error) bool {
 	if o.Form.Memory() == 0 || errors.Is(err, contentstore.ErrHeld) || errors.Is(err, errOvertaken) {
 		return false
 	}
@@ -49,7 +49,7 @@ func (o *offered) simplerFormMayWork(err error) bool {
 	if o.Outcome == deltaproto.Failed {
 		return o.req.Form.Memory() > 0
 	}
-	return o.failsForKernel(err) || o.Form.IsCompact() && errors.Is(err, rebuild.ErrMemory)
+	return o.mayBeDueToKernelImage(err) || (o.Form.IsCompact() && errors.Is(err, rebuild.ErrMemory))
 }
 
 // requestDelta asks a node for a delta from the base b to the file c, and checks that this machine can apply it. It does not
@@ -96,7 +96,7 @@ func (f *Fetcher) checkOffer(ctx context.Context, o *offered) error {
 		err = probe()
 	}
 	if errors.Is(err, rebuild.ErrMemory) { // another rebuild may be using it
-		err = f.rebuildAlone(ctx, o.Needs, probe)
+		err = f.rebuildExclusively(ctx, o.Needs, probe)
 	}
 	if errors.Is(err, rebuild.ErrMemory) && f.begun.has(c) {
 		return nil // the delta waits for memory
@@ -114,13 +114,13 @@ func (f *Fetcher) askForDelta(ctx context.Context, req *deltaproto.Request) (add
 	for _, id := range plan.Ranked(req.Result.SHA256, slices.Collect(maps.Keys(addrs))) {
 		addr = addrs[id]
 		a, err = f.awaitDelta(ctx, addr, req)
-		if err == nil || ctx.Err() != nil || !interrupted(err) {
+		if err == nil || ctx.Err() != nil || !isInterruption(err) {
 			break
 		}
 	}
 	a.Delta.Origins = nil
 	switch {
-	case api.CodeOf(err) == api.CodeNotFound || err == nil && a.Outcome == deltaproto.NoBase: // also from a node of an earlier version
+	case api.CodeOf(err) == api.CodeNotFound, err == nil && a.Outcome == deltaproto.NoBase: // also from a node of an earlier version
 		err = errNoBase
 	case err != nil:
 	case a.Outcome == deltaproto.NoGain:
@@ -154,6 +154,6 @@ func (f *Fetcher) postDelta(ctx context.Context, addr string, req *deltaproto.Re
 	defer done()
 	ctx, watch := contentstore.WatchStall(ctx, func() time.Duration { return deltaproto.HoldTime + f.cfg.Swarm.Patience() })
 	defer watch.Stop()
-	err = f.node(addr).Do(ctx, http.MethodPost, deltaproto.Path, req, &a)
+	err = f.nodeClient(addr).Do(ctx, http.MethodPost, deltaproto.Path, req, &a)
 	return a, err
 }

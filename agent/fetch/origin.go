@@ -28,8 +28,8 @@ type Origin struct {
 	NewToken func(context.Context) string
 }
 
-// currentToken returns the registry token for a download's next request to a node. It asks for a new one, but not without a
-// link, because the failure would be remembered. If it gets none, it returns the token with which the download began.
+// currentToken returns the registry token for a download's next request to a node. It asks the registry for a new
+// token, except while the link is lost, because that failure would be cached. Otherwise it returns the download's first token.
 func (f *Fetcher) currentToken(ctx context.Context, d *download) string {
 	o := d.origin.Load()
 	if o == nil || o.NewToken == nil || f.allNodesSilent() {
@@ -102,10 +102,10 @@ func (f *Fetcher) fromOrigin(ctx context.Context, d *download, file File, origin
 	if origin.Private {
 		cost.Name += " " + f.cfg.ID // the site pays for each machine
 	} else {
-		s := f.electBy(ctx, d, f.surveyWithoutNodes, c, true, f.verifyAndAdd(ctx, c, p))
+		s := f.runElection(ctx, d, f.surveyWithoutNodes, c, true, f.verifyAndAdd(ctx, c, p))
 		defer f.roles.Delete(c.SHA256)
 		if s.role == roleLends {
-			f.count(file.purpose(), api.MirrorUsage{Contents: 1, FromPeers: c.Size})
+			f.recordUsage(file.purpose(), api.MirrorUsage{Contents: 1, FromPeers: c.Size})
 			f.cfg.Swarm.NoteFile(ctx, c.SHA256, c.Size, 0)
 			return Source{Neighbour, s.holder}, nil
 		}
@@ -120,7 +120,7 @@ func (f *Fetcher) fromOrigin(ctx context.Context, d *download, file File, origin
 	if !origin.Private {
 		f.cfg.Swarm.NoteFile(ctx, c.SHA256, c.Size, c.Size)
 	}
-	f.count(file.purpose(), api.MirrorUsage{Refused: 1})
+	f.recordUsage(file.purpose(), api.MirrorUsage{Refused: 1})
 	f.countUpstream(file.purpose(), c.Size)
 	return Source{Kind: Upstream}, nil
 }
@@ -133,13 +133,14 @@ func (f *Fetcher) downloadFromOrigin(ctx context.Context, d *download, c api.Con
 	for tries := 1; ; tries++ {
 		err := f.store.Receive(ctx, c, p, f.cfg.Swarm.Patience, origin.Open)
 		_, unreached := errors.AsType[*url.Error](err)
-		if err == nil || ctx.Err() != nil || !unreached && !interrupted(err) && api.CodeOf(err) != api.CodeUnavailable {
+		mayPass := unreached || isInterruption(err) || api.CodeOf(err) == api.CodeUnavailable
+		if err == nil || ctx.Err() != nil || !mayPass {
 			return err
 		}
 		if errors.Is(err, contentstore.ErrNoResume) {
 			repeats++
 		}
-		if repeats == originTries { // each return of the link would carry the same bytes
+		if repeats == originTries { // the origin cannot resume, so each try would download the same bytes again
 			return err
 		}
 		if p.Done() > most {
@@ -149,7 +150,7 @@ func (f *Fetcher) downloadFromOrigin(ctx context.Context, d *download, c api.Con
 		if f.waitIfLinkLost(ctx, d) {
 			tries = 0
 		}
-		if tries == originTries || !f.mayWait(d) {
+		if tries == originTries || !f.mayWaitForLink(d) {
 			return err
 		}
 	}
@@ -161,7 +162,7 @@ const originTries = 2
 // waitIfLinkLost checks whether the link is lost, and if so waits for it, provided that the download is for a command. It
 // returns true only if it has waited and the nodes answer again.
 func (f *Fetcher) waitIfLinkLost(ctx context.Context, d *download) bool {
-	if !f.mayWait(d) || f.checkLink(ctx) == nil {
+	if !f.mayWaitForLink(d) || f.checkLink(ctx) == nil {
 		return false
 	}
 	f.outage.forget() // the link may have failed after the nodes

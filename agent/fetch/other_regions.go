@@ -11,14 +11,14 @@ import (
 	"redflag/p2p/contentstore"
 )
 
-// What any living node has, every machine may get. Normally a node of the machine's region, or its stand-in, fetches that for
-// it. If that node has no room or is out of reach, and the origin fails too, a command's file comes from another region directly.
+// A machine can get every file that any running node has. Normally a node of its own region fetches the file for it. If that
+// node has no room or cannot be reached, and the origin fails too, a command downloads the file from another region directly.
 
 // otherNodes returns clients of the nodes of other regions that are not silent, the best first.
 func (f *Fetcher) otherNodes() iter.Seq[*api.Client] {
 	return func(yield func(*api.Client) bool) {
 		for _, n := range f.cfg.Nodes.Others() {
-			if f.reach.silentSince(n.Addr).IsZero() && !yield(f.node(n.Addr)) {
+			if f.reach.silentSince(n.Addr).IsZero() && !yield(f.nodeClient(n.Addr)) {
 				return
 			}
 		}
@@ -60,7 +60,7 @@ func (f *Fetcher) describeInOtherRegion(ctx context.Context, o api.ImageObject) 
 	defer watch.Stop()
 	for node := range f.otherNodes() {
 		err := node.Do(ctx, http.MethodPost, contentstore.PathImages, o, &d)
-		if !interrupted(err) {
+		if !isInterruption(err) {
 			return d, err == nil
 		}
 	}

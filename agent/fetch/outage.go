@@ -9,15 +9,15 @@ import (
 	"redflag/api"
 )
 
-// Silent nodes mostly mean a lost link, behind which the origin is too. So the nodes count as down only if others have
-// answered over the link for a while: the origin of a file, or a node of another region that takes the polls.
+// If no node answers, the link is mostly lost, and the origin cannot be reached either. So the nodes count as down only if
+// another host has answered for a while: the origin of a file, or a node of another region that answers the polls.
 
 const (
-	// lookInterval is the time between two checks for such an answer.
-	lookInterval = 10 * time.Second
-	// restartTime is how long others must have answered. It lets a node restart.
+	// probeInterval is the time between two checks for such an answer.
+	probeInterval = 10 * time.Second
+	// restartTime is how long other hosts must have answered before the nodes count as down. A node can restart in that time.
 	restartTime = 20 * time.Second
-	// begunTime replaces restartTime for a file with pieces on the disk, which a download from the origin cannot use.
+	// begunTime replaces restartTime for a file that is partly downloaded, because the origin would send all of it again.
 	begunTime = 5 * time.Minute
 )
 
@@ -25,7 +25,7 @@ const (
 type outage struct {
 	mu    sync.Mutex
 	since time.Time
-	hosts map[string]*witness // by the host of the origin; "" for files without one
+	hosts map[string]*hostAnswers // by the host of the origin; "" for files without one
 }
 
 // forget discards the recorded answers of other hosts, so that they no longer show that the link works.
@@ -35,8 +35,8 @@ func (o *outage) forget() {
 	clear(o.hosts)
 }
 
-// witness records when one host has answered during the silence of the region's nodes.
-type witness struct {
+// hostAnswers records when one host has answered during the silence of the region's nodes.
+type hostAnswers struct {
 	looked      time.Time
 	looking     bool
 	first, last time.Time // of an unbroken series of answers; zero without one
@@ -59,11 +59,11 @@ func (f *Fetcher) onlyNodesDown(ctx context.Context, d *download) bool {
 	defer o.mu.Unlock()
 	if !o.since.Equal(since) {
 		o.since = since
-		o.hosts = map[string]*witness{}
+		o.hosts = map[string]*hostAnswers{}
 	}
-	w := cmp.Or(o.hosts[origin.host()], &witness{looked: since})
+	w := cmp.Or(o.hosts[origin.host()], &hostAnswers{looked: since})
 	o.hosts[origin.host()] = w
-	if !w.looking && time.Since(w.looked) >= lookInterval {
+	if !w.looking && time.Since(w.looked) >= probeInterval {
 		w.looking = true
 		go f.probeLink(context.WithoutCancel(ctx), origin, w, since)
 	}
@@ -72,7 +72,7 @@ func (f *Fetcher) onlyNodesDown(ctx context.Context, d *download) bool {
 
 // probeLink checks once whether the link works while the region's nodes are silent, and records the result in w. It works if
 // the origin serves the file, or if a poll has been answered since then.
-func (f *Fetcher) probeLink(ctx context.Context, origin *Origin, w *witness, since time.Time) {
+func (f *Fetcher) probeLink(ctx context.Context, origin *Origin, w *hostAnswers, since time.Time) {
 	ctx, cancel := context.WithTimeout(ctx, f.cfg.Swarm.Patience())
 	defer cancel()
 	defer context.AfterFunc(f.reach.ctx, cancel)() //nolint:contextcheck // the check continues after this download ends, until the fetcher closes
@@ -82,7 +82,7 @@ func (f *Fetcher) probeLink(ctx context.Context, origin *Origin, w *witness, sin
 	}
 	f.outage.mu.Lock()
 	defer f.outage.mu.Unlock()
-	*w = witness{looked: time.Now(), first: cmp.Or(w.first, answered), last: answered}
+	*w = hostAnswers{looked: time.Now(), first: cmp.Or(w.first, answered), last: answered}
 	if !answered.After(since) {
 		w.first = time.Time{}
 		w.last = time.Time{}

@@ -106,8 +106,8 @@ func (p *payload) urgent() (urgent bool) {
 	return urgent
 }
 
-// importHelps reports whether a USB stick has brought the payload, or an earlier version that is a better base for a delta.
-func (p *payload) importHelps(ctx context.Context) bool {
+// stickHelps reports whether a USB stick has brought the payload, or an earlier version that is a better base for a delta.
+func (p *payload) stickHelps(ctx context.Context) bool {
 	if p.isOnStick(ctx, fileOf(p.Target)) {
 		return true
 	}
@@ -115,8 +115,8 @@ func (p *payload) importHelps(ctx context.Context) bool {
 	return isBase
 }
 
-// fromLocalStore copies the agent's own binary if that is the payload. A payload that is complete in the swarm's store costs
-// nothing in fromNode.
+// fromLocalStore copies the agent's own binary if that is the payload. It does not look for an earlier download, because the
+// swarm finds that by itself.
 func (p *payload) fromLocalStore(context.Context) (Source, error) {
 	if own := p.ownBinary(p.Target); own == nil || own.SHA256 != p.record.SHA256 {
 		return tryNext, nil
@@ -129,7 +129,7 @@ func (p *payload) fromLocalStore(context.Context) (Source, error) {
 	if err != nil {
 		return tryNext, nil //nolint:nilerr // there are other sources
 	}
-	p.record = asCopy(p.record)
+	p.record = markAsCopy(p.record)
 	return Source{Kind: LocalStore}, nil
 }
 
@@ -143,22 +143,22 @@ func (p *payload) fromStick(ctx context.Context) (Source, error) {
 		return tryNext, err
 	}
 	p.job.log.Info("payload copied from a USB stick", "length", p.record.Length)
-	p.noteCopy()
+	p.recordCopyFromSite()
 	return Source{Kind: Stick}, nil
 }
 
-// noteCopy records that the payload was copied from within the site, and adds its bytes to the job.
-func (p *payload) noteCopy() {
+// recordCopyFromSite records that the payload was copied from within the site, and adds its bytes to the job.
+func (p *payload) recordCopyFromSite() {
 	transfer := p.job.Transfer()
 	transfer.FromPeers += p.record.Length
 	transfer.Total = p.record.Length
 	transfer.Done = p.record.Length
 	p.job.setTransfer(transfer)
-	p.record = asCopy(p.record)
+	p.record = markAsCopy(p.record)
 }
 
-// fromNeighbour only decides whether this machine uses a delta. It uses none if a neighbour has the whole payload or is
-// downloading it, because the swarm then brings the payload from that neighbour in fromNode.
+// fromNeighbour copies nothing, because neighbours share payloads through the swarm. It only decides whether this machine uses
+// a delta: it uses none if a neighbour has the whole payload or is downloading it.
 func (p *payload) fromNeighbour(ctx context.Context) (Source, error) {
 	if p.LocalOnly {
 		return tryNext, ErrNeedsLink
@@ -224,7 +224,7 @@ func (p *payload) fromLeader(ctx context.Context) (Source, error) {
 		return tryNext, context.Cause(ctx)
 	}
 	p.job.log.Info("payload copied from a neighbour that has rebuilt it", "length", p.record.Length)
-	p.noteCopy()
+	p.recordCopyFromSite()
 	return Source{Neighbour, s.holder}, nil
 }
 

@@ -66,7 +66,7 @@ func (p *payload) downloadDelta(ctx context.Context, d trust.Target, cur *versio
 			return err
 		}
 	}
-	if err := p.keep(cur.SHA256, how.SHA256); err != nil {
+	if err := p.protectFromCleanup(cur.SHA256, how.SHA256); err != nil {
 		return err
 	}
 	p.rebuildingPayloads.Store(how.SHA256, true)
@@ -96,10 +96,10 @@ func (p *payload) downloadDelta(ctx context.Context, d trust.Target, cur *versio
 		if _, err := patch.Seek(0, io.SeekStart); err != nil {
 			return err
 		}
-		if needs.Scratch == 0 { // a plain patch is quick, and must not wait for a kernel
+		if needs.Scratch == 0 { // a plain patch is quick, and must not wait behind the slow rebuild of a kernel
 			return apply()
 		}
-		return p.rebuildAlone(ctx, needs, apply)
+		return p.rebuildExclusively(ctx, needs, apply)
 	})
 	if err != nil {
 		return fmt.Errorf("apply delta from %s: %w", cur.Version, err)

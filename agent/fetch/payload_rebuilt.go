@@ -53,8 +53,8 @@ func (f *Fetcher) findRebuilt(sha256 string) (path string, installed *versions.R
 	return "", nil
 }
 
-// asCopy marks a version's record so that its payload is read from the directory of rebuilt payloads, and not from the swarm.
-func asCopy(r versions.Record) versions.Record {
+// markAsCopy marks a version's record so that its payload is read from the directory of rebuilt payloads, and not from the swarm.
+func markAsCopy(r versions.Record) versions.Record {
 	r.Coding = &api.Coding{Method: api.CodingDelta, Length: r.Length, SHA256: r.SHA256}
 	return r
 }
@@ -63,7 +63,7 @@ func asCopy(r versions.Record) versions.Record {
 // payloads.
 func (p *payload) storeCopy(target trust.Target, from io.Reader) error {
 	length, sum := target.Content()
-	if err := p.keep(sum); err != nil {
+	if err := p.protectFromCleanup(sum); err != nil {
 		return err
 	}
 	if err := p.makeRoom(target, 0); err != nil {

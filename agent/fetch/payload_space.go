@@ -9,9 +9,9 @@ import (
 	"redflag/trust"
 )
 
-// keep records in the journal that the command needs the payloads with these hashes, so that no other command's clean-up
+// protectFromCleanup records in the journal that the command needs the payloads with these hashes, so that no other command's clean-up
 // removes them.
-func (p *payload) keep(hashes ...string) error {
+func (p *payload) protectFromCleanup(hashes ...string) error {
 	p.keeping.Lock()
 	defer p.keeping.Unlock()
 	return p.cfg.Journal.KeepDownload(&p.job.cmd, hashes...)
@@ -20,14 +20,14 @@ func (p *payload) keep(hashes ...string) error {
 // makeRoom frees disk space for the download and install of target, and for more bytes besides. It removes only payloads that
 // no command needs.
 func (p *payload) makeRoom(target trust.Target, more int64) error {
-	if err := p.keep(target.Custom.InfoHash); err != nil {
+	if err := p.protectFromCleanup(target.Custom.InfoHash); err != nil {
 		return err
 	}
 	p.keeping.Lock()
 	defer p.keeping.Unlock()
 	needed, _, err := p.cfg.Journal.Downloads()
 	if err == nil {
-		err = p.cfg.Payloads.MakeRoom(spaceFor(target)+more, needed...)
+		err = p.cfg.Payloads.MakeRoom(diskSpaceFor(target)+more, needed...)
 	}
 	if err != nil {
 		p.job.log.Warn("removing payloads of other versions failed", telemetry.KeyError, err)
@@ -51,9 +51,9 @@ func (f *Fetcher) PrunePayloads() {
 	}
 }
 
-// spaceFor returns the disk space in bytes that the download and the install of target take
+// diskSpaceFor returns the disk space in bytes that the download and the install of target take
 // together: the download, the copy that the installer verifies, and what it unpacks.
-func spaceFor(target trust.Target) int64 {
+func diskSpaceFor(target trust.Target) int64 {
 	length, _ := target.Content()
 	space := target.Length + length
 	if c := target.Custom.Coding; c != nil && c.Method == api.CodingDelta {

@@ -54,7 +54,7 @@ func (p *payload) stickBase(ctx context.Context, target trust.Target, cur *versi
 	wanted := target.Custom.Version
 	between, _ := p.cfg.Targets.Versions(ctx, target.Path) // without them, the download is as without a stick
 	between = slices.DeleteFunc(between, func(v string) bool {
-		return versionOrder(v, wanted) >= 0 || cur != nil && versionOrder(v, cur.Version) <= 0
+		return versionOrder(v, wanted) >= 0 || (cur != nil && versionOrder(v, cur.Version) <= 0)
 	})
 	slices.SortFunc(between, func(a, b string) int { return versionOrder(b, a) })
 	for _, version := range between[:min(len(between), maxStickBases)] {
@@ -95,7 +95,7 @@ func (p *payload) chooseDelta(ctx context.Context, target trust.Target, cur *ver
 		stored, _ := p.copyImported(ctx, base) // a disk without room for the base may have it for the payload
 		if stored {
 			p.job.locked(func() { p.job.stickBase = base.Custom.Version })
-			return delta, new(asCopy(recordOf(base))), true
+			return delta, new(markAsCopy(recordOf(base))), true
 		}
 	}
 	return own, local, found && !p.siteGetsWhole(ctx, target, own)

@@ -81,5 +81,5 @@ func (p *pins) size() (sum int64) {
 	return sum
 }
 
-// room returns how many bytes the cache may use: pinned files do not count against the quota.
-func (f *Fetcher) room() int64 { return f.Quota() + f.pins.size() }
+// capacity returns how many bytes the cache may use: pinned files do not count against the quota.
+func (f *Fetcher) capacity() int64 { return f.Quota() + f.pins.size() }

@@ -33,7 +33,7 @@ const (
 // work on the same files. It is safe for concurrent use.
 type queue struct {
 	speed func() api.Rate // 0 if unknown
-	extra int             // turns beside those that the speed allows
+	extra int             // downloads in addition to those that the speed allows
 
 	mu      sync.Mutex
 	running []*waiter
@@ -125,7 +125,7 @@ func (q *queue) ahead(w *waiter) (n int) {
 	return n
 }
 
-// The sizes with which requests to nodes wait: those that bring no file go first.
+// Requests to nodes are queued with these sizes, so that those which bring no file go first.
 const (
 	shortRequest int64 = iota + 1
 	longRequest

@@ -17,11 +17,11 @@ import (
 )
 
 const (
-	// A silent node is called every quickKnock at first. The pause grows to 1/knockShare of its silence, up to slowKnock.
-	quickKnock = 2 * time.Second
-	slowKnock  = 15 * time.Second
-	knockShare = 60
-	// interestTime is how long the calls go on after the last fetch has looked for the node.
+	// The pause between two probes of a silent node is its silence so far divided by probePauseDivisor, within these limits.
+	shortestProbePause = 2 * time.Second
+	longestProbePause  = 15 * time.Second
+	probePauseDivisor  = 60
+	// interestTime is how long the probes continue after a download last needed the node.
 	interestTime = 30 * time.Second
 )
 
@@ -30,7 +30,7 @@ const (
 type reach struct {
 	// connect opens and closes a connection to a node, and greet sends it a small request.
 	connect, greet func(ctx context.Context, addr string) error
-	ctx            context.Context //nolint:containedctx // of the calls, which outlive the request that has failed
+	ctx            context.Context //nolint:containedctx // of the probes, which outlive the request that has failed
 	log            hclog.Logger
 
 	mu     sync.Mutex
@@ -39,7 +39,7 @@ type reach struct {
 
 type silentNode struct {
 	since  time.Time
-	wanted time.Time // when a fetch last looked for it
+	wanted time.Time // when a download last needed it
 	stop   context.CancelFunc
 }
 
@@ -57,8 +57,8 @@ func (r *reach) markSilent(addr string) {
 	go r.probeUntilAnswer(ctx, addr, n)
 }
 
-// clear records that a node is no longer silent, and stops probing it.
-func (r *reach) clear(addr string) {
+// markAnswering records that a node is no longer silent, and stops probing it.
+func (r *reach) markAnswering(addr string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if n := r.silent[addr]; n != nil {
@@ -92,11 +92,11 @@ func (r *reach) probeUntilAnswer(ctx context.Context, addr string, n *silentNode
 			defer greeting.Unlock()
 			_ = r.greet(r.ctx, addr) //nolint:contextcheck // the answer ends ctx, and its connection should stay open
 		}()
-		if !backoff.Sleep(ctx, min(max(quickKnock, time.Since(n.since)/knockShare), slowKnock)) {
+		if !backoff.Sleep(ctx, min(max(shortestProbePause, time.Since(n.since)/probePauseDivisor), longestProbePause)) {
 			return
 		}
 	}
-	r.clear(addr)
+	r.markAnswering(addr)
 }
 
 // isWanted reports whether a download has recently asked about a silent node, so that it is still worth probing.
@@ -106,34 +106,36 @@ func (r *reach) isWanted(n *silentNode) bool {
 	return time.Since(n.wanted) < interestTime
 }
 
-// watched is an HTTP transport that records in reach which nodes answer and which do not.
-type watched struct {
+// watchingTransport is an HTTP transport that records in reach which nodes answer and which do not.
+type watchingTransport struct {
 	http.RoundTripper
 	reach *reach
 }
 
 // RoundTrip implements http.RoundTripper.
-func (w watched) RoundTrip(r *http.Request) (*http.Response, error) {
+func (w watchingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp, err := w.RoundTripper.RoundTrip(registry.Authorize(r))
 	if err == nil {
-		w.reach.clear(r.URL.Host)
+		w.reach.markAnswering(r.URL.Host)
 		return resp, nil
 	}
 	if cause := context.Cause(r.Context()); cause != nil && !errors.Is(cause, contentstore.ErrStalled) { // the caller has gone
 		return nil, err
 	}
 	w.CloseIdleConnections()       // they have used the same link
-	w.reach.markSilent(r.URL.Host) //nolint:contextcheck // the calls outlive the request
+	w.reach.markSilent(r.URL.Host) //nolint:contextcheck // the probes outlive the request
 	return nil, noLinkf("no node answers: %v", err)
 }
 
 // CloseIdleConnections closes the idle connections of the wrapped transport. http.Client calls it.
-func (w watched) CloseIdleConnections() {
+func (w watchingTransport) CloseIdleConnections() {
 	(&http.Client{Transport: w.RoundTripper}).CloseIdleConnections()
 }
 
-// node returns a client for the node at an address.
-func (f *Fetcher) node(addr string) *api.Client { return api.MemberClient(f.http, "https://"+addr) }
+// nodeClient returns a client for the node at an address.
+func (f *Fetcher) nodeClient(addr string) *api.Client {
+	return api.MemberClient(f.http, "https://"+addr)
+}
 
 // connect opens a TCP connection to a node and closes it again, to test whether the node can be reached.
 func (f *Fetcher) connect(ctx context.Context, addr string) error {
@@ -149,7 +151,7 @@ func (f *Fetcher) connect(ctx context.Context, addr string) error {
 func (f *Fetcher) pingNode(ctx context.Context, addr string) error {
 	ctx, watch := contentstore.WatchStall(ctx, f.cfg.Swarm.Patience)
 	defer watch.Stop()
-	return f.node(addr).Do(ctx, http.MethodGet, contentstore.PathContents+"/0/complete", nil, nil)
+	return f.nodeClient(addr).Do(ctx, http.MethodGet, contentstore.PathContents+"/0/complete", nil, nil)
 }
 
 // usableNodes returns the IDs and addresses of the nodes of the region that are not silent, the best first.
@@ -185,7 +187,7 @@ func (f *Fetcher) allNodesSilent() bool { return !f.nodesSilentSince().IsZero() 
 func (f *Fetcher) checkLink(ctx context.Context) error {
 	_, _, _ = f.checking.Do("", func() (any, error) {
 		for _, addr := range f.usableNodes() {
-			if !interrupted(f.pingNode(ctx, addr)) {
+			if !isInterruption(f.pingNode(ctx, addr)) {
 				break
 			}
 		}

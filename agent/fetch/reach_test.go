@@ -15,12 +15,12 @@ import (
 func TestLostLinkReachesOtherProcessesWithItsReason(t *testing.T) {
 	f := offlineFetcher(t)
 	for _, err := range []error{
-		f.node("node.invalid:7420").Do(t.Context(), http.MethodGet, "/", nil, nil), // the machine has no network
+		f.nodeClient("node.invalid:7420").Do(t.Context(), http.MethodGet, "/", nil, nil), // the machine has no network
 		asNoLink(contentstore.ErrStalled),
 		asNoLink(api.Errorf(api.CodeUnavailable, "no node answers")), // from a neighbour of 1.1.0
 	} {
 		w := httptest.NewRecorder()
-		answer(w, nil, err)
+		writeJSON(w, nil, err)
 		var sent api.Error
 		require.NoError(t, json.Unmarshal(w.Body.Bytes(), &sent))
 		require.Equal(t, api.ReasonNoLink, sent.Reason, sent.Message)

@@ -19,7 +19,7 @@ func TestNewCountsAreReportedAfterARest(t *testing.T) {
 		go f.reportUsage(t.Context(), func(_ context.Context, u api.MirrorUsage) error { sent <- u; return nil })
 		time.Sleep(time.Hour)
 		for range 3 {
-			f.count(meter.Packages, api.MirrorUsage{Saved: 1})
+			f.recordUsage(meter.Packages, api.MirrorUsage{Saved: 1})
 			time.Sleep(time.Second)
 		}
 		time.Sleep(reportInterval)

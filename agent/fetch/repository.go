@@ -26,7 +26,7 @@ func (f *Fetcher) fromRepository(w http.ResponseWriter, r *http.Request, d *down
 	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequest)).Decode(&file)
 	from, ok := repomd.ParseAddress(file.BaseURL)
 	if err != nil || !ok || file.Size <= 0 {
-		answer(w, nil, api.Errorf(api.CodeInvalid, "the request names no file of a repository")) // err may quote the secret
+		writeJSON(w, nil, api.Errorf(api.CodeInvalid, "the request names no file of a repository")) // err may quote the secret
 		return
 	}
 	_, _ = io.Copy(io.Discard, r.Body) // only then does the server notice a caller that has gone

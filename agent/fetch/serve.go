@@ -48,7 +48,7 @@ func CommandSocket(dataDir string) string {
 // Run serves package managers on the local sockets until ctx ends.
 func (f *Fetcher) Run(ctx context.Context) error {
 	go f.store.Run(ctx)
-	go f.keepImports(ctx)
+	go f.maintainImports(ctx)
 	go f.reportUsage(ctx, f.sendUsage)
 	var servers sync.WaitGroup
 	servers.Go(func() { f.serve(ctx, f.forCommands, f.routes(true)) })
@@ -73,20 +73,20 @@ func (f *Fetcher) routes(forCommand bool) http.Handler {
 	mux.HandleFunc("POST "+contentstore.PathContents, func(w http.ResponseWriter, r *http.Request) { f.requestContent(w, r, forCommand) })
 	mux.HandleFunc("GET "+contentstore.PathContents+"/{sha256}", f.sendContent)
 	mux.HandleFunc("PUT "+contentstore.PathContents+"/{sha256}", f.storeUpload)
-	mux.HandleFunc("POST "+local.PathLinkIn, withBody(f.linkIn))
-	mux.HandleFunc("POST "+local.PathLinkOut, withBody(f.linkOut))
-	mux.HandleFunc("POST "+local.PathOrigin, withBody(retryAfterOutages(f, forCommand, f.currentIndex)))
-	mux.HandleFunc("POST "+deltaproto.PathIndex, withBody(retryAfterOutages(f, forCommand, f.indexPatch)))
-	mux.HandleFunc("GET "+local.PathLimit, func(w http.ResponseWriter, _ *http.Request) { answer(w, f.cfg.Limits.Download(), nil) })
+	mux.HandleFunc("POST "+local.PathLinkIn, jsonHandler(f.addHardLink))
+	mux.HandleFunc("POST "+local.PathLinkOut, jsonHandler(f.createHardLink))
+	mux.HandleFunc("POST "+local.PathOrigin, jsonHandler(retryAfterOutages(f, forCommand, f.currentIndex)))
+	mux.HandleFunc("POST "+deltaproto.PathIndex, jsonHandler(retryAfterOutages(f, forCommand, f.indexPatch)))
+	mux.HandleFunc("GET "+local.PathLimit, func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, f.cfg.Limits.Download(), nil) })
 	mux.HandleFunc("GET "+local.PathDeltas, func(w http.ResponseWriter, _ *http.Request) {
-		answer(w, f.checkDeltaPaysOff(1<<20, deltaproto.ExpectedSaving(1<<20), true) == nil, nil)
+		writeJSON(w, f.checkDeltaPaysOff(1<<20, deltaproto.ExpectedSaving(1<<20), true) == nil, nil)
 	})
 	mux.HandleFunc("POST "+local.PathLimit, f.limitRate)
 	mux.HandleFunc("POST "+local.PathRepository, func(w http.ResponseWriter, r *http.Request) {
 		f.fromRepository(w, r, localDownload(forCommand, File{}))
 	})
-	mux.HandleFunc("POST "+local.PathFetched, withBody(f.countFetched))
-	f.importRoutes(mux)
+	mux.HandleFunc("POST "+local.PathFetched, jsonHandler(f.countFetched))
+	f.addLocalImportRoutes(mux)
 	return mux
 }
 
@@ -128,11 +128,11 @@ func (f *Fetcher) requestContent(w http.ResponseWriter, r *http.Request, forComm
 		err = c.Validate()
 	}
 	if err != nil {
-		answer(w, nil, api.Errorf(api.CodeInvalid, "%v", err))
+		writeJSON(w, nil, api.Errorf(api.CodeInvalid, "%v", err))
 		return
 	}
 	if slices.ContainsFunc(c.Origins, secreturl.HasSecretPath) { // the package manager then fetches it itself
-		answer(w, nil, api.Errorf(api.CodeDenied, "the address has a secret, which nodes must not get"))
+		writeJSON(w, nil, api.Errorf(api.CodeDenied, "the address has a secret, which nodes must not get"))
 		return
 	}
 	ctx := api.WithCorrelation(r.Context(), api.CorrelationFromHeader(r.Header))
@@ -140,16 +140,16 @@ func (f *Fetcher) requestContent(w http.ResponseWriter, r *http.Request, forComm
 	file.Origin = f.webOrigin(c)
 	state, err := f.startOrJoin(ctx, localDownload(forCommand, file), file)
 	if err != nil && r.Context().Err() == nil && c.List == nil && !errors.Is(err, contentstore.ErrHeld) {
-		f.count(meter.Packages, api.MirrorUsage{Refused: 1})
+		f.recordUsage(meter.Packages, api.MirrorUsage{Refused: 1})
 	}
-	answer(w, state, err)
+	writeJSON(w, state, err)
 }
 
 // limitRate lowers the machine's download rate limit to that of a package manager, for as long as its request stays open.
 func (f *Fetcher) limitRate(w http.ResponseWriter, r *http.Request) {
 	bits, err := strconv.ParseInt(r.URL.Query().Get("bits"), 10, 64)
 	if err != nil || bits <= 0 {
-		answer(w, nil, api.Errorf(api.CodeInvalid, "the limit is not a number of bits per second"))
+		writeJSON(w, nil, api.Errorf(api.CodeInvalid, "the limit is not a number of bits per second"))
 		return
 	}
 	release := f.cfg.Limits.Slow(api.Rate(bits))
@@ -166,7 +166,7 @@ func (f *Fetcher) sendContent(w http.ResponseWriter, r *http.Request) {
 	item, _ := f.store.Get(sum)
 	content, err := f.store.Read(sum)
 	if err != nil {
-		answer(w, nil, api.Errorf(api.CodeNotFound, "content %.64q is not here: %v", sum, err))
+		writeJSON(w, nil, api.Errorf(api.CodeNotFound, "content %.64q is not here: %v", sum, err))
 		return
 	}
 	defer content.Close()
@@ -177,21 +177,21 @@ func (f *Fetcher) sendContent(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// withBody returns a handler that answers a small request in JSON with the result of handle.
-func withBody[In, Out any](handle func(context.Context, In) (Out, error)) http.HandlerFunc {
+// jsonHandler returns a handler that answers a small request in JSON with the result of handle.
+func jsonHandler[In, Out any](handle func(context.Context, In) (Out, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var in In
 		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequest)).Decode(&in); err != nil {
-			answer(w, nil, api.Errorf(api.CodeInvalid, "%v", err))
+			writeJSON(w, nil, api.Errorf(api.CodeInvalid, "%v", err))
 			return
 		}
 		out, err := handle(r.Context(), in)
-		answer(w, out, err)
+		writeJSON(w, out, err)
 	}
 }
 
-// answer writes a value or an error in the form that api.Client reads.
-func answer(w http.ResponseWriter, value any, err error) {
+// writeJSON writes a value or an error in the form that api.Client reads.
+func writeJSON(w http.ResponseWriter, value any, err error) {
 	status := http.StatusOK
 	if err != nil {
 		e, ok := errors.AsType[*api.Error](err)

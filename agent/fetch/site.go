@@ -15,32 +15,33 @@ import (
 	"redflag/p2p/plan"
 )
 
-// One machine of a site rebuilds a file, and the others copy it from there. A machine that has a base offers to
-// rebuild before it asks its neighbours, so of two that ask at once, at least one sees the other. It withdraws the
-// offer if a neighbour with a higher rank offers too, and begins only when no other offer is open. A machine without
-// a base says in the same way that it asks for a large file, and withdraws that for any offer.
+// One machine of a site rebuilds a file from a delta, and the others copy it from there. They elect that machine as follows.
+// A machine with an earlier version publishes an offer before it asks its neighbours, so of two machines that ask at once, at
+// least one sees the other. It withdraws its offer if a neighbour of a higher rank offers too, and begins only when no other offer
+// is open. A machine without an earlier version publishes that it is about to download the whole file, and holds back if it
+// sees an offer.
 
 // role is what a machine tells its neighbours that it does about a file.
 type role string
 
 const (
-	roleOffers   role = "offers"
-	roleAsks     role = "asks" // it has no base, and is about to fetch the whole file
-	roleRebuilds role = "rebuilds"
-	roleLends    role = "lends" // it has a large file that is in no swarm
+	roleOffers   role = "offers"   // it could rebuild the file from a delta
+	roleAsks     role = "asks"     // it has no base, and is about to fetch the whole file
+	roleRebuilds role = "rebuilds" // it has been elected, and is getting the file
+	roleLends    role = "lends"    // it has a large file that is in no swarm
 )
 
 const (
 	// offerPause is the time between two surveys while offers are open, and offerTime how long they may be.
 	offerPause = 20 * time.Millisecond
 	offerTime  = 4 * neighbourWait
-	// rebuildPause is the longest time between two questions to a neighbour that rebuilds a file. The first come
-	// sooner: if there is no delta, machines that join the swarm together divide its pieces best.
+	// rebuildPause is the longest time between two questions to a neighbour that rebuilds a file. The first pauses are
+	// shorter, so that the machines join the swarm together if it turns out that there is no delta.
 	rebuildPause = 500 * time.Millisecond
 	// rebuildSilence is how long such a neighbour may leave questions unanswered. A rebuild keeps a small machine busy.
 	rebuildSilence = 5 * neighbourWait
 	// The neighbours may take siteTime, and siteTimePerMB for each MB, to rebuild a file, and again to send it:
-	// about as long as the whole file takes over a thin link. That bounds what one of them can cost with false answers.
+	// about as long as the whole file takes over a thin link. That limits the delay that a neighbour can cause with false answers.
 	siteTime      = 10 * time.Minute
 	siteTimePerMB = 10 * time.Second
 )
@@ -48,7 +49,7 @@ const (
 // recordNoDelta logs and counts why a file is downloaded whole instead of as a delta.
 func (f *Fetcher) recordNoDelta(ctx context.Context, c api.Content, why error) {
 	telemetry.For(ctx, f.log).Info(telemetry.MessageWholeFile, "name", contentstore.ItemOf(c).Name, telemetry.KeyError, why)
-	f.count(meter.OfContent(c.Restricted()), api.MirrorUsage{NoDelta: NoDelta(why)})
+	f.recordUsage(meter.OfContent(c.Restricted()), api.MirrorUsage{NoDelta: NoDelta(why)})
 }
 
 // electRebuilder agrees with the neighbours on which machine rebuilds a file from a delta. able says whether this machine
@@ -56,12 +57,12 @@ func (f *Fetcher) recordNoDelta(ctx context.Context, c api.Content, why error) {
 // survey has the role roleLends only if take has succeeded. If the survey has no holder, this machine now has the role
 // roleRebuilds if it is able, and else may have roleAsks. The caller must delete that role.
 func (f *Fetcher) electRebuilder(ctx context.Context, d *download, c api.Content, able bool, take func(io.Reader) error) survey {
-	return f.electBy(ctx, d, f.survey, c, able, take)
+	return f.runElection(ctx, d, f.survey, c, able, take)
 }
 
-// electBy runs the election of electRebuilder, with ask as the way to survey the neighbours. It repeats the survey until this
-// machine is chosen, a neighbour has provided the file, or no neighbour is going to.
-func (f *Fetcher) electBy(ctx context.Context, d *download, ask func(context.Context, api.Content, []string) survey, c api.Content, able bool, take func(io.Reader) error) (s survey) {
+// runElection agrees with the neighbours on which machine gets a file for the site. able says whether this machine could. It
+// repeats the question ask until this machine is chosen, take has received a neighbour's copy, or no neighbour is going to have one.
+func (f *Fetcher) runElection(ctx context.Context, d *download, ask func(context.Context, api.Content, []string) survey, c api.Content, able bool, take func(io.Reader) error) (s survey) {
 	var skip []string
 	offers := able
 	offersEnd := time.Now().Add(offerTime)
@@ -76,7 +77,8 @@ func (f *Fetcher) electBy(ctx context.Context, d *download, ask func(context.Con
 			f.roles.Store(c.SHA256, roleAsks)
 		}
 		s = ask(ctx, c, skip)
-		settled := s.holder == "" && (len(s.offering) == 0 && (!able || !s.asking) || time.Now().After(offersEnd))
+		unopposed := len(s.offering) == 0 && (!able || !s.asking)
+		settled := s.holder == "" && (unopposed || time.Now().After(offersEnd))
 		if settled && !able && (asks == mustAsk || time.Now().After(offersEnd)) {
 			return s
 		}
@@ -106,7 +108,7 @@ func (f *Fetcher) electBy(ctx context.Context, d *download, ask func(context.Con
 	return survey{}
 }
 
-// leastAdvance is the progress in bytes for which a neighbour gets another siteTime.
+// leastAdvance is how many bytes a neighbour's download must have advanced for this machine to extend its wait.
 const leastAdvance = 1 << 20
 
 // awaitRebuild waits until a neighbour has stopped rebuilding a file, or until a deadline. It extends the deadline while the
@@ -128,7 +130,7 @@ func (f *Fetcher) awaitRebuild(ctx context.Context, d *download, addr string, c 
 			continue
 		}
 		done := min(h.Done, c.Size)
-		if (done < credited+leastAdvance || !f.mayWait(d)) && !f.waitIfLinkLost(ctx, d) {
+		if (done < credited+leastAdvance || !f.mayWaitForLink(d)) && !f.waitIfLinkLost(ctx, d) {
 			break
 		}
 		credited = max(credited, done)
@@ -158,19 +160,19 @@ func (f *Fetcher) receiveFrom(ctx context.Context, addr, path string, size int64
 	defer cancel(nil)
 	watch := time.AfterFunc(lendPatience, func() { cancel(contentstore.ErrStalled) })
 	defer watch.Stop()
-	return f.neighbour(addr).Download(ctx, path, func(body io.Reader, _ int64) error {
-		return take(io.TeeReader(io.LimitReader(body, size+1), resets{watch}))
+	return f.neighbourClient(addr).Download(ctx, path, func(body io.Reader, _ int64) error {
+		return take(io.TeeReader(io.LimitReader(body, size+1), timeoutResetter{watch}))
 	})
 }
 
 // lendPatience is how long a neighbour may send nothing of a large file, which it may have to read first.
 const lendPatience = time.Minute
 
-// resets is a writer that restarts a timeout at each write.
-type resets struct{ timer *time.Timer }
+// timeoutResetter is a writer that restarts a timeout at each write.
+type timeoutResetter struct{ timer *time.Timer }
 
 // Write implements io.Writer.
-func (r resets) Write(b []byte) (int, error) {
+func (r timeoutResetter) Write(b []byte) (int, error) {
 	r.timer.Reset(lendPatience)
 	return len(b), nil
 }

@@ -53,8 +53,8 @@ type wantedFile interface {
 	fromNode(context.Context) (Source, error)
 	// fromOutside tries the sources outside the region: the origin, and then the nodes of other regions.
 	fromOutside(context.Context) (Source, error)
-	// importHelps reports whether the site has imported the file, or a better base for a delta to it.
-	importHelps(context.Context) bool
+	// stickHelps reports whether the site has imported the file, or a better base for a delta to it.
+	stickHelps(context.Context) bool
 }
 
 // fromFirstSource tries the sources of a file in order, the cheapest first. No other function knows that order.
@@ -84,7 +84,7 @@ func (f *Fetcher) get(ctx context.Context, sha256 string, file wantedFile) (Sour
 		before := f.importers.count.Load()
 		go func() {
 			for range backoff.Rounds(attempt, time.Second, &f.importers.news) {
-				if f.importers.count.Load() != before && file.importHelps(attempt) {
+				if f.importers.count.Load() != before && file.stickHelps(attempt) {
 					stop(errImported)
 				}
 			}

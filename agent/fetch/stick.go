@@ -59,21 +59,22 @@ func (i *importers) list() []string {
 	return slices.Sorted(maps.Keys(i.ids))
 }
 
-// lendImports adds the routes at which neighbours get imported files. A stick has only what every machine may have.
-func (f *Fetcher) lendImports(mux *http.ServeMux) {
-	mux.HandleFunc("GET "+local.PathImports, func(w http.ResponseWriter, _ *http.Request) { answer(w, !f.imported.Empty(), nil) })
+// addNeighbourImportRoutes adds the routes at which neighbours get the files that this machine has imported from a USB stick. They check no
+// permission, because every machine may have those files.
+func (f *Fetcher) addNeighbourImportRoutes(mux *http.ServeMux) {
+	mux.HandleFunc("GET "+local.PathImports, func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, !f.imported.Empty(), nil) })
 	mux.HandleFunc("POST "+local.PathImports, func(w http.ResponseWriter, r *http.Request) {
 		caller, err := pki.IdentityOf(*r.TLS)
 		if err == nil {
 			f.importers.set(caller.ID, true)
-			f.noteImport()
+			f.wakeAfterImport()
 		}
-		answer(w, struct{}{}, err)
+		writeJSON(w, struct{}{}, err)
 	})
-	mux.HandleFunc("GET "+pathBases, func(w http.ResponseWriter, _ *http.Request) { answer(w, f.ownBases(), nil) })
-	mux.HandleFunc("POST "+pathUses, withBody(f.ownUses))
+	mux.HandleFunc("GET "+pathBases, func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, f.ownBases(), nil) })
+	mux.HandleFunc("POST "+pathUses, jsonHandler(f.describeOwnUses))
 	mux.HandleFunc("GET "+local.PathImports+"/{sha256}/size", func(w http.ResponseWriter, r *http.Request) {
-		answer(w, f.imported.Size(r.PathValue("sha256")), nil)
+		writeJSON(w, f.imported.Size(r.PathValue("sha256")), nil)
 	})
 	mux.HandleFunc("GET "+local.PathImports+"/{sha256}", func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/octet-stream")
@@ -83,8 +84,8 @@ func (f *Fetcher) lendImports(mux *http.ServeMux) {
 	})
 }
 
-// noteImport wakes all downloads and waiting commands after the import of a USB stick, so that they look for their files there.
-func (f *Fetcher) noteImport() {
+// wakeAfterImport wakes all downloads and waiting commands after the import of a USB stick, so that they look for their files there.
+func (f *Fetcher) wakeAfterImport() {
 	f.importers.count.Add(1)
 	f.importers.news.Notify()
 	f.cfg.Link.LookAgain()
@@ -96,8 +97,8 @@ func (f *Fetcher) noteImport() {
 
 var errImported = errors.New("a stick has brought the file")
 
-// tellOfImports tells all neighbours that this machine has imported files, and returns how many have answered.
-func (f *Fetcher) tellOfImports(ctx context.Context) int {
+// announceImports tells all neighbours that this machine has imported files, and returns how many have answered.
+func (f *Fetcher) announceImports(ctx context.Context) int {
 	var told atomic.Int32
 	var all errgroup.Group
 	all.SetLimit(maxNeighbours)
@@ -144,8 +145,8 @@ func (f *Fetcher) askForImports(ctx context.Context) {
 	all.Wait()
 }
 
-// importersOf returns the addresses of the neighbours that say that they have imported content.
-func (f *Fetcher) importersOf(ctx context.Context, c api.Content) iter.Seq[string] {
+// neighboursWithImport returns the addresses of the neighbours that have imported the file c from a USB stick.
+func (f *Fetcher) neighboursWithImport(ctx context.Context, c api.Content) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		if c.Size > api.SmallContent || f.cfg.Link.Limited() { // a small file is not worth the question otherwise
 			f.askForImports(ctx)
@@ -168,7 +169,7 @@ func (f *Fetcher) isOnStick(ctx context.Context, c api.Content) bool {
 	if f.imported.Size(c.SHA256) == c.Size && !f.isSkipped(c.SHA256) {
 		return true
 	}
-	for range f.importersOf(ctx, c) {
+	for range f.neighboursWithImport(ctx, c) {
 		return true
 	}
 	return false
@@ -196,7 +197,7 @@ func (f *Fetcher) copyFromStick(ctx context.Context, c api.Content, take func(io
 	}
 	copying, cancel := context.WithTimeout(ctx, time.Minute+time.Duration(c.Size/leastCopyRate)*time.Second)
 	defer cancel()
-	for addr := range f.importersOf(copying, c) {
+	for addr := range f.neighboursWithImport(copying, c) {
 		if took(addr, f.receiveFrom(copying, addr, local.PathImports+"/"+c.SHA256, c.Size, take)) {
 			return true
 		}

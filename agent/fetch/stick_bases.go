@@ -21,7 +21,7 @@ import (
 // A stick can take weeks to reach its site, and a later version may be due by then. Its files are then closer to that
 // version than what the machines have, so they serve as the bases of deltas.
 
-// pathBases is the route at which a machine tells neighbours its imported.Store.Bases.
+// pathBases is the route at which a machine tells neighbours which of its imported files can be bases of deltas.
 const pathBases = local.PathImports + "/bases"
 
 // knownBases caches a list of the imported files that can be bases of deltas, for importersLife or until the next import.

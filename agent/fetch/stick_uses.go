@@ -27,14 +27,14 @@ const (
 // endImport finishes the import of a USB stick. It wakes the downloads of this machine and its neighbours, and reports what the
 // machines do with each version on the stick.
 func (f *Fetcher) endImport(ctx context.Context, carried local.Carried) (local.Imported, error) {
-	f.noteImport()
+	f.wakeAfterImport()
 	f.ownBases() // neighbours would not wait for the first reading
-	done := local.Imported{Neighbours: f.tellOfImports(ctx)}
+	done := local.Imported{Neighbours: f.announceImports(ctx)}
 	if len(carried.Versions) == 0 {
 		return done, nil
 	}
 	backoff.Sleep(ctx, settleTime)
-	statuses, _ := f.ownUses(ctx, carried) // it does not fail
+	statuses, _ := f.describeOwnUses(ctx, carried) // it does not fail
 	if slices.Contains(statuses, "") {
 		f.addUsesOfNeighbours(ctx, carried, statuses)
 	}
@@ -49,11 +49,11 @@ func (f *Fetcher) endImport(ctx context.Context, carried local.Carried) (local.I
 	return done, nil
 }
 
-// ownUses returns, for each version on a USB stick, what this machine does with it, or "".
-func (f *Fetcher) ownUses(_ context.Context, carried local.Carried) ([]string, error) {
+// describeOwnUses returns, for each version on a USB stick, what this machine does with it, or "".
+func (f *Fetcher) describeOwnUses(_ context.Context, carried local.Carried) ([]string, error) {
 	statuses := make([]string, len(carried.Versions))
 	for i, v := range carried.Versions {
-		statuses[i] = f.useOf(v.Artifact, v.Version)
+		statuses[i] = f.describeUse(v.Artifact, v.Version)
 	}
 	return statuses, nil
 }

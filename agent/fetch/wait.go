@@ -16,10 +16,10 @@ import (
 const (
 	// maxTries is how often in a row a step may be interrupted without progress, although a node answers.
 	maxTries = 6
-	// linkInterval is how often a waiting step looks at what reach has found.
+	// linkInterval is how often a waiting download checks whether a node answers again.
 	linkInterval = 200 * time.Millisecond
-	// barrenTime is how long a swarm may deliver nothing to a command, although its node answers and has the file.
-	barrenTime = 5 * time.Minute
+	// maxSwarmSilence is how long a swarm may deliver nothing to a command, although its node answers and has the file.
+	maxSwarmSilence = 5 * time.Minute
 )
 
 // Why a command's file does not come from a node after all.
@@ -28,9 +28,9 @@ var (
 	errUndelivered = errors.New("the node does not deliver the file")
 )
 
-// interrupted reports whether a request has failed because the link or the peer was silent, and not because the peer has
+// isInterruption reports whether a request has failed because the link or the peer was silent, and not because the peer has
 // refused it.
-func interrupted(err error) bool {
+func isInterruption(err error) bool {
 	if err == nil || errors.Is(err, errNodesDown) || errors.Is(err, errUndelivered) {
 		return false
 	}
@@ -43,15 +43,15 @@ func (f *Fetcher) retryOverLink(ctx context.Context, d *download, step func(cont
 	most := d.done()
 	for tries := 1; ; tries++ {
 		err := step(registry.WithToken(ctx, f.currentToken(ctx, d)))
-		if ctx.Err() != nil || !interrupted(err) && !f.lostBehindNode(ctx, d, err) {
+		if ctx.Err() != nil || (!isInterruption(err) && !f.nodeMayHaveLostLink(d, err)) {
 			return err
 		}
-		if done := d.done(); done > most && (f.mayWait(d) || !f.allNodesSilent()) {
+		if done := d.done(); done > most && (f.mayWaitForLink(d) || !f.allNodesSilent()) {
 			most = done
 			tries = 0
 			continue
 		}
-		if !f.mayWait(d) {
+		if !f.mayWaitForLink(d) {
 			return asNoLink(err)
 		}
 		began := time.Now()
@@ -77,11 +77,11 @@ func asNoLink(err error) error {
 	return noLinkf("no node answers in time: %v", err)
 }
 
-// lostBehindNode reports whether an error may mean that the agent's node is inside the site and has itself lost the link. It is
+// nodeMayHaveLostLink reports whether an error may mean that the agent's node is inside the site and has itself lost the link. It is
 // true only for a command, which then waits as for its own link.
-func (f *Fetcher) lostBehindNode(ctx context.Context, d *download, err error) bool {
+func (f *Fetcher) nodeMayHaveLostLink(d *download, err error) bool {
 	unavailable := err != nil && api.CodeOf(err) == api.CodeUnavailable && !errors.Is(err, errUndelivered)
-	return unavailable && f.mayWait(d) && f.cfg.Nodes.OnDemand() && api.ReasonOf(err) != api.ReasonNoRoom
+	return unavailable && f.mayWaitForLink(d) && f.cfg.Nodes.OnDemand() && api.ReasonOf(err) != api.ReasonNoRoom
 }
 
 // nodeIsCutOff reports whether the agent's node is inside the site, and has no link to its cluster.
@@ -97,7 +97,7 @@ func (f *Fetcher) awaitLink(ctx context.Context, d *download) error {
 	defer d.waiting.Add(-1)
 	defer f.beginPause(d, waits.NoNode)()
 	for f.allNodesSilent() || f.nodeIsCutOff() {
-		if !f.mayWait(d) {
+		if !f.mayWaitForLink(d) {
 			return f.errNoNode()
 		}
 		if f.onlyNodesDown(ctx, d) {
@@ -110,14 +110,14 @@ func (f *Fetcher) awaitLink(ctx context.Context, d *download) error {
 	return nil
 }
 
-// whenStalled returns the function that the cache calls when a swarm delivers nothing. For a command that function waits for
+// stallHandler returns the function that the cache calls when a swarm delivers nothing. For a command that function waits for
 // the link, and asks a node for the file again, because the node may have evicted it. The download stays in the swarm
 // meanwhile, so that it keeps its unfinished pieces.
-func (f *Fetcher) whenStalled(d *download, request contentstore.Request) func(context.Context) error {
+func (f *Fetcher) stallHandler(d *download, request contentstore.Request) func(context.Context) error {
 	var since time.Time
 	done := int64(-1)
 	return func(ctx context.Context) error {
-		if !f.mayWait(d) {
+		if !f.mayWaitForLink(d) {
 			return f.errNoNode()
 		}
 		err := f.retryOverLink(ctx, d, func(ctx context.Context) error {
@@ -131,7 +131,7 @@ func (f *Fetcher) whenStalled(d *download, request contentstore.Request) func(co
 			done = now
 			since = time.Now()
 		}
-		if err == nil && time.Since(since) > barrenTime {
+		if err == nil && time.Since(since) > maxSwarmSilence {
 			return errUndelivered
 		}
 		return err
@@ -142,7 +142,7 @@ func (f *Fetcher) whenStalled(d *download, request contentstore.Request) func(co
 func (f *Fetcher) awaitFileAtNode(ctx context.Context, request contentstore.Request) (state api.ContentState, err error) {
 	err = f.errNoNode()
 	for _, addr := range f.usableNodes() {
-		state, err = contentstore.Await(ctx, f.node(addr), request, f.cfg.Swarm.Patience(), func(int64) {})
+		state, err = contentstore.Await(ctx, f.nodeClient(addr), request, f.cfg.Swarm.Patience(), func(int64) {})
 		if err == nil {
 			break
 		}

@@ -116,9 +116,9 @@ func (p *Progress) Add(n int64) {
 // Done returns how many bytes of the content have arrived.
 func (p *Progress) Done() int64 { return p.done.Load() }
 
-// Moved returns a counter that grows whenever any fetch makes progress. Callers compare two readings to detect a
+// BytesFetched returns the bytes that all fetches have processed so far. Callers compare two readings to detect a
 // stall.
-func (f *Fetches) Moved() int64 { return f.moved.Load() }
+func (f *Fetches) BytesFetched() int64 { return f.moved.Load() }
 
 // Settle wakes all callers that wait for the content. A nil err tells them that the content can be used. Only the
 // first call has an effect.

@@ -77,8 +77,8 @@ const again = "~again"
 // FolderName returns the name of the version's directory.
 func (r *Record) FolderName() string { return cmp.Or(r.Folder, r.Version) }
 
-// FirstBinary reports whether the version is a copy of the agent that the machine's service starts. It has no signed number.
-func (r *Record) FirstBinary() bool { return r.Install.Kind() == api.InstallSelf && r.InfoHash == "" }
+// IsFirstBinary reports whether the version is a copy of the agent that the machine's service starts. It has no signed number.
+func (r *Record) IsFirstBinary() bool { return r.Install.Kind() == api.InstallSelf && r.InfoHash == "" }
 
 // otherFolder returns the other one of the two directories that a version can have.
 func (r *Record) otherFolder() string {
