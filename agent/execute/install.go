@@ -75,7 +75,7 @@ func (e *Executor) isInstalledAsSigned(ctx context.Context, log hclog.Logger, ta
 	}
 	r := *cur
 	r.Install = target.Custom.Install
-	switch err := e.engine.Holds(ctx, r, log); {
+	switch err := e.engine.CheckInstalled(ctx, r, log); {
 	case err == nil:
 		log.Info("version already installed")
 		return true, nil

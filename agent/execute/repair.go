@@ -90,7 +90,7 @@ func (e *Executor) finishRepair(t *task, err error) error {
 	switch victims := t.brokenServices(); {
 	case victims != nil:
 		e.startBrokenServices(t)
-		outcome = e.describeRollback(t, err) + ", and " + e.engine.HasHelped(t.agent, victims)
+		outcome = e.describeRollback(t, err) + ", and " + e.engine.DescribeRecovery(t.agent, victims)
 	case t.repair == nil:
 		return err
 	case t.repair.Kernel && err != nil && !errors.Is(err, errCancelled):

@@ -121,16 +121,21 @@ func (p *payload) fromLocalStore(context.Context) (Source, error) {
 	if own := p.ownBinary(p.Target); own == nil || own.SHA256 != p.record.SHA256 {
 		return tryNext, nil
 	}
-	binary, err := os.Open(p.Executable)
-	if err == nil {
-		defer binary.Close()
-		err = p.storeCopy(p.Target, binary)
-	}
-	if err != nil {
-		return tryNext, nil //nolint:nilerr // there are other sources
+	if !p.copyOwnBinary() {
+		return tryNext, nil
 	}
 	p.record = markAsCopy(p.record)
 	return Source{Kind: LocalStore}, nil
+}
+
+// copyOwnBinary stores the agent's running binary as the payload, and reports whether that has succeeded.
+func (p *payload) copyOwnBinary() bool {
+	binary, err := os.Open(p.Executable)
+	if err != nil {
+		return false
+	}
+	defer binary.Close()
+	return p.storeCopy(p.Target, binary) == nil
 }
 
 // fromStick copies the payload from a USB stick that the site has imported, unless the swarm has already downloaded all of it.

@@ -78,7 +78,7 @@ func (f *Fetcher) openInRepository(ctx context.Context, from repomd.Address, fil
 // that error.
 func (f *Fetcher) openAt(req *http.Request, at int64, server string) (*http.Response, error) {
 	outbound.SetRange(req, at)
-	resp, err := f.origins.Do(req)
+	resp, err := f.origins.Do(req) //nolint:gosec // only root and the agent's user can name an address, on the local socket
 	if err != nil || resp.StatusCode == http.StatusOK || resp.StatusCode == http.StatusPartialContent {
 		return resp, err
 	}

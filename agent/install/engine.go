@@ -82,10 +82,10 @@ func (e *Engine) Prefetch(ctx context.Context, job *Job) error {
 	return e.withOutput(job, err)
 }
 
-// Holds returns nil if the version r is still properly installed: its install succeeded, its files or packages are
+// CheckInstalled returns nil if the version r is still properly installed: its install succeeded, its files or packages are
 // in place, and its health checks pass. A failed install never counts, even if it has left all files in place, so
 // that a retry runs it again.
-func (e *Engine) Holds(ctx context.Context, r versions.Record, log hclog.Logger) error {
+func (e *Engine) CheckInstalled(ctx context.Context, r versions.Record, log hclog.Logger) error {
 	if r.Unproven {
 		return errors.New("its last install has failed")
 	}

@@ -23,7 +23,7 @@ func TestInstalledFilesAreCompared(t *testing.T) {
 	holds := func() error {
 		cur, err := engine.Store.Current("app")
 		require.NoError(t, err)
-		return engine.Holds(t.Context(), *cur, hclog.NewNullLogger())
+		return engine.CheckInstalled(t.Context(), *cur, hclog.NewNullLogger())
 	}
 	require.NoError(t, holds())
 	for _, damage := range []func() error{

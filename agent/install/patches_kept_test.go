@@ -98,5 +98,5 @@ func TestDebOfASecondArchitecture(t *testing.T) {
 	require.Equal(t, "lib 1.0 installed", b.packages(t))
 	r := recordFor(api.InstallDeb, "1.1", good)
 	require.NoError(t, b.install(t, r, good))
-	require.NoError(t, b.engine(t).Holds(t.Context(), r, hclog.NewNullLogger()))
+	require.NoError(t, b.engine(t).CheckInstalled(t.Context(), r, hclog.NewNullLogger()))
 }

@@ -238,9 +238,9 @@ func TestFailedSoakCountsUntilTheServiceRecovers(t *testing.T) {
 	require.NoError(t, err)
 	b.service(t, "ActiveState=active NRestarts=4")
 	require.NoError(t, b.e.SoakFailed(t.Context(), set, b.shop(t)))
-	require.EqualError(t, b.e.Holds(t.Context(), *set, hclog.NewNullLogger()), "shop.service keeps restarting")
+	require.EqualError(t, b.e.CheckInstalled(t.Context(), *set, hclog.NewNullLogger()), "shop.service keeps restarting")
 	b.service(t, "ActiveState=active")
-	require.NoError(t, b.e.Holds(t.Context(), *set, hclog.NewNullLogger()))
+	require.NoError(t, b.e.CheckInstalled(t.Context(), *set, hclog.NewNullLogger()))
 }
 
 func TestLoopEndsAfterACalm(t *testing.T) {

@@ -149,10 +149,10 @@ func (e *Engine) restartWorkload(ctx context.Context, w workloads.Workload) erro
 	return nil
 }
 
-// HasHelped waits until the services and containers that a patch set had stopped run again, and returns a sentence
+// DescribeRecovery waits until the services and containers that a patch set had stopped run again, and returns a sentence
 // that says whether they do. Each must be running at two checks in a row without a restart between, because a single
 // check could catch it just before it crashes again.
-func (e *Engine) HasHelped(ctx context.Context, victims *workloads.Record) string {
+func (e *Engine) DescribeRecovery(ctx context.Context, victims *workloads.Record) string {
 	var last workloads.Snapshot
 	for deadline := time.Now().Add(gateWithin); ; {
 		if !backoff.Sleep(ctx, servicesPause) {

@@ -326,7 +326,7 @@ func TestIncompleteRollbackFails(t *testing.T) {
 	cur, err := e.Store.Current("app")
 	require.NoError(t, err)
 	require.False(t, cur.Unproven, "no follow-up installs the set again")
-	require.Error(t, e.Holds(t.Context(), *cur, hclog.NewNullLogger()), "an operator's rollout does")
+	require.Error(t, e.CheckInstalled(t.Context(), *cur, hclog.NewNullLogger()), "an operator's rollout does")
 
 	b.byHand(t, installtest.DebNamed(t, "fragile", "1.0", nil))
 	require.NoError(t, b.rollBack(t))

@@ -14,7 +14,7 @@ import (
 const verifyTime = time.Minute
 
 // Checker returns a function that runs the health checks of an installed version, and the verify step of
-// a bundle. Unlike Holds it reads the version's files only once, so it can be called often.
+// a bundle. Unlike CheckInstalled it reads the version's files only once, so it can be called often.
 func (e *Engine) Checker(r versions.Record, log hclog.Logger) func(context.Context) error {
 	job := &Job{Progress: Progress{New: r}, Log: log}
 	how, _ := e.installer(job) // for an unknown install type, only the health checks run
