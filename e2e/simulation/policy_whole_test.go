@@ -23,7 +23,7 @@ func TestPausedPolicyMakesUpForItsDate(t *testing.T) {
 		r.policy("daily", text)
 		r.offer("sudo=2")
 		r.says("approved 2035-01-01-daily")
-		require.Regexp(t, `(?s)verified, signed by the timer's key.*# the tills.*except: curl`, r.person("policies", "show", "daily"))
+		require.Regexp(t, `(?s)verified, signed by the timer's key.*# the tills.*except: curl`, r.person("policies", "show", "daily", "--keys", r.Publisher.Dir))
 		require.Contains(t, r.person("policies", "show", "daily", "--keys", t.TempDir()), "NOT VERIFIED")
 
 		r.person("policies", "pause", "daily", "--reason", "stocktaking")
@@ -62,7 +62,7 @@ func TestTimerMovesWithItsPolicies(t *testing.T) {
 		r.says("monthly: next dates")
 
 		dir := filepath.Join(t.TempDir(), "moved")
-		setup := []string{"patches", "setup", "--out", dir, "--sources", simtest.SourceIP, "--mail", "none", "--yes"}
+		setup := []string{"patches", "setup", "--out", dir, "--keys", r.Publisher.Dir, "--sources", simtest.SourceIP, "--mail", "none", "--yes"}
 		output := r.person(setup...)
 		require.Contains(t, output, "from the cluster: verified")
 		require.Contains(t, output, "once, even if its computer is gone: redflag operator revoke timer\n")
@@ -91,6 +91,6 @@ func TestTimerMovesWithItsPolicies(t *testing.T) {
 		r.person("keys", "revoke", strings.Fields(key)[0])
 		newTimerRuns()
 		require.NotContains(t, r.unresolved(), duplicated)
-		require.Regexp(t, `(?s)Timer: timer-2 on .*verified.*first friday`, r.person("policies", "show", "monthly"))
+		require.Regexp(t, `(?s)Timer: timer-2 on .*verified.*first friday`, r.person("policies", "show", "monthly", "--keys", r.Publisher.Dir))
 	})
 }
