@@ -40,7 +40,7 @@ func (a answers) keep(q *question, given answer) error {
 	if given == (answer{Text: q.fallback}) {
 		delete(a.byQuestion, q.text)
 	}
-	text, err := json.Marshal(a.byQuestion)
+	text, err := json.Marshal(a.byQuestion) //nolint:gosec // only the owner can read the file
 	if err != nil {
 		return err
 	}

@@ -197,11 +197,11 @@ func (s *setup) explainStage(start bool) {
 	s.sayf(`        ssh -t HOST "sudo sh '%[1]s/%[2]s'%[3]s && rm -r '%[1]s'"`, filepath.Base(st.dir), stagedScript, flags)
 	s.sayf("        redflag status")
 	s.sayf("Or schedule the following command to run every hour on this computer (you then get no mail about problems):")
-	var files string
+	var files []string
 	for _, name := range []string{stagedPolicy, stagedPolicies} {
 		if st.has(name) {
-			files += ` -f "` + st.path(name) + `"`
+			files = append(files, `-f "`+st.path(name)+`"`)
 		}
 	}
-	s.sayf(`  redflag patches run%s --keys "%s" --credential "%s"`, files, st.path(timerName), st.path(stagedTimerCredential))
+	s.sayf(`  redflag patches run %s --keys "%s" --credential "%s"`, strings.Join(files, " "), st.path(timerName), st.path(stagedTimerCredential))
 }
