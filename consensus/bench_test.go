@@ -489,7 +489,7 @@ func fleetCosts(b *testing.B, table *benchTable) {
 	gate := func(*api.Command, *api.Plan, int64) api.Wait { return api.Wait{} } // no gate is closed
 	inParallel(func(i int) {
 		node := c.Node(i % 3)
-		for due, _ := node.State().Due(benchAgent(i), nil, time.Now(), gate, 8); len(due) == 0; due, _ = node.State().Due(benchAgent(i), nil, time.Now(), gate, 8) { // a follower may be a moment behind
+		for due, _ := node.State().DueCommands(benchAgent(i), nil, time.Now(), gate, 8); len(due) == 0; due, _ = node.State().DueCommands(benchAgent(i), nil, time.Now(), gate, 8) { // a follower may be a moment behind
 			time.Sleep(time.Millisecond)
 		}
 		mustCommit(node)(benchStep(0, i, 0))
@@ -538,7 +538,7 @@ func steerFleet(b *testing.B, leader *consensus.Cluster) {
 	commit(state.TypeCreateRollout, waved)
 	first := -1
 	for i := range benchFleet {
-		if due, _ := leader.State().Due(benchAgent(i), []string{api.CommandID("r0", benchAgent(i))}, time.Now(), gate, 8); len(due) > 0 {
+		if due, _ := leader.State().DueCommands(benchAgent(i), []string{api.CommandID("r0", benchAgent(i))}, time.Now(), gate, 8); len(due) > 0 {
 			first = i
 			break
 		}

@@ -82,7 +82,7 @@ func (f *fsm) reportRequests(before uint64, entries []state.Entry) {
 		return
 	}
 	for _, e := range entries {
-		if what, id := state.RequestOf(e.Data); id != "" && e.Index > before {
+		if what, id := state.DescribeRequest(e.Data); id != "" && e.Index > before {
 			f.applied(e.Index, what, id)
 		}
 	}

@@ -75,7 +75,7 @@ func (c *Cluster) retryProposal(ctx context.Context, once func(context.Context) 
 // proposal encodes a change and returns a function that tries once to commit it.
 // Small records go in batches if every node knows batches.
 func (c *Cluster) proposal(typ state.EntryType, body any) (once func(context.Context) (state.Result, error), err error) {
-	if state.Batchable(typ) && c.Knows(state.TypeBatch) {
+	if state.IsBatchable(typ) && c.Knows(state.TypeBatch) {
 		record, err := state.EncodeRecord(typ, body)
 		if err == nil {
 			return func(ctx context.Context) (state.Result, error) { return c.proposeBatched(ctx, record) }, nil

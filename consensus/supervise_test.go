@@ -200,7 +200,7 @@ func TestNonVoterServesAndNeverVotes(t *testing.T) {
 	seedRollout(t, f.Node(f.Leader()))
 	gate := func(*api.Command, *api.Plan, int64) api.Wait { return api.Wait{} }
 	due := func() int {
-		commands, _ := f.Node(replica).State().Due("a1", nil, time.Now(), gate, 8)
+		commands, _ := f.Node(replica).State().DueCommands("a1", nil, time.Now(), gate, 8)
 		return len(commands)
 	}
 	f.eventually(func() bool { return due() == 1 }, "the replica does not know the command")

@@ -36,7 +36,7 @@ func TestRevokingSaysWhatEndedAndWhatIsLeft(t *testing.T) {
 
 	c.says("certificates", api.StatusWarn, "who had renewed them: notify")
 	require.NoError(t, c.operator.Do(ctx, http.MethodDelete, "/v1/operators/notify", nil, nil))
-	require.Empty(t, c.node.replica.State().EndedWithRenewer())
+	require.Empty(t, c.node.replica.State().RevokedWithRenewer())
 
 	require.Equal(t, api.CodeUnauthenticated, reads(t, anna))
 	c.audited("u17+", "has ended")

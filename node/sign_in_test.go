@@ -200,7 +200,7 @@ func TestWitnessesFollowTheIssuer(t *testing.T) {
 	require.NoError(t, r.operator.Do(t.Context(), http.MethodDelete, "/v1/nodes/n2?stolen=true", nil, nil))
 	require.Equal(t, api.CodeUnauthenticated, reads(t, viewer), "the page of n2 may have made its key")
 	require.Empty(t, reads(t, before))
-	require.Empty(t, c.stored().Accepted())
+	require.Empty(t, c.stored().AcceptedKeys())
 }
 
 func TestHealthNamesAProviderWithoutWitnesses(t *testing.T) {

@@ -221,7 +221,7 @@ func TestStolenNodeSignsNobodyIn(t *testing.T) {
 			require.Equal(t, people, other.People())
 			require.Equal(t, settings, other.Settings().Version)
 			p, _ := other.Provider(c.provider.Name)
-			require.Equal(t, c.issuer.Keys(), p.Accepted())
+			require.Equal(t, c.issuer.Keys(), p.AcceptedKeys())
 		})
 	}
 }

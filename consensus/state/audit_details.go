@@ -5,9 +5,10 @@ import (
 	"strings"
 )
 
-// The details of audit records are part of the replicated state: a change needs a new level.
+// The details of audit records are part of the replicated state, so a change to their format needs a new level.
 
-// The largest lengths in a record, in bytes, which leave room for its other fields.
+// The maximum lengths of a scope and of a token's claim in an audit record, in bytes. They leave room for the
+// record's other fields.
 const (
 	maxAuditedScope = 200
 	maxAuditedClaim = 64
@@ -22,8 +23,8 @@ func (t *tx) signInDetail(a *admission) string {
 	fields := []string{
 		jsonField("role", string(a.session.Role)), jsonField("sub", a.session.Subject), jsonField("name", truncate(a.claimedName, maxID)),
 	}
-	if t.uses(levelPeople) {
-		fields = append(fields, jsonField("scope", abridged(scope, maxAuditedScope)))
+	if t.hasLevel(levelPeople) {
+		fields = append(fields, jsonField("scope", truncateWithEllipsis(scope, maxAuditedScope)))
 		fields = append(fields, a.auditedClaims()...)
 	} else {
 		fields = append(fields, jsonField("scope", scope))
@@ -31,7 +32,8 @@ func (t *tx) signInDetail(a *admission) string {
 	return truncate("{"+strings.Join(fields, ",")+"}", maxDetail)
 }
 
-// auditedClaims returns the fields that tell runs and people apart. Of two claims, the first is GitHub's, the second GitLab's.
+// auditedClaims returns the claims of an ID token that identify the CI run or the person, as JSON fields for the
+// audit log. Where two claims are tried, the first is GitHub's name for it and the second GitLab's.
 func (a *admission) auditedClaims() (fields []string) {
 	claim := a.token.Text
 	for _, f := range []struct{ name, value string }{
@@ -43,33 +45,34 @@ func (a *admission) auditedClaims() (fields []string) {
 		{"email", claim("email")},
 	} {
 		if f.value != "" {
-			fields = append(fields, jsonField(f.name, abridged(f.value, maxAuditedClaim)))
+			fields = append(fields, jsonField(f.name, truncateWithEllipsis(f.value, maxAuditedClaim)))
 		}
 	}
 	return fields
 }
 
-// rolloutFields returns what the record of a rollout has before the request, where it is not cut off.
-func (t *tx) rolloutFields(e *CreateRollout) (fields []string) {
-	if e.Reason != "" && t.uses(LevelAccess) {
+// rolloutAuditFields returns extra JSON fields for the audit record of a new rollout: its reason, and its creator's
+// scope. They go before the request body, so that truncation does not remove them.
+func (t *tx) rolloutAuditFields(e *CreateRollout) (fields []string) {
+	if e.Reason != "" && t.hasLevel(LevelAccess) {
 		fields = append(fields, jsonField("reason", e.Reason))
 	}
-	repeats := e.RollbackOf != "" || e.RetryOf != "" // such a request has no selector
-	if t.by.Scope != nil && !repeats && t.uses(levelPeople) {
-		fields = append(fields, jsonField("within", abridged(t.by.Scope.String(), maxAuditedScope)))
+	repeats := e.RollbackOf != "" || e.RetryOf != "" // rollbacks and retries have no selector for the scope to narrow
+	if t.by.Scope != nil && !repeats && t.hasLevel(levelPeople) {
+		fields = append(fields, jsonField("within", truncateWithEllipsis(t.by.Scope.String(), maxAuditedScope)))
 	}
 	return fields
 }
 
-// withFieldsFirst returns the beginning of a JSON object, with more fields before its own.
-func withFieldsFirst(fields []string, object string) string {
+// prependJSONFields inserts fields at the start of a JSON object, and truncates the result to maxDetail bytes.
+func prependJSONFields(fields []string, object string) string {
 	return truncate("{"+strings.Join(fields, ",")+","+strings.TrimPrefix(strings.TrimSpace(object), "{"), maxDetail)
 }
 
-func jsonField(name, value string) string { return quoted(name) + ":" + quoted(value) }
+func jsonField(name, value string) string { return quoteJSON(name) + ":" + quoteJSON(value) }
 
-// abridged truncates s to limit bytes, and marks the cut.
-func abridged(s string, limit int) string {
+// truncateWithEllipsis truncates s to limit bytes, and appends "…" if it has removed anything.
+func truncateWithEllipsis(s string, limit int) string {
 	if len(s) <= limit {
 		return s
 	}

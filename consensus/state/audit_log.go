@@ -7,11 +7,8 @@ import (
 	"redflag/api"
 )
 
-// maxAuditBytes limits the records of the audit log. Below LevelAccess, keptAudit limits their number instead.
-const (
-	maxAuditBytes = 256 << 20
-	keptAudit     = 100_000
-)
+// maxAuditBytes limits the total size of the audit log.
+const maxAuditBytes = 256 << 20
 
 // expiredPerRequest is the largest number of old records that one entry deletes.
 const expiredPerRequest = 1000
@@ -26,8 +23,8 @@ type Audit struct {
 
 func (Audit) entryType() EntryType { return TypeAudit }
 
-// node returns the node that the records are from, or "" if they name several.
-func (e Audit) node() string {
+// authorNode returns the node that wrote all the records, or "" if they come from different nodes.
+func (e Audit) authorNode() string {
 	for _, r := range e.Records {
 		if r.Node != e.Records[0].Node {
 			return ""
@@ -43,12 +40,12 @@ func (e Audit) apply(t *tx) []*api.Error {
 	out := make([]*api.Error, len(e.Records))
 	for i, r := range e.Records {
 		r.Signed = false
-		out[i] = t.audit(r)
+		out[i] = t.appendAuditRecord(r)
 	}
 	return out
 }
 
-func (t *tx) audit(r api.AuditRecord) *api.Error {
+func (t *tx) appendAuditRecord(r api.AuditRecord) *api.Error {
 	for _, s := range []*string{&r.Who, &r.Action, &r.Target, &r.Detail, &r.From, &r.Node, &r.CorrelationID} {
 		if len(*s) > maxDetail {
 			return api.Errorf(api.CodeInvalid, "a text of %d bytes is too long for the audit log", len(*s))
@@ -56,23 +53,22 @@ func (t *tx) audit(r api.AuditRecord) *api.Error {
 	}
 	var last api.AuditRecord
 	t.get(keyAuditHead, &last)
-	r.Seq, r.At, r.Prev = last.Seq+1, t.now, last.Hash
+	r.Seq = last.Seq + 1
+	r.At = t.now
+	r.Prev = last.Hash
 	r.Hash = r.Digest()
 	t.put(keyAuditHead, r)
-	if !t.uses(LevelAccess) {
-		t.put(auditKey(r.Seq), r)
-		if r.Seq > keptAudit {
-			t.delete(auditKey(r.Seq - keptAudit))
-		}
+	if !t.hasLevel(LevelAccess) {
+		t.putAuditByCount(r)
 		return nil
 	}
-	span := t.auditSpan(r.Seq)
+	span := t.loadAuditSpan(r.Seq)
 	b, err := marshal(r)
 	t.fail(err)
 	t.putBytes(auditKey(r.Seq), b)
 	span.Bytes += int64(len(b))
 	for span.Bytes > maxAuditBytes {
-		if !t.dropAudit(&span, time.Time{}) {
+		if !t.dropOldestAudit(&span, time.Time{}) {
 			break
 		}
 	}
@@ -80,32 +76,36 @@ func (t *tx) audit(r api.AuditRecord) *api.Error {
 	return nil
 }
 
-// auditSpan is the number of the oldest record, and the size of all.
+// loadAuditSpan holds the sequence number of the oldest audit record, and the total size of all records.
 type auditSpan struct {
 	First uint64 `cbor:"1,keyasint"`
 	Bytes int64  `cbor:"2,keyasint"`
 }
 
-// auditSpan returns the span of the log, whose next record has the number next. It measures a log of an earlier level.
-func (t *tx) auditSpan(next uint64) (span auditSpan) {
+// loadAuditSpan returns the first sequence number and the size of the audit log. If they are not stored yet, it
+// computes them from the records. next is the sequence number of the next record.
+func (t *tx) loadAuditSpan(next uint64) (span auditSpan) {
 	if t.get(keyAuditSpan, &span) {
 		return span
 	}
 	span.First = next
 	from, to := kindSpan(keyAudit)
 	t.fail(scanRows(t.batch, from, to, func(key, value []byte) (bool, error) {
-		span.First, span.Bytes = min(span.First, binary.BigEndian.Uint64(key[1:])), span.Bytes+int64(len(value))
+		span.First = min(span.First, binary.BigEndian.Uint64(key[1:]))
+		span.Bytes = span.Bytes + int64(len(value))
 		return true, nil
 	}))
 	return span
 }
 
-// dropAudit deletes the oldest record, unless there is none, or before is set and the record is not older.
-func (t *tx) dropAudit(span *auditSpan, before time.Time) (dropped bool) {
+// dropOldestAudit deletes the oldest audit record, and reports whether it did. If before is not zero, it only deletes
+// a record that is older than that.
+func (t *tx) dropOldestAudit(span *auditSpan, before time.Time) (dropped bool) {
 	t.fail(viewRow(t.batch, auditKey(span.First), func(b []byte) error {
 		var r api.AuditRecord
 		err := unmarshal(b, &r)
-		if dropped = before.IsZero() || r.At.Before(before); dropped {
+		dropped = before.IsZero() || r.At.Before(before)
+		if dropped {
 			span.Bytes -= int64(len(b))
 		}
 		return err
@@ -117,8 +117,9 @@ func (t *tx) dropAudit(span *auditSpan, before time.Time) (dropped bool) {
 	return dropped && t.err == nil
 }
 
-// expireAudit deletes records that are older than api.SettingAuditAge. Only a signed request may call it: the
-// operator's clock then confirms the time, with which a stolen leader could otherwise empty the log.
+// expireAudit deletes records that are older than api.SettingAuditAge. Call it only for a signed request, whose
+// timestamp confirms the leader's clock. Otherwise a compromised leader could empty the log by setting its clock
+// forward.
 func (t *tx) expireAudit() {
 	var span auditSpan
 	if !t.get(keyAuditSpan, &span) {
@@ -126,7 +127,7 @@ func (t *tx) expireAudit() {
 	}
 	before := t.now.Add(-t.machine.index.clusterSettings().Duration(api.SettingAuditAge))
 	for range expiredPerRequest {
-		if !t.dropAudit(&span, before) {
+		if !t.dropOldestAudit(&span, before) {
 			break
 		}
 	}
@@ -152,7 +153,7 @@ func (m *Machine) AuditLogBefore(before uint64, limit int) []api.AuditRecord {
 }
 
 func (m *Machine) auditLog(from, to []byte, limit int, begin, step func(*rows) bool) []api.AuditRecord {
-	limit = page(limit)
+	limit = clampPageSize(limit)
 	it, err := m.rows(from, to)
 	if err != nil {
 		return nil

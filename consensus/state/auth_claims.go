@@ -12,88 +12,92 @@ import (
 	"redflag/api"
 )
 
-// claims lists the entries that nodes make on their own, without an operator's request. All
-// others must be part of a Signed entry. Each is limited in what it can change: a stolen node
-// can make all of them.
+// claims lists the entry types that a node may propose without an operator's request. All other types must be wrapped
+// in a Signed entry. A compromised node can propose any of these, so each is limited in what it can change.
 var claims = map[EntryType]claim{
 	TypeLease:           {},
 	TypeReports:         {},
 	TypeAnnounceChange:  {},
 	TypeEndSoak:         {},
-	TypeReplaceCommand:  {}, // by a rollout of an operator
-	TypeBatch:           {}, // of these five
+	TypeReplaceCommand:  {}, // needs a newer rollout that an operator has created
+	TypeBatch:           {}, // contains only the five types above
 	TypeConfirmTrust:    {},
 	TypeFollowUp:        {}, // installs what an operator has assigned
-	TypeMakeWay:         {}, // changes the order of machines beside a broken one
-	TypeDescribeSet:     {}, // proves the signed hash
-	TypeNoteLate:        {}, // delays a late machine once, for hours
-	TypeNoteNotifier:    {}, // opens or postpones an event, and can hold back a standby's mail
-	TypeRecoverOperator: {}, // proves the root keys
-	TypeEnrolAgent:      {}, // proves a registration token
-	TypePutNode: {from: func(e body, node string) bool { // the same, or changes the node itself
+	TypeMakeWay:         {}, // only changes the order of machines next to a broken one
+	TypeDescribeSet:     {}, // must match the hash that an operator has signed
+	TypeNoteLate:        {}, // only delays a late machine once, by a few hours
+	TypeNoteNotifier:    {}, // only opens or postpones an event, or holds back the mail of a standby notifier
+	TypeRecoverOperator: {}, // must be signed with the root keys
+	TypeEnrolAgent:      {}, // needs a valid enrolment token
+	TypePutNode: {from: func(e body, node string) bool { // needs a valid enrolment token, unless a node changes its own row
 		return e.(PutNode).TokenID != "" || e.(PutNode).Node.ID == node
 	}},
 	TypeAnnounce: {from: func(e body, node string) bool { return e.(Announce).NodeID == node }},
-	TypeAudit:    {from: func(e body, node string) bool { return e.(Audit).node() == node }},
+	TypeAudit:    {from: func(e body, node string) bool { return e.(Audit).authorNode() == node }},
 
-	TypeSignIn:      {from: func(e body, node string) bool { return e.(SignIn).Node == node }}, // proves an ID token
+	TypeSignIn:      {from: func(e body, node string) bool { return e.(SignIn).Node == node }}, // needs a valid ID token
 	TypeWitnessKeys: {from: func(e body, node string) bool { return e.(WitnessKeys).NodeID == node }},
 
 	TypeRecordBackup: {from: func(e body, node string) bool { return e.(RecordBackup).NodeID == node }},
 
-	// The leader makes these, and accepts them from no other node.
+	// Only the leader proposes the following types. It does not accept them from other nodes.
 	TypeInitCluster:        {leader: true},
 	TypeTick:               {leader: true},
 	TypeRecordEvent:        {leader: true},
 	TypeSetOffline:         {leader: true},
 	TypeSetSilent:          {leader: true},
 	TypeAssignCoordinators: {leader: true},
-	TypeRemoveNode: {leader: true, allows: func(t *tx, e body) bool { // a dead one
+	TypeRemoveNode: {leader: true, allows: func(t *tx, e body) bool { // automatic removal of a dead node
 		return !e.(RemoveNode).Stolen && t.machine.index.clusterSettings().Duration(api.SettingRemoveDeadAfter) > 0
 	}},
-	TypeChangeCA: {leader: true, allows: func(t *tx, e body) bool { return t.continues(e.(ChangeCA)) }},
-	TypePutTrust: {leader: true, allows: func(_ *tx, e body) bool { // renews the online signatures
+	TypeChangeCA: {leader: true, allows: func(t *tx, e body) bool { return t.isNextCAStage(e.(ChangeCA)) }},
+	TypePutTrust: {leader: true, allows: func(_ *tx, e body) bool { // may only renew the metadata that nodes sign
 		m := e.(PutTrust)
 		return m.Root == nil && m.Targets == nil && len(m.Roles) == 0 && m.OnlineKey == nil
 	}},
-	TypeCreateRollout: {leader: true, allows: func(t *tx, e body) bool { return t.movesTask(e.(CreateRollout)) }},
-	TypeCancelRollout: {leader: true, allows: func(t *tx, e body) bool { return t.taskMoved(e.(CancelRollout).ID) }},
+	TypeCreateRollout: {leader: true, allows: func(t *tx, e body) bool { return t.reassignsPoolTask(e.(CreateRollout)) }},
+	TypeCancelRollout: {leader: true, allows: func(t *tx, e body) bool { return t.isPoolTaskReassigned(e.(CancelRollout).ID) }},
 }
 
-// claim is an entry type that a node can make on its own.
+// claim is the rule for an entry type that a node may propose without an operator's request.
 type claim struct {
 	leader bool                           // only the leader makes it
-	from   func(e body, node string) bool // whether this node can make it; nil for all nodes
-	allows func(t *tx, e body) bool       // nil for everything that apply accepts
+	from   func(e body, node string) bool // reports whether this node may propose the entry; nil allows all nodes
+	allows func(t *tx, e body) bool       // an extra check of the entry's content; nil for none
 }
 
-// needsOperator returns the error for a change that no node can make on its own.
-func needsOperator(typ EntryType) *api.Error {
+// errNeedsOperator returns the error for an entry type that needs an operator's signed request.
+func errNeedsOperator(typ EntryType) *api.Error {
 	return api.Errorf(api.CodeDenied, "a change of type %d needs the signed request of an operator", typ).
 		WithHint("send the request again; if its route is new, add it to the requests of consensus/state")
 }
 
-// checkClaim refuses an entry that needs an operator's signature and has none.
-func (t *tx) checkClaim(e body) *api.Error {
+// checkUnsignedEntry refuses an entry that needs an operator's signature and has none.
+func (t *tx) checkUnsignedEntry(e body) *api.Error {
 	typ := e.entryType()
 	c, ok := claims[typ]
-	if t.machine.amends || typ == TypeSigned || (ok && c.allows == nil) || !t.signedOnly() || (ok && c.allows(t, e)) {
+	alwaysAllowed := t.machine.amends || typ == TypeSigned || (ok && c.allows == nil)
+	if alwaysAllowed || !t.requiresSignatures() {
 		return nil
 	}
-	return needsOperator(typ)
+	if ok && c.allows(t, e) {
+		return nil
+	}
+	return errNeedsOperator(typ)
 }
 
-// signedOnly reports whether changes need an operator's signature: as soon as all nodes know
-// signatures, and each operator who can make changes has a key. Then it stays so.
-func (t *tx) signedOnly() bool {
-	if t.machine.index.identity == nil || !t.uses(levelSigned) {
+// requiresSignatures reports whether changes need an operator's signature. That begins once all nodes support
+// signatures and every operator who can make changes has a key. The result is then stored, so that it never becomes
+// false again.
+func (t *tx) requiresSignatures() bool {
+	if t.machine.index.identity == nil || !t.hasLevel(levelSigned) {
 		return false
 	}
 	var only bool
 	if t.get(keySignedOnly, &only) {
 		return only
 	}
-	for _, op := range t.operators() {
+	for _, op := range t.allOperators() {
 		if op.lacksKey(t.now) {
 			return false
 		}
@@ -102,10 +106,9 @@ func (t *tx) signedOnly() bool {
 	return true
 }
 
-// SignedOnly reports whether changes need an operator's signature at the time now. If they do
-// not, lacking lists the operators who must get a key first. Before all nodes know
-// signatures, lacking is empty.
-func (m *Machine) SignedOnly(now time.Time) (only bool, lacking []string) {
+// RequiresSignatures reports whether changes need an operator's signature at the time now. If not, lacking lists the
+// operators who must get a key first. lacking is empty while some nodes do not support signatures.
+func (m *Machine) RequiresSignatures(now time.Time) (only bool, lacking []string) {
 	if _, founded := m.Cluster(); !founded || m.Level() < levelSigned {
 		return false, nil
 	}
@@ -120,15 +123,15 @@ func (m *Machine) SignedOnly(now time.Time) (only bool, lacking []string) {
 	return len(lacking) == 0, lacking
 }
 
-// CheckForwarded refuses an entry that the node from may not propose. The leader calls it,
-// so that such entries do not get into the log.
+// CheckForwarded refuses an entry that the forwarding node is not allowed to propose. The leader calls it to keep
+// such entries out of the log.
 func (m *Machine) CheckForwarded(from string, entry []byte, now time.Time) *api.Error {
 	typ := TypeOfEntry(entry)
 	c, ok := claims[typ]
-	if ok && !c.leader && c.from == nil { // every poll causes these
+	if ok && !c.leader && c.from == nil { // fast path: any node may propose these types, and they are frequent
 		return nil
 	}
-	if only, _ := m.SignedOnly(now); !only {
+	if only, _ := m.RequiresSignatures(now); !only {
 		return nil
 	}
 	_, e, err := decodeEntry(entry)
@@ -137,32 +140,33 @@ func (m *Machine) CheckForwarded(from string, entry []byte, now time.Time) *api.
 	}
 	if s, isSigned := e.(signed); isSigned {
 		if s.Node != from {
-			return notFrom(from)
+			return errNotFromNode(from)
 		}
 		cluster, _ := m.Cluster()
 		op, _ := m.Operator(s.Request.Operator)
-		return checkWhole(&s.Request, cluster.ID, &op, now)
+		return checkRequestAndBody(&s.Request, cluster.ID, &op, now)
 	}
 	switch {
 	case !ok || c.leader:
-		return needsOperator(typ)
+		return errNeedsOperator(typ)
 	case !c.from(e, from):
-		return notFrom(from)
+		return errNotFromNode(from)
 	}
 	return nil
 }
 
-func notFrom(node string) *api.Error {
+func errNotFromNode(node string) *api.Error {
 	return api.Errorf(api.CodeDenied, "node %s may not propose this for another node", node)
 }
 
-// continues reports whether e is the next stage of the CA rotation that an operator started.
-func (t *tx) continues(e ChangeCA) bool {
+// isNextCAStage reports whether e is the next stage of the CA rotation that an operator started.
+func (t *tx) isNextCAStage(e ChangeCA) bool {
 	var c Cluster
 	if !t.get(keyCluster, &c) {
 		return false
 	}
-	have, got := certificates(c.Authorities), certificates(e.Authorities)
+	have := parseCertificates(c.Authorities)
+	got := parseCertificates(e.Authorities)
 	if len(have) < 2 || len(e.SealedNext) > 0 {
 		return false
 	}
@@ -172,52 +176,40 @@ func (t *tx) continues(e ChangeCA) bool {
 	return e.Stage == api.CASteady && slices.EqualFunc(got, have[:1], bytes.Equal) && bytes.Equal(e.SealedKey, c.SealedCAKey)
 }
 
-// inPool reports whether a rollout is for one agent of the pool.
-func (t *tx) inPool(e CreateRollout) bool {
+// targetsOnePoolAgent reports whether a rollout is for exactly one agent, and that agent belongs to the worker pool.
+func (t *tx) targetsOnePoolAgent(e CreateRollout) bool {
 	terms := strings.Fields(t.machine.index.clusterSettings().Get(api.SettingPoolMembers))
-	if !t.uses(levelAlternatives) {
-		terms = lastValues(terms)
+	if !t.hasLevel(levelAlternatives) {
+		terms = keepLastLabelValues(terms)
 	}
 	members, err := api.ParseSelector(terms...)
-	if err != nil || (members.HasAlternatives() && !t.uses(levelAlternatives)) || len(e.Selector.Agents) != 1 || !sameSelector(e.Selector, api.Selector{Agents: e.Selector.Agents}) {
+	if err != nil || (members.HasAlternatives() && !t.hasLevel(levelAlternatives)) || len(e.Selector.Agents) != 1 || !sameSelector(e.Selector, api.Selector{Agents: e.Selector.Agents}) {
 		return false
 	}
-	one := t.machine.index.selected(e.Selector)
-	return one.GetCardinality() == 1 && one.AndCardinality(t.machine.index.selected(members)) == 1
+	one := t.machine.index.selectAgents(e.Selector)
+	return one.GetCardinality() == 1 && one.AndCardinality(t.machine.index.selectAgents(members)) == 1
 }
 
-// lastValues drops each label term that a later term overrides with another value. Below levelAlternatives,
-// only the last value of a label counted.
-func lastValues(terms []string) []string {
-	last := map[string]string{}
-	for _, term := range terms {
-		key, _, _ := strings.Cut(term, "=")
-		last[key] = term
-	}
-	return slices.DeleteFunc(slices.Clone(terms), func(term string) bool {
-		key, _, label := strings.Cut(term, "=")
-		return label && last[key] != term
-	})
-}
-
-// movesTask reports whether a rollout gives an unfinished task of the pool to the next agent.
-func (t *tx) movesTask(e CreateRollout) bool {
+// reassignsPoolTask reports whether a rollout is the next attempt at an existing task of the worker pool: the same
+// work, for one agent of the pool.
+func (t *tx) reassignsPoolTask(e CreateRollout) bool {
 	task, try, ok := api.SplitPoolRollout(e.ID)
 	var last rolloutRow
-	return ok && try > 1 && e.CreatedBy == "" && t.get(idKey(keyRollout, api.PoolRollout(task, try-1)), &last) && t.inPool(e) &&
+	return ok && try > 1 && e.CreatedBy == "" && t.get(idKey(keyRollout, api.PoolRollout(task, try-1)), &last) && t.targetsOnePoolAgent(e) &&
 		e.Kind == last.Kind && e.Artifact == last.Artifact && e.Version == last.Version && e.RollbackOf == "" && e.RetryOf == "" &&
-		(e.Reason == "" || !t.uses(LevelAccess)) && fills(api.Plan{}, e.plan())
+		(e.Reason == "" || !t.hasLevel(LevelAccess)) && matchesRequestedPlan(api.Plan{}, e.plan())
 }
 
-// taskMoved reports whether the task of a pool's rollout was given to another agent.
-func (t *tx) taskMoved(rollout string) bool {
+// isPoolTaskReassigned reports whether a rollout is an attempt at a task of the worker pool, and a later attempt
+// exists.
+func (t *tx) isPoolTaskReassigned(rollout string) bool {
 	task, try, ok := api.SplitPoolRollout(rollout)
 	return ok && t.get(idKey(keyRollout, api.PoolRollout(task, try+1)), &rolloutRow{})
 }
 
-// allIn reports whether the commands of all agents of a bitmap are in a state for which want
-// returns true.
-func (t *tx) allIn(rollout string, agents []byte, want func(api.State) bool) bool {
+// allCommandsInState reports whether want returns true for the state of each given agent's command in a rollout.
+// agents is an encoded bitmap.
+func (t *tx) allCommandsInState(rollout string, agents []byte, want func(api.State) bool) bool {
 	named, err := decodeBitmap(agents)
 	var row rolloutRow
 	if err != nil || !t.get(idKey(keyRollout, rollout), &row) {

@@ -12,13 +12,14 @@ import (
 // and the requests table calls the same function on every node to check that entry. The results are
 // part of the replicated state, so changing them needs a new level.
 
-// NewRollout returns the rollout that an operator with this scope has requested.
+// NewRollout returns the entry for a requested rollout, with its selector narrowed to the operator's scope.
 func NewRollout(req api.CreateRolloutRequest, scope *api.Selector) (CreateRollout, error) {
 	selector, err := req.Selector.Within(scope)
 	return CreateRollout{ID: req.ID, Kind: req.Kind, Artifact: req.Artifact, Version: req.Version, Selector: selector, Plan: &req.Plan, Reason: req.Reason}, err
 }
 
-// MayRenew reports whether a requested rollout waits for as long as it has work: an install without an expiry.
+// MayRenew reports whether a rollout may be extended instead of expiring. That is allowed for an install whose plan
+// sets no expiry.
 func MayRenew(e CreateRollout) bool { return e.Kind == api.KindInstall && e.plan().Expiry == 0 }
 
 // NewRollback returns a rollout that undoes another rollout on the given members, a bitmap of agents.
@@ -28,11 +29,14 @@ func NewRollback(req api.RollbackRequest, of api.Rollout, members []byte) Create
 	}
 }
 
-// NewRetry returns a rollout that repeats another rollout on the given members. It keeps the windows, gates and
-// time limits of the original, and has no waves. The state machine adds the soak; see inherit.
+// NewRetry returns a rollout that repeats another rollout on the given members. It keeps the windows, gates and time
+// limits of the original, and has no waves. The soak time is copied later, by inheritPlan.
 func NewRetry(req api.RetryRequest, of api.Rollout, members []byte) CreateRollout {
 	plan := of.Plan
-	plan.Waves, plan.RegionOrder, plan.MaxFailurePercent, plan.Dynamic = nil, nil, 0, false
+	plan.Waves = nil
+	plan.RegionOrder = nil
+	plan.MaxFailurePercent = 0
+	plan.Dynamic = false
 	plan.Soak = 0
 	plan.IgnoreWindowsUntil = time.Time{}
 	return CreateRollout{
@@ -44,7 +48,8 @@ func NewRetry(req api.RetryRequest, of api.Rollout, members []byte) CreateRollou
 func NewCommandRetry(req api.RetryRequest, of api.Rollout, commandID string) CreateRollout {
 	_, agent, _ := api.SplitCommandID(commandID)
 	e := NewRetry(req, of, nil)
-	e.Selector, e.RetryOf = api.Selector{Agents: []string{agent}}, commandID
+	e.Selector = api.Selector{Agents: []string{agent}}
+	e.RetryOf = commandID
 	return e
 }
 
@@ -55,19 +60,22 @@ func NewPoolTask(req api.PoolTaskRequest, attempt int, agent api.Selector) Creat
 	}
 }
 
-// NewPublication returns a publication without the metadata that nodes sign. by is the operator, and
-// node is the node that received the upload.
+// NewPublication returns the entry that publishes an artifact version, without the metadata that nodes sign. by is
+// the operator, and node is the node that received the upload.
 func NewPublication(req api.PublishRequest, by, node string, at time.Time, level int) (PublishArtifact, error) {
 	artifact, targets, err := SignedArtifact(req.Targets, req.Name, req.Version, level)
-	artifact.PublishedBy, artifact.OriginNode, artifact.PublishedAt = by, node, at
+	artifact.PublishedBy = by
+	artifact.OriginNode = node
+	artifact.PublishedAt = at
 	return PublishArtifact{Artifact: artifact, Targets: targets, Role: req.Role}, err
 }
 
-// NewTrust returns a change of the metadata that operators sign, without the part that nodes sign.
+// NewTrust returns the entry that replaces the TUF metadata that operators sign. The caller adds the metadata that
+// nodes sign.
 func NewTrust(req api.TrustUpdate) PutTrust {
-	e := PutTrust{Root: signedFile(req.Root), Targets: signedFile(req.Targets)}
+	e := PutTrust{Root: parseMetadata(req.Root), Targets: parseMetadata(req.Targets)}
 	for _, file := range req.EarlierRoots {
-		if m := signedFile(file); m != nil {
+		if m := parseMetadata(file); m != nil {
 			e.EarlierRoots = append(e.EarlierRoots, *m)
 		}
 	}
@@ -75,7 +83,7 @@ func NewTrust(req api.TrustUpdate) PutTrust {
 		if e.Roles == nil {
 			e.Roles = map[string]Metadata{}
 		}
-		if m := signedFile(file); m != nil {
+		if m := parseMetadata(file); m != nil {
 			e.Roles[role] = *m
 		}
 	}
@@ -89,7 +97,7 @@ func NewSettings(req api.SettingsChange, by, correlationID string) EditSettings 
 	}
 }
 
-// NewToken returns a registration token. The node chooses its ID and its secret.
+// NewToken returns an enrolment token. The node chooses its ID and its secret.
 func NewToken(req api.CreateTokenRequest, id string, secretHash []byte) CreateToken {
 	return CreateToken{Token: api.Token{
 		ID: id, Kind: req.Kind, Seats: req.Seats, Labels: req.Labels, AllowLabels: req.AllowLabels, Region: req.Region, IDPrefix: req.IDPrefix,
@@ -104,19 +112,21 @@ func NewOperator(req api.CreateOperatorRequest, by string, expires time.Time) Pu
 	}, PublicKey: req.PublicKey, Renew: req.Renew}
 }
 
-// NewAdmission returns the entry that enrols an agent which the cluster has lost in a restore.
+// NewAdmission returns the entry that enrols an agent again after a restore, because the backup did not contain the
+// agent.
 func NewAdmission(agentID string, req api.AdmitRequest) AdmitAgent {
 	return AdmitAgent{api.Agent{ID: agentID, Region: req.Region, Labels: req.Labels, KeyID: req.KeyID, Machine: req.Machine}}
 }
 
-// NewException returns the acceptance that an operator has requested, narrowed to the operator's scope.
+// NewException returns the exception that an operator has requested, narrowed to the operator's scope.
 func NewException(req api.AcceptRequest, by api.Operator) (Accept, error) {
 	var err error
 	req.Selector, err = req.Selector.Within(by.Scope)
 	return Accept{Request: req, By: by.ID}, err
 }
 
-// TokenWithin completes the request for a token with the labels and the region for which a scope leaves no choice.
+// TokenWithin fills in the region and the labels of a token request from the operator's scope, wherever the scope
+// allows only one value.
 func TokenWithin(req api.CreateTokenRequest, scope *api.Selector) api.CreateTokenRequest {
 	if scope == nil {
 		return req

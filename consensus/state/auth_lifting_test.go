@@ -30,7 +30,7 @@ func TestOnlyAnAdminLiftsTheWindows(t *testing.T) {
 	_, plan, _ := g.PlanOf("now")
 	shown, _ := g.Rollout("now")
 	held := api.Command{RolloutID: "now"}
-	g.Instruct(&held)
+	g.AddCommandTerms(&held)
 	for _, until := range []time.Time{plan.IgnoreWindowsUntil, shown.Plan.IgnoreWindowsUntil, held.Terms.IgnoreWindowsUntil} {
 		require.Equal(t, shown.CreatedAt.Add(24*time.Hour), until)
 	}
@@ -42,5 +42,5 @@ func TestOnlyAnAdminLiftsTheWindows(t *testing.T) {
 	require.ErrorContains(t, g.proposes(g.request(olga, "POST", "/v1/commands/now:a1/retry", ask), retry), "needs the role admin")
 
 	require.Equal(t, 13, LevelOfBody(CreateRollout{Plan: &now}))
-	require.False(t, latePlan(now).IgnoreWindows, "machines that come later keep their windows")
+	require.False(t, planForLateAgents(now).IgnoreWindows, "machines that come later keep their windows")
 }

@@ -9,12 +9,13 @@ import (
 	"redflag/api"
 )
 
-// An operator with a scope publishes with a delegated key, for machines of the scope. A publication replaces the whole
-// file of its role, so everything that differs in that file must be inside.
+// An operator with a scope publishes with a delegated key, and only for machines in that scope. A publication
+// replaces the role's whole metadata file, so every version that changes in that file must be limited to the scope.
 
-// signedInside reports whether the signed labels of a version keep it inside a scope. Regions and names of agents cannot
-// be signed, so for those the agents count that have the labels now.
-func (x *index) signedInside(version *api.TargetCustom, scope *api.Selector) bool {
+// isSignedForScope reports whether the labels that are signed with a version limit it to machines in a scope. Regions
+// and agent names cannot be signed. If the scope uses those, the agents that have the signed labels now must all be
+// in the scope.
+func (x *index) isSignedForScope(version *api.TargetCustom, scope *api.Selector) bool {
 	if version == nil || version.For == nil || len(version.For.Labels) == 0 {
 		return false
 	}
@@ -23,11 +24,12 @@ func (x *index) signedInside(version *api.TargetCustom, scope *api.Selector) boo
 		return true
 	}
 	labels := api.Selector{All: true, Labels: scope.Labels}
-	agents := x.selected(signed)
-	return labels.Contains(signed) && !agents.IsEmpty() && agents.AndCardinality(x.selected(*scope)) == agents.GetCardinality()
+	agents := x.selectAgents(signed)
+	return labels.Contains(signed) && !agents.IsEmpty() && agents.AndCardinality(x.selectAgents(*scope)) == agents.GetCardinality()
 }
 
-// checkPublication refuses a publication that concerns machines outside of a scope. current is the file that it replaces.
+// checkPublication refuses a publication that affects machines outside of a scope. current is the metadata file that
+// the publication replaces.
 func (x *index) checkPublication(req *api.PublishRequest, current []byte, scope *api.Selector) *api.Error {
 	if req.Role == "" || req.Name == api.PatchesArtifact {
 		return api.Errorf(api.CodeDenied, "an operator with a scope publishes only with a delegated key, and no patch sets").
@@ -36,7 +38,7 @@ func (x *index) checkPublication(req *api.PublishRequest, current []byte, scope 
 	var before, after signedTargets
 	_ = json.Unmarshal(current, &before) // a role without a file has no versions
 	err := json.Unmarshal(req.Targets, &after)
-	if err != nil || !x.signedInside(after.versionAt(api.TargetPath(req.Name, req.Version)), scope) {
+	if err != nil || !x.isSignedForScope(after.versionAt(api.TargetPath(req.Name, req.Version)), scope) {
 		return api.Errorf(api.CodeDenied, "%s %s is not signed only for machines of your scope, %s", req.Name, req.Version, scope).
 			WithHint("publish it with --label KEY=VALUE for each label of the scope, so that no other machine fits")
 	}
@@ -47,7 +49,7 @@ func (x *index) checkPublication(req *api.PublishRequest, current []byte, scope 
 	}
 	for _, path := range changedTargets(current, req.Targets) {
 		for _, file := range []*signedTargets{&before, &after} {
-			if _, listed := file.Signed.Targets[path]; listed && !x.signedInside(file.versionAt(path), scope) {
+			if _, listed := file.Signed.Targets[path]; listed && !x.isSignedForScope(file.versionAt(path), scope) {
 				return beyond
 			}
 		}
@@ -55,7 +57,8 @@ func (x *index) checkPublication(req *api.PublishRequest, current []byte, scope 
 	return nil
 }
 
-// versionAt returns the version that a path names, or to which the delta at that path leads. It is nil for any other path.
+// versionAt returns the artifact version at a target path. For the path of a delta, it returns the version that the
+// delta produces. For any other path it returns nil.
 func (s *signedTargets) versionAt(path string) *api.TargetCustom {
 	c := s.Signed.Targets[path].Custom
 	if c == nil {
@@ -69,7 +72,8 @@ func (s *signedTargets) versionAt(path string) *api.TargetCustom {
 	return s.Signed.Targets[version].Custom
 }
 
-// changedTargets returns the paths that differ between two files of a role, also in fields that this version does not know.
+// changedTargets returns the target paths that differ between two metadata files. It also compares fields that this
+// version of RedFlag does not know.
 func changedTargets(before, after []byte) []string {
 	read := func(file []byte) map[string]any {
 		var all struct {
@@ -80,13 +84,15 @@ func changedTargets(before, after []byte) []string {
 		_ = json.Unmarshal(file, &all) // a role without a file has no versions
 		return all.Signed.Targets
 	}
-	a, b := read(before), read(after)
+	a := read(before)
+	b := read(after)
 	paths := distinctValues(slices.AppendSeq(slices.Collect(maps.Keys(a)), maps.Keys(b)))
 	return slices.DeleteFunc(paths, func(path string) bool { return reflect.DeepEqual(a[path], b[path]) })
 }
 
-// publishesInside reports whether a publication concerns only machines of a scope, which is nil for all.
-func (t *tx) publishesInside(req *api.PublishRequest, scope *api.Selector) bool {
+// isPublicationInScope reports whether a publication affects only machines in a scope. A nil scope means all
+// machines.
+func (t *tx) isPublicationInScope(req *api.PublishRequest, scope *api.Selector) bool {
 	if scope == nil {
 		return true
 	}
@@ -99,7 +105,7 @@ func (t *tx) publishesInside(req *api.PublishRequest, scope *api.Selector) bool 
 	return t.machine.index.checkPublication(req, current, scope) == nil
 }
 
-// CheckPublication refuses a publication that concerns machines outside of a scope, which is nil for all.
+// CheckPublication refuses a publication that affects machines outside of a scope. A nil scope means all machines.
 func (m *Machine) CheckPublication(req *api.PublishRequest, scope *api.Selector) *api.Error {
 	if scope == nil {
 		return nil
@@ -110,9 +116,10 @@ func (m *Machine) CheckPublication(req *api.PublishRequest, scope *api.Selector)
 	return m.index.checkPublication(req, current, scope)
 }
 
-// SignedInside reports whether the signed labels of a version keep it inside a scope, which is nil for all agents.
-func (m *Machine) SignedInside(version *api.TargetCustom, scope *api.Selector) bool {
+// IsSignedForScope reports whether the labels that are signed with a version limit it to machines in a scope. A nil
+// scope means all machines.
+func (m *Machine) IsSignedForScope(version *api.TargetCustom, scope *api.Selector) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return scope == nil || m.index.signedInside(version, scope)
+	return scope == nil || m.index.isSignedForScope(version, scope)
 }

@@ -9,10 +9,10 @@ import (
 	"redflag/internal/oidc/idtoken"
 )
 
-// The rules of a provider give a role and a scope to the holder of a token. This file decides which.
+// The rules of an identity provider map the claims of an ID token to a role and a scope. This file evaluates them.
 
-// fits reports whether a token has all claims of a rule.
-func (p *Provider) fits(rule api.ProviderRule, token *idtoken.Token) bool {
+// matchesRule reports whether an ID token has all the claims that a rule requires.
+func (p *Provider) matchesRule(rule api.ProviderRule, token *idtoken.Token) bool {
 	has := token.Has
 	if p.Extended {
 		has = token.Matches
@@ -25,11 +25,12 @@ func (p *Provider) fits(rule api.ProviderRule, token *idtoken.Token) bool {
 	return true
 }
 
-// grant returns the first rule that fits a token, with the scopes of later ones that fit and give the same role. A later
-// rule without a scope adds nothing, so that a narrow rule can be an exception from a wide one. leftOut has the scopes
-// that could not be united with the result.
-func (p *Provider) grant(token *idtoken.Token) (granted api.ProviderRule, leftOut []api.Selector, ok bool) {
-	first := slices.IndexFunc(p.Rules, func(rule api.ProviderRule) bool { return p.fits(rule, token) })
+// grantAccess returns the role and the scope for an ID token, as a rule. The first matching rule gives the role. Its
+// scope is widened by the scopes of later matching rules with the same role. Later rules without a scope are skipped,
+// so that a narrow rule can be an exception to a wide one. leftOut lists the scopes that could not be merged into one
+// selector.
+func (p *Provider) grantAccess(token *idtoken.Token) (granted api.ProviderRule, leftOut []api.Selector, ok bool) {
+	first := slices.IndexFunc(p.Rules, func(rule api.ProviderRule) bool { return p.matchesRule(rule, token) })
 	if first < 0 {
 		return granted, nil, false
 	}
@@ -38,7 +39,7 @@ func (p *Provider) grant(token *idtoken.Token) (granted api.ProviderRule, leftOu
 		return granted, nil, true
 	}
 	for _, rule := range p.Rules[first+1:] {
-		if rule.Role != granted.Role || rule.Scope == nil || !p.fits(rule, token) {
+		if rule.Role != granted.Role || rule.Scope == nil || !p.matchesRule(rule, token) {
 			continue
 		}
 		if both, ok := uniteScopes(*granted.Scope, *rule.Scope); ok {
@@ -50,18 +51,19 @@ func (p *Provider) grant(token *idtoken.Token) (granted api.ProviderRule, leftOu
 	return granted, slices.DeleteFunc(leftOut, granted.Scope.Contains), true
 }
 
-// ScopesLeftOut returns the scopes whose rules fit a token, but which its session lacks. It does not verify the token.
+// ScopesLeftOut returns the scopes that the rules give an ID token but that its session does not get, because they
+// cannot be merged into one selector. It does not verify the token.
 func (p *Provider) ScopesLeftOut(text string) []api.Selector {
 	token, err := idtoken.Parse(text)
 	if err != nil {
 		return nil
 	}
-	_, leftOut, _ := p.grant(token)
+	_, leftOut, _ := p.grantAccess(token)
 	return leftOut
 }
 
-// uniteScopes returns the selector for exactly the agents of a and of b. There is one only if either contains the other,
-// or if they differ in the values of a single term.
+// uniteScopes returns a selector that matches exactly the agents of a and of b, and whether one exists. It exists if
+// one selector contains the other, or if they differ only in the values of one label, the regions or the agents.
 func uniteScopes(a, b api.Selector) (api.Selector, bool) {
 	if a.Contains(b) {
 		return a, true
@@ -69,7 +71,8 @@ func uniteScopes(a, b api.Selector) (api.Selector, bool) {
 	if b.Contains(a) {
 		return b, true
 	}
-	differing, sameTerms := 0, len(a.Labels) == len(b.Labels)
+	differing := 0
+	sameTerms := len(a.Labels) == len(b.Labels)
 	unite := func(x, y []string) []string {
 		if (len(x) == 0) != (len(y) == 0) {
 			sameTerms = false
@@ -94,7 +97,7 @@ func distinctValues(values []string) []string {
 	return slices.Compact(slices.Sorted(slices.Values(values)))
 }
 
-// checkPatterns refuses a * that would admit strangers, or that can never fit.
+// checkPatterns refuses rules with a wildcard (*) that could admit strangers, or that could never match.
 func checkPatterns(rules []api.ProviderRule) *api.Error {
 	for _, rule := range rules {
 		for _, claim := range slices.Sorted(maps.Keys(rule.Claims)) {

@@ -57,10 +57,10 @@ func TestRulesWidenOnlyOnceSetAgain(t *testing.T) {
 		rule(api.OperatorRuns, "region:eu", "groups", "acme"),
 		{Role: api.OperatorRuns, Claims: map[string]string{"groups": "acme"}},
 	}}}
-	granted, _, _ := p.grant(token)
+	granted, _, _ := p.grantAccess(token)
 	require.Equal(t, "label:c=acme", granted.Scope.String())
 	p.Extended = true
-	granted, leftOut, _ := p.grant(token)
+	granted, leftOut, _ := p.grantAccess(token)
 	require.Equal(t, "label:c=acme,lab,zeta", granted.Scope.String())
 	require.Equal(t, []api.Selector{{Regions: []string{"eu"}}}, leftOut)
 
@@ -110,6 +110,6 @@ func TestUnboundTokenEndsWithARestore(t *testing.T) {
 	for _, after := range []time.Duration{-time.Minute, time.Minute} {
 		token, err := idtoken.Parse(testissuer.New(t, "https://example.org").Token(restored.Add(after)))
 		require.NoError(t, err)
-		require.Equal(t, after < 0, p.mayHaveForgotten(get, token))
+		require.Equal(t, after < 0, p.mayBeReplay(get, token))
 	}
 }

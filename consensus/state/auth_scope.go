@@ -10,10 +10,11 @@ import (
 	"redflag/api"
 )
 
-// An operator with a scope steers what lies inside it. This file decides what does, for the state and for the handlers.
+// An operator with a scope may control only the rollouts, commands and events inside that scope. This file decides
+// what is inside, both for the state machine and for the API handlers.
 
-// inside reports whether a selector can reach no agent outside of a scope.
-func (x *index) inside(s api.Selector, scope *api.Selector) bool {
+// isInScope reports whether a selector can match only agents inside a scope. A nil scope means all agents.
+func (x *index) isInScope(s api.Selector, scope *api.Selector) bool {
 	if scope == nil || scope.Contains(s) {
 		return true
 	}
@@ -23,65 +24,69 @@ func (x *index) inside(s api.Selector, scope *api.Selector) bool {
 	})
 }
 
-// steerable reports whether a rollout, a command or an assignment lies inside a scope. To steer a follow-up or a retry
-// can change the rollout that it follows, so that must lie inside too.
-func (x *index) steerable(get getter, id string, scope *api.Selector) bool {
+// isControllable reports whether the rollout, command or assignment with this ID is inside a scope. For a follow-up
+// or a retry, the original rollout must be inside too, because pausing or resuming one affects the other.
+func (x *index) isControllable(get getter, id string, scope *api.Selector) bool {
 	if scope == nil {
 		return true
 	}
 	if rollout, agent, ok := api.SplitCommandID(id); ok {
-		return x.inside(api.Selector{Agents: []string{agent}}, scope) && x.steerable(get, rollout, scope)
+		return x.isInScope(api.Selector{Agents: []string{agent}}, scope) && x.isControllable(get, rollout, scope)
 	}
-	row, original := rolloutRow{ID: id}, rolloutRow{}
+	row := rolloutRow{ID: id}
+	original := rolloutRow{}
 	known := get(idKey(keyRollout, id), &row)
-	if known && !x.inside(row.Selector, scope) {
+	if known && !x.isInScope(row.Selector, scope) {
 		return false
 	}
-	if a := x.assignmentOf(&row); a != nil { // it outlives its rollout
-		return x.inside(a.row.Selector, scope)
+	if a := x.assignmentOf(&row); a != nil { // the assignment can exist after its rollout is deleted
+		return x.isInScope(a.row.Selector, scope)
 	}
-	if b := x.blockNamed(id); b != nil && !known { // it outlives both
-		return x.inside(b.Selector, scope)
+	if b := x.blockOfRollout(id); b != nil && !known { // a block can exist after both the rollout and the assignment are deleted
+		return x.isInScope(b.Selector, scope)
 	}
-	return known && (!get(idKey(keyRollout, cmp.Or(row.FollowUpOf, id)), &original) || x.inside(original.Selector, scope))
+	return known && (!get(idKey(keyRollout, cmp.Or(row.FollowUpOf, id)), &original) || x.isInScope(original.Selector, scope))
 }
 
-// steers reports whether the operator may steer a rollout, a command or an assignment.
-func (r requested[B]) steers(id string) bool {
-	return r.tx.machine.steerable(r.tx.get, id, r.by.Scope)
+// mayControl reports whether the operator's scope allows controlling the rollout, command or assignment with this ID.
+func (r requested[B]) mayControl(id string) bool {
+	return r.tx.machine.isControllable(r.tx.get, id, r.by.Scope)
 }
 
-// reaches reports whether the operator may act on all agents of a bitmap. A rollout keeps its members when their labels change.
-func (r requested[B]) reaches(members []byte) bool {
+// mayActOnAll reports whether all agents in an encoded bitmap are inside the operator's scope now. A rollout's
+// members may have left the scope since it was created.
+func (r requested[B]) mayActOnAll(members []byte) bool {
 	if r.by.Scope == nil {
 		return true
 	}
 	named, err := decodeBitmap(members)
-	return err == nil && named.AndCardinality(r.tx.machine.index.selected(*r.by.Scope)) == named.GetCardinality()
+	return err == nil && named.AndCardinality(r.tx.machine.index.selectAgents(*r.by.Scope)) == named.GetCardinality()
 }
 
-// Inside reports whether a selector can reach no agent outside of a scope, which is nil for all agents.
-func (m *Machine) Inside(s api.Selector, scope *api.Selector) bool {
+// IsInScope reports whether a selector can match only agents inside a scope. A nil scope means all agents.
+func (m *Machine) IsInScope(s api.Selector, scope *api.Selector) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.index.owned(s, scope)
+	return m.index.belongsToScope(s, scope)
 }
 
-// Steerable reports whether a rollout, a command or an assignment lies inside a scope, which is nil for all agents.
-func (m *Machine) Steerable(id string, scope *api.Selector) bool {
+// IsControllable reports whether an operator with this scope may control the rollout, command or assignment with this
+// ID. A nil scope means all agents.
+func (m *Machine) IsControllable(id string, scope *api.Selector) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.steerable(m.readLocked, id, scope)
+	return m.isControllable(m.readLocked, id, scope)
 }
 
-// owned is inside for a selector that may be older than the labels of the agents that it names.
-func (x *index) owned(s api.Selector, scope *api.Selector) bool {
+// belongsToScope is like isInScope, but also requires that the selector's labels and regions do not conflict with the
+// scope. An agent that a stored selector names may have moved into the scope later.
+func (x *index) belongsToScope(s api.Selector, scope *api.Selector) bool {
 	_, namesOthers := api.Selector{Labels: s.Labels, Regions: s.Regions}.Within(scope)
-	return namesOthers == nil && x.inside(s, scope)
+	return namesOthers == nil && x.isInScope(s, scope)
 }
 
-// foreign reports whether the labels or regions of a selector rule out every agent of a scope.
-func foreign(s api.Selector, scope *api.Selector) bool {
+// isOutsideScope reports whether the labels or regions of a selector rule out every agent of a scope.
+func isOutsideScope(s api.Selector, scope *api.Selector) bool {
 	if scope == nil {
 		return false
 	}
@@ -97,44 +102,47 @@ func disjoint(a, b []string) bool {
 	return !slices.ContainsFunc(a, func(v string) bool { return slices.Contains(b, v) })
 }
 
-// foreignRollout reports whether a rollout or an assignment was made for others than the agents of a scope.
-func (x *index) foreignRollout(get getter, id string, scope *api.Selector) bool {
+// isRolloutOutsideScope reports whether a rollout or an assignment was created with a selector that rules out every
+// agent of a scope.
+func (x *index) isRolloutOutsideScope(get getter, id string, scope *api.Selector) bool {
 	row := rolloutRow{ID: id}
 	get(idKey(keyRollout, id), &row)
-	if a := x.assignmentOf(&row); a != nil && foreign(a.row.Selector, scope) {
+	if a := x.assignmentOf(&row); a != nil && isOutsideScope(a.row.Selector, scope) {
 		return true
 	}
 	var original rolloutRow
-	if retried, _, ok := api.SplitCommandID(row.RetryOf); ok { // such a retry names only its agent
+	if retried, _, ok := api.SplitCommandID(row.RetryOf); ok { // the retry of a command selects only one agent by name, so check the original rollout too
 		get(idKey(keyRollout, retried), &original)
 	}
-	return foreign(row.Selector, scope) || foreign(original.Selector, scope)
+	return isOutsideScope(row.Selector, scope) || isOutsideScope(original.Selector, scope)
 }
 
-// steerable is that of the index, for the cluster's level. A command concerns only its agent, also in a wider rollout.
-func (m *Machine) steerable(get getter, id string, scope *api.Selector) bool {
+// isControllable reports whether an operator with this scope may control a rollout, command or assignment. From
+// levelScopes on, the operator may also control the command of an agent in scope whose rollout is wider than the
+// scope.
+func (m *Machine) isControllable(get getter, id string, scope *api.Selector) bool {
 	x := m.index
 	if scope == nil || m.Level() < levelScopes {
-		return x.steerable(get, id, scope)
+		return x.isControllable(get, id, scope)
 	}
 	if rollout, agent, ok := api.SplitCommandID(id); ok {
-		return x.inside(api.Selector{Agents: []string{agent}}, scope) && !x.foreignRollout(get, rollout, scope)
+		return x.isInScope(api.Selector{Agents: []string{agent}}, scope) && !x.isRolloutOutsideScope(get, rollout, scope)
 	}
-	return x.steerable(get, id, scope) && !x.foreignRollout(get, id, scope)
+	return x.isControllable(get, id, scope) && !x.isRolloutOutsideScope(get, id, scope)
 }
 
-// EventInside reports whether an unresolved event concerns only agents of a scope, which is nil for all agents.
-func (m *Machine) EventInside(id uint64, scope *api.Selector) bool {
+// IsEventInScope reports whether an unresolved event concerns only agents in a scope. A nil scope means all agents.
+func (m *Machine) IsEventInScope(id uint64, scope *api.Selector) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.eventInside(m.readLocked, id, scope)
+	return m.isEventInScope(m.readLocked, id, scope)
 }
 
-func (m *Machine) eventInside(get getter, id uint64, scope *api.Selector) bool {
+func (m *Machine) isEventInScope(get getter, id uint64, scope *api.Selector) bool {
 	if scope == nil {
 		return true
 	}
-	e, ok := eventAt(get, unresolvedKey(id))
+	e, ok := loadEvent(get, unresolvedKey(id))
 	agents, err := DecodeAgents(e.Agents)
 	if !ok || err != nil {
 		return false
@@ -143,22 +151,23 @@ func (m *Machine) eventInside(get getter, id uint64, scope *api.Selector) bool {
 	rollout, _, _ := strings.Cut(e.Subject, "/")
 	switch e.Kind {
 	case api.EventRolloutHalted, api.EventRolloutFailing, api.EventRolloutWaiting, api.EventRolloutFinished:
-		return m.steerable(get, rollout, scope)
+		return m.isControllable(get, rollout, scope)
 	case api.EventUpdatesBlocked:
-		wider := func(b *block) bool { return b.Rollout == rollout && !x.liesInside(b, scope) }
-		return m.steerable(get, rollout, scope) && !slices.ContainsFunc(x.blocks, wider)
-	case api.EventRegionSilent: // it stands for the region's nodes too
+		wider := func(b *block) bool { return b.Rollout == rollout && !x.isBlockInScope(b, scope) }
+		return m.isControllable(get, rollout, scope) && !slices.ContainsFunc(x.blocks, wider)
+	case api.EventRegionSilent: // this event also concerns the region's nodes, which are in no scope
 		return false
 	case api.EventAllowanceLow, api.EventAllowanceWaiting, api.EventSiteCopies:
 		site := api.Selector{Labels: map[string]string{"site": e.Subject}}
-		return x.allInside(roaring.Or(agents, x.selected(site)), scope)
+		return x.areAllInScope(roaring.Or(agents, x.selectAgents(site)), scope)
 	default:
-		return x.allInside(agents, scope)
+		return x.areAllInScope(agents, scope)
 	}
 }
 
-// allInside reports whether a set has agents, and only those of a scope. They may be revoked.
-func (x *index) allInside(agents *roaring.Bitmap, scope *api.Selector) bool {
+// areAllInScope reports whether a set of agents is not empty, and all of them are in a scope. Revoked agents count
+// too.
+func (x *index) areAllInScope(agents *roaring.Bitmap, scope *api.Selector) bool {
 	for it := agents.Iterator(); it.HasNext(); {
 		ordinal := int64(it.Next())
 		if ordinal >= int64(len(x.rows)) || x.rows[ordinal] == nil || !scope.Matches(&x.rows[ordinal].Agent) {
@@ -168,8 +177,9 @@ func (x *index) allInside(agents *roaring.Bitmap, scope *api.Selector) bool {
 	return !agents.IsEmpty()
 }
 
-// TokenInside reports whether a registration token can enrol only agents of a scope, which is nil for all agents.
-func TokenInside(t api.Token, scope *api.Selector) bool {
+// IsTokenInScope reports whether an enrolment token can enrol only agents inside a scope. A nil scope means all
+// agents.
+func IsTokenInScope(t api.Token, scope *api.Selector) bool {
 	enrols := api.Selector{Labels: t.Labels, Regions: strings.Fields(t.Region)}
 	return scope == nil || (t.Kind == api.TokenAgent && scope.Contains(enrols))
 }

@@ -15,7 +15,7 @@ import (
 func (m *Machine) Matching(s api.Selector) *roaring.Bitmap {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	set := m.index.selected(s)
+	set := m.index.selectAgents(s)
 	for _, ordinal := range roaring.Flip(m.index.all, 0, uint64(len(m.index.rows))).ToArray() {
 		if row := m.index.rows[ordinal]; row != nil && s.Matches(&row.Agent) {
 			set.Add(ordinal)
@@ -44,14 +44,22 @@ func (m *Machine) UnfinishedOf(rolloutID string) *roaring.Bitmap {
 	return roaring.New()
 }
 
-// Recount replaces the figures of a rollout by those of some of its members. A rollout that has finished on these is done.
+// Recount replaces the counts in r with counts over only the given members. A running rollout is shown as done if it
+// has finished on all of them.
 func (m *Machine) Recount(r *api.Rollout, members *roaring.Bitmap) {
 	c := recount{Rollout: r, regions: map[string]*api.RegionCounts{}}
-	r.Agents, r.Counts, r.Transfer, r.OpenWave = int(members.GetCardinality()), map[api.State]int{}, api.Transfer{}, api.WaveCounts{}
-	r.Regions, r.Concerns, r.MovedAt, r.SoakUntil = nil, nil, r.CreatedAt, time.Time{}
-	released, wave, offline := m.wavesOf(r.ID, members)
-	r.Released, r.Offline = int(released.GetCardinality()), int(offline.GetCardinality())
-	r.Absent = int(m.AbsentOf(r.ID).AndCardinality(members))
+	r.Agents = int(members.GetCardinality())
+	r.Counts = map[api.State]int{}
+	r.Transfer = api.Transfer{}
+	r.OpenWave = api.WaveCounts{}
+	r.Regions = nil
+	r.Concerns = nil
+	r.MovedAt = r.CreatedAt
+	r.SoakUntil = time.Time{}
+	released, wave, offline := m.splitByWave(r.ID, members)
+	r.Released = int(released.GetCardinality())
+	r.Offline = int(offline.GetCardinality())
+	r.Absent = int(m.AbsentAgentsOf(r.ID).AndCardinality(members))
 	v, ok := m.openView(r.ID, "", "")
 	if !ok {
 		return
@@ -59,16 +67,17 @@ func (m *Machine) Recount(r *api.Rollout, members *roaring.Bitmap) {
 	defer func() { m.fail(v.rows.Close()) }()
 	for it := members.Iterator(); it.HasNext(); {
 		ordinal := it.Next()
-		row, err := v.execution(ordinal)
+		row, err := v.readExecution(ordinal)
 		m.fail(err)
-		c.add(v.agents[ordinal], &v.rollout, row, wave.Contains(ordinal) && !offline.Contains(ordinal))
+		c.addMember(v.agents[ordinal], &v.rollout, row, wave.Contains(ordinal) && !offline.Contains(ordinal))
 	}
 	r.OpenWave.Offline = int(offline.AndCardinality(wave))
-	c.finish(v.rollout.closedAt().IsZero())
+	c.storeSums(v.rollout.closedAt().IsZero())
 }
 
-// wavesOf returns those of some members of a rollout that are released, in the open wave, and offline.
-func (m *Machine) wavesOf(id string, members *roaring.Bitmap) (released, wave, offline *roaring.Bitmap) {
+// splitByWave returns three subsets of the given members of a rollout: those whose wave has opened, those in the
+// current wave, and those that are offline.
+func (m *Machine) splitByWave(id string, members *roaring.Bitmap) (released, wave, offline *roaring.Bitmap) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	a := m.index.byID[id]
@@ -79,20 +88,20 @@ func (m *Machine) wavesOf(id string, members *roaring.Bitmap) (released, wave, o
 	return released, roaring.And(released, cmp.Or(a.current, released)), roaring.FastAnd(members, a.offline, a.unfinishedSet())
 }
 
-// recount adds up the members of a rollout.
+// recount sums up the results of some members of a rollout.
 type recount struct {
 	*api.Rollout
 	regions  map[string]*api.RegionCounts
 	evidence tally
 }
 
-// add counts a member. x is its execution row, or nil.
-func (c *recount) add(agent member, rollout *rolloutRow, x *executionRow, inWave bool) {
+// addMember adds one agent's command to the sums. x is its execution row, or nil if it has none.
+func (c *recount) addMember(agent member, rollout *rolloutRow, x *executionRow, inWave bool) {
 	state := rollout.stateOf(x)
 	if x == nil {
 		x = &executionRow{}
 	} else {
-		state = rollout.result(x)
+		state = rollout.effectiveState(x)
 	}
 	region := cmp.Or(c.regions[agent.region], &api.RegionCounts{Region: agent.region, Counts: map[api.State]int{}})
 	c.regions[agent.region] = region
@@ -103,47 +112,53 @@ func (c *recount) add(agent member, rollout *rolloutRow, x *executionRow, inWave
 		c.Transfer.Add(*x.Transfer)
 	}
 	c.MovedAt = slices.MaxFunc([]time.Time{c.MovedAt, x.LeasedAt, x.StartedAt, x.EndedAt}, time.Time.Compare)
-	c.evidence.add(x, 1)
+	c.evidence.addCommand(x, 1)
 	e := &x.Evidence
-	if e.soaks() && e.SoakUntil.After(c.SoakUntil) {
+	if e.isSoaking() && e.SoakUntil.After(c.SoakUntil) {
 		c.SoakUntil = e.SoakUntil
 	}
 	if e.Concern != "" {
-		c.Concerns = append(c.Concerns, e.concern(agent.id, x.State))
+		c.Concerns = append(c.Concerns, e.toConcern(agent.id, x.State))
 	}
 	if !inWave {
 		return
 	}
-	switch c.OpenWave.Agents++; {
-	case x.good():
+	c.OpenWave.Agents++
+	switch {
+	case x.countsAsSuccess():
 		c.OpenWave.Succeeded++
-	case x.bad():
+	case x.countsAsFailure():
 		c.OpenWave.Failed++
 	}
 }
 
 var worstFirst = []api.ConcernKind{api.ConcernUnwell, api.ConcernLost, api.ConcernSilent, api.ConcernReturned}
 
-// finish stores the sums. Only a rollout that is open still soaks.
-func (c *recount) finish(open bool) {
+// storeSums writes the sums into the rollout. open is false for a cancelled or expired rollout, in which no agent
+// counts as soaking.
+func (c *recount) storeSums(open bool) {
 	for _, name := range slices.Sorted(maps.Keys(c.regions)) {
 		c.Regions = append(c.Regions, *c.regions[name])
 	}
 	slices.SortStableFunc(c.Concerns, func(a, b api.Concern) int { return slices.Index(worstFirst, a.Kind) - slices.Index(worstFirst, b.Kind) })
 	c.Concerns = c.Concerns[:min(len(c.Concerns), maxConcerns)]
-	c.Lost, c.Unwell, c.Ready, c.Soaking = c.evidence.Lost, c.evidence.Unwell, c.evidence.Ready, c.evidence.Soaking
+	c.Lost = c.evidence.Lost
+	c.Unwell = c.evidence.Unwell
+	c.Ready = c.evidence.Ready
+	c.Soaking = c.evidence.Soaking
 	if !open {
-		c.Soaking, c.SoakUntil = 0, time.Time{}
+		c.Soaking = 0
+		c.SoakUntil = time.Time{}
 	}
 	if c.State == api.RolloutRunning && c.Unfinished()+c.Soaking == 0 {
 		c.State = api.RolloutDone
 	}
 }
 
-// Foreign reports whether a rollout was made for others than the agents of a scope. It still has those members that
-// have changed hands since.
-func (m *Machine) Foreign(rolloutID string, scope *api.Selector) bool {
+// IsRolloutOutsideScope reports whether a rollout's selector rules out every agent of a scope. The rollout may still
+// have members that have moved into the scope since.
+func (m *Machine) IsRolloutOutsideScope(rolloutID string, scope *api.Selector) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.index.foreignRollout(m.readLocked, rolloutID, scope)
+	return m.index.isRolloutOutsideScope(m.readLocked, rolloutID, scope)
 }

@@ -20,15 +20,15 @@ type Signed struct {
 	Request api.SignedRequest `cbor:"1,keyasint"`
 	Type    EntryType         `cbor:"2,keyasint"`
 	Body    cbor.RawMessage   `cbor:"3,keyasint"`
-	// Node has received the request, from the address From. Both and the correlation ID
-	// are claims of that node, for the audit log.
+	// Node is the node that received the request, and From the client's address. That node supplies both, and the
+	// correlation ID, for the audit log. They are not verified.
 	Node          string `cbor:"4,keyasint"`
 	From          string `cbor:"5,keyasint,omitempty"`
 	CorrelationID string `cbor:"6,keyasint,omitempty"`
 }
 
-// Sign returns the Signed entry for a change, a struct of this package that follows from
-// the request.
+// Sign wraps a change in a Signed entry, together with the operator's request that caused it. change must be an entry
+// type of this package.
 func Sign(r api.SignedRequest, change any) (Signed, error) {
 	b, ok := change.(body)
 	if !ok {
@@ -38,8 +38,8 @@ func Sign(r api.SignedRequest, change any) (Signed, error) {
 	return Signed{Request: r, Type: b.entryType(), Body: enc}, err
 }
 
-// requestLife is how far the time of a request may be from the time of the log. A node can
-// withhold a request for that long and still have it carried out.
+// requestLife is the largest allowed difference between the timestamp of a signed request and the time of its log
+// entry. A node could therefore delay a request by up to this long.
 const requestLife = 10 * time.Minute
 
 // signed is a Signed entry with its decoded change.
@@ -64,27 +64,28 @@ func decodeSigned(b []byte) (body, error) {
 
 func (Signed) entryType() EntryType { return TypeSigned }
 
-// apply only exists so that a Signed can be encoded: decoding returns a signed.
+// apply is never called. It exists so that Signed implements body and can be encoded; decoding returns the type
+// signed instead.
 func (Signed) apply(*tx) []*api.Error { panic("a Signed is decoded before it is applied") }
 
-// level returns the level of the change if that is higher.
+// level returns the level that the wrapped change needs.
 func (e signed) level() int { return LevelOfBody(e.change) }
 
 func (e signed) apply(t *tx) []*api.Error {
-	op, err := t.verify(&e.Request)
+	op, err := t.verifyRequest(&e.Request)
 	if err == nil {
 		err = t.authorize(op.Operator, &e.Signed, e.change)
 	}
 	if err != nil {
-		t.refuse("node "+e.Node, e.Request.Method+" "+e.Request.Path, e.Type, err.Code)
-		return single(err)
+		t.auditRefusal("node "+e.Node, e.Request.Method+" "+e.Request.Path, e.Type, err.Code)
+		return singleResult(err)
 	}
-	// A request can cause several changes, but each of them once: nobody can repeat a
-	// request that others have recorded.
-	key, done := requestKey(&e.Request), []EntryType(nil)
+	// A request can cause several entries, but only one of each type. This prevents replays of a recorded request.
+	key := requestKey(&e.Request)
+	done := []EntryType(nil)
 	known := t.get(key, &done)
 	if slices.Contains(done, e.Type) {
-		return single(api.Errorf(api.CodeConflict, "the request was carried out before").WithHint("sign a new one"))
+		return singleResult(api.Errorf(api.CodeConflict, "the request was carried out before").WithHint("sign a new one"))
 	}
 	t.by = op
 	errs := e.change.apply(t)
@@ -95,39 +96,39 @@ func (e signed) apply(t *tx) []*api.Error {
 	}
 	if !known {
 		t.rememberRequest(key)
-		e.record(t)
+		e.auditRequest(t)
 	}
 	t.put(key, append(done, e.Type))
 	return errs
 }
 
-// verify returns the operator that has signed a request.
-func (t *tx) verify(r *api.SignedRequest) (Operator, *api.Error) {
+// verifyRequest checks the signature of a request, and returns the operator who signed it.
+func (t *tx) verifyRequest(r *api.SignedRequest) (Operator, *api.Error) {
 	var c Cluster
 	if !t.get(keyCluster, &c) {
-		return Operator{}, notFounded()
+		return Operator{}, errNoCluster()
 	}
-	row := signer(t.get, r.Operator)
-	return row, checkWhole(r, c.ID, &row, t.now)
+	row := loadSigner(t.get, r.Operator)
+	return row, checkRequestAndBody(r, c.ID, &row, t.now)
 }
 
-// signer returns the operator or the session with an ID, or the zero Operator.
-func signer(get getter, id string) (row Operator) {
+// loadSigner returns the operator or the sign-in session with an ID, or the zero Operator.
+func loadSigner(get getter, id string) (row Operator) {
 	if !get(idKey(keyOperator, id), &row) {
 		get(idKey(keySession, id), &row)
 	}
 	return row
 }
 
-func checkWhole(r *api.SignedRequest, cluster string, by *Operator, now time.Time) *api.Error {
+func checkRequestAndBody(r *api.SignedRequest, cluster string, by *Operator, now time.Time) *api.Error {
 	if !r.Covers(r.Body) {
 		return api.Errorf(api.CodeUnauthenticated, "the body is not the one that %.128q has signed", r.Operator)
 	}
 	return CheckRequest(r, cluster, by.Operator, by.PublicKey, now)
 }
 
-// CheckRequest returns the error with which the state machine refuses the signature of a
-// request at the time now, or nil. It does not read the body.
+// CheckRequest verifies the signature and the timestamp of a request, and that the operator's key is valid at the
+// time now. It does not check the request's body.
 func CheckRequest(r *api.SignedRequest, cluster string, op api.Operator, public []byte, now time.Time) *api.Error {
 	if !r.Verify(cluster, public) {
 		return api.Errorf(api.CodeUnauthenticated, "the signature of operator %.128q is not valid here", r.Operator).
@@ -147,44 +148,44 @@ func CheckRequest(r *api.SignedRequest, cluster string, op api.Operator, public 
 	return nil
 }
 
-// record adds the request to the audit log.
-func (e signed) record(t *tx) {
+// auditRequest adds the request to the audit log.
+func (e signed) auditRequest(t *tx) {
 	r, _, _ := findRequest(e.Request.Method, e.Request.Path)
-	detail := cut(string(e.Request.Body))
+	detail := truncateForAudit(string(e.Request.Body))
 	if n := len(e.Request.Body); n > 8*maxDetail {
 		detail = fmt.Sprintf("%d bytes", n)
 	}
 	if rollout, ok := e.change.(CreateRollout); ok {
-		if fields := t.rolloutFields(&rollout); len(fields) > 0 {
-			detail = withFieldsFirst(fields, string(e.Request.Body))
+		if fields := t.rolloutAuditFields(&rollout); len(fields) > 0 {
+			detail = prependJSONFields(fields, string(e.Request.Body))
 		}
 	}
-	_ = t.audit(api.AuditRecord{ // only refuses texts that are too long
-		Who: e.Request.Operator, Action: r.pattern, Target: cut(strings.TrimSuffix(e.Request.Path, "?")), Detail: detail,
-		From: cut(e.From), Node: cut(e.Node), CorrelationID: cut(e.CorrelationID), Signed: true,
+	_ = t.appendAuditRecord(api.AuditRecord{ // audit fails only for texts that are too long, and these are truncated
+		Who: e.Request.Operator, Action: r.pattern, Target: truncateForAudit(strings.TrimSuffix(e.Request.Path, "?")), Detail: detail,
+		From: truncateForAudit(e.From), Node: truncateForAudit(e.Node), CorrelationID: truncateForAudit(e.CorrelationID), Signed: true,
 	})
 	t.expireAudit()
 }
 
-// quoted returns a text as a string of JSON. Unlike encoding/json, it is the same in every version of Go.
-func quoted(s string) string {
+// quoteJSON returns s as a JSON string, with control characters replaced by spaces. Unlike encoding/json, its output
+// cannot change with the version of Go.
+func quoteJSON(s string) string {
 	plain := strings.Map(func(r rune) rune { return max(r, ' ') }, s)
 	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(plain) + `"`
 }
 
-// refuse records a change that nobody was allowed to make. The record has the code of the error
-// and not its text: nodes of two versions may word that differently, and would have different
-// states. AuditRecord.Words explains it.
-func (t *tx) refuse(who, action string, typ EntryType, code api.Code) {
-	_ = t.audit(api.AuditRecord{Who: cut(who), Action: cut("denied: " + action), Detail: api.RefusedEntry(code, int(typ))})
+// auditRefusal adds a denied change to the audit log. It stores the error's code and not its text, because nodes of
+// different versions may word the text differently, and their states would then differ.
+func (t *tx) auditRefusal(who, action string, typ EntryType, code api.Code) {
+	_ = t.appendAuditRecord(api.AuditRecord{Who: truncateForAudit(who), Action: truncateForAudit("denied: " + action), Detail: api.RefusedEntry(code, int(typ))})
 }
 
-// cut truncates a text for the audit log.
-func cut(s string) string {
-	return strings.ToValidUTF8(s[:min(len(s), maxDetail/2)], "")
+// truncateForAudit truncates a text so that it fits into an audit record.
+func truncateForAudit(s string) string {
+	return truncate(s, maxDetail/2)
 }
 
-// requestKey returns the key of the row that lists what a request has caused.
+// requestKey returns the key of the row that lists the entry types which a signed request has already caused.
 func requestKey(r *api.SignedRequest) []byte {
 	sum := sha256.Sum256([]byte(r.Operator + "\n" + r.ID))
 	return append([]byte{keyRequest}, sum[:16]...)
@@ -194,11 +195,11 @@ func requestOrderKey(number uint64) []byte {
 	return binary.BigEndian.AppendUint64([]byte{keyRequestOrder}, number)
 }
 
-// keptRequests is the number of requests that the state remembers. It does not depend on the
-// time, which a stolen leader could choose so that the others accept old requests again.
+// keptRequests is how many signed requests the state remembers to detect replays. The limit is a count and not an
+// age, because a compromised leader could change the time to make nodes forget requests.
 const keptRequests = 100_000
 
-// rememberRequest numbers a new request, and forgets the oldest one.
+// rememberRequest adds a request to the list that detects replays, and deletes the oldest one if the list is full.
 func (t *tx) rememberRequest(key []byte) {
 	var number uint64
 	t.get(keyRequestHead, &number)

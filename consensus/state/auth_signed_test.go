@@ -240,7 +240,7 @@ func TestRollbackNamesOnlyAgentsOfTheRollout(t *testing.T) {
 		ID: "r2", Kind: install.Kind, Artifact: "app", Version: "1.0.0", Selector: eu, Plan: &api.Plan{}, CreatedBy: api.Founder,
 	}))
 	ask := func(s, of api.Selector) error {
-		members, err := encodeBitmap(g.Machine.index.selected(of))
+		members, err := encodeBitmap(g.Machine.index.selectAgents(of))
 		require.NoError(t, err)
 		return g.proposes(g.request(g.founder, "POST", "/v1/rollouts/r2/rollback", api.RollbackRequest{ID: "back"}), CreateRollout{
 			ID: "back", Kind: api.KindRollback, Artifact: "app", Selector: s, RollbackOf: "r2", Members: members,
@@ -369,7 +369,7 @@ func TestUpgradeOperators(t *testing.T) {
 		token("t1", api.TokenAgent, 1, nil),
 	)
 	lacking := func() []string {
-		only, lacking := r.SignedOnly(r.now)
+		only, lacking := r.RequiresSignatures(r.now)
 		require.Equal(t, len(lacking) == 0, only)
 		return lacking
 	}

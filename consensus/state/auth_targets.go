@@ -50,7 +50,7 @@ func SignedArtifact(file []byte, name, version string, level int) (api.Artifact,
 			continue
 		}
 		if level < levelCompactDeltas {
-			d.Custom.Compact = nil // earlier nodes do not see it
+			d.Custom.Compact = nil // nodes of earlier versions do not know this field
 		}
 		a.Deltas = append(a.Deltas, api.Delta{
 			FromVersion: c.From.Version, FromSHA256: c.From.SHA256, Length: d.Length, SHA256: d.Hashes["sha256"],
@@ -75,9 +75,9 @@ func SignedVersions(file []byte) (versions []api.TargetCustom) {
 	return versions
 }
 
-// signedFile returns an operator-signed file with the version number read from it, or nil if there is no
-// file. If a different number were stored, the operator's next file would not be accepted as its successor.
-func signedFile(file []byte) *Metadata {
+// parseMetadata returns a signed metadata file with the version number that is written in it, or nil for an empty
+// file. The stored number must match the file, or the operator's next file would be refused.
+func parseMetadata(file []byte) *Metadata {
 	if len(file) == 0 {
 		return nil
 	}

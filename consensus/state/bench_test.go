@@ -109,7 +109,7 @@ func BenchmarkReturn(b *testing.B) {
 	const agents = 50_000
 	r := crowd(b, agents)
 	r.must(rollout("r1", api.Selector{All: true}))
-	away, err := r.Missing()
+	away, err := r.OfflineEntries()
 	require.NoError(b, err)
 	next := agents
 	for b.Loop() {

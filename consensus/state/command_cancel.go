@@ -10,20 +10,20 @@ type CancelCommand struct {
 
 func (CancelCommand) entryType() EntryType { return TypeCancelCommand }
 
-func (e CancelCommand) apply(t *tx) []*api.Error { return single(e.cancel(t)) }
+func (e CancelCommand) apply(t *tx) []*api.Error { return singleResult(e.cancel(t)) }
 
 func (e CancelCommand) cancel(t *tx) *api.Error {
 	_, agentID, ok := api.SplitCommandID(e.CommandID)
 	if !ok {
 		return api.Errorf(api.CodeInvalid, "command id %.300q is malformed", e.CommandID)
 	}
-	c, err := t.command(agentID, e.CommandID)
+	c, err := t.loadCommand(agentID, e.CommandID)
 	if err != nil {
 		return err
 	}
 	state := c.state()
 	if state == api.StateCancelled {
-		return nil // repeated
+		return nil // already cancelled, so there is nothing to do
 	}
 	if state.Terminal() {
 		return api.Errorf(api.CodeConflict, "command %s is already %s", e.CommandID, state)
@@ -33,7 +33,8 @@ func (e CancelCommand) cancel(t *tx) *api.Error {
 		row = *c.row
 	}
 	if state == api.StatePending {
-		row.State, row.EndedAt = api.StateCancelled, t.now
+		row.State = api.StateCancelled
+		row.EndedAt = t.now
 		t.putExecution(c, row)
 		return nil
 	}

@@ -7,21 +7,23 @@ import (
 	"redflag/internal/wire/waits"
 )
 
-// Clearance says whether a command may begin its change.
+// Clearance says whether a command may begin to change its machine, and if not, why.
 type Clearance struct {
 	// Over means that the command has finished, or is not known.
 	Over bool
-	// The verdict is in NoTurn if the agent lacks only its turn, and otherwise in Stopped.
+	// NoTurn is the reason to wait if only the concurrency limit or a broken neighbour holds the agent back. Stopped is
+	// any other reason.
 	Stopped, NoTurn api.Wait
-	// Ends means that the agent loses the command when it asks to begin.
+	// Ends means that the agent must drop the command when it asks to begin.
 	Ends bool
-	// Ready is what the agent has announced so far.
+	// Ready means that the agent has already announced that it is ready and waiting.
 	Ready bool
 }
 
-// Answer returns the announcement to replicate, if any, for a command that waits or has announced change. It
-// also returns why the command must not begin. A command that asks in vain is recorded as ready, once.
-func (s Clearance) Answer(change *api.Change) (replicate *api.Change, reason api.Wait) {
+// AnswerAnnouncement decides how a node handles an agent's announcement of a change, which may be nil. It returns the
+// announcement to write to the log, if any, and the reason why the command must wait. When an agent is first refused,
+// it is recorded as waiting.
+func (s Clearance) AnswerAnnouncement(change *api.Change) (replicate *api.Change, reason api.Wait) {
 	if change != nil && !change.Asks {
 		return change, reason
 	}
@@ -42,7 +44,7 @@ func (s Clearance) Answer(change *api.Change) (replicate *api.Change, reason api
 	return &api.Change{Phase: api.PhaseWaiting, Asks: true}, reason
 }
 
-// ClearanceOf returns the standing of a command of an agent in a site.
+// ClearanceOf returns whether a command may begin to change its machine. site is the site of the command's agent.
 func (m *Machine) ClearanceOf(commandID string, site Site) Clearance {
 	rolloutID, agentID, try, _ := api.SplitTryID(commandID)
 	m.mu.RLock()
@@ -56,8 +58,8 @@ func (m *Machine) ClearanceOf(commandID string, site Site) Clearance {
 		return Clearance{Over: true}
 	}
 	row := &executionRow{}
-	if try > 1 || !a.pending.Contains(ordinal) { // a pending command has no row, and to find that out takes longest
-		c, err := m.index.command(m.db, rolloutID, agentID, try)
+	if try > 1 || !a.pending.Contains(ordinal) { // skip the lookup for a pending command: it has no row, and looking for a missing row is slowest
+		c, err := m.index.loadCommand(m.db, rolloutID, agentID, try)
 		m.fail(err)
 		if c == nil || c.state().Terminal() {
 			return Clearance{Over: err == nil}
@@ -66,7 +68,7 @@ func (m *Machine) ClearanceOf(commandID string, site Site) Clearance {
 	}
 	machine := m.candidateLocked(a, ordinal)
 	machine.site = &site
-	s := Clearance{Ready: row.Evidence.Ready, Ends: machine.losesCommand(row)}
+	s := Clearance{Ready: row.Evidence.Ready, Ends: machine.mustDropCommand(row)}
 	if why := m.index.verdict(machine); why.Code == waits.Turn || why.Code == waits.Broken {
 		s.NoTurn = why
 	} else {
@@ -75,8 +77,8 @@ func (m *Machine) ClearanceOf(commandID string, site Site) Clearance {
 	return s
 }
 
-// Verdict returns why an agent must not begin a command, or no wait. Without a site, turns do not count. It reads the
-// store only for an agent that was offline.
+// Verdict returns the reason why an agent must not begin a command, or the zero Wait if it may. If site is nil,
+// concurrency limits are not checked. It reads the store only for an agent that was offline.
 func (m *Machine) Verdict(commandID string, site *Site) api.Wait {
 	rolloutID, agentID, _ := api.SplitCommandID(commandID)
 	m.mu.RLock()
@@ -91,12 +93,12 @@ func (m *Machine) Verdict(commandID string, site *Site) api.Wait {
 	return m.index.verdict(machine)
 }
 
-// StopOf says that an unfinished rollout is paused or halted, if it is.
-func (m *Machine) StopOf(rolloutID string) api.Wait {
+// StopReasonOf returns why an unfinished rollout is paused or halted, or the zero Wait if it is neither.
+func (m *Machine) StopReasonOf(rolloutID string) api.Wait {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if a := m.index.byID[rolloutID]; a != nil {
-		return stoppedFor(a.stopped())
+		return waitForStop(a.stopMessage())
 	}
 	return api.Wait{}
 }

@@ -6,7 +6,7 @@ import (
 	"redflag/api"
 )
 
-// maxLease limits a lease, because a lost response is only noticed when the lease
+// maxLease limits the duration of a lease. If the response to an agent is lost, that is only noticed when the lease
 // ends.
 const maxLease = 24 * time.Hour
 
@@ -22,8 +22,8 @@ type Lease struct {
 	// Announces means that the agent sends an AnnounceChange before it changes its machine. It needs
 	// LevelEvidence.
 	Announces bool `cbor:"5,keyasint,omitempty"`
-	// Site is the agent's site, for rollouts that take turns. An agent that does not announce takes its turn
-	// with the lease.
+	// Site is the agent's site, for rollouts with a concurrency limit. An agent that does not announce its changes takes
+	// its turn when it gets the lease.
 	Site string `cbor:"6,keyasint,omitempty"`
 }
 
@@ -42,9 +42,9 @@ func (e Lease) lease(t *tx, commandID string) *api.Error {
 		return api.Errorf(api.CodeInvalid, "a lease of %s is out of range", e.Duration)
 	}
 	if err := checkID("node", e.NodeID); err != nil {
-		return refusal(err)
+		return toAPIError(err)
 	}
-	c, err := t.command(e.AgentID, commandID)
+	c, err := t.loadCommand(e.AgentID, commandID)
 	if err != nil {
 		return err
 	}
@@ -55,28 +55,30 @@ func (e Lease) lease(t *tx, commandID string) *api.Error {
 	if c.row != nil {
 		row = *c.row
 	}
-	machine := t.candidateOf(c).sentAt(t.now, &row)
+	machine := t.candidateOf(c).withSendTimes(t.now, &row)
 	if !e.Announces {
 		machine.site = &Site{Name: e.Site}
 	}
 	if why := t.machine.index.verdict(machine); why.Code != "" {
-		return mustWait(commandID, why)
+		return errMustWait(commandID, why)
 	}
 	if !e.Announces {
 		t.takeTurn(c, &row, e.Site)
 	}
 	row.State = api.StateLeased
 	row.Attempt++
-	if t.uses(LevelEvidence) {
+	if t.hasLevel(LevelEvidence) {
 		row.Evidence.Announces = e.Announces
 	}
-	t.seen(&row)
-	row.LeasedBy, row.LeasedAt, row.LeaseUntil = e.NodeID, t.now, t.now.Add(e.Duration)
+	t.noteAgentSeen(&row)
+	row.LeasedBy = e.NodeID
+	row.LeasedAt = t.now
+	row.LeaseUntil = t.now.Add(e.Duration)
 	if row.Deadline.IsZero() {
 		row.Deadline = t.now.Add(c.rollout.Plan.CommandTimeout())
 	}
 	if e.Announces && c.rollout.Plan.FetchAhead {
-		row.stopClock(&c.rollout)
+		row.suspendTimeout(&c.rollout)
 	}
 	t.putExecution(c, row)
 	return nil

@@ -24,14 +24,14 @@ func (m *Machine) Command(id string) (api.Command, bool) {
 	if m.closed {
 		return api.Command{}, false
 	}
-	found, err := m.index.command(m.db, rolloutID, agentID, try)
+	found, err := m.index.loadCommand(m.db, rolloutID, agentID, try)
 	m.fail(err)
 	if found == nil {
 		return api.Command{}, false
 	}
-	c := found.public()
+	c := found.toAPICommand()
 	if c.Kind == api.KindRollback && !c.State.Terminal() {
-		c.ReturnTo = m.index.returnTo(&found.rollout, found.ordinal)
+		c.ReturnTo = m.index.rollbackTarget(&found.rollout, found.ordinal)
 	}
 	var log api.ExecutionLog
 	if c.State.Terminal() && m.readLocked(logKey(rolloutID, found.ordinal, try), &log) {
@@ -40,8 +40,8 @@ func (m *Machine) Command(id string) (api.Command, bool) {
 	return c, true
 }
 
-// Correlation returns the correlation ID of the request that created a rollout, or "".
-func (m *Machine) Correlation(rolloutID string) string {
+// CorrelationIDOf returns the correlation ID of the request that created a rollout, or "".
+func (m *Machine) CorrelationIDOf(rolloutID string) string {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if r := m.index.byID[rolloutID]; r != nil {
@@ -52,18 +52,17 @@ func (m *Machine) Correlation(rolloutID string) string {
 	return row.CorrelationID
 }
 
-// Gate decides whether a command with a payload of this many bytes may be leased
-// now. It returns why not, or no wait. It also sees the commands that wait for
-// another reason, so that it can note when their windows open. It may read the machine.
+// Gate decides whether a command may be leased now, given the size of its download in bytes. It returns the reason to
+// wait, or the zero Wait. It is also called for commands that wait for another reason, so that it can note when their
+// windows open. It may call methods of Machine.
 type Gate func(c *api.Command, plan *api.Plan, payload int64) api.Wait
 
-// Due returns the commands to lease to an agent at the time now, in the order of
-// their rollouts: commands that were never leased, those that are due for a retry,
-// and leased ones that the agent does not hold. It also returns why other commands
-// have to wait. For an agent without commands it does not access the store.
-func (m *Machine) Due(agentID string, held []string, now time.Time, gate Gate, limit int) (due []api.Command, waiting []api.Waiting) {
-	limit = page(limit)
-	commands := m.unfinishedCommands(agentID, held, now)
+// DueCommands returns the commands to lease to an agent at the time now, oldest rollout first. These are new
+// commands, retries that are due, and leased commands that are not in held, the list of those that the agent has. It
+// also returns why other commands must wait. For an agent without commands it does not access the store.
+func (m *Machine) DueCommands(agentID string, held []string, now time.Time, gate Gate, limit int) (due []api.Command, waiting []api.Waiting) {
+	limit = clampPageSize(limit)
+	commands := m.undeliveredCommands(agentID, held, now)
 	for i := range commands {
 		if len(due) == limit {
 			break
@@ -85,7 +84,7 @@ func (m *Machine) Due(agentID string, held []string, now time.Time, gate Gate, l
 	return due, waiting
 }
 
-// unfinishedCommand is a copy of all that a Gate needs, so that the gate can run without the machine's lock.
+// unfinishedCommand is a copy of the data that a Gate needs, so that the gate can run without holding Machine.mu.
 type unfinishedCommand struct {
 	command api.Command
 	plan    api.Plan
@@ -93,8 +92,9 @@ type unfinishedCommand struct {
 	payload int64    // in bytes; 0 if the command waits
 }
 
-// unfinishedCommands returns the commands that an agent has yet to get, in the order of their rollouts.
-func (m *Machine) unfinishedCommands(agentID string, held []string, now time.Time) []unfinishedCommand {
+// undeliveredCommands returns the commands that an agent has not received yet, oldest rollout first. held lists those
+// that it has.
+func (m *Machine) undeliveredCommands(agentID string, held []string, now time.Time) []unfinishedCommand {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	ordinal, ok := m.index.ordinals[agentID]
@@ -104,13 +104,13 @@ func (m *Machine) unfinishedCommands(agentID string, held []string, now time.Tim
 	region := m.index.agents[ordinal].region
 	var commands []unfinishedCommand
 	for _, r := range m.index.active {
-		command, wait, ok := m.dueLocked(r, ordinal, agentID, region, held, now)
+		command, wait, ok := m.undeliveredCommandLocked(r, ordinal, agentID, region, held, now)
 		if !ok {
 			continue
 		}
-		c := unfinishedCommand{command: command, plan: *r.row.datedPlan(), wait: wait}
+		c := unfinishedCommand{command: command, plan: *r.row.planWithOverrideEnd(), wait: wait}
 		if wait.Code == "" {
-			c.payload = m.payloadLocked(r, &c.command)
+			c.payload = m.downloadSizeLocked(r, &c.command)
 		}
 		commands = append(commands, c)
 	}
@@ -130,15 +130,15 @@ func (m *Machine) RolloutSize(id string) int {
 	return 0
 }
 
-// payloadSize is the last answer of payloadLocked. In a rush, all polls ask for the same.
+// payloadSize caches the last result of downloadSizeLocked. When a wave opens, many polls ask for the same size.
 type payloadSize struct {
 	of      *activeRollout
 	version string
 	bytes   int64
 }
 
-// payloadLocked returns the size of the download for a command of a rollout, in bytes.
-func (m *Machine) payloadLocked(r *activeRollout, c *api.Command) int64 {
+// downloadSizeLocked returns the size of the download for a command, in bytes. The caller holds m.mu.
+func (m *Machine) downloadSizeLocked(r *activeRollout, c *api.Command) int64 {
 	if last := m.payload.Load(); last != nil && last.of == r && last.version == c.Version {
 		return last.bytes
 	}
@@ -149,41 +149,41 @@ func (m *Machine) payloadLocked(r *activeRollout, c *api.Command) int64 {
 	return a.Length
 }
 
-// dueLocked returns an agent's command in one rollout if it is due, or the reason
-// why it has to wait.
-func (m *Machine) dueLocked(r *activeRollout, ordinal uint32, agentID, region string, held []string, now time.Time) (c api.Command, wait api.Wait, ok bool) {
-	if !r.unfinished(ordinal) {
+// undeliveredCommandLocked returns an agent's command in one rollout, and the reason why it must wait, if any. ok is
+// false if there is nothing to send, for example because the agent has the command already.
+func (m *Machine) undeliveredCommandLocked(r *activeRollout, ordinal uint32, agentID, region string, held []string, now time.Time) (c api.Command, wait api.Wait, ok bool) {
+	if !r.hasUnfinishedCommand(ordinal) {
 		return c, wait, false
 	}
 	var row executionRow
 	switch {
 	case r.pending.Contains(ordinal), r.waiting.Contains(ordinal):
-		c = r.row.command(agentID, region, nil)
+		c = r.row.latestTry(agentID, region, nil)
 	case r.retries.Contains(ordinal), r.open.Contains(ordinal) && !r.cancelRequested(ordinal):
 		if !m.readLocked(executionKey(r.row.ID, ordinal), &row) || row.State == api.StateRunning {
 			return c, wait, false
 		}
-		c = r.row.command(agentID, region, &row)
+		c = r.row.latestTry(agentID, region, &row)
 		if slices.Contains(held, c.ID) {
 			return c, wait, false
 		}
 	default:
 		return c, wait, false
 	}
-	return c, m.index.verdict(m.candidateLocked(r, ordinal).sentAt(now, &row)), true
+	return c, m.index.verdict(m.candidateLocked(r, ordinal).withSendTimes(now, &row)), true
 }
 
-func (m *Machine) displacedLocked(r *activeRollout, ordinal uint32) bool {
+func (m *Machine) hasLostPlaceLocked(r *activeRollout, ordinal uint32) bool {
 	if !r.offline.Contains(ordinal) || m.Level() < LevelEvidence {
 		return false
 	}
 	var p progressRow
-	return m.readLocked(idKey(keyProgress, r.row.ID), &p) && m.displaced(r, ordinal, &p)
+	return m.readLocked(idKey(keyProgress, r.row.ID), &p) && m.hasLostPlace(r, ordinal, &p)
 }
 
-// Cancels returns the commands that the agent should be asked to cancel.
-func (m *Machine) Cancels(agentID string, limit int) []string {
-	limit = page(limit)
+// CommandsToCancel returns the IDs of the commands that an agent should be asked to cancel.
+func (m *Machine) CommandsToCancel(agentID string, limit int) []string {
+	limit = clampPageSize(limit)
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	ordinal, ok := m.index.ordinals[agentID]
@@ -206,15 +206,15 @@ func (m *Machine) Cancels(agentID string, limit int) []string {
 	return ids
 }
 
-// Commands returns up to limit commands after a command id, newest rollout first.
-// after is "" for the first page. Trimmed commands are not included.
+// Commands returns up to limit commands after a command ID, newest rollout first. after is "" for the first page.
+// Commands whose details were deleted from the history are left out.
 func (m *Machine) Commands(f CommandFilter, after string, limit int) []api.Command {
 	return m.CommandsAmong(nil, f, after, limit)
 }
 
-// CommandsAmong is Commands for some agents, or for all if agents is nil.
+// CommandsAmong is like Commands, but returns only the commands of the given agents. nil means all agents.
 func (m *Machine) CommandsAmong(agents *roaring.Bitmap, f CommandFilter, after string, limit int) []api.Command {
-	limit = page(limit)
+	limit = clampPageSize(limit)
 	afterRollout, _, resumed := api.SplitCommandID(after)
 	var out []api.Command
 	for _, id := range m.rolloutIDs(f.Rollout) {
@@ -224,8 +224,9 @@ func (m *Machine) CommandsAmong(agents *roaring.Bitmap, f CommandFilter, after s
 		if resumed && id != afterRollout {
 			continue
 		}
-		out = m.rolloutCommands(out, id, agents, f, after, limit)
-		resumed, after = false, ""
+		out = m.appendRolloutCommands(out, id, agents, f, after, limit)
+		resumed = false
+		after = ""
 	}
 	return out
 }
@@ -239,9 +240,9 @@ func (m *Machine) rolloutIDs(only string) []string {
 	return m.rolloutIDsLocked()
 }
 
-// rolloutCommands appends the commands of one rollout to out until it has limit
-// elements, in the order in which the agents enrolled.
-func (m *Machine) rolloutCommands(out []api.Command, id string, agents *roaring.Bitmap, f CommandFilter, after string, limit int) []api.Command {
+// appendRolloutCommands appends the commands of one rollout to out until it has limit elements, in the order in which
+// the agents enrolled.
+func (m *Machine) appendRolloutCommands(out []api.Command, id string, agents *roaring.Bitmap, f CommandFilter, after string, limit int) []api.Command {
 	_, afterAgent, afterTry, _ := api.SplitTryID(after)
 	v, ok := m.openView(id, f.Agent, afterAgent)
 	if !ok {
@@ -256,7 +257,7 @@ func (m *Machine) rolloutCommands(out []api.Command, id string, agents *roaring.
 	}
 	for set := v.members.Iterator(); set.HasNext() && len(out) < limit; {
 		ordinal := set.Next()
-		row, err := v.execution(ordinal)
+		row, err := v.readExecution(ordinal)
 		if err != nil {
 			m.fail(err)
 			return out
@@ -264,7 +265,7 @@ func (m *Machine) rolloutCommands(out []api.Command, id string, agents *roaring.
 		if row != nil && row.Trimmed {
 			continue
 		}
-		for n, c := range v.tries(ordinal, row) {
+		for n, c := range v.allTries(ordinal, row) {
 			seen := c.AgentID == afterAgent && n < afterTry
 			if !seen && len(out) < limit && f.Matches(&c) {
 				out = append(out, c)
@@ -282,23 +283,23 @@ func (v *rolloutView) mayMatch(f *CommandFilter) bool {
 		(f.Until.IsZero() || r.CreatedAt.Before(f.Until))
 }
 
-// tries returns all tries of a member's command, first try first.
-func (v *rolloutView) tries(ordinal uint32, row *executionRow) []api.Command {
+// allTries returns all tries of an agent's command, the first try first.
+func (v *rolloutView) allTries(ordinal uint32, row *executionRow) []api.Command {
 	a := v.agents[ordinal]
 	var all []api.Command
 	if row != nil {
 		for n := range row.Earlier {
-			all = append(all, v.rollout.earlier(a.id, a.region, row, n))
+			all = append(all, v.rollout.earlierTry(a.id, a.region, row, n))
 		}
 	}
-	return append(all, v.rollout.command(a.id, a.region, row))
+	return append(all, v.rollout.latestTry(a.id, a.region, row))
 }
 
 // rolloutView is a rollout at one moment. It can be read while entries are applied.
 // The caller must close rows.
 type rolloutView struct {
 	rollout rolloutRow
-	members *roaring.Bitmap // still to be read
+	members *roaring.Bitmap // the members that have not been read yet
 	agents  []member        // by ordinal; entries are only appended
 	rows    *rows
 }
@@ -334,9 +335,9 @@ func (m *Machine) openView(id, onlyAgent, afterAgent string) (*rolloutView, bool
 	return v, err == nil
 }
 
-// execution returns the row of a member, or nil. Members must be read in ascending
-// order, so that the iterator rarely has to seek.
-func (v *rolloutView) execution(ordinal uint32) (*executionRow, error) {
+// readExecution returns the execution row of an agent, or nil if it has none. Call it with ascending ordinals,
+// because the iterator only moves forward.
+func (v *rolloutView) readExecution(ordinal uint32) (*executionRow, error) {
 	key := executionKey(v.rollout.ID, ordinal)
 	if !v.rows.Valid() || string(v.rows.Key()) < string(key) {
 		if !v.rows.SeekGE(key) {

@@ -7,9 +7,9 @@ import (
 	"redflag/api"
 )
 
-// ReplaceCommand cancels a command because a later rollout of its artifact has reached the agent: at once
-// if the command is pending, otherwise by asking the agent. The node has compared the versions and their
-// signed constraints.
+// ReplaceCommand cancels a command because a later rollout of the same artifact has reached the agent. A pending
+// command is cancelled at once; otherwise the agent is asked to cancel it. The proposing node has compared the
+// versions and their signed constraints.
 type ReplaceCommand struct {
 	AgentID   string `cbor:"1,keyasint"`
 	CommandID string `cbor:"2,keyasint"`
@@ -18,15 +18,15 @@ type ReplaceCommand struct {
 
 func (ReplaceCommand) entryType() EntryType { return TypeReplaceCommand }
 
-func (e ReplaceCommand) apply(t *tx) []*api.Error { return single(e.replace(t)) }
+func (e ReplaceCommand) apply(t *tx) []*api.Error { return singleResult(e.replace(t)) }
 
 func (e ReplaceCommand) replace(t *tx) *api.Error {
-	c, err := t.command(e.AgentID, e.CommandID)
+	c, err := t.loadCommand(e.AgentID, e.CommandID)
 	if err != nil {
 		return err
 	}
 	by := t.machine.index.byID[e.By]
-	if !t.uses(LevelEvidence) || c.state().Terminal() || !replaceable(c.row) || by == nil || !t.machine.index.replaces(by, &c.rollout, c.ordinal) {
+	if !t.hasLevel(LevelEvidence) || c.state().Terminal() || !isReplaceable(c.row) || by == nil || !t.machine.index.mayReplace(by, &c.rollout, c.ordinal) {
 		return api.Errorf(api.CodeConflict, "rollout %.128q does not replace command %s", e.By, e.CommandID)
 	}
 	row := executionRow{}
@@ -35,7 +35,7 @@ func (e ReplaceCommand) replace(t *tx) *api.Error {
 	}
 	row.ReplacedBy = by.row.Version
 	if c.state() == api.StatePending {
-		t.endForNewer(c, row)
+		t.cancelReplacedCommand(c, row)
 		return nil
 	}
 	row.CancelAt = t.now
@@ -43,9 +43,11 @@ func (e ReplaceCommand) replace(t *tx) *api.Error {
 	return nil
 }
 
-// endForNewer ends a command that a newer version has replaced.
-func (t *tx) endForNewer(c *command, row executionRow) {
-	switch vacant := t.vacate(c, row); {
+// cancelReplacedCommand cancels a command that a newer version has replaced. It pauses the rollout if no machine is
+// left to test the rollout's version.
+func (t *tx) cancelReplacedCommand(c *command, row executionRow) {
+	vacant := t.cancelUnneeded(c, row)
+	switch {
 	case c.rollout.Stops:
 		t.pauseIfReplaced(c.active, row.ReplacedBy)
 	case vacant:
@@ -53,63 +55,67 @@ func (t *tx) endForNewer(c *command, row executionRow) {
 	}
 }
 
-// pauseIfReplaced pauses a rollout that a newer version has left without a machine to prove it: in a wave before the
-// last, or without any success. Otherwise new machines would get its version if the newer one is aborted.
+// pauseIfReplaced pauses a rollout if a newer version has taken away the machines that would test it. That is so if a
+// wave before the last is now empty, or if the last wave ends without any success. Without the pause, new machines
+// would get this untested version if the newer one is aborted.
 func (t *tx) pauseIfReplaced(a *activeRollout, by string) {
 	p := t.progressOf(a.row.ID)
-	if a.state != api.RolloutRunning || a.row.FollowUpOf != "" || !a.row.closedAt().IsZero() || p.Evidence.Soaking > 0 || !a.nobodyWorks() {
-		return // drawing other agents is costly, and a newer version often replaces a whole wave
+	if a.state != api.RolloutRunning || a.row.FollowUpOf != "" || !a.row.closedAt().IsZero() || p.Evidence.Soaking > 0 || !a.hasNoWorkingAgents() {
+		return // refilling the wave is expensive, so wait until none of its agents is working
 	}
-	if t.refill(a, p) || (a.wave == len(a.waves) && p.good() == 0 && t.machine.index.switchOf(&a.row) != nil) {
-		t.stop(a, stopRow{State: api.RolloutPaused, Halt: &haltRow{Cause: haltReplaced, By: by}})
+	if t.refillWave(a, p) || (a.wave == len(a.waves) && p.countSucceeded() == 0 && t.machine.index.stoppableAssignment(&a.row) != nil) {
+		t.stopRollout(a, stopRow{State: api.RolloutPaused, Halt: &haltRow{Cause: haltReplaced, By: by}})
 	}
 }
 
-// replaceable reports whether an unfinished command can still be replaced. x is nil before the first lease.
-func replaceable(x *executionRow) bool {
+// isReplaceable reports whether an unfinished command can still be replaced by a newer version. x is nil if the
+// command was never leased.
+func isReplaceable(x *executionRow) bool {
 	return x == nil || x.State == api.StatePending || (x.CancelAt.IsZero() && (!x.Evidence.Began || x.Evidence.Ready))
 }
 
-// hasVersions reports whether a rollout installs an artifact whose versions replace each other. Patch sets add up.
-func (r *rolloutRow) hasVersions() bool {
+// replacesOlderVersions reports whether a rollout installs an artifact of which a machine has only one version at a
+// time. That is false for patch sets, which are cumulative.
+func (r *rolloutRow) replacesOlderVersions() bool {
 	return (r.Kind == api.KindInstall || r.Kind == api.KindUpdateAgent) && r.Artifact != api.PatchesArtifact
 }
 
-// reaches reports whether an agent has its command of a rollout, or may get it.
-func (x *index) reaches(a *activeRollout, ordinal uint32) bool {
-	released := a.unfinished(ordinal) && !a.waiting.Contains(ordinal) && !a.displaced.Contains(ordinal)
+// isReleasedTo reports whether an agent has received its command of a running rollout, or may receive it now.
+func (x *index) isReleasedTo(a *activeRollout, ordinal uint32) bool {
+	released := a.hasUnfinishedCommand(ordinal) && !a.waiting.Contains(ordinal) && !a.displaced.Contains(ordinal)
 	wanted := a.state == api.RolloutRunning && !a.cancelRequested(ordinal) && !x.isUndone(a, ordinal)
 	return released && wanted
 }
 
-// replaces reports whether a rollout may replace an agent's command of an earlier one.
-func (x *index) replaces(a *activeRollout, earlier *rolloutRow, ordinal uint32) bool {
+// mayReplace reports whether rollout a may replace an agent's command from an earlier rollout of the same artifact.
+func (x *index) mayReplace(a *activeRollout, earlier *rolloutRow, ordinal uint32) bool {
 	r := &a.row
-	return r.hasVersions() && earlier.hasVersions() && r.Artifact == earlier.Artifact && x.decidedAt(r) > x.decidedAt(earlier) &&
-		!r.Plan.KeepEarlier && x.reaches(a, ordinal)
+	return r.replacesOlderVersions() && earlier.replacesOlderVersions() && r.Artifact == earlier.Artifact && x.decisionIndex(r) > x.decisionIndex(earlier) &&
+		!r.Plan.KeepEarlier && x.isReleasedTo(a, ordinal)
 }
 
-// decidedAt returns the log index at which an operator chose the version of a rollout. For follow-ups and
-// retries that is earlier than their creation.
-func (x *index) decidedAt(r *rolloutRow) uint64 {
+// decisionIndex returns the log index at which an operator chose the version that a rollout installs. For a follow-up
+// or a retry, that is the index of the original rollout.
+func (x *index) decisionIndex(r *rolloutRow) uint64 {
 	if a := x.assignmentOf(r); a != nil {
 		return a.row.Index
 	}
 	return r.Index
 }
 
-// Rival is an agent's unfinished command to install a version.
+// Rival is one of several unfinished commands that would install versions of the same artifact on one agent.
 type Rival struct {
 	Command api.Command
-	// Reaches means that the agent has the command or may get it, and Replaceable that the command has not
-	// begun its change.
+	// Reaches means that the agent has the command or may get it now. Replaceable means that the command has not begun
+	// to change the machine.
 	Reaches, Replaceable bool
 	KeepEarlier          bool
 }
 
-// Rivals returns an agent's unfinished commands for each artifact that has several, the latest rollout first.
-// For any other agent it only reads memory.
-func (m *Machine) Rivals(agentID string) (byArtifact [][]Rival) {
+// CompetingCommands returns an agent's unfinished commands that would install versions of the same artifact. It
+// returns one list for each artifact with several such commands, the latest rollout first. If there are none, it only
+// reads memory.
+func (m *Machine) CompetingCommands(agentID string) (byArtifact [][]Rival) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	ordinal, ok := m.index.ordinals[agentID]
@@ -118,7 +124,7 @@ func (m *Machine) Rivals(agentID string) (byArtifact [][]Rival) {
 	}
 	rollouts := map[string][]*activeRollout{}
 	for _, a := range slices.Backward(m.index.active) {
-		if a.row.hasVersions() && a.unfinished(ordinal) {
+		if a.row.replacesOlderVersions() && a.hasUnfinishedCommand(ordinal) {
 			rollouts[a.row.Artifact] = append(rollouts[a.row.Artifact], a)
 		}
 	}
@@ -127,7 +133,7 @@ func (m *Machine) Rivals(agentID string) (byArtifact [][]Rival) {
 			continue
 		}
 		slices.SortStableFunc(all, func(a, b *activeRollout) int {
-			return cmp.Compare(m.index.decidedAt(&b.row), m.index.decidedAt(&a.row))
+			return cmp.Compare(m.index.decisionIndex(&b.row), m.index.decisionIndex(&a.row))
 		})
 		var rivals []Rival
 		for _, a := range all {
@@ -136,8 +142,8 @@ func (m *Machine) Rivals(agentID string) (byArtifact [][]Rival) {
 				row = nil
 			}
 			rivals = append(rivals, Rival{
-				Command: a.row.command(agentID, m.index.agents[ordinal].region, row),
-				Reaches: m.index.reaches(a, ordinal) && !m.displacedLocked(a, ordinal), Replaceable: replaceable(row), KeepEarlier: a.row.Plan.KeepEarlier,
+				Command: a.row.latestTry(agentID, m.index.agents[ordinal].region, row),
+				Reaches: m.index.isReleasedTo(a, ordinal) && !m.hasLostPlaceLocked(a, ordinal), Replaceable: isReplaceable(row), KeepEarlier: a.row.Plan.KeepEarlier,
 			})
 		}
 		byArtifact = append(byArtifact, rivals)

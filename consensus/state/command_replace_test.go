@@ -17,14 +17,14 @@ func TestNewerVersionReplacesCommands(t *testing.T) {
 	r.must(version("r1", "1.0.0"))
 	downloading, installing := r.downloads(1), r.downloads(2)
 	r.must(begins(installing))
-	require.Empty(t, r.Rivals(agentName(0)))
+	require.Empty(t, r.CompetingCommands(agentName(0)))
 	r.must(version("r2", "2.0.0"))
-	require.Equal(t, "2.0.0", r.Rivals(agentName(0))[0][0].Command.Version)
+	require.Equal(t, "2.0.0", r.CompetingCommands(agentName(0))[0][0].Command.Version)
 
 	r.must(replaces(0), replaces(1))
 	r.refuses(api.CodeConflict, replaces(2))
 	r.refuses(api.CodeConflict, ReplaceCommand{AgentID: agentName(2), CommandID: "r2:" + agentName(2), By: "r1"})
-	require.Equal(t, []string{downloading}, r.Cancels(agentName(1), 0))
+	require.Equal(t, []string{downloading}, r.CommandsToCancel(agentName(1), 0))
 	r.reports(downloading, api.StateCancelled, "")
 	r.reports(installing, api.StateSucceeded, "")
 	got, _ := r.Rollout("r1")
@@ -83,7 +83,7 @@ func TestFollowUpIsReplacedByARolloutThatWasCreatedBeforeIt(t *testing.T) {
 	r.finishes("r1", 1, api.StateSucceeded, "")
 	r.must(planned(version("r2", "2.0.0"), api.Plan{RegionOrder: []string{"us"}}), FollowUp{AgentID: agentName(0), Artifact: "app"})
 	r.finishes("r2", 1, api.StateSucceeded, "")
-	require.Equal(t, "r2", r.Rivals(agentName(0))[0][0].Command.RolloutID)
+	require.Equal(t, "r2", r.CompetingCommands(agentName(0))[0][0].Command.RolloutID)
 	r.must(ReplaceCommand{AgentID: agentName(0), CommandID: "r1.1:" + agentName(0), By: "r2"})
 }
 

@@ -10,16 +10,16 @@ import (
 	"redflag/api"
 )
 
-// Limits of what is stored of a failure, in bytes. Longer texts are truncated.
+// The maximum stored lengths of the texts of a failure, in bytes. Longer texts are truncated.
 const (
 	maxFailureMessage = 4 << 10
 	maxFailureClass   = 64
-	maxEarlierMessage = 256 // below levelLongReasons
+	maxEarlierMessage = 256 // for the message of an earlier try, below levelLongReasons
 	maxCancelRefused  = 256
 )
 
-// maxTransfer limits each count of a report, in bytes. The sums over a rollout do
-// not overflow even if a million agents report this value (8 TiB).
+// maxTransfer limits each byte count in a report (8 TiB). The sums over a rollout do not overflow even if a million
+// agents report this value.
 const maxTransfer = 1 << 43
 
 // Reports carries reports of agents, one record per report, in order.
@@ -27,14 +27,14 @@ type Reports struct {
 	Agents []AgentReports `cbor:"1,keyasint"`
 }
 
-// AgentReports holds the reports of one agent. Its certificate has proved the id.
+// AgentReports holds the reports of one agent. The node has verified the agent's ID by its certificate.
 type AgentReports struct {
 	AgentID string       `cbor:"1,keyasint"`
 	Reports []api.Report `cbor:"2,keyasint"`
-	// Known names the parts of the inventory in the first report that the state already has,
-	// see Machine.Abbreviate. It needs levelShared.
+	// Known refers to the parts of the first report's inventory that the state already has; see
+	// Machine.AbbreviateReports. It needs levelShared.
 	Known *KnownParts `cbor:"3,keyasint,omitempty"`
-	// Earlier says that the agent does not announce its changes. It needs LevelStops.
+	// Earlier means that the agent is of an earlier version, which does not announce its changes. It needs LevelStops.
 	Earlier bool `cbor:"4,keyasint,omitempty"`
 }
 
@@ -48,40 +48,39 @@ func (e Reports) apply(t *tx) []*api.Error {
 			if i > 0 {
 				known = nil
 			}
-			if a.Earlier && t.uses(LevelStops) && t.takeBack(a.AgentID, &a.Reports[i]) {
+			if a.Earlier && t.hasLevel(LevelStops) && t.retryAfterDowngrade(a.AgentID, &a.Reports[i]) {
 				errs = append(errs, nil)
 				continue
 			}
-			errs = append(errs, t.report(a.AgentID, &a.Reports[i], known))
+			errs = append(errs, t.applyReport(a.AgentID, &a.Reports[i], known))
 		}
-		t.leaveOtherReleases(a.AgentID)
+		t.cancelSetsForOtherReleases(a.AgentID)
 	}
 	return errs
 }
 
-// report applies a report to its command. The rank of a command's state never
-// falls, and the first terminal state is final. A report that was applied before,
-// or that brings nothing new, is accepted without an effect.
-func (t *tx) report(agentID string, r *api.Report, known *KnownParts) *api.Error {
+// applyReport applies an agent's report to its command. A command's state only moves forward, and the first terminal
+// state is final. A repeated report, or one without news, is accepted and has no effect.
+func (t *tx) applyReport(agentID string, r *api.Report, known *KnownParts) *api.Error {
 	if err := checkReport(r); err != nil {
 		return err
 	}
-	if r.CommandID == "" && r.Inventory != nil && t.uses(levelScans) {
-		return t.scheduledScan(agentID, r, known)
+	if r.CommandID == "" && r.Inventory != nil && t.hasLevel(levelScans) {
+		return t.applyScheduledScan(agentID, r, known)
 	}
-	c, err := t.command(agentID, r.CommandID)
+	c, err := t.loadCommand(agentID, r.CommandID)
 	if err != nil {
 		return err
 	}
 	have := c.state()
 	refuses := r.CancelRefused != "" && c.active != nil && c.active.cancelRequested(c.ordinal)
-	same := have == r.State && !refuses // otherwise an agent could refuse again and again, and its row would grow
-	if c.row != nil && (c.reported(r.ID) || same) {
+	same := have == r.State && !refuses // a refusal to cancel counts as news only once, or repeated refusals would grow the row
+	if c.row != nil && (c.hasReport(r.ID) || same) {
 		return nil
 	}
 	switch {
-	case t.isLate(c, r):
-		return t.lateReport(c, r, known)
+	case t.isLateResult(c, r):
+		return t.applyLateReport(c, r, known)
 	case c.row == nil || have == api.StatePending:
 		return api.Errorf(api.CodeConflict, "command %s is %s: it was never leased", r.CommandID, have)
 	case have.Terminal():
@@ -98,57 +97,40 @@ func (t *tx) report(agentID string, r *api.Report, known *KnownParts) *api.Error
 	t.putLog(c, r)
 	t.putScan(agentID, r, known)
 	if row.State == api.StateCancelled && row.ReplacedBy != "" {
-		t.endForNewer(c, row)
+		t.cancelReplacedCommand(c, row)
 		return nil
 	}
 	if row.State == api.StateCancelled && row.Unselected {
-		t.vacate(c, row)
+		t.cancelUnneeded(c, row)
 		return nil
 	}
 	t.putExecution(c, t.withRetry(c, row, r))
-	if succeeded(row.State) && !c.rollout.Stops {
+	if isSuccess(row.State) && !c.rollout.Stops {
 		t.freeTurns(c)
 	}
 	return nil
 }
 
-// putLog stores the execution log, truncated to its limits, and opens the event that it calls for.
+// putLog stores the execution log of a final report, truncated to its limits. If the log names services that a reboot
+// has ended, it also opens the event about them.
 func (t *tx) putLog(c *command, r *api.Report) {
 	if r.Log == nil || !r.State.Terminal() {
 		return
 	}
 	log := r.Log.Trim(r.State == api.StateSucceeded)
-	if !t.uses(levelPatches) {
-		log.Patches = nil
-	}
-	if log.Patches != nil && !t.uses(LevelStops) {
-		known := *log.Patches
-		known.Tried, known.Saves, known.Unsaved, log.Patches = nil, false, nil, &known
-	}
-	if log.Patches != nil && !t.uses(LevelBlocks) {
-		known := *log.Patches
-		known.Versions = nil
-		known.Unhealthy = ""
-		known.Unchanged = false
-		known.Skipped = false
-		known.Upgrade = nil
-		log.Patches = &known
-	}
-	if !t.uses(levelEndedServices) {
-		log.EndedServices = nil
-	}
+	t.dropNewerLogFields(log)
 	t.put(logKey(c.rollout.ID, c.ordinal, c.try), log)
 	t.noteEndedServices(c.ordinal, log.EndedServices)
 }
 
-// withRetry returns the row for the next try if row has failed and the plan retries
-// it; otherwise it returns row.
+// withRetry returns the row for the next try if the command has failed and the plan allows a retry. Otherwise it
+// returns row unchanged.
 func (t *tx) withRetry(c *command, row executionRow, r *api.Report) executionRow {
 	if row.State != api.StateFailed || row.Failure == nil || !c.rollout.closedAt().IsZero() || !row.CancelAt.IsZero() {
 		return row
 	}
 	rule, ok := c.rollout.Plan.Retries[row.Failure.Class]
-	tries := row.try() - row.givenBack()
+	tries := row.try() - row.countGivenBack()
 	if !ok || tries >= rule.Tries {
 		return row
 	}
@@ -157,26 +139,31 @@ func (t *tx) withRetry(c *command, row executionRow, r *api.Report) executionRow
 		return row
 	}
 	failure := *row.Failure
-	if !t.uses(levelLongReasons) {
+	if !t.hasLevel(levelLongReasons) {
 		failure.Message = truncate(failure.Message, maxEarlierMessage)
 	}
-	next := t.nextTry(c, &row, tryRow{Report: r.ID, Failure: &failure})
+	next := t.nextTryRow(c, &row, tryRow{Report: r.ID, Failure: &failure})
 	next.NotBefore = t.now.Add(wait)
 	return next
 }
 
-// nextTry returns the row for the try after row. ended says why row has ended.
-func (t *tx) nextTry(c *command, row *executionRow, ended tryRow) executionRow {
-	ended.Created, ended.LeasedAt, ended.StartedAt, ended.EndedAt = c.rollout.CreatedAt, row.LeasedAt, row.StartedAt, t.now
+// nextTryRow returns the row for a new try of a command. The try in row is moved to the list of earlier tries; ended
+// says how it ended.
+func (t *tx) nextTryRow(c *command, row *executionRow, ended tryRow) executionRow {
+	ended.Created = c.rollout.CreatedAt
+	ended.LeasedAt = row.LeasedAt
+	ended.StartedAt = row.StartedAt
+	ended.EndedAt = t.now
 	ended.Attempt = row.Attempt
 	if n := len(row.Earlier); n > 0 {
 		ended.Created = row.Earlier[n-1].EndedAt
 	}
 	next := executionRow{State: api.StatePending, Try: row.try() + 1, Transfer: row.Transfer, Earlier: append(slices.Clip(row.Earlier), ended)}
-	if t.uses(LevelEvidence) {
-		next.Evidence, next.Site = row.Evidence.afterFailure(ended.Failure), row.Site
+	if t.hasLevel(LevelEvidence) {
+		next.Evidence = row.Evidence.forNextTry(ended.Failure)
+		next.Site = row.Site
 	}
-	if next.triedBefore() && !c.rollout.Stops {
+	if next.earlierTryMayHaveChanged() && !c.rollout.Stops {
 		next.Groups = row.Groups
 	}
 	return next
@@ -198,7 +185,7 @@ func backoff(rule api.RetryRule, try int, commandID string, index uint64) time.D
 
 func checkReport(r *api.Report) *api.Error {
 	if err := checkID("report id", r.ID); err != nil {
-		return refusal(err)
+		return toAPIError(err)
 	}
 	if r.State.Rank() < api.StateRunning.Rank() || r.State == api.StateTimedOut {
 		return api.Errorf(api.CodeInvalid, "state %.64q is not one that an agent reports", string(r.State))
@@ -222,12 +209,12 @@ func checkTransfer(r *api.Report) *api.Error {
 // withReport returns the row of a command with the report r applied.
 func (t *tx) withReport(c *command, r *api.Report) executionRow {
 	row := *c.row
-	t.seen(&row)
+	t.noteAgentSeen(&row)
 	if r.CancelRefused != "" {
 		row.CancelRefused = truncate(r.CancelRefused, maxCancelRefused)
 	}
 	row.State = r.State
-	if r.State == api.StateSucceeded && r.Log.KeptBack() && c.rollout.Kind != api.KindRehearsePatches && t.uses(levelPatches) {
+	if r.State == api.StateSucceeded && r.Log.KeptBack() && c.rollout.Kind != api.KindRehearsePatches && t.hasLevel(levelPatches) {
 		row.State = api.StateKeptBack
 	}
 	t.noteProof(c, &row, r.Log)
@@ -242,7 +229,7 @@ func (t *tx) withReport(c *command, r *api.Report) executionRow {
 		row.EndedAt = t.now
 	}
 	if r.Transfer != nil {
-		row.Transfer = t.keptTransfer(*r.Transfer)
+		row.Transfer = t.sanitizeTransfer(*r.Transfer)
 	}
 	if r.Failure != nil {
 		row.Failure = &api.Failure{
@@ -253,22 +240,24 @@ func (t *tx) withReport(c *command, r *api.Report) executionRow {
 	return row
 }
 
-// keptTransfer returns a reported transfer as all nodes keep it.
-func (t *tx) keptTransfer(x api.Transfer) *api.Transfer {
+// sanitizeTransfer returns reported transfer statistics as they are stored. It clamps the file counts, and clears
+// those that not all nodes know yet.
+func (t *tx) sanitizeTransfer(x api.Transfer) *api.Transfer {
 	const maxFiles = 1 << 20
 	for _, n := range x.NoDelta.All() {
-		if *n = min(max(*n, 0), maxFiles); !t.uses(levelTotals) {
+		*n = min(max(*n, 0), maxFiles)
+		if !t.hasLevel(levelTotals) {
 			*n = 0
 		}
 	}
-	if !t.uses(levelCompressor) {
+	if !t.hasLevel(levelCompressor) {
 		x.NoDelta.Compressor = 0
 	}
 	return &x
 }
 
-// truncate truncates s to limit bytes and removes invalid UTF-8, such as a partial
-// character.
+// truncate truncates s to limit bytes and removes invalid UTF-8, such as a partial character. It does not use package
+// text, because its results are stored and must never change.
 func truncate(s string, limit int) string {
 	if len(s) > limit {
 		s = s[:limit]

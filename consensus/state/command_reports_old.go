@@ -2,19 +2,56 @@ package state
 
 import "redflag/api"
 
-// takeBack gives a command another try if an agent has got it, and has then returned to a version that knows no
-// waits. The journal makes such a version see the command as past its deadline, because it would run it at once.
-func (t *tx) takeBack(agentID string, r *api.Report) bool {
+// retryAfterDowngrade gives a command another try if its agent was downgraded after receiving it, and reports whether
+// it did. The older agent cannot wait for permission to begin, so its journal makes it report the command as past its
+// deadline instead of running it at once.
+func (t *tx) retryAfterDowngrade(agentID string, r *api.Report) bool {
 	if r.State != api.StateFailed || r.Failure == nil || r.Failure.Class != api.ErrorDeadline {
 		return false
 	}
-	c, err := t.command(agentID, r.CommandID)
+	c, err := t.loadCommand(agentID, r.CommandID)
 	if err != nil || c.row == nil || c.active == nil || c.state().Terminal() || c.state() == api.StatePending {
 		return false
 	}
 	if row := c.row; !row.Evidence.Announces || !c.rollout.closedAt().IsZero() || !row.CancelAt.IsZero() || !row.mayGiveBack() {
 		return false
 	}
-	t.putExecution(c, t.nextTry(c, c.row, tryRow{GivenBack: true}))
+	t.putExecution(c, t.nextTryRow(c, c.row, tryRow{GivenBack: true}))
 	return true
+}
+
+// dropNewerLogFields clears the fields of an execution log that are newer than the cluster's level, so that nodes of
+// all versions store the same row.
+func (t *tx) dropNewerLogFields(log *api.ExecutionLog) {
+	if !t.hasLevel(levelPatches) {
+		log.Patches = nil
+	}
+	if log.Patches != nil && !t.hasLevel(LevelStops) {
+		known := *log.Patches
+		known.Tried = nil
+		known.Saves = false
+		known.Unsaved = nil
+		log.Patches = &known
+	}
+	if log.Patches != nil && !t.hasLevel(LevelBlocks) {
+		known := *log.Patches
+		known.Versions = nil
+		known.Unhealthy = ""
+		known.Unchanged = false
+		known.Skipped = false
+		known.Upgrade = nil
+		log.Patches = &known
+	}
+	if !t.hasLevel(levelEndedServices) {
+		log.EndedServices = nil
+	}
+}
+
+// oldTimeoutMessage returns the message that is stored below levelCodes when a command in this state times out. Nodes
+// of earlier versions store exactly these texts.
+func oldTimeoutMessage(state api.State) string {
+	if state == api.StateRunning {
+		return "deadline passed: it had not ended"
+	}
+	return "deadline passed: the agent took it and never began"
 }

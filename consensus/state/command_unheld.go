@@ -6,9 +6,9 @@ import (
 	"redflag/api"
 )
 
-// Unheld returns the running commands of an agent that are not among those that it holds. While the agent holds all
-// of its commands, it does not access the store.
-func (m *Machine) Unheld(agentID string, held []string) (ids []string) {
+// CommandsNotHeld returns the IDs of an agent's running commands that are missing from held, the commands that the
+// agent says it has. If none is missing, it does not access the store.
+func (m *Machine) CommandsNotHeld(agentID string, held []string) (ids []string) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	ordinal, ok := m.index.ordinals[agentID]

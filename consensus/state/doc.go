@@ -14,16 +14,27 @@
 // All rules share one transaction, so they are in one package. The name of a file begins with its subject.
 // Files that end in _old.go have what only the logs of earlier versions need.
 //
+// # Terms
+//
+//   - An ordinal is the number that an agent gets at enrolment. Sets of agents are bitmaps of ordinals.
+//   - A level is a feature level of the log. The cluster uses a level once all of its nodes support it.
+//   - A scope is the selector of the machines that an operator may change.
+//   - An assignment records which version the machines of a rollout should have, also after the rollout has ended.
+//   - A follow-up is a rollout that brings an assigned version to machines that come later.
+//   - A soak is the time for which a machine must stay healthy before its success counts.
+//   - A turn is a slot under a concurrency limit, such as one machine of a site at a time.
+//   - A block keeps the suspect package versions of a stopped patch set from being installed by any set.
+//
 // # Rollouts
 //
-// A rollout is a batch of commands. Its assignment outlasts it, and brings the version to machines that come later.
+// A rollout sends one command to each of its machines, in waves.
 //
 //   - Whether a machine may begin: rollout_verdict.go. Start here.
-//   - Which version a machine shall have: rollout_assignment.go, rollout_catch_up.go, rollout_desired.go.
+//   - Which version a machine shall have: rollout_assignment.go, rollout_follow_up.go, rollout_desired.go.
 //   - Pauses, halts and aborts: rollout_switch.go, rollout_halt.go, and rollout_tally.go for late machines.
 //   - Which machines go first: rollout_waves.go, rollout_offline.go, rollout_make_way.go, rollout_stand_ins.go.
 //   - What counts as a success: rollout_evidence.go, rollout_proof.go, rollout_absent.go.
-//   - One machine of a site at a time: rollout_turns.go, rollout_down.go.
+//   - One machine of a site at a time: rollout_turns.go, rollout_broken.go.
 //   - Rollbacks: rollout_rollback.go, rollout_undone.go.
 //   - The life of a command: command_lease.go, command_announce.go, command_reports.go, rollout_expiry.go,
 //     rollout_history.go.
@@ -44,7 +55,7 @@
 //
 // # Storage
 //
-//   - Entries, and the levels that keep versions in step: entry.go, entry_levels.go.
+//   - Entries, and the levels that keep nodes of different versions compatible: entry.go, entry_levels.go.
 //   - Transactions, keys, rows, and the index in memory: store_tx.go, store_keys.go, store_rows.go, store_index.go.
 //   - Snapshots and backups: snapshot.go, snapshot_restore.go, snapshot_after_restore.go.
 package state

@@ -13,8 +13,8 @@ import (
 const (
 	// MaxEntry is the limit of an ordinary entry.
 	MaxEntry = 256 << 10
-	// MaxMetadataEntry is the limit of an entry with signed metadata, which an operator's
-	// request contains again in base64, and of one with a patch set.
+	// MaxMetadataEntry is the limit of an entry that carries signed metadata or a patch set. It is larger because the
+	// operator's request contains the metadata a second time, in base64.
 	MaxMetadataEntry = 5 << 19
 )
 
@@ -192,9 +192,12 @@ var bodies = map[EntryType]func([]byte) (body, error){
 	TypeRemovePolicy: decodeAs[RemovePolicy],
 }
 
-// These contain bodies of other types. Entries for them in the initialiser of bodies
-// would make that refer to itself.
-func init() { bodies[TypeBatch], bodies[TypeSigned] = decodeBatch, decodeSigned }
+// Batch and Signed entries contain other entries. Their decoders are registered here, because listing them in bodies
+// would be an initialisation cycle.
+func init() {
+	bodies[TypeBatch] = decodeBatch
+	bodies[TypeSigned] = decodeSigned
+}
 
 func decodeAs[T body](b []byte) (body, error) {
 	var v T
@@ -215,14 +218,15 @@ func EncodeEntry(typ EntryType, now time.Time, value any) ([]byte, error) {
 		return nil, err
 	}
 	out := make([]byte, entryHeader, entryHeader+len(enc))
-	out[0], out[1] = entryMagic, entrySchema
+	out[0] = entryMagic
+	out[1] = entrySchema
 	binary.BigEndian.PutUint16(out[2:], uint16(typ))
 	StampEntry(out, now)
 	out = append(out, enc...)
-	if err := checkSize(typ, len(out)); err != nil || typ == TypeBatch { // EncodeRecord has checked its records
+	if err := checkSize(typ, len(out)); err != nil || typ == TypeBatch { // EncodeRecord has already checked the records of a batch
 		return out, err
 	}
-	if _, err := bodies[typ](enc); err != nil { // in the log, it would stop every node
+	if _, err := bodies[typ](enc); err != nil { // an entry that cannot be decoded would stop every node
 		return nil, notStorable()
 	}
 	return out, nil

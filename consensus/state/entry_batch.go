@@ -11,7 +11,7 @@ import (
 // Limits of a Batch. More records per entry would only increase the latency.
 const (
 	MaxBatchRecords = 256
-	MaxBatchBytes   = 128 << 10 // of all bodies together
+	MaxBatchBytes   = 128 << 10 // the total size of all records
 )
 
 // Batch combines records that several callers proposed at about the same time, so
@@ -28,9 +28,9 @@ type Record struct {
 	Body cbor.RawMessage
 }
 
-// Batchable reports whether a type can be part of a Batch. These are the types that
-// every agent causes and whose results do not depend on the log index.
-func Batchable(typ EntryType) bool {
+// IsBatchable reports whether an entry type can be part of a Batch. These are the frequent types that agents cause,
+// and their results do not depend on the log index.
+func IsBatchable(typ EntryType) bool {
 	return typ == TypeLease || typ == TypeReports || typ == TypeAnnounceChange || typ == TypeEndSoak || typ == TypeReplaceCommand
 }
 
@@ -38,7 +38,7 @@ func Batchable(typ EntryType) bool {
 // needs an entry of its own, and a CodeInvalid error if Apply could not decode it.
 func EncodeRecord(typ EntryType, value any) (Record, error) {
 	b, ok := value.(body)
-	if !ok || b.entryType() != typ || !Batchable(typ) {
+	if !ok || b.entryType() != typ || !IsBatchable(typ) {
 		return Record{}, fmt.Errorf("encode record: %T is no batchable body of type %d", value, typ)
 	}
 	enc, err := marshal(value)
@@ -88,7 +88,7 @@ func decodeRecords(b []byte) (Batch, batch, error) {
 	}
 	out := make(batch, len(raw.Records))
 	for i, r := range raw.Records {
-		if !Batchable(r.Type) {
+		if !IsBatchable(r.Type) {
 			return raw, nil, fmt.Errorf("type %d in a batch", r.Type)
 		}
 		var err error
@@ -101,7 +101,8 @@ func decodeRecords(b []byte) (Batch, batch, error) {
 
 func (Batch) entryType() EntryType { return TypeBatch }
 
-// apply only exists so that a Batch can be encoded: decoding returns a batch.
+// apply is never called. It exists so that Batch implements body and can be encoded; decoding returns the type batch
+// instead.
 func (Batch) apply(*tx) []*api.Error { panic("a Batch is decoded before it is applied") }
 
 func (batch) entryType() EntryType { return TypeBatch }
@@ -117,7 +118,7 @@ func (e batch) apply(t *tx) []*api.Error {
 	return errs
 }
 
-// Split returns the results of the records of a Batch.
+// Split divides the result of a Batch into one result for each of its records.
 func (r Result) Split() []Result {
 	out := make([]Result, 0, len(r.Parts))
 	rest := r.Errors

@@ -1,9 +1,8 @@
 package state
 
-// RequestOf returns what an entry changes, in a few words, and the correlation id
-// of the request behind it. Both are "" for entries without a request, and for the
-// frequent ones that polls cause.
-func RequestOf(entry []byte) (what, correlation string) {
+// DescribeRequest returns a short description of what an entry changes, and the correlation ID of the request that
+// caused it. Both are "" unless the entry creates a rollout or edits settings.
+func DescribeRequest(entry []byte) (what, correlation string) {
 	switch TypeOfEntry(entry) {
 	case TypeCreateRollout, TypeEditSettings, TypeSigned:
 	default:

@@ -10,7 +10,7 @@ import (
 // entries, so a limit may only change together with the level (see entry_levels.go). The limits in package
 // api apply to requests: they can be lower, and raising them has no effect here.
 const (
-	maxID           = 128 // bytes of a name
+	maxID           = 128 // bytes in an ID or a name
 	maxLabels       = 64
 	maxSettingValue = 4 << 10 // bytes
 	maxDeltas       = 32      // deltas that lead to one version
@@ -34,7 +34,7 @@ const (
 
 func outOfRange(what string) error { return api.Errorf(api.CodeInvalid, "%s is out of range", what) }
 
-// checkID returns a CodeInvalid error if s cannot be a name.
+// checkID returns a CodeInvalid error if s is too long or is not a valid ID. what names the kind of ID in the error.
 func checkID(what, s string) error {
 	if len(s) > maxID {
 		return outOfRange("the length of the " + what)
@@ -68,7 +68,7 @@ func checkRollout(r *api.CreateRolloutRequest) error {
 		return outOfRange("the length of a list of the rollout")
 	}
 	within := func(d api.Duration, most time.Duration) bool {
-		return d == 0 || time.Duration(d) >= minRolloutAge && time.Duration(d) <= most
+		return d == 0 || (time.Duration(d) >= minRolloutAge && time.Duration(d) <= most)
 	}
 	if !within(p.Timeout, maxTimeout) || !within(p.Expiry, maxExpiry) {
 		return outOfRange("a time of the rollout")

@@ -7,13 +7,14 @@ import (
 	"redflag/api"
 )
 
-// Repeatable is a change that states how things shall be.
+// Repeatable is a change that describes a desired state, so that applying it a second time changes nothing.
 type Repeatable interface {
-	// inEffect reports whether apply would succeed and change nothing. The caller holds m.mu.
+	// inEffect reports whether the state already contains the change, so that apply would succeed and change nothing.
+	// The caller holds m.mu.
 	inEffect(m *Machine) bool
 }
 
-// InEffect reports whether the state already is as a change wants it.
+// InEffect reports whether the state already contains a change, so that proposing it would do nothing.
 func (m *Machine) InEffect(change Repeatable) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -23,7 +24,7 @@ func (m *Machine) InEffect(change Repeatable) bool {
 func (e LabelAgent) inEffect(m *Machine) bool {
 	var row agentRow
 	live := m.readLocked(idKey(keyAgent, e.AgentID), &row) && row.Agent.RevokedAt.IsZero()
-	return live && maps.Equal(row.Agent.Labels, relabelled(row.Agent.Labels, e.Set, e.Remove))
+	return live && maps.Equal(row.Agent.Labels, withLabelChanges(row.Agent.Labels, e.Set, e.Remove))
 }
 
 func (e MoveAgent) inEffect(m *Machine) bool {
@@ -47,7 +48,7 @@ func (e WithdrawAgent) inEffect(m *Machine) bool {
 			return false
 		}
 	}
-	return !slices.ContainsFunc(m.index.active, func(a *activeRollout) bool { return a.unfinished(row.Ordinal) })
+	return !slices.ContainsFunc(m.index.active, func(a *activeRollout) bool { return a.hasUnfinishedCommand(row.Ordinal) })
 }
 
 func (e RevokeToken) inEffect(m *Machine) bool {
@@ -55,7 +56,8 @@ func (e RevokeToken) inEffect(m *Machine) bool {
 	return m.readLocked(idKey(keyToken, e.ID), &row) && row.Token.Revoked
 }
 
-// inEffect is false for a person: each revocation also voids the ID tokens that were issued since the last.
+// inEffect reports whether the operator is already revoked. It is always false for a person who uses single sign-on,
+// because each revocation also invalidates the ID tokens issued since the previous one.
 func (e RevokeOperator) inEffect(m *Machine) bool {
 	var row Operator
 	return m.readLocked(idKey(keyOperator, e.ID), &row) && !row.RevokedAt.IsZero() && !row.TakenOver
@@ -68,7 +70,7 @@ func (e WithdrawException) inEffect(m *Machine) bool {
 }
 
 func (h HandleEvent) inEffect(m *Machine) bool {
-	e, open := eventAt(m.readLocked, unresolvedKey(h.ID))
+	e, open := loadEvent(m.readLocked, unresolvedKey(h.ID))
 	acknowledged := !e.AcknowledgedAt.IsZero() && e.AcknowledgedBy == h.By && slices.Equal(e.Known, e.Agents)
 	return open && acknowledged && !h.Resolve
 }
@@ -78,14 +80,15 @@ func (e CreateRollout) inEffect(m *Machine) bool {
 	return e.validate() == nil && m.readLocked(idKey(keyRollout, e.ID), &row) && e.matches(&row)
 }
 
-// inEffect is false for a resume, which also reopens the sites of a running rollout and releases blocks.
+// inEffect reports whether the rollout is already paused. It is always false for a resume, which has an effect even
+// on a running rollout: it lets stopped sites continue and releases blocked package versions.
 func (e ChangeRollout) inEffect(m *Machine) bool {
 	var row rolloutRow
 	if e.Action != api.RolloutPause || !m.readLocked(idKey(keyRollout, e.ID), &row) {
 		return false
 	}
-	if a := m.index.switchOf(&row); a != nil && e.meansAll(&row, a) {
-		running := slices.ContainsFunc(m.index.batches(a), func(r *activeRollout) bool { return r.state == api.RolloutRunning })
+	if a := m.index.stoppableAssignment(&row); a != nil && e.appliesToAssignment(&row, a) {
+		running := slices.ContainsFunc(m.index.activeRolloutsOf(a), func(r *activeRollout) bool { return r.state == api.RolloutRunning })
 		return !running && a.row.Stop != nil && a.row.Stop.State == api.RolloutPaused
 	}
 	active := m.index.byID[e.ID]
@@ -97,9 +100,9 @@ func (e CancelRollout) inEffect(m *Machine) bool {
 	if !m.readLocked(idKey(keyRollout, e.ID), &row) {
 		return false
 	}
-	if a := m.index.decisionOf(&row); a != nil && row.FollowUpOf == "" {
-		retried := slices.ContainsFunc(m.index.batches(a), func(r *activeRollout) bool { return r.state != api.RolloutCancelled })
-		return a.row.Stop.final() && !retried
+	if a := m.index.installAssignmentOf(&row); a != nil && row.FollowUpOf == "" {
+		retried := slices.ContainsFunc(m.index.activeRolloutsOf(a), func(r *activeRollout) bool { return r.state != api.RolloutCancelled })
+		return a.row.Stop.isAborted() && !retried
 	}
 	return !row.CancelledAt.IsZero()
 }

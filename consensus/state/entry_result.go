@@ -22,7 +22,7 @@ type Result struct {
 	Outcomes []Outcome `cbor:"-"`
 }
 
-// Err returns the first refusal, or nil. It is meant for entries with one record.
+// Err returns the first error of the result, or nil. It is meant for entries with one record.
 func (r Result) Err() error {
 	for _, e := range r.Errors {
 		if e != nil {
@@ -32,11 +32,11 @@ func (r Result) Err() error {
 	return nil
 }
 
-// single returns the errors of an entry with a single record.
-func single(e *api.Error) []*api.Error { return []*api.Error{e} }
+// singleResult wraps the error of an entry with a single record in a list. e may be nil.
+func singleResult(e *api.Error) []*api.Error { return []*api.Error{e} }
 
-// refusal converts err to an api.Error, and nil to nil.
-func refusal(err error) *api.Error {
+// toAPIError converts err to an api.Error, and nil to nil.
+func toAPIError(err error) *api.Error {
 	if err == nil {
 		return nil
 	}

@@ -314,7 +314,7 @@ func TestEncodeRefusesWhatDoesNotDecode(t *testing.T) {
 	} {
 		_, err := EncodeEntry(b.entryType(), epoch, b)
 		require.Equal(t, api.CodeInvalid, api.CodeOf(err), "%T: %v", b, err)
-		if Batchable(b.entryType()) {
+		if IsBatchable(b.entryType()) {
 			_, err = EncodeRecord(b.entryType(), b)
 			require.Equal(t, api.CodeInvalid, api.CodeOf(err), "%T: %v", b, err)
 		}

@@ -17,10 +17,10 @@ func (Tick) entryType() EntryType { return TypeTick }
 func (Tick) apply(t *tx) []*api.Error {
 	t.put(keyTick, tickRow{At: t.now})
 	t.expireSettings()
-	t.endExclusions(endedAt(t.now))
-	t.stopAwaitingRuns()
-	t.trim(t.expire(trimPerTick))
-	return single(nil)
+	t.endExclusions(exceptionEndedBy(t.now))
+	t.endOverdueWaits()
+	t.trimHistory(t.expireDue(trimPerTick))
+	return singleResult(nil)
 }
 
 type tickRow struct {
@@ -37,31 +37,31 @@ func (m *Machine) TickDue(now time.Time) bool {
 	if next := m.index.settings.nextExpiry; !next.IsZero() && !now.Before(next) {
 		return true
 	}
-	if slices.ContainsFunc(m.index.exclusions.InForce, endedAt(now)) {
+	if slices.ContainsFunc(m.index.exclusions.InForce, exceptionEndedBy(now)) {
 		return true
 	}
-	if slices.ContainsFunc(m.index.assignments, func(a *assignment) bool { return a.awaitedInVain(now) }) {
+	if slices.ContainsFunc(m.index.assignments, func(a *assignment) bool { return a.isPolicyRunOverdue(now) }) {
 		return true
 	}
-	if p, ok := m.firstPosition(keyDeadline); ok && p.order <= nanos(now) {
+	if p, ok := m.firstPosition(keyDeadline); ok && p.order <= unixNanos(now) {
 		return true
 	}
 	p, ok := m.firstPosition(keyEnded)
 	if !ok {
 		return false
 	}
-	// A row that cannot be read counts as old. The Tick then meets the same error, and reports it.
+	// A row that cannot be read counts as old. The Tick then gets the same read error, and reports it.
 	var whole endedRow
 	var command executionRow
 	if p.whole {
 		_, _ = getRow(m.db, p.key(keyEnded), &whole)
-		return m.index.isOld(whole.At, now)
+		return m.index.isDueForDeletion(whole.At, now)
 	}
 	_, _ = getRow(m.db, executionKey(p.rollout, p.ordinal), &command)
-	return m.index.isOld(command.EndedAt, now)
+	return m.index.isDueForDeletion(command.EndedAt, now)
 }
 
-// firstPosition returns the first position in the index of deadlines or of ends.
+// firstPosition returns the first entry of a sorted index. kind is keyDeadline or keyEnded.
 func (m *Machine) firstPosition(kind byte) (first position, found bool) {
 	from, to := kindSpan(kind)
 	err := scanRows(m.db, from, to, func(key, _ []byte) (bool, error) {

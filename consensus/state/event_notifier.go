@@ -8,23 +8,26 @@ import (
 	"redflag/api"
 )
 
-// maxNotifiers limits the notifiers that a cluster watches. They share one row.
+// maxNotifiers limits how many notifiers a cluster watches, because they are all stored in one row.
 const maxNotifiers = 500
 
-// Notifier is a program that passes events on. The cluster knows it by the operator whose credential it uses.
+// Notifier is a program that forwards events, for example by mail. The cluster identifies it by the operator whose
+// credential it uses.
 type Notifier struct {
 	Operator string    `cbor:"1,keyasint"`
 	ReadAt   time.Time `cbor:"2,keyasint"`
-	// WorkedAt is when its destinations last had all events, or else when it first read them.
+	// WorkedAt is when the notifier last had delivered all events. Until it has, this is when it first read them.
 	WorkedAt time.Time `cbor:"3,keyasint"`
-	// Claims is what it has last said about itself.
+	// Claims is what the notifier last reported about itself.
 	Claims NotifierClaims `cbor:"4,keyasint,omitzero"`
 }
 
-// NotifierClaims is what a notifier says about itself, from LevelStandby on. Notifiers up to 1.1.0 say none of it.
+// NotifierClaims is what a notifier reports about itself, from LevelStandby on. Notifiers up to version 1.1.0 report
+// nothing.
 type NotifierClaims struct {
 	Host string `cbor:"1,keyasint,omitempty"`
-	// Partner is the operator of the notifier with which this one shares its mails. Standby means that the partner goes first.
+	// Partner identifies a second notifier that sends the same mails, by its operator. Standby means that the partner
+	// sends them first.
 	Partner string          `cbor:"2,keyasint,omitempty"`
 	Standby bool            `cbor:"3,keyasint,omitempty"`
 	Mailed  api.MailReceipt `cbor:"4,keyasint,omitzero"`
@@ -33,25 +36,25 @@ type NotifierClaims struct {
 // maxNotifierClaim is the longest text in NotifierClaims, in bytes.
 const maxNotifierClaim = 255
 
-// Validate returns a CodeInvalid error for texts that are too long, or that are no plain words.
+// Validate returns a CodeInvalid error if a name is too long or contains a forbidden character.
 func (c *NotifierClaims) Validate() *api.Error {
 	for _, word := range []string{c.Host, c.Partner, c.Mailed.To} {
-		if len(word) > maxNotifierClaim || strings.ContainsFunc(word, isNoPartOfName) {
+		if len(word) > maxNotifierClaim || strings.ContainsFunc(word, isForbiddenInName) {
 			return api.Errorf(api.CodeInvalid, "%.40q is not a name", word)
 		}
 	}
 	return nil
 }
 
-func isNoPartOfName(r rune) bool { return r <= ' ' || r > '~' || r == '{' || r == ';' }
+func isForbiddenInName(r rune) bool { return r <= ' ' || r > '~' || r == '{' || r == ';' }
 
 // NoteNotifier records that a notifier has read the events.
 type NoteNotifier struct {
 	Operator string `cbor:"1,keyasint"`
-	Failing  bool   `cbor:"2,keyasint,omitempty"` // it could not pass all of them on
+	Failing  bool   `cbor:"2,keyasint,omitempty"` // the notifier could not deliver all events
 
 	Claims NotifierClaims `cbor:"3,keyasint,omitzero"`
-	Gone   bool           `cbor:"4,keyasint,omitempty"` // another notifier has taken its place
+	Gone   bool           `cbor:"4,keyasint,omitempty"` // another notifier has replaced this one
 }
 
 func (e NoteNotifier) level() int {
@@ -63,7 +66,7 @@ func (e NoteNotifier) level() int {
 
 func (NoteNotifier) entryType() EntryType { return TypeNoteNotifier }
 
-func (e NoteNotifier) apply(t *tx) []*api.Error { return single(e.note(t)) }
+func (e NoteNotifier) apply(t *tx) []*api.Error { return singleResult(e.note(t)) }
 
 func (e NoteNotifier) note(t *tx) *api.Error {
 	if e.Operator != api.Founder && !t.get(idKey(keyOperator, e.Operator), &Operator{}) {

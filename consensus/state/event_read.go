@@ -11,9 +11,12 @@ import (
 func (m *Machine) Events(seq uint64, newest bool) iter.Seq[*Event] {
 	return func(yield func(*Event) bool) {
 		from, to := kindSpan(keyEvent)
-		begin, step := (*rows).Last, (*rows).Prev
+		begin := (*rows).Last
+		step := (*rows).Prev
 		if !newest {
-			from, begin, step = append(eventKey(seq), 0), (*rows).First, (*rows).Next
+			from = append(eventKey(seq), 0)
+			begin = (*rows).First
+			step = (*rows).Next
 		} else if seq > 0 {
 			to = eventKey(seq)
 		}
@@ -32,7 +35,7 @@ func (m *Machine) Events(seq uint64, newest bool) iter.Seq[*Event] {
 	}
 }
 
-// UnresolvedEvents returns the open and the acknowledged events, in the order of the feed.
+// UnresolvedEvents returns the open and the acknowledged events, the least recently announced first.
 func (m *Machine) UnresolvedEvents() []*Event {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -42,7 +45,7 @@ func (m *Machine) UnresolvedEvents() []*Event {
 	var out []*Event
 	from, to := kindSpan(keyUnresolved)
 	m.fail(scanRows(m.db, from, to, func(key, _ []byte) (bool, error) {
-		if e, ok := eventAt(m.readLocked, key); ok {
+		if e, ok := loadEvent(m.readLocked, key); ok {
 			out = append(out, &e)
 		}
 		return true, nil
@@ -55,5 +58,5 @@ func (m *Machine) UnresolvedEvents() []*Event {
 func (m *Machine) LastEvent(key EventKey) (Event, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return eventAt(m.readLocked, key.key())
+	return loadEvent(m.readLocked, key.key())
 }

@@ -35,11 +35,11 @@ type Finding struct {
 	Artifact string   `cbor:"9,keyasint,omitempty"`
 	Version  string   `cbor:"10,keyasint,omitempty"`
 	Wave     int      `cbor:"11,keyasint,omitempty"`
-	Part     string   `cbor:"12,keyasint,omitempty"` // the rollout, or its retry or follow-up, that failed last; for a region that is cut off, its nodes; for a site, a cause
+	Part     string   `cbor:"12,keyasint,omitempty"` // extra detail: the rollout that failed last, the nodes of a region that is cut off, or the cause of a site's problem
 }
 
 // Equal reports whether two findings are the same.
-func (f *Finding) Equal(other *Finding) bool { return equal(f, other) }
+func (f *Finding) Equal(other *Finding) bool { return equalEncoded(f, other) }
 
 func (f *Finding) check() error {
 	for _, s := range []string{f.Subject, string(f.Action), f.Artifact, f.Version, f.Part} {
@@ -83,21 +83,21 @@ func (e *Event) State() api.EventState {
 	return api.EventOpen
 }
 
-// eventHead counts the events.
+// eventHead is the row with the counters for events.
 type eventHead struct {
 	ID         uint64 `cbor:"1,keyasint"` // the last ID assigned
 	Unresolved int    `cbor:"2,keyasint"`
 }
 
-// EventStep is what a RecordEvent does. A number is never reused.
+// EventStep says what a RecordEvent does to its event. A number is never reused.
 type EventStep int
 
-// The steps.
+// The values of EventStep.
 const (
 	StepOpen     EventStep = 1
 	StepUpdate   EventStep = 2 // replaces the finding without notifying readers of the feed
 	StepAnnounce EventStep = 3 // replaces the finding, moves the event to the end of the feed and clears its acknowledgement
-	StepResolve  EventStep = 4 // keeps the last finding
+	StepResolve  EventStep = 4 // resolves the event, and keeps its last finding
 )
 
 // RecordEvent opens or changes an event. Only the leader proposes it.
@@ -111,10 +111,10 @@ type RecordEvent struct {
 
 func (RecordEvent) entryType() EntryType { return TypeRecordEvent }
 
-func (r RecordEvent) apply(t *tx) []*api.Error { return single(r.record(t)) }
+func (r RecordEvent) apply(t *tx) []*api.Error { return singleResult(r.record(t)) }
 
 func (r RecordEvent) record(t *tx) *api.Error {
-	e, found := eventAt(t.get, r.Finding.key())
+	e, found := loadEvent(t.get, r.Finding.key())
 	if unresolved := found && e.ResolvedAt.IsZero(); e.Seq != r.After || unresolved == (r.Step == StepOpen) {
 		return api.Errorf(api.CodeStale, "the event has changed")
 	}
@@ -123,7 +123,7 @@ func (r RecordEvent) record(t *tx) *api.Error {
 		return nil
 	}
 	if err := r.Finding.check(); err != nil {
-		return refusal(err)
+		return toAPIError(err)
 	}
 	if r.Step == StepOpen {
 		return t.openEvent(&r.Finding)
@@ -134,10 +134,12 @@ func (r RecordEvent) record(t *tx) *api.Error {
 	case StepUpdate:
 		t.put(eventKey(e.Seq), e)
 	case StepAnnounce:
-		e.Known, e.AcknowledgedAt, e.AcknowledgedBy = e.Agents, time.Time{}, ""
+		e.Known = e.Agents
+		e.AcknowledgedAt = time.Time{}
+		e.AcknowledgedBy = ""
 		t.announceEvent(&e)
 	default:
-		return refusal(outOfRange("the step of the event"))
+		return toAPIError(outOfRange("the step of the event"))
 	}
 	return nil
 }
@@ -152,7 +154,7 @@ func (t *tx) openEvent(f *Finding) *api.Error {
 	head.Unresolved++
 	t.put(keyEventHead, head)
 	if head.ID > keptEvents {
-		t.trimEvent()
+		t.deleteOldestEvent()
 	}
 	e := Event{Finding: *f, ID: head.ID, OpenedAt: t.now, Known: f.Agents}
 	if f.Severity == api.SeverityInfo {
@@ -168,15 +170,18 @@ func (t *tx) resolveEvent(e *Event, by string) {
 	t.get(keyEventHead, &head)
 	head.Unresolved--
 	t.put(keyEventHead, head)
-	e.ResolvedAt, e.ResolvedBy, e.Known = t.now, by, nil
+	e.ResolvedAt = t.now
+	e.ResolvedBy = by
+	e.Known = nil
 	t.announceEvent(e)
 }
 
-// announceEvent writes an event at the end of the feed. Its position is the log index, which keeps
-// growing even when a backup is restored, so no reader is ever ahead of the feed.
+// announceEvent moves an event to the end of the event feed, so that readers see it as new. Its position is the log
+// index. That keeps growing even after a restore, so no reader's position is ever beyond the end of the feed.
 func (t *tx) announceEvent(e *Event) {
 	t.delete(eventKey(e.Seq))
-	e.Seq, e.ChangedAt = t.index, t.now
+	e.Seq = t.index
+	e.ChangedAt = t.now
 	if e.ResolvedAt.IsZero() {
 		t.put(unresolvedKey(e.ID), e.Seq)
 	} else {
@@ -186,8 +191,8 @@ func (t *tx) announceEvent(e *Event) {
 	t.put(e.key(), e.Seq)
 }
 
-// trimEvent deletes the event that was resolved first.
-func (t *tx) trimEvent() {
+// deleteOldestEvent deletes the event that was resolved first.
+func (t *tx) deleteOldestEvent() {
 	var oldest Event
 	from, to := kindSpan(keyEvent)
 	t.fail(scanRows(t.batch, from, to, func(_, value []byte) (bool, error) {
@@ -195,14 +200,14 @@ func (t *tx) trimEvent() {
 		err := unmarshal(value, &oldest)
 		return oldest.ResolvedAt.IsZero(), err
 	}))
-	if last, _ := eventAt(t.get, oldest.key()); last.ID == oldest.ID {
+	if last, _ := loadEvent(t.get, oldest.key()); last.ID == oldest.ID {
 		t.delete(oldest.key())
 	}
 	t.delete(eventKey(oldest.Seq))
 }
 
-// eventAt returns the event that an index row refers to.
-func eventAt(get func(key []byte, v any) bool, indexKey []byte) (Event, bool) {
+// loadEvent returns the event that an index row points to, and whether it exists.
+func loadEvent(get func(key []byte, v any) bool, indexKey []byte) (Event, bool) {
 	var e Event
 	var seq uint64
 	found := get(indexKey, &seq) && get(eventKey(seq), &e)

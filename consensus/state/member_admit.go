@@ -2,15 +2,16 @@ package state
 
 import "redflag/api"
 
-// AdmitAgent enrols an agent without a token, at an admin's request. Only a restored cluster accepts it:
-// the agent enrolled after the backup. If its ID belongs to an agent with another key, that key is revoked.
+// AdmitAgent enrols an agent without a token, at an admin's request. It is for agents that enrolled after a backup
+// was taken, so only a restored cluster accepts it. If the ID belongs to an agent with another key, that key is
+// revoked.
 type AdmitAgent struct {
 	Agent api.Agent `cbor:"1,keyasint"` // EnrolledAt is ignored
 }
 
 func (AdmitAgent) entryType() EntryType { return TypeAdmitAgent }
 
-func (e AdmitAgent) apply(t *tx) []*api.Error { return single(e.admit(t)) }
+func (e AdmitAgent) apply(t *tx) []*api.Error { return singleResult(e.admit(t)) }
 
 func (e AdmitAgent) admit(t *tx) *api.Error {
 	a := e.Agent
@@ -31,7 +32,7 @@ func (e AdmitAgent) admit(t *tx) *api.Error {
 		have.Agent.Labels = a.Labels
 		t.replaceAgent(&have, &a)
 	case t.get(idKey(keyNode, a.ID), &api.Node{}):
-		return nameTaken(a.ID, "a node").WithReason(api.ReasonNameOfNode)
+		return errNameTaken(a.ID, "a node").WithReason(api.ReasonNameOfNode)
 	default:
 		t.addAgent(&a, "")
 	}

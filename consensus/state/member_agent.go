@@ -8,10 +8,9 @@ import (
 	"redflag/api"
 )
 
-// EnrolAgent adds an agent to the cluster. Repeating it with the same key is
-// accepted and does not use another seat of the token. An id that belongs to a
-// node, or to an agent with another key, is a conflict, unless the token replaces that agent. The labels of the token
-// override those of the agent, which can only choose what the token allows.
+// EnrolAgent adds an agent to the cluster. Repeating it with the same key is accepted and does not use up the token
+// again. An ID that belongs to a node, or to an agent with another key, is a conflict, unless the token replaces that
+// agent. The token's labels override the agent's, and the agent can only choose labels that the token allows.
 type EnrolAgent struct {
 	Agent           api.Agent `cbor:"1,keyasint"` // EnrolledAt is ignored
 	TokenID         string    `cbor:"2,keyasint"`
@@ -20,20 +19,20 @@ type EnrolAgent struct {
 
 func (EnrolAgent) entryType() EntryType { return TypeEnrolAgent }
 
-func (e EnrolAgent) apply(t *tx) []*api.Error { return single(e.enrol(t)) }
+func (e EnrolAgent) apply(t *tx) []*api.Error { return singleResult(e.enrol(t)) }
 
 func (e EnrolAgent) enrol(t *tx) *api.Error {
 	if err := e.validate(); err != nil {
 		return err
 	}
-	token, refused := t.token(api.TokenAgent, e.TokenID, e.TokenSecretHash)
+	token, refused := t.loadValidToken(api.TokenAgent, e.TokenID, e.TokenSecretHash)
 	if refused != nil {
 		return refused
 	}
 	limited := t.levels().Level >= LevelTokenLimits
 	if limited {
 		if err := token.Token.CheckMember(e.Agent.ID, e.Agent.Region, e.Agent.Labels); err != nil {
-			return refusal(err)
+			return toAPIError(err)
 		}
 	}
 	var have agentRow
@@ -45,22 +44,22 @@ func (e EnrolAgent) enrol(t *tx) *api.Error {
 	}
 	maps.Copy(labels, e.Agent.Labels)
 	maps.Copy(labels, token.Token.Labels)
-	if known && token.Scope != nil && !token.Scope.Matches(&have.Agent) { // it would inherit that agent's history
-		return nameTaken(e.Agent.ID, "another machine")
+	if known && token.Scope != nil && !token.Scope.Matches(&have.Agent) { // the new machine would inherit the history of an agent outside of the token's scope
+		return errNameTaken(e.Agent.ID, "another machine")
 	}
-	if token.Scope != nil && have.Agent.KeyID != e.Agent.KeyID { // a machine may choose labels itself
-		b := border{t.machine.index, t.get, token.Scope, t.now}
-		if err := b.staysApart(&have.Agent, &api.Agent{ID: e.Agent.ID, Region: e.Agent.Region, Labels: labels}); err != nil {
+	if token.Scope != nil && have.Agent.KeyID != e.Agent.KeyID { // check the labels again, because the machine may have chosen some itself
+		b := scopeChecker{t.machine.index, t.get, token.Scope, t.now}
+		if err := b.checkReservedLabels(&have.Agent, &api.Agent{ID: e.Agent.ID, Region: e.Agent.Region, Labels: labels}); err != nil {
 			return err
 		}
 	}
 	if replaces {
-		return e.replace(t, &token, labels)
+		return e.replaceEnrolled(t, &token, labels)
 	}
 	if known && !have.Agent.RevokedAt.IsZero() {
-		if limited { // the labels of the revoked agent are not for whoever takes its ID
+		if limited { // a new machine with the ID of a revoked agent does not inherit its labels
 			if err := checkLabels(labels); err != nil {
-				return refusal(err)
+				return toAPIError(err)
 			}
 			t.setLabels(&have, labels)
 		}
@@ -68,7 +67,7 @@ func (e EnrolAgent) enrol(t *tx) *api.Error {
 	}
 	if have.Agent.ID != "" {
 		if have.Agent.KeyID == e.Agent.KeyID && have.Agent.Machine != e.Agent.Machine {
-			have.Agent.Machine = e.Agent.Machine // the holder of a token may move the disk to another machine
+			have.Agent.Machine = e.Agent.Machine // with a valid token, an agent's disk may be moved to another machine
 			t.putAgent(have)
 		}
 		if have.Agent.KeyID != e.Agent.KeyID {
@@ -78,14 +77,14 @@ func (e EnrolAgent) enrol(t *tx) *api.Error {
 		return nil
 	}
 	if t.get(idKey(keyNode, e.Agent.ID), &api.Node{}) {
-		return nameTaken(e.Agent.ID, "a node").WithReason(api.ReasonNameOfNode)
+		return errNameTaken(e.Agent.ID, "a node").WithReason(api.ReasonNameOfNode)
 	}
 	if err := checkLabels(labels); err != nil {
-		return refusal(err)
+		return toAPIError(err)
 	}
 	a := e.Agent
 	a.Labels = labels
-	if err := t.spendUse(api.TokenAgent, e.TokenID, e.TokenSecretHash); err != nil {
+	if err := t.consumeTokenUse(api.TokenAgent, e.TokenID, e.TokenSecretHash); err != nil {
 		return err
 	}
 	t.addAgent(&a, e.TokenID)
@@ -98,7 +97,7 @@ func (t *tx) addAgent(a *api.Agent, tokenID string) {
 	ordinal := t.nextOrdinal()
 	t.machine.index.addAgent(a, ordinal)
 	t.putAgent(agentRow{Agent: *a, Ordinal: ordinal, TokenID: tokenID})
-	t.join(a, ordinal)
+	t.joinDynamicRollouts(a, ordinal)
 }
 
 // enrolAgain enrols a revoked agent again, with a new key.
@@ -107,17 +106,22 @@ func (e EnrolAgent) enrolAgain(t *tx, have *agentRow) *api.Error {
 		return api.Errorf(api.CodeDenied, "agent %s was revoked with this key", e.Agent.ID).
 			WithHint("remove its data directory, and enrol it with a new key")
 	}
-	if err := t.spendUse(api.TokenAgent, e.TokenID, e.TokenSecretHash); err != nil {
+	if err := t.consumeTokenUse(api.TokenAgent, e.TokenID, e.TokenSecretHash); err != nil {
 		return err
 	}
 	t.replaceAgent(have, &e.Agent)
 	return nil
 }
 
-// replaceAgent gives the place of a revoked agent to the key and the machine of next.
+// replaceAgent reactivates the row of a revoked agent, with the key and the machine of next. It forgets the install
+// results of the old machine.
 func (t *tx) replaceAgent(have *agentRow, next *api.Agent) {
-	have.Agent.KeyID, have.Agent.Machine, have.Agent.RevokedAt = next.KeyID, next.Machine, time.Time{}
-	have.Agent.EnrolledAt, have.Confirmed, have.Issuer = t.now, 0, ""
+	have.Agent.KeyID = next.KeyID
+	have.Agent.Machine = next.Machine
+	have.Agent.RevokedAt = time.Time{}
+	have.Agent.EnrolledAt = t.now
+	have.Confirmed = 0
+	have.Issuer = ""
 	t.machine.index.addAgent(&have.Agent, have.Ordinal)
 	t.putAgent(*have)
 	t.forgetResults(have.Ordinal)
@@ -125,24 +129,24 @@ func (t *tx) replaceAgent(have *agentRow, next *api.Agent) {
 
 func (e EnrolAgent) validate() *api.Error {
 	if err := checkID("agent", e.Agent.ID); err != nil {
-		return refusal(err)
+		return toAPIError(err)
 	}
 	if err := checkID("region", e.Agent.Region); err != nil {
-		return refusal(err)
+		return toAPIError(err)
 	}
 	if err := checkLabels(e.Agent.Labels); err != nil {
-		return refusal(err)
+		return toAPIError(err)
 	}
 	return checkKeyID(e.Agent.KeyID)
 }
 
-// nameTaken is the refusal of an id that belongs to a member of the other kind. Ids
-// must be unique across nodes and agents, because people and logs use nothing else.
-func nameTaken(id, owner string) *api.Error {
+// errNameTaken returns the error for an ID that another node or agent already has. IDs must be unique across nodes
+// and agents, because people and logs identify both by the ID alone.
+func errNameTaken(id, owner string) *api.Error {
 	return api.Errorf(api.CodeConflict, "%s is the name of %s", id, owner).WithHint("choose another --id")
 }
 
-// nextOrdinal returns a number that no agent has had.
+// nextOrdinal allocates the number that stands for a new agent in all bitmaps. Numbers are never reused.
 func (t *tx) nextOrdinal() uint32 {
 	var next uint32
 	if t.err == nil {

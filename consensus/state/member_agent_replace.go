@@ -2,10 +2,11 @@ package state
 
 import "redflag/api"
 
-// A machine takes the place of another one only with a token that an admin has created for that place. It gets
-// the ID, and with it the settings, the assignments and the history. It also gets the labels.
+// A machine can replace an enrolled one only with a token that an admin has created for that purpose. The new machine
+// gets the old one's ID, labels, settings, assigned versions and history.
 
-// checkReplaceable refuses a token for a replacement that no machine could use.
+// checkReplaceable refuses a token that is meant to replace an agent, if that agent is unknown or in another region
+// than the token.
 func (t *tx) checkReplaceable(token *api.Token) *api.Error {
 	if token.Replaces == "" {
 		return nil
@@ -21,8 +22,8 @@ func (t *tx) checkReplaceable(token *api.Token) *api.Error {
 	return nil
 }
 
-// replace revokes the agent that the token replaces, and enrols the new machine in its place.
-func (e EnrolAgent) replace(t *tx, stored *tokenRow, labels map[string]string) *api.Error {
+// replaceEnrolled revokes the agent that the token names, and enrols the new machine under its ID.
+func (e EnrolAgent) replaceEnrolled(t *tx, stored *tokenRow, labels map[string]string) *api.Error {
 	token := &stored.Token
 	var row agentRow
 	if !t.get(idKey(keyAgent, token.Replaces), &row) {
@@ -33,15 +34,15 @@ func (e EnrolAgent) replace(t *tx, stored *tokenRow, labels map[string]string) *
 			WithHint("to replace that one too: redflag token create --replaces %s", token.Replaces)
 	}
 	if stored.Scope != nil { // labels and freezes may have changed since the token was created
-		b := border{t.machine.index, t.get, stored.Scope, t.now}
+		b := scopeChecker{t.machine.index, t.get, stored.Scope, t.now}
 		if err := b.replace(token.Replaces, labels); err != nil {
 			return err
 		}
 	}
 	if err := checkLabels(labels); err != nil {
-		return refusal(err)
+		return toAPIError(err)
 	}
-	if err := t.spendUse(api.TokenAgent, e.TokenID, e.TokenSecretHash); err != nil {
+	if err := t.consumeTokenUse(api.TokenAgent, e.TokenID, e.TokenSecretHash); err != nil {
 		return err
 	}
 	t.revokeAgent(&row, t.now.Add(maxCertificateLife))

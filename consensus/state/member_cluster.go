@@ -16,8 +16,8 @@ type InitCluster struct {
 	SealedCAKey     []byte `cbor:"3,keyasint"`
 	SealedOnlineKey []byte `cbor:"4,keyasint"`
 	OnlineKeyPublic []byte `cbor:"5,keyasint"` // PKIX DER
-	// OperatorTokenHash is the SHA-256 of the founder's API token. Versions without keys
-	// made it; newer ones leave it empty.
+	// OperatorTokenHash is the SHA-256 of the first operator's API token. Only old versions, in which operators had no
+	// keys, set it.
 	OperatorTokenHash []byte `cbor:"6,keyasint"`
 	// FounderKey is the public key of the first operator.
 	FounderKey []byte `cbor:"7,keyasint,omitempty"`
@@ -27,17 +27,17 @@ func (InitCluster) entryType() EntryType { return TypeInitCluster }
 
 func (e InitCluster) apply(t *tx) []*api.Error {
 	if err := checkID("cluster id", e.ClusterID); err != nil {
-		return single(refusal(err))
+		return singleResult(toAPIError(err))
 	}
 	if len(e.OperatorTokenHash) != sha256.Size && len(e.FounderKey) != ed25519.PublicKeySize {
-		return single(api.Errorf(api.CodeInvalid, "the cluster has no first operator"))
+		return singleResult(api.Errorf(api.CodeInvalid, "the cluster has no first operator"))
 	}
 	var have Cluster
 	if t.get(keyCluster, &have) {
 		if !e.matches(&have) {
-			return single(api.Errorf(api.CodeConflict, "cluster %s already exists", have.ID))
+			return singleResult(api.Errorf(api.CodeConflict, "cluster %s already exists", have.ID))
 		}
-		return single(nil)
+		return singleResult(nil)
 	}
 	t.putCluster(Cluster{
 		ID:                e.ClusterID,
@@ -54,7 +54,7 @@ func (e InitCluster) apply(t *tx) []*api.Error {
 			PublicKey: e.FounderKey,
 		})
 	}
-	return single(nil)
+	return singleResult(nil)
 }
 
 // putCluster writes the Cluster row and keeps a copy in memory, because every poll

@@ -7,7 +7,7 @@ import (
 	"redflag/api"
 )
 
-// maxAssigned is the largest number of regions in one entry.
+// maxAssigned is the maximum number of regions in one AssignCoordinators entry.
 const maxAssigned = 1000
 
 // AssignCoordinators creates or renews leases of region coordinators, one record
@@ -31,7 +31,7 @@ func (AssignCoordinators) entryType() EntryType { return TypeAssignCoordinators 
 
 func (e AssignCoordinators) apply(t *tx) []*api.Error {
 	if n := len(e.Leases); n == 0 || n > maxAssigned {
-		return single(api.Errorf(api.CodeInvalid, "an entry assigns 1 to %d regions, not %d", maxAssigned, n))
+		return singleResult(api.Errorf(api.CodeInvalid, "an entry assigns 1 to %d regions, not %d", maxAssigned, n))
 	}
 	out := make([]*api.Error, len(e.Leases))
 	for i, l := range e.Leases {
@@ -42,7 +42,7 @@ func (e AssignCoordinators) apply(t *tx) []*api.Error {
 
 func (l CoordinatorLease) assign(t *tx) *api.Error {
 	if err := checkID("region", l.Region); err != nil {
-		return refusal(err)
+		return toAPIError(err)
 	}
 	if l.For <= 0 {
 		return api.Errorf(api.CodeInvalid, "a lease of %s is out of range", l.For)

@@ -16,7 +16,7 @@ type LabelAgent struct {
 
 func (LabelAgent) entryType() EntryType { return TypeLabelAgent }
 
-func (e LabelAgent) apply(t *tx) []*api.Error { return single(e.label(t)) }
+func (e LabelAgent) apply(t *tx) []*api.Error { return singleResult(e.label(t)) }
 
 func (e LabelAgent) label(t *tx) *api.Error {
 	var row agentRow
@@ -26,9 +26,9 @@ func (e LabelAgent) label(t *tx) *api.Error {
 	if !row.Agent.RevokedAt.IsZero() {
 		return api.Errorf(api.CodeConflict, "agent %s is revoked", e.AgentID)
 	}
-	labels := relabelled(row.Agent.Labels, e.Set, e.Remove)
+	labels := withLabelChanges(row.Agent.Labels, e.Set, e.Remove)
 	if err := checkLabels(labels); err != nil {
-		return refusal(err)
+		return toAPIError(err)
 	}
 	x := t.machine.index
 	x.removeAgent(&row.Agent, row.Ordinal)
@@ -36,13 +36,13 @@ func (e LabelAgent) label(t *tx) *api.Error {
 	x.addAgent(&row.Agent, row.Ordinal)
 	t.renewSettings(&row)
 	t.putAgent(row)
-	t.join(&row.Agent, row.Ordinal)
-	t.leaveSelectors(&row.Agent, row.Ordinal)
+	t.joinDynamicRollouts(&row.Agent, row.Ordinal)
+	t.cancelUnselected(&row.Agent, row.Ordinal)
 	return nil
 }
 
-// relabelled returns a changed copy of labels.
-func relabelled(labels, set map[string]string, remove []string) map[string]string {
+// withLabelChanges returns a copy of labels without the keys in remove, and with the values in set.
+func withLabelChanges(labels, set map[string]string, remove []string) map[string]string {
 	labels = cloneMap(labels)
 	for _, key := range remove {
 		delete(labels, key)

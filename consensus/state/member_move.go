@@ -17,11 +17,11 @@ type MoveAgent struct {
 
 func (MoveAgent) entryType() EntryType { return TypeMoveAgent }
 
-func (e MoveAgent) apply(t *tx) []*api.Error { return single(e.move(t)) }
+func (e MoveAgent) apply(t *tx) []*api.Error { return singleResult(e.move(t)) }
 
 func (e MoveAgent) move(t *tx) *api.Error {
 	if err := api.CheckID("region", e.Region); err != nil {
-		return refusal(err)
+		return toAPIError(err)
 	}
 	var row agentRow
 	if !t.get(idKey(keyAgent, e.AgentID), &row) {
@@ -34,26 +34,27 @@ func (e MoveAgent) move(t *tx) *api.Error {
 	if from == e.Region {
 		return nil
 	}
-	t.moveCommands(row.Ordinal, from, e.Region)
+	t.moveCommandCounts(row.Ordinal, from, e.Region)
 	x := t.machine.index
 	x.removeAgent(&row.Agent, row.Ordinal)
 	row.Agent.EnrolledRegion = cmp.Or(row.Agent.EnrolledRegion, from)
 	row.Agent.Region = e.Region
-	t.noteFormer(&row, formerRegion, from)
+	t.recordFormerValue(&row, formerRegion, from)
 	x.agents = slices.Clone(x.agents) // a rolloutView may be reading the old slice
 	x.agents[row.Ordinal] = member{}
 	x.addAgent(&row.Agent, row.Ordinal)
 	t.renewSettings(&row)
 	t.putAgent(row)
-	t.join(&row.Agent, row.Ordinal)
-	t.leaveSelectors(&row.Agent, row.Ordinal)
+	t.joinDynamicRollouts(&row.Agent, row.Ordinal)
+	t.cancelUnselected(&row.Agent, row.Ordinal)
 	return nil
 }
 
-// moveCommands moves an agent's unfinished commands from one region's counts to another's.
-func (t *tx) moveCommands(ordinal uint32, from, to string) {
+// moveCommandCounts moves an agent's unfinished commands from one region's counts to another's, in all active
+// rollouts.
+func (t *tx) moveCommandCounts(ordinal uint32, from, to string) {
 	for _, a := range t.machine.index.active {
-		if !a.unfinished(ordinal) {
+		if !a.hasUnfinishedCommand(ordinal) {
 			continue
 		}
 		var row *executionRow
@@ -68,11 +69,12 @@ func (t *tx) moveCommands(ordinal uint32, from, to string) {
 			p.Regions[to] = &regionRow{Counts: map[api.State]int{}}
 		}
 		state := a.row.stateOf(row)
-		if p.Regions[from].Counts[state]--; p.Regions[from].Counts[state] == 0 {
+		p.Regions[from].Counts[state]--
+		if p.Regions[from].Counts[state] == 0 {
 			delete(p.Regions[from].Counts, state)
 		}
 		p.Regions[to].Counts[state]++
-		p.Regions[from].Transfer.Sub(t.counted(row))
-		p.Regions[to].Transfer.Add(t.counted(row))
+		p.Regions[from].Transfer.Sub(t.countedTransfer(row))
+		p.Regions[to].Transfer.Add(t.countedTransfer(row))
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"redflag/api"
 )
 
-// maxUnknown is the maximum number of names that Unknown reports.
+// maxUnknown is the maximum number of names that UnknownNames returns.
 const maxUnknown = 8
 
 // UnknownName is a name in a selector that no agent has.
@@ -19,8 +19,8 @@ type UnknownName struct {
 	Known []string // the names of this kind that agents have
 }
 
-// Unknown returns the names in a selector that no agent has.
-func (m *Machine) Unknown(s api.Selector) (names []UnknownName) {
+// UnknownNames returns the regions, agent IDs and labels in a selector that no enrolled agent has.
+func (m *Machine) UnknownNames(s api.Selector) (names []UnknownName) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	x := m.index

@@ -6,10 +6,9 @@ import (
 	"redflag/api"
 )
 
-// PutNode adds a node to the cluster, or changes the address, the region or the
-// vote of an existing one. A new node needs a token, except the first one. An id
-// that belongs to an agent, or to a node with another key, is a conflict. With a
-// token an existing node does not change: any node can propose that.
+// PutNode adds a node to the cluster, or changes the address, region or voting right of an existing one. Every new
+// node but the first needs a token. An ID that belongs to an agent, or to a node with another key, is a conflict. An
+// entry with a token never changes an existing node, because any node can propose such an entry.
 type PutNode struct {
 	Node            api.Node `cbor:"1,keyasint"`
 	TokenID         string   `cbor:"2,keyasint,omitempty"`
@@ -18,7 +17,7 @@ type PutNode struct {
 
 func (PutNode) entryType() EntryType { return TypePutNode }
 
-func (e PutNode) apply(t *tx) []*api.Error { return single(e.put(t)) }
+func (e PutNode) apply(t *tx) []*api.Error { return singleResult(e.put(t)) }
 
 func (e PutNode) put(t *tx) *api.Error {
 	if err := e.validate(); err != nil {
@@ -32,13 +31,15 @@ func (e PutNode) put(t *tx) *api.Error {
 				WithHint("if this node replaces a lost one: redflag nodes remove %s; otherwise choose another --id", e.Node.ID)
 		}
 		if e.TokenID != "" {
-			return e.repeats(&have)
+			return e.checkRepeatedEnrolment(&have)
 		}
-		have.Region, have.MeshAddr, have.NonVoter = e.Node.Region, e.Node.MeshAddr, e.Node.NonVoter
+		have.Region = e.Node.Region
+		have.MeshAddr = e.Node.MeshAddr
+		have.NonVoter = e.Node.NonVoter
 		t.put(key, have)
 		return nil
 	}
-	if err := e.admit(t); err != nil {
+	if err := e.admitNode(t); err != nil {
 		return err
 	}
 	node := e.Node
@@ -47,8 +48,9 @@ func (e PutNode) put(t *tx) *api.Error {
 	return nil
 }
 
-// repeats accepts the repeated enrolment of a node, which announces its other changes itself.
-func (e PutNode) repeats(have *api.Node) *api.Error {
+// checkRepeatedEnrolment accepts the enrolment of a node that is already enrolled, unless it names another region. It
+// changes nothing: the node proposes changes to its row itself.
+func (e PutNode) checkRepeatedEnrolment(have *api.Node) *api.Error {
 	if have.Region != e.Node.Region {
 		return api.Errorf(api.CodeConflict, "node %s is in region %s", have.ID, have.Region).
 			WithHint("start it with --region %s, or choose another id", have.Region)
@@ -56,20 +58,20 @@ func (e PutNode) repeats(have *api.Node) *api.Error {
 	return nil
 }
 
-// admit checks whether a new node may join, and uses a seat of its token.
-func (e PutNode) admit(t *tx) *api.Error {
-	first := !t.any(keyNode)
-	if !first { // first, so that a caller without a token cannot find out which ids exist
-		token, err := t.token(api.TokenNode, e.TokenID, e.TokenSecretHash)
+// admitNode checks whether a new node may join, and counts one use of its token.
+func (e PutNode) admitNode(t *tx) *api.Error {
+	first := !t.hasRowOfKind(keyNode)
+	if !first { // check the token first, so that a caller without one cannot find out which IDs exist
+		token, err := t.loadValidToken(api.TokenNode, e.TokenID, e.TokenSecretHash)
 		if err != nil {
 			return err
 		}
 		if err := token.Token.CheckMember(e.Node.ID, e.Node.Region, nil); err != nil {
-			return refusal(err)
+			return toAPIError(err)
 		}
 	}
 	if t.get(idKey(keyAgent, e.Node.ID), &agentRow{}) {
-		return nameTaken(e.Node.ID, "an agent")
+		return errNameTaken(e.Node.ID, "an agent")
 	}
 	if t.get(idKey(keyRevoked, e.Node.KeyID), &revocation{}) {
 		return api.Errorf(api.CodeDenied, "node %s was removed with this key", e.Node.ID).
@@ -78,15 +80,15 @@ func (e PutNode) admit(t *tx) *api.Error {
 	if first {
 		return nil
 	}
-	return t.spendUse(api.TokenNode, e.TokenID, e.TokenSecretHash)
+	return t.consumeTokenUse(api.TokenNode, e.TokenID, e.TokenSecretHash)
 }
 
 func (e PutNode) validate() *api.Error {
 	if err := checkID("node", e.Node.ID); err != nil {
-		return refusal(err)
+		return toAPIError(err)
 	}
 	if err := checkID("region", e.Node.Region); err != nil {
-		return refusal(err)
+		return toAPIError(err)
 	}
 	if e.Node.MeshAddr == "" || len(e.Node.MeshAddr) > maxAddress {
 		return api.Errorf(api.CodeInvalid, "node %s needs a mesh address", e.Node.ID).
@@ -107,15 +109,15 @@ func checkKeyID(id string) *api.Error {
 	return nil
 }
 
-// RemoveNode removes a node and revokes its key: members refuse its certificate,
-// and agents refuse the orders that it signed. Of a stolen node, the state remembers
-// which keys it could decrypt, until they are replaced.
+// RemoveNode removes a node and revokes its key. Nodes and agents then refuse its certificate, and agents refuse the
+// commands that it signed. If the node was stolen, the state remembers which of the cluster's keys it could decrypt,
+// until they are replaced.
 type RemoveNode struct {
 	ID     string `cbor:"1,keyasint"`
 	Stolen bool   `cbor:"2,keyasint,omitempty"`
-	// Since is when the thief may have had the node first; zero means now.
+	// Since is the earliest time at which the node may have been stolen; zero means now.
 	Since time.Time `cbor:"3,keyasint,omitzero"`
-	// KeyOnly revokes the node's key, and leaves the rest to an operator. It counts only in Machine.Amend.
+	// KeyOnly revokes the node's key without removing the node. It has an effect only in Machine.Amend.
 	KeyOnly bool `cbor:"4,keyasint,omitempty"`
 }
 
@@ -132,25 +134,25 @@ func (e RemoveNode) apply(t *tx) []*api.Error {
 	key := idKey(keyNode, e.ID)
 	var n api.Node
 	if !t.get(key, &n) {
-		if t.theftAfterBackup(e) {
+		if t.isTheftLostInRestore(e) {
 			t.recordTheft(e)
-			return single(nil)
+			return singleResult(nil)
 		}
-		return single(api.Errorf(api.CodeNotFound, "node %q is not known", e.ID))
+		return singleResult(api.Errorf(api.CodeNotFound, "node %q is not known", e.ID))
 	}
 	if e.KeyOnly && t.machine.amends {
 		t.revoke(n.KeyID, time.Time{})
-		return single(nil)
+		return singleResult(nil)
 	}
 	if e.Stolen {
 		t.recordTheft(e)
 	}
-	t.distrust(e.ID, e.Stolen)
+	t.distrustNode(e.ID, e.Stolen)
 	t.delete(key)
 	t.revoke(n.KeyID, time.Time{})
 	t.dropCoordinator(e.ID)
 	levels := t.levels()
 	delete(levels.Nodes, e.ID)
 	t.putLevels(levels)
-	return single(nil)
+	return singleResult(nil)
 }

@@ -11,28 +11,29 @@ import (
 	"redflag/api"
 )
 
-// PutOperator creates an operator with a key, or with an API token. The state has only the
-// public half. Repeating it with the same key is accepted.
+// PutOperator creates an operator with a key or an API token. The state stores only the public key. Repeating it with
+// the same key is accepted.
 type PutOperator struct {
 	Operator api.Operator `cbor:"1,keyasint"` // CreatedAt and RevokedAt are ignored
-	// SecretHash is the SHA-256 of an API token's secret. Versions without keys made it;
-	// newer ones leave it empty.
+	// SecretHash is the SHA-256 of an API token's secret. Only old versions, in which operators had no keys, set it.
 	SecretHash []byte `cbor:"2,keyasint"`
 	PublicKey  []byte `cbor:"3,keyasint,omitempty"` // Ed25519, see api.OperatorKey
 	// Renew replaces the valid key of an operator with this ID and role.
 	Renew bool `cbor:"4,keyasint,omitempty"`
 }
 
-// Operator is an operator with what proves its identity.
+// Operator is the stored row of an operator or of a sign-in session, with its public key.
 type Operator struct {
 	api.Operator `cbor:"1,keyasint"`
 	SecretHash   []byte `cbor:"2,keyasint"`
 	PublicKey    []byte `cbor:"3,keyasint,omitempty"`
-	// Person is the person whose session this is, or who has created the operator in a session.
+	// Person names who has signed in, for a session. For an operator that was created in a session, it names who created
+	// it.
 	Person string `cbor:"4,keyasint,omitempty"`
 	// IDClaims is the ID token of a session, without its signature; see keptClaims.
 	IDClaims string `json:"-" cbor:"20,keyasint,omitempty"`
-	// TakenOver says that Person has only renewed the credential, so others may rely on it. Revoking it by name clears this.
+	// TakenOver means that Person has renewed a credential that somebody else created, so other people may depend on it.
+	// Revoking the credential by its name clears the flag.
 	TakenOver bool `cbor:"9,keyasint,omitempty"`
 }
 
@@ -57,15 +58,15 @@ func (e PutOperator) level() int {
 	return 1
 }
 
-func (e PutOperator) apply(t *tx) []*api.Error { return single(e.put(t)) }
+func (e PutOperator) apply(t *tx) []*api.Error { return singleResult(e.put(t)) }
 
 func (e PutOperator) put(t *tx) *api.Error {
 	if err := checkID("operator", e.Operator.ID); err != nil {
-		return refusal(err)
+		return toAPIError(err)
 	}
 	var have Operator
 	live := t.get(idKey(keyOperator, e.Operator.ID), &have) && have.Live(t.now)
-	reserved := e.Operator.ID == api.Founder && (!e.Renew || !live || !t.uses(levelFounder))
+	reserved := e.Operator.ID == api.Founder && (!e.Renew || !live || !t.hasLevel(levelFounder))
 	if e.Operator.Role.Rank() < 0 || reserved || (len(e.SecretHash) != sha256.Size && len(e.PublicKey) != ed25519.PublicKeySize) {
 		return api.Errorf(api.CodeInvalid, "the operator has no role, no key or a reserved name")
 	}
@@ -79,15 +80,16 @@ func (e PutOperator) put(t *tx) *api.Error {
 		if subtle.ConstantTimeCompare(have.SecretHash, e.SecretHash) == 1 && bytes.Equal(have.PublicKey, e.PublicKey) {
 			return nil
 		}
-		narrowed := t.uses(levelScopes) && Governs(&have.Operator) && !Governs(&e.Operator)
-		if !e.Renew || have.Role != e.Operator.Role || narrowed { // the last admin must stay one
+		narrowed := t.hasLevel(levelScopes) && IsClusterAdmin(&have.Operator) && !IsClusterAdmin(&e.Operator)
+		if !e.Renew || have.Role != e.Operator.Role || narrowed { // a renewal must not give an admin a scope, or the cluster could lose its last full admin
 			return api.Errorf(api.CodeConflict, "operator %s has a key already", e.Operator.ID).
 				WithHint("renew it: %s; to change its role or scope, revoke it first: redflag operator revoke %s", have.RenewCommand(), have.ID)
 		}
 	}
 	row := Operator{Operator: e.Operator, SecretHash: e.SecretHash, PublicKey: e.PublicKey, Person: t.by.Person, TakenOver: t.takesOver(&have)}
-	row.CreatedAt, row.RevokedAt = t.now, time.Time{}
-	row.ScopeOnly = row.ScopeOnly && t.uses(LevelAccess)
+	row.CreatedAt = t.now
+	row.RevokedAt = time.Time{}
+	row.ScopeOnly = row.ScopeOnly && t.hasLevel(LevelAccess)
 	if row.ID == api.Founder {
 		row.ExpiresAt = time.Time{}
 	}
@@ -95,101 +97,48 @@ func (e PutOperator) put(t *tx) *api.Error {
 	return nil
 }
 
-// HasFirstKey reports whether op is the founder, with the key that the first node has on its disk and in its backups.
+// HasFirstKey reports whether op is the cluster's first operator and still has its original key. That key is also on
+// the first node's disk and in its backups.
 func HasFirstKey(op *api.Operator) bool {
 	return op.ID == api.Founder && op.CreatedBy == "" && op.RevokedAt.IsZero()
 }
 
-// lacksKey reports whether the operator can make changes at the time now, and has only an API
-// token of a version without keys.
-func (o *Operator) lacksKey(now time.Time) bool {
-	return len(o.PublicKey) == 0 && o.Role != api.OperatorViewer && o.Live(now)
-}
-
-// UpgradeOperator replaces the API token of an operator from a version without keys by a
-// key. After the last of them, changes need signatures, and nobody can propose this.
-type UpgradeOperator struct {
-	ID        string `cbor:"1,keyasint"`
-	PublicKey []byte `cbor:"2,keyasint"`
-}
-
-func (UpgradeOperator) entryType() EntryType { return TypeUpgradeOperator }
-
-func (e UpgradeOperator) apply(t *tx) []*api.Error { return single(e.upgrade(t)) }
-
-func (e UpgradeOperator) upgrade(t *tx) *api.Error {
-	if len(e.PublicKey) != ed25519.PublicKeySize {
-		return api.Errorf(api.CodeInvalid, "the key of operator %.128q is no Ed25519 key", e.ID)
-	}
-	row, ok := t.operator(e.ID)
-	switch {
-	case ok && bytes.Equal(row.PublicKey, e.PublicKey):
-		return nil // repeated
-	case !ok || len(row.PublicKey) > 0 || !row.Live(t.now):
-		return api.Errorf(api.CodeConflict, "operator %.128q has no API token that a key could replace", e.ID)
-	}
-	row.SecretHash, row.PublicKey = nil, e.PublicKey
-	t.put(idKey(keyOperator, e.ID), row)
-	if e.ID == api.Founder {
-		t.dropFounderToken()
-	}
-	return nil
-}
-
-// operator returns an operator. The founder of a cluster from a version without keys is part
-// of the Cluster row.
-func (t *tx) operator(id string) (row Operator, ok bool) {
+// loadOperator returns an operator by its ID. In a cluster that an old version created, the first operator is stored
+// in the Cluster row.
+func (t *tx) loadOperator(id string) (row Operator, ok bool) {
 	if t.get(idKey(keyOperator, id), &row) || id != api.Founder {
 		return row, row.ID != ""
 	}
-	return founder(t.machine.index.identity)
+	return legacyFirstOperator(t.machine.index.identity)
 }
 
-func founder(c *Cluster) (Operator, bool) {
-	if c == nil || len(c.OperatorTokenHash) == 0 {
-		return Operator{}, false
-	}
-	return Operator{
-		Operator:   api.Operator{ID: api.Founder, Role: api.OperatorAdmin, CreatedAt: c.CreatedAt},
-		SecretHash: c.OperatorTokenHash,
-	}, true
-}
-
-func (t *tx) dropFounderToken() {
-	var c Cluster
-	if t.get(keyCluster, &c) {
-		c.OperatorTokenHash = nil
-		t.putCluster(c)
-	}
-}
-
-// RevokeOperator revokes an operator's key or token, or a person, whom the ID of a session names too. The last admin
-// with a key cannot be revoked, because nobody could create another one.
+// RevokeOperator revokes an operator's key or token, or all sessions of a person. The ID of a session also identifies
+// its person. The last admin with a key cannot be revoked, because nobody could create another one.
 type RevokeOperator struct {
-	// ID can also be a person's present name or address, from levelPeople.
+	// From levelPeople on, ID can also be a person's current name or email address.
 	ID string `cbor:"1,keyasint"`
 }
 
 func (RevokeOperator) entryType() EntryType { return TypeRevokeOperator }
 
 func (e RevokeOperator) apply(t *tx) []*api.Error {
-	if t.uses(levelPeople) {
-		id, err := idCalled(t.get, allRows[personRow](t, keyPerson), e.ID)
+	if t.hasLevel(levelPeople) {
+		id, err := resolveOperatorID(t.get, allRows[personRow](t, keyPerson), e.ID)
 		if err != nil {
-			return single(err)
+			return singleResult(err)
 		}
 		e.ID = id
 	}
-	return single(e.revoke(t))
+	return singleResult(e.revoke(t))
 }
 
 func (e RevokeOperator) revoke(t *tx) *api.Error {
-	row, ok := t.operator(e.ID)
+	row, ok := t.loadOperator(e.ID)
 	if !ok {
 		if t.revokePerson(e.ID) {
 			return nil
 		}
-		if e.ID == api.Founder { // of a version without keys; it was revoked before
+		if e.ID == api.Founder { // the first operator of an old version has no row once it is revoked
 			return nil
 		}
 		return api.Errorf(api.CodeNotFound, "operator %q is not known", e.ID)
@@ -197,7 +146,7 @@ func (e RevokeOperator) revoke(t *tx) *api.Error {
 	if !row.RevokedAt.IsZero() && !row.TakenOver {
 		return nil
 	}
-	if Governs(&row.Operator) && row.Live(t.now) && t.admins() == 1 {
+	if IsClusterAdmin(&row.Operator) && row.Live(t.now) && t.countClusterAdmins() == 1 {
 		return api.Errorf(api.CodeConflict, "no other admin is left").
 			WithHint("make one first: redflag operator create NAME --role admin --out FILE")
 	}
@@ -211,43 +160,44 @@ func (e RevokeOperator) revoke(t *tx) *api.Error {
 	return nil
 }
 
-// Governs reports whether op is an admin of the whole cluster, who can create and renew operators.
-func Governs(op *api.Operator) bool { return op.Role == api.OperatorAdmin && op.Scope == nil }
+// IsClusterAdmin reports whether op is an admin without a scope. Only such an admin can create and renew operators.
+func IsClusterAdmin(op *api.Operator) bool { return op.Role == api.OperatorAdmin && op.Scope == nil }
 
-// admins counts the admins of the whole cluster with a valid key or token.
-func (t *tx) admins() int {
+// countClusterAdmins counts the admins without a scope whose key or token is valid.
+func (t *tx) countClusterAdmins() int {
 	admins := 0
-	for _, op := range t.operators() {
-		if Governs(&op.Operator) && op.Live(t.now) {
+	for _, op := range t.allOperators() {
+		if IsClusterAdmin(&op.Operator) && op.Live(t.now) {
 			admins++
 		}
 	}
 	return admins
 }
 
-// operators returns all operators.
-func (t *tx) operators() (ops []Operator) {
-	if op, ok := founder(t.machine.index.identity); ok {
+// allOperators returns all operators.
+func (t *tx) allOperators() (ops []Operator) {
+	if op, ok := legacyFirstOperator(t.machine.index.identity); ok {
 		ops = append(ops, op)
 	}
 	return append(ops, allRows[Operator](t, keyOperator)...)
 }
 
-// Operators returns all operators, the first one of a version without keys before the others.
+// Operators returns all operators. If an old version created the cluster, its first operator comes first.
 func (m *Machine) Operators() []Operator {
 	c, _ := m.Cluster()
 	rows := readAll[Operator](m, keyOperator)
-	if op, ok := founder(&c); ok {
+	if op, ok := legacyFirstOperator(&c); ok {
 		rows = slices.Insert(rows, 0, op)
 	}
 	return rows
 }
 
-// Operator returns an operator or a session.
+// Operator returns the operator or the sign-in session with an ID.
 func (m *Machine) Operator(id string) (row Operator, ok bool) {
-	if row = signer(m.read, id); row.ID != "" || id != api.Founder {
+	row = loadSigner(m.read, id)
+	if row.ID != "" || id != api.Founder {
 		return row, row.ID != ""
 	}
 	c, _ := m.Cluster()
-	return founder(&c)
+	return legacyFirstOperator(&c)
 }

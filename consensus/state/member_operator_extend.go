@@ -7,11 +7,14 @@ import (
 )
 
 const (
-	// yearlyLife is the shortest lifetime of a yearly credential. A shorter one is meant to end.
+	// yearlyLife is the shortest lifetime of a credential that can be extended. A credential with a shorter lifetime is
+	// meant to expire.
 	yearlyLife = 360 * 24 * time.Hour
-	// maxExtension is how far ahead an extended credential may end: the 400 days of a yearly renewal, and one for clocks that differ.
+	// maxExtension is how far in the future an extended credential may expire: the 400 days of a yearly renewal, plus
+	// one day for clock differences.
 	maxExtension = 401 * 24 * time.Hour
-	// extensionGrace is how late a renewal may come. A credential that nobody has missed for longer may be in anybody's hands.
+	// extensionGrace is how long after its expiry a credential can still be extended. One that has been unused for
+	// longer may have been abandoned or leaked.
 	extensionGrace = 30 * 24 * time.Hour
 )
 
@@ -22,7 +25,7 @@ func CanExtend(op *api.Operator, now time.Time) bool {
 	return yearly && op.Live(now.Add(-extensionGrace))
 }
 
-// ExpiredHint tells the holder of a key or API token that is no longer valid what to do.
+// ExpiredHint returns the advice for the holder of a key or API token that is no longer valid.
 func ExpiredHint(op *api.Operator, now time.Time) string {
 	ask := "ask an admin for a new one: "
 	if CanExtend(op, now) {
@@ -44,10 +47,10 @@ func NewExtension(id string, req api.ExtendOperatorRequest) ExtendOperator {
 
 func (ExtendOperator) entryType() EntryType { return TypeExtendOperator }
 
-func (e ExtendOperator) apply(t *tx) []*api.Error { return single(e.extend(t)) }
+func (e ExtendOperator) apply(t *tx) []*api.Error { return singleResult(e.extend(t)) }
 
 func (e ExtendOperator) extend(t *tx) *api.Error {
-	row, ok := t.operator(e.ID)
+	row, ok := t.loadOperator(e.ID)
 	until := time.Unix(e.Until, 0).UTC()
 	switch {
 	case !ok:
@@ -55,7 +58,7 @@ func (e ExtendOperator) extend(t *tx) *api.Error {
 	case !CanExtend(&row.Operator, t.now):
 		return api.Errorf(api.CodeConflict, "the credential of %s is revoked, expired over 30 days ago, or was not created for a year", row.ID).
 			WithHint("replace it: %s", row.RenewCommand())
-	case len(row.PublicKey) == 0 && row.Role != api.OperatorViewer: // while it is valid, changes need no signature
+	case len(row.PublicKey) == 0 && row.Role != api.OperatorViewer: // extending this old token would keep signatures optional for the whole cluster
 		return api.Errorf(api.CodeConflict, "%s has an API token of a version without keys", row.ID).
 			WithHint("replace it: %s", row.RenewCommand())
 	case !until.After(t.now) || until.Sub(t.now) > maxExtension:

@@ -14,13 +14,13 @@ import (
 	"redflag/api"
 )
 
-// RecoverOperator creates an admin that the holders of the offline root keys have signed. It
-// needs no other operator, so it works after a thief has revoked all of them.
+// RecoverOperator creates an admin from a request that is signed with the offline root keys. It needs no existing
+// operator, so it works even after an attacker has revoked all of them.
 type RecoverOperator struct {
 	Request api.RecoverOperatorRequest `cbor:"1,keyasint"`
 }
 
-// recoveredLife is how long the key of such an admin is valid.
+// recoveredLife is how long the key of a recovered admin is valid.
 const recoveredLife = 7 * 24 * time.Hour
 
 func (RecoverOperator) entryType() EntryType { return TypeRecoverOperator }
@@ -28,10 +28,10 @@ func (RecoverOperator) entryType() EntryType { return TypeRecoverOperator }
 func (e RecoverOperator) apply(t *tx) []*api.Error {
 	recovery, err := checkRecovery(&e.Request, t.now, t.rootFile(1), t.rootFile(t.trustVersions()[RoleRoot]))
 	if err != nil {
-		return single(err)
+		return singleResult(err)
 	}
-	if t.get(idKey(keyOperator, recovery.ID), &Operator{}) { // a recorded request must not bring back a revoked admin
-		return single(api.Errorf(api.CodeConflict, "there is or was an operator %.128q", recovery.ID).WithHint("choose another name"))
+	if t.get(idKey(keyOperator, recovery.ID), &Operator{}) { // a replayed request must not bring back a revoked admin
+		return singleResult(api.Errorf(api.CodeConflict, "there is or was an operator %.128q", recovery.ID).WithHint("choose another name"))
 	}
 	return PutOperator{
 		Operator:  api.Operator{ID: recovery.ID, Role: api.OperatorAdmin, CreatedBy: "root keys", ExpiresAt: t.now.Add(recoveredLife)},
@@ -50,8 +50,8 @@ func (t *tx) rootFile(version int64) (file []byte) {
 	return file
 }
 
-// CheckRecovery returns the error with which RecoverOperator would refuse the signatures.
-// Nodes call it before they propose, so that strangers cannot fill the log.
+// CheckRecovery verifies the signatures of a request to recover an admin. Nodes call it before they propose
+// RecoverOperator, so that strangers cannot fill the log.
 func (m *Machine) CheckRecovery(r *api.RecoverOperatorRequest, now time.Time) *api.Error {
 	file := func(version int64) []byte {
 		b, _ := m.TrustFile(roleFile{role: RoleRoot}.name(version))
@@ -61,8 +61,8 @@ func (m *Machine) CheckRecovery(r *api.RecoverOperatorRequest, now time.Time) *a
 	return err
 }
 
-// checkRecovery verifies a request for the cluster with this first root, with the keys of the
-// current root.
+// checkRecovery verifies a request to recover an admin, and returns its content. first is the cluster's first root
+// metadata, which identifies the cluster. root is the current one, whose keys must have signed the request.
 func checkRecovery(r *api.RecoverOperatorRequest, now time.Time, first, root []byte) (recovery api.OperatorRecovery, _ *api.Error) {
 	if json.Unmarshal(r.Recovery, &recovery) != nil || len(recovery.PublicKey) != ed25519.PublicKeySize {
 		return recovery, api.Errorf(api.CodeInvalid, "the request names no new admin")
@@ -77,7 +77,7 @@ func checkRecovery(r *api.RecoverOperatorRequest, now time.Time, first, root []b
 		return recovery, api.Errorf(api.CodeDenied, "the request is of %s, which is not within a day of now", recovery.SignedAt.Format(time.RFC3339)).
 			WithHint("make a new one, and check the clock")
 	}
-	if signed, need := rootSignatures(root, r); need == 0 || signed < need {
+	if signed, need := countRootSignatures(root, r); need == 0 || signed < need {
 		return recovery, api.Errorf(api.CodeDenied, "%d of %d necessary root keys have signed", signed, need).
 			WithHint("pass the request to the next holder of a root key: redflag operator recover --request FILE")
 	}
@@ -99,25 +99,27 @@ type rootKeys struct {
 	} `json:"signed"`
 }
 
-// rootSignatures returns how many root keys have signed the request, and how many must.
-func rootSignatures(root []byte, r *api.RecoverOperatorRequest) (signed, need int) {
+// countRootSignatures returns how many root keys have signed the request, and how many signatures are needed.
+func countRootSignatures(root []byte, r *api.RecoverOperatorRequest) (signed, need int) {
 	var m rootKeys
 	if json.Unmarshal(root, &m) != nil {
 		return 0, 0
 	}
-	role, message, seen := m.Signed.Roles[RoleRoot], r.Message(), map[string]bool{}
+	role := m.Signed.Roles[RoleRoot]
+	message := r.Message()
+	seen := map[string]bool{}
 	for _, id := range role.KeyIDs {
 		public := m.Signed.Keys[id].Value.Public
-		if !seen[public] && verifies(public, message, r.Signatures[id]) {
+		if !seen[public] && isValidSignature(public, message, r.Signatures[id]) {
 			seen[public] = true
 		}
 	}
 	return len(seen), role.Threshold
 }
 
-// verifies checks a signature with a public key of TUF metadata: an Ed25519 key in hex, or an
-// ECDSA key as PEM.
-func verifies(public string, message, signature []byte) bool {
+// isValidSignature verifies a signature with a public key from TUF metadata: an Ed25519 key in hex, or an ECDSA key
+// as PEM.
+func isValidSignature(public string, message, signature []byte) bool {
 	if len(signature) == 0 {
 		return false
 	}

@@ -9,7 +9,8 @@ import (
 	"redflag/api"
 )
 
-// EncodeAgents encodes a set of agents' ordinals.
+// EncodeAgents encodes a set of agents. Each agent is represented by its ordinal, the number that it got at
+// enrolment.
 func EncodeAgents(set *roaring.Bitmap) ([]byte, error) { return encodeBitmap(set) }
 
 // DecodeAgents is the inverse of EncodeAgents and AgentSet. Empty input yields an empty set.
@@ -20,14 +21,14 @@ func DecodeAgents(b []byte) (*roaring.Bitmap, error) {
 	return decodeBitmap(b)
 }
 
-// Enrolled returns the ordinals of all agents that are not revoked.
-func (m *Machine) Enrolled() *roaring.Bitmap {
+// EnrolledAgents returns the set of all agents that are not revoked.
+func (m *Machine) EnrolledAgents() *roaring.Bitmap {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.index.all.Clone()
 }
 
-// EnrolledByRegion is Enrolled for each region.
+// EnrolledByRegion returns, for each region, the set of agents that are not revoked.
 func (m *Machine) EnrolledByRegion() map[string]*roaring.Bitmap {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -58,13 +59,13 @@ func (m *Machine) rowOf(ordinal uint32) *agentRow {
 	return m.index.rows[ordinal]
 }
 
-// Withdrawn reports whether an agent has a version that an operator has rolled back for that agent, and
-// whether a running rollback is about to replace it. It reads memory only.
-func (m *Machine) Withdrawn(agentID string, installed api.Installed) (withdrawn, returning bool) {
+// IsRolledBack reports whether an agent still has a version that an operator has rolled back for it. returning
+// reports whether a running rollback is about to replace that version. It only reads memory.
+func (m *Machine) IsRolledBack(agentID string, installed api.Installed) (withdrawn, returning bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if !slices.ContainsFunc(m.index.assignments, func(a *assignment) bool { return len(a.row.Without) > 0 }) {
-		return false, false // without a look at the agent: the caller goes through all of them
+		return false, false // fast path, because callers ask for every agent
 	}
 	ordinal, ok := m.index.ordinals[agentID]
 	if !ok {
@@ -83,7 +84,8 @@ func (m *Machine) Withdrawn(agentID string, installed api.Installed) (withdrawn,
 	})
 }
 
-// Ordinals returns the set of some agents.
+// Ordinals converts agent IDs to a set of ordinals, the numbers that stand for agents in bitmaps. Unknown IDs are
+// ignored.
 func (m *Machine) Ordinals(agentIDs []string) *roaring.Bitmap {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

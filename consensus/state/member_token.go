@@ -10,7 +10,7 @@ import (
 	"redflag/api"
 )
 
-// CreateToken creates a registration token for a number of agents or nodes. The
+// CreateToken creates an enrolment token for a number of agents or nodes. The
 // state holds only the hash of its secret. Repeating it with the same content is
 // accepted.
 type CreateToken struct {
@@ -31,11 +31,11 @@ func (e CreateToken) level() int {
 	return 1
 }
 
-func (e CreateToken) apply(t *tx) []*api.Error { return single(e.create(t)) }
+func (e CreateToken) apply(t *tx) []*api.Error { return singleResult(e.create(t)) }
 
 func (e CreateToken) create(t *tx) *api.Error {
 	if err := checkID("token", e.Token.ID); err != nil {
-		return refusal(err)
+		return toAPIError(err)
 	}
 	key := idKey(keyToken, e.Token.ID)
 	var have tokenRow
@@ -50,7 +50,7 @@ func (e CreateToken) create(t *tx) *api.Error {
 		AllowLabels: e.Token.AllowLabels, Region: e.Token.Region, IDPrefix: e.Token.IDPrefix, Replaces: e.Token.Replaces,
 	}
 	if err := checkToken(&asked); err != nil {
-		return refusal(err)
+		return toAPIError(err)
 	}
 	if len(e.SecretHash) != sha256.Size {
 		return api.Errorf(api.CodeInvalid, "the token's hash is not a SHA-256")
@@ -62,8 +62,10 @@ func (e CreateToken) create(t *tx) *api.Error {
 		return err
 	}
 	token := e.Token
-	token.CreatedAt, token.ExpiresAt = t.now, t.now.Add(e.TTL)
-	token.Used, token.Revoked = 0, false
+	token.CreatedAt = t.now
+	token.ExpiresAt = t.now.Add(e.TTL)
+	token.Used = 0
+	token.Revoked = false
 	t.put(key, tokenRow{Token: token, SecretHash: e.SecretHash, Person: t.by.Person, Scope: t.by.Scope})
 	return nil
 }
@@ -80,7 +82,7 @@ func (e CreateToken) matches(row *tokenRow) bool {
 		subtle.ConstantTimeCompare(e.SecretHash, row.SecretHash) == 1
 }
 
-// RevokeToken revokes a registration token. Members that have used it stay.
+// RevokeToken revokes an enrolment token. Members that have used it stay.
 type RevokeToken struct {
 	ID string `cbor:"1,keyasint"`
 }
@@ -91,41 +93,39 @@ func (e RevokeToken) apply(t *tx) []*api.Error {
 	key := idKey(keyToken, e.ID)
 	var row tokenRow
 	if !t.get(key, &row) {
-		return single(api.Errorf(api.CodeNotFound, "token %q is not known", e.ID))
+		return singleResult(api.Errorf(api.CodeNotFound, "token %q is not known", e.ID))
 	}
 	row.Token.Revoked = true
 	t.put(key, row)
-	return single(nil)
+	return singleResult(nil)
 }
 
-// CheckToken returns the error with which EnrolAgent or PutNode would refuse a
-// registration token at the time now, or nil. It does not check the number of
-// seats, because a member that enrols again does not use one. Nodes call it before
-// they propose, so that callers without a token cannot fill the log.
+// CheckToken returns an error if an enrolment token is not valid at the time now. It does not check the remaining
+// uses, because a repeated enrolment needs none. Nodes call it before they propose an enrolment, so that callers
+// without a token cannot fill the log.
 func (m *Machine) CheckToken(kind api.TokenKind, id string, secretHash []byte, now time.Time) *api.Error {
 	var row tokenRow
 	if !m.read(idKey(keyToken, id), &row) {
-		return invalidToken()
+		return errInvalidToken()
 	}
-	return row.admits(kind, secretHash, now)
+	return row.checkValid(kind, secretHash, now)
 }
 
-// token returns the token if the secret is right and it can admit this kind of
-// machine now.
-func (t *tx) token(kind api.TokenKind, id string, secretHash []byte) (tokenRow, *api.Error) {
+// loadValidToken returns an enrolment token, or an error if the secret is wrong or the token cannot enrol this kind
+// of machine now.
+func (t *tx) loadValidToken(kind api.TokenKind, id string, secretHash []byte) (tokenRow, *api.Error) {
 	var row tokenRow
 	if !t.get(idKey(keyToken, id), &row) {
-		return row, invalidToken()
+		return row, errInvalidToken()
 	}
-	return row, row.admits(kind, secretHash, t.now)
+	return row, row.checkValid(kind, secretHash, t.now)
 }
 
-// admits refuses a wrong secret, a wrong kind of machine, and a token that is
-// revoked or has expired.
-func (r *tokenRow) admits(kind api.TokenKind, secretHash []byte, now time.Time) *api.Error {
+// checkValid refuses a wrong secret, a wrong kind of machine, and a token that is revoked or has expired.
+func (r *tokenRow) checkValid(kind api.TokenKind, secretHash []byte, now time.Time) *api.Error {
 	switch {
 	case subtle.ConstantTimeCompare(r.SecretHash, secretHash) != 1:
-		return invalidToken()
+		return errInvalidToken()
 	case r.Token.Kind != kind:
 		return api.Errorf(api.CodeDenied, "token %s admits no %s", r.Token.ID, kind).
 			WithHint("redflag token create --kind %s", kind)
@@ -137,15 +137,16 @@ func (r *tokenRow) admits(kind api.TokenKind, secretHash []byte, now time.Time) 
 	return nil
 }
 
-// invalidToken does not reveal whether the token exists.
-func invalidToken() *api.Error {
+// errInvalidToken returns the same error for an unknown token and a wrong secret, so that it does not reveal whether
+// the token exists.
+func errInvalidToken() *api.Error {
 	return api.Errorf(api.CodeUnauthenticated, "the enrolment token is not valid").
 		WithHint("redflag token create makes one")
 }
 
-// spendUse uses one seat of a token.
-func (t *tx) spendUse(kind api.TokenKind, id string, secretHash []byte) *api.Error {
-	row, err := t.token(kind, id, secretHash)
+// consumeTokenUse counts one use of an enrolment token, or returns an error if it has no uses left.
+func (t *tx) consumeTokenUse(kind api.TokenKind, id string, secretHash []byte) *api.Error {
+	row, err := t.loadValidToken(kind, id, secretHash)
 	if err != nil {
 		return err
 	}

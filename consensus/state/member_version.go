@@ -12,9 +12,9 @@ import (
 	"redflag/api"
 )
 
-// Announce records the newest entry level that a node knows. The level of the
-// cluster rises to the lowest level that all nodes know, and never falls. A node
-// that does not know the current level is refused and must be upgraded.
+// Announce records the highest feature level that a node supports. The cluster's level rises to the highest level
+// that all nodes support, and never falls. A node that does not support the current level is refused and must be
+// upgraded.
 type Announce struct {
 	NodeID string `cbor:"1,keyasint"`
 	Level  int    `cbor:"2,keyasint"`
@@ -23,9 +23,9 @@ type Announce struct {
 	Signature []byte `cbor:"4,keyasint,omitempty"`
 }
 
-// LevelUnproven is the highest level that a node can announce without a signature, because versions
-// at that level cannot sign. A node stops when the cluster uses a level that it does not know, so a stolen
-// leader must not be able to announce such a level on behalf of other nodes.
+// LevelUnproven is the highest level that a node can announce without a signature, because versions at that level
+// cannot sign. Higher levels need one: a node stops when the cluster uses a level that it does not support, so a
+// compromised leader must not be able to announce levels for other nodes.
 const LevelUnproven = 9
 
 // LevelClaim returns the text that a node signs with its key to announce a level.
@@ -33,14 +33,15 @@ func LevelClaim(nodeID string, level int) []byte {
 	return fmt.Appendf(nil, "redflag-level/1\x00%s\x00%d", nodeID, level)
 }
 
-// proven reports whether the level was signed with the node's enrolled key.
-func (e Announce) proven(t *tx) bool {
+// isSignedByNode reports whether the announced level was signed with the node's enrolled key.
+func (e Announce) isSignedByNode(t *tx) bool {
 	var n api.Node
-	return t.get(idKey(keyNode, e.NodeID), &n) && signedByNode(n.KeyID, e.PublicKey, LevelClaim(e.NodeID, e.Level), e.Signature)
+	return t.get(idKey(keyNode, e.NodeID), &n) && verifyNodeSignature(n.KeyID, e.PublicKey, LevelClaim(e.NodeID, e.Level), e.Signature)
 }
 
-// signedByNode reports whether the key with an ID has signed a text. der is its public half, in PKIX.
-func signedByNode(keyID string, der, text, signature []byte) bool {
+// verifyNodeSignature reports whether a text was signed by the key with this ID. der is the public key in PKIX
+// format, and keyID must be its SHA-256.
+func verifyNodeSignature(keyID string, der, text, signature []byte) bool {
 	sum := sha256.Sum256(der)
 	key, err := x509.ParsePKIXPublicKey(der)
 	public, ok := key.(ed25519.PublicKey)
@@ -48,27 +49,27 @@ func signedByNode(keyID string, der, text, signature []byte) bool {
 }
 
 type levelsRow struct {
-	Level int            `cbor:"1,keyasint"` // of the cluster
-	Nodes map[string]int `cbor:"2,keyasint"` // announced
+	Level int            `cbor:"1,keyasint"` // the level that the cluster uses
+	Nodes map[string]int `cbor:"2,keyasint"` // the level that each node has announced
 }
 
 func (Announce) entryType() EntryType { return TypeAnnounce }
 
 func (e Announce) apply(t *tx) []*api.Error {
 	if err := checkID("node", e.NodeID); err != nil {
-		return single(refusal(err))
+		return singleResult(toAPIError(err))
 	}
 	row := t.levels()
 	if e.Level < row.Level {
-		return single(api.Errorf(api.CodeConflict, "node %s knows entries of level %d, and the cluster uses level %d", e.NodeID, e.Level, row.Level).
+		return singleResult(api.Errorf(api.CodeConflict, "node %s knows entries of level %d, and the cluster uses level %d", e.NodeID, e.Level, row.Level).
 			WithHint("run the version that the other nodes run: see redflag nodes"))
 	}
-	if e.Level > LevelUnproven && !e.proven(t) {
-		return single(api.Errorf(api.CodeDenied, "level %d is not announced by node %s itself", e.Level, e.NodeID))
+	if e.Level > LevelUnproven && !e.isSignedByNode(t) {
+		return singleResult(api.Errorf(api.CodeDenied, "level %d is not announced by node %s itself", e.Level, e.NodeID))
 	}
 	row.Nodes[e.NodeID] = e.Level
 	t.putLevels(row)
-	return single(nil)
+	return singleResult(nil)
 }
 
 func (t *tx) levels() levelsRow {
@@ -81,8 +82,8 @@ func (t *tx) levels() levelsRow {
 	return row
 }
 
-// putLevels raises the level of the cluster to what all of its nodes know. A node
-// that has not announced a level knows level 1.
+// putLevels stores the announced levels, and raises the cluster's level to the highest one that all nodes support. A
+// node that has not announced a level counts as level 1.
 func (t *tx) putLevels(row levelsRow) {
 	if t.err != nil {
 		return
@@ -95,7 +96,7 @@ func (t *tx) putLevels(row levelsRow) {
 		return true, nil
 	})
 	before := row.Level
-	if len(all) > 0 { // without nodes nothing rises
+	if len(all) > 0 { // a cluster without nodes keeps its level
 		row.Level = max(row.Level, slices.Min(slices.Collect(maps.Values(all))))
 	}
 	if row.Level > Level && t.err == nil {
@@ -104,18 +105,7 @@ func (t *tx) putLevels(row levelsRow) {
 	}
 	t.level = row.Level
 	t.put(keyLevels, row)
-	if before < levelCodes && row.Level >= levelCodes {
-		t.migrate(before)
-	}
-	if before < levelTotals && row.Level >= levelTotals {
-		t.migrateTotals()
-	}
-	if before < LevelStops && row.Level >= LevelStops {
-		t.migrateStops()
-	}
-	if before < LevelBlocks && row.Level >= LevelBlocks {
-		t.migrateBlocks()
-	}
+	t.migrateRows(before, row.Level)
 }
 
 // Level returns the entry level that the cluster uses. It is kept in memory,

@@ -12,29 +12,31 @@ import (
 	"redflag/api"
 )
 
-// The switch of an assignment stops one patch set. Its block stops the suspect versions in all other sets, and
-// outlives the assignment and its rollout. Only a signature ends a block: that of a resume, or that of a set which
-// passes the block and then proves its versions. This file begins and ends blocks.
+// Stopping a rollout stops one patch set. A block also keeps that set's suspect package versions from being installed
+// by any other set, and remains after the rollout is deleted. Only an operator's signed decision ends a block: a
+// resume, or the approval of a set that overrides the block and then installs the versions successfully. This file
+// creates and ends blocks.
 
-// block is the row of a block. See api.PatchBlock for the fields without a comment.
+// block is the stored list of package versions that must not be installed, because a rollout with them was stopped.
+// See api.PatchBlock for the fields without a comment.
 type block struct {
 	Rollout  string               `cbor:"1,keyasint"`
-	Decided  uint64               `cbor:"2,keyasint"` // log index of the rollout, whose ID can be used again
+	Decided  uint64               `cbor:"2,keyasint"` // log index of the rollout, which identifies it even if its ID is reused
 	Index    uint64               `cbor:"3,keyasint"` // log index of the stop
 	Set      string               `cbor:"4,keyasint"`
 	Policy   string               `cbor:"5,keyasint,omitempty"`
-	Selector api.Selector         `cbor:"6,keyasint"` // of the rollout
+	Selector api.Selector         `cbor:"6,keyasint"` // the rollout's selector
 	Cause    api.BlockCause       `cbor:"7,keyasint"`
 	Since    time.Time            `cbor:"8,keyasint"`
 	Stop     *stopRow             `cbor:"9,keyasint,omitempty"`  // the pause or the halt, if there was one
-	Failed   []uint32             `cbor:"10,keyasint,omitempty"` // the first agents
-	Failure  string               `cbor:"11,keyasint,omitempty"` // as the first has reported it; empty if it has not
+	Failed   []uint32             `cbor:"10,keyasint,omitempty"` // the first agents that failed
+	Failure  string               `cbor:"11,keyasint,omitempty"` // the failure that the first of them reported, or ""
 	Versions []api.PackageVersion `cbor:"12,keyasint,omitempty"`
-	Unread   bool                 `cbor:"13,keyasint,omitempty"` // the set is not described, so Versions is not known
+	Unread   bool                 `cbor:"13,keyasint,omitempty"` // the contents of the patch set are not known yet, so Versions is incomplete
 	Scope    *api.Selector        `cbor:"14,keyasint,omitempty"`
 	Released []api.Selector       `cbor:"15,keyasint,omitempty"`
-	Spared   []string             `cbor:"16,keyasint,omitempty"` // the sets that pass a rollback although they are older
-	Rollback *rollbackFacts       `cbor:"17,keyasint,omitempty"` // nil for other causes, and below levelEitherOrder
+	Spared   []string             `cbor:"16,keyasint,omitempty"` // patch sets that may override the block of a rollback although they were approved before it
+	Rollback *rollbackFacts       `cbor:"17,keyasint,omitempty"` // nil unless a rollback caused the block, and below levelEitherOrder
 }
 
 func (b *block) id() string { return fmt.Sprintf("%s@%d", b.Rollout, b.Index) }
@@ -44,20 +46,21 @@ func compareBlocks(a, b *block) int {
 	return cmp.Or(cmp.Compare(a.Index, b.Index), cmp.Compare(a.Rollout, b.Rollout))
 }
 
-// add blocks more versions.
-func (b *block) add(versions []api.PackageVersion) {
+// addVersions adds package versions to the block, and keeps the list sorted and without duplicates.
+func (b *block) addVersions(versions []api.PackageVersion) {
 	all := slices.Concat(b.Versions, versions)
 	slices.SortFunc(all, func(v, w api.PackageVersion) int {
 		return cmp.Or(cmp.Compare(v.Name, w.Name), cmp.Compare(v.Version, w.Version), cmp.Compare(v.Arch, w.Arch))
 	})
 	all = slices.Compact(all)
-	if len(all) <= maxElements { // no longer list can be decoded, and it has room for three of the largest sets
+	if len(all) <= maxElements { // a longer list could not be decoded; this one has room for three of the largest sets
 		b.Versions = all
 	}
 }
 
-// compare notes whether the set has a version of a block.
-func (s *patchSet) compare(b *block) {
+// matchAgainstBlock records whether the patch set contains a version that the block forbids, and whether the set is a
+// correction that may be installed anyway.
+func (s *patchSet) matchAgainstBlock(b *block) {
 	delete(s.blocked, b)
 	delete(s.corrects, b)
 	if i := slices.IndexFunc(b.Versions, s.has); i >= 0 {
@@ -77,7 +80,7 @@ func (x *index) loadBlocks(r pebble.Reader) error {
 	return err
 }
 
-// putBlock writes a new or changed block, or deletes one without versions.
+// putBlock writes a new or changed block. It deletes a block that has no versions left.
 func (t *tx) putBlock(b *block) {
 	if len(b.Versions) == 0 && !b.Unread {
 		t.deleteBlock(b)
@@ -90,7 +93,7 @@ func (t *tx) putBlock(b *block) {
 		slices.SortFunc(x.blocks, compareBlocks)
 	}
 	for _, s := range x.sets {
-		s.compare(b)
+		s.matchAgainstBlock(b)
 	}
 }
 
@@ -104,89 +107,93 @@ func (t *tx) deleteBlock(b *block) {
 	}
 }
 
-// blockOf returns the block that an assignment has for a whole scope, or nil.
+// blockOf returns the block that stopping an assignment has created for a scope, or nil. It skips blocks that were
+// partly released.
 func (x *index) blockOf(a *assignment, scope *api.Selector) *block {
 	for _, b := range x.blocks {
-		if b.Decided == a.row.Index && len(b.Released) == 0 && equal(b.Scope, scope) {
+		if b.Decided == a.row.Index && len(b.Released) == 0 && equalEncoded(b.Scope, scope) {
 			return b
 		}
 	}
 	return nil
 }
 
-// beginBlock returns the block for a stop at a log index. The abort of a halted rollout continues the block of the
-// halt, so that a set which an operator has approved in between still passes.
-func (t *tx) beginBlock(a *assignment, cause api.BlockCause, scope *api.Selector, index uint64) *block {
+// openBlock returns the block for a stopped patch set, and creates it if needed. index is the log index of the stop.
+// Aborting a halted rollout reuses the block of the halt, so that a set which was approved in between still overrides
+// it.
+func (t *tx) openBlock(a *assignment, cause api.BlockCause, scope *api.Selector, index uint64) *block {
 	b := t.machine.index.blockOf(a, scope)
 	if b == nil {
 		b = &block{Rollout: a.row.Rollout, Decided: a.row.Index, Index: index, Set: a.row.Version, Selector: a.row.Selector, Since: t.now, Scope: scope}
 	}
 	b.Cause = cause
 	b.Unread = a.set == nil
-	b.Policy = a.set.approver(a.row.Rollout, a.row.Version)
+	b.Policy = a.set.approvingPolicy(a.row.Rollout, a.row.Version)
 	return b
 }
 
-// blockStopped blocks the suspects of a set that is paused, or has halted for failures.
-func (t *tx) blockStopped(a *assignment, pausedIn *api.Selector) {
+// blockStoppedSet blocks the suspect package versions of a patch set that an operator has paused, or that has halted
+// because of failures.
+func (t *tx) blockStoppedSet(a *assignment, pausedIn *api.Selector) {
 	var b *block
 	switch stop := a.row.Stop; {
-	case !a.addsUp() || stop == nil:
+	case !a.isPatchSet() || stop == nil:
 		return
 	case stop.State == api.RolloutPaused && stop.Halt == nil:
-		b = t.beginBlock(a, api.BlockPaused, pausedIn, stop.Index)
-	case stop.forFailures():
-		b = t.beginBlock(a, api.BlockHalted, a.row.Scope, stop.Index)
+		b = t.openBlock(a, api.BlockPaused, pausedIn, stop.Index)
+	case stop.isHaltForFailures():
+		b = t.openBlock(a, api.BlockHalted, a.row.Scope, stop.Index)
 	default:
 		return
 	}
 	b.Stop = a.row.Stop
-	t.findSuspects(b, a)
+	t.addSuspects(b, a)
 	t.putBlock(b)
 }
 
-func (s *stopRow) forFailures() bool {
+func (s *stopRow) isHaltForFailures() bool {
 	return s != nil && s.State == api.RolloutHalted && (s.Halt == nil || s.Halt.Cause != haltUntried)
 }
 
-// blockEnded blocks the versions of a set that an operator is about to abort, roll back or withdraw. Only a rollback
-// is news after one of these, so the withdrawal of an old set blocks nothing.
-func (t *tx) blockEnded(a *assignment, cause api.BlockCause, scope *api.Selector, index uint64) {
-	known := (a.row.Stop.final() || a.rolledBack()) && cause != api.BlockRolledBack
-	if !t.uses(LevelBlocks) || !a.addsUp() || known {
+// blockEndedSet blocks the package versions of a patch set that an operator is about to abort, roll back or withdraw.
+// If the set was already aborted or rolled back, only a rollback blocks its versions again.
+func (t *tx) blockEndedSet(a *assignment, cause api.BlockCause, scope *api.Selector, index uint64) {
+	known := (a.row.Stop.isAborted() || a.isFullyRolledBack()) && cause != api.BlockRolledBack
+	if !t.hasLevel(LevelBlocks) || !a.isPatchSet() || known {
 		return
 	}
 	if cause == api.BlockRolledBack {
-		t.blockRolledBack(a, scope, index)
+		t.blockRolledBackSet(a, scope, index)
 		return
 	}
 	var spared []*assignment
-	halted := t.uses(levelEitherOrder) && a.row.Stop != nil && a.row.Stop.State == api.RolloutHalted
-	if cause == api.BlockAborted && (a.row.Stop.forFailures() || halted) {
-		spared = t.machine.index.sentSince(a.row.Stop)
+	halted := t.hasLevel(levelEitherOrder) && a.row.Stop != nil && a.row.Stop.State == api.RolloutHalted
+	if cause == api.BlockAborted && (a.row.Stop.isHaltForFailures() || halted) {
+		spared = t.machine.index.setsRolledOutSince(a.row.Stop)
 	}
-	b := t.beginBlock(a, cause, scope, index)
-	t.findSuspects(b, a, spared...)
+	b := t.openBlock(a, cause, scope, index)
+	t.addSuspects(b, a, spared...)
 	t.putBlock(b)
 }
 
-// blockRolledBack makes a rollback a stop of its own, so that no earlier pass brings back what it undoes. It spares only
-// corrections; see isCorrection. Those that have gone out since a halt also keep their versions out of the block.
-func (t *tx) blockRolledBack(a *assignment, scope *api.Selector, index uint64) {
+// blockRolledBackSet blocks the package versions of a patch set that is rolled back. The block counts as new, so an
+// override of an earlier block cannot bring the versions back. Only corrected sets are exempt; see isCorrection. If
+// such a set has been rolled out since a halt, its versions are not added to the block.
+func (t *tx) blockRolledBackSet(a *assignment, scope *api.Selector, index uint64) {
 	x := t.machine.index
 	var suspects []api.PackageVersion
 	var spared []*assignment
-	if halt := x.blockOf(a, a.row.Scope); halt != nil && halt.Stop.forFailures() {
+	if halt := x.blockOf(a, a.row.Scope); halt != nil && halt.Stop.isHaltForFailures() {
 		suspects = t.remainingSuspects(halt, a)
-		spared = slices.DeleteFunc(x.sentSince(halt.Stop), func(later *assignment) bool { return later.set.hasAll(suspects) })
+		spared = slices.DeleteFunc(x.setsRolledOutSince(halt.Stop), func(later *assignment) bool { return later.set.hasAllVersions(suspects) })
 	}
-	stopped := x.firstStop(a)
-	b := t.beginBlock(a, api.BlockRolledBack, scope, index)
-	if t.uses(levelEitherOrder) {
+	stopped := x.firstBlockIndex(a)
+	b := t.openBlock(a, api.BlockRolledBack, scope, index)
+	if t.hasLevel(levelEitherOrder) {
 		b.Rollback = &rollbackFacts{Stopped: stopped, Suspects: suspects}
 	}
 	if b.Index < index {
-		t.deleteBlock(b) // its key changes
+		t.deleteBlock(b) // the index is part of the row's key, so the old row must go
 		b.Index = index
 		b.Since = t.now
 	}
@@ -194,12 +201,12 @@ func (t *tx) blockRolledBack(a *assignment, scope *api.Selector, index uint64) {
 	for _, later := range spared {
 		b.Spared = append(b.Spared, later.row.Version)
 	}
-	b.add(suspects)
-	t.findSuspects(b, a, spared...)
+	b.addVersions(suspects)
+	t.addSuspects(b, a, spared...)
 	t.putBlock(b)
 }
 
-// completeBlocks gives the blocks of a set their versions, once it is described.
+// completeBlocks fills in the package versions of the blocks of a patch set, once the set's contents are known.
 func (t *tx) completeBlocks(set string) {
 	x := t.machine.index
 	for _, b := range slices.Clone(x.blocks) {
@@ -207,27 +214,27 @@ func (t *tx) completeBlocks(set string) {
 			continue
 		}
 		b.Unread = false
-		b.Policy = x.sets[set].approver(b.Rollout, set)
+		b.Policy = x.sets[set].approvingPolicy(b.Rollout, set)
 		if a := x.assignmentOf(&rolloutRow{ID: b.Rollout}); a != nil && a.row.Index == b.Decided {
-			t.findSuspects(b, a)
+			t.addSuspects(b, a)
 		} else {
-			b.add(x.sets[set].row.Versions)
+			b.addVersions(x.sets[set].row.Versions)
 		}
 		t.putBlock(b)
 	}
 }
 
-// releaseBlocks ends the blocks of a rollout within the scope of the operator who resumes it. It reports whether
-// there were any.
+// releaseBlocks ends the blocks that a rollout has caused, within the scope of the operator who resumes it. It
+// reports whether it ended any.
 func (t *tx) releaseBlocks(rolloutID string) (found bool) {
 	x := t.machine.index
 	scope := t.by.Scope
 	for _, b := range slices.Clone(x.blocks) {
-		if b.Rollout != rolloutID || !x.inside(b.Selector, scope) {
+		if b.Rollout != rolloutID || !x.isInScope(b.Selector, scope) {
 			continue
 		}
 		switch {
-		case x.liesInside(b, scope):
+		case x.isBlockInScope(b, scope):
 			t.deleteBlock(b)
 		case slices.ContainsFunc(b.Released, func(s api.Selector) bool { return s.Contains(*scope) }):
 			continue
@@ -240,16 +247,17 @@ func (t *tx) releaseBlocks(rolloutID string) (found bool) {
 	return found
 }
 
-// releaseProved takes the versions that a rollout has proved out of the blocks that it passes, once it is through
-// with all online machines of the stopped rollout.
-func (t *tx) releaseProved(r *activeRollout, p *progressRow) {
+// unblockProvedVersions unblocks the package versions that a rollout has installed successfully, in the blocks that
+// the rollout overrides. It does so once the rollout has finished on its online machines, and only if it covers all
+// machines of the stopped rollout.
+func (t *tx) unblockProvedVersions(r *activeRollout, p *progressRow) {
 	x := t.machine.index
-	s := x.setOf(&r.row)
+	s := x.patchSetOf(&r.row)
 	if s == nil || len(s.blocked) == 0 || r.row.FollowUpOf != "" {
 		return
 	}
-	a := x.decisionOf(&r.row)
-	if a == nil || !a.inForce() || !r.wentWell(p) {
+	a := x.installAssignmentOf(&r.row)
+	if a == nil || !a.isInForce() || !r.hasFinishedWell(p) {
 		return
 	}
 	proved := map[api.PackageVersion]bool{}
@@ -257,26 +265,26 @@ func (t *tx) releaseProved(r *activeRollout, p *progressRow) {
 		proved[v] = proved[v] || p.Proved.Has(i)
 	}
 	for _, b := range slices.Clone(x.blocks) {
-		if _, shares := s.blocked[b]; !shares || !a.delivery().passes(b) {
+		if _, shares := s.blocked[b]; !shares || !a.delivery().overridesBlock(b) {
 			continue
 		}
-		others := roaring.AndNot(x.selected(b.Selector), x.selected(a.row.Selector))
-		if others.IsEmpty() && x.liesInside(b, a.row.Scope) {
+		others := roaring.AndNot(x.selectAgents(b.Selector), x.selectAgents(a.row.Selector))
+		if others.IsEmpty() && x.isBlockInScope(b, a.row.Scope) {
 			b.Versions = slices.DeleteFunc(b.Versions, func(v api.PackageVersion) bool { return proved[v] })
 			t.putBlock(b)
 		}
 	}
 }
 
-// wentWell reports whether the released machines that are online have finished, within the plan's limit of failures.
-// Without a limit nothing has judged the failures, so there must be none.
-func (a *activeRollout) wentWell(p *progressRow) bool {
-	tolerated := a.row.Plan.MaxFailurePercent > 0 || p.bad() == 0
-	through := p.Evidence.Soaking == 0 && a.nobodyWorks()
+// hasFinishedWell reports whether all online machines of the opened waves have finished, without exceeding the plan's
+// failure limit. If the plan has no limit, there must be no failure.
+func (a *activeRollout) hasFinishedWell(p *progressRow) bool {
+	tolerated := a.row.Plan.MaxFailurePercent > 0 || p.countFailed() == 0
+	through := p.Evidence.Soaking == 0 && a.hasNoWorkingAgents()
 	return tolerated && through && a.row.closedAt().IsZero()
 }
 
-// liesInside reports whether a block holds for no machine outside of a scope, which is nil for all.
-func (x *index) liesInside(b *block, scope *api.Selector) bool {
-	return scope == nil || (b.Scope != nil && x.inside(*b.Scope, scope))
+// isBlockInScope reports whether a block affects only machines in a scope. A nil scope means all machines.
+func (x *index) isBlockInScope(b *block, scope *api.Selector) bool {
+	return scope == nil || (b.Scope != nil && x.isInScope(*b.Scope, scope))
 }

@@ -10,7 +10,8 @@ import (
 	"redflag/internal/wire/waits"
 )
 
-// Blocks returns the blocks that hold for some of the selected agents, or with nil all blocks. The oldest comes first.
+// Blocks returns the blocks of package versions that apply to any of the selected agents, the oldest first. If among
+// is nil, it returns all blocks.
 func (m *Machine) Blocks(among *api.Selector) []api.PatchBlock {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -19,20 +20,20 @@ func (m *Machine) Blocks(among *api.Selector) []api.PatchBlock {
 	if len(x.blocks) == 0 {
 		return all
 	}
-	anywhere := missingIn(x.shared.values)
+	anywhere := missingVersions(x.shared.values)
 	for _, b := range x.blocks {
-		agents := x.heldBy(b)
+		agents := x.agentsUnderBlock(b)
 		if among != nil {
-			agents.And(x.selected(*among))
+			agents.And(x.selectAgents(*among))
 			if agents.IsEmpty() {
 				continue
 			}
 		}
-		one := x.publicBlock(b)
-		one.Waiting = x.waitingFor(b, agents)
+		one := x.toAPIBlock(b)
+		one.Waiting = x.rolloutsWaitingFor(b, agents)
 		missing := anywhere
 		if !agents.Equals(x.all) {
-			missing = missingIn(x.listedBy(agents))
+			missing = missingVersions(x.updatesListedBy(agents))
 		}
 		unwanted := x.excludedOnAll(agents)
 		for _, v := range b.Versions {
@@ -48,7 +49,7 @@ func (m *Machine) Blocks(among *api.Selector) []api.PatchBlock {
 	return all
 }
 
-func (x *index) publicBlock(b *block) api.PatchBlock {
+func (x *index) toAPIBlock(b *block) api.PatchBlock {
 	out := api.PatchBlock{
 		ID: b.id(), Rollout: b.Rollout, Set: b.Set, Policy: b.Policy, Cause: b.Cause, Since: b.Since,
 		Versions: append([]api.PackageVersion{}, b.Versions...), Scope: b.Scope, Released: slices.Clone(b.Released),
@@ -67,8 +68,9 @@ func (x *index) publicBlock(b *block) api.PatchBlock {
 	return out
 }
 
-// awaitsFix reports whether the rollout of a block has ended, and the bad package is known: the block has no other, or
-// a later set of the same approver has passed the block.
+// awaitsFix reports whether a block only waits for a fixed package: its rollout has ended, and the bad package is
+// known. The package is known if it is the only one in the block, or if a later set from the same policy overrides
+// the block.
 func (x *index) awaitsFix(b *block) bool {
 	if b.Cause == api.BlockHalted || b.Cause == api.BlockPaused || len(b.Versions) == 0 {
 		return false
@@ -81,31 +83,31 @@ func (x *index) awaitsFix(b *block) bool {
 	return b.Versions[0].Name == b.Versions[len(b.Versions)-1].Name
 }
 
-// heldBy returns all agents for which holdsFor returns true.
-func (x *index) heldBy(b *block) *roaring.Bitmap {
-	agents := x.selected(*cmp.Or(b.Scope, &api.Selector{All: true}))
+// agentsUnderBlock returns all agents to which a block applies.
+func (x *index) agentsUnderBlock(b *block) *roaring.Bitmap {
+	agents := x.selectAgents(*cmp.Or(b.Scope, &api.Selector{All: true}))
 	for _, s := range b.Released {
-		agents.AndNot(x.selected(s))
+		agents.AndNot(x.selectAgents(s))
 	}
 	return agents
 }
 
-// waitingFor returns the rollouts that a block keeps from some of the agents, sorted.
-func (x *index) waitingFor(b *block, agents *roaring.Bitmap) (ids []string) {
+// rolloutsWaitingFor returns the sorted IDs of the rollouts that a block holds back on any of the given agents.
+func (x *index) rolloutsWaitingFor(b *block, agents *roaring.Bitmap) (ids []string) {
 	for _, r := range x.active {
-		if !r.row.addsUp() || r.state != api.RolloutRunning {
+		if !r.row.installsPatchSet() || r.state != api.RolloutRunning {
 			continue
 		}
-		if d := x.deliveryOf(&r.row); b.stops(d) && roaring.Or(r.unfinishedSet(), r.waiting).Intersects(agents) {
+		if d := x.deliveryOf(&r.row); b.holdsBack(d) && roaring.Or(r.unfinishedSet(), r.waiting).Intersects(agents) {
 			ids = append(ids, d.rollout)
 		}
 	}
-	for _, a := range x.assignments { // for the machines that would get a follow-up
-		if !a.addsUp() || a.row.Stop != nil || !b.stops(a.delivery()) {
+	for _, a := range x.assignments { // also count assignments that would send a follow-up to one of these machines
+		if !a.isPatchSet() || a.row.Stop != nil || !b.holdsBack(a.delivery()) {
 			continue
 		}
-		lacking := roaring.AndNot(x.covered(a), roaring.FastOr(a.done, a.failed, a.lost))
-		for _, r := range x.batches(a) {
+		lacking := roaring.AndNot(x.coveredAgents(a), roaring.FastOr(a.done, a.failed, a.lost))
+		for _, r := range x.activeRolloutsOf(a) {
 			lacking.AndNot(r.succeeded)
 		}
 		if lacking.Intersects(agents) {
@@ -116,8 +118,8 @@ func (x *index) waitingFor(b *block, agents *roaring.Bitmap) (ids []string) {
 	return slices.Compact(ids)
 }
 
-// listedBy returns the shared updates in the scans of some agents.
-func (x *index) listedBy(agents *roaring.Bitmap) sharedView {
+// updatesListedBy returns the shared rows of the updates that the last scans of the given agents list.
+func (x *index) updatesListedBy(agents *roaring.Bitmap) sharedView {
 	scans := map[listedUpdates]bool{}
 	for it := agents.Iterator(); it.HasNext(); {
 		if listed, scanned := x.updates[it.Next()]; scanned {
@@ -127,7 +129,7 @@ func (x *index) listedBy(agents *roaring.Bitmap) sharedView {
 	rows := sharedView{}
 	for listed := range scans {
 		scan := inventoryRow{Patches: []byte(listed.patches.Value())}
-		scan.patches(func(number uint32) {
+		scan.eachUpdateNumber(func(number uint32) {
 			if shared := x.shared.values[number]; shared != nil {
 				rows[number] = shared
 			}
@@ -136,8 +138,9 @@ func (x *index) listedBy(agents *roaring.Bitmap) sharedView {
 	return rows
 }
 
-// missingIn returns the versions that shared rows list as updates, and for each whether it is a security update.
-func missingIn(rows sharedView) map[api.PackageVersion]bool {
+// missingVersions returns the package versions that the rows list as missing updates. The value is true for a
+// security update.
+func missingVersions(rows sharedView) map[api.PackageVersion]bool {
 	all := map[api.PackageVersion]bool{}
 	for _, shared := range rows {
 		if shared.patch != nil {
@@ -148,11 +151,12 @@ func missingIn(rows sharedView) map[api.PackageVersion]bool {
 	return all
 }
 
-// BlockingRollout returns what a block still knows of its rollout, which it outlives.
+// BlockingRollout rebuilds a summary of a rollout from the block that it caused. The block remains after the rollout
+// is deleted.
 func (m *Machine) BlockingRollout(id string) (api.Rollout, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	b := m.index.blockNamed(id)
+	b := m.index.blockOfRollout(id)
 	if b == nil {
 		return api.Rollout{}, false
 	}
@@ -162,8 +166,8 @@ func (m *Machine) BlockingRollout(id string) (api.Rollout, bool) {
 	}, true
 }
 
-// blockNamed returns a block of a rollout, or nil.
-func (x *index) blockNamed(rolloutID string) *block {
+// blockOfRollout returns a block that a rollout has caused, or nil.
+func (x *index) blockOfRollout(rolloutID string) *block {
 	for _, b := range x.blocks {
 		if b.Rollout == rolloutID {
 			return b
@@ -172,9 +176,9 @@ func (x *index) blockNamed(rolloutID string) *block {
 	return nil
 }
 
-// BlocksAhead returns the blocks with versions of a described set that a new rollout to some agents would wait
-// for, and those that it would pass. Their Versions are those of the set.
-func (m *Machine) BlocksAhead(rolloutID, set string, members *roaring.Bitmap) (stopping, passed []api.PatchBlock) {
+// PreviewBlocks returns the blocks that a new rollout of a patch set would wait for, and those that it would
+// override. Each lists only the versions that the set contains. Both are nil if the set's contents are not known yet.
+func (m *Machine) PreviewBlocks(rolloutID, set string, members *roaring.Bitmap) (stopping, passed []api.PatchBlock) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	x := m.index
@@ -183,12 +187,12 @@ func (m *Machine) BlocksAhead(rolloutID, set string, members *roaring.Bitmap) (s
 		return nil, nil
 	}
 	for _, b := range x.blocks {
-		if _, shares := d.set.blocked[b]; !shares || !x.heldBy(b).Intersects(members) {
+		if _, shares := d.set.blocked[b]; !shares || !x.agentsUnderBlock(b).Intersects(members) {
 			continue
 		}
-		one := x.publicBlock(b)
+		one := x.toAPIBlock(b)
 		one.Versions = slices.DeleteFunc(one.Versions, func(v api.PackageVersion) bool { return !d.set.has(v) })
-		if d.passes(b) {
+		if d.overridesBlock(b) {
 			passed = append(passed, one)
 		} else {
 			stopping = append(stopping, one)

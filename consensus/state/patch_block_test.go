@@ -23,17 +23,17 @@ func TestOnlyTheSignedPayloadDescribesASet(t *testing.T) {
 		r.refuses(api.CodeInvalid, DescribeSet{Version: "a", Payload: payload})
 	}
 	r.refuses(api.CodeNotFound, DescribeSet{Version: "c", Payload: signed.Payload})
-	require.Len(t, r.Undescribed(r.now), 2)
+	require.Len(t, r.SetsToDescribe(r.now), 2)
 	r.must(signed, signed, other)
-	require.Empty(t, r.Undescribed(r.now))
+	require.Empty(t, r.SetsToDescribe(r.now))
 
 	r.must(setRollout("b", "b", everybody))
 	r.wait(describedFor)
 	r.must(r.publishesSet("c", setWith("openssl 4")))
 	require.NotContains(t, r.Machine.index.sets, "a", "it is old, and nothing uses it")
-	require.Empty(t, r.Undescribed(r.now))
+	require.Empty(t, r.SetsToDescribe(r.now))
 	r.must(setRollout("a", "a", everybody))
-	require.Len(t, r.Undescribed(r.now), 1)
+	require.Len(t, r.SetsToDescribe(r.now), 1)
 }
 
 func TestHaltBlocksTheSuspects(t *testing.T) {
@@ -400,9 +400,9 @@ func TestBlockCostsNothingForEachMachine(t *testing.T) {
 		r.db = nil // a read panics
 		require.Empty(t, r.lackedSets(0))
 		for _, agent := range []string{agentName(0), agentName(1), "late"} {
-			r.Desired(agent, nil, true)
-			r.HasMissed(agent, "a")
-			require.Empty(t, r.Rivals(agent))
+			r.DesiredVersions(agent, nil, true)
+			r.HasMissedPatchDay(agent, "a")
+			require.Empty(t, r.CompetingCommands(agent))
 			require.Empty(t, r.Pending(agent, nil, 0))
 		}
 		return rows
@@ -439,6 +439,6 @@ func TestRollbackThatRepairsNothingLeavesTheMachineDown(t *testing.T) {
 		r.installsSet("a", 0, api.StateFailed, changing(0))
 		r.must(CreateRollout{ID: "back", Kind: api.KindRollback, Artifact: api.PatchesArtifact, Selector: everybody, RollbackOf: "a", Members: bitmapOf(0)})
 		r.installsSet("back", 0, api.StateSucceeded, result)
-		require.Equal(t, result != nil, r.Unhealthy(api.PatchesArtifact).Contains(0))
+		require.Equal(t, result != nil, r.UnhealthyAgents(api.PatchesArtifact).Contains(0))
 	}
 }

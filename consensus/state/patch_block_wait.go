@@ -8,11 +8,12 @@ import (
 	"redflag/internal/wire/waits"
 )
 
-// delivery is an operator's decision to install a patch set, as a block judges it.
+// delivery is an operator's decision to install a patch set. It has the facts that decide whether a block holds the
+// set back.
 type delivery struct {
-	rollout string    // the first one
-	name    string    // of the set
-	set     *patchSet // nil until it is described
+	rollout string    // ID of the original rollout
+	name    string    // name of the patch set
+	set     *patchSet // nil until the set's contents are known
 	decided uint64    // log index of the first rollout
 	retried uint64    // log index of the retry, if it is one
 }
@@ -21,12 +22,13 @@ func (a *assignment) delivery() delivery {
 	return delivery{rollout: a.row.Rollout, name: a.row.Version, set: a.set, decided: a.row.Index}
 }
 
-// deliveryOf returns the delivery of a rollout that installs a patch set.
+// deliveryOf returns the operator's decision that is behind a rollout of a patch set. For a follow-up or a retry,
+// that is the decision for the original rollout.
 func (x *index) deliveryOf(r *rolloutRow) delivery {
-	d := delivery{rollout: r.ID, name: r.Version, set: x.setOf(r), decided: r.Index}
+	d := delivery{rollout: r.ID, name: r.Version, set: x.patchSetOf(r), decided: r.Index}
 	if r.FollowUpOf != "" {
 		d.rollout = r.FollowUpOf
-		d.decided = 0 // a node has created it, and its assignment may be gone
+		d.decided = 0 // a node created the follow-up, so it is no operator's decision; its assignment may be gone
 	}
 	if a := x.assignmentOf(r); a != nil {
 		d = a.delivery()
@@ -37,8 +39,8 @@ func (x *index) deliveryOf(r *rolloutRow) delivery {
 	return d
 }
 
-// passes reports whether an operator has decided on the delivery in spite of a block.
-func (d delivery) passes(b *block) bool {
+// overridesBlock reports whether an operator has chosen to install the patch set in spite of a block.
+func (d delivery) overridesBlock(b *block) bool {
 	switch {
 	case d.name == b.Set:
 		return max(d.decided, d.retried) > b.Index
@@ -53,49 +55,50 @@ func (d delivery) passes(b *block) bool {
 	case d.set.row.KnowsBlocks:
 		return slices.Contains(d.set.row.Passes, b.id())
 	}
-	return d.set.approver(d.rollout, d.name) == ""
+	return d.set.approvingPolicy(d.rollout, d.name) == ""
 }
 
-// stops reports whether the block keeps a delivery from the machines for which it holds. The block's own assignment
-// has its switch for that.
-func (b *block) stops(d delivery) bool {
+// holdsBack reports whether the block keeps a patch set from being installed. It is false for the rollout that caused
+// the block, which is stopped by its own state.
+func (b *block) holdsBack(d delivery) bool {
 	if d.set != nil && !b.Unread {
 		if _, shares := d.set.blocked[b]; !shares {
 			return false
 		}
 	}
-	return d.decided != b.Decided && !d.passes(b)
+	return d.decided != b.Decided && !d.overridesBlock(b)
 }
 
-func (b *block) holdsFor(agent *api.Agent) bool {
+func (b *block) appliesToAgent(agent *api.Agent) bool {
 	released := slices.ContainsFunc(b.Released, func(s api.Selector) bool { return s.Matches(agent) })
 	return !released && (b.Scope == nil || b.Scope.Matches(agent))
 }
 
-// blocking returns the oldest block that keeps a delivery from an agent, or nil.
-func (x *index) blocking(d delivery, ordinal uint32) *block {
+// firstBlockFor returns the oldest block that keeps a patch set from being installed on an agent, or nil.
+func (x *index) firstBlockFor(d delivery, ordinal uint32) *block {
 	for _, b := range x.blocks {
-		if b.stops(d) && b.holdsFor(&x.rows[ordinal].Agent) {
+		if b.holdsBack(d) && b.appliesToAgent(&x.rows[ordinal].Agent) {
 			return b
 		}
 	}
 	return nil
 }
 
-// waitIfBlocked lets a set with a blocked version wait whole, because nodes must not edit sets.
+// waitIfBlocked returns a reason to wait if the patch set contains a blocked package version. The whole set waits,
+// because nodes must not edit a signed set.
 func (x *index) waitIfBlocked(c candidate) api.Wait {
 	var d delivery
 	switch {
 	case len(x.blocks) == 0 || c.undoes:
 		return api.Wait{}
-	case c.rollout != nil && c.rollout.row.addsUp():
+	case c.rollout != nil && c.rollout.row.installsPatchSet():
 		d = x.deliveryOf(&c.rollout.row)
-	case c.rollout == nil && c.assignment.addsUp():
+	case c.rollout == nil && c.assignment.isPatchSet():
 		d = c.assignment.delivery()
 	default:
 		return api.Wait{}
 	}
-	b := x.blocking(d, c.ordinal)
+	b := x.firstBlockFor(d, c.ordinal)
 	switch {
 	case b == nil:
 		return api.Wait{}

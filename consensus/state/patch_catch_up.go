@@ -10,18 +10,20 @@ import (
 	"redflag/internal/wire/waits"
 )
 
-// A machine that enrols or returns after a policy's patch day is late. The policy's next run sees its scan, and signs
-// one set with all that it lacks: a catch-up. That takes the place of the policy's sets up to the patch day, which
-// would each need an install and a restart. If no run comes, or the catch-up fails, these sets add up.
+// A machine is late if it enrols or comes back online after a policy's patch day. The policy's next run sees the
+// machine's scan, and signs one patch set with all its missing updates: a catch-up. The catch-up replaces the
+// policy's sets up to that patch day, each of which would need its own install and reboot. If no run comes, or the
+// catch-up fails, the machine installs those sets one by one.
 
 const (
-	// runAwaitedFor is how long the sets of a late machine wait for a run of their policy.
+	// runAwaitedFor is how long a late machine waits for the next run of its policy, before it installs the missed patch
+	// sets one by one.
 	runAwaitedFor = 3 * time.Hour
-	// awaitStep is the period whose late machines share one deadline.
+	// awaitStep groups late machines: those that are noticed within the same period of this length share one deadline.
 	awaitStep = 10 * time.Minute
 )
 
-// awaitedRun is the late machines that wait for a run until one time.
+// awaitedRun is a group of late machines that wait for the next run of a policy until the same deadline.
 type awaitedRun struct {
 	Until  time.Time `cbor:"1,keyasint"`
 	Agents []byte    `cbor:"2,keyasint"` // bitmap
@@ -29,117 +31,129 @@ type awaitedRun struct {
 	agents *roaring.Bitmap
 }
 
-// policy returns the policy that the set of an assignment names, or "".
-func (a *assignment) policy() string {
+// policyName returns the name of the policy that approved an assignment's patch set, or "".
+func (a *assignment) policyName() string {
 	if a.set == nil {
 		return ""
 	}
 	return a.set.row.Policy
 }
 
-// patchDay returns the assignment of a policy's last proved patch day, or nil. A policy names its rollout as its set:
-// any other is a person's, and may be for other machines. The newest indexes count, because the remainder of one date
-// can follow the set of the next.
-func (x *index) patchDay(policy string) (day *assignment) {
+// lastPatchDay returns the assignment of a policy's latest regular patch set that has succeeded on a machine, or nil.
+// Only rollouts that are named after their set count: others were created by hand, and may be for other machines. The
+// latest set is the one with the newest repository indexes, because the rest of an earlier set can be rolled out
+// after a later one.
+func (x *index) lastPatchDay(policy string) (day *assignment) {
 	for _, a := range x.assignments {
-		if policy == "" || a.policy() != policy {
+		if policy == "" || a.policyName() != policy {
 			continue
 		}
 		regular := !a.set.row.CatchUp && a.row.Rollout == a.row.Version
-		proved := regular && a.inForce() && x.hasSucceeded(a)
-		if proved && (day == nil || a.frozenAfter(day)) {
+		proved := regular && a.isInForce() && x.hasSucceededAnywhere(a)
+		if proved && (day == nil || a.hasNewerIndexesThan(day)) {
 			day = a
 		}
 	}
 	return day
 }
 
-// frozenAfter reports whether a described set has newer indexes than another.
-func (a *assignment) frozenAfter(b *assignment) bool { return a.set.row.Frozen.After(b.set.row.Frozen) }
+// hasNewerIndexesThan reports whether a's patch set was made from newer repository indexes than b's. The contents of
+// both sets must be known.
+func (a *assignment) hasNewerIndexesThan(b *assignment) bool {
+	return a.set.row.Frozen.After(b.set.row.Frozen)
+}
 
-// hasSucceeded reports whether a machine has the version of an assignment, and is no longer in its soak.
-func (x *index) hasSucceeded(a *assignment) bool {
+// hasSucceededAnywhere reports whether at least one machine has installed an assignment's version and finished its
+// soak.
+func (x *index) hasSucceededAnywhere(a *assignment) bool {
 	r := x.byID[a.row.Rollout]
 	return !a.done.IsEmpty() || (r != nil && r.succeeded.GetCardinality() > r.soaking.GetCardinality())
 }
 
-// hasTriedSet reports whether a set has failed or succeeded on an agent, even if the machine has lost it since.
+// hasTriedSet reports whether a patch set has failed or succeeded on an agent, even if the machine has lost the set's
+// updates since.
 func (x *index) hasTriedSet(a *assignment, ordinal uint32) bool {
-	return a.failed.Contains(ordinal) || a.lost.Contains(ordinal) || x.hasSet(a, ordinal)
+	return a.failed.Contains(ordinal) || a.lost.Contains(ordinal) || x.hasInstalledSet(a, ordinal)
 }
 
-// isComing reports whether a set will reach an agent without a person's help, now or in a later wave.
-func (x *index) isComing(a *assignment, ordinal uint32) bool {
+// willReachAgent reports whether an agent will get a patch set without further action by an operator, now or in a
+// later wave.
+func (x *index) willReachAgent(a *assignment, ordinal uint32) bool {
 	if a.row.Stop != nil || x.hasTriedSet(a, ordinal) {
 		return false
 	}
 	first := x.byID[a.row.Rollout]
 	inLaterWave := first != nil && first.waiting.Contains(ordinal)
-	return (inLaterWave || a.covers(ordinal, &x.rows[ordinal].Agent)) && x.blocking(a.delivery(), ordinal) == nil
+	return (inLaterWave || a.appliesTo(ordinal, &x.rows[ordinal].Agent)) && x.firstBlockFor(a.delivery(), ordinal) == nil
 }
 
-// missedDay returns the assignment of a rollout if that is a patch day which an agent has missed, and that is not
-// noted yet. Otherwise it returns nil.
-func (x *index) missedDay(rolloutID string, ordinal uint32) *assignment {
+// missedPatchDay returns the assignment of a rollout if it is a policy's last patch day, the agent has missed it, and
+// that is not recorded yet. Otherwise it returns nil.
+func (x *index) missedPatchDay(rolloutID string, ordinal uint32) *assignment {
 	day := x.assignmentOf(&rolloutRow{ID: rolloutID})
-	if day == nil || day.noted.Contains(ordinal) || day != x.patchDay(day.policy()) {
+	if day == nil || day.noted.Contains(ordinal) || day != x.lastPatchDay(day.policyName()) {
 		return nil
 	}
-	r := x.commanded(ordinal, day)
+	r := x.conflictingRollout(ordinal, day)
 	onTime := r != nil && !r.offline.Contains(ordinal)
-	if onTime || x.hasTriedSet(day, ordinal) || !day.covers(ordinal, &x.rows[ordinal].Agent) {
+	if onTime || x.hasTriedSet(day, ordinal) || !day.appliesTo(ordinal, &x.rows[ordinal].Agent) {
 		return nil
 	}
 	return day
 }
 
-// gainsByWaiting reports whether a catch-up would save a late machine an install or a restart. A single set is worth
-// a wait only if it was approved without the machine, which may lack more.
-func (x *index) gainsByWaiting(day *assignment, ordinal uint32) bool {
+// shouldAwaitCatchUp reports whether a late machine would save an install or a reboot by waiting for one combined
+// patch set. That is so if it has missed several sets. It is also so if it has no command for the patch day, because
+// that set was approved without it and may not have all its updates.
+func (x *index) shouldAwaitCatchUp(day *assignment, ordinal uint32) bool {
 	missed := 0
 	for _, a := range x.assignments {
-		if a.leadsTo(day) && x.isComing(a, ordinal) {
+		if a.isUpToPatchDay(day) && x.willReachAgent(a, ordinal) {
 			missed++
 		}
 	}
-	return missed > 1 || x.commanded(ordinal, day) == nil
+	return missed > 1 || x.conflictingRollout(ordinal, day) == nil
 }
 
-// leadsTo reports whether a set is that of a patch day or an earlier one of its policy, and is for all its machines.
-func (a *assignment) leadsTo(day *assignment) bool {
-	upToDay := a.policy() == day.policy() && a.row.Index <= day.row.Index && !a.frozenAfter(day)
-	return upToDay && a.inForce()
+// isUpToPatchDay reports whether a is the given patch day or an earlier patch set of the same policy, and applies to
+// all machines of its selector.
+func (a *assignment) isUpToPatchDay(day *assignment) bool {
+	upToDay := a.policyName() == day.policyName() && a.row.Index <= day.row.Index && !a.hasNewerIndexesThan(day)
+	return upToDay && a.isInForce()
 }
 
-// baseOf returns the patch day to which a catch-up brings its machines. It is nil for any other set, also for nil.
-func (x *index) baseOf(s *patchSet) *assignment {
+// patchDayOfCatchUp returns the patch day that a catch-up set brings late machines up to. It returns nil if s is nil
+// or is not a catch-up.
+func (x *index) patchDayOfCatchUp(s *patchSet) *assignment {
 	if s == nil || !s.row.CatchUp || s.row.Policy == "" {
 		return nil
 	}
-	if day := x.assignmentOf(&rolloutRow{ID: s.row.Base}); day != nil && day.policy() == s.row.Policy {
+	if day := x.assignmentOf(&rolloutRow{ID: s.row.Base}); day != nil && day.policyName() == s.row.Policy {
 		return day
 	}
 	return nil
 }
 
-// judgeOf returns the assignment that the failures of a rollout can halt, or nil. For a catch-up that is its base.
-func (x *index) judgeOf(r *rolloutRow) *assignment {
-	if day := x.baseOf(x.setOf(r)); day != nil && r.Plan.MaxFailurePercent == 0 && !day.row.Stop.final() {
+// haltableAssignment returns the assignment that halts if a rollout has too many failures, or nil. For a catch-up
+// without its own failure limit, that is the patch day which it catches up to.
+func (x *index) haltableAssignment(r *rolloutRow) *assignment {
+	if day := x.patchDayOfCatchUp(x.patchSetOf(r)); day != nil && r.Plan.MaxFailurePercent == 0 && !day.row.Stop.isAborted() {
 		return day
 	}
-	return x.switchOf(r)
+	return x.stoppableAssignment(r)
 }
 
-// waitForCatchUp lets a set wait that a catch-up may replace, unless an operator retries it or the machine has begun.
+// waitForCatchUp returns a reason to wait if a combined catch-up set may replace this patch set on the machine.
+// Retries, and commands that have begun, do not wait.
 func (x *index) waitForCatchUp(c candidate) api.Wait {
 	a := c.assignment
 	if r := c.rollout; r != nil {
-		if !r.row.addsUp() || r.row.RetryOf != "" || r.begun.Contains(c.ordinal) {
+		if !r.row.installsPatchSet() || r.row.RetryOf != "" || r.begun.Contains(c.ordinal) {
 			return api.Wait{}
 		}
 		a = x.assignmentOf(&r.row)
 	}
-	if a == nil || a.policy() == "" || c.undoes {
+	if a == nil || a.policyName() == "" || c.undoes {
 		return api.Wait{}
 	}
 	return x.catchUpWait(a, c.ordinal)
@@ -147,17 +161,17 @@ func (x *index) waitForCatchUp(c candidate) api.Wait {
 
 func (x *index) catchUpWait(a *assignment, ordinal uint32) api.Wait {
 	for _, other := range x.assignments {
-		if other.policy() != a.policy() || other.row.Index < a.row.Index {
+		if other.policyName() != a.policyName() || other.row.Index < a.row.Index {
 			continue
 		}
-		day := x.baseOf(other.set)
-		replaces := day != nil && other != a && a.leadsTo(day)
-		if replaces && x.isComing(other, ordinal) {
+		day := x.patchDayOfCatchUp(other.set)
+		replaces := day != nil && other != a && a.isUpToPatchDay(day)
+		if replaces && x.willReachAgent(other, ordinal) {
 			return waits.Because(waits.Behind, "behind the catch-up "+other.row.Version+", which replaces this set")
 		}
 		for _, run := range other.row.Awaited {
-			if run.agents.Contains(ordinal) && a.leadsTo(other) {
-				return waits.Because(waits.CatchUp, "the machine is late, and waits for the next run of policy "+a.policy()+
+			if run.agents.Contains(ordinal) && a.isUpToPatchDay(other) {
+				return waits.Because(waits.CatchUp, "the machine is late, and waits for the next run of policy "+a.policyName()+
 					", at most until "+run.Until.UTC().Format("2006-01-02 15:04 MST"))
 			}
 		}
@@ -165,44 +179,45 @@ func (x *index) catchUpWait(a *assignment, ordinal uint32) api.Wait {
 	return api.Wait{}
 }
 
-// replaceMissed cancels the commands that a rollout replaces, if it is that of a catch-up.
-func (t *tx) replaceMissed(catchUp *rolloutRow) {
+// cancelMissedSets cancels the commands for missed patch sets on the machines of a catch-up rollout, which replaces
+// those sets. It does nothing for other rollouts.
+func (t *tx) cancelMissedSets(catchUp *rolloutRow) {
 	x := t.machine.index
-	day := x.baseOf(x.setOf(catchUp))
+	day := x.patchDayOfCatchUp(x.patchSetOf(catchUp))
 	own := x.byID[catchUp.ID]
 	if day == nil || own == nil {
 		return
 	}
 	for _, r := range x.active {
-		if a := x.decisionOf(&r.row); a != nil && r != own && a.leadsTo(day) {
-			t.dismiss(r, own.unfinishedSet())
+		if a := x.installAssignmentOf(&r.row); a != nil && r != own && a.isUpToPatchDay(day) {
+			t.cancelUnstartedCommands(r, own.unfinishedSet())
 		}
 	}
 }
 
-// caughtUp notes the sets that a machine no longer needs after the success of a rollout, if that is a catch-up.
-// A set remains if it is blocked, or may still update a package that the catch-up has left out.
-func (t *tx) caughtUp(r *rolloutRow, ordinal uint32) {
+// markCaughtUp marks a machine's missed patch sets as done after a catch-up set has succeeded on it. It skips a set
+// that is blocked, or that may still update a package which the catch-up left out.
+func (t *tx) markCaughtUp(r *rolloutRow, ordinal uint32) {
 	x := t.machine.index
-	catchUp := x.setOf(r)
-	day := x.baseOf(catchUp)
+	catchUp := x.patchSetOf(r)
+	day := x.patchDayOfCatchUp(catchUp)
 	if day == nil {
 		return
 	}
 	var scan inventoryRow
 	t.get(idKey(keyInventory, x.agents[ordinal].id), &scan)
-	updates := x.shared.complete(&scan, nil)
+	updates := x.shared.expandInventory(&scan, nil)
 	for _, a := range x.assignments {
-		if !a.leadsTo(day) || x.blocking(a.delivery(), ordinal) != nil {
+		if !a.isUpToPatchDay(day) || x.firstBlockFor(a.delivery(), ordinal) != nil {
 			continue
 		}
-		omitted := withoutExcluded(a.set.omittedBy(catchUp), x.exclusions.on(&x.rows[ordinal].Agent))
+		omitted := withoutExcluded(a.set.versionsOmittedBy(catchUp), x.exclusions.packagesExcludedOn(&x.rows[ordinal].Agent))
 		brings := a.set.bringsOneOf(omitted)
 		mayLack := scan.At.IsZero() || slices.ContainsFunc(updates, func(u *Patch) bool { return brings(&u.PackageUpdate) })
 		if len(omitted) > 0 && mayLack {
 			continue
 		}
-		if !x.hasSet(a, ordinal) {
+		if !x.hasInstalledSet(a, ordinal) {
 			a.skipped.Add(ordinal)
 		}
 		a.done.Add(ordinal)
@@ -210,8 +225,8 @@ func (t *tx) caughtUp(r *rolloutRow, ordinal uint32) {
 	}
 }
 
-// omittedBy returns the set's versions of the packages that another set does not have in any version.
-func (s *patchSet) omittedBy(other *patchSet) map[api.PackageVersion]bool {
+// versionsOmittedBy returns the versions in s of those packages that the other set does not contain in any version.
+func (s *patchSet) versionsOmittedBy(other *patchSet) map[api.PackageVersion]bool {
 	names := map[[2]string]bool{}
 	for _, v := range other.row.Versions {
 		names[[2]string{v.Name, v.Arch}] = true
@@ -225,15 +240,16 @@ func (s *patchSet) omittedBy(other *patchSet) map[api.PackageVersion]bool {
 	return omitted
 }
 
-// awaitedInVain reports whether some late machines have waited long enough for a run.
-func (a *assignment) awaitedInVain(now time.Time) bool {
+// isPolicyRunOverdue reports whether some late machines have reached the deadline of their wait for a policy's run.
+func (a *assignment) isPolicyRunOverdue(now time.Time) bool {
 	return len(a.row.Awaited) > 0 && !now.Before(a.row.Awaited[0].Until)
 }
 
-// stopAwaitingRuns lets the sets of such machines add up.
-func (t *tx) stopAwaitingRuns() {
+// endOverdueWaits ends the waits of late machines for a policy's run that has not come in time. These machines then
+// install their missed patch sets one by one.
+func (t *tx) endOverdueWaits() {
 	for _, a := range t.machine.index.assignments {
-		for a.awaitedInVain(t.now) {
+		for a.isPolicyRunOverdue(t.now) {
 			a.row.Awaited = slices.Delete(a.row.Awaited, 0, 1)
 			t.putAssignment(a)
 		}

@@ -27,12 +27,12 @@ func lateShop(t *testing.T) *rig {
 	require.Empty(t, r.PatchDays(), "nothing is proved")
 	for _, name := range []string{"january", "own", "february"} {
 		r.installsSet(name, 0, api.StateSucceeded, changing(0))
-		require.False(t, r.HasMissed(agentName(1), name), "it is online")
+		require.False(t, r.HasMissedPatchDay(agentName(1), name), "it is online")
 		r.must(SetOffline{name, bitmapOf(1)})
 	}
 	r.must(enrol(agentName(2), "eu", "t1", nil))
 	for i := range 3 {
-		require.Equal(t, i > 0, r.HasMissed(agentName(i), "february"))
+		require.Equal(t, i > 0, r.HasMissedPatchDay(agentName(i), "february"))
 		r.must(NoteLate{AgentID: agentName(i), Rollout: "february"})
 	}
 	r = fromSnapshot(t, r)
@@ -110,7 +110,7 @@ func TestRollbackAlsoUndoesASetThatHadNothingToDo(t *testing.T) {
 	r.rollsOutSet("b", setWith("openssl 2"))
 	r.installsSet("a", 0, api.StateSucceeded, changing(0))
 	r.installsSet("b", 0, api.StateSucceeded, &api.PatchResult{Unchanged: true, Skipped: true})
-	require.Empty(t, r.Desired(agentName(0), []api.Installed{{Name: api.PatchesArtifact, Version: "a", SHA256: "ab"}}, true))
+	require.Empty(t, r.DesiredVersions(agentName(0), []api.Installed{{Name: api.PatchesArtifact, Version: "a", SHA256: "ab"}}, true))
 
 	r.must(CreateRollout{ID: "back", Kind: api.KindRollback, Artifact: api.PatchesArtifact, Selector: everybody, RollbackOf: "a", Members: bitmapOf(0)})
 	r.installsSet("back", 0, api.StateSucceeded, nil)

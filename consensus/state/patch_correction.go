@@ -8,17 +8,18 @@ import (
 	"redflag/api"
 )
 
-// A correction is a patch set that leaves out the culprit of a bad one. An operator may approve it before or after the
-// rollback of the bad set. Afterwards it passes the rollback's block by its signature. This file knows the earlier ones.
+// A correction is a patch set that leaves out the faulty package of a bad set. An operator may approve it before or
+// after rolling back the bad set. A correction that is approved afterwards names the rollback's block as one that it
+// overrides. This file recognises corrections that were approved before.
 
-// rollbackFacts is what the block of a rollback knows of the time before.
+// rollbackFacts records what was known about a patch set before it was rolled back.
 type rollbackFacts struct {
 	Stopped  uint64               `cbor:"1,keyasint,omitempty"` // log index of the set's first block; 0 if it had none
-	Suspects []api.PackageVersion `cbor:"2,keyasint,omitempty"` // those of a halt; otherwise all versions are suspect
+	Suspects []api.PackageVersion `cbor:"2,keyasint,omitempty"` // the suspect versions of an earlier halt; if empty, all versions are suspect
 }
 
-// firstStop returns the log index since which versions of an assignment have been blocked, or 0.
-func (x *index) firstStop(a *assignment) uint64 {
+// firstBlockIndex returns the log index since which versions of an assignment have been blocked, or 0.
+func (x *index) firstBlockIndex(a *assignment) uint64 {
 	for _, b := range x.blocks {
 		if b.Decided != a.row.Index {
 			continue
@@ -31,32 +32,34 @@ func (x *index) firstStop(a *assignment) uint64 {
 	return 0
 }
 
-// isCorrection reports whether the approver of a set has taken a package for the culprit before a rollback began a block.
+// isCorrection reports whether the patch set was approved as a fix for the set whose rollback caused a block. A fix
+// leaves out a suspect package.
 func (s *patchSet) isCorrection(b *block) bool {
-	return b.Rollback != nil && (s.exceptsFrom(b) || s.answersStop(b))
+	return b.Rollback != nil && (s.excludesSuspect(b) || s.wasApprovedAfterStop(b))
 }
 
-// exceptsFrom reports whether a person has excluded a package of a block, between its rollout and its rollback. If a
-// halt has named suspects, that must be one of them.
-func (s *patchSet) exceptsFrom(b *block) bool {
+// excludesSuspect reports whether the patch set was published between a bad set's rollout and its rollback, and
+// explicitly excludes a suspect package. Without suspects from a halt, all of the block's versions are suspect.
+func (s *patchSet) excludesSuspect(b *block) bool {
 	suspects := b.Rollback.Suspects
 	if len(suspects) == 0 {
 		suspects = b.Versions
-	} else if s.hasAll(suspects) {
+	} else if s.hasAllVersions(suspects) {
 		return false
 	}
 	between := s.row.Published > b.Decided && s.row.Published < b.Index
 	return between && slices.ContainsFunc(suspects, func(v api.PackageVersion) bool { return slices.Contains(s.row.Excepted, v.Name) })
 }
 
-// answersStop reports whether a set was approved in view of the stop before a rollback, and leaves out a suspect.
-func (s *patchSet) answersStop(b *block) bool {
+// wasApprovedAfterStop reports whether the patch set was approved in response to the stop that preceded a rollback,
+// and leaves out at least one suspect version.
+func (s *patchSet) wasApprovedAfterStop(b *block) bool {
 	suspects := b.Rollback.Suspects
 	if len(suspects) == 0 {
 		suspects = b.Versions
 	}
 	afterStop := b.Rollback.Stopped != 0 && s.row.Published > b.Rollback.Stopped
-	if !afterStop || s.hasAll(suspects) {
+	if !afterStop || s.hasAllVersions(suspects) {
 		return false
 	}
 	if !slices.ContainsFunc(suspects, s.has) {

@@ -6,20 +6,21 @@ import (
 	"redflag/api"
 )
 
-// maxLate limits each list of an api.PatchDay.
+// maxLate limits the length of each list of machines in an api.PatchDay.
 const maxLate = 1000
 
-// PatchDays returns the last proved patch day of each policy, the newest first.
+// PatchDays returns each policy's latest regular patch set that has succeeded on a machine, with the machines that
+// have missed it. The newest comes first.
 func (m *Machine) PatchDays() []api.PatchDay {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	days := []api.PatchDay{}
 	for _, a := range m.index.assignments {
-		if a != m.index.patchDay(a.policy()) {
+		if a != m.index.lastPatchDay(a.policyName()) {
 			continue
 		}
-		day := api.PatchDay{Policy: a.policy(), Set: a.row.Version, Rollout: a.row.Rollout}
-		for it := m.index.unseenLate(a).Iterator(); it.HasNext() && len(day.Late) < maxLate; {
+		day := api.PatchDay{Policy: a.policyName(), Set: a.row.Version, Rollout: a.row.Rollout}
+		for it := m.index.unseenLateAgents(a).Iterator(); it.HasNext() && len(day.Late) < maxLate; {
 			id := m.index.agents[it.Next()].id
 			var scan inventoryRow
 			if m.readLocked(idKey(keyInventory, id), &scan) && !scan.Unknown() && !scan.At.Before(a.set.row.Frozen) {
@@ -33,50 +34,53 @@ func (m *Machine) PatchDays() []api.PatchDay {
 	return days
 }
 
-// unseenLate returns the late machines of a patch day's policy that no run has seen, and that have no catch-up to it.
-func (x *index) unseenLate(day *assignment) *roaring.Bitmap {
+// unseenLateAgents returns the machines that have missed a patch day, that no run of the policy has seen since, and
+// that have no catch-up set yet.
+func (x *index) unseenLateAgents(day *assignment) *roaring.Bitmap {
 	late := roaring.New()
 	served := roaring.New()
 	for _, a := range x.assignments {
-		if a.policy() == day.policy() {
+		if a.policyName() == day.policyName() {
 			late.Or(a.unseen)
 		}
-		if x.baseOf(a.set) == day {
+		if x.patchDayOfCatchUp(a.set) == day {
 			served.Or(a.reached)
 		}
 	}
-	late.And(x.covered(day))
+	late.And(x.coveredAgents(day))
 	late.AndNot(served)
 	return late
 }
 
-// HasMissed reports whether a NoteLate would have an effect. It only reads memory.
-func (m *Machine) HasMissed(agentID, rolloutID string) bool {
+// HasMissedPatchDay reports whether an agent has missed the patch day with this rollout ID, and that is not recorded
+// yet. It only reads memory.
+func (m *Machine) HasMissedPatchDay(agentID, rolloutID string) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	ordinal, known := m.index.ordinals[agentID]
-	return known && m.index.missedDay(rolloutID, ordinal) != nil
+	return known && m.index.missedPatchDay(rolloutID, ordinal) != nil
 }
 
 // ComingSet is a patch set that a rollout will bring to a machine.
 type ComingSet struct {
 	Rollout string
 	Set     string
-	// Has is false for a version that is excluded on the machine.
+	// Has reports whether the set brings a package version. It is false for a version that is excluded on the machine.
 	Has func(api.PackageVersion) bool
 }
 
-// ComingSets returns the described sets that will reach an agent without a person's help, now or in a later wave.
-// The newest comes first. It only reads memory.
+// ComingSets returns the patch sets that an agent will get without further action by an operator, now or in a later
+// wave, the newest first. It leaves out release upgrades, and sets whose contents are not known yet. It only reads
+// memory.
 func (m *Machine) ComingSets(agentID string) (sets []ComingSet) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	ordinal, known := m.index.ordinals[agentID]
 	for _, a := range m.index.assignments {
-		bringsUpdates := a.set != nil && !a.set.upgrades()
-		if known && bringsUpdates && m.index.isComing(a, ordinal) {
+		bringsUpdates := a.set != nil && !a.set.isReleaseUpgrade()
+		if known && bringsUpdates && m.index.willReachAgent(a, ordinal) {
 			set := a.set
-			kept := m.index.exclusions.on(&m.index.rows[ordinal].Agent)
+			kept := m.index.exclusions.packagesExcludedOn(&m.index.rows[ordinal].Agent)
 			has := func(v api.PackageVersion) bool { return set.has(v) && !kept.Has(v.Name, v.Version) }
 			sets = append(sets, ComingSet{Rollout: a.row.Rollout, Set: a.row.Version, Has: has})
 		}

@@ -33,10 +33,10 @@ func NewDescription(version string, payload []byte) (DescribeSet, error) {
 
 func (DescribeSet) entryType() EntryType { return TypeDescribeSet }
 
-func (e DescribeSet) apply(t *tx) []*api.Error { return single(e.describe(t)) }
+func (e DescribeSet) apply(t *tx) []*api.Error { return singleResult(e.describe(t)) }
 
 func (e DescribeSet) describe(t *tx) *api.Error {
-	if !t.uses(LevelBlocks) {
+	if !t.hasLevel(LevelBlocks) {
 		return api.Errorf(api.CodeUnavailable, "not all nodes know the contents of patch sets yet")
 	}
 	x := t.machine.index
@@ -47,46 +47,47 @@ func (e DescribeSet) describe(t *tx) *api.Error {
 	if !t.get(artifactKey(api.PatchesArtifact, e.Version), &signed) && !t.get(withdrawnKey(api.PatchesArtifact, e.Version), &signed) {
 		return api.Errorf(api.CodeNotFound, "there is no patch set %.128q", e.Version)
 	}
-	payload, ok := e.unpack(&signed)
+	payload, ok := e.decompressAndVerify(&signed)
 	if !ok {
 		return api.Errorf(api.CodeInvalid, "this is not the payload that was signed as patch set %s", e.Version)
 	}
-	t.forgetSets()
+	t.forgetUnusedSets()
 	var row setRow
 	t.get(idKey(keySet, e.Version), &row)
-	row.describe(payload)
-	if !t.uses(levelEitherOrder) {
+	row.setContents(payload)
+	if !t.hasLevel(levelEitherOrder) {
 		row.Excepted = nil
 	}
 	t.put(idKey(keySet, e.Version), row)
 	x.addSet(e.Version, row)
 	t.completeBlocks(e.Version)
 	for _, r := range slices.Clone(x.active) {
-		if r.row.addsUp() && r.row.Version == e.Version {
-			t.progressOf(r.row.ID) // finish evaluates its wave, which may take stand-ins now
-			t.dismiss(r, x.sets[e.Version].foreign)
-			t.replaceMissed(&r.row)
+		if r.row.installsPatchSet() && r.row.Version == e.Version {
+			t.progressOf(r.row.ID) // makes commit evaluate the wave again, now that it can choose substitute canaries
+			t.cancelUnstartedCommands(r, x.sets[e.Version].foreign)
+			t.cancelMissedSets(&r.row)
 		}
 	}
 	return nil
 }
 
-// unpack returns the payload, and whether it is the signed one.
-func (e DescribeSet) unpack(signed *api.Artifact) (payload []byte, ok bool) {
+// decompressAndVerify returns the decompressed payload, and whether it has the hash that the operator signed.
+func (e DescribeSet) decompressAndVerify(signed *api.Artifact) (payload []byte, ok bool) {
 	length, want := signed.Content()
 	payload, err := io.ReadAll(io.LimitReader(flate.NewReader(bytes.NewReader(e.Payload)), min(length, maxSetBytes)+1))
 	sum := sha256.Sum256(payload)
 	return payload, err == nil && hex.EncodeToString(sum[:]) == want
 }
 
-// describe adds the contents of a signed payload. One that agents cannot read has no versions.
-func (r *setRow) describe(payload []byte) {
+// setContents fills the row from the signed payload of a patch set. If the payload is invalid or too large, the row
+// gets no versions.
+func (r *setRow) setContents(payload []byte) {
 	r.Described = true
 	var set api.PatchSet
 	if set.Decode(payload) != nil || len(set.Packages) > maxSetPackages || len(set.Indexes) > maxSetIndexes {
 		return
 	}
-	if year := set.Frozen.UTC().Year(); year > 0 && year <= 9999 { // no other can be decoded again
+	if year := set.Frozen.UTC().Year(); year > 0 && year <= 9999 { // a time outside of these years could not be decoded again
 		r.Frozen = set.Frozen.UTC()
 	}
 	r.Policy = truncate(set.Policy, maxID)

@@ -10,16 +10,16 @@ import (
 
 const (
 	day = 24 * time.Hour
-	// longestException makes somebody look at each acceptance once a year.
+	// longestException is the longest duration of an exception, so that somebody reviews each one once a year.
 	longestException = 366 * day
-	// exceptionKept is how long an acceptance stays after its end: as long as reports reach back.
+	// exceptionKept is how long an exception is kept after its end, because compliance reports reach back that far.
 	exceptionKept = 400 * day
-	// All acceptances are in one row, and in one response.
+	// The exceptions are limited in number and size, because they are all stored in one row and sent in one response.
 	maxExceptions    = 400
 	maxExceptionSize = 2000 // bytes
 )
 
-// Accept records an api.Acceptance.
+// Accept records an exception: an operator's decision that some machines may lack some updates.
 type Accept struct {
 	Request api.AcceptRequest `cbor:"1,keyasint"`
 	By      string            `cbor:"2,keyasint"`
@@ -34,7 +34,7 @@ func (e Accept) level() int {
 	return 1
 }
 
-func (e Accept) apply(t *tx) []*api.Error { return single(e.accept(t)) }
+func (e Accept) apply(t *tx) []*api.Error { return singleResult(e.accept(t)) }
 
 func (e Accept) accept(t *tx) *api.Error {
 	if err := e.Request.Validate(); err != nil {
@@ -75,7 +75,7 @@ func (e Accept) checkEnd(now time.Time) *api.Error {
 	return nil
 }
 
-// WithdrawException ends an acceptance now.
+// WithdrawException ends an exception now.
 type WithdrawException struct {
 	ID int    `cbor:"1,keyasint"`
 	By string `cbor:"2,keyasint"`
@@ -88,17 +88,18 @@ func (e WithdrawException) apply(t *tx) []*api.Error {
 	t.get(keyExceptions, &all)
 	i := slices.IndexFunc(all, func(a api.Acceptance) bool { return a.ID == e.ID })
 	if i < 0 {
-		return single(api.Errorf(api.CodeNotFound, "there is no exception %d", e.ID).WithHint("list them: redflag patches accept"))
+		return singleResult(api.Errorf(api.CodeNotFound, "there is no exception %d", e.ID).WithHint("list them: redflag patches accept"))
 	}
 	if !all[i].EndedAt(t.now) {
-		all[i].Until, all[i].WithdrawnBy = t.now.Truncate(time.Second), e.By
+		all[i].Until = t.now.Truncate(time.Second)
+		all[i].WithdrawnBy = e.By
 		t.put(keyExceptions, all)
 		t.endExclusions(func(a api.Acceptance) bool { return a.ID == e.ID })
 	}
-	return single(nil)
+	return singleResult(nil)
 }
 
-// Exceptions returns all acceptances, also those that have ended, oldest first.
+// Exceptions returns all exceptions, also those that have ended, oldest first.
 func (m *Machine) Exceptions() []api.Acceptance {
 	all := []api.Acceptance{}
 	m.read(keyExceptions, &all)

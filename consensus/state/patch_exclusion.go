@@ -12,12 +12,14 @@ import (
 	"redflag/internal/distro/excluded"
 )
 
-// An exclusion is an acceptance that also keeps its packages from its machines. No set is edited for it: each agent gets
-// its exclusions with its settings, and keeps these packages back. A set waits for an agent that is too old for that.
+// An exclusion is an exception that also prevents its packages from being installed on its machines. Patch sets are
+// not edited for it: each agent gets its exclusions with its settings, and keeps those packages back. If an agent is
+// too old to do that, the set waits.
 
-// exclusionsRow has the exclusions in force. Every poll needs them, so the index has a copy.
+// exclusionsRow holds the package exclusions that are in force. Every poll needs them, so the index keeps a copy in
+// memory.
 type exclusionsRow struct {
-	Changed uint64           `cbor:"1,keyasint"` // log index
+	Changed uint64           `cbor:"1,keyasint"` // log index of the last change
 	InForce []api.Acceptance `cbor:"2,keyasint,omitempty"`
 }
 
@@ -41,12 +43,12 @@ func (t *tx) endExclusions(ends func(api.Acceptance) bool) {
 	}
 }
 
-func endedAt(now time.Time) func(api.Acceptance) bool {
+func exceptionEndedBy(now time.Time) func(api.Acceptance) bool {
 	return func(a api.Acceptance) bool { return a.EndedAt(now) }
 }
 
-// on returns the packages that are excluded on an agent, sorted.
-func (r exclusionsRow) on(agent *api.Agent) (all excluded.Packages) {
+// packagesExcludedOn returns the packages that are excluded on an agent, sorted.
+func (r exclusionsRow) packagesExcludedOn(agent *api.Agent) (all excluded.Packages) {
 	for i := range r.InForce {
 		if e := &r.InForce[i]; e.Selector.Matches(agent) {
 			all = append(all, e.Packages...)
@@ -56,25 +58,25 @@ func (r exclusionsRow) on(agent *api.Agent) (all excluded.Packages) {
 	return slices.Compact(all)
 }
 
-// excludedOnAll returns the packages of the exclusions that apply to every one of some agents.
+// excludedOnAll returns the packages of those exclusions that apply to all of the given agents.
 func (x *index) excludedOnAll(agents *roaring.Bitmap) (all excluded.Packages) {
 	for _, e := range x.exclusions.InForce {
-		if roaring.AndNot(agents, x.selected(e.Selector)).IsEmpty() {
+		if roaring.AndNot(agents, x.selectAgents(e.Selector)).IsEmpty() {
 			all = append(all, e.Packages...)
 		}
 	}
 	return all
 }
 
-// withoutExcluded returns a copy of versions that lacks some packages.
+// withoutExcluded returns a copy of versions without the excluded packages.
 func withoutExcluded(versions map[api.PackageVersion]bool, packages excluded.Packages) map[api.PackageVersion]bool {
 	rest := maps.Clone(versions)
 	maps.DeleteFunc(rest, func(v api.PackageVersion, _ bool) bool { return packages.Has(v.Name, v.Version) })
 	return rest
 }
 
-// firstOf returns the first version of a set that is among some packages.
-func (s *patchSet) firstOf(packages excluded.Packages) (_ api.PackageVersion, found bool) {
+// firstExcludedVersion returns the first version in the patch set that belongs to an excluded package.
+func (s *patchSet) firstExcludedVersion(packages excluded.Packages) (_ api.PackageVersion, found bool) {
 	i := slices.IndexFunc(s.row.Versions, func(v api.PackageVersion) bool { return packages.Has(v.Name, v.Version) })
 	if i < 0 {
 		return api.PackageVersion{}, false
@@ -82,28 +84,29 @@ func (s *patchSet) firstOf(packages excluded.Packages) (_ api.PackageVersion, fo
 	return s.row.Versions[i], true
 }
 
-// Excluded returns the packages that are excluded on an agent, sorted. It only reads memory.
-func (m *Machine) Excluded(agentID string) excluded.Packages {
+// ExcludedPackages returns the packages that are excluded on an agent, sorted. It only reads memory.
+func (m *Machine) ExcludedPackages(agentID string) excluded.Packages {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	ordinal, known := m.index.ordinals[agentID]
 	if !known {
 		return nil
 	}
-	return m.index.exclusions.on(&m.index.rows[ordinal].Agent)
+	return m.index.exclusions.packagesExcludedOn(&m.index.rows[ordinal].Agent)
 }
 
-// Excluder returns Excluded for the exclusions of this moment, as a function that needs no lock.
-func (m *Machine) Excluder() func(*api.Agent) excluded.Packages {
+// ExclusionLookup returns a function that lists the packages excluded on an agent. The function uses the exclusions
+// that are in force now, and needs no lock.
+func (m *Machine) ExclusionLookup() func(*api.Agent) excluded.Packages {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.index.exclusions.on
+	return m.index.exclusions.packagesExcludedOn
 }
 
-// ExcludedIn names a version of a set that is excluded on an agent, or returns "". If the agent has exclusions and the
-// set is not described yet, it names the set.
-func (m *Machine) ExcludedIn(agentID, set string) string {
-	packages := m.Excluded(agentID)
+// ExcludedVersionIn returns the name and version of a package in a patch set that is excluded on an agent, or "". If
+// the agent has exclusions and the set's contents are not known yet, it returns a phrase that names the set.
+func (m *Machine) ExcludedVersionIn(agentID, set string) string {
+	packages := m.ExcludedPackages(agentID)
 	if len(packages) == 0 {
 		return ""
 	}
@@ -113,7 +116,7 @@ func (m *Machine) ExcludedIn(agentID, set string) string {
 	if s == nil {
 		return "what " + set + " may contain"
 	}
-	v, found := s.firstOf(packages)
+	v, found := s.firstExcludedVersion(packages)
 	if !found {
 		return ""
 	}
@@ -125,14 +128,15 @@ func (m *Machine) SetOfCommand(commandID string) string {
 	rolloutID, _, _ := api.SplitCommandID(commandID)
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if r := m.index.byID[rolloutID]; r != nil && r.row.addsUp() {
+	if r := m.index.byID[rolloutID]; r != nil && r.row.installsPatchSet() {
 		return r.row.Version
 	}
 	return ""
 }
 
-// Exclusions returns the exclusions in force for any of the selected agents, the oldest first. old returns those of
-// them that are too old to keep a package back. It is called without the lock, and only if there is an exclusion.
+// Exclusions returns the exclusions in force for any of the selected agents, the oldest first. old must return the
+// agents whose version is too old to obey exclusions. It is called without the lock, and only if there is an
+// exclusion.
 func (m *Machine) Exclusions(among api.Selector, old func() *roaring.Bitmap) []api.Exclusion {
 	m.mu.RLock()
 	none := len(m.index.exclusions.InForce) == 0
@@ -146,27 +150,27 @@ func (m *Machine) Exclusions(among api.Selector, old func() *roaring.Bitmap) []a
 	defer m.mu.RUnlock()
 	x := m.index
 	for _, a := range x.exclusions.InForce {
-		agents := roaring.And(x.selected(a.Selector), x.selected(among))
+		agents := roaring.And(x.selectAgents(a.Selector), x.selectAgents(among))
 		if !agents.IsEmpty() {
-			all = append(all, x.publicExclusion(a, roaring.And(agents, tooOld).ToArray()))
+			all = append(all, x.toAPIExclusion(a, roaring.And(agents, tooOld).ToArray()))
 		}
 	}
 	return all
 }
 
-// maxOldAgents is the length of api.Exclusion.OldAgents.
+// maxOldAgents is the maximum length of api.Exclusion.OldAgents.
 const maxOldAgents = 20
 
-func (x *index) publicExclusion(a api.Acceptance, old []uint32) api.Exclusion {
+func (x *index) toAPIExclusion(a api.Acceptance, old []uint32) api.Exclusion {
 	e := api.Exclusion{Acceptance: a}
 	for _, ordinal := range old[:min(len(old), maxOldAgents)] {
 		e.OldAgents = append(e.OldAgents, x.agents[ordinal].id)
 	}
 	for _, set := range x.assignments {
-		if set.set == nil || !slices.ContainsFunc(old, func(ordinal uint32) bool { return x.isComing(set, ordinal) }) {
+		if set.set == nil || !slices.ContainsFunc(old, func(ordinal uint32) bool { return x.willReachAgent(set, ordinal) }) {
 			continue
 		}
-		if _, found := set.set.firstOf(a.Packages); found {
+		if _, found := set.set.firstExcludedVersion(a.Packages); found {
 			e.Waiting = append(e.Waiting, set.row.Rollout)
 		}
 	}

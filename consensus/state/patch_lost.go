@@ -7,28 +7,31 @@ import (
 	"redflag/api"
 )
 
-// A machine loses a patch set when its packages go back without a rollback: its root is an overlay in memory, or was
-// restored from a snapshot. Its agent still reports the set, so the evidence is a scan that offers one of the set's
-// versions again. An update that the machine has kept back is in the scan before too.
+// A machine loses a patch set when its packages return to older versions without a rollback, for example because its
+// root file system is an overlay in memory or was restored from a snapshot. Its agent still reports the set as
+// installed. So a loss is detected by a scan that offers one of the set's versions again. An update that was kept
+// back does not count, because the previous scan lists it too.
 
-// outdatedBefore returns the names of the packages with an update in an agent's stored scan. It returns nil if the next
-// scan cannot show a loss, because the machine's packages are the same or were not known.
-func (t *tx) outdatedBefore(agentID string, next *api.Inventory) map[string]bool {
+// previouslyOutdatedPackages returns the names of the packages that have an update in an agent's stored scan. It
+// returns nil if there is nothing to compare with the next scan: no earlier scan has succeeded, or the installed
+// packages are the same.
+func (t *tx) previouslyOutdatedPackages(agentID string, next *api.Inventory) map[string]bool {
 	var row inventoryRow
-	if !t.uses(levelLostSets) || !t.get(idKey(keyInventory, agentID), &row) {
+	if !t.hasLevel(levelLostSets) || !t.get(idKey(keyInventory, agentID), &row) {
 		return nil
 	}
 	if row.At.IsZero() || row.Fingerprint == next.Fingerprint {
 		return nil
 	}
 	names := map[string]bool{}
-	for _, p := range t.machine.index.shared.complete(&row, nil) {
+	for _, p := range t.machine.index.shared.expandInventory(&row, nil) {
 		names[p.Name] = true
 	}
 	return names
 }
 
-// noteLostSets forgets that an agent has the sets whose versions its stored scan lacks again. before is from outdatedBefore.
+// noteLostSets marks the patch sets as lost whose versions an agent's new scan lists as missing again. before has the
+// packages that were already outdated in the previous scan.
 func (t *tx) noteLostSets(agentID string, before map[string]bool) {
 	x := t.machine.index
 	var row inventoryRow
@@ -37,7 +40,7 @@ func (t *tx) noteLostSets(agentID string, before map[string]bool) {
 		return
 	}
 	var again []api.PackageVersion
-	for _, p := range x.shared.complete(&row, nil) {
+	for _, p := range x.shared.expandInventory(&row, nil) {
 		if !before[p.Name] && !p.New() && p.Cause() == "" {
 			again = append(again, versionOf(&p.PackageUpdate))
 		}
@@ -45,31 +48,32 @@ func (t *tx) noteLostSets(agentID string, before map[string]bool) {
 	var lost []*assignment
 	for _, a := range x.assignments {
 		lacks := a.set != nil && slices.ContainsFunc(again, a.set.has)
-		if a.set.upgrades() { // the old sources offer none of its versions
+		if a.set.isReleaseUpgrade() { // a machine that is back on the old release is not offered the new versions, so compare the release
 			lacks = row.OS.Codename == a.set.row.UpgradeFrom
 		}
-		if lacks && x.hasSet(a, ordinal) && x.commanded(ordinal, a) == nil { // an install or a rollback settles that itself
+		if lacks && x.hasInstalledSet(a, ordinal) && x.conflictingRollout(ordinal, a) == nil { // an unfinished install or rollback will update the state itself
 			lost = append(lost, a)
 		}
 	}
-	for _, a := range lost { // afterwards, because the assignments of one set share their successes
+	for _, a := range lost { // a second loop, because losing a set changes hasInstalledSet for other assignments of the same set
 		a.lost.Add(ordinal)
-		t.loseSet(a, ordinal)
+		t.markSetMissing(a, ordinal)
 	}
 }
 
-// hasLost reports whether an agent has lost a set, and has not installed it again.
-func (x *index) hasLost(a *assignment, ordinal uint32) bool {
-	return a.lost.Contains(ordinal) && !x.hasSet(a, ordinal)
+// hasLostSet reports whether an agent has lost the updates of a patch set, and has not installed the set again.
+func (x *index) hasLostSet(a *assignment, ordinal uint32) bool {
+	return a.lost.Contains(ordinal) && !x.hasInstalledSet(a, ordinal)
 }
 
-// waitIfLost leaves a lost set to an operator. A follow-up would undo an administrator's downgrade, and would install
-// the set on an overlay root after every boot.
+// waitIfLost returns a reason to wait if the machine has lost the updates of a patch set, so that an operator decides
+// what to do. An automatic reinstall would undo an administrator's downgrade, or repeat after every boot of a machine
+// with an overlay root.
 func (x *index) waitIfLost(c candidate) api.Wait {
 	followsUp := c.assignment != nil && !c.undoes
-	if !followsUp || !x.hasLost(c.assignment, c.ordinal) {
+	if !followsUp || !x.hasLostSet(c.assignment, c.ordinal) {
 		return api.Wait{}
 	}
-	return stoppedFor(fmt.Sprintf("it is missing updates of this set again, as after a downgrade or with an overlay root; "+
+	return waitForStop(fmt.Sprintf("it is missing updates of this set again, as after a downgrade or with an overlay root; "+
 		"to install them: redflag rollout create %s --to agent:%s", c.assignment.row.Version, x.agents[c.ordinal].id))
 }

@@ -18,7 +18,7 @@ func TestMachineLacksASetAgainWhenItsPackagesGoBack(t *testing.T) {
 		r.must(scheduled(agentName(0), inv))
 	}
 	lacks := func() []api.Desired {
-		return r.Desired(agentName(0), []api.Installed{{Name: api.PatchesArtifact, Version: "a", SHA256: "its hash"}}, true)
+		return r.DesiredVersions(agentName(0), []api.Installed{{Name: api.PatchesArtifact, Version: "a", SHA256: "its hash"}}, true)
 	}
 	scans("old", "web", "refused")
 	r.rollsOutSet("a", setWith("web 2", "refused 2"))

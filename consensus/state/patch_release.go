@@ -9,21 +9,24 @@ import (
 	"redflag/internal/wire/waits"
 )
 
-// A patch set applies only to the releases that its indexes name. A machine whose last scan shows another release is
-// left out as if the selector did not match it. A machine without a scan gets the set, and its agent decides.
+// A patch set applies only to the OS releases that its repository indexes name. A machine whose last scan shows
+// another release is left out, as if the selector did not match it. A machine without a scan gets the set, and its
+// agent decides.
 
-// appliesTo reports whether a machine may use an index of the set. system is nil for a machine without a scan.
-func (s *patchSet) appliesTo(system *systemFacts) bool {
+// appliesToSystem reports whether the patch set has a repository index for a machine's OS release. system is nil for
+// a machine without a scan, to which every set applies.
+func (s *patchSet) appliesToSystem(system *systemFacts) bool {
 	for url := range s.row.Releases {
-		if !s.forbids(system, url) {
+		if !s.isIndexForOtherRelease(system, url) {
 			return true
 		}
 	}
 	return len(s.row.Releases) == 0
 }
 
-// forbids reports whether the set has the index of a package source only for other releases than a machine's.
-func (s *patchSet) forbids(system *systemFacts, url string) bool {
+// isIndexForOtherRelease reports whether the patch set's index of the repository at url is only for other OS releases
+// than the machine's.
+func (s *patchSet) isIndexForOtherRelease(system *systemFacts, url string) bool {
 	if system == nil || system.OS.ID == "" {
 		return false
 	}
@@ -31,28 +34,33 @@ func (s *patchSet) forbids(system *systemFacts, url string) bool {
 	return !index.AppliesTo(system.OS.Release())
 }
 
-// leavesOut reports whether an agent has another release. s may be nil.
-func (s *patchSet) leavesOut(ordinal uint32) bool { return s != nil && s.foreign.Contains(ordinal) }
+// isForOtherRelease reports whether the patch set does not apply to an agent, because the agent runs another OS
+// release. s may be nil.
+func (s *patchSet) isForOtherRelease(ordinal uint32) bool {
+	return s != nil && s.foreign.Contains(ordinal)
+}
 
-// waitIfOtherRelease is for the commands that dismiss could not cancel. Such a machine gets no follow-up anyway.
+// waitIfOtherRelease returns a reason to wait if the patch set is not for the machine's OS release. Such commands are
+// normally cancelled; this covers those that could not be.
 func (x *index) waitIfOtherRelease(c candidate) api.Wait {
-	if c.rollout != nil && x.setOf(&c.rollout.row).leavesOut(c.ordinal) {
+	if c.rollout != nil && x.patchSetOf(&c.rollout.row).isForOtherRelease(c.ordinal) {
 		return waits.For(waits.Release)
 	}
 	return api.Wait{}
 }
 
-func (x *index) foreignTo(s *patchSet) *roaring.Bitmap {
+func (x *index) agentsOfOtherReleases(s *patchSet) *roaring.Bitmap {
 	foreign := roaring.New()
 	for system, agents := range x.bySystem {
-		if !s.appliesTo(system) {
+		if !s.appliesToSystem(system) {
 			foreign.Or(agents)
 		}
 	}
 	return foreign
 }
 
-// systemOf returns the facts of a stored inventory. Machines that share them get the same pointer.
+// systemOf returns the operating system facts of a stored inventory. Machines that share a stored row of facts get
+// the same pointer.
 func (x *index) systemOf(row *inventoryRow) *systemFacts {
 	if shared := x.shared.values[row.System]; shared != nil {
 		return shared.system
@@ -60,7 +68,8 @@ func (x *index) systemOf(row *inventoryRow) *systemFacts {
 	return factsOf(&row.Inventory)
 }
 
-// setSystem notes the facts of an agent's last scan, or with nil that it has none.
+// setSystem records the operating system facts from an agent's last scan, and updates which patch sets apply to it.
+// system is nil if the agent has no scan.
 func (x *index) setSystem(ordinal uint32, system *systemFacts) {
 	before := x.systems[ordinal]
 	if before == system {
@@ -73,15 +82,16 @@ func (x *index) setSystem(ordinal uint32, system *systemFacts) {
 		}
 	}
 	x.systems[ordinal] = system
-	add(x.bySystem, system, ordinal)
+	addToNamedSet(x.bySystem, system, ordinal)
 	for _, s := range x.sets {
-		include(s.foreign, ordinal, !s.appliesTo(system))
+		setMembership(s.foreign, ordinal, !s.appliesToSystem(system))
 	}
 }
 
-// dropForeign removes the agents of other releases from the members of a new rollout. It refuses to remove all.
-func (e CreateRollout) dropForeign(t *tx, members *roaring.Bitmap) *api.Error {
-	s := t.machine.index.setOf(&rolloutRow{Kind: e.Kind, Artifact: e.Artifact, Version: e.Version})
+// dropOtherReleases removes the agents from a new rollout whose OS release the patch set does not apply to. It
+// returns an error if no agent is left.
+func (e CreateRollout) dropOtherReleases(t *tx, members *roaring.Bitmap) *api.Error {
+	s := t.machine.index.patchSetOf(&rolloutRow{Kind: e.Kind, Artifact: e.Artifact, Version: e.Version})
 	if s == nil || members.IsEmpty() {
 		return nil
 	}
@@ -93,35 +103,36 @@ func (e CreateRollout) dropForeign(t *tx, members *roaring.Bitmap) *api.Error {
 	return nil
 }
 
-// leaveOtherReleases takes away an agent's commands for the sets that do not apply to its last scan.
-func (t *tx) leaveOtherReleases(agentID string) {
+// cancelSetsForOtherReleases cancels an agent's commands for the patch sets that do not apply to the OS release in
+// its last scan.
+func (t *tx) cancelSetsForOtherReleases(agentID string) {
 	x := t.machine.index
 	ordinal, known := x.ordinals[agentID]
 	for _, r := range x.active {
-		if known && x.setOf(&r.row).leavesOut(ordinal) {
-			t.dismiss(r, roaring.BitmapOf(ordinal))
+		if known && x.patchSetOf(&r.row).isForOtherRelease(ordinal) {
+			t.cancelUnstartedCommands(r, roaring.BitmapOf(ordinal))
 		}
 	}
 }
 
-// dismiss cancels the commands of some agents, unless they are changing their machines. That is no failure, and
-// a follow-up can bring the version later.
-func (t *tx) dismiss(r *activeRollout, agents *roaring.Bitmap) {
+// cancelUnstartedCommands cancels the commands of the given agents, except those that are already changing their
+// machine. This does not count as a failure, and a follow-up can install the version later.
+func (t *tx) cancelUnstartedCommands(r *activeRollout, agents *roaring.Bitmap) {
 	for _, ordinal := range agents.ToArray() {
-		if !r.unfinished(ordinal) {
+		if !r.hasUnfinishedCommand(ordinal) {
 			continue
 		}
 		row := t.commandAt(r, ordinal).row
 		changing := row != nil && row.Evidence.Began && r.open.Contains(ordinal)
 		if !changing {
-			t.leaveSelector(r, ordinal)
+			t.cancelAsUnselected(r, ordinal)
 		}
 	}
 }
 
-// HasForeignSource reports whether a machine has a package source whose index in a set is for other releases.
-// It only reads memory.
-func (m *Machine) HasForeignSource(agentID, set string) bool {
+// HasSourceOfOtherRelease reports whether a machine uses a package source for which a patch set has only the index of
+// another OS release. It only reads memory.
+func (m *Machine) HasSourceOfOtherRelease(agentID, set string) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	ordinal, known := m.index.ordinals[agentID]
@@ -130,11 +141,11 @@ func (m *Machine) HasForeignSource(agentID, set string) bool {
 	if !known || s == nil || system == nil {
 		return false
 	}
-	return slices.ContainsFunc(system.Indexes, func(i api.PackageIndex) bool { return s.forbids(system, i.URL) })
+	return slices.ContainsFunc(system.Indexes, func(i api.PackageIndex) bool { return s.isIndexForOtherRelease(system, i.URL) })
 }
 
-// OfOtherReleases returns the agents to which a patch set does not apply.
-func (m *Machine) OfOtherReleases(set string) *roaring.Bitmap {
+// AgentsOfOtherReleases returns the agents to which a patch set does not apply, because they run another OS release.
+func (m *Machine) AgentsOfOtherReleases(set string) *roaring.Bitmap {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if s := m.index.sets[set]; s != nil {
@@ -143,13 +154,13 @@ func (m *Machine) OfOtherReleases(set string) *roaring.Bitmap {
 	return roaring.New()
 }
 
-// upgrades reports whether a set is a release upgrade. Its indexes name both releases, and a machine that has the new
-// one already skips it. s may be nil.
-func (s *patchSet) upgrades() bool { return s != nil && s.row.UpgradeFrom != "" }
+// isReleaseUpgrade reports whether a patch set upgrades the OS to a new release. Such a set applies to both releases,
+// and a machine that already has the new one skips it. s may be nil.
+func (s *patchSet) isReleaseUpgrade() bool { return s != nil && s.row.UpgradeFrom != "" }
 
 // IsUpgrade reports whether a patch set is known to be a release upgrade. It only reads memory.
 func (m *Machine) IsUpgrade(set string) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.index.sets[set].upgrades()
+	return m.index.sets[set].isReleaseUpgrade()
 }

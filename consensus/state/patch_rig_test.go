@@ -98,7 +98,7 @@ func (r *rig) blockedVersions() (all []string) {
 // lackedSets returns the sets that agent i lacks although it reports none, each with whether a follow-up is due.
 func (r *rig) lackedSets(i int) map[string]bool {
 	sets := map[string]bool{}
-	for _, d := range r.Desired(agentName(i), nil, true) {
+	for _, d := range r.DesiredVersions(agentName(i), nil, true) {
 		sets[d.Version] = d.Due
 	}
 	return sets

@@ -8,33 +8,34 @@ import (
 	"redflag/api"
 )
 
-// A rollback that names no rollout undoes the last patch set of each machine. Like the rollback of a rollout, it stops
-// these sets when it is created: a machine that is new must not get a bad set because the others cannot undo it.
+// A rollback that names no rollout undoes the last patch set of each machine. Like any rollback, it stops those sets
+// as soon as it is created. Otherwise a new machine could get a bad set while the others fail to roll it back.
 
-// undoesLastSets reports whether a rollout is such a rollback.
+// undoesLastSets reports whether a rollout is a rollback of whichever patch set each machine installed last.
 func (t *tx) undoesLastSets(r *rolloutRow) bool {
 	ofSets := r.Kind == api.KindRollback && r.Artifact == api.PatchesArtifact
-	return ofSets && r.Undoes == "" && t.uses(levelEitherOrder)
+	return ofSets && r.Undoes == "" && t.hasLevel(levelEitherOrder)
 }
 
-// endLastSets blocks the sets that some agents of a rollback have installed last, and assigns them to no further machine
-// that it selects. A set that loses all its machines also ends for its own selector, if that lies inside scope.
-func (t *tx) endLastSets(r *rolloutRow, agents *roaring.Bitmap, scope *api.Selector) {
+// stopLastSets blocks the patch sets that the given agents of a rollback installed last, and stops assigning those
+// sets to machines that the rollback selects. If that covers all machines of a set, and the set's own selector is
+// inside scope, the set ends for that selector instead.
+func (t *tx) stopLastSets(r *rolloutRow, agents *roaring.Bitmap, scope *api.Selector) {
 	if !t.undoesLastSets(r) {
 		return
 	}
 	x := t.machine.index
 	remaining := agents.Clone()
 	for _, a := range x.assignments {
-		if !a.addsUp() || !a.precedes(r) {
+		if !a.isPatchSet() || !a.isOlderThan(r) {
 			continue
 		}
-		changed := x.changedBy(a)
+		changed := x.agentsChangedBy(a)
 		if !changed.Intersects(remaining) {
 			continue
 		}
 		ending := *r
-		if x.losesAll(a, r, remaining) && x.inside(a.row.Selector, scope) {
+		if x.undoesAllCurrentAgents(a, r, remaining) && x.isInScope(a.row.Selector, scope) {
 			ending.Selector = a.row.Selector
 		}
 		remaining.AndNot(changed)
@@ -42,34 +43,37 @@ func (t *tx) endLastSets(r *rolloutRow, agents *roaring.Bitmap, scope *api.Selec
 	}
 }
 
-// changedBy returns the agents that have installed the set of an assignment or failed at it, and have not rolled it back.
-func (x *index) changedBy(a *assignment) *roaring.Bitmap {
+// agentsChangedBy returns the agents that have installed an assignment's patch set or failed to, and have not rolled
+// it back.
+func (x *index) agentsChangedBy(a *assignment) *roaring.Bitmap {
 	changed := roaring.Or(a.done, a.failed)
-	for _, r := range x.batches(a) {
+	for _, r := range x.activeRolloutsOf(a) {
 		changed.Or(r.succeeded)
 	}
 	changed.AndNot(a.skipped)
-	changed.And(x.covered(a))
+	changed.And(x.coveredAgents(a))
 	return changed
 }
 
-// losesAll reports whether a rollback has every machine that a set is for, but would not select all new ones.
-func (x *index) losesAll(a *assignment, r *rolloutRow, agents *roaring.Bitmap) bool {
-	others := roaring.AndNot(x.selected(a.row.Selector), agents)
+// undoesAllCurrentAgents reports whether a rollback covers all current machines of an assignment, although its
+// selector would not match all future ones.
+func (x *index) undoesAllCurrentAgents(a *assignment, r *rolloutRow, agents *roaring.Bitmap) bool {
+	others := roaring.AndNot(x.selectAgents(a.row.Selector), agents)
 	return others.IsEmpty() && !r.Selector.Contains(a.row.Selector)
 }
 
-// hasNotBegun reports whether an agent has yet to begin its first try of a set, which a rollback therefore cannot undo.
-func (t *tx) hasNotBegun(a *assignment, ordinal uint32) bool {
+// hasNotBegunSet reports whether an agent has a command for a patch set but has not changed its machine yet. A
+// rollback then has nothing of that set to undo.
+func (t *tx) hasNotBegunSet(a *assignment, ordinal uint32) bool {
 	x := t.machine.index
-	if x.hasSet(a, ordinal) || a.failed.Contains(ordinal) {
+	if x.hasInstalledSet(a, ordinal) || a.failed.Contains(ordinal) {
 		return false
 	}
-	return slices.ContainsFunc(x.batches(a), func(r *activeRollout) bool {
-		if !r.unfinished(ordinal) {
+	return slices.ContainsFunc(x.activeRolloutsOf(a), func(r *activeRollout) bool {
+		if !r.hasUnfinishedCommand(ordinal) {
 			return false
 		}
 		row := t.commandAt(r, ordinal).row
-		return row == nil || !row.Evidence.Began && !row.triedBefore()
+		return row == nil || (!row.Evidence.Began && !row.earlierTryMayHaveChanged())
 	})
 }

@@ -10,43 +10,46 @@ import (
 	"redflag/api"
 )
 
-// describedFor is how long after its publication the state keeps the contents of a set that nothing uses.
+// describedFor is how long after its publication the state keeps the contents of an unused patch set.
 const describedFor = 30 * 24 * time.Hour
 
 // setRow is what the state knows of a patch set.
 type setRow struct {
-	Published uint64 `cbor:"1,keyasint,omitempty"` // log index; 0 if it is not known
+	Published uint64 `cbor:"1,keyasint,omitempty"` // log index of the publication; 0 if it is not known
 
-	// Described means that a DescribeSet has added the fields below, which are those of api.PatchSet.
+	// Described means that the set's contents are known: a DescribeSet entry has filled in the fields below from the
+	// api.PatchSet.
 	Described bool                 `cbor:"3,keyasint,omitempty"`
 	Frozen    time.Time            `cbor:"4,keyasint,omitzero"`
 	Versions  []api.PackageVersion `cbor:"5,keyasint,omitempty"` // in the order of api.PackageBits
-	Releases  map[string][]string  `cbor:"6,keyasint,omitempty"` // by the URL of each index
+	Releases  map[string][]string  `cbor:"6,keyasint,omitempty"` // the OS releases of each repository index, by its URL
 	Policy    string               `cbor:"7,keyasint,omitempty"`
 	Base      string               `cbor:"8,keyasint,omitempty"`
 	CatchUp   bool                 `cbor:"9,keyasint,omitempty"`
 	Passes    []string             `cbor:"10,keyasint,omitempty"`
-	// KnowsBlocks means that its approver has looked for blocks.
+	// KnowsBlocks means that the set was approved by a version that checks for blocks, so Passes lists all blocks that
+	// it overrides.
 	KnowsBlocks bool `cbor:"11,keyasint,omitempty"`
-	// UpgradeFrom is the From of a release upgrade, and empty for other sets.
+	// UpgradeFrom is the OS release that a release upgrade starts from. It is empty for other sets.
 	UpgradeFrom string `cbor:"12,keyasint,omitempty"`
-	// Excepted is empty below levelEitherOrder.
+	// Excepted lists the packages that the approver left out by name. It is empty below levelEitherOrder.
 	Excepted []string `cbor:"13,keyasint,omitempty"`
 }
 
-// patchSet is a described set, with all that a poll needs of it.
+// patchSet is a patch set whose contents are known, with lookup tables that let a poll check it without reading the
+// store.
 type patchSet struct {
 	row      setRow
 	versions map[api.PackageVersion]bool
-	foreign  *roaring.Bitmap               // the agents of other releases
-	blocked  map[*block]api.PackageVersion // the blocks that have versions of the set, each with the first
-	corrects map[*block]bool               // the result of isCorrection for these
+	foreign  *roaring.Bitmap               // the agents that run an OS release to which the set does not apply
+	blocked  map[*block]api.PackageVersion // the blocks that contain a version of this set, each with the first such version
+	corrects map[*block]bool               // for each of those blocks, whether this set is a correction
 }
 
 func (s *patchSet) has(v api.PackageVersion) bool { return s.versions[v] }
 
-// hasAll reports whether a set has each of some versions, for any architecture.
-func (s *patchSet) hasAll(versions []api.PackageVersion) bool {
+// hasAllVersions reports whether the patch set contains all of the given versions, ignoring their architecture.
+func (s *patchSet) hasAllVersions(versions []api.PackageVersion) bool {
 	own := map[[2]string]bool{}
 	for _, v := range s.row.Versions {
 		own[[2]string{v.Name, v.Version}] = true
@@ -59,34 +62,36 @@ func (s *patchSet) overlaps(other *patchSet) bool {
 	return s != nil && other != nil && slices.ContainsFunc(s.row.Versions, other.has)
 }
 
-// setOf returns the described set that a rollout installs, or nil.
-func (x *index) setOf(r *rolloutRow) *patchSet {
-	if !r.addsUp() {
+// patchSetOf returns the patch set that a rollout installs. It returns nil for other rollouts, and if the set's
+// contents are not known yet.
+func (x *index) patchSetOf(r *rolloutRow) *patchSet {
+	if !r.installsPatchSet() {
 		return nil
 	}
 	return x.sets[r.Version]
 }
 
-// addSet needs the assignments, the blocks and the systems of the index.
+// addSet adds a patch set with known contents to the index. The assignments, blocks and scans must be loaded already.
 func (x *index) addSet(name string, row setRow) {
 	s := &patchSet{row: row, versions: map[api.PackageVersion]bool{}, blocked: map[*block]api.PackageVersion{}}
 	s.corrects = map[*block]bool{}
 	for _, v := range row.Versions {
 		s.versions[v] = true
 	}
-	s.foreign = x.foreignTo(s)
+	s.foreign = x.agentsOfOtherReleases(s)
 	for _, b := range x.blocks {
-		s.compare(b)
+		s.matchAgainstBlock(b)
 	}
 	for _, a := range x.assignments {
-		if a.addsUp() && a.row.Version == name {
+		if a.isPatchSet() && a.row.Version == name {
 			a.set = s
 		}
 	}
 	x.sets[name] = s
 }
 
-// loadPatches needs the agents, the assignments and the shared rows of the index.
+// loadPatches loads the scans, exclusions, blocks and patch sets into the index. The agents, assignments and shared
+// rows must be loaded already.
 func (x *index) loadPatches(r pebble.Reader) error {
 	if err := x.loadScans(r); err != nil {
 		return err
@@ -108,22 +113,23 @@ func (x *index) loadPatches(r pebble.Reader) error {
 	})
 }
 
-// notePublishedSet creates the row of a new version, if that is a patch set.
+// notePublishedSet records the log index at which a patch set was published. It ignores other artifacts.
 func (t *tx) notePublishedSet(a *api.Artifact) {
-	if a.Name == api.PatchesArtifact && t.uses(LevelBlocks) {
+	if a.Name == api.PatchesArtifact && t.hasLevel(LevelBlocks) {
 		t.put(idKey(keySet, a.Version), setRow{Published: t.index})
 	}
 }
 
-// setsInUse returns the names of the sets whose contents a rule may need, sorted.
+// setsInUse returns the sorted names of the patch sets whose contents an assignment, an active rollout or a block
+// needs.
 func (x *index) setsInUse() (names []string) {
 	for _, a := range x.assignments {
-		if a.addsUp() {
+		if a.isPatchSet() {
 			names = append(names, a.row.Version)
 		}
 	}
 	for _, r := range x.active {
-		if r.row.addsUp() {
+		if r.row.installsPatchSet() {
 			names = append(names, r.row.Version)
 		}
 	}
@@ -136,8 +142,9 @@ func (x *index) setsInUse() (names []string) {
 	return slices.Compact(names)
 }
 
-// forgetSets drops the contents of old sets that nothing uses. Nodes describe such a set again if it is rolled out.
-func (t *tx) forgetSets() {
+// forgetUnusedSets deletes the stored contents of old patch sets that nothing uses. If such a set is rolled out
+// again, a node proposes its contents again.
+func (t *tx) forgetUnusedSets() {
 	x := t.machine.index
 	inUse := x.setsInUse()
 	for name, s := range x.sets {
@@ -154,8 +161,9 @@ func (t *tx) forgetSets() {
 	}
 }
 
-// Undescribed returns the patch sets for which a node should propose a DescribeSet at the time now.
-func (m *Machine) Undescribed(now time.Time) (sets []api.Artifact) {
+// SetsToDescribe returns the recent or used patch sets whose contents the state does not know. A node should propose
+// a DescribeSet for each.
+func (m *Machine) SetsToDescribe(now time.Time) (sets []api.Artifact) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if m.closed || m.Level() < LevelBlocks {
@@ -169,7 +177,7 @@ func (m *Machine) Undescribed(now time.Time) (sets []api.Artifact) {
 		}
 		var a api.Artifact
 		err := unmarshal(value, &a)
-		recent := now.Sub(a.PublishedAt) < describedFor/2 // well before forgetSets, which has the leader's clock
+		recent := now.Sub(a.PublishedAt) < describedFor/2 // half the time, so that a set is not described again just after the leader has forgotten it
 		if recent || slices.Contains(inUse, a.Version) {
 			sets = append(sets, a)
 		}

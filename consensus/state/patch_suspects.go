@@ -8,14 +8,15 @@ import (
 	"redflag/api"
 )
 
-// maxBlockAgents is how many failed machines a block names.
+// maxBlockAgents is the maximum number of failed machines that a block lists.
 const maxBlockAgents = 20
 
-// findSuspects adds the failed machines of an assignment to its block, and the suspect versions. After a halt these are
-// what the machines report. If they report nothing, or an operator has stopped the set, all are suspect that no spared
-// set has taken over. But failures before any change say nothing about the versions.
-func (t *tx) findSuspects(b *block, a *assignment, spared ...*assignment) {
-	t.eachFailure(a, func(_ *rolloutRow, ordinal uint32, row *executionRow) { b.name(ordinal, row) })
+// addSuspects adds an assignment's failed machines and its suspect package versions to a block. After a halt, the
+// suspects are the versions that the failed machines report. If they report none, or an operator stopped the set, all
+// versions are suspect. Versions that a set in spared also contains are left out. A halt for failures that changed
+// nothing has no suspects.
+func (t *tx) addSuspects(b *block, a *assignment, spared ...*assignment) {
+	t.eachFailure(a, func(_ *rolloutRow, ordinal uint32, row *executionRow) { b.addFailedAgent(ordinal, row) })
 	if a.set == nil {
 		return
 	}
@@ -23,131 +24,138 @@ func (t *tx) findSuspects(b *block, a *assignment, spared ...*assignment) {
 	if b.Cause == api.BlockHalted {
 		versions = slices.Collect(maps.Keys(t.reportedSuspects(a)))
 	}
-	innocent := b.Cause == api.BlockHalted && t.onlyHarmlessFailures(a)
+	innocent := b.Cause == api.BlockHalted && t.hasOnlyHarmlessFailures(a)
 	if len(versions) == 0 && !innocent {
 		versions = slices.Clone(a.set.row.Versions)
 	}
 	for _, later := range spared {
 		versions = slices.DeleteFunc(versions, later.set.has)
 	}
-	b.add(versions)
+	b.addVersions(versions)
 }
 
-// onlyHarmlessFailures reports whether the failures of an assignment say nothing about its versions.
-func (t *tx) onlyHarmlessFailures(a *assignment) bool {
-	harmless, others := 0, 0
+// hasOnlyHarmlessFailures reports whether all failures of a patch set happened before any change, so that they say
+// nothing about its package versions.
+func (t *tx) hasOnlyHarmlessFailures(a *assignment) bool {
+	harmless := 0
+	others := 0
 	t.eachFailure(a, func(r *rolloutRow, ordinal uint32, row *executionRow) {
-		if t.isHarmless(a, r, ordinal, row) {
+		if t.isHarmlessFailure(a, r, ordinal, row) {
 			harmless++
 		} else {
 			others++
 		}
 	})
-	return others == 0 && (harmless > 0 || a.set.upgrades())
+	return others == 0 && (harmless > 0 || a.set.isReleaseUpgrade())
 }
 
-// isFirstHarm reports whether a failure is the first to say something about a set that has halted for harmless ones.
-func (t *tx) isFirstHarm(a *assignment, c *command, row *executionRow) bool {
-	if t.isHarmless(a, &c.rollout, c.ordinal, row) {
+// isFirstHarmfulFailure reports whether a failure is the first one of a halted patch set that may be the fault of its
+// packages. Earlier failures happened before any change.
+func (t *tx) isFirstHarmfulFailure(a *assignment, c *command, row *executionRow) bool {
+	if t.isHarmlessFailure(a, &c.rollout, c.ordinal, row) {
 		return false
 	}
-	if a.set.upgrades() {
+	if a.set.isReleaseUpgrade() {
 		return true
 	}
-	if !t.uses(levelUnchanged) {
+	if !t.hasLevel(levelUnchanged) {
 		return false
 	}
 	first := true
 	t.eachFailure(a, func(r *rolloutRow, ordinal uint32, other *executionRow) {
-		first = first && (ordinal == c.ordinal || t.isHarmless(a, r, ordinal, other))
+		first = first && (ordinal == c.ordinal || t.isHarmlessFailure(a, r, ordinal, other))
 	})
 	return first
 }
 
-// isHarmless reports whether a command has failed before any change, and blames no package. A release upgrade often
-// does so on machines that are not ready.
-func (t *tx) isHarmless(a *assignment, r *rolloutRow, ordinal uint32, row *executionRow) bool {
-	if !a.set.upgrades() && !t.uses(levelUnchanged) {
+// isHarmlessFailure reports whether a command failed before it changed the machine, and blames no package. A release
+// upgrade often fails like that on machines that are not ready for it.
+func (t *tx) isHarmlessFailure(a *assignment, r *rolloutRow, ordinal uint32, row *executionRow) bool {
+	if !a.set.isReleaseUpgrade() && !t.hasLevel(levelUnchanged) {
 		return false
 	}
-	return row.neverBegan() || t.reportsNoChange(r, ordinal, row)
+	return row.failedBeforeChange() || t.reportsNoChange(r, ordinal, row)
 }
 
-// reportsNoChange reports whether an agent has said of each try of a failed command that it has changed nothing, and that no
-// package is at fault.
+// reportsNoChange reports whether the agent has said, for every try of a failed command, that it changed nothing and
+// that no package failed.
 func (t *tx) reportsNoChange(r *rolloutRow, ordinal uint32, row *executionRow) bool {
-	if !t.uses(levelUnchanged) || !row.State.Failed() {
+	if !t.hasLevel(levelUnchanged) || !row.State.Failed() {
 		return false
 	}
 	for try := 1; try <= row.try(); try++ {
-		if result := t.resultOf(r, ordinal, try); !result.Unchanged || len(result.Failed) > 0 {
+		if result := t.patchResultOf(r, ordinal, try); !result.Unchanged || len(result.Failed) > 0 {
 			return false
 		}
 	}
 	return true
 }
 
-// reportedSuspects returns the suspects of all failed machines of an assignment.
+// reportedSuspects returns the package versions that may have caused any of an assignment's failures.
 func (t *tx) reportedSuspects(a *assignment) map[api.PackageVersion]bool {
 	reported := map[api.PackageVersion]bool{}
 	t.eachFailure(a, func(r *rolloutRow, ordinal uint32, row *executionRow) {
-		for _, v := range t.suspectsOf(r, ordinal, row) {
+		for _, v := range t.suspectVersionsOf(r, ordinal, row) {
 			reported[v] = true
 		}
 	})
 	return reported
 }
 
-// remainingSuspects returns the versions in the block of a halt, without those that a later abort has added.
+// remainingSuspects returns the package versions that a halt has blocked, without those that a later abort has added
+// to the same block.
 func (t *tx) remainingSuspects(halt *block, a *assignment) []api.PackageVersion {
 	reported := t.reportedSuspects(a)
 	return slices.DeleteFunc(slices.Clone(halt.Versions), func(v api.PackageVersion) bool { return len(reported) > 0 && !reported[v] })
 }
 
-// sentSince returns the sets that were rolled out after a halt, such as its remainder, unless they are stopped or
-// blocked. A halt for lack of proof does not count: the broken canary causes that.
-func (x *index) sentSince(halt *stopRow) (sets []*assignment) {
+// setsRolledOutSince returns the patch sets that were rolled out after a halt, and are neither stopped nor blocked. A
+// set that has only halted because no canary could test it still counts, since the earlier failure may have broken
+// the canary.
+func (x *index) setsRolledOutSince(halt *stopRow) (sets []*assignment) {
 	for _, a := range x.assignments {
 		stop := a.row.Stop
 		goesOn := stop == nil || (stop.Halt != nil && stop.Halt.Cause == haltUntried)
 		if a.set == nil || !goesOn || a.row.Index < halt.Index {
 			continue
 		}
-		if !slices.ContainsFunc(x.blocks, func(b *block) bool { return b.stops(a.delivery()) }) {
+		if !slices.ContainsFunc(x.blocks, func(b *block) bool { return b.holdsBack(a.delivery()) }) {
 			sets = append(sets, a)
 		}
 	}
 	return sets
 }
 
-// addFailure adds a machine that fails after the halt of its set to the block.
-func (t *tx) addFailure(c *command, row *executionRow) {
-	if !c.rollout.addsUp() || !row.bad() {
+// addFailureToBlock adds a machine and its suspect versions to the block of a patch set, if the machine fails after
+// the set has already halted.
+func (t *tx) addFailureToBlock(c *command, row *executionRow) {
+	if !c.rollout.installsPatchSet() || !row.countsAsFailure() {
 		return
 	}
 	x := t.machine.index
-	a := x.judgeOf(&c.rollout)
-	if a == nil || !a.row.Stop.forFailures() {
+	a := x.haltableAssignment(&c.rollout)
+	if a == nil || !a.row.Stop.isHaltForFailures() {
 		return
 	}
 	blocksNothing := !slices.ContainsFunc(x.blocks, func(b *block) bool { return b.Decided == a.row.Index })
-	if blocksNothing && t.isFirstHarm(a, c, row) {
-		t.blockStopped(a, nil)
+	if blocksNothing && t.isFirstHarmfulFailure(a, c, row) {
+		t.blockStoppedSet(a, nil)
 	}
 	b := x.blockOf(a, a.row.Scope)
 	if b == nil {
 		return
 	}
 	before := len(b.Failed) + len(b.Versions)
-	b.name(c.ordinal, row)
-	b.add(t.suspectsOf(&c.rollout, c.ordinal, row))
+	b.addFailedAgent(c.ordinal, row)
+	b.addVersions(t.suspectVersionsOf(&c.rollout, c.ordinal, row))
 	if len(b.Failed)+len(b.Versions) > before {
 		t.putBlock(b)
 	}
 }
 
-// name adds a failed machine.
-func (b *block) name(ordinal uint32, row *executionRow) {
+// addFailedAgent adds an agent to the block's list of failed machines, and stores the first failure's message. It
+// skips an agent that timed out before it began.
+func (b *block) addFailedAgent(ordinal uint32, row *executionRow) {
 	if len(b.Failed) == maxBlockAgents || slices.Contains(b.Failed, ordinal) || row.timedOutUnchanged() {
 		return
 	}
@@ -157,25 +165,25 @@ func (b *block) name(ordinal uint32, row *executionRow) {
 	b.Failed = append(b.Failed, ordinal)
 }
 
-// neverBegan reports whether a command has failed before any of its tries has changed the machine.
-func (x *executionRow) neverBegan() bool {
-	return x.timedOutUnchanged() || (x.Failure != nil && leavesUnchanged(x.Failure) && !x.triedBefore())
+// failedBeforeChange reports whether a command has failed without any of its tries changing the machine.
+func (x *executionRow) failedBeforeChange() bool {
+	return x.timedOutUnchanged() || (x.Failure != nil && leavesUnchanged(x.Failure) && !x.earlierTryMayHaveChanged())
 }
 
-// timedOutUnchanged reports whether the time of a command was over before its machine began.
+// timedOutUnchanged reports whether a command timed out before it began to change the machine.
 func (x *executionRow) timedOutUnchanged() bool {
 	return x.State == api.StateTimedOut && x.Late == nil && !x.Evidence.Began && x.Evidence.Concern == ""
 }
 
-// eachFailure calls f with the failed commands that count for an assignment: those of its first rollout, unless late
-// machines have halted it, and those of the machines in its late tally. f must not write.
+// eachFailure calls f for each failed command that counts against an assignment. These are the failures of late
+// machines, and those of the original rollout unless late machines caused the halt. f must not write to the store.
 func (t *tx) eachFailure(a *assignment, f func(r *rolloutRow, ordinal uint32, row *executionRow)) {
 	stop := a.row.Stop
 	byLate := stop != nil && stop.Halt != nil && stop.Halt.Cause == haltLate
 	var first rolloutRow
 	if !byLate && t.get(idKey(keyRollout, a.row.Rollout), &first) {
 		t.eachExecution(first.ID, func(ordinal uint32, row *executionRow) {
-			if row.bad() {
+			if row.countsAsFailure() {
 				f(&first, ordinal, row)
 			}
 		})
@@ -184,18 +192,19 @@ func (t *tx) eachFailure(a *assignment, f func(r *rolloutRow, ordinal uint32, ro
 		for _, id := range t.rolloutsOf(ordinal) {
 			var r rolloutRow
 			var row executionRow
-			counts := t.get(idKey(keyRollout, id), &r) && t.machine.index.judgeOf(&r) == a
-			if counts && t.get(executionKey(id, ordinal), &row) && row.bad() {
+			counts := t.get(idKey(keyRollout, id), &r) && t.machine.index.haltableAssignment(&r) == a
+			if counts && t.get(executionKey(id, ordinal), &row) && row.countsAsFailure() {
 				f(&r, ordinal, &row)
 			}
 		}
 	}
 }
 
-// rolloutsOf returns the IDs of the rollouts in an agent's history, and of those in which it is lost.
+// rolloutsOf returns the IDs of the rollouts in an agent's history, and of the active rollouts in which it has
+// stopped responding.
 func (t *tx) rolloutsOf(ordinal uint32) (ids []string) {
 	prefix := historyCountKey(ordinal)
-	head := pastKey(ordinal, 0, "")
+	head := agentHistoryKey(ordinal, 0, "")
 	t.fail(scanRows(t.batch, head, prefixEnd(prefix), func(key, _ []byte) (bool, error) {
 		ids = append(ids, string(key[len(head):]))
 		return true, nil
@@ -208,41 +217,43 @@ func (t *tx) rolloutsOf(ordinal uint32) (ids []string) {
 	return ids
 }
 
-// suspectsOf returns the versions that may have caused the failure of a command: those that failed to install,
-// otherwise those that any of its tries has changed, and without a report all.
-func (t *tx) suspectsOf(r *rolloutRow, ordinal uint32, row *executionRow) []api.PackageVersion {
-	s := t.machine.index.setOf(r)
+// suspectVersionsOf returns the package versions that may have caused a command to fail. These are the versions that
+// failed to install. If none did, they are the versions that any try changed. Without a report, all versions of the
+// set are suspect.
+func (t *tx) suspectVersionsOf(r *rolloutRow, ordinal uint32, row *executionRow) []api.PackageVersion {
+	s := t.machine.index.patchSetOf(r)
 	if s == nil || row.timedOutUnchanged() || t.reportsNoChange(r, ordinal, row) {
 		return nil
 	}
-	last := t.resultOf(r, ordinal, row.try())
+	last := t.patchResultOf(r, ordinal, row.try())
 	failed := s.selectVersions(func(_ int, v api.PackageVersion) bool {
 		return slices.ContainsFunc(last.Failed, func(p api.KeptPackage) bool { return p.Name == v.Name && p.Version == v.Version })
 	})
 	switch {
 	case len(failed) > 0 && !last.Cut:
 		return failed
-	case last.Versions == nil && row.neverBegan():
+	case last.Versions == nil && row.failedBeforeChange():
 		return nil
 	case last.Versions == nil:
 		return s.row.Versions
 	}
 	for try := 1; try <= row.try(); try++ {
-		if versions := t.resultOf(r, ordinal, try).Versions; versions != nil {
+		if versions := t.patchResultOf(r, ordinal, try).Versions; versions != nil {
 			failed = append(failed, s.selectVersions(func(i int, _ api.PackageVersion) bool { return versions.Changed.Has(i) })...)
 		}
 	}
 	return failed
 }
 
-// resultOf returns the result that an agent has reported for a try, or an empty one.
-func (t *tx) resultOf(r *rolloutRow, ordinal uint32, try int) *api.PatchResult {
+// patchResultOf returns the patch result that an agent reported for one try of a command, or an empty result.
+func (t *tx) patchResultOf(r *rolloutRow, ordinal uint32, try int) *api.PatchResult {
 	var log api.ExecutionLog
 	t.get(logKey(r.ID, ordinal, try), &log)
 	return cmp.Or(log.Patches, &api.PatchResult{})
 }
 
-// selectVersions returns the versions for which want returns true, each for all of the set's architectures.
+// selectVersions returns the set's versions for which want returns true, plus the same versions for other
+// architectures.
 func (s *patchSet) selectVersions(want func(position int, v api.PackageVersion) bool) (versions []api.PackageVersion) {
 	wanted := map[[2]string]bool{}
 	for i, v := range s.row.Versions {

@@ -10,7 +10,8 @@ import (
 // maxPauseReason limits the reason of a pause, in bytes.
 const maxPauseReason = 300
 
-// PausePolicy pauses or resumes a policy. The state only records that: the policy's timer reads it, and obeys.
+// PausePolicy pauses or resumes a patch policy. The state only records this. The timer that runs the policy reads it
+// and obeys.
 type PausePolicy struct {
 	Name   string `cbor:"1,keyasint"`
 	By     string `cbor:"2,keyasint"`
@@ -20,7 +21,7 @@ type PausePolicy struct {
 
 func (PausePolicy) entryType() EntryType { return TypePausePolicy }
 
-func (e PausePolicy) apply(t *tx) []*api.Error { return single(e.change(t)) }
+func (e PausePolicy) apply(t *tx) []*api.Error { return singleResult(e.change(t)) }
 
 func (e PausePolicy) change(t *tx) *api.Error {
 	if len(e.Reason) > maxPauseReason || strings.ContainsFunc(e.Reason, unicode.IsControl) {
@@ -38,7 +39,7 @@ func (e PausePolicy) change(t *tx) *api.Error {
 			WithHint("update redflag on the timer's computer, and wait for its next run; or stop it there: sudo systemctl stop redflag-patches.timer")
 	case row.Pause == nil:
 		row.Pause = &api.PolicyPause{By: e.By, Reason: e.Reason, Since: t.now}
-	case e.Reason != "": // a second pause does not make the first one look younger
+	case e.Reason != "": // a second pause updates the reason, and keeps the time of the first
 		row.Pause.By = e.By
 		row.Pause.Reason = e.Reason
 	}
@@ -46,16 +47,16 @@ func (e PausePolicy) change(t *tx) *api.Error {
 	return nil
 }
 
-// hasOldTimer reports whether the last report comes from a run of a version that knows no pause. The announcement of a
-// setup has no date.
+// hasOldTimer reports whether the policy's last run used a version of RedFlag that cannot be paused. Such a run
+// reports a date but no computer. The report of a setup has no date.
 func (r *policyRow) hasOldTimer() bool { return r.Report.Computer == "" && r.Report.Date != "" }
 
 // RemovePolicy makes the cluster forget a policy. If a timer still has the file, its next run reports it again.
 type RemovePolicy struct {
 	Name string `cbor:"1,keyasint"`
 	By   string `cbor:"2,keyasint"`
-	// File is set by a timer that no longer has the policy in that file. It then removes only its own report, so that
-	// a node cannot trick it into removing the policy of another timer.
+	// File is set when a timer reports that this file no longer has the policy. The policy is then removed only if that
+	// timer and file reported it last, so that a node cannot trick one timer into removing another's policy.
 	File string `cbor:"3,keyasint,omitempty"`
 }
 
@@ -64,17 +65,17 @@ func (RemovePolicy) entryType() EntryType { return TypeRemovePolicy }
 func (e RemovePolicy) apply(t *tx) []*api.Error {
 	var row policyRow
 	if !t.get(idKey(keyPolicy, e.Name), &row) {
-		return single(NoPolicy(e.Name))
+		return singleResult(NoPolicy(e.Name))
 	}
 	isOwn := row.By == e.By && row.Report.File == e.File
 	if e.File != "" && !isOwn {
-		return single(api.Errorf(api.CodeConflict, "the policy %s stays, because it now has another timer or another file", e.Name))
+		return singleResult(api.Errorf(api.CodeConflict, "the policy %s stays, because it now has another timer or another file", e.Name))
 	}
 	t.delete(idKey(keyPolicy, e.Name))
-	return single(nil)
+	return singleResult(nil)
 }
 
-// NoPolicy is the error for a policy that the cluster does not know.
+// NoPolicy returns the error for a policy that the cluster does not know.
 func NoPolicy(name string) *api.Error {
 	return api.Errorf(api.CodeNotFound, "there is no policy %.80s", name).WithHint("list them: redflag policies")
 }

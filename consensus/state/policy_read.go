@@ -7,20 +7,21 @@ import (
 )
 
 const (
-	// runExpectedWithin is how soon after the start of a date a run must have reported. The timer starts one every hour,
-	// which may take three.
+	// runExpectedWithin is how soon after a scheduled date a run of the policy must have reported. The timer starts a
+	// run every hour, and a run may take three hours.
 	runExpectedWithin = 6 * time.Hour
-	// longestPolicySilence is how long the timer's machine may be off between two dates.
+	// longestPolicySilence is how long a policy may go without a report before it counts as silent.
 	longestPolicySilence = 7 * day
 )
 
-// oldTimer is the warning of a paused policy that a timer of an earlier version has run since.
+// oldTimer is the warning for a paused policy whose timer is too old to obey the pause.
 var oldTimer = api.PolicyProblem{
 	Message: "its timer is too old to obey the pause, and goes on approving updates",
 	Hint:    "update redflag on the timer's computer",
 }
 
-// Policies returns the policies that runs have reported, sorted by name and without their files.
+// Policies returns the status of all policies that have reported, sorted by name. The policies' signed files are left
+// out.
 func (m *Machine) Policies(now time.Time) (all []api.PolicyStatus) {
 	for _, row := range m.allPolicyRows() {
 		row.Report.Signed = nil
@@ -40,7 +41,7 @@ func (m *Machine) allPolicyRows() []policyRow {
 	return rows
 }
 
-// Policy returns one policy with its file.
+// Policy returns the status of one policy, including its signed file.
 func (m *Machine) Policy(name string, now time.Time) (p api.PolicyStatus, ok bool) {
 	var row policyRow
 	if !m.read(idKey(keyPolicy, name), &row) {
@@ -49,7 +50,7 @@ func (m *Machine) Policy(name string, now time.Time) (p api.PolicyStatus, ok boo
 	return m.policyStatus(&row, now), true
 }
 
-// policyStatus must be called without the lock.
+// policyStatus builds the status of a policy from its stored row. The caller must not hold m.mu.
 func (m *Machine) policyStatus(row *policyRow, now time.Time) api.PolicyStatus {
 	p := api.PolicyStatus{Name: row.Name, PolicyReport: row.Report, LastRun: row.At, By: row.By, Pause: row.Pause}
 	p.Silent = now.Sub(row.At) > longestPolicySilence
@@ -63,7 +64,7 @@ func (m *Machine) policyStatus(row *policyRow, now time.Time) api.PolicyStatus {
 		o, ok := m.Operator(timer.By)
 		return ok && o.Live(now)
 	}
-	for _, other := range rivals(row.Timers, now) {
+	for _, other := range competingTimers(row.Timers, now) {
 		if canRun(other) && canRun(p.Timer()) {
 			p.OtherTimer = &other
 			break

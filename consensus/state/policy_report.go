@@ -11,13 +11,13 @@ import (
 	"redflag/internal/wire/protocol"
 )
 
-// maxPolicies limits the policies that the cluster knows, because one response has them all.
+// maxPolicies limits the number of policies, because one API response lists them all.
 const maxPolicies = 500
 
-// maxFirstWave limits the first wave of a report, in bytes.
+// maxFirstWave limits the encoded size of the first wave in a policy's report, in bytes.
 const maxFirstWave = 8 << 10
 
-// ReportPolicy replaces the last report of a standing policy.
+// ReportPolicy stores the latest report of a patch policy, and replaces the previous one.
 type ReportPolicy struct {
 	Name   string           `cbor:"1,keyasint"`
 	By     string           `cbor:"2,keyasint"`
@@ -30,7 +30,7 @@ type policyRow struct {
 	At time.Time `cbor:"30,keyasint"`
 
 	Pause *api.PolicyPause `cbor:"31,keyasint,omitempty"`
-	// Timers has the last timers that have reported, the latest first.
+	// Timers lists the timers that have recently reported this policy, the latest first.
 	Timers []seenTimer `cbor:"32,keyasint,omitempty"`
 }
 
@@ -43,11 +43,11 @@ func (e ReportPolicy) level() int {
 	return levelPolicies
 }
 
-func (e ReportPolicy) apply(t *tx) []*api.Error { return single(e.record(t)) }
+func (e ReportPolicy) apply(t *tx) []*api.Error { return singleResult(e.record(t)) }
 
 func (e ReportPolicy) record(t *tx) *api.Error {
 	if err := e.check(); err != nil {
-		return refusal(err)
+		return toAPIError(err)
 	}
 	others, err := policyRows(t.batch)
 	t.fail(err)
@@ -57,17 +57,17 @@ func (e ReportPolicy) record(t *tx) *api.Error {
 			WithHint("remove those whose timers are gone: redflag policies remove NAME")
 	}
 	for _, p := range others {
-		namedByFile := p.Report.Selector.IsEmpty() // no run could read its real name
+		namedByFile := p.Report.Selector.IsEmpty() // the file could not be parsed, so the report was named after the file
 		if namedByFile && p.Report.File == e.Report.File && p.By == e.By {
 			t.delete(idKey(keyPolicy, p.Name))
 		}
 	}
 	row := policyRow{ReportPolicy: e, At: t.now}
-	if t.uses(levelWholePolicies) {
+	if t.hasLevel(levelWholePolicies) {
 		var last policyRow
 		t.get(idKey(keyPolicy, e.Name), &last)
 		row.Pause = last.Pause
-		row.Timers = withTimer(last.Timers, api.PolicyTimer{By: e.By, Computer: e.Report.Computer}, t.now)
+		row.Timers = withTimerReport(last.Timers, api.PolicyTimer{By: e.By, Computer: e.Report.Computer}, t.now)
 	}
 	t.put(idKey(keyPolicy, e.Name), row)
 	return nil
@@ -85,7 +85,7 @@ func (e ReportPolicy) check() error {
 	if slices.ContainsFunc(texts, func(s string) bool { return len(s) > protocol.MaxPolicyText }) {
 		return outOfRange("the length of a text in the policy's report")
 	}
-	if len(r.Computer) > protocol.MaxPolicyComputer || !fits(r.FirstWave, maxFirstWave) || !fits(r.Signed, protocol.MaxSignedPolicy) {
+	if len(r.Computer) > protocol.MaxPolicyComputer || !fitsEncoded(r.FirstWave, maxFirstWave) || !fitsEncoded(r.Signed, protocol.MaxSignedPolicy) {
 		return outOfRange("the length of the policy's computer, first wave or file")
 	}
 	if err := checkID("name of the policy", e.Name); err != nil {
@@ -97,8 +97,8 @@ func (e ReportPolicy) check() error {
 	return r.Selector.Validate()
 }
 
-// fits reports whether the encoding of a value has at most so many bytes.
-func fits(value any, most int) bool {
+// fitsEncoded reports whether the encoding of a value has no more than the given number of bytes.
+func fitsEncoded(value any, most int) bool {
 	encoded, err := marshal(value)
 	return err == nil && len(encoded) <= most
 }
@@ -114,9 +114,9 @@ func policyRows(db pebble.Reader) (all []policyRow, err error) {
 	return all, err
 }
 
-// forgetsPolicy reports whether an operator who resolves an event of a kind says that its policy is removed.
-func (t *tx) forgetsPolicy(kind api.EventKind) bool {
-	return t.uses(levelPolicies) && (kind == api.EventPolicyMissed || kind == api.EventPolicyFailed)
+// resolvingRemovesPolicy reports whether resolving an event of this kind by hand also removes the event's policy.
+func (t *tx) resolvingRemovesPolicy(kind api.EventKind) bool {
+	return t.hasLevel(levelPolicies) && (kind == api.EventPolicyMissed || kind == api.EventPolicyFailed)
 }
 
 // forgetPolicy deletes the policy of an event. If it still exists, its next run reports it again. That run would

@@ -178,9 +178,9 @@ func TestOnlyTimersThatTakeTurnsAreRivals(t *testing.T) {
 		now := epoch
 		for _, computer := range hourly {
 			now = now.Add(time.Hour)
-			timers = withTimer(timers, api.PolicyTimer{By: "timer", Computer: string(computer)}, now)
+			timers = withTimerReport(timers, api.PolicyTimer{By: "timer", Computer: string(computer)}, now)
 		}
-		require.Equal(t, want, len(rivals(timers, now)) > 0, hourly)
+		require.Equal(t, want, len(competingTimers(timers, now)) > 0, hourly)
 	}
 }
 

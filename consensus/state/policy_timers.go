@@ -7,13 +7,14 @@ import (
 	"redflag/api"
 )
 
-// A timer that has moved reports after its predecessor, which never comes back. A run by hand reports once between two
-// reports of the timer. Only two timers that are both on keep taking turns, because to each the other's report is news.
+// This file detects two timers that run the same policy. A timer that has moved to another computer reports after the
+// old one, which never reports again. A run by hand reports once between two reports of the timer. Only two timers
+// that are both active keep alternating, because each reports again when it sees the other's report.
 
 const (
 	// maxTimers is how many timers of a policy the state remembers.
 	maxTimers = 4
-	// timerStaysFor is how long after its last report a timer counts as running. A run without news reports daily.
+	// timerStaysFor is how long after its last report a timer counts as active. A timer reports at least once a day.
 	timerStaysFor = 26 * time.Hour
 )
 
@@ -21,12 +22,12 @@ const (
 type seenTimer struct {
 	Timer api.PolicyTimer `cbor:"1,keyasint"`
 	At    time.Time       `cbor:"2,keyasint"`
-	// Returned is when it last reported again after another timer had.
+	// Returned is the last time that this timer reported again after another timer had reported.
 	Returned time.Time `cbor:"3,keyasint,omitzero"`
 }
 
-// withTimer returns the timers of a policy after a report.
-func withTimer(timers []seenTimer, timer api.PolicyTimer, now time.Time) []seenTimer {
+// withTimerReport returns a policy's list of timers after one has reported. That timer moves to the front.
+func withTimerReport(timers []seenTimer, timer api.PolicyTimer, now time.Time) []seenTimer {
 	latest := seenTimer{Timer: timer, At: now}
 	i := slices.IndexFunc(timers, func(s seenTimer) bool { return s.Timer == timer })
 	if i == 0 {
@@ -38,8 +39,8 @@ func withTimer(timers []seenTimer, timer api.PolicyTimer, now time.Time) []seenT
 	return append([]seenTimer{latest}, others[:min(len(others), maxTimers-1)]...)
 }
 
-// rivals returns the timers that take turns with the latest one.
-func rivals(timers []seenTimer, now time.Time) (all []api.PolicyTimer) {
+// competingTimers returns the other timers that keep reporting the same policy in alternation with the latest one.
+func competingTimers(timers []seenTimer, now time.Time) (all []api.PolicyTimer) {
 	hasReturned := func(s seenTimer) bool { return now.Sub(s.Returned) <= timerStaysFor }
 	if len(timers) == 0 || !hasReturned(timers[0]) {
 		return nil

@@ -93,7 +93,7 @@ func (r *rig) hash() string {
 
 // Pending returns the commands that are due to an agent now, with all gates open.
 func (r *rig) Pending(agentID string, held []string, limit int) []api.Command {
-	due, _ := r.Due(agentID, held, r.now, nil, limit)
+	due, _ := r.DueCommands(agentID, held, r.now, nil, limit)
 	return due
 }
 

@@ -6,22 +6,24 @@ import (
 	"redflag/api"
 )
 
-// A machine that stays off until its command times out is absent. That says nothing about the version, so it is no
-// failure of the rollout. A machine that may have begun its change is never absent: it is lost.
+// A machine is absent if it stays offline until its command times out. That says nothing about the version, so it
+// does not count as a failure of the rollout. A machine that may have begun its change is never absent: it counts as
+// lost.
 
-// excusesAbsence reports whether a rollout has done its job without its offline machines: all waves are open, and it
-// has succeeded somewhere or leaves them to follow-ups.
+// excusesAbsence reports whether timeouts of offline machines do not count as failures of a rollout. That is so once
+// all waves are open, if the rollout has succeeded on some machine or follow-ups will serve the offline ones.
 func (t *tx) excusesAbsence(a *activeRollout) bool {
 	served := !a.succeeded.IsEmpty() || a.row.Renews || a.row.FollowUpOf != ""
-	return t.uses(levelAbsent) && a.wave == len(a.waves) && served
+	return t.hasLevel(levelAbsent) && a.wave == len(a.waves) && served
 }
 
-// noteAbsentAtExpiry records the offline agents of a rollout that expires. Those that have their command time out later.
+// noteAbsentAtExpiry records the offline agents of an expiring rollout as absent, so that they do not count as
+// failed. Agents that already have their command are only marked offline, and time out later.
 func (t *tx) noteAbsentAtExpiry(a *activeRollout, p *progressRow) {
 	if !t.excusesAbsence(a) {
 		return
 	}
-	t.setAbsent(p, roaring.Or(p.absent(), roaring.And(a.offline, roaring.Or(a.pending, a.retries))))
+	t.setAbsent(p, roaring.Or(p.absentAgents(), roaring.And(a.offline, roaring.Or(a.pending, a.retries))))
 	for _, ordinal := range roaring.And(a.offline, a.open).ToArray() {
 		if c := t.commandAt(a, ordinal); c.row != nil {
 			row := *c.row
@@ -31,18 +33,20 @@ func (t *tx) noteAbsentAtExpiry(a *activeRollout, p *progressRow) {
 	}
 }
 
-// noteAbsent records an agent whose command changes to row, if that is a timeout while it is offline.
+// noteAbsent records an agent as absent instead of failed, if its command times out while it is offline. row is the
+// command's new row.
 func (t *tx) noteAbsent(c *command, p *progressRow, row *executionRow) {
 	offline := row.Evidence.Offline || c.active.offline.Contains(c.ordinal)
 	if row.State == api.StateTimedOut && offline && t.excusesAbsence(c.active) {
-		t.setAbsent(p, roaring.Or(p.absent(), roaring.BitmapOf(c.ordinal)))
+		t.setAbsent(p, roaring.Or(p.absentAgents(), roaring.BitmapOf(c.ordinal)))
 	}
 }
 
-// forgetAbsence lets the late result of an agent count.
+// forgetAbsence removes an agent from a rollout's absent agents, so that the result which it has reported late
+// counts.
 func (t *tx) forgetAbsence(c *command) {
 	t.amendProgress(c.rollout.ID, func(p *progressRow) {
-		t.setAbsent(p, roaring.AndNot(p.absent(), roaring.BitmapOf(c.ordinal)))
+		t.setAbsent(p, roaring.AndNot(p.absentAgents(), roaring.BitmapOf(c.ordinal)))
 	})
 }
 
@@ -55,8 +59,9 @@ func (t *tx) setAbsent(p *progressRow, agents *roaring.Bitmap) {
 	}
 }
 
-// absent decodes Absent. If that fails, the agents count as failed.
-func (p *progressRow) absent() *roaring.Bitmap {
+// absentAgents returns the agents that timed out only because they were offline. If the stored bitmap cannot be
+// decoded, it returns none, so they count as failed.
+func (p *progressRow) absentAgents() *roaring.Bitmap {
 	agents, err := DecodeAgents(p.Absent)
 	if err != nil {
 		return roaring.New()
@@ -64,11 +69,11 @@ func (p *progressRow) absent() *roaring.Bitmap {
 	return agents
 }
 
-// AbsentOf returns the agents whose commands of a rollout have timed out only because they were offline.
-func (m *Machine) AbsentOf(rolloutID string) *roaring.Bitmap {
+// AbsentAgentsOf returns the agents whose commands of a rollout have timed out only because they were offline.
+func (m *Machine) AbsentAgentsOf(rolloutID string) *roaring.Bitmap {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	var p progressRow
 	m.readLocked(idKey(keyProgress, rolloutID), &p)
-	return p.absent()
+	return p.absentAgents()
 }

@@ -21,7 +21,7 @@ func TestAgentUpdateStaysAssigned(t *testing.T) {
 	r.refuses(api.CodeConflict, FollowUp{AgentID: agentName(0), Artifact: "app"})
 	r.finishes("r1", 0, api.StateSucceeded, "")
 	r.reopened()
-	require.True(t, r.AssignsAgent("r1"))
+	require.True(t, r.AssignsAgentUpdate("r1"))
 
 	for _, late := range []string{agentName(1), agentName(2)} {
 		r.must(enrol(late, "eu", "t1", nil), FollowUp{AgentID: late, Artifact: "app"})
@@ -59,14 +59,14 @@ func TestAgentUpdateOfAnEarlierLevelAssignsNothing(t *testing.T) {
 func TestArchitecturesOfAnAgentUpdate(t *testing.T) {
 	r := held(t, 1)
 	r.must(agentUpdate("r1"))
-	require.False(t, r.OnlyOtherArchitectures("r1", "arm64"), "the only machine has no label")
+	require.False(t, r.ReachedOnlyOtherArchitectures("r1", "arm64"), "the only machine has no label")
 	for i, arch := range []string{"amd64", "arm64"} {
 		r.must(enrol(agentName(i+1), "eu", "t1", map[string]string{api.LabelArch: arch}))
 	}
 	r.must(agentUpdate("r2"))
 	r.finishes("r2", 2, api.StateFailed, api.ErrorHealth)
 	for arch, want := range map[string]bool{"amd64": false, "arm64": true, "riscv64": true} {
-		require.Equal(t, want, r.OnlyOtherArchitectures("r2", arch), arch)
+		require.Equal(t, want, r.ReachedOnlyOtherArchitectures("r2", arch), arch)
 	}
 }
 

@@ -12,12 +12,11 @@ import (
 	"redflag/api"
 )
 
-// keptAssignments is how many assignments of an artifact stay below one that replaces them
-// for all their agents. A rollback returns to them.
+// keptAssignments is how many superseded assignments of an artifact are kept, so that a rollback can return to them.
 const keptAssignments = 4
 
-// assignmentRow says which version of an artifact the agents of a rollout shall have from
-// then on. The rollout adds its agents wave by wave.
+// assignmentRow records which version of an artifact the agents of a rollout should have, also after the rollout has
+// ended. The rollout adds its agents wave by wave.
 type assignmentRow struct {
 	Artifact      string       `cbor:"1,keyasint"`
 	Rollout       string       `cbor:"2,keyasint"`
@@ -25,56 +24,57 @@ type assignmentRow struct {
 	Version       string       `cbor:"4,keyasint"`
 	Selector      api.Selector `cbor:"5,keyasint"`
 	Since         time.Time    `cbor:"6,keyasint"`
-	Plan          api.Plan     `cbor:"7,keyasint"` // for follow-ups: all but the waves and the urgency
+	Plan          api.Plan     `cbor:"7,keyasint"` // the plan for follow-ups: the rollout's plan without waves and urgency
 	CorrelationID string       `cbor:"8,keyasint,omitempty"`
 	CreatedBy     string       `cbor:"9,keyasint,omitempty"`
-	// Open means that all waves have opened. From then on the assignment is for every
-	// agent that matches Selector, also for those that enrol or get their labels later.
-	// Before that, and while it is stopped, it is for those in the bitmap Reached: the agents of the open waves and
-	// of follow-ups.
+	// Open means that all waves have opened. The assignment then applies to every agent that matches Selector, including
+	// those that enrol or get their labels later. Before that, and while the assignment is stopped, it applies only to
+	// the bitmap Reached: the agents of the opened waves and of follow-ups.
 	Open     bool   `cbor:"10,keyasint,omitempty"`
 	Reached  []byte `cbor:"11,keyasint,omitempty"`
-	Excluded []byte `cbor:"12,keyasint,omitempty"` // bitmap: an operator or a newer version has cancelled the command
-	Failed   []byte `cbor:"13,keyasint,omitempty"` // bitmap: the version failed, and is not installed again
+	Excluded []byte `cbor:"12,keyasint,omitempty"` // bitmap of the agents whose command an operator or a newer version has cancelled
+	Failed   []byte `cbor:"13,keyasint,omitempty"` // bitmap of the agents on which the version failed; it is not installed there again
 	// Without lists the selectors of later rollbacks. The next older assignment applies to
 	// the agents that they select, except for those in the bitmap Kept. Those still have the version, because
 	// their rollback has not finished or has failed.
 	Without []api.Selector `cbor:"16,keyasint,omitempty"`
 	Kept    []byte         `cbor:"17,keyasint,omitempty"`
-	// FollowUps counts the follow-ups, and FollowUp is the latest one.
+	// FollowUps is the number of follow-up rollouts, and FollowUp is the ID of the latest one.
 	FollowUps int    `cbor:"14,keyasint,omitempty"`
 	FollowUp  string `cbor:"15,keyasint,omitempty"`
 
-	// Stops means that the assignment follows the rules of LevelStops, and has the fields below. All do at that level.
+	// Stops means that the assignment follows the rules of LevelStops, and uses the fields below. It is true for all
+	// assignments once the cluster has that level.
 	Stops bool      `cbor:"18,keyasint,omitempty"`
-	Stop  *stopRow  `cbor:"19,keyasint,omitempty"` // nil while the switch is on
+	Stop  *stopRow  `cbor:"19,keyasint,omitempty"` // why the assignment is paused, halted or aborted; nil if it is not
 	Late  lateTally `cbor:"20,keyasint,omitzero"`
-	// UndoPlan is the plan of the latest rollback, for its follow-ups.
+	// UndoPlan is the plan of the latest rollback. Machines that roll back later use it too.
 	UndoPlan *api.Plan `cbor:"21,keyasint,omitempty"`
-	// Done is a bitmap of the agents on which a finished batch has installed the version.
+	// Done is a bitmap of the agents on which a finished rollout has installed the version.
 	Done []byte `cbor:"22,keyasint,omitempty"`
-	// Overlaid is a bitmap of the agents that have a patch set, and have since installed an earlier one or rolled one back.
-	// It is empty from LevelBlocks on.
+	// Overlaid is a bitmap of the agents that have a patch set, and have since installed an earlier one or rolled one
+	// back. It is empty from LevelBlocks on.
 	Overlaid []byte `cbor:"23,keyasint,omitempty"`
-	// UndoneAt is the log index of the latest rollback of the version, and RedoneAt that of the latest resume that has
-	// overruled one; see rollout_undone.go.
+	// UndoneAt is the log index of the latest rollback of the version. RedoneAt is the log index of the latest resume
+	// that overruled a rollback; see rollout_undone.go.
 	UndoneAt uint64 `cbor:"35,keyasint,omitempty"`
 	RedoneAt uint64 `cbor:"36,keyasint,omitempty"`
 	// Withdrawn means that the version was withdrawn. The assignment is aborted, and remains only for rollbacks.
 	Withdrawn bool `cbor:"24,keyasint,omitempty"`
-	// OfAgent means that the rollout is an update of the agent, and so are its follow-ups.
+	// OfAgent means that the rollout and its follow-ups update the RedFlag agent itself.
 	OfAgent bool `cbor:"25,keyasint,omitempty"`
 
-	// The fields below are for patch sets. Scope is that of the operator who has created the rollout.
+	// The fields below are only for patch sets. Scope is the scope of the operator who created the rollout.
 	Scope *api.Selector `cbor:"40,keyasint,omitempty"`
-	// Noted is a bitmap of the machines that have missed this patch day, and Unseen of those whose scan no run of the
-	// policy has seen since. Awaited has those that wait for a run, by their deadline.
+	// Noted is a bitmap of the machines that have missed this patch day. Unseen has those of them whose scan no run of
+	// the policy has seen since. Awaited has those that wait for a run, grouped by deadline.
 	Noted   []byte        `cbor:"41,keyasint,omitempty"`
 	Unseen  []byte        `cbor:"42,keyasint,omitempty"`
 	Awaited []*awaitedRun `cbor:"43,keyasint,omitempty"`
-	// Skipped is a bitmap of the machines that have the set without an install: they had nothing to do, or a catch-up.
+	// Skipped is a bitmap of the machines that count as having the set without installing it: they had nothing to
+	// update, or got a catch-up set.
 	Skipped []byte `cbor:"44,keyasint,omitempty"`
-	// Lost is a bitmap of the machines that have lost the set at some time; see patch_lost.go.
+	// Lost is a bitmap of the machines that have lost the set's updates at some time; see patch_lost.go.
 	Lost []byte `cbor:"45,keyasint,omitempty"`
 }
 
@@ -84,11 +84,11 @@ type assignment struct {
 	reached, excluded, failed, kept *roaring.Bitmap
 	done, overlaid, lateFailed      *roaring.Bitmap
 	noted, unseen, skipped, lost    *roaring.Bitmap
-	set                             *patchSet // nil unless the version is a described patch set
+	set                             *patchSet // nil unless the version is a patch set whose contents are known
 }
 
-// bitmaps returns where an assignment has each of its sets: decoded, and in its row.
-func (a *assignment) bitmaps() map[**roaring.Bitmap]*[]byte {
+// bitmapFields maps each decoded bitmap of an assignment to the field of its row that stores the encoded form.
+func (a *assignment) bitmapFields() map[**roaring.Bitmap]*[]byte {
 	all := map[**roaring.Bitmap]*[]byte{
 		&a.reached: &a.row.Reached, &a.excluded: &a.row.Excluded, &a.failed: &a.row.Failed, &a.kept: &a.row.Kept,
 		&a.done: &a.row.Done, &a.overlaid: &a.row.Overlaid, &a.lateFailed: &a.row.Late.Failed,
@@ -100,10 +100,11 @@ func (a *assignment) bitmaps() map[**roaring.Bitmap]*[]byte {
 	return all
 }
 
-// decode sets the bitmaps from the row.
-func (a *assignment) decode() (err error) {
-	for into, encoded := range a.bitmaps() {
-		if *into = roaring.New(); len(*encoded) > 0 {
+// decodeBitmaps decodes the assignment's bitmaps from its row.
+func (a *assignment) decodeBitmaps() (err error) {
+	for into, encoded := range a.bitmapFields() {
+		*into = roaring.New()
+		if len(*encoded) > 0 {
 			if *into, err = decodeBitmap(*encoded); err != nil {
 				return err
 			}
@@ -116,40 +117,42 @@ func (a *assignment) key() []byte {
 	return binary.BigEndian.AppendUint64(append(idKey(keyAssignment, a.row.Artifact), 0), a.row.Index)
 }
 
-// covers reports whether the assignment is for an agent.
-func (a *assignment) covers(ordinal uint32, agent *api.Agent) bool {
-	leftOut := a.excluded.Contains(ordinal) || a.set.leavesOut(ordinal)
-	return a.reaches(ordinal, agent) && !leftOut && !a.left(ordinal, agent)
+// appliesToSystem reports whether an agent should have the assignment's version: the rollout has reached it, and it was
+// neither excluded nor rolled back.
+func (a *assignment) appliesTo(ordinal uint32, agent *api.Agent) bool {
+	leftOut := a.excluded.Contains(ordinal) || a.set.isForOtherRelease(ordinal)
+	return a.hasReached(ordinal, agent) && !leftOut && !a.isRolledBackFor(ordinal, agent)
 }
 
-// reaches reports whether the rollout of the assignment has reached an agent.
-func (a *assignment) reaches(ordinal uint32, agent *api.Agent) bool {
+// hasReached reports whether the assignment's rollout has been released to an agent.
+func (a *assignment) hasReached(ordinal uint32, agent *api.Agent) bool {
 	if !a.row.Stops {
 		return a.reached.Contains(ordinal) || (a.row.Open && a.row.Selector.Matches(agent))
 	}
-	return (a.inForce() || a.reached.Contains(ordinal)) && a.row.Selector.Matches(agent)
+	return (a.isInForce() || a.reached.Contains(ordinal)) && a.row.Selector.Matches(agent)
 }
 
 // mayHaveReached reports whether an agent may have got the version from the assignment, now or earlier.
 func (a *assignment) mayHaveReached(ordinal uint32, agent *api.Agent) bool {
-	return a.reached.Contains(ordinal) || ((a.row.Open || a.row.Stop.final()) && a.row.Selector.Matches(agent))
+	return a.reached.Contains(ordinal) || ((a.row.Open || a.row.Stop.isAborted()) && a.row.Selector.Matches(agent))
 }
 
-// covered returns all agents for which covers returns true.
-func (x *index) covered(a *assignment) *roaring.Bitmap {
+// coveredAgents returns all agents that should have the assignment's version. It is appliesToSystem for the whole
+// fleet.
+func (x *index) coveredAgents(a *assignment) *roaring.Bitmap {
 	out := a.reached.Clone()
-	if a.inForce() {
-		out.Or(x.selected(a.row.Selector))
+	if a.isInForce() {
+		out.Or(x.selectAgents(a.row.Selector))
 	}
 	if a.row.Stops {
-		out.And(x.selected(a.row.Selector))
+		out.And(x.selectAgents(a.row.Selector))
 	}
 	out.AndNot(a.excluded)
 	if a.set != nil {
 		out.AndNot(a.set.foreign)
 	}
 	for _, s := range a.row.Without {
-		out.AndNot(roaring.AndNot(x.selected(s), a.kept))
+		out.AndNot(roaring.AndNot(x.selectAgents(s), a.kept))
 	}
 	return out
 }
@@ -167,7 +170,7 @@ func (x *index) loadAssignments(r pebble.Reader) error {
 			return false, err
 		}
 		x.assignments = append(x.assignments, a)
-		return true, a.decode()
+		return true, a.decodeBitmaps()
 	})
 	slices.SortFunc(x.assignments, compareAssignments)
 	return err
@@ -181,14 +184,15 @@ func (x *index) eachAssigned(ordinal uint32, f func(*assignment)) {
 	}
 	found := ""
 	for _, a := range x.assignments {
-		if a.row.Artifact != found && a.covers(ordinal, agent) {
+		if a.row.Artifact != found && a.appliesTo(ordinal, agent) {
 			found = a.row.Artifact
 			f(a)
 		}
 	}
 }
 
-// assignmentOf returns the assignment that a rollout or its follow-up belongs to, or nil.
+// assignmentOf returns the assignment of a rollout, or nil. A follow-up shares the assignment of its original
+// rollout.
 func (x *index) assignmentOf(r *rolloutRow) *assignment {
 	id := cmp.Or(r.FollowUpOf, r.ID)
 	for _, a := range x.assignments {
@@ -199,16 +203,16 @@ func (x *index) assignmentOf(r *rolloutRow) *assignment {
 	return nil
 }
 
-// withheld returns why an agent does not get the version of an assignment although its switch is on, or "".
-func (x *index) withheld(a *assignment, agent *api.Agent) string {
+// whyWithheld returns why an agent does not get an assigned version although the assignment is not stopped, or "".
+func (x *index) whyWithheld(a *assignment, agent *api.Agent) string {
 	if r := x.byID[a.row.Rollout]; !a.row.Stops && r != nil && r.state != api.RolloutRunning {
 		return "rollout " + r.row.ID + " is " + string(r.state)
 	}
-	return x.returns(a, agent)
+	return x.rollbackInProgress(a, agent)
 }
 
-// putAssignment makes finish write an assignment. An entry can change the same one often: a bad
-// version fails on many agents at once.
+// putAssignment marks an assignment as changed, so that it is written once at the end of the entry. One entry can
+// change it many times, for example when a bad version fails on many agents.
 func (t *tx) putAssignment(a *assignment) { t.assigned[a] = true }
 
 // putAssignments writes the assignments that the entry has changed.
@@ -217,8 +221,9 @@ func (t *tx) putAssignments() {
 		if !t.assigned[a] {
 			continue
 		}
-		for set, into := range a.bitmaps() {
-			if *into = nil; !(*set).IsEmpty() {
+		for set, into := range a.bitmapFields() {
+			*into = nil
+			if !(*set).IsEmpty() {
 				encoded, err := encodeBitmap(*set)
 				t.fail(err)
 				*into = encoded
@@ -228,9 +233,10 @@ func (t *tx) putAssignments() {
 	}
 }
 
-// assign assigns the version of a rollout to the agents of a wave that opens.
-func (t *tx) assign(r *activeRollout, wave *roaring.Bitmap) {
-	if !r.row.installs() || r.row.FollowUpOf != "" || !t.uses(levelAssignments) || (r.row.Stops && r.row.RetryOf != "") {
+// assignWave assigns the version of a rollout to the agents of a wave that opens. It creates the assignment with the
+// first wave.
+func (t *tx) assignWave(r *activeRollout, wave *roaring.Bitmap) {
+	if !r.row.assignsVersion() || r.row.FollowUpOf != "" || !t.hasLevel(levelAssignments) || (r.row.Stops && r.row.RetryOf != "") {
 		return
 	}
 	x := t.machine.index
@@ -239,38 +245,45 @@ func (t *tx) assign(r *activeRollout, wave *roaring.Bitmap) {
 		a = newAssignment(&r.row)
 		a.row.Since = t.now
 		if r.row.Stops {
-			a.row.Stops, a.row.Plan = true, latePlan(r.row.Plan)
-		} else if t.uses(LevelEvidence) && r.row.Plan.Expiry > api.DefaultExpiry { // a follow-up may wait for an allowance too
+			a.row.Stops = true
+			a.row.Plan = planForLateAgents(r.row.Plan)
+		} else if t.hasLevel(LevelEvidence) && r.row.Plan.Expiry > api.DefaultExpiry { // keep a long expiry, because a follow-up may also have to wait for a data cap
 			a.row.Plan.Expiry = r.row.Plan.Expiry
 		}
-		if a.addsUp() && t.uses(LevelBlocks) {
-			a.set = x.setOf(&r.row)
+		if a.isPatchSet() && t.hasLevel(LevelBlocks) {
+			a.set = x.patchSetOf(&r.row)
 			a.row.Scope = t.by.Scope
 		}
 		x.assignments = append(x.assignments, a)
 		slices.SortFunc(x.assignments, compareAssignments)
 	}
-	if a.reached = roaring.Or(a.reached, wave); r.wave == len(r.waves) && !r.row.limited() {
-		if a.row.Open = true; !a.row.Stops {
+	a.reached = roaring.Or(a.reached, wave)
+	if r.wave == len(r.waves) && !r.row.isOnlyForMembers() {
+		a.row.Open = true
+		if !a.row.Stops {
 			a.reached = roaring.New()
 		}
-		t.dropReplaced(a)
+		t.deleteSupersededAssignments(a)
 	}
 	t.putAssignment(a)
 }
 
-// latePlan returns the plan for the machines that come after a rollout.
-func latePlan(plan api.Plan) api.Plan {
-	plan.Waves, plan.RegionOrder, plan.Dynamic, plan.Urgent = nil, nil, false, false
+// planForLateAgents returns the plan for machines that get a version after its rollout: the same plan without waves
+// or urgency.
+func planForLateAgents(plan api.Plan) api.Plan {
+	plan.Waves = nil
+	plan.RegionOrder = nil
+	plan.Dynamic = false
+	plan.Urgent = false
 	plan.IgnoreWindows = false
 	plan.Expiry = max(plan.Expiry, api.DefaultExpiry)
 	return plan
 }
 
-// newAssignment returns the assignment of a rollout, with the plan that follow-ups have below LevelStops.
+// newAssignment returns a new assignment for a rollout. It has the reduced plan that follow-ups use below LevelStops.
 func newAssignment(r *rolloutRow) *assignment {
 	a := &assignment{}
-	_ = a.decode() // there is nothing to decode yet
+	_ = a.decodeBitmaps() // cannot fail: the row is empty, so this only creates empty bitmaps
 	a.row = assignmentRow{
 		Artifact: r.Artifact, Version: r.Version, Rollout: r.ID, Index: r.Index, Selector: r.Selector,
 		CorrelationID: r.CorrelationID, CreatedBy: r.CreatedBy, OfAgent: r.Assigns,
@@ -283,17 +296,17 @@ func newAssignment(r *rolloutRow) *assignment {
 	return a
 }
 
-// dropReplaced deletes old assignments whose agents all have a newer one. Those to which no rollback can return do
-// not count towards keptAssignments, and patch sets go by their age.
-func (t *tx) dropReplaced(by *assignment) {
+// deleteSupersededAssignments deletes old assignments whose agents are all covered by a newer one. It keeps the
+// latest keptAssignments that a rollback could return to. Patch sets are deleted by their age instead.
+func (t *tx) deleteSupersededAssignments(by *assignment) {
 	kept := 0
 	for _, a := range slices.Clone(t.machine.index.assignments) {
 		if a.row.Artifact != by.row.Artifact || a.row.Index >= by.row.Index || !by.row.Selector.Contains(a.row.Selector) {
 			continue
 		}
-		if a.addsUp() && t.isOldSet(a, by) || !a.addsUp() && kept >= keptAssignments {
+		if (a.isPatchSet() && t.isOldSet(a, by)) || (!a.isPatchSet() && kept >= keptAssignments) {
 			t.deleteAssignment(a)
-		} else if !a.row.Stops || (a.row.Stop == nil && !a.rolledBack()) {
+		} else if !a.row.Stops || (a.row.Stop == nil && !a.isFullyRolledBack()) {
 			kept++
 		}
 	}
@@ -304,14 +317,15 @@ func (t *tx) deleteAssignment(a *assignment) {
 	t.machine.index.assignments = slices.DeleteFunc(t.machine.index.assignments, func(b *assignment) bool { return a == b })
 }
 
-// stopAssigning keeps the agents of a rollout that is aborted from getting a follow-up.
+// stopAssigning updates the assignment of an aborted rollout, so that no follow-up sends the cancelled commands
+// again.
 func (t *tx) stopAssigning(r *activeRollout) {
 	a := t.machine.index.assignmentOf(&r.row)
 	if a == nil {
 		return
 	}
 	if r.row.Kind == api.KindRollback {
-		t.keep(&r.row, r.unfinishedSet())
+		t.keepVersion(&r.row, r.unfinishedSet())
 		return
 	}
 	if r.row.FollowUpOf != "" { // otherwise the next polls would create another follow-up
@@ -322,10 +336,10 @@ func (t *tx) stopAssigning(r *activeRollout) {
 	}
 }
 
-// settle updates the assignment of an agent whose command has finished.
-func (t *tx) settle(c *command, row *executionRow) {
-	if succeeded(row.State) {
-		t.settleSets(c, row)
+// updateAssignmentAfter updates an agent's assignment after its command has finished. row is the command's final row.
+func (t *tx) updateAssignmentAfter(c *command, row *executionRow) {
+	if isSuccess(row.State) {
+		t.updateInstalledSets(c, row)
 	}
 	if c.rollout.Kind == api.KindRollback {
 		t.settleRollback(c, row)
@@ -337,20 +351,21 @@ func (t *tx) settle(c *command, row *executionRow) {
 	}
 	changed := false
 	switch {
-	case succeeded(row.State):
+	case isSuccess(row.State):
 		changed = a.failed.CheckedRemove(c.ordinal)
 		changed = a.excluded.CheckedRemove(c.ordinal) || changed
 		if !a.row.Open || a.row.Stops { // the rollout may have been aborted in the meantime
 			changed = a.reached.CheckedAdd(c.ordinal) || changed
 		}
-	case row.State == api.StateCancelled && row.Unselected: // if it returns, it is like a new machine
+	case row.State == api.StateCancelled && row.Unselected: // if the agent matches the selector again later, it is treated like a new machine
 		changed = a.reached.CheckedRemove(c.ordinal)
 	case row.State == api.StateCancelled && row.ReplacedBy != "" && !a.row.Stops: // the version applies again if the newer one is aborted
-		changed = !a.row.Open && a.reached.CheckedRemove(c.ordinal) // unless it is still unproven
+		changed = !a.row.Open && a.reached.CheckedRemove(c.ordinal) // but not if the version's waves have not all opened
 	case row.State == api.StateCancelled:
 		changed = a.excluded.CheckedAdd(c.ordinal)
-	case row.final(), t.timedOutStopped(c, row):
-		if changed = a.failed.CheckedAdd(c.ordinal); changed {
+	case row.isPermanentFailure(), t.timedOutStopped(c, row):
+		changed = a.failed.CheckedAdd(c.ordinal)
+		if changed {
 			t.countLate(c, true)
 		}
 	}
@@ -359,9 +374,9 @@ func (t *tx) settle(c *command, row *executionRow) {
 	}
 }
 
-// final reports whether a new try would most likely fail as well. A machine that was
-// switched off, had no network or had a full disk gets the version once it can.
-func (x *executionRow) final() bool {
+// isPermanentFailure reports whether a command has failed in a way that a new try would most likely repeat. Network
+// errors, a full disk and refusals are temporary: such a machine gets the version once it can.
+func (x *executionRow) isPermanentFailure() bool {
 	if x.State == api.StateFailed && x.Failure != nil {
 		c := x.Failure.Class
 		return c != api.ErrorNetwork && c != api.ErrorDisk && c != api.ErrorRefused
@@ -369,8 +384,8 @@ func (x *executionRow) final() bool {
 	return x.State == api.StateFailed || x.State == api.StateRolledBack
 }
 
-// forgetResults lets an agent that enrolled again get every assigned version: what happened
-// on its old machine does not count.
+// forgetResults clears an agent's install results when it enrols again, so that it gets every assigned version. What
+// happened on its old machine does not count.
 func (t *tx) forgetResults(ordinal uint32) {
 	for _, a := range t.machine.index.assignments {
 		results := []*roaring.Bitmap{a.excluded, a.failed, a.kept, a.done, a.overlaid, a.noted, a.skipped, a.lost}
@@ -385,13 +400,14 @@ func (t *tx) forgetResults(ordinal uint32) {
 		}
 	}
 	for _, r := range t.machine.index.active {
-		t.wipeSuccess(r, ordinal)
+		t.forgetSuccess(r, ordinal)
 	}
-	t.clearDown(ordinal)
+	t.clearBroken(ordinal)
 }
 
-// wipeSuccess notes that a machine no longer has what a rollout has installed, if the rollout has succeeded on it.
-func (t *tx) wipeSuccess(r *activeRollout, ordinal uint32) {
+// forgetSuccess records that a machine no longer has what a rollout installed on it. It does nothing unless the
+// rollout had succeeded there.
+func (t *tx) forgetSuccess(r *activeRollout, ordinal uint32) {
 	if !r.row.Stops || !r.succeeded.Contains(ordinal) {
 		return
 	}
@@ -405,8 +421,8 @@ func (t *tx) wipeSuccess(r *activeRollout, ordinal uint32) {
 	}
 }
 
-// noteDone records the agents on which a rollout has installed its version, in all assignments of that version.
-func (t *tx) noteDone(r *rolloutRow, agents *roaring.Bitmap) {
+// markInstalled records the agents on which a rollout has installed its version, in all assignments of that version.
+func (t *tx) markInstalled(r *rolloutRow, agents *roaring.Bitmap) {
 	for _, a := range t.machine.index.assignments {
 		if a.row.Stops && a.installedBy(r) && !agents.IsEmpty() {
 			a.done = roaring.Or(a.done, agents)
@@ -416,5 +432,5 @@ func (t *tx) noteDone(r *rolloutRow, agents *roaring.Bitmap) {
 }
 
 func (a *assignment) installedBy(r *rolloutRow) bool {
-	return r.installs() && r.Artifact == a.row.Artifact && r.Version == a.row.Version
+	return r.assignsVersion() && r.Artifact == a.row.Artifact && r.Version == a.row.Version
 }

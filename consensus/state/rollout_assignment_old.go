@@ -8,7 +8,8 @@ import (
 	"redflag/api"
 )
 
-// Logs of released versions are applied with these rules, which LevelStops or an earlier level has replaced.
+// This file has the rules for assignments that LevelStops or an earlier level has replaced. Logs of released versions
+// are still applied with them.
 
 // rollBackAssignments changes the assignments when a rollback is created, as clusters below levelRollbacks
 // do. It returns all agents to the assignments that applied before the current ones. This
@@ -21,14 +22,14 @@ func (t *tx) rollBackAssignments(r *rolloutRow, members *roaring.Bitmap) {
 		if a.row.Artifact != r.Artifact {
 			continue
 		}
-		covered := x.covered(a)
+		covered := x.coveredAgents(a)
 		concerned := roaring.And(rest, covered)
 		rest.AndNot(roaring.AndNot(concerned, a.failed))
 		switch all := concerned.Equals(roaring.And(members, covered)); {
 		case concerned.IsEmpty():
-		case a.row.Rollout == r.RollbackOf, all && !r.limited() && r.Selector.Contains(a.row.Selector):
+		case a.row.Rollout == r.RollbackOf, all && !r.isOnlyForMembers() && r.Selector.Contains(a.row.Selector):
 			t.deleteAssignment(a)
-		case r.limited() || !all:
+		case r.isOnlyForMembers() || !all:
 			a.excluded = roaring.Or(a.excluded, concerned)
 			t.putAssignment(a)
 		default:
@@ -46,7 +47,8 @@ func (t *tx) limitToSucceeded(a *assignment, r *activeRollout) {
 			t.fail(err)
 			return
 		}
-		a.row.Open, a.reached = false, members
+		a.row.Open = false
+		a.reached = members
 	}
 	a.reached = roaring.AndNot(a.reached, roaring.FastOr(r.pending, r.waiting, r.retries, r.open, r.outdated))
 	t.putAssignment(a)
@@ -55,17 +57,17 @@ func (t *tx) limitToSucceeded(a *assignment, r *activeRollout) {
 // abortFollowUps stops follow-ups that would bring the version of a rollout to more agents.
 func (t *tx) abortFollowUps(of string) {
 	for _, a := range slices.Clone(t.machine.index.active) {
-		if of != "" && a.row.FollowUpOf == of && a.row.installs() && !a.state.Ended() {
-			t.abort(a, a.row)
+		if of != "" && a.row.FollowUpOf == of && a.row.assignsVersion() && !a.state.Ended() {
+			t.abortRollout(a, a.row)
 		}
 	}
 }
 
-// pauseEmptyWave pauses a rollout whose wave a newer version has emptied. The replicated state stores the
-// sentence: other words need a new level.
+// pauseEmptyWave pauses a rollout if a newer version has replaced all commands of its current wave. The reason is
+// stored as text, so its wording must not change.
 func (t *tx) pauseEmptyWave(a *activeRollout, by string) {
 	p := t.progressOf(a.row.ID)
-	if (p.Size <= 0 || a.nobodyWorks()) && t.refill(a, p) && a.state != api.RolloutHalted {
+	if (p.Size <= 0 || a.hasNoWorkingAgents()) && t.refillWave(a, p) && a.state != api.RolloutHalted {
 		t.setState(a, p, api.RolloutPaused, "replaced by "+by+replacedWave)
 	}
 }

@@ -50,7 +50,7 @@ func (r *rig) desired(i int, has string) string {
 		installed = []api.Installed{{Name: "app", Version: has, SHA256: "ab"}}
 	}
 	out := "nothing"
-	for _, d := range r.Desired(agentName(i), installed, false) {
+	for _, d := range r.DesiredVersions(agentName(i), installed, false) {
 		out = fmt.Sprintf("%s by %s", d.Version, d.Rollout)
 		if d.Differs() && !d.Due {
 			out += ": " + d.Reason
@@ -69,7 +69,7 @@ func TestAssignmentOutlivesItsRollout(t *testing.T) {
 	r.finishes("r1", 0, api.StateSucceeded, "")
 	r.finishes("r1", 1, api.StateSucceeded, "")
 	require.Equal(t, api.RolloutDone, r.rolloutState("r1"))
-	require.Empty(t, r.Desired(agentName(0), []api.Installed{{Name: "app", Version: "1.0.0", SHA256: "ab"}}, true))
+	require.Empty(t, r.DesiredVersions(agentName(0), []api.Installed{{Name: "app", Version: "1.0.0", SHA256: "ab"}}, true))
 
 	r.must(enrol(agentName(2), "eu", "t1", nil))
 	require.Equal(t, "1.0.0 by r1", r.desired(2, ""))
@@ -227,7 +227,7 @@ func TestWavesOpenInTheSameOrderEverywhere(t *testing.T) {
 		r.must(planned(version("new", "1.0.0"), api.Plan{Waves: staged.Waves[:1]}))
 		var both Reports
 		for _, id := range []string{"old", "new"} {
-			agent := r.Working(id, nil, 1)[0]
+			agent := r.WorkingAgents(id, nil, 1)[0]
 			command := api.CommandID(id, agent)
 			r.must(lease(agent, command))
 			both.Agents = append(both.Agents, report(agent, says("p-"+id, command, api.StateSucceeded)).Agents...)

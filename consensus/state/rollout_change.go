@@ -9,8 +9,9 @@ import (
 // maxReason is the largest length of an operator's reason, in bytes.
 const maxReason = 512
 
-// ChangeRollout pauses or resumes a rollout, and with it all others of its assignment. Resuming one that is running lets the sites go on
-// that a failed or lost machine has stopped. A resume also ends the blocks of a patch set.
+// ChangeRollout pauses or resumes a rollout, together with its follow-ups and retries. Resuming a running rollout
+// lets those sites continue that a failed or lost machine has stopped. A resume also unblocks the package versions of
+// a patch set.
 type ChangeRollout struct {
 	ID     string            `cbor:"1,keyasint"`
 	Action api.RolloutAction `cbor:"2,keyasint"`
@@ -22,13 +23,13 @@ func (ChangeRollout) entryType() EntryType { return TypeChangeRollout }
 func (e ChangeRollout) apply(t *tx) []*api.Error {
 	err := e.change(t)
 	if e.Action != api.RolloutResume {
-		return single(err)
+		return singleResult(err)
 	}
 	released := t.releaseBlocks(e.ID)
-	if released { // even if the rollout cannot go on
-		return single(nil)
+	if released { // releasing a block is a success, even if the rollout itself cannot be resumed
+		return singleResult(nil)
 	}
-	return single(err)
+	return singleResult(err)
 }
 
 func (e ChangeRollout) change(t *tx) *api.Error {
@@ -39,12 +40,12 @@ func (e ChangeRollout) change(t *tx) *api.Error {
 	if !t.get(idKey(keyRollout, e.ID), &row) {
 		return api.Errorf(api.CodeNotFound, "rollout %.128q is not known", e.ID)
 	}
-	if assigned := t.machine.index.switchOf(&row); assigned != nil && e.meansAll(&row, assigned) {
-		return e.changeSwitch(t, assigned)
+	if assigned := t.machine.index.stoppableAssignment(&row); assigned != nil && e.appliesToAssignment(&row, assigned) {
+		return e.pauseOrResumeAssignment(t, assigned)
 	}
 	a := t.machine.index.byID[e.ID]
-	if aborted := t.machine.index.decisionOf(&row); a == nil && aborted != nil && aborted.row.Stop.final() {
-		return api.Errorf(api.CodeConflict, "%s", aborted.stopped()).WithHint("to install its version again, create a new rollout")
+	if aborted := t.machine.index.installAssignmentOf(&row); a == nil && aborted != nil && aborted.row.Stop.isAborted() {
+		return api.Errorf(api.CodeConflict, "%s", aborted.stopMessage()).WithHint("to install its version again, create a new rollout")
 	}
 	if a == nil {
 		return api.Errorf(api.CodeConflict, "rollout %s is finished", e.ID)
@@ -62,15 +63,16 @@ func (e ChangeRollout) change(t *tx) *api.Error {
 	case e.Action == api.RolloutResume && a.row.Stops:
 		t.reopenSites(a.row.Artifact, a.row.Selector, &a.row.Plan, a)
 	case e.Action == api.RolloutResume:
-		t.forgiveTurns(a)
+		t.freeTurnsOfFailed(a)
 	}
 	return nil
 }
 
-// meansAll reports whether the change of a batch is meant for its assignment. To try again on a few machines must not
-// release a version to all, so the resume of a retry only ends a pause that came after it. The retry of one command
-// stands alone: its operator's scope may have no other machine.
-func (e ChangeRollout) meansAll(r *rolloutRow, a *assignment) bool {
+// appliesToAssignment reports whether pausing or resuming a rollout should affect all rollouts of its assignment.
+// That is always so unless the rollout is a retry. Resuming a retry must not release a version to all machines, so it
+// only ends a pause that came after the retry. The retry of a single command affects nothing else, because its
+// operator's scope may contain no other machine.
+func (e ChangeRollout) appliesToAssignment(r *rolloutRow, a *assignment) bool {
 	switch stop := a.row.Stop; {
 	case r.RetryOf == "":
 		return true
@@ -81,26 +83,28 @@ func (e ChangeRollout) meansAll(r *rolloutRow, a *assignment) bool {
 	}
 }
 
-func (e ChangeRollout) changeSwitch(t *tx, a *assignment) *api.Error {
-	stop, batches := a.row.Stop, t.machine.index.batches(a)
+func (e ChangeRollout) pauseOrResumeAssignment(t *tx, a *assignment) *api.Error {
+	stop := a.row.Stop
+	batches := t.machine.index.activeRolloutsOf(a)
 	running := slices.ContainsFunc(batches, func(r *activeRollout) bool { return r.state == api.RolloutRunning })
-	redone := e.Action == api.RolloutResume && t.redo(a)
+	redone := e.Action == api.RolloutResume && t.overruleRollback(a)
 	switch {
-	case redone && stop == nil: // to go on without broken machines is another decision
+	case redone && stop == nil: // this resume only overrules a rollback; to continue without broken machines takes another one
 	case e.Action == api.RolloutResume && stop == nil:
 		t.reopenSites(a.row.Artifact, a.row.Selector, &a.row.Plan, batches...)
 	case e.Action == api.RolloutResume:
 		a.restartTally()
 		t.presumeHealthy(a)
-		t.setSwitch(a, nil)
+		t.setAssignmentStop(a, nil)
 		if first := (rolloutRow{}); t.get(idKey(keyRollout, a.row.Rollout), &first) && first.Index == a.row.Index {
-			p := t.progressOf(first.ID) // a finished rollout has kept its reason
-			p.Reason, p.Halt = "", nil
+			p := t.progressOf(first.ID) // clear the reason, which a finished rollout still has
+			p.Reason = ""
+			p.Halt = nil
 		}
 	case stop == nil:
-		t.setSwitch(a, &stopRow{State: api.RolloutPaused, Reason: truncate(e.Reason, maxReason)})
-	case running: // a retry has passed the stop
-		t.setSwitch(a, stop)
+		t.setAssignmentStop(a, &stopRow{State: api.RolloutPaused, Reason: truncate(e.Reason, maxReason)})
+	case running: // a retry is running in spite of the stop, so stop it too
+		t.setAssignmentStop(a, stop)
 	case stop.State == api.RolloutHalted:
 		return e.alreadyHalted()
 	}
@@ -111,9 +115,8 @@ func (e ChangeRollout) alreadyHalted() *api.Error {
 	return api.Errorf(api.CodeConflict, "rollout %s has already halted automatically", e.ID)
 }
 
-// resume continues a rollout. If it had halted, failures are counted from zero and
-// its wave is considered complete. A dynamic rollout that halted in its last wave
-// continues with the agents that join later.
+// resume continues a paused or halted rollout. After a halt, failures are counted from zero and the current wave
+// counts as complete. A dynamic rollout that halted in its last wave continues with the agents that join later.
 func (t *tx) resume(a *activeRollout, p *progressRow) {
 	for _, ordinal := range a.open.ToArray() {
 		t.awaitLostResult(a, ordinal)
@@ -127,13 +130,16 @@ func (t *tx) resume(a *activeRollout, p *progressRow) {
 		return
 	}
 	t.forgetFailures(p)
-	if p.Wave < len(a.waves) && a.nobodyWorks() && p.Evidence.Soaking == 0 && (!a.row.Stops || a.row.closedAt().IsZero()) {
+	if p.Wave < len(a.waves) && a.hasNoWorkingAgents() && p.Evidence.Soaking == 0 && (!a.row.Stops || a.row.closedAt().IsZero()) {
 		t.openNextWave(a, p)
 	}
 }
 
 // setState sets the state of a rollout in its row and in the index.
 func (t *tx) setState(a *activeRollout, p *progressRow, s api.RolloutState, reason string) {
-	p.State, p.Reason, p.Halt = s, reason, nil
-	a.state, a.reason = s, reason
+	p.State = s
+	p.Reason = reason
+	p.Halt = nil
+	a.state = s
+	a.reason = reason
 }

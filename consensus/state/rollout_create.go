@@ -24,22 +24,23 @@ type CreateRollout struct {
 	Selector      api.Selector `cbor:"5,keyasint"`
 	CorrelationID string       `cbor:"6,keyasint,omitempty"`
 	CreatedBy     string       `cbor:"7,keyasint,omitempty"`
-	// Plan must contain every default that does not belong to this package, so that
-	// a later version with other defaults has the same effect.
+	// Plan must already contain all defaults that come from outside this package, so that a later version with other
+	// defaults applies the entry in the same way.
 	Plan *api.Plan `cbor:"8,keyasint,omitempty"`
 	// RollbackOf is the rollout to undo for the agents of Members, a bitmap.
 	RollbackOf string `cbor:"9,keyasint,omitempty"`
 	Members    []byte `cbor:"10,keyasint,omitempty"`
-	// RetryOf is a failed or cancelled command to repeat, for its agent only, or a
-	// rollout to repeat for the agents of Members, on which it failed.
+	// RetryOf is the ID of what to repeat. For a failed or cancelled command, only its agent is retried. For a rollout,
+	// the failed agents in Members are.
 	RetryOf string `cbor:"11,keyasint,omitempty"`
-	// Renews means that the operator has given an install no expiry, so that it waits for as long as it has work.
+	// Renews means that the rollout is extended for as long as it has work, because the operator gave the install no
+	// expiry.
 	Renews bool `cbor:"12,keyasint,omitempty"`
-	// Reason is that of api.CreateRolloutRequest.
+	// Reason is the operator's reason for the rollout.
 	Reason string `cbor:"13,keyasint,omitempty"`
 }
 
-// level implements withLevel.
+// level returns the cluster level that the entry's fields need.
 func (e CreateRollout) level() int {
 	if e.plan().IgnoreWindows {
 		return protocol.LevelIgnoreWindows
@@ -50,7 +51,7 @@ func (e CreateRollout) level() int {
 	if p := e.plan(); e.Renews || p.NoTurns || waits.HasNewWindows(p.Windows) || waits.HasNewWindows(p.FetchWindows) {
 		return LevelStops
 	}
-	if needsEvidence(e.plan()) {
+	if needsLevelEvidence(e.plan()) {
 		return LevelEvidence
 	}
 	if e.Kind == api.KindRehearsePatches {
@@ -68,26 +69,27 @@ func (e CreateRollout) level() int {
 	return 1
 }
 
-// needsEvidence reports whether a plan has a part that nodes below LevelEvidence would ignore.
-func needsEvidence(p api.Plan) bool {
+// needsLevelEvidence reports whether a plan uses a feature that nodes below LevelEvidence would ignore.
+func needsLevelEvidence(p api.Plan) bool {
 	monthly := slices.ContainsFunc(p.Windows, func(w api.Window) bool { return w.Week != 0 })
 	return monthly || p.Soak != 0 || p.FetchAhead || p.KeepEarlier || p.Urgent || p.TakesTurns() || p.OverrideHoldsAfter != 0
 }
 
-func (e CreateRollout) retriesRollout() bool { return isRollout(e.RetryOf) }
+func (e CreateRollout) retriesRollout() bool { return isRolloutID(e.RetryOf) }
 
-// isRollout reports whether RetryOf is a rollout.
-func isRollout(retryOf string) bool {
+// isRolloutID reports whether the value of a RetryOf field is the ID of a rollout, and not empty or the ID of a
+// command.
+func isRolloutID(retryOf string) bool {
 	_, _, command := api.SplitCommandID(retryOf)
 	return retryOf != "" && !command
 }
 
 func (CreateRollout) entryType() EntryType { return TypeCreateRollout }
 
-func (e CreateRollout) apply(t *tx) []*api.Error { return single(e.create(t)) }
+func (e CreateRollout) apply(t *tx) []*api.Error { return singleResult(e.create(t)) }
 
 func (e CreateRollout) create(t *tx) *api.Error {
-	if !t.uses(LevelAccess) {
+	if !t.hasLevel(LevelAccess) {
 		e.Reason = ""
 	}
 	if err := e.validate(); err != nil {
@@ -109,27 +111,28 @@ func (e CreateRollout) create(t *tx) *api.Error {
 	if err := e.checkRetry(t); err != nil {
 		return err
 	}
-	members, err := e.members(t)
+	members, err := e.resolveMembers(t)
 	if err != nil {
 		return err
 	}
-	if err := e.dropForeign(t, members); err != nil {
+	if err := e.dropOtherReleases(t, members); err != nil {
 		return err
 	}
-	if t.uses(LevelStops) && e.retriesRollout() && !t.narrowRetry(e.RetryOf, members) {
+	if t.hasLevel(LevelStops) && e.retriesRollout() && !t.narrowRetry(e.RetryOf, members) {
 		return api.Errorf(api.CodeConflict, "rollout %s has failed on no agent that a retry may change: the others never began, or no longer match", e.RetryOf).
 			WithHint("resume it, or create a new rollout, which has waves again")
 	}
 	switch {
-	case members.IsEmpty() && e.RollbackOf != "" && !t.uses(levelRollbacks):
+	case members.IsEmpty() && e.RollbackOf != "" && !t.hasLevel(levelRollbacks):
 		return api.Errorf(api.CodeConflict, "no agent is left on which rollout %s succeeded", e.RollbackOf)
 	case members.IsEmpty() && e.RollbackOf == "" && !e.plan().Dynamic:
 		return api.Errorf(api.CodeInvalid, "no agent matches %q", e.Selector.String()).
 			WithHint("redflag agents shows their regions and labels")
 	}
 	row := e.row(t, int(members.GetCardinality()))
-	if row.Kind == api.KindRollback && t.uses(levelRollbacks) {
-		row.PerAgent, row.Undoes = true, e.undoes(t)
+	if row.Kind == api.KindRollback && t.hasLevel(levelRollbacks) {
+		row.PerAgent = true
+		row.Undoes = e.versionToUndo(t)
 	}
 	if row.Steps, row.Canaries, err = t.machine.index.labelSteps(&row.Plan, members); err != nil {
 		return err
@@ -137,27 +140,27 @@ func (e CreateRollout) create(t *tx) *api.Error {
 	if row.Steps == nil {
 		row.Steps = t.machine.index.regionSteps(&row.Plan, members)
 	}
-	e.follows(t, &row)
-	if row.Kind == api.KindRollback && !t.uses(levelRollbacks) {
+	e.linkRetryToOriginal(t, &row)
+	if row.Kind == api.KindRollback && !t.hasLevel(levelRollbacks) {
 		t.rollBackAssignments(&row, members)
 	}
 	if row.Stops {
-		t.inherit(&row, members)
+		t.inheritPlan(&row, members)
 	}
-	if undone := t.machine.index.decisionOf(&rolloutRow{ID: row.RollbackOf, Kind: api.KindInstall}); undone != nil && (members.IsEmpty() || !t.machine.index.onlyVersion(undone)) {
-		t.blockEnded(undone, api.BlockRolledBack, t.by.Scope, t.index)
-		t.abortAll(undone, true)
+	if undone := t.machine.index.installAssignmentOf(&rolloutRow{ID: row.RollbackOf, Kind: api.KindInstall}); undone != nil && (members.IsEmpty() || !t.machine.index.isOnlyVersion(undone)) {
+		t.blockEndedSet(undone, api.BlockRolledBack, t.by.Scope, t.index)
+		t.abortAssignment(undone, true)
 	} else if row.PerAgent {
 		t.abortFollowUps(row.RollbackOf)
 	}
 	t.addRollout(row, members)
 	t.noteRollback(&row)
 	if row.RetryOf == "" {
-		t.endLastSets(&row, members, t.by.Scope)
+		t.stopLastSets(&row, members, t.by.Scope)
 	}
-	t.replaceMissed(&row)
-	if members.IsEmpty() && row.PerAgent { // an agent that is still installing the version gets a follow-up
-		t.leave(&row, members)
+	t.cancelMissedSets(&row)
+	if members.IsEmpty() && row.PerAgent { // no agent has the version yet; one that is still installing it is rolled back by a follow-up
+		t.unassignRolledBack(&row, members)
 	}
 	return nil
 }
@@ -181,7 +184,7 @@ func (e CreateRollout) validate() *api.Error {
 	}
 	asked.Plan.Expiry = cmp.Or(asked.Plan.Expiry, api.DefaultExpiry) // only the proposing node may choose a longer default
 	if err := checkRollout(&asked); err != nil {
-		return refusal(err)
+		return toAPIError(err)
 	}
 	if e.CorrelationID != "" && !api.ValidCorrelationID(e.CorrelationID) {
 		return api.Errorf(api.CodeInvalid, "the correlation id is not a trace id")
@@ -203,36 +206,36 @@ func (e CreateRollout) checkRetry(t *tx) *api.Error {
 		if !t.get(idKey(keyRollout, e.RetryOf), &of) {
 			return api.Errorf(api.CodeNotFound, "rollout %.128q is not known", e.RetryOf)
 		}
-		return e.sameWork(&of)
+		return e.checkSameKindAndVersion(&of)
 	}
 	_, agentID, ok := api.SplitCommandID(e.RetryOf)
 	if !ok || len(e.Selector.Agents) != 1 || e.Selector.Agents[0] != agentID {
 		return api.Errorf(api.CodeInvalid, "command %.300q does not belong to the agent that would repeat it", e.RetryOf)
 	}
-	c, err := t.command(agentID, e.RetryOf)
+	c, err := t.loadCommand(agentID, e.RetryOf)
 	if err != nil {
 		return err
 	}
 	if s := c.state(); !s.Failed() && s != api.StateCancelled {
 		return api.Errorf(api.CodeConflict, "command %s is %s: only failed and cancelled commands can be repeated", e.RetryOf, s)
 	}
-	if c.superseded() {
+	if c.isEarlierTry() {
 		return api.Errorf(api.CodeConflict, "command %s was already retried", e.RetryOf).
 			WithHint("its latest try is %s", api.TryID(c.rollout.ID, agentID, c.row.try()))
 	}
-	return e.sameWork(&c.rollout)
+	return e.checkSameKindAndVersion(&c.rollout)
 }
 
-func (e CreateRollout) sameWork(o *rolloutRow) *api.Error {
+func (e CreateRollout) checkSameKindAndVersion(o *rolloutRow) *api.Error {
 	if e.Kind != o.Kind || e.Artifact != o.Artifact || e.Version != o.Version {
 		return api.Errorf(api.CodeConflict, "%s was to %s %s %s", e.RetryOf, o.Kind, o.Artifact, o.Version)
 	}
 	return nil
 }
 
-// follows makes a retry belong to the assignment of the rollout that it repeats, so that it
-// does not assign the version a second time.
-func (e CreateRollout) follows(t *tx, row *rolloutRow) {
+// linkRetryToOriginal attaches a retry to the assignment of the rollout that it repeats, so that the version is not
+// assigned a second time.
+func (e CreateRollout) linkRetryToOriginal(t *tx, row *rolloutRow) {
 	id, _, command := api.SplitCommandID(e.RetryOf)
 	if !command {
 		id = e.RetryOf
@@ -247,14 +250,14 @@ func (e CreateRollout) follows(t *tx, row *rolloutRow) {
 	}
 }
 
-// members returns the agents that the rollout is for.
-func (e CreateRollout) members(t *tx) (*roaring.Bitmap, *api.Error) {
+// resolveMembers returns the agents that the new rollout is for.
+func (e CreateRollout) resolveMembers(t *tx) (*roaring.Bitmap, *api.Error) {
 	id := e.RollbackOf
 	if id == "" && e.retriesRollout() && e.Members != nil {
 		id = e.RetryOf
 	}
 	if id == "" {
-		return t.machine.index.selected(e.Selector), nil
+		return t.machine.index.selectAgents(e.Selector), nil
 	}
 	var of rolloutRow
 	if !t.get(idKey(keyRollout, id), &of) {
@@ -268,8 +271,8 @@ func (e CreateRollout) members(t *tx) (*roaring.Bitmap, *api.Error) {
 		return nil, api.Errorf(api.CodeInvalid, "the members of the rollout are malformed")
 	}
 	can := func() (*roaring.Bitmap, error) { return getMembers(t.batch, of.ID) }
-	if e.RollbackOf != "" && t.uses(levelRollbacks) {
-		can = func() (*roaring.Bitmap, error) { return t.machine.index.mayHave(t.batch, &of) }
+	if e.RollbackOf != "" && t.hasLevel(levelRollbacks) {
+		can = func() (*roaring.Bitmap, error) { return t.machine.index.agentsThatMayHave(t.batch, &of) }
 	}
 	members, err := can()
 	if err != nil {
@@ -279,7 +282,7 @@ func (e CreateRollout) members(t *tx) (*roaring.Bitmap, *api.Error) {
 	if named.AndCardinality(members) != named.GetCardinality() {
 		return nil, api.Errorf(api.CodeConflict, "the rollout contains agents that were not part of rollout %s", of.ID)
 	}
-	named.And(t.machine.index.all) // agents revoked in the meantime belong to no region that could count them
+	named.And(t.machine.index.all) // drop revoked agents, because no region's counts would include them
 	return named, nil
 }
 
@@ -288,11 +291,11 @@ func (e CreateRollout) row(t *tx, agents int) rolloutRow {
 		ID: e.ID, Kind: e.Kind, Artifact: e.Artifact, Version: e.Version,
 		Selector: e.Selector, CorrelationID: e.CorrelationID, CreatedBy: e.CreatedBy,
 		CreatedAt: t.now, Index: t.index, Agents: agents,
-		Plan: e.plan(), RollbackOf: e.RollbackOf, RetryOf: e.RetryOf, Stops: t.uses(LevelStops), Renews: e.Renews, Because: e.Reason,
+		Plan: e.plan(), RollbackOf: e.RollbackOf, RetryOf: e.RetryOf, Stops: t.hasLevel(LevelStops), Renews: e.Renews, Because: e.Reason,
 	}
-	row.Assigns = row.Kind == api.KindUpdateAgent && row.hasVersions() && t.uses(LevelAgentUpdates)
+	row.Assigns = row.Kind == api.KindUpdateAgent && row.replacesOlderVersions() && t.hasLevel(LevelAgentUpdates)
 	row.ExpiresAt = t.now.Add(row.Plan.RolloutExpiry())
-	if passesFreezes(row.Kind, &row.Plan) && t.uses(levelScopes) {
+	if overridesFreezes(row.Kind, &row.Plan) && t.hasLevel(levelScopes) {
 		row.UrgentWithin = t.by.Scope
 	}
 	return row
@@ -302,18 +305,18 @@ func (e CreateRollout) row(t *tx, agents int) rolloutRow {
 func (e CreateRollout) matches(row *rolloutRow) bool {
 	plan := e.plan()
 	if row.Stops {
-		plan = inherited(row, plan, &row.Plan)
+		plan = withInheritedPlan(row, plan, &row.Plan)
 	}
 	return e.Kind == row.Kind && e.Artifact == row.Artifact && e.Version == row.Version && sameSelector(e.Selector, row.Selector) &&
-		e.RollbackOf == row.RollbackOf && e.RetryOf == row.RetryOf && equal(plan, row.Plan)
+		e.RollbackOf == row.RollbackOf && e.RetryOf == row.RetryOf && equalEncoded(plan, row.Plan)
 }
 
 func sameSelector(a, b api.Selector) bool {
 	return a.All == b.All && slices.Equal(a.Regions, b.Regions) && slices.Equal(a.Agents, b.Agents) && maps.Equal(a.Labels, b.Labels)
 }
 
-// equal compares two values by their encoding, which is deterministic.
-func equal(a, b any) bool {
+// equalEncoded compares two values by their encoding, which is deterministic.
+func equalEncoded(a, b any) bool {
 	x, errX := marshal(a)
 	y, errY := marshal(b)
 	return errX == nil && errY == nil && bytes.Equal(x, y)
@@ -325,8 +328,9 @@ func (t *tx) hasArtifact(name, version string) bool {
 	if version != "" {
 		return t.get(artifactKey(name, version), &api.Artifact{})
 	}
-	published, withdrawn := artifactKey(name, ""), withdrawnKey(name, "")
-	return t.anyIn(published, prefixEnd(published)) || t.anyIn(withdrawn, prefixEnd(withdrawn))
+	published := artifactKey(name, "")
+	withdrawn := withdrawnKey(name, "")
+	return t.hasRowInRange(published, prefixEnd(published)) || t.hasRowInRange(withdrawn, prefixEnd(withdrawn))
 }
 
 func (t *tx) addRollout(row rolloutRow, members *roaring.Bitmap) {
@@ -344,55 +348,56 @@ func (t *tx) addRollout(row rolloutRow, members *roaring.Bitmap) {
 	t.put(idKey(keyRollout, row.ID), row)
 	t.putBytes(idKey(keyMembers, row.ID), encoded)
 	t.putBytes(orderKey(row.Index), []byte(row.ID))
-	t.putBytes(row.deadline().key(keyDeadline), nil)
+	t.putBytes(row.deadlinePosition().key(keyDeadline), nil)
 	t.progress[row.ID] = p
 	a := newActive(&row)
-	a.state, a.waiting, a.waves = p.State, members, waves(&row)
+	a.state = p.State
+	a.waiting = members
+	a.waves = waveTotals(&row)
 	t.machine.index.addRollout(a)
 	t.openNextWave(a, p)
 }
 
-// deadline returns the rollout's position in the index of deadlines.
-func (r *rolloutRow) deadline() position {
-	return position{order: nanos(r.ExpiresAt), rollout: r.ID, whole: true}
+// deadlinePosition returns the rollout's position in the index of deadlines.
+func (r *rolloutRow) deadlinePosition() position {
+	return position{order: unixNanos(r.ExpiresAt), rollout: r.ID, whole: true}
 }
 
-func nanos(at time.Time) uint64 { return uint64(max(0, at.UnixNano())) }
+func unixNanos(at time.Time) uint64 { return uint64(max(0, at.UnixNano())) }
 
-// CancelRollout cancels a rollout: pending commands immediately, and the others by
-// asking their agents. For the first rollout of an assignment that includes its follow-ups and retries, also
-// after it has finished.
+// CancelRollout cancels a rollout. Pending commands are cancelled immediately, and agents are asked to cancel the
+// others. Cancelling an original rollout also cancels its follow-ups and retries, even if it has finished itself.
 type CancelRollout struct {
 	ID string `cbor:"1,keyasint"`
 }
 
 func (CancelRollout) entryType() EntryType { return TypeCancelRollout }
 
-func (e CancelRollout) apply(t *tx) []*api.Error { return single(e.cancel(t)) }
+func (e CancelRollout) apply(t *tx) []*api.Error { return singleResult(e.cancel(t)) }
 
 func (e CancelRollout) cancel(t *tx) *api.Error {
 	var row rolloutRow
 	if !t.get(idKey(keyRollout, e.ID), &row) {
 		return api.Errorf(api.CodeNotFound, "rollout %q is not known", e.ID)
 	}
-	if a := t.machine.index.decisionOf(&row); a != nil && row.FollowUpOf == "" {
-		t.blockEnded(a, api.BlockAborted, t.by.Scope, t.index)
-		t.abortAll(a, false)
+	if a := t.machine.index.installAssignmentOf(&row); a != nil && row.FollowUpOf == "" {
+		t.blockEndedSet(a, api.BlockAborted, t.by.Scope, t.index)
+		t.abortAssignment(a, false)
 		return nil
 	}
 	if !row.CancelledAt.IsZero() {
-		return nil // repeated
+		return nil // already cancelled, so there is nothing to do
 	}
 	active := t.machine.index.byID[e.ID]
 	if active == nil {
 		return api.Errorf(api.CodeConflict, "rollout %s is finished", e.ID)
 	}
-	t.abort(active, row)
+	t.abortRollout(active, row)
 	return nil
 }
 
-// abort cancels the commands of a rollout.
-func (t *tx) abort(a *activeRollout, row rolloutRow) {
+// abortRollout marks a rollout as cancelled, and cancels its pending commands.
+func (t *tx) abortRollout(a *activeRollout, row rolloutRow) {
 	row.CancelledAt = t.now
 	p := t.progressOf(row.ID)
 	t.setState(a, p, api.RolloutCancelled, "")
@@ -401,12 +406,14 @@ func (t *tx) abort(a *activeRollout, row rolloutRow) {
 	t.closeRollout(a, row)
 }
 
-// closeRollout writes the row of a rollout that has no pending commands any more.
+// closeRollout writes the row of a cancelled or expired rollout, and drops the data that tracks its waves.
 func (t *tx) closeRollout(a *activeRollout, row rolloutRow) {
 	t.put(idKey(keyRollout, row.ID), row)
 	t.delete(idKey(keyReleased, row.ID))
 	t.delete(idKey(keyOffline, row.ID))
 	t.delete(idKey(keyWave, row.ID))
-	a.row, a.offline, a.current = row, roaring.New(), nil
+	a.row = row
+	a.offline = roaring.New()
+	a.current = nil
 	a.clearWaiting()
 }

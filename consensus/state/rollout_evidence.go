@@ -10,72 +10,76 @@ import (
 	"redflag/api"
 )
 
-// A wave proves a version only through machines that have changed and are still there. An agent that
-// may have begun to change keeps its place when it falls silent, and counts as failed if it stays
-// silent. An agent whose command has succeeded counts as succeeded after its soak. None of this changes
-// the state of a command. docs/reference/rollout-rules.md has the table of all cases.
+// A wave counts a machine as proof that a version works only if the machine has made the change and is still online.
+// An agent that may have begun to change keeps its place in the wave when it stops polling, and counts as failed if
+// it stays silent. An agent whose command has succeeded counts as a success only after its soak, a period in which it
+// must stay healthy. None of this changes the state of a command. docs/reference/rollout-rules.md lists all cases.
 
 // evidence is what a rollout knows about an agent beyond the state of its command.
 type evidence struct {
-	// Announces means that the agent announces its changes. Any other agent may begin as soon as it has
-	// the command.
+	// Announces means that the agent tells the node before it changes its machine. An agent that does not may begin as
+	// soon as it has the command.
 	Announces bool `cbor:"1,keyasint,omitempty"`
 	// Began means that this try or an earlier one may have changed the machine. Phase is the last step that
 	// the agent has announced.
 	Began bool      `cbor:"2,keyasint,omitempty"`
 	Phase api.Phase `cbor:"3,keyasint,omitempty"`
-	// SoakUntil is when the soak can end. It is zero once the agent has passed.
+	// SoakUntil is when the observation period after a success can end. It is zero once the agent has passed it.
 	SoakUntil time.Time       `cbor:"4,keyasint,omitzero"`
 	Concern   api.ConcernKind `cbor:"5,keyasint,omitempty"`
 	Since     time.Time       `cbor:"6,keyasint,omitzero"`
-	Problem   string          `cbor:"7,keyasint,omitempty"` // why the agent is unwell
-	LostAt    uint64          `cbor:"8,keyasint,omitempty"` // log index at which the agent was last lost
-	// Ready means that the agent has all that it needs, and waits until it may begin. Alone means that it
-	// may then begin without a node, so that it counts as having begun.
+	Problem   string          `cbor:"7,keyasint,omitempty"` // why the agent is unhealthy
+	LostAt    uint64          `cbor:"8,keyasint,omitempty"` // log index at which the agent was last declared lost
+	// Ready means that the agent has downloaded everything and waits until it may begin. Alone means that it may then
+	// begin without asking a node, so it counts as having begun.
 	Ready bool `cbor:"9,keyasint,omitempty"`
 	Alone bool `cbor:"10,keyasint,omitempty"`
-	// Untried means that the success proves nothing; see rollout_proof.go. Unchanged means that there is nothing
-	// to soak either.
+	// Untried means that the success does not show that the version works; see rollout_proof.go. Unchanged means that
+	// nothing was installed, so no soak is needed.
 	Untried   bool `cbor:"11,keyasint,omitempty"`
 	Unchanged bool `cbor:"12,keyasint,omitempty"`
-	// Wiped means that the success was that of a machine whose agent has enrolled again since, or that has rolled the
-	// packages back.
+	// Wiped means that the machine no longer has what the command installed, because its agent enrolled again or the
+	// packages were rolled back.
 	Wiped bool `cbor:"13,keyasint,omitempty"`
 	// Offline means that the agent was offline when its rollout expired, and has not been heard since.
 	Offline bool `cbor:"14,keyasint,omitempty"`
-	// Unhealthy means that the command has succeeded, and something that an earlier one has broken still fails.
+	// Unhealthy means that the command has succeeded, but something that an earlier command broke still fails.
 	Unhealthy bool `cbor:"15,keyasint,omitempty"`
-	// Runs has the versions of a patch set that the machine will have proved after its soak.
+	// Runs lists the package versions of a patch set that the machine runs. They count as proved once its soak has
+	// passed.
 	Runs api.PackageBits `cbor:"16,keyasint,omitempty"`
 }
 
-func (e *evidence) silent() bool {
+func (e *evidence) isSilent() bool {
 	return e.Concern == api.ConcernSilent || e.Concern == api.ConcernLost
 }
 
-func (e *evidence) soaks() bool { return !e.SoakUntil.IsZero() && e.Concern != api.ConcernUnwell }
+func (e *evidence) isSoaking() bool { return !e.SoakUntil.IsZero() && e.Concern != api.ConcernUnwell }
 
-// afterFailure returns the evidence for the next try. failure is nil if the agent gave the command back.
-func (e evidence) afterFailure(failure *api.Failure) evidence {
+// forNextTry returns the evidence with which a command's next try starts: only whether the machine may have changed.
+// failure is nil if the agent returned the command without running it.
+func (e evidence) forNextTry(failure *api.Failure) evidence {
 	return evidence{Began: e.Began || (!e.Announces && !leavesUnchanged(failure))}
 }
 
-// leavesUnchanged reports whether a try that ends with this failure, or is given back, has not touched the machine.
+// leavesUnchanged reports whether a try that ends with this failure has not changed the machine. failure is nil if
+// the agent returned the command without running it.
 func leavesUnchanged(failure *api.Failure) bool {
 	return failure == nil || failure.Class == api.ErrorNetwork || failure.Class == api.ErrorRefused
 }
 
-// tally counts the agents that a wave does not judge by the state of their command.
+// tally counts the agents whose result for the wave differs from the state of their command, for example because they
+// became unhealthy after a success.
 type tally struct {
-	Lost     int `cbor:"1,keyasint,omitempty"` // unfinished, and counted as failed
-	Unwell   int `cbor:"2,keyasint,omitempty"` // succeeded, and counted as failed
-	Soaking  int `cbor:"3,keyasint,omitempty"` // succeeded, and not counted yet
-	Concerns int `cbor:"4,keyasint,omitempty"` // rows of keyConcern
+	Lost     int `cbor:"1,keyasint,omitempty"` // unfinished and unreachable; counted as failed
+	Unwell   int `cbor:"2,keyasint,omitempty"` // succeeded and then unhealthy or unreachable; counted as failed
+	Soaking  int `cbor:"3,keyasint,omitempty"` // succeeded and still under observation; not counted yet
+	Concerns int `cbor:"4,keyasint,omitempty"` // agents with a concern; each has a row under keyConcern
 	Ready    int `cbor:"5,keyasint,omitempty"` // unfinished, and waiting to begin
 }
 
-// add adds n times what a command contributes.
-func (c *tally) add(x *executionRow, n int) {
+// addCommand adds n to each counter that applies to a command. n is 1 to count the command, and -1 to remove it.
+func (c *tally) addCommand(x *executionRow, n int) {
 	e := &x.Evidence
 	switch soak := !e.SoakUntil.IsZero(); {
 	case soak && (e.Concern == api.ConcernLost || e.Concern == api.ConcernUnwell):
@@ -93,26 +97,29 @@ func (c *tally) add(x *executionRow, n int) {
 	}
 }
 
-// good reports whether a wave counts the command as succeeded.
-func (x *executionRow) good() bool { return succeeded(x.State) && x.Evidence.SoakUntil.IsZero() }
+// countsAsSuccess reports whether a wave counts the command as succeeded: it has succeeded, and its soak is over.
+func (x *executionRow) countsAsSuccess() bool {
+	return isSuccess(x.State) && x.Evidence.SoakUntil.IsZero()
+}
 
-// bad reports whether a wave counts the command as failed.
-func (x *executionRow) bad() bool {
+// countsAsFailure reports whether a wave counts the command as failed. That includes an agent that is lost or
+// unhealthy.
+func (x *executionRow) countsAsFailure() bool {
 	return x.State.Failed() || x.Evidence.Concern == api.ConcernLost || x.Evidence.Concern == api.ConcernUnwell
 }
 
-// watched is the part of a rollout's index that is derived from the evidence.
+// watched holds the sets of a rollout's agents that are derived from the evidence in their execution rows.
 type watched struct {
 	begun     *roaring.Bitmap      // unfinished, and the machine may have begun to change
 	paused    *roaring.Bitmap      // begun, and the next step waits for a window
 	halfway   *roaring.Bitmap      // paused after a step that has changed the machine
 	soaking   *roaring.Bitmap      // succeeded, and the soak has not ended
-	lost      *roaring.Bitmap      // silent for too long
-	silent    map[uint32]time.Time // since when; includes the lost
-	turns     map[uint32]turn      // see rollout_turns.go
-	holders   map[string][]uint32  // the members that have a turn, by group
+	lost      *roaring.Bitmap      // the agent has not polled for too long
+	silent    map[uint32]time.Time // since when each agent has not polled; includes the lost ones
+	turns     map[uint32]turn      // the agents that hold a turn under a concurrency limit
+	holders   map[string][]uint32  // the agents that hold a turn, by site or label group
 	outdated  *roaring.Bitmap      // cancelled for a newer version
-	succeeded *roaring.Bitmap      // and not wiped since
+	succeeded *roaring.Bitmap      // succeeded, and the machine still has the change
 }
 
 func newWatched() watched {
@@ -122,28 +129,29 @@ func newWatched() watched {
 	}
 }
 
-// watch updates the sets of watched for a member.
-func (a *activeRollout) watch(ordinal uint32, x *executionRow) {
+// updateWatchedSets puts an agent into the in-memory sets that match its execution row, and removes it from the
+// others.
+func (a *activeRollout) updateWatchedSets(ordinal uint32, x *executionRow) {
 	e := &x.Evidence
 	unannounced := !e.Announces && x.State != api.StatePending
 	begun := a.row.Kind.ChangesMachine() && !x.State.Terminal() && (e.Began || e.Alone || unannounced)
-	include(a.begun, ordinal, begun)
-	include(a.paused, ordinal, begun && e.Phase == api.PhaseWaiting)
-	repeats := e.Ready && x.triedBefore() // Began is then that of an earlier try
-	include(a.halfway, ordinal, a.paused.Contains(ordinal) && e.Began && !repeats)
-	include(a.soaking, ordinal, e.soaks())
-	include(a.lost, ordinal, e.Concern == api.ConcernLost)
-	include(a.outdated, ordinal, x.State == api.StateCancelled && x.ReplacedBy != "")
-	include(a.succeeded, ordinal, succeeded(x.State) && !e.Wiped)
-	a.watchTurn(ordinal, x)
-	if e.silent() {
+	setMembership(a.begun, ordinal, begun)
+	setMembership(a.paused, ordinal, begun && e.Phase == api.PhaseWaiting)
+	repeats := e.Ready && x.earlierTryMayHaveChanged() // Began was set by an earlier try, not by this one
+	setMembership(a.halfway, ordinal, a.paused.Contains(ordinal) && e.Began && !repeats)
+	setMembership(a.soaking, ordinal, e.isSoaking())
+	setMembership(a.lost, ordinal, e.Concern == api.ConcernLost)
+	setMembership(a.outdated, ordinal, x.State == api.StateCancelled && x.ReplacedBy != "")
+	setMembership(a.succeeded, ordinal, isSuccess(x.State) && !e.Wiped)
+	a.updateTurn(ordinal, x)
+	if e.isSilent() {
 		a.silent[ordinal] = e.Since
 	} else {
 		delete(a.silent, ordinal)
 	}
 }
 
-func include(set *roaring.Bitmap, ordinal uint32, member bool) {
+func setMembership(set *roaring.Bitmap, ordinal uint32, member bool) {
 	if member {
 		set.Add(ordinal)
 	} else {
@@ -151,79 +159,83 @@ func include(set *roaring.Bitmap, ordinal uint32, member bool) {
 	}
 }
 
-// mustPoll returns the members whose silence is evidence.
-func (a *activeRollout) mustPoll() *roaring.Bitmap {
+// agentsThatMustPoll returns the agents that are changing their machine or soaking. If one of them stops polling, the
+// change may have broken it.
+func (a *activeRollout) agentsThatMustPoll() *roaring.Bitmap {
 	switch {
-	case !a.row.CancelledAt.IsZero() && (!a.row.Stops || !a.row.Plan.TakesTurns()): // a turn outlasts an abort
+	case !a.row.CancelledAt.IsZero() && (!a.row.Stops || !a.row.Plan.TakesTurns()): // with a concurrency limit, agents are watched even after an abort, because they keep their turn
 		return roaring.New()
 	case !a.row.closedAt().IsZero():
 		return roaring.And(a.begun, a.open)
 	}
-	return roaring.Or(roaring.AndNot(a.begun, a.offline), a.soaking) // some were set aside below LevelEvidence
+	return roaring.Or(roaring.AndNot(a.begun, a.offline), a.soaking) // below LevelEvidence, an agent that had begun could also be marked offline
 }
 
-// hasSoak reports whether an agent that succeeds now must soak. In the last of several waves only its neighbours
-// could wait for that.
-func (a *activeRollout) hasSoak() bool {
+// needsSoak reports whether an agent that succeeds now must be observed for the plan's soak time. In the last of
+// several waves, that is only needed if other machines of its group wait for it.
+func (a *activeRollout) needsSoak() bool {
 	awaited := a.wave < len(a.waves) || len(a.waves) == 1 || (a.row.Stops && a.row.Plan.TakesTurns())
 	return a.row.Plan.Soak > 0 && a.row.closedAt().IsZero() && awaited
 }
 
-// seen records that an agent polls again. The time of its silence does not count towards its soak.
-func (t *tx) seen(row *executionRow) {
+// noteAgentSeen records that an agent is polling again. Its soak is extended by the time for which it was silent.
+func (t *tx) noteAgentSeen(row *executionRow) {
 	e := &row.Evidence
 	e.Offline = false
-	if !e.silent() {
+	if !e.isSilent() {
 		return
 	}
-	if e.soaks() {
+	if e.isSoaking() {
 		e.SoakUntil = e.SoakUntil.Add(t.now.Sub(e.Since))
 	}
 	if e.Concern == api.ConcernLost {
-		e.Concern, e.Since = api.ConcernReturned, t.now
+		e.Concern = api.ConcernReturned
+		e.Since = t.now
 	} else {
-		e.Concern, e.Since = "", time.Time{}
+		e.Concern = ""
+		e.Since = time.Time{}
 	}
 }
 
-// conclude completes the evidence of a command that finishes.
-func (t *tx) conclude(c *command, row *executionRow) {
+// finalizeEvidence updates the evidence of a command that has finished. It starts the soak after a success, and marks
+// a silent agent as lost after a timeout.
+func (t *tx) finalizeEvidence(c *command, row *executionRow) {
 	switch {
-	case row.State == api.StateTimedOut && row.Evidence.silent():
+	case row.State == api.StateTimedOut && row.Evidence.isSilent():
 		row.Evidence.Concern = api.ConcernLost
-	case row.State == api.StateTimedOut && c.rollout.Stops: // for retries
+	case row.State == api.StateTimedOut && c.rollout.Stops: // a retry needs to know whether the machine had begun
 		row.Evidence = evidence{Began: c.active.begun.Contains(c.ordinal)}
-	case !succeeded(row.State): // the state says all that there is to know
+	case !isSuccess(row.State): // a failed or cancelled command needs no evidence
 		row.Evidence = evidence{}
-	case c.active.hasSoak() && !row.Evidence.Unchanged:
+	case c.active.needsSoak() && !row.Evidence.Unchanged:
 		row.Evidence.SoakUntil = t.now.Add(time.Duration(c.rollout.Plan.Soak))
 	}
 }
 
-// countEvidence updates the counts of a rollout for a command that changes to row.
+// countEvidence updates a rollout's counts when the evidence of a command changes. row is the command's new row.
 func (t *tx) countEvidence(c *command, p *progressRow, row *executionRow) {
 	before := c.row
 	if before == nil {
 		before = &executionRow{}
 	}
 	t.countProof(c, p, before, row)
-	p.Evidence.add(before, -1)
-	p.Evidence.add(row, 1)
-	if row.Evidence.soaks() && row.Evidence.SoakUntil.After(p.SoakUntil) {
+	p.Evidence.addCommand(before, -1)
+	p.Evidence.addCommand(row, 1)
+	if row.Evidence.isSoaking() && row.Evidence.SoakUntil.After(p.SoakUntil) {
 		p.SoakUntil = row.Evidence.SoakUntil
 	}
-	if before.bad() && !row.bad() && before.Evidence.LostAt <= p.FailedAt {
-		p.Failed-- // the open wave has not counted this failure, so it must not count its end
+	if before.countsAsFailure() && !row.countsAsFailure() && before.Evidence.LostAt <= p.FailedAt {
+		p.Failed-- // this failure is from before the current wave's count, so remove it from the baseline too
 	}
 	switch {
-	case !row.good() || before.good():
+	case !row.countsAsSuccess() || before.countsAsSuccess():
 	case !c.active.inOpenWave(c.ordinal):
-		p.Succeeded++ // an agent of an earlier wave proves nothing for this one
+		p.Succeeded++ // raise the baseline, so that a success from an earlier wave does not count for this one
 	case row.Evidence.Untried:
-		c.active.discount(p)
+		c.active.excludeFromWave(p)
 	}
 	if c.rollout.Stops {
-		t.watchDown(c, before, row)
+		t.updateBroken(c, before, row)
 		t.countLateEvidence(c, before, row)
 	}
 	if was, is := before.Evidence.Concern, row.Evidence.Concern; was != is {
@@ -236,16 +248,16 @@ func (t *tx) countEvidence(c *command, p *progressRow, row *executionRow) {
 	}
 }
 
-// putEvidence writes the row of a command of which only the evidence has changed.
+// putEvidence writes a command's row when its evidence has changed but its state has not, and updates the counts.
 func (t *tx) putEvidence(c *command, row executionRow) {
 	t.countEvidence(c, t.progressOf(c.rollout.ID), &row)
 	t.put(executionKey(c.rollout.ID, c.ordinal), row)
-	c.active.watch(c.ordinal, &row)
-	t.addFailure(c, &row)
+	c.active.updateWatchedSets(c.ordinal, &row)
+	t.addFailureToBlock(c, &row)
 }
 
-// concernOrder sorts the concerns of a rollout, the worst first. Keys contain the positions, so
-// they never change.
+// concernOrder lists the kinds of concern, the worst first. Stored keys contain positions in this list, so the order
+// must never change.
 var concernOrder = []api.ConcernKind{api.ConcernUnwell, api.ConcernLost, api.ConcernSilent, api.ConcernReturned}
 
 func concernKey(c *command, kind api.ConcernKind) []byte {

@@ -53,7 +53,7 @@ func (r *rig) after(d time.Duration, n int, offline ...int) api.Rollout {
 	}
 	set, err := r.AgentSet(online)
 	require.NoError(r, err)
-	silences, err := r.Silences(r.now, set)
+	silences, err := r.SilenceEntries(r.now, set)
 	require.NoError(r, err)
 	for _, e := range silences {
 		r.must(e)
@@ -133,9 +133,9 @@ func TestReplacedAgentFollowsWithTheNextWave(t *testing.T) {
 
 	require.False(t, r.asks(wave[0], id))
 	require.False(t, r.asks(wave[0], id), "the answer was lost")
-	_, waiting := r.Due(agentName(wave[0]), nil, r.now, nil, 0)
+	_, waiting := r.DueCommands(agentName(wave[0]), nil, r.now, nil, 0)
 	require.Contains(t, waiting[0].Reason, "another agent took its place")
-	course := r.Courses("")[0]
+	course := r.RemainingWork("")[0]
 	require.Equal(t, waiting[0].Reason, course.Verdict(uint32(wave[0]), r.now).Reason)
 	r.refuses(api.CodeConflict, lease(agentName(wave[0]), id+":2"))
 	r.reopened()

@@ -19,38 +19,38 @@ type command struct {
 	row     *executionRow // of the latest try; nil before the first lease
 }
 
-// superseded reports whether the entry refers to a try that failed and was retried.
-func (c *command) superseded() bool { return c.try < c.row.try() }
+// isEarlierTry reports whether the entry refers to a try that failed and was retried.
+func (c *command) isEarlierTry() bool { return c.try < c.row.try() }
 
-// public returns the command as callers see it, without its execution log.
-func (c *command) public() api.Command {
-	if c.superseded() {
-		return c.rollout.earlier(c.agentID, c.region, c.row, c.try-1)
+// toAPICommand returns the command as callers see it, without its execution log.
+func (c *command) toAPICommand() api.Command {
+	if c.isEarlierTry() {
+		return c.rollout.earlierTry(c.agentID, c.region, c.row, c.try-1)
 	}
-	return c.rollout.command(c.agentID, c.region, c.row)
+	return c.rollout.latestTry(c.agentID, c.region, c.row)
 }
 
 func (c *command) state() api.State {
-	if c.superseded() {
+	if c.isEarlierTry() {
 		return api.StateFailed
 	}
 	return c.rollout.stateOf(c.row)
 }
 
-// reported reports whether a report has already been applied to the try.
-func (c *command) reported(reportID string) bool {
+// hasReport reports whether a report has already been applied to the try.
+func (c *command) hasReport(reportID string) bool {
 	switch {
 	case c.row == nil:
 		return false
-	case c.superseded():
+	case c.isEarlierTry():
 		return c.row.Earlier[c.try-1].Report == reportID
 	default:
 		return slices.Contains(c.row.Reports, reportID)
 	}
 }
 
-// command loads a command and checks that it belongs to the agent.
-func (t *tx) command(agentID, commandID string) (*command, *api.Error) {
+// loadCommand loads a command and checks that it belongs to the agent.
+func (t *tx) loadCommand(agentID, commandID string) (*command, *api.Error) {
 	rolloutID, addressee, try, ok := api.SplitTryID(commandID)
 	if !ok {
 		return nil, api.Errorf(api.CodeInvalid, "command id %.300q is malformed", commandID)
@@ -59,17 +59,18 @@ func (t *tx) command(agentID, commandID string) (*command, *api.Error) {
 		return nil, api.Errorf(api.CodeDenied, "command %s is not addressed to agent %.128q", commandID, agentID)
 	}
 	if t.err == nil {
-		c, err := t.machine.index.command(t.batch, rolloutID, agentID, try)
-		if t.fail(err); c != nil {
+		c, err := t.machine.index.loadCommand(t.batch, rolloutID, agentID, try)
+		t.fail(err)
+		if c != nil {
 			return c, nil
 		}
 	}
 	return nil, api.Errorf(api.CodeNotFound, "command %s is not known", commandID)
 }
 
-// command loads a command from the rows of r. It returns nil if there is no such command. The
+// loadCommand loads a command from the rows of r. It returns nil if there is no such command. The
 // other members of the rollout do not matter, so the time does not depend on their number.
-func (x *index) command(r pebble.Reader, rolloutID, agentID string, try int) (*command, error) {
+func (x *index) loadCommand(r pebble.Reader, rolloutID, agentID string, try int) (*command, error) {
 	ordinal, ok := x.ordinals[agentID]
 	if !ok {
 		return nil, nil
@@ -88,9 +89,9 @@ func (x *index) command(r pebble.Reader, rolloutID, agentID string, try int) (*c
 	if found {
 		c.row = &row
 	} else if err == nil {
-		found, err = c.isMember(r)
+		found, err = c.existsWithoutRow(r)
 	}
-	if !found || err != nil || try > c.row.try() || (c.superseded() && try > len(c.row.Earlier)) {
+	if !found || err != nil || try > c.row.try() || (c.isEarlierTry() && try > len(c.row.Earlier)) {
 		return nil, err
 	}
 	return c, nil
@@ -108,8 +109,8 @@ func (t *tx) commandAt(a *activeRollout, ordinal uint32) *command {
 	return c
 }
 
-// isMember reports whether a command exists that has no execution row.
-func (c *command) isMember(r pebble.Reader) (bool, error) {
+// existsWithoutRow reports whether the agent is a member of the rollout although its command has no execution row.
+func (c *command) existsWithoutRow(r pebble.Reader) (bool, error) {
 	if c.active != nil && (c.active.pending.Contains(c.ordinal) || c.active.waiting.Contains(c.ordinal)) {
 		return true, nil
 	}
@@ -130,26 +131,26 @@ func (t *tx) putExecution(c *command, row executionRow) {
 	t.noteAbsent(c, p, &row)
 	if c.active.offline.Contains(c.ordinal) {
 		t.updateOffline(c, p, &row)
-	} else if c.outlivedByRenewal(&row) {
-		row = t.nextTry(c, &row, tryRow{GivenBack: true})
+	} else if c.hasStaleDeadline(&row) {
+		row = t.nextTryRow(c, &row, tryRow{GivenBack: true})
 	}
 	if row.State.Terminal() {
-		t.conclude(c, &row)
+		t.finalizeEvidence(c, &row)
 	}
 	t.countEvidence(c, p, &row)
-	p.move(c.region, c.rollout.stateOf(c.row), row.State)
-	p.Regions[c.region].Transfer.Sub(t.counted(c.row))
-	p.Regions[c.region].Transfer.Add(t.counted(&row))
+	p.moveCount(c.region, c.rollout.stateOf(c.row), row.State)
+	p.Regions[c.region].Transfer.Sub(t.countedTransfer(c.row))
+	p.Regions[c.region].Transfer.Add(t.countedTransfer(&row))
 	t.moveDeadline(c, &row)
 	if row.State.Terminal() {
 		row.End = t.index
 		t.addToHistory(c, &row)
-		t.settle(c, &row)
+		t.updateAssignmentAfter(c, &row)
 		t.outcomes = append(t.outcomes, t.outcomeOf(c, &row))
 	}
 	t.put(executionKey(c.rollout.ID, c.ordinal), row)
-	c.active.update(c.ordinal, &row)
-	t.addFailure(c, &row)
+	c.active.updateMember(c.ordinal, &row)
+	t.addFailureToBlock(c, &row)
 	t.endSoaksBefore(c, &row)
 }
 
@@ -160,9 +161,10 @@ func (t *tx) moveDeadline(c *command, row *executionRow) {
 		if x == nil || x.Deadline.IsZero() || x.State.Terminal() || x.State == api.StatePending {
 			return nil
 		}
-		return position{order: nanos(x.Deadline), rollout: c.rollout.ID, ordinal: c.ordinal}.key(keyDeadline)
+		return position{order: unixNanos(x.Deadline), rollout: c.rollout.ID, ordinal: c.ordinal}.key(keyDeadline)
 	}
-	before, now := at(c.row), at(row)
+	before := at(c.row)
+	now := at(row)
 	if before != nil && string(before) != string(now) {
 		t.delete(before)
 	}
@@ -171,14 +173,15 @@ func (t *tx) moveDeadline(c *command, row *executionRow) {
 	}
 }
 
-// counted returns the bytes that a command contributes to the totals. row may be nil.
-func (t *tx) counted(row *executionRow) (x api.Transfer) {
+// countedTransfer returns the bytes that a command contributes to the totals. row may be nil.
+func (t *tx) countedTransfer(row *executionRow) (x api.Transfer) {
 	if row == nil || row.Transfer == nil {
 		return x
 	}
 	x = *row.Transfer
-	x.FromFallback, x.Saved = 0, 0
-	if t.uses(levelTotals) {
+	x.FromFallback = 0
+	x.Saved = 0
+	if t.hasLevel(levelTotals) {
 		x.Add(newlyCounted(row.Transfer))
 	}
 	return x

@@ -28,7 +28,7 @@ func TestTotalsHaveEveryCount(t *testing.T) {
 		r.transferred("a4", api.StateSucceeded, api.Transfer{Total: 100, Done: 100, FromPeers: 70, FromFallback: 30, Saved: 7}))
 
 	var fromNodes int64
-	for _, step := range r.Updates(api.UpdatesShortStep, epoch, r.now.Add(api.UpdatesShortStep)) {
+	for _, step := range r.UpdateMetrics(api.UpdatesShortStep, epoch, r.now.Add(api.UpdatesShortStep)) {
 		for _, sum := range step.Sums {
 			fromNodes += sum.FromNodes
 		}

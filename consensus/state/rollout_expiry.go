@@ -6,15 +6,15 @@ import (
 	"redflag/api"
 )
 
-// expire ends commands and rollouts whose deadline has passed, earliest first. It
-// returns what is left of the budget.
-func (t *tx) expire(budget int) int {
+// expireDue ends commands and rollouts whose deadline has passed, earliest first. It handles at most budget of them,
+// and returns the unused budget.
+func (t *tx) expireDue(budget int) int {
 	if t.err != nil {
 		return 0
 	}
 	var due []position
 	from, _ := kindSpan(keyDeadline)
-	to := position{order: nanos(t.now) + 1}.key(keyDeadline)[:9]
+	to := position{order: unixNanos(t.now) + 1}.key(keyDeadline)[:9]
 	t.fail(scanRows(t.batch, from, to, func(key, _ []byte) (bool, error) {
 		p, ok := parsePosition(key)
 		if ok {
@@ -37,8 +37,8 @@ func (t *tx) expirePosition(p position) {
 	if a == nil || t.err != nil {
 		return
 	}
-	if p.whole && t.uses(LevelBlocks) && t.now.Before(a.row.ExpiresAt) {
-		t.progressOf(p.rollout) // its canaries are due, so finish evaluates the wave
+	if p.whole && t.hasLevel(LevelBlocks) && t.now.Before(a.row.ExpiresAt) {
+		t.progressOf(p.rollout) // only the wait for offline canaries is over; loading the progress makes commit evaluate the wave
 		return
 	}
 	if p.whole {
@@ -51,16 +51,14 @@ func (t *tx) expirePosition(p position) {
 	}
 	ended := *c.row
 	if ended.Unselected && !a.begun.Contains(c.ordinal) { // its agent has been offline since
-		t.vacate(c, ended)
+		t.cancelUnneeded(c, ended)
 		return
 	}
-	ended.State, ended.EndedAt = api.StateTimedOut, t.now
+	ended.State = api.StateTimedOut
+	ended.EndedAt = t.now
 	ended.Failure = &api.Failure{Class: api.ErrorDeadline}
-	if !t.uses(levelCodes) { // earlier versions store exactly this text
-		ended.Failure.Message = "deadline passed: the agent took it and never began"
-		if c.row.State == api.StateRunning {
-			ended.Failure.Message = "deadline passed: it had not ended"
-		}
+	if !t.hasLevel(levelCodes) {
+		ended.Failure.Message = oldTimeoutMessage(c.row.State)
 	}
 	t.putExecution(c, ended)
 }
@@ -71,19 +69,20 @@ func (t *tx) expireRollout(a *activeRollout) {
 		return
 	}
 	if a.row.Renews && t.machine.index.hasWork(a) {
-		t.renew(a)
+		t.extendExpiry(a)
 		return
 	}
 	row := a.row
-	row.ExpiredAt, row.ExpiredStopped = t.now, row.Stops && a.stopped() != ""
+	row.ExpiredAt = t.now
+	row.ExpiredStopped = row.Stops && a.stopMessage() != ""
 	p := t.progressOf(row.ID)
-	if t.uses(LevelEvidence) && row.Kind.ChangesMachine() && a.isFull(p) {
+	if t.hasLevel(LevelEvidence) && row.Kind.ChangesMachine() && a.isWaveRefilled(p) {
 		t.endReplaced(a)
 	}
 	if !a.displaced.IsEmpty() {
 		t.endUnproven(a, roaring.And(roaring.AndNot(a.displaced, a.begun), a.unfinishedSet()))
 	}
-	for _, ordinal := range roaring.And(a.lost, a.retries).ToArray() { // so that they do not count twice
+	for _, ordinal := range roaring.And(a.lost, a.retries).ToArray() { // end their commands now, so that they do not count as both lost and timed out
 		t.expirePosition(position{rollout: row.ID, ordinal: ordinal})
 	}
 	rest := roaring.FastOr(a.pending, a.waiting, a.retries)
@@ -95,39 +94,40 @@ func (t *tx) expireRollout(a *activeRollout) {
 	switch {
 	case !row.PerAgent:
 	case row.ExpiredStopped:
-		t.keep(&row, rest)
+		t.keepVersion(&row, rest)
 	case row.FollowUpOf == "": // a follow-up rolls these agents back once they are online
-		t.leave(&row, rest)
+		t.unassignRolledBack(&row, rest)
 	}
 	t.closeRollout(a, row)
 }
 
-// hasWork reports whether a rollout is still needed when its period ends. Machines that are offline in its last
-// wave get a follow-up instead.
+// hasWork reports whether a rollout that has reached its expiry should be extended. Offline machines of the last wave
+// do not count, because they get a follow-up.
 func (x *index) hasWork(r *activeRollout) bool {
-	a := x.decisionOf(&r.row)
+	a := x.installAssignmentOf(&r.row)
 	if a == nil {
 		return false
 	}
-	works := !r.nobodyWorks() || !r.soaking.IsEmpty()
-	if x.superseded(a) { // the newer version has replaced all commands but those that it needs
+	works := !r.hasNoWorkingAgents() || !r.soaking.IsEmpty()
+	if x.isSuperseded(a) { // a superseded rollout only continues while agents are working on it
 		return works && r.state == api.RolloutRunning
 	}
 	return works || r.wave < len(r.waves)
 }
 
-// renew gives a rollout another period.
-func (t *tx) renew(a *activeRollout) {
-	a.row.RenewedAt, a.row.ExpiresAt = t.now, t.now.Add(a.row.Plan.RolloutExpiry())
+// extendExpiry extends a rollout by its plan's expiry time, counted from now.
+func (t *tx) extendExpiry(a *activeRollout) {
+	a.row.RenewedAt = t.now
+	a.row.ExpiresAt = t.now.Add(a.row.Plan.RolloutExpiry())
 	t.put(idKey(keyRollout, a.row.ID), a.row)
-	t.putBytes(a.row.deadline().key(keyDeadline), nil)
+	t.putBytes(a.row.deadlinePosition().key(keyDeadline), nil)
 }
 
-// outlivedByRenewal reports whether a command that has waited times out only because its agent has the deadline
-// of an earlier period. It is given back then, and comes again with a new one.
-func (c *command) outlivedByRenewal(row *executionRow) bool {
+// hasStaleDeadline reports whether a waiting command timed out only because it was sent before its rollout was
+// extended. Such a command is sent again with a new deadline.
+func (c *command) hasStaleDeadline(row *executionRow) bool {
 	v := &row.Evidence
-	begun := (v.Began && !v.Ready) || (v.Alone && v.silent())
+	begun := (v.Began && !v.Ready) || (v.Alone && v.isSilent())
 	return row.State == api.StateTimedOut && row.Waited && !begun && c.rollout.RenewedAt.After(row.LeasedAt) &&
 		c.rollout.closedAt().IsZero() && row.CancelAt.IsZero() && row.mayGiveBack()
 }

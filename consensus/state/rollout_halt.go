@@ -24,8 +24,8 @@ const (
 	haltFailed       haltCause = 1 // more agents failed than the plan allows
 	haltUnsuccessful haltCause = 2 // the wave is finished, and too few agents succeeded
 	haltLate         haltCause = 3 // more late machines failed than the plan allows
-	haltUntried      haltCause = 4 // no machine of a named wave runs the change
-	haltReplaced     haltCause = 5 // a newer version came before any machine had proved this one; the rollout pauses
+	haltUntried      haltCause = 4 // no machine of a wave with fixed members runs the new version
+	haltReplaced     haltCause = 5 // a newer version arrived before any machine had tested this one; the rollout pauses
 )
 
 const (
@@ -77,25 +77,14 @@ func causeOf(state api.RolloutState, reason string, halt *haltRow) api.RolloutCa
 	return api.RolloutByOperator
 }
 
-// halt halts a rollout. Nodes of earlier versions store the reason as text.
-func (t *tx) halt(a *activeRollout, p *progressRow, why haltRow) {
+// haltRollout stops a rollout automatically, and stores why. At old levels the reason is stored as text.
+func (t *tx) haltRollout(a *activeRollout, p *progressRow, why haltRow) {
 	switch {
-	case t.uses(levelCodes) || a.row.Stops:
-		t.stop(a, stopRow{State: api.RolloutHalted, Halt: &why})
-	case t.uses(levelHaltWords):
+	case t.hasLevel(levelCodes) || a.row.Stops:
+		t.stopRollout(a, stopRow{State: api.RolloutHalted, Halt: &why})
+	case t.hasLevel(levelHaltWords):
 		t.setState(a, p, api.RolloutHalted, why.format(textFailed))
 	default:
 		t.setState(a, p, api.RolloutHalted, why.format(textFailedOld))
 	}
-}
-
-// parseHalt converts the text of a reason to codes. It returns nil if an operator wrote the text.
-func parseHalt(reason string) *haltRow {
-	for text, cause := range map[string]haltCause{textFailed: haltFailed, textFailedOld: haltFailed, textUnsuccessful: haltUnsuccessful} {
-		h := haltRow{Cause: cause}
-		if n, _ := fmt.Sscanf(reason, text, &h.Wave, &h.Agents, &h.Of, &h.Percent); n == 4 {
-			return &h
-		}
-	}
-	return nil
 }

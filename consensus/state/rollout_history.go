@@ -21,7 +21,7 @@ func (t *tx) addToHistory(c *command, row *executionRow) {
 	t.putInHistory(c, row)
 	n := t.historyCount(c.ordinal) + 1
 	perAgent := int(t.machine.index.clusterSettings().Int(api.SettingHistoryPerAgent))
-	for range 2 { // two for each new one, so that a history above a lowered limit shrinks
+	for range 2 { // trim up to two for each new command, so that the history shrinks after its limit is lowered
 		if n <= perAgent || !t.trimOldest(c.ordinal) {
 			break
 		}
@@ -32,7 +32,7 @@ func (t *tx) addToHistory(c *command, row *executionRow) {
 
 func (t *tx) putInHistory(c *command, row *executionRow) {
 	t.putBytes(position{order: row.End, rollout: c.rollout.ID, ordinal: c.ordinal}.key(keyEnded), nil)
-	t.putBytes(pastKey(c.ordinal, row.End, c.rollout.ID), nil)
+	t.putBytes(agentHistoryKey(c.ordinal, row.End, c.rollout.ID), nil)
 }
 
 func (t *tx) historyCount(ordinal uint32) int {
@@ -50,8 +50,8 @@ func (t *tx) putHistoryCount(ordinal uint32, n int) {
 	t.putBytes(historyCountKey(ordinal), binary.BigEndian.AppendUint32(nil, uint32(n)))
 }
 
-// trimOldest trims the oldest finished command of an agent, unless that is younger
-// than archiveGrace. It reports whether it did.
+// trimOldest deletes the details of an agent's oldest finished command, unless that is younger than archiveGrace. It
+// reports whether it did.
 func (t *tx) trimOldest(ordinal uint32) bool {
 	if t.err != nil {
 		return false
@@ -76,7 +76,7 @@ func (t *tx) trimOldest(ordinal uint32) bool {
 // trimExecution deletes all of a finished command but its state and its evidence.
 func (t *tx) trimExecution(p position, row *executionRow) {
 	t.delete(p.key(keyEnded))
-	t.delete(pastKey(p.ordinal, p.order, p.rollout))
+	t.delete(agentHistoryKey(p.ordinal, p.order, p.rollout))
 	if row.End != p.order || row.Trimmed {
 		return
 	}
@@ -86,9 +86,9 @@ func (t *tx) trimExecution(p position, row *executionRow) {
 	t.put(executionKey(p.rollout, p.ordinal), executionRow{State: row.State, Try: row.Try, End: row.End, EndedAt: row.EndedAt, Trimmed: true, Evidence: row.Evidence, Groups: row.Groups, ReplacedBy: row.ReplacedBy})
 }
 
-// trim deletes finished commands and rollouts that are older than the settings
+// trimHistory deletes finished commands and rollouts that are older than the settings
 // allow, oldest first.
-func (t *tx) trim(budget int) {
+func (t *tx) trimHistory(budget int) {
 	if t.err != nil {
 		return
 	}
@@ -110,7 +110,7 @@ func (t *tx) trim(budget int) {
 
 // trimPosition deletes what is at p if it is old enough, and reports whether it was.
 func (t *tx) trimPosition(p position) bool {
-	expired := func(end time.Time) bool { return t.machine.index.isOld(end, t.now) }
+	expired := func(end time.Time) bool { return t.machine.index.isDueForDeletion(end, t.now) }
 	if p.whole {
 		var row endedRow
 		t.get(p.key(keyEnded), &row)
@@ -129,8 +129,8 @@ func (t *tx) trimPosition(p position) bool {
 	return t.err == nil
 }
 
-// isOld reports whether what has finished at end is due for deletion.
-func (x *index) isOld(end, now time.Time) bool {
+// isDueForDeletion reports whether a command or rollout that finished at end is older than the history keeps.
+func (x *index) isDueForDeletion(end, now time.Time) bool {
 	return now.Sub(end) > max(x.clusterSettings().Duration(api.SettingHistoryAge), archiveGrace)
 }
 
@@ -146,7 +146,7 @@ func (t *tx) deleteRollout(p position) {
 	if !t.get(idKey(keyRollout, p.rollout), &row) {
 		return
 	}
-	if row.FollowUpOf == "" && t.machine.index.decisionOf(&row) != nil { // operators steer the assignment through it
+	if row.FollowUpOf == "" && t.machine.index.installAssignmentOf(&row) != nil { // keep the rollout while its version is assigned, because operators pause and resume by its ID
 		t.put(position{order: t.index, rollout: p.rollout, whole: true}.key(keyEnded), endedRow{At: t.now})
 		return
 	}

@@ -56,7 +56,7 @@ func (m *Machine) triesOf(p position) []api.Command {
 		return nil
 	}
 	v := rolloutView{rollout: r, agents: m.index.agents}
-	all := v.tries(p.ordinal, &x)
+	all := v.allTries(p.ordinal, &x)
 	for i := range all {
 		var log api.ExecutionLog
 		if m.readLocked(logKey(p.rollout, p.ordinal, i+1), &log) {
@@ -69,10 +69,11 @@ func (m *Machine) triesOf(p position) []api.Command {
 // SucceededOf returns the agents on which a rollout succeeded and that are not
 // revoked, as a bitmap for CreateRollout.Members, and their number.
 func (m *Machine) SucceededOf(rolloutID string) (members []byte, agents int, err error) {
-	return m.membersIn(rolloutID, succeeded)
+	return m.membersIn(rolloutID, isSuccess)
 }
 
-// FailedOf is SucceededOf for the agents on which the rollout failed.
+// FailedOf returns the agents on which a rollout failed and that are not revoked, as an encoded bitmap, and their
+// number.
 func (m *Machine) FailedOf(rolloutID string) (members []byte, agents int, err error) {
 	return m.membersIn(rolloutID, api.State.Failed)
 }
@@ -116,7 +117,8 @@ func (m *Machine) executions(rolloutID string) (*rows, *rolloutRow, *roaring.Bit
 // membersIn returns the members whose command is in a state for which want returns true. it
 // iterates over the executions of the rollout.
 func (r *rolloutRow) membersIn(it *pebble.Iterator, members *roaring.Bitmap, level int, want func(api.State) bool) (*roaring.Bitmap, error) {
-	set, result := roaring.New(), r.result
+	set := roaring.New()
+	result := r.effectiveState
 	if level < LevelStops {
 		result = r.stateOf
 	}

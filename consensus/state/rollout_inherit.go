@@ -8,39 +8,40 @@ import (
 	"redflag/api"
 )
 
-// inherit completes a retry or a rollback with what it keeps of the rollout that it repeats or undoes.
-func (t *tx) inherit(row *rolloutRow, members *roaring.Bitmap) {
+// inheritPlan copies parts of the original rollout's plan into a new retry or rollback.
+func (t *tx) inheritPlan(row *rolloutRow, members *roaring.Bitmap) {
 	var of rolloutRow
 	id, _, command := api.SplitCommandID(row.RetryOf)
 	if !command {
 		id = cmp.Or(row.RetryOf, row.RollbackOf)
 	}
 	if id != "" && t.get(idKey(keyRollout, id), &of) {
-		row.Plan = inherited(row, row.Plan, &of.Plan)
+		row.Plan = withInheritedPlan(row, row.Plan, &of.Plan)
 		row.Renews = row.RetryOf != "" && of.Renews
-	} else if a := t.machine.index.newestFor(row.Artifact, members); a != nil {
-		row.Plan = inherited(row, row.Plan, &a.row.Plan)
+	} else if a := t.machine.index.newestAssignmentFor(row.Artifact, members); a != nil {
+		row.Plan = withInheritedPlan(row, row.Plan, &a.row.Plan)
 	}
 }
 
-// inherited returns the plan of a rollout with the parts that it takes from another: a retry the soak, and a
-// rollback the turns that it does not have itself.
-func inherited(row *rolloutRow, plan api.Plan, from *api.Plan) api.Plan {
+// withInheritedPlan returns plan with the parts that it takes from the original rollout. A retry takes the soak time.
+// A rollback takes the concurrency limits that it does not set itself.
+func withInheritedPlan(row *rolloutRow, plan api.Plan, from *api.Plan) api.Plan {
 	switch {
 	case row.RetryOf != "":
 		plan.Soak = from.Soak
 	case row.Kind == api.KindRollback && !plan.NoTurns:
-		if plan.PerSite = cmp.Or(plan.PerSite, from.PerSite); len(plan.PerLabel) == 0 {
+		plan.PerSite = cmp.Or(plan.PerSite, from.PerSite)
+		if len(plan.PerLabel) == 0 {
 			plan.PerLabel = from.PerLabel
 		}
 	}
 	return plan
 }
 
-// newestFor returns the newest assignment of an artifact that applies to some of the agents, or nil.
-func (x *index) newestFor(artifact string, agents *roaring.Bitmap) *assignment {
+// newestAssignmentFor returns the newest assignment of an artifact that applies to some of the agents, or nil.
+func (x *index) newestAssignmentFor(artifact string, agents *roaring.Bitmap) *assignment {
 	for _, a := range x.assignments {
-		if a.row.Artifact == artifact && x.covered(a).Intersects(agents) {
+		if a.row.Artifact == artifact && x.coveredAgents(a).Intersects(agents) {
 			return a
 		}
 	}
@@ -48,8 +49,8 @@ func (x *index) newestFor(artifact string, agents *roaring.Bitmap) *assignment {
 }
 
 // narrowRetry removes the agents from a retry that it must not change, and reports whether any are left. A retry has
-// no waves and passes a stop. So while a wave is unopened or the switch is off, it leaves out the agents that timed
-// out before they began.
+// no waves, and runs even if the original rollout is stopped. So if the original is stopped or has unopened waves,
+// agents that timed out before they began are removed.
 func (t *tx) narrowRetry(id string, members *roaring.Bitmap) bool {
 	var of rolloutRow
 	var p progressRow
@@ -57,16 +58,16 @@ func (t *tx) narrowRetry(id string, members *roaring.Bitmap) bool {
 		return true
 	}
 	x := t.machine.index
-	members.And(x.selected(of.Selector))
+	members.And(x.selectAgents(of.Selector))
 	stopped := of.ExpiredStopped || p.Halt != nil
-	if a := x.decisionOf(&of); a != nil {
-		stopped = !a.inForce()
+	if a := x.installAssignmentOf(&of); a != nil {
+		stopped = !a.isInForce()
 	}
-	if stopped || p.Wave < len(waves(&of)) {
+	if stopped || p.Wave < len(waveTotals(&of)) {
 		tried := roaring.New()
 		t.eachExecution(id, func(ordinal uint32, row *executionRow) {
 			v := &row.Evidence
-			include(tried, ordinal, of.stateOf(row) != api.StateTimedOut || v.Began || v.silent() || row.Late != nil || row.triedBefore())
+			setMembership(tried, ordinal, of.stateOf(row) != api.StateTimedOut || v.Began || v.isSilent() || row.Late != nil || row.earlierTryMayHaveChanged())
 		})
 		members.And(tried)
 	}

@@ -180,7 +180,7 @@ func TestRetries(t *testing.T) {
 	r.refuses(api.CodeConflict, lease("a1", "r2:a1"))
 	r.refuses(api.CodeConflict, lease("a1", "r2:a1:2")) // too early
 	r.refuses(api.CodeNotFound, lease("a1", "r2:a1:3"))
-	_, waiting := r.Due("a1", nil, r.now, nil, 0)
+	_, waiting := r.DueCommands("a1", nil, r.now, nil, 0)
 	require.Contains(t, waiting[len(waiting)-1].Reason, "will be retried")
 
 	r.now = r.now.Add(time.Minute)
@@ -236,17 +236,17 @@ func TestTwoPhaseCancel(t *testing.T) {
 	r.must(CancelCommand{"r1:a1"}, CancelCommand{"r1:a1"}) // never leased: cancelled immediately
 	require.Equal(t, api.StateCancelled, r.state("r1:a1"))
 	r.refuses(api.CodeConflict, lease("a1", "r1:a1"))
-	require.Empty(t, r.Cancels("a1", 0))
+	require.Empty(t, r.CommandsToCancel("a1", 0))
 
 	r.must(lease("a2", "r1:a2"), report("a2", says("p1", "r1:a2", api.StateRunning)))
 	r.refuses(api.CodeConflict, report("a2", says("p0", "r1:a2", api.StateCancelled))) // nobody asked to cancel it
 	r.must(CancelCommand{"r1:a2"})
 	require.Equal(t, api.StateRunning, r.state("r1:a2"))
-	require.Equal(t, []string{"r1:a2"}, r.Cancels("a2", 0))
+	require.Equal(t, []string{"r1:a2"}, r.CommandsToCancel("a2", 0))
 	r.reopened()
 	r.must(report("a2", says("p2", "r1:a2", api.StateCancelled)))
 	require.Equal(t, api.StateCancelled, r.state("r1:a2"))
-	require.Empty(t, r.Cancels("a2", 0))
+	require.Empty(t, r.CommandsToCancel("a2", 0))
 
 	r.must(lease("a3", "r1:a3"), CancelCommand{"r1:a3"})
 	require.Empty(t, r.Pending("a3", nil, 0), "a command that is to be cancelled is not leased again")
@@ -254,7 +254,7 @@ func TestTwoPhaseCancel(t *testing.T) {
 	no := says("p1", "r1:a3", api.StateRunning)
 	no.CancelRefused = "the new version is in place"
 	r.must(report("a3", no))
-	require.Empty(t, r.Cancels("a3", 0))
+	require.Empty(t, r.CommandsToCancel("a3", 0))
 	c, _ := r.Command("r1:a3")
 	require.Equal(t, "the new version is in place", c.CancelRefused)
 	rows := r.rows()
@@ -282,8 +282,8 @@ func TestAbort(t *testing.T) {
 	r.must(report("a1", fails("p", "r2:a1", api.ErrorNetwork)), CancelRollout{"r2"})
 	require.Equal(t, api.StateCancelled, r.state("r2:a1:2"))
 	require.Equal(t, api.StateCancelled, r.state("r2:a4"))
-	require.Equal(t, []string{"r2:a2"}, r.Cancels("a2", 0))
-	require.Empty(t, r.Cancels("a1", 0))
+	require.Equal(t, []string{"r2:a2"}, r.CommandsToCancel("a2", 0))
+	require.Empty(t, r.CommandsToCancel("a1", 0))
 	r.reopened()
 	r.must(report("a2", says("p", "r2:a2", api.StateCancelled)))
 	r.must(report("a3", fails("p", "r2:a3", api.ErrorNetwork)))

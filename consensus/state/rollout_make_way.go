@@ -9,11 +9,11 @@ import (
 	"redflag/api"
 )
 
-// MakeWay keeps a wave from waiting for ever for an agent whose neighbour is broken. If the neighbour waits for a
-// later wave, it joins the open one for as long as it is broken, because the rollout may be its repair. If the rollout
-// cannot repair it, a drawn agent yields its place to another one, and follows with the next wave.
+// MakeWay keeps a wave from waiting forever for an agent that a broken machine of the same site holds back. If the
+// broken machine is in a later wave, it joins the current one, because the rollout may repair it. If the rollout
+// cannot repair it, the waiting agent gives its place to another one and moves to the next wave.
 //
-// A node proposes it, because only the node knows an agent's site.
+// A node proposes this entry, because only nodes know an agent's site.
 type MakeWay struct {
 	Rollout   string `cbor:"1,keyasint"`
 	AgentID   string `cbor:"2,keyasint"`
@@ -22,7 +22,7 @@ type MakeWay struct {
 
 func (MakeWay) entryType() EntryType { return TypeMakeWay }
 
-// way is what a MakeWay does.
+// way is the action that a MakeWay entry takes.
 type way int
 
 const (
@@ -33,70 +33,73 @@ const (
 
 func (e MakeWay) apply(t *tx) []*api.Error {
 	x := t.machine.index
-	chosen, err := e.choose(x, t.batch)
+	chosen, err := e.chooseAction(x, t.batch)
 	t.fail(err)
-	if chosen == noWay || !t.uses(levelCorrections) {
-		return single(api.Errorf(api.CodeConflict, "rollout %.128q cannot make way for agent %.128q", e.Rollout, e.AgentID))
+	if chosen == noWay || !t.hasLevel(levelCorrections) {
+		return singleResult(api.Errorf(api.CodeConflict, "rollout %.128q cannot make way for agent %.128q", e.Rollout, e.AgentID))
 	}
 	a := x.byID[e.Rollout]
 	p := t.progressOf(e.Rollout)
 	if chosen == pullNeighbour {
 		t.releaseEarly(a, p, x.ordinals[e.Neighbour])
 	} else {
-		t.displace(a, p, x.ordinals[e.AgentID])
+		t.moveToLaterWave(a, p, x.ordinals[e.AgentID])
 	}
-	return single(nil)
+	return singleResult(nil)
 }
 
-// Helps reports whether a MakeWay would change anything.
-func (m *Machine) Helps(e MakeWay) bool {
+// WouldMakeWay reports whether applying a MakeWay entry would change anything.
+func (m *Machine) WouldMakeWay(e MakeWay) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if m.closed || m.Level() < levelCorrections {
 		return false
 	}
-	chosen, err := e.choose(m.index, m.db)
+	chosen, err := e.chooseAction(m.index, m.db)
 	m.fail(err)
 	return chosen != noWay
 }
 
-func (e MakeWay) choose(x *index, r pebble.Reader) (way, error) {
+func (e MakeWay) chooseAction(x *index, r pebble.Reader) (way, error) {
 	a := x.byID[e.Rollout]
 	both := x.ordinalsOf([]string{e.AgentID, e.Neighbour})
 	if a == nil || a.current == nil || len(both) != 2 {
 		return noWay, nil
 	}
-	agent, neighbour := both[0], both[1]
-	released := func(ordinal uint32) bool { return a.unfinished(ordinal) && !a.waiting.Contains(ordinal) }
+	agent := both[0]
+	neighbour := both[1]
+	released := func(ordinal uint32) bool { return a.hasUnfinishedCommand(ordinal) && !a.waiting.Contains(ordinal) }
 	switch {
-	case a.state != api.RolloutRunning, !a.row.takesTurns(), !released(agent):
+	case a.state != api.RolloutRunning, !a.row.hasConcurrencyLimit(), !released(agent):
 		return noWay, nil
-	case !x.repairs(a, neighbour) && !x.isLost(neighbour):
+	case !x.needsRepair(a, neighbour) && !x.isLost(neighbour):
 		return noWay, nil
-	case a.waiting.Contains(neighbour) && x.repairs(a, neighbour):
+	case a.waiting.Contains(neighbour) && x.needsRepair(a, neighbour):
 		return pullNeighbour, nil
-	case released(neighbour) && !a.offline.Contains(neighbour): // its repair is under way
+	case released(neighbour) && !a.offline.Contains(neighbour): // the broken neighbour is about to get this rollout, which may repair it
 		return noWay, nil
 	case !a.mayLeaveWave(agent):
 		return noWay, nil
 	}
 	var row executionRow
 	_, err := getRow(r, executionKey(a.row.ID, neighbour), &row)
-	if err != nil || row.bad() { // this rollout has failed there, so a person decides
+	if err != nil || row.countsAsFailure() { // this rollout itself has failed on the neighbour, so an operator must decide
 		return noWay, err
 	}
 	return giveUpPlace, nil
 }
 
-// mayLeaveWave reports whether an agent was drawn for the open wave, has changed nothing, and can be replaced.
+// mayLeaveWave reports whether an agent can be swapped out of the current wave: it was chosen at random, has changed
+// nothing, and another agent is available.
 func (a *activeRollout) mayLeaveWave(ordinal uint32) bool {
-	drawn := !a.named() && a.current.Contains(ordinal) && !slices.Contains(a.standIns, ordinal)
+	drawn := !a.hasFixedWave() && a.current.Contains(ordinal) && !slices.Contains(a.standIns, ordinal)
 	untouched := !a.begun.Contains(ordinal) && !a.offline.Contains(ordinal)
 	return drawn && untouched && !roaring.AndNot(a.waiting, a.offline).IsEmpty()
 }
 
-// displace takes an agent out of the open wave until a later one opens, and draws another if that leaves a vacancy.
-func (t *tx) displace(a *activeRollout, p *progressRow, ordinal uint32) {
+// moveToLaterWave takes an agent out of the current wave until a later one opens, and fills its place with another
+// agent.
+func (t *tx) moveToLaterWave(a *activeRollout, p *progressRow, ordinal uint32) {
 	a.current.Remove(ordinal)
 	a.displaced.Add(ordinal)
 	p.Yielded = a.displaced.ToArray()
@@ -105,35 +108,35 @@ func (t *tx) displace(a *activeRollout, p *progressRow, ordinal uint32) {
 	t.replaceOffline(a, p)
 }
 
-// displaceRepaired takes the agents out of the open wave that have joined it for a repair which they no longer need.
-// Otherwise a working machine would try the version before the canaries.
-func (t *tx) displaceRepaired(a *activeRollout) {
+// removeRepairedFromWave takes agents out of the current wave that joined it early to be repaired, and are no longer
+// broken. Otherwise a working machine would get the version before the canaries.
+func (t *tx) removeRepairedFromWave(a *activeRollout) {
 	if a.current == nil {
 		return
 	}
 	for _, ordinal := range a.early {
-		yetToBegin := a.current.Contains(ordinal) && a.unfinished(ordinal) && !a.begun.Contains(ordinal)
-		if !yetToBegin || t.machine.index.repairs(a, ordinal) || slices.Contains(a.standIns, ordinal) {
+		yetToBegin := a.current.Contains(ordinal) && a.hasUnfinishedCommand(ordinal) && !a.begun.Contains(ordinal)
+		if !yetToBegin || t.machine.index.needsRepair(a, ordinal) || slices.Contains(a.standIns, ordinal) {
 			continue
 		}
 		p := t.progressOf(a.row.ID)
 		if a.offline.Contains(ordinal) {
 			t.countAgain(a, p, ordinal)
 		}
-		t.displace(a, p, ordinal)
+		t.moveToLaterWave(a, p, ordinal)
 	}
 }
 
-// rejoinDisplaced lets the agents that have yielded follow with the wave that opens. A named wave admits only its own
-// agents, and waits for their results.
+// rejoinDisplaced lets the agents that gave up their place in an earlier wave continue with the wave that opens. If
+// that wave has fixed members, it also waits for their results, and agents that had been released early keep waiting.
 func (a *activeRollout) rejoinDisplaced(p *progressRow) {
-	named := a.current != nil && a.named()
+	named := a.current != nil && a.hasFixedWave()
 	for _, ordinal := range p.Yielded {
 		if named && slices.Contains(p.Early, ordinal) {
 			continue
 		}
 		a.displaced.Remove(ordinal)
-		if named && a.unfinished(ordinal) {
+		if named && a.hasUnfinishedCommand(ordinal) {
 			a.current.Add(ordinal)
 			p.Size++
 		}

@@ -51,7 +51,7 @@ func TestCanaryPullsItsBrokenNeighbourIn(t *testing.T) {
 
 	pull := MakeWay{"r1", agentName(0), r.Verdict("r1:"+agentName(0), &Site{Name: "berlin"}).Machine}
 	r.must(pull)
-	require.False(t, r.Helps(pull))
+	require.False(t, r.WouldMakeWay(pull))
 	r.changesInBerlin(5)
 	r.changesInBerlin(0)
 	require.Equal(t, []int{1, 2}, r.due(6))

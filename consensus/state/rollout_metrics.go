@@ -20,8 +20,7 @@ type updatesRow struct {
 	Sums []UpdateSum `cbor:"1,keyasint"`
 }
 
-// UpdateSum counts the commands of one step that have the same kind, artifact,
-// region and result.
+// UpdateSum counts the commands of one time interval that have the same kind, artifact, region and result.
 type UpdateSum struct {
 	Kind             api.Kind       `cbor:"1,keyasint"`
 	Artifact         string         `cbor:"2,keyasint"`
@@ -62,8 +61,8 @@ func (t *tx) countOutcomes() {
 	}
 }
 
-// deleteOldUpdates deletes steps that are too old. It is called once per step, when
-// the step begins.
+// deleteOldUpdates deletes update metrics that are too old. number selects the resolution in updateSteps. It is
+// called once at the start of each time interval.
 func (t *tx) deleteOldUpdates(number int) {
 	if t.err == nil {
 		t.err = t.batch.DeleteRange(updatesKey(number, time.Unix(0, 0)), updatesKey(number, t.now.Add(-api.UpdatesKept)), nil)
@@ -71,7 +70,7 @@ func (t *tx) deleteOldUpdates(number int) {
 }
 
 func (r *updatesRow) add(o Outcome) {
-	sum := r.sum(UpdateSum{Kind: o.Kind, Artifact: o.Artifact, Version: o.Version, Region: o.Region, State: o.State, Class: o.Class})
+	sum := r.findOrAddSum(UpdateSum{Kind: o.Kind, Artifact: o.Artifact, Version: o.Version, Region: o.Region, State: o.State, Class: o.Class})
 	sum.Commands++
 	if o.Took > 0 {
 		sum.Timed++
@@ -82,22 +81,22 @@ func (r *updatesRow) add(o Outcome) {
 	sum.FromOtherRegions += o.Transfer.FromOtherRegions
 }
 
-// sum returns the sum with the same names as want, and creates it if needed.
-func (r *updatesRow) sum(want UpdateSum) *UpdateSum {
+// findOrAddSum returns the sum with the same kind, artifact, region and result as want, and creates it if needed.
+func (r *updatesRow) findOrAddSum(want UpdateSum) *UpdateSum {
 	for i := range r.Sums {
-		if r.Sums[i].names() == want {
+		if r.Sums[i].withoutCounts() == want {
 			return &r.Sums[i]
 		}
 	}
 	if len(r.Sums) >= maxUpdateSums && want.Artifact != api.MetricOther {
-		return r.sum(UpdateSum{Kind: api.MetricOther, Artifact: api.MetricOther, Region: api.MetricOther, State: want.State, Class: want.Class})
+		return r.findOrAddSum(UpdateSum{Kind: api.MetricOther, Artifact: api.MetricOther, Region: api.MetricOther, State: want.State, Class: want.Class})
 	}
 	r.Sums = append(r.Sums, want)
 	return &r.Sums[len(r.Sums)-1]
 }
 
-// names returns s without its counts.
-func (s UpdateSum) names() UpdateSum {
+// withoutCounts returns s without its counts.
+func (s UpdateSum) withoutCounts() UpdateSum {
 	return UpdateSum{Kind: s.Kind, Artifact: s.Artifact, Version: s.Version, Region: s.Region, State: s.State, Class: s.Class}
 }
 
@@ -105,9 +104,9 @@ func updatesKey(number int, at time.Time) []byte {
 	return binary.BigEndian.AppendUint64([]byte{keyUpdates, byte(number)}, uint64(max(0, at.Unix())))
 }
 
-// Updates returns the steps between from and to, in order. step must be one of the
-// resolutions; otherwise the result is empty.
-func (m *Machine) Updates(step time.Duration, from, to time.Time) []UpdatesAt {
+// UpdateMetrics returns the counts of finished commands between from and to, for each time interval of length step.
+// step must be one of updateSteps; otherwise the result is empty.
+func (m *Machine) UpdateMetrics(step time.Duration, from, to time.Time) []UpdatesAt {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if m.closed {

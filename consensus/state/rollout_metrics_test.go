@@ -50,7 +50,7 @@ func TestUpdatesAreCountedAtBothSteps(t *testing.T) {
 	r.now = r.now.Add(7 * time.Minute)
 	r.concludes("r3", "a000", api.StateRolledBack, &api.Failure{Class: api.ErrorHealth})
 
-	short := r.Updates(api.UpdatesShortStep, began, r.now.Add(time.Hour))
+	short := r.UpdateMetrics(api.UpdatesShortStep, began, r.now.Add(time.Hour))
 	require.Len(t, short, 2)
 	require.Equal(t, began.Truncate(api.UpdatesShortStep), short[0].At)
 	require.Len(t, short[0].Sums, 2)
@@ -59,18 +59,18 @@ func TestUpdatesAreCountedAtBothSteps(t *testing.T) {
 		Commands: 1, Timed: 1, Millis: 1000, FromPeers: 10, FromNodes: 5,
 	}, short[0].Sums[0])
 	require.Equal(t, api.ErrorClass(api.MetricOther), short[0].Sums[1].Class)
-	long := r.Updates(api.UpdatesLongStep, began, r.now.Add(time.Hour))
+	long := r.UpdateMetrics(api.UpdatesLongStep, began, r.now.Add(time.Hour))
 	require.Len(t, long, 1)
 	require.Len(t, long[0].Sums, 3)
-	require.Empty(t, r.Updates(time.Minute, began, r.now))
-	require.Empty(t, r.Updates(api.UpdatesLongStep, r.now.Add(time.Hour), r.now.Add(2*time.Hour)))
+	require.Empty(t, r.UpdateMetrics(time.Minute, began, r.now))
+	require.Empty(t, r.UpdateMetrics(api.UpdatesLongStep, r.now.Add(time.Hour), r.now.Add(2*time.Hour)))
 
 	// The counts are ordinary rows: they survive a restart, are part of snapshots
 	// and are deleted when they are old.
 	r.now = r.now.Add(api.UpdatesKept + 2*time.Hour)
 	r.concludes("r4", "a000", api.StateSucceeded, nil)
-	require.Len(t, r.Updates(api.UpdatesShortStep, began, r.now.Add(time.Hour)), 1)
-	require.Len(t, r.Updates(api.UpdatesLongStep, began, r.now.Add(time.Hour)), 1)
+	require.Len(t, r.UpdateMetrics(api.UpdatesShortStep, began, r.now.Add(time.Hour)), 1)
+	require.Len(t, r.UpdateMetrics(api.UpdatesLongStep, began, r.now.Add(time.Hour)), 1)
 }
 
 // The number of sums per step is limited, but every command is counted.
@@ -93,5 +93,5 @@ func TestUpdatesWaitForTheClustersLevel(t *testing.T) {
 	r := newRig(t)
 	r.must(token("t1", api.TokenAgent, 1, nil), enrol("a000", "eu", "t1", nil))
 	r.concludes("r1", "a000", api.StateSucceeded, nil)
-	require.Empty(t, r.Updates(api.UpdatesLongStep, epoch, r.now.Add(time.Hour)))
+	require.Empty(t, r.UpdateMetrics(api.UpdatesLongStep, epoch, r.now.Add(time.Hour)))
 }

@@ -20,11 +20,11 @@ type SetOffline struct {
 
 func (SetOffline) entryType() EntryType { return TypeSetOffline }
 
-func (e SetOffline) apply(t *tx) []*api.Error { return single(e.set(t)) }
+func (e SetOffline) apply(t *tx) []*api.Error { return singleResult(e.markOffline(t)) }
 
-func (e SetOffline) set(t *tx) *api.Error {
+func (e SetOffline) markOffline(t *tx) *api.Error {
 	a := t.machine.index.byID[e.Rollout]
-	if a == nil || !a.notesOffline() {
+	if a == nil || !a.tracksOffline() {
 		return api.Errorf(api.CodeConflict, "rollout %.128q is not running", e.Rollout)
 	}
 	offline, err := decodeBitmap(e.Agents)
@@ -35,20 +35,21 @@ func (e SetOffline) set(t *tx) *api.Error {
 	if t.err != nil {
 		return nil //nolint:nilerr // Apply returns it
 	}
-	if t.uses(LevelEvidence) {
+	if t.hasLevel(LevelEvidence) {
 		offline.AndNot(roaring.Or(a.begun, a.displaced))
 	}
 	released := a.unfinishedSet()
-	counted := a.working()
+	counted := a.workingAgents()
 	gone := roaring.And(counted, offline)
 	// Agents of earlier waves may be unfinished as well, and the wave does not count them.
-	wave := p.wave()
+	wave := p.waveCounts()
 	earlier := max(0, int(counted.GetCardinality())-(p.Size-wave.Succeeded-wave.Failed))
 	n := max(0, int(gone.GetCardinality())-earlier)
 	if a.current != nil {
 		n = int(gone.AndCardinality(a.current))
 	}
-	p.Size, p.Offline = p.Size-n, p.Offline+n
+	p.Size = p.Size - n
+	p.Offline = p.Offline + n
 	a.offline = roaring.Or(roaring.And(a.offline, released), roaring.And(offline, roaring.Or(released, a.waiting)))
 	t.offline[a.row.ID] = a
 	t.looked = a
@@ -56,98 +57,101 @@ func (e SetOffline) set(t *tx) *api.Error {
 	return nil
 }
 
-// notesOffline reports whether a rollout has to know which agents are offline. The timeouts of the commands that
-// agents have keep running while it is stopped, and a lost link is no failure then either.
-func (a *activeRollout) notesOffline() bool {
+// tracksOffline reports whether a rollout needs to know which agents are offline. A paused or halted rollout does too
+// while commands are out, because those can time out, and being offline must not count as a failure.
+func (a *activeRollout) tracksOffline() bool {
 	return a.state == api.RolloutRunning || (a.row.Stops && a.row.closedAt().IsZero() && !a.open.IsEmpty())
 }
 
-// replaceOffline releases other agents in place of those of the open wave that are offline, so
-// that somebody tries the version before the next wave gets it.
+// replaceOffline adds agents of later waves to the current wave in place of offline ones, so that some machine tests
+// the version before the next wave gets it.
 func (t *tx) replaceOffline(a *activeRollout, p *progressRow) {
-	if p.Wave >= len(a.waves) || a.named() {
+	if p.Wave >= len(a.waves) || a.hasFixedWave() {
 		return
 	}
-	if a.current != nil && !a.standInsOfWave().IsEmpty() { // they go one at a time
+	if a.current != nil && !a.standInsOfWave().IsEmpty() { // substitute canaries are added one at a time
 		return
 	}
-	next := t.pick(a, roaring.AndNot(a.waiting, a.offline), a.vacancies(p))
+	next := t.pickAgents(a, roaring.AndNot(a.waiting, a.offline), a.countVacancies(p))
 	if next.IsEmpty() {
 		return
 	}
 	p.Size += int(next.GetCardinality())
 	p.Released += int(next.GetCardinality())
-	t.release(a, next)
+	t.releaseAgents(a, next)
 }
 
-// vacancies returns the number of places in the open wave that offline, revoked or yielding agents have left, and that no
-// others have taken.
-func (a *activeRollout) vacancies(p *progressRow) int {
-	n := a.waves[p.Wave-1] - p.Released + a.setAside() + p.Revoked
+// countVacancies returns the number of places in the current wave that offline, revoked or moved agents have left,
+// and that are not filled yet.
+func (a *activeRollout) countVacancies(p *progressRow) int {
+	n := a.waves[p.Wave-1] - p.Released + a.countOffline() + p.Revoked
 	for _, ordinal := range p.Yielded {
-		if a.unfinished(ordinal) { // otherwise Revoked counts it
+		if a.hasUnfinishedCommand(ordinal) { // otherwise Revoked counts it
 			n++
 		}
 	}
 	return n
 }
 
-// isFull reports whether other agents have taken all places of the open wave's offline agents.
-func (a *activeRollout) isFull(p *progressRow) bool {
-	return p.Wave < len(a.waves) && !a.named() && p.Size > 0 && a.vacancies(p) <= 0
+// isWaveRefilled reports whether other agents have taken the places of all offline agents in the current wave.
+func (a *activeRollout) isWaveRefilled(p *progressRow) bool {
+	return p.Wave < len(a.waves) && !a.hasFixedWave() && p.Size > 0 && a.countVacancies(p) <= 0
 }
 
-// displaced reports whether an agent must wait for the next wave, because another one took its place
-// while it was offline. Otherwise more machines would try the version than the wave has.
-func (m *Machine) displaced(a *activeRollout, ordinal uint32, p *progressRow) bool {
+// hasLostPlace reports whether an agent must wait for the next wave, because another one took its place while it was
+// offline. Otherwise more machines would get the version than the wave allows.
+func (m *Machine) hasLostPlace(a *activeRollout, ordinal uint32, p *progressRow) bool {
 	switch {
 	case !a.row.Kind.ChangesMachine(), !a.offline.Contains(ordinal), !a.inOpenWave(ordinal):
 		return false
-	case m.Level() >= levelCorrections && m.index.repairs(a, ordinal): // the other agent may be waiting for this one
+	case m.Level() >= levelCorrections && m.index.needsRepair(a, ordinal): // this machine is broken, and its replacement may be waiting for its repair
 		return false
-	case a.current != nil && slices.Contains(a.standIns, ordinal): // they go one at a time
-		return p.wave().Succeeded < p.Size
+	case a.current != nil && slices.Contains(a.standIns, ordinal): // substitute canaries run one at a time
+		return p.waveCounts().Succeeded < p.Size
 	}
-	return a.isFull(p)
+	return a.isWaveRefilled(p)
 }
 
-// displaced is Machine.displaced for a command. It does not count as progress of the rollout.
-func (t *tx) displaced(c *command) bool {
-	if !t.uses(LevelEvidence) || !c.active.offline.Contains(c.ordinal) {
+// hasLostPlace reports whether another agent took this command's place in the wave while its agent was offline. It
+// does not mark the rollout as changed.
+func (t *tx) hasLostPlace(c *command) bool {
+	if !t.hasLevel(LevelEvidence) || !c.active.offline.Contains(c.ordinal) {
 		return false
 	}
 	p, changed := t.progress[c.rollout.ID]
 	if !changed {
 		p = &progressRow{}
 	}
-	return (changed || t.get(idKey(keyProgress, c.rollout.ID), p)) && t.machine.displaced(c.active, c.ordinal, p)
+	return (changed || t.get(idKey(keyProgress, c.rollout.ID), p)) && t.machine.hasLostPlace(c.active, c.ordinal, p)
 }
 
-// updateOffline decides whether the wave counts an offline agent whose command changes to row. A lost
-// link says nothing about the version. Before the last wave, the agent gets another try for it: the
-// wave may have nobody else.
+// updateOffline decides whether the wave counts an offline agent again when its command changes to row. A network
+// failure says nothing about the version, so it does not count. Before the last wave the agent gets another try,
+// because the wave may have no other machine.
 func (t *tx) updateOffline(c *command, p *progressRow, row *executionRow) {
 	a := c.active
 	switch {
-	case !t.uses(LevelEvidence) || a.waiting.Contains(c.ordinal):
+	case !t.hasLevel(LevelEvidence) || a.waiting.Contains(c.ordinal):
 		t.countAgain(a, p, c.ordinal)
-	case row.lostLink() && p.Wave == len(a.waves):
+	case row.failedForNetwork() && p.Wave == len(a.waves):
 		a.offline = roaring.AndNot(a.offline, roaring.BitmapOf(c.ordinal))
 		t.offline[a.row.ID] = a
-		p.Offline, p.Failed = max(0, p.Offline-1), p.Failed+1
-	case row.lostLink() && row.CancelAt.IsZero() && row.mayGiveBack():
-		*row = t.nextTry(c, row, tryRow{GivenBack: true})
-	case row.State.Terminal() || row.Evidence.Began || !t.machine.displaced(a, c.ordinal, p):
+		p.Offline = max(0, p.Offline-1)
+		p.Failed = p.Failed + 1
+	case row.failedForNetwork() && row.CancelAt.IsZero() && row.mayGiveBack():
+		*row = t.nextTryRow(c, row, tryRow{GivenBack: true})
+	case row.State.Terminal() || row.Evidence.Began || !t.machine.hasLostPlace(a, c.ordinal, p):
 		t.countAgain(a, p, c.ordinal)
 	}
 }
 
-// lostLink reports whether a command has failed in the way that a machine without a link does.
-func (x *executionRow) lostLink() bool {
+// failedForNetwork reports whether a command failed with a network error or a timeout, as it would on a machine that
+// is offline.
+func (x *executionRow) failedForNetwork() bool {
 	return x.State.Failed() && x.Failure != nil && (x.Failure.Class == api.ErrorNetwork || x.Failure.Class == api.ErrorDeadline)
 }
 
-// endReplaced calls endUnproven for the offline agents whose places others have taken.
+// endReplaced ends the commands of the offline agents whose places in the wave other agents have taken.
 func (t *tx) endReplaced(r *activeRollout) {
 	replaced := roaring.And(r.offline, r.unfinishedSet())
 	if r.current != nil {
@@ -156,9 +160,8 @@ func (t *tx) endReplaced(r *activeRollout) {
 	t.endUnproven(r, replaced)
 }
 
-// endUnproven ends the commands of agents that have left the open wave when their rollout expires, and takes back the
-// version that the wave has assigned to them. Otherwise they, or a follow-up, would install a version
-// that no wave has proven.
+// endUnproven ends the commands of agents that had left the current wave when their rollout expired, and removes them
+// from its assignment. Otherwise they could later install a version that no wave has tested.
 func (t *tx) endUnproven(r *activeRollout, agents *roaring.Bitmap) {
 	r.offline = roaring.AndNot(r.offline, agents)
 	for _, ordinal := range roaring.And(agents, r.open).ToArray() {
@@ -195,10 +198,10 @@ func (t *tx) putOffline(a *activeRollout) {
 	}
 }
 
-// AgentSet returns agents as a bitmap for Missing. Unknown IDs are ignored.
+// AgentSet converts agent IDs to an encoded bitmap. Unknown IDs are ignored.
 func (m *Machine) AgentSet(ids []string) ([]byte, error) {
 	ordinals := make([]uint32, 0, len(ids))
-	for some := range slices.Chunk(ids, 1000) { // a whole fleet would stall the log, and with it all polls
+	for some := range slices.Chunk(ids, 1000) { // lock in chunks: holding the lock for a whole fleet would stall the log and all polls
 		m.mu.RLock()
 		for _, id := range some {
 			if ordinal, ok := m.index.ordinals[id]; ok {
@@ -211,11 +214,10 @@ func (m *Machine) AgentSet(ids []string) ([]byte, error) {
 	return encodeBitmap(roaring.BitmapOf(ordinals...))
 }
 
-// Missing returns the entries that tell running rollouts which of their agents are offline,
-// given bitmaps of all agents that are online. It returns none for a rollout that would not
-// change.
-func (m *Machine) Missing(online ...[]byte) ([]SetOffline, error) {
-	here, err := union(online)
+// OfflineEntries returns the SetOffline entries that tell running rollouts which of their agents are offline. online
+// holds bitmaps of all agents that are online. Rollouts that would not change get no entry.
+func (m *Machine) OfflineEntries(online ...[]byte) ([]SetOffline, error) {
+	here, err := decodeUnion(online)
 	if err != nil {
 		return nil, err
 	}
@@ -223,7 +225,7 @@ func (m *Machine) Missing(online ...[]byte) ([]SetOffline, error) {
 	defer m.mu.RUnlock()
 	var out []SetOffline
 	for _, a := range m.index.active {
-		if !a.notesOffline() {
+		if !a.tracksOffline() {
 			continue
 		}
 		released := a.unfinishedSet()
@@ -232,8 +234,8 @@ func (m *Machine) Missing(online ...[]byte) ([]SetOffline, error) {
 			offline.AndNot(roaring.Or(a.begun, a.displaced))
 		}
 		left := !roaring.AndNot(roaring.And(released, offline), a.offline).IsEmpty()
-		// A waiting agent that is back can take the place of one that is not.
-		draws := a.wave < len(a.waves) && (!a.named() || m.index.takesStandIns(a))
+		// An agent of a later wave that is online again can replace one that is still offline.
+		draws := a.wave < len(a.waves) && (!a.hasFixedWave() || m.index.takesStandIns(a))
 		stuck := draws && roaring.AndNot(released, roaring.Or(a.offline, a.displaced)).IsEmpty()
 		back := stuck && !roaring.AndNot(roaring.And(a.waiting, a.offline), offline).IsEmpty()
 		if !left && !back {
@@ -248,8 +250,8 @@ func (m *Machine) Missing(online ...[]byte) ([]SetOffline, error) {
 	return out, nil
 }
 
-// union decodes bitmaps, and returns the agents that are in any of them.
-func union(encoded [][]byte) (*roaring.Bitmap, error) {
+// decodeUnion decodes bitmaps, and returns the agents that are in any of them.
+func decodeUnion(encoded [][]byte) (*roaring.Bitmap, error) {
 	all := roaring.New()
 	for _, b := range encoded {
 		set, err := decodeBitmap(b)
@@ -261,10 +263,10 @@ func union(encoded [][]byte) (*roaring.Bitmap, error) {
 	return all, nil
 }
 
-// Working returns up to limit agents that a rollout is waiting for: they may have their
+// WorkingAgents returns up to limit agents that a rollout is waiting for: they may have their
 // command, have not finished it, and are online.
 // Unless among is nil, only its agents count.
-func (m *Machine) Working(rolloutID string, among *roaring.Bitmap, limit int) []string {
+func (m *Machine) WorkingAgents(rolloutID string, among *roaring.Bitmap, limit int) []string {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	a := m.index.byID[rolloutID]
@@ -272,18 +274,19 @@ func (m *Machine) Working(rolloutID string, among *roaring.Bitmap, limit int) []
 		return nil
 	}
 	var ids []string
-	for it := roaring.And(a.working(), cmp.Or(among, m.index.all)).Iterator(); it.HasNext() && len(ids) < limit; {
+	for it := roaring.And(a.workingAgents(), cmp.Or(among, m.index.all)).Iterator(); it.HasNext() && len(ids) < limit; {
 		ids = append(ids, m.index.agents[it.Next()].id)
 	}
 	return ids
 }
 
-// HasRunning reports whether a rollout is running, or has agents whose silence matters.
+// HasRunning reports whether any rollout needs to know which agents are online: it is running, or has agents that are
+// changing or soaking.
 func (m *Machine) HasRunning() bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	for _, a := range m.index.active {
-		if a.notesOffline() || len(a.silent) > 0 || !a.mustPoll().IsEmpty() {
+		if a.tracksOffline() || len(a.silent) > 0 || !a.agentsThatMustPoll().IsEmpty() {
 			return true
 		}
 	}

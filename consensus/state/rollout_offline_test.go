@@ -21,7 +21,7 @@ func (r *rig) looks(n int, offline ...int) (entries int) {
 	}
 	set, err := r.AgentSet(append(online, "nobody"))
 	require.NoError(r, err)
-	missing, err := r.Missing(set)
+	missing, err := r.OfflineEntries(set)
 	require.NoError(r, err)
 	for _, e := range missing {
 		r.must(e)

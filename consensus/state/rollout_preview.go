@@ -11,17 +11,17 @@ import (
 	"redflag/api"
 )
 
-// These reads tell a node how a rollout would go, before it proposes the rollout. They only read memory.
+// The queries in this file let a node preview a rollout before proposing it. They only read memory.
 
 // Selected returns the agents that a selector matches.
 func (m *Machine) Selected(s api.Selector) *roaring.Bitmap {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.index.selected(s)
+	return m.index.selectAgents(s)
 }
 
-// PlannedWave is a wave that has not opened yet. It gets Size agents of Candidates, which has more than that if the
-// rollout draws them. If it Refills, any agent of a later wave can take the place of one that is offline.
+// PlannedWave is a wave that has not opened yet. It will get Size agents out of Candidates. Refills means that any
+// agent of a later wave can replace one that is offline.
 type PlannedWave struct {
 	Size       int
 	Candidates *roaring.Bitmap
@@ -34,20 +34,21 @@ func (m *Machine) PlannedWaves(plan *api.Plan, members *roaring.Bitmap) ([]Plann
 	defer m.mu.RUnlock()
 	row := rolloutRow{Plan: *plan, Agents: int(members.GetCardinality())}
 	var refused *api.Error
-	if row.Steps, row.Canaries, refused = m.index.labelSteps(plan, members); refused != nil {
+	row.Steps, row.Canaries, refused = m.index.labelSteps(plan, members)
+	if refused != nil {
 		return nil, refused
 	}
 	if row.Steps == nil {
 		row.Steps = m.index.regionSteps(plan, members)
 	}
-	return m.index.plannedWaves(&row, waves(&row), 0, members), nil
+	return m.index.plannedWaves(&row, waveTotals(&row), 0, members), nil
 }
 
-// plannedWaves divides members among waves. totals has the number of agents at the end of each, of which some are
-// in earlier waves.
+// plannedWaves divides members among the waves that have not opened. totals has the cumulative number of agents at
+// the end of each wave. earlier is the number of agents in waves that have already opened.
 func (x *index) plannedWaves(row *rolloutRow, totals []int, earlier int, members *roaring.Bitmap) (out []PlannedWave) {
 	plan := &row.Plan
-	var order []api.Selector // as in pick
+	var order []api.Selector // the same order of preference as in pickAgents
 	for _, w := range plan.Waves {
 		if len(w.Labels) > 0 {
 			order = append(order, api.Selector{Labels: w.Labels})
@@ -57,19 +58,23 @@ func (x *index) plannedWaves(row *rolloutRow, totals []int, earlier int, members
 		order = append(order, api.Selector{Regions: []string{region}})
 	}
 	order = append(order, api.Selector{All: true})
-	reached, taken, released := roaring.New(), roaring.New(), 0
+	reached := roaring.New()
+	taken := roaring.New()
+	released := 0
 	for i, total := range totals {
 		refills := len(plan.Waves) > 0 && total > row.Canaries
-		if total -= earlier; i == len(totals)-1 { // also those that have joined
+		total -= earlier
+		if i == len(totals)-1 { // the last wave also gets the agents that joined later
 			total = max(total, int(members.GetCardinality()))
 		}
 		for ; int(reached.GetCardinality()) < total && len(order) > 0; order = order[1:] {
 			if int(reached.GetCardinality()) <= released {
 				taken = reached.Clone()
 			}
-			reached.Or(roaring.And(members, x.selected(order[0])))
+			reached.Or(roaring.And(members, x.selectAgents(order[0])))
 		}
-		out, released = append(out, PlannedWave{total - released, roaring.AndNot(reached, taken), refills}), total
+		out = append(out, PlannedWave{total - released, roaring.AndNot(reached, taken), refills})
+		released = total
 	}
 	return out
 }
@@ -78,9 +83,9 @@ func (x *index) plannedWaves(row *rolloutRow, totals []int, earlier int, members
 type Maintenance struct {
 	Settings api.Settings
 	Agents   *roaring.Bitmap
-	// Expires is when the first temporary value among those of its layers ends; zero if none is temporary.
+	// Expires is when the first temporary window or freeze ends; zero if none is temporary.
 	Expires time.Time
-	// Lasting holds from Settled on, when the last temporary value has ended.
+	// Lasting has the settings that apply from Settled on, when the last temporary value has ended.
 	Lasting api.Settings
 	Settled time.Time
 }
@@ -97,12 +102,13 @@ func (v windowsAndFreezes) settings() api.Settings {
 	return api.Settings{Values: map[api.SettingKey]string{api.SettingWindows: v.windows, api.SettingFreeze: v.freezes}}
 }
 
-// ByMaintenance groups agents by their effective windows and freezes. Unlike SettingsFor for each agent, it does not
-// compare each agent with each layer.
-func (m *Machine) ByMaintenance(agents *roaring.Bitmap) []Maintenance {
+// GroupByMaintenance groups agents by their effective windows and freezes. Unlike SettingsFor for each agent, it does
+// not compare each agent with each layer.
+func (m *Machine) GroupByMaintenance(agents *roaring.Bitmap) []Maintenance {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	groups, known := map[maintenance]Maintenance{}, map[*layerChain]maintenance{}
+	groups := map[maintenance]Maintenance{}
+	known := map[*layerChain]maintenance{}
 	chains := m.index.maintenanceLayers(agents)
 	for it := agents.Iterator(); it.HasNext(); {
 		ordinal := it.Next()
@@ -119,7 +125,7 @@ func (m *Machine) ByMaintenance(agents *roaring.Bitmap) []Maintenance {
 	return slices.Collect(maps.Values(groups))
 }
 
-// layerChain is a list of layers. Agents with the same layers share it.
+// layerChain is a linked list of settings layers. Agents with the same layers share one list.
 type layerChain struct {
 	layerRow
 	rest *layerChain
@@ -131,8 +137,9 @@ func (c *layerChain) maintenance(level int) (out maintenance) {
 	for ; c != nil; c = c.rest {
 		uncovered := settingsRow{Values: map[api.SettingKey]string{}, Details: map[api.SettingKey]settingDetail{}}
 		for _, key := range []api.SettingKey{api.SettingWindows, api.SettingFreeze} {
-			if l := c.row.lasting(key); l != nil {
-				uncovered.Values[key], uncovered.Details[key] = l.Value, l.Detail
+			if l := c.row.permanentValue(key); l != nil {
+				uncovered.Values[key] = l.Value
+				uncovered.Details[key] = l.Detail
 			}
 			end := c.row.Details[key].Expires
 			if !end.IsZero() && (out.expires.IsZero() || end.Before(out.expires)) {
@@ -142,17 +149,19 @@ func (c *layerChain) maintenance(level int) (out maintenance) {
 				out.settled = end
 			}
 		}
-		now, lasting = append(now, c.layerRow), append(lasting, layerRow{c.layer, uncovered})
+		now = append(now, c.layerRow)
+		lasting = append(lasting, layerRow{c.layer, uncovered})
 	}
-	out.now, out.lasting = effectiveOf(now, level), effectiveOf(lasting, level)
+	out.now = effectiveWindowsAndFreezes(now, level)
+	out.lasting = effectiveWindowsAndFreezes(lasting, level)
 	return out
 }
 
-func effectiveOf(layers []layerRow, level int) windowsAndFreezes {
+func effectiveWindowsAndFreezes(layers []layerRow, level int) windowsAndFreezes {
 	best := map[api.SettingKey]api.SettingValue{}
 	for _, l := range layers {
 		for _, v := range l.values() {
-			if have, ok := best[v.Key]; !ok || narrower(have, v) < 0 {
+			if have, ok := best[v.Key]; !ok || comparePrecedence(have, v) < 0 {
 				best[v.Key] = v
 			}
 		}
@@ -178,7 +187,7 @@ func (x *index) maintenanceLayers(agents *roaring.Bitmap) map[uint32]*layerChain
 			covered.Agents = []string{l.layer.Name}
 		}
 		longer := map[*layerChain]*layerChain{}
-		for it := roaring.And(agents, x.selected(covered)).Iterator(); it.HasNext(); {
+		for it := roaring.And(agents, x.selectAgents(covered)).Iterator(); it.HasNext(); {
 			ordinal := it.Next()
 			rest := chains[ordinal]
 			if longer[rest] == nil {
@@ -207,13 +216,15 @@ func (m *Machine) LabelKeys() []string {
 func (m *Machine) AssignedAmong(artifact string, agents *roaring.Bitmap) map[string]*roaring.Bitmap {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	out, rest := map[string]*roaring.Bitmap{}, agents.Clone()
+	out := map[string]*roaring.Bitmap{}
+	rest := agents.Clone()
 	for _, a := range m.index.assignments {
 		if a.row.Artifact != artifact {
 			continue
 		}
-		covered := roaring.And(rest, m.index.covered(a))
-		if rest.AndNot(covered); out[a.row.Version] != nil {
+		covered := roaring.And(rest, m.index.coveredAgents(a))
+		rest.AndNot(covered)
+		if out[a.row.Version] != nil {
 			out[a.row.Version].Or(covered)
 		} else if !covered.IsEmpty() {
 			out[a.row.Version] = covered

@@ -6,14 +6,14 @@ import (
 	"redflag/api"
 )
 
-// A wave opens the next only if one of its machines runs the change. A command can succeed and prove nothing: the
-// machine lacks the packages of a patch set, is still unhealthy from an earlier one, or gets another version during
-// its soak. Such a machine is untried, and leaves its wave.
+// A wave opens the next one only if one of its machines actually runs the new version. A command can succeed without
+// showing that: the machine has none of a patch set's packages, is still unhealthy from an earlier set, or gets
+// another version during its soak. Such a machine is called untried, and no longer counts for its wave.
 
-// noteProof records what a succeeded patch set proves. Of an agent that does not say whether it runs the set, only a
-// package that it has installed is proof.
+// noteProof records whether a succeeded patch command shows that the set works, and which package versions the
+// machine now runs. If the agent does not say whether it runs the set, it counts only if it installed a package.
 func (t *tx) noteProof(c *command, row *executionRow, log *api.ExecutionLog) {
-	if !c.rollout.Stops || c.rollout.Artifact != api.PatchesArtifact || !succeeded(row.State) {
+	if !c.rollout.Stops || c.rollout.Artifact != api.PatchesArtifact || !isSuccess(row.State) {
 		return
 	}
 	result := &api.PatchResult{}
@@ -21,37 +21,37 @@ func (t *tx) noteProof(c *command, row *executionRow, log *api.ExecutionLog) {
 		result = log.Patches.Trim()
 	}
 	v := &row.Evidence
-	v.Unhealthy = t.uses(LevelBlocks) && t.machine.index.staysUnhealthy(c, result)
-	if !c.rollout.addsUp() {
+	v.Unhealthy = t.hasLevel(LevelBlocks) && t.machine.index.staysUnhealthy(c, result)
+	if !c.rollout.installsPatchSet() {
 		return
 	}
 	tried := result.Installed != 0
 	if result.Tried != nil {
 		tried = *result.Tried
 	}
-	if result.Skipped && t.machine.index.setOf(&c.rollout).upgrades() { // it came to the new release in another way
+	if result.Skipped && t.machine.index.patchSetOf(&c.rollout).isReleaseUpgrade() { // the machine already had the new release, so it has not tested the upgrade
 		tried = false
 	}
 	v.Untried = !tried || v.Unhealthy
 	v.Unchanged = v.Untried && result.Installed == 0
-	if !t.uses(LevelBlocks) {
+	if !t.hasLevel(LevelBlocks) {
 		return
 	}
-	if result.Unchanged { // its neighbours need not wait for its soak
+	if result.Unchanged { // nothing has changed, so other machines of its site need not wait for its soak
 		row.Groups = nil
 	}
 	if !v.Untried {
-		v.Runs = versionsRun(t.machine.index.setOf(&c.rollout), result)
+		v.Runs = versionsRun(t.machine.index.patchSetOf(&c.rollout), result)
 	}
 }
 
-// staysUnhealthy reports whether a machine is still unhealthy after a success. Agents up to 1.0.0 do not say, so
-// theirs stay unhealthy until a retry, a rollback or a resume.
+// staysUnhealthy reports whether a machine is still unhealthy after a command has succeeded. Agents up to version
+// 1.0.0 do not report that, so their machines stay unhealthy until a retry, a rollback or a resume.
 func (x *index) staysUnhealthy(c *command, result *api.PatchResult) bool {
 	if result.Versions != nil || result.Unhealthy != "" {
 		return result.Unhealthy != ""
 	}
-	repairs := !c.rollout.addsUp() || c.rollout.RetryOf != "" || c.row.triedBefore()
+	repairs := !c.rollout.installsPatchSet() || c.rollout.RetryOf != "" || c.row.earlierTryMayHaveChanged()
 	return !repairs && x.isUnhealthy(c)
 }
 
@@ -59,7 +59,8 @@ func (x *index) isUnhealthy(c *command) bool {
 	return x.down.rows[c.rollout.Artifact][c.ordinal].Unhealthy
 }
 
-// versionsRun returns the versions of a set that a machine runs. An agent up to 1.0.0 speaks for all. s may be nil.
+// versionsRun returns the package versions of a patch set that a machine runs. Agents up to version 1.0.0 do not
+// report that, and count as running all of them. s may be nil.
 func versionsRun(s *patchSet, result *api.PatchResult) (runs api.PackageBits) {
 	switch {
 	case result.Versions != nil:
@@ -81,13 +82,14 @@ func unionOfBits(a, b api.PackageBits) api.PackageBits {
 	return all
 }
 
-// countProof moves the versions that a machine runs to the proof of its rollout, once it has passed its soak.
+// countProof adds the package versions that a machine runs to the versions that its rollout has proved, once the
+// machine has passed its soak.
 func (t *tx) countProof(c *command, p *progressRow, before, row *executionRow) {
 	v := &row.Evidence
-	if len(v.Runs) == 0 || !row.good() {
+	if len(v.Runs) == 0 || !row.countsAsSuccess() {
 		return
 	}
-	if succeeded(before.State) && t.machine.index.isUnhealthy(c) { // another set has broken it during the soak
+	if isSuccess(before.State) && t.machine.index.isUnhealthy(c) { // another set has broken it during the soak
 		v.Untried = true
 	}
 	if !v.Untried {
@@ -96,8 +98,9 @@ func (t *tx) countProof(c *command, p *progressRow, before, row *executionRow) {
 	v.Runs = nil
 }
 
-// discount takes an untried agent out of the open wave, unless that is the last. Another one can take its place.
-func (a *activeRollout) discount(p *progressRow) {
+// excludeFromWave stops counting an agent whose success has not tested the version, so that another agent can take
+// its place. It does nothing in the last wave.
+func (a *activeRollout) excludeFromWave(p *progressRow) {
 	if a.wave < len(a.waves) {
 		p.Size--
 		p.Succeeded++
@@ -105,38 +108,39 @@ func (a *activeRollout) discount(p *progressRow) {
 	}
 }
 
-// unproven reports whether all agents have left the open wave. It needs no proof if every agent has had the
-// command without a change.
-func (a *activeRollout) unproven(p *progressRow) bool {
+// isWaveUnproven reports whether all agents have left the current wave without testing the version. It is false if no
+// agent is left to protect, or an operator has resumed the wave.
+func (a *activeRollout) isWaveUnproven(p *progressRow) bool {
 	left := p.Size == 0 && a.current != nil && !a.current.IsEmpty()
 	needsProof := !a.waiting.IsEmpty() || !a.displaced.IsEmpty() || a.succeeded.IsEmpty()
 	return a.row.Stops && left && needsProof && p.Accepted != p.Wave
 }
 
-// drawAgain gives an unproven wave other agents, and reports whether it has found any that are online. A wave
-// that the operator has named halts instead, and so does one that has nobody to draw.
-func (t *tx) drawAgain(a *activeRollout, p *progressRow) bool {
-	if a.named() || a.waiting.IsEmpty() {
-		t.halt(a, p, haltRow{Cause: haltUntried, Wave: p.Wave})
+// refillUnprovenWave adds other agents to a wave in which none has tested the version, and reports whether it found
+// any that are online. If the wave has fixed members, or no agent is left, the rollout halts instead.
+func (t *tx) refillUnprovenWave(a *activeRollout, p *progressRow) bool {
+	if a.hasFixedWave() || a.waiting.IsEmpty() {
+		t.haltRollout(a, p, haltRow{Cause: haltUntried, Wave: p.Wave})
 		return false
 	}
-	p.Revoked += max(0, 1-a.vacancies(p))
+	p.Revoked += max(0, 1-a.countVacancies(p))
 	t.replaceOffline(a, p)
 	return p.Size > 0
 }
 
-// endSoaksBefore ends the soaks that a command makes pointless, because it changes the version of their artifact.
-// A patch set leaves the packages of an earlier one in place.
+// endSoaksBefore ends a machine's soaks for other versions of an artifact when a command changes that version again.
+// Patch sets end no soaks, because they leave earlier sets' packages in place.
 func (t *tx) endSoaksBefore(c *command, row *executionRow) {
-	later, v := &c.rollout, &row.Evidence
-	changes := succeeded(row.State) || (!row.State.Terminal() && row.State != api.StatePending && (v.Began || !v.Announces))
-	if !later.Stops || !changes || (!later.hasVersions() && later.Kind != api.KindRollback) {
+	later := &c.rollout
+	v := &row.Evidence
+	changes := isSuccess(row.State) || (!row.State.Terminal() && row.State != api.StatePending && (v.Began || !v.Announces))
+	if !later.Stops || !changes || (!later.replacesOlderVersions() && later.Kind != api.KindRollback) {
 		return
 	}
 	for _, a := range t.machine.index.active {
-		if a != c.active && a.row.Artifact == later.Artifact && a.soaking.Contains(c.ordinal) && !a.row.sameWork(later) {
+		if a != c.active && a.row.Artifact == later.Artifact && a.soaking.Contains(c.ordinal) && !a.row.hasSameKindAndVersion(later) {
 			t.endSoakUntried(a, c.ordinal)
-			if later.hasVersions() {
+			if later.replacesOlderVersions() {
 				t.pauseIfReplaced(a, later.Version)
 			}
 		}
@@ -146,8 +150,9 @@ func (t *tx) endSoaksBefore(c *command, row *executionRow) {
 func (t *tx) endSoakUntried(a *activeRollout, ordinal uint32) {
 	if c := t.commandAt(a, ordinal); c.row != nil {
 		row := *c.row
-		t.seen(&row)
-		row.Evidence.SoakUntil, row.Evidence.Untried = time.Time{}, true
+		t.noteAgentSeen(&row)
+		row.Evidence.SoakUntil = time.Time{}
+		row.Evidence.Untried = true
 		t.putEvidence(c, row)
 	}
 }

@@ -32,7 +32,7 @@ func (m *Machine) Rollouts() []api.Rollout {
 // newest first; 0 starts at the newest. next is the index for the following call,
 // or 0 at the end.
 func (m *Machine) RolloutsBefore(index uint64, limit int) (out []api.Rollout, next uint64) {
-	limit = page(limit)
+	limit = clampPageSize(limit)
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	from, to := kindSpan(keyOrder)
@@ -82,21 +82,22 @@ func (m *Machine) rolloutLocked(id string) (api.Rollout, bool) {
 		ID: row.ID, Kind: row.Kind, Artifact: row.Artifact, Version: row.Version,
 		Selector: row.Selector, CorrelationID: row.CorrelationID, CreatedBy: row.CreatedBy, CreatedBecause: row.Because,
 		CreatedAt: row.CreatedAt, ExpiresAt: row.ExpiresAt, Renews: row.Renews, State: p.State, Reason: p.reason(),
-		Plan: *row.datedPlan(), RollbackOf: row.RollbackOf, Undoes: row.Undoes, RetryOf: row.RetryOf, FollowUpOf: row.FollowUpOf,
-		Agents: row.Agents + p.Joined, Wave: p.Wave, Waves: len(waves(&row)), Released: p.Released, OpenWave: p.wave(),
+		Plan: *row.planWithOverrideEnd(), RollbackOf: row.RollbackOf, Undoes: row.Undoes, RetryOf: row.RetryOf, FollowUpOf: row.FollowUpOf,
+		Agents: row.Agents + p.Joined, Wave: p.Wave, Waves: len(waveTotals(&row)), Released: p.Released, OpenWave: p.waveCounts(),
 		Counts: map[api.State]int{}, MovedAt: p.MovedAt, Cause: causeOf(p.State, p.Reason, p.Halt),
-		Lost: p.Evidence.Lost, Unwell: p.Evidence.Unwell, Ready: p.Evidence.Ready, Absent: int(p.absent().GetCardinality()),
+		Lost: p.Evidence.Lost, Unwell: p.Evidence.Unwell, Ready: p.Evidence.Ready, Absent: int(p.absentAgents().GetCardinality()),
 	}
-	out.NoRollback = m.index.setOf(&row).upgrades()
+	out.NoRollback = m.index.patchSetOf(&row).isReleaseUpgrade()
 	out.StandIns = m.index.standInIDs(&p)
 	if p.Evidence.Soaking > 0 && row.closedAt().IsZero() {
-		out.Soaking, out.SoakUntil = p.Evidence.Soaking, p.SoakUntil
+		out.Soaking = p.Evidence.Soaking
+		out.SoakUntil = p.SoakUntil
 	}
 	if p.Evidence.Concerns > 0 {
 		out.Concerns = m.concernsLocked(id)
 	}
 	if a := m.index.byID[id]; a != nil {
-		out.Offline = a.setAside()
+		out.Offline = a.countOffline()
 		if row.closedAt().IsZero() { // a command that ends before its wave opens no longer waits for it
 			out.Released = out.Agents - int(a.waiting.GetCardinality())
 		}
@@ -104,7 +105,7 @@ func (m *Machine) rolloutLocked(id string) (api.Rollout, bool) {
 	m.index.showStop(&row, &out)
 	for _, name := range slices.Sorted(maps.Keys(p.Regions)) {
 		r := p.Regions[name]
-		counts := r.results()
+		counts := r.effectiveCounts()
 		out.Regions = append(out.Regions, api.RegionCounts{Region: name, Counts: counts, Transfer: r.Transfer})
 		for state, n := range counts {
 			out.Counts[state] += n

@@ -23,7 +23,7 @@ func (r *rig) undo(id, of string, selector api.Selector, agents ...string) {
 // returns reports which rollout must roll agent i back from its installed version, or "".
 func (r *rig) returns(i int, has string) string {
 	r.Helper()
-	for _, d := range r.Desired(agentName(i), []api.Installed{{Name: "app", Version: has, SHA256: "ab"}}, true) {
+	for _, d := range r.DesiredVersions(agentName(i), []api.Installed{{Name: "app", Version: has, SHA256: "ab"}}, true) {
 		if d.Undo {
 			return d.Rollout
 		}
@@ -222,5 +222,5 @@ func TestSelectorWithAlternatives(t *testing.T) {
 }
 
 func TestLastValues(t *testing.T) {
-	require.Equal(t, []string{"region:eu", "label:pool=b"}, lastValues([]string{"label:pool=a", "region:eu", "label:pool=b"}))
+	require.Equal(t, []string{"region:eu", "label:pool=b"}, keepLastLabelValues([]string{"label:pool=a", "region:eu", "label:pool=b"}))
 }

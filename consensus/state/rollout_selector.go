@@ -8,19 +8,20 @@ func (r *rolloutRow) followsSelector() bool {
 	return r.Stops && r.Kind.ChangesMachine() && r.Kind != api.KindRollback
 }
 
-// leaveSelectors takes away the commands of the rollouts that no longer select an agent.
-func (t *tx) leaveSelectors(agent *api.Agent, ordinal uint32) {
+// cancelUnselected cancels an agent's commands in the rollouts whose selector no longer matches it.
+func (t *tx) cancelUnselected(agent *api.Agent, ordinal uint32) {
 	for _, a := range t.machine.index.active {
-		if a.row.followsSelector() && a.unfinished(ordinal) && !a.row.Selector.Matches(agent) {
-			t.leaveSelector(a, ordinal)
+		if a.row.followsSelector() && a.hasUnfinishedCommand(ordinal) && !a.row.Selector.Matches(agent) {
+			t.cancelAsUnselected(a, ordinal)
 		}
 	}
 }
 
-// leaveSelector cancels a command: at once if it is pending, otherwise by asking the agent, which finishes a change
-// that has begun.
-func (t *tx) leaveSelector(a *activeRollout, ordinal uint32) {
-	c, row := t.commandAt(a, ordinal), executionRow{}
+// cancelAsUnselected cancels the command of an agent that the rollout no longer applies to. A pending command is
+// cancelled at once. Otherwise the agent is asked to cancel, and finishes a change that it has begun.
+func (t *tx) cancelAsUnselected(a *activeRollout, ordinal uint32) {
+	c := t.commandAt(a, ordinal)
+	row := executionRow{}
 	if c.row != nil {
 		row = *c.row
 	}
@@ -29,7 +30,7 @@ func (t *tx) leaveSelector(a *activeRollout, ordinal uint32) {
 	}
 	row.Unselected = true
 	if c.state() == api.StatePending {
-		t.vacate(c, row)
+		t.cancelUnneeded(c, row)
 		return
 	}
 	row.CancelAt = t.now

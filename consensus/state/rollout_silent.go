@@ -8,11 +8,11 @@ import (
 	"redflag/api"
 )
 
-// maxSilent limits the agents in each list of a SetSilent, because each of them costs a row.
+// maxSilent limits the length of each list in a SetSilent entry, because each agent needs a row to be written.
 const maxSilent = 2048
 
-// SetSilent tells a rollout about agents that may have begun to change, or are in their soak. Such an
-// agent keeps its place while it is offline. The lists have ordinals; others are ignored.
+// SetSilent tells a rollout which agents have stopped or resumed polling while changing their machine or soaking.
+// Such an agent keeps its place in the wave. The lists contain ordinals; agents in other states are ignored.
 type SetSilent struct {
 	Rollout string   `cbor:"1,keyasint"`
 	Silent  []uint32 `cbor:"2,keyasint,omitempty"` // have gone offline
@@ -22,14 +22,14 @@ type SetSilent struct {
 
 func (SetSilent) entryType() EntryType { return TypeSetSilent }
 
-func (e SetSilent) apply(t *tx) []*api.Error { return single(e.set(t)) }
+func (e SetSilent) apply(t *tx) []*api.Error { return singleResult(e.markSilent(t)) }
 
-func (e SetSilent) set(t *tx) *api.Error {
+func (e SetSilent) markSilent(t *tx) *api.Error {
 	a := t.machine.index.byID[e.Rollout]
-	if a == nil || !t.uses(LevelEvidence) {
+	if a == nil || !t.hasLevel(LevelEvidence) {
 		return api.Errorf(api.CodeConflict, "rollout %.128q is finished", e.Rollout)
 	}
-	watched := a.mustPoll()
+	watched := a.agentsThatMustPoll()
 	change := func(ordinals []uint32, f func(*executionRow)) {
 		for _, ordinal := range ordinals {
 			if _, silent := a.silent[ordinal]; !silent && !watched.Contains(ordinal) {
@@ -43,24 +43,26 @@ func (e SetSilent) set(t *tx) *api.Error {
 		}
 	}
 	change(e.Silent, func(row *executionRow) {
-		if v := &row.Evidence; !v.silent() {
-			v.Concern, v.Since = api.ConcernSilent, t.now
+		if v := &row.Evidence; !v.isSilent() {
+			v.Concern = api.ConcernSilent
+			v.Since = t.now
 		}
 	})
 	change(e.Lost, func(row *executionRow) {
 		if v := &row.Evidence; v.Concern == api.ConcernSilent {
-			v.Concern, v.LostAt = api.ConcernLost, t.index
+			v.Concern = api.ConcernLost
+			v.LostAt = t.index
 		}
 	})
-	change(e.Back, t.seen)
+	change(e.Back, t.noteAgentSeen)
 	return nil
 }
 
-// Silences returns the entries that tell rollouts which of their changing or soaking agents are silent,
-// lost or back, given bitmaps of all agents that are online. It returns none for a rollout that would
-// not change. An agent that waits for a window is never lost: it is known to be waiting.
-func (m *Machine) Silences(now time.Time, online ...[]byte) ([]SetSilent, error) {
-	here, err := union(online)
+// SilenceEntries returns the SetSilent entries that tell rollouts which of their changing or soaking agents are
+// silent, lost or back. online holds bitmaps of all agents that are online. An agent that waits for a maintenance
+// window never counts as lost.
+func (m *Machine) SilenceEntries(now time.Time, online ...[]byte) ([]SetSilent, error) {
+	here, err := decodeUnion(online)
 	if err != nil || m.Level() < LevelEvidence {
 		return nil, err
 	}
@@ -69,17 +71,19 @@ func (m *Machine) Silences(now time.Time, online ...[]byte) ([]SetSilent, error)
 	var out []SetSilent
 	overdue := now.Add(-m.index.clusterSettings().Duration(api.SettingLostAfter))
 	for _, a := range m.index.active {
-		watched, silent, lost := a.mustPoll(), roaring.New(), roaring.New()
+		watched := a.agentsThatMustPoll()
+		silent := roaring.New()
+		lost := roaring.New()
 		for ordinal, since := range a.silent {
 			silent.Add(ordinal)
-			include(lost, ordinal, !since.After(overdue))
+			setMembership(lost, ordinal, !since.After(overdue))
 		}
 		gone := roaring.AndNot(watched, here)
 		e := SetSilent{
 			Rollout: a.row.ID,
-			Silent:  capped(roaring.AndNot(gone, silent)),
-			Lost:    capped(roaring.AndNot(roaring.And(gone, lost), roaring.Or(a.lost, a.paused))),
-			Back:    capped(roaring.And(silent, here)),
+			Silent:  firstSilentAgents(roaring.AndNot(gone, silent)),
+			Lost:    firstSilentAgents(roaring.AndNot(roaring.And(gone, lost), roaring.Or(a.lost, a.paused))),
+			Back:    firstSilentAgents(roaring.And(silent, here)),
 		}
 		if len(e.Silent)+len(e.Lost)+len(e.Back) > 0 {
 			out = append(out, e)
@@ -88,8 +92,8 @@ func (m *Machine) Silences(now time.Time, online ...[]byte) ([]SetSilent, error)
 	return out, nil
 }
 
-// capped returns up to maxSilent members of a set. The others follow with the leader's next look.
-func capped(set *roaring.Bitmap) []uint32 {
+// firstSilentAgents returns up to maxSilent agents of a set. The leader's next check handles the rest.
+func firstSilentAgents(set *roaring.Bitmap) []uint32 {
 	all := set.ToArray()
 	return all[:min(len(all), maxSilent)]
 }

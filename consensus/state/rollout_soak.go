@@ -10,9 +10,9 @@ import (
 // maxProblem is the largest length of the reason for a failed soak, in bytes.
 const maxProblem = 1024
 
-// EndSoak ends the soak of a succeeded command. With a Problem the agent counts as failed in its wave.
-// Without one it counts as succeeded, if it has been online for as long as the plan requires. For an agent that has failed its
-// soak already, it replaces the problem.
+// EndSoak ends the soak of a succeeded command. With a Problem the agent counts as failed in its wave. Without one it
+// counts as succeeded, if it has been online for as long as the plan requires. For an agent that has failed its soak
+// already, it replaces the problem.
 type EndSoak struct {
 	AgentID   string `cbor:"1,keyasint"`
 	CommandID string `cbor:"2,keyasint"`
@@ -21,25 +21,27 @@ type EndSoak struct {
 
 func (EndSoak) entryType() EntryType { return TypeEndSoak }
 
-func (e EndSoak) apply(t *tx) []*api.Error { return single(e.end(t)) }
+func (e EndSoak) apply(t *tx) []*api.Error { return singleResult(e.end(t)) }
 
 func (e EndSoak) end(t *tx) *api.Error {
-	c, err := t.command(e.AgentID, e.CommandID)
+	c, err := t.loadCommand(e.AgentID, e.CommandID)
 	if err != nil {
 		return err
 	}
-	if t.uses(levelRepairs) && c.hasOtherProblem(e.Problem) {
+	if t.hasLevel(levelRepairs) && c.hasOtherProblem(e.Problem) {
 		t.replaceProblem(c, truncate(e.Problem, maxProblem))
 		return nil
 	}
-	if c.active == nil || c.superseded() || !c.active.soaking.Contains(c.ordinal) {
+	if c.active == nil || c.isEarlierTry() || !c.active.soaking.Contains(c.ordinal) {
 		return api.Errorf(api.CodeConflict, "command %s is not in a soak", e.CommandID)
 	}
 	row := *c.row
-	t.seen(&row)
+	t.noteAgentSeen(&row)
 	switch v := &row.Evidence; {
 	case e.Problem != "":
-		v.Concern, v.Since, v.Problem = api.ConcernUnwell, t.now, truncate(e.Problem, maxProblem)
+		v.Concern = api.ConcernUnwell
+		v.Since = t.now
+		v.Problem = truncate(e.Problem, maxProblem)
 	case !t.now.Before(v.SoakUntil):
 		v.SoakUntil = time.Time{}
 	}
@@ -47,16 +49,16 @@ func (e EndSoak) end(t *tx) *api.Error {
 	return nil
 }
 
-// hasOtherProblem reports whether the command has failed its soak, for a reason that a newer one would replace.
+// hasOtherProblem reports whether the command has already failed its soak, with another reason than newer.
 func (c *command) hasOtherProblem(newer string) bool {
-	unhealthy := c.row != nil && !c.superseded() && c.row.Evidence.Concern == api.ConcernUnwell
+	unhealthy := c.row != nil && !c.isEarlierTry() && c.row.Evidence.Concern == api.ConcernUnwell
 	return unhealthy && newer != "" && truncate(newer, maxProblem) != c.row.Evidence.Problem
 }
 
-// replaceProblem changes only the words about a failed soak, also in the blocks that quote them.
+// replaceProblem replaces the reason why a soak failed, in the command's row and in the blocks that quote it.
 func (t *tx) replaceProblem(c *command, problem string) {
 	row := *c.row
-	judge := t.machine.index.judgeOf(&c.rollout)
+	judge := t.machine.index.haltableAssignment(&c.rollout)
 	for _, b := range t.machine.index.blocks {
 		isOwn := judge != nil && b.Decided == judge.row.Index
 		if isOwn && b.Failure == row.Evidence.Problem && slices.Index(b.Failed, c.ordinal) == 0 {
@@ -68,7 +70,7 @@ func (t *tx) replaceProblem(c *command, problem string) {
 	t.put(executionKey(c.rollout.ID, c.ordinal), row)
 }
 
-// ReplacesProblem reports whether an EndSoak would change the words about a soak that has failed earlier.
+// ReplacesProblem reports whether an EndSoak entry would replace the reason of a soak that has already failed.
 func (m *Machine) ReplacesProblem(e EndSoak) bool {
 	rolloutID, agentID, try, ok := api.SplitTryID(e.CommandID)
 	if !ok || agentID != e.AgentID || m.Level() < levelRepairs {
@@ -79,7 +81,7 @@ func (m *Machine) ReplacesProblem(e EndSoak) bool {
 	if m.closed {
 		return false
 	}
-	c, err := m.index.command(m.db, rolloutID, agentID, try)
+	c, err := m.index.loadCommand(m.db, rolloutID, agentID, try)
 	m.fail(err)
 	return c != nil && c.hasOtherProblem(e.Problem)
 }

@@ -9,26 +9,27 @@ import (
 	"redflag/api"
 )
 
-// Nobody watches the rollout of a policy, so it does not halt if its canaries lack a package, are unhealthy or stay
-// off. A machine of a later wave goes first instead, with its own windows. Such stand-ins go one at a time, and a
-// canary that has failed or fallen silent during its change gets none.
+// A policy's rollout runs unattended, so it does not halt if its canaries lack a package, are unhealthy or stay
+// offline. Instead, a machine of a later wave goes first as a substitute canary: a stand-in. Stand-ins run one at a
+// time, in their own maintenance windows. A canary that has failed or gone silent during its change gets no stand-in.
 
 const (
 	// canaryPatience is how long a wave waits for canaries that are all offline.
 	canaryPatience = 3 * 24 * time.Hour
-	// maxStandIns limits the stand-ins of a wave that has proved something.
+	// maxStandIns limits the substitute canaries of a wave in which some machine has already succeeded.
 	maxStandIns = 3
-	// listedStandIns is the number of stand-ins that a rollout names.
+	// listedStandIns is the maximum number of substitute canaries that a rollout lists.
 	listedStandIns = 20
 )
 
-// takesStandIns reports whether a rollout is that of a policy, and has a wave to open.
+// takesStandIns reports whether a rollout may use machines of later waves as substitute canaries. Only a policy's
+// rollout may, and not in its last wave.
 func (x *index) takesStandIns(a *activeRollout) bool {
-	s := x.setOf(&a.row)
-	return s != nil && a.current != nil && s.approver(a.row.ID, a.row.Version) != ""
+	s := x.patchSetOf(&a.row)
+	return s != nil && a.current != nil && s.approvingPolicy(a.row.ID, a.row.Version) != ""
 }
 
-// standInsOfWave returns the stand-ins of the open wave.
+// standInsOfWave returns the substitute canaries of the current wave.
 func (a *activeRollout) standInsOfWave() *roaring.Bitmap {
 	return roaring.And(roaring.BitmapOf(a.standIns...), a.current)
 }
@@ -42,24 +43,24 @@ func (t *tx) awaitsCanaries(a *activeRollout, p *progressRow) bool {
 		return false
 	case p.CanariesDue.IsZero():
 		p.CanariesDue = t.now.Add(canaryPatience)
-		t.putBytes(position{order: nanos(p.CanariesDue), rollout: a.row.ID, whole: true}.key(keyDeadline), nil)
+		t.putBytes(position{order: unixNanos(p.CanariesDue), rollout: a.row.ID, whole: true}.key(keyDeadline), nil)
 	}
 	return t.now.Before(p.CanariesDue)
 }
 
-// holdsForProof reports whether a policy's wave stays open although its thresholds are met. It may release a stand-in,
-// or halt the rollout.
+// holdsForProof reports whether a policy's wave must stay open although it has met its thresholds, because some
+// package versions are untested. It may add a substitute canary, or halt the rollout.
 func (t *tx) holdsForProof(a *activeRollout, p *progressRow) bool {
 	if p.Accepted == p.Wave {
 		return false
 	}
-	wave := p.wave()
+	wave := p.waveCounts()
 	standIns := a.standInsOfWave()
 	switch {
-	case wave.Failed > 0 && t.anyFailed(a, standIns): // the successes of the others were with other versions
-		t.halt(a, p, haltRow{Cause: haltFailed, Wave: p.Wave, Agents: 1, Of: 1, Percent: a.row.Plan.MaxFailurePercent})
+	case wave.Failed > 0 && t.anyFailed(a, standIns): // halt even if others succeeded, because they tested other package versions
+		t.haltRollout(a, p, haltRow{Cause: haltFailed, Wave: p.Wave, Agents: 1, Of: 1, Percent: a.row.Plan.MaxFailurePercent})
 		return true
-	case standIns.Intersects(a.working()), standIns.Intersects(a.soaking):
+	case standIns.Intersects(a.workingAgents()), standIns.Intersects(a.soaking):
 		return true
 	case wave.Succeeded == 0:
 		return t.seekFirstProof(a, p)
@@ -72,17 +73,17 @@ func (t *tx) holdsForProof(a *activeRollout, p *progressRow) bool {
 func (t *tx) anyFailed(a *activeRollout, agents *roaring.Bitmap) bool {
 	return slices.ContainsFunc(agents.ToArray(), func(ordinal uint32) bool {
 		row := t.commandAt(a, ordinal).row
-		return row != nil && row.bad()
+		return row != nil && row.countsAsFailure()
 	})
 }
 
-// seekFirstProof is holdsForProof for a wave in which no machine runs the set. Any machine that may lack a package
-// will do.
+// seekFirstProof looks for a substitute canary when no machine of the wave runs the patch set. Any machine that may
+// need one of the packages qualifies. It reports whether the wave must stay open.
 func (t *tx) seekFirstProof(a *activeRollout, p *progressRow) bool {
-	if p.Wave > 1 && a.current.IsEmpty() { // its machines have gone early
+	if p.Wave > 1 && a.current.IsEmpty() { // all machines of this wave have already run in an earlier one
 		return false
 	}
-	lacking := t.lackers(a, t.machine.index.setOf(&a.row).unproved(nil), true)
+	lacking := t.standInCandidates(a, t.machine.index.patchSetOf(&a.row).unprovedVersions(nil), true)
 	if t.addStandIn(a, p, lacking) {
 		return true
 	}
@@ -90,49 +91,50 @@ func (t *tx) seekFirstProof(a *activeRollout, p *progressRow) bool {
 		return false
 	}
 	if !a.displaced.IsEmpty() {
-		t.halt(a, p, haltRow{Cause: haltUntried, Wave: p.Wave})
+		t.haltRollout(a, p, haltRow{Cause: haltUntried, Wave: p.Wave})
 		return true
 	}
 	offline := len(lacking) + int(a.standInsOfWave().AndCardinality(a.offline))
-	return offline > 1 // a single machine would go first anyway
+	return offline > 1 // with only one candidate, waiting would protect no other machine
 }
 
-// seekFurtherProof is holdsForProof for the versions that the canaries lack. Only a healthy machine will do.
+// seekFurtherProof looks for a healthy substitute canary for the package versions that the canaries have not tested.
+// It reports whether the wave must stay open.
 func (t *tx) seekFurtherProof(a *activeRollout, p *progressRow) bool {
 	x := t.machine.index
-	unproved := x.setOf(&a.row).unproved(p.Proved)
+	unproved := x.patchSetOf(&a.row).unprovedVersions(p.Proved)
 	if len(unproved) == 0 {
 		return false
 	}
-	if roaring.AndNot(a.begun, a.paused).Intersects(a.current) || !a.soaking.IsEmpty() { // these may yet prove them, or fail
+	if roaring.AndNot(a.begun, a.paused).Intersects(a.current) || !a.soaking.IsEmpty() { // wait for running canaries, which may still test these versions, or fail
 		return true
 	}
-	lacking := slices.DeleteFunc(t.lackers(a, unproved, false), func(l lacker) bool { return l.hindered })
+	lacking := slices.DeleteFunc(t.standInCandidates(a, unproved, false), func(l standInCandidate) bool { return l.hindered })
 	return t.addStandIn(a, p, lacking)
 }
 
-// addStandIn releases the best of some machines, and reports whether there was one. A machine that was offline at an
-// earlier look of the leader may be back, so it is the last choice.
-func (t *tx) addStandIn(a *activeRollout, p *progressRow, lacking []lacker) bool {
+// addStandIn adds the best candidate to the current wave as a substitute canary, and reports whether it did. A
+// machine that was offline at the leader's previous check may be back, so it is the last choice.
+func (t *tx) addStandIn(a *activeRollout, p *progressRow, lacking []standInCandidate) bool {
 	if len(lacking) == 0 {
 		return false
 	}
-	best := slices.MinFunc(lacking, compareLackers)
+	best := slices.MinFunc(lacking, compareStandIns)
 	if best.offline && t.looked == a {
 		return false
 	}
 	equals := roaring.New()
 	for _, l := range lacking {
-		include(equals, l.ordinal, compareLackers(l, best) == 0)
+		setMembership(equals, l.ordinal, compareStandIns(l, best) == 0)
 	}
-	chosen := draw(equals, 1, a.row.ID).Minimum()
+	chosen := drawAgents(equals, 1, a.row.ID).Minimum()
 	p.StandIns = append(p.StandIns, chosen)
 	a.standIns = p.StandIns
 	t.releaseEarly(a, p, chosen)
 	return true
 }
 
-// standInIDs returns the first stand-ins of a rollout.
+// standInIDs returns the IDs of a rollout's first substitute canaries.
 func (x *index) standInIDs(p *progressRow) (ids []string) {
 	for _, ordinal := range p.StandIns[:min(len(p.StandIns), listedStandIns)] {
 		ids = append(ids, x.agents[ordinal].id)
@@ -140,8 +142,8 @@ func (x *index) standInIDs(p *progressRow) (ids []string) {
 	return ids
 }
 
-// unproved returns the versions of a set that are not among proved.
-func (s *patchSet) unproved(proved api.PackageBits) map[api.PackageVersion]bool {
+// unprovedVersions returns the versions of a set that are not among proved.
+func (s *patchSet) unprovedVersions(proved api.PackageBits) map[api.PackageVersion]bool {
 	versions := map[api.PackageVersion]bool{}
 	for i, v := range s.row.Versions {
 		if !proved.Has(i) {

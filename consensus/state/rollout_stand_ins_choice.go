@@ -9,18 +9,18 @@ import (
 	"redflag/api"
 )
 
-// lacker is a machine of a later wave that could be a stand-in.
-type lacker struct {
+// standInCandidate is a machine of a later wave that could be a substitute canary.
+type standInCandidate struct {
 	ordinal  uint32
 	offline  bool
-	hindered bool // it is down, or its neighbour is
+	hindered bool // the machine, or another one in its group, is broken
 	lacks    int  // the number of unproved versions that it would install; 0 if it has no scan
-	late     bool // the next named wave does not have it
+	late     bool // the plan does not put it into the next wave
 	alone    bool // no other machine has its label "site"
 }
 
-// compareLackers sorts the better stand-in first.
-func compareLackers(a, b lacker) int {
+// compareStandIns sorts the better substitute canary first.
+func compareStandIns(a, b standInCandidate) int {
 	return cmp.Or(
 		falseFirst(a.offline, b.offline),
 		falseFirst(a.hindered, b.hindered),
@@ -40,23 +40,23 @@ func falseFirst(a, b bool) int {
 	return -1
 }
 
-// lackers returns the machines of later waves whose scans lack some of the wanted versions, and with unscanned those
-// that have no scan too.
-func (t *tx) lackers(a *activeRollout, wanted map[api.PackageVersion]bool, unscanned bool) (all []lacker) {
+// standInCandidates returns the machines of later waves that would install some of the wanted package versions. If
+// unscanned is set, it also returns machines without a scan.
+func (t *tx) standInCandidates(a *activeRollout, wanted map[api.PackageVersion]bool, unscanned bool) (all []standInCandidate) {
 	x := t.machine.index
-	counters := map[string]func(string, listedUpdates) int{} // by the exclusions of a machine, which cannot prove those
+	counters := map[string]func(string, listedUpdates) int{} // one counter for each list of exclusions, because a machine cannot test excluded packages
 	count := func(agent *api.Agent, listed listedUpdates) int {
-		kept := x.exclusions.on(agent)
+		kept := x.exclusions.packagesExcludedOn(agent)
 		key := strings.Join(kept, " ")
 		if counters[key] == nil {
-			counters[key] = t.updateCounter(x.setOf(&a.row).bringsOneOf(withoutExcluded(wanted, kept)))
+			counters[key] = t.updateCounter(x.patchSetOf(&a.row).bringsOneOf(withoutExcluded(wanted, kept)))
 		}
 		return counters[key](agent.ID, listed)
 	}
 	next := x.nextNamedWave(a)
 	for _, ordinal := range roaring.And(a.waiting, x.all).ToArray() {
 		agent := &x.rows[ordinal].Agent
-		l := lacker{ordinal: ordinal, offline: a.offline.Contains(ordinal), late: !next.Contains(ordinal)}
+		l := standInCandidate{ordinal: ordinal, offline: a.offline.Contains(ordinal), late: !next.Contains(ordinal)}
 		listed, scanned := x.updates[ordinal]
 		if scanned {
 			l.lacks = count(agent, listed)
@@ -67,7 +67,7 @@ func (t *tx) lackers(a *activeRollout, wanted map[api.PackageVersion]bool, unsca
 		}
 		site := x.byLabel["site="+agent.Labels["site"]]
 		l.alone = site == nil || site.GetCardinality() < 2
-		l.hindered = x.isHindered(a, ordinal)
+		l.hindered = x.isInBrokenGroup(a, ordinal)
 		all = append(all, l)
 	}
 	return all
@@ -92,7 +92,7 @@ func (t *tx) updateCounter(match func(*api.PackageUpdate) bool) func(agentID str
 			t.get(idKey(keyInventory, agentID), &scan)
 		}
 		n := 0
-		scan.patches(func(number uint32) {
+		scan.eachUpdateNumber(func(number uint32) {
 			if matching[number] {
 				n++
 			}
@@ -107,8 +107,8 @@ func (t *tx) updateCounter(match func(*api.PackageUpdate) bool) func(agentID str
 	}
 }
 
-// bringsOneOf returns a function that reports whether the set would install one of the wanted versions on a machine
-// that lacks an update. A scan that is older or newer than the set offers another version, so then the name decides.
+// bringsOneOf returns a function that reports whether, for a missing update, the patch set would install one of the
+// wanted versions. If the scan offers a version that the set does not have, the package's name decides.
 func (s *patchSet) bringsOneOf(wanted map[api.PackageVersion]bool) func(*api.PackageUpdate) bool {
 	names := map[[2]string]bool{}
 	for v := range wanted {
@@ -130,12 +130,13 @@ func (x *index) nextNamedWave(a *activeRollout) *roaring.Bitmap {
 	return x.plannedWaves(&a.row, a.waves[a.wave:], a.waves[a.wave-1], a.waiting)[0].Candidates
 }
 
-// isHindered reports whether a machine is down, or has the labels of a group that a broken machine stops.
-func (x *index) isHindered(a *activeRollout, ordinal uint32) bool {
+// isInBrokenGroup reports whether a machine is broken, or belongs to a site or label group that a broken machine
+// stops.
+func (x *index) isInBrokenGroup(a *activeRollout, ordinal uint32) bool {
 	if _, down := x.down.rows[a.row.Artifact][ordinal]; down {
 		return true
 	}
-	for group := range x.limitsOf(&a.row, ordinal, "") {
+	for group := range x.concurrencyLimitsOf(&a.row, ordinal, "") {
 		if len(x.down.inGroup(a.row.Artifact, group)) > 0 {
 			return true
 		}

@@ -72,7 +72,7 @@ func (f *proving) rollsOut(id, policy string, plan api.Plan) {
 	f.must(published, described, planned(create, plan))
 }
 
-// resultOf returns what agent i reports when it has installed what it lacks.
+// patchResultOf returns what agent i reports when it has installed what it lacks.
 func (f *proving) resultOf(i int) *api.PatchResult {
 	result := &api.PatchResult{Installed: len(f.lacks[i]), Tried: new(f.lacks[i] != ""), Versions: &api.PatchVersions{}}
 	for _, name := range f.lacks[i] {
@@ -235,7 +235,7 @@ func TestChoiceOfAStandInReadsNoScan(t *testing.T) {
 	x := f.Machine.index
 	withoutStore := &tx{machine: f.Machine} // a read panics
 	var lacks []int
-	for _, l := range withoutStore.lackers(x.byID["r1"], x.sets["r1"].unproved(nil), true) {
+	for _, l := range withoutStore.standInCandidates(x.byID["r1"], x.sets["r1"].unprovedVersions(nil), true) {
 		lacks = append(lacks, l.lacks)
 	}
 	require.Equal(t, []int{2, 2, 1, 0}, lacks)

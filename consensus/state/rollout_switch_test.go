@@ -84,11 +84,11 @@ func TestIdlePollReadsOnlyMemory(t *testing.T) {
 	defer func() { r.db = db }()
 	r.db = nil // a read panics
 	for _, agent := range []string{agentName(2), "late"} {
-		require.Empty(t, r.Desired(agent, []api.Installed{{Name: "app", Version: "1.0.0", SHA256: "ab"}}, true))
+		require.Empty(t, r.DesiredVersions(agent, []api.Installed{{Name: "app", Version: "1.0.0", SHA256: "ab"}}, true))
 		require.Empty(t, r.Pending(agent, nil, 0))
-		require.Empty(t, r.Rivals(agent))
+		require.Empty(t, r.CompetingCommands(agent))
 		require.Empty(t, r.Soaks(agent))
-		require.Empty(t, r.Cancels(agent, 0))
+		require.Empty(t, r.CommandsToCancel(agent, 0))
 	}
 }
 

@@ -8,11 +8,11 @@ import (
 	"redflag/api"
 )
 
-// Late machines get their version from a follow-up, a retry or a catch-up. They come one by one, so no wave judges them: the
-// assignment counts their results, and halts when too many fail.
+// Late machines get their version from a follow-up, a retry or a catch-up. They arrive one by one and are in no wave.
+// So the assignment counts their results, and halts when too many fail.
 
 const (
-	// tallyPeriod is how long after its first result the tally begins again.
+	// tallyPeriod is how long the results of late machines are counted before the count starts again.
 	tallyPeriod = 7 * 24 * time.Hour
 	// minLateFailures keeps a single broken machine from stopping all others.
 	minLateFailures = 2
@@ -25,9 +25,10 @@ type lateTally struct {
 	Failed    []byte    `cbor:"3,keyasint,omitempty"` // bitmap, so that a machine counts once
 }
 
-// countLate counts the result of a command, if it is that of a late machine and the plan has a limit.
+// countLate counts the result of a machine that got the version after the original rollout, and halts the assignment
+// if too many have failed. It does nothing if the plan has no failure limit.
 func (t *tx) countLate(c *command, failed bool) {
-	a := t.machine.index.judgeOf(&c.rollout)
+	a := t.machine.index.haltableAssignment(&c.rollout)
 	if a == nil || c.rollout.ID == a.row.Rollout || a.row.Plan.MaxFailurePercent == 0 {
 		return
 	}
@@ -42,20 +43,26 @@ func (t *tx) countLate(c *command, failed bool) {
 		return
 	}
 	news := a.lateFailed.CheckedAdd(c.ordinal)
-	bad, limit := int(a.lateFailed.GetCardinality()), a.row.Plan.MaxFailurePercent
+	bad := int(a.lateFailed.GetCardinality())
+	limit := a.row.Plan.MaxFailurePercent
 	if all := bad + tally.Succeeded; news && bad >= minLateFailures && bad*100 > limit*all {
-		t.setSwitch(a, &stopRow{State: api.RolloutHalted, Halt: &haltRow{Cause: haltLate, Agents: bad, Of: all, Percent: limit}})
+		t.setAssignmentStop(a, &stopRow{State: api.RolloutHalted, Halt: &haltRow{Cause: haltLate, Agents: bad, Of: all, Percent: limit}})
 	}
 }
 
-func (a *assignment) restartTally() { a.row.Late, a.lateFailed = lateTally{}, roaring.New() }
+func (a *assignment) restartTally() {
+	a.row.Late = lateTally{}
+	a.lateFailed = roaring.New()
+}
 
-// countLateEvidence counts what the evidence of a command adds to the tally. Silence in a soak says nothing:
-// late machines are those that are often off.
+// countLateEvidence counts a late machine as succeeded when it passes its soak, and as failed when it becomes
+// unhealthy or is lost mid-change. Going offline during the soak does not count, because late machines are often
+// switched off.
 func (t *tx) countLateEvidence(c *command, before, row *executionRow) {
-	was, is := &before.Evidence, &row.Evidence
+	was := &before.Evidence
+	is := &row.Evidence
 	switch {
-	case row.good() && !before.good() && !is.Untried:
+	case row.countsAsSuccess() && !before.countsAsSuccess() && !is.Untried:
 		t.countLate(c, false)
 	case is.Concern == was.Concern:
 	case is.Concern == api.ConcernUnwell, is.Concern == api.ConcernLost && !row.State.Terminal():

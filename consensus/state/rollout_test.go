@@ -75,7 +75,7 @@ func TestSelection(t *testing.T) {
 				want = append(want, a.ID)
 			}
 		})
-		for _, ordinal := range r.Machine.index.selected(s).ToArray() {
+		for _, ordinal := range r.Machine.index.selectAgents(s).ToArray() {
 			got = append(got, r.Machine.index.agents[ordinal].id)
 		}
 		require.Equal(t, want, got, "%v", terms)
@@ -217,7 +217,7 @@ func TestCancel(t *testing.T) {
 	r.refuses(api.CodeConflict, report("a2", says("p", "r1:a2", api.StateSucceeded)))
 
 	require.Empty(t, r.Pending("a1", nil, 0), "its agent is asked to cancel it instead")
-	require.Equal(t, []string{"r1:a1"}, r.Cancels("a1", 0))
+	require.Equal(t, []string{"r1:a1"}, r.CommandsToCancel("a1", 0))
 	r.must(report("a1", says("p", "r1:a1", api.StateSucceeded)))
 	got, _ := r.Rollout("r1")
 	require.Equal(t, api.RolloutCancelled, got.State)

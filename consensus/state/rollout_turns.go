@@ -11,10 +11,10 @@ import (
 	"redflag/internal/wire/waits"
 )
 
-// A plan can limit how many machines of a group change at a time. A group is a site, or the machines
-// with one value of a label. An agent takes the turn of all its groups before it begins, and keeps it until
-// it has succeeded and soaked. A machine that fails or is lost meanwhile is down, and stops its groups: the other
-// till of that shop must stay up. See rollout_down.go.
+// A plan can set a concurrency limit: how many machines of a group may change at a time. A group is a site, or the
+// machines with the same value of a label. Before it begins, an agent takes a turn in each of its groups, and holds
+// it until it has succeeded and soaked. A machine that fails or is lost meanwhile stops its groups, so that a shop's
+// second till stays up when the first has broken. See rollout_broken.go.
 
 // maxSite is the largest length of a site's name, in bytes.
 const maxSite = 128
@@ -23,34 +23,36 @@ const maxSite = 128
 type Site struct {
 	// Name is empty while the node has not put the agent into a site.
 	Name string
-	// Machines has the agents of a site that is not named by a label. Its name changes with its address, so the
-	// groups in earlier rows may have another.
+	// Machines lists the agents of a site that has no label. Such a site is named after its network address, so rows
+	// that were stored earlier may use another name for it.
 	Machines []string
 }
 
 const siteGroup = "site "
 
-// turn is what an agent has of the groups of its execution row.
+// turn is an agent's slot under a concurrency limit, with the groups that it occupies.
 type turn struct {
 	groups []string
-	// changing means that the agent has its command, and silent that it does not poll meanwhile.
+	// changing means that the agent has its command. silent means that it has stopped polling.
 	changing, silent bool
 	soaking, lost    bool
 	// stuck says why the agent stops its groups below LevelStops. It is empty while the agent may still succeed.
 	stuck string
 }
 
-// watchTurn updates the turn of a member.
-func (a *activeRollout) watchTurn(ordinal uint32, x *executionRow) {
+// updateTurn updates, from an agent's execution row, whether it holds a slot under the rollout's concurrency limits.
+func (a *activeRollout) updateTurn(ordinal uint32, x *executionRow) {
 	for _, group := range a.turns[ordinal].groups {
-		if a.holders[group] = slices.DeleteFunc(a.holders[group], func(o uint32) bool { return o == ordinal }); len(a.holders[group]) == 0 {
+		a.holders[group] = slices.DeleteFunc(a.holders[group], func(o uint32) bool { return o == ordinal })
+		if len(a.holders[group]) == 0 {
 			delete(a.holders, group)
 		}
 	}
 	delete(a.turns, ordinal)
-	held := turn{groups: x.Groups, changing: x.State == api.StateLeased || x.State == api.StateRunning, silent: x.Evidence.silent()}
-	held.soaking, held.lost = a.row.Stops && x.Evidence.soaks(), x.Evidence.Concern == api.ConcernLost
-	replaced := x.State == api.StateCancelled && x.ReplacedBy != "" // it has kept its groups only after a failed try
+	held := turn{groups: x.Groups, changing: x.State == api.StateLeased || x.State == api.StateRunning, silent: x.Evidence.isSilent()}
+	held.soaking = a.row.Stops && x.Evidence.isSoaking()
+	held.lost = x.Evidence.Concern == api.ConcernLost
+	replaced := x.State == api.StateCancelled && x.ReplacedBy != "" // a replaced command still has groups only if an earlier try failed
 	switch {
 	case a.row.Stops:
 		held.silent = held.silent && (held.changing || held.soaking)
@@ -68,10 +70,12 @@ func (a *activeRollout) watchTurn(ordinal uint32, x *executionRow) {
 	}
 }
 
-// limitsOf returns the groups of an agent in a rollout, with the number of machines that each lets change at a time.
-// What an agent claims about its network cannot free it from the site of its label.
-func (x *index) limitsOf(r *rolloutRow, ordinal uint32, site string) map[string]int {
-	limits, plan, labels := map[string]int{}, &r.Plan, x.rows[ordinal].Agent.Labels
+// concurrencyLimitsOf returns the groups that an agent belongs to in a rollout, each with the number of machines that
+// may change at a time. An agent always counts in the site of its label, whatever it reports about its network.
+func (x *index) concurrencyLimitsOf(r *rolloutRow, ordinal uint32, site string) map[string]int {
+	limits := map[string]int{}
+	plan := &r.Plan
+	labels := x.rows[ordinal].Agent.Labels
 	for key, n := range plan.PerLabel {
 		if value, ok := labels[key]; ok {
 			limits[key+" "+value] = n
@@ -86,7 +90,8 @@ func (x *index) limitsOf(r *rolloutRow, ordinal uint32, site string) map[string]
 	return limits
 }
 
-// waitForTurn returns why a machine cannot take its turn now, if it needs one.
+// waitForTurn returns a reason to wait if a concurrency limit, or a broken machine in the same group, keeps a machine
+// from beginning now.
 func (x *index) waitForTurn(c candidate) (why api.Wait) {
 	a := c.rollout
 	switch {
@@ -94,42 +99,45 @@ func (x *index) waitForTurn(c candidate) (why api.Wait) {
 		return why
 	case !a.row.Stops:
 		return x.oldTurnWait(a, c.ordinal, c.site.Name)
-	case !a.row.takesTurns() || a.turns[c.ordinal].changing:
+	case !a.row.hasConcurrencyLimit() || a.turns[c.ordinal].changing:
 		return why
 	case a.row.Plan.PerSite > 0 && c.site.Name == "":
 		return waits.Because(waits.Turn, "its site is not known yet")
 	}
-	limits := x.limitsOf(&a.row, c.ordinal, c.site.Name)
+	limits := x.concurrencyLimitsOf(&a.row, c.ordinal, c.site.Name)
 	for _, group := range slices.Sorted(maps.Keys(limits)) {
 		var neighbours []uint32
 		if group == siteGroup+c.site.Name {
 			neighbours = x.ordinalsOf(c.site.Machines)
 		}
-		switch in := x.lookAt(a, c.ordinal, group, neighbours); {
+		switch in := x.inspectGroup(a, c.ordinal, group, neighbours); {
 		case len(in.broken) > 0:
-			return behindBroken(a, group, in.broken)
+			return waitBehindBroken(a, group, in.broken)
 		case len(in.silent) > 0:
-			why = behind(waits.Turn, slices.Min(in.silent), group, "has the turn, and is silent")
+			why = waitBehindMachine(waits.Turn, slices.Min(in.silent), group, "has the turn, and is silent")
 		case len(in.busy) >= limits[group]:
-			why = cmp.Or(why, behind(waits.Turn, slices.Min(slices.Collect(maps.Keys(in.busy))), group, "has the turn"))
+			why = cmp.Or(why, waitBehindMachine(waits.Turn, slices.Min(slices.Collect(maps.Keys(in.busy))), group, "has the turn"))
 		}
 	}
 	return why
 }
 
-func (r *rolloutRow) takesTurns() bool { return r.Plan.TakesTurns() && r.Kind.ChangesMachine() }
+func (r *rolloutRow) hasConcurrencyLimit() bool {
+	return r.Plan.TakesTurns() && r.Kind.ChangesMachine()
+}
 
-// behind returns the wait for another machine of a group.
-func behind(code api.WaitCode, machine, group, what string) api.Wait {
+// waitBehindMachine returns a reason to wait that names another machine of the same group, and what it is doing.
+func waitBehindMachine(code api.WaitCode, machine, group, what string) api.Wait {
 	why := waits.Because(code, fmt.Sprintf("%s of %s %s", machine, group, what))
 	why.Machine = machine
 	return why
 }
 
-// behindBroken returns the wait for the first of a group's broken machines. broken says what has happened to each.
-func behindBroken(a *activeRollout, group string, broken map[string]string) api.Wait {
+// waitBehindBroken returns a reason to wait that names the first broken machine of a group. broken maps machines to
+// what has happened to them.
+func waitBehindBroken(a *activeRollout, group string, broken map[string]string) api.Wait {
 	first := slices.Min(slices.Collect(maps.Keys(broken)))
-	return behind(waits.Broken, first, group, broken[first]+"; to go on without it: redflag rollout resume "+a.row.ID)
+	return waitBehindMachine(waits.Broken, first, group, broken[first]+"; to go on without it: redflag rollout resume "+a.row.ID)
 }
 
 // groupState has the other machines of a group that an agent waits for.
@@ -139,22 +147,24 @@ type groupState struct {
 	busy   map[string]bool
 }
 
-// lookAt returns the state of a group for an agent of a rollout. neighbours are further machines of a site.
+// inspectGroup returns the broken, silent and busy machines of a group that an agent may have to wait for. neighbours
+// are further machines of the same site.
 //
-// A machine that is changing counts in all rollouts, and one in its soak only for its own version. An agent that is
-// down itself does not wait for others that are, and a rollback only for those that it is meant to repair.
-func (x *index) lookAt(a *activeRollout, ordinal uint32, group string, neighbours []uint32) groupState {
+// A machine that is changing counts in all rollouts, and a soaking one only for its own version. An agent that is
+// broken itself does not wait for other broken ones. A rollback waits only for those that it is meant to repair, or
+// that a rollback broke.
+func (x *index) inspectGroup(a *activeRollout, ordinal uint32, group string, neighbours []uint32) groupState {
 	in := groupState{broken: map[string]string{}, busy: map[string]bool{}}
 	artifact := a.row.Artifact
-	repairs := x.repairs(a, ordinal)
+	repairs := x.needsRepair(a, ordinal)
 	inGroup := func(groups []string) bool {
 		return slices.ContainsFunc(groups, func(g string) bool {
 			return g == group || (len(neighbours) > 0 && strings.HasPrefix(g, siteGroup))
 		})
 	}
-	broken := func(other uint32, d downRow) {
-		if !repairs && (a.row.Kind != api.KindRollback || d.Rollback || a.unfinished(other)) {
-			in.broken[x.agents[other].id] = x.wordsFor(other, d)
+	broken := func(other uint32, d brokenRow) {
+		if !repairs && (a.row.Kind != api.KindRollback || d.Rollback || a.hasUnfinishedCommand(other)) {
+			in.broken[x.agents[other].id] = x.describeBroken(other, d)
 		}
 	}
 	for _, other := range slices.Concat(x.down.inGroup(artifact, group), neighbours) {
@@ -163,12 +173,12 @@ func (x *index) lookAt(a *activeRollout, ordinal uint32, group string, neighbour
 		}
 	}
 	for _, r := range x.active {
-		soaks := r.row.sameWork(&a.row) && r.row.closedAt().IsZero()
+		soaks := r.row.hasSameKindAndVersion(&a.row) && r.row.closedAt().IsZero()
 		for _, other := range slices.Concat(r.holders[group], neighbours) {
 			switch held, id := r.turns[other], x.agents[other].id; {
 			case other == ordinal || !inGroup(held.groups):
 			case held.lost && held.changing: // also if it is down for another artifact
-				broken(other, downRow{Lost: true})
+				broken(other, brokenRow{Lost: true})
 			case held.lost || (!held.changing && !soaks):
 			case held.silent:
 				in.silent = append(in.silent, id)
@@ -189,14 +199,15 @@ func (x *index) ordinalsOf(ids []string) (all []uint32) {
 	return all
 }
 
-func (r *rolloutRow) sameWork(o *rolloutRow) bool {
+func (r *rolloutRow) hasSameKindAndVersion(o *rolloutRow) bool {
 	return r.Kind == o.Kind && r.Artifact == o.Artifact && r.Version == o.Version
 }
 
-// takeTurn gives the agent of a command its turn, in row.
+// takeTurn records in row that an agent occupies a slot in each of its groups, if the rollout has a concurrency
+// limit.
 func (t *tx) takeTurn(c *command, row *executionRow, site string) {
-	if len(row.Groups) == 0 && c.rollout.takesTurns() {
-		row.Groups = slices.Sorted(maps.Keys(t.machine.index.limitsOf(&c.rollout, c.ordinal, site)))
+	if len(row.Groups) == 0 && c.rollout.hasConcurrencyLimit() {
+		row.Groups = slices.Sorted(maps.Keys(t.machine.index.concurrencyLimitsOf(&c.rollout, c.ordinal, site)))
 	}
 }
 

@@ -11,22 +11,24 @@ import (
 	"redflag/internal/wire/waits"
 )
 
-// Below LevelStops, a machine that has failed keeps its turn for as long as its rollout lasts. Logs of released
-// versions are applied with these rules.
+// Below LevelStops, a machine that has failed keeps its slot under the concurrency limit until its rollout ends. Logs
+// of released versions are applied with these rules.
 
-// oldTurnWait is waitForTurn below LevelStops. Machines that are changing count in all rollouts; a failure stops the rollouts of its own version.
+// oldTurnWait returns a reason to wait for a concurrency limit, by the rules below LevelStops. Machines that are
+// changing count in all rollouts; a failure stops only rollouts of the same version.
 func (x *index) oldTurnWait(a *activeRollout, ordinal uint32, site string) (why api.Wait) {
 	if _, has := a.turns[ordinal]; has || !a.row.Plan.TakesTurns() || !a.row.Kind.ChangesMachine() {
 		return why
 	}
-	limits, repairs := x.limitsOf(&a.row, ordinal, site), x.hasFailed(a, ordinal)
+	limits := x.concurrencyLimitsOf(&a.row, ordinal, site)
+	repairs := x.holdsTurnAfterFailure(a, ordinal)
 	for _, group := range slices.Sorted(maps.Keys(limits)) {
 		var changing, silent []string
 		failed := map[string]string{}
 		for _, r := range x.active {
 			for _, other := range r.holders[group] {
 				switch held, id := r.turns[other], x.agents[other].id; {
-				case other == ordinal || !r.affects(held, a):
+				case other == ordinal || !r.turnCountsFor(held, a):
 				case held.stuck != "" && !repairs:
 					failed[id] = held.stuck
 				case held.silent:
@@ -37,47 +39,51 @@ func (x *index) oldTurnWait(a *activeRollout, ordinal uint32, site string) (why 
 			}
 		}
 		slices.Sort(changing)
-		switch changing = slices.Compact(changing); {
+		changing = slices.Compact(changing)
+		switch {
 		case len(failed) > 0:
-			return behindBroken(a, group, failed)
+			return waitBehindBroken(a, group, failed)
 		case len(silent) > 0:
-			why = behind(waits.Turn, slices.Min(silent), group, "has the turn, and is silent")
+			why = waitBehindMachine(waits.Turn, slices.Min(silent), group, "has the turn, and is silent")
 		case len(changing) >= limits[group]:
-			why = cmp.Or(why, behind(waits.Turn, changing[0], group, "has the turn"))
+			why = cmp.Or(why, waitBehindMachine(waits.Turn, changing[0], group, "has the turn"))
 		}
 	}
 	return why
 }
 
-// affects reports whether a turn that is held in rollout a counts for another rollout, or for a itself.
-func (a *activeRollout) affects(held turn, other *activeRollout) bool {
-	return held.changing || a.row.sameWork(&other.row)
+// turnCountsFor reports whether a concurrency slot that is held in rollout a also counts against the other rollout's
+// limit.
+func (a *activeRollout) turnCountsFor(held turn, other *activeRollout) bool {
+	return held.changing || a.row.hasSameKindAndVersion(&other.row)
 }
 
-// hasFailed reports whether an agent keeps a turn from a failure at the same work. It may try again although
-// others of its group have failed too.
-func (x *index) hasFailed(a *activeRollout, ordinal uint32) bool {
-	return slices.ContainsFunc(x.active, func(r *activeRollout) bool { return r.turns[ordinal].stuck != "" && r.row.sameWork(&a.row) })
+// holdsTurnAfterFailure reports whether an agent still holds a concurrency slot because it failed at the same
+// version. It may then try again although others of its group have failed too.
+func (x *index) holdsTurnAfterFailure(a *activeRollout, ordinal uint32) bool {
+	return slices.ContainsFunc(x.active, func(r *activeRollout) bool {
+		return r.turns[ordinal].stuck != "" && r.row.hasSameKindAndVersion(&a.row)
+	})
 }
 
-// freeTurns frees the turns that an agent has kept after a failure, now that the same command of another
-// rollout has succeeded on it.
+// freeTurns frees the concurrency slots that an agent has held since a failure, now that the same version has
+// succeeded on it in another rollout.
 func (t *tx) freeTurns(c *command) {
 	for _, a := range t.machine.index.active {
-		if held := a.turns[c.ordinal]; held.stuck != "" && !held.changing && a.row.sameWork(&c.rollout) && a != c.active {
+		if held := a.turns[c.ordinal]; held.stuck != "" && !held.changing && a.row.hasSameKindAndVersion(&c.rollout) && a != c.active {
 			t.freeTurn(a, c.ordinal)
 		}
 	}
 }
 
-// forgiveTurns frees the turns of the failed and lost agents that can stop a rollout.
-func (t *tx) forgiveTurns(stopped *activeRollout) {
+// freeTurnsOfFailed frees the concurrency slots of the failed and lost agents that hold up a rollout.
+func (t *tx) freeTurnsOfFailed(stopped *activeRollout) {
 	if !stopped.row.Plan.TakesTurns() {
 		return
 	}
 	for _, a := range t.machine.index.active {
 		for _, ordinal := range slices.Sorted(maps.Keys(a.turns)) {
-			if held := a.turns[ordinal]; held.stuck != "" && a.affects(held, stopped) {
+			if held := a.turns[ordinal]; held.stuck != "" && a.turnCountsFor(held, stopped) {
 				t.freeTurn(a, ordinal)
 			}
 		}
@@ -92,7 +98,7 @@ func (x *index) stoppedGroups(a *activeRollout) map[string]bool {
 	}
 	for _, r := range x.active {
 		for _, held := range r.turns {
-			if held.stuck != "" && r.affects(held, a) {
+			if held.stuck != "" && r.turnCountsFor(held, a) {
 				for _, group := range held.groups {
 					stopped[group] = true
 				}
@@ -102,13 +108,13 @@ func (x *index) stoppedGroups(a *activeRollout) map[string]bool {
 	return stopped
 }
 
-// isNeighbour reports whether an agent is in one of the stopped groups, and has not failed itself. site is
-// empty if the agent has never waited for its turn; then only its label says where it is.
-func (x *index) isNeighbour(stopped map[string]bool, a *activeRollout, ordinal uint32, site string) bool {
-	if _, has := a.turns[ordinal]; has || len(stopped) == 0 || x.hasFailed(a, ordinal) {
+// isInStoppedGroup reports whether an agent is in a group that a failed machine has stopped, and has not failed
+// itself. If site is empty, the agent's site label is used.
+func (x *index) isInStoppedGroup(stopped map[string]bool, a *activeRollout, ordinal uint32, site string) bool {
+	if _, has := a.turns[ordinal]; has || len(stopped) == 0 || x.holdsTurnAfterFailure(a, ordinal) {
 		return false
 	}
-	for group := range x.limitsOf(&a.row, ordinal, cmp.Or(site, x.rows[ordinal].Agent.Labels["site"])) {
+	for group := range x.concurrencyLimitsOf(&a.row, ordinal, cmp.Or(site, x.rows[ordinal].Agent.Labels["site"])) {
 		if stopped[group] {
 			return true
 		}
@@ -120,12 +126,13 @@ func (x *index) isNeighbour(stopped map[string]bool, a *activeRollout, ordinal u
 // then change the agent's version: only an operator decides that.
 func (t *tx) timedOutStopped(c *command, row *executionRow) bool {
 	x := t.machine.index
-	return !c.rollout.Stops && row.State == api.StateTimedOut && c.rollout.Plan.TakesTurns() && x.isNeighbour(x.stoppedGroups(c.active), c.active, c.ordinal, row.Site)
+	return !c.rollout.Stops && row.State == api.StateTimedOut && c.rollout.Plan.TakesTurns() && x.isInStoppedGroup(x.stoppedGroups(c.active), c.active, c.ordinal, row.Site)
 }
 
 // stoppedWithoutCommand returns the agents of stopped sites that do not have their command.
 func (t *tx) stoppedWithoutCommand(a *activeRollout) *roaring.Bitmap {
-	x, agents := t.machine.index, roaring.New()
+	x := t.machine.index
+	agents := roaring.New()
 	stopped := x.stoppedGroups(a)
 	if len(stopped) == 0 {
 		return agents
@@ -135,7 +142,7 @@ func (t *tx) stoppedWithoutCommand(a *activeRollout) *roaring.Bitmap {
 		if a.retries.Contains(ordinal) { // the others have no row
 			t.get(executionKey(a.row.ID, ordinal), &row)
 		}
-		if x.isNeighbour(stopped, a, ordinal, row.Site) {
+		if x.isInStoppedGroup(stopped, a, ordinal, row.Site) {
 			agents.Add(ordinal)
 		}
 	}
@@ -144,11 +151,12 @@ func (t *tx) stoppedWithoutCommand(a *activeRollout) *roaring.Bitmap {
 
 // preventFollowUps leaves the agents of stopped sites with the version that they have, and returns them.
 func (t *tx) preventFollowUps(a *activeRollout) *roaring.Bitmap {
-	r, agents := &a.row, t.stoppedWithoutCommand(a)
+	r := &a.row
+	agents := t.stoppedWithoutCommand(a)
 	switch assigned := t.machine.index.assignmentOf(r); {
 	case agents.IsEmpty():
 	case r.Kind == api.KindRollback:
-		t.keep(r, agents)
+		t.keepVersion(r, agents)
 	case assigned != nil:
 		assigned.failed.Or(agents)
 		t.putAssignment(assigned)

@@ -154,9 +154,9 @@ func TestPauseStopsCommandsThatHaveNotBegun(t *testing.T) {
 	r, ids := shop(t, 2, api.Plan{})
 	r.must(waitsAgain(ids[0]), ChangeRollout{ID: "r1", Action: api.RolloutPause})
 	asks := &api.Change{Phase: api.PhaseInstalling, Asks: true}
-	replicate, reason := r.ClearanceOf(ids[0], Site{}).Answer(asks)
+	replicate, reason := r.ClearanceOf(ids[0], Site{}).AnswerAnnouncement(asks)
 	require.Equal(t, []any{(*api.Change)(nil), "the rollout is paused"}, []any{replicate, reason.Reason})
-	replicate, reason = r.ClearanceOf(ids[1], Site{}).Answer(asks)
+	replicate, reason = r.ClearanceOf(ids[1], Site{}).AnswerAnnouncement(asks)
 	require.Equal(t, []any{&api.Change{Phase: api.PhaseWaiting, Asks: true}, "the rollout is paused"}, []any{replicate, reason.Reason})
 }
 
@@ -205,7 +205,7 @@ func TestReadyCanaryHasMoreThanItsRestartLeft(t *testing.T) {
 	r := held(t, 4)
 	r.must(planned(version("r1", "1.0.0"), api.Plan{Waves: []api.Wave{{Agents: 1}}, FetchAhead: true}))
 	waiting := waitsAgain(r.downloads(r.due(4)[0]))
-	restarts := func() bool { return !r.courseLocked(r.Machine.index.byID["r1"]).Rebooting.IsEmpty() }
+	restarts := func() bool { return !r.remainingWorkLocked(r.Machine.index.byID["r1"]).Rebooting.IsEmpty() }
 	r.must(waiting)
 	require.False(t, restarts(), "a pause still stops it")
 	waiting.Asks = false // it has installed without a node

@@ -9,34 +9,34 @@ import (
 	"redflag/api"
 )
 
-// Several rollouts can install one version. A rollback aborts only its own, because the others may be for more machines,
-// or belong to another operator. But it holds back their commands for its machines: these get the version again only
-// from a rollout that is created or resumed after the rollback.
+// Several rollouts can install the same version. A rollback aborts only the rollout that it names, because the others
+// may cover more machines or belong to another operator. But it holds back their commands on the rolled-back
+// machines. Those get the version again only from a rollout that is created or resumed after the rollback.
 
 // noteRollback marks the assignments of the version that a new rollback undoes.
 func (t *tx) noteRollback(r *rolloutRow) {
 	for _, a := range t.machine.index.assignments {
-		if r.Kind == api.KindRollback && a.assigns(r) {
-			t.noteUndone(a, r)
+		if r.Kind == api.KindRollback && a.isUndoneBy(r) {
+			t.recordRollbackIndex(a, r)
 		}
 	}
 }
 
-func (t *tx) noteUndone(a *assignment, rollback *rolloutRow) {
-	if t.uses(levelUndone) {
+func (t *tx) recordRollbackIndex(a *assignment, rollback *rolloutRow) {
+	if t.hasLevel(levelUndone) {
 		a.row.UndoneAt = max(a.row.UndoneAt, rollback.Index)
 		t.putAssignment(a)
 	}
 }
 
-// precedes reports whether an operator has last asked for the version of an assignment before a rollback was created.
-func (a *assignment) precedes(rollback *rolloutRow) bool {
+// isOlderThan reports whether an assignment was created, and last resumed, before a rollback was created.
+func (a *assignment) isOlderThan(rollback *rolloutRow) bool {
 	return max(a.row.Index, a.row.RedoneAt) < rollback.Index
 }
 
-// overruled returns the assignment of a rollout if a rollback of its version has come after it, or nil.
-func (x *index) overruled(r *activeRollout) *assignment {
-	a := x.decisionOf(&r.row)
+// assignmentIfRolledBack returns the assignment of a rollout if a rollback of its version has come after it, or nil.
+func (x *index) assignmentIfRolledBack(r *activeRollout) *assignment {
+	a := x.installAssignmentOf(&r.row)
 	if a == nil || a.row.UndoneAt <= a.row.RedoneAt {
 		return nil
 	}
@@ -48,17 +48,17 @@ func (x *index) overruled(r *activeRollout) *assignment {
 
 // isUndone reports whether a rollback holds back a machine's command of a rollout.
 func (x *index) isUndone(r *activeRollout, ordinal uint32) bool {
-	a := x.overruled(r)
+	a := x.assignmentIfRolledBack(r)
 	if a == nil {
 		return false
 	}
 	agent := &x.rows[ordinal].Agent
-	if a.left(ordinal, agent) || a.excluded.Contains(ordinal) {
+	if a.isRolledBackFor(ordinal, agent) || a.excluded.Contains(ordinal) {
 		return true
 	}
 	return slices.ContainsFunc(x.active, func(back *activeRollout) bool {
-		undoes := back.row.Kind == api.KindRollback && back.row.FollowUpOf == "" && a.assigns(&back.row)
-		return undoes && (back.row.Selector.Matches(agent) || back.unfinished(ordinal))
+		undoes := back.row.Kind == api.KindRollback && back.row.FollowUpOf == "" && a.isUndoneBy(&back.row)
+		return undoes && (back.row.Selector.Matches(agent) || back.hasUnfinishedCommand(ordinal))
 	})
 }
 
@@ -66,17 +66,17 @@ func (x *index) waitIfUndone(c candidate) api.Wait {
 	if c.rollout == nil || !x.isUndone(c.rollout, c.ordinal) {
 		return api.Wait{}
 	}
-	return stoppedFor(fmt.Sprintf("the version was rolled back for this machine; to leave it at that: redflag rollout abort %s; to install it again: redflag rollout resume %[1]s", c.rollout.row.ID))
+	return waitForStop(fmt.Sprintf("the version was rolled back for this machine; to leave it at that: redflag rollout abort %s; to install it again: redflag rollout resume %[1]s", c.rollout.row.ID))
 }
 
 // undoneIn returns the members of a rollout whose commands a rollback holds back.
 func (x *index) undoneIn(r *activeRollout) *roaring.Bitmap {
 	held := roaring.New()
-	if x.overruled(r) == nil {
+	if x.assignmentIfRolledBack(r) == nil {
 		return held
 	}
 	for _, ordinal := range roaring.Or(r.unfinishedSet(), r.waiting).ToArray() {
-		include(held, ordinal, x.isUndone(r, ordinal))
+		setMembership(held, ordinal, x.isUndone(r, ordinal))
 	}
 	return held
 }
@@ -91,19 +91,19 @@ func (m *Machine) UndoneIn(rolloutID string) *roaring.Bitmap {
 	return roaring.New()
 }
 
-// redo lets a resumed assignment apply again where rollbacks have ended it, if commands wait for that. It reports
-// whether any did.
-func (t *tx) redo(a *assignment) bool {
+// overruleRollback makes a resumed assignment apply again to the machines on which a rollback holds back its
+// commands. It reports whether there were any.
+func (t *tx) overruleRollback(a *assignment) bool {
 	x := t.machine.index
 	held := roaring.New()
-	for _, r := range x.batches(a) {
+	for _, r := range x.activeRolloutsOf(a) {
 		held.Or(x.undoneIn(r))
 	}
 	if held.IsEmpty() {
 		return false
 	}
 	a.row.RedoneAt = t.index
-	a.row.Without = slices.DeleteFunc(slices.Clone(a.row.Without), func(s api.Selector) bool { return x.selected(s).Intersects(held) })
+	a.row.Without = slices.DeleteFunc(slices.Clone(a.row.Without), func(s api.Selector) bool { return x.selectAgents(s).Intersects(held) })
 	a.excluded = roaring.AndNot(a.excluded, held)
 	t.putAssignment(a)
 	return true
@@ -112,7 +112,7 @@ func (t *tx) redo(a *assignment) bool {
 // isRedone reports whether a resume has given a machine the version of an assignment again, through any rollout.
 func (x *index) isRedone(a *assignment, ordinal uint32) bool {
 	return slices.ContainsFunc(x.assignments, func(b *assignment) bool {
-		return b.row.RedoneAt > 0 && b.sameVersion(a) && b.covers(ordinal, &x.rows[ordinal].Agent)
+		return b.row.RedoneAt > 0 && b.sameVersion(a) && b.appliesTo(ordinal, &x.rows[ordinal].Agent)
 	})
 }
 
@@ -120,16 +120,16 @@ func (a *assignment) sameVersion(b *assignment) bool {
 	return a.row.Artifact == b.row.Artifact && a.row.Version == b.row.Version
 }
 
-// leaveRepeated takes an agent off the other assignments of the version that it has rolled back, which would install
-// that again. With forAll it does so for the whole selector of the rollback.
-func (t *tx) leaveRepeated(undone *assignment, r *rolloutRow, ordinal uint32, forAll bool) {
-	if !t.uses(levelUndone) {
+// unassignSameVersion removes an agent from the other assignments of a version that it has rolled back, so that they
+// do not install it again. If forAll is set, it does so for every agent that the rollback selects.
+func (t *tx) unassignSameVersion(undone *assignment, r *rolloutRow, ordinal uint32, forAll bool) {
+	if !t.hasLevel(levelUndone) {
 		return
 	}
 	x := t.machine.index
 	agent := &x.rows[ordinal].Agent
 	for _, a := range x.assignments {
-		repeats := a != undone && a.sameVersion(undone) && a.precedes(r)
+		repeats := a != undone && a.sameVersion(undone) && a.isOlderThan(r)
 		if !repeats || !a.row.Selector.Matches(agent) {
 			continue
 		}
@@ -137,9 +137,9 @@ func (t *tx) leaveRepeated(undone *assignment, r *rolloutRow, ordinal uint32, fo
 			t.unassign(a, r)
 			a.kept.Remove(ordinal)
 		}
-		if !a.left(ordinal, agent) {
+		if !a.isRolledBackFor(ordinal, agent) {
 			a.excluded.Add(ordinal)
 		}
-		t.noteUndone(a, r)
+		t.recordRollbackIndex(a, r)
 	}
 }

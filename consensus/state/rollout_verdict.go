@@ -9,7 +9,7 @@ import (
 	"redflag/internal/wire/waits"
 )
 
-// candidate is a machine that is to begin a change. It has all that verdict cannot read from memory.
+// candidate is a machine that wants to begin a change, with the facts that verdict cannot get from the index.
 type candidate struct {
 	ordinal uint32
 	// rollout has the machine's command. It is nil if the machine has yet to join a follow-up of assignment.
@@ -19,18 +19,18 @@ type candidate struct {
 	undoes bool
 	// displaced means that another machine has taken its place in the wave.
 	displaced bool
-	// now is set for a command that is to be sent; afterwards its agent keeps the time. notBefore and deadline are
-	// those of the execution row.
+	// now is set only when a command is about to be sent; after that, the agent checks times itself. notBefore and
+	// deadline come from the execution row.
 	now, notBefore, deadline time.Time
-	// site is nil if the machine does not need its turn yet.
+	// site is nil if concurrency limits are not to be checked yet.
 	site *Site
 }
 
-// verdict returns the first reason why a machine must not begin a change, or no wait if it may. Leases, announcements,
-// follow-ups, polls and forecasts all ask here. It changes nothing, and only reads memory.
+// verdict returns the first reason why a machine must not begin a change, or the zero Wait if it may. Leases,
+// announcements, follow-ups, polls and forecasts all use it. It changes nothing, and only reads memory.
 //
-// Reasons that need a person come before those that pass by themselves, except that the turn comes last: a machine
-// takes it only when nothing else is in its way.
+// Reasons that need an operator come before those that end by themselves. The concurrency limit comes last, so that a
+// machine occupies a slot only when nothing else holds it back.
 func (x *index) verdict(c candidate) api.Wait {
 	rules := [...]func(*index, candidate) api.Wait{
 		(*index).waitIfCancelled,
@@ -69,21 +69,22 @@ func (x *index) waitIfUnselected(c candidate) api.Wait {
 	return waits.Because(waits.Stopped, "the machine no longer matches "+r.row.Selector.String())
 }
 
-// waitIfStopped lets a retry pass a stop that is older than the retry, because setSwitch has not stopped it.
+// waitIfStopped returns a reason to wait if the rollout or its assignment is paused, halted or aborted. A retry that
+// was created after the stop does not wait, because its own state is running.
 func (x *index) waitIfStopped(c candidate) api.Wait {
 	switch {
 	case c.rollout != nil:
-		return stoppedFor(c.rollout.stopped())
+		return waitForStop(c.rollout.stopMessage())
 	case c.undoes:
-		return stoppedFor(x.undoWaits(c.assignment))
+		return waitForStop(x.whyRollbackWaits(c.assignment))
 	case c.assignment.row.Stop != nil:
-		return stoppedFor(c.assignment.stopped())
+		return waitForStop(c.assignment.stopMessage())
 	}
-	return stoppedFor(x.withheld(c.assignment, &x.rows[c.ordinal].Agent))
+	return waitForStop(x.whyWithheld(c.assignment, &x.rows[c.ordinal].Agent))
 }
 
-// stoppedFor returns the wait for a stop, or no wait if reason is empty.
-func stoppedFor(reason string) api.Wait {
+// waitForStop returns a Wait with the code Stopped and this reason, or the zero Wait if reason is empty.
+func waitForStop(reason string) api.Wait {
 	if reason == "" {
 		return api.Wait{}
 	}
@@ -94,10 +95,10 @@ func (x *index) waitForWave(c candidate) api.Wait {
 	switch r := c.rollout; {
 	case r == nil:
 	case r.waiting.Contains(c.ordinal):
-		return r.laterWave()
-	case r.displaced.Contains(c.ordinal) && !x.repairs(r, c.ordinal):
+		return r.waitForLaterWave()
+	case r.displaced.Contains(c.ordinal) && !x.needsRepair(r, c.ordinal):
 		if slices.Contains(r.early, c.ordinal) {
-			return r.laterWave()
+			return r.waitForLaterWave()
 		}
 		return waits.Because(waits.Wave, fmt.Sprintf("another agent took its place in wave %d, because its neighbour is broken; it follows with the next wave", r.wave))
 	case c.displaced && (r.row.closedAt().IsZero() || !c.now.IsZero()): // a command that was sent cannot wait for a wave that never opens
@@ -106,11 +107,12 @@ func (x *index) waitForWave(c candidate) api.Wait {
 	return api.Wait{}
 }
 
-func (a *activeRollout) laterWave() api.Wait {
+func (a *activeRollout) waitForLaterWave() api.Wait {
 	return waits.Because(waits.Wave, fmt.Sprintf("wave %d of %d is open, this agent is in a later one", a.wave, len(a.waves)))
 }
 
-// waitIfExpired covers the moment until a Tick ends the command, or renews its rollout.
+// waitIfExpired returns a reason to wait if the command's deadline or the rollout's expiry has passed. That lasts
+// until the next Tick ends the command or extends the rollout.
 func (*index) waitIfExpired(c candidate) api.Wait {
 	switch r := c.rollout; {
 	case r == nil:
@@ -129,24 +131,25 @@ func (*index) waitForRetry(c candidate) api.Wait {
 	return api.Wait{}
 }
 
-// candidateOf returns the machine of an unfinished command.
+// candidateOf returns the input for verdict that describes an unfinished command.
 func (t *tx) candidateOf(c *command) candidate {
-	return candidate{ordinal: c.ordinal, rollout: c.active, displaced: t.displaced(c)}
+	return candidate{ordinal: c.ordinal, rollout: c.active, displaced: t.hasLostPlace(c)}
 }
 
-// candidateLocked returns a member of a rollout. It reads the store only for one that was offline.
+// candidateLocked returns the input for verdict that describes an agent in a rollout. It reads the store only if the
+// agent was offline. The caller holds m.mu.
 func (m *Machine) candidateLocked(r *activeRollout, ordinal uint32) candidate {
-	return candidate{ordinal: ordinal, rollout: r, displaced: m.displacedLocked(r, ordinal)}
+	return candidate{ordinal: ordinal, rollout: r, displaced: m.hasLostPlaceLocked(r, ordinal)}
 }
 
-// sentAt returns the candidate for a command that is to be sent now.
-func (c candidate) sentAt(now time.Time, row *executionRow) candidate {
+// withSendTimes returns a copy of c with the times that must be checked before a command is sent.
+func (c candidate) withSendTimes(now time.Time, row *executionRow) candidate {
 	c.now = now
 	c.notBefore = row.NotBefore
 	c.deadline = row.Deadline
 	return c
 }
 
-func mustWait(commandID string, why api.Wait) *api.Error {
+func errMustWait(commandID string, why api.Wait) *api.Error {
 	return api.Errorf(api.CodeConflict, "command %s has to wait: %s", commandID, why.Reason)
 }

@@ -17,14 +17,14 @@ import (
 // wave can halt a rollout. In a smaller wave all agents must have finished.
 const minSample = 10
 
-// waves returns the total number of agents that are released once each wave is
-// open. It only depends on the row.
-func waves(row *rolloutRow) []int {
+// waveTotals returns, for each wave of a rollout, the total number of agents in that wave and all earlier ones.
+func waveTotals(row *rolloutRow) []int {
 	var sizes []int
 	last := 0
 	add := func(n int) {
 		if n > last && n < row.Agents {
-			sizes, last = append(sizes, n), n
+			sizes = append(sizes, n)
+			last = n
 		}
 	}
 	if len(row.Steps) == 0 {
@@ -38,9 +38,9 @@ func waves(row *rolloutRow) []int {
 	return append(sizes, row.Agents)
 }
 
-// named reports whether the members of the open wave are given by a label or a region,
+// hasFixedWave reports whether the members of the open wave are given by a label or a region,
 // so that no others can take their place.
-func (a *activeRollout) named() bool {
+func (a *activeRollout) hasFixedWave() bool {
 	return len(a.row.Plan.Waves) == 0 || a.waves[a.wave-1] <= a.row.Canaries
 }
 
@@ -61,8 +61,8 @@ func (x *index) regionSteps(plan *api.Plan, members *roaring.Bitmap) []int {
 	return steps
 }
 
-// labelSteps returns the number of agents at the end of each wave if some waves are
-// labels, and how many agents these have. A label that no member has is refused.
+// labelSteps returns the cumulative number of agents at the end of each wave, if the plan defines waves by labels.
+// canaries is the number of agents in those waves. A label that no member has is an error.
 func (x *index) labelSteps(plan *api.Plan, members *roaring.Bitmap) (steps []int, canaries int, err *api.Error) {
 	if !plan.HasLabelWaves() {
 		return nil, 0, nil
@@ -71,7 +71,7 @@ func (x *index) labelSteps(plan *api.Plan, members *roaring.Bitmap) (steps []int
 	for _, w := range plan.Waves {
 		n := w.Size(int(members.GetCardinality()))
 		if len(w.Labels) > 0 {
-			with := roaring.And(members, x.selected(api.Selector{Labels: w.Labels}))
+			with := roaring.And(members, x.selectAgents(api.Selector{Labels: w.Labels}))
 			if with.IsEmpty() {
 				return nil, 0, api.Errorf(api.CodeInvalid, "no agent of the rollout has %s", w).
 					WithHint("give that label to a machine that shall go first: redflag agents label MACHINE %s", strings.TrimPrefix(w.String(), "label:"))
@@ -94,14 +94,14 @@ func (t *tx) openNextWave(a *activeRollout, p *progressRow) {
 	p.Offline = int(next.AndCardinality(a.offline))
 	p.Size = int(next.GetCardinality()) - p.Offline
 	p.Released += p.Size + p.Offline
-	p.Succeeded = p.good()
+	p.Succeeded = p.countSucceeded()
 	t.forgetFailures(p)
 	a.current = nil
-	if p.Wave < len(a.waves) && t.uses(LevelEvidence) {
+	if p.Wave < len(a.waves) && t.hasLevel(LevelEvidence) {
 		a.current = roaring.New()
 	}
 	a.rejoinDisplaced(p)
-	t.release(a, next)
+	t.releaseAgents(a, next)
 }
 
 // membersOfWave returns the agents for the wave that opens.
@@ -109,22 +109,23 @@ func (t *tx) membersOfWave(a *activeRollout, p *progressRow) *roaring.Bitmap {
 	if p.Wave == len(a.waves) {
 		return a.waiting
 	}
-	if a.named() { // its agents are the same, whoever has gone early
+	if a.hasFixedWave() { // a wave with fixed members also counts those that were released early
 		early := roaring.BitmapOf(p.Early...)
-		next := t.pick(a, roaring.Or(a.waiting, early), a.waves[p.Wave-1]-p.Released+len(p.Early))
+		next := t.pickAgents(a, roaring.Or(a.waiting, early), a.waves[p.Wave-1]-p.Released+len(p.Early))
 		p.Early = slices.DeleteFunc(p.Early, next.Contains)
 		a.early = p.Early
 		return roaring.AndNot(next, early)
 	}
-	n := a.vacancies(p)
-	next := t.pick(a, roaring.AndNot(a.waiting, a.offline), n)
+	n := a.countVacancies(p)
+	next := t.pickAgents(a, roaring.AndNot(a.waiting, a.offline), n)
 	if missing := n - int(next.GetCardinality()); missing > 0 { // offline agents come last, because they cannot show whether the version works
-		next.Or(t.pick(a, roaring.AndNot(a.waiting, next), missing))
+		next.Or(t.pickAgents(a, roaring.AndNot(a.waiting, next), missing))
 	}
 	return next
 }
 
-// releaseEarly adds an agent of a later wave to the open one. If the agent is still offline, the leader will say so again.
+// releaseEarly adds an agent of a later wave to the current one, and treats it as online. If it is still offline, the
+// leader's next check marks it again.
 func (t *tx) releaseEarly(a *activeRollout, p *progressRow, ordinal uint32) {
 	agent := roaring.BitmapOf(ordinal)
 	a.offline = roaring.AndNot(a.offline, agent)
@@ -132,14 +133,14 @@ func (t *tx) releaseEarly(a *activeRollout, p *progressRow, ordinal uint32) {
 	a.early = p.Early
 	p.Released++
 	p.Size++
-	t.release(a, agent)
+	t.releaseAgents(a, agent)
 	t.putOffline(a)
 }
 
 // forgetFailures restarts the count of the open wave's failures.
 func (t *tx) forgetFailures(p *progressRow) {
-	p.Failed = p.bad()
-	if t.uses(LevelEvidence) {
+	p.Failed = p.countFailed()
+	if t.hasLevel(LevelEvidence) {
 		p.FailedAt = t.index
 	}
 }
@@ -149,8 +150,8 @@ func (a *activeRollout) inOpenWave(ordinal uint32) bool {
 	return a.current == nil || a.current.Contains(ordinal)
 }
 
-// release moves waiting agents to the open wave.
-func (t *tx) release(a *activeRollout, next *roaring.Bitmap) {
+// releaseAgents moves waiting agents to the open wave.
+func (t *tx) releaseAgents(a *activeRollout, next *roaring.Bitmap) {
 	a.pending = roaring.Or(a.pending, next)
 	a.waiting = roaring.AndNot(a.waiting, next)
 	if a.current != nil {
@@ -158,7 +159,7 @@ func (t *tx) release(a *activeRollout, next *roaring.Bitmap) {
 	}
 	t.putReleased(a)
 	t.putBitmap(idKey(keyWave, a.row.ID), a.current)
-	t.assign(a, next)
+	t.assignWave(a, next)
 }
 
 // putReleased stores which agents are released, unless all are.
@@ -177,20 +178,21 @@ func (t *tx) putReleased(a *activeRollout) {
 	t.putBitmap(key, released)
 }
 
-// pick returns up to n agents of a set. Agents with the labels of the plan's waves come
-// first, then in a drawn wave the broken machines, then the regions in their order.
-// Among equals it draws by a hash of the
-// rollout's ID, so that it is not always the same machine that tries a new version.
-func (t *tx) pick(a *activeRollout, from *roaring.Bitmap, n int) *roaring.Bitmap {
-	x, plan := t.machine.index, &a.row.Plan
-	out, rest := roaring.New(), from.Clone()
+// pickAgents chooses up to n agents for a wave. It prefers agents with the labels of the plan's waves, then broken
+// machines (unless the wave has fixed members), then regions in the plan's order. Ties are broken by a hash of the
+// rollout's ID, so that the same machine does not always go first.
+func (t *tx) pickAgents(a *activeRollout, from *roaring.Bitmap, n int) *roaring.Bitmap {
+	x := t.machine.index
+	plan := &a.row.Plan
+	out := roaring.New()
+	rest := from.Clone()
 	take := func(set *roaring.Bitmap) {
 		missing := n - int(out.GetCardinality())
 		if missing <= 0 {
 			return
 		}
-		if t.uses(levelAssignments) {
-			out.Or(draw(set, missing, a.row.ID))
+		if t.hasLevel(levelAssignments) {
+			out.Or(drawAgents(set, missing, a.row.ID))
 			return
 		}
 		for it := set.Iterator(); it.HasNext() && missing > 0; missing-- {
@@ -199,13 +201,13 @@ func (t *tx) pick(a *activeRollout, from *roaring.Bitmap, n int) *roaring.Bitmap
 	}
 	for _, w := range plan.Waves {
 		if len(w.Labels) > 0 {
-			canaries := x.selected(api.Selector{Labels: w.Labels})
+			canaries := x.selectAgents(api.Selector{Labels: w.Labels})
 			take(roaring.And(rest, canaries))
 			rest.AndNot(canaries)
 		}
 	}
-	if t.uses(levelCorrections) && !a.named() {
-		broken := x.brokenFor(&a.row)
+	if t.hasLevel(levelCorrections) && !a.hasFixedWave() {
+		broken := x.brokenAgentsFor(&a.row)
 		take(roaring.And(rest, broken))
 		rest.AndNot(broken)
 	}
@@ -219,9 +221,9 @@ func (t *tx) pick(a *activeRollout, from *roaring.Bitmap, n int) *roaring.Bitmap
 	return out
 }
 
-// draw returns n agents of a set, or all if there are fewer. The same seed always draws
+// drawAgents returns n pseudo-randomly chosen agents of a set, or all if there are fewer. The same seed always gives
 // the same agents.
-func draw(from *roaring.Bitmap, n int, seed string) *roaring.Bitmap {
+func drawAgents(from *roaring.Bitmap, n int, seed string) *roaring.Bitmap {
 	if int(from.GetCardinality()) <= n {
 		return from
 	}
@@ -242,9 +244,9 @@ func draw(from *roaring.Bitmap, n int, seed string) *roaring.Bitmap {
 	return out
 }
 
-// succeeded reports whether a state counts as a success for the rollout. A machine that keeps back
-// updates does not stop the rollout on other machines.
-func succeeded(s api.State) bool { return s == api.StateSucceeded || s == api.StateKeptBack }
+// isSuccess reports whether a command's state counts as a success for its rollout. Keeping back updates does, so that
+// it does not stop the rollout on other machines.
+func isSuccess(s api.State) bool { return s == api.StateSucceeded || s == api.StateKeptBack }
 
 // updateRollout updates a rollout after a change: it may open the next wave, halt or
 // finish. One that has expired can only finish.
@@ -253,14 +255,14 @@ func (t *tx) updateRollout(id string, p *progressRow) {
 	if a == nil {
 		return
 	}
-	if t.uses(levelAssignments) {
+	if t.hasLevel(levelAssignments) {
 		p.MovedAt = t.now
 	}
 	for p.State == api.RolloutRunning && a.row.closedAt().IsZero() && t.err == nil && t.evaluateWave(a, p) {
 		continue
 	}
-	t.releaseProved(a, p)
-	if !finished(&a.row, p) {
+	t.unblockProvedVersions(a, p)
+	if !isRolloutFinished(&a.row, p) {
 		return
 	}
 	if p.State != api.RolloutCancelled {
@@ -268,30 +270,31 @@ func (t *tx) updateRollout(id string, p *progressRow) {
 		t.setState(a, p, api.RolloutDone, p.Reason)
 		p.Halt = halt
 	}
-	t.noteDone(&a.row, a.succeeded)
+	t.markInstalled(&a.row, a.succeeded)
 	t.delete(idKey(keyOffline, id))
 	t.delete(idKey(keyWave, id))
-	t.delete(a.row.deadline().key(keyDeadline))
+	t.delete(a.row.deadlinePosition().key(keyDeadline))
 	t.put(position{order: t.index, rollout: id, whole: true}.key(keyEnded), endedRow{At: t.now})
 	t.machine.index.removeRollout(id)
 }
 
-// finished reports whether a rollout is finished.
-func finished(row *rolloutRow, p *progressRow) bool {
-	return p.open() == 0 && (!row.closedAt().IsZero() || (!row.Plan.Dynamic && p.Evidence.Soaking == 0))
+// isRolloutFinished reports whether a rollout is finished.
+func isRolloutFinished(row *rolloutRow, p *progressRow) bool {
+	return p.countUnfinished() == 0 && (!row.closedAt().IsZero() || (!row.Plan.Dynamic && p.Evidence.Soaking == 0))
 }
 
 // evaluateWave evaluates the open wave and reports whether it released more agents.
 func (t *tx) evaluateWave(a *activeRollout, p *progressRow) bool {
 	plan := &a.row.Plan
-	wave := p.wave()
-	good, bad := wave.Succeeded, wave.Failed
+	wave := p.waveCounts()
+	good := wave.Succeeded
+	bad := wave.Failed
 	if limit := plan.MaxFailurePercent; limit > 0 {
 		certain := bad*100 > limit*p.Size
 		tried := good + bad + p.Evidence.Soaking
 		likely := tried >= min(minSample, p.Size) && bad*100 > limit*tried
 		if p.Size > 0 && (certain || likely) {
-			t.halt(a, p, haltRow{Cause: haltFailed, Wave: p.Wave, Agents: bad, Of: tried, Percent: limit})
+			t.haltRollout(a, p, haltRow{Cause: haltFailed, Wave: p.Wave, Agents: bad, Of: tried, Percent: limit})
 			return false
 		}
 	}
@@ -304,10 +307,10 @@ func (t *tx) evaluateWave(a *activeRollout, p *progressRow) bool {
 		return false // nobody has tried the version yet
 	}
 	ofPolicy := t.machine.index.takesStandIns(a)
-	if !ofPolicy && a.unproven(p) {
-		return t.drawAgain(a, p)
+	if !ofPolicy && a.isWaveUnproven(p) {
+		return t.refillUnprovenWave(a, p)
 	}
-	ended := func() bool { return p.Evidence.Soaking == 0 && a.nobodyWorks() }
+	ended := func() bool { return p.Evidence.Soaking == 0 && a.hasNoWorkingAgents() }
 	enough := good > 0 && good*100 >= plan.SuccessNeeded()*p.Size
 	accepted := p.Accepted == p.Wave && bad == 0 && ended()
 	if p.Size == 0 || enough || accepted {
@@ -315,7 +318,7 @@ func (t *tx) evaluateWave(a *activeRollout, p *progressRow) bool {
 			return false
 		}
 		size := p.Size
-		if !a.outdated.IsEmpty() && p.Accepted != p.Wave { // their places are only refilled when that matters
+		if !a.outdated.IsEmpty() && p.Accepted != p.Wave { // places of replaced commands are refilled only now, just before the next wave would open
 			t.replaceOffline(a, p)
 		}
 		if p.Size == size {
@@ -324,20 +327,9 @@ func (t *tx) evaluateWave(a *activeRollout, p *progressRow) bool {
 		return true
 	}
 	if ended() {
-		t.halt(a, p, haltRow{Cause: haltUnsuccessful, Wave: p.Wave, Agents: good, Of: p.Size, Percent: plan.SuccessNeeded()})
+		t.haltRollout(a, p, haltRow{Cause: haltUnsuccessful, Wave: p.Wave, Agents: good, Of: p.Size, Percent: plan.SuccessNeeded()})
 	}
 	return false
-}
-
-// join adds an agent to the dynamic rollouts that it matches. Only requests from earlier versions
-// create such rollouts; assignments have replaced them.
-func (t *tx) join(agent *api.Agent, ordinal uint32) {
-	for _, a := range t.machine.index.active {
-		if !a.row.Plan.Dynamic || !a.row.closedAt().IsZero() || !a.row.Selector.Matches(agent) || t.isMemberOf(a, ordinal) {
-			continue
-		}
-		t.addMember(a, agent, ordinal)
-	}
 }
 
 // addMember adds an agent to the last wave of a rollout.

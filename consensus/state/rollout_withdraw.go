@@ -16,7 +16,7 @@ type WithdrawAgent struct {
 
 func (WithdrawAgent) entryType() EntryType { return TypeWithdrawAgent }
 
-func (e WithdrawAgent) apply(t *tx) []*api.Error { return single(e.withdraw(t)) }
+func (e WithdrawAgent) apply(t *tx) []*api.Error { return singleResult(e.withdraw(t)) }
 
 func (e WithdrawAgent) withdraw(t *tx) *api.Error {
 	var agent agentRow
@@ -32,60 +32,66 @@ func (e WithdrawAgent) withdraw(t *tx) *api.Error {
 
 func (t *tx) withdrawAgent(ordinal uint32) {
 	for _, a := range slices.Clone(t.machine.index.active) {
-		if a.unfinished(ordinal) {
-			t.withdraw(a, ordinal)
+		if a.hasUnfinishedCommand(ordinal) {
+			t.withdrawCommand(a, ordinal)
 		}
 	}
-	t.clearDown(ordinal)
+	t.clearBroken(ordinal)
 }
 
-// unfinished reports whether an agent has an unfinished command of the rollout.
-func (a *activeRollout) unfinished(ordinal uint32) bool {
+// hasUnfinishedCommand reports whether an agent has an unfinished command of the rollout.
+func (a *activeRollout) hasUnfinishedCommand(ordinal uint32) bool {
 	return a.waiting.Contains(ordinal) || a.pending.Contains(ordinal) || a.retries.Contains(ordinal) || a.open.Contains(ordinal)
 }
 
-// withdraw cancels an agent's unfinished command of a rollout.
-func (t *tx) withdraw(a *activeRollout, ordinal uint32) {
-	c, row := t.commandAt(a, ordinal), executionRow{}
+// withdrawCommand cancels an agent's unfinished command of a rollout.
+func (t *tx) withdrawCommand(a *activeRollout, ordinal uint32) {
+	c := t.commandAt(a, ordinal)
+	row := executionRow{}
 	if c.row != nil {
 		row = *c.row
 	}
-	// Revoking a machine does not prove the version: one that has begun keeps its place.
-	begun := t.uses(LevelEvidence) && a.wave < len(a.waves) && a.begun.Contains(ordinal)
+	// An agent that has begun keeps its place in the wave, so that revoking it cannot make the wave pass.
+	begun := t.hasLevel(LevelEvidence) && a.wave < len(a.waves) && a.begun.Contains(ordinal)
 	if !t.leaveWave(c, row, begun) {
 		return
 	}
-	if p := t.progressOf(a.row.ID); t.refill(a, p) && a.state == api.RolloutRunning && !a.row.Stops { // else see unproven
-		t.halt(a, p, haltRow{Cause: haltUnsuccessful, Wave: p.Wave, Percent: a.row.Plan.SuccessNeeded()})
+	p := t.progressOf(a.row.ID)
+	empty := t.refillWave(a, p)
+	if empty && a.state == api.RolloutRunning && !a.row.Stops { // from LevelStops on, evaluateWave handles an empty wave
+		t.haltRollout(a, p, haltRow{Cause: haltUnsuccessful, Wave: p.Wave, Percent: a.row.Plan.SuccessNeeded()})
 	}
 }
 
-// vacate cancels a command that its machine no longer needs. That is no failure, but neither does it prove the
-// version, or undo an earlier try that has failed. It reports whether that leaves a place in a wave.
-func (t *tx) vacate(c *command, row executionRow) (vacant bool) {
-	tried := row.triedBefore()
+// cancelUnneeded cancels a command that its machine no longer needs. This counts as neither a success nor a failure,
+// and does not undo an earlier failed try. It reports whether a place in a wave became free.
+func (t *tx) cancelUnneeded(c *command, row executionRow) (vacant bool) {
+	tried := row.earlierTryMayHaveChanged()
 	if !tried {
 		row.Groups = nil
 	}
 	if c.rollout.closedAt().IsZero() {
 		return t.leaveWave(c, row, tried)
 	}
-	row.State, row.EndedAt = api.StateCancelled, t.now
+	row.State = api.StateCancelled
+	row.EndedAt = t.now
 	t.putExecution(c, row)
 	return false
 }
 
-// leaveWave cancels a command without counting it against its wave. It reports whether that leaves a place
-// for another agent, which it does not if this one has begun.
+// leaveWave cancels a command without counting it as a failure of its wave. It reports whether another agent can take
+// its place, which is not so if this one has begun.
 func (t *tx) leaveWave(c *command, row executionRow, begun bool) (vacant bool) {
-	a, ordinal := c.active, c.ordinal
+	a := c.active
+	ordinal := c.ordinal
 	p := t.progressOf(a.row.ID)
 	if t.err != nil {
 		return false
 	}
-	// Without a.current nothing says in which wave an agent was released. Then the agent is in the open
-	// wave if all released and unfinished commands are.
-	wave, released := p.wave(), int(a.unfinishedSet().GetCardinality())-a.setAside()
+	// If a.current is nil, the agent's wave is not recorded. It is then assumed to be the current wave, if all released
+	// and unfinished commands fit into that.
+	wave := p.waveCounts()
+	released := int(a.unfinishedSet().GetCardinality()) - a.countOffline()
 	if a.offline.Contains(ordinal) {
 		t.countAgain(a, p, ordinal)
 		released++
@@ -94,11 +100,12 @@ func (t *tx) leaveWave(c *command, row executionRow, begun bool) (vacant bool) {
 	if a.current != nil {
 		inWave = a.current.Contains(ordinal)
 	}
-	vacant = t.uses(LevelEvidence) && !begun && !a.waiting.Contains(ordinal)
+	vacant = t.hasLevel(LevelEvidence) && !begun && !a.waiting.Contains(ordinal)
 	if inWave && !begun && !a.lost.Contains(ordinal) {
 		p.Size--
 	}
-	row.State, row.EndedAt = api.StateCancelled, t.now
+	row.State = api.StateCancelled
+	row.EndedAt = t.now
 	t.putExecution(c, row)
 	if vacant {
 		p.Revoked++
@@ -106,9 +113,9 @@ func (t *tx) leaveWave(c *command, row executionRow, begun bool) (vacant bool) {
 	return vacant
 }
 
-// refill gives the vacant places of the open wave to other agents. It reports whether the wave still has nobody
+// refillWave gives the vacant places of the open wave to other agents. It reports whether the wave still has nobody
 // to try the version.
-func (t *tx) refill(a *activeRollout, p *progressRow) (empty bool) {
+func (t *tx) refillWave(a *activeRollout, p *progressRow) (empty bool) {
 	t.replaceOffline(a, p)
 	return p.Size+p.Offline == 0 && a.wave < len(a.waves)
 }

@@ -11,85 +11,76 @@ import (
 	"redflag/api"
 )
 
-// maxOldUpdates is the number of updates in an inventory below levelShared.
-const maxOldUpdates = 256
-
-// inventoryRow is the last scan of a machine. What many machines have in common is in rows of
-// its own, and these are referred to by number. Rows from before levelShared contain the whole
-// inventory.
+// inventoryRow is the last scan of a machine. Parts that many machines have in common are stored in shared rows, and
+// referred to by number. Rows from before levelShared contain the whole inventory.
 type inventoryRow struct {
 	api.Inventory
 	System uint32 `cbor:"40,keyasint,omitempty"` // number of its systemFacts
 	// Patches holds the numbers of updates, each as the difference from the one before. Most
 	// machines have them in the same order, so that most differences take one byte.
 	Patches []byte `cbor:"41,keyasint,omitempty"`
-	// ImageSet is the number of the row with its images: machines of one purpose have the same.
+	// ImageSet is the number of the shared row with the machine's container images.
 	ImageSet uint32 `cbor:"42,keyasint,omitempty"`
-	last     int64  // number in Patches, while add is in use
+	last     int64  // the last number in Patches, cached while updates are added
 }
 
 // putInventory stores the result of a successful scan, truncated to its limits. It replaces the
 // previous one.
 func (t *tx) putInventory(agentID string, inv *api.Inventory, known *KnownParts) {
 	key := idKey(keyInventory, agentID)
-	if !t.uses(levelShared) {
-		old := *inv
-		old.Indexes, old.Reboot, old.Services, old.Updates, old.Images = nil, "", nil, nil, nil
-		for _, u := range inv.Updates {
-			old.Updates = append(old.Updates, api.PackageUpdate{Name: u.Name, Installed: u.Installed, Candidate: u.Candidate, Security: u.Security, Held: u.Held})
-		}
-		old = *old.Trim()
-		old.Updates = old.Updates[:min(len(old.Updates), maxOldUpdates)]
-		t.put(key, old)
-		t.machine.index.noteScan(agentID, &inventoryRow{Inventory: old})
+	if !t.hasLevel(levelShared) {
+		t.putUnsharedInventory(agentID, inv)
 		return
 	}
 	var before inventoryRow
 	t.get(key, &before)
 	row := inventoryRow{Inventory: *inv.Trim()}
 	if known != nil {
-		row.System, row.Patches = known.System, slices.Clip(known.Patches)
-		row.numbers(func(number uint32) { t.machine.index.shared.values[number].uses++ })
+		row.System = known.System
+		row.Patches = slices.Clip(known.Patches)
+		row.eachSharedNumber(func(number uint32) { t.machine.index.shared.values[number].uses++ })
 	}
 	if row.System == 0 {
-		row.System = t.share(sharedRow{System: factsOf(&row.Inventory)})
+		row.System = t.acquireSharedRow(sharedRow{System: factsOf(&row.Inventory)})
 	}
 	if row.System != 0 {
 		setFacts(&row.Inventory, &systemFacts{})
 	}
-	if !t.uses(levelImages) {
+	if !t.hasLevel(levelImages) {
 		row.Images = nil
 	}
 	if len(row.Images) > 0 {
-		if row.ImageSet = t.share(sharedRow{Images: row.Images}); row.ImageSet != 0 {
+		row.ImageSet = t.acquireSharedRow(sharedRow{Images: row.Images})
+		if row.ImageSet != 0 {
 			row.Images = nil
 		}
 	}
 	updates := row.Updates
 	row.Updates = nil
 	for i := range updates {
-		if number := t.share(sharedRow{Update: &updates[i]}); number != 0 {
-			row.add(number)
+		if number := t.acquireSharedRow(sharedRow{Update: &updates[i]}); number != 0 {
+			row.addUpdate(number)
 		} else {
 			row.Updates = append(row.Updates, updates[i])
 		}
 	}
 	t.put(key, row)
 	t.machine.index.noteScan(agentID, &row)
-	t.unshare(&before) // last, so that rows which both inventories need are not deleted
+	t.releaseSharedRows(&before) // last, so that rows which both inventories need are not deleted
 }
 
 // deleteInventory deletes the inventory of an agent that leaves the cluster.
 func (t *tx) deleteInventory(agentID string) {
 	var row inventoryRow
-	if t.uses(levelShared) && t.get(idKey(keyInventory, agentID), &row) {
+	if t.hasLevel(levelShared) && t.get(idKey(keyInventory, agentID), &row) {
 		t.delete(idKey(keyInventory, agentID))
 		t.machine.index.noteScan(agentID, nil)
-		t.unshare(&row)
+		t.releaseSharedRows(&row)
 	}
 }
 
-// listedUpdates stands for the updates of a successful scan in memory. Machines that lack the same have equal ones.
+// listedUpdates identifies the list of updates in a successful scan. Machines that are missing the same updates have
+// equal values.
 type listedUpdates struct {
 	patches unique.Handle[string] // those of inventoryRow
 	partial bool                  // the row has further updates, which are not shared
@@ -105,7 +96,8 @@ func (x *index) loadScans(r pebble.Reader) error {
 	})
 }
 
-// noteScan keeps in memory what rules need of an agent's last scan. row is nil if it has none.
+// noteScan updates the in-memory copy of an agent's OS facts and missing updates. row is nil if the agent has no
+// scan.
 func (x *index) noteScan(agentID string, row *inventoryRow) {
 	ordinal, known := x.ordinals[agentID]
 	if !known {
@@ -122,27 +114,27 @@ func (x *index) noteScan(agentID string, row *inventoryRow) {
 	}
 }
 
-// add appends the number of an update.
-func (r *inventoryRow) add(number uint32) {
+// addUpdate appends the number of a shared update row to the inventory.
+func (r *inventoryRow) addUpdate(number uint32) {
 	if r.last == 0 {
-		r.patches(func(n uint32) { r.last = int64(n) })
+		r.eachUpdateNumber(func(n uint32) { r.last = int64(n) })
 	}
 	r.Patches = binary.AppendVarint(r.Patches, int64(number)-r.last)
 	r.last = int64(number)
 }
 
-// numbers calls f with the number of each shared row that r refers to.
-func (r *inventoryRow) numbers(f func(number uint32)) {
+// eachSharedNumber calls f with the number of each shared row that r refers to.
+func (r *inventoryRow) eachSharedNumber(f func(number uint32)) {
 	if r.System != 0 {
 		f(r.System)
 	}
 	if r.ImageSet != 0 {
 		f(r.ImageSet)
 	}
-	r.patches(f)
+	r.eachUpdateNumber(f)
 }
 
-func (r *inventoryRow) patches(f func(number uint32)) {
+func (r *inventoryRow) eachUpdateNumber(f func(number uint32)) {
 	last := int64(0)
 	for b := r.Patches; len(b) > 0; {
 		difference, n := binary.Varint(b)
@@ -170,7 +162,7 @@ func (m *Machine) Inventory(agentID string) (*api.Inventory, bool) {
 	if !m.readLocked(idKey(keyInventory, agentID), &row) {
 		return &api.Inventory{}, false
 	}
-	return withUpdates(&row.Inventory, m.index.shared.complete(&row, nil)), true
+	return withUpdates(&row.Inventory, m.index.shared.expandInventory(&row, nil)), true
 }
 
 // EachInventory calls f with the inventory of every agent, sorted by id. f must not change what
@@ -205,7 +197,7 @@ func (m *Machine) EachScan(f func(agentID string, inv *api.Inventory, patches []
 			m.fail(err)
 			break
 		}
-		patches = shared.complete(&row, patches[:0])
+		patches = shared.expandInventory(&row, patches[:0])
 		f(string(it.Key()[1:]), &row.Inventory, patches)
 	}
 	m.fail(it.Close())

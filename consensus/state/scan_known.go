@@ -13,10 +13,10 @@ type KnownParts struct {
 	Patches []byte `cbor:"2,keyasint,omitempty"` // as in inventoryRow
 }
 
-// Abbreviate returns the reports of an agent for an entry, in which the parts of an inventory
-// that the state already has are only named. These can be deleted before the entry is applied:
-// then the error of the first report has CodeStale, and the caller proposes the whole reports.
-func (m *Machine) Abbreviate(agentID string, reports []api.Report) AgentReports {
+// AbbreviateReports returns an agent's reports for a log entry, with those parts of the inventory replaced by
+// references that the state already has. If such a part is deleted before the entry is applied, the first report
+// fails with CodeStale, and the caller must propose the full reports.
+func (m *Machine) AbbreviateReports(agentID string, reports []api.Report) AgentReports {
 	whole := AgentReports{AgentID: agentID, Reports: reports}
 	if m.Level() < levelShared || len(reports) == 0 || reports[0].Inventory == nil {
 		return whole
@@ -24,14 +24,16 @@ func (m *Machine) Abbreviate(agentID string, reports []api.Report) AgentReports 
 	inv := reports[0].Inventory.Trim()
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	x, row := m.index.shared, inventoryRow{}
-	if row.System = x.number(sharedRow{System: factsOf(inv)}); row.System != 0 {
+	x := m.index.shared
+	row := inventoryRow{}
+	row.System = x.numberOf(sharedRow{System: factsOf(inv)})
+	if row.System != 0 {
 		setFacts(inv, &systemFacts{})
 	}
 	inv.Updates = slices.DeleteFunc(inv.Updates, func(u api.PackageUpdate) bool {
-		number := x.number(sharedRow{Update: &u})
+		number := x.numberOf(sharedRow{Update: &u})
 		if number != 0 {
-			row.add(number)
+			row.addUpdate(number)
 		}
 		return number != 0
 	})
@@ -41,8 +43,8 @@ func (m *Machine) Abbreviate(agentID string, reports []api.Report) AgentReports 
 	return whole
 }
 
-// number returns the number of a shared row, or 0 if there is none with this content.
-func (x *sharedIndex) number(row sharedRow) uint32 {
+// numberOf returns the number of a shared row, or 0 if there is none with this content.
+func (x *sharedIndex) numberOf(row sharedRow) uint32 {
 	key, err := row.key()
 	if err != nil {
 		return 0
@@ -50,22 +52,24 @@ func (x *sharedIndex) number(row sharedRow) uint32 {
 	return x.numbers[key]
 }
 
-// checkKnown refuses parts that the state does not have, or has no longer.
+// checkKnown refuses an abbreviated inventory that refers to shared rows which do not exist.
 func (t *tx) checkKnown(known *KnownParts) *api.Error {
 	if known == nil {
 		return nil
 	}
-	values, updates, missing := t.machine.index.shared.values, 0, false
+	values := t.machine.index.shared.values
+	updates := 0
+	missing := false
 	if known.System != 0 {
 		v := values[known.System]
 		missing = v == nil || v.system == nil
 	}
-	(&inventoryRow{Patches: known.Patches}).patches(func(number uint32) {
+	(&inventoryRow{Patches: known.Patches}).eachUpdateNumber(func(number uint32) {
 		v := values[number]
 		missing = missing || v == nil || v.patch == nil
 		updates++
 	})
-	if missing || updates > maxUpdates || !t.uses(levelShared) {
+	if missing || updates > maxUpdates || !t.hasLevel(levelShared) {
 		return api.Errorf(api.CodeStale, "the inventory refers to updates that are not known").WithHint("send all of it")
 	}
 	return nil

@@ -10,8 +10,8 @@ import (
 	"redflag/api"
 )
 
-// maxShared is the number of shared rows. All of them are in memory. What does not fit any more
-// is stored in the inventories.
+// maxShared is the maximum number of shared rows, all of which are kept in memory. Further data is stored in each
+// inventory instead.
 const maxShared = 1 << 17
 
 // sharedRow is a part of inventories that many machines have in common. It is deleted with the
@@ -19,7 +19,7 @@ const maxShared = 1 << 17
 type sharedRow struct {
 	Update *api.PackageUpdate `cbor:"1,keyasint,omitempty"`
 	System *systemFacts       `cbor:"2,keyasint,omitempty"`
-	Since  time.Time          `cbor:"3,keyasint,omitzero"` // of Update: see Patch
+	Since  time.Time          `cbor:"3,keyasint,omitzero"` // when a scan first found the version in Update
 	Images []api.MachineImage `cbor:"4,keyasint,omitempty"`
 }
 
@@ -36,7 +36,7 @@ func factsOf(inv *api.Inventory) *systemFacts {
 	return &systemFacts{OS: inv.OS, Manager: inv.Manager, Sources: inv.Sources, Indexes: inv.Indexes, Status: inv.SourceStatus}
 }
 
-// setFacts is the inverse of factsOf.
+// setFacts copies the operating system facts from f into an inventory.
 func setFacts(inv *api.Inventory, f *systemFacts) {
 	inv.OS = f.OS
 	inv.Manager = f.Manager
@@ -45,15 +45,15 @@ func setFacts(inv *api.Inventory, f *systemFacts) {
 	inv.SourceStatus = f.Status
 }
 
-// sharedIndex is the content of all shared rows, with the number of inventories that refer to
-// each. That number is in no row: otherwise every scan would change hundreds of rows.
+// sharedIndex holds all shared rows in memory, with a count of the inventories that refer to each. The counts are not
+// stored, because every scan would otherwise rewrite hundreds of rows.
 type sharedIndex struct {
 	values   map[uint32]*sharedValue
 	numbers  map[string]uint32                   // by the encoded row without its time
 	versions map[api.PackageVersion]*seenVersion // the candidates of all updates
 }
 
-// sharedValue is a shared row. Only uses changes.
+// sharedValue is a shared row in memory. Only its reference count, uses, ever changes.
 type sharedValue struct {
 	patch  *Patch // nil for other rows
 	system *systemFacts
@@ -89,7 +89,7 @@ func (x *sharedIndex) load(r pebble.Reader) error {
 	return scanRows(r, from, to, func(_, value []byte) (bool, error) {
 		var row inventoryRow
 		err := unmarshal(value, &row)
-		row.numbers(func(number uint32) {
+		row.eachSharedNumber(func(number uint32) {
 			if v := x.values[number]; v != nil {
 				v.uses++
 			}
@@ -107,7 +107,8 @@ func (r sharedRow) key() (string, error) {
 
 func (x *sharedIndex) add(number uint32, key string, row sharedRow) *sharedValue {
 	v := &sharedValue{key: key, system: row.System, images: row.Images}
-	x.values[number], x.numbers[key] = v, number
+	x.values[number] = v
+	x.numbers[key] = number
 	if u := row.Update; u != nil {
 		v.patch = &Patch{PackageUpdate: *u, Since: row.Since}
 		if x.versions[versionOf(u)] == nil {
@@ -130,14 +131,15 @@ func (x *sharedIndex) remove(number uint32) {
 		return
 	}
 	seen := x.versions[versionOf(&v.patch.PackageUpdate)]
-	if seen.rows--; seen.rows == 0 {
+	seen.rows--
+	if seen.rows == 0 {
 		delete(x.versions, versionOf(&v.patch.PackageUpdate))
 	}
 }
 
-// share returns the number of a row with this content, for one more inventory, and creates the
-// row if needed. It returns 0 if there are too many rows.
-func (t *tx) share(row sharedRow) uint32 {
+// acquireSharedRow returns the number of the shared row with this content, and increments its reference count. It
+// creates the row if needed, and returns 0 if there are too many rows.
+func (t *tx) acquireSharedRow(row sharedRow) uint32 {
 	x := t.machine.index.shared
 	key, err := row.key()
 	if err != nil {
@@ -163,15 +165,17 @@ func (t *tx) share(row sharedRow) uint32 {
 	return number
 }
 
-// unshare deletes the shared rows that only this inventory refers to.
-func (t *tx) unshare(row *inventoryRow) {
+// releaseSharedRows decrements the reference counts of an inventory's shared rows, and deletes the rows that are no
+// longer used.
+func (t *tx) releaseSharedRows(row *inventoryRow) {
 	x := t.machine.index.shared
-	row.numbers(func(number uint32) {
+	row.eachSharedNumber(func(number uint32) {
 		v := x.values[number]
 		if v == nil {
 			return
 		}
-		if v.uses--; v.uses == 0 {
+		v.uses--
+		if v.uses == 0 {
 			t.delete(sharedKey(number))
 			x.remove(number)
 		}
@@ -193,19 +197,19 @@ type sharedView map[uint32]*sharedValue
 
 func (x *sharedIndex) view() sharedView { return maps.Clone(x.values) }
 
-func (x *sharedIndex) complete(row *inventoryRow, patches []*Patch) []*Patch {
-	return sharedView(x.values).complete(row, patches)
+func (x *sharedIndex) expandInventory(row *inventoryRow, patches []*Patch) []*Patch {
+	return sharedView(x.values).expandInventory(row, patches)
 }
 
-// complete fills in the shared facts of an inventory, and appends its updates to patches.
-func (s sharedView) complete(row *inventoryRow, patches []*Patch) []*Patch {
+// expandInventory fills in the shared facts of an inventory, and appends its updates to patches.
+func (s sharedView) expandInventory(row *inventoryRow, patches []*Patch) []*Patch {
 	if v := s[row.System]; v != nil && v.system != nil {
 		setFacts(&row.Inventory, v.system)
 	}
 	if v := s[row.ImageSet]; v != nil {
 		row.Images = v.images
 	}
-	row.patches(func(number uint32) {
+	row.eachUpdateNumber(func(number uint32) {
 		if v := s[number]; v != nil && v.patch != nil {
 			patches = append(patches, v.patch)
 		}

@@ -126,7 +126,7 @@ func TestAbbreviatedInventories(t *testing.T) {
 	}
 	done := says("done", "s1:a2", api.StateSucceeded)
 	done.Inventory = sampleInventory(append(updates[5:], sampleUpdate("new", "1", "2"))...)
-	abbreviated := short.Abbreviate("a2", []api.Report{done})
+	abbreviated := short.AbbreviateReports("a2", []api.Report{done})
 	entry, err := EncodeEntry(TypeReports, epoch, Reports{Agents: []AgentReports{abbreviated}})
 	require.NoError(t, err)
 	require.Less(t, len(entry), 1000)
@@ -139,7 +139,7 @@ func TestAbbreviatedInventories(t *testing.T) {
 
 	// Meanwhile nobody may lack an update any more.
 	done.CommandID = "s1:a3"
-	late := short.Abbreviate("a3", []api.Report{done})
+	late := short.AbbreviateReports("a3", []api.Report{done})
 	short.scan("a1", sampleInventory())
 	short.scan("a2", sampleInventory())
 	short.refuses(api.CodeStale, Reports{Agents: []AgentReports{late}})

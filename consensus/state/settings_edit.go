@@ -9,12 +9,12 @@ import (
 const (
 	// keptChanges is the number of changes in the history of settings.
 	keptChanges = 5000
-	// maxLabelLayers limits the layers that are compared with the labels of each
-	// polling agent.
+	// maxLabelLayers limits the number of settings layers that select by label, because every poll compares them all
+	// with the agent's labels.
 	maxLabelLayers = 256
 	maxEditKeys    = 256
 	maxBy          = 256
-	// byExpiry is the author of changes that end an expired value.
+	// byExpiry is recorded as the author of a change that ends a temporary value.
 	byExpiry = "expiry"
 )
 
@@ -37,7 +37,7 @@ type EditSettings struct {
 
 func (EditSettings) entryType() EntryType { return TypeEditSettings }
 
-func (e EditSettings) apply(t *tx) []*api.Error { return single(e.edit(t)) }
+func (e EditSettings) apply(t *tx) []*api.Error { return singleResult(e.edit(t)) }
 
 func (e EditSettings) edit(t *tx) *api.Error {
 	if v := t.machine.index.settings.version(); e.IfVersion != 0 && e.IfVersion != v {
@@ -57,8 +57,8 @@ func (e EditSettings) edit(t *tx) *api.Error {
 		edit := settingEdit{key: k, value: v}
 		if v != "" && e.For > 0 {
 			edit.expires = t.now.Add(e.For)
-			if t.uses(levelLasting) {
-				edit.lasting = row.lasting(k)
+			if t.hasLevel(levelLasting) {
+				edit.lasting = row.permanentValue(k)
 			}
 		}
 		edits = append(edits, edit)
@@ -71,7 +71,7 @@ func (e EditSettings) edit(t *tx) *api.Error {
 func (e EditSettings) check(t *tx) (api.SettingsLayer, *api.Error) {
 	layer, err := api.ParseSettingsLayer(e.Layer)
 	if err != nil {
-		return layer, refusal(err)
+		return layer, toAPIError(err)
 	}
 	if len(e.Values) == 0 || len(e.Values) > maxEditKeys || e.For < 0 {
 		return layer, api.Errorf(api.CodeInvalid, "a change names 1 to %d settings", maxEditKeys)
@@ -121,22 +121,22 @@ func (e EditSettings) undo(t *tx) *api.Error {
 	if done.UndoneBy != 0 {
 		return api.Errorf(api.CodeConflict, "change %d was undone by change %d", e.Undoes, done.UndoneBy)
 	}
-	if done.expiry() && t.uses(levelLasting) {
+	if done.isExpiry() && t.hasLevel(levelLasting) {
 		return api.Errorf(api.CodeConflict, "change %d is the end of a temporary value", e.Undoes).WithHint("set that value again")
 	}
 	layer, err := api.ParseSettingsLayer(done.Layer)
 	if err != nil {
-		return refusal(err)
+		return toAPIError(err)
 	}
 	row := t.machine.index.settings.rows[layer.String()].row
 	back := make([]settingEdit, 0, len(done.Edits))
 	for _, edit := range done.Edits {
 		if row.Values[edit.Key] != edit.New {
-			return t.changedSince(edit, row)
+			return t.errChangedSince(edit, row)
 		}
 		old := settingEdit{key: edit.Key, value: edit.Old, expires: edit.OldExpires, lasting: done.Lasting[edit.Key]}
-		if t.expired(old.expires) {
-			old = uncover(old.key, old.lasting)
+		if t.hasExpired(old.expires) {
+			old = restorePermanent(old.key, old.lasting)
 		}
 		back = append(back, old)
 	}
@@ -146,10 +146,10 @@ func (e EditSettings) undo(t *tx) *api.Error {
 	return nil
 }
 
-// changedSince says why an edit cannot be undone.
-func (t *tx) changedSince(edit api.SettingEdit, row settingsRow) *api.Error {
+// errChangedSince returns the error for an edit that cannot be undone, because the setting has changed since.
+func (t *tx) errChangedSince(edit api.SettingEdit, row settingsRow) *api.Error {
 	switch now := row.Values[edit.Key]; {
-	case t.expired(edit.Expires):
+	case t.hasExpired(edit.Expires):
 		return api.Errorf(api.CodeConflict, "that value of %s has already expired", edit.Key).WithHint("redflag settings --layers shows today's values")
 	case now == "":
 		return api.Errorf(api.CodeConflict, "setting %s has been unset since", edit.Key).WithHint("set the value that you want")
@@ -159,11 +159,12 @@ func (t *tx) changedSince(edit api.SettingEdit, row settingsRow) *api.Error {
 	}
 }
 
-// expired reports whether the end of a value has come. Zero is no end.
-func (t *tx) expired(end time.Time) bool { return !end.IsZero() && !t.now.Before(end) }
+// hasExpired reports whether the time end has been reached. The zero time never expires.
+func (t *tx) hasExpired(end time.Time) bool { return !end.IsZero() && !t.now.Before(end) }
 
-// expiry reports whether the cluster has made the change. An operator may have the name byExpiry too.
-func (h historyRow) expiry() bool {
+// isExpiry reports whether the cluster made this change to end a temporary value. The author's name is not enough,
+// because an operator could have the same name.
+func (h historyRow) isExpiry() bool {
 	return h.By == byExpiry && h.CorrelationID == ""
 }
 
@@ -178,8 +179,8 @@ func (t *tx) expireSettings() {
 		l := x.rows[name]
 		var edits []settingEdit
 		for k, d := range l.row.Details {
-			if t.expired(d.Expires) {
-				edits = append(edits, uncover(k, d.Lasting))
+			if t.hasExpired(d.Expires) {
+				edits = append(edits, restorePermanent(k, d.Lasting))
 			}
 		}
 		if len(edits) > 0 {

@@ -75,8 +75,8 @@ func (x *settingsIndex) version() uint64 { return x.rows[string(api.LayerCluster
 
 func (x *settingsIndex) names() []string { return slices.Sorted(maps.Keys(x.rows)) }
 
-// covering returns the layers that apply to a target.
-func (x *settingsIndex) covering(t api.SettingsTarget) []layerRow {
+// layersFor returns the settings layers that apply to a node or an agent.
+func (x *settingsIndex) layersFor(t api.SettingsTarget) []layerRow {
 	var out []layerRow
 	add := func(name string) {
 		if l, ok := x.rows[name]; ok {
@@ -99,9 +99,9 @@ func (x *settingsIndex) covering(t api.SettingsTarget) []layerRow {
 	return out
 }
 
-// narrower compares two values of the same key; the greater one wins. It compares
+// comparePrecedence compares two values of the same key; the greater one wins. It compares
 // the kinds of layer, then the number of labels, then the time of the change.
-func narrower(a, b api.SettingValue) int {
+func comparePrecedence(a, b api.SettingValue) int {
 	return cmp.Or(
 		cmp.Compare(layerRank[a.Layer.Kind], layerRank[b.Layer.Kind]),
 		cmp.Compare(len(a.Layer.Labels), len(b.Layer.Labels)),
@@ -138,8 +138,9 @@ func (t *tx) putLayer(layer api.SettingsLayer, row settingsRow) {
 	t.machine.index.settings.set(layer, row)
 }
 
-// lasting returns the value that a key has when nothing temporary covers it, or nil.
-func (r settingsRow) lasting(key api.SettingKey) *lastingValue {
+// permanentValue returns the value that a key has once its temporary value, if any, has expired. It returns nil if
+// there is none.
+func (r settingsRow) permanentValue(key api.SettingKey) *lastingValue {
 	if d := r.Details[key]; r.Values[key] == "" || !d.Expires.IsZero() {
 		return d.Lasting
 	}
@@ -151,13 +152,14 @@ type settingEdit struct {
 	key     api.SettingKey
 	value   string
 	expires time.Time
-	lasting *lastingValue // returns when value expires
-	// origin replaces the author and the number of this change, which decides between label layers.
+	lasting *lastingValue // the permanent value that returns when this one expires
+	// origin, if set, keeps the original author and change number of a restored value. The number breaks ties between
+	// label layers.
 	origin *settingDetail
 }
 
-// uncover returns the edit that ends a temporary value.
-func uncover(key api.SettingKey, lasting *lastingValue) settingEdit {
+// restorePermanent returns the edit that ends a temporary value, and restores the permanent one if there is one.
+func restorePermanent(key api.SettingKey, lasting *lastingValue) settingEdit {
 	if lasting == nil {
 		return settingEdit{key: key}
 	}
@@ -173,15 +175,20 @@ func (t *tx) editSettings(layer api.SettingsLayer, edits []settingEdit, change a
 	cluster := x.rows[string(api.LayerCluster)].row
 	cluster.Changes++
 	cluster.Version = t.index
-	record.Change, record.Version, record.At = cluster.Changes, t.index, t.now
-	record.By, record.Layer = truncate(record.By, maxBy), layer.String()
+	record.Change = cluster.Changes
+	record.Version = t.index
+	record.At = t.now
+	record.By = truncate(record.By, maxBy)
+	record.Layer = layer.String()
 
 	row := x.rows[layer.String()].row
 	if record.Layer == string(api.LayerCluster) {
 		row = cluster
 	}
-	row.Version, row.By = t.index, record.By
-	row.Values, row.Details = cloneMap(row.Values), cloneMap(row.Details)
+	row.Version = t.index
+	row.By = record.By
+	row.Values = cloneMap(row.Values)
+	row.Details = cloneMap(row.Details)
 	slices.SortFunc(edits, func(a, b settingEdit) int { return cmp.Compare(a.key, b.key) })
 	for _, e := range edits {
 		old := row.Details[e.key]
@@ -210,7 +217,7 @@ func (t *tx) editSettings(layer api.SettingsLayer, edits []settingEdit, change a
 
 // renewSettings makes an agent fetch its settings again, because other layers may apply to it.
 func (t *tx) renewSettings(row *agentRow) {
-	if t.uses(LevelStops) {
+	if t.hasLevel(LevelStops) {
 		row.Settings = t.index
 	}
 }
@@ -240,10 +247,10 @@ func (m *Machine) SettingsFor(t api.SettingsTarget) api.Settings {
 	if ordinal, ok := m.index.ordinals[t.Agent]; ok {
 		version = max(version, m.index.rows[ordinal].Settings, m.index.exclusions.Changed)
 	}
-	if cluster, ok := x.rows[string(api.LayerCluster)]; ok && len(x.rows) == 1 { // a poll asks four times
+	if cluster, ok := x.rows[string(api.LayerCluster)]; ok && len(x.rows) == 1 { // fast path without other layers, because each poll calls this several times
 		return api.Settings{Version: version, Values: cluster.row.Values}
 	}
-	layers := x.covering(t)
+	layers := x.layersFor(t)
 	if len(layers) == 1 { // only the cluster layer, as for nearly every agent
 		return api.Settings{Version: version, Values: layers[0].row.Values}
 	}
@@ -251,7 +258,7 @@ func (m *Machine) SettingsFor(t api.SettingsTarget) api.Settings {
 	for _, l := range layers {
 		for k, v := range l.row.Values {
 			now := api.SettingValue{Layer: l.layer, Key: k, Value: v, Change: l.row.Details[k].Change}
-			if have, ok := best[k]; !ok || narrower(have, now) < 0 {
+			if have, ok := best[k]; !ok || comparePrecedence(have, now) < 0 {
 				best[k] = now
 			}
 		}
@@ -266,7 +273,8 @@ func (m *Machine) SettingsFor(t api.SettingsTarget) api.Settings {
 	return out
 }
 
-// allFreezes joins the freezes of all layers. A value that names no day drops those of wider layers.
+// allFreezes joins the change freezes of all layers, the widest layer first. A blank value lifts the freezes of wider
+// layers.
 func allFreezes(layers []layerRow) string {
 	var values []api.SettingValue
 	for _, l := range layers {
@@ -274,10 +282,10 @@ func allFreezes(layers []layerRow) string {
 			values = append(values, api.SettingValue{Layer: l.layer, Value: v, Change: l.row.Details[api.SettingFreeze].Change})
 		}
 	}
-	slices.SortFunc(values, narrower)
+	slices.SortFunc(values, comparePrecedence)
 	var all []string
 	for _, v := range values {
-		if namesNoDay(v.Value) {
+		if isBlankFreeze(v.Value) {
 			all = nil
 		} else {
 			all = append(all, v.Value)
@@ -286,7 +294,7 @@ func allFreezes(layers []layerRow) string {
 	return strings.Join(all, "; ")
 }
 
-func namesNoDay(freeze string) bool { return strings.Trim(freeze, "; \t") == "" }
+func isBlankFreeze(freeze string) bool { return strings.Trim(freeze, "; \t") == "" }
 
 // ExplainSettings returns all values that apply to the target, by key. The last
 // value of each key wins, but freezes add up.
@@ -294,13 +302,13 @@ func (m *Machine) ExplainSettings(t api.SettingsTarget) map[api.SettingKey][]api
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	out := map[api.SettingKey][]api.SettingValue{}
-	for _, l := range m.index.settings.covering(t) {
+	for _, l := range m.index.settings.layersFor(t) {
 		for _, v := range l.values() {
 			out[v.Key] = append(out[v.Key], v)
 		}
 	}
 	for _, values := range out {
-		slices.SortFunc(values, narrower)
+		slices.SortFunc(values, comparePrecedence)
 	}
 	return out
 }
@@ -319,7 +327,7 @@ func (m *Machine) SettingsLayers() []api.SettingValue {
 // SettingsHistory returns up to limit changes before a number, newest first; 0
 // starts at the newest.
 func (m *Machine) SettingsHistory(before uint64, limit int) []api.SettingsRecord {
-	limit = page(limit)
+	limit = clampPageSize(limit)
 	from, to := kindSpan(keySettingsHistory)
 	if before > 0 {
 		to = historyKey(before)

@@ -7,10 +7,11 @@ import (
 	"redflag/internal/oidc/idtoken"
 )
 
-// A session keeps the claims of its token, so that a change of the rules ends it only if its access changes, and so that
-// a revocation holds for the rest of a pipeline's run.
+// A session keeps the claims of its ID token. A change to the provider's rules then ends only the sessions whose
+// access changes, and a revocation can cover the rest of a CI run.
 
-// keptClaims is the number of sessions, the newest, that keep their claims. A token can have 32 KiB.
+// keptClaims is how many of the newest sessions keep the claims of their ID token. It is limited because a token can
+// have 32 KiB.
 const keptClaims = 2000
 
 // withoutSignature returns an ID token that can still be read, but proves nothing.
@@ -31,35 +32,36 @@ func (t *tx) forgetOldClaims() {
 	}
 }
 
-// runOf identifies the attempt of a run of GitHub Actions that a token is for. It is "" for any other token.
-func runOf(token *idtoken.Token) string {
+// ciRunID identifies the attempt of a run of GitHub Actions that a token is for. It is "" for any other token.
+func ciRunID(token *idtoken.Token) string {
 	if token.Text("run_id") == "" {
 		return ""
 	}
 	return truncate(token.Text("run_id")+"/"+token.Text("run_attempt"), maxSubject)
 }
 
-// runsOf returns the runs in which a pipeline has signed in, as far as their sessions have kept their claims.
-func (t *tx) runsOf(person string) (runs []string) {
+// ciRunsOf returns the CI runs in which a pipeline has signed in. It finds only those whose sessions still have their
+// claims.
+func (t *tx) ciRunsOf(person string) (runs []string) {
 	for _, s := range allRows[Operator](t, keySession) {
 		if s.Person != person {
 			continue
 		}
 		token, err := idtoken.Parse(s.IDClaims)
-		if err == nil && runOf(token) != "" {
-			runs = append(runs, runOf(token))
+		if err == nil && ciRunID(token) != "" {
+			runs = append(runs, ciRunID(token))
 		}
 	}
 	return distinctValues(runs)
 }
 
-// endChangedSessions ends the sessions that a replaced provider would not give as they are.
+// endChangedSessions ends the sessions whose access changes when an identity provider's configuration is replaced.
 func (t *tx) endChangedSessions(before, after *Provider) {
-	if !before.takesTokensAs(&after.Provider) {
+	if !before.acceptsSameTokensAs(&after.Provider) {
 		t.endSessionsAt(after.Name)
 		return
 	}
-	if equal(before.Rules, after.Rules) {
+	if equalEncoded(before.Rules, after.Rules) {
 		return
 	}
 	for _, s := range allRows[Operator](t, keySession) {
@@ -69,13 +71,14 @@ func (t *tx) endChangedSessions(before, after *Provider) {
 	}
 }
 
-// stillGrants reports whether the rules give a session the role and the scope that it has. Without its claims they do not.
+// stillGrants reports whether the provider's rules still give a session its role and scope. It is false if the
+// session's claims are no longer stored.
 func (p *Provider) stillGrants(s *Operator) bool {
 	token, err := idtoken.Parse(s.IDClaims)
 	if err != nil {
 		return false
 	}
-	rule, _, ok := p.grant(token)
+	rule, _, ok := p.grantAccess(token)
 	if p.ViewerClientID != "" && token.Client() == p.ViewerClientID {
 		rule.Role = api.OperatorViewer
 	}

@@ -19,11 +19,12 @@ const tokenAge = 15 * time.Minute
 // maxSubject is the largest length of a subject, in bytes, as OpenID Connect has it.
 const maxSubject = 255
 
-// SignIn registers a key as a session. Every node verifies the ID token, and that it was issued for this key, so no
-// node vouches for anybody. Repeating it is accepted.
+// SignIn registers a key as a sign-in session. Every node verifies the ID token, and that it was issued for this key,
+// so no single node has to be trusted. Repeating it is accepted.
 type SignIn struct {
 	Request api.SignInRequest `cbor:"1,keyasint"`
-	// Node has received the request, from the address From. Both are claims of that node, for the audit log.
+	// Node is the node that received the request, and From the client's address. That node supplies both for the audit
+	// log.
 	Node string `cbor:"2,keyasint"`
 	From string `cbor:"3,keyasint,omitempty"`
 }
@@ -31,33 +32,33 @@ type SignIn struct {
 func (SignIn) entryType() EntryType { return TypeSignIn }
 
 func (e SignIn) apply(t *tx) []*api.Error {
-	a, err := admit(t.get, &e.Request, t.now)
+	a, err := evaluateSignIn(t.get, &e.Request, t.now)
 	if err != nil {
-		t.refuse("node "+e.Node, "POST /v1/sign-in", TypeSignIn, err.Code)
-		return single(err)
+		t.auditRefusal("node "+e.Node, "POST /v1/sign-in", TypeSignIn, err.Code)
+		return singleResult(err)
 	}
 	if a.known {
-		return single(nil)
+		return singleResult(nil)
 	}
 	t.addSession(&a)
 	t.forgetOldClaims()
 	s := &a.session
-	return single(t.audit(api.AuditRecord{
-		Who: s.ID, Action: "signed in", Target: s.Provider, Detail: t.signInDetail(&a), From: cut(e.From), Node: cut(e.Node), Signed: true,
+	return singleResult(t.appendAuditRecord(api.AuditRecord{
+		Who: s.ID, Action: "signed in", Target: s.Provider, Detail: t.signInDetail(&a), From: truncateForAudit(e.From), Node: truncateForAudit(e.Node), Signed: true,
 	}))
 }
 
-// CheckSignIn returns the session that a request would give at the time now, or the error with which SignIn would refuse it.
-// That has CodeStale if the token's key is unknown, and CodeDenied only if the token is genuine. Nodes call it before
-// they propose, so that strangers cannot fill the log.
+// CheckSignIn returns the session that a request would give at the time now, or the error with which SignIn would
+// refuse it. That has CodeStale if the token's key is unknown, and CodeDenied only if the token is genuine. Nodes
+// call it before they propose, so that strangers cannot fill the log.
 func (m *Machine) CheckSignIn(r *api.SignInRequest, now time.Time) (api.Operator, *api.Error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	a, err := admit(m.readLocked, r, now)
+	a, err := evaluateSignIn(m.readLocked, r, now)
 	return a.session.Operator, err
 }
 
-// admission is what a valid sign-in leads to.
+// admission is the result of a valid sign-in: the session, and the token that it came from.
 type admission struct {
 	session     Operator
 	known       bool // the session exists already
@@ -66,14 +67,14 @@ type admission struct {
 	token       *idtoken.Token
 }
 
-// admit decides a sign-in. It changes nothing.
-func admit(get getter, r *api.SignInRequest, now time.Time) (a admission, _ *api.Error) {
+// evaluateSignIn verifies a sign-in request, and returns the session that it would create. It changes nothing.
+func evaluateSignIn(get getter, r *api.SignInRequest, now time.Time) (a admission, _ *api.Error) {
 	var p Provider
 	var c Cluster
 	if !get(keyCluster, &c) || !get(idKey(keyProvider, r.Provider), &p) {
-		return a, noProvider(r.Provider)
+		return a, errNoProvider(r.Provider)
 	}
-	token, err := p.verify(r.Token, now)
+	token, err := p.verifyIDToken(r.Token, now)
 	if err != nil {
 		return a, err
 	}
@@ -89,7 +90,8 @@ func admit(get getter, r *api.SignInRequest, now time.Time) (a admission, _ *api
 		rule.Role = api.OperatorViewer
 	}
 	issued := token.Time("iat")
-	a.issuer, a.claimedName = p.Issuer, cmp.Or(token.Text("preferred_username"), token.Text("email"), token.Text("sub"))
+	a.issuer = p.Issuer
+	a.claimedName = cmp.Or(token.Text("preferred_username"), token.Text("email"), token.Text("sub"))
 	a.token = token
 	who := personOf(get, p.Issuer, token.Subject(), a.claimedName)
 	a.session = Operator{PublicKey: r.PublicKey, Person: who.ID, Operator: api.Operator{
@@ -102,21 +104,21 @@ func admit(get getter, r *api.SignInRequest, now time.Time) (a admission, _ *api
 	if err := who.checkRevoked(token); err != nil {
 		return a, err
 	}
-	have := signer(get, a.session.ID)
+	have := loadSigner(get, a.session.ID)
 	a.known = have.ID != ""
 	switch {
 	case a.known && bytes.Equal(have.PublicKey, r.PublicKey) && have.RevokedAt.IsZero():
 		a.session = have
-	case a.known || p.mayHaveForgotten(get, token):
+	case a.known || p.mayBeReplay(get, token):
 		return a, api.Errorf(api.CodeDenied, "this token of %s was used before, or is too old to tell", who.ID).WithHint("sign in again, with a new token")
 	}
 	return a, nil
 }
 
-// checkRevoked refuses a token that the person's last revocation covers.
+// checkRevoked refuses an ID token that was issued before the person's last revocation, or for a revoked CI run.
 func (p *personRow) checkRevoked(token *idtoken.Token) *api.Error {
 	switch {
-	case slices.Contains(p.RevokedRuns, runOf(token)):
+	case slices.Contains(p.RevokedRuns, ciRunID(token)):
 		return api.Errorf(api.CodeDenied, "%s was revoked during this run", p.ID).WithHint("ask an admin why, before you start it again")
 	case !token.Time("iat").After(p.NotBefore):
 		return api.Errorf(api.CodeDenied, "%s was revoked after this token was issued", p.ID)
@@ -124,50 +126,51 @@ func (p *personRow) checkRevoked(token *idtoken.Token) *api.Error {
 	return nil
 }
 
-// mayHaveForgotten reports whether a token may have had a session that the state has dropped, or that a restore has lost.
-func (p *Provider) mayHaveForgotten(get getter, token *idtoken.Token) bool {
+// mayBeReplay reports whether an ID token is so old that it may have been used for a session which the state has
+// since deleted, or lost in a restore.
+func (p *Provider) mayBeReplay(get getter, token *idtoken.Token) bool {
 	var head sessionHead
 	get(keySessionHead, &head)
 	issued := token.Time("iat")
 	if !issued.After(head.Forgotten) {
 		return true
 	}
-	return p.admitsLate(token) && issued.Before(lastRestore(get, levelJobs).At)
+	return p.acceptsUntilExpiry(token) && issued.Before(lastRestore(get, levelJobs).At)
 }
 
-func badToken(format string, args ...any) *api.Error {
+func errBadToken(format string, args ...any) *api.Error {
 	return api.Errorf(api.CodeUnauthenticated, format, args...)
 }
 
-// verify returns a token if the issuer has signed it, and it is fresh.
-func (p *Provider) verify(text string, now time.Time) (*idtoken.Token, *api.Error) {
+// verifyIDToken returns a token if the issuer has signed it, and it is fresh.
+func (p *Provider) verifyIDToken(text string, now time.Time) (*idtoken.Token, *api.Error) {
 	token, err := idtoken.Parse(text)
 	if err != nil {
-		return nil, badToken("%v", err).WithHint("let the identity provider sign with RS256 or ES256, and send only the groups that the rules need")
+		return nil, errBadToken("%v", err).WithHint("let the identity provider sign with RS256 or ES256, and send only the groups that the rules need")
 	}
 	if issuer := token.Text("iss"); issuer != p.Issuer {
-		return nil, badToken("the token is of the issuer %.200q, which is not that of the identity provider %s", issuer, p.Name).
+		return nil, errBadToken("the token is of the issuer %.200q, which is not that of the identity provider %s", issuer, p.Name).
 			WithHint("if each client has its own issuer, an admin sets a second provider with only --viewer-client-id")
 	}
-	switch err := token.Verify(p.Accepted()); {
+	switch err := token.Verify(p.AcceptedKeys()); {
 	case errors.Is(err, idtoken.ErrUnknownKey):
 		return nil, api.Errorf(api.CodeStale, "%v: %.100q", err, token.KeyID).
 			WithHint("try again in five minutes; if it stays so, an admin looks at redflag provider list, and repeats redflag provider set")
 	case err != nil:
-		return nil, badToken("%v", err)
+		return nil, errBadToken("%v", err)
 	}
 	if err := p.checkAge(token, now); err != nil {
 		return nil, err
 	}
 	if subject := token.Subject(); subject == "" || len(subject) > maxSubject {
-		return nil, badToken("the token has no subject of up to %d bytes", maxSubject)
+		return nil, errBadToken("the token has no subject of up to %d bytes", maxSubject)
 	}
 	return token, nil
 }
 
-// admitsLate reports whether a token counts until it expires. An unbound one is issued when its job starts, and the job
-// cannot get another.
-func (p *Provider) admitsLate(token *idtoken.Token) bool {
+// acceptsUntilExpiry reports whether an ID token is accepted until it expires, and not only shortly after it was
+// issued. That is for CI tokens that are not bound to a key: a job gets one at its start, and cannot get another.
+func (p *Provider) acceptsUntilExpiry(token *idtoken.Token) bool {
 	return p.Extended && p.Kind == api.ProviderUnbound && token.Time("iat").After(p.TheftAt)
 }
 
@@ -175,11 +178,11 @@ func (p *Provider) admitsLate(token *idtoken.Token) bool {
 func (p *Provider) checkAge(token *idtoken.Token, now time.Time) *api.Error {
 	issued := token.Time("iat")
 	age := now.Sub(issued)
-	fresh := age.Abs() <= tokenAge || (age > 0 && p.admitsLate(token))
+	fresh := age.Abs() <= tokenAge || (age > 0 && p.acceptsUntilExpiry(token))
 	if fresh && now.Before(token.Time("exp")) {
 		return nil
 	}
-	err := badToken("the token has expired or is not fresh: it was issued at %s, and here it is %s", issued.Format(time.RFC3339), now.UTC().Format(time.RFC3339))
+	err := errBadToken("the token has expired or is not fresh: it was issued at %s, and here it is %s", issued.Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 	switch {
 	case p.Kind != api.ProviderUnbound || age < 0:
 		return err.WithHint("sign in again, and check the clocks of the nodes")
@@ -189,10 +192,11 @@ func (p *Provider) checkAge(token *idtoken.Token, now time.Time) *api.Error {
 	return err.WithHint("sign in at the start of the job, or ask an admin to repeat redflag provider set")
 }
 
-// sessionEnd returns when a session ends that begins now. A late one has its full time, as far as its token lasts.
+// sessionEnd returns when a session that begins now expires. Normally its duration counts from when the token was
+// issued. For a token that is accepted until it expires, it counts from now, but is not extended beyond that expiry.
 func (p *Provider) sessionEnd(token *idtoken.Token, now time.Time) time.Time {
 	end := token.Time("iat").Add(time.Duration(p.Session))
-	if !p.admitsLate(token) {
+	if !p.acceptsUntilExpiry(token) {
 		return end
 	}
 	if expires := token.Time("exp"); expires.After(end) {
@@ -204,16 +208,17 @@ func (p *Provider) sessionEnd(token *idtoken.Token, now time.Time) time.Time {
 	return end
 }
 
-// checkBinding refuses a token that was not issued for this cluster and this key. viewer is true for one of the nodes' pages.
+// checkBinding refuses an ID token that was not issued for this cluster and this key. viewer is true if the token is
+// for the nodes' read-only web pages.
 func (p *Provider) checkBinding(token *idtoken.Token, cluster string, key []byte) (viewer bool, _ *api.Error) {
 	if len(key) != ed25519.PublicKeySize {
-		return false, badToken("the request has no key")
+		return false, errBadToken("the request has no key")
 	}
 	binding := api.KeyBinding(cluster, key)
 	switch p.Kind {
 	case api.ProviderUnbound:
 		if token.Text("aud") != cluster {
-			return false, badToken("the token is not for this cluster").WithHint("give it the audience %s", cluster)
+			return false, errBadToken("the token is not for this cluster").WithHint("give it the audience %s", cluster)
 		}
 		return false, nil
 	case api.ProviderJobs:
@@ -223,18 +228,18 @@ func (p *Provider) checkBinding(token *idtoken.Token, cluster string, key []byte
 	case api.ProviderPeople:
 		client := token.Client()
 		if client == "" || (client != p.ClientID && client != p.ViewerClientID) {
-			return false, badToken("the token is for the client %.100q, which is not one of the identity provider %s", client, p.Name)
+			return false, errBadToken("the token is for the client %.100q, which is not one of the identity provider %s", client, p.Name)
 		}
 		if token.Text("nonce") == binding {
 			return client != p.ClientID, nil
 		}
 	}
-	return false, badToken("the token was issued for another key or another cluster")
+	return false, errBadToken("the token was issued for another key or another cluster")
 }
 
 // ruleFor returns what the rules grant to a token. Its refusal shows the claims of the token.
 func (p *Provider) ruleFor(token *idtoken.Token) (api.ProviderRule, *api.Error) {
-	if rule, _, ok := p.grant(token); ok {
+	if rule, _, ok := p.grantAccess(token); ok {
 		return rule, nil
 	}
 	received := map[string]bool{"sub": true}
@@ -260,8 +265,8 @@ func (SignOut) entryType() EntryType { return TypeSignOut }
 func (e SignOut) apply(t *tx) []*api.Error {
 	var s Operator
 	if !t.get(idKey(keySession, e.ID), &s) {
-		return single(api.Errorf(api.CodeConflict, "%.128s has not signed in, but has a key", e.ID).WithHint("an admin ends it with redflag operator revoke"))
+		return singleResult(api.Errorf(api.CodeConflict, "%.128s has not signed in, but has a key", e.ID).WithHint("an admin ends it with redflag operator revoke"))
 	}
 	t.endSession(s)
-	return single(nil)
+	return singleResult(nil)
 }

@@ -6,9 +6,10 @@ import (
 	"redflag/api"
 )
 
-// idCalled returns the ID that a name stands for: itself, or else that of the only person with this present name or
-// address. An ID comes first, because people may choose their names. An unknown name is returned as it is.
-func idCalled(get getter, people []personRow, name string) (string, *api.Error) {
+// resolveOperatorID returns the operator ID for a name. That is the name itself if such an ID exists, or else the ID
+// of the only person with this name or email address. IDs take precedence, because people can choose their names. An
+// unknown name is returned unchanged.
+func resolveOperatorID(get getter, people []personRow, name string) (string, *api.Error) {
 	id := name
 	if strings.Contains(name, "@") {
 		id = PersonName(name)
@@ -34,7 +35,8 @@ func idCalled(get getter, people []personRow, name string) (string, *api.Error) 
 		WithHint("name one of these; redflag operator list tells them apart")
 }
 
-// foldASCII returns s with a to z for A to Z. Unlike strings.ToLower, it is the same in every version of Go.
+// foldASCII converts the ASCII letters of s to lower case. Unlike strings.ToLower, its result cannot change with the
+// version of Go.
 func foldASCII(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r >= 'A' && r <= 'Z' {
@@ -44,7 +46,7 @@ func foldASCII(s string) string {
 	}, s)
 }
 
-// IDCalled returns the ID that RevokeOperator takes a name or an address for.
-func (m *Machine) IDCalled(name string) (string, *api.Error) {
-	return idCalled(m.read, readAll[personRow](m, keyPerson), name)
+// ResolveOperatorID returns the ID of the operator or person with this name or email address.
+func (m *Machine) ResolveOperatorID(name string) (string, *api.Error) {
+	return resolveOperatorID(m.read, readAll[personRow](m, keyPerson), name)
 }

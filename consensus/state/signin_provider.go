@@ -10,39 +10,43 @@ import (
 	"redflag/api"
 )
 
-// Whoever can add a key to those of an issuer can sign in as anybody. So an admin signs the first keys, and names the
-// nodes that follow the issuer's changes: the witnesses. A key counts only while two of them state it. Votes are not
-// counted instead, because a stolen leader chooses who votes.
+// Anybody who can add a signing key to an identity provider's list can sign in as anybody. So an admin signs the
+// first keys, and names the nodes that track the provider's key changes: the witnesses. A key is accepted only while
+// two witnesses report it. A majority of Raft voters is not used, because a compromised leader chooses the voters.
 
 const maxProviders = 32
 
 // getter reads a row of a transaction or of the machine, and reports whether it exists.
 type getter func(key []byte, v any) bool
 
-// Provider is a provider, with what its witnesses have stated.
+// Provider is an identity provider, with the signing keys that its witness nodes have reported.
 type Provider struct {
 	api.Provider `cbor:"1,keyasint"`
-	// Index is the log index at which an admin has set it. Statements name it, so that none outlives the admin's keys.
+	// Index is the log index at which an admin configured the provider. Witnesses sign it too, so their statements
+	// become invalid when the provider is configured again.
 	Index      uint64               `cbor:"2,keyasint"`
 	Statements map[string]Statement `cbor:"3,keyasint,omitempty"` // by witness
-	// Extended says that it was set at levelJobs or later. Only then do rules have patterns and unite their scopes, and does
-	// an unbound token count until it expires: an upgrade alone admits nobody to more.
+	// Extended means that the provider was configured at levelJobs or later. Only then do its rules support wildcards
+	// and merged scopes, and are unbound tokens accepted until they expire. So an upgrade alone gives nobody more
+	// access.
 	Extended bool `cbor:"10,keyasint,omitempty"`
-	// TheftAt is when a node was last removed as stolen. Its thief may hold unbound tokens from before.
+	// TheftAt is when a node was last removed as stolen. The thief may have unbound tokens that were issued before then.
 	TheftAt time.Time `cbor:"11,keyasint,omitzero"`
 }
 
-// Statement is what a witness has last stated.
+// Statement is the list of an identity provider's signing keys that a witness node last reported.
 type Statement struct {
-	KeyID  string          `cbor:"1,keyasint"`           // of the node when the admin named it
+	KeyID  string          `cbor:"1,keyasint"`           // the node's key when the admin named it as a witness
 	Number uint64          `cbor:"2,keyasint,omitempty"` // 0 until it has stated anything
 	At     time.Time       `cbor:"3,keyasint,omitzero"`
 	Keys   []api.IssuerKey `cbor:"4,keyasint,omitempty"`
 }
 
-// Accepted returns the keys that count.
-func (p *Provider) Accepted() (keys []api.IssuerKey) {
-	need, stated := 2, 0
+// AcceptedKeys returns the identity provider's signing keys that enough witness nodes have reported. Until enough
+// witnesses have reported at all, it returns the keys that the admin configured.
+func (p *Provider) AcceptedKeys() (keys []api.IssuerKey) {
+	need := 2
+	stated := 0
 	if p.SingleWitness {
 		need = 1
 	}
@@ -69,13 +73,13 @@ func (p *Provider) Accepted() (keys []api.IssuerKey) {
 	return keys
 }
 
-// takesTokensAs reports whether o accepts the same tokens, for sessions that are no shorter.
-func (p *Provider) takesTokensAs(o *api.Provider) bool {
+// acceptsSameTokensAs reports whether o accepts the same tokens, for sessions that are no shorter.
+func (p *Provider) acceptsSameTokensAs(o *api.Provider) bool {
 	return p.Kind == o.Kind && p.Issuer == o.Issuer && p.ClientID == o.ClientID && p.ViewerClientID == o.ViewerClientID &&
 		p.Session <= o.Session
 }
 
-// PutProvider creates or replaces a provider. The sessions end whose access that changes.
+// PutProvider creates or replaces an identity provider. It ends the sessions whose access changes as a result.
 type PutProvider struct {
 	Provider api.Provider `cbor:"1,keyasint"`
 }
@@ -95,19 +99,19 @@ func (e PutProvider) level() int {
 	return LevelAccess
 }
 
-func (e PutProvider) apply(t *tx) []*api.Error { return single(e.put(t)) }
+func (e PutProvider) apply(t *tx) []*api.Error { return singleResult(e.put(t)) }
 
 func (e PutProvider) put(t *tx) *api.Error {
 	if err := t.refuseSession("change identity providers"); err != nil {
 		return err
 	}
 	if err := e.Provider.Validate(); err != nil {
-		return refusal(err)
+		return toAPIError(err)
 	}
-	if err := e.checkOthers(allRows[Provider](t, keyProvider)); err != nil {
+	if err := e.checkAgainstOthers(allRows[Provider](t, keyProvider)); err != nil {
 		return err
 	}
-	row := Provider{Provider: e.Provider, Index: t.index, Statements: map[string]Statement{}, Extended: t.uses(levelJobs)}
+	row := Provider{Provider: e.Provider, Index: t.index, Statements: map[string]Statement{}, Extended: t.hasLevel(levelJobs)}
 	if row.Extended {
 		if err := checkPatterns(row.Rules); err != nil {
 			return err
@@ -129,8 +133,9 @@ func (e PutProvider) put(t *tx) *api.Error {
 	return nil
 }
 
-// checkOthers refuses a provider that would let a token for a node's page give more than reading.
-func (e PutProvider) checkOthers(all []Provider) *api.Error {
+// checkAgainstOthers refuses a provider if there are too many, or if it would give write access to tokens that
+// another provider issues for the read-only web pages, or the reverse.
+func (e PutProvider) checkAgainstOthers(all []Provider) *api.Error {
 	p := &e.Provider
 	others := slices.DeleteFunc(all, func(o Provider) bool { return o.Name == p.Name })
 	if len(others) >= maxProviders {
@@ -159,21 +164,21 @@ func (RemoveProvider) entryType() EntryType { return TypeRemoveProvider }
 
 func (e RemoveProvider) apply(t *tx) []*api.Error {
 	if err := t.refuseSession("change identity providers"); err != nil {
-		return single(err)
+		return singleResult(err)
 	}
 	if !t.get(idKey(keyProvider, e.Name), &Provider{}) {
-		return single(noProvider(e.Name))
+		return singleResult(errNoProvider(e.Name))
 	}
 	t.endSessionsAt(e.Name)
 	t.delete(idKey(keyProvider, e.Name))
-	return single(nil)
+	return singleResult(nil)
 }
 
-func noProvider(name string) *api.Error {
+func errNoProvider(name string) *api.Error {
 	return api.Errorf(api.CodeNotFound, "there is no identity provider %.128q", name).WithHint("an admin lists them with redflag provider list")
 }
 
-// WitnessKeys is the statement of a witness about the keys of an issuer.
+// WitnessKeys is a witness node's signed report of an identity provider's current signing keys.
 type WitnessKeys struct {
 	Provider string `cbor:"1,keyasint"`
 	NodeID   string `cbor:"2,keyasint"`
@@ -196,27 +201,27 @@ func (e WitnessKeys) Claim(of *Provider) []byte {
 
 func (WitnessKeys) entryType() EntryType { return TypeWitnessKeys }
 
-func (e WitnessKeys) apply(t *tx) []*api.Error { return single(e.state(t)) }
+func (e WitnessKeys) apply(t *tx) []*api.Error { return singleResult(e.storeStatement(t)) }
 
-func (e WitnessKeys) state(t *tx) *api.Error {
+func (e WitnessKeys) storeStatement(t *tx) *api.Error {
 	var p Provider
 	if !t.get(idKey(keyProvider, e.Provider), &p) {
-		return noProvider(e.Provider)
+		return errNoProvider(e.Provider)
 	}
 	var n api.Node
 	last, named := p.Statements[e.NodeID]
-	if !named || !t.get(idKey(keyNode, e.NodeID), &n) || n.KeyID != last.KeyID || !signedByNode(last.KeyID, e.PublicKey, e.Claim(&p), e.Signature) {
+	if !named || !t.get(idKey(keyNode, e.NodeID), &n) || n.KeyID != last.KeyID || !verifyNodeSignature(last.KeyID, e.PublicKey, e.Claim(&p), e.Signature) {
 		return api.Errorf(api.CodeDenied, "these keys are not stated by a witness of the identity provider %s, as it is set now", p.Name)
 	}
 	if e.Number <= last.Number {
 		return api.Errorf(api.CodeStale, "witness %s has made a later statement", e.NodeID)
 	}
 	if err := api.CheckIssuerKeys(e.Keys); err != nil {
-		return refusal(err)
+		return toAPIError(err)
 	}
 	p.Statements[e.NodeID] = Statement{KeyID: last.KeyID, Number: e.Number, At: t.now, Keys: e.Keys}
 	t.put(idKey(keyProvider, p.Name), p)
-	return t.audit(api.AuditRecord{Who: "node " + e.NodeID, Action: "issuer keys", Target: p.Name, Detail: cut(strings.Join(KeyIDs(e.Keys), " ")), Node: e.NodeID})
+	return t.appendAuditRecord(api.AuditRecord{Who: "node " + e.NodeID, Action: "issuer keys", Target: p.Name, Detail: truncateForAudit(strings.Join(KeyIDs(e.Keys), " ")), Node: e.NodeID})
 }
 
 // KeyIDs returns the IDs of an issuer's keys.
@@ -228,11 +233,12 @@ func KeyIDs(keys []api.IssuerKey) []string {
 	return ids
 }
 
-// distrust takes back what a removed node has stated, and ends the sessions that its thief could have. For a single
-// witness that happens at every removal, because nobody can say afterwards that it was stolen.
-func (t *tx) distrust(node string, stolen bool) {
+// distrustNode discards the provider keys that a removed node has reported, and ends the sessions that a thief of the
+// node could have created. If the node was a provider's only witness, this happens at every removal, because a theft
+// cannot be reported afterwards.
+func (t *tx) distrustNode(node string, stolen bool) {
 	for _, p := range allRows[Provider](t, keyProvider) {
-		if stolen && p.Kind == api.ProviderUnbound && t.uses(levelJobs) {
+		if stolen && p.Kind == api.ProviderUnbound && t.hasLevel(levelJobs) {
 			p.TheftAt = t.now
 			t.put(idKey(keyProvider, p.Name), p)
 		}

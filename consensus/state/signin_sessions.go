@@ -11,14 +11,15 @@ import (
 	"redflag/api"
 )
 
-// A person is whoever has signed in, also a job. The issuer's subject identifies a person, who keeps the name from the
-// first sign-in. Each sign-in is a session: an operator with the ID NAME+TOKEN. Sessions have rows of their own, so
-// that they do not count as admins, and nobody is warned of their expiry.
+// A person is anybody who has signed in, including a CI job. The subject of the ID token identifies the person, who
+// keeps the name from the first sign-in. Each sign-in creates a session: an operator with the ID NAME+TOKEN. Sessions
+// are stored apart from operators, so they do not count as admins and cause no expiry warnings.
 
 // keptSessions is the number of sessions that the state keeps. Like keptRequests, it does not depend on the time.
 const keptSessions = 10_000
 
-// maxPersonName leaves room in an ID for a number and a token's ID, in bytes.
+// maxPersonName is the maximum length of a person's name, in bytes. It leaves room in a session's ID for a number and
+// the token's ID.
 const maxPersonName = 96
 
 type personRow struct {
@@ -26,16 +27,17 @@ type personRow struct {
 	api.Operator `cbor:"1,keyasint"`
 	// NotBefore is the time of the last revocation. Tokens from before are refused.
 	NotBefore time.Time `cbor:"2,keyasint,omitzero"`
-	// PresentName and PresentEmail are from the newest token that had them. They decide nothing.
+	// PresentName and PresentEmail come from the newest token that had them. They do not affect access.
 	PresentName  string `cbor:"3,keyasint,omitempty"`
 	PresentEmail string `cbor:"4,keyasint,omitempty"`
-	// RevokedRuns are the runs of a pipeline that had signed in before the last revocation. Their new tokens are refused too.
+	// RevokedRuns are the runs of a pipeline that had signed in before the last revocation. Their new tokens are refused
+	// too.
 	RevokedRuns []string `cbor:"10,keyasint,omitempty"`
 }
 
 type sessionHead struct {
 	Number uint64 `cbor:"1,keyasint"` // of the last session
-	// Forgotten is when the newest token was issued whose session is no longer kept. Older ones could be replays.
+	// Forgotten is the issue time of the newest token whose session has been deleted. Older tokens could be replays.
 	Forgotten time.Time `cbor:"2,keyasint,omitzero"`
 }
 
@@ -48,7 +50,8 @@ func sessionOrderKey(number uint64) []byte {
 	return binary.BigEndian.AppendUint64([]byte{keySessionOrder}, number)
 }
 
-// PersonName returns the name for what a provider calls somebody, such as anna_example.org for anna@example.org.
+// PersonName converts a name from an identity provider to a valid operator ID, such as anna_example.org for
+// anna@example.org.
 func PersonName(claimed string) string {
 	name := strings.Map(func(r rune) rune {
 		if r == '+' || !api.ValidID("x"+string(r)) {
@@ -81,12 +84,15 @@ func (t *tx) addSession(a *admission) {
 		p.CreatedAt = t.now
 		t.put(subjectKey(a.issuer, s.Subject), s.Person)
 	}
-	first, last := p.CreatedAt, p.ExpiresAt
+	first := p.CreatedAt
+	last := p.ExpiresAt
 	p.Operator = s.Operator
-	if p.ID, p.CreatedAt = s.Person, first; last.After(p.ExpiresAt) {
+	p.ID = s.Person
+	p.CreatedAt = first
+	if last.After(p.ExpiresAt) {
 		p.ExpiresAt = last
 	}
-	if t.uses(levelPeople) {
+	if t.hasLevel(levelPeople) {
 		p.PresentName = truncate(cmp.Or(a.token.Text("preferred_username"), a.token.Text("name"), p.PresentName), maxSubject)
 		p.PresentEmail = truncate(cmp.Or(a.token.Text("email"), p.PresentEmail), maxSubject)
 	}
@@ -109,7 +115,8 @@ func (t *tx) addSession(a *admission) {
 	t.put(keySessionHead, head)
 }
 
-// endSession ends a session for good, also one that has expired: a stolen leader can set the time back.
+// endSession revokes a session. It does so even if the session has expired, because a compromised leader could set
+// the time back.
 func (t *tx) endSession(s Operator) {
 	if s.RevokedAt.IsZero() {
 		s.RevokedAt = t.now
@@ -126,7 +133,7 @@ func (t *tx) endSessionsAt(provider string) {
 	}
 }
 
-// revokePerson ends the sessions of a person, and revokes the operators and registration tokens that these have created.
+// revokePerson ends the sessions of a person, and revokes the operators and enrolment tokens that these have created.
 // id is a name or the ID of a session. It reports whether there is such a person.
 func (t *tx) revokePerson(id string) bool {
 	name, _, _ := strings.Cut(id, "+")
@@ -134,8 +141,9 @@ func (t *tx) revokePerson(id string) bool {
 	if !t.get(idKey(keyPerson, name), &p) {
 		return false
 	}
-	p.RevokedAt, p.NotBefore = t.now, t.now
-	p.RevokedRuns = t.runsOf(name)
+	p.RevokedAt = t.now
+	p.NotBefore = t.now
+	p.RevokedRuns = t.ciRunsOf(name)
 	t.put(idKey(keyPerson, name), p)
 	for _, s := range allRows[Operator](t, keySession) {
 		if s.Person == name {
@@ -157,7 +165,8 @@ func (t *tx) revokePerson(id string) bool {
 	return true
 }
 
-// refuseSession refuses a change by which somebody who has signed in could outlast a revocation.
+// refuseSession returns an error if the request comes from a single sign-on session. It guards changes that would let
+// a person keep access after being revoked. what describes the change.
 func (t *tx) refuseSession(what string) *api.Error {
 	if t.by.Provider == "" {
 		return nil
@@ -165,7 +174,8 @@ func (t *tx) refuseSession(what string) *api.Error {
 	return api.Errorf(api.CodeDenied, "%s has signed in, and so cannot %s", t.by.ID, what).WithHint("this needs an admin with a key: pass --credential FILE")
 }
 
-// checkBesideSessions refuses an operator that has a person's name, or that a session may not create.
+// checkBesideSessions refuses an operator whose name belongs to a person who signs in. It also keeps a sign-in
+// session from creating any operator but a viewer.
 func (t *tx) checkBesideSessions(op *api.Operator) *api.Error {
 	if name, _, _ := strings.Cut(op.ID, "+"); t.get(idKey(keyPerson, name), &personRow{}) && !t.get(idKey(keyOperator, op.ID), &Operator{}) {
 		return api.Errorf(api.CodeConflict, "%s is somebody who signs in", name).WithHint("choose another name")
@@ -179,7 +189,8 @@ func (t *tx) checkBesideSessions(op *api.Operator) *api.Error {
 // People returns all who have signed in, each with the role and the end of the last session.
 func (m *Machine) People() (all []api.Operator) {
 	for _, p := range readAll[personRow](m, keyPerson) {
-		p.Name, p.Email = p.PresentName, p.PresentEmail
+		p.Name = p.PresentName
+		p.Email = p.PresentEmail
 		all = append(all, p.Operator)
 	}
 	return all
@@ -196,7 +207,7 @@ func (m *Machine) LiveSessions(now time.Time) map[string][]api.Operator {
 	return live
 }
 
-// OpenTokensOf returns the IDs of the registration tokens that a person has created, and that can enrol at the time now.
+// OpenTokensOf returns the IDs of the enrolment tokens that a person has created, and that can enrol at the time now.
 // The person "" stands for all operators with a key.
 func (m *Machine) OpenTokensOf(person string, now time.Time) (ids []string) {
 	for _, row := range readAll[tokenRow](m, keyToken) {
@@ -208,16 +219,18 @@ func (m *Machine) OpenTokensOf(person string, now time.Time) (ids []string) {
 	return ids
 }
 
-// takesOver reports whether the request renews, in a session, a credential that somebody else has created.
+// takesOver reports whether the request comes from a sign-in session and renews a credential that somebody else
+// created.
 func (t *tx) takesOver(have *Operator) bool {
 	renews := have.ID != "" && have.RevokedAt.IsZero()
 	foreign := have.TakenOver || have.Person != t.by.Person
-	inSession := t.by.Provider != "" && t.uses(levelPeople)
+	inSession := t.by.Provider != "" && t.hasLevel(levelPeople)
 	return renews && foreign && inSession
 }
 
-// EndedWithRenewer returns the IDs of the credentials that were revoked only because the person who renewed them was.
-func (m *Machine) EndedWithRenewer() (ids []string) {
+// RevokedWithRenewer returns the IDs of the credentials that were revoked only because the person who last renewed
+// them was revoked.
+func (m *Machine) RevokedWithRenewer() (ids []string) {
 	for _, op := range m.Operators() {
 		if op.TakenOver && !op.RevokedAt.IsZero() {
 			ids = append(ids, op.ID)

@@ -7,9 +7,9 @@ import (
 	"redflag/api"
 )
 
-// The world is newer than a backup. Signers and agents have seen higher versions of the metadata, and
-// operators may have taken back what the backup still has as decided. So a restored cluster continues
-// with versions that nobody has seen, and changes no installed version until an operator says so.
+// A backup is older than what signers and agents have seen: they know higher metadata versions, and operators may
+// have reversed decisions that the backup still contains. So a restored cluster continues with version numbers that
+// nobody has seen, and changes no installed version until an operator allows it.
 
 // RecordRestore is applied to a restored state, before its node starts. It is in no log.
 type RecordRestore struct {
@@ -23,8 +23,8 @@ type RecordRestore struct {
 type Restore struct {
 	At      time.Time `cbor:"1,keyasint"`
 	TakenAt time.Time `cbor:"2,keyasint,omitzero"` // of the backup
-	// MinVersion is above all versions of metadata that the cluster can have had. It is the time in
-	// milliseconds, so that this also holds if one backup is restored twice.
+	// MinVersion is higher than any metadata version that the cluster can have had. It is the time in milliseconds, so
+	// it stays higher if the same backup is restored twice.
 	MinVersion int64 `cbor:"3,keyasint"`
 	// Event is the ID of the restore's event, or 0 once an operator has resolved that.
 	Event uint64 `cbor:"-"`
@@ -48,28 +48,30 @@ func (e RecordRestore) apply(t *tx) []*api.Error {
 	t.put(keyRestore, row)
 	e.adoptCA(t)
 	for _, a := range t.machine.index.active {
-		t.askAgain(a)
+		t.resendRunningCommands(a)
 		if pausedByRestore(a.state, a.row.Kind) {
 			t.pauseAfterRestore(a)
 		}
 	}
-	// An agent would answer a follow-up whose ID it knows with the result of the earlier one.
+	// Skip ahead in the follow-up IDs. An agent would answer an ID that it already knows with the old result.
 	for _, a := range t.machine.index.assignments {
 		a.row.FollowUps += int(max(time.Second, min(t.now.Sub(tick.At), maxExpiry)) / time.Second)
 		t.putAssignment(a)
 	}
-	if last, ok := eventAt(t.get, restoreEvent.key()); ok && last.ResolvedAt.IsZero() {
-		last.Time, last.AcknowledgedAt, last.AcknowledgedBy = tick.At, time.Time{}, ""
+	if last, ok := loadEvent(t.get, restoreEvent.key()); ok && last.ResolvedAt.IsZero() {
+		last.Time = tick.At
+		last.AcknowledgedAt = time.Time{}
+		last.AcknowledgedBy = ""
 		t.announceEvent(&last)
-		return single(nil)
+		return singleResult(nil)
 	}
 	_ = t.openEvent(&Finding{EventKey: restoreEvent, Severity: api.SeverityWarning, Time: tick.At}) // too many events must not prevent a restore
-	return single(nil)
+	return singleResult(nil)
 }
 
-// askAgain makes the running commands of a rollout leased ones, with their whole time. Their results are
-// lost, and an agent repeats a result when it gets the command again.
-func (t *tx) askAgain(a *activeRollout) {
+// resendRunningCommands sets a rollout's running commands back to leased after a restore, and restarts their
+// timeouts. Their results may be lost, and an agent repeats its result when it gets the command again.
+func (t *tx) resendRunningCommands(a *activeRollout) {
 	for _, ordinal := range a.open.ToArray() {
 		c := t.commandAt(a, ordinal)
 		if c.row == nil {
@@ -82,10 +84,10 @@ func (t *tx) askAgain(a *activeRollout) {
 	}
 }
 
-// awaitLostResult gives a command its whole time again if a restore may have lost its result, and reports whether
-// that is so. A stopped rollout sends no commands, so the agent cannot have repeated the result.
+// awaitLostResult restarts a command's timeout if a restore may have lost its result and the rollout is stopped. It
+// reports whether it did. A stopped rollout sends no commands, so the agent has had no chance to repeat the result.
 func (t *tx) awaitLostResult(a *activeRollout, ordinal uint32) bool {
-	if !t.uses(levelLostResults) || a.stopped() == "" || !a.row.closedAt().IsZero() || a.cancelRequested(ordinal) {
+	if !t.hasLevel(levelLostResults) || a.stopMessage() == "" || !a.row.closedAt().IsZero() || a.cancelRequested(ordinal) {
 		return false
 	}
 	restored := t.lastRestore().At
@@ -110,13 +112,14 @@ func (t *tx) restartTimeout(a *activeRollout, row *executionRow) {
 	}
 }
 
-// pauseAfterRestore pauses a rollout. A retry that has passed a stop is stopped again.
+// pauseAfterRestore pauses a rollout after a restore. If its assignment is already stopped, as for a running retry,
+// it applies that stop instead.
 func (t *tx) pauseAfterRestore(r *activeRollout) {
 	stop := stopRow{State: api.RolloutPaused, Reason: restoreReason}
-	if a := t.machine.index.switchOf(&r.row); a != nil && a.row.Stop != nil {
+	if a := t.machine.index.stoppableAssignment(&r.row); a != nil && a.row.Stop != nil {
 		stop = *a.row.Stop
 	}
-	t.stop(r, stop)
+	t.stopRollout(r, stop)
 }
 
 func pausedByRestore(s api.RolloutState, kind api.Kind) bool {
@@ -140,9 +143,13 @@ func (e RecordRestore) adoptCA(t *tx) {
 	if len(e.Authorities) == 0 || !t.get(keyCluster, &c) {
 		return
 	}
-	c.Authorities, c.SealedCAKey, c.SealedNextCAKey = e.Authorities, e.SealedCAKey, nil
-	c.CAStage, c.CAVersion, c.CASince = api.CASteady, t.index, t.now
-	if len(certificates(e.Authorities)) > 1 {
+	c.Authorities = e.Authorities
+	c.SealedCAKey = e.SealedCAKey
+	c.SealedNextCAKey = nil
+	c.CAStage = api.CASteady
+	c.CAVersion = t.index
+	c.CASince = t.now
+	if len(parseCertificates(e.Authorities)) > 1 {
 		c.CAStage = api.CAReissue
 	}
 	t.putCluster(c)
@@ -153,7 +160,7 @@ func lastRestore(get func(key []byte, v any) bool, level int) (r Restore) {
 	if level < levelRestores || !get(keyRestore, &r) {
 		return Restore{}
 	}
-	if e, ok := eventAt(get, restoreEvent.key()); ok && e.ResolvedAt.IsZero() {
+	if e, ok := loadEvent(get, restoreEvent.key()); ok && e.ResolvedAt.IsZero() {
 		r.Event = e.ID
 	}
 	return r
@@ -164,14 +171,15 @@ func (t *tx) lastRestore() Restore { return lastRestore(t.get, t.machine.Level()
 // LastRestore returns the last restore of the cluster, or the zero Restore.
 func (m *Machine) LastRestore() Restore { return lastRestore(m.read, m.Level()) }
 
-// holdAfterRestore withholds a follow-up that would replace an installed version by a decision from
-// before a restore, until an operator has resolved the restore's event. The caller must hold mu.
+// holdAfterRestore holds back a follow-up that would replace an installed version because of a decision from before a
+// restore. The hold ends when an operator resolves the restore's event. The caller holds m.mu.
 func (m *Machine) holdAfterRestore(d *api.Desired) {
 	if !d.Due || d.Installed == "" || (d.Installed == d.Version && !d.Undo) {
 		return
 	}
 	if r := lastRestore(m.readLocked, m.Level()); r.Event != 0 && (d.Undo || d.Since.Before(r.At)) {
-		d.Due, d.Reason = false, restoreReason+", and the event of that is not resolved"
+		d.Due = false
+		d.Reason = restoreReason + ", and the event of that is not resolved"
 	}
 }
 
@@ -194,9 +202,9 @@ func (t *tx) addSignedArtifacts(file []byte) {
 	}
 }
 
-// theftAfterBackup reports whether e names a theft that a restore has lost. The restore has removed the
-// node, but has brought back the keys that the thief has.
-func (t *tx) theftAfterBackup(e RemoveNode) bool {
+// isTheftLostInRestore reports whether e reports a stolen node that a restore has already removed. The theft must
+// still be recorded, because the restore has brought back the keys that the thief has.
+func (t *tx) isTheftLostInRestore(e RemoveNode) bool {
 	var known theftRow // an ID can be used again, and stolen again
 	t.get(idKey(keyTheft, e.ID), &known)
 	restore := t.lastRestore()

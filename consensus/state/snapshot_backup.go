@@ -24,15 +24,15 @@ func (RecordBackup) entryType() EntryType { return TypeRecordBackup }
 
 func (e RecordBackup) apply(t *tx) []*api.Error {
 	if err := checkID("node", e.NodeID); err != nil {
-		return single(refusal(err))
+		return singleResult(toAPIError(err))
 	}
 	var c Cluster
 	t.get(keyCluster, &c)
 	t.put(keyBackup, backupRow{At: t.now, Node: e.NodeID, Keys: c.keysDigest()})
-	return single(nil)
+	return singleResult(nil)
 }
 
-// keysDigest changes when the cluster gets a key that only its nodes have.
+// keysDigest returns a hash that changes when the CA, the online key or the sealing key is replaced.
 func (c *Cluster) keysDigest() []byte {
 	sum := sha256.Sum256(slices.Concat(c.Authorities, c.OnlineKeyPublic, []byte(c.SealingKey)))
 	return sum[:]

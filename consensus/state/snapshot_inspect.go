@@ -102,7 +102,8 @@ func namedKinds(kinds *[256]KindCount) []KindCount {
 	var out []KindCount
 	for _, k := range kindNames {
 		sum := kinds[k.key]
-		sum.Kind, kinds[k.key] = k.name, KindCount{}
+		sum.Kind = k.name
+		kinds[k.key] = KindCount{}
 		out = append(out, sum)
 	}
 	rest := KindCount{Kind: "indexes and counters"}

@@ -97,7 +97,8 @@ func (b *tableBuilder) add(key, value []byte) error {
 	if err := b.table.Set(key, value); err != nil {
 		return err
 	}
-	if b.size += len(key) + len(value); b.size < tableSize {
+	b.size += len(key) + len(value)
+	if b.size < tableSize {
 		return nil
 	}
 	return b.finish()

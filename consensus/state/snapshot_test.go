@@ -34,7 +34,7 @@ func sameView(t *testing.T, want, got *rig) {
 		require.Equal(t, want.Pending(a.ID, nil, 0), got.Pending(a.ID, nil, 0))
 	}
 	for _, s := range []api.Selector{{All: true}, {Regions: []string{"eu"}}, {Labels: map[string]string{"role": "kiosk"}}} {
-		require.Equal(t, want.Machine.index.selected(s).ToArray(), got.Machine.index.selected(s).ToArray())
+		require.Equal(t, want.Machine.index.selectAgents(s).ToArray(), got.Machine.index.selectAgents(s).ToArray())
 	}
 }
 

@@ -66,12 +66,15 @@ func unmarshal(b []byte, v any) error {
 // This costs a tenth of decoding b, which matters because every poll needs it.
 func decodable(b []byte) bool {
 	for len(b) > 0 {
-		kind, n, head := b[0]>>5, uint64(b[0]&31), 1
+		kind := b[0] >> 5
+		n := uint64(b[0] & 31)
+		head := 1
 		if n >= 24 { // the number follows, in 1, 2, 4 or 8 bytes
 			var number [8]byte
 			size := 1 << (n - 24)
 			copy(number[8-size:], b[1:])
-			n, head = binary.BigEndian.Uint64(number[:]), 1+size
+			n = binary.BigEndian.Uint64(number[:])
+			head = 1 + size
 		}
 		b = b[head:]
 		switch kind {

@@ -36,7 +36,7 @@ func TestReadsDuringApply(t *testing.T) {
 		})
 	}
 	now := r.now // r.now changes with each entry
-	read(func() { r.Due("a1", nil, now, nil, 0); r.Settings(); r.Nodes(); r.Agent("a2") })
+	read(func() { r.DueCommands("a1", nil, now, nil, 0); r.Settings(); r.Nodes(); r.Agent("a2") })
 	read(func() {
 		for _, ro := range r.Rollouts() {
 			sum := 0
@@ -96,7 +96,7 @@ func TestGateRunsWithoutTheLock(t *testing.T) {
 		calls++
 		return api.Wait{}
 	}
-	due, _ := r.Due("a1", nil, r.now, gate, 0)
+	due, _ := r.DueCommands("a1", nil, r.now, gate, 0)
 	require.NotEmpty(t, due)
 	require.Equal(t, len(due), calls)
 }

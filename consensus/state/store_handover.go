@@ -9,7 +9,8 @@ import (
 	"redflag/api"
 )
 
-// Limits of agentRow.Former. What is forgotten counts as another owner's.
+// Limits of the history of an agent's labels. A value that has been dropped from it is treated as outside of every
+// scope.
 const (
 	maxFormerKeys   = 64 // beyond it, api.AnyLabel stands for all keys
 	maxFormerValues = 8
@@ -18,7 +19,8 @@ const (
 // formerRegion is the key of the region in agentRow.Former. No label has it.
 const formerRegion = "=region"
 
-// formerValue is a value that an agent has lost. It tells since when the agent is inside a scope.
+// formerValue is a label value or a region that an agent used to have. It shows since when the agent has been inside
+// a scope.
 type formerValue struct {
 	Value string    `cbor:"1,keyasint,omitempty"` // empty if it is forgotten
 	Until time.Time `cbor:"2,keyasint"`
@@ -28,14 +30,14 @@ type formerValue struct {
 func (t *tx) setLabels(row *agentRow, labels map[string]string) {
 	for _, key := range slices.Sorted(maps.Keys(row.Agent.Labels)) {
 		if old := row.Agent.Labels[key]; labels[key] != old {
-			t.noteFormer(row, key, old)
+			t.recordFormerValue(row, key, old)
 		}
 	}
 	row.Agent.Labels = labels
 }
 
-func (t *tx) noteFormer(row *agentRow, key, value string) {
-	if !t.uses(levelScopes) {
+func (t *tx) recordFormerValue(row *agentRow, key, value string) {
+	if !t.hasLevel(levelScopes) {
 		return
 	}
 	values := slices.DeleteFunc(slices.Clone(row.Former[key]), func(f formerValue) bool { return f.Value == value })
@@ -51,8 +53,9 @@ func (t *tx) noteFormer(row *agentRow, key, value string) {
 	}
 }
 
-// handedOver returns when the agent last lost a label or a region that a scope rules out, or the zero time.
-func (r *agentRow) handedOver(scope api.Selector) (at time.Time) {
+// enteredScopeAt returns when the agent last gave up a label value or region that is outside of a scope, or the zero
+// time.
+func (r *agentRow) enteredScopeAt(scope api.Selector) (at time.Time) {
 	note := func(key string, own []string) {
 		for _, f := range r.Former[key] {
 			if f.Until.After(at) && !slices.Contains(own, f.Value) {
@@ -70,13 +73,13 @@ func (r *agentRow) handedOver(scope api.Selector) (at time.Time) {
 	return at
 }
 
-// Handover is the arrival in a scope of an agent that was somebody else's.
+// Handover records when an agent moved into a scope from outside of it.
 type Handover struct {
 	Ordinal uint32
 	At      time.Time
 }
 
-// Handovers returns those of a scope's agents, by their ID.
+// Handovers returns the agents that have moved into a scope from outside of it, by agent ID.
 func (m *Machine) Handovers(scope api.Selector) map[string]Handover {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -85,7 +88,7 @@ func (m *Machine) Handovers(scope api.Selector) map[string]Handover {
 		if row == nil || len(row.Former) == 0 || !scope.Matches(&row.Agent) {
 			continue
 		}
-		if at := row.handedOver(scope); !at.IsZero() {
+		if at := row.enteredScopeAt(scope); !at.IsZero() {
 			all[row.Agent.ID] = Handover{row.Ordinal, at}
 		}
 	}

@@ -30,12 +30,12 @@ type index struct {
 
 	coordinators map[string]api.Coordinator // by region
 	assignments  []*assignment              // by artifact, the newest first
-	down         *downIndex
+	down         *brokenIndex
 	shared       *sharedIndex
 
 	exclusions exclusionsRow // replaced, never changed
 
-	sets     map[string]*patchSet    // the described ones, by name
+	sets     map[string]*patchSet    // the patch sets whose contents are known, by name
 	blocks   []*block                // the oldest first
 	systems  map[uint32]*systemFacts // of each agent's last scan
 	bySystem map[*systemFacts]*roaring.Bitmap
@@ -70,7 +70,7 @@ type activeRollout struct {
 	// current has the members of the open wave, including the offline ones. It is nil in the last wave, and in a
 	// wave that opened below LevelEvidence.
 	current *roaring.Bitmap
-	// early, yielded and standIns are those of progressRow.
+	// early, displaced and standIns mirror Early, Yielded and StandIns of progressRow.
 	early     []uint32
 	displaced *roaring.Bitmap
 	standIns  []uint32
@@ -90,22 +90,23 @@ func (a *activeRollout) unfinishedSet() *roaring.Bitmap {
 	return roaring.FastOr(a.pending, a.retries, a.open)
 }
 
-// nobodyWorks reports whether all released members have finished, except for those that are
-// offline or lost, or have yielded. It is called for every report.
-func (a *activeRollout) nobodyWorks() bool {
+// hasNoWorkingAgents reports whether all agents of the opened waves have finished, apart from those that are offline,
+// lost or moved to a later wave. It must be fast, because every report calls it.
+func (a *activeRollout) hasNoWorkingAgents() bool {
 	if a.offline.IsEmpty() && a.lost.IsEmpty() && a.displaced.IsEmpty() {
 		return a.pending.IsEmpty() && a.open.IsEmpty() && a.retries.IsEmpty()
 	}
-	return a.working().IsEmpty()
+	return a.workingAgents().IsEmpty()
 }
 
-// working returns the released members that have not finished or yielded, and are neither offline nor lost.
-func (a *activeRollout) working() *roaring.Bitmap {
+// workingAgents returns the agents of the opened waves that have not finished, apart from those that are offline,
+// lost or moved to a later wave.
+func (a *activeRollout) workingAgents() *roaring.Bitmap {
 	return roaring.AndNot(a.unfinishedSet(), roaring.FastOr(a.offline, a.lost, a.displaced))
 }
 
-// setAside returns the number of released members that are offline.
-func (a *activeRollout) setAside() int {
+// countOffline returns the number of released members that are offline.
+func (a *activeRollout) countOffline() int {
 	if a.offline.IsEmpty() {
 		return 0
 	}
@@ -120,15 +121,17 @@ func (a *activeRollout) cancelRequested(ordinal uint32) bool {
 
 // clearWaiting removes all members that wait.
 func (a *activeRollout) clearWaiting() {
-	a.pending, a.waiting, a.retries = roaring.New(), roaring.New(), roaring.New()
+	a.pending = roaring.New()
+	a.waiting = roaring.New()
+	a.retries = roaring.New()
 }
 
-// update moves a member to the set that matches its execution row.
-func (a *activeRollout) update(ordinal uint32, x *executionRow) {
+// updateMember moves a member to the set that matches its execution row.
+func (a *activeRollout) updateMember(ordinal uint32, x *executionRow) {
 	for _, set := range []*roaring.Bitmap{a.pending, a.waiting, a.retries, a.open, a.cancels, a.refused} {
 		set.Remove(ordinal)
 	}
-	a.watch(ordinal, x)
+	a.updateWatchedSets(ordinal, x)
 	switch {
 	case x.State == api.StatePending:
 		if a.row.closedAt().IsZero() {
@@ -152,7 +155,7 @@ func newIndex() *index {
 		revoked:      map[string]struct{}{},
 		coordinators: map[string]api.Coordinator{},
 		settings:     newSettingsIndex(),
-		down:         newDownIndex(),
+		down:         newBrokenIndex(),
 		shared:       newSharedIndex(),
 		sets:         map[string]*patchSet{},
 		systems:      map[uint32]*systemFacts{},
@@ -238,21 +241,23 @@ func (x *index) addAgent(a *api.Agent, ordinal uint32) {
 		x.agents = append(x.agents, member{})
 		x.rows = append(x.rows, nil)
 	}
-	if x.agents[ordinal].id == "" { // a rolloutView may be reading the entry
+	if x.agents[ordinal].id == "" { // write only once, because a rolloutView may be reading this element
 		x.agents[ordinal] = member{a.ID, x.intern(a.Region)}
 	}
 	x.ordinals[a.ID] = ordinal
 	x.all.Add(ordinal)
-	add(x.byRegion, a.Region, ordinal)
+	addToNamedSet(x.byRegion, a.Region, ordinal)
 	for k, v := range a.Labels {
-		add(x.byLabel, k+"="+v, ordinal)
+		addToNamedSet(x.byLabel, k+"="+v, ordinal)
 	}
 }
 
 // cacheRow caches an agent's row in memory, because each poll reads it several times.
 func (x *index) cacheRow(row agentRow) {
-	row.Agent.ID, row.Agent.Region = x.agents[row.Ordinal].id, x.agents[row.Ordinal].region
-	row.TokenID, row.Issuer = x.intern(row.TokenID), x.intern(row.Issuer)
+	row.Agent.ID = x.agents[row.Ordinal].id
+	row.Agent.Region = x.agents[row.Ordinal].region
+	row.TokenID = x.intern(row.TokenID)
+	row.Issuer = x.intern(row.Issuer)
 	if len(row.Agent.Labels) == 0 {
 		row.Agent.Labels = nil
 	}
@@ -281,16 +286,16 @@ func (x *index) removeAgent(a *api.Agent, ordinal uint32) {
 	}
 }
 
-func add[K comparable](sets map[K]*roaring.Bitmap, name K, ordinal uint32) {
+func addToNamedSet[K comparable](sets map[K]*roaring.Bitmap, name K, ordinal uint32) {
 	if sets[name] == nil {
 		sets[name] = roaring.New()
 	}
 	sets[name].Add(ordinal)
 }
 
-// selected returns the ordinals of the agents that s matches, with the same result
+// selectAgents returns the ordinals of the agents that s matches, with the same result
 // as s.Matches. Revoked agents are not included.
-func (x *index) selected(s api.Selector) *roaring.Bitmap {
+func (x *index) selectAgents(s api.Selector) *roaring.Bitmap {
 	if s.IsEmpty() {
 		return roaring.New()
 	}
@@ -355,11 +360,14 @@ func (x *index) loadRollout(r pebble.Reader, id string) error {
 	if _, err := getRow(r, idKey(keyRollout, id), &row); err != nil {
 		return err
 	}
-	if finished(&row, &p) {
+	if isRolloutFinished(&row, &p) {
 		return nil
 	}
 	a := newActive(&row)
-	a.state, a.reason, a.wave, a.waves = p.State, p.reason(), p.Wave, waves(&row)
+	a.state = p.State
+	a.reason = p.reason()
+	a.wave = p.Wave
+	a.waves = waveTotals(&row)
 	a.early = p.Early
 	a.displaced.AddMany(p.Yielded)
 	a.standIns = p.StandIns
@@ -382,7 +390,7 @@ func (x *index) loadRollout(r pebble.Reader, id string) error {
 		if err := unmarshal(value, &row); err != nil {
 			return false, err
 		}
-		a.update(ordinalOf(key), &row)
+		a.updateMember(ordinalOf(key), &row)
 		return true, nil
 	})
 	if err != nil {

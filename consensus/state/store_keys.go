@@ -24,7 +24,7 @@ const (
 	keyJoined    = 0x0D // rollout id, agent ordinal: a member that joined later
 	keyDeadline  = 0x0E // unix nanoseconds, rollout id, ordinal or nothing
 	keyEnded     = 0x0F // log index of the end, rollout id, ordinal or nothing
-	keyHistory   = 0x10 // agent ordinal: count; and with log index of the end, rollout id
+	keyHistory   = 0x10 // agent ordinal: the length of its history; followed by a log index and a rollout id: one element
 	keyLog       = 0x11 // rollout id, agent ordinal, try: an execution log
 
 	keySettingsLayer   = 0x3C // layer: all but the cluster's
@@ -134,7 +134,7 @@ type position struct {
 	whole   bool // the whole rollout, not one command
 }
 
-// key returns the key of the place in an ordered index.
+// key returns the store key of this position in the sorted index of the given kind.
 func (p position) key(kind byte) []byte {
 	k := append(binary.BigEndian.AppendUint64([]byte{kind}, p.order), p.rollout...)
 	if p.whole {
@@ -143,7 +143,7 @@ func (p position) key(kind byte) []byte {
 	return binary.BigEndian.AppendUint32(append(k, 0, 1), p.ordinal)
 }
 
-// parsePosition is the inverse of place.key.
+// parsePosition decodes a key that position.key has built.
 func parsePosition(key []byte) (position, bool) {
 	if len(key) < 11 {
 		return position{}, false
@@ -168,7 +168,7 @@ func historyCountKey(ordinal uint32) []byte {
 	return binary.BigEndian.AppendUint32([]byte{keyHistory}, ordinal)
 }
 
-func pastKey(ordinal uint32, end uint64, rolloutID string) []byte {
+func agentHistoryKey(ordinal uint32, end uint64, rolloutID string) []byte {
 	return append(binary.BigEndian.AppendUint64(historyCountKey(ordinal), end), rolloutID...)
 }
 
@@ -179,7 +179,8 @@ func kindSpan(kind byte) (from, to []byte) { return []byte{kind}, []byte{kind + 
 func prefixEnd(prefix []byte) []byte {
 	end := append([]byte(nil), prefix...)
 	for i := range slices.Backward(end) {
-		if end[i]++; end[i] != 0 {
+		end[i]++
+		if end[i] != 0 {
 			break
 		}
 	}

@@ -14,8 +14,8 @@ import (
 	"redflag/api"
 )
 
-// Memory limits of the store, in bytes. The cache only grows with use. Two tables stay in memory for good once
-// enough was written, so they are small, and a burst of writes may fill more of them.
+// Memory limits of the store, in bytes. The cache only grows with use. Pebble keeps two memtables allocated
+// permanently, so they are small; a burst of writes may fill more of them.
 const (
 	cacheSize    = 32 << 20
 	memTableSize = 2 << 20
@@ -97,12 +97,14 @@ func (m *Machine) options() *pebble.Options {
 
 // load reads into memory what is derived from the rows.
 func (m *Machine) load() error {
-	applied, known := uint64(0), false
+	applied := uint64(0)
+	known := false
 	err := viewRow(m.db, keyApplied, func(b []byte) error {
 		if len(b) != 8 {
 			return fmt.Errorf("applied index has %d bytes", len(b))
 		}
-		applied, known = binary.BigEndian.Uint64(b), true
+		applied = binary.BigEndian.Uint64(b)
+		known = true
 		return nil
 	})
 	if err == nil && !known { // a new state must have at least one row
@@ -145,8 +147,8 @@ func (m *Machine) Apply(entries ...Entry) ([]Result, error) {
 	return results, nil
 }
 
-// Amend applies a change that is in no log to the state of a stopped node, such as one that is
-// being restored. It needs no operator's signature: whoever can call it has the files anyway.
+// Amend applies an entry that is not in the Raft log to the state of a stopped node, for example during a restore. It
+// needs no operator's signature, because the caller already has access to the files.
 func (m *Machine) Amend(entry []byte) error {
 	m.amends = true
 	defer func() { m.amends = false }()
@@ -178,15 +180,15 @@ func (m *Machine) apply(e Entry) (Result, error) {
 		machine: m, batch: m.db.NewIndexedBatch(), index: e.Index, now: now,
 		progress: map[string]*progressRow{}, offline: map[string]*activeRollout{}, assigned: map[*assignment]bool{},
 	}
-	if refused := t.checkClaim(b); refused != nil {
-		t.refuse("the leader", "unsigned change", b.entryType(), refused.Code)
-		result.Errors = single(refused)
+	if refused := t.checkUnsignedEntry(b); refused != nil {
+		t.auditRefusal("the leader", "unsigned change", b.entryType(), refused.Code)
+		result.Errors = singleResult(refused)
 	} else {
 		result.Errors = b.apply(t)
 	}
 	result.Parts = t.parts
 	result.Outcomes = t.outcomes
-	if err := t.finish(); err != nil {
+	if err := t.commit(); err != nil {
 		m.fail(err)
 		return result, err
 	}

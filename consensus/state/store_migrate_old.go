@@ -2,13 +2,14 @@ package state
 
 import (
 	"encoding/binary"
+	"fmt"
 
 	"redflag/api"
 )
 
-// migrate rewrites rows of earlier versions once the cluster uses levelCodes. It runs at the same entry
+// migrateToCodes rewrites rows of earlier versions once the cluster uses levelCodes. It runs at the same entry
 // on every node, so it also removes differences between nodes whose versions stored different texts.
-func (t *tx) migrate(from int) {
+func (t *tx) migrateToCodes(from int) {
 	t.migrateHalts()
 	// Before LevelTokenLimits a machine chose its labels freely. Level 1 means that the cluster is still
 	// being bootstrapped: every released version raises the level immediately.
@@ -40,7 +41,8 @@ func (t *tx) migrateHalts() {
 	})
 	for _, f := range halted {
 		if h := parseHalt(f.row.Reason); h != nil {
-			f.row.Halt, f.row.Reason = h, ""
+			f.row.Halt = h
+			f.row.Reason = ""
 			t.put(idKey(keyProgress, f.id), f.row)
 		}
 		if a := t.machine.index.byID[f.id]; a != nil {
@@ -49,7 +51,7 @@ func (t *tx) migrateHalts() {
 	}
 }
 
-// migrateTokens keeps unused registration tokens usable by letting their machines choose any label.
+// migrateTokens keeps unused enrolment tokens usable by letting their machines choose any label.
 func (t *tx) migrateTokens() {
 	var tokens []tokenRow
 	t.eachRow(keyToken, func(_, value []byte) error {
@@ -71,8 +73,9 @@ func (t *tx) migrateTokens() {
 func (t *tx) migrateTotals() {
 	x := t.machine.index
 	for _, a := range x.active {
-		// progressOf would mark the rollout as having made progress, and hide that it has stalled.
-		key, prefix := idKey(keyProgress, a.row.ID), executionPrefix(a.row.ID)
+		// Do not use progressOf, which would update MovedAt and hide that the rollout has stalled.
+		key := idKey(keyProgress, a.row.ID)
+		prefix := executionPrefix(a.row.ID)
 		p := t.progress[a.row.ID]
 		if p == nil {
 			p = &progressRow{}
@@ -100,4 +103,31 @@ func (t *tx) eachRow(kind byte, fn func(key, value []byte) error) {
 	}
 	from, to := kindSpan(kind)
 	t.err = scanRows(t.batch, from, to, func(key, value []byte) (bool, error) { return true, fn(key, value) })
+}
+
+// parseHalt converts the text of a reason to codes. It returns nil if an operator wrote the text.
+func parseHalt(reason string) *haltRow {
+	for text, cause := range map[string]haltCause{textFailed: haltFailed, textFailedOld: haltFailed, textUnsuccessful: haltUnsuccessful} {
+		h := haltRow{Cause: cause}
+		if n, _ := fmt.Sscanf(reason, text, &h.Wave, &h.Agents, &h.Of, &h.Percent); n == 4 {
+			return &h
+		}
+	}
+	return nil
+}
+
+// migrateRows converts the stored rows when the cluster's level rises from before to after.
+func (t *tx) migrateRows(before, after int) {
+	if before < levelCodes && after >= levelCodes {
+		t.migrateToCodes(before)
+	}
+	if before < levelTotals && after >= levelTotals {
+		t.migrateTotals()
+	}
+	if before < LevelStops && after >= LevelStops {
+		t.migrateStops()
+	}
+	if before < LevelBlocks && after >= LevelBlocks {
+		t.migrateBlocks()
+	}
 }

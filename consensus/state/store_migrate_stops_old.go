@@ -12,11 +12,13 @@ import (
 	"redflag/api"
 )
 
-// migrateStops moves the switch, the plan and the broken machines from the rollouts to where LevelStops has them.
+// migrateStops converts the state when the cluster reaches LevelStops. Stops and plans move from rollouts to their
+// assignments, and failed machines are recorded as broken.
 func (t *tx) migrateStops() {
 	x := t.machine.index
 	t.migrateLate()
-	rollouts, pauses := t.storedRollouts(), t.pausesInAudit()
+	rollouts := t.storedRollouts()
+	pauses := t.pausesInAudit()
 	for _, a := range x.active {
 		t.migrateRollout(a)
 	}
@@ -26,8 +28,8 @@ func (t *tx) migrateStops() {
 	t.migrateSets()
 	for _, a := range x.active {
 		if a.row.followsSelector() {
-			for _, ordinal := range roaring.AndNot(roaring.Or(a.unfinishedSet(), a.waiting), x.selected(a.row.Selector)).ToArray() {
-				t.leaveSelector(a, ordinal)
+			for _, ordinal := range roaring.AndNot(roaring.Or(a.unfinishedSet(), a.waiting), x.selectAgents(a.row.Selector)).ToArray() {
+				t.cancelAsUnselected(a, ordinal)
 			}
 		}
 	}
@@ -42,7 +44,7 @@ func (t *tx) migrateLate() {
 		t.fail(scanRows(t.batch, prefix, prefixEnd(prefix), func(key, value []byte) (bool, error) {
 			var x executionRow
 			err := unmarshal(value, &x)
-			if x.Late != nil && succeeded(x.Late.State) {
+			if x.Late != nil && isSuccess(x.Late.State) {
 				late[ordinalOf(key)] = x.Late.State
 			}
 			return true, err
@@ -91,21 +93,25 @@ func (t *tx) pausesInAudit() map[string]bool {
 	return paused
 }
 
-// migrateRollout gives an unfinished rollout the rules of LevelStops. The machines that stop its sites are down.
+// migrateRollout converts an unfinished rollout to the rules of LevelStops. Failed machines that stop its sites are
+// recorded as broken.
 func (t *tx) migrateRollout(a *activeRollout) {
 	const withDataCap = api.Duration(45 * 24 * time.Hour) // nodes chose this or the default if the request had no expiry
-	row, turns := &a.row, maps.Clone(a.turns)
+	row := &a.row
+	turns := maps.Clone(a.turns)
 	chosen := row.Plan.Expiry == api.DefaultExpiry || row.Plan.Expiry == withDataCap
-	row.Stops, row.Renews = true, row.Kind == api.KindInstall && (chosen || (row.FollowUpOf != "" && row.RetryOf == ""))
+	row.Stops = true
+	row.Renews = row.Kind == api.KindInstall && (chosen || (row.FollowUpOf != "" && row.RetryOf == ""))
 	t.put(idKey(keyRollout, row.ID), row)
 	for ordinal, held := range turns {
 		if held.stuck != "" && t.machine.index.all.Contains(ordinal) {
-			t.setDown(row.Artifact, ordinal, &downRow{Groups: held.groups, Lost: held.lost, Rollback: row.Kind == api.KindRollback})
+			t.setBroken(row.Artifact, ordinal, &brokenRow{Groups: held.groups, Lost: held.lost, Rollback: row.Kind == api.KindRollback})
 		}
 	}
 	var retried []uint32
 	t.eachExecution(row.ID, func(ordinal uint32, x *executionRow) {
-		if a.watch(ordinal, x); x.State == api.StatePending && len(x.Groups) > 0 {
+		a.updateWatchedSets(ordinal, x)
+		if x.State == api.StatePending && len(x.Groups) > 0 {
 			retried = append(retried, ordinal)
 		}
 	})
@@ -119,10 +125,14 @@ func (t *tx) migrateAssignment(a *assignment, rollouts []*storedRollout, pauses 
 	x := t.machine.index
 	var first *storedRollout
 	var stop *stopRow
-	members, replaced, replacedBy, rolledBack := roaring.New(), roaring.New(), "", false
+	members := roaring.New()
+	replaced := roaring.New()
+	replacedBy := ""
+	rolledBack := false
 	for _, r := range rollouts {
-		if r.Kind == api.KindRollback && r.FollowUpOf == "" && r.RetryOf == "" && (a.assigns(&r.rolloutRow) || r.Undoes == "") && r.Artifact == a.row.Artifact && r.Index > a.row.Index {
-			a.row.UndoPlan, rolledBack = undoPlan(&r.rolloutRow), rolledBack || r.RollbackOf == a.row.Rollout
+		if r.Kind == api.KindRollback && r.FollowUpOf == "" && r.RetryOf == "" && (a.isUndoneBy(&r.rolloutRow) || r.Undoes == "") && r.Artifact == a.row.Artifact && r.Index > a.row.Index {
+			a.row.UndoPlan = undoPlan(&r.rolloutRow)
+			rolledBack = rolledBack || r.RollbackOf == a.row.Rollout
 		}
 		if r.Kind != api.KindInstall || x.assignmentOf(&r.rolloutRow) != a {
 			continue
@@ -134,12 +144,13 @@ func (t *tx) migrateAssignment(a *assignment, rollouts []*storedRollout, pauses 
 			stop = r.stop(pauses[r.ID])
 		}
 		some, err := getMembers(t.batch, r.ID)
-		if t.fail(err); err != nil {
+		t.fail(err)
+		if err != nil {
 			return
 		}
 		members.Or(some)
 		t.eachExecution(r.ID, func(ordinal uint32, row *executionRow) {
-			if succeeded(row.State) && !row.EndedAt.Before(x.rows[ordinal].Agent.EnrolledAt) {
+			if isSuccess(row.State) && !row.EndedAt.Before(x.rows[ordinal].Agent.EnrolledAt) {
 				a.done.Add(ordinal)
 			} else if row.State == api.StateCancelled && row.ReplacedBy != "" {
 				replaced.Add(ordinal)
@@ -147,23 +158,24 @@ func (t *tx) migrateAssignment(a *assignment, rollouts []*storedRollout, pauses 
 			}
 		})
 	}
-	if first == nil { // the history has lost it
-		members.Or(x.covered(a))
+	if first == nil { // the original rollout has been deleted from the history
+		members.Or(x.coveredAgents(a))
 		a.done.Or(members)
 		t.restoreRollout(a)
 	} else {
-		a.row.Plan = latePlan(first.Plan)
+		a.row.Plan = planForLateAgents(first.Plan)
 	}
 	if a.row.Open {
 		a.reached = members
 	}
-	a.row.Stops, a.excluded = true, roaring.Or(a.excluded, roaring.AndNot(replaced, a.done))
+	a.row.Stops = true
+	a.excluded = roaring.Or(a.excluded, roaring.AndNot(replaced, a.done))
 	t.putAssignment(a)
-	working := x.byID[a.row.Rollout] != nil && !x.byID[a.row.Rollout].nobodyWorks()
+	working := x.byID[a.row.Rollout] != nil && !x.byID[a.row.Rollout].hasNoWorkingAgents()
 	if stop == nil && replacedBy != "" && a.done.IsEmpty() && !working {
 		stop = &stopRow{State: api.RolloutPaused, Halt: &haltRow{Cause: haltReplaced, By: replacedBy}}
 	}
-	t.migrateBatches(a, stop, rolledBack && !x.onlyVersion(a))
+	t.migrateBatches(a, stop, rolledBack && !x.isOnlyVersion(a))
 }
 
 // stop returns why a rollout was stopped, or nil. paused is what the audit log says.
@@ -183,17 +195,17 @@ func (r *storedRollout) stop(paused bool) *stopRow {
 	return nil
 }
 
-// migrateBatches gives the unfinished follow-ups and retries of an assignment its soak, and sets its switch. That
-// stops the retries too: they may include machines whose wave has never opened.
+// migrateBatches gives an assignment's unfinished follow-ups and retries its soak time, and applies its stop. That
+// stops the retries too, because they may include machines whose wave never opened.
 func (t *tx) migrateBatches(a *assignment, stop *stopRow, rolledBack bool) {
-	for _, r := range t.machine.index.batches(a) {
+	for _, r := range t.machine.index.activeRolloutsOf(a) {
 		r.row.Plan.Soak = a.row.Plan.Soak
 		t.put(idKey(keyRollout, r.row.ID), r.row)
 	}
-	if rolledBack || stop.final() {
-		t.abortAll(a, rolledBack)
+	if rolledBack || stop.isAborted() {
+		t.abortAssignment(a, rolledBack)
 	} else if stop != nil {
-		t.setSwitch(a, stop)
+		t.setAssignmentStop(a, stop)
 	}
 }
 
@@ -212,18 +224,21 @@ func (t *tx) restoreRollout(a *assignment) {
 	t.put(position{order: t.index, rollout: row.ID, whole: true}.key(keyEnded), endedRow{At: t.now})
 }
 
-// migrateSets counts each patch set as done on the machines that have a newer one assigned, so that none goes back to it.
+// migrateSets counts each patch set as done on the machines that have a newer one assigned, so that none goes back to
+// it.
 func (t *tx) migrateSets() {
-	x, newer := t.machine.index, roaring.New()
+	x := t.machine.index
+	newer := roaring.New()
 	for _, a := range x.assignments {
-		if a.addsUp() {
+		if a.isPatchSet() {
 			a.done = roaring.Or(a.done, newer)
-			newer.Or(x.covered(a))
+			newer.Or(x.coveredAgents(a))
 		}
 	}
 }
 
-// migrateFreezes makes agents fetch their settings again if freezes may add up for them.
+// migrateFreezes makes agents fetch their settings again if a layer other than the cluster's has a change freeze,
+// because the freezes of all layers now apply together.
 func (t *tx) migrateFreezes() {
 	x := t.machine.index.settings
 	if slices.ContainsFunc(x.names(), func(name string) bool {

@@ -13,8 +13,8 @@ import (
 // MaxPage is the largest number of rows in a page of a listing.
 const MaxPage = 1000
 
-// page returns limit if it is between 1 and MaxPage, otherwise MaxPage.
-func page(limit int) int {
+// clampPageSize returns limit if it is between 1 and MaxPage, otherwise MaxPage.
+func clampPageSize(limit int) int {
 	if limit < 1 || limit > MaxPage {
 		return MaxPage
 	}
@@ -62,7 +62,7 @@ func readAllLocked[T any](m *Machine, kind byte) []T {
 
 // readAfter returns up to limit rows of a kind after a key.
 func readAfter[T any](m *Machine, kind byte, after []byte, limit int) []T {
-	limit = page(limit)
+	limit = clampPageSize(limit)
 	_, to := kindSpan(kind)
 	it, err := m.rows(append(slices.Clone(after), 0), to)
 	if err != nil {
@@ -128,7 +128,7 @@ func (m *Machine) Cluster() (Cluster, bool) {
 // Nodes returns the enrolled nodes, sorted by id.
 func (m *Machine) Nodes() []api.Node { return slices.Clone(m.sharedNodes()) }
 
-// sharedNodes is Nodes for callers that do not change the result.
+// sharedNodes returns the cached list of enrolled nodes. The caller must not change it.
 func (m *Machine) sharedNodes() []api.Node {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -151,7 +151,7 @@ func (m *Machine) Node(id string) (api.Node, bool) {
 	return api.Node{}, false
 }
 
-// Tokens returns the registration tokens, sorted by id.
+// Tokens returns the enrolment tokens, sorted by id.
 func (m *Machine) Tokens() []api.Token {
 	rows := readAll[tokenRow](m, keyToken)
 	out := make([]api.Token, len(rows))
@@ -161,7 +161,7 @@ func (m *Machine) Tokens() []api.Token {
 	return out
 }
 
-// TokensAfter returns up to limit registration tokens after an id.
+// TokensAfter returns up to limit enrolment tokens after an id.
 func (m *Machine) TokensAfter(id string, limit int) []api.Token {
 	rows := readAfter[tokenRow](m, keyToken, idKey(keyToken, id), limit)
 	out := make([]api.Token, len(rows))
@@ -171,7 +171,7 @@ func (m *Machine) TokensAfter(id string, limit int) []api.Token {
 	return out
 }
 
-// Token returns a registration token.
+// Token returns an enrolment token.
 func (m *Machine) Token(id string) (api.Token, bool) {
 	var row tokenRow
 	ok := m.read(idKey(keyToken, id), &row)
@@ -200,7 +200,7 @@ func (m *Machine) Member(agentID string) (api.Agent, Confirmation, bool) {
 // Agents returns up to limit agents with ids after the given one, sorted by id, for
 // which match returns true. A nil match selects all.
 func (m *Machine) Agents(after string, limit int, match func(*api.Agent) bool) []api.Agent {
-	limit = page(limit)
+	limit = clampPageSize(limit)
 	_, to := kindSpan(keyAgent)
 	it, err := m.rows(append(idKey(keyAgent, after), 0), to)
 	if err != nil {

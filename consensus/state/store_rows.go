@@ -43,9 +43,10 @@ type agentRow struct {
 	// Issuer the key id of the authority that issued its certificate.
 	Confirmed uint64 `cbor:"40,keyasint,omitempty"`
 	Issuer    string `cbor:"41,keyasint,omitempty"`
-	// Settings is the lowest version of the agent's settings: the log index at which its labels or its region changed.
+	// Settings is the log index at which the agent's labels or region last changed. Its settings have at least this
+	// version.
 	Settings uint64 `cbor:"42,keyasint,omitempty"`
-	// Former has the values that each label and the region have lost, oldest first.
+	// Former lists the previous values of each label and of the region, oldest first.
 	Former map[string][]formerValue `cbor:"30,keyasint,omitempty"`
 }
 
@@ -66,11 +67,11 @@ type settingDetail struct {
 	At      time.Time `cbor:"2,keyasint"`
 	Expires time.Time `cbor:"3,keyasint,omitzero"`
 	Change  uint64    `cbor:"4,keyasint"`
-	// Lasting returns when the value expires. It is nil if the layer has had no value without an end.
+	// Lasting is the permanent value that returns when this temporary one expires, or nil.
 	Lasting *lastingValue `cbor:"5,keyasint,omitempty"`
 }
 
-// lastingValue is a value without an end that a temporary one covers.
+// lastingValue is a permanent value of a setting that a temporary value hides.
 type lastingValue struct {
 	Value  string        `cbor:"1,keyasint"`
 	Detail settingDetail `cbor:"2,keyasint"`
@@ -79,7 +80,7 @@ type lastingValue struct {
 // historyRow is a change of the settings.
 type historyRow struct {
 	api.SettingsRecord
-	// Lasting has what the temporary ones among the old values have covered.
+	// Lasting has the permanent values that were hidden by the old values, if those were temporary.
 	Lasting map[api.SettingKey]*lastingValue `cbor:"32,keyasint,omitempty"`
 }
 
@@ -116,7 +117,8 @@ type rolloutRow struct {
 	Undoes string `cbor:"20,keyasint,omitempty"`
 	// PerAgent means that a rollback changes each agent's assignment once that agent has rolled back.
 	PerAgent bool `cbor:"21,keyasint,omitempty"`
-	// Stops means that the rollout follows the rules of LevelStops. All do that are unfinished at that level.
+	// Stops means that the rollout follows the rules of LevelStops. It is true for all unfinished rollouts once the
+	// cluster has that level.
 	Stops bool `cbor:"22,keyasint,omitempty"`
 	// Renews means that the rollout gets another period instead of expiring, for as long as it has work. RenewedAt
 	// is when it last did.
@@ -129,21 +131,20 @@ type rolloutRow struct {
 	// Assigns means that an update of the agent follows the rules of an install. One that was created below
 	// LevelAgentUpdates never does.
 	Assigns bool `cbor:"27,keyasint,omitempty"`
-	// OnlyNewer is that of api.Command.
+	// OnlyNewer is copied to each command; see api.Command.
 	OnlyNewer bool `cbor:"28,keyasint,omitempty"`
 	// UrgentWithin is the scope of the creator of an urgent rollout. Wider freezes hold the rollout back.
 	UrgentWithin *api.Selector `cbor:"40,keyasint,omitempty"`
 }
 
-// installs reports whether the rollout is one whose version stays assigned.
-func (r *rolloutRow) installs() bool { return r.Kind == api.KindInstall || r.Assigns }
+// assignsVersion reports whether the rollout installs a version that stays assigned to its machines afterwards.
+func (r *rolloutRow) assignsVersion() bool { return r.Kind == api.KindInstall || r.Assigns }
 
-// limited reports whether the rollout is only for its members, and not for others that match its
+// isOnlyForMembers reports whether the rollout is only for its members, and not for others that match its
 // selector.
-func (r *rolloutRow) limited() bool { return r.RollbackOf != "" || isRollout(r.RetryOf) }
+func (r *rolloutRow) isOnlyForMembers() bool { return r.RollbackOf != "" || isRolloutID(r.RetryOf) }
 
-// closedAt returns when the rollout ended for commands that wait, or zero if it has
-// not.
+// closedAt returns when the rollout was cancelled or expired, or the zero time if neither has happened.
 func (r *rolloutRow) closedAt() time.Time {
 	if !r.CancelledAt.IsZero() {
 		return r.CancelledAt
@@ -151,9 +152,9 @@ func (r *rolloutRow) closedAt() time.Time {
 	return r.ExpiredAt
 }
 
-// end returns the deadline of commands that have had to wait. One that begins at the rollout's end still
-// has its timeout.
-func (r *rolloutRow) end() time.Time { return r.ExpiresAt.Add(r.Plan.CommandTimeout()) }
+// latestDeadline returns the deadline for commands that have had to wait: the rollout's expiry plus one command
+// timeout.
+func (r *rolloutRow) latestDeadline() time.Time { return r.ExpiresAt.Add(r.Plan.CommandTimeout()) }
 
 // progressRow holds the counts of a rollout, which change with every lease and
 // report.
@@ -175,10 +176,10 @@ type progressRow struct {
 	Offline int       `cbor:"10,keyasint,omitempty"`
 	MovedAt time.Time `cbor:"11,keyasint,omitzero"`  // when anything last changed
 	Halt    *haltRow  `cbor:"12,keyasint,omitempty"` // why the rollout halted
-	// Revoked is the number of released agents that have left their wave without trying the version: they
-	// were revoked, left the selector, got a newer version or were untried. Others can take their places.
+	// Revoked is the number of agents that have left their wave without testing the version: they were revoked, left the
+	// selector, got a newer version or had nothing to install. Others can take their places.
 	Revoked int `cbor:"13,keyasint,omitempty"`
-	// Evidence counts the agents that a wave does not judge by the state of their command.
+	// Evidence counts the agents that are lost, unhealthy, soaking or ready.
 	Evidence  tally     `cbor:"14,keyasint,omitzero"`
 	SoakUntil time.Time `cbor:"15,keyasint,omitzero"` // the latest end of a soak
 	// FailedAt is the log index at which Failed was set.
@@ -193,22 +194,24 @@ type progressRow struct {
 	Absent []byte `cbor:"20,keyasint,omitempty"`
 	// Proved has the versions of a patch set that healthy machines have run through their soak.
 	Proved api.PackageBits `cbor:"21,keyasint,omitempty"`
-	// StandIns are the agents that were released to prove what the canaries could not, and CanariesDue is when the
-	// open wave stops waiting for canaries that are offline; see rollout_stand_ins.go.
+	// StandIns are the substitute canaries. CanariesDue is when the current wave stops waiting for offline canaries. See
+	// rollout_stand_ins.go.
 	StandIns    []uint32  `cbor:"22,keyasint,omitempty"`
 	CanariesDue time.Time `cbor:"23,keyasint,omitzero"`
 }
 
-// wave returns the progress of the open wave.
-func (p *progressRow) wave() api.WaveCounts {
-	return api.WaveCounts{Agents: p.Size, Offline: p.Offline, Succeeded: p.good() - p.Succeeded, Failed: p.bad() - p.Failed}
+// waveCounts returns the progress of the open wave.
+func (p *progressRow) waveCounts() api.WaveCounts {
+	return api.WaveCounts{Agents: p.Size, Offline: p.Offline, Succeeded: p.countSucceeded() - p.Succeeded, Failed: p.countFailed() - p.Failed}
 }
 
-// good returns the number of agents in all waves that count as succeeded.
-func (p *progressRow) good() int { return p.count(succeeded) - p.Evidence.Soaking - p.Evidence.Unwell }
+// countSucceeded returns the number of agents in all waves that count as succeeded.
+func (p *progressRow) countSucceeded() int {
+	return p.count(isSuccess) - p.Evidence.Soaking - p.Evidence.Unwell
+}
 
-// bad returns the number of agents in all waves that count as failed.
-func (p *progressRow) bad() int {
+// countFailed returns the number of agents in all waves that count as failed.
+func (p *progressRow) countFailed() int {
 	return p.count(api.State.Failed) + p.Evidence.Lost + p.Evidence.Unwell
 }
 
@@ -232,8 +235,8 @@ type regionRow struct {
 	Late map[api.State]int `cbor:"3,keyasint,omitempty"`
 }
 
-// open returns the number of unfinished commands.
-func (p *progressRow) open() int {
+// countUnfinished returns the number of unfinished commands.
+func (p *progressRow) countUnfinished() int {
 	return p.count(func(s api.State) bool { return !s.Terminal() })
 }
 
@@ -247,18 +250,18 @@ func (p *progressRow) endPending(to api.State) {
 	}
 }
 
-// move counts a command of a region in another state.
-func (p *progressRow) move(region string, from, to api.State) {
+// moveCount moves one command of a region from one state's count to another's.
+func (p *progressRow) moveCount(region string, from, to api.State) {
 	counts := p.Regions[region].Counts
-	if counts[from]--; counts[from] == 0 {
+	counts[from]--
+	if counts[from] == 0 {
 		delete(counts, from)
 	}
 	counts[to]++
 }
 
-// executionRow is the latest try of an agent's command. It is created with the
-// first lease; until then the row and the bitmap of the rollout contain everything.
-// Its state is pending again while it waits for a retry.
+// executionRow is the latest try of an agent's command. It is created with the first lease; until then the command
+// exists only in the rollout's bitmap of members. Its state returns to pending while it waits for a retry.
 type executionRow struct {
 	State      api.State     `cbor:"1,keyasint"`
 	Attempt    int           `cbor:"2,keyasint"`
@@ -269,8 +272,7 @@ type executionRow struct {
 	EndedAt    time.Time     `cbor:"7,keyasint,omitzero"`
 	Failure    *api.Failure  `cbor:"8,keyasint,omitempty"`
 	Transfer   *api.Transfer `cbor:"9,keyasint,omitempty"`
-	// Reports holds the ids of the reports that changed the row, one per rise in
-	// rank.
+	// Reports holds the IDs of the reports that have changed the command's state, to detect repeats.
 	Reports       []string  `cbor:"10,keyasint,omitempty"`
 	Try           int       `cbor:"11,keyasint,omitempty"` // 0 means the first try, like 1
 	NotBefore     time.Time `cbor:"12,keyasint,omitzero"`
@@ -284,7 +286,7 @@ type executionRow struct {
 	Evidence evidence `cbor:"19,keyasint,omitzero"`
 	// Waited means that the command has had to wait, so that its agent counts the timeout.
 	Waited bool `cbor:"20,keyasint,omitempty"`
-	// Groups are the site and the labels whose turn the agent has taken; see rollout_turns.go.
+	// Groups are the site and the label groups in which the agent occupies a slot under a concurrency limit.
 	Groups []string `cbor:"21,keyasint,omitempty"`
 	// Site is the site of an agent that has waited, in a rollout that takes turns.
 	Site string `cbor:"23,keyasint,omitempty"`
@@ -317,23 +319,29 @@ func (x *executionRow) try() int {
 	return max(1, x.Try)
 }
 
-// command returns the latest try of a member's command. x is its execution row, or
+// latestTry returns the latest try of a member's command. x is its execution row, or
 // nil.
-func (r *rolloutRow) command(agentID, region string, x *executionRow) api.Command {
+func (r *rolloutRow) latestTry(agentID, region string, x *executionRow) api.Command {
 	c := r.newCommand(agentID, region, x.try())
 	c.State = r.stateOf(x)
 	c.Deadline = r.ExpiresAt
 	if c.State.Terminal() {
-		c.Deadline, c.EndedAt = time.Time{}, r.closedAt()
+		c.Deadline = time.Time{}
+		c.EndedAt = r.closedAt()
 	}
 	if x == nil {
 		return c
 	}
-	c.Attempt, c.NotBefore, c.Archived = x.Attempt, x.NotBefore, x.Trimmed
-	c.LeasedAt, c.LeaseUntil = x.LeasedAt, x.LeaseUntil
+	c.Attempt = x.Attempt
+	c.NotBefore = x.NotBefore
+	c.Archived = x.Trimmed
+	c.LeasedAt = x.LeasedAt
+	c.LeaseUntil = x.LeaseUntil
 	c.StartedAt = x.StartedAt
-	c.CancelAt, c.CancelRefused = x.CancelAt, x.CancelRefused
-	c.Failure, c.Transfer = x.failure(), x.Transfer
+	c.CancelAt = x.CancelAt
+	c.CancelRefused = x.CancelRefused
+	c.Failure = x.failure()
+	c.Transfer = x.Transfer
 	if c.State == api.StateCancelled {
 		c.ReplacedBy = x.ReplacedBy
 	}
@@ -365,12 +373,18 @@ func (x *executionRow) failure() *api.Failure {
 	return &api.Failure{Class: api.ErrorDeadline, Message: "deadline passed: the command had not finished"}
 }
 
-// earlier returns a try that was retried, counting from 0.
-func (r *rolloutRow) earlier(agentID, region string, x *executionRow, n int) api.Command {
+// earlierTry returns the nth try of a command, counting from 0. That try has ended and was retried.
+func (r *rolloutRow) earlierTry(agentID, region string, x *executionRow, n int) api.Command {
 	e := x.Earlier[n]
 	c := r.newCommand(agentID, region, n+1)
-	c.State, c.Failure, c.Attempt, c.Repeated = api.StateFailed, e.Failure, e.Attempt, true
-	c.CreatedAt, c.LeasedAt, c.StartedAt, c.EndedAt = e.Created, e.LeasedAt, e.StartedAt, e.EndedAt
+	c.State = api.StateFailed
+	c.Failure = e.Failure
+	c.Attempt = e.Attempt
+	c.Repeated = true
+	c.CreatedAt = e.Created
+	c.LeasedAt = e.LeasedAt
+	c.StartedAt = e.StartedAt
+	c.EndedAt = e.EndedAt
 	if e.GivenBack {
 		c.Failure = &api.Failure{
 			Class:   api.ErrorRefused,

@@ -19,7 +19,7 @@ type tx struct {
 	batch    *pebble.Batch
 	index    uint64
 	now      time.Time
-	progress map[string]*progressRow   // loaded once per entry, written at its end
+	progress map[string]*progressRow   // loaded once per entry, written by commit
 	offline  map[string]*activeRollout // whose offline agents change; written at the end, because a Batch changes them often
 	assigned map[*assignment]bool      // assignments that change; written at the end as well
 	looked   *activeRollout            // the rollout that has just been told which of its agents are offline
@@ -87,7 +87,8 @@ func (t *tx) delete(key []byte) {
 	}
 }
 
-// progressOf returns the counts of a rollout. finish writes the changes.
+// progressOf returns the progress row of a rollout for changing. commit evaluates the rollout's waves and writes the
+// row.
 func (t *tx) progressOf(rolloutID string) *progressRow {
 	if p, ok := t.progress[rolloutID]; ok {
 		return p
@@ -100,19 +101,19 @@ func (t *tx) progressOf(rolloutID string) *progressRow {
 	return p
 }
 
-// finish updates the rollouts that the entry changed, writes their progress and the
+// commit updates the rollouts that the entry changed, writes their progress and the
 // applied index, and commits everything at once.
-func (t *tx) finish() error {
+func (t *tx) commit() error {
 	for _, a := range t.machine.index.active {
-		t.displaceRepaired(a)
+		t.removeRepairedFromWave(a)
 	}
 	for _, a := range t.offline {
 		t.putOffline(a)
 	}
-	for _, id := range slices.Sorted(maps.Keys(t.progress)) { // one rollout can drop another one's assignment
+	for _, id := range slices.Sorted(maps.Keys(t.progress)) { // sorted, because updating one rollout can delete another one's assignment
 		t.updateRollout(id, t.progress[id])
 	}
-	for id, p := range t.progress { // a halt has also stopped the other batches of its assignment
+	for id, p := range t.progress { // a second loop, because a halt above may have changed further rollouts
 		t.put(idKey(keyProgress, id), p)
 	}
 	t.putAssignments()
@@ -163,14 +164,14 @@ func scanRows(r pebble.Reader, from, to []byte, fn func(key, value []byte) (bool
 	return it.Close()
 }
 
-// any reports whether there is a row of a kind.
-func (t *tx) any(kind byte) bool {
+// hasRowOfKind reports whether there is a row of a kind.
+func (t *tx) hasRowOfKind(kind byte) bool {
 	from, to := kindSpan(kind)
-	return t.anyIn(from, to)
+	return t.hasRowInRange(from, to)
 }
 
-// anyIn reports whether there is a row in [from, to).
-func (t *tx) anyIn(from, to []byte) bool {
+// hasRowInRange reports whether there is a row in [from, to).
+func (t *tx) hasRowInRange(from, to []byte) bool {
 	found := false
 	if t.err == nil {
 		t.err = scanRows(t.batch, from, to, func(_, _ []byte) (bool, error) {

@@ -7,11 +7,9 @@ import (
 	"redflag/api"
 )
 
-// PublishArtifact adds a version of an artifact, together with the signed metadata
-// that lists it. If the version exists with another hash, that is a conflict. If it
-// exists with the same hash, only new deltas are added to it; the metadata is
-// stored if its targets have the next version number, and is otherwise taken for a
-// repetition.
+// PublishArtifact adds a version of an artifact, together with the signed metadata that lists it. If the version
+// exists with another hash, that is a conflict. If it exists with the same hash, only new deltas are added. The
+// metadata is then stored if it has the next version number; otherwise the entry is ignored as a repeat.
 type PublishArtifact struct {
 	Artifact  api.Artifact `cbor:"1,keyasint"` // PublishedAt is ignored
 	Targets   Metadata     `cbor:"2,keyasint"`
@@ -33,13 +31,13 @@ func (e PublishArtifact) level() int {
 	return 1
 }
 
-func (e PublishArtifact) apply(t *tx) []*api.Error { return single(e.publish(t)) }
+func (e PublishArtifact) apply(t *tx) []*api.Error { return singleResult(e.publish(t)) }
 
 func (e PublishArtifact) publish(t *tx) *api.Error {
 	if err := e.validate(); err != nil {
 		return err
 	}
-	withdraws := t.uses(LevelWithdrawals) && slices.Contains(withdrawnPaths(e.Targets.Bytes), api.TargetPath(e.Artifact.Name, e.Artifact.Version))
+	withdraws := t.hasLevel(LevelWithdrawals) && slices.Contains(withdrawnPaths(e.Targets.Bytes), api.TargetPath(e.Artifact.Name, e.Artifact.Version))
 	if withdraws || t.isWithdrawn(e.Artifact.Name, e.Artifact.Version) {
 		return StaysUsed(e.Artifact.Name, e.Artifact.Version)
 	}
@@ -96,10 +94,10 @@ func (e PublishArtifact) validate() *api.Error {
 		}
 	}
 	if err := checkID("artifact", a.Name); err != nil {
-		return refusal(err)
+		return toAPIError(err)
 	}
 	if err := checkID("version", a.Version); err != nil {
-		return refusal(err)
+		return toAPIError(err)
 	}
 	if !api.ValidSHA256(a.SHA256) {
 		return api.Errorf(api.CodeInvalid, "artifact hash is not a SHA-256 in lower-case hex")

@@ -43,7 +43,7 @@ func withdrawnPaths(file []byte) (paths []string) {
 // withdrawSigned withdraws the published versions that the new file of a role withdraws. The targets role can withdraw
 // any version, and a delegated role only those that no other role has signed.
 func (t *tx) withdrawSigned(f roleFile) {
-	if !t.uses(LevelWithdrawals) || !listsVersions(f.role) {
+	if !t.hasLevel(LevelWithdrawals) || !listsVersions(f.role) {
 		return
 	}
 	foreign := sync.OnceValue(func() map[string]bool { return t.signedByOthers(f.role) })
@@ -78,8 +78,8 @@ func (t *tx) signedByOthers(role string) map[string]bool {
 	return paths
 }
 
-// withdrawVersion aborts everything that would bring a version to a machine. Its assignments stay as aborted ones,
-// because a rollback from that version finds the machines and the version before through them.
+// withdrawVersion unpublishes a version, and aborts all rollouts and assignments that would install it. The aborted
+// assignments are kept, because a rollback needs them to find the machines and their previous version.
 func (t *tx) withdrawVersion(a api.Artifact) {
 	t.delete(artifactKey(a.Name, a.Version))
 	t.put(withdrawnKey(a.Name, a.Version), a)
@@ -87,13 +87,13 @@ func (t *tx) withdrawVersion(a api.Artifact) {
 	for _, assigned := range slices.Clone(x.assignments) {
 		if assigned.row.Artifact == a.Name && assigned.row.Version == a.Version {
 			assigned.row.Withdrawn = true
-			t.blockEnded(assigned, api.BlockWithdrawn, nil, t.index)
-			t.abortAll(assigned, false)
+			t.blockEndedSet(assigned, api.BlockWithdrawn, nil, t.index)
+			t.abortAssignment(assigned, false)
 		}
 	}
 	for _, r := range slices.Clone(x.active) {
 		if r.row.Kind.NeedsPublished() && r.row.Artifact == a.Name && r.row.Version == a.Version && !r.state.Ended() {
-			t.abort(r, r.row)
+			t.abortRollout(r, r.row)
 		}
 	}
 }
@@ -122,7 +122,7 @@ func (m *Machine) WithdrawnArtifacts() (all []api.Artifact) {
 	return all
 }
 
-// StaysUsed returns the refusal to publish a withdrawn version again.
+// StaysUsed returns the error for an attempt to publish a withdrawn version again.
 func StaysUsed(name, version string) *api.Error {
 	return api.Errorf(api.CodeConflict, "%s %s was withdrawn, and its name stays used", name, version).WithHint("use a new version")
 }

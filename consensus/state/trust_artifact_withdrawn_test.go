@@ -41,7 +41,7 @@ func TestWithdrawnVersion(t *testing.T) {
 	require.Empty(t, g.Assignments())
 	require.Equal(t, api.StateCancelled, g.state("r2:a2"))
 	require.Empty(t, g.Pending("a2", nil, 10))
-	require.Empty(t, g.Desired("a2", nil, false))
+	require.Empty(t, g.DesiredVersions("a2", nil, false))
 	before := g.Assignments()
 	put(RoleTargets, "app/1.0.0")
 	require.Equal(t, before, g.Assignments())

@@ -23,26 +23,30 @@ func (ChangeCA) entryType() EntryType { return TypeChangeCA }
 func (e ChangeCA) apply(t *tx) []*api.Error {
 	var c Cluster
 	if !t.get(keyCluster, &c) {
-		return single(notFounded())
+		return singleResult(errNoCluster())
 	}
 	if e.Version != c.CAVersion {
-		return single(api.Errorf(api.CodeConflict, "the CA bundle has changed in the meantime").WithHint("redflag ca status"))
+		return singleResult(api.Errorf(api.CodeConflict, "the CA bundle has changed in the meantime").WithHint("redflag ca status"))
 	}
 	if e.SealingKey != c.SealingKey {
-		return single(otherSealingKey())
+		return singleResult(errOtherSealingKey())
 	}
 	if len(e.Authorities) == 0 || len(e.SealedKey) == 0 {
-		return single(api.Errorf(api.CodeInvalid, "the CA bundle is empty"))
+		return singleResult(api.Errorf(api.CodeInvalid, "the CA bundle is empty"))
 	}
 	if next := map[api.CAStage]api.CAStage{
 		api.CASteady: api.CASpread, api.CASpread: api.CAReissue, api.CAReissue: api.CASteady,
 	}; next[c.CAStage] != e.Stage {
-		return single(api.Errorf(api.CodeConflict, "stage %q cannot follow %q", e.Stage, c.CAStage))
+		return singleResult(api.Errorf(api.CodeConflict, "stage %q cannot follow %q", e.Stage, c.CAStage))
 	}
-	c.Authorities, c.SealedCAKey, c.SealedNextCAKey = e.Authorities, e.SealedKey, e.SealedNext
-	c.CAStage, c.CAVersion, c.CASince = e.Stage, t.index, t.now
+	c.Authorities = e.Authorities
+	c.SealedCAKey = e.SealedKey
+	c.SealedNextCAKey = e.SealedNext
+	c.CAStage = e.Stage
+	c.CAVersion = t.index
+	c.CASince = t.now
 	t.putCluster(c)
-	return single(nil)
+	return singleResult(nil)
 }
 
 // ConfirmTrust records which CA bundle members have, and which authority issued
@@ -76,14 +80,16 @@ func (c Confirmation) confirm(t *tx) *api.Error {
 	if c.Node {
 		var n api.Node
 		if t.get(idKey(keyNode, c.ID), &n) {
-			n.Confirmed, n.Issuer = c.Version, c.Issuer
+			n.Confirmed = c.Version
+			n.Issuer = c.Issuer
 			t.put(idKey(keyNode, c.ID), n)
 		}
 		return nil
 	}
 	var row agentRow
 	if t.get(idKey(keyAgent, c.ID), &row) {
-		row.Confirmed, row.Issuer = c.Version, c.Issuer
+		row.Confirmed = c.Version
+		row.Issuer = c.Issuer
 		t.putAgent(row)
 	}
 	return nil
@@ -103,10 +109,10 @@ func (RevokeAgent) entryType() EntryType { return TypeRevokeAgent }
 func (e RevokeAgent) apply(t *tx) []*api.Error {
 	var row agentRow
 	if !t.get(idKey(keyAgent, e.ID), &row) {
-		return single(api.Errorf(api.CodeNotFound, "agent %q is not known", e.ID))
+		return singleResult(api.Errorf(api.CodeNotFound, "agent %q is not known", e.ID))
 	}
 	t.revokeAgent(&row, e.Until)
-	return single(nil)
+	return singleResult(nil)
 }
 
 // revokeAgent revokes the key of an agent, unless it is revoked already.
@@ -153,7 +159,8 @@ func (t *tx) revoke(keyID string, until time.Time) {
 	}
 	t.put(idKey(keyRevoked, keyID), revocation{KeyID: keyID, At: t.now, Until: until})
 	t.put(keyRevocations, t.index)
-	x.revoked[keyID], x.revocations = struct{}{}, t.index
+	x.revoked[keyID] = struct{}{}
+	x.revocations = t.index
 }
 
 // maxCertificateLife is longer than the lifetime of any certificate.

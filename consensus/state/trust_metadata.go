@@ -28,8 +28,8 @@ type Metadata struct {
 	Bytes   []byte `cbor:"2,keyasint"`
 }
 
-// maxSkip limits how far the version of a file rises that a node has signed. Otherwise a stolen
-// node could use up the numbers, and nothing could follow.
+// maxSkip limits by how much the version number of node-signed metadata can rise at once. Otherwise a compromised
+// node could use up all numbers.
 const maxSkip = 1000
 
 // PutTrust replaces signed metadata, all of the given files or none. The first
@@ -76,29 +76,31 @@ func (e PutTrust) apply(t *tx) []*api.Error {
 	add(RoleTargets, e.Targets)
 	for _, role := range slices.Sorted(maps.Keys(e.Roles)) {
 		if err := checkDelegated(role); err != nil {
-			return single(err)
+			return singleResult(err)
 		}
 		files = append(files, roleFile{role, e.Roles[role]})
 	}
 	add(RoleSnapshot, e.Snapshot)
 	add(RoleTimestamp, e.Timestamp)
 	if len(files) == 0 {
-		return single(api.Errorf(api.CodeInvalid, "no metadata was given"))
+		return singleResult(api.Errorf(api.CodeInvalid, "no metadata was given"))
 	}
 	if e.OnlineKey == nil {
-		return single(t.putTrust(files))
+		return singleResult(t.putTrust(files))
 	}
 	var c Cluster
 	if !t.get(keyCluster, &c) || !bytes.Equal(c.NextOnlineKeyPublic, e.OnlineKey) {
-		return single(api.Errorf(api.CodeConflict, "the cluster has another next online key").WithHint("redflag keys rotate online"))
+		return singleResult(api.Errorf(api.CodeConflict, "the cluster has another next online key").WithHint("redflag keys rotate online"))
 	}
 	if err := t.putTrust(files); err != nil {
-		return single(err)
+		return singleResult(err)
 	}
-	c.SealedOnlineKey, c.OnlineKeyPublic = c.SealedNextOnlineKey, c.NextOnlineKeyPublic
-	c.SealedNextOnlineKey, c.NextOnlineKeyPublic = nil, nil
+	c.SealedOnlineKey = c.SealedNextOnlineKey
+	c.OnlineKeyPublic = c.NextOnlineKeyPublic
+	c.SealedNextOnlineKey = nil
+	c.NextOnlineKeyPublic = nil
 	t.putCluster(c)
-	return single(nil)
+	return singleResult(nil)
 }
 
 // PutOnlineKey stores the next online key. It is not used until a new root lists
@@ -115,20 +117,21 @@ func (PutOnlineKey) entryType() EntryType { return TypePutOnlineKey }
 func (e PutOnlineKey) apply(t *tx) []*api.Error {
 	var c Cluster
 	if !t.get(keyCluster, &c) {
-		return single(notFounded())
+		return singleResult(errNoCluster())
 	}
 	if len(e.Sealed) == 0 || len(e.Public) == 0 {
-		return single(api.Errorf(api.CodeInvalid, "the online key is empty"))
+		return singleResult(api.Errorf(api.CodeInvalid, "the online key is empty"))
 	}
 	if e.SealingKey != c.SealingKey {
-		return single(otherSealingKey())
+		return singleResult(errOtherSealingKey())
 	}
-	c.SealedNextOnlineKey, c.NextOnlineKeyPublic = e.Sealed, e.Public
+	c.SealedNextOnlineKey = e.Sealed
+	c.NextOnlineKeyPublic = e.Public
 	t.putCluster(c)
-	return single(nil)
+	return singleResult(nil)
 }
 
-func notFounded() *api.Error { return api.Errorf(api.CodeConflict, "the cluster does not exist yet") }
+func errNoCluster() *api.Error { return api.Errorf(api.CodeConflict, "the cluster does not exist yet") }
 
 // checkDelegated refuses a name that a delegated role cannot have.
 func checkDelegated(role string) *api.Error {
@@ -137,7 +140,7 @@ func checkDelegated(role string) *api.Error {
 		return api.Errorf(api.CodeInvalid, "%s is not a delegated role", role)
 	}
 	if err := checkID("role", role); err != nil {
-		return refusal(err)
+		return toAPIError(err)
 	}
 	return nil
 }
@@ -150,10 +153,11 @@ type roleFile struct {
 // putTrust stores files under their names in a TUF repository with consistent
 // snapshots.
 func (t *tx) putTrust(files []roleFile) *api.Error {
-	before, least := t.trustVersions(), t.lastRestore().MinVersion
+	before := t.trustVersions()
+	least := t.lastRestore().MinVersion
 	versions := maps.Clone(before)
 	for _, f := range files {
-		if err := f.follows(versions[f.role], least); err != nil {
+		if err := f.checkVersion(versions[f.role], least); err != nil {
 			return err
 		}
 		versions[f.role] = f.Version
@@ -191,9 +195,9 @@ func (t *tx) trustVersions() map[string]int64 {
 	return versions
 }
 
-// follows refuses a file that cannot replace the current version, which is 0 if
-// there is none. least is Restore.MinVersion.
-func (f roleFile) follows(current, least int64) *api.Error {
+// checkVersion refuses a metadata file whose version number cannot follow the current one, which is 0 if there is
+// none. After a restore, versions may skip up to least.
+func (f roleFile) checkVersion(current, least int64) *api.Error {
 	if f.Version < 1 || len(f.Bytes) == 0 {
 		return api.Errorf(api.CodeInvalid, "%s metadata is empty", f.role)
 	}

@@ -29,35 +29,37 @@ func (RotateSealingKey) entryType() EntryType { return TypeRotateSealingKey }
 func (e RotateSealingKey) apply(t *tx) []*api.Error {
 	var c Cluster
 	if !t.get(keyCluster, &c) {
-		return single(notFounded())
+		return singleResult(errNoCluster())
 	}
 	if err := checkKeyID(e.ID); err != nil {
-		return single(err)
+		return singleResult(err)
 	}
 	if e.ID == c.SealingKey {
-		return single(nil)
+		return singleResult(nil)
 	}
 	if e.Previous != c.SealingKey {
-		return single(otherSealingKey())
+		return singleResult(errOtherSealingKey())
 	}
 	if e.CAVersion != c.CAVersion || !bytes.Equal(e.OnlineKeyPublic, c.OnlineKeyPublic) || !bytes.Equal(e.NextOnlineKeyPublic, c.NextOnlineKeyPublic) {
-		return single(api.Errorf(api.CodeConflict, "a key of the cluster has changed in the meantime").WithHint("try again"))
+		return singleResult(api.Errorf(api.CodeConflict, "a key of the cluster has changed in the meantime").WithHint("try again"))
 	}
-	if missing(e.SealedCAKey, c.SealedCAKey) || missing(e.SealedNextCAKey, c.SealedNextCAKey) ||
-		missing(e.SealedOnlineKey, c.SealedOnlineKey) || missing(e.SealedNextOnlineKey, c.SealedNextOnlineKey) {
-		return single(api.Errorf(api.CodeInvalid, "a key of the cluster is missing"))
+	if differsInPresence(e.SealedCAKey, c.SealedCAKey) || differsInPresence(e.SealedNextCAKey, c.SealedNextCAKey) ||
+		differsInPresence(e.SealedOnlineKey, c.SealedOnlineKey) || differsInPresence(e.SealedNextOnlineKey, c.SealedNextOnlineKey) {
+		return singleResult(api.Errorf(api.CodeInvalid, "a key of the cluster is missing"))
 	}
 	c.SealingKey = e.ID
-	c.SealedCAKey, c.SealedNextCAKey = e.SealedCAKey, e.SealedNextCAKey
-	c.SealedOnlineKey, c.SealedNextOnlineKey = e.SealedOnlineKey, e.SealedNextOnlineKey
+	c.SealedCAKey = e.SealedCAKey
+	c.SealedNextCAKey = e.SealedNextCAKey
+	c.SealedOnlineKey = e.SealedOnlineKey
+	c.SealedNextOnlineKey = e.SealedNextOnlineKey
 	t.putCluster(c)
-	return single(nil)
+	return singleResult(nil)
 }
 
-// missing reports whether a secret would get lost, or come from nowhere.
-func missing(sealed, before []byte) bool { return (len(sealed) == 0) != (len(before) == 0) }
+// differsInPresence reports whether exactly one of the new and the old sealed secret is empty.
+func differsInPresence(sealed, before []byte) bool { return (len(sealed) == 0) != (len(before) == 0) }
 
-func otherSealingKey() *api.Error {
+func errOtherSealingKey() *api.Error {
 	return api.Errorf(api.CodeConflict, "the sealing key has changed in the meantime").WithHint("try again")
 }
 
@@ -97,7 +99,7 @@ func (m *Machine) Thefts() []api.Theft {
 	}
 	var out []api.Theft
 	for _, row := range readAll[theftRow](m, keyTheft) {
-		out = append(out, row.in(&cluster))
+		out = append(out, row.withKeysStillInUse(&cluster))
 	}
 	return out
 }
@@ -109,17 +111,17 @@ func (m *Machine) Theft(node string) (api.Theft, bool) {
 	if !ok || !m.read(idKey(keyTheft, node), &row) {
 		return api.Theft{}, false
 	}
-	return row.in(&cluster), true
+	return row.withKeysStillInUse(&cluster), true
 }
 
-// in returns the theft with the keys that the cluster still uses.
-func (row *theftRow) in(c *Cluster) api.Theft {
+// withKeysStillInUse returns the theft with the keys that the cluster still uses.
+func (row *theftRow) withKeysStillInUse(c *Cluster) api.Theft {
 	out := api.Theft{Node: row.Node, Since: row.Since, RemovedAt: row.RemovedAt}
 	if row.SealingKey == c.SealingKey {
 		out.Left = append(out.Left, api.TheftSealingKey)
 	}
-	stolen := certificates(row.Authorities)
-	if slices.ContainsFunc(certificates(c.Authorities), func(der []byte) bool {
+	stolen := parseCertificates(row.Authorities)
+	if slices.ContainsFunc(parseCertificates(c.Authorities), func(der []byte) bool {
 		return slices.ContainsFunc(stolen, func(s []byte) bool { return bytes.Equal(s, der) })
 	}) {
 		out.Left = append(out.Left, api.TheftCA)
@@ -130,8 +132,8 @@ func (row *theftRow) in(c *Cluster) api.Theft {
 	return out
 }
 
-// certificates returns the certificates of a PEM bundle.
-func certificates(bundle []byte) (der [][]byte) {
+// parseCertificates returns the certificates of a PEM bundle.
+func parseCertificates(bundle []byte) (der [][]byte) {
 	for block, rest := pem.Decode(bundle); block != nil; block, rest = pem.Decode(rest) {
 		der = append(der, block.Bytes)
 	}

@@ -20,6 +20,7 @@ import (
 	"redflag/internal/base/backoff"
 	"redflag/internal/base/secreturl"
 	"redflag/internal/base/telemetry"
+	"redflag/internal/base/text"
 	"redflag/node/replica"
 	"redflag/node/web"
 )
@@ -110,7 +111,7 @@ func cut(s string, limit int) string {
 	if len(s) <= limit {
 		return strings.ToValidUTF8(s, "\uFFFD")
 	}
-	return strings.ToValidUTF8(s[:limit], "") + "…"
+	return text.Head(s, limit) + "…"
 }
 
 // write appends records to the replicated audit log. If that fails, it logs them on this node.

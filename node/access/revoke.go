@@ -19,7 +19,7 @@ const maxNamed = 10
 // warns of what is left.
 func (g *Guard) RevokeOperator(r *http.Request) (any, error) {
 	name := r.PathValue("id")
-	id, ambiguous := g.replica.State().IDCalled(name)
+	id, ambiguous := g.replica.State().ResolveOperatorID(name)
 	if ambiguous != nil {
 		return nil, ambiguous
 	}

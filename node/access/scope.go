@@ -54,7 +54,7 @@ func (g *Guard) checkScoped(op *api.Operator, r *http.Request) error {
 
 // MaySteer refuses a rollout, a command or an assignment that reaches beyond the operator's scope.
 func MaySteer(ctx context.Context, st *state.Machine, id string) error {
-	if st.Steerable(id, OperatorOf(ctx).Scope) {
+	if st.IsControllable(id, OperatorOf(ctx).Scope) {
 		return nil
 	}
 	return api.Errorf(api.CodeDenied, "%s belongs to a rollout that reaches agents outside of your scope", id).WithHint("ask an operator without a scope; " + whoami)

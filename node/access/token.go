@@ -15,7 +15,7 @@ import (
 
 // checkToken returns the operator of an API token. It signs a change with the key that belongs
 // to the token, so that the other nodes can verify it. With a token of a version without keys
-// the change has no signature: see state.Machine.SignedOnly.
+// the change has no signature: see state.Machine.RequiresSignatures.
 func (g *Guard) checkToken(r *http.Request, cluster string) (api.Operator, *replica.Request, error) {
 	token, _ := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 	key, named := api.TokenKey(cluster, token)

@@ -35,7 +35,7 @@ func (ag *Agents) desiredHere(selector api.Selector) DesiredHere {
 	out := DesiredHere{Counts: map[string]DesiredCounts{}}
 	ag.presence.EachOnline(selector, func(a *api.Agent, p *api.Presence) {
 		differs := false
-		for _, d := range ag.replica.State().Desired(a.ID, p.Installed, false) {
+		for _, d := range ag.replica.State().DesiredVersions(a.ID, p.Installed, false) {
 			c := out.Counts[d.Rollout]
 			if d.Differs() && ag.metadata.WhyExempt(&d, p) == "" {
 				c.Differing++
@@ -92,7 +92,7 @@ func (ag *Agents) ShowDesired(r *http.Request) (any, error) {
 	if seen == nil {
 		seen = &api.Presence{}
 	}
-	all := append([]api.Desired{}, ag.replica.State().Desired(id, seen.Installed, false)...)
+	all := append([]api.Desired{}, ag.replica.State().DesiredVersions(id, seen.Installed, false)...)
 	all = slices.DeleteFunc(all, func(d api.Desired) bool { return v.Foreign(d.Rollout) })
 	commands := ag.Unfinished(r.Context(), id)
 	for i := range all {

@@ -68,7 +68,7 @@ func (ag *Agents) windowShut(selector api.Selector) func(*api.Agent, *api.Presen
 		zone     string
 	}
 	settings, known := map[string]*api.Settings{}, map[key]bool{}
-	for _, group := range st.ByMaintenance(st.Selected(selector)) {
+	for _, group := range st.GroupByMaintenance(st.Selected(selector)) {
 		for _, a := range st.AgentsOf(group.Agents) {
 			settings[a.ID] = &group.Settings
 		}

@@ -121,7 +121,7 @@ func (f *fleet) obstacleOf(p *api.PolicyStatus, u compliance.Update) plan {
 
 // course is an unfinished rollout that changes machines.
 type course struct {
-	state.Course
+	state.RemainingWork
 	members  *roaring.Bitmap
 	restarts bool
 }
@@ -131,7 +131,7 @@ func (c *course) installsPatches() bool {
 }
 
 func readCourses(st *state.Machine, restarts func(api.Kind, string, string) api.RebootPolicy) (all []course) {
-	for _, c := range st.Courses("") {
+	for _, c := range st.RemainingWork("") {
 		if !c.Kind.ChangesMachine() {
 			continue
 		}

@@ -38,7 +38,7 @@ func findSetbacks(st *state.Machine, failed []failedRollout) map[string]*setback
 	}
 	found := map[string]*setback{}
 	for _, artifact := range slices.Sorted(maps.Keys(suspects)) {
-		agents := roaring.And(suspects[artifact], st.Enrolled())
+		agents := roaring.And(suspects[artifact], st.EnrolledAgents())
 		last := lastChanges(st, artifact, agents)
 		for ordinal, a := range st.AgentsOf(agents) {
 			c := last[a.ID]

@@ -287,7 +287,7 @@ func (ev *Events) handle(r *http.Request, resolve bool) (any, error) {
 		return shown, nil
 	}
 	by := access.OperatorOf(r.Context())
-	if !ev.cfg.Replica.State().EventInside(e.ID, by.Scope) {
+	if !ev.cfg.Replica.State().IsEventInScope(e.ID, by.Scope) {
 		return nil, api.Errorf(api.CodeDenied, "event %d concerns more than the machines of your scope", e.ID).WithHint("ask an operator without a scope")
 	}
 	if err := ev.cfg.Replica.Ensure(r.Context(), state.TypeHandleEvent, state.HandleEvent{ID: e.ID, By: by.ID, Resolve: resolve}); err != nil {

@@ -171,7 +171,7 @@ func withRepair(st *state.Machine, f fault, later []api.Command) fault {
 		case c.RolloutID == failed.RolloutID:
 			return f
 		case c.Kind != failed.Kind && !replaces:
-		case c.State == api.StateSucceeded && !st.Unhealthy(c.Artifact).Intersects(decode(encode(st, []string{c.AgentID}))):
+		case c.State == api.StateSucceeded && !st.UnhealthyAgents(c.Artifact).Intersects(decode(encode(st, []string{c.AgentID}))):
 			f.fate = fateRepaired
 			return f
 		case c.State.Terminal():

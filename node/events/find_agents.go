@@ -32,7 +32,7 @@ type agentWatch struct {
 // can notice.
 func (w *agentWatch) find(st *state.Machine, seen observations, cloned *roaring.Bitmap, now time.Time) []state.Finding {
 	recorded := recordedAgents(st)
-	absent := roaring.AndNot(st.Enrolled(), seen.union(func(o *Observation) *roaring.Bitmap { return decode(o.Punctual) }))
+	absent := roaring.AndNot(st.EnrolledAgents(), seen.union(func(o *Observation) *roaring.Bitmap { return decode(o.Punctual) }))
 	// Trust the node that an agent currently polls. An absent agent keeps the problems that it had.
 	with := func(kind api.EventKind) *roaring.Bitmap {
 		return roaring.Or(roaring.And(recorded[kind], absent), seen.union(func(o *Observation) *roaring.Bitmap {

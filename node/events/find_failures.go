@@ -44,7 +44,7 @@ func (rs *results) of(st *state.Machine, r *api.Rollout) (result, error) {
 		if err != nil {
 			return res, err
 		}
-		res = result{Finished(r), r.Failures(), roaring.AndNot(decode(failed), st.AbsentOf(r.ID)), decode(good)}
+		res = result{Finished(r), r.Failures(), roaring.AndNot(decode(failed), st.AbsentAgentsOf(r.ID)), decode(good)}
 	}
 	rs.this[r.ID] = res
 	return res, nil
@@ -171,8 +171,8 @@ func (rs *results) unfixed(st *state.Machine, r *api.Rollout, origin string, lat
 
 // withoutFixed is unfixed for known agents. It needs only the kind and the artifact of r.
 func (rs *results) withoutFixed(st *state.Machine, failed *roaring.Bitmap, r *api.Rollout, origin string, later []api.Rollout) (*roaring.Bitmap, error) {
-	left := roaring.And(failed, st.Enrolled())
-	unhealthy := st.Unhealthy(r.Artifact)
+	left := roaring.And(failed, st.EnrolledAgents())
+	unhealthy := st.UnhealthyAgents(r.Artifact)
 	for i := 0; i < len(later) && !left.IsEmpty(); i++ {
 		next := &later[i]
 		if next.RollbackOf == origin {

@@ -107,14 +107,14 @@ func observe(st *state.Machine, polls []*api.Presence, now time.Time) Observatio
 // noteCommands notes what the commands of an agent do, and adds to machines those that keep one stuck.
 func (o *Observation) noteCommands(st *state.Machine, p *api.Presence, machines map[stuckKey][]string) {
 	for _, progress := range p.Progress {
-		if rollout, _, _ := api.SplitCommandID(progress.CommandID); st.Correlation(rollout) != "" { // an agent can claim any command ID
+		if rollout, _, _ := api.SplitCommandID(progress.CommandID); st.CorrelationIDOf(rollout) != "" { // an agent can claim any command ID
 			o.Downloaded[rollout] += progress.Transfer.Done
 		}
 	}
 	presence.EachStep(p, func(commandID string, s presence.Step) {
 		code := s.Wait.Code
 		rollout, _, _ := api.SplitCommandID(commandID)
-		if _, stuck := stuckWords[code]; stuck && st.Correlation(rollout) != "" {
+		if _, stuck := stuckWords[code]; stuck && st.CorrelationIDOf(rollout) != "" {
 			o.Stuck[rollout] = max(o.Stuck[rollout], code)
 			key := stuckKey{rollout, code}
 			machines[key] = append(machines[key], atFault(p.AgentID, s.Wait))
@@ -143,7 +143,7 @@ func problemsOf(st *state.Machine, p *api.Presence) (kinds []api.EventKind, retu
 		kinds = append(kinds, api.EventAgentsRestarting)
 	}
 	for _, installed := range p.Installed {
-		if withdrawn, returns := st.Withdrawn(p.AgentID, installed); withdrawn {
+		if withdrawn, returns := st.IsRolledBack(p.AgentID, installed); withdrawn {
 			return append(kinds, api.EventAgentsWithdrawn), returns
 		}
 	}

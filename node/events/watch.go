@@ -67,7 +67,7 @@ func (ev *Events) Watch(ctx context.Context) {
 			}
 		}
 		if !now.Before(nextScan) {
-			nextScan = now.Add(max(ev.fleetRound(), scanPause*time.Duration(st.Enrolled().GetCardinality())))
+			nextScan = now.Add(max(ev.fleetRound(), scanPause*time.Duration(st.EnrolledAgents().GetCardinality())))
 			if lacking, err := ev.MissingSince(ctx); ev.checked(ctx, err) {
 				rec.record(ctx, now, []api.EventKind{api.EventSecurityOverdue}, findOverdue(st, lacking, ev.cfg.Clock()))
 			}

@@ -33,7 +33,7 @@ func (mon *Monitor) accessProblem(now time.Time) (_ Finding, critical bool) {
 func (mon *Monitor) witnessProblem() string {
 	st := mon.replica.State()
 	for _, p := range st.Providers() {
-		if len(p.Accepted()) == 0 {
+		if len(p.AcceptedKeys()) == 0 {
 			return "nobody can sign in at " + p.Name + ": its witnesses agree on no key"
 		}
 		if lost := st.LostWitnesses(&p); len(lost) > 0 {

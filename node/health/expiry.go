@@ -86,9 +86,9 @@ func checkCertificates(mon *Monitor, v *healthView) Finding {
 	pressing := slices.IndexFunc(ends, func(e expiry) bool { return e.at.Sub(v.now) < near && !e.lapsed(v.now) })
 	access, urgent := mon.accessProblem(v.now)
 	first := ends[0]
-	ended := mon.replica.State().EndedWithRenewer()
+	ended := mon.replica.State().RevokedWithRenewer()
 	critical := slices.IndexFunc(ends, func(e expiry) bool { return e.critical(v.now) })
-	_, lacking := mon.replica.State().SignedOnly(v.now)
+	_, lacking := mon.replica.State().RequiresSignatures(v.now)
 	detail := strings.Join(due, "; ")
 	switch {
 	case critical >= 0 && len(due) > 0:
@@ -270,7 +270,7 @@ func (mon *Monitor) lastAdmin(now time.Time) (last api.Operator, soon bool) {
 		return last, false
 	}
 	for _, op := range mon.replica.State().Operators() {
-		if state.Governs(&op.Operator) && op.RevokedAt.IsZero() && op.ExpiresAt.After(last.ExpiresAt) {
+		if state.IsClusterAdmin(&op.Operator) && op.RevokedAt.IsZero() && op.ExpiresAt.After(last.ExpiresAt) {
 			last = op.Operator
 		}
 	}

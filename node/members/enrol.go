@@ -285,7 +285,7 @@ func (m *Members) ListTokens(r *http.Request, limit int) (any, error) {
 			break
 		}
 		after = page[len(page)-1].ID
-		tokens = append(tokens, slices.DeleteFunc(page, func(t api.Token) bool { return !state.TokenInside(t, op.Sight()) })...)
+		tokens = append(tokens, slices.DeleteFunc(page, func(t api.Token) bool { return !state.IsTokenInScope(t, op.Sight()) })...)
 	}
 	return web.NewPage(tokens, limit, func(t api.Token) string { return t.ID }), nil
 }

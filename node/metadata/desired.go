@@ -13,7 +13,7 @@ import (
 
 // Lacks returns the assigned versions that a machine needs and does not have. seen is its last poll.
 func (md *Metadata) Lacks(agentID string, seen *api.Presence) []api.Desired {
-	differing := md.replica.State().Desired(agentID, seen.Installed, true)
+	differing := md.replica.State().DesiredVersions(agentID, seen.Installed, true)
 	return slices.DeleteFunc(differing, func(d api.Desired) bool { return md.WhyExempt(&d, seen) != "" })
 }
 
@@ -21,14 +21,14 @@ func (md *Metadata) Lacks(agentID string, seen *api.Presence) []api.Desired {
 // which a machine was set up is no installed artifact, so the replicated state cannot tell.
 func (md *Metadata) WhyExempt(d *api.Desired, seen *api.Presence) string {
 	st := md.replica.State()
-	if d.Undo || d.Command != "" || seen.LastPoll.IsZero() || !st.AssignsAgent(d.Rollout) {
+	if d.Undo || d.Command != "" || seen.LastPoll.IsZero() || !st.AssignsAgentUpdate(d.Rollout) {
 		return ""
 	}
 	if ownversion.AgentAtLeast(seen.Version, d.Version) {
 		return "not needed: the machine runs the agent " + seen.Version
 	}
 	signed := md.signed()[api.TargetPath(d.Artifact, d.Version)]
-	if !d.Failed && !runsOn(signed, seen.Machine, st.OnlyOtherArchitectures(d.Rollout, seen.Machine.Arch)) {
+	if !d.Failed && !runsOn(signed, seen.Machine, st.ReachedOnlyOtherArchitectures(d.Rollout, seen.Machine.Arch)) {
 		return "not needed: the binary is for other machines"
 	}
 	return ""

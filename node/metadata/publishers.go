@@ -35,5 +35,5 @@ func (md *Metadata) Role(r *http.Request) (any, error) {
 // SignedInside reports whether a version is signed only for machines that the reader of a request sees.
 func (md *Metadata) SignedInside(ctx context.Context, name, version string) bool {
 	signed := md.signed()[api.TargetPath(name, version)]
-	return md.replica.State().SignedInside(&signed, web.ScopeOf(ctx))
+	return md.replica.State().IsSignedForScope(&signed, web.ScopeOf(ctx))
 }

@@ -43,7 +43,7 @@ func (pl *Polls) takeChanges(ctx context.Context, g *gate, site state.Site, prog
 		}
 		s := pl.replica.State().ClearanceOf(p.CommandID, site)
 		s.Stopped = cmp.Or(s.Stopped, outside)
-		change, reason := s.Answer(p.Change)
+		change, reason := s.AnswerAnnouncement(p.Change)
 		if change != nil && budget > 0 {
 			budget--
 			entry := state.AnnounceChange{AgentID: g.seen.AgentID, CommandID: p.CommandID, Phase: change.Phase, Asks: change.Asks, Site: site.Name}
@@ -112,7 +112,7 @@ func (pl *Polls) makeWay(ctx context.Context, seen *api.Presence) error {
 		}
 		rollout, _, _ := api.SplitCommandID(w.CommandID)
 		entry := state.MakeWay{Rollout: rollout, AgentID: seen.AgentID, Neighbour: w.Machine}
-		if !pl.replica.State().Helps(entry) {
+		if !pl.replica.State().WouldMakeWay(entry) {
 			continue
 		}
 		if _, err := pl.replica.Cluster.Propose(ctx, state.TypeMakeWay, entry); err != nil {

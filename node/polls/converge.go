@@ -52,7 +52,7 @@ func (pl *Polls) converge(ctx context.Context, seen *api.Presence, follow bool) 
 // missedDays returns an entry for each patch day for which an agent is late, unless the state knows that.
 func (pl *Polls) missedDays(agentID string, lacks []api.Desired) (missed []state.NoteLate) {
 	for _, d := range lacks {
-		if d.Artifact == api.PatchesArtifact && pl.replica.State().HasMissed(agentID, d.Rollout) {
+		if d.Artifact == api.PatchesArtifact && pl.replica.State().HasMissedPatchDay(agentID, d.Rollout) {
 			missed = append(missed, state.NoteLate{AgentID: agentID, Rollout: d.Rollout})
 		}
 	}

@@ -45,7 +45,7 @@ func (pl *Polls) answerCutOff(seen *api.Presence, self *api.Agent, req *api.Poll
 		resp.Settings = pl.settingsToSend(seen, settings, req.SettingsVersion)
 	}
 	// An agent polls again at once after each request to cancel, so it gets one only until it has reacted.
-	resp.Cancel = slices.DeleteFunc(st.Cancels(seen.AgentID, maxCancels), func(id string) bool {
+	resp.Cancel = slices.DeleteFunc(st.CommandsToCancel(seen.AgentID, maxCancels), func(id string) bool {
 		refused := func(r api.Report) bool { return r.CommandID == id && r.CancelRefused != "" }
 		return !slices.Contains(req.Held, id) || slices.ContainsFunc(req.Reports, refused)
 	})
@@ -89,7 +89,7 @@ func (pl *Polls) waitingForLink(seen *api.Presence, req *api.PollRequest) (waiti
 	closed := func(*api.Command, *api.Plan, int64) api.Wait {
 		return waits.Because(waits.NoNode, why+", and sends no commands until the link is back")
 	}
-	_, unsent := pl.replica.State().Due(seen.AgentID, done, seen.LastPoll, closed, maxCommands)
+	_, unsent := pl.replica.State().DueCommands(seen.AgentID, done, seen.LastPoll, closed, maxCommands)
 	return append(waiting, unsent...)
 }
 

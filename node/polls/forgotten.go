@@ -78,7 +78,7 @@ func (u *unheld) sweep(polls func(agentID string) bool) {
 // endForgotten fails the running commands that an agent no longer knows. It must follow takeReports.
 func (pl *Polls) endForgotten(ctx context.Context, seen *api.Presence, req *request, settings api.Settings) error {
 	st := pl.replica.State()
-	commands := st.Unheld(seen.AgentID, req.Held)
+	commands := st.CommandsNotHeld(seen.AgentID, req.Held)
 	if len(commands) == 0 || st.Level() < state.LevelSilence {
 		pl.unheld.forget(seen.AgentID)
 		return nil

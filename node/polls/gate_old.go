@@ -99,7 +99,7 @@ const (
 func (pl *Polls) settingsToSend(seen *api.Presence, settings api.Settings, has uint64) *api.AgentSettings {
 	out := newSettings(seen, settings, has)
 	if out != nil {
-		pl.replica.State().Excluded(seen.AgentID).AddTo(out)
+		pl.replica.State().ExcludedPackages(seen.AgentID).AddTo(out)
 	}
 	return out
 }

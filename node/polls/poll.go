@@ -174,9 +174,9 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 	announces := req.protocol() >= protocol.Terms && pl.replica.State().Level() >= state.LevelEvidence
 	site, turnSoon := pl.turnSite(&self, r.RemoteAddr), false
 	g := &gate{seen: seen, settings: settings, followsTerms: announces, hasOldForms: req.SettingsVersion&oldForms != 0, reboots: pl.metadata.Reboots, timed: openings{}}
-	g.hasForeignSource = pl.replica.State().HasForeignSource
+	g.hasForeignSource = pl.replica.State().HasSourceOfOtherRelease
 	g.restartsServices = pl.metadata.RestartsServices
-	g.excludedIn = pl.replica.State().ExcludedIn
+	g.excludedIn = pl.replica.State().ExcludedVersionIn
 	g.isUpgrade = pl.replica.State().IsUpgrade
 	g.binding = pl.replica.State().BindingFreezes(id.ID, seen.LastPoll)
 	if announces {
@@ -189,7 +189,7 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 		return nil, err
 	}
 	pl.converge(ctx, seen, true)
-	due, waiting := pl.replica.State().Due(id.ID, req.Held, seen.LastPoll, g.closed, maxCommands)
+	due, waiting := pl.replica.State().DueCommands(id.ID, req.Held, seen.LastPoll, g.closed, maxCommands)
 	if !announces {
 		var noTurn []api.Waiting
 		due, noTurn = pl.holdForTurns(due, site)
@@ -211,7 +211,7 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 		return nil, err
 	}
 	pl.mustAsk(g, resp.Commands)
-	resp.Cancel = pl.replica.State().Cancels(id.ID, maxCancels)
+	resp.Cancel = pl.replica.State().CommandsToCancel(id.ID, maxCancels)
 	if err := pl.members.SignCommands(&resp); err != nil {
 		return nil, err
 	}
@@ -331,7 +331,7 @@ func (pl *Polls) takeReports(ctx context.Context, agentID string, req *request, 
 		of.Earlier = req.protocol() < protocol.Terms && pl.replica.State().Level() >= state.LevelStops
 		return pl.replica.Cluster.Propose(ctx, state.TypeReports, state.Reports{Agents: []state.AgentReports{of}})
 	}
-	res, err := propose(pl.replica.State().Abbreviate(agentID, reports))
+	res, err := propose(pl.replica.State().AbbreviateReports(agentID, reports))
 	if err == nil && len(res.Errors) > 0 && res.Errors[0] != nil && api.CodeOf(res.Errors[0]) == api.CodeStale {
 		res, err = propose(state.AgentReports{AgentID: agentID, Reports: reports})
 	}
@@ -415,7 +415,7 @@ func (pl *Polls) lease(ctx context.Context, lease state.Lease, pending []api.Com
 		if c, ok := pl.replica.State().Command(id); ok {
 			c.Windows = pending[i].Windows // from the gate
 			if lease.Announces {
-				pl.replica.State().Instruct(&c)
+				pl.replica.State().AddCommandTerms(&c)
 			}
 			resp.Commands = append(resp.Commands, c)
 			if pl.log.IsDebug() {

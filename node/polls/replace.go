@@ -12,7 +12,7 @@ import (
 
 // replaceEarlier ends the commands of an agent for which a newer version has reached it.
 func (pl *Polls) replaceEarlier(ctx context.Context, seen *api.Presence) error {
-	for _, rivals := range pl.replica.State().Rivals(seen.AgentID) {
+	for _, rivals := range pl.replica.State().CompetingCommands(seen.AgentID) {
 		artifact := rivals[0].Command.Artifact
 		machine := trust.Machine{OS: seen.Machine.OS, Arch: seen.Machine.Arch, Labels: seen.Machine.Labels}
 		if i := slices.IndexFunc(seen.Installed, func(in api.Installed) bool { return in.Name == artifact }); i >= 0 {

@@ -187,7 +187,7 @@ func TestUrgentCommandsOvertake(t *testing.T) {
 		require.Len(t, waiting, len(due)-len(starting))
 		return len(starting)
 	}
-	due, _ := r.State().Due("a1", nil, now, nil, maxCommands)
+	due, _ := r.State().DueCommands("a1", nil, now, nil, maxCommands)
 	large, small := due[0], due[1]
 	require.Equal(t, 1, sent(0, large))
 	require.Equal(t, 0, sent(busyDelay, large))

@@ -148,7 +148,7 @@ func (g *Registry) tellOffline(ctx context.Context, steady *steadyNodes, links *
 	if err := g.tellSilent(ctx, sets, heard, links, after); err != nil {
 		return err
 	}
-	missing, err := g.replica.State().Missing(sets...)
+	missing, err := g.replica.State().OfflineEntries(sets...)
 	if err != nil {
 		return err
 	}
@@ -165,7 +165,7 @@ func (g *Registry) tellOffline(ctx context.Context, steady *steadyNodes, links *
 
 // tellSilent tells rollouts which agents have fallen silent after they began to change, or are back.
 func (g *Registry) tellSilent(ctx context.Context, online [][]byte, heard hearing, links *outages, polls time.Duration) error {
-	entries, err := g.replica.State().Silences(time.Now(), online...)
+	entries, err := g.replica.State().SilenceEntries(time.Now(), online...)
 	if err != nil {
 		return err
 	}

@@ -97,7 +97,7 @@ func waitsForOutages(st *state.Machine, rollout string) bool {
 // cutOff returns the agents behind the one link whose failure would explain the overdue ones, or nil.
 func (o *outages) cutOff(st *state.Machine, overdue, online *roaring.Bitmap) *roaring.Bitmap {
 	if online.IsEmpty() {
-		return st.Enrolled()
+		return st.EnrolledAgents()
 	}
 	agents := roaring.New()
 	for _, first := range st.AgentsOf(roaring.BitmapOf(overdue.Minimum())) {

@@ -105,7 +105,7 @@ func (m miss) after(st *state.Machine, before, p *api.Presence) miss {
 
 // FirstChange returns the first rollout that has yet to change a machine, or "".
 func FirstChange(st *state.Machine, agent string) string {
-	for _, c := range st.Unfinished(agent) {
+	for _, c := range st.UnfinishedCommands(agent) {
 		if c.Kind.ChangesMachine() {
 			return c.RolloutID
 		}

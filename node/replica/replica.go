@@ -164,7 +164,7 @@ const MaxStale = 30 * time.Second
 // created the command.
 func (rp *Replica) CommandContext(ctx context.Context, commandID string) context.Context {
 	if rollout, _, ok := api.SplitCommandID(commandID); ok {
-		if id := rp.State().Correlation(rollout); id != "" {
+		if id := rp.State().CorrelationIDOf(rollout); id != "" {
 			return api.WithCorrelation(ctx, id)
 		}
 	}

@@ -18,7 +18,7 @@ func (rp *Replica) Unknown(ctx context.Context, s api.Selector) (warnings []stri
 	if web.ScopeOf(ctx) != nil {
 		return nil
 	}
-	for _, u := range rp.State().Unknown(s) {
+	for _, u := range rp.State().UnknownNames(s) {
 		warnings = append(warnings, unknownWords[u.Term]+u.Name+suggestion(u.Name, u.Known))
 	}
 	return warnings

@@ -33,9 +33,9 @@ func BenchmarkSchedule(b *testing.B) {
 	require.NoError(b, err)
 	e := &state.CreateRollout{Kind: api.KindInstall, Plan: &api.Plan{Windows: windows, Waves: []api.Wave{{Percent: 1}, {Percent: 20}}, Soak: api.Duration(day)}}
 	for b.Loop() {
-		waves, err := m.PlannedWaves(e.Plan, m.Enrolled())
+		waves, err := m.PlannedWaves(e.Plan, m.EnrolledAgents())
 		require.NoError(b, err)
-		s := newSchedule(e.Plan, waves, calendarsOf(m, e.Kind, e.Plan, m.Enrolled(), roaring.New(), unseen).all, newYear, newYear.Add(14*day))
+		s := newSchedule(e.Plan, waves, calendarsOf(m, e.Kind, e.Plan, m.EnrolledAgents(), roaring.New(), unseen).all, newYear, newYear.Add(14*day))
 		require.EqualValues(b, agents/2, s.never.GetCardinality())
 	}
 }

@@ -59,7 +59,7 @@ func calendarsOf(st *state.Machine, kind api.Kind, plan *api.Plan, members, alon
 		plan = new(waits.WithLiftEnd(*plan, time.Now()))
 	}
 	out := calendars{of: make(map[uint32]*calendar, members.GetCardinality())}
-	for _, group := range st.ByMaintenance(members) {
+	for _, group := range st.GroupByMaintenance(members) {
 		same := map[key]*calendar{}
 		group.Agents.Iterate(func(ordinal uint32) bool {
 			s := seen(ordinal)

@@ -17,7 +17,7 @@ import (
 // before that time unless an operator acts, so it assumes the quickest course: a download and a change take no time, and
 // one success opens the next wave, because the rest of a wave may turn out to be offline.
 type forecast struct {
-	*state.Course
+	*state.RemainingWork
 	calendars calendars
 	now       time.Time
 	// opens has the earliest opening of each wave of Later, or the zero time for never.
@@ -26,8 +26,8 @@ type forecast struct {
 	refills time.Time
 }
 
-func newForecast(c *state.Course, cs calendars, now time.Time) *forecast {
-	f := &forecast{Course: c, calendars: cs, now: now}
+func newForecast(c *state.RemainingWork, cs calendars, now time.Time) *forecast {
+	f := &forecast{RemainingWork: c, calendars: cs, now: now}
 	rest := roaring.New()
 	for _, wave := range c.Later {
 		rest.Or(wave.Candidates)
@@ -138,7 +138,7 @@ func (f *forecast) reasonOf(m member) api.Wait {
 
 // forecastOfPlan returns the earliest time of each wave of a new rollout, and of its last change.
 func forecastOfPlan(plan *api.Plan, waves []state.PlannedWave, cs calendars, now time.Time) (out []api.WaveForecast, end time.Time) {
-	f := newForecast(&state.Course{Plan: *plan, Released: waves[0].Candidates, Refills: waves[0].Refills, Later: waves[1:]}, cs, now)
+	f := newForecast(&state.RemainingWork{Plan: *plan, Released: waves[0].Candidates, Refills: waves[0].Refills, Later: waves[1:]}, cs, now)
 	never := false
 	for i, opens := range append([]time.Time{now}, f.opens...) {
 		first := cs.first(waves[i].Candidates, opens)

@@ -23,7 +23,7 @@ func (ro *Rollouts) UpdateMetrics(r *http.Request) (any, error) {
 		return nil, err
 	}
 	names := map[string]*api.UpdateSeries{}
-	for _, step := range ro.replica.State().Updates(time.Duration(m.Step), m.From, m.To) {
+	for _, step := range ro.replica.State().UpdateMetrics(time.Duration(m.Step), m.From, m.To) {
 		timed := map[string]*tally{}
 		for _, sum := range step.Sums {
 			name := nameOf(m.By, sum)

@@ -41,7 +41,7 @@ func (ro *Rollouts) RollBack(r *http.Request, req api.RollbackRequest) (any, err
 		return nil, api.Errorf(api.CodeConflict, "rollout %s has the kind %s: only the kinds %s and %s can be rolled back", of.ID, of.Kind, api.KindInstall, api.KindUpdateAgent).
 			WithHint("to install a version again: redflag rollout create ARTIFACT --version VERSION")
 	}
-	if of, err = ro.replica.Rollout(ro.replica.State().UndoneWith(of.ID)); err != nil {
+	if of, err = ro.replica.Rollout(ro.replica.State().RolloutToUndo(of.ID)); err != nil {
 		return nil, err
 	}
 	if of.NoRollback {
@@ -51,7 +51,7 @@ func (ro *Rollouts) RollBack(r *http.Request, req api.RollbackRequest) (any, err
 	if err := ro.checkPlan(r.Context(), state.NewRollback(req, of, nil)); err != nil { // a refusal must not abort the rollout
 		return nil, err
 	}
-	steers := ro.replica.State().Steers(of.ID) // then the rollback at least keeps the version from further machines
+	steers := ro.replica.State().StillAssigns(of.ID) // then the rollback at least keeps the version from further machines
 	if !of.State.Ended() {
 		if _, err := ro.replica.Propose(r.Context(), state.TypeCancelRollout, state.CancelRollout{ID: of.ID}); err != nil {
 			return nil, err
@@ -78,7 +78,7 @@ func (ro *Rollouts) RollBack(r *http.Request, req api.RollbackRequest) (any, err
 	}
 	entry := state.NewRollback(req, of, members)
 	warnings := append(ro.foresee(entry, holders, time.Now()), withoutFailureLimit(entry)...)
-	if n := ro.replica.State().KeepersOf(of.ID, holders); n > 0 {
+	if n := ro.replica.State().CountUnableToRollBack(of.ID, holders); n > 0 {
 		warnings = append(warnings, fmt.Sprintf("%d of the machines with the set %s keep its packages: they have installed another set since, and only the last one can be rolled back", n, of.Version))
 	}
 	created, err := ro.addRollout(r.Context(), entry)
@@ -97,7 +97,7 @@ func (ro *Rollouts) stillInstalling(ctx context.Context, of api.Rollout, verb st
 	st, v := ro.replica.State(), view.Of(ctx, ro.replica)
 	for _, r := range st.Rollouts() {
 		goesOn := r.State == api.RolloutRunning || (verb == "abort" && !r.State.Ended())
-		assigns := r.State == api.RolloutDone && st.Steers(r.ID)
+		assigns := r.State == api.RolloutDone && st.StillAssigns(r.ID)
 		same := st.CanRollBack(r.Kind) && of.Kind == r.Kind && r.Artifact == of.Artifact && r.Version == of.Version
 		if same && r.ID != of.ID && r.FollowUpOf == "" && (goesOn || assigns) && len(warnings) < maxWarnings && v.Narrow(&r) {
 			warnings = append(warnings, fmt.Sprintf("another rollout still installs %s %s; to stop it: redflag rollout %s %s", r.Artifact, r.Version, verb, r.ID))
@@ -115,7 +115,7 @@ func (ro *Rollouts) addRemaining(ctx context.Context, r *api.Rollout) {
 	observed, err := ro.presence.Holders(ctx, presence.Version{Artifact: r.Artifact, Version: r.Undoes})
 	if err == nil {
 		r.Remaining = &api.Remaining{}
-		r.Remaining.IDs, r.Remaining.Agents, err = ro.replica.State().Observed(view.Of(ctx, ro.replica).Agents(), maxNamed, observed...)
+		r.Remaining.IDs, r.Remaining.Agents, err = ro.replica.State().ObservedHolders(view.Of(ctx, ro.replica).Agents(), maxNamed, observed...)
 		slices.Sort(r.Remaining.IDs)
 	}
 	if err != nil {

@@ -251,7 +251,7 @@ func (ro *Rollouts) changeRollout(r *http.Request, action api.RolloutAction) (an
 	id := r.PathValue("id")
 	scope := access.OperatorOf(r.Context()).Scope
 	ofBlock, blocks := ro.replica.State().BlockingRollout(id)
-	releases := blocks && ro.replica.State().Steerable(id, scope)
+	releases := blocks && ro.replica.State().IsControllable(id, scope)
 	if scope != nil && !releases { // for others the leader decides, which may know more than this node
 		if _, err := ro.steered(r.Context(), id); err != nil {
 			return nil, err

@@ -85,7 +85,7 @@ func (s *survey) member(rollout string, ordinal uint32) member {
 	return m
 }
 
-func membersOf(c *state.Course) *roaring.Bitmap {
+func membersOf(c *state.RemainingWork) *roaring.Bitmap {
 	all := c.Released.Clone()
 	for _, wave := range c.Later {
 		all.Or(wave.Candidates)
@@ -98,7 +98,7 @@ func (ro *Rollouts) upcoming(v *view.View, selector api.Selector, within time.Du
 	out := api.Upcoming{From: now, Until: now.Add(within), Changes: []api.UpcomingChange{}, Stopped: []api.UpcomingChange{}}
 	out.Policies = v.Policies(selector)
 	selected := st.Selected(selector)
-	for _, course := range st.Courses("") {
+	for _, course := range st.RemainingWork("") {
 		members := membersOf(&course)
 		if !course.Kind.ChangesMachine() || !members.Intersects(selected) || v.Foreign(course.ID) {
 			continue

@@ -19,7 +19,7 @@ const waitingSample = 100
 
 // Unfinished returns the unfinished commands of an agent, with their progress and their waits.
 func (ro *Rollouts) Unfinished(ctx context.Context, agentID string) []api.Command {
-	commands := ro.replica.State().Unfinished(agentID)
+	commands := ro.replica.State().UnfinishedCommands(agentID)
 	ro.addProgress(ctx, commands)
 	return commands
 }
@@ -45,7 +45,7 @@ func (ro *Rollouts) addProgress(ctx context.Context, commands []api.Command) {
 // addWaits is addProgress for the commands of one rollout.
 func (ro *Rollouts) addWaits(v *view.View, rolloutID string, commands []*api.Command, polls map[string]*api.Presence) {
 	st, sight := ro.replica.State(), ro.presence.Sighter()
-	courses := st.Courses(rolloutID)
+	courses := st.RemainingWork(rolloutID)
 	if len(courses) == 0 { // it has finished meanwhile
 		return
 	}
@@ -109,7 +109,7 @@ func (ro *Rollouts) WaitOf(ctx context.Context, rolloutID string) *api.Wait {
 // explainWaiting adds to a rollout what most of the agents in question are doing, or why they wait.
 func (ro *Rollouts) explainWaiting(ctx context.Context, r *api.Rollout) {
 	v := view.Of(ctx, ro.replica)
-	if stop := ro.replica.State().StopOf(r.ID); stop.Code != "" {
+	if stop := ro.replica.State().StopReasonOf(r.ID); stop.Code != "" {
 		r.Wait = new(v.Wait(stop, r.ID))
 	}
 	if r.State != api.RolloutRunning || r.Working() == 0 {
@@ -122,8 +122,8 @@ func (ro *Rollouts) explainWaiting(ctx context.Context, r *api.Rollout) {
 		return
 	}
 	var sample []api.Command
-	for _, id := range ro.replica.State().Working(r.ID, v.Agents(), waitingSample) {
-		sample = append(sample, slices.DeleteFunc(ro.replica.State().Unfinished(id), func(c api.Command) bool { return c.RolloutID != r.ID })...)
+	for _, id := range ro.replica.State().WorkingAgents(r.ID, v.Agents(), waitingSample) {
+		sample = append(sample, slices.DeleteFunc(ro.replica.State().UnfinishedCommands(id), func(c api.Command) bool { return c.RolloutID != r.ID })...)
 	}
 	ro.addProgress(ctx, sample)
 	text, wait, all := commonest(sample)

@@ -22,7 +22,7 @@ func (ro *Rollouts) membersOf(ctx context.Context, e *state.CreateRollout) (memb
 	if e.Kind != api.KindInstall || e.Artifact != api.PatchesArtifact {
 		return members, nil
 	}
-	if foreign := roaring.And(members, st.OfOtherReleases(e.Version)); !foreign.IsEmpty() {
+	if foreign := roaring.And(members, st.AgentsOfOtherReleases(e.Version)); !foreign.IsEmpty() {
 		members.AndNot(foreign)
 		warnings = append(warnings, fmt.Sprintf("the set is for other releases than that of %s, so the rollout leaves out these; "+
 			"to update them, approve another set: redflag patches approve", ro.machines(foreign)))
@@ -32,7 +32,7 @@ func (ro *Rollouts) membersOf(ctx context.Context, e *state.CreateRollout) (memb
 			text.Counted(len(ids), "machine"), text.Some(ids, len(ids), namedMachines), waits.AllowPatching))
 	}
 	v := view.Of(ctx, ro.replica)
-	stopping, passed := st.BlocksAhead(e.ID, e.Version, members)
+	stopping, passed := st.PreviewBlocks(e.ID, e.Version, members)
 	for _, b := range stopping {
 		warning := "the rollout waits, because " + waits.NameVersions(b.Versions) + " cannot override a block"
 		if seen, ok := v.Block(b); ok {

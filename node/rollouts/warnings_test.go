@@ -53,7 +53,7 @@ func (s *shop) entry(what, plan, windows string) state.CreateRollout {
 }
 
 func (s *shop) warnings(what, plan, windows string) string {
-	return strings.Join(s.ro.foresee(s.entry(what, plan, windows), s.State().Enrolled(), newYear), "\n")
+	return strings.Join(s.ro.foresee(s.entry(what, plan, windows), s.State().EnrolledAgents(), newYear), "\n")
 }
 
 const (

@@ -157,7 +157,7 @@ func (s *SignIn) list(*http.Request) (any, error) {
 }
 
 func (s *SignIn) statusOf(p *state.Provider) api.ProviderStatus {
-	out := api.ProviderStatus{Provider: p.Provider, Accepted: state.KeyIDs(p.Accepted()), Stated: map[string]time.Time{}}
+	out := api.ProviderStatus{Provider: p.Provider, Accepted: state.KeyIDs(p.AcceptedKeys()), Stated: map[string]time.Time{}}
 	for id, last := range p.Statements {
 		out.Stated[id] = last.At
 	}

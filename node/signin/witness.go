@@ -178,7 +178,7 @@ func (l *looks) share(ctx context.Context, key string, look func(context.Context
 func (s *SignIn) lacksKey(req *api.SignInRequest) bool {
 	p, _ := s.cfg.Replica.State().Provider(req.Provider)
 	token, err := idtoken.Parse(req.Token)
-	return err == nil && token.Text("iss") == p.Issuer && token.Verify(p.Accepted()) != nil
+	return err == nil && token.Text("iss") == p.Issuer && token.Verify(p.AcceptedKeys()) != nil
 }
 
 // askWitnesses has the witnesses of a provider fetch its keys, and waits until this node has their statements.

@@ -15,7 +15,7 @@ func (v *View) Block(b api.PatchBlock) (_ api.PatchBlock, ok bool) {
 	if v.Whole() {
 		return b, true
 	}
-	if !v.replica.State().Steerable(b.Rollout, v.scope) {
+	if !v.replica.State().IsControllable(b.Rollout, v.scope) {
 		if _, err := v.Rollout(b.Rollout); err != nil {
 			return api.PatchBlock{}, false
 		}

@@ -82,7 +82,7 @@ func (v *View) OfEarlierOwner(s api.Selector, at time.Time) bool {
 
 // Foreign reports whether a rollout was made for others. The reader does not see it, even with one of its machines.
 func (v *View) Foreign(rolloutID string) bool {
-	return !v.Whole() && v.replica.State().Foreign(rolloutID, v.scope)
+	return !v.Whole() && v.replica.State().IsRolloutOutsideScope(rolloutID, v.scope)
 }
 
 // Author returns the name of an operator, unless that operator may be another customer's.

@@ -34,7 +34,7 @@ func (v *View) Narrow(r *api.Rollout) bool {
 	st := v.replica.State()
 	members := st.MembersOf(r.ID)
 	own := v.Among(members, r.ID, r.CreatedAt)
-	inside := st.Steerable(r.ID, v.scope) && v.Owned(r.Selector, r.CreatedAt)
+	inside := st.IsControllable(r.ID, v.scope) && v.Owned(r.Selector, r.CreatedAt)
 	switch {
 	case inside && own.Equals(members):
 		return true
@@ -68,7 +68,7 @@ func (v *View) Wait(w api.Wait, rolloutID string) api.Wait {
 	case waits.Blocked: // its words name another rollout
 		w.Reason = waits.For(w.Code).Reason
 	case waits.Stopped:
-		if !v.replica.State().Steerable(rolloutID, v.scope) {
+		if !v.replica.State().IsControllable(rolloutID, v.scope) {
 			w.Reason = waits.For(w.Code).Reason
 		}
 	}
@@ -76,7 +76,7 @@ func (v *View) Wait(w api.Wait, rolloutID string) api.Wait {
 }
 
 // NarrowCourse applies Wait to the verdicts of a course, which only one goroutine may then use.
-func (v *View) NarrowCourse(c *state.Course) {
+func (v *View) NarrowCourse(c *state.RemainingWork) {
 	verdict := c.Verdict
 	shown := map[api.Wait]api.Wait{} // most members have the same
 	c.Verdict = func(ordinal uint32, now time.Time) api.Wait {

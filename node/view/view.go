@@ -110,7 +110,9 @@ func (v *View) Any(fits func(*api.Agent) bool) bool {
 }
 
 // Inside reports whether a selector is only about the reader's agents.
-func (v *View) Inside(s api.Selector) bool { return v.Whole() || v.replica.State().Inside(s, v.scope) }
+func (v *View) Inside(s api.Selector) bool {
+	return v.Whole() || v.replica.State().IsInScope(s, v.scope)
+}
 
 // Selector returns a selector for those of the selected agents that are the reader's, without names that only others have.
 func (v *View) Selector(s api.Selector) api.Selector {

@@ -134,7 +134,7 @@ func TestScansWithoutAnAnswerDoNotPileUp(t *testing.T) {
 // absentByRollout is a state whose agents have their ordinals as IDs.
 type absentByRollout map[string][]uint32
 
-func (a absentByRollout) AbsentOf(id string) *roaring.Bitmap { return roaring.BitmapOf(a[id]...) }
+func (a absentByRollout) AbsentAgentsOf(id string) *roaring.Bitmap { return roaring.BitmapOf(a[id]...) }
 
 func (absentByRollout) Ordinal(id string) (uint32, bool) {
 	n, err := strconv.ParseUint(id, 10, 32)

@@ -228,7 +228,7 @@ func (c *Compliance) failures(ctx context.Context, q query) (all []failure, err 
 // absenceSource is the part of the state that knows which machines a rollout has found absent.
 type absenceSource interface {
 	Ordinal(agentID string) (uint32, bool)
-	AbsentOf(rolloutID string) *roaring.Bitmap
+	AbsentAgentsOf(rolloutID string) *roaring.Bitmap
 }
 
 // absences returns a function that reports whether a command has timed out only because its machine was off.
@@ -240,7 +240,7 @@ func absences(st absenceSource) func(*api.Command) bool {
 			return false
 		}
 		if byRollout[cmd.RolloutID] == nil {
-			byRollout[cmd.RolloutID] = st.AbsentOf(cmd.RolloutID)
+			byRollout[cmd.RolloutID] = st.AbsentAgentsOf(cmd.RolloutID)
 		}
 		return byRollout[cmd.RolloutID].Contains(ordinal)
 	}

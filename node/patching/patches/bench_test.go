@@ -51,7 +51,7 @@ func BenchmarkPatches(b *testing.B) {
 		command := api.CommandID("s1", name(i))
 		apply(state.TypeLease, state.Lease{AgentID: name(i), CommandIDs: []string{command}, NodeID: "n1", Duration: time.Minute})
 		reports := []api.Report{{ID: "done", CommandID: command, State: api.StateSucceeded, Inventory: inv}}
-		apply(state.TypeReports, state.Reports{Agents: []state.AgentReports{m.Abbreviate(name(i), reports)}})
+		apply(state.TypeReports, state.Reports{Agents: []state.AgentReports{m.AbbreviateReports(name(i), reports)}})
 	}
 	var snapshot bytes.Buffer
 	s, err := m.Snapshot()

@@ -69,7 +69,7 @@ func (p *Patches) List(r *http.Request, selector api.Selector) (any, error) {
 	}
 	tallies := map[*verdict]*tally{}
 	found := map[[2]string]*missing{} // by name and candidate
-	excludedOn := p.replica.State().Excluder()
+	excludedOn := p.replica.State().ExclusionLookup()
 	p.each(selector, func(a *api.Agent, inv *api.Inventory, lacks []*state.Patch) {
 		out.NotRunning += web.Btoi(len(wanted.notRunning[a.ID]) > 0)
 		count(&out.PatchCounts, inv, p.caveat(ctx, inv, lacks))

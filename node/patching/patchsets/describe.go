@@ -18,7 +18,7 @@ const describeTime = 30 * time.Second
 // steps in after a while, because the leader may have no room for the payload.
 func (p *PatchSets) describe(ctx context.Context, retries *nodes.Retries) (left bool) {
 	leads := p.Replica.Cluster.IsLeader()
-	for _, a := range p.Replica.State().Undescribed(time.Now()) {
+	for _, a := range p.Replica.State().SetsToDescribe(time.Now()) {
 		if !leads && a.OriginNode != p.Replica.ID {
 			continue
 		}

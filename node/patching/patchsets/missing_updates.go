@@ -148,7 +148,7 @@ func (p *PatchSets) missingUpdates(selector api.Selector, revise func(*api.Inven
 	region := p.selected(selector)
 	out := newMissingUpdates(len(region))
 	for id := range region {
-		if packages := p.Replica.State().Excluded(id); len(packages) > 0 {
+		if packages := p.Replica.State().ExcludedPackages(id); len(packages) > 0 {
 			out.excluded[id] = packages
 		}
 	}

@@ -94,7 +94,7 @@ func planAdmission(cmd *cobra.Command, k *ceremony.Keys, c ceremony.Colleague) (
 	if err != nil {
 		return change, err
 	}
-	if !state.Governs(&self.Operator) || k.Client.Key == nil {
+	if !state.IsClusterAdmin(&self.Operator) || k.Client.Key == nil {
 		return change, api.Errorf(api.CodeDenied, "nobody was added: you are signed in as \"%s\", who is not an admin of the whole cluster", self.ID).
 			WithHint("pass an admin's credential with --credential")
 	}

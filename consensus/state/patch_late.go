@@ -6,31 +6,31 @@ import (
 	"redflag/api"
 )
 
-// NoteLate records that an agent polls which has missed a patch day; see patch_catch_up.go. It has an effect once for
-// each agent and patch day, and is accepted without one otherwise.
+// NoteLate records that an agent has missed a patch day and is online now; see patch_catch_up.go. Repeating it for
+// the same agent and patch day is accepted and has no effect.
 type NoteLate struct {
 	AgentID string `cbor:"1,keyasint"`
-	Rollout string `cbor:"2,keyasint"` // of the patch day
+	Rollout string `cbor:"2,keyasint"` // ID of the patch day's rollout
 }
 
 func (NoteLate) entryType() EntryType { return TypeNoteLate }
 
-func (e NoteLate) apply(t *tx) []*api.Error { return single(e.note(t)) }
+func (e NoteLate) apply(t *tx) []*api.Error { return singleResult(e.markLate(t)) }
 
-func (e NoteLate) note(t *tx) *api.Error {
+func (e NoteLate) markLate(t *tx) *api.Error {
 	x := t.machine.index
 	ordinal, ok := x.ordinals[e.AgentID]
 	if !ok {
 		return api.Errorf(api.CodeNotFound, "agent %.128q is not known", e.AgentID)
 	}
-	day := x.missedDay(e.Rollout, ordinal)
+	day := x.missedPatchDay(e.Rollout, ordinal)
 	if day == nil {
 		return nil
 	}
 	day.noted.Add(ordinal)
 	day.unseen.Add(ordinal)
 	t.putAssignment(day)
-	if !x.gainsByWaiting(day, ordinal) {
+	if !x.shouldAwaitCatchUp(day, ordinal) {
 		return nil
 	}
 	until := t.now.Truncate(awaitStep).Add(runAwaitedFor)
@@ -43,23 +43,23 @@ func (e NoteLate) note(t *tx) *api.Error {
 
 // SeeLate records that a run of a policy has seen the scans of late machines, so that they no longer wait for one.
 type SeeLate struct {
-	Rollout string   `cbor:"1,keyasint"` // of the patch day
+	Rollout string   `cbor:"1,keyasint"` // ID of the patch day's rollout
 	Agents  []string `cbor:"2,keyasint,omitempty"`
 }
 
 func (SeeLate) entryType() EntryType { return TypeSeeLate }
 
-func (e SeeLate) apply(t *tx) []*api.Error { return single(e.see(t)) }
+func (e SeeLate) apply(t *tx) []*api.Error { return singleResult(e.markSeen(t)) }
 
-func (e SeeLate) see(t *tx) *api.Error {
+func (e SeeLate) markSeen(t *tx) *api.Error {
 	x := t.machine.index
 	day := x.assignmentOf(&rolloutRow{ID: e.Rollout})
-	if day == nil || day.policy() == "" {
+	if day == nil || day.policyName() == "" {
 		return api.Errorf(api.CodeNotFound, "rollout %.128q is not a patch day of a policy", e.Rollout).WithHint("run the policy again")
 	}
-	seen := x.selected(api.Selector{Agents: e.Agents})
+	seen := x.selectAgents(api.Selector{Agents: e.Agents})
 	for _, a := range x.assignments {
-		if a.policy() != day.policy() || !a.unseen.Intersects(seen) {
+		if a.policyName() != day.policyName() || !a.unseen.Intersects(seen) {
 			continue
 		}
 		a.unseen.AndNot(seen)

@@ -9,21 +9,20 @@ import (
 	"redflag/api"
 )
 
-// FollowUp gives an agent the assigned version of an artifact, because it does not have it:
-// it was off, enrolled later, lost the files, or got other labels. The agent joins the
-// follow-up of the rollout that assigned the version. A follow-up is a rollout without waves,
-// which is created when the first agent needs it.
+// FollowUp sends an agent the assigned version of an artifact that it does not have, for example because it was
+// offline, enrolled later, lost the files, or got other labels. The agent joins a follow-up of the rollout that
+// assigned the version. A follow-up is a rollout without waves, which is created when the first agent needs it.
 type FollowUp struct {
 	AgentID  string `cbor:"1,keyasint"`
 	Artifact string `cbor:"2,keyasint"`
 	// Undoes is a version that the agent still has although it was rolled back for that agent. The follow-up
 	// rolls it back.
 	Undoes string `cbor:"3,keyasint,omitempty"`
-	// Rollout names the assignment, if several apply to the agent, as with patch sets. The default is the newest.
+	// Rollout selects the assignment if several apply to the agent, as with patch sets. The default is the newest.
 	Rollout string `cbor:"4,keyasint,omitempty"`
 }
 
-// level implements withLevel.
+// level returns the cluster level that the entry's fields need.
 func (e FollowUp) level() int {
 	if e.Rollout != "" {
 		return LevelStops
@@ -36,17 +35,19 @@ func (e FollowUp) level() int {
 
 func (FollowUp) entryType() EntryType { return TypeFollowUp }
 
-func (e FollowUp) apply(t *tx) []*api.Error { return single(e.follow(t)) }
+func (e FollowUp) apply(t *tx) []*api.Error { return singleResult(e.addAgentToFollowUp(t)) }
 
-func (e FollowUp) follow(t *tx) *api.Error {
+func (e FollowUp) addAgentToFollowUp(t *tx) *api.Error {
 	x := t.machine.index
 	ordinal, ok := x.ordinals[e.AgentID]
 	if !ok {
 		return api.Errorf(api.CodeNotFound, "agent %.128q is not known", e.AgentID)
 	}
-	kind, a := api.KindInstall, x.assigned(ordinal, e.Artifact)
+	kind := api.KindInstall
+	a := x.assignmentFor(ordinal, e.Artifact)
 	if e.Undoes != "" {
-		kind, a = api.KindRollback, x.undone(ordinal, e.Artifact, e.Undoes)
+		kind = api.KindRollback
+		a = x.rolledBackAssignment(ordinal, e.Artifact, e.Undoes)
 	} else if e.Rollout != "" && a != nil && a.row.Rollout != e.Rollout {
 		a = x.earlierSet(a, ordinal, e.Rollout)
 	}
@@ -61,11 +62,11 @@ func (e FollowUp) follow(t *tx) *api.Error {
 	switch why := x.verdict(candidate{ordinal: ordinal, assignment: a, undoes: kind == api.KindRollback}); {
 	case why.Code != "":
 		return api.Errorf(api.CodeConflict, "%s", why.Reason)
-	case x.commanded(ordinal, a) != nil:
+	case x.conflictingRollout(ordinal, a) != nil:
 		return api.Errorf(api.CodeConflict, "agent %s already has a command for %s", e.AgentID, e.Artifact)
 	}
 	r := x.byID[a.row.FollowUp]
-	if r == nil || r.row.installs() != (kind == api.KindInstall) || r.state != api.RolloutRunning || !r.row.closedAt().IsZero() || t.isMemberOf(r, ordinal) {
+	if r == nil || r.row.assignsVersion() != (kind == api.KindInstall) || r.state != api.RolloutRunning || !r.row.closedAt().IsZero() || t.isMemberOf(r, ordinal) {
 		r = t.createFollowUp(a, kind)
 	}
 	if a.row.Stops && kind == api.KindInstall && a.reached.CheckedAdd(ordinal) {
@@ -77,8 +78,8 @@ func (e FollowUp) follow(t *tx) *api.Error {
 	return nil
 }
 
-// assigned returns the assignment of an artifact that applies to an agent, or nil.
-func (x *index) assigned(ordinal uint32, artifact string) *assignment {
+// assignmentFor returns the assignment of an artifact that applies to an agent, or nil.
+func (x *index) assignmentFor(ordinal uint32, artifact string) *assignment {
 	var found *assignment
 	x.eachAssigned(ordinal, func(a *assignment) {
 		if a.row.Artifact == artifact {
@@ -88,9 +89,10 @@ func (x *index) assigned(ordinal uint32, artifact string) *assignment {
 	return found
 }
 
-// commanded returns a rollout of which an agent has an unfinished command that must end before a follow-up of an
-// assignment, or nil. Later waves do not count. Nor does an earlier version, which the follow-up replaces, or another patch set.
-func (x *index) commanded(ordinal uint32, a *assignment) *activeRollout {
+// conflictingRollout returns a rollout whose unfinished command an agent must finish before it gets a follow-up for
+// an assignment, or nil. It ignores commands in unopened waves, for earlier versions (the follow-up replaces those),
+// and for other patch sets.
+func (x *index) conflictingRollout(ordinal uint32, a *assignment) *activeRollout {
 	for _, r := range x.active {
 		if r.row.Artifact != a.row.Artifact || (!r.pending.Contains(ordinal) && !r.retries.Contains(ordinal) && !r.open.Contains(ordinal)) {
 			continue
@@ -98,8 +100,8 @@ func (x *index) commanded(ordinal uint32, a *assignment) *activeRollout {
 		if x.isUndone(r, ordinal) && !r.begun.Contains(ordinal) {
 			continue
 		}
-		passes := a.row.Stops && r.row.Version != a.row.Version && (a.addsUp() || x.decidedAt(&r.row) < a.row.Index)
-		if r.row.Kind == api.KindRollback || (r.row.installs() && !passes) {
+		passes := a.row.Stops && r.row.Version != a.row.Version && (a.isPatchSet() || x.decisionIndex(&r.row) < a.row.Index)
+		if r.row.Kind == api.KindRollback || (r.row.assignsVersion() && !passes) {
 			return r
 		}
 	}
@@ -121,10 +123,12 @@ func (t *tx) createFollowUp(a *assignment, kind api.Kind) *activeRollout {
 		Plan: a.row.Plan, FollowUpOf: a.row.Rollout, Stops: a.row.Stops, Renews: a.row.Stops && kind == api.KindInstall,
 	}
 	if kind == api.KindRollback {
-		row.Version, row.Undoes, row.PerAgent = "", a.row.Version, true
+		row.Version = ""
+		row.Undoes = a.row.Version
+		row.PerAgent = true
 		row.Plan = *cmp.Or(a.row.UndoPlan, &row.Plan)
 	}
-	if kind == api.KindInstall { // the tally of the assignment has the limit
+	if kind == api.KindInstall { // the assignment enforces the failure limit across all its follow-ups
 		row.Plan.MaxFailurePercent = 0
 	}
 	if kind == api.KindInstall && a.row.OfAgent {

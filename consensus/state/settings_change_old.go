@@ -15,7 +15,7 @@ func (ChangeSettings) entryType() EntryType { return TypeChangeSettings }
 func (e ChangeSettings) apply(t *tx) []*api.Error {
 	change := api.SettingsChange{Values: e.Values}
 	if err := change.Validate(); err != nil {
-		return single(refusal(err))
+		return singleResult(toAPIError(err))
 	}
 	var row settingsRow
 	t.get(keySettings, &row)
@@ -32,7 +32,8 @@ func (e ChangeSettings) apply(t *tx) []*api.Error {
 	for k := range e.Values {
 		delete(row.Details, k)
 	}
-	row.Version, row.By = t.index, e.By
+	row.Version = t.index
+	row.By = e.By
 	t.putLayer(api.SettingsLayer{}, row)
-	return single(nil)
+	return singleResult(nil)
 }

@@ -1,0 +1,255 @@
+package state
+
+import (
+	"encoding/binary"
+	"maps"
+	"slices"
+
+	"github.com/RoaringBitmap/roaring/v2"
+	"github.com/cockroachdb/pebble/v2"
+
+	"redflag/api"
+)
+
+// A machine is broken if it fails, stops responding or becomes unhealthy while it holds a turn under a concurrency
+// limit. It then stops the other machines of its groups, such as its site, in all rollouts of that artifact that have
+// such a limit. This lasts beyond the rollout, until a command succeeds on the machine, the machine is revoked, or an
+// operator resumes. A machine that becomes unhealthy without holding a turn is recorded as broken too, but stops no
+// other machine.
+
+// brokenRow records that a change has left a machine failed, unreachable or unhealthy.
+type brokenRow struct {
+	Groups   []string `cbor:"1,keyasint"`
+	Lost     bool     `cbor:"2,keyasint,omitempty"`
+	Rollback bool     `cbor:"3,keyasint,omitempty"` // the change that broke the machine was a rollback
+	// Unhealthy means that a service or a health check still fails. The success of another patch set does not
+	// necessarily fix that.
+	Unhealthy bool `cbor:"4,keyasint,omitempty"`
+}
+
+// describeBroken returns a phrase that says what has happened to a broken machine.
+func (x *index) describeBroken(ordinal uint32, d brokenRow) string {
+	switch {
+	case !d.Lost:
+		return "has failed"
+	case x.isLost(ordinal):
+		return "is lost"
+	}
+	return "was lost during its turn"
+}
+
+func (x *index) isLost(ordinal uint32) bool {
+	return slices.ContainsFunc(x.active, func(r *activeRollout) bool { return r.lost.Contains(ordinal) })
+}
+
+// brokenAgentsFor returns the machines that an earlier version of a rollout's artifact has broken, and that the
+// rollout may therefore repair.
+func (x *index) brokenAgentsFor(r *rolloutRow) *roaring.Bitmap {
+	if !r.Kind.ChangesMachine() {
+		return roaring.New()
+	}
+	return roaring.BitmapOf(slices.Collect(maps.Keys(x.down.rows[r.Artifact]))...)
+}
+
+// needsRepair reports whether a machine is broken for a rollout's artifact, and stops its site or group until a
+// command succeeds on it.
+func (x *index) needsRepair(a *activeRollout, ordinal uint32) bool {
+	return len(x.down.rows[a.row.Artifact][ordinal].Groups) > 0
+}
+
+func brokenKey(artifact string, ordinal uint32) []byte {
+	return binary.BigEndian.AppendUint32(append(idKey(keyDown, artifact), 0), ordinal)
+}
+
+// brokenIndex keeps the broken machines in memory, because every poll of another machine in their groups checks them.
+type brokenIndex struct {
+	rows    map[string]map[uint32]brokenRow // by artifact and agent
+	byGroup map[[2]string][]uint32          // by artifact and group
+}
+
+func newBrokenIndex() *brokenIndex {
+	return &brokenIndex{rows: map[string]map[uint32]brokenRow{}, byGroup: map[[2]string][]uint32{}}
+}
+
+func (x *brokenIndex) load(r pebble.Reader) error {
+	from, to := kindSpan(keyDown)
+	return scanRows(r, from, to, func(key, value []byte) (bool, error) {
+		var row brokenRow
+		err := unmarshal(value, &row)
+		x.set(string(key[1:len(key)-5]), ordinalOf(key), &row)
+		return true, err
+	})
+}
+
+// set replaces the row of a machine, or removes it if row is nil.
+func (x *brokenIndex) set(artifact string, ordinal uint32, row *brokenRow) {
+	for _, group := range x.rows[artifact][ordinal].Groups {
+		key := [2]string{artifact, group}
+		x.byGroup[key] = slices.DeleteFunc(x.byGroup[key], func(o uint32) bool { return o == ordinal })
+		if len(x.byGroup[key]) == 0 {
+			delete(x.byGroup, key)
+		}
+	}
+	delete(x.rows[artifact], ordinal)
+	if row == nil {
+		return
+	}
+	if x.rows[artifact] == nil {
+		x.rows[artifact] = map[uint32]brokenRow{}
+	}
+	x.rows[artifact][ordinal] = *row
+	for _, group := range row.Groups {
+		key := [2]string{artifact, group}
+		x.byGroup[key] = append(x.byGroup[key], ordinal)
+	}
+}
+
+func (x *brokenIndex) inGroup(artifact, group string) []uint32 {
+	return x.byGroup[[2]string{artifact, group}]
+}
+
+// setBroken records that a version of an artifact has broken a machine. A nil row clears that record.
+func (t *tx) setBroken(artifact string, ordinal uint32, row *brokenRow) {
+	down := t.machine.index.down
+	if _, is := down.rows[artifact][ordinal]; row != nil {
+		t.put(brokenKey(artifact, ordinal), row)
+	} else if is {
+		t.delete(brokenKey(artifact, ordinal))
+	}
+	down.set(artifact, ordinal, row)
+}
+
+// clearBroken forgets that a machine is broken, for all artifacts.
+func (t *tx) clearBroken(ordinal uint32) {
+	for artifact := range t.machine.index.down.rows {
+		t.setBroken(artifact, ordinal, nil)
+	}
+}
+
+// updateBroken marks a machine as broken or recovered when its command changes. before is the command's old row, and
+// row the new one.
+func (t *tx) updateBroken(c *command, before, row *executionRow) {
+	if !c.rollout.Kind.ChangesMachine() {
+		return
+	}
+	x := t.machine.index
+	d := x.down.rows[c.rollout.Artifact][c.ordinal]
+	succeeds := isSuccess(row.State) && !isSuccess(before.State)
+	soaked := row.countsAsSuccess() && !before.countsAsSuccess() && !row.Evidence.Untried
+	if succeeds || (d.Lost && soaked) { // a finished soak only clears "lost", because a failure may come from a later patch set
+		t.noteRecovery(c, row)
+		return
+	}
+	if !row.hasNewFailure(before) || !x.all.Contains(c.ordinal) {
+		return
+	}
+	if len(before.Groups) > 0 {
+		d.Groups = before.Groups
+		d.Lost = row.Evidence.Concern == api.ConcernLost
+		d.Rollback = c.rollout.Kind == api.KindRollback
+	}
+	if t.hasLevel(LevelBlocks) && c.rollout.assignsVersion() && row.leavesUnhealthy() {
+		d.Unhealthy = true
+	}
+	if len(d.Groups) > 0 || d.Unhealthy {
+		t.setBroken(c.rollout.Artifact, c.ordinal, &d)
+	}
+}
+
+// hasNewFailure reports whether a command's row shows a failure that its previous row did not.
+func (x *executionRow) hasNewFailure(before *executionRow) bool {
+	retried := x.try() > before.try() && !leavesUnchanged(x.Earlier[len(x.Earlier)-1].Failure)
+	known := before.countsAsFailure() && x.State == before.State && x.Evidence.Concern == before.Evidence.Concern
+	return retried || (x.countsAsFailure() && !known)
+}
+
+// leavesUnhealthy reports whether a command has left its change in place although the machine failed a health check
+// or its soak.
+func (x *executionRow) leavesUnhealthy() bool {
+	failsCheck := x.State == api.StateFailed && x.Failure != nil && x.Failure.Class == api.ErrorHealth
+	return failsCheck || x.Evidence.Concern == api.ConcernUnwell
+}
+
+// noteRecovery clears a machine's broken state after a command has succeeded on it. If the machine is still
+// unhealthy, it stays broken.
+func (t *tx) noteRecovery(c *command, row *executionRow) {
+	if !row.Evidence.Unhealthy {
+		t.setBroken(c.rollout.Artifact, c.ordinal, nil)
+		return
+	}
+	d := t.machine.index.down.rows[c.rollout.Artifact][c.ordinal]
+	d.Unhealthy = true
+	t.setBroken(c.rollout.Artifact, c.ordinal, &d)
+}
+
+// UnhealthyAgents returns the machines that a version of an artifact has made unhealthy, and that are not known to
+// have recovered.
+func (m *Machine) UnhealthyAgents(artifact string) *roaring.Bitmap {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	machines := roaring.New()
+	for ordinal, d := range m.index.down.rows[artifact] {
+		setMembership(machines, ordinal, d.Unhealthy)
+	}
+	return machines
+}
+
+// UnhealthyByArtifact returns, for each artifact, the machines that it has made unhealthy and that are not known to
+// have recovered.
+func (m *Machine) UnhealthyByArtifact() map[string]*roaring.Bitmap {
+	m.mu.RLock()
+	artifacts := slices.Collect(maps.Keys(m.index.down.rows))
+	m.mu.RUnlock()
+	all := map[string]*roaring.Bitmap{}
+	for _, artifact := range artifacts {
+		all[artifact] = m.UnhealthyAgents(artifact)
+	}
+	return all
+}
+
+// presumeHealthy clears the unhealthy flag of an assignment's machines when an operator resumes it. Their agents can
+// set the flag again. Machines that stop their site or group continue to do so.
+func (t *tx) presumeHealthy(a *assignment) {
+	for ordinal, d := range t.machine.index.down.rows[a.row.Artifact] {
+		switch {
+		case !d.Unhealthy || !a.reached.Contains(ordinal):
+		case len(d.Groups) == 0:
+			t.setBroken(a.row.Artifact, ordinal, nil)
+		default:
+			d.Unhealthy = false
+			t.setBroken(a.row.Artifact, ordinal, &d)
+		}
+	}
+}
+
+// reopenSites lets the sites and groups of the given rollouts continue without their broken or lost machines. Broken
+// machines elsewhere stay as they are, because they may belong to another operator.
+func (t *tx) reopenSites(artifact string, selector api.Selector, plan *api.Plan, batches ...*activeRollout) {
+	if !plan.TakesTurns() {
+		return
+	}
+	x := t.machine.index
+	waiting := map[string]int{}
+	for _, a := range batches {
+		sites := map[uint32]string{}
+		t.eachExecution(a.row.ID, func(ordinal uint32, row *executionRow) { sites[ordinal] = row.Site })
+		for _, ordinal := range a.unfinishedSet().ToArray() {
+			maps.Copy(waiting, x.concurrencyLimitsOf(&a.row, ordinal, sites[ordinal]))
+		}
+	}
+	concerns := func(ordinal uint32, groups []string) bool {
+		return selector.Matches(&x.rows[ordinal].Agent) || slices.ContainsFunc(groups, func(g string) bool { return waiting[g] > 0 })
+	}
+	for ordinal, d := range x.down.rows[artifact] {
+		if concerns(ordinal, d.Groups) {
+			t.setBroken(artifact, ordinal, nil)
+		}
+	}
+	for _, a := range x.active {
+		for _, ordinal := range slices.Sorted(maps.Keys(a.turns)) {
+			if held := a.turns[ordinal]; held.lost && held.changing && concerns(ordinal, held.groups) {
+				t.freeTurn(a, ordinal)
+			}
+		}
+	}
+}
