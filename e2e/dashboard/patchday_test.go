@@ -85,6 +85,7 @@ func (b *browser) scansAndAllows(source string) {
 	b.see("Missing updates") // the overview stays until this page has loaded, and has a "Scan…" too
 	b.click("Scan…")
 	b.confirm("Scan 2 machines")
+	b.until("the dialog closes", `!document.querySelector('[role="dialog"]')`) // or it takes the next click
 	b.click("Rollouts")
 	b.seeRow("scan", "2 of 2")
 	b.open("/patches")
@@ -202,6 +203,18 @@ func (b *browser) acceptsAndReports(m *harness.Mesh) {
 	b.clickIn("scale", "Withdraw…")
 	b.confirm("Withdraw")
 	b.see("No update that machines keep back is accepted")
+
+	m.Run("patches", "exclude", "scale", "--to", "all", "--reason", reason)
+	b.open("/patches/approve")
+	b.seeRow("scale", "(excluded)")
+	b.until("an excluded package is not ticked", `document.querySelector('input[aria-label="Approve scale"]:disabled:not(:checked)') !== null`)
+	b.open("/patches")
+	b.click("Compliance")
+	b.seeRow("scale", "no end")
+	b.clickIn("scale", "Withdraw…")
+	b.see("redflag patches exclude --withdraw")
+	b.confirm("Withdraw")
+	b.until("the exclusion is gone", `!document.body.innerText.includes("no end")`)
 }
 
 // restarts finds the form for the one machine that should restart.

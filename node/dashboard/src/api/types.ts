@@ -220,7 +220,7 @@ export interface MirrorNode {
 export interface OriginUse { host: string; agents: number; regions: string[]; allowed: boolean }
 
 export interface Patch {
-  package: string; candidate: string; installed: string[]; security: boolean; agents: number; held: number; since?: string;
+  package: string; candidate: string; installed: string[]; security: boolean; agents: number; held: number; excluded?: number; since?: string;
   cves?: string[]; cve_count?: number; severity?: string; incomplete?: string; reading?: boolean; named_again?: string[]; kept?: string[];
 }
 export interface PatchList extends Page<Patch> {
@@ -258,7 +258,7 @@ export interface ComplianceGroup {
 }
 export interface OverdueAgent { agent: string; region: string; since: string; packages: number }
 export interface Compliance { limit_days: number; total: ComplianceGroup; groups: ComplianceGroup[]; overdue: OverdueAgent[]; conditions?: ConditionGroup[] }
-export interface Acceptance { id: number; packages: string[]; selector: Selector; reason: string; by: string; until: string; withdrawn_by?: string }
+export interface Acceptance { id: number; packages: string[]; selector: Selector; reason: string; by: string; until?: string; exclude?: boolean; withdrawn_by?: string }
 
 export interface FleetEvent {
   id: number; kind: string; severity: 'info' | 'warning' | 'critical'; state: 'open' | 'acknowledged' | 'resolved'; summary: string; advice?: string;

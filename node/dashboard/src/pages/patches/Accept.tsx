@@ -49,32 +49,46 @@ export function Accept({ name = '', select, ...button }: { name?: string; select
 
 /** Acceptances lists the valid decisions to live without updates that machines keep back. */
 export function Acceptances({ select }: { select: string[] }) {
-  const { data = [], dataUpdatedAt } = useQuery(queries.acceptances());
-  const valid = data.filter((a) => a.withdrawn_by === undefined && Date.parse(a.until) > dataUpdatedAt);
+  const valid = useInForce().filter((a) => !a.exclude);
   return (
     <Card title="Exceptions: missing, but not overdue" flush actions={<Accept select={select} size="compact-xs" />}>
-      {valid.length === 0 ? <Text size="sm" p="sm">No update that machines keep back is accepted.</Text> : (
-        <Table
-          label="Exceptions" stack rows={valid} rowKey={(a) => String(a.id)}
-          columns={[
-            { name: 'Packages', cell: (a) => <b>{a.packages.join(' ')}</b> },
-            { name: 'Machines', cell: (a) => terms(a.selector).join(' ') },
-            { name: 'Reason', fill: true, cell: (a) => <span className="rf-break">{a.reason}</span> },
-            { name: 'By', cell: (a) => a.by },
-            { name: 'Until', cell: (a) => a.until.slice(0, 10) },
-            { name: 'Action', right: true, cell: (a) => <Withdraw acceptance={a} /> },
-          ]}
-        />
-      )}
+      {valid.length === 0 ? <Text size="sm" p="sm">No update that machines keep back is accepted.</Text> : <Decisions label="Exceptions" rows={valid} />}
     </Card>
   );
 }
 
+/** useInForce returns the exceptions and exclusions that have not ended. */
+export function useInForce(): Acceptance[] {
+  const { data = [], dataUpdatedAt } = useQuery(queries.acceptances());
+  return data.filter((a) => a.withdrawn_by === undefined && (a.until === undefined || Date.parse(a.until) > dataUpdatedAt));
+}
+
+/** Decisions is a table of exceptions or of exclusions. */
+export function Decisions({ label, rows }: { label: string; rows: Acceptance[] }) {
+  return (
+    <Table
+      label={label} stack rows={rows} rowKey={(a) => String(a.id)}
+      columns={[
+        { name: 'Packages', cell: (a) => <b>{a.packages.join(' ')}</b> },
+        { name: 'Machines', cell: (a) => terms(a.selector).join(' ') },
+        { name: 'Reason', fill: true, cell: (a) => <span className="rf-break">{a.reason}</span> },
+        { name: 'By', cell: (a) => a.by },
+        { name: 'Until', cell: (a) => a.until?.slice(0, 10) ?? 'no end' },
+        { name: 'Action', right: true, cell: (a) => <Withdraw acceptance={a} /> },
+      ]}
+    />
+  );
+}
+
+const exception = { noun: 'exception', command: 'accept', effect: 'Machines that keep these updates back can then be overdue again.' };
+const exclusion = { noun: 'exclusion', command: 'exclude', effect: 'Patch sets can then install these packages again.' };
+
 function Withdraw({ acceptance: a }: { acceptance: Acceptance }) {
+  const { noun, command, effect } = a.exclude ? exclusion : exception;
   return (
     <ConfirmButton
-      bounded size="compact-xs" title={`Withdraw the exception for ${a.packages.join(' ')}?`} action="Withdraw" cli={`redflag patches accept --withdraw ${a.id}`}
-      onConfirm={() => call('DELETE', `/v1/acceptances/${a.id}`)} body={<Text size="sm">Machines that keep these updates back can then be overdue again.</Text>}
+      bounded size="compact-xs" title={`Withdraw the ${noun} for ${a.packages.join(' ')}?`} action="Withdraw" cli={`redflag patches ${command} --withdraw ${a.id}`}
+      onConfirm={() => call('DELETE', `/v1/acceptances/${a.id}`)} body={<Text size="sm">{effect}</Text>}
     >
       Withdraw…
     </ConfirmButton>

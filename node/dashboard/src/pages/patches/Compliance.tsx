@@ -15,6 +15,7 @@ import { Settled } from '../../ui/Settled';
 import { Status } from '../../ui/Status';
 import { Table, type Column } from '../../ui/Table';
 import { Acceptances } from './Accept';
+import { Exclusions } from './Exclusions';
 import { useView } from './view';
 
 const days = 90;
@@ -44,6 +45,7 @@ export function ComplianceTab() {
       {compliance.data?.conditions && <Card title="Conditions"><ConditionList groups={compliance.data.conditions} select={terms} /></Card>}
       {compliance.data && <Overdue of={compliance.data} />}
       <Acceptances select={terms} />
+      <Exclusions />
       <Report select={terms} />
     </>
   );

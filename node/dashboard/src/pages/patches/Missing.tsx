@@ -14,6 +14,7 @@ import { Settled } from '../../ui/Settled';
 import { Status } from '../../ui/Status';
 import { Table, type Column } from '../../ui/Table';
 import { Accept } from './Accept';
+import { Excluded } from './Exclusions';
 import { shouldRestart } from './Restart';
 import { useView } from './view';
 
@@ -37,7 +38,7 @@ export function Updates() {
                 label="Patches" rows={list.items.toSorted((a, b) => urgency(b) - urgency(a))} rowKey={(p) => `${p.package} ${p.candidate}`}
                 columns={[
                   { name: 'Package', cell: (p) => <Name patch={p} /> },
-                  { name: 'Machines', right: true, cell: (p) => <>{count(p.agents)}<Kept patch={p} /></> },
+                  { name: 'Machines', right: true, cell: (p) => <>{count(p.agents)}<Kept patch={p} /><Excluded patch={p} /></> },
                   { name: 'Fixes', fill: true, cell: (p) => Boolean(p.cves ?? p.reading ?? p.incomplete) && <Fixes patch={p} all={filter.package !== undefined} asked={cve?.toUpperCase()} /> },
                   { name: 'Installed → candidate', wide: !named, cell: (p) => <Versions patch={p} /> },
                   { name: 'Found', right: true, wide: !named, cell: (p) => <Ago at={p.since} never="unknown" /> },
