@@ -5,7 +5,8 @@ import (
 	"redflag/internal/wire/protocol"
 )
 
-// Age makes the machine's agent poll like that of 1.0.0 from now on. It still installs like the present one.
+// Age makes the machine's agent poll like that of 1.0.0 from now on. It still installs like the present one, except that it
+// ignores exclusions.
 func (m *Machine) Age() {
 	m.note(func(r *Record) { r.Earlier = true })
 }

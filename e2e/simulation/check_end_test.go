@@ -150,6 +150,7 @@ func (j *judge) reasonOf(d api.Desired) string {
 var (
 	namesBrokenMachine = regexp.MustCompile(`([\w-]+) of site \S+ (?:has failed|is lost|was lost)`)
 	namesBlock         = regexp.MustCompile(`(\S+) (\S+) is blocked, because rollout (\S+)`)
+	namesExclusion     = regexp.MustCompile(`too old to leave out (\S+) (\S+), which is excluded`)
 	namesStop          = regexp.MustCompile(`rollout (?:\S+ )?(?:is|was) (?:paused|halted|aborted|cancelled)`)
 )
 
@@ -170,6 +171,9 @@ func (j *judge) isTrue(m *machine, d *api.Desired, reason string) bool {
 		return o.stoppedAt(now) != nil && slices.Contains(o.release.Packages, simtest.Package{Name: block[1], Version: block[2]})
 	case strings.Contains(reason, "rolled") && j.tookBack(j.orderOf(d.Rollout), m):
 		return true
+	case namesExclusion.MatchString(reason):
+		named := namesExclusion.FindStringSubmatch(reason)
+		return m.Earlier && j.mayKeepBack(m, simtest.Package{Name: named[1], Version: named[2]}, now)
 	case strings.Contains(reason, "another release"):
 		return m.Earlier && m.Source != m.OS
 	case strings.Contains(reason, placeTaken):
@@ -216,7 +220,7 @@ func (j *judge) checkDue(m *machine, shown []api.Desired) {
 		explained := slices.ContainsFunc(shown, func(d api.Desired) bool {
 			return d.Artifact == artifact && d.Differs() && (d.Version == o.release.Version || (sets && !d.Failed))
 		})
-		if s == nil && !m.has(o.release) && by == "" && !explained && !j.awaitsWave(o) {
+		if s == nil && !j.has(m, o) && by == "" && !explained && !j.awaitsWave(o) {
 			j.breach(j.blameLack(o, later[artifact]), "%s never got %s, and nothing says so; %s is %s %s", m.Name, o.release, o.id, j.rollout(o).State, j.rollout(o).Waiting)
 		}
 		if later[artifact] = ruleStop; sets {
@@ -282,11 +286,14 @@ func (j *judge) awaitsWave(o *order) bool {
 	})
 }
 
-// has reports whether a machine has a release or something newer, as far as its packages, pins and source allow.
-func (m *machine) has(r *simtest.Release) bool {
+// has reports whether a machine has the release of an order or something newer, as far as its packages, pins, exclusions
+// and source allow.
+func (j *judge) has(m *machine, o *order) bool {
+	r := o.release
 	for _, p := range r.Packages {
 		applies := m.Packages[p.Name] != "" && p.OS() == m.OS && p.OS() == m.Source
-		if applies && simtest.Older(m.Packages[p.Name], p.Version) && !slices.Contains(m.Pinned, p.Name) {
+		keeps := slices.Contains(m.Pinned, p.Name) || j.mayKeepBack(m, p, o.at)
+		if applies && simtest.Older(m.Packages[p.Name], p.Version) && !keeps {
 			return false
 		}
 	}

@@ -78,7 +78,8 @@ func (j *judge) passes(later, stopped *order, s stop, p simtest.Package) bool {
 	}
 	return slices.ContainsFunc(stopped.release.Packages, func(culprit simtest.Package) bool {
 		at, named := j.policies[stopped.policy].excepted[culprit.Name]
-		return named && !at.After(later.at) && culprit.Name != p.Name
+		excepted := named && !at.After(later.at)
+		return (excepted || j.excludedForAll(culprit, later.at)) && culprit.Name != p.Name
 	})
 }
 
@@ -160,7 +161,7 @@ func (j *judge) smooth(by time.Time) bool {
 	stopped := slices.ContainsFunc(j.orders, func(o *order) bool {
 		return o.release.Artifact == api.PatchesArtifact && len(o.stops) > 0 && o.stops[0].earliest.Before(by)
 	})
-	return !stopped && !slices.ContainsFunc(j.machines, func(m *machine) bool {
+	return !stopped && len(j.exclusions) == 0 && !slices.ContainsFunc(j.machines, func(m *machine) bool {
 		return len(m.Pinned) > 0 || slices.ContainsFunc(m.before(api.PatchesArtifact, by), func(c *change) bool { return c.Fault != "" || !c.Succeeded() })
 	})
 }

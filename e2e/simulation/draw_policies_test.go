@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"fmt"
+	"time"
 
 	"redflag/e2e/simtest"
 )
@@ -49,6 +50,7 @@ func (d *drawing) patchDays() {
 	d.add("at", pick(d, "01:50", "02:40", "02:40", "05:30"))
 	bag := d.bag(patchHappenings)
 	for range 2 + d.IntN(5) {
+		d.perhapsExclude()
 		pick(d, bag...).draw(d)
 		d.pass(pick(d, "5m", "1h", "3h", "3h"))
 	}
@@ -58,6 +60,25 @@ func (d *drawing) patchDays() {
 	}
 	if d.chance(50) {
 		d.newMachines()
+	}
+}
+
+// perhapsExclude sometimes excludes the latest update or its whole package, or withdraws the latest exclusion.
+func (d *drawing) perhapsExclude() {
+	oneOf := func(all ...string) string { return all[d.excluder.IntN(len(all))] }
+	switch n := d.excluder.IntN(100); {
+	case n < 20:
+		d.excluded++
+		step := []string{
+			"redflag patches exclude", oneOf(d.offered, fmt.Sprint(d.offered, "=", d.offeredVersion)),
+			"--to", oneOf("all", "all", "site=shop", "ring=canary"), "--reason drawn",
+		}
+		if d.excluder.IntN(4) == 0 {
+			step = append(step, "--until", d.now.Add(simtest.Day).Format(time.DateOnly))
+		}
+		d.add(step...)
+	case n < 30 && d.excluded > 0:
+		d.add("redflag patches exclude --withdraw", fmt.Sprint(d.excluded))
 	}
 }
 
@@ -82,6 +103,7 @@ func (d *drawing) moveOn() { d.add(pick(d, "upgrade", "drift"), d.machine()) }
 func (d *drawing) offer() {
 	d.versions++
 	d.offered = pick(d, "openssl", d.packageName(), d.packageName())
+	d.offeredVersion = d.versions
 	step := []string{"offer", fmt.Sprint(d.offered, "=", d.versions)}
 	if d.sometimes("faults", 50) {
 		step = append(step, string(pick(d, simtest.Crashes, pick(d, faults...), pick(d, faults...))))

@@ -14,15 +14,18 @@ import (
 // drawing draws a scenario from a seed. It knows nothing about what its steps cause, so some commands are refused.
 type drawing struct {
 	*rand.Rand
-	reboots  *rand.Rand // has numbers of its own, so that it changes nothing else about a seed
-	steps    []string
-	now      time.Time // roughly
-	machines []string
-	canary   string
-	rollouts []string
-	versions int
-	offered  string // the package that the source has updated last
-	plain    bool
+	reboots        *rand.Rand // has numbers of its own, so that it changes nothing else about a seed
+	excluder       *rand.Rand // likewise
+	excluded       int        // how many exclusions it has drawn
+	steps          []string
+	now            time.Time // roughly
+	machines       []string
+	canary         string
+	rollouts       []string
+	versions       int
+	offered        string // the package that the source has updated last
+	offeredVersion int
+	plain          bool
 	// Each scenario has only some of the features, and so more of each.
 	features map[string]bool
 }
@@ -88,6 +91,7 @@ const plainSeeds = 10_000
 func draw(seed uint64) []string {
 	d := &drawing{Rand: rand.New(rand.NewPCG(seed, 0)), now: simtest.Start, versions: 1, plain: seed < plainSeeds, features: map[string]bool{"": true}}
 	d.reboots = rand.New(rand.NewPCG(seed, 1))
+	d.excluder = rand.New(rand.NewPCG(seed, 2))
 	for _, f := range happenings {
 		d.features[f.name] = f.name == "" || d.chance(40)
 	}

@@ -115,7 +115,7 @@ var checksOfAChange = []func(*judge, *change){
 	(*judge).checkWindows, (*judge).checkFreezes, (*judge).checkHolds, (*judge).checkGates, (*judge).checkStart, (*judge).checkOnce,
 	(*judge).checkStop, (*judge).checkWave, (*judge).checkLateFailures, (*judge).checkSelector, (*judge).checkLateSoak,
 	(*judge).checkTurn, (*judge).checkBrokenNeighbour, (*judge).checkForecast, (*judge).checkReturn,
-	(*judge).checkBlocks, (*judge).checkStandIn, (*judge).checkCatchUp, (*judge).checkRelease,
+	(*judge).checkBlocks, (*judge).checkStandIn, (*judge).checkCatchUp, (*judge).checkRelease, (*judge).checkExclusions,
 }
 
 func (j *judge) breach(r rule, format string, args ...any) {

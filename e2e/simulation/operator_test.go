@@ -26,9 +26,10 @@ type operator struct {
 	rollouts []api.Rollout         // at the last look
 	looked   time.Time             // the time of that look
 
-	policies map[string]*policyFile
-	timerOff simtest.Spans
-	approved map[string]time.Time // by version: when a person has approved a patch set
+	policies   map[string]*policyFile
+	exclusions []*exclusion
+	timerOff   simtest.Spans
+	approved   map[string]time.Time // by version: when a person has approved a patch set
 	foresight
 }
 
@@ -104,6 +105,8 @@ func (op *operator) typed(cmd *cobra.Command) {
 		if op.fleet.PatchSet(args[0]) != nil {
 			op.approved[args[0]] = now
 		}
+	case "patches exclude":
+		op.noteExclusion(cmd, args)
 	case "artifacts withdraw":
 		for _, o := range op.orders {
 			if o.undoes == nil && o.release == op.fleet.Release(args[0], args[1]) && !o.abortedBy(now) {

@@ -23,6 +23,7 @@ const (
 	ruleCatchUp rule = "catching up"
 	ruleRelease rule = "releases"
 	rulePaused  rule = "paused policies"
+	ruleExclude rule = "exclusions"
 	ruleCutOff  rule = "cut-off nodes"
 	ruleReturn  rule = "no return"
 	ruleCycle   rule = "cycles"
@@ -61,6 +62,7 @@ var rules = map[rule]string{
 	ruleCatchUp: "A late machine restarts once for each policy.",
 	ruleRelease: "No machine gets a package of another release.",
 	rulePaused:  "A paused policy creates no rollout, and its pause blocks nothing and fails no run.",
+	ruleExclude: "No set brings an excluded version to a machine that has heard of the exclusion.",
 	ruleCutOff:  "A node that is cut off passes on every stop that it knows.",
 	ruleReturn:  "A machine gets a version that it has rolled back only from a rollout that was created or resumed after that.",
 	ruleCycle:   "Waits form no cycle.",
