@@ -45,6 +45,7 @@ func patchesMachines(r *reader) {
 
 	release("openssl=3.0.23-1 shop=2.4-1")
 	actsAfterAHalt(you, kiosk)
+	excludesADriver(you)
 
 	release("xz-utils=5.6.3-1 linux-image-generic=2")
 	p = r.open("patching.md").skipTo("patches scan").with(`"sat`, `"`+closedDay()).with("--soak 30m --watch", "--soak 1s --watch")
@@ -74,11 +75,16 @@ redflag rollout create 2027-01 --to all --wave label:ring=canary --rollout-id r-
 
 	p := you.open("bad-update.md")
 	p.through("rollout show", you)
-	require.Contains(you.t, p.through("approve 2027-01.1", you), "this set has blocked versions: openssl 3.0.23-1")
+	require.Regexp(you.t, `(?s)left out by exclusion \d: shop 2.4-1.*this set has blocked versions: openssl 3.0.23-1`, p.through("approve 2027-01.1", you))
 	p.through("create 2027-01.1", you)
 	require.Equal(you.t, []string{"3.0.23-1", "2.3-1"}, []string{kiosk.version("openssl"), kiosk.version("shop")})
 	you.await("redflag patches sets", "^blocked: shop 2.4-1$")
 	p.through("rollout resume", you)
+}
+
+// excludesADriver follows an exception and the exclusion of shop, which have taken the first two IDs.
+func excludesADriver(you *machine) {
+	require.Regexp(you.t, `scale-driver .* withdrawn by`, you.open("exclude.md").rest(you))
 }
 
 // installFromSource installs packages from the source that testdata/distribution.sh has made on the machine deb.

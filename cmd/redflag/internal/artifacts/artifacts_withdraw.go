@@ -80,7 +80,7 @@ func sayBlocked(cmd *cobra.Command, sets []string) {
 		blocks := slices.DeleteFunc(slices.Clone(all), func(b api.PatchBlock) bool { return b.Set != set })
 		cli.PrintBlocks(cmd, blocks, cli.SomeVersions)
 		if len(blocks) == 0 {
-			cli.Warn(cmd, set+" is withdrawn, but its package versions are not blocked, so a later patch set can contain them again", "to keep a bad package out, approve later sets with --except, or list the package under except: in the policy")
+			cli.Warn(cmd, set+" is withdrawn, but its package versions are not blocked, so a later patch set can contain them again", "to keep a bad version out: redflag patches exclude PACKAGE=VERSION --to all --reason TEXT")
 		}
 	}
 }

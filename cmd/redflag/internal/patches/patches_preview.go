@@ -139,7 +139,7 @@ func (p *preview) printBlocks(cmd *cobra.Command) {
 		cli.Warn(cmd, "left out as blocked: "+blocked.Versions(b, len(b.Versions))+", because "+blocked.Why(b), b.Advice)
 	}
 	for _, b := range p.Passed {
-		next := "if you sign, machines install these versions despite the block; to leave a package out, use --except"
+		next := "if you sign, machines install these versions despite the block; to keep a bad version out, first run: redflag patches exclude PACKAGE=VERSION --to all --reason TEXT"
 		if p.Set.Upgrade != nil {
 			next = "if you sign, machines install these versions with this upgrade, despite the block"
 		}

@@ -43,9 +43,10 @@ run has dealt with the last date, the next one does, however late. A run keeps n
 machine, and can be repeated or killed at any point. It renews the signature of its role.
 
 If a set halts for failures, or you stop it, its suspect versions are blocked: policies leave them
-out, and go on with the other updates. Name the bad package with except: in the stopped policy, and
-its next run sends the other suspects to the canaries again. A run signs nothing that running sets
-already bring, unless it would be a day faster, and never upgrades a machine to another release.
+out, and go on with the other updates. Name the bad version with redflag patches exclude, and the
+stopped policy's next run sends the other suspects to the canaries again. A run signs nothing that
+running sets already bring, unless it would be a day faster, and never upgrades a machine to
+another release.
 
 Between dates, a run may sign two more sets from the package lists of an earlier date:
 DATE.rest-ID-NAME is a blocked set without the blocked versions, and DATE.late-ID-NAME brings
