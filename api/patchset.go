@@ -39,6 +39,9 @@ type PatchSet struct {
 	// Passes has the IDs of the blocks in spite of which the set is approved. It is nil, not empty, if the approver
 	// has not looked for blocks: a person's set then passes all that are older than its publication.
 	Passes []string `json:"passes,omitzero"`
+	// PassesIfExcluded has the IDs of the blocks that Policy passes only because a node has shown it an exclusion of their
+	// culprit. That node may have invented it, so each node counts such a pass only if it has the exclusion itself.
+	PassesIfExcluded []string `json:"passes_if_excluded,omitempty"`
 	// Excepted has the names of the packages whose updates a person has excluded. The set then corrects an earlier one
 	// that has them, and goes on when that one is rolled back.
 	Excepted []string `json:"excepted,omitempty"`

@@ -123,7 +123,7 @@ func (r *run) draft(ctx context.Context, approval *drafting.Approval) (*drafting
 
 // wanted returns the positions of the updates in a draft that a machine would install.
 func wanted(d *drafting.Draft) (positions []int) {
-	partial := len(d.Blocked) > 0 || d.Set.Base != "" // it may have a new package without the update that needs it
+	partial := len(d.Blocked)+len(d.Excluded) > 0 || d.Set.Base != "" // it may have a new package without the update that needs it
 	for i, pending := range d.Pending {
 		companion := pending.For != "" || partial && len(pending.Installed) == 0
 		if !companion && pending.Agents > pending.OnHold+pending.Excluded {

@@ -58,7 +58,7 @@ func (r *run) sendRemainder(ctx context.Context) error {
 			continue
 		}
 		sent, err := r.send(ctx, req, func() (bool, error) {
-			return r.approveRemainder(ctx, req.Version, &drafting.Base{Name: name, Set: base}, free, slices.Contains(r.blockedSets(nil, onOldAgents), name))
+			return r.approveRemainder(ctx, req.Version, &drafting.Base{Name: name, Set: base}, free)
 		})
 		if sent {
 			r.out.Remainder = req.Version
@@ -124,8 +124,8 @@ func (r *run) unblocked(set *api.PatchSet, blocks []api.PatchBlock, exclusions [
 	return free, passed
 }
 
-// approveRemainder signs a remainder, unless it is needless. With onOldAgents the base counts as coming, but does not come.
-func (r *run) approveRemainder(ctx context.Context, set string, base *drafting.Base, free []api.PackageVersion, onOldAgents bool) (approved bool, err error) {
+// approveRemainder signs a remainder, unless it is needless.
+func (r *run) approveRemainder(ctx context.Context, set string, base *drafting.Base, free []api.PackageVersion) (approved bool, err error) {
 	missing, err := api.List[api.Patch](ctx, r.Client, "/v1/patches", url.Values{"select": r.terms()}, 0)
 	isFree := func(p api.Patch) bool {
 		return slices.ContainsFunc(free, func(v api.PackageVersion) bool { return v.Name == p.Package })
@@ -135,7 +135,7 @@ func (r *run) approveRemainder(ctx context.Context, set string, base *drafting.B
 	}
 	approval := r.approvalFrom(base)
 	draft, err := r.extraDraft(ctx, approval)
-	if err != nil || len(wanted(draft)) == 0 || isComing(draft) && !onOldAgents {
+	if err != nil || isComing(draft) {
 		return false, err
 	}
 	return true, r.sign(ctx, approval, draft, set)

@@ -28,6 +28,9 @@ func (e *Executor) beforeChange(ctx context.Context, t *task, step api.Phase) er
 	if !e.announce(ctx, t, api.Change{Phase: step, Asks: first}) {
 		return e.postponeChange(t)
 	}
+	if e.plannedWithOtherExclusions(t) { // the answer has brought them, and the hooks should not run in vain
+		return e.postponeChange(t)
+	}
 	if first && t.cmd.Soaks {
 		t.Soak = soak.Begin(e.runningWorkloads(ctx, t)) // the step journals it
 	}

@@ -29,6 +29,7 @@ type releaseBox struct {
 	grubBox
 	approved *api.PatchSet
 	how      *api.Install
+	excluded []string
 }
 
 const (
@@ -133,7 +134,7 @@ func (b releaseBox) upgrade(t *testing.T) error {
 	r.Install = b.how
 	current, err := b.e.Store.Current(r.Name)
 	require.NoError(t, err)
-	return b.run(t, Progress{New: r, Old: current}, set)
+	return b.run(t, Progress{New: r, Old: current, Excluded: b.excluded}, set)
 }
 
 func (b releaseBox) requireUpgraded(t *testing.T) {
@@ -185,6 +186,9 @@ func TestRefusedUpgradeChangesNothing(t *testing.T) {
 		require.NotContains(t, b.packages(t), "2.0", reason)
 		require.Contains(t, read(t, b.Path(releaseSources)), " bookworm main", reason)
 	}
+	b.excluded = []string{"extra"}
+	refuses("apt would install extra 2.0, which is excluded")
+	b.excluded = nil
 	b.at("staged journalled", func() error {
 		b.Dpkg(t, "--purge", "fragile")
 		return nil

@@ -54,7 +54,8 @@ func (e DescribeSet) describe(t *tx) *api.Error {
 	t.forgetUnusedSets()
 	var row setRow
 	t.get(idKey(keySet, e.Version), &row)
-	row.setContents(payload)
+	ifExcluded := row.setContents(payload)
+	row.Passes = append(row.Passes, x.passedByExclusion(&row, ifExcluded)...)
 	if !t.hasLevel(levelEitherOrder) {
 		row.Excepted = nil
 	}
@@ -80,12 +81,12 @@ func (e DescribeSet) decompressAndVerify(signed *api.Artifact) (payload []byte, 
 }
 
 // setContents fills the row from the signed payload of a patch set. If the payload is invalid or too large, the row
-// gets no versions.
-func (r *setRow) setContents(payload []byte) {
+// gets no versions. It returns api.PatchSet.PassesIfExcluded.
+func (r *setRow) setContents(payload []byte) (ifExcluded []string) {
 	r.Described = true
 	var set api.PatchSet
 	if set.Decode(payload) != nil || len(set.Packages) > maxSetPackages || len(set.Indexes) > maxSetIndexes {
-		return
+		return nil
 	}
 	if year := set.Frozen.UTC().Year(); year > 0 && year <= 9999 { // a time outside of these years could not be decoded again
 		r.Frozen = set.Frozen.UTC()
@@ -108,4 +109,5 @@ func (r *setRow) setContents(payload []byte) {
 			r.Releases[index.Origins[0]] = index.Releases[:min(len(index.Releases), maxElements)]
 		}
 	}
+	return set.PassesIfExcluded
 }

@@ -68,6 +68,25 @@ func (x *index) excludedOnAll(agents *roaring.Bitmap) (all excluded.Packages) {
 	return all
 }
 
+// passedByExclusion returns those of some IDs of blocks for which an exclusion names a culprit that a set leaves out.
+func (x *index) passedByExclusion(set *setRow, ids []string) (passed []string) {
+	for _, b := range x.blocks {
+		leftOutCulprit := func(v api.PackageVersion) bool { return x.exclusions.blame(b, v) && !slices.Contains(set.Versions, v) }
+		if slices.Contains(ids, b.id()) && slices.ContainsFunc(b.Versions, leftOutCulprit) {
+			passed = append(passed, b.id())
+		}
+	}
+	return passed
+}
+
+// blame reports whether an exclusion for all machines of a stopped rollout names a version as its culprit.
+func (r exclusionsRow) blame(b *block, v api.PackageVersion) bool {
+	return slices.ContainsFunc(r.InForce, func(e api.Acceptance) bool {
+		wholeScope := b.Scope != nil && e.Selector.Contains(*b.Scope)
+		return (wholeScope || e.Selector.Contains(b.Selector)) && excluded.Blames(&e, b.Since, v)
+	})
+}
+
 // withoutExcluded returns a copy of versions without the excluded packages.
 func withoutExcluded(versions map[api.PackageVersion]bool, packages excluded.Packages) map[api.PackageVersion]bool {
 	rest := maps.Clone(versions)

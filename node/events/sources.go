@@ -21,21 +21,30 @@ func blindCause(st *state.Machine, agent string, inv *api.Inventory, patches []*
 	if cause != "" || !slices.ContainsFunc(patches, func(p *state.Patch) bool { return p.Vendor != "" }) {
 		return cause
 	}
+	isUnjudged := unjudgedOn(st, agent)
+	if !slices.ContainsFunc(patches, func(p *state.Patch) bool { return isUnjudged(p.PackageUpdate) }) {
+		return ""
+	}
 	a, _, _ := st.Member(agent)
-	old := slices.ContainsFunc(patches, func(p *state.Patch) bool { return p.Vendor != "" && now.Sub(p.Since) > unjudgedGrace })
+	old := slices.ContainsFunc(patches, func(p *state.Patch) bool { return isUnjudged(p.PackageUpdate) && now.Sub(p.Since) > unjudgedGrace })
 	if old || IsUnresolved(st, api.EventSecurityUnknown, a.Region+"/"+string(api.CaveatUnjudged)) { // a newer version resolves nothing
 		return api.CaveatUnjudged
 	}
 	return ""
 }
 
-func isUnjudged(u api.PackageUpdate) bool { return u.Vendor != "" }
+// unjudgedOn returns a test for the updates of an agent that their source does not judge. An excluded update needs no
+// alert, because an operator has decided about it.
+func unjudgedOn(st *state.Machine, agent string) func(api.PackageUpdate) bool {
+	unwanted := st.ExcludedPackages(agent)
+	return func(u api.PackageUpdate) bool { return u.Vendor != "" && !unwanted.Has(u.Name, u.Candidate) }
+}
 
 // withUnjudged returns those of some agents that lack an update which its source does not judge.
 func withUnjudged(st *state.Machine, agents *roaring.Bitmap) *roaring.Bitmap {
 	out := roaring.New()
 	for ordinal, a := range st.AgentsOf(agents) {
-		if inv, _ := st.Inventory(a.ID); slices.ContainsFunc(inv.Updates, isUnjudged) {
+		if inv, _ := st.Inventory(a.ID); slices.ContainsFunc(inv.Updates, unjudgedOn(st, a.ID)) {
 			out.Add(ordinal)
 		}
 	}
@@ -51,7 +60,7 @@ func withSource(st *state.Machine, e *api.FleetEvent, words wording) wording {
 	inv, _ := st.Inventory(e.Agents[0])
 	_, cause, _ := strings.Cut(e.Subject, "/")
 	failed := slices.IndexFunc(inv.SourceStatus, func(s api.SourceStatus) bool { return s.Error != "" })
-	unjudged := slices.IndexFunc(inv.Updates, isUnjudged)
+	unjudged := slices.IndexFunc(inv.Updates, unjudgedOn(st, e.Agents[0]))
 	switch {
 	case cause == string(api.CaveatOldLists) && failed >= 0:
 		s := inv.SourceStatus[failed]

@@ -24,4 +24,7 @@ func TestEventNamesTheSourceAndTheRemedy(t *testing.T) {
 	}
 	require.Regexp(t, "main: changed its 'Origin'.*--allow-releaseinfo-change", told[0])
 	require.Regexp(t, "deb.example.org .*browser.*patches.security_sources", told[1])
+
+	f.Must(state.TypeAccept, state.Accept{Request: api.AcceptRequest{Packages: []string{"browser"}, Selector: api.Selector{All: true}, Reason: "certified", Exclude: true}})
+	require.Len(t, findBlind(f.State(), f.now.Add(unjudgedGrace+time.Hour)), 1, "an excluded update needs no alert")
 }

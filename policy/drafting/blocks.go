@@ -33,7 +33,7 @@ func (a *Approval) passes(b api.PatchBlock) bool {
 		return true
 	case b.Policy != a.Policy || b.Cause == api.BlockPaused:
 		return false
-	case a.Base.catchesUp() && !slices.Contains(a.Base.Set.Passes, b.ID): // a catch-up has no canaries
+	case a.Base.catchesUp() && !slices.Contains(slices.Concat(a.Base.Set.Passes, a.Base.Set.PassesIfExcluded), b.ID): // a catch-up has no canaries
 		return false
 	}
 	return slices.ContainsFunc(b.Versions, func(v api.PackageVersion) bool { return a.blames(b, v) })
@@ -127,14 +127,21 @@ func (a *Approval) notePasses(d *Draft) {
 	}
 	d.Passed = nil
 	d.Set.Passes = []string{}
+	d.Set.PassesIfExcluded = nil
 	for _, b := range a.blocks {
 		shared := slices.DeleteFunc(slices.Clone(b.Versions), func(v api.PackageVersion) bool { return !has[v] })
 		unread := len(b.Versions) == 0
-		if a.passes(b) && (len(shared) > 0 || unread) {
-			b.Versions = shared
-			d.Passed = append(d.Passed, b)
+		concerns := len(shared) > 0 || unread
+		if !concerns || !a.passes(b) {
+			continue
+		}
+		if a.restsOnExclusion(b) {
+			d.Set.PassesIfExcluded = append(d.Set.PassesIfExcluded, b.ID)
+		} else {
 			d.Set.Passes = append(d.Set.Passes, b.ID)
 		}
+		b.Versions = shared
+		d.Passed = append(d.Passed, b)
 	}
 }
 

@@ -2,14 +2,14 @@ package drafting
 
 import (
 	"slices"
-	"time"
+	"strings"
 
 	"redflag/api"
 	"redflag/internal/distro/excluded"
 )
 
-// Exclusions are a node's word, so they only ever take updates out of what the rule selects. An update that is excluded on
-// only some of its machines stays in the set, and these machines keep it back.
+// Exclusions are a node's claim, so they only take updates out of what the rule selects, and pass a block only if the other
+// nodes agree. An update that is excluded on only some of its machines stays in the set, and these machines keep it back.
 
 // Omits reports whether the approval leaves out a version, whichever machines lack it.
 func (a *Approval) Omits(v api.PackageVersion) bool {
@@ -47,17 +47,38 @@ func (a *Approval) dropExcluded(d *Draft) {
 	}
 }
 
+// discountWaiting forgets that a rollout brings an update, if the rollout waits on an agent that is too old for an exclusion.
+func (a *Approval) discountWaiting(d *Draft) {
+	for _, e := range a.Exclusions {
+		waits := func(rollout string) bool { return slices.Contains(e.Waiting, rollout) }
+		for i := range d.Pending {
+			if slices.ContainsFunc(d.Pending[i].BroughtBy, waits) {
+				d.Pending[i].BroughtBy = nil
+			}
+		}
+	}
+}
+
+// withoutOmitted removes from a list of names, each perhaps with a space and its version, what the approval leaves out anyway.
+func (a *Approval) withoutOmitted(updates []string) []string {
+	return slices.DeleteFunc(updates, func(update string) bool {
+		name, version, _ := strings.Cut(update, " ")
+		return a.Omits(api.PackageVersion{Name: name, Version: version})
+	})
+}
+
 // blames reports whether a person has named a version of a block as its culprit: in the rule, or with an exclusion for all of the
-// block's machines. An exclusion of a whole package that is older than the block has other reasons.
+// block's machines.
 func (a *Approval) blames(b api.PatchBlock, v api.PackageVersion) bool {
 	return a.Rule.Excludes(v.Name) || slices.ContainsFunc(a.Exclusions, func(e api.Exclusion) bool {
-		packages := excluded.Packages(e.Packages)
-		if e.From.Before(b.Since.Truncate(time.Second)) {
-			packages = packages.Versions()
-		}
 		wholeScope := b.Scope != nil && e.Selector.Contains(*b.Scope)
-		return (wholeScope || e.Selector.Contains(a.Machines)) && packages.Has(v.Name, v.Version)
+		return (wholeScope || e.Selector.Contains(a.Machines)) && excluded.Blames(&e.Acceptance, b.Since, v)
 	})
+}
+
+// restsOnExclusion reports whether only an exclusion lets the approval pass a block.
+func (a *Approval) restsOnExclusion(b api.PatchBlock) bool {
+	return a.Policy != "" && !slices.ContainsFunc(b.Versions, func(v api.PackageVersion) bool { return a.Rule.Excludes(v.Name) })
 }
 
 // namesAsBad reports whether an exclusion for all machines of the approval names exactly this version.

@@ -167,8 +167,11 @@ func (a *Approval) Draft(ctx context.Context) (*Draft, error) {
 	a.dropBlocked(out)
 	a.complete(&out.PatchDraft)
 	a.account(out)
-	out.Unsure = slices.DeleteFunc(out.Unsure, func(name string) bool { // only those that the rule may have missed
-		return !a.Rule.Security || a.Rule.Excludes(name) || slices.ContainsFunc(out.Set.Packages, func(p api.PatchPackage) bool { return p.Name == name })
+	a.discountWaiting(out)
+	out.NoFile = a.withoutOmitted(out.NoFile)
+	out.Unknown = a.withoutOmitted(out.Unknown)
+	out.Unsure = slices.DeleteFunc(a.withoutOmitted(out.Unsure), func(name string) bool { // only those that the rule may have missed
+		return !a.Rule.Security || slices.ContainsFunc(out.Set.Packages, func(p api.PatchPackage) bool { return p.Name == name })
 	})
 	irrelevant := func(name string) bool {
 		return !a.Rule.Security || !slices.ContainsFunc(out.Set.Packages, func(p api.PatchPackage) bool { return p.Name == name })

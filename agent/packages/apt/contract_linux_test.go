@@ -21,6 +21,7 @@ type situation struct {
 	pins, config  string
 
 	approved, removals list
+	excluded           list
 	earlier            bool // an earlier version has approved the set
 
 	want list
@@ -48,6 +49,19 @@ var situations = map[string]situation{
 		installed: list{"lib 1; Hold: yes", "app 1", "tool 1"}, stable: list{"lib 2", "app 2; Depends: lib (>= 2)", "tool 2"},
 		approved: list{"lib 2", "app 2", "tool 2"},
 		want:     list{"tool 2", "lib: on hold: apt-mark unhold lib allows the update", "app: unmet dependencies: app : Depends: lib (>= 2) but 1 is to be installed"},
+	},
+	"an exclusion keeps back the package and what needs it": {
+		installed: list{"lib 1", "app 1", "tool 1", "db 1"}, stable: list{"lib 2", "app 2; Depends: lib (>= 2)", "tool 2", "db 3"},
+		approved: list{"lib 2", "app 2", "tool 2", "db 3"}, excluded: list{"li*", "db=2"},
+		want: list{"tool 2", "db 3", "lib: excluded: redflag patches exclude says why", "app: needs lib 2, which is excluded"},
+	},
+	"no update pulls an excluded package in": {
+		installed: list{"app 1", "tool 1", "db 1"}, stable: list{"app 2; Depends: new", "new 1", "tool 2; Recommends: new", "db 2"},
+		approved: list{"app 2", "tool 2", "new 1", "db 2"}, excluded: list{"new"}, want: list{"tool 2", "db 2", "app: needs new 1, which is excluded"},
+	},
+	"an exclusion binds a set of an earlier version": {
+		installed: list{"app 1", "db 1"}, stable: list{"app 2; Depends: new", "new 1", "db 2"}, earlier: true,
+		approved: list{"app 2", "db 2"}, excluded: list{"new=1"}, want: list{"db 2", "app: needs new 1, which is excluded"},
 	},
 	"the other architecture has to come along": {
 		installed: list{"lib 1; Multi-Arch: same", "lib:i386 1; Multi-Arch: same"}, stable: list{"lib 2; Multi-Arch: same", "lib:i386 2; Multi-Arch: same"},
@@ -117,7 +131,7 @@ func TestPlanIsTheContract(t *testing.T) {
 			for _, spec := range s.approved {
 				set.Packages = append(set.Packages, apttest.Parse(spec))
 			}
-			plan, err := m.DryRun(t.Context(), set)
+			plan, err := m.DryRun(t.Context(), set, s.excluded...)
 			require.NoError(t, err)
 			var got list
 			for _, c := range plan.Changes {

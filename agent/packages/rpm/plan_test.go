@@ -25,6 +25,31 @@ func (s needySolver) Simulate(_ context.Context, wanted []api.PackageChange, _ b
 	return wanted, "", nil
 }
 
+func (needySolver) Choose(_ context.Context, offered []api.PackageChange) ([]api.PackageChange, error) {
+	return offered, nil
+}
+
+func TestExclusionKeepsBackThePackageAndWhatNeedsIt(t *testing.T) {
+	j := &job{
+		Job:  &patchset.Job{Set: &api.PatchSet{Closed: true}, DryRun: true, Excluded: []string{"driver", "fixed=1-2"}},
+		plan: &patchset.Plan{}, frozen: &Frozen{}, installed: Packages{}, offers: map[string]string{},
+		solver: needySolver{needed: api.PackageChange{Name: "driver", Arch: "noarch", Version: "2-1"}},
+	}
+	for _, name := range []string{"driver", "fixed", "plugin"} {
+		p := api.PatchPackage{Name: name, Arch: "noarch", Version: "2-1"}
+		j.Set.Packages = append(j.Set.Packages, p)
+		j.installed[name+".noarch"] = []string{"1-1"}
+		j.offers[Spec(j.change(p))] = name + ".rpm"
+	}
+	require.NoError(t, j.solve(t.Context()))
+	require.Equal(t, "fixed 2-1", patchset.Names(j.plan.Changes))
+	kept := j.plan.Result.Kept
+	require.Len(t, kept, 2)
+	require.Equal(t, api.KeptExcluded, kept[0].Cause)
+	require.Equal(t, "needs driver 2-1, which is excluded", kept[1].Reason)
+	require.Empty(t, j.plan.Result.Companions, "the approval must not add it")
+}
+
 func TestRefusedPackageHoldsBackOnlyWhatNeedsIt(t *testing.T) {
 	var wanted []api.PackageChange
 	for _, name := range []string{"paid", "free", "plugin"} {

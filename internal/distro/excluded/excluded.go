@@ -11,6 +11,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 
 	"redflag/api"
 )
@@ -30,6 +31,16 @@ func (p Packages) Has(name, version string) bool {
 // Versions returns the entries that name one version.
 func (p Packages) Versions() Packages {
 	return slices.DeleteFunc(slices.Clone(p), func(entry string) bool { return !strings.Contains(entry, "=") })
+}
+
+// Blames reports whether an exclusion names a version as the culprit of a block that has begun at a time. An exclusion
+// of a whole package that is older than the block has other reasons.
+func Blames(e *api.Acceptance, blockedSince time.Time, v api.PackageVersion) bool {
+	packages := Packages(e.Packages)
+	if e.From.Before(blockedSince.Truncate(time.Second)) {
+		packages = packages.Versions()
+	}
+	return packages.Has(v.Name, v.Version)
 }
 
 // setting is the key under which an agent gets its exclusions with its settings. No layer can have it. Agents of

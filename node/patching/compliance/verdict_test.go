@@ -36,6 +36,16 @@ func accepted(pattern, region string, from, until int) []api.Acceptance {
 	}}}
 }
 
+// excluding returns an exclusion, which has no end if until is 0.
+func excluding(entry string, from, until int) []api.Acceptance {
+	all := accepted(entry, "eu", from, until)
+	all[0].Exclude = true
+	if until == 0 {
+		all[0].Until = time.Time{}
+	}
+	return all
+}
+
 func TestVerdicts(t *testing.T) {
 	t.Parallel()
 	read := found(1, "1", "")
@@ -97,6 +107,18 @@ func TestVerdicts(t *testing.T) {
 			scans: []*scan{found(1, "1", "2").pinned()}, exceptions: accepted("openssl", "us", 5, 25),
 			want: map[int]string{20: "overdue kept_back"},
 		},
+		"an exclusion makes no machine overdue": {
+			scans: []*scan{found(1, "1", "2"), found(40, "1", "3")}, exceptions: excluding("open*", 5, 0),
+			want: map[int]string{2: "lacking", 6: "lacking excluded", 41: "lacking excluded"},
+		},
+		"the clock stands still during an exclusion": {
+			scans: []*scan{found(1, "1", "2"), found(30, "1", "2"), found(40, "1", "2")}, exceptions: excluding("openssl", 5, 30),
+			want: map[int]string{31: "lacking", 41: "overdue"},
+		},
+		"the next version is not excluded": {
+			scans: []*scan{found(1, "1", "2"), found(30, "1", "3"), found(44, "1", "3")}, exceptions: excluding("openssl=2", 2, 0),
+			want: map[int]string{3: "lacking excluded", 31: "lacking", 45: "overdue"},
+		},
 		"only what is kept back can be accepted": {
 			scans: []*scan{found(1, "1", "2")}, exceptions: accepted("*", "eu", 5, 25),
 			want: map[int]string{20: "overdue"},
@@ -128,6 +150,20 @@ func TestReportKeepsEarlierHistoryAndListsAcceptancesApart(t *testing.T) {
 	require.Regexp(t, `(?s)Missing at the end of the period</h2>\s*<p>None.*Missing, and accepted.*openssl.*pinned.*bob.*the till needs it`, page.String())
 	require.NoError(t, rep.writeCSV(&table))
 	require.Regexp(t, `(?m)^missing,a1,eu,accepted,openssl,.*,bob,,the till needs it,pin,2026-12-10T12:00:00Z$`, table.String())
+}
+
+func TestReportListsExclusionsApart(t *testing.T) {
+	t.Parallel()
+	exclusions := excluding("openssl", 5, 0)
+	m := scanned(scanRecord{}, exclusions, found(4, "1", "2"))
+	month, err := monthOf("2026-11", utc(on(50)))
+	require.NoError(t, err)
+	rep := &report{query: query{period: month, limitDays: 14, now: time.Unix(on(50), 0)}, machines: []machine{m}, exceptions: exclusions}
+	var page, table strings.Builder
+	require.NoError(t, rep.writeHTML(&page))
+	require.Regexp(t, `(?s)Missing at the end of the period</h2>\s*<p>None.*Missing, and excluded.*openssl.*bob.*no end.*the till needs it`, page.String())
+	require.NoError(t, rep.writeCSV(&table))
+	require.Regexp(t, `(?ms)^missing,a1,eu,excluded,openssl,.*^exclusion,`, table.String())
 }
 
 func TestSpellsAreLimited(t *testing.T) {

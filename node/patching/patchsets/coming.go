@@ -1,9 +1,10 @@
 package patchsets
 
 import (
+	"slices"
+
 	"redflag/api"
 	"redflag/consensus/state"
-	"slices"
 )
 
 // noteComing notes which of the sets that are on their way to a machine bring its updates. If its scan has a newer

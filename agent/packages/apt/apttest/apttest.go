@@ -134,7 +134,7 @@ func (m *Machine) Update() {
 }
 
 // DryRun returns what the machine would do with a set. apt reads the sources directly.
-func (m *Machine) DryRun(ctx context.Context, set *api.PatchSet) (*patchset.Plan, error) {
-	job := &patchset.Job{Set: set, Binary: m.Path("redflag"), DryRun: true, File: m.Path("set"), Dir: m.Path("job"), Saved: m.Path("saved")}
+func (m *Machine) DryRun(ctx context.Context, set *api.PatchSet, excluded ...string) (*patchset.Plan, error) {
+	job := &patchset.Job{Set: set, Excluded: excluded, Binary: m.Path("redflag"), DryRun: true, File: m.Path("set"), Dir: m.Path("job"), Saved: m.Path("saved")}
 	return apt.New(m.System).Prepare(ctx, job, io.Discard)
 }
