@@ -120,7 +120,7 @@ func TestDownloadsTakeNoArgumentFromAContext(t *testing.T) {
 		for _, file := range all[name] {
 			for node := range ast.Preorder(file) {
 				if selector, ok := node.(*ast.SelectorExpr); ok {
-					assert.NotEqual(t, "WithValue", selector.Sel.Name, "%s: pass the value as an argument", name)
+					assert.NotContains(t, []string{"WithValue", "WithToken"}, selector.Sel.Name, "%s: pass the value as an argument", name)
 				}
 			}
 		}

@@ -10,7 +10,6 @@ import (
 	"redflag/internal/base/durable"
 	"redflag/internal/base/secreturl"
 	"redflag/internal/base/telemetry"
-	"redflag/internal/containers/registry"
 	"redflag/internal/deltas/deltaproto"
 	"redflag/p2p/contentstore"
 )
@@ -43,7 +42,7 @@ func (f *Fetcher) getIntoCache(ctx context.Context, d *download, file File, p *c
 	}
 	defer release()
 	defer f.register(d, file.Content, p)()
-	ctx = f.cfg.Meter.WithPurpose(registry.WithToken(ctx, d.token), file.purpose()) // for the HTTP transports
+	ctx = f.cfg.Meter.WithPurpose(ctx, file.purpose()) // a trace that counts the bytes of connections
 	c := &cachedFile{Fetcher: f, file: file, download: d, progress: p}
 	if file.list != nil {
 		return f.get(ctx, file.SHA256, unpackedList{c})

@@ -11,7 +11,6 @@ import (
 	"redflag/agent/fetch/link"
 	"redflag/agent/fetch/local"
 	"redflag/api"
-	"redflag/internal/containers/registry"
 	"redflag/internal/deltas/deltaproto"
 	"redflag/internal/net/meter"
 	"redflag/p2p/contentstore"
@@ -162,7 +161,6 @@ func (f *Fetcher) estimateLinkBytes(ctx context.Context, purpose meter.Purpose, 
 	described := file.Describe(ctx)
 	own := described.base
 	d := commandDownload(purpose, File{Token: described.Token})
-	ctx = registry.WithToken(ctx, d.token)
 	b := f.bestBase(ctx, file.Content, own)
 	if b == nil || f.checkMayRebuild(file.Content, b) != nil {
 		return file.Size

@@ -216,7 +216,7 @@ func (f *Fetcher) fetchAndApply(ctx context.Context, d *download, o *offered, b 
 	_ = f.store.Remove(o.Delta.SHA256) // or else it is evicted later
 	if opened && isDeltaWrong(err) {
 		o.req.Failed = true
-		_, _ = f.postDelta(ctx, o.node, &o.req) // if this is lost, the next machine reports it
+		_, _ = f.postDelta(ctx, d, o.node, &o.req) // if this is lost, the next machine reports it
 	}
 	if err == nil {
 		f.recordUsage(meter.OfContent(c.Restricted()), api.MirrorUsage{Rebuilt: 1, Saved: c.Size - o.Delta.Size})

@@ -53,6 +53,8 @@ type download struct {
 	job     *Job // nil unless the file is a payload; see Job.owns
 	purpose meter.Purpose
 	token   string // File.Token
+	// renewedToken replaces token once the registry has issued a later one.
+	renewedToken atomic.Pointer[string]
 	// A command also sets these two when it joins the download of another caller.
 	forCommand atomic.Bool
 	origin     atomic.Pointer[Origin] // nil if the agent cannot go there

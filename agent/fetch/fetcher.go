@@ -157,7 +157,7 @@ func Open(ctx context.Context, cfg Config) (*Fetcher, error) {
 	}
 	cfg.Swarm.Spare(f.purposeOf)
 	f.fetches = contentstore.NewFetches(contentstore.FetchesConfig{Store: f.store, Logger: f.log})
-	cfg.Swarm.ServeContent((&neighbourServer{Fetcher: f, describe: f.describeImage}).handler())
+	cfg.Swarm.ServeContent((&neighbourServer{Fetcher: f, describe: f.describePublicImage}).handler())
 	if err := cfg.Swarm.Resume(ctx, kept); err != nil {
 		f.Close()
 		return nil, err

@@ -32,7 +32,7 @@ func (f *Fetcher) nodeSource(ctx context.Context, addr string, d *download, file
 		length = shortRequest
 	}
 	return contentstore.Source{
-		Client: f.nodeClient(addr), InRegion: file.secret,
+		Client: f.nodeClientFor(d, addr), InRegion: file.secret,
 		Patience: f.cfg.Swarm.Patience,
 		Awaits: func(infoHash string) bool { // a piece that a neighbour has claimed must not hide an outage from a command
 			return f.cfg.Swarm.Awaits(infoHash) && (!f.mayWaitForLink(d) || !f.pollsFail())

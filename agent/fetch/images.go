@@ -9,7 +9,6 @@ import (
 
 	"redflag/api"
 	"redflag/internal/base/backoff"
-	"redflag/internal/containers/registry"
 	"redflag/internal/net/meter"
 	"redflag/p2p/contentstore"
 )
@@ -21,18 +20,18 @@ const imageWait = 8200 * time.Millisecond
 // Image describes an object of a container registry, as a node of the region sees it. It
 // returns an error with CodeNotFound if the registry does not give the object to everybody.
 func (f *Fetcher) Image(ctx context.Context, o api.ImageObject, file File) (d api.ImageDescriptor, err error) {
-	ctx = registry.WithToken(ctx, file.Token)
+	caller := commandDownload(meter.Images, file)
 	if !f.WaitsForLink(meter.Images) {
 		ctx, cancel := context.WithTimeoutCause(ctx, imageWait, contentstore.ErrStalled)
 		defer cancel()
-		return f.describeImage(ctx, o)
+		return f.describeImage(ctx, caller, o)
 	}
-	err = f.retryOverLink(ctx, commandDownload(meter.Images, file), func(ctx context.Context) (err error) {
-		d, err = f.awaitImage(ctx, o)
+	err = f.retryOverLink(ctx, caller, func(ctx context.Context) (err error) {
+		d, err = f.awaitImage(ctx, caller, o)
 		return err
 	})
 	if errors.Is(err, errNodesDown) {
-		if d, ok := f.describeInOtherRegion(ctx, o); ok {
+		if d, ok := f.describeInOtherRegion(ctx, caller, o); ok {
 			return d, nil
 		}
 	}
@@ -41,9 +40,9 @@ func (f *Fetcher) Image(ctx context.Context, o api.ImageObject, file File) (d ap
 
 // awaitImage asks the nodes to describe an object of a registry. It asks again for as long as a node answers that another
 // machine is about to upload the object.
-func (f *Fetcher) awaitImage(ctx context.Context, o api.ImageObject) (api.ImageDescriptor, error) {
+func (f *Fetcher) awaitImage(ctx context.Context, caller *download, o api.ImageObject) (api.ImageDescriptor, error) {
 	for {
-		d, err := f.describeImage(ctx, o)
+		d, err := f.describeImage(ctx, caller, o)
 		e, _ := errors.AsType[*api.Error](err)
 		if e == nil || e.Code != api.CodeIndeterminate || e.RetryAfter <= 0 {
 			return d, err
@@ -55,18 +54,23 @@ func (f *Fetcher) awaitImage(ctx context.Context, o api.ImageObject) (api.ImageD
 }
 
 // describeImage asks the region's nodes, one after the other, for the hash and size of an object of a registry.
-func (f *Fetcher) describeImage(ctx context.Context, o api.ImageObject) (d api.ImageDescriptor, err error) {
+func (f *Fetcher) describeImage(ctx context.Context, caller *download, o api.ImageObject) (d api.ImageDescriptor, err error) {
 	ctx, watch := contentstore.WatchStall(f.cfg.Meter.WithPurpose(ctx, meter.Images), f.cfg.Swarm.Patience)
 	defer watch.Stop()
 	err = f.errNoNode()
 	for _, addr := range f.usableNodes() {
-		client := f.nodeClient(addr)
+		client := f.nodeClientFor(caller, addr)
 		err = client.Do(ctx, http.MethodPost, contentstore.PathImages, o, &d)
 		if code := api.CodeOf(err); err == nil || ctx.Err() != nil || code == api.CodeDenied || code == api.CodeInvalid {
 			break // another node cannot help
 		}
 	}
 	return d, err
+}
+
+// describePublicImage is describeImage without a registry token, so it only finds objects that everybody may read.
+func (f *Fetcher) describePublicImage(ctx context.Context, o api.ImageObject) (api.ImageDescriptor, error) {
+	return f.describeImage(ctx, &download{}, o)
 }
 
 // Open downloads a part of an image unless the cache has it, and opens it for reading in any order. Each byte is verified.

@@ -109,7 +109,7 @@ func (f *Fetcher) patchList(ctx context.Context, d *download, c api.Content, l *
 	err := f.retryOverLink(ctx, d, func(ctx context.Context) (err error) {
 		asking, stop := f.withDeltaTimeout(ctx, l.Packed.Size)
 		defer stop()
-		node, a, err = f.askForDelta(asking, &req)
+		node, a, err = f.askForDelta(asking, d, &req)
 		if err != nil {
 			return cmp.Or(context.Cause(asking), err)
 		}
@@ -133,7 +133,7 @@ func (f *Fetcher) patchList(ctx context.Context, d *download, c api.Content, l *
 	})
 	req.Failed = isDeltaWrong(applying)
 	if req.Failed {
-		_, _ = f.postDelta(ctx, node, &req) // if this is lost, the next machine reports it
+		_, _ = f.postDelta(ctx, d, node, &req) // if this is lost, the next machine reports it
 	}
 	if err != nil {
 		return err

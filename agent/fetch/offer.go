@@ -70,7 +70,7 @@ func (f *Fetcher) requestDelta(ctx context.Context, d *download, c api.Content, 
 	for {
 		o := &offered{req: req}
 		err := f.retryOverLink(ctx, d, func(ctx context.Context) (err error) {
-			o.node, o.Answer, err = f.askForDelta(ctx, &req)
+			o.node, o.Answer, err = f.askForDelta(ctx, d, &req)
 			return err
 		})
 		if err == nil {
@@ -106,14 +106,14 @@ func (f *Fetcher) checkOffer(ctx context.Context, o *offered) error {
 
 // askForDelta waits until a node has a delta, and returns the address of that node with its answer. All machines of
 // a region ask the same node about a file, so that each delta is made once.
-func (f *Fetcher) askForDelta(ctx context.Context, req *deltaproto.Request) (addr string, a deltaproto.Answer, err error) {
+func (f *Fetcher) askForDelta(ctx context.Context, d *download, req *deltaproto.Request) (addr string, a deltaproto.Answer, err error) {
 	ctx, cancel := context.WithTimeout(ctx, makeTime+makeTimePerMB*time.Duration(req.Result.Size>>20))
 	defer cancel()
 	addrs := maps.Collect(f.usableNodes())
 	err = f.errNoNode()
 	for _, id := range plan.Ranked(req.Result.SHA256, slices.Collect(maps.Keys(addrs))) {
 		addr = addrs[id]
-		a, err = f.awaitDelta(ctx, addr, req)
+		a, err = f.awaitDelta(ctx, d, addr, req)
 		if err == nil || ctx.Err() != nil || !isInterruption(err) {
 			break
 		}
@@ -134,10 +134,10 @@ func (f *Fetcher) askForDelta(ctx context.Context, req *deltaproto.Request) (add
 }
 
 // awaitDelta asks one node for a delta, once a second at most, until the node has finished making it.
-func (f *Fetcher) awaitDelta(ctx context.Context, addr string, req *deltaproto.Request) (deltaproto.Answer, error) {
+func (f *Fetcher) awaitDelta(ctx context.Context, d *download, addr string, req *deltaproto.Request) (deltaproto.Answer, error) {
 	for {
 		next := time.Now().Add(time.Second) // a node that does not hold requests must not fill the link with them
-		a, err := f.postDelta(ctx, addr, req)
+		a, err := f.postDelta(ctx, d, addr, req)
 		if err != nil || a.Outcome != deltaproto.Pending {
 			return a, err
 		}
@@ -146,7 +146,7 @@ func (f *Fetcher) awaitDelta(ctx context.Context, addr string, req *deltaproto.R
 }
 
 // postDelta sends one request for a delta to a node, when it is this request's turn on the link.
-func (f *Fetcher) postDelta(ctx context.Context, addr string, req *deltaproto.Request) (a deltaproto.Answer, err error) {
+func (f *Fetcher) postDelta(ctx context.Context, d *download, addr string, req *deltaproto.Request) (a deltaproto.Answer, err error) {
 	done, err := f.requestLimiter(meter.OfContent(req.Result.Restricted()), shortRequest)(ctx)
 	if err != nil {
 		return a, err
@@ -154,6 +154,6 @@ func (f *Fetcher) postDelta(ctx context.Context, addr string, req *deltaproto.Re
 	defer done()
 	ctx, watch := contentstore.WatchStall(ctx, func() time.Duration { return deltaproto.HoldTime + f.cfg.Swarm.Patience() })
 	defer watch.Stop()
-	err = f.nodeClient(addr).Do(ctx, http.MethodPost, deltaproto.Path, req, &a)
+	err = f.nodeClientFor(d, addr).Do(ctx, http.MethodPost, deltaproto.Path, req, &a)
 	return a, err
 }

@@ -1,7 +1,6 @@
 package fetch
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -26,16 +25,6 @@ type Origin struct {
 	Private bool
 	// NewToken returns a current File.Token, or "": a wait can outlast the last one. It is optional.
 	NewToken func(context.Context) string
-}
-
-// currentToken returns the registry token for a download's next request to a node. It asks the registry for a new
-// token, except while the link is lost, because that failure would be cached. Otherwise it returns the download's first token.
-func (f *Fetcher) currentToken(ctx context.Context, d *download) string {
-	o := d.origin.Load()
-	if o == nil || o.NewToken == nil || f.allNodesSilent() {
-		return d.token
-	}
-	return cmp.Or(o.NewToken(ctx), d.token)
 }
 
 // host returns the host name of the origin, or "" if there is no origin.

@@ -7,7 +7,6 @@ import (
 	"net/http"
 
 	"redflag/api"
-	"redflag/internal/containers/registry"
 	"redflag/p2p/contentstore"
 )
 
@@ -15,10 +14,10 @@ import (
 // node has no room or cannot be reached, and the origin fails too, a command downloads the file from another region directly.
 
 // otherNodes returns clients of the nodes of other regions that are not silent, the best first.
-func (f *Fetcher) otherNodes() iter.Seq[*api.Client] {
+func (f *Fetcher) otherNodes(d *download) iter.Seq[*api.Client] {
 	return func(yield func(*api.Client) bool) {
 		for _, n := range f.cfg.Nodes.Others() {
-			if f.reach.silentSince(n.Addr).IsZero() && !yield(f.nodeClient(n.Addr)) {
+			if f.reach.silentSince(n.Addr).IsZero() && !yield(f.nodeClientFor(d, n.Addr)) {
 				return
 			}
 		}
@@ -31,13 +30,12 @@ var errNoOtherRegion = errors.New("no node of another region has the file")
 // that the site downloads the file once.
 func (f *Fetcher) fromOtherRegion(ctx context.Context, d *download, file File, p *contentstore.Progress) (Source, error) {
 	c := file.Content
-	token := f.currentToken(ctx, d)
-	ctx = registry.WithToken(ctx, token)
-	for node := range f.otherNodes() {
+	f.renewToken(ctx, d)
+	for node := range f.otherNodes(d) {
 		if !f.nodeHas(ctx, node, c) {
 			continue
 		}
-		source := &Origin{Content: c, Private: token != "", Open: func(ctx context.Context, at int64) (*http.Response, error) {
+		source := &Origin{Content: c, Private: d.currentToken() != "", Open: func(ctx context.Context, at int64) (*http.Response, error) {
 			return contentstore.Source{Client: node}.Get(ctx, c, at)
 		}}
 		_, err := f.fromOrigin(ctx, d, file, source, p)
@@ -55,10 +53,10 @@ func (f *Fetcher) nodeHas(ctx context.Context, node *api.Client, c api.Content) 
 
 // describeInOtherRegion asks the nodes of other regions, the nearest first, for the hash and size of an object of a registry.
 // The first node that answers decides.
-func (f *Fetcher) describeInOtherRegion(ctx context.Context, o api.ImageObject) (d api.ImageDescriptor, ok bool) {
+func (f *Fetcher) describeInOtherRegion(ctx context.Context, caller *download, o api.ImageObject) (d api.ImageDescriptor, ok bool) {
 	ctx, watch := contentstore.WatchStall(ctx, f.cfg.Swarm.Patience)
 	defer watch.Stop()
-	for node := range f.otherNodes() {
+	for node := range f.otherNodes(caller) {
 		err := node.Do(ctx, http.MethodPost, contentstore.PathImages, o, &d)
 		if !isInterruption(err) {
 			return d, err == nil

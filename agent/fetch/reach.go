@@ -12,7 +12,6 @@ import (
 
 	"redflag/api"
 	"redflag/internal/base/backoff"
-	"redflag/internal/containers/registry"
 	"redflag/p2p/contentstore"
 )
 
@@ -114,7 +113,7 @@ type watchingTransport struct {
 
 // RoundTrip implements http.RoundTripper.
 func (w watchingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	resp, err := w.RoundTripper.RoundTrip(registry.Authorize(r))
+	resp, err := w.RoundTripper.RoundTrip(r)
 	if err == nil {
 		w.reach.markAnswering(r.URL.Host)
 		return resp, nil

@@ -181,7 +181,7 @@ func (r timeoutResetter) Write(b []byte) (int, error) {
 func (f *Fetcher) infoHashOf(ctx context.Context, d *download, c api.Content) (string, error) {
 	var state api.ContentState
 	err := f.retryOverLink(ctx, d, func(ctx context.Context) (err error) {
-		state, err = f.awaitFileAtNode(ctx, contentstore.Request{Content: c, StateOnly: true})
+		state, err = f.awaitFileAtNode(ctx, d, contentstore.Request{Content: c, StateOnly: true})
 		return err
 	})
 	return state.InfoHash, err

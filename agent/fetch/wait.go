@@ -8,7 +8,6 @@ import (
 
 	"redflag/api"
 	"redflag/internal/base/backoff"
-	"redflag/internal/containers/registry"
 	"redflag/internal/wire/waits"
 	"redflag/p2p/contentstore"
 )
@@ -42,7 +41,8 @@ func isInterruption(err error) bool {
 func (f *Fetcher) retryOverLink(ctx context.Context, d *download, step func(context.Context) error) error {
 	most := d.done()
 	for tries := 1; ; tries++ {
-		err := step(registry.WithToken(ctx, f.currentToken(ctx, d)))
+		f.renewToken(ctx, d)
+		err := step(ctx)
 		if ctx.Err() != nil || (!isInterruption(err) && !f.nodeMayHaveLostLink(d, err)) {
 			return err
 		}
@@ -121,7 +121,7 @@ func (f *Fetcher) stallHandler(d *download, request contentstore.Request) func(c
 			return f.errNoNode()
 		}
 		err := f.retryOverLink(ctx, d, func(ctx context.Context) error {
-			_, err := f.awaitFileAtNode(ctx, request)
+			_, err := f.awaitFileAtNode(ctx, d, request)
 			if f.allNodesSilent() {
 				done = -1
 			}
@@ -139,10 +139,10 @@ func (f *Fetcher) stallHandler(d *download, request contentstore.Request) func(c
 }
 
 // awaitFileAtNode asks the region's nodes for a file, one after the other, and waits until one of them has it.
-func (f *Fetcher) awaitFileAtNode(ctx context.Context, request contentstore.Request) (state api.ContentState, err error) {
+func (f *Fetcher) awaitFileAtNode(ctx context.Context, d *download, request contentstore.Request) (state api.ContentState, err error) {
 	err = f.errNoNode()
 	for _, addr := range f.usableNodes() {
-		state, err = contentstore.Await(ctx, f.nodeClient(addr), request, f.cfg.Swarm.Patience(), func(int64) {})
+		state, err = contentstore.Await(ctx, f.nodeClientFor(d, addr), request, f.cfg.Swarm.Patience(), func(int64) {})
 		if err == nil {
 			break
 		}

@@ -16,7 +16,7 @@ func (h *Handler) Afford(ctx context.Context, pinned []string) error {
 	var all []registry.Part
 	for _, name := range pinned {
 		if image, err := api.PinnedImage(name); err == nil {
-			blobs, _, _ := h.blobs(h.authorized(ctx, image), image)
+			blobs, _, _ := h.authorize(ctx, image).blobs(ctx, image)
 			all = append(all, blobs...)
 		}
 	}
@@ -32,7 +32,7 @@ func (h *Handler) afford(ctx context.Context, blobs []registry.Part) error {
 		c := b.Content()
 		if !slices.ContainsFunc(files, func(f fetch.Needed) bool { return f.SHA256 == c.SHA256 }) {
 			describe := func(ctx context.Context) fetch.File {
-				return h.withBase(fetch.File{Content: c, Token: registry.TokenOf(h.authorized(ctx, b.Object))}, b.Object)
+				return h.withBase(fetch.File{Content: c, Token: h.authorize(ctx, b.Object).token}, b.Object)
 			}
 			files = append(files, fetch.Needed{Content: c, Describe: describe})
 		}

@@ -10,15 +10,14 @@ import (
 	"redflag/internal/containers/registry"
 )
 
-// fileOf describes an object for the mesh, with its registry as the origin. ctx is the result of authorized. size is 0 if it
-// is not known.
-func (h *Handler) fileOf(ctx context.Context, o api.ImageObject, size int64) fetch.File {
+// fileOf describes an object for the mesh, with its registry as the origin. size is 0 if it is not known.
+func (h access) fileOf(o api.ImageObject, size int64) fetch.File {
 	content := api.Content{SHA256: o.SHA256(), Size: size, Origins: []string{o.URL()}}
-	return fetch.File{Content: content, Token: registry.TokenOf(ctx), Origin: &fetch.Origin{
+	return fetch.File{Content: content, Token: h.token, Origin: &fetch.Origin{
 		Content:  content,
 		Open:     func(ctx context.Context, at int64) (*http.Response, error) { return h.registries.Get(ctx, o, at, -1) },
 		Private:  h.registries.HasLogin(o) || registry.HasClientCert("/", o.Registry),
-		NewToken: func(ctx context.Context) string { return registry.TokenOf(h.authorized(ctx, o)) },
+		NewToken: func(ctx context.Context) string { return h.authorize(ctx, o).token },
 	}}
 }
 

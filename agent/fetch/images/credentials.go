@@ -83,17 +83,23 @@ func (l *logins) find(host, repository string) registry.Login {
 	return all.Find(host, repository)
 }
 
-// authorized returns a context that lets nodes read a repository on behalf of this machine for a few
+// access is the Handler at work for one repository, with the token that lets nodes read it, or "".
+type access struct {
+	*Handler
+	token string
+}
+
+// authorize gets a token that lets nodes read a repository on behalf of this machine for a few
 // minutes, if the administrator has configured credentials for it. Objects that the machine already has
 // are served without waiting for an unreachable registry.
-func (h *Handler) authorized(ctx context.Context, o api.ImageObject) context.Context {
+func (h *Handler) authorize(ctx context.Context, o api.ImageObject) access {
 	if p, _ := h.memory.part(o.URL()); p.Granted && h.cfg.Mirror.Has(api.Content{SHA256: o.SHA256(), Size: p.Size}) {
-		return ctx
+		return access{Handler: h}
 	}
 	ask, cancel := ctx, func() {}
 	if _, known := h.memory.tag(o.URL()); known {
 		ask, cancel = context.WithTimeout(ctx, registryWait)
 	}
 	defer cancel()
-	return registry.WithToken(ctx, h.registries.Token(ask, o))
+	return access{h, h.registries.Token(ask, o)}
 }

@@ -108,10 +108,11 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusNotFound, "UNSUPPORTED", "this registry serves manifests and blobs only")
 		return
 	}
-	ctx := h.authorized(api.WithCorrelation(r.Context(), ""), o)
-	serve := h.serveBlob
+	ctx := api.WithCorrelation(r.Context(), "")
+	repository := h.authorize(ctx, o)
+	serve := repository.serveBlob
 	if o.Kind == api.ImageManifests {
-		serve = h.serveManifest
+		serve = repository.serveManifest
 	}
 	err := serve(ctx, w, r, o)
 	if err != nil && !o.IsTag() && h.promised(o) {
@@ -141,7 +142,7 @@ func fromProgram(r *http.Request) bool {
 }
 
 // serveManifest answers a request for a manifest. If it returns an error, it has sent nothing.
-func (h *Handler) serveManifest(ctx context.Context, w http.ResponseWriter, r *http.Request, o api.ImageObject) error {
+func (h access) serveManifest(ctx context.Context, w http.ResponseWriter, r *http.Request, o api.ImageObject) error {
 	m, err := h.manifest(ctx, o)
 	if err != nil {
 		return err
@@ -153,7 +154,7 @@ func (h *Handler) serveManifest(ctx context.Context, w http.ResponseWriter, r *h
 }
 
 // serveBlob answers a request for a blob. If it returns an error, it has sent nothing.
-func (h *Handler) serveBlob(ctx context.Context, w http.ResponseWriter, r *http.Request, o api.ImageObject) error {
+func (h access) serveBlob(ctx context.Context, w http.ResponseWriter, r *http.Request, o api.ImageObject) error {
 	if o.SHA256() == emptySHA256 {
 		describe(w, o, "application/octet-stream")
 		http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(nil))

@@ -32,7 +32,7 @@ type manifest struct {
 }
 
 // manifest returns a manifest that this machine is allowed to pull, and remembers its parts.
-func (h *Handler) manifest(ctx context.Context, o api.ImageObject) (*manifest, error) {
+func (h access) manifest(ctx context.Context, o api.ImageObject) (*manifest, error) {
 	d, err := h.describe(ctx, o)
 	if err != nil {
 		return nil, err
@@ -57,7 +57,7 @@ func (h *Handler) manifest(ctx context.Context, o api.ImageObject) (*manifest, e
 
 // describe returns the descriptor of an object. Only the registry may resolve a tag: a node
 // could point the tag at a different image.
-func (h *Handler) describe(ctx context.Context, o api.ImageObject) (d api.ImageDescriptor, err error) {
+func (h access) describe(ctx context.Context, o api.ImageObject) (d api.ImageDescriptor, err error) {
 	if o.IsTag() {
 		return h.resolve(ctx, o)
 	}
@@ -73,7 +73,7 @@ func (h *Handler) describe(ctx context.Context, o api.ImageObject) (d api.ImageD
 	// A node knows the images of published versions, even those that the registry has deleted. A false
 	// size from a node is harmless for a manifest, whose text is verified as a whole.
 	if ok || o.Kind == api.ImageManifests {
-		answer, err := h.cfg.Mirror.Image(ctx, o, h.fileOf(ctx, o, known.Size))
+		answer, err := h.cfg.Mirror.Image(ctx, o, h.fileOf(o, known.Size))
 		if err == nil && answer.SHA256 == d.SHA256 {
 			d.Size = cmp.Or(known.Size, answer.Size)
 			return d, nil
@@ -87,11 +87,11 @@ func (h *Handler) describe(ctx context.Context, o api.ImageObject) (d api.ImageD
 }
 
 // read returns a manifest from the mesh, or else from its registry, verified against its digest.
-func (h *Handler) read(ctx context.Context, o api.ImageObject, c api.Content) ([]byte, error) {
+func (h access) read(ctx context.Context, o api.ImageObject, c api.Content) ([]byte, error) {
 	if c.Size > registry.MaxManifest {
 		return nil, api.Errorf(api.CodeTooLarge, "manifest %s has %s", o.URL(), api.Bytes(c.Size))
 	}
-	file := h.fileOf(ctx, o, c.Size)
+	file := h.fileOf(o, c.Size)
 	file.Content = c
 	b, meshErr := h.readMesh(ctx, file, meshWait)
 	if meshErr == nil {

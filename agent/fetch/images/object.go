@@ -33,7 +33,7 @@ const (
 // is needed: through the mesh, or from its registry if the mesh fails.
 type object struct {
 	ctx     context.Context //nolint:containedctx // io.Reader has none
-	h       *Handler
+	h       access
 	object  api.ImageObject
 	content api.Content
 	flush   func() error
@@ -126,7 +126,7 @@ func (b *object) await(p []byte) (int, error) {
 
 // start requests the object through the mesh.
 func (b *object) start() {
-	wanted := b.h.withBase(b.h.fileOf(b.ctx, b.object, b.content.Size), b.object)
+	wanted := b.h.withBase(b.h.fileOf(b.object, b.content.Size), b.object)
 	wanted.Content = b.content
 	ctx, cancel := context.WithCancel(b.ctx)
 	result := make(chan opened, 1)

@@ -19,7 +19,7 @@ import (
 // It succeeds if the whole image is then in the agent's mirror, which keeps the image until it needs
 // the space. progress is called after each part.
 func (h *Handler) Prefetch(ctx context.Context, image api.ImageObject, progress func(api.Transfer)) error {
-	blobs, size, err := h.blobs(h.authorized(ctx, image), image)
+	blobs, size, err := h.authorize(ctx, image).blobs(ctx, image)
 	if err != nil {
 		return err
 	}
@@ -56,7 +56,7 @@ func (h *Handler) fetchAll(ctx context.Context, blobs []registry.Part, size int6
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
-			if err := h.fetch(h.authorized(ctx, b.Object), b); err != nil { // authorize each blob: a token lasts only minutes
+			if err := h.authorize(ctx, b.Object).fetch(ctx, b); err != nil { // authorize each blob: a token lasts only minutes
 				return fmt.Errorf("get %s: %w", b.Object.URL(), classified(err))
 			}
 			mu.Lock()
@@ -70,7 +70,7 @@ func (h *Handler) fetchAll(ctx context.Context, blobs []registry.Part, size int6
 }
 
 // blobs returns the blobs of an image that this machine can run, and their size in bytes.
-func (h *Handler) blobs(ctx context.Context, image api.ImageObject) (blobs []registry.Part, size int64, err error) {
+func (h access) blobs(ctx context.Context, image api.ImageObject) (blobs []registry.Part, size int64, err error) {
 	manifests := []api.ImageObject{image}
 	for i := 0; i < len(manifests); i++ {
 		m, err := h.manifest(ctx, manifests[i])
@@ -107,11 +107,11 @@ func runnable(all []registry.Part) []registry.Part {
 }
 
 // fetch gets a blob through the mesh, or else from its registry.
-func (h *Handler) fetch(ctx context.Context, b registry.Part) error {
+func (h access) fetch(ctx context.Context, b registry.Part) error {
 	if _, err := h.describe(ctx, b.Object); err != nil {
 		return err
 	}
-	file, err := h.cfg.Mirror.Open(ctx, h.withBase(h.fileOf(ctx, b.Object, b.Size), b.Object))
+	file, err := h.cfg.Mirror.Open(ctx, h.withBase(h.fileOf(b.Object, b.Size), b.Object))
 	if err != nil {
 		return err
 	}

@@ -134,8 +134,11 @@ func reveals(token, password string) bool {
 }
 
 // Authorize adds the token of a request's context to a request for a node.
-func Authorize(r *http.Request) *http.Request {
-	if token := TokenOf(r.Context()); token != "" {
+func Authorize(r *http.Request) *http.Request { return RequestWithToken(r, TokenOf(r.Context())) }
+
+// RequestWithToken adds a token to a request for a node, unless the token is empty.
+func RequestWithToken(r *http.Request, token string) *http.Request {
+	if token != "" {
 		r = r.Clone(r.Context())
 		r.Header.Set(HeaderToken, token)
 	}
