@@ -72,7 +72,7 @@ func (e *Executor) rollback(ctx context.Context, t *task) error {
 	}
 	prev.Newest = newestOf(cur)
 	prev.AwaitsHooks = false
-	t.Install = &install.Progress{New: *prev, Old: cur, Kept: true} // Kept marks a rollback to a version that is still on the disk
+	t.Install = &install.Progress{New: *prev, Old: cur, IsRollback: true}
 	if t.repair != nil && !t.repair.Kernel {
 		t.Install.Victims = t.repair.Victims
 		t.Install.KernelWaits = !e.windowOpen(t)

@@ -81,17 +81,17 @@ func (d *debInstaller) checkReplaceable(ctx context.Context, job *Job, now dpkg.
 	}
 	if job.Old != nil {
 		old, err := dpkg.ReadControl(ctx, d.file(*job.Old))
-		if err != nil && job.Kept {
+		if err != nil && job.IsRollback {
 			return err
 		}
 		if err == nil && old.Package != next.Package { // an error here only means that the stored file was deleted
 			return fmt.Errorf("the package is %s, the one before is %s; publish it under a name of its own", next.Package, old.Package)
 		}
-		if job.Kept && (now.Version != old.Version || !now.Status.Complete()) {
+		if job.IsRollback && (now.Version != old.Version || !now.Status.Complete()) {
 			return api.Failf(api.ErrorNoPrevious, "the machine has %s, and no longer version %s that RedFlag installed: a rollback would undo somebody else's change; publish and roll out the version that you want", now, old.Version)
 		}
 	}
-	if job.Kept || job.Earlier || !now.Status.Complete() {
+	if job.IsRollback || job.Earlier || !now.Status.Complete() {
 		return nil
 	}
 	older, err := dpkg.Older(ctx, next.Version, now.Version)
@@ -135,7 +135,7 @@ func (d *debInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
 	if err != nil {
 		return RestartNone, err
 	}
-	if job.Kept && job.Old != nil {
+	if job.IsRollback && job.Old != nil {
 		err = d.configuration(job).rollBack(ctx, job.Old, changes, install)
 	} else {
 		err = install()

@@ -42,7 +42,7 @@ func (j *Job) writeFile(dir string) error {
 func (f *fileInstaller) writeVersion(job *Job, fill func(dir string) error) error {
 	job.New.Unproven = true
 	write := f.store.Put
-	if job.Kept {
+	if job.IsRollback {
 		err := f.store.Intact(&job.New)
 		if err == nil {
 			job.intact = true

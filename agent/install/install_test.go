@@ -32,7 +32,7 @@ func TestDebUpgradesAndGoesBack(t *testing.T) {
 	require.NoError(t, err)
 	prev, err := store.Previous("app")
 	require.NoError(t, err)
-	b.begin(t, Progress{New: *prev, Old: cur, Kept: true})
+	b.begin(t, Progress{New: *prev, Old: cur, IsRollback: true})
 	require.NoError(t, b.work(t, nil, nil))
 	require.Equal(t, "1.0", b.DpkgVersion(t), "a rollback by command")
 

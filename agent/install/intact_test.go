@@ -59,7 +59,7 @@ func TestChangedScriptsDoNotRun(t *testing.T) {
 	require.NoError(t, err)
 	evil := []byte("#!/bin/sh\n: > ../../../../evil\n")
 	require.NoError(t, os.WriteFile(store.Files(prev, "install"), evil, 0o755))
-	b.begin(t, Progress{New: *prev, Old: cur, Kept: true})
+	b.begin(t, Progress{New: *prev, Old: cur, IsRollback: true})
 	require.NoError(t, b.work(t, one, nil))
 	require.Equal(t, "1.0", read(t, b.Path("live")))
 

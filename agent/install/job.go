@@ -45,8 +45,8 @@ type Progress struct {
 	Stage Stage            `json:"stage"`
 	New   versions.Record  `json:"new"`
 	Old   *versions.Record `json:"old,omitempty"` // the version that was current before; nil if there was none
-	// Kept is true if the job is an operator's rollback to the version New, which is still in the store.
-	Kept bool `json:"kept,omitempty"`
+	// IsRollback is true if the job is an operator's rollback to the version New, which is still in the store.
+	IsRollback bool `json:"kept,omitempty"`
 	// Earlier is true if the job is an operator's rollback to the version New, which is no longer in the store and
 	// must be downloaded.
 	Earlier bool `json:"earlier,omitempty"`

@@ -74,14 +74,14 @@ func (p *patchInstaller) managerAndJob(job *Job) (packages.Manager, *patchset.Jo
 	if err != nil {
 		return manager, nil, err
 	}
-	work, err := p.patchJob(job, job.New, job.Kept)
+	work, err := p.patchJob(job, job.New, job.IsRollback)
 	if err != nil {
 		return manager, nil, err
 	}
 	if job.Release != "" {
 		work.LimitTo(job.Release)
 	}
-	if !job.Kept { // a rollback restores what the machine had
+	if !job.IsRollback { // a rollback restores what the machine had
 		work.Excluded = job.Excluded
 	}
 	return manager, work, nil
@@ -105,7 +105,7 @@ func (p *patchInstaller) stage(ctx context.Context, job *Job) error {
 	if err := p.fileInstaller.stage(ctx, job); err != nil {
 		return err
 	}
-	if !job.Kept {
+	if !job.IsRollback {
 		job.Release = p.host.Machine.Facts().Release()
 	}
 	manager, work, err := p.managerAndJob(job)
@@ -126,12 +126,12 @@ func (p *patchInstaller) stage(ctx context.Context, job *Job) error {
 		repaired = true
 		return job.begin()
 	}
-	if job.Kept && job.Victims != nil {
+	if job.IsRollback && job.Victims != nil {
 		if err := p.checkRestorable(ctx, job); err != nil {
 			return err
 		}
 	}
-	if job.Kept {
+	if job.IsRollback {
 		if err := p.planKernelRollback(ctx, job); err != nil {
 			return err
 		}
@@ -148,7 +148,7 @@ func (p *patchInstaller) stage(ctx context.Context, job *Job) error {
 	job.Skipped = len(plan.Result.Sources)
 	job.Log.Info("patch set prepared", "packages", len(changes), "kept_back", len(plan.Result.Kept))
 	finishesEarlier := repaired || (job.spec().Reboot == api.RebootAlways && p.missedReboot(job))
-	job.Empty = !job.Kept && plan.Empty() && !finishesEarlier
+	job.Empty = !job.IsRollback && plan.Empty() && !finishesEarlier
 	if job.Empty && job.SkipsEmpty {
 		if err := p.skipEmpty(ctx, job, plan); err != nil {
 			return err
@@ -163,7 +163,7 @@ func (p *patchInstaller) stage(ctx context.Context, job *Job) error {
 	if job.Upgrade {
 		return p.forgetPreviousSet(job)
 	}
-	if !job.Kept {
+	if !job.IsRollback {
 		return p.recordOldVersions(job, work.Set, plan)
 	}
 	return p.reportUnrestorable(ctx, job, work, plan)
@@ -307,7 +307,7 @@ func (p *patchInstaller) afterRevert(ctx context.Context, job *Job) error {
 	if job.Patches != nil { // the result is recorded; the error only repeats the known failure
 		err = nil
 	}
-	if job.Kept {
+	if job.IsRollback {
 		return err
 	}
 	return errors.Join(err, p.recordBreakage(ctx, &job.New))

@@ -102,7 +102,7 @@ func (p *patchInstaller) wasDamaged(job *Job, k boot.Kernel) bool {
 // records that kernel's packages as the cause.
 func (p *patchInstaller) rejectDamagedKernel(job *Job, k boot.Kernel, damage error) {
 	job.requireFullRollback(k)
-	if job.Kept || job.Upgrade {
+	if job.IsRollback || job.Upgrade {
 		return
 	}
 	if err := p.blameKernelPackages(job, k, damage); err != nil { // without this record, all packages of the set count as suspect
@@ -157,7 +157,7 @@ func (j *Job) requireFullRollback(k boot.Kernel) {
 // widenRollbackIfUnbootable checks whether a failed install has left a machine that might not boot again. If so, it
 // marks the whole patch set for rollback, instead of only the failed packages, and returns true.
 func (p *patchInstaller) widenRollbackIfUnbootable(ctx context.Context, job *Job) bool {
-	canRollBack := !job.Kept && !job.Upgrade && job.Old != nil
+	canRollBack := !job.IsRollback && !job.Upgrade && job.Old != nil
 	if !canRollBack || job.needsFullRollback() {
 		return false
 	}

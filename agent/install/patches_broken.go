@@ -22,7 +22,7 @@ func (p *patchInstaller) rollBackFailedOnly(ctx context.Context, job *Job, manag
 		return errUpgradedStay
 	}
 	var err error
-	if !job.Kept {
+	if !job.IsRollback {
 		err = p.rollBackBroken(ctx, job, manager)
 	}
 	if !errors.Is(err, transaction.ErrDetached) {

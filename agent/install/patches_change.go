@@ -33,7 +33,7 @@ func (p *patchInstaller) planAndDownload(ctx context.Context, job *Job, manager 
 		if err != nil {
 			return nil, err
 		}
-		if job.Kept {
+		if job.IsRollback {
 			if err := p.fillRollbackJob(ctx, job, manager, work); err != nil {
 				return nil, err
 			}
@@ -116,7 +116,7 @@ func (p *patchInstaller) runPackageManager(ctx context.Context, job *Job) error 
 	if err != nil {
 		return err
 	}
-	if !job.Kept {
+	if !job.IsRollback {
 		return p.runAndFindFailures(ctx, job, manager, work, command)
 	}
 	run := func() error { return p.withCause(manager, job, p.run(ctx, job, command)) }
@@ -208,7 +208,7 @@ func (p *patchInstaller) run(ctx context.Context, job *Job, command transaction.
 // error if a package is not installed as approved.
 func (p *patchInstaller) compareWithPlan(ctx context.Context, job *Job) error {
 	manager, work, err := p.managerAndJob(job)
-	if err != nil || job.Kept {
+	if err != nil || job.IsRollback {
 		return err
 	}
 	job.Patches, err = manager.Observe(ctx, work)

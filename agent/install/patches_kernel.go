@@ -147,7 +147,7 @@ func (p *patchInstaller) rollbackRestart(ctx context.Context, job *Job) (Restart
 
 // revertNeedsReboot implements revertRestarter.
 func (p *patchInstaller) revertNeedsReboot(ctx context.Context, job *Job) bool {
-	if job.rolledBackInPart() || (job.Kept && job.Trial.Returns) {
+	if job.rolledBackInPart() || (job.IsRollback && job.Trial.Returns) {
 		return false
 	}
 	restart, _ := p.rollbackRestart(ctx, job) // errors are ignored here, because the rollback reads the same state and reports them

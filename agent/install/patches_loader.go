@@ -30,7 +30,7 @@ func signedLoaders(undo []patchset.Undo) []patchset.Undo {
 // recordLoaderChange records the current boot ID if the patch set is about to change a signed boot loader. It
 // records nothing if an earlier attempt of the set has already changed one.
 func (p *patchInstaller) recordLoaderChange(job *Job) error {
-	if job.Kept || job.Old == nil {
+	if job.IsRollback || job.Old == nil {
 		return nil
 	}
 	undo, err := p.readUndo(job, &job.New, job.Old)
@@ -125,7 +125,7 @@ func (p *patchInstaller) hasMixedLoaders(ctx context.Context, job *Job) bool {
 // reportKeptLoader writes to the job's output which packages were not rolled back because the boot loader has to
 // stay.
 func (p *patchInstaller) reportKeptLoader(ctx context.Context, job *Job) {
-	rolledBack := job.Kept || job.needsFullRollback()
+	rolledBack := job.IsRollback || job.needsFullRollback()
 	if !rolledBack || job.Old == nil {
 		return
 	}

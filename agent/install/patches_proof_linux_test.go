@@ -274,7 +274,7 @@ func TestRollbackSaysWhatIsStillBroken(t *testing.T) {
 	require.NoError(t, b.e.SoakFailed(t.Context(), set, b.shop(t)))
 	before, err := b.e.Store.Previous("app")
 	require.NoError(t, err)
-	rollback := Progress{New: *before, Old: set, Kept: true}
+	rollback := Progress{New: *before, Old: set, IsRollback: true}
 	broken, err := b.e.StillBroken(t.Context(), rollback)
 	require.NoError(t, err)
 	require.Equal(t, "since patch set 1, shop.service is down", broken)

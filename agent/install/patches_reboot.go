@@ -59,7 +59,7 @@ func (p *patchInstaller) readRebootRecord(artifact string) (r rebootRecord, err 
 // failed to boot with an earlier patch set. A retry of that same set does reboot, because an operator has asked for
 // it.
 func (p *patchInstaller) decideReboot(ctx context.Context, job *Job) (Restart, error) {
-	if job.Kept {
+	if job.IsRollback {
 		return p.rollbackRestart(ctx, job)
 	}
 	policy := job.spec().Reboot
@@ -142,7 +142,7 @@ func (p *patchInstaller) missedReboot(job *Job) bool {
 // verifyKernel returns an error if the machine has rebooted for a new kernel, but still runs an older one. If there
 // was no reboot, it checks that the default kernel could boot.
 func (p *patchInstaller) verifyKernel(ctx context.Context, job *Job) error {
-	if job.Kept {
+	if job.IsRollback {
 		return p.verifyRevert(ctx, job)
 	}
 	if job.Restart != RestartSystem && !job.Late {

@@ -38,7 +38,7 @@ const (
 // roll back the whole patch set. It does so only if the set has CheckServices and all old versions can be restored.
 func (p *patchInstaller) requestRepairIfDown(ctx context.Context, job *Job, result error) error {
 	down, ok := errors.AsType[servicesError](result)
-	canRollBack := !job.Upgrade && !job.Empty && !job.Kept
+	canRollBack := !job.Upgrade && !job.Empty && !job.IsRollback
 	if !ok || !job.spec().CheckServices || !canRollBack {
 		return result
 	}

@@ -126,7 +126,7 @@ func (p *patchInstaller) revert(ctx context.Context, job *Job) error {
 	if errors.Is(err, errNoRollback) && p.widenRollbackIfUnbootable(ctx, job) {
 		err = p.restore(ctx, job)
 	}
-	if errors.Is(err, errNoRollback) && !job.Kept {
+	if errors.Is(err, errNoRollback) && !job.IsRollback {
 		_, switched := p.fileInstaller.apply(ctx, job)
 		return errors.Join(err, switched)
 	}
@@ -165,16 +165,16 @@ func (p *patchInstaller) restore(ctx context.Context, job *Job) error {
 	if !job.needsFullRollback() {
 		return p.rollBackFailedOnly(ctx, job, manager, work)
 	}
-	if !job.Kept {
+	if !job.IsRollback {
 		if err := p.beginKernelRollback(ctx, job); err != nil {
 			return err
 		}
 	}
 	err = p.rollBackAll(ctx, job, manager)
-	if !job.Kept {
+	if !job.IsRollback {
 		err = p.eraseKernels(ctx, job, err)
 	}
-	if err == nil && !job.Kept {
+	if err == nil && !job.IsRollback {
 		err = p.checkRestored(ctx, job, manager)
 	}
 	switch {
@@ -225,7 +225,7 @@ func (p *patchInstaller) rollBackAll(ctx context.Context, job *Job, manager pack
 	if err != nil || len(work.Set.Packages) == 0 { // the set has replaced nothing on this machine
 		return err
 	}
-	if !job.Kept {
+	if !job.IsRollback {
 		if err := p.fillRollbackJob(ctx, job, manager, work); err != nil {
 			return err
 		}
@@ -242,7 +242,7 @@ func (p *patchInstaller) rollBackAll(ctx context.Context, job *Job, manager pack
 			return whyKept(plan)
 		case len(work.Set.Packages) == 0 || p.compareWithPlan(ctx, job) != nil:
 			return nil //nolint:nilerr // the old versions were restored before the agent restarted
-		case job.Kept:
+		case job.IsRollback:
 			return errors.New("a rollback is not undone")
 		default:
 			return errors.New("the versions before were not saved, and the machine's repositories no longer have them")

@@ -57,7 +57,7 @@ type running struct {
 // One that another set has broken is not.
 func (p *patchInstaller) recordServices(ctx context.Context, job *Job) error {
 	broken, err := p.reviewBreakage(ctx, job)
-	if err != nil && !job.Kept { // a rollback must go ahead even if the record cannot be read
+	if err != nil && !job.IsRollback { // a rollback must go ahead even if the record cannot be read
 		return err
 	}
 	now, err := workloadsOf(broken).Look(ctx, p.host.Machine)

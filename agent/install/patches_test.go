@@ -73,7 +73,7 @@ func (b box) rollBack(t *testing.T) error {
 	prev, err := store.Previous("app")
 	require.NoError(t, err)
 	require.NotNil(t, prev)
-	b.begin(t, Progress{New: *prev, Old: cur, Kept: true})
+	b.begin(t, Progress{New: *prev, Old: cur, IsRollback: true})
 	err = b.work(t, nil, nil)
 	require.NoError(t, store.Prune("app"))
 	return err

@@ -57,7 +57,7 @@ func (p *patchInstaller) pinKernel(ctx context.Context, job *Job) error {
 		return p.pinOldKernel(ctx, job)
 	}
 	running := p.host.Machine.RunningKernel()
-	if job.Kept || job.Trial.Previous != "" {
+	if job.IsRollback || job.Trial.Previous != "" {
 		return nil
 	}
 	if !job.mayRebootInRollback() || !p.mayChangeBootLoader() || !p.grub().CanHold(running) {
@@ -89,7 +89,7 @@ func (p *patchInstaller) pinOldKernel(ctx context.Context, job *Job) error {
 // prepareReboot implements restartPreparer. It checks the new kernel, and tells GRUB to try it once at the next
 // boot, whoever causes that boot.
 func (p *patchInstaller) prepareReboot(ctx context.Context, job *Job) (err error) {
-	if job.Kept {
+	if job.IsRollback {
 		return p.checkOldKernel(ctx, job)
 	}
 	if waited := job.BootID != ""; waited { // while the reboot waited, something else may have installed a kernel
@@ -125,7 +125,7 @@ func (p *patchInstaller) unpinKernel(ctx context.Context, job *Job) {
 // runsNewKernel reports whether the machine runs the kernel that is on trial, even if somebody has chosen it by
 // hand.
 func (p *patchInstaller) runsNewKernel(job *Job) bool {
-	return !job.Kept && job.Trial.New != job.Trial.Previous && job.Trial.New == p.host.Machine.RunningKernel()
+	return !job.IsRollback && job.Trial.New != job.Trial.Previous && job.Trial.New == p.host.Machine.RunningKernel()
 }
 
 // failTrialIfServicesDown marks the trial boot as failed if err says that services are down while the new kernel
@@ -140,7 +140,7 @@ func (p *patchInstaller) failTrialIfServicesDown(job *Job, err error) error {
 
 // verifyTrial returns an error if the machine has fallen back to its previous kernel.
 func (p *patchInstaller) verifyTrial(ctx context.Context, job *Job) error {
-	if job.Kept || job.Trial.New == "" {
+	if job.IsRollback || job.Trial.New == "" {
 		return nil
 	}
 	fellBack := p.grub().FellBack() && !p.runsNewKernel(job)
@@ -177,7 +177,7 @@ func (j *Job) failTrial(why string) error {
 // confirmKernel makes the new kernel the default by unpinning GRUB. It first checks again that the new kernel runs,
 // because after a power failure the health checks may have passed on the previous one.
 func (p *patchInstaller) confirmKernel(ctx context.Context, job *Job) error {
-	if job.Kept || job.Trial.Previous == "" {
+	if job.IsRollback || job.Trial.Previous == "" {
 		return nil
 	}
 	if err := p.verifyTrial(ctx, job); err != nil {
@@ -296,7 +296,7 @@ func (p *patchInstaller) releaseKernel(ctx context.Context, job *Job) error {
 	switch {
 	case !p.mayChangeBootLoader() || job.keepsKernelPinned():
 		return nil
-	case job.Kept:
+	case job.IsRollback:
 		return p.rejectKernel(ctx, job)
 	case job.needsFullRollback() && job.Trial.Previous != "":
 		err := p.grub().RestoreInitramfs()

@@ -105,7 +105,7 @@ func (b grubBox) undo(t *testing.T) error {
 	require.NoError(t, err)
 	before, err := b.e.Store.Previous("app")
 	require.NoError(t, err)
-	return b.run(t, Progress{New: *before, Old: set, Kept: true}, nil)
+	return b.run(t, Progress{New: *before, Old: set, IsRollback: true}, nil)
 }
 
 // requireBoots compares the boots since the first, and then requires that another boot starts the kernel next.

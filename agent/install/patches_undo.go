@@ -46,7 +46,7 @@ func (p *patchInstaller) recordManualMarks(ctx context.Context, job *Job) error 
 	if err != nil {
 		return err
 	}
-	if !ok || job.Kept || job.Old == nil {
+	if !ok || job.IsRollback || job.Old == nil {
 		return nil
 	}
 	plan, err := work.Plan()
@@ -123,7 +123,7 @@ func (p *patchInstaller) remainingRollback(ctx context.Context, job *Job, db dpk
 // setAndOldVersions returns the record of the patch set, and the record of the versions before it. For an operator's
 // rollback, these are job.Old and job.New; for an install, the other way round.
 func (j *Job) setAndOldVersions() (set, before *versions.Record) {
-	if j.Kept {
+	if j.IsRollback {
 		return j.Old, &j.New
 	}
 	return &j.New, j.Old
@@ -230,7 +230,7 @@ func (j *Job) reportPackages(what string, list []api.PackageChange) {
 // package that nobody else has changed.
 func (p *patchInstaller) verifyRollback(ctx context.Context, job *Job) error {
 	manager, work, err := p.managerAndJob(job)
-	if err != nil || !job.Kept {
+	if err != nil || !job.IsRollback {
 		return err
 	}
 	result, err := manager.Observe(ctx, work)
@@ -251,7 +251,7 @@ func (p *patchInstaller) verifyRollback(ctx context.Context, job *Job) error {
 // rolledBackInPart reports whether an operator's rollback has done all that it could, but has left some packages or
 // the kernel of the patch set.
 func (j *Job) rolledBackInPart() bool {
-	if !j.Kept || j.Cause == nil || !isOldVersionsRecord(&j.New) {
+	if !j.IsRollback || j.Cause == nil || !isOldVersionsRecord(&j.New) {
 		return false
 	}
 	return j.Cause.Class == api.ErrorBoot || j.Cause.Class == api.ErrorNoPrevious

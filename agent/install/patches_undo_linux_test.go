@@ -244,7 +244,7 @@ func TestRollbackOfTheRunningKernel(t *testing.T) {
 			require.NoError(t, err)
 			before, err := e.Store.Previous(api.PatchesArtifact)
 			require.NoError(t, err)
-			start := Progress{New: *before, Old: set, Kept: true}
+			start := Progress{New: *before, Old: set, IsRollback: true}
 			unhealthy := Progress{New: *set, Old: before, Stage: StageReverting, Cause: &api.Failure{Class: api.ErrorHealth}}
 			run := func() error {
 				return e.Run(t.Context(), &Job{Progress: start, NoReboot: name == "no restart", Save: b.save, Log: hclog.NewNullLogger()})

@@ -54,7 +54,7 @@ func (p *patchInstaller) checkUpgradeAllowed(job *Job, manager packages.Manager,
 	switch {
 	case !job.Upgrade:
 		return nil
-	case job.Kept || job.Earlier:
+	case job.IsRollback || job.Earlier:
 		return api.Failf(api.ErrorNoPrevious, "a rollback cannot lead to %s, which is a release upgrade", job.New.Version)
 	case work.Confined:
 		return api.Failf(api.ErrorRefused, "a key for patch sets only may not change the machine's repositories; approve the upgrade with another key")

@@ -76,7 +76,7 @@ func (e *Engine) revert(ctx context.Context, how installer, job *Job) error {
 	}
 	if err != nil {
 		job.Stuck = clipCause(e.withOutput(job, err).Error())
-		if job.Kept && job.Old != nil {
+		if job.IsRollback && job.Old != nil {
 			e.keepCurrent(job, *job.Old)
 		}
 	} else if job.Old != nil {

@@ -89,7 +89,7 @@ func (s *selfInstaller) commit(ctx context.Context, job *Job) error {
 	if s.host.ServiceBinary == "" || job.New.SHA256 == job.New.Replaces { // there is no different binary to roll back to
 		return nil
 	}
-	if job.Kept || job.Earlier || s.followsEarlierUpdate(&job.New) {
+	if job.IsRollback || job.Earlier || s.followsEarlierUpdate(&job.New) {
 		return nil
 	}
 	old := versions.Record{

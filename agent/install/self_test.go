@@ -21,7 +21,7 @@ func TestSelfRollsBackToTheBinaryThatRan(t *testing.T) {
 		prev, err := store.Previous("app")
 		require.NoError(t, err)
 		require.NotNil(t, prev)
-		b.begin(t, Progress{New: *prev, Old: cur, Kept: true})
+		b.begin(t, Progress{New: *prev, Old: cur, IsRollback: true})
 		require.NoError(t, b.work(t, nil, nil))
 		return read(t, b.engine(t).Host.Executable)
 	}

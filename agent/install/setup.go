@@ -38,7 +38,7 @@ func (s *setupInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
 		return RestartNone, err
 	}
 	var newer *versions.Record
-	if job.Kept || job.Earlier {
+	if job.IsRollback || job.Earlier {
 		newer = job.oldSetup()
 	}
 	needed, err := s.replace(ctx, job, newer, &job.New)

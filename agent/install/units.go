@@ -21,7 +21,7 @@ import (
 // version that it undoes.
 func (j *Job) unitsToRestart() (all []string) {
 	names := j.spec().Restart
-	isRollback := j.Kept || j.Earlier
+	isRollback := j.IsRollback || j.Earlier
 	if isRollback && j.Old != nil && j.Old.Install != nil {
 		names = slices.Concat(names, j.Old.Install.Restart)
 	}
@@ -66,7 +66,7 @@ func (e *Engine) restartUnits(ctx context.Context, job *Job) error {
 // together with its package.
 func (e *Engine) isGoneWithRollback(ctx context.Context, job *Job, unit string) bool {
 	now, _ := e.Host.Machine.Services(ctx, unit) // after an error, the unit counts as existing
-	return (job.Kept || job.Earlier) && now[unit].Removed
+	return (job.IsRollback || job.Earlier) && now[unit].Removed
 }
 
 // restartUnit restarts or starts a systemd service. It first resets the unit's failed state, because systemd refuses

@@ -216,7 +216,7 @@ func TestImageIsRememberedAfterARestart(t *testing.T) {
 				require.True(t, restarted.IsBase(layer.SHA256))
 			}
 			s.answer(func(*http.Request) int { return http.StatusServiceUnavailable })
-			_, _, err := restarted.blobs(t.Context(), s.tag)
+			_, _, err := access{Handler: restarted}.blobs(t.Context(), s.tag)
 			require.NoError(t, err, "the tag is known without the registry")
 		})
 	}
