@@ -11,10 +11,9 @@ import (
 // This file has the rules for assignments that LevelStops or an earlier level has replaced. Logs of released versions
 // are still applied with them.
 
-// rollBackAssignments changes the assignments when a rollback is created, as clusters below levelRollbacks
-// do. It returns all agents to the assignments that applied before the current ones. This
-// includes agents that match the rollback's selector later. An agent on which the
-// newest version failed has an older version, and the rollback replaces that older version.
+// rollBackAssignments changes the assignments when a rollback is created, by the rules below levelRollbacks. Each
+// agent returns to the assignment before its current one, including agents that match the rollback's selector later.
+// If the newest version failed on an agent, the rollback undoes the older version that the agent still has.
 func (t *tx) rollBackAssignments(r *rolloutRow, members *roaring.Bitmap) {
 	x := t.machine.index
 	rest := members.Clone()
@@ -54,7 +53,7 @@ func (t *tx) limitToSucceeded(a *assignment, r *activeRollout) {
 	t.putAssignment(a)
 }
 
-// abortFollowUps stops follow-ups that would bring the version of a rollout to more agents.
+// abortFollowUps aborts the follow-up rollouts that would install a rollout's version on more agents.
 func (t *tx) abortFollowUps(of string) {
 	for _, a := range slices.Clone(t.machine.index.active) {
 		if of != "" && a.row.FollowUpOf == of && a.row.assignsVersion() && !a.state.Ended() {

@@ -19,7 +19,7 @@ func (m *Machine) AssignmentsIn(scope *api.Selector) []api.Assignment {
 	defer m.mu.RUnlock()
 	own := m.index.selectAgents(*cmp.Or(scope, &api.Selector{All: true}))
 	var out []api.Assignment
-	taken := map[[2]string]*roaring.Bitmap{} // the agents of newer assignments, by artifact, and for patch sets by version
+	taken := map[[2]string]*roaring.Bitmap{} // the agents that a newer assignment already covers, by artifact (and by version for patch sets)
 	for _, a := range m.index.assignments {
 		key := [2]string{a.row.Artifact}
 		if a.isPatchSet() {

@@ -111,7 +111,7 @@ func (x *executionRow) countsAsFailure() bool {
 // watched holds the sets of a rollout's agents that are derived from the evidence in their execution rows.
 type watched struct {
 	begun     *roaring.Bitmap      // unfinished, and the machine may have begun to change
-	paused    *roaring.Bitmap      // begun, and the next step waits for a window
+	paused    *roaring.Bitmap      // begun, and the next step waits for a maintenance window
 	halfway   *roaring.Bitmap      // paused after a step that has changed the machine
 	soaking   *roaring.Bitmap      // succeeded, and the soak has not ended
 	lost      *roaring.Bitmap      // the agent has not polled for too long

@@ -8,7 +8,7 @@ import (
 	"redflag/api"
 )
 
-// command is an agent's part of a rollout, loaded for a change.
+// command is one agent's command in a rollout, as loaded from the store.
 type command struct {
 	rollout rolloutRow
 	active  *activeRollout // nil if the rollout is finished

@@ -9,10 +9,10 @@ import (
 	"redflag/api"
 )
 
-// SetOffline tells a rollout which of its agents are offline. The open wave does not wait for
-// them: others take their place, and they follow when they are back. An agent counts again
-// with its next lease or report. From LevelEvidence on, this is only for agents that have not
-// begun to change; SetSilent is for the others.
+// SetOffline tells a rollout which of its agents are offline. The current wave does not wait for them: other agents
+// take their places, and they get the command when they are back. An agent counts again with its next lease or
+// report. From LevelEvidence on, this covers only agents that have not begun to change their machine; SetSilent
+// covers the others.
 type SetOffline struct {
 	Rollout string `cbor:"1,keyasint"`
 	Agents  []byte `cbor:"2,keyasint"` // bitmap; agents that are finished or not part of the rollout are ignored
@@ -86,7 +86,7 @@ func (t *tx) replaceOffline(a *activeRollout, p *progressRow) {
 func (a *activeRollout) countVacancies(p *progressRow) int {
 	n := a.waves[p.Wave-1] - p.Released + a.countOffline() + p.Revoked
 	for _, ordinal := range p.Yielded {
-		if a.hasUnfinishedCommand(ordinal) { // otherwise Revoked counts it
+		if a.hasUnfinishedCommand(ordinal) { // a finished one is already counted in p.Revoked
 			n++
 		}
 	}
@@ -173,7 +173,7 @@ func (t *tx) endUnproven(r *activeRollout, agents *roaring.Bitmap) {
 	}
 }
 
-// countAgain makes the open wave count an agent that was offline.
+// countAgain marks an offline agent as online again, so that the current wave waits for its result.
 func (t *tx) countAgain(a *activeRollout, p *progressRow, ordinal uint32) {
 	a.offline = roaring.AndNot(a.offline, roaring.BitmapOf(ordinal))
 	t.offline[a.row.ID] = a
@@ -188,7 +188,7 @@ func (t *tx) countAgain(a *activeRollout, p *progressRow, ordinal uint32) {
 	}
 }
 
-// putOffline writes which agents are offline, and which of them have joined the open wave.
+// putOffline writes a rollout's set of offline agents, and the set of agents in its current wave.
 func (t *tx) putOffline(a *activeRollout) {
 	t.putBitmap(idKey(keyWave, a.row.ID), a.current)
 	if key := idKey(keyOffline, a.row.ID); a.offline.IsEmpty() {

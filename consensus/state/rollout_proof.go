@@ -108,8 +108,8 @@ func (a *activeRollout) excludeFromWave(p *progressRow) {
 	}
 }
 
-// isWaveUnproven reports whether all agents have left the current wave without testing the version. It is false if no
-// agent is left to protect, or an operator has resumed the wave.
+// isWaveUnproven reports whether all agents have left the current wave without testing the version. It is false if an
+// operator has resumed the wave, or if some agent has succeeded and none waits for a later wave.
 func (a *activeRollout) isWaveUnproven(p *progressRow) bool {
 	left := p.Size == 0 && a.current != nil && !a.current.IsEmpty()
 	needsProof := !a.waiting.IsEmpty() || !a.displaced.IsEmpty() || a.succeeded.IsEmpty()

@@ -75,8 +75,8 @@ func (x *index) agentsThatMayHave(r pebble.Reader, of *rolloutRow) (*roaring.Bit
 	return members, nil
 }
 
-// Holders says which agents a node has seen, and which of those have a version of an artifact.
-// Both are bitmaps, see Machine.AgentSet.
+// Holders is what one node knows from polls: Seen has the agents that have polled it, and Have those of them that
+// have a given version. Both are encoded bitmaps; see Machine.AgentSet.
 type Holders struct {
 	Have []byte `json:"have"`
 	Seen []byte `json:"seen"`
@@ -199,12 +199,12 @@ func (t *tx) settleRollback(c *command, row *executionRow) {
 	wentBack := t.hasLevel(LevelEvidence) && row.Failure != nil && row.Failure.Class == api.ErrorHook
 	stays := row.State == api.StateCancelled || (row.isPermanentFailure() && !wentBack)
 	switch {
-	case !r.PerAgent: // the assignments changed when the rollout was created
+	case !r.PerAgent: // at old levels, the assignments already changed when the rollback was created
 	case t.timedOutStopped(c, row), r.FollowUpOf != "" && stays:
 		t.keepVersion(r, agent)
-	case r.FollowUpOf == "" && !stays: // an agent that was off or had no network gets a follow-up
+	case r.FollowUpOf == "" && !stays: // an agent that was offline is unassigned too, and is rolled back later by a follow-up
 		t.unassignRolledBack(r, agent)
-	case r.FollowUpOf == "" && row.isPermanentFailure(): // it may have installed another set since the rollback was created
+	case r.FollowUpOf == "" && row.isPermanentFailure(): // the rollback failed, so stop the set that the agent has now, which may be newer than the rollback
 		t.stopLastSets(r, agent, &r.Selector)
 	}
 }

@@ -2,8 +2,8 @@ package state
 
 import "redflag/api"
 
-// followsSelector reports whether a machine may begin the command of a rollout only while it matches the
-// selector. A rollback is for the machines that have the version, wherever they are now.
+// followsSelector reports whether an agent loses its command when it stops matching the rollout's selector. That is
+// false for a rollback, which is for the machines that have the version, whatever their labels are now.
 func (r *rolloutRow) followsSelector() bool {
 	return r.Stops && r.Kind.ChangesMachine() && r.Kind != api.KindRollback
 }

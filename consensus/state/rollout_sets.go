@@ -26,7 +26,7 @@ func (r *rolloutRow) installsPatchSet() bool {
 	return r.Kind == api.KindInstall && r.Artifact == api.PatchesArtifact
 }
 
-// earlierSets returns the other sets that apply to an agent besides its newest one, the oldest first.
+// earlierSets returns the older patch sets that still apply to an agent besides its newest one, the oldest first.
 func (x *index) earlierSets(newest *assignment, ordinal uint32) (sets []*assignment) {
 	for _, a := range x.assignments {
 		same := func(b *assignment) bool { return b.row.Version == a.row.Version }
@@ -38,7 +38,8 @@ func (x *index) earlierSets(newest *assignment, ordinal uint32) (sets []*assignm
 	return sets
 }
 
-// earlierSet returns the earlier set that a rollout has assigned, if an agent still lacks it, or nil.
+// earlierSet returns the assignment of an older patch set with this rollout ID, if it applies to the agent and the
+// agent has not installed it. Otherwise it returns nil.
 func (x *index) earlierSet(newest *assignment, ordinal uint32, rolloutID string) *assignment {
 	for _, a := range x.earlierSets(newest, ordinal) {
 		if a.row.Rollout == rolloutID && !x.hasInstalledSet(a, ordinal) {

@@ -34,7 +34,8 @@ func (a *activeRollout) standInsOfWave() *roaring.Bitmap {
 	return roaring.And(roaring.BitmapOf(a.standIns...), a.current)
 }
 
-// awaitsCanaries reports whether a wave whose agents are all offline still waits for them.
+// awaitsCanaries reports whether a wave whose agents are all offline should keep waiting for them. A policy's rollout
+// waits for canaryPatience, and then uses substitutes. Other rollouts always wait.
 func (t *tx) awaitsCanaries(a *activeRollout, p *progressRow) bool {
 	switch {
 	case !t.machine.index.takesStandIns(a):

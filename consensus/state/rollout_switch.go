@@ -22,7 +22,7 @@ type stopRow struct {
 	Reason string           `cbor:"2,keyasint,omitempty"` // the operator's reason
 	Halt   *haltRow         `cbor:"3,keyasint,omitempty"` // why it has stopped by itself
 	Index  uint64           `cbor:"4,keyasint"`           // log index of the stop
-	// RolledBack means that a rollback has cancelled the assignment of a rollout that had finished.
+	// RolledBack means that the assignment was cancelled by a rollback, and not by an abort.
 	RolledBack bool `cbor:"5,keyasint,omitempty"`
 }
 

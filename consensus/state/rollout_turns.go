@@ -177,7 +177,7 @@ func (x *index) inspectGroup(a *activeRollout, ordinal uint32, group string, nei
 		for _, other := range slices.Concat(r.holders[group], neighbours) {
 			switch held, id := r.turns[other], x.agents[other].id; {
 			case other == ordinal || !inGroup(held.groups):
-			case held.lost && held.changing: // also if it is down for another artifact
+			case held.lost && held.changing: // counts even if the machine was lost while changing another artifact
 				broken(other, brokenRow{Lost: true})
 			case held.lost || (!held.changing && !soaks):
 			case held.silent:

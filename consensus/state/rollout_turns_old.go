@@ -90,7 +90,7 @@ func (t *tx) freeTurnsOfFailed(stopped *activeRollout) {
 	}
 }
 
-// stoppedGroups returns the groups in which a failed machine stops a rollout.
+// stoppedGroups returns the sites and label groups in which a failed machine keeps a rollout from continuing.
 func (x *index) stoppedGroups(a *activeRollout) map[string]bool {
 	stopped := map[string]bool{}
 	if !a.row.Plan.TakesTurns() || !a.row.Kind.ChangesMachine() {
@@ -122,14 +122,15 @@ func (x *index) isInStoppedGroup(stopped map[string]bool, a *activeRollout, ordi
 	return false
 }
 
-// timedOutStopped reports whether a command has timed out while a failed machine stopped its site. No follow-up may
-// then change the agent's version: only an operator decides that.
+// timedOutStopped reports whether a command timed out because a failed machine was holding up its site, below
+// LevelStops. No follow-up may then change the agent's version; an operator must decide.
 func (t *tx) timedOutStopped(c *command, row *executionRow) bool {
 	x := t.machine.index
 	return !c.rollout.Stops && row.State == api.StateTimedOut && c.rollout.Plan.TakesTurns() && x.isInStoppedGroup(x.stoppedGroups(c.active), c.active, c.ordinal, row.Site)
 }
 
-// stoppedWithoutCommand returns the agents of stopped sites that do not have their command.
+// stoppedWithoutCommand returns the agents that have not received their command, and whose site is held up by a
+// failed machine.
 func (t *tx) stoppedWithoutCommand(a *activeRollout) *roaring.Bitmap {
 	x := t.machine.index
 	agents := roaring.New()
@@ -149,7 +150,8 @@ func (t *tx) stoppedWithoutCommand(a *activeRollout) *roaring.Bitmap {
 	return agents
 }
 
-// preventFollowUps leaves the agents of stopped sites with the version that they have, and returns them.
+// preventFollowUps keeps follow-ups from changing the agents whose site is held up by a failed machine, and returns
+// those agents.
 func (t *tx) preventFollowUps(a *activeRollout) *roaring.Bitmap {
 	r := &a.row
 	agents := t.stoppedWithoutCommand(a)

@@ -13,7 +13,8 @@ import (
 // may cover more machines or belong to another operator. But it holds back their commands on the rolled-back
 // machines. Those get the version again only from a rollout that is created or resumed after the rollback.
 
-// noteRollback marks the assignments of the version that a new rollback undoes.
+// noteRollback records a new rollback's log index in all assignments of the version that it undoes. It ignores other
+// rollouts.
 func (t *tx) noteRollback(r *rolloutRow) {
 	for _, a := range t.machine.index.assignments {
 		if r.Kind == api.KindRollback && a.isUndoneBy(r) {
@@ -46,7 +47,8 @@ func (x *index) assignmentIfRolledBack(r *activeRollout) *assignment {
 	return a
 }
 
-// isUndone reports whether a rollback holds back a machine's command of a rollout.
+// isUndone reports whether a machine must not run its command of a rollout, because that version was rolled back for
+// it after the rollout was created.
 func (x *index) isUndone(r *activeRollout, ordinal uint32) bool {
 	a := x.assignmentIfRolledBack(r)
 	if a == nil {
@@ -109,7 +111,8 @@ func (t *tx) overruleRollback(a *assignment) bool {
 	return true
 }
 
-// isRedone reports whether a resume has given a machine the version of an assignment again, through any rollout.
+// isRedone reports whether a rolled-back version applies to a machine again, because an operator has since resumed a
+// rollout of that version.
 func (x *index) isRedone(a *assignment, ordinal uint32) bool {
 	return slices.ContainsFunc(x.assignments, func(b *assignment) bool {
 		return b.row.RedoneAt > 0 && b.sameVersion(a) && b.appliesTo(ordinal, &x.rows[ordinal].Agent)

@@ -101,7 +101,7 @@ func (x *index) waitForWave(c candidate) api.Wait {
 			return r.waitForLaterWave()
 		}
 		return waits.Because(waits.Wave, fmt.Sprintf("another agent took its place in wave %d, because its neighbour is broken; it follows with the next wave", r.wave))
-	case c.displaced && (r.row.closedAt().IsZero() || !c.now.IsZero()): // a command that was sent cannot wait for a wave that never opens
+	case c.displaced && (r.row.closedAt().IsZero() || !c.now.IsZero()): // after the rollout has ended, a command that was already sent does not wait, because no later wave will open
 		return waits.Because(waits.Wave, fmt.Sprintf("another agent took its place in wave %d while it was offline; it follows with the next wave", r.wave))
 	}
 	return api.Wait{}

@@ -304,7 +304,7 @@ func (t *tx) evaluateWave(a *activeRollout, p *progressRow) bool {
 	if p.Size > 0 {
 		p.CanariesDue = time.Time{}
 	} else if p.Offline > 0 && t.awaitsCanaries(a, p) {
-		return false // nobody has tried the version yet
+		return false // all agents of the wave are offline, so none has tested the version yet
 	}
 	ofPolicy := t.machine.index.takesStandIns(a)
 	if !ofPolicy && a.isWaveUnproven(p) {

@@ -6,9 +6,8 @@ import (
 	"redflag/api"
 )
 
-// WithdrawAgent ends the unfinished commands of a revoked agent: nobody will carry
-// them out. Unless the agent has begun to change, the open wave of a rollout no longer
-// counts it, and so neither waits for it nor fails because of it. An agent that enrols again under
+// WithdrawAgent cancels the unfinished commands of a revoked agent. Unless the agent has begun to change its machine,
+// its wave no longer counts it, and so neither waits for it nor fails because of it. An agent that enrols again under
 // the same name does not get these commands.
 type WithdrawAgent struct {
 	AgentID string `cbor:"1,keyasint"`

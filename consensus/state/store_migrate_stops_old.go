@@ -74,8 +74,8 @@ func (t *tx) storedRollouts() (all []*storedRollout) {
 	return all
 }
 
-// pausesInAudit returns the rollouts that an operator has paused and not resumed. A rollout that has finished since
-// shows its pause only if that had a reason.
+// pausesInAudit reads the audit log, and returns for each rollout whether an operator last paused it (true) or
+// resumed it (false). The row of a finished rollout shows a pause only if the operator gave a reason.
 func (t *tx) pausesInAudit() map[string]bool {
 	paused := map[string]bool{}
 	t.eachRow(keyAudit, func(_, value []byte) error {
@@ -120,7 +120,8 @@ func (t *tx) migrateRollout(a *activeRollout) {
 	}
 }
 
-// migrateAssignment completes an assignment from its rollouts, and stops it if one of them was stopped.
+// migrateAssignment converts an assignment to the rules of LevelStops. It fills in the new fields from the
+// assignment's rollouts, and stops the assignment if one of them was stopped.
 func (t *tx) migrateAssignment(a *assignment, rollouts []*storedRollout, pauses map[string]bool) {
 	x := t.machine.index
 	var first *storedRollout
@@ -209,7 +210,8 @@ func (t *tx) migrateBatches(a *assignment, stop *stopRow, rolledBack bool) {
 	}
 }
 
-// restoreRollout adds the rollout of an assignment as one without agents, so that operators can stop it.
+// restoreRollout recreates the deleted rollout of an assignment, without agents, so that operators can pause or abort
+// the assignment by the rollout's ID.
 func (t *tx) restoreRollout(a *assignment) {
 	row := rolloutRow{
 		ID: a.row.Rollout, Kind: api.KindInstall, Artifact: a.row.Artifact, Version: a.row.Version, Selector: a.row.Selector, Plan: a.row.Plan,

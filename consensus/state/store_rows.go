@@ -167,7 +167,8 @@ type progressRow struct {
 	// open wave.
 	Released int `cbor:"5,keyasint"`
 	Size     int `cbor:"6,keyasint"`
-	// Succeeded and Failed are the counts at the time when the wave opened.
+	// Succeeded and Failed are the rollout's totals when the current wave opened. The wave's own results are the
+	// increase since then.
 	Succeeded int `cbor:"7,keyasint"`
 	Failed    int `cbor:"8,keyasint"`
 	Joined    int `cbor:"9,keyasint,omitempty"` // agents that joined later
@@ -184,15 +185,16 @@ type progressRow struct {
 	SoakUntil time.Time `cbor:"15,keyasint,omitzero"` // the latest end of a soak
 	// FailedAt is the log index at which Failed was set.
 	FailedAt uint64 `cbor:"16,keyasint,omitempty"`
-	// Accepted is the last wave that an operator has resumed after it had stopped by itself.
+	// Accepted is the last wave in which an operator resumed the rollout after it had stopped automatically.
 	Accepted int `cbor:"17,keyasint,omitempty"`
-	// Early are the agents that were released ahead of their own wave, and Yielded those that have given up their place
-	// and wait for a later wave; see MakeWay.
+	// Early are the agents that were released ahead of their own wave. Yielded are those that have given up their place
+	// and wait for a later wave. See MakeWay.
 	Early   []uint32 `cbor:"18,keyasint,omitempty"`
 	Yielded []uint32 `cbor:"19,keyasint,omitempty"`
 	// Absent is a bitmap of the agents whose commands have timed out only because they were offline.
 	Absent []byte `cbor:"20,keyasint,omitempty"`
-	// Proved has the versions of a patch set that healthy machines have run through their soak.
+	// Proved has the package versions of a patch set that at least one machine has run through its soak while staying
+	// healthy.
 	Proved api.PackageBits `cbor:"21,keyasint,omitempty"`
 	// StandIns are the substitute canaries. CanariesDue is when the current wave stops waiting for offline canaries. See
 	// rollout_stand_ins.go.
@@ -284,11 +286,11 @@ type executionRow struct {
 	// Trimmed means that the row only contains the state and the evidence.
 	Trimmed  bool     `cbor:"18,keyasint,omitempty"`
 	Evidence evidence `cbor:"19,keyasint,omitzero"`
-	// Waited means that the command has had to wait, so that its agent counts the timeout.
+	// Waited means that the command has had to wait, so its agent enforces the timeout instead of the cluster.
 	Waited bool `cbor:"20,keyasint,omitempty"`
 	// Groups are the site and the label groups in which the agent occupies a slot under a concurrency limit.
 	Groups []string `cbor:"21,keyasint,omitempty"`
-	// Site is the site of an agent that has waited, in a rollout that takes turns.
+	// Site is the site of an agent that has had to wait, in a rollout with a concurrency limit.
 	Site string `cbor:"23,keyasint,omitempty"`
 	// ReplacedBy is the newer version for which the command is cancelled, or is to be.
 	ReplacedBy string `cbor:"22,keyasint,omitempty"`
