@@ -1,4 +1,4 @@
-// Package estimates estimates what a rollout will cost the link of each site, how long it will take there, and which
+// Package estimates predicts what a rollout will cost the link of each site, how long it will take there, and which
 // sites cannot afford it.
 //
 // It must never change or download anything. An estimate grants nothing: node/sites decides when a download begins.
