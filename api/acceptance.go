@@ -19,7 +19,7 @@ type AcceptRequest struct {
 	Packages []string  `json:"packages" cbor:"1,keyasint"`
 	Selector Selector  `json:"selector" cbor:"2,keyasint"`
 	Reason   string    `json:"reason" cbor:"3,keyasint"`
-	Until    time.Time `json:"until,omitzero" cbor:"4,keyasint"` // when the acceptance ends; an exclusion needs no end
+	Until    time.Time `json:"until" cbor:"4,keyasint"` // when the acceptance ends; an exclusion needs no end
 	// Exclude makes it an exclusion: no patch set installs the packages on the machines.
 	Exclude bool `json:"exclude,omitempty" cbor:"5,keyasint,omitempty"`
 }

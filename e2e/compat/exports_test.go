@@ -23,7 +23,7 @@ func TestExportedIdentifiers(t *testing.T) {
 			if err != nil || !d.IsDir() {
 				return err
 			}
-			if name := d.Name(); name == "testdata" || strings.HasSuffix(name, "test") || name == "attack" || name == "ceremony" || name == "internal" {
+			if name := d.Name(); name == "testdata" || strings.HasSuffix(name, "test") || name == "attack" || name == "ceremony" {
 				return filepath.SkipDir // only for tests, or for the CLI
 			}
 			folders = append(folders, path)
