@@ -60,7 +60,9 @@ func (e AnnounceChange) announce(t *tx) *api.Error {
 		e.recordWait(a, &row)
 	case e.Asks:
 		why := t.machine.index.verdict(machine)
-		if !a.row.Stops { // below LevelStops, only the node checks the other reasons to wait
+		if !a.row.Stops {
+			// In rollouts from older versions (Stops is false), only the concurrency limit is checked here. The node
+			// checks the other reasons to wait.
 			why = t.machine.index.waitForTurn(machine)
 		}
 		if why.Code != "" {
@@ -75,8 +77,8 @@ func (e AnnounceChange) announce(t *tx) *api.Error {
 	return nil
 }
 
-// mustDropCommand reports whether an agent that asks to begin must drop its command instead of waiting. That is so if
-// the rollout has halted, or another agent has taken its place in the wave.
+// mustDropCommand reports whether an agent that asks for permission to begin must drop its command instead of waiting.
+// The agent must do so if the rollout has halted, or if another agent has taken its place in the wave.
 func (c candidate) mustDropCommand(row *executionRow) bool {
 	r := c.rollout
 	halted := r.state == api.RolloutHalted
@@ -93,8 +95,8 @@ func (e AnnounceChange) recordBegin(v *evidence) {
 	v.Phase = api.Phase(truncate(string(e.Phase), maxPhase))
 }
 
-// recordWait records that a command is waiting. If the command has not changed the machine yet, it also frees its
-// turn under the concurrency limit.
+// recordWait records that a command is waiting. If the command has not changed the machine yet, recordWait also frees
+// the machine's slot under the rollout's concurrency limit.
 func (e AnnounceChange) recordWait(a *activeRollout, row *executionRow) {
 	row.suspendTimeout(&a.row)
 	v := &row.Evidence
@@ -118,7 +120,7 @@ func (e AnnounceChange) recordWait(a *activeRollout, row *executionRow) {
 }
 
 // suspendTimeout moves the deadline of a waiting command to the end of its rollout. The agent then enforces the
-// timeout, because only it knows how long the command has waited.
+// timeout, because only the agent knows how long the command has waited.
 func (x *executionRow) suspendTimeout(r *rolloutRow) {
 	x.Waited = true
 	if x.Deadline.Before(r.latestDeadline()) {

@@ -20,9 +20,10 @@ type Clearance struct {
 	Ready bool
 }
 
-// AnswerAnnouncement decides how a node handles an agent's announcement of a change, which may be nil. It returns the
-// announcement to write to the log, if any, and the reason why the command must wait. When an agent is first refused,
-// it is recorded as waiting.
+// AnswerAnnouncement decides how a node answers an agent that announces a change to its machine. change is nil if the
+// agent has announced nothing. The results are the announcement to write to the replicated log, if any, and the reason
+// why the command must wait. The first time that an agent is refused, the returned announcement says that the agent is
+// waiting.
 func (s Clearance) AnswerAnnouncement(change *api.Change) (replicate *api.Change, reason api.Wait) {
 	if change != nil && !change.Asks {
 		return change, reason
@@ -58,7 +59,9 @@ func (m *Machine) ClearanceOf(commandID string, site Site) Clearance {
 		return Clearance{Over: true}
 	}
 	row := &executionRow{}
-	if try > 1 || !a.pending.Contains(ordinal) { // skip the lookup for a pending command: it has no row, and looking for a missing row is slowest
+	// The lookup is skipped for a pending first try. Such a command has no row yet, and looking for a missing row is
+	// slow.
+	if try > 1 || !a.pending.Contains(ordinal) {
 		c, err := m.index.loadCommand(m.db, rolloutID, agentID, try)
 		m.fail(err)
 		if c == nil || c.state().Terminal() {
@@ -77,8 +80,8 @@ func (m *Machine) ClearanceOf(commandID string, site Site) Clearance {
 	return s
 }
 
-// Verdict returns the reason why an agent must not begin a command, or the zero Wait if it may. If site is nil,
-// concurrency limits are not checked. It reads the store only for an agent that was offline.
+// Verdict returns the reason why an agent must not begin a command, or the zero Wait if the agent may begin. If site is
+// nil, concurrency limits are not checked. Verdict reads the store only for an agent that was offline.
 func (m *Machine) Verdict(commandID string, site *Site) api.Wait {
 	rolloutID, agentID, _ := api.SplitCommandID(commandID)
 	m.mu.RLock()

@@ -57,9 +57,10 @@ func (m *Machine) CorrelationIDOf(rolloutID string) string {
 // windows open. It may call methods of Machine.
 type Gate func(c *api.Command, plan *api.Plan, payload int64) api.Wait
 
-// DueCommands returns the commands to lease to an agent at the time now, oldest rollout first. These are new
-// commands, retries that are due, and leased commands that are not in held, the list of those that the agent has. It
-// also returns why other commands must wait. For an agent without commands it does not access the store.
+// DueCommands returns the commands to send to an agent at the time now, oldest rollout first. These are new commands,
+// retries that are due, and commands that were sent but have not arrived. held lists the IDs of the commands that the
+// agent has. The result waiting says why the agent's other commands must wait. For an agent without commands,
+// DueCommands does not access the store.
 func (m *Machine) DueCommands(agentID string, held []string, now time.Time, gate Gate, limit int) (due []api.Command, waiting []api.Waiting) {
 	limit = clampPageSize(limit)
 	commands := m.undeliveredCommands(agentID, held, now)
@@ -92,8 +93,8 @@ type unfinishedCommand struct {
 	payload int64    // in bytes; 0 if the command waits
 }
 
-// undeliveredCommands returns the commands that an agent has not received yet, oldest rollout first. held lists those
-// that it has.
+// undeliveredCommands returns the commands that an agent has not received yet, oldest rollout first. held lists the IDs
+// of the commands that the agent already has.
 func (m *Machine) undeliveredCommands(agentID string, held []string, now time.Time) []unfinishedCommand {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -117,8 +118,8 @@ func (m *Machine) undeliveredCommands(agentID string, held []string, now time.Ti
 	return commands
 }
 
-// RolloutSize returns the number of agents of a rollout that has not finished, or 0. It only reads
-// memory.
+// RolloutSize returns the number of agents in an unfinished rollout. It returns 0 if the rollout is finished or
+// unknown. It only reads memory.
 func (m *Machine) RolloutSize(id string) int {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -240,8 +241,8 @@ func (m *Machine) rolloutIDs(only string) []string {
 	return m.rolloutIDsLocked()
 }
 
-// appendRolloutCommands appends the commands of one rollout to out until it has limit elements, in the order in which
-// the agents enrolled.
+// appendRolloutCommands appends the commands of one rollout to out, until out has limit elements. The commands are in
+// the order in which their agents enrolled.
 func (m *Machine) appendRolloutCommands(out []api.Command, id string, agents *roaring.Bitmap, f CommandFilter, after string, limit int) []api.Command {
 	_, afterAgent, afterTry, _ := api.SplitTryID(after)
 	v, ok := m.openView(id, f.Agent, afterAgent)
@@ -335,8 +336,8 @@ func (m *Machine) openView(id, onlyAgent, afterAgent string) (*rolloutView, bool
 	return v, err == nil
 }
 
-// readExecution returns the execution row of an agent, or nil if it has none. Call it with ascending ordinals,
-// because the iterator only moves forward.
+// readExecution returns the stored row of an agent's command, or nil if there is no row. Successive calls must have
+// ascending ordinals (agent numbers), because the iterator only moves forward.
 func (v *rolloutView) readExecution(ordinal uint32) (*executionRow, error) {
 	key := executionKey(v.rollout.ID, ordinal)
 	if !v.rows.Valid() || string(v.rows.Key()) < string(key) {

@@ -55,13 +55,14 @@ func (t *tx) cancelReplacedCommand(c *command, row executionRow) {
 	}
 }
 
-// pauseIfReplaced pauses a rollout if a newer version has taken away the machines that would test it. That is so if a
-// wave before the last is now empty, or if the last wave ends without any success. Without the pause, new machines
-// would get this untested version if the newer one is aborted.
+// pauseIfReplaced pauses a rollout if the newer version by has taken over the machines that would have tested the
+// rollout's version. That is the case if a wave before the last one is now empty, or if the last wave ends without any
+// success. Without the pause, an abort of the newer version would give new machines the untested version.
 func (t *tx) pauseIfReplaced(a *activeRollout, by string) {
 	p := t.progressOf(a.row.ID)
 	if a.state != api.RolloutRunning || a.row.FollowUpOf != "" || !a.row.closedAt().IsZero() || p.Evidence.Soaking > 0 || !a.hasNoWorkingAgents() {
-		return // refilling the wave is expensive, so wait until none of its agents is working
+		// Refilling the wave is expensive, so it is put off until no agent of the wave is working.
+		return
 	}
 	if t.refillWave(a, p) || (a.wave == len(a.waves) && p.countSucceeded() == 0 && t.machine.index.stoppableAssignment(&a.row) != nil) {
 		t.stopRollout(a, stopRow{State: api.RolloutPaused, Halt: &haltRow{Cause: haltReplaced, By: by}})
@@ -80,7 +81,7 @@ func (r *rolloutRow) replacesOlderVersions() bool {
 	return (r.Kind == api.KindInstall || r.Kind == api.KindUpdateAgent) && r.Artifact != api.PatchesArtifact
 }
 
-// isReleasedTo reports whether an agent has received its command of a running rollout, or may receive it now.
+// isReleasedTo reports whether a running rollout has sent its command to an agent, or may send the command now.
 func (x *index) isReleasedTo(a *activeRollout, ordinal uint32) bool {
 	released := a.hasUnfinishedCommand(ordinal) && !a.waiting.Contains(ordinal) && !a.displaced.Contains(ordinal)
 	wanted := a.state == api.RolloutRunning && !a.cancelRequested(ordinal) && !x.isUndone(a, ordinal)
@@ -94,8 +95,8 @@ func (x *index) mayReplace(a *activeRollout, earlier *rolloutRow, ordinal uint32
 		!r.Plan.KeepEarlier && x.isReleasedTo(a, ordinal)
 }
 
-// decisionIndex returns the log index at which an operator chose the version that a rollout installs. For a follow-up
-// or a retry, that is the index of the original rollout.
+// decisionIndex returns the log index at which an operator chose the version that a rollout installs. A retry, or a
+// follow-up (a rollout for machines that missed the version), has the index of its original rollout.
 func (x *index) decisionIndex(r *rolloutRow) uint64 {
 	if a := x.assignmentOf(r); a != nil {
 		return a.row.Index
@@ -112,8 +113,8 @@ type Rival struct {
 	KeepEarlier          bool
 }
 
-// CompetingCommands returns an agent's unfinished commands that would install versions of the same artifact. It
-// returns one list for each artifact with several such commands, the latest rollout first. If there are none, it only
+// CompetingCommands returns an agent's unfinished commands that would install versions of the same artifact. It returns
+// one list for each artifact with several such commands, the latest rollout first. If no commands compete, it only
 // reads memory.
 func (m *Machine) CompetingCommands(agentID string) (byArtifact [][]Rival) {
 	m.mu.RLock()

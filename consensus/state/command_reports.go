@@ -14,7 +14,7 @@ import (
 const (
 	maxFailureMessage = 4 << 10
 	maxFailureClass   = 64
-	maxEarlierMessage = 256 // for the message of an earlier try, below levelLongReasons
+	maxEarlierMessage = 256 // for an earlier try's message, in older versions (before levelLongReasons)
 	maxCancelRefused  = 256
 )
 
@@ -74,7 +74,8 @@ func (t *tx) applyReport(agentID string, r *api.Report, known *KnownParts) *api.
 	}
 	have := c.state()
 	refuses := r.CancelRefused != "" && c.active != nil && c.active.cancelRequested(c.ordinal)
-	same := have == r.State && !refuses // a refusal to cancel counts as news only once, or repeated refusals would grow the row
+	// A refusal to cancel is new only the first time. Otherwise each repeated refusal would make the row grow.
+	same := have == r.State && !refuses
 	if c.row != nil && (c.hasReport(r.ID) || same) {
 		return nil
 	}
@@ -111,8 +112,8 @@ func (t *tx) applyReport(agentID string, r *api.Report, known *KnownParts) *api.
 	return nil
 }
 
-// putLog stores the execution log of a final report, truncated to its limits. If the log names services that a reboot
-// has ended, it also opens the event about them.
+// putLog stores the execution log of a command's final report, truncated to the size limits. If the log names services
+// that stopped running because of a reboot, putLog also opens an event (an alert) about those services.
 func (t *tx) putLog(c *command, r *api.Report) {
 	if r.Log == nil || !r.State.Terminal() {
 		return
@@ -147,8 +148,8 @@ func (t *tx) withRetry(c *command, row executionRow, r *api.Report) executionRow
 	return next
 }
 
-// nextTryRow returns the row for a new try of a command. The try in row is moved to the list of earlier tries; ended
-// says how it ended.
+// nextTryRow returns the row for a new try of a command. The try that row describes is moved to the list of earlier
+// tries. The parameter ended says how that try ended.
 func (t *tx) nextTryRow(c *command, row *executionRow, ended tryRow) executionRow {
 	ended.Created = c.rollout.CreatedAt
 	ended.LeasedAt = row.LeasedAt
@@ -240,8 +241,8 @@ func (t *tx) withReport(c *command, r *api.Report) executionRow {
 	return row
 }
 
-// sanitizeTransfer returns reported transfer statistics as they are stored. It clamps the file counts, and clears
-// those that not all nodes know yet.
+// sanitizeTransfer returns an agent's transfer statistics in the form in which they are stored. It clamps the file
+// counts. It also clears the counts that some nodes of the cluster are too old to know.
 func (t *tx) sanitizeTransfer(x api.Transfer) *api.Transfer {
 	const maxFiles = 1 << 20
 	for _, n := range x.NoDelta.All() {
@@ -256,8 +257,8 @@ func (t *tx) sanitizeTransfer(x api.Transfer) *api.Transfer {
 	return &x
 }
 
-// truncate truncates s to limit bytes and removes invalid UTF-8, such as a partial character. It does not use package
-// text, because its results are stored and must never change.
+// truncate cuts s to limit bytes and removes invalid UTF-8, such as a partial character. The results are stored and
+// must never change, so truncate does not depend on the project's package text.
 func truncate(s string, limit int) string {
 	if len(s) > limit {
 		s = s[:limit]

@@ -13,8 +13,8 @@ import (
 // fleet, because an entry can add only one event to the feed, but can carry the reports of many machines.
 var endedServices = EventKey{Kind: api.EventServicesEnded, Subject: "fleet"}
 
-// noteEndedServices adds a machine, and the services that its reboot has ended, to the event about such services. The
-// event's Part field lists as many names as fit, separated by spaces.
+// noteEndedServices adds a machine to the event (an alert) about services that stopped running because of a reboot.
+// names lists those services. The event's Part field holds as many of the names as fit, separated by spaces.
 func (t *tx) noteEndedServices(ordinal uint32, names []string) {
 	if len(names) == 0 {
 		return

@@ -2,9 +2,9 @@ package state
 
 import "redflag/api"
 
-// retryAfterDowngrade gives a command another try if its agent was downgraded after receiving it, and reports whether
-// it did. The older agent cannot wait for permission to begin, so its journal makes it report the command as past its
-// deadline instead of running it at once.
+// retryAfterDowngrade gives a command another try if its agent was downgraded after receiving the command. It reports
+// whether it added a try. An agent of an older version cannot wait for permission to begin. Instead of running the
+// stored command at once, such an agent reports that the deadline has passed.
 func (t *tx) retryAfterDowngrade(agentID string, r *api.Report) bool {
 	if r.State != api.StateFailed || r.Failure == nil || r.Failure.Class != api.ErrorDeadline {
 		return false
@@ -20,8 +20,8 @@ func (t *tx) retryAfterDowngrade(agentID string, r *api.Report) bool {
 	return true
 }
 
-// dropNewerLogFields clears the fields of an execution log that are newer than the cluster's level, so that nodes of
-// all versions store the same row.
+// dropNewerLogFields clears the fields of an execution log that some nodes of the cluster are too old to know, so that
+// nodes of all versions store the same row.
 func (t *tx) dropNewerLogFields(log *api.ExecutionLog) {
 	if !t.hasLevel(levelPatches) {
 		log.Patches = nil
@@ -47,8 +47,9 @@ func (t *tx) dropNewerLogFields(log *api.ExecutionLog) {
 	}
 }
 
-// oldTimeoutMessage returns the message that is stored below levelCodes when a command in this state times out. Nodes
-// of earlier versions store exactly these texts.
+// oldTimeoutMessage returns the message for a command that times out in the given state. The message is stored only
+// while the cluster's feature level is below levelCodes (older versions). Older nodes store exactly these texts, so the
+// texts must not change.
 func oldTimeoutMessage(state api.State) string {
 	if state == api.StateRunning {
 		return "deadline passed: it had not ended"

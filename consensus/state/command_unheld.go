@@ -6,8 +6,8 @@ import (
 	"redflag/api"
 )
 
-// CommandsNotHeld returns the IDs of an agent's running commands that are missing from held, the commands that the
-// agent says it has. If none is missing, it does not access the store.
+// CommandsNotHeld returns the IDs of the commands that are recorded as running on an agent, but that the agent no
+// longer has. held lists the commands that the agent says it has. If no command is missing, the store is not accessed.
 func (m *Machine) CommandsNotHeld(agentID string, held []string) (ids []string) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -34,7 +34,8 @@ func holdsCommandOf(held []string, rolloutID string) bool {
 	})
 }
 
-// HasLostJournal reports whether a command of a rollout has failed with api.ErrorJournal. It reads one row per agent.
+// HasLostJournal reports whether any command of a rollout has failed because its agent lost its journal, the local
+// record of its commands. It reads one row per agent.
 func (m *Machine) HasLostJournal(rolloutID string) (bool, error) {
 	it, _, _, err := m.executions(rolloutID)
 	if err != nil {

@@ -30,13 +30,13 @@ type block struct {
 	Since    time.Time            `cbor:"8,keyasint"`
 	Stop     *stopRow             `cbor:"9,keyasint,omitempty"`  // the pause or the halt, if there was one
 	Failed   []uint32             `cbor:"10,keyasint,omitempty"` // the first agents that failed
-	Failure  string               `cbor:"11,keyasint,omitempty"` // the failure that the first of them reported, or ""
+	Failure  string               `cbor:"11,keyasint,omitempty"` // the failure that the first failed agent reported, or ""
 	Versions []api.PackageVersion `cbor:"12,keyasint,omitempty"`
 	Unread   bool                 `cbor:"13,keyasint,omitempty"` // the contents of the patch set are not known yet, so Versions is incomplete
 	Scope    *api.Selector        `cbor:"14,keyasint,omitempty"`
 	Released []api.Selector       `cbor:"15,keyasint,omitempty"`
 	Spared   []string             `cbor:"16,keyasint,omitempty"` // patch sets that may override the block of a rollback although they were approved before it
-	Rollback *rollbackFacts       `cbor:"17,keyasint,omitempty"` // nil unless a rollback caused the block, and below levelEitherOrder
+	Rollback *rollbackFacts       `cbor:"17,keyasint,omitempty"` // set only for a rollback, from levelEitherOrder on
 }
 
 func (b *block) id() string { return fmt.Sprintf("%s@%d", b.Rollout, b.Index) }
@@ -53,13 +53,14 @@ func (b *block) addVersions(versions []api.PackageVersion) {
 		return cmp.Or(cmp.Compare(v.Name, w.Name), cmp.Compare(v.Version, w.Version), cmp.Compare(v.Arch, w.Arch))
 	})
 	all = slices.Compact(all)
-	if len(all) <= maxElements { // a longer list could not be decoded; this one has room for three of the largest sets
+	// A longer list could not be decoded. The limit has room for three patch sets of the largest size.
+	if len(all) <= maxElements {
 		b.Versions = all
 	}
 }
 
-// matchAgainstBlock records whether the patch set contains a version that the block forbids, and whether the set is a
-// correction that may be installed anyway.
+// matchAgainstBlock records whether the patch set contains a package version that the block forbids. If so, it also
+// records whether the set was approved as a fix, and may therefore be installed anyway.
 func (s *patchSet) matchAgainstBlock(b *block) {
 	delete(s.blocked, b)
 	delete(s.corrects, b)
@@ -107,8 +108,8 @@ func (t *tx) deleteBlock(b *block) {
 	}
 }
 
-// blockOf returns the block that stopping an assignment has created for a scope, or nil. It skips blocks that were
-// partly released.
+// blockOf returns the block (a list of forbidden package versions) that was created for scope when the assigned patch
+// set was stopped, or nil. It skips blocks that an operator has lifted for some of the machines.
 func (x *index) blockOf(a *assignment, scope *api.Selector) *block {
 	for _, b := range x.blocks {
 		if b.Decided == a.row.Index && len(b.Released) == 0 && equalEncoded(b.Scope, scope) {
@@ -118,9 +119,9 @@ func (x *index) blockOf(a *assignment, scope *api.Selector) *block {
 	return nil
 }
 
-// openBlock returns the block for a stopped patch set, and creates it if needed. index is the log index of the stop.
-// Aborting a halted rollout reuses the block of the halt, so that a set which was approved in between still overrides
-// it.
+// openBlock returns the block (a list of forbidden package versions) for a stopped patch set, and creates the block if
+// needed. index is the log index of the stop. Aborting a halted rollout reuses the block of the halt. So a set that was
+// approved between the halt and the abort may still override the block.
 func (t *tx) openBlock(a *assignment, cause api.BlockCause, scope *api.Selector, index uint64) *block {
 	b := t.machine.index.blockOf(a, scope)
 	if b == nil {
@@ -132,8 +133,8 @@ func (t *tx) openBlock(a *assignment, cause api.BlockCause, scope *api.Selector,
 	return b
 }
 
-// blockStoppedSet blocks the suspect package versions of a patch set that an operator has paused, or that has halted
-// because of failures.
+// blockStoppedSet forbids installing the suspect package versions of a patch set that an operator has paused, or that
+// has halted because of failures. pausedIn limits the block of a pause to some machines; nil means all machines.
 func (t *tx) blockStoppedSet(a *assignment, pausedIn *api.Selector) {
 	var b *block
 	switch stop := a.row.Stop; {
@@ -176,9 +177,10 @@ func (t *tx) blockEndedSet(a *assignment, cause api.BlockCause, scope *api.Selec
 	t.putBlock(b)
 }
 
-// blockRolledBackSet blocks the package versions of a patch set that is rolled back. The block counts as new, so an
-// override of an earlier block cannot bring the versions back. Only corrected sets are exempt; see isCorrection. If
-// such a set has been rolled out since a halt, its versions are not added to the block.
+// blockRolledBackSet forbids installing the package versions of a patch set that is rolled back. The block gets the log
+// index of the rollback, so a set that overrides an earlier block cannot bring the versions back. Only sets that were
+// approved as a fix are exempt; see isCorrection. If the bad set had halted and a fixed set has been rolled out since,
+// the versions of the fixed set are not added to the block.
 func (t *tx) blockRolledBackSet(a *assignment, scope *api.Selector, index uint64) {
 	x := t.machine.index
 	var suspects []api.PackageVersion
@@ -224,8 +226,9 @@ func (t *tx) completeBlocks(set string) {
 	}
 }
 
-// releaseBlocks ends the blocks that a rollout has caused, within the scope of the operator who resumes it. It
-// reports whether it ended any.
+// releaseBlocks lifts the blocks of package versions that a rollout has caused, because an operator resumes the
+// rollout. If the operator is limited to some machines (a scope), the blocks are lifted only for those machines. It
+// reports whether any block was lifted.
 func (t *tx) releaseBlocks(rolloutID string) (found bool) {
 	x := t.machine.index
 	scope := t.by.Scope
@@ -247,9 +250,9 @@ func (t *tx) releaseBlocks(rolloutID string) (found bool) {
 	return found
 }
 
-// unblockProvedVersions unblocks the package versions that a rollout has installed successfully, in the blocks that
-// the rollout overrides. It does so once the rollout has finished on its online machines, and only if it covers all
-// machines of the stopped rollout.
+// unblockProvedVersions allows blocked package versions again after rollout r has installed them successfully. It
+// changes only the blocks that r was approved to override. r must have finished on its online machines, and must cover
+// all machines of the rollout that caused the block.
 func (t *tx) unblockProvedVersions(r *activeRollout, p *progressRow) {
 	x := t.machine.index
 	s := x.patchSetOf(&r.row)

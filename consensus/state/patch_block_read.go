@@ -68,9 +68,9 @@ func (x *index) toAPIBlock(b *block) api.PatchBlock {
 	return out
 }
 
-// awaitsFix reports whether a block only waits for a fixed package: its rollout has ended, and the bad package is
-// known. The package is known if it is the only one in the block, or if a later set from the same policy overrides
-// the block.
+// awaitsFix reports whether a block of package versions only waits for a fixed package to appear. That is the case if
+// the rollout that caused the block has ended, and the bad package is known. The bad package counts as known if the
+// block has only one package, or if a later patch set of the same policy overrides the block.
 func (x *index) awaitsFix(b *block) bool {
 	if b.Cause == api.BlockHalted || b.Cause == api.BlockPaused || len(b.Versions) == 0 {
 		return false
@@ -102,7 +102,8 @@ func (x *index) rolloutsWaitingFor(b *block, agents *roaring.Bitmap) (ids []stri
 			ids = append(ids, d.rollout)
 		}
 	}
-	for _, a := range x.assignments { // also count assignments that would send a follow-up to one of these machines
+	// Finished rollouts count too, if they would still send their patch set to one of the agents.
+	for _, a := range x.assignments {
 		if !a.isPatchSet() || a.row.Stop != nil || !b.holdsBack(a.delivery()) {
 			continue
 		}
@@ -118,7 +119,8 @@ func (x *index) rolloutsWaitingFor(b *block, agents *roaring.Bitmap) (ids []stri
 	return slices.Compact(ids)
 }
 
-// updatesListedBy returns the shared rows of the updates that the last scans of the given agents list.
+// updatesListedBy returns the missing updates that the last scans of the given agents list. The updates are returned as
+// shared rows, which are stored once for all agents.
 func (x *index) updatesListedBy(agents *roaring.Bitmap) sharedView {
 	scans := map[listedUpdates]bool{}
 	for it := agents.Iterator(); it.HasNext(); {
@@ -151,8 +153,8 @@ func missingVersions(rows sharedView) map[api.PackageVersion]bool {
 	return all
 }
 
-// BlockingRollout rebuilds a summary of a rollout from the block that it caused. The block remains after the rollout
-// is deleted.
+// BlockingRollout rebuilds the summary of a rollout from the block of package versions that the rollout caused. This
+// works even after the rollout is deleted, because the block remains.
 func (m *Machine) BlockingRollout(id string) (api.Rollout, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -176,8 +178,9 @@ func (x *index) blockOfRollout(rolloutID string) *block {
 	return nil
 }
 
-// PreviewBlocks returns the blocks that a new rollout of a patch set would wait for, and those that it would
-// override. Each lists only the versions that the set contains. Both are nil if the set's contents are not known yet.
+// PreviewBlocks returns the blocks of package versions that would affect a new rollout of a patch set. The rollout
+// would wait for the blocks in stopping, and override those in passed. Each block lists only the versions that the set
+// contains. Both results are nil if the set's contents are not known yet.
 func (m *Machine) PreviewBlocks(rolloutID, set string, members *roaring.Bitmap) (stopping, passed []api.PatchBlock) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

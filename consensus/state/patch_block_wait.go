@@ -22,13 +22,15 @@ func (a *assignment) delivery() delivery {
 	return delivery{rollout: a.row.Rollout, name: a.row.Version, set: a.set, decided: a.row.Index}
 }
 
-// deliveryOf returns the operator's decision that is behind a rollout of a patch set. For a follow-up or a retry,
-// that is the decision for the original rollout.
+// deliveryOf returns the operator's decision that led to a rollout of a patch set. A retry, or a follow-up (a rollout
+// for machines that missed the set), has the decision of its original rollout.
 func (x *index) deliveryOf(r *rolloutRow) delivery {
 	d := delivery{rollout: r.ID, name: r.Version, set: x.patchSetOf(r), decided: r.Index}
 	if r.FollowUpOf != "" {
 		d.rollout = r.FollowUpOf
-		d.decided = 0 // a node created the follow-up, so it is no operator's decision; its assignment may be gone
+		// A node created this follow-up rollout, so its index is not that of an operator's decision. The code below
+		// sets the right index, unless the record of the decision (the assignment) has been deleted.
+		d.decided = 0
 	}
 	if a := x.assignmentOf(r); a != nil {
 		d = a.delivery()
@@ -58,8 +60,8 @@ func (d delivery) overridesBlock(b *block) bool {
 	return d.set.approvingPolicy(d.rollout, d.name) == ""
 }
 
-// holdsBack reports whether the block keeps a patch set from being installed. It is false for the rollout that caused
-// the block, which is stopped by its own state.
+// holdsBack reports whether the block keeps a patch set from being installed. It returns false for the rollout that
+// caused the block, because that rollout is already paused, halted or aborted.
 func (b *block) holdsBack(d delivery) bool {
 	if d.set != nil && !b.Unread {
 		if _, shares := d.set.blocked[b]; !shares {

@@ -31,7 +31,8 @@ type awaitedRun struct {
 	agents *roaring.Bitmap
 }
 
-// policyName returns the name of the policy that approved an assignment's patch set, or "".
+// policyName returns the name of the patch policy that approved the assigned patch set. It returns "" if no policy did,
+// or if the set's contents are not known.
 func (a *assignment) policyName() string {
 	if a.set == nil {
 		return ""
@@ -39,10 +40,10 @@ func (a *assignment) policyName() string {
 	return a.set.row.Policy
 }
 
-// lastPatchDay returns the assignment of a policy's latest regular patch set that has succeeded on a machine, or nil.
-// Only rollouts that are named after their set count: others were created by hand, and may be for other machines. The
-// latest set is the one with the newest repository indexes, because the rest of an earlier set can be rolled out
-// after a later one.
+// lastPatchDay returns a policy's last patch day, or nil. That is the assignment (the record of a rollout's version) of
+// the policy's latest regular patch set that has succeeded on a machine. A rollout counts only if it is named after its
+// set. Other rollouts were created by hand, and may be for other machines. The latest set is the one with the newest
+// repository indexes, because the remainder of an earlier set can be rolled out after a later set.
 func (x *index) lastPatchDay(policy string) (day *assignment) {
 	for _, a := range x.assignments {
 		if policy == "" || a.policyName() != policy {
@@ -63,8 +64,8 @@ func (a *assignment) hasNewerIndexesThan(b *assignment) bool {
 	return a.set.row.Frozen.After(b.set.row.Frozen)
 }
 
-// hasSucceededAnywhere reports whether at least one machine has installed an assignment's version and finished its
-// soak.
+// hasSucceededAnywhere reports whether at least one machine has installed the assigned version, and has finished the
+// observation period (soak) that follows.
 func (x *index) hasSucceededAnywhere(a *assignment) bool {
 	r := x.byID[a.row.Rollout]
 	return !a.done.IsEmpty() || (r != nil && r.succeeded.GetCardinality() > r.soaking.GetCardinality())
@@ -87,8 +88,9 @@ func (x *index) willReachAgent(a *assignment, ordinal uint32) bool {
 	return (inLaterWave || a.appliesTo(ordinal, &x.rows[ordinal].Agent)) && x.firstBlockFor(a.delivery(), ordinal) == nil
 }
 
-// missedPatchDay returns the assignment of a rollout if it is a policy's last patch day, the agent has missed it, and
-// that is not recorded yet. Otherwise it returns nil.
+// missedPatchDay returns the assignment (the record of the rollout's version) of a rollout that an agent has missed. It
+// returns nil unless the rollout is a policy's last patch day, that is, installs the policy's latest regular patch set.
+// It also returns nil if the miss is already recorded.
 func (x *index) missedPatchDay(rolloutID string, ordinal uint32) *assignment {
 	day := x.assignmentOf(&rolloutRow{ID: rolloutID})
 	if day == nil || day.noted.Contains(ordinal) || day != x.lastPatchDay(day.policyName()) {
@@ -102,9 +104,10 @@ func (x *index) missedPatchDay(rolloutID string, ordinal uint32) *assignment {
 	return day
 }
 
-// shouldAwaitCatchUp reports whether a late machine would save an install or a reboot by waiting for one combined
-// patch set. That is so if it has missed several sets. It is also so if it has no command for the patch day, because
-// that set was approved without it and may not have all its updates.
+// shouldAwaitCatchUp reports whether a machine that has missed a policy's patch set (day) should wait for one combined
+// set, to save an install or a reboot. Waiting helps if the machine has missed several sets. Waiting also helps if the
+// machine has no command for day. In that case day was approved without the machine's scan, and may lack some of its
+// updates.
 func (x *index) shouldAwaitCatchUp(day *assignment, ordinal uint32) bool {
 	missed := 0
 	for _, a := range x.assignments {
@@ -115,15 +118,16 @@ func (x *index) shouldAwaitCatchUp(day *assignment, ordinal uint32) bool {
 	return missed > 1 || x.conflictingRollout(ordinal, day) == nil
 }
 
-// isUpToPatchDay reports whether a is the given patch day or an earlier patch set of the same policy, and applies to
-// all machines of its selector.
+// isUpToPatchDay reports whether this assignment is for the same patch set as day, or for an earlier set of the same
+// policy. In addition, the assignment must be in force: all its waves have opened, and it is not stopped.
 func (a *assignment) isUpToPatchDay(day *assignment) bool {
 	upToDay := a.policyName() == day.policyName() && a.row.Index <= day.row.Index && !a.hasNewerIndexesThan(day)
 	return upToDay && a.isInForce()
 }
 
-// patchDayOfCatchUp returns the patch day that a catch-up set brings late machines up to. It returns nil if s is nil
-// or is not a catch-up.
+// patchDayOfCatchUp returns the assignment of the regular patch set (the patch day) on which the catch-up set s is
+// based. A catch-up set combines the updates that late machines have missed. The result is nil if s is nil or is not a
+// catch-up set.
 func (x *index) patchDayOfCatchUp(s *patchSet) *assignment {
 	if s == nil || !s.row.CatchUp || s.row.Policy == "" {
 		return nil
@@ -134,8 +138,9 @@ func (x *index) patchDayOfCatchUp(s *patchSet) *assignment {
 	return nil
 }
 
-// haltableAssignment returns the assignment that halts if a rollout has too many failures, or nil. For a catch-up
-// without its own failure limit, that is the patch day which it catches up to.
+// haltableAssignment returns the assignment (the record of a rollout's version) that halts if rollout r has too many
+// failures, or nil. A catch-up rollout, which installs the updates that late machines have missed, may have no failure
+// limit of its own. Its failures then halt the policy's regular patch set on which the catch-up is based.
 func (x *index) haltableAssignment(r *rolloutRow) *assignment {
 	if day := x.patchDayOfCatchUp(x.patchSetOf(r)); day != nil && r.Plan.MaxFailurePercent == 0 && !day.row.Stop.isAborted() {
 		return day
@@ -143,8 +148,9 @@ func (x *index) haltableAssignment(r *rolloutRow) *assignment {
 	return x.stoppableAssignment(r)
 }
 
-// waitForCatchUp returns a reason to wait if a combined catch-up set may replace this patch set on the machine.
-// Retries, and commands that have begun, do not wait.
+// waitForCatchUp returns a reason to wait if the machine may get a catch-up set instead of this patch set. A catch-up
+// set combines all updates that a late machine has missed. Retries do not wait, and neither do commands that have
+// begun.
 func (x *index) waitForCatchUp(c candidate) api.Wait {
 	a := c.assignment
 	if r := c.rollout; r != nil {
@@ -179,8 +185,8 @@ func (x *index) catchUpWait(a *assignment, ordinal uint32) api.Wait {
 	return api.Wait{}
 }
 
-// cancelMissedSets cancels the commands for missed patch sets on the machines of a catch-up rollout, which replaces
-// those sets. It does nothing for other rollouts.
+// cancelMissedSets cancels the commands that a catch-up rollout makes unnecessary. Such a rollout installs one combined
+// patch set in place of the sets that its machines have missed. For any other rollout, cancelMissedSets does nothing.
 func (t *tx) cancelMissedSets(catchUp *rolloutRow) {
 	x := t.machine.index
 	day := x.patchDayOfCatchUp(x.patchSetOf(catchUp))
@@ -195,8 +201,9 @@ func (t *tx) cancelMissedSets(catchUp *rolloutRow) {
 	}
 }
 
-// markCaughtUp marks a machine's missed patch sets as done after a catch-up set has succeeded on it. It skips a set
-// that is blocked, or that may still update a package which the catch-up left out.
+// markCaughtUp marks the patch sets that a machine has missed as installed, after one combined set (a catch-up) has
+// succeeded on the machine. A missed set is not marked if it is blocked, or if it may still update a package that the
+// catch-up left out.
 func (t *tx) markCaughtUp(r *rolloutRow, ordinal uint32) {
 	x := t.machine.index
 	catchUp := x.patchSetOf(r)
@@ -240,13 +247,14 @@ func (s *patchSet) versionsOmittedBy(other *patchSet) map[api.PackageVersion]boo
 	return omitted
 }
 
-// isPolicyRunOverdue reports whether some late machines have reached the deadline of their wait for a policy's run.
+// isPolicyRunOverdue reports whether some machines have waited until their deadline for the next run of a patch policy.
+// These machines have missed the assigned patch set, and the run would give them one combined set instead.
 func (a *assignment) isPolicyRunOverdue(now time.Time) bool {
 	return len(a.row.Awaited) > 0 && !now.Before(a.row.Awaited[0].Until)
 }
 
-// endOverdueWaits ends the waits of late machines for a policy's run that has not come in time. These machines then
-// install their missed patch sets one by one.
+// endOverdueWaits ends the wait of machines that have missed patch sets, if their policy has not run in time to make
+// one combined set. These machines then install the missed sets one by one.
 func (t *tx) endOverdueWaits() {
 	for _, a := range t.machine.index.assignments {
 		for a.isPolicyRunOverdue(t.now) {

@@ -18,7 +18,8 @@ type rollbackFacts struct {
 	Suspects []api.PackageVersion `cbor:"2,keyasint,omitempty"` // the suspect versions of an earlier halt; if empty, all versions are suspect
 }
 
-// firstBlockIndex returns the log index since which versions of an assignment have been blocked, or 0.
+// firstBlockIndex returns the log index at which package versions of the assigned patch set were first blocked, or 0 if
+// the set has no block.
 func (x *index) firstBlockIndex(a *assignment) uint64 {
 	for _, b := range x.blocks {
 		if b.Decided != a.row.Index {
@@ -32,14 +33,15 @@ func (x *index) firstBlockIndex(a *assignment) uint64 {
 	return 0
 }
 
-// isCorrection reports whether the patch set was approved as a fix for the set whose rollback caused a block. A fix
-// leaves out a suspect package.
+// isCorrection reports whether s was approved as a fix for a bad patch set, whose rollback caused block b. A fix leaves
+// out a package that is suspected of causing the failures.
 func (s *patchSet) isCorrection(b *block) bool {
 	return b.Rollback != nil && (s.excludesSuspect(b) || s.wasApprovedAfterStop(b))
 }
 
-// excludesSuspect reports whether the patch set was published between a bad set's rollout and its rollback, and
-// explicitly excludes a suspect package. Without suspects from a halt, all of the block's versions are suspect.
+// excludesSuspect reports whether s explicitly excludes a suspect package of the bad patch set that caused block b. In
+// addition, s must have been published between the bad set's rollout and its rollback. If no halt has identified
+// suspects, all versions in the block are suspect.
 func (s *patchSet) excludesSuspect(b *block) bool {
 	suspects := b.Rollback.Suspects
 	if len(suspects) == 0 {
@@ -51,8 +53,8 @@ func (s *patchSet) excludesSuspect(b *block) bool {
 	return between && slices.ContainsFunc(suspects, func(v api.PackageVersion) bool { return slices.Contains(s.row.Excepted, v.Name) })
 }
 
-// wasApprovedAfterStop reports whether the patch set was approved in response to the stop that preceded a rollback,
-// and leaves out at least one suspect version.
+// wasApprovedAfterStop reports whether s was approved in response to the stop of a bad patch set, and leaves out at
+// least one suspect package version. b is the block that the later rollback of the bad set caused.
 func (s *patchSet) wasApprovedAfterStop(b *block) bool {
 	suspects := b.Rollback.Suspects
 	if len(suspects) == 0 {

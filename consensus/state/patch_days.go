@@ -9,8 +9,8 @@ import (
 // maxLate limits the length of each list of machines in an api.PatchDay.
 const maxLate = 1000
 
-// PatchDays returns each policy's latest regular patch set that has succeeded on a machine, with the machines that
-// have missed it. The newest comes first.
+// PatchDays returns each policy's latest regular patch set that has succeeded on a machine, the newest set first. Each
+// entry lists the machines that have missed the set.
 func (m *Machine) PatchDays() []api.PatchDay {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -34,8 +34,8 @@ func (m *Machine) PatchDays() []api.PatchDay {
 	return days
 }
 
-// unseenLateAgents returns the machines that have missed a patch day, that no run of the policy has seen since, and
-// that have no catch-up set yet.
+// unseenLateAgents returns the machines that have missed a policy's regular patch set (day), and that the policy has
+// not dealt with yet. No run of the policy has seen their scans since, and they have no combined catch-up set.
 func (x *index) unseenLateAgents(day *assignment) *roaring.Bitmap {
 	late := roaring.New()
 	served := roaring.New()
@@ -52,8 +52,8 @@ func (x *index) unseenLateAgents(day *assignment) *roaring.Bitmap {
 	return late
 }
 
-// HasMissedPatchDay reports whether an agent has missed the patch day with this rollout ID, and that is not recorded
-// yet. It only reads memory.
+// HasMissedPatchDay reports whether an agent has missed the given rollout of a policy's latest regular patch set (a
+// patch day). It returns false if the miss is already recorded. It only reads memory.
 func (m *Machine) HasMissedPatchDay(agentID, rolloutID string) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

@@ -19,7 +19,8 @@ type DescribeSet struct {
 	Payload []byte `cbor:"2,keyasint"` // compressed with DEFLATE
 }
 
-// NewDescription returns the entry for the payload of a patch set.
+// NewDescription returns the log entry that tells the replicated state what a patch set contains. payload is the signed
+// file of the set.
 func NewDescription(version string, payload []byte) (DescribeSet, error) {
 	var packed bytes.Buffer
 	w, err := flate.NewWriter(&packed, flate.DefaultCompression)
@@ -64,7 +65,9 @@ func (e DescribeSet) describe(t *tx) *api.Error {
 	t.completeBlocks(e.Version)
 	for _, r := range slices.Clone(x.active) {
 		if r.row.installsPatchSet() && r.row.Version == e.Version {
-			t.progressOf(r.row.ID) // makes commit evaluate the wave again, now that it can choose substitute canaries
+			// Loading the progress makes the commit of this entry evaluate the wave again. With the set's contents
+			// known, the wave can choose substitute test machines (canaries).
+			t.progressOf(r.row.ID)
 			t.cancelUnstartedCommands(r, x.sets[e.Version].foreign)
 			t.cancelMissedSets(&r.row)
 		}
@@ -81,7 +84,8 @@ func (e DescribeSet) decompressAndVerify(signed *api.Artifact) (payload []byte, 
 }
 
 // setContents fills the row from the signed payload of a patch set. If the payload is invalid or too large, the row
-// gets no versions. It returns api.PatchSet.PassesIfExcluded.
+// gets no versions. The result lists the IDs of the blocks that the set overrides only if an operator has excluded
+// their faulty package.
 func (r *setRow) setContents(payload []byte) (ifExcluded []string) {
 	r.Described = true
 	var set api.PatchSet

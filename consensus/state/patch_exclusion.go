@@ -68,7 +68,9 @@ func (x *index) excludedOnAll(agents *roaring.Bitmap) (all excluded.Packages) {
 	return all
 }
 
-// passedByExclusion returns those of some IDs of blocks for which an exclusion names a culprit that a set leaves out.
+// passedByExclusion returns the IDs in ids of the blocks that a patch set may override. A block is a list of forbidden
+// package versions. The set may override a block if an operator has excluded one of those versions as the faulty one,
+// and the set does not contain that version.
 func (x *index) passedByExclusion(set *setRow, ids []string) (passed []string) {
 	for _, b := range x.blocks {
 		leftOutCulprit := func(v api.PackageVersion) bool { return x.exclusions.blame(b, v) && !slices.Contains(set.Versions, v) }
@@ -79,7 +81,8 @@ func (x *index) passedByExclusion(set *setRow, ids []string) (passed []string) {
 	return passed
 }
 
-// blame reports whether an exclusion for all machines of a stopped rollout names a version as its culprit.
+// blame reports whether an operator's exclusion of packages names v as the faulty version in block b. The exclusion
+// must cover all machines of the block's scope, or all machines of the rollout that caused the block.
 func (r exclusionsRow) blame(b *block, v api.PackageVersion) bool {
 	return slices.ContainsFunc(r.InForce, func(e api.Acceptance) bool {
 		wholeScope := b.Scope != nil && e.Selector.Contains(*b.Scope)
@@ -153,9 +156,9 @@ func (m *Machine) SetOfCommand(commandID string) string {
 	return ""
 }
 
-// Exclusions returns the exclusions in force for any of the selected agents, the oldest first. old must return the
-// agents whose version is too old to obey exclusions. It is called without the lock, and only if there is an
-// exclusion.
+// Exclusions returns the package exclusions that are in force for any of the selected agents, the oldest first. The
+// function old must return the agents whose version is too old to obey exclusions. old is called without the lock, and
+// only if there is an exclusion.
 func (m *Machine) Exclusions(among api.Selector, old func() *roaring.Bitmap) []api.Exclusion {
 	m.mu.RLock()
 	none := len(m.index.exclusions.InForce) == 0

@@ -12,9 +12,9 @@ import (
 // installed. So a loss is detected by a scan that offers one of the set's versions again. An update that was kept
 // back does not count, because the previous scan lists it too.
 
-// previouslyOutdatedPackages returns the names of the packages that have an update in an agent's stored scan. It
-// returns nil if there is nothing to compare with the next scan: no earlier scan has succeeded, or the installed
-// packages are the same.
+// previouslyOutdatedPackages returns the names of the packages that have an update in an agent's stored scan. next is
+// the agent's new scan. The result is nil if there is nothing to compare: no earlier scan has succeeded, or both scans
+// have the same installed packages.
 func (t *tx) previouslyOutdatedPackages(agentID string, next *api.Inventory) map[string]bool {
 	var row inventoryRow
 	if !t.hasLevel(levelLostSets) || !t.get(idKey(keyInventory, agentID), &row) {
@@ -30,8 +30,8 @@ func (t *tx) previouslyOutdatedPackages(agentID string, next *api.Inventory) map
 	return names
 }
 
-// noteLostSets marks the patch sets as lost whose versions an agent's new scan lists as missing again. before has the
-// packages that were already outdated in the previous scan.
+// noteLostSets marks an installed patch set as lost on an agent if the agent's new scan lists the set's updates as
+// missing again. The map before holds the names of the packages that were already outdated in the previous scan.
 func (t *tx) noteLostSets(agentID string, before map[string]bool) {
 	x := t.machine.index
 	var row inventoryRow
@@ -48,14 +48,20 @@ func (t *tx) noteLostSets(agentID string, before map[string]bool) {
 	var lost []*assignment
 	for _, a := range x.assignments {
 		lacks := a.set != nil && slices.ContainsFunc(again, a.set.has)
-		if a.set.isReleaseUpgrade() { // a machine that is back on the old release is not offered the new versions, so compare the release
+		if a.set.isReleaseUpgrade() {
+			// The scan of a machine that is back on the old OS release does not list the new release's packages. So the
+			// release is compared instead.
 			lacks = row.OS.Codename == a.set.row.UpgradeFrom
 		}
-		if lacks && x.hasInstalledSet(a, ordinal) && x.conflictingRollout(ordinal, a) == nil { // an unfinished install or rollback will update the state itself
+		// The set is not marked while an install or a rollback is unfinished, because that command will update the
+		// state.
+		if lacks && x.hasInstalledSet(a, ordinal) && x.conflictingRollout(ordinal, a) == nil {
 			lost = append(lost, a)
 		}
 	}
-	for _, a := range lost { // a second loop, because losing a set changes hasInstalledSet for other assignments of the same set
+	// This needs a second loop, because marking a set as lost changes what hasInstalledSet returns for other rollouts
+	// of the same set.
+	for _, a := range lost {
 		a.lost.Add(ordinal)
 		t.markSetMissing(a, ordinal)
 	}

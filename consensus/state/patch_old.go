@@ -11,8 +11,8 @@ import (
 // name.
 var datedSet = regexp.MustCompile(`^\d{4}-\d\d-\d\d-([A-Za-z0-9][A-Za-z0-9-]*)$`)
 
-// approvingPolicy returns the policy that approved a patch set, or "" if a person did. Sets from version 1.0.0 do not
-// record that, so it is inferred from the names of the set and its rollout. s may be nil.
+// approvingPolicy returns the policy that approved a patch set, or "" if a person did. Sets that RedFlag 1.0.0 created
+// do not record their policy, so the policy is inferred from the names of the set and its rollout. s may be nil.
 func (s *patchSet) approvingPolicy(rolloutID, name string) string {
 	if s != nil && s.row.KnowsBlocks {
 		return s.row.Policy
@@ -23,11 +23,12 @@ func (s *patchSet) approvingPolicy(rolloutID, name string) string {
 	return ""
 }
 
-// migrateBlocks converts the assigned patch sets when the cluster reaches LevelBlocks. Pauses, and halts because of
-// failures, become blocks; aborts do not. A set counts as published when its first rollout was created, so a set that
-// a person has rolled out since a stop continues.
+// migrateBlocks converts the stored patch set rollouts when the cluster reaches the feature level LevelBlocks. It
+// blocks the package versions of each set that is paused, or has halted because of failures. Aborted sets get no block.
+// Each set counts as published when its first rollout was created. So a set that a person has rolled out after another
+// set was stopped is not held back.
 func (t *tx) migrateBlocks() {
-	for _, a := range t.machine.index.assignments { // the oldest comes last
+	for _, a := range t.machine.index.assignments { // sorted from newest to oldest
 		if !a.isPatchSet() {
 			continue
 		}
@@ -39,8 +40,9 @@ func (t *tx) migrateBlocks() {
 	}
 }
 
-// markOverlaidSets records, below LevelBlocks, the patch sets that an agent still has although it now reports another
-// set as installed. Installing them again would change nothing.
+// markOverlaidSets records the patch sets that an agent still has although it now reports another set as installed.
+// Installing those sets again would change nothing. The function is used only while the cluster's feature level is
+// below LevelBlocks (older versions).
 func (t *tx) markOverlaidSets(r *rolloutRow, ordinal uint32) {
 	x := t.machine.index
 	for _, a := range x.assignments {
@@ -55,8 +57,8 @@ func (t *tx) markOverlaidSets(r *rolloutRow, ordinal uint32) {
 	}
 }
 
-// hasOverlaidSet reports whether an agent still has a patch set although it reports another one as installed. It is
-// used below LevelBlocks.
+// hasOverlaidSet reports whether an agent still has a patch set although it reports another set as installed. The
+// function is used only while the cluster's feature level is below LevelBlocks (older versions).
 func (a *assignment) hasOverlaidSet(ordinal uint32, d *api.Desired) bool {
 	return d.Installed != "" && !d.Damaged && a.overlaid.Contains(ordinal)
 }

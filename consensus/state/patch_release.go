@@ -13,8 +13,8 @@ import (
 // another release is left out, as if the selector did not match it. A machine without a scan gets the set, and its
 // agent decides.
 
-// appliesToSystem reports whether the patch set has a repository index for a machine's OS release. system is nil for
-// a machine without a scan, to which every set applies.
+// appliesToSystem reports whether the patch set has a repository index for a machine's OS release. system is nil if the
+// machine has no scan. Every set applies to such a machine.
 func (s *patchSet) appliesToSystem(system *systemFacts) bool {
 	for url := range s.row.Releases {
 		if !s.isIndexForOtherRelease(system, url) {
@@ -24,8 +24,8 @@ func (s *patchSet) appliesToSystem(system *systemFacts) bool {
 	return len(s.row.Releases) == 0
 }
 
-// isIndexForOtherRelease reports whether the patch set's index of the repository at url is only for other OS releases
-// than the machine's.
+// isIndexForOtherRelease reports whether the patch set's index of the repository at url does not cover the machine's OS
+// release. It returns false if the machine's OS is not known.
 func (s *patchSet) isIndexForOtherRelease(system *systemFacts, url string) bool {
 	if system == nil || system.OS.ID == "" {
 		return false
@@ -41,7 +41,7 @@ func (s *patchSet) isForOtherRelease(ordinal uint32) bool {
 }
 
 // waitIfOtherRelease returns a reason to wait if the patch set is not for the machine's OS release. Such commands are
-// normally cancelled; this covers those that could not be.
+// normally cancelled. This check holds back the commands that could not be cancelled.
 func (x *index) waitIfOtherRelease(c candidate) api.Wait {
 	if c.rollout != nil && x.patchSetOf(&c.rollout.row).isForOtherRelease(c.ordinal) {
 		return waits.For(waits.Release)
@@ -68,8 +68,8 @@ func (x *index) systemOf(row *inventoryRow) *systemFacts {
 	return factsOf(&row.Inventory)
 }
 
-// setSystem records the operating system facts from an agent's last scan, and updates which patch sets apply to it.
-// system is nil if the agent has no scan.
+// setSystem records the operating system facts from an agent's last scan, and updates which patch sets apply to the
+// agent. system is nil if the agent has no scan.
 func (x *index) setSystem(ordinal uint32, system *systemFacts) {
 	before := x.systems[ordinal]
 	if before == system {
@@ -88,8 +88,8 @@ func (x *index) setSystem(ordinal uint32, system *systemFacts) {
 	}
 }
 
-// dropOtherReleases removes the agents from a new rollout whose OS release the patch set does not apply to. It
-// returns an error if no agent is left.
+// dropOtherReleases removes from members the agents that run an OS release to which the new rollout's patch set does
+// not apply. It returns an error if no agent is left.
 func (e CreateRollout) dropOtherReleases(t *tx, members *roaring.Bitmap) *api.Error {
 	s := t.machine.index.patchSetOf(&rolloutRow{Kind: e.Kind, Artifact: e.Artifact, Version: e.Version})
 	if s == nil || members.IsEmpty() {
@@ -115,8 +115,8 @@ func (t *tx) cancelSetsForOtherReleases(agentID string) {
 	}
 }
 
-// cancelUnstartedCommands cancels the commands of the given agents, except those that are already changing their
-// machine. This does not count as a failure, and a follow-up can install the version later.
+// cancelUnstartedCommands cancels the commands of the given agents, unless an agent is already changing its machine.
+// The cancellation does not count as a failure, so the agent can still get the version later.
 func (t *tx) cancelUnstartedCommands(r *activeRollout, agents *roaring.Bitmap) {
 	for _, ordinal := range agents.ToArray() {
 		if !r.hasUnfinishedCommand(ordinal) {
@@ -154,8 +154,8 @@ func (m *Machine) AgentsOfOtherReleases(set string) *roaring.Bitmap {
 	return roaring.New()
 }
 
-// isReleaseUpgrade reports whether a patch set upgrades the OS to a new release. Such a set applies to both releases,
-// and a machine that already has the new one skips it. s may be nil.
+// isReleaseUpgrade reports whether a patch set upgrades the OS to a new release. Such a set applies to both the old and
+// the new release. A machine that already has the new release skips the set. s may be nil.
 func (s *patchSet) isReleaseUpgrade() bool { return s != nil && s.row.UpgradeFrom != "" }
 
 // IsUpgrade reports whether a patch set is known to be a release upgrade. It only reads memory.

@@ -17,9 +17,10 @@ func (t *tx) undoesLastSets(r *rolloutRow) bool {
 	return ofSets && r.Undoes == "" && t.hasLevel(levelEitherOrder)
 }
 
-// stopLastSets blocks the patch sets that the given agents of a rollback installed last, and stops assigning those
-// sets to machines that the rollback selects. If that covers all machines of a set, and the set's own selector is
-// inside scope, the set ends for that selector instead.
+// stopLastSets stops the patch sets that the given agents installed last, when rollback r undoes those sets. It blocks
+// the package versions of each set, and stops assigning the set to the machines that r selects. If r covers all current
+// machines of a set, the set ends for its own selector instead, which includes future machines. That requires the set's
+// selector to be inside scope.
 func (t *tx) stopLastSets(r *rolloutRow, agents *roaring.Bitmap, scope *api.Selector) {
 	if !t.undoesLastSets(r) {
 		return
@@ -43,8 +44,8 @@ func (t *tx) stopLastSets(r *rolloutRow, agents *roaring.Bitmap, scope *api.Sele
 	}
 }
 
-// agentsChangedBy returns the agents that have installed an assignment's patch set or failed to, and have not rolled
-// it back.
+// agentsChangedBy returns the agents that have installed the assigned patch set, or have tried and failed. Agents that
+// have rolled the set back are left out.
 func (x *index) agentsChangedBy(a *assignment) *roaring.Bitmap {
 	changed := roaring.Or(a.done, a.failed)
 	for _, r := range x.activeRolloutsOf(a) {
@@ -55,15 +56,15 @@ func (x *index) agentsChangedBy(a *assignment) *roaring.Bitmap {
 	return changed
 }
 
-// undoesAllCurrentAgents reports whether a rollback covers all current machines of an assignment, although its
-// selector would not match all future ones.
+// undoesAllCurrentAgents reports whether the agents of rollback r include all machines that the assignment selects now,
+// although the selector of r would not match all future machines of the assignment.
 func (x *index) undoesAllCurrentAgents(a *assignment, r *rolloutRow, agents *roaring.Bitmap) bool {
 	others := roaring.AndNot(x.selectAgents(a.row.Selector), agents)
 	return others.IsEmpty() && !r.Selector.Contains(a.row.Selector)
 }
 
-// hasNotBegunSet reports whether an agent has a command for a patch set but has not changed its machine yet. A
-// rollback then has nothing of that set to undo.
+// hasNotBegunSet reports whether an agent has a command for a patch set but has not changed its machine yet. In that
+// case a rollback has nothing to undo for this set.
 func (t *tx) hasNotBegunSet(a *assignment, ordinal uint32) bool {
 	x := t.machine.index
 	if x.hasInstalledSet(a, ordinal) || a.failed.Contains(ordinal) {

@@ -32,7 +32,8 @@ type setRow struct {
 	KnowsBlocks bool `cbor:"11,keyasint,omitempty"`
 	// UpgradeFrom is the OS release that a release upgrade starts from. It is empty for other sets.
 	UpgradeFrom string `cbor:"12,keyasint,omitempty"`
-	// Excepted lists the packages that the approver left out by name. It is empty below levelEitherOrder.
+	// Excepted lists the packages that the approver left out by name. It is empty while the cluster's feature level is
+	// below levelEitherOrder (older versions).
 	Excepted []string `cbor:"13,keyasint,omitempty"`
 }
 
@@ -71,7 +72,8 @@ func (x *index) patchSetOf(r *rolloutRow) *patchSet {
 	return x.sets[r.Version]
 }
 
-// addSet adds a patch set with known contents to the index. The assignments, blocks and scans must be loaded already.
+// addSet adds a patch set with known contents to the in-memory index. x.assignments, x.blocks and the agents' scans
+// must be loaded already.
 func (x *index) addSet(name string, row setRow) {
 	s := &patchSet{row: row, versions: map[api.PackageVersion]bool{}, blocked: map[*block]api.PackageVersion{}}
 	s.corrects = map[*block]bool{}
@@ -120,8 +122,8 @@ func (t *tx) notePublishedSet(a *api.Artifact) {
 	}
 }
 
-// setsInUse returns the sorted names of the patch sets whose contents an assignment, an active rollout or a block
-// needs.
+// setsInUse returns the sorted names of the patch sets whose contents are still needed. A set is needed if it is
+// assigned to machines, is being rolled out, or has a block whose package versions are not filled in yet.
 func (x *index) setsInUse() (names []string) {
 	for _, a := range x.assignments {
 		if a.isPatchSet() {
@@ -177,7 +179,9 @@ func (m *Machine) SetsToDescribe(now time.Time) (sets []api.Artifact) {
 		}
 		var a api.Artifact
 		err := unmarshal(value, &a)
-		recent := now.Sub(a.PublishedAt) < describedFor/2 // half the time, so that a set is not described again just after the leader has forgotten it
+		// Only half of describedFor counts as recent. Otherwise a node could propose a set's contents again just after
+		// the leader has deleted them.
+		recent := now.Sub(a.PublishedAt) < describedFor/2
 		if recent || slices.Contains(inUse, a.Version) {
 			sets = append(sets, a)
 		}

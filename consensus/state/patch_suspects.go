@@ -11,10 +11,10 @@ import (
 // maxBlockAgents is the maximum number of failed machines that a block lists.
 const maxBlockAgents = 20
 
-// addSuspects adds an assignment's failed machines and its suspect package versions to a block. After a halt, the
-// suspects are the versions that the failed machines report. If they report none, or an operator stopped the set, all
-// versions are suspect. Versions that a set in spared also contains are left out. A halt for failures that changed
-// nothing has no suspects.
+// addSuspects adds to block b the machines on which the assigned patch set has failed, and the package versions that
+// may be at fault. After a halt, those are the versions that the failed machines report. If the machines report none,
+// or an operator stopped the set, all versions of the set are added. Versions that a set in spared also contains are
+// left out. No versions are added after a halt whose failures changed nothing on the machines.
 func (t *tx) addSuspects(b *block, a *assignment, spared ...*assignment) {
 	t.eachFailure(a, func(_ *rolloutRow, ordinal uint32, row *executionRow) { b.addFailedAgent(ordinal, row) })
 	if a.set == nil {
@@ -34,8 +34,8 @@ func (t *tx) addSuspects(b *block, a *assignment, spared ...*assignment) {
 	b.addVersions(versions)
 }
 
-// hasOnlyHarmlessFailures reports whether all failures of a patch set happened before any change, so that they say
-// nothing about its package versions.
+// hasOnlyHarmlessFailures reports whether all failed commands of a patch set failed before they changed their machines.
+// Such failures say nothing about the set's package versions.
 func (t *tx) hasOnlyHarmlessFailures(a *assignment) bool {
 	harmless := 0
 	others := 0
@@ -49,8 +49,8 @@ func (t *tx) hasOnlyHarmlessFailures(a *assignment) bool {
 	return others == 0 && (harmless > 0 || a.set.isReleaseUpgrade())
 }
 
-// isFirstHarmfulFailure reports whether a failure is the first one of a halted patch set that may be the fault of its
-// packages. Earlier failures happened before any change.
+// isFirstHarmfulFailure reports whether command c is the first failure of a halted patch set that the set's packages
+// may have caused. In that case, all other failed commands failed before they changed their machines.
 func (t *tx) isFirstHarmfulFailure(a *assignment, c *command, row *executionRow) bool {
 	if t.isHarmlessFailure(a, &c.rollout, c.ordinal, row) {
 		return false
@@ -68,8 +68,8 @@ func (t *tx) isFirstHarmfulFailure(a *assignment, c *command, row *executionRow)
 	return first
 }
 
-// isHarmlessFailure reports whether a command failed before it changed the machine, and blames no package. A release
-// upgrade often fails like that on machines that are not ready for it.
+// isHarmlessFailure reports whether a command failed without changing the machine and without naming a failed package.
+// An upgrade of the OS release often fails like that on machines that are not ready for the upgrade.
 func (t *tx) isHarmlessFailure(a *assignment, r *rolloutRow, ordinal uint32, row *executionRow) bool {
 	if !a.set.isReleaseUpgrade() && !t.hasLevel(levelUnchanged) {
 		return false
@@ -91,7 +91,7 @@ func (t *tx) reportsNoChange(r *rolloutRow, ordinal uint32, row *executionRow) b
 	return true
 }
 
-// reportedSuspects returns the package versions that may have caused any of an assignment's failures.
+// reportedSuspects returns the package versions that may have caused any failure of the assigned patch set.
 func (t *tx) reportedSuspects(a *assignment) map[api.PackageVersion]bool {
 	reported := map[api.PackageVersion]bool{}
 	t.eachFailure(a, func(r *rolloutRow, ordinal uint32, row *executionRow) {
@@ -102,16 +102,16 @@ func (t *tx) reportedSuspects(a *assignment) map[api.PackageVersion]bool {
 	return reported
 }
 
-// remainingSuspects returns the package versions that a halt has blocked, without those that a later abort has added
-// to the same block.
+// remainingSuspects returns the package versions that were blocked when a patch set halted. It leaves out the versions
+// that a later abort has added to the same block.
 func (t *tx) remainingSuspects(halt *block, a *assignment) []api.PackageVersion {
 	reported := t.reportedSuspects(a)
 	return slices.DeleteFunc(slices.Clone(halt.Versions), func(v api.PackageVersion) bool { return len(reported) > 0 && !reported[v] })
 }
 
 // setsRolledOutSince returns the patch sets that were rolled out after a halt, and are neither stopped nor blocked. A
-// set that has only halted because no canary could test it still counts, since the earlier failure may have broken
-// the canary.
+// set is also returned if it has halted only because no canary (early test machine) could test it. The failure that led
+// to the earlier halt may have broken that canary.
 func (x *index) setsRolledOutSince(halt *stopRow) (sets []*assignment) {
 	for _, a := range x.assignments {
 		stop := a.row.Stop
@@ -175,8 +175,9 @@ func (x *executionRow) timedOutUnchanged() bool {
 	return x.State == api.StateTimedOut && x.Late == nil && !x.Evidence.Began && x.Evidence.Concern == ""
 }
 
-// eachFailure calls f for each failed command that counts against an assignment. These are the failures of late
-// machines, and those of the original rollout unless late machines caused the halt. f must not write to the store.
+// eachFailure calls f for each failed command that counts towards halting the assigned version. Failures of late
+// machines, which got the version after the original rollout, always count. Failures in the original rollout count too,
+// unless the late machines caused the halt. f must not write to the store.
 func (t *tx) eachFailure(a *assignment, f func(r *rolloutRow, ordinal uint32, row *executionRow)) {
 	stop := a.row.Stop
 	byLate := stop != nil && stop.Halt != nil && stop.Halt.Cause == haltLate
@@ -218,8 +219,8 @@ func (t *tx) rolloutsOf(ordinal uint32) (ids []string) {
 }
 
 // suspectVersionsOf returns the package versions that may have caused a command to fail. These are the versions that
-// failed to install. If none did, they are the versions that any try changed. Without a report, all versions of the
-// set are suspect.
+// failed to install. If no version failed to install, the suspects are the versions that any try of the command
+// changed. If the agent has reported no versions, all versions of the patch set are suspect.
 func (t *tx) suspectVersionsOf(r *rolloutRow, ordinal uint32, row *executionRow) []api.PackageVersion {
 	s := t.machine.index.patchSetOf(r)
 	if s == nil || row.timedOutUnchanged() || t.reportsNoChange(r, ordinal, row) {

@@ -10,15 +10,16 @@ import (
 // does not count as a failure of the rollout. A machine that may have begun its change is never absent: it counts as
 // lost.
 
-// excusesAbsence reports whether timeouts of offline machines do not count as failures of a rollout. That is so once
-// all waves are open, if the rollout has succeeded on some machine or follow-ups will serve the offline ones.
+// excusesAbsence reports whether a rollout ignores the timeouts of offline machines instead of counting them as
+// failures. All waves must be open. In addition, either the rollout has succeeded on some machine, or the offline
+// machines will get the version from a later rollout (a follow-up).
 func (t *tx) excusesAbsence(a *activeRollout) bool {
 	served := !a.succeeded.IsEmpty() || a.row.Renews || a.row.FollowUpOf != ""
 	return t.hasLevel(levelAbsent) && a.wave == len(a.waves) && served
 }
 
-// noteAbsentAtExpiry records the offline agents of an expiring rollout as absent, so that they do not count as
-// failed. Agents that already have their command are only marked offline, and time out later.
+// noteAbsentAtExpiry records the offline agents of an expiring rollout as absent, so that they do not count as failed.
+// An agent that has already received its command is only marked offline, because that command times out later.
 func (t *tx) noteAbsentAtExpiry(a *activeRollout, p *progressRow) {
 	if !t.excusesAbsence(a) {
 		return
@@ -33,8 +34,8 @@ func (t *tx) noteAbsentAtExpiry(a *activeRollout, p *progressRow) {
 	}
 }
 
-// noteAbsent records an agent as absent instead of failed, if its command times out while it is offline. row is the
-// command's new row.
+// noteAbsent records an agent as absent instead of failed, if its command times out while the agent is offline. row is
+// the command's new row.
 func (t *tx) noteAbsent(c *command, p *progressRow, row *executionRow) {
 	offline := row.Evidence.Offline || c.active.offline.Contains(c.ordinal)
 	if row.State == api.StateTimedOut && offline && t.excusesAbsence(c.active) {
@@ -42,8 +43,8 @@ func (t *tx) noteAbsent(c *command, p *progressRow, row *executionRow) {
 	}
 }
 
-// forgetAbsence removes an agent from a rollout's absent agents, so that the result which it has reported late
-// counts.
+// forgetAbsence removes an agent from the list of agents that timed out only because they were offline. The agent has
+// now reported a result after all, and that result should count.
 func (t *tx) forgetAbsence(c *command) {
 	t.amendProgress(c.rollout.ID, func(p *progressRow) {
 		t.setAbsent(p, roaring.AndNot(p.absentAgents(), roaring.BitmapOf(c.ordinal)))
@@ -60,7 +61,7 @@ func (t *tx) setAbsent(p *progressRow, agents *roaring.Bitmap) {
 }
 
 // absentAgents returns the agents that timed out only because they were offline. If the stored bitmap cannot be
-// decoded, it returns none, so they count as failed.
+// decoded, the result is empty, and those agents count as failed.
 func (p *progressRow) absentAgents() *roaring.Bitmap {
 	agents, err := DecodeAgents(p.Absent)
 	if err != nil {

@@ -52,8 +52,8 @@ type assignmentRow struct {
 	UndoPlan *api.Plan `cbor:"21,keyasint,omitempty"`
 	// Done is a bitmap of the agents on which a finished rollout has installed the version.
 	Done []byte `cbor:"22,keyasint,omitempty"`
-	// Overlaid is a bitmap of the agents that have a patch set, and have since installed an earlier one or rolled one
-	// back. It is empty from LevelBlocks on.
+	// Overlaid is a bitmap of the agents that have a patch set, and have since installed an earlier set or rolled a set
+	// back. It is empty once the cluster has reached the feature level LevelBlocks.
 	Overlaid []byte `cbor:"23,keyasint,omitempty"`
 	// UndoneAt is the log index of the latest rollback of the version. RedoneAt is the log index of the latest resume
 	// that overruled a rollback; see rollout_undone.go.
@@ -66,8 +66,9 @@ type assignmentRow struct {
 
 	// The fields below are only for patch sets. Scope is the scope of the operator who created the rollout.
 	Scope *api.Selector `cbor:"40,keyasint,omitempty"`
-	// Noted is a bitmap of the machines that have missed this patch day. Unseen has those of them whose scan no run of
-	// the policy has seen since. Awaited has those that wait for a run, grouped by deadline.
+	// Noted is a bitmap of the machines that have missed this regular patch set of a policy. Unseen has the noted
+	// machines whose scan no run of the policy has seen since. Awaited has the noted machines that wait for a run,
+	// grouped by deadline.
 	Noted   []byte        `cbor:"41,keyasint,omitempty"`
 	Unseen  []byte        `cbor:"42,keyasint,omitempty"`
 	Awaited []*awaitedRun `cbor:"43,keyasint,omitempty"`
@@ -117,14 +118,15 @@ func (a *assignment) key() []byte {
 	return binary.BigEndian.AppendUint64(append(idKey(keyAssignment, a.row.Artifact), 0), a.row.Index)
 }
 
-// appliesToSystem reports whether an agent should have the assignment's version: the rollout has reached it, and it was
-// neither excluded nor rolled back.
+// appliesTo reports whether an agent should have the assigned version. That is the case if the rollout has reached the
+// agent, the agent is not left out, and the version was not rolled back for the agent.
 func (a *assignment) appliesTo(ordinal uint32, agent *api.Agent) bool {
 	leftOut := a.excluded.Contains(ordinal) || a.set.isForOtherRelease(ordinal)
 	return a.hasReached(ordinal, agent) && !leftOut && !a.isRolledBackFor(ordinal, agent)
 }
 
-// hasReached reports whether the assignment's rollout has been released to an agent.
+// hasReached reports whether the rollout of the assigned version has got as far as an agent: either the agent's wave
+// has opened, or the version now applies to all agents that match the selector.
 func (a *assignment) hasReached(ordinal uint32, agent *api.Agent) bool {
 	if !a.row.Stops {
 		return a.reached.Contains(ordinal) || (a.row.Open && a.row.Selector.Matches(agent))
@@ -137,8 +139,8 @@ func (a *assignment) mayHaveReached(ordinal uint32, agent *api.Agent) bool {
 	return a.reached.Contains(ordinal) || ((a.row.Open || a.row.Stop.isAborted()) && a.row.Selector.Matches(agent))
 }
 
-// coveredAgents returns all agents that should have the assignment's version. It is appliesToSystem for the whole
-// fleet.
+// coveredAgents returns all agents that should have the assigned version. These are the agents for which a.appliesTo
+// returns true.
 func (x *index) coveredAgents(a *assignment) *roaring.Bitmap {
 	out := a.reached.Clone()
 	if a.isInForce() {
@@ -176,7 +178,8 @@ func (x *index) loadAssignments(r pebble.Reader) error {
 	return err
 }
 
-// eachAssigned calls f with the assignment that applies to an agent, once per artifact.
+// eachAssigned calls f once for each artifact that an agent should have. f gets the newest assignment (the record of a
+// rollout's version) that applies to the agent.
 func (x *index) eachAssigned(ordinal uint32, f func(*assignment)) {
 	agent := &x.rows[ordinal].Agent
 	if !agent.RevokedAt.IsZero() {
@@ -191,8 +194,8 @@ func (x *index) eachAssigned(ordinal uint32, f func(*assignment)) {
 	}
 }
 
-// assignmentOf returns the assignment of a rollout, or nil. A follow-up shares the assignment of its original
-// rollout.
+// assignmentOf returns a rollout's assignment, the lasting record of which version its agents should have, or nil. A
+// follow-up (a rollout for agents that missed the version) shares the assignment of its original rollout.
 func (x *index) assignmentOf(r *rolloutRow) *assignment {
 	id := cmp.Or(r.FollowUpOf, r.ID)
 	for _, a := range x.assignments {
@@ -203,7 +206,8 @@ func (x *index) assignmentOf(r *rolloutRow) *assignment {
 	return nil
 }
 
-// whyWithheld returns why an agent does not get an assigned version although the assignment is not stopped, or "".
+// whyWithheld returns the reason why an agent does not get an assigned version now, or "" if there is no such reason.
+// It does not check whether the assignment itself is paused, halted or aborted.
 func (x *index) whyWithheld(a *assignment, agent *api.Agent) string {
 	if r := x.byID[a.row.Rollout]; !a.row.Stops && r != nil && r.state != api.RolloutRunning {
 		return "rollout " + r.row.ID + " is " + string(r.state)
@@ -211,11 +215,11 @@ func (x *index) whyWithheld(a *assignment, agent *api.Agent) string {
 	return x.rollbackInProgress(a, agent)
 }
 
-// putAssignment marks an assignment as changed, so that it is written once at the end of the entry. One entry can
-// change it many times, for example when a bad version fails on many agents.
+// putAssignment marks an assignment as changed, so that it is written once, after the current log entry has been
+// applied. One entry can change an assignment many times, for example when a bad version fails on many agents.
 func (t *tx) putAssignment(a *assignment) { t.assigned[a] = true }
 
-// putAssignments writes the assignments that the entry has changed.
+// putAssignments writes to the store the assignments that the current log entry has changed.
 func (t *tx) putAssignments() {
 	for _, a := range t.machine.index.assignments {
 		if !t.assigned[a] {
@@ -233,8 +237,8 @@ func (t *tx) putAssignments() {
 	}
 }
 
-// assignWave assigns the version of a rollout to the agents of a wave that opens. It creates the assignment with the
-// first wave.
+// assignWave records that the agents of a newly opened wave should have the rollout's version. The record (an
+// assignment) is created when the first wave opens.
 func (t *tx) assignWave(r *activeRollout, wave *roaring.Bitmap) {
 	if !r.row.assignsVersion() || r.row.FollowUpOf != "" || !t.hasLevel(levelAssignments) || (r.row.Stops && r.row.RetryOf != "") {
 		return
@@ -247,7 +251,9 @@ func (t *tx) assignWave(r *activeRollout, wave *roaring.Bitmap) {
 		if r.row.Stops {
 			a.row.Stops = true
 			a.row.Plan = planForLateAgents(r.row.Plan)
-		} else if t.hasLevel(LevelEvidence) && r.row.Plan.Expiry > api.DefaultExpiry { // keep a long expiry, because a follow-up may also have to wait for a data cap
+		} else if t.hasLevel(LevelEvidence) && r.row.Plan.Expiry > api.DefaultExpiry {
+			// A long expiry is kept, because machines that get the version later may also have to wait for a monthly
+			// data cap.
 			a.row.Plan.Expiry = r.row.Plan.Expiry
 		}
 		if a.isPatchSet() && t.hasLevel(LevelBlocks) {
@@ -280,7 +286,9 @@ func planForLateAgents(plan api.Plan) api.Plan {
 	return plan
 }
 
-// newAssignment returns a new assignment for a rollout. It has the reduced plan that follow-ups use below LevelStops.
+// newAssignment returns a new assignment, the lasting record of which version a rollout's agents should have. Its Plan
+// is a reduced copy of the rollout's plan. Machines that get the version later use that copy only while the cluster's
+// feature level is below LevelStops (older versions).
 func newAssignment(r *rolloutRow) *assignment {
 	a := &assignment{}
 	_ = a.decodeBitmaps() // cannot fail: the row is empty, so this only creates empty bitmaps
@@ -296,8 +304,9 @@ func newAssignment(r *rolloutRow) *assignment {
 	return a
 }
 
-// deleteSupersededAssignments deletes old assignments whose agents are all covered by a newer one. It keeps the
-// latest keptAssignments that a rollback could return to. Patch sets are deleted by their age instead.
+// deleteSupersededAssignments deletes the older assignments (records of a rollout's version) whose agents are all
+// covered by the newer assignment by. It keeps up to keptAssignments of the latest ones, so that a rollback can return
+// to their versions. Assignments of patch sets are deleted by age instead.
 func (t *tx) deleteSupersededAssignments(by *assignment) {
 	kept := 0
 	for _, a := range slices.Clone(t.machine.index.assignments) {
@@ -317,8 +326,8 @@ func (t *tx) deleteAssignment(a *assignment) {
 	t.machine.index.assignments = slices.DeleteFunc(t.machine.index.assignments, func(b *assignment) bool { return a == b })
 }
 
-// stopAssigning updates the assignment of an aborted rollout, so that no follow-up sends the cancelled commands
-// again.
+// stopAssigning updates the record of which version an aborted rollout's agents should have (the assignment). Otherwise
+// a follow-up rollout would send the cancelled commands again.
 func (t *tx) stopAssigning(r *activeRollout) {
 	a := t.machine.index.assignmentOf(&r.row)
 	if a == nil {
@@ -328,7 +337,8 @@ func (t *tx) stopAssigning(r *activeRollout) {
 		t.keepVersion(&r.row, r.unfinishedSet())
 		return
 	}
-	if r.row.FollowUpOf != "" { // otherwise the next polls would create another follow-up
+	if r.row.FollowUpOf != "" {
+		// The agents of an aborted follow-up are excluded. Otherwise their next polls would create another follow-up.
 		a.excluded = roaring.FastOr(a.excluded, r.pending, r.retries, r.open)
 		t.putAssignment(a)
 	} else if !a.row.Stops {
@@ -336,7 +346,8 @@ func (t *tx) stopAssigning(r *activeRollout) {
 	}
 }
 
-// updateAssignmentAfter updates an agent's assignment after its command has finished. row is the command's final row.
+// updateAssignmentAfter records the result of an agent's finished command in the assignment, which says what version
+// the agent should have. row is the command's final row.
 func (t *tx) updateAssignmentAfter(c *command, row *executionRow) {
 	if isSuccess(row.State) {
 		t.updateInstalledSets(c, row)
@@ -354,13 +365,17 @@ func (t *tx) updateAssignmentAfter(c *command, row *executionRow) {
 	case isSuccess(row.State):
 		changed = a.failed.CheckedRemove(c.ordinal)
 		changed = a.excluded.CheckedRemove(c.ordinal) || changed
-		if !a.row.Open || a.row.Stops { // the rollout may have been aborted in the meantime
+		if !a.row.Open || a.row.Stops {
+			// The agent is added again, because an abort may have removed it while its command was running.
 			changed = a.reached.CheckedAdd(c.ordinal) || changed
 		}
 	case row.State == api.StateCancelled && row.Unselected: // if the agent matches the selector again later, it is treated like a new machine
 		changed = a.reached.CheckedRemove(c.ordinal)
-	case row.State == api.StateCancelled && row.ReplacedBy != "" && !a.row.Stops: // the version applies again if the newer one is aborted
-		changed = !a.row.Open && a.reached.CheckedRemove(c.ordinal) // but not if the version's waves have not all opened
+	case row.State == api.StateCancelled && row.ReplacedBy != "" && !a.row.Stops:
+		// A newer version has replaced the command. The agent is not excluded, so that it gets this version if the
+		// newer one is aborted. But if some waves of this version have not opened, the agent no longer counts as
+		// reached.
+		changed = !a.row.Open && a.reached.CheckedRemove(c.ordinal)
 	case row.State == api.StateCancelled:
 		changed = a.excluded.CheckedAdd(c.ordinal)
 	case row.isPermanentFailure(), t.timedOutStopped(c, row):
@@ -384,8 +399,8 @@ func (x *executionRow) isPermanentFailure() bool {
 	return x.State == api.StateFailed || x.State == api.StateRolledBack
 }
 
-// forgetResults clears an agent's install results when it enrols again, so that it gets every assigned version. What
-// happened on its old machine does not count.
+// forgetResults clears an agent's install results when the agent enrols again, so that it gets every assigned version.
+// Results from the agent's previous machine do not count.
 func (t *tx) forgetResults(ordinal uint32) {
 	for _, a := range t.machine.index.assignments {
 		results := []*roaring.Bitmap{a.excluded, a.failed, a.kept, a.done, a.overlaid, a.noted, a.skipped, a.lost}
@@ -405,8 +420,8 @@ func (t *tx) forgetResults(ordinal uint32) {
 	t.clearBroken(ordinal)
 }
 
-// forgetSuccess records that a machine no longer has what a rollout installed on it. It does nothing unless the
-// rollout had succeeded there.
+// forgetSuccess records that a machine no longer has the version that a rollout installed. It does nothing unless the
+// rollout had succeeded on that machine.
 func (t *tx) forgetSuccess(r *activeRollout, ordinal uint32) {
 	if !r.row.Stops || !r.succeeded.Contains(ordinal) {
 		return
@@ -421,7 +436,8 @@ func (t *tx) forgetSuccess(r *activeRollout, ordinal uint32) {
 	}
 }
 
-// markInstalled records the agents on which a rollout has installed its version, in all assignments of that version.
+// markInstalled records that a rollout has installed its version on the given agents. It updates every assignment (the
+// record of a rollout's version) that has the same version.
 func (t *tx) markInstalled(r *rolloutRow, agents *roaring.Bitmap) {
 	for _, a := range t.machine.index.assignments {
 		if a.row.Stops && a.installedBy(r) && !agents.IsEmpty() {

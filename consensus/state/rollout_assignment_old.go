@@ -11,9 +11,10 @@ import (
 // This file has the rules for assignments that LevelStops or an earlier level has replaced. Logs of released versions
 // are still applied with them.
 
-// rollBackAssignments changes the assignments when a rollback is created, by the rules below levelRollbacks. Each
-// agent returns to the assignment before its current one, including agents that match the rollback's selector later.
-// If the newest version failed on an agent, the rollback undoes the older version that the agent still has.
+// rollBackAssignments changes which versions the agents should have (their assignments) when a rollback is created. It
+// is used only while the cluster's feature level is below levelRollbacks (older versions). Each agent returns to its
+// previous assignment. So do agents that match the rollback's selector later. If the newest version failed on an agent,
+// the rollback undoes the older version that the agent still has.
 func (t *tx) rollBackAssignments(r *rolloutRow, members *roaring.Bitmap) {
 	x := t.machine.index
 	rest := members.Clone()
@@ -38,7 +39,8 @@ func (t *tx) rollBackAssignments(r *rolloutRow, members *roaring.Bitmap) {
 	}
 }
 
-// limitToSucceeded limits the assignment of a rollout that is aborted to the agents on which it has succeeded.
+// limitToSucceeded keeps the version of an aborted rollout assigned only to the agents on which the rollout has
+// succeeded.
 func (t *tx) limitToSucceeded(a *assignment, r *activeRollout) {
 	if a.row.Open {
 		members, err := getMembers(t.batch, r.row.ID)

@@ -42,8 +42,8 @@ func (x *index) isLost(ordinal uint32) bool {
 	return slices.ContainsFunc(x.active, func(r *activeRollout) bool { return r.lost.Contains(ordinal) })
 }
 
-// brokenAgentsFor returns the machines that an earlier version of a rollout's artifact has broken, and that the
-// rollout may therefore repair.
+// brokenAgentsFor returns the machines that an earlier version of a rollout's artifact has left failed, unreachable or
+// unhealthy. The rollout may repair these machines.
 func (x *index) brokenAgentsFor(r *rolloutRow) *roaring.Bitmap {
 	if !r.Kind.ChangesMachine() {
 		return roaring.New()
@@ -51,8 +51,8 @@ func (x *index) brokenAgentsFor(r *rolloutRow) *roaring.Bitmap {
 	return roaring.BitmapOf(slices.Collect(maps.Keys(x.down.rows[r.Artifact]))...)
 }
 
-// needsRepair reports whether a machine is broken for a rollout's artifact, and stops its site or group until a
-// command succeeds on it.
+// needsRepair reports whether a version of the rollout's artifact has broken a machine, so that the other machines of
+// its site or label group must wait. They wait until a command succeeds on the broken machine.
 func (x *index) needsRepair(a *activeRollout, ordinal uint32) bool {
 	return len(x.down.rows[a.row.Artifact][ordinal].Groups) > 0
 }
@@ -136,7 +136,9 @@ func (t *tx) updateBroken(c *command, before, row *executionRow) {
 	d := x.down.rows[c.rollout.Artifact][c.ordinal]
 	succeeds := isSuccess(row.State) && !isSuccess(before.State)
 	soaked := row.countsAsSuccess() && !before.countsAsSuccess() && !row.Evidence.Untried
-	if succeeds || (d.Lost && soaked) { // a finished soak only clears "lost", because a failure may come from a later patch set
+	if succeeds || (d.Lost && soaked) {
+		// A passed observation period (soak) clears only the record of a machine that was unreachable (Lost). A
+		// recorded failure stays, because a later patch set may have caused it.
 		t.noteRecovery(c, row)
 		return
 	}
@@ -163,15 +165,15 @@ func (x *executionRow) hasNewFailure(before *executionRow) bool {
 	return retried || (x.countsAsFailure() && !known)
 }
 
-// leavesUnhealthy reports whether a command has left its change in place although the machine failed a health check
-// or its soak.
+// leavesUnhealthy reports whether a command has left its change in place although the machine failed a health check,
+// either at once or in the observation period after the change.
 func (x *executionRow) leavesUnhealthy() bool {
 	failsCheck := x.State == api.StateFailed && x.Failure != nil && x.Failure.Class == api.ErrorHealth
 	return failsCheck || x.Evidence.Concern == api.ConcernUnwell
 }
 
-// noteRecovery clears a machine's broken state after a command has succeeded on it. If the machine is still
-// unhealthy, it stays broken.
+// noteRecovery clears the record that a machine is broken, after a command has succeeded on the machine. If the machine
+// is still unhealthy, the record stays.
 func (t *tx) noteRecovery(c *command, row *executionRow) {
 	if !row.Evidence.Unhealthy {
 		t.setBroken(c.rollout.Artifact, c.ordinal, nil)
@@ -194,8 +196,8 @@ func (m *Machine) UnhealthyAgents(artifact string) *roaring.Bitmap {
 	return machines
 }
 
-// UnhealthyByArtifact returns, for each artifact, the machines that it has made unhealthy and that are not known to
-// have recovered.
+// UnhealthyByArtifact returns, for each artifact, the machines that a version of the artifact has made unhealthy.
+// Machines that are known to have recovered are left out.
 func (m *Machine) UnhealthyByArtifact() map[string]*roaring.Bitmap {
 	m.mu.RLock()
 	artifacts := slices.Collect(maps.Keys(m.index.down.rows))
@@ -207,8 +209,9 @@ func (m *Machine) UnhealthyByArtifact() map[string]*roaring.Bitmap {
 	return all
 }
 
-// presumeHealthy clears the unhealthy flag of an assignment's machines when an operator resumes it. Their agents can
-// set the flag again. Machines that stop their site or group continue to do so.
+// presumeHealthy clears the unhealthy flag of the machines that a stopped rollout has reached, when an operator resumes
+// the rollout. The agents can set the flag again. A broken machine that makes the rest of its site or label group wait
+// still does so afterwards.
 func (t *tx) presumeHealthy(a *assignment) {
 	for ordinal, d := range t.machine.index.down.rows[a.row.Artifact] {
 		switch {
@@ -222,8 +225,9 @@ func (t *tx) presumeHealthy(a *assignment) {
 	}
 }
 
-// reopenSites lets the sites and groups of the given rollouts continue without their broken or lost machines. Broken
-// machines elsewhere stay as they are, because they may belong to another operator.
+// reopenSites lets the given rollouts (batches) continue in the sites and label groups where a broken or unreachable
+// machine makes the others wait. Broken machines that do not concern these rollouts stay recorded, because they may
+// belong to another operator.
 func (t *tx) reopenSites(artifact string, selector api.Selector, plan *api.Plan, batches ...*activeRollout) {
 	if !plan.TakesTurns() {
 		return

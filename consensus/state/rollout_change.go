@@ -26,7 +26,8 @@ func (e ChangeRollout) apply(t *tx) []*api.Error {
 		return singleResult(err)
 	}
 	released := t.releaseBlocks(e.ID)
-	if released { // releasing a block is a success, even if the rollout itself cannot be resumed
+	if released {
+		// Unblocking package versions counts as a success, even if the rollout itself cannot be resumed.
 		return singleResult(nil)
 	}
 	return singleResult(err)
@@ -68,10 +69,10 @@ func (e ChangeRollout) change(t *tx) *api.Error {
 	return nil
 }
 
-// appliesToAssignment reports whether pausing or resuming a rollout should affect all rollouts of its assignment.
-// That is always so unless the rollout is a retry. Resuming a retry must not release a version to all machines, so it
-// only ends a pause that came after the retry. The retry of a single command affects nothing else, because its
-// operator's scope may contain no other machine.
+// appliesToAssignment reports whether pausing or resuming rollout r also affects the other rollouts of assignment a:
+// the original rollout, its follow-ups and its retries. The answer is always yes unless r is a retry. Resuming a retry
+// must not release a version to all machines, so it ends only a pause that began after the retry was created. The retry
+// of a single command affects no other rollout, because its operator may have no rights on other machines.
 func (e ChangeRollout) appliesToAssignment(r *rolloutRow, a *assignment) bool {
 	switch stop := a.row.Stop; {
 	case r.RetryOf == "":
@@ -89,7 +90,9 @@ func (e ChangeRollout) pauseOrResumeAssignment(t *tx, a *assignment) *api.Error 
 	running := slices.ContainsFunc(batches, func(r *activeRollout) bool { return r.state == api.RolloutRunning })
 	redone := e.Action == api.RolloutResume && t.overruleRollback(a)
 	switch {
-	case redone && stop == nil: // this resume only overrules a rollback; to continue without broken machines takes another one
+	case redone && stop == nil:
+		// This resume only overrules a rollback. The operator must resume a second time to continue without broken
+		// machines.
 	case e.Action == api.RolloutResume && stop == nil:
 		t.reopenSites(a.row.Artifact, a.row.Selector, &a.row.Plan, batches...)
 	case e.Action == api.RolloutResume:
@@ -97,13 +100,15 @@ func (e ChangeRollout) pauseOrResumeAssignment(t *tx, a *assignment) *api.Error 
 		t.presumeHealthy(a)
 		t.setAssignmentStop(a, nil)
 		if first := (rolloutRow{}); t.get(idKey(keyRollout, a.row.Rollout), &first) && first.Index == a.row.Index {
-			p := t.progressOf(first.ID) // clear the reason, which a finished rollout still has
+			// The reason for the stop is cleared here, because a finished rollout would otherwise keep it.
+			p := t.progressOf(first.ID)
 			p.Reason = ""
 			p.Halt = nil
 		}
 	case stop == nil:
 		t.setAssignmentStop(a, &stopRow{State: api.RolloutPaused, Reason: truncate(e.Reason, maxReason)})
-	case running: // a retry is running in spite of the stop, so stop it too
+	case running:
+		// A retry is running although the original rollout is stopped, so the retry is stopped too.
 		t.setAssignmentStop(a, stop)
 	case stop.State == api.RolloutHalted:
 		return e.alreadyHalted()
@@ -115,8 +120,9 @@ func (e ChangeRollout) alreadyHalted() *api.Error {
 	return api.Errorf(api.CodeConflict, "rollout %s has already halted automatically", e.ID)
 }
 
-// resume continues a paused or halted rollout. After a halt, failures are counted from zero and the current wave
-// counts as complete. A dynamic rollout that halted in its last wave continues with the agents that join later.
+// resume continues a paused or halted rollout. After a halt, failures are counted from zero, and the current wave
+// counts as complete. A dynamic rollout (one that agents can join later) that halted in its last wave continues with
+// the agents that join.
 func (t *tx) resume(a *activeRollout, p *progressRow) {
 	for _, ordinal := range a.open.ToArray() {
 		t.awaitLostResult(a, ordinal)

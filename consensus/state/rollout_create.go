@@ -40,7 +40,8 @@ type CreateRollout struct {
 	Reason string `cbor:"13,keyasint,omitempty"`
 }
 
-// level returns the cluster level that the entry's fields need.
+// level returns the feature level that all nodes must support before this log entry may be proposed. The level depends
+// on which fields are set.
 func (e CreateRollout) level() int {
 	if e.plan().IgnoreWindows {
 		return protocol.LevelIgnoreWindows
@@ -69,7 +70,8 @@ func (e CreateRollout) level() int {
 	return 1
 }
 
-// needsLevelEvidence reports whether a plan uses a feature that nodes below LevelEvidence would ignore.
+// needsLevelEvidence reports whether a plan uses a feature that older nodes, which do not support the feature level
+// LevelEvidence, would ignore.
 func needsLevelEvidence(p api.Plan) bool {
 	monthly := slices.ContainsFunc(p.Windows, func(w api.Window) bool { return w.Week != 0 })
 	return monthly || p.Soak != 0 || p.FetchAhead || p.KeepEarlier || p.Urgent || p.TakesTurns() || p.OverrideHoldsAfter != 0
@@ -77,8 +79,8 @@ func needsLevelEvidence(p api.Plan) bool {
 
 func (e CreateRollout) retriesRollout() bool { return isRolloutID(e.RetryOf) }
 
-// isRolloutID reports whether the value of a RetryOf field is the ID of a rollout, and not empty or the ID of a
-// command.
+// isRolloutID reports whether the value of a RetryOf field is the ID of a rollout. The field can also be empty, or hold
+// the ID of a single command.
 func isRolloutID(retryOf string) bool {
 	_, _, command := api.SplitCommandID(retryOf)
 	return retryOf != "" && !command
@@ -159,7 +161,9 @@ func (e CreateRollout) create(t *tx) *api.Error {
 		t.stopLastSets(&row, members, t.by.Scope)
 	}
 	t.cancelMissedSets(&row)
-	if members.IsEmpty() && row.PerAgent { // no agent has the version yet; one that is still installing it is rolled back by a follow-up
+	if members.IsEmpty() && row.PerAgent {
+		// No agent has the version yet. An agent that is still installing the version is rolled back later, by a
+		// follow-up rollout.
 		t.unassignRolledBack(&row, members)
 	}
 	return nil
@@ -195,8 +199,8 @@ func (e CreateRollout) validate() *api.Error {
 	return nil
 }
 
-// checkRetry checks that the command to repeat failed or was cancelled, and that
-// this rollout does the same.
+// checkRetry checks that a retry has the same kind, artifact and version as the rollout or command that it repeats. A
+// single command can be repeated only if it has failed or was cancelled.
 func (e CreateRollout) checkRetry(t *tx) *api.Error {
 	if e.RetryOf == "" {
 		return nil
@@ -233,8 +237,8 @@ func (e CreateRollout) checkSameKindAndVersion(o *rolloutRow) *api.Error {
 	return nil
 }
 
-// linkRetryToOriginal attaches a retry to the assignment of the rollout that it repeats, so that the version is not
-// assigned a second time.
+// linkRetryToOriginal makes a retry share the original rollout's assignment, the record of which version the agents
+// should have. Otherwise the retry would assign the version a second time.
 func (e CreateRollout) linkRetryToOriginal(t *tx, row *rolloutRow) {
 	id, _, command := api.SplitCommandID(e.RetryOf)
 	if !command {
@@ -322,8 +326,8 @@ func equalEncoded(a, b any) bool {
 	return errX == nil && errY == nil && bytes.Equal(x, y)
 }
 
-// hasArtifact reports whether a version is published. If version is "", a withdrawn one counts too, because machines
-// can still roll it back.
+// hasArtifact reports whether a version of an artifact is published. If version is "", any version counts. That
+// includes withdrawn versions, because machines can still roll those back.
 func (t *tx) hasArtifact(name, version string) bool {
 	if version != "" {
 		return t.get(artifactKey(name, version), &api.Artifact{})

@@ -9,8 +9,8 @@ import (
 	"redflag/api"
 )
 
-// Assignments returns the assignments in force, with the number of agents of each. They are
-// sorted by artifact, and the newest comes first.
+// Assignments returns the current assignments, each with its number of agents. An assignment says which version of an
+// artifact some agents should have. The result is sorted by artifact, and then from newest to oldest.
 func (m *Machine) Assignments() []api.Assignment { return m.AssignmentsIn(nil) }
 
 // AssignmentsIn is like Assignments, but counts only the agents in a scope. A nil scope means all agents.
@@ -19,7 +19,9 @@ func (m *Machine) AssignmentsIn(scope *api.Selector) []api.Assignment {
 	defer m.mu.RUnlock()
 	own := m.index.selectAgents(*cmp.Or(scope, &api.Selector{All: true}))
 	var out []api.Assignment
-	taken := map[[2]string]*roaring.Bitmap{} // the agents that a newer assignment already covers, by artifact (and by version for patch sets)
+	// taken holds the agents for which a newer version is already listed. The key is the artifact; for patch sets, the
+	// key also has the version.
+	taken := map[[2]string]*roaring.Bitmap{}
 	for _, a := range m.index.assignments {
 		key := [2]string{a.row.Artifact}
 		if a.isPatchSet() {
@@ -37,7 +39,8 @@ func (m *Machine) AssignmentsIn(scope *api.Selector) []api.Assignment {
 	return out
 }
 
-// appliesToNewAgents reports whether an assignment would apply to a matching agent that enrolled now.
+// appliesToNewAgents reports whether an agent that enrolled now and matched the selector would get the assigned
+// version.
 func (x *index) appliesToNewAgents(a *assignment) bool {
 	return a.isInForce() && !a.isFullyRolledBack() && !x.isSuperseded(a)
 }
@@ -49,9 +52,9 @@ func (r *assignmentRow) toAPIAssignment() api.Assignment {
 	}
 }
 
-// DesiredVersions returns the versions that are assigned to an agent, compared with those that it has installed. If
-// differing is set, it returns only those that the agent does not have. Every poll calls it, so it only reads memory
-// unless a version differs.
+// DesiredVersions returns the versions that an agent should have, each compared with the installed version. If
+// differing is set, only the versions that the agent lacks are returned. Every poll calls DesiredVersions, so it reads
+// the store only if a version differs.
 func (m *Machine) DesiredVersions(agentID string, installed []api.Installed, differing bool) []api.Desired {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -104,8 +107,8 @@ func (m *Machine) DesiredVersions(agentID string, installed []api.Installed, dif
 	return out
 }
 
-// explainRollback reports whether an agent's installed version was rolled back for it. If so, it records in d whether
-// the rollback is due, or why it waits.
+// explainRollback reports whether an agent still has a version that it should have rolled back. If so, explainRollback
+// records in d that the rollback is due, or why the rollback must wait.
 func (x *index) explainRollback(d *api.Desired, ordinal uint32) bool {
 	a := x.rolledBackAssignment(ordinal, d.Artifact, d.Installed)
 	if a == nil {
@@ -165,8 +168,8 @@ func (m *Machine) AssignedVersions(artifact string) (versions []string) {
 	return versions
 }
 
-// StillAssigns reports whether a rollout's version is still being sent to machines that lack it, or would be after a
-// resume.
+// StillAssigns reports whether machines that lack a rollout's version still get that version. For a paused or halted
+// rollout, it reports whether they would get the version after a resume.
 func (m *Machine) StillAssigns(rolloutID string) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -182,8 +185,8 @@ func (m *Machine) AssignsAgentUpdate(rolloutID string) bool {
 	return a != nil && a.row.OfAgent
 }
 
-// ReachedOnlyOtherArchitectures reports whether all machines that a rollout has reached without a failure have
-// another architecture than arch. It returns false if there are no such machines.
+// ReachedOnlyOtherArchitectures reports whether a rollout has so far reached only machines whose CPU architecture
+// differs from arch. Machines on which the rollout failed are ignored. The result is false if no machine is left.
 func (m *Machine) ReachedOnlyOtherArchitectures(rolloutID, arch string) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -198,7 +201,8 @@ func (m *Machine) ReachedOnlyOtherArchitectures(rolloutID, arch string) bool {
 	}
 	reached.And(m.index.all)
 	for it := reached.Iterator(); it.HasNext(); {
-		if m.index.rows[it.Next()].Agent.Labels[api.LabelArch] != "" { // agents of early versions enrolled without this label
+		// Agents of early versions enrolled without this label, so their architecture is not known.
+		if m.index.rows[it.Next()].Agent.Labels[api.LabelArch] != "" {
 			return true
 		}
 	}

@@ -56,8 +56,8 @@ func (e *evidence) isSilent() bool {
 
 func (e *evidence) isSoaking() bool { return !e.SoakUntil.IsZero() && e.Concern != api.ConcernUnwell }
 
-// forNextTry returns the evidence with which a command's next try starts: only whether the machine may have changed.
-// failure is nil if the agent returned the command without running it.
+// forNextTry returns the evidence with which a command's next try starts. Only one fact is carried over: whether the
+// machine may have changed. failure is nil if the agent returned the command without running it.
 func (e evidence) forNextTry(failure *api.Failure) evidence {
 	return evidence{Began: e.Began || (!e.Announces && !leavesUnchanged(failure))}
 }
@@ -97,13 +97,14 @@ func (c *tally) addCommand(x *executionRow, n int) {
 	}
 }
 
-// countsAsSuccess reports whether a wave counts the command as succeeded: it has succeeded, and its soak is over.
+// countsAsSuccess reports whether a wave counts the command as succeeded. The command must have succeeded, and the
+// observation period (soak) that follows must be over.
 func (x *executionRow) countsAsSuccess() bool {
 	return isSuccess(x.State) && x.Evidence.SoakUntil.IsZero()
 }
 
-// countsAsFailure reports whether a wave counts the command as failed. That includes an agent that is lost or
-// unhealthy.
+// countsAsFailure reports whether a wave counts the command as failed. The command also counts as failed if its agent
+// has stopped responding or has become unhealthy.
 func (x *executionRow) countsAsFailure() bool {
 	return x.State.Failed() || x.Evidence.Concern == api.ConcernLost || x.Evidence.Concern == api.ConcernUnwell
 }
@@ -137,7 +138,8 @@ func (a *activeRollout) updateWatchedSets(ordinal uint32, x *executionRow) {
 	begun := a.row.Kind.ChangesMachine() && !x.State.Terminal() && (e.Began || e.Alone || unannounced)
 	setMembership(a.begun, ordinal, begun)
 	setMembership(a.paused, ordinal, begun && e.Phase == api.PhaseWaiting)
-	repeats := e.Ready && x.earlierTryMayHaveChanged() // Began was set by an earlier try, not by this one
+	// If repeats is true, e.Began was set by an earlier try, and this try has changed nothing yet.
+	repeats := e.Ready && x.earlierTryMayHaveChanged()
 	setMembership(a.halfway, ordinal, a.paused.Contains(ordinal) && e.Began && !repeats)
 	setMembership(a.soaking, ordinal, e.isSoaking())
 	setMembership(a.lost, ordinal, e.Concern == api.ConcernLost)
@@ -159,26 +161,32 @@ func setMembership(set *roaring.Bitmap, ordinal uint32, member bool) {
 	}
 }
 
-// agentsThatMustPoll returns the agents that are changing their machine or soaking. If one of them stops polling, the
-// change may have broken it.
+// agentsThatMustPoll returns the agents that are changing their machine, or are in the observation period (soak) after
+// a change. If such an agent stops polling, the change may have broken its machine.
 func (a *activeRollout) agentsThatMustPoll() *roaring.Bitmap {
 	switch {
-	case !a.row.CancelledAt.IsZero() && (!a.row.Stops || !a.row.Plan.TakesTurns()): // with a concurrency limit, agents are watched even after an abort, because they keep their turn
+	case !a.row.CancelledAt.IsZero() && (!a.row.Stops || !a.row.Plan.TakesTurns()):
+		// Agents are not watched after an abort. The exception is a rollout with a concurrency limit, whose agents keep
+		// their slots.
 		return roaring.New()
 	case !a.row.closedAt().IsZero():
 		return roaring.And(a.begun, a.open)
 	}
-	return roaring.Or(roaring.AndNot(a.begun, a.offline), a.soaking) // below LevelEvidence, an agent that had begun could also be marked offline
+	// Offline agents are left out. An agent that has begun can be marked offline only while the cluster's feature level
+	// is below LevelEvidence (older versions).
+	return roaring.Or(roaring.AndNot(a.begun, a.offline), a.soaking)
 }
 
-// needsSoak reports whether an agent that succeeds now must be observed for the plan's soak time. In the last of
-// several waves, that is only needed if other machines of its group wait for it.
+// needsSoak reports whether an agent that succeeds now must be observed for the plan's soak time before it counts as a
+// success. In the last of several waves, the agent is observed only if a concurrency limit makes other machines wait
+// for it.
 func (a *activeRollout) needsSoak() bool {
 	awaited := a.wave < len(a.waves) || len(a.waves) == 1 || (a.row.Stops && a.row.Plan.TakesTurns())
 	return a.row.Plan.Soak > 0 && a.row.closedAt().IsZero() && awaited
 }
 
-// noteAgentSeen records that an agent is polling again. Its soak is extended by the time for which it was silent.
+// noteAgentSeen records that an agent is polling again. If the agent is in the observation period (soak) after a
+// change, that period is extended by the time for which the agent did not poll.
 func (t *tx) noteAgentSeen(row *executionRow) {
 	e := &row.Evidence
 	e.Offline = false
@@ -197,8 +205,8 @@ func (t *tx) noteAgentSeen(row *executionRow) {
 	}
 }
 
-// finalizeEvidence updates the evidence of a command that has finished. It starts the soak after a success, and marks
-// a silent agent as lost after a timeout.
+// finalizeEvidence updates what a rollout knows about an agent whose command has finished. After a success, it starts
+// the observation period (soak). After a timeout, it marks the agent as lost if the agent has stopped polling.
 func (t *tx) finalizeEvidence(c *command, row *executionRow) {
 	switch {
 	case row.State == api.StateTimedOut && row.Evidence.isSilent():
@@ -212,7 +220,8 @@ func (t *tx) finalizeEvidence(c *command, row *executionRow) {
 	}
 }
 
-// countEvidence updates a rollout's counts when the evidence of a command changes. row is the command's new row.
+// countEvidence updates a rollout's counts when the evidence of a command changes. Evidence is what the rollout knows
+// beyond the command's state, such as whether the agent is unhealthy. row is the command's new row.
 func (t *tx) countEvidence(c *command, p *progressRow, row *executionRow) {
 	before := c.row
 	if before == nil {
@@ -225,12 +234,15 @@ func (t *tx) countEvidence(c *command, p *progressRow, row *executionRow) {
 		p.SoakUntil = row.Evidence.SoakUntil
 	}
 	if before.countsAsFailure() && !row.countsAsFailure() && before.Evidence.LostAt <= p.FailedAt {
-		p.Failed-- // this failure is from before the current wave's count, so remove it from the baseline too
+		// p.Failed is the number of failures before the current wave. It includes this failure, which no longer counts.
+		p.Failed--
 	}
 	switch {
 	case !row.countsAsSuccess() || before.countsAsSuccess():
 	case !c.active.inOpenWave(c.ordinal):
-		p.Succeeded++ // raise the baseline, so that a success from an earlier wave does not count for this one
+		// p.Succeeded is the number of successes before the current wave. This success belongs to an earlier wave, so
+		// it is added there.
+		p.Succeeded++
 	case row.Evidence.Untried:
 		c.active.excludeFromWave(p)
 	}
@@ -248,7 +260,8 @@ func (t *tx) countEvidence(c *command, p *progressRow, row *executionRow) {
 	}
 }
 
-// putEvidence writes a command's row when its evidence has changed but its state has not, and updates the counts.
+// putEvidence writes a command's row and updates the rollout's counts. It is for changes that leave the command's state
+// as it is, such as an agent that stops polling or becomes unhealthy.
 func (t *tx) putEvidence(c *command, row executionRow) {
 	t.countEvidence(c, t.progressOf(c.rollout.ID), &row)
 	t.put(executionKey(c.rollout.ID, c.ordinal), row)

@@ -10,8 +10,8 @@ import (
 // maxConcerns is the maximum number of agents with problems that a rollout lists.
 const maxConcerns = 20
 
-// concernsLocked returns up to maxConcerns agents of a rollout that are unhealthy, lost, silent or back again, the
-// worst first. The caller holds m.mu.
+// concernsLocked returns up to maxConcerns agents of a rollout that are unhealthy, have stopped polling, or have
+// returned after being lost. The worst cases come first. The caller holds m.mu.
 func (m *Machine) concernsLocked(rolloutID string) (out []api.Concern) {
 	prefix := concernPrefix(rolloutID)
 	m.fail(scanRows(m.db, prefix, prefixEnd(prefix), func(key, _ []byte) (bool, error) {
@@ -29,8 +29,9 @@ func (e *evidence) toConcern(agentID string, state api.State) api.Concern {
 	return api.Concern{AgentID: agentID, Kind: e.Concern, Since: e.Since, State: state, Phase: e.Phase, Problem: e.Problem}
 }
 
-// AddCommandTerms adds the rollout's conditions to a command: its gates, windows and timeouts, and whether the agent
-// must ask before it begins. It is for agents that announce their changes.
+// AddCommandTerms adds the rollout's conditions to a command: the checks that the machine must pass (gates), the time
+// windows, the timeouts, and whether the agent must ask before it begins. Call it only for agents that tell their node
+// before they change their machine.
 func (m *Machine) AddCommandTerms(c *api.Command) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

@@ -19,7 +19,7 @@ type command struct {
 	row     *executionRow // of the latest try; nil before the first lease
 }
 
-// isEarlierTry reports whether the entry refers to a try that failed and was retried.
+// isEarlierTry reports whether c refers to a try that failed and was retried, and not to the command's latest try.
 func (c *command) isEarlierTry() bool { return c.try < c.row.try() }
 
 // toAPICommand returns the command as callers see it, without its execution log.
@@ -68,8 +68,8 @@ func (t *tx) loadCommand(agentID, commandID string) (*command, *api.Error) {
 	return nil, api.Errorf(api.CodeNotFound, "command %s is not known", commandID)
 }
 
-// loadCommand loads a command from the rows of r. It returns nil if there is no such command. The
-// other members of the rollout do not matter, so the time does not depend on their number.
+// loadCommand loads a command from the store r. It returns nil if there is no such command. The time that this takes
+// does not depend on the number of agents in the rollout.
 func (x *index) loadCommand(r pebble.Reader, rolloutID, agentID string, try int) (*command, error) {
 	ordinal, ok := x.ordinals[agentID]
 	if !ok {
@@ -97,8 +97,8 @@ func (x *index) loadCommand(r pebble.Reader, rolloutID, agentID string, try int)
 	return c, nil
 }
 
-// commandAt loads the latest try of a member's command in an active rollout. Its row is nil before the
-// first lease.
+// commandAt loads the latest try of an agent's command in an active rollout. The result's row is nil if the command has
+// not been sent to the agent yet.
 func (t *tx) commandAt(a *activeRollout, ordinal uint32) *command {
 	agent := t.machine.index.agents[ordinal]
 	c := &command{rollout: a.row, active: a, ordinal: ordinal, region: agent.region, agentID: agent.id}
@@ -154,8 +154,8 @@ func (t *tx) putExecution(c *command, row executionRow) {
 	t.endSoaksBefore(c, &row)
 }
 
-// moveDeadline updates the index of deadlines. It contains the commands that are
-// leased or running.
+// moveDeadline updates a command's entry in the stored index of deadlines. That index contains only the commands that
+// have been sent to their agent (leased) or are running.
 func (t *tx) moveDeadline(c *command, row *executionRow) {
 	at := func(x *executionRow) []byte {
 		if x == nil || x.Deadline.IsZero() || x.State.Terminal() || x.State == api.StatePending {
@@ -187,8 +187,8 @@ func (t *tx) countedTransfer(row *executionRow) (x api.Transfer) {
 	return x
 }
 
-// newlyCounted returns the counts that the totals include starting at levelTotals. It clamps them, because
-// checkTransfer accepts any value for them.
+// newlyCounted returns the byte counts that are added to the totals only once the cluster has reached the feature level
+// levelTotals. The counts are clamped here, because checkTransfer does not check them.
 func newlyCounted(x *api.Transfer) api.Transfer {
 	return api.Transfer{FromFallback: min(max(x.FromFallback, 0), maxTransfer), Saved: min(max(x.Saved, 0), maxTransfer)}
 }

@@ -38,7 +38,9 @@ func (t *tx) expirePosition(p position) {
 		return
 	}
 	if p.whole && t.hasLevel(LevelBlocks) && t.now.Before(a.row.ExpiresAt) {
-		t.progressOf(p.rollout) // only the wait for offline canaries is over; loading the progress makes commit evaluate the wave
+		// The rollout has not expired: this deadline only ends the wait for offline test machines (canaries). Loading
+		// the progress makes the commit of this entry evaluate the wave again.
+		t.progressOf(p.rollout)
 		return
 	}
 	if p.whole {
@@ -50,7 +52,9 @@ func (t *tx) expirePosition(p position) {
 		return
 	}
 	ended := *c.row
-	if ended.Unselected && !a.begun.Contains(c.ordinal) { // its agent has been offline since
+	if ended.Unselected && !a.begun.Contains(c.ordinal) {
+		// The command was to be cancelled because its machine left the selector. The agent has been offline since, and
+		// has not confirmed the cancellation.
 		t.cancelUnneeded(c, ended)
 		return
 	}
@@ -63,7 +67,8 @@ func (t *tx) expirePosition(p position) {
 	t.putExecution(c, ended)
 }
 
-// expireRollout ends the commands that were never leased, unless the rollout is renewed.
+// expireRollout closes a rollout that has reached its expiry time, and ends the commands that were not sent to their
+// agents. A rollout that renews itself and still has work is extended instead.
 func (t *tx) expireRollout(a *activeRollout) {
 	if !a.row.closedAt().IsZero() {
 		return
@@ -82,7 +87,9 @@ func (t *tx) expireRollout(a *activeRollout) {
 	if !a.displaced.IsEmpty() {
 		t.endUnproven(a, roaring.And(roaring.AndNot(a.displaced, a.begun), a.unfinishedSet()))
 	}
-	for _, ordinal := range roaring.And(a.lost, a.retries).ToArray() { // end their commands now, so that they do not count as both lost and timed out
+	// These agents are lost and wait for a retry. Their commands end now, so that no agent counts as both lost and
+	// timed out.
+	for _, ordinal := range roaring.And(a.lost, a.retries).ToArray() {
 		t.expirePosition(position{rollout: row.ID, ordinal: ordinal})
 	}
 	rest := roaring.FastOr(a.pending, a.waiting, a.retries)
@@ -95,21 +102,24 @@ func (t *tx) expireRollout(a *activeRollout) {
 	case !row.PerAgent:
 	case row.ExpiredStopped:
 		t.keepVersion(&row, rest)
-	case row.FollowUpOf == "": // a follow-up rolls these agents back once they are online
+	case row.FollowUpOf == "":
+		// A later rollout (a follow-up) rolls back the agents in rest once they are online.
 		t.unassignRolledBack(&row, rest)
 	}
 	t.closeRollout(a, row)
 }
 
-// hasWork reports whether a rollout that has reached its expiry should be extended. Offline machines of the last wave
-// do not count, because they get a follow-up.
+// hasWork reports whether a rollout that has reached its expiry time should be extended. Offline machines of the last
+// wave are no reason to extend, because they get the version from a later rollout (a follow-up).
 func (x *index) hasWork(r *activeRollout) bool {
 	a := x.installAssignmentOf(&r.row)
 	if a == nil {
 		return false
 	}
 	works := !r.hasNoWorkingAgents() || !r.soaking.IsEmpty()
-	if x.isSuperseded(a) { // a superseded rollout only continues while agents are working on it
+	if x.isSuperseded(a) {
+		// A newer version applies to all machines of this rollout, so the rollout continues only while agents are
+		// working on it.
 		return works && r.state == api.RolloutRunning
 	}
 	return works || r.wave < len(r.waves)

@@ -22,7 +22,8 @@ type FollowUp struct {
 	Rollout string `cbor:"4,keyasint,omitempty"`
 }
 
-// level returns the cluster level that the entry's fields need.
+// level returns the feature level that all nodes must support before this log entry may be proposed. The level depends
+// on which fields are set.
 func (e FollowUp) level() int {
 	if e.Rollout != "" {
 		return LevelStops
@@ -78,7 +79,7 @@ func (e FollowUp) addAgentToFollowUp(t *tx) *api.Error {
 	return nil
 }
 
-// assignmentFor returns the assignment of an artifact that applies to an agent, or nil.
+// assignmentFor returns the assignment that says which version of an artifact an agent should have, or nil.
 func (x *index) assignmentFor(ordinal uint32, artifact string) *assignment {
 	var found *assignment
 	x.eachAssigned(ordinal, func(a *assignment) {
@@ -89,9 +90,9 @@ func (x *index) assignmentFor(ordinal uint32, artifact string) *assignment {
 	return found
 }
 
-// conflictingRollout returns a rollout whose unfinished command an agent must finish before it gets a follow-up for
-// an assignment, or nil. It ignores commands in unopened waves, for earlier versions (the follow-up replaces those),
-// and for other patch sets.
+// conflictingRollout returns a rollout whose command an agent must finish before it can get a new command for the
+// assigned version a, or nil. Commands in waves that have not opened are ignored. So are commands for other patch sets,
+// and commands for earlier versions, which the new command would replace.
 func (x *index) conflictingRollout(ordinal uint32, a *assignment) *activeRollout {
 	for _, r := range x.active {
 		if r.row.Artifact != a.row.Artifact || (!r.pending.Contains(ordinal) && !r.retries.Contains(ordinal) && !r.open.Contains(ordinal)) {
@@ -128,7 +129,9 @@ func (t *tx) createFollowUp(a *assignment, kind api.Kind) *activeRollout {
 		row.PerAgent = true
 		row.Plan = *cmp.Or(a.row.UndoPlan, &row.Plan)
 	}
-	if kind == api.KindInstall { // the assignment enforces the failure limit across all its follow-ups
+	if kind == api.KindInstall {
+		// This rollout needs no failure limit of its own, because the assignment counts the failures of all its
+		// follow-up rollouts together.
 		row.Plan.MaxFailurePercent = 0
 	}
 	if kind == api.KindInstall && a.row.OfAgent {

@@ -26,8 +26,8 @@ type RemainingWork struct {
 	// InLaterWave is the reason to wait for agents whose wave has not opened.
 	InLaterWave api.Wait
 
-	// Released has the agents of opened waves that have not finished. Sent has those of them that have received their
-	// command, and Rebooting those that only have a reboot left.
+	// Released has the unfinished agents of the opened waves. Sent has the agents that have received their command.
+	// Rebooting has the agents that only have a reboot left.
 	Released, Sent, Rebooting *roaring.Bitmap
 	// Retries has the earliest time of the next try, for up to maxRowsRead agents that wait for one.
 	Retries map[uint32]time.Time
@@ -73,7 +73,8 @@ func (m *Machine) remainingWorkLocked(a *activeRollout) RemainingWork {
 		m.mu.RLock()
 		defer m.mu.RUnlock()
 		current := m.index.byID[c.ID]
-		if current == nil || !current.hasUnfinishedCommand(ordinal) { // it has finished meanwhile
+		if current == nil || !current.hasUnfinishedCommand(ordinal) {
+			// The rollout or the agent's command has finished since remainingWorkLocked was called.
 			return api.Wait{}
 		}
 		return m.index.verdict(candidate{ordinal: ordinal, rollout: current, displaced: displaced.Contains(ordinal), now: now, notBefore: c.Retries[ordinal]})
@@ -150,8 +151,8 @@ func (m *Machine) PlanOf(rolloutID string) (_ api.Kind, _ api.Plan, ok bool) {
 	return "", api.Plan{}, false
 }
 
-// planWithOverrideEnd returns the rollout's plan. If the plan ignores maintenance windows, it adds the time until
-// which it does, which is not stored. The caller must not change the result.
+// planWithOverrideEnd returns the rollout's plan. If the plan ignores maintenance windows, the result also says when
+// that exception ends. The end is not stored, so it is computed here. The caller must not change the result.
 func (r *rolloutRow) planWithOverrideEnd() *api.Plan {
 	if !r.Plan.IgnoreWindows {
 		return &r.Plan

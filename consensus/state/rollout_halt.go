@@ -30,7 +30,7 @@ const (
 
 const (
 	textFailed       = "wave %d: %d of %d finished agents failed, more than %d %%"
-	textFailedOld    = "wave %d: %d of %d ended agents failed, more than %d %%" // below levelHaltWords
+	textFailedOld    = "wave %d: %d of %d ended agents failed, more than %d %%" // older versions (before levelHaltWords)
 	textUnsuccessful = "wave %d ended with %d of %d agents succeeded, %d %% are needed"
 	textLate         = "%d of %d late machines failed within a week, more than %d %%"
 	textUntried      = "wave %d has proved nothing, because none of its machines runs the change; start again with other canaries, or resume to go on without proof"
@@ -69,7 +69,8 @@ func causeOf(state api.RolloutState, reason string, halt *haltRow) api.RolloutCa
 		return api.RolloutByFailures
 	case state != api.RolloutPaused:
 		return ""
-	case halt != nil, strings.HasSuffix(reason, replacedWave): // rows below LevelStops have only the text
+	case halt != nil, strings.HasSuffix(reason, replacedWave):
+		// Rollouts that older versions paused have no halt row, so the text of the reason is checked too.
 		return api.RolloutReplaced
 	case reason == restoreReason:
 		return api.RolloutRestored
@@ -77,7 +78,8 @@ func causeOf(state api.RolloutState, reason string, halt *haltRow) api.RolloutCa
 	return api.RolloutByOperator
 }
 
-// haltRollout stops a rollout automatically, and stores why. At old levels the reason is stored as text.
+// haltRollout stops a rollout automatically, and stores the reason. The reason is stored as text instead of a code
+// while the cluster's feature level is below levelCodes (older versions).
 func (t *tx) haltRollout(a *activeRollout, p *progressRow, why haltRow) {
 	switch {
 	case t.hasLevel(levelCodes) || a.row.Stops:

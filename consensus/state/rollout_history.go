@@ -15,13 +15,14 @@ const (
 	archiveGrace = 10 * time.Minute
 )
 
-// addToHistory adds a finished command to the history. If the agent has too many, it
-// trims the oldest.
+// addToHistory adds a finished command to the history. If the agent then has too many commands in the history, the
+// details of its oldest commands are deleted.
 func (t *tx) addToHistory(c *command, row *executionRow) {
 	t.putInHistory(c, row)
 	n := t.historyCount(c.ordinal) + 1
 	perAgent := int(t.machine.index.clusterSettings().Int(api.SettingHistoryPerAgent))
-	for range 2 { // trim up to two for each new command, so that the history shrinks after its limit is lowered
+	// Up to two old commands are trimmed for each new one, so that the history shrinks after its limit is lowered.
+	for range 2 {
 		if n <= perAgent || !t.trimOldest(c.ordinal) {
 			break
 		}
@@ -50,8 +51,8 @@ func (t *tx) putHistoryCount(ordinal uint32, n int) {
 	t.putBytes(historyCountKey(ordinal), binary.BigEndian.AppendUint32(nil, uint32(n)))
 }
 
-// trimOldest deletes the details of an agent's oldest finished command, unless that is younger than archiveGrace. It
-// reports whether it did.
+// trimOldest deletes the details of an agent's oldest finished command, unless the command finished less than
+// archiveGrace ago. It reports whether the details were deleted.
 func (t *tx) trimOldest(ordinal uint32) bool {
 	if t.err != nil {
 		return false
@@ -73,7 +74,8 @@ func (t *tx) trimOldest(ordinal uint32) bool {
 	return true
 }
 
-// trimExecution deletes all of a finished command but its state and its evidence.
+// trimExecution deletes the details of a finished command, such as its logs. It keeps the command's state, and the
+// facts that the rollout needs to count the result.
 func (t *tx) trimExecution(p position, row *executionRow) {
 	t.delete(p.key(keyEnded))
 	t.delete(agentHistoryKey(p.ordinal, p.order, p.rollout))
@@ -108,7 +110,8 @@ func (t *tx) trimHistory(budget int) {
 	}
 }
 
-// trimPosition deletes what is at p if it is old enough, and reports whether it was.
+// trimPosition deletes the finished rollout, or the details of the finished command, that p refers to. If that rollout
+// or command is not old enough, trimPosition deletes nothing and returns false.
 func (t *tx) trimPosition(p position) bool {
 	expired := func(end time.Time) bool { return t.machine.index.isDueForDeletion(end, t.now) }
 	if p.whole {
@@ -129,7 +132,8 @@ func (t *tx) trimPosition(p position) bool {
 	return t.err == nil
 }
 
-// isDueForDeletion reports whether a command or rollout that finished at end is older than the history keeps.
+// isDueForDeletion reports whether a command or rollout that finished at the time end is too old to stay in the
+// history.
 func (x *index) isDueForDeletion(end, now time.Time) bool {
 	return now.Sub(end) > max(x.clusterSettings().Duration(api.SettingHistoryAge), archiveGrace)
 }
@@ -146,7 +150,9 @@ func (t *tx) deleteRollout(p position) {
 	if !t.get(idKey(keyRollout, p.rollout), &row) {
 		return
 	}
-	if row.FollowUpOf == "" && t.machine.index.installAssignmentOf(&row) != nil { // keep the rollout while its version is assigned, because operators pause and resume by its ID
+	if row.FollowUpOf == "" && t.machine.index.installAssignmentOf(&row) != nil {
+		// The rollout is kept while agents should still have its version, because operators need its ID to pause and
+		// resume that version.
 		t.put(position{order: t.index, rollout: p.rollout, whole: true}.key(keyEnded), endedRow{At: t.now})
 		return
 	}

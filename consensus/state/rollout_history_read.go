@@ -66,14 +66,14 @@ func (m *Machine) triesOf(p position) []api.Command {
 	return all
 }
 
-// SucceededOf returns the agents on which a rollout succeeded and that are not
-// revoked, as a bitmap for CreateRollout.Members, and their number.
+// SucceededOf returns the agents on which a rollout succeeded, leaving out revoked agents. members is an encoded bitmap
+// for CreateRollout.Members, and agents is the number of agents in that bitmap.
 func (m *Machine) SucceededOf(rolloutID string) (members []byte, agents int, err error) {
 	return m.membersIn(rolloutID, isSuccess)
 }
 
-// FailedOf returns the agents on which a rollout failed and that are not revoked, as an encoded bitmap, and their
-// number.
+// FailedOf returns the agents on which a rollout failed, leaving out revoked agents. members is an encoded bitmap, and
+// agents is the number of agents in that bitmap.
 func (m *Machine) FailedOf(rolloutID string) (members []byte, agents int, err error) {
 	return m.membersIn(rolloutID, api.State.Failed)
 }
@@ -95,8 +95,8 @@ func (m *Machine) membersIn(rolloutID string, want func(api.State) bool) (member
 	return members, int(set.GetCardinality()), err
 }
 
-// executions returns the executions of a rollout, and the rollout with its members at the same
-// moment.
+// executions returns an iterator over the rows of a rollout's commands, the rollout's own row, and the rollout's
+// agents. All three show the state at the same moment. The caller must close the iterator.
 func (m *Machine) executions(rolloutID string) (*rows, *rolloutRow, *roaring.Bitmap, error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -114,15 +114,16 @@ func (m *Machine) executions(rolloutID string) (*rows, *rolloutRow, *roaring.Bit
 	return it, &row, members, nil
 }
 
-// membersIn returns the members whose command is in a state for which want returns true. it
-// iterates over the executions of the rollout.
+// membersIn returns the agents in members whose command is in a state for which want returns true. The parameter it
+// must be an iterator over the rows of the rollout's commands.
 func (r *rolloutRow) membersIn(it *pebble.Iterator, members *roaring.Bitmap, level int, want func(api.State) bool) (*roaring.Bitmap, error) {
 	set := roaring.New()
 	result := r.effectiveState
 	if level < LevelStops {
 		result = r.stateOf
 	}
-	if want(r.stateOf(nil)) { // members without an execution
+	if want(r.stateOf(nil)) {
+		// Agents whose command has no row match too. The loop below corrects the set for the agents that have a row.
 		set.Or(members)
 	}
 	for ok := it.First(); ok; ok = it.Next() {

@@ -23,8 +23,9 @@ func (t *tx) inheritPlan(row *rolloutRow, members *roaring.Bitmap) {
 	}
 }
 
-// withInheritedPlan returns plan with the parts that it takes from the original rollout. A retry takes the soak time.
-// A rollback takes the concurrency limits that it does not set itself.
+// withInheritedPlan returns plan, completed with parts of the original rollout's plan (from). A retry inherits the soak
+// time, for which machines are observed after a change. A rollback inherits the concurrency limits, unless it sets its
+// own.
 func withInheritedPlan(row *rolloutRow, plan api.Plan, from *api.Plan) api.Plan {
 	switch {
 	case row.RetryOf != "":
@@ -48,9 +49,9 @@ func (x *index) newestAssignmentFor(artifact string, agents *roaring.Bitmap) *as
 	return nil
 }
 
-// narrowRetry removes the agents from a retry that it must not change, and reports whether any are left. A retry has
-// no waves, and runs even if the original rollout is stopped. So if the original is stopped or has unopened waves,
-// agents that timed out before they began are removed.
+// narrowRetry removes from members the agents that a retry of rollout id must not change, and reports whether any
+// agents are left. A retry has no waves, and runs even if the original rollout is stopped. So if the original is
+// stopped or has unopened waves, the retry leaves out the agents that timed out before they began.
 func (t *tx) narrowRetry(id string, members *roaring.Bitmap) bool {
 	var of rolloutRow
 	var p progressRow

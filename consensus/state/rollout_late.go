@@ -26,7 +26,7 @@ func (r *rolloutRow) effectiveState(x *executionRow) api.State {
 	return r.stateOf(x)
 }
 
-// countLateSuccess adds a late success to the progress of its rollout.
+// countLateSuccess adds a success that was reported after the command's timeout to the counts of its rollout.
 func (t *tx) countLateSuccess(rollout, region string, state api.State) {
 	t.amendProgress(rollout, func(p *progressRow) { p.countLate(region, state) })
 }
@@ -44,8 +44,9 @@ func (t *tx) amendProgress(rollout string, amend func(*progressRow)) {
 	}
 }
 
-// countLate counts a success that was reported after its command timed out. It is counted in the agent's region, or
-// in another region with a timeout if the agent has moved since.
+// countLate counts a success that was reported after its command timed out. The success offsets one timeout in the
+// agent's region. If that region has no timeout because the agent has moved since, a timeout in another region is
+// offset.
 func (p *progressRow) countLate(region string, state api.State) {
 	for _, name := range append([]string{region}, slices.Sorted(maps.Keys(p.Regions))...) {
 		if r := p.Regions[name]; r != nil && r.effectiveCounts()[api.StateTimedOut] > 0 {
@@ -58,7 +59,8 @@ func (p *progressRow) countLate(region string, state api.State) {
 	}
 }
 
-// effectiveCounts returns a region's number of commands in each state, with late successes moved out of the timeouts.
+// effectiveCounts returns a region's number of commands in each state. A command whose success was reported after its
+// timeout counts as a success, and not as timed out.
 func (r *regionRow) effectiveCounts() map[api.State]int {
 	counts := maps.Clone(r.Counts)
 	for state, n := range r.Late {
@@ -74,7 +76,8 @@ func (r *regionRow) effectiveCounts() map[api.State]int {
 // isLateResult reports whether r is the first final report for a command that was sent to its agent and has passed
 // its deadline.
 func (t *tx) isLateResult(c *command, r *api.Report) bool {
-	if !t.hasLevel(levelLate) || !r.State.Terminal() || c.row == nil || c.isEarlierTry() || c.row.LeasedAt.IsZero() || c.row.Late != nil { // a trimmed row has no lease
+	// LeasedAt is also zero if the command's details have been deleted from the history.
+	if !t.hasLevel(levelLate) || !r.State.Terminal() || c.row == nil || c.isEarlierTry() || c.row.LeasedAt.IsZero() || c.row.Late != nil {
 		return false
 	}
 	if c.row.State.Terminal() {
@@ -83,13 +86,15 @@ func (t *tx) isLateResult(c *command, r *api.Report) bool {
 	return c.row.State != api.StatePending && !t.now.Before(c.row.Deadline)
 }
 
-// applyLateReport stores a result that arrives after its command has timed out. The command's state stays timed out.
-// It moves to the end of the history, so that archives get the result too.
+// applyLateReport stores a result that arrives after its command has timed out. The command keeps the state "timed
+// out". The command also moves to the end of the history, so that the nodes copy it to their archives again, with the
+// result.
 func (t *tx) applyLateReport(c *command, r *api.Report, known *KnownParts) *api.Error {
 	if err := t.checkKnown(known); err != nil {
 		return err
 	}
-	if !c.row.State.Terminal() { // no Tick has expired it yet
+	if !c.row.State.Terminal() {
+		// The deadline has passed, but the periodic Tick entry has not marked the command as timed out yet.
 		t.expirePosition(position{rollout: c.rollout.ID, ordinal: c.ordinal})
 		c = t.commandAt(c.active, c.ordinal)
 		if c.row == nil || c.row.State != api.StateTimedOut {
@@ -111,7 +116,8 @@ func (t *tx) applyLateReport(c *command, r *api.Report, known *KnownParts) *api.
 	t.putLog(c, r)
 	t.putScan(c.agentID, r, known)
 	if timedOut := as.Failure != nil && as.Failure.Class == api.ErrorDeadline; as.isPermanentFailure() && !timedOut && c.rollout.assignsVersion() {
-		t.updateAssignmentAfter(c, &as) // no follow-up may install the version again
+		// Recording the failure keeps later rollouts (follow-ups) from installing the version on this agent again.
+		t.updateAssignmentAfter(c, &as)
 	}
 	if t.hasLevel(levelAbsent) && !as.failedForNetwork() {
 		t.forgetAbsence(c)

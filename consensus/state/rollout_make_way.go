@@ -76,7 +76,8 @@ func (e MakeWay) chooseAction(x *index, r pebble.Reader) (way, error) {
 		return noWay, nil
 	case a.waiting.Contains(neighbour) && x.needsRepair(a, neighbour):
 		return pullNeighbour, nil
-	case released(neighbour) && !a.offline.Contains(neighbour): // the broken neighbour is about to get this rollout, which may repair it
+	case released(neighbour) && !a.offline.Contains(neighbour):
+		// The broken machine (neighbour) is about to get this rollout's version, which may repair that machine.
 		return noWay, nil
 	case !a.mayLeaveWave(agent):
 		return noWay, nil
@@ -89,8 +90,9 @@ func (e MakeWay) chooseAction(x *index, r pebble.Reader) (way, error) {
 	return giveUpPlace, nil
 }
 
-// mayLeaveWave reports whether an agent can be swapped out of the current wave: it was chosen at random, has changed
-// nothing, and another agent is available.
+// mayLeaveWave reports whether an agent can be swapped out of the current wave. The agent must have been chosen for the
+// wave at random, must be online, and must not have changed its machine. Another agent must be available to take its
+// place.
 func (a *activeRollout) mayLeaveWave(ordinal uint32) bool {
 	drawn := !a.hasFixedWave() && a.current.Contains(ordinal) && !slices.Contains(a.standIns, ordinal)
 	untouched := !a.begun.Contains(ordinal) && !a.offline.Contains(ordinal)
@@ -108,8 +110,9 @@ func (t *tx) moveToLaterWave(a *activeRollout, p *progressRow, ordinal uint32) {
 	t.replaceOffline(a, p)
 }
 
-// removeRepairedFromWave takes agents out of the current wave that joined it early to be repaired, and are no longer
-// broken. Otherwise a working machine would get the version before the canaries.
+// removeRepairedFromWave takes agents out of the current wave if they joined the wave early to be repaired, but are no
+// longer broken. Otherwise a working machine would get the version before the wave's test machines (canaries) have
+// tried it.
 func (t *tx) removeRepairedFromWave(a *activeRollout) {
 	if a.current == nil {
 		return
@@ -127,8 +130,10 @@ func (t *tx) removeRepairedFromWave(a *activeRollout) {
 	}
 }
 
-// rejoinDisplaced lets the agents that gave up their place in an earlier wave continue with the wave that opens. If
-// that wave has fixed members, it also waits for their results, and agents that had been released early keep waiting.
+// rejoinDisplaced lets the agents that gave up their place in an earlier wave (a.displaced) continue in the wave that
+// is opening. If the new wave has fixed members, chosen by label or region, there are two differences. The wave also
+// waits for the results of these agents. And an agent that had been moved ahead of its own wave (p.Early) does not
+// continue yet.
 func (a *activeRollout) rejoinDisplaced(p *progressRow) {
 	named := a.current != nil && a.hasFixedWave()
 	for _, ordinal := range p.Yielded {

@@ -42,8 +42,8 @@ type UpdatesAt struct {
 	Sums []UpdateSum
 }
 
-// countOutcomes adds the commands that the entry finished to the current step of
-// each resolution.
+// countOutcomes adds the commands that the current log entry has finished to the update metrics. Each command is
+// counted in the current time interval of every resolution in updateSteps.
 func (t *tx) countOutcomes() {
 	if len(t.outcomes) == 0 || t.levels().Level < levelUpdates {
 		return
@@ -61,8 +61,8 @@ func (t *tx) countOutcomes() {
 	}
 }
 
-// deleteOldUpdates deletes update metrics that are too old. number selects the resolution in updateSteps. It is
-// called once at the start of each time interval.
+// deleteOldUpdates deletes the update metrics that are too old. number selects the resolution in updateSteps. The
+// function is called once at the start of each time interval.
 func (t *tx) deleteOldUpdates(number int) {
 	if t.err == nil {
 		t.err = t.batch.DeleteRange(updatesKey(number, time.Unix(0, 0)), updatesKey(number, t.now.Add(-api.UpdatesKept)), nil)

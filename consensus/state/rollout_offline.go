@@ -41,7 +41,8 @@ func (e SetOffline) markOffline(t *tx) *api.Error {
 	released := a.unfinishedSet()
 	counted := a.workingAgents()
 	gone := roaring.And(counted, offline)
-	// Agents of earlier waves may be unfinished as well, and the wave does not count them.
+	// The wave shrinks by n, the number of its own agents that have gone offline. Agents of earlier waves may be
+	// unfinished too, and must not be included in n.
 	wave := p.waveCounts()
 	earlier := max(0, int(counted.GetCardinality())-(p.Size-wave.Succeeded-wave.Failed))
 	n := max(0, int(gone.GetCardinality())-earlier)
@@ -57,8 +58,9 @@ func (e SetOffline) markOffline(t *tx) *api.Error {
 	return nil
 }
 
-// tracksOffline reports whether a rollout needs to know which agents are offline. A paused or halted rollout does too
-// while commands are out, because those can time out, and being offline must not count as a failure.
+// tracksOffline reports whether a rollout needs to know which agents are offline. A running rollout always does. A
+// paused or halted rollout does while agents have unfinished commands. Those commands can time out, and being offline
+// must not count as a failure.
 func (a *activeRollout) tracksOffline() bool {
 	return a.state == api.RolloutRunning || (a.row.Stops && a.row.closedAt().IsZero() && !a.open.IsEmpty())
 }
@@ -81,12 +83,13 @@ func (t *tx) replaceOffline(a *activeRollout, p *progressRow) {
 	t.releaseAgents(a, next)
 }
 
-// countVacancies returns the number of places in the current wave that offline, revoked or moved agents have left,
-// and that are not filled yet.
+// countVacancies returns the number of unfilled places in the current wave. A place becomes free when its agent is
+// offline, is revoked, or moves to a later wave.
 func (a *activeRollout) countVacancies(p *progressRow) int {
 	n := a.waves[p.Wave-1] - p.Released + a.countOffline() + p.Revoked
 	for _, ordinal := range p.Yielded {
-		if a.hasUnfinishedCommand(ordinal) { // a finished one is already counted in p.Revoked
+		// An agent whose command has finished is already counted in p.Revoked.
+		if a.hasUnfinishedCommand(ordinal) {
 			n++
 		}
 	}
@@ -104,16 +107,19 @@ func (m *Machine) hasLostPlace(a *activeRollout, ordinal uint32, p *progressRow)
 	switch {
 	case !a.row.Kind.ChangesMachine(), !a.offline.Contains(ordinal), !a.inOpenWave(ordinal):
 		return false
-	case m.Level() >= levelCorrections && m.index.needsRepair(a, ordinal): // this machine is broken, and its replacement may be waiting for its repair
+	case m.Level() >= levelCorrections && m.index.needsRepair(a, ordinal):
+		// A broken machine keeps its place, because the agent that replaced it may be waiting for the repair.
 		return false
-	case a.current != nil && slices.Contains(a.standIns, ordinal): // substitute canaries run one at a time
+	case a.current != nil && slices.Contains(a.standIns, ordinal):
+		// Substitute test machines (stand-ins) run one at a time, so this machine waits while the wave expects another
+		// result.
 		return p.waveCounts().Succeeded < p.Size
 	}
 	return a.isWaveRefilled(p)
 }
 
-// hasLostPlace reports whether another agent took this command's place in the wave while its agent was offline. It
-// does not mark the rollout as changed.
+// hasLostPlace reports whether another agent took the place of this command's agent in the wave, while that agent was
+// offline. Unlike t.progressOf, it reads the rollout's progress without marking the rollout as changed.
 func (t *tx) hasLostPlace(c *command) bool {
 	if !t.hasLevel(LevelEvidence) || !c.active.offline.Contains(c.ordinal) {
 		return false
@@ -125,9 +131,9 @@ func (t *tx) hasLostPlace(c *command) bool {
 	return (changed || t.get(idKey(keyProgress, c.rollout.ID), p)) && t.machine.hasLostPlace(c.active, c.ordinal, p)
 }
 
-// updateOffline decides whether the wave counts an offline agent again when its command changes to row. A network
-// failure says nothing about the version, so it does not count. Before the last wave the agent gets another try,
-// because the wave may have no other machine.
+// updateOffline decides whether the wave counts an offline agent again, now that the agent's command gets a new row. A
+// network failure or a timeout says nothing about the version, so the wave does not count it as a failure. Before the
+// last wave, the agent gets another try after such a failure, because the wave may have no other machine.
 func (t *tx) updateOffline(c *command, p *progressRow, row *executionRow) {
 	a := c.active
 	switch {
@@ -151,7 +157,7 @@ func (x *executionRow) failedForNetwork() bool {
 	return x.State.Failed() && x.Failure != nil && (x.Failure.Class == api.ErrorNetwork || x.Failure.Class == api.ErrorDeadline)
 }
 
-// endReplaced ends the commands of the offline agents whose places in the wave other agents have taken.
+// endReplaced ends the commands of offline agents that have lost their place in the wave to other agents.
 func (t *tx) endReplaced(r *activeRollout) {
 	replaced := roaring.And(r.offline, r.unfinishedSet())
 	if r.current != nil {
@@ -160,8 +166,9 @@ func (t *tx) endReplaced(r *activeRollout) {
 	t.endUnproven(r, replaced)
 }
 
-// endUnproven ends the commands of agents that had left the current wave when their rollout expired, and removes them
-// from its assignment. Otherwise they could later install a version that no wave has tested.
+// endUnproven ends the commands of the given agents, which had left the current wave when their rollout expired. It
+// also stops assigning the rollout's version to these agents. Otherwise they could later install a version that no wave
+// has tested.
 func (t *tx) endUnproven(r *activeRollout, agents *roaring.Bitmap) {
 	r.offline = roaring.AndNot(r.offline, agents)
 	for _, ordinal := range roaring.And(agents, r.open).ToArray() {
@@ -214,8 +221,8 @@ func (m *Machine) AgentSet(ids []string) ([]byte, error) {
 	return encodeBitmap(roaring.BitmapOf(ordinals...))
 }
 
-// OfflineEntries returns the SetOffline entries that tell running rollouts which of their agents are offline. online
-// holds bitmaps of all agents that are online. Rollouts that would not change get no entry.
+// OfflineEntries returns the log entries that tell running rollouts which of their agents are offline. online holds
+// encoded bitmaps that together contain all online agents. A rollout gets no entry if the entry would change nothing.
 func (m *Machine) OfflineEntries(online ...[]byte) ([]SetOffline, error) {
 	here, err := decodeUnion(online)
 	if err != nil {
@@ -263,9 +270,8 @@ func decodeUnion(encoded [][]byte) (*roaring.Bitmap, error) {
 	return all, nil
 }
 
-// WorkingAgents returns up to limit agents that a rollout is waiting for: they may have their
-// command, have not finished it, and are online.
-// Unless among is nil, only its agents count.
+// WorkingAgents returns the IDs of up to limit agents that a rollout is waiting for. These agents are online, are in a
+// wave that has opened, and have not finished their command. If among is not nil, only agents in among are returned.
 func (m *Machine) WorkingAgents(rolloutID string, among *roaring.Bitmap, limit int) []string {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -280,8 +286,8 @@ func (m *Machine) WorkingAgents(rolloutID string, among *roaring.Bitmap, limit i
 	return ids
 }
 
-// HasRunning reports whether any rollout needs to know which agents are online: it is running, or has agents that are
-// changing or soaking.
+// HasRunning reports whether any rollout needs to know which agents are online. A rollout needs to know if it is
+// running, or if some of its agents are changing their machine or are being observed after a change.
 func (m *Machine) HasRunning() bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

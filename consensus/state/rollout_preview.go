@@ -28,7 +28,8 @@ type PlannedWave struct {
 	Refills    bool
 }
 
-// PlannedWaves returns the waves that a plan gives the members, or why a rollout with that plan is refused.
+// PlannedWaves returns the waves into which a plan would divide the agents in members. It returns an error if a rollout
+// with that plan would be refused.
 func (m *Machine) PlannedWaves(plan *api.Plan, members *roaring.Bitmap) ([]PlannedWave, error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -102,8 +103,9 @@ func (v windowsAndFreezes) settings() api.Settings {
 	return api.Settings{Values: map[api.SettingKey]string{api.SettingWindows: v.windows, api.SettingFreeze: v.freezes}}
 }
 
-// GroupByMaintenance groups agents by their effective windows and freezes. Unlike SettingsFor for each agent, it does
-// not compare each agent with each layer.
+// GroupByMaintenance groups agents by the maintenance windows and change freezes that apply to them. It is faster than
+// calling SettingsFor for each agent, which would compare every agent with every layer of settings (such as those for a
+// region or a label).
 func (m *Machine) GroupByMaintenance(agents *roaring.Bitmap) []Maintenance {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -131,7 +133,9 @@ type layerChain struct {
 	rest *layerChain
 }
 
-// maintenance returns the windows and the freezes that follow from the layers.
+// maintenance returns the maintenance windows and change freezes that result from a list of settings layers. A layer
+// holds the settings for some agents, such as those of a region. The result has both the current values and the values
+// that apply after all temporary settings have expired.
 func (c *layerChain) maintenance(level int) (out maintenance) {
 	var now, lasting []layerRow
 	for ; c != nil; c = c.rest {
@@ -172,7 +176,8 @@ func effectiveWindowsAndFreezes(layers []layerRow, level int) windowsAndFreezes 
 	return windowsAndFreezes{best[api.SettingWindows].Value, allFreezes(layers)}
 }
 
-// maintenanceLayers returns, by ordinal, the layers that give the agents windows or freezes.
+// maintenanceLayers returns, for each agent's ordinal, the settings layers that set maintenance windows or change
+// freezes for that agent. A layer holds the settings for some agents, such as those of a region or with a label.
 func (x *index) maintenanceLayers(agents *roaring.Bitmap) map[uint32]*layerChain {
 	chains := map[uint32]*layerChain{}
 	for _, l := range x.settings.rows {

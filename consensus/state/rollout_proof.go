@@ -10,8 +10,9 @@ import (
 // showing that: the machine has none of a patch set's packages, is still unhealthy from an earlier set, or gets
 // another version during its soak. Such a machine is called untried, and no longer counts for its wave.
 
-// noteProof records whether a succeeded patch command shows that the set works, and which package versions the
-// machine now runs. If the agent does not say whether it runs the set, it counts only if it installed a package.
+// noteProof records whether a successful patch command shows that its patch set works, and which package versions the
+// machine now runs. Some agents do not report whether the machine runs the set. Their success counts as proof only if
+// they installed a package.
 func (t *tx) noteProof(c *command, row *executionRow, log *api.ExecutionLog) {
 	if !c.rollout.Stops || c.rollout.Artifact != api.PatchesArtifact || !isSuccess(row.State) {
 		return
@@ -37,7 +38,8 @@ func (t *tx) noteProof(c *command, row *executionRow, log *api.ExecutionLog) {
 	if !t.hasLevel(LevelBlocks) {
 		return
 	}
-	if result.Unchanged { // nothing has changed, so other machines of its site need not wait for its soak
+	if result.Unchanged {
+		// The machine has not changed, so the other machines of its site need not wait while it is observed.
 		row.Groups = nil
 	}
 	if !v.Untried {
@@ -45,8 +47,9 @@ func (t *tx) noteProof(c *command, row *executionRow, log *api.ExecutionLog) {
 	}
 }
 
-// staysUnhealthy reports whether a machine is still unhealthy after a command has succeeded. Agents up to version
-// 1.0.0 do not report that, so their machines stay unhealthy until a retry, a rollback or a resume.
+// staysUnhealthy reports whether a machine is still unhealthy after a command has succeeded. Agents up to version 1.0.0
+// do not report their health here. Their machines count as unhealthy until a retry or a rollback succeeds, or an
+// operator resumes the rollout.
 func (x *index) staysUnhealthy(c *command, result *api.PatchResult) bool {
 	if result.Versions != nil || result.Unhealthy != "" {
 		return result.Unhealthy != ""
@@ -59,8 +62,8 @@ func (x *index) isUnhealthy(c *command) bool {
 	return x.down.rows[c.rollout.Artifact][c.ordinal].Unhealthy
 }
 
-// versionsRun returns the package versions of a patch set that a machine runs. Agents up to version 1.0.0 do not
-// report that, and count as running all of them. s may be nil.
+// versionsRun returns the package versions of patch set s that a machine runs. Agents up to version 1.0.0 do not report
+// the versions, so their machines are assumed to run all versions of the set. s may be nil.
 func versionsRun(s *patchSet, result *api.PatchResult) (runs api.PackageBits) {
 	switch {
 	case result.Versions != nil:
@@ -82,14 +85,16 @@ func unionOfBits(a, b api.PackageBits) api.PackageBits {
 	return all
 }
 
-// countProof adds the package versions that a machine runs to the versions that its rollout has proved, once the
-// machine has passed its soak.
+// countProof adds the package versions that a machine runs to p.Proved, the versions that are known to work. It does so
+// only after the machine has stayed healthy for its observation period (soak).
 func (t *tx) countProof(c *command, p *progressRow, before, row *executionRow) {
 	v := &row.Evidence
 	if len(v.Runs) == 0 || !row.countsAsSuccess() {
 		return
 	}
-	if isSuccess(before.State) && t.machine.index.isUnhealthy(c) { // another set has broken it during the soak
+	if isSuccess(before.State) && t.machine.index.isUnhealthy(c) {
+		// Another patch set has made the machine unhealthy during the observation period, so this success proves
+		// nothing.
 		v.Untried = true
 	}
 	if !v.Untried {
@@ -108,16 +113,17 @@ func (a *activeRollout) excludeFromWave(p *progressRow) {
 	}
 }
 
-// isWaveUnproven reports whether all agents have left the current wave without testing the version. It is false if an
-// operator has resumed the wave, or if some agent has succeeded and none waits for a later wave.
+// isWaveUnproven reports whether all agents have left the current wave without testing the version. It returns false if
+// an operator has resumed the rollout in this wave. It also returns false if some agent has succeeded and no agent is
+// waiting for a later wave.
 func (a *activeRollout) isWaveUnproven(p *progressRow) bool {
 	left := p.Size == 0 && a.current != nil && !a.current.IsEmpty()
 	needsProof := !a.waiting.IsEmpty() || !a.displaced.IsEmpty() || a.succeeded.IsEmpty()
 	return a.row.Stops && left && needsProof && p.Accepted != p.Wave
 }
 
-// refillUnprovenWave adds other agents to a wave in which none has tested the version, and reports whether it found
-// any that are online. If the wave has fixed members, or no agent is left, the rollout halts instead.
+// refillUnprovenWave adds other agents to a wave in which no agent has tested the version. It reports whether it found
+// any agents that are online. If the wave has fixed members, or no agent is left, the rollout halts instead.
 func (t *tx) refillUnprovenWave(a *activeRollout, p *progressRow) bool {
 	if a.hasFixedWave() || a.waiting.IsEmpty() {
 		t.haltRollout(a, p, haltRow{Cause: haltUntried, Wave: p.Wave})
@@ -128,8 +134,9 @@ func (t *tx) refillUnprovenWave(a *activeRollout, p *progressRow) bool {
 	return p.Size > 0
 }
 
-// endSoaksBefore ends a machine's soaks for other versions of an artifact when a command changes that version again.
-// Patch sets end no soaks, because they leave earlier sets' packages in place.
+// endSoaksBefore stops observing a machine for other versions of an artifact, when command c changes the machine's
+// version again. Such an observation period (soak) could no longer show that the other version works. Installing a
+// patch set ends no soak, because the packages of earlier sets stay in place.
 func (t *tx) endSoaksBefore(c *command, row *executionRow) {
 	later := &c.rollout
 	v := &row.Evidence

@@ -98,7 +98,8 @@ func (m *Machine) rolloutLocked(id string) (api.Rollout, bool) {
 	}
 	if a := m.index.byID[id]; a != nil {
 		out.Offline = a.countOffline()
-		if row.closedAt().IsZero() { // a command that ends before its wave opens no longer waits for it
+		if row.closedAt().IsZero() {
+			// Released is computed from the agents that still wait, because a command can end before its wave opens.
 			out.Released = out.Agents - int(a.waiting.GetCardinality())
 		}
 	}

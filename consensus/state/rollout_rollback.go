@@ -20,19 +20,20 @@ func (m *Machine) CanRollBack(kind api.Kind) bool {
 	return kind == api.KindInstall || (kind == api.KindUpdateAgent && m.Level() >= LevelAgentUpdates)
 }
 
-// isRolledBackFor reports whether a rollback has ended the assignment for an agent.
+// isRolledBackFor reports whether an agent should no longer have the assigned version, because of a rollback.
 func (a *assignment) isRolledBackFor(ordinal uint32, agent *api.Agent) bool {
 	return !a.kept.Contains(ordinal) && slices.ContainsFunc(a.row.Without, func(s api.Selector) bool { return s.Matches(agent) })
 }
 
-// isFullyRolledBack reports whether a rollback has ended the assignment for all its agents.
+// isFullyRolledBack reports whether a rollback has ended the assignment of this version for all agents that the
+// assignment selects.
 func (a *assignment) isFullyRolledBack() bool {
 	return slices.ContainsFunc(a.row.Without, func(s api.Selector) bool { return s.Contains(a.row.Selector) })
 }
 
-// isOnlyVersion reports whether an assignment's rollout has finished and there is no earlier version to return to. A
-// rollback does not abort such an assignment: if no machine can roll back, new machines need the version that all
-// others have.
+// isOnlyVersion reports whether the rollout of the assigned version has finished, and there is no earlier version to
+// return to. A rollback leaves such a version assigned. If no machine can roll back, new machines need the same version
+// as all the others.
 func (x *index) isOnlyVersion(a *assignment) bool {
 	return a.isInForce() && !a.isPatchSet() && x.byID[a.row.Rollout] == nil && !slices.ContainsFunc(x.assignments, func(b *assignment) bool {
 		return b.row.Artifact == a.row.Artifact && b.row.Index < a.row.Index && b.row.Version != a.row.Version
@@ -52,8 +53,8 @@ func (e CreateRollout) versionToUndo(t *tx) string {
 	return ""
 }
 
-// rolloutToUndo returns the ID of the rollout that a rollback of id undoes. For a follow-up, that is its original
-// rollout.
+// rolloutToUndo returns the ID of the rollout that is undone when an operator rolls back rollout id. If id is a
+// follow-up (a rollout for agents that missed a version), the result is the original rollout.
 func (t *tx) rolloutToUndo(id string) string {
 	var of rolloutRow
 	if t.hasLevel(levelRollbacks) && t.get(idKey(keyRollout, id), &of) {
@@ -75,16 +76,16 @@ func (x *index) agentsThatMayHave(r pebble.Reader, of *rolloutRow) (*roaring.Bit
 	return members, nil
 }
 
-// Holders is what one node knows from polls: Seen has the agents that have polled it, and Have those of them that
-// have a given version. Both are encoded bitmaps; see Machine.AgentSet.
+// Holders is what one node knows from polls. Seen has the agents that have polled the node. Have has the agents in Seen
+// that have a given version. Both are encoded bitmaps; see Machine.AgentSet.
 type Holders struct {
 	Have []byte `json:"have"`
 	Seen []byte `json:"seen"`
 }
 
-// HoldersOf returns the agents of a rollout that have its version, as an encoded bitmap, and their number. observed
-// is what the nodes have seen in polls. An agent that no node has seen counts if the rollout succeeded on it and the
-// version is still assigned to it. busy reports whether more agents are about to get the version.
+// HoldersOf returns the agents that have a rollout's version installed, as an encoded bitmap, and their number.
+// observed is what the nodes have seen in polls. An agent that no node has seen is included if the rollout succeeded on
+// that agent and no other version is assigned to it. busy reports whether more agents are about to get the version.
 func (m *Machine) HoldersOf(rolloutID string, observed ...Holders) (members []byte, agents int, busy bool, err error) {
 	if m.Level() < levelRollbacks {
 		members, agents, err = m.SucceededOf(rolloutID)
@@ -139,8 +140,8 @@ func (m *Machine) HoldersOf(rolloutID string, observed ...Holders) (members []by
 	return members, int(have.GetCardinality()), busy, err
 }
 
-// installsOf returns the IDs of a rollout and its follow-ups, and whether any agent has an open command
-// from one of them.
+// installsOf returns the IDs of a rollout and of its follow-ups, which install the same version on agents that missed
+// it. busy reports whether any agent has received a command from these rollouts and has not finished it.
 func (m *Machine) installsOf(rolloutID string) (ids []string, busy bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -157,8 +158,9 @@ func (m *Machine) installsOf(rolloutID string) (ids []string, busy bool) {
 	return ids, busy
 }
 
-// ObservedHolders returns the IDs of up to limit agents that have a version, in the order in which they
-// enrolled, and the total number of such agents. Unless among is nil, only its agents count.
+// ObservedHolders returns the IDs of up to limit agents that have a version according to observed, in the order in
+// which the agents enrolled. all is the total number of such agents. If among is not nil, only agents in among are
+// considered.
 func (m *Machine) ObservedHolders(among *roaring.Bitmap, limit int, observed ...Holders) (ids []string, all int, err error) {
 	have := roaring.New()
 	for _, o := range observed {
@@ -180,8 +182,9 @@ func (m *Machine) ObservedHolders(among *roaring.Bitmap, limit int, observed ...
 	return ids, int(have.GetCardinality()), nil
 }
 
-// RolloutToUndo returns the rollout that is undone when an operator rolls back the given rollout. For a
-// follow-up this is the original rollout, because the follow-up only installed what that rollout assigned.
+// RolloutToUndo returns the ID of the rollout that is undone when an operator rolls back rollout id. If id is a
+// follow-up, the result is the original rollout, because a follow-up only installs the original's version on agents
+// that missed it.
 func (m *Machine) RolloutToUndo(id string) string {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -192,25 +195,31 @@ func (m *Machine) RolloutToUndo(id string) string {
 	return id
 }
 
-// settleRollback updates the assignments of an agent whose rollback has finished.
+// settleRollback updates which version an agent should have (its assignment), after the agent's rollback command has
+// finished.
 func (t *tx) settleRollback(c *command, row *executionRow) {
 	r := &c.rollout
 	agent := roaring.BitmapOf(c.ordinal)
 	wentBack := t.hasLevel(LevelEvidence) && row.Failure != nil && row.Failure.Class == api.ErrorHook
 	stays := row.State == api.StateCancelled || (row.isPermanentFailure() && !wentBack)
 	switch {
-	case !r.PerAgent: // at old levels, the assignments already changed when the rollback was created
+	case !r.PerAgent:
+		// This rollback comes from an older version of RedFlag, which changed the assignments when the rollback was
+		// created.
 	case t.timedOutStopped(c, row), r.FollowUpOf != "" && stays:
 		t.keepVersion(r, agent)
-	case r.FollowUpOf == "" && !stays: // an agent that was offline is unassigned too, and is rolled back later by a follow-up
+	case r.FollowUpOf == "" && !stays:
+		// This includes an agent that was offline. A later rollout (a follow-up) rolls that agent back.
 		t.unassignRolledBack(r, agent)
-	case r.FollowUpOf == "" && row.isPermanentFailure(): // the rollback failed, so stop the set that the agent has now, which may be newer than the rollback
+	case r.FollowUpOf == "" && row.isPermanentFailure():
+		// The rollback has failed, so the patch set that the agent has now is stopped. That set may differ from the one
+		// that the agent had when the rollback was created.
 		t.stopLastSets(r, agent, &r.Selector)
 	}
 }
 
-// unassignRolledBack ends the assignment that a rollback undoes for the given agents, so that their previous
-// assignment applies again.
+// unassignRolledBack records that the given agents should no longer have the version that rollback r undoes. The
+// version that was assigned to them before then applies again.
 func (t *tx) unassignRolledBack(r *rolloutRow, agents *roaring.Bitmap) {
 	x := t.machine.index
 	if r.Undoes == "" {
@@ -229,8 +238,9 @@ func (t *tx) unassignRolledBack(r *rolloutRow, agents *roaring.Bitmap) {
 	}
 }
 
-// unassignLatest ends an agent's newest assignment, so that the one before it applies again. If the newest version
-// failed on the agent, the agent has rolled back from an older version, so that assignment ends too.
+// unassignLatest ends the assignment of an agent's newest version after a rollback, so that the previous version
+// applies again. If the newest version failed on the agent, the agent has in fact rolled back an older version. The
+// assignment of that older version then ends too.
 func (t *tx) unassignLatest(r *rolloutRow, ordinal uint32) {
 	x := t.machine.index
 	latest := true
@@ -238,7 +248,8 @@ func (t *tx) unassignLatest(r *rolloutRow, ordinal uint32) {
 		if a.row.Artifact != r.Artifact || a.row.Index > r.Index || !a.appliesTo(ordinal, &x.rows[ordinal].Agent) {
 			continue
 		}
-		if a.skipped.Contains(ordinal) || (t.undoesLastSets(r) && t.hasNotBegunSet(a, ordinal)) { // the agent undoes the last set that has changed its machine
+		if a.skipped.Contains(ordinal) || (t.undoesLastSets(r) && t.hasNotBegunSet(a, ordinal)) {
+			// This patch set has not changed the machine, so the rollback undoes an earlier set.
 			continue
 		}
 		if !a.isOlderThan(r) { // an operator has resumed the assignment since the rollback
@@ -268,8 +279,8 @@ func (a *assignment) isUndoneBy(r *rolloutRow) bool {
 	return a.row.Artifact == r.Artifact && a.row.Version == r.Undoes && a.isOlderThan(r)
 }
 
-// unassign ends an assignment for the agents of a rollback, except for those that have not
-// rolled back yet.
+// unassign stops assigning a version to the agents that rollback r selects. Members of r that have not rolled back yet
+// keep the version for now (a.kept).
 func (t *tx) unassign(a *assignment, r *rolloutRow) {
 	t.putAssignment(a)
 	t.recordRollbackIndex(a, r)
@@ -294,8 +305,8 @@ func (t *tx) unassign(a *assignment, r *rolloutRow) {
 	a.kept = roaring.Or(a.kept, members)
 }
 
-// undoPlan returns the plan for machines that roll back later, through a follow-up. Unlike other follow-ups, it keeps
-// the urgency.
+// undoPlan returns the plan for machines that roll back later than rollback r, for example because they were offline.
+// Unlike the plan for late installs, this plan stays urgent if r is urgent.
 func undoPlan(r *rolloutRow) *api.Plan {
 	plan := planForLateAgents(r.Plan)
 	plan.Urgent = r.Plan.Urgent
@@ -312,8 +323,9 @@ func (t *tx) keepVersion(r *rolloutRow, agents *roaring.Bitmap) {
 	}
 }
 
-// rolledBackAssignment returns the assignment of a version that an agent still has although it was rolled back for
-// that agent, or nil. A newer assignment takes precedence, unless its version failed or is another patch set.
+// rolledBackAssignment returns the assignment (the record of a rollout's version) for a version that an agent should
+// have rolled back but still has, or nil. The result is nil if a newer assignment applies to the agent. A newer
+// assignment is ignored if its version failed on the agent, or is a different patch set.
 func (x *index) rolledBackAssignment(ordinal uint32, artifact, version string) *assignment {
 	agent := &x.rows[ordinal].Agent
 	for _, a := range x.assignments {
@@ -331,8 +343,8 @@ func (x *index) rolledBackAssignment(ordinal uint32, artifact, version string) *
 	return nil
 }
 
-// rollbackTarget returns the version that a rollback installs if the agent no longer has its previous version on
-// disk, or "".
+// rollbackTarget returns the version to which a rollback returns an agent, or "" if none is known. The agent needs this
+// version number if it no longer has its previous version on disk.
 func (x *index) rollbackTarget(r *rolloutRow, ordinal uint32) string {
 	agent := &x.rows[ordinal].Agent
 	leaves := r.Undoes
@@ -353,8 +365,8 @@ func (x *index) rollbackTarget(r *rolloutRow, ordinal uint32) string {
 	return ""
 }
 
-// whyRollbackWaits returns why an agent cannot roll back an assignment's version now, or "". It must wait while a
-// rollback of that version is paused or halted.
+// whyRollbackWaits returns the reason why agents cannot roll back the assigned version now, or "" if they can. Agents
+// must wait while a rollback of that version is paused or halted.
 func (x *index) whyRollbackWaits(a *assignment) string {
 	for _, r := range x.active {
 		if a.row.Stops && r.row.Kind == api.KindRollback && a.isUndoneBy(&r.row) && r.stopMessage() != "" {

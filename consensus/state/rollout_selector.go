@@ -2,8 +2,9 @@ package state
 
 import "redflag/api"
 
-// followsSelector reports whether an agent loses its command when it stops matching the rollout's selector. That is
-// false for a rollback, which is for the machines that have the version, whatever their labels are now.
+// followsSelector reports whether an agent's command is cancelled when the agent stops matching the rollout's selector.
+// The result is false for a rollback, because a rollback is for the machines that have the version, whatever their
+// labels are now.
 func (r *rolloutRow) followsSelector() bool {
 	return r.Stops && r.Kind.ChangesMachine() && r.Kind != api.KindRollback
 }
@@ -17,8 +18,9 @@ func (t *tx) cancelUnselected(agent *api.Agent, ordinal uint32) {
 	}
 }
 
-// cancelAsUnselected cancels the command of an agent that the rollout no longer applies to. A pending command is
-// cancelled at once. Otherwise the agent is asked to cancel, and finishes a change that it has begun.
+// cancelAsUnselected cancels the command of an agent to which the rollout no longer applies. A pending command is
+// cancelled at once. Otherwise the agent is asked to cancel the command. An agent that has already begun its change
+// finishes that change.
 func (t *tx) cancelAsUnselected(a *activeRollout, ordinal uint32) {
 	c := t.commandAt(a, ordinal)
 	row := executionRow{}

@@ -26,7 +26,8 @@ func (r *rolloutRow) installsPatchSet() bool {
 	return r.Kind == api.KindInstall && r.Artifact == api.PatchesArtifact
 }
 
-// earlierSets returns the older patch sets that still apply to an agent besides its newest one, the oldest first.
+// earlierSets returns the patch sets that an agent should have in addition to its newest set, the oldest first. Patch
+// sets are cumulative, so a newer set does not replace older ones.
 func (x *index) earlierSets(newest *assignment, ordinal uint32) (sets []*assignment) {
 	for _, a := range x.assignments {
 		same := func(b *assignment) bool { return b.row.Version == a.row.Version }
@@ -56,8 +57,8 @@ func (x *index) hasInstalledSet(a *assignment, ordinal uint32) bool {
 	})
 }
 
-// stillHasSet reports whether an agent has its newest set although it does not report that one as installed: it had
-// nothing to install, or has installed another set since.
+// stillHasSet reports whether an agent has the assigned patch set although it does not report that set as installed.
+// That happens if the agent had nothing to install for the set, or has installed another set since.
 func (m *Machine) stillHasSet(a *assignment, ordinal uint32, d *api.Desired) bool {
 	if m.Level() < LevelBlocks {
 		return a.hasOverlaidSet(ordinal, d)
@@ -78,7 +79,8 @@ func (t *tx) updateInstalledSets(c *command, row *executionRow) {
 	}
 }
 
-// noteSkipped records whether a set has succeeded without an install, in all its assignments.
+// noteSkipped records whether an agent skipped a patch set, that is, succeeded without having anything to install. It
+// updates every assignment (the record of a rollout's version) of that set.
 func (t *tx) noteSkipped(c *command, row *executionRow) {
 	skipped := t.patchResultOf(&c.rollout, c.ordinal, row.try()).Skipped
 	for _, a := range t.machine.index.assignments {
@@ -89,8 +91,9 @@ func (t *tx) noteSkipped(c *command, row *executionRow) {
 	}
 }
 
-// undoSets marks a rolled-back patch set as missing on an agent. Later or skipped sets that share package versions
-// with it relied on its changes, so they are marked as missing too.
+// undoSets marks a rolled-back patch set as missing on an agent. Other sets may have relied on the packages that the
+// rolled-back set installed. So a set that shares package versions with it is marked as missing too, if that set came
+// later or the agent skipped it.
 func (t *tx) undoSets(rollback *rolloutRow, ordinal uint32) {
 	x := t.machine.index
 	undone := x.sets[rollback.Undoes]
@@ -108,8 +111,8 @@ func (t *tx) undoSets(rollback *rolloutRow, ordinal uint32) {
 	}
 }
 
-// undoSkipped marks the patch sets as missing that an agent had skipped because the rolled-back set had already
-// installed their versions.
+// undoSkipped marks patch sets as missing on an agent after the set undone was rolled back. It marks the sets that the
+// agent had skipped because undone had already installed their package versions.
 func (t *tx) undoSkipped(undone *assignment, ordinal uint32) {
 	for _, a := range t.machine.index.assignments {
 		if a.skipped.Contains(ordinal) && undone.set.overlaps(a.set) {
@@ -137,15 +140,16 @@ func (t *tx) isOldSet(a, newer *assignment) bool {
 	return age > setsAddUpFor
 }
 
-// desiredSets returns the status of the patch sets that are assigned to an agent before its newest one. installed is
-// the set that it installed last. If differing is set, only missing sets are returned.
+// desiredSets returns the status of the older patch sets that an agent should have in addition to its newest set.
+// installed names the set that the agent installed last. If differing is set, only missing sets are returned.
 func (m *Machine) desiredSets(newest *assignment, ordinal uint32, installed string, differing bool) (out []api.Desired) {
 	for _, a := range m.index.earlierSets(newest, ordinal) {
 		d := api.Desired{Assignment: a.row.toAPIAssignment(), Installed: installed}
 		if m.index.hasInstalledSet(a, ordinal) {
 			d.Installed = d.Version
 		} else {
-			d.Damaged = installed == d.Version // its install has not succeeded
+			// The agent may report this set as installed although the install has not succeeded.
+			d.Damaged = installed == d.Version
 			m.index.explainMissingVersion(&d, a, ordinal)
 			m.holdAfterRestore(&d)
 		}
@@ -157,7 +161,7 @@ func (m *Machine) desiredSets(newest *assignment, ordinal uint32, installed stri
 }
 
 // CountUnableToRollBack returns the number of agents that have a rollout's patch set but cannot roll it back, because
-// they have installed another set since. holders are the agents that can.
+// they have installed another set since. holders contains the agents that can roll the set back.
 func (m *Machine) CountUnableToRollBack(rolloutID string, holders *roaring.Bitmap) (agents int) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

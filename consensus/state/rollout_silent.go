@@ -58,9 +58,10 @@ func (e SetSilent) markSilent(t *tx) *api.Error {
 	return nil
 }
 
-// SilenceEntries returns the SetSilent entries that tell rollouts which of their changing or soaking agents are
-// silent, lost or back. online holds bitmaps of all agents that are online. An agent that waits for a maintenance
-// window never counts as lost.
+// SilenceEntries returns the log entries that tell rollouts which agents have stopped polling (silent), have not polled
+// for too long (lost), or poll again (back). It checks only agents that are changing their machine, or are being
+// observed after a change. online holds encoded bitmaps that together contain all online agents. An agent that waits
+// for a maintenance window never counts as lost.
 func (m *Machine) SilenceEntries(now time.Time, online ...[]byte) ([]SetSilent, error) {
 	here, err := decodeUnion(online)
 	if err != nil || m.Level() < LevelEvidence {
@@ -92,7 +93,8 @@ func (m *Machine) SilenceEntries(now time.Time, online ...[]byte) ([]SetSilent, 
 	return out, nil
 }
 
-// firstSilentAgents returns up to maxSilent agents of a set. The leader's next check handles the rest.
+// firstSilentAgents returns the first maxSilent agents of a set, or all if there are fewer. The remaining agents are
+// handled when the cluster's leader next checks for silent agents.
 func firstSilentAgents(set *roaring.Bitmap) []uint32 {
 	all := set.ToArray()
 	return all[:min(len(all), maxSilent)]

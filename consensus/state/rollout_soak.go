@@ -10,9 +10,9 @@ import (
 // maxProblem is the largest length of the reason for a failed soak, in bytes.
 const maxProblem = 1024
 
-// EndSoak ends the soak of a succeeded command. With a Problem the agent counts as failed in its wave. Without one it
-// counts as succeeded, if it has been online for as long as the plan requires. For an agent that has failed its soak
-// already, it replaces the problem.
+// EndSoak ends the observation period (soak) of a succeeded command. If Problem is set, the agent counts as failed in
+// its wave. Otherwise the agent counts as succeeded, provided that it has been online for as long as the plan requires.
+// If the agent has already failed its soak, Problem replaces the stored reason.
 type EndSoak struct {
 	AgentID   string `cbor:"1,keyasint"`
 	CommandID string `cbor:"2,keyasint"`
@@ -49,13 +49,15 @@ func (e EndSoak) end(t *tx) *api.Error {
 	return nil
 }
 
-// hasOtherProblem reports whether the command has already failed its soak, with another reason than newer.
+// hasOtherProblem reports whether the machine has already become unhealthy in the observation period after the command,
+// and the stored reason differs from the reason in newer.
 func (c *command) hasOtherProblem(newer string) bool {
 	unhealthy := c.row != nil && !c.isEarlierTry() && c.row.Evidence.Concern == api.ConcernUnwell
 	return unhealthy && newer != "" && truncate(newer, maxProblem) != c.row.Evidence.Problem
 }
 
-// replaceProblem replaces the reason why a soak failed, in the command's row and in the blocks that quote it.
+// replaceProblem replaces the reason why a machine became unhealthy in the observation period after its command. It
+// updates the command's row, and the blocks of package versions that quote the old reason.
 func (t *tx) replaceProblem(c *command, problem string) {
 	row := *c.row
 	judge := t.machine.index.haltableAssignment(&c.rollout)
@@ -70,7 +72,8 @@ func (t *tx) replaceProblem(c *command, problem string) {
 	t.put(executionKey(c.rollout.ID, c.ordinal), row)
 }
 
-// ReplacesProblem reports whether an EndSoak entry would replace the reason of a soak that has already failed.
+// ReplacesProblem reports whether applying e would replace the stored reason why a machine has failed its soak, the
+// observation period after a change.
 func (m *Machine) ReplacesProblem(e EndSoak) bool {
 	rolloutID, agentID, try, ok := api.SplitTryID(e.CommandID)
 	if !ok || agentID != e.AgentID || m.Level() < levelRepairs {

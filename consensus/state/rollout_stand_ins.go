@@ -22,8 +22,9 @@ const (
 	listedStandIns = 20
 )
 
-// takesStandIns reports whether a rollout may use machines of later waves as substitute canaries. Only a policy's
-// rollout may, and not in its last wave.
+// takesStandIns reports whether a rollout may use machines of later waves as substitute canaries, to test a patch set
+// when the wave's own machines cannot. Only a rollout that a patch policy has created may do so, and only before its
+// last wave.
 func (x *index) takesStandIns(a *activeRollout) bool {
 	s := x.patchSetOf(&a.row)
 	return s != nil && a.current != nil && s.approvingPolicy(a.row.ID, a.row.Version) != ""
@@ -34,8 +35,9 @@ func (a *activeRollout) standInsOfWave() *roaring.Bitmap {
 	return roaring.And(roaring.BitmapOf(a.standIns...), a.current)
 }
 
-// awaitsCanaries reports whether a wave whose agents are all offline should keep waiting for them. A policy's rollout
-// waits for canaryPatience, and then uses substitutes. Other rollouts always wait.
+// awaitsCanaries reports whether a wave should keep waiting although all its agents (the canaries) are offline. A
+// rollout that a patch policy has created waits for the duration canaryPatience, and then uses machines of later waves
+// instead. Other rollouts always keep waiting.
 func (t *tx) awaitsCanaries(a *activeRollout, p *progressRow) bool {
 	switch {
 	case !t.machine.index.takesStandIns(a):
@@ -49,8 +51,9 @@ func (t *tx) awaitsCanaries(a *activeRollout, p *progressRow) bool {
 	return t.now.Before(p.CanariesDue)
 }
 
-// holdsForProof reports whether a policy's wave must stay open although it has met its thresholds, because some
-// package versions are untested. It may add a substitute canary, or halt the rollout.
+// holdsForProof reports whether a wave of a patch policy's rollout must stay open because some package versions are
+// untested. The wave has already met its success threshold. holdsForProof may add a machine of a later wave (a
+// stand-in) to test those versions, or halt the rollout.
 func (t *tx) holdsForProof(a *activeRollout, p *progressRow) bool {
 	if p.Accepted == p.Wave {
 		return false
@@ -58,7 +61,9 @@ func (t *tx) holdsForProof(a *activeRollout, p *progressRow) bool {
 	wave := p.waveCounts()
 	standIns := a.standInsOfWave()
 	switch {
-	case wave.Failed > 0 && t.anyFailed(a, standIns): // halt even if others succeeded, because they tested other package versions
+	case wave.Failed > 0 && t.anyFailed(a, standIns):
+		// A substitute test machine (stand-in) has failed. The rollout halts even if other machines succeeded, because
+		// they tested other package versions.
 		t.haltRollout(a, p, haltRow{Cause: haltFailed, Wave: p.Wave, Agents: 1, Of: 1, Percent: a.row.Plan.MaxFailurePercent})
 		return true
 	case standIns.Intersects(a.workingAgents()), standIns.Intersects(a.soaking):
@@ -78,8 +83,9 @@ func (t *tx) anyFailed(a *activeRollout, agents *roaring.Bitmap) bool {
 	})
 }
 
-// seekFirstProof looks for a substitute canary when no machine of the wave runs the patch set. Any machine that may
-// need one of the packages qualifies. It reports whether the wave must stay open.
+// seekFirstProof looks for a machine of a later wave (a stand-in) to test a patch set that no machine of the current
+// wave runs. Any machine that may need one of the set's packages qualifies. The result reports whether the current wave
+// must stay open.
 func (t *tx) seekFirstProof(a *activeRollout, p *progressRow) bool {
 	if p.Wave > 1 && a.current.IsEmpty() { // all machines of this wave have already run in an earlier one
 		return false
@@ -96,26 +102,31 @@ func (t *tx) seekFirstProof(a *activeRollout, p *progressRow) bool {
 		return true
 	}
 	offline := len(lacking) + int(a.standInsOfWave().AndCardinality(a.offline))
-	return offline > 1 // with only one candidate, waiting would protect no other machine
+	// The wave waits for offline machines only if there are several. If just one machine needs the set, testing the set
+	// first would protect no other machine.
+	return offline > 1
 }
 
-// seekFurtherProof looks for a healthy substitute canary for the package versions that the canaries have not tested.
-// It reports whether the wave must stay open.
+// seekFurtherProof looks for a healthy machine of a later wave (a stand-in) to test the package versions that the
+// current wave has not tested. The result reports whether the current wave must stay open.
 func (t *tx) seekFurtherProof(a *activeRollout, p *progressRow) bool {
 	x := t.machine.index
 	unproved := x.patchSetOf(&a.row).unprovedVersions(p.Proved)
 	if len(unproved) == 0 {
 		return false
 	}
-	if roaring.AndNot(a.begun, a.paused).Intersects(a.current) || !a.soaking.IsEmpty() { // wait for running canaries, which may still test these versions, or fail
+	if roaring.AndNot(a.begun, a.paused).Intersects(a.current) || !a.soaking.IsEmpty() {
+		// Some machines are still installing or being observed. They may yet test the unproved versions, or fail, so
+		// the wave waits.
 		return true
 	}
 	lacking := slices.DeleteFunc(t.standInCandidates(a, unproved, false), func(l standInCandidate) bool { return l.hindered })
 	return t.addStandIn(a, p, lacking)
 }
 
-// addStandIn adds the best candidate to the current wave as a substitute canary, and reports whether it did. A
-// machine that was offline at the leader's previous check may be back, so it is the last choice.
+// addStandIn adds the best machine in lacking to the current wave as a substitute test machine, and reports whether it
+// added one. A machine that is marked offline is the last choice. Such a machine is added only if the mark is from an
+// earlier check, because the machine may be back by now.
 func (t *tx) addStandIn(a *activeRollout, p *progressRow, lacking []standInCandidate) bool {
 	if len(lacking) == 0 {
 		return false
@@ -143,7 +154,8 @@ func (x *index) standInIDs(p *progressRow) (ids []string) {
 	return ids
 }
 
-// unprovedVersions returns the versions of a set that are not among proved.
+// unprovedVersions returns the package versions of the patch set that are not marked in proved. proved has one bit for
+// each version, which is set once a machine has tested that version.
 func (s *patchSet) unprovedVersions(proved api.PackageBits) map[api.PackageVersion]bool {
 	versions := map[api.PackageVersion]bool{}
 	for i, v := range s.row.Versions {

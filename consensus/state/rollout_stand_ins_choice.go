@@ -44,7 +44,9 @@ func falseFirst(a, b bool) int {
 // unscanned is set, it also returns machines without a scan.
 func (t *tx) standInCandidates(a *activeRollout, wanted map[api.PackageVersion]bool, unscanned bool) (all []standInCandidate) {
 	x := t.machine.index
-	counters := map[string]func(string, listedUpdates) int{} // one counter for each list of exclusions, because a machine cannot test excluded packages
+	// There is one counter for each list of excluded packages, because a machine cannot test the packages that are
+	// excluded on it.
+	counters := map[string]func(string, listedUpdates) int{}
 	count := func(agent *api.Agent, listed listedUpdates) int {
 		kept := x.exclusions.packagesExcludedOn(agent)
 		key := strings.Join(kept, " ")
@@ -73,8 +75,9 @@ func (t *tx) standInCandidates(a *activeRollout, wanted map[api.PackageVersion]b
 	return all
 }
 
-// updateCounter returns a function that counts the updates of a machine for which match returns true. It reads the
-// store only for updates that are not shared.
+// updateCounter returns a function that counts how many of a machine's missing updates satisfy match. Most updates are
+// kept in memory, in rows that all machines share. The function reads the store only if a machine has other updates
+// too.
 func (t *tx) updateCounter(match func(*api.PackageUpdate) bool) func(agentID string, listed listedUpdates) int {
 	matching := map[uint32]bool{}
 	for number, shared := range t.machine.index.shared.values {
@@ -107,8 +110,10 @@ func (t *tx) updateCounter(match func(*api.PackageUpdate) bool) func(agentID str
 	}
 }
 
-// bringsOneOf returns a function that reports whether, for a missing update, the patch set would install one of the
-// wanted versions. If the scan offers a version that the set does not have, the package's name decides.
+// bringsOneOf returns a function that checks one missing update of a machine. The function reports whether the patch
+// set would install one of the wanted versions for that update. If the update names a version that the set does not
+// have, it is enough that a wanted version belongs to the same package, unless the machine already has the set's
+// version.
 func (s *patchSet) bringsOneOf(wanted map[api.PackageVersion]bool) func(*api.PackageUpdate) bool {
 	names := map[[2]string]bool{}
 	for v := range wanted {
@@ -125,13 +130,14 @@ func (s *patchSet) bringsOneOf(wanted map[api.PackageVersion]bool) func(*api.Pac
 	}
 }
 
-// nextNamedWave returns the machines that the plan prefers for the next wave: by a label or a region, or else all.
+// nextNamedWave returns the machines that the plan prefers for the next wave, because of their label or region. If the
+// plan has no preference, it returns all machines that are waiting for a wave.
 func (x *index) nextNamedWave(a *activeRollout) *roaring.Bitmap {
 	return x.plannedWaves(&a.row, a.waves[a.wave:], a.waves[a.wave-1], a.waiting)[0].Candidates
 }
 
-// isInBrokenGroup reports whether a machine is broken, or belongs to a site or label group that a broken machine
-// stops.
+// isInBrokenGroup reports whether an update has broken a machine, or has broken another machine for which this
+// machine's site or label group must wait.
 func (x *index) isInBrokenGroup(a *activeRollout, ordinal uint32) bool {
 	if _, down := x.down.rows[a.row.Artifact][ordinal]; down {
 		return true

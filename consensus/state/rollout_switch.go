@@ -30,8 +30,9 @@ func (s *stopRow) reason() string { return (&progressRow{Reason: s.Reason, Halt:
 
 func (s *stopRow) isAborted() bool { return s != nil && s.State == api.RolloutCancelled }
 
-// stoppableAssignment returns the assignment that is paused and resumed together with a rollout, or nil. It is nil
-// after an abort, so a later retry is controlled on its own.
+// stoppableAssignment returns the assignment (the record of a rollout's version) that is paused and resumed together
+// with rollout r, or nil. The result is nil if the assignment was aborted, so a retry after an abort is paused and
+// resumed on its own.
 func (x *index) stoppableAssignment(r *rolloutRow) *assignment {
 	if a := x.installAssignmentOf(r); a != nil && !a.row.Stop.isAborted() {
 		return a
@@ -39,7 +40,9 @@ func (x *index) stoppableAssignment(r *rolloutRow) *assignment {
 	return nil
 }
 
-// installAssignmentOf returns the assignment under which a rollout installs its version, or nil.
+// installAssignmentOf returns the assignment (the lasting record of which version the agents should have) that rollout
+// r carries out. It returns nil if r installs no assigned version, or if the assignment follows the rules of older
+// versions.
 func (x *index) installAssignmentOf(r *rolloutRow) *assignment {
 	if a := x.assignmentOf(r); a != nil && a.row.Stops && r.assignsVersion() {
 		return a
@@ -52,8 +55,9 @@ func (x *index) activeRolloutsOf(a *assignment) []*activeRollout {
 	return slices.DeleteFunc(slices.Clone(x.active), func(r *activeRollout) bool { return x.installAssignmentOf(&r.row) != a })
 }
 
-// setAssignmentStop pauses, halts or aborts an assignment and all its rollouts. A nil stop resumes them, which only
-// an operator's entry may do. No other function changes whether an assignment is stopped.
+// setAssignmentStop pauses, halts or aborts an assigned version, together with all rollouts that install it. A nil stop
+// resumes the assignment and its rollouts. Only an operator's request may pass nil. No other function changes whether
+// an assignment is stopped.
 func (t *tx) setAssignmentStop(a *assignment, stop *stopRow) {
 	a.row.Stop = stop
 	if stop != nil {
@@ -78,7 +82,8 @@ func (t *tx) setAssignmentStop(a *assignment, stop *stopRow) {
 	}
 }
 
-// stopRollout pauses or halts a rollout, together with all others of its assignment.
+// stopRollout pauses or halts a rollout. The rollouts that belong with it stop too: the original rollout, its retries,
+// and its follow-ups for machines that missed the version.
 func (t *tx) stopRollout(r *activeRollout, stop stopRow) {
 	if a := t.machine.index.stoppableAssignment(&r.row); a != nil {
 		t.setAssignmentStop(a, &stop)
@@ -94,8 +99,8 @@ func (t *tx) stopSingleRollout(r *activeRollout, stop *stopRow) {
 	r.reason = stop.reason()
 }
 
-// abortAssignment aborts an assignment and all its rollouts for good. It then applies only to the machines on which
-// it has already succeeded or failed.
+// abortAssignment permanently aborts an assigned version, together with all rollouts that install it. Afterwards the
+// version stays assigned only to the machines on which it has already succeeded or failed.
 func (t *tx) abortAssignment(a *assignment, rolledBack bool) {
 	x := t.machine.index
 	tried := roaring.Or(a.done, a.failed)
@@ -128,20 +133,20 @@ func (a *activeRollout) stopMessage() string {
 
 func withReason(text, reason string) string { return strings.TrimSuffix(text+": "+reason, ": ") }
 
-// isInForce reports whether an assignment applies to every machine that its selector matches: all waves have opened,
-// and it is not stopped.
+// isInForce reports whether the assigned version applies to every machine that the selector matches. That is the case
+// once all waves have opened, unless the assignment is paused, halted or aborted.
 func (a *assignment) isInForce() bool { return a.row.Open && a.row.Stop == nil }
 
-// isSuperseded reports whether a newer assignment is in force for all machines of an assignment. It is always false
-// for patch sets, which are cumulative.
+// isSuperseded reports whether a newer version of the artifact is assigned to all machines that this assignment
+// selects. The result is always false for patch sets, because a newer set adds to older sets instead of replacing them.
 func (x *index) isSuperseded(a *assignment) bool {
 	return !a.isPatchSet() && slices.ContainsFunc(x.assignments, func(b *assignment) bool {
 		return b.isInForce() && b.row.Artifact == a.row.Artifact && b.row.Index > a.row.Index && b.row.Selector.Contains(a.row.Selector)
 	})
 }
 
-// showStop reports a finished rollout as paused, halted or cancelled in out while its assignment is stopped, because
-// late machines do not get the version then.
+// showStop changes out so that a finished rollout is shown as paused, halted or cancelled while the assignment of its
+// version is stopped. The stop still matters, because new and returning machines do not get the version.
 func (x *index) showStop(row *rolloutRow, out *api.Rollout) {
 	a := x.installAssignmentOf(row)
 	if a == nil || a.row.Stop == nil || row.FollowUpOf != "" || out.State != api.RolloutDone {

@@ -25,8 +25,8 @@ type lateTally struct {
 	Failed    []byte    `cbor:"3,keyasint,omitempty"` // bitmap, so that a machine counts once
 }
 
-// countLate counts the result of a machine that got the version after the original rollout, and halts the assignment
-// if too many have failed. It does nothing if the plan has no failure limit.
+// countLate counts the result of a machine that got a version after the original rollout. If too many such machines
+// have failed, it halts all rollouts that carry on the original one. It does nothing if the plan has no failure limit.
 func (t *tx) countLate(c *command, failed bool) {
 	a := t.machine.index.haltableAssignment(&c.rollout)
 	if a == nil || c.rollout.ID == a.row.Rollout || a.row.Plan.MaxFailurePercent == 0 {
@@ -55,9 +55,10 @@ func (a *assignment) restartTally() {
 	a.lateFailed = roaring.New()
 }
 
-// countLateEvidence counts a late machine as succeeded when it passes its soak, and as failed when it becomes
-// unhealthy or is lost mid-change. Going offline during the soak does not count, because late machines are often
-// switched off.
+// countLateEvidence counts the result of a late machine, one that got a version after the original rollout. The machine
+// counts as succeeded once it passes the observation period (soak) after its change. The machine counts as failed if it
+// becomes unhealthy, or stops responding during the change. Going offline during the soak is no failure, because late
+// machines are often switched off.
 func (t *tx) countLateEvidence(c *command, before, row *executionRow) {
 	was := &before.Evidence
 	is := &row.Evidence

@@ -36,11 +36,13 @@ type turn struct {
 	// changing means that the agent has its command. silent means that it has stopped polling.
 	changing, silent bool
 	soaking, lost    bool
-	// stuck says why the agent stops its groups below LevelStops. It is empty while the agent may still succeed.
+	// stuck says why the agent makes the rest of its groups wait. It is empty while the agent may still succeed. It is
+	// used only while the cluster's feature level is below LevelStops (older versions).
 	stuck string
 }
 
-// updateTurn updates, from an agent's execution row, whether it holds a slot under the rollout's concurrency limits.
+// updateTurn records whether an agent holds a slot (a turn) under the rollout's concurrency limits. x is the current
+// row of the agent's command.
 func (a *activeRollout) updateTurn(ordinal uint32, x *executionRow) {
 	for _, group := range a.turns[ordinal].groups {
 		a.holders[group] = slices.DeleteFunc(a.holders[group], func(o uint32) bool { return o == ordinal })
@@ -52,7 +54,8 @@ func (a *activeRollout) updateTurn(ordinal uint32, x *executionRow) {
 	held := turn{groups: x.Groups, changing: x.State == api.StateLeased || x.State == api.StateRunning, silent: x.Evidence.isSilent()}
 	held.soaking = a.row.Stops && x.Evidence.isSoaking()
 	held.lost = x.Evidence.Concern == api.ConcernLost
-	replaced := x.State == api.StateCancelled && x.ReplacedBy != "" // a replaced command still has groups only if an earlier try failed
+	// A command that a newer version has replaced still holds slots (x.Groups) only if an earlier try failed.
+	replaced := x.State == api.StateCancelled && x.ReplacedBy != ""
 	switch {
 	case a.row.Stops:
 		held.silent = held.silent && (held.changing || held.soaking)
@@ -71,7 +74,8 @@ func (a *activeRollout) updateTurn(ordinal uint32, x *executionRow) {
 }
 
 // concurrencyLimitsOf returns the groups that an agent belongs to in a rollout, each with the number of machines that
-// may change at a time. An agent always counts in the site of its label, whatever it reports about its network.
+// may change at a time. A group is a site, or the machines with the same value of a label. An agent with the label
+// "site" always belongs to that site too, whatever the agent reports about its network.
 func (x *index) concurrencyLimitsOf(r *rolloutRow, ordinal uint32, site string) map[string]int {
 	limits := map[string]int{}
 	plan := &r.Plan
@@ -147,12 +151,13 @@ type groupState struct {
 	busy   map[string]bool
 }
 
-// inspectGroup returns the broken, silent and busy machines of a group that an agent may have to wait for. neighbours
-// are further machines of the same site.
+// inspectGroup returns the machines of a group (a site or a label value) that an agent may have to wait for: those that
+// are broken, have stopped polling, or are busy with a change. neighbours lists further machines of the same site.
 //
-// A machine that is changing counts in all rollouts, and a soaking one only for its own version. An agent that is
-// broken itself does not wait for other broken ones. A rollback waits only for those that it is meant to repair, or
-// that a rollback broke.
+// A machine that is being changed is busy for all rollouts. A machine that is being observed after a change (soaking)
+// is busy only for rollouts of the same version. An agent that is itself broken does not wait for other broken
+// machines. A rollback waits for a broken machine only if the rollback is meant to repair that machine, or if a
+// rollback broke it.
 func (x *index) inspectGroup(a *activeRollout, ordinal uint32, group string, neighbours []uint32) groupState {
 	in := groupState{broken: map[string]string{}, busy: map[string]bool{}}
 	artifact := a.row.Artifact
@@ -177,7 +182,9 @@ func (x *index) inspectGroup(a *activeRollout, ordinal uint32, group string, nei
 		for _, other := range slices.Concat(r.holders[group], neighbours) {
 			switch held, id := r.turns[other], x.agents[other].id; {
 			case other == ordinal || !inGroup(held.groups):
-			case held.lost && held.changing: // counts even if the machine was lost while changing another artifact
+			case held.lost && held.changing:
+				// A machine that stopped responding during a change counts as broken, even if the change was for
+				// another artifact.
 				broken(other, brokenRow{Lost: true})
 			case held.lost || (!held.changing && !soaks):
 			case held.silent:
@@ -203,8 +210,8 @@ func (r *rolloutRow) hasSameKindAndVersion(o *rolloutRow) bool {
 	return r.Kind == o.Kind && r.Artifact == o.Artifact && r.Version == o.Version
 }
 
-// takeTurn records in row that an agent occupies a slot in each of its groups, if the rollout has a concurrency
-// limit.
+// takeTurn records in row that an agent occupies a slot under the rollout's concurrency limit, in its site and in each
+// of its label groups. It does nothing if the rollout has no such limit.
 func (t *tx) takeTurn(c *command, row *executionRow, site string) {
 	if len(row.Groups) == 0 && c.rollout.hasConcurrencyLimit() {
 		row.Groups = slices.Sorted(maps.Keys(t.machine.index.concurrencyLimitsOf(&c.rollout, c.ordinal, site)))

@@ -11,11 +11,13 @@ import (
 	"redflag/internal/wire/waits"
 )
 
-// Below LevelStops, a machine that has failed keeps its slot under the concurrency limit until its rollout ends. Logs
-// of released versions are applied with these rules.
+// The rules in this file apply while the cluster's feature level is below LevelStops (older versions). Under them, a
+// machine that has failed keeps its slot under the concurrency limit until its rollout ends. Logs of released versions
+// are applied with these rules.
 
-// oldTurnWait returns a reason to wait for a concurrency limit, by the rules below LevelStops. Machines that are
-// changing count in all rollouts; a failure stops only rollouts of the same version.
+// oldTurnWait returns a reason to wait if a concurrency limit keeps an agent from beginning. It is used only while the
+// cluster's feature level is below LevelStops (older versions). A machine that is being changed counts against the
+// limits of all rollouts. A failed machine holds up only rollouts of the same version.
 func (x *index) oldTurnWait(a *activeRollout, ordinal uint32, site string) (why api.Wait) {
 	if _, has := a.turns[ordinal]; has || !a.row.Plan.TakesTurns() || !a.row.Kind.ChangesMachine() {
 		return why
@@ -58,16 +60,16 @@ func (a *activeRollout) turnCountsFor(held turn, other *activeRollout) bool {
 	return held.changing || a.row.hasSameKindAndVersion(&other.row)
 }
 
-// holdsTurnAfterFailure reports whether an agent still holds a concurrency slot because it failed at the same
-// version. It may then try again although others of its group have failed too.
+// holdsTurnAfterFailure reports whether an agent still holds a concurrency slot because it failed with the same version
+// as rollout a. Such an agent may try again, even if other machines of its site or label group have failed too.
 func (x *index) holdsTurnAfterFailure(a *activeRollout, ordinal uint32) bool {
 	return slices.ContainsFunc(x.active, func(r *activeRollout) bool {
 		return r.turns[ordinal].stuck != "" && r.row.hasSameKindAndVersion(&a.row)
 	})
 }
 
-// freeTurns frees the concurrency slots that an agent has held since a failure, now that the same version has
-// succeeded on it in another rollout.
+// freeTurns frees the concurrency slots that an agent has held in other rollouts since it failed there. It is called
+// when command c has succeeded on the agent, and frees only slots for the same version.
 func (t *tx) freeTurns(c *command) {
 	for _, a := range t.machine.index.active {
 		if held := a.turns[c.ordinal]; held.stuck != "" && !held.changing && a.row.hasSameKindAndVersion(&c.rollout) && a != c.active {
@@ -122,8 +124,9 @@ func (x *index) isInStoppedGroup(stopped map[string]bool, a *activeRollout, ordi
 	return false
 }
 
-// timedOutStopped reports whether a command timed out because a failed machine was holding up its site, below
-// LevelStops. No follow-up may then change the agent's version; an operator must decide.
+// timedOutStopped reports whether a command timed out because a failed machine was holding up its site. That can happen
+// only while the cluster's feature level is below LevelStops (older versions). The agent's version must then not be
+// changed automatically; an operator must decide.
 func (t *tx) timedOutStopped(c *command, row *executionRow) bool {
 	x := t.machine.index
 	return !c.rollout.Stops && row.State == api.StateTimedOut && c.rollout.Plan.TakesTurns() && x.isInStoppedGroup(x.stoppedGroups(c.active), c.active, c.ordinal, row.Site)
@@ -150,8 +153,8 @@ func (t *tx) stoppedWithoutCommand(a *activeRollout) *roaring.Bitmap {
 	return agents
 }
 
-// preventFollowUps keeps follow-ups from changing the agents whose site is held up by a failed machine, and returns
-// those agents.
+// preventFollowUps keeps automatic later rollouts (follow-ups) from changing the agents whose site is held up by a
+// failed machine. It returns those agents.
 func (t *tx) preventFollowUps(a *activeRollout) *roaring.Bitmap {
 	r := &a.row
 	agents := t.stoppedWithoutCommand(a)

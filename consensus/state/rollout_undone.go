@@ -13,8 +13,8 @@ import (
 // may cover more machines or belong to another operator. But it holds back their commands on the rolled-back
 // machines. Those get the version again only from a rollout that is created or resumed after the rollback.
 
-// noteRollback records a new rollback's log index in all assignments of the version that it undoes. It ignores other
-// rollouts.
+// noteRollback records the log index of a new rollback in every assignment (the record of a rollout's version) of the
+// version that the rollback undoes. It does nothing if r is not a rollback.
 func (t *tx) noteRollback(r *rolloutRow) {
 	for _, a := range t.machine.index.assignments {
 		if r.Kind == api.KindRollback && a.isUndoneBy(r) {
@@ -35,7 +35,8 @@ func (a *assignment) isOlderThan(rollback *rolloutRow) bool {
 	return max(a.row.Index, a.row.RedoneAt) < rollback.Index
 }
 
-// assignmentIfRolledBack returns the assignment of a rollout if a rollback of its version has come after it, or nil.
+// assignmentIfRolledBack returns the assignment (the record of the rollout's version) of rollout r, if that version was
+// rolled back after r was created or last resumed. Otherwise it returns nil.
 func (x *index) assignmentIfRolledBack(r *activeRollout) *assignment {
 	a := x.installAssignmentOf(&r.row)
 	if a == nil || a.row.UndoneAt <= a.row.RedoneAt {
@@ -47,8 +48,8 @@ func (x *index) assignmentIfRolledBack(r *activeRollout) *assignment {
 	return a
 }
 
-// isUndone reports whether a machine must not run its command of a rollout, because that version was rolled back for
-// it after the rollout was created.
+// isUndone reports whether a machine must not run its command of a rollout, because the rollout's version was rolled
+// back for that machine after the rollout was created.
 func (x *index) isUndone(r *activeRollout, ordinal uint32) bool {
 	a := x.assignmentIfRolledBack(r)
 	if a == nil {
@@ -71,7 +72,8 @@ func (x *index) waitIfUndone(c candidate) api.Wait {
 	return waitForStop(fmt.Sprintf("the version was rolled back for this machine; to leave it at that: redflag rollout abort %s; to install it again: redflag rollout resume %[1]s", c.rollout.row.ID))
 }
 
-// undoneIn returns the members of a rollout whose commands a rollback holds back.
+// undoneIn returns the agents of a rollout that must not run their command, because the version was rolled back for
+// them.
 func (x *index) undoneIn(r *activeRollout) *roaring.Bitmap {
 	held := roaring.New()
 	if x.assignmentIfRolledBack(r) == nil {
@@ -83,7 +85,8 @@ func (x *index) undoneIn(r *activeRollout) *roaring.Bitmap {
 	return held
 }
 
-// UndoneIn returns the members of a rollout whose commands a rollback holds back.
+// UndoneIn returns the agents of a rollout that must not run their command, because the version was rolled back for
+// them.
 func (m *Machine) UndoneIn(rolloutID string) *roaring.Bitmap {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -93,8 +96,8 @@ func (m *Machine) UndoneIn(rolloutID string) *roaring.Bitmap {
 	return roaring.New()
 }
 
-// overruleRollback makes a resumed assignment apply again to the machines on which a rollback holds back its
-// commands. It reports whether there were any.
+// overruleRollback assigns a version again to the machines whose commands a rollback is holding back. It is called when
+// an operator resumes the version's rollout. It reports whether there were any such machines.
 func (t *tx) overruleRollback(a *assignment) bool {
 	x := t.machine.index
 	held := roaring.New()
@@ -123,8 +126,9 @@ func (a *assignment) sameVersion(b *assignment) bool {
 	return a.row.Artifact == b.row.Artifact && a.row.Version == b.row.Version
 }
 
-// unassignSameVersion removes an agent from the other assignments of a version that it has rolled back, so that they
-// do not install it again. If forAll is set, it does so for every agent that the rollback selects.
+// unassignSameVersion keeps other rollouts from reinstalling a version that an agent has rolled back. It removes the
+// agent from the other assignments (records of a rollout's version) of that version. If forAll is set, it removes every
+// agent that rollback r selects.
 func (t *tx) unassignSameVersion(undone *assignment, r *rolloutRow, ordinal uint32, forAll bool) {
 	if !t.hasLevel(levelUndone) {
 		return

@@ -26,8 +26,9 @@ type candidate struct {
 	site *Site
 }
 
-// verdict returns the first reason why a machine must not begin a change, or the zero Wait if it may. Leases,
-// announcements, follow-ups, polls and forecasts all use it. It changes nothing, and only reads memory.
+// verdict returns the first reason why a machine must not begin a change, or the zero Wait if the machine may begin.
+// All code that sends commands, permits changes or forecasts rollouts uses this one check. verdict changes nothing, and
+// only reads memory.
 //
 // Reasons that need an operator come before those that end by themselves. The concurrency limit comes last, so that a
 // machine occupies a slot only when nothing else holds it back.
@@ -69,8 +70,9 @@ func (x *index) waitIfUnselected(c candidate) api.Wait {
 	return waits.Because(waits.Stopped, "the machine no longer matches "+r.row.Selector.String())
 }
 
-// waitIfStopped returns a reason to wait if the rollout or its assignment is paused, halted or aborted. A retry that
-// was created after the stop does not wait, because its own state is running.
+// waitIfStopped returns a reason to wait if the rollout, or the assignment of its version, is paused, halted or
+// aborted. A retry that was created after the stop does not wait, because the retry is a rollout of its own and is
+// still running.
 func (x *index) waitIfStopped(c candidate) api.Wait {
 	switch {
 	case c.rollout != nil:
@@ -101,7 +103,9 @@ func (x *index) waitForWave(c candidate) api.Wait {
 			return r.waitForLaterWave()
 		}
 		return waits.Because(waits.Wave, fmt.Sprintf("another agent took its place in wave %d, because its neighbour is broken; it follows with the next wave", r.wave))
-	case c.displaced && (r.row.closedAt().IsZero() || !c.now.IsZero()): // after the rollout has ended, a command that was already sent does not wait, because no later wave will open
+	case c.displaced && (r.row.closedAt().IsZero() || !c.now.IsZero()):
+		// After the rollout has ended, a command that was already sent (c.now is zero) does not wait, because no later
+		// wave will open.
 		return waits.Because(waits.Wave, fmt.Sprintf("another agent took its place in wave %d while it was offline; it follows with the next wave", r.wave))
 	}
 	return api.Wait{}
@@ -111,8 +115,8 @@ func (a *activeRollout) waitForLaterWave() api.Wait {
 	return waits.Because(waits.Wave, fmt.Sprintf("wave %d of %d is open, this agent is in a later one", a.wave, len(a.waves)))
 }
 
-// waitIfExpired returns a reason to wait if the command's deadline or the rollout's expiry has passed. That lasts
-// until the next Tick ends the command or extends the rollout.
+// waitIfExpired returns a reason to wait if the command's deadline or the rollout's expiry time has passed. The wait
+// lasts until the next periodic Tick entry ends the command or extends the rollout.
 func (*index) waitIfExpired(c candidate) api.Wait {
 	switch r := c.rollout; {
 	case r == nil:
@@ -131,13 +135,14 @@ func (*index) waitForRetry(c candidate) api.Wait {
 	return api.Wait{}
 }
 
-// candidateOf returns the input for verdict that describes an unfinished command.
+// candidateOf collects the facts about an unfinished command that index.verdict needs to decide whether the command may
+// begin.
 func (t *tx) candidateOf(c *command) candidate {
 	return candidate{ordinal: c.ordinal, rollout: c.active, displaced: t.hasLostPlace(c)}
 }
 
-// candidateLocked returns the input for verdict that describes an agent in a rollout. It reads the store only if the
-// agent was offline. The caller holds m.mu.
+// candidateLocked collects the facts that index.verdict needs to decide whether an agent may begin its command of a
+// rollout. It reads the store only if the agent was offline. The caller holds m.mu.
 func (m *Machine) candidateLocked(r *activeRollout, ordinal uint32) candidate {
 	return candidate{ordinal: ordinal, rollout: r, displaced: m.hasLostPlaceLocked(r, ordinal)}
 }

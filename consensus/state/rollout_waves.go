@@ -44,8 +44,8 @@ func (a *activeRollout) hasFixedWave() bool {
 	return len(a.row.Plan.Waves) == 0 || a.waves[a.wave-1] <= a.row.Canaries
 }
 
-// regionSteps returns the number of agents at the end of each region in the plan's
-// order, if the waves are regions.
+// regionSteps returns, for each region in the plan's order, the number of members in that region and all earlier ones.
+// Each region then forms one wave. The result is nil if the plan defines its own waves.
 func (x *index) regionSteps(plan *api.Plan, members *roaring.Bitmap) []int {
 	if len(plan.Waves) > 0 {
 		return nil
@@ -61,8 +61,9 @@ func (x *index) regionSteps(plan *api.Plan, members *roaring.Bitmap) []int {
 	return steps
 }
 
-// labelSteps returns the cumulative number of agents at the end of each wave, if the plan defines waves by labels.
-// canaries is the number of agents in those waves. A label that no member has is an error.
+// labelSteps returns, for each wave, the number of agents in that wave and all earlier ones. The result is nil unless
+// the plan defines some waves by labels. canaries is the number of agents in the waves that labels define. labelSteps
+// returns an error if no member has the labels of such a wave.
 func (x *index) labelSteps(plan *api.Plan, members *roaring.Bitmap) (steps []int, canaries int, err *api.Error) {
 	if !plan.HasLabelWaves() {
 		return nil, 0, nil
@@ -109,7 +110,9 @@ func (t *tx) membersOfWave(a *activeRollout, p *progressRow) *roaring.Bitmap {
 	if p.Wave == len(a.waves) {
 		return a.waiting
 	}
-	if a.hasFixedWave() { // a wave with fixed members also counts those that were released early
+	if a.hasFixedWave() {
+		// A wave with fixed members counts its agents that already ran in an earlier wave (p.Early), but does not start
+		// them again.
 		early := roaring.BitmapOf(p.Early...)
 		next := t.pickAgents(a, roaring.Or(a.waiting, early), a.waves[p.Wave-1]-p.Released+len(p.Early))
 		p.Early = slices.DeleteFunc(p.Early, next.Contains)
@@ -124,8 +127,8 @@ func (t *tx) membersOfWave(a *activeRollout, p *progressRow) *roaring.Bitmap {
 	return next
 }
 
-// releaseEarly adds an agent of a later wave to the current one, and treats it as online. If it is still offline, the
-// leader's next check marks it again.
+// releaseEarly adds an agent of a later wave to the current wave, and treats the agent as online. If the agent is still
+// offline, the cluster's leader marks it offline again at the next check.
 func (t *tx) releaseEarly(a *activeRollout, p *progressRow, ordinal uint32) {
 	agent := roaring.BitmapOf(ordinal)
 	a.offline = roaring.AndNot(a.offline, agent)
@@ -145,7 +148,8 @@ func (t *tx) forgetFailures(p *progressRow) {
 	}
 }
 
-// inOpenWave reports whether a released member belongs to the open wave.
+// inOpenWave reports whether an agent belongs to the current wave, and not to an earlier one. The agent's wave must
+// have opened. If the current wave's members are not recorded, the result is always true.
 func (a *activeRollout) inOpenWave(ordinal uint32) bool {
 	return a.current == nil || a.current.Contains(ordinal)
 }
@@ -162,7 +166,8 @@ func (t *tx) releaseAgents(a *activeRollout, next *roaring.Bitmap) {
 	t.assignWave(a, next)
 }
 
-// putReleased stores which agents are released, unless all are.
+// putReleased stores which agents are in the waves that have opened so far. Once the last wave is open, that is every
+// agent, so the stored set is deleted.
 func (t *tx) putReleased(a *activeRollout) {
 	key := idKey(keyReleased, a.row.ID)
 	if a.wave >= len(a.waves) {
@@ -244,12 +249,12 @@ func drawAgents(from *roaring.Bitmap, n int, seed string) *roaring.Bitmap {
 	return out
 }
 
-// isSuccess reports whether a command's state counts as a success for its rollout. Keeping back updates does, so that
-// it does not stop the rollout on other machines.
+// isSuccess reports whether a command's state counts as a success for its rollout. A command that kept back (skipped)
+// some updates counts as a success, so that it does not stop the rollout on other machines.
 func isSuccess(s api.State) bool { return s == api.StateSucceeded || s == api.StateKeptBack }
 
-// updateRollout updates a rollout after a change: it may open the next wave, halt or
-// finish. One that has expired can only finish.
+// updateRollout advances a rollout after its progress has changed. The rollout may open its next wave, halt or finish.
+// A rollout that has expired can only finish.
 func (t *tx) updateRollout(id string, p *progressRow) {
 	a := t.machine.index.byID[id]
 	if a == nil {
@@ -283,7 +288,8 @@ func isRolloutFinished(row *rolloutRow, p *progressRow) bool {
 	return p.countUnfinished() == 0 && (!row.closedAt().IsZero() || (!row.Plan.Dynamic && p.Evidence.Soaking == 0))
 }
 
-// evaluateWave evaluates the open wave and reports whether it released more agents.
+// evaluateWave checks the results of the current wave, and may halt the rollout, refill the wave or open the next one.
+// It reports whether more agents may now get their commands.
 func (t *tx) evaluateWave(a *activeRollout, p *progressRow) bool {
 	plan := &a.row.Plan
 	wave := p.waveCounts()
@@ -318,7 +324,9 @@ func (t *tx) evaluateWave(a *activeRollout, p *progressRow) bool {
 			return false
 		}
 		size := p.Size
-		if !a.outdated.IsEmpty() && p.Accepted != p.Wave { // places of replaced commands are refilled only now, just before the next wave would open
+		if !a.outdated.IsEmpty() && p.Accepted != p.Wave {
+			// Agents whose commands a newer version has replaced (a.outdated) left free places. Those places are
+			// refilled only now, just before the next wave would open.
 			t.replaceOffline(a, p)
 		}
 		if p.Size == size {

@@ -57,13 +57,15 @@ func (t *tx) withdrawCommand(a *activeRollout, ordinal uint32) {
 	}
 	p := t.progressOf(a.row.ID)
 	empty := t.refillWave(a, p)
-	if empty && a.state == api.RolloutRunning && !a.row.Stops { // from LevelStops on, evaluateWave handles an empty wave
+	if empty && a.state == api.RolloutRunning && !a.row.Stops {
+		// Only rollouts from older versions (Stops is false) halt here. For all others, evaluateWave handles an empty
+		// wave.
 		t.haltRollout(a, p, haltRow{Cause: haltUnsuccessful, Wave: p.Wave, Percent: a.row.Plan.SuccessNeeded()})
 	}
 }
 
-// cancelUnneeded cancels a command that its machine no longer needs. This counts as neither a success nor a failure,
-// and does not undo an earlier failed try. It reports whether a place in a wave became free.
+// cancelUnneeded cancels a command that its machine no longer needs. The cancellation counts as neither a success nor a
+// failure, and does not undo an earlier failed try. The result reports whether a place in a wave became free.
 func (t *tx) cancelUnneeded(c *command, row executionRow) (vacant bool) {
 	tried := row.earlierTryMayHaveChanged()
 	if !tried {
@@ -79,7 +81,7 @@ func (t *tx) cancelUnneeded(c *command, row executionRow) (vacant bool) {
 }
 
 // leaveWave cancels a command without counting it as a failure of its wave. It reports whether another agent can take
-// its place, which is not so if this one has begun.
+// the place in the wave. The place does not become free if the command's agent has begun to change its machine.
 func (t *tx) leaveWave(c *command, row executionRow, begun bool) (vacant bool) {
 	a := c.active
 	ordinal := c.ordinal
@@ -87,8 +89,8 @@ func (t *tx) leaveWave(c *command, row executionRow, begun bool) (vacant bool) {
 	if t.err != nil {
 		return false
 	}
-	// If a.current is nil, the agent's wave is not recorded. It is then assumed to be the current wave, if all released
-	// and unfinished commands fit into that.
+	// If a.current is nil, the members of the current wave are not recorded. The agent is then assumed to be in the
+	// current wave if that wave has room for all unfinished commands of the opened waves.
 	wave := p.waveCounts()
 	released := int(a.unfinishedSet().GetCardinality()) - a.countOffline()
 	if a.offline.Contains(ordinal) {
