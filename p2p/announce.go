@@ -88,8 +88,8 @@ func (a *announceLoop) run(ctx context.Context) {
 }
 
 // waitWhileListed blocks while a complete payload needs no announces, because the tracker lists this machine anyway.
-// It returns when a peer connects: only an announce tells whether that peer is in the same site, and gets a share of
-// the site's rate limits.
+// It also returns when a peer connects. An announce is then needed to learn whether that peer is in the same site,
+// and so shares the site's rate limits.
 func (a *announceLoop) waitWhileListed(ctx context.Context) {
 	sh := a.sh
 	s := a.sh.s
@@ -102,7 +102,8 @@ func (a *announceLoop) waitWhileListed(ctx context.Context) {
 	}
 }
 
-// announceOnce announces and returns the time until the next announce.
+// announceOnce announces the payload to the tracker, unless announces are paused, and returns the time until the next
+// announce.
 func (a *announceLoop) announceOnce(ctx context.Context, left int64) time.Duration {
 	asked := time.Now()
 	conns := a.sh.conns.all()
@@ -178,8 +179,8 @@ func (a *announceLoop) recordPeers(resp api.AnnounceResponse) []torrent.PeerInfo
 	return found
 }
 
-// setPiecePriorities marks all pieces as wanted, and gives this agent's share of them a high priority. Otherwise all agents
-// would fetch the same pieces first, and have nothing to exchange.
+// setPiecePriorities marks all pieces as wanted, and gives a high priority to a subset that depends on this agent's
+// rank in the swarm. Otherwise all agents would fetch the same pieces first, and have nothing to exchange.
 func (a *announceLoop) setPiecePriorities(t *torrent.Torrent) {
 	if !workaround.HasInfo(t) || a.prioritized {
 		return
@@ -194,8 +195,8 @@ func (a *announceLoop) setPiecePriorities(t *torrent.Torrent) {
 	a.prioritized = true
 }
 
-// jitter changes d by up to a tenth, so that machines that started together
-// spread out.
+// jitter changes d randomly by up to a tenth, so that machines that started together do not keep acting at the same
+// moment.
 func jitter(d time.Duration) time.Duration {
 	var b [2]byte
 	_, _ = rand.Read(b[:]) // rand.Read never returns an error

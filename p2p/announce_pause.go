@@ -25,8 +25,8 @@ type announcePause struct {
 	tooSoon func() bool // see Config.Pace; may be nil
 }
 
-// pauseAfter returns how long further announces can be skipped after the tracker's answer resp. conns are the
-// connections that existed when the announce was sent, at the time asked.
+// pauseAfter returns the period in which further announces can be skipped, after the tracker's answer resp. asked is
+// when the announce was sent, and conns are the connections that existed then.
 func (sh *share) pauseAfter(resp api.AnnounceResponse, conns []*conn, asked time.Time) announcePause {
 	if resp.Interval == 0 { // this answer is provisional and does not come from the tracker
 		return announcePause{}
@@ -49,7 +49,8 @@ func (sh *share) pauseAfter(resp api.AnnounceResponse, conns []*conn, asked time
 }
 
 // isActive reports whether the download can still skip its announce. The pause ends early if a connection is lost or
-// the lease on the rate limits is due. New peers need no announce, because they connect to this machine.
+// if this machine must renew its lease on a part of the site's rate limits. New peers need no announce, because they
+// connect to this machine.
 func (s announcePause) isActive(conns []*conn, now time.Time) bool {
 	lost := slices.ContainsFunc(s.conns, func(had *conn) bool {
 		return !slices.ContainsFunc(conns, func(c *conn) bool { return c.key == had.key })

@@ -73,8 +73,9 @@ func (s *Swarm) clientConfig() *torrent.ClientConfig {
 	return c
 }
 
-// The callbacks run with the BitTorrent library's lock held. They may only take locks under which no other is taken,
-// and must not call a function of the library that locks.
+// The callbacks below run while the BitTorrent library holds its lock. A callback may take a lock only if no code
+// takes another lock while holding that one. A callback must not call a library function that takes the library's
+// lock.
 
 func (s *Swarm) onPeerAdded(c *torrent.PeerConn) {
 	c.LocalLtepProtocolMap = &workaround.Extensions

@@ -51,7 +51,7 @@ type conn struct {
 	local, remote peers.Address
 	key           string        // the remote address as the library formats it
 	since         time.Time     // when the peer was identified
-	dialled       bool          // by this machine
+	dialled       bool          // this machine has opened the connection
 	distance      time.Duration // the round trip if it is long, and otherwise 0
 
 	// This field is used only in callbacks of the BitTorrent library, and only if the peer is a distant node.
@@ -94,7 +94,8 @@ func (c *conn) RemoteAddr() net.Addr { return c.remote }
 // Read implements net.Conn. It ends the connection if the BitTorrent peer id does
 // not follow from the peer's certificate.
 func (c *conn) Read(p []byte) (int, error) {
-	if c.handshake == nil && c.share == nil { // this machine began to fetch the payload only after the peer's handshake was checked
+	// The payload was not open when the peer's handshake was checked, but this machine may have opened it since.
+	if c.handshake == nil && c.share == nil {
 		if err := c.enterShare(); err != nil {
 			return 0, err
 		}
@@ -214,7 +215,8 @@ func (c *conn) Write(p []byte) (int, error) {
 	return max(0, n-held), err
 }
 
-// Close closes the TCP connection at once. A TLS close message would wait for the rate limit, and no peer needs one.
+// Close closes the TCP connection at once, without a TLS close message. That message would have to wait for the rate
+// limit, and no peer needs it.
 func (c *conn) Close() error {
 	c.closeOnce.Do(func() {
 		close(c.closed)

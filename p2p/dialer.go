@@ -27,7 +27,7 @@ func (d dialer) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	c, err := d.dial(ctx, addr)
 	if err != nil {
 		d.s.log.Debug("connecting to a peer failed", "addr", addr, telemetry.KeyError, err)
-		return nil, err // never a typed nil: the library compares with nil
+		return nil, err // return a plain nil instead of a nil *conn, because the library compares the result with nil
 	}
 	return c, nil
 }
@@ -45,8 +45,8 @@ func (d dialer) dial(ctx context.Context, addr string) (*conn, error) {
 	return c, nil
 }
 
-// connect dials the address at, and verifies that the peer there has the given ID. In another local network the same
-// address can belong to another machine.
+// connect dials the address at, and verifies that the peer there has the given ID. The check is needed because the
+// same private address can belong to different machines in different local networks.
 func (d dialer) connect(ctx context.Context, id, at string) (*conn, error) {
 	dialling, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()

@@ -24,7 +24,8 @@ const (
 	slowHandshake = 400 * time.Millisecond
 )
 
-// measureDistance returns the round trip of a new connection if it is long, and otherwise 0.
+// measureDistance returns the round-trip time of a new connection if that time is long, and otherwise 0. handshake is
+// how long the TLS handshake took.
 func (c *conn) measureDistance(handshake time.Duration) time.Duration {
 	timing, told := sockets.TimingOf(c.wire.Conn)
 	switch {
@@ -48,8 +49,9 @@ func (sh *share) connOf(p *torrent.Peer) *conn {
 	return nil
 }
 
-// refillRequests keeps the pipeline to a distant node full: after a block has arrived, it updates the request limit
-// and sends more requests. It runs in a callback of the BitTorrent library.
+// refillRequests is called after a block has arrived from a node with a long round-trip time. It updates the limit of
+// outstanding requests, and regularly sends more requests, so that the link stays busy. It runs in a callback of the
+// BitTorrent library.
 func (c *conn) refillRequests(pc *torrent.PeerConn) {
 	stream := requests.Stream{Node: c.peer.ID, Opened: c.since, RoundTrip: c.distance}
 	pc.PeerMaxRequests = c.swarm.streams.Arrived(stream, time.Now())

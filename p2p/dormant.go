@@ -29,15 +29,16 @@ func (s *Swarm) find(h metainfo.Hash) (*share, *dormant) {
 	return s.shares[h], s.dormant[h]
 }
 
-// openAndDormant returns all open and all dormant payloads.
+// openAndDormant returns all open payloads, and all payloads that were closed for being idle (dormant).
 func (s *Swarm) openAndDormant() ([]*share, map[metainfo.Hash]*dormant) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Collect(maps.Values(s.shares)), maps.Clone(s.dormant)
 }
 
-// addComplete makes a complete payload available to peers, and announces it unless announce is nil. With
-// Config.CloseIdle the payload stays closed until a peer asks for it. The caller must hold Swarm.ops.
+// addComplete makes a complete payload available to peers, and announces the payload to the tracker unless announce
+// is nil. With Config.CloseIdle the payload is not announced, and stays closed until a peer asks for it. The caller
+// must hold Swarm.ops.
 func (s *Swarm) addComplete(h metainfo.Hash, p *piecestore.Payload, announce Announcer) {
 	if !s.cfg.CloseIdle {
 		sh := s.open(h, p)
@@ -56,7 +57,7 @@ func (s *Swarm) addComplete(h metainfo.Hash, p *piecestore.Payload, announce Ann
 }
 
 // openIfDormant reopens a payload that was closed for being idle, and keeps it open for at least changeInterval.
-// Callbacks of the BitTorrent library must not call it.
+// Callbacks of the BitTorrent library must not call this function.
 func (s *Swarm) openIfDormant(h metainfo.Hash) {
 	if !s.cfg.CloseIdle {
 		return
@@ -90,7 +91,8 @@ func (s *Swarm) markUsed(h metainfo.Hash) {
 	}
 }
 
-// dropDormant forgets a dormant payload and leaves it on disk. The caller must hold Swarm.ops.
+// dropDormant forgets a payload that was closed for being idle (dormant). The payload's data stays on disk. The
+// caller must hold Swarm.ops.
 func (s *Swarm) dropDormant(h metainfo.Hash) {
 	s.mu.Lock()
 	delete(s.dormant, h)
@@ -103,7 +105,7 @@ func (s *Swarm) closeIdle() {
 	if !s.cfg.CloseIdle {
 		return
 	}
-	if !s.ops.TryLock() { // Close holds the lock while it waits for this goroutine, so blocking would deadlock
+	if !s.ops.TryLock() { // Swarm.Close holds ops while it waits for this goroutine, so blocking would deadlock
 		return
 	}
 	defer s.ops.Unlock()

@@ -59,7 +59,8 @@ type fallbackRun struct {
 	failures   int
 }
 
-// run fetches pieces from the source while the swarm is too slow, until ctx ends.
+// run fetches pieces from the HTTPS source whenever BitTorrent is too slow, until the payload is complete or ctx
+// ends.
 func (g *fallbackRun) run(ctx context.Context) {
 	for ctx.Err() == nil && !g.sh.payload.IsComplete() {
 		patience, least := g.fallback.Limits()
@@ -83,14 +84,14 @@ func (g *fallbackRun) run(ctx context.Context) {
 	}
 }
 
-// isNodeDelivering reports whether a node has outstanding requests of this download, and has answered one within
-// patience. In that case the link itself is slow, and an HTTPS connection to the node would only fetch pieces twice.
+// isNodeDelivering reports whether this download has outstanding requests to a node that has answered a request
+// within the time patience. In that case the link itself is slow, and an HTTPS connection to the node would only
+// fetch pieces twice.
 func (sh *share) isNodeDelivering(patience time.Duration) bool {
 	return slices.ContainsFunc(sh.conns.all(), func(c *conn) bool { return c.peer.Node && sh.stalls.IsDelivering(c.key, patience) })
 }
 
-// logChange logs when the source comes into use and when the swarm is fast
-// enough.
+// logChange logs when the download starts to use the HTTPS source, and when BitTorrent is fast enough again.
 func (g *fallbackRun) logChange(ctx context.Context, slow bool) {
 	if slow == g.active {
 		return
@@ -104,7 +105,8 @@ func (g *fallbackRun) logChange(ctx context.Context, slow bool) {
 	}
 }
 
-// fetchPiece fetches one missing piece, or the info dictionary if there is none.
+// fetchPiece fetches one missing piece from the HTTPS source. If the torrent has no info dictionary yet, it fetches
+// the dictionary instead.
 func (g *fallbackRun) fetchPiece(ctx context.Context) error {
 	t := g.sh.torrent.Load()
 	if !workaround.HasInfo(t) {
@@ -117,7 +119,8 @@ func (g *fallbackRun) fetchPiece(ctx context.Context) error {
 		g.sh.s.divideSoon()
 	}
 	if i < 0 {
-		backoff.Sleep(ctx, fallbackInterval) // the last pieces are being verified
+		// No piece is free to fetch now, for example because the last pieces are being verified.
+		backoff.Sleep(ctx, fallbackInterval)
 		return nil
 	}
 	p := g.sh.payload
@@ -159,9 +162,8 @@ func (g *fallbackRun) fetchInfo(ctx context.Context, t *torrent.Torrent) error {
 	return t.SetInfoBytes(b)
 }
 
-// pickMissing returns a random piece that is missing, if possible one of which no
-// block has arrived; -1 if there is none. The choice is random so that agents can
-// exchange pieces once they reach each other again.
+// pickMissing returns a random missing piece, or -1 if there is none to fetch. It prefers a piece of which no block
+// has arrived. The choice is random so that agents can exchange pieces once they reach each other again.
 func (sh *share) pickMissing(t *torrent.Torrent) int {
 	begun := -1
 	n := sh.payload.Pieces
@@ -182,8 +184,8 @@ func (sh *share) pickMissing(t *torrent.Torrent) int {
 	return begun
 }
 
-// storePiece writes a piece and has the BitTorrent library verify it, so that the library announces it to peers. It
-// holds ops, so the torrent cannot be dropped meanwhile.
+// storePiece writes a piece and has the BitTorrent library verify it, so that the library announces the piece to
+// peers. storePiece holds Swarm.ops, so that the torrent cannot be dropped meanwhile.
 func (sh *share) storePiece(ctx context.Context, i int, b []byte) error {
 	sh.s.ops.Lock()
 	defer sh.s.ops.Unlock()
@@ -199,7 +201,8 @@ func (sh *share) storePiece(ctx context.Context, i int, b []byte) error {
 	if err := workaround.VerifyPiece(ctx, sh.torrent.Load(), i); err != nil {
 		return err
 	}
-	for !sh.payload.Has(i) && sh.payload.Err() == nil && ctx.Err() == nil { // the library reports the result before it marks the piece
+	// Wait, because the library reports the result before it marks the piece as complete.
+	for !sh.payload.Has(i) && sh.payload.Err() == nil && ctx.Err() == nil {
 		backoff.Sleep(ctx, storeInterval)
 	}
 	return ctx.Err()

@@ -26,15 +26,13 @@ type FetchSpec struct {
 	Fallback *Fallback
 }
 
-// Fetch blocks until every piece is verified and on disk, and returns how many
-// bytes came from which kind of sender. Afterwards the payload is seeded and
-// announced until Remove or Close. progress, if not nil, is called twice a second
-// and at the end, on the calling goroutine.
+// Fetch blocks until every piece is verified and on disk, and returns how many bytes came from each kind of sender.
+// Afterwards the payload is seeded and announced until Remove or Close is called. progress, if not nil, is called
+// twice a second and at the end, on the calling goroutine.
 //
-// When ctx ends, the download stops, and the next call continues from the pieces
-// on disk. Concurrent calls for the same payload share one download, with the
-// announcer of the first. Errors are ErrDisk, ErrInfoMismatch, ErrInvalid,
-// ErrClosed and those of ctx. Without peers or a tracker Fetch waits.
+// When ctx ends, the download stops, and the next call continues from the pieces on disk. Concurrent calls for the
+// same payload share one download, which uses the announcer of the first call. Errors are ErrDisk, ErrInfoMismatch,
+// ErrInvalid, ErrClosed and those of ctx. Without peers or a tracker Fetch waits.
 func (s *Swarm) Fetch(ctx context.Context, spec FetchSpec, progress func(api.Transfer)) (api.Transfer, error) {
 	sh, err := s.beginFetch(ctx, spec)
 	if err != nil {
@@ -98,8 +96,8 @@ func (sh *share) wait(ctx context.Context, progress func(api.Transfer)) error {
 	}
 }
 
-// beginFetch opens a payload if necessary, starts announcing it, and counts the caller as one of those that wait for
-// it.
+// beginFetch opens a payload if necessary, and starts announcing the payload to the tracker. It counts the caller as
+// a waiter for the download, until the caller calls endFetch.
 func (s *Swarm) beginFetch(ctx context.Context, spec FetchSpec) (*share, error) {
 	hash, err := infodict.ParseHash(spec.InfoHash)
 	if err != nil {
@@ -142,8 +140,8 @@ func (s *Swarm) findOrOpenShare(hash metainfo.Hash, spec FetchSpec) (*share, err
 	return s.open(hash, p), nil
 }
 
-// endFetch removes the caller from those that wait for a payload. If it was the last one, an unfinished download is
-// stopped.
+// endFetch stops counting the caller as a waiter for a download. When the last waiter leaves, an unfinished download
+// is stopped.
 func (s *Swarm) endFetch(sh *share) {
 	s.ops.Lock()
 	defer s.ops.Unlock()

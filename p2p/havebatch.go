@@ -21,9 +21,10 @@ const (
 	maxHeldHaves = 64 * haveSize
 )
 
-// delayHaves buffers p if it consists only of have messages, and reports whether it did. They are written together
-// with the next message, or after a delay. A node that offers single pieces gets them at once, because it needs them
-// to choose its next offer. The caller must hold writeMu.
+// delayHaves buffers p if it consists only of have messages, and reports whether it did. The buffered messages are
+// written together with the next message, or after a delay. Messages to a node that offers its pieces one at a time
+// (super-seeding) are not buffered, because the node needs them to choose the next piece. The caller must hold
+// writeMu.
 func (c *conn) delayHaves(p []byte) bool {
 	delay := maxHaveDelay
 	if c.peer.Node {
@@ -40,14 +41,15 @@ func (c *conn) delayHaves(p []byte) bool {
 	return true
 }
 
-// needsNoOffers reports whether the peer is a distant node that announces all its pieces at once. A node does so
-// after this machine has told it that the machines of the site divide the download among themselves.
+// needsNoOffers reports whether the peer is a distant node that announces all its pieces at once, instead of offering
+// them one at a time. A node switches to that mode when this machine tells the node that the machines of this site
+// divide the download among themselves.
 func (c *conn) needsNoOffers() bool {
 	sh := c.entered.Load()
 	return c.isDistantNode() && c.telling.Load() && sh != nil && !sh.payload.IsComplete()
 }
 
-// writeHaves writes the have messages that still wait.
+// writeHaves writes the have messages that delayHaves has buffered.
 func (c *conn) writeHaves() {
 	c.writeMu.Lock()
 	defer c.writeMu.Unlock()
@@ -57,7 +59,7 @@ func (c *conn) writeHaves() {
 		return
 	}
 	if _, err := c.Conn.Write(p); err != nil {
-		_ = c.Close() // close it here, because the library may not write again and would not notice the error
+		_ = c.Close() // close the connection here, because the library may not write again and would not notice the error
 	}
 }
 
@@ -68,8 +70,7 @@ func onlyHaves(p []byte) bool {
 	return len(p) == 0
 }
 
-// isHave reports whether p begins with a have message. It needs the first five
-// bytes.
+// isHave reports whether p begins with a have message. p must have at least five bytes.
 func isHave(p []byte) bool {
 	return binary.BigEndian.Uint32(p) == haveSize-prefixSize && pp.MessageType(p[prefixSize]) == pp.Have
 }

@@ -20,7 +20,7 @@ const (
 )
 
 // watchIdle restarts idle connections until ctx ends, so that downloads do not stall. A connection is idle if it has
-// no outstanding requests, although its peer has a missing piece that is not requested anywhere.
+// no outstanding requests, although its peer has a piece that this machine lacks and has not requested from any peer.
 func (s *Swarm) watchIdle(ctx context.Context) {
 	woken := make(map[*torrent.PeerConn]int) // consecutive wakes per connection
 	tick := 0
@@ -47,11 +47,12 @@ func (s *Swarm) watchIdle(ctx context.Context) {
 }
 
 // wakeIdle makes the BitTorrent library send requests on the idle connections of a download, and returns those
-// connections. A connection is idle if it has no outstanding requests, although its peer has a missing piece that is
-// not requested anywhere.
+// connections. A connection is idle if it has no outstanding requests, although its peer has a piece that this
+// machine lacks and has not requested from any peer.
 func (sh *share) wakeIdle() (idle []*torrent.PeerConn) {
 	t := sh.torrent.Load()
-	if t == nil || !workaround.HasInfo(t) || sh.payload.Err() != nil { // the torrent is set a moment after the payload is registered
+	// T is nil for a moment after the payload is registered.
+	if t == nil || !workaround.HasInfo(t) || sh.payload.Err() != nil {
 		return nil
 	}
 	var free []uint32 // missing pieces that are not requested

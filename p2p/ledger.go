@@ -94,13 +94,13 @@ func (l *ledger) pieceVerified(piece int) {
 	delete(l.fallback, piece)
 }
 
-// pieceCorrupt discards the bytes of a piece. It returns the peers that had sent them,
-// and the one to disconnect for suspicionTime, if any.
+// pieceCorrupt counts the received bytes of a piece as corrupt. It returns the peers that sent the bytes. suspect is
+// the peer to disconnect for suspicionTime, or "".
 //
-// With several senders, the sender of the corrupt bytes is unknown until the piece is correct, and a fast one can
-// corrupt the piece every time. So the peers are disconnected one at a time. Without the corrupt sender, pieces
-// become correct and the BitTorrent library bans it for the blocks that differ. Without an honest peer, the corrupt
-// one is the only sender of a piece and is banned for that.
+// If several peers sent the piece, nobody knows which peer is at fault until the piece arrives correctly. But a fast
+// faulty peer can corrupt every attempt. So suspects are disconnected one at a time. If the suspect is the faulty
+// peer, the piece then arrives correctly, and the BitTorrent library bans the peer whose blocks differed. If the
+// suspect is honest, the faulty peer ends up as the only sender of a corrupt piece, and is banned for that.
 func (l *ledger) pieceCorrupt(piece int) (senders []string, suspect string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -134,11 +134,12 @@ func (l *ledger) addBanned(id string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.sums.Banned) < api.MaxSources && !slices.Contains(l.sums.Banned, id) {
-		l.sums.Banned = append(slices.Clip(l.sums.Banned), id) // copy on append, because earlier results of totals share the slice
+		// Clip forces a copy, because the Stats that totals has returned share the old slice.
+		l.sums.Banned = append(slices.Clip(l.sums.Banned), id)
 	}
 }
 
-// receivedFallback records n bytes of a piece that came from the fallback.
+// receivedFallback records n bytes of a piece that came from the HTTPS fallback.
 func (l *ledger) receivedFallback(piece int, n int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -152,7 +153,7 @@ func (l *ledger) addCorruptFallback(n int64) {
 	l.sums.Corrupt += n
 }
 
-// totals returns the totals so far. whole says that the payload is complete.
+// totals returns the download's statistics so far. whole is true if the payload is complete.
 func (l *ledger) totals(whole bool) Stats {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -57,8 +57,8 @@ func (l *listener) handleConn(ctx context.Context, nc net.Conn) {
 	}
 }
 
-// Accept implements the BitTorrent library's Listener. It returns an error only once the swarm is closed, because
-// the library calls it again at once.
+// Accept implements the BitTorrent library's Listener. It returns an error only once the swarm is closed, because the
+// library calls Accept again at once after an error.
 func (l *listener) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.ready:

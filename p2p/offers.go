@@ -31,8 +31,8 @@ type offerConn struct {
 	wake    chan struct{}
 }
 
-// newOfferConn registers an agent's connection with the super-seeding plan p, and sends it the plan's offers until
-// the connection is closed.
+// newOfferConn registers an agent's connection with the super-seeding plan p, which offers pieces to agents one at a
+// time. It starts a goroutine that sends the plan's offers to the agent until the connection is closed.
 func newOfferConn(s *Swarm, c *conn, p *plan.Offers) *offerConn {
 	o := &offerConn{c: c, offers: p, wake: make(chan struct{}, 1)}
 	p.Join(c.peer.ID, o)
@@ -44,8 +44,9 @@ func newOfferConn(s *Swarm, c *conn, p *plan.Offers) *offerConn {
 	return o
 }
 
-// hidePieces returns b with "have all" replaced by "have none". The first skip bytes belong to the handshake. The
-// BitTorrent library writes whole messages. The caller must hold conn.writeMu.
+// hidePieces returns b with the message "have all" replaced by "have none", so that the node can then offer its
+// pieces one at a time. The first skip bytes of b belong to the handshake. The rest consists of whole messages,
+// because the BitTorrent library never writes a part of one. The caller must hold conn.writeMu.
 func (o *offerConn) hidePieces(b []byte, skip int) []byte {
 	for at := skip; at+5 <= len(b); {
 		length := int(binary.BigEndian.Uint32(b[at:]))
@@ -106,8 +107,8 @@ func (o *offerConn) run(ctx context.Context) {
 	}
 }
 
-// flush sends the queued offers as have messages, but only after "have none" was sent. It returns false if the write
-// fails.
+// flush sends a have message for each piece that is queued to be offered to the agent. It sends nothing until the
+// agent has been sent "have none". It returns false if the write fails.
 func (o *offerConn) flush() bool {
 	o.c.writeMu.Lock()
 	defer o.c.writeMu.Unlock()
@@ -142,7 +143,8 @@ func (s *Swarm) offersFor(peer peers.Peer, h metainfo.Hash) *plan.Offers {
 	return sh.openOffers()
 }
 
-// openOffers returns the super-seeding plan of the payload, and creates it on first use.
+// openOffers returns the payload's super-seeding plan, which decides which single pieces a node offers to each agent.
+// It creates the plan on first use.
 func (sh *share) openOffers() *plan.Offers {
 	sh.offersMu.Lock()
 	defer sh.offersMu.Unlock()
@@ -152,8 +154,8 @@ func (sh *share) openOffers() *plan.Offers {
 	return sh.offers
 }
 
-// onMessage checks each message from a peer with the protocol guard. On a node, it also tells the super-seeding plan
-// which pieces the sender has.
+// onMessage checks each message from a peer for violations of the protocol. On a node, it also reports the sender's
+// pieces to the super-seeding plan, which decides which pieces the node offers to each agent.
 func (s *Swarm) onMessage(c *torrent.PeerConn, m *pp.Message) {
 	if m.Keepalive { // such a message has no type
 		return
@@ -217,19 +219,22 @@ func reportPieces(p *plan.Offers, id string, m *pp.Message) {
 }
 
 // LimitCopies sets the maximum number of copies of a payload that this node uploads to the agents of its region; 0
-// means no limit. Agents that no peer serves are exempt. The default is plan.NodeCopies.
+// means no limit. The limit does not apply to agents that get no data from other peers. The default is
+// plan.NodeCopies.
 func (s *Swarm) LimitCopies(copies float64) { s.copies.Store(&copies) }
 
-// tickOffers updates the super-seeding plans at regular intervals, until ctx ends.
+// tickOffers updates the super-seeding plans (which pieces this node offers to which agent) at regular intervals,
+// until ctx ends.
 func (s *Swarm) tickOffers(ctx context.Context) {
 	for now := range s.whileActive(ctx, plan.Tick) {
 		s.updateOffers(now)
 	}
 }
 
-// updateOffers passes the time, the uploaded bytes and the limit of copies to the super-seeding plan of each
-// payload. While one payload still has pieces that were never offered, all other payloads get the lowest limit, so
-// that they leave it the uplink.
+// updateOffers passes the time, the uploaded bytes and the limit of copies to the super-seeding plan of each payload.
+// A plan decides which pieces this node offers to which agent. While one payload has pieces that were never offered,
+// all other payloads get the lowest limit of copies. That leaves the uplink free for the first copy of the new
+// payload.
 func (s *Swarm) updateOffers(now time.Time) {
 	plans := make(map[*share]*plan.Offers)
 	spreading := make(map[*share]bool)

@@ -34,8 +34,8 @@ func (s *Swarm) watchChanges(ctx context.Context) {
 	}
 }
 
-// readBlock fills b with a block for a peer. A block that has become corrupt is not sent, and its payload is verified
-// again.
+// readBlock fills b with a block for a peer. If the block has become corrupt on disk, readBlock returns an error and
+// triggers a new verification of the payload.
 func (sh *share) readBlock(b []byte, piece, offset int) error {
 	if sh.s.cfg.Unchecked {
 		return sh.payload.ReadBlock(b, piece, offset)
@@ -50,8 +50,8 @@ func (sh *share) readBlock(b []byte, piece, offset int) error {
 	return err
 }
 
-// Read fills b from an offset of a complete payload. It verifies the checksum of each block, as for blocks that are
-// sent to peers.
+// Read fills b with the bytes of a complete payload, starting at the offset at. It verifies the checksum of each
+// block that it reads.
 func (s *Swarm) Read(infoHash string, at int64, b []byte) error {
 	hash, err := infodict.ParseHash(infoHash)
 	if err != nil {
@@ -99,7 +99,7 @@ func (s *Swarm) reportDamage(h metainfo.Hash) {
 // recheckChanged stops sharing complete payloads whose data has changed on disk, and verifies
 // them again.
 func (s *Swarm) recheckChanged() {
-	if !s.ops.TryLock() { // Close holds the lock while it waits for this goroutine, so blocking would deadlock
+	if !s.ops.TryLock() { // Swarm.Close holds ops while it waits for this goroutine, so blocking would deadlock
 		return
 	}
 	defer s.ops.Unlock()
@@ -193,7 +193,7 @@ func (s *Swarm) recheck(c *recheck) {
 }
 
 // waitForRecheck waits until a running verification of the payload has ended. If end is true, it cancels the
-// verification first, as callers do that replace or remove the payload.
+// verification first. Callers set end when they are about to replace or remove the payload.
 func (s *Swarm) waitForRecheck(ctx context.Context, h metainfo.Hash, end bool) error {
 	s.mu.Lock()
 	c := s.rechecks[h]

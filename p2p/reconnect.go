@@ -39,7 +39,8 @@ func (r *redial) setNodes(nodes []torrent.PeerInfo, now time.Time) {
 	r.tried = now
 }
 
-// nodesToDial returns the nodes to dial now.
+// nodesToDial returns the nodes that a download should dial again now. It returns nil if a node is connected, or if
+// the next attempt is not due yet.
 func (r *redial) nodesToDial(connected bool, now time.Time) []torrent.PeerInfo {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -63,8 +64,8 @@ func (sh *share) reconnect(now time.Time) {
 }
 
 // closeOldConn closes earlier incoming connections from the same peer as c, and waits until the BitTorrent library
-// has removed them. The peer has abandoned them, for example because its router got a new address, but the library
-// would reject c as a duplicate.
+// has removed them. Otherwise the library would reject c as a duplicate. A peer that dials again has abandoned its
+// old connections, for example because its router got a new address.
 func (sh *share) closeOldConn(c *conn) {
 	t := sh.torrent.Load()
 	for _, old := range sh.conns.byAddr(c.key) {

@@ -90,7 +90,7 @@ func (s *Swarm) open(h metainfo.Hash, p *piecestore.Payload) *share {
 	}
 	s.mu.Lock()
 	delete(s.dormant, h)
-	s.shares[h] = sh // register it first, because the library's callbacks look it up
+	s.shares[h] = sh // register the share before adding the torrent, because the library's callbacks look the share up
 	s.mu.Unlock()
 	s.changed.Notify()
 
@@ -110,7 +110,7 @@ func (sh *share) addTorrent() {
 }
 
 // reopen removes the torrent from the BitTorrent library and adds it again. That is needed after a peer has sent a
-// false info dictionary, because the library then accepts no other one.
+// false info dictionary, because the library then accepts no other dictionary.
 func (s *Swarm) reopen(sh *share) {
 	s.ops.Lock()
 	defer s.ops.Unlock()
@@ -159,8 +159,8 @@ func (sh *share) mayUploadTo(to peers.Peer) bool {
 	return a == Everybody || (a == Neighbours && to.Near)
 }
 
-// Give sets which peers may download a complete payload from this machine, and reports whether that has changed. It
-// disconnects all other peers. The payload stays on disk.
+// Give sets which peers may download a complete payload from this machine, and reports whether this audience has
+// changed. It disconnects the peers that are not in the audience. The payload stays on disk.
 func (s *Swarm) Give(infoHash string, to Audience) (changed bool, err error) {
 	hash, err := infodict.ParseHash(infoHash)
 	if err != nil {
@@ -177,7 +177,7 @@ func (s *Swarm) Give(infoHash string, to Audience) (changed bool, err error) {
 	}
 	changed = Audience(sh.audience.Swap(int32(to))) != to
 	if to != Everybody {
-		sh.stopAnnouncing() // a Fetch may have started it again
+		sh.stopAnnouncing() // stop even if the audience is unchanged, because a Fetch may have restarted the announces
 	} else if changed && sh.resumeAnnouncing != nil && sh.cancelAnnouncing == nil {
 		sh.resumeAnnouncing()
 	}
@@ -189,7 +189,8 @@ func (s *Swarm) Give(infoHash string, to Audience) (changed bool, err error) {
 	return changed, nil
 }
 
-// stopAnnouncing waits until the announce loop has ended. The caller must hold Swarm.ops.
+// stopAnnouncing stops the payload's announces to the tracker, and waits until the announcing goroutine has ended.
+// The caller must hold Swarm.ops.
 func (sh *share) stopAnnouncing() {
 	if sh.cancelAnnouncing != nil {
 		sh.cancelAnnouncing()
@@ -214,8 +215,9 @@ func (s *Swarm) startAnnouncing(ctx context.Context, sh *share, call Announcer) 
 }
 
 // PieceStarted implements piecestore.Watcher. With a single peer, it makes the BitTorrent library finish started
-// pieces first, because partial pieces are lost in a crash. With more peers the higher priority would make the
-// library request the same blocks from several. The library's lock is not held.
+// pieces first, because partial pieces are lost in a crash. With more peers it does nothing, because a higher
+// priority would make the library request the same blocks from several peers. It is called without the library's
+// lock.
 func (sh *share) PieceStarted(index int) {
 	t := sh.torrent.Load()
 	if t == nil || sh.started[index].Swap(true) || t.Stats().ActivePeers > 1 {
@@ -235,7 +237,7 @@ func (sh *share) PieceVerified(index int) {
 
 // PieceCorrupt implements piecestore.Watcher. The BitTorrent library's lock is not held.
 func (sh *share) PieceCorrupt(index int) {
-	sh.s.changed.Notify() // wake the watchers, which sleep while all payloads are complete
+	sh.s.changed.Notify() // wake the background loops, which sleep while all payloads are complete
 	senders, suspect := sh.ledger.pieceCorrupt(index)
 	if len(senders) == 0 {
 		return
@@ -264,7 +266,7 @@ func (s *Swarm) watchAccess(ctx context.Context) {
 		for _, sh := range s.openShares() {
 			t := sh.torrent.Load()
 			if t == nil {
-				continue // it is being opened
+				continue // the payload is still being opened
 			}
 			for _, c := range t.PeerConns() {
 				if peer, ok := s.registry.Identity(c.RemoteAddr.String()); ok && !s.mayServe(peer, sh.hash) {
@@ -275,13 +277,13 @@ func (s *Swarm) watchAccess(ctx context.Context) {
 	}
 }
 
-// suspendPeer disconnects a suspected peer for suspicionTime.
+// suspendPeer disconnects a peer that is suspected of sending corrupt data, and refuses the peer for suspicionTime.
 func (sh *share) suspendPeer(id string) {
 	sh.s.log.Info("peer suspected of corrupt data, disconnected for a while", keyInfoHash, sh.hex, keyPeer, id)
 	sh.disconnect(id, suspicionTime)
 }
 
-// disconnect closes the connections to a peer and refuses it for d.
+// disconnect closes the connections to a peer and refuses new connections with that peer for the duration d.
 func (sh *share) disconnect(id string, d time.Duration) {
 	sh.s.registry.Refuse(id, d)
 	addr := sh.s.registry.Address(id).String()

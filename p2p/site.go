@@ -40,8 +40,9 @@ type connSet struct {
 	asked bool       // the channel stranger has been signalled at least once
 }
 
-// add adds a connection to the payload's set, and registers its peer with the division. If no tracker has listed the
-// peer, it triggers an announce.
+// add adds a connection to the payload's set, and registers the peer with the division, the plan by which the
+// machines of a site split a download. If the peer is an agent whose site is unknown, add triggers an announce to ask
+// the tracker.
 func (e *connSet) add(c *conn) {
 	stranger := c.swarm.hasUnknownSite(c.peer)
 	e.mu.Lock()
@@ -94,8 +95,8 @@ func (e *connSet) all() []*conn {
 	return slices.Clone(e.conns)
 }
 
-// runDivisions repeatedly lets each unfinished download request the pieces that it has claimed for its site, until
-// ctx ends.
+// runDivisions regularly lets each unfinished download request more pieces from outside the site, until ctx ends. The
+// machines of a site divide these pieces among themselves, so that each piece crosses the site's link only once.
 func (s *Swarm) runDivisions(ctx context.Context) {
 	for range s.whileFetching(ctx, divisionInterval, s.arrived) {
 		for _, sh := range s.openShares() {
@@ -106,8 +107,9 @@ func (s *Swarm) runDivisions(ctx context.Context) {
 	}
 }
 
-// releasePieces shows the BitTorrent library the pieces that this machine may now request from outside its site, and
-// sends the changed claims to the machines of the site.
+// releasePieces shows the BitTorrent library the pieces that this machine may now request from outside its site. It
+// also tells the other machines of the site which pieces this machine has claimed, so that they do not fetch the same
+// pieces.
 func (sh *share) releasePieces() {
 	for _, r := range sh.conns.division.Next() {
 		if c, ok := r.From.(*conn); ok && c.entered.Load() != nil {
@@ -144,8 +146,8 @@ func (r *releases) pending() bool {
 	return r.waits || len(r.pieces) > 0
 }
 
-// appendHaves appends a have message for each released piece to b, which the BitTorrent library reads next as if the
-// peer had sent it.
+// appendHaves appends a have message to b for each piece that was hidden from the BitTorrent library and may now be
+// requested. The library then reads b as if the peer had sent these messages.
 func (r *releases) appendHaves(b []byte, in *workaround.Inbound, h workaround.Handler) []byte {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -158,14 +160,18 @@ func (r *releases) appendHaves(b []byte, in *workaround.Inbound, h workaround.Ha
 	return b
 }
 
-// Have implements workaround.Handler.
+// Have implements workaround.Handler. It records that the peer has a piece, and reports whether the BitTorrent
+// library may see the peer's have message. While the machines of a site divide a download, pieces from outside the
+// site are hidden.
 func (c *conn) Have(piece uint32) bool {
 	switch d := c.division(); {
 	case d == nil:
 	case c.peer.Near:
 		d.NeighbourHas(c.peer.ID, int(piece))
 	case c.isForeignNode():
-	case d.Active() && (!c.peer.Node || c.siteNumber.Load() != 0): // the pieces of an old node are never hidden, because it offers each to only one agent
+	// A node of an old version has no site extension. Its pieces are never hidden, because it offers each piece to
+	// only one agent.
+	case d.Active() && (!c.peer.Node || c.siteNumber.Load() != 0):
 		d.Add(c, int(piece))
 		return false
 	case c.peer.Node:
@@ -180,7 +186,8 @@ func (c *conn) isForeignNode() bool {
 	return c.peer.Node && !c.swarm.cfg.Self.Node && c.peer.Region != c.swarm.cfg.Self.Region
 }
 
-// HaveMany implements workaround.Handler.
+// HaveMany implements workaround.Handler. It records that the peer has the pieces in bitfield, or all pieces if
+// bitfield is nil. It reports whether the BitTorrent library may see the peer's message.
 func (c *conn) HaveMany(bitfield []byte) bool {
 	d := c.division()
 	if d == nil || c.isForeignNode() {
@@ -203,7 +210,8 @@ func (c *conn) HaveMany(bitfield []byte) bool {
 	return false
 }
 
-// division returns the plan by which the machines of this site divide the connection's payload. It is nil on a node.
+// division returns the plan by which the machines of this site divide the connection's payload. It returns nil on a
+// node, and while the connection has no payload.
 func (c *conn) division() *plan.Division {
 	if c.share == nil {
 		return nil
@@ -235,8 +243,8 @@ func (s *Swarm) hasUnknownSite(p peers.Peer) bool {
 const otherSitePenalty = 3 * time.Second
 
 // setSiteOnly records whether the tracker restricts this download to agents of the same site, and if so disconnects
-// all other agents. asked is the time of the announce: an agent that was connected by then and is not listed must be
-// in another site.
+// all other agents. asked is when the announce was sent. An agent that was already connected then, and that the
+// tracker has not listed, must be in another site.
 func (sh *share) setSiteOnly(only bool, asked time.Time) {
 	sh.siteOnly.Store(only)
 	if !only {
@@ -250,8 +258,8 @@ func (sh *share) setSiteOnly(only bool, asked time.Time) {
 	}
 }
 
-// reconnectNear closes the connections to a machine of this site that were opened while it was thought to be in
-// another site. The next connection then treats it as local.
+// reconnectNear is called when the tracker lists the peer id in this machine's site. It closes the connections that
+// still treat the peer as a machine of another site. The next connection then treats the peer as local.
 func (sh *share) reconnectNear(id string) {
 	for _, c := range sh.conns.byAddr(sh.s.registry.Address(id).String()) {
 		if !c.peer.Near {

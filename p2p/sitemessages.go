@@ -7,8 +7,9 @@ import (
 	pp "github.com/anacrolix/torrent/peer_protocol"
 )
 
-// sendClaims sends the pending changes of this machine's piece claims to a peer in the same site. A node instead
-// gets a single empty message, which says that the site divides the download. sendClaims does not block.
+// sendClaims tells a peer in the same site about changes to this machine's claims: the pieces that this machine
+// fetches for the whole site. If the peer is a node, it gets a single empty message instead, which says that the
+// machines of the site divide the download. sendClaims does not block.
 func (sh *share) sendClaims(c *conn) {
 	number := c.siteNumber.Load()
 	if number == 0 || (!c.peer.Node && !c.peer.Near) {
@@ -36,14 +37,14 @@ func (sh *share) sendClaims(c *conn) {
 func (c *conn) writeExtension(number uint32, body []byte) {
 	b := binary.BigEndian.AppendUint32(nil, uint32(2+len(body)))
 	b = append(b, byte(pp.Extended), byte(number))
-	_ = c.write(append(b, body...)) // a failure closes the connection
+	_ = c.write(append(b, body...)) // write closes the connection if it fails
 }
 
 // onSiteExtension records the message number that a peer has chosen for workaround.ExtensionSite (BEP 10), or 0 if
 // the peer does not support it. It runs in a callback of the BitTorrent library.
 func (sh *share) onSiteExtension(from *torrent.PeerConn, number pp.ExtensionNumber) {
 	for _, c := range sh.conns.byAddr(from.RemoteAddr.String()) {
-		if !c.spoke.Load() { // a second connection, which the library does not use yet
+		if !c.spoke.Load() { // skip a second connection to the same peer, which the library does not use yet
 			continue
 		}
 		c.siteNumber.Store(uint32(number))
@@ -54,8 +55,9 @@ func (sh *share) onSiteExtension(from *torrent.PeerConn, number pp.ExtensionNumb
 	}
 }
 
-// onSiteMessage handles a message of the site extension. An agent records the piece claims in it, and a node
-// announces all its pieces to the sender. It runs in a callback of the BitTorrent library.
+// onSiteMessage handles a message of the protocol extension by which the machines of a site divide a download. On an
+// agent, it records which pieces the sender will fetch for the site. On a node, it announces all pieces to the
+// sender. It runs in a callback of the BitTorrent library.
 func (sh *share) onSiteMessage(from *torrent.PeerConn, body []byte) {
 	for _, c := range sh.conns.byAddr(from.RemoteAddr.String()) {
 		if o := c.offers.Load(); o != nil {
@@ -67,8 +69,8 @@ func (sh *share) onSiteMessage(from *torrent.PeerConn, body []byte) {
 	}
 }
 
-// divideSoon wakes the goroutine that divides downloads within the site, so that it does not wait for its next
-// interval.
+// divideSoon wakes the goroutine that divides downloads within the site, so that the goroutine does not wait for its
+// next interval.
 func (s *Swarm) divideSoon() {
 	select {
 	case s.arrived <- struct{}{}:

@@ -56,7 +56,7 @@ func (s *Swarm) Neighbours() (most int, downloading bool) {
 	return most, downloading
 }
 
-// Stats returns the statistics of an open or dormant payload.
+// Stats returns the statistics of a payload that is open, or was closed for being idle.
 func (s *Swarm) Stats(infoHash string) (Stats, bool) {
 	hash, err := infodict.ParseHash(infoHash)
 	if err != nil {
@@ -93,8 +93,8 @@ func (sh *share) stats() Stats {
 	return sums
 }
 
-// Awaits reports whether a piece of a payload is on its way to this machine or to a neighbour. Over
-// a thin link, a piece can take a long time without any sign of progress.
+// Awaits reports whether a piece of a payload is on its way to this machine or to another machine of its site.
+// Callers need to know that because, over a slow link, a piece can take a long time without any sign of progress.
 func (s *Swarm) Awaits(infoHash string) bool {
 	hash, err := infodict.ParseHash(infoHash)
 	if err != nil {
@@ -114,7 +114,7 @@ func (s *Swarm) Info(infoHash string) ([]byte, error) {
 	if d != nil {
 		layout, err := s.store.Layout(hash)
 		if err != nil {
-			s.openIfDormant(hash) // opening fails too, which starts a verification of the payload
+			s.openIfDormant(hash) // this attempt to open the payload will fail too, and that failure starts a verification
 			return nil, err
 		}
 		return layout.Encode(), nil

@@ -253,8 +253,8 @@ func (s *Swarm) Import(t infodict.Torrent, path string) error {
 	return nil
 }
 
-// Seed announces a complete payload with the given announcer, which replaces an
-// earlier one. It returns ErrNotComplete if the payload is not complete.
+// Seed starts announcing a complete payload to the tracker through announce, which replaces any earlier announcer. It
+// returns ErrNotComplete if the payload is not complete.
 func (s *Swarm) Seed(infoHash string, announce Announcer) error {
 	hash, err := infodict.ParseHash(infoHash)
 	if err != nil {
@@ -277,8 +277,8 @@ func (s *Swarm) Seed(infoHash string, announce Announcer) error {
 	return nil
 }
 
-// SeedAll announces every complete payload, including those that are still being
-// verified once they prove to be complete.
+// SeedAll starts announcing every complete payload to the tracker. A payload that is still being verified is
+// announced once it proves to be complete.
 func (s *Swarm) SeedAll(announce Announcer) error {
 	s.ops.Lock()
 	defer s.ops.Unlock()
@@ -331,8 +331,8 @@ func (s *Swarm) Offered() []string {
 	return found
 }
 
-// Unfinished returns the info hashes of stored payloads that are neither complete
-// nor being fetched, and were last written before a time.
+// Unfinished returns the info hashes of stored payloads that are neither complete nor being fetched, and were last
+// written before the given time.
 func (s *Swarm) Unfinished(before time.Time) []string {
 	return s.store.Unfinished(before, func(h metainfo.Hash) bool {
 		sh, d := s.find(h)
@@ -359,8 +359,9 @@ func (s *Swarm) Kept(spec FetchSpec) (bytes int64) {
 	return s.store.StoredBytes(hash, spec.Length, spec.PieceLength)
 }
 
-// Open opens a complete payload for reading. If its pieces are being verified, it waits for
-// the result. The caller closes the file, and verifies its content: it may have changed since.
+// Open opens a complete payload for reading. If the payload is being verified, Open waits for the result. The caller
+// must close the file. The caller must also verify the content, because the file may have changed on disk since the
+// last verification.
 func (s *Swarm) Open(infoHash string) (*os.File, error) {
 	if hash, err := infodict.ParseHash(infoHash); err == nil {
 		if err := s.waitForRecheck(s.ctx, hash, false); err != nil {
@@ -382,8 +383,8 @@ func (s *Swarm) Use(infoHash string, at time.Time) error {
 	return s.store.MarkUsed(infoHash, at)
 }
 
-// LastUse returns when a payload was last used, or else when it was stored; the
-// zero time if it is not complete.
+// LastUse returns when a payload was last used, or when it was stored if it was never used. It returns the zero time
+// if the payload is not complete.
 func (s *Swarm) LastUse(infoHash string) time.Time {
 	if !s.Has(infoHash) {
 		return time.Time{}
@@ -415,7 +416,8 @@ func (s *Swarm) Remove(infoHash string) error {
 	return s.store.Remove(hash)
 }
 
-// reportBans reports each ban once. The BitTorrent library bans a peer whose blocks differ from the verified ones.
+// reportBans logs each newly banned peer once, and passes the peer to Config.Banned. The BitTorrent library bans a
+// peer whose blocks differ from the verified ones.
 func (s *Swarm) reportBans() {
 	for _, ip := range s.client.BadPeerIPs() {
 		addr := net.JoinHostPort(ip, strconv.Itoa(peers.Port))

@@ -18,8 +18,9 @@ type lastUpload struct {
 }
 
 // closeUnused closes the connections of a complete payload whose peers are complete too, or have downloaded nothing
-// for unusedTime. The BitTorrent library can leave two seeds connected for ever, with endless keep-alives and
-// announces. The caller passes the result to the next call.
+// for unusedTime. Otherwise the BitTorrent library could leave two seeds connected for ever, with endless keep-alives
+// and announces. The result records the uploads of the remaining connections, and the caller passes it to the next
+// call as before.
 func (sh *share) closeUnused(before lastUploads) lastUploads {
 	open := lastUploads{}
 	for _, pc := range sh.torrent.Load().PeerConns() {

@@ -25,8 +25,9 @@ var (
 	_ uplink.Sender      = (*conn)(nil)
 )
 
-// Busy implements workaround.Handler. It reports whether the peer has many requests to answer, so that its have
-// messages should be delayed. It is false for a distant node, whose request pipeline is refilled instead.
+// Busy implements workaround.Handler. It reports whether the peer still has many of this machine's requests to
+// answer, in which case the peer's have messages should be delayed. It is always false for a node with a long
+// round-trip time, because refillRequests keeps sending requests to such a node.
 func (c *conn) Busy() bool { return c.share != nil && !c.isDistantNode() && c.share.stalls.Busy(c.key) }
 
 // Request implements workaround.Handler.
@@ -90,7 +91,7 @@ func (c *conn) write(p []byte) error {
 	c.writeMu.Lock()
 	defer c.writeMu.Unlock()
 	if _, err := c.Conn.Write(p); err != nil {
-		_ = c.Close() // close it here, because the library may not write again and would not notice the error
+		_ = c.Close() // close the connection here, because the library may not write again and would not notice the error
 		return err
 	}
 	return nil

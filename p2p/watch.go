@@ -14,7 +14,7 @@ import (
 )
 
 // whileFetching returns a sequence of ticks that runs only while a payload is incomplete. It ticks after each period
-// and whenever early receives a value, until ctx ends.
+// and whenever a value arrives on the channel early, until ctx ends.
 func (s *Swarm) whileFetching(ctx context.Context, period time.Duration, early <-chan struct{}) iter.Seq[time.Time] {
 	return s.tickWhile(ctx, func(sh *share) bool { return !sh.payload.IsComplete() }, period, early)
 }
@@ -80,8 +80,8 @@ func (sh *share) disconnectStalled(passed time.Duration) {
 	}
 }
 
-// isOnlySource reports whether the peer is a node, and the site's only source of the payload. Such a peer is not
-// stalled just because local peers are faster.
+// isOnlySource reports whether the peer is a node, and the site's only source of the payload. Such a node must not be
+// treated as stalled merely because the peers in the site deliver faster.
 func (sh *share) isOnlySource(peer peers.Peer) bool { return peer.Node && sh.siteOnly.Load() }
 
 // The callbacks below run with the BitTorrent library's lock held.

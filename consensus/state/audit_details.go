@@ -33,7 +33,7 @@ func (t *tx) signInDetail(a *admission) string {
 }
 
 // auditedClaims returns the claims of an ID token that identify the CI run or the person, as JSON fields for the
-// audit log. Where two claims are tried, the first is GitHub's name for it and the second GitLab's.
+// audit log. Where two claim names are tried, GitHub uses the first and GitLab the second.
 func (a *admission) auditedClaims() (fields []string) {
 	claim := a.token.Text
 	for _, f := range []struct{ name, value string }{
@@ -52,7 +52,7 @@ func (a *admission) auditedClaims() (fields []string) {
 }
 
 // rolloutAuditFields returns extra JSON fields for the audit record of a new rollout: its reason, and its creator's
-// scope. They go before the request body, so that truncation does not remove them.
+// scope. The caller puts these fields before the request body, so that they survive when the record is truncated.
 func (t *tx) rolloutAuditFields(e *CreateRollout) (fields []string) {
 	if e.Reason != "" && t.hasLevel(LevelAccess) {
 		fields = append(fields, jsonField("reason", e.Reason))

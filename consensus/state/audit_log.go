@@ -76,14 +76,14 @@ func (t *tx) appendAuditRecord(r api.AuditRecord) *api.Error {
 	return nil
 }
 
-// loadAuditSpan holds the sequence number of the oldest audit record, and the total size of all records.
+// auditSpan holds the sequence number of the oldest audit record, and the total size of all records.
 type auditSpan struct {
 	First uint64 `cbor:"1,keyasint"`
 	Bytes int64  `cbor:"2,keyasint"`
 }
 
-// loadAuditSpan returns the first sequence number and the size of the audit log. If they are not stored yet, it
-// computes them from the records. next is the sequence number of the next record.
+// loadAuditSpan returns the first sequence number and the size of the audit log. If these two values are not stored
+// yet, it computes them from the records. next is the sequence number of the next record.
 func (t *tx) loadAuditSpan(next uint64) (span auditSpan) {
 	if t.get(keyAuditSpan, &span) {
 		return span
@@ -117,9 +117,9 @@ func (t *tx) dropOldestAudit(span *auditSpan, before time.Time) (dropped bool) {
 	return dropped && t.err == nil
 }
 
-// expireAudit deletes records that are older than api.SettingAuditAge. Call it only for a signed request, whose
-// timestamp confirms the leader's clock. Otherwise a compromised leader could empty the log by setting its clock
-// forward.
+// expireAudit deletes records that are older than api.SettingAuditAge. Call it only while applying an operator's
+// signed request, because the request's timestamp confirms the leader's clock. Otherwise a compromised leader could
+// empty the log by setting its clock forward.
 func (t *tx) expireAudit() {
 	var span auditSpan
 	if !t.get(keyAuditSpan, &span) {

@@ -61,7 +61,7 @@ var claims = map[EntryType]claim{
 
 // claim is the rule for an entry type that a node may propose without an operator's request.
 type claim struct {
-	leader bool                           // only the leader makes it
+	leader bool                           // only the leader may propose the entry
 	from   func(e body, node string) bool // reports whether this node may propose the entry; nil allows all nodes
 	allows func(t *tx, e body) bool       // an extra check of the entry's content; nil for none
 }
@@ -86,9 +86,9 @@ func (t *tx) checkUnsignedEntry(e body) *api.Error {
 	return errNeedsOperator(typ)
 }
 
-// requiresSignatures reports whether changes need an operator's signature. That begins once all nodes support
-// signatures and every operator who can make changes has a key. The result is then stored, so that it never becomes
-// false again.
+// requiresSignatures reports whether changes need an operator's signature. Signatures become required once all nodes
+// support them and every operator who can make changes has a key. The function then stores that fact, so that the
+// requirement never ends.
 func (t *tx) requiresSignatures() bool {
 	if t.machine.index.identity == nil || !t.hasLevel(levelSigned) {
 		return false
@@ -128,7 +128,7 @@ func (m *Machine) RequiresSignatures(now time.Time) (only bool, lacking []string
 func (m *Machine) CheckForwarded(from string, entry []byte, now time.Time) *api.Error {
 	typ := TypeOfEntry(entry)
 	c, ok := claims[typ]
-	if ok && !c.leader && c.from == nil { // fast path: any node may propose these types, and they are frequent
+	if ok && !c.leader && c.from == nil { // fast path for frequent entry types that any node may propose
 		return nil
 	}
 	if only, _ := m.RequiresSignatures(now); !only {
@@ -190,8 +190,8 @@ func (t *tx) targetsOnePoolAgent(e CreateRollout) bool {
 	return one.GetCardinality() == 1 && one.AndCardinality(t.machine.index.selectAgents(members)) == 1
 }
 
-// reassignsPoolTask reports whether a rollout is the next attempt at an existing task of the worker pool: the same
-// work, for one agent of the pool.
+// reassignsPoolTask reports whether a rollout is the next attempt at an existing task of the worker pool. Such a
+// rollout must repeat the work of the previous attempt, on exactly one agent of the pool.
 func (t *tx) reassignsPoolTask(e CreateRollout) bool {
 	task, try, ok := api.SplitPoolRollout(e.ID)
 	var last rolloutRow

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// keepLastLabelValues removes each KEY=VALUE term that a later term overrides with another value. Below
-// levelAlternatives, only the last value of a label counted.
+// keepLastLabelValues removes each KEY=VALUE term that a later term overrides with another value. Older versions (log
+// levels below levelAlternatives) used only the last value of a label.
 func keepLastLabelValues(terms []string) []string {
 	last := map[string]string{}
 	for _, term := range terms {

@@ -22,7 +22,8 @@ func NewRollout(req api.CreateRolloutRequest, scope *api.Selector) (CreateRollou
 // sets no expiry.
 func MayRenew(e CreateRollout) bool { return e.Kind == api.KindInstall && e.plan().Expiry == 0 }
 
-// NewRollback returns a rollout that undoes another rollout on the given members, a bitmap of agents.
+// NewRollback returns a rollout that undoes an earlier rollout (the parameter of). members is the encoded bitmap of
+// the agents to roll back.
 func NewRollback(req api.RollbackRequest, of api.Rollout, members []byte) CreateRollout {
 	return CreateRollout{
 		ID: req.ID, Kind: api.KindRollback, Artifact: of.Artifact, Selector: of.Selector, RollbackOf: of.ID, Members: members, Plan: &req.Plan,
@@ -30,7 +31,8 @@ func NewRollback(req api.RollbackRequest, of api.Rollout, members []byte) Create
 }
 
 // NewRetry returns a rollout that repeats another rollout on the given members. It keeps the windows, gates and time
-// limits of the original, and has no waves. The soak time is copied later, by inheritPlan.
+// limits of the original, and has no waves. inheritPlan later copies the soak time (how long a machine must stay
+// healthy after the change).
 func NewRetry(req api.RetryRequest, of api.Rollout, members []byte) CreateRollout {
 	plan := of.Plan
 	plan.Waves = nil
@@ -44,7 +46,7 @@ func NewRetry(req api.RetryRequest, of api.Rollout, members []byte) CreateRollou
 	}
 }
 
-// NewCommandRetry is NewRetry for one command of the rollout.
+// NewCommandRetry returns a rollout that repeats one command of another rollout, on that command's agent.
 func NewCommandRetry(req api.RetryRequest, of api.Rollout, commandID string) CreateRollout {
 	_, agent, _ := api.SplitCommandID(commandID)
 	e := NewRetry(req, of, nil)
@@ -53,7 +55,8 @@ func NewCommandRetry(req api.RetryRequest, of api.Rollout, commandID string) Cre
 	return e
 }
 
-// NewPoolTask returns the rollout for one attempt at a task, with the agent that the node has chosen.
+// NewPoolTask returns the rollout for one attempt at a task of the worker pool. agent selects the worker that the
+// node has chosen.
 func NewPoolTask(req api.PoolTaskRequest, attempt int, agent api.Selector) CreateRollout {
 	return CreateRollout{
 		ID: api.PoolRollout(req.ID, attempt), Kind: req.Kind, Artifact: req.Artifact, Version: req.Version, Selector: agent, Plan: &api.Plan{},
@@ -90,14 +93,14 @@ func NewTrust(req api.TrustUpdate) PutTrust {
 	return e
 }
 
-// NewSettings returns a change of settings by an operator.
+// NewSettings returns the entry for an operator's request to change settings.
 func NewSettings(req api.SettingsChange, by, correlationID string) EditSettings {
 	return EditSettings{
 		Layer: req.Layer.String(), Values: req.Values, For: time.Duration(req.For), IfVersion: req.IfVersion, By: by, CorrelationID: correlationID,
 	}
 }
 
-// NewToken returns an enrolment token. The node chooses its ID and its secret.
+// NewToken returns the entry that creates an enrolment token. The calling node chooses the token's ID and secret.
 func NewToken(req api.CreateTokenRequest, id string, secretHash []byte) CreateToken {
 	return CreateToken{Token: api.Token{
 		ID: id, Kind: req.Kind, Seats: req.Seats, Labels: req.Labels, AllowLabels: req.AllowLabels, Region: req.Region, IDPrefix: req.IDPrefix,
@@ -118,7 +121,8 @@ func NewAdmission(agentID string, req api.AdmitRequest) AdmitAgent {
 	return AdmitAgent{api.Agent{ID: agentID, Region: req.Region, Labels: req.Labels, KeyID: req.KeyID, Machine: req.Machine}}
 }
 
-// NewException returns the exception that an operator has requested, narrowed to the operator's scope.
+// NewException returns the entry that records an operator's exception for updates that machines keep back. The
+// exception's selector is narrowed to the operator's scope.
 func NewException(req api.AcceptRequest, by api.Operator) (Accept, error) {
 	var err error
 	req.Selector, err = req.Selector.Within(by.Scope)

@@ -12,9 +12,9 @@ import (
 // An operator with a scope publishes with a delegated key, and only for machines in that scope. A publication
 // replaces the role's whole metadata file, so every version that changes in that file must be limited to the scope.
 
-// isSignedForScope reports whether the labels that are signed with a version limit it to machines in a scope. Regions
-// and agent names cannot be signed. If the scope uses those, the agents that have the signed labels now must all be
-// in the scope.
+// isSignedForScope reports whether an artifact version is limited to the machines of an operator's scope. The limit
+// consists of labels in the version's signed metadata, which cannot name regions or agents. So if the scope names
+// regions or agents, every agent that now has the signed labels must be in the scope.
 func (x *index) isSignedForScope(version *api.TargetCustom, scope *api.Selector) bool {
 	if version == nil || version.For == nil || len(version.For.Labels) == 0 {
 		return false
@@ -36,7 +36,7 @@ func (x *index) checkPublication(req *api.PublishRequest, current []byte, scope 
 			WithHint("pass --role; an admin creates one with redflag keys delegate")
 	}
 	var before, after signedTargets
-	_ = json.Unmarshal(current, &before) // a role without a file has no versions
+	_ = json.Unmarshal(current, &before) // a signing role that has no metadata file yet lists no versions
 	err := json.Unmarshal(req.Targets, &after)
 	if err != nil || !x.isSignedForScope(after.versionAt(api.TargetPath(req.Name, req.Version)), scope) {
 		return api.Errorf(api.CodeDenied, "%s %s is not signed only for machines of your scope, %s", req.Name, req.Version, scope).
@@ -81,7 +81,7 @@ func changedTargets(before, after []byte) []string {
 				Targets map[string]any `json:"targets"`
 			} `json:"signed"`
 		}
-		_ = json.Unmarshal(file, &all) // a role without a file has no versions
+		_ = json.Unmarshal(file, &all) // a signing role that has no metadata file yet lists no versions
 		return all.Signed.Targets
 	}
 	a := read(before)
@@ -116,8 +116,8 @@ func (m *Machine) CheckPublication(req *api.PublishRequest, scope *api.Selector)
 	return m.index.checkPublication(req, current, scope)
 }
 
-// IsSignedForScope reports whether the labels that are signed with a version limit it to machines in a scope. A nil
-// scope means all machines.
+// IsSignedForScope reports whether the labels in an artifact version's signed metadata limit the version to the
+// machines of an operator's scope. A nil scope means all machines.
 func (m *Machine) IsSignedForScope(version *api.TargetCustom, scope *api.Selector) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

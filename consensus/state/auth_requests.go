@@ -28,7 +28,7 @@ var requests = []request{
 	operatorRoute("POST /v1/rollouts/{id}/cancel", deriveEntry(func(r requested[none], _ CancelRollout) (CancelRollout, bool) {
 		var of rolloutRow
 		if !r.tx.get(idKey(keyRollout, r.id), &of) {
-			return CancelRollout{r.id}, true // allow it, so that apply can report that the rollout does not exist
+			return CancelRollout{r.id}, true // allow the entry, so that apply can report that the rollout does not exist
 		}
 		selector, err := of.Selector.Within(r.by.Scope)
 		return CancelRollout{r.id}, (err == nil && sameSelector(selector, of.Selector)) || (r.tx.hasLevel(LevelAccess) && r.mayControl(r.id))
@@ -43,7 +43,8 @@ var requests = []request{
 		return CancelRollout{r.tx.rolloutToUndo(r.id)}, r.mayControl(r.id)
 	}), deriveEntry(func(r requested[api.RollbackRequest], got CreateRollout) (CreateRollout, bool) {
 		of, ok := r.tx.originalRollout(r.tx.rolloutToUndo(r.id))
-		return r.withNodeDefaults(NewRollback(r.body, of, got.Members), got), ok && r.mayControl(r.id) && r.mayActOnAll(got.Members) // the node chooses the members, because it knows which agents have the version
+		// The proposing node chooses the members, because that node knows which agents have the version.
+		return r.withNodeDefaults(NewRollback(r.body, of, got.Members), got), ok && r.mayControl(r.id) && r.mayActOnAll(got.Members)
 	})).allowScopedFrom(LevelAccess),
 	operatorRoute("POST /v1/rollouts/{id}/retry", deriveEntry(func(r requested[api.RetryRequest], got CreateRollout) (CreateRollout, bool) {
 		of, ok := r.tx.originalRollout(r.id)
@@ -57,9 +58,11 @@ var requests = []request{
 		id, _, _ := api.SplitCommandID(r.id)
 		of, ok := r.tx.originalRollout(id)
 		if !ok {
-			return got, r.by.Scope == nil && (got.RetryOf == r.id || !r.tx.hasLevel(LevelAccess)) // allow it, so that apply can report that the command does not exist
+			// Allow the entry, so that apply can report that the command does not exist.
+			return got, r.by.Scope == nil && (got.RetryOf == r.id || !r.tx.hasLevel(LevelAccess))
 		}
-		return r.withNodeDefaults(NewCommandRetry(r.body, of, r.id), got), r.mayControl(r.id) && r.mayControl(id) // the rollout must be in scope too, because a retry counts for it and skips its waves
+		// The command's rollout must be in scope too, because the retry counts for that rollout and skips its waves.
+		return r.withNodeDefaults(NewCommandRetry(r.body, of, r.id), got), r.mayControl(r.id) && r.mayControl(id)
 	})).allowScopedFrom(LevelAccess).withScopeRule(scopeRuleByID(scopeChecker.checkRetry)),
 	operatorRoute("POST /v1/pool/tasks", deriveEntry(func(r requested[api.PoolTaskRequest], got CreateRollout) (CreateRollout, bool) {
 		return r.withNodeDefaults(NewPoolTask(r.body, 1, got.Selector), got), r.tx.targetsOnePoolAgent(got)
@@ -137,7 +140,8 @@ var requests = []request{
 		return MoveAgent{AgentID: r.id, Region: r.body.Region}, true
 	})).withScopeRule(scopeRuleByBody(scopeChecker.checkMove)),
 	adminRoute("PATCH /v1/settings", deriveEntry(func(r requested[api.SettingsChange], got EditSettings) (EditSettings, bool) {
-		r.body.IfVersion = cmp.Or(r.body.IfVersion, got.IfVersion) // from the If-Match header
+		// The proposing node may have taken the version from the If-Match header.
+		r.body.IfVersion = cmp.Or(r.body.IfVersion, got.IfVersion)
 		return NewSettings(r.body, r.by.ID, got.CorrelationID), true
 	})).withScopeRule(scopeRuleByBody(scopeChecker.checkSettingsChange)),
 	adminRoute("POST /v1/settings/history/{change}/undo", deriveEntry(func(r requested[none], got EditSettings) (EditSettings, bool) {
@@ -162,9 +166,10 @@ var requests = []request{
 	adminRoute("POST /v1/ca/advance", deriveEntry(func(r requested[none], got ChangeCA) (ChangeCA, bool) { return got, r.tx.isNextCAStage(got) })),
 
 	adminRoute("POST /v1/operators", deriveEntry(func(r requested[api.CreateOperatorRequest], got PutOperator) (PutOperator, bool) {
-		expires := got.Operator.ExpiresAt // based on the node's clock, which may be slightly off
+		// The proposing node computed this time from its own clock, which may be slightly off.
+		expires := got.Operator.ExpiresAt
 		latest := r.tx.now.Add(time.Duration(r.body.TTL) + requestLife)
-		if !r.tx.hasLevel(LevelAccess) { // earlier versions ignore the field
+		if !r.tx.hasLevel(LevelAccess) { // older versions ignore this field of the request
 			r.body.ScopeOnly = got.Operator.ScopeOnly
 		}
 		return NewOperator(r.body, r.by.ID, expires), !expires.IsZero() && expires.Before(latest) && len(r.body.PublicKey) > 0
@@ -210,14 +215,15 @@ func viewerRoute(pattern string, entries ...allowed) request {
 	return r
 }
 
-// allowScopedFrom returns a copy of the route that operators with a scope may use from the given level on.
+// allowScopedFrom returns a copy of the route that also admits operators with a scope (a limit to some machines),
+// once the cluster has reached the given log level.
 func (r request) allowScopedFrom(level int) request {
 	r.scopedFrom = level
 	return r
 }
 
-// withScopeRule returns a copy of the route that operators with a scope may use if their request passes a rule. Such
-// rules apply from levelScopes on.
+// withScopeRule returns a copy of the route that also admits operators with a scope (a limit to some machines), if
+// their request passes the rule b. The rule applies once the cluster's log level has reached levelScopes.
 func (r request) withScopeRule(b scopeRule) request {
 	r.scopedFrom = cmp.Or(r.scopedFrom, levelScopes)
 	r.bound = b
@@ -247,7 +253,8 @@ type allowed struct {
 }
 
 // deriveEntry returns a check that rebuilds an entry from the operator's request, and requires the proposed entry to
-// be equal to it. build gets the proposed entry as got, and copies from it only the fields that a node may choose.
+// equal the rebuilt one. build receives the proposed entry as got. From got it may copy only the fields that a node
+// is allowed to choose.
 func deriveEntry[B any, E body](build func(r requested[B], got E) (E, bool)) allowed {
 	return allowEntry(func(r requested[B], got E) bool {
 		want, ok := build(r, got)
@@ -307,8 +314,8 @@ func ignoresWindows(change body) bool {
 	return ok && rollout.plan().IgnoreWindows
 }
 
-// RequestRule returns the role that a route needs, and the level from which operators with a scope may use it (0 for
-// never). ok is false if the route does not change the replicated state.
+// RequestRule returns the role that a route needs. scopedFrom is the log level from which operators with a scope may
+// use the route; 0 means never. ok is false if the route does not change the replicated state.
 func RequestRule(pattern string) (role api.OperatorRole, scopedFrom int, ok bool) {
 	i := slices.IndexFunc(requests, func(r request) bool { return r.pattern == pattern })
 	if i < 0 {
@@ -317,8 +324,8 @@ func RequestRule(pattern string) (role api.OperatorRole, scopedFrom int, ok bool
 	return requests[i].role, requests[i].scopedFrom, true
 }
 
-// findRequest returns the element of requests for a method and a path, and the value of the
-// wildcard in it.
+// findRequest returns the route in the requests table that matches a method and a path. id is the value of the path's
+// wildcard.
 func findRequest(method, path string) (r request, id string, ok bool) {
 	path, _, _ = strings.Cut(path, "?")
 	have := strings.Split(path, "/")
@@ -348,16 +355,17 @@ func matchPath(pattern, path []string) (id string, ok bool) {
 	return id, true
 }
 
-// withNodeDefaults fills in the parts of a requested rollout that the node chooses: the ID, unless the operator gave
-// one, and the defaults for unset fields of the plan. It takes them from got, the proposed entry.
+// withNodeDefaults completes the requested rollout want with the values that the proposing node may choose, and
+// copies those values from got, the proposed entry. The node chooses defaults for the unset fields of the plan, and
+// the ID if the operator gave none.
 func (r requested[B]) withNodeDefaults(want, got CreateRollout) CreateRollout {
 	plan := want.plan()
 	chosen := got.plan()
 	if plan.Retries == nil {
 		plan.Retries = chosen.Retries
 	}
-	want.Renews = got.Renews && MayRenew(want) // nodes do not set Renews below LevelStops
-	if !r.tx.hasLevel(LevelAccess) {           // earlier versions ignore the field
+	want.Renews = got.Renews && MayRenew(want) // nodes set Renews only once the log level has reached LevelStops
+	if !r.tx.hasLevel(LevelAccess) {           // older versions ignore this field of the request
 		want.Reason = got.Reason
 	}
 	plan.NoTurns = plan.NoTurns && r.tx.hasLevel(LevelStops)

@@ -12,8 +12,8 @@ import (
 	"redflag/api"
 )
 
-// comparedRequests holds the checks that apply below levelDerived. They compare some fields of an
-// entry with the request. Released clusters applied their logs with these checks.
+// comparedRequests holds the checks that apply while the cluster's log level is below levelDerived (older versions).
+// The checks compare some fields of an entry with the request. Released versions used these checks.
 var comparedRequests = map[string]map[EntryType]check{
 	"POST /v1/rollouts": checksByType(allowEntry(func(r requested[api.CreateRolloutRequest], e CreateRollout) bool {
 		selector, err := r.body.Selector.Within(r.by.Scope)
@@ -23,7 +23,7 @@ var comparedRequests = map[string]map[EntryType]check{
 	"POST /v1/rollouts/{id}/cancel": checksByType(allowEntry(func(r requested[none], e CancelRollout) bool {
 		var of rolloutRow
 		if e.ID != r.id || !r.tx.get(idKey(keyRollout, e.ID), &of) {
-			return e.ID == r.id // apply answers that there is no such rollout
+			return e.ID == r.id // allow the entry, so that apply can report that the rollout does not exist
 		}
 		selector, err := of.Selector.Within(r.by.Scope)
 		return err == nil && sameSelector(selector, of.Selector)
@@ -136,7 +136,7 @@ func (t *tx) retryKeepsPlan(e CreateRollout) bool {
 	}
 	var of rolloutRow
 	if !t.get(idKey(keyRollout, id), &of) {
-		return true // apply answers that there is no such command
+		return true // allow the entry, so that apply can report that the command does not exist
 	}
 	plan := of.Plan
 	plan.Waves = nil

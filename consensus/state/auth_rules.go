@@ -25,10 +25,10 @@ func (p *Provider) matchesRule(rule api.ProviderRule, token *idtoken.Token) bool
 	return true
 }
 
-// grantAccess returns the role and the scope for an ID token, as a rule. The first matching rule gives the role. Its
-// scope is widened by the scopes of later matching rules with the same role. Later rules without a scope are skipped,
-// so that a narrow rule can be an exception to a wide one. leftOut lists the scopes that could not be merged into one
-// selector.
+// grantAccess returns the role and the scope that the provider's rules give an ID token. The first matching rule
+// decides the role. That rule's scope is widened by the scopes of later matching rules with the same role. Later
+// rules without a scope are skipped, so that a narrow rule can be an exception to a wide one. leftOut lists the
+// scopes that could not be merged into one selector.
 func (p *Provider) grantAccess(token *idtoken.Token) (granted api.ProviderRule, leftOut []api.Selector, ok bool) {
 	first := slices.IndexFunc(p.Rules, func(rule api.ProviderRule) bool { return p.matchesRule(rule, token) })
 	if first < 0 {
@@ -51,8 +51,8 @@ func (p *Provider) grantAccess(token *idtoken.Token) (granted api.ProviderRule, 
 	return granted, slices.DeleteFunc(leftOut, granted.Scope.Contains), true
 }
 
-// ScopesLeftOut returns the scopes that the rules give an ID token but that its session does not get, because they
-// cannot be merged into one selector. It does not verify the token.
+// ScopesLeftOut returns the scopes that match an ID token but are missing from the token's session. A scope is left
+// out if it cannot be merged with the other scopes into one selector. The function does not verify the token.
 func (p *Provider) ScopesLeftOut(text string) []api.Selector {
 	token, err := idtoken.Parse(text)
 	if err != nil {
@@ -62,8 +62,9 @@ func (p *Provider) ScopesLeftOut(text string) []api.Selector {
 	return leftOut
 }
 
-// uniteScopes returns a selector that matches exactly the agents of a and of b, and whether one exists. It exists if
-// one selector contains the other, or if they differ only in the values of one label, the regions or the agents.
+// uniteScopes returns a selector that matches exactly the agents of a and of b, and reports whether such a selector
+// exists. It exists if a contains b or b contains a. It also exists if a and b differ in only one term: the values of
+// one label, the regions or the agents.
 func uniteScopes(a, b api.Selector) (api.Selector, bool) {
 	if a.Contains(b) {
 		return a, true

@@ -24,8 +24,10 @@ func (x *index) isInScope(s api.Selector, scope *api.Selector) bool {
 	})
 }
 
-// isControllable reports whether the rollout, command or assignment with this ID is inside a scope. For a follow-up
-// or a retry, the original rollout must be inside too, because pausing or resuming one affects the other.
+// isControllable reports whether the rollout, command or assignment (the record of which version machines should
+// have) with this ID is inside a scope. For a retry or a follow-up (a rollout for machines that come later), the
+// original rollout must be inside the scope too. The reason is that pausing or resuming one of these rollouts affects
+// the other.
 func (x *index) isControllable(get getter, id string, scope *api.Selector) bool {
 	if scope == nil {
 		return true
@@ -42,19 +44,21 @@ func (x *index) isControllable(get getter, id string, scope *api.Selector) bool 
 	if a := x.assignmentOf(&row); a != nil { // the assignment can exist after its rollout is deleted
 		return x.isInScope(a.row.Selector, scope)
 	}
-	if b := x.blockOfRollout(id); b != nil && !known { // a block can exist after both the rollout and the assignment are deleted
+	// A block on package versions can remain after both the rollout and the assignment are deleted.
+	if b := x.blockOfRollout(id); b != nil && !known {
 		return x.isInScope(b.Selector, scope)
 	}
 	return known && (!get(idKey(keyRollout, cmp.Or(row.FollowUpOf, id)), &original) || x.isInScope(original.Selector, scope))
 }
 
-// mayControl reports whether the operator's scope allows controlling the rollout, command or assignment with this ID.
+// mayControl reports whether the operator's scope allows controlling the object with this ID. The object is a
+// rollout, a command or an assignment (the record of which version machines should have).
 func (r requested[B]) mayControl(id string) bool {
 	return r.tx.machine.isControllable(r.tx.get, id, r.by.Scope)
 }
 
 // mayActOnAll reports whether all agents in an encoded bitmap are inside the operator's scope now. A rollout's
-// members may have left the scope since it was created.
+// members may have left the scope since the rollout was created.
 func (r requested[B]) mayActOnAll(members []byte) bool {
 	if r.by.Scope == nil {
 		return true
@@ -70,16 +74,18 @@ func (m *Machine) IsInScope(s api.Selector, scope *api.Selector) bool {
 	return m.index.belongsToScope(s, scope)
 }
 
-// IsControllable reports whether an operator with this scope may control the rollout, command or assignment with this
-// ID. A nil scope means all agents.
+// IsControllable reports whether an operator with this scope may control the object with this ID. The object is a
+// rollout, a command or an assignment (the record of which version machines should have). A nil scope means all
+// agents.
 func (m *Machine) IsControllable(id string, scope *api.Selector) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.isControllable(m.readLocked, id, scope)
 }
 
-// belongsToScope is like isInScope, but also requires that the selector's labels and regions do not conflict with the
-// scope. An agent that a stored selector names may have moved into the scope later.
+// belongsToScope reports whether a selector matches only agents inside a scope, and names no labels or regions that
+// conflict with the scope. The second check is needed because a stored selector may name an agent that moved into the
+// scope only later.
 func (x *index) belongsToScope(s api.Selector, scope *api.Selector) bool {
 	_, namesOthers := api.Selector{Labels: s.Labels, Regions: s.Regions}.Within(scope)
 	return namesOthers == nil && x.isInScope(s, scope)
@@ -102,8 +108,8 @@ func disjoint(a, b []string) bool {
 	return !slices.ContainsFunc(a, func(v string) bool { return slices.Contains(b, v) })
 }
 
-// isRolloutOutsideScope reports whether a rollout or an assignment was created with a selector that rules out every
-// agent of a scope.
+// isRolloutOutsideScope reports whether a rollout was created with a selector that rules out every agent of a scope.
+// It also checks the rollout's assignment (the lasting record of which version the machines should have).
 func (x *index) isRolloutOutsideScope(get getter, id string, scope *api.Selector) bool {
 	row := rolloutRow{ID: id}
 	get(idKey(keyRollout, id), &row)
@@ -117,9 +123,9 @@ func (x *index) isRolloutOutsideScope(get getter, id string, scope *api.Selector
 	return isOutsideScope(row.Selector, scope) || isOutsideScope(original.Selector, scope)
 }
 
-// isControllable reports whether an operator with this scope may control a rollout, command or assignment. From
-// levelScopes on, the operator may also control the command of an agent in scope whose rollout is wider than the
-// scope.
+// isControllable reports whether an operator with this scope may control a rollout, a command or an assignment (the
+// record of which version machines should have). Once the cluster's log level has reached levelScopes, the operator
+// may control the command of an agent in the scope even if the command's rollout is wider than the scope.
 func (m *Machine) isControllable(get getter, id string, scope *api.Selector) bool {
 	x := m.index
 	if scope == nil || m.Level() < levelScopes {
@@ -165,8 +171,8 @@ func (m *Machine) isEventInScope(get getter, id uint64, scope *api.Selector) boo
 	}
 }
 
-// areAllInScope reports whether a set of agents is not empty, and all of them are in a scope. Revoked agents count
-// too.
+// areAllInScope reports whether every agent of a set is in a scope. It is false for an empty set. Revoked agents are
+// checked like all others.
 func (x *index) areAllInScope(agents *roaring.Bitmap, scope *api.Selector) bool {
 	for it := agents.Iterator(); it.HasNext(); {
 		ordinal := int64(it.Next())

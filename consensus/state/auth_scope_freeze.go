@@ -14,15 +14,15 @@ const maxZoneOffset = 14 * time.Hour
 
 var freezeDay = regexp.MustCompile(`\d{4}-\d\d?-\d\d?`)
 
-// freezeTimeRange returns when a change freeze starts and ends. Nodes may have different time zone databases, so if
-// the freeze names a zone, the range is widened to cover all zones.
+// freezeTimeRange returns when a change freeze starts and ends. If the freeze names a time zone, the range is widened
+// to cover all zones, because nodes may have different time zone databases.
 func freezeTimeRange(freeze string) (from, until time.Time) {
 	days := freezeDay.FindAllString(freeze, 2)
 	if len(days) == 0 {
 		return from, until
 	}
 	last := days[len(days)-1]
-	from, _ = time.Parse("2006-1-2", days[0]) // a parse error is ignored here, as it is by agents
+	from, _ = time.Parse("2006-1-2", days[0]) // ignore a parse error, as agents do
 	until, _ = time.Parse("2006-1-2", last)
 	if strings.HasSuffix(freeze, last) {
 		return from, until.Add(day)
@@ -30,11 +30,12 @@ func freezeTimeRange(freeze string) (from, until time.Time) {
 	return from.Add(-maxZoneOffset), until.Add(day + maxZoneOffset)
 }
 
-// freezesWiderThanScope returns an agent's current and future change freezes that were set for more machines than the
-// scope contains.
+// freezesWiderThanScope returns the current and future change freezes of an agent that do not belong to the
+// operator's scope. These are the freezes that were set for a group of machines that reaches beyond the scope.
 func (b scopeChecker) freezesWiderThanScope(a *api.Agent) (freezes []string) {
 	layers := slices.DeleteFunc(b.index.settings.layersFor(a.Target()), func(l layerRow) bool {
-		return b.isLayerInScope(l.layer) && !isBlankFreeze(l.row.Values[api.SettingFreeze]) // keep a layer that lifts wider freezes
+		// Keep a settings layer with a blank freeze, because a blank value lifts the freezes of wider layers.
+		return b.isLayerInScope(l.layer) && !isBlankFreeze(l.row.Values[api.SettingFreeze])
 	})
 	for freeze := range strings.SplitSeq(allFreezes(layers), ";") {
 		freeze = strings.TrimSpace(freeze)
@@ -63,7 +64,7 @@ func overridesFreezes(kind api.Kind, plan *api.Plan) bool {
 
 // BindingFreezes returns the change freezes that hold back urgent rollouts on an agent. An urgent rollout cannot
 // override a freeze that is wider than its creator's scope. The result maps rollout IDs to current and future
-// freezes, in the format of api.SettingFreeze. It only reads memory.
+// freezes, in the format of api.SettingFreeze. The function does not read the disk.
 func (m *Machine) BindingFreezes(agentID string, now time.Time) (binding map[string]string) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -85,7 +86,8 @@ func (m *Machine) BindingFreezes(agentID string, now time.Time) (binding map[str
 }
 
 // checkRollout refuses an urgent rollout that would override a change freeze that is wider than the scope. Future
-// freezes count too if the rollout can run later, because it has windows or is dynamic.
+// freezes are checked too if the rollout can run later. A rollout can run later if it has maintenance windows, or if
+// it is dynamic (it takes in new machines).
 func (b scopeChecker) checkRollout(_ string, req api.CreateRolloutRequest) *api.Error {
 	if !overridesFreezes(req.Kind, &req.Plan) {
 		return nil

@@ -11,8 +11,9 @@ import (
 
 const siteLabel = "site"
 
-// checkReservedLabels refuses labels or a region that would give an agent the site, the settings or the software of
-// machines outside of the scope. before is empty for a new agent.
+// checkReservedLabels refuses a change of an agent's labels or region that would put the agent into a group outside
+// of the operator's scope. The agent would then get that group's site, settings or software. before is empty for a
+// new agent.
 func (b scopeChecker) checkReservedLabels(before, after *api.Agent) *api.Error {
 	var reserved []string
 	site := after.Labels[siteLabel]
@@ -38,8 +39,9 @@ func (b scopeChecker) checkReservedLabels(before, after *api.Agent) *api.Error {
 		WithHint("choose another value, or ask an admin without a scope to give it to your first machine")
 }
 
-// targetingSelectors returns the selectors through which an agent may get settings or commands: those of its settings
-// layers, of assigned versions, and of dynamic rollouts. The order is not fixed.
+// targetingSelectors returns the selectors through which an agent may get settings or commands, in no fixed order.
+// The selectors come from the agent's settings layers (settings for a group of machines), from versions that are
+// assigned to machines, and from dynamic rollouts, which take in new machines.
 func (b scopeChecker) targetingSelectors(a *api.Agent) (all []api.Selector) {
 	for _, l := range b.index.settings.layersFor(a.Target()) {
 		if len(l.row.Values) > 0 {
@@ -59,9 +61,10 @@ func (b scopeChecker) targetingSelectors(a *api.Agent) (all []api.Selector) {
 	return all
 }
 
-// termsBeyondScope returns the labels and regions of a selector that the scope does not fix, and a description of the
-// agent's values for them. It skips the architecture and ring=canary, which everybody may use. For the first machine
-// of a scope it skips the region too, because every machine needs one.
+// termsBeyondScope returns, as chosen, the labels and regions of the selector s on which the operator's scope says
+// nothing. words describes the agent's values for these terms. The architecture and ring=canary are skipped, because
+// every operator may use them. If the agent is the first machine of the scope, the region is skipped too, because
+// every machine needs a region.
 func (b scopeChecker) termsBeyondScope(s api.Selector, a *api.Agent, first bool) (chosen api.Selector, words []string) {
 	chosen.Labels = map[string]string{}
 	for _, key := range slices.Sorted(maps.Keys(s.Labels)) {
@@ -79,8 +82,8 @@ func (b scopeChecker) termsBeyondScope(s api.Selector, a *api.Agent, first bool)
 }
 
 // joinsForeignSite reports whether an agent's site label names a site that belongs to machines outside of the scope.
-// If the scope already has machines in that site, the agent may join it, unless it would bring site-wide settings
-// with it.
+// If the scope already has machines in that site, the result is true only if the site is shared with other machines
+// and the agent would bring site-wide settings into the site.
 func (b scopeChecker) joinsForeignSite(a *api.Agent) bool {
 	name := a.Labels[siteLabel]
 	site := api.Selector{Labels: map[string]string{siteLabel: name}}
@@ -92,7 +95,8 @@ func (b scopeChecker) joinsForeignSite(a *api.Agent) bool {
 	})
 }
 
-// bringsSiteSettings reports whether an agent gets a site-wide setting from a settings layer inside the scope.
+// bringsSiteSettings reports whether an agent gets a site-wide setting from a settings layer (settings for a group of
+// machines) that lies inside the operator's scope.
 func (b scopeChecker) bringsSiteSettings(a *api.Agent) bool {
 	for _, l := range b.index.settings.layersFor(a.Target()) {
 		for key := range l.row.Values {

@@ -34,7 +34,7 @@ func (m *Machine) MembersOf(rolloutID string) *roaring.Bitmap {
 	return v.members
 }
 
-// UnfinishedOf returns the members on which a rollout has yet to finish.
+// UnfinishedOf returns the enrolled agents on which a rollout has not finished yet.
 func (m *Machine) UnfinishedOf(rolloutID string) *roaring.Bitmap {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -44,8 +44,8 @@ func (m *Machine) UnfinishedOf(rolloutID string) *roaring.Bitmap {
 	return roaring.New()
 }
 
-// Recount replaces the counts in r with counts over only the given members. A running rollout is shown as done if it
-// has finished on all of them.
+// Recount recomputes the counts in r from only the given member agents. A running rollout is shown as done if it has
+// finished on all of these agents.
 func (m *Machine) Recount(r *api.Rollout, members *roaring.Bitmap) {
 	c := recount{Rollout: r, regions: map[string]*api.RegionCounts{}}
 	r.Agents = int(members.GetCardinality())
@@ -95,7 +95,8 @@ type recount struct {
 	evidence tally
 }
 
-// addMember adds one agent's command to the sums. x is its execution row, or nil if it has none.
+// addMember adds one agent's command to the sums. x is the command's stored state, or nil if the command has none
+// yet.
 func (c *recount) addMember(agent member, rollout *rolloutRow, x *executionRow, inWave bool) {
 	state := rollout.stateOf(x)
 	if x == nil {
@@ -134,8 +135,8 @@ func (c *recount) addMember(agent member, rollout *rolloutRow, x *executionRow, 
 
 var worstFirst = []api.ConcernKind{api.ConcernUnwell, api.ConcernLost, api.ConcernSilent, api.ConcernReturned}
 
-// storeSums writes the sums into the rollout. open is false for a cancelled or expired rollout, in which no agent
-// counts as soaking.
+// storeSums writes the sums into the rollout. open is false for a cancelled or expired rollout. Such a rollout
+// reports no agents as soaking (being watched for their health after the change).
 func (c *recount) storeSums(open bool) {
 	for _, name := range slices.Sorted(maps.Keys(c.regions)) {
 		c.Regions = append(c.Regions, *c.regions[name])

@@ -87,9 +87,9 @@ func (b scopeChecker) checkMove(id string, req api.MoveRequest) *api.Error {
 	return b.checkAgentChange(id, func(a *api.Agent) { a.Region = req.Region })
 }
 
-// checkAgentChange checks a change to an agent's labels or region. The agent must be inside the scope before and
-// after. It must not join a group that belongs to other operators, or escape a change freeze that is wider than the
-// scope.
+// checkAgentChange checks a change to an agent's labels or region. The agent must be inside the operator's scope both
+// before and after the change. The agent must not join a group that belongs to other operators. Nor may it escape a
+// change freeze that is wider than the scope.
 func (b scopeChecker) checkAgentChange(id string, change func(*api.Agent)) *api.Error {
 	if err := b.checkAgent(id); err != nil {
 		return err
@@ -134,9 +134,11 @@ func (b scopeChecker) checkCreateToken(_ string, req api.CreateTokenRequest) *ap
 	return cmp.Or(b.checkPoolLabels(req.Labels, req.AllowLabels), b.checkReservedLabels(&api.Agent{}, &enrolled))
 }
 
-// replace refuses a replacement that would inherit a place in the pool, or whose new labels end a wider freeze.
+// replace checks that the operator may replace the agent id with a new machine. The agent must be in the operator's
+// scope. The new machine must not inherit a place in the worker pool, and its labels must not take it out of a change
+// freeze that is wider than the scope.
 func (b scopeChecker) replace(id string, newLabels map[string]string) *api.Error {
-	var old agentRow // the index lacks revoked agents
+	var old agentRow // read the stored row, because the old agent may have been revoked
 	if !b.get(idKey(keyAgent, id), &old) || !b.scope.Matches(&old.Agent) {
 		return errNotInScope("agent", id)
 	}
@@ -210,7 +212,8 @@ func (b scopeChecker) checkSettingsUndo(id string) *api.Error {
 	for _, edit := range done.Edits {
 		old[edit.Key] = edit.Old
 	}
-	if _, covered := done.Lasting[api.SettingFreeze]; covered { // the undo would also bring back the freeze that the temporary one was hiding
+	// The change replaced a temporary freeze, and the undo would also bring back the permanent freeze beneath it.
+	if _, covered := done.Lasting[api.SettingFreeze]; covered {
 		return errBeyondScope("change %d has replaced a temporary freeze", change).WithHint("set the freeze that you want")
 	}
 	return b.checkSettingsChange(id, api.SettingsChange{Layer: layer, Values: old})
@@ -221,8 +224,8 @@ func (b scopeChecker) isLayerInScope(l api.SettingsLayer) bool {
 	return !agents.IsEmpty() && b.index.isInScope(agents, b.scope)
 }
 
-// agentsOfLayer returns a selector for the agents that a settings layer applies to. The selector is empty for the
-// cluster's layer and for a node's layer.
+// agentsOfLayer returns a selector for the agents to which a settings layer (settings for a group of machines)
+// applies. The selector is empty if the layer is for the whole cluster or for a node.
 func agentsOfLayer(l api.SettingsLayer) api.Selector {
 	switch l.Kind {
 	case api.LayerRegion:

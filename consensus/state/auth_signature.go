@@ -20,8 +20,8 @@ type Signed struct {
 	Request api.SignedRequest `cbor:"1,keyasint"`
 	Type    EntryType         `cbor:"2,keyasint"`
 	Body    cbor.RawMessage   `cbor:"3,keyasint"`
-	// Node is the node that received the request, and From the client's address. That node supplies both, and the
-	// correlation ID, for the audit log. They are not verified.
+	// Node is the node that received the request, and From is the client's address. The receiving node supplies Node,
+	// From and CorrelationID for the audit log. Nobody verifies these fields.
 	Node          string `cbor:"4,keyasint"`
 	From          string `cbor:"5,keyasint,omitempty"`
 	CorrelationID string `cbor:"6,keyasint,omitempty"`
@@ -64,11 +64,11 @@ func decodeSigned(b []byte) (body, error) {
 
 func (Signed) entryType() EntryType { return TypeSigned }
 
-// apply is never called. It exists so that Signed implements body and can be encoded; decoding returns the type
-// signed instead.
+// apply is never called. It exists only so that Signed implements body and can be encoded. Decoding yields the
+// unexported type signed, which has the real apply.
 func (Signed) apply(*tx) []*api.Error { panic("a Signed is decoded before it is applied") }
 
-// level returns the level that the wrapped change needs.
+// level returns the log level that the cluster must have reached for the wrapped change.
 func (e signed) level() int { return LevelOfBody(e.change) }
 
 func (e signed) apply(t *tx) []*api.Error {
@@ -80,7 +80,8 @@ func (e signed) apply(t *tx) []*api.Error {
 		t.auditRefusal("node "+e.Node, e.Request.Method+" "+e.Request.Path, e.Type, err.Code)
 		return singleResult(err)
 	}
-	// A request can cause several entries, but only one of each type. This prevents replays of a recorded request.
+	// A request can cause several entries, but only one of each type. This rule keeps a node from replaying a request
+	// that it has recorded.
 	key := requestKey(&e.Request)
 	done := []EntryType(nil)
 	known := t.get(key, &done)
@@ -160,7 +161,8 @@ func (e signed) auditRequest(t *tx) {
 			detail = prependJSONFields(fields, string(e.Request.Body))
 		}
 	}
-	_ = t.appendAuditRecord(api.AuditRecord{ // audit fails only for texts that are too long, and these are truncated
+	// The only possible error is a text that is too long, and all texts are truncated here.
+	_ = t.appendAuditRecord(api.AuditRecord{
 		Who: e.Request.Operator, Action: r.pattern, Target: truncateForAudit(strings.TrimSuffix(e.Request.Path, "?")), Detail: detail,
 		From: truncateForAudit(e.From), Node: truncateForAudit(e.Node), CorrelationID: truncateForAudit(e.CorrelationID), Signed: true,
 	})
@@ -174,8 +176,8 @@ func quoteJSON(s string) string {
 	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(plain) + `"`
 }
 
-// auditRefusal adds a denied change to the audit log. It stores the error's code and not its text, because nodes of
-// different versions may word the text differently, and their states would then differ.
+// auditRefusal adds a denied change to the audit log. It stores the error's code instead of the error's text. Nodes
+// of different versions may word the text differently, and their states must stay equal.
 func (t *tx) auditRefusal(who, action string, typ EntryType, code api.Code) {
 	_ = t.appendAuditRecord(api.AuditRecord{Who: truncateForAudit(who), Action: truncateForAudit("denied: " + action), Detail: api.RefusedEntry(code, int(typ))})
 }

@@ -24,9 +24,9 @@ type signedTarget struct {
 	Custom *api.TargetCustom `json:"custom"`
 }
 
-// SignedArtifact returns an artifact version, with all its signed deltas, as the operator's targets metadata
-// describes it. It also returns that metadata with its version number. It does not verify the signatures.
-// level is that of the cluster.
+// SignedArtifact reads an artifact version and its deltas from file, the targets metadata that an operator has
+// signed. It also returns the file with the file's version number. It does not verify the signatures. level is the
+// cluster's log level.
 func SignedArtifact(file []byte, name, version string, level int) (api.Artifact, Metadata, error) {
 	var all signedTargets
 	if err := json.Unmarshal(file, &all); err != nil {
@@ -66,7 +66,7 @@ func SignedArtifact(file []byte, name, version string, level int) (api.Artifact,
 // deltas.
 func SignedVersions(file []byte) (versions []api.TargetCustom) {
 	var all signedTargets
-	_ = json.Unmarshal(file, &all) // a role without a file has no versions
+	_ = json.Unmarshal(file, &all) // a signing role that has no metadata file yet lists no versions
 	for path, t := range all.Signed.Targets {
 		if t.Custom != nil && path == api.TargetPath(t.Custom.Name, t.Custom.Version) {
 			versions = append(versions, *t.Custom)
@@ -86,6 +86,6 @@ func parseMetadata(file []byte) *Metadata {
 			Version int64 `json:"version"`
 		} `json:"signed"`
 	}
-	_ = json.Unmarshal(file, &of) // apply refuses a file without a version
+	_ = json.Unmarshal(file, &of) // a parse error leaves version 0, which is refused when the entry is applied
 	return &Metadata{Version: of.Signed.Version, Bytes: file}
 }

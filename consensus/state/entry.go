@@ -192,8 +192,8 @@ var bodies = map[EntryType]func([]byte) (body, error){
 	TypeRemovePolicy: decodeAs[RemovePolicy],
 }
 
-// Batch and Signed entries contain other entries. Their decoders are registered here, because listing them in bodies
-// would be an initialisation cycle.
+// Batch and Signed entries contain other entries. Their decoders are registered here, because listing the decoders in
+// the map bodies would cause an initialisation cycle.
 func init() {
 	bodies[TypeBatch] = decodeBatch
 	bodies[TypeSigned] = decodeSigned
@@ -205,9 +205,9 @@ func decodeAs[T body](b []byte) (body, error) {
 	return v, err
 }
 
-// EncodeEntry encodes value, a struct of this package or a pointer to one, as an
-// entry with the time now. It returns a CodeTooLarge error if the entry exceeds the
-// limit of its type, and a CodeInvalid error if Apply could not decode it.
+// EncodeEntry encodes value as a log entry with the time now. value is an entry struct of this package, or a pointer
+// to one. It returns a CodeTooLarge error if the entry exceeds the limit of its type, and a CodeInvalid error if
+// Apply could not decode the entry.
 func EncodeEntry(typ EntryType, now time.Time, value any) ([]byte, error) {
 	b, ok := value.(body)
 	if !ok || b.entryType() != typ {

@@ -28,14 +28,14 @@ type Record struct {
 	Body cbor.RawMessage
 }
 
-// IsBatchable reports whether an entry type can be part of a Batch. These are the frequent types that agents cause,
-// and their results do not depend on the log index.
+// IsBatchable reports whether an entry type can be part of a Batch. Batchable types are those that agents cause
+// frequently, and whose results do not depend on the log index.
 func IsBatchable(typ EntryType) bool {
 	return typ == TypeLease || typ == TypeReports || typ == TypeAnnounceChange || typ == TypeEndSoak || typ == TypeReplaceCommand
 }
 
-// EncodeRecord encodes value as a record. It returns a CodeTooLarge error if value
-// needs an entry of its own, and a CodeInvalid error if Apply could not decode it.
+// EncodeRecord encodes value as one record of a Batch. It returns a CodeTooLarge error if value is too large for a
+// Batch, and a CodeInvalid error if Apply could not decode the record.
 func EncodeRecord(typ EntryType, value any) (Record, error) {
 	b, ok := value.(body)
 	if !ok || b.entryType() != typ || !IsBatchable(typ) {
@@ -101,8 +101,8 @@ func decodeRecords(b []byte) (Batch, batch, error) {
 
 func (Batch) entryType() EntryType { return TypeBatch }
 
-// apply is never called. It exists so that Batch implements body and can be encoded; decoding returns the type batch
-// instead.
+// apply is never called. It exists only so that Batch implements body and can be encoded. Decoding yields the
+// unexported type batch, which has the real apply.
 func (Batch) apply(*tx) []*api.Error { panic("a Batch is decoded before it is applied") }
 
 func (batch) entryType() EntryType { return TypeBatch }

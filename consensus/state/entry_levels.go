@@ -126,8 +126,8 @@ const (
 	// nodes get no heartbeats, and a coordinator's lease lasts until the leader ends it.
 	LevelQuiet = 10
 
-	// LevelNames is the level from which nodes serve the routes under their current names. Below it,
-	// nodes use the old names in their requests.
+	// LevelNames is the level from which nodes serve the routes under their current names. At lower levels, nodes use
+	// the old names in their requests.
 	LevelNames = 9
 
 	// LevelForms is the level from which nodes understand all the notations of settings that this version accepts, such
@@ -166,8 +166,8 @@ type withLevel interface{ level() int }
 // LevelOf returns the cluster level that is required to propose an entry type.
 func LevelOf(typ EntryType) int { return max(levels[typ], 1) }
 
-// LevelOfBody returns the cluster level that is required to propose value, a struct
-// of this package or a pointer to one.
+// LevelOfBody returns the cluster level that is required to propose value. value is an entry struct of this package,
+// or a pointer to one.
 func LevelOfBody(value any) int {
 	level := 1
 	if b, ok := value.(body); ok {
@@ -182,7 +182,8 @@ func LevelOfBody(value any) int {
 // LevelOfEntry returns the cluster level that is required to propose an encoded entry.
 func LevelOfEntry(entry []byte) int {
 	switch typ := TypeOfEntry(entry); typ {
-	case TypeAccept, TypePutTrust, TypePublishArtifact, TypeCreateToken, TypeRemoveNode, TypePutOperator, TypePutProvider, TypeCreateRollout, TypeFollowUp, TypeReportPolicy, TypeNoteNotifier, TypeSigned: // these types are rare, and some of their fields need a higher level
+	// Decode these types, because some of their fields need a higher level; they are rare, so decoding costs little.
+	case TypeAccept, TypePutTrust, TypePublishArtifact, TypeCreateToken, TypeRemoveNode, TypePutOperator, TypePutProvider, TypeCreateRollout, TypeFollowUp, TypeReportPolicy, TypeNoteNotifier, TypeSigned:
 		_, b, err := decodeEntry(entry)
 		if err != nil {
 			return LevelOf(typ) // cannot happen for an entry in the log: nodes only propose what they can decode

@@ -61,7 +61,8 @@ func checkToken(r *api.CreateTokenRequest) error {
 	return r.Validate()
 }
 
-// checkRollout checks a rollout against the limits. It skips time zones, which depend on the operating system.
+// checkRollout checks a rollout against the limits. It does not check the names of time zones, because the known
+// zones depend on the operating system.
 func checkRollout(r *api.CreateRolloutRequest) error {
 	p := &r.Plan
 	if len(p.Waves) > maxWaves || len(p.RegionOrder) > maxWaves || len(p.Windows) > maxWindows || len(r.Selector.Agents) > maxSelected {

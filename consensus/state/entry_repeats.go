@@ -56,8 +56,8 @@ func (e RevokeToken) inEffect(m *Machine) bool {
 	return m.readLocked(idKey(keyToken, e.ID), &row) && row.Token.Revoked
 }
 
-// inEffect reports whether the operator is already revoked. It is always false for a person who uses single sign-on,
-// because each revocation also invalidates the ID tokens issued since the previous one.
+// inEffect reports whether the operator is already revoked. The result is always false for a person who uses single
+// sign-on, because each new revocation also invalidates the ID tokens that were issued since the last revocation.
 func (e RevokeOperator) inEffect(m *Machine) bool {
 	var row Operator
 	return m.readLocked(idKey(keyOperator, e.ID), &row) && !row.RevokedAt.IsZero() && !row.TakenOver
@@ -80,8 +80,9 @@ func (e CreateRollout) inEffect(m *Machine) bool {
 	return e.validate() == nil && m.readLocked(idKey(keyRollout, e.ID), &row) && e.matches(&row)
 }
 
-// inEffect reports whether the rollout is already paused. It is always false for a resume, which has an effect even
-// on a running rollout: it lets stopped sites continue and releases blocked package versions.
+// inEffect reports whether the rollout is already paused. The result is always false for a resume, because a resume
+// has an effect even on a running rollout. A resume lets stopped sites continue, and releases blocked package
+// versions.
 func (e ChangeRollout) inEffect(m *Machine) bool {
 	var row rolloutRow
 	if e.Action != api.RolloutPause || !m.readLocked(idKey(keyRollout, e.ID), &row) {

@@ -50,7 +50,8 @@ func (m *Machine) TickDue(now time.Time) bool {
 	if !ok {
 		return false
 	}
-	// A row that cannot be read counts as old. The Tick then gets the same read error, and reports it.
+	// Read errors are ignored here: an unreadable row looks old, so a Tick becomes due. That Tick then gets the same
+	// read error, and reports it.
 	var whole endedRow
 	var command executionRow
 	if p.whole {

@@ -44,8 +44,9 @@ func (h HandleEvent) handle(t *tx) *api.Error {
 	return nil
 }
 
-// mayResolveByHand reports whether an operator may resolve an event. Other events are resolved automatically, and the
-// leader would reopen them while their cause lasts.
+// mayResolveByHand reports whether an operator may resolve an event. Most kinds of event are resolved automatically
+// instead. Resolving such an event by hand would be useless, because the leader reopens the event while its cause
+// lasts.
 func (t *tx) mayResolveByHand(e *Event) bool {
 	switch e.Kind {
 	case api.EventRolloutFailed:

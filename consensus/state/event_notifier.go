@@ -16,14 +16,15 @@ const maxNotifiers = 500
 type Notifier struct {
 	Operator string    `cbor:"1,keyasint"`
 	ReadAt   time.Time `cbor:"2,keyasint"`
-	// WorkedAt is when the notifier last had delivered all events. Until it has, this is when it first read them.
+	// WorkedAt is the last time at which the notifier had delivered all events. If that has never happened, WorkedAt
+	// is when the notifier first read the events.
 	WorkedAt time.Time `cbor:"3,keyasint"`
 	// Claims is what the notifier last reported about itself.
 	Claims NotifierClaims `cbor:"4,keyasint,omitzero"`
 }
 
-// NotifierClaims is what a notifier reports about itself, from LevelStandby on. Notifiers up to version 1.1.0 report
-// nothing.
+// NotifierClaims is what a notifier reports about itself. It is stored once the cluster's log level has reached
+// LevelStandby. Notifiers up to version 1.1.0 report nothing.
 type NotifierClaims struct {
 	Host string `cbor:"1,keyasint,omitempty"`
 	// Partner identifies a second notifier that sends the same mails, by its operator. Standby means that the partner
@@ -102,7 +103,8 @@ func (e NoteNotifier) note(t *tx) *api.Error {
 	return nil
 }
 
-// forgetNotifier stops watching a notifier, until it reads the events again.
+// forgetNotifier removes a notifier (a program that forwards events) from the list that the cluster watches. The
+// notifier is added again when it next reads the events.
 func (t *tx) forgetNotifier(operator string) {
 	var all []Notifier
 	if t.get(keyNotifiers, &all) {
@@ -110,7 +112,7 @@ func (t *tx) forgetNotifier(operator string) {
 	}
 }
 
-// Notifiers returns the notifiers that the cluster watches, the oldest first.
+// Notifiers returns the notifiers (programs that forward events) that the cluster watches, the oldest first.
 func (m *Machine) Notifiers() (all []Notifier) {
 	m.read(keyNotifiers, &all)
 	return all

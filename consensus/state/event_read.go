@@ -35,7 +35,7 @@ func (m *Machine) Events(seq uint64, newest bool) iter.Seq[*Event] {
 	}
 }
 
-// UnresolvedEvents returns the open and the acknowledged events, the least recently announced first.
+// UnresolvedEvents returns the open and the acknowledged events, in the order of the event feed, oldest first.
 func (m *Machine) UnresolvedEvents() []*Event {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

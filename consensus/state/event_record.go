@@ -176,8 +176,9 @@ func (t *tx) resolveEvent(e *Event, by string) {
 	t.announceEvent(e)
 }
 
-// announceEvent moves an event to the end of the event feed, so that readers see it as new. Its position is the log
-// index. That keeps growing even after a restore, so no reader's position is ever beyond the end of the feed.
+// announceEvent moves an event to the end of the event feed, so that readers see the event as new. The event's
+// position is the current log index. The log index keeps growing even after a restore, so a reader's position is
+// never beyond the end of the feed.
 func (t *tx) announceEvent(e *Event) {
 	t.delete(eventKey(e.Seq))
 	e.Seq = t.index

@@ -47,7 +47,8 @@ func (e EnrolAgent) enrol(t *tx) *api.Error {
 	if known && token.Scope != nil && !token.Scope.Matches(&have.Agent) { // the new machine would inherit the history of an agent outside of the token's scope
 		return errNameTaken(e.Agent.ID, "another machine")
 	}
-	if token.Scope != nil && have.Agent.KeyID != e.Agent.KeyID { // check the labels again, because the machine may have chosen some itself
+	// Check the labels against the scope again, because the machine may have chosen some labels itself.
+	if token.Scope != nil && have.Agent.KeyID != e.Agent.KeyID {
 		b := scopeChecker{t.machine.index, t.get, token.Scope, t.now}
 		if err := b.checkReservedLabels(&have.Agent, &api.Agent{ID: e.Agent.ID, Region: e.Agent.Region, Labels: labels}); err != nil {
 			return err
@@ -57,7 +58,7 @@ func (e EnrolAgent) enrol(t *tx) *api.Error {
 		return e.replaceEnrolled(t, &token, labels)
 	}
 	if known && !have.Agent.RevokedAt.IsZero() {
-		if limited { // a new machine with the ID of a revoked agent does not inherit its labels
+		if limited { // a new machine with the ID of a revoked agent does not inherit that agent's labels
 			if err := checkLabels(labels); err != nil {
 				return toAPIError(err)
 			}

@@ -5,8 +5,8 @@ import "redflag/api"
 // A machine can replace an enrolled one only with a token that an admin has created for that purpose. The new machine
 // gets the old one's ID, labels, settings, assigned versions and history.
 
-// checkReplaceable refuses a token that is meant to replace an agent, if that agent is unknown or in another region
-// than the token.
+// checkReplaceable checks an enrolment token that lets a new machine replace an agent. It refuses the token if that
+// agent is unknown, or if the token names another region than the agent's.
 func (t *tx) checkReplaceable(token *api.Token) *api.Error {
 	if token.Replaces == "" {
 		return nil
@@ -22,7 +22,7 @@ func (t *tx) checkReplaceable(token *api.Token) *api.Error {
 	return nil
 }
 
-// replaceEnrolled revokes the agent that the token names, and enrols the new machine under its ID.
+// replaceEnrolled revokes the agent that the token names, and enrols the new machine under that agent's ID.
 func (e EnrolAgent) replaceEnrolled(t *tx, stored *tokenRow, labels map[string]string) *api.Error {
 	token := &stored.Token
 	var row agentRow

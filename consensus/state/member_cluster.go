@@ -57,8 +57,7 @@ func (e InitCluster) apply(t *tx) []*api.Error {
 	return singleResult(nil)
 }
 
-// putCluster writes the Cluster row and keeps a copy in memory, because every poll
-// reads it.
+// putCluster writes the Cluster row and keeps a copy in memory, because every poll of an agent reads the row.
 func (t *tx) putCluster(c Cluster) {
 	t.put(keyCluster, c)
 	t.machine.index.identity = &c

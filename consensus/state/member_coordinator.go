@@ -64,7 +64,7 @@ func (l CoordinatorLease) assign(t *tx) *api.Error {
 	return nil
 }
 
-// dropCoordinator removes the leases of a node that leaves the cluster.
+// dropCoordinator ends a node's role as the coordinator of any region. It is called when the node leaves the cluster.
 func (t *tx) dropCoordinator(node string) {
 	x := t.machine.index
 	for region, row := range x.coordinators {

@@ -40,7 +40,7 @@ func (e MoveAgent) move(t *tx) *api.Error {
 	row.Agent.EnrolledRegion = cmp.Or(row.Agent.EnrolledRegion, from)
 	row.Agent.Region = e.Region
 	t.recordFormerValue(&row, formerRegion, from)
-	x.agents = slices.Clone(x.agents) // a rolloutView may be reading the old slice
+	x.agents = slices.Clone(x.agents) // copy the slice before changing it, because a rolloutView may be reading the old one
 	x.agents[row.Ordinal] = member{}
 	x.addAgent(&row.Agent, row.Ordinal)
 	t.renewSettings(&row)

@@ -48,8 +48,8 @@ func (e PutNode) put(t *tx) *api.Error {
 	return nil
 }
 
-// checkRepeatedEnrolment accepts the enrolment of a node that is already enrolled, unless it names another region. It
-// changes nothing: the node proposes changes to its row itself.
+// checkRepeatedEnrolment accepts a second enrolment of a node, unless the enrolment names another region. It changes
+// nothing, because only the node itself may propose changes to its row.
 func (e PutNode) checkRepeatedEnrolment(have *api.Node) *api.Error {
 	if have.Region != e.Node.Region {
 		return api.Errorf(api.CodeConflict, "node %s is in region %s", have.ID, have.Region).
@@ -61,7 +61,7 @@ func (e PutNode) checkRepeatedEnrolment(have *api.Node) *api.Error {
 // admitNode checks whether a new node may join, and counts one use of its token.
 func (e PutNode) admitNode(t *tx) *api.Error {
 	first := !t.hasRowOfKind(keyNode)
-	if !first { // check the token first, so that a caller without one cannot find out which IDs exist
+	if !first { // check the token first, so that a caller without a token cannot find out which IDs exist
 		token, err := t.loadValidToken(api.TokenNode, e.TokenID, e.TokenSecretHash)
 		if err != nil {
 			return err

@@ -27,8 +27,8 @@ type Operator struct {
 	api.Operator `cbor:"1,keyasint"`
 	SecretHash   []byte `cbor:"2,keyasint"`
 	PublicKey    []byte `cbor:"3,keyasint,omitempty"`
-	// Person names who has signed in, for a session. For an operator that was created in a session, it names who created
-	// it.
+	// Person is set for a session, and names the person who has signed in. It is also set for an operator that was
+	// created in a session, and then names the creator.
 	Person string `cbor:"4,keyasint,omitempty"`
 	// IDClaims is the ID token of a session, without its signature; see keptClaims.
 	IDClaims string `json:"-" cbor:"20,keyasint,omitempty"`
@@ -115,7 +115,7 @@ func (t *tx) loadOperator(id string) (row Operator, ok bool) {
 // RevokeOperator revokes an operator's key or token, or all sessions of a person. The ID of a session also identifies
 // its person. The last admin with a key cannot be revoked, because nobody could create another one.
 type RevokeOperator struct {
-	// From levelPeople on, ID can also be a person's current name or email address.
+	// Once the cluster's log level has reached levelPeople, ID can also be a person's current name or email address.
 	ID string `cbor:"1,keyasint"`
 }
 
@@ -138,7 +138,8 @@ func (e RevokeOperator) revoke(t *tx) *api.Error {
 		if t.revokePerson(e.ID) {
 			return nil
 		}
-		if e.ID == api.Founder { // the first operator of an old version has no row once it is revoked
+		// Already revoked: a first operator that an old version created has no row after its revocation.
+		if e.ID == api.Founder {
 			return nil
 		}
 		return api.Errorf(api.CodeNotFound, "operator %q is not known", e.ID)
@@ -182,7 +183,8 @@ func (t *tx) allOperators() (ops []Operator) {
 	return append(ops, allRows[Operator](t, keyOperator)...)
 }
 
-// Operators returns all operators. If an old version created the cluster, its first operator comes first.
+// Operators returns all operators. If an old version created the cluster, the list begins with the cluster's founding
+// operator.
 func (m *Machine) Operators() []Operator {
 	c, _ := m.Cluster()
 	rows := readAll[Operator](m, keyOperator)

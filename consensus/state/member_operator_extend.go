@@ -18,8 +18,9 @@ const (
 	extensionGrace = 30 * 24 * time.Hour
 )
 
-// CanExtend reports whether op has a key or API token that was created for a year, is not revoked, and is valid at now
-// or has expired less than 30 days before.
+// CanExtend reports whether the lifetime of op's key or API token can be extended. The credential must have been
+// created for a year, and must not be revoked. It must be valid at the time now, or have expired less than 30 days
+// earlier.
 func CanExtend(op *api.Operator, now time.Time) bool {
 	yearly := op.Provider == "" && op.ExpiresAt.Sub(op.CreatedAt) >= yearlyLife
 	return yearly && op.Live(now.Add(-extensionGrace))
@@ -40,7 +41,7 @@ type ExtendOperator struct {
 	Until int64  `cbor:"2,keyasint"` // Unix time in seconds
 }
 
-// NewExtension returns the entry for an admin's request.
+// NewExtension returns the entry that extends the lifetime of an operator's credential, as an admin has requested.
 func NewExtension(id string, req api.ExtendOperatorRequest) ExtendOperator {
 	return ExtendOperator{ID: id, Until: req.ExpiresAt.Unix()}
 }
@@ -58,7 +59,8 @@ func (e ExtendOperator) extend(t *tx) *api.Error {
 	case !CanExtend(&row.Operator, t.now):
 		return api.Errorf(api.CodeConflict, "the credential of %s is revoked, expired over 30 days ago, or was not created for a year", row.ID).
 			WithHint("replace it: %s", row.RenewCommand())
-	case len(row.PublicKey) == 0 && row.Role != api.OperatorViewer: // extending this old token would keep signatures optional for the whole cluster
+	// While an operator without a key can make changes, the cluster cannot require signatures.
+	case len(row.PublicKey) == 0 && row.Role != api.OperatorViewer:
 		return api.Errorf(api.CodeConflict, "%s has an API token of a version without keys", row.ID).
 			WithHint("replace it: %s", row.RenewCommand())
 	case !until.After(t.now) || until.Sub(t.now) > maxExtension:

@@ -39,8 +39,8 @@ func (e UpgradeOperator) upgrade(t *tx) *api.Error {
 	return nil
 }
 
-// lacksKey reports whether an operator who may make changes at the time now still has only an old API token, and no
-// key.
+// lacksKey reports whether an operator still has an old API token instead of a key. It is false for viewers, and for
+// operators whose token is not valid at the time now.
 func (o *Operator) lacksKey(now time.Time) bool {
 	return len(o.PublicKey) == 0 && o.Role != api.OperatorViewer && o.Live(now)
 }

@@ -62,7 +62,7 @@ func (m *Machine) CheckRecovery(r *api.RecoverOperatorRequest, now time.Time) *a
 }
 
 // checkRecovery verifies a request to recover an admin, and returns its content. first is the cluster's first root
-// metadata, which identifies the cluster. root is the current one, whose keys must have signed the request.
+// metadata, which identifies the cluster. root is the current root metadata, whose keys must have signed the request.
 func checkRecovery(r *api.RecoverOperatorRequest, now time.Time, first, root []byte) (recovery api.OperatorRecovery, _ *api.Error) {
 	if json.Unmarshal(r.Recovery, &recovery) != nil || len(recovery.PublicKey) != ed25519.PublicKeySize {
 		return recovery, api.Errorf(api.CodeInvalid, "the request names no new admin")

@@ -39,8 +39,8 @@ func (m *Machine) EnrolledByRegion() map[string]*roaring.Bitmap {
 	return out
 }
 
-// AgentsOf returns the agents of a set with their ordinals, from memory. The caller must not
-// change them.
+// AgentsOf yields each agent of a set together with its ordinal, the number that stands for the agent in bitmaps. The
+// agents come from memory, and the caller must not change them.
 func (m *Machine) AgentsOf(set *roaring.Bitmap) iter.Seq2[uint32, *api.Agent] {
 	return func(yield func(uint32, *api.Agent) bool) {
 		set.Iterate(func(ordinal uint32) bool {
@@ -60,7 +60,7 @@ func (m *Machine) rowOf(ordinal uint32) *agentRow {
 }
 
 // IsRolledBack reports whether an agent still has a version that an operator has rolled back for it. returning
-// reports whether a running rollback is about to replace that version. It only reads memory.
+// reports whether a running rollback is about to replace that version. The function does not read the disk.
 func (m *Machine) IsRolledBack(agentID string, installed api.Installed) (withdrawn, returning bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -72,7 +72,9 @@ func (m *Machine) IsRolledBack(agentID string, installed api.Installed) (withdra
 		return false, false
 	}
 	agent := &m.index.rows[ordinal].Agent
-	i := slices.IndexFunc(m.index.assignments, func(a *assignment) bool { // the newest assignment decides
+	// Assignments (records of which version machines should have) are sorted newest first, and the first match
+	// decides.
+	i := slices.IndexFunc(m.index.assignments, func(a *assignment) bool {
 		return a.row.Artifact == installed.Name && a.row.Version == installed.Version && a.mayHaveReached(ordinal, agent)
 	})
 	if i < 0 || !slices.ContainsFunc(m.index.assignments[i].row.Without, func(s api.Selector) bool { return s.Matches(agent) }) {

@@ -100,9 +100,9 @@ func (e RevokeToken) apply(t *tx) []*api.Error {
 	return singleResult(nil)
 }
 
-// CheckToken returns an error if an enrolment token is not valid at the time now. It does not check the remaining
-// uses, because a repeated enrolment needs none. Nodes call it before they propose an enrolment, so that callers
-// without a token cannot fill the log.
+// CheckToken returns an error if an enrolment token is not valid at the time now. It does not check whether the token
+// has uses left, because repeating an enrolment costs no use. Nodes call CheckToken before they propose an enrolment,
+// so that callers without a token cannot fill the log.
 func (m *Machine) CheckToken(kind api.TokenKind, id string, secretHash []byte, now time.Time) *api.Error {
 	var row tokenRow
 	if !m.read(idKey(keyToken, id), &row) {

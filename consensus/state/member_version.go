@@ -82,8 +82,8 @@ func (t *tx) levels() levelsRow {
 	return row
 }
 
-// putLevels stores the announced levels, and raises the cluster's level to the highest one that all nodes support. A
-// node that has not announced a level counts as level 1.
+// putLevels stores the log level that each node has announced as supported. It raises the cluster's level to the
+// highest level that all nodes support. A node that has not announced a level counts as level 1.
 func (t *tx) putLevels(row levelsRow) {
 	if t.err != nil {
 		return
@@ -108,8 +108,8 @@ func (t *tx) putLevels(row levelsRow) {
 	t.migrateRows(before, row.Level)
 }
 
-// Level returns the entry level that the cluster uses. It is kept in memory,
-// because every proposal reads it.
+// Level returns the log level that the cluster uses, which decides the features that entries may have. The level is
+// kept in memory, because every proposal reads it.
 func (m *Machine) Level() int { return int(m.level.Load()) }
 
 // LevelOfNode returns the level that a node has announced, or 0.

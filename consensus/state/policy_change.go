@@ -47,8 +47,9 @@ func (e PausePolicy) change(t *tx) *api.Error {
 	return nil
 }
 
-// hasOldTimer reports whether the policy's last run used a version of RedFlag that cannot be paused. Such a run
-// reports a date but no computer. The report of a setup has no date.
+// hasOldTimer reports whether the policy's last run used a version of RedFlag that cannot be paused. The report of
+// such a run has a date but names no computer. The date is checked because the report from setting up a policy has no
+// date, and is not a run.
 func (r *policyRow) hasOldTimer() bool { return r.Report.Computer == "" && r.Report.Date != "" }
 
 // RemovePolicy makes the cluster forget a policy. If a timer still has the file, its next run reports it again.

@@ -20,8 +20,8 @@ var oldTimer = api.PolicyProblem{
 	Hint:    "update redflag on the timer's computer",
 }
 
-// Policies returns the status of all policies that have reported, sorted by name. The policies' signed files are left
-// out.
+// Policies returns the status of all policies whose runs have reported to the cluster, sorted by name. The policies'
+// signed files are left out.
 func (m *Machine) Policies(now time.Time) (all []api.PolicyStatus) {
 	for _, row := range m.allPolicyRows() {
 		row.Report.Signed = nil

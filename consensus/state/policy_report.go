@@ -57,7 +57,8 @@ func (e ReportPolicy) record(t *tx) *api.Error {
 			WithHint("remove those whose timers are gone: redflag policies remove NAME")
 	}
 	for _, p := range others {
-		namedByFile := p.Report.Selector.IsEmpty() // the file could not be parsed, so the report was named after the file
+		// An empty selector means that the policy's file could not be parsed, so the report was named after the file.
+		namedByFile := p.Report.Selector.IsEmpty()
 		if namedByFile && p.Report.File == e.Report.File && p.By == e.By {
 			t.delete(idKey(keyPolicy, p.Name))
 		}
@@ -119,8 +120,8 @@ func (t *tx) resolvingRemovesPolicy(kind api.EventKind) bool {
 	return t.hasLevel(levelPolicies) && (kind == api.EventPolicyMissed || kind == api.EventPolicyFailed)
 }
 
-// forgetPolicy deletes the policy of an event. If it still exists, its next run reports it again. That run would
-// know of no pause, so a paused policy stays.
+// forgetPolicy deletes the stored report of the policy that an event is about. If a timer still runs the policy, the
+// next run reports the policy again. forgetPolicy refuses to delete a paused policy, because the pause would be lost.
 func (t *tx) forgetPolicy(e *Event) *api.Error {
 	name, _, _ := strings.Cut(e.Subject, "/")
 	var row policyRow

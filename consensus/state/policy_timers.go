@@ -26,7 +26,8 @@ type seenTimer struct {
 	Returned time.Time `cbor:"3,keyasint,omitzero"`
 }
 
-// withTimerReport returns a policy's list of timers after one has reported. That timer moves to the front.
+// withTimerReport records a report from timer in the list of the timers (scheduled jobs) that run a policy. It
+// returns the new list, in which that timer comes first.
 func withTimerReport(timers []seenTimer, timer api.PolicyTimer, now time.Time) []seenTimer {
 	latest := seenTimer{Timer: timer, At: now}
 	i := slices.IndexFunc(timers, func(s seenTimer) bool { return s.Timer == timer })
@@ -39,7 +40,8 @@ func withTimerReport(timers []seenTimer, timer api.PolicyTimer, now time.Time) [
 	return append([]seenTimer{latest}, others[:min(len(others), maxTimers-1)]...)
 }
 
-// competingTimers returns the other timers that keep reporting the same policy in alternation with the latest one.
+// competingTimers returns the timers (scheduled jobs) that run the same policy as timers[0], the timer that reported
+// last. A timer competes only if both it and timers[0] have recently reported again after another timer's report.
 func competingTimers(timers []seenTimer, now time.Time) (all []api.PolicyTimer) {
 	hasReturned := func(s seenTimer) bool { return now.Sub(s.Returned) <= timerStaysFor }
 	if len(timers) == 0 || !hasReturned(timers[0]) {

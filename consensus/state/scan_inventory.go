@@ -12,7 +12,8 @@ import (
 )
 
 // inventoryRow is the last scan of a machine. Parts that many machines have in common are stored in shared rows, and
-// referred to by number. Rows from before levelShared contain the whole inventory.
+// referred to by number. Rows that older versions wrote (at log levels below levelShared) contain the whole
+// inventory.
 type inventoryRow struct {
 	api.Inventory
 	System uint32 `cbor:"40,keyasint,omitempty"` // number of its systemFacts
@@ -24,8 +25,8 @@ type inventoryRow struct {
 	last     int64  // the last number in Patches, cached while updates are added
 }
 
-// putInventory stores the result of a successful scan, truncated to its limits. It replaces the
-// previous one.
+// putInventory stores the result of an agent's scan, truncated to the size limits. The result replaces the agent's
+// previous inventory.
 func (t *tx) putInventory(agentID string, inv *api.Inventory, known *KnownParts) {
 	key := idKey(keyInventory, agentID)
 	if !t.hasLevel(levelShared) {
@@ -66,7 +67,7 @@ func (t *tx) putInventory(agentID string, inv *api.Inventory, known *KnownParts)
 	}
 	t.put(key, row)
 	t.machine.index.noteScan(agentID, &row)
-	t.releaseSharedRows(&before) // last, so that rows which both inventories need are not deleted
+	t.releaseSharedRows(&before) // do this last, so that shared rows which the new inventory also uses are not deleted
 }
 
 // deleteInventory deletes the inventory of an agent that leaves the cluster.
@@ -82,7 +83,7 @@ func (t *tx) deleteInventory(agentID string) {
 // listedUpdates identifies the list of updates in a successful scan. Machines that are missing the same updates have
 // equal values.
 type listedUpdates struct {
-	patches unique.Handle[string] // those of inventoryRow
+	patches unique.Handle[string] // a copy of inventoryRow.Patches
 	partial bool                  // the row has further updates, which are not shared
 }
 
@@ -123,7 +124,8 @@ func (r *inventoryRow) addUpdate(number uint32) {
 	r.last = int64(number)
 }
 
-// eachSharedNumber calls f with the number of each shared row that r refers to.
+// eachSharedNumber calls f with the number of each shared row that r refers to. A shared row holds data that the
+// inventories of many machines have in common.
 func (r *inventoryRow) eachSharedNumber(f func(number uint32)) {
 	if r.System != 0 {
 		f(r.System)
@@ -165,8 +167,8 @@ func (m *Machine) Inventory(agentID string) (*api.Inventory, bool) {
 	return withUpdates(&row.Inventory, m.index.shared.expandInventory(&row, nil)), true
 }
 
-// EachInventory calls f with the inventory of every agent, sorted by id. f must not change what
-// slices contain: several inventories share it.
+// EachInventory calls f with the inventory of every agent, sorted by id. f must not change the elements of an
+// inventory's slices, because several inventories share these elements.
 func (m *Machine) EachInventory(f func(agentID string, inv *api.Inventory)) {
 	m.EachScan(func(agentID string, inv *api.Inventory, patches []*Patch) { f(agentID, withUpdates(inv, patches)) })
 }
@@ -179,9 +181,9 @@ func withUpdates(inv *api.Inventory, patches []*Patch) *api.Inventory {
 	return inv
 }
 
-// EachScan calls f with the inventory of every agent, sorted by id. The updates are in patches
-// instead of inv: agents with the same update have the same pointer. f must not change anything
-// and must not keep patches.
+// EachScan calls f with the inventory of every agent, sorted by id. The missing updates are passed in patches, not in
+// inv. Agents that lack the same update get the same pointer. f must not change its arguments, and must not keep the
+// slice patches.
 func (m *Machine) EachScan(f func(agentID string, inv *api.Inventory, patches []*Patch)) {
 	m.mu.RLock()
 	it, err := m.rowsLocked(kindSpan(keyInventory))

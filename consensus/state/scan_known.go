@@ -13,9 +13,9 @@ type KnownParts struct {
 	Patches []byte `cbor:"2,keyasint,omitempty"` // as in inventoryRow
 }
 
-// AbbreviateReports returns an agent's reports for a log entry, with those parts of the inventory replaced by
-// references that the state already has. If such a part is deleted before the entry is applied, the first report
-// fails with CodeStale, and the caller must propose the full reports.
+// AbbreviateReports shortens an agent's reports for a log entry. Where the state already stores a part of the
+// inventory, it replaces that part by a reference. If the stored part is deleted before the entry is applied, the
+// first report fails with CodeStale. The caller must then propose the full reports.
 func (m *Machine) AbbreviateReports(agentID string, reports []api.Report) AgentReports {
 	whole := AgentReports{AgentID: agentID, Reports: reports}
 	if m.Level() < levelShared || len(reports) == 0 || reports[0].Inventory == nil {
@@ -43,7 +43,8 @@ func (m *Machine) AbbreviateReports(agentID string, reports []api.Report) AgentR
 	return whole
 }
 
-// numberOf returns the number of a shared row, or 0 if there is none with this content.
+// numberOf returns the number of the stored shared row (a part that many inventories have in common) with the same
+// content as row, or 0 if there is none.
 func (x *sharedIndex) numberOf(row sharedRow) uint32 {
 	key, err := row.key()
 	if err != nil {
@@ -52,7 +53,8 @@ func (x *sharedIndex) numberOf(row sharedRow) uint32 {
 	return x.numbers[key]
 }
 
-// checkKnown refuses an abbreviated inventory that refers to shared rows which do not exist.
+// checkKnown checks the references by which a report names parts of an inventory that the state already stores. It
+// returns a CodeStale error if one of these parts does not exist.
 func (t *tx) checkKnown(known *KnownParts) *api.Error {
 	if known == nil {
 		return nil

@@ -6,10 +6,12 @@ import (
 	"redflag/api"
 )
 
-// maxOldUpdates is the number of updates in an inventory below levelShared.
+// maxOldUpdates limits the number of updates in an inventory while the cluster's log level is below levelShared
+// (older versions).
 const maxOldUpdates = 256
 
-// putUnsharedInventory stores a scan below levelShared: in one row, and only with the fields that those versions know.
+// putUnsharedInventory stores a scan as older versions did: in one row, and only with the fields that those versions
+// know. It is used while the cluster's log level is below levelShared.
 func (t *tx) putUnsharedInventory(agentID string, inv *api.Inventory) {
 	old := *inv
 	old.Indexes = nil
@@ -26,7 +28,8 @@ func (t *tx) putUnsharedInventory(agentID string, inv *api.Inventory) {
 	t.machine.index.noteScan(agentID, &inventoryRow{Inventory: old})
 }
 
-// maxOldScanReason limits the reasons in a scan below levelLongReasons, in bytes.
+// maxOldScanReason limits the reasons in a scan, in bytes, while the cluster's log level is below levelLongReasons
+// (older versions).
 const maxOldScanReason = 128
 
 // dropNewerScanFields clears the fields of a scan that are newer than the cluster's level, so that nodes of all

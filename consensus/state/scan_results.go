@@ -19,8 +19,8 @@ func (t *tx) applyScheduledScan(agentID string, r *api.Report, known *KnownParts
 	return nil
 }
 
-// putScan stores the scan from a command's final report, if there is one. It does so after a failure too, because a
-// failed patch set may have changed the machine.
+// putScan stores the scan in a command's final report, if the report has one. It stores the scan even if the command
+// has failed, because a failed patch set may have changed the machine.
 func (t *tx) putScan(agentID string, r *api.Report, known *KnownParts) {
 	if r.Inventory == nil || !r.State.Terminal() || r.State == api.StateCancelled {
 		return
@@ -35,7 +35,7 @@ func (t *tx) putScan(agentID string, r *api.Report, known *KnownParts) {
 		if r.State == api.StateSucceeded {
 			t.putInventory(agentID, &inv, known)
 		}
-	case inv.Unknown() && inv.Pending == 0: // earlier agents report this as a success
+	case inv.Unknown() && inv.Pending == 0: // the scan has failed, even if an older agent reports a success
 		t.putFailedScan(agentID, &inv, known)
 	default:
 		before := t.previouslyOutdatedPackages(agentID, &inv)

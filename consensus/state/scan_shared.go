@@ -98,7 +98,7 @@ func (x *sharedIndex) load(r pebble.Reader) error {
 	})
 }
 
-// key returns the row without its time, encoded.
+// key returns the encoded row without the field Since, so that rows with the same content have the same key.
 func (r sharedRow) key() (string, error) {
 	r.Since = time.Time{}
 	b, err := marshal(r)
@@ -201,7 +201,8 @@ func (x *sharedIndex) expandInventory(row *inventoryRow, patches []*Patch) []*Pa
 	return sharedView(x.values).expandInventory(row, patches)
 }
 
-// expandInventory fills in the shared facts of an inventory, and appends its updates to patches.
+// expandInventory completes an inventory with the system facts and images that are stored in shared rows. It appends
+// the inventory's missing updates to patches, and returns the result.
 func (s sharedView) expandInventory(row *inventoryRow, patches []*Patch) []*Patch {
 	if v := s[row.System]; v != nil && v.system != nil {
 		setFacts(&row.Inventory, v.system)
@@ -214,7 +215,7 @@ func (s sharedView) expandInventory(row *inventoryRow, patches []*Patch) []*Patc
 			patches = append(patches, v.patch)
 		}
 	})
-	for _, u := range row.Updates { // those that are not shared
+	for _, u := range row.Updates { // these updates are stored in the inventory itself, not in shared rows
 		patches = append(patches, &Patch{PackageUpdate: u})
 	}
 	return patches

@@ -67,7 +67,8 @@ func (e EditSettings) edit(t *tx) *api.Error {
 	return nil
 }
 
-// check returns the layer, or an error for values that no layer can hold.
+// check validates the edit, and returns the settings layer that the edit changes. A layer holds the settings for the
+// cluster, a region, some labels, an agent or a node.
 func (e EditSettings) check(t *tx) (api.SettingsLayer, *api.Error) {
 	layer, err := api.ParseSettingsLayer(e.Layer)
 	if err != nil {
@@ -89,8 +90,8 @@ func (e EditSettings) check(t *tx) (api.SettingsLayer, *api.Error) {
 	return layer, t.checkLayer(layer)
 }
 
-// checkLayer refuses a layer for an unknown agent or node, and too many label
-// layers.
+// checkLayer refuses a settings layer (the settings for one target) if the target is an unknown agent or node. It
+// also refuses a new layer that selects by labels, if there are too many such layers already.
 func (t *tx) checkLayer(layer api.SettingsLayer) *api.Error {
 	switch layer.Kind {
 	case api.LayerAgent:
@@ -162,13 +163,14 @@ func (t *tx) errChangedSince(edit api.SettingEdit, row settingsRow) *api.Error {
 // hasExpired reports whether the time end has been reached. The zero time never expires.
 func (t *tx) hasExpired(end time.Time) bool { return !end.IsZero() && !t.now.Before(end) }
 
-// isExpiry reports whether the cluster made this change to end a temporary value. The author's name is not enough,
-// because an operator could have the same name.
+// isExpiry reports whether the cluster made this change to end a temporary value. Checking the author's name is not
+// enough, because an operator could have the same name.
 func (h historyRow) isExpiry() bool {
 	return h.By == byExpiry && h.CorrelationID == ""
 }
 
-// expireSettings ends the values that have expired.
+// expireSettings removes the temporary settings that have expired, and restores the permanent values that they were
+// hiding.
 func (t *tx) expireSettings() {
 	x := t.machine.index.settings
 	if x.nextExpiry.IsZero() || t.now.Before(x.nextExpiry) {

@@ -16,7 +16,7 @@ import (
 // effective settings of an agent.
 type settingsIndex struct {
 	rows       map[string]layerRow // by layer name; rows are replaced, never changed
-	labels     map[string]layerRow // those of label layers again: each poll compares them with an agent
+	labels     map[string]layerRow // a second index of the label layers, which each poll compares with the agent's labels
 	nextExpiry time.Time           // no value expires before that; zero if none expires
 }
 
@@ -48,7 +48,8 @@ func (x *settingsIndex) load(r pebble.Reader) error {
 	})
 }
 
-// set replaces a layer, or removes it if it has no values.
+// set stores a settings layer (the settings for one target) in the index. A layer without values is removed instead,
+// unless it is the cluster's layer.
 func (x *settingsIndex) set(layer api.SettingsLayer, row settingsRow) {
 	name := layer.String()
 	if len(row.Values) == 0 && name != string(api.LayerCluster) {
@@ -75,7 +76,8 @@ func (x *settingsIndex) version() uint64 { return x.rows[string(api.LayerCluster
 
 func (x *settingsIndex) names() []string { return slices.Sorted(maps.Keys(x.rows)) }
 
-// layersFor returns the settings layers that apply to a node or an agent.
+// layersFor returns the settings layers that apply to a node or an agent. A layer holds the settings for the cluster,
+// a region, some labels, an agent or a node.
 func (x *settingsIndex) layersFor(t api.SettingsTarget) []layerRow {
 	var out []layerRow
 	add := func(name string) {
@@ -99,8 +101,9 @@ func (x *settingsIndex) layersFor(t api.SettingsTarget) []layerRow {
 	return out
 }
 
-// comparePrecedence compares two values of the same key; the greater one wins. It compares
-// the kinds of layer, then the number of labels, then the time of the change.
+// comparePrecedence compares two values of the same setting; the greater value takes effect. The value for the
+// narrower kind of target is greater: an agent beats labels, which beat a region. Ties go to the value whose target
+// has more labels, and then to the newer value.
 func comparePrecedence(a, b api.SettingValue) int {
 	return cmp.Or(
 		cmp.Compare(layerRank[a.Layer.Kind], layerRank[b.Layer.Kind]),
@@ -112,7 +115,7 @@ func comparePrecedence(a, b api.SettingValue) int {
 
 var layerRank = map[api.LayerKind]int{api.LayerRegion: 1, api.LayerLabel: 2, api.LayerAgent: 3, api.LayerNode: 4}
 
-// values returns the values of a layer, sorted by key.
+// values returns the settings that are stored for one target (a layer), sorted by key.
 func (l layerRow) values() []api.SettingValue {
 	out := make([]api.SettingValue, 0, len(l.row.Values))
 	for _, k := range slices.Sorted(maps.Keys(l.row.Values)) {
@@ -124,7 +127,7 @@ func (l layerRow) values() []api.SettingValue {
 	return out
 }
 
-// putLayer writes a layer to its row and to the index.
+// putLayer writes a settings layer (the settings for one target) to the store and to the index in memory.
 func (t *tx) putLayer(layer api.SettingsLayer, row settingsRow) {
 	key := keySettings
 	if name := layer.String(); name != string(api.LayerCluster) {
@@ -139,7 +142,7 @@ func (t *tx) putLayer(layer api.SettingsLayer, row settingsRow) {
 }
 
 // permanentValue returns the value that a key has once its temporary value, if any, has expired. It returns nil if
-// there is none.
+// the key has no permanent value.
 func (r settingsRow) permanentValue(key api.SettingKey) *lastingValue {
 	if d := r.Details[key]; r.Values[key] == "" || !d.Expires.IsZero() {
 		return d.Lasting
@@ -166,8 +169,8 @@ func restorePermanent(key api.SettingKey, lasting *lastingValue) settingEdit {
 	return settingEdit{key: key, value: lasting.Value, origin: &lasting.Detail}
 }
 
-// editSettings applies edits to one layer, adds them to the history as one change,
-// and returns its number.
+// editSettings applies edits to one settings layer (the settings for one target). It adds the edits to the history as
+// one change, and returns the number of that change.
 func (t *tx) editSettings(layer api.SettingsLayer, edits []settingEdit, change api.SettingsRecord) uint64 {
 	record := historyRow{change, map[api.SettingKey]*lastingValue{}}
 	record.Edits = make([]api.SettingEdit, 0, len(edits))
@@ -215,7 +218,8 @@ func (t *tx) editSettings(layer api.SettingsLayer, edits []settingEdit, change a
 	return record.Change
 }
 
-// renewSettings makes an agent fetch its settings again, because other layers may apply to it.
+// renewSettings makes an agent fetch its settings again, by raising their version. It is called when the agent's
+// labels or region change, because other settings may then apply.
 func (t *tx) renewSettings(row *agentRow) {
 	if t.hasLevel(LevelStops) {
 		row.Settings = t.index
@@ -229,7 +233,7 @@ func cloneMap[K comparable, V any](m map[K]V) map[K]V {
 	return out
 }
 
-// Settings returns the settings of the cluster layer.
+// Settings returns the cluster-wide settings, without the overrides for regions, labels, agents or nodes.
 func (m *Machine) Settings() api.Settings {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -247,11 +251,12 @@ func (m *Machine) SettingsFor(t api.SettingsTarget) api.Settings {
 	if ordinal, ok := m.index.ordinals[t.Agent]; ok {
 		version = max(version, m.index.rows[ordinal].Settings, m.index.exclusions.Changed)
 	}
-	if cluster, ok := x.rows[string(api.LayerCluster)]; ok && len(x.rows) == 1 { // fast path without other layers, because each poll calls this several times
+	// Fast path if only cluster-wide settings exist, because each poll calls this function several times.
+	if cluster, ok := x.rows[string(api.LayerCluster)]; ok && len(x.rows) == 1 {
 		return api.Settings{Version: version, Values: cluster.row.Values}
 	}
 	layers := x.layersFor(t)
-	if len(layers) == 1 { // only the cluster layer, as for nearly every agent
+	if len(layers) == 1 { // only the cluster-wide settings apply, as for nearly every agent
 		return api.Settings{Version: version, Values: layers[0].row.Values}
 	}
 	best := map[api.SettingKey]api.SettingValue{}
@@ -273,8 +278,8 @@ func (m *Machine) SettingsFor(t api.SettingsTarget) api.Settings {
 	return out
 }
 
-// allFreezes joins the change freezes of all layers, the widest layer first. A blank value lifts the freezes of wider
-// layers.
+// allFreezes joins the change freezes of the given settings layers into one text. It orders the freezes from the
+// widest target (the cluster) to the narrowest. A blank value lifts the freezes of all wider layers.
 func allFreezes(layers []layerRow) string {
 	var values []api.SettingValue
 	for _, l := range layers {
@@ -296,8 +301,8 @@ func allFreezes(layers []layerRow) string {
 
 func isBlankFreeze(freeze string) bool { return strings.Trim(freeze, "; \t") == "" }
 
-// ExplainSettings returns all values that apply to the target, by key. The last
-// value of each key wins, but freezes add up.
+// ExplainSettings returns all values that apply to the target, by key. The last value in each list takes effect.
+// Change freezes are the exception, because their values apply together.
 func (m *Machine) ExplainSettings(t api.SettingsTarget) map[api.SettingKey][]api.SettingValue {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -313,7 +318,8 @@ func (m *Machine) ExplainSettings(t api.SettingsTarget) map[api.SettingKey][]api
 	return out
 }
 
-// SettingsLayers returns the values of all layers, sorted by layer.
+// SettingsLayers returns all stored settings, sorted by layer. A layer holds the settings for the cluster, a region,
+// some labels, an agent or a node.
 func (m *Machine) SettingsLayers() []api.SettingValue {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -324,8 +330,8 @@ func (m *Machine) SettingsLayers() []api.SettingValue {
 	return out
 }
 
-// SettingsHistory returns up to limit changes before a number, newest first; 0
-// starts at the newest.
+// SettingsHistory returns up to limit changes of the settings whose numbers are lower than before, newest first. If
+// before is 0, the list starts with the newest change.
 func (m *Machine) SettingsHistory(before uint64, limit int) []api.SettingsRecord {
 	limit = clampPageSize(limit)
 	from, to := kindSpan(keySettingsHistory)

@@ -17,7 +17,8 @@ const keptClaims = 2000
 // withoutSignature returns an ID token that can still be read, but proves nothing.
 func withoutSignature(token string) string { return token[:strings.LastIndex(token, ".")+1] }
 
-// forgetOldClaims drops the claims of the session that is no longer among the newest.
+// forgetOldClaims deletes the stored ID token claims of one sign-in session: the session that has just dropped out of
+// the newest keptClaims sessions.
 func (t *tx) forgetOldClaims() {
 	var head sessionHead
 	t.get(keySessionHead, &head)
@@ -32,7 +33,7 @@ func (t *tx) forgetOldClaims() {
 	}
 }
 
-// ciRunID identifies the attempt of a run of GitHub Actions that a token is for. It is "" for any other token.
+// ciRunID returns "RUN/ATTEMPT" for an ID token from GitHub Actions, and "" for any other token.
 func ciRunID(token *idtoken.Token) string {
 	if token.Text("run_id") == "" {
 		return ""
@@ -40,8 +41,8 @@ func ciRunID(token *idtoken.Token) string {
 	return truncate(token.Text("run_id")+"/"+token.Text("run_attempt"), maxSubject)
 }
 
-// ciRunsOf returns the CI runs in which a pipeline has signed in. It finds only those whose sessions still have their
-// claims.
+// ciRunsOf returns the IDs of the CI runs that have signed in under the name person. It finds a run only if the run's
+// session still has the claims of its ID token.
 func (t *tx) ciRunsOf(person string) (runs []string) {
 	for _, s := range allRows[Operator](t, keySession) {
 		if s.Person != person {

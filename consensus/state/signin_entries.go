@@ -23,8 +23,8 @@ const maxSubject = 255
 // so no single node has to be trusted. Repeating it is accepted.
 type SignIn struct {
 	Request api.SignInRequest `cbor:"1,keyasint"`
-	// Node is the node that received the request, and From the client's address. That node supplies both for the audit
-	// log.
+	// Node is the node that received the request, and From is the client's address. The receiving node supplies both
+	// fields for the audit log.
 	Node string `cbor:"2,keyasint"`
 	From string `cbor:"3,keyasint,omitempty"`
 }
@@ -48,9 +48,9 @@ func (e SignIn) apply(t *tx) []*api.Error {
 	}))
 }
 
-// CheckSignIn returns the session that a request would give at the time now, or the error with which SignIn would
-// refuse it. That has CodeStale if the token's key is unknown, and CodeDenied only if the token is genuine. Nodes
-// call it before they propose, so that strangers cannot fill the log.
+// CheckSignIn returns the session that a sign-in request would create at the time now, or the error with which SignIn
+// would refuse the request. The error has CodeStale if the token's signing key is unknown. It has CodeDenied only if
+// the token is genuine. Nodes call CheckSignIn before they propose a SignIn, so that strangers cannot fill the log.
 func (m *Machine) CheckSignIn(r *api.SignInRequest, now time.Time) (api.Operator, *api.Error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -126,8 +126,8 @@ func (p *personRow) checkRevoked(token *idtoken.Token) *api.Error {
 	return nil
 }
 
-// mayBeReplay reports whether an ID token is so old that it may have been used for a session which the state has
-// since deleted, or lost in a restore.
+// mayBeReplay reports whether an ID token is too old to prove that it is unused. Such a token may have created a
+// session that the state has since deleted, or has lost in a restore.
 func (p *Provider) mayBeReplay(get getter, token *idtoken.Token) bool {
 	var head sessionHead
 	get(keySessionHead, &head)
@@ -142,7 +142,8 @@ func errBadToken(format string, args ...any) *api.Error {
 	return api.Errorf(api.CodeUnauthenticated, format, args...)
 }
 
-// verifyIDToken returns a token if the issuer has signed it, and it is fresh.
+// verifyIDToken parses an ID token, and checks that the provider has signed the token and that the token is recent
+// enough.
 func (p *Provider) verifyIDToken(text string, now time.Time) (*idtoken.Token, *api.Error) {
 	token, err := idtoken.Parse(text)
 	if err != nil {
@@ -169,12 +170,13 @@ func (p *Provider) verifyIDToken(text string, now time.Time) (*idtoken.Token, *a
 }
 
 // acceptsUntilExpiry reports whether an ID token is accepted until it expires, and not only shortly after it was
-// issued. That is for CI tokens that are not bound to a key: a job gets one at its start, and cannot get another.
+// issued. This exception is for CI tokens that are not bound to a key, because a job gets such a token at its start
+// and cannot get another.
 func (p *Provider) acceptsUntilExpiry(token *idtoken.Token) bool {
 	return p.Extended && p.Kind == api.ProviderUnbound && token.Time("iat").After(p.TheftAt)
 }
 
-// checkAge refuses a token that has expired, or that is not fresh.
+// checkAge refuses a token that has expired, or whose time of issue is too far from now.
 func (p *Provider) checkAge(token *idtoken.Token, now time.Time) *api.Error {
 	issued := token.Time("iat")
 	age := now.Sub(issued)
@@ -192,8 +194,9 @@ func (p *Provider) checkAge(token *idtoken.Token, now time.Time) *api.Error {
 	return err.WithHint("sign in at the start of the job, or ask an admin to repeat redflag provider set")
 }
 
-// sessionEnd returns when a session that begins now expires. Normally its duration counts from when the token was
-// issued. For a token that is accepted until it expires, it counts from now, but is not extended beyond that expiry.
+// sessionEnd returns when a session that begins now expires. Normally the session's duration counts from when the
+// token was issued. If the token is accepted until it expires, the duration counts from now instead. That later start
+// never extends the session beyond the token's expiry.
 func (p *Provider) sessionEnd(token *idtoken.Token, now time.Time) time.Time {
 	end := token.Time("iat").Add(time.Duration(p.Session))
 	if !p.acceptsUntilExpiry(token) {
@@ -237,7 +240,8 @@ func (p *Provider) checkBinding(token *idtoken.Token, cluster string, key []byte
 	return false, errBadToken("the token was issued for another key or another cluster")
 }
 
-// ruleFor returns what the rules grant to a token. Its refusal shows the claims of the token.
+// ruleFor returns the role and the scope that the provider's rules grant to an ID token. If no rule matches, the
+// error lists the token's claims.
 func (p *Provider) ruleFor(token *idtoken.Token) (api.ProviderRule, *api.Error) {
 	if rule, _, ok := p.grantAccess(token); ok {
 		return rule, nil

@@ -6,9 +6,9 @@ import (
 	"redflag/api"
 )
 
-// resolveOperatorID returns the operator ID for a name. That is the name itself if such an ID exists, or else the ID
-// of the only person with this name or email address. IDs take precedence, because people can choose their names. An
-// unknown name is returned unchanged.
+// resolveOperatorID returns the operator ID for a name. If the name is an existing ID, it returns that ID. Otherwise
+// it returns the ID of the only person with this name or email address. IDs take precedence, because people can
+// choose their names. An unknown name is returned unchanged.
 func resolveOperatorID(get getter, people []personRow, name string) (string, *api.Error) {
 	id := name
 	if strings.Contains(name, "@") {

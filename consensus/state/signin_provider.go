@@ -37,13 +37,14 @@ type Provider struct {
 // Statement is the list of an identity provider's signing keys that a witness node last reported.
 type Statement struct {
 	KeyID  string          `cbor:"1,keyasint"`           // the node's key when the admin named it as a witness
-	Number uint64          `cbor:"2,keyasint,omitempty"` // 0 until it has stated anything
+	Number uint64          `cbor:"2,keyasint,omitempty"` // 0 until the witness has reported keys
 	At     time.Time       `cbor:"3,keyasint,omitzero"`
 	Keys   []api.IssuerKey `cbor:"4,keyasint,omitempty"`
 }
 
-// AcceptedKeys returns the identity provider's signing keys that enough witness nodes have reported. Until enough
-// witnesses have reported at all, it returns the keys that the admin configured.
+// AcceptedKeys returns the identity provider's signing keys that enough witnesses have reported. Witnesses are the
+// nodes that an admin has chosen to track the provider's keys. While too few witnesses have made any report,
+// AcceptedKeys returns the keys that the admin configured.
 func (p *Provider) AcceptedKeys() (keys []api.IssuerKey) {
 	need := 2
 	stated := 0
@@ -73,7 +74,8 @@ func (p *Provider) AcceptedKeys() (keys []api.IssuerKey) {
 	return keys
 }
 
-// acceptsSameTokensAs reports whether o accepts the same tokens, for sessions that are no shorter.
+// acceptsSameTokensAs reports whether the provider o accepts the same ID tokens as p, and grants sessions that last
+// at least as long.
 func (p *Provider) acceptsSameTokensAs(o *api.Provider) bool {
 	return p.Kind == o.Kind && p.Issuer == o.Issuer && p.ClientID == o.ClientID && p.ViewerClientID == o.ViewerClientID &&
 		p.Session <= o.Session
@@ -133,8 +135,9 @@ func (e PutProvider) put(t *tx) *api.Error {
 	return nil
 }
 
-// checkAgainstOthers refuses a provider if there are too many, or if it would give write access to tokens that
-// another provider issues for the read-only web pages, or the reverse.
+// checkAgainstOthers refuses a provider if the cluster has too many providers. It also refuses a client ID that one
+// provider uses for the CLI and another provider of the same issuer uses for the read-only web pages. Otherwise a
+// token for the web pages would give write access.
 func (e PutProvider) checkAgainstOthers(all []Provider) *api.Error {
 	p := &e.Provider
 	others := slices.DeleteFunc(all, func(o Provider) bool { return o.Name == p.Name })
@@ -150,7 +153,8 @@ func (e PutProvider) checkAgainstOthers(all []Provider) *api.Error {
 	return nil
 }
 
-// sharesClient reports whether the CLI's client of one provider is the viewers' client of another.
+// sharesClient reports whether the provider cli uses the same client ID for the CLI as the provider viewers uses for
+// the read-only web pages.
 func sharesClient(cli, viewers *api.Provider) bool {
 	return cli.ClientID != "" && cli.ClientID == viewers.ViewerClientID
 }
@@ -190,7 +194,8 @@ type WitnessKeys struct {
 	Signature []byte `cbor:"6,keyasint"`
 }
 
-// Claim returns the text that a witness signs with its key.
+// Claim returns the text that a witness node signs with its own key, to report the signing keys of an identity
+// provider.
 func (e WitnessKeys) Claim(of *Provider) []byte {
 	text := fmt.Appendf(nil, "redflag-issuer-keys/1\x00%s\x00%s\x00%s\x00%d\x00%d", e.NodeID, of.Name, of.Issuer, of.Index, e.Number)
 	for _, k := range e.Keys {
@@ -233,9 +238,10 @@ func KeyIDs(keys []api.IssuerKey) []string {
 	return ids
 }
 
-// distrustNode discards the provider keys that a removed node has reported, and ends the sessions that a thief of the
-// node could have created. If the node was a provider's only witness, this happens at every removal, because a theft
-// cannot be reported afterwards.
+// distrustNode updates the identity providers when a node is removed. If the node was stolen, it discards the
+// provider keys that the node has reported, and ends the sessions that the thief could have created. If the node was
+// a provider's only witness (a node that reports the provider's keys), it does both even without a theft, because a
+// theft cannot be reported after the removal.
 func (t *tx) distrustNode(node string, stolen bool) {
 	for _, p := range allRows[Provider](t, keyProvider) {
 		if stolen && p.Kind == api.ProviderUnbound && t.hasLevel(levelJobs) {
@@ -258,7 +264,8 @@ func (t *tx) distrustNode(node string, stolen bool) {
 	}
 }
 
-// LostWitnesses returns the witnesses of a provider that are no longer nodes.
+// LostWitnesses returns the witnesses of an identity provider (the nodes that report its signing keys) that have left
+// the cluster or have another key now.
 func (m *Machine) LostWitnesses(p *Provider) []string {
 	return slices.DeleteFunc(slices.Clone(p.Witnesses), func(id string) bool {
 		n, ok := m.Node(id)

@@ -23,7 +23,8 @@ const keptSessions = 10_000
 const maxPersonName = 96
 
 type personRow struct {
-	// Operator is the last session, with the person's name. RevokedAt is set if none has followed the last revocation.
+	// Operator is the last session, with the person's name. RevokedAt is set if the person has not signed in since
+	// the last revocation.
 	api.Operator `cbor:"1,keyasint"`
 	// NotBefore is the time of the last revocation. Tokens from before are refused.
 	NotBefore time.Time `cbor:"2,keyasint,omitzero"`
@@ -62,7 +63,8 @@ func PersonName(claimed string) string {
 	return cmp.Or(strings.TrimLeft(name[:min(len(name), maxPersonName)], ".-"), "person")
 }
 
-// personOf returns the person with a subject. A new one gets a name that nobody has or had.
+// personOf returns the person whom an issuer identifies by subject. For an unknown subject it returns a new person,
+// with a name that no person or operator has ever had.
 func personOf(get getter, issuer, subject, claimed string) (p personRow) {
 	var name string
 	if get(subjectKey(issuer, subject), &name) {
@@ -76,7 +78,8 @@ func personOf(get getter, issuer, subject, claimed string) (p personRow) {
 	return p
 }
 
-// addSession stores a new session with its person, and forgets the oldest session.
+// addSession stores a new session, and creates or updates the row of the person who has signed in. If the state then
+// has too many sessions, it deletes the oldest one.
 func (t *tx) addSession(a *admission) {
 	s := &a.session
 	var p personRow
@@ -133,8 +136,8 @@ func (t *tx) endSessionsAt(provider string) {
 	}
 }
 
-// revokePerson ends the sessions of a person, and revokes the operators and enrolment tokens that these have created.
-// id is a name or the ID of a session. It reports whether there is such a person.
+// revokePerson ends the sessions of a person, and revokes the operators and enrolment tokens that the person has
+// created. id is the person's name or the ID of a session. The result reports whether there is such a person.
 func (t *tx) revokePerson(id string) bool {
 	name, _, _ := strings.Cut(id, "+")
 	var p personRow
@@ -174,8 +177,8 @@ func (t *tx) refuseSession(what string) *api.Error {
 	return api.Errorf(api.CodeDenied, "%s has signed in, and so cannot %s", t.by.ID, what).WithHint("this needs an admin with a key: pass --credential FILE")
 }
 
-// checkBesideSessions refuses an operator whose name belongs to a person who signs in. It also keeps a sign-in
-// session from creating any operator but a viewer.
+// checkBesideSessions refuses an operator whose name belongs to a person who signs in. If the request comes from a
+// sign-in session, it also refuses every operator that is not a viewer.
 func (t *tx) checkBesideSessions(op *api.Operator) *api.Error {
 	if name, _, _ := strings.Cut(op.ID, "+"); t.get(idKey(keyPerson, name), &personRow{}) && !t.get(idKey(keyOperator, op.ID), &Operator{}) {
 		return api.Errorf(api.CodeConflict, "%s is somebody who signs in", name).WithHint("choose another name")
@@ -186,7 +189,7 @@ func (t *tx) checkBesideSessions(op *api.Operator) *api.Error {
 	return nil
 }
 
-// People returns all who have signed in, each with the role and the end of the last session.
+// People returns everybody who has signed in, each with the role and the expiry of that person's last session.
 func (m *Machine) People() (all []api.Operator) {
 	for _, p := range readAll[personRow](m, keyPerson) {
 		p.Name = p.PresentName
@@ -207,8 +210,8 @@ func (m *Machine) LiveSessions(now time.Time) map[string][]api.Operator {
 	return live
 }
 
-// OpenTokensOf returns the IDs of the enrolment tokens that a person has created, and that can enrol at the time now.
-// The person "" stands for all operators with a key.
+// OpenTokensOf returns the IDs of the enrolment tokens that a person has created, and that are still usable at the
+// time now. If person is "", it returns the tokens that operators with a key have created.
 func (m *Machine) OpenTokensOf(person string, now time.Time) (ids []string) {
 	for _, row := range readAll[tokenRow](m, keyToken) {
 		open := !row.Token.Revoked && row.Token.Used < row.Token.Seats && now.Before(row.Token.ExpiresAt)

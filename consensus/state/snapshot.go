@@ -30,8 +30,7 @@ func (m *Machine) Snapshot() (*Snapshot, error) {
 	if err := m.Err(); err != nil {
 		return nil, err
 	}
-	// This uses an iterator instead of a snapshot of the store, because Restore
-	// would remove rows from the latter.
+	// Use an iterator instead of a Pebble snapshot, because Restore would remove rows from a Pebble snapshot.
 	all, err := m.rowsLocked(firstKey, lastKey)
 	if err != nil {
 		return nil, err
@@ -39,8 +38,9 @@ func (m *Machine) Snapshot() (*Snapshot, error) {
 	return &Snapshot{index: m.Applied(), rows: all}, nil
 }
 
-// SnapshotForDowngrade is like Snapshot, but as if no node had announced a higher level than the cluster uses.
-// A restore removes all other nodes, which would raise the level to what the restored node has announced.
+// SnapshotForDowngrade takes a snapshot that an older version can restore. In the snapshot, no node has announced a
+// higher log level than the cluster uses. Without that change, a restore would raise the cluster's level to the level
+// that the restored node has announced, because the restore removes all other nodes.
 func (m *Machine) SnapshotForDowngrade() (*Snapshot, error) {
 	s, err := m.Snapshot()
 	if err != nil {
@@ -67,7 +67,8 @@ func (s *Snapshot) lowerAnnouncements() (err error) {
 	return err
 }
 
-// value returns what the snapshot has in the current row.
+// value returns the value of the current row. For the row of the log levels, it returns the replacement s.levels if
+// that is set.
 func (s *Snapshot) value() []byte {
 	if s.levels != nil && bytes.Equal(s.rows.Key(), keyLevels) {
 		return s.levels
@@ -95,7 +96,7 @@ func (s *Snapshot) Size() (int64, error) {
 // Write writes a stream that Restore can read.
 func (s *Snapshot) Write(w io.Writer) error {
 	buf := bufio.NewWriterSize(w, 256<<10)
-	_, _ = buf.WriteString(snapshotMagic) // Flush returns the error
+	_, _ = buf.WriteString(snapshotMagic) // a write error is returned later, by Flush
 	_, _ = buf.Write(binary.BigEndian.AppendUint64(nil, s.index))
 	sum, err := s.writeRows(buf)
 	if err != nil {

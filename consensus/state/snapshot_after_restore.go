@@ -26,12 +26,12 @@ type Restore struct {
 	// MinVersion is higher than any metadata version that the cluster can have had. It is the time in milliseconds, so
 	// it stays higher if the same backup is restored twice.
 	MinVersion int64 `cbor:"3,keyasint"`
-	// Event is the ID of the restore's event, or 0 once an operator has resolved that.
+	// Event is the ID of the restore's event, or 0 once an operator has resolved the event.
 	Event uint64 `cbor:"-"`
 }
 
-// restoreReason is the reason of the rollouts that a restore pauses. The replicated state stores it: other words
-// need a new level.
+// restoreReason is the reason of the rollouts that a restore pauses. The replicated state stores this text, so
+// changing the words needs a new log level.
 const restoreReason = "the cluster was restored from a backup"
 
 var restoreEvent = EventKey{Kind: api.EventClusterRestored, Subject: "cluster"}
@@ -53,7 +53,8 @@ func (e RecordRestore) apply(t *tx) []*api.Error {
 			t.pauseAfterRestore(a)
 		}
 	}
-	// Skip ahead in the follow-up IDs. An agent would answer an ID that it already knows with the old result.
+	// Skip ahead in the numbers of follow-up rollouts (rollouts for machines that come later), so that no ID from
+	// after the backup is used again. An agent would answer a known ID with the old result.
 	for _, a := range t.machine.index.assignments {
 		a.row.FollowUps += int(max(time.Second, min(t.now.Sub(tick.At), maxExpiry)) / time.Second)
 		t.putAssignment(a)
@@ -69,13 +70,14 @@ func (e RecordRestore) apply(t *tx) []*api.Error {
 	return singleResult(nil)
 }
 
-// resendRunningCommands sets a rollout's running commands back to leased after a restore, and restarts their
-// timeouts. Their results may be lost, and an agent repeats its result when it gets the command again.
+// resendRunningCommands makes nodes send a rollout's running commands again after a restore. It sets the commands
+// back to the state leased, and restarts their timeouts. The restore may have lost their results, and an agent
+// repeats its result when it gets the command again.
 func (t *tx) resendRunningCommands(a *activeRollout) {
 	for _, ordinal := range a.open.ToArray() {
 		c := t.commandAt(a, ordinal)
 		if c.row == nil {
-			continue // the store has failed
+			continue // the row could not be read because of a disk error
 		}
 		row := *c.row
 		row.State = api.StateLeased
@@ -85,7 +87,8 @@ func (t *tx) resendRunningCommands(a *activeRollout) {
 }
 
 // awaitLostResult restarts a command's timeout if a restore may have lost its result and the rollout is stopped. It
-// reports whether it did. A stopped rollout sends no commands, so the agent has had no chance to repeat the result.
+// reports whether it has restarted the timeout. A stopped rollout sends no commands, so the agent has had no chance
+// to repeat the result.
 func (t *tx) awaitLostResult(a *activeRollout, ordinal uint32) bool {
 	if !t.hasLevel(levelLostResults) || a.stopMessage() == "" || !a.row.closedAt().IsZero() || a.cancelRequested(ordinal) {
 		return false
@@ -112,8 +115,9 @@ func (t *tx) restartTimeout(a *activeRollout, row *executionRow) {
 	}
 }
 
-// pauseAfterRestore pauses a rollout after a restore. If its assignment is already stopped, as for a running retry,
-// it applies that stop instead.
+// pauseAfterRestore pauses a rollout after a restore. If the rollout's assignment (the record of which version its
+// machines should have) is already stopped, the rollout gets the assignment's state and reason instead. That can
+// happen to a retry, which may run while the assignment is stopped.
 func (t *tx) pauseAfterRestore(r *activeRollout) {
 	stop := stopRow{State: api.RolloutPaused, Reason: restoreReason}
 	if a := t.machine.index.stoppableAssignment(&r.row); a != nil && a.row.Stop != nil {
@@ -155,7 +159,8 @@ func (e RecordRestore) adoptCA(t *tx) {
 	t.putCluster(c)
 }
 
-// lastRestore returns the zero Restore if there was none, or if not all nodes know restores.
+// lastRestore returns the cluster's last restore from a backup. It returns the zero Restore if there was none, or if
+// the cluster's log level is below levelRestores (older versions).
 func lastRestore(get func(key []byte, v any) bool, level int) (r Restore) {
 	if level < levelRestores || !get(keyRestore, &r) {
 		return Restore{}
@@ -171,8 +176,9 @@ func (t *tx) lastRestore() Restore { return lastRestore(t.get, t.machine.Level()
 // LastRestore returns the last restore of the cluster, or the zero Restore.
 func (m *Machine) LastRestore() Restore { return lastRestore(m.read, m.Level()) }
 
-// holdAfterRestore holds back a follow-up that would replace an installed version because of a decision from before a
-// restore. The hold ends when an operator resolves the restore's event. The caller holds m.mu.
+// holdAfterRestore marks the desired version d as not due if d would replace an installed version because of a
+// decision from before a restore. Operators may have reversed that decision after the backup. The hold ends when an
+// operator resolves the restore's event. The caller holds m.mu.
 func (m *Machine) holdAfterRestore(d *api.Desired) {
 	if !d.Due || d.Installed == "" || (d.Installed == d.Version && !d.Undo) {
 		return
@@ -183,8 +189,8 @@ func (m *Machine) holdAfterRestore(d *api.Desired) {
 	}
 }
 
-// addSignedArtifacts adds the versions that a targets file lists and the state does not have. They were
-// published after the backup.
+// addSignedArtifacts adds the artifact versions that a signed targets file lists but the state lacks. After a
+// restore, these are the versions that were published after the backup.
 func (t *tx) addSignedArtifacts(file []byte) {
 	versions := SignedVersions(file)
 	slices.SortFunc(versions, func(a, b api.TargetCustom) int {
@@ -205,7 +211,7 @@ func (t *tx) addSignedArtifacts(file []byte) {
 // isTheftLostInRestore reports whether e reports a stolen node that a restore has already removed. The theft must
 // still be recorded, because the restore has brought back the keys that the thief has.
 func (t *tx) isTheftLostInRestore(e RemoveNode) bool {
-	var known theftRow // an ID can be used again, and stolen again
+	var known theftRow // an earlier theft may be recorded under the same ID, because node IDs can be reused
 	t.get(idKey(keyTheft, e.ID), &known)
 	restore := t.lastRestore()
 	return e.Stolen && checkID("node", e.ID) == nil && restore.Event != 0 && known.RemovedAt.Before(restore.At)

@@ -96,8 +96,8 @@ func (s *SnapshotInfo) count(kind *KindCount, key, value []byte) error {
 	return nil
 }
 
-// namedKinds returns the counts by name. Indexes, bitmaps and counters are added
-// up.
+// namedKinds returns the counts of the kinds of row in kindNames, each with its name. All other kinds, such as
+// indexes and counters, are added up in one last element.
 func namedKinds(kinds *[256]KindCount) []KindCount {
 	var out []KindCount
 	for _, k := range kindNames {
@@ -114,17 +114,16 @@ func namedKinds(kinds *[256]KindCount) []KindCount {
 	return append(out, rest)
 }
 
-// EpochOf returns the epoch of a log index: 0 at first, and one more after each
-// restored snapshot.
+// EpochOf returns the epoch of a log index. A new cluster is in epoch 0, and each restore from a backup begins the
+// next epoch.
 func EpochOf(index uint64) uint64 { return index / epochSize }
 
 // epochSize is the number of log indexes per epoch. No log gets that long.
 const epochSize = 1 << 40
 
-// BeginEpoch moves the applied index beyond all indexes that this cluster has ever
-// used. Members that remember an index from entries which the restored snapshot
-// does not contain then see that this state is newer. It is for a state without a
-// log, and the change is durable when it returns.
+// BeginEpoch moves the applied index beyond all indexes that this cluster has ever used. After a restore, nodes and
+// agents may remember indexes that the backup does not contain, and the jump shows them that the restored state is
+// newer. Call BeginEpoch only on a state without a Raft log. The change is durable when BeginEpoch returns.
 func (m *Machine) BeginEpoch() (index uint64, err error) {
 	index = (m.Applied()/epochSize + 1) * epochSize
 	m.lock()

@@ -39,8 +39,8 @@ type snapshotReader struct {
 	frame      []byte
 }
 
-// next reads a row into key and value. It returns false after the last row, if the
-// hash is correct.
+// next reads a row into key and value. After the last row it returns false, with an error if the stream's hash is
+// wrong.
 func (r *snapshotReader) next() (bool, error) {
 	size, err := readLength(r.in, maxKey)
 	if err != nil {

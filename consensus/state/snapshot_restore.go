@@ -16,13 +16,12 @@ import (
 // tableSize is the amount of rows after which Restore starts a new table, in bytes.
 const tableSize = 64 << 20
 
-// Restore replaces the whole state by that of a snapshot stream. It writes the rows
-// to new tables first, and adds these to the store in one step when the whole
-// stream is verified: after a crash or an error the state is either the old or the
-// new one. The new state is durable when Restore returns.
+// Restore replaces the whole state with the content of a snapshot stream. It first writes the rows to new table
+// files. Once the whole stream is verified, it adds the files to the store in one step. So a crash or an error leaves
+// either the old state or the new one. The new state is durable when Restore returns.
 func (m *Machine) Restore(r io.Reader) error {
 	dir := m.fs.PathJoin(m.dir, "restore")
-	if err := m.fs.RemoveAll(dir); err != nil { // left by a crash
+	if err := m.fs.RemoveAll(dir); err != nil { // a crash may have left the directory behind
 		return fmt.Errorf("restore state: %w", err)
 	}
 	if err := m.fs.MkdirAll(dir, 0o750); err != nil {
@@ -39,15 +38,15 @@ func (m *Machine) Restore(r io.Reader) error {
 	return nil
 }
 
-// swap replaces all rows by the tables.
+// swap replaces all rows of the store with the rows in the table files at paths.
 func (m *Machine) swap(paths []string) error {
 	m.lock()
 	defer m.mu.Unlock()
 	if m.closed {
 		return ErrClosed
 	}
-	// Once nothing is left in memory, the swap is a single edit of the store's
-	// manifest. Otherwise it would stay in memory until the next flush.
+	// Flush first, so that the swap is a single durable edit of the store's manifest. If rows were still in memory,
+	// Pebble would keep the swap in memory too, until the next flush.
 	if err := m.flush(); err != nil {
 		return err
 	}

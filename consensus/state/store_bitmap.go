@@ -43,8 +43,8 @@ func getBitmap(r pebble.Reader, key []byte) (*roaring.Bitmap, error) {
 	return set, err
 }
 
-// getMembers returns the ordinals of all agents of a rollout, including those that
-// joined later. It is empty for an unknown rollout.
+// getMembers returns all agents of a rollout as a bitmap of agent numbers (ordinals), including the agents that
+// joined later. The bitmap is empty for an unknown rollout.
 func getMembers(r pebble.Reader, rolloutID string) (*roaring.Bitmap, error) {
 	set, err := getBitmap(r, idKey(keyMembers, rolloutID))
 	if err != nil {

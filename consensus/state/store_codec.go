@@ -61,9 +61,9 @@ func unmarshal(b []byte, v any) error {
 	return nil
 }
 
-// decodable reports whether unmarshal accepts b, the result of marshal for the same type. The
-// encoder writes any text and lists of any length, and the decoder does not read all of them.
-// This costs a tenth of decoding b, which matters because every poll needs it.
+// decodable reports whether unmarshal would accept b, which must be the output of marshal. The encoder writes invalid
+// UTF-8 and overlong lists, but the decoder refuses both. This check costs a tenth of a full decoding, which matters
+// because it runs for every poll.
 func decodable(b []byte) bool {
 	for len(b) > 0 {
 		kind := b[0] >> 5

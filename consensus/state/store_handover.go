@@ -26,7 +26,8 @@ type formerValue struct {
 	Until time.Time `cbor:"2,keyasint"`
 }
 
-// setLabels replaces the labels in an agent's row, and notes the values that it loses.
+// setLabels replaces the labels in an agent's row, and records each label value that the agent loses in the agent's
+// history.
 func (t *tx) setLabels(row *agentRow, labels map[string]string) {
 	for _, key := range slices.Sorted(maps.Keys(row.Agent.Labels)) {
 		if old := row.Agent.Labels[key]; labels[key] != old {
@@ -53,8 +54,8 @@ func (t *tx) recordFormerValue(row *agentRow, key, value string) {
 	}
 }
 
-// enteredScopeAt returns when the agent last gave up a label value or region that is outside of a scope, or the zero
-// time.
+// enteredScopeAt returns when the agent moved into a scope. That is the last time at which the agent lost a label
+// value or a region outside of the scope. It returns the zero time if the agent has never had such a value.
 func (r *agentRow) enteredScopeAt(scope api.Selector) (at time.Time) {
 	note := func(key string, own []string) {
 		for _, f := range r.Former[key] {

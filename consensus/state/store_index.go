@@ -45,7 +45,7 @@ type index struct {
 	byID   map[string]*activeRollout
 }
 
-// clusterSettings returns the settings of the cluster layer.
+// clusterSettings returns the cluster-wide settings, without the overrides for regions, labels, agents or nodes.
 func (x *index) clusterSettings() api.Settings {
 	return api.Settings{Values: x.settings.rows[string(api.LayerCluster)].row.Values}
 }
@@ -67,8 +67,8 @@ type activeRollout struct {
 	cancels *roaring.Bitmap // open, and an operator wants to cancel them
 	refused *roaring.Bitmap // open, and the agent has refused to cancel them
 	offline *roaring.Bitmap // unfinished, and the agent was offline when the leader last looked
-	// current has the members of the open wave, including the offline ones. It is nil in the last wave, and in a
-	// wave that opened below LevelEvidence.
+	// current has the members of the open wave, including the offline ones. It is nil in the last wave, and in a wave
+	// that opened while the cluster's log level was below LevelEvidence (older versions).
 	current *roaring.Bitmap
 	// early, displaced and standIns mirror Early, Yielded and StandIns of progressRow.
 	early     []uint32
@@ -85,13 +85,13 @@ func newActive(row *rolloutRow) *activeRollout {
 	}
 }
 
-// unfinishedSet returns the members that are released and have not finished.
+// unfinishedSet returns the rollout's agents whose wave has opened and whose command has not finished.
 func (a *activeRollout) unfinishedSet() *roaring.Bitmap {
 	return roaring.FastOr(a.pending, a.retries, a.open)
 }
 
 // hasNoWorkingAgents reports whether all agents of the opened waves have finished, apart from those that are offline,
-// lost or moved to a later wave. It must be fast, because every report calls it.
+// lost or moved to a later wave. It must be fast, because it runs for every report of an agent.
 func (a *activeRollout) hasNoWorkingAgents() bool {
 	if a.offline.IsEmpty() && a.lost.IsEmpty() && a.displaced.IsEmpty() {
 		return a.pending.IsEmpty() && a.open.IsEmpty() && a.retries.IsEmpty()
@@ -105,7 +105,7 @@ func (a *activeRollout) workingAgents() *roaring.Bitmap {
 	return roaring.AndNot(a.unfinishedSet(), roaring.FastOr(a.offline, a.lost, a.displaced))
 }
 
-// countOffline returns the number of released members that are offline.
+// countOffline returns the number of offline agents whose wave has opened and whose command has not finished.
 func (a *activeRollout) countOffline() int {
 	if a.offline.IsEmpty() {
 		return 0
@@ -113,20 +113,20 @@ func (a *activeRollout) countOffline() int {
 	return int(a.offline.AndCardinality(a.unfinishedSet()))
 }
 
-// cancelRequested reports whether the agent should be asked to cancel.
+// cancelRequested reports whether the agent should be asked to cancel its command.
 func (a *activeRollout) cancelRequested(ordinal uint32) bool {
 	return a.open.Contains(ordinal) && !a.refused.Contains(ordinal) &&
 		(!a.row.CancelledAt.IsZero() || a.cancels.Contains(ordinal))
 }
 
-// clearWaiting removes all members that wait.
+// clearWaiting forgets all of the rollout's agents that wait for their wave, for their command or for a retry.
 func (a *activeRollout) clearWaiting() {
 	a.pending = roaring.New()
 	a.waiting = roaring.New()
 	a.retries = roaring.New()
 }
 
-// updateMember moves a member to the set that matches its execution row.
+// updateMember moves an agent of the rollout into the sets that match x, the stored state of the agent's command.
 func (a *activeRollout) updateMember(ordinal uint32, x *executionRow) {
 	for _, set := range []*roaring.Bitmap{a.pending, a.waiting, a.retries, a.open, a.cancels, a.refused} {
 		set.Remove(ordinal)
@@ -273,7 +273,7 @@ func (x *index) intern(s string) string {
 	return s
 }
 
-// removeAgent hides an agent from selectors. Its ordinal and its commands stay.
+// removeAgent hides an agent from selectors. The agent keeps its number in bitmaps (its ordinal) and its commands.
 func (x *index) removeAgent(a *api.Agent, ordinal uint32) {
 	x.all.Remove(ordinal)
 	if set := x.byRegion[a.Region]; set != nil {
@@ -400,10 +400,11 @@ func (x *index) loadRollout(r pebble.Reader, id string) error {
 	return nil
 }
 
-// loadMembers divides the members into those of open waves and those of later ones.
+// loadMembers reads the rollout's agents from the store. Agents whose wave has opened go into a.pending, and the
+// others into a.waiting.
 func (a *activeRollout) loadMembers(r pebble.Reader) error {
 	if !a.row.closedAt().IsZero() {
-		return nil // no command waits any more
+		return nil // a cancelled or expired rollout has no waiting commands
 	}
 	members, err := getMembers(r, a.row.ID)
 	if err != nil {

@@ -88,14 +88,14 @@ func (m *Machine) options() *pebble.Options {
 		Logger:                      discardLogger{},
 		EventListener:               &pebble.EventListener{BackgroundError: m.fail},
 	}
-	// The default scheduler looks ten times a second whether the limit of concurrent compactions has risen.
-	// Ours is constant, and this one is the same scheduler without that timer.
+	// Pebble's default scheduler checks ten times a second whether the limit of concurrent compactions has risen.
+	// This store's limit is constant, so use the variant of the scheduler that has no timer.
 	opts.Experimental.CompactionScheduler = pebble.NewConcurrencyLimitSchedulerWithNoPeriodicGrantingForTest()
 	opts.EnsureDefaults() // Restore needs the defaults to write tables
 	return opts
 }
 
-// load reads into memory what is derived from the rows.
+// load reads the applied index and the log level from the store, and builds the index in memory from the rows.
 func (m *Machine) load() error {
 	applied := uint64(0)
 	known := false
@@ -121,7 +121,7 @@ func (m *Machine) load() error {
 	if _, err := getRow(m.db, keyLevels, &levels); err != nil {
 		return err
 	}
-	if levels.Level > Level { // older versions would ignore newer fields
+	if levels.Level > Level { // this version is too old for the state, and would ignore the newer fields
 		return fmt.Errorf("the cluster uses entries of level %d, and this version knows level %d: run the version that the other nodes run", levels.Level, Level)
 	}
 	m.index = x
@@ -130,11 +130,9 @@ func (m *Machine) load() error {
 	return nil
 }
 
-// Apply applies entries in order and returns one Result for each. Entries up to
-// Applied are skipped, and their Result only contains the index. After an error the
-// node must stop: the error wraps ErrCorrupt if this version cannot apply an entry,
-// or it comes from the disk. Entries before the failed one are applied, later ones
-// are not.
+// Apply applies entries in order and returns one Result for each. It skips entries that are already applied; their
+// Result contains only the index. After an error the node must stop. The error wraps ErrCorrupt if this version
+// cannot apply an entry, and otherwise comes from the disk. The entries before the failed entry stay applied.
 func (m *Machine) Apply(entries ...Entry) ([]Result, error) {
 	results := make([]Result, 0, len(entries))
 	for _, e := range entries {
@@ -147,8 +145,8 @@ func (m *Machine) Apply(entries ...Entry) ([]Result, error) {
 	return results, nil
 }
 
-// Amend applies an entry that is not in the Raft log to the state of a stopped node, for example during a restore. It
-// needs no operator's signature, because the caller already has access to the files.
+// Amend changes the state of a stopped node, for example during a restore, by applying an entry that is not in the
+// Raft log. The entry needs no operator's signature, because the caller already has access to the files.
 func (m *Machine) Amend(entry []byte) error {
 	m.amends = true
 	defer func() { m.amends = false }()
@@ -211,8 +209,8 @@ func (m *Machine) Err() error {
 	return nil
 }
 
-// fail records the first disk error. It may occur in a read or in the background,
-// where no caller could handle it.
+// fail records the first disk error. The error is stored because it may occur in a read or in the background, where
+// no caller could handle it.
 func (m *Machine) fail(err error) {
 	if err != nil && m.broken.CompareAndSwap(nil, &err) {
 		close(m.stopped)
@@ -246,13 +244,13 @@ func (m *Machine) flush() error {
 	select {
 	case <-flushed:
 		return nil
-	case <-m.stopped: // the store retries forever
+	case <-m.stopped: // stop waiting after a disk error, because Pebble would retry the flush forever
 		return fmt.Errorf("flush state: %w", m.Err())
 	}
 }
 
-// Close closes the store without flushing it: the log still has what is missing. It
-// waits for reads and Snapshots in progress; later reads return nothing.
+// Close closes the store without flushing it, because the Raft log still has the entries that are not flushed. Close
+// waits for running reads and open Snapshots. Later reads return nothing.
 func (m *Machine) Close() error {
 	m.lock()
 	again := m.closed
@@ -286,7 +284,7 @@ func (discardLogger) Errorf(string, ...any) {}
 // would damage them if it continued.
 func (discardLogger) Fatalf(format string, args ...any) { panic(fmt.Sprintf(format, args...)) }
 
-// lock takes mu for a change of the rows.
+// lock takes mu for writing. It also clears the cached list of nodes, because the caller may change the rows.
 func (m *Machine) lock() {
 	m.mu.Lock()
 	m.nodes.Store(nil)

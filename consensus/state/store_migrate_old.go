@@ -7,12 +7,14 @@ import (
 	"redflag/api"
 )
 
-// migrateToCodes rewrites rows of earlier versions once the cluster uses levelCodes. It runs at the same entry
-// on every node, so it also removes differences between nodes whose versions stored different texts.
+// migrateToCodes converts the rows that older versions wrote, when the cluster's log level reaches levelCodes. from
+// is the previous level. Every node runs it at the same entry. So it also removes the differences between nodes whose
+// versions stored different texts.
 func (t *tx) migrateToCodes(from int) {
 	t.migrateHalts()
-	// Before LevelTokenLimits a machine chose its labels freely. Level 1 means that the cluster is still
-	// being bootstrapped: every released version raises the level immediately.
+	// In older versions (log levels below LevelTokenLimits) a machine chose its labels freely, and existing tokens
+	// must keep allowing that. Level 1 is skipped because it means that the cluster is just being created: every
+	// released version raises the level immediately.
 	if from > 1 && from < LevelTokenLimits {
 		t.migrateTokens()
 	}
@@ -68,8 +70,9 @@ func (t *tx) migrateTokens() {
 	}
 }
 
-// migrateTotals completes the totals of unfinished rollouts. A later report replaces its command's
-// contribution, so without this migration it would subtract bytes that were never added.
+// migrateTotals completes the transfer totals of unfinished rollouts with the counters that older versions left out.
+// A later report first subtracts its command's earlier counters from the totals. Without this migration, the report
+// would subtract bytes that were never added.
 func (t *tx) migrateTotals() {
 	x := t.machine.index
 	for _, a := range x.active {
@@ -105,7 +108,8 @@ func (t *tx) eachRow(kind byte, fn func(key, value []byte) error) {
 	t.err = scanRows(t.batch, from, to, func(key, value []byte) (bool, error) { return true, fn(key, value) })
 }
 
-// parseHalt converts the text of a reason to codes. It returns nil if an operator wrote the text.
+// parseHalt parses the sentence in which older versions stored why a rollout halted, and returns the cause and the
+// numbers. It returns nil if an operator wrote the text.
 func parseHalt(reason string) *haltRow {
 	for text, cause := range map[string]haltCause{textFailed: haltFailed, textFailedOld: haltFailed, textUnsuccessful: haltUnsuccessful} {
 		h := haltRow{Cause: cause}

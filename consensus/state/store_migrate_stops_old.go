@@ -12,8 +12,9 @@ import (
 	"redflag/api"
 )
 
-// migrateStops converts the state when the cluster reaches LevelStops. Stops and plans move from rollouts to their
-// assignments, and failed machines are recorded as broken.
+// migrateStops converts the rows of older versions when the cluster's log level reaches LevelStops. Pauses, halts,
+// aborts and plans move from rollouts to assignments (the lasting records of which version machines should have).
+// Failed machines are recorded as broken.
 func (t *tx) migrateStops() {
 	x := t.machine.index
 	t.migrateLate()
@@ -36,7 +37,8 @@ func (t *tx) migrateStops() {
 	t.migrateFreezes()
 }
 
-// migrateLate counts the late successes that the state has.
+// migrateLate finds the stored commands that succeeded after they had timed out, and adds them to their rollouts'
+// counts of late successes.
 func (t *tx) migrateLate() {
 	for _, r := range t.storedRollouts() {
 		late := map[uint32]api.State{}
@@ -75,7 +77,8 @@ func (t *tx) storedRollouts() (all []*storedRollout) {
 }
 
 // pausesInAudit reads the audit log, and returns for each rollout whether an operator last paused it (true) or
-// resumed it (false). The row of a finished rollout shows a pause only if the operator gave a reason.
+// resumed it (false). The audit log is needed because the row of a finished rollout shows a pause only if the
+// operator gave a reason.
 func (t *tx) pausesInAudit() map[string]bool {
 	paused := map[string]bool{}
 	t.eachRow(keyAudit, func(_, value []byte) error {
@@ -93,10 +96,11 @@ func (t *tx) pausesInAudit() map[string]bool {
 	return paused
 }
 
-// migrateRollout converts an unfinished rollout to the rules of LevelStops. Failed machines that stop its sites are
-// recorded as broken.
+// migrateRollout converts an unfinished rollout of an older version when the cluster's log level reaches LevelStops.
+// If a failed machine keeps the rollout from continuing in its site, the machine is recorded as broken.
 func (t *tx) migrateRollout(a *activeRollout) {
-	const withDataCap = api.Duration(45 * 24 * time.Hour) // nodes chose this or the default if the request had no expiry
+	// If a request had no expiry, nodes chose either this value or api.DefaultExpiry.
+	const withDataCap = api.Duration(45 * 24 * time.Hour)
 	row := &a.row
 	turns := maps.Clone(a.turns)
 	chosen := row.Plan.Expiry == api.DefaultExpiry || row.Plan.Expiry == withDataCap
@@ -115,13 +119,15 @@ func (t *tx) migrateRollout(a *activeRollout) {
 			retried = append(retried, ordinal)
 		}
 	})
-	for _, ordinal := range retried { // each try takes its turn anew
+	// An agent that waits for a retry gives up its slot under the concurrency limit (its turn).
+	for _, ordinal := range retried {
 		t.freeTurn(a, ordinal)
 	}
 }
 
-// migrateAssignment converts an assignment to the rules of LevelStops. It fills in the new fields from the
-// assignment's rollouts, and stops the assignment if one of them was stopped.
+// migrateAssignment converts an assignment (the record of which version machines should have) when the cluster's log
+// level reaches LevelStops. It fills in the new fields from the assignment's rollouts. If one of these rollouts was
+// stopped, it stops the assignment too.
 func (t *tx) migrateAssignment(a *assignment, rollouts []*storedRollout, pauses map[string]bool) {
 	x := t.machine.index
 	var first *storedRollout
@@ -179,7 +185,8 @@ func (t *tx) migrateAssignment(a *assignment, rollouts []*storedRollout, pauses 
 	t.migrateBatches(a, stop, rolledBack && !x.isOnlyVersion(a))
 }
 
-// stop returns why a rollout was stopped, or nil. paused is what the audit log says.
+// stop returns how and why a rollout was stopped, or nil if it was not. paused is true if the audit log shows that an
+// operator paused the rollout and did not resume it.
 func (r *storedRollout) stop(paused bool) *stopRow {
 	switch p := &r.progress; {
 	case p.State == api.RolloutCancelled && r.FollowUpOf == "":
@@ -196,8 +203,10 @@ func (r *storedRollout) stop(paused bool) *stopRow {
 	return nil
 }
 
-// migrateBatches gives an assignment's unfinished follow-ups and retries its soak time, and applies its stop. That
-// stops the retries too, because they may include machines whose wave never opened.
+// migrateBatches updates the unfinished rollouts of an assignment (the record of which version machines should have).
+// Each rollout gets the assignment's soak time, for which a machine must stay healthy. The assignment is then aborted
+// if it was rolled back, or else stopped as stop says. Retries are stopped too, because they may include machines
+// whose wave never opened.
 func (t *tx) migrateBatches(a *assignment, stop *stopRow, rolledBack bool) {
 	for _, r := range t.machine.index.activeRolloutsOf(a) {
 		r.row.Plan.Soak = a.row.Plan.Soak
@@ -210,14 +219,15 @@ func (t *tx) migrateBatches(a *assignment, stop *stopRow, rolledBack bool) {
 	}
 }
 
-// restoreRollout recreates the deleted rollout of an assignment, without agents, so that operators can pause or abort
-// the assignment by the rollout's ID.
+// restoreRollout recreates the deleted rollout of an assignment (the lasting record of which version machines should
+// have). The new rollout has no agents. It exists so that operators can pause or abort the assignment by the
+// rollout's ID.
 func (t *tx) restoreRollout(a *assignment) {
 	row := rolloutRow{
 		ID: a.row.Rollout, Kind: api.KindInstall, Artifact: a.row.Artifact, Version: a.row.Version, Selector: a.row.Selector, Plan: a.row.Plan,
 		CorrelationID: a.row.CorrelationID, CreatedBy: a.row.CreatedBy, CreatedAt: a.row.Since, ExpiresAt: a.row.Since, Index: a.row.Index,
 	}
-	if t.get(idKey(keyRollout, row.ID), &rolloutRow{}) { // an operator has used the ID again
+	if t.get(idKey(keyRollout, row.ID), &rolloutRow{}) { // an operator has reused the ID for another rollout
 		return
 	}
 	t.put(idKey(keyRollout, row.ID), row)
@@ -226,8 +236,8 @@ func (t *tx) restoreRollout(a *assignment) {
 	t.put(position{order: t.index, rollout: row.ID, whole: true}.key(keyEnded), endedRow{At: t.now})
 }
 
-// migrateSets counts each patch set as done on the machines that have a newer one assigned, so that none goes back to
-// it.
+// migrateSets marks each patch set as done on the machines to which a newer patch set is assigned, so that no machine
+// goes back to the older set.
 func (t *tx) migrateSets() {
 	x := t.machine.index
 	newer := roaring.New()
@@ -239,8 +249,8 @@ func (t *tx) migrateSets() {
 	}
 }
 
-// migrateFreezes makes agents fetch their settings again if a layer other than the cluster's has a change freeze,
-// because the freezes of all layers now apply together.
+// migrateFreezes makes agents fetch their settings again if a change freeze is set for a target narrower than the
+// whole cluster. In older versions the narrowest freeze replaced the others. Now all freezes apply together.
 func (t *tx) migrateFreezes() {
 	x := t.machine.index.settings
 	if slices.ContainsFunc(x.names(), func(name string) bool {

@@ -94,7 +94,7 @@ func (r *rows) Close() error {
 	return r.Iterator.Close()
 }
 
-// rowsLocked returns the current rows of [from, to).
+// rowsLocked returns an iterator over the current rows with keys in [from, to). The caller must hold m.mu.
 func (m *Machine) rowsLocked(from, to []byte) (*rows, error) {
 	if m.closed {
 		return nil, ErrClosed
@@ -184,8 +184,8 @@ func (m *Machine) Agent(id string) (api.Agent, bool) {
 	return a, ok
 }
 
-// Member returns an enrolled agent and its confirmation of the CA bundle, from
-// memory. The caller must not change the agent's labels.
+// Member returns an enrolled agent, and which version of the CA bundle the agent has confirmed. It does not read the
+// disk. The caller must not change the agent's labels.
 func (m *Machine) Member(agentID string) (api.Agent, Confirmation, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -197,8 +197,8 @@ func (m *Machine) Member(agentID string) (api.Agent, Confirmation, bool) {
 	return row.Agent, Confirmation{ID: agentID, Version: row.Confirmed, Issuer: row.Issuer}, true
 }
 
-// Agents returns up to limit agents with ids after the given one, sorted by id, for
-// which match returns true. A nil match selects all.
+// Agents returns up to limit agents for which match returns true, sorted by ID. The parameter after is the last ID of
+// the previous page. A nil match selects all agents.
 func (m *Machine) Agents(after string, limit int, match func(*api.Agent) bool) []api.Agent {
 	limit = clampPageSize(limit)
 	_, to := kindSpan(keyAgent)
@@ -278,7 +278,7 @@ func (m *Machine) TrustFile(name string) ([]byte, bool) {
 	return out, out != nil
 }
 
-// TrustVersions returns the current version of each role that has one.
+// TrustVersions returns the current version of each signing role's metadata (TUF), by role.
 func (m *Machine) TrustVersions() map[string]int64 {
 	out := map[string]int64{}
 	m.read(keyTrust, &out)

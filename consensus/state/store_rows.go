@@ -30,8 +30,8 @@ type Cluster struct {
 type tokenRow struct {
 	Token      api.Token `cbor:"1,keyasint"`
 	SecretHash []byte    `cbor:"2,keyasint"`
-	Person     string    `cbor:"3,keyasint,omitempty"` // who has created it in a session
-	// Scope is that of the admin who has created it.
+	Person     string    `cbor:"3,keyasint,omitempty"` // the person who created the token in a sign-in session
+	// Scope is the scope of the admin who created the token.
 	Scope *api.Selector `cbor:"20,keyasint,omitempty"`
 }
 
@@ -117,19 +117,19 @@ type rolloutRow struct {
 	Undoes string `cbor:"20,keyasint,omitempty"`
 	// PerAgent means that a rollback changes each agent's assignment once that agent has rolled back.
 	PerAgent bool `cbor:"21,keyasint,omitempty"`
-	// Stops means that the rollout follows the rules of LevelStops. It is true for all unfinished rollouts once the
-	// cluster has that level.
+	// Stops means that the rollout follows the rules that log level LevelStops introduced. It is true for all
+	// unfinished rollouts once the cluster has reached that level.
 	Stops bool `cbor:"22,keyasint,omitempty"`
-	// Renews means that the rollout gets another period instead of expiring, for as long as it has work. RenewedAt
-	// is when it last did.
+	// Renews means that the rollout gets another period instead of expiring, for as long as it has work. RenewedAt is
+	// when the rollout last got another period.
 	Renews    bool      `cbor:"23,keyasint,omitempty"`
 	RenewedAt time.Time `cbor:"24,keyasint,omitzero"`
 	// ExpiredStopped means that the rollout was paused or halted when it expired.
 	ExpiredStopped bool `cbor:"25,keyasint,omitempty"`
 	// Because is the reason that the operator has given.
 	Because string `cbor:"26,keyasint,omitempty"`
-	// Assigns means that an update of the agent follows the rules of an install. One that was created below
-	// LevelAgentUpdates never does.
+	// Assigns means that an update of the agent follows the rules of an install. It is never set for an update that
+	// was created while the cluster's log level was below LevelAgentUpdates (older versions).
 	Assigns bool `cbor:"27,keyasint,omitempty"`
 	// OnlyNewer is copied to each command; see api.Command.
 	OnlyNewer bool `cbor:"28,keyasint,omitempty"`
@@ -140,8 +140,8 @@ type rolloutRow struct {
 // assignsVersion reports whether the rollout installs a version that stays assigned to its machines afterwards.
 func (r *rolloutRow) assignsVersion() bool { return r.Kind == api.KindInstall || r.Assigns }
 
-// isOnlyForMembers reports whether the rollout is only for its members, and not for others that match its
-// selector.
+// isOnlyForMembers reports whether the rollout is limited to a fixed list of agents, even if other agents match its
+// selector. That is true for a rollback and for the retry of a whole rollout.
 func (r *rolloutRow) isOnlyForMembers() bool { return r.RollbackOf != "" || isRolloutID(r.RetryOf) }
 
 // closedAt returns when the rollout was cancelled or expired, or the zero time if neither has happened.
@@ -321,8 +321,8 @@ func (x *executionRow) try() int {
 	return max(1, x.Try)
 }
 
-// latestTry returns the latest try of a member's command. x is its execution row, or
-// nil.
+// latestTry returns the latest try of an agent's command in this rollout. x is the command's stored state, or nil if
+// the command has none yet.
 func (r *rolloutRow) latestTry(agentID, region string, x *executionRow) api.Command {
 	c := r.newCommand(agentID, region, x.try())
 	c.State = r.stateOf(x)
@@ -363,8 +363,8 @@ func (r *rolloutRow) latestTry(agentID, region string, x *executionRow) api.Comm
 	return c
 }
 
-// failure returns why a command failed. Below levelCodes, the row itself holds the message for a
-// command whose deadline has passed.
+// failure returns why a command failed. For a missed deadline it builds the message, unless the row has one. Only
+// rows that older versions wrote (at log levels below levelCodes) have that message.
 func (x *executionRow) failure() *api.Failure {
 	if x.Failure == nil || x.Failure.Class != api.ErrorDeadline || x.Failure.Message != "" {
 		return x.Failure
@@ -418,8 +418,9 @@ func (r *rolloutRow) newCommand(agentID, region string, try int) api.Command {
 	return c
 }
 
-// stateOf returns the state of a member's command. x is its execution row, or nil.
-// When a rollout ends, its pending commands end without a row being written.
+// stateOf returns the state of an agent's command in this rollout. x is the command's stored row, or nil. If the
+// rollout was cancelled or has expired, the state of a pending command is derived from the rollout, because no row is
+// written for such a command.
 func (r *rolloutRow) stateOf(x *executionRow) api.State {
 	switch {
 	case x != nil && x.State != api.StatePending:

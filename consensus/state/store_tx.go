@@ -19,13 +19,15 @@ type tx struct {
 	batch    *pebble.Batch
 	index    uint64
 	now      time.Time
-	progress map[string]*progressRow   // loaded once per entry, written by commit
-	offline  map[string]*activeRollout // whose offline agents change; written at the end, because a Batch changes them often
-	assigned map[*assignment]bool      // assignments that change; written at the end as well
-	looked   *activeRollout            // the rollout that has just been told which of its agents are offline
-	parts    []int                     // for a Batch: the number of results of each record
-	level    int                       // the new entry level of the cluster, if it changes
-	by       Operator                  // who has signed the entry; zero if nobody has
+	progress map[string]*progressRow // loaded once per entry, written by commit
+	// offline has the rollouts whose offline agents have changed. commit writes them once, because a Batch changes
+	// them often.
+	offline  map[string]*activeRollout
+	assigned map[*assignment]bool // the changed assignments, which commit writes
+	looked   *activeRollout       // the rollout that has just been told which of its agents are offline
+	parts    []int                // for a Batch: the number of results of each record
+	level    int                  // the new entry level of the cluster, if it changes
+	by       Operator             // who has signed the entry; zero if nobody has
 	outcomes []Outcome
 	err      error
 }
@@ -87,8 +89,8 @@ func (t *tx) delete(key []byte) {
 	}
 }
 
-// progressOf returns the progress row of a rollout for changing. commit evaluates the rollout's waves and writes the
-// row.
+// progressOf returns the progress row of a rollout, which the caller may change. commit later evaluates the rollout's
+// waves and writes the row.
 func (t *tx) progressOf(rolloutID string) *progressRow {
 	if p, ok := t.progress[rolloutID]; ok {
 		return p
@@ -110,10 +112,13 @@ func (t *tx) commit() error {
 	for _, a := range t.offline {
 		t.putOffline(a)
 	}
-	for _, id := range slices.Sorted(maps.Keys(t.progress)) { // sorted, because updating one rollout can delete another one's assignment
+	// Sort the IDs so that all nodes use the same order. The order matters because updating one rollout can delete
+	// another rollout's assignment (the record of its version).
+	for _, id := range slices.Sorted(maps.Keys(t.progress)) {
 		t.updateRollout(id, t.progress[id])
 	}
-	for id, p := range t.progress { // a second loop, because a halt above may have changed further rollouts
+	// Write in a second loop, because a halt in the first loop may have changed further rollouts.
+	for id, p := range t.progress {
 		t.put(idKey(keyProgress, id), p)
 	}
 	t.putAssignments()

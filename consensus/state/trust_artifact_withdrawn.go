@@ -20,7 +20,7 @@ const LevelWithdrawals = protocol.LevelWithdrawals
 // fieldWithdrawn is the field of targets metadata that lists the paths of withdrawn versions.
 const fieldWithdrawn = "x-redflag-withdrawn"
 
-// withdrawnKey is the key of the row of an artifact after its withdrawal.
+// withdrawnKey returns the key under which an artifact version is stored after it was withdrawn.
 func withdrawnKey(name, version string) []byte {
 	return metaKey("withdrawn\x00" + name + "\x00" + version)
 }
@@ -33,15 +33,17 @@ func withdrawnPaths(file []byte) (paths []string) {
 	var envelope struct {
 		Signed json.RawMessage `json:"signed"`
 	}
-	var signed map[string]json.RawMessage // a struct would also match the name in another case, which agents ignore
+	// Use a map, because a struct would also match the field's name in upper case, which agents ignore.
+	var signed map[string]json.RawMessage
 	if json.Unmarshal(file, &envelope) != nil || json.Unmarshal(envelope.Signed, &signed) != nil || json.Unmarshal(signed[fieldWithdrawn], &paths) != nil {
 		return nil
 	}
 	return paths
 }
 
-// withdrawSigned withdraws the published versions that the new file of a role withdraws. The targets role can withdraw
-// any version, and a delegated role only those that no other role has signed.
+// withdrawSigned unpublishes the artifact versions that the new signed metadata file f lists as withdrawn. The
+// top-level signing role, targets, can withdraw any version. A delegated role can withdraw only versions that no
+// other role has signed.
 func (t *tx) withdrawSigned(f roleFile) {
 	if !t.hasLevel(LevelWithdrawals) || !listsVersions(f.role) {
 		return
@@ -56,12 +58,14 @@ func (t *tx) withdrawSigned(f roleFile) {
 	}
 }
 
-// listsVersions reports whether a role is targets or a delegated one.
+// listsVersions reports whether the metadata of a TUF signing role lists artifact versions. That is true for the role
+// targets and for delegated roles.
 func listsVersions(role string) bool {
 	return role != RoleRoot && role != RoleSnapshot && role != RoleTimestamp
 }
 
-// signedByOthers returns the paths of the versions in the current files of all roles but one.
+// signedByOthers returns the paths of the artifact versions in the current metadata files of all signing roles except
+// role.
 func (t *tx) signedByOthers(role string) map[string]bool {
 	paths := map[string]bool{}
 	for other, version := range t.trustVersions() {
@@ -78,8 +82,9 @@ func (t *tx) signedByOthers(role string) map[string]bool {
 	return paths
 }
 
-// withdrawVersion unpublishes a version, and aborts all rollouts and assignments that would install it. The aborted
-// assignments are kept, because a rollback needs them to find the machines and their previous version.
+// withdrawVersion unpublishes a version, and aborts all rollouts and assignments (records of which version machines
+// should have) that would install the version. The aborted assignments are kept, because a rollback needs them to
+// find the machines and their previous version.
 func (t *tx) withdrawVersion(a api.Artifact) {
 	t.delete(artifactKey(a.Name, a.Version))
 	t.put(withdrawnKey(a.Name, a.Version), a)
@@ -127,8 +132,8 @@ func StaysUsed(name, version string) *api.Error {
 	return api.Errorf(api.CodeConflict, "%s %s was withdrawn, and its name stays used", name, version).WithHint("use a new version")
 }
 
-// NewRoleUpdate returns the change that replaces the file of the targets role or of a delegated one, without the part
-// that nodes sign.
+// NewRoleUpdate returns the entry that replaces the signed metadata file of one role: the role targets or a delegated
+// role. The caller adds the metadata that nodes sign.
 func NewRoleUpdate(role string, req api.RoleUpdate) PutTrust {
 	if role == RoleTargets {
 		return NewTrust(api.TrustUpdate{Targets: req.Targets})

@@ -115,7 +115,7 @@ func (e RevokeAgent) apply(t *tx) []*api.Error {
 	return singleResult(nil)
 }
 
-// revokeAgent revokes the key of an agent, unless it is revoked already.
+// revokeAgent revokes the key of an agent, unless the agent is already revoked.
 func (t *tx) revokeAgent(row *agentRow, until time.Time) {
 	if !row.Agent.RevokedAt.IsZero() {
 		return
@@ -134,8 +134,8 @@ type revocation struct {
 	Until time.Time `cbor:"3,keyasint"`
 }
 
-// revoke adds a key to the revocation list and removes those whose certificates
-// have all expired.
+// revoke adds a key to the revocation list. It also removes from the list the keys whose certificates have all
+// expired.
 func (t *tx) revoke(keyID string, until time.Time) {
 	if until.IsZero() {
 		until = t.now.Add(maxCertificateLife)
@@ -166,7 +166,7 @@ func (t *tx) revoke(keyID string, until time.Time) {
 // maxCertificateLife is longer than the lifetime of any certificate.
 const maxCertificateLife = 367 * 24 * time.Hour
 
-// Revoked reports whether the key of a member was revoked.
+// Revoked reports whether the key of a node or an agent was revoked.
 func (m *Machine) Revoked(keyID string) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -190,9 +190,8 @@ func (m *Machine) RevocationVersion() uint64 {
 	return m.index.revocations
 }
 
-// Unconfirmed returns up to limit members that have not confirmed this version of
-// the CA bundle, or whose certificate comes from another issuer. An empty issuer is
-// not compared.
+// Unconfirmed returns the IDs of up to limit nodes and agents that have not confirmed this version of the CA bundle,
+// or whose certificate comes from another issuer. If issuer is empty, only the version is checked.
 func (m *Machine) Unconfirmed(version uint64, issuer string, limit int) []string {
 	var out []string
 	lacks := func(v uint64, by string) bool { return v < version || (issuer != "" && by != issuer) }

@@ -150,8 +150,9 @@ type roleFile struct {
 	Metadata
 }
 
-// putTrust stores files under their names in a TUF repository with consistent
-// snapshots.
+// putTrust checks the version numbers of signed metadata files, and stores the files under the names that a TUF
+// repository with consistent snapshots uses. It also applies the withdrawals of artifact versions that the files
+// list.
 func (t *tx) putTrust(files []roleFile) *api.Error {
 	before := t.trustVersions()
 	least := t.lastRestore().MinVersion
@@ -182,21 +183,22 @@ func (t *tx) putTrust(files []roleFile) *api.Error {
 	return nil
 }
 
-// FirstLevel returns the level at which the cluster got its first root, or 0 if that was below LevelStops.
+// FirstLevel returns the log level that the cluster had when it got its first root metadata. It returns 0 if that
+// level was below LevelStops, because older versions did not record it.
 func (m *Machine) FirstLevel() (level int) {
 	m.read(keyFirstLevel, &level)
 	return level
 }
 
-// trustVersions returns the current version of each role that has one.
+// trustVersions returns the current version of each signing role's metadata (TUF), by role.
 func (t *tx) trustVersions() map[string]int64 {
 	versions := map[string]int64{}
 	t.get(keyTrust, &versions)
 	return versions
 }
 
-// checkVersion refuses a metadata file whose version number cannot follow the current one, which is 0 if there is
-// none. After a restore, versions may skip up to least.
+// checkVersion refuses a metadata file whose version number cannot follow current. current is 0 if the role has no
+// file yet. After a restore, the version number may jump to any number up to least.
 func (f roleFile) checkVersion(current, least int64) *api.Error {
 	if f.Version < 1 || len(f.Bytes) == 0 {
 		return api.Errorf(api.CodeInvalid, "%s metadata is empty", f.role)

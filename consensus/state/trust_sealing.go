@@ -91,7 +91,8 @@ func (t *tx) recordTheft(e RemoveNode) {
 	t.put(idKey(keyTheft, e.ID), row)
 }
 
-// Thefts returns the stolen nodes, with the keys of each that are still in use.
+// Thefts returns the stolen nodes. For each node it lists the keys that the thief could decrypt and that the cluster
+// still uses.
 func (m *Machine) Thefts() []api.Theft {
 	cluster, ok := m.Cluster()
 	if !ok {
@@ -114,7 +115,7 @@ func (m *Machine) Theft(node string) (api.Theft, bool) {
 	return row.withKeysStillInUse(&cluster), true
 }
 
-// withKeysStillInUse returns the theft with the keys that the cluster still uses.
+// withKeysStillInUse describes the theft of a node, and lists those of the stolen keys that the cluster c still uses.
 func (row *theftRow) withKeysStillInUse(c *Cluster) api.Theft {
 	out := api.Theft{Node: row.Node, Since: row.Since, RemovedAt: row.RemovedAt}
 	if row.SealingKey == c.SealingKey {
