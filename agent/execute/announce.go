@@ -30,8 +30,8 @@ type announcement struct {
 	permission journal.Leave // whether the nodes let the change begin
 }
 
-// announce tells the nodes that a step is about to change the machine, so that they know why if the agent never reports back.
-// It waits briefly for their answer, and reports whether the step may begin. If the nodes take the command back, ctx ends.
+// announce tells the nodes that a step is about to change the machine, so that they know why if the agent never reports back. The
+// function waits briefly for their answer, and reports whether the step may begin. If the nodes withdraw the command, ctx ends.
 func (e *Executor) announce(ctx context.Context, t *task, change api.Change) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -63,8 +63,9 @@ func (e *Executor) announce(ctx context.Context, t *task, change api.Change) boo
 	return true
 }
 
-// needsPermission reports whether a task must wait for a node's permission before it changes the machine. For example, a new
-// agent or system image needs it, because it counts as working only once it has reached a node. The caller holds e.mu.
+// needsPermission reports whether a task must wait for a node's permission before changing the machine. For example, the install
+// of a new agent or system image needs permission: such an install only succeeds if the machine reaches a node afterwards. The
+// caller holds e.mu.
 func (e *Executor) needsPermission(t *task) bool {
 	starting := time.Now().Before(e.awaitsLink)
 	expired := t.cmd.Terms != nil && time.Now().After(t.terms.AloneUntil)
@@ -107,8 +108,8 @@ func firstChangePhase(kind api.Kind) api.Phase {
 	}
 }
 
-// announceWait makes the next poll tell the nodes that a task is waiting. They then stop its timeout, and let another machine
-// take its place in the rollout. The caller holds e.mu.
+// announceWait makes the next poll tell the nodes that a task is waiting. The nodes then pause the command's timeout, and let
+// another machine take this machine's place in the rollout. The caller holds e.mu.
 func (t *task) announceWait(phase api.Phase) {
 	if t.cmd.Terms != nil && t.told != phase {
 		untouched := !t.has(uncancellable) && !t.Contact.Repeats() // a change that was rolled back keeps its place in the rollout
@@ -118,7 +119,8 @@ func (t *task) announceWait(phase api.Phase) {
 	}
 }
 
-// Answered processes a node's answer to a poll: which commands may begin, which must wait, and which soaks to check.
+// Answered processes a node's answer to a poll. The answer says which commands may begin and which must wait. It also says which
+// finished commands still need health checks (soaks).
 func (e *Executor) Answered(req *api.PollRequest, resp *api.PollResponse) {
 	if e.onAnswer != nil {
 		e.onAnswer()
@@ -142,8 +144,8 @@ func (e *Executor) Answered(req *api.PollRequest, resp *api.PollResponse) {
 	}
 }
 
-// applyAnswer applies a node's answer to one task. sent is the announcement that the poll had for the task. It reports whether
-// the answer changes what the task may do. The caller holds e.mu.
+// applyAnswer applies a node's answer to one task, and reports whether the answer changes what the task may do. sent is the next
+// step or wait that the poll reported for this task. The caller holds e.mu.
 func (t *task) applyAnswer(sent *api.Change, resp *api.PollResponse) bool {
 	id := t.cmd.ID
 	before := t.permission
@@ -178,14 +180,15 @@ func (t *task) recordRefusal(w api.Waiting) {
 	t.permission.Code = why.Code
 }
 
-// Refused records which commands a node forbids to begin while it is cut off from its cluster. The refusals last until the
-// cluster answers a poll.
+// Refused records the commands that a node forbids to begin. The refusals come from a node that is cut off from its cluster, and
+// last until the cluster answers a poll.
 func (e *Executor) Refused(refusals []api.Waiting) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, w := range refusals {
 		t := e.taskOf(w.CommandID)
-		if t == nil || t.has(uncancellable) || stopsDownload(t.permission.Code) { // another reason would let its download go on
+		if t == nil || t.has(uncancellable) || stopsDownload(t.permission.Code) {
+			// a new reason would restart a download that a node has stopped
 			continue
 		}
 		t.recordRefusal(w)
@@ -213,7 +216,8 @@ func (e *Executor) tellFetcherOfPoll(answered bool) {
 	}
 }
 
-// stopWaitingForAnswer wakes the task if it is waiting for the answer to its announcement. The caller holds e.mu.
+// stopWaitingForAnswer wakes the task if it has told the nodes of its next step and is waiting for their answer. The caller holds
+// e.mu.
 func (t *task) stopWaitingForAnswer() {
 	if t.answered != nil {
 		close(t.answered)

@@ -27,7 +27,8 @@ func (e *Executor) Abandon(commandID string) {
 }
 
 // Cancel stops a command at the request of an operator, or because a newer version replaces it. The command finishes as
-// cancelled. If it has already begun to change the machine, it continues, and the agent reports that.
+// cancelled. A command that has already begun to change the machine continues, and the agent reports that it has refused the
+// cancellation.
 func (e *Executor) Cancel(commandID string) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()

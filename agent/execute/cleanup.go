@@ -18,7 +18,7 @@ func (e *Executor) cleanUp(t *task, state api.State) {
 	e.fetcher.PrunePayloads()
 }
 
-// pruneVersions removes staged and old versions of a task's artifact, if the task owns its files.
+// pruneVersions removes staged and old versions of a task's artifact, if the task has the exclusive use of the artifact's files.
 func (e *Executor) pruneVersions(t *task) {
 	e.mu.Lock()
 	owns := t.has(useOfFiles)

@@ -25,9 +25,8 @@ const (
 	serviceUnit = "redflag-agent"
 )
 
-// collectLogs writes diagnostics about this agent into its log. The nodes store them
-// under the command's correlation ID. They are about the agent alone: the logs of other
-// programs may contain secrets.
+// collectLogs writes diagnostics about this agent into the agent's log. The nodes store these lines under the command's
+// correlation ID. The logs of other programs are left out, because they may contain secrets.
 func (e *Executor) collectLogs(ctx context.Context, t *task) error {
 	e.setPhase(t, api.PhaseRunning)
 	var names []string
@@ -58,8 +57,7 @@ func (e *Executor) collectLogs(ctx context.Context, t *task) error {
 	return nil
 }
 
-// splitText splits text at line ends, and lines that are longer than size within the
-// line.
+// splitText splits text into pieces of at most size bytes. It cuts at line ends, unless a line is longer than size.
 func splitText(text string, size int) []string {
 	var out []string
 	for len(text) > size {
@@ -118,8 +116,8 @@ func asJSON(v any) string {
 	return string(b)
 }
 
-// serviceLog returns the last lines that systemd has kept of the agent's output. They
-// include earlier processes, which may have died before they could send their log.
+// serviceLog returns the last lines of the agent's output that systemd has kept. These include the output of earlier agent
+// processes, which may have died before they could send their log.
 func serviceLog(ctx context.Context) string {
 	if _, err := exec.LookPath("journalctl"); err != nil {
 		return "there is no journalctl on this machine"

@@ -42,8 +42,8 @@ const (
 // been the cause.
 var errLinkAtFault = errors.New("the link may have been at fault")
 
-// recordNetwork records how the machine's network works right before a change, for a comparison afterwards. It records nothing
-// if the version does not ask for that check, or if the machine is offline already.
+// recordNetwork records how the machine's network works right before a change, for a comparison afterwards. It records nothing if
+// the new version does not require contact with a node after the install, or if the machine is offline already.
 func (e *Executor) recordNetwork(ctx context.Context, t *task, how *api.Install) {
 	if how == nil || how.ContactWithin == 0 || t.cmd.Kind == api.KindRollback {
 		return
@@ -62,7 +62,7 @@ func (e *Executor) recordNetwork(ctx context.Context, t *task, how *api.Install)
 // recordNetworkBeforeReboot records the state of the network again before a reboot that had to wait, because the machine may be
 // in another network by now. If no node can be reached, it still records the route, which the new kernel must keep working.
 func (e *Executor) recordNetworkBeforeReboot(ctx context.Context, t *task, how *api.Install) {
-	if t.Install.Trial.Repeats > 0 { // what is broken now may be the work of the first reboot
+	if t.Install.Trial.Repeats > 0 { // the first reboot may have damaged the network, so keep the earlier record
 		return
 	}
 	earlier := t.Contact
@@ -77,7 +77,7 @@ func (e *Executor) recordNetworkBeforeReboot(ctx context.Context, t *task, how *
 }
 
 // refreshNetworkRecord updates the record of the machine's network while a reboot waits, because anybody may reboot the machine
-// meanwhile. It returns when to call it again, which is no later than until, unless that is zero.
+// meanwhile. It returns the time at which the caller should call again. A nonzero until is the upper limit for that time.
 func (e *Executor) refreshNetworkRecord(ctx context.Context, t *task, until time.Time) time.Time {
 	if t.routeDue.IsZero() {
 		return until
@@ -95,8 +95,8 @@ func (e *Executor) refreshNetworkRecord(ctx context.Context, t *task, until time
 	return until
 }
 
-// routeHasChanged reports whether the machine's route differs from the recorded one. If c is nil the machine was offline, and
-// it reports whether it is online now.
+// routeHasChanged reports whether the machine's route differs from the one recorded in c. A nil c means that the machine was
+// offline. In that case the function reports whether the machine is online now.
 func (e *Executor) routeHasChanged(ctx context.Context, c *journal.Contact) bool {
 	if c == nil {
 		return !e.offline()
@@ -104,8 +104,8 @@ func (e *Executor) routeHasChanged(ctx context.Context, c *journal.Contact) bool
 	return e.network.Route(ctx, c.Before.Hop) != c.Before.Route
 }
 
-// contactWithin returns how soon after a change the machine must reach a node. That is the signed time, but after a reboot at
-// least the time that a network needs to come up.
+// contactWithin returns how soon after a change the machine must reach a node. The time comes from the version's install
+// instructions. If the install reboots the machine, the time is at least networkStart, so that the network can come up.
 func (t *task) contactWithin() time.Duration {
 	within := time.Duration(t.Install.New.Install.ContactWithin)
 	if t.Install.Restart == install.RestartSystem {
@@ -114,9 +114,8 @@ func (t *task) contactWithin() time.Duration {
 	return within
 }
 
-// confirmByContact checks after a change that the machine can still reach a node, and waits for that. An error makes the
-// install roll back. If mustReachNode is false, the change also counts as confirmed without a node, provided that the machine's own
-// network works as before.
+// confirmByContact waits after a change until the machine reaches a node. An error makes the install roll back. If mustReachNode
+// is false, the change also counts as confirmed without a node, provided that the machine's own network works as before.
 func (e *Executor) confirmByContact(ctx context.Context, t *task, job *install.Job, mustReachNode bool) error {
 	c := t.Contact
 	if c == nil {
@@ -128,7 +127,7 @@ func (e *Executor) confirmByContact(ctx context.Context, t *task, job *install.J
 		c.Since = time.Now()
 		e.save(t)
 	}
-	e.freeLocks(t) // the applications need not wait too
+	e.freeLocks(t) // the applications may work during the wait
 	if job.Stage == install.StageReverting {
 		defer e.takeLocks(t)
 	}
@@ -142,9 +141,9 @@ func (e *Executor) confirmByContact(ctx context.Context, t *task, job *install.J
 	return nil
 }
 
-// awaitContact waits until the machine reaches a node after a change. It returns an error if the change has damaged the
-// machine's own network and may be rolled back now. In a mere outage it goes on waiting, unless mustReachNode is false or another
-// change is held up.
+// awaitContact waits until the machine reaches a node after a change. It returns an error if the change has damaged the machine's
+// own network and may be rolled back now. If that network works as before, an outage elsewhere is the cause. The wait then
+// continues only if mustReachNode is true and no other change is waiting for this task.
 func (e *Executor) awaitContact(ctx context.Context, t *task, mustReachNode bool) error {
 	c := t.Contact
 	within := t.contactWithin()
@@ -212,9 +211,10 @@ func (e *Executor) resumeServiceWhileWaiting(t *task) error {
 	return err
 }
 
-// blameChangeOrOutage decides whether the change or an outage was at fault, after an install was rolled back because no node could be
-// reached. If the rollback has restored contact, it returns the install's error err. Otherwise it returns errLinkAtFault, so
-// that the install is tried again. Any other err is returned as it is.
+// blameChangeOrOutage decides whether an install or an outage has cut the machine off from the nodes. It runs after the install
+// was rolled back for that reason, and err is the install's error. If the rollback has clearly restored contact, the install was
+// at fault, and err is returned. Otherwise the result is errLinkAtFault, so that the install is tried again, up to maxUndone
+// tries. An err with any other cause is returned unchanged.
 func (e *Executor) blameChangeOrOutage(t *task, err error) error {
 	c := t.Contact
 	if err == nil || c == nil || c.Cause == nil || t.Install.Stage != install.StageCleaning {
@@ -244,7 +244,7 @@ func (e *Executor) blameChangeOrOutage(t *task, err error) error {
 	return fmt.Errorf("%w: %w", errLinkAtFault, err)
 }
 
-// describeLostContact returns the words for a failure message that say that the machine still reaches no node.
+// describeLostContact returns a phrase for a failure message. The phrase says that the machine still reaches no node.
 func (t *task) describeLostContact() string {
 	if t.Install.Upgrade {
 		return "contact has not returned"
@@ -261,7 +261,7 @@ func (e *Executor) resetForRetry(t *task) {
 	t.Log = nil
 	t.HookFailure = ""
 	t.Worked = 0
-	t.Prefetched = false // the cache may lose them meanwhile
+	t.Prefetched = false // the cache may drop the downloaded files meanwhile
 	t.ready = false
 	t.rebootWaits = false
 	e.update(func() {
@@ -271,8 +271,8 @@ func (e *Executor) resetForRetry(t *task) {
 	})
 }
 
-// addOutageToOutput adds to a command's output what the nodes could not see: that it went on without reaching a node, or that an
-// earlier try was rolled back for that reason.
+// addOutageToOutput adds notes about an outage to a command's output, because the nodes could not see what happened. One note
+// says that the command went on without reaching a node. The other says that an earlier try was rolled back for lack of contact.
 func addOutageToOutput(t *task) {
 	if t.Contact != nil && t.Contact.Skipped {
 		t.Log.Stdout += "went on without contact: the machine reached no node, and its network worked as before\n"

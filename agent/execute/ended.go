@@ -14,8 +14,9 @@ import (
 // returnTime is how long after the checks a cluster manager may take to start its services again.
 const returnTime = 30 * time.Second
 
-// runningWorkloads returns the services and containers that were running before a task's next step. It uses the record from before
-// the install, unless the reboot has had to wait: the machine has been in service since, so it looks again.
+// runningWorkloads returns the services and containers that were running before a task's next step. It normally uses the record
+// from before the install. If the reboot has had to wait, that record may be outdated, so the function inspects the machine
+// again.
 func (e *Executor) runningWorkloads(ctx context.Context, t *task) *workloads.Record {
 	if recorded := e.engine.WorkingBefore(t.Install); recorded != nil && !t.rebootWaits {
 		return recorded
@@ -26,17 +27,17 @@ func (e *Executor) runningWorkloads(ctx context.Context, t *task) *workloads.Rec
 // recordServicesNotEnabled records, before a reboot, the running services that are not enabled and so will not start again.
 func (e *Executor) recordServicesNotEnabled(ctx context.Context, t *task) {
 	boot, err := e.engine.Host.BootID()
-	if err != nil || (t.NotEnabled != nil && t.NotEnabled.BootID != boot) { // an earlier reboot by this task has already stopped them
+	if err != nil || (t.NotEnabled != nil && t.NotEnabled.BootID != boot) { // an earlier reboot has stopped these services
 		return
 	}
 	t.NotEnabled = nil
 	if some := e.runningWorkloads(ctx, t).NotEnabled(); some != nil {
-		t.NotEnabled = &journal.NotEnabled{BootID: boot, Record: some} // the reboot journals it
+		t.NotEnabled = &journal.NotEnabled{BootID: boot, Record: some} // saved to the journal before the reboot
 	}
 }
 
-// reportEndedServices adds to a command's result the services that its reboot has stopped because they are not enabled. It runs
-// after the owner's hooks, which may start them again.
+// reportEndedServices adds to a command's result the services that did not start after the reboot because they are not enabled.
+// The function runs after the owner's hooks, because a hook may start those services.
 func (e *Executor) reportEndedServices(t *task) {
 	before := t.NotEnabled
 	t.NotEnabled = nil

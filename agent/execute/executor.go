@@ -1,9 +1,9 @@
-// Package execute carries out the commands in the journal. A command has two halves: it fetches, and then
-// it changes the machine. Each half has a gate, behind which the command waits without holding up others.
-// states.go has the table of the states that a command passes.
+// Package execute carries out the commands in the journal. A command first downloads its files, and then changes the machine.
+// Before each of these halves, a check called a gate can make the command wait without holding up other commands. states.go has
+// the table of a command's states.
 //
-// The package must never install anything that an operator has not signed, never run a command twice, and
-// never let two commands change the machine at a time.
+// The package must never install anything that an operator has not signed, never run a command twice, and never let two commands
+// change the machine at a time.
 package execute
 
 import (
@@ -118,7 +118,8 @@ type Config struct {
 	Settings func() api.Settings
 	// AllowReboot allows reboot commands and patch sets to restart the machine.
 	AllowReboot bool
-	// NoOverrideHolds makes commands wait for holds and hooks, whatever their terms say.
+	// NoOverrideHolds makes commands wait whenever the machine's owner postpones changes, even if a rollout asks to override
+	// that.
 	NoOverrideHolds bool
 	// Windows are the machine's own maintenance windows. Without any, changes are allowed at all times.
 	Windows []api.Window
@@ -158,7 +159,7 @@ func New(cfg Config) *Executor {
 // Run works until ctx ends. Commands that are unfinished then stay in the journal, and continue at
 // the next start. An error means that the journal cannot be used, or is install.ErrRestart.
 func (e *Executor) Run(parent context.Context) error {
-	ctx, stop := context.WithCancel(parent) // its cause tells the installers that the agent stops
+	ctx, stop := context.WithCancel(parent) // the cancel cause tells the installers that the agent stops
 	defer stop()
 	var group errgroup.Group
 	start := func(f func() error) {
@@ -194,7 +195,7 @@ func (e *Executor) Run(parent context.Context) error {
 	return group.Wait()
 }
 
-// addTasks creates the tasks for the unfinished commands that have none.
+// addTasks creates a task for each unfinished command that has no task yet.
 func (e *Executor) addTasks(ctx context.Context) (added []*task, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -242,8 +243,8 @@ func (e *Executor) update(f func()) {
 	e.wakeTasks()
 }
 
-// wakeTasks wakes all waiting tasks so that they check whether they can go on, and updates the terms of their downloads. The
-// caller holds e.mu.
+// wakeTasks wakes all waiting tasks so that they check whether they can go on. It also gives each task's current priority and
+// state to the task's downloads. The caller holds e.mu.
 func (e *Executor) wakeTasks() {
 	for _, t := range e.tasks {
 		t.updateTerms()
@@ -285,7 +286,7 @@ func (e *Executor) Activity() (activity api.Activity, progress []api.Progress) {
 		activity = api.ActivityDegraded
 	}
 	for i, t := range e.tasks {
-		if t.stalled { // it still counts as a download, so that polls stay frequent
+		if t.stalled { // a stalled task still counts as downloading, so that polls stay frequent
 			progress[i].Waiting = waitsForLink
 			progress[i].Code = waits.NoNode
 		} else if t.job.Status().WaitsForMemory {

@@ -12,9 +12,10 @@ import (
 	"redflag/internal/wire/waits"
 )
 
-// beforeChange must precede each step that changes the machine: an install, a module's run or a reboot. It checks the windows
-// and holds, tells the nodes, and runs the owner's hooks. If it returns nil, the step may begin and the command can no longer
-// be cancelled. It returns errPostponed if the command has to wait. The rollback of a failed install does not call it.
+// beforeChange must precede each step that changes the machine: an install, a module's run or a reboot. It checks that neither
+// the maintenance windows nor the machine's owner forbid the step, tells the nodes, and runs the owner's hooks. After a nil
+// result the step may begin, and the command can no longer be cancelled. errPostponed means that the command has to wait. The
+// rollback of a failed install does not call this function.
 func (e *Executor) beforeChange(ctx context.Context, t *task, step api.Phase) error {
 	first := !t.Irreversible()
 	if step == api.PhaseRebooting {
@@ -28,17 +29,17 @@ func (e *Executor) beforeChange(ctx context.Context, t *task, step api.Phase) er
 	if !e.announce(ctx, t, api.Change{Phase: step, Asks: first}) {
 		return e.postponeChange(t)
 	}
-	if e.plannedWithOtherExclusions(t) { // the answer has brought them, and the hooks should not run in vain
+	if e.plannedWithOtherExclusions(t) { // the nodes' answer may have changed the excluded packages
 		return e.postponeChange(t)
 	}
 	if first && t.cmd.Soaks {
-		t.Soak = soak.Begin(e.runningWorkloads(ctx, t)) // the step journals it
+		t.Soak = soak.Begin(e.runningWorkloads(ctx, t)) // saved to the journal with the step
 	}
 	e.awaitScansAndChecks()
 	if err := e.beforeHooks(ctx, t); err != nil {
 		return err
 	}
-	if err := e.claimMachine(t); err != nil { // the answer, a scan and the hooks have taken time
+	if err := e.claimMachine(t); err != nil { // check again, because the steps above take time
 		return err
 	}
 	if e.plannedWithOtherExclusions(t) {
@@ -61,7 +62,7 @@ func (e *Executor) beforeChange(ctx context.Context, t *task, step api.Phase) er
 }
 
 // takeLocks takes the locks that keep the machine's applications from starting new work, until freeLocks or the end of the
-// attempt. It reports whether an application or a person holds the machine.
+// attempt. It reports whether an application or a person currently blocks changes to the machine.
 func (e *Executor) takeLocks(t *task) (held bool) {
 	t.hasLocks = true
 	return len(e.holds.Take()) > 0
@@ -118,7 +119,8 @@ func (e *Executor) postponeChange(t *task) error {
 	return e.endAttempt(t, needsChange)
 }
 
-// changeGate returns why a task must not change the machine now, or nil.
+// changeGate returns why a task must not change the machine now, or nil. It checks the maintenance windows, the machine's
+// condition, and the holds (requests of people or applications to postpone changes).
 func (e *Executor) changeGate(t *task) *wait {
 	now := time.Now()
 	if why := e.closedByCalendar(t); why.Code != "" && !e.ignoresWindows(t) {
@@ -133,12 +135,12 @@ func (e *Executor) changeGate(t *task) *wait {
 	return nil
 }
 
-// closedByCalendar returns the maintenance window or freeze that forbids a task's change now. Its Code is empty if there is
-// none.
+// closedByCalendar returns why a maintenance window or a freeze (a period without changes) forbids a task's change now. The
+// result's Code is empty if the change is allowed.
 func (e *Executor) closedByCalendar(t *task) api.Wait { return e.calendar(t).Closed(time.Now()) }
 
-// waitForHold returns the reason to show for a task that waits for a hold. If the rollout would override the hold, it adds that the
-// machine's owner forbids that.
+// waitForHold returns the reason to show for a task that waits for the hold h, which is a local request to postpone changes. If
+// the rollout asks to override holds but the machine's owner forbids that, the reason says so.
 func (e *Executor) waitForHold(t *task, h fmt.Stringer) api.Wait {
 	if e.noOverrideHolds && !t.terms.HoldsEnd.IsZero() {
 		return waits.Because(waits.Hold, "held by "+h.String()+"; the machine's owner allows no override")
@@ -146,21 +148,23 @@ func (e *Executor) waitForHold(t *task, h fmt.Stringer) api.Wait {
 	return waits.Because(waits.Hold, "held by "+h.String())
 }
 
-// overridesHolds reports whether a task goes ahead although the machine is held, or a hook says "not now".
+// overridesHolds reports whether a task may change the machine even though a person, an application or a hook asks it to wait.
 func (e *Executor) overridesHolds(t *task) bool {
 	return !e.noOverrideHolds && !t.terms.HoldsEnd.IsZero() && !time.Now().Before(t.terms.HoldsEnd)
 }
 
-// calendar returns the times at which a task may change the machine, from the windows of the rollout, the settings and the
-// machine, and from the freezes. It ignores parse errors, because nodes send only forms that this agent knows.
+// calendar returns the times at which a task may change the machine. It combines the maintenance windows of the rollout, the
+// settings and the machine with the freezes (periods without changes). Parse errors are ignored, because nodes only send window
+// syntax that this agent knows.
 func (e *Executor) calendar(t *task) *waits.Calendar {
 	ofRollout, _ := api.ParseWindows(t.cmd.Windows)
 	machine := api.Machine{Zone: e.zone(), Windows: api.FormatWindows(e.windows)}
 	return waits.NewCalendar(t.cmd.Kind, t.terms.Urgent, ofRollout, e.settings(), machine).IgnoreWindows(t.terms.IgnoreWindowsUntil)
 }
 
-// closedByReadiness returns why the machine's condition forbids a task's change now: one of the rollout's gates, or another
-// program that holds the package manager's lock. The load and the disk space that the command itself causes do not count.
+// closedByReadiness returns why the machine's condition forbids a task's change now. Either the machine fails a requirement of
+// the rollout (a gate), such as free disk space, or another program holds the package manager's lock. The requirements for load
+// and disk space are skipped once the command itself affects them.
 func (e *Executor) closedByReadiness(t *task) api.Wait {
 	e.mu.Lock()
 	payload := t.payload
@@ -181,8 +185,8 @@ func (e *Executor) closedByReadiness(t *task) api.Wait {
 	return waits.AtGates(gates, r, 0)
 }
 
-// measuredReadiness returns the machine's readiness for changes, without the parts that are checked elsewhere: windows, holds,
-// and a full or read-only disk.
+// measuredReadiness returns the machine's readiness for changes. It clears the parts that are checked elsewhere: maintenance
+// windows, the owner's requests to postpone changes, and a full or read-only disk.
 func (e *Executor) measuredReadiness() *api.Readiness {
 	var r api.Readiness
 	if got := e.readiness(); got != nil {

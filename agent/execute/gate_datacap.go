@@ -44,8 +44,9 @@ func (t *task) endReservation() {
 	t.reservation = nil
 }
 
-// newPackageCheck returns the function that a patch set calls before it downloads packages. That function checks that they fit
-// into the cache and the site's data cap, and pins those that are fetched ahead of their install.
+// newPackageCheck returns the function that a patch set calls before downloading packages. That function checks that the packages
+// fit into the cache and the site's data cap. It also pins packages that are fetched ahead of their install, so that the cache
+// keeps them.
 func (e *Executor) newPackageCheck(t *task) patchset.Afford {
 	return func(ctx context.Context, set *api.PatchSet, changes []api.PackageChange, request func(api.PatchPackage) local.Request) error {
 		var files []fetch.Needed
@@ -71,9 +72,9 @@ func (e *Executor) newPackageCheck(t *task) patchset.Afford {
 	}
 }
 
-// checkImagesFit ends a task's attempt with errPostponed if the images of its version do not fit into the site's data cap. It also
-// fetches their manifests, which helps without a data cap too: a container engine soon gives up on a slow manifest, and goes to
-// the registry.
+// checkImagesFit ends a task's attempt with errPostponed if the container images in pinned do not fit into the site's data cap.
+// The check fetches the images' manifests into the cache, and that helps even without a data cap. A container engine would soon
+// give up on a slow manifest download, and go to the registry instead.
 func (e *Executor) checkImagesFit(ctx context.Context, t *task, pinned []string) error {
 	manifestsHelp := e.images != nil && e.images.Serves() && !e.offline()
 	if t.cmd.Kind == api.KindRollback || (!e.link.Limited() && !manifestsHelp) {

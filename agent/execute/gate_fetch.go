@@ -18,8 +18,8 @@ const (
 	hangUpTime = 2 * time.Second
 )
 
-// fetchGate returns why a task must not download now, or nil: its download window is closed, the link is metered, its rollout
-// has stopped, or other downloads go first.
+// fetchGate returns why a task must not download now, or nil. The possible reasons are a closed download window, a metered link,
+// a stopped rollout, and other downloads that go first.
 func (e *Executor) fetchGate(t *task) *wait { return cmp.Or(e.linkGate(t), e.queueGate(t)) }
 
 // mustStopFetching reports whether a task has to interrupt getting its files. A closed download window or a metered link does
@@ -31,8 +31,8 @@ func (e *Executor) mustStopFetching(t *task) bool {
 	return e.fetchGate(t) != nil
 }
 
-// linkGate returns why a task's rollout forbids the use of the link now, or nil: its download window is closed, or the link is
-// metered.
+// linkGate returns why a task's rollout forbids the use of the network link now, or nil. The possible reasons are a closed
+// download window and a metered link.
 func (e *Executor) linkGate(t *task) *wait {
 	windows, _ := api.ParseWindows(t.terms.FetchWindows) // a syntax of a newer version is ignored, or it would block the command for ever
 	now := time.Now()
@@ -50,11 +50,12 @@ func (e *Executor) linkGate(t *task) *wait {
 	return nil
 }
 
-// queueGate returns why a task must not get its files now, or nil: its rollout has stopped, or other commands go first.
+// queueGate returns why a task must not get its files now, or nil. Either the task's rollout has stopped, or other commands go
+// first.
 func (e *Executor) queueGate(t *task) *wait {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	// A command without terms could not tell the nodes that it waits, and would time out.
+	// A command without Terms comes from an older node. Such a command cannot report a wait, and would time out.
 	mayWait := t.cmd.Terms != nil && !t.has(uncancellable) && !t.cmd.Kind.OnlyReads()
 	if mayWait && stopsDownload(t.permission.Code) {
 		return &wait{Wait: waits.Because(t.permission.Code, t.permission.Refusal)}
@@ -75,14 +76,14 @@ func (e *Executor) queueGate(t *task) *wait {
 	return nil
 }
 
-// stopsDownload reports whether a node's reason to refuse a command means that its files may never be needed, so that their
-// download should stop too.
+// stopsDownload reports whether a command should also stop downloading when a node refuses the command with this code. These
+// codes mean that the command's files may never be needed.
 func stopsDownload(code api.WaitCode) bool {
 	return slices.Contains([]api.WaitCode{waits.Stopped, waits.Blocked, waits.Release, waits.CatchUp}, code)
 }
 
-// beginDownloading lets a task download until it calls done, which it may do more than once. If the task must not download, now or
-// later, its attempt ends with errPostponed.
+// beginDownloading marks a task as downloading until the caller calls done. done may be called more than once. If downloads are
+// forbidden now, or become forbidden before done is called, the task's attempt ends with errPostponed.
 func (e *Executor) beginDownloading(attempt context.Context, t *task) (done func(), err error) {
 	if e.fetchGate(t) != nil {
 		return nil, e.endAttempt(t, needsLink)
@@ -113,7 +114,7 @@ func (e *Executor) beginDownloading(attempt context.Context, t *task) (done func
 		stopWatch()
 		e.update(func() { t.countsBytes = false })
 		t.Transfer = t.job.Transfer()
-		if attempt.Err() != nil { // the cache would finish what apt or an engine has asked for
+		if attempt.Err() != nil { // stop the downloads that apt or a container engine has requested from the cache
 			time.AfterFunc(hangUpTime, e.fetcher.StopUnwanted)
 		}
 		stop()
@@ -121,8 +122,8 @@ func (e *Executor) beginDownloading(attempt context.Context, t *task) (done func
 	}, nil
 }
 
-// downloadIfAllowed calls f, which downloads something, if the task may download now. If it may not, now or while f runs, its attempt
-// ends with errPostponed.
+// downloadIfAllowed calls f, which downloads something, if the task may download now. If downloads are forbidden now, or become
+// forbidden while f runs, the task's attempt ends with errPostponed.
 func (e *Executor) downloadIfAllowed(ctx context.Context, t *task, f func() error) error {
 	done, err := e.beginDownloading(ctx, t)
 	if err != nil {
@@ -132,5 +133,5 @@ func (e *Executor) downloadIfAllowed(ctx context.Context, t *task, f func() erro
 	return f()
 }
 
-// nextMinute returns the next time at which a window or a freeze can begin or end.
+// nextMinute returns the start of the next minute. Maintenance windows and change freezes only begin and end at full minutes.
 func nextMinute(now time.Time) time.Time { return now.Truncate(time.Minute).Add(time.Minute) }

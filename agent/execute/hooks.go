@@ -15,9 +15,9 @@ import (
 // longestHookPause is the longest time between two calls of hooks that put a change off.
 const longestHookPause = 5 * time.Minute
 
-// beforeHooks runs the owner's hooks before a change, and ends the attempt with errPostponed if one of them says "not now". They
-// run once for an install and the reboot right after it. A hook that fails makes the command fail if nothing has changed yet,
-// and otherwise makes its reboot wait.
+// beforeHooks runs the owner's hooks before a change, and ends the attempt with errPostponed if a hook says "not now". The hooks
+// run only once for an install and the reboot right after it. If a hook fails and nothing has changed yet, the command fails. If
+// a hook fails after the install, the reboot waits.
 func (e *Executor) beforeHooks(ctx context.Context, t *task) error {
 	hold, err := e.askHooks(ctx, t)
 	if hold == nil {
@@ -27,8 +27,8 @@ func (e *Executor) beforeHooks(ctx context.Context, t *task) error {
 	return e.postponeChange(t)
 }
 
-// askHooks runs the owner's hooks before a change, unless they have already agreed to it. It returns a hold if one of them
-// postpones the change.
+// askHooks runs the owner's hooks before a change, unless they have already agreed to the change. If a hook postpones the change,
+// the returned hold says which hook and why.
 func (e *Executor) askHooks(ctx context.Context, t *task) (hold *holds.Hold, err error) {
 	hooks, err := e.holds.Hooks()
 	if t.prepared || ctx.Err() != nil || (len(hooks) == 0 && err == nil) {
@@ -53,8 +53,8 @@ func (e *Executor) askHooks(ctx context.Context, t *task) (hold *holds.Hold, err
 	return hold, nil
 }
 
-// finishWithoutChange finishes a command that has nothing to change. If the owner's hooks have failed after the last change,
-// the machine may still be out of service, so they run again and decide the command's result.
+// finishWithoutChange finishes a command that has nothing to change. If the owner's hooks failed after the previous change, the
+// machine may still be out of service. In that case the hooks run again, and decide the command's result.
 func (e *Executor) finishWithoutChange(ctx context.Context, t *task) error {
 	if hooks, err := e.holds.Hooks(); (len(hooks) == 0 && err == nil) || !e.holds.AfterFailed() {
 		return nil
@@ -83,13 +83,13 @@ func (e *Executor) afterChange(t *task, err error) error {
 	return err
 }
 
-// afterPostponedChange runs the owner's hooks that put the machine back into service, after a change was postponed. If one
-// fails, the command fails too: at once, or after the install that it has begun is complete.
+// afterPostponedChange runs the owner's hooks that put the machine back into service, after a change was postponed. If a hook
+// fails, the command fails too. A command that has already changed the machine completes its install first.
 func (e *Executor) afterPostponedChange(t *task) error {
 	failed := e.afterHooks(t, holds.ResultLater)
 	switch {
 	case failed == nil:
-	case t.Contact.MetOutage(): // the hook may need the link, so it is called again
+	case t.Contact.MetOutage(): // the hook may need the lost link, so run the hooks again later
 		t.Hooked = true
 	case t.Irreversible():
 		t.HookFailure = install.Clip(failed.Error(), maxWaiting)
@@ -113,8 +113,8 @@ func (e *Executor) afterHooks(t *task, result string) error {
 	return err
 }
 
-// recordRollbackHooks records whether the hooks have failed after a rollback to the previous version. If so, a retry must only run the
-// hooks again, and not go back one more version.
+// recordRollbackHooks records whether the hooks have failed after a rollback to the previous version. After such a failure, a
+// retry of the rollback must only run the hooks again, and not go back one more version.
 func (e *Executor) recordRollbackHooks(t *task, failed bool) {
 	cur, err := e.versions.Current(t.cmd.Artifact)
 	if err == nil && cur != nil && cur.AwaitsHooks != failed {

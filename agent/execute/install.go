@@ -89,15 +89,14 @@ func (e *Executor) isInstalledAsSigned(ctx context.Context, log hclog.Logger, ta
 	}
 }
 
-// startInstall installs the downloaded payload. The engine copies it out of the swarm's
-// store and verifies the copy, because other programs on this machine may have changed
-// the store.
+// startInstall installs the downloaded payload. The engine copies the payload out of the download store and verifies the copy,
+// because other programs on this machine may have changed the store.
 func (e *Executor) startInstall(ctx context.Context, t *task, record versions.Record, cur *versions.Record) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
 	if cur != nil && cur.SHA256 == "" {
-		cur = nil // its files have been deleted, so a rollback is not possible
+		cur = nil // the current version's files have been deleted, so a rollback is not possible
 	}
 	t.Install = &install.Progress{New: record, Old: cur}
 	return e.continueInstall(ctx, t)
@@ -147,7 +146,7 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 				if startsApplication(r.Install) || (t.Install.Old != nil && startsApplication(t.Install.Old.Install)) {
 					freeing.Reset(containersStop)
 				}
-			} else if phaseOf(s) == api.PhaseChecking { // a check may need the application at work
+			} else if phaseOf(s) == api.PhaseChecking { // a health check may need the application to be working
 				e.freeLocks(t)
 			}
 		},
@@ -208,9 +207,9 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 	return err
 }
 
-// runJob runs an install: it stages the new version, and then changes the machine. Staging records the machine's state, so it
-// normally happens while no other task may change the machine. Patch sets and bundles with images download as they stage, so
-// they stage without that exclusive right, or ahead of time if the change has to wait.
+// runJob runs an install: it stages (prepares) the new version, and then changes the machine. Staging records the machine's
+// state, so the task normally first takes the exclusive right to change the machine. Patch sets and bundles with images download
+// while they stage, and therefore stage without that right. If their change has to wait, they download ahead of time.
 func (e *Executor) runJob(ctx context.Context, t *task, job *install.Job) error {
 	how := job.New.Install
 	e.update(func() {
@@ -222,7 +221,7 @@ func (e *Executor) runJob(ctx context.Context, t *task, job *install.Job) error 
 			return api.Failf(api.ErrorNetwork, "a repository no longer answers, although it did when the packages were fetched")
 		}
 		err := e.beforeChange(ctx, t, api.PhaseInstalling)
-		if job.Stage != install.StageStaged { // for a repair, after which the command can still be stopped
+		if job.Stage != install.StageStaged { // only a dpkg repair begins, so the command stays cancellable
 			e.update(func() { t.on(repairBegins) })
 			e.freeLocks(t) // a download of hours may follow
 		} else if err == nil {
@@ -269,8 +268,8 @@ func (e *Executor) downloadAhead(ctx context.Context, t *task, job *install.Job)
 	})
 }
 
-// stageCopy stages a copy of an install, which downloads its files, and returns how many repositories it has skipped. If the
-// machine turns out to need no change, the original job takes over the copy's progress.
+// stageCopy downloads the files of an install by staging (preparing) a copy of job. It returns the number of package repositories
+// that were skipped. If the machine turns out to need no change, job takes over the copy's progress.
 func (e *Executor) stageCopy(ctx context.Context, job *install.Job, afford patchset.Afford) (skipped int, err error) {
 	ahead := &install.Job{Progress: job.Progress, Log: job.Log, Afford: afford, Fill: job.Fill, NoReboot: job.NoReboot, SkipsEmpty: job.SkipsEmpty}
 	err = e.engine.Prefetch(ctx, ahead)
@@ -280,8 +279,9 @@ func (e *Executor) stageCopy(ctx context.Context, job *install.Job, afford patch
 	return ahead.Skipped, err
 }
 
-// stageAndRun runs an install that downloads while it stages, and takes the exclusive right to change the machine only after
-// that. If another command has changed the machine meanwhile, the attempt ends with errPostponed, so that it stages again.
+// stageAndRun runs an install that downloads during its preparation (staging). The task takes the exclusive right to change the
+// machine only after staging. If another command has changed the machine meanwhile, the attempt ends with errPostponed, and the
+// next attempt stages again.
 func (e *Executor) stageAndRun(ctx context.Context, t *task, job *install.Job) error {
 	changes := func() int {
 		e.mu.Lock()

@@ -45,8 +45,8 @@ func (c *workClock) excludeWait(waited time.Duration) {
 	}
 }
 
-// watchLink makes a task's downloads wait for a lost link instead of failing, until the caller calls stop. It does nothing for
-// a rollback or for a change that has begun, which must go on without the files that they cannot get.
+// watchLink makes a task's downloads wait when the network link is lost, instead of failing, until the caller calls stop. It does
+// nothing for a rollback or for a change that has begun. Those must go on even if they cannot get their files.
 func (e *Executor) watchLink(ctx context.Context, t *task) (stop func()) {
 	if t.cmd.Kind == api.KindRollback || t.Irreversible() {
 		return func() {}
@@ -84,8 +84,8 @@ type linkWatch struct {
 	lost  time.Duration // how long the present outage has lasted
 }
 
-// checkProgress runs once a second during a download. While the link is lost, it stops the command's timeout and shows the
-// wait. After a long outage it ends the attempt, so that the task waits for a node.
+// checkProgress runs once a second during a download. While the network link is lost, the function pauses the command's timeout
+// and marks the task as stalled. After a long outage it ends the attempt, and the task waits until a node answers again.
 func (w *linkWatch) checkProgress() {
 	e := w.e
 	t := w.t
@@ -130,14 +130,15 @@ func (w *linkWatch) checkProgress() {
 	}
 }
 
-// mayAnnounceWait reports whether a task can tell the nodes that it waits, which stops their timeout for it. It cannot once it
-// has announced a change or been allowed one, because that would be withdrawn. The caller holds e.mu.
+// mayAnnounceWait reports whether a task may tell the nodes that it is waiting, which makes them pause the command's timeout. The
+// task must not do so once it has reported an upcoming change or has got permission for one, because the message would withdraw
+// that change. The caller holds e.mu.
 func (t *task) mayAnnounceWait() bool {
 	return t.told == "" && t.progress.Change == nil && t.granted.IsZero() && !t.has(useOfMachine) && !t.has(uncancellable)
 }
 
-// failedByOutage reports whether a lost link explains the error of an attempt. After an outage any error of a container engine
-// counts, because engines have their own time limits and their errors cannot be classified.
+// failedByOutage reports whether a lost network link explains the error of an attempt. If the attempt pulled images during an
+// outage, any error counts: container engines have their own time limits, and their errors cannot be classified.
 func (e *Executor) failedByOutage(t *task, err error) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()

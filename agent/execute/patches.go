@@ -89,8 +89,9 @@ func changesPackages(how *api.Install) bool {
 	return how.Kind() == api.InstallPatches || how.Kind() == api.InstallDeb
 }
 
-// checkStillNeeded returns install.ErrUnchanged if a patch set would wait for its window although the machine has meanwhile got
-// its packages in another way. It downloads no package, and leaves other errors to the install.
+// checkStillNeeded keeps a patch set from waiting for its maintenance window in vain. It returns install.ErrUnchanged if the
+// machine has meanwhile got the set's packages in another way. The check downloads no package. It ignores other errors, which the
+// install will report.
 func (e *Executor) checkStillNeeded(ctx context.Context, t *task, job *install.Job) error {
 	maySkip := job.SkipsEmpty && t.Prefetched && installsPatchSet(t.Entry)
 	if !maySkip || e.changeGate(t) == nil {
@@ -105,8 +106,8 @@ func (e *Executor) checkStillNeeded(ctx context.Context, t *task, job *install.J
 	return nil
 }
 
-// wakePatchSets lets the waiting patch sets try again after the task done has changed packages, because they may have nothing left
-// to do. The caller holds e.mu.
+// wakePatchSets lets the waiting patch sets try again, because they may have nothing left to do. done is the task that has just
+// changed the machine's packages. The caller holds e.mu.
 func (e *Executor) wakePatchSets(done *task) {
 	for _, t := range e.tasks {
 		ready := t.state == stateWaiting && t.needs == needsChange
@@ -122,8 +123,8 @@ func installsPatchSet(en *journal.Entry) bool {
 	return en.Command.Kind == api.KindInstall && en.Install != nil && en.Install.New.Install.Kind() == api.InstallPatches
 }
 
-// addPatchResult compares the machine with a patch set whose command has ended with outcome, and adds the result to the report.
-// It runs after the owner's hooks, which may start services again.
+// addPatchResult compares the machine with the patch set that a task has tried to install, and adds the result to the report.
+// outcome is the command's error, or nil. The function runs after the owner's hooks, because a hook may start services again.
 func (e *Executor) addPatchResult(t *task, outcome error) {
 	if outcome != nil && !t.Install.Begun() {
 		e.reportUnchanged(t)
@@ -143,8 +144,8 @@ func (e *Executor) addPatchResult(t *task, outcome error) {
 	t.Log.Patches = result
 }
 
-// reportUnchanged adds to the report of a failed patch set that it has changed nothing, so that the nodes block none of its
-// package versions.
+// reportUnchanged marks the report of a failed patch set if the set has not changed the machine. The nodes then do not block the
+// set's package versions as harmful.
 func (e *Executor) reportUnchanged(t *task) {
 	e.mu.Lock()
 	changed := t.has(uncancellable)

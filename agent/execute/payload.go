@@ -11,8 +11,8 @@ import (
 	"redflag/trust"
 )
 
-// ensurePayload gets the payload of target, unless an earlier attempt has, and returns the record that says how it is stored. cur is
-// the installed version, on which a delta may build. It may be nil.
+// ensurePayload downloads the payload of target, unless an earlier attempt has done so. The returned record says how the payload
+// is stored. cur is the installed version, which a delta may use as its base. cur may be nil.
 func (e *Executor) ensurePayload(ctx context.Context, t *task, target trust.Target, cur *versions.Record) (versions.Record, error) {
 	if f := t.Fetched; f != nil && f.Target.SHA256 == target.SHA256 && e.fetcher.HasPayload(&f.Record) {
 		f.Target = target
@@ -33,8 +33,8 @@ func (e *Executor) ensurePayload(ctx context.Context, t *task, target trust.Targ
 	return record, e.journal.Save(t.Entry)
 }
 
-// getPayload asks the task's job for a payload. While the task must not download, the job only looks on the machine and on
-// USB sticks. If the payload is not there, the attempt ends with errPostponed.
+// getPayload gets the payload of target through the task's download job. While the task must not download, the job only looks on
+// the machine and on USB sticks. If the payload is not there, the attempt ends with errPostponed.
 func (e *Executor) getPayload(ctx context.Context, t *task, target trust.Target, cur *versions.Record) (versions.Record, error) {
 	wanted := fetch.Payload{Target: target, Installed: cur, Executable: e.engine.Host.Executable, LocalOnly: e.fetchGate(t) != nil}
 	if !wanted.LocalOnly {
@@ -56,7 +56,8 @@ func (e *Executor) getPayload(ctx context.Context, t *task, target trust.Target,
 	return got.Record, err
 }
 
-// verify returns the signed target for a version of the command's artifact, if it is for this machine.
+// verifiedTarget returns the signed metadata for a version of the command's artifact. It returns an error unless the metadata
+// matches the command and applies to this machine.
 func (e *Executor) verifiedTarget(ctx context.Context, t *task, version string) (trust.Target, error) {
 	e.setPhase(t, api.PhaseVerifying)
 	name := t.cmd.Artifact
@@ -82,9 +83,9 @@ func (e *Executor) verifiedTarget(ctx context.Context, t *task, version string) 
 	return target, nil
 }
 
-// lookUpTarget returns the signed target at path. It asks again even if the command has already downloaded the payload, because a key
-// may have been revoked since. If no node answers then, it returns the target that it has verified before, unless the machine
-// knows that the version was withdrawn.
+// lookUpTarget returns the signed target at path. It asks a node even if the command has already downloaded the payload, because
+// a key may have been revoked since. If no node answers, the function returns the target that the command has verified earlier.
+// It fails if the machine knows that this version was withdrawn.
 func (e *Executor) lookUpTarget(ctx context.Context, t *task, path string) (target trust.Target, err error) {
 	fetched := t.Fetched != nil && t.Fetched.Target.Path == path
 	if fetched && e.offline() {

@@ -8,9 +8,9 @@ import (
 	"redflag/api"
 )
 
-// taskAhead returns the task that t has to wait for, or nil. Commands may overtake each other, except that only one changes the
-// machine at a time, and only one uses the files of an artifact. If there are several, it prefers a task that must finish first
-// to one that only uses the files: that one would interrupt its download for t in vain. The caller holds e.mu.
+// taskAhead returns the task that t has to wait for, or nil. Commands may overtake each other, but only one at a time may change
+// the machine or use the files of an artifact. A task that must finish before t is returned in preference to a task that merely
+// uses t's files. Otherwise the latter would interrupt its download for t, although t cannot start yet. The caller holds e.mu.
 func (e *Executor) taskAhead(t *task) *task {
 	if t.has(uncancellable) || t.needs == needsChange || t.needs == needsNoChange {
 		if o := e.changingTask(t); o != nil {
@@ -27,7 +27,7 @@ func (e *Executor) taskAhead(t *task) *task {
 		waits := e.waitsForOutside(o)
 		switch {
 		case o == t:
-		case t.cmd.Kind == api.KindReboot && earlier && !waits && o.cmd.Kind.ChangesMachine(): // it is likely meant for that change
+		case t.cmd.Kind == api.KindReboot && earlier && !waits && o.cmd.Kind.ChangesMachine(): // probably meant to follow o
 			return o
 		case !sameFiles(o, t):
 		case earlier && mustPrecede(o, t):
@@ -41,8 +41,8 @@ func (e *Executor) taskAhead(t *task) *task {
 	return hasFiles
 }
 
-// mayInterrupt reports whether the task t may interrupt the download of another task for the same artifact. A rollback may, and
-// an urgent command may interrupt one that is not.
+// mayInterrupt reports whether the task t may interrupt the download of another task for the same artifact. t must be a rollback,
+// or t must be urgent while the other task is not.
 func mayInterrupt(t, other *task) bool {
 	return (t.cmd.Kind == api.KindRollback || (t.terms.Urgent && !other.isUrgent())) && sameFiles(t, other) && !mustPrecede(other, t)
 }
@@ -52,8 +52,8 @@ func (t *task) makesWayFor(other *task) bool {
 	return mayInterrupt(other, t) && !t.has(uncancellable) && t.state != stateBeginning
 }
 
-// waitsForOutside reports whether a task waits for something other than the work of other tasks, such as a window. That
-// includes a task that is queued behind such a task. The caller holds e.mu.
+// waitsForOutside reports whether a task waits for an external event, such as a maintenance window, and not for the work of other
+// tasks. For a queued task, the first task in its queue decides. The caller holds e.mu.
 func (e *Executor) waitsForOutside(t *task) bool {
 	for range e.tasks { // two tasks can be behind each other for a moment
 		if t.behind != nil {
@@ -63,8 +63,8 @@ func (e *Executor) waitsForOutside(t *task) bool {
 	return t.behind == nil && t.progress.Waiting != ""
 }
 
-// waitBehindEarlierChanges makes a reboot command wait for earlier commands that may also change the machine now, for example because the
-// same window has opened for them. It returns nil if there is none.
+// waitBehindEarlierChanges makes a reboot command wait for an earlier command that is also allowed to change the machine now.
+// That happens, for example, when one maintenance window opens for both. The result is nil if there is no such command.
 func (e *Executor) waitBehindEarlierChanges(reboot *task) *wait {
 	e.mu.Lock()
 	earlier := slices.DeleteFunc(slices.Clone(e.tasks[:slices.Index(e.tasks, reboot)]), func(o *task) bool {
@@ -81,9 +81,9 @@ func (e *Executor) waitBehindEarlierChanges(reboot *task) *wait {
 	return nil
 }
 
-// changingTask returns a task other than t that is changing the machine, or nil. That includes a change that a restart of the
-// agent has interrupted, and a system image that waits for its reboot, because changes to the old system would be lost. The
-// caller holds e.mu.
+// changingTask returns a task other than t that is changing the machine, or nil. A change that a restart of the agent has
+// interrupted also counts. So does a new system image that waits for its reboot, because changes to the old system would be lost.
+// The caller holds e.mu.
 func (e *Executor) changingTask(t *task) *task {
 	for _, o := range e.tasks {
 		unfinished := (o.state == stateInterrupted || o.state == stateAtReboot) && o.cmd.Kind.ChangesMachine()
@@ -107,8 +107,8 @@ func (t *task) usesFiles() bool {
 	return k.NeedsArtifact() && k.NeedsPublished() && api.CheckID("artifact", t.cmd.Artifact) == nil
 }
 
-// mustPrecede reports whether a task must finish before a later one for the same artifact, however long it waits. Different
-// versions are installed in the order of their commands, but patch sets in any order.
+// mustPrecede reports whether the earlier of two tasks for the same artifact must finish first, however long it has to wait.
+// Different versions are installed in the order of their commands. Patch sets may be installed in any order.
 func mustPrecede(earlier, later *task) bool {
 	if earlier.cmd.Kind == api.KindRollback {
 		return !earlier.isKernelRollback()
@@ -119,8 +119,8 @@ func mustPrecede(earlier, later *task) bool {
 // isUrgent reports whether a task is an urgent command or a rollback. Those go ahead of other downloads.
 func (t *task) isUrgent() bool { return t.terms.Urgent || t.cmd.Kind == api.KindRollback }
 
-// whileUnchanged runs f, which reads the machine's packages, and keeps other commands from changing them meanwhile. It returns
-// errPostponed if one is changing them now. t is nil for a scheduled scan.
+// whileUnchanged runs f, which reads the machine's packages, and keeps other commands from changing the packages meanwhile. It
+// returns errPostponed if a command is changing the machine now. t is nil for a scheduled scan.
 func (e *Executor) whileUnchanged(t *task, f func() error) (err error) {
 	ran := e.runIfUnchanged(t, func() { err = f() })
 	switch {
@@ -145,7 +145,7 @@ func (e *Executor) runIfUnchanged(t *task, f func()) bool {
 	return still
 }
 
-// awaitScansAndChecks returns when no scan and no health check of a soak is running.
+// awaitScansAndChecks waits until no scan is running, and no health check of an earlier change either.
 func (e *Executor) awaitScansAndChecks() {
 	e.scanning.Lock()
 	defer e.scanning.Unlock()

@@ -15,9 +15,10 @@ import (
 	"redflag/internal/wire/failures"
 )
 
-// A repair is an automatic rollback of a patch set that has broken services. The agent adds it to its own journal, so it
-// survives a crash and respects holds and hooks like any command. It needs no node, and only its reboot waits for the maintenance
-// window. If the window is closed, the repair leaves the running kernel, and a second repair removes it in the window.
+// A repair is an automatic rollback of a patch set that has broken services. The agent adds the repair to its own journal, so the
+// repair survives a crash, and the machine's owner can postpone it like any command. A repair needs no node, and only its reboot
+// waits for the maintenance window. If the window is closed, the repair keeps the running kernel. A second repair removes that
+// kernel in the window.
 
 // queueRollback adds a rollback command to the agent's own journal, for the patch set that the command "of" has installed.
 func (e *Executor) queueRollback(of *api.Command, r journal.Repair) error {
@@ -28,8 +29,9 @@ func (e *Executor) queueRollback(of *api.Command, r journal.Repair) error {
 	return e.journal.AddRepair(cmd, r)
 }
 
-// rollBackAfterSoak starts the rollback of a patch set whose soak has failed, if the set asks for that. It returns the soak's problem
-// together with the rollback's state so far, so that the rollout can halt before the rollback ends.
+// rollBackAfterSoak starts the rollback of a patch set that has failed its soak (the health checks after the install), if the set
+// asks for such a rollback. It returns a text with the problem and the rollback's state so far, so that the rollout can halt
+// before the rollback ends.
 func (e *Executor) rollBackAfterSoak(s *activeSoak) string {
 	done := s.entry.Install
 	installed := installsPatchSet(s.entry) && done.Begun() && !done.Empty && !done.Upgrade
@@ -46,7 +48,7 @@ func (e *Executor) rollBackAfterSoak(s *activeSoak) string {
 		return s.Problem + "; the machine could not undo the set: " + err.Error()
 	case en == nil || en.Final == nil:
 		return s.Problem + "; " + failures.RepairBegun
-	case en.Repair == nil: // an agent of 1.1.0, which the rollback has brought back, has finished it
+	case en.Repair == nil: // the rollback restored agent 1.1.0, which records no outcome
 		return s.Problem
 	}
 	return s.Problem + "; " + en.Repair.Outcome
@@ -55,8 +57,8 @@ func (e *Executor) rollBackAfterSoak(s *activeSoak) string {
 // windowOpen reports whether the maintenance windows and freezes let a task change the machine now.
 func (e *Executor) windowOpen(t *task) bool { return e.closedByCalendar(t).Code == "" }
 
-// ignoresWindows reports whether a task may ignore windows and freezes. That is so for the start of a rollback that the agent
-// has ordered itself, because the machine is broken now.
+// ignoresWindows reports whether a task may ignore maintenance windows and change freezes. Only an automatic rollback may do so,
+// and only to begin its change, because the machine is broken now.
 func (e *Executor) ignoresWindows(t *task) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -75,16 +77,17 @@ func (t *task) brokenServices() *workloads.Record {
 	return t.Install.Victims
 }
 
-// startBrokenServices starts the services and containers that a rolled-back patch set had broken. It is also called before a
-// wait for the reboot, which may last for days.
+// startBrokenServices starts the services and containers that a rolled-back patch set had broken. The function also runs before
+// the task waits for a reboot, because that wait may last for days.
 func (e *Executor) startBrokenServices(t *task) {
 	if victims := t.brokenServices(); victims != nil {
 		e.engine.StartVictims(t.agent, victims, t.log)
 	}
 }
 
-// finishRepair finishes the rollback of a patch set that has broken services. It starts them again, and adds to the result whether
-// that has helped. err is the result of the rollback. It runs before the owner's hooks, which may wait for a service.
+// finishRepair finishes the rollback of a patch set that has broken services. It starts those services again, and adds to the
+// result whether they have recovered. err is the result of the rollback. The function runs before the owner's hooks, because a
+// hook may wait for one of the services.
 func (e *Executor) finishRepair(t *task, err error) error {
 	outcome := "the machine has not undone the set, because another one has followed it"
 	switch victims := t.brokenServices(); {
@@ -110,8 +113,8 @@ func (e *Executor) finishRepair(t *task, err error) error {
 	return err
 }
 
-// addToRepairOutcome adds failures of hooks, and services that the reboot has stopped, to the outcome of a rollback that the agent
-// has ordered itself. Such a rollback has no report that could carry them. err is the result after the hooks.
+// addToRepairOutcome adds two things to the outcome text of an automatic rollback: failures of hooks, and services that the
+// reboot has stopped. An automatic rollback sends no report of its own that could carry these. err is the result after the hooks.
 func (t *task) addToRepairOutcome(err error) {
 	if t.repair == nil {
 		return
@@ -119,7 +122,7 @@ func (t *task) addToRepairOutcome(err error) {
 	if api.ClassOf(err) == api.ErrorHook {
 		t.Repair.Outcome += "; " + err.Error()
 	}
-	if t.Log != nil && t.Log.Stderr != "" { // afterChange puts a hook's failure there if the rollback has failed too
+	if t.Log != nil && t.Log.Stderr != "" { // Stderr has a hook's failure if the rollback has failed too
 		t.Repair.Outcome += "; " + strings.TrimSpace(t.Log.Stderr)
 	}
 	if t.Log != nil && len(t.Log.EndedServices) > 0 {
@@ -127,16 +130,16 @@ func (t *task) addToRepairOutcome(err error) {
 	}
 }
 
-// reportRepairOutcome makes the next polls tell the nodes how a rollback after a failed soak has ended. en is its journal
-// entry, and may be nil.
+// reportRepairOutcome makes the next polls tell the nodes how an automatic rollback has ended, if failed health checks after an
+// install had caused the rollback. en is the rollback's journal entry, and may be nil.
 func (e *Executor) reportRepairOutcome(en *journal.Entry) {
 	if en != nil && en.Repair != nil && en.Repair.Problem != "" {
 		e.soaks.queueCorrection(api.SoakReport{CommandID: en.Repair.Of, Problem: install.Clip(en.Repair.Problem+"; "+en.Repair.Outcome, maxMessage)})
 	}
 }
 
-// describeRollback returns a sentence that says how far the rollback of a harmful patch set has got. If only the kernel is
-// left, it also orders a second rollback for that.
+// describeRollback returns a sentence that says how far the rollback of a harmful patch set has got. If only the set's kernel is
+// left, the function also queues a second rollback that removes the kernel.
 func (e *Executor) describeRollback(t *task, err error) string {
 	if e.engine.KernelLeft(context.WithoutCancel(t.agent), *t.Install) {
 		rest := *cmp.Or(t.repair, &journal.Repair{Of: t.cmd.ID, Victims: t.Install.Victims})
@@ -161,8 +164,8 @@ func (e *Executor) describeRollback(t *task, err error) string {
 // maintenance window.
 func (t *task) isKernelRollback() bool { return t.repair != nil && t.repair.Kernel }
 
-// cancelKernelRollbacks cancels automatic rollbacks of a kernel that are still waiting, because the task "by" begins to change the
-// same packages. They would undo what an operator has asked for since. The caller holds e.mu.
+// cancelKernelRollbacks cancels the automatic kernel rollbacks that are still waiting when the task "by" begins to change the
+// same packages. Those rollbacks would undo what an operator has asked for since. The caller holds e.mu.
 func (e *Executor) cancelKernelRollbacks(by *task) {
 	for _, t := range e.tasks {
 		if t != by && t.isKernelRollback() && sameFiles(t, by) && !t.has(uncancellable) {

@@ -86,20 +86,20 @@ const metadataWait = 30 * time.Second
 
 // isWithdrawn reports whether a kept version was withdrawn, as far as the machine can find out.
 func (e *Executor) isWithdrawn(ctx context.Context, r *versions.Record) bool {
-	if r.InfoHash == "" { // it is the machine's own record of what it had before, which nobody has signed
+	if r.InfoHash == "" { // r only records the machine's earlier state, and was never published
 		return false
 	}
 	path := api.TargetPath(r.Name, r.Version)
 	if !e.offline() {
 		ctx, cancel := context.WithTimeout(ctx, metadataWait)
 		defer cancel()
-		_, _ = e.targets.Target(ctx, path) // only its refresh matters: a kept version needs no valid signature
+		_, _ = e.targets.Target(ctx, path) // only refreshes the metadata; a kept version needs no valid signature
 	}
 	return e.targets.CheckWithdrawn(path) != nil
 }
 
-// installEarlierVersion downloads and installs the earlier version that a rollback names, on a machine that has not kept that version or
-// never had it.
+// installEarlierVersion downloads and installs the earlier version that a rollback names. It is used if the machine has not kept
+// that version, or has never had it.
 func (e *Executor) installEarlierVersion(ctx context.Context, t *task, cur *versions.Record) error {
 	version := t.cmd.ReturnTo
 	if err := api.CheckID("version", version); err != nil {
@@ -120,7 +120,7 @@ func (e *Executor) installEarlierVersion(ctx context.Context, t *task, cur *vers
 	record.Newest = newestOf(cur)
 	t.Install = &install.Progress{New: record, Old: cur, Earlier: true}
 	if cur.SHA256 == "" {
-		t.Install.Old = nil // its files have been deleted
+		t.Install.Old = nil // the current version's files have been deleted
 	}
 	return e.continueInstall(ctx, t)
 }

@@ -31,8 +31,8 @@ func (e *Executor) scan(ctx context.Context, t *task) error {
 	return nil
 }
 
-// refreshLists downloads new package lists for the next scan if the machine's own are old, and reports whether that has failed.
-// It can take long on a thin link, so it does not block changes meanwhile.
+// refreshLists downloads new package lists for the next scan if the machine's lists are old, and reports whether the download has
+// failed. Other commands may change the machine meanwhile, because the download can take long on a slow link.
 func (e *Executor) refreshLists(ctx context.Context, log hclog.Logger, pause time.Duration, urgent bool) (failed bool) {
 	origins, err := api.ParseOrigins(e.settings().Get(api.SettingMirrorOrigins))
 	if err == nil {
@@ -86,7 +86,7 @@ func outcomeOf(inv *api.Inventory) outcome {
 	timeless := *inv
 	timeless.At = time.Time{}
 	timeless.Refreshed = time.Time{}
-	b, _ := json.Marshal(timeless) // it has no value that JSON lacks
+	b, _ := json.Marshal(timeless) // an inventory can always be encoded
 	return outcome{at: time.Now(), digest: sha256.Sum256(b)}
 }
 

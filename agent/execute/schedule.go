@@ -45,8 +45,8 @@ func (s schedule) wait(now, last time.Time, interval time.Duration) time.Duratio
 	return max(wait, last.Add(interval).Sub(now))
 }
 
-// runScheduledWork does the work without a command until ctx ends: scheduled scans, and the removal of
-// downloads whose retry has not come.
+// runScheduledWork does the agent's periodic work until ctx ends. It runs the scheduled scans, and removes expired downloads that
+// were kept for a retry of their command.
 func (e *Executor) runScheduledWork(ctx context.Context) {
 	for pruned := time.Now(); ctx.Err() == nil; {
 		news := e.nextUpdate()
@@ -90,8 +90,8 @@ func (e *Executor) untilScan(interval time.Duration) time.Duration {
 	return e.scans.wait(time.Now(), last, interval)
 }
 
-// scheduledRefresh downloads the package lists for a scheduled scan. It records whether an outage has made that fail, so that
-// it is repeated once the link is back. Otherwise the machine's updates would be unknown for days.
+// scheduledRefresh downloads the package lists for a scheduled scan. It records whether the download has failed during an outage,
+// so that the agent tries again once the link is back. Otherwise the machine's missing updates would be unknown for days.
 func (e *Executor) scheduledRefresh(ctx context.Context) {
 	pause := e.refreshPause(ctx)
 	if e.scans.offline {
@@ -102,22 +102,23 @@ func (e *Executor) scheduledRefresh(ctx context.Context) {
 	e.scans.refreshed = true
 }
 
-// refreshPause returns the least time between two refreshes of package lists without a command. On a metered
-// link it is as long as the lists allow, unless they come as deltas.
+// refreshPause returns the shortest time between two scheduled downloads of package lists. On a link that is metered or has a
+// data cap, the time is almost as long as the lists stay valid. The normal pause applies there too if the lists can be fetched as
+// small deltas.
 func (e *Executor) refreshPause(ctx context.Context) time.Duration {
 	if metered := e.system.LinkMetered(ctx); (metered == nil || !*metered) && !e.link.Limited() {
 		return packages.RefreshPause
 	}
 	choice := deltaproto.Choice{Mode: e.settings().Get(api.SettingAgentDeltas)}
-	origins, _ := api.ParseOrigins(e.settings().Get(api.SettingMirrorOrigins)) // a value of a later version allows nothing
+	origins, _ := api.ParseOrigins(e.settings().Get(api.SettingMirrorOrigins)) // a value in an unknown syntax allows no origin
 	if choice.Pays(0, 0, 0) && e.system.HasListDeltas(ctx, origins) {
 		return packages.RefreshPause
 	}
 	return api.EvidenceLife - 2*24*time.Hour
 }
 
-// scheduledScan scans the machine and queues the result for the nodes. Only a changed result is logged and sent at once. An
-// unchanged one waits for the next poll, and a scan that keeps failing is reported once per interval.
+// scheduledScan scans the machine and queues the result for the nodes. A changed result is logged and sent at once. An unchanged
+// result waits for the next poll. A scan that keeps failing is reported once per scan interval.
 func (e *Executor) scheduledScan(ctx context.Context) {
 	if locked := e.system.PackageLocked(); locked != nil && *locked {
 		return // packages are partly installed right now, so the machine would look broken

@@ -9,8 +9,8 @@ import (
 	"redflag/internal/wire/ownversion"
 )
 
-// isUpToDate reports whether a command that may only install a newer agent has nothing to do, because the running agent has
-// that version or a later one. A package may have upgraded the agent while the command waited.
+// isUpToDate reports whether an agent update can be skipped. That is so if the command may only install a newer agent, and the
+// machine already has that version or a later one. A package may have upgraded the agent while the command waited.
 func (e *Executor) isUpToDate(ctx context.Context, t *task) bool {
 	if !t.cmd.OnlyNewer || t.Install.Begun() {
 		return false

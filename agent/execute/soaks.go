@@ -48,7 +48,7 @@ type soakResult struct {
 	at time.Time
 }
 
-// setWanted sets the commands whose soak the nodes still want checked, and forgets the results of all others.
+// setWanted sets the commands for which the nodes still want health checks, and forgets the results for all other commands.
 func (s *soaks) setWanted(ids []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -64,15 +64,15 @@ func (s *soaks) setWanted(ids []string) {
 	}
 }
 
-// current returns the IDs of the commands whose soak the nodes want checked.
+// current returns the IDs of the commands for which the nodes want health checks.
 func (s *soaks) current() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.wanted
 }
 
-// set records the result of a soak's check, and reports whether it differs from the last one. If known is false, it forgets the
-// last result.
+// set records the result of a health check, and reports whether it differs from the previous result for the same command. If
+// known is false, set only forgets the previous result.
 func (s *soaks) set(r api.SoakReport, known bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -85,7 +85,8 @@ func (s *soaks) set(r api.SoakReport, known bool) bool {
 	return r != before.SoakReport
 }
 
-// queueCorrection queues a report that replaces the earlier result of a soak, until a poll has delivered it.
+// queueCorrection queues a report that replaces an earlier health check result for the same command. The report stays queued
+// until a poll has delivered it.
 func (s *soaks) queueCorrection(r api.SoakReport) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -101,7 +102,7 @@ func (s *soaks) forgetDelivered(reports []api.SoakReport) {
 	s.corrected = slices.DeleteFunc(s.corrected, func(r api.SoakReport) bool { return slices.Contains(reports, r) })
 }
 
-// awaitCheck returns when no check of a soak is running.
+// awaitCheck waits until no health check is running.
 func (s *soaks) awaitCheck() {
 	s.checking.Lock()
 	defer s.checking.Unlock()
@@ -131,8 +132,8 @@ type activeSoak struct {
 
 // RunSoaks checks the machine's health after changes, for as long as the nodes ask for that, until ctx ends.
 func (e *Executor) RunSoaks(ctx context.Context) error {
-	last, _ := e.journal.LastChange() // Run reports a journal that cannot be read
-	e.reportRepairOutcome(last)       // the agent may have stopped before a node had it
+	last, _ := e.journal.LastChange() // Executor.Run reports an unreadable journal
+	e.reportRepairOutcome(last)       // the agent may have stopped before a node received the outcome
 	active := map[string]*activeSoak{}
 	started := time.Now()
 	for {
@@ -162,8 +163,8 @@ func (e *Executor) RunSoaks(ctx context.Context) error {
 	}
 }
 
-// openSoak prepares the health checks that follow a finished command, from its journal entry. started is when the agent
-// started: after that, services get time to come up.
+// openSoak prepares a soak, which is the period of health checks after a finished command, from the command's journal entry.
+// started is when the agent started. If the soak began earlier, the services get time to come up after that start.
 func (e *Executor) openSoak(ctx context.Context, id string, started time.Time) *activeSoak {
 	s := &activeSoak{began: time.Now(), entry: &journal.Entry{Command: api.Command{ID: id}}}
 	s.Machine = e.system
@@ -198,8 +199,8 @@ func (e *Executor) openSoak(ctx context.Context, id string, started time.Time) *
 	return s
 }
 
-// soakedVersion returns the version whose health checks the soak of a command runs, or nil. For a patch set that is the
-// command's own set, even if a later one is installed.
+// soakedVersion returns the version whose health checks must run after the command in en, or nil. For a patch set, that is the
+// set which this command has installed, even if the machine has a later set by now.
 func (e *Executor) soakedVersion(en *journal.Entry) (*versions.Record, error) {
 	if installsPatchSet(en) {
 		return &en.Install.New, nil
@@ -207,8 +208,9 @@ func (e *Executor) soakedVersion(en *journal.Entry) (*versions.Record, error) {
 	return e.versions.Current(en.Command.Artifact)
 }
 
-// checkSoak checks the machine's health once for a soak, records the result for the next poll, and reports whether there is
-// one. There is none while another command changes the machine, or prepares another version of the same artifact.
+// checkSoak runs one health check of a soak (the observation period after a change), and records the result for the next poll. It
+// reports whether there is a result. The check is skipped while another command changes the machine, or prepares another version
+// of the same artifact.
 func (e *Executor) checkSoak(ctx context.Context, s *activeSoak) bool {
 	e.soaks.checking.Lock()
 	defer e.soaks.checking.Unlock()
@@ -247,7 +249,7 @@ func (e *Executor) checkSoak(ctx context.Context, s *activeSoak) bool {
 	return known
 }
 
-// appendLastOutput appends the last output of the broken services and containers to the description of a soak's problem.
+// appendLastOutput appends the last log lines of the broken services and containers to the description of a problem.
 func (e *Executor) appendLastOutput(ctx context.Context, problem string, broken []workloads.Workload) string {
 	var names []string
 	for _, w := range broken {

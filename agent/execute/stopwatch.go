@@ -16,7 +16,7 @@ type stopwatch struct {
 // name is the same, as in a repeated attempt.
 func (s *stopwatch) next(name string) { s.nextAt(name, time.Now()) }
 
-// nextAt is like next for a step that began at an earlier time.
+// nextAt ends the current step and begins another at the given time. It continues the current step if the name is the same.
 func (s *stopwatch) nextAt(name string, at time.Time) {
 	if n := len(s.steps); n > 0 && s.steps[n-1].Name == name {
 		return
@@ -26,7 +26,7 @@ func (s *stopwatch) nextAt(name string, at time.Time) {
 	s.started = at
 }
 
-// lap records the duration of the current step, which ends at a time.
+// lap records the duration of the current step, from its start until end.
 func (s *stopwatch) lap(end time.Time) {
 	if n := len(s.steps); n > 0 {
 		s.steps[n-1].Millis = end.Sub(s.started).Milliseconds()

@@ -89,7 +89,8 @@ func (e *Executor) addTask(ctx context.Context, en *journal.Entry) *task {
 		t.terms = *t.cmd.Terms
 		deadline = t.cmd.Terms.End
 	}
-	// The deadline's context is the parent. As the child, it could be stopped before the cause has reached it.
+	// The context with the deadline must be the parent. As a child, it could be stopped before the cause of a cancellation
+	// reaches it.
 	stop := func() {}
 	if !deadline.IsZero() {
 		ctx, stop = context.WithDeadlineCause(ctx, deadline, errDeadline)
@@ -103,8 +104,8 @@ func (e *Executor) addTask(ctx context.Context, en *journal.Entry) *task {
 	return t
 }
 
-// run carries out a task until it finishes or the agent stops. While the journal's disk is full or read-only,
-// the command resumes again and again, as it would after a restart.
+// run carries out a task until it finishes or the agent stops. If the journal's disk is full or read-only, run pauses and then
+// resumes the command from the journal, as after a restart of the agent.
 func (e *Executor) run(t *task) error {
 	for {
 		err := e.execute(t)
@@ -127,7 +128,7 @@ func (e *Executor) run(t *task) error {
 // and no other command changes the machine until the process has ended.
 func (e *Executor) execute(t *task) error {
 	resumed := t.State == api.StateRunning
-	if err := e.journal.Start(t.Entry); errors.Is(err, journal.ErrFinished) { // it was cancelled before it started
+	if err := e.journal.Start(t.Entry); errors.Is(err, journal.ErrFinished) { // cancelled before its start
 		e.removeTask(t)
 		return nil
 	} else if err != nil {
@@ -175,8 +176,8 @@ func (e *Executor) removeTask(t *task) {
 	e.Wake()
 }
 
-// releaseAfterAttempt releases the files and the machine after an attempt that has to wait, so that other tasks can use them.
-// The caller holds e.mu.
+// releaseAfterAttempt gives up a task's exclusive use of its files and of the machine, so that other tasks can work while this
+// task waits. The caller holds e.mu.
 func (e *Executor) releaseAfterAttempt(t *task) {
 	if !t.Irreversible() {
 		t.on(changePutOff)
@@ -186,7 +187,8 @@ func (e *Executor) releaseAfterAttempt(t *task) {
 	t.on(rebootPutOff)
 }
 
-// attemptUntilDone waits until a task may go on and makes an attempt, again and again, until the command succeeds or fails.
+// attemptUntilDone makes attempts at a command until the command succeeds or fails. Before each attempt, it waits until the task
+// may go on.
 func (e *Executor) attemptUntilDone(t *task) error {
 	defer t.endReservation()
 	for {

@@ -8,8 +8,8 @@ import (
 	"redflag/api"
 )
 
-// updateTerms tells a task's job how its downloads are to be treated now. It must follow each change of the fields that it
-// reads. The caller holds Executor.mu.
+// updateTerms tells a task's download job its current priority, what it downloads, and whether it may wait for a lost link. Call
+// updateTerms after each change of a field that it reads. The caller holds Executor.mu.
 func (t *task) updateTerms() {
 	readsPackages := slices.Contains([]api.Kind{api.KindPrefetchPatches, api.KindRehearsePatches, api.KindScan}, t.cmd.Kind)
 	terms := fetch.Terms{

@@ -38,8 +38,8 @@ func diskWait(err error) string {
 // isDiskWait reports whether a reason to wait is a full or read-only disk.
 func isDiskWait(reason string) bool { return reason == waitsForRoom || reason == waitsForWrites }
 
-// waitsForDisk reports whether a command waits for the disk after err. It does not wait for other file
-// systems than the agent's to become writable: those may be read-only by design.
+// waitsForDisk reports whether a command should wait for the disk after err, instead of failing. A command waits for any full
+// disk. It waits for a read-only file system only if that holds the agent's data, because others may be read-only by design.
 func (e *Executor) waitsForDisk(err error) bool {
 	if !durable.IsReadOnly(err) {
 		return durable.IsFull(err)
@@ -77,8 +77,8 @@ func (e *Executor) endAttempt(t *task, needs need) error {
 	return errPostponed
 }
 
-// shouldTryAgain reports whether a command makes another attempt after one that has ended with err, and records what it waits
-// for. It does after a postponement, a full disk, or an outage.
+// shouldTryAgain reports whether a command makes another attempt after an attempt has ended with err. It also records what the
+// command must wait for. A command tries again after a postponement, a full disk, or an outage.
 func (e *Executor) shouldTryAgain(t *task, err error) bool {
 	switch {
 	case errors.Is(err, errPostponed):
@@ -98,7 +98,7 @@ func (e *Executor) shouldTryAgain(t *task, err error) bool {
 		return time.Since(t.fullSince) <= e.networkTimeout
 	case t.terms.FetchAhead && e.offline(), e.failedByOutage(t, err):
 		t.log.Info("command waits for a node", telemetry.KeyError, err)
-		t.Prefetched = false // the cache may have lost them
+		t.Prefetched = false // the cache may have dropped the downloaded files
 		t.ready = false
 		_ = e.endAttempt(t, needsNode)
 		return true
@@ -113,8 +113,8 @@ func (e *Executor) offline() bool {
 	return e.unreachable
 }
 
-// awaitNextAttempt waits until a task may make its next attempt, and claims what it needs for that. A cancellation ends the
-// wait, unless the command has begun to change the machine: then only the agent's stop does.
+// awaitNextAttempt waits until a task may make its next attempt, and claims the resources for that attempt. Cancelling the
+// command ends the wait. Once the command has begun to change the machine, only the agent's stop interrupts the wait.
 func (e *Executor) awaitNextAttempt(t *task) error {
 	ctx := t.ctx
 	if t.Irreversible() {
@@ -152,7 +152,7 @@ func (e *Executor) tryBeginAttempt(t *task) (w *wait) {
 	needs := t.needs
 	e.mu.Unlock()
 	switch {
-	case t.Irreversible() && e.reasonToSkipReboot(t) != nil: // it goes on without its reboot
+	case t.Irreversible() && e.reasonToSkipReboot(t) != nil: // the task goes on without its reboot
 	case t.rest != nil && time.Now().Before(t.rest.until):
 		w = t.rest
 	case needs == needsLink:
@@ -171,7 +171,8 @@ func (e *Executor) tryBeginAttempt(t *task) (w *wait) {
 	if w == nil {
 		ahead = e.taskAhead(t)
 	}
-	// A task that would interrupt a download asks first. Otherwise the download would stop and start until a node agrees.
+	// Ask the nodes for permission before interrupting another task's download. Otherwise that download would stop and start
+	// until a node agrees.
 	asks := w == nil && needs == needsChange && (ahead == nil || ahead.makesWayFor(t))
 	if asks {
 		w = e.askForPermission(t)
@@ -181,7 +182,7 @@ func (e *Executor) tryBeginAttempt(t *task) (w *wait) {
 	}
 	if ahead != t.behind {
 		t.behind = ahead
-		e.wakeTasks() // a download may have to make way
+		e.wakeTasks() // another task may have to interrupt its download for t
 	}
 	if ahead != nil {
 		w = waitBehind(ahead)
@@ -203,7 +204,7 @@ func (e *Executor) tryBeginAttempt(t *task) (w *wait) {
 	return nil
 }
 
-// setWait shows why a task waits, and tells the nodes that it does.
+// setWait records why a task is waiting, for operators to see, and tells the nodes about the wait.
 func (e *Executor) setWait(t *task, w *wait) {
 	phase := api.PhaseQueued
 	if t.ready || t.Irreversible() {
@@ -222,7 +223,7 @@ func (e *Executor) setWait(t *task, w *wait) {
 	t.steps.next(string(api.PhaseWaiting))
 	permission := t.permission
 	if first {
-		e.wakeTasks() // others need not wait for a task that waits
+		e.wakeTasks() // other tasks may overtake a waiting task
 	}
 	e.mu.Unlock()
 	if first && !isDiskWait(w.Reason) {

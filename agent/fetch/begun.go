@@ -93,9 +93,10 @@ func (f *Fetcher) formFor(c api.Content) deltaproto.Form {
 	return f.formChoice(f.memoryWhenIdle()).Form()
 }
 
-// applyWhenMemoryAllows calls apply, which rebuilds a file from a delta. If the machine lacks the memory, it tries again after
-// each pause, for memoryPatience at most and as long as checkStillNeeded returns nil. Only a command waits: other callers get
-// contentstore.ErrHeld, so that they do not fetch the whole file although the site has paid for the delta.
+// applyWhenMemoryAllows calls apply, which rebuilds a file from a delta. If the machine lacks the memory, the function pauses and
+// tries again, for at most memoryPatience and as long as checkStillNeeded returns nil. Only the download of a command waits like
+// this. Other callers get contentstore.ErrHeld, which keeps them from fetching the whole file after the site has already paid for
+// the delta.
 func (f *Fetcher) applyWhenMemoryAllows(ctx context.Context, d *download, c api.Content, apply, checkStillNeeded func() error) error {
 	for {
 		err := apply()

@@ -83,10 +83,10 @@ func (c *cachedFile) countCopy(size int64) {
 	c.recordUsage(c.file.purpose(), api.MirrorUsage{Contents: 1, FromPeers: size})
 }
 
-// stickHelps reports whether a USB stick has brought the file. A better base for a delta also counts, until half of the file
-// has arrived.
+// stickHelps reports whether a USB stick has brought the file. While less than half of the file has been downloaded, a stick also
+// helps if it has brought a better base for a delta.
 func (c *cachedFile) stickHelps(ctx context.Context) bool {
-	if c.file.isDelta { // the download of the file that the delta rebuilds checks that
+	if c.file.isDelta { // the download of the delta's result checks the sticks itself
 		return false
 	}
 	if c.isOnStick(ctx, c.file.Content) {
@@ -95,8 +95,8 @@ func (c *cachedFile) stickHelps(ctx context.Context) bool {
 	return c.progress.Done() < c.file.Size/2 && c.bestBase(ctx, c.file.Content, c.file.base) != c.file.base
 }
 
-// fromLocalStore finds a file that another program has added to the cache since the download began. It also forgets what an
-// earlier pass through the sources has found.
+// fromLocalStore checks whether the file has reached the cache in another way since the download began. As the first source to be
+// tried, it also resets what an earlier pass through the sources has found.
 func (c *cachedFile) fromLocalStore(context.Context) (Source, error) {
 	c.inSite = siteState{}
 	c.nodeErr = nil
@@ -115,8 +115,8 @@ func (c *cachedFile) fromStick(ctx context.Context) (Source, error) {
 	return Source{Kind: Stick}, nil
 }
 
-// fromNeighbour copies the file from a machine of the site that has it. Otherwise it agrees with those machines on whether this
-// one fetches a delta. A node inside the site that has the file makes both unnecessary.
+// fromNeighbour copies the file from another machine of the site. If no machine has the file, the machines agree on which of them
+// fetches a delta. Both steps are skipped if a node inside the site has the file.
 func (c *cachedFile) fromNeighbour(ctx context.Context) (Source, error) {
 	content := c.file.Content
 	if c.file.secret || c.nodeInSiteHas(ctx, content) {
@@ -139,8 +139,8 @@ func (c *cachedFile) fromNeighbour(ctx context.Context) (Source, error) {
 	return from, nil
 }
 
-// electAndCopy agrees with the neighbours on who rebuilds the file, and copies the file if one of them has it. able says
-// whether this machine could rebuild it. The survey has the neighbours' last answers.
+// electAndCopy agrees with the neighbours on which machine rebuilds the file from a delta, and copies the file if a neighbour has
+// it. able says whether this machine could rebuild the file. The returned survey has the neighbours' last answers.
 func (c *cachedFile) electAndCopy(ctx context.Context, able bool) (Source, survey) {
 	s := c.electRebuilder(ctx, c.download, c.file.Content, able, c.addToCache(ctx))
 	switch {
@@ -154,7 +154,8 @@ func (c *cachedFile) electAndCopy(ctx context.Context, able bool) (Source, surve
 	return tryNext, s
 }
 
-// copySmall copies a small file from the neighbour that has it or is to fetch it, and records that for the site's statistics.
+// copySmall copies a small file from the neighbour that has the file or is responsible for fetching it. It records the copy in
+// the site's statistics.
 func (c *cachedFile) copySmall(ctx context.Context, s survey) Source {
 	from := c.copyFromChosenNeighbour(ctx, s)
 	if from != tryNext {
@@ -163,8 +164,8 @@ func (c *cachedFile) copySmall(ctx context.Context, s survey) Source {
 	return from
 }
 
-// fromDelta rebuilds the file from a delta, if the site has chosen this machine for that. If the delta fails, the next source
-// is tried, unless the data cap or a lost link is the cause.
+// fromDelta rebuilds the file from a delta, if the site's machines have chosen this machine to do so. If the delta fails, the
+// next source is tried, unless the data cap or a lost link is the cause.
 func (c *cachedFile) fromDelta(ctx context.Context) (Source, error) {
 	site := &c.inSite
 	if !site.rebuilds {
@@ -190,8 +191,8 @@ func (c *cachedFile) fromDelta(ctx context.Context) (Source, error) {
 	return tryNext, nil
 }
 
-// fromLeader gets the file from a neighbour that fetches it for the site: one that rebuilds it after this machine has failed
-// to, or the one that is responsible for a small file.
+// fromLeader gets the file from a neighbour that fetches it for the whole site. If this machine could not rebuild the file from a
+// delta, another neighbour may rebuild it. Otherwise a small file comes from the neighbour that is responsible for fetching it.
 func (c *cachedFile) fromLeader(ctx context.Context) (Source, error) {
 	site := &c.inSite
 	if !site.askLeader {
@@ -215,8 +216,8 @@ func (c *cachedFile) fromLeader(ctx context.Context) (Source, error) {
 	return c.copySmall(ctx, site.survey), nil
 }
 
-// fromNode downloads the whole file with the help of a node of the region, if it fits into the site's data cap. After a
-// failure, only a command goes on to the next source.
+// fromNode downloads the whole file with the help of a node of the region, if the file fits into the site's data cap. After a
+// failure, the next source is tried only if a command needs the file.
 func (c *cachedFile) fromNode(ctx context.Context) (from Source, err error) {
 	file := c.file
 	err = c.withinDataCap(ctx, nil, file.purpose(), c.costFromNode(file), func(ctx context.Context) error {
@@ -241,10 +242,10 @@ func (c *cachedFile) fromNode(ctx context.Context) (from Source, err error) {
 	return tryNext, nil
 }
 
-// fromOutside gets a command's file from its origin, or else from a node of another region. If both fail it returns the
-// error of the region's nodes, because that says what operators can change.
+// fromOutside gets a command's file from its origin server, or else from a node of another region. If both fail, it returns the
+// earlier error from this region's nodes, because that error tells operators what they can change.
 func (c *cachedFile) fromOutside(ctx context.Context) (Source, error) {
-	if c.file.isDelta { // only the node that has made it has it
+	if c.file.isDelta { // a delta exists only on the node that has made it
 		return tryNext, c.nodeErr
 	}
 	log := telemetry.For(ctx, c.log).With("name", contentstore.ItemOf(c.file.Content).Name)
@@ -267,8 +268,8 @@ func (c *cachedFile) fromOutside(ctx context.Context) (Source, error) {
 	return tryNext, c.nodeErr
 }
 
-// isFinal reports whether no other source should be tried: the download has succeeded, was cancelled, is held back, or the disk
-// has failed.
+// isFinal reports whether a download should try no further source. That is so after success, cancellation, a disk failure, or
+// contentstore.ErrHeld, which means that the download must wait.
 func isFinal(ctx context.Context, err error) bool {
 	return err == nil || ctx.Err() != nil || errors.Is(err, contentstore.ErrHeld) || durable.DiskFailed(err)
 }

@@ -24,8 +24,9 @@ type extraPoll struct {
 	open bool // it has no answer yet
 }
 
-// isLeader reports whether neighbours should wait for this machine, because it is about to fetch a version and may use a
-// delta for that. The command may still be waiting at the node for this machine's next poll, so isLeader requests that poll.
+// isLeader reports whether neighbours should wait for this machine to fetch a version first. They should if this machine is about
+// to fetch the version and may use a delta. The command for that may still be waiting at the node, so isLeader may request an
+// early poll.
 func (f *Fetcher) isLeader(artifact, version string) bool {
 	if api.CheckID("artifact", artifact) != nil {
 		return false
@@ -44,7 +45,7 @@ func (f *Fetcher) isLeader(artifact, version string) bool {
 			return !j.follows && j.terms.Waiting == "" && !j.terms.Changing
 		}
 	}
-	if f.journalHas(wanted) { // a poll stores its commands before they have jobs
+	if f.journalHas(wanted) { // a new command is in the journal before its job exists
 		return true
 	}
 	if f.jobs.pollFailed {
@@ -58,7 +59,8 @@ func (f *Fetcher) isLeader(artifact, version string) bool {
 	return poll.open && time.Since(poll.at) < extraPollWait
 }
 
-// journalHas reports whether the journal has an unfinished command that matches. It reports false if there are too many to read.
+// journalHas reports whether the journal has an unfinished command that matches. It reports false if the journal has more than
+// maxCommands unfinished commands.
 func (f *Fetcher) journalHas(matches func(*api.Command) bool) bool {
 	ids, _ := f.cfg.Journal.Held()
 	return len(ids) <= maxCommands && slices.ContainsFunc(ids, func(id string) bool {
@@ -67,8 +69,8 @@ func (f *Fetcher) journalHas(matches func(*api.Command) bool) bool {
 	})
 }
 
-// describeUse tells the person who imports a USB stick what this machine does with a version on it. It returns "" if the machine
-// neither has the version nor a command for it.
+// describeUse returns a text that says what this machine does with a version, for the person who imports that version from a USB
+// stick. It returns "" if the machine has neither the version nor a command for it.
 func (f *Fetcher) describeUse(artifact, version string) string {
 	if use := f.describeUseByJobs(artifact, version); use != "" {
 		return use
@@ -90,7 +92,7 @@ func (f *Fetcher) describeUse(artifact, version string) string {
 	return ""
 }
 
-// describeUseByJobs describes what the running commands do with a version. It returns "" if none is about its artifact.
+// describeUseByJobs describes what the running commands do with a version. It returns "" if no command concerns the artifact.
 func (f *Fetcher) describeUseByJobs(artifact, version string) (use string) {
 	f.jobs.mu.Lock()
 	defer f.jobs.mu.Unlock()

@@ -16,7 +16,7 @@ import (
 	"redflag/p2p/contentstore"
 )
 
-// highestPriority returns the highest priority among the jobs that need packages or images, as purpose says. Without such a
+// highestPriority returns the highest priority among the jobs that need files for purpose (packages or images). Without such a
 // job it returns link.Normal and false.
 func (f *Fetcher) highestPriority(purpose meter.Purpose) (link.Priority, bool) {
 	var scans, others []link.Priority
@@ -47,13 +47,13 @@ func (f *Fetcher) priority(purpose meter.Purpose) link.Priority {
 	return p
 }
 
-// postpone stops the commands whose download does not fit into the monthly data cap, and returns the error to show to a
-// package manager. An urgent command goes on, and only records that it exceeds the cap. The commands are owner's or, if that is
-// nil, all that need files for purpose.
+// postpone stops the commands whose download does not fit into the monthly data cap, and returns the error to show to a package
+// manager. An urgent command goes on, and only records that it exceeds the cap. The parameter owner selects the affected job. If
+// owner is nil, all jobs that need files for purpose are affected.
 func (f *Fetcher) postpone(owner *Job, purpose meter.Purpose, held *link.OverDataCapError) error {
 	f.eachJob(owner, purpose, func(j *Job) {
 		switch {
-		case j.cmd.Kind == api.KindScan: // it reports the lists that are held back
+		case j.cmd.Kind == api.KindScan: // a scan goes on, and reports the lists that it could not get
 		case j.terms.Priority == link.Urgent:
 			j.exceededCap = true
 		case j.overCap == nil && j.stopAttempt != nil && held.Download.Priority != link.Urgent:
@@ -65,7 +65,8 @@ func (f *Fetcher) postpone(owner *Job, purpose meter.Purpose, held *link.OverDat
 }
 
 // withinDataCap calls fetch if a download fits into the site's monthly data cap, and interrupts fetch if the cap is used up
-// meanwhile. In both cases it postpones owner or, if that is nil, all jobs that need files for purpose.
+// meanwhile. When the cap stops the download, the job given as owner is postponed. If owner is nil, all jobs that need files for
+// purpose are postponed.
 func (f *Fetcher) withinDataCap(ctx context.Context, owner *Job, purpose meter.Purpose, cost link.Download, fetch func(context.Context) error) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -80,13 +81,13 @@ func (f *Fetcher) withinDataCap(ctx context.Context, owner *Job, purpose meter.P
 	return err
 }
 
-// costFromNode describes for the data cap what it costs to get a file from a node.
+// costFromNode describes the download of a file from a node, so that the download can be checked against the site's data cap.
 func (f *Fetcher) costFromNode(file File) link.Download {
 	c := file.Content
 	cost := link.Download{Name: c.SHA256, Priority: f.priority(file.purpose()), Missing: func() int64 { return max(0, c.Size-f.bytesInSwarm(c)) }}
 	if !file.secret {
 		cost.Imported = func(ctx context.Context) bool { return f.stickHas(ctx, c) }
-		cost.InSite = func(ctx context.Context) bool { // a small file would have come from a neighbour
+		cost.InSite = func(ctx context.Context) bool { // a neighbour with a small file would already have sent it
 			return f.nodeInSiteHas(ctx, c) || (c.Size > api.SmallContent && f.inSwarmOfSite(ctx, c))
 		}
 	}
@@ -105,16 +106,16 @@ func Package(p api.PatchPackage, request func(api.PatchPackage) local.Request) N
 	return Needed{p.Content, func(context.Context) File { return requestedFile(request(p)) }}
 }
 
-// inSwarmOfSite reports whether a neighbour has a large file or is downloading it, so that the site's data cap is already
-// charged for it.
+// inSwarmOfSite reports whether a neighbour has a large file or is downloading it. In that case the file already counts against
+// the site's data cap.
 func (f *Fetcher) inSwarmOfSite(ctx context.Context, c api.Content) bool {
 	s := f.survey(ctx, c, nil)
 	return s.holder != "" && s.role == ""
 }
 
-// Afford checks that all files together fit into the site's data cap, because a part of them would use it up for nothing. If
-// they do not, it makes the commands wait and returns contentstore.ErrHeld. It asks neighbours and nodes for cheaper sources
-// only if the whole files do not fit.
+// Afford checks that all files together fit into the site's data cap, because downloading only some of them would waste the cap.
+// If the files do not fit, Afford postpones the commands that need them and returns contentstore.ErrHeld. Before that, it asks
+// neighbours and nodes for cheaper sources, such as deltas.
 func (f *Fetcher) Afford(ctx context.Context, purpose meter.Purpose, files []Needed) error {
 	var sizes []int64
 	for _, file := range files {
@@ -172,7 +173,7 @@ func (f *Fetcher) estimateLinkBytes(ctx context.Context, purpose meter.Purpose, 
 	}
 	if err == nil {
 		size := a.Delta.Size
-		for _, p := range a.Probes { // they come again with the delta
+		for _, p := range a.Probes { // the probes are sent again with the delta
 			size += int64(len(p.Sample))
 		}
 		return size
@@ -180,15 +181,17 @@ func (f *Fetcher) estimateLinkBytes(ctx context.Context, purpose meter.Purpose, 
 	for range f.usableNodes() { // a node answers, and has no delta
 		return file.Size
 	}
-	// No node answers. Assume a delta, because a command that waits for room for the whole file would ask again only after a day.
+	// No node answers. Assume that a delta exists: otherwise the command would wait until the whole file fits into the data cap,
+	// and would only ask again after a day.
 	return file.Size - deltaproto.ExpectedSaving(file.Size)
 }
 
-// totalCost describes several files as one download for the data cap. sizes has the bytes that cross the link for each.
+// totalCost describes several files as one download, so that they can be checked against the data cap together. sizes has, for
+// each file, the bytes that must cross the site's link.
 func (f *Fetcher) totalCost(purpose meter.Purpose, files []Needed, sizes []int64) link.Download {
 	var size int64
 	for _, s := range sizes {
-		size += s + meter.PerFile(s, 1) // whether neighbours fetch it at the same time is not known
+		size += s + meter.PerFile(s, 1) // assume that no neighbour fetches the file at the same time
 	}
 	return link.Download{
 		Name: fmt.Sprint(purpose, size), Priority: f.priority(purpose), Missing: func() int64 { return size },
@@ -208,8 +211,8 @@ func (f *Fetcher) nodeInSiteHas(ctx context.Context, c api.Content) bool {
 	return f.cfg.Swarm.AtNodeInside(ctx, contentstore.PathContents+"/"+c.SHA256+"/complete")
 }
 
-// siteHas reports whether a file is within the site: in this machine's cache, on an imported USB stick, at a neighbour or at a
-// node there.
+// siteHas reports whether a file is within the site: in this machine's cache, on an imported USB stick, at a neighbour, or at a
+// node inside the site.
 func (f *Fetcher) siteHas(ctx context.Context, c api.Content) bool {
 	return f.Has(c) || f.stickHas(ctx, c) || f.survey(ctx, c, nil).holder != "" || f.nodeInSiteHas(ctx, c)
 }

@@ -41,7 +41,7 @@ func NoDelta(err error) api.NoDelta {
 		return api.NoDelta{Off: 1}
 	case errors.Is(err, errFastLink):
 		return api.NoDelta{FastLink: 1}
-	case durable.DiskFailed(err): // also while it read the earlier version
+	case durable.DiskFailed(err): // includes disk errors while reading the earlier version
 		return api.NoDelta{Unable: 1}
 	case errors.Is(err, errNoBase), errors.Is(err, errEvicted), errors.Is(err, errNoLayer), errors.Is(err, ErrBaseChanged), errors.Is(err, pkgbase.ErrChanged):
 		return api.NoDelta{NoBase: 1}
@@ -70,8 +70,9 @@ type base struct {
 // KeepBases tells the cache which files are likely bases of future deltas, so that it evicts them last.
 func (f *Fetcher) KeepBases(isBase func(sha256 string) bool) { f.isBase.Store(&isBase) }
 
-// checkDeltaPaysOff returns an error unless it is worthwhile to rebuild a file of size bytes in order to save a number of bytes
-// on the link. program says that the rebuild needs xz or zstd, and so also needs memory.
+// checkDeltaPaysOff returns an error unless it is worthwhile to rebuild a file from a delta. size is the file's size, and saving
+// is how many bytes the delta saves on the link. If program is true, the rebuild needs xz or zstd, so the memory for that program
+// is checked too.
 func (f *Fetcher) checkDeltaPaysOff(size, saving int64, program bool) error {
 	if err := f.checkWorthRebuilding(size, saving, program); err != nil || !program {
 		return err
@@ -101,8 +102,9 @@ func (f *Fetcher) checkWorthRebuilding(size, saving int64, program bool) error {
 	return nil
 }
 
-// mustSaveBytes reports whether bytes on the site's link should be saved, however fast downloads seem. That is so on a metered
-// link, and behind a node that fetches on demand, where downloads show only the speed of the local network.
+// mustSaveBytes reports whether bytes on the site's link should be saved, even if downloads seem fast. That is so on a metered
+// link. It is also so if the agent uses a node inside the site that fetches on demand, because downloads from that node only show
+// the speed of the local network.
 func (f *Fetcher) mustSaveBytes() bool { return f.cfg.Metered() || f.cfg.Nodes.OnDemand() }
 
 // checkMayRebuild returns an error unless this machine should ask for a delta from the base b to the file c: the delta must pay
@@ -123,8 +125,8 @@ func (f *Fetcher) checkMayRebuild(c api.Content, b *base) error {
 	return nil
 }
 
-// memoryFor returns how many bytes of memory a rebuild takes. Nodes up to 1.0.0 name only its programs, so it estimates the
-// memory for those.
+// memoryFor returns how many bytes of memory a rebuild takes. Nodes up to version 1.0.0 only say which programs a rebuild needs,
+// so memoryFor returns an estimate in that case.
 func memoryFor(needs rebuild.Needs) int64 {
 	if needs.Memory == 0 && len(needs.Programs) > 0 {
 		return rebuild.ProgramMemory
@@ -152,8 +154,8 @@ func checkPrograms(names ...string) error {
 	return nil
 }
 
-// rebuildExclusively waits until no other rebuild runs, checks that the machine has the programs and the memory that this one needs,
-// and then calls run.
+// rebuildExclusively calls run, which rebuilds a file, once no other rebuild is running. It first checks that the machine has the
+// programs and the memory that needs lists.
 func (f *Fetcher) rebuildExclusively(ctx context.Context, needs rebuild.Needs, run func() error) error {
 	select {
 	case f.rebuilding <- struct{}{}:
@@ -175,8 +177,8 @@ func (f *Fetcher) rebuildExclusively(ctx context.Context, needs rebuild.Needs, r
 // scratchPath returns the path of the temporary file that a rebuild uses.
 func (f *Fetcher) scratchPath() string { return filepath.Join(f.cfg.DataDir, "mirror", "scratch") }
 
-// getAsDelta requests a delta from the base b to the file c, and rebuilds c from it. If that fails because the delta unpacks a
-// kernel image, it tries a simpler delta. The caller has reserved room for c.
+// getAsDelta requests a delta from the base b to the file c, and rebuilds c with that delta. Some deltas unpack a kernel image,
+// which can fail on this machine. After such a failure, getAsDelta tries a simpler delta. The caller has reserved room for c.
 func (f *Fetcher) getAsDelta(ctx context.Context, d *download, c api.Content, b *base, p *contentstore.Progress) error {
 	o, err := f.requestDelta(ctx, d, c, b, f.formFor(c))
 	if err != nil {
@@ -186,7 +188,7 @@ func (f *Fetcher) getAsDelta(ctx context.Context, d *download, c api.Content, b 
 	if ctx.Err() != nil || !o.mayBeDueToKernelImage(err) {
 		return err
 	}
-	o, err = f.requestDelta(ctx, d, c, b, deltaproto.Compact) // that costs far less than the whole file
+	o, err = f.requestDelta(ctx, d, c, b, deltaproto.Compact) // still far cheaper than the whole file
 	if err != nil {
 		return err
 	}
@@ -213,10 +215,10 @@ func (f *Fetcher) fetchAndApply(ctx context.Context, d *download, o *offered, b 
 		return err // the next fetch finds the delta
 	}
 	f.begun.end(c)
-	_ = f.store.Remove(o.Delta.SHA256) // or else it is evicted later
+	_ = f.store.Remove(o.Delta.SHA256) // after an error, the cache evicts the delta later
 	if opened && isDeltaWrong(err) {
 		o.req.Failed = true
-		_, _ = f.postDelta(ctx, d, o.node, &o.req) // if this is lost, the next machine reports it
+		_, _ = f.postDelta(ctx, d, o.node, &o.req) // if this report is lost, the next machine sends one
 	}
 	if err == nil {
 		f.recordUsage(meter.OfContent(c.Restricted()), api.MirrorUsage{Rebuilt: 1, Saved: c.Size - o.Delta.Size})
@@ -228,12 +230,13 @@ func (f *Fetcher) fetchAndApply(ctx context.Context, d *download, o *offered, b 
 // applyExclusively waits until no other rebuild runs, checks again that the delta is worth applying, and applies it.
 func (f *Fetcher) applyExclusively(ctx context.Context, o *offered, b *base, patch *io.SectionReader, p *contentstore.Progress) (err error) {
 	c := o.req.Result
-	o.Needs, err = rebuild.ReadNeeds(io.NewSectionReader(patch, 0, patch.Size()), c.Size) // it may need more than the node has said
+	// the node may have understated the needs
+	o.Needs, err = rebuild.ReadNeeds(io.NewSectionReader(patch, 0, patch.Size()), c.Size)
 	if err != nil {
 		return err
 	}
 	return f.rebuildExclusively(ctx, o.Needs, func() error {
-		// The delta has waited for its turn, and its download may have shown a fast link.
+		// Check again: time has passed, and the delta's download may have shown that the link is fast.
 		if err := f.checkCanApply(c, o.Answer, c.Size); err != nil {
 			return err
 		}
@@ -241,7 +244,7 @@ func (f *Fetcher) applyExclusively(ctx context.Context, o *offered, b *base, pat
 	})
 }
 
-// checkStillNeeded returns an error if a rebuild that waits for memory should be given up, because a neighbour has the file by
+// checkStillNeeded returns an error if a rebuild that waits for memory should be given up. Either a neighbour has the file by
 // now, or the rebuild no longer pays off.
 func (f *Fetcher) checkStillNeeded(ctx context.Context, c api.Content) error {
 	if s := f.survey(ctx, c, nil); s.holder != "" && s.role != roleRebuilds {
@@ -265,7 +268,7 @@ func (f *Fetcher) checkCanApply(c api.Content, a deltaproto.Answer, saving int64
 }
 
 // fetchDelta downloads a delta into the cache like any other file, because several machines of a large site may need it. secret
-// says that the delta leads to a layer, so that neighbours must not be asked for it.
+// means that the delta rebuilds a layer of a container image. Neighbours must not be asked for such a delta.
 func (f *Fetcher) fetchDelta(ctx context.Context, d *download, delta api.Content, secret bool) error {
 	for {
 		state, err := f.startOrJoin(ctx, d, File{Content: delta, secret: secret, isDelta: true})
@@ -305,8 +308,8 @@ func (f *Fetcher) applyToBase(ctx context.Context, req *deltaproto.Request, b *b
 	return err
 }
 
-// reserve makes room in the cache for the file c. If there is room for both, it also keeps the base b from being evicted. The
-// caller must call release.
+// reserve makes room in the cache for the file c. If the cache has room for both c and its delta base b, reserve also protects b
+// from eviction. The caller must call release.
 func (f *Fetcher) reserve(c api.Content, b *base) (release func(), err error) {
 	if b != nil && b.installed == nil && b.file.SHA256 != "" {
 		if letGo, err := f.store.Reserve(b.file.SHA256, 1); err == nil {

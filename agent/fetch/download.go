@@ -27,8 +27,8 @@ type File struct {
 	isDelta bool        // the file is itself a delta; it is secret if its result is a layer
 }
 
-// WithBase returns a layer that may be rebuilt from a delta to an earlier layer. If earlier is zero, the layer is counted as
-// one without a base. images has the layers of each known image of the repository.
+// WithBase returns the file, a layer of a container image, with an earlier layer as the base for a delta. If earlier is zero, the
+// statistics count the file as having no base. images has the layers of each known image of the repository.
 func (file File) WithBase(earlier api.Content, images [][]api.Content) File {
 	file.base = &base{file: earlier, images: images}
 	return file
@@ -79,7 +79,8 @@ func (d *download) done() int64 {
 	return 0
 }
 
-// mayWaitForLink reports whether a package or layer is for a command that waits for a lost link instead of failing.
+// mayWaitForLink reports whether the download of a package or layer should wait for a lost link instead of failing. That is so if
+// the download is for a command that may wait.
 func (f *Fetcher) mayWaitForLink(d *download) bool {
 	return d.forCommand.Load() && f.WaitsForLink(d.purpose)
 }
@@ -113,8 +114,9 @@ func (f *Fetcher) register(d *download, c api.Content, p *contentstore.Progress)
 	}
 }
 
-// joinAsCommand turns the running download of a file into that of a command, with the command's origin. It does nothing if
-// the first caller has described the file differently: that may be a neighbour, which must not profit from this machine's login.
+// joinAsCommand marks the running download of the file c as needed by a command, and gives it the command's origin server. It
+// does nothing if the first caller has described the file with another size or other origins. That caller may be a neighbour, and
+// a neighbour must not profit from this machine's login.
 func (f *Fetcher) joinAsCommand(command *download, c api.Content) {
 	running, _ := f.downloads.Load(c.SHA256)
 	r, ok := running.(runningDownload)
@@ -133,14 +135,14 @@ func (f *Fetcher) downloadOf(c api.Content) *download {
 	return &download{}
 }
 
-// gaveUpEarlyError is the failure of a download that no command was waiting for. For a command it would have waited for the
-// link, and tried the origin.
+// gaveUpEarlyError is the failure of a download that no command was waiting for. A download for a command would have waited for
+// the link and tried the origin, instead of failing.
 type gaveUpEarlyError struct{ error }
 
 func (e gaveUpEarlyError) Unwrap() error { return e.error }
 
-// startOrJoin starts the download of a file into the cache, or joins a running one. It returns when the file is ready, or with
-// the progress after answerWait.
+// startOrJoin starts the download of a file into the cache, or joins a download that is already running. It returns as soon as
+// the file is ready. After answerWait it returns anyway, with the progress so far.
 func (f *Fetcher) startOrJoin(ctx context.Context, d *download, file File) (api.ContentState, error) {
 	c := file.Content
 	mayWaitForLink := f.mayWaitForLink(d)
@@ -155,7 +157,7 @@ func (f *Fetcher) startOrJoin(ctx context.Context, d *download, file File) (api.
 	})
 	if _, early := errors.AsType[gaveUpEarlyError](err); early && mayWaitForLink {
 		f.fetches.Forget(c.SHA256)
-		err = nil // the caller asks again, and that starts a download for its command
+		err = nil // the caller asks again, which starts a new download for the command
 	}
 	if contentstore.IsNoLink(err) { // the link can return at any moment
 		f.fetches.Forget(c.SHA256)

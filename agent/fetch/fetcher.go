@@ -118,8 +118,8 @@ type Fetcher struct {
 	usage  api.MirrorUsage      // since the last report
 }
 
-// Open opens the cache on the disk, and shares its large files in the swarm. The caller must call Close before it closes the
-// swarm.
+// Open opens the cache on the disk, and shares the cache's large files in the swarm. The caller must close the Fetcher before
+// closing the swarm.
 func Open(ctx context.Context, cfg Config) (*Fetcher, error) {
 	f := &Fetcher{cfg: cfg, log: cfg.Logger.Named("mirror"), silent: map[string]time.Time{}, rebuilding: make(chan struct{}, 1)}
 	f.imported = imported.In(cfg.DataDir)
@@ -150,7 +150,7 @@ func Open(ctx context.Context, cfg Config) (*Fetcher, error) {
 	}
 	_ = os.Remove(f.scratchPath()) // left by a crash, if at all
 	_ = os.Remove(f.baseScratch()) // likewise
-	_ = f.imported.RemovePartial() // or else it expires
+	_ = f.imported.RemovePartial() // after an error, the partial files expire later
 	var kept []string
 	for _, item := range f.store.Items() {
 		kept = append(kept, item.SHA256)
@@ -191,7 +191,7 @@ func (f *Fetcher) purposeOf(infoHash string) meter.Purpose {
 	return meter.OfContent(item.Restricted || fetched == meter.Images)
 }
 
-// count adds the result of a download to the next report of usage, and to the job that the download was for.
+// recordUsage adds the counts of a download to the next usage report, and to the job that the download was for.
 func (f *Fetcher) recordUsage(purpose meter.Purpose, u api.MirrorUsage) {
 	bytes := u.FromPeers + u.FromNodes
 	f.received.Add(bytes)
@@ -208,8 +208,8 @@ func (f *Fetcher) countUpstream(purpose meter.Purpose, bytes int64) {
 	f.addToJob(purpose, api.Transfer{Total: bytes, Done: bytes})
 }
 
-// reportUsage passes the cache's new counts of files and bytes to send, until ctx ends. After a failure the counts are kept
-// until there are new ones, so that an idle agent sends nothing.
+// reportUsage passes the cache's new counts of files and bytes to send, until ctx ends. If send fails, the counts are sent
+// together with the next new counts, so that an idle agent sends nothing.
 func (f *Fetcher) reportUsage(ctx context.Context, send func(context.Context, api.MirrorUsage) error) {
 	var unsent api.MirrorUsage
 	for range backoff.Rounds(ctx, reportInterval, &f.usageChanged) {
@@ -231,8 +231,8 @@ func (f *Fetcher) reportUsage(ctx context.Context, send func(context.Context, ap
 	}
 }
 
-// sendUsage reports the cache's counts to the best node of the region. It tries no second node, because after a lost answer
-// that one would count them again.
+// sendUsage reports the cache's counts to the best node of the region. It tries no second node: if only the first node's answer
+// was lost, the counts would be added twice.
 func (f *Fetcher) sendUsage(ctx context.Context, u api.MirrorUsage) error {
 	done, err := f.requestLimiter(meter.Packages, shortRequest)(ctx)
 	if err != nil {
@@ -247,8 +247,8 @@ func (f *Fetcher) sendUsage(ctx context.Context, u api.MirrorUsage) error {
 	return api.Errorf(api.CodeUnavailable, "no node of region %s is known", f.cfg.Region)
 }
 
-// isSkipped reports whether a neighbour's address is skipped for a while, because the neighbour was too slow. The key may also
-// be an address followed by the SHA-256 of an imported file whose copy has failed.
+// isSkipped reports whether the neighbour at addr is being skipped for a while because it was too slow. addr may also end with
+// the SHA-256 of an imported file. The result then says whether copying that file has recently failed.
 func (f *Fetcher) isSkipped(addr string) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

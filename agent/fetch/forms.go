@@ -15,25 +15,25 @@ type formFacts struct {
 	spare atomic.Pointer[int64] // bytes of memory; nil before the first reading
 }
 
-// HandlePoll reads from the answer to a poll whether the site has agents of earlier versions, which limits the formats of deltas.
-// If commands arrive, it also measures the free memory again.
+// HandlePoll records from the answer to a poll whether the site has older agents, which limit the usable delta formats. If the
+// answer brings commands, HandlePoll also measures the free memory again.
 func (f *Fetcher) HandlePoll(resp *api.PollResponse) {
 	f.forms.mixed.Store(resp.MixedSite || resp.Protocol < protocol.Releases)
-	if len(resp.Commands) > 0 { // their reports take a whole poll anyway
+	if len(resp.Commands) > 0 { // reporting on the commands needs a full-size poll anyway
 		f.memoryWhenIdle()
 	}
 }
 
-// WantedForm returns the format of deltas that the agent reports to the nodes as its preference. It uses the last reading of
-// the free memory, because each change of the report costs a full poll.
+// WantedForm returns the delta format that the agent reports to the nodes as its preference. It uses the last reading of the free
+// memory instead of measuring again, because each change of the preference makes the agent send a full-size poll.
 func (f *Fetcher) WantedForm() deltaproto.Form {
 	c := f.formChoice(f.lastMemory())
-	c.Mixed = false // the node knows that first
+	c.Mixed = false // the node knows by itself whether the site has older agents
 	return c.Form()
 }
 
-// prefersCompact reports whether this machine should get a payload of size bytes by its compact delta, which is
-// saving bytes shorter than the quick one.
+// prefersCompact reports whether this machine should get a payload of size bytes through the compact delta format. The compact
+// delta is slower to apply than the quick format, but is shorter by saving bytes.
 func (f *Fetcher) prefersCompact(size, saving int64) bool {
 	return f.formChoice(f.memoryWhenIdle()).PrefersCompact(size, saving)
 }
@@ -56,8 +56,8 @@ func (f *Fetcher) formChoice(spare int64) deltaproto.Choice {
 	return c
 }
 
-// memoryWhenIdle returns how many bytes of memory the machine can spare. While a rebuild is using memory, it returns the
-// reading from before.
+// memoryWhenIdle returns how many bytes of memory the machine can spare. While a rebuild is using memory, the function returns
+// the last reading instead of measuring.
 func (f *Fetcher) memoryWhenIdle() int64 {
 	if len(f.rebuilding) > 0 {
 		return f.lastMemory()
@@ -76,7 +76,7 @@ func (f *Fetcher) lastMemory() int64 {
 // readMemory measures how many bytes of memory the machine can spare, and remembers the result.
 func (f *Fetcher) readMemory() int64 {
 	spare, known := f.cfg.Memory()
-	if !known { // enough for all but the image of a kernel
+	if !known { // assume enough memory for any delta except that of a kernel image
 		spare = rebuild.OwnMemory + rebuild.ProgramMemory
 	}
 	f.forms.spare.Store(&spare)

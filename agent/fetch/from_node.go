@@ -15,8 +15,8 @@ const (
 	maxLead   = 15 * time.Second
 )
 
-// recordLinkBytes records for the site's statistics how many bytes of a small file have crossed the site's link. It skips parts
-// of images, which each machine may have to fetch, and large files, which the swarm records.
+// recordLinkBytes records for the site's statistics how many bytes of a small file have crossed the site's link. Parts of images
+// are skipped, because each machine may have to fetch them itself. Large files are skipped, because the swarm records them.
 func (f *Fetcher) recordLinkBytes(ctx context.Context, file File, crossed int64) {
 	c := file.Content
 	if c.Size <= api.SmallContent && !file.secret && !c.Restricted() {
@@ -34,7 +34,7 @@ func (f *Fetcher) nodeSource(ctx context.Context, addr string, d *download, file
 	return contentstore.Source{
 		Client: f.nodeClientFor(d, addr), InRegion: file.secret,
 		Patience: f.cfg.Swarm.Patience,
-		Awaits: func(infoHash string) bool { // a piece that a neighbour has claimed must not hide an outage from a command
+		Awaits: func(infoHash string) bool { // waiting for a neighbour's piece must not hide an outage from a command
 			return f.cfg.Swarm.Awaits(infoHash) && (!f.mayWaitForLink(d) || !f.pollsFail())
 		},
 		Stalled:        f.stallHandler(d, contentstore.Request{Content: c, InRegion: file.secret}),

@@ -37,8 +37,8 @@ func (f *Fetcher) createHardLink(_ context.Context, l local.Link) (none struct{}
 	return none, f.store.LinkTo(l.Content.SHA256, l.Path)
 }
 
-// checkHardLink returns an error unless a path is within the agent's data directory. Elsewhere apt hands files over to an
-// unprivileged user, who could then change the cache.
+// checkHardLink returns an error unless the link's path is within the agent's data directory. In other directories, apt hands
+// files over to an unprivileged user, who could then change the cached file through the hard link.
 func (f *Fetcher) checkHardLink(l local.Link) error {
 	within, err := filepath.Rel(f.cfg.DataDir, l.Path)
 	if err != nil || !filepath.IsLocal(within) {

@@ -68,7 +68,8 @@ func (f *Fetcher) describeImage(ctx context.Context, caller *download, o api.Ima
 	return d, err
 }
 
-// describePublicImage is describeImage without a registry token, so it only finds objects that everybody may read.
+// describePublicImage asks the region's nodes for the hash and size of an object of a registry. It sends no registry token, so it
+// only finds objects that everybody may read.
 func (f *Fetcher) describePublicImage(ctx context.Context, o api.ImageObject) (api.ImageDescriptor, error) {
 	return f.describeImage(ctx, &download{}, o)
 }

@@ -14,7 +14,7 @@ import (
 	"redflag/internal/base/telemetry"
 )
 
-// addLocalImportRoutes adds the local routes with which the machine's administrator imports a stick.
+// addLocalImportRoutes adds the local routes with which the machine's administrator imports files from a USB stick.
 func (f *Fetcher) addLocalImportRoutes(mux *http.ServeMux) {
 	withContent := func(handle func(*http.Request, api.Content) (any, error)) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
@@ -28,10 +28,11 @@ func (f *Fetcher) addLocalImportRoutes(mux *http.ServeMux) {
 	mux.HandleFunc("POST "+local.PathImports, jsonHandler(f.endImport))
 }
 
-// importFile stores one file of a USB stick, which is the body of the request, if the disk has room for two copies of it.
+// importFile stores one file from a USB stick. The file is the body of the request. It is refused unless the disk has room for
+// two copies.
 func (f *Fetcher) importFile(r *http.Request, c api.Content) (any, error) {
 	free := f.cfg.Free()
-	if c.Size <= free/2 { // the machine copies it before it installs it
+	if c.Size <= free/2 { // the machine makes a second copy of the file for the install
 		switch err := f.imported.Add(c, r.Body); {
 		case imported.IsDamage(err):
 			return nil, api.Errorf(api.CodeInvalid, "it is damaged or cut short")

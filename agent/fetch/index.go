@@ -28,7 +28,8 @@ func (f *Fetcher) currentIndex(ctx context.Context, r local.OriginRequest) (a lo
 	if err != nil {
 		return a, secreturl.Error(err)
 	}
-	allowed, _ := api.ParseOrigins(f.cfg.Limits.Settings().Get(api.SettingMirrorOrigins)) // a value of a later version allows nothing
+	// a value in an unknown syntax allows no origin
+	allowed, _ := api.ParseOrigins(f.cfg.Limits.Settings().Get(api.SettingMirrorOrigins))
 	if !allowed.Allows(req.URL) || secreturl.From(req.URL).HasSecret() || secreturl.HasSecretPath(r.URL) {
 		return a, api.Errorf(api.CodeDenied, "the mesh does not serve that source")
 	}
@@ -76,8 +77,8 @@ func readIndex(resp *http.Response, conditional bool) (a local.OriginAnswer, err
 	return a, nil
 }
 
-// indexPatch asks a node for the delta between two versions of a package index. It always asks the same node while that
-// responds, because that node keeps the earlier version.
+// indexPatch asks a node for the delta between two versions of a package index. It keeps to the first node that responds, because
+// that node has the earlier version from the last request.
 func (f *Fetcher) indexPatch(ctx context.Context, r deltaproto.IndexRequest) (a deltaproto.IndexAnswer, err error) {
 	if f.cfg.Limits.Settings().Get(api.SettingAgentDeltas) == api.DeltasNever {
 		return a, errOff

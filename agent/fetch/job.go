@@ -66,7 +66,8 @@ type jobs struct {
 	prefetched []string // "artifact version" of the last prefetch commands that have succeeded
 }
 
-// Begin starts the job of a command, which has already transferred some bytes if it resumes. The caller must call End.
+// Begin starts the job that tracks a command's downloads. earlier has the bytes that a resumed command has already transferred.
+// The caller must call End.
 func (f *Fetcher) Begin(cmd api.Command, earlier api.Transfer, log hclog.Logger) *Job {
 	j := &Job{fetcher: f, cmd: cmd, log: log, transfer: earlier}
 	j.locked(func() { f.jobs.all = append(f.jobs.all, j) })
@@ -87,7 +88,7 @@ func (j *Job) locked(run func()) {
 	run()
 }
 
-// SetTerms replaces the terms of a job. They also apply to downloads that are already running.
+// SetTerms replaces the settings of a job's downloads, such as their priority. The new settings also apply to running downloads.
 func (j *Job) SetTerms(terms Terms) { j.locked(func() { j.terms = terms }) }
 
 // BeginAttempt registers the function that stops the command's current attempt. The job calls it with ErrPostponed if a
@@ -160,8 +161,9 @@ func (j *Job) Status() Status {
 	return s
 }
 
-// owns reports whether a download belongs to this job. The download of a payload names its job as owner. That of a package or
-// an image has no owner, and belongs to every job that needs such files now. The caller holds Fetcher.jobs.mu.
+// owns reports whether a download belongs to this job. owner and purpose describe the download. A payload download has its job as
+// owner. A package or image download has no owner, and belongs to every job that needs such files now. The caller holds
+// Fetcher.jobs.mu.
 func (j *Job) owns(owner *Job, purpose meter.Purpose) bool {
 	switch {
 	case owner != nil:
@@ -183,7 +185,8 @@ func (f *Fetcher) eachJob(owner *Job, purpose meter.Purpose, visit func(*Job)) {
 	}
 }
 
-// addToJob adds the bytes of a package or layer to the oldest job that counts such files, so that each byte counts once.
+// addToJob adds the bytes of a downloaded package or layer to one job: the oldest job that is counting files for purpose. Each
+// byte thus counts only once.
 func (f *Fetcher) addToJob(purpose meter.Purpose, bytes api.Transfer) {
 	added := false
 	f.eachJob(nil, purpose, func(j *Job) {
@@ -199,7 +202,7 @@ func (f *Fetcher) addToJob(purpose meter.Purpose, bytes api.Transfer) {
 	})
 }
 
-// WaitsForLink reports whether a running command needs packages or images, as purpose says, and would wait for a lost link.
+// WaitsForLink reports whether any running command needs files for purpose (packages or images) and would wait for a lost link.
 func (f *Fetcher) WaitsForLink(purpose meter.Purpose) (mayWaitForLink bool) {
 	f.eachJob(nil, purpose, func(j *Job) { mayWaitForLink = mayWaitForLink || j.terms.WaitsForLink })
 	return mayWaitForLink

@@ -26,7 +26,8 @@ func (l *neighbourServer) answerIsLeader(w http.ResponseWriter, r *http.Request)
 	writeJSON(w, l.isLeader(q.Get("artifact"), q.Get("version")), nil)
 }
 
-// awaitLeaders waits for as long as a neighbour that may use deltas is fetching a version, but for siteTime at most.
+// awaitLeaders waits while a neighbour is fetching a version and may use a delta for it. Such a neighbour is called a leader. The
+// wait lasts at most siteTime.
 func (f *Fetcher) awaitLeaders(ctx context.Context, artifact, version string) {
 	ctx, cancel := context.WithTimeout(ctx, siteTime)
 	defer cancel()
@@ -54,16 +55,16 @@ func (f *Fetcher) awaitLeaders(ctx context.Context, artifact, version string) {
 	}
 }
 
-// askIsLeader asks a neighbour whether this machine should wait for it. The answer is false if the neighbour is silent, or too
-// old to know the question.
+// askIsLeader asks a neighbour whether this machine should wait for the neighbour to fetch a version first. The result is false
+// if the neighbour does not answer, or if its agent is too old to know the question.
 func (f *Fetcher) askIsLeader(ctx context.Context, addr, path string) (leads bool) {
 	ctx, cancel := context.WithTimeout(ctx, neighbourWait)
 	defer cancel()
 	return !f.isSkipped(addr) && f.neighbourClient(addr).Do(ctx, http.MethodGet, path, nil, &leads) == nil && leads
 }
 
-// neighbourGetsWhole reports whether a neighbour is downloading a whole payload instead of a delta. If one is only about to, it
-// waits up to offerTime for its decision.
+// neighbourGetsWhole reports whether a neighbour is downloading a whole payload instead of a delta. If a neighbour is still
+// deciding, the function waits up to offerTime for the decision.
 func (f *Fetcher) neighbourGetsWhole(ctx context.Context, payload api.Content) bool {
 	for end := time.Now().Add(offerTime); ; {
 		s := f.survey(ctx, payload, nil)
@@ -73,8 +74,9 @@ func (f *Fetcher) neighbourGetsWhole(ctx context.Context, payload api.Content) b
 	}
 }
 
-// letNeighboursRebuild pauses after this machine has failed to rebuild a file, so that a neighbour can offer to. It returns
-// false without a pause if there is no neighbour, or if the cause would affect neighbours too.
+// letNeighboursRebuild pauses after this machine has failed to rebuild a file from a delta, so that a neighbour can offer to
+// rebuild the file. It returns false without a pause if there is no neighbour, or if the neighbours would fail for the same
+// reason.
 func (f *Fetcher) letNeighboursRebuild(ctx context.Context, s survey, failure error) bool {
 	why := NoDelta(failure)
 	return why.NoBase+why.Unable > 0 && len(s.answering) > 0 && backoff.Sleep(ctx, 2*rebuildPause)

@@ -24,8 +24,9 @@ const publicTime = time.Minute
 // paramProof is the parameter with the result of proofFor.
 const paramProof = "proof"
 
-// proofFor returns the proof, for one neighbour, that this machine knows the info hash of a layer. With that hash it could get
-// the layer from any swarm too. The proof does not reveal the hash to a neighbour that only claims to have the layer.
+// proofFor returns a proof that this machine knows the info hash of an image layer. The proof is valid only for lender, the
+// neighbour that is asked for the layer. A machine that knows the hash could get the layer from a swarm anyway. The proof does
+// not reveal the hash to a neighbour that only pretends to have the layer.
 func proofFor(lender, infoHash string) string {
 	mac := hmac.New(sha256.New, []byte(infoHash))
 	mac.Write([]byte(lender))
@@ -74,20 +75,20 @@ func (l *neighbourServer) handler() http.Handler {
 	return mux
 }
 
-// isPublic reports whether every neighbour may have a cached file without a node's permission: it is a package, or a registry
-// has sent it without a login.
+// isPublic reports whether every neighbour may have a cached file without a node's permission. That is so if the file is a
+// package, or if a registry has sent the file without a login.
 func (l *neighbourServer) isPublic(item contentstore.Item) bool {
 	_, public := l.public.Load(item.SHA256)
 	return public || !item.Restricted
 }
 
-// isLargeWithoutSwarm reports whether a cached file is large enough for a swarm but has none, for example because it was rebuilt from a
-// delta.
+// isLargeWithoutSwarm reports whether a cached file is large enough to be shared in a swarm, but is not. That happens, for
+// example, if the file was rebuilt from a delta.
 func isLargeWithoutSwarm(item contentstore.Item) bool {
 	return item.Size > api.SmallContent && item.InfoHash == ""
 }
 
-// isValidProof reports whether a neighbour's proof shows that it knows the info hash of a cached file.
+// isValidProof reports whether proof shows that the requesting neighbour knows the info hash of a cached file.
 func (l *neighbourServer) isValidProof(proof string, item contentstore.Item) bool {
 	file, err := l.store.Peek(item)
 	if err != nil {
@@ -108,13 +109,14 @@ func (l *neighbourServer) sendPayload(w http.ResponseWriter, sum string) {
 	}
 	defer file.Close()
 	w.Header().Set("Content-Type", "application/octet-stream")
-	_, _ = io.Copy(w, file) // the neighbour verifies it
+	_, _ = io.Copy(w, file) // the neighbour verifies the payload
 }
 
 // describeHolding tells a neighbour whether this machine has a file, is downloading it, or is rebuilding it. Otherwise it
 // returns a "not found" error.
 func (l *neighbourServer) describeHolding(c api.Content) (holding, error) {
-	// Read the role before the cache: a role ends only after its file has arrived, so one of the two shows the file.
+	// Read the role (what this machine is doing about the file) before checking the cache. A role ends only after the file has
+	// arrived, so at least one of the two checks finds the file.
 	r, hasRole := l.roles.Load(c.SHA256)
 	_, coming := l.fromNodes.Load(c.SHA256)
 	if hasRole && (r != roleAsks || !coming) {
@@ -135,13 +137,13 @@ func (l *neighbourServer) describeHolding(c api.Content) (holding, error) {
 	return holding{}, errNotHere()
 }
 
-// errNotHere returns the answer to a neighbour that asks for a file which this machine lacks or must not give it.
+// errNotHere returns the error for a neighbour's request when this machine lacks the file or must not share it.
 func errNotHere() error {
 	return api.Errorf(api.CodeNotFound, "this machine does not lend that content")
 }
 
-// answerNeighbour downloads a small file on behalf of a neighbour, and returns its state. With the parameter "have", it only
-// reports whether the file is here or on its way.
+// answerNeighbour downloads a small file on behalf of a neighbour, and returns the state of the download. With the query
+// parameter "have", it only reports whether the file is here or on its way.
 func (l *neighbourServer) answerNeighbour(r *http.Request) (_ any, err error) {
 	var c api.Content
 	err = json.NewDecoder(r.Body).Decode(&c)
@@ -160,8 +162,8 @@ func (l *neighbourServer) answerNeighbour(r *http.Request) (_ any, err error) {
 	return l.startOrJoin(r.Context(), &download{purpose: meter.OfContent(c.Restricted())}, File{Content: c})
 }
 
-// checkMayShare returns an error unless a file is small and neighbours may have it. They get a part of an image only if it is
-// public at its registry, so that no machine profits from another one's login.
+// checkMayShare returns an error unless a file is small and neighbours may have it. Neighbours get a part of a container image
+// only if the registry offers that part to everybody, so that no machine profits from another machine's login.
 func (l *neighbourServer) checkMayShare(ctx context.Context, c api.Content) error {
 	if c.Size > api.SmallContent {
 		return errNotHere()

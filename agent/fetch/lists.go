@@ -49,8 +49,8 @@ func (l unpackedList) stickHelps(ctx context.Context) bool {
 	return l.isOnStick(ctx, l.file.list.Packed)
 }
 
-// fromLocalStore finds the list in the cache. If the cache has the packed list, it declines the download, because the caller
-// can unpack that.
+// fromLocalStore looks for the unpacked list in the cache. If the cache has the packed list, the function declines the download,
+// because the caller can unpack that list itself.
 func (l unpackedList) fromLocalStore(ctx context.Context) (Source, error) {
 	if l.Has(l.file.list.Packed) {
 		return tryNext, contentstore.ErrDeclined
@@ -83,8 +83,8 @@ func (l unpackedList) fromNeighbour(ctx context.Context) (from Source, _ error) 
 	return from, nil
 }
 
-// fromDelta rebuilds the list from a delta, unless the site has the packed list. It is the last source: without a delta it
-// declines the download.
+// fromDelta rebuilds the list from a delta, unless the site has the packed list. There is no further source for an unpacked list,
+// so without a delta the function declines the download.
 func (l unpackedList) fromDelta(ctx context.Context) (Source, error) {
 	list := l.file.list
 	whyWhole := l.inSite.whyWhole
@@ -124,7 +124,7 @@ func (f *Fetcher) patchList(ctx context.Context, d *download, c api.Content, l *
 	if err := f.fetchDelta(ctx, d, a.Delta, false); err != nil {
 		return fmt.Errorf("get the delta: %w", err)
 	}
-	var applying error // unlike the errors of Section, it may be the fault of the delta
+	var applying error // unlike the errors of Section, this error may be the delta's fault
 	err = f.store.Section(a.Delta.SHA256, func(patch *io.SectionReader) error {
 		return f.store.Section(l.Base.SHA256, func(base *io.SectionReader) error {
 			applying = f.addWritten(ctx, c, func(w io.Writer) error { return delta.Apply(progressWriter{w, p}, base, base.Size(), c.Size, patch) })
@@ -133,7 +133,7 @@ func (f *Fetcher) patchList(ctx context.Context, d *download, c api.Content, l *
 	})
 	req.Failed = isDeltaWrong(applying)
 	if req.Failed {
-		_, _ = f.postDelta(ctx, d, node, &req) // if this is lost, the next machine reports it
+		_, _ = f.postDelta(ctx, d, node, &req) // if this report is lost, the next machine sends one
 	}
 	if err != nil {
 		return err
@@ -146,8 +146,8 @@ func (f *Fetcher) patchList(ctx context.Context, d *download, c api.Content, l *
 // listPatience is how long a node may take for the delta to a list, beyond the time of the whole download.
 const listPatience = time.Minute
 
-// withDeltaTimeout limits how long to wait for a node to make the delta to a list of size bytes: a little longer than the whole
-// download would take. There is no limit if bytes on the link must be saved.
+// withDeltaTimeout limits the wait for a node to make the delta for a package list of size bytes. The limit is a little longer
+// than the download of the whole list would take. There is no limit if bytes on the link must be saved.
 func (f *Fetcher) withDeltaTimeout(ctx context.Context, size int64) (context.Context, context.CancelFunc) {
 	if f.mustSaveBytes() || f.cfg.Limits.Settings().Get(api.SettingAgentDeltas) == api.DeltasAlways {
 		return context.WithCancel(ctx)

@@ -53,8 +53,9 @@ type survey struct {
 	asking              bool // one has the role roleAsks
 }
 
-// copyFromChosenNeighbour copies a small file from the neighbour that has it. If none has, it asks the neighbour that all machines
-// of the site choose for this file by its hash. It returns tryNext if that is this machine, or if the copy fails.
+// copyFromChosenNeighbour copies a small file from the neighbour that has it. If no neighbour has the file, the function asks the
+// machine that is responsible for fetching it. All machines of the site derive that choice from the file's hash. The result is
+// tryNext if this machine is the responsible one, or if the copy fails.
 func (c *cachedFile) copyFromChosenNeighbour(ctx context.Context, s survey) Source {
 	id := cmp.Or(s.holder, plan.Keeper(c.file.SHA256, append(s.answering, c.cfg.ID)))
 	if c.file.Size > api.SmallContent || id == c.cfg.ID {
@@ -74,8 +75,8 @@ func (c *cachedFile) copyFromChosenNeighbour(ctx context.Context, s survey) Sour
 	return Source{Neighbour, id}
 }
 
-// pullFrom downloads a small file from a neighbour, which may first have to fetch it. It gives up once this machine has
-// received no file at all for siteTime.
+// pullFrom downloads a small file from a neighbour. The neighbour may first have to fetch the file itself. pullFrom gives up once
+// this machine has received no file at all for siteTime.
 func (f *Fetcher) pullFrom(ctx context.Context, addr string, c api.Content, p *contentstore.Progress) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -102,8 +103,8 @@ type reply struct {
 	err error
 }
 
-// askAll asks up to maxNeighbours neighbours at once whether they have a file, except for those in skip. It returns their
-// addresses by ID, and their replies as they arrive.
+// askAll asks up to maxNeighbours neighbours at once whether they have a file. It leaves out the neighbours in skip. It returns
+// the neighbours' addresses by ID, and their replies as they arrive.
 func (f *Fetcher) askAll(ctx context.Context, c api.Content, skip []string) (map[string]string, iter.Seq[reply]) {
 	addrs := f.cfg.Swarm.Neighbours(ctx)
 	maps.DeleteFunc(addrs, func(id, addr string) bool { return f.isSkipped(addr) || slices.Contains(skip, id) })
@@ -125,8 +126,8 @@ func (f *Fetcher) askAll(ctx context.Context, c api.Content, skip []string) (map
 	}
 }
 
-// seededInSite reports whether a neighbour has the whole of a large file. One that is still downloading it does not count,
-// because the file has yet to cross the site's link.
+// seededInSite reports whether a neighbour has the whole of a large file. A neighbour that is still downloading the file does not
+// count, because the rest has yet to cross the site's link.
 func (f *Fetcher) seededInSite(ctx context.Context, c api.Content) bool {
 	_, replies := f.askAll(ctx, c, nil)
 	for r := range replies {
@@ -143,7 +144,8 @@ func (f *Fetcher) survey(ctx context.Context, c api.Content, skip []string) surv
 }
 
 // surveyWithoutNodes asks the neighbours about a file that no node delivers. Without a node there is no swarm, so a neighbour
-// that has the file counts as one to copy it from. One that still expects it from a node is ignored.
+// that has the whole file gets roleLends, which means that the file can be copied from there directly. Neighbours that still
+// expect the file from a node are ignored.
 func (f *Fetcher) surveyWithoutNodes(ctx context.Context, c api.Content, skip []string) survey {
 	addrs, replies := f.askAll(ctx, c, skip)
 	return surveyOf(addrs, func(yield func(reply) bool) {
@@ -181,7 +183,7 @@ func surveyOf(addrs map[string]string, replies iter.Seq[reply]) survey {
 	return s
 }
 
-// askAboutFile asks one neighbour whether it has a file or is getting it. If it does neither, the error has api.CodeNotFound.
+// askAboutFile asks one neighbour whether it has a file or is getting the file. If neither is so, the error has api.CodeNotFound.
 func (f *Fetcher) askAboutFile(ctx context.Context, addr string, c api.Content) (h holding, err error) {
 	err = f.askNeighbour(ctx, addr, http.MethodPost, contentstore.PathContents+"?have=true", c, &h)
 	return h, err

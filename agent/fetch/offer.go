@@ -30,8 +30,8 @@ type offered struct {
 	node string
 }
 
-// mayBeDueToKernelImage reports whether an error may be due only to the fact that the delta unpacks a kernel image, so that a simpler
-// delta could work.
+// mayBeDueToKernelImage reports whether a simpler delta could avoid err. That is so if the offered delta unpacks a kernel image,
+// and this extra step may have caused err.
 func (o *offered) mayBeDueToKernelImage(err error) bool {
 	if o.Form.Memory() == 0 || errors.Is(err, contentstore.ErrHeld) || errors.Is(err, errOvertaken) {
 		return false
@@ -40,7 +40,7 @@ func (o *offered) mayBeDueToKernelImage(err error) bool {
 	return why.Unable+why.Compressor > 0 || isDeltaWrong(err)
 }
 
-// simplerFormMayWork reports whether a delta in a format that needs less memory may avoid the error for which this offer is
+// simplerFormMayWork reports whether a delta format that needs less memory may avoid err, the error that has made this offer
 // unusable.
 func (o *offered) simplerFormMayWork(err error) bool {
 	if !o.req.Form.IsCompact() {
@@ -52,8 +52,8 @@ func (o *offered) simplerFormMayWork(err error) bool {
 	return o.mayBeDueToKernelImage(err) || (o.Form.IsCompact() && errors.Is(err, rebuild.ErrMemory))
 }
 
-// requestDelta asks a node for a delta from the base b to the file c, and checks that this machine can apply it. It does not
-// download the delta. For a package it asks for the given format first, and then for simpler ones.
+// requestDelta asks a node for a delta from the base b to the file c, and checks that this machine can apply the delta. The delta
+// is not downloaded yet. For a package, the function asks for the format form first, and then for simpler formats.
 func (f *Fetcher) requestDelta(ctx context.Context, d *download, c api.Content, b *base, form deltaproto.Form) (_ *offered, err error) {
 	req := deltaproto.Request{Result: c, Base: b.file, Version: rebuild.Version}
 	if b.installed != nil {
@@ -83,8 +83,8 @@ func (f *Fetcher) requestDelta(ctx context.Context, d *download, c api.Content, 
 	}
 }
 
-// checkOffer returns an error unless this machine has the disk space, memory and compressors to apply an offered delta, and the
-// delta is worth it.
+// checkOffer returns an error unless this machine has the disk space, memory and compressors to apply an offered delta. The delta
+// must also save enough bytes to be worth the rebuild.
 func (f *Fetcher) checkOffer(ctx context.Context, o *offered) error {
 	c := o.req.Result
 	if err := f.checkCanApply(c, o.Answer, c.Size-o.Delta.Size); err != nil {
@@ -95,7 +95,7 @@ func (f *Fetcher) checkOffer(ctx context.Context, o *offered) error {
 	if err == nil {
 		err = probe()
 	}
-	if errors.Is(err, rebuild.ErrMemory) { // another rebuild may be using it
+	if errors.Is(err, rebuild.ErrMemory) { // another rebuild may be using the memory
 		err = f.rebuildExclusively(ctx, o.Needs, probe)
 	}
 	if errors.Is(err, rebuild.ErrMemory) && f.begun.has(c) {
@@ -133,10 +133,10 @@ func (f *Fetcher) askForDelta(ctx context.Context, d *download, req *deltaproto.
 	return addr, a, err
 }
 
-// awaitDelta asks one node for a delta, once a second at most, until the node has finished making it.
+// awaitDelta asks one node for a delta, at most once a second, until the node has finished making the delta.
 func (f *Fetcher) awaitDelta(ctx context.Context, d *download, addr string, req *deltaproto.Request) (deltaproto.Answer, error) {
 	for {
-		next := time.Now().Add(time.Second) // a node that does not hold requests must not fill the link with them
+		next := time.Now().Add(time.Second) // limits the request rate if the node answers at once
 		a, err := f.postDelta(ctx, d, addr, req)
 		if err != nil || a.Outcome != deltaproto.Pending {
 			return a, err

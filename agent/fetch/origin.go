@@ -78,8 +78,8 @@ func (f *Fetcher) webOrigin(r local.Request) *Origin {
 	}}
 }
 
-// fromOrigin downloads a file from its origin, within the site's data cap. Unless the file is private, the site's machines
-// choose one of them for that, and the others copy the file from it.
+// fromOrigin downloads a file from its origin server, within the site's data cap. Unless the file is private, the site's machines
+// elect one machine to download it. The others copy the file from that machine.
 func (f *Fetcher) fromOrigin(ctx context.Context, d *download, file File, origin *Origin, p *contentstore.Progress) (Source, error) {
 	c := file.Content
 	cost := link.Download{Name: c.SHA256, Priority: f.priority(file.purpose()), Missing: func() int64 {
@@ -148,8 +148,8 @@ func (f *Fetcher) downloadFromOrigin(ctx context.Context, d *download, c api.Con
 // originTries is how often in a row an origin may fail without progress while the link works.
 const originTries = 2
 
-// waitIfLinkLost checks whether the link is lost, and if so waits for it, provided that the download is for a command. It
-// returns true only if it has waited and the nodes answer again.
+// waitIfLinkLost waits for the site's link to return if the link is lost and the download is for a command. It returns true only
+// if it has waited and the nodes answer again.
 func (f *Fetcher) waitIfLinkLost(ctx context.Context, d *download) bool {
 	if !f.mayWaitForLink(d) || f.checkLink(ctx) == nil {
 		return false

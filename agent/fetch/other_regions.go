@@ -26,8 +26,8 @@ func (f *Fetcher) otherNodes(d *download) iter.Seq[*api.Client] {
 
 var errNoOtherRegion = errors.New("no node of another region has the file")
 
-// fromOtherRegion downloads a file from the nearest node of another region that has it. It treats that node like an origin, so
-// that the site downloads the file once.
+// fromOtherRegion downloads a file from the nearest node that has the file in another region. That node is treated like an origin
+// server, so that only one machine of the site downloads the file.
 func (f *Fetcher) fromOtherRegion(ctx context.Context, d *download, file File, p *contentstore.Progress) (Source, error) {
 	c := file.Content
 	f.renewToken(ctx, d)

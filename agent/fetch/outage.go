@@ -42,8 +42,9 @@ type hostAnswers struct {
 	first, last time.Time // of an unbroken series of answers; zero without one
 }
 
-// onlyNodesDown reports whether the link works although no node of the region answers: the file's origin or another region has
-// answered for long enough. It starts checks in the background, and does not block.
+// onlyNodesDown reports whether the site's link works although no node of the region answers. The link counts as working once the
+// file's origin server or another region has answered for long enough. The function starts its checks in the background, and does
+// not block.
 func (f *Fetcher) onlyNodesDown(ctx context.Context, d *download) bool {
 	origin := d.origin.Load()
 	needed := max(restartTime, f.cfg.Swarm.Patience())
@@ -70,8 +71,8 @@ func (f *Fetcher) onlyNodesDown(ctx context.Context, d *download) bool {
 	return w.last.Sub(w.first) >= needed
 }
 
-// probeLink checks once whether the link works while the region's nodes are silent, and records the result in w. It works if
-// the origin serves the file, or if a poll has been answered since then.
+// probeLink checks once whether the site's link works while the region's nodes are silent, and records the result in w. The link
+// works if the origin serves the file, or if a poll was answered after the time since.
 func (f *Fetcher) probeLink(ctx context.Context, origin *Origin, w *hostAnswers, since time.Time) {
 	ctx, cancel := context.WithTimeout(ctx, f.cfg.Swarm.Patience())
 	defer cancel()

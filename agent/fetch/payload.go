@@ -100,7 +100,8 @@ func (j *Job) newPayload(wanted Payload) *payload {
 	return &payload{Fetcher: j.fetcher, Payload: wanted, job: j, download: &download{job: j, purpose: meter.Payloads}, record: recordOf(wanted.Target)}
 }
 
-// urgent reports whether the payload is for an urgent command or a rollback, which wait neither for neighbours nor for memory.
+// urgent reports whether the payload is for an urgent command or a rollback. Those commands wait neither for neighbours nor for
+// free memory.
 func (p *payload) urgent() (urgent bool) {
 	p.job.locked(func() { urgent = p.job.terms.Priority == link.Urgent })
 	return urgent
@@ -115,8 +116,8 @@ func (p *payload) stickHelps(ctx context.Context) bool {
 	return isBase
 }
 
-// fromLocalStore copies the agent's own binary if that is the payload. It does not look for an earlier download, because the
-// swarm finds that by itself.
+// fromLocalStore copies the agent's own binary if that binary is the wanted payload. It does not look for an earlier download of
+// the payload, because the swarm finds such a download by itself.
 func (p *payload) fromLocalStore(context.Context) (Source, error) {
 	if own := p.ownBinary(p.Target); own == nil || own.SHA256 != p.record.SHA256 {
 		return tryNext, nil
@@ -138,7 +139,8 @@ func (p *payload) copyOwnBinary() bool {
 	return p.storeCopy(p.Target, binary) == nil
 }
 
-// fromStick copies the payload from a USB stick that the site has imported, unless the swarm has already downloaded all of it.
+// fromStick copies the payload from a USB stick that the site has imported, unless the swarm has already downloaded the whole
+// payload.
 func (p *payload) fromStick(ctx context.Context) (Source, error) {
 	if p.missingBytes(p.Target) == 0 {
 		return tryNext, nil
@@ -162,8 +164,8 @@ func (p *payload) recordCopyFromSite() {
 	p.record = markAsCopy(p.record)
 }
 
-// fromNeighbour copies nothing, because neighbours share payloads through the swarm. It only decides whether this machine uses
-// a delta: it uses none if a neighbour has the whole payload or is downloading it.
+// fromNeighbour only decides whether this machine uses a delta. No delta is used if a neighbour has the whole payload or is
+// downloading it. The function copies nothing, because neighbours share payloads through the swarm.
 func (p *payload) fromNeighbour(ctx context.Context) (Source, error) {
 	if p.LocalOnly {
 		return tryNext, ErrNeedsLink
@@ -199,7 +201,7 @@ func (p *payload) fromDelta(ctx context.Context) (Source, error) {
 		p.job.transfer.Add(api.Transfer{NoDelta: why})
 	})
 	level := hclog.Warn
-	if why.Off+why.FastLink > 0 { // as intended
+	if why.Off+why.FastLink > 0 { // the delta was skipped on purpose
 		level = hclog.Info
 	}
 	p.job.log.Log(level, "delta not used, downloading the whole payload", "from_version", p.base.Version, telemetry.KeyError, err)
@@ -215,8 +217,9 @@ func (p *payload) failedByOutage(err error) (waits bool) {
 	return waits && install.ClassOf(err) == api.ErrorNetwork
 }
 
-// fromLeader lets a neighbour that can use a delta go first, and copies the payload that it has rebuilt. No swarm has such
-// a payload, because a swarm carries the compressed file. An urgent command does not wait for that.
+// fromLeader waits for a neighbour that can rebuild the payload from a delta, and then copies the result from that neighbour. A
+// direct copy is needed because swarms carry only the compressed payload, not the rebuilt one. An urgent command skips this
+// source.
 func (p *payload) fromLeader(ctx context.Context) (Source, error) {
 	p.waitForLeaders(ctx)
 	if p.Target.Length <= api.SmallContent || p.urgent() || ctx.Err() != nil {
@@ -233,9 +236,9 @@ func (p *payload) fromLeader(ctx context.Context) (Source, error) {
 	return Source{Neighbour, s.holder}, nil
 }
 
-// waitForLeaders waits while neighbours that can use a delta fetch the version. A machine with an installed version that
-// runs containers does not wait, because its layers are bases for deltas. A machine that waits tells its neighbours not to
-// wait for it, so no two machines wait for each other.
+// waitForLeaders waits while neighbours that can use a delta (the leaders) fetch the version. This machine does not wait if the
+// version has container images and an earlier version is installed: the installed layers let it use deltas itself. Before it
+// waits, the machine marks itself as a follower, so that two machines never wait for each other.
 func (p *payload) waitForLeaders(ctx context.Context) {
 	how := p.Target.Custom.Install
 	hasImages := how != nil && len(how.Images) > 0

@@ -40,8 +40,8 @@ func (p *payload) findDelta(ctx context.Context, target trust.Target, cur *versi
 	return p.inBestFormat(ctx, d), true
 }
 
-// inBestFormat chooses between the quick and the compact format of a delta. It keeps to a format that this machine or its site
-// has already downloaded, even in part.
+// inBestFormat chooses between the two formats of a delta: the one that is quick to apply, and the compact one. It prefers a
+// format of which this machine already has a part, or which a neighbour has completely.
 func (p *payload) inBestFormat(ctx context.Context, quick trust.Target) trust.Target {
 	compact, ok := quick.Compact()
 	switch {
@@ -108,7 +108,7 @@ func (p *payload) downloadDelta(ctx context.Context, d trust.Target, cur *versio
 	return nil
 }
 
-// makeScratchRoom reads from a delta what its rebuild needs, and frees disk space for the temporary file.
+// makeScratchRoom reads from a delta which resources the rebuild needs, and frees disk space for the rebuild's temporary file.
 func (p *payload) makeScratchRoom(d trust.Target, patch io.Reader) (rebuild.Needs, error) {
 	needs, err := rebuild.ReadNeeds(patch, d.Custom.Coding.Length)
 	if err == nil && needs.Scratch > 0 {
@@ -129,14 +129,15 @@ func (p *payload) awaitTarget(ctx context.Context, path string) (target trust.Ta
 	return target, cmp.Or(unanswered, err)
 }
 
-// applyOrWait calls apply, which rebuilds a payload from a delta. The site has paid for the delta, so a command that is not
-// urgent waits if the machine lacks the memory, until deltas are turned off.
+// applyOrWait calls apply, which rebuilds a payload from a delta. If the machine lacks the memory, the function waits and tries
+// again, because the delta has already been downloaded. The wait ends if the settings turn deltas off. An urgent command never
+// waits.
 func (p *payload) applyOrWait(ctx context.Context, result api.Content, apply func() error) error {
 	if p.urgent() {
 		return apply()
 	}
 	if !p.begun.has(result) {
-		p.begun.begin(result, deltaproto.Compact) // any form will do: the store of payloads knows which one it has
+		p.begun.begin(result, deltaproto.Compact) // any format will do: the payload store knows the real one
 	}
 	err := p.applyWhenMemoryAllows(ctx, p.download, result, apply, func() error {
 		if p.cfg.Limits.Settings().Get(api.SettingAgentDeltas) == api.DeltasNever {
@@ -150,8 +151,9 @@ func (p *payload) applyOrWait(ctx context.Context, result api.Content, apply fun
 	return err
 }
 
-// siteGetsWhole reports whether the site has the whole payload or is downloading it, so that a delta would only add to the
-// cost. It reports false for an urgent command, which must not wait for that, and for a delta that has begun.
+// siteGetsWhole reports whether the site has the whole payload or is downloading it, so that a delta would only add to the cost.
+// It reports false for an urgent command, which must not wait for neighbours. It also reports false if a part of the delta is
+// already here.
 func (p *payload) siteGetsWhole(ctx context.Context, target, delta trust.Target) bool {
 	if p.urgent() || target.Length <= api.SmallContent || p.cfg.Payloads.Stored(delta.Custom.InfoHash) > 0 {
 		return false

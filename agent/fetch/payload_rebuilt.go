@@ -24,7 +24,7 @@ func (f *Fetcher) OpenRebuilt(sha256 string) (io.ReadCloser, error) {
 	if installed == nil {
 		return os.Open(path)
 	}
-	// The application may have changed its file, and what it has written is not for the neighbours.
+	// Verify the installed file: the application may have changed it, and neighbours must not see what the application wrote.
 	file, err := f.payloads.openInstalled(installed)
 	if err != nil {
 		return nil, err
@@ -35,7 +35,8 @@ func (f *Fetcher) OpenRebuilt(sha256 string) (io.ReadCloser, error) {
 	return file, nil
 }
 
-// findRebuilt returns the path of a rebuilt payload, or "". If that is the file of an installed version, it returns its record too.
+// findRebuilt returns the path of a payload that this machine has rebuilt from a delta, or "". If the path is the file of an
+// installed version, the record of that version is returned too.
 func (f *Fetcher) findRebuilt(sha256 string) (path string, installed *versions.Record) {
 	if !api.ValidSHA256(sha256) {
 		return "", nil

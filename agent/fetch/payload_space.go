@@ -17,8 +17,8 @@ func (p *payload) protectFromCleanup(hashes ...string) error {
 	return p.cfg.Journal.KeepDownload(&p.job.cmd, hashes...)
 }
 
-// makeRoom frees disk space for the download and install of target, and for more bytes besides. It removes only payloads that
-// no command needs.
+// makeRoom frees disk space for the download and install of target. more is a number of additional bytes to free. Only payloads
+// that no command needs are removed.
 func (p *payload) makeRoom(target trust.Target, more int64) error {
 	if err := p.protectFromCleanup(target.Custom.InfoHash); err != nil {
 		return err
@@ -40,7 +40,7 @@ func (p *payload) makeRoom(target trust.Target, more int64) error {
 func (f *Fetcher) PrunePayloads() {
 	f.keeping.Lock()
 	defer f.keeping.Unlock()
-	needed, spare, err := f.cfg.Journal.Downloads() // first, because a command installs before it releases
+	needed, spare, err := f.cfg.Journal.Downloads() // read first: a command installs its payload before it releases the download
 	installed, errInstalled := f.cfg.Versions.Payloads()
 	err = errors.Join(err, errInstalled)
 	if err == nil {
@@ -51,8 +51,8 @@ func (f *Fetcher) PrunePayloads() {
 	}
 }
 
-// diskSpaceFor returns the disk space in bytes that the download and the install of target take
-// together: the download, the copy that the installer verifies, and what it unpacks.
+// diskSpaceFor returns how many bytes of disk space the install of target needs in total: for the download, for the copy that the
+// installer verifies, and for the unpacked files.
 func diskSpaceFor(target trust.Target) int64 {
 	length, _ := target.Content()
 	space := target.Length + length

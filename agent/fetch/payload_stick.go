@@ -43,16 +43,16 @@ func (p *payload) copyImported(ctx context.Context, target trust.Target) (ok boo
 	return ok, nil
 }
 
-// stickBase looks on the imported USB sticks for the newest version between cur and target, and returns it with its signed
-// delta to target. ok is false unless that delta is shorter than what is missing of the whole payload. Any goroutine may call
-// it.
+// stickBase looks on the imported USB sticks for a base for a delta to target. It returns the newest version between cur and
+// target for which a signed delta exists, and that delta. ok is false unless the delta needs fewer bytes than the rest of the
+// whole payload. Any goroutine may call stickBase.
 func (p *payload) stickBase(ctx context.Context, target trust.Target, cur *versions.Record) (base, delta trust.Target, ok bool) {
 	if target.Length <= api.SmallContent || !p.siteHasImports(ctx) {
 		return base, delta, false
 	}
 	name := target.Custom.Name
 	wanted := target.Custom.Version
-	between, _ := p.cfg.Targets.Versions(ctx, target.Path) // without them, the download is as without a stick
+	between, _ := p.cfg.Targets.Versions(ctx, target.Path) // after an error, no imported base is used
 	between = slices.DeleteFunc(between, func(v string) bool {
 		return versionOrder(v, wanted) >= 0 || (cur != nil && versionOrder(v, cur.Version) <= 0)
 	})
@@ -87,12 +87,13 @@ func (p *payload) missingBytes(target trust.Target) int64 {
 	return target.Length - p.cfg.Payloads.Stored(target.Custom.InfoHash)
 }
 
-// chooseDelta returns the delta to target that costs the link least, with its base: the installed version, or an imported one.
+// chooseDelta returns the delta to target that needs the fewest bytes on the link, and the delta's base. The base is the
+// installed version, or a version that was imported from a USB stick.
 func (p *payload) chooseDelta(ctx context.Context, target trust.Target, cur *versions.Record) (trust.Target, *versions.Record, bool) {
 	own, local, found := p.findLocalDelta(ctx, target, cur)
 	base, delta, imported := p.stickBase(ctx, target, cur)
 	if imported && (!found || p.missingBytes(delta) < p.missingBytes(own)) && !p.cfg.Payloads.InSite(ctx, target.Custom.InfoHash) {
-		stored, _ := p.copyImported(ctx, base) // a disk without room for the base may have it for the payload
+		stored, _ := p.copyImported(ctx, base) // after a disk error, the payload alone may still fit
 		if stored {
 			p.job.locked(func() { p.job.stickBase = base.Custom.Version })
 			return delta, new(markAsCopy(recordOf(base))), true

@@ -78,8 +78,8 @@ func (c *payloadStore) openInstalled(r *versions.Record) (*os.File, error) {
 	return f, nil
 }
 
-// openBase verifies the payload of an installed version and opens it for random access.
-// The caller calls done to close it.
+// openBase verifies the payload of an installed version and opens it for random access. The caller must call done to close the
+// file.
 func (c *payloadStore) openBase(r *versions.Record) (f *os.File, done func(), err error) {
 	if f, err = c.openInstalled(r); err == nil {
 		return f, func() { _ = f.Close() }, nil
@@ -103,8 +103,7 @@ func (c *payloadStore) openBase(r *versions.Record) (f *os.File, done func(), er
 	return f, func() { _, _ = f.Close(), os.Remove(path) }, nil
 }
 
-// applyDelta applies a delta to an installed payload. It keeps the result only if it has
-// the signed hash.
+// applyDelta applies a delta to an installed payload. The result is kept only if its hash is the signed one.
 func (c *payloadStore) applyDelta(ctx context.Context, base io.ReaderAt, patch io.Reader, how *api.Coding) error {
 	path := c.path(how.SHA256)
 	err := c.write(path+suffixPartial, func(w io.Writer) error {
@@ -145,8 +144,8 @@ func (c *payloadStore) remove(r *versions.Record) error {
 	return nil
 }
 
-// retain removes partial files, payloads of versions that are no longer installed, and
-// payloads that the version store also has as a file. It leaves all files with the hashes in inUse.
+// retain cleans up the directory of rebuilt payloads. It removes partial files, payloads of versions that are no longer
+// installed, and payloads that the version store also has as a file. Files whose hash is in inUse are always kept.
 func (c *payloadStore) retain(inUse []string) error {
 	entries, err := os.ReadDir(c.path(""))
 	if errors.Is(err, fs.ErrNotExist) {

@@ -49,7 +49,7 @@ func (p *payload) fromSwarm(ctx context.Context, target trust.Target) error {
 	})
 	defer p.job.locked(func() { p.job.inSwarm = false })
 	if held := p.cfg.Link.Afford(cost); held != nil && cost.Priority == link.Urgent && !cost.InSite(ctx) {
-		_ = p.postpone(p.job, meter.Payloads, held) // an urgent job only records it
+		_ = p.postpone(p.job, meter.Payloads, held) // an urgent job only records that it exceeds the cap
 	}
 	return p.withinDataCap(ctx, p.job, meter.Payloads, cost, func(ctx context.Context) error { return p.downloadWithRetries(ctx, target) })
 }

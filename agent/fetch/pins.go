@@ -38,8 +38,8 @@ func (p *pins) set(command string, files map[string]int64) {
 	}
 }
 
-// Pin keeps packages of a patch set in the cache until the job ends, with the lists that their install reads. It returns
-// the sizes of all pinned files by SHA-256, including the earlier ones, for the caller to store in the journal.
+// Pin keeps packages of a patch set in the cache until the job ends. It also keeps the package lists that the install reads. It
+// returns the sizes of all pinned files by SHA-256, including those in earlier. The caller stores the result in the journal.
 func (j *Job) Pin(earlier map[string]int64, set *api.PatchSet, packages []Needed) map[string]int64 {
 	files := map[string]int64{}
 	maps.Copy(files, earlier)

@@ -48,8 +48,8 @@ type waiter struct {
 	admitted chan struct{}
 }
 
-// wait blocks until it is a file's turn to be downloaded. A file that a neighbour has, as inSite reports, does not cross the
-// link and goes ahead at once. Unless wait fails, the caller must call done.
+// wait blocks until it is a file's turn to be downloaded. If inSite reports that a neighbour has the file, wait returns at once,
+// because that download does not use the site's link. Unless wait fails, the caller must call done.
 func (q *queue) wait(ctx context.Context, size int64, priority func() link.Priority, inSite func() bool) (done func(), _ error) {
 	w := &waiter{size: size, priority: priority, since: time.Now(), admitted: make(chan struct{})}
 	q.mu.Lock()
@@ -114,8 +114,8 @@ func (q *queue) admit() {
 	q.waiting = still
 }
 
-// ahead counts the running downloads for which a file has to wait: those of at least its priority that are not much larger. The
-// caller holds mu.
+// ahead counts the running downloads that w has to wait for. A download counts if it has at least the priority of w, and is not
+// much larger than w. The caller holds mu.
 func (q *queue) ahead(w *waiter) (n int) {
 	for _, other := range q.running {
 		if other.rank >= w.rank && other.size/muchLarger < w.size {
@@ -136,7 +136,7 @@ const (
 func (f *Fetcher) requestLimiter(purpose meter.Purpose, length int64) contentstore.Limiter {
 	return func(ctx context.Context) (func(), error) {
 		done, err := f.requests.wait(ctx, length, f.priorityFunc(purpose), func() bool { return false })
-		if err == nil && f.allNodesSilent() { // a request ahead of this one has found that out
+		if err == nil && f.allNodesSilent() { // an earlier request has found the nodes silent
 			done()
 			return nil, f.errNoNode()
 		}

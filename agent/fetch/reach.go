@@ -66,8 +66,8 @@ func (r *reach) markAnswering(addr string) {
 	}
 }
 
-// silentSince returns since when a node has not answered, or zero if it answers. The call also keeps the probes of that node
-// going.
+// silentSince returns the time at which a node stopped answering, or zero if the node answers. Each call also keeps the
+// background probes of a silent node running.
 func (r *reach) silentSince(addr string) time.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -79,8 +79,8 @@ func (r *reach) silentSince(addr string) time.Time {
 	return n.since
 }
 
-// probeUntilAnswer tries to connect to a silent node again and again, until it answers or no download needs it. The tries
-// overlap, because TCP repeats a lost packet ever more slowly.
+// probeUntilAnswer keeps trying to connect to a silent node, until the node answers or no download needs the node. A new try
+// starts without waiting for the last one, because TCP resends a lost packet at ever longer intervals.
 func (r *reach) probeUntilAnswer(ctx context.Context, addr string, n *silentNode) {
 	var greeting sync.Mutex // a handshake costs some kilobytes
 	for r.isWanted(n) {
@@ -121,7 +121,7 @@ func (w watchingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if cause := context.Cause(r.Context()); cause != nil && !errors.Is(cause, contentstore.ErrStalled) { // the caller has gone
 		return nil, err
 	}
-	w.CloseIdleConnections()       // they have used the same link
+	w.CloseIdleConnections()       // the idle connections use the same broken link
 	w.reach.markSilent(r.URL.Host) //nolint:contextcheck // the probes outlive the request
 	return nil, noLinkf("no node answers: %v", err)
 }
@@ -164,8 +164,8 @@ func (f *Fetcher) usableNodes() iter.Seq2[string, string] {
 	}
 }
 
-// nodesSilentSince returns since when all nodes of the region have been silent. It is zero if one of them answers, or if the
-// region has none.
+// nodesSilentSince returns the time since which no node of the region has answered. It is zero if a node answers, or if the
+// region has no nodes.
 func (f *Fetcher) nodesSilentSince() (latest time.Time) {
 	for _, n := range f.cfg.Nodes.Sources() {
 		since := f.reach.silentSince(n.Addr)
@@ -206,8 +206,8 @@ func (f *Fetcher) errNoNode() error {
 	return noLinkf("no node answers in region %s", f.cfg.Region)
 }
 
-// noLinkf returns an error with the reason api.ReasonNoLink, by which other processes too recognise a lost link. Agents up
-// to 1.1.0 know no reasons, so the message must contain "no node answers" for them.
+// noLinkf returns an error with the reason api.ReasonNoLink, which tells other processes that the link is lost. The message must
+// contain "no node answers", because agents up to 1.1.0 only look at the text.
 func noLinkf(format string, args ...any) error {
 	return api.Errorf(api.CodeUnavailable, format, args...).WithReason(api.ReasonNoLink)
 }

@@ -19,8 +19,8 @@ import (
 	"redflag/internal/net/outbound"
 )
 
-// fromRepository downloads a file from a repository for which this machine has its own credentials, and streams it to a local
-// program. The file is not cached, because the repository has granted it to this machine and not to its neighbours.
+// fromRepository downloads a file from a repository for which this machine has its own credentials, and streams the file to a
+// local program. The file is not cached, because neighbours have no permission for that repository.
 func (f *Fetcher) fromRepository(w http.ResponseWriter, r *http.Request, d *download) {
 	var file local.RepositoryFile
 	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequest)).Decode(&file)
@@ -29,7 +29,7 @@ func (f *Fetcher) fromRepository(w http.ResponseWriter, r *http.Request, d *down
 		writeJSON(w, nil, api.Errorf(api.CodeInvalid, "the request names no file of a repository")) // err may quote the secret
 		return
 	}
-	_, _ = io.Copy(io.Discard, r.Body) // only then does the server notice a caller that has gone
+	_, _ = io.Copy(io.Discard, r.Body) // the server notices a disconnect only after the body has been read
 	w.Header().Set("Trailer", local.TrailerError+", "+local.TrailerCode)
 	var received atomic.Int64
 	cost := link.Download{
@@ -65,7 +65,7 @@ func (f *Fetcher) fromRepository(w http.ResponseWriter, r *http.Request, d *down
 	f.countUpstream(meter.Packages, file.Size)
 }
 
-// openInRepository requests a file of a repository from an offset on, with the repository's credentials.
+// openInRepository requests a file from a repository, starting at the byte offset at. It sends the repository's credentials.
 func (f *Fetcher) openInRepository(ctx context.Context, from repomd.Address, file string, at int64) (*http.Response, error) {
 	req, err := from.Request(ctx, file)
 	if err != nil {
@@ -74,8 +74,7 @@ func (f *Fetcher) openInRepository(ctx context.Context, from repomd.Address, fil
 	return f.openAt(req, at, from.String())
 }
 
-// openAt sends the request for a file from an offset on, and turns a refusal into an *api.Error. server is the name to use in
-// that error.
+// openAt sends the request for a file, starting at the byte offset at. It turns a refusal into an *api.Error, which names server.
 func (f *Fetcher) openAt(req *http.Request, at int64, server string) (*http.Response, error) {
 	outbound.SetRange(req, at)
 	resp, err := f.origins.Do(req) //nolint:gosec // only root and the agent's user can name an address, on the local socket

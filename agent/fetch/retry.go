@@ -41,8 +41,8 @@ func (e *progressError) Unwrap() error { return e.err }
 // quickRetries is how long the pauses stay short, because most outages are.
 const quickRetries = 3 * time.Minute
 
-// Retry repeats op while this may help: for RetryLimits.Network after a network error, and for
-// RetryLimits.StaleNode if the node may not have caught up.
+// Retry repeats op while a retry may help. After a network error, it retries for RetryLimits.Network. If the node may not have
+// the newest metadata yet, it retries for RetryLimits.StaleNode.
 func (j *Job) Retry(ctx context.Context, op func() error) error {
 	j.locked(func() { j.retrying = true })
 	defer j.locked(func() { j.retrying = false })

@@ -131,7 +131,7 @@ func (f *Fetcher) requestContent(w http.ResponseWriter, r *http.Request, forComm
 		writeJSON(w, nil, api.Errorf(api.CodeInvalid, "%v", err))
 		return
 	}
-	if slices.ContainsFunc(c.Origins, secreturl.HasSecretPath) { // the package manager then fetches it itself
+	if slices.ContainsFunc(c.Origins, secreturl.HasSecretPath) { // the package manager then fetches the file itself
 		writeJSON(w, nil, api.Errorf(api.CodeDenied, "the address has a secret, which nodes must not get"))
 		return
 	}
@@ -145,7 +145,7 @@ func (f *Fetcher) requestContent(w http.ResponseWriter, r *http.Request, forComm
 	writeJSON(w, state, err)
 }
 
-// limitRate lowers the machine's download rate limit to that of a package manager, for as long as its request stays open.
+// limitRate applies a package manager's download rate limit to the whole machine, for as long as the HTTP request stays open.
 func (f *Fetcher) limitRate(w http.ResponseWriter, r *http.Request) {
 	bits, err := strconv.ParseInt(r.URL.Query().Get("bits"), 10, 64)
 	if err != nil || bits <= 0 {

@@ -52,16 +52,19 @@ func (f *Fetcher) recordNoDelta(ctx context.Context, c api.Content, why error) {
 	f.recordUsage(meter.OfContent(c.Restricted()), api.MirrorUsage{NoDelta: NoDelta(why)})
 }
 
-// electRebuilder agrees with the neighbours on which machine rebuilds a file from a delta. able says whether this machine
-// could. If a neighbour is chosen, electRebuilder waits for it, and passes its copy to take, which must verify it. The returned
-// survey has the role roleLends only if take has succeeded. If the survey has no holder, this machine now has the role
-// roleRebuilds if it is able, and else may have roleAsks. The caller must delete that role.
+// electRebuilder agrees with the neighbours on which machine rebuilds a file from a delta. able says whether this machine could
+// rebuild the file. If a neighbour is elected, the function waits for that neighbour and passes its copy to take, which must
+// verify the copy. The returned survey has roleLends only if take has succeeded.
+//
+// If the survey names no holder, f.roles tells the neighbours what this machine does next: roleRebuilds if able is true, and
+// otherwise possibly roleAsks (it fetches the whole file). The caller must delete that entry from f.roles.
 func (f *Fetcher) electRebuilder(ctx context.Context, d *download, c api.Content, able bool, take func(io.Reader) error) survey {
 	return f.runElection(ctx, d, f.survey, c, able, take)
 }
 
-// runElection agrees with the neighbours on which machine gets a file for the site. able says whether this machine could. It
-// repeats the question ask until this machine is chosen, take has received a neighbour's copy, or no neighbour is going to have one.
+// runElection agrees with the neighbours on which machine gets a file for the whole site. able says whether this machine is a
+// candidate. The function keeps querying the neighbours with ask. It stops when this machine is elected, when take has received a
+// neighbour's copy, or when no neighbour is going to have a copy.
 func (f *Fetcher) runElection(ctx context.Context, d *download, ask func(context.Context, api.Content, []string) survey, c api.Content, able bool, take func(io.Reader) error) (s survey) {
 	var skip []string
 	offers := able
@@ -69,7 +72,7 @@ func (f *Fetcher) runElection(ctx context.Context, d *download, ask func(context
 	within := func() time.Time { return time.Now().Add(siteTime + siteTimePerMB*time.Duration(c.Size>>20)) }
 	waitEnds := within()
 	copyEnds := sync.OnceValue(within)
-	mustAsk := !able && c.Size > api.SmallContent // small content has a keeper
+	mustAsk := !able && c.Size > api.SmallContent // a small file is fetched by the machine that its hash selects
 	for asks := mustAsk; ctx.Err() == nil; asks = mustAsk && len(s.offering) == 0 {
 		if offers {
 			f.roles.Store(c.SHA256, roleOffers)
@@ -145,7 +148,7 @@ func (f *Fetcher) copyFrom(ctx context.Context, d *download, s survey, c api.Con
 	defer end()
 	path := contentstore.PathContents + "/" + c.SHA256
 	if c.Restricted() {
-		// Without a node there is no proof. The neighbour then lends only what the registry gives to everybody.
+		// Only a node can supply the info hash for the proof of access. Without a proof, the neighbour sends only public layers.
 		if infoHash, err := f.infoHashOf(ctx, d, c); err == nil {
 			path += "?" + url.Values{paramProof: {proofFor(s.holder, infoHash)}}.Encode()
 		}
@@ -177,7 +180,7 @@ func (r timeoutResetter) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// infoHashOf asks a node for the info hash of a layer. A node tells it only to machines that may have the layer.
+// infoHashOf asks a node for the info hash of an image layer. Nodes reveal the hash only to machines that may have the layer.
 func (f *Fetcher) infoHashOf(ctx context.Context, d *download, c api.Content) (string, error) {
 	var state api.ContentState
 	err := f.retryOverLink(ctx, d, func(ctx context.Context) (err error) {

@@ -76,8 +76,8 @@ func fromFirstSource(ctx context.Context, file wantedFile) (Source, error) {
 	return tryNext, errors.New("no source has the file")
 }
 
-// get downloads a file from its cheapest source. If somebody imports a USB stick meanwhile that helps with the file, get
-// interrupts the download and begins again.
+// get downloads a file from its cheapest source. If somebody meanwhile imports a USB stick with the file, or with a better base
+// for a delta, get interrupts the download and begins again.
 func (f *Fetcher) get(ctx context.Context, sha256 string, file wantedFile) (Source, error) {
 	for {
 		attempt, stop := context.WithCancelCause(ctx)

@@ -84,7 +84,8 @@ func (f *Fetcher) addNeighbourImportRoutes(mux *http.ServeMux) {
 	})
 }
 
-// wakeAfterImport wakes all downloads and waiting commands after the import of a USB stick, so that they look for their files there.
+// wakeAfterImport wakes all downloads and waiting commands after the import of a USB stick, so that they look for their files
+// among the imported ones.
 func (f *Fetcher) wakeAfterImport() {
 	f.importers.count.Add(1)
 	f.importers.news.Notify()
@@ -110,12 +111,12 @@ func (f *Fetcher) announceImports(ctx context.Context) int {
 			return nil
 		})
 	}
-	_ = all.Wait() // none fails
+	_ = all.Wait() // no goroutine returns an error
 	return int(told.Load())
 }
 
-// askForImports asks the neighbours whether they have imported files, once in importersLife at most. Without a data cap it asks
-// no more than maxNeighbours.
+// askForImports asks the neighbours whether they have imported files from a USB stick. It asks at most once per importersLife.
+// Unless the site has a data cap, it asks no more than maxNeighbours neighbours.
 func (f *Fetcher) askForImports(ctx context.Context) {
 	i := &f.importers
 	i.mu.Lock()
@@ -148,7 +149,7 @@ func (f *Fetcher) askForImports(ctx context.Context) {
 // neighboursWithImport returns the addresses of the neighbours that have imported the file c from a USB stick.
 func (f *Fetcher) neighboursWithImport(ctx context.Context, c api.Content) iter.Seq[string] {
 	return func(yield func(string) bool) {
-		if c.Size > api.SmallContent || f.cfg.Link.Limited() { // a small file is not worth the question otherwise
+		if c.Size > api.SmallContent || f.cfg.Link.Limited() { // without a data cap, a small file is not worth asking about
 			f.askForImports(ctx)
 		}
 		for _, id := range f.importers.list() {
@@ -175,8 +176,9 @@ func (f *Fetcher) isOnStick(ctx context.Context, c api.Content) bool {
 	return false
 }
 
-// copyFromStick passes a file that this machine or a neighbour has imported from a USB stick to take, which must verify it. It
-// reports whether take has succeeded. A copy that has failed is skipped for a while.
+// copyFromStick looks for a file among those that this machine or a neighbour has imported from a USB stick. It passes the file
+// to take, which must verify the bytes, and reports whether take has succeeded. After a failure, that machine's copy is skipped
+// for a while.
 func (f *Fetcher) copyFromStick(ctx context.Context, c api.Content, take func(io.Reader) error) bool {
 	took := func(addr string, err error) bool {
 		if err != nil && ctx.Err() == nil {

@@ -76,8 +76,8 @@ func (f *Fetcher) siteHasImports(ctx context.Context) bool {
 	return len(f.importers.list()) > 0
 }
 
-// bestBase chooses the base for a delta to the file c: a file from an imported USB stick if that is likely to be closer to c,
-// and otherwise own, the machine's own earlier version, which may be nil.
+// bestBase chooses the base for a delta to the file c. It prefers a file from an imported USB stick if that file is likely to be
+// more similar to c. Otherwise it returns own, which is the machine's own earlier version and may be nil.
 func (f *Fetcher) bestBase(ctx context.Context, c api.Content, own *base) *base {
 	b := importedPackage(f.siteBases(ctx), c, own)
 	if c.Restricted() {
@@ -116,8 +116,9 @@ func isFileOf(c api.Content, p pkgbase.Package) bool {
 	return matches
 }
 
-// importedLayer returns the layer among the imported images that the layer c most likely replaces, or nil. An image that this
-// machine has already pulled counts only if its own base is no longer cached.
+// importedLayer looks among the images imported from USB sticks for a base for a delta to the layer c. It returns the layer that
+// c most likely replaces, or nil. Imported images that this machine has already pulled are skipped, as long as the cache still
+// has the machine's own base, own.file.
 func (f *Fetcher) importedLayer(bases []imported.Base, c api.Content, own *base) *base {
 	object, ok := api.ImageOrigin(c.Origins[0])
 	if !ok || own == nil {
@@ -144,8 +145,8 @@ func (f *Fetcher) importedLayer(bases []imported.Base, c api.Content, own *base)
 	return nil
 }
 
-// cacheImportedBase copies the base of a delta from the site's imported files into the cache. For a package it returns the name
-// by which nodes know it.
+// cacheImportedBase copies the base of a delta from the site's imported files into the cache. If the base is a package, the
+// function returns the name by which nodes know that package.
 func (f *Fetcher) cacheImportedBase(ctx context.Context, b *base) (name *pkgbase.Name, err error) {
 	if !f.Has(b.file) && !f.copyFromStick(ctx, b.file, func(r io.Reader) error { return f.Add(ctx, b.file, r) }) {
 		return nil, ErrBaseChanged
@@ -160,8 +161,8 @@ func (f *Fetcher) cacheImportedBase(ctx context.Context, b *base) (name *pkgbase
 	return name, err
 }
 
-// withFileAsBase calls use with the base of a delta. That is the file itself or, if name is not nil, the unpacked files of the
-// package in it.
+// withFileAsBase calls use with the base for a delta. If name is nil, the base is file itself. Otherwise file is a package, and
+// the base consists of the package's unpacked files.
 func (f *Fetcher) withFileAsBase(ctx context.Context, file *io.SectionReader, name *pkgbase.Name, use func(rebuild.Base) error) error {
 	if name == nil {
 		return use(rebuild.File(file))

@@ -28,13 +28,13 @@ const (
 // machines do with each version on the stick.
 func (f *Fetcher) endImport(ctx context.Context, carried local.Carried) (local.Imported, error) {
 	f.wakeAfterImport()
-	f.ownBases() // neighbours would not wait for the first reading
+	f.ownBases() // fill the cache now: neighbours would time out on the slow first read
 	done := local.Imported{Neighbours: f.announceImports(ctx)}
 	if len(carried.Versions) == 0 {
 		return done, nil
 	}
 	backoff.Sleep(ctx, settleTime)
-	statuses, _ := f.describeOwnUses(ctx, carried) // it does not fail
+	statuses, _ := f.describeOwnUses(ctx, carried) // describeOwnUses never fails
 	if slices.Contains(statuses, "") {
 		f.addUsesOfNeighbours(ctx, carried, statuses)
 	}
@@ -49,7 +49,8 @@ func (f *Fetcher) endImport(ctx context.Context, carried local.Carried) (local.I
 	return done, nil
 }
 
-// describeOwnUses returns, for each version on a USB stick, what this machine does with it, or "".
+// describeOwnUses returns, for each version on a USB stick, a text that says what this machine does with the version. The text is
+// empty if the machine has no use for the version.
 func (f *Fetcher) describeOwnUses(_ context.Context, carried local.Carried) ([]string, error) {
 	statuses := make([]string, len(carried.Versions))
 	for i, v := range carried.Versions {
@@ -70,7 +71,7 @@ func (f *Fetcher) addUsesOfNeighbours(ctx context.Context, carried local.Carried
 		}
 		all.Go(func() error {
 			var theirs []string
-			_ = f.askNeighbour(ctx, addr, http.MethodPost, pathUses, carried, &theirs) // earlier versions do not know the question
+			_ = f.askNeighbour(ctx, addr, http.MethodPost, pathUses, carried, &theirs) // older agents lack this route
 			mu.Lock()
 			defer mu.Unlock()
 			for i, status := range theirs[:min(len(theirs), len(statuses))] {
@@ -81,5 +82,5 @@ func (f *Fetcher) addUsesOfNeighbours(ctx context.Context, carried local.Carried
 			return nil
 		})
 	}
-	_ = all.Wait() // none fails
+	_ = all.Wait() // no goroutine returns an error
 }

@@ -16,8 +16,8 @@ func (d *download) currentToken() string {
 	return d.token
 }
 
-// renewToken asks the registry for a new token, because a download can outlast one. It does not ask while the link is
-// lost, because that failure would be cached.
+// renewToken asks the image registry for a new token, because the token may expire during a download. It does not ask while the
+// link is lost, because the failure would be cached.
 func (f *Fetcher) renewToken(ctx context.Context, d *download) {
 	origin := d.origin.Load()
 	if origin == nil || origin.NewToken == nil || f.allNodesSilent() {

@@ -36,8 +36,9 @@ func isInterruption(err error) bool {
 	return contentstore.IsNoLink(err) || errors.Is(err, contentstore.ErrStalled) || api.CodeOf(err) == api.CodeIndeterminate
 }
 
-// retryOverLink runs a step that needs the site's link, and repeats it after an interruption. For a command it first waits for
-// the link to return. For other callers it repeats the step only after progress, and otherwise returns contentstore.ErrNoLink.
+// retryOverLink runs a step that needs the site's link, and repeats the step after an interruption. A download for a command
+// first waits for the link to return. Other downloads repeat the step only if it has made progress, and otherwise fail with a "no
+// link" error.
 func (f *Fetcher) retryOverLink(ctx context.Context, d *download, step func(context.Context) error) error {
 	most := d.done()
 	for tries := 1; ; tries++ {
@@ -77,8 +78,9 @@ func asNoLink(err error) error {
 	return noLinkf("no node answers in time: %v", err)
 }
 
-// nodeMayHaveLostLink reports whether an error may mean that the agent's node is inside the site and has itself lost the link. It is
-// true only for a command, which then waits as for its own link.
+// nodeMayHaveLostLink reports whether err may mean that the agent's node has lost its own link to the outside. That can happen to
+// a node inside the site. The result is true only for a command's download, which then waits as if this machine had lost the
+// link.
 func (f *Fetcher) nodeMayHaveLostLink(d *download, err error) bool {
 	unavailable := err != nil && api.CodeOf(err) == api.CodeUnavailable && !errors.Is(err, errUndelivered)
 	return unavailable && f.mayWaitForLink(d) && f.cfg.Nodes.OnDemand() && api.ReasonOf(err) != api.ReasonNoRoom
@@ -110,9 +112,9 @@ func (f *Fetcher) awaitLink(ctx context.Context, d *download) error {
 	return nil
 }
 
-// stallHandler returns the function that the cache calls when a swarm delivers nothing. For a command that function waits for
-// the link, and asks a node for the file again, because the node may have evicted it. The download stays in the swarm
-// meanwhile, so that it keeps its unfinished pieces.
+// stallHandler returns the function that the cache calls when a swarm delivers nothing. For a command's download, that function
+// waits for the link to return. It then asks a node for the file again, because the node may have evicted the file. The download
+// stays in the swarm meanwhile, so that no unfinished pieces are lost.
 func (f *Fetcher) stallHandler(d *download, request contentstore.Request) func(context.Context) error {
 	var since time.Time
 	done := int64(-1)

@@ -35,8 +35,8 @@ type configuration struct {
 	immediate bool
 }
 
-// readSaved returns the configuration files that were saved before r was installed. It returns nothing if an agent
-// up to 1.0.0 installed r, because those saved none.
+// readSaved returns the configuration files that were saved before r was installed. It returns nothing if an agent up to 1.0.0
+// installed r, because those agents saved no configuration files.
 func (c configuration) readSaved(r *versions.Record) (all []conffiles.Package, err error) {
 	err = durable.ReadJSON(c.store.Files(r, fileConffiles), maxConffiles, &all)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -45,8 +45,8 @@ func (c configuration) readSaved(r *versions.Record) (all []conffiles.Package, e
 	return all, err
 }
 
-// save stores the current configuration files of the packages that are about to change. It keeps those that earlier
-// attempts to install the same version have saved.
+// save stores the current configuration files of the packages that are about to change. Files that an earlier attempt to install
+// the same version has saved are kept too.
 func (c configuration) save(ctx context.Context, changes []api.PackageChange, debs []string) error {
 	all, err := conffiles.Read(ctx, c.db, changes, debs)
 	if err != nil {
@@ -71,9 +71,9 @@ func (c configuration) save(ctx context.Context, changes []api.PackageChange, de
 	return durable.WriteJSON(c.store.Files(&c.job.New, fileConffiles), all)
 }
 
-// rollBack calls run, which downgrades the packages, and restores the configuration files that were saved before the
-// version undone was installed. It stores its plan first, so that it continues the same way after a restart of the
-// agent.
+// rollBack calls run, which downgrades the packages, and restores their saved configuration files. undone is the version that is
+// being rolled back; the files were saved before its install. The plan is written to disk first, so that the rollback continues
+// the same way after a restart of the agent.
 func (c configuration) rollBack(ctx context.Context, undone *versions.Record, changes []api.PackageChange, run func() error) error {
 	if c.store == nil {
 		return run()

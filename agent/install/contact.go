@@ -45,8 +45,9 @@ func (e *Engine) checkContact(ctx context.Context, job *Job) error {
 	return e.nextOrRollBack(job, StageCommitting, err)
 }
 
-// checkContactAfterFailure checks that a node is still reachable after a patch set has failed. Normally only the
-// failed packages are rolled back. If the network is lost, the whole set is.
+// checkContactAfterFailure checks that a node is still reachable after a patch set has failed. Normally only the failed packages
+// are rolled back. If the machine has lost its network, this function changes the failure's class so that the whole set is rolled
+// back.
 func (e *Engine) checkContactAfterFailure(ctx context.Context, job *Job) error {
 	partial := job.spec().Kind() == api.InstallPatches && job.Cause != nil && !job.needsFullRollback()
 	repairing := len(job.Broken) > 0
@@ -61,9 +62,9 @@ func (e *Engine) checkContactAfterFailure(ctx context.Context, job *Job) error {
 	return e.save(job)
 }
 
-// checkContactBeforeWait checks that a node is still reachable if the reboot of a patch set has to wait, which can
-// take weeks. If the new packages have cut the machine off, it starts the rollback. Otherwise it returns result, the
-// error of the reboot stage.
+// checkContactBeforeWait checks that a node is still reachable when the reboot of a patch set is postponed. The check cannot wait
+// for the reboot, which may be weeks away. If the new packages have cut the machine off, the function starts the rollback.
+// Otherwise it returns result, which is the error of the reboot stage.
 func (e *Engine) checkContactBeforeWait(ctx context.Context, job *Job, result error) error {
 	waits := result != nil && ctx.Err() == nil && job.Stage == StageRebooting
 	mustCheck := !job.Confirmed && job.needsContact() && job.spec().Kind() == api.InstallPatches

@@ -25,8 +25,8 @@ type debInstaller struct {
 
 func (d *debInstaller) database() dpkg.Database { return dpkg.Database{Args: d.host.Dpkg} }
 
-// stage checks that the package may be installed, and saves everything that a rollback needs. It refuses the install
-// if either fails.
+// stage checks that the package may be installed, and saves everything that a rollback needs. If the check or the saving fails,
+// the install is refused.
 func (d *debInstaller) stage(ctx context.Context, job *Job) error {
 	if err := d.removeWorkFiles(job); err != nil { // remove the leftovers of an install that never finished
 		return err
@@ -51,8 +51,8 @@ func (d *debInstaller) stage(ctx context.Context, job *Job) error {
 	return d.saveStateBefore(ctx, job, now)
 }
 
-// testPackagedAgent checks a package that upgrades the RedFlag agent itself: it runs the new agent beside the
-// current one, and fails unless that polls a node. An agent that cannot poll could never be told to roll back.
+// testPackagedAgent tests the new agent in a package that upgrades RedFlag itself. It runs the new agent beside the current one,
+// and fails unless the new agent polls a node. An agent that cannot poll could never be told to roll back.
 func (d *debInstaller) testPackagedAgent(ctx context.Context, job *Job, now dpkg.Package) error {
 	if !now.Status.Complete() || d.host.ServiceBinary == "" {
 		return nil
@@ -73,8 +73,8 @@ func (d *debInstaller) testPackagedAgent(ctx context.Context, job *Job, now dpkg
 	return nil
 }
 
-// checkReplaceable returns an error if installing the package would override somebody else's decision, such as a
-// hold or a newer version.
+// checkReplaceable returns an error if installing the package would override somebody else's decision. For example, an
+// administrator may have run apt-mark hold, or may have installed a newer version.
 func (d *debInstaller) checkReplaceable(ctx context.Context, job *Job, now dpkg.Package, next dpkg.Control) error {
 	if now.Hold && now.Version != next.Version {
 		return api.Failf(api.ErrorRefused, "%s is on hold at version %s on this machine; to allow the install, run there: apt-mark unhold %s", now.Name, now.Version, now.Name)
@@ -274,8 +274,8 @@ func (d *debInstaller) afterRevert(ctx context.Context, job *Job) error {
 	return nil
 }
 
-// configurePending makes dpkg configure the packages that this install has left unfinished, such as those whose
-// triggers it has activated.
+// configurePending makes dpkg configure the packages that this install has left unfinished, such as packages with pending
+// triggers.
 func (d *debInstaller) configurePending(ctx context.Context, job *Job) error {
 	b, err := d.readBefore(ctx, job)
 	if err != nil {

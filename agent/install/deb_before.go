@@ -47,8 +47,8 @@ func (b *debBefore) wasUnfinished(p dpkg.Package) bool {
 	return slices.ContainsFunc(b.Unfinished, func(u dpkg.Package) bool { return u.Name == p.Name && u.Arch == p.Arch })
 }
 
-// saveStateBefore saves the currently installed package and dpkg's state, so that a rollback can restore them. It
-// fails if the package cannot be saved, unless the payload was published with --no-rollback.
+// saveStateBefore saves the currently installed package and dpkg's state, so that a rollback can restore them. It fails if the
+// package cannot be saved, unless the payload was published with --no-rollback.
 func (d *debInstaller) saveStateBefore(ctx context.Context, job *Job, now dpkg.Package) error {
 	dir := d.store.Path(job.New.Name, dirBefore)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -72,8 +72,8 @@ func (d *debInstaller) saveStateBefore(ctx context.Context, job *Job, now dpkg.P
 	return durable.WriteJSON(filepath.Join(dir, fileBefore), b)
 }
 
-// readBefore returns dpkg's state from before the install. If an older agent began the install and saved none, it
-// assumes that the package was not installed.
+// readBefore returns dpkg's state from before the install. An older agent may have begun the install without saving that state.
+// The function then assumes that the package was not installed.
 func (d *debInstaller) readBefore(ctx context.Context, job *Job) (*debBefore, error) {
 	b := &debBefore{}
 	err := durable.ReadJSON(d.store.Path(job.New.Name, dirBefore, fileBefore), maxBefore, b)
@@ -88,8 +88,8 @@ func (d *debInstaller) readBefore(ctx context.Context, job *Job) (*debBefore, er
 	return b, nil
 }
 
-// saveInstalledPackage makes sure that the store has the currently installed version of the package, and sets
-// job.Old to it, or to nil if none is installed.
+// saveInstalledPackage makes sure that the store has the currently installed version of the package, and sets job.Old to that
+// version. If the package is not fully installed, job.Old becomes nil.
 func (d *debInstaller) saveInstalledPackage(ctx context.Context, job *Job, now dpkg.Package) error {
 	if !now.Status.Complete() {
 		job.Old = nil

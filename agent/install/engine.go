@@ -69,8 +69,8 @@ func (e *Engine) Run(ctx context.Context, job *Job) error {
 	}
 }
 
-// Prefetch downloads the files that a job needs, without changing the machine. The files stay in the agent's package
-// cache until it needs the space.
+// Prefetch downloads the files that a job needs, without changing the machine. The files stay in the agent's package cache until
+// the cache needs the space.
 func (e *Engine) Prefetch(ctx context.Context, job *Job) error {
 	how, err := e.installer(job)
 	if err != nil {
@@ -184,8 +184,8 @@ func (e *Engine) runStage(ctx context.Context, how installer, job *Job) (done bo
 	}
 }
 
-// isAgentStopping reports whether ctx was cancelled because the agent is stopping, in which case the job continues
-// at its next start. It is false if a deadline has passed or the command was cancelled.
+// isAgentStopping reports whether ctx was cancelled because the agent is stopping. The job then continues at the agent's next
+// start. The result is false if a deadline has passed or the command was cancelled.
 func isAgentStopping(ctx context.Context) bool {
 	return ctx.Err() != nil && errors.Is(context.Cause(ctx), context.Canceled)
 }

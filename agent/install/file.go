@@ -37,7 +37,7 @@ func (j *Job) writeFile(dir string) error {
 	return os.Chmod(path, j.New.Mode()) // set the mode explicitly, so that the agent's umask has no effect
 }
 
-// writeVersion writes the new version into the store with fill. A rollback skips that if the stored copy still
+// writeVersion calls fill to write the new version into the store. A rollback reuses the stored copy instead, if that copy still
 // matches the signed payload.
 func (f *fileInstaller) writeVersion(job *Job, fill func(dir string) error) error {
 	job.New.Unproven = true
@@ -58,8 +58,8 @@ func (f *fileInstaller) writeVersion(job *Job, fill func(dir string) error) erro
 	return nil
 }
 
-// ensureIntact returns an error unless the new version's files match the signed payload. It reads them only if this
-// process has not written or verified them yet, as after a restart of the agent.
+// ensureIntact returns an error unless the new version's files match the signed payload. It skips the check if this process has
+// already written or verified the files.
 func (f *fileInstaller) ensureIntact(job *Job) error {
 	if job.intact {
 		return nil

@@ -24,8 +24,8 @@ const (
 	gateEvery = time.Second
 )
 
-// verify lets the installer check the machine after an install. If a patch set has stopped services, that alone need
-// not roll it back, so verify also runs the health checks, whose failure does.
+// verify lets the installer check the machine after an install. A patch set that has stopped services is not always rolled back
+// for that alone. In that case verify also runs the health checks, because failed health checks do cause a rollback.
 func (e *Engine) verify(ctx context.Context, how installer, job *Job) error {
 	if err := e.checkUnitsKeepRunning(context.WithoutCancel(ctx), job); err != nil {
 		return e.addUnitLogs(ctx, job, err)
@@ -79,8 +79,8 @@ func (j *Job) checkWithin() time.Duration {
 	return cmp.Or(time.Duration(j.spec().CheckWithin), gateWithin)
 }
 
-// retryChecks calls run repeatedly until it succeeds or the time within has passed. out receives the output of the
-// attempt whose result is returned.
+// retryChecks calls run repeatedly until run succeeds, for at most the duration within. out receives the output of the attempt
+// whose result is returned.
 func retryChecks(ctx context.Context, within time.Duration, out *process.Tail, run func(context.Context, io.Writer) error) (err error) {
 	ctx, stop := context.WithTimeout(ctx, within)
 	defer stop()
@@ -90,8 +90,8 @@ func retryChecks(ctx context.Context, within time.Duration, out *process.Tail, r
 		began := time.Now()
 		output := process.Tail{Keep: out.Keep}
 		round := run(ctx, &output)
-		// If the time limit has interrupted this attempt, keep the previous result, which says more. Report this one
-		// only if it ran clearly longer, because it then names a check that hangs.
+		// If the time limit has interrupted this attempt, keep the previous result, which is more informative. The exception is
+		// an attempt that ran clearly longer than the previous one, because its error names a check that hangs.
 		cutShort := round != nil && ctx.Err() != nil && time.Since(began) < took+pause
 		if err == nil || !cutShort {
 			err = round
@@ -108,8 +108,8 @@ func retryChecks(ctx context.Context, within time.Duration, out *process.Tail, r
 	}
 }
 
-// awaitFirstPoll waits until the agent has polled a node after the device booted a new system image. A device that
-// kept an image without a working network could never be updated again.
+// awaitFirstPoll waits until the agent has polled a node after the device has booted a new system image. The image must not be
+// kept without that poll: a device without a working network could never be updated again.
 func (e *Engine) awaitFirstPoll(ctx context.Context, job *Job) error {
 	if !job.spec().Kind().UsesSlots() {
 		return nil

@@ -75,8 +75,8 @@ func readBootID(path string) (string, error) {
 	return strings.TrimSpace(string(b)), nil
 }
 
-// Reboot starts a reboot of the machine, and does not wait for it. An error includes the command's output, which
-// names the program that blocks the reboot, if any.
+// Reboot starts a reboot of the machine, and does not wait for it. An error includes the output of the reboot command, which may
+// name a program that blocks the reboot.
 func (h *Host) Reboot(ctx context.Context) error {
 	argv := h.RebootCommand
 	if len(argv) == 0 {

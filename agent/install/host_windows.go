@@ -59,8 +59,8 @@ func openBootKey() (key registry.Key, err error) {
 	return key, nil
 }
 
-// userLoggedOn reports whether a user is logged on, whose unsaved work a reboot would lose. It returns true if it
-// cannot tell.
+// userLoggedOn reports whether a user is logged on, in which case a reboot could lose unsaved work. It returns true if the
+// sessions cannot be queried.
 func userLoggedOn() bool {
 	var list *windows.WTS_SESSION_INFO
 	var count uint32

@@ -104,8 +104,8 @@ type Progress struct {
 	Unlisted bool `json:"unlisted,omitempty"`
 }
 
-// Begun reports whether the job may have changed the running version. From then on it must be finished or rolled
-// back, and cannot simply be dropped.
+// Begun reports whether the job may have changed the running version. From then on the job must be finished or rolled back, and
+// cannot simply be dropped.
 func (p *Progress) Begun() bool {
 	return p != nil && p.Stage != StageNew && p.Stage != StageStaged
 }
@@ -192,7 +192,7 @@ func (o *output) add(text string) {
 // Output returns the end of what scripts, modules and package managers printed.
 func (j *Job) Output() string { return j.out.all.String() }
 
-// countTry records in the journal that a program is about to run which may kill the agent, for example by rebooting.
+// countTry counts an attempt in the journal before the caller runs a program that may kill the agent, for example by rebooting.
 // It returns an error after maxTries attempts, to prevent an endless loop.
 func (j *Job) countTry() error {
 	if j.Tries >= maxTries {

@@ -7,8 +7,8 @@ import (
 	"redflag/agent/install/streams"
 )
 
-// download runs the module's Download state, in which it may read the payload from named pipes. If the module does
-// not read them, the payload is copied into its directory as files.
+// download runs the update module's Download state, in which the module may read the payload from named pipes. If the module does
+// not read the pipes, the payload is copied into the module's directory as files.
 func (m *moduleInstaller) download(ctx context.Context, job *Job) error {
 	files, err := m.moduleFiles(job)
 	if err != nil {

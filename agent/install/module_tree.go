@@ -15,8 +15,8 @@ import (
 	"redflag/internal/base/durable"
 )
 
-// moduleFiles lists the payload as the module sees it: one file, or every file
-// at the root of an archive, by name.
+// moduleFiles lists the payload's files for the update module, sorted by name. That is either the payload itself, or every file
+// at the root of the unpacked archive.
 func (m *moduleInstaller) moduleFiles(job *Job) ([]streams.File, error) {
 	dir := m.store.Files(&job.New)
 	entries, err := os.ReadDir(dir)
@@ -39,8 +39,7 @@ func (m *moduleInstaller) moduleFiles(job *Job) ([]streams.File, error) {
 	return files, nil
 }
 
-// createTree creates the directory tree that the module protocol defines, with the header files. It replaces an
-// existing one.
+// createTree creates the directory tree that the module protocol defines, with the header files. An existing tree is replaced.
 func (m *moduleInstaller) createTree(job *Job) error {
 	tree := m.workDir(job)
 	if err := os.RemoveAll(tree); err != nil {

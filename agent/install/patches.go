@@ -52,8 +52,8 @@ func (p *patchInstaller) manager() (packages.Manager, error) {
 	return packages.Manager{}, api.Failf(api.ErrorUnsupported, "this machine has no supported package manager: RedFlag needs one of %s", strings.Join(p.host.Machine.Names(), ", "))
 }
 
-// patchJob reads the patch set that is stored as r, and returns the package manager's job for installing it. back is
-// true for a rollback.
+// patchJob reads the patch set that is stored as r, and returns the package manager's job for installing that set. back is true
+// for a rollback.
 func (p *patchInstaller) patchJob(job *Job, r versions.Record, back bool) (*patchset.Job, error) {
 	file := p.store.Files(&r, r.FileName)
 	set, err := readSet(file)
@@ -223,8 +223,8 @@ func (p *patchInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
 	return p.decideReboot(ctx, job)
 }
 
-// verify checks that the package versions, the kernel and the services are as the patch set should have left them.
-// Otherwise a canary machine could report success for a set that has broken it.
+// verify checks that the package versions, the kernel and the services are as expected after the patch set. Without these checks,
+// one of a rollout's first machines could report success although the set has broken that machine.
 func (p *patchInstaller) verify(ctx context.Context, job *Job) error {
 	if err := p.verifyTrial(ctx, job); err != nil {
 		return err
@@ -247,8 +247,8 @@ func (p *patchInstaller) verify(ctx context.Context, job *Job) error {
 	return p.failTrialIfServicesDown(job, p.requestRepairIfDown(ctx, job, p.verifyServices(ctx, job)))
 }
 
-// commit makes the new kernel the default, and removes the packages that only the replaced versions needed. Those
-// were kept until now, because a failed check could have rolled back to the replaced versions.
+// commit makes the new kernel the default, and removes the packages that only the replaced versions needed. Those packages were
+// kept until now, because a rollback after a failed check would have needed them.
 func (p *patchInstaller) commit(ctx context.Context, job *Job) error {
 	if err := p.confirmKernel(ctx, job); err != nil {
 		return err
@@ -270,8 +270,8 @@ func (p *patchInstaller) commit(ctx context.Context, job *Job) error {
 	return p.compareWithPlan(ctx, job)
 }
 
-// checkInstalled returns nil if the patch set is fully installed and nothing that it broke is still broken. Packages
-// that were kept back count as an error, because they may be installable now.
+// checkInstalled returns nil if the patch set is fully installed, and everything that the set had broken works again. Packages
+// that the package manager has kept back count as an error, because they may be installable now.
 func (p *patchInstaller) checkInstalled(ctx context.Context, job *Job) error {
 	if isOldVersionsRecord(&job.New) {
 		return nil
@@ -300,8 +300,8 @@ func listNames(all []api.KeptPackage) string {
 	return text.Some(out, len(all), most)
 }
 
-// afterRevert records the state of the packages after a failed install, and the services and checks that it has left
-// broken.
+// afterRevert records the state of the packages after a failed install. It also records which services and health checks the
+// install has left broken.
 func (p *patchInstaller) afterRevert(ctx context.Context, job *Job) error {
 	err := p.compareWithPlan(ctx, job)
 	if job.Patches != nil { // the result is recorded; the error only repeats the known failure

@@ -53,7 +53,8 @@ func (p *patchInstaller) workingSizes(job *Job) boot.Sizes {
 	return p.grub().Held(p.host.Machine.RunningKernel()).Sizes()
 }
 
-// defaultKernel returns the kernel that GRUB boots by default, ignoring any kernel that the agent has pinned.
+// defaultKernel returns the kernel that GRUB boots by default. It ignores a kernel that the agent has temporarily told GRUB to
+// boot.
 func (p *patchInstaller) defaultKernel() boot.Kernel {
 	return p.grub().Installed(cmp.Or(p.grub().Default(), p.host.Machine.NewestKernel()))
 }
@@ -98,8 +99,8 @@ func (p *patchInstaller) wasDamaged(job *Job, k boot.Kernel) bool {
 	return r.Files.Damaged == k.Release
 }
 
-// rejectDamagedKernel marks the whole patch set for rollback because it has left the kernel k unbootable, and
-// records that kernel's packages as the cause.
+// rejectDamagedKernel marks the whole patch set for rollback, because the set has left the kernel k unbootable. It records that
+// kernel's packages as the cause.
 func (p *patchInstaller) rejectDamagedKernel(job *Job, k boot.Kernel, damage error) {
 	job.requireFullRollback(k)
 	if job.IsRollback || job.Upgrade {
@@ -110,8 +111,8 @@ func (p *patchInstaller) rejectDamagedKernel(job *Job, k boot.Kernel, damage err
 	}
 }
 
-// blameKernelPackages records the packages of the kernel k as failed, so that only they are blocked and not the
-// other updates of the set.
+// blameKernelPackages records the packages of the kernel k as failed. The nodes then block only these packages, and not the other
+// updates of the patch set.
 func (p *patchInstaller) blameKernelPackages(job *Job, k boot.Kernel, damage error) error {
 	work, plan, err := p.storedPlan(job)
 	if err != nil {
@@ -145,8 +146,8 @@ func packagesOf(k boot.Kernel, plan *patchset.Plan) []api.PackageChange {
 	})
 }
 
-// requireFullRollback marks the whole patch set for rollback because of the kernel k. If GRUB is pinned to the
-// previous kernel, it stays pinned for as long as k is installed.
+// requireFullRollback marks the whole patch set for rollback because of the kernel k. If the agent has pinned GRUB to the
+// previous kernel, GRUB keeps booting that kernel for as long as k is installed.
 func (j *Job) requireFullRollback(k boot.Kernel) {
 	j.Trial.Failed = true
 	if j.Trial.Previous != "" {

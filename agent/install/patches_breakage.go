@@ -103,8 +103,8 @@ func (p *patchInstaller) readBreakage(artifact string) (all []breakage, err erro
 	return all, nil
 }
 
-// addBreakage records that a patch set has broken these services, containers or checks. It skips those that are
-// already recorded, so the first set keeps the blame.
+// addBreakage records that a patch set has broken the services, containers or health checks in more. Entries that are already
+// recorded are skipped, so that the set which broke them first keeps the blame.
 func (p *patchInstaller) addBreakage(set *versions.Record, more []breakage) error {
 	all, err := p.readBreakage(set.Name)
 	if err != nil {
@@ -179,14 +179,15 @@ func (e *Engine) checksOf(job *Job) []api.HealthCheck {
 	})
 }
 
-// ownBreakage returns what an earlier attempt of the job's patch set has broken, and is still broken.
+// ownBreakage returns the services, containers and health checks that an earlier attempt of the job's patch set has broken and
+// that are still broken.
 func (p *patchInstaller) ownBreakage(ctx context.Context, job *Job) ([]breakage, error) {
 	all, err := p.reviewBreakage(ctx, job)
 	return slices.DeleteFunc(all, func(h breakage) bool { return h.Set != job.New.Version }), err
 }
 
-// reviewBreakage checks everything that patch sets have broken on this machine. It forgets what works again or was
-// disabled, and returns the rest.
+// reviewBreakage checks all services, containers and health checks that patch sets have broken on this machine. It forgets the
+// entries that work again or were disabled, and returns the rest.
 func (p *patchInstaller) reviewBreakage(ctx context.Context, job *Job) (left []breakage, err error) {
 	all, err := p.readBreakage(job.New.Name)
 	if err != nil || len(all) == 0 {
@@ -210,8 +211,8 @@ func (p *patchInstaller) reviewBreakage(ctx context.Context, job *Job) (left []b
 	return left, durable.WriteJSON(p.store.Path(job.New.Name, fileBreakage), left)
 }
 
-// updateSymptom sets h.symptom if the service or container is still down or keeps restarting. It leaves it empty if
-// the workload has recovered, or was disabled or removed.
+// updateSymptom sets h.symptom if the service or container is still down or keeps restarting. The symptom stays empty if the
+// service or container has recovered, or was disabled or removed.
 func (h *breakage) updateSymptom(now workloads.Snapshot, boot string) {
 	if w, ok := now.ByID(h.Container); ok {
 		h.Container = w.Container()

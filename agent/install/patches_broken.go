@@ -48,8 +48,8 @@ func stoppedHalfWay(ctx context.Context, manager packages.Manager, work *patchse
 	return err == nil && len(result.Failed) > 0 && result.Installed+len(result.Removals) > 0
 }
 
-// rollBackBroken downgrades the packages that failed to install. Other packages that must be downgraded with them
-// are added to job.Broken in the journal.
+// rollBackBroken downgrades the packages that failed to install. If further packages must be downgraded together with those, the
+// function adds them to job.Broken and saves the job in the journal.
 func (p *patchInstaller) rollBackBroken(ctx context.Context, job *Job, manager packages.Manager) error {
 	work, err := p.patchJob(job, *job.Old, true)
 	if err != nil {
@@ -81,7 +81,7 @@ func (p *patchInstaller) rollBackBroken(ctx context.Context, job *Job, manager p
 // unfinished in job.Broken. Without that first step, an interrupted dpkg would leave many healthy packages looking
 // broken.
 func (p *patchInstaller) findBroken(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job) error {
-	if len(job.Broken) > 0 { // they were recorded before the agent restarted
+	if len(job.Broken) > 0 { // the broken packages were recorded before the agent restarted
 		return nil
 	}
 	stopped, cancel := transaction.UntilStop(ctx, job.Stop)
@@ -155,8 +155,8 @@ func unfinishedInPlan(ctx context.Context, manager packages.Manager, work *patch
 	return planned(broken), planned(waiting), nil
 }
 
-// removeBrokenNewPackages uninstalls half-installed packages that have no previous version to return to, such as a
-// new kernel. cause is the error of the rollback so far, or nil; it is returned if they cannot be removed.
+// removeBrokenNewPackages uninstalls half-installed packages that have no previous version to return to, such as a new kernel.
+// cause is the error of the rollback so far, or nil. cause is returned if removing the packages is not safe.
 func (p *patchInstaller) removeBrokenNewPackages(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job, cause error) error {
 	broken, waiting, err := unfinishedInPlan(ctx, manager, work)
 	left := slices.Concat(broken, waiting)

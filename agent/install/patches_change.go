@@ -25,8 +25,8 @@ const (
 	mostFaults = 3
 )
 
-// planAndDownload plans the install and downloads the packages. It repeats both if the installed packages have
-// changed meanwhile, because a download can take hours, and the plan would then be out of date.
+// planAndDownload plans the install and downloads the packages. If the installed packages change during the download, which can
+// take hours, the plan is out of date. The function then plans and downloads again.
 func (p *patchInstaller) planAndDownload(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job) (*patchset.Plan, error) {
 	for range maxTries {
 		before, err := manager.Packages(ctx)
@@ -131,8 +131,8 @@ func (p *patchInstaller) runPackageManager(ctx context.Context, job *Job) error 
 	return p.eraseKernels(ctx, job, err)
 }
 
-// runAndFindFailures runs the package manager's install command, and finds the packages that caused a failure in its
-// output. It returns an error if the command fails, or if a package's script has failed.
+// runAndFindFailures runs the package manager's install command, and searches the output for the packages that have failed. It
+// returns an error if the command fails, or if a package's script has failed.
 func (p *patchInstaller) runAndFindFailures(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job, command transaction.Command) error {
 	whole := &process.Tail{Keep: transaction.MaxOutput}
 	failure := p.run(ctx, job, command, whole)
@@ -175,8 +175,8 @@ func (p *patchInstaller) nextKernelHasFailedScript(job *Job) (bool, error) {
 	return unfinished, err
 }
 
-// withCause adds the reason that the package manager printed to err, and clears the job's output. It returns err
-// unchanged if the output has no recognisable reason.
+// withCause looks in the package manager's output for the reason for err. If it finds a reason, it adds the reason to err and
+// clears the job's output. Otherwise it returns err unchanged.
 func (p *patchInstaller) withCause(manager packages.Manager, job *Job, err error) error {
 	if err == nil || errors.Is(err, transaction.ErrDetached) {
 		return err

@@ -24,8 +24,9 @@ func skipOtherRelease(job *Job, work *patchset.Job) error {
 	return fmt.Errorf("%w: %s", ErrUnchanged, why)
 }
 
-// skipEmpty returns ErrUnchanged for a job that changes no package. It returns nil instead if the machine still
-// needs a reboot, or if this set has failed here before, because a retry must pass the health checks.
+// skipEmpty returns ErrUnchanged for a job that changes no package, so that the job ends early. It returns nil instead if the
+// machine still needs a reboot. It also returns nil if this patch set has failed here before, because a retry must pass the
+// health checks.
 func (p *patchInstaller) skipEmpty(ctx context.Context, job *Job, plan *patchset.Plan) error {
 	again := job.Old != nil && job.Old.Version == job.New.Version
 	if again && job.Old.Unproven {
@@ -50,9 +51,8 @@ func (p *patchInstaller) skipEmpty(ctx context.Context, job *Job, plan *patchset
 	return nil
 }
 
-// keepEarlierSetCurrent makes the earlier patch set the current one again after a set that changed no package, so
-// that the earlier set can still be rolled back. That matters if this set's reboot has started faulty code from the
-// earlier one.
+// keepEarlierSetCurrent makes the earlier patch set current again if the job's set has changed no package. The earlier set can
+// then still be rolled back. That matters if the job's reboot has started faulty code that the earlier set installed.
 func (p *patchInstaller) keepEarlierSetCurrent(job *Job) error {
 	if job.Stays == "" {
 		return nil

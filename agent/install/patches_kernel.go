@@ -41,7 +41,7 @@ func (j *Job) mayRebootInRollback() bool {
 	return set.Install.Reboot == api.RebootIfNeeded || set.Install.Reboot == api.RebootAlways
 }
 
-// whyKernelStays returns the reason why a rollback must not remove the running kernel, or "" if it may.
+// whyKernelStays returns the reason why a rollback must not remove the running kernel, or "" if the kernel may be removed.
 func (p *patchInstaller) whyKernelStays(job *Job) string {
 	_, before := job.setAndOldVersions()
 	m := p.host.Machine
@@ -64,16 +64,16 @@ func (p *patchInstaller) whyKernelStays(job *Job) string {
 	return ""
 }
 
-// removesRunningKernel reports whether a rollback step removes a package of the running kernel. It judges by the
-// name, because Debian's kernel packages have the kernel release in theirs.
+// removesRunningKernel reports whether a rollback step removes a package of the running kernel. It looks at the package name,
+// because the names of Debian's kernel packages contain the kernel release.
 func (p *patchInstaller) removesRunningKernel(u patchset.Undo) bool {
 	release := p.host.Machine.RunningKernel()
 	return u.Version == "" && release != "" && strings.Contains(u.Name, "-"+release)
 }
 
-// withoutNeededKernels returns the rollback steps todo without those that would remove a kernel that must stay: the
-// running one if the machine cannot leave it yet, and any with a package in foreign, which somebody else has
-// changed.
+// withoutNeededKernels returns the rollback steps in todo, minus the steps that would remove a kernel that must stay. The running
+// kernel stays if the machine cannot switch to another kernel yet. A kernel also stays if one of its packages is in foreign, the
+// list of packages that somebody else has changed.
 func (p *patchInstaller) withoutNeededKernels(job *Job, todo []patchset.Undo, foreign []api.PackageChange) []patchset.Undo {
 	stays := map[string]bool{}
 	for _, c := range foreign {
@@ -145,7 +145,7 @@ func (p *patchInstaller) rollbackRestart(ctx context.Context, job *Job) (Restart
 	return RestartSystem, nil
 }
 
-// revertNeedsReboot implements revertRestarter.
+// revertNeedsReboot implements revertRebooter. It reports whether the machine must reboot to finish the rollback of a patch set.
 func (p *patchInstaller) revertNeedsReboot(ctx context.Context, job *Job) bool {
 	if job.rolledBackInPart() || (job.IsRollback && job.Trial.Returns) {
 		return false
@@ -154,7 +154,7 @@ func (p *patchInstaller) revertNeedsReboot(ctx context.Context, job *Job) bool {
 	return restart == RestartSystem || p.offlineAfterFallback(ctx, job)
 }
 
-// verifyRevert implements revertVerifier.
+// verifyRevert implements revertVerifier. It returns an error if a kernel of the patch set is still running or installed.
 func (p *patchInstaller) verifyRevert(ctx context.Context, job *Job) error {
 	return p.checkKernelRolledBack(ctx, job, false)
 }

@@ -27,8 +27,8 @@ func signedLoaders(undo []patchset.Undo) []patchset.Undo {
 	return slices.DeleteFunc(slices.Clone(undo), func(u patchset.Undo) bool { return !patchset.IsSignedLoader(u.Name) })
 }
 
-// recordLoaderChange records the current boot ID if the patch set is about to change a signed boot loader. It
-// records nothing if an earlier attempt of the set has already changed one.
+// recordLoaderChange records the current boot ID if the patch set is about to change a signed boot loader. It records nothing if
+// an earlier attempt of the same set has already changed such a loader.
 func (p *patchInstaller) recordLoaderChange(job *Job) error {
 	if job.IsRollback || job.Old == nil {
 		return nil
@@ -62,13 +62,13 @@ func (p *patchInstaller) recordLoaderChange(job *Job) error {
 // installed. It is false only if the machine has not rebooted since that install.
 func (p *patchInstaller) mayHaveBootedLoader(job *Job) bool {
 	set, _ := job.setAndOldVersions()
-	r, _ := p.readRebootRecord(job.New.Name) // if the record is missing, assume that it has
+	r, _ := p.readRebootRecord(job.New.Name) // if the record is missing, assume that the machine has rebooted
 	now, err := p.host.BootID()
 	return err != nil || r.Loader != newLoader{Set: set.Version, BootID: now}
 }
 
-// splitUndo divides the steps that would roll back the job's patch set into those to carry out (undo) and those to
-// skip (stay). A signed boot loader that may have booted is skipped, with the packages that it needs.
+// splitUndo divides the steps that would roll back the job's patch set into steps to carry out (undo) and steps to skip (stay).
+// If the machine may have booted with a new signed boot loader, that loader stays, and so do the packages that it needs.
 func (p *patchInstaller) splitUndo(ctx context.Context, job *Job) (undo, stay []patchset.Undo, err error) {
 	set, before := job.setAndOldVersions()
 	undo, err = p.readUndo(job, set, before)
@@ -102,8 +102,8 @@ func (p *patchInstaller) splitUndo(ctx context.Context, job *Job) (undo, stay []
 	return undo, stay, nil
 }
 
-// hasMixedLoaders reports whether the machine has the patch set's new shim together with the old GRUB, and can still
-// roll that back. Secure Boot may refuse that combination.
+// hasMixedLoaders reports whether the machine has the patch set's new shim (the first-stage boot loader) together with the old
+// GRUB. Secure Boot may refuse that combination. The result is false if the shim can no longer be rolled back.
 func (p *patchInstaller) hasMixedLoaders(ctx context.Context, job *Job) bool {
 	undo, _, _ := p.splitUndo(ctx, job) // errors are ignored here, because the rollback reports them
 	loaders := signedLoaders(undo)

@@ -12,8 +12,8 @@ import (
 	"redflag/api"
 )
 
-// deriveUndo reconstructs the rollback steps for a patch set that an agent up to 1.0.0 installed without writing
-// fileUndo. It combines their record of the replaced versions with the plan of their last attempt.
+// deriveUndo reconstructs the rollback steps for a patch set that an agent up to 1.0.0 has installed. Those agents did not write
+// fileUndo. The function combines their record of the replaced versions with the plan of the last install attempt.
 func (p *patchInstaller) deriveUndo(job *Job, set, before *versions.Record) (undo []patchset.Undo, err error) {
 	back, err := p.patchJob(job, *before, true)
 	if err != nil {
@@ -43,8 +43,8 @@ func (p *patchInstaller) deriveUndo(job *Job, set, before *versions.Record) (und
 	return undo, nil
 }
 
-// deriveBreakage creates the record of broken services after an upgrade from an agent up to 1.0.0, which kept none.
-// If the last patch set failed, it compares the services that ran before that set with those that run now.
+// deriveBreakage creates the record of broken services if an agent up to 1.0.0 installed the last patch set and that install
+// failed. Those agents kept no such record. The function compares the services that ran before that set with those that run now.
 func (p *patchInstaller) deriveBreakage(ctx context.Context, job *Job) error {
 	_, err := os.Stat(p.store.Path(job.New.Name, fileBreakage))
 	failed := job.Old != nil && job.Old.Unproven

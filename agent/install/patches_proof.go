@@ -14,9 +14,9 @@ import (
 	"redflag/internal/wire/ownversion"
 )
 
-// PatchResult returns the report for a finished install of a patch set. The report lists the package versions that
-// this machine has shown to be good or suspect. If there is an error, it marks none as good. ctx only limits the
-// wait for broken services to recover.
+// PatchResult returns the report for a finished install of a patch set. The report lists the package versions that this machine
+// has shown to be good or suspect. After an error, the report marks no version as good. ctx only limits the wait for broken
+// services to recover.
 func (e *Engine) PatchResult(ctx context.Context, done Progress) (*api.PatchResult, error) {
 	job := &Job{Progress: done}
 	result := *cmp.Or(job.Patches, &api.PatchResult{})
@@ -53,8 +53,8 @@ func (e *Engine) PatchResult(ctx context.Context, done Progress) (*api.PatchResu
 	return &result, nil
 }
 
-// onlyFailedPackages filters the packages that are missing after a full rollback down to those that caused the failure. The
-// others were installed successfully, and only rolled back with them.
+// onlyFailedPackages returns the packages in lacking that have caused a patch set to fail. lacking lists all packages that are
+// missing after the set's full rollback, including those that had installed successfully.
 func (p *patchInstaller) onlyFailedPackages(job *Job, lacking []api.KeptPackage) []api.KeptPackage {
 	_, plan, err := p.storedPlan(job)
 	if err != nil { // without a plan, only job.Broken identifies the failed packages
@@ -76,8 +76,8 @@ func (p *patchInstaller) storedPlan(job *Job) (*patchset.Job, *patchset.Plan, er
 	return work, plan, err
 }
 
-// failedWithoutChanges reports whether the package manager has failed without changing or naming any package, for
-// example because its database was locked.
+// failedWithoutChanges reports whether the package manager has failed without changing any package and without blaming any
+// package. That happens, for example, if its database was locked.
 func (p *patchInstaller) failedWithoutChanges(job *Job) bool {
 	if job.Cause == nil || job.Patches == nil {
 		return false
@@ -99,8 +99,8 @@ func (e *Engine) StillBroken(ctx context.Context, rollback Progress) (string, er
 	return e.patchInstaller().describeBreakage(ctx, &Job{Progress: rollback})
 }
 
-// newKernelAwaitsReboot reports whether a newer kernel, which this patch set may have installed, still waits for the reboot
-// that the set asked for.
+// newKernelAwaitsReboot reports whether a newer kernel is installed but not running yet, although the patch set allows a reboot.
+// Only a kernel that this patch set may have installed counts.
 func (e *Engine) newKernelAwaitsReboot(ctx context.Context, job *Job) bool {
 	policy := job.spec().Reboot
 	restarts := policy == api.RebootIfNeeded || policy == api.RebootAlways
@@ -108,8 +108,9 @@ func (e *Engine) newKernelAwaitsReboot(ctx context.Context, job *Job) bool {
 	return restarts && mayBeOwn && e.Host.Machine.PendingKernel(ctx) != ""
 }
 
-// describeBreakage describes something that a patch set has broken and that is still broken, or returns "". If the
-// job has changed the machine, it first waits for a recovery, for up to the time limit of the health checks.
+// describeBreakage describes one service, container or health check that a patch set has broken and that is still broken. It
+// returns "" if there is none. If the job has changed the machine, the function first waits for a recovery, up to the time limit
+// of the health checks.
 func (p *patchInstaller) describeBreakage(ctx context.Context, job *Job) (string, error) {
 	deadline := time.Now().Add(job.checkWithin())
 	for {
@@ -172,8 +173,8 @@ func (p *patchInstaller) classifyVersions(ctx context.Context, job *Job) (*api.P
 	return out, nil
 }
 
-// plannedVersions returns the package versions that the job planned to install. It includes those of earlier attempts of
-// the same patch set, because they can be the reason why a retry fails.
+// plannedVersions returns the package versions that the job planned to install. The result includes the versions from earlier
+// attempts of the same patch set, because those versions can be the reason why a retry fails.
 func (p *patchInstaller) plannedVersions(job *Job, work *patchset.Job) (archsByVersion, error) {
 	changed := archsByVersion{}
 	if !job.Begun() {

@@ -43,7 +43,8 @@ type rebootRecord struct {
 	Loader newLoader `json:"loader,omitzero"`
 }
 
-// readRebootRecord reads the stored record of reboots. It clears a refused reboot if the machine has rebooted since.
+// readRebootRecord reads the stored record of reboots. If the machine has rebooted since it refused a reboot, the returned record
+// no longer has that refusal.
 func (p *patchInstaller) readRebootRecord(artifact string) (r rebootRecord, err error) {
 	err = durable.ReadJSON(p.store.Path(artifact, fileReboots), maxReboots, &r)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -55,9 +56,8 @@ func (p *patchInstaller) readRebootRecord(artifact string) (r rebootRecord, err 
 	return r, err
 }
 
-// decideReboot returns whether the machine must reboot after the install. It does not reboot for a kernel that
-// failed to boot with an earlier patch set. A retry of that same set does reboot, because an operator has asked for
-// it.
+// decideReboot returns whether the machine must reboot after the install. A kernel that failed to boot with an earlier patch set
+// is no reason to reboot. A retry of that same set does reboot into the kernel, because an operator has asked for the retry.
 func (p *patchInstaller) decideReboot(ctx context.Context, job *Job) (Restart, error) {
 	if job.IsRollback {
 		return p.rollbackRestart(ctx, job)
@@ -98,9 +98,9 @@ func (p *patchInstaller) decideReboot(ctx context.Context, job *Job) (Restart, e
 	return RestartNone, nil
 }
 
-// outdatedServices returns the services that still run replaced code, if the patch set asks for a reboot in that
-// case. It leaves out the agent, which its own package restarts. It returns none if reboots are forbidden; scans
-// then report those services.
+// outdatedServices returns the services that still run replaced code, if the patch set asks for a reboot in that case. The agent
+// is left out, because the agent's own package restarts it. If reboots are forbidden, the result is empty, and scans report those
+// services instead.
 func (p *patchInstaller) outdatedServices(job *Job) ([]string, error) {
 	if job.Empty || job.NoReboot {
 		return nil, nil

@@ -34,8 +34,9 @@ const (
 	startTime = 2 * time.Minute
 )
 
-// requestRepairIfDown turns an error about stopped services (result) into a health failure, which makes the engine
-// roll back the whole patch set. It does so only if the set has CheckServices and all old versions can be restored.
+// requestRepairIfDown makes the engine roll back the whole patch set if the set has stopped services. result is the error of the
+// service check, and the function turns it into a health failure. It does so only if the set has CheckServices and all old
+// versions can be restored.
 func (p *patchInstaller) requestRepairIfDown(ctx context.Context, job *Job, result error) error {
 	down, ok := errors.AsType[servicesError](result)
 	canRollBack := !job.Upgrade && !job.Empty && !job.IsRollback
@@ -66,8 +67,8 @@ func (p *patchInstaller) requestRepairIfDown(ctx context.Context, job *Job, resu
 	return api.Failf(api.ErrorHealth, "%w", result)
 }
 
-// checkRestorable makes a dry run of the rollback, and returns an error if any package could not be restored. A mix
-// of old and new versions would be a state that no canary machine has tested.
+// checkRestorable makes a dry run of the rollback, and returns an error if any package could not be restored. A partial rollback
+// would leave a mix of old and new versions that no other machine has tested.
 func (p *patchInstaller) checkRestorable(ctx context.Context, job *Job) error {
 	ctx, cancel := transaction.UntilStop(ctx, job.Stop)
 	defer cancel()
@@ -117,7 +118,7 @@ func (p *patchInstaller) whyNotRestorable(ctx context.Context, job *Job) (string
 // StartVictims starts the services and containers that a patch set had stopped, after the set was rolled back. It
 // skips services that are not enabled, because a cluster manager may control them.
 func (e *Engine) StartVictims(ctx context.Context, victims *workloads.Record, log hclog.Logger) {
-	now, _ := victims.Look(ctx, e.Host.Machine) // after an error, all of them count as stopped and are started
+	now, _ := victims.Look(ctx, e.Host.Machine) // after an error, all victims count as stopped and are started
 	for _, was := range inStartOrder(victims) {
 		if w := now.All[was.Name]; w.Running && w.Restarts == 0 {
 			continue
@@ -149,9 +150,9 @@ func (e *Engine) restartWorkload(ctx context.Context, w workloads.Workload) erro
 	return nil
 }
 
-// DescribeRecovery waits until the services and containers that a patch set had stopped run again, and returns a sentence
-// that says whether they do. Each must be running at two checks in a row without a restart between, because a single
-// check could catch it just before it crashes again.
+// DescribeRecovery waits until the services and containers that a patch set had stopped run again. It returns a sentence that
+// says whether they have recovered. Each must be running at two checks in a row, with no restart in between, because a single
+// check could pass just before the next crash.
 func (e *Engine) DescribeRecovery(ctx context.Context, victims *workloads.Record) string {
 	var last workloads.Snapshot
 	for deadline := time.Now().Add(gateWithin); ; {

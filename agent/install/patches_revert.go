@@ -21,9 +21,8 @@ import (
 	"redflag/internal/wire/ownversion"
 )
 
-// recordOldVersions stores the package versions that the install will replace as a patch set of their own, and sets
-// job.Old to it. In a retry of the current set it extends the existing record, so that a rollback undoes all
-// attempts.
+// recordOldVersions stores the package versions that the install will replace as a separate patch set, and sets job.Old to that
+// set. A retry of the current set extends the existing record, so that a rollback undoes all attempts.
 func (p *patchInstaller) recordOldVersions(job *Job, set *api.PatchSet, plan *patchset.Plan) error {
 	before := api.PatchSet{Frozen: set.Frozen, Indexes: set.Indexes}
 	saved := plan.Saved
@@ -94,7 +93,7 @@ func (p *patchInstaller) recordOldVersions(job *Job, set *api.PatchSet, plan *pa
 	return p.store.SaveRecord(job.New)
 }
 
-// savedFilesOf returns the names of the saved package files that a rollback to the record before needs.
+// savedFilesOf returns the names of the saved package files that are needed to roll back to the versions recorded in before.
 func (p *patchInstaller) savedFilesOf(before *versions.Record) (names []string) {
 	if before != nil {
 		_ = durable.ReadJSON(p.store.Files(before, fileSaved), api.MaxPatchSet, &names) // older agents did not write this file

@@ -79,9 +79,9 @@ func (p *patchInstaller) fillRollbackJobRPM(ctx context.Context, job *Job, work 
 	return err
 }
 
-// eraseKernels removes the kernels that the patch set has added with dnf or zypper. It returns downgraded, the error
-// of the preceding downgrades. If rpm refuses the removal, that is only written to the job's output; a later check
-// finds the kernel.
+// eraseKernels removes the kernels that the patch set has added with dnf or zypper. downgraded is the error of the preceding
+// downgrades, and is passed on as the result. If rpm refuses the removal, the refusal is only written to the job's output,
+// because a later check finds the remaining kernel.
 func (p *patchInstaller) eraseKernels(ctx context.Context, job *Job, downgraded error) error {
 	if errors.Is(downgraded, transaction.ErrDetached) {
 		return downgraded

@@ -52,9 +52,9 @@ type running struct {
 	stopped []string // the content of fileStopped
 }
 
-// recordServices records which services and containers run, and which health checks pass, before the install. A
-// workload that an earlier attempt of the same set has broken is recorded as running, so that the retry must fix it.
-// One that another set has broken is not.
+// recordServices records which services and containers run, and which health checks pass, before the install. A service or
+// container that an earlier attempt of the same patch set has broken is recorded as running, so that the retry must fix it. If
+// another set has broken it, this install is not expected to fix it.
 func (p *patchInstaller) recordServices(ctx context.Context, job *Job) error {
 	broken, err := p.reviewBreakage(ctx, job)
 	if err != nil && !job.IsRollback { // a rollback must go ahead even if the record cannot be read
@@ -146,8 +146,8 @@ func (e *Engine) WorkingBefore(p *Progress) *workloads.Record {
 	return &before.Record
 }
 
-// verifyServices returns an error if a service or container that ran before the install does not run now, or a new service
-// has failed. It waits for those that are still starting, as they are after a reboot.
+// verifyServices returns an error if a service or container that ran before the install does not run now, or if a new service has
+// failed. It waits for services that are still starting, for example after a reboot.
 func (p *patchInstaller) verifyServices(ctx context.Context, job *Job) error {
 	before, err := p.readServicesBefore(&job.New)
 	if err != nil {
@@ -183,8 +183,8 @@ type serviceWait struct {
 	fine  bool                          // the previous check found nothing down
 }
 
-// newServiceWait returns the state for checking the services against before, the record from before the install. It
-// modifies before, to exempt the workloads that hooks have stopped.
+// newServiceWait returns the state for repeated checks of the services. before is the record from before the install. The
+// function modifies that record, so that services and containers which hooks have stopped do not count as broken.
 func (p *patchInstaller) newServiceWait(before *running) *serviceWait {
 	boot, _ := p.host.BootID()
 	w := &serviceWait{before: before, rebooted: before.BootID != "" && boot != before.BootID, since: time.Now()}
@@ -214,7 +214,8 @@ func (w *serviceWait) evaluate(now workloads.Snapshot) (final bool, err error) {
 		down = append(down, name)
 		isContainer := s.Engine != ""
 		restarting := s.Retrying || s.Restarts > 0
-		if w.rebooted || restarting || isContainer { // allow more time: these may still come up, and an engine starts its containers one by one
+		if w.rebooted || restarting || isContainer {
+			// allow more time: the workload may still come up, and an engine starts its containers one by one
 			patience = max(patience, w.within)
 		}
 		comingUp := s.Retrying || s.Running
@@ -235,9 +236,9 @@ func (w *serviceWait) evaluate(now workloads.Snapshot) (final bool, err error) {
 	return time.Since(w.since) >= patience, servicesError(down)
 }
 
-// isDown reports whether a service or container is down in a way that the install may have caused. After a reboot it
-// ignores newly failed units, which may fail at every boot, and units that are not enabled, which the reboot itself
-// has stopped.
+// isDown reports whether a service or container is down in a way that the install may have caused. After a reboot, newly failed
+// units are ignored, because they may fail at every boot. Units that are not enabled are ignored too, because the reboot itself
+// has stopped them.
 func (w *serviceWait) isDown(name string, now workloads.Snapshot) bool {
 	s := now.All[name]
 	was, ran := w.before.Daemons[name]

@@ -44,14 +44,14 @@ type Trial struct {
 
 func (p *patchInstaller) grub() boot.GRUB { return boot.Of(p.host.Machine.System) }
 
-// mayChangeBootLoader is false if reboots are only simulated, as in tests. The agent must then leave the real
-// machine's boot loader alone.
+// mayChangeBootLoader reports whether the agent may reconfigure the boot loader. It is false if reboots are only simulated, as in
+// tests, because the agent would then change the real machine's boot loader.
 func (p *patchInstaller) mayChangeBootLoader() bool {
 	return p.host.BootIDFile == "" || p.host.Machine.Root != ""
 }
 
-// pinKernel pins GRUB to the running kernel before packages are installed, so that a new kernel does not become the
-// default without a trial boot. In a rollback it pins the previous kernel.
+// pinKernel tells GRUB to keep booting the running kernel, before packages are installed. A new kernel thus becomes the default
+// only after it has passed a trial boot. In a rollback, the function selects the previous kernel instead.
 func (p *patchInstaller) pinKernel(ctx context.Context, job *Job) error {
 	if job.Trial.Returns {
 		return p.pinOldKernel(ctx, job)
@@ -73,8 +73,8 @@ func (p *patchInstaller) pinKernel(ctx context.Context, job *Job) error {
 	return job.Save(&job.Progress)
 }
 
-// pinOldKernel pins GRUB to the previous kernel for an operator's rollback. If that fails, it plans the rollback
-// again, so that the new kernel is removed before the reboot instead of after it.
+// pinOldKernel tells GRUB to boot the previous kernel, for an operator's rollback. If that fails, the function plans the rollback
+// again, so that the new kernel is removed before the reboot instead of afterwards.
 func (p *patchInstaller) pinOldKernel(ctx context.Context, job *Job) error {
 	err := p.grub().Hold(ctx, job.Trial.Previous)
 	if err == nil {
@@ -86,8 +86,8 @@ func (p *patchInstaller) pinOldKernel(ctx context.Context, job *Job) error {
 	return p.planRemainingWork(ctx, job)
 }
 
-// prepareReboot implements restartPreparer. It checks the new kernel, and tells GRUB to try it once at the next
-// boot, whoever causes that boot.
+// prepareReboot implements rebootPreparer. It checks the new kernel, and tells GRUB to try that kernel once at the next boot. The
+// trial also happens if somebody else reboots the machine.
 func (p *patchInstaller) prepareReboot(ctx context.Context, job *Job) (err error) {
 	if job.IsRollback {
 		return p.checkOldKernel(ctx, job)
@@ -122,8 +122,8 @@ func (p *patchInstaller) unpinKernel(ctx context.Context, job *Job) {
 	}
 }
 
-// runsNewKernel reports whether the machine runs the kernel that is on trial, even if somebody has chosen it by
-// hand.
+// runsNewKernel reports whether the machine runs the patch set's new kernel. It does not matter whether the trial boot or a
+// person has selected that kernel.
 func (p *patchInstaller) runsNewKernel(job *Job) bool {
 	return !job.IsRollback && job.Trial.New != job.Trial.Previous && job.Trial.New == p.host.Machine.RunningKernel()
 }
@@ -174,8 +174,9 @@ func (j *Job) failTrial(why string) error {
 	return api.Failf(api.ErrorBoot, "%s", why)
 }
 
-// confirmKernel makes the new kernel the default by unpinning GRUB. It first checks again that the new kernel runs,
-// because after a power failure the health checks may have passed on the previous one.
+// confirmKernel makes the new kernel the default, by removing the agent's instruction to GRUB to boot the previous kernel. It
+// first checks again that the new kernel runs, because after a power failure the health checks may have passed on the previous
+// kernel.
 func (p *patchInstaller) confirmKernel(ctx context.Context, job *Job) error {
 	if job.IsRollback || job.Trial.Previous == "" {
 		return nil
@@ -188,8 +189,7 @@ func (p *patchInstaller) confirmKernel(ctx context.Context, job *Job) error {
 	return nil
 }
 
-// forgetRejection removes the running kernel from the list of rolled-back kernels, because it has now proved to
-// work.
+// forgetRejection removes the running kernel from the list of rolled-back kernels, because that kernel has now proved to work.
 func (p *patchInstaller) forgetRejection(job *Job) {
 	running := p.host.Machine.RunningKernel()
 	r, err := p.readRebootRecord(job.New.Name)
@@ -202,14 +202,14 @@ func (p *patchInstaller) forgetRejection(job *Job) {
 	}
 }
 
-// needsFullRollback reports whether the failure rolls back all packages of the patch set, as a failed trial boot or
-// health check does. In a release upgrade, only the kernel is rolled back.
+// needsFullRollback reports whether the job's failure requires a rollback of all packages of the patch set. That is so after a
+// failed trial boot or health check. In a release upgrade, only the kernel is rolled back.
 func (j *Job) needsFullRollback() bool {
 	return j.Trial.Failed || (j.Cause != nil && j.Cause.Class == api.ErrorHealth)
 }
 
-// planKernelRollback decides whether a rollback must reboot into the previous kernel before it can remove the
-// running one, and records that in job.Trial.
+// planKernelRollback decides whether a rollback must reboot into the previous kernel before removing the running kernel. It
+// records the decision in job.Trial.
 func (p *patchInstaller) planKernelRollback(ctx context.Context, job *Job) error {
 	added, removed, err := p.runningKernelState(ctx, job)
 	if err != nil {
@@ -239,7 +239,8 @@ func (p *patchInstaller) beginKernelRollback(ctx context.Context, job *Job) erro
 			job.Log.Warn("trial boot not cancelled", telemetry.KeyError, err)
 		}
 	}
-	if err := p.recordBootFiles(job); err != nil { // record them now, because the rollback may remove the running kernel's files
+	// record the sizes now, because the rollback may remove the running kernel's files
+	if err := p.recordBootFiles(job); err != nil {
 		job.Log.Warn("sizes of the running kernel's files not recorded", telemetry.KeyError, err)
 	}
 	was := job.Trial
@@ -279,8 +280,8 @@ func (p *patchInstaller) finishKernelRollback(ctx context.Context, job *Job) err
 	return p.runPackageManager(ctx, job)
 }
 
-// offlineAfterFallback reports whether the machine cannot reach a node although it has fallen back to its previous
-// kernel. It booted with the patch set's other packages, so those may be the cause, and another reboot may help.
+// offlineAfterFallback reports whether the machine cannot reach a node although it has fallen back to its previous kernel. The
+// patch set's other packages were still installed during that boot, so they may be the cause. Another reboot may then help.
 func (p *patchInstaller) offlineAfterFallback(ctx context.Context, job *Job) bool {
 	if !job.Trial.Failed || !p.grub().FellBack() {
 		return false
@@ -290,8 +291,8 @@ func (p *patchInstaller) offlineAfterFallback(ctx context.Context, job *Job) boo
 	return p.host.Polled(ctx) != nil
 }
 
-// releaseKernel unpins GRUB at the end of a job, including a pin that an earlier job has left. After a rollback,
-// GRUB stays pinned if it would otherwise boot the rolled-back kernel.
+// releaseKernel lets GRUB boot its own default kernel again at the end of a job, even if an earlier job has pinned GRUB to a
+// kernel. After a rollback, GRUB stays pinned if its default is the rolled-back kernel.
 func (p *patchInstaller) releaseKernel(ctx context.Context, job *Job) error {
 	switch {
 	case !p.mayChangeBootLoader() || job.keepsKernelPinned():
@@ -306,8 +307,8 @@ func (p *patchInstaller) releaseKernel(ctx context.Context, job *Job) error {
 	}
 }
 
-// rejectKernel records that the new kernel was rolled back, and unpins GRUB unless it would then boot a rolled-back
-// kernel.
+// rejectKernel records that the new kernel was rolled back. It also lets GRUB boot its own default kernel again, unless that
+// default is a rolled-back kernel.
 func (p *patchInstaller) rejectKernel(ctx context.Context, job *Job) error {
 	if job.Trial.New == "" {
 		return p.grub().Release(ctx)

@@ -37,9 +37,9 @@ type marker interface {
 	Manual(ctx context.Context, of *patchset.Job) (func(api.PackageChange) bool, error)
 }
 
-// recordManualMarks records which of the added packages the install itself has marked as manually installed, as apt
-// does for the successor of a transitional package. Otherwise a rollback would keep them, assuming that an
-// administrator wants them.
+// recordManualMarks records which of the added packages the install itself has marked as manually installed. apt sets that mark
+// on the successor of a transitional package. Without the record, a rollback would assume that an administrator wants these
+// packages, and would keep them.
 func (p *patchInstaller) recordManualMarks(ctx context.Context, job *Job) error {
 	manager, work, err := p.managerAndJob(job)
 	m, ok := manager.Patcher.(marker)
@@ -87,9 +87,9 @@ func mergeUndo(first, second []patchset.Undo) []patchset.Undo {
 	return all
 }
 
-// remainingRollback compares dpkg's database with the versions before the patch set. todo lists the changes that a
-// rollback still has to make. foreign lists the packages that somebody else has changed or put on hold since, with
-// their current versions.
+// remainingRollback compares dpkg's database with the versions before the patch set. todo lists the changes that a rollback still
+// has to make. foreign lists the packages that somebody else has changed or locked with apt-mark hold since, with their current
+// versions.
 func (p *patchInstaller) remainingRollback(ctx context.Context, job *Job, db dpkg.Database) (todo []patchset.Undo, foreign []api.PackageChange, err error) {
 	undo, _, err := p.splitUndo(ctx, job)
 	if err != nil {
@@ -120,8 +120,8 @@ func (p *patchInstaller) remainingRollback(ctx context.Context, job *Job, db dpk
 	return todo, foreign, nil
 }
 
-// setAndOldVersions returns the record of the patch set, and the record of the versions before it. For an operator's
-// rollback, these are job.Old and job.New; for an install, the other way round.
+// setAndOldVersions returns the record of the patch set, and the record of the package versions from before that set. For an
+// install, these are job.New and job.Old. For an operator's rollback, they are job.Old and job.New.
 func (j *Job) setAndOldVersions() (set, before *versions.Record) {
 	if j.IsRollback {
 		return j.Old, &j.New
@@ -162,8 +162,8 @@ func (p *patchInstaller) fillRollbackJob(ctx context.Context, job *Job, manager 
 	return nil
 }
 
-// reportUnrestorable writes to the job's output why an operator's rollback cannot restore some packages. It returns
-// an error if it can restore none.
+// reportUnrestorable writes to the job's output why an operator's rollback cannot restore some packages. It returns an error if
+// the rollback can restore no package at all.
 func (p *patchInstaller) reportUnrestorable(ctx context.Context, job *Job, work *patchset.Job, plan *patchset.Plan) error {
 	why := p.whyIncomplete(work, plan)
 	if why == "" {
@@ -180,7 +180,7 @@ func (p *patchInstaller) reportUnrestorable(ctx context.Context, job *Job, work 
 	return nil
 }
 
-// whyIncomplete returns why the plan of a rollback does not restore all packages, or "" if it does.
+// whyIncomplete returns why the plan of a rollback does not restore all packages, or "" if the plan is complete.
 func (p *patchInstaller) whyIncomplete(work *patchset.Job, plan *patchset.Plan) string {
 	missing := len(work.Set.Packages) - plan.Result.Installed
 	for _, u := range work.Undo {

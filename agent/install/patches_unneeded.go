@@ -17,8 +17,8 @@ import (
 	"redflag/internal/base/telemetry"
 )
 
-// removeUnneeded removes the packages that only the replaced versions needed, except those that are in use. The
-// package manager cannot tell: for example, it considers the running PHP unneeded as soon as a newer one is
+// removeUnneeded removes the packages that only the replaced versions needed, except for packages that are in use. The package
+// manager does not know what is in use. For example, it considers the running PHP version unneeded as soon as a newer version is
 // installed.
 func (p *patchInstaller) removeUnneeded(ctx context.Context, job *Job, manager packages.Manager, unneeded []api.PackageChange) error {
 	before, err := p.readServicesBefore(&job.New) // this record includes the services that hooks have stopped
@@ -76,8 +76,8 @@ func (u inUse) has(file string) bool {
 	return false
 }
 
-// splitUnneeded divides unneeded packages into those that can be removed (idle), and those that are in use or needed
-// by one that is (busy).
+// splitUnneeded divides unneeded packages into two lists. busy has the packages that are in use, and their dependencies. idle has
+// the rest, which can be removed.
 func splitUnneeded(ctx context.Context, manager packages.Manager, unneeded []api.PackageChange, used inUse) (idle, busy []api.PackageChange, err error) {
 	m, ok := manager.Patcher.(packages.DpkgUser)
 	if !ok {

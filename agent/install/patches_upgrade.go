@@ -141,8 +141,8 @@ func (p *patchInstaller) handleFailedUpgrade(ctx context.Context, job *Job) erro
 	return partialError(state + "; fix the cause, then retry to finish it")
 }
 
-// keepsKernelPinned reports whether a release upgrade has failed before its trial boot. The new kernel may then lack
-// an initramfs, so GRUB stays pinned to the old one until the next patch set.
+// keepsKernelPinned reports whether GRUB must keep booting the old kernel until the next patch set. That is so if a release
+// upgrade has failed before the new kernel's trial boot, because the new kernel may then lack an initramfs.
 func (j *Job) keepsKernelPinned() bool {
 	return j.Upgrade && j.Cause != nil && j.Trial.Previous != "" && j.Trial.New == ""
 }

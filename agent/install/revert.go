@@ -112,10 +112,10 @@ func (j *Job) addRollbackFailure(why string) {
 	j.Stuck = clipCause(why)
 }
 
-// keepCurrent records old as the current version again after an operator's rollback has failed, although the machine
-// may have neither version completely. Otherwise a second rollback would go back one version too far.
+// keepCurrent records old as the current version again after an operator's rollback has failed. Otherwise a second rollback would
+// go back one version too far. The machine itself may have a mix of both versions.
 func (e *Engine) keepCurrent(job *Job, old versions.Record) {
-	if !job.rolledBackInPart() { // a partial rollback stays marked as good, or the next catch-up would install the set again
+	if !job.rolledBackInPart() { // after a partial rollback the set stays marked as good, or the nodes would send it again
 		old.Unproven = true
 	}
 	if err := errors.Join(e.Store.SaveRecord(old), e.Store.SwitchTo(old.Name, old.FolderName())); err != nil {
@@ -123,8 +123,8 @@ func (e *Engine) keepCurrent(job *Job, old versions.Record) {
 	}
 }
 
-// reboot reboots the machine, or lets an update module perform its restart, during an install or a rollback. If the
-// module has rebooted the whole machine, it is not called again afterwards.
+// reboot reboots the machine, or lets an update module perform its own restart, during an install or a rollback. A module that
+// has rebooted the whole machine is not asked to restart again afterwards.
 func (e *Engine) reboot(ctx context.Context, how installer, job *Job) error {
 	next := StageVerifying
 	returning := job.Stage == StageRevertRebooting
@@ -149,8 +149,8 @@ func (e *Engine) reboot(ctx context.Context, how installer, job *Job) error {
 		if returning {
 			call = r.revertReboot
 		}
-		// Use the cancellable context: a module that reboots the machine may block until then, and must not delay
-		// the agent's shutdown.
+		// Use the cancellable context. A module that reboots the machine may block until the shutdown, and must not delay the
+		// agent's exit.
 		err := call(ctx, job)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -184,7 +184,7 @@ func (e *Engine) reboot(ctx context.Context, how installer, job *Job) error {
 			return e.enterStage(job, StageFailing)
 		}
 	}
-	if job.BootID != boot && !returning { // record the boot ID now, so that if this reboot has to wait, one by somebody else counts too
+	if job.BootID != boot && !returning { // record the boot ID now, so that a reboot by somebody else counts while this one waits
 		if err := prepareReboot(ctx, how, job); err != nil {
 			return e.startRollback(job, err)
 		}
@@ -292,8 +292,8 @@ func (e *Engine) afterReboot(job *Job, next Stage) error {
 	return e.save(job)
 }
 
-// afterSkippedReboot handles a reboot that did not happen, for the reason err. A patch set continues with the reboot
-// pending. Any other install is rolled back, and a rollback fails.
+// afterSkippedReboot handles a reboot that did not happen, for the reason err. A patch set continues, and the reboot stays
+// pending. Any other install is rolled back. If the job was already rolling back, the rollback fails.
 func (e *Engine) afterSkippedReboot(how installer, job *Job, next Stage, err error) error {
 	if p, ok := how.(postponer); ok {
 		p.postpone(job, err)

@@ -22,9 +22,9 @@ const (
 	dirRun = "running"
 )
 
-// RunScripts runs the program "run" of the bundle of scripts r, without installing the bundle. fill writes the
-// bundle, and fails if it does not match the signed hash. begin is called right before the program starts, and an
-// error from it prevents that.
+// RunScripts runs the program "run" of the bundle of scripts r, without installing the bundle. fill writes the bundle, and fails
+// if the bundle does not match the signed hash. begin is called right before the program starts. If begin returns an error, the
+// program does not run.
 func (e *Engine) RunScripts(ctx context.Context, r versions.Record, fill func(io.Writer) error, begin func() error, out io.Writer) error {
 	dir := e.Store.Path(r.Name, dirRun)
 	if err := os.RemoveAll(dir); err != nil {
@@ -48,7 +48,7 @@ func (e *Engine) RunScripts(ctx context.Context, r versions.Record, fill func(io
 	return runStep(ctx, e.Store, &e.Host, job, program, out)
 }
 
-// runStep runs one program of a bundle of scripts, in its own directory.
+// runStep runs one program of a bundle of scripts, in the directory that contains the program.
 func runStep(ctx context.Context, s *versions.Store, host *Host, job *Job, program string, out io.Writer) error {
 	state := s.Path(job.New.Name, versions.DirState)
 	if err := durable.MkdirAll(state, 0o700); err != nil {

@@ -83,8 +83,8 @@ func (s *selfInstaller) checkFlagsSupported(ctx context.Context, path string) er
 	return nil
 }
 
-// commit saves the binary that the system service starts as the previous version, so that the first update of the
-// agent can be rolled back. The new agent does this, because the old one may be too old to.
+// commit saves the binary that the system service starts as the previous version, so that the first update of the agent can be
+// rolled back. This runs in the new agent, because the old agent may not have this feature.
 func (s *selfInstaller) commit(ctx context.Context, job *Job) error {
 	if s.host.ServiceBinary == "" || job.New.SHA256 == job.New.Replaces { // there is no different binary to roll back to
 		return nil
@@ -104,8 +104,8 @@ func (s *selfInstaller) commit(ctx context.Context, job *Job) error {
 	return nil
 }
 
-// followsEarlierUpdate reports whether the agent that ran before r was itself installed by RedFlag, rather than being the
-// binary that the system service starts.
+// followsEarlierUpdate reports whether the agent that ran before the version r was also an update installed by RedFlag. If not,
+// that agent was the original binary, which the system service starts.
 func (s *selfInstaller) followsEarlierUpdate(r *versions.Record) bool {
 	return slices.ContainsFunc(s.store.Agents(), func(o *versions.Record) bool {
 		ran := o.Order > 0 && o.Order < r.Order && !o.Unproven
@@ -134,8 +134,8 @@ func (s *selfInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
 	return RestartAgent, err
 }
 
-// checkInstalled returns an error unless the running agent is the job's binary. If a package has replaced it since,
-// only an operator can decide which of the two should run.
+// checkInstalled returns an error unless the running agent is the job's binary. If a package has replaced the agent since, only
+// an operator can decide which of the two binaries should run.
 func (s *selfInstaller) checkInstalled(ctx context.Context, job *Job) error {
 	if err := s.fileInstaller.checkInstalled(ctx, job); err != nil {
 		return err
@@ -163,9 +163,9 @@ func (s *selfInstaller) serviceBinaryHash(last *versions.Record) (string, error)
 	return sum, nil
 }
 
-// Successor returns the path of the updated agent binary that should run instead of executable. It returns "" if
-// executable itself should run: no update is installed, a package has upgraded executable since, or the update has
-// changed on disk.
+// Successor returns the path of the updated agent binary that should run instead of executable. It returns "" if executable
+// itself should run. That is so if no update is installed, if a package has upgraded executable since, or if the update's file
+// has changed on disk.
 func Successor(artifactsDir, executable string) (string, error) {
 	s := &versions.Store{Dir: artifactsDir}
 	r, err := s.Agent()

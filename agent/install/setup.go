@@ -48,12 +48,12 @@ func (s *setupInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
 	if _, err := s.fileInstaller.apply(ctx, job); err != nil || job.Found == setup.Installed {
 		return RestartNone, err
 	}
-	// After an interruption the installer's exit code is lost, so assume that it asked for a reboot.
+	// After an interruption the installer's exit code is lost, so assume that the installer asked for a reboot.
 	return restartFor(job, needed || job.resumed || job.spec().Reboot == api.RebootAlways)
 }
 
-// restartFor returns RestartSystem if a reboot is needed and the payload allows it. If the payload forbids a needed
-// reboot, it records the reboot as pending.
+// restartFor returns RestartSystem if a reboot is needed and the payload's reboot policy allows one. If the policy forbids a
+// needed reboot, the function records the reboot as pending.
 func restartFor(job *Job, needed bool) (Restart, error) {
 	switch policy := job.spec().Reboot; {
 	case !needed:
@@ -65,7 +65,7 @@ func restartFor(job *Job, needed bool) (Restart, error) {
 	}
 }
 
-// oldSetup returns the version that the job replaces if that is also a Windows installer, or nil.
+// oldSetup returns the version that the job replaces, if that version is also a Windows installer. Otherwise it returns nil.
 func (j *Job) oldSetup() *versions.Record {
 	if j.Old == nil || !j.Old.Install.Kind().IsSetup() {
 		return nil
@@ -73,8 +73,8 @@ func (j *Job) oldSetup() *versions.Record {
 	return j.Old
 }
 
-// replace installs a version. If from is not nil, it removes that version first, because installers
-// refuse to downgrade.
+// replace installs the version to. If from is not nil, the function first removes that version, because Windows installers refuse
+// to downgrade.
 func (s *setupInstaller) replace(ctx context.Context, job *Job, from, to *versions.Record) (restart bool, err error) {
 	if err := s.store.Intact(to); err != nil {
 		return false, err

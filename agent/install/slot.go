@@ -108,7 +108,8 @@ func (s *slotInstaller) revert(ctx context.Context, job *Job) error {
 	return s.fileInstaller.revert(ctx, job)
 }
 
-// verifyRevert confirms the old slot if it is running, so that the bootloader stops counting boot attempts.
+// verifyRevert checks that the device runs the old slot (system partition) again. It then marks that slot as working, so that the
+// bootloader stops counting boot attempts.
 func (s *slotInstaller) verifyRevert(ctx context.Context, job *Job) error {
 	if err := s.checkSlot(ctx, job, job.Origin.Slot); err != nil {
 		return err

@@ -69,8 +69,8 @@ func (e *Engine) isGoneWithRollback(ctx context.Context, job *Job, unit string) 
 	return (job.IsRollback || job.Earlier) && now[unit].Removed
 }
 
-// restartUnit restarts or starts a systemd service. It first resets the unit's failed state, because systemd refuses
-// to start one that has failed too often.
+// restartUnit restarts or starts a systemd service. It first resets the unit's failed state, because systemd refuses to start a
+// unit that has failed too often.
 func restartUnit(ctx context.Context, unit string, within time.Duration) error {
 	_, _ = process.Ask(ctx, process.Question{Argv: []string{"systemctl", "reset-failed", "--", unit}, Timeout: within}) // the error is ignored, because this fails for a unit that is not loaded
 	_, err := process.Ask(ctx, process.Question{Argv: []string{"systemctl", "restart", "--", unit}, Timeout: within})
@@ -96,15 +96,14 @@ func (e *Engine) checkUnitsKeepRunning(ctx context.Context, job *Job) error {
 	return nil
 }
 
-// hasEnded reports whether a service has failed, crashed or stopped since it was restarted. It is false for a unit
-// that does not exist, whose restart has reported an error already.
+// hasEnded reports whether a service has failed, crashed or stopped since it was restarted. The result is false for a unit that
+// does not exist, because the restart has already reported that error.
 func hasEnded(s system.Service) bool {
 	return s.Failed || s.Restarts > 0 || (!s.Running && !s.Task && !s.Removed)
 }
 
-// restartAfterRevert restarts the job's services so that they run the restored version, and records those that stay
-// down as a failed rollback. After a failed first install it does not check them, because there is no old version to
-// run.
+// restartAfterRevert restarts the job's services so that they run the restored version. If a service stays down, the rollback is
+// recorded as failed. The services are not checked after a failed first install, because there is no old version to run.
 func (e *Engine) restartAfterRevert(ctx context.Context, job *Job) {
 	if err := e.restartUnits(ctx, job); err != nil {
 		fmt.Fprintf(&job.out.all, "after the rollback: %v\n", err)
@@ -131,8 +130,8 @@ func (e *Engine) recordInvocations(ctx context.Context, job *Job) {
 	}
 }
 
-// warnOfOldProcesses warns about each checked service that has not been restarted since before the install, because
-// its check has then tested the old version.
+// warnOfOldProcesses warns about each service that has a health check but was not restarted since before the install. The health
+// check of such a service has only tested the old version.
 func (e *Engine) warnOfOldProcesses(ctx context.Context, job *Job) {
 	for _, unit := range slices.Sorted(maps.Keys(job.Invocations)) {
 		before := job.Invocations[unit]
