@@ -25,6 +25,8 @@ type PatchBlock struct {
 	Policy string     `json:"policy,omitempty"`
 	Cause  BlockCause `json:"cause"`
 	Since  time.Time  `json:"since"` // when the block began
+	// FirstInstall is when the first machine had finished with Set, if that is known. An earlier exclusion names no culprit.
+	FirstInstall time.Time `json:"first_install,omitzero"`
 	// Reason says why the rollout has halted, or is the reason that an operator has given for a pause.
 	Reason string `json:"reason,omitempty"`
 	// Agents lists the first twenty machines that have failed, and Failure says what has happened to the first.

@@ -37,6 +37,8 @@ type block struct {
 	Released []api.Selector       `cbor:"15,keyasint,omitempty"`
 	Spared   []string             `cbor:"16,keyasint,omitempty"` // patch sets that may override the block of a rollback although they were approved before it
 	Rollback *rollbackFacts       `cbor:"17,keyasint,omitempty"` // set only for a rollback, from levelEitherOrder on
+
+	FirstInstall time.Time `cbor:"18,keyasint,omitzero"`
 }
 
 func (b *block) id() string { return fmt.Sprintf("%s@%d", b.Rollout, b.Index) }

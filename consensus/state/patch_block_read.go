@@ -51,7 +51,7 @@ func (m *Machine) Blocks(among *api.Selector) []api.PatchBlock {
 
 func (x *index) toAPIBlock(b *block) api.PatchBlock {
 	out := api.PatchBlock{
-		ID: b.id(), Rollout: b.Rollout, Set: b.Set, Policy: b.Policy, Cause: b.Cause, Since: b.Since,
+		ID: b.id(), Rollout: b.Rollout, Set: b.Set, Policy: b.Policy, Cause: b.Cause, Since: b.Since, FirstInstall: b.FirstInstall,
 		Versions: append([]api.PackageVersion{}, b.Versions...), Scope: b.Scope, Released: slices.Clone(b.Released),
 		AwaitsFix: x.awaitsFix(b),
 	}

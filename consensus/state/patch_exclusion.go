@@ -86,7 +86,7 @@ func (x *index) passedByExclusion(set *setRow, ids []string) (passed []string) {
 func (r exclusionsRow) blame(b *block, v api.PackageVersion) bool {
 	return slices.ContainsFunc(r.InForce, func(e api.Acceptance) bool {
 		wholeScope := b.Scope != nil && e.Selector.Contains(*b.Scope)
-		return (wholeScope || e.Selector.Contains(b.Selector)) && excluded.Blames(&e, b.Since, v)
+		return (wholeScope || e.Selector.Contains(b.Selector)) && excluded.Blames(&e, b.Since, b.FirstInstall, v)
 	})
 }
 

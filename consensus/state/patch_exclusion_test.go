@@ -108,3 +108,26 @@ func TestScopeLimitsExclusions(t *testing.T) {
 	require.Error(t, withdraws("1", 1), "it also protects the machines of others")
 	require.NoError(t, withdraws("2", 2))
 }
+
+// No machine has had a version that was excluded before the first install, so the fault lies with another one.
+func TestOnlyAnExclusionAfterTheFirstInstallNamesACulprit(t *testing.T) {
+	for _, afterInstall := range []bool{false, true} {
+		r := held(t, 2)
+		r.rollsOutSet("a", setWith("core 2", "openssl 2"))
+		if !afterInstall {
+			r.must(exclusionOf(everybody, "core=2"))
+		}
+		r.now = r.now.Add(time.Minute)
+		r.installsSet("a", 0, api.StateSucceeded, nil)
+		r.now = r.now.Add(time.Minute)
+		if afterInstall {
+			r.must(exclusionOf(everybody, "core=2"))
+		}
+		r.now = r.now.Add(time.Minute)
+		r.must(CancelRollout{"a"})
+		rest := setWith("openssl 2")
+		rest.PassesIfExcluded = []string{r.Blocks(nil)[0].ID}
+		r.rollsOutSet("rest", rest)
+		require.Equal(t, afterInstall, r.waitCode("rest", 0) != waits.Blocked)
+	}
+}

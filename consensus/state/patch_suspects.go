@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"time"
 
 	"redflag/api"
+	"redflag/internal/wire/protocol"
 )
 
 // maxBlockAgents is the maximum number of failed machines that a block lists.
@@ -17,6 +19,9 @@ const maxBlockAgents = 20
 // left out. No versions are added after a halt whose failures changed nothing on the machines.
 func (t *tx) addSuspects(b *block, a *assignment, spared ...*assignment) {
 	t.eachFailure(a, func(_ *rolloutRow, ordinal uint32, row *executionRow) { b.addFailedAgent(ordinal, row) })
+	if t.hasLevel(protocol.LevelExclusions) {
+		b.FirstInstall = t.firstInstallOf(a)
+	}
 	if a.set == nil {
 		return
 	}
@@ -32,6 +37,18 @@ func (t *tx) addSuspects(b *block, a *assignment, spared ...*assignment) {
 		versions = slices.DeleteFunc(versions, later.set.has)
 	}
 	b.addVersions(versions)
+}
+
+// firstInstallOf returns the earliest time at which a machine has finished its command in the first rollout of a patch
+// set. It returns the zero time if none has.
+func (t *tx) firstInstallOf(a *assignment) (first time.Time) {
+	t.eachExecution(a.row.Rollout, func(_ uint32, row *executionRow) {
+		ran := !row.EndedAt.IsZero() && (isSuccess(row.State) || row.countsAsFailure())
+		if ran && (first.IsZero() || row.EndedAt.Before(first)) {
+			first = row.EndedAt
+		}
+	})
+	return first
 }
 
 // hasOnlyHarmlessFailures reports whether all failed commands of a patch set failed before they changed their machines.

@@ -72,7 +72,7 @@ func (a *Approval) withoutOmitted(updates []string) []string {
 func (a *Approval) blames(b api.PatchBlock, v api.PackageVersion) bool {
 	return a.Rule.Excludes(v.Name) || slices.ContainsFunc(a.Exclusions, func(e api.Exclusion) bool {
 		wholeScope := b.Scope != nil && e.Selector.Contains(*b.Scope)
-		return (wholeScope || e.Selector.Contains(a.Machines)) && excluded.Blames(&e.Acceptance, b.Since, v)
+		return (wholeScope || e.Selector.Contains(a.Machines)) && excluded.Blames(&e.Acceptance, b.Since, b.FirstInstall, v)
 	})
 }
 

@@ -33,14 +33,18 @@ func (p Packages) Versions() Packages {
 	return slices.DeleteFunc(slices.Clone(p), func(entry string) bool { return !strings.Contains(entry, "=") })
 }
 
-// Blames reports whether an exclusion names a version as the culprit of a block that has begun at a time. An exclusion
-// of a whole package that is older than the block has other reasons.
-func Blames(e *api.Acceptance, blockedSince time.Time, v api.PackageVersion) bool {
-	packages := Packages(e.Packages)
-	if e.From.Before(blockedSince.Truncate(time.Second)) {
-		packages = packages.Versions()
+// Blames reports whether an exclusion names a version as the culprit of a block. An exclusion that is older than the
+// block has other reasons, unless it names one version, and was made after the block's set was first installed: then
+// the operator has excluded the version before stopping the rollout. firstInstall is zero if it is not known.
+func Blames(e *api.Acceptance, blockedSince, firstInstall time.Time, v api.PackageVersion) bool {
+	madeSince := func(at time.Time) bool { return !e.From.Before(at.Truncate(time.Second)) }
+	if madeSince(blockedSince) {
+		return Packages(e.Packages).Has(v.Name, v.Version)
 	}
-	return packages.Has(v.Name, v.Version)
+	if firstInstall.IsZero() || !madeSince(firstInstall) {
+		return false
+	}
+	return Packages(e.Packages).Versions().Has(v.Name, v.Version)
 }
 
 // setting is the key under which an agent gets its exclusions with its settings. No layer can have it. Agents of

@@ -21,17 +21,24 @@ func excludedDuring(e *api.Acceptance, f fix) (from, until int64) {
 		until = e.Until.Unix()
 	}
 	packages := excluded.Packages(e.Packages)
-	now := packages.Has(f.Name, cmp.Or(f.Version, f.Needed))
-	before := packages.Has(f.Name, f.Needed) || packages.Has(f.Name, cmp.Or(f.Replaced, f.Needed))
-	switch {
-	case now && before:
-		return from, until
-	case now:
-		return max(from, f.ReplacedAt), until
-	case before:
-		return from, min(until, f.ReplacedAt)
+	// The three versions that are known of the update, oldest first, with the time in which each was offered.
+	offers := []struct {
+		version     string
+		from, until int64
+	}{
+		{f.Needed, 0, f.NeededUntil},
+		{cmp.Or(f.Replaced, f.Needed), f.NeededUntil, f.ReplacedAt},
+		{cmp.Or(f.Version, f.Needed), f.ReplacedAt, math.MaxInt64},
 	}
-	return 0, 0
+	first := int64(math.MaxInt64)
+	last := int64(0)
+	for _, offer := range offers {
+		if packages.Has(f.Name, offer.version) {
+			first = min(first, offer.from)
+			last = max(last, offer.until)
+		}
+	}
+	return max(from, first), min(until, last)
 }
 
 // clockStart returns from when an update of a gap counts as missing at a time. The clock stands still during exclusions:

@@ -38,6 +38,8 @@ type fix struct {
 	// Replaced is the update that was offered before Version, until the start of the day ReplacedAt.
 	Replaced   string `cbor:"10,keyasint,omitempty"`
 	ReplacedAt int64  `cbor:"11,keyasint,omitempty"`
+	// NeededUntil is the start of the day on which a newer update than Needed was first offered, or 0.
+	NeededUntil int64 `cbor:"12,keyasint,omitempty"`
 }
 
 // at returns the fix as it was at a time.
@@ -55,6 +57,10 @@ func (f fix) continuing(before fix, now int64) fix {
 	today := now / day * day
 	f.Replaced = before.Replaced
 	f.ReplacedAt = before.ReplacedAt
+	f.NeededUntil = before.NeededUntil
+	if f.Version != before.Version && before.Version == before.Needed {
+		f.NeededUntil = today
+	}
 	if f.Version != before.Version {
 		f.Replaced = before.Version
 		f.ReplacedAt = today
@@ -84,7 +90,7 @@ type spell struct {
 	api.Caveat
 	Since   int64 `cbor:"10,keyasint"`
 	Until   int64 `cbor:"11,keyasint"`
-	Restart int64 `cbor:"12,keyasint,omitempty"` // see standing.Restart
+	Restart int64 `cbor:"12,keyasint,omitempty"` // see scanRecord.Restart
 }
 
 // Limits of the spells of a machine. Where a spell is forgotten, the machine was unknown.
@@ -111,7 +117,7 @@ type scanRecord struct {
 	// Enrolled tells the machine from others with the same ID, in Unix microseconds. Earlier versions left it 0.
 	Enrolled int64 `cbor:"9,keyasint,omitempty"`
 	Revoked  int64 `cbor:"10,keyasint,omitempty"`
-	// Former has the last standings of the machines that had the ID before, oldest first.
+	// Former has the last records of the machines that had the ID before, oldest first.
 	Former []scanRecord `cbor:"11,keyasint,omitempty"`
 	// Fixed is when the last gap ended. Earlier versions left it 0.
 	Fixed int64 `cbor:"12,keyasint,omitempty"`

@@ -119,6 +119,10 @@ func TestVerdicts(t *testing.T) {
 			scans: []*scan{found(1, "1", "2"), found(30, "1", "3"), found(44, "1", "3")}, exceptions: excluding("openssl=2", 2, 0),
 			want: map[int]string{3: "lacking excluded", 31: "lacking", 45: "overdue"},
 		},
+		"a third version does not renew the exclusion of the first": {
+			scans: []*scan{found(1, "1", "2"), found(5, "1", "3"), found(25, "1", "4")}, exceptions: excluding("openssl=2", 1, 0),
+			want: map[int]string{26: "overdue"},
+		},
 		"only what is kept back can be accepted": {
 			scans: []*scan{found(1, "1", "2")}, exceptions: accepted("*", "eu", 5, 25),
 			want: map[int]string{20: "overdue"},

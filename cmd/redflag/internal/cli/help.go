@@ -41,6 +41,11 @@ var GroupsOf = map[string][]FlagNames{
 		{"Mail", "smtp mail-from"},
 		{"Signing", "keys passphrase-file"},
 	},
+	"notify": {
+		{commonFlags, "mail mail-from smtp severity test"},
+		{"Other destinations", "sendmail alertmanager exec"},
+		{"Two notifiers", "standby standby-for"},
+	},
 	"patches approve": {
 		{commonFlags, "security to reboot dry-run yes"},
 		{"Which updates", "older-than from only except cve release"},
