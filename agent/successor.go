@@ -100,7 +100,7 @@ func RunSuccessor(dataDir string) error {
 	if err != nil {
 		return fmt.Errorf("find the agent's binary: %w", err)
 	}
-	path, err := install.Successor(filepath.Join(dataDir, dirArtifacts), exe)
+	path, err := install.UpdatedBinary(filepath.Join(dataDir, dirArtifacts), exe)
 	if err != nil || path == "" {
 		return err
 	}
@@ -111,7 +111,7 @@ func RunSuccessor(dataDir string) error {
 	if err != nil { // with a full disk the agent can still report the problem
 		fmt.Fprintln(os.Stderr, "redflag: counting the starts of the new agent failed:", err)
 	} else if !may { // this binary may not know all keys that the agent before the update did
-		if path = install.LastProven(filepath.Join(dataDir, dirArtifacts)); path == "" {
+		if path = install.LastWorkingUpdate(filepath.Join(dataDir, dirArtifacts)); path == "" {
 			return nil
 		}
 	}

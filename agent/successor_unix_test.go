@@ -31,5 +31,5 @@ func TestTheLastProvenAgentReplacesOneThatDoesNotStart(t *testing.T) {
 	}
 	proven := update(versions.Record{Version: "2.0", Order: 1})
 	update(versions.Record{Version: "3.0", Order: 2, Unproven: true})
-	require.Equal(t, proven, install.LastProven(store.Dir), "it rolls back an update that does not start")
+	require.Equal(t, proven, install.LastWorkingUpdate(store.Dir), "it rolls back an update that does not start")
 }

@@ -27,7 +27,7 @@ func (r *running) rollsOutSet(name, agent string, set api.PatchSet) {
 		InfoHash: hex.EncodeToString(sum[:20]), PieceLength: 1 << 18,
 	}
 	r.publishes(a, state.Metadata{Version: int64(len(r.targets) + 1)})
-	description, err := state.NewDescription(name, payload)
+	description, err := state.NewDescribeSet(name, payload)
 	require.NoError(r.t, err)
 	_, err = r.node.replica.Propose(r.t.Context(), state.TypeDescribeSet, description)
 	require.NoError(r.t, err)

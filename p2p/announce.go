@@ -159,7 +159,7 @@ func (a *announceLoop) recordPeers(resp api.AnnounceResponse) []torrent.PeerInfo
 		}
 		if a.sh.conns.division != nil && p.SameSite {
 			near = append(near, p.ID)
-			a.sh.reconnectNear(p.ID)
+			a.sh.closeMisclassifiedConns(p.ID)
 		}
 		found = append(found, torrent.PeerInfo{
 			Id:     peers.ClientID(p.ID),

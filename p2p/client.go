@@ -98,15 +98,15 @@ func (s *Swarm) onExtendedHandshake(c *torrent.PeerConn, m *pp.ExtendedHandshake
 	}
 	limit := requests.MaxPerPeer
 	if sh != nil {
-		limit = sh.firstWindow(c)
+		limit = sh.initialRequestLimit(c)
 	}
 	if m.Reqq <= 0 || m.Reqq > limit {
 		m.Reqq = limit
 	}
 }
 
-// firstWindow returns how many requests a new connection may have outstanding.
-func (sh *share) firstWindow(pc *torrent.PeerConn) int {
+// initialRequestLimit returns how many requests a new connection may have outstanding.
+func (sh *share) initialRequestLimit(pc *torrent.PeerConn) int {
 	c := sh.connOf(&pc.Peer)
 	switch {
 	case c == nil, c.isDistantNode():

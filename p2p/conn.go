@@ -96,7 +96,7 @@ func (c *conn) RemoteAddr() net.Addr { return c.remote }
 func (c *conn) Read(p []byte) (int, error) {
 	// The payload was not open when the peer's handshake was checked, but this machine may have opened it since.
 	if c.handshake == nil && c.share == nil {
-		if err := c.enterShare(); err != nil {
+		if err := c.attachToPayload(); err != nil {
 			return 0, err
 		}
 	}
@@ -159,15 +159,15 @@ func (c *conn) checkHandshake() error {
 		c.offers.Store(newOfferConn(c.swarm, c, p))
 	}
 	c.hash = hash
-	if err := c.enterShare(); err != nil {
+	if err := c.attachToPayload(); err != nil {
 		return err
 	}
 	c.handshake = nil
 	return nil
 }
 
-// enterShare adds the connection to the payload that its handshake names, if this machine has that payload.
-func (c *conn) enterShare() error {
+// attachToPayload adds the connection to the payload that its handshake names, if this machine has that payload.
+func (c *conn) attachToPayload() error {
 	c.share = c.swarm.share(c.hash)
 	if c.share == nil {
 		return nil
@@ -185,7 +185,7 @@ func (c *conn) enterShare() error {
 	c.entered.Store(c.share)
 	select {
 	case <-c.closed:
-		c.leaveShare()
+		c.detachFromPayload()
 	default:
 	}
 	return nil
@@ -221,7 +221,7 @@ func (c *conn) Close() error {
 	c.closeOnce.Do(func() {
 		close(c.closed)
 		c.uploads.Leave()
-		c.leaveShare()
+		c.detachFromPayload()
 	})
 	return c.wire.Close()
 }

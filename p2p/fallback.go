@@ -116,7 +116,7 @@ func (g *fallbackRun) fetchPiece(ctx context.Context) error {
 	if d := g.sh.conns.division; d != nil && d.Active() {
 		i = d.Take(g)
 		defer d.Remove(g)
-		g.sh.s.divideSoon()
+		g.sh.s.wakeDivisionLoop()
 	}
 	if i < 0 {
 		// No piece is free to fetch now, for example because the last pieces are being verified.

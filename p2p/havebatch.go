@@ -30,7 +30,7 @@ func (c *conn) delayHaves(p []byte) bool {
 	if c.peer.Node {
 		delay = nodeHaveDelay
 	}
-	urgent := c.peer.Node && !c.needsNoOffers()
+	urgent := c.peer.Node && !c.announcesAllPieces()
 	if urgent || len(c.heldHaves)+len(p) > maxHeldHaves || !onlyHaves(p) {
 		return false
 	}
@@ -41,10 +41,10 @@ func (c *conn) delayHaves(p []byte) bool {
 	return true
 }
 
-// needsNoOffers reports whether the peer is a distant node that announces all its pieces at once, instead of offering
+// announcesAllPieces reports whether the peer is a distant node that announces all its pieces at once, instead of offering
 // them one at a time. A node switches to that mode when this machine tells the node that the machines of this site
 // divide the download among themselves.
-func (c *conn) needsNoOffers() bool {
+func (c *conn) announcesAllPieces() bool {
 	sh := c.entered.Load()
 	return c.isDistantNode() && c.telling.Load() && sh != nil && !sh.payload.IsComplete()
 }

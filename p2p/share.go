@@ -231,7 +231,7 @@ func (sh *share) PieceVerified(index int) {
 	sh.ledger.pieceVerified(index)
 	if d := sh.conns.division; d != nil {
 		d.Has(index)
-		sh.s.divideSoon()
+		sh.s.wakeDivisionLoop()
 	}
 }
 

@@ -101,16 +101,16 @@ func (s *Swarm) runDivisions(ctx context.Context) {
 	for range s.whileFetching(ctx, divisionInterval, s.arrived) {
 		for _, sh := range s.openShares() {
 			if !sh.payload.IsComplete() && sh.conns.division.Active() {
-				sh.releasePieces()
+				sh.revealClaimedPieces()
 			}
 		}
 	}
 }
 
-// releasePieces shows the BitTorrent library the pieces that this machine may now request from outside its site. It
+// revealClaimedPieces shows the BitTorrent library the pieces that this machine may now request from outside its site. It
 // also tells the other machines of the site which pieces this machine has claimed, so that they do not fetch the same
 // pieces.
-func (sh *share) releasePieces() {
+func (sh *share) revealClaimedPieces() {
 	for _, r := range sh.conns.division.Next() {
 		if c, ok := r.From.(*conn); ok && c.entered.Load() != nil {
 			c.releases.add(r.Piece)
@@ -219,8 +219,8 @@ func (c *conn) division() *plan.Division {
 	return c.share.conns.division
 }
 
-// leaveShare removes a closed connection from the connection set of its payload.
-func (c *conn) leaveShare() {
+// detachFromPayload removes a closed connection from the connection set of its payload.
+func (c *conn) detachFromPayload() {
 	if sh := c.entered.Swap(nil); sh != nil {
 		sh.conns.remove(c)
 	}
@@ -258,9 +258,9 @@ func (sh *share) setSiteOnly(only bool, asked time.Time) {
 	}
 }
 
-// reconnectNear is called when the tracker lists the peer id in this machine's site. It closes the connections that
+// closeMisclassifiedConns is called when the tracker lists the peer id in this machine's site. It closes the connections that
 // still treat the peer as a machine of another site. The next connection then treats the peer as local.
-func (sh *share) reconnectNear(id string) {
+func (sh *share) closeMisclassifiedConns(id string) {
 	for _, c := range sh.conns.byAddr(sh.s.registry.Address(id).String()) {
 		if !c.peer.Near {
 			_ = c.Close()

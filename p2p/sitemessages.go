@@ -50,7 +50,7 @@ func (sh *share) onSiteExtension(from *torrent.PeerConn, number pp.ExtensionNumb
 		c.siteNumber.Store(uint32(number))
 		if d := sh.conns.division; d != nil && c.peer.Near {
 			d.HandshakeDone(c.peer.ID, number != 0)
-			sh.s.divideSoon()
+			sh.s.wakeDivisionLoop()
 		}
 	}
 }
@@ -64,14 +64,14 @@ func (sh *share) onSiteMessage(from *torrent.PeerConn, body []byte) {
 			o.offerAll(sh.payload.Pieces)
 		}
 		if d := sh.conns.division; d != nil && d.HandleMessage(c.peer.ID, body) {
-			sh.s.divideSoon()
+			sh.s.wakeDivisionLoop()
 		}
 	}
 }
 
-// divideSoon wakes the goroutine that divides downloads within the site, so that the goroutine does not wait for its
+// wakeDivisionLoop wakes the goroutine that divides downloads within the site, so that the goroutine does not wait for its
 // next interval.
-func (s *Swarm) divideSoon() {
+func (s *Swarm) wakeDivisionLoop() {
 	select {
 	case s.arrived <- struct{}{}:
 	default:

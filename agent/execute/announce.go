@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// announceWait is how long a change waits for the nodes to hear of it, and askWait how long it waits for their permission.
+	// reportWaitToNodes is how long a change waits for the nodes to hear of it, and askWait how long it waits for their permission.
 	announceWait = 15 * time.Second
 	askWait      = 2 * time.Minute
 	// grantLasts is how long a node's permission to begin a change stays valid.
@@ -30,9 +30,9 @@ type announcement struct {
 	permission journal.Leave // whether the nodes let the change begin
 }
 
-// announce tells the nodes that a step is about to change the machine, so that they know why if the agent never reports back. The
+// reportStepToNodes tells the nodes that a step is about to change the machine, so that they know why if the agent never reports back. The
 // function waits briefly for their answer, and reports whether the step may begin. If the nodes withdraw the command, ctx ends.
-func (e *Executor) announce(ctx context.Context, t *task, change api.Change) bool {
+func (e *Executor) reportStepToNodes(ctx context.Context, t *task, change api.Change) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if t.cmd.Announce == "" || (change.Asks && time.Since(t.granted) < grantLasts) {
@@ -77,7 +77,7 @@ func (e *Executor) needsPermission(t *task) bool {
 // askForPermission makes the next polls ask the nodes whether a waiting task may begin its change. It returns the reason to
 // wait, or nil once the task may begin. The caller holds e.mu.
 func (e *Executor) askForPermission(t *task) *wait {
-	if t.has(uncancellable) || !e.needsPermission(t) || time.Since(t.granted) < grantLasts {
+	if t.hasRight(uncancellable) || !e.needsPermission(t) || time.Since(t.granted) < grantLasts {
 		return nil
 	}
 	if t.progress.Change == nil || t.told != "" {
@@ -108,11 +108,11 @@ func firstChangePhase(kind api.Kind) api.Phase {
 	}
 }
 
-// announceWait makes the next poll tell the nodes that a task is waiting. The nodes then pause the command's timeout, and let
+// reportWaitToNodes makes the next poll tell the nodes that a task is waiting. The nodes then pause the command's timeout, and let
 // another machine take this machine's place in the rollout. The caller holds e.mu.
-func (t *task) announceWait(phase api.Phase) {
+func (t *task) reportWaitToNodes(phase api.Phase) {
 	if t.cmd.Terms != nil && t.told != phase {
-		untouched := !t.has(uncancellable) && !t.Contact.Repeats() // a change that was rolled back keeps its place in the rollout
+		untouched := !t.hasRight(uncancellable) && !t.Contact.Repeats() // a change that was rolled back keeps its place in the rollout
 		t.progress.Change = &api.Change{Phase: phase, Asks: untouched}
 		t.told = phase
 		t.granted = time.Time{}
@@ -149,7 +149,7 @@ func (e *Executor) Answered(req *api.PollRequest, resp *api.PollResponse) {
 func (t *task) applyAnswer(sent *api.Change, resp *api.PollResponse) bool {
 	id := t.cmd.ID
 	before := t.permission
-	if slices.Contains(resp.GiveBack, id) && !t.has(uncancellable) {
+	if slices.Contains(resp.GiveBack, id) && !t.hasRight(uncancellable) {
 		t.cancel(errAbandoned)
 		return false
 	}
@@ -187,7 +187,7 @@ func (e *Executor) Refused(refusals []api.Waiting) {
 	defer e.mu.Unlock()
 	for _, w := range refusals {
 		t := e.taskOf(w.CommandID)
-		if t == nil || t.has(uncancellable) || stopsDownload(t.permission.Code) {
+		if t == nil || t.hasRight(uncancellable) || stopsDownload(t.permission.Code) {
 			// a new reason would restart a download that a node has stopped
 			continue
 		}

@@ -98,6 +98,6 @@ func TestOnlyALastingRefusalStopsADownload(t *testing.T) {
 		accept(t, m.journal, cmd)
 		waiting := m.addTask(t.Context(), next(t, m.journal))
 		m.Refused([]api.Waiting{waits.Of(cmd.ID, waits.For(code))})
-		require.Equal(t, stops, m.fetchGate(waiting) != nil, code)
+		require.Equal(t, stops, m.whyDownloadWaits(waiting) != nil, code)
 	}
 }

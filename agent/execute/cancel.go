@@ -36,7 +36,7 @@ func (e *Executor) Cancel(commandID string) error {
 	if t == nil {
 		return e.journal.Cancel(commandID)
 	}
-	if !t.has(uncancellable) {
+	if !t.hasRight(uncancellable) {
 		t.cancel(errCancelled)
 		return nil
 	}

@@ -21,7 +21,7 @@ func (e *Executor) cleanUp(t *task, state api.State) {
 // pruneVersions removes staged and old versions of a task's artifact, if the task has the exclusive use of the artifact's files.
 func (e *Executor) pruneVersions(t *task) {
 	e.mu.Lock()
-	owns := t.has(useOfFiles)
+	owns := t.hasRight(useOfFiles)
 	e.mu.Unlock()
 	if !owns {
 		return

@@ -184,7 +184,7 @@ func (e *Executor) shouldRollBackNow(ctx context.Context, t *task, loss *contact
 		return false
 	case !t.Contact.Overdue:
 		return true
-	case e.changeGate(t) != nil:
+	case e.whyChangeWaits(t) != nil:
 		return false
 	}
 	hold, err := e.askHooks(ctx, t)

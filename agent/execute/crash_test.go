@@ -243,7 +243,7 @@ func (s subject) start(t *testing.T, b installtest.Box, shelf *shelf, step func(
 	store, err := versions.Open(b.Path("artifacts"))
 	require.NoError(t, err)
 	exe := b.Path("base")
-	if next, err := install.Successor(store.Dir, exe); err == nil && next != "" {
+	if next, err := install.UpdatedBinary(store.Dir, exe); err == nil && next != "" {
 		exe = next
 	}
 	e := testExecutor(j, store, shelf, install.Host{

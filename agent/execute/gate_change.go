@@ -26,7 +26,7 @@ func (e *Executor) beforeChange(ctx context.Context, t *task, step api.Phase) er
 	if err := e.claimMachine(t); err != nil {
 		return err
 	}
-	if !e.announce(ctx, t, api.Change{Phase: step, Asks: first}) {
+	if !e.reportStepToNodes(ctx, t, api.Change{Phase: step, Asks: first}) {
 		return e.postponeChange(t)
 	}
 	if e.plannedWithOtherExclusions(t) { // the nodes' answer may have changed the excluded packages
@@ -36,7 +36,7 @@ func (e *Executor) beforeChange(ctx context.Context, t *task, step api.Phase) er
 		t.Soak = soak.Begin(e.runningWorkloads(ctx, t)) // saved to the journal with the step
 	}
 	e.awaitScansAndChecks()
-	if err := e.beforeHooks(ctx, t); err != nil {
+	if err := e.runBeforeHooks(ctx, t); err != nil {
 		return err
 	}
 	if err := e.claimMachine(t); err != nil { // check again, because the steps above take time
@@ -57,7 +57,7 @@ func (e *Executor) beforeChange(ctx context.Context, t *task, step api.Phase) er
 		return context.Cause(ctx)
 	}
 	e.cancelKernelRollbacks(t)
-	t.on(changeBegins)
+	t.applyEvent(changeBegins)
 	return nil
 }
 
@@ -83,7 +83,7 @@ const errNoReboot = install.StayUpError("its agent runs without --allow-reboot")
 func (e *Executor) reasonToSkipReboot(t *task) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	patches := t.payload == api.InstallPatches && t.has(uncancellable)
+	patches := t.payload == api.InstallPatches && t.hasRight(uncancellable)
 	switch {
 	case !e.allowReboot && (patches || t.cmd.Kind == api.KindReboot):
 		return errNoReboot
@@ -99,11 +99,11 @@ func (e *Executor) reasonToSkipReboot(t *task) error {
 // claimMachine gives a task the exclusive right to change the machine. It returns errPostponed if changes are not allowed now, or if
 // another task has that right.
 func (e *Executor) claimMachine(t *task) error {
-	open := e.changeGate(t) == nil
+	open := e.whyChangeWaits(t) == nil
 	e.update(func() {
-		open = open && (t.has(useOfMachine) || e.changingTask(t) == nil)
+		open = open && (t.hasRight(useOfMachine) || e.changingTask(t) == nil)
 		if open {
-			t.on(machineTaken)
+			t.applyEvent(machineTaken)
 		}
 	})
 	if !open {
@@ -119,29 +119,29 @@ func (e *Executor) postponeChange(t *task) error {
 	return e.endAttempt(t, needsChange)
 }
 
-// changeGate returns why a task must not change the machine now, or nil. It checks the maintenance windows, the machine's
+// whyChangeWaits returns why a task must not change the machine now, or nil. It checks the maintenance windows, the machine's
 // condition, and the holds (requests of people or applications to postpone changes).
-func (e *Executor) changeGate(t *task) *wait {
+func (e *Executor) whyChangeWaits(t *task) *wait {
 	now := time.Now()
-	if why := e.closedByCalendar(t); why.Code != "" && !e.ignoresWindows(t) {
+	if why := e.calendarWait(t); why.Code != "" && !e.ignoresWindows(t) {
 		return &wait{Wait: why, until: nextMinute(now)}
 	}
-	if why := e.closedByReadiness(t); why.Code != "" {
+	if why := e.readinessWait(t); why.Code != "" {
 		return &wait{Wait: why, until: now.Add(recheckPause)}
 	}
 	if all := e.holds.Current(); len(all) > 0 && !e.overridesHolds(t) {
-		return &wait{Wait: e.waitForHold(t, all[0]), until: now.Add(recheckPause)}
+		return &wait{Wait: e.holdWaitReason(t, all[0]), until: now.Add(recheckPause)}
 	}
 	return nil
 }
 
-// closedByCalendar returns why a maintenance window or a freeze (a period without changes) forbids a task's change now. The
+// calendarWait returns why a maintenance window or a freeze (a period without changes) forbids a task's change now. The
 // result's Code is empty if the change is allowed.
-func (e *Executor) closedByCalendar(t *task) api.Wait { return e.calendar(t).Closed(time.Now()) }
+func (e *Executor) calendarWait(t *task) api.Wait { return e.calendar(t).Closed(time.Now()) }
 
-// waitForHold returns the reason to show for a task that waits for the hold h, which is a local request to postpone changes. If
+// holdWaitReason returns the reason to show for a task that waits for the hold h, which is a local request to postpone changes. If
 // the rollout asks to override holds but the machine's owner forbids that, the reason says so.
-func (e *Executor) waitForHold(t *task, h fmt.Stringer) api.Wait {
+func (e *Executor) holdWaitReason(t *task, h fmt.Stringer) api.Wait {
 	if e.noOverrideHolds && !t.terms.HoldsEnd.IsZero() {
 		return waits.Because(waits.Hold, "held by "+h.String()+"; the machine's owner allows no override")
 	}
@@ -162,14 +162,14 @@ func (e *Executor) calendar(t *task) *waits.Calendar {
 	return waits.NewCalendar(t.cmd.Kind, t.terms.Urgent, ofRollout, e.settings(), machine).IgnoreWindows(t.terms.IgnoreWindowsUntil)
 }
 
-// closedByReadiness returns why the machine's condition forbids a task's change now. Either the machine fails a requirement of
+// readinessWait returns why the machine's condition forbids a task's change now. Either the machine fails a requirement of
 // the rollout (a gate), such as free disk space, or another program holds the package manager's lock. The requirements for load
 // and disk space are skipped once the command itself affects them.
-func (e *Executor) closedByReadiness(t *task) api.Wait {
+func (e *Executor) readinessWait(t *task) api.Wait {
 	e.mu.Lock()
 	payload := t.payload
-	working := t.has(useOfMachine)
-	begun := t.has(uncancellable)
+	working := t.hasRight(useOfMachine)
+	begun := t.hasRight(uncancellable)
 	e.mu.Unlock()
 	r := e.measuredReadiness()
 	gates := t.terms.Gates

@@ -19,9 +19,9 @@ const dataCapPause = 24 * time.Hour
 // beyondDataCap is in the output of a command whose download has gone beyond the data cap.
 const beyondDataCap = "The download did not fit into the site's monthly data cap. It went ahead, as urgent commands and rollbacks do.\n"
 
-// dataCapGate returns why a task must wait for room in the site's monthly data cap, or nil if it may download again. Only the
+// whyDataCapWaits returns why a task must wait for room in the site's monthly data cap, or nil if it may download again. Only the
 // task's goroutine calls it.
-func (e *Executor) dataCapGate(t *task) *wait {
+func (e *Executor) whyDataCapWaits(t *task) *wait {
 	held := t.overCap
 	t.overCap = nil
 	if held != nil {

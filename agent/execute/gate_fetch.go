@@ -18,22 +18,24 @@ const (
 	hangUpTime = 2 * time.Second
 )
 
-// fetchGate returns why a task must not download now, or nil. The possible reasons are a closed download window, a metered link,
+// whyDownloadWaits returns why a task must not download now, or nil. The possible reasons are a closed download window, a metered link,
 // a stopped rollout, and other downloads that go first.
-func (e *Executor) fetchGate(t *task) *wait { return cmp.Or(e.linkGate(t), e.queueGate(t)) }
+func (e *Executor) whyDownloadWaits(t *task) *wait {
+	return cmp.Or(e.whyLinkForbidden(t), e.whyDownloadQueued(t))
+}
 
 // mustStopFetching reports whether a task has to interrupt getting its files. A closed download window or a metered link does
 // not interrupt work that needs no link, such as a copy from a USB stick.
 func (e *Executor) mustStopFetching(t *task) bool {
 	if t.job.Status().NeedsNoLink {
-		return e.queueGate(t) != nil
+		return e.whyDownloadQueued(t) != nil
 	}
-	return e.fetchGate(t) != nil
+	return e.whyDownloadWaits(t) != nil
 }
 
-// linkGate returns why a task's rollout forbids the use of the network link now, or nil. The possible reasons are a closed
+// whyLinkForbidden returns why a task's rollout forbids the use of the network link now, or nil. The possible reasons are a closed
 // download window and a metered link.
-func (e *Executor) linkGate(t *task) *wait {
+func (e *Executor) whyLinkForbidden(t *task) *wait {
 	windows, _ := api.ParseWindows(t.terms.FetchWindows) // a syntax of a newer version is ignored, or it would block the command for ever
 	now := time.Now()
 	if now.Before(t.terms.IgnoreWindowsUntil) {
@@ -50,27 +52,27 @@ func (e *Executor) linkGate(t *task) *wait {
 	return nil
 }
 
-// queueGate returns why a task must not get its files now, or nil. Either the task's rollout has stopped, or other commands go
+// whyDownloadQueued returns why a task must not get its files now, or nil. Either the task's rollout has stopped, or other commands go
 // first.
-func (e *Executor) queueGate(t *task) *wait {
+func (e *Executor) whyDownloadQueued(t *task) *wait {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	// A command without Terms comes from an older node. Such a command cannot report a wait, and would time out.
-	mayWait := t.cmd.Terms != nil && !t.has(uncancellable) && !t.cmd.Kind.OnlyReads()
+	mayWait := t.cmd.Terms != nil && !t.hasRight(uncancellable) && !t.cmd.Kind.OnlyReads()
 	if mayWait && stopsDownload(t.permission.Code) {
 		return &wait{Wait: waits.Because(t.permission.Code, t.permission.Refusal)}
 	}
 	downloads := 0
 	for _, o := range e.tasks {
-		urgent := o.terms.Urgent && o.has(useOfFiles) && !o.has(useOfMachine) && !o.cmd.Kind.OnlyReads() && !t.isUrgent()
+		urgent := o.terms.Urgent && o.hasRight(useOfFiles) && !o.hasRight(useOfMachine) && !o.cmd.Kind.OnlyReads() && !t.isUrgent()
 		if urgent || (o.behind == t && mayInterrupt(o, t)) {
-			return waitBehind(o)
+			return queuedBehind(o)
 		}
-		if o.has(useOfLink) {
+		if o.hasRight(useOfLink) {
 			downloads++
 		}
 	}
-	if downloads >= maxDownloads && !t.has(useOfLink) && !t.isUrgent() {
+	if downloads >= maxDownloads && !t.hasRight(useOfLink) && !t.isUrgent() {
 		return &wait{Wait: waits.Because(waits.Behind, fmt.Sprintf("behind %d other downloads", downloads))}
 	}
 	return nil
@@ -85,18 +87,18 @@ func stopsDownload(code api.WaitCode) bool {
 // beginDownloading marks a task as downloading until the caller calls done. done may be called more than once. If downloads are
 // forbidden now, or become forbidden before done is called, the task's attempt ends with errPostponed.
 func (e *Executor) beginDownloading(attempt context.Context, t *task) (done func(), err error) {
-	if e.fetchGate(t) != nil {
+	if e.whyDownloadWaits(t) != nil {
 		return nil, e.endAttempt(t, needsLink)
 	}
 	e.update(func() {
 		t.countsBytes = t.lacksParts || t.cmd.Kind == api.KindPrefetchPatches || t.cmd.Kind == api.KindPrefetchImage
-		t.on(fetchBegins)
+		t.applyEvent(fetchBegins)
 	})
 	ctx, stop := context.WithCancel(attempt)
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		defer e.update(func() { t.on(fetchEnds) })
+		defer e.update(func() { t.applyEvent(fetchEnds) })
 		for ctx.Err() == nil {
 			news := e.nextUpdate()
 			until := time.Time{}

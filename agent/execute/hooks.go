@@ -15,15 +15,15 @@ import (
 // longestHookPause is the longest time between two calls of hooks that put a change off.
 const longestHookPause = 5 * time.Minute
 
-// beforeHooks runs the owner's hooks before a change, and ends the attempt with errPostponed if a hook says "not now". The hooks
+// runBeforeHooks runs the owner's hooks before a change, and ends the attempt with errPostponed if a hook says "not now". The hooks
 // run only once for an install and the reboot right after it. If a hook fails and nothing has changed yet, the command fails. If
 // a hook fails after the install, the reboot waits.
-func (e *Executor) beforeHooks(ctx context.Context, t *task) error {
+func (e *Executor) runBeforeHooks(ctx context.Context, t *task) error {
 	hold, err := e.askHooks(ctx, t)
 	if hold == nil {
 		return err
 	}
-	t.rest = &wait{Wait: e.waitForHold(t, hold), until: time.Now().Add(t.hookPause.Next())}
+	t.rest = &wait{Wait: e.holdWaitReason(t, hold), until: time.Now().Add(t.hookPause.Next())}
 	return e.postponeChange(t)
 }
 
@@ -65,7 +65,7 @@ func (e *Executor) finishWithoutChange(ctx context.Context, t *task) error {
 // afterChange runs the owner's hooks after a change that has ended with err, and returns the command's result. The command
 // fails if a hook cannot put the machine back into service.
 func (e *Executor) afterChange(t *task, err error) error {
-	failed := e.afterHooks(t, string(cmp.Or(stateOf(t, err), api.StateCancelled)))
+	failed := e.runAfterHooks(t, string(cmp.Or(stateOf(t, err), api.StateCancelled)))
 	if failed == nil && t.HookFailure != "" {
 		failed = errors.New(t.HookFailure)
 	}
@@ -86,7 +86,7 @@ func (e *Executor) afterChange(t *task, err error) error {
 // afterPostponedChange runs the owner's hooks that put the machine back into service, after a change was postponed. If a hook
 // fails, the command fails too. A command that has already changed the machine completes its install first.
 func (e *Executor) afterPostponedChange(t *task) error {
-	failed := e.afterHooks(t, holds.ResultLater)
+	failed := e.runAfterHooks(t, holds.ResultLater)
 	switch {
 	case failed == nil:
 	case t.Contact.MetOutage(): // the hook may need the lost link, so run the hooks again later
@@ -99,8 +99,8 @@ func (e *Executor) afterPostponedChange(t *task) error {
 	return nil
 }
 
-// afterHooks runs the owner's "after" hooks with the result of a change, if the "before" hooks have run.
-func (e *Executor) afterHooks(t *task, result string) error {
+// runAfterHooks runs the owner's "after" hooks with the result of a change, if the "before" hooks have run.
+func (e *Executor) runAfterHooks(t *task, result string) error {
 	if !t.Hooked {
 		return nil
 	}

@@ -152,7 +152,7 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 		},
 		BeforeRestart: func(ctx context.Context, undo bool) error {
 			if undo {
-				e.announce(ctx, t, api.Change{Phase: api.PhaseRebooting})
+				e.reportStepToNodes(ctx, t, api.Change{Phase: api.PhaseRebooting})
 				return nil
 			}
 			err := e.beforeChange(ctx, t, api.PhaseRebooting)
@@ -222,7 +222,7 @@ func (e *Executor) runJob(ctx context.Context, t *task, job *install.Job) error 
 		}
 		err := e.beforeChange(ctx, t, api.PhaseInstalling)
 		if job.Stage != install.StageStaged { // only a dpkg repair begins, so the command stays cancellable
-			e.update(func() { t.on(repairBegins) })
+			e.update(func() { t.applyEvent(repairBegins) })
 			e.freeLocks(t) // a download of hours may follow
 		} else if err == nil {
 			e.recordNetwork(context.WithoutCancel(ctx), t, how)
@@ -241,7 +241,7 @@ func (e *Executor) runJob(ctx context.Context, t *task, job *install.Job) error 
 			return err
 		}
 	}
-	if t.lacksParts && (t.terms.Turn || e.changeGate(t) != nil) {
+	if t.lacksParts && (t.terms.Turn || e.whyChangeWaits(t) != nil) {
 		err := e.downloadAhead(ctx, t, job)
 		if err != nil && (ctx.Err() != nil || !errors.Is(err, patchset.ErrUnfinished)) { // half-installed packages are repaired during the change, which then downloads
 			return err
@@ -249,7 +249,7 @@ func (e *Executor) runJob(ctx context.Context, t *task, job *install.Job) error 
 		t.Prefetched = err == nil
 		t.lacksParts = err != nil
 	}
-	if t.lacksParts && e.changeGate(t) == nil {
+	if t.lacksParts && e.whyChangeWaits(t) == nil {
 		return e.stageAndRun(ctx, t, job)
 	}
 	if err := e.claimMachine(t); err != nil {

@@ -104,8 +104,8 @@ func (w *linkWatch) checkProgress() {
 		w.moved = time.Now()
 		blocked = false
 	}
-	if time.Since(w.began) >= longDownload && bytes > 0 && t.mayAnnounceWait() {
-		t.announceWait(api.PhaseQueued)
+	if time.Since(w.began) >= longDownload && bytes > 0 && t.mayReportWait() {
+		t.reportWaitToNodes(api.PhaseQueued)
 	}
 	if !blocked {
 		w.lost = 0
@@ -130,11 +130,11 @@ func (w *linkWatch) checkProgress() {
 	}
 }
 
-// mayAnnounceWait reports whether a task may tell the nodes that it is waiting, which makes them pause the command's timeout. The
+// mayReportWait reports whether a task may tell the nodes that it is waiting, which makes them pause the command's timeout. The
 // task must not do so once it has reported an upcoming change or has got permission for one, because the message would withdraw
 // that change. The caller holds e.mu.
-func (t *task) mayAnnounceWait() bool {
-	return t.told == "" && t.progress.Change == nil && t.granted.IsZero() && !t.has(useOfMachine) && !t.has(uncancellable)
+func (t *task) mayReportWait() bool {
+	return t.told == "" && t.progress.Change == nil && t.granted.IsZero() && !t.hasRight(useOfMachine) && !t.hasRight(uncancellable)
 }
 
 // failedByOutage reports whether a lost network link explains the error of an attempt. If the attempt pulled images during an

@@ -94,7 +94,7 @@ func changesPackages(how *api.Install) bool {
 // install will report.
 func (e *Executor) checkStillNeeded(ctx context.Context, t *task, job *install.Job) error {
 	maySkip := job.SkipsEmpty && t.Prefetched && installsPatchSet(t.Entry)
-	if !maySkip || e.changeGate(t) == nil {
+	if !maySkip || e.whyChangeWaits(t) == nil {
 		return nil
 	}
 	noPackages := func(context.Context, *api.PatchSet, []api.PackageChange, func(api.PatchPackage) local.Request) error {
@@ -138,7 +138,7 @@ func (e *Executor) addPatchResult(t *task, outcome error) {
 		t.log.Warn("machine not compared with the patch set", telemetry.KeyError, err)
 	}
 	e.mu.Lock()
-	result.Unchanged = result.Unchanged || !t.has(uncancellable)
+	result.Unchanged = result.Unchanged || !t.hasRight(uncancellable)
 	e.mu.Unlock()
 	t.Log = cmp.Or(t.Log, &api.ExecutionLog{})
 	t.Log.Patches = result
@@ -148,7 +148,7 @@ func (e *Executor) addPatchResult(t *task, outcome error) {
 // set's package versions as harmful.
 func (e *Executor) reportUnchanged(t *task) {
 	e.mu.Lock()
-	changed := t.has(uncancellable)
+	changed := t.hasRight(uncancellable)
 	e.mu.Unlock()
 	if t.cmd.Kind == api.KindInstall && t.cmd.Artifact == api.PatchesArtifact && !changed {
 		t.Log = cmp.Or(t.Log, &api.ExecutionLog{})

@@ -36,7 +36,7 @@ func (e *Executor) ensurePayload(ctx context.Context, t *task, target trust.Targ
 // getPayload gets the payload of target through the task's download job. While the task must not download, the job only looks on
 // the machine and on USB sticks. If the payload is not there, the attempt ends with errPostponed.
 func (e *Executor) getPayload(ctx context.Context, t *task, target trust.Target, cur *versions.Record) (versions.Record, error) {
-	wanted := fetch.Payload{Target: target, Installed: cur, Executable: e.engine.Host.Executable, LocalOnly: e.fetchGate(t) != nil}
+	wanted := fetch.Payload{Target: target, Installed: cur, Executable: e.engine.Host.Executable, LocalOnly: e.whyDownloadWaits(t) != nil}
 	if !wanted.LocalOnly {
 		done, err := e.beginDownloading(ctx, t)
 		if err != nil {

@@ -12,19 +12,19 @@ import (
 // the machine or use the files of an artifact. A task that must finish before t is returned in preference to a task that merely
 // uses t's files. Otherwise the latter would interrupt its download for t, although t cannot start yet. The caller holds e.mu.
 func (e *Executor) taskAhead(t *task) *task {
-	if t.has(uncancellable) || t.needs == needsChange || t.needs == needsNoChange {
+	if t.hasRight(uncancellable) || t.needs == needsChange || t.needs == needsNoChange {
 		if o := e.changingTask(t); o != nil {
 			return o
 		}
 	}
-	if t.has(uncancellable) {
+	if t.hasRight(uncancellable) {
 		return nil
 	}
 	var hasFiles *task
 	position := slices.Index(e.tasks, t)
 	for i, o := range e.tasks {
 		earlier := i < position
-		waits := e.waitsForOutside(o)
+		waits := e.waitsForExternalEvent(o)
 		switch {
 		case o == t:
 		case t.cmd.Kind == api.KindReboot && earlier && !waits && o.cmd.Kind.ChangesMachine(): // probably meant to follow o
@@ -32,7 +32,7 @@ func (e *Executor) taskAhead(t *task) *task {
 		case !sameFiles(o, t):
 		case earlier && mustPrecede(o, t):
 			return o
-		case o.has(useOfFiles) || o.has(uncancellable):
+		case o.hasRight(useOfFiles) || o.hasRight(uncancellable):
 			hasFiles = cmp.Or(hasFiles, o)
 		case earlier && !waits && !t.isUrgent():
 			return cmp.Or(hasFiles, o)
@@ -49,12 +49,12 @@ func mayInterrupt(t, other *task) bool {
 
 // makesWayFor reports whether a task would give up its running attempt so that another one can go first. The caller holds e.mu.
 func (t *task) makesWayFor(other *task) bool {
-	return mayInterrupt(other, t) && !t.has(uncancellable) && t.state != stateBeginning
+	return mayInterrupt(other, t) && !t.hasRight(uncancellable) && t.state != stateBeginning
 }
 
-// waitsForOutside reports whether a task waits for an external event, such as a maintenance window, and not for the work of other
+// waitsForExternalEvent reports whether a task waits for an external event, such as a maintenance window, and not for the work of other
 // tasks. For a queued task, the first task in its queue decides. The caller holds e.mu.
-func (e *Executor) waitsForOutside(t *task) bool {
+func (e *Executor) waitsForExternalEvent(t *task) bool {
 	for range e.tasks { // two tasks can be behind each other for a moment
 		if t.behind != nil {
 			t = t.behind
@@ -68,12 +68,12 @@ func (e *Executor) waitsForOutside(t *task) bool {
 func (e *Executor) waitBehindEarlierChanges(reboot *task) *wait {
 	e.mu.Lock()
 	earlier := slices.DeleteFunc(slices.Clone(e.tasks[:slices.Index(e.tasks, reboot)]), func(o *task) bool {
-		return o.needs != needsChange || o.permission.Refusal != "" || (o.behind != nil && e.waitsForOutside(o))
+		return o.needs != needsChange || o.permission.Refusal != "" || (o.behind != nil && e.waitsForExternalEvent(o))
 	})
 	e.mu.Unlock()
 	for _, o := range earlier {
-		if e.changeGate(o) == nil {
-			w := waitBehind(o)
+		if e.whyChangeWaits(o) == nil {
+			w := queuedBehind(o)
 			w.until = time.Now().Add(recheckPause)
 			return w
 		}
@@ -87,9 +87,9 @@ func (e *Executor) waitBehindEarlierChanges(reboot *task) *wait {
 func (e *Executor) changingTask(t *task) *task {
 	for _, o := range e.tasks {
 		unfinished := (o.state == stateInterrupted || o.state == stateAtReboot) && o.cmd.Kind.ChangesMachine()
-		image := o.has(uncancellable) && o.payload.UsesSlots() && t != nil && t.cmd.Kind.ChangesMachine() && t.cmd.Kind != api.KindReboot
-		first := t == nil || !t.has(uncancellable) || (t.state == stateAtReboot && o.state == stateInterrupted)
-		if o != t && (o.has(useOfMachine) || (unfinished && first) || (image && !t.has(uncancellable))) {
+		image := o.hasRight(uncancellable) && o.payload.UsesSlots() && t != nil && t.cmd.Kind.ChangesMachine() && t.cmd.Kind != api.KindReboot
+		first := t == nil || !t.hasRight(uncancellable) || (t.state == stateAtReboot && o.state == stateInterrupted)
+		if o != t && (o.hasRight(useOfMachine) || (unfinished && first) || (image && !t.hasRight(uncancellable))) {
 			return o
 		}
 	}
@@ -119,9 +119,9 @@ func mustPrecede(earlier, later *task) bool {
 // isUrgent reports whether a task is an urgent command or a rollback. Those go ahead of other downloads.
 func (t *task) isUrgent() bool { return t.terms.Urgent || t.cmd.Kind == api.KindRollback }
 
-// whileUnchanged runs f, which reads the machine's packages, and keeps other commands from changing the packages meanwhile. It
+// runOrPostponeScan runs f, which reads the machine's packages, and keeps other commands from changing the packages meanwhile. It
 // returns errPostponed if a command is changing the machine now. t is nil for a scheduled scan.
-func (e *Executor) whileUnchanged(t *task, f func() error) (err error) {
+func (e *Executor) runOrPostponeScan(t *task, f func() error) (err error) {
 	ran := e.runIfUnchanged(t, func() { err = f() })
 	switch {
 	case ran:

@@ -55,14 +55,14 @@ func (e *Executor) rollBackAfterSoak(s *activeSoak) string {
 }
 
 // windowOpen reports whether the maintenance windows and freezes let a task change the machine now.
-func (e *Executor) windowOpen(t *task) bool { return e.closedByCalendar(t).Code == "" }
+func (e *Executor) windowOpen(t *task) bool { return e.calendarWait(t).Code == "" }
 
 // ignoresWindows reports whether a task may ignore maintenance windows and change freezes. Only an automatic rollback may do so,
 // and only to begin its change, because the machine is broken now.
 func (e *Executor) ignoresWindows(t *task) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return t.repair != nil && !t.repair.Kernel && !t.has(uncancellable)
+	return t.repair != nil && !t.repair.Kernel && !t.hasRight(uncancellable)
 }
 
 // brokenServices returns the services and containers that a patch set has broken, if the task has begun a rollback because of
@@ -81,7 +81,7 @@ func (t *task) brokenServices() *workloads.Record {
 // the task waits for a reboot, because that wait may last for days.
 func (e *Executor) startBrokenServices(t *task) {
 	if victims := t.brokenServices(); victims != nil {
-		e.engine.StartVictims(t.agent, victims, t.log)
+		e.engine.StartBrokenWorkloads(t.agent, victims, t.log)
 	}
 }
 
@@ -141,7 +141,7 @@ func (e *Executor) reportRepairOutcome(en *journal.Entry) {
 // describeRollback returns a sentence that says how far the rollback of a harmful patch set has got. If only the set's kernel is
 // left, the function also queues a second rollback that removes the kernel.
 func (e *Executor) describeRollback(t *task, err error) string {
-	if e.engine.KernelLeft(context.WithoutCancel(t.agent), *t.Install) {
+	if e.engine.KernelRollbackPending(context.WithoutCancel(t.agent), *t.Install) {
 		rest := *cmp.Or(t.repair, &journal.Repair{Of: t.cmd.ID, Victims: t.Install.Victims})
 		rest.Kernel = true
 		if err := e.queueRollback(&t.cmd, rest); err != nil {
@@ -168,7 +168,7 @@ func (t *task) isKernelRollback() bool { return t.repair != nil && t.repair.Kern
 // same packages. Those rollbacks would undo what an operator has asked for since. The caller holds e.mu.
 func (e *Executor) cancelKernelRollbacks(by *task) {
 	for _, t := range e.tasks {
-		if t != by && t.isKernelRollback() && sameFiles(t, by) && !t.has(uncancellable) {
+		if t != by && t.isKernelRollback() && sameFiles(t, by) && !t.hasRight(uncancellable) {
 			t.cancel(errCancelled)
 		}
 	}

@@ -65,7 +65,7 @@ func (e *Executor) inventory(ctx context.Context, log hclog.Logger) *api.Invento
 
 // recordScan remembers a scan as the latest one, and passes it to Config.OnScan.
 func (e *Executor) recordScan(ctx context.Context, inv *api.Inventory) {
-	e.lastScan.Store(new(outcomeOf(inv)))
+	e.lastScan.Store(new(scanDigestOf(inv)))
 	if e.onScan != nil {
 		e.onScan(ctx, inv)
 	}
@@ -78,8 +78,8 @@ type outcome struct {
 	digest  [sha256.Size]byte // of the rest; zero if unknown, because the text of one problem may vary
 }
 
-// outcomeOf returns the digest of a scan. It leaves out the scan's times, so that two scans of an unchanged machine are equal.
-func outcomeOf(inv *api.Inventory) outcome {
+// scanDigestOf returns the digest of a scan. It leaves out the scan's times, so that two scans of an unchanged machine are equal.
+func scanDigestOf(inv *api.Inventory) outcome {
 	if inv.Unknown() {
 		return outcome{at: time.Now(), unknown: true}
 	}

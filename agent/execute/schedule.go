@@ -36,8 +36,8 @@ type schedule struct {
 // newSchedule returns the schedule of an agent that has just started. Its first scan comes after a random delay.
 func newSchedule() schedule { return schedule{since: time.Now(), pause: scanDelay + rand.N(scanDelay)} }
 
-// wait returns the time until the next scan. last is the time of the last scan that got a result.
-func (s schedule) wait(now, last time.Time, interval time.Duration) time.Duration {
+// timeUntilNext returns the time until the next scan. last is the time of the last scan that got a result.
+func (s schedule) timeUntilNext(now, last time.Time, interval time.Duration) time.Duration {
 	wait := min(s.pause, interval) - now.Sub(s.since)
 	if last.After(now) { // the clock was wrong
 		return wait
@@ -63,7 +63,7 @@ func (e *Executor) runScheduledWork(ctx context.Context) {
 		}
 		if wait > 0 {
 			sleep(ctx, news, time.Now().Add(wait))
-		} else if e.whileUnchanged(nil, func() error { e.scheduledScan(ctx); return nil }) == nil {
+		} else if e.runOrPostponeScan(nil, func() error { e.scheduledScan(ctx); return nil }) == nil {
 			e.scans = schedule{since: time.Now(), pause: scanRetry, offline: e.scans.offline, tried: true}
 		} else {
 			sleep(ctx, news, time.Time{})
@@ -84,10 +84,10 @@ func (e *Executor) untilScan(interval time.Duration) time.Duration {
 	case outdated:
 		return 0
 	case e.scans.offline && !e.offline():
-		return e.scans.wait(time.Now(), time.Time{}, interval)
+		return e.scans.timeUntilNext(time.Now(), time.Time{}, interval)
 	}
 	last, _ := e.journal.LastScan() // an unreadable time counts as never scanned
-	return e.scans.wait(time.Now(), last, interval)
+	return e.scans.timeUntilNext(time.Now(), last, interval)
 }
 
 // scheduledRefresh downloads the package lists for a scheduled scan. It records whether the download has failed during an outage,
@@ -128,7 +128,7 @@ func (e *Executor) scheduledScan(ctx context.Context) {
 		return
 	}
 	last := e.lastScan.Load()
-	news := last == nil || last.digest != outcomeOf(inv).digest
+	news := last == nil || last.digest != scanDigestOf(inv).digest
 	if !news && last.unknown && time.Since(last.at) < e.settings().Duration(api.SettingAgentScan) {
 		return
 	}

@@ -20,11 +20,11 @@ func TestWhenTheNextScanIsDue(t *testing.T) {
 	const day = 24 * time.Hour
 	now := time.Now()
 	started := schedule{since: now, pause: scanDelay}
-	require.Equal(t, scanDelay, started.wait(now, time.Time{}, day), "a new machine")
-	require.Equal(t, time.Minute, started.wait(now, time.Time{}, time.Minute), "a short interval")
-	require.Equal(t, 20*time.Hour, started.wait(now, now.Add(-4*time.Hour), day), "a restart keeps the schedule")
-	require.Equal(t, scanDelay, started.wait(now, now.Add(300*day), day), "the clock was ahead")
-	require.Equal(t, scanRetry, schedule{since: now, pause: scanRetry}.wait(now, now.Add(-day), day), "the scan has failed")
+	require.Equal(t, scanDelay, started.timeUntilNext(now, time.Time{}, day), "a new machine")
+	require.Equal(t, time.Minute, started.timeUntilNext(now, time.Time{}, time.Minute), "a short interval")
+	require.Equal(t, 20*time.Hour, started.timeUntilNext(now, now.Add(-4*time.Hour), day), "a restart keeps the schedule")
+	require.Equal(t, scanDelay, started.timeUntilNext(now, now.Add(300*day), day), "the clock was ahead")
+	require.Equal(t, scanRetry, schedule{since: now, pause: scanRetry}.timeUntilNext(now, now.Add(-day), day), "the scan has failed")
 }
 
 func TestScansDoNotPileUpWithoutALink(t *testing.T) {

@@ -187,7 +187,7 @@ func (e *Executor) openSoak(ctx context.Context, id string, started time.Time) *
 			s.Problem = cmp.Or(s.Problem, "the agent cannot read which health checks to run: "+err.Error())
 		case r != nil:
 			s.version = r
-			s.Check = e.engine.Checker(*r, e.log)
+			s.Check = e.engine.HealthCheckFunc(*r, e.log)
 			if r.Install != nil {
 				within = max(within, time.Duration(r.Install.CheckWithin))
 			}
@@ -216,7 +216,7 @@ func (e *Executor) checkSoak(ctx context.Context, s *activeSoak) bool {
 	defer e.soaks.checking.Unlock()
 	e.mu.Lock()
 	busy := e.changingTask(nil) != nil || slices.ContainsFunc(e.tasks, func(t *task) bool {
-		return (t.has(useOfFiles) || t.has(uncancellable)) && t.usesFiles() && t.cmd.Artifact == s.entry.Command.Artifact
+		return (t.hasRight(useOfFiles) || t.hasRight(uncancellable)) && t.usesFiles() && t.cmd.Artifact == s.entry.Command.Artifact
 	})
 	e.mu.Unlock()
 	id := s.entry.Command.ID

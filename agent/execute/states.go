@@ -75,14 +75,14 @@ func stateAtStart(en *journal.Entry) taskState {
 	return stateInterrupted
 }
 
-// on moves a task to the state that follows an event. An event that its state does not expect changes nothing. The caller holds
+// applyEvent moves a task to the state that follows an event. An event that its state does not expect changes nothing. The caller holds
 // Executor.mu.
-func (t *task) on(ev event) {
+func (t *task) applyEvent(ev event) {
 	if next, ok := states[t.state].next[ev]; ok {
 		t.state = next
 	}
 	t.updateTerms()
 }
 
-// has reports whether the task's current state gives it a right, such as the use of the link. The caller holds Executor.mu.
-func (t *task) has(r right) bool { return states[t.state].rights&r != 0 }
+// hasRight reports whether the task's current state gives it a right, such as the use of the link. The caller holds Executor.mu.
+func (t *task) hasRight(r right) bool { return states[t.state].rights&r != 0 }

@@ -21,13 +21,13 @@ func (s *stopwatch) nextAt(name string, at time.Time) {
 	if n := len(s.steps); n > 0 && s.steps[n-1].Name == name {
 		return
 	}
-	s.lap(at)
+	s.recordDuration(at)
 	s.steps = append(s.steps, api.Step{Name: name})
 	s.started = at
 }
 
-// lap records the duration of the current step, from its start until end.
-func (s *stopwatch) lap(end time.Time) {
+// recordDuration records the duration of the current step, from its start until end.
+func (s *stopwatch) recordDuration(end time.Time) {
 	if n := len(s.steps); n > 0 {
 		s.steps[n-1].Millis = end.Sub(s.started).Milliseconds()
 	}
@@ -35,6 +35,6 @@ func (s *stopwatch) lap(end time.Time) {
 
 // stop ends the last step and returns all steps.
 func (s *stopwatch) stop() []api.Step {
-	s.lap(time.Now())
+	s.recordDuration(time.Now())
 	return s.steps[:min(len(s.steps), api.MaxSteps)]
 }

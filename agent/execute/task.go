@@ -112,8 +112,8 @@ func (e *Executor) run(t *task) error {
 		if !install.IsUnwritable(err) || errors.Is(err, install.ErrRestart) {
 			return err
 		}
-		t.log.Warn("the journal cannot be written", "reason", diskWait(err), telemetry.KeyError, err)
-		e.update(func() { t.showWait(diskWait(err), waits.Disk) })
+		t.log.Warn("the journal cannot be written", "reason", diskWaitReason(err), telemetry.KeyError, err)
+		e.update(func() { t.showWait(diskWaitReason(err), waits.Disk) })
 		if !backoff.Sleep(t.agent, longestFullPause) {
 			return nil
 		}
@@ -165,7 +165,7 @@ func (e *Executor) execute(t *task) error {
 // removeTask removes a finished task, ends its downloads, and wakes the tasks that were waiting for it.
 func (e *Executor) removeTask(t *task) {
 	e.update(func() {
-		if t.has(useOfMachine) {
+		if t.hasRight(useOfMachine) {
 			e.changes++
 			e.wakePatchSets(t)
 		}
@@ -180,11 +180,11 @@ func (e *Executor) removeTask(t *task) {
 // task waits. The caller holds e.mu.
 func (e *Executor) releaseAfterAttempt(t *task) {
 	if !t.Irreversible() {
-		t.on(changePutOff)
+		t.applyEvent(changePutOff)
 		return
 	}
 	e.changes++
-	t.on(rebootPutOff)
+	t.applyEvent(rebootPutOff)
 }
 
 // attemptUntilDone makes attempts at a command until the command succeeds or fails. Before each attempt, it waits until the task
@@ -276,17 +276,17 @@ func (e *Executor) perform(ctx context.Context, t *task) error {
 	case api.KindRollback:
 		return e.rollback(ctx, t)
 	case api.KindScan:
-		if e.fetchGate(t) == nil {
+		if e.whyDownloadWaits(t) == nil {
 			stop := e.watchLink(ctx, t)
 			e.refreshLists(ctx, t.log, 0, t.isUrgent())
 			stop()
 		}
 		fallthrough
 	case api.KindCollectSpecs:
-		return e.whileUnchanged(t, func() error { return e.scan(ctx, t) })
+		return e.runOrPostponeScan(t, func() error { return e.scan(ctx, t) })
 	case api.KindRehearsePatches:
 		defer e.watchLink(ctx, t)()
-		return e.whileUnchanged(t, func() error { return e.dryRunPatches(ctx, t) })
+		return e.runOrPostponeScan(t, func() error { return e.dryRunPatches(ctx, t) })
 	case api.KindPrefetchPatches:
 		return e.prefetchPatches(ctx, t)
 	case api.KindPrefetchImage:

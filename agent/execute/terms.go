@@ -14,11 +14,11 @@ func (t *task) updateTerms() {
 	readsPackages := slices.Contains([]api.Kind{api.KindPrefetchPatches, api.KindRehearsePatches, api.KindScan}, t.cmd.Kind)
 	terms := fetch.Terms{
 		Priority:     t.priority(),
-		Packages:     t.has(useOfFiles) && (readsPackages || t.payload == api.InstallPatches),
-		Images:       t.has(useOfFiles) && (t.cmd.Kind == api.KindPrefetchImage || t.pulls),
+		Packages:     t.hasRight(useOfFiles) && (readsPackages || t.payload == api.InstallPatches),
+		Images:       t.hasRight(useOfFiles) && (t.cmd.Kind == api.KindPrefetchImage || t.pulls),
 		CountsBytes:  t.countsBytes,
 		WaitsForLink: t.mayWaitForLink,
-		Changing:     t.has(useOfMachine) || t.has(uncancellable),
+		Changing:     t.hasRight(useOfMachine) || t.hasRight(uncancellable),
 		Waiting:      t.progress.Waiting,
 	}
 	if t.stalled {
@@ -30,7 +30,7 @@ func (t *task) updateTerms() {
 // priority returns how a task's downloads compete for the link and the data cap. The caller holds e.mu.
 func (t *task) priority() link.Priority {
 	switch {
-	case t.isUrgent(), t.has(uncancellable):
+	case t.isUrgent(), t.hasRight(uncancellable):
 		return link.Urgent
 	case t.cmd.Kind == api.KindPrefetchPatches, t.cmd.Kind == api.KindPrefetchImage:
 		return link.Prefetch

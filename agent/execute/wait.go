@@ -27,8 +27,8 @@ const (
 	waitsForWrites = "disk: the file system is read-only; the command continues when it can be written"
 )
 
-// diskWait returns the status of a command that has met a full or read-only disk.
-func diskWait(err error) string {
+// diskWaitReason returns the status of a command that has met a full or read-only disk.
+func diskWaitReason(err error) string {
 	if durable.IsReadOnly(err) {
 		return waitsForWrites
 	}
@@ -55,8 +55,8 @@ type need int
 
 const (
 	needsNothing  need = iota
-	needsLink          // fetchGate or dataCapGate is closed
-	needsChange        // changeGate is closed, another command has the machine, or no node has agreed
+	needsLink          // whyDownloadWaits or whyDataCapWaits has a reason
+	needsChange        // whyChangeWaits has a reason, another command has the machine, or no node has agreed
 	needsNoChange      // the machine is changing, so a scan would be wrong
 	needsNode          // the attempt has failed while no node could be reached
 )
@@ -91,10 +91,10 @@ func (e *Executor) shouldTryAgain(t *task, err error) bool {
 		return false
 	case e.waitsForDisk(err): // somebody may fix the disk, and the download is kept
 		if t.fullSince.IsZero() {
-			t.log.Warn("command waits for the disk", "reason", diskWait(err), telemetry.KeyError, err)
+			t.log.Warn("command waits for the disk", "reason", diskWaitReason(err), telemetry.KeyError, err)
 			t.fullSince = time.Now()
 		}
-		t.rest = &wait{Wait: waits.Because(waits.Disk, diskWait(err)), until: time.Now().Add(t.fullPause.Next())}
+		t.rest = &wait{Wait: waits.Because(waits.Disk, diskWaitReason(err)), until: time.Now().Add(t.fullPause.Next())}
 		return time.Since(t.fullSince) <= e.networkTimeout
 	case t.terms.FetchAhead && e.offline(), e.failedByOutage(t, err):
 		t.log.Info("command waits for a node", telemetry.KeyError, err)
@@ -156,9 +156,9 @@ func (e *Executor) tryBeginAttempt(t *task) (w *wait) {
 	case t.rest != nil && time.Now().Before(t.rest.until):
 		w = t.rest
 	case needs == needsLink:
-		w = cmp.Or(e.dataCapGate(t), e.fetchGate(t))
+		w = cmp.Or(e.whyDataCapWaits(t), e.whyDownloadWaits(t))
 	case needs == needsChange:
-		w = e.changeGate(t)
+		w = e.whyChangeWaits(t)
 		if w == nil && t.cmd.Kind == api.KindReboot {
 			w = e.waitBehindEarlierChanges(t)
 		}
@@ -185,18 +185,18 @@ func (e *Executor) tryBeginAttempt(t *task) (w *wait) {
 		e.wakeTasks() // another task may have to interrupt its download for t
 	}
 	if ahead != nil {
-		w = waitBehind(ahead)
+		w = queuedBehind(ahead)
 		w.asks = asks
-		if asks && e.needsPermission(t) && !t.has(uncancellable) {
+		if asks && e.needsPermission(t) && !t.hasRight(uncancellable) {
 			w.until = t.granted.Add(grantLasts) // to ask again
 		}
 	}
 	if w != nil {
 		return w
 	}
-	t.on(attemptBegins)
+	t.applyEvent(attemptBegins)
 	if needs == needsChange {
-		t.on(machineTaken)
+		t.applyEvent(machineTaken)
 	}
 	t.needs = needsNothing
 	t.overCap = nil
@@ -212,8 +212,8 @@ func (e *Executor) setWait(t *task, w *wait) {
 	}
 	e.mu.Lock()
 	first := t.progress.Waiting == ""
-	if !w.asks && (t.needs != needsNothing || !t.has(uncancellable)) {
-		t.announceWait(phase)
+	if !w.asks && (t.needs != needsNothing || !t.hasRight(uncancellable)) {
+		t.reportWaitToNodes(phase)
 	}
 	t.progress.Phase = phase
 	if w.Code == waits.Hold {
@@ -245,7 +245,7 @@ func (t *task) showWait(reason string, code api.WaitCode) {
 // maxWaiting is the length of a reason that nodes accept, in bytes.
 const maxWaiting = 512
 
-// waitBehind returns the wait of a task that is queued behind another one.
-func waitBehind(other *task) *wait {
+// queuedBehind returns the wait of a task that is queued behind another one.
+func queuedBehind(other *task) *wait {
 	return &wait{Wait: waits.Because(waits.Behind, "behind "+other.cmd.What())}
 }

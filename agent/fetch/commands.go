@@ -24,10 +24,10 @@ type extraPoll struct {
 	open bool // it has no answer yet
 }
 
-// isLeader reports whether neighbours should wait for this machine to fetch a version first. They should if this machine is about
-// to fetch the version and may use a delta. The command for that may still be waiting at the node, so isLeader may request an
+// willFetchFirst reports whether neighbours should wait for this machine to fetch a version first. They should if this machine is about
+// to fetch the version and may use a delta. The command for that may still be waiting at the node, so willFetchFirst may request an
 // early poll.
-func (f *Fetcher) isLeader(artifact, version string) bool {
+func (f *Fetcher) willFetchFirst(artifact, version string) bool {
 	if api.CheckID("artifact", artifact) != nil {
 		return false
 	}

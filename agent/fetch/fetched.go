@@ -14,9 +14,9 @@ import (
 // lookupTime limits the search for the address of a server that a package manager has just used.
 const lookupTime = 10 * time.Second
 
-// countFetched adds a download that a package manager has made by itself to the site's usage. It returns at once, and looks up
+// countDirectDownload adds a download that a package manager has made by itself to the site's usage. It returns at once, and looks up
 // the server in the background.
-func (f *Fetcher) countFetched(ctx context.Context, file local.Fetched) (struct{}, error) {
+func (f *Fetcher) countDirectDownload(ctx context.Context, file local.Fetched) (struct{}, error) {
 	if file.Bytes <= 0 {
 		return struct{}{}, api.Errorf(api.CodeInvalid, "the download has no size")
 	}

@@ -17,18 +17,18 @@ import (
 // machine that cannot use a delta first waits for the machines that can: the leaders. A leader that starts too late copies the
 // whole file from its neighbours instead.
 
-// pathLeads is the route at which a machine tells its neighbours whether they should wait for it. See Fetcher.isLeader.
+// pathLeads is the route at which a machine tells its neighbours whether they should wait for it. See Fetcher.willFetchFirst.
 const pathLeads = "/v1/leads"
 
-// answerIsLeader tells a neighbour whether it should wait for this machine to fetch a version first.
-func (l *neighbourServer) answerIsLeader(w http.ResponseWriter, r *http.Request) {
+// answerWillFetchFirst tells a neighbour whether it should wait for this machine to fetch a version first.
+func (l *neighbourServer) answerWillFetchFirst(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
-	writeJSON(w, l.isLeader(q.Get("artifact"), q.Get("version")), nil)
+	writeJSON(w, l.willFetchFirst(q.Get("artifact"), q.Get("version")), nil)
 }
 
-// awaitLeaders waits while a neighbour is fetching a version and may use a delta for it. Such a neighbour is called a leader. The
+// awaitDeltaNeighbours waits while a neighbour is fetching a version and may use a delta for it. Such a neighbour is called a leader. The
 // wait lasts at most siteTime.
-func (f *Fetcher) awaitLeaders(ctx context.Context, artifact, version string) {
+func (f *Fetcher) awaitDeltaNeighbours(ctx context.Context, artifact, version string) {
 	ctx, cancel := context.WithTimeout(ctx, siteTime)
 	defer cancel()
 	path := pathLeads + "?" + url.Values{"artifact": {artifact}, "version": {version}}.Encode()
@@ -39,7 +39,7 @@ func (f *Fetcher) awaitLeaders(ctx context.Context, artifact, version string) {
 		leaders := make(chan string, len(ids))
 		for _, id := range ids {
 			go func() {
-				if !f.askIsLeader(ctx, addrs[id], path) {
+				if !f.askWillFetchFirst(ctx, addrs[id], path) {
 					id = ""
 				}
 				leaders <- id
@@ -55,9 +55,9 @@ func (f *Fetcher) awaitLeaders(ctx context.Context, artifact, version string) {
 	}
 }
 
-// askIsLeader asks a neighbour whether this machine should wait for the neighbour to fetch a version first. The result is false
+// askWillFetchFirst asks a neighbour whether this machine should wait for the neighbour to fetch a version first. The result is false
 // if the neighbour does not answer, or if its agent is too old to know the question.
-func (f *Fetcher) askIsLeader(ctx context.Context, addr, path string) (leads bool) {
+func (f *Fetcher) askWillFetchFirst(ctx context.Context, addr, path string) (leads bool) {
 	ctx, cancel := context.WithTimeout(ctx, neighbourWait)
 	defer cancel()
 	return !f.isSkipped(addr) && f.neighbourClient(addr).Do(ctx, http.MethodGet, path, nil, &leads) == nil && leads

@@ -21,13 +21,13 @@ import (
 // publicTime is how long an agent remembers whether an object of a registry is public.
 const publicTime = time.Minute
 
-// paramProof is the parameter with the result of proofFor.
+// paramProof is the parameter with the result of infoHashProof.
 const paramProof = "proof"
 
-// proofFor returns a proof that this machine knows the info hash of an image layer. The proof is valid only for lender, the
+// infoHashProof returns a proof that this machine knows the info hash of an image layer. The proof is valid only for lender, the
 // neighbour that is asked for the layer. A machine that knows the hash could get the layer from a swarm anyway. The proof does
 // not reveal the hash to a neighbour that only pretends to have the layer.
-func proofFor(lender, infoHash string) string {
+func infoHashProof(lender, infoHash string) string {
 	mac := hmac.New(sha256.New, []byte(infoHash))
 	mac.Write([]byte(lender))
 	return hex.EncodeToString(mac.Sum(nil))
@@ -70,7 +70,7 @@ func (l *neighbourServer) handler() http.Handler {
 			writeJSON(w, nil, errNotHere())
 		}
 	})
-	mux.HandleFunc("GET "+pathLeads, l.answerIsLeader)
+	mux.HandleFunc("GET "+pathLeads, l.answerWillFetchFirst)
 	l.addNeighbourImportRoutes(mux)
 	return mux
 }
@@ -96,7 +96,7 @@ func (l *neighbourServer) isValidProof(proof string, item contentstore.Item) boo
 	}
 	defer file.Close()
 	torrent, err := infodict.Make(file, item.Size)
-	return err == nil && hmac.Equal([]byte(proof), []byte(proofFor(l.cfg.ID, torrent.InfoHash)))
+	return err == nil && hmac.Equal([]byte(proof), []byte(infoHashProof(l.cfg.ID, torrent.InfoHash)))
 }
 
 // sendPayload sends a neighbour a payload that this machine has rebuilt from a delta. It checks no permission, because every
@@ -112,9 +112,9 @@ func (l *neighbourServer) sendPayload(w http.ResponseWriter, sum string) {
 	_, _ = io.Copy(w, file) // the neighbour verifies the payload
 }
 
-// describeHolding tells a neighbour whether this machine has a file, is downloading it, or is rebuilding it. Otherwise it
+// describeFileState tells a neighbour whether this machine has a file, is downloading it, or is rebuilding it. Otherwise it
 // returns a "not found" error.
-func (l *neighbourServer) describeHolding(c api.Content) (holding, error) {
+func (l *neighbourServer) describeFileState(c api.Content) (holding, error) {
 	// Read the role (what this machine is doing about the file) before checking the cache. A role ends only after the file has
 	// arrived, so at least one of the two checks finds the file.
 	r, hasRole := l.roles.Load(c.SHA256)
@@ -154,7 +154,7 @@ func (l *neighbourServer) answerNeighbour(r *http.Request) (_ any, err error) {
 		return nil, api.Errorf(api.CodeInvalid, "%v", err)
 	}
 	if r.URL.Query().Has("have") {
-		return l.describeHolding(c)
+		return l.describeFileState(c)
 	}
 	if err := l.checkMayShare(r.Context(), c); err != nil {
 		return nil, err

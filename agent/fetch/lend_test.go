@@ -110,10 +110,10 @@ func TestLargeLayersNeedAProof(t *testing.T) {
 
 	handler := (&neighbourServer{Fetcher: &Fetcher{cfg: Config{ID: "a1"}, store: store, log: log}}).handler()
 	for proof, want := range map[string]int{
-		proofFor("a1", torrent.InfoHash): http.StatusOK,
-		proofFor("a2", torrent.InfoHash): http.StatusNotFound, // a2 has claimed to lend it
-		proofFor("a1", item.SHA256):      http.StatusNotFound,
-		"":                               http.StatusNotFound,
+		infoHashProof("a1", torrent.InfoHash): http.StatusOK,
+		infoHashProof("a2", torrent.InfoHash): http.StatusNotFound, // a2 has claimed to lend it
+		infoHashProof("a1", item.SHA256):      http.StatusNotFound,
+		"":                                    http.StatusNotFound,
 	} {
 		w := httptest.NewRecorder()
 		handler.ServeHTTP(w, httptest.NewRequest(http.MethodGet, contentstore.PathContents+"/"+item.SHA256+"?proof="+proof, nil))

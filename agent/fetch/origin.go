@@ -39,9 +39,9 @@ func (o *Origin) host() string {
 	return u.Host
 }
 
-// offersFile reports whether the origin serves the file right now, by requesting its last byte. The login page of a hotspot
+// servesFile reports whether the origin serves the file right now, by requesting its last byte. The login page of a hotspot
 // does not count.
-func (o *Origin) offersFile(ctx context.Context) bool {
+func (o *Origin) servesFile(ctx context.Context) bool {
 	if o == nil {
 		return false
 	}

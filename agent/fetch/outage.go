@@ -78,7 +78,7 @@ func (f *Fetcher) probeLink(ctx context.Context, origin *Origin, w *hostAnswers,
 	defer cancel()
 	defer context.AfterFunc(f.reach.ctx, cancel)() //nolint:contextcheck // the check continues after this download ends, until the fetcher closes
 	answered := f.lastAnswer()
-	if origin.offersFile(ctx) {
+	if origin.servesFile(ctx) {
 		answered = time.Now()
 	}
 	f.outage.mu.Lock()

@@ -60,8 +60,8 @@ func (j *Job) setPhase(phase api.Phase) {
 	j.locked(func() { j.phases = append(j.phases, PhaseStart{phase, time.Now()}) })
 }
 
-// beginWorkInSite makes Status report that the job does not use the site's link, until the caller calls end.
-func (j *Job) beginWorkInSite() (end func()) {
+// markLinkUnused makes Status report that the job does not use the site's link, until the caller calls end.
+func (j *Job) markLinkUnused() (end func()) {
 	j.locked(func() { j.inSite = true })
 	return func() { j.locked(func() { j.inSite = false }) }
 }
@@ -221,7 +221,7 @@ func (p *payload) failedByOutage(err error) (waits bool) {
 // direct copy is needed because swarms carry only the compressed payload, not the rebuilt one. An urgent command skips this
 // source.
 func (p *payload) fromLeader(ctx context.Context) (Source, error) {
-	p.waitForLeaders(ctx)
+	p.letDeltaNeighboursGoFirst(ctx)
 	if p.Target.Length <= api.SmallContent || p.urgent() || ctx.Err() != nil {
 		return tryNext, context.Cause(ctx)
 	}
@@ -236,10 +236,10 @@ func (p *payload) fromLeader(ctx context.Context) (Source, error) {
 	return Source{Neighbour, s.holder}, nil
 }
 
-// waitForLeaders waits while neighbours that can use a delta (the leaders) fetch the version. This machine does not wait if the
+// letDeltaNeighboursGoFirst waits while neighbours that can use a delta (the leaders) fetch the version. This machine does not wait if the
 // version has container images and an earlier version is installed: the installed layers let it use deltas itself. Before it
 // waits, the machine marks itself as a follower, so that two machines never wait for each other.
-func (p *payload) waitForLeaders(ctx context.Context) {
+func (p *payload) letDeltaNeighboursGoFirst(ctx context.Context) {
 	how := p.Target.Custom.Install
 	hasImages := how != nil && len(how.Images) > 0
 	if hasImages && p.Installed != nil {
@@ -251,7 +251,7 @@ func (p *payload) waitForLeaders(ctx context.Context) {
 		return
 	}
 	p.job.setPhase(api.PhaseDownloading)
-	p.awaitLeaders(ctx, p.Target.Custom.Name, p.Target.Custom.Version)
+	p.awaitDeltaNeighbours(ctx, p.Target.Custom.Name, p.Target.Custom.Version)
 }
 
 // fromNode downloads the whole payload from the swarm, in which nodes and other agents share it.

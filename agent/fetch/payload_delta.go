@@ -80,7 +80,7 @@ func (p *payload) downloadDelta(ctx context.Context, d trust.Target, cur *versio
 	if err := p.fromSwarm(ctx, d); err != nil {
 		return err
 	}
-	defer p.job.beginWorkInSite()()
+	defer p.job.markLinkUnused()()
 	p.job.setPhase(api.PhaseVerifying)
 	patch, err := p.cfg.Payloads.Open(d.Custom.InfoHash)
 	if err != nil {

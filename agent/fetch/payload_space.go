@@ -44,7 +44,7 @@ func (f *Fetcher) PrunePayloads() {
 	installed, errInstalled := f.cfg.Versions.Payloads()
 	err = errors.Join(err, errInstalled)
 	if err == nil {
-		err = errors.Join(f.cfg.Payloads.Retain(slices.Concat(installed, needed, spare)), f.payloads.retain(needed))
+		err = errors.Join(f.cfg.Payloads.Retain(slices.Concat(installed, needed, spare)), f.payloads.removeUnneeded(needed))
 	}
 	if err != nil {
 		f.log.Warn("removing old payloads failed", telemetry.KeyError, err)

@@ -23,7 +23,7 @@ func fileOf(target trust.Target) api.Content {
 // copyImported copies a payload from a USB stick that the site has imported, and reports whether that has succeeded. It returns
 // an error only if the disk fails.
 func (p *payload) copyImported(ctx context.Context, target trust.Target) (ok bool, err error) {
-	defer p.job.beginWorkInSite()()
+	defer p.job.markLinkUnused()()
 	ok = p.copyFromStick(ctx, fileOf(target), func(from io.Reader) error {
 		p.job.setPhase(api.PhaseDownloading)
 		if coding := target.Custom.Coding; coding != nil {

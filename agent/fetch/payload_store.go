@@ -144,9 +144,9 @@ func (c *payloadStore) remove(r *versions.Record) error {
 	return nil
 }
 
-// retain cleans up the directory of rebuilt payloads. It removes partial files, payloads of versions that are no longer
+// removeUnneeded cleans up the directory of rebuilt payloads. It removes partial files, payloads of versions that are no longer
 // installed, and payloads that the version store also has as a file. Files whose hash is in inUse are always kept.
-func (c *payloadStore) retain(inUse []string) error {
+func (c *payloadStore) removeUnneeded(inUse []string) error {
 	entries, err := os.ReadDir(c.path(""))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

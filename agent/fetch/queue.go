@@ -104,7 +104,7 @@ func (q *queue) admit() {
 	})
 	var still []*waiter
 	for _, w := range q.waiting {
-		if q.ahead(w) >= turns+int(time.Since(w.since)/overdueTime) {
+		if q.countBlocking(w) >= turns+int(time.Since(w.since)/overdueTime) {
 			still = append(still, w)
 			continue
 		}
@@ -114,9 +114,9 @@ func (q *queue) admit() {
 	q.waiting = still
 }
 
-// ahead counts the running downloads that w has to wait for. A download counts if it has at least the priority of w, and is not
+// countBlocking counts the running downloads that w has to wait for. A download counts if it has at least the priority of w, and is not
 // much larger than w. The caller holds mu.
-func (q *queue) ahead(w *waiter) (n int) {
+func (q *queue) countBlocking(w *waiter) (n int) {
 	for _, other := range q.running {
 		if other.rank >= w.rank && other.size/muchLarger < w.size {
 			n++

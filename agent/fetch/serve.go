@@ -85,7 +85,7 @@ func (f *Fetcher) routes(forCommand bool) http.Handler {
 	mux.HandleFunc("POST "+local.PathRepository, func(w http.ResponseWriter, r *http.Request) {
 		f.fromRepository(w, r, localDownload(forCommand, File{}))
 	})
-	mux.HandleFunc("POST "+local.PathFetched, jsonHandler(f.countFetched))
+	mux.HandleFunc("POST "+local.PathFetched, jsonHandler(f.countDirectDownload))
 	f.addLocalImportRoutes(mux)
 	return mux
 }

@@ -150,7 +150,7 @@ func (f *Fetcher) copyFrom(ctx context.Context, d *download, s survey, c api.Con
 	if c.Restricted() {
 		// Only a node can supply the info hash for the proof of access. Without a proof, the neighbour sends only public layers.
 		if infoHash, err := f.infoHashOf(ctx, d, c); err == nil {
-			path += "?" + url.Values{paramProof: {proofFor(s.holder, infoHash)}}.Encode()
+			path += "?" + url.Values{paramProof: {infoHashProof(s.holder, infoHash)}}.Encode()
 		}
 	}
 	return f.receiveFrom(ctx, s.addrs[s.holder], path, c.Size, take)

@@ -72,7 +72,7 @@ func (f *Fetcher) addNeighbourImportRoutes(mux *http.ServeMux) {
 		writeJSON(w, struct{}{}, err)
 	})
 	mux.HandleFunc("GET "+pathBases, func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, f.ownBases(), nil) })
-	mux.HandleFunc("POST "+pathUses, jsonHandler(f.describeOwnUses))
+	mux.HandleFunc("POST "+pathUses, jsonHandler(f.describeVersionUses))
 	mux.HandleFunc("GET "+local.PathImports+"/{sha256}/size", func(w http.ResponseWriter, r *http.Request) {
 		writeJSON(w, f.imported.Size(r.PathValue("sha256")), nil)
 	})

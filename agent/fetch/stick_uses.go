@@ -34,7 +34,7 @@ func (f *Fetcher) endImport(ctx context.Context, carried local.Carried) (local.I
 		return done, nil
 	}
 	backoff.Sleep(ctx, settleTime)
-	statuses, _ := f.describeOwnUses(ctx, carried) // describeOwnUses never fails
+	statuses, _ := f.describeVersionUses(ctx, carried) // describeVersionUses never fails
 	if slices.Contains(statuses, "") {
 		f.addUsesOfNeighbours(ctx, carried, statuses)
 	}
@@ -49,9 +49,9 @@ func (f *Fetcher) endImport(ctx context.Context, carried local.Carried) (local.I
 	return done, nil
 }
 
-// describeOwnUses returns, for each version on a USB stick, a text that says what this machine does with the version. The text is
+// describeVersionUses returns, for each version on a USB stick, a text that says what this machine does with the version. The text is
 // empty if the machine has no use for the version.
-func (f *Fetcher) describeOwnUses(_ context.Context, carried local.Carried) ([]string, error) {
+func (f *Fetcher) describeVersionUses(_ context.Context, carried local.Carried) ([]string, error) {
 	statuses := make([]string, len(carried.Versions))
 	for i, v := range carried.Versions {
 		statuses[i] = f.describeUse(v.Artifact, v.Version)

@@ -34,7 +34,7 @@ func (b box) engine(tb testing.TB) *Engine {
 	s, err := versions.Open(b.Path("artifacts"))
 	require.NoError(tb, err)
 	exe := b.Path("base")
-	if next, err := Successor(s.Dir, exe); err == nil && next != "" {
+	if next, err := UpdatedBinary(s.Dir, exe); err == nil && next != "" {
 		exe = next
 	}
 	return &Engine{Store: s, Host: Host{

@@ -112,8 +112,8 @@ func (x *execInstaller) run(ctx context.Context, job *Job, step string) error {
 	return runStep(ctx, x.store, x.host, job, path, &job.out)
 }
 
-// env returns the environment variables for a bundle's script. docs/operations/bundles.md lists them.
-func (j *Job) env(step, state string, labels map[string]string) []string {
+// scriptEnv returns the environment variables for a bundle's script. docs/operations/bundles.md lists them.
+func (j *Job) scriptEnv(step, state string, labels map[string]string) []string {
 	env := []string{
 		"REDFLAG_STEP=" + step, "REDFLAG_NAME=" + j.New.Name, "REDFLAG_VERSION=" + j.New.Version,
 		"REDFLAG_PREVIOUS=" + j.oldVersion(), "REDFLAG_STATE_DIR=" + state,

@@ -131,11 +131,11 @@ func TestSelfThatDoesNotPollChangesNothing(t *testing.T) {
 	b := newBox(t)
 	require.NoError(t, os.WriteFile(b.Path("base"), []byte("0.9"), 0o755))
 	require.NoError(t, b.install(t, recordFor(api.InstallSelf, "1.0", []byte("1.0")), []byte("1.0")))
-	next, err := Successor(b.Path("artifacts"), b.Path("base"))
+	next, err := UpdatedBinary(b.Path("artifacts"), b.Path("base"))
 	require.NoError(t, err)
 	require.Equal(t, "1.0", read(t, next))
 	require.NoError(t, os.WriteFile(b.Path("base"), []byte("a package upgrade"), 0o755))
-	next, err = Successor(b.Path("artifacts"), b.Path("base"))
+	next, err = UpdatedBinary(b.Path("artifacts"), b.Path("base"))
 	require.NoError(t, err)
 	require.Empty(t, next, "what the package brings wins")
 }
@@ -151,7 +151,7 @@ func TestSelfUnderAnotherName(t *testing.T) {
 		return b.install(t, r, []byte(version))
 	}
 	runs := func() string {
-		path, err := Successor(b.Path("artifacts"), b.Path("base"))
+		path, err := UpdatedBinary(b.Path("artifacts"), b.Path("base"))
 		require.NoError(t, err)
 		return read(t, path)
 	}

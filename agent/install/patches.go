@@ -244,7 +244,7 @@ func (p *patchInstaller) verify(ctx context.Context, job *Job) error {
 	if err := p.verifyKernel(ctx, job); err != nil {
 		return err
 	}
-	return p.failTrialIfServicesDown(job, p.requestRepairIfDown(ctx, job, p.verifyServices(ctx, job)))
+	return p.failTrialIfServicesDown(job, p.requestRollbackIfDown(ctx, job, p.verifyServices(ctx, job)))
 }
 
 // commit makes the new kernel the default, and removes the packages that only the replaced versions needed. Those packages were
@@ -276,7 +276,7 @@ func (p *patchInstaller) checkInstalled(ctx context.Context, job *Job) error {
 	if isOldVersionsRecord(&job.New) {
 		return nil
 	}
-	broken, err := p.ownBreakage(ctx, job)
+	broken, err := p.stillBrokenByThisSet(ctx, job)
 	if err != nil {
 		return err
 	}
@@ -317,7 +317,7 @@ func (p *patchInstaller) cleanup(ctx context.Context, job *Job) error {
 	err := errors.Join(os.RemoveAll(p.store.Path(job.New.Name, dirPatches)), os.RemoveAll(p.store.Path(job.New.Name, fileRestoring)), os.RemoveAll(p.transactionDir(job)))
 	if job.Stage == StageCleaning { // only when the job has finished, because a postponed job still needs its saved packages
 		p.reportKeptLoader(ctx, job)
-		err = errors.Join(err, p.releaseKernel(ctx, job), p.keepEarlierSetCurrent(job), p.pruneSaved(job.New.Name))
+		err = errors.Join(err, p.unpinKernelAtEnd(ctx, job), p.keepEarlierSetCurrent(job), p.pruneSaved(job.New.Name))
 	}
 	return err
 }

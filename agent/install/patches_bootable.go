@@ -33,7 +33,7 @@ type bootFiles struct {
 func (p *patchInstaller) recordBootFiles(job *Job) error {
 	r, _ := p.readRebootRecord(job.New.Name) // an unreadable file is overwritten below
 	was := r.Files
-	r.Files = bootFiles{Working: p.workingSizes(job)}
+	r.Files = bootFiles{Working: p.bootedFileSizes(job)}
 	r.Files.BootID, _ = p.host.BootID() // errors are ignored, because without a boot ID the machine is never rebooted
 	if next := p.defaultKernel(); next.Damage(r.Files.Working) != "" {
 		r.Files.Damaged = next.Release
@@ -44,8 +44,8 @@ func (p *patchInstaller) recordBootFiles(job *Job) error {
 	return durable.WriteJSON(p.store.Path(job.New.Name, fileReboots), r)
 }
 
-// workingSizes returns the sizes of the kernel and initramfs files with which the machine has booted.
-func (p *patchInstaller) workingSizes(job *Job) boot.Sizes {
+// bootedFileSizes returns the sizes of the kernel and initramfs files with which the machine has booted.
+func (p *patchInstaller) bootedFileSizes(job *Job) boot.Sizes {
 	r, _ := p.readRebootRecord(job.New.Name) // if the record is missing, the files in /boot are measured
 	if now, err := p.host.BootID(); err == nil && now == r.Files.BootID {
 		return r.Files.Working
@@ -61,7 +61,7 @@ func (p *patchInstaller) defaultKernel() boot.Kernel {
 
 // checkBootable returns an error if the files of a kernel are missing or evidently damaged.
 func (p *patchInstaller) checkBootable(job *Job, k boot.Kernel) error {
-	damage := k.Damage(p.workingSizes(job))
+	damage := k.Damage(p.bootedFileSizes(job))
 	if damage == "" {
 		return nil
 	}

@@ -179,9 +179,9 @@ func (e *Engine) checksOf(job *Job) []api.HealthCheck {
 	})
 }
 
-// ownBreakage returns the services, containers and health checks that an earlier attempt of the job's patch set has broken and
+// stillBrokenByThisSet returns the services, containers and health checks that an earlier attempt of the job's patch set has broken and
 // that are still broken.
-func (p *patchInstaller) ownBreakage(ctx context.Context, job *Job) ([]breakage, error) {
+func (p *patchInstaller) stillBrokenByThisSet(ctx context.Context, job *Job) ([]breakage, error) {
 	all, err := p.reviewBreakage(ctx, job)
 	return slices.DeleteFunc(all, func(h breakage) bool { return h.Set != job.New.Version }), err
 }

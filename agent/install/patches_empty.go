@@ -32,7 +32,7 @@ func (p *patchInstaller) skipEmpty(ctx context.Context, job *Job, plan *patchset
 	if again && job.Old.Unproven {
 		return nil
 	}
-	broken, err := p.ownBreakage(ctx, job)
+	broken, err := p.stillBrokenByThisSet(ctx, job)
 	if err != nil {
 		return err
 	}

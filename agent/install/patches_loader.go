@@ -67,9 +67,9 @@ func (p *patchInstaller) mayHaveBootedLoader(job *Job) bool {
 	return err != nil || r.Loader != newLoader{Set: set.Version, BootID: now}
 }
 
-// splitUndo divides the steps that would roll back the job's patch set into steps to carry out (undo) and steps to skip (stay).
+// splitRollbackSteps divides the steps that would roll back the job's patch set into steps to carry out (undo) and steps to skip (stay).
 // If the machine may have booted with a new signed boot loader, that loader stays, and so do the packages that it needs.
-func (p *patchInstaller) splitUndo(ctx context.Context, job *Job) (undo, stay []patchset.Undo, err error) {
+func (p *patchInstaller) splitRollbackSteps(ctx context.Context, job *Job) (undo, stay []patchset.Undo, err error) {
 	set, before := job.setAndOldVersions()
 	undo, err = p.readUndo(job, set, before)
 	if err != nil || len(signedLoaders(undo)) == 0 || !p.mayHaveBootedLoader(job) {
@@ -105,7 +105,7 @@ func (p *patchInstaller) splitUndo(ctx context.Context, job *Job) (undo, stay []
 // hasMixedLoaders reports whether the machine has the patch set's new shim (the first-stage boot loader) together with the old
 // GRUB. Secure Boot may refuse that combination. The result is false if the shim can no longer be rolled back.
 func (p *patchInstaller) hasMixedLoaders(ctx context.Context, job *Job) bool {
-	undo, _, _ := p.splitUndo(ctx, job) // errors are ignored here, because the rollback reports them
+	undo, _, _ := p.splitRollbackSteps(ctx, job) // errors are ignored here, because the rollback reports them
 	loaders := signedLoaders(undo)
 	if len(loaders) == 0 {
 		return false
@@ -139,7 +139,7 @@ func (p *patchInstaller) reportKeptLoader(ctx context.Context, job *Job) {
 // keptForLoader returns the installed packages of the patch set that a rollback skips because the boot loader has to
 // stay.
 func (p *patchInstaller) keptForLoader(ctx context.Context, job *Job) (kept []api.PackageChange, err error) {
-	_, stay, err := p.splitUndo(ctx, job)
+	_, stay, err := p.splitRollbackSteps(ctx, job)
 	if err != nil || len(stay) == 0 {
 		return nil, err
 	}

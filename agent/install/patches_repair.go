@@ -34,10 +34,10 @@ const (
 	startTime = 2 * time.Minute
 )
 
-// requestRepairIfDown makes the engine roll back the whole patch set if the set has stopped services. result is the error of the
+// requestRollbackIfDown makes the engine roll back the whole patch set if the set has stopped services. result is the error of the
 // service check, and the function turns it into a health failure. It does so only if the set has CheckServices and all old
 // versions can be restored.
-func (p *patchInstaller) requestRepairIfDown(ctx context.Context, job *Job, result error) error {
+func (p *patchInstaller) requestRollbackIfDown(ctx context.Context, job *Job, result error) error {
 	down, ok := errors.AsType[servicesError](result)
 	canRollBack := !job.Upgrade && !job.Empty && !job.IsRollback
 	if !ok || !job.spec().CheckServices || !canRollBack {
@@ -115,9 +115,9 @@ func (p *patchInstaller) whyNotRestorable(ctx context.Context, job *Job) (string
 	return p.whyIncomplete(work, plan), nil
 }
 
-// StartVictims starts the services and containers that a patch set had stopped, after the set was rolled back. It
+// StartBrokenWorkloads starts the services and containers that a patch set had stopped, after the set was rolled back. It
 // skips services that are not enabled, because a cluster manager may control them.
-func (e *Engine) StartVictims(ctx context.Context, victims *workloads.Record, log hclog.Logger) {
+func (e *Engine) StartBrokenWorkloads(ctx context.Context, victims *workloads.Record, log hclog.Logger) {
 	now, _ := victims.Look(ctx, e.Host.Machine) // after an error, all victims count as stopped and are started
 	for _, was := range inStartOrder(victims) {
 		if w := now.All[was.Name]; w.Running && w.Restarts == 0 {
@@ -183,9 +183,9 @@ func (e *Engine) DescribeRecovery(ctx context.Context, victims *workloads.Record
 	}
 }
 
-// KernelLeft reports whether an automatic rollback has left the patch set's kernel running, only because the
+// KernelRollbackPending reports whether an automatic rollback has left the patch set's kernel running, only because the
 // maintenance window was closed and allowed no reboot.
-func (e *Engine) KernelLeft(ctx context.Context, done Progress) bool {
+func (e *Engine) KernelRollbackPending(ctx context.Context, done Progress) bool {
 	job := &Job{Progress: done}
 	job.KernelWaits = false
 	if !done.KernelWaits || !job.mayRebootInRollback() {

@@ -37,7 +37,7 @@ func (p *patchInstaller) remainingRollbackRPM(ctx context.Context, job *Job) (r 
 	if _, ok := p.host.Machine.Patcher().(packages.DpkgUser); ok || set == nil || before == nil {
 		return r, nil
 	}
-	undo, _, err := p.splitUndo(ctx, job)
+	undo, _, err := p.splitRollbackSteps(ctx, job)
 	if err != nil {
 		return r, err
 	}

@@ -133,9 +133,9 @@ func (p *patchInstaller) readServicesBefore(set *versions.Record) (*running, err
 	return before, err
 }
 
-// WorkingBefore returns the services and containers that ran before a patch set was installed. It returns nil for
+// WorkloadsBefore returns the services and containers that ran before a patch set was installed. It returns nil for
 // any other kind of install, and if p is nil.
-func (e *Engine) WorkingBefore(p *Progress) *workloads.Record {
+func (e *Engine) WorkloadsBefore(p *Progress) *workloads.Record {
 	if p == nil || p.Stage == StageNew || p.New.Install.Kind() != api.InstallPatches {
 		return nil
 	}

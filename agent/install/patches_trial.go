@@ -115,7 +115,7 @@ func (p *patchInstaller) prepareReboot(ctx context.Context, job *Job) (err error
 }
 
 // unpinKernel lets GRUB boot its own default kernel again. An error is only logged, because it must not fail a good
-// patch set, and releaseKernel tries again at the end of the job.
+// patch set, and unpinKernelAtEnd tries again at the end of the job.
 func (p *patchInstaller) unpinKernel(ctx context.Context, job *Job) {
 	if err := p.grub().Release(ctx); err != nil {
 		job.Log.Warn("boot configuration not restored", telemetry.KeyError, err)
@@ -291,9 +291,9 @@ func (p *patchInstaller) offlineAfterFallback(ctx context.Context, job *Job) boo
 	return p.host.Polled(ctx) != nil
 }
 
-// releaseKernel lets GRUB boot its own default kernel again at the end of a job, even if an earlier job has pinned GRUB to a
+// unpinKernelAtEnd lets GRUB boot its own default kernel again at the end of a job, even if an earlier job has pinned GRUB to a
 // kernel. After a rollback, GRUB stays pinned if its default is the rolled-back kernel.
-func (p *patchInstaller) releaseKernel(ctx context.Context, job *Job) error {
+func (p *patchInstaller) unpinKernelAtEnd(ctx context.Context, job *Job) error {
 	switch {
 	case !p.mayChangeBootLoader() || job.keepsKernelPinned():
 		return nil

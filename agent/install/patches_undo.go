@@ -91,7 +91,7 @@ func mergeUndo(first, second []patchset.Undo) []patchset.Undo {
 // has to make. foreign lists the packages that somebody else has changed or locked with apt-mark hold since, with their current
 // versions.
 func (p *patchInstaller) remainingRollback(ctx context.Context, job *Job, db dpkg.Database) (todo []patchset.Undo, foreign []api.PackageChange, err error) {
-	undo, _, err := p.splitUndo(ctx, job)
+	undo, _, err := p.splitRollbackSteps(ctx, job)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -77,7 +77,7 @@ func (e *Engine) revert(ctx context.Context, how installer, job *Job) error {
 	if err != nil {
 		job.Stuck = clipCause(e.withOutput(job, err).Error())
 		if job.IsRollback && job.Old != nil {
-			e.keepCurrent(job, *job.Old)
+			e.restoreCurrentRecord(job, *job.Old)
 		}
 	} else if job.Old != nil {
 		job.Log.Info("previous version restored", "version", job.Old.Version)
@@ -112,9 +112,9 @@ func (j *Job) addRollbackFailure(why string) {
 	j.Stuck = clipCause(why)
 }
 
-// keepCurrent records old as the current version again after an operator's rollback has failed. Otherwise a second rollback would
+// restoreCurrentRecord records old as the current version again after an operator's rollback has failed. Otherwise a second rollback would
 // go back one version too far. The machine itself may have a mix of both versions.
-func (e *Engine) keepCurrent(job *Job, old versions.Record) {
+func (e *Engine) restoreCurrentRecord(job *Job, old versions.Record) {
 	if !job.rolledBackInPart() { // after a partial rollback the set stays marked as good, or the nodes would send it again
 		old.Unproven = true
 	}

@@ -61,7 +61,7 @@ func runStep(ctx context.Context, s *versions.Store, host *Host, job *Job, progr
 	name := filepath.Base(program)
 	c := process.Script(program)
 	step, _, _ := strings.Cut(name, ".")
-	c.Env = job.env(step, state, labels)
+	c.Env = job.scriptEnv(step, state, labels)
 	c.Timeout = job.timeout()
 	c.Out = out
 	switch err := process.Run(ctx, c); {

@@ -163,10 +163,10 @@ func (s *selfInstaller) serviceBinaryHash(last *versions.Record) (string, error)
 	return sum, nil
 }
 
-// Successor returns the path of the updated agent binary that should run instead of executable. It returns "" if executable
+// UpdatedBinary returns the path of the updated agent binary that should run instead of executable. It returns "" if executable
 // itself should run. That is so if no update is installed, if a package has upgraded executable since, or if the update's file
 // has changed on disk.
-func Successor(artifactsDir, executable string) (string, error) {
+func UpdatedBinary(artifactsDir, executable string) (string, error) {
 	s := &versions.Store{Dir: artifactsDir}
 	r, err := s.Agent()
 	if errors.Is(err, os.ErrNotExist) || (err == nil && r == nil) {
@@ -193,8 +193,8 @@ func Successor(artifactsDir, executable string) (string, error) {
 	return "", nil // the update is damaged, so the original binary runs until it is installed again
 }
 
-// LastProven returns the path of the last agent update that was installed successfully and is still intact, or "".
-func LastProven(artifactsDir string) string {
+// LastWorkingUpdate returns the path of the last agent update that was installed successfully and is still intact, or "".
+func LastWorkingUpdate(artifactsDir string) string {
 	s := &versions.Store{Dir: artifactsDir}
 	cur, err := s.Agent()
 	if err != nil || cur == nil {

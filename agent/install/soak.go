@@ -13,9 +13,9 @@ import (
 // verifyTime is the time limit for a bundle's verify script during the soak (the observation after an install).
 const verifyTime = time.Minute
 
-// Checker returns a function that runs the health checks of an installed version, and the verify step of a bundle. The function
+// HealthCheckFunc returns a function that runs the health checks of an installed version, and the verify step of a bundle. The function
 // is cheap enough to call often: unlike CheckInstalled, it reads the version's files only once.
-func (e *Engine) Checker(r versions.Record, log hclog.Logger) func(context.Context) error {
+func (e *Engine) HealthCheckFunc(r versions.Record, log hclog.Logger) func(context.Context) error {
 	job := &Job{Progress: Progress{New: r}, Log: log}
 	how, _ := e.installer(job) // for an unknown install type, only the health checks run
 	wanted := e.checksOf(job)

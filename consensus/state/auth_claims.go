@@ -55,7 +55,7 @@ var claims = map[EntryType]claim{
 		m := e.(PutTrust)
 		return m.Root == nil && m.Targets == nil && len(m.Roles) == 0 && m.OnlineKey == nil
 	}},
-	TypeCreateRollout: {leader: true, allows: func(t *tx, e body) bool { return t.reassignsPoolTask(e.(CreateRollout)) }},
+	TypeCreateRollout: {leader: true, allows: func(t *tx, e body) bool { return t.isNextPoolTaskAttempt(e.(CreateRollout)) }},
 	TypeCancelRollout: {leader: true, allows: func(t *tx, e body) bool { return t.isPoolTaskReassigned(e.(CancelRollout).ID) }},
 }
 
@@ -190,9 +190,9 @@ func (t *tx) targetsOnePoolAgent(e CreateRollout) bool {
 	return one.GetCardinality() == 1 && one.AndCardinality(t.machine.index.selectAgents(members)) == 1
 }
 
-// reassignsPoolTask reports whether a rollout is the next attempt at an existing task of the worker pool. Such a
+// isNextPoolTaskAttempt reports whether a rollout is the next attempt at an existing task of the worker pool. Such a
 // rollout must repeat the work of the previous attempt, on exactly one agent of the pool.
-func (t *tx) reassignsPoolTask(e CreateRollout) bool {
+func (t *tx) isNextPoolTaskAttempt(e CreateRollout) bool {
 	task, try, ok := api.SplitPoolRollout(e.ID)
 	var last rolloutRow
 	return ok && try > 1 && e.CreatedBy == "" && t.get(idKey(keyRollout, api.PoolRollout(task, try-1)), &last) && t.targetsOnePoolAgent(e) &&

@@ -129,9 +129,9 @@ func NewException(req api.AcceptRequest, by api.Operator) (Accept, error) {
 	return Accept{Request: req, By: by.ID}, err
 }
 
-// TokenWithin fills in the region and the labels of a token request from the operator's scope, wherever the scope
+// FillTokenFromScope fills in the region and the labels of a token request from the operator's scope, wherever the scope
 // allows only one value.
-func TokenWithin(req api.CreateTokenRequest, scope *api.Selector) api.CreateTokenRequest {
+func FillTokenFromScope(req api.CreateTokenRequest, scope *api.Selector) api.CreateTokenRequest {
 	if scope == nil {
 		return req
 	}

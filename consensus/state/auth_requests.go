@@ -44,11 +44,11 @@ var requests = []request{
 	}), deriveEntry(func(r requested[api.RollbackRequest], got CreateRollout) (CreateRollout, bool) {
 		of, ok := r.tx.originalRollout(r.tx.rolloutToUndo(r.id))
 		// The proposing node chooses the members, because that node knows which agents have the version.
-		return r.withNodeDefaults(NewRollback(r.body, of, got.Members), got), ok && r.mayControl(r.id) && r.mayActOnAll(got.Members)
+		return r.withNodeDefaults(NewRollback(r.body, of, got.Members), got), ok && r.mayControl(r.id) && r.areAgentsInScope(got.Members)
 	})).allowScopedFrom(LevelAccess),
 	operatorRoute("POST /v1/rollouts/{id}/retry", deriveEntry(func(r requested[api.RetryRequest], got CreateRollout) (CreateRollout, bool) {
 		of, ok := r.tx.originalRollout(r.id)
-		return r.withNodeDefaults(NewRetry(r.body, of, got.Members), got), ok && r.tx.allCommandsInState(r.id, got.Members, api.State.Failed) && r.mayControl(r.id) && r.mayActOnAll(got.Members)
+		return r.withNodeDefaults(NewRetry(r.body, of, got.Members), got), ok && r.tx.allCommandsInState(r.id, got.Members, api.State.Failed) && r.mayControl(r.id) && r.areAgentsInScope(got.Members)
 	})).allowScopedFrom(LevelAccess).withScopeRule(scopeRuleByID(scopeChecker.checkRetry)),
 	operatorRoute("DELETE /v1/desired/{id}", deriveEntry(func(r requested[none], _ Unassign) (Unassign, bool) { return Unassign{r.id}, r.mayControl(r.id) })).allowScopedFrom(LevelAccess),
 	operatorRoute("POST /v1/commands/{id}/cancel", deriveEntry(func(r requested[none], _ CancelCommand) (CancelCommand, bool) {
@@ -149,7 +149,7 @@ var requests = []request{
 		return EditSettings{Undoes: change, By: r.by.ID, IfVersion: got.IfVersion, CorrelationID: got.CorrelationID}, err == nil
 	})).withScopeRule(scopeRuleByID(scopeChecker.checkSettingsUndo)),
 	adminRoute("POST /v1/tokens", deriveEntry(func(r requested[api.CreateTokenRequest], got CreateToken) (CreateToken, bool) {
-		return NewToken(TokenWithin(r.body, r.by.Scope), got.Token.ID, got.SecretHash), true
+		return NewToken(FillTokenFromScope(r.body, r.by.Scope), got.Token.ID, got.SecretHash), true
 	})).withScopeRule(scopeRuleByBody(scopeChecker.checkCreateToken)),
 	adminRoute("DELETE /v1/tokens/{id}", deriveEntry(func(r requested[none], _ RevokeToken) (RevokeToken, bool) { return RevokeToken{r.id}, true })).withScopeRule(scopeRuleByID(scopeChecker.checkRevokeToken)),
 	adminRoute("PUT /v1/trust", deriveEntry(func(r requested[api.TrustUpdate], got PutTrust) (PutTrust, bool) {

@@ -98,11 +98,11 @@ func distinctValues(values []string) []string {
 	return slices.Compact(slices.Sorted(slices.Values(values)))
 }
 
-// checkPatterns refuses rules with a wildcard (*) that could admit strangers, or that could never match.
-func checkPatterns(rules []api.ProviderRule) *api.Error {
+// checkRuleWildcards refuses rules with a wildcard (*) that could admit strangers, or that could never match.
+func checkRuleWildcards(rules []api.ProviderRule) *api.Error {
 	for _, rule := range rules {
 		for _, claim := range slices.Sorted(maps.Keys(rule.Claims)) {
-			if err := checkPattern(claim, rule.Claims[claim]); err != nil {
+			if err := checkClaimWildcard(claim, rule.Claims[claim]); err != nil {
 				return err
 			}
 		}
@@ -110,7 +110,7 @@ func checkPatterns(rules []api.ProviderRule) *api.Error {
 	return nil
 }
 
-func checkPattern(claim, value string) *api.Error {
+func checkClaimWildcard(claim, value string) *api.Error {
 	prefix, rest, found := strings.Cut(value, "*")
 	isRef := claim == "ref" || claim == "ref_path"
 	identifies := claim == "email" || claim == "hd" || strings.HasSuffix(claim, "_id")

@@ -73,9 +73,9 @@ func TestRulesWidenOnlyOnceSetAgain(t *testing.T) {
 
 func TestPatternsThatAreRefused(t *testing.T) {
 	t.Parallel()
-	require.Nil(t, checkPattern("ref", "refs/tags/*"))
+	require.Nil(t, checkClaimWildcard("ref", "refs/tags/*"))
 	for claim, value := range map[string]string{"groups": "*", "repository_id": "12*", "email": "anna@*", "ref": "refs/*", "ref_path": "refs/tags/*-rc"} {
-		require.NotNil(t, checkPattern(claim, value), claim)
+		require.NotNil(t, checkClaimWildcard(claim, value), claim)
 	}
 }
 

@@ -57,9 +57,9 @@ func (r requested[B]) mayControl(id string) bool {
 	return r.tx.machine.isControllable(r.tx.get, id, r.by.Scope)
 }
 
-// mayActOnAll reports whether all agents in an encoded bitmap are inside the operator's scope now. A rollout's
+// areAgentsInScope reports whether all agents in an encoded bitmap are inside the operator's scope now. A rollout's
 // members may have left the scope since the rollout was created.
-func (r requested[B]) mayActOnAll(members []byte) bool {
+func (r requested[B]) areAgentsInScope(members []byte) bool {
 	if r.by.Scope == nil {
 		return true
 	}

@@ -27,7 +27,7 @@ func (b scopeChecker) checkReservedLabels(before, after *api.Agent) *api.Error {
 		if !joins || b.scope.Contains(s) {
 			continue
 		}
-		chosen, words := b.termsBeyondScope(s, after, own.IsEmpty())
+		chosen, words := b.termsNotFixedByScope(s, after, own.IsEmpty())
 		if len(words) > 0 && !b.index.selectAgents(chosen).Intersects(own) {
 			reserved = append(reserved, strings.Join(words, " with "))
 		}
@@ -61,11 +61,11 @@ func (b scopeChecker) targetingSelectors(a *api.Agent) (all []api.Selector) {
 	return all
 }
 
-// termsBeyondScope returns, as chosen, the labels and regions of the selector s on which the operator's scope says
+// termsNotFixedByScope returns, as chosen, the labels and regions of the selector s on which the operator's scope says
 // nothing. words describes the agent's values for these terms. The architecture and ring=canary are skipped, because
 // every operator may use them. If the agent is the first machine of the scope, the region is skipped too, because
 // every machine needs a region.
-func (b scopeChecker) termsBeyondScope(s api.Selector, a *api.Agent, first bool) (chosen api.Selector, words []string) {
+func (b scopeChecker) termsNotFixedByScope(s api.Selector, a *api.Agent, first bool) (chosen api.Selector, words []string) {
 	chosen.Labels = map[string]string{}
 	for _, key := range slices.Sorted(maps.Keys(s.Labels)) {
 		forEverybody := key == api.LabelArch || (key == "ring" && a.Labels[key] == "canary")

@@ -11,8 +11,8 @@ import (
 	"redflag/api"
 )
 
-// Matching returns the agents that match a selector, including revoked ones.
-func (m *Machine) Matching(s api.Selector) *roaring.Bitmap {
+// MatchingWithRevoked returns the agents that match a selector, including revoked ones.
+func (m *Machine) MatchingWithRevoked(s api.Selector) *roaring.Bitmap {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	set := m.index.selectAgents(s)
@@ -34,8 +34,8 @@ func (m *Machine) MembersOf(rolloutID string) *roaring.Bitmap {
 	return v.members
 }
 
-// UnfinishedOf returns the enrolled agents on which a rollout has not finished yet.
-func (m *Machine) UnfinishedOf(rolloutID string) *roaring.Bitmap {
+// UnfinishedAgentsOf returns the enrolled agents on which a rollout has not finished yet.
+func (m *Machine) UnfinishedAgentsOf(rolloutID string) *roaring.Bitmap {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if a := m.index.byID[rolloutID]; a != nil {

@@ -121,9 +121,9 @@ func (b scopeChecker) checkCreateToken(_ string, req api.CreateTokenRequest) *ap
 	if req.Kind != api.TokenAgent {
 		return errBeyondScope("an admin with a scope enrols agents only")
 	}
-	req = TokenWithin(req, b.scope)
+	req = FillTokenFromScope(req, b.scope)
 	if req.Replaces != "" {
-		if err := b.replace(req.Replaces, req.Labels); err != nil {
+		if err := b.checkReplacement(req.Replaces, req.Labels); err != nil {
 			return err
 		}
 	}
@@ -134,10 +134,10 @@ func (b scopeChecker) checkCreateToken(_ string, req api.CreateTokenRequest) *ap
 	return cmp.Or(b.checkPoolLabels(req.Labels, req.AllowLabels), b.checkReservedLabels(&api.Agent{}, &enrolled))
 }
 
-// replace checks that the operator may replace the agent id with a new machine. The agent must be in the operator's
+// checkReplacement checks that the operator may replace the agent id with a new machine. The agent must be in the operator's
 // scope. The new machine must not inherit a place in the worker pool, and its labels must not take it out of a change
 // freeze that is wider than the scope.
-func (b scopeChecker) replace(id string, newLabels map[string]string) *api.Error {
+func (b scopeChecker) checkReplacement(id string, newLabels map[string]string) *api.Error {
 	var old agentRow // read the stored row, because the old agent may have been revoked
 	if !b.get(idKey(keyAgent, id), &old) || !b.scope.Matches(&old.Agent) {
 		return errNotInScope("agent", id)

@@ -84,7 +84,7 @@ func TestAdminsStayWithinTheirScope(t *testing.T) {
 
 	ask := api.CreateTokenRequest{Kind: api.TokenAgent, Seats: 5, TTL: api.Duration(time.Hour), AllowLabels: []string{"site"}}
 	refused(api.CodeDenied, g.proposes(g.request(sam, "POST", "/v1/tokens", ask), NewToken(ask, "ts", digest("ts"))))
-	require.NoError(t, g.proposes(g.request(sam, "POST", "/v1/tokens", ask), NewToken(TokenWithin(ask, kiosks), "ts", digest("ts"))))
+	require.NoError(t, g.proposes(g.request(sam, "POST", "/v1/tokens", ask), NewToken(FillTokenFromScope(ask, kiosks), "ts", digest("ts"))))
 	require.NoError(t, g.proposes(g.request(g.founder, "POST", "/v1/agents/a2/revoke", nil), RevokeAgent{ID: "a2"}))
 	g.refuses(api.CodeDenied, enrol("a9", "eu", "ts", map[string]string{"site": "rome"}))
 	g.must(enrol("a9", "eu", "ts", nil))

@@ -91,7 +91,7 @@ func (t *tx) applyReport(agentID string, r *api.Report, known *KnownParts) *api.
 	case r.State == api.StateCancelled && !c.active.cancelRequested(c.ordinal):
 		return api.Errorf(api.CodeConflict, "command %s was not to be cancelled", r.CommandID)
 	}
-	if err := t.checkKnown(known); err != nil {
+	if err := t.checkKnownParts(known); err != nil {
 		return err
 	}
 	row := t.withReport(c, r)

@@ -48,7 +48,7 @@ func (t *tx) dropNewerLogFields(log *api.ExecutionLog) {
 }
 
 // oldTimeoutMessage returns the message for a command that times out in the given state. The message is stored only
-// while the cluster's feature level is below levelCodes (older versions). Older nodes store exactly these texts, so the
+// while the cluster's log level is below levelCodes (older versions). Older nodes store exactly these texts, so the
 // texts must not change.
 func oldTimeoutMessage(state api.State) string {
 	if state == api.StateRunning {

@@ -17,7 +17,7 @@
 // # Terms
 //
 //   - An ordinal is the number that an agent gets at enrolment. Sets of agents are bitmaps of ordinals.
-//   - A level is a feature level of the log. The cluster uses a level once all of its nodes support it.
+//   - A level is a log level of the log. The cluster uses a level once all of its nodes support it.
 //   - A scope is the selector of the machines that an operator may change.
 //   - An assignment records which version the machines of a rollout should have, also after the rollout has ended.
 //   - A follow-up is a rollout that brings an assigned version to machines that come later.

@@ -227,7 +227,7 @@ func EncodeEntry(typ EntryType, now time.Time, value any) ([]byte, error) {
 		return out, err
 	}
 	if _, err := bodies[typ](enc); err != nil { // an entry that cannot be decoded would stop every node
-		return nil, notStorable()
+		return nil, errNotStorable()
 	}
 	return out, nil
 }

@@ -49,7 +49,7 @@ func EncodeRecord(typ EntryType, value any) (Record, error) {
 		return Record{}, api.Errorf(api.CodeTooLarge, "a change of %d bytes does not fit into a batch", len(enc))
 	}
 	if !decodable(enc) {
-		return Record{}, notStorable()
+		return Record{}, errNotStorable()
 	}
 	return Record{Type: typ, Body: enc}, nil
 }

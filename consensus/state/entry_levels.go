@@ -15,7 +15,7 @@ import "redflag/internal/wire/protocol"
 //   - If an old entry type gets a new effect, apply checks tx.hasLevel first, and keeps the old effect at
 //     lower levels. The logs of released clusters contain such entries, and nodes replay them.
 
-// Level is the highest feature level that this version supports. The first change after a release that needs a new
+// Level is the highest log level that this version supports. The first change after a release that needs a new
 // level raises it by one.
 const Level = 13
 
@@ -157,7 +157,7 @@ var levels = map[EntryType]int{
 	TypeReportPolicy: levelPolicies, TypePausePolicy: levelWholePolicies, TypeRemovePolicy: levelWholePolicies,
 }
 
-// hasLevel reports whether the cluster has reached a feature level, which means that all of its nodes support it.
+// hasLevel reports whether the cluster has reached a log level, which means that all of its nodes support it.
 func (t *tx) hasLevel(level int) bool { return t.machine.Level() >= level }
 
 // withLevel is a body whose fields may require a higher level than its type.

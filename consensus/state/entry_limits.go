@@ -32,23 +32,23 @@ const (
 	maxExpiry     = 400 * 24 * time.Hour
 )
 
-func outOfRange(what string) error { return api.Errorf(api.CodeInvalid, "%s is out of range", what) }
+func errOutOfRange(what string) error { return api.Errorf(api.CodeInvalid, "%s is out of range", what) }
 
 // checkID returns a CodeInvalid error if s is too long or is not a valid ID. what names the kind of ID in the error.
 func checkID(what, s string) error {
 	if len(s) > maxID {
-		return outOfRange("the length of the " + what)
+		return errOutOfRange("the length of the " + what)
 	}
 	return api.CheckID(what, s)
 }
 
 func checkLabels(labels map[string]string) error {
 	if len(labels) > maxLabels {
-		return outOfRange("the number of labels")
+		return errOutOfRange("the number of labels")
 	}
 	for k, v := range labels {
 		if len(k) > maxID || len(v) > maxID {
-			return outOfRange("the length of a label")
+			return errOutOfRange("the length of a label")
 		}
 	}
 	return api.CheckLabels(labels)
@@ -56,7 +56,7 @@ func checkLabels(labels map[string]string) error {
 
 func checkToken(r *api.CreateTokenRequest) error {
 	if ttl := time.Duration(r.TTL); r.Seats < 1 || r.Seats > maxTokenUses || ttl < minTokenLife || ttl > maxTokenLife {
-		return outOfRange("the number of uses or the lifetime of the token")
+		return errOutOfRange("the number of uses or the lifetime of the token")
 	}
 	return r.Validate()
 }
@@ -66,13 +66,13 @@ func checkToken(r *api.CreateTokenRequest) error {
 func checkRollout(r *api.CreateRolloutRequest) error {
 	p := &r.Plan
 	if len(p.Waves) > maxWaves || len(p.RegionOrder) > maxWaves || len(p.Windows) > maxWindows || len(r.Selector.Agents) > maxSelected {
-		return outOfRange("the length of a list of the rollout")
+		return errOutOfRange("the length of a list of the rollout")
 	}
 	within := func(d api.Duration, most time.Duration) bool {
 		return d == 0 || (time.Duration(d) >= minRolloutAge && time.Duration(d) <= most)
 	}
 	if !within(p.Timeout, maxTimeout) || !within(p.Expiry, maxExpiry) {
-		return outOfRange("a time of the rollout")
+		return errOutOfRange("a time of the rollout")
 	}
 	if err := checkID("rollout id", r.ID); err != nil {
 		return err

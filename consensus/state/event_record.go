@@ -44,7 +44,7 @@ func (f *Finding) Equal(other *Finding) bool { return equalEncoded(f, other) }
 func (f *Finding) check() error {
 	for _, s := range []string{f.Subject, string(f.Action), f.Artifact, f.Version, f.Part} {
 		if len(s) > maxEventValue {
-			return outOfRange("the length of a value of the event")
+			return errOutOfRange("the length of a value of the event")
 		}
 	}
 	if _, err := DecodeAgents(f.Agents); err != nil {
@@ -139,7 +139,7 @@ func (r RecordEvent) record(t *tx) *api.Error {
 		e.AcknowledgedBy = ""
 		t.announceEvent(&e)
 	default:
-		return toAPIError(outOfRange("the step of the event"))
+		return toAPIError(errOutOfRange("the step of the event"))
 	}
 	return nil
 }

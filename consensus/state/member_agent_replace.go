@@ -35,7 +35,7 @@ func (e EnrolAgent) replaceEnrolled(t *tx, stored *tokenRow, labels map[string]s
 	}
 	if stored.Scope != nil { // labels and freezes may have changed since the token was created
 		b := scopeChecker{t.machine.index, t.get, stored.Scope, t.now}
-		if err := b.replace(token.Replaces, labels); err != nil {
+		if err := b.checkReplacement(token.Replaces, labels); err != nil {
 			return err
 		}
 	}

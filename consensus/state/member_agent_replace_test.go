@@ -99,7 +99,7 @@ func TestReplacementStaysWithinTheScope(t *testing.T) {
 	kiosks := &api.Selector{Labels: map[string]string{"role": "kiosk"}}
 	sam := g.operator("sam", api.OperatorAdmin, kiosks)
 	creates := func(id string, ask api.CreateTokenRequest) error {
-		return g.proposes(g.request(sam, "POST", "/v1/tokens", ask), NewToken(TokenWithin(ask, kiosks), id, digest(id)))
+		return g.proposes(g.request(sam, "POST", "/v1/tokens", ask), NewToken(FillTokenFromScope(ask, kiosks), id, digest(id)))
 	}
 	label := func(key, value string) {
 		set := map[string]string{key: value}

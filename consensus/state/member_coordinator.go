@@ -64,8 +64,8 @@ func (l CoordinatorLease) assign(t *tx) *api.Error {
 	return nil
 }
 
-// dropCoordinator ends a node's role as the coordinator of any region. It is called when the node leaves the cluster.
-func (t *tx) dropCoordinator(node string) {
+// dropCoordinatorLeases ends a node's role as the coordinator of any region. It is called when the node leaves the cluster.
+func (t *tx) dropCoordinatorLeases(node string) {
 	x := t.machine.index
 	for region, row := range x.coordinators {
 		if row.Node == node {

@@ -34,7 +34,7 @@ func (e LabelAgent) label(t *tx) *api.Error {
 	x.removeAgent(&row.Agent, row.Ordinal)
 	t.setLabels(&row, labels)
 	x.addAgent(&row.Agent, row.Ordinal)
-	t.renewSettings(&row)
+	t.bumpSettingsVersion(&row)
 	t.putAgent(row)
 	t.joinDynamicRollouts(&row.Agent, row.Ordinal)
 	t.cancelUnselected(&row.Agent, row.Ordinal)

@@ -43,7 +43,7 @@ func (e MoveAgent) move(t *tx) *api.Error {
 	x.agents = slices.Clone(x.agents) // copy the slice before changing it, because a rolloutView may be reading the old one
 	x.agents[row.Ordinal] = member{}
 	x.addAgent(&row.Agent, row.Ordinal)
-	t.renewSettings(&row)
+	t.bumpSettingsVersion(&row)
 	t.putAgent(row)
 	t.joinDynamicRollouts(&row.Agent, row.Ordinal)
 	t.cancelUnselected(&row.Agent, row.Ordinal)

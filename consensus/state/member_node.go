@@ -150,7 +150,7 @@ func (e RemoveNode) apply(t *tx) []*api.Error {
 	t.distrustNode(e.ID, e.Stolen)
 	t.delete(key)
 	t.revoke(n.KeyID, time.Time{})
-	t.dropCoordinator(e.ID)
+	t.dropCoordinatorLeases(e.ID)
 	levels := t.levels()
 	delete(levels.Nodes, e.ID)
 	t.putLevels(levels)

@@ -73,7 +73,7 @@ func (e PutOperator) put(t *tx) *api.Error {
 	if e.Operator.Token && e.Operator.Role == api.OperatorAdmin {
 		return api.Errorf(api.CodeInvalid, "an API token cannot have the role %s", api.OperatorAdmin)
 	}
-	if err := t.checkBesideSessions(&e.Operator); err != nil {
+	if err := t.checkSignInRestrictions(&e.Operator); err != nil {
 		return err
 	}
 	if live {
@@ -86,7 +86,7 @@ func (e PutOperator) put(t *tx) *api.Error {
 				WithHint("renew it: %s; to change its role or scope, revoke it first: redflag operator revoke %s", have.RenewCommand(), have.ID)
 		}
 	}
-	row := Operator{Operator: e.Operator, SecretHash: e.SecretHash, PublicKey: e.PublicKey, Person: t.by.Person, TakenOver: t.takesOver(&have)}
+	row := Operator{Operator: e.Operator, SecretHash: e.SecretHash, PublicKey: e.PublicKey, Person: t.by.Person, TakenOver: t.renewsOthersCredential(&have)}
 	row.CreatedAt = t.now
 	row.RevokedAt = time.Time{}
 	row.ScopeOnly = row.ScopeOnly && t.hasLevel(LevelAccess)

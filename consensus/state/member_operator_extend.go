@@ -67,7 +67,7 @@ func (e ExtendOperator) extend(t *tx) *api.Error {
 		return api.Errorf(api.CodeInvalid, "the credential of %s cannot end on %s", row.ID, until.Format(time.DateOnly)).
 			WithHint("choose a time within the next 400 days, and check the clock of this machine")
 	}
-	if err := t.checkBesideSessions(&row.Operator); err != nil {
+	if err := t.checkSignInRestrictions(&row.Operator); err != nil {
 		return err
 	}
 	if until.After(row.ExpiresAt) {

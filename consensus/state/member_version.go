@@ -12,7 +12,7 @@ import (
 	"redflag/api"
 )
 
-// Announce records the highest feature level that a node supports. The cluster's level rises to the highest level
+// Announce records the highest log level that a node supports. The cluster's level rises to the highest level
 // that all nodes support, and never falls. A node that does not support the current level is refused and must be
 // upgraded.
 type Announce struct {

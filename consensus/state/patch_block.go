@@ -121,10 +121,10 @@ func (x *index) blockOf(a *assignment, scope *api.Selector) *block {
 	return nil
 }
 
-// openBlock returns the block (a list of forbidden package versions) for a stopped patch set, and creates the block if
+// findOrCreateBlock returns the block (a list of forbidden package versions) for a stopped patch set, and creates the block if
 // needed. index is the log index of the stop. Aborting a halted rollout reuses the block of the halt. So a set that was
 // approved between the halt and the abort may still override the block.
-func (t *tx) openBlock(a *assignment, cause api.BlockCause, scope *api.Selector, index uint64) *block {
+func (t *tx) findOrCreateBlock(a *assignment, cause api.BlockCause, scope *api.Selector, index uint64) *block {
 	b := t.machine.index.blockOf(a, scope)
 	if b == nil {
 		b = &block{Rollout: a.row.Rollout, Decided: a.row.Index, Index: index, Set: a.row.Version, Selector: a.row.Selector, Since: t.now, Scope: scope}
@@ -143,9 +143,9 @@ func (t *tx) blockStoppedSet(a *assignment, pausedIn *api.Selector) {
 	case !a.isPatchSet() || stop == nil:
 		return
 	case stop.State == api.RolloutPaused && stop.Halt == nil:
-		b = t.openBlock(a, api.BlockPaused, pausedIn, stop.Index)
+		b = t.findOrCreateBlock(a, api.BlockPaused, pausedIn, stop.Index)
 	case stop.isHaltForFailures():
-		b = t.openBlock(a, api.BlockHalted, a.row.Scope, stop.Index)
+		b = t.findOrCreateBlock(a, api.BlockHalted, a.row.Scope, stop.Index)
 	default:
 		return
 	}
@@ -174,7 +174,7 @@ func (t *tx) blockEndedSet(a *assignment, cause api.BlockCause, scope *api.Selec
 	if cause == api.BlockAborted && (a.row.Stop.isHaltForFailures() || halted) {
 		spared = t.machine.index.setsRolledOutSince(a.row.Stop)
 	}
-	b := t.openBlock(a, cause, scope, index)
+	b := t.findOrCreateBlock(a, cause, scope, index)
 	t.addSuspects(b, a, spared...)
 	t.putBlock(b)
 }
@@ -192,7 +192,7 @@ func (t *tx) blockRolledBackSet(a *assignment, scope *api.Selector, index uint64
 		spared = slices.DeleteFunc(x.setsRolledOutSince(halt.Stop), func(later *assignment) bool { return later.set.hasAllVersions(suspects) })
 	}
 	stopped := x.firstBlockIndex(a)
-	b := t.openBlock(a, api.BlockRolledBack, scope, index)
+	b := t.findOrCreateBlock(a, api.BlockRolledBack, scope, index)
 	if t.hasLevel(levelEitherOrder) {
 		b.Rollback = &rollbackFacts{Stopped: stopped, Suspects: suspects}
 	}

@@ -98,7 +98,7 @@ func (x *index) rolloutsWaitingFor(b *block, agents *roaring.Bitmap) (ids []stri
 		if !r.row.installsPatchSet() || r.state != api.RolloutRunning {
 			continue
 		}
-		if d := x.deliveryOf(&r.row); b.holdsBack(d) && roaring.Or(r.unfinishedSet(), r.waiting).Intersects(agents) {
+		if d := x.installDecisionOf(&r.row); b.holdsBack(d) && roaring.Or(r.unfinishedSet(), r.waiting).Intersects(agents) {
 			ids = append(ids, d.rollout)
 		}
 	}

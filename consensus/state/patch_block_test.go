@@ -17,7 +17,7 @@ func TestOnlyTheSignedPayloadDescribesASet(t *testing.T) {
 	r := held(t, 2)
 	signed := r.publishesSet("a", setWith("openssl 2"))
 	other := r.publishesSet("b", setWith("openssl 3"))
-	huge, err := NewDescription("a", make([]byte, 1<<20))
+	huge, err := NewDescribeSet("a", make([]byte, 1<<20))
 	require.NoError(t, err)
 	for _, payload := range [][]byte{other.Payload, huge.Payload, signed.Payload[:20], nil} {
 		r.refuses(api.CodeInvalid, DescribeSet{Version: "a", Payload: payload})
@@ -303,7 +303,7 @@ func TestNoBlockEndsWithoutASignature(t *testing.T) {
 		require.Equal(t, api.CodeDenied, api.CodeOf(g.apply(e).Err()), "%T", e)
 	}
 	require.Error(t, g.proposes(pause, resumeOf("a")), "a pause as a resume")
-	empty, err := NewDescription("a", []byte("{}"))
+	empty, err := NewDescribeSet("a", []byte("{}"))
 	require.NoError(t, err)
 	g.apply(empty)
 	for i := range 2 {

@@ -22,9 +22,9 @@ func (a *assignment) delivery() delivery {
 	return delivery{rollout: a.row.Rollout, name: a.row.Version, set: a.set, decided: a.row.Index}
 }
 
-// deliveryOf returns the operator's decision that led to a rollout of a patch set. A retry, or a follow-up (a rollout
+// installDecisionOf returns the operator's decision that led to a rollout of a patch set. A retry, or a follow-up (a rollout
 // for machines that missed the set), has the decision of its original rollout.
-func (x *index) deliveryOf(r *rolloutRow) delivery {
+func (x *index) installDecisionOf(r *rolloutRow) delivery {
 	d := delivery{rollout: r.ID, name: r.Version, set: x.patchSetOf(r), decided: r.Index}
 	if r.FollowUpOf != "" {
 		d.rollout = r.FollowUpOf
@@ -94,7 +94,7 @@ func (x *index) waitIfBlocked(c candidate) api.Wait {
 	case len(x.blocks) == 0 || c.undoes:
 		return api.Wait{}
 	case c.rollout != nil && c.rollout.row.installsPatchSet():
-		d = x.deliveryOf(&c.rollout.row)
+		d = x.installDecisionOf(&c.rollout.row)
 	case c.rollout == nil && c.assignment.isPatchSet():
 		d = c.assignment.delivery()
 	default:

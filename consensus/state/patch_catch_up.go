@@ -111,16 +111,16 @@ func (x *index) missedPatchDay(rolloutID string, ordinal uint32) *assignment {
 func (x *index) shouldAwaitCatchUp(day *assignment, ordinal uint32) bool {
 	missed := 0
 	for _, a := range x.assignments {
-		if a.isUpToPatchDay(day) && x.willReachAgent(a, ordinal) {
+		if a.isOnOrBeforePatchDay(day) && x.willReachAgent(a, ordinal) {
 			missed++
 		}
 	}
 	return missed > 1 || x.conflictingRollout(ordinal, day) == nil
 }
 
-// isUpToPatchDay reports whether this assignment is for the same patch set as day, or for an earlier set of the same
+// isOnOrBeforePatchDay reports whether this assignment is for the same patch set as day, or for an earlier set of the same
 // policy. In addition, the assignment must be in force: all its waves have opened, and it is not stopped.
-func (a *assignment) isUpToPatchDay(day *assignment) bool {
+func (a *assignment) isOnOrBeforePatchDay(day *assignment) bool {
 	upToDay := a.policyName() == day.policyName() && a.row.Index <= day.row.Index && !a.hasNewerIndexesThan(day)
 	return upToDay && a.isInForce()
 }
@@ -171,12 +171,12 @@ func (x *index) catchUpWait(a *assignment, ordinal uint32) api.Wait {
 			continue
 		}
 		day := x.patchDayOfCatchUp(other.set)
-		replaces := day != nil && other != a && a.isUpToPatchDay(day)
+		replaces := day != nil && other != a && a.isOnOrBeforePatchDay(day)
 		if replaces && x.willReachAgent(other, ordinal) {
 			return waits.Because(waits.Behind, "behind the catch-up "+other.row.Version+", which replaces this set")
 		}
 		for _, run := range other.row.Awaited {
-			if run.agents.Contains(ordinal) && a.isUpToPatchDay(other) {
+			if run.agents.Contains(ordinal) && a.isOnOrBeforePatchDay(other) {
 				return waits.Because(waits.CatchUp, "the machine is late, and waits for the next run of policy "+a.policyName()+
 					", at most until "+run.Until.UTC().Format("2006-01-02 15:04 MST"))
 			}
@@ -195,7 +195,7 @@ func (t *tx) cancelMissedSets(catchUp *rolloutRow) {
 		return
 	}
 	for _, r := range x.active {
-		if a := x.installAssignmentOf(&r.row); a != nil && r != own && a.isUpToPatchDay(day) {
+		if a := x.installAssignmentOf(&r.row); a != nil && r != own && a.isOnOrBeforePatchDay(day) {
 			t.cancelUnstartedCommands(r, own.unfinishedSet())
 		}
 	}
@@ -215,7 +215,7 @@ func (t *tx) markCaughtUp(r *rolloutRow, ordinal uint32) {
 	t.get(idKey(keyInventory, x.agents[ordinal].id), &scan)
 	updates := x.shared.expandInventory(&scan, nil)
 	for _, a := range x.assignments {
-		if !a.isUpToPatchDay(day) || x.firstBlockFor(a.delivery(), ordinal) != nil {
+		if !a.isOnOrBeforePatchDay(day) || x.firstBlockFor(a.delivery(), ordinal) != nil {
 			continue
 		}
 		omitted := withoutExcluded(a.set.versionsOmittedBy(catchUp), x.exclusions.packagesExcludedOn(&x.rows[ordinal].Agent))

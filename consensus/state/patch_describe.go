@@ -19,9 +19,9 @@ type DescribeSet struct {
 	Payload []byte `cbor:"2,keyasint"` // compressed with DEFLATE
 }
 
-// NewDescription returns the log entry that tells the replicated state what a patch set contains. payload is the signed
+// NewDescribeSet returns the log entry that tells the replicated state what a patch set contains. payload is the signed
 // file of the set.
-func NewDescription(version string, payload []byte) (DescribeSet, error) {
+func NewDescribeSet(version string, payload []byte) (DescribeSet, error) {
 	var packed bytes.Buffer
 	w, err := flate.NewWriter(&packed, flate.DefaultCompression)
 	if err != nil {
@@ -56,7 +56,7 @@ func (e DescribeSet) describe(t *tx) *api.Error {
 	var row setRow
 	t.get(idKey(keySet, e.Version), &row)
 	ifExcluded := row.setContents(payload)
-	row.Passes = append(row.Passes, x.passedByExclusion(&row, ifExcluded)...)
+	row.Passes = append(row.Passes, x.blocksOverriddenByExclusion(&row, ifExcluded)...)
 	if !t.hasLevel(levelEitherOrder) {
 		row.Excepted = nil
 	}

@@ -68,12 +68,14 @@ func (x *index) excludedOnAll(agents *roaring.Bitmap) (all excluded.Packages) {
 	return all
 }
 
-// passedByExclusion returns the IDs in ids of the blocks that a patch set may override. A block is a list of forbidden
+// blocksOverriddenByExclusion returns the IDs in ids of the blocks that a patch set may override. A block is a list of forbidden
 // package versions. The set may override a block if an operator has excluded one of those versions as the faulty one,
 // and the set does not contain that version.
-func (x *index) passedByExclusion(set *setRow, ids []string) (passed []string) {
+func (x *index) blocksOverriddenByExclusion(set *setRow, ids []string) (passed []string) {
 	for _, b := range x.blocks {
-		leftOutCulprit := func(v api.PackageVersion) bool { return x.exclusions.blame(b, v) && !slices.Contains(set.Versions, v) }
+		leftOutCulprit := func(v api.PackageVersion) bool {
+			return x.exclusions.blamesVersion(b, v) && !slices.Contains(set.Versions, v)
+		}
 		if slices.Contains(ids, b.id()) && slices.ContainsFunc(b.Versions, leftOutCulprit) {
 			passed = append(passed, b.id())
 		}
@@ -81,9 +83,9 @@ func (x *index) passedByExclusion(set *setRow, ids []string) (passed []string) {
 	return passed
 }
 
-// blame reports whether an operator's exclusion of packages names v as the faulty version in block b. The exclusion
+// blamesVersion reports whether an operator's exclusion of packages names v as the faulty version in block b. The exclusion
 // must cover all machines of the block's scope, or all machines of the rollout that caused the block.
-func (r exclusionsRow) blame(b *block, v api.PackageVersion) bool {
+func (r exclusionsRow) blamesVersion(b *block, v api.PackageVersion) bool {
 	return slices.ContainsFunc(r.InForce, func(e api.Acceptance) bool {
 		wholeScope := b.Scope != nil && e.Selector.Contains(*b.Scope)
 		return (wholeScope || e.Selector.Contains(b.Selector)) && excluded.Blames(&e, b.Since, b.FirstInstall, v)

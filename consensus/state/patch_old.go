@@ -23,7 +23,7 @@ func (s *patchSet) approvingPolicy(rolloutID, name string) string {
 	return ""
 }
 
-// migrateBlocks converts the stored patch set rollouts when the cluster reaches the feature level LevelBlocks. It
+// migrateBlocks converts the stored patch set rollouts when the cluster reaches the log level LevelBlocks. It
 // blocks the package versions of each set that is paused, or has halted because of failures. Aborted sets get no block.
 // Each set counts as published when its first rollout was created. So a set that a person has rolled out after another
 // set was stopped is not held back.
@@ -41,7 +41,7 @@ func (t *tx) migrateBlocks() {
 }
 
 // markOverlaidSets records the patch sets that an agent still has although it now reports another set as installed.
-// Installing those sets again would change nothing. The function is used only while the cluster's feature level is
+// Installing those sets again would change nothing. The function is used only while the cluster's log level is
 // below LevelBlocks (older versions).
 func (t *tx) markOverlaidSets(r *rolloutRow, ordinal uint32) {
 	x := t.machine.index
@@ -58,7 +58,7 @@ func (t *tx) markOverlaidSets(r *rolloutRow, ordinal uint32) {
 }
 
 // hasOverlaidSet reports whether an agent still has a patch set although it reports another set as installed. The
-// function is used only while the cluster's feature level is below LevelBlocks (older versions).
+// function is used only while the cluster's log level is below LevelBlocks (older versions).
 func (a *assignment) hasOverlaidSet(ordinal uint32, d *api.Desired) bool {
 	return d.Installed != "" && !d.Damaged && a.overlaid.Contains(ordinal)
 }

@@ -33,7 +33,7 @@ func (r *rig) publishesSet(name string, s api.PatchSet) DescribeSet {
 	e.Artifact.SHA256 = hexDigest(string(payload))
 	e.Targets = Metadata{r.TrustVersions()[RoleTargets] + 1, fmt.Appendf(nil, `{"signed":{"targets":{"patches/%s":{"custom":{"install":{}}}}}}`, name)}
 	r.must(e)
-	description, err := NewDescription(name, payload)
+	description, err := NewDescribeSet(name, payload)
 	require.NoError(r, err)
 	return description
 }

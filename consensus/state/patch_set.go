@@ -32,7 +32,7 @@ type setRow struct {
 	KnowsBlocks bool `cbor:"11,keyasint,omitempty"`
 	// UpgradeFrom is the OS release that a release upgrade starts from. It is empty for other sets.
 	UpgradeFrom string `cbor:"12,keyasint,omitempty"`
-	// Excepted lists the packages that the approver left out by name. It is empty while the cluster's feature level is
+	// Excepted lists the packages that the approver left out by name. It is empty while the cluster's log level is
 	// below levelEitherOrder (older versions).
 	Excepted []string `cbor:"13,keyasint,omitempty"`
 }

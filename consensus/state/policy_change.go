@@ -29,7 +29,7 @@ func (e PausePolicy) change(t *tx) *api.Error {
 	}
 	var row policyRow
 	if !t.get(idKey(keyPolicy, e.Name), &row) {
-		return NoPolicy(e.Name)
+		return NoPolicyError(e.Name)
 	}
 	switch {
 	case e.Resume:
@@ -66,7 +66,7 @@ func (RemovePolicy) entryType() EntryType { return TypeRemovePolicy }
 func (e RemovePolicy) apply(t *tx) []*api.Error {
 	var row policyRow
 	if !t.get(idKey(keyPolicy, e.Name), &row) {
-		return singleResult(NoPolicy(e.Name))
+		return singleResult(NoPolicyError(e.Name))
 	}
 	isOwn := row.By == e.By && row.Report.File == e.File
 	if e.File != "" && !isOwn {
@@ -76,7 +76,7 @@ func (e RemovePolicy) apply(t *tx) []*api.Error {
 	return singleResult(nil)
 }
 
-// NoPolicy returns the error for a policy that the cluster does not know.
-func NoPolicy(name string) *api.Error {
+// NoPolicyError returns the error for a policy that the cluster does not know.
+func NoPolicyError(name string) *api.Error {
 	return api.Errorf(api.CodeNotFound, "there is no policy %.80s", name).WithHint("list them: redflag policies")
 }

@@ -77,17 +77,17 @@ func (e ReportPolicy) record(t *tx) *api.Error {
 func (e ReportPolicy) check() error {
 	r := &e.Report
 	if max(len(r.Next), len(r.Warnings)) > protocol.MaxPolicyList {
-		return outOfRange("the number of the policy's dates or warnings")
+		return errOutOfRange("the number of the policy's dates or warnings")
 	}
 	texts := []string{r.File, r.Date, r.Result, r.Set}
 	for _, p := range append([]api.PolicyProblem{r.Failure, r.LeftOut}, r.Warnings...) {
 		texts = append(texts, p.Message, p.Hint)
 	}
 	if slices.ContainsFunc(texts, func(s string) bool { return len(s) > protocol.MaxPolicyText }) {
-		return outOfRange("the length of a text in the policy's report")
+		return errOutOfRange("the length of a text in the policy's report")
 	}
 	if len(r.Computer) > protocol.MaxPolicyComputer || !fitsEncoded(r.FirstWave, maxFirstWave) || !fitsEncoded(r.Signed, protocol.MaxSignedPolicy) {
-		return outOfRange("the length of the policy's computer, first wave or file")
+		return errOutOfRange("the length of the policy's computer, first wave or file")
 	}
 	if err := checkID("name of the policy", e.Name); err != nil {
 		return err

@@ -53,7 +53,7 @@ type assignmentRow struct {
 	// Done is a bitmap of the agents on which a finished rollout has installed the version.
 	Done []byte `cbor:"22,keyasint,omitempty"`
 	// Overlaid is a bitmap of the agents that have a patch set, and have since installed an earlier set or rolled a set
-	// back. It is empty once the cluster has reached the feature level LevelBlocks.
+	// back. It is empty once the cluster has reached the log level LevelBlocks.
 	Overlaid []byte `cbor:"23,keyasint,omitempty"`
 	// UndoneAt is the log index of the latest rollback of the version. RedoneAt is the log index of the latest resume
 	// that overruled a rollback; see rollout_undone.go.
@@ -288,7 +288,7 @@ func planForLateAgents(plan api.Plan) api.Plan {
 
 // newAssignment returns a new assignment, the lasting record of which version a rollout's agents should have. Its Plan
 // is a reduced copy of the rollout's plan. Machines that get the version later use that copy only while the cluster's
-// feature level is below LevelStops (older versions).
+// log level is below LevelStops (older versions).
 func newAssignment(r *rolloutRow) *assignment {
 	a := &assignment{}
 	_ = a.decodeBitmaps() // cannot fail: the row is empty, so this only creates empty bitmaps
@@ -378,7 +378,7 @@ func (t *tx) updateAssignmentAfter(c *command, row *executionRow) {
 		changed = !a.row.Open && a.reached.CheckedRemove(c.ordinal)
 	case row.State == api.StateCancelled:
 		changed = a.excluded.CheckedAdd(c.ordinal)
-	case row.isPermanentFailure(), t.timedOutStopped(c, row):
+	case row.isPermanentFailure(), t.timedOutBehindFailure(c, row):
 		changed = a.failed.CheckedAdd(c.ordinal)
 		if changed {
 			t.countLate(c, true)

@@ -12,7 +12,7 @@ import (
 // are still applied with them.
 
 // rollBackAssignments changes which versions the agents should have (their assignments) when a rollback is created. It
-// is used only while the cluster's feature level is below levelRollbacks (older versions). Each agent returns to its
+// is used only while the cluster's log level is below levelRollbacks (older versions). Each agent returns to its
 // previous assignment. So do agents that match the rollback's selector later. If the newest version failed on an agent,
 // the rollback undoes the older version that the agent still has.
 func (t *tx) rollBackAssignments(r *rolloutRow, members *roaring.Bitmap) {

@@ -125,7 +125,7 @@ func (e ChangeRollout) alreadyHalted() *api.Error {
 // the agents that join.
 func (t *tx) resume(a *activeRollout, p *progressRow) {
 	for _, ordinal := range a.open.ToArray() {
-		t.awaitLostResult(a, ordinal)
+		t.extendTimeoutForLostResult(a, ordinal)
 	}
 	halted := a.state == api.RolloutHalted
 	if a.row.Stops && (halted || p.Halt != nil) {

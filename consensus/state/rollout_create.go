@@ -40,7 +40,7 @@ type CreateRollout struct {
 	Reason string `cbor:"13,keyasint,omitempty"`
 }
 
-// level returns the feature level that all nodes must support before this log entry may be proposed. The level depends
+// level returns the log level that all nodes must support before this log entry may be proposed. The level depends
 // on which fields are set.
 func (e CreateRollout) level() int {
 	if e.plan().IgnoreWindows {
@@ -70,7 +70,7 @@ func (e CreateRollout) level() int {
 	return 1
 }
 
-// needsLevelEvidence reports whether a plan uses a feature that older nodes, which do not support the feature level
+// needsLevelEvidence reports whether a plan uses a feature that older nodes, which do not support the log level
 // LevelEvidence, would ignore.
 func needsLevelEvidence(p api.Plan) bool {
 	monthly := slices.ContainsFunc(p.Windows, func(w api.Window) bool { return w.Week != 0 })

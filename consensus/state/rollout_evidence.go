@@ -172,7 +172,7 @@ func (a *activeRollout) agentsThatMustPoll() *roaring.Bitmap {
 	case !a.row.closedAt().IsZero():
 		return roaring.And(a.begun, a.open)
 	}
-	// Offline agents are left out. An agent that has begun can be marked offline only while the cluster's feature level
+	// Offline agents are left out. An agent that has begun can be marked offline only while the cluster's log level
 	// is below LevelEvidence (older versions).
 	return roaring.Or(roaring.AndNot(a.begun, a.offline), a.soaking)
 }

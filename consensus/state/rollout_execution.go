@@ -151,7 +151,7 @@ func (t *tx) putExecution(c *command, row executionRow) {
 	t.put(executionKey(c.rollout.ID, c.ordinal), row)
 	c.active.updateMember(c.ordinal, &row)
 	t.addFailureToBlock(c, &row)
-	t.endSoaksBefore(c, &row)
+	t.endOtherVersionSoaks(c, &row)
 }
 
 // moveDeadline updates a command's entry in the stored index of deadlines. That index contains only the commands that
@@ -182,13 +182,13 @@ func (t *tx) countedTransfer(row *executionRow) (x api.Transfer) {
 	x.FromFallback = 0
 	x.Saved = 0
 	if t.hasLevel(levelTotals) {
-		x.Add(newlyCounted(row.Transfer))
+		x.Add(fallbackAndSavedBytes(row.Transfer))
 	}
 	return x
 }
 
-// newlyCounted returns the byte counts that are added to the totals only once the cluster has reached the feature level
+// fallbackAndSavedBytes returns the byte counts that are added to the totals only once the cluster has reached the log level
 // levelTotals. The counts are clamped here, because checkTransfer does not check them.
-func newlyCounted(x *api.Transfer) api.Transfer {
+func fallbackAndSavedBytes(x *api.Transfer) api.Transfer {
 	return api.Transfer{FromFallback: min(max(x.FromFallback, 0), maxTransfer), Saved: min(max(x.Saved, 0), maxTransfer)}
 }

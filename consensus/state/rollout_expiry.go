@@ -24,7 +24,7 @@ func (t *tx) expireDue(budget int) int {
 	}))
 	for _, p := range due {
 		t.delete(p.key(keyDeadline))
-		if a := t.machine.index.byID[p.rollout]; a != nil && !p.whole && t.awaitLostResult(a, p.ordinal) {
+		if a := t.machine.index.byID[p.rollout]; a != nil && !p.whole && t.extendTimeoutForLostResult(a, p.ordinal) {
 			continue
 		}
 		t.expirePosition(p)
@@ -73,7 +73,7 @@ func (t *tx) expireRollout(a *activeRollout) {
 	if !a.row.closedAt().IsZero() {
 		return
 	}
-	if a.row.Renews && t.machine.index.hasWork(a) {
+	if a.row.Renews && t.machine.index.shouldExtendExpiry(a) {
 		t.extendExpiry(a)
 		return
 	}
@@ -82,10 +82,10 @@ func (t *tx) expireRollout(a *activeRollout) {
 	row.ExpiredStopped = row.Stops && a.stopMessage() != ""
 	p := t.progressOf(row.ID)
 	if t.hasLevel(LevelEvidence) && row.Kind.ChangesMachine() && a.isWaveRefilled(p) {
-		t.endReplaced(a)
+		t.endReplacedCommands(a)
 	}
 	if !a.displaced.IsEmpty() {
-		t.endUnproven(a, roaring.And(roaring.AndNot(a.displaced, a.begun), a.unfinishedSet()))
+		t.endCommandsAndUnassign(a, roaring.And(roaring.AndNot(a.displaced, a.begun), a.unfinishedSet()))
 	}
 	// These agents are lost and wait for a retry. Their commands end now, so that no agent counts as both lost and
 	// timed out.
@@ -109,9 +109,9 @@ func (t *tx) expireRollout(a *activeRollout) {
 	t.closeRollout(a, row)
 }
 
-// hasWork reports whether a rollout that has reached its expiry time should be extended. Offline machines of the last
+// shouldExtendExpiry reports whether a rollout that has reached its expiry time should be extended. Offline machines of the last
 // wave are no reason to extend, because they get the version from a later rollout (a follow-up).
-func (x *index) hasWork(r *activeRollout) bool {
+func (x *index) shouldExtendExpiry(r *activeRollout) bool {
 	a := x.installAssignmentOf(&r.row)
 	if a == nil {
 		return false

@@ -22,7 +22,7 @@ type FollowUp struct {
 	Rollout string `cbor:"4,keyasint,omitempty"`
 }
 
-// level returns the feature level that all nodes must support before this log entry may be proposed. The level depends
+// level returns the log level that all nodes must support before this log entry may be proposed. The level depends
 // on which fields are set.
 func (e FollowUp) level() int {
 	if e.Rollout != "" {

@@ -79,7 +79,7 @@ func causeOf(state api.RolloutState, reason string, halt *haltRow) api.RolloutCa
 }
 
 // haltRollout stops a rollout automatically, and stores the reason. The reason is stored as text instead of a code
-// while the cluster's feature level is below levelCodes (older versions).
+// while the cluster's log level is below levelCodes (older versions).
 func (t *tx) haltRollout(a *activeRollout, p *progressRow, why haltRow) {
 	switch {
 	case t.hasLevel(levelCodes) || a.row.Stops:

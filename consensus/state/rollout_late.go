@@ -90,7 +90,7 @@ func (t *tx) isLateResult(c *command, r *api.Report) bool {
 // out". The command also moves to the end of the history, so that the nodes copy it to their archives again, with the
 // result.
 func (t *tx) applyLateReport(c *command, r *api.Report, known *KnownParts) *api.Error {
-	if err := t.checkKnown(known); err != nil {
+	if err := t.checkKnownParts(known); err != nil {
 		return err
 	}
 	if !c.row.State.Terminal() {

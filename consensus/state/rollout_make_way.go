@@ -124,7 +124,7 @@ func (t *tx) removeRepairedFromWave(a *activeRollout) {
 		}
 		p := t.progressOf(a.row.ID)
 		if a.offline.Contains(ordinal) {
-			t.countAgain(a, p, ordinal)
+			t.markOnlineAgain(a, p, ordinal)
 		}
 		t.moveToLaterWave(a, p, ordinal)
 	}

@@ -138,7 +138,7 @@ func (t *tx) updateOffline(c *command, p *progressRow, row *executionRow) {
 	a := c.active
 	switch {
 	case !t.hasLevel(LevelEvidence) || a.waiting.Contains(c.ordinal):
-		t.countAgain(a, p, c.ordinal)
+		t.markOnlineAgain(a, p, c.ordinal)
 	case row.failedForNetwork() && p.Wave == len(a.waves):
 		a.offline = roaring.AndNot(a.offline, roaring.BitmapOf(c.ordinal))
 		t.offline[a.row.ID] = a
@@ -147,7 +147,7 @@ func (t *tx) updateOffline(c *command, p *progressRow, row *executionRow) {
 	case row.failedForNetwork() && row.CancelAt.IsZero() && row.mayGiveBack():
 		*row = t.nextTryRow(c, row, tryRow{GivenBack: true})
 	case row.State.Terminal() || row.Evidence.Began || !t.machine.hasLostPlace(a, c.ordinal, p):
-		t.countAgain(a, p, c.ordinal)
+		t.markOnlineAgain(a, p, c.ordinal)
 	}
 }
 
@@ -157,19 +157,19 @@ func (x *executionRow) failedForNetwork() bool {
 	return x.State.Failed() && x.Failure != nil && (x.Failure.Class == api.ErrorNetwork || x.Failure.Class == api.ErrorDeadline)
 }
 
-// endReplaced ends the commands of offline agents that have lost their place in the wave to other agents.
-func (t *tx) endReplaced(r *activeRollout) {
+// endReplacedCommands ends the commands of offline agents that have lost their place in the wave to other agents.
+func (t *tx) endReplacedCommands(r *activeRollout) {
 	replaced := roaring.And(r.offline, r.unfinishedSet())
 	if r.current != nil {
 		replaced.And(r.current)
 	}
-	t.endUnproven(r, replaced)
+	t.endCommandsAndUnassign(r, replaced)
 }
 
-// endUnproven ends the commands of the given agents, which had left the current wave when their rollout expired. It
+// endCommandsAndUnassign ends the commands of the given agents, which had left the current wave when their rollout expired. It
 // also stops assigning the rollout's version to these agents. Otherwise they could later install a version that no wave
 // has tested.
-func (t *tx) endUnproven(r *activeRollout, agents *roaring.Bitmap) {
+func (t *tx) endCommandsAndUnassign(r *activeRollout, agents *roaring.Bitmap) {
 	r.offline = roaring.AndNot(r.offline, agents)
 	for _, ordinal := range roaring.And(agents, r.open).ToArray() {
 		t.expirePosition(position{rollout: r.row.ID, ordinal: ordinal})
@@ -180,8 +180,8 @@ func (t *tx) endUnproven(r *activeRollout, agents *roaring.Bitmap) {
 	}
 }
 
-// countAgain marks an offline agent as online again, so that the current wave waits for its result.
-func (t *tx) countAgain(a *activeRollout, p *progressRow, ordinal uint32) {
+// markOnlineAgain marks an offline agent as online again, so that the current wave waits for its result.
+func (t *tx) markOnlineAgain(a *activeRollout, p *progressRow, ordinal uint32) {
 	a.offline = roaring.AndNot(a.offline, roaring.BitmapOf(ordinal))
 	t.offline[a.row.ID] = a
 	if a.waiting.Contains(ordinal) {
@@ -286,9 +286,9 @@ func (m *Machine) WorkingAgents(rolloutID string, among *roaring.Bitmap, limit i
 	return ids
 }
 
-// HasRunning reports whether any rollout needs to know which agents are online. A rollout needs to know if it is
+// NeedsOnlineAgents reports whether any rollout needs to know which agents are online. A rollout needs to know if it is
 // running, or if some of its agents are changing their machine or are being observed after a change.
-func (m *Machine) HasRunning() bool {
+func (m *Machine) NeedsOnlineAgents() bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	for _, a := range m.index.active {

@@ -43,7 +43,7 @@ func (t *tx) noteProof(c *command, row *executionRow, log *api.ExecutionLog) {
 		row.Groups = nil
 	}
 	if !v.Untried {
-		v.Runs = versionsRun(t.machine.index.patchSetOf(&c.rollout), result)
+		v.Runs = runningVersions(t.machine.index.patchSetOf(&c.rollout), result)
 	}
 }
 
@@ -62,9 +62,9 @@ func (x *index) isUnhealthy(c *command) bool {
 	return x.down.rows[c.rollout.Artifact][c.ordinal].Unhealthy
 }
 
-// versionsRun returns the package versions of patch set s that a machine runs. Agents up to version 1.0.0 do not report
+// runningVersions returns the package versions of patch set s that a machine runs. Agents up to version 1.0.0 do not report
 // the versions, so their machines are assumed to run all versions of the set. s may be nil.
-func versionsRun(s *patchSet, result *api.PatchResult) (runs api.PackageBits) {
+func runningVersions(s *patchSet, result *api.PatchResult) (runs api.PackageBits) {
 	switch {
 	case result.Versions != nil:
 		return unionOfBits(result.Versions.Changed, result.Versions.Had)
@@ -134,10 +134,10 @@ func (t *tx) refillUnprovenWave(a *activeRollout, p *progressRow) bool {
 	return p.Size > 0
 }
 
-// endSoaksBefore stops observing a machine for other versions of an artifact, when command c changes the machine's
+// endOtherVersionSoaks stops observing a machine for other versions of an artifact, when command c changes the machine's
 // version again. Such an observation period (soak) could no longer show that the other version works. Installing a
 // patch set ends no soak, because the packages of earlier sets stay in place.
-func (t *tx) endSoaksBefore(c *command, row *executionRow) {
+func (t *tx) endOtherVersionSoaks(c *command, row *executionRow) {
 	later := &c.rollout
 	v := &row.Evidence
 	changes := isSuccess(row.State) || (!row.State.Terminal() && row.State != api.StatePending && (v.Began || !v.Announces))

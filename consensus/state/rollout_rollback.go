@@ -206,7 +206,7 @@ func (t *tx) settleRollback(c *command, row *executionRow) {
 	case !r.PerAgent:
 		// This rollback comes from an older version of RedFlag, which changed the assignments when the rollback was
 		// created.
-	case t.timedOutStopped(c, row), r.FollowUpOf != "" && stays:
+	case t.timedOutBehindFailure(c, row), r.FollowUpOf != "" && stays:
 		t.keepVersion(r, agent)
 	case r.FollowUpOf == "" && !stays:
 		// This includes an agent that was offline. A later rollout (a follow-up) rolls that agent back.

@@ -51,10 +51,10 @@ func (t *tx) awaitsCanaries(a *activeRollout, p *progressRow) bool {
 	return t.now.Before(p.CanariesDue)
 }
 
-// holdsForProof reports whether a wave of a patch policy's rollout must stay open because some package versions are
-// untested. The wave has already met its success threshold. holdsForProof may add a machine of a later wave (a
+// keepWaveOpenIfUntested reports whether a wave of a patch policy's rollout must stay open because some package versions are
+// untested. The wave has already met its success threshold. keepWaveOpenIfUntested may add a machine of a later wave (a
 // stand-in) to test those versions, or halt the rollout.
-func (t *tx) holdsForProof(a *activeRollout, p *progressRow) bool {
+func (t *tx) keepWaveOpenIfUntested(a *activeRollout, p *progressRow) bool {
 	if p.Accepted == p.Wave {
 		return false
 	}

@@ -55,7 +55,7 @@ func (t *tx) standInCandidates(a *activeRollout, wanted map[api.PackageVersion]b
 		}
 		return counters[key](agent.ID, listed)
 	}
-	next := x.nextNamedWave(a)
+	next := x.preferredForNextWave(a)
 	for _, ordinal := range roaring.And(a.waiting, x.all).ToArray() {
 		agent := &x.rows[ordinal].Agent
 		l := standInCandidate{ordinal: ordinal, offline: a.offline.Contains(ordinal), late: !next.Contains(ordinal)}
@@ -130,9 +130,9 @@ func (s *patchSet) bringsOneOf(wanted map[api.PackageVersion]bool) func(*api.Pac
 	}
 }
 
-// nextNamedWave returns the machines that the plan prefers for the next wave, because of their label or region. If the
+// preferredForNextWave returns the machines that the plan prefers for the next wave, because of their label or region. If the
 // plan has no preference, it returns all machines that are waiting for a wave.
-func (x *index) nextNamedWave(a *activeRollout) *roaring.Bitmap {
+func (x *index) preferredForNextWave(a *activeRollout) *roaring.Bitmap {
 	return x.plannedWaves(&a.row, a.waves[a.wave:], a.waves[a.wave-1], a.waiting)[0].Candidates
 }
 

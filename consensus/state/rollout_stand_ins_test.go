@@ -64,7 +64,7 @@ func (f *proving) rollsOut(id, policy string, plan api.Plan) {
 	f.sets++
 	published := artifact(api.PatchesArtifact, id, 2+f.sets)
 	published.Artifact.SHA256 = hexDigest(string(payload))
-	described, err := NewDescription(id, payload)
+	described, err := NewDescribeSet(id, payload)
 	require.NoError(f, err)
 	create := version(id, id)
 	create.Artifact = api.PatchesArtifact

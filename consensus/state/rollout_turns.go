@@ -37,7 +37,7 @@ type turn struct {
 	changing, silent bool
 	soaking, lost    bool
 	// stuck says why the agent makes the rest of its groups wait. It is empty while the agent may still succeed. It is
-	// used only while the cluster's feature level is below LevelStops (older versions).
+	// used only while the cluster's log level is below LevelStops (older versions).
 	stuck string
 }
 

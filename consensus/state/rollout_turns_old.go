@@ -11,12 +11,12 @@ import (
 	"redflag/internal/wire/waits"
 )
 
-// The rules in this file apply while the cluster's feature level is below LevelStops (older versions). Under them, a
+// The rules in this file apply while the cluster's log level is below LevelStops (older versions). Under them, a
 // machine that has failed keeps its slot under the concurrency limit until its rollout ends. Logs of released versions
 // are applied with these rules.
 
 // oldTurnWait returns a reason to wait if a concurrency limit keeps an agent from beginning. It is used only while the
-// cluster's feature level is below LevelStops (older versions). A machine that is being changed counts against the
+// cluster's log level is below LevelStops (older versions). A machine that is being changed counts against the
 // limits of all rollouts. A failed machine holds up only rollouts of the same version.
 func (x *index) oldTurnWait(a *activeRollout, ordinal uint32, site string) (why api.Wait) {
 	if _, has := a.turns[ordinal]; has || !a.row.Plan.TakesTurns() || !a.row.Kind.ChangesMachine() {
@@ -124,17 +124,17 @@ func (x *index) isInStoppedGroup(stopped map[string]bool, a *activeRollout, ordi
 	return false
 }
 
-// timedOutStopped reports whether a command timed out because a failed machine was holding up its site. That can happen
-// only while the cluster's feature level is below LevelStops (older versions). The agent's version must then not be
+// timedOutBehindFailure reports whether a command timed out because a failed machine was holding up its site. That can happen
+// only while the cluster's log level is below LevelStops (older versions). The agent's version must then not be
 // changed automatically; an operator must decide.
-func (t *tx) timedOutStopped(c *command, row *executionRow) bool {
+func (t *tx) timedOutBehindFailure(c *command, row *executionRow) bool {
 	x := t.machine.index
 	return !c.rollout.Stops && row.State == api.StateTimedOut && c.rollout.Plan.TakesTurns() && x.isInStoppedGroup(x.stoppedGroups(c.active), c.active, c.ordinal, row.Site)
 }
 
-// stoppedWithoutCommand returns the agents that have not received their command, and whose site is held up by a
+// unsentInStoppedGroups returns the agents that have not received their command, and whose site is held up by a
 // failed machine.
-func (t *tx) stoppedWithoutCommand(a *activeRollout) *roaring.Bitmap {
+func (t *tx) unsentInStoppedGroups(a *activeRollout) *roaring.Bitmap {
 	x := t.machine.index
 	agents := roaring.New()
 	stopped := x.stoppedGroups(a)
@@ -157,7 +157,7 @@ func (t *tx) stoppedWithoutCommand(a *activeRollout) *roaring.Bitmap {
 // failed machine. It returns those agents.
 func (t *tx) preventFollowUps(a *activeRollout) *roaring.Bitmap {
 	r := &a.row
-	agents := t.stoppedWithoutCommand(a)
+	agents := t.unsentInStoppedGroups(a)
 	switch assigned := t.machine.index.assignmentOf(r); {
 	case agents.IsEmpty():
 	case r.Kind == api.KindRollback:

@@ -320,7 +320,7 @@ func (t *tx) evaluateWave(a *activeRollout, p *progressRow) bool {
 	enough := good > 0 && good*100 >= plan.SuccessNeeded()*p.Size
 	accepted := p.Accepted == p.Wave && bad == 0 && ended()
 	if p.Size == 0 || enough || accepted {
-		if ofPolicy && t.holdsForProof(a, p) {
+		if ofPolicy && t.keepWaveOpenIfUntested(a, p) {
 			return false
 		}
 		size := p.Size

@@ -52,7 +52,7 @@ func (t *tx) withdrawCommand(a *activeRollout, ordinal uint32) {
 	}
 	// An agent that has begun keeps its place in the wave, so that revoking it cannot make the wave pass.
 	begun := t.hasLevel(LevelEvidence) && a.wave < len(a.waves) && a.begun.Contains(ordinal)
-	if !t.leaveWave(c, row, begun) {
+	if !t.cancelAndLeaveWave(c, row, begun) {
 		return
 	}
 	p := t.progressOf(a.row.ID)
@@ -72,7 +72,7 @@ func (t *tx) cancelUnneeded(c *command, row executionRow) (vacant bool) {
 		row.Groups = nil
 	}
 	if c.rollout.closedAt().IsZero() {
-		return t.leaveWave(c, row, tried)
+		return t.cancelAndLeaveWave(c, row, tried)
 	}
 	row.State = api.StateCancelled
 	row.EndedAt = t.now
@@ -80,9 +80,9 @@ func (t *tx) cancelUnneeded(c *command, row executionRow) (vacant bool) {
 	return false
 }
 
-// leaveWave cancels a command without counting it as a failure of its wave. It reports whether another agent can take
+// cancelAndLeaveWave cancels a command without counting it as a failure of its wave. It reports whether another agent can take
 // the place in the wave. The place does not become free if the command's agent has begun to change its machine.
-func (t *tx) leaveWave(c *command, row executionRow, begun bool) (vacant bool) {
+func (t *tx) cancelAndLeaveWave(c *command, row executionRow, begun bool) (vacant bool) {
 	a := c.active
 	ordinal := c.ordinal
 	p := t.progressOf(a.row.ID)
@@ -94,7 +94,7 @@ func (t *tx) leaveWave(c *command, row executionRow, begun bool) (vacant bool) {
 	wave := p.waveCounts()
 	released := int(a.unfinishedSet().GetCardinality()) - a.countOffline()
 	if a.offline.Contains(ordinal) {
-		t.countAgain(a, p, ordinal)
+		t.markOnlineAgain(a, p, ordinal)
 		released++
 	}
 	inWave := !a.waiting.Contains(ordinal) && released <= p.Size-wave.Succeeded-wave.Failed

@@ -53,9 +53,9 @@ func (x *sharedIndex) numberOf(row sharedRow) uint32 {
 	return x.numbers[key]
 }
 
-// checkKnown checks the references by which a report names parts of an inventory that the state already stores. It
+// checkKnownParts checks the references by which a report names parts of an inventory that the state already stores. It
 // returns a CodeStale error if one of these parts does not exist.
-func (t *tx) checkKnown(known *KnownParts) *api.Error {
+func (t *tx) checkKnownParts(known *KnownParts) *api.Error {
 	if known == nil {
 		return nil
 	}

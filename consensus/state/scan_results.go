@@ -12,7 +12,7 @@ func (t *tx) applyScheduledScan(agentID string, r *api.Report, known *KnownParts
 	if !t.get(idKey(keyAgent, agentID), &row) || !row.Agent.RevokedAt.IsZero() {
 		return api.Errorf(api.CodeNotFound, "agent %.128q is not known", agentID)
 	}
-	if err := t.checkKnown(known); err != nil {
+	if err := t.checkKnownParts(known); err != nil {
 		return err
 	}
 	t.putScan(agentID, r, known)

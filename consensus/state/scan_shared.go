@@ -157,7 +157,7 @@ func (t *tx) acquireSharedRow(row sharedRow) uint32 {
 				row.Since = seen.since
 			}
 		}
-		number = t.nextShared()
+		number = t.nextSharedNumber()
 		t.put(sharedKey(number), row)
 		x.add(number, key, row)
 	}
@@ -182,8 +182,8 @@ func (t *tx) releaseSharedRows(row *inventoryRow) {
 	})
 }
 
-// nextShared returns a number that no shared row has had. The first one is 1.
-func (t *tx) nextShared() uint32 {
+// nextSharedNumber returns a number that no shared row has had. The first one is 1.
+func (t *tx) nextSharedNumber() uint32 {
 	var last uint32
 	t.get(keyNextShared, &last)
 	t.put(keyNextShared, last+1)

@@ -218,9 +218,9 @@ func (t *tx) editSettings(layer api.SettingsLayer, edits []settingEdit, change a
 	return record.Change
 }
 
-// renewSettings makes an agent fetch its settings again, by raising their version. It is called when the agent's
+// bumpSettingsVersion makes an agent fetch its settings again, by raising their version. It is called when the agent's
 // labels or region change, because other settings may then apply.
-func (t *tx) renewSettings(row *agentRow) {
+func (t *tx) bumpSettingsVersion(row *agentRow) {
 	if t.hasLevel(LevelStops) {
 		row.Settings = t.index
 	}

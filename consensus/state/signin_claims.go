@@ -59,7 +59,7 @@ func (t *tx) ciRunsOf(person string) (runs []string) {
 // endChangedSessions ends the sessions whose access changes when an identity provider's configuration is replaced.
 func (t *tx) endChangedSessions(before, after *Provider) {
 	if !before.acceptsSameTokensAs(&after.Provider) {
-		t.endSessionsAt(after.Name)
+		t.endProviderSessions(after.Name)
 		return
 	}
 	if equalEncoded(before.Rules, after.Rules) {

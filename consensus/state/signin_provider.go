@@ -110,12 +110,12 @@ func (e PutProvider) put(t *tx) *api.Error {
 	if err := e.Provider.Validate(); err != nil {
 		return toAPIError(err)
 	}
-	if err := e.checkAgainstOthers(allRows[Provider](t, keyProvider)); err != nil {
+	if err := e.checkAgainstOtherProviders(allRows[Provider](t, keyProvider)); err != nil {
 		return err
 	}
 	row := Provider{Provider: e.Provider, Index: t.index, Statements: map[string]Statement{}, Extended: t.hasLevel(levelJobs)}
 	if row.Extended {
-		if err := checkPatterns(row.Rules); err != nil {
+		if err := checkRuleWildcards(row.Rules); err != nil {
 			return err
 		}
 	}
@@ -135,10 +135,10 @@ func (e PutProvider) put(t *tx) *api.Error {
 	return nil
 }
 
-// checkAgainstOthers refuses a provider if the cluster has too many providers. It also refuses a client ID that one
+// checkAgainstOtherProviders refuses a provider if the cluster has too many providers. It also refuses a client ID that one
 // provider uses for the CLI and another provider of the same issuer uses for the read-only web pages. Otherwise a
 // token for the web pages would give write access.
-func (e PutProvider) checkAgainstOthers(all []Provider) *api.Error {
+func (e PutProvider) checkAgainstOtherProviders(all []Provider) *api.Error {
 	p := &e.Provider
 	others := slices.DeleteFunc(all, func(o Provider) bool { return o.Name == p.Name })
 	if len(others) >= maxProviders {
@@ -173,7 +173,7 @@ func (e RemoveProvider) apply(t *tx) []*api.Error {
 	if !t.get(idKey(keyProvider, e.Name), &Provider{}) {
 		return singleResult(errNoProvider(e.Name))
 	}
-	t.endSessionsAt(e.Name)
+	t.endProviderSessions(e.Name)
 	t.delete(idKey(keyProvider, e.Name))
 	return singleResult(nil)
 }

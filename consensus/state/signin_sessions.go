@@ -127,8 +127,8 @@ func (t *tx) endSession(s Operator) {
 	}
 }
 
-// endSessionsAt ends the sessions of a provider.
-func (t *tx) endSessionsAt(provider string) {
+// endProviderSessions ends the sessions of a provider.
+func (t *tx) endProviderSessions(provider string) {
 	for _, s := range allRows[Operator](t, keySession) {
 		if s.Provider == provider {
 			t.endSession(s)
@@ -177,9 +177,9 @@ func (t *tx) refuseSession(what string) *api.Error {
 	return api.Errorf(api.CodeDenied, "%s has signed in, and so cannot %s", t.by.ID, what).WithHint("this needs an admin with a key: pass --credential FILE")
 }
 
-// checkBesideSessions refuses an operator whose name belongs to a person who signs in. If the request comes from a
+// checkSignInRestrictions refuses an operator whose name belongs to a person who signs in. If the request comes from a
 // sign-in session, it also refuses every operator that is not a viewer.
-func (t *tx) checkBesideSessions(op *api.Operator) *api.Error {
+func (t *tx) checkSignInRestrictions(op *api.Operator) *api.Error {
 	if name, _, _ := strings.Cut(op.ID, "+"); t.get(idKey(keyPerson, name), &personRow{}) && !t.get(idKey(keyOperator, op.ID), &Operator{}) {
 		return api.Errorf(api.CodeConflict, "%s is somebody who signs in", name).WithHint("choose another name")
 	}
@@ -210,9 +210,9 @@ func (m *Machine) LiveSessions(now time.Time) map[string][]api.Operator {
 	return live
 }
 
-// OpenTokensOf returns the IDs of the enrolment tokens that a person has created, and that are still usable at the
+// UsableTokensOf returns the IDs of the enrolment tokens that a person has created, and that are still usable at the
 // time now. If person is "", it returns the tokens that operators with a key have created.
-func (m *Machine) OpenTokensOf(person string, now time.Time) (ids []string) {
+func (m *Machine) UsableTokensOf(person string, now time.Time) (ids []string) {
 	for _, row := range readAll[tokenRow](m, keyToken) {
 		open := !row.Token.Revoked && row.Token.Used < row.Token.Seats && now.Before(row.Token.ExpiresAt)
 		if open && row.Person == person {
@@ -222,9 +222,9 @@ func (m *Machine) OpenTokensOf(person string, now time.Time) (ids []string) {
 	return ids
 }
 
-// takesOver reports whether the request comes from a sign-in session and renews a credential that somebody else
+// renewsOthersCredential reports whether the request comes from a sign-in session and renews a credential that somebody else
 // created.
-func (t *tx) takesOver(have *Operator) bool {
+func (t *tx) renewsOthersCredential(have *Operator) bool {
 	renews := have.ID != "" && have.RevokedAt.IsZero()
 	foreign := have.TakenOver || have.Person != t.by.Person
 	inSession := t.by.Provider != "" && t.hasLevel(levelPeople)

@@ -46,13 +46,13 @@ func (m *Machine) SnapshotForDowngrade() (*Snapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := s.lowerAnnouncements(); err != nil {
+	if err := s.capAnnouncedLevels(); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
 	return s, nil
 }
 
-func (s *Snapshot) lowerAnnouncements() (err error) {
+func (s *Snapshot) capAnnouncedLevels() (err error) {
 	if !s.rows.SeekGE(keyLevels) || !bytes.Equal(s.rows.Key(), keyLevels) {
 		return s.rows.Error()
 	}

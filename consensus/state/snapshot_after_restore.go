@@ -86,10 +86,10 @@ func (t *tx) resendRunningCommands(a *activeRollout) {
 	}
 }
 
-// awaitLostResult restarts a command's timeout if a restore may have lost its result and the rollout is stopped. It
+// extendTimeoutForLostResult restarts a command's timeout if a restore may have lost its result and the rollout is stopped. It
 // reports whether it has restarted the timeout. A stopped rollout sends no commands, so the agent has had no chance
 // to repeat the result.
-func (t *tx) awaitLostResult(a *activeRollout, ordinal uint32) bool {
+func (t *tx) extendTimeoutForLostResult(a *activeRollout, ordinal uint32) bool {
 	if !t.hasLevel(levelLostResults) || a.stopMessage() == "" || !a.row.closedAt().IsZero() || a.cancelRequested(ordinal) {
 		return false
 	}

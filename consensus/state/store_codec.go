@@ -93,8 +93,8 @@ func decodable(b []byte) bool {
 	return true
 }
 
-// notStorable is the error for a change that marshal accepts and unmarshal does not.
-func notStorable() *api.Error {
+// errNotStorable is the error for a change that marshal accepts and unmarshal does not.
+func errNotStorable() *api.Error {
 	return api.Errorf(api.CodeInvalid, "the change contains text that is not UTF-8, or a list that is too long").
 		WithHint("a list can have %d elements", maxElements)
 }

@@ -91,7 +91,7 @@ func (t *tx) migrateTotals() {
 			var row executionRow
 			err := unmarshal(value, &row)
 			if region := p.Regions[x.agents[binary.BigEndian.Uint32(key[len(prefix):])].region]; region != nil && row.Transfer != nil {
-				region.Transfer.Add(newlyCounted(row.Transfer))
+				region.Transfer.Add(fallbackAndSavedBytes(row.Transfer))
 			}
 			return true, err
 		})

@@ -17,7 +17,7 @@ import (
 // Failed machines are recorded as broken.
 func (t *tx) migrateStops() {
 	x := t.machine.index
-	t.migrateLate()
+	t.migrateLateSuccesses()
 	rollouts := t.storedRollouts()
 	pauses := t.pausesInAudit()
 	for _, a := range x.active {
@@ -26,7 +26,7 @@ func (t *tx) migrateStops() {
 	for _, a := range x.assignments {
 		t.migrateAssignment(a, rollouts, pauses)
 	}
-	t.migrateSets()
+	t.migratePatchSets()
 	for _, a := range x.active {
 		if a.row.followsSelector() {
 			for _, ordinal := range roaring.AndNot(roaring.Or(a.unfinishedSet(), a.waiting), x.selectAgents(a.row.Selector)).ToArray() {
@@ -37,9 +37,9 @@ func (t *tx) migrateStops() {
 	t.migrateFreezes()
 }
 
-// migrateLate finds the stored commands that succeeded after they had timed out, and adds them to their rollouts'
+// migrateLateSuccesses finds the stored commands that succeeded after they had timed out, and adds them to their rollouts'
 // counts of late successes.
-func (t *tx) migrateLate() {
+func (t *tx) migrateLateSuccesses() {
 	for _, r := range t.storedRollouts() {
 		late := map[uint32]api.State{}
 		prefix := executionPrefix(r.ID)
@@ -168,7 +168,7 @@ func (t *tx) migrateAssignment(a *assignment, rollouts []*storedRollout, pauses 
 	if first == nil { // the original rollout has been deleted from the history
 		members.Or(x.coveredAgents(a))
 		a.done.Or(members)
-		t.restoreRollout(a)
+		t.recreateDeletedRollout(a)
 	} else {
 		a.row.Plan = planForLateAgents(first.Plan)
 	}
@@ -182,7 +182,7 @@ func (t *tx) migrateAssignment(a *assignment, rollouts []*storedRollout, pauses 
 	if stop == nil && replacedBy != "" && a.done.IsEmpty() && !working {
 		stop = &stopRow{State: api.RolloutPaused, Halt: &haltRow{Cause: haltReplaced, By: replacedBy}}
 	}
-	t.migrateBatches(a, stop, rolledBack && !x.isOnlyVersion(a))
+	t.migrateActiveRollouts(a, stop, rolledBack && !x.isOnlyVersion(a))
 }
 
 // stop returns how and why a rollout was stopped, or nil if it was not. paused is true if the audit log shows that an
@@ -203,11 +203,11 @@ func (r *storedRollout) stop(paused bool) *stopRow {
 	return nil
 }
 
-// migrateBatches updates the unfinished rollouts of an assignment (the record of which version machines should have).
+// migrateActiveRollouts updates the unfinished rollouts of an assignment (the record of which version machines should have).
 // Each rollout gets the assignment's soak time, for which a machine must stay healthy. The assignment is then aborted
 // if it was rolled back, or else stopped as stop says. Retries are stopped too, because they may include machines
 // whose wave never opened.
-func (t *tx) migrateBatches(a *assignment, stop *stopRow, rolledBack bool) {
+func (t *tx) migrateActiveRollouts(a *assignment, stop *stopRow, rolledBack bool) {
 	for _, r := range t.machine.index.activeRolloutsOf(a) {
 		r.row.Plan.Soak = a.row.Plan.Soak
 		t.put(idKey(keyRollout, r.row.ID), r.row)
@@ -219,10 +219,10 @@ func (t *tx) migrateBatches(a *assignment, stop *stopRow, rolledBack bool) {
 	}
 }
 
-// restoreRollout recreates the deleted rollout of an assignment (the lasting record of which version machines should
+// recreateDeletedRollout recreates the deleted rollout of an assignment (the lasting record of which version machines should
 // have). The new rollout has no agents. It exists so that operators can pause or abort the assignment by the
 // rollout's ID.
-func (t *tx) restoreRollout(a *assignment) {
+func (t *tx) recreateDeletedRollout(a *assignment) {
 	row := rolloutRow{
 		ID: a.row.Rollout, Kind: api.KindInstall, Artifact: a.row.Artifact, Version: a.row.Version, Selector: a.row.Selector, Plan: a.row.Plan,
 		CorrelationID: a.row.CorrelationID, CreatedBy: a.row.CreatedBy, CreatedAt: a.row.Since, ExpiresAt: a.row.Since, Index: a.row.Index,
@@ -236,9 +236,9 @@ func (t *tx) restoreRollout(a *assignment) {
 	t.put(position{order: t.index, rollout: row.ID, whole: true}.key(keyEnded), endedRow{At: t.now})
 }
 
-// migrateSets marks each patch set as done on the machines to which a newer patch set is assigned, so that no machine
+// migratePatchSets marks each patch set as done on the machines to which a newer patch set is assigned, so that no machine
 // goes back to the older set.
-func (t *tx) migrateSets() {
+func (t *tx) migratePatchSets() {
 	x := t.machine.index
 	newer := roaring.New()
 	for _, a := range x.assignments {

@@ -39,7 +39,7 @@ func (e PublishArtifact) publish(t *tx) *api.Error {
 	}
 	withdraws := t.hasLevel(LevelWithdrawals) && slices.Contains(withdrawnPaths(e.Targets.Bytes), api.TargetPath(e.Artifact.Name, e.Artifact.Version))
 	if withdraws || t.isWithdrawn(e.Artifact.Name, e.Artifact.Version) {
-		return StaysUsed(e.Artifact.Name, e.Artifact.Version)
+		return WithdrawnVersionError(e.Artifact.Name, e.Artifact.Version)
 	}
 	key := artifactKey(e.Artifact.Name, e.Artifact.Version)
 	var have api.Artifact
@@ -89,7 +89,7 @@ func (e PublishArtifact) putMetadata(t *tx) *api.Error {
 func (e PublishArtifact) validate() *api.Error {
 	a := &e.Artifact
 	if e.Role != "" {
-		if err := checkDelegated(e.Role); err != nil {
+		if err := checkDelegatedRoleName(e.Role); err != nil {
 			return err
 		}
 	}

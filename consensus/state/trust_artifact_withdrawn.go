@@ -41,10 +41,10 @@ func withdrawnPaths(file []byte) (paths []string) {
 	return paths
 }
 
-// withdrawSigned unpublishes the artifact versions that the new signed metadata file f lists as withdrawn. The
+// applyWithdrawals unpublishes the artifact versions that the new signed metadata file f lists as withdrawn. The
 // top-level signing role, targets, can withdraw any version. A delegated role can withdraw only versions that no
 // other role has signed.
-func (t *tx) withdrawSigned(f roleFile) {
+func (t *tx) applyWithdrawals(f roleFile) {
 	if !t.hasLevel(LevelWithdrawals) || !listsVersions(f.role) {
 		return
 	}
@@ -127,8 +127,8 @@ func (m *Machine) WithdrawnArtifacts() (all []api.Artifact) {
 	return all
 }
 
-// StaysUsed returns the error for an attempt to publish a withdrawn version again.
-func StaysUsed(name, version string) *api.Error {
+// WithdrawnVersionError returns the error for an attempt to publish a withdrawn version again.
+func WithdrawnVersionError(name, version string) *api.Error {
 	return api.Errorf(api.CodeConflict, "%s %s was withdrawn, and its name stays used", name, version).WithHint("use a new version")
 }
 

@@ -75,7 +75,7 @@ func (e PutTrust) apply(t *tx) []*api.Error {
 	add(RoleRoot, e.Root)
 	add(RoleTargets, e.Targets)
 	for _, role := range slices.Sorted(maps.Keys(e.Roles)) {
-		if err := checkDelegated(role); err != nil {
+		if err := checkDelegatedRoleName(role); err != nil {
 			return singleResult(err)
 		}
 		files = append(files, roleFile{role, e.Roles[role]})
@@ -133,8 +133,8 @@ func (e PutOnlineKey) apply(t *tx) []*api.Error {
 
 func errNoCluster() *api.Error { return api.Errorf(api.CodeConflict, "the cluster does not exist yet") }
 
-// checkDelegated refuses a name that a delegated role cannot have.
-func checkDelegated(role string) *api.Error {
+// checkDelegatedRoleName refuses a name that a delegated role cannot have.
+func checkDelegatedRoleName(role string) *api.Error {
 	switch role {
 	case RoleRoot, RoleTargets, RoleSnapshot, RoleTimestamp:
 		return api.Errorf(api.CodeInvalid, "%s is not a delegated role", role)
@@ -175,7 +175,7 @@ func (t *tx) putTrust(files []roleFile) *api.Error {
 	}
 	t.put(keyTrust, versions)
 	for _, f := range files {
-		t.withdrawSigned(f)
+		t.applyWithdrawals(f)
 	}
 	if level := t.levels().Level; before[RoleRoot] == 0 && level >= LevelStops {
 		t.put(keyFirstLevel, level)
@@ -183,9 +183,9 @@ func (t *tx) putTrust(files []roleFile) *api.Error {
 	return nil
 }
 
-// FirstLevel returns the log level that the cluster had when it got its first root metadata. It returns 0 if that
+// LevelAtFirstRoot returns the log level that the cluster had when it got its first root metadata. It returns 0 if that
 // level was below LevelStops, because older versions did not record it.
-func (m *Machine) FirstLevel() (level int) {
+func (m *Machine) LevelAtFirstRoot() (level int) {
 	m.read(keyFirstLevel, &level)
 	return level
 }

@@ -60,7 +60,7 @@ func (l *leaver) is(id string) bool {
 
 // holdings returns what is valid, and ends with the revocation.
 func (l *leaver) holdings() api.RevokeOperatorResponse {
-	held := api.RevokeOperatorResponse{Revoked: l.Operator, Sessions: len(l.state.LiveSessions(l.now)[l.ID]), Tokens: l.state.OpenTokensOf(l.ID, l.now)}
+	held := api.RevokeOperatorResponse{Revoked: l.Operator, Sessions: len(l.state.LiveSessions(l.now)[l.ID]), Tokens: l.state.UsableTokensOf(l.ID, l.now)}
 	for _, op := range l.state.Operators() {
 		if op.Live(l.now) && (op.ID == l.ID || op.Person == l.ID) {
 			held.Operators = append(held.Operators, op.ID)
@@ -92,7 +92,7 @@ func (l *leaver) tokensLeft() []string {
 	if l.Provider != "" || l.Role != api.OperatorAdmin {
 		return nil
 	}
-	return warningOf(l.ID+" may have created these enrolment tokens, which stay valid", l.state.OpenTokensOf("", l.now), "to end one: redflag token revoke ID")
+	return warningOf(l.ID+" may have created these enrolment tokens, which stay valid", l.state.UsableTokensOf("", l.now), "to end one: redflag token revoke ID")
 }
 
 // createdLeft names the credentials of which the leaver may have a copy, other than the caller's own.

@@ -102,7 +102,7 @@ func (w *rolloutWatch) find(st *state.Machine, now time.Time) ([]state.Finding, 
 		case Stalled(st, r, now) && now.Sub(w.activities[r.ID].moved) > patience(st):
 			f := ofRollout(api.EventRolloutWaiting, api.SeverityWarning, r, 0, 0)
 			f.Time = latest(r.CreatedAt, r.MovedAt, w.activities[r.ID].moved)
-			out = append(out, naming(f, st.UnfinishedOf(r.ID)))
+			out = append(out, naming(f, st.UnfinishedAgentsOf(r.ID)))
 		case newlyFinished(st, r, now):
 			out = append(out, ofRollout(api.EventRolloutFinished, api.SeverityInfo, r, succeeded(r), r.Agents))
 		}

@@ -167,7 +167,7 @@ func (w *stuckWatch) machinesOf(st *state.Machine, key stuckKey) *roaring.Bitmap
 	case key.cause == stuckUndone:
 		return st.UndoneIn(key.rollout)
 	case key.cause == stuckPaused, key.cause == waits.Never:
-		return st.UnfinishedOf(key.rollout)
+		return st.UnfinishedAgentsOf(key.rollout)
 	}
 	return roaring.New()
 }

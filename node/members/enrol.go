@@ -293,7 +293,7 @@ func (m *Members) ListTokens(r *http.Request, limit int) (any, error) {
 // CreateToken creates a registration token and answers its secret, which is shown once.
 func (m *Members) CreateToken(r *http.Request, req api.CreateTokenRequest) (any, error) {
 	scope := access.OperatorOf(r.Context()).Scope
-	req = state.TokenWithin(req, scope)
+	req = state.FillTokenFromScope(req, scope)
 	if err := req.Validate(); err != nil {
 		return nil, err
 	}

@@ -36,7 +36,7 @@ func (md *Metadata) statusOf(c state.Cluster) api.TrustStatus {
 	restore := md.replica.State().LastRestore()
 	status := api.TrustStatus{
 		ClusterID: c.ID, OnlineKey: c.OnlineKeyPublic, NextOnlineKey: c.NextOnlineKeyPublic, Versions: md.replica.State().TrustVersions(),
-		MinVersion: restore.MinVersion, FirstLevel: md.replica.State().FirstLevel(), Level: md.replica.State().Level(),
+		MinVersion: restore.MinVersion, FirstLevel: md.replica.State().LevelAtFirstRoot(), Level: md.replica.State().Level(),
 	}
 	// A root must not lead agents back to a CA that is being replaced, or that a thief has.
 	stolen := slices.ContainsFunc(md.replica.State().Thefts(), func(t api.Theft) bool { return slices.Contains(t.Left, api.TheftCA) })

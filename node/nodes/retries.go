@@ -41,7 +41,7 @@ func (r *Retries) Review(n *Nodes) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	most := lastFetchPause
-	if n.replica.State().HasRunning() {
+	if n.replica.State().NeedsOnlineAgents() {
 		most = busyFetchPause
 	}
 	r.scale = n.replica.Pause

@@ -189,7 +189,7 @@ func (p *Store) Publish(r *http.Request, req api.PublishRequest) (any, error) {
 		return nil, err
 	}
 	if p.replica.State().IsWithdrawn(req.Name, req.Version) {
-		return nil, state.StaysUsed(req.Name, req.Version)
+		return nil, state.WithdrawnVersionError(req.Name, req.Version)
 	}
 	summary, named, err := p.checkTargets(req.Role, req.Targets)
 	if err != nil {

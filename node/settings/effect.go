@@ -63,7 +63,7 @@ func (st *Settings) decidedElsewhere(ctx context.Context, c api.SettingsChange) 
 		return nil // the cluster's layer overrides none, and a member's layer names the member
 	}
 	var covered []api.SettingsTarget
-	visible := st.replica.State().Matching(view.Of(ctx, st.replica).All())
+	visible := st.replica.State().MatchingWithRevoked(view.Of(ctx, st.replica).All())
 	for _, a := range st.replica.State().AgentsOf(visible) {
 		if c.Layer.Covers(a.Target()) {
 			covered = append(covered, a.Target())

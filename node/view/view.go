@@ -49,7 +49,7 @@ func (v *View) All() api.Selector {
 // Agents returns the reader's agents, including revoked ones, or nil for all. The caller must not change the set.
 func (v *View) Agents() *roaring.Bitmap {
 	if v.agents == nil && !v.Whole() {
-		v.agents = v.replica.State().Matching(*v.scope)
+		v.agents = v.replica.State().MatchingWithRevoked(*v.scope)
 	}
 	return v.agents
 }

@@ -44,7 +44,7 @@ func (p *PatchSets) proposeDescription(ctx context.Context, a api.Artifact) erro
 	if err != nil {
 		return err
 	}
-	entry, err := state.NewDescription(a.Version, payload)
+	entry, err := state.NewDescribeSet(a.Version, payload)
 	if err != nil {
 		return err
 	}

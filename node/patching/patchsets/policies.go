@@ -26,7 +26,7 @@ func (p *PatchSets) ReportPolicy(r *http.Request, report api.PolicyReport) (any,
 func (p *PatchSets) Policy(r *http.Request) (any, error) {
 	status, ok := p.Replica.State().Policy(r.PathValue("name"), time.Now())
 	if !ok {
-		return nil, state.NoPolicy(r.PathValue("name"))
+		return nil, state.NoPolicyError(r.PathValue("name"))
 	}
 	return status, nil
 }
