@@ -93,7 +93,7 @@ type Preview struct {
 	Deltas []api.DeltaForecast
 	DryRun struct {
 		Answers []struct{ Result *api.PatchResult }
-	}
+	} `json:"rehearsal"`
 }
 
 // Preview returns what Approve would sign.

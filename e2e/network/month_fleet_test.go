@@ -191,7 +191,7 @@ func (f *fleet) finalEstimate() (estimate api.Price) {
 	const mostPreviews = 4
 	for range mostPreviews {
 		var preview struct {
-			Estimate api.Price
+			Estimate api.Price `json:"price"`
 			Deltas   []api.DeltaForecast
 		}
 		require.NoError(f.T, json.Unmarshal([]byte(f.Run("patches", "approve", "2026-12", "--reboot", "never", "--dry-run", "--json")), &preview))

@@ -45,7 +45,9 @@ func TestReleaseUpgradeOfASite(t *testing.T) {
 	}
 	m.Run("rollout", "create", "--kind", "scan", "--to", "all", "--no-retry", "--watch")
 
-	var preview struct{ Estimate api.Price }
+	var preview struct {
+		Estimate api.Price `json:"price"`
+	}
 	m.RunJSON(&preview, "patches", "approve", "13", "--release", "trixie", "--dry-run")
 	require.Len(t, preview.Estimate.Sites, 1)
 	debian.Approve("13", "--release", "trixie", "--reboot", "never")

@@ -34,7 +34,7 @@ func TestEveryMachineEndsUpRight(t *testing.T) {
 	require.NoError(t, os.RemoveAll(m.Path("a3"))) // wiped
 	again := start("a3")
 	<-again.Done
-	require.Contains(t, m.Log("a3"), "redflag agents revoke a3", "the error names the command")
+	require.Contains(t, m.Log("a3"), "redflag token create --replaces a3", "the error names the command")
 	m.Run("agents", "revoke", "a3")
 	start("a3")
 
