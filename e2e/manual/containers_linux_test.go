@@ -56,6 +56,7 @@ func runsContainers(r *reader) {
 	registry.await("redflag nodes --credential /data/operator.json", "leader")
 	r.open("deployment.md").with("docker compose -f packaging/compose.yaml exec eu1 /", "REDFLAG_PASSPHRASE=only-an-example ").
 		skipTo("exec eu1").through("token create", registry)
+	kiosk.run("sudo redflag agent images disable")
 }
 
 // runsAUnit types the example for Quadlet. The podman of Debian 12 lacks Quadlet, so the machine has

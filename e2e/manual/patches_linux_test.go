@@ -62,6 +62,7 @@ func patchesMachines(r *reader) {
 	you.await("redflag mirror fetch http://deb.example.org/pool/linux-image-generic_2_all.deb --region ap-south", ".")
 	you.run("redflag mirror verify; redflag patches sets")
 	you.await("redflag logs --agent kiosk-17 --grep content", "name=xz-utils_5.6.3-1_all.deb")
+	kiosk.run("sudo redflag agent packages disable")
 }
 
 // actsAfterAHalt rolls out a set whose version of shop fails the health check, and then follows the page.
@@ -85,6 +86,7 @@ redflag rollout create 2027-01 --to all --wave label:ring=canary --rollout-id r-
 // excludesADriver follows an exception and the exclusion of shop, which have taken the first two IDs.
 func excludesADriver(you *machine) {
 	require.Regexp(you.t, `scale-driver .* withdrawn by`, you.open("exclude.md").rest(you))
+	you.run("redflag patches exclude --withdraw 2") // the next page approves shop
 }
 
 // installFromSource installs packages from the source that testdata/distribution.sh has made on the machine deb.

@@ -258,7 +258,7 @@ export interface ComplianceGroup {
 }
 export interface OverdueAgent { agent: string; region: string; since: string; packages: number }
 export interface Compliance { limit_days: number; total: ComplianceGroup; groups: ComplianceGroup[]; overdue: OverdueAgent[]; conditions?: ConditionGroup[] }
-export interface Acceptance { id: number; packages: string[]; selector: Selector; reason: string; by: string; until?: string; exclude?: boolean; withdrawn_by?: string }
+export interface Acceptance { id: number; packages: string[]; selector: Selector; reason: string; by: string; until: string; exclude?: boolean; withdrawn_by?: string }
 
 export interface FleetEvent {
   id: number; kind: string; severity: 'info' | 'warning' | 'critical'; state: 'open' | 'acknowledged' | 'resolved'; summary: string; advice?: string;

@@ -57,10 +57,15 @@ export function Acceptances({ select }: { select: string[] }) {
   );
 }
 
+/** hasEnd is false for an exclusion without a last day, which has Go's zero time. */
+function hasEnd(a: Acceptance): boolean {
+  return Date.parse(a.until) > 0;
+}
+
 /** useInForce returns the exceptions and exclusions that have not ended. */
 export function useInForce(): Acceptance[] {
   const { data = [], dataUpdatedAt } = useQuery(queries.acceptances());
-  return data.filter((a) => a.withdrawn_by === undefined && (a.until === undefined || Date.parse(a.until) > dataUpdatedAt));
+  return data.filter((a) => a.withdrawn_by === undefined && (!hasEnd(a) || Date.parse(a.until) > dataUpdatedAt));
 }
 
 /** Decisions is a table of exceptions or of exclusions. */
@@ -73,7 +78,7 @@ export function Decisions({ label, rows }: { label: string; rows: Acceptance[] }
         { name: 'Machines', cell: (a) => terms(a.selector).join(' ') },
         { name: 'Reason', fill: true, cell: (a) => <span className="rf-break">{a.reason}</span> },
         { name: 'By', cell: (a) => a.by },
-        { name: 'Until', cell: (a) => a.until?.slice(0, 10) ?? 'no end' },
+        { name: 'Until', cell: (a) => (hasEnd(a) ? a.until.slice(0, 10) : 'no end') },
         { name: 'Action', right: true, cell: (a) => <Withdraw acceptance={a} /> },
       ]}
     />
