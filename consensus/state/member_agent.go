@@ -110,6 +110,7 @@ func (e EnrolAgent) enrolAgain(t *tx, have *agentRow) *api.Error {
 	if err := t.consumeTokenUse(api.TokenAgent, e.TokenID, e.TokenSecretHash); err != nil {
 		return err
 	}
+	t.dropInheritedSettings(&have.Agent)
 	t.replaceAgent(have, &e.Agent)
 	return nil
 }

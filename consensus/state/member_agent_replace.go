@@ -22,6 +22,27 @@ func (t *tx) checkReplaceable(token *api.Token) *api.Error {
 	return nil
 }
 
+// byEnrolment is the author of the changes that dropInheritedSettings makes.
+const byEnrolment = "enrolment"
+
+// dropInheritedSettings removes the settings of a revoked agent, when a machine takes its ID with an ordinary token. Values
+// that were set after the revocation are meant for the new machine, and stay. So does a freeze, which no token may end.
+func (t *tx) dropInheritedSettings(old *api.Agent) {
+	if !t.hasLevel(levelReplacements) {
+		return
+	}
+	layer := api.SettingsLayer{Kind: api.LayerAgent, Name: old.ID}
+	var edits []settingEdit
+	for key, detail := range t.machine.index.settings.rows[layer.String()].row.Details {
+		if key != api.SettingFreeze && !detail.At.After(old.RevokedAt) {
+			edits = append(edits, settingEdit{key: key})
+		}
+	}
+	if len(edits) > 0 {
+		t.editSettings(layer, edits, api.SettingsRecord{By: byEnrolment})
+	}
+}
+
 // replaceEnrolled revokes the agent that the token names, and enrols the new machine under that agent's ID.
 func (e EnrolAgent) replaceEnrolled(t *tx, stored *tokenRow, labels map[string]string) *api.Error {
 	token := &stored.Token

@@ -60,6 +60,27 @@ func TestOrdinaryTokenInheritsNoLabels(t *testing.T) {
 	require.Equal(t, map[string]string{api.LabelArch: "arm64"}, a.Labels)
 }
 
+func TestOnlyAReplacementInheritsTheSettingsOfItsName(t *testing.T) {
+	const window = "daily 02:00-05:00 UTC"
+	for tokenID, want := range map[string]string{"t1": "", "swap": window} {
+		r := currentFleet(t)
+		freeze := r.now.UTC().Format(time.DateOnly)
+		r.must(EditSettings{Layer: "agent:a2", Values: map[api.SettingKey]string{api.SettingWindows: window, api.SettingFreeze: freeze}})
+		r.must(RevokeAgent{ID: "a2"}, replacing("swap", "a2", nil))
+		r.now = r.now.Add(time.Minute)
+		r.must(EditSettings{Layer: "agent:a2", Values: map[api.SettingKey]string{api.SettingAgentDeltas: "always"}})
+
+		r.must(newMachine("a2", tokenID))
+
+		a, _ := r.Agent("a2")
+		settings := r.SettingsFor(a.Target())
+		require.Equal(t, want, settings.Get(api.SettingWindows), tokenID)
+		require.Equal(t, freeze, settings.Get(api.SettingFreeze), tokenID)
+		require.Equal(t, "always", settings.Get(api.SettingAgentDeltas), "it was set for the new machine")
+		require.Equal(t, tokenID == "t1", r.SettingsHistory(0, 1)[0].By == byEnrolment, "the history shows the removal")
+	}
+}
+
 func TestReplacementIsForOneMachine(t *testing.T) {
 	r := currentFleet(t)
 	r.refuses(api.CodeNotFound, replacing("typo", "a9", nil))
