@@ -38,6 +38,9 @@ type PackageUpdate struct {
 	// Vendor names the package source, in the form of SettingSecuritySources, if that source does not say which of its
 	// updates are security updates. Nodes of entry level 12 and higher keep it.
 	Vendor string `json:"vendor,omitempty" cbor:"12,keyasint,omitempty"`
+	// NeedsExcluded is set if the update cannot be installed without a package that is excluded on the machine. It is
+	// one of the Packages of that exclusion. Nodes of entry level 13 and higher keep it.
+	NeedsExcluded string `json:"needs_excluded,omitempty" cbor:"13,keyasint,omitempty"`
 }
 
 // New reports whether the package is not installed: another update needs it, such as a new
@@ -198,7 +201,7 @@ func (i *Inventory) Trim() *Inventory {
 				continue
 			}
 			u = u.trim()
-			left -= len(u.Name) + len(u.Installed) + len(u.Candidate) + len(u.Arch) + len(u.URL) + len(u.SHA256) + len(u.Kept) + len(u.Vendor)
+			left -= len(u.Name) + len(u.Installed) + len(u.Candidate) + len(u.Arch) + len(u.URL) + len(u.SHA256) + len(u.Kept) + len(u.Vendor) + len(u.NeedsExcluded)
 			if left < 0 {
 				return &out
 			}
@@ -213,6 +216,7 @@ func (u PackageUpdate) trim() PackageUpdate {
 	u.Name, u.Installed, u.Candidate, u.Arch = head(u.Name), head(u.Installed), head(u.Candidate), head(u.Arch)
 	u.Kept = KeptCause(head(string(u.Kept)))
 	u.Vendor = clean(u.Vendor, maxInventoryText)
+	u.NeedsExcluded = clean(u.NeedsExcluded, maxPatchText)
 	if len(u.URL) > maxFileURL || !utf8.ValidString(u.URL) {
 		u.URL = ""
 	}

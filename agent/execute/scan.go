@@ -94,6 +94,7 @@ func scanDigestOf(inv *api.Inventory) outcome {
 func (e *Executor) scanMachine(ctx context.Context, log hclog.Logger) *api.Inventory {
 	e.scanOutdated.Store(false)
 	inv := e.system.Scan(ctx, e.settings().SecuritySources()...)
+	e.system.MarkNeedsExcluded(ctx, inv, e.excluded())
 	installed, err := e.versions.Installed()
 	if err != nil {
 		log.Warn("reading installed artifacts failed", telemetry.KeyError, err)

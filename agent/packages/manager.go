@@ -72,6 +72,8 @@ type Scanner interface {
 	// Updates lists what the manager would upgrade, according to these lists, and what it keeps back. It names
 	// the source of each as lists.Judge needs it.
 	Updates(ctx context.Context) ([]api.PackageUpdate, error)
+	// Simulate returns all that the manager would change to install some of these updates.
+	Simulate(ctx context.Context, updates []api.PackageChange) ([]api.PackageChange, error)
 	// Indexes returns the indexes of the machine's package sources.
 	Indexes(ctx context.Context) ([]api.PackageIndex, error)
 	// SelfUpgrades names the mechanism that installs updates without approval, or "" if there is none.

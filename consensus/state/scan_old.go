@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"redflag/api"
+	"redflag/internal/wire/protocol"
 )
 
 // maxOldUpdates limits the number of updates in an inventory while the cluster's log level is below levelShared
@@ -46,6 +47,12 @@ func (t *tx) dropNewerScanFields(inv *api.Inventory) {
 		inv.Indexes = slices.Clone(inv.Indexes)
 		for i := range inv.Indexes {
 			inv.Indexes[i].Unchecked = false
+		}
+	}
+	if !t.hasLevel(protocol.LevelExclusions) {
+		inv.Updates = slices.Clone(inv.Updates)
+		for i := range inv.Updates {
+			inv.Updates[i].NeedsExcluded = ""
 		}
 	}
 	if !t.hasLevel(levelSourceStatus) {

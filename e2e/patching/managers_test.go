@@ -102,6 +102,9 @@ func relations(version, needs string) map[string]string {
 	if version == "4.0" {
 		return map[string]string{"tool": needs + ": nowhere\n"}
 	}
+	if version == "4.5" { // only this version of allowed provides what rival needs
+		return map[string]string{"rival": needs + ": feature\n", "allowed": "Provides: feature\n"}
+	}
 	if version != "2.0" {
 		return map[string]string{}
 	}
@@ -203,6 +206,7 @@ func TestPackageManagers(t *testing.T) {
 			m.Must("redflag agent packages disable")
 
 			m.checkWithoutDropIn(t, m.checkKeptBack(t))
+			m.checkNeedsExcluded(t)
 			m.checkBlindSpots(t)
 		}, "dnf of testing")
 	}

@@ -86,6 +86,21 @@ func (m managed) checkKeptBack(t *testing.T) *api.Inventory {
 	return inv
 }
 
+// checkNeedsExcluded requires that a scan tells an update that needs an excluded package from one that does not.
+func (m managed) checkNeedsExcluded(t *testing.T) {
+	t.Helper()
+	m.publish("4.5", "allowed", "later", "rival")
+	m.Must(m.refresh)
+	m.Run("patches", "exclude", "allow*", "--to", "agent:"+m.Agent, "--reason", "the till needs it")
+	waiting := map[string]string{}
+	for _, u := range m.scan().Updates {
+		if strings.HasPrefix(u.Candidate, "4.5") && u.Name != "allowed" {
+			waiting[u.Name] = u.NeedsExcluded
+		}
+	}
+	require.Equal(t, map[string]string{"later": "", "rival": "allow*"}, waiting)
+}
+
 func (m managed) checkBlindSpots(t *testing.T) {
 	t.Helper()
 	before := len(m.listRequests())

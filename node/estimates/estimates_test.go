@@ -149,6 +149,14 @@ func TestOnlyLackingPackagesCount(t *testing.T) {
 		require.Equal(t, want, all.in(api.Site{}, install()).Bytes, agent)
 		require.Equal(t, agent == "unscanned", all[agent].unknown, agent)
 	}
+
+	scan("waits", api.PackageUpdate{Name: "tzdata", Arch: "all", Installed: "2024b-0+deb12u1", Candidate: "2025b-0+deb12u2", NeedsExcluded: "libssl*"})
+	for agent, want := range map[string]int64{"behind": 0, "waits": 0, "unscanned": meter.Estimate(12_000 + perFile)} {
+		all := fleet{agent: with("")}
+		all[agent].excluded = []string{"libssl*"}
+		all.needPackages(set, r.State().EachScan)
+		require.Equal(t, want, all.in(api.Site{}, install()).Bytes, "%s, with an exclusion", agent)
+	}
 }
 
 func TestOnlyNewLayersCount(t *testing.T) {

@@ -100,6 +100,7 @@ func (p *Estimates) machines(ctx context.Context, o *order) fleet {
 		}
 		settings := p.Replica.State().SettingsFor(a.Target())
 		m.deltas, m.limit = settings.Get(api.SettingAgentDeltas), settings.Rate(api.SettingAgentDownload)
+		m.excluded = p.Replica.State().ExcludedPackages(a.ID)
 		if !polled && o.payload.Name != "" {
 			scan, scanned := p.Replica.State().Inventory(a.ID)
 			m.version, m.unknown = versionIn(scan.Artifacts, o.Artifact), !scanned

@@ -10,6 +10,7 @@ import (
 	"redflag/internal/containers/registry"
 	"redflag/internal/deltas/deltaproto"
 	"redflag/internal/deltas/rebuild"
+	"redflag/internal/distro/excluded"
 	"redflag/internal/distro/sources"
 	"redflag/internal/distro/sources/pkgversion"
 	"redflag/node/deltas"
@@ -27,6 +28,7 @@ type machine struct {
 	limit            api.Rate        // api.SettingAgentDownload
 	form             deltaproto.Form // in which it requests the deltas of packages
 	mixed            bool            // deltaproto.Choice.Mixed
+	excluded         excluded.Packages
 
 	needs         []*file
 	talk          int64    // bytes that it needs besides files
@@ -41,8 +43,9 @@ type machine struct {
 // file is a payload, a package, a list or a layer, for the machines that have the same earlier version.
 type file struct {
 	deltas.Step
-	size    int64            // bytes
-	deltas  deltas.FormSizes // empty if none is known
+	pkg     api.PackageVersion // empty unless the file is a package
+	size    int64              // bytes
+	deltas  deltas.FormSizes   // empty if none is known
 	payload bool
 	decoded int64 // the bytes of a payload once it is installed
 	// rebuild is the time for each MB that a machine weighs against its link; 0 if it always takes the delta.
@@ -79,7 +82,16 @@ func (m *machine) need(files ...*file) {
 	}
 }
 
-// needPackages adds the packages of a set that machines lack by their last scans.
+// needPackages adds those of some packages that are not excluded on the machine.
+func (m *machine) needPackages(files ...*file) {
+	for _, f := range files {
+		if !m.excluded.Has(f.pkg.Name, f.pkg.Version) {
+			m.need(f)
+		}
+	}
+}
+
+// needPackages adds the packages of a set that machines lack by their last scans, and that no exclusion keeps from them.
 func (all fleet) needPackages(set *api.PatchSet, eachScan func(func(string, *api.Inventory, []*state.Patch))) {
 	byName := map[string][]api.PatchPackage{}
 	for _, p := range set.Packages {
@@ -98,8 +110,8 @@ func (all fleet) needPackages(set *api.PatchSet, eachScan func(func(string, *api
 				f = approvedFile(u, byName[u.Name], sources.OfManager(scan.Manager))
 				files[u] = f
 			}
-			if f != nil {
-				m.need(f)
+			if f != nil && !slices.Contains(m.excluded, u.NeedsExcluded) {
+				m.needPackages(f)
 			}
 		}
 	})
@@ -115,7 +127,7 @@ func (all fleet) needEverything(set *api.PatchSet, known map[string]bool) {
 	for id, m := range all {
 		if m.selected && !known[id] {
 			m.unknown = true
-			m.need(everything...)
+			m.needPackages(everything...)
 		}
 	}
 }
@@ -170,7 +182,7 @@ func approvedFile(u *state.Patch, versions []api.PatchPackage, format *sources.F
 }
 
 func packageFile(p *api.PatchPackage, installed string) *file {
-	return &file{Step: deltas.Step{Result: p.SHA256, Version: installed}, size: p.Size, rebuild: rebuild.TimeWithProgram}
+	return &file{Step: deltas.Step{Result: p.SHA256, Version: installed}, pkg: p.PackageVersion(), size: p.Size, rebuild: rebuild.TimeWithProgram}
 }
 
 // layersOf returns the layers of an image for an architecture, or nil if they are not known.

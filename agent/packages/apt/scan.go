@@ -122,6 +122,16 @@ func (m *Manager) Updates(ctx context.Context) ([]api.PackageUpdate, error) {
 	return updates, err
 }
 
+// Simulate implements packages.Scanner.
+func (m *Manager) Simulate(ctx context.Context, updates []api.PackageChange) ([]api.PackageChange, error) {
+	argv := m.call("install", "--ignore-hold", "--no-install-recommends")
+	for _, u := range updates {
+		argv = append(argv, u.Name+":"+u.Arch+"="+u.Version)
+	}
+	plan, _, err := simulate(ctx, argv)
+	return changesIn(plan), err
+}
+
 // automatic returns the packages that were installed because another one needs them. Those of
 // another architecture than the machine's are in the form NAME:ARCH.
 func (m *Manager) automatic(ctx context.Context) (map[string]bool, error) {

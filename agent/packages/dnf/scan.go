@@ -178,8 +178,21 @@ func (m *Manager) ofOtherVendor(ctx context.Context) func(api.PackageUpdate) boo
 // plan returns the table of what an upgrade of everything would do, or "". dnf tells it to root only,
 // and dnf 4 to nobody while another dnf works.
 func (m *Manager) plan(ctx context.Context) string {
-	out, _ := m.ask(ctx, []int{dnfDeclined}, "--assumeno", "--setopt=exit_on_lock=1", "--setopt=best=0", "upgrade")
+	out, _ := m.ask(ctx, []int{dnfDeclined}, planUpgrade...)
 	return out
+}
+
+// planUpgrade are the arguments by which dnf prints the table of an upgrade, and changes nothing.
+var planUpgrade = []string{"--assumeno", "--setopt=exit_on_lock=1", "--setopt=best=0", "upgrade"}
+
+// Simulate implements packages.Scanner. It finds no changes where plan has no table.
+func (m *Manager) Simulate(ctx context.Context, updates []api.PackageChange) ([]api.PackageChange, error) {
+	args := slices.Clone(planUpgrade)
+	for _, u := range updates {
+		args = append(args, rpm.Spec(u))
+	}
+	out, err := m.ask(ctx, []int{dnfDeclined}, args...)
+	return parseTable(out), err
 }
 
 // dependencies returns the packages that a plan needs and that are not installed. If one of

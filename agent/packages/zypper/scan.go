@@ -166,6 +166,22 @@ func (m *Manager) Updates(ctx context.Context) ([]api.PackageUpdate, error) {
 	return merge(out, everything.changes(), false), nil
 }
 
+// Simulate implements packages.Scanner.
+func (m *Manager) Simulate(ctx context.Context, updates []api.PackageChange) ([]api.PackageChange, error) {
+	args := []string{"install", "--dry-run", "--no-recommends"}
+	for _, u := range updates {
+		args = append(args, u.Name+"."+u.Arch+"="+u.Version)
+	}
+	a, err := m.ask(ctx, failures, args...)
+	if err != nil {
+		return nil, err
+	}
+	if a.Problem != "" {
+		return nil, errors.New(a.Problem)
+	}
+	return a.changes(), nil
+}
+
 // merge adds to updates the other packages that a plan installs, such as new ones.
 func merge(updates []api.PackageUpdate, plan []api.PackageChange, security bool) []api.PackageUpdate {
 	for _, c := range plan {

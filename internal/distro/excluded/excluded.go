@@ -20,12 +20,18 @@ import (
 type Packages []string
 
 // Has reports whether a version of a package is excluded.
-func (p Packages) Has(name, version string) bool {
-	return slices.ContainsFunc(p, func(entry string) bool {
+func (p Packages) Has(name, version string) bool { return p.Entry(name, version) != "" }
+
+// Entry returns the first entry that excludes a version of a package, or "".
+func (p Packages) Entry(name, version string) string {
+	for _, entry := range p {
 		pattern, only, _ := strings.Cut(entry, "=")
 		matches, _ := path.Match(pattern, name) // a malformed pattern matches nothing
-		return matches && (only == "" || only == version)
-	})
+		if matches && (only == "" || only == version) {
+			return entry
+		}
+	}
+	return ""
 }
 
 // Versions returns the entries that name one version.

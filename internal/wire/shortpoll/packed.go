@@ -32,6 +32,7 @@ func Dictionary(scan *api.Inventory) []byte {
 	var updates [][]byte
 	for _, u := range scan.Trim().Updates {
 		u.Vendor = ""           // earlier nodes do not keep it
+		u.NeedsExcluded = ""    // nor this
 		b, _ := json.Marshal(u) // it has only strings, numbers and flags
 		updates = append(updates, b)
 	}

@@ -105,6 +105,9 @@ func (h *history) share(gaps []gap) {
 			if f.Replaced != "" {
 				fmt.Fprintln(sum, f.Replaced, f.ReplacedAt)
 			}
+			if f.Wait.Entry != "" {
+				fmt.Fprintln(sum, f.Wait, f.EarlierWait)
+			}
 		}
 		if g.Set = base64.RawURLEncoding.EncodeToString(sum.Sum(nil)[:12]); h.sets[g.Set] == nil {
 			h.sets[g.Set] = g.fixes
@@ -173,6 +176,7 @@ func (c *Compliance) scanOf(ctx context.Context, a *api.Agent, inv *api.Inventor
 		security, _ := c.Advisories.Security(ctx, inv, &p.PackageUpdate)
 		o := offer{security: security, since: max(p.Since.Unix(), enrolled)}
 		o.fix = fix{Name: p.Name, Arch: p.Arch, Installed: p.Installed, Needed: p.Candidate, Version: p.Candidate, ID: advisories.ID(inv, &p.PackageUpdate), Kept: p.Cause()}
+		o.Wait.Entry = p.NeedsExcluded
 		if p.Since.IsZero() {
 			o.since = sc.at
 		}

@@ -65,8 +65,7 @@ func (rep *report) updateRows(wanted func(finding) bool) []*updateRow {
 		if !wanted(f) {
 			continue
 		}
-		key := f.fix
-		key.Needed = ""
+		key := fix{Name: f.Name, Arch: f.Arch, Installed: f.Installed, Version: f.Version, ID: f.ID, Kept: f.Kept} // what a row shows
 		if rows[key] == nil {
 			rows[key] = &updateRow{Fix: key, Fixes: rep.fixes[f.fix], Since: f.since}
 		}

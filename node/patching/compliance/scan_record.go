@@ -40,6 +40,9 @@ type fix struct {
 	ReplacedAt int64  `cbor:"11,keyasint,omitempty"`
 	// NeededUntil is the start of the day on which a newer update than Needed was first offered, or 0.
 	NeededUntil int64 `cbor:"12,keyasint,omitempty"`
+	// Wait is the last period in which the update needed an excluded package, and EarlierWait the one before.
+	Wait        wait `cbor:"13,keyasint,omitempty"`
+	EarlierWait wait `cbor:"14,keyasint,omitempty"`
 }
 
 // at returns the fix as it was at a time.
@@ -65,6 +68,7 @@ func (f fix) continuing(before fix, now int64) fix {
 		f.Replaced = before.Version
 		f.ReplacedAt = today
 	}
+	f.continueWaits(before, today)
 	switch {
 	case f.Kept != "" && before.Kept == "": // a break between two holds counts as a part of them
 		f.KeptSince = today

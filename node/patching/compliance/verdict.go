@@ -93,7 +93,7 @@ func newMachine(a *api.Agent, s scanRecord, closed []gap, exceptions []api.Accep
 // exception returns the exception or the exclusion of a missing update at a time, or nil.
 func (m *machine) exception(f fix, at int64) *api.Acceptance {
 	for _, a := range m.exceptions {
-		if from, until := excludedDuring(a, f); from <= at && at < until {
+		if slices.ContainsFunc(excludedPeriods(a, f), func(p [2]int64) bool { return p[0] <= at && at < p[1] }) {
 			return a
 		}
 		if !a.Exclude && f.at(at).Kept != "" && a.Covers(f.Name, utc(at)) {

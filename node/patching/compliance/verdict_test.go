@@ -36,6 +36,12 @@ func accepted(pattern, region string, from, until int) []api.Acceptance {
 	}}}
 }
 
+// needing makes the scan's update wait for an excluded package.
+func (sc *scan) needing(entry string) *scan {
+	sc.offers[0].Wait.Entry = entry
+	return sc
+}
+
 // excluding returns an exclusion, which has no end if until is 0.
 func excluding(entry string, from, until int) []api.Acceptance {
 	all := accepted(entry, "eu", from, until)
@@ -122,6 +128,26 @@ func TestVerdicts(t *testing.T) {
 		"a third version does not renew the exclusion of the first": {
 			scans: []*scan{found(1, "1", "2"), found(5, "1", "3"), found(25, "1", "4")}, exceptions: excluding("openssl=2", 1, 0),
 			want: map[int]string{26: "overdue"},
+		},
+		"an update that needs an excluded package makes no machine overdue": {
+			scans: []*scan{found(1, "1", "2"), found(7, "1", "2").needing("libssl"), found(40, "1", "3").needing("libssl")}, exceptions: excluding("libssl", 5, 0),
+			want: map[int]string{2: "lacking", 6: "lacking excluded", 41: "lacking excluded"},
+		},
+		"its clock goes on when the exclusion ends": {
+			scans: []*scan{found(1, "1", "2").needing("libssl"), found(28, "1", "2").needing("libssl"), found(31, "1", "2"), found(40, "1", "2")}, exceptions: excluding("libssl", 5, 30),
+			want: map[int]string{29: "lacking excluded", 32: "lacking", 41: "overdue"},
+		},
+		"and when it no longer needs the excluded version": {
+			scans: []*scan{found(1, "1", "2").needing("libssl=2"), found(30, "1", "3"), found(44, "1", "3")}, exceptions: excluding("libssl=2", 2, 0),
+			want: map[int]string{3: "lacking excluded", 31: "lacking", 45: "overdue"},
+		},
+		"a later version that needs an excluded package does not excuse the earlier one": {
+			scans: []*scan{found(1, "1", "2"), found(20, "1", "3").needing("libssl")}, exceptions: excluding("libssl", 1, 0),
+			want: map[int]string{18: "overdue", 21: "lacking excluded"},
+		},
+		"a machine cannot invent an exclusion": {
+			scans: []*scan{found(1, "1", "2").needing("libssl")}, exceptions: excluding("scale", 1, 0),
+			want: map[int]string{20: "overdue"},
 		},
 		"only what is kept back can be accepted": {
 			scans: []*scan{found(1, "1", "2")}, exceptions: accepted("*", "eu", 5, 25),
