@@ -8,6 +8,7 @@ import (
 	"io"
 	"os/exec"
 	"path/filepath"
+	"slices"
 
 	"redflag/api"
 	"redflag/internal/base/durable"
@@ -199,6 +200,15 @@ func (f *Fetcher) getAsDelta(ctx context.Context, d *download, c api.Content, b 
 // tells the node if the delta is wrong.
 func (f *Fetcher) fetchAndApply(ctx context.Context, d *download, o *offered, b *base, p *contentstore.Progress) error {
 	c := o.req.Result
+	isTrial := false
+	if o.unproven {
+		var done func()
+		var err error
+		if isTrial, done, err = f.zstdTrials.of(c).begin(ctx, f.bytesAtStake(o)); err != nil {
+			return err
+		}
+		defer done()
+	}
 	if o.req.Installed != nil {
 		f.begun.begin(c, o.Form.Known())
 	}
@@ -216,7 +226,13 @@ func (f *Fetcher) fetchAndApply(ctx context.Context, d *download, o *offered, b 
 	}
 	f.begun.end(c)
 	_ = f.store.Remove(o.Delta.SHA256) // after an error, the cache evicts the delta later
+	if opened && slices.Contains(o.Needs.Programs, "zstd") {
+		f.zstdTrials.of(c).record(err)
+	}
 	if opened && isDeltaWrong(err) {
+		if isTrial { // the delta may be good for machines with another zstd
+			return fmt.Errorf("%w: the zstd of this machine writes other bytes", rebuild.ErrOtherBytes)
+		}
 		o.req.Failed = true
 		_, _ = f.postDelta(ctx, d, o.node, &o.req) // if this report is lost, the next machine sends one
 	}

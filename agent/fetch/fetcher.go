@@ -84,6 +84,7 @@ type Fetcher struct {
 	rebuilding chan struct{} // held while a file is rebuilt
 	forms      formFacts
 	begun      begunDeltas
+	zstdTrials zstdTrials
 	isBase     atomic.Pointer[func(sha256 string) bool]
 
 	reach     reach

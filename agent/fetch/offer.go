@@ -28,6 +28,8 @@ type offered struct {
 	deltaproto.Answer
 	req  deltaproto.Request
 	node string
+	// unproven says that no probe has shown that this machine's zstd suits the delta.
+	unproven bool
 }
 
 // mayBeDueToKernelImage reports whether a simpler delta could avoid err. That is so if the offered delta unpacks a kernel image,
@@ -100,6 +102,10 @@ func (f *Fetcher) checkOffer(ctx context.Context, o *offered) error {
 	}
 	if errors.Is(err, rebuild.ErrMemory) && f.begun.has(c) {
 		return nil // the delta waits for memory
+	}
+	if errors.Is(err, rebuild.ErrUnproven) {
+		o.unproven = true
+		return f.zstdTrials.of(c).allows(f.bytesAtStake(o))
 	}
 	return err
 }

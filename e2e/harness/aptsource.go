@@ -34,6 +34,8 @@ type AptSource struct {
 	Suite string
 	// Date is that of the next index, for a test with a Calendar. Without one, it is the present.
 	Date time.Time
+	// Compress has the options of dpkg-deb for the packages of Replace; "" for xz.
+	Compress string
 
 	t    *testing.T
 	Host string // with the port
@@ -127,7 +129,7 @@ func (s *AptSource) Replace(name, version string, files map[string][]byte) int64
 		require.NoError(s.t, os.MkdirAll(filepath.Dir(filepath.Join(dir, path)), 0o755))
 		require.NoError(s.t, os.WriteFile(filepath.Join(dir, path), content, 0o644))
 	}
-	s.Sh("rm -f www/pool/" + name + "_*; dpkg-deb -Zxz --root-owner-group --build " + dir + " " + s.Pool(name, version))
+	s.Sh("rm -f www/pool/" + name + "_*; dpkg-deb " + cmp.Or(s.Compress, "-Zxz") + " --root-owner-group --build " + dir + " " + s.Pool(name, version))
 	s.Index()
 	return Must(os.Stat(s.Pool(name, version))).Size()
 }

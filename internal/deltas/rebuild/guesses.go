@@ -50,6 +50,8 @@ type guess struct {
 	checks int // that it has passed
 	wrong  bool
 	sample []byte // the beginning of a part that this machine could not reproduce, for others to try
+	// failed says that this machine could not reproduce a part, and has left it to others without a sample.
+	failed bool
 }
 
 // accept reports whether the part src is flattened with a coder. Without guesses, as in a base, all parts are.
@@ -95,6 +97,11 @@ func (g *guesses) accept(ctx context.Context, coder int, src *io.SectionReader, 
 		g.doubted = g.doubted || known.sample != nil
 	}
 	known.wrong = !missing && known.sample == nil
+	if known.wrong && g.Trials && g.Version >= VersionProbes && c.isZstdStream() {
+		known.wrong = false
+		known.failed = true
+		g.doubted = true
+	}
 	return !known.wrong
 }
 
@@ -140,10 +147,15 @@ func (g *guesses) leave(src *io.SectionReader) {
 func (g *guesses) probes(ctx context.Context) (probes []Probe) {
 	for _, coder := range slices.Sorted(maps.Keys(g.byCoder)) {
 		p := Probe{Coder: coder, Sample: g.byCoder[coder].sample}
-		if p.Sample == nil && g.byCoder[coder].checks > 0 {
-			p.Sum, _ = fingerprint(ctx, &coders[coder]) // without it, the machine finds out later
+		failed := g.byCoder[coder].failed
+		switch {
+		case p.Sample != nil:
+		case failed:
+			p.Wrong, _ = fingerprint(ctx, &coders[coder]) // without it, the machine finds out later
+		case g.byCoder[coder].checks > 0:
+			p.Sum, _ = fingerprint(ctx, &coders[coder]) // likewise
 		}
-		if p.Sample != nil || p.Sum != "" {
+		if p.Sample != nil || p.Sum != "" || failed {
 			probes = append(probes, p)
 		}
 	}

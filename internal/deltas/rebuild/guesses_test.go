@@ -117,6 +117,30 @@ func TestNodeWithAnotherZstdSendsASample(t *testing.T) {
 	require.ErrorIs(t, rebuild.Check(t.Context(), made.Probes), rebuild.ErrOtherBytes)
 }
 
+// The first block of a small package would be too much of it for a sample.
+func TestSmallPackageIsLeftToTheMachinesZstd(t *testing.T) {
+	program, _ := versions(t, 300_000)
+	result := piped(t, program, "zstd", "-3")
+	other := func(t *testing.T) { t.Helper(); replace(t, "zstd", "-4") }
+	require.NotZero(t, probed(t, result, today, other).Closed, "a publisher needs a delta that certainly works")
+
+	node := today
+	node.Trials = true
+	made := probed(t, result, node, other)
+	require.Zero(t, made.Closed)
+	require.Len(t, made.Probes, 1)
+	require.Empty(t, made.Probes[0].Sum, "so that agents of 1.1.0 refuse the delta")
+	require.ErrorIs(t, rebuild.Check(t.Context(), made.Probes), rebuild.ErrUnproven)
+	require.NotZero(t, probed(t, result, rebuild.Options{Trials: true}, other).Closed, "an earlier agent would not check the probe")
+
+	byChance := probed(t, result, node, func(*testing.T) {})
+	other(t)
+	require.ErrorIs(t, rebuild.Check(t.Context(), byChance.Probes), rebuild.ErrUnproven, "two versions can agree on one package")
+	err := rebuild.Check(t.Context(), made.Probes)
+	require.ErrorIs(t, err, rebuild.ErrOtherBytes)
+	require.NotErrorIs(t, err, rebuild.ErrUnproven, "this is the zstd that has failed on the node")
+}
+
 // The members are compressed as streams. dpkg-deb 1.21 does that only for large ones, and no coder has the header of its others.
 func TestPackageIsSampledByItsControlFiles(t *testing.T) {
 	tier.Programs(t, "ar", "zstd")

@@ -31,6 +31,8 @@ type Options struct {
 	Version int
 	// NoPrograms leaves the parts compressed that only xz or zstd would compress again.
 	NoPrograms bool
+	// Trials opens a zstd archive even if this machine can neither reproduce it nor send a sample. See ErrUnproven.
+	Trials bool
 	// Form counts from VersionCompact on. Earlier versions get Quick.
 	Form Form
 	// Memory is the bytes that the machines can spare. If it suffices, the form Compact opens the image of a kernel.

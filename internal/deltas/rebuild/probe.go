@@ -14,6 +14,10 @@ import (
 // ErrOtherBytes means that a program of this machine would not give the result of a delta.
 var ErrOtherBytes = errors.New("the compression cannot be reproduced")
 
+// ErrUnproven is an ErrOtherBytes that is not certain: the maker of the delta has another zstd than this machine, and no
+// sample. The machine's zstd may still be that of the package's builder.
+var ErrUnproven = fmt.Errorf("%w: it is not known whether the zstd of this machine suits the package", ErrOtherBytes)
+
 // Probe lets a machine find out whether its program suits a delta, before it fetches the delta.
 type Probe struct {
 	Coder int `json:"coder"`
@@ -21,23 +25,28 @@ type Probe struct {
 	Sum string `json:"sum,omitempty"`
 	// Sample is a short part of the result, or the beginning of one, if the maker of the delta has no such program.
 	Sample []byte `json:"sample,omitempty"`
+	// Wrong is the fingerprint of a program that has not reproduced the result. It is set if a sample would be too large.
+	// Agents up to 1.1.0 refuse such a delta, because it has no Sum.
+	Wrong string `json:"wrong,omitempty"`
 }
 
 // probing is held while a probe runs, so that many downloads do not start as many programs.
 var probing sync.Mutex
 
 // Check returns ErrOtherBytes if a program of this machine fails its probe, ErrProgram if it does not run, and
-// ErrMemory if the machine has too little memory to try.
-func Check(ctx context.Context, probes []Probe) error {
+// ErrMemory if the machine has too little memory to try. It returns ErrUnproven only if all other probes have passed.
+func Check(ctx context.Context, probes []Probe) (unproven error) {
 	if len(probes) > len(coders) {
 		return errors.New("the delta has too many probes")
 	}
 	for _, p := range probes {
-		if err := p.check(ctx); err != nil {
+		if err := p.check(ctx); errors.Is(err, ErrUnproven) {
+			unproven = err
+		} else if err != nil {
 			return err
 		}
 	}
-	return nil
+	return unproven
 }
 
 func (p *Probe) check(ctx context.Context) (err error) {
@@ -59,11 +68,16 @@ func (p *Probe) check(ctx context.Context) (err error) {
 	switch {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
+	case err == nil && sum != p.Sum && sum != p.Wrong && c.isZstdStream():
+		return ErrUnproven
 	case errors.Is(err, errDiffers), err == nil && sum != p.Sum:
 		return fmt.Errorf("%w: the %s of this machine writes other bytes", ErrOtherBytes, c.program())
 	}
 	return err
 }
+
+// isZstdStream reports whether the coder is zstd as packages use it for their archives.
+func (c *coder) isZstdStream() bool { return c.program() == "zstd" && !c.sized && !c.isKernel() }
 
 // fingerprint returns a short hash of what the coder's program makes of probeText.
 func fingerprint(ctx context.Context, c *coder) (string, error) {
