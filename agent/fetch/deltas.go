@@ -200,11 +200,9 @@ func (f *Fetcher) getAsDelta(ctx context.Context, d *download, c api.Content, b 
 // tells the node if the delta is wrong.
 func (f *Fetcher) fetchAndApply(ctx context.Context, d *download, o *offered, b *base, p *contentstore.Progress) error {
 	c := o.req.Result
-	isTrial := false
 	if o.unproven {
-		var done func()
-		var err error
-		if isTrial, done, err = f.zstdTrials.of(c).begin(ctx, f.bytesAtStake(o)); err != nil {
+		done, err := f.zstdTrials.of(c).begin(ctx, f.bytesAtStake(o))
+		if err != nil {
 			return err
 		}
 		defer done()
@@ -230,7 +228,7 @@ func (f *Fetcher) fetchAndApply(ctx context.Context, d *download, o *offered, b 
 		f.zstdTrials.of(c).record(err)
 	}
 	if opened && isDeltaWrong(err) {
-		if isTrial { // the delta may be good for machines with another zstd
+		if o.unproven { // the delta may be good for machines with another zstd
 			return fmt.Errorf("%w: the zstd of this machine writes other bytes", rebuild.ErrOtherBytes)
 		}
 		o.req.Failed = true

@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"strings"
 	"sync"
+	"time"
 
 	"redflag/api"
 	"redflag/internal/deltas/rebuild"
@@ -17,9 +18,11 @@ import (
 const (
 	// largestTrial is the size in bytes of the largest delta that is downloaded to find that out.
 	largestTrial = 256 << 10
-	// maxFailedTrials is the number of failures in a row after which a source gets no more trials. One failure may be
-	// due to a single odd package.
+	// maxFailedTrials is by how many its failures must outnumber its successes before a source gets no more trials. One
+	// failure may be due to a single odd package.
 	maxFailedTrials = 3
+	// trialWait is how long a delta waits for the trial of another, which may be waiting for the link or for memory.
+	trialWait = time.Minute
 )
 
 // zstdTrials has a zstdTrial for each package source. Its zero value is ready, and safe for concurrent use.
@@ -60,50 +63,49 @@ func (f *Fetcher) bytesAtStake(o *offered) int64 {
 type zstdTrial struct {
 	running chan struct{} // has an element during a trial
 
-	mu       sync.Mutex
-	proven   bool // the last rebuild has succeeded
-	failures int  // since the last success
+	mu                  sync.Mutex
+	successes, failures int
 }
 
-// allows returns an error unless a delta of size bytes may be downloaded although no probe has vouched for it.
+// allows returns an error unless a delta of size bytes may be downloaded although no probe has vouched for it. Two
+// versions of zstd can agree on some packages, so a large delta needs a source of which no rebuild has failed.
 func (t *zstdTrial) allows(size int64) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
-	case t.proven:
-		return nil
-	case t.failures >= maxFailedTrials:
+	case t.failures >= t.successes+maxFailedTrials:
 		return fmt.Errorf("%w: the zstd of this machine writes other bytes than that of the package's source", rebuild.ErrOtherBytes)
-	case size > largestTrial:
+	case size > largestTrial && (t.successes == 0 || t.failures > 0):
 		return rebuild.ErrUnproven
 	}
 	return nil
 }
 
-// begin waits for the trial that is running, and checks again that a delta of size bytes is allowed. isTrial says that
-// the source is still not proven, so that other deltas wait for this one. Unless begin fails, the caller must call done.
-func (t *zstdTrial) begin(ctx context.Context, size int64) (isTrial bool, done func(), err error) {
+// begin lets the deltas of a source go one after the other until the source is proven, and then checks again that a
+// delta of size bytes is allowed. Unless begin fails, the caller must call done.
+func (t *zstdTrial) begin(ctx context.Context, size int64) (done func(), err error) {
+	done = func() {}
 	select {
 	case t.running <- struct{}{}:
+		done = sync.OnceFunc(func() { <-t.running })
+	case <-time.After(trialWait):
 	case <-ctx.Done():
-		return false, nil, context.Cause(ctx)
+		return nil, context.Cause(ctx)
 	}
-	done = func() { <-t.running }
 	if t.isProven() {
 		done()
-		return false, func() {}, nil
 	}
 	if err := t.allows(size); err != nil {
 		done()
-		return false, nil, err
+		return nil, err
 	}
-	return true, done, nil
+	return done, nil
 }
 
 func (t *zstdTrial) isProven() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.proven
+	return t.successes > t.failures
 }
 
 // record notes the outcome of a rebuild with zstd. Errors that say nothing about the program's bytes are ignored.
@@ -112,10 +114,8 @@ func (t *zstdTrial) record(err error) {
 	defer t.mu.Unlock()
 	switch {
 	case err == nil:
-		t.proven = true
-		t.failures = 0
+		t.successes++
 	case isDeltaWrong(err):
-		t.proven = false
 		t.failures++
 	}
 }

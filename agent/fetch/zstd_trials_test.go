@@ -4,6 +4,7 @@ import (
 	"context"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -25,7 +26,11 @@ func TestZstdIsProvenForEachSource(t *testing.T) {
 	require.NoError(t, of("http://mirror.example/ubuntu/pool/main/c/curl/curl_8.5.0-2ubuntu10.6_amd64.deb").allows(50<<20))
 	require.Error(t, of("http://mirror.example/vendor/pool/main/t/till/till_2_amd64.deb").allows(50<<20))
 
-	for range maxFailedTrials {
+	ssl.record(contentstore.ErrCorrupt)
+	ssl.record(nil)
+	require.Error(t, ssl.allows(50<<20), "this zstd agrees with that of the source only in part")
+
+	for range maxFailedTrials + 1 {
 		require.NoError(t, ssl.allows(1))
 		ssl.record(contentstore.ErrCorrupt)
 	}
@@ -35,23 +40,21 @@ func TestZstdIsProvenForEachSource(t *testing.T) {
 func TestDeltasWaitForTheTrial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		trial := new(zstdTrials).of(api.Content{})
-		isTrial, done, err := trial.begin(t.Context(), 1)
-		require.NoError(t, err)
-		require.True(t, isTrial)
-
-		followers := make(chan bool, 2)
-		for range cap(followers) {
-			go func() {
-				isTrial, _, _ := trial.begin(t.Context(), 1)
-				followers <- isTrial
-			}()
+		waited := func() time.Duration {
+			began := time.Now()
+			_, err := trial.begin(t.Context(), 1)
+			require.NoError(t, err)
+			return time.Since(began)
 		}
-		synctest.Wait()
-		require.Empty(t, followers)
+		done, err := trial.begin(t.Context(), 1)
+		require.NoError(t, err)
+		require.Equal(t, trialWait, waited(), "a trial that is stuck does not stop the others")
 
-		trial.record(nil)
-		done()
-		require.False(t, <-followers)
-		require.False(t, <-followers, "the deltas of a proven source do not wait for each other")
+		time.AfterFunc(time.Second, func() {
+			trial.record(nil)
+			done()
+		})
+		require.Equal(t, time.Second, waited())
+		require.Zero(t, waited(), "the deltas of a proven source do not wait for each other")
 	})
 }
