@@ -33,9 +33,17 @@ func (t *tx) dropInheritedSettings(old *api.Agent) {
 	}
 	layer := api.SettingsLayer{Kind: api.LayerAgent, Name: old.ID}
 	var edits []settingEdit
-	for key, detail := range t.machine.index.settings.rows[layer.String()].row.Details {
-		if key != api.SettingFreeze && !detail.At.After(old.RevokedAt) {
+	row := t.machine.index.settings.rows[layer.String()].row
+	isInherited := func(key api.SettingKey, value string, detail settingDetail) bool {
+		isFreeze := key == api.SettingFreeze && !isBlankFreeze(value) // a blank one lifts the wider freezes
+		return !isFreeze && !detail.At.After(old.RevokedAt)
+	}
+	for key, detail := range row.Details {
+		switch hidden := detail.Lasting; {
+		case isInherited(key, row.Values[key], detail):
 			edits = append(edits, settingEdit{key: key})
+		case hidden != nil && isInherited(key, hidden.Value, hidden.Detail): // it would return after a temporary value
+			edits = append(edits, settingEdit{key: key, value: row.Values[key], expires: detail.Expires})
 		}
 	}
 	if len(edits) > 0 {

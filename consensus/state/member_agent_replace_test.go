@@ -81,6 +81,25 @@ func TestOnlyAReplacementInheritsTheSettingsOfItsName(t *testing.T) {
 	}
 }
 
+func TestOrdinaryTokenInheritsNoExemption(t *testing.T) {
+	r := currentFleet(t)
+	freeze := r.now.UTC().Format(time.DateOnly)
+	r.must(EditSettings{Layer: "cluster", Values: map[api.SettingKey]string{api.SettingFreeze: freeze}})
+	r.must(EditSettings{Layer: "agent:a2", Values: map[api.SettingKey]string{api.SettingFreeze: ";", api.SettingAgentDeltas: "never"}})
+	r.must(RevokeAgent{ID: "a2"})
+	r.now = r.now.Add(time.Minute)
+	r.must(EditSettings{Layer: "agent:a2", Values: map[api.SettingKey]string{api.SettingAgentDeltas: "always"}, For: time.Hour})
+
+	r.must(newMachine("a2", "t1"))
+
+	a, _ := r.Agent("a2")
+	require.Equal(t, freeze, r.SettingsFor(a.Target()).Get(api.SettingFreeze))
+	require.Equal(t, "always", r.SettingsFor(a.Target()).Get(api.SettingAgentDeltas))
+	r.now = r.now.Add(2 * time.Hour)
+	r.must(Tick{})
+	require.Equal(t, api.DeltasAuto, r.SettingsFor(a.Target()).Get(api.SettingAgentDeltas), "the old machine's value does not return")
+}
+
 func TestReplacementIsForOneMachine(t *testing.T) {
 	r := currentFleet(t)
 	r.refuses(api.CodeNotFound, replacing("typo", "a9", nil))
