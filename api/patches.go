@@ -13,7 +13,7 @@ type Patch struct {
 	Security  bool     `json:"security"`
 	Agents    int      `json:"agents"` // that lack it
 	Held      int      `json:"held"`   // of these, those whose administrator keeps the old version
-	// Excluded counts those of them on which the version is excluded.
+	// Excluded counts those of them on which the version is excluded, or needs a package that is.
 	Excluded int `json:"excluded,omitempty"`
 	// Kept says why the package managers of some of these machines would not install it.
 	Kept []KeptCause `json:"kept,omitempty"`

@@ -29,6 +29,8 @@ type Machine struct {
 
 	risks  system.Cached[[]string] // of a boot
 	broken system.Cached[bool]     // whether dpkg has half-installed packages
+
+	search excludedSearch
 }
 
 // Of returns the machine with its package managers.

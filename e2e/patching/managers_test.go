@@ -49,6 +49,9 @@ var managers = map[string]func(t *testing.T, system string) managed{
 					if name == "kernel" && version == "4.0" {
 						d.Fields = "Phased-Update-Percentage: 10\n"
 					}
+					if version == "4.5" {
+						d.Source = "suite" // apt would upgrade the packages of one source together
+					}
 					// Another test may build the same package in the same second. The shared node would then have its bytes already.
 					d.Fields += "Homepage: http://" + s.Host + "\n"
 					if name == "large" && version != "1.0" {

@@ -74,6 +74,10 @@ func (*manager) SelfUpgrades(context.Context) string      { return "" }
 func (*manager) Cause(string) (api.ErrorClass, string)    { return "", "" }
 func (*manager) Finish(time.Duration) transaction.Command { return transaction.Command{} }
 
+func (*manager) Simulate(_ context.Context, updates []api.PackageChange) ([]api.PackageChange, error) {
+	return updates, nil
+}
+
 func (*manager) Blame(context.Context, *patchset.Job, string, bool) ([]patchset.Fault, error) {
 	return nil, nil
 }

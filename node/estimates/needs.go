@@ -110,7 +110,10 @@ func (all fleet) needPackages(set *api.PatchSet, eachScan func(func(string, *api
 				f = approvedFile(u, byName[u.Name], sources.OfManager(scan.Manager))
 				files[u] = f
 			}
-			if f != nil && !slices.Contains(m.excluded, u.NeedsExcluded) {
+			if f == nil {
+				continue
+			}
+			if keptBack := f.pkg.Version == u.Candidate && m.excluded.KeepsBack(&u.PackageUpdate); !keptBack {
 				m.needPackages(f)
 			}
 		}

@@ -37,7 +37,7 @@ func blindCause(st *state.Machine, agent string, inv *api.Inventory, patches []*
 // alert, because an operator has decided about it.
 func unjudgedOn(st *state.Machine, agent string) func(api.PackageUpdate) bool {
 	unwanted := st.ExcludedPackages(agent)
-	return func(u api.PackageUpdate) bool { return u.Vendor != "" && !unwanted.Has(u.Name, u.Candidate) }
+	return func(u api.PackageUpdate) bool { return u.Vendor != "" && !unwanted.KeepsBack(&u) }
 }
 
 // withUnjudged returns those of some agents that lack an update which its source does not judge.

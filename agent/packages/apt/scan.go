@@ -124,7 +124,8 @@ func (m *Manager) Updates(ctx context.Context) ([]api.PackageUpdate, error) {
 
 // Simulate implements packages.Scanner.
 func (m *Manager) Simulate(ctx context.Context, updates []api.PackageChange) ([]api.PackageChange, error) {
-	argv := m.call("install", "--ignore-hold", "--no-install-recommends")
+	// By default apt also upgrades the other packages of an update's source, although the update does not need them.
+	argv := m.call("install", "--ignore-hold", "--no-install-recommends", "-o", "APT::Get::Upgrade-By-Source-Package=false")
 	for _, u := range updates {
 		argv = append(argv, u.Name+":"+u.Arch+"="+u.Version)
 	}

@@ -22,6 +22,11 @@ type Packages []string
 // Has reports whether a version of a package is excluded.
 func (p Packages) Has(name, version string) bool { return p.Entry(name, version) != "" }
 
+// KeepsBack reports whether an update of a scan is excluded, or needs a package that is.
+func (p Packages) KeepsBack(u *api.PackageUpdate) bool {
+	return p.Has(u.Name, u.Candidate) || slices.Contains(p, u.NeedsExcluded)
+}
+
 // Entry returns the first entry that excludes a version of a package, or "".
 func (p Packages) Entry(name, version string) string {
 	for _, entry := range p {

@@ -96,7 +96,7 @@ func (p *Patches) List(r *http.Request, selector api.Selector) (any, error) {
 				t.in.last = out.Scanned + out.Unknown
 				t.in.Agents++
 				t.in.Held += web.Btoi(u.Held)
-				t.in.Excluded += web.Btoi(unwanted.Has(u.Name, u.Candidate))
+				t.in.Excluded += web.Btoi(unwanted.KeepsBack(&u.PackageUpdate))
 			}
 		}
 		out.Insecure += web.Btoi(security > 0 && !inv.Unknown())
