@@ -17,7 +17,9 @@ import (
 func manySites(now time.Time) api.Upcoming {
 	u := api.Upcoming{From: now, Until: now.Add(24 * time.Hour)}
 	failed := api.PolicyReport{Selector: api.Selector{All: true}, Next: []time.Time{u.Until}, Failure: api.PolicyProblem{Message: "the canary is gone"}}
-	u.Policies = []api.PolicyStatus{{Name: "monthly", LastRun: now, PolicyReport: failed}}
+	paused := api.PolicyStatus{Name: "browsers", LastRun: now, Pause: &api.PolicyPause{By: "founder", Reason: "stocktaking", Since: now}}
+	paused.PolicyReport = api.PolicyReport{Selector: api.Selector{All: true}, Next: []time.Time{u.Until}}
+	u.Policies = []api.PolicyStatus{{Name: "monthly", LastRun: now, PolicyReport: failed}, paused}
 	for i := range 2000 {
 		c := api.UpcomingChange{
 			At: now, Site: fmt.Sprintf("shop-%04d", i), Rollout: "r-1", Kind: api.KindInstall, Artifact: "patches", Version: "2027.01", Restarts: api.RebootIfNeeded,
@@ -51,6 +53,7 @@ func (b *browser) plansForManySites() {
 	b.see("not before")
 	b.see("under way")
 	b.see("the canary is gone")
+	b.see("paused by founder")
 	b.click("Show machines")
 	b.see("a machine of shop-0004 has failed")
 	b.until("the page is short", `document.querySelectorAll("main *").length < 2000`)
