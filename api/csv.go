@@ -12,6 +12,10 @@ import (
 func TextCells(cells ...string) []string {
 	out := make([]string, len(cells))
 	for i, cell := range cells {
+		if isPlainCell(cell) {
+			out[i] = cell
+			continue
+		}
 		var b strings.Builder
 		start := true
 		for _, r := range cell {
@@ -28,4 +32,14 @@ func TextCells(cells ...string) []string {
 		out[i] = b.String()
 	}
 	return out
+}
+
+// isPlainCell reports whether a cell obviously needs no escaping. A report has millions of such cells.
+func isPlainCell(cell string) bool {
+	for i := range len(cell) {
+		if c := cell[i]; c < ' ' || c > '~' || c == ';' {
+			return false
+		}
+	}
+	return cell == "" || !strings.Contains(`=+-@ "`, cell[:1])
 }

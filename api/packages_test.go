@@ -45,7 +45,7 @@ func FuzzPackageReport(f *testing.F) {
 func TestTextCells(t *testing.T) {
 	for cell, want := range map[string]string{
 		"=1+1": "'=1+1", "+1": "'+1", "-1": "'-1", "@SUM(A1)": "'@SUM(A1)", " \t=1": "  '=1", `a;"=1`: `a;"'=1`, "a\n=1": "a '=1",
-		"a\x1b[2J\u009b\u202e": "a [2J  ", "\x7f=1": " '=1",
+		"a\x1b[2J\u009b\u202e": "a [2J  ", "\x7f=1": " '=1", " =1": " '=1", `"=1`: `"'=1`, "a;=1": "a;'=1",
 		"1:3.0-1+deb12u1": "1:3.0-1+deb12u1", "ring=canary": "ring=canary", "": "",
 	} {
 		require.Equal(t, []string{want}, TextCells(cell))
