@@ -181,6 +181,21 @@ func withUpdates(inv *api.Inventory, patches []*Patch) *api.Inventory {
 	return inv
 }
 
+// EachScanOf is like EachScan for some agents, in their order. It skips those without a scan.
+func (m *Machine) EachScanOf(agentIDs []string, f func(agentID string, inv *api.Inventory, patches []*Patch)) {
+	var patches []*Patch
+	for _, id := range agentIDs {
+		var row inventoryRow
+		m.mu.RLock()
+		found := m.readLocked(idKey(keyInventory, id), &row)
+		patches = m.index.shared.expandInventory(&row, patches[:0])
+		m.mu.RUnlock()
+		if found {
+			f(id, &row.Inventory, patches)
+		}
+	}
+}
+
 // EachScan calls f with the inventory of every agent, sorted by id. The missing updates are passed in patches, not in
 // inv. Agents that lack the same update get the same pointer. f must not change its arguments, and must not keep the
 // slice patches.

@@ -2,6 +2,7 @@ package conditions
 
 import (
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/RoaringBitmap/roaring/v2"
@@ -81,7 +82,7 @@ func (f *fleet) factsOf(a *api.Agent, r *compliance.Record) *facts {
 	m := &facts{id: a.ID, Record: r, setback: f.setbacks[a.ID]}
 	m.comingSet = f.coming(ordinal, (*course).installsPatches)
 	m.lastPoll = func() time.Time { return f.lastPolls()[a.ID] }
-	m.planForUpdates = func() plan { return f.planForUpdates(a, r.Missing) }
+	m.planForUpdates = sync.OnceValue(func() plan { return f.planForUpdates(a, r.Missing) }) // several rules ask
 	m.planForRestart = func() plan { return f.planForRestart(a, ordinal) }
 	for _, e := range f.events {
 		if e.agents.Contains(ordinal) {

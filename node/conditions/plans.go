@@ -48,6 +48,7 @@ func (f *fleet) planForUpdates(a *api.Agent, missing []compliance.Update) plan {
 
 // broughtBy returns the updates that no coming set has, and the rollout that brings the first of the others.
 func broughtBy(sets []state.ComingSet, missing []compliance.Update) (rollout string, rest []compliance.Update) {
+	rest = make([]compliance.Update, 0, len(missing))
 	for _, u := range missing {
 		i := slices.IndexFunc(sets, func(s state.ComingSet) bool { return slices.ContainsFunc(u.Versions(), s.Has) })
 		if i < 0 {

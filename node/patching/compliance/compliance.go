@@ -127,12 +127,17 @@ func (c *Compliance) Show(r *http.Request) (any, error) {
 		return nil, err
 	}
 	defer done()
-	machines, err := c.machines(r.Context(), q)
+	ctx := r.Context()
+	var conditions []api.ConditionGroup
+	var reading sync.WaitGroup
+	if q.endsNow() {
+		reading.Go(func() { conditions = c.Conditions.Groups(ctx, q.selector) })
+	}
+	machines, err := c.machines(ctx, q)
 	c.noteUndone(machines, q, false)
 	figures := summarize(q, machines)
-	if q.endsNow() {
-		figures.Conditions = c.Conditions.Groups(r.Context(), q.selector)
-	}
+	reading.Wait()
+	figures.Conditions = conditions
 	return figures, err
 }
 

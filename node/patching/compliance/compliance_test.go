@@ -1,6 +1,8 @@
 package compliance
 
 import (
+	"crypto/sha256"
+	"encoding/base64"
 	"encoding/csv"
 	"strconv"
 	"strings"
@@ -112,6 +114,15 @@ func TestExpire(t *testing.T) {
 	h = after(maxDays + 1)
 	require.Empty(t, h.closed)
 	require.Empty(t, h.scanRecords)
+}
+
+// A new leader recognises a gap that is already closed by the name of its set.
+func TestSetsKeepTheirNames(t *testing.T) {
+	t.Parallel()
+	plain := fix{Name: "openssl", Arch: "amd64", Installed: "1", Needed: "2", Version: "3", ID: "ab"}
+	kept := fix{Name: "zlib", Installed: "1", Needed: "2", Version: "2", Kept: "pin", KeptSince: day}
+	sum := sha256.Sum256([]byte("openssl amd64 1 2 3 ab\nzlib  1 2 2 \npin 86400 0\n"))
+	require.Equal(t, base64.RawURLEncoding.EncodeToString(sum[:12]), new(history).nameOf([]fix{plain, kept}))
 }
 
 func TestScansWithoutAnAnswerDoNotPileUp(t *testing.T) {

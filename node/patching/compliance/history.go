@@ -13,7 +13,6 @@ import (
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/internal/base/text"
-	"redflag/internal/distro/sources"
 	"redflag/node/observed"
 	"redflag/node/patching/advisories"
 )
@@ -32,12 +31,23 @@ type history struct {
 	sets        map[string][]fix
 	scanRecords map[string]scanRecord
 	closed      map[string][]gap
-	read        uint64 // one more than Advisories.Changes at the last catchUp
+	read        uint64 // one more than Advisories.Changes at the last review
+	// lastScans is from the replicated state, as of the last review.
+	lastScans map[string]lastScan
+	orders    orders // since the last review
+	buffer    []byte // for nameOf
+}
+
+// lastScan is what readers need of a machine's last scan besides its updates.
+type lastScan struct {
+	at               time.Time
+	manager, restart string
+	servicesUnknown  bool
 }
 
 // load reads all standings, and the gaps that have ended since a time.
 func (c *Compliance) load(ctx context.Context, since time.Time) (*history, error) {
-	h := &history{sets: map[string][]fix{}, scanRecords: map[string]scanRecord{}, closed: map[string][]gap{}}
+	h := &history{sets: map[string][]fix{}, scanRecords: map[string]scanRecord{}, closed: map[string][]gap{}, lastScans: map[string]lastScan{}}
 	err := errors.Join( // read in the reverse order of writing, so that no record refers to a missing one
 		c.Store.Each(ctx, keyScanRecord, func(r observed.Record) {
 			if s := (scanRecord{}); r.Decode(&s) {
@@ -79,7 +89,7 @@ func (h *history) eachGap(f func(*gap)) {
 // addClosed adds each gap only once, because a new leader may close a gap a second time.
 func (h *history) addClosed(agent string, gaps []gap) {
 	for _, g := range gaps {
-		if !slices.ContainsFunc(h.closed[agent], func(o gap) bool { return o.Set == g.Set && o.Since == g.Since }) {
+		if !slices.ContainsFunc(h.closed[agent], func(o gap) bool { return o.Since == g.Since && o.Set == g.Set }) {
 			h.closed[agent] = append(h.closed[agent], g)
 		}
 	}
@@ -96,28 +106,46 @@ func (h *history) put(agent string, s scanRecord, closed []gap) {
 // share names the sets of gaps, and keeps each set in memory once.
 func (h *history) share(gaps []gap) {
 	for i := range gaps {
-		g, sum := &gaps[i], sha256.New()
-		for _, f := range g.fixes {
-			fmt.Fprintln(sum, f.Name, f.Arch, f.Installed, f.Needed, f.Version, f.ID)
-			if f.Kept != "" {
-				fmt.Fprintln(sum, f.Kept, f.KeptSince, f.KeptUntil)
-			}
-			if f.Replaced != "" {
-				fmt.Fprintln(sum, f.Replaced, f.ReplacedAt)
-			}
-			if f.Wait.Entry != "" {
-				fmt.Fprintln(sum, f.Wait, f.EarlierWait)
-			}
-		}
-		if g.Set = base64.RawURLEncoding.EncodeToString(sum.Sum(nil)[:12]); h.sets[g.Set] == nil {
+		g := &gaps[i]
+		if g.Set = h.nameOf(g.fixes); h.sets[g.Set] == nil {
 			h.sets[g.Set] = g.fixes
 		}
 		g.fixes = h.sets[g.Set]
 	}
 }
 
+// nameOf returns the hash of a set.
+func (h *history) nameOf(fixes []fix) string {
+	b := h.buffer[:0]
+	for i := range fixes {
+		f := &fixes[i]
+		for _, word := range []string{f.Name, f.Arch, f.Installed, f.Needed, f.Version} {
+			b = append(append(b, word...), ' ')
+		}
+		b = append(append(b, f.ID...), '\n')
+		if f.Kept != "" {
+			b = fmt.Appendln(b, f.Kept, f.KeptSince, f.KeptUntil)
+		}
+		if f.Replaced != "" {
+			b = fmt.Appendln(b, f.Replaced, f.ReplacedAt)
+		}
+		if f.Wait.Entry != "" {
+			b = fmt.Appendln(b, f.Wait, f.EarlierWait)
+		}
+	}
+	h.buffer = b
+	sum := sha256.Sum256(b)
+	return base64.RawURLEncoding.EncodeToString(sum[:12])
+}
+
 // catchUp adds the revocations, enrolments and scans of the replicated state that the history lacks, and returns their agents.
 func (c *Compliance) catchUp(ctx context.Context, h *history, now time.Time) (changed []string) {
+	changed, unrecorded := c.review(ctx, h, now)
+	return c.addScans(ctx, h, unrecorded, changed, now)
+}
+
+// review is the part of catchUp that goes through the whole fleet. It leaves out new scans, and returns their agents.
+func (c *Compliance) review(ctx context.Context, h *history, now time.Time) (changed, unrecorded []string) {
 	st := c.Replica.State()
 	read := c.Advisories.Changes() + 1
 	news := read != h.read
@@ -129,21 +157,48 @@ func (c *Compliance) catchUp(ctx context.Context, h *history, now time.Time) (ch
 			}
 		}
 	}
+	clear(h.lastScans)
+	h.orders = orders{}
 	st.EachScan(func(agent string, inv *api.Inventory, patches []*state.Patch) {
-		before := h.scanRecords[agent]
-		if before.Scan == stampOf(inv) && !before.Doubt && (!news || before.spellAt(now.Unix()).Cause == "") { // other causes hide an unread changelog
-			return
+		h.lastScans[agent] = lastScan{inv.At.UTC(), inv.Manager, restartWords(inv), inv.ServicesUnknown}
+		switch before := h.scanRecords[agent]; {
+		case before.Scan != stampOf(inv):
+			unrecorded = append(unrecorded, agent)
+		case before.Doubt, news && before.spellAt(now.Unix()).Cause != "": // other causes hide an unread changelog
+			if c.addScan(ctx, h, agent, inv, patches, now) {
+				changed = append(changed, agent)
+			}
 		}
-		a, _, _ := st.Member(agent)
-		sc := c.scanOf(ctx, &a, inv, patches)
-		next, closed := before.advance(sc, now.Unix())
-		if before.outdatedBy(sc, now.Unix()) || len(closed) > 0 || countFixes(next.Open) != countFixes(before.Open) {
-			h.put(agent, next, closed)
+	})
+	return changed, unrecorded
+}
+
+// addScans adds the last scans of some agents. It returns changed with the agents whose standings have changed.
+func (c *Compliance) addScans(ctx context.Context, h *history, agents, changed []string, now time.Time) []string {
+	c.Replica.State().EachScanOf(agents, func(agent string, inv *api.Inventory, patches []*state.Patch) {
+		if c.addScan(ctx, h, agent, inv, patches, now) {
 			changed = append(changed, agent)
 		}
 	})
 	slices.Sort(changed)
 	return slices.Compact(changed)
+}
+
+// addScan adds the last scan of an agent, and reports whether that has changed its standing.
+func (c *Compliance) addScan(ctx context.Context, h *history, agent string, inv *api.Inventory, patches []*state.Patch, now time.Time) bool {
+	a, _, member := c.Replica.State().Member(agent)
+	before, recorded := h.scanRecords[agent]
+	if recorded && member { // the machine may have been replaced since the review
+		before, _ = before.following(&a)
+	}
+	sc := c.scanOf(ctx, &a, inv, patches)
+	sc.older = h.orders.of(inv.Manager)
+	next, closed := before.advance(sc, now.Unix())
+	if !before.outdatedBy(sc, now.Unix()) && len(closed) == 0 && countFixes(next.Open) == countFixes(before.Open) {
+		return false
+	}
+	h.put(agent, next, closed)
+	return true
 }
 
 func countFixes(gaps []gap) (n int) {
@@ -164,11 +219,12 @@ func stampOf(inv *api.Inventory) int64 {
 func (c *Compliance) scanOf(ctx context.Context, a *api.Agent, inv *api.Inventory, patches []*state.Patch) *scan {
 	enrolled := a.EnrolledAt.Unix()
 	sc := &scan{
-		stamp: stampOf(inv), at: max(inv.At.Unix(), inv.Failed.Unix(), enrolled), answered: inv.Manager != "" && !inv.Unknown(), older: sources.OfManager(inv.Manager).Older,
+		stamp: stampOf(inv), at: max(inv.At.Unix(), inv.Failed.Unix(), enrolled), answered: inv.Manager != "" && !inv.Unknown(),
 		caveat: c.Advisories.Caveat(ctx, inv, patches), restart: inv.Restart() != "", strict: c.Replica.State().Level() >= state.LevelCaveats,
 		enrolled: a.EnrolledAt.UnixMicro(), newest: func(name, arch string) string { return c.Inventory.Newest(a.ID, name, arch) },
 	}
 	sc.caveat.Reason = text.Head(sc.caveat.Reason, maxSpellReason)
+	sc.offers = make([]offer, 0, len(patches))
 	for _, p := range patches {
 		if p.New() {
 			continue

@@ -3,11 +3,11 @@ package compliance
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strings"
 	"time"
 
 	"redflag/api"
-	"redflag/consensus/state"
 )
 
 // NeverScanned is the reason of Record.Doubt for a machine without any scan.
@@ -46,6 +46,9 @@ type Update struct {
 
 // Versions returns the versions that are known to have the fix.
 func (u *Update) Versions() []api.PackageVersion {
+	if u.needed == u.Version {
+		return []api.PackageVersion{u.PackageVersion}
+	}
 	return []api.PackageVersion{u.PackageVersion, {Name: u.Name, Arch: u.Arch, Version: u.needed}}
 }
 
@@ -64,27 +67,17 @@ func (c *Compliance) EachRecord(ctx context.Context, now time.Time, f func(*api.
 		return err
 	}
 	c.catchUp(ctx, h, now)
-	st := c.Replica.State()
-	type lastScan struct {
-		at              time.Time
-		restart         string
-		servicesUnknown bool
-	}
-	scans := map[string]lastScan{}
-	st.EachScan(func(id string, inv *api.Inventory, _ []*state.Patch) {
-		scans[id] = lastScan{inv.At.UTC(), restartWords(inv), inv.ServicesUnknown}
-	})
-	exceptions, limit := st.Exceptions(), c.limitDays()
+	exceptions, limit := c.Replica.State().Exceptions(), c.limitDays()
 	for a := range c.Replica.AgentsAfter("") {
 		if !a.RevokedAt.IsZero() {
 			continue
 		}
 		m := h.machine(a, exceptions)
 		r := m.record(max(now.Unix(), m.EnrolledAt.Unix()), limit) // the leader's clock may be ahead
-		r.Scanned = scans[a.ID].at
-		r.ServicesUnknown = scans[a.ID].servicesUnknown
+		r.Scanned = m.lastScan.at
+		r.ServicesUnknown = m.lastScan.servicesUnknown
 		if r.Restart != "" {
-			r.Restart = cmp.Or(scans[a.ID].restart, r.Restart)
+			r.Restart = cmp.Or(m.lastScan.restart, r.Restart)
 		}
 		f(a, r)
 	}
@@ -118,6 +111,7 @@ func (m *machine) record(now int64, limitDays float64) *Record {
 }
 
 func (m *machine) addUpdates(r *Record, now int64) {
+	r.Missing = slices.Grow(r.Missing, countFixes(m.Open))
 	for _, g := range m.Open {
 		for _, f := range g.fixes {
 			u := Update{PackageVersion: api.PackageVersion{Name: f.Name, Arch: f.Arch, Version: f.Version}, needed: f.Needed}

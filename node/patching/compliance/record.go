@@ -26,15 +26,15 @@ const (
 // Run records the history while this node is the leader, until ctx ends.
 func (c *Compliance) Run(ctx context.Context) error {
 	var (
-		h       *history // nil unless this node is recording
-		loaded  time.Time
-		changed []string
-		stored  backoff.Signal // changelogs and inventories decide about standings too
+		h                   *history // nil unless this node is recording
+		loaded              time.Time
+		changed, unrecorded []string
+		stored              backoff.Signal // changelogs and inventories decide about standings too
 	)
 	c.Store.Watch(func(observed.Record) { stored.Notify() })
 	c.Replica.Survey(ctx, func() {
 		if h != nil {
-			changed = c.catchUp(ctx, h, time.Now())
+			changed, unrecorded = c.review(ctx, h, time.Now())
 		}
 	}, func(round *backoff.Round) {
 		var err error
@@ -48,8 +48,8 @@ func (c *Compliance) Run(ctx context.Context) error {
 			loaded = time.Now()
 			h, err = c.load(ctx, loaded)
 			round.Again()
-		default:
-			err = c.save(ctx, h, changed)
+		default: // new scans do not lengthen the survey's pause, because every reader repeats this work until it is saved
+			err = c.save(ctx, h, c.addScans(ctx, h, unrecorded, changed, time.Now()))
 		}
 		if err != nil && ctx.Err() == nil {
 			c.Logger.Warn("compliance history not recorded", telemetry.KeyError, err)

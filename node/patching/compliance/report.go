@@ -20,7 +20,7 @@ import (
 type report struct {
 	query
 	machines   []machine
-	fixes      map[fix]api.Fixes
+	fixes      map[upgrade]api.Fixes
 	approvals  []approval
 	reasons    []reason
 	failures   []failure
@@ -28,6 +28,11 @@ type report struct {
 	exceptions []api.Acceptance // that held at some time of the period
 	conditions []condition      // empty if the period has ended
 }
+
+// upgrade is the part of a fix that decides which CVEs it fixes.
+type upgrade struct{ id, installed string }
+
+func (f *fix) upgrade() upgrade { return upgrade{f.ID, f.Installed} }
 
 // failure is an install of a patch set that has failed on a machine.
 type failure struct {
@@ -78,29 +83,47 @@ func (c *Compliance) Report(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	var size counter // a large report is written twice instead of being kept in memory
-	if err := write(rep, &size); err != nil {
+	var first draft
+	if err := write(rep, &first); err != nil {
 		return nil, err
 	}
 	return web.Stream{
-		Name: "redflag-report-" + utc(q.to).Format("2006-01") + "." + format, Size: int64(size), Close: func() error { return nil },
+		Name: "redflag-report-" + utc(q.to).Format("2006-01") + "." + format, Size: first.size, Close: func() error { return nil },
 		Write: func(w io.Writer) error {
-			buffered := bufio.NewWriter(w)
+			if first.size <= maxDraft {
+				_, err := w.Write(first.text)
+				return err
+			}
+			buffered := bufio.NewWriterSize(w, sendBuffer)
 			return cmp.Or(write(rep, buffered), buffered.Flush())
 		},
 	}, nil
 }
 
-// counter counts the bytes that are written to it.
-type counter int64
+const (
+	// maxDraft is the size in bytes of the largest report that is kept in memory. A larger one is written twice.
+	maxDraft   = 8 << 20
+	sendBuffer = 64 << 10
+)
 
-func (c *counter) Write(b []byte) (int, error) {
-	*c += counter(len(b))
+// draft counts the bytes that are written to it, and keeps them unless they exceed maxDraft.
+type draft struct {
+	size int64
+	text []byte
+}
+
+func (d *draft) Write(b []byte) (int, error) {
+	d.size += int64(len(b))
+	if d.size > maxDraft {
+		d.text = nil
+	} else {
+		d.text = append(d.text, b...)
+	}
 	return len(b), nil
 }
 
 func (c *Compliance) report(ctx context.Context, q query) (rep *report, err error) {
-	rep = &report{query: q, fixes: map[fix]api.Fixes{}}
+	rep = &report{query: q, fixes: map[upgrade]api.Fixes{}}
 	if rep.machines, err = c.machines(ctx, q); err != nil {
 		return nil, err
 	}
@@ -109,11 +132,11 @@ func (c *Compliance) report(ctx context.Context, q query) (rep *report, err erro
 		rep.conditions = c.conditions(ctx, q.selector)
 	}
 	for f := range rep.findings() {
-		if _, ok := rep.fixes[f.fix]; !ok {
+		if _, ok := rep.fixes[f.upgrade()]; !ok {
 			fixes := c.Advisories.Fixes(ctx, f.ID, f.Installed)
 			fixes.CVEs = slices.DeleteFunc(slices.Clone(fixes.CVEs), func(id string) bool { return slices.Contains(fixes.NamedAgain, id) })
 			fixes.CVECount = len(fixes.CVEs)
-			rep.fixes[f.fix] = fixes
+			rep.fixes[f.upgrade()] = fixes
 		}
 	}
 	if rep.approvals, err = c.approvals(ctx, q.period); err != nil {
@@ -188,7 +211,7 @@ func (rep *report) findings() iter.Seq[finding] {
 						found.until, found.Version, found.accepted = 0, cmp.Or(f.Version, f.Needed), m.exception(f, rep.to)
 					} else {
 						found.Kept = ""
-						found.undone = m.isUndone(&g, f)
+						found.undone = m.isUndone(&g, &f)
 					}
 					if !yield(found) {
 						return

@@ -47,8 +47,9 @@ func (rep *report) writeCSV(w io.Writer) error {
 		}
 		write(r)
 	}
+	texts := newCellTexts(rep)
 	for f := range rep.findings() {
-		write(rep.rowOf(f))
+		write(rep.rowOf(&f, texts))
 	}
 	for _, r := range rep.restarts {
 		write(row{record: "restart", agent: r.Agent, region: r.Region, at: stamp(r.At), note: r.Reason})
@@ -76,15 +77,43 @@ func (rep *report) writeCSV(w io.Writer) error {
 	return out.Error()
 }
 
-func (rep *report) rowOf(f finding) row {
-	fixes, end := rep.fixes[f.fix], cmp.Or(f.until, rep.to)
+// cellTexts keeps the texts that the rows of findings repeat.
+type cellTexts struct {
+	cves map[upgrade]string
+	// The updates of a gap follow each other, and have the same times.
+	since, end                   int64
+	sinceText, endText, daysText string
+}
+
+func newCellTexts(rep *report) *cellTexts {
+	texts := &cellTexts{cves: map[upgrade]string{}}
+	for key, fixes := range rep.fixes {
+		texts.cves[key] = strings.Join(fixes.CVEs[:min(len(fixes.CVEs), maxCellCVEs)], " ")
+		if more := len(fixes.CVEs) - maxCellCVEs; more > 0 {
+			texts.cves[key] += fmt.Sprintf(" and %d more", more)
+		}
+	}
+	return texts
+}
+
+func (t *cellTexts) setTimes(since, end int64) {
+	if since == t.since && end == t.end {
+		return
+	}
+	t.since = since
+	t.end = end
+	t.sinceText = stamp(since)
+	t.endText = stamp(end)
+	t.daysText = days(end - since)
+}
+
+func (rep *report) rowOf(f *finding, texts *cellTexts) row {
+	fixes, end := rep.fixes[f.upgrade()], cmp.Or(f.until, rep.to)
+	texts.setTimes(f.since, end)
 	r := row{
 		record: "patched", agent: f.agent.ID, region: f.agent.Region, name: f.Name, arch: f.Arch, from: f.Installed, to: f.Version,
-		severity: string(fixes.Severity), cves: strings.Join(fixes.CVEs[:min(len(fixes.CVEs), maxCellCVEs)], " "),
-		since: stamp(f.since), at: stamp(end), days: days(end - f.since), note: fixes.Incomplete, cause: string(f.Kept),
-	}
-	if more := len(fixes.CVEs) - maxCellCVEs; more > 0 {
-		r.cves += fmt.Sprintf(" and %d more", more)
+		severity: string(fixes.Severity), cves: texts.cves[f.upgrade()],
+		since: texts.sinceText, at: texts.endText, days: texts.daysText, note: fixes.Incomplete, cause: string(f.Kept),
 	}
 	if f.until == 0 {
 		r.record = "missing"

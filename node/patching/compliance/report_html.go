@@ -5,7 +5,6 @@ import (
 	_ "embed" // the template
 	"html/template"
 	"io"
-	"maps"
 	"slices"
 
 	"redflag/api"
@@ -42,15 +41,16 @@ func (rep *report) writeHTML(w io.Writer) error {
 	if err != nil {
 		return err
 	}
+	updates := rep.updateRows()
 	return page.Execute(text.Escaper{To: w}, map[string]any{
 		"Summary": summarize(rep.query, rep.machines), "From": rep.from, "To": rep.to, "Written": rep.now.Unix(),
 		"Selector": rep.selector.String(), "By": cmp.Or(rep.label, "region"), "ScanDays": scanLife / day,
-		"Missing":    rep.updateRows(func(f finding) bool { return f.until == 0 && f.accepted == nil }),
-		"Accepted":   rep.updateRows(func(f finding) bool { return f.accepted != nil && !f.accepted.Exclude }),
-		"Excluded":   rep.updateRows(func(f finding) bool { return f.accepted != nil && f.accepted.Exclude }),
+		"Missing":    updates[tableMissing],
+		"Accepted":   updates[tableAccepted],
+		"Excluded":   updates[tableExcluded],
 		"Exclusions": slices.DeleteFunc(slices.Clone(rep.exceptions), func(a api.Acceptance) bool { return !a.Exclude }),
-		"Patched":    rep.updateRows(func(f finding) bool { return f.until != 0 && !f.undone }),
-		"Undone":     rep.updateRows(func(f finding) bool { return f.undone }),
+		"Patched":    updates[tablePatched],
+		"Undone":     updates[tableUndone],
 		"Conditions": rep.conditions,
 		"Machines":   rep.machineRows(), "Acceptances": slices.DeleteFunc(slices.Clone(rep.exceptions), func(a api.Acceptance) bool { return a.Exclude }),
 		"Strict":    rep.strictSince(),
@@ -58,18 +58,48 @@ func (rep *report) writeHTML(w io.Writer) error {
 	})
 }
 
-// updateRows returns the updates of some findings, the oldest first.
-func (rep *report) updateRows(wanted func(finding) bool) []*updateRow {
-	rows := map[fix]*updateRow{}
+// updateTable is one of the page's tables of updates.
+type updateTable int
+
+const (
+	tableMissing updateTable = iota
+	tableAccepted
+	tableExcluded
+	tablePatched
+	tableUndone
+)
+
+func (f *finding) table() updateTable {
+	switch {
+	case f.undone:
+		return tableUndone
+	case f.until != 0:
+		return tablePatched
+	case f.accepted == nil:
+		return tableMissing
+	case f.accepted.Exclude:
+		return tableExcluded
+	}
+	return tableAccepted
+}
+
+// updateRows returns the rows of each table, the oldest first.
+func (rep *report) updateRows() map[updateTable][]*updateRow {
+	type shown struct {
+		table                              updateTable
+		name, arch, installed, version, id string
+		kept                               api.KeptCause
+	}
+	rows := map[shown]*updateRow{}
+	tables := map[updateTable][]*updateRow{}
 	for f := range rep.findings() {
-		if !wanted(f) {
-			continue
-		}
-		key := fix{Name: f.Name, Arch: f.Arch, Installed: f.Installed, Version: f.Version, ID: f.ID, Kept: f.Kept} // what a row shows
-		if rows[key] == nil {
-			rows[key] = &updateRow{Fix: key, Fixes: rep.fixes[f.fix], Since: f.since}
-		}
+		key := shown{f.table(), f.Name, f.Arch, f.Installed, f.Version, f.ID, f.Kept}
 		r := rows[key]
+		if r == nil {
+			r = &updateRow{Fix: f.fix, Fixes: rep.fixes[f.upgrade()], Since: f.since}
+			rows[key] = r
+			tables[key.table] = append(tables[key.table], r)
+		}
 		if r.lastAgent != f.agent.ID { // the findings of an agent follow each other
 			r.Machines++
 			r.lastAgent = f.agent.ID
@@ -77,15 +107,21 @@ func (rep *report) updateRows(wanted func(finding) bool) []*updateRow {
 		r.Since = min(r.Since, f.since)
 		r.Longest = max(r.Longest, cmp.Or(f.until, rep.to)-f.since)
 	}
-	return slices.SortedFunc(maps.Values(rows), func(a, b *updateRow) int {
-		return cmp.Or(cmp.Compare(a.Since, b.Since), compareFixes(a.Fix, b.Fix))
-	})
+	for _, table := range tables {
+		slices.SortStableFunc(table, func(a, b *updateRow) int {
+			return cmp.Or(cmp.Compare(a.Since, b.Since), compareFixes(&a.Fix, &b.Fix))
+		})
+	}
+	return tables
 }
 
 // machineRows returns the machines, starting with those that need attention.
 func (rep *report) machineRows() (rows []machineRow) {
 	for _, m := range rep.machines {
-		r := machineRow{Agent: m.ID, Group: rep.groupOf(m.Agent), Caveat: m.caveat(rep.to), Patched: fixTimes(rep.period, []machine{m}).Count}
+		r := machineRow{Agent: m.ID, Group: rep.groupOf(m.Agent), Caveat: m.caveat(rep.to)}
+		for i := range m.gaps {
+			r.Patched += m.patched(rep.period, &m.gaps[i])
+		}
 		if r.Status, r.Missing, r.Since = m.at(rep.to, rep.limitDays); r.Status != absent {
 			rows = append(rows, r)
 		}

@@ -187,38 +187,48 @@ func (s scanRecord) advance(sc *scan, now int64) (next scanRecord, closed []gap)
 	if s.Scan == 0 {
 		next.Restart = s.formerRestart()
 	}
-	offers := map[[2]string]offer{}
-	for _, o := range sc.offers {
+	offers := make(map[[2]string]*offer, len(sc.offers))
+	for i := range sc.offers {
+		o := &sc.offers[i]
 		offers[[2]string{o.Name, o.Arch}] = o
 	}
+	var open, ended []gapFix
 	for _, g := range s.Open {
-		for _, f := range g.fixes {
+		for i := range g.fixes {
+			f := &g.fixes[i]
 			key := [2]string{f.Name, f.Arch}
 			o, offered := offers[key]
-			installed := o.Installed
-			if !offered {
+			var installed string
+			if offered {
+				installed = o.Installed
+			} else {
 				installed = sc.newest(f.Name, f.Arch)
 			}
 			switch lacks := installed != "" && sc.older(installed, f.Needed); {
 			case lacks && offered: // a newer update does not reset the clock
-				next.Open = addFix(next.Open, o.continuing(f, now), g.Since, 0)
+				open = append(open, gapFix{new(o.continuing(*f, now)), g.Since})
 				delete(offers, key)
 			case lacks || !sc.answered || (installed == "" && sc.caveat.Cause.Blind()): // lost lists offer nothing either
-				next.Open, next.Doubt = addFix(next.Open, f, g.Since, 0), next.Doubt || lacks
+				open = append(open, gapFix{f, g.Since})
+				next.Doubt = next.Doubt || lacks
 				delete(offers, key)
 			default:
-				closed = addFix(closed, f.endedBy(sc.older, installed), g.Since, max(now, g.Since))
+				ended = append(ended, gapFix{new(f.endedBy(sc.older, installed)), g.Since})
 			}
 		}
 	}
 	for _, o := range offers {
-		if f, since, ok := s.lackedBefore(o, sc.older); ok {
-			next.Open = addFix(next.Open, f, since, 0)
+		if f, since, ok := s.lackedBefore(*o, sc.older); ok {
+			open = append(open, gapFix{new(f), since})
 		} else if o.security { // the update was not missing at the previous scan
-			next.Open = addFix(next.Open, o.fix, min(now, max(o.since, s.Seen)), 0)
+			open = append(open, gapFix{&o.fix, min(now, max(o.since, s.Seen))})
 		}
 	}
-	next.Open = oldestFixes(next.Open, maxOpen)
+	next.Open = oldestFixes(gapsOf(open), maxOpen)
+	closed = gapsOf(ended)
+	for i := range closed {
+		closed[i].Until = max(now, closed[i].Since)
+	}
 	if len(closed) > 0 {
 		next.Fixed = now
 	}
@@ -301,16 +311,38 @@ func (s *scanRecord) note(c api.Caveat, from, until int64) {
 	s.Spells = append(s.Spells[max(0, len(s.Spells)-maxSpells+1):], spell{c, since, until, s.Restart})
 }
 
-func addFix(gaps []gap, f fix, since, until int64) []gap {
-	i, ok := slices.BinarySearchFunc(gaps, since, func(g gap, since int64) int { return cmp.Compare(g.Since, since) })
-	if !ok {
-		gaps = slices.Insert(gaps, i, gap{Since: since, Until: until})
+// gapFix is a fix with the start of its gap.
+type gapFix struct {
+	*fix
+	since int64
+}
+
+// gapsOf groups fixes into open gaps. Both are sorted.
+func gapsOf(all []gapFix) (gaps []gap) {
+	slices.SortFunc(all, func(a, b gapFix) int {
+		if a.since != b.since {
+			return cmp.Compare(a.since, b.since)
+		}
+		return compareFixes(a.fix, b.fix)
+	})
+	for len(all) > 0 {
+		n := 1
+		for n < len(all) && all[n].since == all[0].since {
+			n++
+		}
+		g := gap{Since: all[0].since, fixes: make([]fix, n)}
+		for i := range g.fixes {
+			g.fixes[i] = *all[i].fix
+		}
+		gaps = append(gaps, g)
+		all = all[n:]
 	}
-	at, _ := slices.BinarySearchFunc(gaps[i].fixes, f, compareFixes)
-	gaps[i].fixes = slices.Insert(gaps[i].fixes, at, f)
 	return gaps
 }
 
-func compareFixes(a, b fix) int {
-	return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Arch, b.Arch), cmp.Compare(a.Version, b.Version), cmp.Compare(a.Installed, b.Installed))
+func compareFixes(a, b *fix) int {
+	if a.Name != b.Name {
+		return cmp.Compare(a.Name, b.Name)
+	}
+	return cmp.Or(cmp.Compare(a.Arch, b.Arch), cmp.Compare(a.Version, b.Version), cmp.Compare(a.Installed, b.Installed))
 }

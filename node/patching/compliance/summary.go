@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/consensus/state"
 	"redflag/node/view"
 	"redflag/node/web"
 )
@@ -27,9 +26,6 @@ const (
 // the leader has not recorded yet.
 func (c *Compliance) machines(ctx context.Context, q query) (all []machine, err error) {
 	c.warnUnlessCurrent(ctx)
-	if n := c.unexamined(q.selector); n > 0 {
-		web.Warn(ctx, fmt.Sprintf("machines that cannot tell whether their services run replaced code, which takes an agent with --system: %d", n))
-	}
 	h, err := c.load(ctx, utc(q.from))
 	if err != nil {
 		return nil, err
@@ -37,24 +33,18 @@ func (c *Compliance) machines(ctx context.Context, q query) (all []machine, err 
 	c.catchUp(ctx, h, q.now)
 	exceptions := c.exceptions(ctx)
 	v := view.Of(ctx, c.Replica)
+	unexamined := 0
 	for a := range c.Replica.AgentsAfter("") {
 		if q.selector.Matches(a) {
 			all = append(all, ownedSince(h.machines(a, exceptions), v.OwnedSince(a.ID))...)
+			last := h.lastScans[a.ID]
+			unexamined += web.Btoi(last.servicesUnknown && last.manager != "" && a.RevokedAt.IsZero())
 		}
 	}
+	if unexamined > 0 {
+		web.Warn(ctx, fmt.Sprintf("machines that cannot tell whether their services run replaced code, which takes an agent with --system: %d", unexamined))
+	}
 	return all, nil
-}
-
-// unexamined counts the selected machines whose last scan has not looked at all services.
-func (c *Compliance) unexamined(selector api.Selector) (n int) {
-	st := c.Replica.State()
-	st.EachScan(func(id string, inv *api.Inventory, _ []*state.Patch) {
-		if inv.ServicesUnknown && inv.Manager != "" {
-			a, _, ok := st.Member(id)
-			n += web.Btoi(ok && a.RevokedAt.IsZero() && selector.Matches(&a))
-		}
-	})
-	return n
 }
 
 func (q query) groupOf(a *api.Agent) string {
@@ -66,18 +56,25 @@ func (q query) groupOf(a *api.Agent) string {
 
 func summarize(q query, machines []machine) api.Compliance {
 	out := api.Compliance{
-		From: utc(q.from), To: utc(q.to), LimitDays: int(math.Ceil(q.limitDays)), Total: tally(q, "", machines),
+		From: utc(q.from), To: utc(q.to), LimitDays: int(math.Ceil(q.limitDays)),
 		Groups: []api.ComplianceGroup{}, Overdue: []api.OverdueAgent{}, Caveats: caveats(q.to, machines),
 	}
-	groups := map[string][]machine{}
-	for _, m := range machines {
-		groups[q.groupOf(m.Agent)] = append(groups[q.groupOf(m.Agent)], m)
+	total := newTally(q.period)
+	groups := map[string]*tally{}
+	for i := range machines {
+		m := &machines[i]
+		name := q.groupOf(m.Agent)
+		if groups[name] == nil {
+			groups[name] = newTally(q.period)
+		}
+		m.countIn(q, total, groups[name])
 		if s, packages, since := m.at(q.to, q.limitDays); s == overdue {
 			out.Overdue = append(out.Overdue, api.OverdueAgent{Agent: m.ID, Region: m.Region, Since: utc(since), Packages: packages})
 		}
 	}
+	out.Total = total.group(q.period, "")
 	for _, name := range slices.Sorted(maps.Keys(groups)) {
-		g := tally(q, name, groups[name])
+		g := groups[name].group(q.period, name)
 		if len(g.Days) == 0 {
 			continue
 		}
@@ -114,43 +111,66 @@ func caveats(at int64, machines []machine) (all []api.CaveatGroup) {
 	return all[:min(len(all), maxCauses)]
 }
 
-// tally counts machines at the end of each day.
-func tally(q query, name string, machines []machine) api.ComplianceGroup {
-	g := api.ComplianceGroup{Name: name, Fixed: fixTimes(q.period, machines), Days: []api.ComplianceDay{}}
-	for start := q.from; start <= q.to; start += day {
-		var c api.ComplianceCounts
-		for i := range machines {
-			s, _, _ := machines[i].at(min(start+day-1, q.to), q.limitDays)
+// tally has the figures of some machines.
+type tally struct {
+	days []api.ComplianceCounts // at the end of each day of the period
+	took map[int64]int          // the number of fixes, by the seconds that they took
+}
+
+func newTally(p period) *tally {
+	return &tally{days: make([]api.ComplianceCounts, (p.to-p.from)/day+1), took: map[int64]int{}}
+}
+
+// countIn adds the machine to some tallies.
+func (m *machine) countIn(q query, tallies ...*tally) {
+	for i, start := 0, q.from; start <= q.to; i, start = i+1, start+day {
+		s, _, _ := m.at(min(start+day-1, q.to), q.limitDays)
+		for _, t := range tallies {
+			c := &t.days[i]
 			c.Agents += web.Btoi(s != absent)
 			c.Compliant += web.Btoi(s == compliant)
 			c.Lacking += web.Btoi(s == missingUpdate || s == overdue)
 			c.Overdue += web.Btoi(s == overdue)
 			c.Unknown += web.Btoi(s == unknown)
 		}
+	}
+	for i := range m.gaps {
+		g := &m.gaps[i]
+		if n := m.patched(q.period, g); n > 0 {
+			for _, t := range tallies {
+				t.took[g.Until-g.Since] += n
+			}
+		}
+	}
+}
+
+// patched returns the number of a gap's updates that the machine has installed in a period, and not rolled back.
+func (m *machine) patched(p period, g *gap) (n int) {
+	if !p.has(g.Until) {
+		return 0
+	}
+	for i := range g.fixes {
+		n += web.Btoi(!m.isUndone(g, &g.fixes[i]))
+	}
+	return n
+}
+
+// group returns the figures from the first day with a machine.
+func (t *tally) group(p period, name string) api.ComplianceGroup {
+	g := api.ComplianceGroup{Name: name, Fixed: fixTimes(t.took), Days: []api.ComplianceDay{}}
+	for i, c := range t.days {
 		if c.Agents > 0 || len(g.Days) > 0 {
 			g.ComplianceCounts = c
-			g.Days = append(g.Days, api.ComplianceDay{Day: utc(start).Format(time.DateOnly), ComplianceCounts: c})
+			g.Days = append(g.Days, api.ComplianceDay{Day: utc(p.from + int64(i)*day).Format(time.DateOnly), ComplianceCounts: c})
 		}
 	}
 	return g
 }
 
-// fixTimes returns the percentiles, by nearest rank, of the gaps that have ended in a period. Updates that were
-// rolled back do not count.
-func fixTimes(p period, machines []machine) (out api.FixTimes) {
-	took := map[int64]int{}
-	for _, m := range machines {
-		for _, g := range m.gaps {
-			if !p.has(g.Until) {
-				continue
-			}
-			for _, f := range g.fixes {
-				if !m.isUndone(&g, f) {
-					took[g.Until-g.Since]++
-					out.Count++
-				}
-			}
-		}
+// fixTimes returns the percentiles of tally.took, by nearest rank.
+func fixTimes(took map[int64]int) (out api.FixTimes) {
+	for _, n := range took {
+		out.Count += n
 	}
 	faster := 0
 	for _, seconds := range slices.Sorted(maps.Keys(took)) {

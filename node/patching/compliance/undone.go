@@ -3,9 +3,6 @@ package compliance
 import (
 	"slices"
 
-	"redflag/api"
-	"redflag/consensus/state"
-	"redflag/internal/distro/sources"
 	"redflag/internal/distro/sources/pkgversion"
 )
 
@@ -16,60 +13,69 @@ type install struct {
 }
 
 // isUndone reports whether the update that ended a gap was rolled back later.
-func (m *machine) isUndone(g *gap, f fix) bool { return m.undone[install{f.Name, f.Arch, g.Until}] }
+func (m *machine) isUndone(g *gap, f *fix) bool {
+	return len(m.undone) > 0 && m.undone[install{f.Name, f.Arch, g.Until}]
+}
 
 // noteUndone finds the updates of a period that machines have lost again by the period's end. thorough also reads
 // their lists of installed packages, which takes long in a large fleet.
 func (c *Compliance) noteUndone(machines []machine, q query, thorough bool) {
-	managers := map[string]string{}
-	c.Replica.State().EachScan(func(id string, inv *api.Inventory, _ []*state.Patch) { managers[id] = inv.Manager })
+	orders := orders{}
 	for i := range machines {
 		m := &machines[i]
 		if !slices.ContainsFunc(m.gaps, func(g gap) bool { return q.has(g.Until) }) {
 			continue
 		}
-		var installed map[[2]string]string
+		var installed func(name, arch string) string
 		if thorough && q.endsNow() && m.RevokedAt.IsZero() {
-			installed = c.Inventory.NewestOf(m.ID)
+			installed = func(name, arch string) string { return c.Inventory.Newest(m.ID, name, arch) }
 		}
-		m.findUndone(q.period, sources.OfManager(managers[m.ID]).Older, installed)
+		m.findUndone(q.period, orders.of(m.lastScan.manager), installed)
 	}
 }
 
 // findUndone takes an update for rolled back if a later gap of its package begins with an older version, or if the
-// machine has an older version now. The latter matters when the source no longer offers the update.
-func (m *machine) findUndone(p period, older pkgversion.Order, installed map[[2]string]string) {
-	type later struct {
-		gap       *gap
-		installed string
-	}
-	byPackage := map[[2]string][]later{}
-	for i := range m.gaps {
-		if g := &m.gaps[i]; g.Since <= p.to {
-			for _, f := range g.fixes {
-				key := [2]string{f.Name, f.Arch}
-				byPackage[key] = append(byPackage[key], later{g, f.Installed})
+// machine has an older version now. The latter matters when the source no longer offers the update. installed may be nil.
+func (m *machine) findUndone(p period, older pkgversion.Order, installed func(name, arch string) string) {
+	m.undone = map[install]bool{}
+	for _, chain := range m.lacksByPackage(p.to) {
+		for update := chain; update != nil; update = update.next {
+			if !p.has(update.until) || update.Version == "" {
+				continue
+			}
+			isOlder := func(version string) bool { return version != "" && older(version, update.Version) }
+			undone := installed != nil && isOlder(installed(update.Name, update.Arch))
+			for other := chain; other != nil && !undone; other = other.next {
+				isLater := other.until == 0 || other.until > update.until
+				undone = isLater && other.Arch == update.Arch && isOlder(other.Installed)
+			}
+			if undone {
+				m.undone[install{update.Name, update.Arch, update.until}] = true
 			}
 		}
 	}
-	m.undone = map[install]bool{}
-	for i := range m.gaps {
-		g := &m.gaps[i]
-		if !p.has(g.Until) {
+}
+
+// lack is a fix with the end of its gap.
+type lack struct {
+	*fix
+	until int64
+	next  *lack // of the same package
+}
+
+// lacksByPackage returns the fixes of the gaps that have begun by a time, as a linked list for each name of a package.
+func (m *machine) lacksByPackage(by int64) map[string]*lack {
+	all := make([]lack, 0, countFixes(m.gaps))
+	chains := make(map[string]*lack, cap(all))
+	for _, g := range m.gaps {
+		if g.Since > by {
 			continue
 		}
-		for _, f := range g.fixes {
-			versions := []string{installed[[2]string{f.Name, f.Arch}]}
-			for _, l := range byPackage[[2]string{f.Name, f.Arch}] {
-				if l.gap.Until == 0 || l.gap.Until > g.Until {
-					versions = append(versions, l.installed)
-				}
-			}
-			for _, v := range versions {
-				if v != "" && f.Version != "" && older(v, f.Version) {
-					m.undone[install{f.Name, f.Arch, g.Until}] = true
-				}
-			}
+		for i := range g.fixes {
+			f := &g.fixes[i]
+			all = append(all, lack{f, g.Until, chains[f.Name]})
+			chains[f.Name] = &all[len(all)-1]
 		}
 	}
+	return chains
 }

@@ -31,19 +31,19 @@ func TestReportCountsMachinesAndShowsRollbacks(t *testing.T) {
 			ended = append(ended, closed...)
 		}
 		one := newMachine(&api.Agent{ID: m.id, EnrolledAt: utc(on(1))}, s, ended, nil)
-		one.findUndone(rep.period, pkgversion.Debian, map[[2]string]string{{"openssl", ""}: m.installed})
+		one.findUndone(rep.period, pkgversion.Debian, func(_, _ string) string { return m.installed })
 		rep.machines = append(rep.machines, one)
 	}
-	machinesByVersion := func(undone bool) map[string]int {
+	machinesByVersion := func(table updateTable) map[string]int {
 		counts := map[string]int{}
-		for _, row := range rep.updateRows(func(f finding) bool { return f.until != 0 && f.undone == undone }) {
+		for _, row := range rep.updateRows()[table] {
 			counts[row.Fix.Version] += row.Machines
 		}
 		return counts
 	}
-	require.Equal(t, map[string]int{"2": 2, "3": 1}, machinesByVersion(false))
-	require.Equal(t, map[string]int{"2": 3}, machinesByVersion(true))
-	require.Equal(t, 3, fixTimes(rep.period, rep.machines).Count)
+	require.Equal(t, map[string]int{"2": 2, "3": 1}, machinesByVersion(tablePatched))
+	require.Equal(t, map[string]int{"2": 3}, machinesByVersion(tableUndone))
+	require.Equal(t, 3, summarize(rep.query, rep.machines).Total.Fixed.Count)
 
 	var page, table strings.Builder
 	require.NoError(t, rep.writeHTML(&page))

@@ -28,7 +28,8 @@ const maxNamed = 5
 type machine struct {
 	*api.Agent
 	scanRecord
-	gaps       []gap // closed and open
+	lastScan   lastScan // of the machine that has the ID now
+	gaps       []gap    // closed and open
 	exceptions []*api.Acceptance
 	undone     map[install]bool // see noteUndone
 }
@@ -67,6 +68,9 @@ func (h *history) machines(a *api.Agent, exceptions []api.Acceptance) (all []mac
 	}
 	all = append(all, newMachine(a, s, closed, exceptions))
 	all[0].beginAtEnrolment()
+	for i := range all {
+		all[i].lastScan = h.lastScans[a.ID]
+	}
 	return all
 }
 
@@ -155,8 +159,11 @@ func (m *machine) caveat(at int64) api.Caveat {
 		if !g.covers(at) {
 			continue
 		}
-		for _, f := range g.fixes {
-			f = f.at(at)
+		for i := range g.fixes {
+			if len(m.exceptions) == 0 && g.fixes[i].Kept == "" {
+				continue
+			}
+			f := g.fixes[i].at(at)
 			switch a := m.exception(f, at); {
 			case a != nil && a.Exclude:
 				accepted = append(accepted, fmt.Sprintf("%s (exclusion %d)", f.Name, a.ID))

@@ -140,23 +140,6 @@ func (inv *Inventory) listSince(agent string, enrolled time.Time) (*list, []api.
 	return nil, nil
 }
 
-// NewestOf is Newest for all packages of a machine, by name and architecture.
-func (inv *Inventory) NewestOf(agent string) map[[2]string]string {
-	l, dictionary := inv.listOf(agent)
-	if l == nil {
-		return nil
-	}
-	versions := map[[2]string]string{}
-	for i := range l.Packages.below(len(dictionary)) {
-		p := &dictionary[i]
-		key := [2]string{p.Name, p.Arch}
-		if versions[key] == "" || sources.OfKind(p.Kind).Older(versions[key], p.Version) {
-			versions[key] = p.Version
-		}
-	}
-	return versions
-}
-
 // Newest returns the newest version of an operating system package that a machine has, or "".
 func (inv *Inventory) Newest(agent, name, arch string) (version string) {
 	l, dictionary := inv.listOf(agent)
