@@ -29,6 +29,7 @@ const (
 	herds    = "herds"
 	thinLink = "snapshot"
 	confined = "confined"
+	operator = "operator"
 )
 
 // fleetRun is how large a fleet is and what it does. REDFLAG_FLEET sets the
@@ -43,7 +44,7 @@ func fleetSize(t *testing.T) fleetRun {
 	t.Helper()
 	s := os.Getenv("REDFLAG_FLEET")
 	switch s {
-	case pollCost, herds, thinLink, confined:
+	case pollCost, herds, thinLink, confined, operator:
 		t.Skip("something else is measured")
 	case "":
 		return fleetRun{agents: tier.Size(0, 300, 1000), interval: 2 * time.Second, steady: 2 * time.Second}
@@ -243,7 +244,7 @@ type fleetWindow struct {
 func startFleet(m *harness.Mesh, run fleetRun, node *harness.Proc, extra ...string) *fleet {
 	m.T.Helper()
 	bin := harness.Build(m.T, "redflag/examples/fleet")
-	token := m.Run("token", "create", "--seats", strconv.Itoa(run.agents), "--allow-label", "site")
+	token := m.Run("token", "create", "--seats", strconv.Itoa(run.agents), "--allow-label", "site", "--allow-label", "ring", "--allow-label", "role")
 	cmd := harness.CommandOn(context.Background(), m.Operator, bin, append([]string{
 		"--node", node.Runtime.Mesh, "--agents", strconv.Itoa(run.agents), "--enrol-rate", "3000",
 		"--spread", run.interval.String(), "--for", "0", "--workers", "1024", "--every", "1s", "--json", "--pid", strconv.Itoa(node.Cmd.Process.Pid),

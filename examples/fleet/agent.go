@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"net/http"
@@ -15,6 +16,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/wire/protocol"
 	"redflag/internal/wire/shortpoll"
 	"redflag/trust/pki"
 )
@@ -37,6 +39,7 @@ type agent struct {
 	session     session
 	link        link
 	polls       shortpoll.Sender
+	scanner     scanner
 
 	due    time.Time
 	tries  int           // consecutive failed polls
@@ -71,8 +74,12 @@ func (a *agent) enrol(ctx context.Context, token pki.RegistrationToken, stranger
 	}
 	a.seed = [ed25519.SeedSize]byte(key.Seed())
 	req := api.EnrolAgentRequest{TokenID: token.ID, Secret: token.Secret, AgentID: a.id, Region: a.p.region, CSR: csr}
+	req.Labels = map[string]string{}
 	if site := a.link.site(); site != "" {
-		req.Labels = map[string]string{"site": site}
+		req.Labels["site"] = site
+	}
+	if kind := a.scanner.kind; kind != nil {
+		maps.Copy(req.Labels, kind.Labels)
 	}
 	var resp api.EnrolAgentResponse
 	a.link.conf = func() *tls.Config { return stranger }
@@ -116,10 +123,14 @@ func (s *session) Put(_ string, next *tls.ClientSessionState) { s.last = next }
 // poll polls the node and schedules the next poll.
 func (a *agent) poll(ctx context.Context) (seen exchange, err error) {
 	a.work(time.Now())
+	a.scanIfDue(time.Now())
 	req := a.request()
 	var resp api.PollResponse
 	a.link.seen = exchange{}
-	err = a.polls.Poll(ctx, &a.link, "/v1/agents/"+a.id+"/poll", req, &resp)
+	err = a.reportStages(ctx)
+	if err == nil {
+		err = a.polls.Poll(ctx, &a.link, "/v1/agents/"+a.id+"/poll", req, &resp)
+	}
 	seen = a.link.seen
 	if err == nil && rand.Float64()*100 < a.p.lose {
 		err = errLost
@@ -145,6 +156,9 @@ func (a *agent) request() *api.PollRequest {
 		AgentVersion: "fleet", Activity: api.ActivityIdle, LastIndex: a.index, SettingsVersion: a.settings, Trust: a.trust,
 		Installed: a.installed, Reports: a.outbox[:min(len(a.outbox), api.MaxReports)],
 		Link: &api.Link{Router: a.link.site(), Meter: a.link.meter.Read()},
+	}
+	if a.scanner.kind != nil { // older agents would not get every patch set
+		req.Protocol = protocol.Current
 	}
 	for _, j := range a.runs {
 		req.Activity = api.ActivityInstalling
@@ -175,7 +189,7 @@ func (a *agent) absorb(resp *api.PollResponse) {
 		}
 		a.ended[c.ID] = true
 		a.runs = append(a.runs, job{c, now.Add(a.p.work)})
-		a.report(c.ID, api.StateRunning, nil)
+		a.report(api.Report{CommandID: c.ID, State: api.StateRunning})
 	}
 	if len(a.runs) > 0 {
 		a.due = minTime(a.due, a.runs[0].ends)
@@ -199,11 +213,16 @@ func (a *agent) work(now time.Time) {
 		id := done.ID
 		a.runs = a.runs[1:]
 		if rand.Float64()*100 < a.p.fail {
-			a.report(id, api.StateFailed, &api.Failure{Class: api.ErrorInstall, Message: "the fleet was told to fail"})
+			failure := &api.Failure{Class: api.ErrorInstall, Message: "the fleet was told to fail"}
+			a.report(api.Report{CommandID: id, State: api.StateFailed, Failure: failure})
 			continue
 		}
 		a.install(&done)
-		a.report(id, api.StateSucceeded, nil)
+		result := api.Report{CommandID: id, State: api.StateSucceeded}
+		if done.Kind == api.KindScan {
+			result.Inventory = a.scanner.orderedScan(now)
+		}
+		a.report(result)
 	}
 }
 
@@ -217,11 +236,12 @@ func (a *agent) install(c *api.Command) {
 	a.installed = append(a.installed, api.Installed{Name: c.Artifact, Version: c.Version, SHA256: noPayload})
 }
 
-func (a *agent) report(command string, s api.State, f *api.Failure) {
+// report gives a report its ID and time, and keeps it for the next poll.
+func (a *agent) report(r api.Report) {
 	a.reported++
-	a.outbox = append(a.outbox, api.Report{
-		ID: fmt.Sprintf("%s-%d", a.id, a.reported), CommandID: command, State: s, At: time.Now().UTC(), Failure: f,
-	})
+	r.ID = fmt.Sprintf("%s-%d", a.id, a.reported)
+	r.At = time.Now().UTC()
+	a.outbox = append(a.outbox, r)
 }
 
 func minTime(a, b time.Time) time.Time {

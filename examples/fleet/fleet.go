@@ -43,8 +43,18 @@ func newFleet(p *profile) (*fleet, error) {
 	f := &fleet{p: p, token: token, stranger: &tls.Config{
 		MinVersion: tls.VersionTLS13, RootCAs: roots, ServerName: pki.NodeServerName, NextProtos: []string{pki.ALPNHTTP},
 	}}
+	var kinds []machineKind
+	if p.kinds != "" {
+		if kinds, err = readKinds(p.kinds); err != nil {
+			return nil, err
+		}
+	}
 	for i := range p.agents {
-		f.agents = append(f.agents, &agent{p: p, id: fmt.Sprintf("%s-%d", p.prefix, i+1), link: newLink(p, i)})
+		a := &agent{p: p, id: fmt.Sprintf("%s-%d", p.prefix, i+1), link: newLink(p, i)}
+		if len(kinds) > 0 {
+			a.scanner.kind = &kinds[i%len(kinds)]
+		}
+		f.agents = append(f.agents, a)
 	}
 	return f, nil
 }

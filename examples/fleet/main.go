@@ -47,6 +47,9 @@ type profile struct {
 	pid         int
 	json        bool
 
+	kinds     string // path of a file with a list of machineKind
+	scanEvery time.Duration
+
 	keepAlive, resume bool
 	loopback          bool // the node is on this machine
 
@@ -66,6 +69,8 @@ func (p *profile) parse(args []string) error {
 	f.StringVar(&p.token, "token", os.Getenv("REDFLAG_TOKEN"), "enrolment token with one use for each agent")
 	f.IntVar(&p.agents, "agents", 1000, "number of agents")
 	f.IntVar(&p.packages, "packages", 0, "number of installed packages that each agent reports after its enrolment")
+	f.StringVar(&p.kinds, "kinds", "", "JSON file with the labels, packages and scans of each kind of machine; see scans.go")
+	f.DurationVar(&p.scanEvery, "scan-every", 24*time.Hour, "interval between the scheduled scans of an agent, with --kinds")
 	f.IntVar(&p.siteSize, "site-size", 0, "number of agents that share a label site and a router; 0 for neither")
 	f.StringVar(&p.prefix, "prefix", "fleet", "prefix of the agent IDs: PREFIX-1, PREFIX-2, …")
 	f.StringVar(&p.region, "region", "eu", "region of the agents")
@@ -91,7 +96,7 @@ func (p *profile) parse(args []string) error {
 	if err := f.Parse(args); err != nil {
 		return err
 	}
-	if p.node == "" || p.token == "" || p.agents < 1 || p.workers < 1 || p.rate < 1 || p.window <= 0 || p.spread <= 0 {
+	if p.node == "" || p.token == "" || p.agents < 1 || p.workers < 1 || p.rate < 1 || p.window <= 0 || p.spread <= 0 || p.scanEvery <= 0 {
 		return errors.New("--node, --token and positive numbers are required; see --help")
 	}
 	p.loopback = loopback(p.node)
