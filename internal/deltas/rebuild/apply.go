@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"time"
 
 	"redflag/internal/deltas/gziptokens"
 	"redflag/payload/delta"
@@ -28,14 +27,16 @@ func ApplyFile(ctx context.Context, dst io.Writer, base *io.SectionReader, lengt
 }
 
 // Apply applies the delta src to base at low priority, and writes the result to dst: at most length bytes. It needs
-// a file at scratch while it works. It stops with ErrMemory if the machine runs short of memory.
+// a file at scratch while it works. It stops with ErrMemory if the machine runs short of memory, and with ErrTooSlow
+// if it makes no progress.
 func Apply(ctx context.Context, dst io.Writer, base Base, length int64, src io.Reader, scratch string) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, time.Minute+mostTime*time.Duration(length>>20), ErrTooSlow)
+	moved := new(progress)
+	ctx, cancel := watchProgress(ctx, moved)
 	defer cancel()
-	patch := bufio.NewReader(src)
+	patch := bufio.NewReader(interruptible{ctx, src})
 	r, err := readRecipe(patch, length)
 	if err != nil {
-		return err
+		return cmp.Or(context.Cause(ctx), err)
 	}
 	if r.compact || memoryOf(r.parts) > 0 { // the others take about as little as a download
 		var stop func()
@@ -45,6 +46,7 @@ func Apply(ctx context.Context, dst io.Writer, base Base, length int64, src io.R
 	defer discard(scratch)
 	err = <-background(func() error {
 		flattened, err := flatten(ctx, scratch, r.base, r.forms(), func(f *flat) error {
+			f.buffer.Reset(moved.of(f.out))
 			err := base.fill(f)
 			if err == nil && f.rejected && f.length != r.base {
 				return fmt.Errorf("%w: the earlier kernel could not be unpacked", ErrProgram)
@@ -57,10 +59,10 @@ func Apply(ctx context.Context, dst io.Writer, base Base, length int64, src io.R
 		if err != nil {
 			return fmt.Errorf("read the base: %w", err)
 		}
-		out := &bounded{ctx: ctx, w: dst, left: length}
+		out := &bounded{ctx: ctx, w: moved.of(dst), left: length}
 		err = withFile(scratch, func(from *io.SectionReader) error {
 			return pipe(
-				func(w io.Writer) error { return delta.Apply(w, from, r.base, r.result, patch) },
+				func(w io.Writer) error { return delta.Apply(moved.of(w), from, r.base, r.result, patch) },
 				func(in io.Reader) error { return r.follow(ctx, out, in) },
 			)
 		})

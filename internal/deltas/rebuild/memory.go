@@ -86,26 +86,13 @@ func canSpare(bytes int64) error {
 
 // watchMemory returns a context that ends with ErrMemory once the machine is down to its reserve.
 func watchMemory(ctx context.Context) (_ context.Context, stop func()) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		wasShort := false // one reading may be off, as the counters of the kernel are not read at the same instant
-		for tick := time.Tick(watchInterval); ; {
-			select {
-			case <-ctx.Done():
-				return
-			case <-tick:
-			}
-			err := canSpare(0)
-			if err != nil && wasShort {
-				cancel(err)
-			}
-			wasShort = err != nil
+	wasShort := false // one reading may be off, as the counters of the kernel are not read at the same instant
+	return watch(ctx, watchInterval, func() error {
+		err := canSpare(0)
+		if err != nil && wasShort {
+			return err
 		}
-	}()
-	return ctx, func() {
-		cancel(nil)
-		<-done
-	}
+		wasShort = err != nil
+		return nil
+	})
 }

@@ -8,8 +8,8 @@ import (
 	"syscall"
 )
 
-// niceness gives a rebuild a third of the processor time of a busy process, so that it ends within mostTime beside two
-// of them for each core. At 10 it would not beside one, and the machine would pay for the whole file.
+// niceness gives a rebuild a third of the processor time of a busy process. With less, the neighbours of a busy machine
+// would stop waiting for its result.
 const niceness = 5
 
 // background runs f at low priority on a thread of its own, which ends with f. Programs that f starts inherit

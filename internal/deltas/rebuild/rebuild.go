@@ -68,7 +68,7 @@ const (
 	// TimeWithProgram is the processor time with xz or zstd, and TimeWithTokens that for gzip.
 	TimeWithProgram = 3 * time.Second
 	TimeWithTokens  = 150 * time.Millisecond
-	// mostTime is the time after which a rebuild is given up, in addition to a minute.
+	// mostTime is the time after which a probe is given up.
 	mostTime = 30 * time.Second
 )
 
@@ -78,8 +78,8 @@ const ProgramMemory = 300 << 20
 // ErrProgram means that the program of a coder is missing or has failed.
 var ErrProgram = errors.New("cannot compress")
 
-// ErrTooSlow means that a rebuild has reached its time limit.
-var ErrTooSlow = errors.New("the rebuild takes too long: the machine is slow or busy")
+// ErrTooSlow means that a rebuild has stopped making progress, or that a probe has reached its time limit.
+var ErrTooSlow = errors.New("the rebuild makes no progress: the machine is slow or busy")
 
 var errTooLong = errors.New("the output is longer than it may be")
 

@@ -118,22 +118,29 @@ func TestWhatDoesNotFitIsRefused(t *testing.T) {
 	require.ErrorIs(t, err, context.Canceled)
 }
 
-// slowDisk takes a minute for each write.
-type slowDisk struct{}
+// slowDisk takes this long for each write.
+type slowDisk time.Duration
 
-func (slowDisk) Write(p []byte) (int, error) {
-	time.Sleep(time.Minute)
+func (d slowDisk) Write(p []byte) (int, error) {
+	time.Sleep(time.Duration(d))
 	return len(p), nil
 }
 
-func TestSlowMachineDoesNotBlameTheDelta(t *testing.T) {
+func TestRebuildEndsOnlyWithoutProgress(t *testing.T) {
 	old, fresh := versions(t, 1<<20)
 	base, result := gzipped(t, old), gzipped(t, fresh)
 	d := made(t, base, result)
 	synctest.Test(t, func(t *testing.T) {
-		err := rebuild.ApplyFile(t.Context(), slowDisk{}, section(base), int64(len(result)), bytes.NewReader(d), filepath.Join(t.TempDir(), "scratch"))
+		applyOn := func(disk slowDisk) error {
+			return rebuild.ApplyFile(t.Context(), disk, section(base), int64(len(result)), bytes.NewReader(d), filepath.Join(t.TempDir(), "scratch"))
+		}
+		began := time.Now()
+		require.NoError(t, applyOn(slowDisk(9*time.Minute)))
+		require.Greater(t, time.Since(began), 20*time.Minute)
+
+		err := applyOn(slowDisk(11 * time.Minute))
 		require.ErrorIs(t, err, rebuild.ErrTooSlow)
-		require.False(t, rebuild.Wrong(err))
+		require.False(t, rebuild.Wrong(err), "the delta is not to blame")
 	})
 }
 

@@ -3,6 +3,7 @@ package rebuild
 import (
 	"bufio"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -137,6 +138,7 @@ func readRecipe(src *bufio.Reader, length int64) (recipe, error) {
 type recipeReader struct {
 	src       io.ByteReader
 	partsLeft int64
+	hasKernel bool
 	err       error
 }
 
@@ -171,6 +173,10 @@ func (in *recipeReader) parts(at, end int64, depth int) (parts []part) {
 		longest := end - p.at
 		if c.isKernel() {
 			longest = min(longest, mostKernel)
+			if in.err == nil && in.hasKernel { // its program takes long to start, also for a few bytes
+				in.err = errors.New("a second kernel is beyond the limit")
+			}
+			in.hasKernel = true
 		}
 		p.length = in.number(longest)
 		at = p.at + p.length
