@@ -78,7 +78,7 @@ func (f *Fetcher) checkDeltaPaysOff(size, saving int64, program bool) error {
 	if err := f.checkWorthRebuilding(size, saving, program); err != nil || !program {
 		return err
 	}
-	return checkMemory(rebuild.ProgramMemory, f.memoryWhenIdle())
+	return checkMemory(rebuild.LeastProgramMemory, f.memoryWhenIdle())
 }
 
 // checkWorthRebuilding returns an error unless the settings allow deltas, and a rebuild takes less time than the download that
@@ -126,13 +126,13 @@ func (f *Fetcher) checkMayRebuild(c api.Content, b *base) error {
 	return nil
 }
 
-// memoryFor returns how many bytes of memory a rebuild takes. Nodes up to version 1.0.0 only say which programs a rebuild needs,
-// so memoryFor returns an estimate in that case.
+// memoryFor returns how many bytes of memory a rebuild takes at least. Nodes of version 1.1.0 name a larger amount. Earlier ones
+// only say which programs a rebuild needs, so memoryFor returns an estimate in that case.
 func memoryFor(needs rebuild.Needs) int64 {
 	if needs.Memory == 0 && len(needs.Programs) > 0 {
 		return rebuild.ProgramMemory
 	}
-	return needs.Memory
+	return cmp.Or(needs.LeastMemory, needs.Memory)
 }
 
 // checkMemory returns rebuild.ErrMemory if a rebuild needs more bytes than the machine can spare.

@@ -150,6 +150,7 @@ func Open(ctx context.Context, cfg Config) (*Fetcher, error) {
 		return nil, err
 	}
 	_ = os.Remove(f.scratchPath()) // left by a crash, if at all
+	_ = os.RemoveAll(f.scratchPath() + ".pieces")
 	_ = os.Remove(f.baseScratch()) // likewise
 	_ = f.imported.RemovePartial() // after an error, the partial files expire later
 	var kept []string

@@ -62,7 +62,10 @@ func (p *payload) inBestFormat(ctx context.Context, quick trust.Target) trust.Ta
 func (p *payload) downloadDelta(ctx context.Context, d trust.Target, cur *versions.Record) error {
 	how := d.Custom.Coding
 	if rebuild.NeedsProgram(d.Custom.FileName) {
-		if err := p.checkDeltaPaysOff(how.Length, how.Length-d.Length, true); err != nil {
+		if err := p.checkWorthRebuilding(how.Length, how.Length-d.Length, true); err != nil {
+			return err
+		}
+		if err := checkMemory(rebuild.ProgramMemory, p.memoryWhenIdle()); err != nil { // only the delta has the exact amount
 			return err
 		}
 	}

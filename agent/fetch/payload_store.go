@@ -161,7 +161,7 @@ func (c *payloadStore) removeUnneeded(inUse []string) error {
 	var errs []error
 	for _, e := range entries {
 		if hash, _, _ := strings.Cut(e.Name(), "."); !needed[e.Name()] && !slices.Contains(inUse, hash) {
-			errs = append(errs, os.Remove(c.path(e.Name())))
+			errs = append(errs, os.RemoveAll(c.path(e.Name())))
 		}
 	}
 	return errors.Join(errs...)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 
 	"redflag/internal/deltas/gziptokens"
 	"redflag/payload/delta"
@@ -27,8 +28,8 @@ func ApplyFile(ctx context.Context, dst io.Writer, base *io.SectionReader, lengt
 }
 
 // Apply applies the delta src to base at low priority, and writes the result to dst: at most length bytes. It needs
-// a file at scratch while it works. It stops with ErrMemory if the machine runs short of memory, and with ErrTooSlow
-// if it makes no progress.
+// files whose names begin with scratch while it works, and uses as many cores as the machine has memory for. It stops
+// with ErrMemory if the machine runs short of memory, and with ErrTooSlow if it makes no progress.
 func Apply(ctx context.Context, dst io.Writer, base Base, length int64, src io.Reader, scratch string) error {
 	moved := new(progress)
 	ctx, cancel := watchProgress(ctx, moved)
@@ -43,65 +44,59 @@ func Apply(ctx context.Context, dst io.Writer, base Base, length int64, src io.R
 		ctx, stop = watchMemory(ctx)
 		defer stop()
 	}
+	dir := scratch + ".pieces"
+	defer os.RemoveAll(dir) //nolint:errcheck // like discard
 	defer discard(scratch)
+	out := &bounded{ctx: ctx, w: moved.of(dst), left: length}
 	err = <-background(func() error {
-		flattened, err := flatten(ctx, scratch, r.base, r.forms(), func(f *flat) error {
-			f.buffer.Reset(moved.of(f.out))
-			err := base.fill(f)
-			if err == nil && f.rejected && f.length != r.base {
-				return fmt.Errorf("%w: the earlier kernel could not be unpacked", ErrProgram)
-			}
-			return err
-		})
-		if errors.Is(err, errTooLong) || err == nil && flattened != r.base {
-			err = delta.ErrVersions
-		}
-		if err != nil {
+		if err := r.flattenBase(ctx, scratch, base, moved); err != nil {
 			return fmt.Errorf("read the base: %w", err)
 		}
-		out := &bounded{ctx: ctx, w: moved.of(dst), left: length}
-		err = withFile(scratch, func(from *io.SectionReader) error {
-			return pipe(
-				func(w io.Writer) error { return delta.Apply(moved.of(w), from, r.base, r.result, patch) },
-				func(in io.Reader) error { return r.follow(ctx, out, in) },
-			)
-		})
-		return cmp.Or(out.err, err) // a program whose output is refused only reports a broken pipe
+		pieces, err := openPieces(dir)
+		if err != nil {
+			return err
+		}
+		workers := newWorkers(spareResources(&r, length, dir), pieces, moved)
+		return withFile(scratch, func(from *io.SectionReader) error { return r.follow(ctx, out, from, patch, workers) })
 	})
 	if err != nil && ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	return err
+	return out.causeOf(err)
 }
 
-// follow compresses the flat result.
-func (r *recipe) follow(ctx context.Context, dst io.Writer, src io.Reader) error {
-	if err := compress(ctx, dst, src, r.parts, 0, r.result); err != nil {
+// flattenBase creates the file path with the flat form of base.
+func (r *recipe) flattenBase(ctx context.Context, path string, base Base, moved *progress) error {
+	flattened, err := flatten(ctx, path, r.base, r.forms(), func(f *flat) error {
+		f.buffer.Reset(moved.of(f.out))
+		err := base.fill(f)
+		if err == nil && f.rejected && f.length != r.base {
+			return fmt.Errorf("%w: the earlier kernel could not be unpacked", ErrProgram)
+		}
 		return err
+	})
+	if errors.Is(err, errTooLong) || err == nil && flattened != r.base {
+		return delta.ErrVersions
 	}
-	_, err := io.Copy(io.Discard, src) // no more bytes, but the patch may have an error at its end
 	return err
 }
 
-// compress copies the bytes between two offsets of the flat result, and compresses the parts among them.
-func compress(ctx context.Context, dst io.Writer, src io.Reader, parts []part, at, end int64) error {
-	for _, p := range parts {
-		_, err := io.CopyN(dst, src, p.at-at)
-		if err != nil {
+// follow applies the patch to the flat base, and compresses the flat result. No job outlasts it.
+func (r *recipe) follow(ctx context.Context, dst io.Writer, base io.ReaderAt, patch io.Reader, w *workers) error {
+	defer w.all.Wait()
+	ctx, endJobs := context.WithCancel(ctx)
+	defer endJobs()
+	return pipe(
+		func(flat io.Writer) error { return delta.Apply(w.progress.of(flat), base, r.base, r.result, patch) },
+		func(flat io.Reader) error {
+			c := &compressor{src: flat, workers: w}
+			if err := c.copy(ctx, dst, part{length: r.result, parts: r.parts}); err != nil {
+				return err
+			}
+			_, err := io.Copy(io.Discard, flat) // no more bytes, but the patch may have an error at its end
 			return err
-		}
-		at = p.at + p.length
-		if c := &coders[p.coder]; c.command == "" {
-			err = c.restore(dst, io.LimitReader(src, p.length))
-		} else {
-			err = c.run(ctx, dst, func(w io.Writer) error { return compress(ctx, w, src, p.parts, p.at, at) })
-		}
-		if err != nil {
-			return err
-		}
-	}
-	_, err := io.CopyN(dst, src, end-at)
-	return err
+		},
+	)
 }
 
 // Wrong reports whether an error of Apply means that the delta does not give its result, as opposed to trouble

@@ -28,11 +28,26 @@ type coder struct {
 	sized bool
 	// memory is that of command.
 	memory footprint
+	// blocks gives the bytes of command with less memory, if that is xz with threads.
+	blocks *xzBlocks
 	// unpack is the command that flattens the payload of a kernel, whose window is too large for this process.
 	unpack string
 }
 
 func (c *coder) isKernel() bool { return c.unpack != "" }
+
+// job returns the largest input of a job for a part of this length, and the bytes of memory for that. Both are 0 unless
+// the coder works in jobs.
+func (c *coder) job(length int64) (input, memory int64) {
+	switch {
+	case c.blocks != nil:
+		input = min(length, c.blocks.size())
+		return input, c.blocks.memory.of(input)
+	case c.inArchives && c.command != "":
+		return length, c.memory.of(length)
+	}
+	return 0, 0
+}
 
 // headLength is how many bytes identify a coder.
 const headLength = 40
@@ -51,10 +66,16 @@ const (
 var coders = []coder{
 	{matches: isGzip, flatten: gziptokens.Encode, restore: gziptokens.Decode, inArchives: true},
 	// dpkg-deb. With several threads, however many, xz divides its output into blocks.
-	debCoder: {matches: xzWith(xzCRC64, xzDict8M, true), flatten: unxz, command: "xz -6 -T2", memory: xzFootprint(331)},
+	debCoder: {
+		matches: xzWith(xzCRC64, xzDict8M, true), flatten: unxz, command: "xz -6 -T2", memory: xzFootprint(331),
+		blocks: &xzBlocks{check: xzCRC64, dict: xzDict8M, options: "preset=6", memory: xzFootprint(94)},
+	},
 	{matches: xzWith(xzCRC64, xzDict8M, false), flatten: unxz, command: "xz -6 -T1", memory: xzFootprint(94)},
 	// Modules of Linux.
-	{matches: xzWith(xzCRC32, xzDict1M, true), flatten: unxz, command: "xz --check=crc32 --lzma2=dict=1MiB -T2", memory: xzFootprint(44), inArchives: true},
+	{
+		matches: xzWith(xzCRC32, xzDict1M, true), flatten: unxz, command: "xz --check=crc32 --lzma2=dict=1MiB -T2", memory: xzFootprint(44), inArchives: true,
+		blocks: &xzBlocks{check: xzCRC32, dict: xzDict1M, options: "dict=1MiB", memory: xzFootprint(13)},
+	},
 	{matches: xzWith(xzCRC32, xzDict1M, false), flatten: unxz, command: "xz --check=crc32 --lzma2=dict=1MiB -T1", memory: xzFootprint(13), inArchives: true},
 	// dpkg-deb -Zzstd.
 	{matches: zstdWith(zstdChecked, zstdWindow8M), flatten: unzstd, command: "zstd -19 -T1", memory: zstd19Footprint},
@@ -70,7 +91,10 @@ var coders = []coder{
 	rpmThreadsCoder: {matches: func([]byte) bool { return false }, flatten: unzstd, command: "zstd -19 -T1 --no-check", memory: zstd19Footprint},
 	// rpmbuild with xz.
 	{matches: xzWith(xzSHA256, xzDict2M, false), flatten: unxz, command: "xz -2 -T1 --check=sha256", memory: xzFootprint(17)},
-	{matches: xzWith(xzSHA256, xzDict4M, true), flatten: unxz, command: "xz -3 -T2 --check=sha256", memory: xzFootprint(135)},
+	{
+		matches: xzWith(xzSHA256, xzDict4M, true), flatten: unxz, command: "xz -3 -T2 --check=sha256", memory: xzFootprint(135),
+		blocks: &xzBlocks{check: xzSHA256, dict: xzDict4M, options: "preset=3", memory: xzFootprint(32)},
+	},
 	{matches: xzWith(xzSHA256, xzDict8M, false), flatten: unxz, command: "xz -5 -T1 --check=sha256", memory: xzFootprint(94)},
 	{matches: xzWith(xzSHA256, xzDict16M, false), flatten: unxz, command: "xz -7 -T1 --check=sha256", memory: xzFootprint(186)},
 
@@ -116,20 +140,20 @@ func isZip(head []byte) bool {
 // xzWith recognises xz with a check and a dictionary, and only the filter LZMA2. The header of a block has the
 // sizes of the block if xz ran with threads.
 func xzWith(check, dict byte, threads bool) func([]byte) bool {
-	const blockFlags, withSizes = 13, 0xc0
+	const blockFlags = 13
 	return func(head []byte) bool {
-		if len(head) < headLength || !bytes.HasPrefix(head, []byte{0xfd, '7', 'z', 'X', 'Z', 0, 0, check}) {
+		if len(head) < headLength || !bytes.HasPrefix(head, append([]byte(xzMagic), 0, check)) {
 			return false
 		}
 		flags, rest := byte(0), head[blockFlags+1:]
 		if threads {
-			flags = withSizes
+			flags = xzWithSizes
 			for range 2 {
 				_, n := binary.Uvarint(rest)
 				rest = rest[max(n, 0):]
 			}
 		}
-		return head[blockFlags] == flags && bytes.HasPrefix(rest, []byte{0x21, 1, dict})
+		return head[blockFlags] == flags && bytes.HasPrefix(rest, []byte{xzLZMA2, 1, dict})
 	}
 }
 

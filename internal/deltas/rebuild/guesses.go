@@ -239,6 +239,6 @@ func usualBlocks(head []byte, size int64) bool {
 	plain, _ := binary.ReadUvarint(in)
 	var filter [3]byte // its kind, the length of its options, and the dictionary
 	_, _ = in.Read(filter[:])
-	block := uint64(3) << (filter[2]/2 + 12)
+	block := uint64(xzBlockSize(filter[2]))
 	return plain == block || plain < block && packed+around >= uint64(size)
 }

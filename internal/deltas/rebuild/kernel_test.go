@@ -156,3 +156,11 @@ func TestCompactDeltasOfFiles(t *testing.T) {
 		require.True(t, bytes.Equal(pair[1], got))
 	}
 }
+
+func TestLargePackageNeedsTheMemoryOfOneBlock(t *testing.T) {
+	const coder, length = "\x01", "\x80\x80\x80\x80\x01" // xz -6 with threads, and 256 MiB
+	needs, err := rebuild.ReadNeeds(strings.NewReader("RFR1\x00"+length+"\x01\x00"+coder+length+"\x00RFD2"), 90<<20)
+	require.NoError(t, err)
+	require.LessOrEqual(t, needs.LeastMemory, int64(rebuild.OwnMemory+128<<20))
+	require.EqualValues(t, rebuild.OwnMemory+334<<20, needs.Memory, "agents of 1.1.0 decide by it")
+}

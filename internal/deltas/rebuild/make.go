@@ -95,7 +95,7 @@ func Make(ctx context.Context, path string, base Base, result *io.SectionReader,
 	if r.base, err = flatten(ctx, from, 1<<50, r.forms(), base.fill); err != nil {
 		return Made{}, err
 	}
-	made := Made{Needs: r.needs(), Version: VersionFirst, Probes: g.probes(ctx), Closed: g.closed, HasKernel: g.hasKernel}
+	made := Made{Needs: r.needs(result.Size()), Version: VersionFirst, Probes: g.probes(ctx), Closed: g.closed, HasKernel: g.hasKernel}
 	if opened := r.forms().kernels; len(opened) > 0 {
 		made.Class = classOf(opened[0])
 		made.Probes = append(made.Probes, g.kernelProbe)

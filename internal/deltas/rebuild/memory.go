@@ -49,7 +49,20 @@ func (f footprint) of(length int64) int64 {
 
 func (f footprint) most() int64 { return f.mostMiB << 20 }
 
-// memoryOf returns the most bytes that the programs for these parts take at once. The program of a part keeps running
+// leastMemoryOf returns the most bytes that the programs for these parts take at once, if one job runs at a time.
+func leastMemoryOf(parts []part) (most int64) {
+	for _, p := range parts {
+		c, within := &coders[p.coder], leastMemoryOf(p.parts)
+		if _, job := c.job(p.length); job > 0 {
+			most = max(most, job, within)
+		} else {
+			most = max(most, c.memory.of(p.length)+within)
+		}
+	}
+	return most
+}
+
+// memoryOf is leastMemoryOf for agents up to 1.1.0, which have no jobs. There the program of a part keeps running
 // while those of the parts within it run, one after the other.
 func memoryOf(parts []part) (most int64) {
 	for _, p := range parts {

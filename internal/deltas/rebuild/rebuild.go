@@ -28,6 +28,7 @@
 package rebuild
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -74,6 +75,9 @@ const (
 
 // ProgramMemory stands in for Needs.Memory, in bytes, where that is not known and a program has to run.
 const ProgramMemory = 300 << 20
+
+// LeastProgramMemory is the bytes that a machine must be able to spare for a usual package, in the form Quick.
+const LeastProgramMemory = ownMemoryQuick + 128<<20
 
 // ErrProgram means that the program of a coder is missing or has failed.
 var ErrProgram = errors.New("cannot compress")
@@ -128,6 +132,9 @@ func (b *bounded) Write(p []byte) (n int, err error) {
 	}
 	return n, b.err
 }
+
+// causeOf returns the writer's own error instead of err, if it has one. A program only reports a broken pipe then.
+func (b *bounded) causeOf(err error) error { return cmp.Or(b.err, err) }
 
 // NeedsProgram reports whether the delta of a payload with this file name is probably compressed again by xz or zstd.
 func NeedsProgram(file string) bool {

@@ -61,6 +61,7 @@ func applied(ctx context.Context, tb testing.TB, scratch string, base []byte, le
 	var out bytes.Buffer
 	err := rebuild.ApplyFile(ctx, &out, io.NewSectionReader(bytes.NewReader(base), 0, int64(len(base))), int64(length), bytes.NewReader(d), scratch)
 	require.NoFileExists(tb, scratch)
+	require.NoDirExists(tb, scratch+".pieces")
 	require.LessOrEqual(tb, out.Len(), length)
 	return out.Bytes(), err
 }

@@ -32,8 +32,10 @@ type Needs struct {
 	Programs []string `json:"programs,omitempty"`
 	// Scratch is the disk space in bytes, in addition to the delta and its result.
 	Scratch int64 `json:"scratch,omitempty"`
-	// Memory is the most bytes that this process and the programs take together. Nodes of 1.0.0 do not send it.
+	// Memory is the most bytes that an agent of 1.1.0 and its programs take together. Nodes of 1.0.0 do not send it.
 	Memory int64 `json:"memory,omitempty"`
+	// LeastMemory is the same for this version, with one job at a time. Nodes up to 1.1.0 do not send it.
+	LeastMemory int64 `json:"least_memory,omitempty"`
 }
 
 // ReadNeeds reads the beginning of a delta whose result has this length.
@@ -46,15 +48,23 @@ func ReadNeeds(src io.Reader, length int64) (Needs, error) {
 		return Needs{}, nil
 	}
 	r, err := readRecipe(patch, length)
-	return r.needs(), err
+	return r.needs(length), err
 }
 
-func (r *recipe) needs() Needs {
-	own := int64(ownMemoryQuick)
-	if r.compact {
-		own = OwnMemory
+// needs returns those for a result of this length.
+func (r *recipe) needs(length int64) Needs {
+	return Needs{
+		Programs: programsOf(nil, r.parts), Scratch: r.base + r.diskForJobs(length),
+		Memory: r.ownMemory() + memoryOf(r.parts), LeastMemory: r.ownMemory() + leastMemoryOf(r.parts),
 	}
-	return Needs{Programs: programsOf(nil, r.parts), Scratch: r.base, Memory: own + memoryOf(r.parts)}
+}
+
+// ownMemory returns the most bytes that this process takes.
+func (r *recipe) ownMemory() int64 {
+	if r.compact {
+		return OwnMemory
+	}
+	return ownMemoryQuick
 }
 
 func programsOf(names []string, parts []part) []string {

@@ -1,6 +1,7 @@
 package rebuild_test
 
 import (
+	"encoding/binary"
 	"fmt"
 	"os"
 	"os/exec"
@@ -24,9 +25,12 @@ func TestFlatFormDoesNotDependOnTheProgram(t *testing.T) {
 	require.NoError(t, err)
 	dir := t.TempDir()
 	check := func(when string) {
-		made, err := rebuild.Make(t.Context(), filepath.Join(dir, "delta"), base, result, roomy)
+		_, err := rebuild.Make(t.Context(), filepath.Join(dir, "delta"), base, result, roomy)
 		require.NoError(t, err, when)
-		require.EqualValues(t, len(old)+len(twice), made.Scratch, when)
+		d, err := os.ReadFile(filepath.Join(dir, "delta"))
+		require.NoError(t, err)
+		flatBase, _ := binary.Uvarint(d[len("RFR1"):])
+		require.EqualValues(t, len(old)+len(twice), flatBase, when)
 	}
 	check("it works")
 
