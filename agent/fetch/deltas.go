@@ -223,6 +223,7 @@ func (f *Fetcher) fetchAndApply(ctx context.Context, d *download, o *offered, b 
 		return err // the next fetch finds the delta
 	}
 	f.begun.end(c)
+	f.interrupted.end(c)
 	_ = f.store.Remove(o.Delta.SHA256) // after an error, the cache evicts the delta later
 	if opened && slices.Contains(o.Needs.Programs, "zstd") {
 		f.zstdTrials.of(c).record(err)
@@ -299,7 +300,7 @@ func (f *Fetcher) fetchDelta(ctx context.Context, d *download, delta api.Content
 func (f *Fetcher) applyToBase(ctx context.Context, req *deltaproto.Request, b *base, patch io.Reader, p *contentstore.Progress) (err error) {
 	from := func(base rebuild.Base) error {
 		return f.addWritten(ctx, req.Result, func(w io.Writer) error {
-			return rebuild.Apply(ctx, progressWriter{w, p}, base, req.Result.Size, patch, f.scratchPath())
+			return rebuild.Resume(ctx, progressWriter{w, p}, base, req.Result.Size, patch, f.scratchPath(), f.interrupted.begin(req.Result))
 		})
 	}
 	if b.installed != nil {

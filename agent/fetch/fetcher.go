@@ -81,11 +81,12 @@ type Fetcher struct {
 	unfinished sync.Map // the api.Transfer of each interrupted download, which counts once the file is here, by SHA-256
 	roles      sync.Map // the role of this machine for each file that it may rebuild, by SHA-256
 
-	rebuilding chan struct{} // held while a file is rebuilt
-	forms      formFacts
-	begun      begunDeltas
-	zstdTrials zstdTrials
-	isBase     atomic.Pointer[func(sha256 string) bool]
+	rebuilding  chan struct{} // held while a file is rebuilt
+	forms       formFacts
+	begun       begunDeltas
+	interrupted interruptedRebuilds
+	isBase      atomic.Pointer[func(sha256 string) bool]
+	zstdTrials  zstdTrials
 
 	reach     reach
 	stop      context.CancelFunc // ends the probes of silent nodes
@@ -129,6 +130,7 @@ func Open(ctx context.Context, cfg Config) (*Fetcher, error) {
 	f.pins = loadPins(cfg.Journal)
 	f.payloads = payloadStore{versions: cfg.Versions, swarm: cfg.Payloads}
 	f.begun.dir = filepath.Join(cfg.DataDir, "mirror", "begun")
+	f.interrupted.dir = filepath.Join(cfg.DataDir, "mirror", "interrupted")
 	f.queue.speed = cfg.Limits.Speed
 	f.requests = queue{speed: cfg.Limits.Speed, extra: 1}
 	lifetime, stop := context.WithCancel(context.WithoutCancel(ctx))
@@ -150,7 +152,6 @@ func Open(ctx context.Context, cfg Config) (*Fetcher, error) {
 		return nil, err
 	}
 	_ = os.Remove(f.scratchPath()) // left by a crash, if at all
-	_ = os.RemoveAll(f.scratchPath() + ".pieces")
 	_ = os.Remove(f.baseScratch()) // likewise
 	_ = f.imported.RemovePartial() // after an error, the partial files expire later
 	var kept []string

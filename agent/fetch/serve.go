@@ -49,6 +49,7 @@ func CommandSocket(dataDir string) string {
 func (f *Fetcher) Run(ctx context.Context) error {
 	go f.store.Run(ctx)
 	go f.maintainImports(ctx)
+	go f.expireInterrupted(ctx)
 	go f.reportUsage(ctx, f.sendUsage)
 	var servers sync.WaitGroup
 	servers.Go(func() { f.serve(ctx, f.forCommands, f.routes(true)) })

@@ -129,7 +129,10 @@ func TestEveryDoubtEndsInTheRightFile(t *testing.T) {
 	require.FileExists(t, filepath.Join(disk, "scratch"))
 	forget()
 	require.NoFileExists(t, filepath.Join(disk, "scratch"))
+	interrupted := func() []os.DirEntry { return harness.Must(os.ReadDir(filepath.Join(disk, "interrupted"))) }
+	require.Len(t, interrupted(), 1, "the work so far outlasts the restart")
 	require.Contains(t, install(), rebuilt, "after kill -9")
+	require.Empty(t, interrupted())
 
 	delta := crash()
 	damaged := harness.Must(os.ReadFile(delta))

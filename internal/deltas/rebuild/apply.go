@@ -31,6 +31,14 @@ func ApplyFile(ctx context.Context, dst io.Writer, base *io.SectionReader, lengt
 // files whose names begin with scratch while it works, and uses as many cores as the machine has memory for. It stops
 // with ErrMemory if the machine runs short of memory, and with ErrTooSlow if it makes no progress.
 func Apply(ctx context.Context, dst io.Writer, base Base, length int64, src io.Reader, scratch string) error {
+	dir := scratch + ".pieces"
+	defer os.RemoveAll(dir) //nolint:errcheck // like discard
+	return Resume(ctx, dst, base, length, src, scratch, dir)
+}
+
+// Resume is Apply that leaves what it has compressed in the directory dir, which it creates: at most about twice length
+// bytes. A later call writes the whole result again, but compresses only what dir lacks. The caller removes dir.
+func Resume(ctx context.Context, dst io.Writer, base Base, length int64, src io.Reader, scratch, dir string) error {
 	moved := new(progress)
 	ctx, cancel := watchProgress(ctx, moved)
 	defer cancel()
@@ -44,18 +52,17 @@ func Apply(ctx context.Context, dst io.Writer, base Base, length int64, src io.R
 		ctx, stop = watchMemory(ctx)
 		defer stop()
 	}
-	dir := scratch + ".pieces"
-	defer os.RemoveAll(dir) //nolint:errcheck // like discard
 	defer discard(scratch)
 	out := &bounded{ctx: ctx, w: moved.of(dst), left: length}
 	err = <-background(func() error {
 		if err := r.flattenBase(ctx, scratch, base, moved); err != nil {
 			return fmt.Errorf("read the base: %w", err)
 		}
-		pieces, err := openPieces(dir)
+		pieces, err := openPieces(dir, mostPieces(length))
 		if err != nil {
 			return err
 		}
+		defer pieces.tidy()
 		workers := newWorkers(spareResources(&r, length, dir), pieces, moved)
 		return withFile(scratch, func(from *io.SectionReader) error { return r.follow(ctx, out, from, patch, workers) })
 	})

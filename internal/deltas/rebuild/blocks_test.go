@@ -18,7 +18,7 @@ func requireSameBytes(t *testing.T, coder int, plain []byte) []byte {
 	tier.Programs(t, "xz")
 	var want, got bytes.Buffer
 	require.NoError(t, coders[coder].run(t.Context(), &want, copyOf(bytes.NewReader(plain))))
-	pieces, err := openPieces(t.TempDir())
+	pieces, err := openPieces(t.TempDir(), 0)
 	require.NoError(t, err)
 	c := &compressor{src: bytes.NewReader(plain), workers: newWorkers(resources{2, 1 << 30, 1 << 30}, pieces, new(progress))}
 	p := part{length: int64(len(plain)), coder: coder}

@@ -2,6 +2,9 @@ package rebuild
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"hash"
 	"io"
 	"os"
 	"runtime"
@@ -93,23 +96,21 @@ func (w *workers) setAside(bytes int64) (release func()) {
 	return func() { w.free = w.free.plus(need) }
 }
 
-// start starts the job for an input, which it closes. When its turn in out has come, the output is shown to written.
+// start starts the job for an input, which it closes, unless an earlier rebuild has left its output. When its turn in out
+// has come, the output is shown to written.
 func (w *workers) start(ctx context.Context, in *input, out *ordered, written func(*io.SectionReader)) error {
-	need := resources{cores: 1, memory: in.task.memory.of(in.length), disk: 2 * in.length}
-	w.acquire(need)
-	w.running++
-	var result piece
+	name := hex.EncodeToString(in.sum.Sum(nil))
+	result, found := w.pieces.find(name)
 	var err error
-	done := make(chan struct{})
-	w.all.Go(func() {
-		err = <-background(func() (err error) {
+	var done <-chan struct{}
+	if found {
+		in.close()
+	} else {
+		done = w.run(resources{cores: 1, memory: in.task.memory.of(in.length), disk: 2 * in.length}, func() {
 			defer in.close()
-			result, err = w.pieces.make(func(dst *os.File) error { return in.task.run(ctx, dst, in.content(w.progress)) })
-			return err
+			result, err = w.pieces.make(name, func(dst *os.File) error { return in.task.run(ctx, dst, in.content(w.progress)) })
 		})
-		close(done)
-		w.finished <- need
-	})
+	}
 	return out.later(done, func(dst io.Writer) error {
 		if err != nil {
 			return err
@@ -121,11 +122,25 @@ func (w *workers) start(ctx context.Context, in *input, out *ordered, written fu
 	})
 }
 
+// run starts a job as soon as it can have its resources, and returns a channel that is closed after it.
+func (w *workers) run(need resources, job func()) <-chan struct{} {
+	w.acquire(need)
+	w.running++
+	done := make(chan struct{})
+	w.all.Go(func() {
+		<-background(func() error { job(); return nil })
+		close(done)
+		w.finished <- need
+	})
+	return done
+}
+
 // input is the input of a job. It waits in a file, because a block of xz has up to 192 MiB.
 type input struct {
 	task   task
 	file   *os.File
 	length int64
+	sum    hash.Hash // of the name of the task, and of the input
 }
 
 func (w *workers) newInput(t task) (*input, error) {
@@ -133,13 +148,16 @@ func (w *workers) newInput(t task) (*input, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &input{task: t, file: file}, nil
+	sum := sha256.New()
+	sum.Write([]byte(t.name + "\n"))
+	return &input{task: t, file: file, sum: sum}, nil
 }
 
 // Write implements io.Writer.
 func (in *input) Write(p []byte) (int, error) {
 	n, err := in.file.Write(p)
 	in.length += int64(n)
+	in.sum.Write(p[:n])
 	return n, err
 }
 

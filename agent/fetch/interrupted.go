@@ -1,0 +1,63 @@
+package fetch
+
+import (
+	"context"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"redflag/api"
+	"redflag/internal/base/backoff"
+	"redflag/internal/deltas/rebuild"
+)
+
+// The work of an interrupted rebuild is kept for interruptedLife, and for the last mostInterrupted files.
+const (
+	interruptedLife = 7 * 24 * time.Hour
+	mostInterrupted = 4
+)
+
+// interruptedRebuilds has a directory of rebuild.Resume for each rebuild that has begun, named by the SHA-256 of the result. Errors are
+// ignored: the rebuild reports its own, and expire tries again.
+type interruptedRebuilds struct{ dir string }
+
+// begin returns the directory for the rebuild of c. No other rebuild may run.
+func (u interruptedRebuilds) begin(c api.Content) string {
+	path, now := filepath.Join(u.dir, c.SHA256), time.Now()
+	_ = os.MkdirAll(path, 0o700)
+	_ = os.Chtimes(path, now, now)
+	u.expire(c.SHA256)
+	return path
+}
+
+// end removes the directory for the rebuild of c.
+func (u interruptedRebuilds) end(c api.Content) { _ = os.RemoveAll(filepath.Join(u.dir, c.SHA256)) }
+
+// expire removes the directories that are too old or too many, but not the one named current. No rebuild may run.
+func (u interruptedRebuilds) expire(current string) {
+	entries, _ := os.ReadDir(u.dir)
+	var dirs []fs.FileInfo
+	for _, entry := range entries {
+		if info, err := entry.Info(); err == nil {
+			dirs = append(dirs, info)
+		}
+	}
+	slices.SortFunc(dirs, func(a, b fs.FileInfo) int { return b.ModTime().Compare(a.ModTime()) })
+	for i, dir := range dirs {
+		if dir.Name() != current && (i >= mostInterrupted || time.Since(dir.ModTime()) > interruptedLife) {
+			_ = os.RemoveAll(filepath.Join(u.dir, dir.Name()))
+		}
+	}
+}
+
+// expireInterrupted removes the work of rebuilds that nobody has continued, once a day until ctx ends.
+func (f *Fetcher) expireInterrupted(ctx context.Context) {
+	for range backoff.NowAndEvery(ctx, 24*time.Hour) {
+		_ = f.rebuildExclusively(ctx, rebuild.Needs{}, func() error { // it fails only if ctx has ended
+			f.interrupted.expire("")
+			return nil
+		})
+	}
+}
