@@ -62,8 +62,8 @@ const (
 	zstdWindow128M             = 0x88
 )
 
-// coders are numbered by their position, so new ones are appended.
-var coders = []coder{
+// coders are numbered by their position, so new ones are appended, after levelCoders.
+var coders = append([]coder{
 	{matches: isGzip, flatten: gziptokens.Encode, restore: gziptokens.Decode, inArchives: true},
 	// dpkg-deb. With several threads, however many, xz divides its output into blocks.
 	debCoder: {
@@ -108,7 +108,7 @@ var coders = []coder{
 		matches: zstdWith(zstdChecked, zstdWindow128M), unpack: "zstd -d --memory=128MiB", inArchives: true,
 		command: "zstd -22 --ultra -T1", memory: zstd22Footprint,
 	},
-}
+}, levelCoders()...)
 
 // kernelCoders came with VersionCompact.
 var kernelCoders = []int{xzKernelCoder, zstdKernelCoder}
@@ -161,12 +161,18 @@ func zstdWith(flags, window byte) func([]byte) bool {
 	return func(head []byte) bool { return bytes.HasPrefix(head, []byte{0x28, 0xb5, 0x2f, 0xfd, flags, window}) }
 }
 
-func unxz(dst io.Writer, src io.Reader) error {
-	r, err := xz.ReaderConfig{DictCap: 16 << 20, SingleStream: true}.NewReader(src)
-	if err == nil {
-		_, err = io.Copy(dst, r)
+// unxz unpacks the xz of the coders before levelCoders.
+var unxz = unxzWithin(16 << 20)
+
+// unxzWithin returns a function that unpacks xz with a dictionary of up to this many bytes.
+func unxzWithin(dict int) func(io.Writer, io.Reader) error {
+	return func(dst io.Writer, src io.Reader) error {
+		r, err := xz.ReaderConfig{DictCap: dict, SingleStream: true}.NewReader(src)
+		if err == nil {
+			_, err = io.Copy(dst, r)
+		}
+		return err
 	}
-	return err
 }
 
 func unzstd(dst io.Writer, src io.Reader) error {

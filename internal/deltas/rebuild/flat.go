@@ -43,6 +43,8 @@ func Unpacked(each func(add func(*io.SectionReader) error) error) Base {
 type forms struct {
 	newer bool // those of version 2
 	sized bool // among them, the files of a sized coder
+	// levels are those of levelCoders.
+	levels bool
 	// kernels are the coders with which the image of a kernel is opened.
 	kernels []int
 	// withXz lets the program xz unpack, in the form Compact. It accepts a few odd files that earlier agents leave closed.
@@ -156,9 +158,9 @@ func (f *flat) file(src *io.SectionReader) ([]part, error) {
 	return f.compressed(src, false)
 }
 
-// coderOf returns the number of the coder for a file that begins with head, or -1.
+// coderOf returns the number of the coder for a file that begins with head, or -1. It leaves out levelCoders.
 func coderOf(head []byte, inArchive bool) int {
-	return slices.IndexFunc(coders, func(c coder) bool {
+	return slices.IndexFunc(coders[:firstLevel], func(c coder) bool {
 		occursHere := inArchive && c.inArchives || !inArchive && !c.sized
 		return occursHere && !c.isKernel() && c.matches(head)
 	})
@@ -173,7 +175,12 @@ func (f *flat) compressed(src *io.SectionReader, inArchive bool) ([]part, error)
 	if p.coder == rpmCoder && f.header != nil && strings.Contains(f.header.String(rpmfile.PayloadFlags), "T") {
 		p.coder = rpmThreadsCoder
 	}
-	if !f.allow(p.coder) || f.parts == maxParts || !f.guesses.accept(f.ctx, p.coder, src, inArchive) {
+	accepted := f.parts < maxParts && f.allow(p.coder) && f.guesses.accept(f.ctx, p.coder, src, inArchive)
+	if !accepted && !inArchive && f.parts < maxParts {
+		p.coder = f.levelOf(src)
+		accepted = p.coder >= 0
+	}
+	if !accepted {
 		if !inArchive {
 			f.guesses.leave(src)
 		}
@@ -181,11 +188,10 @@ func (f *flat) compressed(src *io.SectionReader, inArchive bool) ([]part, error)
 	}
 	return f.attempt(src, func() (_ []part, err error) {
 		f.parts++
-		c := &coders[p.coder]
-		if inArchive || c.command == "" {
-			err = f.unpack(c, f, src)
+		if inArchive || coders[p.coder].command == "" {
+			err = f.unpack(p.coder, f, src)
 		} else {
-			err = pipe(func(w io.Writer) error { return f.unpack(c, w, src) }, func(r io.Reader) (err error) {
+			err = pipe(func(w io.Writer) error { return f.unpack(p.coder, w, src) }, func(r io.Reader) (err error) {
 				p.parts, err = f.archive(r, isCompressed)
 				return err
 			})

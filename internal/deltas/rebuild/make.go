@@ -37,6 +37,9 @@ type Options struct {
 	Form Form
 	// Memory is the bytes that the machines can spare. If it suffices, the form Compact opens the image of a kernel.
 	Memory int64
+	// AllLevels opens a package that has xz at any level. Each machine must then pass Made.Probes to Check, from which
+	// those up to release 1.1.0 learn that they cannot apply the delta.
+	AllLevels bool
 }
 
 func (o Options) compact() bool { return o.Form == Compact && o.Version >= VersionCompact }
@@ -44,7 +47,7 @@ func (o Options) compact() bool { return o.Form == Compact && o.Version >= Versi
 // forms returns those of the result.
 func (o Options) forms() forms {
 	newer := o.Version >= VersionProbes
-	f := forms{newer: newer, sized: newer, withXz: o.compact()}
+	f := forms{newer: newer, sized: newer, withXz: o.compact(), levels: newer && o.AllLevels}
 	if o.compact() && !o.NoPrograms {
 		f.kernels = kernelCoders
 	}
@@ -96,6 +99,9 @@ func Make(ctx context.Context, path string, base Base, result *io.SectionReader,
 		return Made{}, err
 	}
 	made := Made{Needs: r.needs(result.Size()), Version: VersionFirst, Probes: g.probes(ctx), Closed: g.closed, HasKernel: g.hasKernel}
+	if err := checkLevelProbes(r.parts, made.Probes); err != nil {
+		return Made{}, err
+	}
 	if opened := r.forms().kernels; len(opened) > 0 {
 		made.Class = classOf(opened[0])
 		made.Probes = append(made.Probes, g.kernelProbe)

@@ -80,6 +80,7 @@ func programsOf(names []string, parts []part) []string {
 // forms returns those of the base.
 func (r *recipe) forms() forms {
 	f := forms{newer: r.newer, sized: uses(r.parts, func(coder int) bool { return coders[coder].sized })}
+	f.levels = uses(r.parts, func(coder int) bool { return coder >= firstLevel })
 	f.withXz = r.compact && slices.Contains(programsOf(nil, r.parts), "xz")
 	for _, kernel := range kernelCoders {
 		if uses(r.parts, func(coder int) bool { return coder == kernel }) {

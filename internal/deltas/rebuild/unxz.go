@@ -14,15 +14,21 @@ import (
 const (
 	// unxzCommand allows the same dictionaries as unxz.
 	unxzCommand = "xz -d -T1 --memlimit=17MiB"
+	// unxzLevelsCommand allows those of levelCoders.
+	unxzLevelsCommand = "xz -d -T1 --memlimit=65MiB"
 	// leastForProgram is the size in bytes from which a file is worth starting a program.
 	leastForProgram = 8 << 10
 )
 
 // unpack writes the flat form of a part.
-func (f *flat) unpack(c *coder, dst io.Writer, src *io.SectionReader) error {
+func (f *flat) unpack(coder int, dst io.Writer, src *io.SectionReader) error {
+	c, command := &coders[coder], unxzCommand
+	if coder >= firstLevel {
+		command = unxzLevelsCommand
+	}
 	if f.withXz && c.program() == "xz" && src.Size() >= leastForProgram && isOneStream(src) {
 		out := &bounded{ctx: f.ctx, w: dst, left: unlimited}
-		if err := unpackWith(f.ctx, unxzCommand, out, whole(src)); err == nil || out.err != nil {
+		if err := unpackWith(f.ctx, command, out, whole(src)); err == nil || out.err != nil {
 			return err
 		}
 		if err := context.Cause(f.ctx); err != nil {
