@@ -108,21 +108,27 @@ func TestReleasedAgentAndDeltasOfJars(t *testing.T) {
 	}
 }
 
-// TestNodeMakesAnotherDeltaForAReleasedAgent has a package with a program and a jar. An agent of today asks first.
-func TestNodeMakesAnotherDeltaForAReleasedAgent(t *testing.T) {
+// twoSites returns a package source and two machines that use it: a2 with an agent of today, and a1 with a released one.
+func twoSites(t *testing.T, version string) (*harness.Mesh, *harness.AptSource, []harness.AptRoot) {
+	t.Helper()
 	tier.Root(t)
 	tier.Programs(t, "xz")
 	m := deltaMesh(t)
 	s := harness.NewAptSource(t, harness.Must(net.Listen("tcp", "127.0.0.1:0")))
 	m.Run("mirror", "origins", "--allow", s.Host)
-	releasedAgent(m, "a1", lastWithoutJars)
+	releasedAgent(m, "a1", version)
 	m.Agent("a2", "eu", m.First, "--label", "site=other") // a neighbour would pass on the rebuilt file
 	m.AwaitLog("a1", "settings applied")
 	m.AwaitLog("a2", "settings applied")
 	machine := func(bin, id string) harness.AptRoot {
 		return harness.NewAptRoot(t, nil, s, bin+" apt-method --socket "+m.Path(id, "mirror", "socket")+" http", nil)
 	}
-	machines := []harness.AptRoot{machine(m.Bin, "a2"), machine(harness.ReleasedBinary(t, lastWithoutJars), "a1")}
+	return m, s, []harness.AptRoot{machine(m.Bin, "a2"), machine(harness.ReleasedBinary(t, version), "a1")}
+}
+
+// TestNodeMakesAnotherDeltaForAReleasedAgent has a package with a program and a jar. An agent of today asks first.
+func TestNodeMakesAnotherDeltaForAReleasedAgent(t *testing.T) {
+	m, s, machines := twoSites(t, lastWithoutJars)
 	for _, version := range []string{"1", "2.0"} {
 		s.Replace("app", version, map[string][]byte{"opt/app.jar": jar(t, version), "opt/app": harness.Edition(t, version, 1500_000)})
 		for _, root := range machines {
@@ -135,4 +141,34 @@ func TestNodeMakesAnotherDeltaForAReleasedAgent(t *testing.T) {
 		require.Contains(t, m.Log(id), "content rebuilt from a delta", id)
 	}
 	require.Equal(t, 2, strings.Count(m.Log("n1"), `"delta made"`))
+}
+
+// lastWithOneLevel is the last release whose agents rebuild a Debian package only if it has xz at level 6.
+const lastWithOneLevel = "f9356806"
+
+func TestReleasedAgentDoesNotPayForADeltaOfLevel9(t *testing.T) {
+	m, s, machines := twoSites(t, lastWithOneLevel)
+	// update returns what each agent has logged meanwhile.
+	update := func(version, level string) (released, today string) {
+		s.Replace("app", version, map[string][]byte{"opt/app": harness.Edition(t, version, 300_000)})
+		deb := s.Pool("app", version)
+		s.Sh("rm -rf root; dpkg-deb -R " + deb + " root; dpkg-deb -Zxz -z" + level + " --build root " + deb)
+		s.Index()
+		before1, before2 := len(m.Log("a1")), len(m.Log("a2"))
+		for _, root := range machines {
+			require.NoError(t, root.Apt(t.Context(), "update"))
+			require.NoError(t, root.Apt(t.Context(), "install", "app"))
+		}
+		return m.Log("a1")[before1:], m.Log("a2")[before2:]
+	}
+	const rebuilt = "content rebuilt from a delta"
+	update("1", "9")
+	released, today := update("2.0", "9")
+	require.Contains(t, today, rebuilt)
+	require.NotContains(t, released, rebuilt)
+	require.Equal(t, 2, strings.Count(released, `"content fetched"`), "only the list and the whole file have crossed the link")
+
+	released, today = update("3.0.0", "6")
+	require.Contains(t, today, rebuilt)
+	require.Contains(t, released, rebuilt)
 }

@@ -17,10 +17,17 @@ func formOf(req *deltaproto.Request) deltaproto.Form {
 // optionsOf returns how the delta for a request is made. In the form Quick it is the one that agents of 1.0.0 get.
 func optionsOf(req *deltaproto.Request) rebuild.Options {
 	if form := formOf(req); form.IsCompact() {
-		return rebuild.Options{Level: level, Version: rebuild.VersionCompact, Form: rebuild.Compact, Memory: form.Memory(), Trials: true}
+		return rebuild.Options{
+			Level: level, Version: rebuild.VersionCompact, Form: rebuild.Compact, Memory: form.Memory(),
+			AllLevels: true, Trials: true,
+		}
 	}
 	// Layers come from many programs, of which none writes the bytes of xz or zstd.
-	return rebuild.Options{Level: level, Version: min(req.Version, rebuild.VersionProbes), NoPrograms: req.Installed == nil, Trials: true}
+	isPackage := req.Installed != nil
+	return rebuild.Options{
+		Level: level, Version: min(req.Version, rebuild.VersionProbes),
+		NoPrograms: !isPackage, AllLevels: isPackage, Trials: true,
+	}
 }
 
 // wantedForms returns the forms that the machines with each installed package are going to request.
