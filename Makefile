@@ -32,7 +32,7 @@ PAGES      := $(DASHBOARD)/dist/index.html
 NPM        := $(shell node --version 2>/dev/null | grep -qE '^v(20\.(19|[2-9][0-9])|22\.(1[2-9]|[2-9][0-9])|2[3-9]|[3-9][0-9])\.' && command -v npm)
 NEEDS_NODE  = Node.js 20.19, or 22.12 or later, with npm (here: $(or $(shell node --version 2>/dev/null),none))
 
-.PHONY: record-release old-binaries release pages soak simulate sim sim-check fleet bench-go storm help build demo dashboard lint lint-dashboard fmt bench bench-swarm bench-pairs bench-memory fuzz fuzz-ci clean cross package vulncheck
+.PHONY: record-release old-binaries release pages soak simulate sim sim-check fleet bench-go storm help build demo dashboard lint lint-dashboard fmt bench bench-swarm bench-pairs bench-rebuilds bench-memory fuzz fuzz-ci clean cross package vulncheck
 help: ## Show this list
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
@@ -216,6 +216,9 @@ sim-check: ## Compare the simulation with real swarms of 16 and 32 agents (root)
 bench-pairs: bin/releases/redflag-b90709c bin/releases/redflag-df8abc3d ## Compare deltas of real updates with those of 1.0.0 and of other tools (ARGS="-only libcrypto,server")
 	@go build -buildvcs=false -o bin/pairbench ./bench/pairbench && bin/pairbench $(ARGS)
 
+bench-rebuilds: bin/releases/pairbench-f9356806 ## Compare the time and memory of rebuilds with those of 1.1.0; needs root
+	@go build -buildvcs=false -o bin/pairbench ./bench/pairbench && bin/pairbench -rebuilds $(CURDIR)/$< $(ARGS)
+
 bench-memory: build ## Measure the peak memory of an agent and a node with a payload of 1 GiB
 	@REDFLAG_BINARY=$(CURDIR)/bin/redflag REDFLAG_TESTS=release go test -count=1 ./e2e/scale -run TestPayloadMemory -v | grep -E '^(payload|---|FAIL|ok)'
 
@@ -307,6 +310,9 @@ record-release: ## Record what a version offers and stores, for later ones to ke
 
 bin/releases/redflag-%:
 	@$(call in-source,$*); go build -ldflags '-s -w -X main.version=$*' -o $(CURDIR)/$@ ./cmd/redflag
+
+bin/releases/pairbench-%:
+	@$(call in-source,$*); go build -o $(CURDIR)/$@ ./bench/pairbench
 
 # The packages of a released version, as its own Makefile builds them, without the dashboard.
 bin/releases/packages-%: | $(GOBIN)/nfpm

@@ -68,6 +68,15 @@ browser() {
 	uploads new/*
 }
 
+# level9 packs the new version of a large package as Google packs Chrome.
+level9() {
+	packages bookworm amd64 openjdk-17-jdk-headless
+	deb=$(echo new/*)
+	dpkg-deb --raw-extract "$deb" root
+	dpkg-deb -Zxz -z9 --root-owner-group --build root "$deb" >/dev/null
+	rm -r root
+}
+
 # last_kernels RELEASE PATTERN
 last_kernels() {
 	use "$1" amd64
@@ -133,6 +142,7 @@ fill chromium-common browser
 fill kernel12 last_kernels bookworm '[0-9.]+-[0-9]+'
 fill kernel12-distant distant_kernels '[0-9.]+-[0-9]+'
 fill kernel13 last_kernels trixie '6\.12\.[0-9]+\+deb13[.0-9]*'
+fill level9 level9
 fill libcrypto program server libssl3 '*/libcrypto.so.3'
 fill libcrypto-arm64 program arm64 libssl3 '*/libcrypto.so.3'
 fill libsystemd program server libsystemd-shared '*/libsystemd-shared-*.so'

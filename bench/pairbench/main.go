@@ -1,7 +1,7 @@
 //go:build linux
 
 // Command pairbench compares the deltas between real pairs of versions with those of release 1.0.0, and for single
-// programs with those of bsdiff, xdelta3 and zstd.
+// programs with those of bsdiff, xdelta3 and zstd. With -rebuilds it compares what a rebuild costs with release 1.1.0.
 //
 // It keeps the result of each pair until its own code or that of the deltas changes, so a run continues one that has
 // failed. It is a tool for developers and must never be part of a release.
@@ -20,7 +20,6 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
-	"strings"
 
 	"golang.org/x/sync/errgroup"
 
@@ -51,6 +50,7 @@ func run(ctx context.Context, args []string) error {
 	dir := f.String("dir", filepath.Join(cache, "redflag", "pairs"), "folder for downloads and results; delete it to get newer versions")
 	only := f.String("only", "", "pairs to measure, also if they have a result, comma separated")
 	jobs := f.Int("jobs", runtime.NumCPU(), "pairs to measure at the same time; each takes up to 2 GiB of memory")
+	last := f.String("rebuilds", "", "measure rebuilds on a weak machine instead, beside this pairbench of the last release")
 	if err := f.Parse(args); err != nil {
 		return err
 	}
@@ -61,6 +61,9 @@ func run(ctx context.Context, args []string) error {
 	b, err := newBench(ctx, *dir)
 	if err != nil {
 		return err
+	}
+	if *last != "" {
+		return b.measureRebuilds(ctx, *last, max(*jobs, 1))
 	}
 	b.again = *only != ""
 	results, err := b.measureAll(ctx, chosen, max(*jobs, 1))
@@ -120,7 +123,7 @@ func (b *bench) measureAll(ctx context.Context, chosen []pair, jobs int) (map[st
 				failures[i] = fmt.Errorf("%s: %w", p.id, err)
 				fmt.Fprintln(os.Stderr, failures[i])
 			} else {
-				fmt.Print(describe(p, r))
+				fmt.Print(describeLines(p.lines(r)))
 			}
 			return nil
 		})
@@ -134,11 +137,7 @@ func (b *bench) loadOrMeasure(ctx context.Context, p pair, r *result) error {
 	if err != nil {
 		return err
 	}
-	var versions []string
-	for _, f := range all {
-		versions = append(versions, f.String())
-	}
-	r.Versions = strings.Join(versions, ", ")
+	r.Versions = versionsOf(all)
 
 	path := filepath.Join(b.results, p.id+".json")
 	var earlier result

@@ -13,6 +13,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"time"
 )
 
 // The tools that make deltas.
@@ -50,11 +52,13 @@ type usage struct {
 	Seconds float64
 	// KiB is its own peak of resident memory, and ChildKiB that of its largest child.
 	KiB, ChildKiB float64
+	// CompressorsKiB is the peak of all its children together.
+	CompressorsKiB float64
 }
 
 // then returns the usage of two processes that run one after the other.
 func (u usage) then(next usage) usage {
-	return usage{u.Seconds + next.Seconds, max(u.KiB, next.KiB), max(u.ChildKiB, next.ChildKiB)}
+	return usage{u.Seconds + next.Seconds, max(u.KiB, next.KiB), max(u.ChildKiB, next.ChildKiB), max(u.CompressorsKiB, next.CompressorsKiB)}
 }
 
 // job measures one file.
@@ -62,10 +66,16 @@ type job struct {
 	task
 	self string
 	path string // the value of PATH
+	weak bool   // the machine has little memory to spare
 }
 
 // measure adds the deltas of one file to r.
 func (b *bench) measure(ctx context.Context, p pair, f file, r *result) error {
+	return b.withJob(ctx, p, f, func(j job) error { return r.add(ctx, j, p.tools()...) })
+}
+
+// withJob calls use with the job for one file.
+func (b *bench) withJob(ctx context.Context, p pair, f file, use func(job) error) error {
 	dir, err := os.MkdirTemp("", "pairbench-*")
 	if err != nil {
 		return err
@@ -86,7 +96,12 @@ func (b *bench) measure(ctx context.Context, p pair, f file, r *result) error {
 			return err
 		}
 	}
-	for _, tool := range p.tools() {
+	return use(j)
+}
+
+// add measures the deltas that some tools make for a job.
+func (r *result) add(ctx context.Context, j job, tools ...string) error {
+	for _, tool := range tools {
 		c, err := j.measure(ctx, tool)
 		if err != nil {
 			return fmt.Errorf("%s: %w", tool, err)
@@ -94,7 +109,7 @@ func (b *bench) measure(ctx context.Context, p pair, f file, r *result) error {
 		sum := r.By[tool]
 		r.By[tool] = cost{sum.Bytes + c.Bytes, sum.Making.then(c.Making), sum.Applying.then(c.Applying)}
 	}
-	size, err := sizeOf(f.fresh)
+	size, err := sizeOf(j.fresh)
 	r.Whole += size
 	return err
 }
@@ -154,16 +169,25 @@ func (j job) check() error {
 // run runs a command under time(1). For a direct child, Linux would report at least the memory of this process.
 func (j job) run(ctx context.Context, command []string) (u usage, err error) {
 	report := filepath.Join(j.dir, "time")
-	cmd := exec.CommandContext(ctx, "time", append([]string{"-o", report, "-f", `{"KiB": %M}`}, command...)...)
+	timed := append([]string{"time", "-o", report, "-f", `{"KiB": %M}`}, command...)
+	if j.weak && slices.Contains(command, apply) {
+		if timed, err = j.onWeakMachine(timed); err != nil {
+			return u, err
+		}
+	}
+	cmd := exec.CommandContext(ctx, timed[0], timed[1:]...)
 	cmd.Env = append(os.Environ(), "PATH="+j.path)
 	cmd.Stderr = os.Stderr
-	if err := cmd.Run(); err != nil {
+	var compressors float64
+	look := func() { compressors = max(compressors, compressorsKiB(cmd.Process.Pid)) }
+	if err := runAndLook(cmd, 50*time.Millisecond, look); err != nil {
 		return u, err
 	}
 	if command[0] == j.self { // a worker tells its own memory from that of the compressors
 		report = j.report()
 	}
 	err = readJSON(report, &u)
+	u.CompressorsKiB = compressors
 	u.Seconds = (cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds()
 	return u, err
 }

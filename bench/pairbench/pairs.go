@@ -87,6 +87,15 @@ func (p pair) files(dir string) (all []file, err error) {
 	return all, nil
 }
 
+// versionsOf names the versions of all files.
+func versionsOf(all []file) string {
+	var versions []string
+	for _, f := range all {
+		versions = append(versions, f.String())
+	}
+	return strings.Join(versions, ", ")
+}
+
 // String names both versions. Files from apt are called NAME_VERSION_ARCHITECTURE.
 func (f file) String() string {
 	fields := func(path string) []string {

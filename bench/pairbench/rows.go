@@ -68,10 +68,10 @@ func (p pair) programLines(r *result) (lines []line) {
 	return lines
 }
 
-// describe returns the result of a pair for a terminal.
-func describe(p pair, r *result) string {
+// describeLines returns lines for a terminal.
+func describeLines(lines []line) string {
 	var text strings.Builder
-	for _, l := range p.lines(r) {
+	for _, l := range lines {
 		text.WriteString(l.name)
 		for _, c := range l.cells {
 			fmt.Fprintf(&text, " | %s: %.4g %s", c.Name, c.Value, c.Unit)

@@ -73,6 +73,7 @@ func (t task) makeForPackage(ctx context.Context, step string, old, fresh *io.Se
 	options := rebuild.Options{Level: nodeLevel, Version: rebuild.VersionProbes}
 	if step == makeCompact {
 		options.Version = rebuild.Version
+		options.AllLevels = true
 		options.Form = rebuild.Compact
 		options.Memory = rebuild.MemoryClass(spareMemory)
 	}
