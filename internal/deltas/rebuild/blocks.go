@@ -82,15 +82,16 @@ func (x *xzBlocks) checkOf(src io.Reader) ([]byte, error) {
 	return check, err
 }
 
-// compressBlock writes the block of src to the empty file dst.
-func (x *xzBlocks) compressBlock(ctx context.Context, dst *os.File, src *io.SectionReader) error {
+// compressBlock writes the block of an input. See task.run.
+func (x *xzBlocks) compressBlock(ctx context.Context, dst *os.File, in *input, moved *progress) error {
+	src := in.content()
 	check, err := x.checkOf(whole(src))
 	if err != nil {
 		return err
 	}
 	start := len(blockHeader(x.room(), x.size(), x.dict, 0)) // liblzma fixes the length before it knows the sizes
-	out := &bounded{ctx: ctx, w: io.NewOffsetWriter(dst, int64(start)), left: unlimited}
-	if err := runProgram(ctx, strings.Fields(x.command()), out, copyOf(whole(src))); err != nil {
+	out := &bounded{ctx: ctx, w: moved.of(io.NewOffsetWriter(dst, int64(start))), left: unlimited}
+	if err := runOnFile(ctx, strings.Fields(x.command()), out, in.file); err != nil {
 		return out.causeOf(err)
 	}
 	packed := unlimited - out.left

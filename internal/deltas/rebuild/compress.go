@@ -56,9 +56,9 @@ func (c *compressor) compress(ctx context.Context, out *ordered, p part) error {
 func (c *compressor) asOneJob(ctx context.Context, out *ordered, coder *coder, fill func(io.Writer) error) error {
 	in, err := c.workers.newInput(task{
 		name: coder.command, memory: coder.memory,
-		run: func(ctx context.Context, dst *os.File, src *io.SectionReader) error {
-			out := &bounded{ctx: ctx, w: dst, left: unlimited}
-			return out.causeOf(coder.run(ctx, out, copyOf(src)))
+		run: func(ctx context.Context, dst *os.File, in *input, moved *progress) error {
+			out := &bounded{ctx: ctx, w: moved.of(dst), left: unlimited}
+			return out.causeOf(coder.run(ctx, out, copyOf(in.content())))
 		},
 	})
 	if err != nil {

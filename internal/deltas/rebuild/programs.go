@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"os/exec"
 	"strconv"
 	"strings"
@@ -43,13 +44,35 @@ func unpackWith(ctx context.Context, command string, dst *bounded, src io.Reader
 	return err
 }
 
+// newProgram returns a program that writes to dst.
+func newProgram(ctx context.Context, argv []string, dst io.Writer) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
+	cmd.Env = []string{} // XZ_OPT and the like would change the output
+	cmd.Stdout = dst
+	return cmd
+}
+
+// runOnFile passes a file through a program. A pipe would wake this process for every few kilobytes.
+func runOnFile(ctx context.Context, argv []string, dst io.Writer, src *os.File) error {
+	if _, err := src.Seek(0, io.SeekStart); err != nil {
+		return err
+	}
+	cmd := newProgram(ctx, argv, dst)
+	cmd.Stdin = src
+	if err := start(cmd); err != nil {
+		return fmt.Errorf("%w: %w", ErrProgram, err)
+	}
+	if err := cmd.Wait(); err != nil {
+		return fmt.Errorf("%w: %s: %w", ErrProgram, argv[0], err)
+	}
+	return nil
+}
+
 // runProgram passes what fill writes through a program.
 func runProgram(ctx context.Context, argv []string, dst io.Writer, fill func(io.Writer) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
-	cmd.Env = []string{} // XZ_OPT and the like would change the output
-	cmd.Stdout = dst
+	cmd := newProgram(ctx, argv, dst)
 	in, err := cmd.StdinPipe()
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrProgram, err)

@@ -80,15 +80,3 @@ func (i interruptible) Read(p []byte) (int, error) {
 	}
 	return i.r.Read(p)
 }
-
-// progressReader counts the bytes that are read from r as progress.
-type progressReader struct {
-	r io.ReaderAt
-	p *progress
-}
-
-// ReadAt implements io.ReaderAt.
-func (r progressReader) ReadAt(b []byte, at int64) (int, error) {
-	r.p.moved.Store(true)
-	return r.r.ReadAt(b, at)
-}

@@ -19,8 +19,8 @@ type task struct {
 	// name differs between tasks that give different output.
 	name   string
 	memory footprint
-	// run writes to the empty file dst.
-	run func(ctx context.Context, dst *os.File, src *io.SectionReader) error
+	// run writes to the empty file dst, and shows its program's output to moved.
+	run func(ctx context.Context, dst *os.File, in *input, moved *progress) error
 }
 
 // resources are what jobs take: cores, and bytes of memory and of the disk.
@@ -108,7 +108,7 @@ func (w *workers) start(ctx context.Context, in *input, out *ordered, written fu
 	} else {
 		done = w.run(resources{cores: 1, memory: in.task.memory.of(in.length), disk: 2 * in.length}, func() {
 			defer in.close()
-			result, err = w.pieces.make(name, func(dst *os.File) error { return in.task.run(ctx, dst, in.content(w.progress)) })
+			result, err = w.pieces.make(name, func(dst *os.File) error { return in.task.run(ctx, dst, in, w.progress) })
 		})
 	}
 	return out.later(done, func(dst io.Writer) error {
@@ -161,10 +161,7 @@ func (in *input) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// content returns the input. To read it counts as progress.
-func (in *input) content(p *progress) *io.SectionReader {
-	return io.NewSectionReader(progressReader{in.file, p}, 0, in.length)
-}
+func (in *input) content() *io.SectionReader { return io.NewSectionReader(in.file, 0, in.length) }
 
 func (in *input) close() {
 	_ = in.file.Close()
