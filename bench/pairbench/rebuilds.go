@@ -16,9 +16,9 @@ import (
 	"redflag/bench/row"
 )
 
-// killedAt is the share of a package after which its rebuild is killed. A kernel's package grows in steps of about a
-// twentieth, so the kill comes at about nine tenths.
-const killedAt = 0.875
+// killedAt is the share of a package after which its rebuild is killed. A kernel's package grows in steps of up to a
+// tenth, so the kill comes at about nine tenths, and rather earlier than later.
+const killedAt = 0.83
 
 // level9 is a package that fetch.sh packs with xz -9.
 var level9 = pair{id: "level9", name: "level 9", kind: packages}
