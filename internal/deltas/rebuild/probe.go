@@ -55,7 +55,7 @@ func (p *Probe) check(ctx context.Context) (err error) {
 	}
 	probing.Lock()
 	defer probing.Unlock()
-	ctx, cancel := context.WithTimeoutCause(ctx, mostTime, ErrTooSlow)
+	ctx, cancel := watchProgress(ctx, new(progress)) // a probe is so short that it counts as one step
 	defer cancel()
 	ctx, stop := watchMemory(ctx)
 	defer stop()

@@ -69,8 +69,6 @@ const (
 	// TimeWithProgram is the processor time with xz or zstd, and TimeWithTokens that for gzip.
 	TimeWithProgram = 3 * time.Second
 	TimeWithTokens  = 150 * time.Millisecond
-	// mostTime is the time after which a probe is given up.
-	mostTime = 30 * time.Second
 )
 
 // ProgramMemory stands in for Needs.Memory, in bytes, where that is not known and a program has to run.
@@ -82,7 +80,7 @@ const LeastProgramMemory = ownMemoryQuick + 128<<20
 // ErrProgram means that the program of a coder is missing or has failed.
 var ErrProgram = errors.New("cannot compress")
 
-// ErrTooSlow means that a rebuild has stopped making progress, or that a probe has reached its time limit.
+// ErrTooSlow means that a rebuild or a probe has stopped making progress.
 var ErrTooSlow = errors.New("the rebuild makes no progress: the machine is slow or busy")
 
 var errTooLong = errors.New("the output is longer than it may be")
