@@ -48,7 +48,13 @@ func (x *xzBlocks) room() int64 {
 	return headerAndCheck + roundUp(storedLength(x.size()))
 }
 
-func (x *xzBlocks) command() string { return "xz -T1 --format=raw --lzma2=" + x.options }
+// command returns the program for one block. Versions 5.4.2 to 5.4.5 of xz refuse the raw format without --stdout.
+func (x *xzBlocks) command() string { return "xz -T1 --stdout --format=raw --lzma2=" + x.options }
+
+// checkProgram returns ErrProgram if this machine's xz refuses the command.
+func (x *xzBlocks) checkProgram(ctx context.Context) error {
+	return runProgram(ctx, strings.Fields(x.command()), io.Discard, copyOf(strings.NewReader("")))
+}
 
 // roundUp returns the next multiple of four, to which xz pads everything.
 func roundUp(n int64) int64 { return (n + 3) &^ 3 }

@@ -86,3 +86,12 @@ func TestRebuildContinuesWhereItWasInterrupted(t *testing.T) {
 	require.NoError(t, resume())
 	require.ElementsMatch(t, append(paths[1:], full), kept(), "a full directory gets no more")
 }
+
+func TestProbeTriesTheCommandForBlocks(t *testing.T) {
+	old, fresh := versions(t, 100_000)
+	made, _ := madeFrom(t, installed(old), piped(t, fresh, "xz", "-6", "-T2"), today)
+	require.NoError(t, rebuild.Check(t.Context(), made.Probes))
+
+	countXz(t, 1) // the first start makes the fingerprint
+	require.ErrorIs(t, rebuild.Check(t.Context(), made.Probes), rebuild.ErrProgram)
+}

@@ -65,6 +65,9 @@ func (p *Probe) check(ctx context.Context) (err error) {
 	} else {
 		sum, err = fingerprint(ctx, c)
 	}
+	if err == nil && c.blocks != nil {
+		err = <-background(func() error { return c.blocks.checkProgram(ctx) })
+	}
 	switch {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
