@@ -276,7 +276,12 @@ func isDeltaWrong(err error) bool {
 // checkCanApply returns an error unless this machine has the disk space and the programs for a delta, and the rebuild is worth
 // the bytes that it saves.
 func (f *Fetcher) checkCanApply(c api.Content, a deltaproto.Answer, saving int64) error {
-	if free := f.cfg.Free(); a.Needs.Scratch > free-c.Size-a.Delta.Size {
+	free := f.cfg.Free()
+	room := free - c.Size
+	if !f.Has(a.Delta) {
+		room -= a.Delta.Size
+	}
+	if a.Needs.Disk() > room {
 		return fmt.Errorf("%w: the disk has %s free", errUnable, api.Bytes(max(free, 0)))
 	}
 	return cmp.Or(f.checkWorthRebuilding(c.Size, saving, len(a.Needs.Programs) > 0), checkPrograms(a.Needs.Programs...))

@@ -131,6 +131,7 @@ func Open(ctx context.Context, cfg Config) (*Fetcher, error) {
 	f.payloads = payloadStore{versions: cfg.Versions, swarm: cfg.Payloads}
 	f.begun.dir = filepath.Join(cfg.DataDir, "mirror", "begun")
 	f.interrupted.dir = filepath.Join(cfg.DataDir, "mirror", "interrupted")
+	f.interrupted.tidy()
 	f.queue.speed = cfg.Limits.Speed
 	f.requests = queue{speed: cfg.Limits.Speed, extra: 1}
 	lifetime, stop := context.WithCancel(context.WithoutCancel(ctx))

@@ -26,6 +26,7 @@ type interruptedRebuilds struct{ dir string }
 // begin returns the directory for the rebuild of c. No other rebuild may run.
 func (u interruptedRebuilds) begin(c api.Content) string {
 	path, now := filepath.Join(u.dir, c.SHA256), time.Now()
+	u.tidy()
 	_ = os.MkdirAll(path, 0o700)
 	_ = os.Chtimes(path, now, now)
 	u.expire(c.SHA256)
@@ -34,6 +35,18 @@ func (u interruptedRebuilds) begin(c api.Content) string {
 
 // end removes the directory for the rebuild of c.
 func (u interruptedRebuilds) end(c api.Content) { _ = os.RemoveAll(filepath.Join(u.dir, c.SHA256)) }
+
+// tidy removes the temporary files that a crash has left, and the directories without any work. No rebuild may run.
+func (u interruptedRebuilds) tidy() {
+	entries, _ := os.ReadDir(u.dir)
+	for _, entry := range entries {
+		path := filepath.Join(u.dir, entry.Name())
+		if info, err := entry.Info(); err == nil {
+			rebuild.Tidy(path)
+			_ = os.Chtimes(path, info.ModTime(), info.ModTime()) // expire goes by it
+		}
+	}
+}
 
 // expire removes the directories that are too old or too many, but not the one named current. No rebuild may run.
 func (u interruptedRebuilds) expire(current string) {

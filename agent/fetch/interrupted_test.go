@@ -2,6 +2,7 @@ package fetch
 
 import (
 	"os"
+	"path/filepath"
 	"strconv"
 	"testing"
 	"time"
@@ -15,6 +16,7 @@ func TestInterruptedRebuildsAreBounded(t *testing.T) {
 	u := interruptedRebuilds{t.TempDir()}
 	beginDaysAgo := func(days int) string {
 		path := u.begin(api.Content{SHA256: strconv.Itoa(days)})
+		require.NoError(t, os.WriteFile(filepath.Join(path, "piece"), nil, 0o600))
 		then := time.Now().AddDate(0, 0, -days)
 		require.NoError(t, os.Chtimes(path, then, then))
 		return path
@@ -31,4 +33,20 @@ func TestInterruptedRebuildsAreBounded(t *testing.T) {
 	require.DirExists(t, second)
 	u.end(api.Content{SHA256: "4"})
 	require.NoDirExists(t, second)
+}
+
+func TestOnlyFinishedPiecesTakeRoomAfterACrash(t *testing.T) {
+	u := interruptedRebuilds{t.TempDir()}
+	kernel := u.begin(api.Content{SHA256: "kernel"})
+	piece, input := filepath.Join(kernel, "piece"), filepath.Join(kernel, "temp-1")
+	require.NoError(t, os.WriteFile(piece, nil, 0o600))
+	require.NoError(t, os.WriteFile(input, nil, 0o600))
+
+	u.tidy()
+	require.NoFileExists(t, input)
+
+	for layer := range 2 * mostInterrupted {
+		u.begin(api.Content{SHA256: strconv.Itoa(layer)})
+	}
+	require.FileExists(t, piece, "rebuilds that have kept nothing do not displace it")
 }

@@ -115,7 +115,7 @@ func (p *payload) downloadDelta(ctx context.Context, d trust.Target, cur *versio
 func (p *payload) makeScratchRoom(d trust.Target, patch io.Reader) (rebuild.Needs, error) {
 	needs, err := rebuild.ReadNeeds(patch, d.Custom.Coding.Length)
 	if err == nil && needs.Scratch > 0 {
-		err = p.makeRoom(d, needs.Scratch)
+		err = p.makeRoom(d, needs.Disk())
 	}
 	return needs, err
 }

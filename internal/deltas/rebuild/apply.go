@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 
 	"redflag/internal/deltas/gziptokens"
 	"redflag/payload/delta"
@@ -37,7 +38,8 @@ func Apply(ctx context.Context, dst io.Writer, base Base, length int64, src io.R
 }
 
 // Resume is Apply that leaves what it has compressed in the directory dir, which it creates: at most about twice length
-// bytes. A later call writes the whole result again, but compresses only what dir lacks. The caller removes dir.
+// bytes, if the disk has room. A later call writes the whole result again, but compresses only what dir lacks. The
+// caller removes dir.
 func Resume(ctx context.Context, dst io.Writer, base Base, length int64, src io.Reader, scratch, dir string) error {
 	moved := new(progress)
 	ctx, cancel := watchProgress(ctx, moved)
@@ -58,12 +60,13 @@ func Resume(ctx context.Context, dst io.Writer, base Base, length int64, src io.
 		if err := r.flattenBase(ctx, scratch, base, moved); err != nil {
 			return fmt.Errorf("read the base: %w", err)
 		}
-		pieces, err := openPieces(dir, mostPieces(length))
+		spare, forPieces := spareResources(&r, length, filepath.Dir(scratch))
+		pieces, err := openPieces(dir, forPieces)
 		if err != nil {
 			return err
 		}
 		defer pieces.tidy()
-		workers := newWorkers(spareResources(&r, length, dir), pieces, moved)
+		workers := newWorkers(spare, pieces, moved)
 		return withFile(scratch, func(from *io.SectionReader) error { return r.follow(ctx, out, from, patch, workers) })
 	})
 	if err != nil && ctx.Err() != nil {

@@ -37,6 +37,13 @@ func openPieces(dir string, most int64) (*pieces, error) {
 	return p, nil
 }
 
+// Tidy removes from a directory of Resume what no later call uses, and the directory itself if it is empty then. No
+// call of Resume may be using it.
+func Tidy(dir string) {
+	(&pieces{dir: dir}).tidy()
+	_ = os.Remove(dir) // it fails if pieces are left
+}
+
 // tidy removes the temporary files, and returns the bytes of the others. No job may run.
 func (p *pieces) tidy() (kept int64) {
 	files, _ := os.ReadDir(p.dir) // an error shows when a file is created

@@ -87,6 +87,15 @@ func TestRebuildContinuesWhereItWasInterrupted(t *testing.T) {
 	require.ElementsMatch(t, append(paths[1:], full), kept(), "a full directory gets no more")
 }
 
+func TestOfferOfAReleasedNodeCountsTheDiskForJobs(t *testing.T) {
+	old, fresh := versions(t, 100_000)
+	made, _ := madeFrom(t, installed(old), piped(t, fresh, "xz", "-6", "-T2"), today)
+	released := made.Needs
+	released.JobScratch, released.LeastMemory = 0, 0
+	require.Greater(t, made.Needs.Disk(), made.Needs.Scratch)
+	require.GreaterOrEqual(t, released.Disk(), made.Needs.Disk(), "or else a machine refuses the delta only after it has paid for it")
+}
+
 func TestProbeTriesTheCommandForBlocks(t *testing.T) {
 	old, fresh := versions(t, 100_000)
 	made, _ := madeFrom(t, installed(old), piped(t, fresh, "xz", "-6", "-T2"), today)

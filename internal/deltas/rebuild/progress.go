@@ -10,7 +10,7 @@ import (
 // A rebuild ends once it has moved no byte for stallTime, which is counted in steps of stallStep.
 //
 // It has no other time limit, because a slow machine would then pay for the delta and for the whole file. Its work is
-// bounded all the same: the length of the result limits the bytes that can move, and maxParts the programs that start.
+// bounded all the same: by the lengths of the delta and of the result, and by maxParts for the programs that start.
 const (
 	stallTime = 10 * time.Minute
 	stallStep = 10 * time.Second

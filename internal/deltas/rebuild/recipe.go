@@ -30,12 +30,22 @@ type part struct {
 type Needs struct {
 	// Programs must be in its PATH.
 	Programs []string `json:"programs,omitempty"`
-	// Scratch is the disk space in bytes, in addition to the delta and its result.
+	// Scratch is the disk space in bytes for the flat form of the base.
 	Scratch int64 `json:"scratch,omitempty"`
+	// JobScratch is the same for one job at a time. Nodes up to 1.1.0 do not send it.
+	JobScratch int64 `json:"job_scratch,omitempty"`
 	// Memory is the most bytes that an agent of 1.1.0 and its programs take together. Nodes of 1.0.0 do not send it.
 	Memory int64 `json:"memory,omitempty"`
 	// LeastMemory is the same for this version, with one job at a time. Nodes up to 1.1.0 do not send it.
 	LeastMemory int64 `json:"least_memory,omitempty"`
+}
+
+// Disk returns the disk space in bytes, in addition to the delta and its result.
+func (n Needs) Disk() int64 {
+	if fromOldNode := n.LeastMemory == 0; fromOldNode && len(n.Programs) > 0 {
+		return n.Scratch + min(3*n.Scratch, usualJobScratch)
+	}
+	return n.Scratch + n.JobScratch
 }
 
 // ReadNeeds reads the beginning of a delta whose result has this length.
@@ -54,7 +64,7 @@ func ReadNeeds(src io.Reader, length int64) (Needs, error) {
 // needs returns those for a result of this length.
 func (r *recipe) needs(length int64) Needs {
 	return Needs{
-		Programs: programsOf(nil, r.parts), Scratch: r.base + r.diskForJobs(length),
+		Programs: programsOf(nil, r.parts), Scratch: r.base, JobScratch: r.diskForJobs(length),
 		Memory: r.ownMemory() + memoryOf(r.parts), LeastMemory: r.ownMemory() + leastMemoryOf(r.parts),
 	}
 }

@@ -38,14 +38,20 @@ func (r resources) holds(o resources) bool {
 	return o.cores <= r.cores && o.memory <= r.memory && o.disk <= r.disk
 }
 
-// diskForJobs returns the bytes on the disk that the jobs for a result of this length need, if one runs at a time.
+const (
+	// usualJobScratch is the bytes that suffice for the jobs of a package with xz at level 6, also with an opened kernel.
+	usualJobScratch = 288 << 20
+	// diskReserve is the bytes on the disk that a rebuild does not take for speed.
+	diskReserve = 256 << 20
+)
+
+// diskForJobs returns the bytes on the disk that the jobs for a result of this length need, if one runs at a time and no
+// piece is kept.
 func (r *recipe) diskForJobs(length int64) int64 {
 	const inputs = 3 // that of the running job, of the next, and of the block around it
 	largest := largestJob(r.parts)
-	if largest == 0 {
-		return 0
-	}
-	return min(inputs*largest, r.result) + mostPieces(length)
+	output := min(largest, length)
+	return min(inputs*largest, r.result) + output
 }
 
 // largestJob returns the most bytes of input that a job for these parts has.
@@ -57,12 +63,16 @@ func largestJob(parts []part) (most int64) {
 	return most
 }
 
-// spareResources returns what the machine can give to the jobs of a recipe whose result has this length. Where the
-// system does not say, one job runs at a time.
-func spareResources(r *recipe, length int64, dir string) resources {
+// spareResources returns what the machine can give to the jobs of a recipe whose result has this length, and the bytes
+// for their pieces. Where the system does not say, one job runs at a time.
+//
+// The jobs get half of the spare memory, so that the machine's own programs can grow without ending the rebuild.
+func spareResources(r *recipe, length int64, dir string) (jobs resources, forPieces int64) {
 	spare, _ := memory.Spare(machine)
 	free, _, _ := durable.DiskSpace(dir)
-	return resources{cores: int64(runtime.GOMAXPROCS(0)), memory: spare - r.ownMemory(), disk: free - r.diskForJobs(length) - length}
+	free = max(free-diskReserve-r.diskForJobs(length)-length, 0)
+	forPieces = min(mostPieces(length), free)
+	return resources{cores: int64(runtime.GOMAXPROCS(0)), memory: (spare - r.ownMemory()) / 2, disk: free - forPieces}, forPieces
 }
 
 // workers runs jobs at low priority: always one, and more as far as its resources allow. One goroutine calls its methods.
