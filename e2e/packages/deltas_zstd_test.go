@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/e2e/harness"
+	"redflag/internal/base/telemetry"
 	"redflag/internal/testing/tier"
 )
 
@@ -56,11 +57,12 @@ func TestMachineProvesItsOwnZstd(t *testing.T) {
 		return m.Log(agent)[before:]
 	}
 
+	const rebuilt = "content rebuilt from a delta"
 	log := upgrade("like-the-source", "", "1")
-	require.Equal(t, len(names), strings.Count(log, "content rebuilt from a delta"), log)
+	require.Equal(t, len(names), strings.Count(log, rebuilt), log)
 
 	log = upgrade("unlike-both", "-8", "2")
-	require.NotContains(t, log, "content rebuilt from a delta")
+	require.NotContains(t, log, rebuilt)
 	require.Equal(t, 2, strings.Count(log, "other bytes than that of the package's source"), "only three have cost a delta: %s", log)
-	require.NotContains(t, m.Log("n1"), "delta no longer offered", "it may be good for other machines")
+	require.NotContains(t, m.Log("n1"), telemetry.MessageDeltaWithdrawn, "it may be good for other machines")
 }

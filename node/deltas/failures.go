@@ -26,7 +26,7 @@ func (d *Deltas) fail(ctx context.Context, req *deltaproto.Request) error {
 		return nil
 	}
 	r.FailedOn = append(r.FailedOn[max(0, len(r.FailedOn)+1-maxFailures):], agent)
-	telemetry.For(ctx, d.log).Warn("delta no longer offered: a machine could not rebuild the file",
+	telemetry.For(ctx, d.log).Warn(telemetry.MessageDeltaWithdrawn,
 		"result", req.Result.SHA256, telemetry.KeyAgent, agent, "whole_region", d.failedFor(&r, ""))
 	return d.records.put(r.key(req), r)
 }

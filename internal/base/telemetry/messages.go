@@ -5,6 +5,7 @@ const (
 	MessageCommandFailed     = "command failed"
 	MessageContentEvicted    = "content evicted"
 	MessageContentFetched    = "content fetched"
+	MessageDeltaWithdrawn    = "delta no longer offered: a machine could not rebuild the file"
 	MessagePayloadDownloaded = "payload downloaded"
 	MessagePeerBanned        = "peer banned: it sends corrupt data"
 	MessagePieceCorrupt      = "piece failed its hash"

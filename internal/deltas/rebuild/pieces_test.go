@@ -92,8 +92,8 @@ func TestOfferOfAReleasedNodeCountsTheDiskForJobs(t *testing.T) {
 	made, _ := madeFrom(t, installed(old), piped(t, fresh, "xz", "-6", "-T2"), today)
 	released := made.Needs
 	released.JobScratch, released.LeastMemory = 0, 0
-	require.Greater(t, made.Needs.Disk(), made.Needs.Scratch)
-	require.GreaterOrEqual(t, released.Disk(), made.Needs.Disk(), "or else a machine refuses the delta only after it has paid for it")
+	require.Greater(t, made.Disk(), made.Scratch)
+	require.GreaterOrEqual(t, released.Disk(), made.Disk(), "or else a machine refuses the delta only after it has paid for it")
 }
 
 func TestProbeTriesTheCommandForBlocks(t *testing.T) {
