@@ -91,6 +91,10 @@ func (*aging) Indexes(context.Context) ([]api.PackageIndex, error) { return nil,
 
 func (m *aging) PackagesChanged() time.Time { return m.since }
 
+func (*aging) Simulate(_ context.Context, updates []api.PackageChange) ([]api.PackageChange, error) {
+	return updates, nil
+}
+
 func (*aging) Lists(context.Context) ([]lists.Source, error) {
 	return []lists.Source{{Name: "main", URLs: []string{"http://deb.example.org/debian"}, Checked: time.Now(), Security: true}}, nil
 }
