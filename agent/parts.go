@@ -170,13 +170,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 		DataDir: a.cfg.DataDir, ID: id.ID, Region: id.Region, Swarm: peers, Limits: limits, Nodes: client.Nodes, Sockets: a.cfg.Sockets, Logger: a.log,
 		Memory: machine.SpareMemory, Metered: metered, Meter: a.meter, Link: pollCfg.Link,
 		Payloads: peers, Versions: store, Targets: targets, Journal: commands, Retry: fetch.NewRetryLimits(a.cfg.NetworkTimeout), RequestPoll: pollCfg.Requests.Poll,
-		Free: func() int64 {
-			free, total, err := durable.DiskSpace(a.cfg.DataDir)
-			if err != nil {
-				return 0
-			}
-			return free - min(minFreeForPackages, total/freeShare)
-		},
+		Free: func() int64 { return durable.SpareSpace(a.cfg.DataDir) },
 	})
 	if err != nil {
 		return err
@@ -282,13 +276,6 @@ func (a *Agent) serveStatus(ctx context.Context, poller *poll.Poller) error {
 	}
 	return nil
 }
-
-// minFreeForPackages is the disk space in bytes that the mirror leaves free for everything
-// else: the package manager needs room for the same packages.
-const minFreeForPackages = 256 << 20
-
-// freeShare caps the space that the mirror leaves free on a small disk, at 1/freeShare of the disk.
-const freeShare = 10
 
 func resumeSwarm(ctx context.Context, s *swarm.Swarm, store *versions.Store, commands *journal.Journal) error {
 	needed, spare, err := commands.Downloads()

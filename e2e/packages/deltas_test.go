@@ -113,9 +113,12 @@ func TestEveryDoubtEndsInTheRightFile(t *testing.T) {
 	require.NotContains(t, log, rebuilt, "the node has sent the delta of another pair")
 	require.Contains(t, log, telemetry.MessageWholeFile)
 
-	// crash kills the agent in the middle of a rebuild, and returns the delta that it has left.
+	// crash kills the agent in the middle of a rebuild, and returns the delta that it has left. The package's control
+	// files are compressed by then, and its data is not.
 	crash := func() (delta string) {
-		inRebuild("kill -9 $PPID")
+		isControl := "[ $(stat -Lc%s /dev/stdin) -lt 100000 ]"
+		awaitPiece := "until ls " + disk + "/interrupted/* | grep -qv temp-; do sleep 0.1; done"
+		inRebuild(isControl + " || { " + awaitPiece + "; kill -9 $PPID; }")
 		release()
 		apt("download", "app")
 		<-agent.Done
@@ -129,10 +132,10 @@ func TestEveryDoubtEndsInTheRightFile(t *testing.T) {
 	require.FileExists(t, filepath.Join(disk, "scratch"))
 	forget()
 	require.NoFileExists(t, filepath.Join(disk, "scratch"))
-	interrupted := func() []os.DirEntry { return harness.Must(os.ReadDir(filepath.Join(disk, "interrupted"))) }
-	require.Len(t, interrupted(), 1, "the work so far outlasts the restart")
+	pieces := func() []string { return harness.Must(filepath.Glob(filepath.Join(disk, "interrupted", "*", "*"))) }
+	require.Len(t, pieces(), 1, "the finished piece outlasts the restart, and no temporary file")
 	require.Contains(t, install(), rebuilt, "after kill -9")
-	require.Empty(t, interrupted())
+	require.Empty(t, pieces())
 
 	delta := crash()
 	damaged := harness.Must(os.ReadFile(delta))

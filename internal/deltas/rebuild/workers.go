@@ -38,12 +38,8 @@ func (r resources) holds(o resources) bool {
 	return o.cores <= r.cores && o.memory <= r.memory && o.disk <= r.disk
 }
 
-const (
-	// usualJobScratch is the bytes that suffice for the jobs of a package with xz at level 6, also with an opened kernel.
-	usualJobScratch = 288 << 20
-	// diskReserve is the bytes on the disk that a rebuild does not take for speed.
-	diskReserve = 256 << 20
-)
+// usualJobScratch is the bytes that suffice for the jobs of a package with xz at level 6, also with an opened kernel.
+const usualJobScratch = 288 << 20
 
 // diskForJobs returns the bytes on the disk that the jobs for a result of this length need, if one runs at a time and no
 // piece is kept.
@@ -69,8 +65,7 @@ func largestJob(parts []part) (most int64) {
 // The jobs get half of the spare memory, so that the machine's own programs can grow without ending the rebuild.
 func spareResources(r *recipe, length int64, dir string) (jobs resources, forPieces int64) {
 	spare, _ := memory.Spare(machine)
-	free, _, _ := durable.DiskSpace(dir)
-	free = max(free-diskReserve-r.diskForJobs(length)-length, 0)
+	free := max(durable.SpareSpace(dir)-r.diskForJobs(length)-length, 0)
 	forPieces = min(mostPieces(length), free)
 	return resources{cores: int64(runtime.GOMAXPROCS(0)), memory: (spare - r.ownMemory()) / 2, disk: free - forPieces}, forPieces
 }
