@@ -18,12 +18,6 @@ import (
 // Distributions offer one version of a package, so after an update its previous version is gone from the source. A job
 // therefore rebuilds each package that it replaces from the installed files, and a rollback installs these copies.
 
-const (
-	// Copies leave this much of the disk free, or 1/spareShare of a small one, besides the room for the install.
-	spareRoom  = 256 << 20
-	spareShare = 10
-)
-
 // savedName returns the name of a package's copy.
 func savedName(name, version, arch string) string {
 	return strings.ReplaceAll(name+"_"+version+"_"+arch+".deb", ":", "%3a")
@@ -40,7 +34,7 @@ func (j *job) save(ctx context.Context) error {
 	}
 	j.plan.Result.Saves = true
 	replaced := slices.DeleteFunc(slices.Concat(j.plan.Changes, j.plan.Unneeded), func(c api.PackageChange) bool { return c.Installed == "" })
-	sizes, room := make([]int64, len(replaced)), j.roomForCopies()
+	sizes, room := make([]int64, len(replaced)), durable.SpareSpace(j.Saved)
 	for i, c := range replaced {
 		sizes[i] = j.database().InstalledSize(ctx, j.installed[j.key(c.Name, c.Arch)])
 	}
@@ -77,14 +71,6 @@ func (j *job) growth() (sum int64) {
 		}
 	}
 	return sum
-}
-
-func (j *job) roomForCopies() int64 {
-	free, total, err := durable.DiskSpace(j.Saved)
-	if err != nil {
-		return 0
-	}
-	return free - min(spareRoom, total/spareShare)
 }
 
 // saveOne returns the bytes that it has used of room. installed is the size of the package's files.
