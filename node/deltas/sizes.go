@@ -60,7 +60,7 @@ func (d *Deltas) madeAhead() map[Step]FormSizes {
 		if o.Outcome != deltaproto.Ready {
 			continue
 		}
-		if rebuild.HasUnusualLevel(o.Probes) { // a node does not know which machines have the agent and the memory for it
+		if rebuild.OnlyForSome(o.Probes) { // a node does not know for which machines
 			continue
 		}
 		for _, step := range []Step{{Result: p.result, Version: p.base.Version}, {Result: p.result}} {

@@ -130,10 +130,12 @@ func TestSmallPackageIsLeftToTheMachinesZstd(t *testing.T) {
 	require.Zero(t, made.Closed)
 	require.Len(t, made.Probes, 1)
 	require.Empty(t, made.Probes[0].Sum, "so that agents of 1.1.0 refuse the delta")
+	require.True(t, rebuild.OnlyForSome(made.Probes))
 	require.ErrorIs(t, rebuild.Check(t.Context(), made.Probes), rebuild.ErrUnproven)
 	require.NotZero(t, probed(t, result, rebuild.Options{Trials: true}, other).Closed, "an earlier agent would not check the probe")
 
 	byChance := probed(t, result, node, func(*testing.T) {})
+	require.False(t, rebuild.OnlyForSome(byChance.Probes))
 	other(t)
 	require.ErrorIs(t, rebuild.Check(t.Context(), byChance.Probes), rebuild.ErrUnproven, "two versions can agree on one package")
 	err := rebuild.Check(t.Context(), made.Probes)

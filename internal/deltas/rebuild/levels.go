@@ -59,11 +59,6 @@ func (g *guesses) acceptLevel(ctx context.Context, coder int, src *io.SectionRea
 	return src.Size() > g.size/2 && g.accept(ctx, coder, src, false) && g.byCoder[coder].checks > 0
 }
 
-// HasUnusualLevel reports whether the delta with these probes is one of Options.AllLevels.
-func HasUnusualLevel(probes []Probe) bool {
-	return slices.ContainsFunc(probes, func(p Probe) bool { return p.Coder >= firstLevel })
-}
-
 // checkLevelProbes returns an error if parts have one of levelCoders without a probe.
 func checkLevelProbes(parts []part, probes []Probe) error {
 	lacksProbe := func(coder int) bool {

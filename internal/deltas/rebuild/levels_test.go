@@ -26,7 +26,7 @@ func TestDebsOfAllLevelsGetSmallDeltas(t *testing.T) {
 		require.NoError(t, rebuild.Check(t.Context(), made.Probes), level)
 		require.True(t, slices.ContainsFunc(made.Probes, func(p rebuild.Probe) bool { return p.Coder >= releasedCoders }), level)
 		require.Equal(t, rebuild.VersionProbes, made.Version, "earlier agents check no probes")
-		require.True(t, rebuild.HasUnusualLevel(made.Probes), level)
+		require.True(t, rebuild.OnlyForSome(made.Probes), level)
 	}
 }
 

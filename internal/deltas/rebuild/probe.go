@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"slices"
 	"sync"
 )
 
@@ -30,15 +31,25 @@ type Probe struct {
 	Wrong string `json:"wrong,omitempty"`
 }
 
+// OnlyForSome reports whether the delta with these probes is one of Options.AllLevels or Options.Trials. Agents up to
+// 1.1.0 refuse it, and later ones may lack the memory or the proof of their zstd.
+func OnlyForSome(probes []Probe) bool {
+	return slices.ContainsFunc(probes, func(p Probe) bool {
+		isTrial := p.Sum == "" && p.Sample == nil
+		return isTrial || p.Coder >= firstLevel
+	})
+}
+
 // probing is held while a probe runs, so that many downloads do not start as many programs.
 var probing sync.Mutex
 
 // Check returns ErrOtherBytes if a program of this machine fails its probe, ErrProgram if it does not run, and
 // ErrMemory if the machine has too little memory to try. It returns ErrUnproven only if all other probes have passed.
-func Check(ctx context.Context, probes []Probe) (unproven error) {
+func Check(ctx context.Context, probes []Probe) error {
 	if len(probes) > len(coders) {
 		return errors.New("the delta has too many probes")
 	}
+	var unproven error
 	for _, p := range probes {
 		if err := p.check(ctx); errors.Is(err, ErrUnproven) {
 			unproven = err
