@@ -264,6 +264,10 @@ type Plan struct {
 	IgnoreWindows bool `json:"ignore_windows,omitempty" cbor:"20,keyasint,omitempty"`
 	// IgnoreWindowsUntil is when IgnoreWindows ends. Nodes set it in their answers; leave it out of a request.
 	IgnoreWindowsUntil time.Time `json:"ignore_windows_until,omitzero" cbor:"-"`
+	// DownloadEarly lets the machines of an open wave download an install before their maintenance windows. Unlike with
+	// FetchAhead, which takes precedence, such a machine begins only if a node allows that in its window. A metered machine
+	// does not download early in the first of several waves, and agents up to 1.1.0 never do.
+	DownloadEarly bool `json:"download_early,omitempty" cbor:"21,keyasint,omitempty"`
 }
 
 // Defaults of Plan.Timeout and Plan.Expiry.

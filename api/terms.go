@@ -10,6 +10,8 @@ type Terms struct {
 	FetchAhead   bool   `json:"fetch_ahead,omitempty"`
 	FetchWindows string `json:"fetch_windows,omitempty"`
 	Urgent       bool   `json:"urgent,omitempty"`
+	// DownloadEarly means that the command was sent before its window; see Plan.DownloadEarly.
+	DownloadEarly bool `json:"download_early,omitempty"`
 	// IgnoreWindowsUntil is that of the Plan.
 	IgnoreWindowsUntil time.Time `json:"ignore_windows_until,omitzero"`
 	// Turn means that the change needs the turn of the machine's site, which only a node can give.

@@ -198,5 +198,6 @@ func paceOf(plan *api.Plan) api.Plan {
 	return api.Plan{
 		Waves: plan.Waves, RegionOrder: plan.RegionOrder, Soak: plan.Soak, SuccessPercent: plan.SuccessPercent, MaxFailurePercent: plan.MaxFailurePercent,
 		Windows: plan.Windows, Gates: plan.Gates, PerSite: plan.PerSite, PerLabel: plan.PerLabel, FetchAhead: plan.FetchAhead, FetchWindows: plan.FetchWindows,
+		DownloadEarly: plan.DownloadEarly,
 	}
 }

@@ -102,6 +102,7 @@ func (r *Runner) newRun(p *Policy) *run {
 }
 
 func (r *run) useLevel(level int) {
+	r.Policy = r.atLevel(level)
 	r.hasBlocks = level >= protocol.LevelBlocks
 	r.hasPauses = level >= protocol.LevelWholePolicies
 }

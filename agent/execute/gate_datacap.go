@@ -62,7 +62,7 @@ func (e *Executor) newPackageCheck(t *task) patchset.Afford {
 			if quota := e.settings().Bytes(api.SettingAgentMirror); size > quota {
 				return api.Failf(api.ErrorDisk, "the packages need %s, but the package cache of this machine is limited to %s; raise the setting %s, or use redflag rollout create --fetch-ahead", api.Bytes(size), api.Bytes(quota), api.SettingAgentMirror)
 			}
-		} else if t.terms.FetchAhead || set.Upgrade != nil { // an upgrade can exceed the quota, and would be fetched twice
+		} else if t.terms.FetchAhead || t.terms.DownloadEarly || set.Upgrade != nil { // an upgrade can exceed the quota, and would be fetched twice
 			t.Pinned = t.job.Pin(t.Pinned, set, files)
 		}
 		if !e.link.Limited() {

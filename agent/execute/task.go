@@ -195,7 +195,7 @@ func (e *Executor) attemptUntilDone(t *task) error {
 		if err := e.awaitNextAttempt(t); err != nil {
 			return err
 		}
-		if err := e.attempt(t); !e.shouldTryAgain(t, err) {
+		if err := e.attempt(t); !e.shouldTryAgain(t, err) && !e.triesAgainInWindow(t, err) {
 			return err
 		}
 		e.startBrokenServices(t)

@@ -59,6 +59,7 @@ const (
 	needsChange        // whyChangeWaits has a reason, another command has the machine, or no node has agreed
 	needsNoChange      // the machine is changing, so a scan would be wrong
 	needsNode          // the attempt has failed while no node could be reached
+	needsWindow        // the attempt has failed before the maintenance window
 )
 
 // wait is why a task cannot go on.
@@ -104,6 +105,23 @@ func (e *Executor) shouldTryAgain(t *task, err error) bool {
 		return true
 	}
 	return false
+}
+
+// triesAgainInWindow reports whether a command makes another attempt in its maintenance window, because an early download
+// has failed with err. That attempt starts afresh, so an early download never decides the result of a command.
+func (e *Executor) triesAgainInWindow(t *task, err error) bool {
+	early := t.terms.DownloadEarly && !t.Irreversible() && e.calendarWait(t).Code != ""
+	if err == nil || !early || t.ctx.Err() != nil || errors.Is(err, errNotJournalled) {
+		return false
+	}
+	t.log.Warn("early download failed, trying again in the maintenance window", telemetry.KeyError, err)
+	t.Prefetched = false
+	t.Worked = 0
+	t.ready = false
+	t.rest = nil
+	t.fullSince = time.Time{}
+	_ = e.endAttempt(t, needsWindow)
+	return true
 }
 
 // offline reports whether the agent's last poll has reached no node.
@@ -161,6 +179,10 @@ func (e *Executor) tryBeginAttempt(t *task) (w *wait) {
 		w = e.whyChangeWaits(t)
 		if w == nil && t.cmd.Kind == api.KindReboot {
 			w = e.waitBehindEarlierChanges(t)
+		}
+	case needs == needsWindow:
+		if why := e.calendarWait(t); why.Code != "" {
+			w = &wait{Wait: why, until: nextMinute(time.Now())}
 		}
 	case needs == needsNode && e.offline():
 		w = &wait{Wait: waits.Because(waits.NoNode, waitsForLink)}

@@ -324,6 +324,7 @@ func TestLeave(t *testing.T) {
 		"may go ahead alone":     {terms: api.Terms{FetchAhead: true}, answer: api.PollResponse{Proceed: id}, want: "succeeded"},
 		"was not heard":          {terms: api.Terms{FetchAhead: true}, want: unanswered},
 		"does not fetch ahead":   {answer: api.PollResponse{Proceed: id}, want: unanswered},
+		"has downloaded early":   {terms: api.Terms{DownloadEarly: true}, answer: api.PollResponse{Proceed: id}, want: unanswered},
 		"needs its turn":         {terms: api.Terms{FetchAhead: true, Turn: true}, answer: api.PollResponse{Proceed: id}, want: unanswered},
 		"is too late to":         {terms: api.Terms{FetchAhead: true}, answer: api.PollResponse{Proceed: id}, late: true, want: unanswered},
 		"has heard of the pause": {terms: api.Terms{FetchAhead: true}, answer: paused, want: "waiting: the rollout is paused"},
@@ -367,4 +368,18 @@ func TestTurnThatComesTooLate(t *testing.T) {
 		require.Equal(t, windowClosed, m.status(1))
 		require.Equal(t, &api.Change{Phase: api.PhaseWaiting, Asks: true}, m.answers(api.PollResponse{}))
 	})
+}
+
+func TestEarlyDownloadThatFailsIsRepeatedInTheWindow(t *testing.T) {
+	for want, inTheWindow := range map[string]error{"succeeded": nil, "failed": trust.ErrSignature} {
+		synctest.Test(t, func(t *testing.T) {
+			m := newMachine(t)
+			m.shelf.onTarget = func() error { return trust.ErrSignature }
+			m.send(inWindow(m.offer(1, "app", "1", 0, api.Terms{DownloadEarly: true}), "02:00-03:00"))
+			m.runs()
+			require.Equal(t, "queued: the maintenance window of the rollout is closed", m.after(time.Hour, 1))
+			m.shelf.set(func() { m.shelf.onTarget = func() error { return inTheWindow } })
+			require.Equal(t, want, m.after(time.Hour, 1))
+		})
+	}
 }

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"slices"
 	"time"
 
 	"redflag/api"
@@ -25,6 +26,9 @@ type Lease struct {
 	// Site is the agent's site, for rollouts with a concurrency limit. An agent that does not announce its changes takes
 	// its turn when it gets the lease.
 	Site string `cbor:"6,keyasint,omitempty"`
+	// Early lists the commands that are sent before their window, so that their timeouts do not run yet. It counts only in
+	// rollouts with api.Plan.DownloadEarly, and so needs no level of its own.
+	Early []string `cbor:"7,keyasint,omitempty"`
 }
 
 func (Lease) entryType() EntryType { return TypeLease }
@@ -74,10 +78,15 @@ func (e Lease) lease(t *tx, commandID string) *api.Error {
 	row.LeasedBy = e.NodeID
 	row.LeasedAt = t.now
 	row.LeaseUntil = t.now.Add(e.Duration)
-	if row.Deadline.IsZero() {
-		row.Deadline = t.now.Add(c.rollout.Plan.CommandTimeout())
+	plan := &c.rollout.Plan
+	if plan.DownloadEarly && row.Waited { // the agent has not received an early lease, so this one sets the deadline
+		row.Waited = false
+		row.Deadline = time.Time{}
 	}
-	if e.Announces && c.rollout.Plan.FetchAhead {
+	if row.Deadline.IsZero() {
+		row.Deadline = t.now.Add(plan.CommandTimeout())
+	}
+	if e.Announces && (plan.FetchAhead || plan.DownloadEarly && slices.Contains(e.Early, commandID)) {
 		row.suspendTimeout(&c.rollout)
 	}
 	t.putExecution(c, row)

@@ -131,6 +131,15 @@ func (m *Machine) RolloutSize(id string) int {
 	return 0
 }
 
+// AwaitsFirstWave reports whether an unfinished rollout has several waves, and the first has not passed yet. It only
+// reads memory.
+func (m *Machine) AwaitsFirstWave(id string) bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	r := m.index.byID[id]
+	return r != nil && r.wave == 1 && len(r.waves) > 1
+}
+
 // payloadSize caches the last result of downloadSizeLocked. When a wave opens, many polls ask for the same size.
 type payloadSize struct {
 	of      *activeRollout

@@ -46,6 +46,9 @@ func (e CreateRollout) level() int {
 	if e.plan().IgnoreWindows {
 		return protocol.LevelIgnoreWindows
 	}
+	if e.plan().DownloadEarly {
+		return protocol.LevelEarlyDownloads
+	}
 	if e.Reason != "" {
 		return LevelAccess
 	}

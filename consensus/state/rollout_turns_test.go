@@ -171,6 +171,27 @@ func TestReadyCanaryKeepsItsPlace(t *testing.T) {
 	require.Equal(t, []any{api.RolloutRunning, 1, 1, 0}, []any{got.State, got.Released, got.Ready, got.Failures()})
 }
 
+// A machine is switched off before it can report that it waits.
+func TestEarlyLeaseNeitherBeginsNorTimesOut(t *testing.T) {
+	r := held(t, 2)
+	r.must(planned(version("r1", "1.0.0"), api.Plan{DownloadEarly: true, Timeout: api.Duration(time.Hour)}))
+	send := func(i int, early bool) time.Duration {
+		l := lease(agentName(i), api.TryID("r1", agentName(i), 1))
+		l.Announces = true
+		if early {
+			l.Early = l.CommandIDs
+		}
+		r.must(l)
+		c, _ := r.Command(l.CommandIDs[0])
+		return c.Deadline.Sub(c.LeasedAt)
+	}
+	send(0, true)
+	got := r.after(3*24*time.Hour, 2, 0)
+	require.Equal(t, []int{1, 0, 0}, []int{got.Offline, got.Lost, got.Failures()})
+	require.Greater(t, send(1, true), time.Hour)
+	require.Equal(t, time.Hour, send(1, false), "the first answer was lost, and the window is open now")
+}
+
 // rollsBack creates a rollback of r2 on the first n agents, with one turn for each site.
 func (r *rig) rollsBack(id string, n int, plan api.Plan) {
 	r.Helper()

@@ -183,6 +183,40 @@ func TestPatchSetInstallsWithoutANode(t *testing.T) {
 	require.Equal(t, 1, m.AwaitRollout("r1").Counts["succeeded"])
 }
 
+// TestPolicyDownloadsBeforeTheWindow has a package that is larger than the machine's mirror.
+func TestPolicyDownloadsBeforeTheWindow(t *testing.T) {
+	t.Parallel()
+	harness.NeedPrivateRoots(t)
+	m := harness.NewMesh(t)
+	m.Found()
+	r := harness.NewPrivateRootOf(m)
+	s := harness.NewPatchSource(t, r)
+	s.Release("1.0", harness.Deb{Name: "charts"})
+	s.Use(r)
+	r.Must("apt-get -q update && apt-get -qy install charts")
+	s.Release("2.0", harness.Deb{Name: "charts", Files: map[string]string{"usr/share/charts/data": string(harness.Random(1, 3<<20))}})
+	m.Run("settings", "set", "agent.mirror_quota=1MiB", "maintenance.windows="+time.Now().AddDate(0, 0, 3).Weekday().String()+" 02:00-05:00 UTC")
+	r.Must("apt-get -q update")
+	r.Scan()
+	const rules = "when: daily\nscan: false\nreboot: never\nrehearse-within: 0s\ndownload-early: true\n"
+	require.NoError(t, os.WriteFile(m.Path("early.yaml"), []byte(rules), 0o600))
+	m.Run("patches", "run", "-f", m.Path("early.yaml"), "--keys", m.DelegatePatchSets("timer", "*-early"))
+	id := regexp.MustCompile(`\S+-early`).FindString(m.Run("rollout", "list"))
+
+	m.Eventually("the machine is ready", func() bool { return strings.Contains(m.Run("rollout", "show", id), "ready to change: 1 of 1") })
+	sum, err := exec.Command("sha256sum", s.Pool("charts", "2.0")).Output()
+	require.NoError(t, err)
+	require.NotEmpty(t, r.Must("find /var/lib/redflag-agent/mirror -name '"+string(sum[:64])+"*'"))
+	require.Equal(t, "1.0 install ok installed", r.Dpkg("charts"))
+
+	m.Run("settings", "set", "maintenance.windows=daily 00:00-24:00")
+	require.Equal(t, 1, m.AwaitRollout(id).Counts["succeeded"])
+	require.Equal(t, "2.0 install ok installed", r.Dpkg("charts"))
+	var done harness.Transfer
+	m.RunJSON(&done, "rollout", "show", id)
+	require.Less(t, done.Fetched(), int64(4<<20), "the package is downloaded once")
+}
+
 // rollBackPatches returns the machine to the versions before its patch set.
 func rollBackPatches(r *harness.PrivateRoot) {
 	r.T.Helper()

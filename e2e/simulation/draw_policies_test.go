@@ -90,7 +90,7 @@ func (d *drawing) policy(name string, keys ...string) {
 		}
 	}
 	if d.sometimes("windows", 50) {
-		keys = append(keys, `"window=daily 04:00-11:00"`)
+		keys = append(keys, `"window=daily 04:00-11:00"`, fmt.Sprint("download-early=", name == "daily"))
 	}
 	d.add(append([]string{"policy", name}, keys...)...)
 }

@@ -42,7 +42,7 @@ func (pl *Polls) takeChanges(ctx context.Context, g *gate, site state.Site, prog
 			continue
 		}
 		s := pl.replica.State().ClearanceOf(p.CommandID, site)
-		s.Stopped = cmp.Or(s.Stopped, outside)
+		s.Stopped = cmp.Or(s.Stopped, outside, pl.asksTooEarly(g, &p))
 		change, reason := s.AnswerAnnouncement(p.Change)
 		if change != nil && budget > 0 {
 			budget--

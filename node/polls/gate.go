@@ -32,6 +32,11 @@ type gate struct {
 	// binding is the result of state.Machine.BindingFreezes.
 	binding map[string]string
 	timed   openings
+	// hasDataCap says that the agent's site has one, and awaitsFirstWave is that of state.Machine.
+	hasDataCap      bool
+	awaitsFirstWave func(rolloutID string) bool
+	// early has the IDs of the commands that pass the gate only to be downloaded.
+	early []string
 }
 
 // closed is a state.Gate. A command waits until the machine is ready and its calendar is open.
@@ -39,9 +44,10 @@ func (g *gate) closed(c *api.Command, plan *api.Plan, payload int64) api.Wait {
 	c.Windows = g.windowsFor(plan)
 	calendar, readiness := g.calendar(c.RolloutID, c.Kind, plan), g.seen.Readiness
 	why := calendar.Closed(g.seen.LastPoll)
+	ownWindowClosed := g.followsTerms && readiness != nil && readiness.WindowOpen != nil && !*readiness.WindowOpen
 	if why.Code != "" {
 		g.timed[c.ID] = calendar.Open
-	} else if g.followsTerms && readiness != nil && readiness.WindowOpen != nil && !*readiness.WindowOpen {
+	} else if ownWindowClosed {
 		g.timed[c.ID] = func(time.Time) bool { return false } // the agent polls when its own window opens
 	}
 	tooOld := g.wouldIgnoreExclusion(c.Kind, c.Artifact, c.Version)
@@ -62,7 +68,10 @@ func (g *gate) closed(c *api.Command, plan *api.Plan, payload int64) api.Wait {
 		g.timed[c.ID] = func(time.Time) bool { return false } // an upgraded agent polls at once
 		return waits.For(waits.Unsupported)
 	case plan.FetchAhead && g.followsTerms && c.Kind.ChangesMachine() && !g.decidesAlone(c.RolloutID, plan):
-		return waits.AtGates(api.Gates{DiskFree: plan.Gates.DiskFree}, unblocked(readiness, func(api.Blocked) bool { return true }), payload)
+		return g.closedForDownload(plan, payload)
+	case (waits.IsCalendar(why.Code) || why.Code == "" && ownWindowClosed) && g.mayDownloadEarly(c, plan):
+		g.early = append(g.early, c.ID)
+		return g.closedForDownload(plan, payload)
 	case why.Code != "":
 		return why
 	}
@@ -70,6 +79,11 @@ func (g *gate) closed(c *api.Command, plan *api.Plan, payload int64) api.Wait {
 		return b.Gate == api.GateHold && (g.followsTerms || !c.Kind.ChangesMachine())
 	}
 	return waits.AtGates(plan.Gates, unblocked(readiness, enforced), payload)
+}
+
+// closedForDownload returns why a machine cannot download a command, for an agent that checks all else before its change.
+func (g *gate) closedForDownload(plan *api.Plan, payload int64) api.Wait {
+	return waits.AtGates(api.Gates{DiskFree: plan.Gates.DiskFree}, unblocked(g.seen.Readiness, func(api.Blocked) bool { return true }), payload)
 }
 
 // calendar leaves out the machine's own windows: its readiness says whether they are open by its own clock.
@@ -122,9 +136,14 @@ func (pl *Polls) stopsOld(g *gate, commandID string) api.Wait {
 	return cmp.Or(g.wouldIgnoreExclusion(api.KindInstall, api.PatchesArtifact, set), pl.outside(g, commandID))
 }
 
-// mustAsk makes such an agent begin its new commands only with a node's answer.
+// mustAsk makes such an agent begin its new commands only with a node's answer. Any agent needs one for a command that
+// it gets before its window.
 func (pl *Polls) mustAsk(g *gate, sent []api.Command) {
-	for _, c := range sent {
+	for i, c := range sent {
+		if slices.Contains(g.early, c.ID) && c.Terms != nil {
+			sent[i].Announce = api.AnnounceAsk
+			c.Terms.DownloadEarly = true
+		}
 		if _, plan, ok := pl.replica.State().PlanOf(c.RolloutID); ok && c.Terms != nil && g.decidesAlone(c.RolloutID, &plan) {
 			c.Terms.AloneUntil, c.Terms.FetchAhead = c.CreatedAt, false
 		}

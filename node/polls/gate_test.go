@@ -48,6 +48,32 @@ func TestWhatAnAgentChecksItselfDoesNotKeepItsCommand(t *testing.T) {
 	require.Contains(t, gateAt(nil, frozen, true, now)(install, &api.Plan{}, 0), "frozen")
 }
 
+func TestWhoDownloadsEarly(t *testing.T) {
+	yes, no := true, false
+	nights := api.Settings{Values: map[api.SettingKey]string{api.SettingWindows: "daily 02:00-05:00 UTC"}}
+	for name, tc := range map[string]struct {
+		change      func(*gate, *api.Command)
+		sent, early bool
+	}{
+		"outside its window":     {func(*gate, *api.Command) {}, true, true},
+		"inside its window":      {func(g *gate, _ *api.Command) { g.settings = api.Settings{} }, true, false},
+		"outside its own window": {func(g *gate, _ *api.Command) { g.settings, g.seen.Readiness.WindowOpen = api.Settings{}, &no }, true, true},
+		"agent of 1.1.0":         {func(g *gate, _ *api.Command) { g.seen.Protocol = protocol.Releases }, false, false},
+		"reboot":                 {func(_ *gate, c *api.Command) { c.Kind = api.KindReboot }, false, false},
+		"metered canary":         {func(g *gate, _ *api.Command) { g.seen.Readiness.Metered = &yes }, false, false},
+		"canary with a data cap": {func(g *gate, _ *api.Command) { g.hasDataCap = true }, false, false},
+		"data cap, later wave":   {func(g *gate, c *api.Command) { g.hasDataCap, c.RolloutID = true, "proved" }, true, true},
+	} {
+		seen := &api.Presence{LastPoll: time.Date(2030, 5, 6, 12, 0, 0, 0, time.UTC), Protocol: protocol.Current, Readiness: &api.Readiness{}}
+		g := &gate{seen: seen, settings: nights, followsTerms: true, timed: openings{}, restartsServices: noServices}
+		g.awaitsFirstWave = func(id string) bool { return id != "proved" }
+		c := &api.Command{Kind: api.KindInstall}
+		tc.change(g, c)
+		why := g.closed(c, &api.Plan{DownloadEarly: true}, 0)
+		require.Equal(t, []bool{tc.sent, tc.early}, []bool{why.Code == "", len(g.early) > 0}, name)
+	}
+}
+
 func TestEarlierAgentsGetWindowsThatTheyCanRead(t *testing.T) {
 	monthly := api.Settings{Values: map[api.SettingKey]string{api.SettingWindows: "second tuesday 02:00-05:00"}}
 	c := &api.Command{Kind: api.KindInstall}

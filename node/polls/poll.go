@@ -178,6 +178,8 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 	g.restartsServices = pl.metadata.RestartsServices
 	g.excludedIn = pl.replica.State().ExcludedVersionIn
 	g.isUpgrade = pl.replica.State().IsUpgrade
+	g.hasDataCap = resp.Allowance != nil
+	g.awaitsFirstWave = pl.replica.State().AwaitsFirstWave
 	g.binding = pl.replica.State().BindingFreezes(id.ID, seen.LastPoll)
 	if announces {
 		if turnSoon, err = pl.takeChanges(ctx, g, site, req.Progress, &resp); err != nil {
@@ -207,7 +209,7 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 	if err := pl.makeWay(ctx, seen); err != nil {
 		return nil, err
 	}
-	if err := pl.lease(ctx, state.Lease{AgentID: id.ID, Announces: announces, Site: site.Name}, due, &resp); err != nil {
+	if err := pl.lease(ctx, state.Lease{AgentID: id.ID, Announces: announces, Site: site.Name, Early: g.early}, due, &resp); err != nil {
 		return nil, err
 	}
 	pl.mustAsk(g, resp.Commands)

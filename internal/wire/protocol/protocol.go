@@ -24,6 +24,8 @@ const (
 	Fixes = Restarts
 	// Exclusions is the number from which an agent keeps the packages back that are excluded on its machine.
 	Exclusions = Restarts
+	// EarlyDownloads is the number from which an agent follows api.Terms.DownloadEarly.
+	EarlyDownloads = Restarts
 
 	// Current is the number of this version.
 	Current = Restarts
@@ -44,6 +46,9 @@ const LevelRestarts = 13
 
 // LevelIgnoreWindows is the level of the log from which a rollout can lift the maintenance windows.
 const LevelIgnoreWindows = 13
+
+// LevelEarlyDownloads is the level of the log from which a rollout can have api.Plan.DownloadEarly.
+const LevelEarlyDownloads = 13
 
 // LevelExclusions is the level of the log from which nodes know exclusions.
 const LevelExclusions = 13

@@ -30,6 +30,8 @@ is not a node, with the key of a role that signs only patch sets (redflag keys d
   name            the end of the names of its sets and rollouts, DATE-NAME (default: the file's name)
   scan            whether the machines scan first (default true)
   withdraw-after  the age from which it withdraws its sets that are no longer assigned (default: never)
+  download-early  whether machines download before their window; unlike with fetch-ahead, they
+                  install only if a node allows it then (default false)
 
 The other keys are flags of patches approve:
   to, security, older-than, only, except, from, reboot, reboot-for-services, check, check-within, contact-within,

@@ -77,6 +77,7 @@ func readPolicy(file string, client *api.Client, warnings io.Writer) (*policy.Po
 	f.StringVar(&when, "when", "", "")
 	f.BoolVar(&p.Scan, "scan", true, "")
 	f.DurationVar(&p.WithdrawAfter, "withdraw-after", 0, "")
+	downloadEarly := f.Bool("download-early", false, "")
 	plan := rollouts.AddPlanFlags(keys)
 	cli.ReadValues(keys)
 	if err := cli.ApplyFile(keys, file); err != nil {
@@ -98,6 +99,7 @@ func readPolicy(file string, client *api.Client, warnings io.Writer) (*policy.Po
 	p.Install, errs[1] = a.install()
 	p.Approval, errs[2] = a.toApproval(client, cli.NewBar(io.Discard))
 	p.Plan, errs[3] = plan()
+	p.Plan.DownloadEarly = *downloadEarly
 	err := cmp.Or(errs[:]...)
 	if err == nil {
 		err = p.Validate()

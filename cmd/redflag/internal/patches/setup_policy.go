@@ -57,6 +57,7 @@ func (p *policyStep) ask(ctx context.Context, s *setup) error {
 	if len(current) == 0 {
 		p.values["security"] = true
 		p.values["reboot-for-services"] = true
+		p.values["download-early"] = true
 		p.values["check"] = []string{artifacts.CheckServices}
 		p.values["wave"] = "label:" + ringLabel + "=" + canaryRing
 	}

@@ -48,6 +48,9 @@ func printTerms(out io.Writer, r *api.Rollout) {
 	for _, w := range plan.FetchWindows {
 		fmt.Fprintf(out, "fetch window: %s\n", windowText(r, w))
 	}
+	if plan.DownloadEarly && !plan.FetchAhead && !r.State.Ended() {
+		fmt.Fprintln(out, "machines download before their maintenance windows")
+	}
 	if r.Ready > 0 || (plan.FetchAhead && !r.State.Ended()) {
 		fmt.Fprintf(out, "ready to change: %d of %s (downloaded, and waiting to install)\n", r.Ready, cli.Counted(r.Agents, "agent"))
 	}

@@ -131,7 +131,7 @@ export interface RetryRule { tries: number }
 export interface Plan {
   waves?: Wave[]; region_order?: string[]; success_percent?: number; max_failure_percent?: number;
   windows?: Window[]; gates?: Gates; retries?: Record<string, RetryRule>; timeout?: string; expiry?: string; soak?: string;
-  fetch_ahead?: boolean; fetch_windows?: Window[]; keep_earlier?: boolean; urgent?: boolean;
+  fetch_ahead?: boolean; fetch_windows?: Window[]; download_early?: boolean; keep_earlier?: boolean; urgent?: boolean;
   per_site?: number; per_label?: Record<string, number>; override_holds_after?: string; no_turns?: boolean;
 }
 export interface Assignment {

@@ -61,6 +61,7 @@ export function termTexts(p: Plan): string[] {
   return [
     p.urgent && 'urgent',
     p.fetch_ahead && (p.fetch_windows ? `fetches ahead within ${p.fetch_windows.map(windowText).join(' or ')}` : 'fetches ahead'),
+    p.download_early && !p.fetch_ahead && 'downloads before the window',
     ...turnTexts(p),
     p.no_turns && turnTexts(p).length === 0 && 'without the concurrency limits of the install',
     p.keep_earlier && 'keeps earlier versions',
