@@ -112,13 +112,19 @@ func (b *bookmark) typeUntil(end int, m *machine) (output string) {
 // take returns the next command, for the reader to type. Once a machine has run it, its output is compared with the page.
 func (b *bookmark) take() string {
 	c := b.commands[b.next]
-	c.typed.Store(true)
-	b.next++
-	typed := strings.NewReplacer(b.values...).Replace(c.text)
+	typed := b.takeForPipe()
 	if c.output != nil {
 		b.reader.expected = append(b.reader.expected, expectation{command: typed, output: c.output, values: b.values})
 	}
 	return typed
+}
+
+// takeForPipe is take for a command that the reader joins with another, and so does not see as the page shows it.
+func (b *bookmark) takeForPipe() string {
+	c := b.commands[b.next]
+	c.typed.Store(true)
+	b.next++
+	return strings.NewReplacer(b.values...).Replace(c.text)
 }
 
 func (b *bookmark) find(text string) int {

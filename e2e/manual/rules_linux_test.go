@@ -61,6 +61,8 @@ func TestShownOutputNeedsOneReaderWhoSeesIt(t *testing.T) {
 		r.remember("sudo "+r.open("a.md").skipTo("status").take(), output)
 		r.remember("redflag status", "All is well.") // not the command of the page
 	}
+	piping := &reader{manual: m, t: t}
+	piping.remember(piping.open("a.md").skipTo("status").takeForPipe()+" | wc -l", "1")
 	require.Empty(t, p.outputErrors("a.md", false))
 	require.Equal(t, []string{"a.md:7 shows output that no reader compares, of: redflag status"}, p.outputErrors("a.md", true))
 	sees("1 problem")

@@ -39,8 +39,8 @@ func startsTheCluster(you *machine) *bookmark {
 	you.run("export REDFLAG_PASSPHRASE=" + passphrase)
 	p := you.open(tutorial).with("ssh -t", "ssh").skipTo("apt install")
 	p.before("install-service", you)
-	startNode := p.take()
-	you.run(startNode + " | " + p.take())
+	startNode := p.takeForPipe()
+	you.run(startNode + " | " + p.takeForPipe())
 	you.run(hurry)
 	return p
 }
