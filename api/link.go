@@ -33,6 +33,8 @@ type LinkMeter struct {
 	Bytes [5][2]int64 `json:"bytes"`
 	// Files is the size of the files that the machine has got, in whichever way.
 	Files int64 `json:"files"`
+	// NoDelta counts those of the files that have come whole, by reason. Agents up to 1.1.0 leave it out.
+	NoDelta NoDelta `json:"no_delta,omitzero"`
 	// Rate is how fast downloads have reached the site, in bits per second; 0 if unknown.
 	Rate int64 `json:"rate"`
 }

@@ -74,6 +74,8 @@ type Bill struct {
 	Total   int64     `json:"total"` // of Traffic, in both directions
 	// Saved is how many more bytes would have crossed if each machine had fetched whole files for itself.
 	Saved int64 `json:"saved"`
+	// NoDelta says why no more was saved. A file counts once for each machine, and not for agents up to 1.1.0.
+	NoDelta NoDelta `json:"no_delta,omitzero"`
 }
 
 // Traffic counts the bytes of IP packets by their purpose.

@@ -196,6 +196,7 @@ func (p *payload) fromDelta(ctx context.Context) (Source, error) {
 		return tryNext, err
 	}
 	why := NoDelta(err)
+	p.cfg.Meter.CameWhole(why)
 	p.job.locked(func() {
 		p.job.transfer.Saved = 0
 		p.job.transfer.Add(api.Transfer{NoDelta: why})

@@ -49,6 +49,7 @@ const (
 // recordNoDelta logs and counts why a file is downloaded whole instead of as a delta.
 func (f *Fetcher) recordNoDelta(ctx context.Context, c api.Content, why error) {
 	telemetry.For(ctx, f.log).Info(telemetry.MessageWholeFile, "name", contentstore.ItemOf(c).Name, telemetry.KeyError, why)
+	f.cfg.Meter.CameWhole(NoDelta(why))
 	f.recordUsage(meter.OfContent(c.Restricted()), api.MirrorUsage{NoDelta: NoDelta(why)})
 }
 

@@ -18,6 +18,9 @@ const (
 	maxCount = 1 << 48
 	// files is the purpose of the entries for api.LinkMeter.Files.
 	files meter.Purpose = 255
+	// firstReason is the purpose of the entries for the first count of api.LinkMeter.NoDelta. The others follow in their
+	// order. These entries count files instead of bytes.
+	firstReason meter.Purpose = 128
 )
 
 // report is what a node last heard from a machine.
@@ -113,6 +116,9 @@ func (a *account) take(r report) {
 		}
 	}
 	a.spread(files, meter.Down, r.Meter.Files-before.Files, downloaded, r.time())
+	for i, count := range r.Meter.NoDelta.All() {
+		a.spread(firstReason+meter.Purpose(i), meter.Down, *count-*before.NoDelta.All()[i], downloaded, r.time())
+	}
 	a.report = r
 	a.moveTo(r.Place.Router, r.At)
 }
@@ -125,6 +131,9 @@ func atLeast(m, floor api.LinkMeter) api.LinkMeter {
 		}
 	}
 	m.Files = max(m.Files, floor.Files)
+	for i, count := range m.NoDelta.All() {
+		*count = max(*count, *floor.NoDelta.All()[i])
+	}
 	return m
 }
 
@@ -180,14 +189,20 @@ func (a *account) upkeep(usual int64) int64 {
 
 // tally adds up entries.
 type tally struct {
-	counts meter.Counts
-	files  int64
+	counts  meter.Counts
+	files   int64
+	noDelta api.NoDelta
 }
 
 func (t *tally) add(e entry) {
-	if e.Purpose == files {
+	switch {
+	case e.Purpose == files:
 		t.files += e.Bytes[meter.Down]
-	} else if int(e.Purpose) < len(t.counts) { // a later version may have more
+	case e.Purpose >= firstReason:
+		if reasons := t.noDelta.All(); int(e.Purpose-firstReason) < len(reasons) {
+			*reasons[e.Purpose-firstReason] += e.Bytes[meter.Down]
+		}
+	case int(e.Purpose) < len(t.counts): // a later version may have more
 		t.counts[e.Purpose][meter.Down] += e.Bytes[meter.Down]
 		t.counts[e.Purpose][meter.Up] += e.Bytes[meter.Up]
 	}
@@ -204,5 +219,6 @@ func (t *tally) addAll(entries []entry, stay uint8, p period) {
 func (t *tally) usage(p period) api.Bill {
 	return api.Bill{
 		From: p.from.start(), Until: p.until.start(), Traffic: t.counts.Traffic(), Total: t.counts.Total(), Saved: max(0, t.files-t.counts.Downloads()),
+		NoDelta: t.noDelta,
 	}
 }

@@ -24,6 +24,7 @@ func ValidLink(l *api.Link) bool {
 	return (l.Router == "" || !noRouter(l.Router)) && valid(l.Meter.Files, l.Meter.Rate, l.Oversize) &&
 		len(l.FreeRouters) <= meter.MaxFreeRouters && !slices.ContainsFunc(l.FreeRouters, noRouter) &&
 		!slices.ContainsFunc(l.Meter.Bytes[:], func(b [2]int64) bool { return !valid(b[:]...) }) &&
+		!slices.ContainsFunc(l.Meter.NoDelta.All(), func(n *int64) bool { return !valid(*n) }) &&
 		len(l.Addrs) <= meter.MaxAddrs && !slices.ContainsFunc(l.Addrs, func(a string) bool { return len(a) > maxText }) &&
 		len(l.Deltas) <= maxText && len(l.File.Key) <= maxText && valid(l.File.Size, l.File.Crossed) && l.File.Crossed <= l.File.Size &&
 		len(l.Unreachable) <= meter.MaxUnreachable && !slices.ContainsFunc(l.Unreachable, func(id string) bool { return !api.ValidID(id) }) &&

@@ -146,6 +146,28 @@ func TestMeterThatBeginsAgain(t *testing.T) {
 	require.EqualValues(t, 112, a.Entries[0].Bytes[meter.Down])
 }
 
+func TestDataUsageSaysWhyFilesCameWhole(t *testing.T) {
+	b := newBooks(t, "till", "kiosk")
+	poll := func(id string, m api.LinkMeter) {
+		agent, _ := b.replica.State().Agent(id)
+		agent.EnrolledAt = newYear
+		b.Polled(t.Context(), &agent, "192.0.2.1:4711", &api.Link{Router: "r1", Addrs: []string{"192.168.1.7"}, Meter: m})
+		b.save(t.Context(), time.Now())
+	}
+	poll("till", api.LinkMeter{Epoch: 1, NoDelta: api.NoDelta{NoBase: 2}})
+	poll("kiosk", api.LinkMeter{Epoch: 1, NoDelta: api.NoDelta{NoBase: 1}})
+	b.crash()
+	b.now = b.now.AddDate(0, 0, 1)
+	poll("till", api.LinkMeter{}) // a short poll
+	poll("till", api.LinkMeter{Epoch: 1, NoDelta: api.NoDelta{NoBase: 2, Compressor: 1}})
+
+	shop := b.shop(1)
+	require.Equal(t, api.NoDelta{NoBase: 3, Compressor: 1}, shop.Bill.NoDelta)
+	require.Equal(t, api.NoDelta{Compressor: 1}, shop.Days[1].NoDelta)
+	require.Zero(t, shop.Bill.Total)
+	require.False(t, ValidLink(&api.Link{Meter: api.LinkMeter{NoDelta: api.NoDelta{Failed: -1}}}))
+}
+
 func TestWhatFits(t *testing.T) {
 	b := balance{limit: 100 * mb, upkeep: 5 * mb, running: map[string]int64{}}
 	b.spent.counts[meter.Payloads][meter.Down] = 30 * mb

@@ -78,6 +78,15 @@ func (m *Meter) Got(size int64) {
 	m.change(func() { m.reading.Files += size; m.passed(size) })
 }
 
+// CameWhole counts why a file has not come as a delta. Got counts its size.
+func (m *Meter) CameWhole(why api.NoDelta) {
+	m.change(func() {
+		for i, count := range m.reading.NoDelta.All() {
+			*count += *why.All()[i]
+		}
+	})
+}
+
 // SetRate records how fast downloads reach the site.
 func (m *Meter) SetRate(r api.Rate) { m.change(func() { m.reading.Rate = int64(r) }) }
 

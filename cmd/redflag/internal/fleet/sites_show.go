@@ -90,6 +90,9 @@ func printSiteFacts(w io.Writer, s *api.SiteDetail) {
 	fact("used", meter.Format(s.Bill.Total))
 	fact("forecast", meter.Format(s.Forecast)+" by the end of the period")
 	fact("saved", meter.Format(s.Bill.Saved)+" by sharing and deltas")
+	if why := s.Bill.NoDelta.String(); why != "" {
+		fact("no delta", why)
+	}
 	fact("data cap", dataCapOf(&s.Site))
 	if s.Reserve > 0 && len(s.Nodes) > 0 {
 		fact("reserve", "the reserved part of the data cap also covers the traffic of this site's node; RedFlag assumes about 250 MB a month for the node until it has measured that traffic")

@@ -16,7 +16,7 @@ func harbour() *api.SiteDetail {
 	begin := time.Date(2025, time.March, 15, 0, 0, 0, 0, time.UTC)
 	usage := func(from, until time.Time, payloads, polls int64) api.Bill {
 		traffic := api.Traffic{Payloads: api.Flow{Down: payloads}, Polls: api.Flow{Up: polls}}
-		return api.Bill{From: from, Until: until, Traffic: traffic, Total: payloads + polls, Saved: 3 * payloads}
+		return api.Bill{From: from, Until: until, Traffic: traffic, Total: payloads + polls, Saved: 3 * payloads, NoDelta: api.NoDelta{NoBase: 2}}
 	}
 	day := func(n int) time.Time { return begin.AddDate(0, 0, n) }
 	month := func(n int) time.Time { return begin.AddDate(0, n, 0) }
@@ -49,6 +49,7 @@ func TestSiteText(t *testing.T) {
 		`data cap +85 % of 2 GB used, 250 MB left for downloads, 48 MB reserved so that agents can still contact a node`,
 		`waiting +downloads for 2 machines would exceed the data cap, so they are on hold until 2025-04-15 .*`,
 		`warning +two \[2K networks`,
+		`no delta +the earlier version is missing or changed \(2\)`,
 		`polls +0 B +2 MB +0 %`,
 		`2025-03-15 +5.1 GB +1.7 GB +#{40}`,
 		`2025-03-16 to 2025-03-17 +0 B +0 B *`,

@@ -12,7 +12,7 @@ export interface Wait { code: string; reason: string; ends_by: 'time' | 'machine
 
 export interface Flow { down: number; up: number }
 export interface Traffic { payloads: Flow; packages: Flow; images: Flow; polls: Flow; cluster: Flow }
-export interface Bill { from: string; until: string; traffic: Traffic; total: number; saved: number }
+export interface Bill { from: string; until: string; traffic: Traffic; total: number; saved: number; no_delta?: NoDelta }
 export interface SiteLacks { versions: number; updates: number; security: number; unknown: number }
 export interface Site {
   name: string; region: string; machines: number; online: number; uncounted?: number; nodes?: string[]; lacks: SiteLacks;

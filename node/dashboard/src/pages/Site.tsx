@@ -13,6 +13,7 @@ import { billed, count, plural, sentence, shellQuote } from '../ui/format';
 import { IfSeesAll } from '../ui/IfSeesAll';
 import { Page } from '../ui/Page';
 import { rate } from '../ui/rates';
+import { cameWhole } from '../ui/Savings';
 import { Settled } from '../ui/Settled';
 import { date, Days, Earlier, lastDay, Purposes } from './sites/Bills';
 import { caps, isLow, measured, notCounted, usedAllowance } from './sites/facts';
@@ -30,6 +31,7 @@ export function SitePage() {
           <>
             <Warnings site={s} />
             <Figures site={s} />
+            {cameWhole([s.bill]).map((line) => <Text key={line} size="sm" c="dimmed">{line}</Text>)}
             <Days bill={s.bill} days={s.days ?? []} />
             <SimpleGrid cols={{ base: 1, md: 2 }} spacing="md">
               <Purposes bill={s.bill} />
