@@ -77,6 +77,9 @@ type DeltaForecast struct {
 	// Deltas counts the packages that have a delta, and Saved the bytes by which the deltas are shorter.
 	Deltas int   `json:"deltas"`
 	Saved  int64 `json:"saved"`
+	// ForSome counts the packages whose deltas only some machines can use, because the rebuild needs much memory or a
+	// certain zstd. They are not among Deltas, and estimates count them in full.
+	ForSome int `json:"for_some,omitempty"`
 	// Pending counts the packages whose deltas are not made yet.
 	Pending int `json:"pending"`
 	// NoDelta counts the other packages of which machines have an earlier version.
@@ -86,5 +89,6 @@ type DeltaForecast struct {
 // Add adds the counts of other to f.
 func (f *DeltaForecast) Add(other DeltaForecast) {
 	f.Deltas, f.Saved, f.Pending = f.Deltas+other.Deltas, f.Saved+other.Saved, f.Pending+other.Pending
+	f.ForSome += other.ForSome
 	f.NoDelta.add(other.NoDelta, 1)
 }

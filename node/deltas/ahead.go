@@ -144,12 +144,20 @@ func count(f *api.DeltaForecast, size int64, answers []deltaproto.Answer) {
 	has := func(o deltaproto.Outcome) bool {
 		return slices.ContainsFunc(answers, func(a deltaproto.Answer) bool { return a.Outcome == o })
 	}
+	var sizes []int64
+	for _, a := range answers {
+		if isForAll(a) {
+			sizes = append(sizes, a.Delta.Size)
+		}
+	}
 	switch {
 	case has(deltaproto.Pending):
 		f.Pending++
-	case has(deltaproto.Ready):
+	case len(sizes) > 0:
 		f.Deltas++
-		f.Saved += size - slices.MaxFunc(answers, func(a, b deltaproto.Answer) int { return cmp.Compare(a.Delta.Size, b.Delta.Size) }).Delta.Size
+		f.Saved += size - slices.Max(sizes)
+	case has(deltaproto.Ready):
+		f.ForSome++
 	case has(deltaproto.Compressor):
 		f.NoDelta.Compressor++
 	case has(deltaproto.NoGain):
@@ -159,6 +167,12 @@ func count(f *api.DeltaForecast, size int64, answers []deltaproto.Answer) {
 	case has(deltaproto.NoBase):
 		f.NoDelta.NoBase++
 	}
+}
+
+// isForAll reports whether an answer has a delta that estimates may count. If only some machines can use a delta, a node
+// does not know which.
+func isForAll(a deltaproto.Answer) bool {
+	return a.Outcome == deltaproto.Ready && !rebuild.OnlyForSome(a.Probes)
 }
 
 // earlierVersions returns a function that lists the installed versions from which machines would get to a package.

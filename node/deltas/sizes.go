@@ -57,10 +57,7 @@ func (d *Deltas) madeAhead() map[Step]FormSizes {
 	defer d.ahead.mu.Unlock()
 	sizes := map[Step]FormSizes{}
 	for p, o := range d.ahead.pairs {
-		if o.Outcome != deltaproto.Ready {
-			continue
-		}
-		if rebuild.OnlyForSome(o.Probes) { // a node does not know for which machines
+		if !isForAll(o.Answer) {
 			continue
 		}
 		for _, step := range []Step{{Result: p.result, Version: p.base.Version}, {Result: p.result}} {

@@ -27,4 +27,10 @@ func TestEstimateCountsNoDeltaThatOnlySomeMachinesCanApply(t *testing.T) {
 	require.EqualValues(t, 5000, sizes[0].Of(deltaproto.Quick))
 	require.Zero(t, sizes[1].Of(deltaproto.Quick))
 	require.Zero(t, sizes[2].Of(deltaproto.Quick))
+
+	var forecast api.DeltaForecast
+	for _, o := range d.ahead.pairs {
+		count(&forecast, 8000, []deltaproto.Answer{o.Answer})
+	}
+	require.Equal(t, api.DeltaForecast{Deltas: 1, Saved: 3000, ForSome: 2}, forecast, "the preview agrees with the estimate")
 }

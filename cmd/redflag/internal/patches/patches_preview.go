@@ -180,6 +180,9 @@ func (p *preview) printDeltas(out io.Writer) {
 			continue
 		}
 		line := fmt.Sprintf("region %s has deltas for %d of %s", f.Region, f.Deltas, cli.Counted(len(p.Set.Packages), "package"))
+		if f.ForSome > 0 {
+			line += fmt.Sprintf("; for %d more it depends on a machine's memory or zstd, so the estimate has their full size", f.ForSome)
+		}
 		if f.Pending > 0 {
 			line += fmt.Sprintf("; %d more are not made yet, so the download will be smaller than estimated", f.Pending)
 		}
