@@ -162,7 +162,7 @@ func (m *Machine) downloadSizeLocked(r *activeRollout, c *api.Command) int64 {
 // undeliveredCommandLocked returns an agent's command in one rollout, and the reason why it must wait, if any. ok is
 // false if there is nothing to send, for example because the agent has the command already.
 func (m *Machine) undeliveredCommandLocked(r *activeRollout, ordinal uint32, agentID, region string, held []string, now time.Time) (c api.Command, wait api.Wait, ok bool) {
-	if !r.hasUnfinishedCommand(ordinal) {
+	if !r.hasUnfinishedCommand(ordinal) || r.running.Contains(ordinal) {
 		return c, wait, false
 	}
 	var row executionRow
@@ -170,7 +170,7 @@ func (m *Machine) undeliveredCommandLocked(r *activeRollout, ordinal uint32, age
 	case r.pending.Contains(ordinal), r.waiting.Contains(ordinal):
 		c = r.row.latestTry(agentID, region, nil)
 	case r.retries.Contains(ordinal), r.open.Contains(ordinal) && !r.cancelRequested(ordinal):
-		if !m.readLocked(executionKey(r.row.ID, ordinal), &row) || row.State == api.StateRunning {
+		if !m.readLocked(executionKey(r.row.ID, ordinal), &row) {
 			return c, wait, false
 		}
 		c = r.row.latestTry(agentID, region, &row)

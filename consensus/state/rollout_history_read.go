@@ -50,12 +50,15 @@ func (m *Machine) triesOf(p position) []api.Command {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	var x executionRow
-	var r rolloutRow
-	if !m.readLocked(executionKey(p.rollout, p.ordinal), &x) || x.Trimmed || x.End != p.order ||
-		!m.readLocked(idKey(keyRollout, p.rollout), &r) || int(p.ordinal) >= len(m.index.agents) {
+	if !m.readLocked(executionKey(p.rollout, p.ordinal), &x) || x.Trimmed || x.End != p.order || int(p.ordinal) >= len(m.index.agents) {
 		return nil
 	}
-	v := rolloutView{rollout: r, agents: m.index.agents}
+	v := rolloutView{agents: m.index.agents}
+	if active := m.index.byID[p.rollout]; active != nil {
+		v.rollout = active.row
+	} else if !m.readLocked(idKey(keyRollout, p.rollout), &v.rollout) {
+		return nil
+	}
 	all := v.allTries(p.ordinal, &x)
 	for i := range all {
 		var log api.ExecutionLog

@@ -46,6 +46,7 @@ func (r *rig) reopened() {
 		require.Equal(r, want.waiting.ToArray(), got.waiting.ToArray(), "waiting of %s", want.row.ID)
 		require.Equal(r, want.retries.ToArray(), got.retries.ToArray(), "repeats of %s", want.row.ID)
 		require.Equal(r, want.open.ToArray(), got.open.ToArray(), "open of %s", want.row.ID)
+		require.Equal(r, want.running.ToArray(), got.running.ToArray(), "running of %s", want.row.ID)
 		require.Equal(r, want.cancels.ToArray(), got.cancels.ToArray(), "cancels of %s", want.row.ID)
 		require.Equal(r, want.refused.ToArray(), got.refused.ToArray(), "refused of %s", want.row.ID)
 		require.Equal(r, want.offline.ToArray(), got.offline.ToArray(), "offline of %s", want.row.ID)
@@ -57,6 +58,7 @@ func (r *rig) reopened() {
 	require.Equal(r, r.Machine.index.rows, x.rows)
 	require.Equal(r, r.Machine.index.updates, x.updates)
 	require.Equal(r, r.Machine.index.coordinators, x.coordinators)
+	require.Equal(r, r.Machine.index.trust, x.trust)
 	require.Equal(r, r.Machine.index.revoked, x.revoked)
 	require.Len(r, x.assignments, len(r.Machine.index.assignments))
 	for i, want := range r.Machine.index.assignments {

@@ -25,6 +25,7 @@ type index struct {
 
 	settings    *settingsIndex
 	identity    *Cluster            // nil before the cluster exists; replaced, never changed
+	trust       map[string]int64    // version of each signing role's metadata; replaced, never changed
 	revocations uint64              // version of the revocation list
 	revoked     map[string]struct{} // key ids; read at every TLS handshake
 
@@ -64,6 +65,7 @@ type activeRollout struct {
 	waiting *roaring.Bitmap // in a wave that is not open yet
 	retries *roaring.Bitmap // failed and waiting for their retry
 	open    *roaring.Bitmap // leased or running
+	running *roaring.Bitmap // open, and the agent has confirmed that it has them
 	cancels *roaring.Bitmap // open, and an operator wants to cancel them
 	refused *roaring.Bitmap // open, and the agent has refused to cancel them
 	offline *roaring.Bitmap // unfinished, and the agent was offline when the leader last looked
@@ -80,7 +82,7 @@ type activeRollout struct {
 func newActive(row *rolloutRow) *activeRollout {
 	return &activeRollout{
 		row: *row, pending: roaring.New(), waiting: roaring.New(), retries: roaring.New(),
-		open: roaring.New(), cancels: roaring.New(), refused: roaring.New(), offline: roaring.New(),
+		open: roaring.New(), running: roaring.New(), cancels: roaring.New(), refused: roaring.New(), offline: roaring.New(),
 		displaced: roaring.New(), watched: newWatched(),
 	}
 }
@@ -131,6 +133,7 @@ func (a *activeRollout) updateMember(ordinal uint32, x *executionRow) {
 	for _, set := range []*roaring.Bitmap{a.pending, a.waiting, a.retries, a.open, a.cancels, a.refused} {
 		set.Remove(ordinal)
 	}
+	setMembership(a.running, ordinal, x.State == api.StateRunning)
 	a.updateWatchedSets(ordinal, x)
 	switch {
 	case x.State == api.StatePending:
@@ -152,6 +155,7 @@ func newIndex() *index {
 	return &index{
 		ordinals:     map[string]uint32{},
 		interned:     map[string]string{},
+		trust:        map[string]int64{},
 		revoked:      map[string]struct{}{},
 		coordinators: map[string]api.Coordinator{},
 		settings:     newSettingsIndex(),
@@ -195,6 +199,9 @@ func loadIndex(r pebble.Reader) (*index, error) {
 		return nil, err
 	} else if found {
 		x.identity = &c
+	}
+	if _, err := getRow(r, keyTrust, &x.trust); err != nil {
+		return nil, err
 	}
 	if _, err := getRow(r, keyRevocations, &x.revocations); err != nil {
 		return nil, err

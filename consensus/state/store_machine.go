@@ -169,7 +169,7 @@ func (m *Machine) apply(e Entry) (Result, error) {
 	if err != nil {
 		return result, err
 	}
-	m.lock()
+	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.closed {
 		return result, ErrClosed
@@ -284,7 +284,7 @@ func (discardLogger) Errorf(string, ...any) {}
 // would damage them if it continued.
 func (discardLogger) Fatalf(format string, args ...any) { panic(fmt.Sprintf(format, args...)) }
 
-// lock takes mu for writing. It also clears the cached list of nodes, because the caller may change the rows.
+// lock takes mu for writing. It also clears the cached list of nodes, because the caller may replace all rows.
 func (m *Machine) lock() {
 	m.mu.Lock()
 	m.nodes.Store(nil)

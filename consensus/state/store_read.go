@@ -2,6 +2,7 @@ package state
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 
@@ -278,9 +279,13 @@ func (m *Machine) TrustFile(name string) ([]byte, bool) {
 	return out, out != nil
 }
 
-// TrustVersions returns the current version of each signing role's metadata (TUF), by role.
+// TrustVersions returns the current version of each signing role's metadata (TUF), by role. It does not read the
+// disk. The caller may change the map.
 func (m *Machine) TrustVersions() map[string]int64 {
-	out := map[string]int64{}
-	m.read(keyTrust, &out)
-	return out
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if m.closed {
+		return map[string]int64{}
+	}
+	return maps.Clone(m.index.trust)
 }

@@ -67,8 +67,16 @@ func (t *tx) putAgent(row agentRow) {
 }
 
 func (t *tx) putBytes(key, value []byte) {
+	t.noteWrite(key)
 	if t.err == nil {
 		t.err = t.batch.Set(key, value, nil)
+	}
+}
+
+// noteWrite clears the cached list of nodes if key is that of a node.
+func (t *tx) noteWrite(key []byte) {
+	if key[0] == keyNode {
+		t.machine.nodes.Store(nil)
 	}
 }
 
@@ -84,6 +92,7 @@ func (t *tx) putBitmap(key []byte, set *roaring.Bitmap) {
 }
 
 func (t *tx) delete(key []byte) {
+	t.noteWrite(key)
 	if t.err == nil {
 		t.err = t.batch.Delete(key, nil)
 	}

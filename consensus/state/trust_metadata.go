@@ -174,6 +174,7 @@ func (t *tx) putTrust(files []roleFile) *api.Error {
 		}
 	}
 	t.put(keyTrust, versions)
+	t.machine.index.trust = versions
 	for _, f := range files {
 		t.applyWithdrawals(f)
 	}
