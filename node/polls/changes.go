@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net"
+	"slices"
 
 	"redflag/api"
 	"redflag/consensus/state"
@@ -73,13 +74,13 @@ func (pl *Polls) takeChanges(ctx context.Context, g *gate, site state.Site, prog
 
 // holdForTurns removes the commands whose turn has not come, for an agent that does not ask before it changes.
 func (pl *Polls) holdForTurns(due []api.Command, site state.Site) (sent []api.Command, waiting []api.Waiting) {
-	for _, c := range due {
-		if reason := pl.replica.State().Verdict(c.ID, &site); reason.Code != "" {
+	sent = slices.DeleteFunc(due, func(c api.Command) bool {
+		reason := pl.replica.State().Verdict(c.ID, &site)
+		if reason.Code != "" {
 			waiting = append(waiting, waits.Of(c.ID, reason))
-		} else {
-			sent = append(sent, c)
 		}
-	}
+		return reason.Code != ""
+	})
 	return sent, waiting
 }
 

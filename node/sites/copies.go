@@ -152,21 +152,29 @@ func (s *Sites) cured(st *site, cause copies.Cause, now time.Time) bool {
 	return cause == copies.Unreachable && len(s.unreachable(st, st.agents)) == 0
 }
 
-// copiesFindings returns the finding about a site that pays for several copies, if it does.
-func (s *Sites) copiesFindings(st *site, now time.Time) []state.Finding {
+// openCopiesEvents returns the unresolved events about sites that pay for several copies, by site.
+func (s *Sites) openCopiesEvents() map[string]*state.Event {
+	open := map[string]*state.Event{}
+	for _, e := range s.cfg.Replica.State().UnresolvedEvents() {
+		if e.Kind == api.EventSiteCopies {
+			open[e.Subject] = e
+		}
+	}
+	return open
+}
+
+// copiesFindings returns the finding about a site that pays for several copies, if it does. open is the site's
+// unresolved event about that, or nil.
+func (s *Sites) copiesFindings(st *site, open *state.Event, now time.Time) []state.Finding {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	w := s.wasteOf(st, now)
 	key := state.EventKey{Kind: api.EventSiteCopies, Subject: st.name}
 	if w == nil || !w.certain { // an open event keeps its words, and a new one waits for the right ones
-		last, ok := s.cfg.Replica.State().LastEvent(key)
-		if !ok || last.State() == api.EventResolved {
+		if open == nil || w == nil && s.cured(st, copies.Cause(open.Part), now) {
 			return nil
 		}
-		if w == nil && s.cured(st, copies.Cause(last.Part), now) {
-			return nil
-		}
-		return []state.Finding{last.Finding}
+		return []state.Finding{open.Finding}
 	}
 	f := state.Finding{EventKey: key, Severity: api.SeverityWarning, Part: string(w.cause), Count: len(w.agents), Of: len(st.machines)}
 	f.Agents, _ = s.cfg.Replica.State().AgentSet(w.agents) // writing to memory does not fail

@@ -142,9 +142,9 @@ func (s *Sites) RateLimits(agent *api.Agent, now time.Time) (down, up api.Rate) 
 // other sites. Until machines poll its region it cannot know where it is, and spares its own. Other regions rely on the copies of
 // a voter.
 func (s *Sites) Behind(node string) string {
-	enrolled, known := s.cfg.Replica.State().Node(node)
-	if node == s.cfg.Replica.ID {
-		enrolled, known = api.Node{NonVoter: s.cfg.NonVoter, Region: s.cfg.Replica.Region, MeshAddr: s.cfg.Replica.MeshAddr}, true
+	enrolled, known := api.Node{NonVoter: s.cfg.NonVoter, Region: s.cfg.Replica.Region, MeshAddr: s.cfg.Replica.MeshAddr}, true
+	if node != s.cfg.Replica.ID {
+		enrolled, known = s.cfg.Replica.State().Node(node)
 	}
 	if !known || !enrolled.NonVoter {
 		return ""
@@ -201,8 +201,9 @@ func (s *Sites) Findings() (found []state.Finding, _ error) {
 	}
 	now := s.cfg.Clock()
 	limited := s.isSet(api.SettingSiteMonthlyLimit)
+	open := s.openCopiesEvents()
 	for _, st := range s.current().sites {
-		found = append(found, s.copiesFindings(st, now)...)
+		found = append(found, s.copiesFindings(st, open[st.name], now)...)
 		if limited {
 			found = append(found, s.dataCapFindings(st, now)...)
 		}
