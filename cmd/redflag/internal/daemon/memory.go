@@ -17,6 +17,9 @@ const (
 	// A collection is worth its time for leastGarbage bytes, and for a fifth of a large heap.
 	leastGarbage = 3 << 20
 	garbageShare = 5
+	// A process is in a rush if it allocates busyBytes in a rushInterval, and its heap may grow to largeHeap bytes.
+	rushInterval = time.Second
+	largeHeap    = 64 << 20
 )
 
 // whenQuiet calls collect after each quiet interval that ends with enough garbage, until ctx ends. Under steady
@@ -32,6 +35,26 @@ func whenQuiet(ctx context.Context, heap func() (allocated, live uint64), collec
 		}
 		before = now
 	}
+}
+
+// whenRushed calls speedUp after each interval of a rush, until ctx ends. A node then needs huge pages: on a virtual
+// machine, a large heap of small pages makes all its work slower.
+func whenRushed(ctx context.Context, heap func() (allocated, live uint64), goal func() uint64, speedUp func()) {
+	before, _ := heap()
+	for backoff.Sleep(ctx, rushInterval) {
+		now, _ := heap()
+		if now-before >= busyBytes && goal() >= largeHeap {
+			speedUp()
+		}
+		before = now
+	}
+}
+
+// heapGoal returns the size of the heap at which the next collection ends, in bytes.
+func heapGoal() uint64 {
+	samples := []metrics.Sample{{Name: "/gc/heap/goal:bytes"}}
+	metrics.Read(samples)
+	return samples[0].Value.Uint64()
 }
 
 // heapBytes returns the sum of all allocations of this process, and what was in use at the last collection.

@@ -10,9 +10,14 @@ import (
 )
 
 // avoidHugePages turns transparent huge pages off for this process. To make them, the kernel fills in memory that
-// the runtime has returned, and the runtime does not return that again.
-func avoidHugePages() {
+// the runtime has returned, and the runtime does not return that again. restore undoes the change.
+func avoidHugePages() (restore func()) {
+	before, err := unix.PrctlRetInt(unix.PR_GET_THP_DISABLE, 0, 0, 0, 0)
+	if err != nil || before != 0 {
+		return func() {}
+	}
 	_ = unix.Prctl(unix.PR_SET_THP_DISABLE, 1, 0, 0, 0) // a refusal only costs memory
+	return func() { _ = unix.Prctl(unix.PR_SET_THP_DISABLE, 0, 0, 0, 0) }
 }
 
 // hugePage is the usual size of a transparent huge page, in bytes.

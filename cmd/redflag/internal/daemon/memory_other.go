@@ -2,6 +2,6 @@
 
 package daemon
 
-func avoidHugePages() {}
+func avoidHugePages() (restore func()) { return func() {} }
 
 func splitStaticHugePages() {}

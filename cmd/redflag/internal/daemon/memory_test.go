@@ -23,3 +23,19 @@ func TestMemoryIsReturnedOnlyWhenQuiet(t *testing.T) {
 		require.Equal(t, []uint64{201, 207}, returnedAt)
 	})
 }
+
+func TestOnlyABusyLargeHeapIsARush(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		totalMiB, goalMiB := []uint64{0, 50, 100, 101, 150}, []uint64{0, 20, 80, 80, 80}
+		ctx, cancel := context.WithTimeout(t.Context(), 4*rushInterval+1)
+		defer cancel()
+		look := -1
+		heap := func() (allocated, live uint64) {
+			look++
+			return totalMiB[look] << 20, 0
+		}
+		var rushedAt []uint64
+		whenRushed(ctx, heap, func() uint64 { return goalMiB[look] << 20 }, func() { rushedAt = append(rushedAt, totalMiB[look]) })
+		require.Equal(t, []uint64{100, 150}, rushedAt)
+	})
+}

@@ -43,7 +43,7 @@ can download. redflag artifacts torrent writes the .torrent file that clients ne
 		Args:        cli.ExactArgs(),
 		Annotations: map[string]string{cli.HasLog: ""},
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			avoidHugePages()
+			allowHugePages := avoidHugePages()
 			cfg.Version = cmd.Root().Version
 			cfg.LogOutput = telemetry.NewOutput(os.Stderr)
 			cfg.Logger = telemetry.NewLogger("node", cfg.LogOutput, cfg.Debug, telemetry.KeyNode, cfg.ID, telemetry.KeyRegion, cfg.Region)
@@ -54,7 +54,11 @@ can download. redflag artifacts torrent writes the .torrent file that clients ne
 			}
 			ctx, stop := context.WithCancel(cmd.Context())
 			defer stop()
-			go whenQuiet(ctx, heapBytes, returnMemory)
+			go whenRushed(ctx, heapBytes, heapGoal, allowHugePages)
+			go whenQuiet(ctx, heapBytes, func() {
+				avoidHugePages()
+				returnMemory()
+			})
 			return n.Run(ctx)
 		},
 	}
