@@ -44,11 +44,11 @@ func (n *Node) serveHTTP(ctx context.Context, ln net.Listener, h http.Handler, w
 		ConnState: func(c net.Conn, s http.ConnState) {
 			if s == http.StateNew {
 				unused.Store(c, nil)
-			} else {
-				unused.Delete(c)
-			}
-			if s == http.StateActive { // in the connection's own goroutine
-				growStack()
+			} else if _, first := unused.LoadAndDelete(c); s == http.StateActive { // in the connection's own goroutine
+				if first {
+					growStackForCommand(false)
+				}
+				growStack(false)
 			}
 			if watch != nil {
 				watch(c, s)
@@ -82,10 +82,22 @@ func (n *Node) serveHTTP(ctx context.Context, ln net.Listener, h http.Handler, w
 }
 
 // growStack gives a goroutine the stack that a poll needs. The runtime would double it twice deep inside the request,
-// where there are many frames to move.
+// where there are many frames to move. The frame is reserved even without use, which saves clearing it.
 //
 //go:noinline
-func growStack() {
-	var frame [8 << 10]byte
-	runtime.KeepAlive(&frame)
+func growStack(use bool) {
+	if use {
+		var frame [8 << 10]byte
+		runtime.KeepAlive(&frame)
+	}
+}
+
+// growStackForCommand is growStack for a poll that reads the store. On a busy node, most new connections carry one.
+//
+//go:noinline
+func growStackForCommand(use bool) {
+	if use {
+		var frame [16 << 10]byte
+		runtime.KeepAlive(&frame)
+	}
 }
