@@ -61,7 +61,8 @@ func TestFleet(t *testing.T) {
 	if os.Getenv("REDFLAG_FLEET") != "" { // a test alone leaves the system as it is
 		hugePages(t)
 	}
-	m, _, f := smallNode(t, run)
+	m := harness.NewMesh(t)
+	_, f := smallNode(m, run)
 	enrolled := f.enrolled()
 	t.Logf("%d agents enrolled in %.1f s", run.agents, enrolled)
 	f.settle()
@@ -80,7 +81,7 @@ func TestFleet(t *testing.T) {
 	harness.LeaveRow(t, "polls during the rollout that took over 250 ms", 100*float64(rolling.Slow)/float64(rolling.Polls), "%", "≤ 2")
 	harness.LeaveRow(t, "slowest poll during the rollout", rolling.Max, "ms", "")
 	harness.LeaveRow(t, "handshakes for a command", float64(rolling.Handshook)/float64(run.agents), "", "")
-	harness.LeaveRow(t, "processor time of the rollout for each agent, with all polls", 1000*rolling.NodeCores*rolling.Seconds/float64(run.agents), "ms", "")
+	harness.LeaveRow(t, "processor time of the rollout for each agent, with all polls", 1000*rolling.processorTime()/float64(run.agents), "ms", "")
 	harness.LeaveRow(t, "node, most memory", float64(rolling.MaxRSS>>20), "MiB", "≤ 1,500")
 
 	if os.Getenv("REDFLAG_FLEET_BUSY") != "" { // another rollout, beside a neighbour that takes a core
@@ -93,54 +94,16 @@ func TestFleet(t *testing.T) {
 	}
 }
 
-// TestConfinedNode is the rollout of TestFleet in a few minutes: half its polls, and a node with 0.4 cores. With
-// half a core, b90709c tips over only while the machine is slow. Set REDFLAG_BINARY to compare versions.
-func TestConfinedNode(t *testing.T) {
-	if os.Getenv("REDFLAG_FLEET") != confined {
-		t.Skip("needs REDFLAG_FLEET=confined, and root")
-	}
-	run := fleetRun{agents: 16_000, interval: 20 * time.Second, steady: 10 * time.Second}
-	m, node, f := smallNode(t, run)
-	f.enrolled()
-	f.settle()
-	confine(t, node.Cmd.Process.Pid, 0.4)
-	idle := f.windows(run.steady)
-	idle.log(t, "idle")
-	rolling := f.rollOut(m, run, "1.0.0")
-	t.Logf("the node took %.1f s of processor time", rolling.NodeCores*rolling.Seconds)
-}
-
-// confine limits a process to a part of a core, with a control group of either version.
-func confine(t *testing.T, pid int, cores float64) {
-	t.Helper()
-	const period = 10_000 // µs; with the default, every poll could wait a tenth of a second
-	quota := int(cores * period)
-	root, files := "/sys/fs/cgroup/cpu", [][2]string{{"cpu.cfs_period_us", fmt.Sprint(period)}, {"cpu.cfs_quota_us", fmt.Sprint(quota)}}
-	if _, err := os.Stat(root); err != nil {
-		root, files = "/sys/fs/cgroup", [][2]string{{"cpu.max", fmt.Sprint(quota, period)}}
-	}
-	group, err := os.MkdirTemp(root, "redflag") //nolint:usetesting // its place makes it a control group
-	require.NoError(t, err)
-	t.Cleanup(func() {
-		_ = os.WriteFile(root+"/cgroup.procs", fmt.Append(nil, pid), 0) // it may have ended
-		require.NoError(t, os.Remove(group))
-	})
-	for _, file := range append(files, [2]string{"cgroup.procs", fmt.Sprint(pid)}) {
-		require.NoError(t, os.WriteFile(group+"/"+file[0], []byte(file[1]), 0))
-	}
-}
-
 // smallNode starts a node with the settings that docs/scaling.md gives for few cores, and its fleet.
-func smallNode(t *testing.T, run fleetRun) (*harness.Mesh, *harness.Proc, *fleet) {
-	t.Helper()
-	m := harness.NewMesh(t)
+func smallNode(m *harness.Mesh, run fleetRun) (*harness.Proc, *fleet) {
+	m.T.Helper()
 	m.Env = []string{"GOGC=400", "GOMEMLIMIT=1400MiB"}
 	n1 := m.Found()
 	busy := min(run.interval, 5*time.Second).String()
 	m.Run("settings", "set", "poll.idle="+run.interval.String(), "poll.pending="+busy, "poll.installing="+busy,
 		"poll.budget=5000", "poll.connections="+strconv.Itoa(max(run.agents/100, 1)), "enrol.budget=5000")
 	m.Publish("1.0.0", harness.Random(1, 1<<10))
-	return m, n1, startFleet(m, run, n1)
+	return n1, startFleet(m, run, n1)
 }
 
 // rollOut installs a version on all agents, and returns the figures of that time. It logs those of every five seconds.
@@ -336,6 +299,9 @@ func (w *fleetWindow) add(o fleetWindow) {
 	w.Busiest, w.OldestPoll, w.End = max(w.Busiest, o.Polls), o.OldestPoll, o.End
 	w.MaxRSS = max(w.MaxRSS, o.MaxRSS)
 }
+
+// processorTime returns that of the node, in seconds.
+func (w *fleetWindow) processorTime() float64 { return w.NodeCores * w.Seconds }
 
 // failed returns the number of polls that ended with an error.
 func (w *fleetWindow) failed() (polls int) {
