@@ -106,14 +106,19 @@ func (m *Metrics) Ended(outcomes []state.Outcome) {
 	}
 }
 
-// Run counts the queued outcomes until ctx ends.
+// Run counts the queued outcomes until ctx ends. It reads the artifacts again only for a version that is not among the
+// newest ones, because nearly every log entry of a rollout has outcomes.
 func (m *Metrics) Run(ctx context.Context) error {
+	var newest map[string]bool
+	unknown := func(o state.Outcome) bool { return !newest[o.Artifact+" "+o.Version] }
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case outcomes := <-m.outcomes:
-			newest := m.newestArtifacts()
+			if slices.ContainsFunc(outcomes, unknown) {
+				newest = m.newestArtifacts()
+			}
 			for i := range outcomes {
 				m.count(&outcomes[i], newest)
 			}
