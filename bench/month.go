@@ -29,7 +29,7 @@ programs in network namespaces. Idle traffic and the sums are computed; all else
   which fetches a new layer twice.
 - **Idle traffic** is counted for 11 minutes in five further shops, after a rollout, and scaled to 30 days.
   Four metered shops are counted for 20 minutes. If they poll less often than on average, the mean size of their polls counts
-  for each poll of the month. No setting changes meanwhile: each change in the cluster costs such a machine about 9 kB.
+  for each poll of the month. No setting changes meanwhile: a change that concerns such a machine costs it about 9 kB.
 - **The first patch day** is that of one machine, from its enrolment on, when no source has its installed versions any more.
   A machine that lacks more than a month of updates pays for those too. With an archive, the node takes these versions
   from a test server that has the layout of Debian's archive of snapshots.`,

@@ -23,6 +23,35 @@ func layer(t *testing.T, s string) api.SettingsLayer {
 	return l
 }
 
+func TestAgentGetsOnlySettingsThatConcernIt(t *testing.T) {
+	t.Parallel()
+	r := start(t)
+	creds, err := r.enrol("a1", r.token(api.CreateTokenRequest{Kind: api.TokenAgent, Seats: 1, TTL: api.Duration(time.Hour)}))
+	require.NoError(t, err)
+	client := r.meshClient(creds.NodeClientTLS(pki.ALPNHTTP))
+	var has uint64
+	isSent := func(to string, key api.SettingKey, value string) bool {
+		view, err := r.patch(api.SettingsChange{Values: map[api.SettingKey]string{key: value}, Layer: layer(t, to)})
+		require.NoError(t, err)
+		var resp api.PollResponse
+		require.NoError(t, client.Do(t.Context(), http.MethodPost, "/v1/agents/a1/poll", api.PollRequest{SettingsVersion: has}, &resp))
+		if resp.Settings != nil {
+			has = resp.Settings.Version
+			return true
+		}
+		var agent api.Agent
+		require.NoError(t, r.operator.Do(t.Context(), http.MethodGet, "/v1/agents/a1", nil, &agent))
+		require.Equal(t, view.Version, agent.Presence.SettingsVersion, "the agent counts as informed")
+		return false
+	}
+	require.True(t, isSent("agent:a1", api.SettingPollIdle, "7s"))
+	require.False(t, isSent("label:site=other", api.SettingDebug, "true"), "it is for other machines")
+	require.False(t, isSent("cluster", api.SettingNodeDownload, "8mbit"), "it is for nodes")
+	require.False(t, isSent("cluster", api.SettingPollIdle, "9s"), "the agent has its own value")
+	require.True(t, isSent("cluster", api.SettingDebug, "true"))
+	require.True(t, isSent("cluster", api.SettingDebug, ""), "the values of an earlier version return")
+}
+
 // Polls return the effective settings of the agent that sends them.
 func TestPollsReturnTheSettingsOfTheAgent(t *testing.T) {
 	t.Parallel()

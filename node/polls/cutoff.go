@@ -42,7 +42,7 @@ func (pl *Polls) answerCutOff(seen *api.Presence, self *api.Agent, req *api.Poll
 	resp.CutOff, resp.Index, resp.Trust = true, req.LastIndex, newerTrust(resp.Trust, &req.Trust)
 	settings := st.SettingsFor(self.Target())
 	if settings.Version != 0 && settings.Version >= seen.SettingsVersion {
-		resp.Settings = pl.settingsToSend(seen, settings, req.SettingsVersion)
+		resp.Settings = pl.settingsToSend(seen, self, settings, req.SettingsVersion)
 	}
 	// An agent polls again at once after each request to cancel, so it gets one only until it has reacted.
 	resp.Cancel = slices.DeleteFunc(st.CommandsToCancel(seen.AgentID, maxCancels), func(id string) bool {

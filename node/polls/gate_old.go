@@ -94,26 +94,18 @@ const (
 	oldForms      = (1<<11 - 1) << oldFormsShift
 )
 
-// settingsToSend returns the settings of an agent with its exclusions, or nil if it has that version of them. The
-// exclusions are read after the version, so they are never older than it says.
-func (pl *Polls) settingsToSend(seen *api.Presence, settings api.Settings, has uint64) *api.AgentSettings {
-	out := newSettings(seen, settings, has)
-	if out != nil {
-		pl.replica.State().ExcludedPackages(seen.AgentID).AddTo(out)
+// versionFor returns the version by which an agent knows its settings.
+func versionFor(seen *api.Presence, settings api.Settings) uint64 {
+	if seen.Protocol < protocol.Calendars && waits.HasNewForms(settings) {
+		return settings.Version | uint64(seen.LastPoll.Year())<<oldFormsShift&oldForms
 	}
-	return out
+	return settings.Version
 }
 
-// newSettings returns the settings of an agent in a form that it knows, or nil if it has that version of them.
-func newSettings(seen *api.Presence, settings api.Settings, has uint64) *api.AgentSettings {
-	old := seen.Protocol < protocol.Calendars && waits.HasNewForms(settings)
-	if old {
-		settings.Version |= uint64(seen.LastPoll.Year()) << oldFormsShift & oldForms
-	}
-	if settings.Version == has && has != 0 {
-		return nil
-	}
-	if old {
+// newSettings returns the settings of an agent in a form that it knows.
+func newSettings(seen *api.Presence, settings api.Settings) *api.AgentSettings {
+	settings.Version = versionFor(seen, settings)
+	if settings.Version&oldForms != 0 {
 		settings = waits.OldSettings(settings, seen.LastPoll)
 	}
 	return new(api.NewAgentSettings(settings))

@@ -107,11 +107,12 @@ func TestAgentThatDoesNotKnowAWindowGetsItsCommandOnlyInside(t *testing.T) {
 func TestUpgradedAgentGetsTheRealSettings(t *testing.T) {
 	settings := api.Settings{Version: 7, Values: map[api.SettingKey]string{api.SettingWindows: "daily 02:00-05:00 local"}}
 	seen := &api.Presence{Protocol: protocol.Terms, LastPoll: time.Now()}
-	old := newSettings(seen, settings, 7)
+	old := newSettings(seen, settings)
 	require.Contains(t, old.Values[api.SettingFreeze], "..2999-12-31")
-	require.Nil(t, newSettings(seen, settings, old.Version))
+	require.Equal(t, old.Version, versionFor(seen, settings))
 	seen.Protocol = protocol.Current
-	require.Equal(t, settings, newSettings(seen, settings, old.Version).Settings())
+	require.NotEqual(t, old.Version, versionFor(seen, settings))
+	require.Equal(t, settings, newSettings(seen, settings).Settings())
 }
 
 func TestUrgentCommandWaitsForABindingFreeze(t *testing.T) {

@@ -70,6 +70,7 @@ type Polls struct {
 	repeatable repeatable
 	kept       kept
 	unheld     unheld
+	settings   knownSettings
 }
 
 // Config configures Polls. Every field is required.
@@ -112,6 +113,7 @@ func (pl *Polls) Sweep(now time.Time) {
 	pl.pace.sweep(now)
 	pl.repeatable.sweep(pl.pace.knows)
 	pl.unheld.sweep(pl.pace.knows)
+	pl.settings.sweep(pl.pace.knows)
 }
 
 // Load returns the share of this node's poll budget that its agents need, in percent.
@@ -218,7 +220,7 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 		return nil, err
 	}
 	// Read again: a change that this answer lets begin must know every exclusion that was recorded before.
-	resp.Settings = pl.settingsToSend(seen, pl.replica.State().SettingsFor(self.Target()), req.SettingsVersion)
+	resp.Settings = pl.settingsToSend(seen, &self, pl.replica.State().SettingsFor(self.Target()), req.SettingsVersion)
 	pl.schedule(seen, settings, delays{inLine: inLine, waiting: waiting, timed: g.timed, turnSoon: turnSoon}, &resp)
 	if !soakEnds.IsZero() { // only a poll can end the soak
 		resp.NextPoll = min(resp.NextPoll, api.Duration(max(soakEnds.Sub(seen.LastPoll), settings.Duration(api.SettingPollPending))))
