@@ -108,7 +108,10 @@ func (e *Executor) lookUpTarget(ctx context.Context, t *task, path string) (targ
 	if fetched {
 		err = look()
 	} else {
-		err = e.downloadIfAllowed(ctx, t, look)
+		err = e.downloadIfAllowed(ctx, t, func() error {
+			t.job.Prepare(ctx)
+			return look()
+		})
 	}
 	return target, err
 }

@@ -84,7 +84,7 @@ func (f *Fetcher) withinDataCap(ctx context.Context, owner *Job, purpose meter.P
 // costFromNode describes the download of a file from a node, so that the download can be checked against the site's data cap.
 func (f *Fetcher) costFromNode(file File) link.Download {
 	c := file.Content
-	cost := link.Download{Name: c.SHA256, Priority: f.priority(file.purpose()), Missing: func() int64 { return max(0, c.Size-f.bytesInSwarm(c)) }}
+	cost := link.Download{Name: c.SHA256, Priority: f.priority(file.purpose()), Missing: func() int64 { return max(0, c.Size-max(f.bytesInSwarm(c), f.bytesInPart(c))) }}
 	if !file.secret {
 		cost.Imported = func(ctx context.Context) bool { return f.stickHas(ctx, c) }
 		cost.InSite = func(ctx context.Context) bool { // a neighbour with a small file would already have sent it

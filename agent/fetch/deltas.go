@@ -116,8 +116,11 @@ func (f *Fetcher) checkMayRebuild(c api.Content, b *base) error {
 		pays = f.checkWorthRebuilding
 	}
 	switch err := pays(c.Size, deltaproto.ExpectedSaving(c.Size), b.installed != nil || b.archive != nil); {
-	case err != nil || b.installed != nil || b.onStick:
+	case err != nil:
 		return err
+	case b.installed != nil:
+		return b.installed.CheckListed()
+	case b.onStick:
 	case b.file.SHA256 == "":
 		return errNoLayer
 	case !f.Has(b.file):
@@ -155,24 +158,9 @@ func checkPrograms(names ...string) error {
 	return nil
 }
 
-// rebuildExclusively calls run, which rebuilds a file, once no other rebuild is running. It first checks that the machine has the
-// programs and the memory that needs lists.
+// rebuildExclusively is rebuildInTurn for work that never runs beside the rebuild whose turn it is.
 func (f *Fetcher) rebuildExclusively(ctx context.Context, needs rebuild.Needs, run func() error) error {
-	select {
-	case f.rebuilding <- struct{}{}:
-		defer func() { <-f.rebuilding }()
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-	if err := checkPrograms(needs.Programs...); err != nil {
-		return err
-	}
-	if spare, known := f.cfg.Memory(); known {
-		if err := checkMemory(memoryFor(needs), spare); err != nil {
-			return err
-		}
-	}
-	return run()
+	return f.rebuildInTurn(ctx, needs, false, func(bool) error { return run() })
 }
 
 // scratchPath returns the path of the temporary file that a rebuild uses.
@@ -210,13 +198,13 @@ func (f *Fetcher) fetchAndApply(ctx context.Context, d *download, o *offered, b 
 	if o.req.Installed != nil {
 		f.begun.begin(c, o.Form.Known())
 	}
-	if err := f.fetchDelta(ctx, d, o.Delta, c.Restricted()); err != nil {
+	if err := f.fetchDelta(ctx, d, o.node, o.Delta, c.Restricted()); err != nil {
 		return fmt.Errorf("get the delta: %w", err)
 	}
 	opened := false // a delta that this machine's disk has damaged may be good for the others
 	err := f.store.Section(o.Delta.SHA256, func(patch *io.SectionReader) error {
 		opened = true
-		apply := func() error { return f.applyExclusively(ctx, o, b, patch, p) }
+		apply := func() error { return f.applyInTurn(ctx, o, b, patch, p) }
 		return f.applyWhenMemoryAllows(ctx, d, c, apply, func() error { return f.checkStillNeeded(ctx, c) })
 	})
 	if ctx.Err() != nil || errors.Is(err, contentstore.ErrHeld) {
@@ -242,20 +230,20 @@ func (f *Fetcher) fetchAndApply(ctx context.Context, d *download, o *offered, b 
 	return err
 }
 
-// applyExclusively waits until no other rebuild runs, checks again that the delta is worth applying, and applies it.
-func (f *Fetcher) applyExclusively(ctx context.Context, o *offered, b *base, patch *io.SectionReader, p *contentstore.Progress) (err error) {
+// applyInTurn waits for the turn of a rebuild, checks again that the delta is worth applying, and applies it.
+func (f *Fetcher) applyInTurn(ctx context.Context, o *offered, b *base, patch *io.SectionReader, p *contentstore.Progress) (err error) {
 	c := o.req.Result
 	// the node may have understated the needs
 	o.Needs, err = rebuild.ReadNeeds(io.NewSectionReader(patch, 0, patch.Size()), c.Size)
 	if err != nil {
 		return err
 	}
-	return f.rebuildExclusively(ctx, o.Needs, func() error {
+	return f.rebuildInTurn(ctx, o.Needs, b.installed != nil && f.fitsBeside(c, o.Needs), func(beside bool) error {
 		// Check again: time has passed, and the delta's download may have shown that the link is fast.
 		if err := f.checkCanApply(c, o.Answer, c.Size); err != nil {
 			return err
 		}
-		return f.applyToBase(ctx, &o.req, b, io.NewSectionReader(patch, 0, patch.Size()), p)
+		return f.applyToBase(ctx, &o.req, b, io.NewSectionReader(patch, 0, patch.Size()), p, beside)
 	})
 }
 
@@ -287,11 +275,12 @@ func (f *Fetcher) checkCanApply(c api.Content, a deltaproto.Answer, saving int64
 	return cmp.Or(f.checkWorthRebuilding(c.Size, saving, len(a.Needs.Programs) > 0), checkPrograms(a.Needs.Programs...))
 }
 
-// fetchDelta downloads a delta into the cache like any other file, because several machines of a large site may need it. secret
-// means that the delta rebuilds a layer of a container image. Neighbours must not be asked for such a delta.
-func (f *Fetcher) fetchDelta(ctx context.Context, d *download, delta api.Content, secret bool) error {
+// fetchDelta downloads a delta into the cache like any other file, because several machines of a large site may need it. node is
+// the address of the node that has offered it. secret means that the delta rebuilds a layer of a container image. Neighbours must
+// not be asked for such a delta.
+func (f *Fetcher) fetchDelta(ctx context.Context, d *download, node string, delta api.Content, secret bool) error {
 	for {
-		state, err := f.startOrJoin(ctx, d, File{Content: delta, secret: secret, isDelta: true})
+		state, err := f.startOrJoin(ctx, d, File{Content: delta, secret: secret, isDelta: true, offeredBy: node})
 		if ctx.Err() != nil {
 			f.fetches.StopUnwanted()
 		}
@@ -301,10 +290,14 @@ func (f *Fetcher) fetchDelta(ctx context.Context, d *download, delta api.Content
 	}
 }
 
-// applyToBase applies a delta to an installed package or to a cached file, and adds the result to the cache.
-func (f *Fetcher) applyToBase(ctx context.Context, req *deltaproto.Request, b *base, patch io.Reader, p *contentstore.Progress) (err error) {
+// applyToBase applies a delta to an installed package or to a cached file, and adds the result to the cache. beside says
+// that another rebuild may be running.
+func (f *Fetcher) applyToBase(ctx context.Context, req *deltaproto.Request, b *base, patch io.Reader, p *contentstore.Progress, beside bool) (err error) {
 	from := func(base rebuild.Base) error {
 		return f.addWritten(ctx, req.Result, func(w io.Writer) error {
+			if beside {
+				return rebuild.Apply(ctx, progressWriter{w, p}, base, req.Result.Size, patch, f.besideScratch())
+			}
 			return rebuild.Resume(ctx, progressWriter{w, p}, base, req.Result.Size, patch, f.scratchPath(), f.interrupted.begin(req.Result))
 		})
 	}

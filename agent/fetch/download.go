@@ -25,6 +25,8 @@ type File struct {
 	list    *local.List // nil unless the file is an unpacked list
 	secret  bool        // neither neighbours nor other regions must be asked
 	isDelta bool        // the file is itself a delta; it is secret if its result is a layer
+
+	offeredBy string // the address of the node that has just offered this delta
 }
 
 // WithBase returns the file, a layer of a container image, with an earlier layer as the base for a delta. If earlier is zero, the

@@ -75,6 +75,7 @@ type Fetcher struct {
 
 	forCommands net.Listener // nil if it could not be opened
 
+	directHTTP *http.Client // for the large files that bypass the swarm
 	origins    *http.Client
 	neighbours *http.Client
 	fromNodes  sync.Map // the meter.Purpose of each file that is being fetched from a node, by SHA-256
@@ -82,6 +83,7 @@ type Fetcher struct {
 	roles      sync.Map // the role of this machine for each file that it may rebuild, by SHA-256
 
 	rebuilding  chan struct{} // held while a file is rebuilt
+	beside      chan struct{} // held while a small package is rebuilt beside that file
 	forms       formFacts
 	begun       begunDeltas
 	interrupted interruptedRebuilds
@@ -111,6 +113,7 @@ type Fetcher struct {
 	fetches      *contentstore.Fetches
 	queue        queue          // of large files
 	requests     queue          // of requests to nodes, with the small files that they bring
+	direct       queue          // of large files that bypass the swarm
 	usageChanged backoff.Signal // reports a change of usage
 
 	received atomic.Int64 // the bytes of all packages and layers since the start
@@ -132,6 +135,8 @@ func Open(ctx context.Context, cfg Config) (*Fetcher, error) {
 	f.begun.dir = filepath.Join(cfg.DataDir, "mirror", "begun")
 	f.interrupted.dir = filepath.Join(cfg.DataDir, "mirror", "interrupted")
 	f.interrupted.tidy()
+	f.direct = queue{speed: func() api.Rate { return 0 }, extra: directTurns - 1}
+	f.beside = make(chan struct{}, 1)
 	f.queue.speed = cfg.Limits.Speed
 	f.requests = queue{speed: cfg.Limits.Speed, extra: 1}
 	lifetime, stop := context.WithCancel(context.WithoutCancel(ctx))
@@ -143,6 +148,7 @@ func Open(ctx context.Context, cfg Config) (*Fetcher, error) {
 	f.origins = &http.Client{Transport: origins}
 	f.http = cfg.Swarm.HTTPClient(maxConns)
 	f.http.Transport = watchingTransport{f.http.Transport, &f.reach}
+	f.directHTTP = &http.Client{Transport: watchingTransport{cfg.Swarm.HTTPClient(maxConns).Transport, &f.reach}}
 	var err error
 	f.store, err = contentstore.Open(contentstore.Config{
 		Dir: filepath.Join(cfg.DataDir, "mirror"), Swarm: storeSwarm{cfg.Swarm}, Quota: f.capacity, Pinned: f.pins.has,
@@ -155,6 +161,7 @@ func Open(ctx context.Context, cfg Config) (*Fetcher, error) {
 	_ = os.Remove(f.scratchPath()) // left by a crash, if at all
 	_ = os.Remove(f.baseScratch()) // likewise
 	_ = f.imported.RemovePartial() // after an error, the partial files expire later
+	f.removeBesideScratch()
 	var kept []string
 	for _, item := range f.store.Items() {
 		kept = append(kept, item.SHA256)
@@ -178,6 +185,7 @@ func (f *Fetcher) Close() {
 	f.stop()
 	f.fetches.Close()
 	f.http.CloseIdleConnections()
+	f.directHTTP.CloseIdleConnections()
 	f.neighbours.CloseIdleConnections()
 	f.origins.CloseIdleConnections()
 }

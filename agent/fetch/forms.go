@@ -59,7 +59,7 @@ func (f *Fetcher) formChoice(spare int64) deltaproto.Choice {
 // memoryWhenIdle returns how many bytes of memory the machine can spare. While a rebuild is using memory, the function returns
 // the last reading instead of measuring.
 func (f *Fetcher) memoryWhenIdle() int64 {
-	if len(f.rebuilding) > 0 {
+	if len(f.rebuilding)+len(f.beside) > 0 {
 		return f.lastMemory()
 	}
 	return f.readMemory()

@@ -27,12 +27,15 @@ func (f *Fetcher) recordLinkBytes(ctx context.Context, file File, crossed int64)
 // nodeSource describes the node at addr as a source for the cache, with the queues and time limits of this download.
 func (f *Fetcher) nodeSource(ctx context.Context, addr string, d *download, file File) contentstore.Source {
 	c := file.Content
+	offered := file.offeredBy == addr && c.Size <= api.SmallContent
 	length := longRequest
-	if c.Size > api.SmallContent {
+	if offered {
+		length = deltaRequest
+	} else if c.Size > api.SmallContent {
 		length = shortRequest
 	}
 	return contentstore.Source{
-		Client: f.nodeClientFor(d, addr), InRegion: file.secret,
+		Client: f.nodeClientFor(d, addr), InRegion: file.secret, Offered: offered,
 		Patience: f.cfg.Swarm.Patience,
 		Awaits: func(infoHash string) bool { // waiting for a neighbour's piece must not hide an outage from a command
 			return f.cfg.Swarm.Awaits(infoHash) && (!f.mayWaitForLink(d) || !f.pollsFail())
@@ -49,15 +52,24 @@ func (f *Fetcher) nodeSource(ctx context.Context, addr string, d *download, file
 // pullFromNodes downloads a file from the first node of the region that delivers it, or with that node's help from the swarm.
 func (f *Fetcher) pullFromNodes(ctx context.Context, d *download, file File, p *contentstore.Progress) (from Source, err error) {
 	c := file.Content
+	source := f.nodeSource
+	if f.bypassesSwarm(ctx, file) {
+		source = f.directSource
+		f.roles.Store(c.SHA256, roleRebuilds) // a new neighbour would find no pieces here, so it must wait for the file
+		defer f.roles.Delete(c.SHA256)
+	}
 	err = f.errNoNode()
 	for id, addr := range f.usableNodes() {
 		var got api.Transfer
-		got, err = f.store.Pull(ctx, f.nodeSource(ctx, addr, d, file), c, p)
+		got, err = f.store.Pull(ctx, source(ctx, addr, d, file), c, p)
 		if earlier, ok := f.unfinished.LoadAndDelete(c.SHA256); ok {
 			got.Add(earlier.(api.Transfer)) //nolint:forcetypeassert // the map has no other type
 		}
 		if err != nil && got.Done > 0 && c.Size > api.SmallContent {
 			f.unfinished.Store(c.SHA256, got)
+		}
+		if item, _ := f.store.Get(c.SHA256); err == nil && isLargeWithoutSwarm(item) {
+			f.cfg.Swarm.NoteFile(ctx, c.SHA256, c.Size, c.Size)
 		}
 		if err == nil {
 			f.recordUsage(file.purpose(), api.MirrorUsage{Contents: 1, FromPeers: got.FromPeers, FromNodes: got.FromNodes + got.FromFallback})

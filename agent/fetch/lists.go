@@ -121,7 +121,7 @@ func (f *Fetcher) patchList(ctx context.Context, d *download, c api.Content, l *
 	if !a.Unpacked {
 		return errors.New("the node makes no deltas for lists; upgrade it")
 	}
-	if err := f.fetchDelta(ctx, d, a.Delta, false); err != nil {
+	if err := f.fetchDelta(ctx, d, node, a.Delta, false); err != nil {
 		return fmt.Errorf("get the delta: %w", err)
 	}
 	var applying error // unlike the errors of Section, this error may be the delta's fault

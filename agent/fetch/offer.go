@@ -153,7 +153,7 @@ func (f *Fetcher) awaitDelta(ctx context.Context, d *download, addr string, req 
 
 // postDelta sends one request for a delta to a node, when it is this request's turn on the link.
 func (f *Fetcher) postDelta(ctx context.Context, d *download, addr string, req *deltaproto.Request) (a deltaproto.Answer, err error) {
-	done, err := f.requestLimiter(meter.OfContent(req.Result.Restricted()), shortRequest)(ctx)
+	done, err := f.requestLimiter(meter.OfContent(req.Result.Restricted()), offerRequest(req.Result))(ctx)
 	if err != nil {
 		return a, err
 	}

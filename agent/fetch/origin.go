@@ -6,7 +6,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
 
 	"redflag/agent/fetch/link"
 	"redflag/agent/fetch/local"
@@ -82,12 +81,7 @@ func (f *Fetcher) webOrigin(r local.Request) *Origin {
 // elect one machine to download it. The others copy the file from that machine.
 func (f *Fetcher) fromOrigin(ctx context.Context, d *download, file File, origin *Origin, p *contentstore.Progress) (Source, error) {
 	c := file.Content
-	cost := link.Download{Name: c.SHA256, Priority: f.priority(file.purpose()), Missing: func() int64 {
-		if part, err := os.Stat(f.store.PartOf(c)); err == nil {
-			return max(0, c.Size-part.Size())
-		}
-		return c.Size
-	}}
+	cost := link.Download{Name: c.SHA256, Priority: f.priority(file.purpose()), Missing: func() int64 { return max(0, c.Size-f.bytesInPart(c)) }}
 	if origin.Private {
 		cost.Name += " " + f.cfg.ID // the site pays for each machine
 	} else {

@@ -26,21 +26,26 @@ func (p *payload) copyImported(ctx context.Context, target trust.Target) (ok boo
 	defer p.job.markLinkUnused()()
 	ok = p.copyFromStick(ctx, fileOf(target), func(from io.Reader) error {
 		p.job.setPhase(api.PhaseDownloading)
-		if coding := target.Custom.Coding; coding != nil {
-			unpacked, err := pack.NewReader(from, coding.Length)
-			if err != nil {
-				return err
-			}
-			defer unpacked.Close() //nolint:errcheck // it has nothing to lose
-			from = unpacked
-		}
-		err = p.storeCopy(target, from)
+		err = p.storePublished(target, from)
 		return err
 	})
 	if err != nil && install.ClassOf(err) == api.ErrorDisk {
 		return false, err
 	}
 	return ok, nil
+}
+
+// storePublished is storeCopy for a payload as it was published, which may be compressed.
+func (p *payload) storePublished(target trust.Target, from io.Reader) error {
+	if coding := target.Custom.Coding; coding != nil {
+		unpacked, err := pack.NewReader(from, coding.Length)
+		if err != nil {
+			return err
+		}
+		defer unpacked.Close() //nolint:errcheck // it has nothing to lose
+		from = unpacked
+	}
+	return p.storeCopy(target, from)
 }
 
 // stickBase looks on the imported USB sticks for a base for a delta to target. It returns the newest version between cur and

@@ -51,7 +51,12 @@ func (p *payload) fromSwarm(ctx context.Context, target trust.Target) error {
 	if held := p.cfg.Link.Afford(cost); held != nil && cost.Priority == link.Urgent && !cost.InSite(ctx) {
 		_ = p.postpone(p.job, meter.Payloads, held) // an urgent job only records that it exceeds the cap
 	}
-	return p.withinDataCap(ctx, p.job, meter.Payloads, cost, func(ctx context.Context) error { return p.downloadWithRetries(ctx, target) })
+	return p.withinDataCap(ctx, p.job, meter.Payloads, cost, func(ctx context.Context) error {
+		if target.Path == p.Target.Path && p.copyFromDistantNode(ctx) {
+			return nil
+		}
+		return p.downloadWithRetries(ctx, target)
+	})
 }
 
 // downloadWithRetries makes room for a payload or a delta, downloads it from the swarm, and adds the bytes to the job.

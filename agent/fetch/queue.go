@@ -3,6 +3,7 @@ package fetch
 import (
 	"cmp"
 	"context"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -125,11 +126,19 @@ func (q *queue) countBlocking(w *waiter) (n int) {
 	return n
 }
 
-// Requests to nodes are queued with these sizes, so that those which bring no file go first.
+// Requests to nodes are queued with these sizes, so that those which bring no file go first. Only a delta that a node has offered
+// is ahead of them, because the machine can rebuild its file while the other requests are on their way.
 const (
-	shortRequest int64 = iota + 1
+	deltaRequest int64 = 100 * (iota + 1)
+	shortRequest
 	longRequest
 )
+
+// offerRequest returns the size with which the request for a delta to the file c is queued. The largest files go first, so that
+// the longest rebuild is not the last to begin.
+func offerRequest(c api.Content) int64 {
+	return shortRequest - int64(math.Log2(float64(max(c.Size, 1))))
+}
 
 // requestLimiter returns a function that waits until a request may be sent to a node. Requests take turns because each additional
 // connection would cost a TLS handshake.

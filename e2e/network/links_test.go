@@ -59,6 +59,20 @@ func TestPatchSetCrossesASlowLinkOnce(t *testing.T) {
 	require.Less(t, s.patchOnce(u), 1.9, "polls and handshakes weigh much beside so small a set")
 }
 
+// Joining a swarm takes about ten round trips.
+func TestLoneDistantMachineJoinsNoSwarm(t *testing.T) {
+	t.Parallel()
+	s := newRemoteSite(t, badLink{Quality: netlab.Quality{Rate: 6_000_000, Delay: 260 * time.Millisecond, Queue: time.Second}, machines: 1})
+	s.CommandTime = 5 * time.Minute
+	u := randomPackages(t, 1_200_000)
+	f := s.startAgents()
+	f.approve(u)
+	c, usageError := f.patch(u)
+	require.False(t, f.hasLogged("payload fetched"), "a swarm has brought a file")
+	require.Less(t, c.bytes/float64(u.size()), 1.2)
+	require.Less(t, usageError, 10.0)
+}
+
 func TestPatchSetContinuesAfterADropout(t *testing.T) {
 	t.Parallel()
 	s := newRemoteSite(t, badLink{

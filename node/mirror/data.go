@@ -13,7 +13,8 @@ import (
 )
 
 // Data sends content that this node has to an agent of any region or to another node, within the node's caps. A caller can
-// continue from an offset. Large content comes this way only if the nodes of the agent's region cannot deliver it.
+// continue from an offset. Large content comes this way only to a distant agent without neighbours, or if the nodes of the
+// agent's region cannot deliver it.
 func (m *Mirror) Data(r *http.Request) (any, error) {
 	item, ok := m.store.Get(r.PathValue("sha256"))
 	if !ok || !m.store.Ready(item) {

@@ -120,11 +120,23 @@ type Source struct {
 	Lead time.Duration
 	// InRegion forbids the source to ask other regions for the content.
 	InRegion bool
+	// Offered says that the source has just named this small content, so that Pull need not ask whether it is ready.
+	Offered bool
+	// Direct has the client and the limit with which large content too comes from the source itself. Pull then expects that
+	// the source has the content. It is optional.
+	Direct *Source
 }
 
 // Pull gets content from another member. Small content comes from the member itself, large
-// content from the swarm. The result counts the bytes by sender. After an interruption, the next call continues.
+// content usually from the swarm. The result counts the bytes by sender. After an interruption, the next call continues.
 func (s *Store) Pull(ctx context.Context, from Source, c api.Content, p *Progress) (api.Transfer, error) {
+	expected := from.Direct
+	if from.Offered {
+		expected = &from
+	}
+	if got, err := s.downloadExpected(ctx, expected, c, p); api.CodeOf(err) != api.CodeNotFound {
+		return got, err
+	}
 	state, endRequest, err := from.await(ctx, Request{Content: c, InRegion: from.InRegion}, func(bytes int64) {
 		p.all.moved.Add(1)
 		p.done.Store(bytes / 2) // the other member's own download counts as the first half
@@ -137,6 +149,10 @@ func (s *Store) Pull(ctx context.Context, from Source, c api.Content, p *Progres
 		return api.Transfer{FromNodes: c.Size}, s.download(ctx, from, c, state.Modified, p)
 	}
 	endRequest()
+	// Early versions send no large content themselves, and neither does a node that is still fetching it.
+	if got, err := s.downloadExpected(ctx, from.Direct, c, p); api.CodeOf(err) != api.CodeNotFound {
+		return got, err
+	}
 	endTurn, err := from.SwarmLimiter.take(ctx)
 	if err != nil {
 		return api.Transfer{}, err
@@ -165,7 +181,26 @@ func (s *Store) Pull(ctx context.Context, from Source, c api.Content, p *Progres
 	return got, nil
 }
 
-// download gets small content from another member.
+var errNotExpected = api.Errorf(api.CodeNotFound, "no source is expected to have the content")
+
+// downloadExpected gets content without asking for it first, which saves a round trip. The error has api.CodeNotFound if
+// from is nil, or does not have the content.
+func (s *Store) downloadExpected(ctx context.Context, from *Source, c api.Content, p *Progress) (api.Transfer, error) {
+	if from == nil {
+		return api.Transfer{}, errNotExpected
+	}
+	done, err := from.RequestLimiter.take(ctx)
+	if err != nil {
+		return api.Transfer{}, err
+	}
+	defer done()
+	if err := s.download(ctx, *from, c, time.Time{}, p); err != nil {
+		return api.Transfer{}, err
+	}
+	return api.Transfer{FromNodes: c.Size}, nil
+}
+
+// download gets content from another member with HTTPS.
 func (s *Store) download(ctx context.Context, from Source, c api.Content, modified time.Time, p *Progress) error {
 	ctx, watch := WatchStall(ctx, from.Patience)
 	defer watch.Stop()

@@ -81,11 +81,17 @@ func readDeb(ctx context.Context, src *io.SectionReader, to *spool) (*manifest, 
 }
 
 // fromDpkg describes the package by dpkg's database.
-func (p *Installed) fromDpkg() (*manifest, error) {
+// infoPrefix returns the path of the package's files in dpkg's database, up to their extension.
+func (p *Installed) infoPrefix() string {
 	prefix := filepath.Join(p.Admin, "info", p.Name+":"+p.Arch+".") // for a package that several architectures can have
 	if _, err := os.Stat(prefix + "list"); err != nil {
 		prefix = filepath.Join(p.Admin, "info", p.Name+".")
 	}
+	return prefix
+}
+
+func (p *Installed) fromDpkg() (*manifest, error) {
+	prefix := p.infoPrefix()
 	control := map[string]string{}
 	for _, name := range append([]string{"md5sums", "conffiles"}, controlFiles...) {
 		b, err := durable.ReadFile(prefix+name, maxControl)

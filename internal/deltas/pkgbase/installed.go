@@ -43,6 +43,18 @@ func (p *Installed) Check(ctx context.Context) (*Name, error) {
 	return n, nil
 }
 
+// CheckListed returns ErrChanged if dpkg has no sums of the package's files. Unlike Check, it is cheap enough for every machine
+// of a site to call before they elect one of them to rebuild the package.
+func (p *Installed) CheckListed() error {
+	if p.RPM {
+		return nil
+	}
+	if _, err := os.Stat(p.infoPrefix() + "md5sums"); err != nil {
+		return fmt.Errorf("%w: %w", ErrChanged, err)
+	}
+	return nil
+}
+
 // Each passes the files of the base n to add. It returns ErrChanged if they have changed since Check.
 func (p *Installed) Each(ctx context.Context, n *Name, add func(*io.SectionReader) error) error {
 	m, err := p.read(ctx)
