@@ -38,6 +38,7 @@ as a share of the size of the new packages. Each figure is one run, and loss is 
 			columns: []string{"lossy", "slow", "flapping", "satellite"},
 			lines:   []string{"size of the patch set", "time with whole files against curl", "error of the bill"},
 		}.rows(),
+		[]string{"satellite: time with deltas against whole files"},
 		grid{columns: []string{"satellite, 50 MB without a cap", "satellite, 50 MB with a cap"}, lines: []string{"traffic", "rate once under way"}}.rows(),
 	),
 }

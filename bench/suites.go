@@ -89,7 +89,7 @@ var suites = []suite{
 		needs:   []string{"apt-cacher-ng"},
 		rows: []string{
 			"through the mesh: time", "through the mesh: copies over the WAN", "by apt-cacher-ng: time", "by apt-cacher-ng: copies over the WAN",
-			"each machine by itself: time", "each machine by itself: copies over the WAN",
+			"each machine by itself: time", "each machine by itself: copies over the WAN", "time through the mesh against apt-cacher-ng",
 		},
 	},
 	{

@@ -76,7 +76,7 @@ func TestBadLinks(t *testing.T) {
 		{name: "lossy", link: lossyLink, packages: mediumSet, bytesGoal: "≤ 125", timeGoal: "≤ 1"},
 		{name: "slow", link: slowLink, packages: smallSet, bytesGoal: "≤ 140", timeGoal: "≤ 1.5"},
 		{name: "flapping", link: flappingLink, packages: largeSet, bytesGoal: "≤ 130", timeGoal: "≤ 180"},
-		{name: "satellite", link: satelliteLink, packages: largeSet, bytesGoal: "≤ 112"},
+		{name: "satellite", link: satelliteLink, packages: largeSet, bytesGoal: "≤ 112", timeGoal: "≤ 1.4"},
 	}
 	payloads := []*largePayload{{name: "without a cap"}, {name: "with a cap", settings: []string{"site.download_limit=5500kbit"}}}
 	stories := map[string]story{}
@@ -106,6 +106,8 @@ func TestBadLinks(t *testing.T) {
 	for _, tr := range trials {
 		tr.leaveComparison(t)
 	}
+	satellite := trials[len(trials)-1].costs
+	harness.LeaveRow(t, "satellite: time with deltas against whole files", satellite[byDeltas].seconds/satellite[byWholeFiles].seconds, "times", "≤ 1")
 	for _, p := range payloads {
 		harness.LeaveRow(t, "satellite, 50 MB "+p.name+": traffic", 100*p.bytes/largePayloadSize, "%", "≤ 112")
 		harness.LeaveRow(t, "satellite, 50 MB "+p.name+": rate once under way", p.rate/1e6, "Mbit/s", "≥ 4.5")

@@ -40,7 +40,7 @@ func TestPackagesBehindOneLink(t *testing.T) {
 	m.Run("settings", "set", "poll.idle=2s")
 	size, names := s.Publish("2.0", sizes), slices.Sorted(maps.Keys(sizes))
 
-	measure := func(name string, options func(id string) (method string, args []string)) {
+	measure := func(name string, options func(id string) (method string, args []string)) (seconds float64) {
 		t.Helper()
 		var g errgroup.Group
 		roots := map[string]harness.AptRoot{}
@@ -64,11 +64,13 @@ func TestPackagesBehindOneLink(t *testing.T) {
 		copies := float64(m.Traffic().In["eu"]-before.In["eu"]) / (float64(size) * harness.Framing)
 		harness.LeaveRow(t, name+": time", took, "s", "")
 		harness.LeaveRow(t, name+": copies over the WAN", copies, "", "")
+		return took
 	}
-	measure("through the mesh", func(id string) (string, []string) {
+	mesh := measure("through the mesh", func(id string) (string, []string) {
 		return m.Bin + " apt-method --socket " + m.Path(id, "mirror", "socket") + " http", nil
 	})
 	proxy := m.AptCache(harness.Must(m.Cables["eu"].Host(netlab.Link{Up: 200_000_000, Down: 200_000_000})), []string{s.Host})
-	measure("by apt-cacher-ng", func(string) (string, []string) { return "", []string{"-o", "Acquire::http::Proxy=" + proxy} })
+	cache := measure("by apt-cacher-ng", func(string) (string, []string) { return "", []string{"-o", "Acquire::http::Proxy=" + proxy} })
 	measure("each machine by itself", func(string) (string, []string) { return "", nil })
+	harness.LeaveRow(t, "time through the mesh against apt-cacher-ng", mesh/cache, "times", "≤ 1")
 }
