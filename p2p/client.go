@@ -9,8 +9,8 @@ import (
 	pp "github.com/anacrolix/torrent/peer_protocol"
 	"golang.org/x/time/rate"
 
+	"redflag/api"
 	"redflag/p2p/peers"
-	"redflag/p2p/plan"
 	"redflag/p2p/requests"
 	"redflag/p2p/workaround"
 )
@@ -121,7 +121,7 @@ func (sh *share) initialRequestLimit(pc *torrent.PeerConn) int {
 // region together.
 func (s *Swarm) requestBudget() int {
 	if s.cfg.Download == nil {
-		return plan.MaxRequests
+		return requests.Budget(api.Unlimited)
 	}
 	return requests.Budget(s.cfg.Download.Rate())
 }
@@ -161,7 +161,7 @@ func (s *Swarm) onBlock(e torrent.ReceivedUsefulDataEvent) {
 	peer, known := s.registry.Identity(e.Peer.RemoteAddr.String())
 	if sh != nil {
 		sh.stalls.BlockReceived(e.Peer.RemoteAddr.String())
-		sh.window.ResizeIfDue(time.Now(), s.requestBudget())
+		sh.window.BlockArrived(time.Now(), s.requestBudget())
 		if d := sh.conns.division; d != nil && peer.Near {
 			d.NeighbourSent()
 		}

@@ -3,11 +3,11 @@ package p2p
 import (
 	"encoding/binary"
 	"errors"
+	"slices"
 	"sync"
 
 	pp "github.com/anacrolix/torrent/peer_protocol"
 
-	"redflag/p2p/infodict"
 	"redflag/p2p/socket"
 	"redflag/p2p/uplink"
 	"redflag/p2p/workaround"
@@ -56,33 +56,59 @@ func (c *conn) Reject(blocks []uplink.Block) error {
 	return c.write(out)
 }
 
-// messages holds buffers of the size of a piece message.
-var messages = sync.Pool{New: func() any { return new([blockHeader + infodict.BlockSize]byte) }}
+// messages holds buffers for piece messages.
+var messages = sync.Pool{New: func() any { return new([]byte) }}
 
 // Send implements uplink.Sender.
-func (c *conn) Send(b uplink.Block) error {
-	buf := messages.Get().(*[blockHeader + infodict.BlockSize]byte) //nolint:forcetypeassert // the pool holds only this type
+func (c *conn) Send(blocks []uplink.Block) error {
+	buf := messages.Get().(*[]byte) //nolint:forcetypeassert // the pool holds only this type
 	defer messages.Put(buf)
-	m := buf[:blockHeader+b.Length]
-	if !c.share.mayUploadTo(c.peer) || c.share.readBlock(m[blockHeader:], b.Piece, b.Offset) != nil {
-		return c.Reject([]uplink.Block{b})
+	*buf = (*buf)[:0]
+	var payload int64
+	for _, b := range blocks {
+		m, ok := c.appendBlock(*buf, b)
+		if !ok {
+			return c.Reject(blocks)
+		}
+		*buf = m
+		payload += int64(b.Length)
 	}
-	binary.BigEndian.PutUint32(m, uint32(len(m)-prefixSize))
-	m[prefixSize] = byte(pp.Piece)
-	binary.BigEndian.PutUint32(m[prefixSize+1:], uint32(b.Piece))
-	binary.BigEndian.PutUint32(m[prefixSize+5:], uint32(b.Offset))
-	if err := c.write(m); err != nil {
+	if err := c.writeBlocks(*buf, len(blocks)); err != nil {
 		return err
 	}
-	c.share.sent.Add(int64(b.Length))
+	c.share.sent.Add(payload)
 	if c.peer.Near {
-		c.share.sentNear.Add(int64(b.Length))
+		c.share.sentNear.Add(payload)
 	}
 	if o := c.offers.Load(); o != nil && o.all.Load() {
-		c.share.sentShow.Add(int64(b.Length))
+		c.share.sentShow.Add(payload)
 	}
 	socket.WaitSent(c.wire.Conn, c.closed)
 	return nil
+}
+
+// appendBlock appends the piece message for a block to m. It reports false if the peer cannot have the block.
+func (c *conn) appendBlock(m []byte, b uplink.Block) ([]byte, bool) {
+	m = binary.BigEndian.AppendUint32(m, uint32(blockHeader-prefixSize+b.Length))
+	m = append(m, byte(pp.Piece))
+	m = binary.BigEndian.AppendUint32(m, uint32(b.Piece))
+	m = binary.BigEndian.AppendUint32(m, uint32(b.Offset))
+	start := len(m)
+	m = slices.Grow(m, b.Length)[:start+b.Length]
+	return m, c.share.mayUploadTo(c.peer) && c.share.readBlock(m[start:], b.Piece, b.Offset) == nil
+}
+
+// writeBlocks is write for a number of piece messages. A single one is not gathered, because a rate limit has to
+// spread it over time.
+func (c *conn) writeBlocks(m []byte, blocks int) error {
+	if blocks == 1 {
+		return c.write(m)
+	}
+	err := socket.Gather(c.wire.Conn, func() error { return c.write(m) })
+	if err != nil {
+		_ = c.Close()
+	}
+	return err
 }
 
 // write sends complete protocol messages of this package, without interleaving them with the BitTorrent library's

@@ -18,7 +18,7 @@ const (
 )
 
 // MaxRequests is how many blocks are requested from all peers of the region
-// together.
+// together, unless the download is very fast.
 const MaxRequests = 64
 
 // NextAnnounce returns the time until the next announce, without jitter. tracker

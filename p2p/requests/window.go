@@ -18,6 +18,8 @@ type Window struct {
 	mu      sync.Mutex // no other lock is taken while it is held
 	peers   map[*torrent.PeerConn]struct{}
 	resized time.Time
+	arrived int // blocks since then
+	fast    int // how many blocks arrive in batchTime; 0 if the download is slower than fastRate
 }
 
 const (
@@ -25,18 +27,26 @@ const (
 	// are in flight when a machine crashes must be sent again.
 	aheadTime = 50 * time.Millisecond
 	minBudget = 8
-	// MaxPerPeer is the maximum number of outstanding requests to one peer. A peer in another region always gets
-	// that many, because its round trip is long and there are few such peers.
+	// MaxPerPeer is the number of outstanding requests to a peer in another region. It is high, because the round trip
+	// is long and there are few such peers.
 	MaxPerPeer = 128
+	// The BitTorrent library sorts all wanted blocks for each batch of requests. So a download of at least fastRate
+	// blocks per second (134 Mbit/s) has more than plan.MaxRequests outstanding: as many as arrive in batchTime.
+	fastRate  = 1024
+	batchTime = time.Second
+	// maxBatch is about the most requests that the library sends to one peer, and maxBudget the limit for all peers.
+	maxBatch  = 960
+	maxBudget = 4 * maxBatch
 )
 
-// Budget returns how many blocks may be requested from all peers of the region together under a download rate limit.
+// Budget returns how many blocks may be requested from all peers of the region together, at most, under a download rate
+// limit.
 func Budget(limit api.Rate) int {
 	if limit == api.Unlimited {
-		return plan.MaxRequests
+		return maxBudget
 	}
 	ahead := limit.BytesPerSecond() * aheadTime.Seconds() / infodict.BlockSize
-	return min(plan.MaxRequests, max(minBudget, int(ahead)))
+	return min(maxBudget, max(minBudget, int(ahead)))
 }
 
 // resizeInterval is how often the request limits are recomputed, so that they follow a changed rate limit.
@@ -64,12 +74,18 @@ func (w *Window) Remove(c *torrent.PeerConn, budget int) {
 	}
 }
 
-// ResizeIfDue divides the budget of outstanding requests among the connections again, at most once per
-// resizeInterval.
-func (w *Window) ResizeIfDue(now time.Time, budget int) {
+// BlockArrived counts a block, and divides the budget of outstanding requests among the connections again, at most once
+// per resizeInterval.
+func (w *Window) BlockArrived(now time.Time, budget int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if now.Sub(w.resized) >= resizeInterval {
+	w.arrived++
+	if took := now.Sub(w.resized); took >= resizeInterval {
+		w.fast = 0
+		if rate := float64(w.arrived) / took.Seconds(); rate >= fastRate {
+			w.fast = int(rate * batchTime.Seconds())
+		}
+		w.arrived = 0
 		w.resized = now
 		w.resize(budget)
 	}
@@ -77,7 +93,8 @@ func (w *Window) ResizeIfDue(now time.Time, budget int) {
 
 // resize divides budget among the connections, and returns the limit of each. The caller must hold mu.
 func (w *Window) resize(budget int) int {
-	limit := min(MaxPerPeer, plan.Requests(budget, len(w.peers)))
+	budget = min(budget, max(plan.MaxRequests, w.fast))
+	limit := min(maxBatch, plan.Requests(budget, len(w.peers)))
 	for c := range w.peers {
 		c.PeerMaxRequests = limit
 	}

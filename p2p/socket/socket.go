@@ -2,6 +2,7 @@ package socket
 
 import (
 	"net"
+	"sync"
 	"syscall"
 
 	"redflag/ratelimit"
@@ -42,6 +43,9 @@ type recordConn struct {
 	socket   syscall.Conn
 	records  tlsRecords // used by the reader only, like lowWater
 	lowWater int        // the present low-water mark of the socket, in bytes
+
+	writeMu  sync.Mutex
+	gathered *[]byte // what was written during Gather; nil at other times
 }
 
 // SyscallConn implements syscall.Conn.

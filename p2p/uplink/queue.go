@@ -11,6 +11,15 @@ import (
 // outstanding.
 const maxRequests = 2048
 
+// A peer gets one block in each turn. On a fast link it gets up to longestTurn, which saves both sides most of their
+// system calls. A link is fast if the peer has had more than fastRequests outstanding, and each block has left within
+// fastBlock.
+const (
+	longestTurn  = 8
+	fastRequests = 256
+	fastBlock    = 2 * time.Millisecond
+)
+
 // ErrTooMany means that a peer requests more blocks than it may have outstanding,
 // or one of them twice.
 var ErrTooMany = errors.New("peer has too many requests outstanding")
@@ -20,8 +29,8 @@ type Block struct{ Piece, Offset, Length int }
 
 // Sender writes to one peer.
 type Sender interface {
-	// Send sends a block. It returns once the link has taken most of it.
-	Send(Block) error
+	// Send sends blocks. It returns once the link has taken most of them.
+	Send([]Block) error
 	// Reject tells the peer that it will not get these blocks.
 	Reject([]Block) error
 }
@@ -44,11 +53,13 @@ type Peer struct {
 	requests []Block
 	rejects  []Block // cancelled requests, which must be answered with a reject message
 	active   bool    // the peer is in Queue.waiting, or is being served
+	eager    bool    // the peer has had more than fastRequests outstanding, and some are left
+	turn     int     // how many blocks the peer gets in its next turn
 	gone     bool
 }
 
 // Join adds a peer to the upload queue. The caller must call Leave when the peer's connection is closed.
-func (q *Queue) Join(to Sender) *Peer { return &Peer{queue: q, to: to} }
+func (q *Queue) Join(to Sender) *Peer { return &Peer{queue: q, to: to, turn: 1} }
 
 // Leave removes the peer and its requests.
 func (p *Peer) Leave() {
@@ -66,6 +77,7 @@ func (p *Peer) Request(b Block) error {
 	if len(p.requests)+len(p.rejects) >= maxRequests || slices.Contains(p.requests, b) {
 		return ErrTooMany
 	}
+	p.eager = len(p.requests) > fastRequests || (p.eager && len(p.requests) > 0)
 	p.requests = append(p.requests, b)
 	p.queue.add(p)
 	return nil
@@ -111,12 +123,12 @@ func (q *Queue) start() {
 	}
 }
 
-// serve sends a peer its pending reject messages and one block, and then queues the peer again.
+// serve sends a peer its pending reject messages and its next blocks, and then queues the peer again.
 func (q *Queue) serve(p *Peer, on *blockInFlight) {
 	q.mu.Lock()
 	rejects := p.rejects
 	p.rejects = nil
-	next := p.requests[:min(1, len(p.requests))]
+	next := p.requests[:min(p.turn, len(p.requests))]
 	p.requests = p.requests[len(next):]
 	q.mu.Unlock()
 
@@ -125,12 +137,18 @@ func (q *Queue) serve(p *Peer, on *blockInFlight) {
 		err = p.to.Reject(rejects)
 	}
 	if err == nil && len(next) > 0 {
-		err = p.to.Send(next[0])
+		err = p.to.Send(next)
 	}
 
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.window.leave(on, time.Now(), len(q.waiting) > 0)
+	now := time.Now()
+	q.window.leave(on, now, len(q.waiting) > 0)
+	if p.eager && now.Sub(on.since) < time.Duration(p.turn)*fastBlock {
+		p.turn = min(2*p.turn, longestTurn)
+	} else {
+		p.turn = 1
+	}
 	p.active = false
 	if err == nil { // otherwise the connection is being closed
 		q.add(p)

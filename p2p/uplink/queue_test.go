@@ -40,17 +40,23 @@ type receiver struct {
 	mu       sync.Mutex
 	got      []Block // needs mu
 	rejected []Block
+	longest  int // the most blocks in one turn
 	err      error
 }
 
-func (r *receiver) Send(b Block) error {
-	sent := r.up.take(b.Length)
-	if received := r.down.take(b.Length); received.After(sent) {
+func (r *receiver) Send(blocks []Block) error {
+	size := 0
+	for _, b := range blocks {
+		size += b.Length
+	}
+	sent := r.up.take(size)
+	if received := r.down.take(size); received.After(sent) {
 		sent = received
 	}
 	time.Sleep(time.Until(sent))
 	r.mu.Lock()
-	r.got = append(r.got, b)
+	r.got = append(r.got, blocks...)
+	r.longest = max(r.longest, len(blocks))
 	r.mu.Unlock()
 	return r.err
 }
@@ -200,4 +206,30 @@ func TestRequestsAreBounded(t *testing.T) {
 		synctest.Wait()
 		require.Len(t, r.blocks(), 1, "nor to one that has left")
 	})
+}
+
+// Long turns would keep other peers waiting on a slow link, and exceed a rate limit for a moment.
+func TestOnlyAFastLinkHasLongTurns(t *testing.T) {
+	for name, c := range map[string]struct {
+		requests int
+		rate     float64
+		turn     int
+	}{
+		"fast":         {2 * fastRequests, 100e6, longestTurn},
+		"slow uplink":  {2 * fastRequests, 1e6, 1},
+		"few requests": {fastRequests / 2, 100e6, 1},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var q Queue
+			r := &receiver{up: &link{rate: c.rate}, down: link{rate: c.rate}}
+			p := q.Join(r)
+			for n := range c.requests {
+				require.NoError(t, p.Request(block(n)))
+			}
+			for len(r.blocks()) < c.requests {
+				time.Sleep(time.Second)
+			}
+			require.Equal(t, c.turn, r.longest, name)
+		})
+	}
 }
