@@ -21,6 +21,8 @@ const (
 	// a delta, in percent of the download that they replace: both cost the agents work.
 	packedMost = 95
 	deltaMost  = 80
+	// packTrial is the start of a file, in bytes, that tells whether compression will probably pay.
+	packTrial = 4 << 20
 )
 
 // part is a file to upload and the target that names it.
@@ -66,20 +68,42 @@ func (p *Publisher) parts(ctx context.Context, work, path, name, version string,
 
 // packed returns the part compressed, or unchanged if compression saves too little.
 func (p *Publisher) packed(plain part, to string) (part, error) {
-	err := p.make(to, func(w io.Writer) error {
-		f, length, err := open(plain.path)
-		if err != nil {
-			return err
-		}
-		defer f.Close()
-		return pack.Pack(w, p.watch(StepPack, f, length), p.Level)
-	})
+	f, length, err := open(plain.path)
 	if err != nil {
+		return part{}, err
+	}
+	defer f.Close()
+	whole := func() io.Reader { return p.watch(StepPack, io.NewSectionReader(f, 0, length), length) }
+	// Many large files are compressed already. Find that out without writing a second file of their size.
+	shrinks, err := p.shrinks(io.NewSectionReader(f, 0, packTrial), min(length, packTrial))
+	if err == nil && !shrinks && length > packTrial {
+		shrinks, err = p.shrinks(whole(), length)
+	}
+	if err != nil || !shrinks {
+		return plain, err
+	}
+	if err := p.make(to, func(w io.Writer) error { return pack.Pack(w, whole(), p.Level) }); err != nil {
 		return part{}, err
 	}
 	return p.shorter(plain, to, plain.target.Length, packedMost, &api.Coding{
 		Method: api.CodingZstd, Length: plain.target.Length, SHA256: plain.target.SHA256,
 	})
+}
+
+// shrinks reports whether compression saves enough of the length bytes of r.
+func (p *Publisher) shrinks(r io.Reader, length int64) (bool, error) {
+	var packed byteCount
+	err := pack.Pack(&packed, r, p.Level)
+	return int64(packed)*100 <= length*packedMost, err
+}
+
+// byteCount is a writer that only counts.
+type byteCount int64
+
+// Write implements io.Writer.
+func (c *byteCount) Write(b []byte) (int, error) {
+	*c += byteCount(len(b))
+	return len(b), nil
 }
 
 // shorter returns a part for the file at path, or plain if that file is larger than most

@@ -1,8 +1,11 @@
 package infodict
 
 import (
+	"crypto/sha1" //nolint:gosec // BEP 3 requires SHA-1
+	"errors"
 	"fmt"
 	"io"
+	"sync"
 
 	"github.com/anacrolix/torrent/metainfo"
 )
@@ -16,19 +19,17 @@ type Torrent struct {
 }
 
 // Make reads a payload of exactly length bytes and returns its torrent. It keeps
-// one piece's hash state in memory, not the payload. The same bytes always give
-// the same info hash.
+// less than a megabyte of it in memory. The same bytes always give the same info hash.
 func Make(r io.Reader, length int64) (Torrent, error) {
 	pieceLength := PieceLengthFor(length)
 	if err := Check(length, pieceLength); err != nil {
 		return Torrent{}, fmt.Errorf("make torrent: %w", err)
 	}
-	counted := &countingReader{r: io.LimitReader(r, length+1)}
-	hashes, err := metainfo.GeneratePieces(counted, pieceLength, nil)
+	hashes, read, err := hashPieces(io.LimitReader(r, length+1), pieceLength)
 	if err != nil {
 		return Torrent{}, fmt.Errorf("make torrent: %w", err)
 	}
-	if counted.n != length {
+	if read != length {
 		return Torrent{}, fmt.Errorf("make torrent: %w: the payload does not have %d bytes", ErrInvalid, length)
 	}
 	info := Layout{Length: length, PieceLength: pieceLength, Hashes: hashes}.Encode()
@@ -60,13 +61,54 @@ func (t Torrent) Verify() (metainfo.Hash, error) {
 	return hash, nil
 }
 
-type countingReader struct {
-	r io.Reader
-	n int64
+// hashPieces returns the hashes of the pieces of r, and the number of bytes that it has read. It hashes on a second core,
+// because readers are busy themselves: they compute the SHA-256, or write a file.
+func hashPieces(r io.Reader, pieceLength int64) (hashes []byte, read int64, err error) {
+	const buffers = 4
+	empty, filled := make(chan []byte, buffers), make(chan []byte, buffers)
+	for range buffers {
+		empty <- make([]byte, MinPieceLength) // each piece is a multiple of that
+	}
+	var hashing sync.WaitGroup
+	hashing.Go(func() {
+		sum := sha1.New() //nolint:gosec // BEP 3 requires SHA-1
+		inPiece := int64(0)
+		for b := range filled {
+			sum.Write(b)
+			inPiece += int64(len(b))
+			if inPiece == pieceLength {
+				hashes = sum.Sum(hashes)
+				sum.Reset()
+				inPiece = 0
+			}
+			empty <- b
+		}
+		if inPiece > 0 {
+			hashes = sum.Sum(hashes)
+		}
+	})
+	for err == nil {
+		var b []byte
+		b, err = fill(<-empty, r)
+		read += int64(len(b))
+		filled <- b
+	}
+	close(filled)
+	hashing.Wait()
+	if errors.Is(err, io.EOF) {
+		err = nil
+	}
+	return hashes, read, err
 }
 
-func (c *countingReader) Read(p []byte) (int, error) {
-	n, err := c.r.Read(p)
-	c.n += int64(n)
-	return n, err
+// fill reads until b is full or r fails. Unlike io.ReadFull, it keeps the end of the data apart from a reader's own
+// io.ErrUnexpectedEOF, which means a broken connection.
+func fill(b []byte, r io.Reader) (filled []byte, err error) {
+	n := 0
+	for n < len(b) && err == nil {
+		var got int
+		got, err = r.Read(b[n:])
+		n += got
+	}
+	return b[:n], err
 }
