@@ -50,7 +50,7 @@ const GateHold = "hold"
 // Gates are conditions that a machine must meet before a command is leased to it, and again just before
 // the command changes it. Unmetered is for the whole download instead.
 type Gates struct {
-	// DiskFree is the free disk space required beyond twice the payload, in bytes.
+	// DiskFree is the free disk space required beyond what the payload needs, in bytes.
 	DiskFree int64 `json:"disk_free,omitempty" cbor:"1,keyasint,omitempty"`
 	// LoadPercent is the highest allowed load per CPU, times 100.
 	LoadPercent int `json:"load_percent,omitempty" cbor:"2,keyasint,omitempty"`

@@ -107,6 +107,7 @@ func (s *Swarm) beginFetch(ctx context.Context, spec FetchSpec) (*share, error) 
 		return nil, err
 	}
 	s.openIfDormant(hash)
+	s.recheckIfLinked(hash)
 	if err := s.waitForRecheck(ctx, hash, false); err != nil {
 		return nil, err
 	}

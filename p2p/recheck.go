@@ -178,6 +178,10 @@ func (s *Swarm) recheck(c *recheck) {
 	if err == nil {
 		p, err = s.store.Load(c.hash)
 	}
+	if errors.Is(err, piecestore.ErrEdited) {
+		log.Warn("installed file has been changed, and is no longer shared", "error", err)
+		return
+	}
 	if err != nil {
 		log.Warn("payload on disk is not complete", "read", read, "error", err)
 		if errors.Is(err, piecestore.ErrNotComplete) {
@@ -185,7 +189,7 @@ func (s *Swarm) recheck(c *recheck) {
 		}
 		return
 	}
-	log.Info("payload verified again, because its stamp did not fit", "read", read)
+	log.Info("payload verified again", "read", read)
 	if c.announce == nil {
 		c.announce = s.seedAll
 	}

@@ -130,6 +130,8 @@ func (s *shelf) Open(infoHash string) (io.ReadSeekCloser, error) {
 	}{bytes.NewReader(s.content[infoHash]), io.NopCloser(nil)}, nil
 }
 
+func (s *shelf) ShareFrom(string, string) error { return errors.ErrUnsupported }
+
 func (s *shelf) Remove(infoHash string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -89,7 +89,7 @@ func (e *Executor) isInstalledAsSigned(ctx context.Context, log hclog.Logger, ta
 	}
 }
 
-// startInstall installs the downloaded payload. The engine copies the payload out of the download store and verifies the copy,
+// startInstall installs the downloaded payload. The engine verifies it once more when it takes it from the download store,
 // because other programs on this machine may have changed the store.
 func (e *Executor) startInstall(ctx context.Context, t *task, record versions.Record, cur *versions.Record) error {
 	if ctx.Err() != nil {
@@ -120,6 +120,7 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 	job := &install.Job{
 		Progress: *t.Install, OnlyNewer: t.cmd.OnlyNewer, Log: t.log, Afford: e.newPackageCheck(t),
 		Fill: func(w io.Writer) error { return e.fetcher.CopyPayload(w, &r) },
+		Link: func(path string) (bool, error) { return e.fetcher.LinkPayload(path, &r) },
 		Save: func(p *install.Progress) error {
 			progress := *p
 			before := t.Install

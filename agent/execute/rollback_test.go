@@ -1,7 +1,10 @@
 package execute
 
 import (
+	"errors"
+	"os"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -46,4 +49,23 @@ func TestRollbackGoesBackAFewVersions(t *testing.T) {
 	require.Equal(t, api.StateSucceeded, m.undo("4.0", "2.0").State)
 	require.Equal(t, api.ErrorDowngrade, m.undo("2.0", "1.0").Failure.Class)
 	require.Equal(t, "payload 2.0", running(t, m.versions.Dir))
+}
+
+// A rollback never installs an edited file. Without a source for the signed one, the current version stays.
+func TestRollbackToAnEditedVersionNeedsADownload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t, "1.0", "2.0")
+		require.Equal(t, api.StateSucceeded, m.install("1.0").State)
+		require.Equal(t, api.StateSucceeded, m.install("2.0").State)
+		previous, err := m.versions.Previous("app")
+		require.NoError(t, err)
+		require.NoError(t, os.WriteFile(m.versions.Files(previous, previous.FileName), []byte("edited"), 0))
+
+		m.shelf.onFetch = failing(errors.New("no link"))
+		require.Contains(t, m.undo("2.0", "").Failure.Message, "has been changed on this machine's disk")
+		require.Equal(t, "payload 2.0", running(t, m.versions.Dir))
+		m.shelf.onFetch = nil
+		require.Equal(t, api.StateSucceeded, m.undo("2.0", "").State)
+		require.Equal(t, "payload 1.0", running(t, m.versions.Dir))
+	})
 }

@@ -48,6 +48,7 @@ func (s schedule) timeUntilNext(now, last time.Time, interval time.Duration) tim
 // runScheduledWork does the agent's periodic work until ctx ends. It runs the scheduled scans, and removes expired downloads that
 // were kept for a retry of their command.
 func (e *Executor) runScheduledWork(ctx context.Context) {
+	e.fetcher.ShareInstalled(ctx)
 	for pruned := time.Now(); ctx.Err() == nil; {
 		news := e.nextUpdate()
 		wait := scanRetry
@@ -57,6 +58,7 @@ func (e *Executor) runScheduledWork(ctx context.Context) {
 		if time.Since(pruned) >= prunePause {
 			pruned = time.Now()
 			e.fetcher.PrunePayloads()
+			e.fetcher.ShareInstalled(ctx)
 		}
 		if wait <= 0 && !e.scans.refreshed {
 			e.scheduledRefresh(ctx)

@@ -94,16 +94,21 @@ func (p *payload) downloadDelta(ctx context.Context, d trust.Target, cur *versio
 	if err != nil {
 		return err
 	}
-	apply := func() error { return p.payloads.applyDelta(ctx, base, patch, how) }
-	err = p.applyOrWait(ctx, api.Content{SHA256: how.SHA256, Size: how.Length}, func() error {
+	result := api.Content{SHA256: how.SHA256, Size: how.Length}
+	err = p.applyOrWait(ctx, result, func() error {
 		if _, err := patch.Seek(0, io.SeekStart); err != nil {
 			return err
 		}
 		if needs.Scratch == 0 { // a plain patch is quick, and must not wait behind the slow rebuild of a kernel
-			return apply()
+			return p.payloads.applyDelta(ctx, base, patch, how, "")
 		}
-		return p.rebuildExclusively(ctx, needs, apply)
+		return p.rebuildExclusively(ctx, needs, func() error {
+			return p.payloads.applyDelta(ctx, base, patch, how, p.interrupted.begin(result))
+		})
 	})
+	if ctx.Err() == nil {
+		p.interrupted.end(result)
+	}
 	if err != nil {
 		return fmt.Errorf("apply delta from %s: %w", cur.Version, err)
 	}

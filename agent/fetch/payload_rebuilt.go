@@ -1,7 +1,6 @@
 package fetch
 
 import (
-	"errors"
 	"io"
 	"os"
 
@@ -13,45 +12,37 @@ import (
 
 // hasRebuilt reports whether this machine has a payload that it has rebuilt or copied, and that is therefore in no swarm.
 func (f *Fetcher) hasRebuilt(sha256 string) bool {
-	path, _ := f.findRebuilt(sha256)
-	_, err := os.Stat(path)
+	_, err := os.Stat(f.findRebuilt(sha256))
 	return err == nil
 }
 
-// OpenRebuilt opens a payload that this machine has rebuilt from a delta or copied. The caller closes it.
+// OpenRebuilt opens a payload that this machine has rebuilt from a delta or copied. The caller closes it. The file is verified
+// first, because it may be the installed one, and neighbours must not see what an application has written there.
 func (f *Fetcher) OpenRebuilt(sha256 string) (io.ReadCloser, error) {
-	path, installed := f.findRebuilt(sha256)
-	if installed == nil {
-		return os.Open(path)
-	}
-	// Verify the installed file: the application may have changed it, and neighbours must not see what the application wrote.
-	file, err := f.payloads.openInstalled(installed)
+	path := f.findRebuilt(sha256)
+	info, err := os.Stat(path)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := file.Seek(0, io.SeekStart); err != nil {
-		return nil, errors.Join(err, file.Close())
-	}
-	return file, nil
+	return openVerified(path, info.Size(), sha256)
 }
 
-// findRebuilt returns the path of a payload that this machine has rebuilt from a delta, or "". If the path is the file of an
-// installed version, the record of that version is returned too.
-func (f *Fetcher) findRebuilt(sha256 string) (path string, installed *versions.Record) {
+// findRebuilt returns the path of a payload that this machine has rebuilt from a delta, or "".
+func (f *Fetcher) findRebuilt(sha256 string) string {
 	if !api.ValidSHA256(sha256) {
-		return "", nil
+		return ""
 	}
 	if _, err := os.Stat(f.payloads.path(sha256)); err == nil {
-		return f.payloads.path(sha256), nil
+		return f.payloads.path(sha256)
 	}
 	store := f.payloads.versions
 	all, _ := store.Installed()
 	for _, in := range all {
 		if cur, _ := store.Current(in.Name); cur != nil && cur.SHA256 == sha256 && cur.Coding != nil && cur.Coding.Method == api.CodingDelta {
-			return store.Files(cur, cur.FileName), cur
+			return store.Files(cur, cur.FileName)
 		}
 	}
-	return "", nil
+	return ""
 }
 
 // markAsCopy marks a version's record so that its payload is read from the directory of rebuilt payloads, and not from the swarm.

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"redflag/api"
+	"redflag/internal/base/durable"
 	"redflag/internal/base/telemetry"
 	"redflag/trust"
 )
@@ -51,16 +52,21 @@ func (f *Fetcher) PrunePayloads() {
 	}
 }
 
-// diskSpaceFor returns how many bytes of disk space the install of target needs in total: for the download, for the copy that the
-// installer verifies, and for the unpacked files.
+// diskSpaceFor returns how many bytes of disk space the install of target needs in total: for the download, for the payload that
+// is made from it, for a copy unless the payload itself is installed, and for the unpacked files.
 func diskSpaceFor(target trust.Target) int64 {
-	length, _ := target.Content()
-	space := target.Length + length
-	if c := target.Custom.Coding; c != nil && c.Method == api.CodingDelta {
-		space += length // the payload is rebuilt before the installer copies it
+	r := recordOf(target)
+	space := target.Length
+	isDelta := r.Coding != nil && r.Coding.Method == api.CodingDelta
+	if isDelta {
+		space += r.Length
 	}
-	if how := target.Custom.Install; how != nil {
-		space += how.UnpackedSize
+	isCompressed := r.Coding != nil && !isDelta
+	if isCompressed || r.Unpacked() || !durable.CanLink {
+		space += r.Length
+	}
+	if r.Install != nil {
+		space += r.Install.UnpackedSize
 	}
 	return space
 }

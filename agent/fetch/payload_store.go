@@ -66,13 +66,13 @@ type unpackedReader struct {
 // Close implements io.Closer.
 func (u *unpackedReader) Close() error { return errors.Join(u.Reader.Close(), u.src.Close()) }
 
-// openInstalled verifies and opens the payload of a version that was installed as one file.
-func (c *payloadStore) openInstalled(r *versions.Record) (*os.File, error) {
-	f, err := os.Open(c.versions.Files(r, r.FileName))
+// openVerified opens a file for reading from its start, if the file has this length and hash.
+func openVerified(path string, length int64, sha256 string) (*os.File, error) {
+	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
-	if err := trust.CopyVerified(io.Discard, f, r.Length, r.SHA256); err != nil {
+	if err := trust.CopyVerified(io.Discard, io.NewSectionReader(f, 0, length+1), length, sha256); err != nil {
 		return nil, errors.Join(fmt.Errorf("verify the installed file: %w", err), f.Close())
 	}
 	return f, nil
@@ -81,7 +81,7 @@ func (c *payloadStore) openInstalled(r *versions.Record) (*os.File, error) {
 // openBase verifies the payload of an installed version and opens it for random access. The caller must call done to close the
 // file.
 func (c *payloadStore) openBase(r *versions.Record) (f *os.File, done func(), err error) {
-	if f, err = c.openInstalled(r); err == nil {
+	if f, err = openVerified(c.versions.Files(r, r.FileName), r.Length, r.SHA256); err == nil {
 		return f, func() { _ = f.Close() }, nil
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
@@ -103,13 +103,14 @@ func (c *payloadStore) openBase(r *versions.Record) (f *os.File, done func(), er
 	return f, func() { _, _ = f.Close(), os.Remove(path) }, nil
 }
 
-// applyDelta applies a delta to an installed payload. The result is kept only if its hash is the signed one.
-func (c *payloadStore) applyDelta(ctx context.Context, base io.ReaderAt, patch io.Reader, how *api.Coding) error {
+// applyDelta applies a delta to an installed payload. The result is kept only if its hash is the signed one. dir is that
+// of rebuild.ApplyFile.
+func (c *payloadStore) applyDelta(ctx context.Context, base io.ReaderAt, patch io.Reader, how *api.Coding, dir string) error {
 	path := c.path(how.SHA256)
 	err := c.write(path+suffixPartial, func(w io.Writer) error {
 		sum := sha256.New()
 		from := io.NewSectionReader(base, 0, how.From.Length)
-		if err := rebuild.ApplyFile(ctx, io.MultiWriter(w, sum), from, how.Length, patch, path+".flat"+suffixPartial); err != nil {
+		if err := rebuild.ApplyFile(ctx, io.MultiWriter(w, sum), from, how.Length, patch, path+".flat"+suffixPartial, dir); err != nil {
 			return err
 		}
 		if hex.EncodeToString(sum.Sum(nil)) != how.SHA256 {

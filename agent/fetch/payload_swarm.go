@@ -27,6 +27,8 @@ type Payloads interface {
 	Stored(infoHash string) int64
 	InSite(ctx context.Context, infoHash string) bool
 	Open(infoHash string) (io.ReadSeekCloser, error)
+	// ShareFrom shares a complete payload from the installed file at path, and deletes the downloaded copy.
+	ShareFrom(infoHash, path string) error
 	Remove(infoHash string) error
 	// Retain removes complete payloads that keep does not list, and partial ones that
 	// have not been continued for long.

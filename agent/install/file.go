@@ -31,10 +31,20 @@ func (f *fileInstaller) stage(_ context.Context, job *Job) error {
 // writeFile writes the job's payload, which is a single file, into dir.
 func (j *Job) writeFile(dir string) error {
 	path := filepath.Join(dir, j.New.FileName)
-	if err := durable.WriteSynced(path, versions.ModePrivate, j.Fill); err != nil {
+	if err := j.linkOrCopy(path); err != nil {
 		return err
 	}
 	return os.Chmod(path, j.New.Mode()) // set the mode explicitly, so that the agent's umask has no effect
+}
+
+// linkOrCopy creates the file path with the job's payload. It avoids a copy if it can.
+func (j *Job) linkOrCopy(path string) error {
+	if j.Link != nil {
+		if linked, err := j.Link(path); linked || err != nil {
+			return err
+		}
+	}
+	return durable.WriteSynced(path, versions.ModePrivate, j.Fill)
 }
 
 // writeVersion calls fill to write the new version into the store. A rollback reuses the stored copy instead, if that copy still

@@ -127,6 +127,9 @@ type Job struct {
 	// Fill writes the payload to w, and fails if it does not match the signed hash. It may be called again after a
 	// restart, if the files on disk have changed.
 	Fill func(w io.Writer) error
+	// Link, if not nil, makes path a hard link to the downloaded payload, and fails if that does not match the signed
+	// hash. It reports false if the payload has to be written with Fill instead.
+	Link func(path string) (bool, error)
 	// Save writes the Progress to the journal.
 	Save func(*Progress) error
 	// Begin, if not nil, is called right before the job first changes the machine, including a repair of the package

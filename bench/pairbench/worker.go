@@ -102,7 +102,7 @@ func (t task) apply(ctx context.Context, old *io.SectionReader, length int64) er
 		if t.kind == packages {
 			return rebuild.Apply(ctx, out, readBase(old), length, delta, scratch)
 		}
-		return rebuild.ApplyFile(ctx, out, old, length, delta, scratch)
+		return rebuild.ApplyFile(ctx, out, old, length, delta, scratch, scratch+".pieces")
 	})
 	return errors.Join(err, out.Close())
 }

@@ -52,7 +52,7 @@ func NewWideMeshOf(t *testing.T, regions []string, agentsPerRegion int, small ma
 		Nodes: map[string]*Proc{}, Agents: map[string][]string{}, Procs: map[string]*Proc{},
 	}
 	for id, size := range small {
-		m.smallDisk(id, size)
+		m.SmallDisk(id, size)
 	}
 	wan, err := lab.Switch(nil, netlab.Link{})
 	require.NoError(t, err)
@@ -101,8 +101,8 @@ func NewWideMeshOf(t *testing.T, regions []string, agentsPerRegion int, small ma
 	return m
 }
 
-// smallDisk makes the data directory of a process a file system of its own.
-func (m *Mesh) smallDisk(id string, size int) {
+// SmallDisk makes the data directory of a process a file system of its own.
+func (m *Mesh) SmallDisk(id string, size int) {
 	m.T.Helper()
 	require.NoError(m.T, os.MkdirAll(m.Path(id), 0o700))
 	require.NoError(m.T, unix.Mount("tmpfs", m.Path(id), "tmpfs", 0, fmt.Sprintf("size=%d", size)))

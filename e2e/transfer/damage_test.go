@@ -46,11 +46,16 @@ func TestPayloadGoesBadOnDisk(t *testing.T) {
 
 	good := harness.Random(2, 3<<20)
 	m.Run("settings", "set", "node.upload_limit=8mbit") // so that the node cannot send everything before a peer is asked
-	m.Publish("2.0.0", good)
+	archive := harness.Tar(t, good) // of an archive, the agent keeps a copy of its own
+	require.NoError(t, os.WriteFile(m.Path("app.tar"), archive, 0o600))
+	m.Run("publish", m.Path("app.tar"), "--name", "app", "--version", "2.0.0", "--type", "archive")
 	m.RollOut("--version", "2.0.0", "--to", "agent:owner")
-	corrupt(m, "owner", good)
+	corrupt(m, "owner", archive)
 	m.RollOut("--version", "2.0.0", "--to", "agent:neighbour")
-	require.Equal(t, string(good), m.Installed("neighbour"))
+	installed := func() string {
+		return string(harness.Must(os.ReadFile(m.Path("neighbour", "artifacts", "app", "current", "bin", "program"))))
+	}
+	require.Equal(t, string(good), installed())
 	m.Eventually("the owner repairs its copy", func() bool {
 		return strings.Contains(m.Run("agents", "show", "owner"), "the agent has repaired its copy")
 	})
@@ -65,7 +70,7 @@ func TestPayloadGoesBadOnDisk(t *testing.T) {
 	var r harness.Rollout
 	m.RunJSON(&r, "rollout", "create", "app", "--version", "3.0.0", "--to", "agent:neighbour")
 	m.Eventually("the node notices", func() bool { return strings.Contains(m.Run("audit"), "payload damaged") })
-	require.Equal(t, string(good), m.Installed("neighbour"), "the old version runs on")
+	require.Equal(t, string(good), installed(), "the old version runs on")
 	require.NotEqual(t, "succeeded", m.CommandOf(r, "neighbour").State)
 	require.NotContains(t, m.Log("neighbour"), telemetry.MessagePieceCorrupt)
 	require.Zero(t, neighbour.Stop(), "an agent in the middle of a download stops cleanly")

@@ -29,6 +29,13 @@ func (md *Metadata) RestartsServices(name, version string) []string {
 	return nil
 }
 
+// IsPlainFile reports whether agents install a version as the very file that they download: it is neither compressed
+// nor an archive.
+func (md *Metadata) IsPlainFile(name, version string) bool {
+	target, ok := md.signed()[api.TargetPath(name, version)]
+	return ok && target.Coding == nil && (target.Install == nil || target.Install.UnpackedFiles == 0)
+}
+
 // IsDeb reports whether a version is a Debian package. Without a version, any of the artifact may be meant.
 func (md *Metadata) IsDeb(artifact, version string) bool {
 	if version != "" {

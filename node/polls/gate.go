@@ -25,6 +25,8 @@ type gate struct {
 	reboots     func(kind api.Kind, artifact, version string) api.RebootPolicy
 	// restartsServices is that of metadata.Metadata.
 	restartsServices func(artifact, version string) []string
+	// isPlainFile is that of metadata.Metadata.
+	isPlainFile func(artifact, version string) bool
 	// hasForeignSource, isUpgrade and excludedIn are those of state.Machine.
 	excludedIn       func(agentID, set string) string
 	hasForeignSource func(agentID, set string) bool
@@ -42,6 +44,9 @@ type gate struct {
 // closed is a state.Gate. A command waits until the machine is ready and its calendar is open.
 func (g *gate) closed(c *api.Command, plan *api.Plan, payload int64) api.Wait {
 	c.Windows = g.windowsFor(plan)
+	if payload > 0 && g.storesOnce(c) {
+		payload = (payload + 1) / 2 // the gate asks for room for two copies
+	}
 	calendar, readiness := g.calendar(c.RolloutID, c.Kind, plan), g.seen.Readiness
 	why := calendar.Closed(g.seen.LastPoll)
 	ownWindowClosed := g.followsTerms && readiness != nil && readiness.WindowOpen != nil && !*readiness.WindowOpen
@@ -84,6 +89,11 @@ func (g *gate) closed(c *api.Command, plan *api.Plan, payload int64) api.Wait {
 // closedForDownload returns why a machine cannot download a command, for an agent that checks all else before its change.
 func (g *gate) closedForDownload(plan *api.Plan, payload int64) api.Wait {
 	return waits.AtGates(api.Gates{DiskFree: plan.Gates.DiskFree}, unblocked(g.seen.Readiness, func(api.Blocked) bool { return true }), payload)
+}
+
+// storesOnce reports whether the machine installs the payload of a command without making a copy of it.
+func (g *gate) storesOnce(c *api.Command) bool {
+	return g.seen.Protocol >= protocol.StoresOnce && g.seen.Machine.OS == "linux" && g.isPlainFile(c.Artifact, c.Version)
 }
 
 // calendar leaves out the machine's own windows: its readiness says whether they are open by its own clock.

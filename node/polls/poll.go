@@ -178,6 +178,7 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 	g := &gate{seen: seen, settings: settings, followsTerms: announces, hasOldForms: req.SettingsVersion&oldForms != 0, reboots: pl.metadata.Reboots, timed: openings{}}
 	g.hasForeignSource = pl.replica.State().HasSourceOfOtherRelease
 	g.restartsServices = pl.metadata.RestartsServices
+	g.isPlainFile = pl.metadata.IsPlainFile
 	g.excludedIn = pl.replica.State().ExcludedVersionIn
 	g.isUpgrade = pl.replica.State().IsUpgrade
 	g.hasDataCap = resp.Allowance != nil

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"redflag/internal/base/durable"
 )
 
 func TestLinkedContentIsOneFileAndKeepsItsTime(t *testing.T) {
@@ -15,14 +17,14 @@ func TestLinkedContentIsOneFileAndKeepsItsTime(t *testing.T) {
 	item, _ := s.Get(sum)
 	list := filepath.Join(t.TempDir(), "Packages")
 	require.NoError(t, s.LinkTo(sum, list))
-	require.True(t, isLinked(list))
+	require.True(t, durable.IsLinked(list))
 	require.NoError(t, s.Remove(sum))
-	require.False(t, isLinked(list))
+	require.False(t, durable.IsLinked(list))
 
 	published := time.Unix(1_700_000_000, 0)
 	require.NoError(t, os.Chtimes(list, published, published))
 	require.NoError(t, s.AddLink(list, item))
-	require.True(t, isLinked(list))
+	require.True(t, durable.IsLinked(list))
 	s = open(t, s.cfg.Dir, 100, nil)
 	s.Use(sum)
 	info, err := os.Stat(list)

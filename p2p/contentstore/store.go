@@ -255,7 +255,7 @@ func (s *Store) Use(sha256 string) {
 	item.LastUse = now
 	file := s.filePath(item)
 	s.mu.Unlock()
-	if !isLinked(file) {
+	if !durable.IsLinked(file) {
 		_ = os.Chtimes(file, now, now) // only the order of eviction depends on it
 	}
 }

@@ -5,27 +5,31 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 
 	"redflag/p2p/infodict"
 )
 
 // Data can become corrupt on disk without any change of the file's times, so each block is checked before it is
-// sent. A piece is hashed once, when its first block is read. That also yields a checksum for each of its blocks,
-// against which all later reads are checked.
+// sent. A piece is hashed once: when it has arrived, or else when its first block is read. That also yields a checksum
+// for each of its blocks, against which all later reads are checked.
 
 // errDamaged means that data which was verified no longer has its hash.
 var errDamaged = errors.New("the data has gone bad on disk")
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// checks holds the checksums of the blocks of a payload: 4 bytes for each 16 KiB that were sent.
+// checks holds the checksums of the blocks of a payload: 4 bytes for each 16 KiB that were fetched or sent.
 type checks struct {
 	mu     sync.Mutex
 	hashes []byte                           // of all pieces; nil before the first read
 	pieces map[int]func() ([]uint32, error) // each hashes its piece once
+	// unverified has the checksums of the pieces that the BitTorrent library has read, and has not judged yet.
+	unverified map[int][]uint32
 }
 
 // ReadChecked reads a block of a verified piece, like ReadBlock, and checks it against its checksum. If the data is
@@ -45,10 +49,11 @@ func (p *Payload) ReadChecked(b []byte, i, offset int) error {
 		return err
 	}
 	// Record on disk that the piece can no longer be trusted. If that fails, the next read finds the damage again.
-	if p.IsComplete() {
-		_ = os.Remove(filepath.Join(p.dir, fileStamp))
-	} else {
+	// A stamp that no longer fits stays, because it tells an edit from a bad disk.
+	if !p.IsComplete() {
 		_ = p.markMissing(i)
+	} else if !p.Changed() {
+		_ = os.Remove(filepath.Join(p.dir, fileStamp))
 	}
 	err = diskError(fmt.Sprintf("read piece %d", i), err)
 	p.Fail(err)
@@ -66,7 +71,6 @@ func (p *Payload) checksums(i int) func() ([]uint32, error) {
 			return func() ([]uint32, error) { return nil, err }
 		}
 		c.hashes = l.Hashes
-		c.pieces = map[int]func() ([]uint32, error){}
 	}
 	if c.pieces[i] == nil {
 		want := c.hashes[i*infodict.HashSize : (i+1)*infodict.HashSize]
@@ -76,20 +80,52 @@ func (p *Payload) checksums(i int) func() ([]uint32, error) {
 }
 
 // hashBlocks returns the checksums of the blocks of piece i, if the piece has the hash want.
-func (p *Payload) hashBlocks(i int, want []byte) (sums []uint32, err error) {
+func (p *Payload) hashBlocks(i int, want []byte) ([]uint32, error) {
 	sum := newHash()
-	size := int(p.PieceSize(i))
-	block := make([]byte, infodict.BlockSize)
-	for at := 0; at < size; at += len(block) {
-		block = block[:min(len(block), size-at)]
-		if err := p.ReadBlock(block, i, at); err != nil {
-			return nil, err
-		}
-		sum.Write(block)
-		sums = append(sums, crc32.Checksum(block, castagnoli))
-	}
-	if !bytes.Equal(sum.Sum(nil), want) {
+	sums, err := p.copyPiece(sum, i)
+	if err == nil && !bytes.Equal(sum.Sum(nil), want) {
 		return nil, errDamaged
 	}
+	return sums, err
+}
+
+// chunks holds buffers for reading a piece.
+var chunks = sync.Pool{New: func() any { return new([infodict.MinPieceLength]byte) }}
+
+// copyPiece writes piece i to w, and returns the checksums of its blocks.
+func (p *Payload) copyPiece(w io.Writer, i int) (sums []uint32, err error) {
+	buf := chunks.Get().(*[infodict.MinPieceLength]byte) //nolint:forcetypeassert // the pool holds only this type
+	defer chunks.Put(buf)
+	size := int(p.PieceSize(i))
+	for at := 0; at < size; at += len(buf) {
+		chunk := buf[:min(len(buf), size-at)]
+		if err := p.ReadBlock(chunk, i, at); err != nil {
+			return nil, err
+		}
+		for block := range slices.Chunk(chunk, infodict.BlockSize) {
+			sums = append(sums, crc32.Checksum(block, castagnoli))
+		}
+		if _, err := w.Write(chunk); err != nil {
+			return nil, err
+		}
+	}
 	return sums, nil
+}
+
+// propose records the checksums of piece i as it was read for its hash check.
+func (c *checks) propose(i int, sums []uint32) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.unverified[i] = sums
+}
+
+// decide keeps the proposed checksums of piece i if the piece has passed its hash check, and otherwise forgets them.
+func (c *checks) decide(i int, passed bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	sums, proposed := c.unverified[i]
+	delete(c.unverified, i)
+	if passed && proposed {
+		c.pieces[i] = func() ([]uint32, error) { return sums, nil }
+	}
 }

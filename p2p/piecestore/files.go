@@ -55,7 +55,7 @@ func (s *Store) Layout(h metainfo.Hash) (infodict.Layout, error) { return readIn
 
 // OpenData opens a payload for reading.
 func (s *Store) OpenData(infoHash string) (*os.File, error) {
-	f, err := os.Open(filepath.Join(s.root, infoHash, fileData))
+	f, err := os.Open(dataPath(filepath.Join(s.root, infoHash)))
 	if err != nil {
 		return nil, diskError("open payload", err)
 	}

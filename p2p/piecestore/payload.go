@@ -31,6 +31,7 @@ type Payload struct {
 	// why.
 	Completed, Failed chan struct{}
 
+	dataMu sync.RWMutex // held for writing while LinkTo replaces data; taken after mu
 	data   *os.File
 	checks checks
 
@@ -79,6 +80,7 @@ func newPayload(dir string, length, pieceLength int64) *Payload {
 		verified:    make([]byte, (n+7)/8),
 		synced:      make([]byte, (n+7)/8),
 		missing:     n,
+		checks:      checks{pieces: map[int]func() ([]uint32, error){}, unverified: map[int][]uint32{}},
 		Completed:   make(chan struct{}),
 		Failed:      make(chan struct{}),
 	}
@@ -132,7 +134,7 @@ func (p *Payload) Info() []byte {
 // storedBits reads the bitfield of verified pieces from disk. It returns nil if the bitfield has the wrong length,
 // or if the data file is missing.
 func (p *Payload) storedBits() ([]byte, error) {
-	st, err := os.Stat(filepath.Join(p.dir, fileData))
+	st, err := os.Stat(dataPath(p.dir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, diskError("find payload", err)
 	}
@@ -356,9 +358,21 @@ func (p *Payload) HasBlock(i, offset, length int) bool {
 	return left > 0 && int64(length) == min(infodict.BlockSize, left) && p.Has(i)
 }
 
+func (p *Payload) readAt(b []byte, at int64) (int, error) {
+	p.dataMu.RLock()
+	defer p.dataMu.RUnlock()
+	return p.data.ReadAt(b, at)
+}
+
+func (p *Payload) writeAt(b []byte, at int64) (int, error) {
+	p.dataMu.RLock()
+	defer p.dataMu.RUnlock()
+	return p.data.WriteAt(b, at)
+}
+
 // ReadBlock fills b from an offset of piece i.
 func (p *Payload) ReadBlock(b []byte, i, offset int) error {
-	_, err := p.data.ReadAt(b, int64(i)*p.PieceLength+int64(offset))
+	_, err := p.readAt(b, int64(i)*p.PieceLength+int64(offset))
 	if err != nil && !errors.Is(err, os.ErrClosed) {
 		err = diskError("read payload", err)
 		p.Fail(err)
@@ -368,7 +382,7 @@ func (p *Payload) ReadBlock(b []byte, i, offset int) error {
 
 // WritePiece writes the data of piece i. It does not verify the piece or mark it as complete.
 func (p *Payload) WritePiece(i int, b []byte) error {
-	_, err := p.data.WriteAt(b, int64(i)*p.PieceLength)
+	_, err := p.writeAt(b, int64(i)*p.PieceLength)
 	if err != nil {
 		err = diskError("write payload", err)
 		p.Fail(err)

@@ -67,7 +67,7 @@ func TestVerifiedPiecesAreKeptTogether(t *testing.T) {
 	again := open(dir)
 	require.True(t, again.Has(0))
 	require.False(t, again.Has(1), "not synced yet")
-	require.NoError(t, again.recoverPieces(info.Hashes))
+	require.NoError(t, again.recoverPieces(again.data, info.Hashes))
 	require.True(t, again.Has(1))
 	require.True(t, again.Has(2))
 	require.False(t, again.IsComplete())

@@ -17,10 +17,20 @@ type piece struct {
 
 var _ storage.PieceImpl = (*piece)(nil)
 
-// ReadAt implements io.ReaderAt. The BitTorrent library uses it to hash the piece. A read error fails the whole
+// WriteTo implements io.WriterTo. The BitTorrent library uses it to hash the piece. A read error fails the whole
 // payload, because the library would otherwise treat the piece as corrupt and download it again endlessly.
+func (c *piece) WriteTo(w io.Writer) (int64, error) {
+	sums, err := c.p.copyPiece(w, c.at.Index())
+	if err != nil {
+		return 0, err
+	}
+	c.p.checks.propose(c.at.Index(), sums)
+	return c.at.Length(), nil
+}
+
+// ReadAt implements io.ReaderAt. A read error fails the whole payload.
 func (c *piece) ReadAt(b []byte, off int64) (int, error) {
-	n, err := c.p.data.ReadAt(b, c.at.Offset()+off)
+	n, err := c.p.readAt(b, c.at.Offset()+off)
 	if err != nil && !errors.Is(err, io.EOF) {
 		c.failOnDiskError("read payload", err)
 	}
@@ -29,7 +39,7 @@ func (c *piece) ReadAt(b []byte, off int64) (int, error) {
 
 // WriteAt implements io.WriterAt. Nothing is synced before the piece is verified.
 func (c *piece) WriteAt(b []byte, off int64) (int, error) {
-	n, err := c.p.data.WriteAt(b, c.at.Offset()+off)
+	n, err := c.p.writeAt(b, c.at.Offset()+off)
 	if err != nil {
 		c.failOnDiskError("write payload", err)
 		return n, err
@@ -40,6 +50,7 @@ func (c *piece) WriteAt(b []byte, off int64) (int, error) {
 
 // MarkComplete implements storage.PieceImpl.
 func (c *piece) MarkComplete() error {
+	c.p.checks.decide(c.at.Index(), true)
 	c.p.Watcher.PieceVerified(c.at.Index())
 	err := c.p.markVerified(c.at.Index())
 	if err != nil {
@@ -50,6 +61,7 @@ func (c *piece) MarkComplete() error {
 
 // MarkNotComplete implements storage.PieceImpl.
 func (c *piece) MarkNotComplete() error {
+	c.p.checks.decide(c.at.Index(), false)
 	err := c.p.markMissing(c.at.Index())
 	c.p.Watcher.PieceCorrupt(c.at.Index())
 	if err != nil {

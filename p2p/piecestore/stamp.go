@@ -27,12 +27,17 @@ const (
 
 // stampText returns the stamp for the current state of the data file: a text with its size, times and inode.
 func (p *Payload) stampText() ([]byte, error) {
-	st, err := os.Stat(filepath.Join(p.dir, fileData))
+	path := dataPath(p.dir)
+	st, err := os.Stat(path)
 	if err != nil {
 		return nil, err
 	}
+	identity := fileIdentity(st)
+	if filepath.Base(path) == fileLink {
+		identity = "linked" // new permissions and links change an installed file's times, but not its content
+	}
 	return fmt.Appendf(nil, "redflag payload 1\ninfo hash %s\nverified pieces %d of %d bytes\nsize %d\nmodified %d ns\n%s\n",
-		filepath.Base(p.dir), p.Pieces, p.PieceLength, st.Size(), st.ModTime().UnixNano(), fileIdentity(st)), nil
+		filepath.Base(p.dir), p.Pieces, p.PieceLength, st.Size(), st.ModTime().UnixNano(), identity), nil
 }
 
 // writeStamp records the current size, times and inode of the data file, so that the next start need not hash it
@@ -93,7 +98,7 @@ func (s *Store) Changed(h metainfo.Hash, since Stamp) bool {
 
 // Recheck hashes a payload that is marked as complete but has no valid stamp file. It writes a new stamp if all
 // pieces are correct, and otherwise marks the bad pieces as missing. The payload must not be in use. read is the
-// number of bytes that were hashed.
+// number of bytes that were hashed. The error is ErrEdited or ErrNotComplete if pieces are bad.
 func (s *Store) Recheck(ctx context.Context, h metainfo.Hash) (read int64, err error) {
 	info, err := readInfo(s.dir(h), h)
 	if err != nil {
@@ -103,7 +108,11 @@ func (s *Store) Recheck(ctx context.Context, h metainfo.Hash) (read int64, err e
 	if err := p.readBits(); err != nil {
 		return 0, err
 	}
-	p.data, err = os.OpenFile(filepath.Join(p.dir, fileData), os.O_RDWR, 0)
+	failure := ErrNotComplete
+	if isLinked(p.dir) && !p.hasValidStamp() && len(p.stampedAs) > 0 {
+		failure = ErrEdited
+	}
+	p.data, err = os.Open(dataPath(p.dir))
 	if err != nil {
 		return 0, diskError("open payload", err)
 	}
@@ -112,7 +121,7 @@ func (s *Store) Recheck(ctx context.Context, h metainfo.Hash) (read int64, err e
 	if err != nil {
 		return 0, diskError("check payload", err)
 	}
-	bad := 0
+	bad := p.missing // all pieces, if the size of the file has changed
 	for i := range p.Pieces {
 		if ctx.Err() != nil {
 			return read, context.Cause(ctx)
@@ -120,7 +129,7 @@ func (s *Store) Recheck(ctx context.Context, h metainfo.Hash) (read int64, err e
 		if !p.Has(i) {
 			continue
 		}
-		read += p.section(i).Size()
+		read += p.PieceSize(i)
 		good, err := p.hasCorrectHash(i, info.Hashes)
 		if err != nil {
 			return read, err
@@ -132,7 +141,7 @@ func (s *Store) Recheck(ctx context.Context, h metainfo.Hash) (read int64, err e
 		}
 	}
 	if bad > 0 {
-		return read, errors.Join(fmt.Errorf("%d of %d pieces are bad: %w", bad, p.Pieces, ErrNotComplete), p.writeBits())
+		return read, errors.Join(fmt.Errorf("%d of %d pieces are bad: %w", bad, p.Pieces, failure), p.writeBits())
 	}
 	if err := durable.SyncFile(p.data.Name()); err != nil {
 		return read, diskError("sync payload", err)
@@ -147,7 +156,7 @@ func (s *Store) Recheck(ctx context.Context, h metainfo.Hash) (read int64, err e
 // corrupt and not as an error, because a disk replaces such a sector when the piece is written again.
 func (p *Payload) hasCorrectHash(i int, hashes []byte) (bool, error) {
 	sum := newHash()
-	if _, err := io.Copy(sum, p.section(i)); errors.Is(err, syscall.EIO) {
+	if _, err := io.Copy(sum, p.section(p.data, i)); errors.Is(err, syscall.EIO) {
 		return false, nil
 	} else if err != nil {
 		return false, diskError("read payload", err)

@@ -21,7 +21,7 @@ const (
 	fileData   = "data"   // the payload itself, sparse until complete
 	fileInfo   = "info"   // the bencoded info dictionary
 	filePieces = "pieces" // one bit per piece: verified and on disk
-	// A complete payload also has the file fileStamp.
+	// A complete payload also has the file fileStamp, and may have fileLink.
 )
 
 // Store keeps each payload in a directory, and implements the storage interface of the BitTorrent library. It takes
@@ -114,7 +114,7 @@ func (s *Store) Load(h metainfo.Hash) (*Payload, error) {
 		return nil, errNoStamp
 	}
 	p.signalIfComplete()
-	p.data, err = os.Open(filepath.Join(p.dir, fileData))
+	p.data, err = os.Open(dataPath(p.dir))
 	if err != nil {
 		return nil, diskError("open payload", err)
 	}
@@ -144,10 +144,7 @@ func (s *Store) Prepare(h metainfo.Hash, length, pieceLength int64) (*Payload, e
 		err = p.clearBits()
 	}
 	if err == nil {
-		err = p.create()
-	}
-	if err == nil && p.info != nil {
-		err = p.recoverPieces(info.Hashes)
+		err = p.openForFetch(info.Hashes)
 	}
 	if err != nil {
 		p.close()
@@ -156,6 +153,18 @@ func (s *Store) Prepare(h metainfo.Hash, length, pieceLength int64) (*Payload, e
 	p.signalIfComplete()
 	s.put(h, p)
 	return p, nil
+}
+
+// openForFetch opens the data file for writing, and finds the correct pieces that are on disk but not marked. hashes
+// is nil if the info dictionary is not known.
+func (p *Payload) openForFetch(hashes []byte) error {
+	if isLinked(p.dir) {
+		return p.unlink(hashes)
+	}
+	if err := p.create(); err != nil {
+		return err
+	}
+	return p.recoverPieces(p.data, hashes)
 }
 
 // Import moves a complete file into the store by renaming it.

@@ -78,6 +78,10 @@ func (s *Swarm) Damage() string {
 func (s *Swarm) repair(ctx context.Context, sw *peers, d p2p.Damage, tooMany bool) {
 	log := s.cfg.Logger.With("info_hash", d.InfoHash, "lost", d.Lost)
 	log.Warn("stored payload has gone bad: check the disk")
+	if sw.IsInstalled(d.InfoHash) { // only an install may change the machine
+		s.damages.ended("an installed file is damaged, so roll out its version again")
+		return
+	}
 	const givenUp = "the agent no longer shares that copy"
 	kept := sw.Has(d.InfoHash) || slices.Contains(sw.Unfinished(time.Now()), d.InfoHash)
 	if tooMany || s.cfg.Metered() || !kept {

@@ -75,6 +75,7 @@ func (*seeded) Complete() []string             { return []string{"payload"} }
 func (*seeded) Stats(string) (p2p.Stats, bool) { return p2p.Stats{}, true }
 func (*seeded) LastUse(string) time.Time       { return time.Time{} }
 func (*seeded) Has(string) bool                { return false }
+func (*seeded) IsInstalled(string) bool        { return false }
 func (*seeded) Unfinished(time.Time) []string  { return nil }
 func (s *seeded) Remove(string) error          { s.removed.Store(true); return nil }
 

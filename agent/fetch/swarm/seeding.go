@@ -158,10 +158,10 @@ func (s *Swarm) installed(sw *peers) []string {
 	return slices.DeleteFunc(sw.Complete(), func(hash string) bool { return s.spared(hash) || !slices.Contains(installed, hash) })
 }
 
-// size returns the size of complete payloads in bytes.
+// size returns the disk space in bytes that removing these complete payloads would free.
 func (s *Swarm) size(sw *peers, hashes []string) (sum int64) {
 	for _, hash := range hashes {
-		if stats, ok := sw.Stats(hash); ok {
+		if stats, ok := sw.Stats(hash); ok && !sw.IsInstalled(hash) {
 			sum += stats.Total
 		}
 	}
@@ -179,8 +179,10 @@ func unusedSince(sw *peers, hashes []string, at time.Time) []string {
 	return slices.DeleteFunc(slices.Clone(hashes), func(hash string) bool { return sw.LastUse(hash).After(at) })
 }
 
-// evict removes payloads while needed returns true, the least recently used first.
+// evict removes payloads while needed returns true, the least recently used first. It keeps those that are shared
+// from installed files, because they take no space of their own.
 func (s *Swarm) evict(sw *peers, hashes []string, reason string, needed func() bool) {
+	hashes = slices.DeleteFunc(slices.Clone(hashes), sw.IsInstalled)
 	slices.SortFunc(hashes, func(a, b string) int { return sw.LastUse(a).Compare(sw.LastUse(b)) })
 	for _, hash := range hashes {
 		if !needed() {

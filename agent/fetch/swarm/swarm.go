@@ -108,11 +108,13 @@ type transfers interface {
 	Close() error
 }
 
-// seeder decides which peers may download the stored payloads.
+// seeder decides which peers may download the stored payloads, and from which file.
 type seeder interface {
 	SeedAll(announce p2p.Announcer) error
 	Give(infoHash string, to p2p.Audience) (changed bool, err error)
 	Offered() []string
+	ShareFrom(infoHash, path string) error
+	IsInstalled(infoHash string) bool
 }
 
 // storage keeps the payloads on the disk.
@@ -370,6 +372,15 @@ func (s *Swarm) Open(infoHash string) (io.ReadSeekCloser, error) {
 	return sw.Open(infoHash)
 }
 
+// ShareFrom seeds a complete payload from the installed file at path, and deletes the downloaded copy.
+func (s *Swarm) ShareFrom(infoHash, path string) error {
+	sw, err := s.join(context.Background())
+	if err != nil {
+		return err
+	}
+	return sw.ShareFrom(infoHash, path)
+}
+
 // Remove deletes a payload and stops seeding it.
 func (s *Swarm) Remove(infoHash string) error {
 	sw, err := s.join(context.Background())
@@ -419,7 +430,7 @@ func (s *Swarm) MakeRoom(free int64, keep ...string) error {
 }
 
 // Seeded returns how many bytes of payloads are on disk, except for those that are being
-// downloaded. MakeRoom can free that space for an update.
+// downloaded or are installed files. MakeRoom can free that space for an update.
 func (s *Swarm) Seeded() int64 {
 	s.mu.Lock()
 	sw := s.opened
@@ -428,7 +439,7 @@ func (s *Swarm) Seeded() int64 {
 		return 0
 	}
 	sum := s.size(sw, sw.Complete())
-	for _, hash := range sw.Unfinished(time.Now()) {
+	for _, hash := range slices.DeleteFunc(sw.Unfinished(time.Now()), sw.IsInstalled) {
 		sum += sw.Stored(hash)
 	}
 	return sum

@@ -1,6 +1,9 @@
 //go:build !linux
 
-package contentstore
+package durable
 
-// isLinked always reports false on this system, because only apt on Linux uses hard links into the store.
-func isLinked(string) bool { return false }
+// CanLink is false on this system. Windows, for example, cannot delete a file while it is open under another name.
+const CanLink = false
+
+// IsLinked always reports false on this system, where RedFlag makes no hard links.
+func IsLinked(string) bool { return false }

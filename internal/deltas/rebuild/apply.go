@@ -14,11 +14,11 @@ import (
 	"redflag/payload/delta"
 )
 
-// ApplyFile applies a delta of MakeFiles. See Apply.
-func ApplyFile(ctx context.Context, dst io.Writer, base *io.SectionReader, length int64, src io.Reader, scratch string) error {
+// ApplyFile applies a delta of MakeFiles. See Resume. dir is needed only if Needs.Scratch is above zero.
+func ApplyFile(ctx context.Context, dst io.Writer, base *io.SectionReader, length int64, src io.Reader, scratch, dir string) error {
 	patch := bufio.NewReader(src)
 	if hasRecipe(patch) {
-		return Apply(ctx, dst, File(base), length, patch, scratch)
+		return Resume(ctx, dst, File(base), length, patch, scratch, dir)
 	}
 	if isCompact(patch) {
 		var stop func()

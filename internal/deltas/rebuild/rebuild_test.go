@@ -59,7 +59,7 @@ func made(tb testing.TB, base, result []byte) []byte {
 func applied(ctx context.Context, tb testing.TB, scratch string, base []byte, length int, d []byte) ([]byte, error) {
 	tb.Helper()
 	var out bytes.Buffer
-	err := rebuild.ApplyFile(ctx, &out, io.NewSectionReader(bytes.NewReader(base), 0, int64(len(base))), int64(length), bytes.NewReader(d), scratch)
+	err := rebuild.ApplyFile(ctx, &out, io.NewSectionReader(bytes.NewReader(base), 0, int64(len(base))), int64(length), bytes.NewReader(d), scratch, t.TempDir())
 	require.NoFileExists(tb, scratch)
 	require.NoDirExists(tb, scratch+".pieces")
 	require.LessOrEqual(tb, out.Len(), length)
@@ -133,7 +133,7 @@ func TestRebuildEndsOnlyWithoutProgress(t *testing.T) {
 	d := made(t, base, result)
 	synctest.Test(t, func(t *testing.T) {
 		applyOn := func(disk slowDisk) error {
-			return rebuild.ApplyFile(t.Context(), disk, section(base), int64(len(result)), bytes.NewReader(d), filepath.Join(t.TempDir(), "scratch"))
+			return rebuild.ApplyFile(t.Context(), disk, section(base), int64(len(result)), bytes.NewReader(d), filepath.Join(t.TempDir(), "scratch"), t.TempDir())
 		}
 		began := time.Now()
 		require.NoError(t, applyOn(slowDisk(9*time.Minute)))

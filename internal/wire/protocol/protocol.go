@@ -26,6 +26,8 @@ const (
 	Exclusions = Restarts
 	// EarlyDownloads is the number from which an agent follows api.Terms.DownloadEarly.
 	EarlyDownloads = Restarts
+	// StoresOnce is the number from which an agent on Linux installs an uncompressed file without a copy.
+	StoresOnce = Restarts
 
 	// Current is the number of this version.
 	Current = Restarts

@@ -1,0 +1,95 @@
+package fetch
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+
+	"redflag/agent/host/versions"
+	"redflag/internal/base/durable"
+	"redflag/internal/base/telemetry"
+	"redflag/trust"
+)
+
+// A payload that is one uncompressed file is written once and stored once: the downloaded file itself becomes the installed
+// one, by a hard link, and peers get it from there.
+
+// LinkPayload makes path a hard link to the downloaded payload of a version, and returns an error unless that file has the
+// signed bytes. It reports false if the caller has to copy the payload instead, for example because it is compressed.
+func (f *Fetcher) LinkPayload(path string, r *versions.Record) (linked bool, err error) {
+	src, err := f.payloads.open(r)
+	if err != nil {
+		return false, err
+	}
+	defer src.Close()
+	file, isPlain := src.(*os.File)
+	if !isPlain || !f.linkOnce(file.Name(), path) {
+		return false, nil
+	}
+	if r.Coding == nil {
+		if err := f.cfg.Payloads.ShareFrom(r.InfoHash, path); err != nil {
+			f.log.Warn("payload is copied, because it cannot be shared from its installed file", telemetry.KeyError, err)
+			return false, os.Remove(path)
+		}
+	}
+	return true, trust.CopyVerified(io.Discard, file, r.Length, r.SHA256)
+}
+
+// linkOnce makes path a hard link to a downloaded file, and reports whether it has. It refuses a file that is installed
+// already: if two versions were one file, an edit of the current one would also change the one that a rollback needs.
+func (f *Fetcher) linkOnce(downloaded, path string) bool {
+	f.keeping.Lock()
+	defer f.keeping.Unlock()
+	return durable.CanLink && !durable.IsLinked(downloaded) && os.Link(downloaded, path) == nil
+}
+
+// ShareInstalled deletes the downloaded payloads that are second copies of installed files, and shares those files instead.
+// Agents up to 1.1.0 have left such copies.
+func (f *Fetcher) ShareInstalled(ctx context.Context) {
+	installed, err := f.cfg.Versions.Installed()
+	if err != nil {
+		f.log.Warn("removing second copies of payloads failed", telemetry.KeyError, err)
+	}
+	for _, in := range installed {
+		r, err := f.cfg.Versions.Current(in.Name)
+		if err != nil || r == nil || !f.hasSecondCopy(r) {
+			continue
+		}
+		log := f.log.With("artifact", r.Name, "version", r.Version)
+		if err := f.shareInstalled(ctx, r); err != nil {
+			log.Info("second copy of a payload is kept", "reason", err.Error())
+			continue
+		}
+		log.Info("second copy of a payload removed", "bytes", r.Length)
+	}
+}
+
+// hasSecondCopy reports whether the swarm stores a file of its own with the bytes of a version's installed file.
+func (f *Fetcher) hasSecondCopy(r *versions.Record) bool {
+	if !durable.CanLink || r.InfoHash == "" || r.Coding != nil || r.Unpacked() {
+		return false
+	}
+	src, err := f.payloads.open(r)
+	if err != nil {
+		return false
+	}
+	defer src.Close()
+	file, ok := src.(*os.File)
+	return ok && !durable.IsLinked(file.Name())
+}
+
+// shareInstalled verifies the installed file of a version, and makes the swarm share that file.
+func (f *Fetcher) shareInstalled(ctx context.Context, r *versions.Record) error {
+	path := f.cfg.Versions.Files(r, r.FileName)
+	file, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	defer context.AfterFunc(ctx, func() { _ = file.Close() })() // hashing a large file must not delay the agent's exit
+	if err := trust.CopyVerified(io.Discard, file, r.Length, r.SHA256); err != nil {
+		return errors.Join(context.Cause(ctx), err)
+	}
+	return f.cfg.Payloads.ShareFrom(r.InfoHash, path)
+}
