@@ -33,7 +33,7 @@ func goTest(pkg, names string) string {
 }
 
 var suites = []suite{
-	month, kiosk, pairs, programs, rebuilds, links, patchDay, imageUpdate, idleUsage,
+	month, kiosk, pairs, programs, rebuilds, links, patchDay, imageUpdate, idleUsage, fastLink,
 	{
 		id: "sites", title: "Sites: several machines behind one router",
 		about: "A payload of 32 MiB for shops, ships or branch offices with several machines, from a node\n" +

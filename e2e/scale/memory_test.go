@@ -4,8 +4,6 @@ package scale
 
 import (
 	"fmt"
-	"io"
-	"math/rand/v2"
 	"os"
 	"strconv"
 	"strings"
@@ -31,14 +29,7 @@ func TestPayloadMemory(t *testing.T) {
 	mib := tier.Size[int64](0, 96, 1024)
 	m := harness.NewMesh(t)
 	agent := m.Agent("a1", "eu", m.Found())
-	file := m.Path("app.bin")
-	out, err := os.Create(file)
-	require.NoError(t, err)
-	_, err = io.CopyN(out, rand.NewChaCha8([32]byte{7}), mib<<20)
-	require.NoError(t, err)
-	require.NoError(t, out.Close())
-
-	a, x := m.Update("app", "1.0", file)
+	a, x := m.Update("app", "1.0", randomFile(m, 7, mib<<20))
 	require.Equal(t, mib<<20, a.Length, "what is random is not packed")
 	require.GreaterOrEqual(t, x.Fetched(), a.Length)
 	ofAgent, ofNode := peakMemory(t, agent.Cmd.Process.Pid), peakMemory(t, m.First.Cmd.Process.Pid)
