@@ -161,7 +161,8 @@ func (s *Swarm) onBlock(e torrent.ReceivedUsefulDataEvent) {
 	peer, known := s.registry.Identity(e.Peer.RemoteAddr.String())
 	if sh != nil {
 		sh.stalls.BlockReceived(e.Peer.RemoteAddr.String())
-		sh.window.BlockArrived(time.Now(), s.requestBudget())
+		from, _ := e.Peer.TryAsPeerConn()
+		sh.window.BlockArrived(from, time.Now(), s.requestBudget())
 		if d := sh.conns.division; d != nil && peer.Near {
 			d.NeighbourSent()
 		}

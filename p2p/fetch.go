@@ -107,7 +107,9 @@ func (s *Swarm) beginFetch(ctx context.Context, spec FetchSpec) (*share, error) 
 		return nil, err
 	}
 	s.openIfDormant(hash)
-	s.recheckIfLinked(hash)
+	if err := s.recheckIfLinked(ctx, hash); err != nil {
+		return nil, err
+	}
 	if err := s.waitForRecheck(ctx, hash, false); err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package p2p
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/anacrolix/torrent/metainfo"
@@ -38,16 +39,29 @@ func (s *Swarm) IsInstalled(infoHash string) bool {
 	return err == nil && s.store.IsInstalled(hash)
 }
 
-// recheckIfLinked begins to verify a payload that is shared from an installed file. A machine fetches such a payload
-// again mostly because the file has changed, which the swarm may not have noticed yet.
-func (s *Swarm) recheckIfLinked(h metainfo.Hash) {
-	if !s.store.IsLinked(h) {
-		return
+// recheckIfLinked verifies a payload that is shared from an installed file, before that payload is fetched. A machine
+// fetches such a payload again mostly because the file has changed, which the swarm may not have noticed yet. The download
+// then begins with the pieces that are still correct.
+func (s *Swarm) recheckIfLinked(ctx context.Context, h metainfo.Hash) error {
+	if !s.store.HasLink(h) {
+		return nil
+	}
+	if err := s.waitForRecheck(ctx, h, false); err != nil {
+		return err
 	}
 	s.ops.Lock()
 	defer s.ops.Unlock()
-	if sh := s.share(h); sh != nil && sh.waiters == 0 && s.ctx.Err() == nil {
-		s.stopSharing(sh)
-		s.recheckLater([]*recheck{s.newRecheck(h, sh.announce)})
+	sh := s.share(h)
+	if s.ctx.Err() != nil || s.isRechecking(h) || (sh != nil && sh.waiters > 0) {
+		return nil
 	}
+	check := s.newRecheck(h, nil)
+	check.unlink = true
+	check.known = sh == nil
+	if sh != nil {
+		check.announce = sh.announce
+		s.stopSharing(sh)
+	}
+	s.recheckLater([]*recheck{check})
+	return nil
 }

@@ -13,6 +13,7 @@ import (
 
 	"redflag/p2p/peers"
 	"redflag/p2p/plan"
+	"redflag/p2p/requests"
 	"redflag/p2p/workaround"
 )
 
@@ -172,7 +173,7 @@ func (s *Swarm) onMessage(c *torrent.PeerConn, m *pp.Message) {
 		sh.rejected.Store(true)
 	}
 	if !sh.payload.IsComplete() {
-		if from := sh.connOf(&c.Peer); from != nil && from.isDistantNode() {
+		if from := sh.connOf(&c.Peer); from != nil && (from.isDistantNode() || c.PeerMaxRequests > requests.MaxPerPeer) {
 			workaround.OpenWindow(c)
 		}
 	}

@@ -130,6 +130,8 @@ type recheck struct {
 	hash     metainfo.Hash
 	announce Announcer       // if nil, the announcer of SeedAll is used
 	ctx      context.Context //nolint:containedctx // lets other goroutines cancel the check
+	unlink   bool            // if the payload is a linked file that has changed, its correct pieces are copied
+	known    bool            // the payload was not complete before, so its damage has been reported
 	cancel   context.CancelFunc
 	done     chan struct{}
 }
@@ -165,6 +167,11 @@ func (s *Swarm) recheck(c *recheck) {
 	log := s.log.With(keyInfoHash, c.hash.HexString())
 	read, err := s.store.Recheck(c.ctx, c.hash)
 	s.recheckedBytes.Add(read)
+	if err != nil && c.unlink {
+		if err := s.store.Unlink(c.ctx, c.hash); err != nil {
+			log.Warn("correct pieces of the installed file not copied", "error", err)
+		}
+	}
 
 	s.ops.Lock()
 	defer s.ops.Unlock()
@@ -184,7 +191,7 @@ func (s *Swarm) recheck(c *recheck) {
 	}
 	if err != nil {
 		log.Warn("payload on disk is not complete", "read", read, "error", err)
-		if errors.Is(err, piecestore.ErrNotComplete) {
+		if errors.Is(err, piecestore.ErrNotComplete) && !c.known {
 			s.reportDamage(c.hash)
 		}
 		return
@@ -194,6 +201,13 @@ func (s *Swarm) recheck(c *recheck) {
 		c.announce = s.seedAll
 	}
 	s.addComplete(c.hash, p, c.announce)
+}
+
+// isRechecking reports whether a verification of the payload is queued or running.
+func (s *Swarm) isRechecking(h metainfo.Hash) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.rechecks[h] != nil
 }
 
 // waitForRecheck waits until a running verification of the payload has ended. If end is true, it cancels the

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 
 	"redflag/api"
 	"redflag/payload/pack"
@@ -21,8 +22,6 @@ const (
 	// a delta, in percent of the download that they replace: both cost the agents work.
 	packedMost = 95
 	deltaMost  = 80
-	// packTrial is the start of a file, in bytes, that tells whether compression will probably pay.
-	packTrial = 4 << 20
 )
 
 // part is a file to upload and the target that names it.
@@ -75,10 +74,7 @@ func (p *Publisher) packed(plain part, to string) (part, error) {
 	defer f.Close()
 	whole := func() io.Reader { return p.watch(StepPack, io.NewSectionReader(f, 0, length), length) }
 	// Many large files are compressed already. Find that out without writing a second file of their size.
-	shrinks, err := p.shrinks(io.NewSectionReader(f, 0, packTrial), min(length, packTrial))
-	if err == nil && !shrinks && length > packTrial {
-		shrinks, err = p.shrinks(whole(), length)
-	}
+	shrinks, err := p.mayShrink(whole(), length)
 	if err != nil || !shrinks {
 		return plain, err
 	}
@@ -90,19 +86,37 @@ func (p *Publisher) packed(plain part, to string) (part, error) {
 	})
 }
 
-// shrinks reports whether compression saves enough of the length bytes of r.
-func (p *Publisher) shrinks(r io.Reader, length int64) (bool, error) {
+// mayShrink reports false if compression saves too little of the length bytes of r. It stops as soon as it has saved enough.
+func (p *Publisher) mayShrink(r io.Reader, length int64) (bool, error) {
 	var packed byteCount
-	err := pack.Pack(&packed, r, p.Level)
-	return int64(packed)*100 <= length*packedMost, err
+	z, err := pack.NewWriter(&packed, p.Level)
+	if err != nil {
+		return false, err
+	}
+	defer z.Close() //nolint:errcheck // its output is only counted
+	const step = 1 << 20
+	enough := length * (100 - packedMost) / 100
+	for read := int64(0); read < length; read += step {
+		if _, err := io.CopyN(onlyWriter{z}, r, min(step, length-read)); err != nil {
+			return false, fmt.Errorf("read the payload: %w", err)
+		}
+		if read-packed.Load() > enough { // the last step may not be compressed yet
+			return true, nil
+		}
+	}
+	err = z.Close()
+	return length-packed.Load() >= enough, err
 }
 
+// onlyWriter hides the compressor's ReadFrom, which would end a block with each call.
+type onlyWriter struct{ io.Writer }
+
 // byteCount is a writer that only counts.
-type byteCount int64
+type byteCount struct{ atomic.Int64 }
 
 // Write implements io.Writer.
 func (c *byteCount) Write(b []byte) (int, error) {
-	*c += byteCount(len(b))
+	c.Add(int64(len(b)))
 	return len(b), nil
 }
 

@@ -24,7 +24,11 @@ func (f *Fetcher) LinkPayload(path string, r *versions.Record) (linked bool, err
 	}
 	defer src.Close()
 	file, isPlain := src.(*os.File)
-	if !isPlain || !f.linkOnce(file.Name(), path) {
+	if !isPlain {
+		return false, nil
+	}
+	if !f.linkOnce(file.Name(), path) {
+		f.freeSpace(r.Length) // diskSpaceFor has counted no copy
 		return false, nil
 	}
 	if r.Coding == nil {
@@ -41,11 +45,11 @@ func (f *Fetcher) LinkPayload(path string, r *versions.Record) (linked bool, err
 func (f *Fetcher) linkOnce(downloaded, path string) bool {
 	f.keeping.Lock()
 	defer f.keeping.Unlock()
-	return durable.CanLink && !durable.IsLinked(downloaded) && os.Link(downloaded, path) == nil
+	return durable.LinkAsNew(downloaded, path)
 }
 
 // ShareInstalled deletes the downloaded payloads that are second copies of installed files, and shares those files instead.
-// Agents up to 1.1.0 have left such copies.
+// Agents up to 1.1.0 have left such copies, and so does an install that cannot link its payload.
 func (f *Fetcher) ShareInstalled(ctx context.Context) {
 	installed, err := f.cfg.Versions.Installed()
 	if err != nil {

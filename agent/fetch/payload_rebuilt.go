@@ -1,6 +1,7 @@
 package fetch
 
 import (
+	"errors"
 	"io"
 	"os"
 
@@ -19,12 +20,19 @@ func (f *Fetcher) hasRebuilt(sha256 string) bool {
 // OpenRebuilt opens a payload that this machine has rebuilt from a delta or copied. The caller closes it. The file is verified
 // first, because it may be the installed one, and neighbours must not see what an application has written there.
 func (f *Fetcher) OpenRebuilt(sha256 string) (io.ReadCloser, error) {
-	path := f.findRebuilt(sha256)
-	info, err := os.Stat(path)
+	file, err := os.Open(f.findRebuilt(sha256))
 	if err != nil {
 		return nil, err
 	}
-	return openVerified(path, info.Size(), sha256)
+	watched := durable.Watch(file)
+	info, err := file.Stat()
+	if err == nil {
+		err = trust.CopyVerified(io.Discard, io.NewSectionReader(file, 0, info.Size()), info.Size(), sha256)
+	}
+	if err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	return watched, nil
 }
 
 // findRebuilt returns the path of a payload that this machine has rebuilt from a delta, or "".

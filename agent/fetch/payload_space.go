@@ -24,16 +24,21 @@ func (p *payload) makeRoom(target trust.Target, more int64) error {
 	if err := p.protectFromCleanup(target.Custom.InfoHash); err != nil {
 		return err
 	}
-	p.keeping.Lock()
-	defer p.keeping.Unlock()
-	needed, _, err := p.cfg.Journal.Downloads()
+	p.freeSpace(diskSpaceFor(target) + more)
+	return nil
+}
+
+// freeSpace removes payloads that no command needs, until the disk has this many bytes free.
+func (f *Fetcher) freeSpace(bytes int64) {
+	f.keeping.Lock()
+	defer f.keeping.Unlock()
+	needed, _, err := f.cfg.Journal.Downloads()
 	if err == nil {
-		err = p.cfg.Payloads.MakeRoom(diskSpaceFor(target)+more, needed...)
+		err = f.cfg.Payloads.MakeRoom(bytes, needed...)
 	}
 	if err != nil {
-		p.job.log.Warn("removing payloads of other versions failed", telemetry.KeyError, err)
+		f.log.Warn("removing payloads of other versions failed", telemetry.KeyError, err)
 	}
-	return nil
 }
 
 // PrunePayloads removes the payloads that are not installed, that no command needs, and that are not kept

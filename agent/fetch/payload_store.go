@@ -66,13 +66,13 @@ type unpackedReader struct {
 // Close implements io.Closer.
 func (u *unpackedReader) Close() error { return errors.Join(u.Reader.Close(), u.src.Close()) }
 
-// openVerified opens a file for reading from its start, if the file has this length and hash.
-func openVerified(path string, length int64, sha256 string) (*os.File, error) {
-	f, err := os.Open(path)
+// openInstalled verifies and opens the payload of a version that was installed as one file.
+func (c *payloadStore) openInstalled(r *versions.Record) (*os.File, error) {
+	f, err := os.Open(c.versions.Files(r, r.FileName))
 	if err != nil {
 		return nil, err
 	}
-	if err := trust.CopyVerified(io.Discard, io.NewSectionReader(f, 0, length+1), length, sha256); err != nil {
+	if err := trust.CopyVerified(io.Discard, f, r.Length, r.SHA256); err != nil {
 		return nil, errors.Join(fmt.Errorf("verify the installed file: %w", err), f.Close())
 	}
 	return f, nil
@@ -81,7 +81,7 @@ func openVerified(path string, length int64, sha256 string) (*os.File, error) {
 // openBase verifies the payload of an installed version and opens it for random access. The caller must call done to close the
 // file.
 func (c *payloadStore) openBase(r *versions.Record) (f *os.File, done func(), err error) {
-	if f, err = openVerified(c.versions.Files(r, r.FileName), r.Length, r.SHA256); err == nil {
+	if f, err = c.openInstalled(r); err == nil {
 		return f, func() { _ = f.Close() }, nil
 	}
 	if !errors.Is(err, fs.ErrNotExist) {

@@ -4,6 +4,7 @@ package upgrade
 
 import (
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -51,6 +52,12 @@ func TestDataDirectoryShrinksAndStillSuitsTheReleasedAgent(t *testing.T) {
 	second := harness.Random(2, size)
 	m.Publish("2", second)
 	m.RollOut("--version", "2", "--to", "all")
+	restart(released)
+	m.RollOut("--version", "2", "--to", "all")
+	verified := func() int { return strings.Count(m.Log("a1"), `"payload verified again"`) }
+	before := verified()
+	restart(m.Bin)
+	m.Eventually("the file is shared again", func() bool { return verified() > before })
 	restart(released)
 	m.Publish("3", append(second[:size-1:size-1], "changed"...))
 	update := m.RollOut("--version", "3", "--to", "all")

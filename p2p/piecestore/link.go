@@ -1,6 +1,8 @@
 package piecestore
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -18,8 +20,10 @@ import (
 // The link is called fileLink, and fileData is then empty. Agents up to 1.1.0 take that for an unfinished download,
 // and remove the directory in time. If the link were fileData, they would "repair" an edited file in place.
 
-// fileLink is the name of the hard link to the installed file.
-const fileLink = "link"
+const (
+	fileLink     = "link"      // the hard link to the installed file
+	fileNextLink = "link.next" // that link while it is being made
+)
 
 // isLinked reports whether the payload in dir has its data in fileLink.
 func isLinked(dir string) bool {
@@ -38,12 +42,17 @@ func dataPath(dir string) string {
 	return filepath.Join(dir, fileData)
 }
 
-// IsLinked reports whether a payload's data is a file that is installed, or was at some time.
-func (s *Store) IsLinked(h metainfo.Hash) bool { return isLinked(s.dir(h)) }
+// HasLink reports whether a payload has a link to a file that is installed, or was at some time.
+func (s *Store) HasLink(h metainfo.Hash) bool {
+	_, err := os.Lstat(filepath.Join(s.dir(h), fileLink))
+	return err == nil
+}
 
 // IsInstalled reports whether a payload's data is a file that is installed now, so that removing the payload would free
 // no disk space.
-func (s *Store) IsInstalled(h metainfo.Hash) bool { return durable.IsLinked(dataPath(s.dir(h))) }
+func (s *Store) IsInstalled(h metainfo.Hash) bool {
+	return isLinked(s.dir(h)) && durable.IsLinked(filepath.Join(s.dir(h), fileLink))
+}
 
 // LinkTo makes a complete payload use the file at path, and deletes the store's own copy. The caller guarantees that the
 // file has the payload's content. Peers keep getting blocks meanwhile.
@@ -55,6 +64,7 @@ func (p *Payload) LinkTo(path string) error {
 	if !p.isSynced() {
 		return ErrNotComplete
 	}
+	defer removeStaleLinks(p.dir)
 	link := filepath.Join(p.dir, fileLink)
 	if err := p.makeLink(path, link); err != nil {
 		return fmt.Errorf("link payload: %w", err)
@@ -85,7 +95,7 @@ func (p *Payload) makeLink(path, link string) error {
 	if old, err := os.Lstat(link); err == nil && os.SameFile(old, file) {
 		return nil
 	}
-	next := link + ".next"
+	next := filepath.Join(p.dir, fileNextLink)
 	if err := removeIfExists(next); err != nil {
 		return err
 	}
@@ -95,21 +105,39 @@ func (p *Payload) makeLink(path, link string) error {
 	return durable.Rename(next, link)
 }
 
-// unlink gives a linked payload a data file of its own again, with those pieces of the linked file that are still
-// correct. So only the changed pieces have to be downloaded. hashes is nil if the info dictionary is not known.
-func (p *Payload) unlink(hashes []byte) error {
-	link := filepath.Join(p.dir, fileLink)
-	if err := p.clearBits(); err != nil {
+// removeStaleLinks removes the links that a complete payload does not use. An interrupted LinkTo leaves them, and so does a
+// download by an agent of 1.1.0. After an error they only take disk space, until the payload is removed.
+func removeStaleLinks(dir string) {
+	_ = os.Remove(filepath.Join(dir, fileNextLink))
+	if !isLinked(dir) {
+		_ = os.Remove(filepath.Join(dir, fileLink))
+	}
+}
+
+// Unlink gives a payload whose linked file has changed a data file of its own again, with those pieces of the linked file
+// that are still correct. So only the others have to be downloaded. The payload must not be in use.
+func (s *Store) Unlink(ctx context.Context, h metainfo.Hash) error {
+	info, err := readInfo(s.dir(h), h)
+	if err != nil {
+		return err
+	}
+	p := newPayload(s.dir(h), info.Length, info.PieceLength)
+	defer p.close()
+	if err := p.readBits(); err != nil {
 		return err
 	}
 	if err := p.create(); err != nil {
 		return err
 	}
-	if old, err := os.Open(link); err == nil {
-		defer old.Close()
-		if err := p.recoverPieces(old, hashes); err != nil {
-			return err
-		}
+	link := filepath.Join(p.dir, fileLink)
+	old, err := os.Open(link)
+	if err != nil {
+		return diskError("open payload", err)
 	}
-	return diskError("unlink payload", removeIfExists(link))
+	defer old.Close()
+	defer context.AfterFunc(ctx, func() { _ = old.Close() })()
+	if err := p.recoverPieces(old, info.Hashes); err != nil || ctx.Err() != nil {
+		return cmp.Or(err, context.Cause(ctx)) // the link stays for the next call
+	}
+	return diskError("unlink payload", os.Remove(link))
 }

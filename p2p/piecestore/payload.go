@@ -86,8 +86,14 @@ func newPayload(dir string, length, pieceLength int64) *Payload {
 	}
 }
 
-// create opens the data file for writing. A new file is created as a sparse file of its final length.
+// create opens the data file for writing. A new file is created as a sparse file of its final length. A
+// linked file is never written to, so a linked payload begins again without any piece.
 func (p *Payload) create() error {
+	if isLinked(p.dir) {
+		if err := p.clearBits(); err != nil {
+			return err
+		}
+	}
 	f, err := os.OpenFile(filepath.Join(p.dir, fileData), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return diskError("open payload", err)

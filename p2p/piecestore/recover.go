@@ -12,11 +12,8 @@ import (
 
 // recoverPieces takes the correct pieces that the payload lacks from a file. That is the data file itself if an earlier
 // process had written pieces but not synced them when it died. Such pieces are written again too, because after a failed
-// fsync the kernel may treat pages as clean that are not on disk. hashes is nil if the info dictionary is not known.
+// fsync the kernel may treat pages as clean that are not on disk.
 func (p *Payload) recoverPieces(from io.ReaderAt, hashes []byte) error {
-	if hashes == nil {
-		return nil
-	}
 	layout := infodict.Layout{Hashes: hashes}
 	var piece []byte
 	for i := range p.Pieces {

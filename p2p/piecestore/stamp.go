@@ -96,7 +96,7 @@ func (s *Store) Changed(h metainfo.Hash, since Stamp) bool {
 	return err != nil || sha256.Sum256(text) != since.sum
 }
 
-// Recheck hashes a payload that is marked as complete but has no valid stamp file. It writes a new stamp if all
+// Recheck hashes a payload that was complete, but may have changed. It writes a new stamp if all
 // pieces are correct, and otherwise marks the bad pieces as missing. The payload must not be in use. read is the
 // number of bytes that were hashed. The error is ErrEdited or ErrNotComplete if pieces are bad.
 func (s *Store) Recheck(ctx context.Context, h metainfo.Hash) (read int64, err error) {
@@ -105,9 +105,6 @@ func (s *Store) Recheck(ctx context.Context, h metainfo.Hash) (read int64, err e
 		return 0, err
 	}
 	p := newPayload(s.dir(h), info.Length, info.PieceLength)
-	if err := p.readBits(); err != nil {
-		return 0, err
-	}
 	failure := ErrNotComplete
 	if isLinked(p.dir) && !p.hasValidStamp() && len(p.stampedAs) > 0 {
 		failure = ErrEdited
@@ -121,30 +118,31 @@ func (s *Store) Recheck(ctx context.Context, h metainfo.Hash) (read int64, err e
 	if err != nil {
 		return 0, diskError("check payload", err)
 	}
-	bad := p.missing // all pieces, if the size of the file has changed
 	for i := range p.Pieces {
 		if ctx.Err() != nil {
 			return read, context.Cause(ctx)
-		}
-		if !p.Has(i) {
-			continue
 		}
 		read += p.PieceSize(i)
 		good, err := p.hasCorrectHash(i, info.Hashes)
 		if err != nil {
 			return read, err
 		}
-		if !good {
-			bad++
-			p.verified[i/8] &^= bitMask(i)
-			p.synced[i/8] &^= bitMask(i)
+		if good {
+			p.synced[i/8] |= bitMask(i)
+			p.missing--
 		}
-	}
-	if bad > 0 {
-		return read, errors.Join(fmt.Errorf("%d of %d pieces are bad: %w", bad, p.Pieces, failure), p.writeBits())
 	}
 	if err := durable.SyncFile(p.data.Name()); err != nil {
 		return read, diskError("sync payload", err)
+	}
+	if err := p.writeBits(); err != nil {
+		return read, err
+	}
+	if st, err := p.data.Stat(); p.missing > 0 || err != nil || st.Size() != p.Length {
+		if !errors.Is(failure, ErrEdited) {
+			_ = os.Remove(filepath.Join(p.dir, fileStamp)) // if it stays, the next start only verifies the payload again
+		}
+		return read, fmt.Errorf("%d of %d pieces are bad: %w", p.missing, p.Pieces, failure)
 	}
 	if after, err := p.stampText(); err != nil || !bytes.Equal(before, after) {
 		return read, errors.Join(errNoStamp, err)

@@ -107,9 +107,13 @@ func (s *Store) Load(h metainfo.Hash) (*Payload, error) {
 	if err := p.readBits(); err != nil {
 		return nil, err
 	}
+	if !p.IsComplete() && isLinked(p.dir) && p.hasValidStamp() { // an agent of 1.1.0 has cleared the bits
+		return nil, errNoStamp
+	}
 	if !p.IsComplete() {
 		return nil, ErrNotComplete
 	}
+	removeStaleLinks(p.dir)
 	if !p.hasValidStamp() {
 		return nil, errNoStamp
 	}
@@ -144,7 +148,10 @@ func (s *Store) Prepare(h metainfo.Hash, length, pieceLength int64) (*Payload, e
 		err = p.clearBits()
 	}
 	if err == nil {
-		err = p.openForFetch(info.Hashes)
+		err = p.create()
+	}
+	if err == nil && p.info != nil {
+		err = p.recoverPieces(p.data, info.Hashes)
 	}
 	if err != nil {
 		p.close()
@@ -153,18 +160,6 @@ func (s *Store) Prepare(h metainfo.Hash, length, pieceLength int64) (*Payload, e
 	p.signalIfComplete()
 	s.put(h, p)
 	return p, nil
-}
-
-// openForFetch opens the data file for writing, and finds the correct pieces that are on disk but not marked. hashes
-// is nil if the info dictionary is not known.
-func (p *Payload) openForFetch(hashes []byte) error {
-	if isLinked(p.dir) {
-		return p.unlink(hashes)
-	}
-	if err := p.create(); err != nil {
-		return err
-	}
-	return p.recoverPieces(p.data, hashes)
 }
 
 // Import moves a complete file into the store by renaming it.

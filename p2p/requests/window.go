@@ -16,10 +16,14 @@ import (
 // ready.
 type Window struct {
 	mu      sync.Mutex // no other lock is taken while it is held
-	peers   map[*torrent.PeerConn]struct{}
+	peers   map[*torrent.PeerConn]*pace
 	resized time.Time
-	arrived int // blocks since then
-	fast    int // how many blocks arrive in batchTime; 0 if the download is slower than fastRate
+}
+
+// pace is how fast a peer sends.
+type pace struct {
+	arrived int     // blocks since Window.resized
+	rate    float64 // blocks per second before that
 }
 
 const (
@@ -58,9 +62,9 @@ func (w *Window) Add(c *torrent.PeerConn, budget int) int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.peers == nil {
-		w.peers = make(map[*torrent.PeerConn]struct{})
+		w.peers = make(map[*torrent.PeerConn]*pace)
 	}
-	w.peers[c] = struct{}{}
+	w.peers[c] = new(pace)
 	return w.resize(budget)
 }
 
@@ -74,29 +78,39 @@ func (w *Window) Remove(c *torrent.PeerConn, budget int) {
 	}
 }
 
-// BlockArrived counts a block, and divides the budget of outstanding requests among the connections again, at most once
-// per resizeInterval.
-func (w *Window) BlockArrived(now time.Time, budget int) {
+// BlockArrived counts a block from c, and divides the budget of outstanding requests among the connections again, at most
+// once per resizeInterval.
+func (w *Window) BlockArrived(c *torrent.PeerConn, now time.Time, budget int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.arrived++
-	if took := now.Sub(w.resized); took >= resizeInterval {
-		w.fast = 0
-		if rate := float64(w.arrived) / took.Seconds(); rate >= fastRate {
-			w.fast = int(rate * batchTime.Seconds())
-		}
-		w.arrived = 0
-		w.resized = now
-		w.resize(budget)
+	if from := w.peers[c]; from != nil {
+		from.arrived++
 	}
+	took := now.Sub(w.resized)
+	if took < resizeInterval {
+		return
+	}
+	for _, p := range w.peers {
+		*p = pace{rate: float64(p.arrived) / took.Seconds()}
+	}
+	w.resized = now
+	w.resize(budget)
 }
 
-// resize divides budget among the connections, and returns the limit of each. The caller must hold mu.
+// resize divides budget among the connections, and returns the least limit of each. In a fast download, each connection gets
+// more according to its own rate. The caller must hold mu.
 func (w *Window) resize(budget int) int {
-	budget = min(budget, max(plan.MaxRequests, w.fast))
-	limit := min(maxBatch, plan.Requests(budget, len(w.peers)))
-	for c := range w.peers {
-		c.PeerMaxRequests = limit
+	least := plan.Requests(min(budget, plan.MaxRequests), len(w.peers))
+	total := 0.0
+	for _, p := range w.peers {
+		total += p.rate
 	}
-	return limit
+	seconds := 0.0 // how far ahead blocks are requested
+	if total >= fastRate {
+		seconds = min(batchTime.Seconds(), float64(budget)/total)
+	}
+	for c, p := range w.peers {
+		c.PeerMaxRequests = min(maxBatch, max(least, int(p.rate*seconds)))
+	}
+	return least
 }

@@ -18,7 +18,7 @@ func TestOnlyAFastDownloadHasLargeBatches(t *testing.T) {
 	receive := func(blocksPerSecond, budget int) int {
 		for range 2 * blocksPerSecond {
 			now = now.Add(time.Second / time.Duration(blocksPerSecond))
-			w.BlockArrived(now, budget)
+			w.BlockArrived(peer, now, budget)
 		}
 		return peer.PeerMaxRequests
 	}
@@ -26,6 +26,11 @@ func TestOnlyAFastDownloadHasLargeBatches(t *testing.T) {
 	require.Equal(t, plan.MaxRequests, w.Add(peer, unlimited))
 	require.Equal(t, plan.MaxRequests, receive(fastRate/2, unlimited))
 	require.Equal(t, maxBatch, receive(4*fastRate, unlimited))
+	silent := new(torrent.PeerConn)
+	w.Add(silent, unlimited)
+	require.Equal(t, maxBatch, receive(4*fastRate, unlimited))
+	require.Equal(t, plan.MaxRequests/2, silent.PeerMaxRequests, "a slow peer beside a fast one")
+	w.Remove(silent, unlimited)
 	require.Equal(t, minBudget, receive(4*fastRate, minBudget), "a rate limit comes first")
 	require.Equal(t, plan.MaxRequests, receive(fastRate/2, unlimited))
 }

@@ -130,6 +130,7 @@ func (q *Queue) serve(p *Peer, on *blockInFlight) {
 	p.rejects = nil
 	next := p.requests[:min(p.turn, len(p.requests))]
 	p.requests = p.requests[len(next):]
+	on.more = max(0, len(next)-1)
 	q.mu.Unlock()
 
 	var err error

@@ -37,6 +37,7 @@ type window struct {
 	// The present measurement.
 	since time.Time
 	sent  int // blocks
+	more  int // further blocks in the same turns
 }
 
 // trial says which window size is being measured: the usual one, twice that, or half of it.
@@ -49,7 +50,10 @@ const (
 )
 
 // blockInFlight is one block that is being sent.
-type blockInFlight struct{ since time.Time }
+type blockInFlight struct {
+	since time.Time
+	more  int // further blocks that are sent in the same turn; they count only for the rate
+}
 
 // size returns how many blocks may be in flight.
 func (w *window) size() int {
@@ -112,13 +116,17 @@ func (w *window) leave(p *blockInFlight, now time.Time, wanted bool) {
 	if w.since.IsZero() {
 		w.since = now
 		w.sent = -len(w.sending)
+		w.more = 0
 	}
 	w.sent++
+	if w.sent > 0 {
+		w.more += p.more
+	}
 	if w.sent == 0 { // the blocks so far were started under the previous window size
 		w.since = now
 	}
 	if took := now.Sub(w.since); took >= minPeriod && w.sent >= minSent {
-		w.finishTrial(float64(w.sent)/took.Seconds(), now)
+		w.finishTrial(float64(w.sent+w.more)/took.Seconds(), now)
 		w.since = time.Time{}
 	}
 }

@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 
 	"redflag/api"
+	"redflag/internal/base/durable"
 	"redflag/internal/containers/registry"
 	"redflag/internal/wire/bringproto"
 	"redflag/p2p/contentstore"
@@ -48,12 +50,15 @@ func (f *file) openAt(offset int64) (io.ReadCloser, error) {
 	if offset < 0 || offset > f.Size {
 		return nil, fmt.Errorf("the node asks for the bytes from %d on, of %d", offset, f.Size)
 	}
-	if err := f.copyTo(io.Discard); err != nil {
-		return nil, err
-	}
 	content, err := f.open()
 	if err != nil {
 		return nil, err
+	}
+	if onDisk, ok := content.(*os.File); ok { // it may be an installed file, which can change during the upload
+		content = durable.Watch(onDisk)
+	}
+	if err := f.copyTo(io.Discard); err != nil {
+		return nil, errors.Join(err, content.Close())
 	}
 	if _, err := io.CopyN(io.Discard, content, offset); err != nil {
 		return nil, errors.Join(err, content.Close())

@@ -284,6 +284,10 @@ func (s *Store) Put(r *Record, fill func(dir string) error) error {
 	default:
 		r.Previous, r.Folder = cur.Previous, cur.otherFolder()
 	}
+	// A postponed install has left this directory. It takes disk space, and keeps the payload from being linked again.
+	if err := os.RemoveAll(s.Files(r)); err != nil {
+		return fmt.Errorf("clear leftover version: %w", err)
+	}
 	return s.Restore(r, fill)
 }
 

@@ -1,12 +1,41 @@
 package durable
 
-import "syscall"
+import (
+	"fmt"
+	"os"
+
+	"golang.org/x/sys/unix"
+)
 
 // CanLink is true where RedFlag uses hard links to store a file only once.
 const CanLink = true
 
 // IsLinked reports whether a file has more than one hard link.
 func IsLinked(path string) bool {
-	var st syscall.Stat_t
-	return syscall.Stat(path, &st) == nil && st.Nlink > 1
+	var st unix.Stat_t
+	return unix.Stat(path, &st) == nil && st.Nlink > 1
+}
+
+// LinkAsNew makes path a hard link to the file old, and reports whether it has. It does so only if old has no other name,
+// and is like a file that this process creates at path. So it respects an SELinux label, a default ACL or a group that an
+// administrator has given to the directory.
+func LinkAsNew(old, path string) bool {
+	if IsLinked(old) || WriteFile(path, nil, 0o600) != nil {
+		return false
+	}
+	alike := attributes(old) == attributes(path)
+	return os.Remove(path) == nil && alike && os.Link(old, path) == nil
+}
+
+// attributes describes who owns a file, and what else besides its mode decides what may be done with it.
+func attributes(path string) string {
+	var st unix.Stat_t
+	err := unix.Lstat(path, &st)
+	text := fmt.Sprint(st.Uid, st.Gid, err)
+	for _, name := range []string{"security.selinux", "security.capability", "system.posix_acl_access"} {
+		value := make([]byte, 4<<10)
+		n, _ := unix.Lgetxattr(path, name, value) // an error means that the file has none
+		text += fmt.Sprintf(" %q", value[:max(n, 0)])
+	}
+	return text
 }

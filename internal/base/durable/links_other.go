@@ -7,3 +7,6 @@ const CanLink = false
 
 // IsLinked always reports false on this system, where RedFlag makes no hard links.
 func IsLinked(string) bool { return false }
+
+// LinkAsNew makes no link on this system, and reports false.
+func LinkAsNew(_, _ string) bool { return false }
