@@ -86,17 +86,6 @@ func confine(t *testing.T, pid int, cores float64) {
 	t.Helper()
 	const period = 10_000 // µs; with the default, every poll could wait a tenth of a second
 	quota := int(cores * period)
-	root, files := "/sys/fs/cgroup/cpu", [][2]string{{"cpu.cfs_period_us", fmt.Sprint(period)}, {"cpu.cfs_quota_us", fmt.Sprint(quota)}}
-	if _, err := os.Stat(root); err != nil {
-		root, files = "/sys/fs/cgroup", [][2]string{{"cpu.max", fmt.Sprint(quota, period)}}
-	}
-	group, err := os.MkdirTemp(root, "redflag") //nolint:usetesting // its place makes it a control group
-	require.NoError(t, err)
-	t.Cleanup(func() {
-		_ = os.WriteFile(root+"/cgroup.procs", fmt.Append(nil, pid), 0) // it may have ended
-		require.NoError(t, os.Remove(group))
-	})
-	for _, file := range append(files, [2]string{"cgroup.procs", fmt.Sprint(pid)}) {
-		require.NoError(t, os.WriteFile(group+"/"+file[0], []byte(file[1]), 0))
-	}
+	version1 := []limit{{"cpu.cfs_period_us", fmt.Sprint(period)}, {"cpu.cfs_quota_us", fmt.Sprint(quota)}}
+	enterGroup(t, pid, "cpu", version1, []limit{{"cpu.max", fmt.Sprint(quota, period)}})
 }
