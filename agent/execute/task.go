@@ -339,14 +339,19 @@ func (e *Executor) finish(t *task, err error) error {
 	default:
 	}
 	failure := failureOf(t.cmd.ID, err)
-	if failure.Class == api.ErrorVerify || failure.Class == api.ErrorDowngrade {
-		e.onIncident(api.Incident{Class: string(failure.Class), Detail: failure.Message, Command: t.cmd.ID})
-	}
+	e.reportIfForged(t, failure)
 	if failure.Class == api.ErrorNetwork { // a node or peer may withhold data on purpose
 		e.onIncident(api.Incident{Class: "withheld", Detail: failure.Message, Command: t.cmd.ID})
 	}
 	t.log.Error(telemetry.MessageCommandFailed, "state", string(state), "class", failure.Class, telemetry.KeyError, err)
 	return e.journal.Finish(t.Entry, state, failure)
+}
+
+// reportIfForged raises an incident if a task was offered something that is not signed, or is too old.
+func (e *Executor) reportIfForged(t *task, failure *api.Failure) {
+	if failure.Class == api.ErrorVerify || failure.Class == api.ErrorDowngrade {
+		e.onIncident(api.Incident{Class: string(failure.Class), Detail: failure.Message, Command: t.cmd.ID})
+	}
 }
 
 // stateOf returns the state in which a command ends with err, or "" if it is dropped without a report.

@@ -115,6 +115,7 @@ func (e *Executor) triesAgainInWindow(t *task, err error) bool {
 		return false
 	}
 	t.log.Warn("early download failed, trying again in the maintenance window", telemetry.KeyError, err)
+	e.reportIfForged(t, failureOf(t.cmd.ID, err))
 	t.Prefetched = false
 	t.Worked = 0
 	t.ready = false

@@ -78,9 +78,13 @@ func (e AnnounceChange) announce(t *tx) *api.Error {
 }
 
 // mustDropCommand reports whether an agent that asks for permission to begin must drop its command instead of waiting.
-// The agent must do so if the rollout has halted, or if another agent has taken its place in the wave.
+// The agent must do so if the rollout has halted, or if another agent has taken its place in the wave. It must also do so if it has got
+// the command only to download early, and the rollout has expired before its window.
 func (c candidate) mustDropCommand(row *executionRow) bool {
 	r := c.rollout
+	if plan := &r.row.Plan; plan.DownloadEarly && !plan.FetchAhead && row.Waited && !r.row.ExpiredAt.IsZero() {
+		return true
+	}
 	halted := r.state == api.RolloutHalted
 	if r.row.closedAt().IsZero() {
 		return halted || c.displaced
