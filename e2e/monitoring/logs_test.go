@@ -2,6 +2,7 @@ package monitoring
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"regexp"
 	"strings"
@@ -108,7 +109,8 @@ func TestDebugForOneAgent(t *testing.T) {
 	m.AwaitIdle(2)
 	m.Run("settings", "set", "debug=true", "--agent", "a1", "--for", "1h")
 	m.AwaitLog("a1", `"debug":true`)
-	m.AwaitLog("a2", regexp.MustCompile(`"debug":true.*("settings_version":\d+,)`).FindStringSubmatch(m.Log("a1"))[1])
+	version := regexp.MustCompile(`"debug":true.*"settings_version":(\d+),`).FindStringSubmatch(m.Log("a1"))[1]
+	m.Eventually("a2 has polled since", func() bool { return fmt.Sprint(m.AgentView("a2").Presence.SettingsVersion) == version })
 	require.NotContains(t, m.Log("a2"), `"debug":true`)
 	require.Contains(t, m.Run("settings", "explain", "debug", "--agent", "a1"), "agent:a1")
 	m.Run("settings", "undo", "2")

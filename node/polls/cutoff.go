@@ -41,7 +41,8 @@ func (pl *Polls) answerCutOff(seen *api.Presence, self *api.Agent, req *api.Poll
 	st := pl.replica.State()
 	resp.CutOff, resp.Index, resp.Trust = true, req.LastIndex, newerTrust(resp.Trust, &req.Trust)
 	settings := st.SettingsFor(self.Target())
-	if settings.Version != 0 && settings.Version >= seen.SettingsVersion {
+	// An agent keeps the version of its settings while their values stay the same, so only its index says how new they are.
+	if settings.Version != 0 && settings.Version >= seen.SettingsVersion && st.Applied() >= req.LastIndex {
 		resp.Settings = pl.settingsToSend(seen, self, settings, req.SettingsVersion)
 	}
 	// An agent polls again at once after each request to cancel, so it gets one only until it has reacted.
