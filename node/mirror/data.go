@@ -29,7 +29,7 @@ func (m *Mirror) Data(r *http.Request) (any, error) {
 		return nil, err
 	}
 	web.Limit(r.Context(), m.rateLimits)
-	stream := web.Stream{Name: item.SHA256, Close: content.Close}
+	stream := web.Stream{Name: item.SHA256, Modified: m.store.Modified(item.SHA256), Close: content.Close}
 	var at int64
 	if _, err = fmt.Sscanf(r.Header.Get("Range"), "bytes=%d-\n", &at); err != nil || at <= 0 || at >= item.Size {
 		at = 0 // any other range gets the whole file

@@ -40,11 +40,13 @@ type Raw struct {
 // Stream is a response that is too large for memory. Close is called after Write, also if
 // that failed.
 type Stream struct {
-	Name  string // file name for browsers
-	Size  int64
-	Part  string // Content-Range, for a part of a file
-	Write func(io.Writer) error
-	Close func() error
+	Name string // file name for browsers
+	Size int64
+	Part string // Content-Range, for a part of a file
+	// Modified is sent as Last-Modified, unless it is zero.
+	Modified time.Time
+	Write    func(io.Writer) error
+	Close    func() error
 }
 
 // streamTimeout is the longest time for sending a stream, and one second more for each streamRate bytes.
@@ -56,6 +58,9 @@ const (
 // send writes the stream. After an error the caller must close the connection, so that
 // the client notices the missing part.
 func (s Stream) send(w http.ResponseWriter) error {
+	if !s.Modified.IsZero() {
+		w.Header().Set("Last-Modified", s.Modified.UTC().Format(http.TimeFormat))
+	}
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(streamTimeout + time.Duration(s.Size/streamRate)*time.Second))
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("Content-Disposition", "attachment; filename="+strconv.Quote(s.Name))
