@@ -2,10 +2,7 @@ package main
 
 var fastLinkGrid = grid{
 	columns: []string{"one agent", "four agents"},
-	lines: []string{
-		"time until installed", "time of curl", "time against curl", "time of publish against curl",
-		"copies that an agent writes", "copies that an agent holds",
-	},
+	lines:   []string{"time until installed", "time of curl", "time against curl", "copies that an agent writes", "copies that an agent holds"},
 }
 
 var fastLink = suite{
@@ -20,5 +17,6 @@ downloads the same file from nginx over TLS, computes its SHA-256, and syncs it 
 	command: "REDFLAG_TESTS=release " + goTest("./e2e/scale", "TestFastLink|TestSmallDeviceInstallsALargeImage|TestRoomForThreeImages"),
 	needs:   []string{"nginx", "curl", "openssl"},
 	grid:    fastLinkGrid,
-	rows:    append(fastLinkGrid.rows(), "image that is installed with 256 MB of memory", "disk on which four images in a row are installed"),
+	rows: append(fastLinkGrid.rows(), "time of publish", "time of publish against one curl",
+		"image that is installed with 256 MB of memory", "disk on which four images in a row are installed"),
 }

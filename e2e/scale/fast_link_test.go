@@ -53,30 +53,45 @@ type fastRound struct {
 func TestFastLink(t *testing.T) {
 	tier.Release(t, "is a benchmark")
 	tier.Programs(t, "nginx", "curl", "openssl")
-	for _, agents := range []int{1, 4} {
-		var rounds []fastRound
-		for range 3 {
-			require.True(t, t.Run(fmt.Sprint(agents), func(t *testing.T) { rounds = append(rounds, runFastRound(t, agents, 1<<30)) }))
-		}
-		t.Logf("%d agents: %+v", agents, rounds)
-		sorted := func(figure func(fastRound) float64) (all []float64) {
-			for _, r := range rounds {
-				all = append(all, figure(r))
-			}
-			slices.Sort(all)
-			return all
-		}
-		column := map[int]string{1: "one agent: ", 4: "four agents: "}[agents]
-		check := func(name string, value float64, unit, goal string) {
-			require.NoError(t, row.Check(column+name, value, unit, goal))
-		}
-		check("time until installed", sorted(func(r fastRound) float64 { return r.install })[1], "s", "")
-		check("time of curl", sorted(func(r fastRound) float64 { return r.curl })[1], "s", "")
-		check("time against curl", sorted(func(r fastRound) float64 { return r.install / r.curl })[1], "", "≤ 1.5")
-		check("time of publish against curl", sorted(func(r fastRound) float64 { return r.publish / r.curl })[1], "", "≤ 1.5")
-		check("copies that an agent writes", slices.Max(sorted(func(r fastRound) float64 { return r.written })), "", "≤ 1.1")
-		check("copies that an agent holds", slices.Max(sorted(func(r fastRound) float64 { return r.held })), "", "≤ 1.1")
+	one, four := runFastRounds(t, 1), runFastRounds(t, 4)
+	one.leaveRows(t, "one agent: ")
+	four.leaveRows(t, "four agents: ")
+	require.NoError(t, row.Add("time of publish", median(one.figures(func(r fastRound) float64 { return r.publish })), "s", ""))
+	ratios := one.figures(func(r fastRound) float64 { return r.publish / r.curl })
+	require.NoError(t, row.Check("time of publish against one curl", median(ratios), "", "≤ 1.5"))
+}
+
+// fastRounds are the rounds with one number of agents.
+type fastRounds []fastRound
+
+func runFastRounds(t *testing.T, agents int) (rounds fastRounds) {
+	t.Helper()
+	for range 3 {
+		require.True(t, t.Run(fmt.Sprint(agents), func(t *testing.T) { rounds = append(rounds, runFastRound(t, agents, 1<<30)) }))
 	}
+	t.Logf("%d agents: %+v", agents, rounds)
+	return rounds
+}
+
+// figures returns one figure of each round.
+func (rounds fastRounds) figures(of func(fastRound) float64) (all []float64) {
+	for _, r := range rounds {
+		all = append(all, of(r))
+	}
+	return all
+}
+
+// leaveRows leaves one column of the benchmark's table.
+func (rounds fastRounds) leaveRows(t *testing.T, column string) {
+	t.Helper()
+	check := func(name string, value float64, unit, goal string) {
+		require.NoError(t, row.Check(column+name, value, unit, goal))
+	}
+	check("time until installed", median(rounds.figures(func(r fastRound) float64 { return r.install })), "s", "")
+	check("time of curl", median(rounds.figures(func(r fastRound) float64 { return r.curl })), "s", "")
+	check("time against curl", median(rounds.figures(func(r fastRound) float64 { return r.install / r.curl })), "", "≤ 1.5")
+	check("copies that an agent writes", slices.Max(rounds.figures(func(r fastRound) float64 { return r.written })), "", "≤ 1.1")
+	check("copies that an agent holds", slices.Max(rounds.figures(func(r fastRound) float64 { return r.held })), "", "≤ 1.1")
 }
 
 // runFastRound publishes and installs a payload in a new cluster, and then lets as many curls download it.
