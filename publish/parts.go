@@ -93,7 +93,7 @@ func (p *Publisher) mayShrink(r io.Reader, length int64) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	defer z.Close() //nolint:errcheck // its output is only counted
+	defer z.Close()
 	const step = 1 << 20
 	enough := length * (100 - packedMost) / 100
 	for read := int64(0); read < length; read += step {

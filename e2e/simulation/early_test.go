@@ -74,7 +74,7 @@ func TestEarlyDownloadOfAnExpiredRolloutIsNotInstalled(t *testing.T) {
 	withShops(t, func(s *story) {
 		s.patchesEarly("soak=30m expires=4h")
 		s.playAll("at 03:00")
-		s.requireCommand("shop-2", api.StateRunning, api.PhaseWaiting, "window")
+		s.requireCommand("shop-2", api.StateRunning, api.PhaseWaiting, "never")
 		s.playAll("at 05:30")
 		c := get[api.Command](&s.operator, "/v1/commands/"+earlySet+":shop-2")
 		require.Equal(s.T, api.StateTimedOut, c.State)

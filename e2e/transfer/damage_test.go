@@ -46,7 +46,7 @@ func TestPayloadGoesBadOnDisk(t *testing.T) {
 
 	good := harness.Random(2, 3<<20)
 	m.Run("settings", "set", "node.upload_limit=8mbit") // so that the node cannot send everything before a peer is asked
-	archive := harness.Tar(t, good) // of an archive, the agent keeps a copy of its own
+	archive := harness.Tar(t, good)                     // of an archive, the agent keeps a copy of its own
 	require.NoError(t, os.WriteFile(m.Path("app.tar"), archive, 0o600))
 	m.Run("publish", m.Path("app.tar"), "--name", "app", "--version", "2.0.0", "--type", "archive")
 	m.RollOut("--version", "2.0.0", "--to", "agent:owner")

@@ -53,7 +53,7 @@ func TestEditedFileStaysOnItsMachine(t *testing.T) {
 	require.True(t, m.Has("owner", string(first)))
 	kept := harness.Must(os.ReadFile(m.Path("owner", "artifacts", "app", "versions", "1", "app.bin")))
 	require.True(t, bytes.Equal(kept, []byte(edited)))
-	require.NotContains(t, m.Run("agents", "show", "owner"), "check the disk")
+	require.Empty(t, m.AgentView("owner").Presence.Readiness.Damage, "an edit is no bad disk")
 
 	t.Log("a delta is not applied to an edited file, and its result is stored once too")
 	second := slices.Concat(first[:size-100], harness.Random(2, 100))

@@ -3,6 +3,7 @@ package durable
 import (
 	"fmt"
 	"os"
+	"slices"
 
 	"golang.org/x/sys/unix"
 )
@@ -23,19 +24,19 @@ func LinkAsNew(old, path string) bool {
 	if IsLinked(old) || WriteFile(path, nil, 0o600) != nil {
 		return false
 	}
-	alike := attributes(old) == attributes(path)
+	alike := slices.Equal(attributes(old), attributes(path))
 	return os.Remove(path) == nil && alike && os.Link(old, path) == nil
 }
 
 // attributes describes who owns a file, and what else besides its mode decides what may be done with it.
-func attributes(path string) string {
+func attributes(path string) []string {
 	var st unix.Stat_t
 	err := unix.Lstat(path, &st)
-	text := fmt.Sprint(st.Uid, st.Gid, err)
+	all := []string{fmt.Sprint(st.Uid, st.Gid, err)}
 	for _, name := range []string{"security.selinux", "security.capability", "system.posix_acl_access"} {
 		value := make([]byte, 4<<10)
 		n, _ := unix.Lgetxattr(path, name, value) // an error means that the file has none
-		text += fmt.Sprintf(" %q", value[:max(n, 0)])
+		all = append(all, string(value[:max(n, 0)]))
 	}
-	return text
+	return all
 }

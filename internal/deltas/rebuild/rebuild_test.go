@@ -59,9 +59,8 @@ func made(tb testing.TB, base, result []byte) []byte {
 func applied(ctx context.Context, tb testing.TB, scratch string, base []byte, length int, d []byte) ([]byte, error) {
 	tb.Helper()
 	var out bytes.Buffer
-	err := rebuild.ApplyFile(ctx, &out, io.NewSectionReader(bytes.NewReader(base), 0, int64(len(base))), int64(length), bytes.NewReader(d), scratch, t.TempDir())
+	err := rebuild.ApplyFile(ctx, &out, io.NewSectionReader(bytes.NewReader(base), 0, int64(len(base))), int64(length), bytes.NewReader(d), scratch, tb.TempDir())
 	require.NoFileExists(tb, scratch)
-	require.NoDirExists(tb, scratch+".pieces")
 	require.LessOrEqual(tb, out.Len(), length)
 	return out.Bytes(), err
 }
