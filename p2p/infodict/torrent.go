@@ -4,7 +4,9 @@ import (
 	"crypto/sha1" //nolint:gosec // BEP 3 requires SHA-1
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
+	"slices"
 	"sync"
 
 	"github.com/anacrolix/torrent/metainfo"
@@ -16,6 +18,22 @@ type Torrent struct {
 	PieceLength int64  // bytes
 	Length      int64  // bytes
 	Info        []byte // bencoded info dictionary
+	// Checksums has the Checksum of each block, if Make has read the payload. They spare the first seed another hash of
+	// each piece, and never travel to a peer.
+	Checksums []uint32 `json:",omitempty"`
+}
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// Checksum returns the CRC-32C of a block. It detects damage on disk, but no forgery.
+func Checksum(block []byte) uint32 { return crc32.Checksum(block, castagnoli) }
+
+// AppendChecksums appends the Checksum of each block of data to sums.
+func AppendChecksums(sums []uint32, data []byte) []uint32 {
+	for block := range slices.Chunk(data, BlockSize) {
+		sums = append(sums, Checksum(block))
+	}
+	return sums
 }
 
 // Make reads a payload of exactly length bytes and returns its torrent. It keeps
@@ -25,7 +43,7 @@ func Make(r io.Reader, length int64) (Torrent, error) {
 	if err := Check(length, pieceLength); err != nil {
 		return Torrent{}, fmt.Errorf("make torrent: %w", err)
 	}
-	hashes, read, err := hashPieces(io.LimitReader(r, length+1), pieceLength)
+	hashes, checksums, read, err := hashPieces(io.LimitReader(r, length+1), pieceLength)
 	if err != nil {
 		return Torrent{}, fmt.Errorf("make torrent: %w", err)
 	}
@@ -38,6 +56,7 @@ func Make(r io.Reader, length int64) (Torrent, error) {
 		PieceLength: pieceLength,
 		Length:      length,
 		Info:        info,
+		Checksums:   checksums,
 	}, nil
 }
 
@@ -61,9 +80,9 @@ func (t Torrent) Verify() (metainfo.Hash, error) {
 	return hash, nil
 }
 
-// hashPieces returns the hashes of the pieces of r, and the number of bytes that it has read. It hashes on a second core,
-// because readers are busy themselves: they compute the SHA-256, or write a file.
-func hashPieces(r io.Reader, pieceLength int64) (hashes []byte, read int64, err error) {
+// hashPieces returns the hashes of the pieces of r, the checksums of their blocks, and the number of bytes that it has read.
+// It hashes on a second core, because readers are busy themselves: they compute the SHA-256, or write a file.
+func hashPieces(r io.Reader, pieceLength int64) (hashes []byte, checksums []uint32, read int64, err error) {
 	const buffers = 4
 	empty, filled := make(chan []byte, buffers), make(chan []byte, buffers)
 	for range buffers {
@@ -75,6 +94,7 @@ func hashPieces(r io.Reader, pieceLength int64) (hashes []byte, read int64, err 
 		inPiece := int64(0)
 		for b := range filled {
 			sum.Write(b)
+			checksums = AppendChecksums(checksums, b)
 			inPiece += int64(len(b))
 			if inPiece == pieceLength {
 				hashes = sum.Sum(hashes)
@@ -98,7 +118,7 @@ func hashPieces(r io.Reader, pieceLength int64) (hashes []byte, read int64, err 
 	if errors.Is(err, io.EOF) {
 		err = nil
 	}
-	return hashes, read, err
+	return hashes, checksums, read, err
 }
 
 // fill reads until b is full or r fails. Unlike io.ReadFull, it keeps the end of the data apart from a reader's own

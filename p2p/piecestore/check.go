@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"os"
 	"path/filepath"
@@ -15,13 +14,11 @@ import (
 )
 
 // Data can become corrupt on disk without any change of the file's times, so each block is checked before it is
-// sent. A piece is hashed once: when it has arrived, or else when its first block is read. That also yields a checksum
-// for each of its blocks, against which all later reads are checked.
+// sent. A piece is hashed once: when it has arrived or was uploaded, or else when its first block is read. That also
+// yields a checksum for each of its blocks, against which all later reads are checked.
 
 // errDamaged means that data which was verified no longer has its hash.
 var errDamaged = errors.New("the data has gone bad on disk")
-
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // checks holds the checksums of the blocks of a payload: 4 bytes for each 16 KiB that were fetched or sent.
 type checks struct {
@@ -42,7 +39,7 @@ func (p *Payload) ReadChecked(b []byte, i, offset int) error {
 	if err == nil {
 		err = p.ReadBlock(b, i, offset)
 	}
-	if err == nil && crc32.Checksum(b, castagnoli) != sums[offset/infodict.BlockSize] {
+	if err == nil && infodict.Checksum(b) != sums[offset/infodict.BlockSize] {
 		err = errDamaged
 	}
 	if !errors.Is(err, errDamaged) {
@@ -102,9 +99,7 @@ func (p *Payload) copyPiece(w io.Writer, i int) (sums []uint32, err error) {
 		if err := p.ReadBlock(chunk, i, at); err != nil {
 			return nil, err
 		}
-		for block := range slices.Chunk(chunk, infodict.BlockSize) {
-			sums = append(sums, crc32.Checksum(block, castagnoli))
-		}
+		sums = infodict.AppendChecksums(sums, chunk)
 		if _, err := w.Write(chunk); err != nil {
 			return nil, err
 		}
@@ -126,6 +121,20 @@ func (c *checks) decide(i int, passed bool) {
 	sums, proposed := c.unverified[i]
 	delete(c.unverified, i)
 	if passed && proposed {
+		c.pieces[i] = func() ([]uint32, error) { return sums, nil }
+	}
+}
+
+// adoptChecksums keeps the checksums that were computed together with the hashes of the pieces. It ignores a list that does
+// not have one for each block.
+func (p *Payload) adoptChecksums(all []uint32) {
+	if len(all) != infodict.CountPieces(p.Length, infodict.BlockSize) {
+		return
+	}
+	c := &p.checks
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i, sums := range slices.Collect(slices.Chunk(all, int(p.PieceLength/infodict.BlockSize))) {
 		c.pieces[i] = func() ([]uint32, error) { return sums, nil }
 	}
 }

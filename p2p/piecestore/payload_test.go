@@ -136,3 +136,25 @@ func TestFailedSyncIsNotForgotten(t *testing.T) {
 	require.NoError(t, again.readBits())
 	require.False(t, again.Has(0))
 }
+
+func TestImportedPayloadIsCheckedAgainstWhatWasUploaded(t *testing.T) {
+	content := make([]byte, 2*infodict.MinPieceLength+100)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(content)
+	torrent, err := infodict.Make(bytes.NewReader(content), int64(len(content)))
+	require.NoError(t, err)
+	hash, err := torrent.Verify()
+	require.NoError(t, err)
+	content[infodict.BlockSize] ^= 1 // the disk damages the second block before the import
+	path := filepath.Join(t.TempDir(), "upload")
+	require.NoError(t, os.WriteFile(path, content, 0o600))
+	s, err := Open(t.TempDir(), nil)
+	require.NoError(t, err)
+	defer s.Close()
+	p, err := s.Import(hash, torrent, path)
+	require.NoError(t, err)
+
+	block := make([]byte, infodict.BlockSize)
+	require.NoError(t, p.ReadChecked(block[:100], 2, 0))
+	require.NoError(t, p.ReadChecked(block, 0, 0), "a hash of the whole piece would fail")
+	require.ErrorIs(t, p.ReadChecked(block, 0, infodict.BlockSize), errDamaged)
+}

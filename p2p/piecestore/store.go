@@ -186,7 +186,11 @@ func (s *Store) Import(h metainfo.Hash, t infodict.Torrent, path string) (*Paylo
 			return nil, diskError("import payload", err)
 		}
 	}
-	return s.Load(h)
+	p, err := s.Load(h)
+	if err == nil {
+		p.adoptChecksums(t.Checksums)
+	}
+	return p, err
 }
 
 // Remove deletes a payload from disk. It deletes the bitfield first, so that a crash leaves no piece marked without
