@@ -229,10 +229,12 @@ func ExitCodeOf(r api.Rollout) error {
 func Await(cmd *cobra.Command, client *api.Client, id string) (api.Rollout, error) {
 	screen := NewRegionScreen(os.Stderr)
 	answered := true
-	var forecastAt time.Time
+	var forecastAt, drawnAt time.Time
 	seesAll := sync.OnceValue(func() bool { return cli.SeesAll(cmd.Context(), client) }) // a forecast is about the whole swarm
 	for {
+		asked := time.Now()
 		r, err := getRollout(cmd.Context(), client, id)
+		pause := watchPause(time.Since(asked), err)
 		if err != nil && api.CodeOf(err) != api.CodeUnavailable {
 			return r, err
 		}
@@ -247,17 +249,30 @@ func Await(cmd *cobra.Command, client *api.Client, id string) (api.Rollout, erro
 				forecastAt = time.Now()
 				screen.forecast = getForecast(cmd.Context(), client, id)
 			}
-			screen.Draw(r)
-			if r.State.Ended() || r.State == api.RolloutHalted || r.OnlyOffline() || r.Unfinished()+r.Soaking == 0 && r.State == api.RolloutPaused {
+			over := r.State.Ended() || r.State == api.RolloutHalted || r.OnlyOffline() || r.Unfinished()+r.Soaking == 0 && r.State == api.RolloutPaused
+			if over || time.Since(drawnAt) >= time.Second {
+				drawnAt = time.Now()
+				screen.Draw(r)
+			}
+			if over {
 				return r, nil
 			}
 		}
 		select {
 		case <-cmd.Context().Done():
 			return r, cmd.Context().Err()
-		case <-time.After(time.Second):
+		case <-time.After(pause):
 		}
 	}
+}
+
+// watchPause returns how long to wait before asking for a rollout again, after an answer that took this long. A node that
+// answers quickly is asked up to five times a second, so that the command ends soon after the rollout.
+func watchPause(took time.Duration, err error) time.Duration {
+	if err != nil {
+		return time.Second
+	}
+	return min(max(50*took, 200*time.Millisecond), time.Second)
 }
 
 // Print shows a rollout, with what to do next.
