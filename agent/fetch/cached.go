@@ -172,6 +172,12 @@ func (c *cachedFile) fromDelta(ctx context.Context) (Source, error) {
 		return tryNext, nil
 	}
 	content := c.file.Content
+	if c.beginLinkTrial(ctx) {
+		if from := c.fromLinkTrial(ctx); from != tryNext {
+			return from, nil
+		}
+		c.roles.Store(content.SHA256, roleRebuilds) // the download has cleared the role
+	}
 	err := c.getAsDelta(ctx, c.download, content, site.base, c.progress)
 	own := c.file.base // to try next if the best base is from a stick
 	hasOther := own != nil && own != site.base

@@ -89,6 +89,7 @@ type Fetcher struct {
 	interrupted interruptedRebuilds
 	isBase      atomic.Pointer[func(sha256 string) bool]
 	zstdTrials  zstdTrials
+	linkTrials  atomic.Int64 // how many packages have asked to measure the link
 
 	reach     reach
 	stop      context.CancelFunc // ends the probes of silent nodes

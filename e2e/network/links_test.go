@@ -71,6 +71,25 @@ func TestLoneDistantMachineJoinsNoSwarm(t *testing.T) {
 	require.False(t, f.hasLogged("payload fetched"), "a swarm has brought a file")
 	require.Less(t, c.bytes/float64(u.size()), 1.2)
 	require.Less(t, usageError, 10.0)
+	require.True(t, f.hasLogged("the link is quicker than a rebuild"), "the package has measured the link")
+}
+
+func TestLoneDistantMachineOnAThinLinkReturnsToTheDelta(t *testing.T) {
+	t.Parallel()
+	s := newRemoteSite(t, badLink{Quality: netlab.Quality{Rate: 512_000, Delay: 260 * time.Millisecond, Queue: time.Second}, machines: 1})
+	s.CommandTime = 5 * time.Minute
+	u := &update{}
+	for version, files := range map[int]*[]string{1: &u.old, 2: &u.fresh} {
+		maker := harness.NewAptSource(t, harness.Must(net.Listen("tcp", "127.0.0.1:0")))
+		maker.Replace("shop", fmt.Sprint(version), map[string][]byte{"usr/share/shop/data": edition(1, version, 2<<20)})
+		*files = []string{maker.Pool("shop", fmt.Sprint(version))}
+	}
+	f := s.startAgents()
+	f.approve(u)
+	c, _ := f.patch(u)
+	require.True(t, f.hasLogged("the link is slower than a rebuild"))
+	require.True(t, f.hasLogged("content rebuilt from a delta"))
+	require.Less(t, c.bytes/float64(u.size()), 0.7, "the delta has a fifth of the package, and 8 s of the link carry a quarter")
 }
 
 func TestPatchSetContinuesAfterADropout(t *testing.T) {

@@ -113,6 +113,9 @@ func (p *Progress) Add(n int64) {
 	p.done.Add(n)
 }
 
+// Reset records that the bytes so far were discarded.
+func (p *Progress) Reset() { p.done.Store(0) }
+
 // Done returns how many bytes of the content have arrived.
 func (p *Progress) Done() int64 { return p.done.Load() }
 

@@ -64,11 +64,24 @@ func (s *speed) rate() api.Rate {
 func (l *Limits) Speed() api.Rate {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	now, all, measured := l.now(), l.settings.Settings(), l.speed.rate()
+	measured := l.speed.rate()
 	if measured == 0 {
 		return 0
 	}
+	return measured.Lower(l.lowestCap())
+}
+
+// KnowsSpeed reports whether a long download has measured the link, or a cap bounds the speed of downloads.
+func (l *Limits) KnowsSpeed() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.speed.proven || l.lowestCap() > 0
+}
+
+// lowestCap returns the lowest cap on this machine's downloads now, or 0 without one. The caller holds mu.
+func (l *Limits) lowestCap() api.Rate {
+	now, all := l.now(), l.settings.Settings()
 	scheduled, _ := all.Schedule(api.SettingAgentSchedule).At(now)
 	site, _ := all.SiteCaps(now)
-	return measured.Lower(l.ownDownload).Lower(l.settings.DownloadLimit).Lower(scheduled).Lower(site)
+	return l.ownDownload.Lower(l.settings.DownloadLimit).Lower(scheduled).Lower(site)
 }

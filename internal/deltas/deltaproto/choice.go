@@ -43,7 +43,7 @@ func (c Choice) Pays(size, saving int64, perMB time.Duration) bool {
 	if c.Mode == api.DeltasNever {
 		return false
 	}
-	return c.countsBytes() || float64(saving) >= c.Speed*perMB.Seconds()*float64(size)/1e6
+	return c.CountsBytes() || float64(saving) >= c.Speed*perMB.Seconds()*float64(size)/1e6
 }
 
 // Form returns the form in which the machine requests the deltas of packages.
@@ -77,7 +77,8 @@ func (c Choice) compactPays(saving int64, work time.Duration) bool {
 	if unusual {
 		seconds *= c.Slowness
 	}
-	return c.countsBytes() || float64(saving) >= c.Speed*seconds
+	return c.CountsBytes() || float64(saving) >= c.Speed*seconds
 }
 
-func (c Choice) countsBytes() bool { return c.Mode == api.DeltasAlways || c.Metered }
+// CountsBytes reports whether the machine saves bytes even if that takes longer.
+func (c Choice) CountsBytes() bool { return c.Mode == api.DeltasAlways || c.Metered }

@@ -1,0 +1,70 @@
+package fetch
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"os"
+	"time"
+
+	"redflag/internal/base/telemetry"
+	"redflag/internal/deltas/deltaproto"
+	"redflag/p2p/contentstore"
+)
+
+// An agent that has just started assumes a slow link, and deltas are too small to show that a distant link is fast. The machine
+// would then rebuild each package, although the whole files come sooner. So if bytes are free, a machine that is alone and
+// distant begins with two whole packages, while it rebuilds the others. Their download measures the link.
+
+const (
+	// leastTrial is the size in bytes from which a package says something about the link.
+	leastTrial = 1 << 20
+	// trialTime is how long the link has to show its speed. That includes the handshakes and the slow start of TCP.
+	trialTime = 8 * time.Second
+)
+
+// errSlowLink ends the download of a whole package, because its delta is quicker after all.
+var errSlowLink = errors.New("the link is slower than a rebuild")
+
+// beginLinkTrial reports whether the file should come whole in order to measure the link. It returns true for at most
+// directTurns files in the life of the process.
+func (c *cachedFile) beginLinkTrial(ctx context.Context) bool {
+	if c.linkChoice().CountsBytes() || c.cfg.Limits.KnowsSpeed() {
+		return false
+	}
+	if c.file.Size < leastTrial || c.begun.has(c.file.Content) || !c.bypassesSwarm(ctx, c.file) {
+		return false
+	}
+	return c.linkTrials.Add(1) <= directTurns
+}
+
+// fromLinkTrial downloads the whole package from a node, as long as that is quicker than a rebuild. It returns tryNext
+// otherwise, and after any failure.
+func (c *cachedFile) fromLinkTrial(ctx context.Context) Source {
+	trial, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	timer := time.AfterFunc(trialTime, func() {
+		if c.deltaBeatsTheRest() {
+			stop(errSlowLink)
+		}
+	})
+	defer timer.Stop()
+	from, err := c.pullFromNodes(trial, c.download, c.file, c.progress)
+	if err != nil {
+		telemetry.For(ctx, c.log).Info("download of a whole package given up", "name", contentstore.ItemOf(c.file.Content).Name,
+			telemetry.KeyError, cmp.Or(context.Cause(trial), err))
+		c.progress.Reset()
+		c.unfinished.Delete(c.file.SHA256)
+		_ = os.Remove(c.store.PartOf(c.file.Content)) // a leftover only wastes some space
+		return tryNext
+	}
+	c.recordLinkBytes(ctx, c.file, c.file.Size)
+	c.recordNoDelta(ctx, c.file.Content, errFastLink)
+	return from
+}
+
+// deltaBeatsTheRest reports whether a rebuild takes less time than the bytes of the whole package that are still missing.
+func (c *cachedFile) deltaBeatsTheRest() bool {
+	saving := deltaproto.ExpectedSaving(c.file.Size) - c.progress.Done()
+	return c.checkWorthRebuilding(c.file.Size, saving, true) == nil
+}
