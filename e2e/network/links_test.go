@@ -72,6 +72,7 @@ func TestLoneDistantMachineJoinsNoSwarm(t *testing.T) {
 	require.Less(t, c.bytes/float64(u.size()), 1.2)
 	require.Less(t, usageError, 10.0)
 	require.True(t, f.hasLogged("the link is quicker than a rebuild"), "the package has measured the link")
+	require.Regexp(t, `"hits": *[1-9]`, f.Run("mirror", "--json"))
 }
 
 func TestLoneDistantMachineOnAThinLinkReturnsToTheDelta(t *testing.T) {

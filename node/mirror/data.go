@@ -28,6 +28,10 @@ func (m *Mirror) Data(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if r.Header.Get(contentstore.HeaderUnrequested) != "" { // after a miss, the caller sends a Request, which is counted there
+		m.counters.requests.Add(1)
+		m.counters.hits.Add(1)
+	}
 	web.Limit(r.Context(), m.rateLimits)
 	stream := web.Stream{Name: item.SHA256, Modified: m.store.Modified(item.SHA256), Close: content.Close}
 	var at int64

@@ -125,6 +125,21 @@ type Source struct {
 	// Direct has the client and the limit with which large content too comes from the source itself. Pull then expects that
 	// the source has the content. It is optional.
 	Direct *Source
+
+	unrequested bool // a download sends HeaderUnrequested
+}
+
+// HeaderUnrequested marks a download that no Request has preceded, so that a node counts it as a request.
+const HeaderUnrequested = "Redflag-Unrequested"
+
+// withoutRequest returns a copy of the source whose downloads send HeaderUnrequested. It returns nil for nil.
+func withoutRequest(from *Source) *Source {
+	if from == nil {
+		return nil
+	}
+	marked := *from
+	marked.unrequested = true
+	return &marked
 }
 
 // Pull gets content from another member. Small content comes from the member itself, large
@@ -134,7 +149,7 @@ func (s *Store) Pull(ctx context.Context, from Source, c api.Content, p *Progres
 	if from.Offered {
 		expected = &from
 	}
-	if got, err := s.downloadExpected(ctx, expected, c, p); api.CodeOf(err) != api.CodeNotFound {
+	if got, err := s.downloadExpected(ctx, withoutRequest(expected), c, p); api.CodeOf(err) != api.CodeNotFound {
 		return got, err
 	}
 	state, endRequest, err := from.await(ctx, Request{Content: c, InRegion: from.InRegion}, func(bytes int64) {
@@ -226,6 +241,9 @@ func (from Source) Get(ctx context.Context, c api.Content, at int64) (*http.Resp
 	}
 	outbound.SetRange(req, at)
 	api.SetTraceparent(ctx, req.Header)
+	if from.unrequested {
+		req.Header.Set(HeaderUnrequested, "1")
+	}
 	resp, err := from.Client.HTTP.Do(req)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrStalled, err)
