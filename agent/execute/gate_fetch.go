@@ -125,14 +125,21 @@ func (e *Executor) beginDownloading(attempt context.Context, t *task) (done func
 }
 
 // downloadIfAllowed calls f, which downloads something, if the task may download now. If downloads are forbidden now, or become
-// forbidden while f runs, the task's attempt ends with errPostponed.
+// forbidden while f runs, the task's attempt ends with errPostponed. If f succeeds nevertheless, the next attempt does not wait
+// for the link: the interruption can come just as f finishes, and the task may then have all its files.
 func (e *Executor) downloadIfAllowed(ctx context.Context, t *task, f func() error) error {
 	done, err := e.beginDownloading(ctx, t)
 	if err != nil {
 		return err
 	}
-	defer done()
-	return f()
+	err = f()
+	done()
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if err == nil && t.needs == needsLink {
+		t.needs = needsNothing
+	}
+	return err
 }
 
 // nextMinute returns the start of the next minute. Maintenance windows and change freezes only begin and end at full minutes.

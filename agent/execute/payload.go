@@ -37,14 +37,17 @@ func (e *Executor) ensurePayload(ctx context.Context, t *task, target trust.Targ
 // the machine and on USB sticks. If the payload is not there, the attempt ends with errPostponed.
 func (e *Executor) getPayload(ctx context.Context, t *task, target trust.Target, cur *versions.Record) (versions.Record, error) {
 	wanted := fetch.Payload{Target: target, Installed: cur, Executable: e.engine.Host.Executable, LocalOnly: e.whyDownloadWaits(t) != nil}
-	if !wanted.LocalOnly {
-		done, err := e.beginDownloading(ctx, t)
-		if err != nil {
-			return versions.Record{}, err
-		}
-		defer done()
+	var got fetch.Result
+	get := func() (err error) {
+		got, err = t.job.GetPayload(ctx, wanted)
+		return err
 	}
-	got, err := t.job.GetPayload(ctx, wanted)
+	var err error
+	if wanted.LocalOnly {
+		err = get()
+	} else {
+		err = e.downloadIfAllowed(ctx, t, get)
+	}
 	t.Transfer = t.job.Transfer()
 	e.addPhases(t, got.Phases)
 	if errors.Is(err, fetch.ErrNeedsLink) {

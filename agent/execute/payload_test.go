@@ -41,3 +41,13 @@ func TestBytesOfADownloadCountAfterARestart(t *testing.T) {
 		require.EqualValues(t, 1+len("payload 1"), m.work().Transfer.FromPeers)
 	})
 }
+
+func TestPayloadThatArrivesAsTheFetchWindowClosesIsInstalled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t)
+		m.shelf.roomTakes = 2 * time.Minute // the download then succeeds, although it has been interrupted
+		m.send(m.offer(1, "app", "1", 0, api.Terms{FetchAhead: true, FetchWindows: "00:00-00:01"}))
+		m.runs()
+		require.Equal(t, "succeeded", m.after(3*time.Minute, 1))
+	})
+}
