@@ -33,7 +33,7 @@ func (u interruptedRebuilds) begin(c api.Content) string {
 	return path
 }
 
-// end removes the directory for the rebuild of c.
+// end removes the directory for the rebuild of c. No other rebuild may run: the same file can be a payload and a package.
 func (u interruptedRebuilds) end(c api.Content) { _ = os.RemoveAll(filepath.Join(u.dir, c.SHA256)) }
 
 // tidy removes the temporary files that a crash has left, and the directories without any work. No rebuild may run.
@@ -62,6 +62,17 @@ func (u interruptedRebuilds) expire(current string) {
 		if dir.Name() != current && (i >= mostInterrupted || time.Since(dir.ModTime()) > interruptedLife) {
 			_ = os.RemoveAll(filepath.Join(u.dir, dir.Name()))
 		}
+	}
+}
+
+// abandonRebuild removes the work of a rebuild that will not be continued. If another rebuild has the turn, the work is left to
+// expire instead, because the download of the whole file must not wait for that rebuild.
+func (f *Fetcher) abandonRebuild(c api.Content) {
+	select {
+	case f.rebuilding <- struct{}{}:
+		f.interrupted.end(c)
+		<-f.rebuilding
+	default:
 	}
 }
 

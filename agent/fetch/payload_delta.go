@@ -99,21 +99,32 @@ func (p *payload) downloadDelta(ctx context.Context, d trust.Target, cur *versio
 		if _, err := patch.Seek(0, io.SeekStart); err != nil {
 			return err
 		}
-		if needs.Scratch == 0 { // a plain patch is quick, and must not wait behind the slow rebuild of a kernel
-			return p.payloads.applyDelta(ctx, base, patch, how, "")
-		}
-		return p.rebuildExclusively(ctx, needs, func() error {
-			return p.payloads.applyDelta(ctx, base, patch, how, p.interrupted.begin(result))
-		})
+		return p.rebuildPayload(ctx, base, patch, how, needs)
 	})
-	if ctx.Err() == nil {
-		p.interrupted.end(result)
+	if ctx.Err() == nil && err != nil {
+		p.abandonRebuild(result)
 	}
 	if err != nil {
 		return fmt.Errorf("apply delta from %s: %w", cur.Version, err)
 	}
 	p.job.log.Info("payload rebuilt from delta", "from_version", cur.Version, "delta_length", d.Length, "length", how.Length)
 	return nil
+}
+
+// rebuildPayload applies a delta to base, and stores the result. If ctx ends or the memory runs short, the finished pieces
+// stay for the next call.
+func (f *Fetcher) rebuildPayload(ctx context.Context, base io.ReaderAt, patch io.Reader, how *api.Coding, needs rebuild.Needs) error {
+	if needs.Scratch == 0 { // a plain patch is quick, and must not wait behind the slow rebuild of a kernel
+		return f.payloads.applyDelta(ctx, base, patch, how, "")
+	}
+	return f.rebuildExclusively(ctx, needs, func() error {
+		result := api.Content{SHA256: how.SHA256, Size: how.Length}
+		err := f.payloads.applyDelta(ctx, base, patch, how, f.interrupted.begin(result))
+		if ctx.Err() == nil && !errors.Is(err, rebuild.ErrMemory) {
+			f.interrupted.end(result)
+		}
+		return err
+	})
 }
 
 // makeScratchRoom reads from a delta which resources the rebuild needs, and frees disk space for the rebuild's temporary file.
