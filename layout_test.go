@@ -23,7 +23,7 @@ import (
 var layers = [][]string{
 	{"internal/wire/bringproto", "internal/wire/copies", "internal/base/memory", "internal/wire/protocol", "internal/distro/rpmfile", "internal/base/secreturl"},
 	{"api", "internal/base/backoff", "internal/deltas/chunkdiff", "payload/internal/compact", "internal/deltas/gziptokens", "internal/net/lan", "internal/wire/rootoffer", "internal/net/sockets", "internal/base/text", "packaging"},
-	{"policy/blocked", "internal/base/durable", "internal/distro/excluded", "internal/net/failover", "internal/wire/failures", "internal/oidc/idtoken", "internal/notify/incidents", "internal/testing/netlab", "internal/net/outbound", "internal/wire/waits", "ratelimit"},
+	{"policy/blocked", "internal/base/durable", "internal/distro/excluded", "internal/net/failover", "internal/wire/failures", "internal/wire/footprint", "internal/oidc/idtoken", "internal/notify/incidents", "internal/testing/netlab", "internal/net/outbound", "internal/wire/waits", "ratelimit"},
 	{"internal/net/ratelimits", "internal/oidc/issuer", "internal/net/meter", "internal/base/telemetry", "internal/base/textfile"},
 	{"internal/base/configfile", "internal/wire/shortpoll"},
 	{"trust"},

@@ -9,11 +9,17 @@ import (
 	"redflag/agent/host/versions"
 	"redflag/internal/base/durable"
 	"redflag/internal/base/telemetry"
+	"redflag/internal/wire/footprint"
 	"redflag/trust"
 )
 
 // A payload that is one uncompressed file is written once and stored once: the downloaded file itself becomes the installed
 // one, by a hard link, and peers get it from there.
+
+// isStoredOnce reports whether the download of a version can be its installed file on this system.
+func isStoredOnce(r *versions.Record) bool {
+	return durable.CanLink && footprint.IsPlainFile(r.Coding, r.Install)
+}
 
 // LinkPayload makes path a hard link to the downloaded payload of a version, and returns an error unless that file has the
 // signed bytes. It reports false if the caller has to copy the payload instead, for example because it is compressed.
@@ -71,7 +77,7 @@ func (f *Fetcher) ShareInstalled(ctx context.Context) {
 
 // hasSecondCopy reports whether the swarm stores a file of its own with the bytes of a version's installed file.
 func (f *Fetcher) hasSecondCopy(r *versions.Record) bool {
-	if !durable.CanLink || r.InfoHash == "" || r.Coding != nil || r.Unpacked() {
+	if r.InfoHash == "" || !isStoredOnce(r) {
 		return false
 	}
 	src, err := f.payloads.open(r)

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"redflag/api"
-	"redflag/internal/base/durable"
 	"redflag/internal/base/telemetry"
 	"redflag/trust"
 )
@@ -62,12 +61,11 @@ func (f *Fetcher) PrunePayloads() {
 func diskSpaceFor(target trust.Target) int64 {
 	r := recordOf(target)
 	space := target.Length
-	isDelta := r.Coding != nil && r.Coding.Method == api.CodingDelta
-	if isDelta {
+	if r.Coding != nil && r.Coding.Method == api.CodingDelta {
 		space += r.Length
+		r.Coding = nil // the install begins with the rebuilt file
 	}
-	isCompressed := r.Coding != nil && !isDelta
-	if isCompressed || r.Unpacked() || !durable.CanLink {
+	if !isStoredOnce(&r) {
 		space += r.Length
 	}
 	if r.Install != nil {

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 
 	"redflag/api"
+	"redflag/internal/wire/footprint"
 	"redflag/payload/archive"
 )
 
@@ -65,13 +66,4 @@ func (s *Store) intactFile(dir string, r *Record) error {
 }
 
 // Unpacked reports whether the payload is an archive that was unpacked.
-func (r *Record) Unpacked() bool {
-	switch r.Install.Kind() {
-	case api.InstallArchive, api.InstallExec:
-		return true
-	case api.InstallModule:
-		return r.Install.UnpackedFiles > 0
-	default:
-		return false
-	}
-}
+func (r *Record) Unpacked() bool { return footprint.IsUnpacked(r.Install) }
