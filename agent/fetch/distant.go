@@ -94,7 +94,11 @@ func (p *payload) copyFromDistantNode(ctx context.Context) bool {
 		return false
 	}
 	for _, addr := range p.usableNodes() {
-		return p.copyFromNode(ctx, addr) == nil
+		err := p.copyFromNode(ctx, addr)
+		if err != nil && ctx.Err() == nil {
+			p.job.log.Info("patch set not copied from the node, trying the swarm", telemetry.KeyError, err)
+		}
+		return err == nil
 	}
 	return false
 }

@@ -33,7 +33,10 @@ func (f *Fetcher) LinkPayload(path string, r *versions.Record) (linked bool, err
 	if !isPlain {
 		return false, nil
 	}
-	if !f.linkOnce(file.Name(), path) {
+	if err := f.linkOnce(file.Name(), path); err != nil {
+		if durable.CanLink {
+			f.log.Info("payload is copied, because it cannot be linked", "artifact", r.Name, "version", r.Version, "reason", err.Error())
+		}
 		f.freeSpace(r.Length) // diskSpaceFor has counted no copy
 		return false, nil
 	}
@@ -46,9 +49,9 @@ func (f *Fetcher) LinkPayload(path string, r *versions.Record) (linked bool, err
 	return true, trust.CopyVerified(io.Discard, file, r.Length, r.SHA256)
 }
 
-// linkOnce makes path a hard link to a downloaded file, and reports whether it has. It refuses a file that is installed
+// linkOnce makes path a hard link to a downloaded file, or returns why it has not. It refuses a file that is installed
 // already: if two versions were one file, an edit of the current one would also change the one that a rollback needs.
-func (f *Fetcher) linkOnce(downloaded, path string) bool {
+func (f *Fetcher) linkOnce(downloaded, path string) error {
 	f.keeping.Lock()
 	defer f.keeping.Unlock()
 	return durable.LinkAsNew(downloaded, path)

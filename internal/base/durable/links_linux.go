@@ -1,6 +1,7 @@
 package durable
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -17,15 +18,24 @@ func IsLinked(path string) bool {
 	return unix.Stat(path, &st) == nil && st.Nlink > 1
 }
 
-// LinkAsNew makes path a hard link to the file old, and reports whether it has. It does so only if old has no other name,
+// LinkAsNew makes path a hard link to the file old, or returns the reason why it has not. It links only if old has no other name,
 // and is like a file that this process creates at path. So it respects an SELinux label, a default ACL or a group that an
 // administrator has given to the directory.
-func LinkAsNew(old, path string) bool {
-	if IsLinked(old) || WriteFile(path, nil, 0o600) != nil {
-		return false
+func LinkAsNew(old, path string) error {
+	if IsLinked(old) {
+		return errors.New("the file has another hard link already")
+	}
+	if err := WriteFile(path, nil, 0o600); err != nil {
+		return err
 	}
 	alike := slices.Equal(attributes(old), attributes(path))
-	return os.Remove(path) == nil && alike && os.Link(old, path) == nil
+	if err := os.Remove(path); err != nil {
+		return err
+	}
+	if !alike {
+		return fmt.Errorf("a new file at %s gets another owner, group, ACL or SELinux label", path)
+	}
+	return os.Link(old, path)
 }
 
 // attributes describes who owns a file, and what else besides its mode decides what may be done with it.
