@@ -105,6 +105,8 @@ type Fetcher struct {
 	payloads           payloadStore
 	rebuildingPayloads sync.Map   // has the SHA-256 of each payload that this machine is getting as a delta
 	keeping            sync.Mutex // held while payloads are recorded in the journal or removed
+	edited             editedFiles
+	keptCopies         sync.Map // the reason that was last logged for each second copy that stays, by info hash
 
 	newImports chan struct{}
 	imported   imported.Store

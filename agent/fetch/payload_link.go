@@ -66,43 +66,69 @@ func (f *Fetcher) ShareInstalled(ctx context.Context) {
 	}
 	for _, in := range installed {
 		r, err := f.cfg.Versions.Current(in.Name)
-		if err != nil || r == nil || !f.hasSecondCopy(r) {
+		if err != nil || r == nil {
+			continue
+		}
+		second := f.findSecondCopy(r)
+		if second == "" {
 			continue
 		}
 		log := f.log.With("artifact", r.Name, "version", r.Version)
-		if err := f.shareInstalled(ctx, r); err != nil {
+		if err := f.shareInstalled(ctx, r, second); err == nil {
+			log.Info("second copy of a payload removed", "bytes", r.Length)
+		} else if logged, _ := f.keptCopies.Swap(r.InfoHash, err.Error()); logged != err.Error() && ctx.Err() == nil {
 			log.Info("second copy of a payload is kept", "reason", err.Error())
-			continue
 		}
-		log.Info("second copy of a payload removed", "bytes", r.Length)
 	}
 }
 
-// hasSecondCopy reports whether the swarm stores a file of its own with the bytes of a version's installed file.
-func (f *Fetcher) hasSecondCopy(r *versions.Record) bool {
+// findSecondCopy returns the path of the swarm's own file with the bytes of a version's installed file, or "" if there is none.
+func (f *Fetcher) findSecondCopy(r *versions.Record) string {
 	if r.InfoHash == "" || !isStoredOnce(r) {
-		return false
+		return ""
 	}
 	src, err := f.payloads.open(r)
 	if err != nil {
-		return false
+		return ""
 	}
 	defer src.Close()
-	file, ok := src.(*os.File)
-	return ok && !durable.IsLinked(file.Name())
+	if file, ok := src.(*os.File); ok && !durable.IsLinked(file.Name()) {
+		return file.Name()
+	}
+	return ""
 }
 
-// shareInstalled verifies the installed file of a version, and makes the swarm share that file.
-func (f *Fetcher) shareInstalled(ctx context.Context, r *versions.Record) error {
+// shareInstalled verifies the installed file of a version, and makes the swarm share that file instead of the file second.
+// The checks that cost nothing come before the hash.
+func (f *Fetcher) shareInstalled(ctx context.Context, r *versions.Record, second string) error {
 	path := f.cfg.Versions.Files(r, r.FileName)
 	file, err := os.Open(path)
 	if err != nil {
 		return err
 	}
 	defer file.Close()
+	info, err := file.Stat()
+	if err != nil {
+		return err
+	}
+	if info.Size() != r.Length {
+		return errors.New("the installed file does not have the signed length")
+	}
+	if err := tryLink(path, second+".probe"); err != nil {
+		return err
+	}
 	defer context.AfterFunc(ctx, func() { _ = file.Close() })() // hashing a large file must not delay the agent's exit
-	if err := trust.CopyVerified(io.Discard, file, r.Length, r.SHA256); err != nil {
+	if err := f.edited.verify(file, r.SHA256); err != nil {
 		return errors.Join(context.Cause(ctx), err)
 	}
 	return f.cfg.Payloads.ShareFrom(r.InfoHash, path)
+}
+
+// tryLink returns an error unless probe can be a hard link to the file at path. It removes that link again.
+func tryLink(path, probe string) error {
+	_ = os.Remove(probe) // a crash may have left it
+	if err := os.Link(path, probe); err != nil {
+		return err
+	}
+	return os.Remove(probe)
 }
