@@ -208,7 +208,10 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	firstScan := sync.OnceFunc(func() { scanIfRequested(a.cfg.DataDir, poller.Executor.ScanSoon) })
 	pollCfg.BeforeCommands = fetcher.HandlePoll
 	bringer := bring.New(bring.Config{
-		Files: bring.Files{Target: targets.Target, Installed: store.Installed, Swarm: peers, OpenRebuilt: fetcher.OpenRebuilt, Contents: fetcher.Store()},
+		Files: bring.Files{
+			Target: targets.Target, Installed: store.Installed, Swarm: peers,
+			HasRebuilt: fetcher.HasRebuilt, OpenRebuilt: fetcher.OpenRebuilt, Contents: fetcher.Store(),
+		},
 		HTTP:  peers.UploadClient(), Link: pollCfg.Link, Meter: a.meter, Metered: metered, RequestPoll: pollCfg.Requests.Poll, Logger: a.log,
 	})
 	pollCfg.OnAnswer = func(from api.NodeAddr, resp *api.PollResponse) {

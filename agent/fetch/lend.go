@@ -131,7 +131,7 @@ func (l *neighbourServer) describeFileState(c api.Content) (holding, error) {
 	if has := l.Has(c); has || coming {
 		return holding{Seeds: has}, nil
 	}
-	if l.hasRebuilt(c.SHA256) {
+	if l.HasRebuilt(c.SHA256) {
 		return holding{Role: roleLends}, nil
 	}
 	return holding{}, errNotHere()

@@ -11,10 +11,11 @@ import (
 	"redflag/trust"
 )
 
-// hasRebuilt reports whether this machine has a payload that it has rebuilt or copied, and that is therefore in no swarm.
-func (f *Fetcher) hasRebuilt(sha256 string) bool {
-	_, err := os.Stat(f.findRebuilt(sha256))
-	return err == nil
+// HasRebuilt reports whether this machine has a payload that it has rebuilt or copied, and that is therefore in no swarm. It
+// does not read the file, so it notices an edit only after OpenRebuilt has.
+func (f *Fetcher) HasRebuilt(sha256 string) bool {
+	info, err := os.Stat(f.findRebuilt(sha256))
+	return err == nil && f.edited.known(sha256, info) == nil
 }
 
 // OpenRebuilt opens a payload that this machine has rebuilt from a delta or copied. The caller closes it. The file is verified
@@ -25,11 +26,7 @@ func (f *Fetcher) OpenRebuilt(sha256 string) (io.ReadCloser, error) {
 		return nil, err
 	}
 	watched := durable.Watch(file)
-	info, err := file.Stat()
-	if err == nil {
-		err = trust.CopyVerified(io.Discard, io.NewSectionReader(file, 0, info.Size()), info.Size(), sha256)
-	}
-	if err != nil {
+	if err := f.edited.verify(file, sha256); err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
 	return watched, nil

@@ -24,7 +24,9 @@ type Files struct {
 	Target    func(ctx context.Context, path string) (trust.Target, error)
 	Installed func() ([]api.Installed, error)
 	Swarm     Swarm
-	// OpenRebuilt opens a payload that is in no swarm, by its SHA-256.
+	// HasRebuilt reports whether this machine has a payload that is in no swarm, by its SHA-256.
+	HasRebuilt func(sha256 string) bool
+	// OpenRebuilt verifies and opens such a payload. The reader fails if the file changes afterwards.
 	OpenRebuilt func(sha256 string) (io.ReadCloser, error)
 	// Contents has the packages, lists and parts of images.
 	Contents *contentstore.Store
@@ -45,6 +47,9 @@ type file struct {
 	open   func() (io.ReadCloser, error)
 }
 
+// verified is an open file that needs no further check, because it comes from Files.OpenRebuilt.
+type verified struct{ io.ReadCloser }
+
 // openAt verifies a file, and opens it at an offset. A file that has changed on the disk must not leave the machine.
 func (f *file) openAt(offset int64) (io.ReadCloser, error) {
 	if offset < 0 || offset > f.Size {
@@ -57,8 +62,10 @@ func (f *file) openAt(offset int64) (io.ReadCloser, error) {
 	if onDisk, ok := content.(*os.File); ok { // it may be an installed file, which can change during the upload
 		content = durable.Watch(onDisk)
 	}
-	if err := f.copyTo(io.Discard); err != nil {
-		return nil, errors.Join(err, content.Close())
+	if _, ok := content.(verified); !ok {
+		if err := f.copyTo(io.Discard); err != nil {
+			return nil, errors.Join(err, content.Close())
+		}
 	}
 	if _, err := io.CopyN(io.Discard, content, offset); err != nil {
 		return nil, errors.Join(err, content.Close())
@@ -128,13 +135,26 @@ func (fs *Files) payloads(target trust.Target) (files []file) {
 			if fs.Swarm.Has(t.Custom.InfoHash) {
 				return fs.Swarm.Open(t.Custom.InfoHash)
 			}
-			return fs.OpenRebuilt(t.SHA256)
+			content, err := fs.OpenRebuilt(t.SHA256)
+			if err != nil {
+				return nil, err
+			}
+			return verified{content}, nil
 		}
-		if content, err := f.open(); err == nil && content.Close() == nil {
+		if fs.hasPayload(t) {
 			files = append(files, f)
 		}
 	}
 	return files
+}
+
+// hasPayload reports whether this machine has the file of a target. It does not read the file: the upload verifies it.
+func (fs *Files) hasPayload(t trust.Target) bool {
+	if !fs.Swarm.Has(t.Custom.InfoHash) {
+		return fs.HasRebuilt(t.SHA256)
+	}
+	content, err := fs.Swarm.Open(t.Custom.InfoHash)
+	return err == nil && content.Close() == nil
 }
 
 // ofPatchSet returns the files that a patch set names, if this machine has the set. A package counts only if it came from the

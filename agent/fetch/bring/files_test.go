@@ -52,6 +52,7 @@ func newMachine(t *testing.T) *machine {
 			}
 			return trust.Target{}, fs.ErrNotExist
 		},
+		HasRebuilt: func(sum string) bool { return m.payloads[sum] != nil },
 		OpenRebuilt: func(sum string) (io.ReadCloser, error) {
 			if b, ok := m.payloads[sum]; ok {
 				return io.NopCloser(bytes.NewReader(b)), nil
@@ -136,4 +137,20 @@ func TestChangedFileDoesNotLeaveTheMachine(t *testing.T) {
 	require.NoError(t, os.WriteFile(filepath.Join(m.dir, c.SHA256), []byte("with our secrets"), 0o600))
 	_, err = f.openAt(0)
 	require.Error(t, err)
+}
+
+func TestRebuiltPayloadIsOpenedOnlyForItsUpload(t *testing.T) {
+	m, payload := newMachine(t), []byte("rebuilt")
+	m.payloads[hashOf(payload)] = payload
+	opens, open := 0, m.OpenRebuilt
+	m.OpenRebuilt = func(sum string) (io.ReadCloser, error) {
+		opens++
+		return open(sum)
+	}
+	files := m.Files.payloads(trust.Target{SHA256: hashOf(payload), Length: int64(len(payload))})
+	require.Len(t, files, 1)
+	rest, err := files[0].openAt(2)
+	require.NoError(t, err)
+	require.NoError(t, rest.Close())
+	require.Equal(t, 1, opens, "each open hashes the whole file")
 }
