@@ -39,14 +39,32 @@ func whenQuiet(ctx context.Context, heap func() (allocated, live uint64), collec
 
 // whenRushed calls speedUp after each interval of a rush, until ctx ends. A node then needs huge pages: on a virtual
 // machine, a large heap of small pages makes all its work slower.
-func whenRushed(ctx context.Context, heap func() (allocated, live uint64), goal func() uint64, speedUp func()) {
+//
+// The goal grows only with a collection. So while the process is idle and its heap is small, whenRushed waits in
+// awaitCollection instead of waking after each interval.
+func whenRushed(ctx context.Context, heap func() (allocated, live uint64), goal func() uint64, awaitCollection func(context.Context), speedUp func()) {
 	before, _ := heap()
 	for backoff.Sleep(ctx, rushInterval) {
 		now, _ := heap()
-		if now-before >= busyBytes && goal() >= largeHeap {
+		switch busy, large := now-before >= busyBytes, goal() >= largeHeap; {
+		case busy && large:
 			speedUp()
+		case !busy && !large:
+			awaitCollection(ctx)
+			now, _ = heap()
 		}
 		before = now
+	}
+}
+
+// awaitCollection returns after the next garbage collection, or when ctx ends.
+func awaitCollection(ctx context.Context) {
+	collected := make(chan struct{})
+	// The object has a pointer, because the runtime keeps tiny objects without one together with others.
+	runtime.AddCleanup(new(*byte), func(c chan struct{}) { close(c) }, collected)
+	select {
+	case <-collected:
+	case <-ctx.Done():
 	}
 }
 

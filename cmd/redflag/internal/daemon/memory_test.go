@@ -2,8 +2,10 @@ package daemon
 
 import (
 	"context"
+	"runtime"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -35,7 +37,35 @@ func TestOnlyABusyLargeHeapIsARush(t *testing.T) {
 			return totalMiB[look] << 20, 0
 		}
 		var rushedAt []uint64
-		whenRushed(ctx, heap, func() uint64 { return goalMiB[look] << 20 }, func() { rushedAt = append(rushedAt, totalMiB[look]) })
+		goal := func() uint64 { return goalMiB[look] << 20 }
+		whenRushed(ctx, heap, goal, func(context.Context) { t.Error("a busy or large heap is not watched") }, func() { rushedAt = append(rushedAt, totalMiB[look]) })
 		require.Equal(t, []uint64{100, 150}, rushedAt)
 	})
+}
+
+func TestIdleNodeWakesOnlyAfterACollection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		looks := 0
+		goal := func() uint64 {
+			looks++
+			return 4 << 20
+		}
+		everyTenMinutes := func(context.Context) { time.Sleep(10 * time.Minute) }
+		whenRushed(ctx, func() (_, _ uint64) { return 0, 0 }, goal, everyTenMinutes, func() { t.Error("an idle node is in a rush") })
+		require.Equal(t, 6, looks)
+	})
+}
+
+func TestCollectionEndsTheWait(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	go func() {
+		defer cancel()
+		awaitCollection(ctx)
+	}()
+	require.Eventually(t, func() bool {
+		runtime.GC()
+		return ctx.Err() != nil
+	}, time.Minute, time.Millisecond)
 }

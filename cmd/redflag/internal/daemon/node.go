@@ -54,7 +54,7 @@ can download. redflag artifacts torrent writes the .torrent file that clients ne
 			}
 			ctx, stop := context.WithCancel(cmd.Context())
 			defer stop()
-			go whenRushed(ctx, heapBytes, heapGoal, allowHugePages)
+			go whenRushed(ctx, heapBytes, heapGoal, awaitCollection, allowHugePages)
 			go whenQuiet(ctx, heapBytes, func() {
 				avoidHugePages()
 				returnMemory()
