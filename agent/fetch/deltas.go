@@ -211,7 +211,7 @@ func (f *Fetcher) fetchAndApply(ctx context.Context, d *download, o *offered, b 
 		return err // the next fetch finds the delta
 	}
 	f.begun.end(c)
-	f.interrupted.end(c)
+	f.abandonRebuild(c)
 	_ = f.store.Remove(o.Delta.SHA256) // after an error, the cache evicts the delta later
 	if opened && slices.Contains(o.Needs.Programs, "zstd") {
 		f.zstdTrials.of(c).record(err)
@@ -301,6 +301,11 @@ func (f *Fetcher) applyToBase(ctx context.Context, req *deltaproto.Request, b *b
 			return rebuild.Resume(ctx, progressWriter{w, p}, base, req.Result.Size, patch, f.scratchPath(), f.interrupted.begin(req.Result))
 		})
 	}
+	defer func() {
+		if err == nil && !beside { // the next rebuild takes the turn at once, and would keep abandonRebuild from doing this
+			f.interrupted.end(req.Result)
+		}
+	}()
 	if b.installed != nil {
 		err = from(rebuild.Unpacked(func(add func(*io.SectionReader) error) error { return b.installed.Each(ctx, req.Installed, add) }))
 	} else {

@@ -7,6 +7,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/wire/footprint"
 )
 
 // constraints caches what is signed about all versions, because many polls can ask for them.
@@ -33,7 +34,7 @@ func (md *Metadata) RestartsServices(name, version string) []string {
 // nor an archive.
 func (md *Metadata) IsPlainFile(name, version string) bool {
 	target, ok := md.signed()[api.TargetPath(name, version)]
-	return ok && target.Coding == nil && (target.Install == nil || target.Install.UnpackedFiles == 0)
+	return ok && footprint.IsPlainFile(target.Coding, target.Install)
 }
 
 // IsDeb reports whether a version is a Debian package. Without a version, any of the artifact may be meant.
