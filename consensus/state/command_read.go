@@ -140,6 +140,17 @@ func (m *Machine) AwaitsFirstWave(id string) bool {
 	return r != nil && r.wave == 1 && len(r.waves) > 1
 }
 
+// ExpiryOf returns when an unfinished rollout expires or renews itself, or the zero time for any other. It only reads
+// memory.
+func (m *Machine) ExpiryOf(id string) time.Time {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if r := m.index.byID[id]; r != nil {
+		return r.row.ExpiresAt
+	}
+	return time.Time{}
+}
+
 // payloadSize caches the last result of downloadSizeLocked. When a wave opens, many polls ask for the same size.
 type payloadSize struct {
 	of      *activeRollout

@@ -70,14 +70,25 @@ func TestEarlyDownloadOfAStoppedRolloutIsNotInstalled(t *testing.T) {
 	}
 }
 
+// The window opens in time when the machines download, and then moves behind the expiry.
 func TestEarlyDownloadOfAnExpiredRolloutIsNotInstalled(t *testing.T) {
+	withShops(t, func(s *story) {
+		s.patchesEarly("soak=30m expires=6h")
+		s.playAll("at 03:00")
+		s.requireCommand("shop-2", api.StateRunning, api.PhaseWaiting, "window")
+		s.playAll(`redflag settings set "maintenance.windows=daily 07:00-08:00"`, "at 07:30")
+		c := get[api.Command](&s.operator, "/v1/commands/"+earlySet+":shop-2")
+		require.Equal(s.T, api.StateTimedOut, c.State)
+	})
+}
+
+func TestMachineDownloadsEarlyOnlyIfItsWindowOpensBeforeTheExpiry(t *testing.T) {
 	withShops(t, func(s *story) {
 		s.patchesEarly("soak=30m expires=4h")
 		s.playAll("at 03:00")
-		s.requireCommand("shop-2", api.StateRunning, api.PhaseWaiting, "never")
-		s.playAll("at 05:30")
-		c := get[api.Command](&s.operator, "/v1/commands/"+earlySet+":shop-2")
-		require.Equal(s.T, api.StateTimedOut, c.State)
+		s.requireCommand("shop-2", api.StatePending, "", "never")
+		s.playAll(`redflag settings set "maintenance.windows=daily 03:45-04:45"`, "at 03:30")
+		s.requireCommand("shop-2", api.StateRunning, api.PhaseWaiting, "window")
 	})
 }
 

@@ -37,6 +37,9 @@ type gate struct {
 	// hasDataCap says that the agent's site has one, and awaitsFirstWave is that of state.Machine.
 	hasDataCap      bool
 	awaitsFirstWave func(rolloutID string) bool
+	// expiryOf is that of state.Machine, and nextOpenings is shared by all polls.
+	expiryOf     func(rolloutID string) time.Time
+	nextOpenings *nextOpenings
 	// early has the IDs of the commands that pass the gate only to be downloaded.
 	early []string
 }
@@ -98,7 +101,10 @@ func (g *gate) storesOnce(c *api.Command) bool {
 
 // calendar leaves out the machine's own windows: its readiness says whether they are open by its own clock.
 func (g *gate) calendar(rolloutID string, kind api.Kind, plan *api.Plan) *waits.Calendar {
-	machine := api.Machine{Zone: g.seen.Machine.Zone}
+	return g.calendarOf(api.Machine{Zone: g.seen.Machine.Zone}, rolloutID, kind, plan)
+}
+
+func (g *gate) calendarOf(machine api.Machine, rolloutID string, kind api.Kind, plan *api.Plan) *waits.Calendar {
 	liftEnd := waits.LiftEnd(plan, g.seen.Protocol)
 	if freezes, bound := g.binding[rolloutID]; bound {
 		values := map[api.SettingKey]string{api.SettingWindows: g.settings.Get(api.SettingWindows), api.SettingFreeze: freezes}

@@ -1,6 +1,9 @@
 package polls
 
 import (
+	"sync"
+	"time"
+
 	"redflag/api"
 	"redflag/internal/wire/protocol"
 )
@@ -21,7 +24,71 @@ func (g *gate) mayDownloadEarly(c *api.Command, plan *api.Plan) bool {
 	}
 	r := g.seen.Readiness
 	metered := g.hasDataCap || r != nil && r.Metered != nil && *r.Metered
-	return !metered || !g.awaitsFirstWave(c.RolloutID)
+	if metered && g.awaitsFirstWave(c.RolloutID) {
+		return false
+	}
+	return g.opensBeforeExpiry(c, plan)
+}
+
+// opensBeforeExpiry reports whether the machine's calendar opens before the rollout expires. Otherwise the command would
+// end unused, and the agent would no longer keep its downloads. A rollout that renews itself passes after a later renewal.
+func (g *gate) opensBeforeExpiry(c *api.Command, plan *api.Plan) bool {
+	machine := api.Machine{Zone: g.seen.Machine.Zone}
+	if machine.Zone != "" { // without the zone, only the agent knows when its own windows open
+		machine.Windows = g.seen.Machine.Windows
+	}
+	key := calendarKey{
+		rolloutID: c.RolloutID, protocol: g.seen.Protocol, zone: machine.Zone, ownWindows: machine.Windows,
+		windows: g.settings.Get(api.SettingWindows), freezes: g.settings.Get(api.SettingFreeze),
+	}
+	opens, known := g.nextOpenings.get(key, g.seen.LastPoll)
+	if !known {
+		opens, _ = g.calendarOf(machine, c.RolloutID, c.Kind, plan).Next(g.seen.LastPoll)
+		g.nextOpenings.put(key, opens)
+	}
+	return !opens.IsZero() && opens.Before(g.expiryOf(c.RolloutID))
+}
+
+// maxOpenings is the number of calendars that nextOpenings remembers.
+const maxOpenings = 1024
+
+// calendarKey has all that the calendar of an early download depends on.
+type calendarKey struct {
+	rolloutID        string
+	protocol         int
+	zone, ownWindows string
+	windows, freezes string
+}
+
+// nextOpenings remembers when calendars open next, because the search can go through more than a year, and many machines
+// share a calendar. The zero value is ready, and safe for concurrent use.
+type nextOpenings struct {
+	mu sync.Mutex
+	by map[calendarKey]time.Time // zero if the calendar never opens
+}
+
+// get returns the next opening of a calendar, unless that is unknown or has passed.
+func (n *nextOpenings) get(key calendarKey, now time.Time) (opens time.Time, known bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	opens, known = n.by[key]
+	return opens, known && (opens.IsZero() || opens.After(now))
+}
+
+func (n *nextOpenings) put(key calendarKey, opens time.Time) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.by == nil || len(n.by) >= maxOpenings {
+		n.by = map[calendarKey]time.Time{}
+	}
+	n.by[key] = opens
+}
+
+// forget empties the memory. The ID of a deleted rollout can return with another plan.
+func (n *nextOpenings) forget() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.by = nil
 }
 
 // asksTooEarly returns why an agent that asks to begin such an install must wait, if the calendar is closed by the

@@ -51,6 +51,7 @@ func TestWhatAnAgentChecksItselfDoesNotKeepItsCommand(t *testing.T) {
 func TestWhoDownloadsEarly(t *testing.T) {
 	yes, no := true, false
 	nights := api.Settings{Values: map[api.SettingKey]string{api.SettingWindows: "daily 02:00-05:00 UTC"}}
+	shared := &nextOpenings{} // no case may get the opening of another
 	for name, tc := range map[string]struct {
 		change      func(*gate, *api.Command)
 		sent, early bool
@@ -63,10 +64,24 @@ func TestWhoDownloadsEarly(t *testing.T) {
 		"metered canary":         {func(g *gate, _ *api.Command) { g.seen.Readiness.Metered = &yes }, false, false},
 		"canary with a data cap": {func(g *gate, _ *api.Command) { g.hasDataCap = true }, false, false},
 		"data cap, later wave":   {func(g *gate, c *api.Command) { g.hasDataCap, c.RolloutID = true, "proved" }, true, true},
+		"rollout expires first":  {func(_ *gate, c *api.Command) { c.RolloutID = "short" }, false, false},
+		"freeze until after the expiry": {func(g *gate, _ *api.Command) {
+			g.settings = api.Settings{Values: map[api.SettingKey]string{api.SettingFreeze: "2030-05-06..2030-05-31"}}
+		}, false, false},
+		"own window in time":      {func(g *gate, _ *api.Command) { g.seen.Machine = api.Machine{Zone: "UTC", Windows: "wed 02:00-03:00"} }, true, true},
+		"own window too late":     {func(g *gate, _ *api.Command) { g.seen.Machine = api.Machine{Zone: "UTC", Windows: "sun 02:00-03:00"} }, false, false},
+		"windows that never meet": {func(g *gate, _ *api.Command) { g.seen.Machine = api.Machine{Zone: "UTC", Windows: "daily 06:00-07:00"} }, false, false},
 	} {
 		seen := &api.Presence{LastPoll: time.Date(2030, 5, 6, 12, 0, 0, 0, time.UTC), Protocol: protocol.Current, Readiness: &api.Readiness{}}
 		g := &gate{seen: seen, settings: nights, followsTerms: true, timed: openings{}, restartsServices: noServices}
 		g.awaitsFirstWave = func(id string) bool { return id != "proved" }
+		g.nextOpenings = shared
+		g.expiryOf = func(id string) time.Time {
+			if id == "short" {
+				return seen.LastPoll.Add(time.Hour)
+			}
+			return seen.LastPoll.Add(72 * time.Hour)
+		}
 		c := &api.Command{Kind: api.KindInstall}
 		tc.change(g, c)
 		why := g.closed(c, &api.Plan{DownloadEarly: true}, 0)

@@ -67,10 +67,11 @@ type Polls struct {
 	gauge    gauge
 	starts   starts
 
-	repeatable repeatable
-	kept       kept
-	unheld     unheld
-	settings   knownSettings
+	repeatable   repeatable
+	kept         kept
+	unheld       unheld
+	settings     knownSettings
+	nextOpenings nextOpenings
 }
 
 // Config configures Polls. Every field is required.
@@ -114,6 +115,7 @@ func (pl *Polls) Sweep(now time.Time) {
 	pl.repeatable.sweep(pl.pace.knows)
 	pl.unheld.sweep(pl.pace.knows)
 	pl.settings.sweep(pl.pace.knows)
+	pl.nextOpenings.forget()
 }
 
 // Load returns the share of this node's poll budget that its agents need, in percent.
@@ -183,6 +185,7 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 	g.isUpgrade = pl.replica.State().IsUpgrade
 	g.hasDataCap = resp.Allowance != nil
 	g.awaitsFirstWave = pl.replica.State().AwaitsFirstWave
+	g.expiryOf, g.nextOpenings = pl.replica.State().ExpiryOf, &pl.nextOpenings
 	g.binding = pl.replica.State().BindingFreezes(id.ID, seen.LastPoll)
 	if announces {
 		if turnSoon, err = pl.takeChanges(ctx, g, site, req.Progress, &resp); err != nil {
