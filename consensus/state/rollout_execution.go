@@ -84,6 +84,9 @@ func (x *index) loadCommand(r pebble.Reader, rolloutID, agentID string, try int)
 	} else if found, err := getRow(r, idKey(keyRollout, rolloutID), &c.rollout); !found || err != nil {
 		return nil, err
 	}
+	if c.isUnsent() && try <= c.row.try() && !c.isEarlierTry() { // the search for a row that is missing goes through every level of the store
+		return c, nil
+	}
 	var row executionRow
 	found, err := getRow(r, executionKey(rolloutID, ordinal), &row)
 	if found {
@@ -111,7 +114,7 @@ func (t *tx) commandAt(a *activeRollout, ordinal uint32) *command {
 
 // existsWithoutRow reports whether the agent is a member of the rollout although its command has no execution row.
 func (c *command) existsWithoutRow(r pebble.Reader) (bool, error) {
-	if c.active != nil && (c.active.pending.Contains(c.ordinal) || c.active.waiting.Contains(c.ordinal)) {
+	if c.isUnsent() {
 		return true, nil
 	}
 	if c.rollout.closedAt().IsZero() {
@@ -191,4 +194,9 @@ func (t *tx) countedTransfer(row *executionRow) (x api.Transfer) {
 // levelTotals. The counts are clamped here, because checkTransfer does not check them.
 func fallbackAndSavedBytes(x *api.Transfer) api.Transfer {
 	return api.Transfer{FromFallback: min(max(x.FromFallback, 0), maxTransfer), Saved: min(max(x.Saved, 0), maxTransfer)}
+}
+
+// isUnsent reports whether the command belongs to an active rollout and has no row yet. It only reads memory.
+func (c *command) isUnsent() bool {
+	return c.active != nil && (c.active.pending.Contains(c.ordinal) || c.active.waiting.Contains(c.ordinal))
 }
