@@ -48,7 +48,7 @@ func (n *Node) openObservations(ctx context.Context) (*observed.Store, error) {
 	}
 	n.patches = patches.New(n.replica, fixes, n.compliance)
 	n.events.MissingSince = n.compliance.Lacking
-	n.conditions = &conditions.Conditions{Replica: n.replica, Presence: n.presence, Compliance: n.compliance, Reboots: n.metadata.Reboots}
+	n.conditions = &conditions.Conditions{Replica: n.replica, Presence: n.presence, Compliance: n.compliance, Reboots: n.metadata.Reboots, Logger: n.log}
 	n.agents.Conditions = n.conditions
 	n.compliance.Conditions = n.conditions
 	n.events.Conditions = n.conditions.RoutineLookup

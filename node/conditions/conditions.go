@@ -5,7 +5,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"redflag/api"
+	"redflag/internal/base/telemetry"
 	"redflag/node/patching/compliance"
 	"redflag/node/presence"
 	"redflag/node/replica"
@@ -31,9 +34,11 @@ type Conditions struct {
 	Compliance *compliance.Compliance
 	// Reboots says whether a command restarts its machine.
 	Reboots func(kind api.Kind, artifact, version string) api.RebootPolicy
+	Logger  hclog.Logger
 
 	mu          sync.Mutex // guards all that follows
 	last        *reading
+	failing     bool // the last reading has failed
 	failed      failedRollouts
 	mayNotPatch hearsay[bool]
 	lastPolls   hearsay[time.Time]
@@ -61,6 +66,15 @@ func (r *reading) holds(version compliance.Version, now time.Time) bool {
 func (c *Conditions) read(ctx context.Context, hearsayLife time.Duration) (map[string]verdict, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	verdicts, err := c.readLocked(ctx, hearsayLife)
+	if err != nil && !c.failing { // every request tries again, so only the first failure is logged
+		telemetry.For(ctx, c.Logger).Error("conditions of machines not read", telemetry.KeyError, err)
+	}
+	c.failing = err != nil
+	return verdicts, err
+}
+
+func (c *Conditions) readLocked(ctx context.Context, hearsayLife time.Duration) (map[string]verdict, error) {
 	ctx = context.WithoutCancel(ctx) // other requests wait for this reading, and use it
 	now := time.Now().Round(0)       // the wall clock also counts a suspension
 	version := c.Compliance.Version()
