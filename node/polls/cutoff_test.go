@@ -56,3 +56,27 @@ func TestCutOffNodePassesOnItsStops(t *testing.T) {
 	req.LastIndex += 100
 	require.Empty(t, knownStops(r.State(), "m1", req), "the agent may have heard of a resume")
 }
+
+func TestCutOffNodeSendsSettingsUnlessTheAgentHasSeenMore(t *testing.T) {
+	t.Parallel()
+	r := replicatest.New(t)
+	r.Enrol("m1")
+	r.Must(state.TypeEditSettings, state.EditSettings{Values: map[api.SettingKey]string{api.SettingPollIdle: "2m"}})
+	self, _ := r.State().Agent("m1")
+	version, applied := r.State().SettingsFor(self.Target()).Version, r.State().Applied()
+	for name, tc := range map[string]struct {
+		index, has uint64
+		sent       bool
+	}{
+		"the agent is behind the node":      {applied - 1, 0, true},
+		"the agent has seen the same state": {applied, 0, true},
+		"the agent has seen a later state":  {applied + 100, 0, false},
+		"the agent has these settings":      {applied, version, false},
+		"a restarted agent has later ones":  {0, version + 1, false},
+	} {
+		seen := &api.Presence{AgentID: "m1", Protocol: protocol.Current, SettingsVersion: tc.has, LastPoll: time.Now()}
+		var resp api.PollResponse
+		New(Config{Replica: r.Replica}).answerCutOff(seen, &self, &api.PollRequest{LastIndex: tc.index, SettingsVersion: tc.has}, &resp)
+		require.Equal(t, tc.sent, resp.Settings != nil, name)
+	}
+}
