@@ -176,6 +176,9 @@ func (c *cachedFile) fromDelta(ctx context.Context) (Source, error) {
 		if from := c.fromLinkTrial(ctx); from != tryNext {
 			return from, nil
 		}
+		if ctx.Err() != nil {
+			return tryNext, context.Cause(ctx)
+		}
 		c.roles.Store(content.SHA256, roleRebuilds) // the download has cleared the role
 	}
 	err := c.getAsDelta(ctx, c.download, content, site.base, c.progress)
@@ -188,6 +191,7 @@ func (c *cachedFile) fromDelta(ctx context.Context) (Source, error) {
 	site.whyWhole = err
 	switch {
 	case err == nil:
+		c.discardPart()
 		return Source{Kind: Delta}, nil
 	case errors.Is(err, contentstore.ErrHeld):
 		return tryNext, err

@@ -302,7 +302,8 @@ func (f *Fetcher) applyToBase(ctx context.Context, req *deltaproto.Request, b *b
 		})
 	}
 	defer func() {
-		if err == nil && !beside { // the next rebuild takes the turn at once, and would keep abandonRebuild from doing this
+		continues := ctx.Err() != nil || errors.Is(err, rebuild.ErrMemory)
+		if !continues && !beside { // the next rebuild takes the turn at once, and would keep abandonRebuild from doing this
 			f.interrupted.end(req.Result)
 		}
 	}()

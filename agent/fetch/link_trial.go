@@ -7,6 +7,7 @@ import (
 	"os"
 	"time"
 
+	"redflag/internal/base/backoff"
 	"redflag/internal/base/telemetry"
 	"redflag/internal/deltas/deltaproto"
 	"redflag/p2p/contentstore"
@@ -19,8 +20,8 @@ import (
 const (
 	// leastTrial is the size in bytes from which a package says something about the link.
 	leastTrial = 1 << 20
-	// trialTime is how long the link has to show its speed. That includes the handshakes and the slow start of TCP.
-	trialTime = 8 * time.Second
+	// trialTime is how long the link has to show its speed, from the first byte on. That includes the slow start of TCP.
+	trialTime = 6 * time.Second
 )
 
 // errSlowLink ends the download of a whole package, because its delta is quicker after all.
@@ -32,30 +33,27 @@ func (c *cachedFile) beginLinkTrial(ctx context.Context) bool {
 	if c.linkChoice().CountsBytes() || c.cfg.Limits.KnowsSpeed() {
 		return false
 	}
-	if c.file.Size < leastTrial || c.begun.has(c.file.Content) || !c.bypassesSwarm(ctx, c.file) {
+	begun := c.begun.has(c.file.Content) || c.bytesInPart(c.file.Content) > 0
+	if begun || c.file.Size < leastTrial || !c.bypassesSwarm(ctx, c.file) {
 		return false
 	}
 	return c.linkTrials.Add(1) <= directTurns
 }
 
 // fromLinkTrial downloads the whole package from a node, as long as that is quicker than a rebuild. It returns tryNext
-// otherwise, and after any failure.
-func (c *cachedFile) fromLinkTrial(ctx context.Context) Source {
+// otherwise, and after any failure. The bytes so far stay, in case the package has no delta.
+func (c *cachedFile) fromLinkTrial(ctx context.Context) (from Source) {
 	trial, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	timer := time.AfterFunc(trialTime, func() {
-		if c.deltaBeatsTheRest() {
-			stop(errSlowLink)
-		}
+	go func() { stop(c.awaitSlowLink(trial)) }()
+	err := c.withinDataCap(trial, nil, c.file.purpose(), c.costFromNode(c.file), func(ctx context.Context) (err error) {
+		from, err = c.pullFromNodes(ctx, c.download, c.file, c.progress)
+		return err
 	})
-	defer timer.Stop()
-	from, err := c.pullFromNodes(trial, c.download, c.file, c.progress)
 	if err != nil {
 		telemetry.For(ctx, c.log).Info("download of a whole package given up", "name", contentstore.ItemOf(c.file.Content).Name,
 			telemetry.KeyError, cmp.Or(context.Cause(trial), err))
 		c.progress.Reset()
-		c.unfinished.Delete(c.file.SHA256)
-		_ = os.Remove(c.store.PartOf(c.file.Content)) // a leftover only wastes some space
 		return tryNext
 	}
 	c.recordLinkBytes(ctx, c.file, c.file.Size)
@@ -63,8 +61,25 @@ func (c *cachedFile) fromLinkTrial(ctx context.Context) Source {
 	return from
 }
 
-// deltaBeatsTheRest reports whether a rebuild takes less time than the bytes of the whole package that are still missing.
-func (c *cachedFile) deltaBeatsTheRest() bool {
-	saving := deltaproto.ExpectedSaving(c.file.Size) - c.progress.Done()
-	return c.checkWorthRebuilding(c.file.Size, saving, true) == nil
+// awaitSlowLink returns errSlowLink once a rebuild takes less time than the bytes of the whole package that are still missing.
+// It returns nil when ctx ends.
+func (c *cachedFile) awaitSlowLink(ctx context.Context) error {
+	firstByte := time.Now()
+	for backoff.Sleep(ctx, time.Second) {
+		arrived := c.bytesInPart(c.file.Content)
+		if arrived == 0 {
+			firstByte = time.Now()
+		}
+		saving := deltaproto.ExpectedSaving(c.file.Size) - arrived
+		if time.Since(firstByte) >= trialTime && c.checkWorthRebuilding(c.file.Size, saving, true) == nil {
+			return errSlowLink
+		}
+	}
+	return nil
+}
+
+// discardPart removes what has arrived of the whole file, after the file was rebuilt.
+func (c *cachedFile) discardPart() {
+	c.unfinished.Delete(c.file.SHA256)
+	_ = os.Remove(c.store.PartOf(c.file.Content)) // a leftover only wastes some space
 }

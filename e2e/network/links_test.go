@@ -90,7 +90,7 @@ func TestLoneDistantMachineOnAThinLinkReturnsToTheDelta(t *testing.T) {
 	c, _ := f.patch(u)
 	require.True(t, f.hasLogged("the link is slower than a rebuild"))
 	require.True(t, f.hasLogged("content rebuilt from a delta"))
-	require.Less(t, c.bytes/float64(u.size()), 0.7, "the delta has a fifth of the package, and 8 s of the link carry a quarter")
+	require.Less(t, c.bytes/float64(u.size()), 0.7, "the delta has a fifth of the package, and the trial takes a quarter")
 }
 
 func TestPatchSetContinuesAfterADropout(t *testing.T) {

@@ -20,7 +20,7 @@ import (
 // errDamaged means that data which was verified no longer has its hash.
 var errDamaged = errors.New("the data has gone bad on disk")
 
-// checks holds the checksums of the blocks of a payload: 4 bytes for each 16 KiB that were fetched or sent.
+// checks holds the checksums of the blocks of a payload: 4 bytes for each 16 KiB that were fetched, uploaded or sent.
 type checks struct {
 	mu     sync.Mutex
 	hashes []byte                           // of all pieces; nil before the first read
