@@ -133,7 +133,6 @@ func New(cfg Config) (*Node, error) {
 // Run runs the node until ctx ends or an essential part fails. It returns nil after a clean
 // shutdown.
 func (n *Node) Run(ctx context.Context) error {
-	relaxTimers()
 	return n.open(ctx, func(meshLn, apiLn net.Listener) error {
 		bootstrap, err := n.identity.Ensure(ctx)
 		if err != nil {

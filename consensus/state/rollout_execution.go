@@ -84,7 +84,7 @@ func (x *index) loadCommand(r pebble.Reader, rolloutID, agentID string, try int)
 	} else if found, err := getRow(r, idKey(keyRollout, rolloutID), &c.rollout); !found || err != nil {
 		return nil, err
 	}
-	if c.isUnsent() && try <= c.row.try() && !c.isEarlierTry() { // the search for a row that is missing goes through every level of the store
+	if c.isUnsent() && try == 1 { // the search for a row that is missing goes through every level of the store
 		return c, nil
 	}
 	var row executionRow

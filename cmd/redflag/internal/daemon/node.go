@@ -43,6 +43,7 @@ can download. redflag artifacts torrent writes the .torrent file that clients ne
 		Args:        cli.ExactArgs(),
 		Annotations: map[string]string{cli.HasLog: ""},
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			relaxTimers()
 			allowHugePages := avoidHugePages()
 			cfg.Version = cmd.Root().Version
 			cfg.LogOutput = telemetry.NewOutput(os.Stderr)

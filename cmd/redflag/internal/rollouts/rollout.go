@@ -230,11 +230,12 @@ func Await(cmd *cobra.Command, client *api.Client, id string) (api.Rollout, erro
 	screen := NewRegionScreen(os.Stderr)
 	answered := true
 	var forecastAt, drawnAt time.Time
+	began := time.Now()
 	seesAll := sync.OnceValue(func() bool { return cli.SeesAll(cmd.Context(), client) }) // a forecast is about the whole swarm
 	for {
 		asked := time.Now()
 		r, err := getRollout(cmd.Context(), client, id)
-		pause := watchPause(time.Since(asked), err)
+		pause := watchPause(time.Since(began), time.Since(asked), err)
 		if err != nil && api.CodeOf(err) != api.CodeUnavailable {
 			return r, err
 		}
@@ -266,10 +267,11 @@ func Await(cmd *cobra.Command, client *api.Client, id string) (api.Rollout, erro
 	}
 }
 
-// watchPause returns how long to wait before asking for a rollout again, after an answer that took this long. A node that
-// answers quickly is asked up to five times a second, so that the command ends soon after the rollout.
-func watchPause(took time.Duration, err error) time.Duration {
-	if err != nil {
+// watchPause returns how long to wait before asking for a rollout again. watched is the time so far, and took that of the last
+// answer. In the first minute, a node that answers quickly is asked up to five times a second, so that the command ends soon
+// after a short rollout.
+func watchPause(watched, took time.Duration, err error) time.Duration {
+	if err != nil || watched > time.Minute {
 		return time.Second
 	}
 	return min(max(50*took, 200*time.Millisecond), time.Second)

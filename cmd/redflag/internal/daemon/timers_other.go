@@ -1,6 +1,6 @@
 //go:build !linux
 
-package node
+package daemon
 
 // relaxTimers does nothing, because only Linux has a timer slack.
 func relaxTimers() {}
