@@ -212,7 +212,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 			Target: targets.Target, Installed: store.Installed, Swarm: peers,
 			HasRebuilt: fetcher.HasRebuilt, OpenRebuilt: fetcher.OpenRebuilt, Contents: fetcher.Store(),
 		},
-		HTTP:  peers.UploadClient(), Link: pollCfg.Link, Meter: a.meter, Metered: metered, RequestPoll: pollCfg.Requests.Poll, Logger: a.log,
+		HTTP: peers.UploadClient(), Link: pollCfg.Link, Meter: a.meter, Metered: metered, RequestPoll: pollCfg.Requests.Poll, Logger: a.log,
 	})
 	pollCfg.OnAnswer = func(from api.NodeAddr, resp *api.PollResponse) {
 		peers.Polled(resp)
