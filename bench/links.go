@@ -24,7 +24,8 @@ as a share of the size of the new packages. Each figure is one run, and loss is 
 - **RedFlag** installs a patch set with the default settings, so with deltas; whole files are agent.deltas=never. No command may fail.
   Machines poll every 5 s until the rollout, so that they begin together. The time runs from the first machine's receipt of its command
   until one machine has all files. Traffic is counted until all have installed them and reported.
-  The error of the bill is the larger one of both columns.
+  The error of the bill is the larger one of both columns. The satellite is not metered, so its machine takes
+  [some packages whole](operations/deltas.md#when-a-machine-uses-them), which is quicker there.
 - **The others** only download, and are started again until they succeed. Their time runs until every machine has all files.
   curl fetches the packages as one file, and continues it. A download is stopped after 540 s: **a longer time, and its traffic, are
   computed** from the part that had arrived.
