@@ -113,7 +113,7 @@ func (p *Progress) Add(n int64) {
 	p.done.Add(n)
 }
 
-// Reset records that the bytes so far were discarded.
+// Reset sets the progress back to zero, before the content is fetched in another way.
 func (p *Progress) Reset() { p.done.Store(0) }
 
 // Done returns how many bytes of the content have arrived.

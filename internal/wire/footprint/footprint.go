@@ -1,4 +1,4 @@
-// Package footprint decides in which forms a payload takes disk space on a machine. Agents make room by it, and nodes can
+// Package footprint decides in which forms a payload takes disk space on a machine. Agents make room by it, and nodes
 // check the disk gate by it. It only looks at what is signed, and never at a disk.
 package footprint
 
