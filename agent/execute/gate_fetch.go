@@ -85,8 +85,9 @@ func stopsDownload(code api.WaitCode) bool {
 }
 
 // beginDownloading marks a task as downloading until the caller calls done. done may be called more than once. If downloads are
-// forbidden now, or become forbidden before done is called, the task's attempt ends with errPostponed.
-func (e *Executor) beginDownloading(attempt context.Context, t *task) (done func(), err error) {
+// forbidden now, or become forbidden before done is called, the task's attempt ends with errPostponed. If the download has
+// succeeded nevertheless, the next attempt does not wait for the link: the interruption can come just as the last byte arrives.
+func (e *Executor) beginDownloading(attempt context.Context, t *task) (done func(succeeded bool), err error) {
 	if e.whyDownloadWaits(t) != nil {
 		return nil, e.endAttempt(t, needsLink)
 	}
@@ -112,7 +113,7 @@ func (e *Executor) beginDownloading(attempt context.Context, t *task) (done func
 		}
 	}()
 	stopWatch := e.watchLink(attempt, t)
-	return func() {
+	return func(succeeded bool) {
 		stopWatch()
 		e.update(func() { t.countsBytes = false })
 		t.Transfer = t.job.Transfer()
@@ -121,24 +122,22 @@ func (e *Executor) beginDownloading(attempt context.Context, t *task) (done func
 		}
 		stop()
 		<-ended
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		if succeeded && t.needs == needsLink {
+			t.needs = needsNothing
+		}
 	}, nil
 }
 
-// downloadIfAllowed calls f, which downloads something, if the task may download now. If downloads are forbidden now, or become
-// forbidden while f runs, the task's attempt ends with errPostponed. If f succeeds nevertheless, the next attempt does not wait
-// for the link: the interruption can come just as f finishes, and the task may then have all its files.
+// downloadIfAllowed calls f, which downloads something, under the rules of beginDownloading.
 func (e *Executor) downloadIfAllowed(ctx context.Context, t *task, f func() error) error {
 	done, err := e.beginDownloading(ctx, t)
 	if err != nil {
 		return err
 	}
 	err = f()
-	done()
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if err == nil && t.needs == needsLink {
-		t.needs = needsNothing
-	}
+	done(err == nil)
 	return err
 }
 

@@ -295,14 +295,14 @@ func (e *Executor) stageAndRun(ctx context.Context, t *task, job *install.Job) e
 	if err != nil {
 		return err
 	}
-	defer done()
+	defer done(false)
+	job.Downloaded = func() {
+		done(true)
+		t.Prefetched = true
+		t.lacksParts = false
+		t.Skipped = job.Skipped
+	}
 	job.Begin = func() error {
-		if job.Stage == install.StageStaged {
-			done()
-			t.Prefetched = true
-			t.lacksParts = false
-			t.Skipped = job.Skipped
-		}
 		if err := e.claimMachine(t); err != nil {
 			return err
 		}

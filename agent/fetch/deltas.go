@@ -243,7 +243,13 @@ func (f *Fetcher) applyInTurn(ctx context.Context, o *offered, b *base, patch *i
 		if err := f.checkCanApply(c, o.Answer, c.Size); err != nil {
 			return err
 		}
-		return f.applyToBase(ctx, &o.req, b, io.NewSectionReader(patch, 0, patch.Size()), p, beside)
+		apply := func(pieces string) error {
+			return f.applyToBase(ctx, &o.req, b, io.NewSectionReader(patch, 0, patch.Size()), p, pieces)
+		}
+		if beside {
+			return apply("")
+		}
+		return f.interrupted.resume(ctx, c, apply)
 	})
 }
 
@@ -290,23 +296,17 @@ func (f *Fetcher) fetchDelta(ctx context.Context, d *download, node string, delt
 	}
 }
 
-// applyToBase applies a delta to an installed package or to a cached file, and adds the result to the cache. beside says
-// that another rebuild may be running.
-func (f *Fetcher) applyToBase(ctx context.Context, req *deltaproto.Request, b *base, patch io.Reader, p *contentstore.Progress, beside bool) (err error) {
+// applyToBase applies a delta to an installed package or to a cached file, and adds the result to the cache. pieces is the
+// directory for the finished pieces, or "" for a rebuild that runs beside another one and keeps none.
+func (f *Fetcher) applyToBase(ctx context.Context, req *deltaproto.Request, b *base, patch io.Reader, p *contentstore.Progress, pieces string) (err error) {
 	from := func(base rebuild.Base) error {
 		return f.addWritten(ctx, req.Result, func(w io.Writer) error {
-			if beside {
+			if pieces == "" {
 				return rebuild.Apply(ctx, progressWriter{w, p}, base, req.Result.Size, patch, f.besideScratch())
 			}
-			return rebuild.Resume(ctx, progressWriter{w, p}, base, req.Result.Size, patch, f.scratchPath(), f.interrupted.begin(req.Result))
+			return rebuild.Resume(ctx, progressWriter{w, p}, base, req.Result.Size, patch, f.scratchPath(), pieces)
 		})
 	}
-	defer func() {
-		continues := ctx.Err() != nil || errors.Is(err, rebuild.ErrMemory)
-		if !continues && !beside { // the next rebuild takes the turn at once, and would keep abandonRebuild from doing this
-			f.interrupted.end(req.Result)
-		}
-	}()
 	if b.installed != nil {
 		err = from(rebuild.Unpacked(func(add func(*io.SectionReader) error) error { return b.installed.Each(ctx, req.Installed, add) }))
 	} else {

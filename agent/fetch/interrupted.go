@@ -2,6 +2,7 @@ package fetch
 
 import (
 	"context"
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -22,6 +23,17 @@ const (
 // interruptedRebuilds has a directory of rebuild.Resume for each rebuild that has begun, named by the SHA-256 of the result. Errors are
 // ignored: the rebuild reports its own, and expire tries again.
 type interruptedRebuilds struct{ dir string }
+
+// resume calls run with the directory for the pieces of c. The pieces stay if the rebuild can be continued, because ctx has
+// ended or the memory ran short. Otherwise they are removed before the next rebuild needs the space. No other rebuild may run.
+func (u interruptedRebuilds) resume(ctx context.Context, c api.Content, run func(pieces string) error) error {
+	err := run(u.begin(c))
+	canContinue := ctx.Err() != nil || errors.Is(err, rebuild.ErrMemory)
+	if !canContinue {
+		u.end(c)
+	}
+	return err
+}
 
 // begin returns the directory for the rebuild of c. No other rebuild may run.
 func (u interruptedRebuilds) begin(c api.Content) string {
@@ -65,8 +77,8 @@ func (u interruptedRebuilds) expire(current string) {
 	}
 }
 
-// abandonRebuild removes the work of a rebuild that will not be continued. If another rebuild has the turn, the work is left to
-// expire instead, because the download of the whole file must not wait for that rebuild.
+// abandonRebuild removes the pieces that resume has kept, once the download has given up their delta. If another rebuild has the
+// turn, they are left to expire instead, because the download of the whole file must not wait for that rebuild.
 func (f *Fetcher) abandonRebuild(c api.Content) {
 	select {
 	case f.rebuilding <- struct{}{}:

@@ -1,6 +1,8 @@
 package fetch
 
 import (
+	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -10,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/deltas/rebuild"
 )
 
 func TestInterruptedRebuildsAreBounded(t *testing.T) {
@@ -33,6 +36,23 @@ func TestInterruptedRebuildsAreBounded(t *testing.T) {
 	require.DirExists(t, second)
 	u.end(api.Content{SHA256: "4"})
 	require.NoDirExists(t, second)
+}
+
+func TestPiecesStayOnlyIfTheRebuildCanContinue(t *testing.T) {
+	stopped, stop := context.WithCancel(t.Context())
+	stop()
+	piecesAfter := func(ctx context.Context, result error) (path string) {
+		err := interruptedRebuilds{t.TempDir()}.resume(ctx, api.Content{SHA256: "kernel"}, func(pieces string) error {
+			path = pieces
+			return result
+		})
+		require.Equal(t, result, err)
+		return path
+	}
+	require.DirExists(t, piecesAfter(stopped, context.Canceled))
+	require.DirExists(t, piecesAfter(t.Context(), fmt.Errorf("%w: %w", errUnable, rebuild.ErrMemory)))
+	require.NoDirExists(t, piecesAfter(t.Context(), nil))
+	require.NoDirExists(t, piecesAfter(t.Context(), rebuild.ErrOtherBytes))
 }
 
 func TestOnlyFinishedPiecesTakeRoomAfterACrash(t *testing.T) {

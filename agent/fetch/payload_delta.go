@@ -111,19 +111,16 @@ func (p *payload) downloadDelta(ctx context.Context, d trust.Target, cur *versio
 	return nil
 }
 
-// rebuildPayload applies a delta to base, and stores the result. If ctx ends or the memory runs short, the finished pieces
-// stay for the next call.
+// rebuildPayload applies a delta to base, and stores the result. It continues an interrupted rebuild.
 func (f *Fetcher) rebuildPayload(ctx context.Context, base io.ReaderAt, patch io.Reader, how *api.Coding, needs rebuild.Needs) error {
 	if needs.Scratch == 0 { // a plain patch is quick, and must not wait behind the slow rebuild of a kernel
 		return f.payloads.applyDelta(ctx, base, patch, how, "")
 	}
 	return f.rebuildExclusively(ctx, needs, func() error {
 		result := api.Content{SHA256: how.SHA256, Size: how.Length}
-		err := f.payloads.applyDelta(ctx, base, patch, how, f.interrupted.begin(result))
-		if ctx.Err() == nil && !errors.Is(err, rebuild.ErrMemory) {
-			f.interrupted.end(result)
-		}
-		return err
+		return f.interrupted.resume(ctx, result, func(pieces string) error {
+			return f.payloads.applyDelta(ctx, base, patch, how, pieces)
+		})
 	})
 }
 

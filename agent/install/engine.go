@@ -120,6 +120,7 @@ func (e *Engine) runStage(ctx context.Context, how installer, job *Job) (done bo
 			e.discardStaged(steady, how, job)
 			return false, e.withOutput(job, err)
 		}
+		job.downloaded()
 		return false, e.enterStage(job, StageStaged)
 	case StageStaged:
 		err := context.Cause(ctx)
@@ -188,6 +189,12 @@ func (e *Engine) runStage(ctx context.Context, how installer, job *Job) (done bo
 // start. The result is false if a deadline has passed or the command was cancelled.
 func isAgentStopping(ctx context.Context) bool {
 	return ctx.Err() != nil && errors.Is(context.Cause(ctx), context.Canceled)
+}
+
+func (j *Job) downloaded() {
+	if j.Downloaded != nil {
+		j.Downloaded()
+	}
 }
 
 func (j *Job) begin() error {

@@ -132,6 +132,9 @@ type Job struct {
 	Link func(path string) (bool, error)
 	// Save writes the Progress to the journal.
 	Save func(*Progress) error
+	// Downloaded, if not nil, is called as soon as staging has all files, even if the context of Run has ended
+	// meanwhile. It may be called more than once.
+	Downloaded func()
 	// Begin, if not nil, is called right before the job first changes the machine, including a repair of the package
 	// database. An error stops the install.
 	Begin func() error

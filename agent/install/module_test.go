@@ -246,9 +246,9 @@ func TestModuleThatIsMissingOrHangs(t *testing.T) {
 	}
 }
 
-// TestModuleOfTheManual runs the module that docs/modules.md shows.
+// TestModuleOfTheManual runs the module that docs/operations/modules.md shows.
 func TestModuleOfTheManual(t *testing.T) {
-	_, script, ok := strings.Cut(read(t, "../../docs/modules.md"), "```sh\n")
+	_, script, ok := strings.Cut(read(t, "../../docs/operations/modules.md"), "```sh\n")
 	require.True(t, ok)
 	script, _, ok = strings.Cut(script, "```")
 	require.True(t, ok)

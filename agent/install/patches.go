@@ -154,6 +154,7 @@ func (p *patchInstaller) stage(ctx context.Context, job *Job) error {
 			return err
 		}
 	}
+	job.downloaded() // the remaining steps can take long, and need no link
 	if job.ahead {
 		return nil
 	}
