@@ -61,6 +61,11 @@ func FuzzParseFreezes(f *testing.F) {
 	})
 }
 
+func TestExemptionIsShownAsAWord(t *testing.T) {
+	change := SettingsRecord{Edits: []SettingEdit{{Key: SettingFreeze, New: FreezeExempt}}}
+	require.Equal(t, "maintenance.freeze: unset → exempt", change.String())
+}
+
 func TestTermsOfAPlan(t *testing.T) {
 	for want, plan := range map[string]Plan{
 		"fetches ahead":             {FetchWindows: []Window{{Days: []int{1}, Zone: "UTC"}}},

@@ -370,6 +370,8 @@ type CommandList struct {
 	Class       ErrorClass `json:"class,omitempty"`  // of the failure
 	Since       time.Time  `json:"since,omitzero"`   // created at or after it
 	Until       time.Time  `json:"until,omitzero"`   // created before it
+	// SkipReads leaves out the kinds that only read, such as scans. The node that answers applies it to the other nodes' archives.
+	SkipReads bool `json:"-"`
 }
 
 // Matches reports whether l selects c.
@@ -379,6 +381,7 @@ func (l *CommandList) Matches(c *Command) bool {
 		(l.Artifact == "" || l.Artifact == c.Artifact) &&
 		(l.Correlation == "" || l.Correlation == c.CorrelationID) &&
 		(l.State == "" || l.State == c.State) &&
+		(!l.SkipReads || !c.Kind.OnlyReads()) &&
 		(!l.Failed || (c.State.Failed() && !c.Repeated && (c.Late == nil || c.Late.State.Failed()))) &&
 		(l.Class == "" || (c.Failure != nil && l.Class == c.Failure.Class)) &&
 		(l.Since.IsZero() || !c.CreatedAt.Before(l.Since)) &&

@@ -9,6 +9,18 @@ import (
 
 const unitOfFreeze = "ranges of days, such as 2026-12-15..2027-01-06 Europe/Berlin; 2027-03-31"
 
+// FreezeExempt is the value of SettingFreeze that exempts machines from the freezes of wider layers. It is an empty list,
+// which all versions of nodes and agents read. People type and see the word "exempt".
+const FreezeExempt = ";"
+
+// valueWords returns the value of a setting for a sentence about its change.
+func valueWords(key SettingKey, value string) string {
+	if key == SettingFreeze && value == FreezeExempt {
+		return "exempt"
+	}
+	return value
+}
+
 // freezeForm captures the first day, the last day and the zone of a freeze.
 var freezeForm = regexp.MustCompile(`^\s*(\d{4}-\d\d?-\d\d?)(?:\s*(?:\.\.\.?|[-–—/]|(?i:to|until|through))\s*(\d{4}-\d\d?-\d\d?))?(?:\s+([A-Za-z]\S*))?\s*$`)
 

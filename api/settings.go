@@ -75,6 +75,7 @@ const (
 	SettingMinVoters       SettingKey = "cluster.min_voters"
 	SettingOfflineAfter    SettingKey = "rollout.offline_after"
 	SettingLostAfter       SettingKey = "rollout.lost_after"
+	SettingOutageWait      SettingKey = "rollout.outage_wait"
 	SettingCertificateLife SettingKey = "trust.certificate_life"
 	SettingMirrorOrigins   SettingKey = "mirror.origins"
 	SettingMirrorArchives  SettingKey = "mirror.archives"
@@ -195,7 +196,7 @@ var SettingSpecs = withUnits(append([]SettingSpec{
 	{Key: SettingAuditAge, Type: SettingDuration, Default: "8760h", Min: "720h", Max: "87600h", Scope: ScopeCluster, Description: "how long the audit log keeps a record, within 256 MiB"},
 	{Key: SettingArchiveSize, Type: SettingBytes, Default: "256MiB", Min: "16MiB", Max: "1TiB", Scope: ScopeNode, Description: "disk for archived commands on a node"},
 	{Key: SettingWindows, Type: SettingText, Unit: unitOfWindows, Check: checkWindows, Scope: ScopeAgent, Description: "when commands that change a machine may run on it; if their rollout has windows too, both must be open; empty for always"},
-	{Key: SettingFreeze, Type: SettingText, Unit: unitOfFreeze, Check: checkFreezes, Scope: ScopeAgent, Description: "days on which only rollbacks and urgent rollouts may change a machine; the values of all layers add up, and a lone ; (in the CLI also: exempt) drops those of wider layers"},
+	{Key: SettingFreeze, Type: SettingText, Unit: unitOfFreeze, Check: checkFreezes, Scope: ScopeAgent, Description: "days on which only rollbacks and urgent rollouts may change a machine; the values of all layers add up, and exempt (in JSON: a lone ;) drops those of wider layers"},
 	{Key: SettingAgentDownload, Type: SettingRate, Default: "unlimited", Min: "64kbit", Scope: ScopeAgent, Description: "swarm download rate limit of each agent, on the wire"},
 	{Key: SettingAgentUpload, Type: SettingRate, Default: "unlimited", Min: "64kbit", Scope: ScopeAgent, Description: "swarm upload rate limit of each agent, on the wire"},
 	{Key: SettingNodeUpload, Type: SettingRate, Default: "unlimited", Min: "64kbit", Scope: ScopeNode, Description: "swarm upload rate limit of each node, on the wire"},
@@ -233,6 +234,7 @@ var SettingSpecs = withUnits(append([]SettingSpec{
 	{Key: SettingMinVoters, Type: SettingInt, Default: "3", Min: "1", Max: "9", Scope: ScopeCluster, Description: "number of voters that must remain after the removal of a dead node"},
 	{Key: SettingOfflineAfter, Type: SettingDuration, Default: "0s", Min: "0s", Max: "8784h", Scope: ScopeCluster, Description: "how long after an agent's last poll a rollout stops waiting for it; the agent follows when it is back; 0s for three polls"},
 	{Key: SettingLostAfter, Type: SettingDuration, Default: "30m", Min: "1s", Max: "8784h", Scope: ScopeCluster, Description: "how long an agent may be offline after it began to change, or in its soak, before it counts as failed; allow for the slowest reboot"},
+	{Key: SettingOutageWait, Type: SettingDuration, Default: "12h", Min: "0s", Max: "8784h", Scope: ScopeCluster, Description: "how much longer than rollout.lost_after a patch rollout waits if a whole site is offline; 0s for no longer, which is also the default if rollout.lost_after is below 30m"},
 	{Key: SettingCertificateLife, Type: SettingDuration, Default: "168h", Min: "10s", Max: "8784h", Scope: ScopeCluster, Description: "validity of a node's or an agent's certificate; it is renewed after two thirds of it"},
 	{Key: SettingMirrorOrigins, Type: SettingText, Unit: "hosts, such as deb.example.org, packages.example.org:8080 or 10.20.0.0/16", Check: checkOrigins, Scope: ScopeRegion, Description: "repositories and registries from which nodes fetch packages and images for their region, and private networks in which these hosts may be; empty for none"},
 	{Key: SettingMirrorArchives, Type: SettingText, Unit: "URLs, such as https://snapshot.debian.org or https://snapshot.ubuntu.com/ubuntu", Check: checkArchives, Scope: ScopeRegion, Description: "archives of snapshots from which nodes fetch the installed versions of packages, to make deltas from them; mirror.origins must allow their hosts; empty for none"},

@@ -251,7 +251,7 @@ type SettingsRecord struct {
 func (r SettingsRecord) String() string {
 	parts := make([]string, len(r.Edits))
 	for i, e := range r.Edits {
-		parts[i] = fmt.Sprintf("%s: %s → %s", e.Key, orUnset(e.Old), orUnset(e.New))
+		parts[i] = fmt.Sprintf("%s: %s → %s", e.Key, orUnset(valueWords(e.Key, e.Old)), orUnset(valueWords(e.Key, e.New)))
 	}
 	return strings.Join(parts, ", ")
 }

@@ -266,6 +266,7 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandar
 		Replica: n.replica, Nodes: n.nodes, Guard: n.guard, Presence: n.presence, Archive: history, Logger: n.log,
 	})
 	n.rollouts.Sites, n.rollouts.Reboots, n.agents.Unfinished = n.sites.Namer, n.metadata.Reboots, n.rollouts.Unfinished
+	n.agents.Sites = n.sites.Namer
 	n.rollouts.IsDeb = n.metadata.IsDeb
 	n.rollouts.Usable = n.metadata.Usable
 	n.logs = logs.New(lines, n.replica, n.nodes, n.log)

@@ -137,7 +137,7 @@ func (r *running) testMetricsPage(t *testing.T) {
 
 const metricsIntro = `# All metrics
 
-[Metrics and OpenTelemetry](../metrics.md) says how to collect these metrics. Nodes also serve the standard
+[Metrics and OpenTelemetry](../operations/metrics.md) says how to collect these metrics. Nodes also serve the standard
 metrics of the Go runtime and of the process.
 
 `

@@ -41,6 +41,7 @@ type Step struct {
 	DryRun *drafting.DryRun `json:"rehearsal,omitempty"`
 
 	approval *drafting.Approval
+	signed   bool
 	// replaces is a slower rollout that would reboot the machines a second time.
 	replaces string
 	// hasCanary says that the rollout has a canary, and soak is that of the policy.
@@ -245,7 +246,13 @@ func (p *planning) install(ctx context.Context) (*Step, error) {
 			return s, nil
 		}
 	}
+	if p.Unattended && len(draft.Passed) > 0 {
+		b := draft.Passed[0]
+		return nil, api.Errorf(api.CodeConflict, "the fix is blocked: %s, because %s", blocked.Versions(b, mostNamed), blocked.Why(b)).
+			WithHint("read redflag rollout show %s; to install these versions anyway, repeat the command without --yes", b.Rollout)
+	}
 	if name := p.signedInVain(ctx, draft); name != "" {
+		p.Show(draft, nil)
 		s.Rollout.ID = name
 		s.Rollout.Version = name
 		return s, nil
@@ -289,15 +296,24 @@ func (p *planning) withNewSet(ctx context.Context, s *Step, draft *drafting.Draf
 			return nil, err
 		}
 	}
-	if p.Unattended && len(draft.Passed) > 0 {
-		b := draft.Passed[0]
-		return nil, api.Errorf(api.CodeConflict, "the fix is blocked: %s, because %s", blocked.Versions(b, mostNamed), blocked.Why(b)).
-			WithHint("read redflag rollout show %s; to install these versions anyway, repeat the command without --yes", b.Rollout)
-	}
 	s.Draft = draft
 	s.Rollout.ID = p.unused(time.Now().Format(time.DateOnly) + p.mark())
 	s.Rollout.Version = s.Rollout.ID
 	return s, nil
+}
+
+// Sign signs the set of a step, if that is still to do. Start then needs no keys.
+func (f *Fix) Sign(ctx context.Context, s *Step) error {
+	if s.Draft == nil {
+		return nil
+	}
+	s.approval.Client = f.Client // a new sign-in may have replaced it
+	if s.signed {
+		return nil
+	}
+	err := f.publish(ctx, f.Role, f.Warn, s.approval, s.Draft, s.Rollout.Version, s.Install)
+	s.signed = err == nil
+	return err
 }
 
 // Start signs the set of a step and creates its rollout, as far as that is still to do.
@@ -305,10 +321,10 @@ func (f *Fix) Start(ctx context.Context, s *Step) error {
 	if s.Started {
 		return nil
 	}
+	if err := f.Sign(ctx, s); err != nil {
+		return err
+	}
 	if s.Draft != nil {
-		if err := f.publish(ctx, f.Role, f.Warn, s.approval, s.Draft, s.Rollout.Version, s.Install); err != nil {
-			return err
-		}
 		if err := awaitRegions(ctx, s.approval, s.Rollout.Version, f.Warn); err != nil {
 			return err
 		}

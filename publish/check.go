@@ -35,6 +35,8 @@ func (p *Publisher) check(ctx context.Context, file, name, version string, how *
 	switch how.Kind() {
 	case api.InstallDeb:
 		err = p.checkDeb(file)
+	case api.InstallSelf:
+		err = p.checkAgentBinary(ctx, file, name, version)
 	case api.InstallExec:
 		err = p.checkScripts(file)
 	case api.InstallModule:
@@ -84,21 +86,32 @@ func (p *Publisher) warnDropped(file string, size archive.Size) {
 	p.warn(fmt.Sprintf("machines will not keep these of %s: %s", filepath.Base(file), named), next)
 }
 
-// checkOrder warns of a version that machines with the newest one will refuse.
-func (p *Publisher) checkOrder(ctx context.Context, name, version string) error {
+// publishedVersions returns the versions of an artifact that the publisher's role has signed, without their deltas.
+func (p *Publisher) publishedVersions(ctx context.Context, name string) (versions []trust.Target, err error) {
 	current, err := p.current(ctx)
 	if err != nil || current == nil {
-		return err
+		return nil, err
 	}
 	signed, err := p.Keys.Check(p.role(), current, time.Now())
 	if err != nil {
-		return nil //nolint:nilerr // signing will say what is wrong with it
+		return nil, nil //nolint:nilerr // signing will say what is wrong with it
+	}
+	for _, t := range signed.Targets {
+		if t.Custom.Name == name && t.Path == api.TargetPath(name, t.Custom.Version) {
+			versions = append(versions, t)
+		}
+	}
+	return versions, nil
+}
+
+// checkOrder warns of a version that machines with the newest one will refuse.
+func (p *Publisher) checkOrder(ctx context.Context, name, version string) error {
+	published, err := p.publishedVersions(ctx, name)
+	if err != nil {
+		return err
 	}
 	newest := version
-	for _, t := range signed.Targets {
-		if t.Custom.Name != name || t.Path != api.TargetPath(name, t.Custom.Version) {
-			continue
-		}
+	for _, t := range published {
 		if t.Custom.Version == version {
 			return nil // a repeat
 		}

@@ -113,11 +113,8 @@ func (p *Publisher) File(ctx context.Context, path, name, version string, how *a
 	if err := checkNames(name, version); err != nil {
 		return api.Artifact{}, err
 	}
-	if readsScope(ctx, p.Client) {
-		inScope := *p
-		inScope.scoped = true
-		p = &inScope
-	}
+	p = new(*p) // the checks narrow For to the platform of this file, which must not apply to the caller's next file
+	p.scoped = p.scoped || readsScope(ctx, p.Client)
 	if err := p.sync(ctx); err != nil {
 		return api.Artifact{}, err
 	}

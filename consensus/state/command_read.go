@@ -301,6 +301,7 @@ func (v *rolloutView) mayMatch(f *CommandFilter) bool {
 	r := &v.rollout
 	return (f.Artifact == "" || f.Artifact == r.Artifact) &&
 		(f.Correlation == "" || f.Correlation == r.CorrelationID) &&
+		(!f.SkipReads || !r.Kind.OnlyReads()) &&
 		(f.Until.IsZero() || r.CreatedAt.Before(f.Until))
 }
 

@@ -71,6 +71,9 @@ const (
 	// LevelConditions is the level from which the event of a waiting rollout can name machines that miss their windows.
 	LevelConditions = 13
 
+	// LevelOutageWait is the level from which every node that may become the leader obeys api.SettingOutageWait.
+	LevelOutageWait = 13
+
 	// LevelStandby is the level from which the state stores a notifier's host, its partner notifier, and the last event
 	// that it has mailed.
 	LevelStandby = 13

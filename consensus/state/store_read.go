@@ -199,7 +199,7 @@ func (m *Machine) Member(agentID string) (api.Agent, Confirmation, bool) {
 }
 
 // Agents returns up to limit agents for which match returns true, sorted by ID. The parameter after is the last ID of
-// the previous page. A nil match selects all agents.
+// the previous page. A nil match selects all agents. The store gives only their order, because decoding its rows takes long.
 func (m *Machine) Agents(after string, limit int, match func(*api.Agent) bool) []api.Agent {
 	limit = clampPageSize(limit)
 	_, to := kindSpan(keyAgent)
@@ -208,14 +208,12 @@ func (m *Machine) Agents(after string, limit int, match func(*api.Agent) bool) [
 		return nil
 	}
 	var out []api.Agent
+	var agent api.Agent
 	for ok := it.First(); ok && len(out) < limit; ok = it.Next() {
-		var row agentRow
-		if err := unmarshal(it.Value(), &row); err != nil {
-			m.fail(err)
-			break
-		}
-		if match == nil || match(&row.Agent) {
-			out = append(out, row.Agent)
+		var known bool
+		agent, _, known = m.Member(string(it.Key()[1:]))
+		if known && (match == nil || match(&agent)) {
+			out = append(out, agent)
 		}
 	}
 	m.fail(it.Close())
@@ -230,13 +228,9 @@ func (m *Machine) EachAgent(f func(*api.Agent)) {
 		return
 	}
 	for ok := it.First(); ok; ok = it.Next() {
-		var row agentRow
-		if err := unmarshal(it.Value(), &row); err != nil {
-			m.fail(err)
-			break
-		}
-		if row.Agent.RevokedAt.IsZero() {
-			f(&row.Agent)
+		agent, _, known := m.Member(string(it.Key()[1:]))
+		if known && agent.RevokedAt.IsZero() {
+			f(&agent)
 		}
 	}
 	m.fail(it.Close())

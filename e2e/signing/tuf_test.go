@@ -13,7 +13,7 @@ import (
 )
 
 // A TUF client that knows nothing of RedFlag verifies and downloads a payload, with the
-// commands of docs/standard-clients.md.
+// commands of docs/operations/standard-clients.md.
 func TestStandardTUFClient(t *testing.T) {
 	t.Parallel()
 	tier.Programs(t, "curl")
@@ -21,7 +21,7 @@ func TestStandardTUFClient(t *testing.T) {
 	n1 := m.Found()
 	m.Publish("1.4.0", []byte("one payload for every client"))
 	require.NoError(t, os.Symlink(m.Bin, m.Path("redflag")))
-	script := "set -euo pipefail\n" + strings.Join(harness.ShBlocks(t, harness.Repository+"/docs/standard-clients.md"), "\n")
+	script := "set -euo pipefail\n" + strings.Join(harness.ShBlocks(t, harness.Repository+"/docs/operations/standard-clients.md"), "\n")
 	script = strings.ReplaceAll(script, "http://127.0.0.1:7421", n1.Runtime.API)
 	script = strings.ReplaceAll(script, "go run ./examples/tuf", "go run "+harness.Repository+"/examples/tuf --node "+n1.Runtime.API+" --dir "+m.Dir)
 	script = strings.ReplaceAll(script, "root.json", m.Path("root.json"))

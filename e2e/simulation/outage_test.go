@@ -178,3 +178,14 @@ func TestSilenceThatIsNoOutage(t *testing.T) {
 		})
 	}
 }
+
+func TestOutageWaitIsASetting(t *testing.T) {
+	tier.CI(t, "simulates a fleet for hours")
+	simtest.RunFleet(t, func(f *simtest.Fleet) {
+		s := patchNight(f, "kills on=depot-1", "")
+		s.playAll("redflag settings set rollout.outage_wait=3h", "wait 2h")
+		require.Equal(f.T, api.RolloutRunning, get[api.Rollout](&s.operator, "/v1/rollouts/set").State)
+		s.playAll("wait 3h")
+		require.Equal(f.T, api.RolloutHalted, get[api.Rollout](&s.operator, "/v1/rollouts/set").State)
+	})
+}

@@ -1,5 +1,5 @@
 // Command tuf downloads a published payload with go-tuf, a TUF client that knows nothing of
-// RedFlag, and prints the path of the file. docs/standard-clients.md explains the addresses.
+// RedFlag, and prints the path of the file. docs/operations/standard-clients.md explains the addresses.
 //
 //	export TOKEN=$(redflag operator create tuf --role operator)
 //	go run ./examples/tuf --node http://127.0.0.1:7421 --root root.json app/1.4.0

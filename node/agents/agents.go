@@ -23,6 +23,8 @@ type Agents struct {
 	Unfinished func(ctx context.Context, agentID string) []api.Command
 	// Conditions decides whether machines are all right. Set it before the first request.
 	Conditions Conditions
+	// Sites returns a function that gives the site of an agent, as a reader may see it. Set it before the first request.
+	Sites func(*view.View) func(agent string) string
 
 	replica  *replica.Replica
 	nodes    *nodes.Nodes

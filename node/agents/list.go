@@ -1,6 +1,7 @@
 package agents
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/node/view"
 	"redflag/node/web"
 )
 
@@ -48,7 +50,10 @@ func (ag *Agents) filter(r *http.Request, conditionOf func(*api.Agent) api.Condi
 		return nil, err
 	}
 	words := strings.Fields(strings.ToLower(q.Get("search")))
-	var differing, online map[string]bool
+	var differing, online, inSite map[string]bool
+	if site := q.Get("site"); site != "" {
+		inSite = ag.inSite(r.Context(), site)
+	}
 	if q.Get("differing") == "true" {
 		differing = setOf(ag.desiredEverywhere(r.Context(), api.Selector{All: true}).Differing)
 	}
@@ -57,7 +62,10 @@ func (ag *Agents) filter(r *http.Request, conditionOf func(*api.Agent) api.Condi
 	}
 	return func(a *api.Agent) bool {
 		lacks := func(word string) bool { return !strings.Contains(strings.ToLower(a.ID), word) }
-		if online[a.ID] || !isAmong(differing, a.ID) || !isAmong(wanted, a.ID) {
+		if online[a.ID] || !isAmong(differing, a.ID) {
+			return false
+		}
+		if !isAmong(wanted, a.ID) || !isAmong(inSite, a.ID) {
 			return false
 		}
 		return selector.Matches(a) && !slices.ContainsFunc(words, lacks)
@@ -80,6 +88,16 @@ func (ag *Agents) withCondition(code api.ConditionCode, conditionOf func(*api.Ag
 		found[a.ID] = conditionOf(a).Code == code
 	}
 	return found, nil
+}
+
+// inSite returns the agents of a site. A reader who does not see all of them gets none.
+func (ag *Agents) inSite(ctx context.Context, site string) map[string]bool {
+	siteOf := ag.Sites(view.Of(ctx, ag.replica))
+	found := map[string]bool{}
+	for a := range ag.replica.AgentsAfter("") {
+		found[a.ID] = siteOf(a.ID) == site
+	}
+	return found
 }
 
 func setOf(ids []string) map[string]bool {

@@ -14,7 +14,7 @@ func (ag *Agents) Routes() []web.Route {
 		web.On("POST /v1/mesh/outdated", web.Nodes, web.WithBody(ag.MeshOutdated)),
 		{Pattern: "GET /v1/agents", Caller: web.Operators, Sight: web.Scoped, Handler: web.With(web.PageLimit, ag.ListAgents), Doc: web.Doc{
 			ID: "listAgents", Summary: "A page of agents",
-			Out: web.Page[api.Agent]{}, Query: web.Paged("select", "search", "differing", "silent", "condition", "sort", "scan", "caps"),
+			Out: web.Page[api.Agent]{}, Query: web.Paged("select", "search", "differing", "silent", "condition", "site", "sort", "scan", "caps"),
 		}},
 		{Pattern: "GET /v1/agent-counts", Caller: web.Operators, Sight: web.Scoped, Handler: web.With(web.SelectorOf, ag.SummarizeAgents), Doc: web.Doc{
 			ID: "countAgents", Summary: "The number of agents that match a selector, by region and activity",

@@ -67,7 +67,7 @@ func (a *Archive) Find(ctx context.Context, q Query) (Page, error) {
 	return p, nil
 }
 
-// conditions converts a query to SQL, with the same result as CommandList.Matches without Failed.
+// conditions converts a query to SQL, with the same result as CommandList.Matches without Failed and SkipReads.
 // Values from the caller are only in args.
 func conditions(q Query) (where string, args []any) {
 	before := int64(math.MaxInt64)

@@ -48,7 +48,9 @@ func (f *fleet) planForUpdates(a *api.Agent, missing []compliance.Update) plan {
 
 // broughtBy returns the updates that no coming set has, and the rollout that brings the first of the others.
 func broughtBy(sets []state.ComingSet, missing []compliance.Update) (rollout string, rest []compliance.Update) {
-	rest = make([]compliance.Update, 0, len(missing))
+	if len(sets) == 0 {
+		return "", missing
+	}
 	for _, u := range missing {
 		i := slices.IndexFunc(sets, func(s state.ComingSet) bool { return slices.ContainsFunc(u.Versions(), s.Has) })
 		if i < 0 {

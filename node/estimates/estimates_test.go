@@ -90,6 +90,33 @@ func TestSlowRebuildsAreForThinOrLimitedLinks(t *testing.T) {
 	require.EqualValues(t, 26*mb, all.in(api.Site{Rate: 256e3}, install()).Bytes)
 }
 
+func TestNoteNamesTheLinkTrial(t *testing.T) {
+	alone := api.Site{Machines: 1}
+	for name, tc := range map[string]struct {
+		site    api.Site
+		machine machine
+		want    bool
+	}{
+		"alone":             {site: alone, want: true},
+		"measured earlier":  {site: api.Site{Machines: 1, Rate: 256e3}, want: true},
+		"with a neighbour":  {site: api.Site{Machines: 2}},
+		"data cap":          {site: api.Site{Machines: 1, MonthlyLimit: 100 * mb}},
+		"limit of the site": {site: api.Site{Machines: 1, DownloadLimit: 256e3}},
+		"limit of its own":  {site: alone, machine: machine{limit: 256e3}},
+		"metered":           {site: alone, machine: machine{metered: true}},
+		"always deltas":     {site: alone, machine: machine{deltas: api.DeltasAlways}},
+		"never deltas":      {site: alone, machine: machine{deltas: api.DeltasNever}},
+	} {
+		f := packageFile(&api.PatchPackage{Name: "shop", Content: api.Content{SHA256: "shop-2", Size: 4 * mb}}, "1")
+		f.deltas = deltas.FormSizes{deltaproto.Quick: mb / 10}
+		tc.machine.selected = true
+		tc.machine.need(f)
+		all := fleet{"a": &tc.machine}
+		all.in(tc.site, install())
+		require.Equal(t, tc.want, strings.Contains(strings.Join(notes(install(), all), "\n"), "16 MiB"), name)
+	}
+}
+
 func TestTheLowestRateDecidesTheTime(t *testing.T) {
 	all := fleet{"a": with(""), "b": with("")}
 	all.needPayload(&app, "app.bin")

@@ -36,6 +36,7 @@ type machine struct {
 	unknown       bool     // it has not reported what it has, and so needs everything
 	lacksPrograms bool     // it lacks the one that its distribution compresses with
 	guessed       bool     // its link is taken for slow, because it is not measured
+	triesLink     bool     // it may take whole packages instead of their deltas, to measure its link
 	besideVoter   bool     // a node in its site fetches all whole files
 	incomplete    bool     // it needs an image of unknown size
 }

@@ -148,6 +148,7 @@ func crossing(machines []*machine, site *api.Site, rate api.Rate) (total, larges
 			if d := downloads[f.Result]; m.usesDelta(f, delta, choice, site) {
 				d.deltas[f.Step] = max(d.deltas[f.Step], delta)
 				own += f.cost(delta, 1)
+				m.triesLink = m.triesLink || m.mayTryLink(f, choice, site)
 			} else {
 				d.wholes, own = d.wholes+1, own+f.cost(f.size, 1)
 			}
@@ -204,6 +205,14 @@ func (m *machine) usesDelta(f *file, delta int64, choice deltaproto.Choice, site
 	guess := site.Rate == 0 && choice.Pays(f.size, f.size-delta, f.rebuild)
 	m.guessed = m.guessed || guess
 	return guess
+}
+
+// mayTryLink reports whether the machine may download a file whole to measure its link, as agent/fetch/link_trial.go does.
+// That also depends on its distance and on what it has downloaded since its start, which nodes do not know.
+func (m *machine) mayTryLink(f *file, choice deltaproto.Choice, site *api.Site) bool {
+	isPackage := f.pkg.Name != ""
+	hasRateLimit := site.DownloadLimit.Lower(m.limit) != api.Unlimited
+	return isPackage && site.Machines == 1 && !hasRateLimit && !choice.CountsBytes()
 }
 
 // room returns the bytes that downloads may use now, and in a whole period. Prefetches leave the margin of the allowance,

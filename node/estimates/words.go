@@ -90,15 +90,20 @@ func named(sites []api.SitePrice) string {
 // notes says what the figures assume or leave out.
 func notes(o *order, machines fleet) (out []string) {
 	unreported, guessed, unable, incomplete := 0, 0, 0, false
+	trying := 0
 	for _, m := range machines {
 		unreported, incomplete = unreported+web.Btoi(m.unknown), incomplete || m.selected && m.incomplete
 		guessed, unable = guessed+web.Btoi(m.guessed), unable+web.Btoi(m.lacksPrograms)
+		trying += web.Btoi(m.triesLink)
 	}
 	if unable > 0 {
 		out = append(out, "counted without deltas: "+text.Counted(unable, "machine")+" without xz-utils, or on Ubuntu without zstd; install that package")
 	}
 	if guessed > 0 {
 		out = append(out, "counted with deltas: "+text.Counted(guessed, "machine")+" whose link is not measured yet; a fast one fetches whole files")
+	}
+	if trying > 0 {
+		out = append(out, "not included: up to 16 MiB each for "+text.Counted(trying, "machine")+" without a neighbour, a rate limit or a data cap; a distant one measures its link with two whole packages")
 	}
 	if unreported > 0 {
 		why := " without a complete scan"

@@ -63,7 +63,7 @@ var cutOffWords = wording{
 }
 
 var siteWords = map[api.EventKind]wording{
-	api.EventAllowanceLow:     {"site {site} has used 80 % of its monthly data cap; the next period begins on {day}", "see what for: redflag sites show {site}"},
+	api.EventAllowanceLow:     {"site {site} has used 80 % or more of its monthly data cap; the next period begins on {day}", "see what for: redflag sites show {site}"},
 	api.EventAllowanceWaiting: {"{who}a download does not fit into the monthly data cap of site {site}", "raise the cap, or wait for {day}; to see how much is needed: redflag sites show {site}"},
 	api.EventSiteCopies:       {"{who}site {site} {problem}", "{remedy}"},
 }

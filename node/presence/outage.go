@@ -15,8 +15,6 @@ import (
 // A second such site is no chance, unless no agent at all is heard.
 
 const (
-	// longestOutage is how long an outage puts off the loss of machines.
-	longestOutage = 12 * time.Hour
 	// outageGrace is how long after the end of an outage the last agent may notice it, besides its polls.
 	outageGrace = 2 * time.Minute
 	// quietAfter is the age from which a poll may be from before an outage. It is half the default of rollout.lost_after.
@@ -63,10 +61,11 @@ type outages struct {
 // excuse returns the entries without the losses that an outage explains, or may explain.
 // polls is how long an agent may take for its next poll.
 func (o *outages) excuse(st *state.Machine, entries []state.SetSilent, heard hearing, polls time.Duration) (rest []state.SetSilent) {
+	wait := outageWait(st.Settings())
 	earlier := o.byRollout
 	o.byRollout = map[string]outage{}
 	for _, e := range entries {
-		if len(e.Lost) > 0 && waitsForOutages(st, e.Rollout) {
+		if len(e.Lost) > 0 && wait > 0 && installsPatchSet(st, e.Rollout) {
 			overdue := roaring.BitmapOf(e.Lost...)
 			grace := polls + outageGrace
 			cutOff := o.cutOff(st, overdue, heard.online)
@@ -76,7 +75,7 @@ func (o *outages) excuse(st *state.Machine, entries []state.SetSilent, heard hea
 			}
 			out := earlier[e.Rollout].with(cutOff, grace)
 			o.byRollout[e.Rollout] = out
-			if out.covers(overdue) {
+			if out.covers(overdue, wait) {
 				e.Lost = nil
 			}
 		}
@@ -87,11 +86,17 @@ func (o *outages) excuse(st *state.Machine, entries []state.SetSilent, heard hea
 	return rest
 }
 
-// waitsForOutages reports whether a rollout installs a patch set, and no operator has asked for a quicker verdict.
-func waitsForOutages(st *state.Machine, rollout string) bool {
+// outageWait returns how long an outage puts off the loss of machines.
+func outageWait(settings api.Settings) time.Duration {
+	if lostAfterEndsWait(settings) {
+		return 0
+	}
+	return settings.Duration(api.SettingOutageWait)
+}
+
+func installsPatchSet(st *state.Machine, rollout string) bool {
 	r, _ := st.Rollout(rollout)
-	usual := api.Settings{}.Duration(api.SettingLostAfter)
-	return r.Kind == api.KindInstall && r.Artifact == api.PatchesArtifact && st.Settings().Duration(api.SettingLostAfter) >= usual
+	return r.Kind == api.KindInstall && r.Artifact == api.PatchesArtifact
 }
 
 // cutOff returns the agents behind the one link whose failure would explain the overdue ones, or nil.
@@ -123,7 +128,7 @@ func (o outage) with(cutOff *roaring.Bitmap, grace time.Duration) outage {
 	return o
 }
 
-func (o outage) covers(overdue *roaring.Bitmap) bool {
-	current := time.Now().Before(o.end) && time.Since(o.first) < longestOutage
+func (o outage) covers(overdue *roaring.Bitmap, wait time.Duration) bool {
+	current := time.Now().Before(o.end) && time.Since(o.first) < wait
 	return current && roaring.AndNot(overdue, o.agents).IsEmpty()
 }

@@ -84,7 +84,7 @@ func commandFilter(r *http.Request) (api.CommandList, error) {
 	f := api.CommandList{
 		Rollout: q.Get("rollout"), Agent: q.Get("agent"), Artifact: q.Get("artifact"),
 		Correlation: q.Get("correlation"), State: api.State(q.Get("state")),
-		Class: api.ErrorClass(q.Get("class")), Failed: q.Get("failed") == "true",
+		Class: api.ErrorClass(q.Get("class")), Failed: q.Get("failed") == "true", SkipReads: q.Get("reads") == "false",
 	}
 	if f.State != "" && f.State.Rank() < 0 {
 		return f, api.Errorf(api.CodeInvalid, "state %.32q is not known", string(f.State)).WithHint("use one of %v", api.States)
@@ -130,7 +130,7 @@ func (ro *Rollouts) command(id string) (api.Command, error) {
 }
 
 func noCommand(id string) error {
-	return api.Errorf(api.CodeNotFound, "there is no command %.300q", id).WithHint("list the commands: redflag commands list")
+	return api.Errorf(api.CodeNotFound, "there is no command %.300q", id).WithHint("list the commands: redflag commands")
 }
 
 // checkOwn refuses a command that the reader does not see.

@@ -63,7 +63,7 @@ func (ro *Rollouts) Routes() []web.Route {
 		}},
 		{Pattern: "GET /v1/commands", Caller: web.Operators, Sight: web.Scoped, Handler: ro.ListCommands, Doc: web.Doc{
 			ID: "listCommands", Summary: "A page of commands, newest rollout first, archived commands last",
-			Out: web.Page[api.Command]{}, Query: web.Paged("rollout", "agent", "artifact", "correlation", "state", "failed", "class", "since", "until"),
+			Out: web.Page[api.Command]{}, Query: web.Paged("rollout", "agent", "artifact", "correlation", "state", "failed", "reads", "class", "since", "until"),
 		}},
 		{Pattern: "GET /v1/commands/{id}", Caller: web.Operators, Sight: web.Scoped, Handler: ro.ShowCommand, Doc: web.Doc{
 			ID: "getCommand", Summary: "One command with its timeline and execution log",

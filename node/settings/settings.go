@@ -124,6 +124,13 @@ func (st *Settings) Change(r *http.Request, req api.SettingsChange) (any, error)
 	return st.Show(r)
 }
 
+// firstLevels has the log levels from which all nodes know a setting.
+var firstLevels = map[api.SettingKey]int{
+	api.SettingSiteNetworks: state.LevelForms,
+	api.SettingAuditAge:     state.LevelForms,
+	api.SettingOutageWait:   state.LevelOutageWait,
+}
+
 // checkForms refuses values that some nodes of a cluster at this level cannot read, and warns
 // about misleading ones.
 func checkForms(c api.SettingsChange, level int) (warnings []string, err error) {
@@ -138,7 +145,7 @@ func checkForms(c api.SettingsChange, level int) (warnings []string, err error) 
 		if portable := spec.Portable(value); portable != value && level < state.LevelForms {
 			return nil, api.Errorf(api.CodeInvalid, "setting %s: nodes of an earlier version may not read %q", key, value).WithHint("write %s", portable)
 		}
-		if (key == api.SettingSiteNetworks || key == api.SettingAuditAge) && level < state.LevelForms {
+		if level < firstLevels[key] {
 			return nil, api.Errorf(api.CodeConflict, "setting %s: nodes of an earlier version do not know it", key).
 				WithHint("upgrade all nodes first: redflag nodes shows their versions")
 		}

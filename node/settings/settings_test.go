@@ -133,6 +133,14 @@ func TestNewFormsWaitForOldNodes(t *testing.T) {
 	require.NoError(t, err)
 }
 
+func TestNewSettingWaitsForOldNodes(t *testing.T) {
+	change := api.SettingsChange{Values: map[api.SettingKey]string{api.SettingOutageWait: "0s"}}
+	_, err := checkForms(change, state.LevelOutageWait-1)
+	require.Equal(t, api.CodeConflict, api.CodeOf(err))
+	_, err = checkForms(change, state.LevelOutageWait)
+	require.NoError(t, err)
+}
+
 func TestWhatEarlierNodesWouldIgnoreIsRefused(t *testing.T) {
 	for key, value := range map[api.SettingKey]string{
 		api.SettingFreeze: "2027-01-01", api.SettingSiteMonthlyLimit: "1GiB", api.SettingWindows: "sat 02:00-03:00; second tue 02:00-05:00 UTC",

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"golang.org/x/sync/singleflight"
 
 	"redflag/api"
 	"redflag/node/observed"
@@ -58,6 +59,7 @@ type Compliance struct {
 	counts       []Count
 	countedUntil time.Time
 
+	reading    singleflight.Group // see present
 	once       sync.Once
 	readers    chan struct{} // one element for each request that reads the history
 	notRunning atomic.Pointer[notRunning]
@@ -96,7 +98,7 @@ func (c *Compliance) Routes() []web.Route {
 	return []web.Route{
 		{Pattern: "GET /v1/compliance", Caller: web.Operators, Sight: web.Scoped, Handler: c.Show, Doc: web.Doc{
 			ID: "getCompliance", Summary: "The machines without missing security updates on each day, how long fixes took, and the machines beyond the limit",
-			Out: api.Compliance{}, Query: []string{"select", "by", "days", "month", "limit_days"},
+			Out: api.Compliance{}, Query: []string{"select", "by", "days", "month", "limit_days", "only"},
 		}},
 		{Pattern: "GET /v1/report", Caller: web.Operators, Sight: web.Scoped, Handler: c.Report, Doc: web.Doc{
 			ID: "getReport", Summary: "A report for auditors as a file: what was patched, what is missing and since when, who approved, and what failed",
@@ -128,6 +130,10 @@ func (c *Compliance) Show(r *http.Request) (any, error) {
 	}
 	defer done()
 	ctx := r.Context()
+	if r.URL.Query().Get("only") == "days" {
+		machines, err := c.machines(ctx, q)
+		return dailyCounts(q, machines), err
+	}
 	var conditions []api.ConditionGroup
 	var reading sync.WaitGroup
 	if q.endsNow() {

@@ -31,6 +31,7 @@ type history struct {
 	sets        map[string][]fix
 	scanRecords map[string]scanRecord
 	closed      map[string][]gap
+	position    int64  // of the store, after the standings were read
 	read        uint64 // one more than Advisories.Changes at the last review
 	// lastScans is from the replicated state, as of the last review.
 	lastScans map[string]lastScan
@@ -48,20 +49,15 @@ type lastScan struct {
 // load reads all standings, and the gaps that have ended since a time.
 func (c *Compliance) load(ctx context.Context, since time.Time) (*history, error) {
 	h := &history{sets: map[string][]fix{}, scanRecords: map[string]scanRecord{}, closed: map[string][]gap{}, lastScans: map[string]lastScan{}}
-	err := errors.Join( // read in the reverse order of writing, so that no record refers to a missing one
-		c.Store.Each(ctx, keyScanRecord, func(r observed.Record) {
-			if s := (scanRecord{}); r.Decode(&s) {
-				h.scanRecords[strings.TrimPrefix(r.Key, keyScanRecord)] = s
-			}
-		}),
-		c.Store.EachSince(ctx, keyClosed, since, func(r observed.Record) {
-			var byAgent map[string][]gap
-			if r.Decode(&byAgent) {
-				for agent, gaps := range byAgent {
-					h.addClosed(agent, gaps)
-				}
-			}
-		}),
+	// Read in the reverse order of writing, so that no record refers to a missing one.
+	err := c.Store.Each(ctx, keyScanRecord, func(r observed.Record) {
+		if s := (scanRecord{}); r.Decode(&s) {
+			h.scanRecords[strings.TrimPrefix(r.Key, keyScanRecord)] = s
+		}
+	})
+	h.position = c.Store.Position()
+	err = errors.Join(err,
+		c.loadClosed(ctx, h, since),
 		c.Store.Each(ctx, keySet, func(r observed.Record) {
 			if fixes := []fix(nil); r.Decode(&fixes) {
 				h.sets[strings.TrimPrefix(r.Key, keySet)] = fixes
@@ -70,6 +66,51 @@ func (c *Compliance) load(ctx context.Context, since time.Time) (*history, error
 	)
 	h.eachGap(func(g *gap) { g.fixes = h.sets[g.Set] })
 	return h, err
+}
+
+// loadClosed adds the gaps that have ended since a time, except for those that are still open in the standings.
+func (c *Compliance) loadClosed(ctx context.Context, h *history, since time.Time) error {
+	return c.Store.EachSince(ctx, keyClosed, since, func(r observed.Record) {
+		var byAgent map[string][]gap
+		if r.Seq > h.position || !r.Decode(&byAgent) {
+			return
+		}
+		for agent, gaps := range byAgent {
+			for i := range gaps {
+				gaps[i].fixes = h.sets[gaps[i].Set]
+			}
+			h.addClosed(agent, gaps)
+		}
+	})
+}
+
+// present returns the standings with the scans that the leader has not recorded yet. Requests that arrive together, as
+// those of a page do, share the work, so the caller must not change the result.
+func (c *Compliance) present(ctx context.Context, now time.Time) (*history, error) {
+	shared, err, _ := c.reading.Do(fmt.Sprint(c.Version(), now.Unix()), func() (any, error) {
+		ctx := context.WithoutCancel(ctx)
+		h, err := c.load(ctx, now)
+		if err == nil {
+			c.catchUp(ctx, h, now)
+		}
+		return h, err
+	})
+	return shared.(*history), err
+}
+
+// since is present with the gaps that have ended since a time.
+func (c *Compliance) since(ctx context.Context, from, now time.Time) (*history, error) {
+	present, err := c.present(ctx, now)
+	if err != nil {
+		return nil, err
+	}
+	h := *present
+	h.closed = map[string][]gap{}
+	err = c.loadClosed(ctx, &h, from)
+	for agent, gaps := range present.closed {
+		h.addClosed(agent, gaps)
+	}
+	return &h, err
 }
 
 func (h *history) eachGap(f func(*gap)) {

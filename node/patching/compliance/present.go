@@ -62,11 +62,10 @@ func (c *Compliance) Version() Version {
 
 // EachRecord calls f for each machine that is not revoked. It includes the scans that the leader has not recorded yet.
 func (c *Compliance) EachRecord(ctx context.Context, now time.Time, f func(*api.Agent, *Record)) error {
-	h, err := c.load(ctx, now)
+	h, err := c.present(ctx, now)
 	if err != nil {
 		return err
 	}
-	c.catchUp(ctx, h, now)
 	exceptions, limit := c.Replica.State().Exceptions(), c.limitDays()
 	for a := range c.Replica.AgentsAfter("") {
 		if !a.RevokedAt.IsZero() {

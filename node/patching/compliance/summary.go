@@ -26,11 +26,10 @@ const (
 // the leader has not recorded yet.
 func (c *Compliance) machines(ctx context.Context, q query) (all []machine, err error) {
 	c.warnUnlessCurrent(ctx)
-	h, err := c.load(ctx, utc(q.from))
+	h, err := c.since(ctx, utc(q.from), q.now)
 	if err != nil {
 		return nil, err
 	}
-	c.catchUp(ctx, h, q.now)
 	exceptions := c.exceptions(ctx)
 	v := view.Of(ctx, c.Replica)
 	unexamined := 0
@@ -67,7 +66,8 @@ func summarize(q query, machines []machine) api.Compliance {
 		if groups[name] == nil {
 			groups[name] = newTally(q.period)
 		}
-		m.countIn(q, total, groups[name])
+		m.countDays(q, total, groups[name])
+		m.countFixTimes(q, total, groups[name])
 		if s, packages, since := m.at(q.to, q.limitDays); s == overdue {
 			out.Overdue = append(out.Overdue, api.OverdueAgent{Agent: m.ID, Region: m.Region, Since: utc(since), Packages: packages})
 		}
@@ -85,6 +85,17 @@ func summarize(q query, machines []machine) api.Compliance {
 	}
 	slices.SortStableFunc(out.Overdue, func(a, b api.OverdueAgent) int { return a.Since.Compare(b.Since) })
 	out.Overdue = out.Overdue[:min(len(out.Overdue), maxOverdue)]
+	return out
+}
+
+// dailyCounts is the part of summarize that a chart needs.
+func dailyCounts(q query, machines []machine) api.Compliance {
+	total := newTally(q.period)
+	for i := range machines {
+		machines[i].countDays(q, total)
+	}
+	out := summarize(q, nil)
+	out.Total = total.group(q.period, "")
 	return out
 }
 
@@ -121,8 +132,8 @@ func newTally(p period) *tally {
 	return &tally{days: make([]api.ComplianceCounts, (p.to-p.from)/day+1), took: map[int64]int{}}
 }
 
-// countIn adds the machine to some tallies.
-func (m *machine) countIn(q query, tallies ...*tally) {
+// countDays adds the machine's status on each day to some tallies.
+func (m *machine) countDays(q query, tallies ...*tally) {
 	for i, start := 0, q.from; start <= q.to; i, start = i+1, start+day {
 		s, _, _ := m.at(min(start+day-1, q.to), q.limitDays)
 		for _, t := range tallies {
@@ -134,6 +145,10 @@ func (m *machine) countIn(q query, tallies ...*tally) {
 			c.Unknown += web.Btoi(s == unknown)
 		}
 	}
+}
+
+// countFixTimes adds the updates that the machine has installed to some tallies.
+func (m *machine) countFixTimes(q query, tallies ...*tally) {
 	for i := range m.gaps {
 		g := &m.gaps[i]
 		if n := m.patched(q.period, g); n > 0 {

@@ -1,0 +1,19 @@
+package publish
+
+import (
+	"cmp"
+	"slices"
+
+	"redflag/api"
+	"redflag/trust"
+)
+
+// repeatsPlatform reports whether a version is already signed for exactly the platform that the operator has given.
+// Versions up to 1.1.0 did not read the platform from the binary, and repeating their publication must be no conflict.
+func repeatsPlatform(published []trust.Target, version string, given *api.TargetFor) bool {
+	given = cmp.Or(given, &api.TargetFor{})
+	return slices.ContainsFunc(published, func(t trust.Target) bool {
+		signed := cmp.Or(t.Custom.For, &api.TargetFor{})
+		return t.Custom.Version == version && slices.Equal(signed.OS, given.OS) && slices.Equal(signed.Arch, given.Arch)
+	})
+}
