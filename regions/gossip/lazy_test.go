@@ -3,6 +3,7 @@ package gossip
 import (
 	"context"
 	"net"
+	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,6 +16,7 @@ import (
 )
 
 func TestMemberlistStartsAtTheFirstContact(t *testing.T) {
+	useOneThread(t)
 	synctest.Test(t, func(t *testing.T) {
 		var network memnet.Net
 		defer time.Sleep(time.Minute)
@@ -50,4 +52,12 @@ func startInMemory(t *testing.T, network *memnet.Net, id, ip string) (*Gossip, *
 	require.NoError(t, err)
 	_, _ = g.Join([]string{"127.0.0.2:7420"}) // the first has nobody to join
 	return g, host
+}
+
+// useOneThread runs the rest of a test on one thread. The timers of a synctest bubble share one context of the race detector,
+// which crashes if two threads fire them at once (see Go issue 78156). The tickers of several memberlists are due together.
+func useOneThread(t *testing.T) {
+	t.Helper()
+	threads := runtime.GOMAXPROCS(1)
+	t.Cleanup(func() { runtime.GOMAXPROCS(threads) })
 }

@@ -12,6 +12,7 @@ import (
 
 // The test runs the real memberlist, so it also fails if that changes its messages.
 func TestVouchingSavesPingsButHidesNoDeath(t *testing.T) {
+	useOneThread(t)
 	synctest.Test(t, func(t *testing.T) {
 		var network memnet.Net
 		start := func(id, ip string) (*Gossip, *memnet.Host) { return startInMemory(t, &network, id, ip) }
