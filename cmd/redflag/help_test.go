@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/require"
 
+	"redflag/cmd/redflag/command"
 	"redflag/cmd/redflag/internal/cli"
 )
 
@@ -64,5 +65,72 @@ func TestGroupsOfFlags(t *testing.T) {
 				require.NotNil(t, c.LocalFlags().Lookup(name), "%s --%s", path, name)
 			}
 		}
+	}
+}
+
+// The limits of a list of subcommands.
+const (
+	maxInGroup  = 8
+	screenWidth = 80
+)
+
+// TestGroupsOfCommands: no list of subcommands is long, and the table of groups names each visible subcommand once.
+func TestGroupsOfCommands(t *testing.T) {
+	tables := 0
+	for _, c := range visibleCommands(newRoot()) {
+		var shown, named []string
+		for _, g := range cli.CommandGroups(c) {
+			require.LessOrEqual(t, len(g.Commands), maxInGroup, "divide %q of %s in cli.CommandGroupsOf", g.Title, c.CommandPath())
+			for _, sub := range g.Commands {
+				shown = append(shown, sub.Name())
+			}
+		}
+		for _, g := range cli.CommandGroupsOf[cli.PathOf(c)] {
+			named = append(named, strings.Fields(g.Names)...)
+		}
+		if named != nil {
+			tables++
+			require.Equal(t, named, shown, "the subcommands of %s in cli.CommandGroupsOf", c.CommandPath())
+		}
+	}
+	require.Len(t, cli.CommandGroupsOf, tables, "the table has a command that was renamed")
+}
+
+// printed returns what a command line prints.
+func printed(t *testing.T, args ...string) string {
+	t.Helper()
+	var out strings.Builder
+	root := newRoot()
+	root.SetOut(&out)
+	_, err := command.Run(t.Context(), root, nil, args)
+	require.NoError(t, err)
+	return out.String()
+}
+
+// TestHelpIsAMap: redflag --help begins with one sentence and the everyday commands, and has one line for each command.
+func TestHelpIsAMap(t *testing.T) {
+	help := printed(t, "--help")
+	require.Regexp(t, `^[^.\n]+\.\n\nEvery day:\n  status `, help)
+	for line := range strings.SplitSeq(help, "\n") {
+		require.LessOrEqual(t, len(line), screenWidth, line)
+	}
+	for _, g := range cli.CommandGroups(newRoot()) {
+		for _, c := range g.Commands {
+			require.Regexp(t, `\n  `+c.Name()+` +`+regexp.QuoteMeta(c.Short)+`\n`, help, "shorten the text of %s", c.Name())
+		}
+	}
+}
+
+func TestHelpTopics(t *testing.T) {
+	manual := printed(t, "manual")
+	for topic, want := range map[string]string{
+		"values": "512MiB", "ids": "prefix", "environment": "REDFLAG_DEBUG=true", "exit-codes": "5  no node answered",
+	} {
+		text := printed(t, topic, "--help")
+		require.Contains(t, text, want)
+		require.NotContains(t, text, "Usage:")
+		require.Equal(t, text, printed(t, "help", topic))
+		require.Equal(t, text, printed(t, topic))
+		require.Contains(t, manual, want)
 	}
 }

@@ -21,6 +21,9 @@ const (
 
 This page has the help of every command. Flags that several commands have in common are described once, under
 [Shared flags](#shared-flags). A command also takes the flags that it inherits from the command above it.
+
+Some other spellings work too, although the help does not show them: ` + "`list`" + ` after any noun, an ID without ` + "`show`" + `,
+` + "`rollout create NAME@VERSION`, `rollout cancel`, and `rollout create --kind`" + ` with a kind that has a command of its own.
 `
 	// sharedFrom is the number of commands from which the same flag is described only once.
 	sharedFrom = 3
@@ -33,9 +36,10 @@ func TestCommandsAreDocumented(t *testing.T) {
 	commands := visibleCommands(root)
 	shared := sharedFlags(commands)
 	var page strings.Builder
-	page.WriteString(commandsIntro + "\n")
-	for _, c := range commands {
-		if c.Parent() == root {
+	page.WriteString(commandsIntro)
+	for _, g := range cli.CommandGroups(root) {
+		fmt.Fprintf(&page, "\n%s:\n\n", g.Title)
+		for _, c := range g.Commands {
 			fmt.Fprintf(&page, "- [%s](#redflag-%[1]s): %s\n", c.Name(), c.Short)
 		}
 	}

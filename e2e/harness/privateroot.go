@@ -4,6 +4,7 @@ package harness
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -180,7 +181,7 @@ func (r *PrivateRoot) Write(name, content string, mode os.FileMode) {
 // Sh runs a shell script in the root, as an administrator of the machine does.
 func (r *PrivateRoot) Sh(script string) (output string, err error) {
 	r.T.Helper()
-	ctx, cancel := context.WithTimeout(r.T.Context(), testwait.Patience)
+	ctx, cancel := context.WithTimeout(r.T.Context(), cmp.Or(r.CommandTime, testwait.Patience))
 	defer cancel()
 	ns := filepath.Join("/proc", strconv.Itoa(r.holder.Process.Pid), "ns")
 	cmd := exec.CommandContext(ctx, "nsenter", "--net="+filepath.Join(ns, "net"), "--mount="+filepath.Join(ns, "mnt"), "--pid="+filepath.Join(ns, "pid_for_children"),

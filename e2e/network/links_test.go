@@ -3,8 +3,10 @@
 package network
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"net"
+	"os"
 	"testing"
 	"time"
 
@@ -12,6 +14,7 @@ import (
 
 	"redflag/e2e/harness"
 	"redflag/internal/testing/netlab"
+	"redflag/internal/testing/tier"
 )
 
 // randomPackages returns packages of some sizes, for which no delta helps.
@@ -67,16 +70,27 @@ func TestLoneDistantMachineJoinsNoSwarm(t *testing.T) {
 	u := randomPackages(t, 1_200_000)
 	f := s.startAgents()
 	f.approve(u)
+	hitsBefore := f.cacheHits()
 	c, usageError := f.patch(u)
 	require.False(t, f.hasLogged("payload fetched"), "a swarm has brought a file")
 	require.Less(t, c.bytes/float64(u.size()), 1.2)
 	require.Less(t, usageError, 10.0)
 	require.True(t, f.hasLogged("the link is quicker than a rebuild"), "the package has measured the link")
-	require.Regexp(t, `"hits": *[1-9]`, f.Run("mirror", "--json"))
+	require.Equal(t, hitsBefore+1, f.cacheHits(), "the package is the only file that the machine has taken from the cache")
 }
 
-func TestLoneDistantMachineOnAThinLinkReturnsToTheDelta(t *testing.T) {
-	t.Parallel()
+// cacheHits returns how many requests the package cache of the only node has answered from its disk.
+func (f *remoteFleet) cacheHits() int {
+	f.T.Helper()
+	var nodes []struct{ Hits int }
+	f.RunJSON(&nodes, "mirror")
+	require.Len(f.T, nodes, 1)
+	return nodes[0].Hits
+}
+
+// approveOverThinLink returns a lone, distant machine with an approved update, whose delta is quicker than its package.
+func approveOverThinLink(t *testing.T) (*remoteFleet, *update) {
+	t.Helper()
 	s := newRemoteSite(t, badLink{Quality: netlab.Quality{Rate: 512_000, Delay: 260 * time.Millisecond, Queue: time.Second}, machines: 1})
 	s.CommandTime = 5 * time.Minute
 	u := &update{}
@@ -87,10 +101,30 @@ func TestLoneDistantMachineOnAThinLinkReturnsToTheDelta(t *testing.T) {
 	}
 	f := s.startAgents()
 	f.approve(u)
+	return f, u
+}
+
+func TestLoneDistantMachineOnAThinLinkReturnsToTheDelta(t *testing.T) {
+	t.Parallel()
+	f, u := approveOverThinLink(t)
 	c, _ := f.patch(u)
 	require.True(t, f.hasLogged("the link is slower than a rebuild"))
 	require.True(t, f.hasLogged("content rebuilt from a delta"))
 	require.Less(t, c.bytes/float64(u.size()), 0.7, "the delta has a fifth of the package, and the trial takes a quarter")
+}
+
+func TestOutageDuringTheLinkTrialEndsWithTheDelta(t *testing.T) {
+	t.Parallel()
+	tier.Release(t, "waits for over a minute on a thin link")
+	f, u := approveOverThinLink(t)
+	part := fmt.Sprintf("%x.partial", sha256.Sum256(harness.Must(os.ReadFile(u.fresh[0]))))
+	f.start("2027-01")
+	f.flapUntil(f.began, func() bool { return f.roots[0].Must("find "+agentDir+" -size +20k -name '*"+part+"'") != "" })
+	f.wire.Cut(true)
+	f.Eventually("the machine gives up the whole package", func() bool { return f.hasLogged("download of a whole package given up") })
+	f.wire.Cut(false)
+	f.flapUntil(f.began, f.finished)
+	require.True(t, f.hasLogged("content rebuilt from a delta"))
 }
 
 func TestPatchSetContinuesAfterADropout(t *testing.T) {

@@ -5,6 +5,7 @@ package patching
 import (
 	"os/exec"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -27,6 +28,7 @@ func TestDemoScansItsMachine(t *testing.T) {
 		return err != nil
 	})
 	const demo = "redflag demo --once --payload /tmp/app"
+	r.CommandTime = 5 * time.Minute // the demo alone can take two
 
 	r.Must("touch /run/before")
 	require.Contains(t, r.Must(demo), "with apt, and changed nothing; "+harness.DemoScan+": 1,")

@@ -2,7 +2,10 @@ package rollouts
 
 import (
 	"encoding/json"
+	"net/http"
 	"os"
+	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -19,7 +22,6 @@ import (
 func TestDemo(t *testing.T) {
 	t.Parallel()
 	m := harness.NewMesh(t)
-	m.CommandTime = 15 * time.Minute // the demo limits each of its steps, and names the one that hangs
 	var s struct {
 		Agents, Installed, Verified int
 		FromPeers                   int64              `json:"bytes_from_peers"`
@@ -35,14 +37,34 @@ func TestDemo(t *testing.T) {
 			Installed int
 			Fetched   int64 `json:"fetched_bytes"`
 		}
+		Election   struct{ Killed, Elected string }
+		BadVersion struct {
+			Canary string
+			RanOn  []string `json:"ran_on"`
+			Good   int
+		} `json:"bad_version"`
 	}
-	args := []string{"demo", "--once", "--json", "--chaos", "--no-scan"}
+	args := []string{"demo", "--json", "--chaos", "--no-scan"}
 	if !tier.Long() { // a small payload, under a cap that leaves time for the faults
 		require.NoError(t, os.WriteFile(m.Path("app.bin"), harness.Random(1, 4<<20), 0o600))
 		args = append(args, "--payload", m.Path("app.bin"), "--limit", "4mbit")
 	}
-	out, progress, err := m.Try(args...)
-	require.NoError(t, err, progress)
+	demo := m.Start("demo", args...)
+	t.Cleanup(func() { // after a failure too, so that it removes its networks
+		_ = demo.Cmd.Process.Signal(os.Interrupt)
+		<-demo.Done
+	})
+	var progress string
+	m.Within(15*time.Minute, "the demo has told its story", func() bool { // it limits each step, and names the one that hangs
+		progress = m.Log("demo")
+		select {
+		case <-demo.Done:
+			require.FailNow(t, "the demo has ended", progress)
+		default:
+		}
+		return strings.Contains(progress, "For a new link") || strings.Contains(progress, "has no dashboard")
+	})
+	out := regexp.MustCompile(`(?m)^\{.*`).FindString(progress)
 	require.NoError(t, json.Unmarshal([]byte(out), &s), out)
 	require.Equal(t, []int{12, 12, 12}, []int{s.Agents, s.Installed, s.Verified}, "%v\n%s", s.Failures, progress)
 	require.Greater(t, s.FromPeers, s.FromNodes, progress)
@@ -60,4 +82,36 @@ func TestDemo(t *testing.T) {
 		require.Greater(t, s.Sites[i].Bill.Traffic.Payloads.Down, s.Payload/2, out) // a killed agent forgets its last bytes
 	}
 	require.InDelta(t, 0.9, float64(s.Sites[2].Bill.Total)/float64(s.Sites[2].MonthlyLimit), 0.1, out)
+
+	require.NotEqual(t, s.Election.Killed, s.Election.Elected)
+	require.Equal(t, []string{s.BadVersion.Canary}, s.BadVersion.RanOn)
+	require.Equal(t, 12, s.BadVersion.Good)
+
+	visitDemo(m, progress)
+	require.Zero(t, demo.Stop())
+}
+
+// visitDemo looks at what the demo has left for a visitor, and types the commands that it suggests.
+func visitDemo(m *harness.Mesh, progress string) {
+	t := m.T
+	suggested := regexp.MustCompile(`(?s)In another terminal:\n(.*?)\n(.*?)\n\n`).FindStringSubmatch(progress)
+	require.NotNil(t, suggested, progress)
+	inTerminal := func(commands string) string { return m.Sh(suggested[1] + "\n" + commands) }
+	require.Contains(t, inTerminal("redflag upcoming"), "demo-app 1.0.1")
+	require.Contains(t, inTerminal("redflag pools tasks"), "succeeded")
+	require.Contains(t, inTerminal("redflag mirror"), "demo-app-1.0.0")
+	m.Eventually("no critical event is left", func() bool { return !strings.Contains(inTerminal("redflag events"), "critical") })
+	require.Contains(t, inTerminal(suggested[2]), "4 succeeded of 4")
+
+	link := regexp.MustCompile(`Dashboard: open (\S+)#code=(\w+)`).FindStringSubmatch(progress)
+	if link == nil {
+		require.Contains(t, progress, "has no dashboard")
+		return
+	}
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, link[1]+"local/session", strings.NewReader(`{"code":"`+link[2]+`"}`))
+	require.NoError(t, err)
+	res, err := http.DefaultClient.Do(req)
+	require.NoError(t, err)
+	require.NoError(t, res.Body.Close())
+	require.Equal(t, http.StatusOK, res.StatusCode, "the link signs in")
 }

@@ -24,30 +24,24 @@ import (
 	"redflag/internal/net/sockets"
 )
 
-const rootLong = `RedFlag distributes signed updates to machines in many regions.
+const rootLong = `RedFlag installs signed OS updates and your own software on a fleet of machines.
 
-Nodes form one Raft cluster and seed a BitTorrent swarm. Agents poll the nearest
-node for commands, verify the operator's signature, download from their peers
-within rate limits, install atomically and report the result.
+A node is a RedFlag server. An agent is the service on each machine: it asks a
+node for work, and shares its downloads with other machines.`
 
-Every flag can also be set in the environment (REDFLAG_DATA_DIR for --data-dir)
-or in the YAML file that --config names (data-dir: …). A flag takes precedence
-over the environment, and the environment over the file.
-
-IDs can be shortened to a prefix that no other ID has (r-01K9). Commands that change an
-agent, a node or an operator need its whole name. The shell completes IDs, names and
-selectors: see redflag completion --help.
-
-Exit codes: 0 success, 1 failure, 2 wrong usage, 3 not found, 4 not allowed,
-5 no server answered or the outcome is unknown, 6 exists already or cannot be changed now.`
+const rootExample = `  redflag status                      # is all well?
+  redflag patches --security          # which security updates are missing?
+  redflag patches fix CVE-2024-3094   # install a fix now
+  redflag agents show kiosk-17        # how is this machine?
+  redflag rollout create app --version 1.4.0 --to all --wave 10% --watch`
 
 // New returns the command redflag of a version.
 func New(version string) *cobra.Command {
 	root := &cobra.Command{
 		Use:           "redflag",
-		Short:         "Distribute signed updates to machines in many regions, from peer to peer",
+		Short:         "Install signed OS updates and your own software on a fleet of machines",
 		Long:          rootLong,
-		Example:       "  redflag demo --once",
+		Example:       rootExample,
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		Version:       version,
@@ -62,11 +56,6 @@ func New(version string) *cobra.Command {
 	root.SetVersionTemplate(versionLine(version))
 	root.PersistentFlags().String("config", "", "YAML file with values for flags that are not set")
 	root.SetFlagErrorFunc(cli.FlagError)
-	root.AddGroup(
-		&cobra.Group{ID: "run", Title: "Run nodes and agents:"},
-		&cobra.Group{ID: "operate", Title: "Operate the cluster:"},
-		&cobra.Group{ID: "trust", Title: "Manage keys and access:"},
-	)
 	root.AddCommand(slices.Concat(
 		keys.Commands(), login.Commands(), artifacts.Commands(), rollouts.Commands(), patches.Commands(), fleet.Commands(), daemon.Commands(),
 	)...)
@@ -79,7 +68,8 @@ func New(version string) *cobra.Command {
 	cli.NoteRepeated(root)
 	cli.ReadValues(root)
 	cli.ArrangeHelp(root)
-	root.AddCommand(cli.NewValuesHelp(), newManualCommand())
+	root.AddCommand(helpTopics()...)
+	root.AddCommand(newManualCommand())
 	return root
 }
 

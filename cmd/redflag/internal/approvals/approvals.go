@@ -17,9 +17,11 @@ import (
 // since the rehearsal.
 const previewLife = time.Hour
 
-// Request describes an approval by the argument and the flags of "redflag patches approve".
+// Request describes an approval by the argument and the flags of "redflag patches approve". With Fix, it has the
+// arguments and the flags of "redflag patches fix" instead.
 type Request struct {
 	Version string              `json:"version"`
+	Fix     []string            `json:"fix,omitempty"`
 	Flags   map[string][]string `json:"flags"`
 }
 
@@ -32,6 +34,17 @@ type Proposal struct {
 	Notes string `json:"notes"`
 	// Sign signs and publishes exactly this set, and returns warnings.
 	Sign func(ctx context.Context, passphrase string) ([]string, error) `json:"-"`
+
+	// Fix and RollOut are set only for a fix. RollOut follows Sign, and can take days.
+	Fix     *Fix                                    `json:"fix,omitempty"`
+	RollOut func(ctx context.Context) (*Fix, error) `json:"-"`
+}
+
+func (p *Proposal) isEmpty() bool {
+	if p.Fix != nil {
+		return len(p.Fix.Steps) == 0
+	}
+	return len(p.Packages) == 0
 }
 
 // Prepare carries out the ceremony up to the signature.
@@ -46,25 +59,31 @@ type approval struct {
 	Proposal *Proposal  `json:"proposal,omitempty"`
 	Error    *api.Error `json:"error,omitempty"`
 	Request  Request    `json:"request"`
+	// Signed says that a fix is rolled out. Result or Error is set once that has ended.
+	Signed bool `json:"signed,omitempty"`
+	Result *Fix `json:"result,omitempty"`
 
 	expires time.Time
 	cancel  context.CancelFunc
+	// life ends with the server.
+	life context.Context
 }
 
-// server holds one approval at a time. It is safe for concurrent use.
+// server holds one preview at a time, and the fixes that are signed. It is safe for concurrent use.
 type server struct {
 	prepare Prepare
 	signing sync.Mutex // held while the key directory is in use
 
 	mu      sync.Mutex
 	current *approval
+	fixes   []*approval
 }
 
-// start replaces the current approval with a new one, and prepares it until ctx ends.
-func (s *server) start(ctx context.Context, req Request) approval {
-	ctx, cancel := context.WithCancel(ctx)
+// start replaces the current approval with a new one, and prepares it until life ends.
+func (s *server) start(life context.Context, req Request) approval {
+	ctx, cancel := context.WithCancel(life)
 	// Round drops the monotonic clock, which stands still while a laptop sleeps.
-	a := &approval{ID: rand.Text(), Request: req, cancel: cancel, expires: time.Now().Add(previewLife).Round(0)}
+	a := &approval{ID: rand.Text(), Request: req, cancel: cancel, life: life, expires: time.Now().Add(previewLife).Round(0)}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.current != nil {
@@ -89,10 +108,15 @@ func (s *server) start(ctx context.Context, req Request) approval {
 	return *a
 }
 
-// find returns a copy of the current approval, if it has this ID.
+// find returns a copy of the current approval or of a signed fix.
 func (s *server) find(id string) (approval, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	for _, a := range s.fixes {
+		if a.ID == id {
+			return *a, nil
+		}
+	}
 	if s.current == nil || s.current.ID != id || time.Now().After(s.current.expires) {
 		return approval{}, api.Errorf(api.CodeNotFound, "this preview can no longer be used: it is already signed, has expired, or was replaced by a newer one").
 			WithHint("check whether the patch set is already listed as approved; if it is not, make a new preview")
@@ -108,7 +132,7 @@ func (s *server) sign(ctx context.Context, id, passphrase string) (warnings []st
 	if err != nil {
 		return nil, err
 	}
-	if a.Proposal == nil || len(a.Proposal.Packages) == 0 {
+	if a.Proposal == nil || a.Proposal.isEmpty() || a.Signed {
 		return nil, api.Errorf(api.CodeConflict, "there is nothing to sign").WithHint("wait until the preview is ready; if it lists no packages, select other updates")
 	}
 	if warnings, err = a.Proposal.Sign(ctx, passphrase); err != nil {
@@ -119,7 +143,23 @@ func (s *server) sign(ctx context.Context, id, passphrase string) (warnings []st
 	if s.current.ID == id {
 		s.current = nil
 	}
+	if a.Proposal.RollOut != nil {
+		a.Signed = true
+		s.fixes = append(s.fixes, &a)
+		go s.rollOut(&a)
+	}
 	return warnings, nil
+}
+
+// rollOut carries out a signed fix, and notes its result. Later previews do not end it.
+func (s *server) rollOut(a *approval) {
+	result, err := a.Proposal.RollOut(a.life)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	a.Result = result
+	if err != nil {
+		a.Error = explained(err)
+	}
 }
 
 // explained converts err to an API error that keeps its text. Unlike a node, this process has nothing to hide from

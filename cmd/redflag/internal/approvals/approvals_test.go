@@ -107,3 +107,39 @@ func TestOnlyThePreviewIsSigned(t *testing.T) {
 		require.Equal(t, []string{"good"}, signed)
 	})
 }
+
+func TestSignedFixOutlastsTheNextPreview(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := &server{prepare: func(context.Context, Request, func(string, int64, int64)) (*Proposal, error) {
+			return &Proposal{
+				Fix: &Fix{Steps: []FixStep{{Rollout: "fix"}}},
+				Sign: func(_ context.Context, passphrase string) ([]string, error) {
+					if passphrase != "right" {
+						return nil, errors.New("the passphrase is wrong")
+					}
+					return nil, nil
+				},
+				RollOut: func(ctx context.Context) (*Fix, error) {
+					time.Sleep(2 * previewLife)
+					return &Fix{Fixed: true}, ctx.Err()
+				},
+			}, nil
+		}}
+		id := s.start(t.Context(), Request{Fix: []string{"openssl"}}).ID
+		synctest.Wait()
+		for _, c := range []struct {
+			passphrase string
+			signs      bool
+		}{{"wrong", false}, {"right", true}, {"right", false}} {
+			_, err := s.sign(t.Context(), id, c.passphrase)
+			require.Equal(t, c.signs, err == nil, "%v", err)
+		}
+		s.start(t.Context(), Request{Fix: []string{"bash"}})
+		time.Sleep(3 * previewLife)
+		ended, err := s.find(id)
+		require.NoError(t, err)
+		require.Nil(t, ended.Error)
+		require.True(t, ended.Result.Fixed)
+	})
+}

@@ -14,19 +14,15 @@ import (
 
 func newArtifactsCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "artifacts",
-		GroupID: "operate",
-		Short:   "List published artifacts, show their deltas, write .torrent files, withdraw versions",
+		Use:   "artifacts",
+		Short: "List published software, show its deltas, or withdraw a version",
 		Example: `  redflag artifacts --json
   redflag artifacts show app 1.4.0`,
 		Args: cli.ExactArgs(),
 		RunE: listArtifacts,
 	}
-	list := &cobra.Command{
-		Use: "list", Short: "List published artifacts", Example: "  redflag artifacts list", Args: cli.ExactArgs(), RunE: listArtifacts,
-	}
 	cli.WithLimit(cmd)
-	cmd.AddCommand(cli.WithLimit(list), newArtifactShowCommand(), newArtifactTorrentCommand(), newArtifactWithdrawCommand())
+	cmd.AddCommand(newArtifactListCommand(), newArtifactShowCommand(), newArtifactTorrentCommand(), newArtifactWithdrawCommand())
 	cli.AddClientFlags(cmd)
 	cmd.PersistentFlags().Bool("json", false, "print JSON instead of a table")
 	return cmd

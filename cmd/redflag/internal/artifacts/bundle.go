@@ -18,9 +18,8 @@ import (
 
 func newBundleCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "bundle",
-		GroupID: "trust",
-		Short:   "Transfer releases to an air-gapped cluster",
+		Use:   "bundle",
+		Short: "Transfer releases to an air-gapped cluster",
 		Long: `Transfer releases to an air-gapped cluster.
 
 A bundle is a tar file with signed metadata and payloads, and with the packages of patch

@@ -61,7 +61,7 @@ The signature covers how agents install the payload. --type is one of file (the
 default), archive (tar, tar.gz, tar.zst or zip), deb, exec (an archive with scripts: pre,
 install, verify, commit, rollback), compose (a Compose project, see docs/operations/compose.md),
 self (the agent's own binary) or module (an update module on the machine, see
-docs/modules.md). If a --check does not pass within
+docs/operations/modules.md). If a --check does not pass within
 --check-within after the install, the agent rolls back to the previous version.
 A running program stays the old one until its service restarts, which --restart does.
 
@@ -70,7 +70,7 @@ devices with two system partitions there are rauc and swupdate, see docs/operati
 
 The signature also covers --os, --arch, --hardware, --min-installed and --label. All
 other machines refuse the payload, even if an attacker controls the cluster. A Debian
-package is signed for its own architecture.
+package and the agent's binary are signed for their own architecture.
 
 A directory is packed into a tar archive first, and installed as --type archive unless
 you name another type.
@@ -101,10 +101,9 @@ type publishFlags struct {
 func newPublishCommand() *cobra.Command {
 	var p publishFlags
 	cmd := &cobra.Command{
-		Use:     "publish FILE|DIRECTORY",
-		GroupID: "operate",
-		Short:   "Sign a payload and distribute it to every region",
-		Long:    publishLong,
+		Use:   "publish FILE|DIRECTORY",
+		Short: "Sign and upload your own software, so that it can be rolled out",
+		Long:  publishLong,
 		Example: `  redflag publish ./app-1.4.0.bin --name app --version 1.4.0
   redflag publish ./app-1.5.0.bin --name app --version 1.5.0 --zstd 11 --delta-from 1.3.0 --delta-from 1.4.0
   redflag publish ./shop --name shop --version 2 --restart shop.service --check unit:shop.service

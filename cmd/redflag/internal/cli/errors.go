@@ -13,7 +13,7 @@ import (
 	"redflag/internal/base/secreturl"
 )
 
-// Exit codes, as --help documents them.
+// Exit codes, as the help topic exit-codes documents them.
 const (
 	ExitFailed   = 1 // the operation failed
 	ExitUsage    = 2 // the command line or the configuration is wrong

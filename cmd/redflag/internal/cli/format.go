@@ -87,7 +87,7 @@ func SettingText(key api.SettingKey, value string) string {
 	if key == api.SettingSiteMonthlyLimit && value == "0B" {
 		return "unlimited"
 	}
-	if key == api.SettingFreeze && value == noFreezes {
+	if key == api.SettingFreeze && value == api.FreezeExempt {
 		return exempt
 	}
 	spec, _ := api.Spec(key)
@@ -104,17 +104,13 @@ func SettingText(key api.SettingKey, value string) string {
 	return value
 }
 
-// An exemption from the freezes of wider layers is stored as an empty list, which all versions of nodes and agents
-// read. People type and see a word.
-const (
-	noFreezes = ";"
-	exempt    = "exempt"
-)
+// exempt is the word for api.FreezeExempt.
+const exempt = "exempt"
 
 // SettingValue converts what was typed for a setting to the value that the cluster stores.
 func SettingValue(spec api.SettingSpec, typed string) string {
 	if spec.Key == api.SettingFreeze && strings.EqualFold(strings.TrimSpace(typed), exempt) {
-		return noFreezes
+		return api.FreezeExempt
 	}
 	return spec.Portable(typed)
 }

@@ -77,7 +77,7 @@ func unknownCommand(cmd *cobra.Command, word string) error {
 	next := "use " + strings.Join(known, ", ") + " or --help"
 	_, group := cmd.Annotations[IsGroup]
 	switch {
-	case cmd.GroupID == "run": // agent and node
+	case PathOf(cmd) == "agent" || PathOf(cmd) == "node":
 		next += fmt.Sprintf("; to manage the %ss of the whole cluster, use redflag %[1]ss", cmd.Name())
 	case !group:
 		next += "; " + cmd.CommandPath() + " also works without a subcommand"

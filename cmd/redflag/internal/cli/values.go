@@ -22,34 +22,6 @@ const (
 	SelectHelp = "only agents that match: " + TermsHelp
 )
 
-// NewValuesHelp is the help topic about the forms of values.
-func NewValuesHelp() *cobra.Command {
-	return &cobra.Command{
-		Use:   "values",
-		Short: "How to write rates, sizes, durations, times, windows and selectors",
-		Long: `Flags and settings take the same forms everywhere.
-
-  rate      8mbit, 8Mbps, "1 MB/s", 512KiB/s, unlimited
-  size      512MiB, 2GiB (powers of 1024), 2GB or 1,5GB (powers of 1000);
-            a monthly data cap can also be unlimited
-  duration  90s, 1h30m, 1d, 2w, "3 days", "6 months" (of 30 days), 1y (365 days)
-  time      2026-03-01, "2026-03-01 12:00", 2026-03-01T12:00:00+01:00,
-            1.3.2026, "1 March 2026", today, 08:00, "yesterday 22:00", "in 3 days",
-            or a duration before now: 3d, "2h ago"
-  window    22:00-06:00 (daily), "saturday 02:00-05:00", "weekends 00:00-24:00",
-            "mon-fri 22:00-04:00 Europe/Berlin"
-  selector  all, region:eu-west, agent:kiosk-17, label:site=berlin or site=berlin;
-            site=berlin,paris is either site, and site=berlin,role=till needs both labels
-  switch    true, yes, on, enabled; false, no, off, disabled
-  percent   95, 95%
-  name      a to z, A to Z, digits and . _ + -, also in labels: site=Main-Street-12
-
-Times and windows without a zone are in UTC. Listings print UTC or name their zone.
-An ambiguous value, such as 8M or 1,500MB, is refused, and the error names both meanings.
-A point is a decimal point: 1.500MB is 1.5MB, and gets a warning.`,
-	}
-}
-
 // typedFlag is a flag that accepts values in the forms that people type. parse converts them to the form
 // that pflag reads.
 type typedFlag[T any] struct {

@@ -27,9 +27,8 @@ func newAgentCommand() *cobra.Command {
 	var down, up, budget, metered, reboot, demoDir string
 	var windows, secretPaths []string
 	cmd := &cobra.Command{
-		Use:     "agent",
-		GroupID: "run",
-		Short:   "Run the agent on this machine",
+		Use:   "agent",
+		Short: "Enrol this machine, and run or inspect its agent",
 		Long: `Run the agent on this machine.
 
 The agent enrols once, with --token. It then polls the nearest node, installs

@@ -18,9 +18,8 @@ func newBackupCommand() *cobra.Command {
 	var dataDir func() string
 	var noPayloads bool
 	cmd := &cobra.Command{
-		Use:     "backup FILE",
-		GroupID: "operate",
-		Short:   "Back up the cluster from the node that runs on this host",
+		Use:   "backup FILE",
+		Short: "Back up the cluster from the node that runs on this host",
 		Long: `Back up the cluster from the node that runs on this host.
 
 Run it as root or as the node's user; it needs no credential. The file has the replicated state, the

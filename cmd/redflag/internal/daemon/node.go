@@ -17,9 +17,8 @@ import (
 func newNodeCommand() *cobra.Command {
 	var cfg node.Config
 	cmd := &cobra.Command{
-		Use:     "node",
-		GroupID: "run",
-		Short:   "Run a regional node",
+		Use:   "node",
+		Short: "Install or run a node, a RedFlag server, on this host",
 		Long: `Run a regional node.
 
 Without --join the node creates a new cluster, with itself as the only member. It

@@ -61,7 +61,6 @@ func TestFromTheNodesLineToTheFirstBackup(t *testing.T) {
 	var out bytes.Buffer
 	paste := func(line string) error {
 		root := &cobra.Command{}
-		root.AddGroup(&cobra.Group{ID: "trust"}, &cobra.Group{ID: "operate"})
 		root.AddCommand(keys.Commands()...)
 		root.SetIn(strings.NewReader(line))
 		root.SetOut(&out)

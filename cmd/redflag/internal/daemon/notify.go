@@ -57,10 +57,9 @@ func newNotifyCommand() *cobra.Command {
 	var once, test bool
 	var standby, standbyFor string
 	cmd := &cobra.Command{
-		Use:     "notify",
-		GroupID: "operate",
-		Short:   "Send notifications by mail, to Alertmanager, or to a command such as a webhook call",
-		Long:    notifyLong,
+		Use:   "notify",
+		Short: "Send events by mail, to Alertmanager or to a webhook",
+		Long:  notifyLong,
 		Example: `  redflag notify --mail ops@example.org --mail-from redflag@example.org --smtp smtp://mail.example.org --test
   redflag notify --alertmanager http://127.0.0.1:9093 --severity warning
   redflag notify --once --exec 'jq "{text: ([.state, .summary] | join(\": \"))}" | curl -fsS --json @- "$CHAT_WEBHOOK"'`,

@@ -24,9 +24,8 @@ left to do.`
 
 func newRestoreCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "restore FILE",
-		GroupID: "operate",
-		Short:   "Restore a backup as the only node of its cluster",
+		Use:   "restore FILE",
+		Short: "Restore a backup as the only node of its cluster",
 		Long: `Restore a backup as the only node of its cluster.
 
 Stop every node first, then run this on the host of one of them, or on a new one.

@@ -23,9 +23,8 @@ import (
 
 func newSnapshotCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "snapshot",
-		GroupID: "operate",
-		Short:   "Save, inspect and restore the replicated state",
+		Use:   "snapshot",
+		Short: "Save or restore only the cluster's database, without its files",
 		Long: `Save, inspect and restore the replicated state.
 
 A snapshot contains nodes, agents, tokens, artifacts, signed metadata, rollouts,

@@ -5,3 +5,5 @@ package demo
 import "syscall"
 
 func childAttributes() *syscall.SysProcAttr { return nil }
+
+func foregroundAttributes() *syscall.SysProcAttr { return nil }

@@ -4,8 +4,8 @@
 // like that of a real fleet: the agents of a region are a site behind a router with NAT, and
 // share its link. Otherwise all processes are on loopback.
 //
-// It owns these processes and what it measures of them. It must never take an
-// agent's report for a result: it hashes what is on the agents' disks.
+// It owns these processes, the story that they play (story.go), and what it measures of them. It must never
+// take an agent's report for a result: it hashes what is on the agents' disks.
 package demo
 
 import (
@@ -30,26 +30,29 @@ const (
 	updateID        = "demo-delta"
 	agentsPerRegion = 4
 	startupLimit    = 90 * time.Second // for the mesh to come up; a busy machine needs most of it
-	rolloutLimit    = 5 * time.Minute  // for publication and rollout
 )
 
 // regions have one node each.
 var regions = []string{"eu-west", "us-east", "ap-south"}
 
-// Options say how to run the mesh. All but Chaos and Debug are required.
+// Options say how to run the mesh. All but the switches are required.
 type Options struct {
 	Exe     string // path of the redflag binary to run
-	Dir     string // directory for the data and logs of every process
+	Dir     string // absolute path of the directory for the data and logs of every process
 	Payload string // path of the file to roll out
 	Limit   string // cap of each agent, and of each node's upload, such as 48mbit
-	Chaos   bool   // kill the leader and one agent during the rollout
+	Chaos   bool   // kill the leader and one agent during the first rollout
 	Debug   bool   // debug logs in every process
+	NoScan  bool   // do not list the updates that this machine lacks
+	Stays   bool   // the mesh keeps running after the story, for a look at the dashboard
 
 	// Connect returns a client for the cluster of a credential.
 	Connect func(identity.Credential) (*api.Client, error)
+	// Heading announces a chapter.
+	Heading func(format string, args ...any)
 	// Say reports a finished step.
 	Say func(format string, args ...any)
-	// Draw shows the progress of the rollout, four times a second.
+	// Draw shows the progress of the first rollout, four times a second.
 	Draw func(api.Rollout)
 }
 
@@ -62,6 +65,8 @@ type Mesh struct {
 	agents []*process
 	client *api.Client
 	repo   *signing.Repository
+
+	goodCheckout api.Artifact // once it is published
 }
 
 // Start starts the nodes, creates the signing keys and enrols the agents. The
@@ -78,9 +83,6 @@ func Start(ctx context.Context, o Options) (*Mesh, error) {
 	defer cancel()
 	return m, m.start(ctx)
 }
-
-// API returns the address of the first node's operator API.
-func (m *Mesh) API() string { return m.client.Servers[0] }
 
 // Stop interrupts every process, and kills those that still run after 10 s.
 func (m *Mesh) Stop() {

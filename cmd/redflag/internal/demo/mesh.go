@@ -124,7 +124,7 @@ func tokenEnv(token string) []string { return []string{"REDFLAG_TOKEN=" + token}
 func (m *Mesh) startAgents(ctx context.Context) error {
 	token, _, err := publish.Token(ctx, m.client, api.CreateTokenRequest{
 		Kind: api.TokenAgent, Seats: len(regions) * agentsPerRegion, TTL: api.Duration(time.Hour),
-		Labels: map[string]string{"fleet": "demo"}, AllowLabels: []string{"site"},
+		Labels: map[string]string{"fleet": "demo"}, AllowLabels: []string{"site", "ring", "pool"},
 	}, m.KeysDir())
 	if err != nil {
 		return err
@@ -149,6 +149,12 @@ func (m *Mesh) startAgents(ctx context.Context) error {
 			}
 			p := m.newProcess(id, region, on, "agent", "--id", id, "--region", region, "--node", m.nodes[i].runtime.Mesh,
 				"--swarm-listen", on.ip+":0", "--label", "site="+siteOf[region], "--demo-dir", scratch)
+			if k == 1 {
+				p.args = append(p.args, labelFlags(poolLabels)...)
+			}
+			if id == canary {
+				p.args = append(p.args, labelFlags(canaryLabels)...)
+			}
 			p.env = append(tokenEnv(token), "TMPDIR="+scratch)
 			if err := p.start(); err != nil {
 				return err
@@ -165,6 +171,13 @@ func (m *Mesh) startAgents(ctx context.Context) error {
 		seen, err := m.polling(ctx)
 		return len(seen) == len(m.agents), err
 	})
+}
+
+func labelFlags(labels map[string]string) (flags []string) {
+	for key, value := range labels {
+		flags = append(flags, "--label", key+"="+value)
+	}
+	return flags
 }
 
 type settings = map[api.SettingKey]string

@@ -84,7 +84,7 @@ func (n network) expose(node host, url string) (string, error) {
 	if n.lab == nil {
 		return url, nil
 	}
-	ln, err := net.Listen("tcp", "127.0.0.1:0") //nolint:noctx // it does not wait
+	ln, err := listenOnLoopback()
 	if err != nil {
 		return "", fmt.Errorf("expose the API of a node: %w", err)
 	}
@@ -100,6 +100,18 @@ func (n network) expose(node host, url string) (string, error) {
 		}
 	}()
 	return "http://" + ln.Addr().String(), nil
+}
+
+// listen opens a port that a node reaches on its own loopback interface.
+func (n network) listen(node host) (l net.Listener, err error) {
+	if n.lab == nil {
+		return listenOnLoopback()
+	}
+	err = n.hosts[node.ip].Do(func() error {
+		l, err = listenOnLoopback()
+		return err
+	})
+	return l, err
 }
 
 // forward connects c to an address on a host until one side closes.

@@ -53,13 +53,23 @@ func (m *Mesh) newProcess(id, region string, on host, args ...string) *process {
 	return p
 }
 
+// process returns the node or the agent with this ID.
+func (m *Mesh) process(id string) *process {
+	all := slices.Concat(m.nodes, m.agents)
+	return all[slices.IndexFunc(all, func(p *process) bool { return p.id == id })]
+}
+
 // cleanEnv is this process's environment without REDFLAG_ variables: they are
 // meant for another cluster.
 func cleanEnv() []string {
 	return slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "REDFLAG_") })
 }
 
+// start runs the process in its data directory.
 func (p *process) start() error {
+	if err := os.MkdirAll(p.dir, 0o700); err != nil {
+		return err
+	}
 	log, err := os.OpenFile(p.logPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
@@ -68,6 +78,7 @@ func (p *process) start() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.cmd = p.host.command(p.exe, p.args...)
+	p.cmd.Dir = p.dir
 	p.cmd.Stdout, p.cmd.Stderr = log, log
 	p.cmd.SysProcAttr = childAttributes()
 	p.cmd.Env = append(cleanEnv(), p.env...)

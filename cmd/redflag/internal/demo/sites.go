@@ -22,14 +22,8 @@ var siteOf = map[string]string{"eu-west": "harbour-shop", "us-east": "airport-ki
 
 var meteredLabels = map[string]string{"site": MeteredSite}
 
-// ShowSites follows RollOut. It sends a second version to MeteredSite as a delta, gives that site an allowance
-// that it has nearly used, and adds the bills to the summary.
-func (m *Mesh) ShowSites(ctx context.Context, s *Summary) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, rolloutLimit)
-	defer cancel()
-	if s.Update, err = m.update(ctx); err != nil {
-		return err
-	}
+// showSites gives MeteredSite an allowance that it has nearly used, and adds the bills to the summary.
+func (m *Mesh) showSites(ctx context.Context, s *Summary) (err error) {
 	if err := m.setDataCap(ctx); err != nil {
 		return err
 	}

@@ -32,16 +32,21 @@ type Summary struct {
 	AgentKilledAt  int64              `json:"agent_killed_at,omitempty"` // bytes that it had fetched
 	CorrelationID  string             `json:"correlation_id"`
 	Failures       []string           `json:"failures,omitempty"`
-	// Update and Sites are missing if the first rollout has failed. All other fields are about that rollout.
-	Update *Update    `json:"update,omitempty"`
-	Sites  []api.Site `json:"sites,omitempty"`
+	// The fields above are about the first rollout. Each of those below is missing if an earlier chapter has failed.
+	Update     *Update     `json:"update,omitempty"`
+	Election   *Election   `json:"election,omitempty"`
+	BadVersion *BadVersion `json:"bad_version,omitempty"`
+	Sites      []api.Site  `json:"sites,omitempty"`
 
 	leader *process
 }
 
-// OK reports whether every agent has installed exactly the published bytes and,
-// with chaos, both the leader and an agent were killed.
+// OK reports whether the chapters so far have ended as they should. In the first, every agent must have installed exactly
+// the published bytes and, with chaos, both the leader and an agent must have been killed.
 func (s *Summary) OK(chaos bool) bool {
+	if s.BadVersion != nil && !s.BadVersion.stopped(s.Agents) {
+		return false
+	}
 	return s.Installed == s.Agents && s.Verified == s.Agents && chaos == (s.LeaderKilled && s.AgentKilled)
 }
 
@@ -55,12 +60,20 @@ func (s *Summary) Print(w io.Writer, chaos bool) {
 		fmt.Fprintf(w, "site links %s (how many times the published file crossed each site's internet link, to supply the site's %d machines)\n", byRegion(s.SiteCopies), agentsPerRegion)
 	}
 	fmt.Fprintf(w, "time       %.1f s\n", s.Seconds)
-	fmt.Fprintf(w, "failover   %d agents have switched to the node of another region\n", s.FailedOver)
+	if chaos || s.FailedOver > 0 {
+		fmt.Fprintf(w, "failover   %d agents have switched to the node of another region\n", s.FailedOver)
+	}
 	if chaos {
 		fmt.Fprintf(w, "chaos      leader killed: %t, restarted and caught up: %t; agent killed: %t\n", s.LeaderKilled, s.LeaderCaughtUp, s.AgentKilled)
 	}
 	if u := s.Update; u != nil {
 		fmt.Fprintf(w, "update     %s is installed on %d agents of site %s; with delta updates, each downloaded %s instead of the full %s\n", u.Version, u.Installed, u.Site, api.Bytes(u.FetchedBytes), api.Bytes(u.PayloadBytes))
+	}
+	if e := s.Election; e != nil {
+		fmt.Fprintf(w, "election   %s was killed, and %s took over as the leader\n", e.Killed, e.Elected)
+	}
+	if b := s.BadVersion; b != nil {
+		fmt.Fprintf(w, "canary     the bad %s %s ran on %s; %d agents have the good %s\n", checkout, badVersion, strings.Join(b.RanOn, ", "), b.Good, goodVersion)
 	}
 	for _, site := range s.Sites {
 		fmt.Fprintf(w, "data usage %-14s  %s\n", site.Name, usageOf(site))

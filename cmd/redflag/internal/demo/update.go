@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"fmt"
 	"io"
-	"net/http"
 	"os"
 	"path/filepath"
 
@@ -24,39 +23,50 @@ type Update struct {
 }
 
 // update installs a second version at MeteredSite.
-func (m *Mesh) update(ctx context.Context) (*Update, error) {
-	path := filepath.Join(m.Dir, Artifact+"-"+NextVersion)
-	if err := durable.WriteSynced(path, 0o600, m.writeNextVersion); err != nil {
-		return nil, fmt.Errorf("make version %s: %w", NextVersion, err)
-	}
-	artifact, err := m.publish(ctx, path, NextVersion)
+func (m *Mesh) update(ctx context.Context, s *Summary) error {
+	artifact, err := m.publishNextVersion(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	r, err := m.client.CreateRollout(ctx, api.CreateRolloutRequest{
-		ID: updateID, Kind: api.KindInstall, Artifact: Artifact, Version: NextVersion, Selector: api.Selector{Labels: meteredLabels},
-	})
+	m.Say("published %s %s, %s, of which one percent is new", Artifact, NextVersion, api.Bytes(artifact.Length))
+	r, err := m.startInstall(ctx, updateID, artifact, api.Selector{Labels: meteredLabels}, api.Plan{})
 	if err != nil {
-		return nil, err
+		return err
 	}
-	m.Say("started the rollout of version %s to the %d agents of site %s", NextVersion, r.Agents, MeteredSite)
-	err = waitFor(ctx, "the rollout of "+NextVersion, func() (bool, error) {
-		err := m.client.Do(ctx, http.MethodGet, "/v1/rollouts/"+updateID, nil, &r)
-		return r.State != api.RolloutRunning, err
-	})
-	if err != nil {
-		return nil, err
+	m.Say("started the rollout to the %d agents of site %s, which pays for its data", r.Agents, MeteredSite)
+	if r, err = m.awaitRollout(ctx, updateID); err != nil {
+		return err
 	}
-	u := &Update{Version: NextVersion, Site: MeteredSite, PayloadBytes: artifact.Length, FetchedBytes: artifact.Length - r.Transfer.Saved/agentsPerRegion}
-	for _, p := range m.agents {
-		if sum, err := hashInstalled(p); err == nil && sum == artifact.SHA256 {
-			u.Installed++
-		}
+	u := &Update{
+		Version: NextVersion, Site: MeteredSite, Installed: m.countInstalled(artifact),
+		PayloadBytes: artifact.Length, FetchedBytes: artifact.Length - r.Transfer.Saved/agentsPerRegion,
 	}
 	if u.Installed != agentsPerRegion {
-		return nil, fmt.Errorf("the update failed: %d of %d agents have installed version %s", u.Installed, agentsPerRegion, NextVersion)
+		return fmt.Errorf("the update failed: %d of %d agents have installed version %s", u.Installed, agentsPerRegion, NextVersion)
 	}
-	return u, nil
+	if u.FetchedBytes < u.PayloadBytes {
+		m.Say("%d agents have the published bytes; each downloaded only the changes (a delta), %s", u.Installed, api.Bytes(u.FetchedBytes))
+	} else {
+		m.Say("%d agents have the published bytes; they downloaded the whole file, because it is too small for a delta", u.Installed)
+	}
+	s.Update = u
+	return nil
+}
+
+// publishNextVersion lifts the nodes' rate limit meanwhile, because they copy each version to each other in full.
+func (m *Mesh) publishNextVersion(ctx context.Context) (api.Artifact, error) {
+	path := filepath.Join(m.Dir, Artifact+"-"+NextVersion)
+	if err := durable.WriteSynced(path, 0o600, m.writeNextVersion); err != nil {
+		return api.Artifact{}, fmt.Errorf("make version %s: %w", NextVersion, err)
+	}
+	if err := m.set(ctx, api.SettingsLayer{}, settings{api.SettingNodeUpload: ""}); err != nil {
+		return api.Artifact{}, err
+	}
+	artifact, err := m.publish(ctx, path, Artifact, NextVersion, nil)
+	if err != nil {
+		return artifact, err
+	}
+	return artifact, m.set(ctx, api.SettingsLayer{}, settings{api.SettingNodeUpload: m.Limit})
 }
 
 // writeNextVersion writes the payload, and one percent of new bytes.

@@ -19,10 +19,9 @@ func newAgentsCommand() *cobra.Command {
 	var search, order, condition string
 	var differing, silent bool
 	cmd := &cobra.Command{
-		Use:     "agents [ID]",
-		GroupID: "operate",
-		Short:   "List agents, or show one agent",
-		Long: `List agents, or show one agent.
+		Use:   "agents [ID]",
+		Short: "List the machines; inspect, label, reboot or revoke them",
+		Long: `List the machines; inspect, label, reboot or revoke them.
 
 CONDITION says whether a machine is all right: broken, silent, overdue, needs restart, needs
 updates, unknown, scheduled, not managed, up to date or revoked. With --condition, the list shows
@@ -31,7 +30,7 @@ since when, why, and what to do next.`,
   redflag agents --condition needs_restart
   redflag agents --silent --csv
   redflag agents --search berlin --sort activity
-  redflag agents kiosk-17 --json`,
+  redflag agents show kiosk-17 --json`,
 		Args: cli.AtMostOneArg,
 		RunE: cli.Connected(func(cmd *cobra.Command, client *api.Client, args []string) error {
 			if len(args) == 1 {

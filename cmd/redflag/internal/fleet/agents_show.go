@@ -22,7 +22,7 @@ import (
 func newAgentsShow() *cobra.Command {
 	return patches.WithPackages(&cobra.Command{
 		Use:     "show ID",
-		Short:   "Show an agent: its condition, readiness, installed versions and the result of its last scan",
+		Short:   "Show a machine: its condition, versions, last scan and history",
 		Example: "  redflag agents show kiosk-17",
 		Args:    cli.ExactArgs("ID"),
 		RunE: cli.Connected(func(cmd *cobra.Command, client *api.Client, args []string) error {

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"os"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -28,16 +30,18 @@ func newDashboardCommand() *cobra.Command {
 	var listen, keysAt, role string
 	var keyrings []string
 	cmd := &cobra.Command{
-		Use:     "dashboard",
-		GroupID: "operate",
-		Short:   "Make the dashboard available in a browser on this machine",
+		Use:   "dashboard",
+		Short: "Use RedFlag in a browser",
 		Long: `Make the dashboard available in a browser on this machine.
 
 The pages come from this binary, so that a stolen node cannot change them. The command forwards
 their requests to a node that responds, and checks its certificate, which browsers do not accept.
-Sign in with your credential file, or at your identity provider if the file is one for redflag
-login. After 15 minutes without input the dashboard locks, and you sign in again to unlock it. The
-command runs until you stop it with Ctrl-C.
+The command runs until you stop it with Ctrl-C.
+
+Open the link that the command prints: it signs you in with your credential file. A link works
+once, within 5 minutes, so do not share it. After 15 minutes without input the dashboard locks.
+Press Enter in the terminal for a new link. If the credential file is one for redflag login, you
+sign in and unlock at your identity provider instead.
 
 The Patches page can approve updates if this machine has the signing keys. This command then
 checks and signs the set, as redflag patches approve does. The page asks for the passphrase each
@@ -55,7 +59,7 @@ time. The keys reach neither the browser nor a node.`,
 			}
 			defer l.Close()
 			d := &localDashboard{cmd: cmd, address: "http://" + l.Addr().String() + "/", keysAt: keysAt, at: at, stranger: stranger}
-			d.prepare = patches.Approver(d.client.Load, keysAt, role, keyrings)
+			d.prepare = d.lendingKeyboard(patches.Approver(d.client.Load, keysAt, role, keyrings, cmd.ErrOrStderr()))
 			if err := d.start(); err != nil {
 				return err
 			}
@@ -97,7 +101,13 @@ type localDashboard struct {
 	stranger *api.Client
 
 	client atomic.Pointer[api.Client] // has the operator's key, which a sign-in replaces
+	code   oneTimeCode
 	signIn signInState
+
+	// These are for a sign-in with the credential file.
+	operator      string
+	keyboard      *os.File   // nil unless standard input is a terminal
+	keyboardInUse sync.Mutex // held by the reader of the keyboard
 }
 
 // localAPI writes the answers of this process.
@@ -112,7 +122,12 @@ func (d *localDashboard) start() error {
 	if err != nil {
 		return err
 	}
-	return cli.Printf(d.cmd, "open %s and sign in as %s by pasting the content of the file %s\n", d.address, self.ID, d.cmd.Flag("credential").Value)
+	d.operator = self.ID
+	d.keyboard = cli.Keyboard(d.cmd.InOrStdin())
+	if d.keyboard != nil {
+		cli.PressedEnter(d.keyboard) // an earlier Enter would replace the first link at once
+	}
+	return d.printLink()
 }
 
 // connect makes the client for the present key of the credential.
@@ -160,6 +175,9 @@ func (d *localDashboard) serve(ctx context.Context, l net.Listener) error {
 	server := &http.Server{Handler: localAPI.OnlyHosts(nil, mux), ReadHeaderTimeout: 10 * time.Second}
 	stop := context.AfterFunc(ctx, func() { _ = server.Close() })
 	defer stop()
+	if d.keyboard != nil {
+		go d.printLinksOnEnter(ctx)
+	}
 	if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}

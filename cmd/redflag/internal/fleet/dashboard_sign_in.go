@@ -2,12 +2,9 @@ package fleet
 
 import (
 	"context"
-	"crypto/rand"
-	"crypto/subtle"
 	"errors"
 	"net/http"
 	"sync"
-	"time"
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
@@ -15,19 +12,11 @@ import (
 	"redflag/node/web"
 )
 
-// Every user of this machine can reach the dashboard's port. So the page gets the key of the session only for a code
-// that works once, from the terminal or from the browser's return from the provider. And only the person who has started
-// the command can sign in again, because that opens the way to the signing keys.
-
-// codeLife is how long a code for the key works.
-const codeLife = 5 * time.Minute
-
+// signInState is the sign-in at an identity provider. Only the person who has started the command can sign in again,
+// because that opens the way to the signing keys.
 type signInState struct {
 	mu      sync.Mutex
 	subject string
-	key     *api.OperatorKey
-	code    string
-	until   time.Time
 
 	beginning sync.Mutex
 	cancel    func() // ends the sign-in that is running, and waits for that
@@ -68,20 +57,15 @@ func (d *localDashboard) link() string {
 	if err != nil || (s.subject != "" && s.subject != session.Subject) { // another command has replaced it
 		return d.address
 	}
-	s.subject, s.key, s.code, s.until = session.Subject, session.Key, rand.Text(), time.Now().Add(codeLife)
-	return d.address + "#code=" + s.code
+	s.subject = session.Subject
+	return d.linkFor(session.Key, "")
 }
 
 func (d *localDashboard) addSignInRoutes(ctx context.Context, mux *http.ServeMux) {
 	for pattern, h := range map[string]web.Handler{
-		"GET /local/sign-in": func(*http.Request) (any, error) {
-			if d.at == nil {
-				return nil, nil
-			}
-			return map[string]string{"provider": d.at.Provider}, nil
-		},
+		"GET /local/sign-in":  d.waysIn,
 		"POST /local/sign-in": func(*http.Request) (any, error) { return d.signInAgain(ctx) },
-		"POST /local/session": web.WithBody(d.signIn.redeem),
+		"POST /local/session": web.WithBody(d.code.redeem),
 	} {
 		mux.Handle(pattern, localAPI.Serve(web.MaxSmallBody, func(r *http.Request) (any, error) {
 			if !isFetch(r) {
@@ -93,15 +77,15 @@ func (d *localDashboard) addSignInRoutes(ctx context.Context, mux *http.ServeMux
 	}
 }
 
-// redeem answers a code with the key.
-func (s *signInState) redeem(_ *http.Request, req struct{ Code string }) (any, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.code == "" || time.Now().After(s.until) || subtle.ConstantTimeCompare([]byte(req.Code), []byte(s.code)) != 1 {
-		return nil, api.Errorf(api.CodeUnauthenticated, "this sign-in link has expired or has already been used")
+// waysIn tells the sign-in page what to offer: the identity provider, or how the operator gets a new link.
+func (d *localDashboard) waysIn(*http.Request) (any, error) {
+	switch {
+	case d.at != nil:
+		return map[string]string{"provider": d.at.Provider}, nil
+	case d.keyboard != nil:
+		return map[string]string{"new_link": "enter"}, nil
 	}
-	s.code = ""
-	return map[string]any{"key": s.key}, nil
+	return map[string]string{"new_link": "restart"}, nil
 }
 
 // signInAgain begins a sign-in that lasts until ctx ends at most, and answers with the provider's page.
@@ -113,7 +97,7 @@ func (d *localDashboard) signInAgain(ctx context.Context) (any, error) {
 	subject := s.subject
 	s.mu.Unlock()
 	if subject == "" {
-		return nil, api.Errorf(api.CodeInvalid, "this dashboard was started without single sign-on").WithHint("sign in by pasting the content of your credential file")
+		return nil, api.Errorf(api.CodeInvalid, "this dashboard was started without single sign-on").WithHint("open a link that redflag dashboard prints, or paste the content of your credential file")
 	}
 	if s.cancel != nil {
 		s.cancel()

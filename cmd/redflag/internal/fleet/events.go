@@ -32,8 +32,7 @@ func newEventsCommand() *cobra.Command {
 	var all, follow bool
 	cmd := &cobra.Command{
 		Use:     "events [ID]",
-		GroupID: "operate",
-		Short:   "Show what needs attention, and what has happened",
+		Short:   "List and acknowledge alerts, and see what has happened",
 		Long:    eventsLong,
 		Example: "  redflag events\n  redflag events --since 24h\n  redflag events --follow --severity warning",
 		Args:    cli.AtMostOneArg,

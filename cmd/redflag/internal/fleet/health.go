@@ -13,13 +13,13 @@ import (
 func newHealthCommand() *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
-		Use:     "health",
-		GroupID: "operate",
-		Short:   "Show the health checks that do not pass; exit code 0 ok, 1 warn, 2 critical",
+		Use:   "health",
+		Short: "Show the health checks that fail, with an exit code for monitors",
 		Long: `Show the health checks of the nodes that do not pass. The exit code is 0 if all pass, 1 for a
 warning, and 2 for a critical one.
 
-The last line is the verdict of redflag status on the whole fleet. It does not affect the exit code.`,
+The last line is the verdict of redflag status on the whole fleet. It does not affect the exit code.
+To monitor the whole fleet, use redflag status --exit-code.`,
 		Example: "  redflag health && echo healthy\n  redflag health --all",
 		Args:    cli.ExactArgs(),
 		RunE: cli.Connected(func(cmd *cobra.Command, client *api.Client, _ []string) error {

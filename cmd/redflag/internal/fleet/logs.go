@@ -32,9 +32,8 @@ func newLogsCommand() *cobra.Command {
 	var follow bool
 	var limit int
 	cmd := &cobra.Command{
-		Use:     "logs",
-		GroupID: "operate",
-		Short:   "Search the logs of all nodes and agents, in chronological order",
+		Use:   "logs",
+		Short: "Search the logs of all nodes and agents",
 		Long: `Search the logs of all nodes and agents, in chronological order.
 
 Agents send their lines when they poll, so the newest can be missing for up to one

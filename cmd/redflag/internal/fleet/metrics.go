@@ -17,8 +17,7 @@ import (
 func newMetricsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "metrics",
-		GroupID: "operate",
-		Short:   "Show statistics of the last 30 days",
+		Short:   "Show success rates and durations of the last 30 days",
 		Example: `  redflag metrics updates --from 24h --by artifact`,
 	}
 	cmd.AddCommand(newMetricsUpdates())

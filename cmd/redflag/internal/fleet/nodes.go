@@ -15,7 +15,6 @@ import (
 func newNodesCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "nodes",
-		GroupID: "operate",
 		Short:   "List and remove nodes",
 		Example: "  redflag nodes --json",
 		Args:    cli.ExactArgs(),

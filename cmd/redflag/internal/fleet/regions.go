@@ -13,9 +13,8 @@ import (
 
 func newRegionsCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "regions",
-		GroupID: "operate",
-		Short:   "List regions and their coordinators",
+		Use:   "regions",
+		Short: "List regions and their coordinators",
 		Long: `List regions and their coordinators.
 
 The coordinator of a region is the one node that fetches payloads from other regions;

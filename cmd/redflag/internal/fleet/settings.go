@@ -20,9 +20,8 @@ func newSettingsCommand() *cobra.Command {
 	var agent, node string
 	var layers bool
 	cmd := &cobra.Command{
-		Use:     "settings",
-		GroupID: "operate",
-		Short:   "Show, change and undo settings",
+		Use:   "settings",
+		Short: "Show, change and undo settings",
 		Long: `Show, change and undo settings. Changes take effect without a restart.
 
 A setting can have a value for the whole cluster, a region, the agents with a label, one

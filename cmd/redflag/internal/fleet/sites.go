@@ -18,9 +18,8 @@ const notCounted = "Not counted: what apt, dnf, zypper or a container engine fet
 
 func newSitesCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "sites [NAME]",
-		GroupID: "operate",
-		Short:   "List sites, with RedFlag's data usage on their links this month",
+		Use:   "sites [NAME]",
+		Short: "List the sites, with this month's data usage on their links",
 		Long: `List sites, with RedFlag's data usage on their links this month.
 
 A site is the machines behind one link; a machine that is alone is a site, too. Its name

@@ -12,17 +12,18 @@ import (
 )
 
 func newStatusCommand() *cobra.Command {
+	var exitCode bool
 	cmd := &cobra.Command{
-		Use:     "status",
-		GroupID: "operate",
-		Short:   "Show the status of the fleet on one screen",
+		Use:   "status",
+		Short: "Show whether all is well, and what to do if not",
 		Long: `Show the status of the fleet on one screen: the machines and their conditions, the next
 patch day, the last backup, the next renewal, and what needs a person. It says "All is well" only
 if nothing needs a person and every machine is up to date.
 
-The exit code is 0 whenever a node has answered. Scripts read "problems" of --json.
+For a monitor, use --exit-code: the exit code is then 1 if something needs a person. Without the
+flag, it is 0 whenever a node has answered. With --json, "problems" lists what needs a person.
 On a machine, use redflag agent status.`,
-		Example: "  redflag status",
+		Example: "  redflag status\n  redflag status --exit-code",
 		Args:    cli.ExactArgs(),
 		RunE: cli.Connected(func(cmd *cobra.Command, client *api.Client, _ []string) error {
 			s, err := readStatus(cmd.Context(), client, nil)
@@ -32,11 +33,16 @@ On a machine, use redflag agent status.`,
 			if cli.WantsJSON(cmd) {
 				s.readCompliance(cmd.Context(), client)
 			}
-			return cli.Print(cmd, s, func(s *fleetStatus) error {
+			err = cli.Print(cmd, s, func(s *fleetStatus) error {
 				return cli.PrintOverview(cmd.OutOrStdout(), s.verdict(), s.facts(), s.Problems)
 			})
+			if err == nil && exitCode && len(s.Problems) > 0 {
+				return cli.ExitWith(cli.ExitFailed)
+			}
+			return err
 		}),
 	}
+	cmd.Flags().BoolVar(&exitCode, "exit-code", false, "exit with 1 if something needs a person")
 	cli.AddClientFlags(cmd)
 	cli.AddJSONFlag(cmd)
 	return cmd

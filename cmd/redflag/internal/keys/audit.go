@@ -20,9 +20,8 @@ func newAuditCommand() *cobra.Command {
 	var verify, asCSV bool
 	var limit int
 	cmd := &cobra.Command{
-		Use:     "audit",
-		GroupID: "trust",
-		Short:   "Show and verify the audit log",
+		Use:   "audit",
+		Short: "Show and verify the audit log",
 		Long: `Show and verify the audit log: who changed what, signed in or was refused, and from where, oldest first.
 
 --json prints the requests themselves, with the node that received them and their

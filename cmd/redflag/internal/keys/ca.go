@@ -16,9 +16,8 @@ import (
 
 func newCACommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "ca",
-		GroupID: "trust",
-		Short:   "Show and rotate the cluster's certificate authority",
+		Use:   "ca",
+		Short: "Show and rotate the cluster's certificate authority",
 		Long: `Show and rotate the cluster's certificate authority.
 
 A rotation has stages. Each starts when every node and agent has confirmed the one

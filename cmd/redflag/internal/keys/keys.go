@@ -22,9 +22,8 @@ func DefaultDir() string { return filepath.Join(cli.ConfigDir(), "keys") }
 
 func newKeysCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "keys",
-		GroupID: "trust",
-		Short:   "Create, change and show the operator's signing keys",
+		Use:   "keys",
+		Short: "Create, change and show the operator's signing keys",
 		Long: `Create, change and show the operator's signing keys.
 
 The root role says which keys are valid. The targets role says what may be installed,

@@ -16,9 +16,8 @@ import (
 
 func newOperatorCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "operator",
-		GroupID: "trust",
-		Short:   "Create, list and revoke operators and their keys",
+		Use:   "operator",
+		Short: "Give people and programs access, or revoke it",
 		Long: `Create, list and revoke operators and their keys.
 
 A person has a credential file with a key, which signs each request. Every node verifies

@@ -17,8 +17,7 @@ import (
 func newTokenCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "token",
-		GroupID: "trust",
-		Short:   "Create, list and revoke enrolment tokens",
+		Short:   "Create the tokens with which new machines and nodes enrol",
 		Example: "  redflag token create --seats 100 --label site=berlin",
 	}
 	cli.AddClientFlags(cmd)

@@ -42,7 +42,7 @@ func Ask(cmd *cobra.Command, client *api.Client, at *identity.SignIn, browse boo
 	fmt.Fprintf(out, "After you sign in, the browser goes to a localhost page. If that page does not load, copy its address from the browser's address bar and paste it here.\n")
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	return flow.Await(ctx, lines(ctx, cmd.InOrStdin()), func(err error) { cli.PrintWarning(cmd, err.Error()) }, next)
+	return flow.Await(ctx, lines(ctx, cli.ReadUntil(ctx, cmd.InOrStdin())), func(err error) { cli.PrintWarning(cmd, err.Error()) }, next)
 }
 
 // lines returns the lines of r that are not empty, until ctx ends. A read that has begun stays blocked.

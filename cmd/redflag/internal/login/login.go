@@ -14,9 +14,8 @@ import (
 func newLoginCommand() *cobra.Command {
 	var noBrowser bool
 	cmd := &cobra.Command{
-		Use:     "login",
-		GroupID: "trust",
-		Short:   "Sign in with your company's account (single sign-on), or as a CI job",
+		Use:   "login",
+		Short: "Sign in with your company's account (SSO), or as a CI job",
 		Long: `Sign in with your company's account (single sign-on), or as a CI job.
 
 This needs the credential file that your admin has written with redflag provider set. The command
@@ -62,7 +61,6 @@ func describe(self *api.Whoami) string {
 func newLogoutCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "logout",
-		GroupID: "trust",
 		Short:   "End the session of redflag login",
 		Example: "  redflag logout",
 		Args:    cli.ExactArgs(),

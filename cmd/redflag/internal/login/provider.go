@@ -23,8 +23,7 @@ import (
 func newProviderCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "provider",
-		GroupID: "trust",
-		Short:   "Set up single sign-on (SSO) with OpenID Connect, for people and CI pipelines",
+		Short:   "Set up single sign-on (SSO) with OpenID Connect",
 		Example: "  redflag provider list",
 	}
 	cli.AddClientFlags(cmd)

@@ -23,9 +23,8 @@ const (
 func newComplianceCommand() *cobra.Command {
 	var selectors []string
 	cmd := &cobra.Command{
-		Use:     "compliance",
-		GroupID: "operate",
-		Short:   "Show how well machines keep up with security updates",
+		Use:   "compliance",
+		Short: "Show how well machines keep up with security updates",
 		Long: `Show how well machines keep up with security updates.
 
 A machine is compliant if a scan of the last 8 days shows that it can see its security updates,

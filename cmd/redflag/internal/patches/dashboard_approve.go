@@ -25,15 +25,19 @@ type pageApprover struct {
 	client     func() *api.Client
 	keys, role string
 	keyrings   []string
+	terminal   io.Writer
 }
 
 // Approver returns the function with which the dashboard prepares an approval. keys is the directory
 // of the signing keys. client is called for each step, because a sign-in may lie between preview and signature.
-func Approver(client func() *api.Client, keys, role string, keyrings []string) approvals.Prepare {
-	return pageApprover{client, keys, role, keyrings}.prepare
+func Approver(client func() *api.Client, keys, role string, keyrings []string, terminal io.Writer) approvals.Prepare {
+	return pageApprover{client, keys, role, keyrings, terminal}.prepare
 }
 
 func (p pageApprover) prepare(ctx context.Context, req approvals.Request, progress func(string, int64, int64)) (*approvals.Proposal, error) {
+	if len(req.Fix) > 0 {
+		return p.prepareFix(ctx, req, progress)
+	}
 	a := &approval{}
 	cmd := a.command()
 	a.keys, a.role, a.keyrings = p.keys, p.role, p.keyrings
@@ -83,6 +87,10 @@ func (p pageApprover) check(ctx context.Context, version string) error {
 	if trust.CheckVersion(version) != nil {
 		return api.Errorf(api.CodeInvalid, badSetName, version).WithHint(setNameHint)
 	}
+	return p.checkSigner(ctx)
+}
+
+func (p pageApprover) checkSigner(ctx context.Context) error {
 	err := keys.CheckSigner(ctx, p.client(), p.keys, p.role)
 	if missing, ok := errors.AsType[*keys.MissingError](err); ok {
 		return api.Errorf(api.CodeInvalid, "%s", missing.Message).WithHint("%s; then start redflag dashboard again", missing.Hint)

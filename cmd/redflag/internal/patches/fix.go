@@ -67,7 +67,7 @@ func newPatchesFix() *cobra.Command {
 	var x fixFlags
 	cmd := &cobra.Command{
 		Use:   "fix CVE|PACKAGE...",
-		Short: "Install the fix for a CVE, or the update of a package, without waiting for patch day",
+		Short: "Install the fix for a CVE, or the update of one package, now",
 		Long:  fixLong,
 		Example: `  redflag patches fix CVE-2024-3094
   redflag patches fix CVE-2024-3094 --now
@@ -113,24 +113,15 @@ func (x *fixFlags) run(cmd *cobra.Command, client *api.Client, _ []string) error
 	if err := x.prepare(ctx, cmd, client, bar); err != nil {
 		return err
 	}
+	if err := x.openKeys(ctx, cmd); err != nil {
+		return err
+	}
 	fmt.Fprintln(cmd.ErrOrStderr(), "The machines now fetch their package lists and scan. This takes up to five minutes.")
-	found, err := x.Find(ctx)
-	bar.Done()
+	report, err := x.plan(ctx, cmd, bar)
 	if err != nil {
 		return err
 	}
-	warnUnsure(cmd, found.Unsure)
-	report := &fixReport{Finding: found, Steps: []*policy.Step{}, Problems: []string{}}
-	steps, problems, err := x.Plan(ctx, found)
-	bar.Done()
-	if err != nil {
-		return err
-	}
-	report.Steps = append(report.Steps, steps...)
-	for _, problem := range problems {
-		report.fail(cmd, problem)
-	}
-	if len(steps) > 0 {
+	if len(report.Steps) > 0 {
 		if err := x.carryOut(ctx, cmd, report); err != nil {
 			return err
 		}
@@ -138,7 +129,28 @@ func (x *fixFlags) run(cmd *cobra.Command, client *api.Client, _ []string) error
 	return x.finish(cmd, report)
 }
 
-// prepare finds all that is wrong with the command before any machine has to scan.
+// plan has the machines scan, and returns what they lack and what is to do.
+func (x *fixFlags) plan(ctx context.Context, cmd *cobra.Command, bar *cli.Bar) (*fixReport, error) {
+	found, err := x.Find(ctx)
+	bar.Done()
+	if err != nil {
+		return nil, err
+	}
+	warnUnsure(cmd, found.Unsure)
+	report := &fixReport{Finding: found, Steps: []*policy.Step{}, Problems: []string{}}
+	steps, problems, err := x.Plan(ctx, found)
+	bar.Done()
+	if err != nil {
+		return nil, err
+	}
+	report.Steps = append(report.Steps, steps...)
+	for _, problem := range problems {
+		report.fail(cmd, problem)
+	}
+	return report, nil
+}
+
+// prepare finds all that is wrong with the flags and the policies before any machine has to scan.
 func (x *fixFlags) prepare(ctx context.Context, cmd *cobra.Command, client *api.Client, bar *cli.Bar) (err error) {
 	x.Runner = newRunner(cmd, client)
 	if x.Machines, err = api.ParseSelector(x.to...); err != nil {
@@ -150,14 +162,15 @@ func (x *fixFlags) prepare(ctx context.Context, cmd *cobra.Command, client *api.
 	if x.Default, err = defaultPolicy(client, bar); err != nil {
 		return err
 	}
-	if err := x.readLocal(cmd, client); err != nil {
-		return err
-	}
+	return x.readLocal(cmd, client)
+}
+
+func (x *fixFlags) openKeys(ctx context.Context, cmd *cobra.Command) (err error) {
 	x.Keys, err = keys.Ceremony(cmd)
 	if err != nil || x.dry {
 		return err
 	}
-	return keys.CheckSigner(ctx, client, keys.Dir(cmd), x.Role)
+	return keys.CheckSigner(ctx, x.Client, keys.Dir(cmd), x.Role)
 }
 
 // readLocal reads the policies on this computer. One that is invalid is an error, because its rules would be lost.
@@ -205,7 +218,7 @@ func defaultPolicy(client *api.Client, bar *cli.Bar) (p *policy.Policy, err erro
 }
 
 // carryOut shows the steps and, if the operator agrees, takes them. The report then has what has come of them.
-func (x *fixFlags) carryOut(ctx context.Context, cmd *cobra.Command, report *fixReport) (err error) {
+func (x *fixFlags) carryOut(ctx context.Context, cmd *cobra.Command, report *fixReport) error {
 	if err := printAffected(cmd.ErrOrStderr(), report.Finding); err != nil {
 		return err
 	}
@@ -225,6 +238,11 @@ func (x *fixFlags) carryOut(ctx context.Context, cmd *cobra.Command, report *fix
 			fmt.Fprintln(cmd.ErrOrStderr(), "\nRollouts that have started go on, and no other starts.\n  next: repeat the command to continue")
 		}
 	}()
+	return x.takeAll(ctx, cmd, report)
+}
+
+// takeAll takes the steps, those with canaries first, and then has the machines scan again.
+func (x *fixFlags) takeAll(ctx context.Context, cmd *cobra.Command, report *fixReport) error {
 	later := slices.IndexFunc(report.Steps, func(s *policy.Step) bool { return len(s.After) > 0 })
 	if later < 0 {
 		later = len(report.Steps)
@@ -238,8 +256,12 @@ func (x *fixFlags) carryOut(ctx context.Context, cmd *cobra.Command, report *fix
 	if len(proved) == 0 { // nothing has started
 		return ctx.Err()
 	}
-	report.Finding, err = x.Review(ctx, report.Finding)
-	return err
+	found, err := x.Review(ctx, report.Finding)
+	if err != nil {
+		return err
+	}
+	report.Finding = found
+	return nil
 }
 
 // take starts some steps together, and waits for them. proved says by rollout whether it has succeeded.
@@ -289,10 +311,14 @@ func (report *fixReport) fail(cmd *cobra.Command, problem error) {
 	report.Problems = append(report.Problems, problem.Error())
 }
 
+func (report *fixReport) isFixed() bool {
+	onlyUnmanaged := len(report.Unmanaged) > 0 && len(report.Unmanaged) == report.Selected
+	return len(report.In(policy.FixRunning)) == len(report.Machines) && len(report.Problems) == 0 && !onlyUnmanaged
+}
+
 // finish prints the result, and returns the exit code.
 func (x *fixFlags) finish(cmd *cobra.Command, report *fixReport) (err error) {
-	onlyUnmanaged := len(report.Unmanaged) > 0 && len(report.Unmanaged) == report.Selected
-	report.Fixed = len(report.In(policy.FixRunning)) == len(report.Machines) && len(report.Problems) == 0 && !onlyUnmanaged
+	report.Fixed = report.isFixed()
 	switch {
 	case cli.WantsJSON(cmd):
 		err = cli.PrintJSON(cmd.OutOrStdout(), report)

@@ -45,10 +45,18 @@ func (x *fixFlags) printStep(cmd *cobra.Command, s *policy.Step) {
 	if len(s.After) > 0 {
 		lines = append(lines, "start: once "+strings.Join(s.After, ", ")+" has succeeded, so keep this command running, or repeat it then")
 	}
-	if s.Beside != "" {
-		lines = append(lines, "earlier rollout: "+s.Beside+" stays open until the machines' windows, and then finds nothing to do; do not abort it, because that would block the fix")
-	}
 	cli.PrintIndented(out, lines)
+	x.printStepNotes(cmd, s)
+}
+
+// printStepNotes shows what follows the rules of a step. The dashboard shows it too.
+func (x *fixFlags) printStepNotes(cmd *cobra.Command, s *policy.Step) {
+	if s.Started {
+		return
+	}
+	if s.Beside != "" {
+		cli.PrintIndented(cmd.ErrOrStderr(), []string{"earlier rollout: " + s.Beside + " stays open until the machines' windows, and then finds nothing to do; do not abort it, because that would block the fix"})
+	}
 	if s.Draft != nil {
 		x.Show(s.Draft, s.DryRun)
 	}

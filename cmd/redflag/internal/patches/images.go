@@ -18,9 +18,8 @@ import (
 
 func newImagesCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "images [IMAGE]",
-		GroupID: "operate",
-		Short:   "List the container images of machines, and bring images to them",
+		Use:   "images [IMAGE]",
+		Short: "List the container images of machines, or prefetch one",
 		Long: `List the container images of machines, and bring images to them.
 
 The list comes from the last scan of each machine, and shows the images of Docker and

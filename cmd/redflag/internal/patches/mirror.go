@@ -16,9 +16,8 @@ import (
 
 func newMirrorCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "mirror",
-		GroupID: "operate",
-		Short:   "Show the nodes' package caches, and how much data they have saved",
+		Use:   "mirror",
+		Short: "Show the nodes' package caches, and the data they have saved",
 		Long: `Show the nodes' package caches, and how much data they have saved.
 
 The nodes of a region fetch each package once, from the hosts in the setting

@@ -21,9 +21,8 @@ func newInventoryCommand() *cobra.Command {
 	var selectors []string
 	var agent, by string
 	cmd := cli.WithLimit(&cobra.Command{
-		Use:     "packages",
-		GroupID: "operate",
-		Short:   "Show which machines have a package, image or payload",
+		Use:   "packages",
+		Short: "Show which machines have a package, image or payload",
 		Long: `Show which machines have a package, image or payload.
 
 Agents report what is installed within a minute of each change, no matter who made it.

@@ -30,11 +30,11 @@ type patchesFlags struct {
 func newPatchesCommand() *cobra.Command {
 	var flags patchesFlags
 	cmd := &cobra.Command{
-		Use:     "patches",
-		GroupID: "operate",
-		Short:   "Show which operating system updates are missing on the machines",
-		Long: `Show which operating system updates are missing on the machines.
+		Use:   "patches",
+		Short: "Find and install OS updates, fix a CVE, or set up patching",
+		Long: `Find and install updates of the operating system.
 
+Without a subcommand, it lists the updates that are missing on the machines.
 The list comes from the last scan of each machine, and a scan knows only what is in the
 package lists of its machine. Agents scan once a day (agent.scan_interval) and after each
 patch set. A machine whose last scan failed, or that cannot see all security updates, is

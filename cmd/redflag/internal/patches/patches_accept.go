@@ -19,7 +19,7 @@ func newPatchesAccept() *cobra.Command {
 	var flags exceptionFlags
 	cmd := &cobra.Command{
 		Use:   "accept [PACKAGE...]",
-		Short: "Record a temporary exception for security updates that machines keep back",
+		Short: "Record a temporary exception for security updates that are kept back",
 		Long: `Record a temporary exception for security updates that machines keep back.
 
 An exception covers updates that are on hold, pinned, locked, phased or blocked by a

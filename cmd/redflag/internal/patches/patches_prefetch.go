@@ -12,7 +12,7 @@ func newPatchesPrefetch() *cobra.Command {
 	var flags rollouts.Prefetch
 	cmd := &cobra.Command{
 		Use:   "prefetch VERSION",
-		Short: "Make machines fetch the packages of a patch set, and install nothing",
+		Short: "Have machines download a patch set, without installing it",
 		Long: `Make machines fetch the packages of a patch set, and install nothing.
 
 The command creates a rollout. Each agent fetches what its own machine needs, and keeps it

@@ -66,7 +66,7 @@ func newPatchesRun() *cobra.Command {
 	var dry bool
 	cmd := &cobra.Command{
 		Use:   "run",
-		Short: "Do what is due under standing policies: approve updates, and roll them out",
+		Short: "Approve and roll out what is due under a policy, as its timer does",
 		Long:  runLong,
 		Example: `  redflag patches run -f monthly.yaml --dry-run
   redflag patches run -f monthly.yaml -f critical.yaml --keys ./timer`,

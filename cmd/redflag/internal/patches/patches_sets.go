@@ -24,7 +24,7 @@ type listedSet struct {
 func newPatchesSets() *cobra.Command {
 	return cli.WithLimit(&cobra.Command{
 		Use:     "sets",
-		Short:   "List the approved patch sets, how far the regions have their files, and all blocked versions",
+		Short:   "List the approved patch sets, and the blocked package versions",
 		Example: "  redflag patches sets --json",
 		Args:    cli.ExactArgs(),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return listSets(cmd) },

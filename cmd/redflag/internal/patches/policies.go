@@ -16,9 +16,8 @@ import (
 
 func newPoliciesCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "policies",
-		GroupID: "operate",
-		Short:   "List, show, pause and resume the policies that patch on a schedule",
+		Use:   "policies",
+		Short: "List, pause and resume the policies that patch on a schedule",
 		Long: `List, show, pause and resume the policies that patch on a schedule.
 
 A policy is a file on the computer that has the timer; redflag patches setup writes one. Each run

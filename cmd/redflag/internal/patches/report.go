@@ -17,9 +17,8 @@ func newReportCommand() *cobra.Command {
 	var selectors []string
 	var month, dir string
 	cmd := &cobra.Command{
-		Use:     "report",
-		GroupID: "operate",
-		Short:   "Write a month's security updates as HTML and CSV, for auditors",
+		Use:   "report",
+		Short: "Write a month's security updates as HTML and CSV, for auditors",
 		Long: `Write a month's security updates as HTML and CSV, for auditors.
 
 The report says what was patched, what was missing at the end of the month and since when,

@@ -20,7 +20,7 @@ func newPatchesScan() *cobra.Command {
 	var urgent bool
 	cmd := &cobra.Command{
 		Use:   "scan",
-		Short: "Have machines look for missing updates now, and wait for the result",
+		Short: "Have machines look for missing updates now",
 		Long: `Have machines look for missing updates now, and wait for the result.
 
 A scan changes nothing. Agents also scan by themselves, once a day and after each patch set or deb.

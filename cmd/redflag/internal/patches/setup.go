@@ -71,7 +71,7 @@ func newPatchesSetup() *cobra.Command {
 	var start bool
 	cmd := &cobra.Command{
 		Use:   "setup",
-		Short: "Make the enrolled machines patch themselves",
+		Short: "Set up patching on a schedule, with a canary and mail",
 		Long:  setupLong,
 		Example: `  redflag patches setup
   redflag patches setup --canary till-1 --mail ops@example.org --smtp smtp://mail.example.org --yes`,

@@ -19,10 +19,14 @@ import (
 func newCommandsCommand() *cobra.Command {
 	var f commandFilter
 	cmd := &cobra.Command{
-		Use:     "commands [ID]",
-		GroupID: "operate",
-		Short:   "List, show, retry and cancel commands",
+		Use:   "commands [ID]",
+		Short: "Show the jobs of single machines with their logs, or retry them",
+		Long: `Show the jobs of single machines with their logs, or retry them.
+
+A command is the job of one machine in a rollout. The list begins with those of
+the newest rollout, and ends with the archived ones.`,
 		Example: `  redflag commands --rollout r-01K9 --failed
+  redflag commands --agent kiosk-17 --since 7d --csv
   redflag commands show r-01K9:kiosk-17
   redflag commands retry r-01K9:kiosk-17`,
 		Args: cli.AtMostOneArg,
@@ -120,19 +124,6 @@ func (f *commandFilter) list(cmd *cobra.Command) error {
 	err = cli.PrintTable(cmd.OutOrStdout(), none, commandColumns, rows)
 	notes.Print(cmd.OutOrStdout())
 	return err
-}
-
-func newCommandsList() *cobra.Command {
-	var f commandFilter
-	cmd := &cobra.Command{
-		Use:     "list",
-		Short:   "List commands, newest rollout first, archived commands last",
-		Example: "  redflag commands list --agent kiosk-17 --since 7d --csv",
-		Args:    cli.ExactArgs(),
-		RunE:    func(cmd *cobra.Command, _ []string) error { return f.list(cmd) },
-	}
-	f.add(cmd)
-	return cmd
 }
 
 func newCommandsShow() *cobra.Command {

@@ -16,9 +16,8 @@ import (
 func newDesiredCommand() *cobra.Command {
 	var agent string
 	cmd := &cobra.Command{
-		Use:     "desired",
-		GroupID: "operate",
-		Short:   "Show which versions agents should have, and which do not have them",
+		Use:   "desired",
+		Short: "Show which versions machines should have, and which lack them",
 		Long: `Show which versions agents should have, and which do not have them.
 
 An install rollout assigns its version to the agents that its selector matches, wave by wave.

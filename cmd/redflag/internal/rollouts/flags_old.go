@@ -1,8 +1,6 @@
 package rollouts
 
 import (
-	"slices"
-
 	"github.com/spf13/pflag"
 
 	"redflag/api"
@@ -16,9 +14,10 @@ func (p *planFlags) addOld(f *pflag.FlagSet) {
 	cli.HideFlag(f, "dynamic")
 }
 
-// taughtKinds returns the kinds that the help of --kind lists. "--kind rollback" is the same as --rollback.
-func taughtKinds() []api.Kind {
-	return slices.DeleteFunc(slices.Clone(api.Kinds), func(k api.Kind) bool { return k == api.KindRollback })
+// addOldYes adds the --yes of "rollout create --kind reboot", which does the same as "agents reboot".
+func addOldYes(f *pflag.FlagSet, yes *bool) {
+	f.BoolVar(yes, "yes", false, yesRebootHelp)
+	cli.HideFlag(f, "yes")
 }
 
 // refuseOldKind returns an error that names the replacement if kind is obsolete, and nil otherwise.

@@ -16,9 +16,8 @@ import (
 func newPoolsCommand() *cobra.Command {
 	var region string
 	cmd := &cobra.Command{
-		Use:     "pools",
-		GroupID: "operate",
-		Short:   "Show the pool, the agents that run tasks for the cluster, and give it tasks",
+		Use:   "pools",
+		Short: "Show the agents that run tasks for the cluster, or start a task",
 		Long: `Show the pool, the agents that run tasks for the cluster, in order of preference.
 
 A task goes to one agent of the pool. The setting pool.members selects the agents,

@@ -30,8 +30,7 @@ const (
 func newRolloutCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "rollout",
-		GroupID: "operate",
-		Short:   "Create, show, pause, abort and roll back rollouts",
+		Short:   "Install a version in waves; watch, pause or roll back a rollout",
 		Example: "  redflag rollout create app --version 1.4.0 --to region:eu-west --watch",
 	}
 	cli.AddClientFlags(cmd)
@@ -49,15 +48,18 @@ func newRolloutCreate() *cobra.Command {
 	kind := string(api.KindInstall)
 	cmd := &cobra.Command{
 		Use:   "create [ARTIFACT]",
-		Short: "Create a rollout: install a version, roll back, scan or run another kind of command",
+		Short: "Install a version or a patch set on the selected machines",
+		Long: `Install a version or a patch set on the selected machines.
+
+ARTIFACT is software that you have published, or the name of an approved patch set.
+To reboot machines, update their agents or run a script, see redflag agents --help.`,
 		Example: `  redflag rollout create app --version 1.4.0 --to all --watch
-  redflag rollout create app@1.4.0 --to all --dry-run
-  redflag rollout create app@1.4.0 --to region:eu-west --to label:role=kiosk
+  redflag rollout create app --version 1.4.0 --to all --dry-run
+  redflag rollout create app --version 1.4.0 --to region:eu-west --to label:role=kiosk
   redflag rollout create app --version 1.4.0 --to all --wave 5 --wave 25% --success-threshold 95 \
       --window "mon-fri 22:00-04:00 Europe/Berlin" --gate disk=2GiB,power
   redflag rollout create 2026-12 --to all --wave label:ring=canary --wave 25% --soak 24h --window "sat 02:00-05:00 Europe/Berlin"
-  redflag rollout create app@1.4.0 --to label:role=till --fetch-ahead --window "sun 02:00-05:00" --per-site 1
-  redflag rollout create --kind scan --to label:role=kiosk --window "daily 22:00-04:00"`,
+  redflag rollout create app --version 1.4.0 --to label:role=till --fetch-ahead --window "sun 02:00-05:00" --per-site 1`,
 		Args: cli.AtMostOneArg,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var err error
@@ -100,12 +102,12 @@ func newRolloutCreate() *cobra.Command {
 	f := cmd.Flags()
 	f.StringArrayVar(&to, "to", nil, cli.ToHelp)
 	f.StringVar(&req.Version, "version", "", "version to install")
-	f.StringVar(&kind, "kind", kind, fmt.Sprintf("kind of command, one of %v", taughtKinds()))
+	f.StringVar(&kind, "kind", kind, "kind of command: install, scan (for a scan with waves, a window or a reason) or collect_specs")
 	f.BoolVar(&req.AllowUnknownKind, "allow-unknown-kind", false, "allow a kind that this version does not know, for newer agents")
 	f.BoolVar(&rollback, "rollback", false, "return the selected machines to the version that each had before; to undo a rollout, use redflag rollout rollback")
 	f.BoolVar(&watch, "watch", false, watchHelp)
 	f.BoolVar(&dry, "dry-run", false, "create nothing, but show each site's estimated download and its duration, whether it fits into the monthly data cap, and any warnings")
-	f.BoolVar(&yes, "yes", false, yesRebootHelp)
+	addOldYes(f, &yes)
 	f.StringVar(&req.Reason, "reason", "", "reason for the audit log and the report, such as the number of a change request")
 	plan.add(cmd)
 	f.StringVar(&req.ID, "rollout-id", "", rolloutIDHelp)

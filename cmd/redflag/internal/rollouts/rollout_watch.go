@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"os"
 	"sync"
 	"time"
 
@@ -54,7 +53,7 @@ func ExitCodeOf(r api.Rollout) error {
 // Await shows progress until the rollout has finished or halted, is paused without a command left, or has only offline
 // or lost agents left.
 func Await(cmd *cobra.Command, client *api.Client, id string) (api.Rollout, error) {
-	screen := NewRegionScreen(os.Stderr)
+	screen := NewRegionScreen(cmd.ErrOrStderr())
 	answered := true
 	var forecastAt, drawnAt time.Time
 	began := time.Now()

@@ -25,8 +25,10 @@ type RegionScreen struct {
 }
 
 // NewRegionScreen returns a RegionScreen that writes to out.
-func NewRegionScreen(out *os.File) *RegionScreen {
-	return &RegionScreen{out: out, live: cli.IsTerminal(out)}
+func NewRegionScreen(out io.Writer) *RegionScreen {
+	out = cli.Raw(out)
+	file, isFile := out.(*os.File)
+	return &RegionScreen{out: out, live: isFile && cli.IsTerminal(file)}
 }
 
 // Draw shows the current state of a rollout.

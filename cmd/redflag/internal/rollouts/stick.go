@@ -34,8 +34,8 @@ func newStickCommand() *cobra.Command {
 	var rollout string
 	var to []string
 	cmd := &cobra.Command{
-		Use: "stick DIR", GroupID: "operate",
-		Short: "Write the files of a rollout to a USB stick, for an offline update",
+		Use:   "stick DIR",
+		Short: "Write a rollout's files to a USB stick, for an offline update",
 		Long: `Write an offline update to a USB stick, or to any folder. It has the files that the selected
 machines need for a rollout: its payload, the lists and packages of a patch set, and the layers
 of public images. At the site, redflag agent import on any one machine gives the files to all,

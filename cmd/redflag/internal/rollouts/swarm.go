@@ -18,8 +18,8 @@ import (
 
 func newSwarmCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "swarm", GroupID: "operate",
-		Short:   "List the payloads that are distributed, and show who sends them to whom",
+		Use:     "swarm",
+		Short:   "Show the peer-to-peer downloads: who sends what to whom",
 		Example: "  redflag swarm\n  redflag swarm show r-01K9 --watch",
 	}
 	cli.AddClientFlags(cmd)

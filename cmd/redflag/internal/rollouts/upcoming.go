@@ -23,9 +23,8 @@ func newUpcomingCommand() *cobra.Command {
 	var to []string
 	var within time.Duration
 	cmd := &cobra.Command{
-		Use:     "upcoming",
-		GroupID: "operate",
-		Short:   "Show which machines will change or reboot, and what waits for a person",
+		Use:   "upcoming",
+		Short: "Show what will change or reboot, and what waits for a person",
 		Long: `Show which machines will change or reboot, and what waits for a person.
 
 Times are in this computer's zone, or that of TZ. No machine changes before its time unless an
