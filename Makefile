@@ -127,7 +127,7 @@ $(GOBIN)/provider: $(wildcard e2e/provider/*.*)
 e2e/provider/npm/node_modules: e2e/provider/npm/package-lock.json
 	cd $(@D) && npm ci --ignore-scripts --no-audit --no-fund --loglevel=error
 
-test-dashboard: dashboard $(GOBIN)/provider e2e/provider/npm/node_modules $(TESTERS) ## Test the dashboard with chromium and a real cluster (PICTURES=1 saves pictures of all pages)
+test-dashboard: dashboard $(GOBIN)/provider e2e/provider/npm/node_modules $(TESTERS) ## Test the dashboard with chromium and a real cluster (PICTURES=1 saves pictures of all pages, and the manual's)
 	@$(call RUN_TESTS,REDFLAG_DASHBOARD=$(if $(PICTURES),pictures,1),,./e2e/dashboard)
 
 test-manual: package $(GOBIN)/provider $(TESTERS) ## Type the manual on machines with the package (root)

@@ -129,7 +129,7 @@ var suites = []suite{
 		command: "REDFLAG_FLEET=100000 " + goTest("./e2e/scale", "TestFleet"),
 		rows:    fleetRows,
 	},
-	confined, operatorSide,
+	confined, operatorSide, overview, openOverview,
 	{
 		id: "herds", title: "Herds",
 		about: "20,000 agents poll one node with the default settings. First the node is killed and started\n" +

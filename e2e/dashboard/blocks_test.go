@@ -58,7 +58,7 @@ func (b *browser) haltsAndReleases(m *harness.Mesh, canary *harness.PrivateRoot,
 	b.open("/rollouts/bad")
 	b.click("Abort…")
 	b.see("This blocks the package versions")
-	b.confirm("Abort for 1 agent")
+	b.confirm("Abort for 1 machine")
 	b.seeBlocked("was aborted")
 
 	b.open("/patches")
@@ -72,7 +72,7 @@ func (b *browser) haltsAndReleases(m *harness.Mesh, canary *harness.PrivateRoot,
 	b.confirm("Unblock")
 	b.until("nothing is blocked", "!"+blocksCard)
 	b.open("/rollouts/other")
-	b.see("1 of 1 agent finished")
+	b.see("1 of 1 machine finished")
 	require.Equal(b.t, "3.0 install ok installed", canary.Dpkg("shop"))
 }
 

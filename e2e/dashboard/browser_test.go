@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -16,7 +15,6 @@ import (
 	"time"
 
 	"github.com/chromedp/cdproto/cdp"
-	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/cdproto/input"
 	"github.com/chromedp/cdproto/log"
 	"github.com/chromedp/cdproto/network"
@@ -25,9 +23,9 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/stretchr/testify/require"
 
+	"redflag/e2e/browsertest"
 	"redflag/e2e/harness"
 	"redflag/internal/testing/testwait"
-	"redflag/internal/testing/tier"
 )
 
 // dashboardDir is where the pages' source, their build and the screenshots are.
@@ -35,7 +33,7 @@ const dashboardDir = harness.Repository + "/node/dashboard"
 
 // dashboardTest is the environment variable that make test-dashboard sets. Without it, the test
 // of the dashboard is skipped, because it needs a browser. With the value "pictures", the test
-// saves pictures of all pages, which takes twice as long.
+// saves pictures of all pages and those of the manual, which takes much longer.
 const dashboardTest = "REDFLAG_DASHBOARD"
 
 // needDashboard returns the path of the browser to drive.
@@ -72,20 +70,7 @@ func newBrowser(m *harness.Mesh, chromium, base string) *browser {
 	t.Helper()
 	axe, err := os.ReadFile(filepath.Join(dashboardDir, "node_modules", "axe-core", "axe.min.js"))
 	require.NoError(t, err, "run make dashboard")
-	opts := append(chromedp.DefaultExecAllocatorOptions[:],
-		chromedp.ExecPath(chromium), chromedp.NoSandbox, chromedp.WindowSize(desktop, 900),
-		// An emulated GPU and animations only cost time.
-		chromedp.Flag("disable-gpu", true), chromedp.Flag("disable-software-rasterizer", true), chromedp.Flag("force-prefers-reduced-motion", true),
-		chromedp.Flag("disable-component-update", true), chromedp.Flag("disable-quic", true),
-		chromedp.Flag("force-color-profile", "srgb"),
-		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost"),
-		chromedp.Flag("ignore-certificate-errors", strings.HasPrefix(base, "https:")), // a test's own CA
-		chromedp.UserDataDir(t.TempDir()),
-	)
-	ctx, stop := chromedp.NewExecAllocator(context.Background(), opts...)
-	t.Cleanup(stop)
-	ctx, closeTab := chromedp.NewContext(ctx)
-	t.Cleanup(closeTab)
+	ctx := browsertest.NewTab(t, chromium, chromedp.Flag("ignore-certificate-errors", strings.HasPrefix(base, "https:"))) // a test's own CA
 	b := &browser{t: t, ctx: ctx, base: base, axe: string(axe), bin: m.Bin, known: map[string]bool{}}
 	require.NoError(t, chromedp.Listen(ctx, b.listen))
 	_, err = chromedp.Call(ctx, network.Enable, network.EnableParams{})
@@ -333,100 +318,6 @@ func (b *browser) key(key, code string) {
 	}
 }
 
-// accessible fails on what axe finds to be serious. It is for settled pages.
-func (b *browser) accessible(name, options string) {
-	b.t.Helper()
-	type violation struct {
-		ID     string   `json:"id"`
-		Impact string   `json:"impact"`
-		Help   string   `json:"help"`
-		HTML   []string `json:"html"`
-	}
-	ctx, cancel := context.WithTimeout(b.ctx, testwait.Patience)
-	defer cancel()
-	if b.eval("typeof axe") != "object" {
-		_, err := chromedp.Run(ctx, chromedp.Evaluate[int](b.axe+"; 0"))
-		require.NoError(b.t, err, "axe loads")
-	}
-	found, err := chromedp.Run(ctx, chromedp.Evaluate[[]violation](
-		`axe.run(document, {resultTypes: ['violations'], `+options+`}).then(r => r.violations.map(v => ({id: v.id, impact: v.impact, help: v.help, html: v.nodes.slice(0, 3).map(n => n.html)})))`,
-		chromedp.EvalAwaitPromise))
-	require.NoError(b.t, err, "axe runs on %s", name)
-	for _, v := range found {
-		if v.Impact == "serious" || v.Impact == "critical" || v.ID == "landmark-unique" {
-			b.t.Errorf("%s: axe finds %s (%s): %v", name, v.ID, v.Help, v.HTML)
-		}
-	}
-}
-
-// shoot checks that a settled page fits a phone. The long form, and every run that takes pictures, also has axe
-// check it in both colour schemes.
-func (b *browser) shoot(name string) {
-	b.t.Helper()
-	b.settled()
-	b.offers()
-	b.scheme("light")
-	b.resize(phone)
-	b.eval(`[...document.querySelectorAll("details.rf-card")].slice(0, 5).forEach(d => d.open = true)`)
-	b.fits(name)
-	b.picture(name, "light", phone)
-	if !tier.Long() && !takesPictures() && !slices.Contains(alwaysChecked, name) {
-		b.resize(desktop)
-		return
-	}
-	b.scheme("dark")
-	b.picture(name, "dark", phone)
-	b.resize(desktop)
-	b.picture(name, "dark", desktop)
-	b.accessible(name+" dark", `runOnly: ["color-contrast", "link-in-text-block"]`) // only colours differ
-	b.scheme("light")
-	b.resize(desktop)
-	b.picture(name, "light", desktop)
-	b.accessible(name+" light", "")
-}
-
-// alwaysChecked lists the views that axe checks in the short form too. Together they have
-// tables, forms, charts, a dialog, and the colours of each state.
-var alwaysChecked = []string{"overview", "new-rollout", "confirm", "rollout-failed", "metrics", "fleet-agents"}
-
-func takesPictures() bool { return os.Getenv(dashboardTest) == "pictures" }
-
-// The widths of the screens, in pixels.
-const phone, desktop = 390, 1440
-
-func (b *browser) resize(width int64) {
-	b.t.Helper()
-	call(b, emulation.SetDeviceMetricsOverride, emulation.SetDeviceMetricsOverrideParams{
-		Width: width, Height: 900, DeviceScaleFactor: 1, Mobile: width == phone,
-	})
-	b.drawn()
-}
-
-func (b *browser) scheme(name string) {
-	b.t.Helper()
-	call(b, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{
-		{Name: "prefers-color-scheme", Value: name},
-	}})
-	b.until("the scheme is "+name, `document.documentElement.dataset.mantineColorScheme === "`+name+`"`)
-	b.until("the colours have stopped fading", `!document.getAnimations().some(a => a instanceof CSSTransition && a.transitionProperty.endsWith("color"))`)
-}
-
-// fits fails if the page, a table or a chart has to be scrolled sideways.
-func (b *browser) fits(name string) {
-	b.t.Helper()
-	wide := b.eval(`[...document.querySelectorAll("html, .rf-table")].filter(e => e.scrollWidth > e.clientWidth + 1).map(e => e.ariaLabel ?? "the page")`)
-	if wide != "" {
-		b.t.Errorf("%s: too wide for a phone: %s", name, wide)
-	}
-}
-
-func (b *browser) picture(name, scheme string, width int) {
-	if takesPictures() {
-		b.eval("scrollTo(0, 0)")
-		b.shot(fmt.Sprintf("%s-%s-%d", name, scheme, width))
-	}
-}
-
 // drawn waits until the browser has drawn the page as it is now.
 func (b *browser) drawn() {
 	b.t.Helper()
@@ -437,11 +328,24 @@ func (b *browser) drawn() {
 	require.NoError(b.t, err)
 }
 
+// shot saves a picture of the whole page, or of the window if a dialog is open.
 func (b *browser) shot(name string) {
-	dir := filepath.Join(dashboardDir, "screenshots")
+	b.capture(filepath.Join(dashboardDir, "screenshots"), name, b.eval(`document.querySelector('[role="dialog"]')`) == "null")
+}
+
+// illustrate saves the window as a picture of the manual, if the test takes pictures.
+func (b *browser) illustrate(name string) {
+	if takesPictures() {
+		b.settled()
+		b.scheme("light")
+		b.resize(desktop)
+		b.capture(filepath.Join(harness.Repository, "docs", "images"), name, false)
+	}
+}
+
+func (b *browser) capture(dir, name string, beyond bool) {
 	ctx, cancel := context.WithTimeout(b.ctx, testwait.Patience)
 	defer cancel()
-	beyond := b.eval(`document.querySelector('[role="dialog"]')`) == "null"
 	var png []byte
 	res, err := chromedp.Call(ctx, page.CaptureScreenshot, page.CaptureScreenshotParams{
 		Format: page.CaptureScreenshotFormatPng, CaptureBeyondViewport: &beyond,

@@ -40,9 +40,9 @@ func TestDashboardChanges(t *testing.T) {
 	agent.Kill()
 	b.aborts(m)
 	gone.Kill()
-	b.open("/nodes")
+	b.open("/health")
 	b.see("Remove…")
-	b.shoot("nodes-lost")
+	b.shoot("health-lost")
 	b.click("Remove…") // only a node that does not answer has it
 	b.confirm("Remove 1 node")
 	m.Eventually("the node is removed", func() bool { return !strings.Contains(m.Run("nodes"), "n3") })
@@ -135,7 +135,7 @@ func (b *browser) soaks(m *harness.Mesh) {
 	b.see("1 machine in 1 site: about")
 	b.shoot("new-rollout-soak")
 	b.click("Create…")
-	b.confirm("Start on 1 agent")
+	b.confirm("Start on 1 machine")
 	b.see("Waiting for the soak of 1 agent: 1 h 59 min left")
 	b.shoot("rollout-soaking")
 	require.NoError(b.t, os.WriteFile(m.Path("broken"), nil, 0o600))
@@ -154,9 +154,9 @@ func (b *browser) fetchesAhead(m *harness.Mesh) {
 	b.see("--fetch-ahead --per-site 1 --override-holds-after 72h")
 	b.shoot("new-rollout-timing")
 	b.click("Create…")
-	b.confirm("Start on 1 agent")
+	b.confirm("Start on 1 machine")
 	b.see("stocktaking")
-	b.see("1 of 1 agent")
+	b.see("1 of 1 machine")
 	b.shoot("rollout-held")
 }
 
@@ -167,10 +167,10 @@ func (b *browser) aborts(m *harness.Mesh) {
 	}
 	b.open("/commands/first:a1")
 	b.click("Cancel…")
-	b.confirm("Cancel on 1 agent")
+	b.confirm("Cancel on 1 machine")
 	m.Eventually("the command is cancelled", func() bool { return m.CommandOf(harness.Rollout{ID: "first"}, "a1").State == "cancelled" })
 	b.open("/rollouts/second")
 	b.click("Abort…")
-	b.confirm("Abort for 1 agent")
+	b.confirm("Abort for 1 machine")
 	m.Eventually("the rollout is cancelled", func() bool { return m.CommandOf(harness.Rollout{ID: "second"}, "a1").State == "cancelled" })
 }

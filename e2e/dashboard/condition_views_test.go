@@ -73,7 +73,7 @@ var conditionViews = []struct {
 		v.shows(v.Run("sites", "--csv"), members(all), `(?m)^shop-of-{agent},.*,{words}: 1\r?$`)
 		v.shows(v.Run("sites", "show", "shop-of-"+all[0].Agent), all[:1], `(?m)^conditions {words}: 1$`)
 	}},
-	{"patches fix", []string{"policy/fix_find.go", "patches/fix_print.go"}, func(v *viewer, all machines) {
+	{"patches fix", []string{"policy/fix_find.go", "patches/fix_print.go", "fix/Course.tsx"}, func(v *viewer, all machines) {
 		lacking := only(all, func(m api.AgentCondition) bool { return m.Agent == conditionRows[api.ConditionNeedsUpdates].agent })
 		text := v.Run("patches", "fix", "shop", "--to", "agent:"+lacking[0].Agent, "--dry-run", "--json")
 		v.shows(text, lacking, `(?s)"agent": "{agent}".*"code": "{code}"`)
@@ -94,7 +94,7 @@ var conditionViews = []struct {
 			v.shows(alerts, namedBy(all, e), `{agent} +{words}: `)
 		}
 	}},
-	{"dashboard: overview and patches", []string{"pages/Overview.tsx", "overview/Attention.tsx", "pages/Patches.tsx"}, func(v *viewer, all machines) {
+	{"dashboard: overview and patches", []string{"overview/Fleet.tsx", "overview/Attention.tsx", "pages/Patches.tsx"}, func(v *viewer, all machines) {
 		for _, path := range []string{"/", "/patches"} {
 			v.browser.open(path)
 			for _, m := range members(all) {
@@ -103,7 +103,16 @@ var conditionViews = []struct {
 				}
 			}
 			v.browser.see("1 of ")
-			v.browser.until("no figure is green", `!document.querySelector(".rf-stat .rf-ok")`)
+			v.browser.until("no figure is green", `!document.querySelector(".rf-stat .rf-ok, .rf-answer .rf-ok")`)
+		}
+	}},
+	{"dashboard: the picture of the sites", []string{"overview/Fleet.tsx"}, func(v *viewer, all machines) {
+		v.browser.open("/")
+		for _, m := range members(all) {
+			v.browser.click("shop-of-" + m.Agent + ": 1 " + m.Code.Words())
+			v.browser.seeRow(m.Agent, m.Code.Words())
+			v.browser.see("1 of ")
+			v.browser.click("Overview")
 		}
 	}},
 	{"dashboard: agents", []string{"pages/Agents.tsx", "agents/AgentTable.tsx"}, func(v *viewer, all machines) {
@@ -119,7 +128,8 @@ var conditionViews = []struct {
 		for _, m := range all {
 			v.browser.open("/agents/" + m.Agent)
 			v.browser.until(m.Agent+" has a condition", card)
-			v.shows(v.browser.eval(card+".innerText"), machines{m}, `Now\s*{words}\s*Cause\s*{cause}`)
+			text := weekday.ReplaceAllString(v.browser.eval(card+".innerText"), "")
+			v.shows(text, machines{m}, `Now\s*{words}\s*Cause\s*{cause}`)
 		}
 	}},
 	{"dashboard: sites", []string{"sites/SiteTable.tsx", "pages/Site.tsx"}, func(v *viewer, all machines) {
@@ -137,6 +147,9 @@ var conditionViews = []struct {
 		}
 	}},
 }
+
+// weekday matches what a page puts before a time.
+var weekday = regexp.MustCompile(`\b(Mon|Tue|Wed|Thu|Fri|Sat|Sun) `)
 
 // noViews has the files that decide or define conditions.
 var noViews = []string{"node/conditions/", "node/observations.go", "node/lifecycle.go", "ui/Condition.tsx"}

@@ -84,7 +84,7 @@ func TestEveryViewAgreesOnEveryCondition(t *testing.T) {
 	v.browser.see("Needs attention")
 
 	v.agreeOn(slices.DeleteFunc(slices.Clone(api.ConditionCodes), func(c api.ConditionCode) bool { return c == api.ConditionOverdue })...)
-	v.browser.visit("conditions-overview", "/", "Up to date")
+	v.browser.visit("conditions-overview", "/", "machines up to date")
 	v.browser.visit("conditions-agents", "/agents", "till-9")
 	v.browser.visit("conditions-agent", "/agents/till-4", "Next step")
 	v.browser.visit("conditions-compliance", "/patches?tab=compliance", "Conditions")

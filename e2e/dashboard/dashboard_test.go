@@ -36,12 +36,12 @@ func TestDashboard(t *testing.T) {
 	m.Publish("1.0.0", harness.Random(1, 3<<20))
 	m.Publish("1.1.0", harness.Random(2, 3<<20))
 	b.open("/agents")
-	b.see("6 agents match, 6 online")
+	b.see("6 machines match, 6 online")
 	b.click("Roll out to these…")
 	b.fill("Waves", "1000")
 	b.fill("Spare disk space", "1500")
 	b.see("--to all --wave 1000 ")
-	b.see("--gate disk=1500GiB")
+	b.see("--gate disk=1500GB")
 	b.see("--success-threshold 100 --max-failure-ratio 10 ")
 	b.refill("Open the next wave at", "75")
 	b.see("--success-threshold 75 --max-failure-ratio 25 ")
@@ -57,6 +57,7 @@ func TestDashboard(t *testing.T) {
 	b.debugsOne(m)
 	b.paints(m)
 	b.outlivesItsSession(m)
+	b.watchesHealth(m)
 	b.keyboard()
 	b.everyPage()
 	b.readsDelegatedKey(m)
@@ -69,8 +70,10 @@ func TestDashboard(t *testing.T) {
 	procs["n3"].Kill()
 	b.see("No answer from n3")
 	b.shoot("incomplete")
-	b.open("/nodes")
-	b.see("n3")
+	b.click("Health")
+	b.seeRow("n3", "does not answer")
+	b.until("a node stands in", `/^ap\s+n[12] stands in/m.test(document.querySelector('section[aria-label="Regions"]').innerText)`)
+	b.shoot("health-stand-in")
 	procs["n1"].Kill()
 	b.see("This page is out of date")
 	b.shoot("stale")
@@ -98,10 +101,10 @@ func (b *browser) installs(m *harness.Mesh) {
 	b.until("a rollout needs agents", `[...document.querySelectorAll("button")].find(e => e.innerText === "Create…").disabled`)
 	b.fill("Regions", "eu")
 	b.click("eu")
-	b.see("2 agents in 1 region")
+	b.see("2 machines in 1 region")
 	b.fill("Regions", "us")
 	b.click("us")
-	b.see("4 agents in 2 regions")
+	b.see("4 machines in 2 regions")
 	b.run("leave the field", chromedp.KeyEvent(kb.Escape))
 	b.fill("Order of regions", "us"+kb.ArrowDown+kb.Enter)
 	b.see("the rest")
@@ -115,10 +118,10 @@ func (b *browser) installs(m *harness.Mesh) {
 	b.see("redflag rollout create app --version 1.0.0 --to region:eu,us --region-order us --success-threshold 100 --max-failure-ratio 10 --window 'daily 00:00-24:00 UTC' --watch")
 	b.shoot("new-rollout")
 	b.click("Create…")
-	b.see("Start on 4 agents")
+	b.see("Start on 4 machines")
 	b.shoot("confirm")
-	b.confirm("Start on 4 agents")
-	b.see("4 of 4 agents finished")
+	b.confirm("Start on 4 machines")
+	b.see("4 of 4 machines finished")
 	b.see("done")
 	require.Equal(b.t, string(harness.Random(1, 3<<20)), m.Installed("kiosk-1"))
 	b.see("us, then the rest")
@@ -138,9 +141,9 @@ func (b *browser) failsForAll() {
 	b.open("/rollouts?artifact=app")
 	b.click("app 1.1.0")
 	b.click("Roll back…")
-	b.confirm("Roll back 6 agents")
+	b.confirm("Roll back 6 machines")
 	b.see("app rollback")
-	b.see("6 of 6 agents finished")
+	b.see("6 of 6 machines finished")
 }
 
 // rollsBack takes one machine back to the version before.
@@ -153,8 +156,8 @@ func (b *browser) rollsBack(m *harness.Mesh) {
 	b.shoot("agent")
 	b.click("Roll back…")
 	b.see("This affects one machine")
-	b.confirm("Roll back 1 agent")
-	b.see("1 of 1 agent finished")
+	b.confirm("Roll back 1 machine")
+	b.see("1 of 1 machine finished")
 	require.Equal(b.t, string(harness.Random(1, 3<<20)), m.Installed("kiosk-1"))
 }
 
@@ -184,11 +187,11 @@ func (b *browser) keyboard() {
 	press("g")
 	press("a")
 	b.until("g a goes to the agents", `location.pathname === "/agents"`)
-	b.see("6 agents match")
+	b.see("6 machines match")
 	b.key("/", "Slash") // as a key and no more: the page moves the cursor before a character comes
 	press("region:us")
 	b.until("the filter is in the URL", `location.search.includes("region")`)
-	b.see("2 agents match")
+	b.see("2 machines match")
 	press(kb.Escape)
 	press("?")
 	b.see("Keyboard shortcuts")
@@ -207,7 +210,7 @@ func (b *browser) everyPage() {
 	for _, p := range []struct{ name, path, says string }{
 		{"overview", "/", "Needs attention"},
 		{"agents", "/agents", "kiosk-6"},
-		{"agents-none", "/agents?select=region:mars", "No agent matches"},
+		{"agents-none", "/agents?select=region:mars", "No machine matches"},
 		{"rollouts", "/rollouts", "app 1.1.0"},
 		{"upcoming", "/upcoming", "Timeline"},
 		{"history", "/commands", "kiosk-6"},
@@ -219,10 +222,13 @@ func (b *browser) everyPage() {
 		{"approve-at-node", "/patches/approve", "nodes have no signing keys"},
 		{"metrics", "/trends", "By artifact"},
 		{"logs", "/logs", "Logs"},
-		{"nodes", "/nodes", "caught up"},
-		{"settings", "/settings", "poll.idle"},
+		{"health", "/nodes", "caught up"}, // the page's former address
+		{"tasks", "/tasks", "Remove a machine"},
+		{"fix-at-node", "/patches/fix", "nodes have no signing keys"},
+		{"settings-search", "/settings?q=quota", "Cache on a node"},
+		{"settings", "/settings", "Poll interval"},
 		{"settings-history", "/settings?tab=history", "debug"},
-		{"settings-layer", "/settings?layer=region:eu", "the nodes and agents of eu"},
+		{"settings-layer", "/settings?layer=region:eu", "the nodes and machines of eu"},
 		{"trust", "/trust", "Required signatures"},
 		{"policies", "/patches?tab=policies", "No policy has reported"},
 		{"tokens", "/trust?tab=tokens", "Enrolment tokens"},

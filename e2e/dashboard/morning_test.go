@@ -15,18 +15,18 @@ import (
 // answersEvents finds the failed rollout and the silent machine on the first page.
 func (b *browser) answersEvents(m *harness.Mesh, bad *harness.PrivateRoot) {
 	b.open("/")
-	b.see("(install patches 2026.10) failed on 1 of 2 machines")
+	b.see("the rollout of patches 2026.10 failed on 1 of 2 machines")
 	b.see("till-paris-1 is silent")
 	b.see("silent: 1")
 	b.shoot("fleet-overview")
 	press := func(button string) {
-		b.run(button, chromedp.Click(`//li[contains(., "patches 2026.10")]//button[normalize-space(.)="`+button+`"]`, chromedp.NodeVisible))
+		b.run(button, chromedp.Click(`//li[contains(., "rollout of patches 2026.10")]//button[normalize-space(.)="`+button+`"]`, chromedp.NodeVisible))
 	}
 	press("Acknowledge")
 	b.see("acknowledged by founder")
 	require.Regexp(b.t, `acknowledged.*patches 2026.10`, m.Run("events"))
 	press("Resolve")
-	b.until("the event has left the list", `!document.querySelector('[aria-label="Needs attention"]').innerText.includes("patches 2026.10")`)
+	b.until("the event has left the list", `!document.querySelector('[aria-label="Needs attention"]').innerText.includes("rollout of patches 2026.10")`)
 }
 
 // asksAboutPackages finds the machine that still lacks a fix, and the one that has it.

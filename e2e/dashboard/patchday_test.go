@@ -87,6 +87,8 @@ func (b *browser) scansAndAllows(source string) {
 	b.confirm("Scan 2 machines")
 	b.until("the dialog closes", `!document.querySelector('[role="dialog"]')`) // or it takes the next click
 	b.click("Rollouts")
+	b.see("There are no rollouts yet")
+	b.click("Show scans and dry runs")
 	b.seeRow("scan", "2 of 2")
 	b.open("/patches")
 	b.see("Nodes may not fetch from " + source)
@@ -102,7 +104,7 @@ func (b *browser) labelsCanary(canary *harness.PrivateRoot) {
 	b.open("/agents/" + canary.Agent)
 	b.click("Label…")
 	b.fill("Labels", "ring=canary site=oslo")
-	b.confirm("Label 1 agent")
+	b.confirm("Label 1 machine")
 	b.until("the machine has the label", `document.querySelector('[aria-label="Machine"]').innerText.includes("ring=canary")`)
 }
 
@@ -140,7 +142,7 @@ func (b *browser) approvesAndRollsOut(opens string) {
 	b.shoot("day-preview")
 	b.fill("Passphrase", keysPassphrase+kb.Enter)
 	b.click("Install…")
-	b.see("2 agents in 1 region")
+	b.see("2 machines in 1 region")
 	b.see("--wave label:ring=canary")
 	b.see("--soak 30m")
 	b.refill("Soak", kb.Backspace)
@@ -148,8 +150,8 @@ func (b *browser) approvesAndRollsOut(opens string) {
 	b.see("not before " + opens)
 	b.shoot("day-new-rollout")
 	b.click("Create…")
-	b.confirm("Start on 2 agents")
-	b.see("1 of 2 agents finished")
+	b.confirm("Start on 2 machines")
+	b.see("1 of 2 machines finished")
 }
 
 // readsWait finds the time at which the window opens on each page that shows the command.
@@ -168,9 +170,13 @@ func (b *browser) readsWait(m *harness.Mesh, till *harness.PrivateRoot, opens st
 	b.shoot("day-agent-waits")
 	b.open("/commands")
 	b.seeRow(till.Agent, opens)
+	require.Equal(b.t, "2", b.eval(`document.querySelectorAll("tbody tr").length`), "only the installs are listed")
+	b.click("Show scans and dry runs")
 	b.see("dry run of updates")
 	require.NotRegexp(b.t, `proposal|leased|[0-9a-f]{64}`, b.eval("document.body.innerText"))
 	b.shoot("day-commands")
+	b.open("/rollouts?reads=true")
+	b.seeRow("dry run of updates", "finished")
 
 	b.click("Upcoming")
 	b.see("No change can begin in this period")
@@ -229,7 +235,9 @@ func (b *browser) restarts(canary *harness.PrivateRoot) {
 	b.open("/patches")
 	b.shoot("day-patches")
 	b.click("Reboot…")
-	b.see("--kind reboot --to agent:" + canary.Agent + " ")
+	b.see("Reboot " + canary.Agent + "?")
+	b.open("/rollouts/new?kind=reboot&select=agent:" + canary.Agent)
+	b.see("redflag agents reboot --to agent:" + canary.Agent + " ")
 	b.fill("Maintenance windows", "Saturday after 2nd Tuesday 2am-5am local"+kb.Enter+"2040-01-09 22:00-04:00 Europe/Berlin"+kb.Enter)
 	b.see("--window 'second tue +4 02:00-05:00 local' --window '2040-01-09 22:00-04:00 Europe/Berlin'")
 }

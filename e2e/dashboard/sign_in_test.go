@@ -134,13 +134,13 @@ func (b *browser) rollsOutWithinAScope(m *harness.Mesh) {
 	b.open("/rollouts/new")
 	b.choose("Artifact", "app")
 	b.choose("Version", "1.0.0")
-	b.click("Every agent")
+	b.click("Every machine")
 	b.fill("Reason", "CHG-1042")
-	b.see("2 agents in 1 region")
+	b.see("2 machines in 1 region")
 	b.shoot("scoped-new-rollout")
 	b.click("Create…")
-	b.confirm("Start on 2 agents")
-	b.see("2 of 2 agents finished")
+	b.confirm("Start on 2 machines")
+	b.see("2 of 2 machines finished")
 	require.Equal(b.t, string(harness.Random(1, 1<<16)), m.Installed("acme-1"))
 	var made api.Rollout
 	m.RunJSON(&made, "rollout", "show", b.here())
@@ -152,7 +152,7 @@ func (b *browser) rollsOutWithinAScope(m *harness.Mesh) {
 		"rollouts": {"/rollouts", "app 1.0.0"}, "own": {"/rollouts/" + made.ID, "CHG-1042"}, "shared": {"/rollouts/both", "acme-1"},
 		"history": {"/commands", "acme-1"}, "command": {"/commands/both:acme-1", "acme-1"}, "upcoming": {"/upcoming", "Timeline"},
 		"patches": {"/patches", "Patches"}, "sites": {"/sites", "acme-shop"}, "site": {"/sites/acme-shop", "acme-shop"},
-		"logs": {"/logs", "Logs"}, "closed": {"/nodes", "about the whole cluster"},
+		"logs": {"/logs", "Logs"}, "closed": {"/health", "about the whole cluster"},
 	} {
 		b.open(page[0])
 		b.see(page[1])

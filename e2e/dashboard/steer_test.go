@@ -34,16 +34,16 @@ func (b *browser) pausesAndResumes(m *harness.Mesh, first *harness.Proc) {
 	b.open("/rollouts/new")
 	b.choose("Artifact", "app")
 	b.choose("Version", "1.1.0")
-	b.click("Every agent")
+	b.click("Every machine")
 	b.see("--wave label:ring=canary")
 	b.refill("Waves", "label:ring=canary, 50%")
 	b.refill("Soak", kb.Backspace)
-	b.see("6 agents in 3 regions")
+	b.see("6 machines in 3 regions")
 	b.see("Wave 3, 3 machines") // the forecast and the price arrive later, and move the button
 	b.see("6 machines in 1 site")
 	b.settled()
 	b.click("Create…")
-	b.confirm("Start on 6 agents")
+	b.confirm("Start on 6 machines")
 	b.see("Wave 1 of 3")
 	b.click("Pause…")
 	b.confirm("Pause")
@@ -63,7 +63,7 @@ func (b *browser) pausesAndResumes(m *harness.Mesh, first *harness.Proc) {
 	b.click("Resume…")
 	b.confirm("Resume")
 	b.see("Wave 3 of 3")
-	b.see("6 of 6 agents finished")
+	b.see("6 of 6 machines finished")
 	b.until("every wave has finished", `[...document.querySelectorAll('section[aria-label="Waves"] tbody tr')].filter(r => r.innerText.includes("finished")).length === 3`)
 	require.Equal(b.t, string(harness.Random(2, 3<<20)), m.Installed("kiosk-6"))
 	b.shoot("rollout-waves")
@@ -81,10 +81,10 @@ func (b *browser) failsAndRetries(m *harness.Mesh) {
 	b.choose("Artifact", "guarded")
 	b.choose("Version", "1.0.0")
 	b.click("Create…")
-	b.confirm("Start on 1 agent")
-	b.see("Why agents failed")
+	b.confirm("Start on 1 machine")
+	b.see("Why machines failed")
 	b.shoot("rollout-failed")
-	b.run("open the example", chromedp.Click(`//section[@aria-label="Why agents failed"]//tbody//a[starts-with(@href, "/commands/")]`, chromedp.NodeVisible))
+	b.run("open the example", chromedp.Click(`//section[@aria-label="Why machines failed"]//tbody//a[starts-with(@href, "/commands/")]`, chromedp.NodeVisible))
 	b.see("No such file or directory")
 	b.see("Execution log")
 	b.shoot("command-failed")
@@ -97,15 +97,15 @@ func (b *browser) failsAndRetries(m *harness.Mesh) {
 	b.see("Resume…")
 	b.see("Retry failed…") // although a wave is left
 	b.click("Abort…")
-	b.confirm("Abort for 1 agent")
+	b.confirm("Abort for 1 machine")
 	b.until("the rollout has ended", `!document.body.innerText.includes("Resume…")`)
 	b.see("Roll back…")
 
 	b.open("/commands/" + failed)
 	require.NoError(b.t, os.WriteFile(licence, []byte("granted"), 0o600))
 	b.click("Retry…")
-	b.confirm("Retry on 1 agent")
-	b.see("1 of 1 agent finished")
+	b.confirm("Retry on 1 machine")
+	b.see("1 of 1 machine finished")
 	b.see("done")
 	require.Equal(b.t, "succeeded", m.CommandOf(harness.Rollout{ID: b.here()}, "kiosk-2").State)
 }
@@ -114,8 +114,8 @@ func (b *browser) failsAndRetries(m *harness.Mesh) {
 // machine's level change and no other's.
 func (b *browser) debugsOne(m *harness.Mesh) {
 	b.open("/agents/kiosk-2")
-	b.click("Set for this agent")
-	b.see("Values for agent kiosk-2")
+	b.click("Set for this machine")
+	b.see("Values for machine kiosk-2")
 	b.run("toggle", chromedp.Click(`//input[@aria-label="debug"]/..`))
 	b.see("1 change not saved")
 	b.choose("How long", "For 1 hour")
@@ -125,7 +125,7 @@ func (b *browser) debugsOne(m *harness.Mesh) {
 	b.until("nothing is pending", `!document.body.innerText.includes("not saved")`)
 	m.Eventually("the agent's level changes", func() bool { return strings.Contains(m.Log("kiosk-2"), `"debug":true`) })
 	b.open("/agents/kiosk-2")
-	b.until("the layer is named", `[...document.querySelectorAll('section[aria-label="Settings of this agent"] tr')].some(r => r.innerText.includes("debug") && r.innerText.includes("agent:kiosk-2"))`)
+	b.until("the layer is named", `[...document.querySelectorAll('section[aria-label="Settings of this machine"] tr')].some(r => r.innerText.includes("debug") && r.innerText.includes("agent:kiosk-2"))`)
 	b.open("/logs?agent=kiosk-2&grep=poll+answered")
 	b.until("its debug lines come", `[...document.querySelectorAll('.rf-log tbody tr')].some(r => r.innerText.includes("debug"))`)
 	b.shoot("logs-debug")
@@ -176,7 +176,7 @@ func (b *browser) paints(m *harness.Mesh) {
 func (b *browser) viewer(m *harness.Mesh) {
 	pages := []string{
 		"/", "/agents", "/agents/kiosk-1", "/rollouts", b.first("/rollouts?state=with+failures"), b.first("/commands?state=rolled_back"),
-		"/settings", "/settings?tab=history", "/settings?layer=agent:kiosk-3&q=schedule", "/upcoming", "/swarm", "/patches", "/mirror", "/trends", "/nodes", "/logs", "/audit",
+		"/settings", "/settings?tab=history", "/settings?layer=agent:kiosk-3&q=schedule", "/upcoming", "/swarm", "/patches", "/mirror", "/trends", "/health", "/logs", "/audit",
 	}
 	const changes = `document.querySelectorAll('main [data-changes], main input[role="switch"]:not(:disabled)').length`
 	offered := 0
@@ -196,7 +196,7 @@ func (b *browser) viewer(m *harness.Mesh) {
 		b.settled()
 		require.Equal(b.t, "0", b.eval(changes), "%s offers a viewer what is refused", page)
 	}
-	b.open("/settings")
+	b.open("/settings?q=.")
 	b.seeRow("poll.pending", "300ms") // as text: a disabled field is too pale to read
 	b.seeRow("history.age", "90d")
 	b.shoot("viewer-settings")

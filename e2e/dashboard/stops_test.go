@@ -16,8 +16,8 @@ func (b *browser) stopsWhatHasFinished(m *harness.Mesh) {
 	b.open("/rollouts/new?artifact=app&version=1.2.1&select=agent:kiosk-5")
 	b.fill("Machines per site", "1")
 	b.click("Create…")
-	b.confirm("Start on 1 agent")
-	b.see("1 of 1 agent finished")
+	b.confirm("Start on 1 machine")
+	b.see("1 of 1 machine finished")
 	var r api.Rollout
 	m.RunJSON(&r, "rollout", "show", b.here())
 	require.True(b.t, r.Renews, "the form sends no expiry")
@@ -39,9 +39,9 @@ func (b *browser) stopsWhatHasFinished(m *harness.Mesh) {
 	b.click("Drop the concurrency limits")
 	b.see("--per-site 0")
 	b.shoot("rollback-turns")
-	b.confirm("Roll back 1 agent")
+	b.confirm("Roll back 1 machine")
 	b.see("without the concurrency limits of the install")
-	b.see("1 of 1 agent finished")
+	b.see("1 of 1 machine finished")
 }
 
 // addsUpFreezes reads the freezes of a machine in its settings, and in the warning about a new rollout.

@@ -32,7 +32,7 @@ func (b *browser) keepsWindowsOfOthers(m *harness.Mesh) {
 	shows("sun")
 	b.refill("Days", "mon")
 	b.confirm("Save")
-	b.see("Saved for the agents with role=till,site=berlin")
+	b.see("Saved for the machines with role=till,site=berlin")
 	require.Contains(b.t, m.Run("settings", "history"), "mon 01:00-02:00 UTC")
 	b.confirm("Close")
 }

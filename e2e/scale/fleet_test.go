@@ -30,6 +30,7 @@ const (
 	thinLink = "snapshot"
 	confined = "confined"
 	operator = "operator"
+	overview = "overview"
 )
 
 // fleetRun is how large a fleet is and what it does. REDFLAG_FLEET sets the
@@ -94,7 +95,7 @@ func TestFleet(t *testing.T) {
 	}
 }
 
-// smallNode starts a node with the settings that docs/scaling.md gives for few cores, and its fleet.
+// smallNode starts a node with the settings that docs/operations/scaling.md gives for few cores, and its fleet.
 func smallNode(m *harness.Mesh, run fleetRun) (*harness.Proc, *fleet) {
 	m.T.Helper()
 	m.Env = []string{"GOGC=400", "GOMEMLIMIT=1400MiB"}

@@ -9,16 +9,18 @@ import { setNonce } from 'get-nonce';
 import { StrictMode } from 'react';
 import { createRoot } from 'react-dom/client';
 import { asProblem } from './api/problem';
+import { pauseOf } from './api/queries';
 import { session } from './auth/session';
+import { askAhead } from './pages/Overview';
 import { router } from './router';
 import { cssVariables, theme } from './theme';
 import { isPaused } from './ui/clock';
 
-const client = new QueryClient({
+const client: QueryClient = new QueryClient({
   defaultOptions: {
     queries: {
       // Each query sets its own interval, in api/queries.ts.
-      refetchInterval: (q) => (isPaused() || !session.isOpen() || q.meta?.every === undefined ? false : (q.meta.every as number)),
+      refetchInterval: (q) => (isPaused() || !session.isOpen() ? false : pauseOf(q.meta, client)),
       // In other modes a browser that believes it is offline delays requests, and sends changes later, unattended.
       networkMode: 'always',
       retry: (n, err) => n < 2 && asProblem(err).status === 0,
@@ -31,10 +33,23 @@ const client = new QueryClient({
 
 const nonce = document.querySelector<HTMLMetaElement>('meta[property="csp-nonce"]')?.nonce ?? '';
 setNonce(nonce); // for the style that keeps the page from scrolling behind a dialog
-void session.resume();
 
-const root = document.querySelector('#root');
-if (root) {
+/** headStart is how long the first requests may take to leave before the page is built, in ms. Building it would hold them up. */
+const headStart = 100;
+
+const pause = (ms: number) => new Promise((done) => { window.setTimeout(done, ms); });
+
+async function signInAndAsk() {
+  await session.resume();
+  if (session.isOpen() && window.location.pathname === '/') {
+    askAhead(client);
+    await pause(10); // for their signatures
+  }
+}
+
+function render() {
+  const root = document.querySelector('#root');
+  if (root === null) return;
   createRoot(root).render(
     <StrictMode>
       <MantineProvider theme={theme} cssVariablesResolver={cssVariables} defaultColorScheme="auto" getStyleNonce={() => nonce}>
@@ -46,3 +61,5 @@ if (root) {
     </StrictMode>,
   );
 }
+
+void Promise.race([signInAndAsk(), pause(headStart)]).finally(render);

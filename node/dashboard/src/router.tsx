@@ -3,6 +3,7 @@ import { createRootRoute, createRoute, createRouter, lazyRouteComponent, Link, p
 import { useState } from 'react';
 import { Login } from './auth/Login';
 import { useEnded, useOperator } from './auth/session';
+import { Overview } from './pages/Overview';
 import { Empty } from './ui/Empty';
 import { Page } from './ui/Page';
 import { ProblemNote } from './ui/Settled';
@@ -38,9 +39,10 @@ const root = createRootRoute({
 
 const under = { getParentRoute: () => root };
 
-const overview = createRoute({ ...under, path: '/', component: lazyRouteComponent(() => import('./pages/Overview'), 'Overview') });
+// Most visits begin here, so this page is not loaded apart.
+const overview = createRoute({ ...under, path: '/', component: Overview });
 export const agentsRoute = createRoute({
-  ...under, path: '/agents', validateSearch: pick('select', 'after', 'differing', 'silent', 'condition', 'sort'), component: lazyRouteComponent(() => import('./pages/Agents'), 'Agents'),
+  ...under, path: '/agents', validateSearch: pick('select', 'after', 'differing', 'silent', 'condition', 'site', 'sort'), component: lazyRouteComponent(() => import('./pages/Agents'), 'Agents'),
 });
 export const agentRoute = createRoute({
   ...under, path: '/agents/$id', validateSearch: pick('tab'), component: lazyRouteComponent(() => import('./pages/Agent'), 'AgentPage'),
@@ -50,7 +52,7 @@ export const sitesRoute = createRoute({
 });
 export const siteRoute = createRoute({ ...under, path: '/sites/$name', component: lazyRouteComponent(() => import('./pages/Site'), 'SitePage') });
 export const rolloutsRoute = createRoute({
-  ...under, path: '/rollouts', validateSearch: pick('state', 'artifact'), component: lazyRouteComponent(() => import('./pages/Rollouts'), 'Rollouts'),
+  ...under, path: '/rollouts', validateSearch: pick('state', 'artifact', 'reads'), component: lazyRouteComponent(() => import('./pages/Rollouts'), 'Rollouts'),
 });
 export const newRolloutRoute = createRoute({
   ...under, path: '/rollouts/new', validateSearch: pick('kind', 'artifact', 'version', 'select'),
@@ -63,7 +65,7 @@ export const upcomingRoute = createRoute({
   ...under, path: '/upcoming', validateSearch: pick('select', 'within', 'q'), component: lazyRouteComponent(() => import('./pages/Upcoming'), 'UpcomingPage'),
 });
 export const commandsRoute = createRoute({
-  ...under, path: '/commands', validateSearch: pick('rollout', 'agent', 'state', 'artifact', 'class', 'since', 'after'),
+  ...under, path: '/commands', validateSearch: pick('rollout', 'agent', 'state', 'artifact', 'class', 'since', 'reads', 'after'),
   component: lazyRouteComponent(() => import('./pages/Commands'), 'Commands'),
 });
 export const commandRoute = createRoute({
@@ -88,10 +90,17 @@ export const approveRoute = createRoute({
   ...under, path: '/patches/approve', validateSearch: pick('select', 'security', 'package', 'cve', 'preview'),
   component: lazyRouteComponent(() => import('./pages/Approve'), 'Approve'),
 });
+export const fixRoute = createRoute({
+  ...under, path: '/patches/fix', validateSearch: pick('what', 'select', 'preview'), component: lazyRouteComponent(() => import('./pages/Fix'), 'FixPage'),
+});
+export const tasksRoute = createRoute({
+  ...under, path: '/tasks', validateSearch: pick('task', 'select'), component: lazyRouteComponent(() => import('./pages/Tasks'), 'Tasks'),
+});
 const mirror = createRoute({ ...under, path: '/mirror', component: lazyRouteComponent(() => import('./pages/Mirror'), 'Mirror') });
-// Bookmarks can have the former address.
+// Bookmarks can have the former addresses.
 const oldMirror = createRoute({ ...under, path: '/packages', beforeLoad: () => { throw redirect({ to: '/mirror', replace: true }); } });
-const nodes = createRoute({ ...under, path: '/nodes', component: lazyRouteComponent(() => import('./pages/Nodes'), 'Nodes') });
+const oldHealth = createRoute({ ...under, path: '/nodes', beforeLoad: () => { throw redirect({ to: '/health', replace: true }); } });
+const health = createRoute({ ...under, path: '/health', component: lazyRouteComponent(() => import('./pages/Health'), 'HealthPage') });
 export const settingsRoute = createRoute({
   ...under, path: '/settings', validateSearch: pick('tab', 'q', 'layer', 'after'), component: lazyRouteComponent(() => import('./pages/Settings'), 'Settings'),
 });
@@ -124,7 +133,8 @@ function Broken({ error, reset }: ErrorComponentProps) {
 export const router = createRouter({
   routeTree: root.addChildren([
     overview, agentsRoute, agentRoute, sitesRoute, siteRoute, rolloutsRoute, newRolloutRoute, rolloutRoute, commandsRoute, commandRoute,
-    upcomingRoute, swarmRoute, patchesRoute, approveRoute, mirror, oldMirror, metricsRoute, logsRoute, nodes, settingsRoute, trustRoute, auditRoute,
+    upcomingRoute, swarmRoute, patchesRoute, approveRoute, fixRoute, tasksRoute, mirror, oldMirror, metricsRoute, logsRoute, health, oldHealth,
+    settingsRoute, trustRoute, auditRoute,
   ]),
   // The default reads every value as JSON, which turns version=1.10 into 1.1.
   parseSearch: parseSearchWith((value) => (value.startsWith('"') ? JSON.parse(value) : value)),

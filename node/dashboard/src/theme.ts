@@ -27,7 +27,8 @@ export const theme = createTheme({
     Modal: { defaultProps: { closeButtonProps: { 'aria-label': 'Close' }, centered: true, transitionProps: { duration: 0 } } },
     ModalHeader: { defaultProps: { role: 'none' } }, // it would count as a second banner of the page
     Drawer: { defaultProps: { closeButtonProps: { 'aria-label': 'Close' } } },
-    Tooltip: { defaultProps: { withArrow: true, openDelay: 200, multiline: true, maw: 420, events: { hover: true, focus: true, touch: true } } },
+    Combobox: { defaultProps: { portalProps: { target: '#main' } } }, // a screen reader skips what is outside the landmarks
+    Tooltip: { defaultProps: { portalProps: { target: '#main' }, withArrow: true, openDelay: 200, multiline: true, maw: 420, events: { hover: true, focus: true, touch: true } } },
     Notification: { defaultProps: { closeButtonProps: { 'aria-label': 'Close' } } },
   },
 });

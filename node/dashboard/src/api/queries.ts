@@ -1,5 +1,5 @@
-import { keepPreviousData, queryOptions } from '@tanstack/react-query';
-import { get } from './client';
+import { keepPreviousData, queryOptions, type QueryClient } from '@tanstack/react-query';
+import { exchange, get } from './client';
 import type * as T from './types';
 
 const enc = encodeURIComponent;
@@ -47,12 +47,26 @@ function list<R>(path: string, every = 5000, enabled = true) {
   return { ...query<R>(path, every, enabled), placeholderData: keepPreviousData };
 }
 
+/** The pauses for each machine of the fleet, in ms, after answers whose cost grows with it. */
+const costly = 6;
+const cheap = 1.5;
+
+/** paced makes a query pause longer in a large fleet, so that an open page costs the node little. */
+const paced = <Q extends { meta?: Record<string, unknown> }>(perMachine: number, q: Q): Q => ({ ...q, meta: { ...q.meta, perMachine } });
+
+/** pauseOf returns the time between two requests of a query, in ms, or false if it is not repeated. */
+export function pauseOf(meta: Record<string, unknown> | undefined, client: QueryClient): number | false {
+  if (typeof meta?.every !== 'number') return false;
+  const machines = client.getQueryData(queries.agentSummary([]).queryKey)?.agents ?? 0;
+  return Math.max(meta.every, machines * Number(meta.perMachine ?? 0));
+}
+
 /** archive is the prefix of cursors into the archive. */
 export const archive = '~';
 /** emptyPages is the maximum number of empty pages to skip. */
 const emptyPages = 20;
 
-export interface CommandFilter { rollout?: string; agent?: string; state?: string; artifact?: string; class?: string; since?: string; after?: string; limit?: number }
+export interface CommandFilter { rollout?: string; agent?: string; state?: string; artifact?: string; class?: string; since?: string; reads?: 'false'; after?: string; limit?: number }
 
 export interface PatchFilter { select: string[]; security?: string; package?: string; cve?: string | string[] }
 export interface PackageFilter { select: string[]; name?: string; version?: string }
@@ -63,27 +77,30 @@ export const anyFailure = 'any failure';
 
 const stateOf = ({ state, ...f }: CommandFilter) => ({ ...f, ...(state === anyFailure ? { failed: 'true' } : { state }) });
 
-export interface AgentFilter { search?: string; differing?: string; silent?: string; condition?: string; sort?: string; scan?: string; caps?: string }
+export interface AgentFilter { search?: string; differing?: string; silent?: string; condition?: string; site?: string; sort?: string; scan?: string; caps?: string }
 
 export const queries = {
-  health: () => query<T.Health[]>('/v1/cluster/health'),
+  health: () => paced(cheap, query<T.Health[]>('/v1/cluster/health')),
   nodes: () => query<T.Node[]>('/v1/nodes'),
+  regions: () => paced(cheap, query<T.Region[] | null>('/v1/regions')),
+  pool: () => paced(cheap, query<T.Pool>('/v1/pool')),
+  poolTasks: (limit: number) => query<T.Page<T.PoolTask>>(`/v1/pool/tasks${search({ limit })}`),
   agents: (select: string[], after = '', limit = 50, only: AgentFilter = {}) =>
     list<T.Page<T.Agent>>(`/v1/agents${search({ select, after, limit, ...only })}`),
-  desired: () => query<T.Assignment[]>('/v1/desired', 10_000),
+  desired: () => paced(costly, query<T.Assignment[]>('/v1/desired', 10_000)),
   desiredOf: (agent: string) => query<T.Desired[]>(`/v1/agents/${enc(agent)}/desired`, 5000),
   agentSummary: (select: string[], enabled = true) =>
-    list<T.AgentSummary>(`/v1/agent-counts${search({ select })}`, 5000, enabled),
+    paced(costly, list<T.AgentSummary>(`/v1/agent-counts${search({ select })}`, 5000, enabled)),
   agent: (id: string) => query<T.Agent>(`/v1/agents/${enc(id)}`, 3000),
   history: (agent: string, limit: number) => list<T.MachineChange[] | null>(`/v1/agents/${enc(agent)}/history${search({ limit })}`, 10_000),
-  sites: () => all<T.Site>('/v1/sites', 30_000),
+  sites: () => paced(costly, all<T.Site>('/v1/sites', 10_000)),
   site: (name: string) => query<T.SiteDetail>(`/v1/sites/${enc(name)}`, 15_000),
   artifacts: () => all<T.Artifact>('/v1/artifacts', 15_000),
-  rollouts: () => all<T.Rollout>('/v1/rollouts', 4000),
+  rollouts: () => paced(cheap, all<T.Rollout>('/v1/rollouts', 4000)),
   /** A price asks all nodes, so it is seldom refreshed. Its warnings include what cannot work in the plan, which is JSON. */
   price: (select: string[], { kind, artifact, version }: T.CreateRollout, plan: string, enabled: boolean) =>
     query<T.Price>(`/v1/price${search({ select, kind, artifact, version, plan })}`, 120_000, enabled),
-  upcoming: (select: string[], within: string) => list<T.Upcoming>(`/v1/upcoming${search({ select, within })}`, 30_000),
+  upcoming: (select: string[], within: string) => paced(costly, list<T.Upcoming>(`/v1/upcoming${search({ select, within })}`, 10_000)),
   rollout: (id: string) => query<T.Rollout>(`/v1/rollouts/${enc(id)}`, 1500),
   commands: (f: CommandFilter) => ({
     ...list<T.Page<T.Command>>(`/v1/commands${search(stateOf(f))}`, 3000),
@@ -119,9 +136,18 @@ export const queries = {
   packages: (f: PackageFilter, after = '') => list<T.PackageList>(`/v1/packages${search({ ...f, after, limit: 50 })}`, 10_000),
   packageAgents: (f: PackageFilter, after = '') => list<T.Page<T.PackageAgent>>(`/v1/packages/agents${search({ ...f, after, limit: 50 })}`, 30_000),
   compliance: (select: string[], by: string, days: number) => list<T.Compliance>(`/v1/compliance${search({ select, by, days })}`, 60_000),
+  /** The warning of a trend is about its figures alone, so it comes with them. */
+  trend: (days: number) => paced(3 * costly, queryOptions({
+    queryKey: ['compliance', 'trend', days],
+    queryFn: async ({ signal }) => {
+      const { answer, warning } = await exchange('GET', `/v1/compliance${search({ days, only: 'days' })}`, undefined, signal);
+      return { days: (JSON.parse(answer) as T.Compliance).total.days, warning };
+    },
+    meta: { every: 10_000 },
+  })),
   acceptances: () => query<T.Acceptance[]>('/v1/acceptances', 60_000),
-  unresolved: () => all<T.FleetEvent>('/v1/events', 4000, { state: 'unresolved' }),
-  resolved: (limit: number) => query<T.Page<T.FleetEvent>>(`/v1/events${search({ state: 'resolved', limit })}`, 10_000),
+  unresolved: () => paced(cheap, all<T.FleetEvent>('/v1/events', 4000, { state: 'unresolved' })),
+  resolved: (limit: number) => paced(costly, query<T.Page<T.FleetEvent>>(`/v1/events${search({ state: 'resolved', limit })}`, 10_000)),
   patchSets: () => query<T.PatchSetStatus[]>('/v1/patchsets', 10_000),
   policies: (select: string[]) => list<T.PolicyStatus[]>(`/v1/policies${search({ select })}`, 30_000),
   blocks: (select: string[]) => list<T.PatchBlock[]>(`/v1/patchsets/blocks${search({ select })}`),

@@ -53,6 +53,13 @@ export interface Health {
   seeding?: string[]; wan_bytes?: Record<string, number>;
 }
 
+export interface Region {
+  name: string; nodes: number; alive: number; agents: number; policy: string; coordinator?: { node: string; since: string }; stand_in?: boolean; acting?: string;
+}
+export interface PoolMember { agent: string; region: string; last_poll?: string; load_percent?: number; unfit?: string }
+export interface Pool { policy: string; selector: string; lease: string; members: PoolMember[] | null }
+export interface PoolTask { id: string; kind: string; artifact?: string; version?: string; agent: string; rollout: string; attempts: number; outcome: CommandState; created_at: string }
+
 export interface Transfer {
   from_peers: number; from_nodes: number; to_peers: number; total: number; done: number; from_other_regions: number; from_fallback?: number;
   saved?: number; no_delta?: NoDelta;
@@ -132,7 +139,7 @@ export interface Plan {
   waves?: Wave[]; region_order?: string[]; success_percent?: number; max_failure_percent?: number;
   windows?: Window[]; gates?: Gates; retries?: Record<string, RetryRule>; timeout?: string; expiry?: string; soak?: string;
   fetch_ahead?: boolean; fetch_windows?: Window[]; download_early?: boolean; keep_earlier?: boolean; urgent?: boolean;
-  per_site?: number; per_label?: Record<string, number>; override_holds_after?: string; no_turns?: boolean;
+  per_site?: number; per_label?: Record<string, number>; override_holds_after?: string; no_turns?: boolean; ignore_windows?: boolean;
 }
 export interface Assignment {
   artifact: string; version: string; selector: Selector; rollout: string; since: string; agents: number; current: number; differing: number;
@@ -251,7 +258,7 @@ export interface PackageUse extends Package { agents: number; examples: string[]
 export interface PackageList extends Page<PackageUse> { agents: number; reported: number; matching: number; incomplete?: Record<string, number> | null }
 export interface PackageAgent { agent: string; region: string; packages: Package[] }
 
-export interface ComplianceDay { day: string; agents: number; compliant: number }
+export interface ComplianceDay { day: string; agents: number; compliant: number; lacking: number; overdue: number; unknown: number }
 export interface FixTimes { count: number; median_seconds: number; p95_seconds: number }
 export interface ComplianceGroup {
   name: string; agents: number; compliant: number; lacking: number; overdue: number; unknown: number; fixed: FixTimes; days: ComplianceDay[];

@@ -1,12 +1,12 @@
 import { Alert, Button, Center, Divider, FileButton, Group, Loader, PasswordInput, Stack, Text, Title } from '@mantine/core';
 import { IconLogin2 } from '@tabler/icons-react';
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query';
-import { useState } from 'react';
+import { useEffect, useState } from 'react';
 import { Problem } from '../api/problem';
 import flag from '../flag.svg';
 import { ProblemNote } from '../ui/Settled';
 import { sentence } from '../ui/format';
-import { providers, type Provider } from './provider';
+import { waysIn, type NewLink, type Provider } from './provider';
 import { session, useEnded, useNotice } from './session';
 
 /** secretIn returns the key or the API token in the pasted text, which can be the content of operator.json. */
@@ -35,9 +35,23 @@ function Providers({ list }: { list: Provider[] }) {
   );
 }
 
+/** LinkAdvice says how to get a link that signs in. */
+function LinkAdvice({ by }: { by: NewLink }) {
+  const command = <span className="rf-mono">redflag dashboard</span>;
+  return (
+    <>
+      <Text size="sm">
+        To sign in, {by === 'enter' ? <>press Enter in the terminal that runs {command}</> : <>run {command} again</>}, and open the link that it prints.
+      </Text>
+      <Divider label="or" />
+    </>
+  );
+}
+
 export function Login() {
-  const offered = useQuery({ queryKey: ['sign-in'], queryFn: providers, meta: { still: true } });
-  const list = offered.data ?? [];
+  const offered = useQuery({ queryKey: ['sign-in'], queryFn: waysIn, meta: { still: true } });
+  const list = offered.data?.providers ?? [];
+  const newLink = offered.data?.newLink;
   const notice = useNotice();
   const ended = useEnded();
   const [text, setText] = useState('');
@@ -48,8 +62,8 @@ export function Login() {
       if (secret === '') throw new Problem('invalid_argument', 'The text contains no key.', 'Paste the content of operator.json, or an API token.', 0, '');
       await session.signIn(secret);
     },
-    onSuccess: () => client.invalidateQueries(),
   });
+  useEffect(() => () => void client.invalidateQueries(), [client]); // every kind of sign-in removes this page
   if (offered.isPending && offered.failureCount === 0) return <Center mih="100vh"><Loader size="sm" aria-label="Loading" /></Center>;
   return (
     <Center mih="100vh" p="md" component="main">
@@ -65,6 +79,7 @@ export function Login() {
           </Group>
           {notice !== '' && <Alert color="yellow" variant="outline" title={ended ? 'Your session has ended' : 'Signed out'} role="status"><Text size="sm">{sentence(notice)}{ended && list.length === 0 && ' Your unsaved input is kept until you sign in again.'}</Text></Alert>}
           {list.length > 0 && <Providers list={list} />}
+          {newLink && <LinkAdvice by={newLink} />}
           <PasswordInput
             label="Credential"
             description="Paste the content of your credential file (operator.json), or an API token. The key in the file stays in this browser."

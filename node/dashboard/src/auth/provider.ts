@@ -22,15 +22,18 @@ async function ask<T>(path: string, body?: unknown): Promise<T> {
   return JSON.parse(text) as T;
 }
 
-/** providers returns where the operator can sign in. Pages of "redflag dashboard" never ask a node, which could name any address. */
-export async function providers(): Promise<Provider[]> {
+/** NewLink says how the operator gets a link from "redflag dashboard": by Enter in its terminal, or by running it again. */
+export type NewLink = 'enter' | 'restart';
+
+/** waysIn returns how the operator can sign in. Pages of "redflag dashboard" never ask a node, which could name any address. */
+export async function waysIn(): Promise<{ providers: Provider[]; newLink?: NewLink }> {
   const res = await fetch('/local/sign-in', { cache: 'no-store' });
   if (res.headers.get('Content-Type')?.startsWith('text/html') !== true) { // a node answers with the page itself
-    const { provider } = await res.json() as { provider?: string };
-    return provider === undefined ? [] : [{ name: provider, viewer: false, begin: beginLocally }];
+    const { provider, new_link: newLink } = await res.json() as { provider?: string; new_link?: NewLink };
+    return { providers: provider === undefined ? [] : [{ name: provider, viewer: false, begin: beginLocally }], newLink };
   }
   const offer = await ask<{ cluster: string; providers: Offered[] }>('/v1/sign-in');
-  return offer.providers.map((p) => ({ name: p.name, viewer: true, begin: () => beginAtNode(offer.cluster, p) }));
+  return { providers: offer.providers.map((p) => ({ name: p.name, viewer: true, begin: () => beginAtNode(offer.cluster, p) })) };
 }
 
 async function beginLocally() {
@@ -99,12 +102,21 @@ function takeAnswer(): { answer: URLSearchParams; begun: Partial<Begun> } | unde
 }
 
 // This runs when the module loads, so before the router reads the address.
-const returned = takeAnswer();
+let returned = takeAnswer();
 
-/** returnedKey finishes the sign-in from which the browser has returned, if it has, and returns the text of its key. */
+/** watchLinks calls follow when a link is opened in this tab. If only the fragment differs, the browser does not load the page again. */
+export function watchLinks(follow: () => void) {
+  window.addEventListener('hashchange', () => {
+    returned = takeAnswer();
+    if (returned !== undefined) follow();
+  });
+}
+
+/** returnedKey finishes the sign-in that the address of the page carried, if any, and returns the text of its key. */
 export async function returnedKey(): Promise<string | undefined> {
   if (returned === undefined) return undefined;
   const { answer, begun } = returned;
+  returned = undefined;
   if (!answer.has('state')) return (await ask<{ key: string }>('/local/session', { code: answer.get('code') })).key;
   if (answer.get('state') !== begun.state) throw new Problem('unauthenticated', 'This sign-in did not begin in this tab.', '', 0, '');
   if (answer.has('error')) throw new Problem('unauthenticated', `The identity provider has refused: ${answer.get('error_description') ?? answer.get('error')}`, '', 0, '');

@@ -3,7 +3,7 @@ import { Problem, problemOf } from '../api/problem';
 import type { Selector } from '../api/types';
 import { isIdle, touch, watchIdle } from './idle';
 import { authorization, importKey, parseKey, saved, type Credential } from './key';
-import { lockedItem, returnedKey } from './provider';
+import { lockedItem, returnedKey, watchLinks } from './provider';
 
 export type Role = 'viewer' | 'operator' | 'admin';
 const ranks: Record<Role, number> = { viewer: 0, operator: 1, admin: 2 };
@@ -49,9 +49,15 @@ async function endSession(credential: Credential): Promise<boolean> {
   }
 }
 
-/** Other tabs sign out together. */
+/** All tabs sign in and out together. A link opens in a new tab, while the locked one may have unsaved input. */
 const tabs = new BroadcastChannel('redflag');
-tabs.addEventListener('message', () => { if (opened) become(null); });
+type News = 'signed in' | 'signed out';
+// oxlint-disable-next-line unicorn/require-post-message-target-origin -- a BroadcastChannel has one origin
+const tellTabs = (news: News) => tabs.postMessage(news);
+tabs.addEventListener('message', (e: MessageEvent<News>) => {
+  if (e.data === 'signed out' && opened) become(null);
+  if (e.data === 'signed in' && opened === null) void restore();
+});
 
 /** lock forgets the key of an operator who is away. */
 async function lock() {
@@ -61,23 +67,43 @@ async function lock() {
 }
 
 watchIdle(() => { if (opened) void lock(); });
+watchLinks(() => void session.resume());
+
+const noticeOf = (err: unknown) => (err instanceof Problem ? [err.message, err.hint.startsWith('redflag ') ? '' : err.hint].filter(Boolean).join('; ') : '');
+
+/** restore signs in with the key that this browser has kept. Without one, the sign-in page shows why. */
+async function restore(why = '') {
+  try {
+    const credential = await saved.load();
+    if (!credential) return become(null, why, ended);
+    if (isIdle()) return await lock();
+    return become(await open(credential));
+  } catch (err) {
+    return become(null, why || noticeOf(err), ended);
+  }
+}
+
+/** keep saves the key of a sign-in, for reloads and other tabs. */
+async function keep(credential: Credential) {
+  await saved.save(credential);
+  tellTabs('signed in');
+}
 
 export const session = {
   /** The header that proves who sends a request. */
   async authorize(method: string, path: string, body?: string): Promise<Record<string, string>> {
     return opened ? { Authorization: await authorization(opened.credential, method, path, body) } : {};
   },
-  /** Finishes a sign-in at a provider, or signs in with the key that this browser has kept, if there is one. */
+  /** Finishes a sign-in by a link or at a provider. Otherwise, and for a link that is opened twice, it uses the key that this browser has kept. */
   async resume() {
+    let why = '';
     try {
       const key = await returnedKey();
       if (key !== undefined) return await session.signIn(key);
-      const credential = await saved.load();
-      if (credential && isIdle()) return await lock();
-      return become(credential ? await open(credential) : null);
     } catch (err) {
-      return become(null, err instanceof Problem ? [err.message, err.hint.startsWith('redflag ') ? '' : err.hint].filter(Boolean).join('; ') : '');
+      why = noticeOf(err);
     }
+    if (!opened) await restore(why);
   },
   /** Signs in with a key or an API token. */
   async signIn(text: string) {
@@ -85,13 +111,13 @@ export const session = {
     const parts = parseKey(text);
     if (parts && parts.cluster !== '') {
       const next = await open({ operator: parts.operator, cluster: parts.cluster, key: await importKey(parts.secret) });
-      await saved.save(next.credential);
+      await keep(next.credential);
       return become(next);
     }
     const next = await open({ operator: '', cluster: '', token: text });
     if (parts && next.operator.token) { // its key signs too, and can be kept
       next.credential = { operator: next.operator.id, cluster: next.operator.cluster_id ?? '', key: await importKey(parts.secret) };
-      await saved.save(next.credential);
+      await keep(next.credential);
     }
     return become(next);
   },
@@ -101,8 +127,7 @@ export const session = {
     const ending = opened?.operator.provider === undefined ? Promise.resolve(true) : endSession(opened.credential);
     localStorage.setItem(lockedItem, ''); // the next person at this browser must not come in without a password
     become(null);
-    // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a BroadcastChannel has one origin
-    tabs.postMessage('signed out');
+    tellTabs('signed out');
     await saved.forget();
     const over = await ending;
     if (!over && !opened) become(null, 'this browser has forgotten the key, but no node has ended its session; run redflag logout, or ask an admin to revoke it');

@@ -6,6 +6,9 @@ import { call } from '../api/client';
 import { queries } from '../api/queries';
 import type { Agent, Condition, Desired, Installed } from '../api/types';
 import { agentRoute } from '../router';
+import { Reboot } from '../tasks/Reboot';
+import { RemoveMachine } from '../tasks/RemoveMachine';
+import { ReplaceMachine } from '../tasks/ReplaceMachine';
 import { agentState } from '../ui/agents';
 import { Ago } from '../ui/Ago';
 import { PartBar } from '../ui/Bar';
@@ -16,9 +19,10 @@ import { CommandTable } from '../ui/CommandTable';
 import { ConditionStatus } from '../ui/Condition';
 import { ConfirmButton } from '../ui/Confirm';
 import { Empty } from '../ui/Empty';
-import { bytes, isTime, plain } from '../ui/format';
+import { bytes, compactSizes, isTime, shortID, versionName } from '../ui/format';
 import { IfSeesAll } from '../ui/IfSeesAll';
 import { Page } from '../ui/Page';
+import { NextStep, Prose } from '../ui/Prose';
 import { Ready } from '../ui/Readiness';
 import { RollOut } from '../ui/RollOut';
 import { Missing, ScanButton } from '../ui/Scan';
@@ -37,13 +41,13 @@ import { WindowsButton } from './settings/Windows';
 export function AgentPage() {
   const { id } = agentRoute.useParams();
   const agent = useQuery(queries.agent(id));
-  const commands = useQuery(queries.commands({ agent: id, limit: 50 }));
+  const commands = useQuery(queries.commands({ agent: id, reads: 'false', limit: 50 }));
   if (agent.data === undefined && agent.isError) return <Page title={id} name={id}><ProblemNote error={agent.error} /></Page>;
   return (
     <Page title={id} name={id} actions={<AgentActions id={id} revoked={agent.data?.revoked_at !== undefined} />}>
       {agent.data?.condition && <ConditionCard of={agent.data.condition} />}
       {agent.data && <Unfinished agent={agent.data} latest={commands.data?.items ?? []} />}
-      <Settled query={agent} what="this agent">
+      <Settled query={agent} what="this machine">
         {(a) => (
           <SimpleGrid cols={{ base: 1, md: 2 }} spacing="md">
             <Identity agent={a} />
@@ -59,11 +63,11 @@ export function AgentPage() {
       <Differing id={id} />
       {agent.data && <Changes id={id} />}
       {agent.data && <Card title="Readiness at the last poll"><ReadinessFacts agent={agent.data} /></Card>}
-      <Card title="Commands" flush actions={<Link to="/commands" search={{ agent: id }} className="rf-link"><Text size="xs">All</Text></Link>}>
+      <Card title="Commands" flush actions={<Link to="/commands" search={{ agent: id, reads: 'true' }} className="rf-link"><Text size="xs">All, with scans and dry runs</Text></Link>}>
         <Settled query={commands} what="commands">
           {(page) => (page.items.length === 0
-            ? <Empty title="This agent has had no commands" />
-            : <CommandTable label={`Commands of ${id}`} commands={page.items} without={['Agent', 'Region']} retry />)}
+            ? <Empty title="RedFlag has not changed this machine yet" />
+            : <CommandTable label={`Commands of ${id}`} commands={page.items} without={['Machine', 'Region']} retry />)}
         </Settled>
       </Card>
       <AgentSettings id={id} />
@@ -73,9 +77,9 @@ export function AgentPage() {
 }
 
 function ConditionCard({ of: c }: { of: Condition }) {
-  const rows: [string, ReactNode][] = [['Now', <ConditionStatus key="c" of={c} />], ['Cause', c.cause]];
+  const rows: [string, ReactNode][] = [['Now', <ConditionStatus key="c" of={c} />], ['Cause', <Prose key="w" text={c.cause} />]];
   if (c.since) rows.push(['Since', <Ago key="s" at={c.since} />]);
-  if (c.next) rows.push(['Next step', c.next]);
+  if (c.next) rows.push(['Next step', <NextStep key="n" advice={c.next} />]);
   return <Card title="Condition"><Facts rows={rows} /></Card>;
 }
 
@@ -89,9 +93,9 @@ function Differing({ id }: { id: string }) {
       <Table
         label="Missing versions" rows={rows} rowKey={(d) => `${d.artifact} ${d.rollout}`}
         columns={[
-          { name: 'Assigned', cell: (d) => <b>{d.artifact} {d.version}</b> },
-          { name: 'Installed', cell: (d) => (d.damaged ? `${plain(d.installed ?? '')}, incomplete` : plain(d.installed ?? '') || <span className="rf-calm">nothing</span>) },
-          { name: 'By', cell: (d) => <Link to="/rollouts/$id" params={{ id: d.rollout }} className="rf-link rf-mono">{d.rollout}</Link> },
+          { name: 'Assigned', cell: (d) => <b>{d.artifact} {versionName(d.artifact, d.version)}</b> },
+          { name: 'Installed', cell: (d) => (d.damaged ? `${versionName(d.artifact, d.installed)}, incomplete` : versionName(d.artifact, d.installed) || <span className="rf-calm">nothing</span>) },
+          { name: 'By', cell: (d) => <Link to="/rollouts/$id" params={{ id: d.rollout }} className="rf-link">{shortID(d.rollout)}</Link> },
           { name: 'Since', cell: (d) => <Ago at={d.differs_since} /> },
           { name: 'Why', fill: true, cell: (d) => <WaitText wait={d.wait ?? { reason: d.due ? 'it gets a command with its next poll' : d.reason ?? '' }} /> },
         ]}
@@ -127,14 +131,16 @@ function Scan({ agent }: { agent: Agent }) {
 }
 
 function AgentActions({ id, revoked }: { id: string; revoked: boolean }) {
-  if (revoked) return <CopyCli command={`redflag agents ${id}`} />;
+  if (revoked) return <><CopyCli command={`redflag agents show ${id}`} /><ReplaceMachine id={id} /></>;
   return (
     <>
-      <CopyCli command={`redflag agents ${id}`} />
+      <CopyCli command={`redflag agents show ${id}`} />
       <Button variant="default" component={Link} to={`/logs?agent=${encodeURIComponent(id)}`}>Logs</Button>
       <ScanButton of={{ agents: [id] }} machines={1} />
       <WindowsButton layer={`agent:${id}`} />
-      <RollOut kind="reboot" select={`agent:${id}`}>Reboot…</RollOut>
+      <Reboot machines={[id]} />
+      <ReplaceMachine id={id} />
+      <RemoveMachine id={id} />
       <RollOut variant="filled" select={`agent:${id}`}>Roll out…</RollOut>
     </>
   );
@@ -146,9 +152,9 @@ function Identity({ agent: a }: { agent: Agent }) {
     <Card title="Machine">
       <Facts rows={[
         ['State', <Status key="s" state={state} />],
-        ...(a.presence?.copies ? [['Copied identity', `several machines poll with it, from ${a.presence.copies.join(' and ')}; see redflag health`] as [string, ReactNode]] : []),
+        ...(a.presence?.copies ? [['Copied identity', `several machines poll with it, from ${a.presence.copies.join(' and ')}`] as [string, ReactNode]] : []),
         ['Last poll', <Ago key="l" at={a.presence?.last_poll} never="none since the nodes started" />],
-        ['Node', a.presence?.node ? <IfSeesAll key="n" otherwise={a.presence.node}><Link to="/nodes" className="rf-link">{a.presence.node}</Link></IfSeesAll> : 'none'],
+        ['Node', a.presence?.node ? <IfSeesAll key="n" otherwise={a.presence.node}><Link to="/health" className="rf-link">{a.presence.node}</Link></IfSeesAll> : 'none'],
         ['Region', <Link key="r" to="/agents" search={{ select: `region:${a.region}` }} className="rf-link">{a.region}</Link>],
         ['Labels', <Group key="b" gap={6}><Labels labels={a.labels} /><Label ids={[a.id]} size="compact-xs" /></Group>],
         ['Own labels, for signed constraints', a.presence ? <Labels key="o" labels={a.presence.machine?.labels} /> : 'unknown'],
@@ -167,8 +173,8 @@ function InstalledTable({ agent }: { agent: Agent }) {
       label="Installed" rows={agent.presence?.installed ?? []} rowKey={(i) => i.name}
       columns={[
         { name: 'Artifact', cell: (i) => <b>{i.name}</b> },
-        { name: 'Version', cell: (i) => (i.sha256 === '' ? <Status state="failed" label={`${plain(i.version)}, incomplete`} /> : plain(i.version)) },
-        { name: 'Previous', cell: (i) => plain(i.previous ?? '') || <span className="rf-calm">none</span> },
+        { name: 'Version', cell: (i) => (i.sha256 === '' ? <Status state="failed" label={`${versionName(i.name, i.version)}, incomplete`} /> : versionName(i.name, i.version)) },
+        { name: 'Previous', cell: (i) => versionName(i.name, i.previous) || <span className="rf-calm">none</span> },
         { name: 'SHA-256', wide: true, cell: (i) => i.sha256 && <span className="rf-mono">{i.sha256.slice(0, 12)}…</span> },
         { name: 'Action', right: true, cell: (i) => i.previous !== undefined && <RollBack agent={agent} installed={i} /> },
       ]}
@@ -180,11 +186,11 @@ function RollBack({ agent, installed: i }: { agent: Agent; installed: Installed 
   const navigate = useNavigate();
   return (
     <ConfirmButton
-      bounded size="compact-xs" title={`Roll back ${i.name} on ${agent.id}?`} action="Roll back 1 agent" danger
+      bounded size="compact-xs" title={`Roll back ${i.name} on ${agent.id}?`} action="Roll back 1 machine" danger
       cli={`redflag rollout create ${i.name} --rollback --to agent:${agent.id}`}
       body={(
         <Stack gap="xs">
-          <Text size="sm">This affects one machine: {agent.id} in {agent.region} returns from {plain(i.version)} to “{plain(i.previous ?? '')}” after its next poll.</Text>
+          <Text size="sm">This affects one machine: {agent.id} in {agent.region} returns from {versionName(i.name, i.version)} to “{versionName(i.name, i.previous)}” after its next poll.</Text>
           {i.name === 'patches' && <WillBlock where="on this machine" />}
         </Stack>
       )}
@@ -243,17 +249,17 @@ function AgentSettings({ id }: { id: string }) {
   const explained = useQuery(queries.explain('agent', id));
   const layer = `agent:${id}`;
   return (
-    <Card title="Settings that differ from the default" flush actions={<IfSeesAll><Link to="/settings" search={{ layer }} className="rf-link"><Text size="xs">Set for this agent</Text></Link></IfSeesAll>}>
+    <Card title="Settings that differ from the default" flush actions={<IfSeesAll><Link to="/settings" search={{ layer }} className="rf-link"><Text size="xs">Set for this machine</Text></Link></IfSeesAll>}>
       <Settled query={explained} what="settings">
         {(list) => {
           const set = list.filter((e) => !e.default);
           if (set.length === 0) return <Empty title="All settings have their default values" />;
           return (
             <Table
-              label="Settings of this agent" rows={set} rowKey={(e) => e.key}
+              label="Settings of this machine" rows={set} rowKey={(e) => e.key}
               columns={[
                 { name: 'Setting', cell: (e) => <span className="rf-mono">{e.key}</span> },
-                { name: 'Value', cell: (e) => <b className="rf-mono">{e.value || 'none'}</b> },
+                { name: 'Value', cell: (e) => <b className="rf-mono">{compactSizes(e.value) || 'none'}</b> },
                 { name: 'Layer', cell: (e) => <span className="rf-mono">{effective(e).map((l) => l.layer).join(' + ')}</span> },
                 { name: 'Overrides', wide: true, cell: (e) => e.layers.slice(0, -effective(e).length).map((l) => `${l.layer} (${l.value})`).join(', ') },
                 { name: 'Expires', right: true, cell: (e) => <Ago at={effective(e).flatMap((l) => l.expires ?? []).toSorted()[0]} /> },

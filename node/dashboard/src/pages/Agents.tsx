@@ -5,12 +5,13 @@ import { useNavigate } from '@tanstack/react-router';
 import { useState } from 'react';
 import { queries } from '../api/queries';
 import { agentsRoute } from '../router';
+import { AddMachines } from '../tasks/NewToken';
 import { Card } from '../ui/Card';
 import { CopyCli } from '../ui/Cli';
 import { conditionCodes, conditionWords } from '../ui/Condition';
 import { Empty } from '../ui/Empty';
 import { Filter } from '../ui/Filter';
-import { count, plural } from '../ui/format';
+import { count, plural, shellQuote } from '../ui/format';
 import { Page } from '../ui/Page';
 import { Pager } from '../ui/Pager';
 import { RollOut } from '../ui/RollOut';
@@ -18,31 +19,30 @@ import { flags, isTerm, parseTerms } from '../ui/Selectors';
 import { Settled } from '../ui/Settled';
 import { Actions } from './agents/Actions';
 import { AgentTable } from './agents/AgentTable';
-import { AddMachines } from './tokens/NewToken';
 
 export function Agents() {
   const given = agentsRoute.useSearch();
-  const { select = '', after, differing, silent, condition, sort } = given;
+  const { select = '', after, differing, silent, condition, site, sort } = given;
   const navigate = useNavigate({ from: '/agents' });
   const change = (to: typeof given) => void navigate({ search: (s) => ({ ...s, after: undefined, ...to }) });
   const typed = select.split(/\s+/).filter((t) => t !== '');
   const terms = parseTerms(typed.filter(isTerm).join(' '));
   const search = typed.filter((t) => !isTerm(t)).join(' ') || undefined;
   // A selector cannot express these filters, so neither counts nor rollouts can use them.
-  const narrowed = (search ?? differing ?? silent ?? condition) !== undefined;
+  const narrowed = (search ?? differing ?? silent ?? condition ?? site) !== undefined;
   const filtered = narrowed || terms.length > 0;
-  const agents = useQuery(queries.agents(terms, after, 50, { search, differing, silent, condition, sort, scan: 'true', caps: 'true' }));
+  const agents = useQuery(queries.agents(terms, after, 50, { search, differing, silent, condition, site, sort, scan: 'true', caps: 'true' }));
   const summary = useQuery(queries.agentSummary(terms)).data;
   const regions = useQuery(queries.agentSummary([])).data?.regions.map((r) => r.region) ?? [];
   const [chosen, setChosen] = useState<string[]>([]);
   const cli = `redflag agents${flags('select', terms)}${flags('search', [search])}${flags('condition', [condition])}${flags('sort', [sort])}${differing ? ' --differing' : ''}${silent ? ' --silent' : ''}`;
   return (
     <Page
-      title="Agents" name="Agents"
-      actions={<><CopyCli command={cli} /><AddMachines variant="default" />{!narrowed && chosen.length === 0 && <RollOut variant="filled" select={terms.join(' ') || 'all'}>Roll out to these…</RollOut>}</>}
+      title="Machines" name="Machines"
+      actions={<><CopyCli command={site ? `redflag sites show ${shellQuote(site)}` : cli} /><AddMachines variant="default" />{!narrowed && chosen.length === 0 && <RollOut variant="filled" select={terms.join(' ') || 'all'}>Roll out to these…</RollOut>}</>}
     >
       <Group gap={8}>
-        <Filter aria-label="Filter agents" placeholder="Name, or role=kiosk" value={select} apply={(v) => change({ select: v })} />
+        <Filter aria-label="Filter machines" placeholder="Name, or role=kiosk" value={select} apply={(v) => change({ select: v })} />
         <Select
           aria-label="Region" placeholder="Every region" clearable w={140} clearButtonProps={{ 'aria-label': 'Every region' }}
           data={regions} value={regions.find((r) => terms.includes(`region:${r}`)) ?? null}
@@ -53,17 +53,18 @@ export function Agents() {
           data={conditionCodes.map((code) => ({ value: code, label: conditionWords(code) }))} value={condition ?? null}
           onChange={(v) => change({ condition: v ?? undefined })}
         />
+        {site !== undefined && <Checkbox label={`In the site ${site}`} checked onChange={() => change({ site: undefined })} />}
         <Checkbox label="Without their assigned version" checked={differing !== undefined} onChange={() => change({ differing: differing ? undefined : 'true' })} />
         <Checkbox label="Silent" checked={silent !== undefined} onChange={() => change({ silent: silent ? undefined : 'true' })} />
         {filtered && <Button variant="subtle" color="gray" leftSection={<IconX size={14} aria-hidden />} onClick={() => void navigate({ search: { sort } })}>Clear</Button>}
         <Text size="sm" c="dimmed" ml="auto">
           {summary && (narrowed
-            ? `${count(agents.data?.items.length ?? 0)} of ${plural(summary.agents, 'agent')} shown`
-            : `${plural(summary.agents, 'agent matches', 'agents match')}, ${count(summary.online)} online`)}
+            ? `${count(agents.data?.items.length ?? 0)} of ${plural(summary.agents, 'machine')} shown`
+            : `${plural(summary.agents, 'machine matches', 'machines match')}, ${count(summary.online)} online`)}
         </Text>
       </Group>
-      <Card flush label="Agents">
-        <Settled query={agents} what="agents">
+      <Card flush label="Machines">
+        <Settled query={agents} what="machines">
           {(page) => (
             <>
               {page.items.length === 0
@@ -81,6 +82,6 @@ export function Agents() {
 
 function Nothing({ filtered }: { filtered: boolean }) {
   return filtered
-    ? <Empty title="No agent matches this filter">An agent must match all terms: a part of its name, <span className="rf-mono">region:NAME</span> or <span className="rf-mono">KEY=VALUE</span>.</Empty>
-    : <Empty title="No agent has enrolled yet">With <b>Add machines</b>, an admin gets a line to paste on each machine.</Empty>;
+    ? <Empty title="No machine matches this filter">A machine must match all terms: a part of its name, <span className="rf-mono">region:NAME</span> or <span className="rf-mono">KEY=VALUE</span>.</Empty>
+    : <Empty title="No machine has enrolled yet">With <b>Add machines</b>, an admin gets a line to paste on each machine.</Empty>;
 }

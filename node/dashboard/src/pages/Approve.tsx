@@ -1,4 +1,4 @@
-import { Alert, Button, Checkbox, Group, Select, SimpleGrid, Stack, TagsInput, Text, TextInput } from '@mantine/core';
+import { Button, Checkbox, Group, Select, SimpleGrid, Stack, TagsInput, Text, TextInput } from '@mantine/core';
 import { useDebouncedValue } from '@mantine/hooks';
 import { useMutation, useQuery } from '@tanstack/react-query';
 import { useNavigate } from '@tanstack/react-router';
@@ -15,7 +15,7 @@ import { Page } from '../ui/Page';
 import { parseTerms } from '../ui/Selectors';
 import { ProblemNote } from '../ui/Settled';
 import { Choice, type Ticks } from './patches/Choice';
-import { approveCommand, Preview } from './patches/Preview';
+import { approveCommand, KeysElsewhere, Preview } from './patches/Preview';
 import { ForbiddenSources } from './patches/Sources';
 
 /** nextVersion names a set by the month: 2026-12, then 2026-12.1. */
@@ -112,14 +112,5 @@ export function Approve() {
         </>
       )}
     </Page>
-  );
-}
-
-function KeysElsewhere() {
-  return (
-    <Alert color="yellow" variant="outline" title="This page comes from a node, and nodes have no signing keys">
-      <Text size="sm" mb={6}>On the machine with the keys, run the command at the end of this form, or open the dashboard there:</Text>
-      <Command>redflag dashboard</Command>
-    </Alert>
   );
 }

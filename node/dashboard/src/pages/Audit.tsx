@@ -63,7 +63,7 @@ export function Audit() {
                   { name: 'Time', cell: (r) => <Ago at={r.at} /> },
                   { name: 'What', fill: true, cell: (r) => (
                     <details>
-                      <summary className="rf-break"><b>{r.who}</b> {plain(r.summary ?? '')}</summary>
+                      <summary className="rf-break"><b>{r.who}</b> {plain(withoutAdvice(r.summary ?? ''))}</summary>
                       <Request record={r} />
                     </details>
                   ) },
@@ -93,6 +93,9 @@ function Request({ record: r }: { record: AuditRecord }) {
     </Stack>
   );
 }
+
+/** withoutAdvice removes what a refused caller was told to do next. */
+const withoutAdvice = (summary: string) => summary.replace(/ \([^()]*\bredflag [^()]*\)/, '');
 
 /** indented formats JSON for reading. Other text, such as a truncated request, stays as it is. */
 function indented(text: string): string {

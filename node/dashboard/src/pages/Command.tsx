@@ -31,7 +31,7 @@ export function CommandPage() {
   return (
     <Page
       name={name} title={<Group gap="sm">{name}{c && <Text span size="sm"><CommandStatus command={c} /></Text>}</Group>}
-      actions={<><CopyCli command={`redflag commands ${id}`} />{c && !isTime(c.ended_at) && <Cancel command={c} />}{c && <Retry command={c} />}</>}
+      actions={<><CopyCli command={`redflag commands show ${id}`} />{c && !isTime(c.ended_at) && <Cancel command={c} />}{c && <Retry command={c} />}</>}
     >
       <Settled query={command} what="this command">{(got) => <Detail command={got} />}</Settled>
     </Page>
@@ -54,7 +54,7 @@ function Detail({ command: c }: { command: Command }) {
         <Card title="Timeline"><Timeline command={c} /></Card>
         <Card title="Command">
           <Facts rows={[
-            ['Agent', <Link key="a" to="/agents/$id" params={{ id: c.agent_id }} className="rf-link">{c.agent_id}</Link>],
+            ['Machine', <Link key="a" to="/agents/$id" params={{ id: c.agent_id }} className="rf-link">{c.agent_id}</Link>],
             ['Region', c.region ?? ''],
             ['Rollout', <Link key="r" to="/rollouts/$id" params={{ id: c.rollout_id }} className="rf-link rf-mono">{c.rollout_id}</Link>],
             ['Kind', words(c.kind)],
@@ -145,7 +145,7 @@ function Timeline({ command: c }: { command: Command }) {
 function Cancel({ command: c }: { command: Command }) {
   return (
     <ConfirmButton
-      bounded title={`Cancel this command of ${c.agent_id}?`} action="Cancel on 1 agent" danger cli={`redflag commands cancel ${c.id}`}
+      bounded title={`Cancel this command of ${c.agent_id}?`} action="Cancel on 1 machine" danger cli={`redflag commands cancel ${c.id}`}
       onConfirm={() => call('POST', `/v1/commands/${encodeURIComponent(c.id)}/cancel`)}
       body={<Text size="sm">{c.state === 'pending' ? `${c.agent_id} has not received it yet: it is cancelled at once.` : `${c.agent_id} has received it: the agent is requested to stop, and reports whether it could.`}</Text>}
     >

@@ -1,4 +1,4 @@
-import { Button, Group, Select, Text, TextInput } from '@mantine/core';
+import { Button, Checkbox, Group, Select, Text, TextInput } from '@mantine/core';
 import { IconX } from '@tabler/icons-react';
 import { useQuery } from '@tanstack/react-query';
 import { useNavigate } from '@tanstack/react-router';
@@ -29,11 +29,14 @@ const states = ['pending', 'leased', 'running', 'succeeded', 'failed', 'timed_ou
 
 export function Commands() {
   const given = commandsRoute.useSearch();
-  const { after, ...filter } = given;
+  const { after, reads, ...filter } = given;
+  // Whoever looks for a rollout or for failures must find all of them.
+  const asksForAll = (filter.rollout ?? filter.state ?? filter.class) !== undefined;
+  const showsReads = asksForAll || reads !== undefined;
   const navigate = useNavigate({ from: '/commands' });
-  const commands = useQuery(queries.commands({ ...given, since: ago(given.since), limit: 50 }));
+  const commands = useQuery(queries.commands({ ...given, since: ago(given.since), reads: showsReads ? undefined : 'false', limit: 50 }));
   const artifacts = useQuery(queries.artifacts());
-  const set = (change: typeof filter) => void navigate({ search: (s) => ({ ...s, ...change, after: undefined }) });
+  const set = (change: typeof given) => void navigate({ search: (s) => ({ ...s, ...change, after: undefined }) });
   const filtered = Object.values(filter).some((v) => v !== undefined);
   const field = (key: 'agent' | 'rollout', label: string) => (
     <TextInput
@@ -49,7 +52,7 @@ export function Commands() {
       actions={<CopyCli command={`redflag commands${Object.entries(filter).map(([k, v]) => (v === undefined ? '' : ` ${v === anyFailure ? '--failed' : `--${k} ${shellQuote(v)}`}`)).join('')}`} />}
     >
       <Group gap={8}>
-        {field('agent', 'Agent ID')}
+        {field('agent', 'Machine')}
         {field('rollout', 'Rollout ID')}
         <Select
           aria-label="State" placeholder="Every state" clearable w={150} value={given.state ?? null} clearButtonProps={{ 'aria-label': 'Every state' }}
@@ -63,6 +66,7 @@ export function Commands() {
           aria-label="Created" placeholder="All time" clearable w={150} value={given.since ?? null} clearButtonProps={{ 'aria-label': 'All time' }}
           data={spans} onChange={(v) => set({ since: v ?? undefined })}
         />
+        <Checkbox label="Show scans and dry runs" checked={showsReads} disabled={asksForAll} onChange={() => set({ reads: reads ? undefined : 'true' })} />
         {filtered && <Button variant="subtle" color="gray" leftSection={<IconX size={14} aria-hidden />} onClick={() => void navigate({ search: {} })}>Clear</Button>}
       </Group>
       <Classes chosen={given.class} choose={(c) => set({ class: c })} />
@@ -71,7 +75,7 @@ export function Commands() {
           {(page) => (
             <>
               {page.items.length === 0
-                ? <Empty title={after !== undefined ? 'There are no older commands' : filtered ? 'No command matches this filter' : 'There are no commands yet'}>{!filtered && after === undefined && 'A rollout creates one for each of its agents.'}</Empty>
+                ? <Empty title={after !== undefined ? 'There are no older commands' : filtered ? 'No command matches this filter' : 'There are no commands yet'}>{!filtered && after === undefined && 'A rollout creates one for each of its machines.'}</Empty>
                 : <CommandTable label="Commands" commands={page.items} />}
               <Pager shown={page.items.length} next={page.next} after={after} go={(a) => void navigate({ search: (s) => ({ ...s, after: a }) })} />
             </>

@@ -10,7 +10,7 @@ import { Card, Facts } from '../ui/Card';
 import { CopyCli } from '../ui/Cli';
 import { Correlation } from '../ui/Correlation';
 import { Empty } from '../ui/Empty';
-import { shellQuote, utc } from '../ui/format';
+import { browserZone, exactTime, localTime, shellQuote } from '../ui/format';
 import { Page } from '../ui/Page';
 import { Pager } from '../ui/Pager';
 import { Settled } from '../ui/Settled';
@@ -41,7 +41,7 @@ export function Logs() {
       <Group gap={8}>
         {field('grep', 'Text', 220)}
         {field('correlation', 'Correlation ID', 290)}
-        {field('agent', 'Agent or node', 160)}
+        {field('agent', 'Machine or node', 160)}
         <Select
           aria-label="Level" placeholder="Every level" clearable w={130} value={given.level ?? null} clearButtonProps={{ 'aria-label': 'Every level' }}
           data={[{ value: 'error', label: 'error' }, { value: 'warn', label: 'warn and above' }, { value: 'info', label: 'info and above' }]} onChange={(v) => set({ level: v ?? undefined })}
@@ -74,7 +74,7 @@ export function LogTable({ lines }: { lines: LogLine[] }) {
   return (
     <section className="rf-table rf-stack rf-log" aria-label="Log lines">
       <table>
-        <thead><tr><th scope="col">Time (UTC)</th><th scope="col">Level</th><th scope="col">Source</th><th scope="col">Message</th></tr></thead>
+        <thead><tr><th scope="col">Time ({browserZone})</th><th scope="col">Level</th><th scope="col">Source</th><th scope="col">Message</th></tr></thead>
         <tbody>{lines.map((l) => <Line key={`${l.source}-${l.spool}-${l.seq}`} line={l} />)}</tbody>
       </table>
     </section>
@@ -84,15 +84,15 @@ export function LogTable({ lines }: { lines: LogLine[] }) {
 const states: Record<string, string> = { error: 'critical', warn: 'warn' };
 const apart = new Set(['@timestamp', '@level', '@message', '@module', 'node', 'region', 'agent', 'correlation_id']);
 
-/** Message shows a message with its error and the other fields that have a value, in three lines at most. */
+/** Message shows a message with its error and the other fields that have a value, in twelve lines at most. */
 function Message({ text, fields }: { text: string; fields: [string, unknown][] }) {
   const said = fields.filter(([, v]) => v !== '').toSorted(([a], [b]) => Number(b === 'error') - Number(a === 'error'))
     .map(([k, v]) => `${k}=${typeof v === 'string' ? v : JSON.stringify(v)}`).join(' ');
   return <div className="rf-lines"><b>{text}</b> <span className="rf-calm">{said}</span></div>;
 }
 
-/** timeOf returns the time of a line in UTC, with the date unless that is today. */
-const timeOf = (l: LogLine) => new Date(l.at).toISOString().replace(new Date().toISOString().slice(0, 11), '').replace('T', ' ').slice(0, -1);
+/** timeOf returns the time of a line, with the date unless that is today. */
+const timeOf = (l: LogLine) => exactTime(l.at).replace(exactTime(Date.now()).slice(0, 11), '');
 
 function Line({ line: l }: { line: LogLine }) {
   const [open, setOpen] = useState(false);
@@ -106,7 +106,7 @@ function Line({ line: l }: { line: LogLine }) {
           <ActionIcon variant="subtle" color="gray" size="xs" mr={4} aria-expanded={open} aria-label={open ? 'Hide the fields of this line' : 'Show all fields of this line'} onClick={() => setOpen(!open)}>
             {open ? <IconChevronDown size={13} /> : <IconChevronRight size={13} />}
           </ActionIcon>
-          <span title={utc(l.at)}>{timeOf(l)}</span>
+          <span title={localTime(l.at)}>{timeOf(l)}</span>
         </td>
         <td data-name="Level">{states[level] ? <Status state={states[level]} label={level} /> : <span className="rf-calm">{level}</span>}</td>
         <td className="rf-nowrap" data-name="Source">{l.source}</td>

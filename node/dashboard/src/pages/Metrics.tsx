@@ -11,6 +11,7 @@ import { CopyCli } from '../ui/Cli';
 import { Empty } from '../ui/Empty';
 import { bytes, count, exactSpan, isTime, percent, plain, proposal, words } from '../ui/format';
 import { Page } from '../ui/Page';
+import { onlyReads } from '../ui/RolloutTable';
 import { Settled } from '../ui/Settled';
 import { Table } from '../ui/Table';
 
@@ -71,6 +72,11 @@ function percentile(times: number[], p: number): string {
 
 const nameOf = (c: Command) => (c.artifact === undefined ? c.kind : `${c.artifact} ${c.version ?? ''}`.trim());
 
+/** isChange is false for scans and dry runs, which the statistics name by their kind or by their hash. */
+const isChange = (s: Sums) => !onlyReads({ kind: s.name }) && s.name.split(' ')[0] !== proposal;
+
+const spoken = (s: Sums) => ({ ...s, name: plain(s.name) });
+
 /** timesOf returns the durations of the commands that succeeded, grouped by key. */
 function timesOf(commands: Command[], key: (c: Command) => string): Map<string, number[]> {
   const out = new Map<string, number[]>();
@@ -122,12 +128,12 @@ function Counted({ metrics, span, shown }: { metrics: UpdateMetrics; span: strin
         <Stat label="Succeeded" value={percent(total.good, total.good + total.bad)} note={`${count(total.good)} of ${count(total.good + total.bad)} commands`} />
         <Stat label="Mean duration" value={total.ended > 0 ? exactSpan((1000 * total.seconds) / total.ended) : '…'} note={total.times.length > 0 && `99 % within ${percentile(total.times, 99)}`} />
         <Stat label="Downloaded" value={bytes(got)} note={`${percent(total.peers, got)} from peers`} />
-        <Stat label="From other regions" value={bytes(total.other)} note="by agents" />
+        <Stat label="From other regions" value={bytes(total.other)} note="by machines" />
       </SimpleGrid>
-      <Card title={`Commands finished in the last ${shown.name.replace(/^1 /, '')}, UTC`}>
+      <Card title={`Commands finished in the last ${shown.name.replace(/^1 /, '')}`}>
         <Columns columns={columnsOf(pointsOf(metrics), shown)} step={shown.each} label="Commands over time" />
       </Card>
-      <Card title="By artifact" flush><ByName rows={rows(artifacts.data, timesOf(commands, nameOf)).map(named)} name="Artifact" /></Card>
+      <Card title="By artifact" flush actions={<Text size="xs" c="dimmed">Without scans and dry runs</Text>}><ByName rows={rows(artifacts.data, timesOf(commands, nameOf)).filter(isChange).map(named).map(spoken)} name="Artifact" /></Card>
       <Card title="By region" flush><ByName rows={rows(regions.data, timesOf(commands, (c) => c.region ?? ''))} name="Region" /></Card>
       {failed.length > 0 && (
         <Card title="Failures by class" flush>
@@ -156,7 +162,7 @@ function ByName({ rows, name }: { rows: Sums[]; name: string }) {
     <Table
       label={`By ${name.toLowerCase()}`} rows={rows} rowKey={(s) => s.name}
       columns={[
-        { name, cell: (s) => <b className="rf-nowrap">{name === 'Artifact' && s.name === proposal ? 'dry runs' : s.name}</b> },
+        { name, cell: (s) => <b>{s.name}</b> },
         { name: 'Commands', width: '20%', cell: (s) => <CountsBar counts={s.counts} total={s.ended} /> },
         { name: 'Succeeded', right: true, cell: (s) => percent(s.good, s.good + s.bad) },
         { name: 'Failed', right: true, cell: (s) => (s.bad > 0 ? <span className="rf-bad">{count(s.bad)}</span> : 0) },

@@ -59,8 +59,8 @@ function Figures({ nodes }: { nodes: MirrorNode[] }) {
             { name: 'Disk', cell: (n) => `${bytes(n.bytes)} of ${bytes(n.quota)}`, right: true },
             { name: 'Hits', right: true, cell: (n) => percent(n.hits, n.requests) },
             { name: 'From the WAN', right: true, cell: (n) => bytes(wan(n)) },
-            { name: 'Agents from node', right: true, cell: (n) => bytes(n.agents.from_nodes) },
-            { name: 'Agents from peers', right: true, cell: (n) => bytes(n.agents.from_peers) },
+            { name: 'Machines from node', right: true, cell: (n) => bytes(n.agents.from_nodes) },
+            { name: 'Machines from peers', right: true, cell: (n) => bytes(n.agents.from_peers) },
           ]}
         />
       </Card>

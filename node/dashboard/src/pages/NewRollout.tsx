@@ -75,9 +75,9 @@ export function NewRollout() {
           {changesMachines(draft) && <TimingFields draft={draft} set={set} />}
           <GateFields draft={draft} set={set} />
         </Stack>
-        <Card title="Affected agents">
+        <Card title="Affected machines">
           {chosen === '' ? <Text size="sm" c="dimmed">Choose at least one region, site, label or agent, or every agent.</Text> : (
-            <Settled query={hit} what="the number of agents">
+            <Settled query={hit} what="the number of machines">
               {(s) => <Affected hit={s} artifact={artifact?.name === 'patches' ? undefined : artifact} plan={plan} />}
             </Settled>
           )}
@@ -95,7 +95,7 @@ export function NewRollout() {
               </Settled>
             )}
             {canaries.missing && draft.artifact === 'patches' && !inWaves(plan) && (
-              <Text size="sm" className="rf-warn">No machine tries these updates before the others. Give one the label ring=canary on the page Agents, or type 1 under Waves.</Text>
+              <Text size="sm" className="rf-warn">No machine tries these updates before the others. Give one the label ring=canary on the page Machines, or type 1 under Waves.</Text>
             )}
             {canaries.error && <ProblemNote title="The canaries are not known" error={canaries.error} />}
             <Command>{cli}</Command>
@@ -103,11 +103,11 @@ export function NewRollout() {
               <Button variant="subtle" color="gray" onClick={() => window.history.back()}>Cancel</Button>
               <ConfirmButton
                 bounded variant="filled" disabled={!previewed} danger={draft.kind === 'reboot'} title={`${question}?`}
-                action={`Start on ${plural(settledHit?.agents ?? 0, 'agent')}`} onConfirm={create} cli={cli}
+                action={`Start on ${plural(settledHit?.agents ?? 0, 'machine')}`} onConfirm={create} cli={cli}
                 body={(
                   <Stack gap="sm">
                     <Text size="sm">
-                      This affects <b>{plural(settledHit?.agents ?? 0, 'agent')}</b> in <b>{plural(settledHit?.regions.length ?? 0, 'region')}</b>
+                      This affects <b>{plural(settledHit?.agents ?? 0, 'machine')}</b> in <b>{plural(settledHit?.regions.length ?? 0, 'region')}</b>
                       {' '}({settledHit?.regions.map((r) => r.region).join(', ')}), {waves > 1 ? `in ${plural(waves, 'wave')}. ${sentence(thresholds(plan))}` : 'all at once.'}
                       {plan.windows && ` Only within ${plan.windows.map(windowText).join(' or ')}.`}
                       {termTexts(plan).length > 0 && ` ${sentence(termTexts(plan).join('; '))}`}

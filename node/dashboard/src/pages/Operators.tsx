@@ -48,7 +48,7 @@ export function Operators() {
               { name: 'State', cell: (o) => <Status state={stateOf(o, now)} /> },
               { name: 'Role', cell: (o) => o.role },
               { name: 'Can', wide: true, cell: (o) => (o.scope && o.role !== 'viewer' ? (o.role === 'admin' ? 'manage rollouts, machines and their settings' : 'read, and manage rollouts') : may[o.role]) },
-              { name: 'Scope', wide: true, cell: (o) => (o.scope ? <Target selector={o.scope} /> : <span className="rf-calm">every agent</span>) },
+              { name: 'Scope', wide: true, cell: (o) => (o.scope ? <Target selector={o.scope} /> : <span className="rf-calm">every machine</span>) },
               { name: 'Created', wide: true, right: true, cell: (o) => <Ago at={o.created_at} /> },
               { name: 'Expires', right: true, cell: (o) => <Ago at={o.expires_at} /> },
               { name: 'Action', right: true, cell: (o) => stateOf(o, now) === 'active' && <Revoke operator={o} /> },
@@ -138,7 +138,7 @@ function NewOperator() {
                 <Select label="Role" description={may[role]} inputWrapperOrder={['label', 'input', 'description']} data={['viewer', 'operator', 'admin']} value={role} onChange={(v) => setRole(v ?? 'viewer')} allowDeselect={false} />
                 <Select label="Valid for" data={[{ value: '24h', label: '1 day' }, { value: '720h', label: '30 days' }, { value: '2160h', label: '90 days' }, { value: '8760h', label: '1 year' }]} value={ttl} onChange={(v) => setTTL(v ?? '720h')} allowDeselect={false} />
               </Group>
-              <Text size="xs" c="dimmed">To limit an operator to certain agents, or to create an API token for a program, use <span className="rf-mono">redflag operator create</span>.</Text>
+              <Text size="xs" c="dimmed">To limit an operator to certain machines, or to create an API token for a program, use <span className="rf-mono">redflag operator create</span>.</Text>
               {create.isError && <ProblemNote error={create.error} />}
               <Group justify="flex-end" gap="xs">
                 <Button variant="default" onClick={close}>Cancel</Button>

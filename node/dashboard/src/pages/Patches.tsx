@@ -5,6 +5,8 @@ import { Link } from '@tanstack/react-router';
 import { queries } from '../api/queries';
 import type { PatchList } from '../api/types';
 import { useMay } from '../auth/session';
+import { Exclude } from '../tasks/Exclude';
+import { FixButton } from '../tasks/FixButton';
 import { Ago } from '../ui/Ago';
 import { Blocks } from '../ui/Blocks';
 import { Stat } from '../ui/Card';
@@ -13,13 +15,13 @@ import { Filter } from '../ui/Filter';
 import { count } from '../ui/format';
 import { Page } from '../ui/Page';
 import { UpToDate } from '../ui/Condition';
-import { Policies } from '../ui/Policies';
 import { Insecure, ScanButton } from '../ui/Scan';
 import { parseSelector } from '../ui/Selectors';
 import { Settled } from '../ui/Settled';
 import { ComplianceTab } from './patches/Compliance';
 import { Installed } from './patches/Installed';
 import { Machines, Updates } from './patches/Missing';
+import { Policies } from './patches/Policies';
 import { Restart } from './patches/Restart';
 import { Sets } from './patches/Sets';
 import { ForbiddenSources } from './patches/Sources';
@@ -38,6 +40,8 @@ export function Patches() {
         <>
           <CopyCli command={commandOf(view)} />
           <ScanButton of={parseSelector(['all', ...terms])} machines={counts?.agents ?? 0} />
+          <Exclude packages={view.package} select={select} />
+          <FixButton what={view.named} select={select} />
           {may && <Button data-changes renderRoot={(props) => <Link to="/patches/approve" search={{ select, security, cve, package: view.package }} {...props} />}>Approve…</Button>}
         </>
       )}

@@ -14,10 +14,11 @@ import { CopyCli } from '../ui/Cli';
 import { CommandTable } from '../ui/CommandTable';
 import { Correlation } from '../ui/Correlation';
 import { Empty } from '../ui/Empty';
-import { bytes, count, fromNodes, isTime, percent, plain, plural, words } from '../ui/format';
+import { bytes, count, fromNodes, isTime, percent, plain, plural, shortID, words } from '../ui/format';
 import { Page } from '../ui/Page';
 import { Pager } from '../ui/Pager';
 import { gateTerms, termTexts, thresholds, WaveTable } from '../ui/Plan';
+import { Prose } from '../ui/Prose';
 import { failedCommands, failures, finished, isStopped, judged, outcome, rolloutName, works } from '../ui/RolloutTable';
 import { Savings } from '../ui/Savings';
 import { Target } from '../ui/Selectors';
@@ -47,7 +48,7 @@ export function RolloutPage() {
     >
       <Settled query={rollout} what="this rollout">{(r) => <Progress rollout={r} />}</Settled>
       <Card
-        title="Agents" flush
+        title="Machines" flush
         actions={(
           <Select
             data-filter aria-label="State" placeholder="Every state" clearable w={150} value={state ?? null} clearButtonProps={{ 'aria-label': 'Every state' }}
@@ -60,8 +61,8 @@ export function RolloutPage() {
           {(page) => (
             <>
               {page.items.length === 0
-                ? <Empty title={state === undefined ? 'There are no commands on this page' : `No agent is ${words(state)}`} />
-                : <CommandTable label="Agents of this rollout" commands={page.items} without={['Command']} />}
+                ? <Empty title={state === undefined ? 'There are no commands on this page' : `No machine is ${words(state)}`} />
+                : <CommandTable label="Machines of this rollout" commands={page.items} without={['Command']} />}
               <Pager shown={page.items.length} next={page.next} after={after} go={(a) => void navigate({ search: (s) => ({ ...s, after: a }) })} />
             </>
           )}
@@ -84,26 +85,26 @@ function Progress({ rollout: r }: { rollout: Rollout }) {
       {r.artifact === 'patches' && <Blocks select={[]} only={(b) => b.rollout === original || (b.waiting ?? []).includes(original)} readOnly={r.partial} />}
       <Card label="Progress">
         <Group justify="space-between" mb={6} gap="xs">
-          <Text size="sm" fw={600}>{count(finished(r))} of {plural(r.agents, 'agent')} finished</Text>
+          <Text size="sm" fw={600}>{count(finished(r))} of {plural(r.agents, 'machine')} finished</Text>
           <Text size="sm" c="dimmed">{countText(counts)}</Text>
         </Group>
         <CountsBar counts={counts} total={r.agents} />
-        {r.waiting && r.state === 'running' && <Text size="sm" mt={6}>Waiting for {plain(r.waiting)}</Text>}
+        {r.waiting && r.state === 'running' && <Text size="sm" mt={6}>Waiting for <Prose text={r.waiting} /></Text>}
         {r.stand_ins && (
           <Text size="sm" mt={6} className="rf-break">
             Stand-ins, which go first with what the canaries could not prove: {r.stand_ins.map((id, i) => <span key={id}>{i > 0 && ', '}<AgentLink id={id} /></span>)}
           </Text>
         )}
-        {r.absent !== undefined && <Text size="sm" mt={6}>{plural(r.absent, 'agent')} stayed offline until the command timed out, which is no failure.</Text>}
+        {r.absent !== undefined && <Text size="sm" mt={6}>{plural(r.absent, 'machine')} stayed offline until the command timed out, which is no failure.</Text>}
       </Card>
       <SimpleGrid cols={{ base: 2, md: 4 }} spacing="sm">
         <Stat label="Succeeded" value={count(counts.succeeded ?? 0)} note={percent(counts.succeeded ?? 0, r.agents)} />
         <Stat label="Failed" value={<span className={failures(r) > 0 ? 'rf-bad' : undefined}>{count(failures(r))}</span>} note={percent(failures(r), r.agents)} />
         <Stat label="Downloaded" value={bytes(got)} note={`${percent(t.from_peers, got)} from peers`} />
-        <Stat label="From other regions" value={bytes(t.from_other_regions)} note="by agents" />
+        <Stat label="From other regions" value={bytes(t.from_other_regions)} note="by machines" />
       </SimpleGrid>
       <Savings by="Deltas and compression" of={[t]} />
-      {r.waves > 1 && <Card title={`Wave ${r.wave} of ${r.waves}`} flush actions={<Text size="xs" c="dimmed">{count(r.released)} of {plural(r.agents, 'agent')} released</Text>}><WaveTable rollout={r} /></Card>}
+      {r.waves > 1 && <Card title={`Wave ${r.wave} of ${r.waves}`} flush actions={<Text size="xs" c="dimmed">{count(r.released)} of {plural(r.agents, 'machine')} released</Text>}><WaveTable rollout={r} /></Card>}
       <SimpleGrid cols={{ base: 1, md: 2 }} spacing="md">
         <Card title="Regions" flush>
           <Table
@@ -124,15 +125,15 @@ function Progress({ rollout: r }: { rollout: Rollout }) {
             ['Created', <span key="c"><Ago at={r.created_at} />{r.created_by ? ` by ${r.created_by}` : ''}</span>],
             ...(r.created_because ? [['Because', r.created_because] as [string, ReactNode]] : []),
             ...(r.partial ? [['Shown', 'your machines only; the rollout has others too'] as [string, ReactNode]] : []),
-            ...(r.rollback_of ? [['Rolls back', <Link key="u" to="/rollouts/$id" params={{ id: r.rollback_of }} className="rf-link rf-mono">{r.rollback_of}</Link>] as [string, ReactNode]] : []),
+            ...(r.rollback_of ? [['Rolls back', <Link key="u" to="/rollouts/$id" params={{ id: r.rollback_of }} className="rf-link">{shortID(r.rollback_of)}</Link>] as [string, ReactNode]] : []),
             ...(r.retry_of ? [['Retry of', <Link key="y" to={r.retry_of.includes(':') ? '/commands/$id' : '/rollouts/$id'} params={{ id: r.retry_of }} className="rf-link rf-mono">{r.retry_of}</Link>] as [string, ReactNode]] : []),
-            ...(r.follow_up_of && !r.retry_of ? [['Catch-up for', <Link key="f" to="/rollouts/$id" params={{ id: r.follow_up_of }} className="rf-link rf-mono">{r.follow_up_of}</Link>] as [string, ReactNode]] : []),
+            ...(r.follow_up_of && !r.retry_of ? [['Catch-up for', <Link key="f" to="/rollouts/$id" params={{ id: r.follow_up_of }} className="rf-link">{shortID(r.follow_up_of)}</Link>] as [string, ReactNode]] : []),
             ['Plan', thresholds(r.plan)],
-            ...(r.soaking && r.soak_until ? [['Soak ends', <span key="s"><Ago at={r.soak_until} />, for {plural(r.soaking, 'agent')}</span>] as [string, ReactNode]] : []),
+            ...(r.soaking && r.soak_until ? [['Soak ends', <span key="s"><Ago at={r.soak_until} />, for {plural(r.soaking, 'machine')}</span>] as [string, ReactNode]] : []),
             ...(r.plan.region_order?.length ? [['Regions first', `${r.plan.region_order.join(', then ')}, then the rest`] as [string, ReactNode]] : []),
             ...(r.plan.windows?.length ? [['Windows', r.plan.windows.map(windowText).join('; ')] as [string, ReactNode]] : []),
             ...(termTexts(r.plan).length > 0 ? [['Timing', termTexts(r.plan).join('; ')] as [string, ReactNode]] : []),
-            ...(r.ready ? [['Ready to change', `${count(r.ready)} of ${plural(r.agents, 'agent')}`] as [string, ReactNode]] : []),
+            ...(r.ready ? [['Ready to change', `${count(r.ready)} of ${plural(r.agents, 'machine')}`] as [string, ReactNode]] : []),
             ['Gates', gateTerms(r.plan.gates).join(', ') || 'none'],
             ...(isTime(r.expires_at) && works(r) && !r.renews ? [['Expires', <Ago key="x" at={r.expires_at} />] as [string, ReactNode]] : []),
             ['Correlation', <Correlation short key="o" id={r.correlation_id} />],
@@ -163,12 +164,12 @@ function Failures({ id, timeouts }: { id: string; timeouts: boolean }) {
   const rows = [...groups].toSorted((a, b) => b[1].length - a[1].length);
   if (rows.length === 0) return null;
   return (
-    <Card title="Why agents failed" flush>
+    <Card title="Why machines failed" flush>
       <Table
         label="Failures by class" stack rows={rows} rowKey={([k]) => k}
         columns={[
           { name: 'Class', cell: ([k]) => <b className="rf-nowrap">{words(k)}</b> },
-          { name: 'Agents', right: true, cell: ([k, list]) => <Link to="/commands" search={{ rollout: id, class: k }} className="rf-link">{count(list.length)}</Link> },
+          { name: 'Machines', right: true, cell: ([k, list]) => <Link to="/commands" search={{ rollout: id, class: k }} className="rf-link">{count(list.length)}</Link> },
           { name: 'Example', cell: ([, list]) => list[0] && <Link to="/commands/$id" params={{ id: list[0].id }} className="rf-link rf-break">{plain(list[0].failure?.message ?? list[0].id)}</Link> },
         ]}
       />

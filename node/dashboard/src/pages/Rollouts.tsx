@@ -1,4 +1,4 @@
-import { Button, Group, Select, Text } from '@mantine/core';
+import { Button, Checkbox, Group, Select, Text } from '@mantine/core';
 import { IconPlus } from '@tabler/icons-react';
 import { useQuery } from '@tanstack/react-query';
 import { Link, useNavigate } from '@tanstack/react-router';
@@ -10,17 +10,17 @@ import { CopyCli } from '../ui/Cli';
 import { Empty } from '../ui/Empty';
 import { plural, proposal, words } from '../ui/format';
 import { Page } from '../ui/Page';
-import { failures, RolloutTable } from '../ui/RolloutTable';
+import { failures, onlyReads, RolloutTable } from '../ui/RolloutTable';
 import { Settled } from '../ui/Settled';
 
 const unique = (values: (string | undefined)[]) => [...new Set(values.filter((v) => v !== undefined))].toSorted();
 
 export function Rollouts() {
-  const { state, artifact } = rolloutsRoute.useSearch();
+  const { state, artifact, reads } = rolloutsRoute.useSearch();
   const navigate = useNavigate({ from: '/rollouts' });
   const rollouts = useQuery(queries.rollouts());
   const may = useMay('operator', true);
-  const all = rollouts.data ?? [];
+  const all = (rollouts.data ?? []).filter((r) => reads !== undefined || !onlyReads(r));
   const shown = all.filter((r) => (artifact === undefined || r.artifact === artifact)
     && (state === undefined || r.state === state || (state === 'with failures' && failures(r) > 0)));
   return (
@@ -44,13 +44,14 @@ export function Rollouts() {
           data={unique(all.map((r) => r.artifact)).filter((name) => name !== proposal)}
           onChange={(v) => void navigate({ search: (s) => ({ ...s, artifact: v ?? undefined }) })}
         />
+        <Checkbox label="Show scans and dry runs" checked={reads !== undefined} onChange={() => void navigate({ search: (s) => ({ ...s, reads: reads ? undefined : 'true' }) })} />
         {rollouts.data !== undefined && <Text size="sm" c="dimmed" ml="auto">{plural(shown.length, 'rollout')}</Text>}
       </Group>
       <Card flush label="Rollouts">
         <Settled query={rollouts} what="rollouts">
           {() => (shown.length > 0 ? <RolloutTable label="Rollouts" rollouts={shown} />
             : all.length > 0 ? <Empty title="No rollout matches this filter" />
-              : <Empty title="There are no rollouts yet" command="redflag rollout create app --version 1.0.0 --to all --watch">Publish a version, then create a rollout here, or run:</Empty>)}
+              : <Empty title="There are no rollouts yet">A rollout installs approved updates, or a version that you have published.</Empty>)}
         </Settled>
       </Card>
     </Page>

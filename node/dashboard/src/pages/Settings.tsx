@@ -14,6 +14,7 @@ import { count, plural } from '../ui/format';
 import { Page } from '../ui/Page';
 import { Settled } from '../ui/Settled';
 import { Table } from '../ui/Table';
+import { commonSettings } from './settings/common';
 import { About, Field, range, written } from './settings/Field';
 import { Freezes } from './settings/Freezes';
 import { History } from './settings/History';
@@ -23,17 +24,13 @@ import { WindowsButton } from './settings/Windows';
 import { Tokens } from './Tokens';
 
 const titles: Record<string, string> = {
-  common: 'Common settings', general: 'General', events: 'Events', poll: 'Polling', agent: 'Agents', node: 'Nodes', payload: 'Payloads', health: 'Health checks', logs: 'Logs', log: 'Logs',
+  common: 'The settings that people change', general: 'General', events: 'Events', poll: 'Polling', agent: 'Machines', node: 'Nodes', payload: 'Payloads', health: 'Health checks', logs: 'Logs', log: 'Logs',
   audit: 'Audit log', retention: 'Retention', swarm: 'Swarm', retry: 'Retry', rollout: 'Rollouts', metrics: 'Metrics', trust: 'Trust', command: 'Commands', cluster: 'Cluster',
   patches: 'Patches',
   maintenance: 'Maintenance windows', site: 'Sites', pool: 'Pool tasks', enrol: 'Enrolment', history: 'History of commands', publish: 'Publishing', otlp: 'OpenTelemetry', region: 'Regions', mirror: 'Cache of packages and images',
 };
 
-/** common are the ten settings to know, as in docs/operations/settings.md. */
-const common = [
-  'mirror.origins', 'maintenance.windows', 'maintenance.freeze', 'site.download_limit', 'site.monthly_limit',
-  'poll.idle', 'rollout.lost_after', 'agent.mirror_quota', 'node.cache_quota', 'debug',
-];
+const common = Object.keys(commonSettings);
 
 /** groupOf returns the group of a setting: unless it is common, the part of its key before the first dot. */
 const groupOf = (key: string) => (common.includes(key) ? 'common' : key.includes('.') ? key.slice(0, key.indexOf('.')) : 'general');
@@ -77,10 +74,15 @@ function Values({ layer }: { layer: string }) {
     });
   };
   const explained = useExplained(layer);
+  const [all, setAll] = useState(false);
+  const showsAll = all || q !== '';
   return (
     <Settled query={settings} what="settings">
       {(s) => {
-        const specs = commonFirst(s.specs).filter((spec) => holds(spec, layer) && `${spec.key} ${spec.description}`.toLowerCase().includes(q.toLowerCase()));
+        const specs = commonFirst(s.specs).filter((spec) => holds(spec, layer) && `${spec.key} ${spec.description} ${commonSettings[spec.key]?.name ?? ''}`.toLowerCase().includes(q.toLowerCase()));
+        const groups = [...new Set(specs.map((spec) => groupOf(spec.key)))];
+        const others = specs.filter((spec) => !common.includes(spec.key));
+        const othersSet = others.filter((spec) => valuesOf(s, layer)[spec.key] !== undefined).length;
         return (
           <Stack gap="md">
             <Group gap={8}>
@@ -92,14 +94,20 @@ function Values({ layer }: { layer: string }) {
             </Group>
             {layer !== cluster && (
               <Alert color="blue" variant="outline" icon={<IconStack2 size={18} />} title={`Values for ${reach(layer)}`}>
-                <Text size="sm">A more specific layer overrides a less specific one: cluster, region, label, then agent or node. Settings without a value here show the value of less specific layers. Only freezes add up.</Text>
+                <Text size="sm">A more specific layer overrides a less specific one: cluster, region, label, then machine or node. Settings without a value here show the value of less specific layers. Only freezes add up.</Text>
               </Alert>
             )}
             <Pending settings={s} layer={layer} changes={changes} base={base} rebase={() => setBase(undefined)} clear={() => setChanges({})} />
             {specs.length === 0 && <Card><Empty title="No setting matches" /></Card>}
-            {[...new Set(specs.map((spec) => groupOf(spec.key)))].map((g) => (
+            {groups.filter((g) => showsAll || g === 'common').map((g) => (
               <Part key={g} title={titles[g] ?? g} open={q !== '' || g === 'common'} settings={s} layer={layer} specs={specs.filter((spec) => groupOf(spec.key) === g)} explained={explained} changes={changes} change={change} />
             ))}
+            {!showsAll && others.length > 0 && (
+              <Group gap="sm">
+                <Button variant="default" onClick={() => setAll(true)}>Show the other {plural(others.length, 'setting')}</Button>
+                {othersSet > 0 && <Text size="sm" c="dimmed">Changed from the default: {count(othersSet)}</Text>}
+              </Group>
+            )}
           </Stack>
         );
       }}
@@ -151,9 +159,9 @@ function Part({ title, open, settings, layer, specs, explained, changes, change 
       <Table
         label={title} rows={specs} rowKey={(spec) => spec.key} stack
         columns={[
-          { name: 'Setting', width: '46%', cell: (spec) => <About spec={spec} also={elsewhere(settings, spec.key, layer)} /> },
+          { name: 'Setting', width: '42%', cell: (spec) => <About spec={spec} also={elsewhere(settings, spec.key, layer)} /> },
           {
-            name: 'Value', width: 240, cell: (spec) => (
+            name: 'Value', width: 290, cell: (spec) => (
               <div>
                 <Field spec={spec} now={here[spec.key] ?? (layer === cluster ? spec.default : undefined)} changed={changes[spec.key] !== undefined} shown={shown(spec)} change={(v) => change(spec.key, v)} disabled={!may} />
                 {spec.key === windows && <WindowsButton layer={layer} size="compact-xs" mt={4} />}

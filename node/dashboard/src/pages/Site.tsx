@@ -9,9 +9,10 @@ import { AgentLink } from '../ui/AgentLink';
 import { Card, Facts, Stat } from '../ui/Card';
 import { CopyCli } from '../ui/Cli';
 import { ConditionCounts } from '../ui/Condition';
-import { billed, count, plural, sentence, shellQuote } from '../ui/format';
+import { bytes, count, plural, shellQuote } from '../ui/format';
 import { IfSeesAll } from '../ui/IfSeesAll';
 import { Page } from '../ui/Page';
+import { NextStep } from '../ui/Prose';
 import { rate } from '../ui/rates';
 import { cameWhole } from '../ui/Savings';
 import { Settled } from '../ui/Settled';
@@ -47,7 +48,7 @@ export function SitePage() {
 }
 
 function Warnings({ site: s }: { site: Site }) {
-  const until = `until ${date(s.bill.until)}, or until you raise site.monthly_limit`;
+  const until = `until ${date(s.bill.until)}, or until you raise the data cap`;
   const all = [];
   if (s.machines > 0 && s.online === 0) all.push('No machine is online, so data usage is only known up to the last poll');
   if (s.waiting) all.push(`Downloads of ${plural(s.waiting, 'machine')} wait ${until}. Rollbacks and urgent rollouts override the data cap`);
@@ -55,7 +56,7 @@ function Warnings({ site: s }: { site: Site }) {
   all.push(...s.warnings ?? []);
   return all.length > 0 && (
     <Alert color="yellow" variant="outline" icon={<IconAlertTriangle size={18} />}>
-      <Stack gap={6}>{all.map((text) => <Text key={text} size="sm" className="rf-break">{sentence(text)}</Text>)}</Stack>
+      <Stack gap={6}>{all.map((text) => <NextStep key={text} advice={text} />)}</Stack>
     </Alert>
   );
 }
@@ -64,10 +65,10 @@ function Figures({ site: s }: { site: Site }) {
   const limit = s.monthly_limit;
   return (
     <SimpleGrid cols={{ base: 2, md: 4 }} spacing="md">
-      <Stat label="Used in this period" value={billed(s.bill.total)} note={limit ? usedAllowance(s.bill.total, limit) : `since ${date(s.bill.from)}`} />
-      <Stat label="Left for downloads" value={limit ? billed(s.left ?? 0) : 'no limit'} note={limit && `${billed(s.reserve ?? 0)} kept for polls`} />
-      <Stat label="Forecast" value={billed(s.forecast)} note={`by ${lastDay(s.bill)}`} />
-      <Stat label="Saved" value={billed(s.bill.saved)} note="by sharing and deltas" />
+      <Stat label="Used in this period" value={bytes(s.bill.total)} note={limit ? usedAllowance(s.bill.total, limit) : `since ${date(s.bill.from)}`} />
+      <Stat label="Left for downloads" value={limit ? bytes(s.left ?? 0) : 'no limit'} note={limit && `${bytes(s.reserve ?? 0)} kept for polls`} />
+      <Stat label="Forecast" value={bytes(s.forecast)} note={`by ${lastDay(s.bill)}`} />
+      <Stat label="Saved" value={bytes(s.bill.saved)} note="by sharing and deltas" />
     </SimpleGrid>
   );
 }
@@ -82,7 +83,7 @@ function About({ site: s }: { site: SiteDetail }) {
         ['Rate limits', caps(s) || 'none'],
         ['Nodes inside', s.nodes?.join(', ') ?? 'none'],
         ['Online', `${count(s.online)} of ${plural(s.machines, 'machine')}`],
-        ['Conditions', <ConditionCounts key="c" counts={s.conditions} />],
+        ['Conditions', <ConditionCounts key="c" counts={s.conditions} site={s.name} />],
         ['Missing an assigned version', s.lacks.versions > 0 ? plural(s.lacks.versions, 'machine') : 'no machine'],
         ['Machines', (
           <Group key="m" gap="sm" style={{ rowGap: 4 }}>

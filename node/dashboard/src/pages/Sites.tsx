@@ -8,7 +8,7 @@ import { Card, Stat } from '../ui/Card';
 import { CopyCli } from '../ui/Cli';
 import { Empty } from '../ui/Empty';
 import { Filter } from '../ui/Filter';
-import { billed, count, plural } from '../ui/format';
+import { bytes, count, plural } from '../ui/format';
 import { Page } from '../ui/Page';
 import { Pager } from '../ui/Pager';
 import { Settled } from '../ui/Settled';
@@ -72,8 +72,8 @@ function Totals({ sites, of }: { sites: Site[]; of: number }) {
         label="Sites" value={sites.length === of ? count(of) : `${count(sites.length)} of ${count(of)}`}
         note={`${count(sum((s) => s.online))} of ${plural(sum((s) => s.machines), 'machine')} online`}
       />
-      <Stat label="Used in this period" value={billed(sum((s) => s.bill.total))} note={`forecast ${billed(sum((s) => s.forecast))}`} />
-      <Stat label="Saved" value={billed(sum((s) => s.bill.saved))} note="by sharing and deltas" />
+      <Stat label="Used in this period" value={bytes(sum((s) => s.bill.total))} note={`forecast ${bytes(sum((s) => s.forecast))}`} />
+      <Stat label="Saved" value={bytes(sum((s) => s.bill.saved))} note="by sharing and deltas" />
       <Stat label="Need attention" value={count(sites.filter((s) => concerns(s).length > 0).length)} note={`${plural(sum((s) => s.waiting ?? 0), 'machine')} waiting`} />
     </SimpleGrid>
   );

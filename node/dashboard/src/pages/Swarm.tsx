@@ -7,7 +7,7 @@ import { swarmRoute } from '../router';
 import { Card, Fold, Stat } from '../ui/Card';
 import { CopyCli } from '../ui/Cli';
 import { Empty } from '../ui/Empty';
-import { bytes, count, fromNodes, percent, some, utc, words } from '../ui/format';
+import { bytes, count, fromNodes, percent, some, localTime, words } from '../ui/format';
 import { Page } from '../ui/Page';
 import { outcome, rolloutName } from '../ui/RolloutTable';
 import { Settled } from '../ui/Settled';
@@ -60,7 +60,7 @@ export function Swarm() {
               <Group>
                 <Select
                   data-filter label="Rollout" w={420} maw="100%" value={id} allowDeselect={false} searchable onChange={(v) => void navigate({ search: { rollout: v ?? undefined } })}
-                  data={installs.map((r) => ({ value: r.id, label: `${rolloutName(r)}, ${words(outcome(r))}, ${utc(r.created_at).slice(0, 16)} UTC` }))}
+                  data={installs.map((r) => ({ value: r.id, label: `${rolloutName(r)}, ${words(outcome(r))}, ${localTime(r.created_at)}` }))}
                 />
               </Group>
               <One id={id} />
@@ -95,10 +95,11 @@ function Flows({ rollout: r, artifact, flows }: { rollout: Rollout; artifact: Ar
       <SimpleGrid cols={{ base: 2, md: 4 }} spacing="sm">
         <Stat label="From peers" value={percent(t.from_peers, got)} note={`${bytes(t.from_peers)} of ${bytes(got)}`} />
         <Stat label="From nodes" value={bytes(fromNodes(t))} note={artifact && artifact.name !== 'patches' && `${(fromNodes(t) / artifact.length).toFixed(1)} copies of ${bytes(artifact.length)}`} />
-        <Stat label="Over the WAN" value={bytes(wan)} note={excess.length > 0 ? <span className="rf-warn">more than one copy for {some(excess)}</span> : 'one copy for each region is expected'} />
-        <Stat label="From other regions" value={bytes(t.from_other_regions)} note="by agents" />
+        <Stat label="Between nodes" value={bytes(wan)} note={excess.length > 0 ? <span className="rf-warn">more than one copy for {some(excess)}</span> : 'each region’s node keeps a full copy'} />
+        <Stat label="From other regions" value={bytes(t.from_other_regions)} note="by machines" />
       </SimpleGrid>
-      <Card title="Transfers between regions, nodes and agents"><SwarmPicture flows={flows} /></Card>
+      <Sites rollout={r.id} />
+      <Card title="Transfers between regions, nodes and machines"><SwarmPicture flows={flows} /></Card>
       <Fold title="Regions" flush>
         <Table
           label="Regions" rows={flows} rowKey={(f) => f.region}
@@ -106,14 +107,13 @@ function Flows({ rollout: r, artifact, flows }: { rollout: Rollout; artifact: Ar
             { name: 'Region', cell: (f) => <b>{f.region}</b> },
             { name: 'Node', cell: (f) => <Status state={f.whole ? 'ok' : 'pending'} label={f.origin ? 'origin' : f.whole ? 'complete' : 'no complete copy'} /> },
             { name: 'Over the WAN', right: true, cell: (f) => (f.excess ? <Status state="warn" label={`${bytes(f.wan + f.other)}, more than one copy`} /> : bytes(f.wan + f.other)) },
-            { name: 'Agents', right: true, cell: (f) => count(f.agents) },
+            { name: 'Machines', right: true, cell: (f) => count(f.agents) },
             { name: 'From nodes', right: true, cell: (f) => bytes(f.nodes) },
             { name: 'From peers', right: true, cell: (f) => bytes(f.peers) },
             { name: 'Share of peers', right: true, cell: (f) => percent(f.peers, f.peers + f.nodes) },
           ]}
         />
       </Fold>
-      <Sites rollout={r.id} />
       <Forecast rollout={r.id} />
       <Rates rollout={r.id} />
       <Members rollout={r.id} />

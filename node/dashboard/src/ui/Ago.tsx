@@ -1,6 +1,6 @@
 import { Tooltip } from '@mantine/core';
 import { useNow } from './clock';
-import { isTime, span, utc } from './format';
+import { isTime, localTime, span } from './format';
 
 /** Ago shows a relative time, with the absolute time in a tooltip. */
 export function Ago({ at, never = 'never' }: { at: string | number | undefined; never?: string }) {
@@ -10,7 +10,7 @@ export function Ago({ at, never = 'never' }: { at: string | number | undefined; 
   const ms = now - t;
   const text = ms >= 1000 ? `${span(ms)} ago` : ms > -1000 ? 'just now' : `in ${span(-ms, Math.round)}`;
   return (
-    <Tooltip label={utc(t)}>
+    <Tooltip label={localTime(t)}>
       <time className="rf-ago" dateTime={new Date(t).toISOString()}>{text}</time>
     </Tooltip>
   );

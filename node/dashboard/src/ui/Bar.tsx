@@ -19,7 +19,7 @@ export function countText({ running = 0, leased = 0, ...others }: ShownCounts): 
 
 /** CountsBar draws the states of commands as a stacked bar. */
 export function CountsBar({ counts, total }: { counts: ShownCounts; total: number }) {
-  const text = countText(counts) || 'no agents';
+  const text = countText(counts) || 'no machines';
   return (
     <Tooltip label={text}>
       <div className="rf-bar" role="img" aria-label={text}>

@@ -10,7 +10,8 @@ import { AgentLink } from './AgentLink';
 import { Ago } from './Ago';
 import { Card } from './Card';
 import { ConfirmButton } from './Confirm';
-import { count, plain, plural, sentence, shortID, some, words } from './format';
+import { count, plain, plural, sentence, setName, shortID, some, words } from './format';
+import { NextStep } from './Prose';
 import { terms } from './Selectors';
 import { ProblemNote } from './Settled';
 import { Status } from './Status';
@@ -22,7 +23,7 @@ const most = 10;
 const versionsOf = (b: PatchBlock) => [...new Set(b.versions.map((v) => `${v.name} ${v.version}`))];
 
 /** versionText names the first versions of a block. It has none until a node has read its set. */
-const versionText = (b: PatchBlock, limit: number) => some(versionsOf(b), undefined, limit) || `the versions of ${b.set}`;
+const versionText = (b: PatchBlock, limit: number) => some(versionsOf(b), undefined, limit) || `the versions of ${setName(b.set)}`;
 
 /** Blocks lists the package versions that stopped patch sets block on the selected machines. Without any it shows nothing. */
 export function Blocks({ select, only, readOnly = false }: { select: string[]; only: (b: PatchBlock) => boolean; readOnly?: boolean }) {
@@ -59,13 +60,13 @@ function Block({ block: b }: { block: PatchBlock }) {
       <Text size="sm" fw={600}>{versionText(b, all ? total : most)} {b.security && <Status state="warn" label="security" />}</Text>
       {!all && total > most && <Button variant="subtle" size="compact-xs" onClick={() => setAll(true)}>Show all {count(total)}</Button>}
       <Text size="sm">
-        Rollout <RolloutLink id={b.rollout} /> of set {b.set} {b.cause === 'halted' ? 'has halted' : `was ${words(b.cause)}`}
+        {b.rollout === b.set ? <>The rollout of <RolloutLink id={b.rollout} /></> : <>Rollout <RolloutLink id={b.rollout} /> of set {setName(b.set)}</>} {b.cause === 'halted' ? 'has halted' : `was ${words(b.cause)}`}
         {b.scope && ` for ${terms(b.scope).join(' ')}`}. The block began <Ago at={b.since} />.
       </Text>
       <Why block={b} />
       {b.released && <Text size="sm">Unblocked for {b.released.map((s) => terms(s).join(' ')).join('; ')}.</Text>}
       {b.waiting && <Text size="sm">Rollouts that wait: {b.waiting.map((id, i) => <span key={id}>{i > 0 && ', '}<RolloutLink id={id} /></span>)}</Text>}
-      {b.advice && <Text size="sm" c="dimmed">Next: {plain(b.advice)}</Text>}
+      {b.advice && <NextStep advice={b.advice} />}
     </Stack>
   );
 }
@@ -88,7 +89,7 @@ function Unblock({ block: b }: { block: PatchBlock }) {
   const goesOn = b.cause === 'halted' || b.cause === 'paused';
   return (
     <ConfirmButton
-      bounded danger size="compact-xs" title={`Unblock the versions of ${b.set}?`} action={goesOn ? 'Unblock and resume' : 'Unblock'}
+      bounded danger size="compact-xs" title={`Unblock the versions of ${setName(b.set)}?`} action={goesOn ? 'Unblock and resume' : 'Unblock'}
       cli={`redflag rollout resume ${b.rollout}`} onConfirm={() => call('POST', `/v1/rollouts/${encodeURIComponent(b.rollout)}/resume`, {})}
       body={(
         <Stack gap="xs">

@@ -19,13 +19,13 @@ export function Card({ title, actions, children, flush = false, label }: {
   );
 }
 
-/** Fold is a Card that is closed on a phone until the user opens it. note says what is inside. */
-export function Fold({ title, note, children, flush = false, open = false }: {
+/** Fold is a Card that the user can open and close. Without open, it begins closed only on a phone. note says what is inside. */
+export function Fold({ title, note, children, flush = false, open }: {
   title: string; note?: ReactNode; children: ReactNode; flush?: boolean; open?: boolean;
 }) {
   const phone = useMediaQuery('(max-width: 47.99em)', false, { getInitialValueInEffect: false });
   return (
-    <details className="rf-card" open={open || !phone} aria-label={title}>
+    <details className="rf-card" open={open ?? !phone} aria-label={title}>
       <summary className="rf-card-head">
         <h2 className="rf-card-title">{title}</h2>
         {note !== undefined && <Text span size="xs" c="dimmed" ml="auto">{note}</Text>}

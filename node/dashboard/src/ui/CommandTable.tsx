@@ -17,7 +17,7 @@ export function took(c: Command): string {
 function reason(c: Command) {
   const wait = waitOf(c);
   if (wait) return <WaitText wait={wait} />;
-  return c.failure && <div className="rf-lines rf-break" title={plain(c.failure.message)}><b>{words(c.failure.class)}</b>: {plain(c.failure.message)}</div>;
+  return c.failure && <div className="rf-break"><b>{words(c.failure.class)}</b>: {plain(c.failure.message)}</div>;
 }
 
 export function CommandTable({ label, commands, without = [], retry = false }: { label: string; commands: Command[]; without?: string[]; retry?: boolean }) {
@@ -25,7 +25,7 @@ export function CommandTable({ label, commands, without = [], retry = false }: {
     <Table
       label={label} rows={commands} rowKey={(c) => c.id}
       columns={[
-        { name: 'Agent', cell: (c: Command) => without.includes('Command')
+        { name: 'Machine', cell: (c: Command) => without.includes('Command')
           ? <Link to="/commands/$id" params={{ id: c.id }} className="rf-link" title={c.id}>{c.agent_id}</Link>
           : <Link to="/agents/$id" params={{ id: c.agent_id }} className="rf-link">{c.agent_id}</Link> },
         { name: 'Command', cell: (c: Command) => <Link to="/commands/$id" params={{ id: c.id }} className="rf-link rf-nowrap">{rolloutName(c)}</Link> },

@@ -5,8 +5,9 @@ import { queries } from '../api/queries';
 import type { Condition, ConditionGroup } from '../api/types';
 import { AgentLink } from './AgentLink';
 import { Stat } from './Card';
-import { count, plural } from './format';
-import { Status } from './Status';
+import { count, plain, plural } from './format';
+import { Prose } from './Prose';
+import { Status, toneOf } from './Status';
 
 /** looks has the state of Status for each condition, the most urgent first. The node decides which one a machine has. */
 const looks: Record<string, string> = {
@@ -40,13 +41,26 @@ function Code({ code, machines }: { code: string; machines?: number }) {
 /** ConditionStatus shows a machine's condition, with the cause as its title. Nodes up to 1.1.0 send none. */
 export function ConditionStatus({ of }: { of: Condition | undefined }) {
   if (of === undefined) return <span className="rf-calm">not reported</span>;
-  return <span title={of.cause}><Code code={of.code} /></span>;
+  return <span title={plain(of.cause)}><Code code={of.code} /></span>;
 }
 
-/** ConditionCounts shows how many machines have each condition. */
-export function ConditionCounts({ counts = {} }: { counts: Record<string, number> | undefined }) {
-  const sorted = Object.entries(counts).toSorted(([a], [b]) => conditionCodes.indexOf(a) - conditionCodes.indexOf(b));
-  return <Group gap={10} style={{ rowGap: 0 }}>{sorted.map(([code, n]) => <Code key={code} code={code} machines={n} />)}</Group>;
+/** ConditionIcon is the icon of a condition, without its words. */
+export const ConditionIcon = ({ code }: { code: string }) => <Status state={looks[code] ?? 'warn'} label="" />;
+
+export const conditionTone = (code: string) => toneOf(looks[code] ?? 'warn');
+
+/** byUrgency returns the counts of conditions, the most urgent first. */
+export const byUrgency = (counts: Record<string, number> = {}) => Object.entries(counts).toSorted(([a], [b]) => conditionCodes.indexOf(a) - conditionCodes.indexOf(b));
+
+/** ConditionCounts shows how many machines have each condition. With a site, each count leads to its machines. */
+export function ConditionCounts({ counts, site }: { counts: Record<string, number> | undefined; site?: string }) {
+  return (
+    <Group gap={10} style={{ rowGap: 0 }}>
+      {byUrgency(counts).map(([code, n]) => (site === undefined
+        ? <Code key={code} code={code} machines={n} />
+        : <Link key={code} to="/agents" search={{ condition: code, site }} className="rf-link"><Code code={code} machines={n} /></Link>))}
+    </Group>
+  );
 }
 
 /** ConditionLink leads to the selected machines that have the condition of a group. */
@@ -84,7 +98,7 @@ export function ConditionList({ groups, select }: { groups: ConditionGroup[]; se
         <div key={g.code}>
           <Text size="sm"><ConditionLink group={g} select={select} /></Text>
           {notUpToDate([g]).length > 0 && g.examples.slice(0, most).map((m) => (
-            <Text key={m.agent} size="sm" pl="md" className="rf-break"><AgentLink id={m.agent} />: {m.cause}</Text>
+            <Text key={m.agent} size="sm" pl="md" className="rf-break"><AgentLink id={m.agent} />: <Prose text={m.cause} /></Text>
           ))}
           {notUpToDate([g]).length > 0 && g.agents > most && <Text size="xs" pl="md" c="dimmed">And {plural(g.agents - most, 'more machine')}.</Text>}
         </div>

@@ -14,16 +14,19 @@ import { ProblemNote } from './Settled';
  * new object, which stays the same while the dialog is open: repeating a request after a
  * lost answer creates nothing twice.
  */
-export function ConfirmButton({ children, title, body, action, onConfirm, cli, danger = false, needs = 'operator', bounded = false, ready = true, ...button }: {
+export function ConfirmButton({ children, title, body, action, onConfirm, cli, danger = false, needs = 'operator', bounded = false, ready = true, asked = false, onOpen, ...button }: {
   children: ReactNode; title: string; body: ReactNode; action: string; cli?: string; danger?: boolean; needs?: Role; bounded?: boolean;
   /** False while a field in the dialog is not valid. */
   ready?: boolean;
+  /** Opens the dialog at once, because a link has asked for it. */
+  asked?: boolean;
+  onOpen?: () => void;
   onConfirm: (id: string) => Promise<unknown>;
 } & Omit<ButtonProps, 'children'>) {
-  const [opened, { open, close }] = useDisclosure(false);
+  const [opened, { open, close }] = useDisclosure(asked);
   const client = useQueryClient();
   const may = useMay(needs, bounded);
-  const [id, setID] = useState('');
+  const [id, setID] = useState(newRolloutID);
   const run = useMutation({
     mutationFn: () => onConfirm(id),
     onSuccess: () => {
@@ -34,7 +37,7 @@ export function ConfirmButton({ children, title, body, action, onConfirm, cli, d
   if (!may) return null;
   return (
     <>
-      <Button variant="default" {...button} data-changes onClick={() => { run.reset(); setID(newRolloutID()); open(); }}>{children}</Button>
+      <Button variant="default" {...button} data-changes onClick={() => { run.reset(); setID(newRolloutID()); onOpen?.(); open(); }}>{children}</Button>
       <Modal opened={opened} onClose={close} title={title} size="lg">
         <Stack gap="sm">
           <div>{body}</div>

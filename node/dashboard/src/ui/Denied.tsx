@@ -7,17 +7,17 @@ import { Target } from './Selectors';
 /** Denied replaces a page that the operator's role does not allow. */
 export function Denied({ what, needs }: { what: string; needs: Role }) {
   const operator = useOperator();
-  const title = `This needs the role ${needs}${operator?.scope ? ' for every agent' : ''}`;
+  const title = `This needs the role ${needs}${operator?.scope ? ' for every machine' : ''}`;
   return (
     <Page title={what} name={what}>
       <Card>
         {operator?.provider ? (
           <Empty title={title}>
-            You have the role {operator.role}{operator.scope && ' for some agents only'}. The rules of the identity provider {operator.provider} decide that; on a node&apos;s own page, everybody is a viewer.
+            You have the role {operator.role}{operator.scope && ' for some machines only'}. The rules of the identity provider {operator.provider} decide that; on a node&apos;s own page, everybody is a viewer.
           </Empty>
         ) : (
           <Empty title={title} command={`redflag operator create NAME --role ${needs} --out FILE`}>
-            {operator?.id} has the role {operator?.role}{operator?.scope && ' for some agents only'}. An admin can create an operator with the required role:
+            {operator?.id} has the role {operator?.role}{operator?.scope && ' for some machines only'}. An admin can create an operator with the required role:
           </Empty>
         )}
       </Card>
@@ -31,7 +31,7 @@ export function OutOfScope({ what }: { what: string }) {
   return (
     <Page title={what} name={what}>
       <Card>
-        <Empty title="This page is about the whole cluster">You see only these agents: {scope && <Target selector={scope} />}</Empty>
+        <Empty title="This page is about the whole cluster">You see only these machines: {scope && <Target selector={scope} />}</Empty>
       </Card>
     </Page>
   );

@@ -6,7 +6,8 @@ import { asProblem } from '../api/problem';
 import { warnings } from '../api/warnings';
 import { Ago } from './Ago';
 import { useNow, usePaused } from './clock';
-import { sentence, span } from './format';
+import { span } from './format';
+import { NextStep } from './Prose';
 
 interface Age { oldest: number; problem: string }
 
@@ -57,7 +58,7 @@ export function IncompleteBanner() {
   if (text === '') return null;
   return (
     <Alert color="yellow" variant="outline" mb="md" icon={<IconAlertTriangle size={18} />} title="This page may be incomplete" role="alert">
-      {text.split('\n').map((line) => <Text key={line} size="sm">{sentence(line)}</Text>)}
+      {text.split('\n').map((line) => <NextStep key={line} advice={line} />)}
     </Alert>
   );
 }

@@ -23,17 +23,28 @@ function useLoaded(): boolean {
   return loaded;
 }
 
+/** useLate reports whether a second has passed. A quicker page needs no spinner. */
+function useLate(): boolean {
+  const [late, setLate] = useState(false);
+  useEffect(() => {
+    const timer = window.setTimeout(() => setLate(true), 1000);
+    return () => window.clearTimeout(timer);
+  }, []);
+  return late;
+}
+
 /** Page has a heading, actions and content. They appear together, so that no table pushes another one down. */
 export function Page({ title, name, actions, children }: {
   title: ReactNode; name: string; actions?: ReactNode; children: ReactNode;
 }) {
   const loaded = useLoaded();
+  const late = useLate();
   useEffect(() => {
     document.title = `${name} · RedFlag`;
   }, [name]);
   return (
     <>
-      {!loaded && <Loader size="sm" pos="fixed" top="30%" left="50%" role="status" aria-label="Loading the page" />}
+      {!loaded && late && <Loader size="sm" pos="fixed" top="30%" left="50%" role="status" aria-label="Loading the page" />}
       <Stack gap="md" display={loaded ? undefined : 'none'}>
         <Group justify="space-between" gap="sm" align="center">
           <Title order={1} mih={30} className="rf-break">{title}</Title>

@@ -74,16 +74,16 @@ export function thresholds(p: Plan): string {
   const failed = p.max_failure_percent ? `more than ${p.max_failure_percent} % of a wave have failed` : '';
   const time = p.soak && short(p.soak);
   const soak = time ? ` and stayed healthy for ${time}` : '';
-  if ((p.waves ?? p.region_order ?? []).length === 0) return ['all agents at once', time && `with a soak of ${time}`, failed && `halts when ${failed}`].filter(Boolean).join(', ');
+  if ((p.waves ?? p.region_order ?? []).length === 0) return ['all machines at once', time && `with a soak of ${time}`, failed && `halts when ${failed}`].filter(Boolean).join(', ');
   return `the next wave opens when ${p.success_percent || 100} % have succeeded${soak}; the rollout halts when a wave finishes below that${failed && `, or when ${failed}`}`;
 }
 
-export const GiB = 2 ** 30;
+export const GB = 10 ** 9;
 
 /** gateTerms renders gates as the command line reads them. */
 export function gateTerms({ disk_free: disk, load_percent: load, ...g }: Gates = {}): string[] {
   return [
-    disk && `disk=${disk % GiB === 0 ? `${disk / GiB}GiB` : bytes(disk).replace(/(\.0)? /, '')}`, load && `load=${load}`, g.power && (g.battery ? `battery=${g.battery}` : 'power'), g.package_lock && 'lock', g.unmetered && 'unmetered',
+    disk && `disk=${disk % GB === 0 ? `${disk / GB}GB` : bytes(disk).replace(' ', '')}`, load && `load=${load}`, g.power && (g.battery ? `battery=${g.battery}` : 'power'), g.package_lock && 'lock', g.unmetered && 'unmetered',
   ].filter((t) => typeof t === 'string');
 }
 
@@ -111,7 +111,7 @@ export function WaveTable({ rollout: r }: { rollout: Rollout }) {
           ),
         },
         { name: 'Up to', cell: (w) => w.text },
-        { name: 'Agents', right: true, cell: (w) => (w.agents > 0 ? count(w.agents) : '') },
+        { name: 'Machines', right: true, cell: (w) => (w.agents > 0 ? count(w.agents) : '') },
         { name: 'Total', right: true, cell: (w) => (w.upTo > 0 ? count(w.upTo) : '') },
       ]}
     />

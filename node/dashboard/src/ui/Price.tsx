@@ -2,7 +2,8 @@ import { Alert, Stack, Text, TextInput } from '@mantine/core';
 import { IconAlertTriangle } from '@tabler/icons-react';
 import { useState } from 'react';
 import type { Price, SitePrice } from '../api/types';
-import { billed, plural, sentence, span } from './format';
+import { bytes, plain, plural, sentence, span } from './format';
+import { NextStep, Prose } from './Prose';
 import { Status } from './Status';
 import { Table } from './Table';
 
@@ -13,7 +14,7 @@ const most = 8;
 export function PriceSummary({ price }: { price: Price }) {
   return (
     <>
-      <Text size="sm">{sentence(price.summary)}</Text>
+      <Text size="sm">{sentence(plain(price.summary))}</Text>
       <Warnings price={price} />
     </>
   );
@@ -23,7 +24,7 @@ export function PriceSummary({ price }: { price: Price }) {
 export function Warnings({ price }: { price: Price }) {
   return price.warnings && (
     <Alert color="yellow" variant="outline" icon={<IconAlertTriangle size={18} />}>
-      <Stack gap={6}>{price.warnings.map((w) => <Text key={w} size="sm" className="rf-break">{sentence(w)}</Text>)}</Stack>
+      <Stack gap={6}>{price.warnings.map((w) => <NextStep key={w} advice={w} />)}</Stack>
     </Alert>
   );
 }
@@ -41,14 +42,14 @@ export function SitePrices({ price }: { price: Price }) {
         stack label="Download by site" rows={found.slice(0, most)} rowKey={(s) => s.site}
         columns={[
           { name: 'Site', cell: (s) => <b className="rf-break">{s.site}</b> },
-          { name: 'Download', right: true, cell: (s) => `${s.incomplete ? 'over ' : ''}${billed(s.bytes)}` },
+          { name: 'Download', right: true, cell: (s) => `${s.incomplete ? 'over ' : ''}${bytes(s.bytes)}` },
           { name: 'Time', right: true, cell: timeOf },
           { name: 'Data cap', cell: (s) => <Allowance of={s} /> },
         ]}
       />
       {found.length === 0 && <Text size="sm" c="dimmed">No site matches.</Text>}
       {found.length > most && <Text size="sm" c="dimmed">And {plural(found.length - most, 'more site')}.</Text>}
-      {price.notes?.map((n) => <Text key={n} size="sm" c="dimmed">{sentence(n)}</Text>)}
+      {price.notes?.map((n) => <Text key={n} size="sm" c="dimmed"><Prose text={sentence(n)} /></Text>)}
     </Stack>
   );
 }
@@ -65,5 +66,5 @@ function Allowance({ of: s }: { of: SitePrice }) {
     fits: ['ok', 'fits'], waits: ['paused', `waits until ${s.until?.slice(0, 10)}`], never: ['critical', 'never fits'], passes: ['warn', 'exceeded (urgent)'],
   };
   const [state, label] = looks[s.allowance] ?? ['unknown', s.allowance];
-  return <div><Status state={state} label={label} /><div className="rf-calm">{billed(s.left ?? 0)} left</div></div>;
+  return <div><Status state={state} label={label} /><div className="rf-calm">{bytes(s.left ?? 0)} left</div></div>;
 }

@@ -10,7 +10,7 @@ export function Retry({ command: c, compact = false }: { command: Command; compa
   if (!['failed', 'timed_out', 'rolled_back'].includes(c.state) || c.repeated) return null;
   return (
     <ConfirmButton
-      bounded size={compact ? 'compact-xs' : undefined} title={`Retry on ${c.agent_id}?`} action="Retry on 1 agent"
+      bounded size={compact ? 'compact-xs' : undefined} title={`Retry on ${c.agent_id}?`} action="Retry on 1 machine"
       cli={`redflag commands retry ${c.id}`}
       body={<Text size="sm">This affects one machine: {c.agent_id} in {c.region} gets the same command again with its next poll.</Text>}
       onConfirm={async (id) => {

@@ -2,22 +2,31 @@ import { Link } from '@tanstack/react-router';
 import type { Rollout } from '../api/types';
 import { Ago } from './Ago';
 import { CountsBar, type ShownCounts } from './Bar';
-import { count, plain, proposal, shortID, words } from './format';
-import { Target } from './Selectors';
+import { count, plain, proposal, versionName, words } from './format';
+import { Reach } from './Selectors';
 import { Status } from './Status';
 import { Table } from './Table';
 
 /** rolloutName names a rollout or a command: "app 1.4.0", "app rollback", or its kind if it has no artifact. */
 export function rolloutName(r: Pick<Rollout, 'kind' | 'artifact' | 'version'>): string {
   if (r.artifact === undefined || r.artifact === proposal) return words(r.kind);
-  return r.kind === 'rollback' ? `${r.artifact} rollback` : `${r.artifact} ${plain(r.version ?? '')}`.trim();
+  if (r.kind === 'rollback') return `${r.artifact} rollback`;
+  const version = versionName(r.artifact, r.version);
+  return version.includes(' ') ? `${r.artifact} (${version})` : `${r.artifact} ${version}`.trim();
 }
+
+/** onlyReads reports whether a rollout or a command is a scan, a dry run or the like, which changes no machine. */
+export const onlyReads = (r: Pick<Rollout, 'kind'>) => ['scan', 'rehearse_patches', 'collect_logs', 'collect_specs'].includes(r.kind);
 
 export const finished = (r: Rollout) =>
   (r.counts.succeeded ?? 0) + (r.counts.kept_back ?? 0) + (r.counts.failed ?? 0) + (r.counts.cancelled ?? 0) + (r.counts.rolled_back ?? 0) + (r.counts.timed_out ?? 0);
 
 /** assigns tells whether the version of a rollout stays assigned. */
 export const assigns = (r: Pick<Rollout, 'kind'>) => r.kind === 'install' || r.kind === 'update_agent';
+
+export const regionsOf = (r: Rollout) => (r.regions ?? []).map((g) => g.region).join(', ');
+
+export const installsSet = (r: Rollout) => r.kind === 'install' && r.artifact === 'patches';
 
 export const isStopped = (r: Pick<Rollout, 'state'>) => r.state === 'paused' || r.state === 'halted';
 
@@ -44,8 +53,9 @@ export function judged({ counts, unwell = 0, absent = 0 }: Pick<Rollout, 'counts
 export const changed = (r: Pick<Rollout, 'counts'>) => (r.counts.succeeded ?? 0) + (r.counts.kept_back ?? 0);
 
 /** outcome is the state of a rollout, that it waits, or how it failed if it is done. */
-export function outcome(r: Pick<Rollout, 'state' | 'counts' | 'lost' | 'unwell' | 'absent' | 'wait'>): string {
+export function outcome(r: Pick<Rollout, 'kind' | 'state' | 'counts' | 'lost' | 'unwell' | 'absent' | 'wait'>): string {
   if (r.state === 'running' && r.wait) return 'waiting';
+  if (r.kind === 'rehearse_patches' && !goesOn(r)) return 'finished'; // an approval cancels it once enough machines have answered
   if (r.state !== 'done' || failures(r) === 0) return r.state;
   return changed(r) === (r.unwell ?? 0) ? 'failed' : 'partly_failed';
 }
@@ -61,13 +71,12 @@ export function RolloutTable({ label, rollouts }: { label: string; rollouts: Rol
     <Table
       label={label} rows={rollouts} rowKey={(r) => r.id}
       columns={[
-        { name: 'Rollout', cell: (r) => <Link to="/rollouts/$id" params={{ id: r.id }} className="rf-link rf-nowrap" title={r.id}><b>{rolloutName(r)}</b></Link> },
+        { name: 'Rollout', cell: (r) => <Link to="/rollouts/$id" params={{ id: r.id }} className="rf-link" title={r.id}><b>{rolloutName(r)}</b></Link> },
         { name: 'State', cell: (r) => <ListedStatus rollout={r} /> },
-        { name: 'Progress', width: '26%', cell: (r) => <><CountsBar counts={judged(r)} total={r.agents} />{r.state === 'running' && r.waiting && <div className="rf-calm rf-break">waiting for {r.waiting}</div>}</> },
+        { name: 'Progress', fill: true, cell: (r) => <><CountsBar counts={judged(r)} total={r.agents} />{r.state === 'running' && r.waiting && <div className="rf-calm rf-break">waiting for {plain(r.waiting)}</div>}</> },
         { name: 'Finished', right: true, cell: (r) => <span className="rf-nowrap">{count(finished(r))} of {count(r.agents)}</span> },
         { name: 'Failed', right: true, cell: (r) => (failures(r) > 0 ? <span className="rf-bad">{count(failures(r))}</span> : <span className="rf-calm">0</span>) },
-        { name: 'To', wide: true, cell: (r) => <Target selector={r.selector} /> },
-        { name: 'ID', wide: true, cell: (r) => <span className="rf-mono rf-nowrap" title={r.id}>{shortID(r.id)}</span> },
+        { name: 'To', wide: true, cell: (r) => <Reach selector={r.selector} /> },
         { name: 'Created', right: true, cell: (r) => <Ago at={r.created_at} /> },
       ]}
     />

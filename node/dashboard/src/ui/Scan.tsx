@@ -13,17 +13,17 @@ import { flags, terms, withinScope } from './Selectors';
 import { Status } from './Status';
 
 /** ScanButton has machines look for missing updates. */
-export function ScanButton({ of, machines }: { of: Selector; machines: number }) {
+export function ScanButton({ of, machines, asked }: { of: Selector; machines: number; asked?: boolean }) {
   const scope = useOperator()?.scope;
   const selector = withinScope(of, scope);
   const some = `${scope ? 'up to ' : ''}${plural(machines, 'machine')}`;
   return (
     <ConfirmButton
-      bounded disabled={machines === 0} title={`Scan ${some}?`} action={`Scan ${some}`} cli={`redflag patches scan${flags('to', terms(selector))}`}
+      bounded asked={asked} disabled={machines === 0} title={`Scan ${some}?`} action={`Scan ${some}`} cli={`redflag patches scan${flags('to', terms(selector))}`}
       body={<Text size="sm">Each machine asks its package manager for missing updates. A scan installs nothing.</Text>}
       onConfirm={async (id) => {
         await call('POST', '/v1/rollouts', { id, kind: 'scan', selector });
-        notifications.show({ message: 'The scan has started. This page shows the results as they arrive.' });
+        notifications.show({ message: 'The scan has started. The results appear as they arrive.' });
       }}
     >
       Scan…

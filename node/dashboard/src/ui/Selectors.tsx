@@ -1,6 +1,6 @@
 import { Group } from '@mantine/core';
 import type { Selector } from '../api/types';
-import { shellQuote } from './format';
+import { plural, shellQuote } from './format';
 
 /** terms renders a selector as the command line reads it. */
 export function terms(s: Selector): string[] {
@@ -36,6 +36,9 @@ export function parseSelector(list: string[]): Selector {
   return list.length > 0 && list.every((t) => t === 'all') ? { all: true } : s;
 }
 
+/** isReadable reports whether parseSelector understands all terms. It drops the others, which would select more machines. */
+export const isReadable = (list: string[]) => list.length > 0 && list.every((t) => /^(all$|region:.|agent:.|label:[^=]+=.)/.test(t));
+
 /** withinScope adds what a selector leaves open from the scope of an operator. */
 export const withinScope = (s: Selector, scope: Selector | undefined): Selector =>
   (scope === undefined ? s : { ...scope, ...s, all: scope.all, labels: { ...scope.labels, ...s.labels } });
@@ -45,9 +48,17 @@ export const flags = (name: string, values: (string | undefined)[]) => values.ma
 
 /** Target shows a selector. */
 export function Target({ selector }: { selector: Selector }) {
-  const list = terms(selector);
-  const text = list.join(' ');
-  return <span className="rf-mono rf-clip" style={{ maxWidth: '18rem' }} title={text}>{text}</span>;
+  return <span className="rf-mono rf-break">{terms(selector).join(' ')}</span>;
+}
+
+/** longestReach is the number of characters of a selector that fit into a column. */
+const longestReach = 28;
+
+/** Reach shows a selector in a column of a table. A long one is named by its kind. */
+export function Reach({ selector }: { selector: Selector }) {
+  const text = terms(selector).join(' ');
+  if (text.length <= longestReach) return <span className="rf-mono">{text}</span>;
+  return <span title={text}>{selector.agents ? plural(selector.agents.length, 'named machine') : 'a selection'}</span>;
 }
 
 export function Labels({ labels }: { labels: Record<string, string> | undefined }) {

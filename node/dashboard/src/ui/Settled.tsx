@@ -3,18 +3,18 @@ import { IconAlertCircle } from '@tabler/icons-react';
 import type { UseQueryResult } from '@tanstack/react-query';
 import type { ReactNode } from 'react';
 import { asProblem } from '../api/problem';
-import { Command } from './Cli';
 import { Correlation } from './Correlation';
-import { sentence } from './format';
+import { plain, sentence } from './format';
+import { NextStep } from './Prose';
 
 /** ProblemNote shows an error, the next step, and the correlation ID for the logs. */
 export function ProblemNote({ error, retry, title }: { error: unknown; retry?: () => void; title?: string }) {
   const p = asProblem(error);
   return (
-    <Alert color="red" variant="outline" icon={<IconAlertCircle size={18} />} title={title ?? sentence(p.message)} role="alert">
+    <Alert color="red" variant="outline" icon={<IconAlertCircle size={18} />} title={title ?? sentence(plain(p.message))} role="alert">
       <Stack gap={6}>
-        {title !== undefined && <Text size="sm">{sentence(p.message)}</Text>}
-        {p.hint !== '' && (p.hint.startsWith('redflag ') ? <Command>{p.hint}</Command> : <Text size="sm">{sentence(p.hint)}</Text>)}
+        {title !== undefined && <Text size="sm">{sentence(plain(p.message))}</Text>}
+        {p.hint !== '' && <NextStep advice={p.hint} />}
         <Group gap="sm">
           {retry && <Button variant="default" onClick={retry}>Try again</Button>}
           {p.correlation !== '' && <Correlation id={p.correlation} />}

@@ -1,8 +1,8 @@
 import { ActionIcon, AppShell, Burger, Group, Modal, ScrollArea, Table, Text, Tooltip, useComputedColorScheme, useMantineColorScheme } from '@mantine/core';
 import { useDisclosure } from '@mantine/hooks';
 import {
-  IconActivity, IconAdjustments, IconBandage, IconBroadcast, IconBuildingStore, IconCalendarTime, IconChartLine, IconClipboardList, IconDeviceDesktop, IconFileText,
-  IconKeyboard, IconLayoutDashboard, IconLogout, IconMoon, IconPackages, IconPlayerPause, IconPlayerPlay, IconServer, IconShieldLock, IconSun,
+  IconActivity, IconAdjustments, IconBandage, IconBroadcast, IconBuildingStore, IconCalendarTime, IconChartLine, IconChecklist, IconClipboardList, IconDeviceDesktop, IconFileText,
+  IconHeartbeat, IconKeyboard, IconLayoutDashboard, IconLogout, IconMoon, IconPackages, IconPlayerPause, IconPlayerPlay, IconShieldLock, IconSun,
   IconTerminal2, type Icon,
 } from '@tabler/icons-react';
 import { useQueryClient } from '@tanstack/react-query';
@@ -20,17 +20,18 @@ interface Place { to: string; name: string; icon: Icon; group?: string; role?: R
 
 const places: Place[] = [
   { to: '/', name: 'Overview', icon: IconLayoutDashboard },
-  { to: '/agents', name: 'Agents', icon: IconDeviceDesktop, group: 'Fleet' },
+  { to: '/health', name: 'Health', icon: IconHeartbeat, whole: true },
+  { to: '/tasks', name: 'Tasks', icon: IconChecklist, role: 'operator' },
+  { to: '/agents', name: 'Machines', icon: IconDeviceDesktop, group: 'Fleet' },
   { to: '/sites', name: 'Sites', icon: IconBuildingStore },
-  { to: '/rollouts', name: 'Rollouts', icon: IconActivity },
-  { to: '/upcoming', name: 'Upcoming', icon: IconCalendarTime },
-  { to: '/commands', name: 'History', icon: IconClipboardList },
-  { to: '/swarm', name: 'Swarm', icon: IconBroadcast, whole: true },
   { to: '/patches', name: 'Patches', icon: IconBandage },
+  { to: '/upcoming', name: 'Upcoming', icon: IconCalendarTime },
+  { to: '/rollouts', name: 'Rollouts', icon: IconActivity },
+  { to: '/commands', name: 'History', icon: IconClipboardList },
+  { to: '/logs', name: 'Logs', icon: IconFileText, group: 'Observe' },
+  { to: '/trends', name: 'Metrics', icon: IconChartLine, whole: true },
+  { to: '/swarm', name: 'Swarm', icon: IconBroadcast, whole: true },
   { to: '/mirror', name: 'Package cache', icon: IconPackages, whole: true },
-  { to: '/trends', name: 'Metrics', icon: IconChartLine, group: 'Observe', whole: true },
-  { to: '/logs', name: 'Logs', icon: IconFileText },
-  { to: '/nodes', name: 'Nodes', icon: IconServer, whole: true },
   { to: '/settings', name: 'Settings', icon: IconAdjustments, group: 'Manage', whole: true },
   { to: '/trust', name: 'Trust', icon: IconShieldLock, role: 'admin', whole: true },
   { to: '/audit', name: 'Audit', icon: IconTerminal2, whole: true },
@@ -51,6 +52,8 @@ export function Shell() {
   const [help, helpModal] = useDisclosure(false);
   const path = useRouterState({ select: (s) => s.location.pathname });
   const admin = useMay('admin');
+  const operates = useMay('operator', true);
+  const hasRole = (p: Place) => p.role === undefined || (p.role === 'admin' ? admin : operates);
   const signedIn = useMay('viewer');
   const seesAll = useSeesAll();
   const configures = useMay('admin', true);
@@ -85,7 +88,7 @@ export function Shell() {
       </AppShell.Header>
       <AppShell.Navbar p={8} style={{ background: 'var(--rf-card)', borderColor: 'var(--rf-line)' }} aria-label="Pages">
         <ScrollArea>
-          {places.filter((p) => (p.role !== 'admin' || admin) && inSight(p)).map((p) => (
+          {places.filter((p) => hasRole(p) && inSight(p)).map((p) => (
             <div key={p.to}>
               {p.group !== undefined && <div className="rf-nav-group">{p.group}</div>}
               <Link to={p.to} className="rf-nav" activeOptions={{ exact: p.to === '/', includeSearch: false }}>

@@ -22,6 +22,7 @@ const looks: Record<string, [Tone, Icon]> = {
   started: ['busy', IconPlayerPlay],
   succeeded: ['ok', IconCircleCheck],
   done: ['ok', IconCircleCheck],
+  finished: ['calm', IconCircleCheck],
   failed: ['bad', IconCircleX],
   partly_failed: ['warn', IconAlertTriangle],
   timed_out: ['bad', IconClockX],

@@ -12,8 +12,6 @@ export interface Column<T> {
   extra?: boolean;
   /** Takes the space that the other columns leave. They do not wrap then. */
   fill?: boolean;
-  /** Wraps on a narrow screen, also in a table with lines: names often differ only at their ends. */
-  wraps?: boolean;
   width?: number | string;
   /** Replaces the name in the heading. */
   head?: ReactNode;
@@ -29,17 +27,17 @@ const most = 4;
 
 /**
  * Table is a dense table. The first column links to the subject of the row. On a phone,
- * tables with many columns show each row as a block. With lines, each row is one line on every
+ * tables with many columns show each row as a block. With fixed, it stays a table on every
  * screen, and the width of the columns does not depend on the rows.
  */
-export function Table<T>({ label, columns, rows, rowKey, faded, order, lines = false, stack = !lines && columns.length > most }: {
-  label: string; columns: Column<T>[]; rows: T[]; rowKey: (row: T) => string; faded?: (row: T) => boolean; order?: Order; lines?: boolean; stack?: boolean;
+export function Table<T>({ label, columns, rows, rowKey, faded, order, fixed = false, stack = !fixed && columns.length > most }: {
+  label: string; columns: Column<T>[]; rows: T[]; rowKey: (row: T) => string; faded?: (row: T) => boolean; order?: Order; fixed?: boolean; stack?: boolean;
 }) {
-  const classOf = (c: Column<T>) => [c.wide && 'rf-wide', c.extra && 'rf-extra', c.fill && 'rf-fill', c.wraps && 'rf-wraps', c.right && 'rf-right'].filter(Boolean).join(' ') || undefined;
+  const classOf = (c: Column<T>) => [c.wide && 'rf-wide', c.extra && 'rf-extra', c.fill && 'rf-fill', c.right && 'rf-right'].filter(Boolean).join(' ') || undefined;
   return (
     // A region that scrolls must be reachable with the keyboard. It is no landmark, because its card is one.
     // oxlint-disable-next-line jsx-a11y/no-noninteractive-tabindex
-    <section className={`rf-table${stack ? ' rf-stack' : ''}${lines ? ' rf-fixed' : ''}`} role="group" aria-label={label} tabIndex={0}>
+    <section className={`rf-table${stack ? ' rf-stack' : ''}${fixed ? ' rf-fixed' : ''}`} role="group" aria-label={label} tabIndex={0}>
       <table>
         <thead>
           <tr>{columns.map((c) => <Heading key={c.name} column={c} order={order} className={classOf(c)} />)}</tr>

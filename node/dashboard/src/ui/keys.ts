@@ -3,12 +3,12 @@ import { useEffect } from 'react';
 import { session } from '../auth/session';
 
 const goTo: Record<string, string> = {
-  o: '/', a: '/agents', i: '/sites', r: '/rollouts', c: '/rollouts/new', e: '/upcoming', h: '/commands', w: '/swarm', d: '/patches', p: '/mirror', m: '/trends', l: '/logs', n: '/nodes', s: '/settings', t: '/trust', u: '/audit',
+  o: '/', a: '/agents', i: '/sites', r: '/rollouts', c: '/rollouts/new', e: '/upcoming', h: '/commands', w: '/swarm', d: '/patches', p: '/mirror', m: '/trends', l: '/logs', n: '/health', k: '/tasks', s: '/settings', t: '/trust', u: '/audit',
 };
 
 export const shortcuts: [string, string][] = [
-  ['g o', 'Overview'], ['g a', 'Agents'], ['g i', 'Sites'], ['g r', 'Rollouts'], ['g c', 'Create a rollout'], ['g e', 'Upcoming changes'], ['g h', 'History of commands'], ['g w', 'Swarm'],
-  ['g d', 'Patches'], ['g p', 'Package cache'], ['g m', 'Metrics'], ['g l', 'Logs'], ['g n', 'Nodes'], ['g s', 'Settings'], ['g t', 'Trust'], ['g u', 'Audit'],
+  ['g o', 'Overview'], ['g n', 'Health'], ['g k', 'Tasks'], ['g a', 'Machines'], ['g i', 'Sites'], ['g r', 'Rollouts'], ['g c', 'Create a rollout'], ['g e', 'Upcoming changes'], ['g h', 'History of commands'], ['g w', 'Swarm'],
+  ['g d', 'Patches'], ['g p', 'Package cache'], ['g m', 'Metrics'], ['g l', 'Logs'], ['g s', 'Settings'], ['g t', 'Trust'], ['g u', 'Audit'],
   ['/', 'Filter this page'], ['p', 'Pause or resume refreshing'], ['?', 'Show this list'], ['Esc', 'Close a dialog, or leave a field'],
 ];
 

@@ -2,6 +2,7 @@ import { Button, Group, Text, TextInput, type ButtonProps } from '@mantine/core'
 import { useState } from 'react';
 import { call } from '../../api/client';
 import { asProblem } from '../../api/problem';
+import { Reboot } from '../../tasks/Reboot';
 import { ConfirmButton } from '../../ui/Confirm';
 import { count, plural, some } from '../../ui/format';
 import { RollOut } from '../../ui/RollOut';
@@ -11,14 +12,14 @@ import { ScanButton } from '../../ui/Scan';
 export function Actions({ ids, clear }: { ids: string[]; clear: () => void }) {
   const select = `agent:${ids.join(',')}`;
   return (
-    <Group component="section" aria-label="Selected agents" className="rf-card rf-actions" gap={6}>
-      <Text size="sm" truncate style={{ flex: '1 1 14rem' }} title={ids.join(' ')}><b>{count(ids.length)} selected:</b> {some(ids)}</Text>
+    <Group component="section" aria-label="Selected machines" className="rf-card rf-actions" gap={6}>
+      <Text size="sm" style={{ flex: '1 1 14rem' }} title={ids.join(' ')}><b>{count(ids.length)} selected:</b> {some(ids)}</Text>
       <Button variant="subtle" color="gray" onClick={clear}>Deselect</Button>
       <Group gap={6}>
         <RollOut variant="filled" px={10} select={select}>Install…</RollOut>
         <ScanButton of={{ agents: ids }} machines={ids.length} />
         <Label ids={ids} />
-        <RollOut px={10} select={select} kind="reboot">Reboot…</RollOut>
+        <Reboot machines={ids} px={10} />
       </Group>
     </Group>
   );
@@ -36,14 +37,14 @@ export function Label({ ids, ...button }: { ids: string[] } & ButtonProps) {
     for (const [done, id] of ids.entries()) {
       await call('PATCH', `/v1/agents/${encodeURIComponent(id)}/labels`, change).catch((err: unknown) => {
         const problem = asProblem(err);
-        problem.message = `Stopped at ${id}, after ${count(done)} of ${plural(ids.length, 'agent')}: ${problem.message}`;
+        problem.message = `Stopped at ${id}, after ${count(done)} of ${plural(ids.length, 'machine')}: ${problem.message}`;
         throw problem;
       });
     }
   };
   return (
     <ConfirmButton
-      {...button} bounded needs="admin" title={`Change the labels of ${some(ids)}?`} action={`Label ${plural(ids.length, 'agent')}`} onConfirm={label}
+      {...button} bounded needs="admin" title={`Change the labels of ${some(ids)}?`} action={`Label ${plural(ids.length, 'machine')}`} onConfirm={label}
       ready={changes.length > 0 && changes.every((t) => /^[^=]+(=[^=]+|-)$/.test(t))}
       body={(
         <TextInput

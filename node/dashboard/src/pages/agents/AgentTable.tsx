@@ -5,12 +5,12 @@ import { AgentLink } from '../../ui/AgentLink';
 import { agentState, obstacles } from '../../ui/agents';
 import { Ago } from '../../ui/Ago';
 import { ConditionStatus } from '../../ui/Condition';
-import { plain } from '../../ui/format';
+import { versionName } from '../../ui/format';
 import { Missing } from '../../ui/Scan';
 import { Status } from '../../ui/Status';
 import { Table, type Column, type Order } from '../../ui/Table';
 
-/** AgentTable has one line for each machine. chosen can have agents of other pages. */
+/** AgentTable has one row for each machine. chosen can have agents of other pages. */
 export function AgentTable({ agents, order, chosen, choose }: { agents: Agent[]; order: Order; chosen: string[]; choose: (ids: string[]) => void }) {
   const may = useMay('operator', true);
   const box = (label: string, ids: string[]) => {
@@ -24,21 +24,18 @@ export function AgentTable({ agents, order, chosen, choose }: { agents: Agent[];
     );
   };
   const select: Column<Agent> = { name: 'Select', width: 36, head: box('Select all on this page', agents.map((a) => a.id)), cell: (a) => box(`Select ${a.id}`, [a.id]) };
-  return <Table label="Agents" lines rows={agents} rowKey={(a) => a.id} order={order} columns={may ? [select, ...columns] : columns} />;
+  return <Table label="Machines" fixed rows={agents} rowKey={(a) => a.id} order={order} columns={may ? [select, ...columns] : columns} />;
 }
 
-/** whole shows a text that its cell can cut, with all of it in a tooltip. */
-const whole = (text: string | undefined) => <span title={text}>{text}</span>;
-
 const columns: Column<Agent>[] = [
-  { name: 'Agent', sort: 'id', wraps: true, cell: (a) => <AgentLink id={a.id} /> },
+  { name: 'Machine', sort: 'id', cell: (a) => <AgentLink id={a.id} /> },
   { name: 'Condition', sort: 'condition', width: '9rem', cell: (a) => <ConditionStatus of={a.condition} /> },
   { name: 'State', sort: 'activity', wide: true, width: '7.5rem', cell: (a) => <State agent={a} /> },
   { name: 'Updates', sort: '-updates', wide: true, width: '8.5rem', cell: (a) => <Missing agent={a} /> },
-  { name: 'System', sort: 'system', wide: true, width: '8%', cell: (a) => whole((a.inventory?.os.name ?? a.presence?.machine?.os)?.replace(/ GNU\/Linux| \(.*\)/g, '')) },
-  { name: 'Region', sort: 'region', wide: true, width: '7%', cell: (a) => whole(a.region) },
-  { name: 'Labels', wide: true, width: '10%', cell: (a) => whole(Object.entries(a.labels ?? {}).filter(([k]) => k !== 'arch').map(([k, v]) => `${k}=${v}`).join(' ')) },
-  { name: 'Installed', extra: true, width: '9%', cell: (a) => whole(a.presence?.installed?.map((i) => `${i.name} ${i.sha256 === '' ? 'incomplete' : plain(i.version)}`).join(', ')) },
+  { name: 'System', sort: 'system', wide: true, width: '8%', cell: (a) => (a.inventory?.os.name ?? a.presence?.machine?.os)?.replace(/ GNU\/Linux| \(.*\)/g, '') },
+  { name: 'Region', sort: 'region', wide: true, width: '7%', cell: (a) => a.region },
+  { name: 'Labels', wide: true, width: '18%', cell: (a) => Object.entries(a.labels ?? {}).filter(([k]) => k !== 'arch').map(([k, v]) => `${k}=${v}`).join(' ') },
+  { name: 'Installed', extra: true, width: '9%', cell: (a) => a.presence?.installed?.map((i) => `${i.name} ${i.sha256 === '' ? 'incomplete' : versionName(i.name, i.version)}`).join(', ') },
   { name: 'Limit', extra: true, width: '5%', cell: (a) => <Cap agent={a} /> },
   { name: 'Last poll', wide: true, right: true, width: 100, cell: (a) => <Ago at={a.presence?.last_poll} /> },
 ];

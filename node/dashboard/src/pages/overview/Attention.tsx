@@ -1,22 +1,25 @@
 import { Button, Group, Text } from '@mantine/core';
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query';
-import { Link } from '@tanstack/react-router';
-import { useState, type ReactNode } from 'react';
+import { useState } from 'react';
 import { call } from '../../api/client';
 import { queries } from '../../api/queries';
 import type { Assignment, ConditionGroup, FleetEvent, Health, Rollout } from '../../api/types';
 import { useMay, useSeesAll } from '../../auth/session';
+import { canRollBack, RollBack } from '../../tasks/RollBack';
 import { Ago } from '../../ui/Ago';
 import { Card, Fold } from '../../ui/Card';
 import { conditionWords, needsPerson, notUpToDate } from '../../ui/Condition';
-import { count, plain, plural, sentence, shortID } from '../../ui/format';
+import { count, plural, sentence, versionName, words } from '../../ui/format';
+import type { Place } from '../../ui/places';
+import { NextStep, PlaceButton, Prose } from '../../ui/Prose';
 import { goesOn } from '../../ui/RolloutTable';
 import { ProblemNote } from '../../ui/Settled';
 import { Status } from '../../ui/Status';
 import { WaitText } from '../../ui/Wait';
+import { isAboutFleet } from '../health/subjects';
 
 /** Concern is an event, or something else that an operator should know. */
-interface Concern { key: string; severity: string; what: string; next?: ReactNode; event?: FleetEvent; related?: FleetEvent[] }
+interface Concern { key: string; severity: string; what: string; place?: Place; advice?: string; event?: FleetEvent; related?: FleetEvent[] }
 
 /** most is the number of concerns that are shown until the user asks for all. */
 const most = 8;
@@ -35,7 +38,7 @@ export function Attention() {
   const list = [...ofIncidents(known), ...ofConditions(groups), ...ofChecks(health.data ?? [], known), ...ofAssignments(desired, rollouts, known)].toSorted((a, b) => rank(a) - rank(b));
   const unanswered = (seesAll ? [events, machines, health] : [events, machines]).find((q) => q.data === undefined);
   return (
-    <Card title="Needs attention" flush>
+    <Card title="Needs attention" flush actions={list.length > 0 && <Text size="xs" c="dimmed">{plural(list.length, 'thing')} for you to look at</Text>}>
       <Concerns list={all ? list : list.slice(0, most)} />
       {!all && list.length > most && <Button variant="subtle" m={6} onClick={() => setAll(true)}>Show {count(list.length - most)} more</Button>}
       {unanswered?.isError && <ProblemNote title="This list is not complete" error={unanswered.error} />}
@@ -60,19 +63,26 @@ function ofConditions(groups: ConditionGroup[]): Concern[] {
     what: g.without_event === 1
       ? `Machine ${first.agent}, ${conditionWords(g.code)}: ${first.cause}`
       : `${plural(g.without_event, 'machine')}, ${conditionWords(g.code)}; on ${first.agent}, ${first.cause}`,
-    next: <Link to="/agents" search={{ condition: g.code }} className="rf-link">Show machines</Link>,
+    place: g.without_event === 1 ? { label: 'Show machine', to: `/agents/${first.agent}` } : { label: 'Show machines', to: '/agents', search: { condition: g.code } },
+    advice: first.next,
   })));
 }
 
 /** Resolved lists the latest events that need nobody any more. */
 export function Resolved() {
   const events = useQuery(queries.resolved(most)).data?.items ?? [];
-  return events.length > 0 && <Fold title="Latest resolved events" flush><Concerns list={events.map(ofEvent)} /></Fold>;
+  return events.length > 0 && <Fold title="Latest resolved events" flush open={false}><Concerns list={events.map(ofEvent)} /></Fold>;
 }
 
 const rank = (c: Concern) => (c.event?.state === 'acknowledged' ? 3 : 0) + ['critical', 'warning', 'info'].indexOf(c.severity);
 
-const ofEvent = (e: FleetEvent): Concern => ({ key: String(e.id), severity: e.severity, what: e.rollout ? e.summary.replace(e.rollout, shortID(e.rollout)) : e.summary, next: nextStep(e), event: e });
+/** summaryOf names a rollout by what it does, unless a person has chosen its ID. */
+const summaryOf = (e: FleetEvent) => e.summary.replace(/rollout (?:r-[0-9A-Z]{26}|\d{4}-\d\d-\d\d\S+) \((\w+) ?([^)]*)\)/, (_, kind: string, what: string) => {
+  const noun = kind === 'install' ? 'rollout' : words(kind);
+  return what === '' ? `the ${noun}` : `the ${noun} of ${what}`;
+});
+
+const ofEvent = (e: FleetEvent): Concern => ({ key: String(e.id), severity: e.severity, what: summaryOf(e), place: placeOf(e), advice: e.advice, event: e });
 
 /** ofIncidents returns one concern for each incident. The node has said which event stands for the others. */
 function ofIncidents(events: FleetEvent[]): Concern[] {
@@ -80,29 +90,33 @@ function ofIncidents(events: FleetEvent[]): Concern[] {
   return events.filter((e) => leadOf(e) === e).map((lead) => ({ ...ofEvent(lead), related: events.filter((e) => e !== lead && leadOf(e) === lead) }));
 }
 
-function nextStep(e: FleetEvent): ReactNode {
-  if (e.kind === 'updates_blocked' && e.state !== 'resolved') return <Link to="/patches" search={{ tab: 'sets' }} className="rf-link">Show blocked versions</Link>;
-  if (e.rollout) return <Link to="/rollouts/$id" params={{ id: e.rollout }} className="rf-link">Show rollout</Link>;
-  if (e.site) return <Link to="/sites/$name" params={{ name: e.site }} className="rf-link">Show site</Link>;
+/** placeOf returns the page of what an event is about. */
+function placeOf(e: FleetEvent): Place | undefined {
+  if (e.kind === 'updates_blocked' && e.state !== 'resolved') return { label: 'Show blocked versions', to: '/patches', search: { tab: 'sets' } };
+  if (e.rollout) return { label: 'Show rollout', to: `/rollouts/${e.rollout}` };
+  if (e.site) return { label: 'Show site', to: `/sites/${encodeURIComponent(e.site)}` };
   if (e.state === 'resolved') return undefined;
-  if (e.kind.startsWith('policy_')) return <Link to="/patches" search={{ tab: 'policies' }} className="rf-link">Show policies</Link>;
+  if (e.kind.startsWith('policy_')) return { label: 'Show policies', to: '/patches', search: { tab: 'policies' } };
+  if (e.agents?.length === 1 && (e.count ?? 1) === 1) return { label: 'Show machine', to: `/agents/${e.agents[0]}` };
   const select = e.region && `region:${e.region}`;
-  if (e.kind === 'security_overdue') return <Link to="/patches" search={{ tab: 'compliance', select }} className="rf-link">Show machines</Link>;
-  if (e.kind === 'agents_silent' || e.kind === 'region_silent') return <Link to="/agents" search={{ select, silent: 'true' }} className="rf-link">Show agents</Link>;
+  if (e.kind === 'security_overdue') return { label: 'Show machines', to: '/agents', search: { condition: 'overdue', select } };
+  if (e.kind === 'agents_silent' || e.kind === 'region_silent') return { label: 'Show machines', to: '/agents', search: { select, silent: 'true' } };
   if (e.agents) {
-    const text = e.agents.length < (e.count ?? 0) ? `Show the first ${e.agents.length}` : 'Show agents';
-    return <Link to="/agents" search={{ select: `agent:${e.agents.join(',')}` }} className="rf-link">{text}</Link>;
+    const label = e.agents.length < (e.count ?? 0) ? `Show the first ${e.agents.length}` : 'Show machines';
+    return { label, to: '/agents', search: { select: `agent:${e.agents.join(',')}` } };
   }
-  return e.kind.startsWith('node_') ? <Link to="/nodes" className="rf-link">Show nodes</Link> : e.advice;
+  return e.kind.startsWith('node_') ? toHealth : undefined;
 }
+
+const toHealth: Place = { label: 'Go to Health', to: '/health' };
 
 /** ofChecks returns the failing checks of nodes, each once. They work without a leader, which events do not. */
 function ofChecks(health: Health[], events: FleetEvent[]): Concern[] {
-  const repeats = (name: string, detail: string) => (['rollouts', 'agents', 'patches', 'notifiers'].includes(name) && events.some((e) => detail.includes(e.summary)))
+  const repeats = (name: string, detail: string) => (isAboutFleet(name) && events.some((e) => detail.includes(e.summary)))
     || (detail.startsWith('several processes poll as agent') && events.some((e) => e.kind === 'agents_cloned'))
     || events.some((e) => (['node_lost', 'region_silent'].includes(e.kind) && ['gossip', 'reachable'].includes(name)) || (name === 'queue' && e.rollout !== undefined && detail.includes(e.rollout)));
   const failing = health.flatMap((h) => h.checks.filter((c) => c.status !== 'ok' && !repeats(c.name, c.detail)).map((c) => ({
-    key: c.detail, severity: c.status === 'warn' ? 'warning' : c.status, what: `Node ${h.node}, ${c.name}: ${c.detail}`, next: c.advice,
+    key: c.detail, severity: c.status === 'warn' ? 'warning' : c.status, what: `Node ${h.node}, ${c.name}: ${c.detail}`, place: toHealth, advice: c.advice,
   })));
   return failing.filter((c, i) => failing.findIndex((other) => other.key === c.key) === i);
 }
@@ -111,8 +125,8 @@ function ofChecks(health: Health[], events: FleetEvent[]): Concern[] {
 function ofAssignments(desired: Assignment[], rollouts: Rollout[], events: FleetEvent[]): Concern[] {
   const explained = (a: Assignment) => rollouts.some((r) => r.artifact === a.artifact && r.version === a.version && (goesOn(r) || events.some((e) => e.rollout === r.id)));
   return desired.filter((a) => a.differing > 0 && !explained(a)).map((a) => ({
-    key: a.rollout, severity: 'info', what: `Version ${a.version} of ${a.artifact} is missing on ${count(a.differing)} of ${plural(a.agents, 'agent')}`,
-    next: <Link to="/agents" search={{ differing: 'true' }} className="rf-link">Show agents</Link>,
+    key: a.rollout, severity: 'info', what: `Version ${versionName(a.artifact, a.version)} of ${a.artifact} is missing on ${count(a.differing)} of ${plural(a.agents, 'machine')}`,
+    place: { label: 'Show machines', to: '/agents', search: { differing: 'true' } },
   }));
 }
 
@@ -122,23 +136,30 @@ function asSentence(what: string, e: FleetEvent | undefined): string {
 }
 
 function Concerns({ list }: { list: Concern[] }) {
+  return <ul className="rf-concerns rf-attention">{list.map((c) => <Row key={c.key} concern={c} />)}</ul>;
+}
+
+function Row({ concern: { severity, what, place, advice, event: e, related = [] } }: { concern: Concern }) {
+  const [advised, setAdvised] = useState(false);
+  const acknowledged = e?.state === 'acknowledged';
+  const halted = useQuery(queries.rollouts()).data?.find((r) => r.id === e?.rollout && r.state === 'halted' && e.kind === 'rollout_halted');
+  const further = related.filter((other) => other.kind === 'updates_blocked').flatMap((other) => placeOf(other) ?? []);
   return (
-    <ul className="rf-concerns">
-      {list.map(({ key, severity, what, next, event: e, related = [] }) => (
-        <li key={key} className={e?.state === 'acknowledged' ? 'rf-dimmed' : undefined}>
-          <div className="rf-break">
-            {e?.state !== 'resolved' && <Status state={e?.state === 'acknowledged' ? e.state : severity} label={`${severity}:`} />} {asSentence(plain(what), e)}
-            {e?.wait && <div className="rf-calm">Now: <WaitText wait={e.wait} /></div>}
-            {related.map((other) => <div key={other.id} className="rf-calm">Also: {plain(ofEvent(other).what)} {other.kind === 'updates_blocked' && nextStep(other)}</div>)}
-          </div>
-          <Group gap="sm" style={{ rowGap: 4 }}>
-            {e && <span className="rf-calm"><Ago at={e.resolved_at ?? e.opened_at} />{e.state === 'acknowledged' && `, acknowledged by ${e.acknowledged_by}`}</span>}
-            <span className="rf-break">{next}</span>
-            {e && <Answer event={e} related={related} />}
-          </Group>
-        </li>
-      ))}
-    </ul>
+    <li className={acknowledged ? 'rf-dimmed' : undefined}>
+      <div className="rf-break">
+        {e?.state !== 'resolved' && <Status state={acknowledged ? 'acknowledged' : severity} label={`${severity}:`} />} <Prose text={asSentence(what, e)} />
+        {e && <span className="rf-calm"> <Ago at={e.resolved_at ?? e.opened_at} />{acknowledged && `, acknowledged by ${e.acknowledged_by}`}</span>}
+        {e?.wait && <div className="rf-calm">Now: <WaitText wait={e.wait} /></div>}
+        {related.map((other) => <div key={other.id} className="rf-calm">Also: <Prose text={summaryOf(other)} /></div>)}
+        {advised && advice && <div className="rf-advice"><NextStep advice={advice} /></div>}
+      </div>
+      <Group gap={6}>
+        {[...place ? [place] : [], ...further.slice(0, 1)].map((p) => <PlaceButton key={p.label} place={p} />)}
+        {halted && e?.state !== 'resolved' && canRollBack(halted) && <RollBack rollout={halted} size="compact-xs" />}
+        {advice && <Button variant="default" size="compact-xs" aria-expanded={advised} onClick={() => setAdvised(!advised)}>What to do</Button>}
+        {e && <Answer event={e} related={related} />}
+      </Group>
+    </li>
   );
 }
 
@@ -156,7 +177,7 @@ function Answer({ event: e, related }: { event: FleetEvent; related: FleetEvent[
   if (!useMay('operator', true) || e.state === 'resolved' || (!open && !resolvable.has(e.kind))) return null;
   return (
     <>
-      <Button variant="default" size="compact-xs" ml="auto" data-changes loading={run.isPending} onClick={() => run.mutate()}>{open ? 'Acknowledge' : 'Resolve'}</Button>
+      <Button variant="default" size="compact-xs" data-changes loading={run.isPending} onClick={() => run.mutate()}>{open ? 'Acknowledge' : 'Resolve'}</Button>
       {run.isError && <ProblemNote error={run.error} />}
     </>
   );

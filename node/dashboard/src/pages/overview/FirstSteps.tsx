@@ -4,19 +4,24 @@ import { Link } from '@tanstack/react-router';
 import type { ReactNode } from 'react';
 import { queries } from '../../api/queries';
 import type { Rollout } from '../../api/types';
+import { AddMachines } from '../../tasks/NewToken';
 import { Card } from '../../ui/Card';
 import { Command } from '../../ui/Cli';
 import { RollOut } from '../../ui/RollOut';
 import { ScanButton } from '../../ui/Scan';
 import { Status } from '../../ui/Status';
-import { AddMachines } from '../tokens/NewToken';
 
 /** FirstSteps leads an admin to the first patch day. It goes away once the fleet has an install or a policy. */
 export function FirstSteps({ agents, rollouts }: { agents: number; rollouts: Rollout[] }) {
+  const mayBeNew = agents === 0 || !rollouts.some((r) => r.kind === 'install');
+  return mayBeNew && <UnlessBegun agents={agents} />;
+}
+
+function UnlessBegun({ agents }: { agents: number }) {
   const policies = useQuery(queries.policies([]));
   const desired = useQuery(queries.desired()); // outlasts the rollouts
   if (!policies.isFetched || !desired.isFetched) return null;
-  const begun = Boolean(policies.data?.length) || Boolean(desired.data?.length) || rollouts.some((r) => r.kind === 'install');
+  const begun = Boolean(policies.data?.length) || Boolean(desired.data?.length);
   return (agents === 0 || !begun) && <Steps agents={agents} />;
 }
 

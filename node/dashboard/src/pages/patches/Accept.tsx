@@ -4,10 +4,11 @@ import { useState } from 'react';
 import { call } from '../../api/client';
 import { queries } from '../../api/queries';
 import type { Acceptance } from '../../api/types';
+import { MachinesField } from '../../tasks/MachinesField';
 import { Card } from '../../ui/Card';
 import { ConfirmButton } from '../../ui/Confirm';
 import { shellQuote, splitList } from '../../ui/format';
-import { flags, parseSelector, parseTerms, terms } from '../../ui/Selectors';
+import { flags, isReadable, parseSelector, parseTerms, terms } from '../../ui/Selectors';
 import { Table } from '../../ui/Table';
 
 const inDays = (n: number) => new Date(Date.now() + n * 86_400_000).toISOString().slice(0, 10);
@@ -20,13 +21,11 @@ export function Accept({ name = '', select, ...button }: { name?: string; select
   const packages = splitList(text.packages);
   const to = parseTerms(text.to);
   const selector = parseSelector(to);
-  // parseSelector drops what it cannot read, which would select more machines.
-  const readable = to.every((t) => /^(all$|region:.|agent:.|label:[^=]+=.)/.test(t));
   const reason = text.reason.trim();
   const field = (key: keyof typeof text) => ({ value: text[key], onChange: (e: { currentTarget: HTMLInputElement }) => setTyped({ ...typed, [key]: e.currentTarget.value }) });
   return (
     <ConfirmButton
-      bounded {...button} title="Accept that machines keep updates back?" action="Accept" ready={packages.length > 0 && to.length > 0 && readable && text.until !== '' && reason !== ''}
+      bounded {...button} title="Accept that machines keep updates back?" action="Accept" ready={packages.length > 0 && isReadable(to) && text.until !== '' && reason !== ''}
       cli={`redflag patches accept ${packages.map(shellQuote).join(' ') || 'PACKAGE'}${flags('to', to)}${flags('until', [text.until])}${flags('reason', [reason || 'REASON'])}`}
       onConfirm={async () => {
         await call('POST', '/v1/acceptances', { packages, selector, reason, until: `${text.until}T23:59:59Z` });
@@ -36,8 +35,8 @@ export function Accept({ name = '', select, ...button }: { name?: string; select
         <Stack gap="sm">
           <Text size="sm">This covers security updates that are on hold, pinned, phased or blocked by a dependency. The machines still count as missing updates, but not as overdue.</Text>
           <TextInput label="Packages" placeholder="linux-image* openssl" spellCheck={false} autoCapitalize="none" {...field('packages')} />
-          <TextInput label="Machines" placeholder="all, or region:eu role=till" error={!readable && 'Use all, region:NAME, KEY=VALUE or the IDs of agents'} spellCheck={false} autoCapitalize="none" {...field('to')} />
-          <TextInput label="Last day" description="In UTC, and within a year" type="date" {...field('until')} />
+          <MachinesField value={text.to} set={(value) => setTyped({ ...typed, to: value })} />
+          <TextInput label="Last day" description="Within a year" type="date" {...field('until')} />
           <TextInput label="Reason" description="The report for auditors shows it, with your name." {...field('reason')} />
         </Stack>
       )}

@@ -29,6 +29,7 @@ export function ComplianceTab() {
   const label = /^label:(.*)/.exec(by)?.[1];
   return (
     <>
+      <Exclusions />
       <Card
         title="Machines that see, have and run all security updates" flush
         actions={<Filter aria-label="Group by label" placeholder="By region, or a label: site" leftSection={null} maw={220} value={label} apply={(key) => change({ by: key && `label:${key}` })} />}
@@ -45,7 +46,6 @@ export function ComplianceTab() {
       {compliance.data?.conditions && <Card title="Conditions"><ConditionList groups={compliance.data.conditions} select={terms} /></Card>}
       {compliance.data && <Overdue of={compliance.data} />}
       <Acceptances select={terms} />
-      <Exclusions />
       <Report select={terms} />
     </>
   );
@@ -87,7 +87,7 @@ function Overdue({ of: c }: { of: Compliance }) {
         <Table
           label="Overdue machines" stack rows={c.overdue.slice(0, most)} rowKey={(a) => a.agent}
           columns={[
-            { name: 'Agent', cell: (a) => <AgentLink id={a.agent} /> },
+            { name: 'Machine', cell: (a) => <AgentLink id={a.agent} /> },
             { name: 'Region', cell: (a) => a.region },
             { name: 'Security updates', right: true, cell: (a) => (a.packages > 0 ? count(a.packages) : 'restart needed') },
             { name: 'Found', right: true, cell: (a) => <Ago at={a.since} /> },

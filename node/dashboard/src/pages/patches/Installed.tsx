@@ -75,7 +75,7 @@ function ByMachine({ filter }: { filter: PackageFilter }) {
           <Table
             label="Machines" stack rows={page.items} rowKey={(a) => a.agent}
             columns={[
-              { name: 'Agent', cell: (a) => <AgentLink id={a.agent} /> },
+              { name: 'Machine', cell: (a) => <AgentLink id={a.agent} /> },
               { name: 'Region', cell: (a) => a.region },
               { name: 'Has', fill: true, cell: (a) => <span className="rf-break">{some(a.packages.map((p) => `${p.name} ${p.version}`))}</span> },
             ]}

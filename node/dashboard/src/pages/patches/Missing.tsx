@@ -111,7 +111,7 @@ export function Machines() {
     ? <span className="rf-mono rf-break">{a.fixing ?? `${a.installed ?? 'new'} → ${a.candidate}`}{a.named_again && ' (named again)'}{a.not_running && ' (installed, needs a reboot)'}</span>
     : <><Link to="/patches" search={{ select: `agent:${a.agent}` }} className="rf-link">{plural(a.outdated, 'package')}</Link> {a.security > 0 && <Status state="warn" label={`${count(a.security)} security`} />}</>);
   const columns: Column<PatchAgent>[] = [
-    { name: 'Agent', cell: (a) => <AgentLink id={a.agent} /> },
+    { name: 'Machine', cell: (a) => <AgentLink id={a.agent} /> },
     { name: 'Region', cell: (a) => a.region },
     { name: 'Missing', fill: true, cell: (a) => (a.problem ? <span className="rf-break"><Status state="critical" label="scan failed" />: {a.problem}</span> : (
       <>

@@ -1,4 +1,4 @@
-import { Button, Group, Loader, PasswordInput, Stack, Text } from '@mantine/core';
+import { Alert, Button, Group, Loader, PasswordInput, Stack, Text } from '@mantine/core';
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query';
 import { useNavigate } from '@tanstack/react-router';
 import { useState } from 'react';
@@ -15,11 +15,22 @@ import { flags } from '../../ui/Selectors';
 import { ProblemNote, Settled } from '../../ui/Settled';
 import { Status } from '../../ui/Status';
 import { Table } from '../../ui/Table';
+import { Notes } from './Notes';
 
 /** approveCommand returns the command line that does the same as a request. */
 export function approveCommand(req: ApprovalRequest): string {
   const all = Object.entries(req.flags).map(([name, values]) => (['security', 'keep-unused', 'confirmed-only', 'reboot-for-services'].includes(name) ? ` --${name}` : flags(name, values)));
   return `redflag patches approve ${shellQuote(req.version)}${all.join('')}`;
+}
+
+/** KeysElsewhere says that a page which a node serves cannot sign. */
+export function KeysElsewhere() {
+  return (
+    <Alert color="yellow" variant="outline" title="This page comes from a node, and nodes have no signing keys">
+      <Text size="sm" mb={6}>On the machine with the keys, run the command at the end of this form, or open the dashboard there:</Text>
+      <Command>redflag dashboard</Command>
+    </Alert>
+  );
 }
 
 /** Preview follows the rehearsal of an approval, and then shows what would be signed. */
@@ -35,23 +46,28 @@ export function Preview({ id, back }: { id: string; back: () => void }) {
   );
 }
 
+/** Unfinished shows an approval that has no proposal: its progress, or its error. */
+export function Unfinished({ approval: a }: { approval: Approval }) {
+  if (a.error) return <ProblemNote title="Nothing was signed" error={errorOf(a.error)} />;
+  return (
+    <Card label="Progress">
+      <Group gap="sm" role="status" wrap="nowrap">
+        <Loader size="xs" />
+        <Text size="sm">Waiting for the {a.step || 'indexes'}{a.total > 0 && `: ${count(a.done)} of ${count(a.total)}`}. Machines answer at their next poll, which can take some minutes.</Text>
+      </Group>
+    </Card>
+  );
+}
+
+export const errorOf = (e: NonNullable<Approval['error']>) => new Problem(e.code, e.message, e.hint ?? '', 0, '');
+
 function Outcome({ approval: a }: { approval: Approval }) {
-  if (a.error) return <ProblemNote title="Nothing was signed" error={new Problem(a.error.code, a.error.message, a.error.hint ?? '', 0, '')} />;
-  if (!a.proposal) {
-    return (
-      <Card label="Progress">
-        <Group gap="sm" role="status" wrap="nowrap">
-          <Loader size="xs" />
-          <Text size="sm">Waiting for the {a.step || 'indexes'}{a.total > 0 && `: ${count(a.done)} of ${count(a.total)}`}. Machines do the dry run at their next poll, which can take some minutes.</Text>
-        </Group>
-      </Card>
-    );
-  }
+  if (!a.proposal) return <Unfinished approval={a} />;
   return (
     <>
       <Packages proposal={a.proposal} />
       {a.proposal.price && <Card title="Estimated download"><SitePrices price={a.proposal.price} /></Card>}
-      {a.proposal.notes !== '' && <Card title="Sources, dry run and warnings"><pre className="rf-code">{a.proposal.notes}</pre></Card>}
+      <Notes of={a.proposal} />
       {a.proposal.packages.length > 0 && <Sign approval={a} packages={a.proposal.packages.length} />}
     </>
   );
@@ -73,6 +89,16 @@ function Packages({ proposal }: { proposal: Proposal }) {
         ]}
       />
     </Card>
+  );
+}
+
+/** PassphraseField asks for the passphrase, which each signature needs. */
+export function PassphraseField({ value, set }: { value: string; set: (value: string) => void }) {
+  return (
+    <PasswordInput
+      label="Passphrase of the signing keys" description="It stays on this computer, and is not saved. Leave it empty if the keys have none."
+      autoComplete="off" value={value} onChange={(e) => set(e.currentTarget.value)}
+    />
   );
 }
 
@@ -98,10 +124,7 @@ function Sign({ approval: { id, request }, packages }: { approval: Approval; pac
     <Card title={`Sign patch set ${request.version}`}>
       <Stack component="form" gap="sm" maw={520} onSubmit={(e) => { e.preventDefault(); sign.mutate(); }}>
         <Facts rows={[['Reboot', of('reboot')], ['Health checks', of('check')], ...effects]} />
-        <PasswordInput
-          label="Passphrase of the signing keys" description="It goes to redflag dashboard on this machine, and to no node. Leave it empty if the keys have none."
-          autoComplete="off" value={passphrase} onChange={(e) => setPassphrase(e.currentTarget.value)}
-        />
+        <PassphraseField value={passphrase} set={setPassphrase} />
         {sign.isError && <ProblemNote error={sign.error} />}
         <Group gap="sm">
           <Button type="submit" data-changes loading={sign.isPending}>Sign {plural(packages, 'package')}</Button>

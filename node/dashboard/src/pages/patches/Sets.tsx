@@ -7,7 +7,7 @@ import { Ago } from '../../ui/Ago';
 import { CountsBar, countText } from '../../ui/Bar';
 import { Card } from '../../ui/Card';
 import { Empty } from '../../ui/Empty';
-import { count } from '../../ui/format';
+import { count, setName } from '../../ui/format';
 import { RollOut } from '../../ui/RollOut';
 import { judged, ListedStatus } from '../../ui/RolloutTable';
 import { Settled } from '../../ui/Settled';
@@ -28,7 +28,7 @@ export function Sets({ select }: { select: string }) {
             <Table
               label="Patch sets" rows={list.toSorted((a, b) => b.approved.localeCompare(a.approved))} rowKey={(s) => s.version}
               columns={[
-                { name: 'Set', cell: (s) => <b>{s.version}</b> },
+                { name: 'Set', cell: (s) => <><b>{setName(s.version)}</b>{setName(s.version) !== s.version && <div className="rf-calm rf-mono rf-break">{s.version}</div>}</> },
                 { name: 'Rollouts', width: '36%', cell: (s) => <Progress rollouts={of(s)} /> },
                 { name: 'Packages', right: true, cell: (s) => count(s.packages) },
                 { name: 'Files in regions', cell: (s) => <Files set={s} /> },

@@ -1,20 +1,16 @@
-import { Checkbox, Stack, Text } from '@mantine/core';
+import { Stack, Text } from '@mantine/core';
 import { useQuery } from '@tanstack/react-query';
-import { useNavigate } from '@tanstack/react-router';
-import { useState, type ReactNode } from 'react';
+import type { ReactNode } from 'react';
 import { call } from '../../api/client';
 import { queries } from '../../api/queries';
 import type { Rollout } from '../../api/types';
+import { canRollBack, RollBack, useFollow } from '../../tasks/RollBack';
 import { WillBlock } from '../../ui/Blocks';
 import { ConfirmButton } from '../../ui/Confirm';
 import { plural } from '../../ui/format';
 import { turnTexts } from '../../ui/Plan';
-import { assigns, changed, failedCommands, failures, finished, goesOn, isStopped, rolloutName, works } from '../../ui/RolloutTable';
+import { assigns, failedCommands, failures, finished, goesOn, installsSet, isStopped, regionsOf, rolloutName, works } from '../../ui/RolloutTable';
 import { SeeWhy } from './Stopped';
-
-const regionsOf = (r: Rollout) => (r.regions ?? []).map((g) => g.region).join(', ');
-
-const installsSet = (r: Rollout) => r.kind === 'install' && r.artifact === 'patches';
 
 /** reachOf says what a pause and a resume change. A retry for fewer machines than its original has stands alone. */
 function reachOf(r: Rollout, original: Rollout | undefined): { pause: string; resume: string; blocks?: boolean } {
@@ -55,7 +51,7 @@ export function Actions({ rollout: r }: { rollout: Rollout }) {
   return (
     <>
       {halted && <SeeWhy rollout={r} />}
-      {original && !r.no_rollback && (changed(r) > 0 || assigned || isStopped(r) || r.state === 'cancelled') && <RollBack rollout={r} />}
+      {canRollBack(r, assigned) && <RollBack rollout={r} />}
       {live && (
         <ConfirmButton
           bounded title={`Pause ${name}?`} action="Pause" cli={`redflag rollout pause ${r.id}`} onConfirm={() => change('pause')}
@@ -99,7 +95,7 @@ export function Actions({ rollout: r }: { rollout: Rollout }) {
       )}
       {(goesOn(r) || assigned) && (
         <ConfirmButton
-          bounded title={`Abort ${name}?`} action={open + busy > 0 ? `Abort for ${plural(open + busy, 'agent')}` : 'Abort'} danger cli={`redflag rollout abort ${r.id}`} onConfirm={() => change('cancel')}
+          bounded title={`Abort ${name}?`} action={open + busy > 0 ? `Abort for ${plural(open + busy, 'machine')}` : 'Abort'} danger cli={`redflag rollout abort ${r.id}`} onConfirm={() => change('cancel')}
           body={(
             <Fates blocks={original && installsSet(r)} fates={[[open, `waiting in ${regionsOf(r)}: commands are cancelled`], [busy, 'with a command: requested to stop, but can still finish'], [finished(r), 'finished: keep what they have']]}>
               {original && `No further machine gets ${name} from this rollout, its catch-ups or its retries, and new machines get the version before. `}
@@ -123,48 +119,9 @@ function Fates({ fates, blocks = false, children }: { fates: [number, string][];
       <Text size="sm">{children}</Text>
       {blocks && <WillBlock />}
       <Text size="sm" component="ul" my={0} pl="md">
-        {fates.filter(([n]) => n > 0).map(([n, what]) => <li key={what}>{plural(n, 'agent')} {what}</li>)}
+        {fates.filter(([n]) => n > 0).map(([n, what]) => <li key={what}>{plural(n, 'machine')} {what}</li>)}
       </Text>
     </Stack>
-  );
-}
-
-/** useFollow returns a function that posts a request for a new rollout, and opens its page. */
-function useFollow(r: Rollout, action: string) {
-  const navigate = useNavigate();
-  return async (request: { id: string; plan?: Rollout['plan'] }) => {
-    await call('POST', `/v1/rollouts/${r.id}/${action}`, request);
-    await navigate({ to: '/rollouts/$id', params: { id: request.id }, search: {} });
-  };
-}
-
-/** RollBack creates a rollout that undoes an install, with its follow-ups and retries. */
-function RollBack({ rollout: r }: { rollout: Rollout }) {
-  const rollBack = useFollow(r, 'rollback');
-  const [atOnce, setAtOnce] = useState(false);
-  const turns = turnTexts(r.plan);
-  return (
-    <ConfirmButton
-      bounded title={`Roll ${rolloutName(r)} back?`} action={changed(r) > 0 ? `Roll back ${plural(changed(r), 'agent')}` : 'Roll back'} danger
-      cli={`redflag rollout rollback ${r.id}${atOnce ? ' --per-site 0' : ''}`} onConfirm={(id) => rollBack({ id, plan: atOnce ? { no_turns: true } : {} })}
-      body={(
-        <Stack gap="sm">
-          <Text size="sm">
-            No further machine gets {rolloutName(r)} from this rollout.{' '}
-            {changed(r) > 0
-              ? <><b>{plural(changed(r), 'agent')}</b> in {regionsOf(r)} {changed(r) === 1 ? 'returns' : 'return'} to the version before, and so does each that got it later.</>
-              : 'Each agent that got it later returns to the version before.'}
-            {' '}On agents without a previous version the rollback fails, and the current version stays.
-            {r.plan.windows && ' The rollback does not wait for the windows of this rollout.'}
-          </Text>
-          {installsSet(r) && <WillBlock />}
-          {turns.length > 0 && <Text size="sm">The rollback keeps the concurrency limits: {turns.join(', ')}.</Text>}
-          {turns.length > 0 && <Checkbox label="Drop the concurrency limits" description="All machines of a site roll back at once." checked={atOnce} onChange={() => setAtOnce(!atOnce)} />}
-        </Stack>
-      )}
-    >
-      Roll back…
-    </ConfirmButton>
   );
 }
 
@@ -174,12 +131,12 @@ function RetryFailed({ rollout: r }: { rollout: Rollout }) {
   const stopped = r.state !== 'done' || r.wave < r.waves;
   return (
     <ConfirmButton
-      bounded title="Retry the agents that failed?" action={`Retry ${plural(failedCommands(r), 'agent')}`} onConfirm={(id) => retry({ id })}
+      bounded title="Retry the machines that failed?" action={`Retry ${plural(failedCommands(r), 'machine')}`} onConfirm={(id) => retry({ id })}
       cli={`redflag rollout retry ${r.id}`}
       body={(
         <Fates fates={[[failedCommands(r), 'failed: get the same command again, in a new rollout'], [r.counts.succeeded ?? 0, 'succeeded: not affected']]}>
           The retry keeps the windows, gates, soak and concurrency limits, and has no waves.
-          {stopped && ' It runs although this rollout has stopped, and leaves out the agents that timed out before they began.'}
+          {stopped && ' It runs although this rollout has stopped, and leaves out the machines that timed out before they began.'}
         </Fates>
       )}
     >

@@ -19,7 +19,7 @@ export function Affected({ hit, artifact: chosen, plan }: { hit: AgentSummary; a
   const health = useQuery({ ...queries.health(), enabled: seesAll });
   const artifact = seesAll ? chosen : undefined; // only the nodes' health says which regions have it
   if (hit.agents === 0) {
-    return <Alert color="yellow" variant="outline" icon={<IconAlertTriangle size={18} />} title="No agent matches"><Text size="sm">The rollout would have no effect. Check the selection.</Text></Alert>;
+    return <Alert color="yellow" variant="outline" icon={<IconAlertTriangle size={18} />} title="No machine matches"><Text size="sm">The rollout would have no effect. Check the selection.</Text></Alert>;
   }
   const silent = hit.agents - hit.online;
   const have = new Set((health.data ?? []).filter((h) => artifact && h.seeding?.includes(artifact.info_hash)).map((h) => h.region));
@@ -29,10 +29,10 @@ export function Affected({ hit, artifact: chosen, plan }: { hit: AgentSummary; a
   return (
     <Stack gap="sm">
       <Table
-        label="Affected agents by region" rows={hit.regions.toSorted((a, b) => order(a.region) - order(b.region))} rowKey={(r) => r.region}
+        label="Affected machines by region" rows={hit.regions.toSorted((a, b) => order(a.region) - order(b.region))} rowKey={(r) => r.region}
         columns={[
           { name: 'Region', cell: (r) => <b>{r.region}</b> },
-          { name: 'Agents', right: true, cell: (r) => count(r.agents) },
+          { name: 'Machines', right: true, cell: (r) => count(r.agents) },
           { name: 'Online', right: true, cell: (r) => count(r.online) },
           ...(artifact ? [{ name: 'Over the WAN', right: true, cell: (r: { region: string }) => (have.has(r.region) ? <span className="rf-calm">has it</span> : bytes(artifact.length)) }] : []),
         ]}
@@ -43,14 +43,14 @@ export function Affected({ hit, artifact: chosen, plan }: { hit: AgentSummary; a
           columns={[
             { name: 'Wave', cell: (w) => <b>{w.n}</b> },
             { name: 'Up to', cell: (w) => w.text },
-            { name: 'Agents', right: true, cell: (w) => (w.agents > 0 ? count(w.agents) : '') },
+            { name: 'Machines', right: true, cell: (w) => (w.agents > 0 ? count(w.agents) : '') },
             { name: 'Total', right: true, cell: (w) => (w.upTo > 0 ? count(w.upTo) : '') },
           ]}
         />
       )}
       <Facts rows={[
-        ['Total', <b key="a">{plural(hit.agents, 'agent')} in {plural(hit.regions.length, 'region')}</b>],
-        ...(silent > 0 ? [['Silent', `${plural(silent, 'agent')} will get the command when polling again`] as [string, string]] : []),
+        ['Total', <b key="a">{plural(hit.agents, 'machine')} in {plural(hit.regions.length, 'region')}</b>],
+        ...(silent > 0 ? [['Silent', `${plural(silent, 'machine')} will get the command when polling again`] as [string, string]] : []),
         ['When', <When key="w" plan={plan} />],
         ...(artifact ? [
           ['Over the WAN', fetching.length === 0 ? 'nothing: every region has the payload' : `about ${bytes(artifact.length * fetching.length)}: one copy for each of ${plural(fetching.length, 'region')}`] as [string, string],

@@ -11,9 +11,9 @@ export function Concerns({ concerns }: { concerns: Concern[] }) {
   return (
     <Card title="After the change" flush>
       <Table
-        label="Agents that are or were silent or unhealthy" stack rows={concerns} rowKey={(c) => c.agent_id}
+        label="Machines that are or were silent or unhealthy" stack rows={concerns} rowKey={(c) => c.agent_id}
         columns={[
-          { name: 'Agent', cell: (c) => <AgentLink id={c.agent_id} /> },
+          { name: 'Machine', cell: (c) => <AgentLink id={c.agent_id} /> },
           { name: 'State', cell: (c) => <Status state={states[c.kind] ?? 'warn'} label={c.kind === 'unwell' ? 'unhealthy' : c.kind} /> },
           { name: 'Details', cell: (c) => <span className="rf-break">{c.summary}</span> },
         ]}

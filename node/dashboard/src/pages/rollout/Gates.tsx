@@ -1,6 +1,6 @@
 import { Checkbox, NumberInput, SimpleGrid, Stack, Text } from '@mantine/core';
 import { Card } from '../../ui/Card';
-import { GiB } from '../../ui/Plan';
+import { GB } from '../../ui/Plan';
 import type { Fields } from './draft';
 
 /** GateFields chooses the conditions that a machine must meet. */
@@ -22,7 +22,7 @@ export function GateFields({ draft: { gates }, set }: Fields) {
         {box('power', 'On mains power')}
         <SimpleGrid cols={{ base: 1, xs: 3 }} spacing="sm">
           {gates.power && number('battery', 'Or charged to, %', 100)}
-          {number('disk_free', 'Spare disk space, GiB', 100_000, GiB)}
+          {number('disk_free', 'Spare disk space, GB', 100_000, GB)}
           {number('load_percent', 'Highest load, % per CPU', 100_000)}
         </SimpleGrid>
       </Stack>

@@ -3,7 +3,7 @@ import { IconAlertTriangle } from '@tabler/icons-react';
 import { Link } from '@tanstack/react-router';
 import { anyFailure } from '../../api/queries';
 import type { Rollout } from '../../api/types';
-import { sentence } from '../../ui/format';
+import { plain, sentence } from '../../ui/format';
 import { assigns, failures, works } from '../../ui/RolloutTable';
 
 /** adviceFor says what to do about a stopped rollout. After a halt the resume comes last, because it sends the change to further machines. */
@@ -20,7 +20,7 @@ export function Stopped({ rollout: r }: { rollout: Rollout }) {
   return (
     <Alert color={halted ? 'red' : 'yellow'} variant="outline" icon={<IconAlertTriangle size={18} />} title={halted ? 'The rollout has halted' : 'The rollout is paused'} role="alert">
       <Text size="sm">
-        {r.reason !== undefined && `${sentence(r.reason)} `}
+        {r.reason !== undefined && `${sentence(plain(r.reason))} `}
         {works(r) ? 'No further machine begins its change.' : 'Its commands have finished, and no new or returning machine gets its version.'}
         {' '}{adviceFor(r)}
       </Text>

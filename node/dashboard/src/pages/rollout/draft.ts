@@ -125,8 +125,9 @@ export function requestOf(d: Draft, id: string, scope: Selector | undefined): Cr
 
 /** commandOf returns the command line that does the same as a request. */
 export function commandOf(r: CreateRollout & { plan: Plan }): string {
-  const what = r.artifact === undefined ? `--kind ${r.kind}` : `${shellQuote(r.artifact)}${flags('version', [r.version]) || ' --rollback'}`;
-  return `redflag rollout create ${what}${flags('to', terms(r.selector))}${planFlags(r.plan)}${flags('reason', [r.reason])} --watch`;
+  const withoutArtifact = r.kind === 'reboot' && r.reason === undefined ? 'agents reboot' : `rollout create --kind ${r.kind}`;
+  const what = r.artifact === undefined ? withoutArtifact : `rollout create ${shellQuote(r.artifact)}${flags('version', [r.version]) || ' --rollback'}`;
+  return `redflag ${what}${flags('to', terms(r.selector))}${planFlags(r.plan)}${flags('reason', [r.reason])} --watch`;
 }
 
 /** isComplete reports whether all fields of a draft are filled in and valid. */

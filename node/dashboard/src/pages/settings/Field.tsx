@@ -1,14 +1,18 @@
 import { Switch, Text, TextInput } from '@mantine/core';
 import { useState } from 'react';
 import type { SettingSpec } from '../../api/types';
+import { compactSizes, decimal } from '../../ui/format';
+import { commonSettings } from './common';
+import { freeze, namesNoDay } from './layers';
 import { PaintButton } from './Painter';
 
-const examples: Record<string, string> = { rate: '8mbit, or unlimited', duration: '30s, 5m, 1h', bytes: '512MiB' };
+const examples: Record<string, string> = { rate: '8mbit, or unlimited', duration: '30s, 5m, 1h', bytes: '500MB' };
 
-/** written returns a value as the CLI prints it: 90d for 2160h. */
-export function written(spec: SettingSpec, value: string): string {
+/** written returns a value as a person would type it: 90d for 2160h, and sizes in the unit of all pages. */
+export function written(spec: SettingSpec, value: string, round = Math.round): string {
+  if (spec.key === freeze && value !== '' && namesNoDay(value)) return 'exempt';
   const hours = spec.type === 'duration' ? Number(/^(\d+)h$/.exec(value)?.[1]) : 0;
-  return hours > 24 && hours % 24 === 0 ? `${hours / 24}d` : value;
+  return hours > 24 && hours % 24 === 0 ? `${hours / 24}d` : compactSizes(value, round);
 }
 
 /** Field edits one setting. change(undefined) discards the edit. */
@@ -25,7 +29,7 @@ export function Field({ spec, now, changed, shown, change, disabled }: {
   return (
     <>
       <TextInput
-        aria-label={spec.key} value={typed ?? written(spec, shown)} placeholder={examples[spec.type] ?? ''} spellCheck={false} w={200}
+        aria-label={spec.key} value={typed ?? written(spec, shown)} placeholder={commonSettings[spec.key]?.example ?? examples[spec.type] ?? ''} spellCheck={false} w={260} maw="100%" title={written(spec, shown)}
         onChange={(e) => { setTyped(e.currentTarget.value); set(e.currentTarget.value); }} onBlur={() => setTyped(undefined)} styles={{ input: { fontFamily: 'var(--mantine-font-family-monospace)' } }}
       />
       {spec.key.endsWith('.schedule') && <PaintButton name={spec.key} value={shown} take={(v) => change(v === now ? undefined : v)} />}
@@ -35,10 +39,11 @@ export function Field({ spec, now, changed, shown, change, disabled }: {
 
 /** About describes a setting, and names other layers that set it. */
 export function About({ spec, also }: { spec: SettingSpec; also: string[] }) {
+  const words = commonSettings[spec.key];
   return (
     <>
-      <Text size="sm" className="rf-mono rf-break" fw={600}>{spec.key}</Text>
-      <Text size="xs" c="dimmed">{spec.description}</Text>
+      <Text size="sm" className={words ? undefined : 'rf-mono rf-break'} fw={600}>{words?.name ?? spec.key}</Text>
+      <Text size="xs" c="dimmed">{words ? <>{words.about} <span className="rf-mono">({spec.key})</span></> : decimal(spec.description)}</Text>
       {also.length > 0 && <Text size="xs" c="dimmed">Also set for {also.slice(0, 3).join(', ')}{also.length > 3 ? ` and ${also.length - 3} more` : ''}</Text>}
     </>
   );
@@ -47,7 +52,7 @@ export function About({ spec, also }: { spec: SettingSpec; also: string[] }) {
 export function range(spec: SettingSpec): string {
   if (spec.type === 'bool') return 'on or off';
   const unit = spec.type === 'int' && spec.unit && spec.unit !== 'a whole number' ? ` ${spec.unit}` : '';
-  if (spec.min && spec.max) return `${spec.min} to ${written(spec, spec.max)}${unit}`;
-  if (spec.min) return `${spec.min} or more${unit}`;
-  return spec.max ? `up to ${written(spec, spec.max)}${unit}` : (spec.unit ?? spec.type);
+  if (spec.min && spec.max) return `${written(spec, spec.min, Math.ceil)} to ${written(spec, spec.max, Math.floor)}${unit}`;
+  if (spec.min) return `${written(spec, spec.min, Math.ceil)} or more${unit}`;
+  return spec.max ? `up to ${written(spec, spec.max, Math.floor)}${unit}` : decimal(spec.unit ?? spec.type);
 }

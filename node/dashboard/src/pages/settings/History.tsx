@@ -9,11 +9,11 @@ import { Ago } from '../../ui/Ago';
 import { Card } from '../../ui/Card';
 import { ConfirmButton } from '../../ui/Confirm';
 import { Empty } from '../../ui/Empty';
-import { plural } from '../../ui/format';
+import { compactSizes, plural } from '../../ui/format';
 import { Pager } from '../../ui/Pager';
 import { Settled } from '../../ui/Settled';
 import { Table } from '../../ui/Table';
-import { reach } from './layers';
+import { freeze, namesNoDay, reach } from './layers';
 
 /** History lists the changes of settings, and can undo them. */
 export function History() {
@@ -48,7 +48,7 @@ function Edits({ record }: { record: SettingsRecord }) {
   return (
     <Stack gap={2}>
       {record.edits.map((e) => (
-        <span key={e.key} className="rf-mono rf-break">{e.key}: <s>{e.old || 'unset'}</s> → <b>{e.new || 'unset'}</b></span>
+        <span key={e.key} className="rf-mono rf-break">{e.key}: <s>{shown(e.key, e.old)}</s> → <b>{shown(e.key, e.new)}</b></span>
       ))}
     </Stack>
   );
@@ -64,4 +64,9 @@ function Undo({ record: c }: { record: SettingsRecord }) {
       Undo…
     </ConfirmButton>
   );
+}
+
+function shown(key: string, value: string): string {
+  if (value === '') return 'unset';
+  return key === freeze && namesNoDay(value) ? 'exempt' : compactSizes(value);
 }

@@ -41,11 +41,11 @@ export function layerFlags(layer: string): string {
 /** reach describes the nodes and agents that a layer affects. */
 export function reach(layer: string): string {
   const name = layer.slice(layer.indexOf(':') + 1);
-  if (layer.startsWith('region:')) return `the nodes and agents of ${name}`;
-  if (layer.startsWith('label:')) return `the agents with ${name}`;
-  if (layer.startsWith('agent:')) return `agent ${name}`;
+  if (layer.startsWith('region:')) return `the nodes and machines of ${name}`;
+  if (layer.startsWith('label:')) return `the machines with ${name}`;
+  if (layer.startsWith('agent:')) return `machine ${name}`;
   if (layer.startsWith('node:')) return `node ${name}`;
-  return 'all nodes at once, and all agents after their next poll';
+  return 'all nodes at once, and all machines after their next poll';
 }
 
 export const windows = 'maintenance.windows';

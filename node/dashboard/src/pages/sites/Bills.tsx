@@ -2,7 +2,7 @@ import { Group, Text } from '@mantine/core';
 import type { Bill, Traffic } from '../../api/types';
 import { Card } from '../../ui/Card';
 import { Stacked } from '../../ui/Chart';
-import { billed, percent, utc } from '../../ui/format';
+import { bytes, percent } from '../../ui/format';
 import { Table } from '../../ui/Table';
 
 const day = 86_400_000;
@@ -16,7 +16,7 @@ const colour = (p: Purpose) => `var(--rf-${p})`;
 /** purposesOf leaves out the traffic between nodes for a site that has none. */
 const purposesOf = (...bills: Bill[]) => (Object.keys(names) as Purpose[]).filter((p) => p !== 'cluster' || bills.some((b) => spent(b, p) > 0));
 
-export const date = (t: string | number) => utc(t).slice(0, 10);
+export const date = (t: string | number) => new Date(t).toISOString().slice(0, 10);
 export const lastDay = (b: Bill) => date(Date.parse(b.until) - day);
 export const period = (b: Bill) => `${date(b.from)} to ${lastDay(b)}`;
 
@@ -31,13 +31,13 @@ export function Days({ bill, days }: { bill: Bill; days: Bill[] }) {
   const piles = Array.from({ length: (Date.parse(bill.until) - from) / day }, (_, i) => {
     const [at, b] = [from + i * day, days[i]];
     if (!b) return { at, title: date(at), parts: [] };
-    const title = [`${date(at)}: ${billed(b.total)}`, ...purposes.map((p) => `${names[p]} ${billed(spent(b, p))}`)].join('\n');
+    const title = [`${date(at)}: ${bytes(b.total)}`, ...purposes.map((p) => `${names[p]} ${bytes(spent(b, p))}`)].join('\n');
     return { at, title, parts: purposes.map((p) => ({ value: spent(b, p), fill: colour(p) })) };
   });
-  const summary = days.filter((b) => b.total > 0).map((b) => `${billed(b.total)} on ${date(b.from)}`).join(', ') || 'none';
+  const summary = days.filter((b) => b.total > 0).map((b) => `${bytes(b.total)} on ${date(b.from)}`).join(', ') || 'none';
   return (
-    <Card title="By day" actions={<Text size="xs" c="dimmed">{period(bill)}, UTC</Text>}>
-      <Stacked piles={piles} step={day} label="Bytes over the link" summary={summary} format={billed} />
+    <Card title="By day" actions={<Text size="xs" c="dimmed">{period(bill)}</Text>}>
+      <Stacked piles={piles} step={day} label="Bytes over the link" summary={summary} format={bytes} />
       <Group fz="xs" mt={6} style={{ rowGap: 2 }}>{purposes.map((p) => <Key key={p} purpose={p} />)}</Group>
     </Card>
   );
@@ -50,8 +50,8 @@ export function Purposes({ bill }: { bill: Bill }) {
         label="Purposes" rows={purposesOf(bill)} rowKey={(p) => p}
         columns={[
           { name: 'Purpose', cell: (p) => <Key purpose={p} /> },
-          { name: 'Down', right: true, cell: (p) => billed(bill.traffic[p].down) },
-          { name: 'Up', right: true, cell: (p) => billed(bill.traffic[p].up) },
+          { name: 'Down', right: true, cell: (p) => bytes(bill.traffic[p].down) },
+          { name: 'Up', right: true, cell: (p) => bytes(bill.traffic[p].up) },
           { name: 'Share', right: true, cell: (p) => percent(spent(bill, p), bill.total) },
         ]}
       />
@@ -66,9 +66,9 @@ export function Earlier({ bills }: { bills: Bill[] }) {
         label="Earlier periods" rows={bills} rowKey={(b) => b.from} stack={false}
         columns={[
           { name: 'Period', cell: period },
-          ...purposesOf(...bills).map((p) => ({ name: names[p], right: true, wide: true, cell: (b: Bill) => billed(spent(b, p)) })),
-          { name: 'Used', right: true, cell: (b) => <b>{billed(b.total)}</b> },
-          { name: 'Saved', right: true, cell: (b) => billed(b.saved) },
+          ...purposesOf(...bills).map((p) => ({ name: names[p], right: true, wide: true, cell: (b: Bill) => bytes(spent(b, p)) })),
+          { name: 'Used', right: true, cell: (b) => <b>{bytes(b.total)}</b> },
+          { name: 'Saved', right: true, cell: (b) => bytes(b.saved) },
         ]}
       />
     </Card>

@@ -2,7 +2,7 @@ import { Link } from '@tanstack/react-router';
 import type { Site } from '../../api/types';
 import { PartBar } from '../../ui/Bar';
 import { ConditionCounts } from '../../ui/Condition';
-import { billed, count } from '../../ui/format';
+import { bytes, count } from '../../ui/format';
 import { rate } from '../../ui/rates';
 import { Status } from '../../ui/Status';
 import { Table, type Column, type Order } from '../../ui/Table';
@@ -39,9 +39,9 @@ const columns: Column<Site>[] = [
   { name: 'Conditions', wide: true, cell: (s) => <ConditionCounts counts={s.conditions} /> },
   { name: 'Rate limits', extra: true, cell: (s) => caps(s) || <span className="rf-calm">none</span> },
   { name: 'Rate', sort: 'rate', wide: true, right: true, cell: (s) => s.rate && rate(measured(s)) },
-  { name: 'Used', sort: '-used', right: true, cell: (s) => <b>{billed(s.bill.total)}</b> },
-  { name: 'Forecast', sort: '-forecast', right: true, cell: (s) => billed(s.forecast) },
-  { name: 'Saved', sort: '-saved', right: true, cell: (s) => billed(s.bill.saved) },
+  { name: 'Used', sort: '-used', right: true, cell: (s) => <b>{bytes(s.bill.total)}</b> },
+  { name: 'Forecast', sort: '-forecast', right: true, cell: (s) => bytes(s.forecast) },
+  { name: 'Saved', sort: '-saved', right: true, cell: (s) => bytes(s.bill.saved) },
   { name: 'Data cap', sort: '-allowance', width: 150, cell: (s) => <Allowance site={s} /> },
 ];
 

@@ -24,7 +24,7 @@ export function Members({ rollout }: { rollout: string }) {
           : (
             <>
               <Table label="Members of the swarm" rows={(members ?? []).slice(0, most)} rowKey={(m) => `${m.id}-${m.info_hash}`} columns={columns} />
-              {(members ?? []).length > most && <Text size="xs" c="dimmed" p="sm">{plural((members ?? []).length - most, 'more member')}. redflag swarm show lists all.</Text>}
+              {(members ?? []).length > most && <Text size="xs" c="dimmed" p="sm">{plural((members ?? []).length - most, 'more member')}.</Text>}
             </>
           ))}
       </Settled>

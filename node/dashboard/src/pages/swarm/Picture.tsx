@@ -50,7 +50,7 @@ export function SwarmPicture({ flows }: { flows: Flow[] }) {
             <text x={x(i)} y={nodeY + 4} textAnchor="middle" fontSize={12} fontWeight={600} fill="currentColor">{f.region}</text>
             <circle cx={x(i)} cy={agentsY} r={24} fill="var(--rf-card)" stroke="var(--rf-calm)" strokeWidth={1.5} />
             <text x={x(i)} y={agentsY + 4} textAnchor="middle" fontSize={12} fontWeight={600} fill="currentColor">{f.agents}</text>
-            <text x={x(i)} y={agentsY + 42} textAnchor="middle" fontSize={11} fill="var(--rf-calm)">{f.agents === 1 ? 'agent' : 'agents'}</text>
+            <text x={x(i)} y={agentsY + 42} textAnchor="middle" fontSize={11} fill="var(--rf-calm)">{f.agents === 1 ? 'machine' : 'machines'}</text>
           </g>
         ))}
       </svg>

@@ -48,7 +48,7 @@ export function Rates({ rollout }: { rollout: string }) {
   const y = (n: number) => 6 + (height - foot - 6) * (1 - n / top);
   const line = (of: (s: Sample) => number | undefined) => samples.filter((s) => of(s) !== undefined).map((s) => `${x(s.at).toFixed(1)},${y(of(s) ?? 0).toFixed(1)}`).join(' ');
   const now = samples.at(-1);
-  const words = now && `agents download ${rate(now.agents)}${now.cap === undefined ? '' : ` of the ${rate(now.cap)} that their rate limits allow`}, nodes upload ${rate(now.nodes)}`;
+  const words = now && `machines download ${rate(now.agents)}${now.cap === undefined ? '' : ` of the ${rate(now.cap)} that their rate limits allow`}, nodes upload ${rate(now.nodes)}`;
   return (
     <Fold title="Use of the rate limits over time" note={last > first ? `last ${exactSpan(last - first)}, recorded by this browser` : 'recording has started'}>
       <section ref={ref} aria-label="Use of the rate limits over time">
@@ -64,7 +64,7 @@ export function Rates({ rollout }: { rollout: string }) {
           <polyline points={line((s) => s.agents)} fill="none" stroke="var(--rf-busy)" strokeWidth={2} />
         </svg>
       </section>
-      <Text size="xs" c="dimmed"><b className="rf-busy">—</b> downloads of agents <b className="rf-warn">—</b> uploads of nodes <b className="rf-calm">- -</b> sum of the limits of all downloading agents. Now: {words}.</Text>
+      <Text size="xs" c="dimmed"><b className="rf-busy">—</b> downloads of machines <b className="rf-warn">—</b> uploads of nodes <b className="rf-calm">- -</b> sum of the limits of all downloading agents. Now: {words}.</Text>
     </Fold>
   );
 }

@@ -4,6 +4,7 @@ import { queries } from '../../api/queries';
 import type { SwarmSite } from '../../api/types';
 import { Fold } from '../../ui/Card';
 import { bytes, count, plural } from '../../ui/format';
+import { Prose } from '../../ui/Prose';
 import { Status } from '../../ui/Status';
 import { Table } from '../../ui/Table';
 
@@ -20,7 +21,7 @@ export function Sites({ rollout }: { rollout: string }) {
   return (
     <Fold title="Sites" note={count(sites.length)} flush>
       <Table label="Sites" rows={sites.slice(0, most)} rowKey={(s) => `${s.region}/${s.site}`} columns={columns} />
-      {sites.length > most && <Text size="xs" c="dimmed" p="sm">{plural(sites.length - most, 'more site')}, with fewer copies. redflag swarm show --json lists all.</Text>}
+      {sites.length > most && <Text size="xs" c="dimmed" p="sm">{plural(sites.length - most, 'more site')}, with fewer copies.</Text>}
     </Fold>
   );
 }
@@ -31,5 +32,5 @@ const columns = [
   { name: 'Complete', right: true, cell: (s: SwarmSite) => `${count(s.complete)} of ${count(s.agents)}` },
   { name: 'Copies down its link', right: true, cell: (s: SwarmSite) => <span title={bytes(s.down)}>{s.down_copies.toFixed(2)}</span> },
   { name: 'Copies up', right: true, cell: (s: SwarmSite) => <span title={bytes(s.up)}>{s.up_copies.toFixed(2)}</span> },
-  { name: 'State', cell: (s: SwarmSite) => (s.warning ? <><Status state="warn" />: {s.warning}</> : <Status state="ok" />) },
+  { name: 'State', cell: (s: SwarmSite) => (s.warning ? <><Status state="warn" />: <Prose text={s.warning} /></> : <Status state="ok" />) },
 ];

@@ -1,22 +1,25 @@
 import { Text } from '@mantine/core';
 import { Link } from '@tanstack/react-router';
-import type { PolicyProblem, PolicyStatus } from '../api/types';
-import { Ago } from './Ago';
-import { Card } from './Card';
-import { useNow } from './clock';
-import { Empty } from './Empty';
-import { localTime, words } from './format';
-import { Target, terms } from './Selectors';
-import { Status } from './Status';
-import { Table, type Column } from './Table';
+import type { PolicyProblem, PolicyStatus } from '../../api/types';
+import { PausePolicy } from '../../tasks/PausePolicy';
+import { Ago } from '../../ui/Ago';
+import { Card } from '../../ui/Card';
+import { useNow } from '../../ui/clock';
+import { Empty } from '../../ui/Empty';
+import { localTime, setName, words } from '../../ui/format';
+import { NextStep, Prose } from '../../ui/Prose';
+import { Target, terms } from '../../ui/Selectors';
+import { Status } from '../../ui/Status';
+import { Table, type Column } from '../../ui/Table';
 
 const columns: Column<PolicyStatus>[] = [
   { name: 'Policy', cell: (p) => <span title={p.file}>{p.name}</span> },
   { name: 'Machines', cell: (p) => (terms(p.selector).length > 0 ? <Target selector={p.selector} /> : 'unknown') },
   { name: 'Last run', cell: (p) => <Ago at={p.last_run} /> },
   { name: 'Result', cell: (p) => <Result policy={p} /> },
-  { name: 'Rollout', cell: (p) => p.set && <Link to="/rollouts/$id" params={{ id: p.set }} className="rf-link">{p.set}</Link> },
+  { name: 'Rollout', cell: (p) => p.set && <Link to="/rollouts/$id" params={{ id: p.set }} className="rf-link">{setName(p.set)}</Link> },
   { name: 'Next date', cell: (p) => <NextDate policy={p} /> },
+  { name: 'Action', right: true, cell: (p) => <PausePolicy policy={p} size="compact-xs" /> },
 ];
 
 /** Policies lists standing policies as their runs have reported them, and then their problems. */
@@ -24,8 +27,8 @@ export function Policies({ policies }: { policies: PolicyStatus[] }) {
   if (policies.length === 0) {
     return (
       <Card title="Policies" flush>
-        <Empty title="No policy has reported for these machines" command="redflag patches run --help">
-          A policy approves and rolls out updates on its dates. It appears here after its first run.
+        <Empty title="No policy has reported for these machines" command="redflag patches setup">
+          A policy approves and rolls out updates on its dates. It appears here after its first run. To create one, run this on the computer with your signing keys:
         </Empty>
       </Card>
     );
@@ -37,8 +40,8 @@ export function Policies({ policies }: { policies: PolicyStatus[] }) {
         {policies.flatMap((p) => problemsOf(p).map(({ severity, message, hint }) => (
           <li key={`${p.name} ${severity} ${message} ${hint}`}>
             <div className="rf-break">
-              <Status state={severity} label={`${p.name}:`} /> {message}
-              {hint && <div className="rf-calm">Next: {hint}</div>}
+              <Status state={severity} label={`${p.name}:`} /> <Prose text={message} />
+              {hint && <NextStep advice={hint} />}
             </div>
           </li>
         )))}
@@ -61,9 +64,11 @@ function Result({ policy: p }: { policy: PolicyStatus }) {
   return <Status state={p.left_out || p.warnings || p.result === 'blocked' ? 'warning' : 'ok'} label={results.get(p.result) ?? words(p.result)} />;
 }
 
+/** nextDateOf returns the next patch day of a policy, if it has reported one. */
+export const nextDateOf = (p: PolicyStatus, now: number) => p.next?.find((at) => Date.parse(at) > now);
+
 function NextDate({ policy }: { policy: PolicyStatus }) {
-  const now = useNow();
-  const next = policy.next?.find((at) => Date.parse(at) > now);
+  const next = nextDateOf(policy, useNow());
   return next ? <time dateTime={next}>{localTime(next)}</time> : <span className="rf-calm">none known</span>;
 }
 
@@ -75,7 +80,7 @@ function pauseWords({ by, reason, since }: NonNullable<PolicyStatus['pause']>): 
 
 function problemsOf(p: PolicyStatus): (PolicyProblem & { severity: string })[] {
   const all = [];
-  if (p.pause) all.push({ message: pauseWords(p.pause), hint: `to patch again: redflag policies resume ${p.name}`, severity: 'warning' });
+  if (p.pause) all.push({ message: pauseWords(p.pause), severity: 'warning' });
   if (p.other_timer) all.push({ message: 'two timers run it', hint: 'its event says how to end one', severity: 'warning' });
   if (p.missed || p.silent) all.push({ ...missing, severity: p.missed ? 'critical' : 'warning' });
   if (p.failure) all.push({ ...p.failure, severity: 'critical' });

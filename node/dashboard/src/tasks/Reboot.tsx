@@ -1,0 +1,69 @@
+import { Checkbox, Stack, Text, type ButtonProps } from '@mantine/core';
+import { useQuery } from '@tanstack/react-query';
+import { useNavigate } from '@tanstack/react-router';
+import { useState } from 'react';
+import { call } from '../api/client';
+import { queries } from '../api/queries';
+import type { Plan, Selector } from '../api/types';
+import { useMay, useOperator } from '../auth/session';
+import { ConfirmButton } from '../ui/Confirm';
+import { plural, some } from '../ui/format';
+import { Warnings } from '../ui/Price';
+import { parseSelector, parseTerms, terms, withinScope } from '../ui/Selectors';
+import { ProblemNote } from '../ui/Settled';
+import { MachinesField, useMatching } from './MachinesField';
+
+/** careful is the plan for all but one named machine, so that a bad boot stops the rest. */
+const careful: Plan = { waves: [{ agents: 1 }, { percent: 25 }], per_site: 1, max_failure_percent: 10 };
+
+/** Reboot reboots the given machines. Without them its form asks which, beginning with select. */
+export function Reboot({ machines, problem, select = '', ...button }: {
+  machines?: string[]; select?: string; asked?: boolean; onOpen?: () => void;
+  /** Why the machines are not known. */
+  problem?: Error | null;
+} & ButtonProps) {
+  const navigate = useNavigate();
+  const scope = useOperator()?.scope;
+  const mayHurry = useMay('admin', true);
+  const [typed, setTyped] = useState(select);
+  const [now, setNow] = useState(false);
+  const matching = useMatching(typed, machines === undefined);
+  const number = machines?.length ?? matching ?? 0;
+  const selector = withinScope(machines ? { agents: machines } : parseSelector(parseTerms(typed)), scope);
+  const single = selector.agents?.length === 1;
+  const plan: Plan = { ...(!single && careful), ...(now && { ignore_windows: true }) };
+  return (
+    <ConfirmButton
+      {...button} bounded title={machines?.length ? `Reboot ${some(machines)}?` : 'Reboot machines'} action={number > 0 ? `Reboot ${plural(number, 'machine')}` : 'Reboot'} ready={number > 0}
+      onConfirm={async (id) => {
+        await call('POST', '/v1/rollouts', { id, kind: 'reboot', selector, plan });
+        await navigate({ to: '/rollouts/$id', params: { id } });
+      }}
+      body={(
+        <Stack gap="sm">
+          {machines === undefined && <MachinesField value={typed} set={setTyped} />}
+          {problem && <ProblemNote error={problem} />}
+          <Text size="sm">
+            {now ? 'A machine reboots after its next poll, unless it has a hold, a freeze or a window of its own.' : 'A machine reboots in its next maintenance window. Without windows, it reboots after its next poll.'}
+            {number > 1 && ' One machine goes first. Once it is back, a quarter follows, and then the rest, one at a time in each site.'}
+          </Text>
+          {mayHurry && <Checkbox label="Do not wait for the maintenance window" checked={now} onChange={() => setNow(!now)} />}
+          {number > 0 && <Obstacles selector={selector} plan={plan} />}
+        </Stack>
+      )}
+    >
+      Reboot…
+    </ConfirmButton>
+  );
+}
+
+/** mostAsked is the number of names that fit into the address of a request. */
+const mostAsked = 300;
+
+/** Obstacles shows the node's warnings about a reboot, such as a freeze. */
+function Obstacles({ selector, plan }: { selector: Selector; plan: Plan }) {
+  const fits = (selector.agents?.length ?? 0) <= mostAsked;
+  const price = useQuery(queries.price(terms(selector), { id: '', kind: 'reboot', selector }, JSON.stringify(plan), fits));
+  if (price.isError) return <ProblemNote error={price.error} />;
+  return price.data && <Warnings price={price.data} />;
+}

@@ -1,0 +1,55 @@
+import { Checkbox, Stack, Text, type ButtonProps } from '@mantine/core';
+import { useNavigate } from '@tanstack/react-router';
+import { useState } from 'react';
+import { call } from '../api/client';
+import type { Rollout } from '../api/types';
+import { WillBlock } from '../ui/Blocks';
+import { ConfirmButton } from '../ui/Confirm';
+import { plural } from '../ui/format';
+import { turnTexts } from '../ui/Plan';
+import { assigns, changed, installsSet, isStopped, regionsOf, rolloutName } from '../ui/RolloutTable';
+
+/** canRollBack reports whether a rollback of a rollout has something to undo or to prevent. */
+export function canRollBack(r: Rollout, assigned = false): boolean {
+  if (!assigns(r) || r.follow_up_of !== undefined || r.no_rollback || r.partial) return false;
+  return changed(r) > 0 || assigned || isStopped(r) || r.state === 'cancelled';
+}
+
+/** useFollow returns a function that posts a request for a new rollout, and opens its page. */
+export function useFollow(r: Rollout, action: string) {
+  const navigate = useNavigate();
+  return async (request: { id: string; plan?: Rollout['plan'] }) => {
+    await call('POST', `/v1/rollouts/${r.id}/${action}`, request);
+    await navigate({ to: '/rollouts/$id', params: { id: request.id }, search: {} });
+  };
+}
+
+/** RollBack creates a rollout that undoes an install, with its follow-ups and retries. */
+export function RollBack({ rollout: r, ...button }: { rollout: Rollout } & ButtonProps) {
+  const rollBack = useFollow(r, 'rollback');
+  const [atOnce, setAtOnce] = useState(false);
+  const turns = turnTexts(r.plan);
+  return (
+    <ConfirmButton
+      {...button} bounded title={`Roll ${rolloutName(r)} back?`} action={changed(r) > 0 ? `Roll back ${plural(changed(r), 'machine')}` : 'Roll back'} danger
+      cli={`redflag rollout rollback ${r.id}${atOnce ? ' --per-site 0' : ''}`} onConfirm={(id) => rollBack({ id, plan: atOnce ? { no_turns: true } : {} })}
+      body={(
+        <Stack gap="sm">
+          <Text size="sm">
+            No further machine gets {rolloutName(r)} from this rollout.{' '}
+            {changed(r) > 0
+              ? <><b>{plural(changed(r), 'machine')}</b> in {regionsOf(r)} {changed(r) === 1 ? 'returns' : 'return'} to the version before, and so does each that got it later.</>
+              : 'Each machine that got it later returns to the version before.'}
+            {' '}On machines without a previous version the rollback fails, and the current version stays.
+            {r.plan.windows && ' The rollback does not wait for the windows of this rollout.'}
+          </Text>
+          {installsSet(r) && <WillBlock />}
+          {turns.length > 0 && <Text size="sm">The rollback keeps the concurrency limits: {turns.join(', ')}.</Text>}
+          {turns.length > 0 && <Checkbox label="Drop the concurrency limits" description="All machines of a site roll back at once." checked={atOnce} onChange={() => setAtOnce(!atOnce)} />}
+        </Stack>
+      )}
+    >
+      Roll back…
+    </ConfirmButton>
+  );
+}
