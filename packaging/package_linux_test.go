@@ -23,7 +23,7 @@ var brought = []string{
 	"/usr/bin/redflag", "/usr/lib/systemd/system/redflag-agent.service", "/usr/lib/systemd/system/redflag-node.service",
 	"/usr/share/man/man1/redflag.1.gz", "/usr/share/bash-completion/completions/redflag",
 	"/etc/redflag/agent.yaml.example", "/etc/redflag/node.yaml.example",
-	"/usr/share/doc/redflag/modules.md", "/usr/share/doc/redflag/operations/patching.md",
+	"/usr/share/doc/redflag/operations/modules.md", "/usr/share/doc/redflag/operations/patching.md",
 	"/usr/share/doc/redflag/reference/commands.md",
 }
 

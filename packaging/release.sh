@@ -41,7 +41,7 @@ for platform in "$@"; do
     -ldflags "-s -w -X main.version=$version" -o "$root/bin/redflag$suffix" ./cmd/redflag
   cp CHANGELOG.md "$out/THIRD_PARTY_NOTICES" "$root"
   if [ "$os" = linux ]; then # also the context of the container image
-    cp --parents packaging/{Dockerfile,compressors.sh,compose.yaml,*.service,*.timer,*.conf,*.ufw,*.xml} docs/modules.md "$root"
+    cp --parents packaging/{Dockerfile,compressors.sh,compose.yaml,*.service,*.timer,*.conf,*.ufw,*.xml} docs/operations/modules.md "$root"
   fi
   tar --create --directory "$stage" --format=ustar --sort=name --mtime="@$SOURCE_DATE_EPOCH" \
     --owner=0 --group=0 --numeric-owner "redflag-$version" |

@@ -54,7 +54,7 @@ func buildsInACheckout(r *reader) {
 	require.Contains(r.t, you.run(test+" || true"), "a, b and 1 more")
 	you.run("git restore internal/base/text")
 	p.skipTo("make build")
-	you.run(`export ARGS="--payload README.md"`) // a small payload
+	you.run(`export ARGS="--payload README.md --no-scan"`) // a small payload, and not twelve scans
 	p.start("make demo", you)
 	you.await("cat /var/log/services.log", "Ctrl-C")
 	you.stop()
@@ -64,7 +64,7 @@ func buildsInACheckout(r *reader) {
 	you.awaitAgent("a1")
 
 	you.run("echo payload >/tmp/app.bin; redflag publish /tmp/app.bin --name app --version 1.4.0")
-	you.run("grep payload " + r.open("docs/standard-clients.md").skipTo("operator create tuf").rest(you))
+	you.run("grep payload " + r.open("standard-clients.md").skipTo("operator create tuf").rest(you))
 	p = r.open("examples/fleet/README.md").with("node1", "127.0.0.1").with("--agents 10000", "--agents 20").with("5m", "2s")
 	p.with("rf1.…", tokenIn(p.through("token create", you))).rest(you)
 	you.stop()
@@ -86,16 +86,16 @@ func buildsInACheckout(r *reader) {
 git -c user.name=reader -c user.email=reader@example.invalid commit -qam 'Release 1.0.0' --allow-empty`)
 		r.open("docs/releasing.md").with("gpg --quick", "gpg --batch --passphrase '' --quick").through("make record-release", you)
 		you.run("cd dist")
-		r.open("docs/release.md").through("gpgv", you)
+		r.open("release.md").through("gpgv", you)
 		you.run("cd ..")
 		you.run("git add e2e/compat/versions/1.0.0 && git -c user.name=reader -c user.email=reader@example.invalid commit -qm 'Record 1.0.0'")
 	} else {
 		you.run("make package VERSION=1.0.0 UNCOMPRESSED=1") // the other readers install the compressed package
 	}
 	you.run("cd dist")
-	p = r.open("docs/release.md").with("amd64", "$(go env GOARCH)")
+	p = r.open("release.md").with("amd64", "$(go env GOARCH)")
 	p.skipTo("sha256sum").through("sha256sum", you)
-	p.skipTo("tar xf").through("tar xf", you)
+	p.with("redflag_1.1.0", "redflag_1.0.0").skipTo("tar xf").through("tar xf", you)
 	you.run("redflag-1.0.0/bin/redflag --version | grep 1.0.0; cd ..")
 	r.open("docs/releasing.md").skipTo("make module-path").through("make module-path", you)
 	you.run("go list example.org/owner/redflag/api")

@@ -88,12 +88,13 @@ redflag agents label kiosk-17 ring=canary`)
 	// The fleet has one architecture.
 	open().with("arch arm64", "arch "+runtime.GOARCH).with("arch=arm64", "arch="+runtime.GOARCH).
 		skipTo("restart").skipTo("redflag nodes").rest(you)
+	you.open("upgrade-notes.md").rest(you)
 	kiosk.run("dpkg-query --show redflag | grep 1.1.0-1")
 }
 
 // losesNodes replaces eu1, and then recovers and restores the cluster from us1 alone.
 func losesNodes(you, eu1, us1, third *machine) {
-	p := you.open("docs/cluster.md").with("10.0.0.5", eu1.ip).with("10.2.0.5", third.ip)
+	p := you.open("cluster.md").with("10.0.0.5", eu1.ip).with("10.2.0.5", third.ip)
 	p.with("rf1.…", tokenIn(p.through("--kind node", you))).start("--non-voter", third)
 	p.until("redflag nodes", you, "^ap-1 .* non-voter +alive ")
 	third.stop()

@@ -54,13 +54,14 @@ func followsTheQuickStart(r *reader) {
 	quick.until("redflag agents", you, "(?s)( idle .*){3}")
 	quick.before("kill", you)
 	you.run(hurry)
-	checksInTheMorning(you)
+	looksIntoAFailure(you)
 	r.open("settings.md").rest(you)
+	you.run("redflag settings set health.clock.enabled=false; redflag settings unset health.clock.enabled")
 	examinesTheLastInstall(you)
-	r.open("docs/metrics.md").before("otlp.endpoint", you)
+	r.open("metrics.md").before("otlp.endpoint", you)
 	r.open("network.md").skipTo("curl").mayWarn("redflag health", you)
 	r.open("examples/capped-agent/README.md").rest(you)
-	p := r.open("docs/scaling.md")
+	p := r.open("scaling.md")
 	p.through("redflag nodes", you)
 	p.skipTo("poll.connections").through("poll.connections", you)
 	you.run("redflag regions; redflag settings undo $(redflag settings history | awk '/poll.connections/ { print $1 }')")
@@ -83,10 +84,10 @@ func examinesTheLastInstall(you *machine) {
 	p.rest(you)
 }
 
-// checksInTheMorning creates the failure at the end of the page, and then follows the page from its top.
-func checksInTheMorning(you *machine) {
-	rollout := rolloutIn(you.open("morning.md").skipTo("the new prices").fails("--watch", you))
-	p := you.open("morning.md").with("r-01K9", rollout)
+// looksIntoAFailure creates the failure at the end of the page, and then follows the sections about it.
+func looksIntoAFailure(you *machine) {
+	rollout := rolloutIn(you.open("status.md").skipTo("the new prices").fails("--watch", you))
+	p := you.open("status.md").with("r-01K9", rollout).skipTo("redflag events")
 	failure := regexp.MustCompile(`(?m)^(\d+) .*prices.* failed on 3 of 3`)
 	event := failure.FindStringSubmatch(p.until("redflag events", you, failure.String()))[1]
 	p.with("show 4", "show "+event).with("ack 4", "ack "+event)

@@ -76,7 +76,7 @@ func TestFleetIsUpgradedByApt(t *testing.T) {
 	s.patchDay(you, "3.0.23-1")
 
 	s.server.run("systemctl stop redflag-node")
-	r.open("docs/release.md").skipTo("apt list").through("--allow-downgrades", s.server)
+	r.open("release.md").skipTo("apt list").through("--allow-downgrades", s.server)
 	s.server.run("redflag snapshot restore /var/lib/redflag-node/before-upgrade.snapshot --data-dir /var/lib/redflag-node --yes")
 	s.server.run("systemctl start redflag-node")
 	you.await("redflag nodes", `^eu1 .* 1\.0\.0( |$)`)

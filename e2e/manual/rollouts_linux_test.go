@@ -19,11 +19,11 @@ func steersRollouts(r *reader) {
 redflag publish feature.tar --name feature --version 4 --type exec
 redflag rollout create feature --version 4 --to all --watch
 redflag rollout create feature --rollback --to all --watch`)
-	r.open("docs/modules.md").rest(you)
+	r.open("modules.md").rest(you)
 	r.open("windows.md").rest(you)
 	runsAService(you, kiosk)
 	you.run("cp /usr/bin/true till")
-	r.open("docs/payloads.md").with("n3", "eu1").rest(you)
+	r.open("payloads.md").with("n3", "eu1").rest(you)
 	you.run("redflag rollout create till@1 --to agent:kiosk-17 --watch") // its check would fail on the device, which enrols later
 
 	p := r.open("machines.md")
@@ -97,7 +97,7 @@ redflag commands list`)
 // servesOtherPrograms starts the node by hand, with the flags for BitTorrent clients and for a collector.
 func servesOtherPrograms(you *machine) {
 	const usual = "--config /etc/redflag/node.yaml --data-dir /var/lib/redflag-node"
-	p := you.open("docs/standard-clients.md").with("10.0.0.5", you.ip).with("…", usual)
+	p := you.open("standard-clients.md").with("10.0.0.5", you.ip).with("…", usual)
 	p.before("redflag node", you)
 	you.run("systemctl stop redflag-node")
 	p.start("redflag node", you)
@@ -105,7 +105,7 @@ func servesOtherPrograms(you *machine) {
 	p.through("aria2c", you)
 	you.run("grep 1.4.0 app-1.4.0")
 
-	p = you.open("docs/metrics.md").skipTo("otlp.endpoint").with("eu-1", "eu1").with("…", usual)
+	p = you.open("metrics.md").skipTo("otlp.endpoint").with("eu-1", "eu1").with("…", usual)
 	p.before("redflag node", you)
 	you.stop()
 	you.run(`install -m 600 /dev/stdin /etc/redflag/otlp.headers <<<'Authorization: Bearer example'

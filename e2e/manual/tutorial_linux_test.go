@@ -93,6 +93,7 @@ func followsTheTutorial(r *reader) {
 	p = r.open("status.md")
 	p.until("redflag status", you, settled)
 	require.Contains(r.t, you.run("redflag status --json"), `"code": "scheduled"`)
+	you.run("redflag status --exit-code")
 	require.Contains(r.t, you.run("redflag agents --condition needs_restart"), "No agents match.")
 	require.Contains(r.t, p.until("agent status", s.canary, "(?s)^Now +idle.*succeeded"), "All is well.")
 }

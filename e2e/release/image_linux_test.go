@@ -28,7 +28,7 @@ import (
 	"redflag/internal/testing/tier"
 )
 
-// container is a node in a container, with the options that docs/release.md had in 1.0.0.
+// container is a node in a container, with the options that docs/operations/release.md had in 1.0.0.
 type container struct {
 	t         *testing.T
 	engine    *composetest.Engine

@@ -1,2 +1,2 @@
-// Package soak tests a mesh under load and faults: see docs/soak.md.
+// Package soak tests a mesh under load and faults: see docs/testing.md.
 package soak
