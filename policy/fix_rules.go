@@ -43,7 +43,7 @@ func (f *Fix) groups(ctx context.Context, d *Finding) ([]group, error) {
 	return groups, f.checkRules(groups, silent, unverified)
 }
 
-const useFileHint = "pass a copy of the policy with --file"
+const useFileHint = "pass a copy of the policy: redflag patches fix CVE --file POLICY"
 
 // checkRules returns an error if machines might get laxer rules than those of their policy. silent has the roles for
 // patch sets of which the node shows no file.

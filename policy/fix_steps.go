@@ -39,6 +39,8 @@ type Step struct {
 	// Draft is nil unless a set has to be signed.
 	Draft  *drafting.Draft  `json:"draft,omitempty"`
 	DryRun *drafting.DryRun `json:"rehearsal,omitempty"`
+	// Packages has what a new install rollout brings, also if its set is signed already.
+	Packages []api.PatchPackage `json:"-"`
 
 	approval *drafting.Approval
 	signed   bool
@@ -251,6 +253,7 @@ func (p *planning) install(ctx context.Context) (*Step, error) {
 		return nil, api.Errorf(api.CodeConflict, "the fix is blocked: %s, because %s", blocked.Versions(b, mostNamed), blocked.Why(b)).
 			WithHint("read redflag rollout show %s; to install these versions anyway, repeat the command without --yes", b.Rollout)
 	}
+	s.Packages = draft.Set.Packages
 	if name := p.signedInVain(ctx, draft); name != "" {
 		p.Show(draft, nil)
 		s.Rollout.ID = name

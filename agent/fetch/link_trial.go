@@ -17,12 +17,8 @@ import (
 // would then rebuild each package, although the whole files come sooner. So if bytes are free, a machine that is alone and
 // distant begins with two whole packages, while it rebuilds the others. Their download measures the link.
 
-const (
-	// leastTrial is the size in bytes from which a package says something about the link.
-	leastTrial = 1 << 20
-	// trialTime is how long the link has to show its speed, from the first byte on. That includes the slow start of TCP.
-	trialTime = 6 * time.Second
-)
+// trialTime is how long the link has to show its speed, from the first byte on. That includes the slow start of TCP.
+const trialTime = 6 * time.Second
 
 // errSlowLink ends the download of a whole package, because its delta is quicker after all.
 var errSlowLink = errors.New("the link is slower than a rebuild")
@@ -34,7 +30,7 @@ func (c *cachedFile) beginLinkTrial(ctx context.Context) bool {
 		return false
 	}
 	begun := c.begun.has(c.file.Content) || c.bytesInPart(c.file.Content) > 0
-	if begun || c.file.Size < leastTrial || !c.bypassesSwarm(ctx, c.file) {
+	if begun || !deltaproto.MeasuresLink(c.file.Size) || !c.bypassesSwarm(ctx, c.file) {
 		return false
 	}
 	return c.linkTrials.Add(1) <= directTurns

@@ -57,7 +57,7 @@ func TestSignInByLink(t *testing.T) {
 	lock()
 	b.shoot("locked-link")
 	inThisTab(first)
-	b.see("has expired or has already been used")
+	b.see("if that was not you")
 	terminal.Type("\n")
 	_, second := nextLink()
 	inThisTab(second)

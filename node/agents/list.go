@@ -90,7 +90,7 @@ func (ag *Agents) withCondition(code api.ConditionCode, conditionOf func(*api.Ag
 	return found, nil
 }
 
-// inSite returns the agents of a site. A reader who does not see all of them gets none.
+// inSite returns the agents of a site, by the name under which the reader knows it.
 func (ag *Agents) inSite(ctx context.Context, site string) map[string]bool {
 	siteOf := ag.Sites(view.Of(ctx, ag.replica))
 	found := map[string]bool{}

@@ -212,7 +212,7 @@ func (m *machine) usesDelta(f *file, delta int64, choice deltaproto.Choice, site
 func (m *machine) mayTryLink(f *file, choice deltaproto.Choice, site *api.Site) bool {
 	isPackage := f.pkg.Name != ""
 	hasRateLimit := site.DownloadLimit.Lower(m.limit) != api.Unlimited
-	return isPackage && site.Machines == 1 && !hasRateLimit && !choice.CountsBytes()
+	return isPackage && deltaproto.MeasuresLink(f.size) && site.Machines == 1 && !hasRateLimit && !choice.CountsBytes()
 }
 
 // room returns the bytes that downloads may use now, and in a whole period. Prefetches leave the margin of the allowance,

@@ -34,6 +34,10 @@ type Choice struct {
 	Slowness float64 // how many times as long as the usual one its processor takes; 0 if not known
 }
 
+// MeasuresLink reports whether a machine may download a package of a size whole, in order to measure its link. A smaller one
+// says nothing about the link, and a larger one costs too much.
+func MeasuresLink(size int64) bool { return 1<<20 <= size && size <= 8<<20 }
+
 // ExpectedSaving returns the bytes that a delta to a file usually saves.
 func ExpectedSaving(size int64) int64 { return size * 85 / 100 }
 

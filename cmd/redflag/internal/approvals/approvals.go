@@ -35,9 +35,9 @@ type Proposal struct {
 	// Sign signs and publishes exactly this set, and returns warnings.
 	Sign func(ctx context.Context, passphrase string) ([]string, error) `json:"-"`
 
-	// Fix and RollOut are set only for a fix. RollOut follows Sign, and can take days.
-	Fix     *Fix                                    `json:"fix,omitempty"`
-	RollOut func(ctx context.Context) (*Fix, error) `json:"-"`
+	// Fix and RollOut are set only for a fix. RollOut follows Sign, and can take days. It calls tell with what goes wrong meanwhile.
+	Fix     *Fix                                                       `json:"fix,omitempty"`
+	RollOut func(ctx context.Context, tell func(string)) (*Fix, error) `json:"-"`
 }
 
 func (p *Proposal) isEmpty() bool {
@@ -59,9 +59,10 @@ type approval struct {
 	Proposal *Proposal  `json:"proposal,omitempty"`
 	Error    *api.Error `json:"error,omitempty"`
 	Request  Request    `json:"request"`
-	// Signed says that a fix is rolled out. Result or Error is set once that has ended.
-	Signed bool `json:"signed,omitempty"`
-	Result *Fix `json:"result,omitempty"`
+	// Signed says that a fix is rolled out. Result or Error is set once that has ended, and Warnings has what came before.
+	Signed   bool     `json:"signed,omitempty"`
+	Warnings []string `json:"warnings,omitempty"`
+	Result   *Fix     `json:"result,omitempty"`
 
 	expires time.Time
 	cancel  context.CancelFunc
@@ -73,6 +74,7 @@ type approval struct {
 type server struct {
 	prepare Prepare
 	signing sync.Mutex // held while the key directory is in use
+	rolling sync.WaitGroup
 
 	mu      sync.Mutex
 	current *approval
@@ -146,20 +148,31 @@ func (s *server) sign(ctx context.Context, id, passphrase string) (warnings []st
 	if a.Proposal.RollOut != nil {
 		a.Signed = true
 		s.fixes = append(s.fixes, &a)
-		go s.rollOut(&a)
+		s.rolling.Go(func() { s.rollOut(&a) })
 	}
 	return warnings, nil
 }
 
 // rollOut carries out a signed fix, and notes its result. Later previews do not end it.
 func (s *server) rollOut(a *approval) {
-	result, err := a.Proposal.RollOut(a.life)
+	result, err := a.Proposal.RollOut(a.life, func(warning string) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		a.Warnings = append(a.Warnings, warning)
+	})
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	a.Result = result
 	if err != nil {
 		a.Error = explained(err)
 	}
+}
+
+// wait returns once all signed fixes have ended.
+func (s *server) wait() {
+	s.signing.Lock() // a signature may be about to add one
+	defer s.signing.Unlock()
+	s.rolling.Wait()
 }
 
 // explained converts err to an API error that keeps its text. Unlike a node, this process has nothing to hide from

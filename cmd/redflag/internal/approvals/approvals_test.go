@@ -31,7 +31,8 @@ func TestOnlyTheOperatorApproves(t *testing.T) {
 			method, path, _ := strings.Cut(route, " ")
 			r, w := httptest.NewRequest(method, path, strings.NewReader(string(body))), httptest.NewRecorder()
 			sign(r)
-			Handler(t.Context(), srv, func() *api.OperatorKey { return key }, prepare).ServeHTTP(w, r)
+			h, _ := Handler(t.Context(), srv, func() *api.OperatorKey { return key }, prepare)
+			h.ServeHTTP(w, r)
 			return w.Code
 		}
 		right := func(r *http.Request) { own.Authorize(r, body, time.Now()) }
@@ -59,7 +60,7 @@ func TestPreviewOutlastsASignIn(t *testing.T) {
 	present := old
 	srv := web.NewServer("", hclog.NewNullLogger(), func(string, int, time.Duration) {})
 	prepare := func(context.Context, Request, func(string, int64, int64)) (*Proposal, error) { return &Proposal{}, nil }
-	h := Handler(t.Context(), srv, func() *api.OperatorKey { return &present }, prepare)
+	h, _ := Handler(t.Context(), srv, func() *api.OperatorKey { return &present }, prepare)
 	send := func(key api.OperatorKey, method, path string) *httptest.ResponseRecorder {
 		r := httptest.NewRequest(method, path, strings.NewReader("{}"))
 		key.Authorize(r, []byte("{}"), time.Now())
@@ -120,7 +121,8 @@ func TestSignedFixOutlastsTheNextPreview(t *testing.T) {
 					}
 					return nil, nil
 				},
-				RollOut: func(ctx context.Context) (*Fix, error) {
+				RollOut: func(ctx context.Context, tell func(string)) (*Fix, error) {
+					tell("a rollout was refused")
 					time.Sleep(2 * previewLife)
 					return &Fix{Fixed: true}, ctx.Err()
 				},
@@ -136,7 +138,12 @@ func TestSignedFixOutlastsTheNextPreview(t *testing.T) {
 			require.Equal(t, c.signs, err == nil, "%v", err)
 		}
 		s.start(t.Context(), Request{Fix: []string{"bash"}})
-		time.Sleep(3 * previewLife)
+		synctest.Wait()
+		running, err := s.find(id)
+		require.NoError(t, err)
+		require.Equal(t, []string{"a rollout was refused"}, running.Warnings)
+		require.Nil(t, running.Result)
+		s.wait()
 		ended, err := s.find(id)
 		require.NoError(t, err)
 		require.Nil(t, ended.Error)

@@ -27,8 +27,9 @@ type FixStep struct {
 	Rollout string   `json:"rollout"`
 	Kind    api.Kind `json:"kind"`
 	Agents  []string `json:"agents"`
-	// Packages is empty unless a set has to be signed.
+	// Packages is empty for a reboot, and for a rollout that exists already. Signs says that their set has to be signed.
 	Packages []api.PatchPackage `json:"packages,omitempty"`
+	Signs    bool               `json:"signs,omitempty"`
 	// After has the rollouts that must succeed first.
 	After []string `json:"after,omitempty"`
 

@@ -20,7 +20,8 @@ const requestLife = 5 * time.Minute
 
 // Handler serves approvals to the holder of the key that key returns at the time of a request, and to nobody if
 // that is nil. A preview therefore outlasts a new sign-in. Work in progress continues after the page is closed, until ctx ends.
-func Handler(ctx context.Context, srv *web.Server, key func() *api.OperatorKey, prepare Prepare) http.Handler {
+// After that, wait lets interrupted fixes say what they have left undone.
+func Handler(ctx context.Context, srv *web.Server, key func() *api.OperatorKey, prepare Prepare) (_ http.Handler, wait func()) {
 	s := &server{prepare: prepare}
 	mux := http.NewServeMux()
 	// This route tells the page that "redflag dashboard" serves it, not a node.
@@ -48,7 +49,7 @@ func Handler(ctx context.Context, srv *web.Server, key func() *api.OperatorKey, 
 	} {
 		mux.Handle(pattern, srv.Serve(web.MaxSmallBody, signedBy(key, h)))
 	}
-	return mux
+	return mux, s.wait
 }
 
 // signedBy admits only requests signed with the present key, because every user of this machine can reach the port.

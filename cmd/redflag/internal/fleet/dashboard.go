@@ -164,9 +164,13 @@ func (d *localDashboard) enrolmentLine(r *http.Request) (any, error) {
 
 // serve serves on l until ctx ends.
 func (d *localDashboard) serve(ctx context.Context, l net.Listener) error {
+	ctx, cancel := context.WithCancel(ctx)
+	approver, awaitFixes := approvals.Handler(ctx, localAPI, func() *api.OperatorKey { return d.client.Load().Key }, d.prepare)
+	defer awaitFixes()
+	defer cancel()
 	mux := http.NewServeMux()
 	mux.HandleFunc("/v1/", func(w http.ResponseWriter, r *http.Request) { nodeProxy{d.client.Load()}.ServeHTTP(w, r) })
-	mux.Handle(approvals.Prefix, approvals.Handler(ctx, localAPI, func() *api.OperatorKey { return d.client.Load().Key }, d.prepare))
+	mux.Handle(approvals.Prefix, approver)
 	mux.Handle("POST /local/enrolment-line", localAPI.Serve(web.MaxSmallBody, d.enrolmentLine))
 	// The pages can be newer than the node, and nodes of 1.0.0 lack this route. It needs no state of the cluster.
 	mux.Handle("GET /v1/windows", localAPI.Serve(web.MaxSmallBody, settings.ExplainWindows))

@@ -27,6 +27,7 @@ type oneTimeCode struct {
 	secret string
 	code   string
 	until  time.Time
+	usedAt time.Time
 }
 
 // issue returns a new code for secret. The previous code no longer works.
@@ -35,18 +36,24 @@ func (c *oneTimeCode) issue(secret string) string {
 	defer c.mu.Unlock()
 	c.secret = secret
 	c.code = rand.Text()
+	c.usedAt = time.Time{}
 	c.until = time.Now().Add(codeLife).Round(0) // without the monotonic clock, which stands still while a laptop sleeps
 	return c.code
 }
 
-// redeem answers a code with its secret.
+// redeem answers a code with its secret. A second caller may be the operator, whose key the first has taken.
 func (c *oneTimeCode) redeem(_ *http.Request, req struct{ Code string }) (any, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.code == "" || time.Now().After(c.until) || subtle.ConstantTimeCompare([]byte(req.Code), []byte(c.code)) != 1 {
-		return nil, api.Errorf(api.CodeUnauthenticated, "this sign-in link has expired or has already been used")
+	isLatest := c.code != "" && subtle.ConstantTimeCompare([]byte(req.Code), []byte(c.code)) == 1
+	switch {
+	case isLatest && !c.usedAt.IsZero():
+		return nil, api.Errorf(api.CodeUnauthenticated, "this sign-in link has already been used, at %s", c.usedAt.Format("15:04:05 MST")).
+			WithHint("if that was not you, another user of this computer has your credential, and an admin must revoke it")
+	case !isLatest || time.Now().After(c.until):
+		return nil, api.Errorf(api.CodeUnauthenticated, "this sign-in link has expired, or a newer one has replaced it")
 	}
-	c.code = ""
+	c.usedAt = time.Now()
 	return map[string]string{"key": c.secret}, nil
 }
 

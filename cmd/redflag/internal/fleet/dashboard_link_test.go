@@ -49,6 +49,7 @@ func TestDashboardLinkWorksOnce(t *testing.T) {
 		time.Sleep(codeLife - time.Second)
 		require.JSONEq(t, `{"key":"rfk.cluster.anna.`+key.Secret()+`"}`, follow("same-origin", link).Body.String())
 		require.Equal(t, http.StatusUnauthorized, status(link), "it is used")
+		require.Contains(t, follow("same-origin", link).Body.String(), "if that was not you")
 		require.Equal(t, http.StatusUnauthorized, status(""))
 
 		link = d.linkFor(&key, "")

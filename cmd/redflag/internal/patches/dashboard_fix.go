@@ -105,7 +105,7 @@ func (f *pageFix) openKeys(opts signing.Options) error {
 func (f *pageFix) sign(ctx context.Context, passphrase string) (warnings []string, err error) {
 	x := &f.fix
 	f.useSession()
-	x.Warn = func(message, next string) { warnings = append(warnings, strings.TrimSuffix(message+": "+next, ": ")) }
+	x.Warn = func(message, next string) { warnings = append(warnings, withAdvice(message, next)) }
 	defer func() { x.Keys = nil }()
 	if err := f.openKeys(signing.Options{Passphrase: func() (string, error) { return passphrase, nil }}); err != nil {
 		return nil, err
@@ -118,23 +118,42 @@ func (f *pageFix) sign(ctx context.Context, passphrase string) (warnings []strin
 	return warnings, nil
 }
 
-// rollOut takes the signed steps. The terminal gets the result too, because the page may be closed by then.
-func (f *pageFix) rollOut(ctx context.Context) (*approvals.Fix, error) {
+// rollOut takes the signed steps. The terminal gets all that the page gets, because the page may be closed by then.
+func (f *pageFix) rollOut(ctx context.Context, tell func(string)) (*approvals.Fix, error) {
 	ctx = api.WithCorrelation(ctx, "")
 	f.cmd.SetContext(ctx)
-	f.fix.Warn = func(string, string) {} // they say what a rollout waits for, which the page shows
 	subject := strings.Join(f.fix.Targets(), ", ")
+	warn := func(warning string) {
+		fmt.Fprintf(f.terminal, "The fix for %s: %s\n", subject, cli.Plain(warning))
+		tell(warning)
+	}
+	f.fix.Warn = func(message, next string) { warn(withAdvice(message, next)) }
+	f.report.tell = func(problem error) { warn(problem.Error()) }
 	if slices.ContainsFunc(f.report.Steps, func(s *policy.Step) bool { return len(s.After) > 0 }) {
 		fmt.Fprintf(f.terminal, "The fix for %s starts further rollouts once its canaries have succeeded. Keep this command running, or repeat the fix then.\n", subject)
 	}
 	if err := f.takeAll(ctx); err != nil {
-		cli.Report(f.terminal, fmt.Errorf("the fix for %s was interrupted, so repeat it: %w", subject, err))
+		f.printInterruption(subject, err)
 		return nil, err
 	}
 	f.report.Fixed = f.report.isFixed()
 	_ = printResult(f.terminal, f.report, subject) // the page has the result
 	return f.state(), nil
 }
+
+// printInterruption says which machines get nothing unless the operator repeats the fix.
+func (f *pageFix) printInterruption(subject string, cause error) {
+	cli.Report(f.terminal, cause)
+	fmt.Fprintf(f.terminal, "The fix for %s was interrupted. Rollouts that have started go on.\n", subject)
+	for _, s := range f.report.Steps {
+		if !s.Started {
+			fmt.Fprintf(f.terminal, "  not started: the %s on %s\n", s.Rollout.Kind, someOf(s.Agents))
+		}
+	}
+	fmt.Fprintln(f.terminal, "  next: repeat the fix to continue")
+}
+
+func withAdvice(message, next string) string { return strings.TrimSuffix(message+": "+next, ": ") }
 
 // signInPause is the time between two looks for a new session.
 const signInPause = 10 * time.Second
@@ -180,14 +199,11 @@ func (f *pageFix) state() *approvals.Fix {
 func pageStep(s *policy.Step) approvals.FixStep {
 	step := approvals.FixStep{
 		Rollout: s.Rollout.ID, Kind: s.Rollout.Kind, Agents: s.Agents, After: s.After,
-		Rules: sourceOfRules(s), Order: orderText(&s.Rollout.Plan),
+		Packages: s.Packages, Signs: s.Draft != nil, Rules: sourceOfRules(s), Order: orderText(&s.Rollout.Plan),
 	}
 	if s.Rollout.Kind == api.KindInstall && !s.Started {
 		step.Checks = checksText(s.Install)
 		step.Reboot = rebootText(s)
-	}
-	if s.Draft != nil {
-		step.Packages = s.Draft.Set.Packages
 	}
 	return step
 }

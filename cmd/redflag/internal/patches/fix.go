@@ -106,6 +106,8 @@ type fixReport struct {
 
 	Steps    []*policy.Step `json:"steps"`
 	Problems []string       `json:"problems"`
+
+	tell func(problem error) // tells the operator at once
 }
 
 func (x *fixFlags) run(cmd *cobra.Command, client *api.Client, _ []string) error {
@@ -138,6 +140,7 @@ func (x *fixFlags) plan(ctx context.Context, cmd *cobra.Command, bar *cli.Bar) (
 	}
 	warnUnsure(cmd, found.Unsure)
 	report := &fixReport{Finding: found, Steps: []*policy.Step{}, Problems: []string{}}
+	report.tell = func(problem error) { cli.Report(cmd.ErrOrStderr(), problem) }
 	steps, problems, err := x.Plan(ctx, found)
 	bar.Done()
 	if err != nil {
@@ -145,7 +148,7 @@ func (x *fixFlags) plan(ctx context.Context, cmd *cobra.Command, bar *cli.Bar) (
 	}
 	report.Steps = append(report.Steps, steps...)
 	for _, problem := range problems {
-		report.fail(cmd, problem)
+		report.fail(problem)
 	}
 	return report, nil
 }
@@ -269,9 +272,9 @@ func (x *fixFlags) take(ctx context.Context, cmd *cobra.Command, report *fixRepo
 	var started []string
 	for _, s := range steps {
 		if i := slices.IndexFunc(s.After, func(id string) bool { return !proved[id] }); i >= 0 {
-			report.fail(cmd, api.Errorf(api.CodeConflict, "nothing is done on %s, because the canaries' rollout %s has not succeeded", someOf(s.Agents), s.After[i]))
+			report.fail(api.Errorf(api.CodeConflict, "nothing is done on %s, because the canaries' rollout %s has not succeeded", someOf(s.Agents), s.After[i]))
 		} else if err := x.Start(ctx, s); err != nil {
-			report.fail(cmd, err)
+			report.fail(err)
 		} else {
 			started = append(started, s.Rollout.ID)
 		}
@@ -306,8 +309,8 @@ func (report *fixReport) note(cmd *cobra.Command, r api.Rollout) error {
 	return rollouts.Print(cmd, r)
 }
 
-func (report *fixReport) fail(cmd *cobra.Command, problem error) {
-	cli.Report(cmd.ErrOrStderr(), problem)
+func (report *fixReport) fail(problem error) {
+	report.tell(problem)
 	report.Problems = append(report.Problems, problem.Error())
 }
 

@@ -61,7 +61,7 @@ func (x *fixFlags) printStepNotes(cmd *cobra.Command, s *policy.Step) {
 		x.Show(s.Draft, s.DryRun)
 	}
 	if s.Policy == "" {
-		cli.Warn(cmd, "no policy was found for "+someOf(s.Agents), "if they have one, pass a copy of it with --file")
+		cli.Warn(cmd, "no policy was found for "+someOf(s.Agents), "if they have one, pass a copy of it: redflag patches fix CVE --file POLICY")
 	}
 	if len(s.After) == 0 { // the times are for a start now
 		rollouts.PrintWaveTimes(cmd, x.Client, &s.Rollout)
@@ -190,7 +190,7 @@ func verdict(report *fixReport, subject string) string {
 	if len(left) == 0 {
 		left = report.Problems
 	}
-	next := "remove the cause, or wait for machines that are offline; then repeat the command"
+	next := "remove the cause, or wait for machines that are offline; then repeat the fix"
 	if len(report.In(policy.FixNotRunning)) == len(report.Machines)-len(report.In(policy.FixRunning)) && len(report.Problems) == 0 {
 		next = rollouts.RebootHint(report.In(policy.FixNotRunning))
 	}

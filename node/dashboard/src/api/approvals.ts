@@ -10,13 +10,13 @@ const path = '/local/approvals';
 export interface ApprovalRequest { version: string; fix?: string[]; flags: Record<string, string[]> }
 export interface Proposal { packages: PatchPackage[]; pending: PatchPending[]; price?: Price; notes: string; fix?: Fix }
 export interface FixMachine { agent: string; fix: 'missing' | 'not_running' | 'unknown' | 'running'; detail?: string; condition?: Condition }
-export interface FixStep { rollout: string; kind: string; agents: string[]; packages?: PatchPackage[]; after?: string[]; rules: string; order: string; checks?: string; reboot?: string }
+export interface FixStep { rollout: string; kind: string; agents: string[]; packages?: PatchPackage[]; signs?: boolean; after?: string[]; rules: string; order: string; checks?: string; reboot?: string }
 export interface Fix { selected: number; machines: FixMachine[]; unmanaged?: string[]; oldest_lists?: string; steps: FixStep[]; problems: string[]; fixed: boolean }
 export interface Approval {
   id: string; request: ApprovalRequest; step: string; done: number; total: number;
   proposal?: Proposal; error?: { code: string; message: string; hint?: string };
   /** A signed fix is rolled out, until it has a result or an error. */
-  signed?: boolean; result?: Fix;
+  signed?: boolean; warnings?: string[]; result?: Fix;
 }
 
 const isAtWork = (a: Approval | undefined) => a?.error === undefined && (a?.signed ? a.result : a?.proposal) === undefined;

@@ -7,6 +7,7 @@ import { useMay } from '../auth/session';
 import { tasksRoute } from '../router';
 import { Exclude } from '../tasks/Exclude';
 import { FixButton } from '../tasks/FixButton';
+import { useMatching } from '../tasks/MachinesField';
 import { AddMachines } from '../tasks/NewToken';
 import { PausePolicy } from '../tasks/PausePolicy';
 import { Reboot } from '../tasks/Reboot';
@@ -17,10 +18,11 @@ import { Ago } from '../ui/Ago';
 import { Card } from '../ui/Card';
 import { Denied } from '../ui/Denied';
 import { Page } from '../ui/Page';
-import { rolloutName } from '../ui/RolloutTable';
+import { outcome, rolloutName } from '../ui/RolloutTable';
 import { ScanButton } from '../ui/Scan';
-import { isReadable, parseSelector, parseTerms } from '../ui/Selectors';
+import { parseSelector, parseTerms, Reach } from '../ui/Selectors';
 import { Settled } from '../ui/Settled';
+import { Status } from '../ui/Status';
 
 /** Tasks has a form for each everyday task. A link can open one, for some machines. */
 export function Tasks() {
@@ -50,9 +52,9 @@ function Task({ title, about, children }: { title: string; about: string; childr
 }
 
 function Scan({ asked, select = 'all' }: { asked: boolean; select?: string }) {
-  const terms = parseTerms(select);
-  const machines = useQuery(queries.agentSummary(terms.filter((t) => t !== 'all'))).data?.agents;
-  return machines !== undefined && isReadable(terms) && <ScanButton asked={asked} of={parseSelector(terms)} machines={machines} />;
+  const { matching, problem } = useMatching(select);
+  if (problem !== undefined) return <Status state="warn" label={problem} />;
+  return matching !== undefined && <ScanButton asked={asked} of={parseSelector(parseTerms(select))} machines={matching} />;
 }
 
 function Line({ children, action }: { children: ReactNode; action: ReactNode }) {
@@ -78,11 +80,12 @@ function RolloutList() {
   return (
     <Settled query={rollouts} what="rollouts">
       {(all) => {
-        const undoable = all.filter((r) => canRollBack(r) && !all.some((other) => other.rollback_of === r.id)).slice(0, latest);
+        const undone = new Set(all.filter((r) => !['failed', 'partly_failed', 'cancelled'].includes(outcome(r))).map((r) => r.rollback_of));
+        const undoable = all.filter((r) => canRollBack(r) && !undone.has(r.id)).slice(0, latest);
         if (undoable.length === 0) return <Text size="sm" c="dimmed">No rollout has anything to undo.</Text>;
         return undoable.map((r) => (
           <Line key={r.id} action={<RollBack rollout={r} />}>
-            <Link to="/rollouts/$id" params={{ id: r.id }} className="rf-link">{rolloutName(r)}</Link>, <Ago at={r.created_at} />
+            <Link to="/rollouts/$id" params={{ id: r.id }} className="rf-link">{rolloutName(r)}</Link> to <Reach selector={r.selector} />, <Ago at={r.created_at} />
           </Line>
         ));
       }}

@@ -27,7 +27,7 @@ export function Reboot({ machines, problem, select = '', ...button }: {
   const mayHurry = useMay('admin', true);
   const [typed, setTyped] = useState(select);
   const [now, setNow] = useState(false);
-  const matching = useMatching(typed, machines === undefined);
+  const { matching } = useMatching(typed, machines === undefined);
   const number = machines?.length ?? matching ?? 0;
   const selector = withinScope(machines ? { agents: machines } : parseSelector(parseTerms(typed)), scope);
   const single = selector.agents?.length === 1;
@@ -64,6 +64,7 @@ const mostAsked = 300;
 function Obstacles({ selector, plan }: { selector: Selector; plan: Plan }) {
   const fits = (selector.agents?.length ?? 0) <= mostAsked;
   const price = useQuery(queries.price(terms(selector), { id: '', kind: 'reboot', selector }, JSON.stringify(plan), fits));
+  if (!fits) return <Text size="sm">With so many names, this form cannot check for holds and freezes. The rollout’s page shows what each machine waits for.</Text>;
   if (price.isError) return <ProblemNote error={price.error} />;
-  return price.data && <Warnings price={price.data} />;
+  return price.data ? <Warnings price={price.data} /> : <Text size="sm" c="dimmed">Checking for holds and freezes…</Text>;
 }

@@ -8,6 +8,7 @@ import { ConfirmButton } from '../ui/Confirm';
 import { plural } from '../ui/format';
 import { turnTexts } from '../ui/Plan';
 import { assigns, changed, installsSet, isStopped, regionsOf, rolloutName } from '../ui/RolloutTable';
+import { Reach } from '../ui/Selectors';
 
 /** canRollBack reports whether a rollback of a rollout has something to undo or to prevent. */
 export function canRollBack(r: Rollout, assigned = false): boolean {
@@ -36,7 +37,7 @@ export function RollBack({ rollout: r, ...button }: { rollout: Rollout } & Butto
       body={(
         <Stack gap="sm">
           <Text size="sm">
-            No further machine gets {rolloutName(r)} from this rollout.{' '}
+            No further machine gets {rolloutName(r)} from this rollout to <Reach selector={r.selector} />.{' '}
             {changed(r) > 0
               ? <><b>{plural(changed(r), 'machine')}</b> in {regionsOf(r)} {changed(r) === 1 ? 'returns' : 'return'} to the version before, and so does each that got it later.</>
               : 'Each machine that got it later returns to the version before.'}

@@ -55,8 +55,9 @@ export const changed = (r: Pick<Rollout, 'counts'>) => (r.counts.succeeded ?? 0)
 /** outcome is the state of a rollout, that it waits, or how it failed if it is done. */
 export function outcome(r: Pick<Rollout, 'kind' | 'state' | 'counts' | 'lost' | 'unwell' | 'absent' | 'wait'>): string {
   if (r.state === 'running' && r.wait) return 'waiting';
-  if (r.kind === 'rehearse_patches' && !goesOn(r)) return 'finished'; // an approval cancels it once enough machines have answered
-  if (r.state !== 'done' || failures(r) === 0) return r.state;
+  const isEndedDryRun = r.kind === 'rehearse_patches' && !goesOn(r); // an approval cancels it once enough machines have answered
+  if (r.state !== 'done' && !isEndedDryRun) return r.state;
+  if (failures(r) === 0) return isEndedDryRun ? 'finished' : r.state;
   return changed(r) === (r.unwell ?? 0) ? 'failed' : 'partly_failed';
 }
 

@@ -14,7 +14,7 @@ export function terms(s: Selector): string[] {
 
 /** parseTerms parses "region:eu label:role=kiosk". A word without a prefix is the ID of an agent. "region=eu" has two readings, which the node explains. */
 export function parseTerms(text: string): string[] {
-  return text.split(/\s+|,(?=[^,\s]*[:=])/).filter((t) => t !== '').map((t) => (t === 'all' || /:|^(region|agent)=/.test(t) ? t : t.includes('=') ? `label:${t}` : `agent:${t}`));
+  return text.split(/,?\s+|,$|,(?=[^,\s]*[:=])/).filter((t) => t !== '').map((t) => (t === 'all' || /:|^(region|agent)=/.test(t) ? t : t.includes('=') ? `label:${t}` : `agent:${t}`));
 }
 
 /** isTerm reports whether a word of a filter is a term of a selector, and not a part of a name. */

@@ -2,6 +2,7 @@ import { Alert, Button, Group, Stack, Text } from '@mantine/core';
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query';
 import { useState } from 'react';
 import { approvals, type Approval, type Fix, type FixMachine } from '../../api/approvals';
+import { useOperator } from '../../auth/session';
 import { AgentLink } from '../../ui/AgentLink';
 import { Ago } from '../../ui/Ago';
 import { Card } from '../../ui/Card';
@@ -28,11 +29,13 @@ export function Course({ id, back }: { id: string; back: () => void }) {
 }
 
 function Stage({ approval: a }: { approval: Approval }) {
+  const hasSession = Boolean(useOperator()?.provider);
   const planned = a.proposal?.fix;
   if (a.proposal === undefined || planned === undefined) return <Unfinished approval={a} />;
   const subject = a.request.fix?.join(', ').replace(/\bcve-/gi, 'CVE-') ?? '';
   const fix = a.result ?? planned;
   const ended = a.result !== undefined || planned.steps.length === 0;
+  const problems = [...fix.problems, ...(ended ? [] : a.warnings ?? [])];
   return (
     <>
       {a.error && <ProblemNote title="The fix was interrupted. Repeat it to continue." error={errorOf(a.error)} />}
@@ -40,9 +43,10 @@ function Stage({ approval: a }: { approval: Approval }) {
       {a.signed && !ended && !a.error && (
         <Alert color="blue" variant="outline" title={`The fix for ${subject} is signed, and on its way`} role="status">
           <Text size="sm">You can close this page. Keep <span className="rf-mono">redflag dashboard</span> running until all rollouts below have started. Once they have ended, the machines scan again, and both this page and the terminal show the result.</Text>
+          {hasSession && <Text size="sm">If your session ends before a rollout has started, that rollout waits until you sign in here again.</Text>}
         </Alert>
       )}
-      {fix.problems.length > 0 && <Alert color="red" variant="outline" title="Problems"><Stack gap={6}>{fix.problems.map((p) => <NextStep key={p} advice={p} />)}</Stack></Alert>}
+      {problems.length > 0 && <Alert color="red" variant="outline" title="Problems"><Stack gap={6}>{[...new Set(problems)].map((p) => <NextStep key={p} advice={p} />)}</Stack></Alert>}
       {fix.machines.length > 0 && (ended || !a.signed) && <Machines fix={fix} subject={subject} />}
       {planned.steps.map((step) => <Step key={step.rollout} step={step} signed={a.signed === true} ended={ended || a.error !== undefined} />)}
       {!a.signed && <Notes of={a.proposal} />}
@@ -104,7 +108,7 @@ function Sign({ id, fix }: { id: string; fix: Fix }) {
   const [passphrase, setPassphrase] = useState('');
   const client = useQueryClient();
   const sign = useMutation({ mutationFn: () => approvals.sign(id, passphrase), gcTime: 0, onError: () => setPassphrase(''), onSuccess: () => client.invalidateQueries() });
-  const signs = fix.steps.some((step) => step.packages !== undefined);
+  const signs = fix.steps.some((step) => step.signs);
   return (
     <Card title="Roll out this fix">
       <Stack component="form" gap="sm" maw={520} onSubmit={(e) => { e.preventDefault(); sign.mutate(); }}>

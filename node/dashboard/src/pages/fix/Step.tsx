@@ -6,10 +6,12 @@ import { queries } from '../../api/queries';
 import { Card, Facts } from '../../ui/Card';
 import { plain, some } from '../../ui/format';
 import { RolloutTable } from '../../ui/RolloutTable';
+import { Settled } from '../../ui/Settled';
 
 /** Step shows one rollout of a fix: what it will do, or how far it has come. */
 export function Step({ step: s, signed, ended }: { step: FixStep; signed: boolean; ended: boolean }) {
-  const rollout = useQuery(queries.rollouts()).data?.find((r) => r.id === s.rollout);
+  const rollouts = useQuery(queries.rollouts());
+  const rollout = rollouts.data?.find((r) => r.id === s.rollout);
   const title = `${s.kind === 'reboot' ? 'Reboot' : 'Install on'} ${some(s.agents)}`;
   if (rollout) return <Card title={title} flush><RolloutTable label={title} rollouts={[rollout]} /></Card>;
   const packages = [...new Set(s.packages?.map((p) => `${p.name} ${p.version}`))];
@@ -21,7 +23,7 @@ export function Step({ step: s, signed, ended }: { step: FixStep; signed: boolea
     <Card title={title}>
       <Stack gap="sm">
         <Facts rows={rows.filter(([, value]) => value)} />
-        {signed && <Text size="sm" c="dimmed">{ended ? 'This rollout has not started.' : 'This rollout has not started yet.'}</Text>}
+        {signed && <Settled query={rollouts} what="rollouts">{() => <Text size="sm" c="dimmed">{ended ? 'This rollout has not started.' : 'This rollout has not started yet.'}</Text>}</Settled>}
       </Stack>
     </Card>
   );

@@ -29,14 +29,15 @@ export function Attention() {
   const events = useQuery(queries.unresolved());
   const seesAll = useSeesAll();
   const health = useQuery({ ...queries.health(), enabled: seesAll });
-  const rollouts = useQuery(queries.rollouts()).data ?? [];
-  const desired = useQuery(queries.desired()).data ?? [];
+  const rollouts = useQuery(queries.rollouts());
+  const desired = useQuery(queries.desired());
   const machines = useQuery(queries.agentSummary([]));
   const groups = machines.data?.conditions ?? [];
   const [all, setAll] = useState(false);
   const known = events.data ?? [];
-  const list = [...ofIncidents(known), ...ofConditions(groups), ...ofChecks(health.data ?? [], known), ...ofAssignments(desired, rollouts, known)].toSorted((a, b) => rank(a) - rank(b));
-  const unanswered = (seesAll ? [events, machines, health] : [events, machines]).find((q) => q.data === undefined);
+  const lacking = desired.data && rollouts.data ? ofAssignments(desired.data, rollouts.data, known) : [];
+  const list = [...ofIncidents(known), ...ofConditions(groups), ...ofChecks(health.data ?? [], known), ...lacking].toSorted((a, b) => rank(a) - rank(b));
+  const unanswered = [events, machines, rollouts, desired, ...(seesAll ? [health] : [])].find((q) => q.data === undefined);
   return (
     <Card title="Needs attention" flush actions={list.length > 0 && <Text size="xs" c="dimmed">{plural(list.length, 'thing')} for you to look at</Text>}>
       <Concerns list={all ? list : list.slice(0, most)} />

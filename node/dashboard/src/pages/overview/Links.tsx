@@ -23,9 +23,14 @@ export function Links() {
   );
 }
 
+const isTight = (s: Site) => capConcern(s) !== undefined;
+
 function Usage({ all }: { all: Site[] }) {
   const sum = (of: (s: Site) => number) => all.reduce((total, s) => total + of(s), 0);
-  const sorted = all.toSorted((a, b) => usedShare(b) - usedShare(a) || b.bill.total - a.bill.total);
+  const sorted = all.toSorted((a, b) => Number(isTight(b)) - Number(isTight(a)) || usedShare(b) - usedShare(a) || b.bill.total - a.bill.total);
+  const others = sorted.slice(most);
+  const tight = others.filter(isTight).length;
+  const calm = others.filter((s) => !isTight(s));
   const uncounted = sum((s) => s.uncounted ?? 0);
   return (
     <Stack gap={6}>
@@ -33,7 +38,8 @@ function Usage({ all }: { all: Site[] }) {
       <Text size="sm">Used by RedFlag in {plural(all.length, 'site')}, and saved by sharing and deltas.{uncounted > 0 && ` Not counted: ${plural(uncounted, 'machine')}.`}</Text>
       <ul className="rf-plain">
         {sorted.slice(0, most).map((s) => <Row key={s.name} site={s} />)}
-        {sorted.length > most && <li className="rf-calm">{summaryOf(sorted.slice(most))}</li>}
+        {tight > 0 && <li className="rf-line"><Status state="warn" label={`${plural(tight, 'more site has', 'more sites have')} too little data left.`} /></li>}
+        {calm.length > 0 && <li className="rf-calm">{summaryOf(calm)}</li>}
       </ul>
     </Stack>
   );

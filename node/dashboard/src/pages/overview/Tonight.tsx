@@ -25,13 +25,20 @@ export function Tonight() {
   );
 }
 
+function headline(machines: number, patchDayBegins: boolean): string {
+  if (machines === 0) return patchDayBegins ? 'A patch day begins' : 'No machine changes';
+  return `${plural(machines, 'machine changes', 'machines change')}${patchDayBegins ? ', and a patch day begins,' : ''}`;
+}
+
 function Changes({ upcoming: u }: { upcoming: Upcoming }) {
   const slots = slotsOf(u.changes ?? []);
   const machines = machinesOf(u.changes ?? []);
   const stopped = machinesOf(u.stopped ?? []);
+  const patchDay = nextPatchDay(u.policies ?? [], Date.parse(u.from));
+  const begins = patchDay !== undefined && Date.parse(patchDay.at) < Date.parse(u.until); // its rollout does not exist yet
   return (
     <>
-      <p className="rf-answer">{machines === 0 ? 'No machine changes' : plural(machines, 'machine changes', 'machines change')} within 24&nbsp;hours</p>
+      <p className="rf-answer">{headline(machines, begins)} within 24&nbsp;hours</p>
       {slots.length + stopped > 0 && (
         <ul className="rf-plain">
           {slots.slice(0, most).map((slot) => <Change key={slot.key} slot={slot} />)}
@@ -68,12 +75,16 @@ function obstacleOf(p: PolicyStatus): string | undefined {
   return p.failure && 'has failed in its last run';
 }
 
-function PatchDay({ policies, now }: { policies: PolicyStatus[]; now: number }) {
+function nextPatchDay(policies: PolicyStatus[], now: number): { name: string; at: string } | undefined {
   const dates = policies.filter((p) => !p.pause && !p.missed && !p.silent).flatMap((p) => {
     const at = nextDateOf(p, now);
     return at === undefined ? [] : [{ name: p.name, at }];
   });
-  const [next] = dates.toSorted((a, b) => Date.parse(a.at) - Date.parse(b.at));
+  return dates.toSorted((a, b) => Date.parse(a.at) - Date.parse(b.at))[0];
+}
+
+function PatchDay({ policies, now }: { policies: PolicyStatus[]; now: number }) {
+  const next = nextPatchDay(policies, now);
   const toPolicies = { to: '/patches', search: { tab: 'policies' }, className: 'rf-link rf-inline' } as const;
   return (
     <ul className="rf-plain">
