@@ -20,9 +20,9 @@ type facts struct {
 	// events has the unresolved events that name the machine.
 	events  []*state.Event
 	setback *setback // nil unless a change has left the machine damaged
-	// comingSet is a rollout of a patch set that has yet to reach the machine, or "".
-	comingSet string
-	// These cost more, and most machines need none of them.
+	// These cost more, and most machines need none of them. comingSet returns a rollout of a patch set that has yet to
+	// reach the machine, or "".
+	comingSet                      func() string
 	lastPoll                       func() time.Time
 	planForUpdates, planForRestart func() plan
 }
@@ -80,7 +80,7 @@ func readFleet(st *state.Machine, restarts func(api.Kind, string, string) api.Re
 func (f *fleet) factsOf(a *api.Agent, r *compliance.Record) *facts {
 	ordinal, _ := f.st.Ordinal(a.ID)
 	m := &facts{id: a.ID, Record: r, setback: f.setbacks[a.ID]}
-	m.comingSet = f.coming(ordinal, (*course).installsPatches)
+	m.comingSet = func() string { return f.coming(ordinal, (*course).installsPatches) }
 	m.lastPoll = func() time.Time { return f.lastPolls()[a.ID] }
 	m.planForUpdates = sync.OnceValue(func() plan { return f.planForUpdates(a, r.Missing) }) // several rules ask
 	m.planForRestart = func() plan { return f.planForRestart(a, ordinal) }

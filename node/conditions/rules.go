@@ -167,11 +167,12 @@ func scheduled(f *facts) verdict {
 
 // awaitsPatchSet keeps a machine from being green while a set may have updates that its last scan is too old for.
 func awaitsPatchSet(f *facts) verdict {
-	if f.comingSet == "" {
+	rollout := f.comingSet()
+	if rollout == "" {
 		return verdict{}
 	}
-	v := newVerdict(api.ConditionScheduled, f.Scanned, "its last scan shows no missing security update; rollout "+f.comingSet+" will bring it a patch set", "")
-	v.command = &api.Command{AgentID: f.id, RolloutID: f.comingSet}
+	v := newVerdict(api.ConditionScheduled, f.Scanned, "its last scan shows no missing security update; rollout "+rollout+" will bring it a patch set", "")
+	v.command = &api.Command{AgentID: f.id, RolloutID: rollout}
 	return v
 }
 

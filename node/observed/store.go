@@ -181,6 +181,13 @@ func (s *Store) EachSince(ctx context.Context, prefix string, since time.Time, f
 		prefix, prefix+"\x7f", since.UnixMicro())
 }
 
+// EachAfter is like Each, but has only the records that this node has stored after a Position, in that order.
+func (s *Store) EachAfter(ctx context.Context, prefix string, position int64, f func(Record)) error {
+	// The plus signs keep SQLite from going through all keys with the prefix.
+	return s.query(ctx, f, `SELECT seq, key, at, value FROM records WHERE seq > ? AND +key >= ? AND +key < ? ORDER BY seq`,
+		position, prefix, prefix+"\x7f")
+}
+
 // Expire deletes the records with a prefix that were written before a time, unless keep returns true.
 // keep may be nil. Every node expires its own copy.
 func (s *Store) Expire(ctx context.Context, prefix string, before time.Time, keep func(key string) bool) error {

@@ -26,7 +26,19 @@ func Printable(s string) string {
 
 // OneLine replaces each run of line breaks and other control characters by one space.
 func OneLine(s string) string {
+	if isPrintableASCII(s) { // nodes do this for every machine of a fleet
+		return s
+	}
 	return strings.Join(strings.FieldsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }), " ")
+}
+
+func isPrintableASCII(s string) bool {
+	for i := range len(s) {
+		if s[i] < ' ' || s[i] > '~' {
+			return false
+		}
+	}
+	return true
 }
 
 // Some joins the first names of a list that has total names, no more than most: "a, b, c and 2 more".

@@ -59,6 +59,7 @@ type Compliance struct {
 	counts       []Count
 	countedUntil time.Time
 
+	stored     standingsCache
 	reading    singleflight.Group // see present
 	once       sync.Once
 	readers    chan struct{} // one element for each request that reads the history

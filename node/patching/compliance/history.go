@@ -28,11 +28,10 @@ const (
 
 // history is an in-memory copy of stored records.
 type history struct {
-	sets        map[string][]fix
-	scanRecords map[string]scanRecord
-	closed      map[string][]gap
-	position    int64  // of the store, after the standings were read
-	read        uint64 // one more than Advisories.Changes at the last review
+	standings
+
+	closed map[string][]gap
+	read   uint64 // one more than Advisories.Changes at the last review
 	// lastScans is from the replicated state, as of the last review.
 	lastScans map[string]lastScan
 	orders    orders // since the last review
@@ -46,26 +45,15 @@ type lastScan struct {
 	servicesUnknown  bool
 }
 
-// load reads all standings, and the gaps that have ended since a time.
+// load reads all standings, and the gaps that have ended since a time. The caller may add and replace standings, but
+// must not change their slices.
 func (c *Compliance) load(ctx context.Context, since time.Time) (*history, error) {
-	h := &history{sets: map[string][]fix{}, scanRecords: map[string]scanRecord{}, closed: map[string][]gap{}, lastScans: map[string]lastScan{}}
-	// Read in the reverse order of writing, so that no record refers to a missing one.
-	err := c.Store.Each(ctx, keyScanRecord, func(r observed.Record) {
-		if s := (scanRecord{}); r.Decode(&s) {
-			h.scanRecords[strings.TrimPrefix(r.Key, keyScanRecord)] = s
-		}
-	})
-	h.position = c.Store.Position()
-	err = errors.Join(err,
-		c.loadClosed(ctx, h, since),
-		c.Store.Each(ctx, keySet, func(r observed.Record) {
-			if fixes := []fix(nil); r.Decode(&fixes) {
-				h.sets[strings.TrimPrefix(r.Key, keySet)] = fixes
-			}
-		}),
-	)
-	h.eachGap(func(g *gap) { g.fixes = h.sets[g.Set] })
-	return h, err
+	stored, err := c.stored.read(ctx, c.Store)
+	h := &history{standings: stored, closed: map[string][]gap{}, lastScans: map[string]lastScan{}}
+	if err != nil {
+		return h, err
+	}
+	return h, c.loadClosed(ctx, h, since)
 }
 
 // loadClosed adds the gaps that have ended since a time, except for those that are still open in the standings.
@@ -115,14 +103,9 @@ func (c *Compliance) since(ctx context.Context, from, now time.Time) (*history, 
 
 func (h *history) eachGap(f func(*gap)) {
 	for agent, s := range h.scanRecords {
-		all := [][]gap{s.Open, h.closed[agent]}
-		for _, former := range s.Former {
-			all = append(all, former.Open)
-		}
-		for _, gaps := range all {
-			for i := range gaps {
-				f(&gaps[i])
-			}
+		s.eachOpenGap(f)
+		for i := range h.closed[agent] {
+			f(&h.closed[agent][i])
 		}
 	}
 }
@@ -289,6 +272,7 @@ func (c *Compliance) Expire(ctx context.Context, now time.Time) error {
 	if err != nil {
 		return err
 	}
+	defer c.stored.forget()
 	used := map[string]bool{}
 	h.eachGap(func(g *gap) { used[keySet+g.Set] = true })
 	return errors.Join(

@@ -3,7 +3,6 @@ package compliance
 import (
 	"cmp"
 	"context"
-	"slices"
 	"strings"
 	"time"
 
@@ -61,18 +60,21 @@ func (c *Compliance) Version() Version {
 }
 
 // EachRecord calls f for each machine that is not revoked. It includes the scans that the leader has not recorded yet.
+// f must not keep the record.
 func (c *Compliance) EachRecord(ctx context.Context, now time.Time, f func(*api.Agent, *Record)) error {
 	h, err := c.present(ctx, now)
 	if err != nil {
 		return err
 	}
 	exceptions, limit := c.Replica.State().Exceptions(), c.limitDays()
+	var missing []Update // used again for each machine
 	for a := range c.Replica.AgentsAfter("") {
 		if !a.RevokedAt.IsZero() {
 			continue
 		}
 		m := h.machine(a, exceptions)
-		r := m.record(max(now.Unix(), m.EnrolledAt.Unix()), limit) // the leader's clock may be ahead
+		r := m.record(max(now.Unix(), m.EnrolledAt.Unix()), limit, missing[:0]) // the leader's clock may be ahead
+		missing = r.Missing
 		r.Scanned = m.lastScan.at
 		r.ServicesUnknown = m.lastScan.servicesUnknown
 		if r.Restart != "" {
@@ -91,8 +93,9 @@ func restartWords(inv *api.Inventory) string {
 	return inv.Restart()
 }
 
-func (m *machine) record(now int64, limitDays float64) *Record {
-	r := &Record{}
+// record appends the missing updates to missing.
+func (m *machine) record(now int64, limitDays float64, missing []Update) *Record {
+	r := &Record{Missing: missing}
 	s, _, since := m.at(now, limitDays)
 	r.Overdue = s == overdue
 	m.addUpdates(r, now)
@@ -110,15 +113,19 @@ func (m *machine) record(now int64, limitDays float64) *Record {
 }
 
 func (m *machine) addUpdates(r *Record, now int64) {
-	r.Missing = slices.Grow(r.Missing, countFixes(m.Open))
 	for _, g := range m.Open {
-		for _, f := range g.fixes {
+		for i := range g.fixes {
+			f := &g.fixes[i]
 			u := Update{PackageVersion: api.PackageVersion{Name: f.Name, Arch: f.Arch, Version: f.Version}, needed: f.Needed}
-			u.Kept = f.at(now).Kept
+			u.Kept = f.keptAt(now)
 			u.Since = utc(g.Since)
-			a := m.exception(f, now)
+			if len(m.exceptions) == 0 { // the usual case, which must be quick
+				r.Missing = append(r.Missing, u)
+				continue
+			}
+			a := m.exception(*f, now)
 			if a == nil {
-				u.Since = utc(m.clockStart(&g, f, now))
+				u.Since = utc(m.clockStart(&g, *f, now))
 				r.Missing = append(r.Missing, u)
 				continue
 			}

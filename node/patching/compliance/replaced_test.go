@@ -46,7 +46,7 @@ func TestNewMachineDoesNotInheritTheStanding(t *testing.T) {
 
 func TestReplacedMachineKeepsItsHistory(t *testing.T) {
 	t.Parallel()
-	h := &history{sets: map[string][]fix{}, scanRecords: map[string]scanRecord{}, closed: map[string][]gap{}}
+	h := &history{standings: standings{sets: map[string][]fix{}, scanRecords: map[string]scanRecord{}}, closed: map[string][]gap{}}
 	a := &api.Agent{ID: "till", Region: "eu", EnrolledAt: utc(on(1))}
 	record := func(scans ...*scan) {
 		h.scanRecords[a.ID], _ = h.scanRecords[a.ID].following(a)
@@ -106,7 +106,7 @@ func TestEnrollingAgainKeepsTheOverdueDays(t *testing.T) {
 		"has not restarted": {unrestarted(3), unrestarted(20), on(2)},
 		"has restarted":     {unrestarted(3), found(20, "2", ""), 0},
 	} {
-		h := &history{sets: map[string][]fix{}, scanRecords: map[string]scanRecord{}, closed: map[string][]gap{}}
+		h := &history{standings: standings{sets: map[string][]fix{}, scanRecords: map[string]scanRecord{}}, closed: map[string][]gap{}}
 		a := &api.Agent{ID: "till"}
 		enrol := func(date int, scans ...*scan) {
 			a.EnrolledAt = utc(on(date))

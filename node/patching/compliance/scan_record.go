@@ -47,11 +47,16 @@ type fix struct {
 
 // at returns the fix as it was at a time.
 func (f fix) at(at int64) fix {
-	if at < f.KeptSince || (f.KeptUntil != 0 && at >= f.KeptUntil) {
-		f.Kept = ""
-	}
+	f.Kept = f.keptAt(at)
 	f.KeptSince, f.KeptUntil = 0, 0
 	return f
+}
+
+func (f *fix) keptAt(at int64) api.KeptCause {
+	if at < f.KeptSince || (f.KeptUntil != 0 && at >= f.KeptUntil) {
+		return ""
+	}
+	return f.Kept
 }
 
 // continuing returns the fix of a new scan with what is known about its earlier form.

@@ -22,7 +22,7 @@ func (sc *scan) pinned() *scan {
 
 // scanned returns a machine that had a standing, and then these scans.
 func scanned(s scanRecord, exceptions []api.Acceptance, scans ...*scan) machine {
-	h := &history{sets: map[string][]fix{}, scanRecords: map[string]scanRecord{"a1": s}, closed: map[string][]gap{}}
+	h := &history{standings: standings{sets: map[string][]fix{}, scanRecords: map[string]scanRecord{"a1": s}}, closed: map[string][]gap{}}
 	for _, sc := range scans {
 		next, closed := h.scanRecords["a1"].advance(sc, sc.at)
 		h.put("a1", next, closed)
