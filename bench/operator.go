@@ -35,7 +35,7 @@ var openOverview = suite{
 	about: `The fleet and the rollout are those of the section before. The machines poll only once an hour, because the cost of
 their polls would vary by more than that of the page.`,
 	method: `The figure is the node's processor time in three minutes with the page open, minus that of the time before. At this size
-the page asks for events and health every 15 s, for the machines every minute, and for the trend every three minutes.`,
+the page asks for events and health every 15 s, for the machines every 90 s, and for the trend every three minutes.`,
 	command: "REDFLAG_FLEET=overview " + goTest("./e2e/scale", "TestOpenOverview"),
 	rows:    []string{"node without a tab, of a core", "an open tab adds, of a core"},
 }

@@ -48,7 +48,7 @@ function list<R>(path: string, every = 5000, enabled = true) {
 }
 
 /** The pauses for each machine of the fleet, in ms, after answers whose cost grows with it. */
-const costly = 6;
+const costly = 9;
 const cheap = 1.5;
 
 /** paced makes a query pause longer in a large fleet, so that an open page costs the node little. */
@@ -137,7 +137,7 @@ export const queries = {
   packageAgents: (f: PackageFilter, after = '') => list<T.Page<T.PackageAgent>>(`/v1/packages/agents${search({ ...f, after, limit: 50 })}`, 30_000),
   compliance: (select: string[], by: string, days: number) => list<T.Compliance>(`/v1/compliance${search({ select, by, days })}`, 60_000),
   /** The warning of a trend is about its figures alone, so it comes with them. */
-  trend: (days: number) => paced(3 * costly, queryOptions({
+  trend: (days: number) => paced(2 * costly, queryOptions({
     queryKey: ['compliance', 'trend', days],
     queryFn: async ({ signal }) => {
       const { answer, warning } = await exchange('GET', `/v1/compliance${search({ days, only: 'days' })}`, undefined, signal);
