@@ -10,9 +10,9 @@ import (
 	"redflag/internal/testing/tier"
 )
 
-// publishAndImport gives a copy of this checkout a module path, and builds a program of another
-// module against it. git is redirected from the host to the copy, and may not use the network.
-const publishAndImport = `
+// publish gives a copy of this checkout a module path, and enters the directory of a user.
+// git is redirected from the host to the copy, and may not use the network.
+const publish = `
 module=example.invalid/owner/redflag.git
 export GIT_CONFIG_GLOBAL=$1/gitconfig
 git config --global user.name test
@@ -40,6 +40,9 @@ git tag v1.0.0
 cd "$1/user"
 export GOPROXY="file://$(go env GOMODCACHE)/cache/download" GOPRIVATE=$module GONOPROXY=$module GOSUMDB=off
 export GOMODCACHE=$1/modules GOFLAGS="${GOFLAGS:-} -modcacherw" CGO_ENABLED=0
+`
+
+const importAPI = `
 go mod init example.invalid/user
 cat >main.go <<END
 package main
@@ -52,14 +55,31 @@ go get $module/api@v1.0.0
 go run .
 `
 
-func TestOtherModulesImportTheAPI(t *testing.T) {
-	t.Parallel()
-	tier.CI(t, "compiles another module")
+const installAndRun = `
+GOBIN=$PWD go install $module/cmd/redflag@v1.0.0
+./redflag version
+./redflag demo --once
+`
+
+// asUser publishes the module, and returns the output of a user's script.
+func asUser(t *testing.T, script string) string {
+	t.Helper()
 	tier.Programs(t, "bash", "git", "make", "tar")
 	if _, err := os.Stat("../.git"); err != nil {
 		tier.Missing(t, "this is no checkout of git")
 	}
-	output, err := exec.CommandContext(t.Context(), "bash", "-ec", publishAndImport, "bash", t.TempDir()).CombinedOutput()
+	output, err := exec.CommandContext(t.Context(), "bash", "-ec", publish+script, "bash", t.TempDir()).CombinedOutput()
 	require.NoError(t, err, string(output))
-	require.Contains(t, string(output), "the rate is 8mbit")
+	return string(output)
+}
+
+func TestOtherModulesImportTheAPI(t *testing.T) {
+	t.Parallel()
+	tier.CI(t, "compiles another module")
+	require.Contains(t, asUser(t, importAPI), "the rate is 8mbit")
+}
+
+func TestGoInstallGivesABinaryWithItsVersion(t *testing.T) {
+	tier.Release(t, "compiles the whole program again")
+	require.Regexp(t, `(?m)^redflag 1\.0\.0\b[^.]`, asUser(t, installAndRun))
 }

@@ -19,13 +19,10 @@ import (
 	"redflag/internal/base/durable"
 )
 
-// version is set at link time.
-var version = "dev"
-
 func main() {
-	durable.Version = version
+	durable.Version = ownVersion()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	root := command.New(version)
+	root := command.New(durable.Version)
 	err := daemon.HandOver(root, os.Args[1:])
 	if err == nil {
 		_, err = command.Run(ctx, root, nil, os.Args[1:])
