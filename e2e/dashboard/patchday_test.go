@@ -179,7 +179,7 @@ func (b *browser) readsWait(m *harness.Mesh, till *harness.PrivateRoot, opens st
 	b.seeRow("dry run of updates", "finished")
 
 	b.click("Upcoming")
-	b.see("No change can begin in this period")
+	b.see("No rollout has a change planned in this period")
 	b.click("Next week")
 	b.see("patches 2027.01 on 1 machine")
 	b.see("11:00")

@@ -74,7 +74,7 @@ function Timeline({ upcoming: u, find }: { upcoming: Upcoming; find: string }) {
       {stopped.length > 0 && <Card title="Waiting for a person" flush><SlotList slots={slotsOf(stopped)} /></Card>}
       <Card title="Timeline" flush actions={<Text size="xs" c="dimmed">Times in {browserZone}</Text>}>
         {changes.length === 0
-          ? <Empty title={find ? 'No site or machine with this name changes in this period' : 'No change can begin in this period'}>New rollouts, and those that an operator resumes, can add changes.</Empty>
+          ? <Empty title={find ? 'No site or machine with this name changes in this period' : 'No rollout has a change planned in this period'}>A patch day, a new rollout or a resumed one can add changes.</Empty>
           : <><Strip changes={changes} from={u.from} until={u.until} /><SlotList slots={slotsOf(changes)} /></>}
       </Card>
       {u.policies && <Policies policies={u.policies} />}
