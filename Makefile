@@ -87,7 +87,8 @@ COMPUTING  := $(if $(filter release,$(REDFLAG_TESTS)),,./internal/deltas/rebuild
 CONCURRENT  = $(filter-out ./e2e/% $(COMPUTING),$(patsubst %/,%,$(sort $(dir $(shell \
   grep -lE $(STARTS_GO) /dev/null $(ALL_TESTED:%=%/*.go))))))
 # Outside of e2e, make test runs all tests of the packages that are not among these.
-TIERED      = $(shell go list -e -test -f '{{if eq .Name "main"}}{{range .Deps}}{{if eq . "$(shell go list -m)/internal/tier"}}{{$$.Dir}}{{end}}{{end}}{{end}}' ./... | $(RELATIVE))
+TIER        = $(or $(shell go list ./internal/testing/tier),$(error The package tier has moved))
+TIERED      = $(shell go list -e -test -f '{{if eq .Name "main"}}{{range .Deps}}{{if eq . "$(TIER)"}}{{$$.Dir}}{{end}}{{end}}{{end}}' ./... | $(RELATIVE))
 SHORT       = $(filter-out ./e2e/%,$(ALL_TESTED)) ./e2e/rollouts ./e2e/simulation
 FULL        = $(filter-out $(APART) $(CONCURRENT),$(filter ./e2e/% $(TIERED),$(ALL_TESTED)))
 # .ci/run has a step for the simulation.
