@@ -62,9 +62,11 @@ func (ro *Rollouts) foresee(e state.CreateRollout, members *roaring.Bitmap, now 
 	if e.Renews {
 		deadline = now.Add(time.Duration(api.DefaultExpiry))
 	}
-	s := newSchedule(e.Plan, waves, calendarsOf(st, e.Kind, e.Plan, members, roaring.New(), unseen).all, now, deadline)
+	calendars := calendarsOf(st, e.Kind, e.Plan, members, roaring.New(), unseen).all
+	s := newSchedule(e.Plan, waves, calendars, now, deadline)
 	warnings := []string{
 		ro.neverOpen(s), ro.tooLate(&e, s, len(waves), now), ro.lowersAssignment(&e, members), ro.unproven(&e, waves, members),
+		ro.rollbackWaits(&e, calendars, now),
 	}
 	warnings = append(warnings, ro.emptyWaves(e.Plan, members)...)
 	warnings = append(warnings, waits.Warnings(slices.Concat(e.Plan.Windows, e.Plan.FetchWindows), api.Settings{}, now)...)
@@ -112,6 +114,25 @@ func (ro *Rollouts) neverOpen(s *schedule) string {
 	}
 	return fmt.Sprintf("the rollout's windows never meet the maintenance.windows of %s, so it %s; use another --window, or change the setting: %s",
 		ro.machines(s.never), effect, ro.explainOne(s.never))
+}
+
+// rollbackWaits names the machines that keep the bad version until their windows open. Whoever gives a rollback
+// windows of its own expects it to wait.
+func (ro *Rollouts) rollbackWaits(e *state.CreateRollout, calendars []*calendar, now time.Time) string {
+	if e.Kind != api.KindRollback || len(e.Plan.Windows) > 0 {
+		return ""
+	}
+	closed := roaring.New()
+	for _, c := range calendars {
+		if c.Closed(now).Code == waits.Window {
+			closed.Or(c.agents)
+		}
+	}
+	if closed.IsEmpty() {
+		return ""
+	}
+	return fmt.Sprintf(`the rollback waits for the maintenance window of %s; to open a machine's window for an hour: redflag settings set "%s=daily 00:00-24:00" --agent %s --for 1h`,
+		ro.machines(closed), api.SettingWindows, ro.names(closed)[0])
 }
 
 func (ro *Rollouts) tooLate(e *state.CreateRollout, s *schedule, waves int, now time.Time) string {

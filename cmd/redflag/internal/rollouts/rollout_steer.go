@@ -45,7 +45,8 @@ earlier version is known, agents keep what they have. "redflag rollout show" lis
 still have the version.
 
 The rollback keeps the rollout's --per-site and --per-label, unless you give others or --per-site 0.
-It keeps nothing else of its plan, such as its windows.` + blocksHelp
+It keeps nothing else of its plan, such as its --window. But each machine waits for its own maintenance
+window, and the command then says how to open it.` + blocksHelp
 	rollback.Flags().StringVar(&back.ID, "rollout-id", "", rolloutIDHelp)
 	rollback.Flags().Bool("watch", false, watchHelp)
 	rollback.PreRunE = func(*cobra.Command, []string) (err error) {
