@@ -59,7 +59,7 @@ func startEnrolled(cmd *cobra.Command, s *system.System, o service.Options) (ser
 	}
 	result, err := service.Install(cmd.Context(), o)
 	result.Done += ", and scans for missing updates"
-	result.Next = "when all machines are enrolled, set up regular patching on your computer: redflag patches setup"
+	result.Next = "if you have not set up patching yet, enrol all machines, and then run on your computer: redflag patches setup"
 	return result, err
 }
 

@@ -18,7 +18,10 @@ func newAgentsRevoke() *cobra.Command {
 		Long: `Revoke an agent: nodes and peers refuse its certificate.
 
 Nodes refuse the agent at once, and peers after their next poll. To give its place and
-its labels to another machine, use redflag token create --replaces ID, before or afterwards.`,
+its labels to another machine, use redflag token create --replaces ID, before or afterwards.
+
+A revoked agent no longer counts as a machine, and gets no updates. "redflag agents" keeps its row,
+marked as revoked, so that you can still read its history.`,
 		Example: "  redflag agents revoke kiosk-17 --reason stolen",
 		Args:    cli.ExactArgs("ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -124,7 +124,6 @@ func (s *setup) startTimer(ctx context.Context) error {
 		return err
 	}
 	s.sayf("The timer has started. Leave this computer on for the next few minutes, until the first run has finished. It must also be on during patch days.")
-	s.sayf("The first rollout installs the updates that are missing today. It is named after the most recent patch day of your schedule, so its name may show an earlier date.")
 	s.sayf("This computer may sleep at night: rollouts that have started continue without it, and the timer makes up for a missed run within an hour after the computer wakes.")
 	s.sayf("To put the timer on a computer that is always on, use redflag patches setup --out DIR.")
 	s.sayf("  the timer's log: sudo journalctl -u redflag-patches")
@@ -176,6 +175,7 @@ func (s *setup) printPreview(r *policyReport, runner *policy.Runner) {
 	case r.Result == policy.Due && r.Set == "":
 		s.sayf("The timer's next run does not wait for patch day: it would approve %s.", cli.Counted(len(r.Draft.Set.Packages), "package"))
 		runner.Show(r.Draft, nil)
+		s.sayf("Its rollout is named after the most recent patch day of your schedule, so the name may show an earlier date.")
 	default:
 		r.print(s.cmd, runner)
 		return
