@@ -96,7 +96,7 @@ CI_FULL     = $(filter-out ./e2e/simulation,$(FULL))
 # Otherwise make would compute the list for the environment of every recipe.
 unexport PACKAGES
 
-.PHONY: test test-race test-full test-dashboard test-manual test-booted test-booted-upgrade test-platforms test-upgrade test-release platforms other-xz
+.PHONY: test test-race test-full test-dashboard test-manual test-website test-booted test-booted-upgrade test-platforms test-upgrade test-release platforms other-xz
 test: SUMMARY := --hide-summary=skipped
 test: $(TESTERS) ## Run the quick tests, and reuse the results of unchanged packages; needs no root (PACKAGES=./api)
 	@$(call RUN_TESTS,REDFLAG_TESTS=,-short,$(call in-order,$(or $(PACKAGES),$(SHORT))),$$((3 * $(CORES))))
@@ -134,6 +134,11 @@ test-dashboard: dashboard $(GOBIN)/provider e2e/provider/npm/node_modules $(TEST
 test-manual: package $(GOBIN)/provider $(TESTERS) ## Type the manual on machines with the package (root)
 	@$(call RUN_TESTS,REDFLAG_MANUAL=1,-timeout 45m -parallel $$((5 * $(CORES) / 2)),./e2e/manual)
 
+LAST_RELEASE := f9356806
+test-website: $(TESTERS) ## Release the last version and HEAD with a throw-away key, and install both from a web server (root)
+	packaging/trial.sh $(LAST_RELEASE) bin/website
+	@$(call RUN_TESTS,REDFLAG_WEBSITE=$(CURDIR)/bin/website,-run '^TestWebsite',./e2e/manual ./e2e/release)
+
 BOOTED ?= /var/cache/redflag-tests/booted
 test-booted: package ## Patch virtual machines, with reboots and power cuts (root; run .ci/install booted first)
 	e2e/qemutest/image.sh $(BOOTED)
@@ -158,7 +163,7 @@ bin/xz/%:
 	micromamba create --yes --quiet --prefix $(CURDIR)/$@ --channel conda-forge xz=$*
 
 # The parts test what the Go of releases builds. One package at a time, because the long forms also require rates.
-PARTS := test test-race test-full $(SLOW:%=test-e2e-%) test-dashboard test-platforms test-manual soak simulate $(MONTHS:%=simulate-%) test-booted test-booted-upgrade vulncheck
+PARTS := test test-race test-full $(SLOW:%=test-e2e-%) test-dashboard test-platforms test-manual test-website soak simulate $(MONTHS:%=simulate-%) test-booted test-booted-upgrade vulncheck
 test-release: export REDFLAG_TESTS := release
 test-release: old-binaries other-xz bin/releases/packages-b90709c bin/releases/packages-df8abc3d ## Run the long forms of all tests, as a release requires (root; run .ci/run first; PARTS=test-full)
 	.ci/root trixie && .ci/root testing

@@ -43,3 +43,14 @@ func SignedRelease(t *testing.T, url string) string {
 	require.NoError(t, err, "%s", out)
 	return dir
 }
+
+// Website returns the directory that make test-website has filled with two web sites. "previous" has the last release,
+// and "next" also has this one.
+func Website(t *testing.T) string {
+	t.Helper()
+	dir := os.Getenv("REDFLAG_WEBSITE")
+	if dir == "" {
+		t.Skip("make test-website runs this test")
+	}
+	return dir
+}
