@@ -61,7 +61,7 @@ func handsOver(r *reader) {
 		require.Contains(r.t, root, `"signatures":[{"keyid":"`+bobsRootKey)
 		require.NotContains(r.t, root, yourRootKey)
 	}
-	bob.run("sudo systemctl start redflag-patches; sudo systemctl is-active redflag-patches.timer redflag-notify")
+	bob.run("sudo systemctl start redflag-patches; sudo systemctl is-active redflag-patches.timer; sudo systemctl is-active redflag-notify")
 	s.server.run("systemctl is-active redflag-standby")
 	bob.await("redflag status", "(?s)^Nothing needs attention.*alerts are sent from 2 places")
 }

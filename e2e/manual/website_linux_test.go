@@ -93,7 +93,7 @@ func TestWebsiteInstallsOnlyWhatIsSigned(t *testing.T) {
 	}
 }
 
-// TestWebsiteUpgradesAFleet sets up the tutorial's fleet with the last release, and follows the upgrade guide.
+// TestWebsiteUpgradesAFleet sets up the tutorial's fleet with the last release, and upgrades its packages in the guide's order.
 func TestWebsiteUpgradesAFleet(t *testing.T) {
 	w := newWebsite(t, "previous")
 	s := newShop(w.reader)
@@ -126,7 +126,8 @@ func TestWebsiteUpgradesAFleet(t *testing.T) {
 
 	// The keys, the policy and the payload of the last release still work.
 	s.source.run("sh distribution.sh openssl=3.0.23-1")
-	you.run("systemctl is-active redflag-patches.timer redflag-notify; redflag patches fix openssl --yes")
+	you.run("systemctl is-active redflag-patches.timer; systemctl is-active redflag-notify")
+	you.run("redflag patches fix openssl --yes")
 	for _, till := range tills {
 		require.Equal(t, "3.0.23-1", till.version("openssl"))
 	}

@@ -78,6 +78,7 @@ func (ro *Rollouts) RollBack(r *http.Request, req api.RollbackRequest) (any, err
 	}
 	entry := state.NewRollback(req, of, members)
 	warnings := append(ro.foresee(entry, holders, time.Now()), withoutFailureLimit(entry)...)
+	warnings = append(warnings, ro.rollbackWaits(r.Context(), &entry, holders)...)
 	if n := ro.replica.State().CountUnableToRollBack(of.ID, holders); n > 0 {
 		warnings = append(warnings, fmt.Sprintf("%d of the machines with the set %s keep its packages: they have installed another set since, and only the last one can be rolled back", n, of.Version))
 	}

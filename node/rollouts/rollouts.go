@@ -119,6 +119,7 @@ func (ro *Rollouts) Create(r *http.Request, req api.CreateRolloutRequest) (any, 
 	warnings = append(warnings, ofSet...)
 	warnings = append(warnings, ro.foresee(entry, members, time.Now())...)
 	warnings = append(warnings, withoutFailureLimit(entry)...)
+	warnings = append(warnings, ro.rollbackWaits(r.Context(), &entry, members)...)
 	created, err := ro.addRollout(r.Context(), entry)
 	if err == nil {
 		web.Warn(r.Context(), append(ro.replica.Unknown(r.Context(), entry.Selector), warnings...)...)

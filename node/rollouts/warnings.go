@@ -45,6 +45,7 @@ func (ro *Rollouts) Preview(ctx context.Context, req api.CreateRolloutRequest, l
 	now := time.Now()
 	estimate.Warnings = append(estimate.Warnings, ro.foresee(e, members, now)...)
 	estimate.Warnings = append(estimate.Warnings, withoutFailureLimit(e)...)
+	estimate.Warnings = append(estimate.Warnings, ro.rollbackWaits(ctx, &e, members)...)
 	calendars := calendarsOf(ro.replica.State(), e.Kind, e.Plan, members, roaring.New(), ro.survey(ctx).sighting)
 	estimate.Waves, estimate.End = forecastOfPlan(e.Plan, waves, calendars, now)
 	return nil
@@ -62,11 +63,9 @@ func (ro *Rollouts) foresee(e state.CreateRollout, members *roaring.Bitmap, now 
 	if e.Renews {
 		deadline = now.Add(time.Duration(api.DefaultExpiry))
 	}
-	calendars := calendarsOf(st, e.Kind, e.Plan, members, roaring.New(), unseen).all
-	s := newSchedule(e.Plan, waves, calendars, now, deadline)
+	s := newSchedule(e.Plan, waves, calendarsOf(st, e.Kind, e.Plan, members, roaring.New(), unseen).all, now, deadline)
 	warnings := []string{
 		ro.neverOpen(s), ro.tooLate(&e, s, len(waves), now), ro.lowersAssignment(&e, members), ro.unproven(&e, waves, members),
-		ro.rollbackWaits(&e, calendars, now),
 	}
 	warnings = append(warnings, ro.emptyWaves(e.Plan, members)...)
 	warnings = append(warnings, waits.Warnings(slices.Concat(e.Plan.Windows, e.Plan.FetchWindows), api.Settings{}, now)...)
@@ -116,23 +115,24 @@ func (ro *Rollouts) neverOpen(s *schedule) string {
 		ro.machines(s.never), effect, ro.explainOne(s.never))
 }
 
-// rollbackWaits names the machines that keep the bad version until their windows open. Whoever gives a rollback
+// rollbackWaits warns of the machines that keep the bad version until their windows open. Whoever gives a rollback
 // windows of its own expects it to wait.
-func (ro *Rollouts) rollbackWaits(e *state.CreateRollout, calendars []*calendar, now time.Time) string {
+func (ro *Rollouts) rollbackWaits(ctx context.Context, e *state.CreateRollout, members *roaring.Bitmap) []string {
 	if e.Kind != api.KindRollback || len(e.Plan.Windows) > 0 {
-		return ""
+		return nil
 	}
+	now := time.Now()
 	closed := roaring.New()
-	for _, c := range calendars {
+	for _, c := range calendarsOf(ro.replica.State(), e.Kind, e.Plan, members, roaring.New(), ro.survey(ctx).sighting).all {
 		if c.Closed(now).Code == waits.Window {
 			closed.Or(c.agents)
 		}
 	}
 	if closed.IsEmpty() {
-		return ""
+		return nil
 	}
-	return fmt.Sprintf(`the rollback waits for the maintenance window of %s; to open a machine's window for an hour: redflag settings set "%s=daily 00:00-24:00" --agent %s --for 1h`,
-		ro.machines(closed), api.SettingWindows, ro.names(closed)[0])
+	open := fmt.Sprintf(`redflag settings set "%s=daily 00:00-24:00" --agent %s --for 1h`, api.SettingWindows, ro.names(closed)[0])
+	return []string{"the rollback waits for the maintenance window of " + ro.machines(closed) + "; to open a machine's window for an hour: " + open}
 }
 
 func (ro *Rollouts) tooLate(e *state.CreateRollout, s *schedule, waves int, now time.Time) string {

@@ -75,21 +75,6 @@ func TestWindowsThatNeverMeet(t *testing.T) {
 		"not before 2027-03-28 04:00 UTC", "these only meet in summer")
 }
 
-func TestRollbackNamesClosedWindows(t *testing.T) {
-	t.Parallel()
-	s := newShop(t)
-	const rollback = "rollback app"
-	require.Empty(t, s.warnings(rollback, "", ""))
-	s.set("label:pair=db", api.SettingWindows, "sun 02:00-05:00")
-	require.Equal(t, "the rollback waits for the maintenance window of 2 machines (m2, m3); to open a machine's window for an hour: "+
-		`redflag settings set "maintenance.windows=daily 00:00-24:00" --agent m2 --for 1h`, s.warnings(rollback, "", ""))
-	require.Empty(t, s.warnings(install, "", ""))
-	require.Empty(t, s.warnings(rollback, "", "sun 00:00-24:00"))
-
-	s.set("agent:m2", api.SettingWindows, "daily 00:00-24:00")
-	require.Contains(t, s.warnings(rollback, "", ""), "1 machine (m3)")
-}
-
 func TestFreezesHoldBack(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)

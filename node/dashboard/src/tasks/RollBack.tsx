@@ -37,7 +37,7 @@ export function RollBack({ rollout: r, ...button }: { rollout: Rollout } & Butto
       body={(
         <Stack gap="sm">
           <Text size="sm">
-            This rollout went to <Reach selector={r.selector} />. No further machine gets {rolloutName(r)} from it.{' '}
+            The target of this rollout is <Reach selector={r.selector} />. No further machine gets {rolloutName(r)} from it.{' '}
             {changed(r) > 0
               ? <><b>{plural(changed(r), 'machine')}</b> in {regionsOf(r)} {changed(r) === 1 ? 'returns' : 'return'} to the version before, and so does each that got it later.</>
               : 'Each machine that got it later returns to the version before.'}
