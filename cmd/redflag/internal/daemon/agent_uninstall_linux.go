@@ -158,7 +158,7 @@ func (u *uninstall) describeUpdates(ctx context.Context) {
 	updaters := slices.DeleteFunc(u.machine.Updaters(ctx), func(name string) bool { return name == waits.Snapd })
 	switch {
 	case len(updaters) > 0:
-		fmt.Fprintf(u.out, "Its automatic updates are on (%s).\n", updaters[0])
+		fmt.Fprintf(u.out, "Its automatic updates are on (%s). They also install packages that you have excluded in RedFlag, unless you hold those here.\n", updaters[0])
 	case u.machine.Manager() != nil:
 		fmt.Fprintf(u.out, "Its automatic updates are off, so nothing patches it now. To switch them on, %s.\n", u.howToSwitchOn())
 	}
