@@ -37,6 +37,17 @@ func SetAfter(version string) (set string, ok bool) {
 	return strings.CutPrefix(version, prefix+beforeSet)
 }
 
+// Text returns a version for people, to whom the results of Adopted and Before mean nothing.
+func Text(version string) string {
+	if set, ok := SetAfter(version); ok {
+		return "the state before " + set
+	}
+	if IsAdopted(version) {
+		return "the state before the install"
+	}
+	return version
+}
+
 // AgentNumber returns the version that an agent prints, or "0" if that has no order. Versions
 // before 1.0.0 print a commit, which may begin with any number.
 func AgentNumber(printed string) string {

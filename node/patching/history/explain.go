@@ -7,6 +7,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/distro/sources"
+	"redflag/internal/wire/ownversion"
 	"redflag/node/patching/inventory"
 )
 
@@ -106,7 +107,7 @@ func (m *machine) set(version string, c *inventory.Change) patchSet {
 		m.sets[version] = set
 	}
 	if set == nil {
-		m.doubt(c.At, "node "+m.history.Replica.ID+" cannot read the patch set "+versionText(version)+", so its packages show as changed otherwise")
+		m.doubt(c.At, "node "+m.history.Replica.ID+" cannot read the patch set "+ownversion.Text(version)+", so its packages show as changed otherwise")
 	}
 	return set
 }

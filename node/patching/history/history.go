@@ -104,7 +104,7 @@ func (h *History) changesOf(ctx context.Context, agent string) []inventory.Chang
 func withPackages(entry api.MachineChange, packages []inventory.Changed) api.MachineChange {
 	for _, p := range packages {
 		if p.Kind == api.PackagePayload {
-			p.From, p.To = versionText(p.From), versionText(p.To)
+			p.From, p.To = ownversion.Text(p.From), ownversion.Text(p.To)
 		}
 		// A patch set is no package, and a payload of type deb is listed as its package already.
 		if p.Kind != api.PackagePayload || p.Name != api.PatchesArtifact && !slices.ContainsFunc(packages, func(o inventory.Changed) bool {
@@ -117,17 +117,6 @@ func withPackages(entry api.MachineChange, packages []inventory.Changed) api.Mac
 		return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.Arch, b.Arch))
 	})
 	entry.More = max(0, len(entry.Packages)-maxPackages)
-	entry.Packages, entry.Version = entry.Packages[:len(entry.Packages)-entry.More], versionText(entry.Version)
+	entry.Packages, entry.Version = entry.Packages[:len(entry.Packages)-entry.More], ownversion.Text(entry.Version)
 	return entry
-}
-
-// versionText returns the version of a payload for people.
-func versionText(version string) string {
-	if set, ok := ownversion.SetAfter(version); ok {
-		return "the state before " + set
-	}
-	if ownversion.IsAdopted(version) {
-		return "the state before"
-	}
-	return version
 }

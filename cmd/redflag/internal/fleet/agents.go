@@ -12,6 +12,7 @@ import (
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/cmd/redflag/internal/rollouts"
+	"redflag/internal/wire/ownversion"
 )
 
 func newAgentsCommand() *cobra.Command {
@@ -109,7 +110,7 @@ func agentRow(a api.Agent) []string {
 	row := []string{a.ID, a.Region, cli.OrDash(cli.LabelText(a.Labels)), "silent", "never", "-", cli.OrDash(conditionOf(a).Code.Words()), "-", "-"}
 	if p := a.Presence; p != nil {
 		row[3], row[4], row[5] = string(p.Activity), cli.Ago(p.LastPoll), p.Node
-		row[7], row[8] = cli.OrDash(obstaclesCell(p)), cli.OrDash(installedCell(p))
+		row[7], row[8] = cli.OrDash(obstaclesCell(p)), cli.OrDash(installedCell(p, installedInWords))
 	}
 	if !a.RevokedAt.IsZero() {
 		row[3] = "revoked"
@@ -126,7 +127,7 @@ func agentCSV(r *cli.Row, a api.Agent) {
 	r.Add("last_poll", p.LastPoll)
 	r.Add("node", p.Node)
 	r.Add("not_ready", obstaclesCell(p))
-	r.Add("installed", installedCell(p))
+	r.Add("installed", installedCell(p, installedText))
 	r.Add("agent_version", p.Version)
 	c := conditionOf(a)
 	r.Add("condition", c.Code)
@@ -162,10 +163,10 @@ func obstaclesCell(p *api.Presence) string {
 	return strings.Join(obstacles, ", ")
 }
 
-func installedCell(p *api.Presence) string {
+func installedCell(p *api.Presence, text func(api.Installed) string) string {
 	var installed []string
 	for _, i := range p.Installed {
-		installed = append(installed, installedText(i))
+		installed = append(installed, text(i))
 	}
 	return strings.Join(installed, ", ")
 }
@@ -177,4 +178,12 @@ func installedText(i api.Installed) string {
 		return i.Name + " " + i.Version + " (incomplete)"
 	}
 	return i.Name + " " + i.Version
+}
+
+// installedInWords is installedText for people. Scripts get the version as the agent has reported it.
+func installedInWords(i api.Installed) string {
+	if ownversion.IsAdopted(i.Version) {
+		i.Version = "(" + ownversion.Text(i.Version) + ")"
+	}
+	return installedText(i)
 }

@@ -87,11 +87,9 @@ func showPresence(p *api.Presence, line func(name, value string)) {
 	line("version", p.Version)
 	line("started by", p.StartedBy)
 	for _, i := range p.Installed {
-		text := installedText(i)
-		if ownversion.IsAdopted(i.Previous) {
-			text += " (previous: what the machine had before RedFlag)"
-		} else if i.Previous != "" {
-			text += " (previous: " + i.Previous + ")"
+		text := installedInWords(i)
+		if i.Previous != "" {
+			text += " (previous: " + ownversion.Text(i.Previous) + ")"
 		}
 		line("installed", text)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/wire/ownversion"
 )
 
 func newAgentsReadiness() *cobra.Command {
@@ -61,7 +62,7 @@ For packages of the operating system, see redflag patches.`,
 			return cli.ShowList(cmd, path, func(outdated []api.OutdatedArtifact) error {
 				rows := make([][]string, 0, len(outdated))
 				for _, a := range outdated {
-					rows = append(rows, []string{a.Name, a.Installed, a.Newest, strconv.Itoa(a.Agents), a.Example})
+					rows = append(rows, []string{a.Name, ownversion.Text(a.Installed), a.Newest, strconv.Itoa(a.Agents), a.Example})
 				}
 				return cli.PrintTable(cmd.OutOrStdout(), "No artifact is outdated. Artifacts are the software that you publish; for operating system updates, see redflag patches.", []string{"ARTIFACT", "INSTALLED", "NEWEST", "AGENTS", "EXAMPLE"}, rows)
 			})

@@ -29,6 +29,18 @@ func TestAgentRow(t *testing.T) {
 	require.Equal(t, []string{"idle", "5m ago", "eu1", "needs restart", "package locked", "app 1.4.0"}, row[3:])
 }
 
+func TestVersionsWithoutARolloutAreShownInWords(t *testing.T) {
+	const agent = `{"id":"a1","presence":{"activity":"idle","installed":[
+		{"name":"patches","version":"0.0.0-machine.before.2026-12","sha256":"e3b0"},
+		{"name":"app","version":"2","sha256":"e3b0","previous":"0.0.0-machine.1-2.3"}]}}`
+	table, _ := runAgents(t, agent)
+	require.Contains(t, table, "patches (the state before 2026-12)")
+	details, _ := runAgents(t, agent, "show", "a1")
+	require.Contains(t, details, "app 2 (previous: the state before the install)")
+	csv, _ := runAgents(t, agent, "--csv")
+	require.Contains(t, csv, "patches 0.0.0-machine.before.2026-12")
+}
+
 // runAgents runs "redflag agents" against a node that has one agent, and returns both outputs.
 func runAgents(t *testing.T, agent string, args ...string) (stdout, stderr string) {
 	t.Helper()

@@ -11,6 +11,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/wire/ownversion"
 )
 
 func newDesiredCommand() *cobra.Command {
@@ -85,7 +86,7 @@ func printDesiredOf(cmd *cobra.Command, client *api.Client, agent string) error 
 }
 
 func desiredRow(d api.Desired) []string {
-	installed, since, why := cli.OrDash(d.Installed), "-", "-"
+	installed, since, why := cli.OrDash(ownversion.Text(d.Installed)), "-", "-"
 	if d.Damaged {
 		installed += ", files are missing"
 	}
