@@ -95,7 +95,7 @@ git -c user.name=reader -c user.email=reader@example.invalid commit -qam 'Releas
 	you.run("cd dist")
 	p = r.open("release.md").with("amd64", "$(go env GOARCH)")
 	p.skipTo("sha256sum").through("sha256sum", you)
-	p.with("redflag_1.1.0", "redflag_1.0.0").skipTo("tar xf").through("tar xf", you)
+	p.with("redflag_1.2.0", "redflag_1.0.0").skipTo("tar xf").through("tar xf", you)
 	you.run("redflag-1.0.0/bin/redflag --version | grep 1.0.0; cd ..")
 	r.open("docs/releasing.md").skipTo("make module-path").through("make module-path", you)
 	you.run("go list example.org/owner/redflag/api")

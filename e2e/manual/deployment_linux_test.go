@@ -71,10 +71,10 @@ func notifies(you *machine) {
 	you.await("systemctl is-active redflag-notify", "^active")
 }
 
-// upgrades installs the same binary as the version 1.1.0.
+// upgrades installs the same binary as the version 1.2.0.
 func upgrades(you, kiosk *machine, nodes ...*machine) {
-	deb := "redflag_1.1.0-1_" + runtime.GOARCH + ".deb"
-	you.run(`dpkg-deb --raw-extract dist/*.deb next; sed -i 's/^Version: .*/Version: 9:1.1.0-1/' next/DEBIAN/control
+	deb := "redflag_1.2.0-1_" + runtime.GOARCH + ".deb"
+	you.run(`dpkg-deb --raw-extract dist/*.deb next; sed -i 's/^Version: .*/Version: 9:1.2.0-1/' next/DEBIAN/control
 dpkg-deb -Znone --build next ` + deb + `; install -D /usr/bin/redflag arm64/redflag; cp /usr/bin/redflag .
 redflag agents label kiosk-17 ring=canary`)
 	open := func() *bookmark { return you.open("upgrade.md").with("amd64", runtime.GOARCH) }
@@ -86,10 +86,10 @@ redflag agents label kiosk-17 ring=canary`)
 	}
 	you.run("cp .config/redflag/operator.json .")
 	// The fleet has one architecture.
-	open().with("arch arm64", "arch "+runtime.GOARCH).with("arch=arm64", "arch="+runtime.GOARCH).
+	open().with("arch=arm64", "arch="+runtime.GOARCH).
 		skipTo("restart").skipTo("redflag nodes").rest(you)
 	you.open("upgrade-notes.md").rest(you)
-	kiosk.run("dpkg-query --show redflag | grep 1.1.0-1")
+	kiosk.run("dpkg-query --show redflag | grep 1.2.0-1")
 }
 
 // losesNodes replaces eu1, and then recovers and restores the cluster from us1 alone.
