@@ -25,7 +25,7 @@ default ROLE/*. The holders of its keys then publish on their own, with redflag 
 roles match a path, the role that was created first is responsible for it.
 
 With --patch-sets-only the role can only choose among packages that machines verify with the
-keys of their own repositories. Its sets can have checks of the kinds unit and tcp, and
+keys of their own repositories. Its sets can have checks of the kinds unit, tcp and services, and
 its paths are patches/* by default. Give such a key to redflag patches run. While there is such
 a role, targets last as long as the root, so that redflag keys renew is due only once a year.
 
