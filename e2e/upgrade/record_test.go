@@ -95,7 +95,7 @@ func (r released) recordListings() {
 	for _, name := range append(strings.Fields(`agents agents-outdated nodes artifacts rollout-list commands settings settings-history
 		token-list operator-list audit regions metrics-updates keys-status ca-status pools health version desired
 		artifact-app artifact-run agent-kiosk-1 agent-kiosk-2 explain-kiosk-1 explain-kiosk-2`),
-		"events --state resolved", "patches accept") {
+		"events --state resolved", "patches accept", "patches exclude") {
 		out, errOut, _ := r.Try(append(commandOf(name), "--json")...) // health has an exit code of its own
 		var listing any
 		require.NoError(r.T, json.Unmarshal([]byte(out), &listing), "%s: %s%s", name, out, errOut)
