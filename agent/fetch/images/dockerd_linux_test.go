@@ -23,7 +23,9 @@ func startDocker(t *testing.T, root string, flags ...string) {
 	t.Helper()
 	require.NoError(t, os.WriteFile(filepath.Join(root, "docker"), []byte("#!/bin/sh\ncat ${0%/*}/mirrors\n"), 0o700))
 	t.Setenv("PATH", root+":"+os.Getenv("PATH"))
-	cmd := exec.CommandContext(t.Context(), "sh", append([]string{"-c", dockerd, "dockerd"}, flags...)...)
+	// A shell cannot trap a signal that it has inherited as ignored, as it does under nohup.
+	shell := []string{"--default-signal=HUP", "sh", "-c", dockerd, "dockerd"}
+	cmd := exec.CommandContext(t.Context(), "env", append(shell, flags...)...)
 	cmd.Dir = root
 	out, err := cmd.StdoutPipe()
 	require.NoError(t, err)
