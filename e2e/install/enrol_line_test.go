@@ -130,7 +130,7 @@ func TestMachineIsReplacedAndRemoved(t *testing.T) {
 	require.Error(t, err)
 	r.Must("systemctl is-active redflag-agent")
 	out = r.Must("echo yes | redflag agent uninstall")
-	require.Contains(t, out, "redflag agents revoke "+till)
+	require.Contains(t, out, "unless a new machine has taken this one's place, run on your computer: redflag agents revoke "+till)
 	r.Must("! test -e " + aptOff + " && ! dpkg --status redflag && ! systemctl is-active redflag-agent")
 	require.Equal(t, "/var/lib/redflag-agent", r.Must("find /etc /usr/bin /usr/lib /usr/local/bin /var/lib -maxdepth 3 -name '*redflag*'"))
 	require.Equal(t, "./artifacts/till/versions/1/till.bin", r.Must("cd /var/lib/redflag-agent && find . ! -type d"))

@@ -46,7 +46,7 @@ func deploysServices(r *reader) {
 	upgrades(you, kiosk, us1, eu1)
 	losesNodes(you, eu1, us1, spare)
 
-	removal.rest(us1)
+	removal.through("rm -rf", us1)
 	require.Empty(r.t, us1.run("find /etc /usr/bin /var/lib -maxdepth 4 -name '*redflag*'"))
 }
 

@@ -64,6 +64,15 @@ func handsOver(r *reader) {
 	bob.run("sudo systemctl start redflag-patches; sudo systemctl is-active redflag-patches.timer; sudo systemctl is-active redflag-notify")
 	s.server.run("systemctl is-active redflag-standby")
 	bob.await("redflag status", "(?s)^Nothing needs attention.*alerts are sent from 2 places")
+
+	leavesNothingBehind(bob)
+}
+
+// leavesNothingBehind removes RedFlag from an operator's computer that runs the timer and the notifier.
+func leavesNothingBehind(computer *machine) {
+	computer.open("uninstall.md").skipTo("rm -rf /var/lib/private/redflag-node").skipTo("apt purge").rest(computer)
+	require.Empty(computer.t, computer.run("sudo find /etc /usr/bin /var/lib /var/cache ~/.config ~/.cache -maxdepth 4 -name '*redflag*' ! -path '/var/cache/redflag-tests*'"))
+	require.Empty(computer.t, computer.run("sudo systemctl list-units --state active --no-legend 'redflag*'"))
 }
 
 func (m *machine) ownRootKey() string {

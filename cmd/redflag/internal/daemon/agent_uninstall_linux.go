@@ -108,7 +108,8 @@ func (u *uninstall) run(ctx context.Context) error {
 		}
 	}
 	u.describeUpdates(ctx)
-	fmt.Fprintf(u.out, "  next: so that this machine is not reported as silent, run on your computer: redflag agents revoke %s\n", id)
+	// After a replacement the ID belongs to the new machine, and only the nodes know of that.
+	fmt.Fprintf(u.out, "  next: unless a new machine has taken this one's place, run on your computer: redflag agents revoke %s\n", id)
 	return nil
 }
 
