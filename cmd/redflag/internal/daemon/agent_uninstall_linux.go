@@ -108,6 +108,7 @@ func (u *uninstall) run(ctx context.Context) error {
 		}
 	}
 	u.describeUpdates(ctx)
+	fmt.Fprintln(u.out, "This machine will be reported as silent until it is revoked or replaced.")
 	// After a replacement the ID belongs to the new machine, and only the nodes know of that.
 	fmt.Fprintf(u.out, "  next: unless a new machine has taken this one's place, run on your computer: redflag agents revoke %s\n", id)
 	return nil
