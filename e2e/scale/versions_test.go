@@ -13,7 +13,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/theupdateframework/go-tuf/v2/metadata"
-	"golang.org/x/sys/unix"
 
 	"redflag/api"
 	"redflag/e2e/harness"
@@ -28,7 +27,6 @@ import (
 // TestManyVersions: 1,000 versions, each with a delta, cost a machine and a node little more than ten.
 func TestManyVersions(t *testing.T) {
 	tier.Release(t, "publishes 1,000 versions, and watches the node for minutes")
-	withoutHugePages(t)
 	m := harness.NewMesh(t)
 	addr := testport.Addr(t)
 	c := &catalog{Mesh: m, relay: newRelay(t, addr)}
@@ -43,14 +41,6 @@ func TestManyVersions(t *testing.T) {
 	require.LessOrEqual(t, many.update, few.update+30_000)
 	require.LessOrEqual(t, many.files, few.files+50)
 	require.LessOrEqual(t, many.memory, few.memory+20_000_000)
-}
-
-// withoutHugePages keeps huge pages from the programs that a test starts. A node turns them on in a rush, such as that of
-// publishInBatches, and then keeps up to 8 MB that the kernel has filled in. Ten versions cause no rush.
-func withoutHugePages(t *testing.T) {
-	t.Helper()
-	require.NoError(t, unix.Prctl(unix.PR_SET_THP_DISABLE, 1, 0, 0, 0))
-	t.Cleanup(func() { require.NoError(t, unix.Prctl(unix.PR_SET_THP_DISABLE, 0, 0, 0, 0)) })
 }
 
 // catalog publishes the versions 1, 2, 3 and so on of one artifact.
