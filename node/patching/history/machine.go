@@ -148,7 +148,7 @@ func (r *run) moves(p inventory.Changed) bool {
 	case r.Kind == api.KindRollback:
 		return cmp.Or(r.Undoes, p.From) == p.From
 	default: // an install that fails may leave the machine with a record of the state before it
-		return p.To == r.Version || r.State.Failed() && ownversion.Text(p.To) != p.To
+		return p.To == r.Version || r.State.Failed() && ownversion.IsAdopted(p.To)
 	}
 }
 
