@@ -30,21 +30,42 @@ var inBSS byte
 // that only Go's FIPS mode uses, so a huge page there is nearly empty. Unlike avoidHugePages, this does not pass to
 // the programs that the process starts. Neither advice changes any content, and a refusal only costs memory.
 func splitStaticHugePages() {
-	start, end := mappingAt(reflect.ValueOf(&inBSS).Pointer())
-	_, _, _ = unix.Syscall(unix.SYS_MADVISE, start, end-start, unix.MADV_NOHUGEPAGE)
-	for at := start; at < end; at += hugePage {
-		// This advice for a part of a huge page splits it. Since Linux 6.12, that frees the parts with only zeros.
+	address := reflect.ValueOf(&inBSS).Pointer()
+	for _, m := range writableMappings() {
+		if m.start <= address && address < m.end {
+			_, _, _ = unix.Syscall(unix.SYS_MADVISE, m.start, m.end-m.start, unix.MADV_NOHUGEPAGE)
+			m.split()
+		}
+	}
+}
+
+// splitHugePages gives back what the kernel has filled in while this process had huge pages.
+func splitHugePages() {
+	for _, m := range writableMappings() {
+		m.split()
+	}
+}
+
+// mapping is a range of this process's addresses.
+type mapping struct{ start, end uintptr }
+
+// split turns huge pages into small ones. Since Linux 6.12, that frees the parts with only zeros.
+func (m mapping) split() {
+	first := (m.start + hugePage - 1) / hugePage * hugePage
+	for at := first; at < m.end; at += hugePage {
+		// This advice for a part of a huge page splits it.
 		_, _, _ = unix.Syscall(unix.SYS_MADVISE, at, 1, unix.MADV_COLD)
 	}
 }
 
-// mappingAt returns the bounds of the memory mapping that contains an address, or zeros if they are not known.
-func mappingAt(address uintptr) (start, end uintptr) {
-	mappings, _ := os.ReadFile("/proc/self/maps")
-	for line := range strings.Lines(string(mappings)) {
-		if _, err := fmt.Sscanf(line, "%x-%x", &start, &end); err == nil && start <= address && address < end {
-			return start, end
+// writableMappings returns the memory that this process may write to, and does not share. It returns nothing if that is not known.
+func writableMappings() (all []mapping) {
+	text, _ := os.ReadFile("/proc/self/maps")
+	for line := range strings.Lines(string(text)) {
+		var m mapping
+		if _, err := fmt.Sscanf(line, "%x-%x rw-p", &m.start, &m.end); err == nil {
+			all = append(all, m)
 		}
 	}
-	return 0, 0
+	return all
 }

@@ -5,3 +5,5 @@ package daemon
 func avoidHugePages() (restore func()) { return func() {} }
 
 func splitStaticHugePages() {}
+
+func splitHugePages() {}

@@ -58,6 +58,9 @@ can download. redflag artifacts torrent writes the .torrent file that clients ne
 			go whenQuiet(ctx, heapBytes, func() {
 				avoidHugePages()
 				returnMemory()
+				if heapGoal() < largeHeap { // a large heap keeps its huge pages for the next rush
+					splitHugePages()
+				}
 			})
 			return n.Run(ctx)
 		},
