@@ -48,6 +48,7 @@ func TestPayloadIsOpenOnlyWhileItIsFetched(t *testing.T) {
 	require.NoError(t, n.Close())
 	n = w.Join(n.Peer, p2ptest.Options{CloseIdle: true, Dir: n.Dir})
 	require.Equal(t, []string{torrent.InfoHash}, n.Complete())
+	require.Equal(t, 1, n.CountComplete())
 	require.Empty(t, n.Shares(), "a start opens nothing")
 	got := make([]byte, len(want))
 	for range 3 {

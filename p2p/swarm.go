@@ -320,6 +320,20 @@ func (s *Swarm) Complete() []string {
 	return found
 }
 
+// CountComplete returns the number of complete payloads. Unlike Complete, it costs nothing for those that are dormant.
+func (s *Swarm) CountComplete() int {
+	s.mu.Lock()
+	count := len(s.dormant)
+	open := slices.Collect(maps.Values(s.shares))
+	s.mu.Unlock()
+	for _, sh := range open {
+		if sh.payload.IsComplete() {
+			count++
+		}
+	}
+	return count
+}
+
 // Offered returns the info hashes of the complete payloads that everybody may fetch, in no order.
 func (s *Swarm) Offered() []string {
 	var found []string

@@ -124,7 +124,7 @@ func checkSwarm(mon *Monitor, v *healthView) Finding {
 			"raise node.mirror_quota: machines cannot get these images once their registry has deleted them")
 	}
 	if missing == 0 {
-		return OK(fmt.Sprintf("seeding %d payloads", len(mon.payloads.Swarm.Complete())))
+		return OK(fmt.Sprintf("seeding %d payloads", mon.payloads.Swarm.CountComplete()))
 	}
 	detail := fmt.Sprintf("%d payloads are not complete on this node", missing)
 	late := v.now.Sub(since)

@@ -254,7 +254,7 @@ func (c stateCollector) collectSwarm(g gauges) {
 	g.set(descPlainPeers, float64(clients.Peers))
 	g.total(descPlainAnnounces, float64(clients.Announces))
 	g.total(descPlainRefused, float64(clients.Refused))
-	g.set(descSeeding, float64(len(c.Payloads.Swarm.Complete())))
+	g.set(descSeeding, float64(c.Payloads.Swarm.CountComplete()))
 	g.set(descMissing, float64(c.Payloads.Incomplete()))
 	quota, over, evicted := c.Payloads.CacheState()
 	g.set(descPayloads, float64(c.Payloads.BytesHere()))

@@ -84,6 +84,7 @@ type Swarm interface {
 	LimitCopies(copies float64)
 	Has(infoHash string) bool
 	Complete() []string
+	CountComplete() int
 	Info(infoHash string) ([]byte, error)
 	Open(infoHash string) (*os.File, error)
 	Read(infoHash string, at int64, b []byte) error
