@@ -28,7 +28,7 @@ var inBSS byte
 
 // splitStaticHugePages takes huge pages out of the BSS, which GODEBUG=disablethp does not cover. The BSS has 32 MiB
 // that only Go's FIPS mode uses, so a huge page there is nearly empty. Unlike avoidHugePages, this does not pass to
-// the programs that the process starts. Neither advice changes any content, and a refusal only costs memory.
+// the programs that the process starts. No content changes, and if the kernel refuses, that only costs memory.
 func splitStaticHugePages() {
 	address := reflect.ValueOf(&inBSS).Pointer()
 	for _, m := range writableMappings() {
@@ -39,7 +39,7 @@ func splitStaticHugePages() {
 	}
 }
 
-// splitHugePages gives back what the kernel has filled in while this process had huge pages.
+// splitHugePages splits all huge pages of this process, so that Linux 6.12 and later free their unused parts.
 func splitHugePages() {
 	for _, m := range writableMappings() {
 		m.split()
@@ -51,14 +51,14 @@ type mapping struct{ start, end uintptr }
 
 // split turns huge pages into small ones. Since Linux 6.12, that frees the parts with only zeros.
 func (m mapping) split() {
-	first := (m.start + hugePage - 1) / hugePage * hugePage
-	for at := first; at < m.end; at += hugePage {
+	// An address could overflow: the stack of a 32-bit process may end just below 4 GiB.
+	for offset := uintptr(0); offset < m.end-m.start; offset += hugePage {
 		// This advice for a part of a huge page splits it.
-		_, _, _ = unix.Syscall(unix.SYS_MADVISE, at, 1, unix.MADV_COLD)
+		_, _, _ = unix.Syscall(unix.SYS_MADVISE, m.start+offset, 1, unix.MADV_COLD)
 	}
 }
 
-// writableMappings returns the memory that this process may write to, and does not share. It returns nothing if that is not known.
+// writableMappings returns the private, writable mappings of this process, or nothing if /proc cannot be read.
 func writableMappings() (all []mapping) {
 	text, _ := os.ReadFile("/proc/self/maps")
 	for line := range strings.Lines(string(text)) {

@@ -36,6 +36,12 @@ func TestSplitReturnsTheEmptyPartsOfHugePages(t *testing.T) {
 	}
 }
 
+// If an address overflows, this test never ends.
+func TestSplitEndsAtTheTopOfTheAddresses(*testing.T) {
+	top := ^uintptr(0xffff)
+	mapping{start: top - 1<<17, end: top}.split()
+}
+
 // ownMemory returns the resident memory of this process in bytes, without the pages of files.
 func ownMemory(t *testing.T) int {
 	t.Helper()
