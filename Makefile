@@ -34,7 +34,7 @@ NEEDS_NODE  = Node.js 20.19, or 22.12 or later, with npm (here: $(or $(shell nod
 
 .PHONY: record-release old-binaries release pages soak simulate sim sim-check fleet bench-go storm help build demo dashboard lint lint-dashboard fmt bench bench-swarm bench-pairs bench-rebuilds bench-memory fuzz fuzz-ci clean cross package vulncheck
 help: ## Show this list
-	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F':.*## ' '/^[a-z0-9%-]+:.*## /{printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 build: pages ## Build bin/redflag, static; with the dashboard if Node.js is installed
 	@test -e bin/redflag || echo "Building bin/redflag. The first time, this takes several minutes."
@@ -74,11 +74,11 @@ TESTERS  := build $(GOBIN)/gotestsum
 # go test starts packages in the order of its arguments: those that take longest are first.
 RELATIVE    = sed -e "s|^$$(go list -m -f '{{.Dir}}')|.|"
 ALL_TESTED  = $(shell go list -e -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' ./... | $(RELATIVE))
-LONGEST    := ./e2e/simulation ./e2e/upgrade ./e2e/network ./e2e/patching ./e2e/idle ./packaging ./e2e/release ./e2e/rollouts ./e2e/packages ./e2e/images ./e2e/cluster ./e2e/transfer ./e2e/monitoring ./internal/containers/compose ./agent/install ./node ./agent/execute ./consensus ./p2p ./agent ./trust/attack ./internal/deltas/rebuild ./internal/distro/sources .
+LONGEST    := ./e2e/simulation ./e2e/upgrade ./e2e/network ./e2e/idle ./packaging ./e2e/release ./e2e/rollouts ./e2e/packages ./e2e/images ./e2e/cluster ./e2e/transfer ./e2e/monitoring ./internal/containers/compose ./agent/install ./node ./agent/execute ./consensus ./p2p ./agent ./trust/attack ./internal/deltas/rebuild ./internal/distro/sources .
 in-order    = $(if $(1),,$(error go list finds no packages)) $(filter $(1),$(LONGEST)) $(filter-out $(LONGEST),$(1))
 # These directories of e2e have targets of their own, and those of SLOW are parts of their own in make test-release.
 SLOW       := simulation network upgrade patching scale
-APART      := ./e2e/dashboard ./e2e/manual ./e2e/platforms ./e2e/soak $(if $(filter release,$(REDFLAG_TESTS)),$(SLOW:%=./e2e/%))
+APART      := ./e2e/dashboard ./e2e/manual ./e2e/patching ./e2e/platforms ./e2e/soak $(if $(filter release,$(REDFLAG_TESTS)),$(SLOW:%=./e2e/%))
 # A package has concurrency if it or one of its tests starts a goroutine. The binary that e2e tests
 # is not built with the race detector.
 STARTS_GO  := '^[[:space:]]+go [a-z]|\.Go\('
@@ -108,10 +108,10 @@ test: $(TESTERS) ## Run the quick tests, and reuse the results of unchanged pack
 test-race: $(TESTERS) ## Run the tests of packages with concurrency, with the race detector
 	@$(call RUN_TESTS,CGO_ENABLED=1 GORACE=atexit_sleep_ms=0,-race -tags=nosqlite$(comma)disable_libutp$(comma)pebblegozstd,$(call in-order,$(CONCURRENT)),$$((2 * $(CORES))))
 
-test-full: package $(TESTERS) ## Run all tests of e2e and of the other packages that make test runs in part (root)
+test-full: package $(TESTERS) ## Run what make test runs in part, and e2e without dashboard, manual, patching, platforms and soak (root)
 	@$(call RUN_TESTS,,,$(call in-order,$(or $(PACKAGES),$(FULL))),$$((3 * $(CORES) / 2)))
 
-test-e2e-%: package $(TESTERS)
+test-e2e-%: package $(TESTERS) ## Run one directory of e2e: make test-e2e-patching (root)
 	@$(call RUN_TESTS,,,./e2e/$*)
 
 # The simulation uses one core, on which these tests together take over half an hour. So each is a part of its own in make test-release.

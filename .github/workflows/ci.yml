@@ -24,6 +24,7 @@ jobs:
         include:
           - { name: linters, steps: lint vulncheck fuzz }
           - { name: tests, steps: roots packages test full }
+          - { name: patching, steps: roots packages patching }
           - { name: race detector, steps: packages race }
           - { name: simulation, steps: simulation soak }
           - { name: dashboard, steps: dashboard }
