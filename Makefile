@@ -34,7 +34,7 @@ NEEDS_NODE  = Node.js 20.19, or 22.12 or later, with npm (here: $(or $(shell nod
 
 .PHONY: record-release old-binaries release pages soak simulate sim sim-check fleet bench-go storm help build demo dashboard lint lint-dashboard fmt bench bench-swarm bench-pairs bench-rebuilds bench-memory fuzz fuzz-ci clean cross package vulncheck
 help: ## Show this list
-	@awk -F':.*## ' '/^[a-z0-9%-]+:.*## /{printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 build: pages ## Build bin/redflag, static; with the dashboard if Node.js is installed
 	@test -e bin/redflag || echo "Building bin/redflag. The first time, this takes several minutes."
@@ -108,10 +108,11 @@ test: $(TESTERS) ## Run the quick tests, and reuse the results of unchanged pack
 test-race: $(TESTERS) ## Run the tests of packages with concurrency, with the race detector
 	@$(call RUN_TESTS,CGO_ENABLED=1 GORACE=atexit_sleep_ms=0,-race -tags=nosqlite$(comma)disable_libutp$(comma)pebblegozstd,$(call in-order,$(CONCURRENT)),$$((2 * $(CORES))))
 
-test-full: package $(TESTERS) ## Run what make test runs in part, and e2e without dashboard, manual, patching, platforms and soak (root)
+test-full: package $(TESTERS) ## Run most of e2e, and other tests that need root, other programs or more time (root)
 	@$(call RUN_TESTS,,,$(call in-order,$(or $(PACKAGES),$(FULL))),$$((3 * $(CORES) / 2)))
 
-test-e2e-%: package $(TESTERS) ## Run one directory of e2e: make test-e2e-patching (root)
+test-e2e-patching: ## Scan and patch machines with the real apt, dnf and zypper (root)
+test-e2e-%: package $(TESTERS)
 	@$(call RUN_TESTS,,,./e2e/$*)
 
 # The simulation uses one core, on which these tests together take over half an hour. So each is a part of its own in make test-release.

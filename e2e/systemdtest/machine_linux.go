@@ -29,7 +29,7 @@ var bootScript string
 const Log = "/var/log/services.log"
 
 // Priority is the option of nice that gives a machine three times the processor time of other processes. An install
-// is a dozen calls of a package manager in a row, each with one thread. Beside the tens of threads of the clusters in
+// is many calls of a package manager in a row, each with one thread. Beside the tens of threads of the clusters in
 // other tests, each call would take up to forty times as long as on a machine of its own.
 const Priority = "--adjustment=-5"
 
