@@ -135,7 +135,7 @@ test-dashboard: dashboard $(GOBIN)/provider e2e/provider/npm/node_modules $(TEST
 test-manual: package $(GOBIN)/provider $(TESTERS) ## Type the manual on machines with the package (root)
 	@$(call RUN_TESTS,REDFLAG_MANUAL=1,-timeout 45m -parallel $$((5 * $(CORES) / 2)),./e2e/manual)
 
-LAST_RELEASE := f9356806
+LAST_RELEASE := 6cdeb001
 test-website: $(TESTERS) ## Release the last version and HEAD with a throw-away key, and install both from a web server (root)
 	packaging/trial.sh $(LAST_RELEASE) bin/website
 	@$(call RUN_TESTS,REDFLAG_WEBSITE=$(CURDIR)/bin/website,-run '^TestWebsite',./e2e/manual ./e2e/release)

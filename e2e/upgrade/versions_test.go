@@ -5,10 +5,10 @@ import "redflag/consensus/state"
 // .ci/run opens the data of the first and the newest release. It upgrades a cluster from the newest, and from lastOfLowerLevel.
 const (
 	firstRelease    = "d6536bc"
-	previousRelease = "df8abc3d"
-	newestRelease   = "f9356806"
+	previousRelease = "f9356806"
+	newestRelease   = "6cdeb001"
 	// newestLevel is the log level of newestRelease.
-	newestLevel = 12
+	newestLevel = 13
 )
 
 // lastOfLowerLevel returns the newest release whose log level is below today's. Only an upgrade that raises the level
