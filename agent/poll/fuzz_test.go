@@ -37,25 +37,32 @@ func testCredentials(tb testing.TB) *pki.Credentials {
 	return creds
 }
 
-// FuzzPollReply handles arbitrary replies of a node.
-func FuzzPollReply(f *testing.F) {
-	f.Add([]byte(`{"commands":[{"id":"r1:a1","kind":"install","artifact":"app","version":"1"}],"next_poll":"5s"}`))
-	f.Add([]byte(`{"commands":[{"id":"","agent_id":"x"}],"accepted":["x"],"rejected":[{"id":"y"}],"next_poll":"-1s"}`))
-	f.Add([]byte(`{"nodes":[{"id":"n1","addr":":"},{"id":"n2","addr":"h:1"}],"settings":{"download_limit":"1bit"},"index":18446744073709551615}`))
-	j, err := journal.Open(filepath.Join(f.TempDir(), "journal.db"))
-	require.NoError(f, err)
-	f.Cleanup(func() { _ = j.Close() })
+// testPoller returns the Poller of a new agent that knows no node.
+func testPoller(tb testing.TB) *Poller {
+	tb.Helper()
+	j, err := journal.Open(filepath.Join(tb.TempDir(), "journal.db"))
+	require.NoError(tb, err)
+	tb.Cleanup(func() { _ = j.Close() })
 	log := hclog.NewNullLogger()
-	clk, err := identity.OpenClock(filepath.Join(f.TempDir(), "clock"))
-	require.NoError(f, err)
-	member, err := identity.OpenMembership(f.TempDir(), testCredentials(f), "", clk, log)
-	require.NoError(f, err)
+	clk, err := identity.OpenClock(filepath.Join(tb.TempDir(), "clock"))
+	require.NoError(tb, err)
+	member, err := identity.OpenMembership(tb.TempDir(), testCredentials(tb), "", clk, log)
+	require.NoError(tb, err)
 	p := New(Config{
 		Membership: member, Clock: clk, ID: "a1", Journal: j, Limits: swarm.NewLimits(swarm.LimitsConfig{Logger: log}), Logger: log,
 		Client: nodes.NewClient(nodes.NewList("eu", nil, nil), nil, log),
 		Save:   func(nodes.LastPoll) error { return nil },
 	})
 	p.Executor = execute.New(execute.Config{Journal: j, Logger: log})
+	return p
+}
+
+// FuzzPollReply handles arbitrary replies of a node.
+func FuzzPollReply(f *testing.F) {
+	f.Add([]byte(`{"commands":[{"id":"r1:a1","kind":"install","artifact":"app","version":"1"}],"next_poll":"5s"}`))
+	f.Add([]byte(`{"commands":[{"id":"","agent_id":"x"}],"accepted":["x"],"rejected":[{"id":"y"}],"next_poll":"-1s"}`))
+	f.Add([]byte(`{"nodes":[{"id":"n1","addr":":"},{"id":"n2","addr":"h:1"}],"settings":{"download_limit":"1bit"},"index":18446744073709551615}`))
+	p := testPoller(f)
 	offline, cancel := context.WithCancel(f.Context())
 	cancel() // it must not connect to the nodes that the replies name
 	f.Fuzz(func(t *testing.T, reply []byte) {

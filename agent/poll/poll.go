@@ -409,10 +409,13 @@ func nextPoll(d api.Duration) time.Duration {
 	return min(max(time.Duration(d), pollGap), pollLimit)
 }
 
-// Request builds the next poll. more is true if some reports did not fit.
+// Request builds the next poll. more is true if some reports did not fit. Calls can overlap, and so can those of
+// the functions in Config that Request uses.
 func (p *Poller) Request() (req *api.PollRequest, more bool, err error) {
+	// The journal, the executor and the callbacks have locks of their own, and some of them call the Poller.
 	p.mu.Lock()
-	defer p.mu.Unlock()
+	lastIndex, cutOff, settingsVersion := p.lastIndex, p.cutOff, p.settings.Version
+	p.mu.Unlock()
 	held, err := p.journal.Held()
 	if err != nil {
 		return nil, false, fmt.Errorf("read journal: %w", err)
@@ -437,7 +440,7 @@ func (p *Poller) Request() (req *api.PollRequest, more bool, err error) {
 		p.log.Warn("reading the labels failed", telemetry.KeyError, err)
 	}
 	waiting := len(reports)
-	if p.cutOff { // the node acknowledges nothing: an inventory would come with every poll, and hide what is behind it
+	if cutOff { // the node acknowledges nothing: an inventory would come with every poll, and hide what is behind it
 		reports = slices.DeleteFunc(reports, func(r api.Report) bool { return r.Inventory != nil })
 	}
 	reports = splitInventory(reports)
@@ -451,7 +454,7 @@ func (p *Poller) Request() (req *api.PollRequest, more bool, err error) {
 	return &api.PollRequest{
 		Protocol: protocol.Current, AgentVersion: p.cfg.Version, Activity: activity, Installed: installed, Readiness: readiness, Machine: here,
 		Held: held, Reports: reports, Progress: progress,
-		StartedBy: p.cfg.StartedBy, LastIndex: p.lastIndex, SettingsVersion: p.settings.Version,
+		StartedBy: p.cfg.StartedBy, LastIndex: lastIndex, SettingsVersion: settingsVersion,
 		Trust: seen, Incidents: p.membership.Incidents(), Swarms: p.cfg.Swarms(), Soaks: p.Executor.Soaks(),
 	}, waiting == api.MaxReports || len(reports) < waiting, nil
 }

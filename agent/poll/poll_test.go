@@ -8,10 +8,32 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/agent/fetch/link"
+	"redflag/agent/host/versions"
 	"redflag/api"
 	"redflag/internal/net/lan"
 	"redflag/internal/net/meter"
 )
+
+func TestRequestCallsNobodyUnderTheLock(t *testing.T) {
+	p, calls := testPoller(t), 0
+	called := func() {
+		require.True(t, p.mu.TryLock(), "Request holds the lock")
+		p.mu.Unlock()
+		calls++
+	}
+	store, err := versions.Open(t.TempDir())
+	require.NoError(t, err)
+	p.cfg.Versions = store
+	p.cfg.Signed = func() api.SignedVersions { called(); return api.SignedVersions{} }
+	p.cfg.Machine = func() (api.Machine, error) { called(); return api.Machine{}, nil }
+	p.cfg.Readiness = func() *api.Readiness { called(); return &api.Readiness{} }
+	p.cfg.Swarms = func() []api.SwarmMember { called(); return nil }
+	p.lastIndex = 7
+	req, _, err := p.Request()
+	require.NoError(t, err)
+	require.Equal(t, 4, calls)
+	require.EqualValues(t, 7, req.LastIndex)
+}
 
 func TestInventoryWaitsForAPollOfItsOwn(t *testing.T) {
 	reports := []api.Report{{ID: "1"}, {ID: "2"}, {ID: "3", Inventory: &api.Inventory{}}}

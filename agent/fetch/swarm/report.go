@@ -3,6 +3,7 @@ package swarm
 import (
 	"cmp"
 	"slices"
+	"sync"
 	"time"
 
 	"redflag/api"
@@ -12,9 +13,11 @@ import (
 // reportFor is how long polls report on a payload after its last traffic.
 const reportFor = 10 * time.Minute
 
-// Reporter reports the transfers in the swarm to the nodes. It is for one goroutine.
+// Reporter reports the transfers in the swarm to the nodes.
 type Reporter struct {
-	swarm   *Swarm
+	swarm *Swarm
+
+	mu      sync.Mutex        // the test of a new binary asks for a report beside the polls
 	samples map[string]sample // by info hash
 }
 
@@ -38,6 +41,8 @@ func (a *Reporter) Report() []api.SwarmMember {
 	if sw == nil {
 		return nil
 	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
 	now, seen, limits := time.Now(), map[string]sample{}, a.swarm.cfg.Limits
 	var out []api.SwarmMember
 	for _, hash := range sw.Shares() {
