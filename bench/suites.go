@@ -29,7 +29,7 @@ func find(id string) (suite, bool) {
 
 // goTest returns the command for the tests of a package whose names match.
 func goTest(pkg, names string) string {
-	return "go test -vet=off -count=1 -v -timeout 120m -run '^(" + names + ")$' " + pkg
+	return "go test -tags benchmark -vet=off -count=1 -v -timeout 120m -run '^(" + names + ")$' " + pkg
 }
 
 var suites = []suite{

@@ -57,5 +57,6 @@
 //
 //   - Entries, and the levels that keep nodes of different versions compatible: entry.go, entry_levels.go.
 //   - Transactions, keys, rows, and the index in memory: store_tx.go, store_keys.go, store_rows.go, store_index.go.
+//   - The lock, which a reader must not take twice: store_lock.go.
 //   - Snapshots and backups: snapshot.go, snapshot_restore.go, snapshot_after_restore.go.
 package state

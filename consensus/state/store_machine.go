@@ -35,7 +35,7 @@ type Machine struct {
 
 	// mu makes readers see the index and the rows at the same entry. It is held for
 	// one entry at a time, so readers wait only briefly.
-	mu      sync.RWMutex
+	mu      stateLock
 	index   *index
 	closed  bool
 	readers sync.WaitGroup // reading rows without mu
