@@ -3,6 +3,7 @@
 package patching
 
 import (
+	"encoding/json"
 	"net"
 	"testing"
 
@@ -75,9 +76,15 @@ func TestReleaseUpgradeNeedsAReadyMachine(t *testing.T) {
 
 	refuses := func(reason string) {
 		before := r.AptState()
-		got := r.RollOut("patches", "13")
+		made := r.Finish("rollout", "create", "patches", "--version", "13", "--to", "agent:"+r.Agent, "--no-retry")
+		got := r.CommandOf(made, r.Agent)
 		require.Equal(t, "failed", got.State, reason)
 		require.Regexp(t, reason, got.Failure.Message)
+		// The machine still lacks the set, so a catch-up follows at once. After the repair, that would upgrade the machine.
+		r.Eventually("the catch-up is refused too", func() bool {
+			out, _, err := r.Try("commands", made.ID+".1:"+r.Agent, "--json")
+			return err == nil && json.Unmarshal([]byte(out), &got) == nil && got.State == "failed"
+		})
 		require.Equal(t, before, r.AptState(), reason)
 	}
 	r.ResizeDisk("2g")
