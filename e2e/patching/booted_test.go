@@ -80,4 +80,11 @@ systemd-run systemd-inhibit --what=shutdown --who=backup --why=copying sleep 1d`
 	got = r.RollOut("patches", "2031.2")
 	r.WantState("failed", got)
 	require.Contains(t, got.Failure.Message, "services have failed since the install: crashing.service;")
+	require.Equal(t, "2031.2 install ok installed", r.Dpkg("web"))
+
+	t.Log("a retry succeeds once the service works, and a rollback reaches the version before the first try")
+	r.Must("rm /run/crash; systemctl restart crashing")
+	r.WantState("succeeded", r.RollOut("patches", "2031.2"))
+	rollBackPatches(r)
+	require.Equal(t, "2031.1 install ok installed", r.Dpkg("web"))
 }

@@ -87,6 +87,7 @@ func packageWithSiblingFails(t *testing.T) {
 	require.Contains(t, got.Failure.Message, "Bad configuration option")
 	require.Equal(t, []string{"1.0", "1.0", "2.0"}, []string{version(r, "ssh-server"), version(r, "ssh-client"), version(r, "unrelated")})
 	require.Equal(t, []string{"ssh-server"}, namesOf(got.Log.Patches.Failed))
+	require.Empty(t, r.Must("dpkg --audit"), "the package manager still works")
 }
 
 func cloneLacksTheDiskOfGRUB(t *testing.T) {

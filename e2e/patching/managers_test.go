@@ -139,7 +139,7 @@ func rpmMachine(t *testing.T, system string, s *harness.RPMSource, obstacles fun
 }
 
 // onEachSystem runs a test with a package manager of this machine, of Debian 13 and of testing, where dnf is dnf 5. Of the newer
-// ones, .ci/run has only the apt of Debian 13 and the runs named in alsoInCI. Each run gets its own version for a patch set.
+// ones, CI has only the apt of Debian 13 and the runs named in alsoInCI. Each run gets its own version for a patch set.
 func onEachSystem(t *testing.T, manager string, test func(t *testing.T, system, set string), alsoInCI ...string) {
 	t.Helper()
 	for _, name := range []string{"", "trixie", "testing"} {
