@@ -12,7 +12,7 @@ LINT       := v2.12.2
 ACTIONLINT := v1.7.12
 GOTESTSUM  := v1.13.0
 VULNCHECK  := v1.11.0
-# Releases are built with this Go, which the go command downloads. Everything else needs only the Go of go.mod.
+# Releases are built with this Go, which the go command downloads: see docs/releasing.md. Everything else needs only the Go of go.mod.
 RELEASE_GO := go1.27.3
 # Later versions need modules that the public Go proxy does not have.
 NFPM       := v2.43.0
@@ -61,8 +61,37 @@ $(PAGES): $(shell find $(DASHBOARD)/src $(DASHBOARD)/public $(DASHBOARD)/*.* -ty
 demo: build ## Run a whole mesh on this machine (ARGS="--once --json --chaos")
 	@bin/redflag demo $(ARGS)
 
-# Tests have three tiers: make test, .ci/run and make test-release. See internal/testing/tier.
+# docs/testing.md says when to run which tests. ci_test.go checks that these lists leave no package out.
+# go test starts packages in the order of its arguments, so those that take longest are first.
 #
+# UNITS is everything outside e2e.
+UNITS := ./agent/install ./packaging ./node ./internal/containers/compose ./agent/execute ./consensus ./p2p ./agent ./trust/attack \
+  ./internal/deltas/rebuild ./internal/distro/sources . ./agent/... ./api/... ./bench/... ./cmd/... ./consensus/... ./examples/... \
+  ./internal/... ./node/... ./p2p/... ./packaging/... ./payload/... ./policy/... ./publish/... ./ratelimit/... ./regions/... ./stick/... ./trust/...
+# make test-full runs FULL and FULL_SLOW. In make test-release, each of FULL_SLOW is a part of its own.
+FULL_SLOW := ./e2e/network ./e2e/upgrade ./e2e/scale
+FULL := ./e2e/idle ./e2e/release ./e2e/packages ./e2e/images ./e2e/rollouts ./e2e/cluster ./e2e/transfer ./e2e/monitoring \
+  ./e2e/install ./e2e/signing ./e2e/cli ./e2e/compat
+# The packages outside e2e that start goroutines. RACE has those with the most shared state, which every change must pass.
+RACE := ./node ./agent/execute ./consensus ./p2p ./agent ./agent/fetch ./agent/fetch/swarm ./agent/poll ./consensus/state \
+  ./node/longpoll ./node/mesh ./node/mirror ./node/polls ./node/swarms ./p2p/contentstore ./p2p/uplink ./ratelimit ./regions/gossip
+RACE_REST := ./agent/install ./agent/cluster/identity ./agent/cluster/nodes ./agent/fetch/images ./agent/fetch/link ./agent/fetch/local \
+  ./agent/fetch/loopback ./agent/host/contact ./agent/host/process ./agent/host/service ./agent/inventory ./agent/packages/apt \
+  ./agent/packages/dnf ./agent/packages/dpkg ./agent/packages/rpm ./agent/packages/transaction ./bench ./bench/pairbench ./bench/swarmsim \
+  ./cmd/redflag/internal/approvals ./cmd/redflag/internal/daemon ./cmd/redflag/internal/fleet ./cmd/redflag/internal/login \
+  ./cmd/redflag/internal/patches ./internal/base/backoff ./internal/base/telemetry/logstore ./internal/base/telemetry/otlp \
+  ./internal/deltas/archives ./internal/net/failover ./internal/net/meter ./internal/net/outbound ./internal/notify \
+  ./internal/testing/memnet ./internal/testing/netlab ./node/access ./node/commandarchive ./node/deltas ./node/estimates ./node/events \
+  ./node/identity ./node/images ./node/nodes ./node/observed ./node/patching/compliance ./node/patching/patchsets ./node/payloads \
+  ./node/sites ./node/snapshots ./node/web ./p2p/infodict ./p2p/plain ./p2p/socket ./p2p/workaround ./packaging/compress ./publish \
+  ./regions ./stick ./trust ./trust/pki
+# These compute so much that only make test-release runs them with the race detector.
+RACE_RELEASE := ./internal/deltas/rebuild ./trust/attack ./policy/drafting
+
+# The packages of .ci/guards, and a pattern of its tests for go test -run or -skip.
+GUARDED = $(shell awk '/^\./ && !seen[$$1]++ { print $$1 }' .ci/guards)
+GUARDS  = '$(shell awk '/^\./ { gsub("/", "$$/^", $$2); printf "%s^%s$$", or_, $$2; or_ = "|" }' .ci/guards)'
+
 # RUN_TESTS takes variables, flags of go test, packages, and how many packages with real timers run at a time; see
 # .ci/go-test. The results of each target stay in .bin/results. The linters include all checks of go vet. The time
 # limit only ends a package that hangs. Only make test may reuse a result.
@@ -70,46 +99,35 @@ RUN_TESTS = mkdir -p $(GOBIN)/results && REDFLAG_BINARY=$(CURDIR)/bin/redflag $(
   $(GOBIN)/gotestsum --format pkgname --format-hide-empty-pkg --jsonfile $(GOBIN)/results/$@.json $(SUMMARY) --raw-command -- \
   .ci/go-test $(or $(4),1) '$(strip $(3))' $(if $(filter test,$@),,-count=1) -timeout 30m $(2) $(ARGS)
 TESTERS  := build $(GOBIN)/gotestsum
+RELEASING = $(filter release,$(REDFLAG_TESTS))
 
-# go test starts packages in the order of its arguments: those that take longest are first.
-RELATIVE    = sed -e "s|^$$(go list -m -f '{{.Dir}}')|.|"
-ALL_TESTED  = $(shell go list -e -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' ./... | $(RELATIVE))
-LONGEST    := ./e2e/simulation ./e2e/upgrade ./e2e/network ./e2e/idle ./packaging ./e2e/release ./e2e/rollouts ./e2e/packages ./e2e/images ./e2e/cluster ./e2e/transfer ./e2e/monitoring ./internal/containers/compose ./agent/install ./node ./agent/execute ./consensus ./p2p ./agent ./trust/attack ./internal/deltas/rebuild ./internal/distro/sources .
-in-order    = $(if $(1),,$(error go list finds no packages)) $(filter $(1),$(LONGEST)) $(filter-out $(LONGEST),$(1))
-# These directories of e2e have targets of their own, and those of SLOW are parts of their own in make test-release.
-SLOW       := simulation network upgrade patching scale
-APART      := ./e2e/dashboard ./e2e/manual ./e2e/patching ./e2e/platforms ./e2e/soak $(if $(filter release,$(REDFLAG_TESTS)),$(SLOW:%=./e2e/%))
-# A package has concurrency if it or one of its tests starts a goroutine. The binary that e2e tests
-# is not built with the race detector.
-STARTS_GO  := '^[[:space:]]+go [a-z]|\.Go\('
-# These compute so much that only make test-release runs them with the race detector.
-COMPUTING  := $(if $(filter release,$(REDFLAG_TESTS)),,./internal/deltas/rebuild ./trust/attack ./publish/ceremony ./policy/drafting)
-CONCURRENT  = $(filter-out ./e2e/% $(COMPUTING),$(patsubst %/,%,$(sort $(dir $(shell \
-  grep -lE $(STARTS_GO) /dev/null $(ALL_TESTED:%=%/*.go))))))
-# Outside of e2e, make test runs all tests of the packages that are not among these.
-TIER        = $(or $(shell go list ./internal/testing/tier),$(error The package tier has moved))
-TIERED      = $(shell go list -e -test -f '{{if eq .Name "main"}}{{range .Deps}}{{if eq . "$(TIER)"}}{{$$.Dir}}{{end}}{{end}}{{end}}' ./... | $(RELATIVE))
-SHORT       = $(filter-out ./e2e/%,$(ALL_TESTED)) ./e2e/rollouts ./e2e/simulation
-FULL        = $(filter-out $(APART) $(CONCURRENT),$(filter ./e2e/% $(TIERED),$(ALL_TESTED)))
-# .ci/run has a step for the simulation.
-CI_FULL     = $(filter-out ./e2e/simulation,$(FULL))
-# Otherwise make would compute the list for the environment of every recipe.
-unexport PACKAGES
-
-.PHONY: test test-race test-full test-dashboard test-manual test-website test-booted test-booted-upgrade test-platforms test-upgrade test-release platforms other-xz
+.PHONY: test test-units test-race test-race-rest test-guards test-full test-dashboard test-manual test-tutorial test-website test-booted test-booted-upgrade test-platforms test-upgrade test-release platforms other-xz
 test: SUMMARY := --hide-summary=skipped
 test: $(TESTERS) ## Run the quick tests, and reuse the results of unchanged packages; needs no root (PACKAGES=./api)
-	@$(call RUN_TESTS,REDFLAG_TESTS=,-short,$(call in-order,$(or $(PACKAGES),$(SHORT))),$$((3 * $(CORES))))
-	@echo ".ci/run adds the rest of e2e, the skipped tests (root, other programs, long waits), the race detector, the dashboard, the manual, linters and fuzzing."
-	@echo "make test-release adds the long forms of the matrices, the soak, upgrades and other platforms."
+	@$(call RUN_TESTS,REDFLAG_TESTS=,-short,$(or $(PACKAGES),./e2e/simulation ./e2e/rollouts $(UNITS)),$$((2 * $(CORES))))
+	@echo "Before a change lands, run .ci/run. docs/testing.md says what it adds."
+
+# The part of make test-release that has the long forms of these tests.
+test-units: package $(TESTERS)
+	@$(call RUN_TESTS,,,$(UNITS))
 
 # The race detector needs a C compiler, and would sleep for a second at the end of each process. The
 # tags leave out C libraries that the static binary does not have either.
-test-race: $(TESTERS) ## Run the tests of packages with concurrency, with the race detector
-	@$(call RUN_TESTS,CGO_ENABLED=1 GORACE=atexit_sleep_ms=0,-race -tags=nosqlite$(comma)disable_libutp$(comma)pebblegozstd,$(call in-order,$(CONCURRENT)),$$((2 * $(CORES))))
+RUN_RACE = $(call RUN_TESTS,CGO_ENABLED=1 GORACE=atexit_sleep_ms=0,-race -tags=nosqlite$(comma)disable_libutp$(comma)pebblegozstd \
+  $(if $(RELEASING),,-short),$(or $(PACKAGES),$(1)),$$((3 * $(CORES) / 2)))
+test-race: $(TESTERS) ## Run the quick tests of the most concurrent packages with the race detector (PACKAGES=./api)
+	@$(call RUN_RACE,$(RACE))
 
-test-full: package $(TESTERS) ## Run most of e2e, and other tests that need root, other programs or more time (root)
-	@$(call RUN_TESTS,,,$(call in-order,$(or $(PACKAGES),$(FULL))),$$((3 * $(CORES) / 2)))
+test-race-rest: $(TESTERS) ## The same for the other packages that start goroutines
+	@$(call RUN_RACE,$(RACE_REST) $(if $(RELEASING),$(RACE_RELEASE)))
+
+# Two guards for each core run at a time. With more, installs wait so long for a core that they can time out.
+test-guards: dashboard package $(TESTERS) ## Run the tests with real processes that every change must pass: see .ci/guards (root)
+	@$(call RUN_TESTS,REDFLAG_DASHBOARD=1,-parallel 2 -run $(GUARDS),$(or $(PACKAGES),$(GUARDED)),$(CORES))
+
+# Most of these tests wait for a slow link or a timer, so a core carries three.
+test-full: package $(TESTERS) ## Run the directories of e2e that have no target of their own (root; PACKAGES=./e2e/images)
+	@$(call RUN_TESTS,,-parallel 3,$(or $(PACKAGES),$(if $(RELEASING),,$(FULL_SLOW)) $(FULL)),$(CORES))
 
 test-e2e-patching: ## Scan and patch machines with the real apt, dnf and zypper (root)
 test-e2e-%: package $(TESTERS)
@@ -117,7 +135,7 @@ test-e2e-%: package $(TESTERS)
 
 # The simulation uses one core, on which these tests together take over half an hour. So each is a part of its own in make test-release.
 MONTHS := TestFiveMonthsOfAPolicy TestLongScenarios TestThreeYears
-test-e2e-simulation: package $(TESTERS)
+test-e2e-simulation: $(TESTERS)
 	@$(call RUN_TESTS,,-skip '$(subst $() ,|,$(MONTHS))',./e2e/simulation)
 
 simulate-%: $(TESTERS)
@@ -134,6 +152,9 @@ test-dashboard: dashboard $(GOBIN)/provider e2e/provider/npm/node_modules $(TEST
 
 test-manual: package $(GOBIN)/provider $(TESTERS) ## Type the manual on machines with the package (root)
 	@$(call RUN_TESTS,REDFLAG_MANUAL=1,-timeout 45m -parallel $$((5 * $(CORES) / 2)),./e2e/manual)
+
+test-tutorial: package $(TESTERS) ## Type only the tutorial (root)
+	@$(call RUN_TESTS,REDFLAG_MANUAL=1,-run '^TestManual$$/^tutorial$$',./e2e/manual)
 
 LAST_RELEASE := 6cdeb001
 test-website: $(TESTERS) ## Release the last version and HEAD with a throw-away key, and install both from a web server (root)
@@ -164,9 +185,10 @@ bin/xz/%:
 	micromamba create --yes --quiet --prefix $(CURDIR)/$@ --channel conda-forge xz=$*
 
 # The parts test what the Go of releases builds. One package at a time, because the long forms also require rates.
-PARTS := test test-race test-full $(SLOW:%=test-e2e-%) test-dashboard test-platforms test-manual test-website soak simulate $(MONTHS:%=simulate-%) test-booted test-booted-upgrade vulncheck
+PARTS := test test-units test-race test-race-rest test-full $(FULL_SLOW:./e2e/%=test-e2e-%) test-e2e-simulation test-e2e-patching \
+  test-dashboard test-platforms test-manual test-website soak simulate $(MONTHS:%=simulate-%) test-booted test-booted-upgrade vulncheck
 test-release: export REDFLAG_TESTS := release
-test-release: old-binaries other-xz bin/releases/packages-b90709c bin/releases/packages-df8abc3d ## Run the long forms of all tests, as a release requires (root; run .ci/run first; PARTS=test-full)
+test-release: old-binaries other-xz bin/releases/packages-b90709c bin/releases/packages-df8abc3d ## Run the long forms of all tests, as a release requires (root; run .ci/run all first; PARTS=test-full)
 	.ci/root trixie && .ci/root testing
 	@set -e; for part in $(PARTS); do \
 	  GOTOOLCHAIN=$(RELEASE_GO) $(MAKE) $$part ARGS="$$(test $${part%-upgrade} = test-booted || echo '-p 1 -count=1 -timeout 45m') $$ARGS"; done
@@ -206,8 +228,9 @@ reference: ## Write docs/reference from the code: commands, settings, metrics an
 bench: ## Run every benchmark on a clean commit and write docs/benchmarks.md (root; three hours; ARGS="-only polls,fleet")
 	go run ./bench $(ARGS)
 
+# The tag benchmark gives the replicated state the lock that it has in the product: see consensus/state/store_lock.go.
 bench-go: ## Run the benchmarks of the Go packages; compare ratios within one run
-	go test -run '^$$' -bench . -benchmem ./...
+	go test -tags benchmark -run '^$$' -bench . -benchmem ./...
 
 bench-swarm: ## Compare the swarm with the physical limit (root; ARGS="-sites 3x4" or ARGS="-agents 16,32 -links mixed -copies 0")
 	@go build -o bin/swarmbench ./bench/swarmbench && bin/swarmbench $(ARGS)
@@ -239,7 +262,7 @@ simulate: ## Check the rules of rollouts in scenarios that new seeds draw (DURAT
 	go test -vet=off -count=1 -v -timeout 0 ./e2e/simulation -run '^TestNewSeeds$$' -duration $(or $(DURATION),10m) -seed $(or $(SEED),0)
 
 bench-consensus: ## Compare the queue with plain Raft, and measure a rollout to 100,000 agents
-	go test -run '^$$' -bench '^BenchmarkConsensus$$' -benchtime 1x -timeout 20m ./consensus
+	go test -tags benchmark -run '^$$' -bench '^BenchmarkConsensus$$' -benchtime 1x -timeout 20m ./consensus
 
 fleet: build ## Run light agents against one node on this machine (AGENTS=100000)
 	REDFLAG_FLEET=$${REDFLAG_FLEET:-$(or $(AGENTS),100000)} REDFLAG_BINARY=$${REDFLAG_BINARY:-$(CURDIR)/bin/redflag} go test -vet=off -count=1 -v -timeout 30m ./e2e/scale -run '^Test(Fleet|PollCost|Herds|SnapshotCrossesThinLink)$$'
@@ -335,9 +358,8 @@ test-upgrade: old-binaries $(TESTERS) ## Upgrade clusters of all released versio
 module-path: ## Give the Go module the path under which it is published (MODULE=example.org/owner/redflag)
 	@packaging/module-path.sh '$(MODULE)'
 
-# make platforms compiles for Windows, which needs no further check.
 cross: ## Check that the binary compiles for the other platforms of agents, and the tests for macOS
-	go run ./packaging/cross $(if $(filter platforms,$(MAKECMDGOALS)),,windows/amd64) darwin/arm64 linux/arm64 linux/riscv64
+	go run ./packaging/cross windows/amd64 darwin/arm64 linux/arm linux/arm64 linux/riscv64
 
 clean: ## Remove all build results
 	rm -rf bin dist .bin $(DASHBOARD)/dist/* $(DASHBOARD)/node_modules

@@ -1,35 +1,25 @@
-# The steps are defined in .ci/run. This file only spreads them over machines.
+# The steps are defined in .ci/run. This file runs those that every change must pass, and all of them each night.
 name: CI
 
 on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: 17 2 * * *
+  workflow_dispatch:
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
   ci:
-    name: ${{ matrix.name }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
-    strategy:
-      fail-fast: false
-      matrix:
-        include:
-          - { name: linters, steps: lint vulncheck fuzz }
-          - { name: tests, steps: roots packages test full }
-          - { name: patching, steps: roots packages patching }
-          - { name: race detector, steps: packages race }
-          - { name: simulation, steps: simulation soak }
-          - { name: dashboard, steps: dashboard }
-          - { name: manual, steps: roots manual }
-          - { name: platforms, steps: roots cross platforms }
+    timeout-minutes: 120
     container:
       image: golang:1.26-bookworm
       # Tests create network namespaces, mount file systems and boot systemd.
@@ -55,12 +45,12 @@ jobs:
           path: |
             ~/.cache/go-build
             /go/pkg/mod
-          key: go-${{ matrix.name }}-${{ hashFiles('go.sum', 'Makefile') }}
+          key: go-${{ hashFiles('go.sum', 'Makefile') }}
       - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
       # The machines of the manual's test have their own PATH.
       - run: cp -R "$(dirname "$(command -v node)")"/../{bin,lib} /usr/local/
         shell: bash
-      - run: .ci/run install build ${{ matrix.steps }}
+      - run: .ci/run ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && 'all' || '' }}
 
   newcomer:
     name: make test without root

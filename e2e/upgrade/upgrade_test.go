@@ -28,7 +28,11 @@ func TestUpgradeNodeByNode(t *testing.T) {
 	t.Parallel()
 	require.Contains(t, compat.Versions(), newestRelease)
 	for _, version := range compat.Versions() {
-		t.Run(version, func(t *testing.T) {
+		name := version
+		if version == newestRelease {
+			name = "newest" // .ci/guards names it
+		}
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			if version != newestRelease && version != lastOfLowerLevel() {
 				tier.Release(t, "upgrades from an older release")

@@ -2,7 +2,8 @@ package upgrade
 
 import "redflag/consensus/state"
 
-// .ci/run opens the data of the first and the newest release. It upgrades a cluster from the newest, and from lastOfLowerLevel.
+// .ci/run opens the data of the first and the newest release. It upgrades a cluster from the newest, and
+// .ci/run all also from lastOfLowerLevel.
 const (
 	firstRelease    = "d6536bc"
 	previousRelease = "f9356806"

@@ -2,11 +2,12 @@
 // one before it:
 //
 //	make test          go test -short; needs neither root nor other programs
-//	.ci/run            go test
+//	.ci/run all        go test
 //	make test-release  go test with REDFLAG_TESTS=release
 //
 // A test that calls nothing of this package runs in all three, but of e2e, make test has only the packages
-// rollouts and simulation. The product must never import this package.
+// rollouts and simulation. Without "all", .ci/run has of e2e only the simulation, the tutorial and the tests
+// of .ci/guards. The product must never import this package.
 package tier
 
 import (
