@@ -41,59 +41,59 @@ const under = { getParentRoute: () => root };
 
 // Most visits begin here, so this page is not loaded apart.
 const overview = createRoute({ ...under, path: '/', component: Overview });
-export const agentsRoute = createRoute({
+const agentsRoute = createRoute({
   ...under, path: '/agents', validateSearch: pick('select', 'after', 'differing', 'silent', 'condition', 'site', 'sort'), component: lazyRouteComponent(() => import('./pages/Agents'), 'Agents'),
 });
-export const agentRoute = createRoute({
+const agentRoute = createRoute({
   ...under, path: '/agents/$id', validateSearch: pick('tab'), component: lazyRouteComponent(() => import('./pages/Agent'), 'AgentPage'),
 });
-export const sitesRoute = createRoute({
+const sitesRoute = createRoute({
   ...under, path: '/sites', validateSearch: pick('q', 'region', 'attention', 'sort', 'after'), component: lazyRouteComponent(() => import('./pages/Sites'), 'Sites'),
 });
-export const siteRoute = createRoute({ ...under, path: '/sites/$name', component: lazyRouteComponent(() => import('./pages/Site'), 'SitePage') });
-export const rolloutsRoute = createRoute({
+const siteRoute = createRoute({ ...under, path: '/sites/$name', component: lazyRouteComponent(() => import('./pages/Site'), 'SitePage') });
+const rolloutsRoute = createRoute({
   ...under, path: '/rollouts', validateSearch: pick('state', 'artifact', 'reads'), component: lazyRouteComponent(() => import('./pages/Rollouts'), 'Rollouts'),
 });
-export const newRolloutRoute = createRoute({
+const newRolloutRoute = createRoute({
   ...under, path: '/rollouts/new', validateSearch: pick('kind', 'artifact', 'version', 'select'),
   component: lazyRouteComponent(() => import('./pages/NewRollout'), 'NewRollout'),
 });
-export const rolloutRoute = createRoute({
+const rolloutRoute = createRoute({
   ...under, path: '/rollouts/$id', validateSearch: pick('state', 'after'), component: lazyRouteComponent(() => import('./pages/Rollout'), 'RolloutPage'),
 });
-export const upcomingRoute = createRoute({
+const upcomingRoute = createRoute({
   ...under, path: '/upcoming', validateSearch: pick('select', 'within', 'q'), component: lazyRouteComponent(() => import('./pages/Upcoming'), 'UpcomingPage'),
 });
-export const commandsRoute = createRoute({
+const commandsRoute = createRoute({
   ...under, path: '/commands', validateSearch: pick('rollout', 'agent', 'state', 'artifact', 'class', 'since', 'reads', 'after'),
   component: lazyRouteComponent(() => import('./pages/Commands'), 'Commands'),
 });
-export const commandRoute = createRoute({
+const commandRoute = createRoute({
   ...under, path: '/commands/$id', component: lazyRouteComponent(() => import('./pages/Command'), 'CommandPage'),
 });
-export const swarmRoute = createRoute({
+const swarmRoute = createRoute({
   ...under, path: '/swarm', validateSearch: pick('rollout'), component: lazyRouteComponent(() => import('./pages/Swarm'), 'Swarm'),
 });
-export const metricsRoute = createRoute({
+const metricsRoute = createRoute({
   // /metrics is what Prometheus scrapes.
   ...under, path: '/trends', validateSearch: pick('span'), component: lazyRouteComponent(() => import('./pages/Metrics'), 'Metrics'),
 });
-export const logsRoute = createRoute({
+const logsRoute = createRoute({
   ...under, path: '/logs', validateSearch: pick('correlation', 'grep', 'since', 'level', 'agent', 'node', 'after'),
   component: lazyRouteComponent(() => import('./pages/Logs'), 'Logs'),
 });
-export const patchesRoute = createRoute({
+const patchesRoute = createRoute({
   ...under, path: '/patches', validateSearch: pick('tab', 'select', 'security', 'package', 'cve', 'version', 'by', 'after'),
   component: lazyRouteComponent(() => import('./pages/Patches'), 'Patches'),
 });
-export const approveRoute = createRoute({
+const approveRoute = createRoute({
   ...under, path: '/patches/approve', validateSearch: pick('select', 'security', 'package', 'cve', 'preview'),
   component: lazyRouteComponent(() => import('./pages/Approve'), 'Approve'),
 });
-export const fixRoute = createRoute({
+const fixRoute = createRoute({
   ...under, path: '/patches/fix', validateSearch: pick('what', 'select', 'preview'), component: lazyRouteComponent(() => import('./pages/Fix'), 'FixPage'),
 });
-export const tasksRoute = createRoute({
+const tasksRoute = createRoute({
   ...under, path: '/tasks', validateSearch: pick('task', 'select'), component: lazyRouteComponent(() => import('./pages/Tasks'), 'Tasks'),
 });
 const mirror = createRoute({ ...under, path: '/mirror', component: lazyRouteComponent(() => import('./pages/Mirror'), 'Mirror') });
@@ -101,13 +101,13 @@ const mirror = createRoute({ ...under, path: '/mirror', component: lazyRouteComp
 const oldMirror = createRoute({ ...under, path: '/packages', beforeLoad: () => { throw redirect({ to: '/mirror', replace: true }); } });
 const oldHealth = createRoute({ ...under, path: '/nodes', beforeLoad: () => { throw redirect({ to: '/health', replace: true }); } });
 const health = createRoute({ ...under, path: '/health', component: lazyRouteComponent(() => import('./pages/Health'), 'HealthPage') });
-export const settingsRoute = createRoute({
+const settingsRoute = createRoute({
   ...under, path: '/settings', validateSearch: pick('tab', 'q', 'layer', 'after'), component: lazyRouteComponent(() => import('./pages/Settings'), 'Settings'),
 });
-export const trustRoute = createRoute({
+const trustRoute = createRoute({
   ...under, path: '/trust', validateSearch: pick('tab'), component: lazyRouteComponent(() => import('./pages/Trust'), 'Trust'),
 });
-export const auditRoute = createRoute({
+const auditRoute = createRoute({
   ...under, path: '/audit', validateSearch: pick('who', 'action', 'since', 'after'), component: lazyRouteComponent(() => import('./pages/Audit'), 'Audit'),
 });
 

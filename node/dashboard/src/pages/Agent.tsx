@@ -1,11 +1,10 @@
 import { Button, Group, SimpleGrid, Stack, Text } from '@mantine/core';
 import { useQuery } from '@tanstack/react-query';
-import { Link, useNavigate } from '@tanstack/react-router';
+import { Link, useNavigate, useParams } from '@tanstack/react-router';
 import type { ReactNode } from 'react';
 import { call } from '../api/client';
 import { queries } from '../api/queries';
 import type { Agent, Condition, Desired, Installed } from '../api/types';
-import { agentRoute } from '../router';
 import { Reboot } from '../tasks/Reboot';
 import { RemoveMachine } from '../tasks/RemoveMachine';
 import { ReplaceMachine } from '../tasks/ReplaceMachine';
@@ -39,7 +38,7 @@ import { effective } from './settings/layers';
 import { WindowsButton } from './settings/Windows';
 
 export function AgentPage() {
-  const { id } = agentRoute.useParams();
+  const { id } = useParams({ from: '/agents/$id' });
   const agent = useQuery(queries.agent(id));
   const commands = useQuery(queries.commands({ agent: id, reads: 'false', limit: 50 }));
   if (agent.data === undefined && agent.isError) return <Page title={id} name={id}><ProblemNote error={agent.error} /></Page>;

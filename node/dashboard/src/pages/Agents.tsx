@@ -1,10 +1,9 @@
 import { Button, Checkbox, Group, Select, Text } from '@mantine/core';
 import { IconX } from '@tabler/icons-react';
 import { useQuery } from '@tanstack/react-query';
-import { useNavigate } from '@tanstack/react-router';
+import { useNavigate, useSearch } from '@tanstack/react-router';
 import { useState } from 'react';
 import { queries } from '../api/queries';
-import { agentsRoute } from '../router';
 import { AddMachines } from '../tasks/NewToken';
 import { Card } from '../ui/Card';
 import { CopyCli } from '../ui/Cli';
@@ -21,7 +20,7 @@ import { Actions } from './agents/Actions';
 import { AgentTable } from './agents/AgentTable';
 
 export function Agents() {
-  const given = agentsRoute.useSearch();
+  const given = useSearch({ from: '/agents' });
   const { select = '', after, differing, silent, condition, site, sort } = given;
   const navigate = useNavigate({ from: '/agents' });
   const change = (to: typeof given) => void navigate({ search: (s) => ({ ...s, after: undefined, ...to }) });

@@ -1,12 +1,11 @@
 import { Button, Checkbox, Group, Select, SimpleGrid, Stack, TagsInput, Text, TextInput } from '@mantine/core';
 import { useDebouncedValue } from '@mantine/hooks';
 import { useMutation, useQuery } from '@tanstack/react-query';
-import { useNavigate } from '@tanstack/react-router';
+import { useNavigate, useSearch } from '@tanstack/react-router';
 import { useState } from 'react';
 import { approvals, type ApprovalRequest } from '../api/approvals';
 import { queries } from '../api/queries';
 import { useMay } from '../auth/session';
-import { approveRoute } from '../router';
 import { Card } from '../ui/Card';
 import { Command } from '../ui/Cli';
 import { Denied } from '../ui/Denied';
@@ -27,7 +26,7 @@ function nextVersion(taken: string[]): string {
 
 /** Approve selects updates by ticks and rules, and has "redflag dashboard" rehearse and sign them. */
 export function Approve() {
-  const given = approveRoute.useSearch();
+  const given = useSearch({ from: '/patches/approve' });
   const navigate = useNavigate({ from: '/patches/approve' });
   const offered = useQuery(approvals.offered()).data;
   const taken = useQuery(queries.patchSets()).data?.map((s) => s.version) ?? [];

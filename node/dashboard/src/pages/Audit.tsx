@@ -1,10 +1,9 @@
 import { Group, Select, Stack, Text } from '@mantine/core';
 import { useQuery } from '@tanstack/react-query';
-import { useNavigate } from '@tanstack/react-router';
+import { useNavigate, useSearch } from '@tanstack/react-router';
 import type { ReactNode } from 'react';
 import { fetchAll, queries } from '../api/queries';
 import type { AuditRecord } from '../api/types';
-import { auditRoute } from '../router';
 import { Ago } from '../ui/Ago';
 import { Card, Facts } from '../ui/Card';
 import { CopyCli } from '../ui/Cli';
@@ -29,7 +28,7 @@ const asCSV = (records: AuditRecord[]) => csv([
 ]);
 
 export function Audit() {
-  const { after, who, action, since } = auditRoute.useSearch();
+  const { after, who, action, since } = useSearch({ from: '/audit' });
   const navigate = useNavigate({ from: '/audit' });
   const filter = { who, action, since };
   const change = (to: Partial<typeof filter> & { after?: string }) => void navigate({ search: { ...filter, ...to } });

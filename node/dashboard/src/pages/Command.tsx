@@ -1,12 +1,11 @@
 import { Alert, Group, SimpleGrid, Stack, Text } from '@mantine/core';
 import { IconHourglass } from '@tabler/icons-react';
 import { useQuery } from '@tanstack/react-query';
-import { Link } from '@tanstack/react-router';
+import { Link, useParams } from '@tanstack/react-router';
 import type { ReactNode } from 'react';
 import { call } from '../api/client';
 import { queries } from '../api/queries';
 import type { Command, ExecutionLog, PatchResult } from '../api/types';
-import { commandRoute } from '../router';
 import { Ago } from '../ui/Ago';
 import { PartBar } from '../ui/Bar';
 import { Card, Facts } from '../ui/Card';
@@ -24,7 +23,7 @@ import { Table } from '../ui/Table';
 import { CommandStatus, waitOf, WaitText } from '../ui/Wait';
 
 export function CommandPage() {
-  const { id } = commandRoute.useParams();
+  const { id } = useParams({ from: '/commands/$id' });
   const command = useQuery(queries.command(id));
   const c = command.data;
   const name = c ? `${rolloutName(c)} on ${c.agent_id}` : id;

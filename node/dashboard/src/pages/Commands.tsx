@@ -1,10 +1,9 @@
 import { Button, Checkbox, Group, Select, Text, TextInput } from '@mantine/core';
 import { IconX } from '@tabler/icons-react';
 import { useQuery } from '@tanstack/react-query';
-import { useNavigate } from '@tanstack/react-router';
+import { useNavigate, useSearch } from '@tanstack/react-router';
 import { anyFailure, queries } from '../api/queries';
 import { useSeesAll } from '../auth/session';
-import { commandsRoute } from '../router';
 import { Card } from '../ui/Card';
 import { CopyCli } from '../ui/Cli';
 import { CommandTable } from '../ui/CommandTable';
@@ -28,7 +27,7 @@ function ago(span: string | undefined): string | undefined {
 const states = ['pending', 'leased', 'running', 'succeeded', 'failed', 'timed_out', 'cancelled', 'rolled_back', 'kept_back'];
 
 export function Commands() {
-  const given = commandsRoute.useSearch();
+  const given = useSearch({ from: '/commands' });
   const { after, reads, ...filter } = given;
   // Whoever looks for a rollout or for failures must find all of them.
   const asksForAll = (filter.rollout ?? filter.state ?? filter.class) !== undefined;

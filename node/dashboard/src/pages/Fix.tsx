@@ -1,10 +1,9 @@
 import { Button, Checkbox, Group, Stack, Text, TextInput } from '@mantine/core';
 import { useMutation, useQuery } from '@tanstack/react-query';
-import { useNavigate } from '@tanstack/react-router';
+import { useNavigate, useSearch } from '@tanstack/react-router';
 import { useState } from 'react';
 import { approvals } from '../api/approvals';
 import { useMay } from '../auth/session';
-import { fixRoute } from '../router';
 import { MachinesField } from '../tasks/MachinesField';
 import { Card } from '../ui/Card';
 import { Command } from '../ui/Cli';
@@ -19,7 +18,7 @@ import { ForbiddenSources } from './patches/Sources';
 
 /** FixPage has "redflag dashboard" do what "redflag patches fix" does. */
 export function FixPage() {
-  const given = fixRoute.useSearch();
+  const given = useSearch({ from: '/patches/fix' });
   const navigate = useNavigate({ from: '/patches/fix' });
   const offered = useQuery(approvals.offered()).data;
   const mayHurry = useMay('admin');

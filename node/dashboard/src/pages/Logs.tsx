@@ -1,11 +1,10 @@
 import { ActionIcon, Alert, Button, Group, Select, Text, TextInput } from '@mantine/core';
 import { IconChevronDown, IconChevronRight, IconSearch, IconX } from '@tabler/icons-react';
 import { useQuery } from '@tanstack/react-query';
-import { useNavigate } from '@tanstack/react-router';
+import { useNavigate, useSearch } from '@tanstack/react-router';
 import { useState } from 'react';
 import { queries } from '../api/queries';
 import type { LogLine, LogPage } from '../api/types';
-import { logsRoute } from '../router';
 import { Card, Facts } from '../ui/Card';
 import { CopyCli } from '../ui/Cli';
 import { Correlation } from '../ui/Correlation';
@@ -21,7 +20,7 @@ const spans = [
 ];
 
 export function Logs() {
-  const given = logsRoute.useSearch();
+  const given = useSearch({ from: '/logs' });
   const { after, ...filter } = given;
   const navigate = useNavigate({ from: '/logs' });
   const since = given.since ?? (given.correlation ? '' : '15m');

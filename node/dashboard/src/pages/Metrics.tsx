@@ -1,9 +1,8 @@
 import { Group, SegmentedControl, SimpleGrid, Text } from '@mantine/core';
 import { useQuery } from '@tanstack/react-query';
-import { Link, useNavigate } from '@tanstack/react-router';
+import { Link, useNavigate, useSearch } from '@tanstack/react-router';
 import { queries } from '../api/queries';
 import type { Command, Counts, UpdateMetrics, UpdatePoint } from '../api/types';
-import { metricsRoute } from '../router';
 import { CountsBar } from '../ui/Bar';
 import { Card, Stat } from '../ui/Card';
 import { Columns, type Column } from '../ui/Chart';
@@ -89,7 +88,7 @@ function timesOf(commands: Command[], key: (c: Command) => string): Map<string, 
 }
 
 export function Metrics() {
-  const { span = '24h' } = metricsRoute.useSearch();
+  const { span = '24h' } = useSearch({ from: '/trends' });
   const navigate = useNavigate({ from: '/trends' });
   const shown = spans[span] ?? { name: '1 day', columns: 24, each: hour, step: '1h' };
   const all = useQuery(queries.updates('', span, shown.step));

@@ -1,12 +1,11 @@
 import { Button, Group, SimpleGrid, Stack, Text, Title } from '@mantine/core';
 import { useDebouncedValue } from '@mantine/hooks';
 import { useQuery } from '@tanstack/react-query';
-import { useNavigate } from '@tanstack/react-router';
+import { useNavigate, useSearch } from '@tanstack/react-router';
 import { useState } from 'react';
 import { call } from '../api/client';
 import { queries } from '../api/queries';
 import { useMay, useOperator } from '../auth/session';
-import { newRolloutRoute } from '../router';
 import { WillBlock } from '../ui/Blocks';
 import { Card } from '../ui/Card';
 import { Command } from '../ui/Cli';
@@ -30,7 +29,7 @@ import { TimingFields } from './rollout/Timing';
 import { useDraft } from './rollout/useDraft';
 
 export function NewRollout() {
-  const given = newRolloutRoute.useSearch();
+  const given = useSearch({ from: '/rollouts/new' });
   const [id] = useState(newRolloutID);
   const navigate = useNavigate();
   const may = useMay('operator', true);

@@ -1,10 +1,9 @@
 import { Group, Select, SimpleGrid, Stack, Text } from '@mantine/core';
 import { useQueries, useQuery } from '@tanstack/react-query';
-import { Link, useNavigate } from '@tanstack/react-router';
+import { Link, useNavigate, useParams, useSearch } from '@tanstack/react-router';
 import type { ReactNode } from 'react';
 import { queries } from '../api/queries';
 import type { Command, Rollout } from '../api/types';
-import { rolloutRoute } from '../router';
 import { AgentLink } from '../ui/AgentLink';
 import { Ago } from '../ui/Ago';
 import { countText, CountsBar, PartBar } from '../ui/Bar';
@@ -33,8 +32,8 @@ import { Stopped } from './rollout/Stopped';
 const states = ['pending', 'leased', 'running', 'succeeded', 'failed', 'timed_out', 'cancelled', 'rolled_back', 'kept_back'];
 
 export function RolloutPage() {
-  const { id } = rolloutRoute.useParams();
-  const { state, after } = rolloutRoute.useSearch();
+  const { id } = useParams({ from: '/rollouts/$id' });
+  const { state, after } = useSearch({ from: '/rollouts/$id' });
   const navigate = useNavigate({ from: '/rollouts/$id' });
   const rollout = useQuery(queries.rollout(id));
   const commands = useQuery(queries.commands({ rollout: id, state, after, limit: 50 }));

@@ -1,10 +1,9 @@
 import { Button, Checkbox, Group, Select, Text } from '@mantine/core';
 import { IconPlus } from '@tabler/icons-react';
 import { useQuery } from '@tanstack/react-query';
-import { Link, useNavigate } from '@tanstack/react-router';
+import { Link, useNavigate, useSearch } from '@tanstack/react-router';
 import { queries } from '../api/queries';
 import { useMay } from '../auth/session';
-import { rolloutsRoute } from '../router';
 import { Card } from '../ui/Card';
 import { CopyCli } from '../ui/Cli';
 import { Empty } from '../ui/Empty';
@@ -16,7 +15,7 @@ import { Settled } from '../ui/Settled';
 const unique = (values: (string | undefined)[]) => [...new Set(values.filter((v) => v !== undefined))].toSorted();
 
 export function Rollouts() {
-  const { state, artifact, reads } = rolloutsRoute.useSearch();
+  const { state, artifact, reads } = useSearch({ from: '/rollouts' });
   const navigate = useNavigate({ from: '/rollouts' });
   const rollouts = useQuery(queries.rollouts());
   const may = useMay('operator', true);

@@ -1,12 +1,11 @@
 import { Alert, Autocomplete, Button, Group, Stack, Tabs, Text, TextInput } from '@mantine/core';
 import { IconSearch, IconStack2 } from '@tabler/icons-react';
 import { useQuery } from '@tanstack/react-query';
-import { useNavigate } from '@tanstack/react-router';
+import { useNavigate, useSearch } from '@tanstack/react-router';
 import { useState } from 'react';
 import { queries } from '../api/queries';
 import type { SettingExplained, Settings as SettingsView, SettingSpec } from '../api/types';
 import { useMay, useOperator, useSeesAll } from '../auth/session';
-import { settingsRoute } from '../router';
 import { Card, Fold } from '../ui/Card';
 import { CopyCli } from '../ui/Cli';
 import { Empty } from '../ui/Empty';
@@ -41,7 +40,7 @@ const commonFirst = (specs: SettingSpec[]) => [...common.flatMap((key) => specs.
 export function Settings() {
   const seesAll = useSeesAll(); // otherwise the page Trust, which has the tokens, is closed
   const scope = useOperator()?.scope;
-  const { tab = 'values', layer = seesAll ? cluster : widestLayer(scope) } = settingsRoute.useSearch();
+  const { tab = 'values', layer = seesAll ? cluster : widestLayer(scope) } = useSearch({ from: '/settings' });
   const navigate = useNavigate({ from: '/settings' });
   return (
     <Page title="Settings" name="Settings" actions={<CopyCli command={tab === 'history' ? 'redflag settings history' : layer === cluster ? 'redflag settings' : 'redflag settings --layers'} />}>
@@ -60,7 +59,7 @@ export function Settings() {
 }
 
 function Values({ layer }: { layer: string }) {
-  const { q = '' } = settingsRoute.useSearch();
+  const { q = '' } = useSearch({ from: '/settings' });
   const navigate = useNavigate({ from: '/settings' });
   const settings = useQuery(queries.settings());
   const [changes, setChanges] = useState<Changes>({});

@@ -1,10 +1,9 @@
 import { Alert, Group, SimpleGrid, Stack, Text } from '@mantine/core';
 import { IconAlertTriangle } from '@tabler/icons-react';
 import { useQuery } from '@tanstack/react-query';
-import { Link } from '@tanstack/react-router';
+import { Link, useParams } from '@tanstack/react-router';
 import { queries } from '../api/queries';
 import type { Site, SiteDetail } from '../api/types';
-import { siteRoute } from '../router';
 import { AgentLink } from '../ui/AgentLink';
 import { Card, Facts, Stat } from '../ui/Card';
 import { CopyCli } from '../ui/Cli';
@@ -23,7 +22,7 @@ import { caps, isLow, measured, notCounted, usedAllowance } from './sites/facts'
 const most = 30;
 
 export function SitePage() {
-  const { name } = siteRoute.useParams();
+  const { name } = useParams({ from: '/sites/$name' });
   const site = useQuery(queries.site(name));
   return (
     <Page title={name} name={`Site ${name}`} actions={<CopyCli command={`redflag sites show ${shellQuote(name)}`} />}>

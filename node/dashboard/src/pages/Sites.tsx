@@ -1,9 +1,8 @@
 import { Checkbox, Group, Select, SimpleGrid, Text } from '@mantine/core';
 import { useQuery } from '@tanstack/react-query';
-import { useNavigate } from '@tanstack/react-router';
+import { useNavigate, useSearch } from '@tanstack/react-router';
 import { queries } from '../api/queries';
 import type { Site } from '../api/types';
-import { sitesRoute } from '../router';
 import { Card, Stat } from '../ui/Card';
 import { CopyCli } from '../ui/Cli';
 import { Empty } from '../ui/Empty';
@@ -34,7 +33,7 @@ export function Sites() {
 }
 
 function Listing({ all }: { all: Site[] }) {
-  const given = sitesRoute.useSearch();
+  const given = useSearch({ from: '/sites' });
   const { q = '', region, attention, sort = 'name', after } = given;
   const navigate = useNavigate({ from: '/sites' });
   const change = (to: typeof given) => void navigate({ search: (s) => ({ ...s, after: undefined, ...to }) });

@@ -1,9 +1,8 @@
 import { Group, Select, SimpleGrid, Text } from '@mantine/core';
 import { useQuery } from '@tanstack/react-query';
-import { useNavigate } from '@tanstack/react-router';
+import { useNavigate, useSearch } from '@tanstack/react-router';
 import { queries } from '../api/queries';
 import type { Artifact, Health, Rollout } from '../api/types';
-import { swarmRoute } from '../router';
 import { Card, Fold, Stat } from '../ui/Card';
 import { CopyCli } from '../ui/Cli';
 import { Empty } from '../ui/Empty';
@@ -45,7 +44,7 @@ export function flowsOf(r: Rollout, artifact: Artifact | undefined, health: Heal
 }
 
 export function Swarm() {
-  const { rollout: wanted } = swarmRoute.useSearch();
+  const { rollout: wanted } = useSearch({ from: '/swarm' });
   const navigate = useNavigate({ from: '/swarm' });
   const rollouts = useQuery(queries.rollouts());
   const installs = (rollouts.data ?? []).filter((r) => r.kind === 'install');

@@ -1,10 +1,9 @@
 import { Group, SimpleGrid, Stack, Text } from '@mantine/core';
 import { useQuery } from '@tanstack/react-query';
-import { Link } from '@tanstack/react-router';
+import { Link, useSearch } from '@tanstack/react-router';
 import type { ReactNode } from 'react';
 import { queries } from '../api/queries';
 import { useMay } from '../auth/session';
-import { tasksRoute } from '../router';
 import { Exclude } from '../tasks/Exclude';
 import { FixButton } from '../tasks/FixButton';
 import { useMatching } from '../tasks/MachinesField';
@@ -26,7 +25,7 @@ import { Status } from '../ui/Status';
 
 /** Tasks has a form for each everyday task. A link can open one, for some machines. */
 export function Tasks() {
-  const { task, select } = tasksRoute.useSearch();
+  const { task, select } = useSearch({ from: '/tasks' });
   const signs = useMay('operator');
   const admin = useMay('admin', true);
   if (!useMay('operator', true)) return <Denied what="Tasks" needs="operator" />;

@@ -1,10 +1,9 @@
 import { Stack, Tabs } from '@mantine/core';
 import { useQuery } from '@tanstack/react-query';
-import { useNavigate } from '@tanstack/react-router';
+import { useNavigate, useSearch } from '@tanstack/react-router';
 import { queries } from '../api/queries';
 import type { TrustStatus, TufMetadata, TufRoot } from '../api/types';
 import { useMay } from '../auth/session';
-import { trustRoute } from '../router';
 import { Ago } from '../ui/Ago';
 import { Card, Facts } from '../ui/Card';
 import { CopyCli } from '../ui/Cli';
@@ -19,7 +18,7 @@ import { Operators } from './Operators';
 import { Tokens } from './Tokens';
 
 export function Trust() {
-  const { tab = 'keys' } = trustRoute.useSearch();
+  const { tab = 'keys' } = useSearch({ from: '/trust' });
   const navigate = useNavigate({ from: '/trust' });
   const may = useMay('admin');
   if (!may) return <Denied what="Trust" needs="admin" />;

@@ -1,11 +1,10 @@
 import { Group, SegmentedControl, SimpleGrid, Text } from '@mantine/core';
 import { IconFilter } from '@tabler/icons-react';
 import { useQuery } from '@tanstack/react-query';
-import { useNavigate } from '@tanstack/react-router';
+import { useNavigate, useSearch } from '@tanstack/react-router';
 import { useMemo } from 'react';
 import { queries } from '../api/queries';
 import type { Upcoming } from '../api/types';
-import { upcomingRoute } from '../router';
 import { Card, Stat } from '../ui/Card';
 import { CopyCli } from '../ui/Cli';
 import { Download } from '../ui/Download';
@@ -26,7 +25,7 @@ const [day, week] = ['24h', '168h'];
 
 /** UpcomingPage shows which machines will change in the next day or week, and which wait for a person. */
 export function UpcomingPage() {
-  const given = upcomingRoute.useSearch();
+  const given = useSearch({ from: '/upcoming' });
   const { select, q = '' } = given;
   const within = given.within === week ? week : day;
   const navigate = useNavigate({ from: '/upcoming' });

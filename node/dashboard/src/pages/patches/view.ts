@@ -1,12 +1,11 @@
-import { useNavigate } from '@tanstack/react-router';
-import { patchesRoute } from '../../router';
+import { useNavigate, useSearch } from '@tanstack/react-router';
 import { flags, parseTerms } from '../../ui/Selectors';
 
 export const tabs = { missing: 'Missing', installed: 'Installed', compliance: 'Compliance', sets: 'Sets', policies: 'Policies' };
 
 /** useView returns what the address of the page Patches asks for, and a function that changes it. */
 export function useView() {
-  const given = patchesRoute.useSearch();
+  const given = useSearch({ from: '/patches' });
   const navigate = useNavigate({ from: '/patches' });
   const tab = Object.keys(tabs).find((t) => t === given.tab) ?? 'missing';
   const terms = parseTerms(given.select ?? '');

@@ -1,10 +1,9 @@
 import { Stack, Text } from '@mantine/core';
 import { useQuery } from '@tanstack/react-query';
-import { useNavigate } from '@tanstack/react-router';
+import { useNavigate, useSearch } from '@tanstack/react-router';
 import { call } from '../../api/client';
 import { queries } from '../../api/queries';
 import type { SettingsRecord } from '../../api/types';
-import { settingsRoute } from '../../router';
 import { Ago } from '../../ui/Ago';
 import { Card } from '../../ui/Card';
 import { ConfirmButton } from '../../ui/Confirm';
@@ -17,7 +16,7 @@ import { freeze, namesNoDay, reach } from './layers';
 
 /** History lists the changes of settings, and can undo them. */
 export function History() {
-  const { after } = settingsRoute.useSearch();
+  const { after } = useSearch({ from: '/settings' });
   const navigate = useNavigate({ from: '/settings' });
   const history = useQuery(queries.settingsHistory(after));
   return (
