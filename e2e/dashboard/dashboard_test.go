@@ -222,7 +222,7 @@ func (b *browser) everyPage() {
 		{"approve-at-node", "/patches/approve", "nodes have no signing keys"},
 		{"metrics", "/trends", "By artifact"},
 		{"logs", "/logs", "Logs"},
-		{"health", "/nodes", "caught up"}, // the page's former address
+		{"health", "/health", "caught up"},
 		{"tasks", "/tasks", "Remove a machine"},
 		{"fix-at-node", "/patches/fix", "nodes have no signing keys"},
 		{"settings-search", "/settings?q=quota", "Cache on a node"},

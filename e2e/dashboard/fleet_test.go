@@ -52,7 +52,7 @@ func TestDashboardWithFailures(t *testing.T) {
 	b.asksAboutPackages(m, good, bad)
 	b.exportsAudit(m)
 	b.allowsOrigin(m, good)
-	b.visit("fleet-mirror", "/packages", "Saved on the WAN") // the page's former address
+	b.visit("fleet-mirror", "/mirror", "Saved on the WAN")
 	b.visit("fleet-swarm", "/swarm", "Transfers between regions")
 	b.visit("fleet-command", b.first("/commands?state=any+failure&agent="+bad.Agent), "Why it failed")
 	b.visit("fleet-machines", "/patches?by=machine", "is not known on line 1")

@@ -1,5 +1,5 @@
 import { Button, Center, Group, Loader, Stack } from '@mantine/core';
-import { createRootRoute, createRoute, createRouter, lazyRouteComponent, Link, parseSearchWith, redirect, type ErrorComponentProps } from '@tanstack/react-router';
+import { createRootRoute, createRoute, createRouter, lazyRouteComponent, Link, parseSearchWith, type ErrorComponentProps } from '@tanstack/react-router';
 import { useState } from 'react';
 import { Login } from './auth/Login';
 import { useEnded, useOperator } from './auth/session';
@@ -97,9 +97,6 @@ const tasksRoute = createRoute({
   ...under, path: '/tasks', validateSearch: pick('task', 'select'), component: lazyRouteComponent(() => import('./pages/Tasks'), 'Tasks'),
 });
 const mirror = createRoute({ ...under, path: '/mirror', component: lazyRouteComponent(() => import('./pages/Mirror'), 'Mirror') });
-// Bookmarks can have the former addresses.
-const oldMirror = createRoute({ ...under, path: '/packages', beforeLoad: () => { throw redirect({ to: '/mirror', replace: true }); } });
-const oldHealth = createRoute({ ...under, path: '/nodes', beforeLoad: () => { throw redirect({ to: '/health', replace: true }); } });
 const health = createRoute({ ...under, path: '/health', component: lazyRouteComponent(() => import('./pages/Health'), 'HealthPage') });
 const settingsRoute = createRoute({
   ...under, path: '/settings', validateSearch: pick('tab', 'q', 'layer', 'after'), component: lazyRouteComponent(() => import('./pages/Settings'), 'Settings'),
@@ -133,7 +130,7 @@ function Broken({ error, reset }: ErrorComponentProps) {
 export const router = createRouter({
   routeTree: root.addChildren([
     overview, agentsRoute, agentRoute, sitesRoute, siteRoute, rolloutsRoute, newRolloutRoute, rolloutRoute, commandsRoute, commandRoute,
-    upcomingRoute, swarmRoute, patchesRoute, approveRoute, fixRoute, tasksRoute, mirror, oldMirror, metricsRoute, logsRoute, health, oldHealth,
+    upcomingRoute, swarmRoute, patchesRoute, approveRoute, fixRoute, tasksRoute, mirror, metricsRoute, logsRoute, health,
     settingsRoute, trustRoute, auditRoute,
   ]),
   // The default reads every value as JSON, which turns version=1.10 into 1.1.

@@ -45,7 +45,7 @@ export function AgentPage() {
   return (
     <Page title={id} name={id} actions={<AgentActions id={id} revoked={agent.data?.revoked_at !== undefined} />}>
       {agent.data?.condition && <ConditionCard of={agent.data.condition} />}
-      {agent.data && <Unfinished agent={agent.data} latest={commands.data?.items ?? []} />}
+      {agent.data && <Unfinished agent={agent.data} />}
       <Settled query={agent} what="this machine">
         {(a) => (
           <SimpleGrid cols={{ base: 1, md: 2 }} spacing="md">

@@ -3,7 +3,6 @@ import { useQuery } from '@tanstack/react-query';
 import { Link } from '@tanstack/react-router';
 import { useState } from 'react';
 import { call } from '../api/client';
-import { asProblem } from '../api/problem';
 import { queries } from '../api/queries';
 import type { PatchBlock } from '../api/types';
 import { AgentLink } from './AgentLink';
@@ -28,10 +27,7 @@ const versionText = (b: PatchBlock, limit: number) => some(versionsOf(b), undefi
 /** Blocks lists the package versions that stopped patch sets block on the selected machines. Without any it shows nothing. */
 export function Blocks({ select, only, readOnly = false }: { select: string[]; only: (b: PatchBlock) => boolean; readOnly?: boolean }) {
   const { data, error } = useQuery(queries.blocks(select));
-  if (data === undefined) {
-    const failed = error !== null && asProblem(error).status !== 404; // nodes up to 1.0.0 have no blocks
-    return failed ? <ProblemNote title="Blocked versions are not shown" error={error} /> : null;
-  }
+  if (data === undefined) return error && <ProblemNote title="Blocked versions are not shown" error={error} />;
   const blocks = data.filter((b) => only(b));
   if (blocks.length === 0) return null;
   return (

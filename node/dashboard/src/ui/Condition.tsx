@@ -38,7 +38,7 @@ function Code({ code, machines }: { code: string; machines?: number }) {
   return <Status state={looks[code] ?? 'warn'} label={label} />;
 }
 
-/** ConditionStatus shows a machine's condition, with the cause as its title. Nodes up to 1.1.0 send none. */
+/** ConditionStatus shows a machine's condition, with the cause as its title. */
 export function ConditionStatus({ of }: { of: Condition | undefined }) {
   if (of === undefined) return <span className="rf-calm">not reported</span>;
   return <span title={plain(of.cause)}><Code code={of.code} /></span>;

@@ -3,10 +3,9 @@ import { isTime, localTime } from './format';
 import { Prose } from './Prose';
 import { Status } from './Status';
 
-/** waitOf returns why a command waits. Nodes of earlier versions send only a sentence. */
-export function waitOf(c: Pick<Command, 'wait' | 'waiting' | 'ended_at'>): Pick<Wait, 'reason' | 'not_before'> | undefined {
-  if (isTime(c.ended_at)) return undefined;
-  return c.wait ?? (c.waiting ? { reason: c.waiting } : undefined);
+/** waitOf returns why a command waits. */
+export function waitOf(c: Command): Wait | undefined {
+  return isTime(c.ended_at) ? undefined : c.wait;
 }
 
 /** At shows a time in the browser's zone. */

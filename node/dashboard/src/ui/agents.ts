@@ -16,7 +16,6 @@ const wording: Record<string, string> = { window_shut: 'window closed', package_
 export function obstacles(a: Agent, skip: string[] = []): string[] {
   const readiness = a.presence?.readiness;
   if (readiness === undefined) return [];
-  const named = a.conditions ?? ['readiness_unknown']; // a node of 1.0.0 names none
-  const gravestFirst = named.filter((c) => c !== 'reporting' && !skip.includes(c)).toReversed();
+  const gravestFirst = (a.conditions ?? []).filter((c) => c !== 'reporting' && !skip.includes(c)).toReversed();
   return [...(readiness.blocked ?? []).map((b) => b.gate), ...gravestFirst.map((c) => wording[c] ?? c.replaceAll('_', ' '))];
 }

@@ -3,13 +3,13 @@ import { Link } from '@tanstack/react-router';
 import type { Agent, Command, Transfer } from '../../api/types';
 import { PartBar } from '../../ui/Bar';
 import { Card } from '../../ui/Card';
-import { bytes, fromNodes, isTime } from '../../ui/format';
+import { bytes, fromNodes } from '../../ui/format';
 import { rolloutName } from '../../ui/RolloutTable';
 import { CommandStatus, waitOf, WaitText } from '../../ui/Wait';
 
-/** Unfinished lists what a machine does and what it waits for. Nodes of earlier versions have that only among its latest commands. */
-export function Unfinished({ agent, latest }: { agent: Agent; latest: Command[] }) {
-  const commands = agent.commands ?? latest.filter((c) => !isTime(c.ended_at));
+/** Unfinished lists what a machine does and what it waits for. */
+export function Unfinished({ agent }: { agent: Agent }) {
+  const commands = agent.commands ?? [];
   return commands.length > 0 && (
     <Card title="Unfinished commands">
       <Stack gap="sm">

@@ -44,15 +44,14 @@ export function Attention() {
       {!all && list.length > most && <Button variant="subtle" m={6} onClick={() => setAll(true)}>Show {count(list.length - most)} more</Button>}
       {unanswered?.isError && <ProblemNote title="This list is not complete" error={unanswered.error} />}
       {unanswered?.isPending && <Text size="sm" p="sm" c="dimmed" aria-busy>Waiting for the nodes…</Text>}
-      {!unanswered && list.length === 0 && <Text size="sm" p="sm"><Nothing groups={groups} machines={machines.data?.agents ?? 0} /></Text>}
+      {!unanswered && list.length === 0 && <Text size="sm" p="sm"><Nothing groups={groups} /></Text>}
     </Card>
   );
 }
 
 /** Nothing is green only if every machine is up to date. */
-function Nothing({ groups, machines }: { groups: ConditionGroup[]; machines: number }) {
+function Nothing({ groups }: { groups: ConditionGroup[] }) {
   const seesAll = useSeesAll();
-  if (machines > 0 && groups.length === 0) return <Status state="unknown" label="The node is too old to say whether the machines are all right." />;
   if (notUpToDate(groups).length > 0) return <Status state="waiting" label="Nothing, but not every machine is up to date." />;
   return <Status state="ok" label={seesAll ? 'Nothing. All checks pass.' : 'Nothing about your machines.'} />;
 }

@@ -23,8 +23,7 @@ export function Fleet() {
 }
 
 function Totals({ summary }: { summary: AgentSummary }) {
-  const groups = summary.conditions?.filter((g) => g.code !== 'revoked');
-  if (groups === undefined) return <p className="rf-answer">{plural(summary.agents, 'machine')}. The node is too old to say how they are.</p>;
+  const groups = (summary.conditions ?? []).filter((g) => g.code !== 'revoked');
   const good = groups.find((g) => g.code === 'up_to_date')?.agents ?? 0;
   return (
     <Group gap="lg" align="baseline" style={{ rowGap: 4 }}>

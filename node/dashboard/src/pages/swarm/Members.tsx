@@ -35,7 +35,7 @@ export function Members({ rollout }: { rollout: string }) {
 const rate = (r: SwarmRate) => <span className="rf-nowrap">{r.now === 'unlimited' ? '0' : r.now}{' of '}{r.cap}</span>;
 
 const columns = [
-  { name: 'Member', cell: (m: SwarmMember) => (m.node ? <Link to="/nodes" className="rf-link">node {m.id}</Link> : <Link to="/agents/$id" params={{ id: m.id ?? '' }} className="rf-link">{m.id}</Link>) },
+  { name: 'Member', cell: (m: SwarmMember) => (m.node ? <Link to="/health" className="rf-link">node {m.id}</Link> : <Link to="/agents/$id" params={{ id: m.id ?? '' }} className="rf-link">{m.id}</Link>) },
   { name: 'Region', cell: (m: SwarmMember) => <span className="rf-nowrap">{m.region}</span> },
   { name: 'Progress', width: '16%', cell: (m: SwarmMember) => <PartBar part={m.transfer.done} whole={m.transfer.total} label={`${bytes(m.transfer.done)} of ${bytes(m.transfer.total)}`} /> },
   { name: 'From peers', right: true, cell: (m: SwarmMember) => bytes(m.transfer.from_peers) },
