@@ -64,7 +64,7 @@ func (a *Audit) record(who string, r *http.Request, h web.Handler) (any, error) 
 		From: AuditedAddress(r), Node: a.replica.ID, CorrelationID: api.Correlation(r.Context()),
 	}
 	signed := replica.RequestOf(r.Context())
-	if signed == nil || !a.replica.Cluster.Knows(state.TypeSigned) {
+	if signed == nil {
 		signed = &replica.Request{Recorded: true}
 		if err := a.write(r.Context(), rec); err != nil {
 			return nil, err

@@ -39,8 +39,6 @@ func (g *Guard) checkScoped(op *api.Operator, r *http.Request) error {
 		return nil
 	case from == 0:
 		return api.Errorf(api.CodeDenied, "%s may act on some agents only, and this is about the whole cluster", op.ID).WithHint(whoami)
-	case g.replica.State().Level() < from:
-		return api.Errorf(api.CodeDenied, "nodes of an earlier version refuse this to an operator with a scope").WithHint("ask an admin to upgrade all nodes")
 	}
 	body, err := readBody(r)
 	if err != nil {

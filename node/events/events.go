@@ -62,9 +62,6 @@ type Config struct {
 // New returns Events.
 func New(cfg Config) *Events { return &Events{cfg: cfg} }
 
-// Recorded reports whether the cluster records events, which it does once all of its nodes support them.
-func Recorded(st *state.Machine) bool { return st.Level() >= state.LevelOf(state.TypeRecordEvent) }
-
 // Unresolved returns the open and the acknowledged events.
 func Unresolved(st *state.Machine) []api.FleetEvent {
 	var out []api.FleetEvent
@@ -141,9 +138,6 @@ func (q *query) matches(e *state.Event) bool {
 func (ev *Events) List(r *http.Request) (any, error) {
 	if strings.HasPrefix(r.Header.Get("Accept"), mediaAtom) {
 		return ev.Feed(r)
-	}
-	if !Recorded(ev.cfg.Replica.State()) {
-		web.Warn(r.Context(), "no events are recorded until all nodes run this version: see redflag nodes")
 	}
 	reader := access.OperatorOf(r.Context())
 	says := r.URL.Query()

@@ -17,9 +17,6 @@ import (
 // outliving returns the findings of a kind whose rollouts the history no longer has, for the machines that are
 // still enrolled and on which no later rollout has succeeded. The caller holds rs.mu.
 func (rs *results) outliving(st *state.Machine, kind api.EventKind, all []api.Rollout) (found []state.Finding, err error) {
-	if st.Level() < state.LevelSilence {
-		return nil, nil
-	}
 	for _, e := range st.UnresolvedEvents() {
 		if e.Kind != kind || !outlivesRollout(st, e) {
 			continue

@@ -42,7 +42,7 @@ func alwaysOff(st *state.Machine, seen observations) *roaring.Bitmap {
 // alwaysOffByRollout assigns each of these machines to the first rollout that waits for it, so that it has one event.
 func alwaysOffByRollout(st *state.Machine, agents *roaring.Bitmap) map[string]*roaring.Bitmap {
 	all := map[string]*roaring.Bitmap{}
-	if agents == nil || st.Level() < state.LevelConditions { // earlier nodes take a count in this event for a pause
+	if agents == nil {
 		return all
 	}
 	for ordinal, a := range st.AgentsOf(agents) {

@@ -235,14 +235,7 @@ func Stalled(st *state.Machine, r *api.Rollout, now time.Time) bool {
 		calendar.Open(now) && calendar.Open(now.Add(-windowGrace))
 }
 
-// patience returns how long a rollout may go without progress. Without events, a node cannot tell whether
-// agents are waiting for their maintenance windows, which are often closed for most of a day.
+// patience returns how long a rollout may go without progress.
 func patience(st *state.Machine) time.Duration {
-	most := st.Settings().Duration(api.SettingHealthPending)
-	for _, layer := range st.SettingsLayers() {
-		if layer.Key == api.SettingWindows && !Recorded(st) {
-			return max(most, 24*time.Hour)
-		}
-	}
-	return most
+	return st.Settings().Duration(api.SettingHealthPending)
 }

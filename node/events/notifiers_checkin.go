@@ -26,10 +26,7 @@ func (ev *Events) noteNotifier(ctx context.Context, reader api.Operator, says ur
 	if reader.Sight() != nil { // it has not seen all events
 		entry.Claims.Mailed = api.MailReceipt{}
 	}
-	if st.Level() < state.LevelStandby {
-		entry.Claims = state.NotifierClaims{}
-	}
-	if st.Level() < state.LevelOfBody(entry) || reader.Provider != "" || isNoted(st, &entry, ev.cfg.Clock()) {
+	if reader.Provider != "" || isNoted(st, &entry, ev.cfg.Clock()) {
 		return nil
 	}
 	_, err = ev.cfg.Replica.Propose(ctx, state.TypeNoteNotifier, entry)

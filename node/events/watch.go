@@ -47,9 +47,6 @@ func (ev *Events) Watch(ctx context.Context) {
 	backoff.Sleep(ctx, ev.cfg.Replica.Pause(round)) // a new leader first hears from the other nodes
 	for next := range ev.cfg.Nodes.Rounds(ctx, round) {
 		st, now := ev.cfg.Replica.State(), time.Now()
-		if !Recorded(st) {
-			continue
-		}
 		isFleetRound := !now.Before(nextFleet)
 		var blocks, policies []state.Finding
 		if isFleetRound {

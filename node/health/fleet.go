@@ -53,7 +53,7 @@ func checkQueue(mon *Monitor, v *healthView) Finding {
 			others = append(others, Warn(fmt.Sprintf("rollout %s fails: %d of %d finished commands", r.ID, r.Failures(), events.Finished(r)),
 				"see why, and cancel it if necessary: redflag commands --failed --rollout "+r.ID))
 		// Only the leader knows whether agents are downloading, or waiting for their windows.
-		case events.Stalled(st, r, v.now) && (!events.Recorded(st) || events.IsUnresolved(st, api.EventRolloutWaiting, r.ID)):
+		case events.Stalled(st, r, v.now) && events.IsUnresolved(st, api.EventRolloutWaiting, r.ID):
 			still := min(v.now.Sub(r.CreatedAt), v.now.Sub(r.MovedAt)).Round(time.Minute)
 			others = append(others, Warn(fmt.Sprintf("rollout %s has made no progress for %s: it is waiting for %s", r.ID, still, r.WaitingFor(v.now)),
 				"see redflag rollout show "+r.ID+", or abort it: redflag rollout abort "+r.ID))
@@ -72,20 +72,13 @@ func checkRollouts(mon *Monitor, v *healthView) Finding {
 	return checkEvents(failed, "no failed rollout needs attention", api.EventRolloutFailed)
 }
 
-func checkAgents(mon *Monitor, v *healthView) Finding {
-	return checkEvents(v.events, mon.ifRecorded("no agent needs attention"), events.AgentKinds...)
+func checkAgents(_ *Monitor, v *healthView) Finding {
+	return checkEvents(v.events, "no agent needs attention", events.AgentKinds...)
 }
 
-func checkPatches(mon *Monitor, v *healthView) Finding {
+func checkPatches(_ *Monitor, v *healthView) Finding {
 	kinds := slices.Concat(events.PolicyKinds, []api.EventKind{api.EventSecurityOverdue, api.EventSecurityUnknown})
-	return checkEvents(v.events, mon.ifRecorded("no scanned machine has overdue security updates"), kinds...)
-}
-
-func (mon *Monitor) ifRecorded(fine string) string {
-	if !events.Recorded(mon.replica.State()) {
-		return "not checked until all nodes run this version"
-	}
-	return fine
+	return checkEvents(v.events, "no scanned machine has overdue security updates", kinds...)
 }
 
 // checkEvents warns about the open events of the given kinds. The first event of each kind comes before

@@ -12,9 +12,6 @@ import (
 // checkNotifiers warns about notifiers that are out of work, because these cannot say so themselves.
 func checkNotifiers(mon *Monitor, v *healthView) Finding {
 	st := mon.replica.State()
-	if st.Level() < state.LevelSilence {
-		return OK("not checked until all nodes run this version")
-	}
 	watched := events.WatchedNotifiers(st)
 	if len(watched) == 0 {
 		return OK("no redflag notify has reported to this cluster")

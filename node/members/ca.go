@@ -142,10 +142,8 @@ func (m *Members) RevokeAgent(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if m.replica.Cluster.Knows(state.TypeWithdrawAgent) {
-		if err := m.replica.Ensure(r.Context(), state.TypeWithdrawAgent, state.WithdrawAgent{AgentID: id}); err != nil {
-			return nil, err // the request can be repeated
-		}
+	if err := m.replica.Ensure(r.Context(), state.TypeWithdrawAgent, state.WithdrawAgent{AgentID: id}); err != nil {
+		return nil, err // the request can be repeated
 	}
 	telemetry.For(r.Context(), m.log).Info("agent revoked", telemetry.KeyAgent, id)
 	return nil, nil

@@ -33,10 +33,6 @@ func (m *Members) RotateSealingKey(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !m.replica.Cluster.Knows(state.TypeRotateSealingKey) {
-		return nil, api.Errorf(api.CodeConflict, "a node runs a version that cannot rotate the sealing key").
-			WithHint("update all nodes first: see redflag nodes")
-	}
 	key := pki.GenerateSealingKey()
 	entry, err := m.reseal(&cluster, key)
 	if err != nil {

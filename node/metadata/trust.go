@@ -77,9 +77,6 @@ func (md *Metadata) NextOnlineKey(r *http.Request) (any, error) {
 // the same log entry contains the snapshot and timestamp signed with it, so that agents
 // never get a root without matching metadata.
 func (md *Metadata) Update(r *http.Request, req api.TrustUpdate) (any, error) {
-	if err := md.checkLevel(req); err != nil {
-		return nil, err
-	}
 	entry := state.NewTrust(req)
 	root, _ := md.Current(state.RoleRoot)
 	for _, earlier := range req.EarlierRoots {

@@ -6,7 +6,6 @@ import (
 	"net/http"
 
 	"redflag/api"
-	"redflag/consensus/state"
 	"redflag/node/access"
 	"redflag/node/nodes"
 	"redflag/node/web"
@@ -28,7 +27,7 @@ func (m *Mirror) Relay(ctx context.Context, key, path string, in, out any) error
 		return ErrNoSupplier
 	}
 	supplier, ok := m.nodes.Supplier(key)
-	if !ok || m.replica.State().Level() < state.LevelRelay {
+	if !ok {
 		return ErrNoSupplier
 	}
 	return nodes.Client(m.rateLimited, supplier.MeshAddr).Do(ctx, http.MethodPost, pathRelay+caller.ID+path, in, out)

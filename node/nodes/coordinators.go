@@ -27,14 +27,11 @@ const (
 
 // KeepCoordinators assigns a coordinator to each region by the region's policy, until
 // ctx ends. Only the leader may run it. When a coordinator has been silent for too long,
-// the region gets another one. Below state.LevelQuiet, leases are renewed in the log.
+// the region gets another one.
 func (n *Nodes) KeepCoordinators(ctx context.Context) {
 	seen := lastSeen{}
 	for round := range backoff.Rounds(ctx, coordinateEvery, n.replica.Cluster.Changes(), n.gossip.Changes()) {
-		if !n.replica.Cluster.Knows(state.TypeAssignCoordinators) {
-			continue
-		}
-		if due := n.assignCoordinators(ctx, seen); due || len(seen) > 0 || n.replica.State().Level() < state.LevelQuiet {
+		if due := n.assignCoordinators(ctx, seen); due || len(seen) > 0 {
 			round.Again()
 		}
 	}
@@ -100,7 +97,7 @@ func (n *Nodes) coordinatorLeases(ctx context.Context, seen lastSeen) []state.Co
 		alive := isAlive(held.Node, members)
 		l.HandOver = held.Node != l.Node && alive
 		left := held.Until.Sub(now)
-		if held.Node != "" && n.replica.State().Level() >= state.LevelQuiet {
+		if held.Node != "" {
 			left = max(left, seen.left(region, alive, l.For))
 		}
 		switch {
@@ -169,10 +166,9 @@ func (n *Nodes) coordinator(region string) (c api.Coordinator, ok bool) {
 	if !ok || now.IsZero() {
 		return c, false
 	}
-	if n.replica.State().Level() >= state.LevelQuiet { // each message of the leader renews the lease
-		lease := n.replica.State().SettingsFor(api.SettingsTarget{Region: region}).Duration(api.SettingCoordinatorLease)
-		c.Until = now.Add(lease - n.replica.Cluster.LeaderOverdue())
-	}
+	// Each message of the leader renews the lease.
+	lease := n.replica.State().SettingsFor(api.SettingsTarget{Region: region}).Duration(api.SettingCoordinatorLease)
+	c.Until = now.Add(lease - n.replica.Cluster.LeaderOverdue())
 	return c, now.Before(c.Until)
 }
 

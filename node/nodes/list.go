@@ -67,7 +67,7 @@ func (n *Nodes) Remove(r *http.Request) (any, error) {
 				WithHint("stop it first, and wait until redflag nodes shows it silent; if it was stolen: redflag nodes remove %s --stolen", id)
 		}
 	}
-	entry := state.RemoveNode{ID: id, Stolen: stolen && n.replica.Cluster.Knows(state.TypeRotateSealingKey)}
+	entry := state.RemoveNode{ID: id, Stolen: stolen}
 	if since := r.URL.Query().Get("since"); since != "" && entry.Stolen {
 		at, err := time.Parse(time.RFC3339, since)
 		if err != nil {

@@ -199,9 +199,6 @@ func (p *Store) Publish(r *http.Request, req api.PublishRequest) (any, error) {
 	if !ok {
 		return nil, api.Errorf(api.CodeInvalid, "the signed targets do not name %s %s", req.Name, req.Version)
 	}
-	if err := checkLevel(target.Custom.Install, p.replica.State().Level()); err != nil {
-		return nil, err
-	}
 	known, exists := p.replica.State().Artifact(req.Name, req.Version)
 	if exists && known.SHA256 != target.SHA256 {
 		return nil, api.Errorf(api.CodeConflict, "%s %s is already published with other content", req.Name, req.Version).

@@ -17,17 +17,13 @@ import (
 const maxChanges = 8
 
 // turnSite returns the site in which an agent takes turns: that of package sites, or where that knows no network,
-// the address that it polls from. Below state.LevelStops it is its label or else its network, on all nodes alike.
+// the address that it polls from.
 func (pl *Polls) turnSite(agent *api.Agent, addr string) state.Site {
-	host, _, _ := net.SplitHostPort(addr)
-	byAddress := state.Site{Name: cmp.Or(agent.Labels[sites.Label], peers.SiteOf(addr), host)}
-	if pl.replica.State().Level() < state.LevelStops {
-		return byAddress
-	}
 	if site, located := pl.sites.ForTurns(agent); located {
 		return site
 	}
-	return byAddress
+	host, _, _ := net.SplitHostPort(addr)
+	return state.Site{Name: cmp.Or(agent.Labels[sites.Label], peers.SiteOf(addr), host)}
 }
 
 // takeChanges replicates the announcements of an agent, and tells it which commands may proceed, must

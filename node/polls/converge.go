@@ -75,7 +75,7 @@ func (pl *Polls) followUp(ctx context.Context, seen *api.Presence, d *api.Desire
 	entry := state.FollowUp{AgentID: seen.AgentID, Artifact: d.Artifact}
 	if d.Undo {
 		entry.Undoes = d.Installed
-	} else if pl.replica.State().Level() >= state.LevelStops {
+	} else {
 		entry.Rollout = d.Rollout
 	}
 	if _, err := pl.replica.Propose(ctx, state.TypeFollowUp, entry); err != nil {

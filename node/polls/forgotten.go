@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/consensus/state"
 	"redflag/node/presence"
 )
 
@@ -79,7 +78,7 @@ func (u *unheld) sweep(polls func(agentID string) bool) {
 func (pl *Polls) endForgotten(ctx context.Context, seen *api.Presence, req *request, settings api.Settings) error {
 	st := pl.replica.State()
 	commands := st.CommandsNotHeld(seen.AgentID, req.Held)
-	if len(commands) == 0 || st.Level() < state.LevelSilence {
+	if len(commands) == 0 {
 		pl.unheld.forget(seen.AgentID)
 		return nil
 	}

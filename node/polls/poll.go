@@ -175,7 +175,7 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 	if err := pl.replaceEarlier(ctx, seen); err != nil {
 		return nil, err
 	}
-	announces := req.protocol() >= protocol.Terms && pl.replica.State().Level() >= state.LevelEvidence
+	announces := req.protocol() >= protocol.Terms
 	site, turnSoon := pl.turnSite(&self, r.RemoteAddr), false
 	g := &gate{seen: seen, settings: settings, followsTerms: announces, hasOldForms: req.SettingsVersion&oldForms != 0, reboots: pl.metadata.Reboots, timed: openings{}}
 	g.hasForeignSource = pl.replica.State().HasSourceOfOtherRelease
@@ -336,7 +336,7 @@ func (pl *Polls) takeReports(ctx context.Context, agentID string, req *request, 
 		pl.trim(&reports[i])
 	}
 	propose := func(of state.AgentReports) (state.Result, error) {
-		of.Earlier = req.protocol() < protocol.Terms && pl.replica.State().Level() >= state.LevelStops
+		of.Earlier = req.protocol() < protocol.Terms
 		return pl.replica.Cluster.Propose(ctx, state.TypeReports, state.Reports{Agents: []state.AgentReports{of}})
 	}
 	res, err := propose(pl.replica.State().AbbreviateReports(agentID, reports))
@@ -370,9 +370,6 @@ func (pl *Polls) takeReports(ctx context.Context, agentID string, req *request, 
 func (pl *Polls) trim(r *api.Report) {
 	dropSecrets(r.Inventory)
 	r.Inventory, r.Log = r.Inventory.Trim(), r.Log.Trim(r.State == api.StateSucceeded)
-	if r.Inventory != nil && pl.replica.State().Level() < state.LevelSources {
-		r.Inventory.Sources = nil
-	}
 }
 
 // logReport writes a line for each finished command and each refused report, but not for the successes of a large rollout.
@@ -406,7 +403,7 @@ func (pl *Polls) lease(ctx context.Context, lease state.Lease, pending []api.Com
 		return nil
 	}
 	lease.NodeID, lease.Duration = pl.replica.ID, leaseTime
-	if lease.Announces || pl.replica.State().Level() < state.LevelEvidence {
+	if lease.Announces {
 		lease.Site = "" // the lease takes no turn
 	}
 	for _, c := range pending {

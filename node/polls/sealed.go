@@ -77,7 +77,7 @@ func (pl *Polls) Sealed(ctx context.Context, from string, poll shortpoll.SealedP
 // handOver returns a new pass for the agent of r, as a suffix of its answer, or "" if it would be of no use.
 // After news about trust the agent must come through TLS, to show the certificate that it has then.
 func (pl *Polls) handOver(r *http.Request, resp *api.PollResponse) string {
-	if resp.Repeat == "" || resp.Trust != nil || time.Duration(resp.NextPoll) >= shortpoll.PassLife {
+	if resp.Trust != nil || time.Duration(resp.NextPoll) >= shortpoll.PassLife {
 		return ""
 	}
 	p := newPass(r)

@@ -11,7 +11,6 @@ import (
 	"unique"
 
 	"redflag/api"
-	"redflag/consensus/state"
 	"redflag/internal/wire/protocol"
 	"redflag/internal/wire/shortpoll"
 	"redflag/node/access"
@@ -65,10 +64,8 @@ func (pl *Polls) Poll(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if pl.replica.State().Level() >= state.LevelQuiet { // until then, agents must announce: earlier nodes do not ask for seeders
-		resp.Repeat = shortpoll.Name(req.number, lastingHash(resp))
-		pl.repeatable.put(id, req, resp)
-	}
+	resp.Repeat = shortpoll.Name(req.number, lastingHash(resp))
+	pl.repeatable.put(id, req, resp)
 	return pl.onConnection(r, &req, resp, false), nil
 }
 

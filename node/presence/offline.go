@@ -93,7 +93,7 @@ func (g *Registry) TellOffline(ctx context.Context, siteOf SiteOf) {
 	defer stop()
 	for round := range backoff.Rounds(ctx, offlineRound, g.replica.Cluster.Changes()) {
 		st := g.replica.State()
-		if st.Level() < state.LevelOf(state.TypeSetOffline) || !st.NeedsOnlineAgents() {
+		if !st.NeedsOnlineAgents() {
 			stop()
 			continue
 		}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/consensus/state"
 	"redflag/node/nodes"
 )
 
@@ -34,11 +33,8 @@ func withSilence(p *api.Presence, idle time.Duration) *api.Presence {
 	return &silent
 }
 
-// The route at which nodes count online agents, and its name in earlier versions.
-const (
-	pathOnlineCounts    = "/v1/mesh/online-counts"
-	pathOnlineCountsOld = "/v1/mesh/heard"
-)
+// pathOnlineCounts is the route at which nodes count online agents.
+const pathOnlineCounts = "/v1/mesh/online-counts"
 
 // Counts is the number of online agents, by region and activity.
 type Counts map[string]map[api.Activity]int
@@ -92,11 +88,8 @@ func (g *Registry) MeshOnline(_ *http.Request, selector api.Selector) (any, erro
 
 // CountEverywhere counts the online agents of all nodes.
 func (g *Registry) CountEverywhere(ctx context.Context, selector api.Selector) Counts {
-	all, path := g.CountHere(selector), pathOnlineCounts
-	if g.replica.State().Level() < state.LevelNames {
-		path = pathOnlineCountsOld
-	}
-	for _, a := range nodes.Ask[Counts](ctx, g.nodes, nodes.Request{Path: path, Body: selector}) {
+	all := g.CountHere(selector)
+	for _, a := range nodes.Ask[Counts](ctx, g.nodes, nodes.Request{Path: pathOnlineCounts, Body: selector}) {
 		for region, activities := range a.Value {
 			if all[region] == nil {
 				all[region] = map[api.Activity]int{}

@@ -10,7 +10,6 @@ func (g *Registry) Routes() []web.Route {
 	return []web.Route{
 		web.On("POST /v1/mesh/presence", web.Nodes, web.WithBody(g.MeshFind)),
 		web.On("POST "+pathOnlineCounts, web.Nodes, web.WithBody(g.MeshOnline)),
-		web.On("POST "+pathOnlineCountsOld, web.Nodes, web.WithBody(g.MeshOnline)),
 		web.On("GET "+pathOnlineSet, web.Nodes, longpoll.Changed(lookPause, g.MeshOnlineSet)),
 		web.On("GET /v1/mesh/online-ids", web.Nodes, g.MeshOnlineIDs),
 		web.On("POST "+pathSightings, web.Nodes, web.WithBody(g.MeshSightings)),

@@ -113,7 +113,7 @@ func (ro *Rollouts) Create(r *http.Request, req api.CreateRolloutRequest) (any, 
 	if err := cmp.Or(ro.checkVisible(r.Context(), entry), ro.checkPlan(r.Context(), entry)); err != nil {
 		return nil, err
 	}
-	entry.Renews = ro.renews(entry)
+	entry.Renews = state.MayRenew(entry)
 	warnings := ro.planForDataCaps(r.Context(), entry)
 	members, ofSet := ro.membersOf(r.Context(), &entry)
 	warnings = append(warnings, ofSet...)
@@ -127,11 +127,6 @@ func (ro *Rollouts) Create(r *http.Request, req api.CreateRolloutRequest) (any, 
 	return created, err
 }
 
-// renews reports whether a new rollout waits for as long as it has work.
-func (ro *Rollouts) renews(e state.CreateRollout) bool {
-	return state.MayRenew(e) && ro.replica.State().Level() >= state.LevelStops
-}
-
 // addRollout proposes a rollout. It replaces zero values in the plan by the defaults, so that
 // nodes of other versions apply the same entry with the same result.
 func (ro *Rollouts) addRollout(ctx context.Context, entry state.CreateRollout) (api.Rollout, error) {
@@ -143,7 +138,6 @@ func (ro *Rollouts) addRollout(ctx context.Context, entry state.CreateRollout) (
 	if plan.Retries == nil {
 		plan.Retries = api.DefaultRetries()
 	}
-	plan.NoTurns = plan.NoTurns && ro.replica.State().Level() >= state.LevelStops // no rollback inherits turns below it
 	plan.Timeout, plan.Expiry = cmp.Or(plan.Timeout, api.DefaultTimeout), api.Duration(plan.RolloutExpiry())
 	entry.CorrelationID, entry.CreatedBy = api.Correlation(ctx), access.OperatorOf(ctx).ID
 	repeat := ro.replica.Repeats(ctx, func() bool { return ro.replica.State().InEffect(entry) })

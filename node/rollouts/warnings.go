@@ -39,7 +39,7 @@ func (ro *Rollouts) Preview(ctx context.Context, req api.CreateRolloutRequest, l
 	if err != nil || members.IsEmpty() {
 		return err
 	}
-	if e.Renews = ro.renews(e); limited {
+	if e.Renews = state.MayRenew(e); limited {
 		awaitDataCap(e.Plan)
 	}
 	now := time.Now()
@@ -156,7 +156,7 @@ func (ro *Rollouts) tooLate(e *state.CreateRollout, s *schedule, waves int, now 
 	if days >= waits.Horizon/day {
 		advice = "change the plan or the settings"
 	}
-	if ro.renews(state.CreateRollout{Kind: e.Kind}) {
+	if state.MayRenew(state.CreateRollout{Kind: e.Kind}) {
 		advice += ", or leave --expires out"
 	}
 	return fmt.Sprintf("%s until the rollout has expired on %s: its last change would come not before %s; %s",

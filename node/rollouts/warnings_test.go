@@ -48,7 +48,7 @@ func (s *shop) entry(what, plan, windows string) state.CreateRollout {
 	var err error
 	e.Plan.Windows, err = api.ParseWindows(windows)
 	require.NoError(s.t, err)
-	e.Renews = s.ro.renews(e)
+	e.Renews = state.MayRenew(e)
 	return e
 }
 

@@ -103,11 +103,7 @@ func (st *Settings) Change(r *http.Request, req api.SettingsChange) (any, error)
 	if err := web.IfMatch(r, &req.IfVersion); err != nil {
 		return nil, err
 	}
-	warnings, err := checkForms(req, st.replica.State().Level())
-	if err != nil {
-		return nil, err
-	}
-	web.Warn(r.Context(), warnings...)
+	web.Warn(r.Context(), misleading(req)...)
 	repeat := st.replica.Repeats(r.Context(), func() bool { return st.unchanged(req) })
 	if repeat {
 		web.Warn(r.Context(), st.unknown(r.Context(), req.Layer)...)
@@ -124,55 +120,20 @@ func (st *Settings) Change(r *http.Request, req api.SettingsChange) (any, error)
 	return st.Show(r)
 }
 
-// firstLevels has the log levels from which all nodes know a setting.
-var firstLevels = map[api.SettingKey]int{
-	api.SettingSiteNetworks: state.LevelForms,
-	api.SettingAuditAge:     state.LevelForms,
-	api.SettingOutageWait:   state.LevelOutageWait,
-}
-
-// checkForms refuses values that some nodes of a cluster at this level cannot read, and warns
-// about misleading ones.
-func checkForms(c api.SettingsChange, level int) (warnings []string, err error) {
-	if c.For > 0 && level < state.LevelStops {
-		warnings = append(warnings, "not all nodes are upgraded: this value will be unset at its end, and one that it has replaced will not return")
-	}
+// misleading returns a warning for each value that may not do what its author expects.
+func misleading(c api.SettingsChange) (warnings []string) {
 	for key, value := range c.Values {
 		if c.For > 0 && value == "" {
 			warnings = append(warnings, fmt.Sprintf("%s is unset for good: only a value can be temporary", key))
 		}
-		spec, _ := api.Spec(key)
-		if portable := spec.Portable(value); portable != value && level < state.LevelForms {
-			return nil, api.Errorf(api.CodeInvalid, "setting %s: nodes of an earlier version may not read %q", key, value).WithHint("write %s", portable)
-		}
-		if level < firstLevels[key] {
-			return nil, api.Errorf(api.CodeConflict, "setting %s: nodes of an earlier version do not know it", key).
-				WithHint("upgrade all nodes first: redflag nodes shows their versions")
-		}
-		if level < state.LevelEvidence && ignoredByEarlierNodes(key, value) {
-			return nil, api.Errorf(api.CodeConflict, "setting %s: nodes of an earlier version would ignore %q", key, value).
-				WithHint("upgrade all nodes first: redflag nodes shows their versions")
-		}
 		alone := api.Settings{Values: map[api.SettingKey]string{key: value}}
-		if level < state.LevelStops && (waits.HasNewForms(alone) || (key == api.SettingFreeze && spec.Portable(value) != value)) {
-			return nil, api.Errorf(api.CodeConflict, "setting %s: nodes of an earlier version cannot read %q", key, value).
-				WithHint("upgrade all nodes first: redflag nodes shows their versions")
-		}
 		warnings = append(warnings, waits.Warnings(nil, alone, time.Now())...)
+		spec, _ := api.Spec(key)
 		if text := spec.Warning(value); text != "" {
 			warnings = append(warnings, text)
 		}
 	}
-	return warnings, nil
-}
-
-// ignoredByEarlierNodes reports whether a value protects machines or links in a way that nodes up to 1fa3513 do not know.
-func ignoredByEarlierNodes(key api.SettingKey, value string) bool {
-	if key == api.SettingWindows {
-		windows, _ := api.Settings{Values: map[api.SettingKey]string{key: value}}.Windows(key) // the change is valid
-		return slices.ContainsFunc(windows, func(w api.Window) bool { return w.Week != 0 })
-	}
-	return value != "" && slices.Contains([]api.SettingKey{api.SettingFreeze, api.SettingSiteMonthlyLimit, api.SettingSiteBillingDay, api.SettingSiteByLabel}, key)
+	return warnings
 }
 
 // unknown returns a warning if a layer applies to no member. The cluster refuses unknown agents and nodes.

@@ -125,36 +125,6 @@ func TestZeroRateWarns(t *testing.T) {
 	require.Equal(t, api.Unlimited, r.State().Settings().Rate(api.SettingAgentDownload))
 }
 
-func TestNewFormsWaitForOldNodes(t *testing.T) {
-	change := api.SettingsChange{Values: map[api.SettingKey]string{api.SettingHistoryAge: "30d"}}
-	_, err := checkForms(change, state.LevelForms-1)
-	require.Equal(t, api.CodeInvalid, api.CodeOf(err))
-	_, err = checkForms(change, state.LevelForms)
-	require.NoError(t, err)
-}
-
-func TestNewSettingWaitsForOldNodes(t *testing.T) {
-	change := api.SettingsChange{Values: map[api.SettingKey]string{api.SettingOutageWait: "0s"}}
-	_, err := checkForms(change, state.LevelOutageWait-1)
-	require.Equal(t, api.CodeConflict, api.CodeOf(err))
-	_, err = checkForms(change, state.LevelOutageWait)
-	require.NoError(t, err)
-}
-
-func TestWhatEarlierNodesWouldIgnoreIsRefused(t *testing.T) {
-	for key, value := range map[api.SettingKey]string{
-		api.SettingFreeze: "2027-01-01", api.SettingSiteMonthlyLimit: "1GiB", api.SettingWindows: "sat 02:00-03:00; second tue 02:00-05:00 UTC",
-	} {
-		change := api.SettingsChange{Values: map[api.SettingKey]string{key: value}}
-		_, err := checkForms(change, state.LevelEvidence-1)
-		require.ErrorContains(t, err, "would ignore", key)
-		_, err = checkForms(change, state.LevelEvidence)
-		require.NoError(t, err, key)
-	}
-	_, err := checkForms(api.SettingsChange{Values: map[api.SettingKey]string{api.SettingFreeze: "", api.SettingWindows: "sat 02:00-03:00"}}, state.LevelEvidence-1)
-	require.NoError(t, err)
-}
-
 func TestExplainAddsUpFreezes(t *testing.T) {
 	r, client := serve(t)
 	r.Enrol("a1")

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"redflag/api"
-	"redflag/consensus/state"
 	"redflag/node/access"
 )
 
@@ -20,8 +19,7 @@ func (s *SignIn) repeats(ctx context.Context, p *api.Provider) bool {
 	if !ok || bySession {
 		return false
 	}
-	upgrades := !stored.Extended && rp.State().Level() > state.LevelStops
-	if upgrades || len(rp.State().LostWitnesses(&stored)) > 0 {
+	if !stored.Extended || len(rp.State().LostWitnesses(&stored)) > 0 {
 		return false
 	}
 	for _, statement := range stored.Statements {

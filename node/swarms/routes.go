@@ -15,7 +15,6 @@ func (t *Tracker) Routes() []web.Route {
 		web.On("GET /v1/mesh/swarms/{hash}", web.Nodes, t.MeshSwarm),
 		web.On("POST /v1/mesh/swarms/{hash}/announce", web.Nodes, t.MeshAnnounce),
 		web.On("GET /v1/mesh/swarms/{hash}/wan-fetcher", web.Nodes, t.MeshFetcher),
-		web.On("GET /v1/mesh/swarms/{hash}/crosser", web.Nodes, t.MeshFetcher), // for earlier versions
 		{Pattern: "GET /v1/rollouts/{id}/swarm", Caller: web.Operators, Handler: t.ShowSwarm, Doc: web.Doc{
 			ID: "getSwarm", Summary: "The swarm of a rollout's payload: progress, sources and rates of each member",
 			Out: api.Swarm{},

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/consensus/state"
 	"redflag/internal/base/telemetry"
 	"redflag/node/payloads"
 	"redflag/node/web"
@@ -318,11 +317,7 @@ func (t *Tracker) ServesPeer(ctx context.Context, peer p2p.Peer, hash string) bo
 		ctx, cancel := context.WithTimeout(ctx, homeTimeout)
 		defer cancel()
 		var answer fetcherAnswer
-		route := "/wan-fetcher"
-		if t.replica.State().Level() < state.LevelNames {
-			route = "/crosser"
-		}
-		err := t.nodes.Client(home.MeshAddr).Do(ctx, http.MethodGet, "/v1/mesh/swarms/"+hash+route+"?region="+url.QueryEscape(peer.Region), nil, &answer)
+		err := t.nodes.Client(home.MeshAddr).Do(ctx, http.MethodGet, "/v1/mesh/swarms/"+hash+"/wan-fetcher?region="+url.QueryEscape(peer.Region), nil, &answer)
 		if err != nil {
 			t.log.Debug("WAN fetcher not known: home node not answering", "home", home.ID, telemetry.KeyError, err)
 		}

@@ -22,7 +22,7 @@ func on(date int) int64 { return time.Date(2026, 11, date, 12, 0, 0, 0, time.UTC
 
 // found returns a scan of a machine with a version of openssl. offered is empty for no update.
 func found(date int, installed, offered string) *scan {
-	sc := &scan{stamp: on(date), at: on(date), answered: true, strict: true, older: pkgversion.Debian, newest: func(_, _ string) string { return installed }}
+	sc := &scan{stamp: on(date), at: on(date), answered: true, older: pkgversion.Debian, newest: func(_, _ string) string { return installed }}
 	if offered != "" {
 		sc.offers = []offer{{fix{Name: "openssl", Installed: installed, Needed: offered, Version: offered}, true, on(date)}}
 	}

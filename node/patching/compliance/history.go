@@ -244,7 +244,7 @@ func (c *Compliance) scanOf(ctx context.Context, a *api.Agent, inv *api.Inventor
 	enrolled := a.EnrolledAt.Unix()
 	sc := &scan{
 		stamp: stampOf(inv), at: max(inv.At.Unix(), inv.Failed.Unix(), enrolled), answered: inv.Manager != "" && !inv.Unknown(),
-		caveat: c.Advisories.Caveat(ctx, inv, patches), restart: inv.Restart() != "", strict: c.Replica.State().Level() >= state.LevelCaveats,
+		caveat: c.Advisories.Caveat(ctx, inv, patches), restart: inv.Restart() != "",
 		enrolled: a.EnrolledAt.UnixMicro(), newest: func(name, arch string) string { return c.Inventory.Newest(a.ID, name, arch) },
 	}
 	sc.caveat.Reason = text.Head(sc.caveat.Reason, maxSpellReason)

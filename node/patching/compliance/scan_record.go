@@ -171,7 +171,6 @@ type scan struct {
 	answered bool  // a package manager has answered
 	caveat   api.Caveat
 	restart  bool // installed updates wait for one
-	strict   bool // the state keeps all caveats
 	older    pkgversion.Order
 	offers   []offer
 	// newest returns the installed version of a package, or "" if it is not installed or not known.
@@ -245,9 +244,7 @@ func (s scanRecord) advance(sc *scan, now int64) (next scanRecord, closed []gap)
 			from = min(now, sc.at)
 			until = from + scanLife
 		}
-		if sc.strict {
-			next.Strict = cmp.Or(s.Strict, from)
-		}
+		next.Strict = cmp.Or(s.Strict, from)
 		next.noteRestart(sc, closed, from)
 		next.note(sc.caveat, from, until)
 	}

@@ -15,9 +15,6 @@ import (
 // forUpgrade gives a draft the indexes that the machines would use after an upgrade to another release. The result
 // has no updates, because scans know nothing of that release.
 func (p *PatchSets) forUpgrade(ctx context.Context, req api.PatchDraftRequest, out *api.PatchDraft, progress func(done, total int)) (*missingUpdates, error) {
-	if p.Replica.State().Level() < state.LevelBlocks {
-		return nil, api.Errorf(api.CodeConflict, "not all nodes know release upgrades yet").WithHint("upgrade the nodes first")
-	}
 	rewriter := debrelease.Rewriter{From: debrelease.Previous(req.Release), To: req.Release, Official: p.mirrorsOfDebian(ctx)}
 	region := p.selected(req.Selector)
 	lacks := newMissingUpdates(len(region))
