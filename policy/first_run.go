@@ -27,11 +27,7 @@ var (
 // Announce tells the cluster of a policy that no run has reported yet. Its first date is now, so that an event opens
 // if no run follows.
 func (r *Runner) Announce(ctx context.Context, p *Policy, started bool) {
-	known, ok := r.reported(ctx)
-	if !ok {
-		return
-	}
-	last, ok := r.lastReport(ctx, known, p.Name)
+	last, ok := r.lastReport(ctx, p.Name)
 	hasRun := !last.LastRun.IsZero() && !isAnnouncement(&last.PolicyReport)
 	if !ok || hasRun {
 		return
@@ -43,9 +39,7 @@ func (r *Runner) Announce(ctx context.Context, p *Policy, started bool) {
 	now := time.Now().UTC().Truncate(time.Second)
 	report := api.PolicyReport{
 		File: reportedPath(p.File), Selector: p.Approval.Machines, Next: []time.Time{now}, Warnings: []api.PolicyProblem{state},
-	}
-	if known.whole {
-		report.FirstWave = p.firstWave()
+		FirstWave: p.firstWave(),
 	}
 	for _, at := range nextStarts(p.When, now, nextDates) {
 		report.Next = append(report.Next, at.UTC())

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"redflag/api"
-	"redflag/internal/wire/protocol"
 )
 
 // Fix brings the updates for some CVEs or packages to the machines that lack them, between two dates and with the rules
@@ -64,9 +63,5 @@ func (f *Fix) Check(ctx context.Context) error {
 		return api.Errorf(api.CodeDenied, "%s has the role %s, and --now needs the role %s, as a change of %s does", self.ID, self.Role, api.OperatorAdmin, api.SettingWindows).
 			WithHint("ask an admin, or leave out --now to wait for the windows")
 	}
-	status, err := trustStatus(ctx, f.Client)
-	if err == nil && status.Level < protocol.LevelIgnoreWindows {
-		return api.Errorf(api.CodeConflict, "a node is too old for --now").WithHint("upgrade the nodes, or leave out --now to wait for the windows")
-	}
-	return err
+	return nil
 }

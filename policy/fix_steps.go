@@ -71,13 +71,6 @@ func (f *Fix) Plan(ctx context.Context, d *Finding) (steps []*Step, problems []e
 	if err != nil {
 		return nil, nil, err
 	}
-	status, err := trustStatus(ctx, f.Client)
-	if err != nil {
-		return nil, nil, err
-	}
-	for i := range groups {
-		groups[i].Policy = groups[i].atLevel(status.Level)
-	}
 	p := planning{Fix: f, finding: d}
 	if p.signed, err = f.ownSets(ctx); err != nil {
 		return nil, nil, err

@@ -14,9 +14,6 @@ var errPaused = errors.New("the policy is paused")
 
 // checkPause returns errPaused if the policy is paused now. A run that cannot find out must not go on either.
 func (r *run) checkPause(ctx context.Context) error {
-	if !r.hasPauses {
-		return nil
-	}
 	known, err := r.readPolicy(ctx, r.Name)
 	if err != nil || known.Pause == nil {
 		return err

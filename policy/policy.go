@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/wire/protocol"
 	"redflag/policy/drafting"
 )
 
@@ -72,16 +71,6 @@ func (p *Policy) dateOf(set string) (date time.Time, ok bool) {
 
 func (p *Policy) rollout(set string) api.CreateRolloutRequest {
 	return api.CreateRolloutRequest{ID: set, Kind: api.KindInstall, Artifact: api.PatchesArtifact, Version: set, Selector: p.Approval.Machines, Plan: p.Plan}
-}
-
-// atLevel returns the policy without early downloads if the nodes of a cluster with that log level do not know them.
-func (p *Policy) atLevel(level int) *Policy {
-	if !p.Plan.DownloadEarly || level >= protocol.LevelEarlyDownloads {
-		return p
-	}
-	older := *p
-	older.Plan.DownloadEarly = false
-	return &older
 }
 
 // terms returns the policy's selector as the API takes it in a query.

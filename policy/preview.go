@@ -29,7 +29,6 @@ func (r *run) preview(ctx context.Context) (*drafting.Draft, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.useLevel(status.Level)
 	r.warnOf(r.previewSigning(ctx, status))
 	r.warnOf(r.checkRestore(ctx, status))
 	if err := r.readRollouts(ctx); err != nil {
@@ -54,7 +53,7 @@ func (r *run) preview(ctx context.Context) (*drafting.Draft, error) {
 	if r.out.Result == Due {
 		r.warnOfFailure(r.previewDate(ctx, draft))
 	}
-	if r.hasBlocks && r.out.Result != Stopped && r.out.Pause == nil {
+	if r.out.Result != Stopped && r.out.Pause == nil {
 		r.previewExtras(ctx, draft)
 	}
 	return draft, nil

@@ -33,10 +33,10 @@ func (l *Listing) lacks(p *api.PolicyStatus) bool {
 // ReportRemoved tells the cluster of the policies that this timer has reported and no longer has, and returns their names.
 func (r *Runner) ReportRemoved(ctx context.Context, found *Listing) (removed []string) {
 	known, ok := r.reported(ctx)
-	if !ok || !known.whole {
+	if !ok {
 		return nil
 	}
-	for _, p := range known.policies {
+	for _, p := range known {
 		isHere := p.Computer == "" || p.Computer == thisComputer()
 		if !isHere || !validName.MatchString(p.Name) || !found.lacks(&p) {
 			continue

@@ -34,14 +34,12 @@ func (r *Runner) ReportInvalid(ctx context.Context, file string, cause error, va
 	if !ok {
 		return
 	}
-	last, ok := r.lastReport(ctx, known, nameOfInvalid(file, known.policies, valid))
+	last, ok := r.lastReport(ctx, nameOfInvalid(file, known, valid))
 	if !ok {
 		return
 	}
 	report := last.PolicyReport // with the last valid text
-	if known.whole {
-		report.Computer = thisComputer()
-	}
+	report.Computer = thisComputer()
 	report.File = reportedPath(file)
 	report.Failure = newProblem(warning(cause))
 	report.Next = nil
@@ -78,11 +76,7 @@ func nameOfInvalid(file string, known []api.PolicyStatus, valid []*Policy) strin
 
 // report tells the cluster how the run has ended. failure is nil if it has done its work.
 func (r *run) report(ctx context.Context, failure error) {
-	known, ok := r.reported(ctx)
-	if !ok {
-		return
-	}
-	last, ok := r.lastReport(ctx, known, r.Name)
+	last, ok := r.lastReport(ctx, r.Name)
 	if !ok {
 		return
 	}
@@ -103,11 +97,9 @@ func (r *run) report(ctx context.Context, failure error) {
 	if report.LeftOut.Message == "" {
 		report.LeftOut = r.missingFile(ctx, report.Set)
 	}
-	if known.whole {
-		report.Computer = thisComputer()
-		report.FirstWave = r.firstWave()
-		report.Signed = r.signedText(last.Signed, failure)
-	}
+	report.Computer = thisComputer()
+	report.FirstWave = r.firstWave()
+	report.Signed = r.signedText(last.Signed, failure)
 	report.Warnings = r.warnings
 	r.sendReport(ctx, &last, &report)
 }
@@ -177,34 +169,15 @@ func (r *run) note(message, next string) {
 	}
 }
 
-// reports is what the cluster knows of policies. whole says that it has protocol.LevelWholePolicies.
-type reports struct {
-	policies []api.PolicyStatus
-	whole    bool
-}
-
-// reported returns the policies that the cluster knows. ok is false if it takes no reports yet, or does not answer.
-func (r *Runner) reported(ctx context.Context) (known reports, ok bool) {
-	status, err := trustStatus(ctx, r.Client)
-	if err != nil || status.Level < protocol.LevelPolicies {
-		r.warnUnreported(ctx, err)
-		return known, false
-	}
-	known.whole = status.Level >= protocol.LevelWholePolicies
-	known.policies, err = get[[]api.PolicyStatus](ctx, r.Client, "/v1/policies")
+// reported returns the policies that the cluster knows. ok is false if it does not answer.
+func (r *Runner) reported(ctx context.Context) (known []api.PolicyStatus, ok bool) {
+	known, err := get[[]api.PolicyStatus](ctx, r.Client, "/v1/policies")
 	r.warnUnreported(ctx, err)
 	return known, err == nil
 }
 
 // lastReport returns the last report of a policy with its text, or only the name. ok is false if the cluster does not answer.
-func (r *Runner) lastReport(ctx context.Context, known reports, name string) (_ api.PolicyStatus, ok bool) {
-	i := slices.IndexFunc(known.policies, func(p api.PolicyStatus) bool { return p.Name == name })
-	if i < 0 {
-		return api.PolicyStatus{Name: name}, true
-	}
-	if !known.whole {
-		return known.policies[i], true
-	}
+func (r *Runner) lastReport(ctx context.Context, name string) (_ api.PolicyStatus, ok bool) {
 	last, err := r.readPolicy(ctx, name)
 	r.warnUnreported(ctx, err)
 	return last, err == nil

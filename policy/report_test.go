@@ -27,11 +27,3 @@ func TestNameOfAnInvalidFile(t *testing.T) {
 		require.Equal(t, want, nameOfInvalid(file, known, []*Policy{{Name: "daily"}}))
 	}
 }
-
-func TestEarlierClusterGetsNoReport(t *testing.T) {
-	r := newRig(t)
-	r.answers["/v1/trust"] = api.TrustStatus{Level: protocol.LevelPolicies - 1}
-	r.Warn = func(message, _ string) { t.Error(message) }
-	_, ok := r.reported(t.Context())
-	require.False(t, ok)
-}

@@ -31,7 +31,6 @@ func (r *run) prepare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r.useLevel(status.Level)
 	if err := r.readRole(ctx, status, r.Keys.Repo.Targets()); err != nil {
 		return err
 	}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/wire/protocol"
 	"redflag/internal/wire/waits"
 	"redflag/policy/drafting"
 	"redflag/publish/ceremony"
@@ -83,10 +82,6 @@ type run struct {
 	signed   trust.TargetsSummary // by the role; empty if it has no file
 	signers  []string             // the IDs of the keys that have signed that file
 	rollouts []api.Rollout        // of the policy's sets, without follow-ups, the newest first
-	// hasBlocks is false until all nodes are upgraded to protocol.LevelBlocks.
-	hasBlocks bool
-	// hasPauses is the same for protocol.LevelWholePolicies.
-	hasPauses bool
 	// dry is set for a preview.
 	dry bool
 
@@ -99,12 +94,6 @@ func (r *Runner) newRun(p *Policy) *run {
 	now := time.Now()
 	due, _ := lastOccasion(p.When, now)
 	return &run{Runner: r, Policy: p, due: due, out: Outcome{Policy: p.Name, Date: due.date, Next: nextStarts(p.When, now, nextDates)}}
-}
-
-func (r *run) useLevel(level int) {
-	r.Policy = r.atLevel(level)
-	r.hasBlocks = level >= protocol.LevelBlocks
-	r.hasPauses = level >= protocol.LevelWholePolicies
 }
 
 // Run does what is due for a valid policy, and reports the result to the cluster.
@@ -139,9 +128,6 @@ func (r *run) run(ctx context.Context) error {
 	}
 	if err := r.checkStops(); err != nil {
 		return err
-	}
-	if !r.hasBlocks {
-		return r.dealOnce(ctx)
 	}
 	// A step that fails must not keep back the updates of the others.
 	errLate := r.catchUp(ctx)
@@ -202,10 +188,10 @@ func (r *run) readRollouts(ctx context.Context) error {
 // afterStop is the hint for a stopped rollout.
 const afterStop = "see why, and what to do: redflag rollout show %s"
 
-// checkStops returns an error while a rollout of the policy is paused. A halt only blocks versions, if the cluster can do that.
+// checkStops returns an error while a rollout of the policy is paused. A halt only blocks versions.
 func (r *run) checkStops() error {
 	for _, o := range r.rollouts {
-		if o.State == api.RolloutPaused || o.State == api.RolloutHalted && !r.hasBlocks {
+		if o.State == api.RolloutPaused {
 			r.out.Result, r.out.Set = Stopped, o.Version
 			return api.Errorf(api.CodeConflict, "nothing starts while rollout %s is %s", o.ID, o.State).WithHint(afterStop, o.ID)
 		}

@@ -42,7 +42,7 @@ func newRig(t *testing.T) *rig {
 	t.Cleanup(node.Close)
 	client := &api.Client{HTTP: node.Client(), Servers: []string{node.URL}}
 	approval := &drafting.Approval{Client: client, Machines: api.Selector{All: true}}
-	r.run = &run{Runner: &Runner{Client: client}, Policy: &Policy{Name: "daily", Approval: approval}, hasBlocks: true}
+	r.run = &run{Runner: &Runner{Client: client}, Policy: &Policy{Name: "daily", Approval: approval}}
 	r.today = r.setOf(time.Now().Format(time.DateOnly))
 	r.packages = []api.PatchPackage{{Name: "curl", Arch: "all", Version: "2"}, {Name: "sudo", Arch: "all", Version: "2"}}
 

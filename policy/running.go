@@ -21,9 +21,6 @@ func isComing(d *drafting.Draft) bool {
 
 // repeated returns a rollout that makes a draft needless, or "". A policy repeats running sets only to be a day faster.
 func (r *run) repeated(ctx context.Context, d *drafting.Draft) (rollout string, err error) {
-	if !r.hasBlocks {
-		return r.repeatedWithoutBlocks(ctx, d), nil
-	}
 	if !isComing(d) {
 		return r.keptBackIn(ctx, d)
 	}

@@ -101,9 +101,6 @@ func (p *Publisher) importOne(ctx context.Context, t trust.Target, body io.Reade
 			return a, nil
 		}
 	}
-	if err := p.checkRestart(ctx, t.Custom.Install); err != nil {
-		return api.Artifact{}, err
-	}
 	uploaded[t.Path] = true
 	err = uploadVerified(ctx, body, t.Length, t.SHA256, func(r io.Reader) error {
 		return p.send(ctx, p.watch(StepPayload, r, t.Length), t)

@@ -26,9 +26,6 @@ func (p *Publisher) check(ctx context.Context, file, name, version string, how *
 	if base := filepath.Base(file); !api.ValidFileName(base) {
 		p.warn(fmt.Sprintf("machines get the file as %s: %q is not a valid file name on every system", name, base), "")
 	}
-	if err := p.checkRestart(ctx, how); err != nil {
-		return err
-	}
 	p.warnOfSecrets(how)
 	p.warnOfOldProcess(how)
 	var err error

@@ -7,7 +7,6 @@ import (
 
 	"redflag/api"
 	"redflag/internal/deltas/rebuild"
-	"redflag/internal/wire/protocol"
 	"redflag/trust"
 )
 
@@ -26,14 +25,8 @@ func worthCompacting(d part) bool {
 	return d.path != "" && d.target.Length >= worthADelta && length <= largestCompacted
 }
 
-// withCompact adds the compact format to a delta between two files, if all nodes can serve it and it is short enough.
+// withCompact adds the compact format to a delta between two files, if it is short enough.
 func (p *Publisher) withCompact(ctx context.Context, d part, base, result string) (part, error) {
-	if !p.scoped { // nodes that let an operator with a scope publish have the level
-		status, err := trustStatus(ctx, p.Client)
-		if err != nil || status.Level < protocol.LevelCompactDeltas {
-			return d, err
-		}
-	}
 	path := d.path + ".compact"
 	if err := rebuild.MakeCompactFiles(ctx, path, base, result); err != nil {
 		return d, err

@@ -14,7 +14,6 @@ import (
 	"redflag/api"
 	"redflag/internal/deltas/rebuild"
 	"redflag/internal/net/failover"
-	"redflag/internal/wire/protocol"
 	"redflag/payload/pack"
 	"redflag/trust"
 )
@@ -129,13 +128,7 @@ func (p *Publisher) delta(ctx context.Context, work, path string, old, to trust.
 	}
 	p.progress(StepDelta, 0, 1)
 	made := work + ".delta"
-	allowed := func(version int) bool {
-		if version > 1 {
-			return p.allOpenZips(ctx, old)
-		}
-		return slices.Contains(p.DeltaFrom, old.Custom.Version) || p.allCanRebuild(ctx, old)
-	}
-	if err := rebuild.MakeFiles(ctx, made, before, path, max(p.Level, 1), allowed); err != nil {
+	if err := rebuild.MakeFiles(ctx, made, before, path, max(p.Level, 1), func(int) bool { return true }); err != nil {
 		return part{}, err
 	}
 	fromLength, fromSum := old.Content()
@@ -152,39 +145,6 @@ func (p *Publisher) delta(ctx context.Context, work, path string, old, to trust.
 	}
 	p.progress(StepDelta, 1, 1)
 	return d, nil
-}
-
-// allCanRebuild reports whether the agents that have a version can apply a delta of its uncompressed content, and warns
-// if not. The others would download such a delta, and then the whole payload.
-func (p *Publisher) allCanRebuild(ctx context.Context, old trust.Target) bool {
-	name, version := old.Custom.Name, old.Custom.Version
-	agents, _ := api.List[api.Agent](ctx, p.Client, "/v1/agents", nil, 0) // the delta does no harm to a machine
-	agents = slices.DeleteFunc(agents, func(a api.Agent) bool {
-		return a.Presence == nil || a.Presence.Protocol != protocol.First ||
-			!slices.ContainsFunc(a.Presence.Installed, func(in api.Installed) bool { return in.Name == name && in.Version == version })
-	})
-	if len(agents) > 0 {
-		p.warn(fmt.Sprintf("a short delta from %s is left out: agents of 0.3.0 or earlier have that version and cannot apply it (%d, such as %s)", version, len(agents), agents[0].ID),
-			"upgrade these agents and publish again, or add --delta-from "+version+": they then download the delta and the whole payload")
-	}
-	return len(agents) == 0
-}
-
-// allOpenZips is allCanRebuild for a delta that looks into zip files. It counts every agent, because one that lacks the
-// earlier version today may have it tomorrow.
-func (p *Publisher) allOpenZips(ctx context.Context, old trust.Target) bool {
-	agents, err := api.List[api.Agent](ctx, p.Client, "/v1/agents", nil, 0)
-	agents = slices.DeleteFunc(agents, func(a api.Agent) bool {
-		return !a.RevokedAt.IsZero() || a.Presence != nil && a.Presence.Protocol >= protocol.Calendars
-	})
-	what := "a short delta from " + old.Custom.Version + " that looks into zip files is left out: "
-	if err != nil {
-		p.warn(what+"the agents could not be listed: "+err.Error(), "publish as an operator who may list them")
-	} else if len(agents) > 0 {
-		p.warn(fmt.Sprintf("%sagents of 0.4.0 or earlier cannot apply it, and some are that old or have not polled lately (%d, such as %s)", what, len(agents), agents[0].ID),
-			"upgrade or revoke these agents before you publish the next version")
-	}
-	return err == nil && len(agents) == 0
 }
 
 // fetch downloads a published payload and decompresses it. It verifies the bytes against

@@ -8,7 +8,6 @@ import (
 	"github.com/theupdateframework/go-tuf/v2/metadata"
 
 	"redflag/api"
-	"redflag/internal/wire/protocol"
 	"redflag/trust"
 	"redflag/trust/signing"
 )
@@ -34,7 +33,7 @@ func updateTrust(ctx context.Context, client *api.Client, repo *signing.Reposito
 		}
 	}
 	// Only admins may send more than the file of one role.
-	if role, file, ok := publication(signing.Staged{Root: update.Root, Targets: update.Targets, Roles: update.Roles}); ok && status.Level >= protocol.LevelWithdrawals {
+	if role, file, ok := publication(signing.Staged{Root: update.Root, Targets: update.Targets, Roles: update.Roles}); ok {
 		return client.Do(ctx, http.MethodPut, "/v1/trust/roles/"+role, api.RoleUpdate{Targets: file}, nil)
 	}
 	return client.Do(ctx, http.MethodPut, "/v1/trust", update, nil)

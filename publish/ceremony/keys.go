@@ -259,11 +259,6 @@ func (k *Keys) renewRole(ctx context.Context, staged signing.Staged, role string
 
 // Delegate changes which keys may sign a product.
 func (k *Keys) Delegate(ctx context.Context, change signing.DelegationChange) (Result, error) {
-	if change.PatchSetsOnly != nil && *change.PatchSetsOnly {
-		if err := k.checkLevel(ctx); err != nil {
-			return Result{}, err
-		}
-	}
 	version, err := k.versionInForce(ctx, trust.RoleTargets)
 	if err != nil {
 		return Result{}, err

@@ -3,12 +3,10 @@ package ceremony
 import (
 	"context"
 	"errors"
-	"net/http"
 	"slices"
 	"time"
 
 	"redflag/api"
-	"redflag/internal/wire/protocol"
 	"redflag/publish"
 	"redflag/trust"
 	"redflag/trust/signing"
@@ -75,9 +73,6 @@ func (k *Keys) signerOf(paths []string, signed map[string]trust.TargetsSummary) 
 
 // Amend changes the metadata of targets or of a delegated role.
 func (k *Keys) Amend(ctx context.Context, role string, a signing.Amendment) (Result, error) {
-	if err := k.checkLevel(ctx); err != nil {
-		return Result{}, err
-	}
 	files, err := publish.Delegated(ctx, k.Client, k.Repo) // Sync has fetched targets
 	if err != nil {
 		return Result{}, err
@@ -90,13 +85,4 @@ func (k *Keys) Amend(ctx context.Context, role string, a signing.Amendment) (Res
 		return k.submit(ctx, signing.Staged{Targets: file})
 	}
 	return k.submit(ctx, signing.Staged{Roles: map[string][]byte{role: file}})
-}
-
-// checkLevel refuses a cluster with a node that would ignore a withdrawal, or the limit of a role.
-func (k *Keys) checkLevel(ctx context.Context) error {
-	var status api.TrustStatus
-	if err := k.Client.Do(ctx, http.MethodGet, "/v1/trust", nil, &status); err != nil || status.Level >= protocol.LevelWithdrawals {
-		return err
-	}
-	return api.Errorf(api.CodeConflict, "some nodes are too old for withdrawals, and for roles that sign only patch sets").WithHint("upgrade all nodes first: redflag nodes")
 }

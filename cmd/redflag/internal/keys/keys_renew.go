@@ -1,7 +1,6 @@
 package keys
 
 import (
-	"context"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -124,9 +123,6 @@ func extendCredentials(cmd *cobra.Command, client *api.Client, operators []api.O
 	if len(operators) == 0 {
 		return nil
 	}
-	if err := checkExtensions(cmd.Context(), client); err != nil {
-		return err
-	}
 	if err := printOperators(cmd.ErrOrStderr(), operators); err != nil {
 		return err
 	}
@@ -147,19 +143,6 @@ func extendCredentials(cmd *cobra.Command, client *api.Client, operators []api.O
 		fmt.Fprintf(cmd.OutOrStdout(), "the credential of %s is valid until %s\n", cli.Plain(op.ID), date(extended.ExpiresAt))
 	}
 	return failure
-}
-
-// checkExtensions returns an error unless all nodes can extend a credential.
-func checkExtensions(ctx context.Context, client *api.Client) error {
-	var status api.TrustStatus
-	if err := client.Do(ctx, http.MethodGet, "/v1/trust", nil, &status); err != nil {
-		return err
-	}
-	if status.Level < state.LevelOf(state.TypeExtendOperator) {
-		return api.Errorf(api.CodeConflict, "no credential was extended, because some nodes are too old: they run a RedFlag version that cannot extend credentials").
-			WithHint("upgrade all nodes and repeat this command, or replace each credential: redflag operator renew NAME --out FILE")
-	}
-	return nil
 }
 
 // printNextRenewal says when the metadata of a role expires.

@@ -137,11 +137,6 @@ func (f *exceptionFlags) create(cmd *cobra.Command, packages []string) error {
 	if err != nil {
 		return err
 	}
-	if f.exclude {
-		if err := checkNodesExclude(cmd.Context(), client); err != nil {
-			return err
-		}
-	}
 	var made api.Acceptance
 	if err := client.Do(api.WithCorrelation(cmd.Context(), ""), http.MethodPost, "/v1/acceptances", req, &made); err != nil {
 		return err

@@ -3,7 +3,6 @@ package patches
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
@@ -15,7 +14,6 @@ import (
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/internal/distro/excluded"
-	"redflag/internal/wire/protocol"
 )
 
 func newPatchesExclude() *cobra.Command {
@@ -45,17 +43,6 @@ Without a package the command lists all exclusions.`,
 	f.StringVar(&flags.until, "until", "", "last day of the exclusion in UTC, such as 2027-03-31, or 90d for 90 days from now")
 	f.IntVar(&flags.withdraw, "withdraw", 0, "end the exclusion with this ID now")
 	return cmd
-}
-
-// checkNodesExclude explains the refusal that a node of an earlier version would answer with.
-func checkNodesExclude(ctx context.Context, client *api.Client) error {
-	var status api.TrustStatus
-	err := client.Do(ctx, http.MethodGet, "/v1/trust", nil, &status)
-	if err == nil && status.Level < protocol.LevelExclusions {
-		return api.Errorf(api.CodeConflict, "a node is too old for exclusions").
-			WithHint("upgrade the nodes; until then use except: in the policy, and --except when you approve")
-	}
-	return nil // the request itself reports any other problem
 }
 
 // warnOfExclusion says where a new exclusion may not do what its author expects.
