@@ -80,7 +80,7 @@ func TestLighterFormOnlyIfItHelps(t *testing.T) {
 		{opened, contentstore.ErrNoLink, false},
 		{deltaproto.Compact, rebuild.ErrOtherBytes, false},
 		{deltaproto.Compact, rebuild.ErrMemory, true},
-		{"", rebuild.ErrMemory, false}, // from a node of 1.0.0
+		{deltaproto.Quick, rebuild.ErrMemory, false},
 	} {
 		o := offered{Answer: deltaproto.Answer{Form: tc.got}, req: deltaproto.Request{Form: opened}}
 		require.Equal(t, tc.want, o.simplerFormMayWork(tc.err), "%s: %v", tc.got, tc.err)

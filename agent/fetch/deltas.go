@@ -129,8 +129,8 @@ func (f *Fetcher) checkMayRebuild(c api.Content, b *base) error {
 	return nil
 }
 
-// memoryFor returns how many bytes of memory a rebuild takes at least. Nodes of version 1.1.0 name a larger amount. Earlier ones
-// only say which programs a rebuild needs, so memoryFor returns an estimate in that case.
+// memoryFor returns how many bytes of memory a rebuild takes at least. A node may offer a delta from a stored record that
+// only says which programs the rebuild needs. memoryFor returns an estimate in that case.
 func memoryFor(needs rebuild.Needs) int64 {
 	if needs.Memory == 0 && len(needs.Programs) > 0 {
 		return rebuild.ProgramMemory

@@ -6,19 +6,15 @@ import (
 	"redflag/api"
 	"redflag/internal/deltas/deltaproto"
 	"redflag/internal/deltas/rebuild"
-	"redflag/internal/wire/protocol"
 )
 
 // formFacts has the facts that decide in which format this machine requests deltas. It is safe for concurrent use.
 type formFacts struct {
-	mixed atomic.Bool           // deltaproto.Choice.Mixed
 	spare atomic.Pointer[int64] // bytes of memory; nil before the first reading
 }
 
-// HandlePoll records from the answer to a poll whether the site has older agents, which limit the usable delta formats. If the
-// answer brings commands, HandlePoll also measures the free memory again.
+// HandlePoll measures the free memory again if the answer to a poll brings commands.
 func (f *Fetcher) HandlePoll(resp *api.PollResponse) {
-	f.forms.mixed.Store(resp.MixedSite || resp.Protocol < protocol.Releases)
 	if len(resp.Commands) > 0 { // reporting on the commands needs a full-size poll anyway
 		f.memoryWhenIdle()
 	}
@@ -27,9 +23,7 @@ func (f *Fetcher) HandlePoll(resp *api.PollResponse) {
 // WantedForm returns the delta format that the agent reports to the nodes as its preference. It uses the last reading of the free
 // memory instead of measuring again, because each change of the preference makes the agent send a full-size poll.
 func (f *Fetcher) WantedForm() deltaproto.Form {
-	c := f.formChoice(f.lastMemory())
-	c.Mixed = false // the node knows by itself whether the site has older agents
-	return c.Form()
+	return f.formChoice(f.lastMemory()).Form()
 }
 
 // prefersCompact reports whether this machine should get a payload of size bytes through the compact delta format. The compact
@@ -49,7 +43,6 @@ func (f *Fetcher) linkChoice() deltaproto.Choice {
 // formChoice returns the facts that decide the format of a delta, for a machine with spare bytes of free memory.
 func (f *Fetcher) formChoice(spare int64) deltaproto.Choice {
 	c := f.linkChoice()
-	c.Mixed = f.forms.mixed.Load()
 	c.Slowness = deltaproto.Slowness()
 	c.Memory = spare
 	c.Zstd = checkPrograms("zstd") == nil

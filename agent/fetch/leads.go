@@ -56,7 +56,7 @@ func (f *Fetcher) awaitDeltaNeighbours(ctx context.Context, artifact, version st
 }
 
 // askWillFetchFirst asks a neighbour whether this machine should wait for the neighbour to fetch a version first. The result is false
-// if the neighbour does not answer, or if its agent is too old to know the question.
+// unless the neighbour answers with yes.
 func (f *Fetcher) askWillFetchFirst(ctx context.Context, addr, path string) (leads bool) {
 	ctx, cancel := context.WithTimeout(ctx, neighbourWait)
 	defer cancel()

@@ -118,9 +118,6 @@ func (f *Fetcher) patchList(ctx context.Context, d *download, c api.Content, l *
 	if err != nil {
 		return err
 	}
-	if !a.Unpacked {
-		return errors.New("the node makes no deltas for lists; upgrade it")
-	}
 	if err := f.fetchDelta(ctx, d, node, a.Delta, false); err != nil {
 		return fmt.Errorf("get the delta: %w", err)
 	}

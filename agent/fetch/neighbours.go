@@ -32,7 +32,7 @@ const (
 // whole file.
 type holding struct {
 	Role role `json:"role,omitempty"`
-	// Seeds says that the whole file has arrived. Agents up to 0.4.0 never say so.
+	// Seeds says that the whole file has arrived.
 	Seeds bool `json:"seeds,omitempty"`
 	// Done is how many bytes a machine with the role roleRebuilds has of the file, or of its delta.
 	Done int64 `json:"done,omitempty"`

@@ -126,7 +126,7 @@ func (f *Fetcher) askForDelta(ctx context.Context, d *download, req *deltaproto.
 	}
 	a.Delta.Origins = nil
 	switch {
-	case api.CodeOf(err) == api.CodeNotFound, err == nil && a.Outcome == deltaproto.NoBase: // also from a node of an earlier version
+	case api.CodeOf(err) == api.CodeNotFound, err == nil && a.Outcome == deltaproto.NoBase:
 		err = errNoBase
 	case err != nil:
 	case a.Outcome == deltaproto.NoGain:

@@ -37,8 +37,9 @@ func TestMachineKeepsToTheFormatThatIsPaidFor(t *testing.T) {
 			f := offlineFetcher(t)
 			f.cfg.Payloads = paid
 			f.cfg.Metered = func() bool { return true }
-			f.cfg.Memory = func() (int64, bool) { return 8 << 30, true }
-			f.forms.mixed.Store(preferred == "quick") // an earlier agent in the site reads only that format
+			if preferred == "compact" { // that format needs spare memory
+				f.cfg.Memory = func() (int64, bool) { return 8 << 30, true }
+			}
 			p := &payload{Fetcher: f}
 			assert.Equal(t, want, p.inBestFormat(t.Context(), delta).Custom.InfoHash, "%+v", paid)
 		}

@@ -58,7 +58,7 @@ func (f *Fetcher) linkOnce(downloaded, path string) error {
 }
 
 // ShareInstalled deletes the downloaded payloads that are second copies of installed files, and shares those files instead.
-// Agents up to 1.1.0 have left such copies, and so does an install that cannot link its payload.
+// An install that has not linked its payload leaves such a copy.
 func (f *Fetcher) ShareInstalled(ctx context.Context) {
 	installed, err := f.cfg.Versions.Installed()
 	if err != nil {

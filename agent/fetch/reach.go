@@ -206,8 +206,7 @@ func (f *Fetcher) errNoNode() error {
 	return noLinkf("no node answers in region %s", f.cfg.Region)
 }
 
-// noLinkf returns an error with the reason api.ReasonNoLink, which tells other processes that the link is lost. The message must
-// contain "no node answers", because agents up to 1.1.0 only look at the text.
+// noLinkf returns an error with the reason api.ReasonNoLink, which tells other processes that the link is lost.
 func noLinkf(format string, args ...any) error {
 	return api.Errorf(api.CodeUnavailable, format, args...).WithReason(api.ReasonNoLink)
 }

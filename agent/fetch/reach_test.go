@@ -17,13 +17,11 @@ func TestLostLinkReachesOtherProcessesWithItsReason(t *testing.T) {
 	for _, err := range []error{
 		f.nodeClient("node.invalid:7420").Do(t.Context(), http.MethodGet, "/", nil, nil), // the machine has no network
 		asNoLink(contentstore.ErrStalled),
-		asNoLink(api.Errorf(api.CodeUnavailable, "no node answers")), // from a neighbour of 1.1.0
 	} {
 		w := httptest.NewRecorder()
 		writeJSON(w, nil, err)
 		var sent api.Error
 		require.NoError(t, json.Unmarshal(w.Body.Bytes(), &sent))
 		require.Equal(t, api.ReasonNoLink, sent.Reason, sent.Message)
-		require.Contains(t, sent.Message, "no node answers", "agents of 1.1.0 go by the text")
 	}
 }

@@ -201,7 +201,7 @@ func writeJSON(w http.ResponseWriter, value any, err error) {
 		}
 		status = e.Code.HTTPStatus()
 		if code := local.RefusalCode(err); code != "" {
-			e = api.Errorf(code, "%v", err) // programs up to 1.0.0 go by the text
+			e = api.Errorf(code, "%v", err)
 		}
 		value = e
 	}

@@ -71,7 +71,7 @@ func (f *Fetcher) addUsesOfNeighbours(ctx context.Context, carried local.Carried
 		}
 		all.Go(func() error {
 			var theirs []string
-			_ = f.askNeighbour(ctx, addr, http.MethodPost, pathUses, carried, &theirs) // older agents lack this route
+			_ = f.askNeighbour(ctx, addr, http.MethodPost, pathUses, carried, &theirs) // without an answer, theirs stays empty
 			mu.Lock()
 			defer mu.Unlock()
 			for i, status := range theirs[:min(len(theirs), len(statuses))] {

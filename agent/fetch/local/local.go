@@ -143,7 +143,7 @@ func (a *Agent) await(ctx context.Context, r Request, progress func(done int64))
 			progress(min(done, r.Size-1))
 		}
 	})
-	if is(err, contentstore.ErrNoRoom) {
+	if is(err, contentstore.ErrNoRoom) || api.ReasonOf(err) == api.ReasonNoRoom { // the agent has no room, or its node
 		return state, api.Failf(api.ErrorDisk, "%w", err)
 	}
 	if errors.Is(err, contentstore.ErrStalled) {

@@ -40,6 +40,6 @@ func TestStoppedAgentIsSilent(t *testing.T) {
 func TestRefusalsGoByTheirCode(t *testing.T) {
 	require.True(t, IsHeld(api.Errorf(RefusalCode(contentstore.ErrHeld), "other words")))
 	require.False(t, IsHeld(api.Errorf(RefusalCode(contentstore.ErrNoRoom), "%v", contentstore.ErrHeld)))
-	require.True(t, IsHeld(api.Errorf(api.CodeUnavailable, "held back by RedFlag: no allowance")), "an agent of 1.0.0")
+	require.False(t, IsHeld(api.Errorf(api.CodeUnavailable, "%v", contentstore.ErrHeld)))
 	require.False(t, IsHeld(nil))
 }

@@ -26,10 +26,7 @@ func RefusalCode(err error) api.Code {
 
 // is reports whether the agent has answered with one of refusals.
 func is(err, refusal error) bool {
-	if sent, ok := refusals[api.CodeOf(err)]; ok {
-		return errors.Is(sent, refusal)
-	}
-	return isWithoutCode(err, refusal)
+	return errors.Is(refusals[api.CodeOf(err)], refusal)
 }
 
 // IsHeld reports whether an error of Get forbids the caller to fetch the file from its origin.

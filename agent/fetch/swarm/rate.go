@@ -62,9 +62,6 @@ func (s *Swarm) measureRate(ctx context.Context) {
 	for _, p := range s.site.with(s.inLAN(false)) {
 		asking.Go(func() error {
 			h, err := historyOf(ctx, api.MemberClient(client, "https://"+addrInSite(p)), began)
-			if api.CodeOf(err) == api.CodeNotFound { // an agent of 1.0.0 or earlier, whose share would be missing
-				return err
-			}
 			mu.Lock()
 			defer mu.Unlock()
 			sum.add(&h)
@@ -74,9 +71,7 @@ func (s *Swarm) measureRate(ctx context.Context) {
 			return nil
 		})
 	}
-	if asking.Wait() != nil {
-		return
-	}
+	_ = asking.Wait() // no goroutine returns an error
 	if rate := sum.rate(s.RoundTrip()); rate > least {
 		s.cfg.Meter.SetRate(rate)
 	}

@@ -103,8 +103,7 @@ func TestSeedingWakesForEachChange(t *testing.T) {
 			synctest.Wait()
 			return p2p.Audience(sw.audience.Load())
 		}
-		polled := func() { s.Polled(&api.PollResponse{Repeat: "same"}) }
-		require.Equal(t, p2p.Neighbours, after(func() { metered.Store(true); polled() }))
+		require.Equal(t, p2p.Neighbours, after(func() { metered.Store(true); s.Polled() }))
 		require.Equal(t, p2p.Everybody, after(func() { metered.Store(false); receive(t, l, &network, 100, 100) }))
 		require.Equal(t, p2p.Nobody, after(func() {
 			l.Apply(api.AgentSettings{Values: map[api.SettingKey]string{api.SettingSeedTime: "1h"}})
@@ -113,7 +112,7 @@ func TestSeedingWakesForEachChange(t *testing.T) {
 		after(func() { s.damages.found(p2p.Damage{}) })
 		require.Contains(t, s.Damage(), "no longer shares")
 
-		after(func() { free.Store(roomMargin + 100*fillRate); polled() })
+		after(func() { free.Store(roomMargin + 100*fillRate); s.Polled() })
 		for !sw.removed.Load() { // another program fills the disk
 			require.Greater(t, free.Add(-fillRate/2), int64(roomMargin-2*fillRate))
 			time.Sleep(time.Second)

@@ -80,13 +80,9 @@ func (s *Swarm) RunSeeding(ctx context.Context) error {
 			round.Again()
 		}
 		round.Within(s.rest())
-		switch {
-		case limits.needsLease(now):
+		if limits.needsLease(now) {
 			s.search(ctx, leaseAhead, forever)
-		case s.mustAnnounce.Load():
-			s.search(ctx, siteInterval, siteInterval)
-			round.Within(seedingRest)
-		default: // once after the start, so that it knows its neighbours if the site's link fails
+		} else { // once after the start, so that it knows its neighbours if the site's link fails
 			s.search(ctx, forever, forever)
 		}
 	}

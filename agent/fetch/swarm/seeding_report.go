@@ -32,9 +32,8 @@ func (s *Swarm) Seeding(ctx context.Context) *api.Seeding {
 	return out
 }
 
-// Polled takes the answer to a poll. A node of an earlier version ignores Seeding, and needs announces.
-func (s *Swarm) Polled(resp *api.PollResponse) {
-	s.mustAnnounce.Store(resp.Repeat == "")
+// Polled records that a node has answered a poll.
+func (s *Swarm) Polled() {
 	s.sample.confirm()
 	s.changed.Notify()
 }

@@ -20,7 +20,7 @@ const (
 	siteRefresh = 5 * time.Second
 	// strangerPause is the same time for searches that an unknown caller causes.
 	strangerPause = time.Second
-	// siteInterval is the time between two reports of the agent's listen address to a node of an earlier version.
+	// siteInterval is the minimum time between two searches that a known neighbour causes.
 	siteInterval = 5 * time.Minute
 	// siteStale is the age at which a search is stale, so that callers wait for the next search.
 	siteStale = time.Minute

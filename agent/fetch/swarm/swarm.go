@@ -80,7 +80,6 @@ type Swarm struct {
 
 	content atomic.Pointer[http.Handler] // for neighbours; nil for none
 
-	mustAnnounce atomic.Bool // the node does not take Seeding from polls
 	// changed reports that the swarm has opened, a poll was answered or the machine has moved.
 	changed backoff.Signal
 
@@ -173,7 +172,8 @@ func (s *Swarm) join(ctx context.Context) (*peers, error) {
 		Limit:      s.cfg.Limits.limit,
 		SiteUpload: s.cfg.Limits.siteUpload, SiteDownload: s.cfg.Limits.siteDownload,
 		Connected: s.connected, Corrupt: s.reportCorrupt, Banned: s.reportBanned, Damaged: s.damages.found, Logger: s.cfg.Logger,
-		Listed: func() bool { return !s.mustAnnounce.Load() }, Relisted: &s.changed, Pace: s.cfg.Limits.Pace,
+		Pace:   s.cfg.Limits.Pace,
+		Listed: func() bool { return true }, // each poll tells the node what this machine seeds
 	})
 	if err != nil {
 		_ = ln.Close()

@@ -24,7 +24,7 @@ func (s *Swarm) Witnesses(ctx context.Context) []string {
 	return addrs[:min(len(addrs), maxWitnesses)]
 }
 
-// ReachesNode reports whether a neighbour says that it can reach a node. Agents up to 1.0.0 do not know the question.
+// ReachesNode reports whether a neighbour says that it can reach a node. No answer counts as no.
 func (s *Swarm) ReachesNode(ctx context.Context, addr string) (reaches bool) {
 	ctx, cancel := context.WithTimeout(ctx, witnessTimeout)
 	defer cancel()

@@ -1,6 +1,7 @@
 package rpm
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"crypto/sha512"
 	"encoding/json"
@@ -30,7 +31,7 @@ func refusingAgent(t *testing.T, refusal error, file []byte) *local.Agent {
 			return
 		}
 		w.WriteHeader(http.StatusConflict)
-		json.NewEncoder(w).Encode(api.Errorf(api.CodeConflict, "%v", refusal))
+		json.NewEncoder(w).Encode(api.Errorf(cmp.Or(local.RefusalCode(refusal), api.CodeConflict), "%v", refusal))
 	})}
 	go server.Serve(ln)
 	t.Cleanup(func() { server.Close() })
