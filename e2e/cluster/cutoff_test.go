@@ -10,11 +10,10 @@ import (
 	"redflag/e2e/harness"
 )
 
-// TestCutOffRegionGoesOn lets an agent of this version and one of 1fa3513 finish an install while their node has no
-// leader. The node and the agents are killed meanwhile.
+// TestCutOffRegionGoesOn lets two agents finish an install while their node has no leader. The node and the agents are
+// killed meanwhile.
 func TestCutOffRegionGoesOn(t *testing.T) {
 	t.Parallel()
-	released := harness.ReleasedBinary(t, "1fa3513")
 	m := harness.NewMesh(t)
 	shore := m.Found()
 	ship := m.Node("n2", "sea", "--non-voter", "--join", shore.Runtime.Mesh, "--token", m.Run("token", "create", "--kind", "node"))
@@ -23,9 +22,6 @@ func TestCutOffRegionGoesOn(t *testing.T) {
 		return out
 	}
 	agents := []*harness.Proc{m.Agent("a1", "sea", ship), m.Agent("a2", "sea", ship)}
-	agents[1].Stop()
-	agents[1].Bin = released
-	agents[1].Start()
 	require.NoError(t, os.Mkdir(m.Path("bundle"), 0o700))
 	script := "#!/bin/sh\necho >>" + m.Path("installs") + "\nuntil test -e " + m.Path("cut") + "; do sleep 0.1; done\n"
 	require.NoError(t, os.WriteFile(m.Path("bundle", "install"), []byte(script), 0o700))

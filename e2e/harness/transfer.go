@@ -12,9 +12,6 @@ type Artifact struct {
 	Deltas []struct {
 		FromVersion string `json:"from_version"`
 		Length      int64  `json:"length"`
-		Compact     struct {
-			Length int64 `json:"length"`
-		} `json:"compact"`
 	} `json:"deltas"`
 }
 

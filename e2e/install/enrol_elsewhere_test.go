@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/e2e/compat"
 	"redflag/e2e/harness"
 	"redflag/internal/testing/tier"
 )
@@ -60,10 +61,10 @@ test -L multi-user.target.wants/redflag-agent.service && test -f redflag-agent.s
 	r.Must("test ! -e /etc/redflag/agent.yaml")
 }
 
-// Today's command works with a released node, and the lines of released versions and of JSON with today's node.
+// Today's command works with a node of the last release, and the lines of that release and of JSON with today's node.
 func TestEnrolmentAcrossVersions(t *testing.T) {
 	t.Parallel()
-	tier.Release(t, "downloads the binary six times")
+	tier.Release(t, "downloads the binary several times")
 	r, image := images(t)
 	run := func(name, command string) {
 		r.Write("/srv/"+name+"/tmp/typed", withFlags(command, "--id "+name), 0o600)
@@ -77,26 +78,24 @@ func TestEnrolmentAcrossVersions(t *testing.T) {
 		return out.Lines
 	}
 	today := linesOf(r.Bin)
-	for _, version := range []string{"1fa3513", "b90709c"} {
-		released := harness.ReleasedBinary(t, version)
-		run(image("line-"+version), linesOf(released).Curl)
+	released := harness.ReleasedBinary(t, compat.Newest)
+	run(image("released-line"), linesOf(released).Curl)
 
-		old := harness.NewMesh(t)
-		old.Bin = released
-		old.Found()
-		old.Bin = r.Bin
-		name := image("node-" + version)
-		run(name, enrolLines(old).Curl)
+	old := harness.NewMesh(t)
+	old.Bin = released
+	old.Found()
+	old.Bin = r.Bin
+	name := image("released-node")
+	run(name, enrolLines(old).Curl)
 
-		// That system now has the released binary, as from an older package.
-		for form, line := range map[string]string{"json": today.Package, "curl": enrolLines(r.Mesh).Curl} {
-			other := image(form + "-" + version)
-			r.Must("cp /srv/" + name + "/usr/local/bin/redflag /srv/" + other + "/usr/local/bin")
-			run(other, line)
-		}
+	// That system now has the released binary, as from an older package.
+	for form, line := range map[string]string{"json": today.Package, "curl": enrolLines(r.Mesh).Curl} {
+		other := image("released-" + form)
+		r.Must("cp /srv/" + name + "/usr/local/bin/redflag /srv/" + other + "/usr/local/bin")
+		run(other, line)
 	}
 
-	name := image("no-gzip")
+	name = image("no-gzip")
 	r.Must("cd /srv/" + name + " && mkdir few && for p in " + strings.Join(neededPrograms, " ") + "; do ln -s $(command -v $p) few; done")
 	run(name, "PATH=/few "+enrolLines(r.Mesh).Curl)
 	run(image("json"), today.Curl)

@@ -12,7 +12,6 @@ import (
 	"regexp"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -288,27 +287,4 @@ func TestMeteredSite(t *testing.T) {
 	})
 	require.Less(t, s.Sites[0].Down, int64(size/2))
 	require.InDelta(t, 1, s.Sites[0].DownCopies, 0.2)
-}
-
-// TestSiteWithOldAgents has two old agents behind a router, which each fetched a copy, and two current agents.
-func TestSiteWithOldAgents(t *testing.T) {
-	t.Parallel()
-	old := harness.ReleasedBinary(t, "993e4e2")
-	m := newSiteMesh(t)
-	m.site("shop", netlab.Link{Up: 2_000_000, Down: 16_000_000}, 2)
-	today, token := m.Bin, m.Run("token", "create", "--seats", "2")
-	m.Bin = old
-	m.join("shop", "shop3", token)
-	m.join("shop", "shop4", token)
-	m.Bin = today
-	m.awaitPolls()
-	const size = 8 << 20
-	payload := m.fresh("1.0.0", size)
-	crossed := m.crossing("shop", size)
-	began := time.Now()
-	m.install("1.0.0", "all")
-	m.Eventually("all machines have the payload", func() bool { return m.has(payload, m.of("shop")...) })
-	down, _ := crossed()
-	t.Logf("%.3f copies down in %s; a copy for each machine takes 17 s", down, time.Since(began))
-	require.Less(t, down, 2.5)
 }

@@ -18,7 +18,7 @@ import (
 func TestEveryVersionOutlivesItsNode(t *testing.T) {
 	t.Parallel()
 	for _, c := range []supplyCase{
-		{name: "lost", withReleased: true, mishap: (*supplyFleet).loseNode},
+		{name: "lost", mishap: (*supplyFleet).loseNode},
 		{name: "restored without the files", alone: true, withHolders: true, mishap: restoreWithoutFiles, then: needALostFile},
 		{name: "replaced", mishap: replaceNode},
 		{name: "restored with the files", alone: true, mishap: func(f *supplyFleet) { f.restore() }},
@@ -46,8 +46,6 @@ type supplyCase struct {
 	name string
 	// alone says that the node is the only one. Otherwise another region has two.
 	alone bool
-	// withReleased adds a site whose agents are of 1.1.0.
-	withReleased bool
 	// withHolders adds a store and a metered ship, which get the versions before the mishap.
 	withHolders bool
 	mishap      func(*supplyFleet)
@@ -68,12 +66,6 @@ func (c *supplyCase) prepare(t *testing.T) (f *supplyFleet, sites []string) {
 	f.addShop("shop", 2)
 	f.addShop("depot", 1)
 	sites = []string{"shop", "depot"}
-	if c.withReleased {
-		f.Bin = harness.ReleasedBinary(t, "f9356806")
-		f.addShop("branch", 2)
-		f.Bin = harness.Binary(t)
-		sites = append(sites, "branch")
-	}
 	if !c.withHolders {
 		f.publishAll(nodes)
 		return f, sites

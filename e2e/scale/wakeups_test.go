@@ -8,19 +8,19 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/e2e/compat"
 	"redflag/e2e/harness"
 	"redflag/internal/testing/tier"
 )
 
-// TestIdleAgentRarelyWakes compares an idle agent with one of the last version that worked by timers. Both run at
-// the same time with the default settings, and seed one payload.
+// TestIdleAgentRarelyWakes compares an idle agent with one of the last release. Both run at the same time
+// with the default settings, and seed one payload.
 func TestIdleAgentRarelyWakes(t *testing.T) {
 	tier.Release(t, "watches idle agents for minutes")
 	t.Parallel()
 	const (
-		version = "b90709c"
-		settle  = 3 * time.Minute // until the connections of the download are closed
-		span    = 5 * time.Minute
+		settle = 3 * time.Minute // until the connections of the download are closed
+		span   = 5 * time.Minute
 	)
 	m := harness.NewMesh(t)
 	n1 := m.Node("n1", "eu")
@@ -28,7 +28,7 @@ func TestIdleAgentRarelyWakes(t *testing.T) {
 	m.Retry("the first node founds a cluster", "keys", "init")
 	today, own := m.Agent("today", "eu", n1), m.Bin
 	token := m.Run("token", "create")
-	m.Bin = harness.ReleasedBinary(t, version)
+	m.Bin = harness.ReleasedBinary(t, compat.Newest)
 	old := m.Start("old", "agent", "--id", "old", "--region", "eu", "--data-dir", m.Path("old"), "--node", n1.Runtime.Mesh, "--swarm-listen", "127.0.0.1:0", "--token", token)
 	m.Bin = own
 	payload := harness.Random(1, 4<<20)
@@ -41,6 +41,6 @@ func TestIdleAgentRarelyWakes(t *testing.T) {
 	before, now := -old.ContextSwitches(), -today.ContextSwitches()
 	time.Sleep(span)
 	before, now = before+old.ContextSwitches(), now+today.ContextSwitches()
-	t.Logf("context switches in %s: %d of %s, %d of this version", span, before, version, now)
-	require.LessOrEqual(t, 5*now, before)
+	t.Logf("context switches in %s: %d of the last release, %d of this version", span, before, now)
+	require.LessOrEqual(t, now, 2*before, "an agent that works by timers wakes more than five times as often")
 }

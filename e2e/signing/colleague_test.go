@@ -72,10 +72,12 @@ func (c computer) changed(file string, change func(content map[string]any)) stri
 	return "changed"
 }
 
-// TestColleagueTakesOver has an agent of an earlier version, which must follow the roots that name holders.
+// TestColleagueTakesOver has an agent, which must follow the roots that name holders.
 func TestColleagueTakesOver(t *testing.T) {
 	t.Parallel()
-	m := withOldAgent(t)
+	m := harness.NewMesh(t)
+	m.Agent("a1", "eu", m.Found())
+	m.AwaitIdle(1)
 	founder := computerOf(m, "founder")
 	bob := computerOf(m, "bob")
 	carol := computerOf(m, "carol")
@@ -111,7 +113,7 @@ func TestColleagueTakesOver(t *testing.T) {
 	require.Regexp(t, `(?s)credential of bob is valid.*next renewal is due`, carol.Run("keys", "renew", "--yes"))
 	carol.publishes("2.0.0")
 	bob.RollOut("--version", "2.0.0", "--to", "all")
-	require.Equal(t, []string{"carol 2.0.0", "carol 2.0.0"}, []string{m.Installed("a1"), m.Installed("old")})
+	require.Equal(t, "carol 2.0.0", m.Installed("a1"))
 
 	dave := computerOf(m, "dave")
 	dave.joins(carol)

@@ -12,18 +12,16 @@ import (
 
 	"redflag/agent/fetch/local"
 	"redflag/api"
+	"redflag/e2e/compat"
 	"redflag/e2e/harness"
 	"redflag/internal/base/telemetry"
 	"redflag/internal/testing/netlab"
 )
 
-// lastWithTwoWays is 1.1.0, whose agents have one way to get payloads, and another for packages.
-const lastWithTwoWays = "f9356806"
-
-// releasedShop returns a site "shop" whose machine shop1 runs the agent of 1.1.0, and a package source outside of it.
+// releasedShop returns a site "shop" whose machine shop1 runs the agent of the last release, and a package source outside of it.
 func releasedShop(t *testing.T, link netlab.Link) (*siteMesh, *harness.AptSource) {
 	t.Helper()
-	released := harness.ReleasedBinary(t, lastWithTwoWays)
+	released := harness.ReleasedBinary(t, compat.Newest)
 	m := newSiteMesh(t)
 	origin := harness.Must(m.internet.Host(netlab.Link{}))
 	s := harness.NewAptSource(t, harness.Listen(t, origin, origin.IP+":8080"))
@@ -45,7 +43,7 @@ func (m *siteMesh) aptDownload(s *harness.AptSource, id string) func() error {
 	return func() error { return root.Apt(m.T.Context(), "--download-only", "dist-upgrade") }
 }
 
-// TestUpgradedAgentContinuesItsDownload replaces an agent of 1.1.0 when more than half of a file has arrived.
+// TestUpgradedAgentContinuesItsDownload replaces an agent of the last release when more than half of a file has arrived.
 func TestUpgradedAgentContinuesItsDownload(t *testing.T) {
 	t.Parallel()
 	const size = 12 << 20
@@ -96,7 +94,7 @@ func TestUpgradedAgentContinuesItsDownload(t *testing.T) {
 	})
 }
 
-// TestSiteWithBothVersionsPaysOneCopy has an agent of 1.1.0 and one of today get the same files at the same time.
+// TestSiteWithBothVersionsPaysOneCopy has an agent of the last release and one of today get the same files at the same time.
 func TestSiteWithBothVersionsPaysOneCopy(t *testing.T) {
 	t.Parallel()
 	const size = 8 << 20
