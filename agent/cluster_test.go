@@ -21,6 +21,7 @@ import (
 	"redflag/agent/fetch/swarm"
 	"redflag/api"
 	"redflag/internal/testing/testwait"
+	"redflag/internal/wire/protocol"
 	"redflag/p2p"
 	"redflag/p2p/infodict"
 	"redflag/ratelimit"
@@ -280,7 +281,7 @@ func (n *fakeNode) poll(r *http.Request) (any, error) {
 		return nil, api.Errorf(api.CodeBehind, "behind")
 	}
 	c.polls = append(c.polls, req)
-	resp := api.PollResponse{NextPoll: c.poll, Nodes: c.addrs(), Index: uint64(len(c.polls))}
+	resp := api.PollResponse{Protocol: protocol.Current, NextPoll: c.poll, Nodes: c.addrs(), Index: uint64(len(c.polls))}
 	for _, report := range req.Reports {
 		if c.refuse {
 			resp.Rejected = append(resp.Rejected, api.RejectedReport{ID: report.ID, Error: api.Errorf(api.CodeConflict, "cancelled")})

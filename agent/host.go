@@ -95,8 +95,10 @@ func (a *Agent) prove(ctx context.Context, path string, p *poll.Poller) error {
 }
 
 // Prove sends the poll that the running agent has prepared to test a new binary. It
-// returns nil if a node answers. It takes no lock and changes nothing, so the running
+// returns nil if a node answers that is new enough for this binary. It takes no lock and changes nothing, so the running
 // agent continues.
+//
+// Every agent ever released calls this with its own data directory, so Prove must need no file that one of them lacks.
 func Prove(ctx context.Context, cfg Config) error {
 	a, err := New(cfg)
 	if err != nil {

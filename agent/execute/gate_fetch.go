@@ -57,7 +57,7 @@ func (e *Executor) whyLinkForbidden(t *task) *wait {
 func (e *Executor) whyDownloadQueued(t *task) *wait {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	// A command without Terms comes from an older node. Such a command cannot report a wait, and would time out.
+	// A command without Terms, such as a repair, cannot report a wait.
 	mayWait := t.cmd.Terms != nil && !t.hasRight(uncancellable) && !t.cmd.Kind.OnlyReads()
 	if mayWait && stopsDownload(t.permission.Code) {
 		return &wait{Wait: waits.Because(t.permission.Code, t.permission.Refusal)}

@@ -48,7 +48,7 @@ func (e *Executor) rollBackAfterSoak(s *activeSoak) string {
 		return s.Problem + "; the machine could not undo the set: " + err.Error()
 	case en == nil || en.Final == nil:
 		return s.Problem + "; " + failures.RepairBegun
-	case en.Repair == nil: // the rollback restored agent 1.1.0, which records no outcome
+	case en.Repair == nil: // the rollback has restored an agent that records no outcome
 		return s.Problem
 	}
 	return s.Problem + "; " + en.Repair.Outcome

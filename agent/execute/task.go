@@ -25,7 +25,7 @@ import (
 // everything again.
 type task struct {
 	cmd    api.Command
-	terms  api.Terms       // empty if the node is of an earlier version
+	terms  api.Terms       // empty for a repair, and for a command that was journalled without them
 	repair *journal.Repair // nil unless the agent has ordered the command itself
 	log    hclog.Logger
 	job    *fetch.Job // tracks its downloads

@@ -17,7 +17,7 @@ var ErrUnchanged = errors.New("nothing to do")
 // system.
 func skipOtherRelease(job *Job, work *patchset.Job) error {
 	why := "the patch set is for another release than " + job.Release
-	if !job.SkipsEmpty { // older nodes do not understand ErrUnchanged, and would send the set again and again
+	if !job.SkipsEmpty { // the cluster would not remember the success, and would send the set again and again
 		return api.Failf(api.ErrorRefused, "%s; leave the machine out of its rollout", why)
 	}
 	job.Patches = &api.PatchResult{Sources: work.Foreign}

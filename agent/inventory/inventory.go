@@ -170,7 +170,7 @@ func (r *Reporter) send(ctx context.Context, now time.Time, due bool) {
 		r.retry.Reset()
 	}
 	receipt, err := r.report(ctx, lines)
-	if err != nil { // no node answers, or the node runs an earlier version
+	if err != nil {
 		r.cfg.Logger.Debug("reporting the installed packages failed", telemetry.KeyError, err)
 	}
 	r.stored, r.due = receipt.Stored, now.Add(r.retry.Next())

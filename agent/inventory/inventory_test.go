@@ -84,7 +84,7 @@ func TestVersionsOfSourcesHaveLinesOfTheirOwn(t *testing.T) {
 	require.NoError(t, os.WriteFile(filepath.Join(root, "var/lib/dpkg/status"), []byte(status), 0o644))
 	lines, err := New(Config{DataDir: root, Machine: apt.New(&system.System{Root: root})}).list(t.Context())
 	require.NoError(t, err)
-	require.Equal(t, api.PackageLines{ // five fields each, as earlier nodes require
+	require.Equal(t, api.PackageLines{ // five fields each
 		"libmapper 2:1.02.185-2 all volumes deb", "libmapper=2:1.02.185-2 2.03.16-2  volumes source", "volumes-doc 2.03.16-2 all volumes deb",
 	}, lines)
 }

@@ -1,6 +1,7 @@
 package poll
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,6 +31,8 @@ import (
 )
 
 const (
+	// minNodeProtocol is the lowest protocol of a node that the agent works with.
+	minNodeProtocol = 5
 	// pollGap is the minimum time between two polls.
 	pollGap = 200 * time.Millisecond
 	// pollDefault is the time between polls if the node does not name one.
@@ -304,7 +307,7 @@ func (p *Poller) poll(ctx context.Context) (time.Duration, error) {
 		close(p.polled)
 		p.cfg.OnFirstPoll()
 	})
-	p.takeDataCap(req, &resp)                                             // before the commands that it applies to
+	p.cfg.Link.Answered(req.Link, resp.Allowance)                         // before the commands that it applies to
 	if err := p.handleReply(ctx, req, &resp); install.IsUnwritable(err) { // the node repeats its reply
 		p.log.Warn("reply not stored: the disk is full or read-only", telemetry.KeyError, err)
 	} else if err != nil {
@@ -363,22 +366,26 @@ func (p *Poller) sendPoll(ctx context.Context, req *api.PollRequest, resp *api.P
 	return p.cfg.Around(req, resp, func() error { return p.Exchange(ctx, req, resp) })
 }
 
-// Exchange tries the nodes in order until one answers. It treats a node whose clock is wrong
+// Exchange tries the nodes in order until one answers. It treats a node that is too old, or whose clock is wrong,
 // as down. If the clocks of all nodes seem wrong, it is this machine's clock that is wrong, and
 // the last answer counts.
 func (p *Poller) Exchange(ctx context.Context, req *api.PollRequest, resp *api.PollResponse) error {
 	var untimely *api.PollResponse
 	var from api.NodeAddr
-	var behind error // says more than that the nodes after it are down
+	var behind, tooOld error // these say more than that the nodes after them are down
 	err := p.client.Try(ctx, nodes.AnyFailure, func(ctx context.Context, n api.NodeAddr, c *api.Client) error {
 		p.from = n
 		request := func(ctx context.Context) error {
 			*resp = api.PollResponse{}
-			if err := p.sender.Poll(ctx, p.client.ForPolls(n, c), "/v1/agents/"+p.cfg.ID+"/poll?"+api.QueryAnnounces, req, resp); err != nil {
+			if err := p.sender.Poll(ctx, p.client.ForPolls(n, c), "/v1/agents/"+p.cfg.ID+"/poll", req, resp); err != nil {
 				if api.CodeOf(err) == api.CodeBehind {
 					behind = err
 				}
 				return err
+			}
+			if resp.Protocol < minNodeProtocol {
+				tooOld = nodeTooOld(n)
+				return tooOld
 			}
 			err := p.membership.CheckTime(resp.Commands)
 			if err != nil {
@@ -396,10 +403,17 @@ func (p *Poller) Exchange(ctx context.Context, req *api.PollRequest, resp *api.P
 		*resp, p.from = *untimely, from
 		return nil
 	}
-	if behind != nil && api.CodeOf(err) == api.CodeUnavailable {
-		return behind
+	if api.CodeOf(err) == api.CodeUnavailable {
+		return cmp.Or(behind, tooOld, err)
 	}
 	return err
+}
+
+// nodeTooOld returns the error for a node below minNodeProtocol. The agent ignores the whole answer of such a node, because
+// the node would withhold conditions that the agent must check before a change.
+func nodeTooOld(n api.NodeAddr) error {
+	return api.Errorf(api.CodeUnavailable, "node %s is too old for this agent, which takes no commands from it", cmp.Or(n.ID, n.Addr)).
+		WithHint("upgrade the nodes first, and the agents after them")
 }
 
 func nextPoll(d api.Duration) time.Duration {

@@ -4,14 +4,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
-	"redflag/agent/fetch/link"
 	"redflag/agent/host/versions"
 	"redflag/api"
-	"redflag/internal/net/lan"
-	"redflag/internal/net/meter"
 )
 
 func TestRequestCallsNobodyUnderTheLock(t *testing.T) {
@@ -48,24 +44,4 @@ func TestDeadlinesAreMovedToThisMachinesClock(t *testing.T) {
 	cmds := toLocalClock([]api.Command{{Deadline: theirs.Add(time.Minute)}, {}}, theirs, mine)
 	require.WithinDuration(t, mine.Add(time.Minute), cmds[0].Deadline, time.Millisecond)
 	require.Zero(t, cmds[1].Deadline)
-}
-
-func TestEarlierNodeErasesNoAllowance(t *testing.T) {
-	l := link.Open(link.Config{
-		DataDir: t.TempDir(), Meter: meter.New(nil, nil), Logger: hclog.NewNullLogger(),
-		Router: func() lan.Router { return lan.Router{} }, Metered: func() (*bool, bool) { return nil, false },
-	})
-	p, req := New(Config{Link: l}), &api.PollRequest{Link: l.Report()}
-	p.takeDataCap(req, &api.PollResponse{Allowance: &api.Allowance{Limit: 100, Share: 10}})
-	for range 2 {
-		p.takeDataCap(req, &api.PollResponse{})
-		require.False(t, l.Limited(), "that node would grant nothing")
-	}
-	l.Unanswered()
-	require.EqualValues(t, 10, l.Current().Share)
-
-	p.takeDataCap(req, &api.PollResponse{})
-	p.takeDataCap(req, &api.PollResponse{Repeat: "a1"})
-	l.Unanswered()
-	require.False(t, l.Limited(), "the operator has removed the limit")
 }

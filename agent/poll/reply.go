@@ -9,18 +9,7 @@ import (
 	"redflag/agent/install"
 	"redflag/api"
 	"redflag/internal/base/telemetry"
-	"redflag/internal/wire/protocol"
 )
-
-// takeDataCap passes on what a reply says about the site's allowance. Nodes up to 1fa3513 know neither
-// allowances nor short polls, so their replies cannot say that there is no allowance.
-func (p *Poller) takeDataCap(req *api.PollRequest, resp *api.PollResponse) {
-	if protocol.Of(resp.Protocol, resp.Allowance != nil || resp.Repeat != "") < protocol.Terms {
-		p.cfg.Link.AnsweredByEarlier()
-		return
-	}
-	p.cfg.Link.Answered(req.Link, resp.Allowance)
-}
 
 // handleReply stores the content of a reply before it acts on it.
 func (p *Poller) handleReply(ctx context.Context, req *api.PollRequest, resp *api.PollResponse) error {

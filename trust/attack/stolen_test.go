@@ -24,6 +24,7 @@ import (
 	"redflag/consensus/state"
 	"redflag/internal/testing/testwait"
 	"redflag/internal/testing/tier"
+	"redflag/internal/wire/protocol"
 	"redflag/node/replica"
 	"redflag/publish"
 	"redflag/trust"
@@ -105,6 +106,7 @@ func (s *thief) lie(t *testing.T, addr string, others []string) (polls *atomic.I
 			polls.Add(1)
 		}
 		_ = json.NewEncoder(w).Encode(api.PollResponse{
+			Protocol: protocol.Current,
 			NextPoll: api.Duration(200 * time.Millisecond), Index: 1 << 62, Now: time.Now(),
 			Trust: &api.TrustNews{RevokedVersion: 1 << 62, Revoked: others},
 		})

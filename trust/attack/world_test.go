@@ -26,6 +26,7 @@ import (
 	"redflag/agent/fetch"
 	"redflag/api"
 	"redflag/internal/testing/testwait"
+	"redflag/internal/wire/protocol"
 	"redflag/p2p"
 	"redflag/p2p/infodict"
 	"redflag/p2p/socket"
@@ -195,7 +196,7 @@ func (w *world) poll(r *http.Request) (any, error) {
 	w.polls++
 	w.quiet = len(req.Reports) == 0
 	w.incidents = append(w.incidents, req.Incidents...)
-	resp := api.PollResponse{NextPoll: api.Duration(250 * time.Millisecond), Nodes: []api.NodeAddr{w.addr}, Index: uint64(w.polls)}
+	resp := api.PollResponse{Protocol: protocol.Current, NextPoll: api.Duration(250 * time.Millisecond), Nodes: []api.NodeAddr{w.addr}, Index: uint64(w.polls)}
 	for _, rep := range req.Reports {
 		resp.Accepted = append(resp.Accepted, rep.ID)
 		w.reports = append(w.reports, rep)

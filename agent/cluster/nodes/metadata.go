@@ -21,7 +21,7 @@ func (m *Client) Metadata(ctx context.Context, name string, maxLength int64) (b 
 func (m *Client) MetadataFrom(ctx context.Context, earlier []byte, name string, maxLength int64) ([]byte, error) {
 	base := chunkdiff.NewBase(earlier)
 	answer, err := m.Metadata(ctx, name+"?"+chunkdiff.Param+"="+base.Summary(), maxLength)
-	if err != nil || !chunkdiff.IsDelta(answer) { // a small file comes whole, as do all from nodes up to 1.0.0
+	if err != nil || !chunkdiff.IsDelta(answer) { // a small file comes whole
 		return answer, err
 	}
 	file, err := base.Apply(answer, maxLength)

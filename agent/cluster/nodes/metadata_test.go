@@ -19,7 +19,7 @@ func TestMetadataArrivesWithOrWithoutDelta(t *testing.T) {
 		requests int32
 	}{
 		"a delta":         {func(delta []byte) []byte { return delta }, 1},
-		"a node of 1.0.0": {func([]byte) []byte { return file }, 1},
+		"the whole file":  {func([]byte) []byte { return file }, 1},
 		"a damaged delta": {func(delta []byte) []byte { return delta[:20] }, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
