@@ -23,7 +23,7 @@ func ResetIdentity(dataDir string) error {
 	defer unlock()
 	// The identity goes last: after an interruption the command can be repeated.
 	var errs []error
-	for _, name := range []string{"journal.db", nodes.FileLastPoll, nodes.FileLastPollOld, nodes.FileUnlisted, link.File, meter.File, swarm.UnreachableFile, "clock.json", "trust", "identity"} {
+	for _, name := range []string{"journal.db", nodes.FileLastPoll, nodes.FileLearnt, nodes.FileUnlisted, link.File, meter.File, swarm.UnreachableFile, "clock.json", "trust", "identity"} {
 		if err := os.RemoveAll(filepath.Join(dataDir, name)); err != nil {
 			errs = append(errs, fmt.Errorf("reset identity: %w", err))
 		}

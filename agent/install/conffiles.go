@@ -35,8 +35,8 @@ type configuration struct {
 	immediate bool
 }
 
-// readSaved returns the configuration files that were saved before r was installed. It returns nothing if an agent up to 1.0.0
-// installed r, because those agents saved no configuration files.
+// readSaved returns the configuration files that were saved before r was installed. It returns nothing if the agent that
+// installed r saved none.
 func (c configuration) readSaved(r *versions.Record) (all []conffiles.Package, err error) {
 	err = durable.ReadJSON(c.store.Files(r, fileConffiles), maxConffiles, &all)
 	if errors.Is(err, fs.ErrNotExist) {

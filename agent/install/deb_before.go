@@ -37,7 +37,7 @@ type debBefore struct {
 	Package dpkg.Package `json:"package"`
 	// Unfinished lists the packages that were already half-installed before the install.
 	Unfinished []dpkg.Package `json:"unfinished,omitempty"`
-	// Files is only written by agents up to 1.0.0.
+	// Files is only read; see savedFile.
 	Files []savedFile `json:"files,omitempty"`
 	// Lost says why a rollback cannot restore the package. It is empty if a rollback can.
 	Lost string `json:"lost,omitempty"`
@@ -72,7 +72,7 @@ func (d *debInstaller) saveStateBefore(ctx context.Context, job *Job, now dpkg.P
 	return durable.WriteJSON(filepath.Join(dir, fileBefore), b)
 }
 
-// readBefore returns dpkg's state from before the install. An older agent may have begun the install without saving that state.
+// readBefore returns dpkg's state from before the install. The agent that began the install may not have saved that state.
 // The function then assumes that the package was not installed.
 func (d *debInstaller) readBefore(ctx context.Context, job *Job) (*debBefore, error) {
 	b := &debBefore{}

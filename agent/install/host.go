@@ -116,7 +116,7 @@ func (h *Host) labels() (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := api.CheckLabels(labels); err != nil { // earlier versions stored labels from a node without checking them
+	if err := api.CheckLabels(labels); err != nil { // stored labels may be unchecked ones from a node
 		return nil, api.Failf(api.ErrorRefused, "%w; remove it on the machine: redflag agent label KEY-", err)
 	}
 	return labels, nil

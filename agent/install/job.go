@@ -71,8 +71,8 @@ type Progress struct {
 	Stuck string       `json:"stuck,omitempty"`
 	// Patches is what a patch set has changed, observed afterwards.
 	Patches *api.PatchResult `json:"patches,omitempty"`
-	// Release is the release of the operating system before the patch set, which may change it. Agents up to 1.0.0
-	// did not record it.
+	// Release is the release of the operating system before the patch set, which may change it. A stored install may
+	// lack it.
 	Release string `json:"release,omitempty"`
 	// Excluded are the exclusions with which a patch set is planned. They stay the same once it has begun.
 	Excluded excluded.Packages `json:"excluded,omitempty"`

@@ -195,7 +195,7 @@ func (p *patchInstaller) afterHooks(ctx context.Context, job *Job) error {
 		return upgrader.ConfirmUpgrade(ctx, work)
 	}
 	plan, err := work.Plan()
-	if errors.Is(err, fs.ErrNotExist) { // an older agent began this install without a plan; planIfMissing makes one
+	if errors.Is(err, fs.ErrNotExist) { // planIfMissing makes one
 		return nil
 	}
 	if err != nil {

@@ -32,8 +32,8 @@ const (
 	checkLasts = 45 * 24 * time.Hour
 )
 
-// victim identifies what a patch set has broken: a service, a container or a health check. Agents up to 1.1.0
-// recorded a container's ID instead of its name.
+// victim identifies what a patch set has broken: a service, a container or a health check. A stored record may
+// have a container's ID instead of its name.
 type victim struct {
 	Service   string          `json:"service,omitempty"`
 	Container string          `json:"container,omitempty"`

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"slices"
 
 	"redflag/agent/host/process"
@@ -59,23 +58,6 @@ func (p *patchInstaller) changePackages(ctx context.Context, job *Job) error {
 		return err
 	}
 	return p.runPackageManager(ctx, job)
-}
-
-// planIfMissing makes a plan if an older agent began this install without storing one. That happens when a patch set
-// upgrades the agent's own package.
-func (p *patchInstaller) planIfMissing(ctx context.Context, job *Job) error {
-	manager, work, err := p.managerAndJob(job)
-	if err != nil {
-		return err
-	}
-	if _, err := work.Plan(); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	if err := transaction.Wait(ctx, p.transactionDir(job)); err != nil {
-		return err
-	}
-	_, err = manager.Prepare(ctx, work, &job.out)
-	return err
 }
 
 // replanIfResumed plans the remaining work again if the job was interrupted, for example by a power failure. The old

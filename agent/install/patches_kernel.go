@@ -27,7 +27,7 @@ func (p *patchInstaller) kernelBefore(before *versions.Record) (release string) 
 	if before == nil { // a release upgrade has no such record
 		return ""
 	}
-	_ = durable.ReadJSON(p.store.Files(before, fileKernel), api.MaxPatchSet, &release) // agents up to 1.0.0 did not write this file
+	_ = durable.ReadJSON(p.store.Files(before, fileKernel), api.MaxPatchSet, &release) // a stored record may lack this file
 	return release
 }
 

@@ -96,7 +96,7 @@ func (p *patchInstaller) recordOldVersions(job *Job, set *api.PatchSet, plan *pa
 // savedFilesOf returns the names of the saved package files that are needed to roll back to the versions recorded in before.
 func (p *patchInstaller) savedFilesOf(before *versions.Record) (names []string) {
 	if before != nil {
-		_ = durable.ReadJSON(p.store.Files(before, fileSaved), api.MaxPatchSet, &names) // older agents did not write this file
+		_ = durable.ReadJSON(p.store.Files(before, fileSaved), api.MaxPatchSet, &names) // a stored record may lack this file
 	}
 	return names
 }

@@ -9,6 +9,7 @@ import (
 
 	"redflag/agent/host/versions"
 	"redflag/agent/packages/patchset"
+	"redflag/agent/packages/transaction"
 	"redflag/api"
 )
 
@@ -52,4 +53,21 @@ func (p *patchInstaller) deriveBreakage(ctx context.Context, job *Job) error {
 		return p.recordBreakage(ctx, job.Old)
 	}
 	return nil
+}
+
+// planIfMissing makes a plan if an older agent began this install without storing one. That happens when a patch set
+// upgrades the agent's own package.
+func (p *patchInstaller) planIfMissing(ctx context.Context, job *Job) error {
+	manager, work, err := p.managerAndJob(job)
+	if err != nil {
+		return err
+	}
+	if _, err := work.Plan(); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := transaction.Wait(ctx, p.transactionDir(job)); err != nil {
+		return err
+	}
+	_, err = manager.Prepare(ctx, work, &job.out)
+	return err
 }

@@ -318,14 +318,8 @@ func getEntry(tx *bolt.Tx, id string) (*Entry, error) {
 }
 
 func putEntry(tx *bolt.Tx, e *Entry) error {
-	// Agents up to 1fa3513 know no terms, and would carry out at once a command that waits. If the machine returns
-	// to one, that must find the deadline passed. The nodes then send the command again, when it may run.
 	stored := *e
-	if e.Command.Terms != nil && !e.Irreversible() {
-		stored.Deadline = time.Unix(1, 0).UTC()
-	} else if e.Command.Terms != nil {
-		stored.Deadline = e.Command.Deadline
-	}
+	stored.Deadline = storedDeadline(e)
 	b, err := json.Marshal(&stored)
 	if err != nil {
 		return err

@@ -13,9 +13,6 @@ import (
 const (
 	// FileLastPoll is the name of the file in the data directory.
 	FileLastPoll = "last-poll.json"
-	// FileLastPollOld is the name that earlier versions used. That file is read after an update,
-	// and kept for a rollback to such a version.
-	FileLastPollOld = "learnt.json"
 	// maxNodes bounds the list of nodes.
 	maxNodes    = 256
 	maxLastPoll = 1 << 20
@@ -37,7 +34,7 @@ func LoadLastPoll(dataDir string) (LastPoll, error) {
 	var l LastPoll
 	err := durable.ReadJSON(filepath.Join(dataDir, FileLastPoll), maxLastPoll, &l)
 	if errors.Is(err, fs.ErrNotExist) {
-		err = durable.ReadJSON(filepath.Join(dataDir, FileLastPollOld), maxLastPoll, &l)
+		err = durable.ReadJSON(filepath.Join(dataDir, FileLearnt), maxLastPoll, &l)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return LastPoll{}, fmt.Errorf("read last poll: %w", err)

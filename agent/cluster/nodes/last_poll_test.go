@@ -13,7 +13,7 @@ func TestLastPollFormat(t *testing.T) {
 	golden, err := os.ReadFile("testdata/learnt.json")
 	require.NoError(t, err)
 	dir := t.TempDir()
-	require.NoError(t, os.WriteFile(filepath.Join(dir, FileLastPollOld), golden, 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, FileLearnt), golden, 0o600))
 	l, err := LoadLastPoll(dir)
 	require.NoError(t, err)
 	require.Equal(t, "n1", l.Nodes[0].ID)

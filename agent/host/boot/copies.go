@@ -57,7 +57,7 @@ func (g GRUB) hasRoomToCopy(e entry) bool {
 
 // copyFile atomically makes to a copy of from. A hard link would not do, because dracut writes into the old file.
 func (g GRUB) copyFile(from, to string) error {
-	if sameContent(from, to) && !sameFile(from, to) { // agents up to 1.1.0 have left links
+	if sameContent(from, to) && !sameFile(from, to) { // a stored hold may consist of links
 		return nil
 	}
 	source, err := os.Open(from)

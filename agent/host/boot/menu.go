@@ -20,7 +20,7 @@ type entry struct {
 	// Unrestricted says that the entry boots without GRUB's password.
 	Unrestricted bool     `json:"unrestricted,omitempty"`
 	Commands     []string `json:"commands"`
-	// Copied says that dirOwn has copies of the entry's files. Those of agents up to 1.1.0 are hard links.
+	// Copied says that dirOwn has copies of the entry's files. In a stored hold they may be hard links.
 	Copied bool `json:"linked,omitempty"`
 
 	children []entry // of a submenu

@@ -47,7 +47,7 @@ type Record struct {
 
 // Begin returns the record for a change that begins now.
 func Begin(before *workloads.Record) *Record {
-	return &Record{At: time.Now(), Before: before, oldRecord: toOld(before)}
+	return &Record{At: time.Now(), Before: before}
 }
 
 // Soak is the soak of one change. It is not safe for concurrent use.

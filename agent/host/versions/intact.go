@@ -56,7 +56,7 @@ func (s *Store) Intact(r *Record) error {
 func (s *Store) intactFile(dir string, r *Record) error {
 	want := archive.Entry{Path: r.FileName, Mode: r.Mode(), SHA256: r.SHA256}
 	if info, err := os.Lstat(filepath.Join(dir, r.FileName)); err == nil && want.Mode == ModePrivate {
-		want.Mode = info.Mode().Perm() &^ 0o022 // files of earlier agents were readable by others, which does no harm here
+		want.Mode = info.Mode().Perm() &^ 0o022 // a stored file may be readable by others, which does no harm here
 	}
 	line, err := json.Marshal(want)
 	if err != nil {

@@ -129,16 +129,6 @@ func ofContainer(id string, c system.Container) Workload {
 	return w
 }
 
-// ByID returns the container with an ID. Agents up to 1.1.0 have recorded those.
-func (s Snapshot) ByID(id string) (Workload, bool) {
-	for _, w := range s.All {
-		if w.id == id && id != "" {
-			return w, true
-		}
-	}
-	return Workload{}, false
-}
-
 // Booting reports whether systemd is still starting services for the first time.
 func (s Snapshot) Booting() bool {
 	for _, w := range s.All {

@@ -11,3 +11,13 @@ func (r *Record) DeriveUnstable() {
 		}
 	}
 }
+
+// ByID returns the container with an ID. Agents up to 1.1.0 have recorded those.
+func (s Snapshot) ByID(id string) (Workload, bool) {
+	for _, w := range s.All {
+		if w.id == id && id != "" {
+			return w, true
+		}
+	}
+	return Workload{}, false
+}

@@ -46,7 +46,7 @@ func (m *Manager) HoldCache() (release func()) {
 	defer c.mu.Unlock()
 	c.users++
 	if c.users == 1 {
-		_ = os.Remove(filepath.Join(m.ListsDir, fileCache)) // agents up to 1.0.0 kept it there
+		m.removeStoredCache()
 		c.dir = m.makeCacheDir()
 	}
 	return c.release
