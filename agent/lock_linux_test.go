@@ -42,3 +42,19 @@ func descriptorOf(t *testing.T, path string) uintptr {
 	require.FailNow(t, path+" is not open")
 	return 0
 }
+
+// The machine's first binary locks with flock(2), whichever release it is.
+func TestLockIsThatOfTheFirstBinary(t *testing.T) {
+	dir := t.TempDir()
+	first, err := os.Create(filepath.Join(dir, "lock"))
+	require.NoError(t, err)
+	defer first.Close()
+	unlock, err := lockDir(dir)
+	require.NoError(t, err)
+	require.ErrorIs(t, unix.Flock(int(first.Fd()), unix.LOCK_EX|unix.LOCK_NB), unix.EWOULDBLOCK)
+	unlock()
+
+	require.NoError(t, unix.Flock(int(first.Fd()), unix.LOCK_EX|unix.LOCK_NB))
+	_, err = lockDir(dir)
+	require.ErrorContains(t, err, "another agent runs")
+}
